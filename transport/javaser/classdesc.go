@@ -51,24 +51,22 @@ func (d *decoder) newClass(supers int) *Class {
 		}
 		d.class = text
 	}
-	c := &Class{Name: d.class, SUID: suid, Flags: flags}
 	fields, same := d.fields(like, count)
 	if end := d.u8(); d.err == nil && end != tcEndBlockData {
 		d.off--
 		d.fail(ErrUnsupported, "annotated descriptor")
 	}
-	c.Fields = fields
-	c.Super = d.classDesc(supers + 1)
+	super := d.classDesc(supers + 1)
 	if d.err != nil {
 		return nil
 	}
-	if c.Super != nil && c.Super.depth >= MaxSupers {
+	if super != nil && super.depth >= MaxSupers {
 		d.fail(ErrLimit, "too many superclasses")
 		return nil
 	}
-	if k := d.known.match(like, same, c.Super); k != nil {
-		c = k
-	} else {
+	c := d.known.match(like, same, super)
+	if c == nil {
+		c = &Class{Name: d.class, SUID: suid, Flags: flags, Fields: fields, Super: super}
 		c.link()
 	}
 	if c.slots > MaxFields*2 {

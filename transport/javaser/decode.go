@@ -2,6 +2,7 @@ package javaser
 
 import (
 	"encoding/binary"
+	"sync"
 
 	"raftmaster/transport/javaser/mutf8"
 )
@@ -16,7 +17,9 @@ type Graph struct {
 // Decode decodes one stream: the header and exactly one object. Descriptors that known holds are taken from it; known
 // may be nil. Nothing of the result refers to the memory of stream. A malformed stream gives an *Error.
 func Decode(stream []byte, lim Limits, known *Registry) (Graph, error) {
-	d := decoder{b: stream, lim: lim.withDefaults(), known: known}
+	d := decoders.Get().(*decoder)
+	defer d.release()
+	d.b, d.lim, d.known = stream, lim.withDefaults(), known
 	if len(stream) > d.lim.Bytes {
 		d.fail(ErrLimit, "stream is too long")
 		return Graph{}, d.err
@@ -32,7 +35,7 @@ func Decode(stream []byte, lim Limits, known *Registry) (Graph, error) {
 	if d.err != nil {
 		return Graph{}, d.err
 	}
-	return Graph{Root: root, Classes: d.classes}, nil
+	return Graph{Root: root, Classes: append([]*Class(nil), d.classes...)}, nil
 }
 
 // decoder reads one stream. The first error sticks; after it every read gives zero values and loops end.
@@ -47,6 +50,22 @@ type decoder struct {
 	slab    []Value // room for the fields of the next objects
 	class   string  // innermost class, for errors
 	err     error
+}
+
+// maxPooledHandles bounds the tables that are kept for the next stream; those of a message have about a hundred entries.
+const maxPooledHandles = 512
+
+var decoders = sync.Pool{New: func() any { return new(decoder) }}
+
+// release keeps the memory of the tables, and nothing of the stream.
+func (d *decoder) release() {
+	if len(d.handles) > maxPooledHandles {
+		return
+	}
+	clear(d.handles)
+	clear(d.classes)
+	*d = decoder{handles: d.handles[:0], classes: d.classes[:0]}
+	decoders.Put(d)
 }
 
 func (d *decoder) fail(cause error, detail string) {
@@ -127,9 +146,6 @@ func (d *decoder) handle(h any) int {
 	}
 	if d.err != nil {
 		return 0
-	}
-	if d.handles == nil {
-		d.handles = make([]any, 0, min(64, d.lim.Handles))
 	}
 	d.handles = append(d.handles, h)
 	return len(d.handles) - 1
@@ -238,7 +254,7 @@ func (d *decoder) slots(n int) []Value {
 		return nil
 	}
 	if n > len(d.slab) {
-		d.slab = make([]Value, max(n, min(32, len(d.b)-d.off)))
+		d.slab = make([]Value, max(n, min(d.values, 32, len(d.b)-d.off))) // grows with the stream: most have few
 	}
 	s := d.slab[:n:n]
 	d.slab = d.slab[n:]

@@ -2,6 +2,7 @@ package javaser
 
 import (
 	"encoding/binary"
+	"sync"
 
 	"raftmaster/transport/javaser/mutf8"
 )
@@ -9,7 +10,9 @@ import (
 // Append appends root as a stream of its own to dst. It fails with an *Error if the graph exceeds lim or is not well
 // formed (field counts, blocks outside annotations); dst's new part is then worthless. The graph is only read.
 func Append(dst []byte, root Node, lim Limits) ([]byte, error) {
-	e := encoder{dst: dst, start: len(dst), lim: lim.withDefaults()}
+	e := encoders.Get().(*encoder)
+	defer e.release()
+	e.dst, e.start, e.lim = dst, len(dst), lim.withDefaults()
 	e.dst = binary.BigEndian.AppendUint32(e.dst, magicAndVersion)
 	e.content(root, 0)
 	if e.err == nil && len(e.dst)-e.start > e.lim.Bytes {
@@ -47,6 +50,20 @@ type writtenClass struct {
 
 const fewClasses = 32
 
+var encoders = sync.Pool{New: func() any { return &encoder{nodes: map[Node]uint32{}, sigs: map[string]uint32{}} }}
+
+// release keeps the memory of the tables, and nothing of the graph.
+func (e *encoder) release() {
+	if e.next > maxPooledHandles {
+		return
+	}
+	clear(e.nodes)
+	clear(e.sigs)
+	clear(e.classes)
+	*e = encoder{nodes: e.nodes, sigs: e.sigs, classes: e.classes[:0]}
+	encoders.Put(e)
+}
+
 func (e *encoder) fail(cause error, detail string) {
 	if e.err == nil {
 		e.err = &Error{Offset: len(e.dst) - e.start, Class: e.class, Cause: cause, Detail: detail}
@@ -67,9 +84,6 @@ func (e *encoder) handle() uint32 {
 }
 
 func (e *encoder) remember(n Node) {
-	if e.nodes == nil {
-		e.nodes = make(map[Node]uint32, 32)
-	}
 	e.nodes[n] = e.handle()
 }
 
@@ -259,9 +273,6 @@ func (e *encoder) classDesc(c *Class) {
 	e.dst = append(e.dst, tcClassDesc)
 	e.name(c.Name)
 	e.dst = binary.BigEndian.AppendUint64(e.dst, uint64(c.SUID))
-	if e.classes == nil {
-		e.classes = make([]writtenClass, 0, 32)
-	}
 	e.classes = append(e.classes, writtenClass{c: c, h: e.handle()})
 	e.dst = append(e.dst, c.Flags, byte(len(c.Fields)>>8), byte(len(c.Fields)))
 	for i := range c.Fields {
@@ -308,9 +319,6 @@ func (e *encoder) signature(s *String) {
 	if h, ok := e.sigs[s.Value]; ok {
 		e.reference(h)
 		return
-	}
-	if e.sigs == nil {
-		e.sigs = make(map[string]uint32, 16)
 	}
 	e.sigs[s.Value] = e.next
 	e.newString(s)
