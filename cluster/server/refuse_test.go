@@ -232,8 +232,10 @@ func TestAcceptedConnectionsArePlain(t *testing.T) {
 	}
 	accepted := <-got
 	plain, ok := accepted.(sparkrpc.Plain)
-	if !ok || plain.PlainTCP() == nil {
+	if !ok {
 		t.Errorf("%T is not plain", accepted)
+	} else if tcp, unread := plain.PlainTCP(); tcp == nil || string(unread) != "\x00" {
+		t.Errorf("it has the connection %v and %q unread", tcp, unread)
 	}
 	_ = nc.Close()
 	if err := mux.Close(); err != nil {

@@ -56,7 +56,10 @@ func (r *Reader) SetMaxFrame(n int) { r.max = max(minFrame, min(int64(n), absolu
 // Next returns the next frame; its Body is owned by the caller. It returns io.EOF at the end of the stream between two
 // frames, ErrTruncated inside one, *SizeError, *TypeError or *BodySizeError for a malformed frame, and otherwise the
 // error of the underlying reader.
-func (r *Reader) Next() (Frame, error) {
+func (r *Reader) Next() (Frame, error) { return r.NextInto(nil) }
+
+// NextInto is Next for a caller with memory to spare: a Body that fits into buf is a part of it.
+func (r *Reader) NextInto(buf []byte) (Frame, error) {
 	if _, err := io.ReadFull(r.r, r.hdr[:lengthSize]); err != nil {
 		return Frame{}, truncated(err)
 	}
@@ -89,7 +92,7 @@ func (r *Reader) Next() (Frame, error) {
 	if int64(declared) != actual {
 		return Frame{}, &BodySizeError{Type: f.Type, Declared: declared, Actual: actual}
 	}
-	body, err := r.readBody(int(actual))
+	body, err := r.readBody(int(actual), buf)
 	if err != nil {
 		return Frame{}, err
 	}
@@ -104,8 +107,11 @@ func (r *Reader) readHeader(from, to int) error {
 
 // readBody reads n bytes. The buffer starts small and at most doubles each time it is full, so that a peer which
 // declares much and sends little costs little.
-func (r *Reader) readBody(n int) ([]byte, error) {
-	body := make([]byte, min(n, firstChunk))
+func (r *Reader) readBody(n int, buf []byte) ([]byte, error) {
+	if len(buf) == 0 {
+		buf = make([]byte, min(n, firstChunk))
+	}
+	body := buf[:min(n, len(buf))]
 	have := 0
 	for {
 		if _, err := io.ReadFull(r.r, body[have:]); err != nil {

@@ -45,11 +45,14 @@ func (c *conn) Read(p []byte) (int, error) {
 	return 1, nil
 }
 
-// PlainTCP returns the TCP connection underneath, to which this one adds nothing once the first byte has been read again;
-// nil when it is not TCP. Closing has to go through this connection.
-func (c *conn) PlainTCP() *net.TCPConn {
-	tcp, _ := c.Conn.(*net.TCPConn)
-	return tcp
+// PlainTCP returns the TCP connection underneath, nil when it is not TCP, and the peeked byte if Read has not given it
+// yet. Closing has to go through this connection.
+func (c *conn) PlainTCP() (tcp *net.TCPConn, unread []byte) {
+	tcp, _ = c.Conn.(*net.TCPConn)
+	if c.peeked {
+		unread = []byte{c.first[0]}
+	}
+	return tcp, unread
 }
 
 // Close closes the connection, once.

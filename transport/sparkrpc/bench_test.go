@@ -54,9 +54,9 @@ func BenchmarkPush(b *testing.B) {
 }
 
 // TestIdleConnectionsAreSmall holds the memory of the server side of idle, registered connections down: 1,000 of them
-// must leave room in a master of 60 MB.
+// must leave room in a master of 40 MB.
 func TestIdleConnectionsAreSmall(t *testing.T) {
-	const n, limit = 500, 20 << 10
+	const n, limit = 500, 6 << 10
 	s := serve(t, nil)
 	used := func() uint64 {
 		runtime.GC()

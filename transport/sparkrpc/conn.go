@@ -19,7 +19,6 @@ type Conn struct {
 	accepted bool
 	own      bool                   // counts in Limits.MaxOwnConns
 	sender   frame.Address          // the sender named last; reader goroutine only
-	settled  bool                   // it came last of all; reader goroutine only
 	spoke    bool                   // a whole frame has come; reader goroutine only
 	in       *connReader            // reader goroutine only
 	frames   *frame.Reader          // on in
@@ -30,16 +29,13 @@ type Conn struct {
 	families atomic.Uint32 // sparkmsg.FamilySet; 0 until the first message was decoded
 	open     atomic.Int64  // requests of the peer that the Handler has not answered
 
-	// Set by handshake, rest and resume, under e.mu and while no writer runs. The reader and the writer use them.
-	raw  net.Conn // what was accepted or dialled; nil while the connection is idle
-	nc   net.Conn // raw with the layers of Config.Wrap; nil before handshake, and while the connection is idle
-	sock socket   // output; likewise
+	// Changed once, by setSocket, under e.mu and before the reader or a writer runs.
+	raw  net.Conn // what was accepted or dialled; nil once the poller has its socket
+	sock socket   // raw with the layers of Config.Wrap; nil before
 
 	// Guarded by e.mu.
 	counted    bool          // in the numbers of accepted connections
 	mute       *list.Element // in Endpoint.mute, until the first frame
-	idle       *idler        // what waits for it when it has no reader goroutine
-	ready      bool          // the layers are up, and it is not idle: writers may run
 	detached   bool
 	peer       *peer          // nil until the connection is named
 	writing    bool           // a writer goroutine runs
@@ -90,15 +86,16 @@ func (c *Conn) Close(reason string) {
 	}
 	c.e.cfg.Log.Debug("closing connection", "conn", c.id, "remote", c.host, "reason", reason)
 	c.e.mu.Lock()
-	raw, layers := c.raw, c.nc
-	c.e.wakeLocked(c)
+	raw, sock := c.raw, c.sock
 	c.e.mu.Unlock()
+	var err error
 	if raw == nil {
-		return // the goroutine that it gets now closes it
-	}
-	err := raw.Close() // first, so that no layer waits to say goodbye
-	if layers != nil && layers != raw {
-		_ = layers.Close() // releases what the layers hold; the socket is closed already
+		err = sock.Close()
+	} else {
+		err = raw.Close() // first, so that no layer waits to say goodbye
+		if sock != nil && c.e.cfg.Wrap != nil {
+			_ = sock.Close() // releases what the layers hold; the socket is closed already
+		}
 	}
 	if err != nil {
 		c.e.cfg.Log.Debug("close failed", "conn", c.id, "remote", c.host, "error", err)
@@ -117,29 +114,31 @@ func (c *Conn) fail(err error, bad bool) {
 	c.Close(err.Error())
 }
 
-// handshake puts the configured layers on the connection and then lets its writer run.
-func (c *Conn) handshake() error {
-	nc := c.raw
-	if c.e.cfg.Wrap != nil {
-		if err := c.raw.SetDeadline(c.opened.Add(c.e.limits.FirstFrame)); err != nil {
-			return err
-		}
-		wrapped, err := c.e.cfg.Wrap(c.raw)
-		if err != nil {
-			return err
-		}
-		if err := wrapped.SetDeadline(time.Time{}); err != nil {
-			return err
-		}
-		nc = wrapped
+// handshake puts the configured layers on the connection.
+func (c *Conn) handshake() (net.Conn, error) {
+	if c.e.cfg.Wrap == nil {
+		return c.raw, nil
 	}
+	if err := c.raw.SetDeadline(c.opened.Add(c.e.limits.FirstFrame)); err != nil {
+		return nil, err
+	}
+	nc, err := c.e.cfg.Wrap(c.raw)
+	if err != nil {
+		return nil, err
+	}
+	return nc, nc.SetDeadline(time.Time{})
+}
+
+// setSocket lets the writer run.
+func (c *Conn) setSocket(sock socket) {
 	c.e.mu.Lock()
-	c.nc, c.sock = nc, newSocket(nc, c.e.cfg.Wrap == nil)
-	c.ready = true
+	c.sock = sock
+	if _, adopted := sock.(restingSocket); adopted {
+		c.raw = nil
+	}
 	c.e.kickConnLocked(c)
 	c.e.mu.Unlock()
-	if c.closed.Load() && nc != c.raw {
-		return nc.Close() // closed before the layers were known
+	if c.closed.Load() {
+		_ = sock.Close() // Close may not have known of it yet; if it did, this fails
 	}
-	return nil
 }

@@ -172,7 +172,7 @@ func refused(err error) bool {
 // underlyingTCP finds the TCP connection under layers, for socket options.
 func underlyingTCP(nc net.Conn) *net.TCPConn {
 	for range 8 {
-		if tcp, ok := plainTCP(nc); ok {
+		if tcp, _ := plainTCP(nc); tcp != nil {
 			return tcp
 		}
 		layered, ok := nc.(interface{ NetConn() net.Conn })

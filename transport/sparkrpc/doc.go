@@ -16,9 +16,10 @@
 //     closes its connection; an object that cannot be decoded is dropped when one-way and answered with a failure when
 //     asked.
 //
-// Goroutines: one reader for each connection, which also runs the Handler, but none for a connection whose last message
-// was a heartbeat (on Linux, plain sockets only: idle_linux.go): one goroutine reads all of those. A writer only while a
-// connection has something to write; dialers only while something must be dialled. Close waits for all of them. One mutex
+// Goroutines: a connection has at most one reader, which also runs the Handler, and one writer. It has the writer only
+// while there is something to write; on Linux a plain socket has the reader only while there is something to read, and none
+// for a heartbeat that comes again (poller). Both are borrowed (crew), so "the reader goroutine" of a connection is not
+// always the same one. Dialers run only while something must be dialled. Close waits for all of them. One mutex
 // guards the tables and the queues; it is never held during I/O, encoding, Gate, or a call of the Handler or of an outcome.
 //
 // The facts about Spark's side come from org.apache.spark.rpc.netty (NettyRpcEnv, Outbox, Dispatcher,

@@ -3,6 +3,7 @@ package sparkrpc
 import (
 	"container/list"
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"sync"
@@ -22,9 +23,10 @@ type Endpoint struct {
 	handler Handler
 	ctx     context.Context // ends at Close; carries dials
 	cancel  context.CancelFunc
-	wg      sync.WaitGroup // connections, writers, dialers, probes, callbacks
+	wg      sync.WaitGroup // connections, dialers, probes, callbacks
 	lines   *lineLimiter
-	idlers  idlers
+	poller  poller
+	crew    *crew // runs readers and writers
 	// ownAddrs is used only with Limits.MaxOwnConns.
 	ownAddrs ownAddrs
 
@@ -57,7 +59,7 @@ func New(cfg Config, h Handler) *Endpoint {
 		cfg.Dial = (&net.Dialer{}).DialContext
 	}
 	e := &Endpoint{
-		cfg: cfg, limits: cfg.Limits.withDefaults(), handler: h, lines: newLineLimiter(),
+		cfg: cfg, limits: cfg.Limits.withDefaults(), handler: h, lines: newLineLimiter(), crew: newCrew(),
 		conns: map[uint64]*Conn{}, perHost: map[string]int{}, peers: map[frame.Address]*peer{},
 		families: map[frame.Address]sparkmsg.Family{}, ownAddrs: ownAddrs{list: net.InterfaceAddrs},
 	}
@@ -71,7 +73,7 @@ func New(cfg Config, h Handler) *Endpoint {
 func (e *Endpoint) Self() frame.Address { return e.cfg.Self }
 
 // ServeConn takes over an accepted connection. It is the connection's reader goroutine until the connection has ended, or
-// is idle for the first time: then it returns, nc is closed, and the connection lives on in the Endpoint.
+// is idle for the first time. The caller cannot end the connection by closing nc: the Endpoint may have taken its socket.
 func (e *Endpoint) ServeConn(nc net.Conn) {
 	host := remoteHost(nc)
 	c, err := e.admit(nc, host)
@@ -89,11 +91,21 @@ func (e *Endpoint) run(c *Conn) {
 	if err := tuneSocket(c.raw, e.limits); err != nil {
 		e.cfg.Log.Debug("socket options not set", "conn", c.id, "remote", c.host, "error", err)
 	}
-	if err := c.handshake(); err != nil {
+	nc, err := c.handshake()
+	if err != nil {
 		c.fail(fmt.Errorf("handshake: %w", err), true)
 		e.end(c)
 		return
 	}
+	sock, err := c.newSocket(nc)
+	if err != nil {
+		if !errors.Is(err, net.ErrClosed) && e.lines.allow("", "poller") {
+			e.cfg.Log.Error("connection closed: it cannot be waited for; look at ulimit -n and fs.epoll.max_user_watches", "remote", c.host, "error", err)
+		}
+		e.end(c)
+		return
+	}
+	c.setSocket(sock)
 	if err := c.begin(); err != nil {
 		_ = c.ended(err)
 		e.end(c)
@@ -240,8 +252,7 @@ func (e *Endpoint) Close() {
 	e.mu.Lock()
 	if e.closed {
 		e.mu.Unlock()
-		e.wg.Wait()
-		e.idlers.stop()
+		e.wait()
 		return
 	}
 	e.closed = true
@@ -262,8 +273,14 @@ func (e *Endpoint) Close() {
 	for _, p := range probes {
 		p.done(ProbeUnreachable)
 	}
+	e.wait()
+}
+
+// wait waits for all goroutines of a closed Endpoint. Once no connection is left, nothing gives the crew work.
+func (e *Endpoint) wait() {
 	e.wg.Wait()
-	e.idlers.stop()
+	e.crew.stop()
+	e.poller.stop()
 }
 
 // spawnLocked runs f on a goroutine that Close waits for; after Close it does nothing and returns false.

@@ -179,12 +179,9 @@ func (e *Endpoint) kickLocked(p *peer) {
 
 // kickConnLocked starts the writer of a connection that has something to write.
 func (e *Endpoint) kickConnLocked(c *Conn) {
-	switch {
-	case !c.hasWorkLocked():
-	case c.ready && !c.writing:
-		c.writing = e.spawnLocked(c.write)
-	case !c.ready:
-		e.wakeLocked(c) // if it is idle; it comes back here
+	if c.sock != nil && !c.writing && !e.closed && c.hasWorkLocked() {
+		c.writing = true
+		e.crew.run(c.write)
 	}
 }
 

@@ -22,49 +22,46 @@ const (
 
 var errPartialBudget = errors.New("sparkrpc: too many bytes of frames that are not complete or not handled yet")
 
+// errResting ends a reader and not its connection, see restingSocket.
+var errResting = errors.New("sparkrpc: the connection is idle")
+
 // readBuffers holds *[readBufferSize]byte. An idle connection on a plain socket holds none.
 var readBuffers = sync.Pool{New: func() any { return new([readBufferSize]byte) }}
 
 // connReader is the buffered input of one connection. It belongs to the reader goroutine.
 type connReader struct {
-	c    *Conn
-	nc   net.Conn
-	idle idleReader // nil when the stack cannot be waited for without a buffer; used after the first frame
+	c *Conn
 
 	buf   *[readBufferSize]byte
 	r, w  int
 	got   int64 // bytes received for the current frame, read-ahead included
 	held  int64 // of them, counted in Endpoint.partial
 	timed bool  // a read deadline is set
-	begun bool  // something was read
 }
 
-// idleReader waits for input and only then takes a buffer.
-type idleReader interface {
-	// read waits until the socket is readable, takes a buffer from readBuffers and reads once into it.
-	read() (*[readBufferSize]byte, int, error)
-}
-
-func newConnReader(c *Conn) *connReader {
-	return &connReader{c: c, nc: c.nc, idle: newIdleReader(c.nc)}
-}
-
-// wait blocks until a frame has begun to arrive. Between frames there is no deadline, but for the first one.
+// wait returns when a frame has begun to arrive, or with errResting. Between frames there is no deadline, but for the first
+// one.
 func (r *connReader) wait() error {
 	if r.r < r.w {
 		return nil
 	}
-	if r.idle == nil || !r.begun {
-		r.begun = true
+	sock, ok := r.c.sock.(restingSocket)
+	if !ok || r.timed {
 		return r.fill()
 	}
-	r.release()
-	buf, n, err := r.idle.read()
-	r.buf, r.r, r.w = buf, 0, n
-	if err != nil {
-		return err
+	for {
+		r.release()
+		if sock.rest() {
+			return errResting
+		}
+		n, err := sock.tryRead(r.room())
+		if r.w += n; n > 0 {
+			return r.account(n)
+		}
+		if err != nil {
+			return err
+		}
 	}
-	return r.account(n)
 }
 
 // Read implements io.Reader for frame.Reader.
@@ -74,7 +71,7 @@ func (r *connReader) Read(p []byte) (int, error) {
 			return 0, err
 		}
 		if len(p) >= readBufferSize {
-			n, err := r.nc.Read(p)
+			n, err := r.c.sock.Read(p)
 			if n > 0 {
 				if over := r.account(n); over != nil {
 					return 0, over
@@ -105,15 +102,20 @@ func (r *connReader) gather(n int) ([]byte, error) {
 	return r.buf[r.r : r.r+n], nil
 }
 
-// fill reads once, behind what is in the buffer.
-func (r *connReader) fill() error {
+// room is the space behind what is in the buffer.
+func (r *connReader) room() []byte {
 	if r.buf == nil {
 		r.buf = readBuffers.Get().(*[readBufferSize]byte)
 	}
 	if r.r > 0 {
 		r.r, r.w = 0, copy(r.buf[:], r.buf[r.r:r.w])
 	}
-	n, err := r.nc.Read(r.buf[r.w:])
+	return r.buf[r.w:]
+}
+
+// fill reads once, behind what is in the buffer.
+func (r *connReader) fill() error {
+	n, err := r.c.sock.Read(r.room())
 	r.w += n
 	if n > 0 {
 		return r.account(n) // an error comes again with the next read
@@ -130,7 +132,7 @@ func (r *connReader) deadline() error {
 		return nil
 	}
 	r.timed = true
-	return r.nc.SetReadDeadline(time.Now().Add(r.c.e.limits.Frame))
+	return r.c.sock.SetReadDeadline(time.Now().Add(r.c.e.limits.Frame))
 }
 
 // account charges the bytes of a long frame to the budget of all connections, until handled.
@@ -152,7 +154,7 @@ func (r *connReader) endFrame() error {
 	r.got = int64(r.w - r.r)
 	if r.timed {
 		r.timed = false
-		return r.nc.SetReadDeadline(time.Time{})
+		return r.c.sock.SetReadDeadline(time.Time{})
 	}
 	return nil
 }
@@ -160,22 +162,6 @@ func (r *connReader) endFrame() error {
 func (r *connReader) handled() {
 	r.c.e.partial.Add(-r.held)
 	r.held = 0
-}
-
-// empty tells that nothing has been read of the next frame.
-func (r *connReader) empty() bool { return r.r == r.w }
-
-// rest lets go of the socket and the buffer.
-func (r *connReader) rest() {
-	r.release()
-	r.nc, r.idle = nil, nil
-}
-
-// resume goes on with the same connection in another form; buf[used:n] has been read already, without buf nothing.
-func (r *connReader) resume(nc net.Conn, buf *[readBufferSize]byte, used, n int) {
-	r.nc, r.idle = nc, newIdleReader(nc)
-	r.buf, r.r, r.w = buf, used, n
-	r.got = int64(n - used)
 }
 
 // release returns the buffer to the pool.
@@ -188,25 +174,23 @@ func (r *connReader) release() {
 
 // begin prepares for the first frame.
 func (c *Conn) begin() error {
-	c.in = newConnReader(c)
+	c.in = &connReader{c: c}
 	c.frames = frame.NewReader(c.in)
 	if !c.accepted {
 		return nil
 	}
 	c.in.timed = true
-	return c.nc.SetReadDeadline(c.opened.Add(c.e.limits.FirstFrame))
+	return c.sock.SetReadDeadline(c.opened.Add(c.e.limits.FirstFrame))
 }
 
 // serve is the reader goroutine. It reads until the connection has ended or is idle.
 func (c *Conn) serve() {
 	for {
-		if c.settled && c.in.empty() {
-			c.settled = false
-			if c.rest() {
-				return
-			}
+		err := c.readFrame()
+		if err == errResting {
+			return
 		}
-		if err := c.readFrame(); err != nil {
+		if err != nil {
 			break
 		}
 	}
@@ -215,7 +199,7 @@ func (c *Conn) serve() {
 	c.e.end(c)
 }
 
-// readFrame reads one frame and handles it. After an error it has closed the connection.
+// readFrame reads one frame and handles it. After any error but errResting it has closed the connection.
 func (c *Conn) readFrame() error {
 	r := c.in
 	if err := r.wait(); err != nil {
@@ -224,7 +208,6 @@ func (c *Conn) readFrame() error {
 	again, err := c.repeated(r)
 	if again {
 		err = r.endFrame()
-		c.settled = true
 	}
 	if again || err != nil {
 		return c.ended(err)
@@ -235,7 +218,9 @@ func (c *Conn) readFrame() error {
 	} else {
 		c.frames.SetMaxFrame(c.e.limits.MaxFrame)
 	}
-	f, err := c.frames.Next()
+	body := readBuffers.Get().(*[readBufferSize]byte)
+	defer readBuffers.Put(body) // nothing that is decoded refers to its bytes
+	f, err := c.frames.NextInto(body[:])
 	if err == nil {
 		err = r.endFrame()
 	}
@@ -249,7 +234,6 @@ func (c *Conn) readFrame() error {
 		c.e.mu.Unlock()
 	}
 	c.e.stats.framesIn.Add(1)
-	c.settled = false
 	return c.handle(f)
 }
 
@@ -274,7 +258,7 @@ func (c *Conn) handle(f frame.Frame) error {
 // ended closes the connection after a read error, and says whether the peer misbehaved. It returns the error.
 func (c *Conn) ended(err error) error {
 	switch {
-	case err == nil:
+	case err == nil, err == errResting:
 	case errors.Is(err, io.EOF), errors.Is(err, net.ErrClosed), errors.Is(err, io.ErrUnexpectedEOF),
 		errors.Is(err, syscall.ECONNRESET), errors.Is(err, syscall.EPIPE), errors.Is(err, syscall.ETIMEDOUT):
 		c.fail(err, false)

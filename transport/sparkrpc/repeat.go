@@ -49,7 +49,6 @@ func (c *Conn) remember(body []byte, in Inbound, own sparkmsg.FamilySet) {
 	if _, ok := in.Msg.(*sparkmsg.Heartbeat); !ok || len(body)+oneWayHead > readBufferSize {
 		return
 	}
-	c.settled = true
 	c.last.Store(&repeat{size: oneWayHead + len(body), sum: maphash.Bytes(repeatSeed, body), in: in, families: own})
 }
 

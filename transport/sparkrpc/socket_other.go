@@ -5,12 +5,14 @@ package sparkrpc
 import (
 	"errors"
 	"net"
-	"syscall"
 )
 
-func newRawSocket(syscall.Conn) socket { return nil }
+// poller adopts nothing: only on Linux do connections wait without a goroutine.
+type poller struct{}
 
-func newIdleReader(net.Conn) idleReader { return nil }
+func (*poller) adopt(*Conn, net.Conn) (restingSocket, error) { return nil, nil }
+
+func (*poller) stop() {}
 
 // tuneSocket sets keep-alive, so that half-open connections end.
 func tuneSocket(nc net.Conn, l Limits) error {

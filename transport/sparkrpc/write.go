@@ -103,7 +103,7 @@ func (c *Conn) flush(b *batch, allowed func() bool) (n int, err error) {
 	if len(b.buf) == 0 {
 		return 0, nil
 	}
-	if err := c.nc.SetWriteDeadline(time.Now().Add(c.e.limits.Write)); err != nil {
+	if err := c.sock.SetWriteDeadline(time.Now().Add(c.e.limits.Write)); err != nil {
 		return 0, err
 	}
 	return c.sock.write(b.buf, b.ends, allowed)
@@ -112,12 +112,12 @@ func (c *Conn) flush(b *batch, allowed func() bool) (n int, err error) {
 // hurry gives a write that may be stuck little more time.
 func (c *Conn) hurry() {
 	c.e.mu.Lock()
-	nc := c.nc
+	sock := c.sock
 	c.e.mu.Unlock()
-	if c.closed.Load() || nc == nil {
+	if c.closed.Load() || sock == nil {
 		return
 	}
-	if err := nc.SetWriteDeadline(time.Now().Add(hurryTime)); err != nil {
+	if err := sock.SetWriteDeadline(time.Now().Add(hurryTime)); err != nil {
 		c.e.cfg.Log.Debug("write deadline not set", "conn", c.id, "error", err)
 	}
 }

@@ -2,6 +2,7 @@ package sparkrpc
 
 import (
 	"fmt"
+	"maps"
 	"net"
 	"os"
 	"runtime"
@@ -19,9 +20,18 @@ import (
 
 // idling is how many connections wait without a goroutine.
 func (e *Endpoint) idling() int {
-	e.idlers.mu.Lock()
-	defer e.idlers.mu.Unlock()
-	return len(e.idlers.conns)
+	e.poller.mu.Lock()
+	sockets := slices.Collect(maps.Values(e.poller.sockets))
+	e.poller.mu.Unlock()
+	n := 0
+	for _, s := range sockets {
+		s.in.mu.Lock()
+		if s.resting {
+			n++
+		}
+		s.in.mu.Unlock()
+	}
+	return n
 }
 
 // beater is a server that takes repeated heartbeats by a shortcut.
@@ -71,15 +81,10 @@ func (b *beater) idlePeer(t testing.TB, n int) (p *script, beat []byte) {
 	return p, beat
 }
 
-// becomesIdle sends heartbeats until the one connection is idle; one that is read while a message is still being written
-// does not make it so.
-func (b *beater) becomesIdle(t testing.TB, p *script, beat []byte) {
+// becomesIdle waits until the one connection is idle.
+func (b *beater) becomesIdle(t testing.TB) {
 	t.Helper()
-	eventually(t, "the connection is idle again", func() bool {
-		p.write(beat)
-		time.Sleep(time.Millisecond)
-		return b.idling() == 1
-	})
+	eventually(t, "the connection is idle again", func() bool { return b.idling() == 1 })
 }
 
 func other(p *script) []byte {
@@ -132,7 +137,7 @@ func TestIdleConnectionsKeepTheOrder(t *testing.T) {
 	if _, noted := b.heard(); noted != 104 {
 		t.Errorf("%d heartbeats were noted, want 104", noted)
 	}
-	b.becomesIdle(t, p, beat)
+	b.becomesIdle(t)
 }
 
 func TestAShortcutThatDeclinesOnAnIdleConnectionGivesTheHeartbeatToTheHandler(t *testing.T) {
@@ -207,7 +212,7 @@ func TestMessagesForAnIdlePeerAreWritten(t *testing.T) {
 		if n%2 == 0 {
 			continue
 		}
-		b.becomesIdle(t, p, beat)
+		b.becomesIdle(t)
 	}
 }
 
@@ -376,10 +381,10 @@ func TestReadingAnIdleSocketAllocatesNothing(t *testing.T) {
 		if _, err := unix.Write(ends[0], beat); err != nil {
 			t.Fatal(err)
 		}
-		if n, err := readSocket(ends[1], buf); err != nil || string(buf[:n]) != "beat" {
+		if n, err := receive(ends[1], buf); err != nil || string(buf[:n]) != "beat" {
 			t.Fatalf("%d bytes of %q, %v", n, buf, err)
 		}
-		if _, err := readSocket(ends[1], buf); err != unix.EAGAIN {
+		if _, err := receive(ends[1], buf); err != unix.EAGAIN {
 			t.Fatalf("an empty socket gives %v", err)
 		}
 	})
