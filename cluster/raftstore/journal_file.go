@@ -81,7 +81,7 @@ func (realDisk) create(path string, size int64) (diskFile, error) {
 }
 
 func writeZeros(f io.WriterAt, from, to int64) error {
-	zeros := make([]byte, 1<<20)
+	zeros := make([]byte, 64<<10)
 	for from < to {
 		n, err := f.WriteAt(zeros[:min(int64(len(zeros)), to-from)], from)
 		if err != nil {

@@ -21,6 +21,8 @@ const (
 	// worker, at the foot of a page with a row of about 1 KiB for each of up to 2000 executors and drivers.
 	maxPage     = 256 << 10
 	maxEndsPage = 4 << 20
+	// headBuffer holds the head of a question or of its answer, in bytes; each question has its own connection and buffers.
+	headBuffer = 512
 	// maxReleaseAsks bounds the questions that are under way at once.
 	maxReleaseAsks = 16
 	// A driver serves its release only after it has been told its id; it is asked a few times.
@@ -48,7 +50,7 @@ func newReleases(ctx context.Context, post func(func()), own ...string) *release
 		ctx: ctx, post: post, slots: make(chan struct{}, maxReleaseAsks),
 		client: &http.Client{
 			Timeout: releaseTimeout,
-			Transport: &http.Transport{Proxy: nil, DisableKeepAlives: true,
+			Transport: &http.Transport{Proxy: nil, DisableKeepAlives: true, WriteBufferSize: headBuffer, ReadBufferSize: headBuffer,
 				DialContext: uiproxy.DialPeers(releaseTimeout, func() []string { return own })},
 			CheckRedirect: func(*http.Request, []*http.Request) error {
 				return http.ErrUseLastResponse // a page elsewhere says nothing about this peer

@@ -62,12 +62,12 @@ func EncodeAny(msg Message, fams FamilySet) ([]byte, error) {
 	if err != nil {
 		return nil, err
 	}
+	var next []byte
 	for _, fam := range fams.Families() {
 		if fam == fams.Lowest() {
 			continue
 		}
-		next, err := Encode(msg, fam)
-		if err != nil {
+		if next, err = Append(next[:0], msg, fam); err != nil {
 			return nil, err
 		}
 		if !bytes.Equal(first, next) {
