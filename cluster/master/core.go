@@ -59,6 +59,7 @@ type Core struct {
 	pending    map[string]pending // by request id
 	appBytes   int                // descriptions and profiles of applications in pending
 	fleetBytes int                // likewise what workers say of themselves
+	joining    int                // registrations of workers in pending
 	requestSeq uint64
 
 	// several tells, by families, whether the live workers are of several releases, as of that version of the fleet.
@@ -73,6 +74,7 @@ type Core struct {
 	plan       planState
 	lastAttach time.Time // when the last awaited peer came back
 	scannedAt  time.Time // when liveness was last looked at, to notice that this process was stopped
+	calm       calm
 }
 
 // pending is a command that was proposed and not yet applied.
@@ -137,11 +139,11 @@ func (c *Core) forget() {
 	c.stopBeats()
 	c.workers = map[string]*workerSoft{}
 	c.apps = map[string]*appSoft{}
-	c.pending, c.appBytes, c.fleetBytes = map[string]pending{}, 0, 0
+	c.pending, c.appBytes, c.fleetBytes, c.joining = map[string]pending{}, 0, 0, 0
 	c.gone, c.untold = map[string]bool{}, map[sparkmsg.Address]*untold{}
 	c.drivers = newDriverSoft()
 	c.plan = planState{}
-	c.several = nil
+	c.several, c.calm = nil, calm{}
 	c.lastAttach = time.Time{}
 	c.dropped = false
 	c.lists = nil

@@ -122,14 +122,29 @@ func (a *awaited) shift(by time.Duration) {
 	}
 }
 
+// calm is a time in which no worker's clock can run out: heartbeats only move their ends further away. It holds for one
+// version of the fleet, and until a worker is met or awaited. The zero value is over.
+type calm struct {
+	until time.Time
+	fleet uint64
+}
+
+// scanWorkers looks at the clocks of all workers, unless none can have run out: with ten thousand that is most of what a
+// quiet leader would do.
 func (c *Core) scanWorkers(view state, now time.Time) {
+	if c.calm.fleet == view.FleetVersion() && now.Before(c.calm.until) {
+		return
+	}
+	c.calm = calm{until: now.Add(c.cfg.WorkerTimeout / 2), fleet: view.FleetVersion()}
 	var reap []string
 	met := 0 // entries of c.workers that the table holds
 	keep := c.deadPersistence()
 	view.Workers(func(w *fsm.Worker) bool {
 		soft := c.workers[w.ID]
 		if w.State == fsm.WorkerDead {
-			if now.Sub(time.UnixMilli(w.DiedAtMillis)) > keep {
+			left := keep - now.Sub(time.UnixMilli(w.DiedAtMillis))
+			c.calm.until = earlier(c.calm.until, now.Add(left))
+			if left < 0 {
 				reap = append(reap, w.ID)
 				c.dropWorker(w.ID)
 			} else if soft != nil {
@@ -143,6 +158,7 @@ func (c *Core) scanWorkers(view state, now time.Time) {
 		}
 		met++
 		c.scanWorker(soft, now)
+		c.calm.until = earlier(c.calm.until, c.firstDeadline(soft))
 		return true
 	})
 	for id := range c.workers {
@@ -156,6 +172,15 @@ func (c *Core) scanWorkers(view state, now time.Time) {
 	for ids := range slices.Chunk(reap, maxReap) {
 		c.propose("ReapWorkers", fsm.ReapWorkers{Meta: c.meta(), IDs: ids}, func(fsm.Result) {}, nil)
 	}
+}
+
+// firstDeadline is the moment until which scanWorker has nothing to do about a worker, whatever is heard of it.
+func (c *Core) firstDeadline(w *workerSoft) time.Time {
+	first := earlier(w.lastSeen.Add(c.cfg.WorkerTimeout), w.beatAt.Add(c.cfg.WorkerTimeout/2))
+	if w.await != nil {
+		return earlier(first, w.await.deadline)
+	}
+	return first
 }
 
 // scanWorker ends a live worker that is silent for too long: one that has not said a word to this leader when its

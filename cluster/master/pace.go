@@ -8,6 +8,9 @@ const (
 	askBurst  = 64
 	paceEvery = 20 * time.Millisecond
 	paceStep  = 10
+	// While more than askBurst workers wait for the commit of their registrations none begins, for at most maxYields steps:
+	// a worker gets no work before it was asked, so that registrations without end must not put that off for ever.
+	maxYields = 15
 )
 
 // pace lets a few things begin at once and the rest one after another. It belongs to a term.
@@ -15,6 +18,7 @@ type pace struct {
 	free    int // how many may begin at once
 	waiting []paced
 	armed   bool
+	yields  int // steps left out since the pace was last at rest
 }
 
 // paced is one thing that waits; dropped is called instead of begin when the term ends before its turn.
@@ -22,7 +26,7 @@ type paced struct{ begin, dropped func() }
 
 // begin runs p now or when its turn comes.
 func (c *Core) begin(p *pace, item paced) {
-	if p.free > 0 {
+	if p.free > 0 && len(p.waiting) == 0 && !c.yields(p) {
 		p.free--
 		item.begin()
 	} else {
@@ -34,8 +38,16 @@ func (c *Core) begin(p *pace, item paced) {
 	}
 }
 
+// yields tells whether registrations come first.
+func (c *Core) yields(p *pace) bool { return c.joining > askBurst && p.yields < maxYields }
+
 // refill lets the next ones begin, until all have and the whole burst is free again.
 func (c *Core) refill(p *pace) {
+	if c.yields(p) {
+		p.yields++
+		c.after(paceEvery, func() { c.refill(p) })
+		return
+	}
 	p.free = min(p.free+paceStep, askBurst)
 	n := min(p.free, len(p.waiting))
 	ready := p.waiting[:n]
@@ -45,6 +57,8 @@ func (c *Core) refill(p *pace) {
 	}
 	if p.armed = p.free < askBurst; p.armed {
 		c.after(paceEvery, func() { c.refill(p) })
+	} else {
+		p.yields = 0
 	}
 	for _, item := range ready {
 		item.begin()

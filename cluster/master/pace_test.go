@@ -1,6 +1,7 @@
 package master
 
 import (
+	"errors"
 	"testing"
 	"time"
 )
@@ -45,5 +46,35 @@ func TestAQuestionThatWaitsAtTheEndOfATermIsDropped(t *testing.T) {
 	w.core.Deposed(w.core.term)
 	if begun != askBurst || dropped != 5 {
 		t.Fatalf("%d began and %d were dropped, want %d and 5", begun, dropped, askBurst)
+	}
+}
+
+// They go on when the registrations are committed or have failed, and after a while in any case.
+func TestQuestionsYieldToACrowdOfRegistrations(t *testing.T) {
+	for name, end := range map[string]func(*world){
+		"committed": func(w *world) { w.held = false; w.settle() },
+		"failed":    func(w *world) { w.fail(errors.New("disk full")) },
+		"endless":   func(w *world) { w.advance(maxYields * paceEvery) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			for crowd := range 2 {
+				w.held = true
+				for n := range askBurst + 1 {
+					w.worker(100*crowd + n + 1).register()
+				}
+				begun := false
+				w.core.begin(&w.core.reachPace, paced{begin: func() { begun = true }})
+				if w.advance(2 * paceEvery); begun {
+					t.Fatalf("crowd %d: a question began while the registrations wait", crowd)
+				}
+				end(w)
+				if w.advance(paceEvery); !begun {
+					t.Fatalf("crowd %d: the question has not begun", crowd)
+				}
+				w.held = false
+				w.advance(5 * time.Second)
+			}
+		})
 	}
 }

@@ -86,7 +86,7 @@ func (c *Core) awaitWorker(w *workerSoft) {
 		return
 	}
 	now := c.now()
-	w.usable = false
+	w.usable, c.calm = false, calm{}
 	w.await = &awaited{since: now, deadline: now.Add(c.cfg.RecoveryTimeout), interval: c.firstPause()}
 	first := c.sendMasterChanged(w.addr, endpointWorker, w.fam())
 	w.listSeq = first

@@ -53,7 +53,7 @@ func (c *Core) workerSoft(id string, addr sparkmsg.Address, families sparkmsg.Fa
 	w := c.workers[id]
 	if w == nil {
 		w = &workerSoft{id: id, launches: map[fsm.ExecutorKey]*launch{}, drivers: map[string]*launch{}, unreadable: map[uint8]bool{}, lastSeen: c.now(), beatAt: c.now()}
-		c.workers[id] = w
+		c.workers[id], c.calm = w, calm{}
 	}
 	w.addr = addr
 	w.families = w.families.Narrow(families)
@@ -209,8 +209,10 @@ func (c *Core) proposeWorker(conn Conn, families sparkmsg.FamilySet, m *sparkmsg
 		return
 	}
 	c.fleetBytes += size
+	c.joining++
 	c.propose("RegisterWorker", cmd, func(r fsm.Result) {
 		c.fleetBytes -= size
+		c.joining--
 		res := r.Value.(fsm.RegisterWorkerResult)
 		switch res.Outcome {
 		case fsm.WorkerAddressInUse:
@@ -228,7 +230,7 @@ func (c *Core) proposeWorker(conn Conn, families sparkmsg.FamilySet, m *sparkmsg
 			}
 		}
 	}, func(err error) {
-		c.fleetBytes = max(c.fleetBytes-size, 0) // a term that is over has left nothing
+		c.fleetBytes, c.joining = max(c.fleetBytes-size, 0), max(c.joining-1, 0) // a term that is over has left nothing
 		if refusal(err) {
 			c.refuseWorker(conn, families, m.ID, err.Error())
 		}
