@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"os"
+	"runtime/debug"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -119,6 +120,9 @@ func (p *program) runServer(flags config.Flags) error {
 	ctx, stop := p.signals(log, func() {})
 	defer stop()
 	p.announce(log, cfg)
+	if os.Getenv("GOGC") == "" {
+		defer steerCollector(allocatedBytes, debug.SetGCPercent)()
+	}
 	return p.supervise(ctx, cfg, log)
 }
 
