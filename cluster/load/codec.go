@@ -8,6 +8,7 @@ import (
 	"hash/maphash"
 	"strings"
 	"sync"
+	"sync/atomic"
 
 	"raftmaster/transport/frame"
 	"raftmaster/transport/sparkmsg"
@@ -19,6 +20,7 @@ type codec struct {
 	exist  []byte // CheckExistence("Master")
 	nosuch []byte // RequestDriverStatus of a driver that nobody has
 	seed   maphash.Seed
+	last   atomic.Pointer[decoded]
 
 	mu      sync.RWMutex
 	reports map[reportKey]patched
@@ -161,6 +163,25 @@ func (c *codec) learn(content []byte, l launch) {
 	if len(c.prefix) == at && len(c.tails) < maxCached {
 		c.tails[maphash.Bytes(c.seed, content[at+len(sign):])] = launchTail{app: l.app, masterURL: l.masterURL}
 	}
+}
+
+// decoded is a message with its stream.
+type decoded struct {
+	content []byte
+	msg     sparkmsg.Message
+}
+
+// decode decodes a message, which must not be changed: what a master says to all workers alike is decoded once.
+func (c *codec) decode(content []byte) (sparkmsg.Message, error) {
+	if last := c.last.Load(); last != nil && bytes.Equal(last.content, content) {
+		return last.msg, nil
+	}
+	d, err := sparkmsg.Decode(content)
+	if err != nil {
+		return nil, err
+	}
+	c.last.Store(&decoded{bytes.Clone(content), d.Msg})
+	return d.Msg, nil
 }
 
 // check returns the endpoint that a CheckExistence asks for.

@@ -1,7 +1,9 @@
 package load
 
 import (
+	"os"
 	"reflect"
+	"syscall"
 	"testing"
 	"time"
 
@@ -130,14 +132,19 @@ func TestPercentilesOfKnownSamples(t *testing.T) {
 	}
 }
 
-func TestProcessTimesAreReadBehindAnyName(t *testing.T) {
-	u, err := parseStat([]byte("42 (a) b) (c) S 1 2 3 4 5 6 7 8 9 10 150 50 0 0 20 0"))
-	if err != nil || u.CPUSeconds != 2 {
-		t.Errorf("%+v, %v", u, err)
-	}
-	for _, bad := range []string{"", "42 (x) S 1", "42 x"} {
-		if _, err := parseStat([]byte(bad)); err == nil {
-			t.Errorf("%q was accepted", bad)
+// getrusage counts the same time in another way, cut down to microseconds.
+func TestCPUTimeIsReadInStepsFinerThanATick(t *testing.T) {
+	used := func() float64 {
+		var r syscall.Rusage
+		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &r); err != nil {
+			t.Fatal(err)
 		}
+		return time.Duration(r.Utime.Nano() + r.Stime.Nano()).Seconds()
+	}
+	const rounding = 1e-5
+	before := used()
+	u, err := ReadUsage(os.Getpid())
+	if after := used(); err != nil || u.CPUSeconds < before-rounding || u.CPUSeconds > after+rounding || u.RSSMB <= 0 {
+		t.Errorf("%+v, %v; want %f to %f s", u, err, before, after)
 	}
 }

@@ -1,32 +1,31 @@
 package load
 
 import (
-	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"strconv"
 	"strings"
 	"syscall"
+	"time"
+
+	"golang.org/x/sys/unix"
 )
 
-// ticks is USER_HZ, the unit of CPU times in /proc, which is 100 on every architecture that Go runs on.
-const ticks = 100
+// cpuClock is the id of the clock that counts a process's CPU time, as clock_getcpuclockid(3) gives it on Linux. The times in
+// /proc have steps of 10 ms, and a thousand registrations take fewer than ten of them.
+func cpuClock(pid int) int32 { return ^int32(pid)<<3 | 2 }
 
-// ReadUsage reads a process's CPU time since its start and its memory from /proc (Linux).
+// ReadUsage reads a process's CPU time since its start and its memory (Linux).
 func ReadUsage(pid int) (Usage, error) {
-	stat, err := os.ReadFile(fmt.Sprintf("/proc/%d/stat", pid))
-	if err != nil {
-		return Usage{}, fmt.Errorf("load: usage of process %d: %w", pid, err)
-	}
-	u, err := parseStat(stat)
-	if err != nil {
-		return Usage{}, err
-	}
 	status, err := os.ReadFile(fmt.Sprintf("/proc/%d/status", pid))
 	if err != nil {
 		return Usage{}, fmt.Errorf("load: usage of process %d: %w", pid, err)
 	}
+	var used unix.Timespec
+	if err := unix.ClockGettime(cpuClock(pid), &used); err != nil {
+		return Usage{}, fmt.Errorf("load: CPU time of process %d: %w", pid, err)
+	}
+	u := Usage{CPUSeconds: time.Duration(used.Nano()).Seconds()}
 	for _, f := range []struct {
 		name string
 		to   *float64
@@ -42,25 +41,6 @@ func ReadUsage(pid int) (Usage, error) {
 		}
 	}
 	return u, nil
-}
-
-// parseStat reads user and system time. The program's name, in parentheses, may hold anything.
-func parseStat(b []byte) (Usage, error) {
-	const utime, stime = 11, 12 // counted from the state, which follows the name
-	end := bytes.LastIndexByte(b, ')')
-	fields := strings.Fields(string(b[end+1:]))
-	if end < 0 || len(fields) <= stime {
-		return Usage{}, errors.New("load: /proc/PID/stat is not as expected")
-	}
-	var sum float64
-	for _, i := range []int{utime, stime} {
-		n, err := strconv.ParseUint(fields[i], 10, 64)
-		if err != nil {
-			return Usage{}, fmt.Errorf("load: /proc/PID/stat: %w", err)
-		}
-		sum += float64(n) / ticks
-	}
-	return Usage{CPUSeconds: sum}, nil
 }
 
 // reserveFiles makes sure that this process may hold n open files.

@@ -42,7 +42,7 @@ type Percentiles struct {
 // Usage is what a process used during a series.
 type Usage struct {
 	CPUSeconds float64 `json:"cpu_seconds"`
-	// PerCPUSecond is Count of the Result for each second of CPU time; 0 where that is too short to tell.
+	// PerCPUSecond is Count of the Result for each second of CPU time; 0 where none was used.
 	PerCPUSecond float64 `json:"per_cpu_second,omitempty"`
 	// EachMicros is its inverse, in microseconds.
 	EachMicros float64 `json:"each_micros,omitempty"`

@@ -77,7 +77,7 @@ func (u *Usage) since(before *Usage, count int) *Usage {
 	}
 	now := *u
 	now.CPUSeconds -= before.CPUSeconds
-	if now.CPUSeconds >= 10./ticks && count > 0 {
+	if now.CPUSeconds > 0 && count > 0 {
 		now.PerCPUSecond = float64(count) / now.CPUSeconds
 		now.EachMicros = 1e6 * now.CPUSeconds / float64(count)
 	}

@@ -23,7 +23,7 @@ type worker struct {
 	*peer
 	id         string
 	registered atomic.Bool
-	heartbeat  atomic.Pointer[[]byte] // the whole frame
+	frames     atomic.Pointer[workerFrames]
 
 	mu      sync.Mutex
 	pending []func(error) // who waits for the answer to RegisterWorker
@@ -31,12 +31,24 @@ type worker struct {
 	drivers map[string]bool
 }
 
+// workerFrames are what a worker always says alike to one master.
+type workerFrames struct {
+	to          frame.Address
+	heartbeat   []byte
+	runsNothing []byte // an empty WorkerLatestState
+}
+
 type execKey struct {
 	app string
 	id  int32
 }
 
+// registration encodes RegisterWorker, and what follows its answer: the generator may share its cores with the masters, and
+// its own work is not what is measured.
 func (w *worker) registration(to frame.Address) ([]byte, error) {
+	if err := w.prepare(to); err != nil {
+		return nil, err
+	}
 	content, err := sparkmsg.Encode(&sparkmsg.RegisterWorker{
 		ID: w.id, Host: w.addr.Host, Port: w.addr.Port, Worker: w.ref(), Cores: w.h.cfg.Cores, Memory: w.h.cfg.MemoryMB,
 		WorkerWebUIURL: "http://" + w.addr.String(), MasterAddress: to,
@@ -98,12 +110,12 @@ func (w *worker) message(c *conn, name string, content []byte) error {
 		w.again()
 		return nil
 	}
-	d, err := sparkmsg.Decode(content)
+	msg, err := w.h.codec.decode(content)
 	if err != nil {
 		w.h.failed("message not understood")
 		return nil
 	}
-	switch m := d.Msg.(type) {
+	switch m := msg.(type) {
 	case *sparkmsg.RegisteredWorker:
 		w.follow(c, m.Master)
 		if err := w.newHeartbeat(); err != nil {
@@ -145,12 +157,20 @@ func (w *worker) newHeartbeat() error {
 	if !ok {
 		return nil // lost again meanwhile
 	}
-	content, err := sparkmsg.Encode(&sparkmsg.Heartbeat{WorkerID: w.id, Worker: w.ref()}, w.h.codec.fam)
-	if err != nil {
+	return w.prepare(to)
+}
+
+// prepare encodes the frames for a master, unless it has them.
+func (w *worker) prepare(to frame.Address) error {
+	if f := w.frames.Load(); f != nil && f.to == to {
+		return nil
+	}
+	beat, beatErr := sparkmsg.Encode(&sparkmsg.Heartbeat{WorkerID: w.id, Worker: w.ref()}, w.h.codec.fam)
+	list, listErr := sparkmsg.Encode(&sparkmsg.WorkerLatestState{ID: w.id}, w.h.codec.fam)
+	if err := errors.Join(beatErr, listErr); err != nil {
 		return err
 	}
-	b := request(w.addr, to, "Master", 0, content)
-	w.heartbeat.Store(&b)
+	w.frames.Store(&workerFrames{to: to, heartbeat: request(w.addr, to, "Master", 0, beat), runsNothing: request(w.addr, to, "Master", 0, list)})
 	return nil
 }
 
@@ -165,7 +185,11 @@ func (w *worker) hello(c *conn) error {
 		state.DriverIDs = append(state.DriverIDs, id)
 	}
 	w.mu.Unlock()
-	if told, err := w.tell(c, state); !told {
+	if f := w.frames.Load(); f != nil && len(state.Executors)+len(state.DriverIDs) == 0 {
+		if err := c.write(f.runsNothing); err != nil {
+			return err
+		}
+	} else if told, err := w.tell(c, state); !told {
 		return err
 	}
 	return w.beat()
@@ -206,11 +230,11 @@ func describe(k execKey, l launch) sparkmsg.ExecutorDescription {
 
 // beat sends one heartbeat.
 func (w *worker) beat() error {
-	b, c := w.heartbeat.Load(), w.current.Load()
+	b, c := w.frames.Load(), w.current.Load()
 	if b == nil || c == nil {
 		return errClosed
 	}
-	if err := c.write(*b); err != nil {
+	if err := c.write(b.heartbeat); err != nil {
 		return err
 	}
 	w.h.heartbeats.Add(1)
