@@ -99,7 +99,7 @@ func (o options) loadConfig(c *cluster) load.Config {
 		Window:  o.window,
 		Burst:   o.workers,
 		Timeout: 3 * time.Minute, Duration: o.duration, Warmup: o.warmup, ChurnWindow: o.churnWindow, Net: 90,
-		Progress: progressLine(),
+		HeartbeatRate: o.heartbeatRate, Progress: progressLine(),
 	}
 	return cfg
 }

@@ -22,6 +22,7 @@ import (
 type options struct {
 	rounds, workers, apps, window, churnWindow int
 	duration, warmup                           time.Duration
+	heartbeatRate                              float64
 	release, only, dir, jsonPath               string
 	quick, scale                               bool
 	scaleWorkers, scaleApps, scaleExecutors    int
@@ -49,6 +50,7 @@ func flags() options {
 	flag.IntVar(&o.churnWindow, "churn-window", 256, "executors that are being replaced at once")
 	flag.DurationVar(&o.duration, "duration", 6*time.Second, "length of the phases without a natural end")
 	flag.DurationVar(&o.warmup, "warmup", 4*time.Second, "length of these phases in a pass before the one that counts, and before each of them again; 0 for none")
+	flag.Float64Var(&o.heartbeatRate, "heartbeat-rate", 0, "heartbeats a second of all workers together (default: as many as the master takes)")
 	flag.StringVar(&o.release, "spark", "4.3.0", "release of Spark's master")
 	flag.StringVar(&o.only, "only", "", "raftmaster or spark alone")
 	flag.StringVar(&o.dir, "dir", "", "where the masters keep their data; on a real disk (default: ~/.cache/raftmaster/bench)")
