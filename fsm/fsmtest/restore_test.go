@@ -214,7 +214,7 @@ func promises(t *rapid.T, before, after fsm.View) {
 	})
 	before.Drivers(func(d *fsm.Driver) bool {
 		now, ok := after.Driver(d.ID)
-		if !d.State.Finished() && (!ok || now.State != d.State || now.WorkerID != d.WorkerID) {
+		if !ok || now.State != d.State || now.WorkerID != d.WorkerID {
 			t.Fatalf("driver %s: %+v became %+v", d.ID, d, now)
 		}
 		if was, _ := before.CurrentDriver(d.Origin); was == d && d.IDPattern == "" {
@@ -222,7 +222,11 @@ func promises(t *rapid.T, before, after fsm.View) {
 				t.Fatalf("the first id of driver %s leads to %+v", d.ID, is)
 			}
 		}
-		if d.State.Finished() && ok && now.Number == d.Number && !now.State.Finished() {
+		return true
+	})
+	before.CompletedDrivers(func(d *fsm.Driver) bool {
+		// Another history may have given its id and its number to another one.
+		if now, ok := after.Driver(d.ID); ok && now.SubmittedAtMillis == d.SubmittedAtMillis && now.Predecessor == d.Predecessor && !now.State.Finished() {
 			t.Fatalf("driver %s has ended and goes on", d.ID)
 		}
 		return true
