@@ -29,6 +29,9 @@ type poller struct {
 
 const (
 	maxReady = 128 // events that are asked for at once
+	// maxTurn events take a few milliseconds; then the goroutine lines up with the other sockets of the process. Nothing else
+	// would make it give way in a flood, since the scheduler does not see its system calls.
+	maxTurn = 4 * maxReady
 	// Edge-triggered: a read that returns less than was asked for has left the socket empty, and what arrives after
 	// it is an event of its own, the end of the connection too. An end that came together with data is told by
 	// EPOLLRDHUP in the event of that data. So no socket is read a second time to find it empty.
@@ -146,7 +149,12 @@ func (p *poller) run(rc syscall.RawConn) {
 	r := new(round)
 	_ = rc.Read(func(bell uintptr) bool { // its error says that the bell was closed
 		ready(int(bell), r.events[:1]) // silences it
-		for p.poll(r) {
+		for left := maxTurn; left > 0; {
+			n := p.poll(r)
+			if n == 0 {
+				break
+			}
+			left -= n
 		}
 		if err := arm(int(bell), unix.EPOLL_CTL_MOD, p.fd); err != nil {
 			panic("sparkrpc: " + err.Error()) // both are open, and a change allocates nothing
@@ -175,8 +183,8 @@ type round struct {
 	buf     [readBufferSize]byte
 }
 
-// poll passes on the events that there are, without waiting; it reports whether there may be more.
-func (p *poller) poll(r *round) (more bool) {
+// poll passes on the events that there are, without waiting; it returns their number.
+func (p *poller) poll(r *round) int {
 	n := ready(p.fd, r.events[:])
 	p.mu.Lock()
 	for i := range n {
@@ -194,5 +202,5 @@ func (p *poller) poll(r *round) (more bool) {
 	if woken > maxReady/2 {
 		runtime.Gosched() // until the readers have had their turn, what else has come is better kept by the kernel
 	}
-	return n > 0
+	return n
 }
