@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
+	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -84,9 +85,10 @@ func (e *Endpoint) dialPeer(p *peer, retry bool) {
 		if p.live() == nil && !e.closed {
 			c := e.newConnLocked(nc, remoteHost(nc))
 			c.SetTrusted() // a peer is dialled because it has registered
+			since, fails := p.since, p.fails
 			e.attachLocked(c, p)
 			e.wg.Add(1)
-			go e.run(c)
+			go e.run(c, func(err error) { e.dialledInVain(c, since, fails, err) })
 			e.countConn(1)
 			nc = nil
 		}
@@ -104,6 +106,21 @@ func (e *Endpoint) dialPeer(p *peer, retry bool) {
 		e.stats.dialFailures.Add(1)
 		e.logDial(p.addr, gaveUp, err)
 	}
+}
+
+// dialledInVain counts a connection that could not be prepared as one more failure in the series that it seemed to end.
+// Nothing was written on it, so that its end would lead to the next dial at once, and so on for ever.
+func (e *Endpoint) dialledInVain(c *Conn, since time.Time, fails int, err error) {
+	e.mu.Lock()
+	p, gaveUp := c.peer, 0
+	other := slices.ContainsFunc(p.conns, func(o *Conn) bool { return o != c && !o.closed.Load() })
+	if !p.dialing && !other {
+		p.dialing, p.since, p.fails = true, since, fails
+		gaveUp = e.dialFailedLocked(p, err)
+	}
+	e.mu.Unlock()
+	e.stats.dialFailures.Add(1)
+	e.logDial(p.addr, gaveUp, err)
 }
 
 // dialFailedLocked arranges the next attempt, or gives up. It returns how many messages were dropped.

@@ -72,8 +72,8 @@ func New(cfg Config, h Handler) *Endpoint {
 // Self returns the advertised address.
 func (e *Endpoint) Self() frame.Address { return e.cfg.Self }
 
-// ServeConn takes over an accepted connection. It is the connection's reader goroutine until the connection has ended, or
-// is idle for the first time. The caller cannot end the connection by closing nc: the Endpoint may have taken its socket.
+// ServeConn takes over an accepted connection. Of a plain one it takes the socket, closes nc and returns at once; the connection
+// lives on in the Endpoint. Of any other it is the reader goroutine. So closing nc always makes it return.
 func (e *Endpoint) ServeConn(nc net.Conn) {
 	host := remoteHost(nc)
 	c, err := e.admit(nc, host)
@@ -83,18 +83,25 @@ func (e *Endpoint) ServeConn(nc net.Conn) {
 		}
 		return
 	}
-	e.run(c)
+	e.run(c, nil)
 }
 
-// run prepares the socket and serves the connection, which holds one count of e.wg until its end.
-func (e *Endpoint) run(c *Conn) {
+// run prepares the socket and has the connection served, which holds one count of e.wg until its end. unusable, if not nil,
+// hears of a failure to prepare it, before it is closed.
+func (e *Endpoint) run(c *Conn, unusable func(error)) {
 	if err := tuneSocket(c.raw, e.limits); err != nil {
 		e.cfg.Log.Debug("socket options not set", "conn", c.id, "remote", c.host, "error", err)
 	}
+	giveUp := func(err error, bad bool) {
+		if unusable != nil {
+			unusable(err)
+		}
+		c.fail(err, bad)
+		e.end(c)
+	}
 	nc, err := c.handshake()
 	if err != nil {
-		c.fail(fmt.Errorf("handshake: %w", err), true)
-		e.end(c)
+		giveUp(fmt.Errorf("handshake: %w", err), true)
 		return
 	}
 	sock, err := c.newSocket(nc)
@@ -102,13 +109,17 @@ func (e *Endpoint) run(c *Conn) {
 		if !errors.Is(err, net.ErrClosed) && e.lines.allow("", "poller") {
 			e.cfg.Log.Error("connection closed: it cannot be waited for; look at ulimit -n and fs.epoll.max_user_watches", "remote", c.host, "error", err)
 		}
-		e.end(c)
+		giveUp(err, false)
 		return
 	}
 	c.setSocket(sock)
 	if err := c.begin(); err != nil {
 		_ = c.ended(err)
 		e.end(c)
+		return
+	}
+	if _, adopted := sock.(restingSocket); adopted {
+		e.crew.run(c.serve)
 		return
 	}
 	c.serve()

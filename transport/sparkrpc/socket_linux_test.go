@@ -2,12 +2,16 @@ package sparkrpc
 
 import (
 	"bytes"
+	"context"
+	"errors"
 	"fmt"
+	"net"
 	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"raftmaster/transport/frame"
 	"raftmaster/transport/sparkmsg"
@@ -103,5 +107,50 @@ func TestBlockedHandlersHoldUpOnlyTheirOwnConnections(t *testing.T) {
 	eventually(t, "all ends are reported", func() bool { return len(s.rec.closed()) == peers })
 	if n := handled.Load(); n != 3*peers {
 		t.Errorf("%d messages were handled, want %d", n, 3*peers)
+	}
+}
+
+// A server that stops closes what it has accepted and waits for ServeConn: no peer may hold that up.
+func TestServeConnReturnsOnceItsConnectionIsClosed(t *testing.T) {
+	s := serve(t, func(c *Config) { c.Limits.FirstFrame = time.Hour })
+	ln, _ := listen(t)
+	p := dialScript(t, ln.Addr().String(), workerAddr)
+	nc := accept(t, ln)
+	var returned atomic.Bool
+	go func() { s.ServeConn(nc); returned.Store(true) }()
+	p.write(append(other(p), 0)) // it never is between two frames
+	eventually(t, "the first frame is handled", func() bool { return len(s.rec.received()) == 1 })
+	closeQuietly(nc)
+	eventually(t, "ServeConn returns", returned.Load)
+	if ends := s.rec.closed(); len(ends) > 0 {
+		t.Errorf("it returned only with the end of the connection: %+v", ends)
+	}
+}
+
+func TestADialledConnectionThatCannotBePreparedIsAFailedDial(t *testing.T) {
+	for name, spoil := range map[string]func(*Config){
+		"handshake": func(c *Config) { c.Wrap = func(net.Conn) (net.Conn, error) { return nil, errors.New("no") } },
+		"poller": func(c *Config) {
+			c.Dial = func(_ context.Context, network, address string) (net.Conn, error) {
+				nc, err := net.Dial(network, address)
+				if err == nil {
+					err = nc.Close() // it cannot be duplicated, as when there is no file left
+				}
+				return nc, err
+			}
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := serve(t, func(c *Config) {
+				c.Limits.DialMin, c.Limits.DialMax, c.Limits.GiveUp = 20*time.Millisecond, 20*time.Millisecond, 100*time.Millisecond
+				spoil(c)
+			})
+			_, to := listen(t)
+			s.Send(to, "Worker", sparkmsg.FamilyB, &sparkmsg.ApplicationFinished{ID: "a"})
+			eventually(t, "the peer is given up", func() bool { return s.Stats().Dropped["unreachable"] == 1 })
+			if st := s.Stats(); st.Dials > 11 { // pauses are at least half of DialMin
+				t.Errorf("%d dials", st.Dials)
+			}
+		})
 	}
 }
