@@ -40,7 +40,7 @@ def main(began, *stages):
         "commit": commit,
         "uncommitted_changes": run("git", "status", "--porcelain") != "",
         "began": began,
-        "machine": {"cpus": os.cpu_count(), "system": f"{platform.system()} {platform.release().split("-")[0]}", "go": run("go", "env", "GOVERSION")},
+        "machine": {"cpus": os.cpu_count(), "system": f"{platform.system()} {platform.release().split('-')[0]}", "go": run("go", "env", "GOVERSION")},
         "tests": tests,
     }
     directory = pathlib.Path("docs/results")
