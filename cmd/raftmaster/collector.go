@@ -8,7 +8,7 @@ import (
 
 // What the garbage collector costs grows with the rate of allocation, and falls with the room that the heap is given between
 // two collections. A master is quiet nearly all day, so that it can do with half the usual room; under a load that
-// fills its processor this would cost a tenth of its speed, and it gets the usual one (docs/PERFORMANCE.md, "Memory").
+// fills its processor this would cost a tenth of its speed, and it gets the usual one (docs/PERFORMANCE.md, "What was tried").
 const (
 	quietGCPercent = 50
 	busyGCPercent  = 100
