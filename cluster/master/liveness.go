@@ -129,8 +129,8 @@ type calm struct {
 	fleet uint64
 }
 
-// scanWorkers looks at the clocks of all workers, unless none can have run out: with ten thousand that is most of what a
-// quiet leader would do.
+// scanWorkers looks at the clocks of all workers, unless none can have run out: ten thousand, once a second, take
+// about 1 % of a core.
 func (c *Core) scanWorkers(view state, now time.Time) {
 	if c.calm.fleet == view.FleetVersion() && now.Before(c.calm.until) {
 		return
