@@ -107,7 +107,7 @@ func NewTransport(cfg TransportConfig) *Transport {
 	t := &Transport{
 		cfg: cfg, stream: stream,
 		inner: raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
-			Stream: stream, MaxPool: maxPool, Timeout: cfg.Timeout, Logger: cfg.Logger,
+			Stream: stream, MaxPool: maxPool, Timeout: cfg.Timeout, Logger: closingLogger{cfg.Logger, stream.closed},
 		}),
 		consume: make(chan raft.RPC), closed: make(chan struct{}),
 	}
