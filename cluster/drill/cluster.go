@@ -186,7 +186,8 @@ func (d *runner) preflight(ctx context.Context) (survey, []Check) {
 	l := s.lead()
 	add("leader", nil, fmt.Sprintf("%s, term %d", l.Address, l.status.Term))
 	add("masters", s.unhealthy(), fmt.Sprintf("%d voters, all ready, without alarms, logs complete", len(s.members)))
-	add("tolerance", s.intolerant(), fmt.Sprintf("%d of %d voters may fail", l.status.Quorum.Tolerance, l.status.Quorum.Voters))
+	q := s.quorum()
+	add("tolerance", intolerant(q), fmt.Sprintf("%d of %d voters may fail", q.Tolerance, q.Voters))
 	add("drill interface", s.withoutDrills(), "enabled on every voter")
 	if d.cfg.Target != "" || len(d.cfg.Peers) > 0 {
 		add("target", s.strangers(append([]string{d.cfg.Target}, d.cfg.Peers...)), "known")
@@ -265,8 +266,21 @@ func peerOf(st webui.Status, nodeID string) *webui.Peer {
 	return nil
 }
 
-func (s *survey) intolerant() []string {
-	q := s.lead().status.Quorum
+// quorum is the leader's count without the voters that did not answer: it counts one that has just died for a moment longer.
+func (s *survey) quorum() webui.Quorum {
+	st := s.lead().status
+	q := st.Quorum
+	for i := range s.members {
+		m := &s.members[i]
+		if p := peerOf(st, m.NodeID); m.err != nil && p != nil && p.Reachable {
+			q.Reachable--
+			q.Tolerance--
+		}
+	}
+	return q
+}
+
+func intolerant(q webui.Quorum) []string {
 	if q.Tolerance >= 1 {
 		return nil
 	}

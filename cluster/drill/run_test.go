@@ -168,6 +168,21 @@ func TestThePreflightRefuses(t *testing.T) {
 	}
 }
 
+func TestAVoterThatHasJustDiedGivesNoTolerance(t *testing.T) {
+	f := newFake()
+	f.down["c:1"] = true
+	f.broken = func(_ string, st *webui.Status) { // nobody has noticed yet
+		st.Quorum.Peers[2].Reachable, st.Quorum.Reachable, st.Quorum.Tolerance = true, 3, 1
+	}
+	r, err := Preview(t.Context(), f.config(KillLeader))
+	if err != nil {
+		t.Fatal(err)
+	}
+	if want := "tolerance: 2 of 3 voters"; !strings.Contains(strings.Join(r.Problems, "; "), want) {
+		t.Errorf("%s, want %q", text(t, r), want)
+	}
+}
+
 func TestAPreviewChangesNothing(t *testing.T) {
 	f := newFake()
 	f.onFault = func(string, string) { t.Error("a fault") }
