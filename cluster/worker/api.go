@@ -26,15 +26,6 @@ import (
 // DefaultMasterPatience is Config.MasterPatience of zero.
 const DefaultMasterPatience = 20 * time.Second
 
-// Connections that a worker takes: of other machines, in all and of one address, and of its own. Of the others only
-// masters have something to say to it, and descriptors that strangers hold are missing for executors. Every executor
-// and driver holds one for life, from an address of the same machine, and ends with it.
-const (
-	maxConns        = 1024
-	maxConnsPerHost = 128
-	maxOwnConns     = 16384
-)
-
 // Config is what a Worker needs. Settings, Home, Environ and Log are required.
 type Config struct {
 	Settings *config.Worker
@@ -128,8 +119,9 @@ func New(cfg Config) (_ *Worker, err error) {
 	if w.runner, err = runner.New(runner.Options{WorkDir: s.WorkDir, Log: w.log.Named("runner")}); err != nil {
 		return nil, &ExitError{Code: 1, Reason: "cannot use the work directory " + s.WorkDir, Err: err}
 	}
+	conns := w.limitConns()
 	w.ui, err = workerui.NewServer(workerui.Options{
-		Host: s.WebUIHost, Port: s.WebUIPort, MaxRetries: s.PortMaxRetries, WorkDir: s.WorkDir, LogFiles: cfg.LogFiles,
+		Host: s.WebUIHost, Port: s.WebUIPort, MaxRetries: s.PortMaxRetries, MaxConns: conns, WorkDir: s.WorkDir, LogFiles: cfg.LogFiles,
 		Version: cfg.Version, Metrics: w.metrics, ReverseProxy: s.UI.ReverseProxy, ReverseProxyURL: s.UI.ReverseProxyURL,
 		AllowFramingFrom: s.UI.AllowFramingFrom, XXSSProtection: s.UI.XXSSProtection,
 		ContentSecurityPolicy: s.UI.ContentSecurityPolicy, CompressedLogLengths: s.UI.CompressedLogLengths, Log: w.log.Named("web"),
@@ -148,7 +140,7 @@ func New(cfg Config) (_ *Worker, err error) {
 		Exists: func(name string) bool { return name == endpointWorker },
 		Log:    w.log.Named("rpc"),
 		Limits: sparkrpc.Limits{MaxTrustedFrame: s.MessageMaxBytes, GiveUp: 5 * time.Second,
-			MaxConns: maxConns, MaxConnsPerHost: maxConnsPerHost, MaxOwnConns: maxOwnConns},
+			MaxConns: conns, MaxConnsPerHost: conns / hostShare, MaxOwnConns: maxOwnConns},
 	}, &inbound{loop: w.loop})
 	return w, nil
 }

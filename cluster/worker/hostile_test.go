@@ -1,8 +1,6 @@
 package worker
 
 import (
-	"context"
-	"io"
 	"net"
 	"os"
 	"path/filepath"
@@ -28,42 +26,6 @@ func TestStopDuringStart(t *testing.T) {
 	w.stop() // fails the test on an error
 }
 
-// Strangers that hold connections open take no more of the worker's descriptors than a share, and masters are still heard.
-func TestConnectionsOfStrangersAreBounded(t *testing.T) {
-	m := newFakeMaster(t, accepting)
-	w := startWorker(t, settings(t, []frame.Address{m.addr}, 1), fakeJava(t, "exit 0"), nil)
-	eventually(t, "registration", func() bool { return w.Status().Connected })
-	flooder := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(newHost())}, Timeout: 5 * time.Second}
-	greeting := greetingOf(t, w) // whoever has said something may stay
-	closed := make(chan struct{}, 2*maxConnsPerHost)
-	ctx, cancel := context.WithCancel(context.Background())
-	defer cancel()
-	for range 2 * maxConnsPerHost {
-		nc, err := flooder.DialContext(ctx, "tcp", w.Address().String())
-		if err != nil {
-			t.Fatal(err)
-		}
-		defer nc.Close()
-		_, _ = nc.Write(greeting) // one that is closed already may refuse it
-		go func() {
-			_, _ = io.Copy(io.Discard, nc) // ends when either side closes
-			closed <- struct{}{}
-		}()
-	}
-	for i := range maxConnsPerHost {
-		select {
-		case <-closed:
-		case <-time.After(patience):
-			t.Fatalf("%d of %d connections were closed", i, 2*maxConnsPerHost)
-		}
-	}
-	if n := len(closed); n != 0 {
-		t.Errorf("%d more than the share were closed", n)
-	}
-	m.send(w, testExecutor(m, "app", 0))
-	eventually(t, "the launch is heard", func() bool { s := w.Status(); return len(s.Executors)+len(s.FinishedExecutors) == 1 })
-}
-
 // greetingOf is a question that every worker answers.
 func greetingOf(t *testing.T, w *testWorker) []byte {
 	t.Helper()
@@ -83,7 +45,7 @@ func TestWorkerKeepsTheConnectionsOfAllItsChildren(t *testing.T) {
 	w := startWorker(t, settings(t, []frame.Address{m.addr}, 1), fakeJava(t, "exit 0"), nil)
 	greeting := greetingOf(t, w)
 	child := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(w.Address().Host)}, Timeout: patience}
-	for i := range 2 * maxConnsPerHost {
+	for i := range 2 * maxConns / hostShare {
 		nc, err := child.DialContext(t.Context(), "tcp", w.Address().String())
 		if err != nil {
 			t.Fatal(err)

@@ -1,6 +1,7 @@
 package workerui
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -19,6 +20,8 @@ type Options struct {
 	Host       string
 	Port       int
 	MaxRetries int
+	// MaxConns bounds the open connections: at most webui.MaxConns, which 0 means too.
+	MaxConns int
 	// WorkDir holds the directories of executors (<app>/<executor>) and drivers (<driver>).
 	WorkDir string
 	// LogFiles gives the worker's own log files by type (stderr, stdout, out), as webui.ProcessLogFiles does; nil: none.
@@ -46,10 +49,11 @@ type Options struct {
 
 // Server is the web UI of one worker.
 type Server struct {
-	ln      net.Listener
-	handler *Handler
-	log     hclog.Logger
-	running *webui.Server
+	ln       net.Listener
+	maxConns int
+	handler  *Handler
+	log      hclog.Logger
+	running  *webui.Server
 }
 
 // NewServer binds the port, so that Port is known before the worker registers. The backend is not asked before Serve.
@@ -62,11 +66,11 @@ func NewServer(opts Options, backend Backend) (*Server, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &Server{ln: ln, handler: NewHandler(opts, backend), log: opts.Log}, nil
+	return &Server{ln: ln, maxConns: cmp.Or(opts.MaxConns, webui.MaxConns), handler: NewHandler(opts, backend), log: opts.Log}, nil
 }
 
 // Serve begins to answer and returns at once. It must be called once at most, and not after Close.
-func (s *Server) Serve() { s.running = webui.Start(s.ln, webui.MaxConns, s.handler, s.log) }
+func (s *Server) Serve() { s.running = webui.Start(s.ln, s.maxConns, s.handler, s.log) }
 
 // Addr is the address in use, with the port that was really taken.
 func (s *Server) Addr() net.Addr { return s.ln.Addr() }
