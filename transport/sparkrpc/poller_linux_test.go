@@ -392,3 +392,42 @@ func TestReadingAnIdleSocketAllocatesNothing(t *testing.T) {
 		t.Errorf("%v allocations", allocations)
 	}
 }
+
+// Each heartbeat here sends the next, so that the epoll is never empty. Time is counted in heartbeats: the scheduler's own
+// preemption would let thousands pass.
+func TestThePollerGivesWayOnOneProcessor(t *testing.T) {
+	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
+	s := serve(t, nil)
+	p := dialScript(t, s.addr, workerAddr)
+	beat := p.request(frame.OneWayMessage, 0, "Master", mustEncode(t, heartbeat("worker", p.self), p.fam))
+	var noted atomic.Int64
+	flooding := make(chan struct{})
+	s.rec.onSend = func(c *Conn, in Inbound) {
+		c.OnRepeat(in.Msg, func(time.Time) bool {
+			noted.Add(1)
+			_, _ = p.nc.Write(beat) // fails when the test is over
+			select {
+			case flooding <- struct{}{}:
+			default:
+			}
+			return true
+		})
+	}
+	p.write(beat)
+	eventually(t, "the connection is idle", func() bool { return s.Stats().FramesIn == 1 && s.idling() == 1 })
+	p.write(beat)
+	waits := make([]int64, 21)
+	for i := range waits {
+		before := noted.Load()
+		select {
+		case <-flooding:
+		case <-time.After(time.Minute):
+			t.Fatal("the flood has dried up")
+		}
+		waits[i] = noted.Load() - before
+	}
+	slices.Sort(waits)
+	if waits[len(waits)/2] > maxTurn {
+		t.Errorf("a goroutine that could run waited for %v heartbeats, want mostly no more than %d", waits, maxTurn)
+	}
+}
