@@ -98,7 +98,7 @@ func TestDecommission_B064_B065_S33(t *testing.T) {
 		}
 		waitDecommissioned(t, c, workers[0])
 		waitLog(t, workers[0].Process, `Decommission worker `)
-		waitLive(t, a, 3)
+		waitReplaced(t, a, 3, 1)
 		checkNoneLaunching(t, c, 3, workers[1:]...)
 		a.Run(6, 0.05)
 		if MasterKind(*mastersFlag) == KindRaft { // Spark's own forgets it (G-29)
