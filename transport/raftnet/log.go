@@ -1,20 +1,34 @@
 package raftnet
 
-import "github.com/hashicorp/go-hclog"
+import (
+	"errors"
+	"net"
+	"slices"
 
-// closingLogger is the logger of raft's transport, which reports every connection that Close ends as an error. Operators
-// alert on errors, and an orderly stop is none.
+	"github.com/hashicorp/go-hclog"
+)
+
+// closingLogger is the logger of raft's transport, which reports a connection that this process has closed as an error.
+// Operators alert on errors, and an orderly stop is none. The port's connections may be closed before the transport is.
 type closingLogger struct {
 	hclog.Logger
-	closed <-chan struct{}
+	closed <-chan struct{} // with the transport
 }
 
 // Error implements hclog.Logger.
 func (l closingLogger) Error(msg string, args ...any) {
 	select {
 	case <-l.closed:
-		l.Debug(msg, args...)
 	default:
-		l.Logger.Error(msg, args...)
+		if !slices.ContainsFunc(args, closedHere) {
+			l.Logger.Error(msg, args...)
+			return
+		}
 	}
+	l.Debug(msg, args...)
+}
+
+func closedHere(arg any) bool {
+	err, ok := arg.(error)
+	return ok && errors.Is(err, net.ErrClosed)
 }

@@ -19,8 +19,23 @@ func (f failureLines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func TestABrokenConnectionIsAnErrorUnlessCloseBrokeIt(t *testing.T) {
-	lines := make(failureLines, 2)
+func closedConn(t *testing.T) net.Conn {
+	t.Helper()
+	ln, err := net.Listen("tcp", "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	c, err := net.Dial("tcp", ln.Addr().String())
+	if err != nil {
+		t.Fatal(err)
+	}
+	c.Close()
+	return c
+}
+
+func TestABrokenConnectionIsAnErrorUnlessClosedHere(t *testing.T) {
+	lines := make(failureLines, 3)
 	trans := NewTransport(TransportConfig{
 		LocalID: "a", LocalAddress: "a:7077", Now: BootTime, Logger: hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: lines}),
 	})
@@ -48,6 +63,8 @@ func TestABrokenConnectionIsAnErrorUnlessCloseBrokeIt(t *testing.T) {
 	const appendEntries, unknown = 0, 200
 	beginRPC(unknown)
 	expect("[ERROR]")
+	trans.Deliver(closedConn(t))
+	expect("[DEBUG]")
 	beginRPC(appendEntries)
 	if err := trans.Close(); err != nil {
 		t.Fatal(err)
