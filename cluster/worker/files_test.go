@@ -1,11 +1,10 @@
 package worker
 
 import (
-	"io"
 	"net"
-	"sync/atomic"
 	"syscall"
 	"testing"
+	"time"
 
 	"raftmaster/transport/frame"
 )
@@ -27,8 +26,8 @@ func withFewFiles(t *testing.T, files uint64, do func()) {
 	do()
 }
 
-// hold opens so many connections from a new address and counts those that are open.
-func hold(t *testing.T, to string, greeting []byte, n int, open *atomic.Int64) {
+// hold opens so many connections from a new address and returns how many were answered. They stay open.
+func hold(t *testing.T, to string, greeting []byte, n int) (answered int) {
 	t.Helper()
 	flooder := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(newHost())}, Timeout: patience}
 	for range n {
@@ -37,13 +36,15 @@ func hold(t *testing.T, to string, greeting []byte, n int, open *atomic.Int64) {
 			t.Fatal(err)
 		}
 		t.Cleanup(func() { nc.Close() })
-		open.Add(1)
+		if err := nc.SetDeadline(time.Now().Add(patience)); err != nil {
+			t.Fatal(err)
+		}
 		_, _ = nc.Write(greeting) // one that is closed already may refuse it
-		go func() {
-			_, _ = io.Copy(io.Discard, nc) // ends when either side closes
-			open.Add(-1)
-		}()
+		if _, err := nc.Read(make([]byte, 1)); err == nil {
+			answered++
+		}
 	}
+	return answered
 }
 
 // Strangers that hold connections open take no more of the worker's files than a share, and masters are still heard.
@@ -53,16 +54,21 @@ func TestConnectionsOfStrangersAreBounded(t *testing.T) {
 	withFewFiles(t, 512, func() { w = startWorker(t, settings(t, []frame.Address{m.addr}, 1), fakeJava(t, "exit 0"), nil) })
 	eventually(t, "registration", func() bool { return w.Status().Connected })
 
-	var rpc, web atomic.Int64
+	if n := hold(t, w.ui.Addr().String(), []byte("GET /json HTTP/1.1\r\nHost: w\r\n\r\n"), 20); n != 16 {
+		t.Errorf("one address holds %d connections of the web UI, want 16 of 64", n)
+	}
 	greeting := greetingOf(t, w) // whoever has said something may stay
-	hold(t, w.Address().String(), greeting, 20, &rpc)
-	eventually(t, "one address keeps its share", func() bool { return rpc.Load() == 8 })
+	held := hold(t, w.Address().String(), greeting, 20)
+	if held != 8 {
+		t.Errorf("one address holds %d connections of the RPC port, want 8 of 64", held)
+	}
 	m.send(w, testExecutor(m, "app", 0))
 	eventually(t, "the launch is heard", func() bool { s := w.Status(); return len(s.Executors)+len(s.FinishedExecutors) == 1 })
 
 	for range 10 {
-		hold(t, w.Address().String(), greeting, 8, &rpc)
-		hold(t, w.ui.Addr().String(), []byte("GET /json HTTP/1.1\r\nHost: w\r\n\r\n"), 8, &web)
+		held += hold(t, w.Address().String(), greeting, 8)
 	}
-	eventually(t, "all addresses keep an eighth of the files at each port", func() bool { return rpc.Load() <= 64 && web.Load() == 64 })
+	if held < 63 || held > 64 { // one may be the master's
+		t.Errorf("all addresses hold %d connections of the RPC port, want 64", held)
+	}
 }

@@ -394,7 +394,7 @@ func TestReadingAnIdleSocketAllocatesNothing(t *testing.T) {
 }
 
 // Each heartbeat here sends the next, so that the epoll is never empty. Time is counted in heartbeats: the scheduler's own
-// preemption would let thousands pass.
+// preemption would let more pass.
 func TestThePollerGivesWayOnOneProcessor(t *testing.T) {
 	defer runtime.GOMAXPROCS(runtime.GOMAXPROCS(1))
 	s := serve(t, nil)
