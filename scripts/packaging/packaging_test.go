@@ -273,6 +273,9 @@ func TestContainerfile(t *testing.T) {
 				t.Errorf("the image lacks %s", want)
 			}
 		}
+		if strings.Contains(final, " /tmp\n") {
+			t.Error("/tmp is the target of a COPY, which leaves it writable for root alone: copy its parent")
+		}
 	}
 	mod := read(t, "../../go.mod")
 	_, rest, _ := strings.Cut(mod, "\ngo ")
