@@ -297,6 +297,25 @@ func TestPeerStatusOfANode(t *testing.T) {
 	}
 }
 
+func TestAMasterWhosePortIsClosedIsNotInContact(t *testing.T) {
+	const ms = time.Millisecond
+	for name, c := range map[string]struct {
+		closedFor, lastContact time.Duration
+		reachable              bool
+	}{
+		"just killed":                     {5 * ms, 20 * ms, false},
+		"its last word was read late":     {20 * ms, 19 * ms, false},
+		"it answers behind a firewall":    {time.Minute, 50 * ms, true},
+		"silent behind a firewall":        {time.Minute, contactWindow, false},
+		"only the watch connection broke": {0, time.Second, true},
+	} {
+		p := node.Peer{Address: "b:1", Member: true, Voter: true, ClosedFor: c.closedFor, LastContact: c.lastContact}
+		if got := peerStatus(p, node.Status{Role: node.RoleLeader}).Reachable; got != c.reachable {
+			t.Errorf("%s: reachable %v", name, got)
+		}
+	}
+}
+
 // TestStateDigest: index and digest of one and the same view.
 func TestStateDigest(t *testing.T) {
 	n := newNode()

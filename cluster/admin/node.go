@@ -73,7 +73,13 @@ func peerStatus(p node.Peer, s node.Status) PeerStatus {
 	if contact < 0 && p.Address == s.Leader.Address && s.Role == node.RoleFollower {
 		contact = s.LastContact
 	}
-	recent := contact >= 0 && contact < contactWindow
+	window := contactWindow
+	if p.ClosedFor > 0 && !p.Connected {
+		// It has ended, unless it goes on answering behind a firewall that refuses new connections. Half the time, since
+		// the last words of a process may be read after its port was found closed.
+		window = min(window, p.ClosedFor/2)
+	}
+	recent := contact >= 0 && contact < window
 	return PeerStatus{
 		NodeID: p.NodeID, Address: p.Address, WebURL: p.WebURL, RESTURL: p.RESTURL, Version: p.Version, Problem: p.Problem, CommandLevel: int(p.Level),
 		Member: p.Member, Voter: p.Voter, Reachable: p.Connected || (recent && !replaced(p, s)),

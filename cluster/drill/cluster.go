@@ -266,7 +266,7 @@ func peerOf(st webui.Status, nodeID string) *webui.Peer {
 	return nil
 }
 
-// quorum is the leader's count without the voters that did not answer: it counts one that has just died for a moment longer.
+// quorum is the leader's count without the voters that did not answer: it counts one whose machine has died until a time-out.
 func (s *survey) quorum() webui.Quorum {
 	st := s.lead().status
 	q := st.Quorum

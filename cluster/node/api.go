@@ -149,6 +149,8 @@ type Peer struct {
 	Level fsm.Level
 	// Connected: a watch connection to it is up. Always true for the node itself.
 	Connected bool
+	// ClosedFor is for how long every dial has found its port closed; 0: the last one has not.
+	ClosedFor time.Duration
 	// Unwritable: it says, or this node finds, that it cannot write its log: it acknowledges nothing.
 	Unwritable bool
 	// Voter and Member tell its place in the latest raft configuration.

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"slices"
 	"strings"
 	"testing"
 	"time"
@@ -138,4 +139,19 @@ func TestAVoterJustKilledDoesNotCountForRemovePeer(t *testing.T) {
 	if err := l.node.RemovePeer(ctx, id, false); err != nil {
 		t.Errorf("removing the dead one: %v", err)
 	}
+}
+
+func TestStatusTellsOfAClosedPortUntilItsMasterIsBack(t *testing.T) {
+	t.Parallel()
+	c := startAll(t, 3, nil)
+	l, f := c.leader(), c.followers()[0]
+	addr := f.node.Status().Address
+	seen := func() Peer {
+		peers := l.node.Status().Peers
+		return peers[slices.IndexFunc(peers, func(p Peer) bool { return p.Address == addr })]
+	}
+	f.kill()
+	eventually(t, "the port is found closed", func() bool { return seen().ClosedFor > 0 })
+	f.start()
+	eventually(t, "the port is found open", func() bool { p := seen(); return p.Connected && p.ClosedFor == 0 })
 }

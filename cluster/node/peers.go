@@ -23,6 +23,8 @@ type peer struct {
 	foreign string
 	// unproven is since when every dial has failed for want of a proof; zero: the last one has not.
 	unproven time.Time
+	// closed is since when every dial has found its port closed; zero: the last one has not.
+	closed time.Time
 	// goneBoot is the boot id of a process that is proven to have ended without a goodbye.
 	goneBoot string
 	// leftBoot is the boot id of a process that said goodbye.

@@ -88,6 +88,9 @@ func (n *Node) statusPeers(in *instance, last uint64) []Peer {
 			Version: p.hello.Version, Level: announced(p.hello), Connected: p.conn != nil, Problem: p.problem, LastContact: -1,
 			Unwritable: cannotWrite(p.trouble),
 		}
+		if !p.closed.IsZero() {
+			byAddr[p.addr].ClosedFor = time.Since(p.closed)
+		}
 	}
 	for _, s := range in.raft.GetConfiguration().Configuration().Servers {
 		addr := string(n.resolve(s.ID, s.Address))

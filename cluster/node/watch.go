@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"slices"
+	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -75,6 +76,7 @@ func (n *Node) dialWatch(addr string, timeout time.Duration) (*watchConn, error)
 		n.consider(theirs)
 	}
 	n.noteCluster(addr, theirs)
+	n.notePort(addr, err)
 	n.noteProof(addr, err)
 	n.noteRefusal(addr, theirs, err)
 	if err == nil {
@@ -110,6 +112,18 @@ func (n *Node) checkAnswer(addr string, theirs raftnet.Hello) error {
 		return &raftnet.RefusedError{By: mine, Reason: fmt.Sprintf("the master that answers at %s calls itself %s: every master must be in the list by the name that it is started with", addr, theirs.Address)}
 	}
 	return nil
+}
+
+// notePort records whether a dial found the port closed.
+func (n *Node) notePort(addr string, err error) {
+	n.peers.update(addr, func(p *peer) {
+		switch {
+		case !errors.Is(err, syscall.ECONNREFUSED):
+			p.closed = time.Time{}
+		case p.closed.IsZero():
+			p.closed = time.Now()
+		}
+	})
 }
 
 // noteCluster records which cluster answered a dial, if any did.
