@@ -274,7 +274,9 @@ func (s *survey) quorum() webui.Quorum {
 		m := &s.members[i]
 		if p := peerOf(st, m.NodeID); m.err != nil && p != nil && p.Reachable {
 			q.Reachable--
-			q.Tolerance--
+			if !p.Unwritable { // or it is left out already
+				q.Tolerance--
+			}
 		}
 	}
 	return q

@@ -183,6 +183,15 @@ func TestAVoterThatHasJustDiedGivesNoTolerance(t *testing.T) {
 	}
 }
 
+func TestASilentVoterThatCannotWriteIsMissedOnce(t *testing.T) {
+	st := newFake().status("a:1")
+	st.Quorum.Peers[2].Unwritable, st.Quorum.Tolerance = true, 0
+	s := survey{members: []member{{status: st}, {Master: Master{NodeID: "c"}, err: context.DeadlineExceeded}}}
+	if q := s.quorum(); q.Reachable != 2 || q.Tolerance != 0 {
+		t.Errorf("%d in contact, tolerance %d; want 2 and 0", q.Reachable, q.Tolerance)
+	}
+}
+
 func TestAPreviewChangesNothing(t *testing.T) {
 	f := newFake()
 	f.onFault = func(string, string) { t.Error("a fault") }
