@@ -148,6 +148,7 @@ func TestWorkerThatTakesAllExecutorsAndFailsThem(t *testing.T) {
 	for name, most := range map[string]int{"without end": 50, "until the master pauses": 5} {
 		broken := alive("a:1", "4.3.0")
 		broken.fails = true
+		broken.cores = most // or the canary, which asks for more and more, now and then fills it and does reach the other
 		c := newCluster(t, true, broken, alive("b:1", "4.3.0"))
 		c.pick = func(free []*fakeWorker) *fakeWorker { return free[0] }
 		c.most = most
