@@ -38,7 +38,7 @@ def main(began, *stages):
     commit = run("git", "rev-parse", "HEAD")
     result = {
         "commit": commit,
-        "uncommitted_changes": run("git", "status", "--porcelain") != "",
+        "uncommitted_changes": run("git", "status", "--porcelain", "--", ":/", ":/!docs/results") != "",
         "began": began,
         "machine": {"cpus": os.cpu_count(), "system": f"{platform.system()} {platform.release().split('-')[0]}", "go": run("go", "env", "GOVERSION")},
         "tests": tests,
