@@ -94,7 +94,7 @@ func TestAppClientHoldsRealExecutors(t *testing.T) {
 }
 
 // The same with every supported line of Spark: there is hardly a message that all of them have in one form.
-func TestAppClientHoldsExecutorsOfEveryRelease(t *testing.T) {
+func TestEachReleaseGivesTheAppClientExecutors(t *testing.T) {
 	skipUnlessAll(t)
 	for _, release := range everyRelease(t) {
 		t.Run(release, func(t *testing.T) { holdExecutors(t, KindRaft, install(t, release)) })

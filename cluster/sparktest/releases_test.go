@@ -14,6 +14,9 @@ const allReleases = "3.3.4 3.4.4 3.5.9 4.0.5 4.1.4 4.2.1 4.3.0 3.3.4-scala2.13 3
 
 func skipUnlessAll(t *testing.T) {
 	t.Helper()
+	if !strings.HasPrefix(t.Name(), "TestEachRelease") && !strings.HasPrefix(t.Name(), "TestAllReleases") {
+		t.Fatal("scripts/test --all-releases would never run this test: begin its name with TestEachRelease or TestAllReleases")
+	}
 	skipShort(t)
 	if !*allFlag {
 		t.Skip("LEFT OUT without -all-releases: this test runs every supported line of Spark")
