@@ -2,6 +2,7 @@ package worker
 
 import (
 	"net"
+	"os"
 	"syscall"
 	"testing"
 	"time"
@@ -42,9 +43,20 @@ func hold(t *testing.T, to string, greeting []byte, n int) (answered int) {
 		_, _ = nc.Write(greeting) // one that is closed already may refuse it
 		if _, err := nc.Read(make([]byte, 1)); err == nil {
 			answered++
+		} else if os.IsTimeout(err) {
+			t.Fatalf("a connection to %s is neither answered nor closed", to)
 		}
 	}
 	return answered
+}
+
+func TestManyFilesGiveAStrangerNoMoreConnections(t *testing.T) {
+	m := newFakeMaster(t, accepting)
+	w := startWorker(t, settings(t, []frame.Address{m.addr}, 1), fakeJava(t, "exit 0"), nil)
+	eventually(t, "registration", func() bool { return w.Status().Connected })
+	if n := hold(t, w.Address().String(), greetingOf(t, w), 256); n != 128 {
+		t.Errorf("one address holds %d connections, want 128 (ulimit -Hn must be 8192 or more)", n)
+	}
 }
 
 // Strangers that hold connections open take no more of the worker's files than a share, and masters are still heard.
