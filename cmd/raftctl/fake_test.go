@@ -163,7 +163,16 @@ func (m *fakeMaster) Executors(string) []adminapi.Executor  { return m.executors
 func (m *fakeMaster) Exclusions() []adminapi.Exclusion      { return m.exclusions }
 func (m *fakeMaster) App(string) (adminapi.AppDetail, bool) { return adminapi.AppDetail{}, false }
 func (m *fakeMaster) PeerUI(string) (uiproxy.Peer, bool)    { return uiproxy.Peer{}, false }
-func (m *fakeMaster) LogLevel() adminapi.LogLevel           { return m.level }
+
+func (m *fakeMaster) Worker(string) (adminapi.WorkerDetail, bool) {
+	return adminapi.WorkerDetail{}, false
+}
+
+// Resolve takes every name for an ID of the first kind.
+func (m *fakeMaster) Resolve(name string, kinds ...string) (adminapi.Ref, error) {
+	return adminapi.Ref{Kind: kinds[0], ID: name}, nil
+}
+func (m *fakeMaster) LogLevel() adminapi.LogLevel { return m.level }
 
 func (m *fakeMaster) Cluster() adminapi.Cluster {
 	return adminapi.Cluster{

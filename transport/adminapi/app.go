@@ -19,6 +19,7 @@ const Unlimited int64 = -1
 
 // RemovedExecutor is a finished executor.
 type RemovedExecutor struct {
+	AppID        string `json:"app_id"`
 	ID           int    `json:"id"`
 	WorkerID     string `json:"worker_id"`
 	WorkerWebURL string `json:"worker_web_url"`

@@ -46,6 +46,8 @@ type Driver struct {
 // DriversResponse is the body of /v1/drivers, in the order of Cluster.Drivers.
 type DriversResponse struct {
 	Source
+	// Total counts the matching rows of all pages; see Table.
+	Total   int      `json:"total"`
 	Drivers []Driver `json:"drivers"`
 }
 

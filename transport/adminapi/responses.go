@@ -18,20 +18,57 @@ type PeersResponse struct {
 // WorkersResponse is the body of /v1/workers.
 type WorkersResponse struct {
 	Source
+	// Total counts the matching rows of all pages; see Table.
+	Total int `json:"total"`
 	// DrainedHosts lists all drained hosts, with or without a worker, sorted and in lower case.
 	DrainedHosts []string `json:"drained_hosts"`
 	Workers      []Worker `json:"workers"`
 }
 
+// WorkerDetail is a worker with the work on it.
+type WorkerDetail struct {
+	Worker     Worker      `json:"worker"`
+	Executors  []Executor  `json:"executors"`
+	Drivers    []Driver    `json:"drivers"`
+	Exclusions []Exclusion `json:"exclusions"`
+	// Failures are the most recent executors that failed, were lost or exited with an error, newest first.
+	Failures []RemovedExecutor `json:"failures"`
+}
+
+// WorkerResponse is the body of /v1/worker?id=ID.
+type WorkerResponse struct {
+	Source
+	WorkerDetail
+}
+
+// KindWorker is a value of Ref.Kind, like KindApp and KindDriver.
+const KindWorker = "worker"
+
+// Ref identifies an application, a driver or a worker.
+type Ref struct {
+	Kind string `json:"kind"`
+	ID   string `json:"id"`
+}
+
+// ResolveResponse is the body of /v1/resolve?id=NAME&kind=KIND. The parameter kind is optional and may be repeated.
+type ResolveResponse struct {
+	Source
+	Ref
+}
+
 // AppsResponse is the body of /v1/apps.
 type AppsResponse struct {
 	Source
-	Apps []App `json:"apps"`
+	// Total counts the matching rows of all pages; see Table.
+	Total int   `json:"total"`
+	Apps  []App `json:"apps"`
 }
 
 // ExecutorsResponse is the body of /v1/executors and /v1/executors?app=ID.
 type ExecutorsResponse struct {
 	Source
+	// Total counts the matching rows of all pages; see Table.
+	Total     int        `json:"total"`
 	Executors []Executor `json:"executors"`
 }
 

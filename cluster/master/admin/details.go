@@ -30,14 +30,54 @@ func (b *Backend) App(id string) (adminapi.AppDetail, bool) {
 		}
 		out.ExecutorLimit += int64(p.Target)
 	}
-	view.RemovedExecutors(id, appendTo(&out.Removed, func(e *fsm.RemovedExecutor) adminapi.RemovedExecutor {
-		return adminapi.RemovedExecutor{
-			ID: e.ID, WorkerID: e.WorkerID, WorkerWebURL: e.WorkerWebUIURL, State: e.State.String(),
-			Cores: e.Cores, MemoryMB: e.MemoryMB, ProfileID: e.ProfileID,
-			StartMillis: e.LaunchedAtMillis, EndMillis: e.EndedAtMillis, Message: e.Message, ExitStatus: e.ExitStatus,
-		}
-	}))
+	view.RemovedExecutors(id, appendTo(&out.Removed, removedInfo))
 	return out, true
+}
+
+func removedInfo(e *fsm.RemovedExecutor) adminapi.RemovedExecutor {
+	return adminapi.RemovedExecutor{
+		AppID: e.AppID, ID: e.ID, WorkerID: e.WorkerID, WorkerWebURL: e.WorkerWebUIURL, State: e.State.String(),
+		Cores: e.Cores, MemoryMB: e.MemoryMB, ProfileID: e.ProfileID,
+		StartMillis: e.LaunchedAtMillis, EndMillis: e.EndedAtMillis, Message: e.Message, ExitStatus: e.ExitStatus,
+	}
+}
+
+// maxFailures limits WorkerDetail.Failures.
+const maxFailures = 20
+
+// Worker implements masterui.Details.
+func (b *Backend) Worker(id string) (adminapi.WorkerDetail, bool) {
+	view := b.view()
+	w, ok := view.Worker(id)
+	if !ok {
+		return adminapi.WorkerDetail{}, false
+	}
+	out := adminapi.WorkerDetail{
+		Worker:     workerInfo(w, new(b.session())),
+		Executors:  mapSlice(collect(view.ExecutorsOfWorker, id), executorInfo(view)),
+		Drivers:    mapSlice(collect(view.DriversOnWorker, id), driverInfo),
+		Exclusions: slices.DeleteFunc(b.Exclusions(), func(e adminapi.Exclusion) bool { return e.WorkerID != id }),
+	}
+	var failed []*fsm.RemovedExecutor
+	for a := range concat(view.CompletedApplications, view.ActiveApplications) {
+		view.RemovedExecutors(a.ID, func(e *fsm.RemovedExecutor) bool {
+			if e.WorkerID == id && (e.State == fsm.ExecutorFailed || e.State == fsm.ExecutorLost ||
+				e.State == fsm.ExecutorExited && e.ExitStatus != nil && *e.ExitStatus != 0) {
+				failed = append(failed, e)
+			}
+			return true
+		})
+	}
+	slices.SortFunc(failed, func(x, y *fsm.RemovedExecutor) int {
+		return cmp.Compare(y.EndedAtMillis, x.EndedAtMillis)
+	})
+	out.Failures = mapSlice(failed[:min(len(failed), maxFailures)], removedInfo)
+	return out, true
+}
+
+// collect returns the elements that an iteration method of fsm.View visits for id.
+func collect[T any](visit func(string, func(T) bool), id string) []T {
+	return slices.Collect(func(yield func(T) bool) { visit(id, yield) })
 }
 
 // apiLimit converts Spark's "no limit" (Int.MaxValue) to adminapi.Unlimited.

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"net"
 	"slices"
-	"strconv"
 	"strings"
 
 	"raftmaster/cluster/master/leader"
@@ -200,12 +199,9 @@ func (b *Backend) Drain(ctx context.Context, req adminapi.DrainRequest) (adminap
 	return out, nil
 }
 
-// findHost returns the host that a worker ID, a host:port or a host name refers to. The host must be drained or have a
-// worker, which may be DEAD, so that a misspelled name is an error.
+// findHost returns the host that a worker ID, its prefix, a host:port or a host name refers to. The host must be
+// drained or have a worker, which may be DEAD, so that a misspelled name is an error.
 func findHost(view fsm.View, name string) (string, error) {
-	if w, ok := view.Worker(name); ok {
-		return w.Address.Host, nil
-	}
 	host, _, err := net.SplitHostPort(name)
 	if err != nil {
 		host = strings.Trim(name, "[]")
@@ -220,7 +216,14 @@ func findHost(view fsm.View, name string) (string, error) {
 			}
 		}
 	}
-	return "", notFound("no worker has the ID, address or host %q, and no such host is drained", name)
+	w, err := findWorker(view, name)
+	if adminapi.ErrorCode(err) == adminapi.CodeNotFound {
+		err = notFound("no worker has the ID, address or host %q, and no such host is drained", name)
+	}
+	if err != nil {
+		return "", err
+	}
+	return w.Address.Host, nil
 }
 
 // currentWorkers returns the latest state of the given workers. One that has been removed since is shown as it was.
@@ -284,34 +287,4 @@ func findLiveWorker(view fsm.View, name string) (*fsm.Worker, error) {
 		return nil, refused("worker %s is %s", w.ID, w.State)
 	}
 	return w, err
-}
-
-// findWorker finds a worker by its ID, a live one by host:port, or the only live one on a host.
-func findWorker(view fsm.View, name string) (*fsm.Worker, error) {
-	const maxListed = 10
-	if w, ok := view.Worker(name); ok {
-		return w, nil
-	}
-	host, port, err := net.SplitHostPort(name)
-	if err != nil {
-		host = strings.Trim(name, "[]")
-	}
-	var found []*fsm.Worker
-	view.WorkersByHost(host, func(w *fsm.Worker) bool {
-		if port == "" || port == strconv.Itoa(w.Port) || port == strconv.Itoa(w.Address.Port) {
-			found = append(found, w)
-		}
-		return len(found) <= maxListed
-	})
-	switch len(found) {
-	case 0:
-		return nil, notFound("no live worker has the ID, address or host %q", name)
-	case 1:
-		return found[0], nil
-	}
-	ids := mapSlice(found, workerID)
-	if len(ids) > maxListed {
-		ids[maxListed] = "..."
-	}
-	return nil, badRequest("host %q has several workers; specify one of %s", name, strings.Join(ids, ", "))
 }

@@ -171,7 +171,7 @@ func TestB065_DecommissionByHostAndID(t *testing.T) {
 	state := func(id string) fsm.WorkerState { w, _ := n.View().Worker(id); return w.State }
 	if _, err := o.Decommission(ctx,
 		adminapi.DecommissionRequest{Worker: "h"}); adminapi.ErrorCode(err) != adminapi.CodeBadRequest ||
-		!strings.Contains(err.Error(), "worker-1, worker-2") {
+		!strings.Contains(err.Error(), "worker-2, worker-1") {
 		t.Errorf("ambiguous host: %v", err)
 	}
 	dry, err := o.Decommission(ctx, adminapi.DecommissionRequest{Hosts: []string{"H", "h"}, DryRun: true})

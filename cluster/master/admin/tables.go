@@ -33,16 +33,7 @@ func (b *Backend) Cluster() adminapi.Cluster {
 // Executors implements masterui.State.
 func (b *Backend) Executors(appID string) []adminapi.Executor {
 	view, out := b.view(), []adminapi.Executor{}
-	add := appendTo(&out, func(e *fsm.Executor) adminapi.Executor {
-		x := adminapi.Executor{
-			AppID: e.AppID, ID: e.ID, WorkerID: e.WorkerID, State: e.State.String(), Cores: e.Cores,
-			MemoryMB: e.MemoryMB, ProfileID: e.ProfileID, StartMillis: e.LaunchedAtMillis,
-		}
-		if w, ok := view.Worker(e.WorkerID); ok {
-			x.Worker = w.HostPort()
-		}
-		return x
-	})
+	add := appendTo(&out, executorInfo(view))
 	if appID != "" {
 		view.ExecutorsOfApp(appID, add)
 		return out
@@ -53,6 +44,19 @@ func (b *Backend) Executors(appID string) []adminapi.Executor {
 	}
 	slices.SortFunc(out, func(x, y adminapi.Executor) int { return cmp.Or(cmp.Compare(x.AppID, y.AppID), x.ID-y.ID) })
 	return out
+}
+
+func executorInfo(view fsm.View) func(*fsm.Executor) adminapi.Executor {
+	return func(e *fsm.Executor) adminapi.Executor {
+		x := adminapi.Executor{
+			AppID: e.AppID, ID: e.ID, WorkerID: e.WorkerID, State: e.State.String(), Cores: e.Cores,
+			MemoryMB: e.MemoryMB, ProfileID: e.ProfileID, StartMillis: e.LaunchedAtMillis,
+		}
+		if w, ok := view.Worker(e.WorkerID); ok {
+			x.Worker = w.HostPort()
+		}
+		return x
+	}
 }
 
 func workerInfo(w *fsm.Worker, session *leader.Status) adminapi.Worker {

@@ -2,6 +2,7 @@ package masterui
 
 import (
 	"net/http"
+	"slices"
 
 	"raftmaster/transport/adminapi"
 )
@@ -11,7 +12,7 @@ const maxDrillEntries = 4096
 
 // readRoutes registers the GET routes under /v1.
 func (h *Handler) readRoutes() {
-	state, details := h.opts.State, h.opts.Details
+	state := h.opts.State
 	h.handle("/v1/", h.api(func(r *http.Request) (any, error) {
 		return nil, adminapi.Errorf(adminapi.CodeUnknownRoute, "unknown API route %s", r.URL.Path)
 	}))
@@ -37,40 +38,7 @@ func (h *Handler) readRoutes() {
 	}))
 	h.get("/v1/events", h.serveEvents)
 
-	h.get("/v1/workers", h.list(func(w http.ResponseWriter, r *http.Request) {
-		source := h.source()
-		c := state.Cluster()
-		head := struct {
-			adminapi.Source
-			DrainedHosts []string `json:"drained_hosts"`
-		}{source, notNil(c.DrainedHosts)}
-		writeListAfter(h, w, r, head, "workers", c.Workers)
-	}))
-	h.get("/v1/apps", h.list(func(w http.ResponseWriter, r *http.Request) {
-		writeList(h, w, r, "apps", func() []adminapi.App { return h.explainedCluster().Apps })
-	}))
-	h.get("/v1/drivers", h.list(func(w http.ResponseWriter, r *http.Request) {
-		writeList(h, w, r, "drivers", func() []adminapi.Driver { return h.explainedCluster().Drivers })
-	}))
-	h.get("/v1/executors", h.list(func(w http.ResponseWriter, r *http.Request) {
-		writeList(h, w, r, "executors", func() []adminapi.Executor { return state.Executors(r.URL.Query().Get("app")) })
-	}))
-	h.get("/v1/incompatible", h.list(func(w http.ResponseWriter, r *http.Request) {
-		writeList(h, w, r, "pairs", details.Exclusions)
-	}))
-
-	h.get("/v1/app", h.list(h.byID("application", func(id string, source adminapi.Source) (any, bool) {
-		app, ok := details.App(id)
-		return adminapi.AppResponse{Source: source, AppDetail: app}, ok
-	})))
-	h.get("/v1/driver", h.byID("driver", func(id string, source adminapi.Source) (any, bool) {
-		driver, ok := details.Driver(id)
-		return adminapi.DriverResponse{Source: source, Driver: driver}, ok
-	}))
-	h.get("/v1/why-waiting", h.list(h.byID("application or driver", func(id string, source adminapi.Source) (any, bool) {
-		why, ok := details.WhyWaiting(id)
-		return adminapi.WhyResponse{Source: source, WhyWaiting: why}, ok
-	})))
+	h.objectRoutes()
 
 	if drills := h.opts.Drills; drills != nil {
 		h.get("/v1/drill", h.value(func() any { return drills.DrillStatus() }))
@@ -92,28 +60,90 @@ func (h *Handler) readRoutes() {
 	}
 }
 
+// objectRoutes registers the routes for workers, applications, drivers and executors.
+func (h *Handler) objectRoutes() {
+	state, details := h.opts.State, h.opts.Details
+	h.get("/v1/workers", h.list(func(w http.ResponseWriter, r *http.Request) {
+		source, c := h.source(), state.Cluster()
+		head := listHead{Source: source, DrainedHosts: notNil(c.DrainedHosts)}
+		writeTable(h, w, r, head, "workers", adminapi.WorkerTable, c.Workers)
+	}))
+	h.get("/v1/apps", h.list(func(w http.ResponseWriter, r *http.Request) {
+		writeTable(h, w, r, listHead{Source: h.source()}, "apps", adminapi.AppTable, h.explainedCluster().Apps)
+	}))
+	h.get("/v1/drivers", h.list(func(w http.ResponseWriter, r *http.Request) {
+		writeTable(h, w, r, listHead{Source: h.source()}, "drivers", adminapi.DriverTable, h.explainedCluster().Drivers)
+	}))
+	h.get("/v1/executors", h.list(h.serveExecutors))
+	h.get("/v1/incompatible", h.list(func(w http.ResponseWriter, r *http.Request) {
+		writeList(h, w, r, h.source(), "pairs", details.Exclusions())
+	}))
+
+	h.get("/v1/worker", h.byID(func(id string, source adminapi.Source) (any, bool) {
+		worker, ok := details.Worker(id)
+		return adminapi.WorkerResponse{Source: source, WorkerDetail: worker}, ok
+	}, adminapi.KindWorker))
+	h.get("/v1/app", h.byID(func(id string, source adminapi.Source) (any, bool) {
+		app, ok := details.App(id)
+		return adminapi.AppResponse{Source: source, AppDetail: app}, ok
+	}, adminapi.KindApp))
+	h.get("/v1/driver", h.byID(func(id string, source adminapi.Source) (any, bool) {
+		driver, ok := details.Driver(id)
+		return adminapi.DriverResponse{Source: source, Driver: driver}, ok
+	}, adminapi.KindDriver))
+	h.get("/v1/why-waiting", h.byID(func(id string, source adminapi.Source) (any, bool) {
+		why, ok := details.WhyWaiting(id)
+		return adminapi.WhyResponse{Source: source, WhyWaiting: why}, ok
+	}, adminapi.KindApp, adminapi.KindDriver))
+	h.get("/v1/resolve", h.list(h.api(func(r *http.Request) (any, error) {
+		source, kinds := h.source(), r.URL.Query()["kind"]
+		if len(kinds) == 0 {
+			kinds = allKinds
+		}
+		kinds = slices.Compact(slices.Sorted(slices.Values(kinds)))
+		if slices.ContainsFunc(kinds, func(kind string) bool { return !slices.Contains(allKinds, kind) }) {
+			return nil, badRequest("kind must be app, driver or worker")
+		}
+		ref, err := details.Resolve(r.URL.Query().Get("id"), kinds...)
+		return adminapi.ResolveResponse{Source: source, Ref: ref}, err
+	})))
+}
+
+var allKinds = []string{adminapi.KindApp, adminapi.KindDriver, adminapi.KindWorker}
+
+func (h *Handler) serveExecutors(w http.ResponseWriter, r *http.Request) {
+	head, app := listHead{Source: h.source()}, adminapi.Ref{}
+	if name := r.URL.Query().Get("app"); name != "" {
+		var err error
+		if app, err = h.opts.Details.Resolve(name, adminapi.KindApp); err != nil {
+			h.writeError(w, r, err)
+			return
+		}
+	}
+	writeTable(h, w, r, head, "executors", adminapi.ExecutorTable, h.opts.State.Executors(app.ID), "app")
+}
+
 // value adapts a function that returns a JSON response and cannot fail.
 func (h *Handler) value(get func() any) http.HandlerFunc {
 	return h.api(func(*http.Request) (any, error) { return get(), nil })
 }
 
-// byID serves the object that the query parameter "id" names.
-func (h *Handler) byID(noun string, find func(id string, source adminapi.Source) (any, bool)) http.HandlerFunc {
-	return h.api(func(r *http.Request) (any, error) {
-		id := r.URL.Query().Get("id")
-		if id == "" {
-			return nil, badRequest("the query parameter id is required")
-		}
+// byID serves the object that the query parameter "id" names; see Details.Resolve.
+func (h *Handler) byID(find func(id string, source adminapi.Source) (any, bool), kinds ...string) http.HandlerFunc {
+	return h.list(h.api(func(r *http.Request) (any, error) {
 		source := h.source()
-		if v, ok := find(id, source); ok {
+		ref, err := h.opts.Details.Resolve(r.URL.Query().Get("id"), kinds...)
+		if adminapi.ErrorCode(err) == adminapi.CodeNotFound && source.State != adminapi.StateAlive {
+			err = adminapi.Errorf(adminapi.CodeNotFound, "%v, or this standby's state is stale", err)
+		}
+		if err != nil {
+			return nil, err
+		}
+		if v, ok := find(ref.ID, source); ok {
 			return v, nil
 		}
-		hint := "it may no longer be retained"
-		if source.State != adminapi.StateAlive {
-			hint = "this master is " + source.State + ", so its state may be stale"
-		}
-		return nil, adminapi.Errorf(adminapi.CodeNotFound, "no %s has the ID %q; %s", noun, id, hint)
-	})
+		return nil, adminapi.Errorf(adminapi.CodeNotFound, "%s is no longer retained", ref.ID)
+	}))
 }
 
 // source describes the responding master. Call it before reading the state, which is only then as recent as ALIVE

@@ -28,6 +28,7 @@ func readFile(t *testing.T, name string) string {
 type fakeDetails struct {
 	apps    map[string]adminapi.AppDetail
 	drivers map[string]adminapi.Driver
+	workers map[string]adminapi.WorkerDetail
 	why     map[string]adminapi.WhyWaiting
 	ui      map[string]string
 	pairs   []adminapi.Exclusion
@@ -37,6 +38,22 @@ func (f *fakeDetails) App(id string) (adminapi.AppDetail, bool) { v, ok := f.app
 func (f *fakeDetails) Driver(id string) (adminapi.Driver, bool) { v, ok := f.drivers[id]; return v, ok }
 func (f *fakeDetails) WhyWaiting(id string) (adminapi.WhyWaiting, bool) {
 	v, ok := f.why[id]
+	return v, ok
+}
+
+// Resolve accepts every ID, and the name "one".
+func (f *fakeDetails) Resolve(name string, kinds ...string) (adminapi.Ref, error) {
+	switch name {
+	case "":
+		return adminapi.Ref{}, badRequest("the ID is required")
+	case "one":
+		name = "app-1"
+	}
+	return adminapi.Ref{Kind: kinds[0], ID: name}, nil
+}
+
+func (f *fakeDetails) Worker(id string) (adminapi.WorkerDetail, bool) {
+	v, ok := f.workers[id]
 	return v, ok
 }
 func (f *fakeDetails) Exclusions() []adminapi.Exclusion { return f.pairs }

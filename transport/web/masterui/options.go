@@ -83,6 +83,12 @@ type State interface {
 
 // Details looks up single objects. Its methods must not block on Raft; they return false for an unknown ID.
 type Details interface {
+	// Resolve finds the object of one of the kinds that name refers to. It tries, in this order: the ID; the name of an
+	// active application or the host or host:port of a live worker; the same of an ended one; a prefix of the ID. The
+	// error has CodeNotFound, or CodeBadRequest and a list of candidates if the name is ambiguous.
+	Resolve(name string, kinds ...string) (adminapi.Ref, error)
+	// Worker returns a live or DEAD worker.
+	Worker(id string) (adminapi.WorkerDetail, bool)
 	// App returns an active or completed application.
 	App(id string) (adminapi.AppDetail, bool)
 	// Driver returns an active or completed driver. For the ID of a cleared driver it returns the relaunched one.

@@ -90,15 +90,30 @@ func (h *Handler) api(serve func(*http.Request) (any, error)) http.HandlerFunc {
 	}
 }
 
-// writeList sends an adminapi.Source with one more field that holds list. The output equals that of writeJSON, but
-// the elements are encoded one at a time, because a list of 100,000 executors takes 40 MB.
-func writeList[T any](h *Handler, w http.ResponseWriter, r *http.Request, field string, read func() []T) {
-	source := h.source()
-	writeListAfter(h, w, r, source, field, read())
+// listHead holds the fields that precede the rows of a table.
+type listHead struct {
+	adminapi.Source
+	Total        int      `json:"total"`
+	DrainedHosts []string `json:"drained_hosts,omitzero"`
 }
 
-// writeListAfter is like writeList, but the object starts with the fields of the struct first.
-func writeListAfter[T any](h *Handler, w http.ResponseWriter, r *http.Request, first any, field string, list []T) {
+// writeTable sends the rows that the query parameters select. The caller handles the parameters named in other.
+func writeTable[T any](
+	h *Handler, w http.ResponseWriter, r *http.Request, head listHead, field string, table adminapi.Table[T], rows []T,
+	other ...string,
+) {
+	page, err := table.Select(rows, r.URL.Query(), h.opts.Now(), other...)
+	if err != nil {
+		h.writeError(w, r, err)
+		return
+	}
+	head.Total = page.Total
+	writeList(h, w, r, head, field, page.Rows)
+}
+
+// writeList sends the struct first with one more field that holds list. The output equals that of writeJSON, but the
+// elements are encoded one at a time, because a list of 100,000 executors takes 40 MB.
+func writeList[T any](h *Handler, w http.ResponseWriter, r *http.Request, first any, field string, list []T) {
 	uibase.Stream(w, r, h.opts.Log, jsonType, func(w io.Writer) error {
 		head, err := json.MarshalIndent(first, "", "  ")
 		if err != nil {

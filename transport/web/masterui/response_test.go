@@ -44,11 +44,11 @@ func TestStreamedListsMatchEncodingJSON(t *testing.T) {
 		src := adminapi.Source{Node: "10.0.0.1:7077", State: adminapi.StateAlive, Term: 7, AppliedIndex: 42}
 		events, _ := f.events.Since(0, maxEventsPerResponse)
 		for path, v := range map[string]any{
-			"/v1/apps": adminapi.AppsResponse{Source: src, Apps: notNil(f.state.cluster.Apps)},
+			"/v1/apps": adminapi.AppsResponse{Source: src, Total: n, Apps: notNil(f.state.cluster.Apps)},
 			"/v1/workers": adminapi.WorkersResponse{
-				Source: src, DrainedHosts: []string{}, Workers: notNil(f.state.cluster.Workers),
+				Source: src, Total: n, DrainedHosts: []string{}, Workers: notNil(f.state.cluster.Workers),
 			},
-			"/v1/executors": adminapi.ExecutorsResponse{Source: src, Executors: notNil(f.state.executors)},
+			"/v1/executors": adminapi.ExecutorsResponse{Source: src, Total: n, Executors: notNil(f.state.executors)},
 			"/v1/events":    adminapi.EventsResponse{Node: "10.0.0.1:7077", Events: notNil(events)},
 		} {
 			want, err := json.MarshalIndent(v, "", "  ")

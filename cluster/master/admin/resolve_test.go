@@ -1,0 +1,85 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"strings"
+	"testing"
+
+	"raftmaster/cluster/master/leader"
+	"raftmaster/fsm"
+	"raftmaster/transport/adminapi"
+)
+
+func TestResolve(t *testing.T) {
+	n, _, b, appID, doneID := newOperationsFixture(t) // both applications are named Pi
+	driverID := submit(t, n, false)
+	for id, address := range map[string]fsm.Address{
+		"worker-10": {Host: "[::1]", Port: 9}, "old": {Host: "g", Port: 1}, "new": {Host: "G", Port: 2},
+		"gone": {Host: "f", Port: 1},
+	} {
+		n.apply(t, fsm.RegisterWorker{ID: id, Host: address.Host, Port: address.Port, Address: address, Cores: 1})
+	}
+	n.apply(t, fsm.RemoveWorker{ID: "old"})
+	n.apply(t, fsm.RemoveWorker{ID: "gone"})
+	check := func(name, want string, kinds ...string) {
+		t.Helper()
+		if kinds == nil {
+			kinds = []string{adminapi.KindApp, adminapi.KindDriver, adminapi.KindWorker}
+		}
+		ref, err := b.Resolve(name, kinds...)
+		got := cmp.Or(adminapi.ErrorCode(err), ref.Kind) + " " + ref.ID
+		if err != nil {
+			got += err.Error()
+		}
+		if prefix, rest, _ := strings.Cut(want, " "); !strings.HasPrefix(got, prefix) || !strings.HasSuffix(got, rest) {
+			t.Errorf("%q: got %s, want %s", name, got, want)
+		}
+	}
+	for name, want := range map[string]string{
+		doneID: "app " + doneID, "Pi": "app " + appID, "dr": "driver " + driverID,
+		"worker-1": "worker worker-1", "h:10": "worker worker-2", "::1": "worker worker-10",
+		"[::1]:9": "worker worker-10", "g": "worker new", "g:1": "worker old", "f": "worker gone",
+		"app-": "bad_request " + appID + ", " + doneID, "H": "bad_request worker-2, worker-1",
+		"": "bad_request required", "pi": "not_found retained", "h:11": "not_found retained",
+	} {
+		check(name, want)
+	}
+	check("Pi", "not_found retained", adminapi.KindDriver, adminapi.KindWorker)
+
+	n.apply(t, fsm.FinishApplication{AppID: appID, State: fsm.AppFinished})
+	check("Pi", "bad_request "+appID+", "+doneID)
+	for i := range maxCandidates + 1 {
+		host := fmt.Sprintf("many-%02d", i)
+		n.apply(t, fsm.RegisterWorker{ID: host, Host: host, Port: 1, Address: fsm.Address{Host: host, Port: 1}})
+	}
+	check("many", "bad_request many-02, many-01, ...")
+}
+
+func TestWorkerDetail(t *testing.T) {
+	n := newNode()
+	appID, _ := populate(t, n)
+	for id, status := range []int{7, 0, 137} {
+		n.apply(t, fsm.ExecutorChanged{Meta: fsm.Meta{NowMillis: 700 + int64(id)}, AppID: appID, ExecID: id,
+			WorkerID: "worker-1", State: fsm.ExecutorExited, ExitStatus: &status})
+		n.apply(t, fsm.PlaceExecutors{Meta: fsm.Meta{NowMillis: 800_000},
+			Placements: []fsm.Placement{{AppID: appID, WorkerID: "worker-1", Cores: 2, MemoryMB: 1024,
+				Resources: []fsm.Resource{{Name: "gpu", Addresses: []string{"1"}}}}}})
+	}
+	n.apply(t, fsm.RegisterWorker{ID: "idle", Host: "i", Port: 1, Address: fsm.Address{Host: "i", Port: 1}})
+	b := newBackend(n, leader.Status{DriverExclusions: map[string][]uint8{"worker-1": {1}}})
+
+	d, _ := b.Worker("worker-1")
+	if d.Worker.CoresUsed != 2 || len(d.Executors) != 1 || d.Executors[0].ID != 3 || len(d.Exclusions) != 1 {
+		t.Errorf("%+v", d)
+	}
+	if f := d.Failures; len(f) != 2 || f[0].ID != 2 || f[1].ID != 0 || f[0].AppID != appID {
+		t.Errorf("failures = %+v, want executors 2 and 0", f)
+	}
+	if d, ok := b.Worker("idle"); !ok || len(d.Executors)+len(d.Failures)+len(d.Exclusions) > 0 {
+		t.Errorf("idle worker: %+v, %v", d, ok)
+	}
+	if _, ok := b.Worker("worker-9"); ok {
+		t.Error("found an unknown worker")
+	}
+}

@@ -1,0 +1,239 @@
+package adminapi
+
+import (
+	"cmp"
+	"maps"
+	"net/url"
+	"reflect"
+	"slices"
+	"strconv"
+	"strings"
+	"time"
+)
+
+// Table describes how a list of structs is filtered, sorted and paged. Fields are named as in JSON. Every table accepts
+// these query parameters, of which an empty one is ignored:
+//
+//	q             a substring of one of the Search fields, ignoring case
+//	since, until  bounds of the Time field; see ParseTime
+//	sort          a text, number or boolean field; the prefix "-" sorts in descending order
+//	limit, page   the number of rows per page, and the page, counted from 1
+type Table[T any] struct {
+	Search []string
+	Time   string
+	// Filters are text fields that are also parameters. A row must have one of the comma-separated values.
+	Filters []string
+	// States are the values of the filter "state", which ignores case. Groups are further values.
+	States []string
+	Groups map[string]func(*T) bool
+}
+
+// The tables of /v1 and the console.
+var (
+	WorkerTable = Table[Worker]{
+		Search: []string{"id", "host"}, Time: "registered_millis", Filters: []string{"state", "host"},
+		States: []string{"ALIVE", "DEAD", "DECOMMISSIONED"},
+		Groups: map[string]func(*Worker) bool{"DRAINING": func(w *Worker) bool { return w.Draining }},
+	}
+	AppTable = Table[App]{
+		Search: []string{"id", "name", "user", "driver_address"}, Time: "start_millis",
+		Filters: []string{"state", "user"},
+		States:  []string{"WAITING", "RUNNING", "FINISHED", "FAILED", "KILLED", "UNKNOWN"},
+		Groups: map[string]func(*App) bool{
+			"ACTIVE": func(a *App) bool { return a.Active }, "COMPLETED": func(a *App) bool { return !a.Active },
+		},
+	}
+	DriverTable = Table[Driver]{
+		Search: []string{"id", "main_class", "worker_id", "worker"}, Time: "submitted_millis",
+		Filters: []string{"state"},
+		States:  []string{"SUBMITTED", "RUNNING", "FINISHED", "RELAUNCHING", "UNKNOWN", "KILLED", "FAILED", "ERROR"},
+		Groups: map[string]func(*Driver) bool{
+			"ACTIVE": func(d *Driver) bool { return d.Active }, "COMPLETED": func(d *Driver) bool { return !d.Active },
+			"WAITING": func(d *Driver) bool { return d.Waiting },
+		},
+	}
+	ExecutorTable = Table[Executor]{
+		Search: []string{"app_id", "worker_id", "worker"}, Time: "start_millis", Filters: []string{"state"},
+		States: []string{"LAUNCHING", "RUNNING", "DECOMMISSIONED"},
+	}
+)
+
+// Page is the result of a query.
+type Page[T any] struct {
+	// Rows point into the queried list. They are empty if Number is beyond the last page.
+	Rows []*T
+	// Total counts the matching rows of all pages. Limit is 0 if there is none.
+	Total, Number, Limit int
+}
+
+// Select applies the query parameters to rows, which it does not change. Rows that compare equal keep their order.
+// The caller handles the parameters named in other. An unknown parameter or an invalid value is a CodeBadRequest.
+func (t Table[T]) Select(rows []T, params url.Values, now time.Time, other ...string) (Page[T], error) {
+	q := query[T]{Table: t, rows: rows, list: reflect.ValueOf(rows), page: Page[T]{Number: 1}}
+	q.selected = make([]int, len(rows))
+	for i := range rows {
+		q.selected[i] = i
+	}
+	known := slices.Concat(t.Filters, []string{"q", "since", "until", "sort", "limit", "page"}, other)
+	for _, name := range slices.Sorted(maps.Keys(params)) {
+		if !slices.Contains(known, name) {
+			return q.page, unknownValue("parameter", name, known)
+		}
+		if value := strings.Join(params[name], ","); value != "" && !slices.Contains(other, name) {
+			if err := q.apply(name, value, now); err != nil {
+				return q.page, err
+			}
+		}
+	}
+	q.page.Total = len(q.selected)
+	size := min(cmp.Or(q.page.Limit, q.page.Total), q.page.Total)
+	first := min(q.page.Number-1, q.page.Total) * size
+	for i := first; i < min(first+size, q.page.Total); i++ {
+		q.page.Rows = append(q.page.Rows, &rows[q.selected[i]])
+	}
+	return q.page, nil
+}
+
+// query is the state of one call of Select.
+type query[T any] struct {
+	Table[T]
+	rows     []T
+	list     reflect.Value // of rows
+	selected []int         // indexes into rows
+	page     Page[T]
+}
+
+func (q *query[T]) apply(name, value string, now time.Time) (err error) {
+	switch name {
+	case "limit":
+		q.page.Limit, err = parsePositive(name, value)
+	case "page":
+		q.page.Number, err = parsePositive(name, value)
+	case "sort":
+		err = q.sort(value)
+	case "since", "until":
+		var bound time.Time
+		bound, err = ParseTime(value, now)
+		field := q.field(q.Time)
+		q.keep(func(i int) bool { return field(i).Int() >= bound.UnixMilli() == (name == "since") })
+	case "q":
+		q.search(strings.ToLower(strings.TrimSpace(value)))
+	default:
+		err = q.filter(name, value)
+	}
+	return err
+}
+
+func (q *query[T]) keep(match func(row int) bool) {
+	q.selected = slices.DeleteFunc(q.selected, func(i int) bool { return !match(i) })
+}
+
+// field returns a function that reads a field of a row.
+func (q *query[T]) field(name string) func(row int) reflect.Value {
+	index := q.columns()[name]
+	return func(i int) reflect.Value { return q.list.Index(i).FieldByIndex(index) }
+}
+
+func (q *query[T]) search(text string) {
+	var fields []func(int) reflect.Value
+	for _, name := range q.Search {
+		fields = append(fields, q.field(name))
+	}
+	q.keep(func(i int) bool {
+		return slices.ContainsFunc(fields, func(field func(int) reflect.Value) bool {
+			return strings.Contains(strings.ToLower(field(i).String()), text)
+		})
+	})
+}
+
+func (q *query[T]) filter(name, value string) error {
+	field, values := q.field(name), strings.Split(value, ",")
+	if name == "state" {
+		values = strings.Split(strings.ToUpper(value), ",")
+		for _, v := range values {
+			if !slices.Contains(q.AllStates(), v) {
+				return unknownValue("state", v, q.AllStates())
+			}
+		}
+	}
+	q.keep(func(i int) bool {
+		return slices.ContainsFunc(values, func(v string) bool {
+			return field(i).String() == v || name == "state" && q.Groups[v] != nil && q.Groups[v](&q.rows[i])
+		})
+	})
+	return nil
+}
+
+func (q *query[T]) sort(value string) error {
+	name, descending := strings.CutPrefix(value, "-")
+	if _, ok := q.columns()[name]; !ok {
+		return unknownValue("sort column", name, slices.Sorted(maps.Keys(q.columns())))
+	}
+	field := q.field(name)
+	slices.SortFunc(q.selected, func(i, j int) int {
+		if descending {
+			return cmp.Or(compareValues(field(j), field(i)), i-j)
+		}
+		return cmp.Or(compareValues(field(i), field(j)), i-j)
+	})
+	return nil
+}
+
+func compareValues(a, b reflect.Value) int {
+	switch {
+	case a.CanInt():
+		return cmp.Compare(a.Int(), b.Int())
+	case a.CanUint():
+		return cmp.Compare(a.Uint(), b.Uint())
+	case a.Kind() == reflect.Bool:
+		return strings.Compare(strconv.FormatBool(a.Bool()), strconv.FormatBool(b.Bool()))
+	}
+	return strings.Compare(a.String(), b.String())
+}
+
+// columns returns the index of each text, integer and boolean field of T by its JSON name.
+func (Table[T]) columns() map[string][]int {
+	columns := map[string][]int{}
+	for _, f := range reflect.VisibleFields(reflect.TypeFor[T]()) {
+		if kind := f.Type.Kind(); kind <= reflect.Uint64 || kind == reflect.String {
+			name, _, _ := strings.Cut(f.Tag.Get("json"), ",")
+			columns[name] = f.Index
+		}
+	}
+	return columns
+}
+
+// AllStates returns the valid values of the parameter "state".
+func (t Table[T]) AllStates() []string {
+	return append(slices.Sorted(maps.Keys(t.Groups)), t.States...)
+}
+
+func unknownValue(noun, value string, valid []string) error {
+	return Errorf(CodeBadRequest, "unknown %s %q; use one of %s", noun, value, strings.Join(valid, ", "))
+}
+
+func parsePositive(name, value string) (int, error) {
+	n, err := strconv.Atoi(value)
+	if err != nil || n < 1 {
+		return 0, Errorf(CodeBadRequest, "%s must be a positive integer, not %q", name, value)
+	}
+	return n, nil
+}
+
+// ParseTime parses a time in RFC 3339 format, or a duration before now such as "90m" or "7d".
+func ParseTime(value string, now time.Time) (time.Time, error) {
+	if days, ok := strings.CutSuffix(value, "d"); ok {
+		if n, err := strconv.ParseUint(days, 10, 16); err == nil {
+			return now.AddDate(0, 0, -int(n)), nil
+		}
+	}
+	if d, err := time.ParseDuration(value); err == nil && d >= 0 {
+		return now.Add(-d), nil
+	}
+	t, err := time.Parse(time.RFC3339, value)
+	if err != nil {
+		return t, Errorf(CodeBadRequest,
+			"invalid time %q; use a duration such as 90m or 7d, or a time such as 2026-01-02T15:04:05Z", value)
+	}
+	return t, nil
+}
