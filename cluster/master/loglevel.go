@@ -101,7 +101,7 @@ func (l *logLevels) close() {
 }
 
 const (
-	// logRingBytes bounds the log kept in memory for raftctl debug, and maxRingLine one line of it.
+	// logRingBytes bounds the log kept in memory for /v1/logs and raftctl debug, and maxRingLine one line of it.
 	logRingBytes = 512 << 10
 	maxRingLine  = 4 << 10
 )
@@ -112,9 +112,10 @@ type logRing struct {
 	to   hclog.SinkAdapter
 	from hclog.InterceptLogger // nil if the logger does not support sinks
 
-	mu    sync.Mutex
-	lines []string // oldest first
-	bytes int
+	mu      sync.Mutex
+	lines   []string // oldest first
+	bytes   int
+	dropped int64 // the offset of the first line
 }
 
 func newLogRing(log hclog.Logger) *logRing {
@@ -146,6 +147,7 @@ func (r *logRing) Write(p []byte) (int, error) {
 	r.lines, r.bytes = append(r.lines, line), r.bytes+len(line)
 	for r.bytes > logRingBytes {
 		r.bytes -= len(r.lines[0])
+		r.dropped += int64(len(r.lines[0]))
 		// Reslicing drops the oldest line in O(1); append copies the rest only occasionally.
 		r.lines[0], r.lines = "", r.lines[1:]
 	}
@@ -157,6 +159,38 @@ func (r *logRing) text() (string, bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
 	return strings.Join(r.lines, ""), r.from != nil
+}
+
+// read returns the lines that overlap length bytes from offset, or from the end if offset is negative. The lines are
+// complete, because a part of a secret could not be redacted.
+func (r *logRing) read(offset, length int64) adminapi.Log {
+	r.mu.Lock()
+	defer r.mu.Unlock()
+	out := adminapi.Log{First: r.dropped, Start: r.dropped, End: r.dropped, Size: r.dropped + int64(r.bytes)}
+	if offset < 0 {
+		offset = out.Size - length
+	}
+	offset = max(offset, r.dropped)
+	var text strings.Builder
+	for _, line := range r.lines {
+		if out.End-offset >= length {
+			break
+		}
+		if out.End += int64(len(line)); out.End <= offset {
+			out.Start = out.End
+		} else {
+			text.WriteString(line)
+		}
+	}
+	out.Text = text.String()
+	return out
+}
+
+// ownLog implements masterui.Options.OwnLog.
+func (s *Server) ownLog(offset, length int64) adminapi.Log {
+	log := s.logRing.read(offset, length)
+	log.Name, log.Text = "master "+s.node.Status().Address, s.redactor.Text(log.Text)
+	return log
 }
 
 func (r *logRing) close() {

@@ -87,6 +87,24 @@ func TestLogRing(t *testing.T) {
 	}
 }
 
+func TestLogRingOffsetsOutliveDroppedLines(t *testing.T) {
+	r, line := newLogRing(hclog.NewNullLogger()), strings.Repeat("x", 1023)+"\n"
+	for range logRingBytes/len(line) + 2 {
+		fmt.Fprint(r, line)
+	}
+	const first, size = 2048, logRingBytes + 2048
+	for _, c := range []struct{ offset, length, start, end int64 }{
+		{0, 10, first, first + 1024}, {first + 1030, 1024, first + 1024, first + 3072}, {-1, 1, size - 1024, size},
+		{-1, 1 << 20, first, size}, {size, 10, size, size}, {1<<63 - 1, 10, size, size},
+	} {
+		got := r.read(c.offset, c.length)
+		if got.First != first || got.Start != c.start || got.End != c.end || got.Size != size ||
+			int64(len(got.Text)) != c.end-c.start {
+			t.Errorf("%+v: %d-%d of %d-%d", c, got.Start, got.End, got.First, got.Size)
+		}
+	}
+}
+
 // A master logs several lines per executor launch, so appending a line must not copy the whole ring.
 func TestLogRingIsBoundedAndCheap(t *testing.T) {
 	r := newLogRing(hclog.NewNullLogger())

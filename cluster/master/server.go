@@ -198,7 +198,7 @@ func (s *Server) startWeb(ln, redirect net.Listener) {
 		Tokens: auth.Tokens, JWSKey: auth.JWSKey, Authenticate: s.cfg.Security.Authenticate, Peers: s.peers,
 		Drills: s.webDrills(), Snapshots: snapshots{s}, LogLevels: s.levels, Debug: s.debugParts(),
 		HandOver:    s.handOver,
-		Environment: s.environmentPage, LogFiles: masterui.ProcessLogFiles, MetricsPaths: ui.MetricsPaths,
+		Environment: s.environmentPage, OwnLog: s.ownLog, MetricsPaths: ui.MetricsPaths,
 
 		Title:                 ui.Title,
 		AllowFramingFrom:      ui.AllowFramingFrom,

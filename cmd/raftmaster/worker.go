@@ -12,7 +12,7 @@ import (
 	"raftmaster/cluster/worker"
 	"raftmaster/cluster/worker/launcher"
 	"raftmaster/transport/spark/sparkmsg"
-	"raftmaster/transport/web/masterui"
+	"raftmaster/transport/web/workerui"
 )
 
 // workerGCPercent keeps the worker's heap small. It allocates little, so frequent collections are cheap.
@@ -127,7 +127,7 @@ func workerConfig(
 		return cfg, nil, fmt.Errorf("a worker requires %s: %w", sparkmsg.SupportedReleases(), err)
 	}
 	cfg = worker.Config{
-		Home: home, Version: versionString(), LogFiles: masterui.ProcessLogFiles,
+		Home: home, Version: versionString(), LogFiles: workerui.ProcessLogFiles,
 		Environ: func(ctx context.Context) ([]string, error) {
 			env, _, err := launcher.Environment(ctx, home, environ) // only spark-env.sh causes warnings
 			return env, err

@@ -15,9 +15,10 @@ const (
 	CodeUnknownRoute  = "unknown_route"   // this master does not serve the path
 	CodeNotLeader     = "not_leader"      // another master is the leader; see Error.Leader
 	CodeNoLeader      = "no_leader"
-	CodeRefused       = "refused" // the request is valid but not safe or possible in the current state
-	CodeTimeout       = "timeout" // the change may or may not have been made
-	CodeBusy          = "busy"    // a concurrency limit was reached; retry shortly
+	CodeRefused       = "refused"     // the request is valid but not safe or possible in the current state
+	CodeTimeout       = "timeout"     // the change may or may not have been made
+	CodeBusy          = "busy"        // a concurrency limit was reached; retry shortly
+	CodeUnreachable   = "unreachable" // the master could not read from a worker
 	CodeInternal      = "internal"
 )
 

@@ -102,18 +102,6 @@ func (h *Handler) operatorsOnly(serve http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// logReadersOnly guards the pages that show this master's log with the role that /v1/debug/log requires. A master
-// without any protection shows them to every caller, as Spark does.
-func (h *Handler) logReadersOnly(serve http.HandlerFunc) http.HandlerFunc {
-	return func(w http.ResponseWriter, r *http.Request) {
-		if err := h.checkOperator(r, webauth.CredentialsOf(r).Token); err != nil && h.secured() {
-			h.errorPage(w, r, "The log is for operators", err)
-			return
-		}
-		serve(w, r)
-	}
-}
-
 // checkProxied returns an error if a request for a peer's UI could change something there and the caller may not make
 // changes. A driver's UI kills jobs and stages on GET too (ui/jobs/JobsTab.scala, StagesTab.scala).
 func (h *Handler) checkProxied(r *http.Request) error {

@@ -2,11 +2,9 @@ package masterui
 
 import (
 	"encoding/json"
-	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -220,53 +218,6 @@ func TestG72_ClusterPageText(t *testing.T) {
 		"(1 waiting)", "none yet",
 		`href="http://worker:8081/logPage/?driverId=driver-3&amp;logType=stdout"`,
 		`href="http://worker:8081/logPage/?driverId=driver-1&amp;logType=stderr"`)
-}
-
-func TestG75_LogPages(t *testing.T) {
-	path := filepath.Join(t.TempDir(), "master.out")
-	text := strings.Repeat("0123456789", 30_000) + "<end>"
-	if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	f := newFixture(leaderStatus())
-	f.opts.LogFiles = func() map[string]string { return map[string]string{"stderr": path, "out": t.TempDir()} }
-	n := len(text)
-	for query, want := range map[string]string{
-		"self&logType=stderr": fmt.Sprintf("==== Bytes %d-%d of %d of %s ====\n%s",
-			n-defaultLogBytes, n, n, path, text[n-defaultLogBytes:]),
-		"self&logType=stderr&byteLength=5": fmt.Sprintf("==== Bytes %d-%d of %d of %s ====\n<end>",
-			n-5, n, n, path),
-		"self&logType=stderr&offset=3&byteLength=4":  fmt.Sprintf("==== Bytes 3-7 of %d of %s ====\n3456", n, path),
-		"self&logType=stderr&offset=-3&byteLength=1": fmt.Sprintf("==== Bytes 0-1 of %d of %s ====\n0", n, path),
-		"self&logType=stderr&offset=999999999": fmt.Sprintf("==== Bytes %d-%d of %d of %s ====\n",
-			n, n, n, path),
-		"self&logType=secrets":                         "Error: Log type must be one of stderr, stdout, out",
-		"self&logType=stderr&offset=x":                 "Error: offset must be an integer",
-		"self&logType=stdout":                          "Error: " + errNoLogFile.Error(),
-		"self&logType=out":                             "Error: " + errNoLogFile.Error(), // a directory
-		"self&logType=" + url.QueryEscape("../../etc"): "Error: Log type must be one of stderr, stdout, out",
-	} {
-		w := f.get("/log/?" + query)
-		if w.Code != http.StatusOK || w.Body.String() != want ||
-			w.Header().Get("Content-Type") != "text/plain;charset=utf-8" {
-			t.Errorf("%s: %d %.120q, want %.120q", query, w.Code, w.Body, want)
-		}
-	}
-	large := filepath.Join(t.TempDir(), "large.out")
-	if err := os.WriteFile(large, make([]byte, 2*maxLogBytes), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	f.opts.LogFiles = func() map[string]string { return map[string]string{"stderr": large} }
-	if w := f.get("/log/?self&logType=stderr&byteLength=99999999"); w.Body.Len() < maxLogBytes ||
-		w.Body.Len() > maxLogBytes+500 {
-		t.Errorf("%d bytes", w.Body.Len())
-	}
-	f.opts.LogFiles = func() map[string]string { return map[string]string{"stderr": path, "out": t.TempDir()} }
-	mustContain(t, f.get("/logPage/?self&logType=stderr&byteLength=5").Body.String(), "&lt;end&gt;",
-		"earlier", "master.out")
-	mustContain(t, f.get("/logPage/?self&logType=stdout").Body.String(), "not written to a file")
-	f.opts.LogFiles = nil
-	mustContain(t, f.get("/log/?self&logType=stderr").Body.String(), "not written to a file")
 }
 
 // Environment variables are shown only if their prefix is configured.

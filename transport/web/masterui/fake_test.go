@@ -148,6 +148,7 @@ func newFixture(st adminapi.Status) *fixture {
 	f := &fixture{state: &fakeState{status: st}, events: newFakeEvents(), lead: &fakeLeadership{}}
 	f.opts = Options{State: f.state, Events: f.events, Leadership: f.lead, Details: &fakeDetails{},
 		ContentSecurityPolicy: true,
+		OwnLog:                func(offset, length int64) adminapi.Log { return partOf(ownLogText, offset, length) },
 		Peers: &uiproxy.Client{
 			OwnHosts: []string{"127.0.0.1"}, Masters: func() []string { return nil },
 			AddPageTokens: func(h http.Header, _ string) error {

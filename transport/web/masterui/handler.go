@@ -22,6 +22,7 @@ const (
 	maxLists, maxListsPerIP         = 16, 4
 	maxFollowers, maxFollowersPerIP = 64, 16
 	maxProxied, maxProxiedPerIP     = 64, 16
+	maxLogReads, maxLogReadsPerIP   = 16, 8
 	maxTransfers                    = 2
 	// queueTimeout is how long a list or proxied request waits for a slot.
 	queueTimeout = time.Second
@@ -38,8 +39,8 @@ type Handler struct {
 	root      string
 	csrfToken string
 
-	auth             *webauth.Authenticator
-	lists, followers *uibase.ConcurrencyLimiter
+	auth                       *webauth.Authenticator
+	lists, followers, logReads *uibase.ConcurrencyLimiter
 
 	metrics                         *prometheus.Registry
 	refusedConns, busy, authLimited prometheus.Counter
@@ -63,6 +64,7 @@ func NewHandler(opts Options) *Handler {
 		auth:         webauth.New(webauth.Config{Tokens: opts.Tokens, JWSKey: opts.JWSKey}, opts.Log, opts.Now),
 		lists:        uibase.NewConcurrencyLimiter(maxLists, maxListsPerIP),
 		followers:    uibase.NewConcurrencyLimiter(maxFollowers, maxFollowersPerIP),
+		logReads:     uibase.NewConcurrencyLimiter(maxLogReads, maxLogReadsPerIP),
 		metrics:      metrics,
 		refusedConns: counter("http_connections_refused_total", "Web UI connections closed at a connection limit."),
 		busy:         counter("http_busy_total", "Web UI requests rejected with 503 at a concurrency limit."),
@@ -101,8 +103,8 @@ func (h *Handler) sparkRoutes() {
 	h.page("/app", h.list(h.serveAppPage))
 	h.page("/app/json", h.list(h.serveAppJSON))
 	h.page("/environment", h.serveEnvironment)
-	h.page("/logPage", h.logReadersOnly(h.list(h.serveLogPage)))
-	h.page("/log", h.logReadersOnly(h.list(h.serveLog)))
+	h.page("/logPage", h.list(h.serveSparkLog))
+	h.page("/log", h.list(h.serveSparkLog))
 	h.sparkMetricRoutes("master", masterGauges)
 	h.sparkMetricRoutes("applications", h.applicationGauges)
 	if h.opts.Operations != nil {
@@ -201,5 +203,7 @@ func (h *Handler) list(serve http.HandlerFunc) http.HandlerFunc {
 
 func (h *Handler) serveBusy(w http.ResponseWriter, r *http.Request) {
 	h.busy.Inc()
-	h.writeError(w, r, adminapi.Errorf(adminapi.CodeBusy, "too many concurrent requests of this kind; retry shortly"))
+	h.writeError(w, r, errBusy)
 }
+
+var errBusy = adminapi.Errorf(adminapi.CodeBusy, "too many concurrent requests of this kind; retry shortly")

@@ -40,14 +40,14 @@ type Options struct {
 	Tokens       webauth.Tokens
 	JWSKey       []byte
 	Authenticate bool
-	// Peers reaches the UIs of workers and applications. ReverseProxy requires it.
+	// Peers reaches the UIs of workers and applications. It is required.
 	Peers *uiproxy.Client
 	// OnAction, if not nil, is called for every change that an operator attempts. It must not block.
 	OnAction func(Action)
 	// Environment, if not nil, returns further sections of /environment/, with secrets already redacted.
 	Environment func() []EnvironmentSection
-	// LogFiles, if not nil, returns the paths that /log/ may show, by log type (stderr, stdout, out).
-	LogFiles func() map[string]string
+	// OwnLog returns a part of this master's log, with secrets redacted; see adminapi.LogQuery. It is required.
+	OwnLog func(offset, length int64) adminapi.Log
 	// MetricsPaths holds the paths that metrics.properties gives to Spark's servlets.
 	MetricsPaths uibase.MetricsPaths
 	// Now returns the current time. Nil means time.Now.
@@ -101,6 +101,8 @@ type Details interface {
 	Exclusions() []adminapi.Exclusion
 	// PeerUI returns the addresses of a live worker or an unfinished application.
 	PeerUI(id string) (uiproxy.Peer, bool)
+	// FindLog describes the log of an executor or a driver, without its content, and returns the worker that has it.
+	FindLog(q adminapi.LogQuery) (adminapi.Log, uiproxy.Peer, error)
 }
 
 // Events is the event history of this master.

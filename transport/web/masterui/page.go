@@ -29,15 +29,12 @@ var (
 	appHTML string
 	//go:embed assets/environment.html
 	environmentHTML string
-	//go:embed assets/log.html
-	logHTML string
 	//go:embed assets/message.html
 	messageHTML string
 
 	clusterTemplate     = uibase.ParsePage("cluster", clusterHTML)
 	appTemplate         = uibase.ParsePage("app", appHTML)
 	environmentTemplate = uibase.ParsePage("environment", environmentHTML)
-	logTemplate         = uibase.ParsePage("log", logHTML)
 	messageTemplate     = uibase.ParsePage("message", messageHTML)
 )
 

@@ -33,6 +33,7 @@ var defaultStatus = map[string]int{
 	adminapi.CodeRefused:       http.StatusConflict,
 	adminapi.CodeNoLeader:      http.StatusServiceUnavailable,
 	adminapi.CodeBusy:          http.StatusServiceUnavailable,
+	adminapi.CodeUnreachable:   http.StatusBadGateway,
 	adminapi.CodeTimeout:       http.StatusGatewayTimeout,
 }
 

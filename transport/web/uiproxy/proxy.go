@@ -53,13 +53,18 @@ type targetKey struct{}
 // proxyTarget is the destination of one request.
 type proxyTarget struct {
 	peer Peer
-	// authenticated means that the caller has presented a credential or a client certificate. Otherwise the request is
-	// forwarded without the master's credentials, so that the proxy opens no page that the peer has closed.
+	// authenticated is the result of the function of that name.
 	authenticated bool
 	// prefix is the peer's path on this master, "/proxy/<id>". rest is the escaped path at the peer.
 	prefix, rest string
 	// ownHeaders are the master's response headers, restored for an error page.
 	ownHeaders http.Header
+}
+
+// authenticated reports whether the caller has presented a credential or a client certificate. Otherwise its request is
+// sent without the master's credentials, so that the master opens no page that the peer has closed.
+func authenticated(r *http.Request) bool {
+	return webauth.CredentialsOf(r).Token != nil || r.TLS != nil && len(r.TLS.VerifiedChains) > 0
 }
 
 // New returns a Proxy.
@@ -96,7 +101,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusMovedPermanently)
 		return
 	}
-	target.authenticated = webauth.CredentialsOf(r).Token != nil || r.TLS != nil && len(r.TLS.VerifiedChains) > 0
+	target.authenticated = authenticated(r)
 	// This fails only on a closed connection, where the next write fails too, or on a test's recorder.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(pageTimeout))
 	ctx, cancel := context.WithTimeout(context.WithValue(r.Context(), targetKey{}, target), pageTimeout)

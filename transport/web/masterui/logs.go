@@ -1,0 +1,78 @@
+package masterui
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"net/http"
+	"time"
+
+	"raftmaster/transport/adminapi"
+	"raftmaster/transport/internal/uibase"
+	"raftmaster/transport/web/webauth"
+)
+
+// logTimeout limits one read from a worker, which may have to decompress rolled files.
+const logTimeout = 10 * time.Second
+
+// readLog returns a part of a log, if the caller may read it.
+func (h *Handler) readLog(r *http.Request, q adminapi.LogQuery) (log adminapi.Log, err error) {
+	q.Stream, q.Length = cmp.Or(q.Stream, "stderr"), min(q.Length, adminapi.MaxLogBytes)
+	switch {
+	case q.Stream != "stderr" && q.Stream != "stdout":
+		return log, badRequest("stream must be stderr or stdout, not %q", q.Stream)
+	case q.App != "" && q.Driver != "", q.App == "" && q.Executor != "":
+		return log, badRequest("name either an application, with an optional executor, or a driver")
+	case q.App == "" && q.Driver == "":
+		// A master without any protection shows its log to every caller, as Spark does.
+		if err := h.checkOperator(r, webauth.CredentialsOf(r).Token); err != nil && h.secured() {
+			return log, err
+		}
+		return h.opts.OwnLog(q.Offset, q.Length), nil
+	}
+	log, worker, err := h.opts.Details.FindLog(q)
+	if log.Stream = q.Stream; err != nil {
+		return log, err
+	}
+	ip := uibase.RemoteIP(r)
+	if !h.logReads.Acquire(r.Context(), ip, queueTimeout) {
+		h.busy.Inc()
+		return log, errBusy
+	}
+	defer h.logReads.Release(ip)
+	ctx, cancel := context.WithTimeout(r.Context(), logTimeout)
+	defer cancel()
+	err = h.opts.Peers.ReadLog(ctx, r, worker, &log, q.Offset, q.Length)
+	return log, err
+}
+
+// logQuery returns the parameters that identify a log.
+func logQuery(r *http.Request) adminapi.LogQuery {
+	q := r.URL.Query()
+	return adminapi.LogQuery{App: q.Get("app"), Executor: q.Get("executor"), Driver: q.Get("driver"),
+		Stream: q.Get("stream")}
+}
+
+// serveLogs serves /v1/logs.
+func (h *Handler) serveLogs(r *http.Request) (_ any, err error) {
+	q := logQuery(r)
+	if q.Offset, q.Length, err = uibase.LogRange(r, "length"); err != nil {
+		return nil, err
+	}
+	return h.readLog(r, q)
+}
+
+// serveSparkLog serves this master's log in the format of Spark's /log/. All log types are the same here.
+func (h *Handler) serveSparkLog(w http.ResponseWriter, r *http.Request) {
+	offset, length, err := uibase.LogRange(r, "byteLength")
+	var log adminapi.Log
+	if err == nil {
+		log, err = h.readLog(r, adminapi.LogQuery{Offset: offset, Length: length})
+	}
+	if err != nil {
+		h.errorPage(w, r, "No log", err)
+		return
+	}
+	uibase.WriteBody(w, r, http.StatusOK, uibase.PlainText,
+		fmt.Appendf(nil, "==== Bytes %d-%d of %d of %s ====\n%s", log.Start, log.End, log.Size, log.Name, log.Text))
+}

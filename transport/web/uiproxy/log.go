@@ -1,0 +1,110 @@
+package uiproxy
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/url"
+	"strconv"
+	"strings"
+	"unicode/utf8"
+
+	"raftmaster/transport/adminapi"
+)
+
+// ReadLog reads up to length bytes of the log that log identifies from a worker's /log/ route (worker/ui/LogPage.scala)
+// and fills in the range and the text. A negative offset selects the end. The master presents its credentials only if
+// the caller has authenticated. The error is an *adminapi.Error.
+func (c *Client) ReadLog(ctx context.Context, caller *http.Request, worker Peer, log *adminapi.Log,
+	offset, length int64,
+) error {
+	q := url.Values{"logType": {log.Stream}, "byteLength": {strconv.FormatInt(length, 10)}}
+	if log.DriverID != "" {
+		q.Set("driverId", log.DriverID)
+	} else {
+		q.Set("appId", log.AppID)
+		q.Set("executorId", log.ExecutorID)
+	}
+	if offset >= 0 {
+		q.Set("offset", strconv.FormatInt(offset, 10))
+	}
+	// Spark replaces each invalid byte with three.
+	body, err := c.readText(ctx, worker, "/log/?"+q.Encode(), authenticated(caller), 3*length+maxHeader)
+	if err == nil {
+		err = parseLog(body, log)
+	}
+	if err == nil {
+		return nil
+	}
+	e := &adminapi.Error{Code: adminapi.CodeUnreachable}
+	next := "check that this master can reach the worker's web UI at " + worker.URL
+	switch {
+	case errors.Is(err, errNoLog) && log.Ended:
+		e.Code, next = adminapi.CodeNotFound, "it was cleaned up; spark.worker.cleanup.appDataTtl sets how long logs stay"
+	case errors.Is(err, errNoLog):
+		e.Code, next = adminapi.CodeRefused, "the process may not have started yet; retry shortly"
+	case errors.Is(err, errDenied) && !authenticated(caller):
+		e.Code, e.HTTPStatus = adminapi.CodeUnauthorized, http.StatusUnauthorized
+		next = "present a token of the masters (--token-file), or read the log at " + worker.URL
+	case errors.Is(err, errDenied):
+		next = "check that the clocks, spark.authenticate, spark.ui.filters and the CAs of master and worker agree"
+	}
+	e.Message = fmt.Sprintf("read the log of %s on %s: %v; %s", log.Name, log.WorkerID, err, next)
+	return e
+}
+
+var (
+	errDenied = errors.New("the worker denied access")
+	errNoLog  = errors.New("the worker has no such log")
+)
+
+// readText returns up to maxBytes of a page with status 200.
+func (c *Client) readText(ctx context.Context, peer Peer, path string, withCredentials bool, maxBytes int64,
+) (string, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, path, nil)
+	if err != nil {
+		return "", err
+	}
+	resp, err := c.send(req, peer, withCredentials)
+	// crypto/tls reports the server's alert, such as a missing client certificate, only under this name.
+	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
+		return "", fmt.Errorf("%w (%w)", errDenied, err)
+	} else if err != nil {
+		return "", err
+	}
+	defer resp.Body.Close()
+	switch resp.StatusCode {
+	case http.StatusOK:
+		body, err := io.ReadAll(http.MaxBytesReader(nil, resp.Body, maxBytes))
+		return string(body), err
+	case http.StatusUnauthorized, http.StatusForbidden:
+		return "", errDenied
+	}
+	return "", fmt.Errorf("HTTP status %d", resp.StatusCode)
+}
+
+// parseLog parses a response of /log/: a line with the byte range, followed by the text or, with size 0, by an error.
+func parseLog(body string, log *adminapi.Log) error {
+	head, text, _ := strings.Cut(body, "\n")
+	_, err := fmt.Sscanf(head, "==== Bytes %d-%d of %d of", &log.Start, &log.End, &log.Size)
+	switch {
+	case err != nil || log.Start < 0 || log.End < log.Start || log.Size < log.End:
+		return errors.New("the response is not a log")
+	case log.Size == 0 && strings.HasPrefix(text, "Error: invalid log directory"):
+		return errNoLog
+	case log.Size == 0 && text != "":
+		return fmt.Errorf("the worker reports %.200q", text)
+	}
+	// If more follows, end after a complete line, so that no character is split between two parts. The offset of that
+	// line is known only if the worker has replaced nothing before it.
+	lines := text[:strings.LastIndexByte(text, '\n')+1]
+	if n := int64(len(lines)); log.End < log.Size && n > 0 && n <= log.End-log.Start &&
+		!strings.ContainsRune(lines, utf8.RuneError) {
+		log.End, text = log.Start+n, lines
+	}
+	log.Text = text
+	return nil
+}
