@@ -192,9 +192,11 @@ func (s *Server) alarms() []adminapi.Alarm {
 
 func (s *Server) startWeb(ln, redirect net.Listener) {
 	ui, auth, log := s.cfg.UI, s.guard.WebAuth(), s.log.Named("web")
+	usage := admin.NewUsage(s.backend)
+	s.wg.Go(func() { usage.Run(s.ctx) })
 	handler := masterui.NewHandler(masterui.Options{
 		State: s.backend, Details: s.backend, Leadership: s.backend, Operations: s.backend,
-		Events: s.events, Metrics: s.registry, OnAction: s.operatorEvent, Log: log,
+		Events: s.events, Usage: usage, Metrics: s.registry, OnAction: s.operatorEvent, Log: log,
 		Tokens: auth.Tokens, JWSKey: auth.JWSKey, Authenticate: s.cfg.Security.Authenticate, Peers: s.peers,
 		Drills: s.webDrills(), Snapshots: snapshots{s}, LogLevels: s.levels, Debug: s.debugParts(),
 		HandOver:    s.handOver,

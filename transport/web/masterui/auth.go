@@ -43,7 +43,8 @@ func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request) {
 	switch path := r.URL.Path; {
 	case uiproxy.FromMaster(r):
 		h.writeError(w, r, forbidden(uiproxy.ErrFromMaster.Error()))
-	case openPaths[path], strings.HasPrefix(path, openMetrics) && len(h.opts.JWSKey) == 0, h.auth.MayRead(r):
+	case openPaths[path], strings.HasPrefix(path, uibase.StaticPath), h.auth.MayRead(r),
+		strings.HasPrefix(path, openMetrics) && len(h.opts.JWSKey) == 0:
 		h.mux.ServeHTTP(w, r)
 	case strings.HasPrefix(path, "/v1/"):
 		w.Header().Add("WWW-Authenticate", webauth.BasicChallenge)

@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"slices"
 	"strings"
 	"sync"
 	"testing"
@@ -37,6 +38,20 @@ func (f *fakeState) Executors(appID string) []adminapi.Executor {
 		}
 	}
 	return out
+}
+
+// fakeUsage returns its last sample as the current one.
+type fakeUsage struct{ samples []Sample }
+
+func (f *fakeUsage) Current() Sample {
+	if len(f.samples) == 0 {
+		return Sample{}
+	}
+	return f.samples[len(f.samples)-1]
+}
+
+func (f *fakeUsage) Samples(time.Duration) ([]Sample, time.Duration) {
+	return slices.Clone(f.samples), 10 * time.Second
 }
 
 type fakeEvents struct {
@@ -146,7 +161,7 @@ type fixture struct {
 
 func newFixture(st adminapi.Status) *fixture {
 	f := &fixture{state: &fakeState{status: st}, events: newFakeEvents(), lead: &fakeLeadership{}}
-	f.opts = Options{State: f.state, Events: f.events, Leadership: f.lead, Details: &fakeDetails{},
+	f.opts = Options{State: f.state, Events: f.events, Leadership: f.lead, Details: &fakeDetails{}, Usage: &fakeUsage{},
 		ContentSecurityPolicy: true,
 		OwnLog:                func(offset, length int64) adminapi.Log { return partOf(ownLogText, offset, length) },
 		Peers: &uiproxy.Client{

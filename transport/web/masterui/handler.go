@@ -38,6 +38,8 @@ type Handler struct {
 	// root is the path prefix of these pages at the proxy in front, or "".
 	root      string
 	csrfToken string
+	pages     *uibase.Pages
+	views     viewCache
 
 	auth                       *webauth.Authenticator
 	lists, followers, logReads *uibase.ConcurrencyLimiter
@@ -74,7 +76,9 @@ func NewHandler(opts Options) *Handler {
 	if u, err := url.Parse(opts.ReverseProxyURL); err == nil && opts.ReverseProxy {
 		h.root = strings.TrimRight(u.EscapedPath(), "/")
 	}
+	h.pages = h.newPages()
 	h.sparkRoutes()
+	h.consoleRoutes()
 	h.probeRoutes()
 	h.readRoutes()
 	h.changeRoutes()
@@ -97,7 +101,7 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 // sparkRoutes registers the routes that Spark's master has too.
 func (h *Handler) sparkRoutes() {
 	h.handle("/", h.serveUnknown)
-	h.get("/{$}", h.list(h.serveClusterPage))
+	h.get("/{$}", h.console(h.overviewPage))
 	h.redirect("/json")
 	h.get("/json/", h.list(h.serveSparkJSON))
 	h.page("/app", h.list(h.serveAppPage))

@@ -17,10 +17,11 @@ import (
 // Options configure a Handler. All interfaces and functions are called from HTTP goroutines. Methods that return an
 // error can return an *adminapi.Error to choose the code of the response.
 type Options struct {
-	// State, Details, Events and Log are required.
+	// State, Details, Events, Usage and Log are required.
 	State   State
 	Details Details
 	Events  Events
+	Usage   Usage
 	Log     hclog.Logger
 
 	// Each of these may be nil, which leaves out its routes.

@@ -80,7 +80,7 @@ func TestEveryRouteEnforcesItsRole(t *testing.T) {
 	changing := 0
 	for _, pattern := range h.patterns {
 		path := strings.NewReplacer("{$}", "", "{name}", "config").Replace(pattern)
-		open := openPaths[path] || strings.HasPrefix(path, openMetrics)
+		open := openPaths[path] || strings.HasPrefix(path, openMetrics) || path == "/static/"
 		for _, method := range []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "CONNECT",
 			"PROPFIND", "post"} {
 			body := ""

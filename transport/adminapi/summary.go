@@ -1,0 +1,96 @@
+package adminapi
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+)
+
+// Values of Summary.Level.
+const (
+	LevelOK   = "ok"
+	LevelWarn = "warn" // the cluster schedules work, but needs an operator
+	LevelBad  = "bad"  // nothing new starts
+)
+
+// Summary is the health of the whole cluster in one line, as one master sees it.
+type Summary struct {
+	Level string `json:"level"`
+	// Verdict is one or two words, such as "Healthy", "At risk" or "No leader". Text gives the reason.
+	Verdict string `json:"verdict"`
+	Text    string `json:"text"`
+	// Next is the operator's next step, unless Text includes it.
+	Next string `json:"next"`
+}
+
+// String returns the verdict and its reason.
+func (s Summary) String() string { return s.Verdict + ": " + s.Text }
+
+// Summarize returns the most serious condition in a master's status.
+func Summarize(st Status) Summary {
+	const stopped = "running jobs continue, nothing new starts"
+	q := st.Quorum
+	down, problems := voterProblems(q)
+	leading := func(p Peer) bool { return p.Role == RoleLeader && p.Reachable && !p.Self }
+	switch {
+	case st.ClusterID == "":
+		return Summary{LevelBad, "No leader", "the cluster has not formed yet",
+			"start every master with the same --cluster"}
+	case st.Fenced || alarmText(st.Alarms, AlarmRemoved, "") != "":
+		return Summary{LevelBad, "Not a member", notReady(st), "use another master"}
+	case st.Serving() && st.Stalled:
+		return Summary{LevelBad, "Stalled", stopped, StalledReason(st.Alarms)}
+	case st.Serving():
+	case q.Reachable < q.Needed && !slices.ContainsFunc(q.Peers, leading):
+		return Summary{LevelBad, "No leader", stopped, fmt.Sprintf(
+			"start or reconnect %d of %s; if they are lost for good, see raftctl recover --help",
+			q.Needed-q.Reachable, strings.Join(down, ", "))}
+	default:
+		held := alarmText(st.Alarms, AlarmAwaitingRestore, alarmText(st.Alarms, AlarmHandedOver, ""))
+		if held != "" {
+			return Summary{LevelBad, "No leader", stopped, held}
+		}
+		if !slices.ContainsFunc(q.Peers, leading) {
+			return Summary{LevelBad, "No leader", stopped,
+				"wait for the election; if it takes more than a few seconds, check the masters' disks and network"}
+		}
+	}
+	if len(problems) > 0 {
+		s := Summary{LevelWarn, "At risk", strings.Join(problems, "; "), "check the disks and network of the masters"}
+		if len(down) > 0 {
+			s.Next = "start " + strings.Join(down, ", ") + ", or replace it; see raftctl peers --help"
+		}
+		if q.Tolerance > 0 {
+			s.Verdict = "Degraded"
+		} else {
+			s.Text += "; one more failure stops scheduling"
+		}
+		return s
+	}
+	if i := slices.IndexFunc(st.Alarms, func(a Alarm) bool { return !a.Advisory() }); i >= 0 {
+		return Summary{LevelWarn, "Alarm", st.Alarms[i].Text, ""}
+	}
+	if q.Voters == 1 {
+		return Summary{LevelOK, "Healthy", "one master, without a standby", ""}
+	}
+	return Summary{LevelOK, "Healthy", fmt.Sprintf("%d masters are in sync, and %d may fail", q.Voters, q.Tolerance), ""}
+}
+
+// voterProblems returns the addresses of the unreachable voters, and a phrase for each voter that does not count toward
+// the tolerance.
+func voterProblems(q Quorum) (down, problems []string) {
+	for _, p := range q.Peers {
+		switch {
+		case !p.Voter:
+		case !p.Reachable:
+			down, problems = append(down, p.Address), append(problems, p.Address+" is down")
+		case p.Unwritable:
+			problems = append(problems, p.Address+" cannot write its log")
+		case p.OutOfSync != "":
+			problems = append(problems, p.Address+" is not in sync")
+		case p.PartitionedFrom != "":
+			problems = append(problems, p.Address+" has no link to "+p.PartitionedFrom)
+		}
+	}
+	return down, problems
+}

@@ -1,0 +1,69 @@
+package uibase
+
+import (
+	"cmp"
+	"fmt"
+	"html/template"
+	"strings"
+	"time"
+
+	"github.com/dustin/go-humanize"
+	"github.com/dustin/go-humanize/english"
+
+	"raftmaster/transport/spark/sparkmsg"
+)
+
+// none stands for a value that is unknown or does not apply.
+const none = "–"
+
+// formatFuncs are available to all pages.
+var formatFuncs = template.FuncMap{
+	"num":      func(n int) string { return humanize.Comma(int64(n)) },
+	"count":    func(n int, noun string) string { return english.Plural(n, noun, "") },
+	"mem":      func(mb int) string { return formatBytes(int64(mb) << 20) },
+	"bytes":    formatBytes,
+	"percent":  func(part, total int) int { return 100 * part / max(total, 1) },
+	"add":      func(a, b int) int { return a + b },
+	"ago":      formatTime,
+	"age":      formatDuration,
+	"duration": func(startMillis, endMillis int64) string { return formatDuration(endMillis - startMillis) },
+	"release": func(version, wireVersion string) string {
+		return cmp.Or(version, sparkmsg.ParseWireVersions(wireVersion).Releases())
+	},
+	// args passes several values to a template, which reads them with index.
+	"args": func(values ...any) []any { return values },
+}
+
+func formatBytes(n int64) string {
+	if n < 0 {
+		return none
+	}
+	return strings.Replace(humanize.IBytes(uint64(n)), ".0 ", " ", 1)
+}
+
+// formatTime returns an element with the exact time. The script shows it as a relative time, so a page and its ETag do
+// not change merely because time passes.
+func formatTime(millis int64) template.HTML {
+	if millis == 0 {
+		return none
+	}
+	return template.HTML(time.UnixMilli(millis).UTC().Format(
+		`<time datetime="2006-01-02T15:04:05Z">2006-01-02 15:04:05 UTC</time>`))
+}
+
+func formatDuration(millis int64) string {
+	d := time.Duration(millis) * time.Millisecond
+	switch {
+	case d < 0:
+		return none
+	case d < time.Second:
+		return fmt.Sprintf("%d ms", millis)
+	case d < time.Minute:
+		return fmt.Sprintf("%.1f s", d.Seconds())
+	case d < time.Hour:
+		return fmt.Sprintf("%.0f min", d.Minutes())
+	case d < 48*time.Hour:
+		return fmt.Sprintf("%.1f h", d.Hours())
+	}
+	return fmt.Sprintf("%.1f d", d.Hours()/24)
+}

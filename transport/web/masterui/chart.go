@@ -1,0 +1,103 @@
+package masterui
+
+import (
+	"fmt"
+	"strings"
+	"time"
+
+	"raftmaster/transport/adminapi"
+)
+
+// chartHeight is the height of a chart in SVG units. Its width is one unit per sample.
+const chartHeight = 100
+
+// Amount is the total of a resource on the ALIVE workers, and the part that executors and drivers have booked.
+type Amount struct{ Booked, Total int }
+
+// Sample holds the cluster's resources at one time.
+type Sample struct {
+	TimeMillis            int64
+	Cores, MemoryMB, GPUs Amount
+}
+
+// Usage is the recent history of the cluster's resources. Its methods return copies.
+type Usage interface {
+	// Current returns a sample of the present state.
+	Current() Sample
+	// Samples returns the samples that cover at least span, oldest first, and their interval.
+	Samples(span time.Duration) (samples []Sample, interval time.Duration)
+}
+
+// timeAxis maps a span that ends now to the x coordinates 0 to Width.
+type timeAxis struct {
+	Width           int
+	first, interval int64
+}
+
+// newTimeAxis aligns the axis to the interval, so that a chart changes only with a new sample.
+func newTimeAxis(now time.Time, span, interval time.Duration) timeAxis {
+	a := timeAxis{Width: int(span / interval), interval: interval.Milliseconds()}
+	a.first = now.UnixMilli()/a.interval - int64(a.Width) + 1
+	return a
+}
+
+func (a timeAxis) x(millis int64) int { return int(millis/a.interval - a.first) }
+
+// chart shows one resource over time. Booked and Total are SVG paths.
+type chart struct {
+	Name    string
+	Current Amount
+	// Max is the value at the top of the chart.
+	Max           int
+	Booked, Total string
+}
+
+func newChart(name string, axis timeAxis, samples []Sample, amount func(Sample) Amount) chart {
+	c := chart{Name: name, Current: amount(samples[len(samples)-1])}
+	var xs, booked, total []int
+	for _, s := range samples {
+		if x, a := axis.x(s.TimeMillis), amount(s); x >= 0 {
+			xs, booked, total = append(xs, x), append(booked, a.Booked), append(total, a.Total)
+			c.Max = max(c.Max, a.Total)
+		}
+	}
+	c.Booked, c.Total = areaPath(xs, booked, c.Max), areaPath(xs, total, c.Max)
+	return c
+}
+
+// areaPath returns the outline of a step function. It drops to zero where samples are missing. One missing sample is
+// not a gap, because a late timer causes that.
+func areaPath(xs, values []int, top int) string {
+	var path strings.Builder
+	y := chartHeight
+	for i, x := range xs {
+		if i == 0 || x-xs[i-1] > 2 {
+			fmt.Fprintf(&path, "M%d %d", x, chartHeight)
+			y = chartHeight
+		}
+		if next := chartHeight - values[i]*chartHeight/max(top, 1); next != y {
+			y = next
+			fmt.Fprintf(&path, "H%dV%d", x, y)
+		}
+		if i == len(xs)-1 || xs[i+1]-x > 2 {
+			fmt.Fprintf(&path, "H%dV%d", x+1, chartHeight)
+		}
+	}
+	return path.String()
+}
+
+// failoverMark is a change of leader on a chart.
+type failoverMark struct {
+	X int
+	adminapi.LeaderChange
+}
+
+// failoverMarks omits the first election, which replaced no leader.
+func failoverMarks(axis timeAxis, changes []adminapi.LeaderChange) (marks []failoverMark) {
+	for i, c := range changes {
+		if x := axis.x(c.TimeMillis); x >= 0 && i > 0 {
+			marks = append(marks, failoverMark{x, c})
+		}
+	}
+	return marks
+}

@@ -1,0 +1,175 @@
+package masterui
+
+import (
+	"cmp"
+	"embed"
+	"html/template"
+	"net/http"
+	"net/url"
+	"strings"
+	"sync"
+	"time"
+
+	"raftmaster/transport/adminapi"
+	"raftmaster/transport/internal/uibase"
+	"raftmaster/transport/web/webauth"
+)
+
+// A view of more than largeView rows is reused for viewLifetime. With a poll every two seconds, a change is then still
+// visible within three.
+const (
+	largeView    = 200
+	viewLifetime = 800 * time.Millisecond
+)
+
+//go:embed assets
+var assets embed.FS
+
+// consoleRoutes registers the pages of the console that Spark's master does not have.
+func (h *Handler) consoleRoutes() {
+	h.get(uibase.StaticPath, uibase.ServeStatic)
+}
+
+func (h *Handler) newPages() *uibase.Pages {
+	return &uibase.Pages{Files: assets, Root: h.root, Now: h.opts.Now, Log: h.opts.Log, Funcs: template.FuncMap{
+		"peerUI":   h.peerUI,
+		"sentence": sentence,
+		// sparkURL formats the REST gateway's URL as spark-submit expects it.
+		"sparkURL": func(url string) string { return "spark://" + hostOf(url) },
+	}}
+}
+
+// peerUI returns the link to the UI that a worker or application has registered, directly or through /proxy/.
+func (h *Handler) peerUI(id, uiURL string) string {
+	if uiURL == "" || !h.opts.ReverseProxy {
+		return uiURL
+	}
+	return h.root + "/proxy/" + url.PathEscape(id) + "/"
+}
+
+// sentence capitalizes a message and ends it with a period.
+func sentence(text string) string {
+	if text == "" {
+		return ""
+	}
+	return strings.ToUpper(text[:1]) + strings.TrimSuffix(text[1:], ".") + "."
+}
+
+// view is a copy of this master's state. Concurrent requests share it, so pages must not modify it.
+type view struct {
+	Status adminapi.Status
+	Health adminapi.Summary
+	adminapi.Cluster
+	usage   Sample
+	started time.Time
+}
+
+// viewCache makes the cost of copying the state independent of the number of open pages.
+type viewCache struct {
+	mu   sync.Mutex
+	last *view
+}
+
+func (h *Handler) view() *view {
+	arrived := time.Now()
+	h.views.mu.Lock()
+	defer h.views.mu.Unlock()
+	if v := h.views.last; v != nil {
+		large := len(v.Workers)+len(v.Apps)+len(v.Drivers) > largeView
+		if v.started.After(arrived) || large && time.Since(v.started) < viewLifetime {
+			return v
+		}
+	}
+	v := &view{started: time.Now(), Status: h.opts.State.Status(), usage: h.opts.Usage.Current()}
+	v.Health, v.Cluster = adminapi.Summarize(v.Status), h.explainedCluster()
+	h.views.last = v
+	return v
+}
+
+// page is the result of a console route.
+type page struct {
+	// Template is the name of a file in assets, without ".html". It reads Data.
+	Template string
+	Data     any
+	Title    string
+	// Section is the path of the navigation entry to highlight, such as "/apps/".
+	Section string
+	// Static is true if the page must not be polled, because it is a form or the result of one.
+	Static bool
+	// Code is the HTTP status. Zero means 200.
+	Code int
+}
+
+// frame is the data of every template.
+type frame struct {
+	page
+	// View is nil if the caller may not read.
+	View *view
+	// SiteTitle is spark.master.ui.title or Spark's default.
+	SiteTitle string
+	Request   *http.Request
+
+	h *Handler
+}
+
+// console adapts a function that builds a page.
+func (h *Handler) console(build func(*http.Request, *view) (page, error)) http.HandlerFunc {
+	return h.list(func(w http.ResponseWriter, r *http.Request) {
+		v := h.view()
+		if p, err := build(r, v); err != nil {
+			h.errorPage(w, r, http.StatusText(toAPIError(err).HTTPStatus), err)
+		} else {
+			h.renderView(w, r, p, v)
+		}
+	})
+}
+
+// render sends a page that was built without a view.
+func (h *Handler) render(w http.ResponseWriter, r *http.Request, p page) {
+	var v *view
+	if h.auth.MayRead(r) {
+		v = h.view()
+	}
+	h.renderView(w, r, p, v)
+}
+
+func (h *Handler) renderView(w http.ResponseWriter, r *http.Request, p page, v *view) {
+	f := &frame{page: p, View: v, SiteTitle: "Spark Master", Request: r, h: h}
+	if v != nil {
+		f.SiteTitle = cmp.Or(h.opts.Title, "Spark Master at "+v.Status.URL)
+	}
+	h.pages.Write(w, r, cmp.Or(p.Code, http.StatusOK), p.Template, f)
+}
+
+// Refusal returns the reason why the caller may not perform an action, or "".
+func (f *frame) Refusal(string) string {
+	if err := f.h.checkOperator(f.Request, webauth.CredentialsOf(f.Request).Token); err != nil {
+		return err.Error()
+	}
+	return ""
+}
+
+// message sends a page with a short text.
+func (h *Handler) message(w http.ResponseWriter, r *http.Request, status int, title, text string) {
+	h.errorPage(w, r, title, &adminapi.Error{Message: text, HTTPStatus: status})
+}
+
+// errorPage is writeError for browsers.
+func (h *Handler) errorPage(w http.ResponseWriter, r *http.Request, title string, err error) {
+	e := toAPIError(err)
+	if e.HTTPStatus == http.StatusUnauthorized {
+		w.Header()["Www-Authenticate"] = []string{webauth.BasicChallenge, webauth.BearerChallenge}
+	}
+	h.render(w, r, page{Template: "message", Data: e, Title: title, Static: true, Code: e.HTTPStatus})
+}
+
+// serveUnknown responds with 404. Spark serves its main page with 200 for every unknown path, which makes a mistyped
+// health check or scrape look successful (G-72).
+func (h *Handler) serveUnknown(w http.ResponseWriter, r *http.Request) {
+	if uibase.FromProbe(r) {
+		serveHealthz(w, r)
+		return
+	}
+	h.message(w, r, http.StatusNotFound, "Page not found", "This master has no page "+r.URL.Path+". Metrics are at "+
+		"/metrics and /metrics/master/json/, health checks at /healthz and /readyz, and the cluster state at /json/.")
+}
