@@ -141,6 +141,9 @@ func (h *Handler) renderView(w http.ResponseWriter, r *http.Request, p page, v *
 	h.pages.Write(w, r, cmp.Or(p.Code, http.StatusOK), p.Template, f)
 }
 
+// CSRF returns the token that forms must carry.
+func (f *frame) CSRF() string { return f.h.csrfToken }
+
 // Refusal returns the reason why the caller may not perform an action, or "".
 func (f *frame) Refusal(string) string {
 	if err := f.h.checkOperator(f.Request, webauth.CredentialsOf(f.Request).Token); err != nil {
