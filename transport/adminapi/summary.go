@@ -73,7 +73,8 @@ func Summarize(st Status) Summary {
 	if q.Voters == 1 {
 		return Summary{LevelOK, "Healthy", "one master, without a standby", ""}
 	}
-	return Summary{LevelOK, "Healthy", fmt.Sprintf("%d masters are in sync, and %d may fail", q.Voters, q.Tolerance), ""}
+	text := fmt.Sprintf("%d masters are in sync, and %d may fail", q.Voters, q.Tolerance)
+	return Summary{LevelOK, "Healthy", text, ""}
 }
 
 // voterProblems returns the addresses of the unreachable voters, and a phrase for each voter that does not count toward
