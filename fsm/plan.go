@@ -94,6 +94,16 @@ func Plan(v View, params PlanParams) PlanResult {
 	return p.result
 }
 
+// Fit returns how many executors Plan would start now for an application without limits whose executors have the given
+// size, and on how many workers. Cores must be positive.
+func Fit(v View, params PlanParams, cores, memoryMB int) (executors, workers int) {
+	ps := &ProfileState{Profile: Profile{Cores: &cores, MemoryMB: memoryMB}, Target: UnlimitedExecutors}
+	r := newRequest(ps, UnlimitedCores)
+	usable := newFleet(v, params).usable(&Application{}, ps.Profile, r.maxNew, func(*Worker) bool { return true })
+	r.assign(usable, params.SpreadOutApps)
+	return r.planned, len(usable)
+}
+
 // pass is one planning pass.
 type pass struct {
 	params PlanParams

@@ -22,7 +22,7 @@ func failingWorkers(v View, a *Application) (failing map[string]bool) {
 	failures, left := map[string]int{}, a.RetryCount
 	for back := uint64(1); back <= min(a.RemovedNext-a.RemovedFirst, failingWindow) && left > 0; back++ {
 		e, ok := v.state().tables.removed.get(removedKey(a.ID, a.RemovedNext-back))
-		if !ok || !e.failed() {
+		if !ok || !e.Failed() {
 			continue
 		}
 		left--
@@ -36,8 +36,8 @@ func failingWorkers(v View, a *Application) (failing map[string]bool) {
 	return failing
 }
 
-// failed reports whether the executor could not be started or exited with an error.
-func (e *RemovedExecutor) failed() bool {
+// Failed reports whether the executor could not be started or exited with an error.
+func (e *RemovedExecutor) Failed() bool {
 	return (e.State == ExecutorFailed || e.State == ExecutorExited) && (e.ExitStatus == nil || *e.ExitStatus != 0)
 }
 

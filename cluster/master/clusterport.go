@@ -67,6 +67,7 @@ func (s *Server) startClusterPort(ln net.Listener) error {
 	s.rpc = s.newEndpoint(metrics)
 	s.startBackups()
 	s.wg.Go(func() { s.svc.Run(s.ctx) })
+	s.wg.Go(func() { s.backend.Watch(s.ctx, s.log) })
 	s.mux = portmux.Serve(ln, portmux.Handlers{
 		Exempt: nodeConfig.ClusterIPs, MaxUnidentified: s.conns.silent, HTTPHint: s.httpHint, Refused: s.refused,
 		Spark: s.rpc.ServeConn,

@@ -195,10 +195,14 @@ func (m *fakeMaster) WhyWaiting(id string) (adminapi.WhyWaiting, bool) {
 	return w, ok
 }
 
-func (m *fakeMaster) Explain() map[string]string {
-	texts := map[string]string{}
+func (m *fakeMaster) Fit(cores, memoryMB int) adminapi.Fit {
+	return adminapi.Fit{Executors: min(8/cores, 8192/memoryMB), Workers: 1, Text: "Some would start."}
+}
+
+func (m *fakeMaster) Explain() map[string]adminapi.Wait {
+	texts := map[string]adminapi.Wait{}
 	for id, w := range m.why {
-		texts[id] = w.Text
+		texts[id] = adminapi.Wait{WhyWaiting: w.Text, QueuePosition: w.QueuePosition, Attention: w.Attention}
 	}
 	return texts
 }

@@ -45,13 +45,17 @@ func withWorkloads(m *fakeMaster, _ *masterui.Options) {
 			Kind: adminapi.KindApp, ID: "app-1", RequestedID: "app-1", Name: "Pi", SubjectState: "WAITING",
 			Limit: adminapi.LimitMemory,
 			Text:  "not enough memory", Next: "Add workers.", MaxCores: adminapi.Unlimited, QueuePosition: 2,
+			Largest: &adminapi.Size{Cores: 8, MemoryMB: 16384}, Free: &adminapi.Size{Cores: 2, MemoryMB: 1500},
+			Holders: []adminapi.Holder{
+				{ID: "app-7", Name: "Shell", Size: adminapi.Size{Cores: 6, MemoryMB: 14336}, Unlimited: true},
+			},
 			Profiles: []adminapi.WhyProfile{{WhyRequest: adminapi.WhyRequest{
-				Cores: 1, MemoryMB: 9216, Workers: map[string]int{"memory": 3},
+				Size: adminapi.Size{Cores: 1, MemoryMB: 9216}, Workers: map[string]int{"memory": 3},
 			}}},
 		},
 		"driver-1": {
 			Kind: adminapi.KindDriver, ID: "driver-2", RequestedID: "driver-1", Name: "org.example.Main", QueuePosition: 1,
-			Driver: &adminapi.WhyRequest{Cores: 1, MemoryMB: 512, Workers: map[string]int{"drain": 2}},
+			Driver: &adminapi.WhyRequest{Size: adminapi.Size{Cores: 1, MemoryMB: 512}, Workers: map[string]int{"drain": 2}},
 		},
 	}
 	m.exclusions = []adminapi.Exclusion{
@@ -101,7 +105,8 @@ func TestS35_WhyWaiting(t *testing.T) {
 	t.Parallel()
 	_, s := newFakeCluster(t, withWorkloads)
 	s.run("why-waiting app-1").ok("Application app-1 (Pi)", "0 of unlimited", "position 2", "Limit memory",
-		"not enough memory", "Add workers.", "1 core, 9.0 GiB", "3 memory")
+		"not enough memory", "Add workers.", "1 core, 9 GiB", "3 memory", "Best worker 8 cores, 16 GiB",
+		"Most free 2 cores, 1500 MiB", "app-7 Shell 6 cores, 14 GiB (no core limit)")
 	s.run("why-waiting driver-1").ok("Driver driver-2 (org.example.Main)", "Relaunch of driver-1", "position 1",
 		"1 core, 512 MiB", "2 drain").lacks("PROFILE", "Cores")
 	s.run("why-waiting app-9").expect(ctl.ExitError, "raftctl apps or raftctl drivers")

@@ -33,6 +33,8 @@ const (
 	AlarmBackupFailed = "backup_failed"
 	// AlarmStateBudget means that an address has used most of its share of the memory budget.
 	AlarmStateBudget = "state_budget"
+	// AlarmDriversHoldCluster means that cluster-mode drivers leave no room for the executors that they wait for.
+	AlarmDriversHoldCluster = "drivers_hold_cluster"
 	// AlarmAwaitingRestore means that --await-restore keeps the master in STANDBY until a snapshot is restored.
 	AlarmAwaitingRestore = "awaiting_restore"
 	// AlarmHandedOver means that the master stays in STANDBY because Spark's own master has the cluster.

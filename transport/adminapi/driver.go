@@ -39,8 +39,7 @@ type Driver struct {
 	Exception    string `json:"exception"`
 	SparkVersion string `json:"spark_version"`
 	WireVersion  string `json:"wire_version"`
-	// WhyWaiting is WhyWaiting.Text for a waiting driver. It is set in lists only.
-	WhyWaiting string `json:"why_waiting"`
+	Wait
 }
 
 // DriversResponse is the body of /v1/drivers, in the order of Cluster.Drivers.

@@ -304,8 +304,7 @@ type App struct {
 	WireVersion  string `json:"wire_version"`
 	// EndReason explains why a completed application finished, if known.
 	EndReason string `json:"end_reason"`
-	// WhyWaiting is WhyWaiting.Text for an application that wants more executors. It is set in lists only.
-	WhyWaiting string `json:"why_waiting"`
+	Wait
 }
 
 // Executor is an unfinished executor.

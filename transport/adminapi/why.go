@@ -1,12 +1,15 @@
 package adminapi
 
+import "fmt"
+
 // Limits are the codes for why an application, a resource profile or a driver is waiting.
 const (
 	LimitNone         = "none"         // the request is satisfied or about to be
 	LimitEnded        = "ended"        // the application or driver has completed
 	LimitTarget       = "target"       // the application has all the executors it requested
 	LimitMaxCores     = "cores_max"    // spark.cores.max or spark.deploy.defaultCores is reached
-	LimitBackOff      = "back_off"     // executors keep failing, so new ones are delayed
+	LimitExiting      = "exiting"      // executors keep exiting with an error; see WhyWaiting.Exits
+	LimitBackOff      = "back_off"     // new executors are delayed after failures
 	LimitPause        = "pause"        // the relaunch of a driver is delayed
 	LimitMaxDrivers   = "drivers_max"  // spark.deploy.maxDrivers is reached
 	LimitBudget       = "budget"       // the address of the application has used its share of the memory budget
@@ -17,10 +20,62 @@ const (
 	LimitReconcile    = "reconcile"    // the leader cannot use the workers yet; see Worker.Note
 	LimitRelease      = "release"      // workers run another Spark release or wire version
 	LimitIncompatible = "incompatible" // workers are excluded after failed launches
+	LimitTooLarge     = "too_large"    // the request fits no worker, even an idle one
+	LimitDrivers      = "drivers_hold" // cluster-mode drivers leave too little on every worker
 	LimitCores        = "cores"        // no single worker has enough free cores
 	LimitMemory       = "memory"       // no single worker has enough free memory
 	LimitResources    = "resources"    // no single worker has enough free custom resources
 )
+
+// Values of Wait.Attention.
+const (
+	AttentionWaiting = "waiting" // it has had nothing for some seconds, but resources can come free
+	AttentionStuck   = "stuck"   // waiting will not help
+	AttentionFailing = "failing" // its executors keep exiting
+)
+
+// Wait is the short form of WhyWaiting. It is set in lists only.
+type Wait struct {
+	// WhyWaiting is WhyWaiting.Text for a queued driver, and for an application that lacks or loses executors.
+	WhyWaiting string `json:"why_waiting"`
+	// QueuePosition is the 1-based position in the queue of applications or of drivers, or 0 if not queued.
+	QueuePosition int `json:"queue_position"`
+	// Attention is waiting, stuck or failing, or empty if all is well.
+	Attention string `json:"attention"`
+}
+
+// Size is an amount of cores, memory and custom resources.
+type Size struct {
+	Cores     int               `json:"cores"`
+	MemoryMB  int               `json:"memory_mb"`
+	Resources []ResourceRequest `json:"resources"`
+}
+
+// Amount returns the amount of a custom resource.
+func (s *Size) Amount(name string) (n int) {
+	for _, r := range s.Resources {
+		if r.Name == name {
+			n += int(r.Amount)
+		}
+	}
+	return n
+}
+
+// String returns a text such as "2 cores, 4 GiB, 1 gpu". It never rounds, because sizes are shown for comparison.
+func (s Size) String() string {
+	cores, memory := fmt.Sprint(s.Cores, " cores"), fmt.Sprint(s.MemoryMB, " MiB")
+	if s.Cores == 1 {
+		cores = "1 core"
+	}
+	if s.MemoryMB%1024 == 0 {
+		memory = fmt.Sprint(s.MemoryMB/1024, " GiB")
+	}
+	text := cores + ", " + memory
+	for _, r := range s.Resources {
+		text += fmt.Sprintf(", %d %s", r.Amount, r.Name)
+	}
+	return text
+}
 
 // WhyWaiting explains why an application or a driver is waiting.
 type WhyWaiting struct {
@@ -35,8 +90,10 @@ type WhyWaiting struct {
 	SubjectState string `json:"subject_state"`
 	// Waiting is true for a queued driver, and for an application that wants an executor and has none.
 	Waiting bool `json:"waiting"`
-	// Limit is the code, Text its description and Next the advice. For an application they are those of the first
-	// profile that wants more executors, or else of the first profile.
+	// Attention is the same as in lists.
+	Attention string `json:"attention"`
+	// Limit is the code, Text its description and Next the advice. For an application whose executors do not keep
+	// exiting, they are those of the first profile that wants more executors, or else of the first profile.
 	Limit string `json:"limit"`
 	Text  string `json:"text"`
 	Next  string `json:"next"`
@@ -48,15 +105,45 @@ type WhyWaiting struct {
 	Profiles      []WhyProfile `json:"profiles"`
 	// Driver is nil for an application.
 	Driver *WhyRequest `json:"driver"`
+	// Largest and Free are set if the request lacks capacity. They are the size of the worker that comes closest to
+	// it, and the free capacity that does.
+	Largest *Size `json:"largest"`
+	Free    *Size `json:"free"`
+	// Holders are the applications and drivers that hold the most of what the request lacks, largest first.
+	Holders []Holder `json:"holders"`
+	// Exits is set if executors keep exiting, or did until the application ended.
+	Exits *Exits `json:"exits"`
+}
+
+// Holder is an application or a driver with the resources that it holds.
+type Holder struct {
+	Kind string `json:"kind"`
+	ID   string `json:"id"`
+	Name string `json:"name"`
+	Size
+	// Unlimited is true for an application without a core limit.
+	Unlimited bool `json:"unlimited"`
+}
+
+// Exits describes a series of executors that exited with an error soon after their start.
+type Exits struct {
+	Count int `json:"count"`
+	// Last is the latest of them.
+	Last RemovedExecutor `json:"last"`
+	// Cause is the decisive line in the log of one of the latest, or else the worker's message. It may be empty.
+	Cause string `json:"cause"`
+	// LogError explains why the log could not be read.
+	LogError string `json:"log_error"`
+	// DriverAddress is where executors look for the driver, and DriverSource the IP address that it connected from.
+	DriverAddress string `json:"driver_address"`
+	DriverSource  string `json:"driver_source"`
 }
 
 // WhyRequest describes what one executor or driver needs, and why it cannot be placed.
 type WhyRequest struct {
-	Cores     int               `json:"cores"`
-	MemoryMB  int               `json:"memory_mb"`
-	Resources []ResourceRequest `json:"resources"`
-	Limit     string            `json:"limit"`
-	Text      string            `json:"text"`
+	Size
+	Limit string `json:"limit"`
+	Text  string `json:"text"`
 	// UntilMillis is the end of a backoff or relaunch delay, or 0.
 	UntilMillis int64 `json:"until_millis"`
 	// Workers counts the workers by the first limit that applies to each. LimitNone counts those that fit.
@@ -78,6 +165,21 @@ type WhyProfile struct {
 type WhyResponse struct {
 	Source
 	WhyWaiting
+}
+
+// Fit is the number of executors of a given size that the scheduler could start now.
+type Fit struct {
+	Executors int `json:"executors"`
+	// Workers is the number of workers that they would run on.
+	Workers int `json:"workers"`
+	// Text is the result as a sentence, with the reason if none fits.
+	Text string `json:"text"`
+}
+
+// FitResponse is the body of /v1/fit?cores=N&memory_mb=M.
+type FitResponse struct {
+	Source
+	Fit
 }
 
 // Exclusion keeps an application's executors, or all drivers of a wire version, off a worker after failed launches.

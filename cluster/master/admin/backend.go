@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"raftmaster/cluster/master/leader"
@@ -69,6 +70,7 @@ type Backend struct {
 	cfg Config
 	// membershipMu serializes membership changes: two changes that are each safe could together lose the quorum.
 	membershipMu sync.Mutex
+	deadlock     atomic.Pointer[deadlock] // set by Watch
 }
 
 // NewBackend returns a Backend.

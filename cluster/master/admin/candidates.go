@@ -1,6 +1,7 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -18,7 +19,9 @@ const (
 	wrongRelease obstacle = iota
 	decommissioned
 	excluded
+	tooSmall
 	drained
+	heldByDrivers
 	reconciling
 	lacksCores
 	lacksMemory
@@ -31,6 +34,8 @@ var obstacles = [...]struct{ limit, phrase string }{
 	wrongRelease:   {adminapi.LimitRelease, "on another Spark release"},
 	decommissioned: {adminapi.LimitDecommission, "decommissioned"},
 	excluded:       {adminapi.LimitIncompatible, "excluded after failed launches"},
+	tooSmall:       {adminapi.LimitTooLarge, "too small"},
+	heldByDrivers:  {adminapi.LimitDrivers, "occupied by cluster-mode drivers"},
 	drained:        {adminapi.LimitDrain, "drained by an operator"},
 	reconciling:    {adminapi.LimitReconcile, "not ready for work yet (see raftctl workers)"},
 	lacksCores:     {adminapi.LimitCores, "without enough free cores"},
@@ -40,23 +45,28 @@ var obstacles = [...]struct{ limit, phrase string }{
 
 // candidates are the live workers, prepared once for checking many requests against them.
 type candidates struct {
-	list []candidate
+	view    fsm.View
+	session leader.Status
+	list    []candidate
 	// classes holds one worker per combination of release and wire versions. Compatibility is checked once per class.
 	classes []*fsm.Worker
-	// driverExclusions maps a worker ID to the wire versions of the drivers that failed to launch there.
-	driverExclusions map[string][]uint8
-	silentApps       map[string]bool // see leader.Status
+	// explained holds the results of explain. Many waiting applications and drivers make the same request.
+	explained map[string]adminapi.WhyRequest
 }
 
 type candidate struct {
 	*fsm.Worker
 	class    int      // index into candidates.classes
 	obstacle obstacle // applies to every request
+	// idle is the worker's size, spare the part that its drivers leave, and free the part that is unused.
+	idle, spare, free adminapi.Size
 }
 
-func (b *Backend) candidates(view fsm.View) *candidates {
-	session := b.session()
-	out := &candidates{driverExclusions: session.DriverExclusions, silentApps: session.SilentApps}
+func newCandidates(view fsm.View, session leader.Status) *candidates {
+	out := &candidates{
+		view: view, session: session, explained: map[string]adminapi.WhyRequest{},
+		list: make([]candidate, 0, view.WorkerCounts().Alive),
+	}
 	for w := range view.Workers {
 		if !w.Live() {
 			continue
@@ -67,7 +77,8 @@ func (b *Backend) candidates(view fsm.View) *candidates {
 		if class < 0 {
 			class, out.classes = len(out.classes), append(out.classes, w)
 		}
-		c := candidate{w, class, noObstacle}
+		c := candidate{Worker: w, class: class, obstacle: noObstacle}
+		c.measure(view)
 		switch {
 		case w.State == fsm.WorkerDecommissioned:
 			c.obstacle = decommissioned
@@ -81,23 +92,51 @@ func (b *Backend) candidates(view fsm.View) *candidates {
 	return out
 }
 
+// measure sets the sizes.
+func (c *candidate) measure(view fsm.View) {
+	size := func(cores, memoryMB int, addresses func(name string) int) adminapi.Size {
+		return adminapi.Size{Cores: max(cores, 0), MemoryMB: max(memoryMB, 0),
+			Resources: mapSlice(c.Resources, func(r fsm.Resource) adminapi.ResourceRequest {
+				return adminapi.ResourceRequest{Name: r.Name, Amount: int64(addresses(r.Name))}
+			})}
+	}
+	c.idle, c.free = size(c.Cores, c.MemoryMB, c.AllAddresses), size(c.CoresFree(), c.MemoryFreeMB(), c.FreeAddresses)
+	if c.spare = c.idle; c.DriverCount > 0 {
+		view.DriversOnWorker(c.ID, func(d *fsm.Driver) bool {
+			c.spare = plus(c.spare, d.Demand(), -1)
+			return true
+		})
+	}
+}
+
+// plus returns s with n times d added.
+func plus(s adminapi.Size, d fsm.Demand, n int) adminapi.Size {
+	s.Cores, s.MemoryMB = s.Cores+n*d.Cores, s.MemoryMB+n*d.MemoryMB
+	s.Resources = append([]adminapi.ResourceRequest{}, s.Resources...)
+	for _, r := range d.Resources {
+		s.Resources = append(s.Resources, adminapi.ResourceRequest{Name: r.Name, Amount: int64(n * r.Amount)})
+	}
+	return s
+}
+
 // pendingRequest is an executor or a driver that needs a worker.
 type pendingRequest struct {
 	fsm.Demand
-	noun       string
+	role       string // "executor" or "driver", as in the names of Spark's settings
+	release    string
 	compatible []bool   // indexed like candidates.classes
 	excluded   []string // sorted worker IDs
 }
 
 func (c *candidates) executorRequest(a *fsm.Application, p *fsm.Profile) *pendingRequest {
 	compatible := mapSlice(c.classes, func(w *fsm.Worker) bool { return leader.Compatible(a, w) })
-	return &pendingRequest{p.Demand(), "an executor", compatible, a.ExcludedWorkers}
+	return &pendingRequest{p.Demand(), "executor", releaseName(a.Release, a.WireVersions), compatible, a.ExcludedWorkers}
 }
 
 func (c *candidates) driverRequest(d *fsm.Driver) *pendingRequest {
-	r := &pendingRequest{Demand: d.Demand(), noun: "the driver"}
+	r := &pendingRequest{Demand: d.Demand(), role: "driver", release: releaseName(d.Release, d.WireVersions)}
 	r.compatible = mapSlice(c.classes, func(w *fsm.Worker) bool { return leader.DriverCompatible(d, w) })
-	for id, masks := range c.driverExclusions {
+	for id, masks := range c.session.DriverExclusions {
 		if slices.Contains(masks, d.WireVersions) {
 			r.excluded = append(r.excluded, id)
 		}
@@ -106,21 +145,24 @@ func (c *candidates) driverRequest(d *fsm.Driver) *pendingRequest {
 	return r
 }
 
-// String describes the request, for example "an executor with 2 cores, 1024 MiB, 1 gpu".
-func (r *pendingRequest) String() string {
-	text := fmt.Sprintf("%s with %s, %d MiB", r.noun, plural(r.Cores, "core"), r.MemoryMB)
-	for _, x := range r.Resources {
-		text += fmt.Sprintf(", %d %s", x.Amount, x.Name)
-	}
-	return text
+func releaseName(release string, versions uint8) string {
+	return "Spark " + cmp.Or(release, wireVersions(versions))
 }
+
+func (r *pendingRequest) size() adminapi.Size { return plus(adminapi.Size{}, r.Demand, 1) }
+
+// String describes the request, for example "one executor with 2 cores, 1 GiB, 1 gpu".
+func (r *pendingRequest) String() string { return fmt.Sprintf("one %s with %s", r.role, r.size()) }
 
 // explained returns the request in API form with the given limit.
 func (r *pendingRequest) explained(limit, format string, args ...any) adminapi.WhyRequest {
 	return adminapi.WhyRequest{
-		Cores: r.Cores, MemoryMB: r.MemoryMB, Resources: resourceRequests(r.Resources), Workers: map[string]int{},
-		Limit: limit, Text: fmt.Sprintf(format, args...),
+		Size: r.size(), Workers: map[string]int{}, Limit: limit, Text: fmt.Sprintf(format, args...),
 	}
+}
+
+func (r *pendingRequest) short(s *adminapi.Size) fsm.Shortage {
+	return r.Short(s.Cores, s.MemoryMB, s.Amount)
 }
 
 // obstacleTo returns the first obstacle that keeps the worker from running r now.
@@ -131,52 +173,99 @@ func (c *candidate) obstacleTo(r *pendingRequest) obstacle {
 	if _, found := slices.BinarySearch(r.excluded, c.ID); found {
 		return min(excluded, c.obstacle)
 	}
-	if c.obstacle != noObstacle {
+	switch shortage := r.short(&c.free); {
+	case shortage == fsm.Enough:
 		return c.obstacle
+	case r.short(&c.idle) != fsm.Enough:
+		return min(tooSmall, c.obstacle)
+	case r.short(&c.spare) != fsm.Enough:
+		return min(heldByDrivers, c.obstacle)
+	default:
+		return min(lacksCores+obstacle(shortage-fsm.ShortOfCores), c.obstacle)
 	}
-	switch r.Short(c.CoresFree(), c.MemoryFreeMB(), c.FreeAddresses) {
-	case fsm.ShortOfCores:
-		return lacksCores
-	case fsm.ShortOfMemory:
-		return lacksMemory
-	case fsm.ShortOfResources:
-		return lacksResources
+}
+
+// closest returns the idle and the free size that come closest to r among the workers that could run it but for their
+// capacity. The idle size is that of a worker that is large enough, if there is one.
+func (c *candidates) closest(r *pendingRequest) (idle, free *adminapi.Size) {
+	// The score is the covered part of each need. Size decides between equal scores.
+	score := func(s *adminapi.Size) float64 {
+		covered := func(have, need int) float64 { return min(1, float64(have)/float64(max(need, 1))) }
+		sum := covered(s.Cores, r.Cores) + covered(s.MemoryMB, r.MemoryMB) + float64(s.Cores+s.MemoryMB)/1e15
+		for _, need := range r.Resources {
+			sum += covered(s.Amount(need.Name), need.Amount)
+		}
+		return sum
 	}
-	return noObstacle
+	for i := range c.list {
+		w := &c.list[i]
+		if w.obstacleTo(r) < tooSmall {
+			continue
+		}
+		if idle == nil || score(&w.idle) > score(idle) {
+			idle = &w.idle
+		}
+		if !w.Draining && (free == nil || score(&w.free) > score(free)) {
+			free = &w.free
+		}
+	}
+	return idle, free
 }
 
 // explain counts the workers by obstacle and describes the result.
 func (c *candidates) explain(r *pendingRequest) adminapi.WhyRequest {
-	out := r.explained(adminapi.LimitNoWorker, "no worker is ALIVE")
-	if len(c.list) == 0 {
-		return out
+	key := fmt.Sprint(*r)
+	out, ok := c.explained[key]
+	if !ok {
+		out = c.count(r)
+		c.explained[key] = out
 	}
+	return out
+}
+
+func (c *candidates) count(r *pendingRequest) adminapi.WhyRequest {
+	out := r.explained(adminapi.LimitNoWorker, "no worker is ALIVE")
 	var counts [noObstacle + 1]int
-	eligible, largeEnough := false, false // some worker has no permanent obstacle; one of those fits r when it is idle
 	for i := range c.list {
-		w := &c.list[i]
-		o := w.obstacleTo(r)
-		if counts[o]++; o > excluded {
-			eligible = true
-			largeEnough = largeEnough || r.Short(w.Cores, w.MemoryMB, w.AllAddresses) == fsm.Enough
-		}
+		counts[c.list[i].obstacleTo(r)]++
 	}
 	var parts []string
 	for i, o := range obstacles {
 		if counts[i] > 0 {
-			out.Workers[o.limit], out.Limit = counts[i], o.limit
-			parts = append(parts, fmt.Sprintf("%d %s", counts[i], o.phrase))
+			out.Workers[o.limit], out.Limit, out.Unsatisfiable = counts[i], o.limit, obstacle(i) <= tooSmall
+			parts = slices.Insert(parts, 0, fmt.Sprintf("%d %s", counts[i], o.phrase))
 		}
 	}
-	if n := counts[noObstacle]; n > 0 {
-		out.Workers[adminapi.LimitNone], out.Limit = n, adminapi.LimitNone
+	switch n := counts[noObstacle]; {
+	case n > 0:
+		out.Workers[adminapi.LimitNone], out.Limit, out.Unsatisfiable = n, adminapi.LimitNone, false
 		out.Text = fmt.Sprintf("%s can run %s; it should start shortly", plural(n, "worker"), r)
-		return out
+	case out.Limit == adminapi.LimitRelease:
+		releases := mapSlice(c.classes, func(w *fsm.Worker) string { return releaseName(w.Release, w.WireVersions) })
+		slices.Sort(releases)
+		out.Text = fmt.Sprintf("no worker has %s; the workers have %s",
+			r.release, strings.Join(slices.Compact(releases), ", "))
+	case out.Limit == adminapi.LimitTooLarge:
+		idle, _ := c.closest(r)
+		out.Text = fmt.Sprintf("%s fits no worker, even an idle one; the best has %s", r, idle)
+	case len(parts) > 0:
+		out.Text = fmt.Sprintf("no worker can run %s: %s", r, strings.Join(parts, ", "))
 	}
-	slices.Reverse(parts)
-	out.Text = fmt.Sprintf("no worker can run %s: %s", r, strings.Join(parts, ", "))
-	if out.Unsatisfiable = !largeEnough; out.Unsatisfiable && eligible {
-		out.Text += "; none is large enough even when idle"
+	return out
+}
+
+// Fit implements masterui.Details.
+func (b *Backend) Fit(cores, memoryMB int) adminapi.Fit {
+	view, session := b.view(), b.session()
+	var out adminapi.Fit
+	out.Executors, out.Workers = fsm.Fit(view, fsm.PlanParams{
+		Usable: func(w *fsm.Worker) bool { return session.WorkerNotes[w.ID] == "" },
+	}, cores, memoryMB)
+	out.Text = fmt.Sprintf("%s would start now, on %s.", plural(out.Executors, "executor"), plural(out.Workers, "worker"))
+	if out.Executors == 0 {
+		c := newCandidates(view, session)
+		r := c.executorRequest(&fsm.Application{}, &fsm.Profile{Cores: &cores, MemoryMB: memoryMB})
+		out.Text = "No executor would start now: " + c.explain(r).Text + "."
 	}
 	return out
 }

@@ -1,7 +1,7 @@
 // Package admin implements the operator's view of a master: status, tables, explanations of why work is waiting,
 // membership changes, operations on workers and applications, metrics and the event history.
 //
-// Backend implements the interfaces of transport/web/masterui. It keeps no state of its own: every call reads the
+// Backend implements the interfaces of transport/web/masterui. Apart from the result of Watch, every call reads the
 // replicated state (fsm.View), node.Status and leader.Status, and converts them to the types of transport/adminapi.
 // To show a new value in `raftctl status`, add it to adminapi.Status and set it in status.go.
 //

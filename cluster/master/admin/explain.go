@@ -8,27 +8,32 @@ import (
 	"raftmaster/transport/adminapi"
 )
 
-// maxExplained limits how many applications, and how many drivers, Explain covers. Each costs a pass over all workers.
-const maxExplained = 50
+// graceMillis is how long an application or driver may wait before that needs attention.
+const graceMillis = 10_000
 
 // nextSteps gives the advice for each limit.
 var nextSteps = map[string]string{
-	adminapi.LimitRelease:      "Add workers that run the same Spark release.",
+	adminapi.LimitRelease: "Submit with the workers' Spark release (SPARK_HOME, or the version of pyspark), or " +
+		"add workers of this one.",
 	adminapi.LimitDecommission: "Start new workers: a decommissioned worker never accepts work again.",
 	adminapi.LimitIncompatible: "Check the logs of the failed launches, then run raftctl compat clear WORKER.",
 	adminapi.LimitDrain:        "Run raftctl undrain HOST.",
 	adminapi.LimitReconcile:    "This usually resolves within seconds.",
-	adminapi.LimitCores:        "Wait for free cores, add workers, or request fewer cores.",
-	adminapi.LimitMemory:       "Wait for free memory, add workers, or request less memory.",
-	adminapi.LimitResources:    "Wait for free resources, or add workers that provide them.",
-	adminapi.LimitNoWorker:     "Start workers, or find out why they were lost (raftctl workers, raftctl events).",
-	adminapi.LimitMaxCores:     "Raise the application's spark.cores.max or the masters' spark.deploy.defaultCores.",
-	adminapi.LimitBackOff:      "Check the logs of the failed executors, linked from the application's page.",
-	adminapi.LimitSilent:       "Check that the driver is running and that the leader can connect to its port.",
-	adminapi.LimitTarget:       "With dynamic allocation, the driver requests more executors when it has tasks.",
-	adminapi.LimitPause:        "Wait. If the driver keeps failing, check its log on the worker (raftctl drivers).",
-	adminapi.LimitBudget:       "End drivers or applications of that address, or raise " + fsm.BudgetSetting + ".",
-	adminapi.LimitMaxDrivers:   "Wait for a driver to finish, or raise spark.deploy.maxDrivers on all masters.",
+	adminapi.LimitTooLarge:     "Waiting will not help: add a larger worker.",
+	adminapi.LimitDrivers: "If those drivers wait for executors, none will finish: add workers or kill drivers. " +
+		"Set spark.deploy.maxDrivers on the masters to keep room for executors.",
+	adminapi.LimitCores:      "Wait for free cores, or add workers.",
+	adminapi.LimitMemory:     "Wait for free memory, or add workers.",
+	adminapi.LimitResources:  "Wait for free resources, or add workers that provide them.",
+	adminapi.LimitNoWorker:   "Start workers, or find out why they were lost (raftctl workers, raftctl events).",
+	adminapi.LimitMaxCores:   "Raise the application's spark.cores.max or the masters' spark.deploy.defaultCores.",
+	adminapi.LimitExiting:    "Read the log of the last executor (raftctl logs).",
+	adminapi.LimitBackOff:    "Check the logs of the failed executors, linked from the application's page.",
+	adminapi.LimitSilent:     "Check that the driver is running and that the leader can connect to its port.",
+	adminapi.LimitTarget:     "With dynamic allocation, the driver requests more executors when it has tasks.",
+	adminapi.LimitPause:      "Wait. If the driver keeps failing, check its log on the worker (raftctl drivers).",
+	adminapi.LimitBudget:     "End drivers or applications of that address, or raise " + fsm.BudgetSetting + ".",
+	adminapi.LimitMaxDrivers: "Wait for a driver to finish, or raise spark.deploy.maxDrivers on all masters.",
 }
 
 func lacksCapacity(limit string) bool {
@@ -38,14 +43,27 @@ func lacksCapacity(limit string) bool {
 // atCapacity reports whether a profile has executors and wants more than is free. That is the normal state of an
 // application without a core limit.
 func atCapacity(p *adminapi.WhyProfile) bool {
-	return p.Executors > 0 && !p.Unsatisfiable && lacksCapacity(p.Limit)
+	return p.Executors > 0 && (lacksCapacity(p.Limit) || p.Limit == adminapi.LimitDrivers)
 }
 
-// summarize copies the limit of r to out and adds the advice.
-func summarize(out *adminapi.WhyWaiting, r *adminapi.WhyRequest) {
-	out.Limit, out.Text, out.Next = r.Limit, r.Text, nextSteps[r.Limit]
-	if r.Unsatisfiable && lacksCapacity(r.Limit) {
-		out.Next = "Waiting will not help: add a larger worker, or request less."
+// diagnosis is a WhyWaiting in the making.
+type diagnosis struct {
+	adminapi.WhyWaiting
+	// request is the one that Limit and Text describe. It is nil unless the workers are what holds it back.
+	request *pendingRequest
+}
+
+// summarize takes the limit from why. If the subject is waiting, it has been for waitedMillis.
+func (d *diagnosis) summarize(r *pendingRequest, why *adminapi.WhyRequest, waitedMillis int64) {
+	d.Limit, d.Text, d.Next = why.Limit, why.Text, nextSteps[why.Limit]
+	if lacksCapacity(d.Limit) || d.Limit == adminapi.LimitTooLarge || d.Limit == adminapi.LimitDrivers {
+		d.request = r
+	}
+	switch {
+	case why.Unsatisfiable:
+		d.Attention = adminapi.AttentionStuck
+	case d.Waiting && waitedMillis >= graceMillis:
+		d.Attention = adminapi.AttentionWaiting
 	}
 }
 
@@ -58,45 +76,78 @@ func position[T any](queue func(func(T) bool), match func(T) bool) int {
 // obstacles that depend on the leader's session state are missing.
 func (b *Backend) WhyWaiting(id string) (adminapi.WhyWaiting, bool) {
 	view := b.view()
-	out := adminapi.WhyWaiting{RequestedID: id, MaxCores: adminapi.Unlimited, Profiles: []adminapi.WhyProfile{}}
+	workers := newCandidates(view, b.session())
+	var out diagnosis
 	if a, ok := view.Application(id); ok {
-		b.explainApp(view, a, &out)
-		out.Waiting = a.State == fsm.AppWaiting
+		out = b.diagnoseApp(a, workers)
+		out.QueuePosition = position(view.PendingApplications, func(x *fsm.Application) bool { return x.ID == a.ID })
 	} else if d, ok := view.CurrentDriver(id); ok {
-		out.Kind, out.ID, out.Name, out.SubjectState = adminapi.KindDriver, d.ID, d.MainClass, d.State.String()
+		out = b.diagnoseDriver(d, workers)
 		out.QueuePosition = position(view.WaitingDrivers, func(x *fsm.Driver) bool { return x.ID == d.ID })
-		out.Driver = new(b.explainDriver(view, d, b.candidates(view)))
-		summarize(&out, out.Driver)
-		out.Waiting = out.QueuePosition > 0
 	} else {
-		return out, false
+		return out.WhyWaiting, false
 	}
-	return out, true
+	out.RequestedID, out.Holders = id, []adminapi.Holder{}
+	if out.request != nil {
+		out.advise(workers)
+	}
+	return out.WhyWaiting, true
 }
 
-func (b *Backend) explainApp(view fsm.View, a *fsm.Application, out *adminapi.WhyWaiting) {
-	out.Kind, out.ID, out.Name, out.SubjectState = adminapi.KindApp, a.ID, a.Name, a.State.String()
-	out.CoresGranted, out.MaxCores = a.CoresGranted, apiLimit(a.RequestedCores)
-	if a.State.Finished() {
-		out.Limit, out.Text = adminapi.LimitEnded, "completed with state "+out.SubjectState
-		return
-	}
-	out.QueuePosition = position(view.PendingApplications, func(x *fsm.Application) bool { return x.ID == a.ID })
-	workers := b.candidates(view)
-	for i := range a.Profiles {
-		p := b.explainProfile(a, &a.Profiles[i], workers)
+func (b *Backend) diagnoseApp(a *fsm.Application, workers *candidates) diagnosis {
+	now := b.cfg.Now().UnixMilli()
+	out := diagnosis{WhyWaiting: adminapi.WhyWaiting{
+		Kind: adminapi.KindApp, ID: a.ID, Name: a.Name, SubjectState: a.State.String(),
+		Waiting: a.State == fsm.AppWaiting, CoresGranted: a.CoresGranted, MaxCores: apiLimit(a.RequestedCores),
+		Profiles: []adminapi.WhyProfile{}, Limit: adminapi.LimitEnded, Text: "completed with state " + a.State.String(),
+	}}
+	for i := 0; i < len(a.Profiles) && !a.State.Finished(); i++ {
+		r := workers.executorRequest(a, &a.Profiles[i].Profile)
+		p := b.explainProfile(a, &a.Profiles[i], r, workers)
 		out.Profiles = append(out.Profiles, p)
 		// The summary is that of the first profile that wants more executors, or else of the first profile.
 		if i == 0 || out.Limit == adminapi.LimitTarget && p.Limit != adminapi.LimitTarget {
-			if summarize(out, &p.WhyRequest); atCapacity(&p) {
+			if out.summarize(r, &p.WhyRequest, now-waitingSince(workers.view, a)); atCapacity(&p) {
 				out.Next = "No action is needed. It gets more executors when resources are freed or workers are added."
+				out.request = nil
 			}
 		}
 	}
+	if out.Waiting && out.Limit == adminapi.LimitDrivers {
+		out.noteDeadlock(b.deadlock.Load())
+	}
+	if exits, text := repeatedExits(workers.view, a, now); exits != nil {
+		out.Limit, out.Text, out.Next = adminapi.LimitExiting, text, nextSteps[adminapi.LimitExiting]
+		out.Exits, out.Attention, out.request = exits, adminapi.AttentionFailing, nil
+	}
+	return out
 }
 
-func (b *Backend) explainProfile(a *fsm.Application, p *fsm.ProfileState, workers *candidates) adminapi.WhyProfile {
-	r, now := workers.executorRequest(a, &p.Profile), b.cfg.Now().UnixMilli()
+// waitingSince returns the time since which an application without executors has had none.
+func waitingSince(view fsm.View, a *fsm.Application) int64 {
+	if e, ok := view.LastRemovedExecutor(a); ok {
+		return e.EndedAtMillis
+	}
+	return a.StartMillis
+}
+
+func (b *Backend) diagnoseDriver(d *fsm.Driver, workers *candidates) diagnosis {
+	r := workers.driverRequest(d)
+	out := diagnosis{WhyWaiting: adminapi.WhyWaiting{
+		Kind: adminapi.KindDriver, ID: d.ID, Name: d.MainClass, SubjectState: d.State.String(),
+		Waiting: d.State == fsm.DriverStateSubmitted, MaxCores: adminapi.Unlimited, Profiles: []adminapi.WhyProfile{},
+		Driver: new(b.explainDriver(d, r, workers)),
+	}}
+	out.summarize(r, out.Driver, b.cfg.Now().UnixMilli()-d.SubmittedAtMillis)
+	if out.Limit == adminapi.LimitDrivers || out.Limit == adminapi.LimitMaxDrivers {
+		out.noteDeadlock(b.deadlock.Load())
+	}
+	return out
+}
+
+func (b *Backend) explainProfile(a *fsm.Application, p *fsm.ProfileState, r *pendingRequest,
+	workers *candidates) adminapi.WhyProfile {
+	now := b.cfg.Now().UnixMilli()
 	out := adminapi.WhyProfile{ID: p.Profile.ID, Executors: p.Executors, Target: apiLimit(p.Target)}
 	switch {
 	case p.Target == 0:
@@ -106,14 +157,15 @@ func (b *Backend) explainProfile(a *fsm.Application, p *fsm.ProfileState, worker
 	case a.CoresLeft() < r.Cores:
 		out.WhyRequest = r.explained(adminapi.LimitMaxCores, "uses %d of at most %s, and another executor needs %s",
 			a.CoresGranted, plural(a.RequestedCores, "core"), plural(r.Cores, "core"))
-	case workers.silentApps[a.ID]:
+		out.Unsatisfiable = a.RequestedCores < r.Cores
+	case workers.session.SilentApps[a.ID]:
 		out.WhyRequest = r.explained(adminapi.LimitSilent, "its driver at %s does not respond to the leader", a.Driver)
 	case a.Paused(now):
 		out.WhyRequest = r.explained(adminapi.LimitBackOff,
 			"%d executors in a row failed early; the next starts in %.1f s",
 			a.LoopFailures, float64(a.NotBeforeMillis-now)/1000)
 		out.UntilMillis = a.NotBeforeMillis
-	case !b.view().Budget(a.Source).FitsExecutor(a):
+	case !workers.view.Budget(a.Source).FitsExecutor(a):
 		out.WhyRequest = r.explained(adminapi.LimitBudget,
 			"its address, %s, has used its share of the masters' memory budget", a.Source)
 	default:
@@ -124,8 +176,7 @@ func (b *Backend) explainProfile(a *fsm.Application, p *fsm.ProfileState, worker
 	return out
 }
 
-func (b *Backend) explainDriver(view fsm.View, d *fsm.Driver, workers *candidates) adminapi.WhyRequest {
-	r := workers.driverRequest(d)
+func (b *Backend) explainDriver(d *fsm.Driver, r *pendingRequest, workers *candidates) adminapi.WhyRequest {
 	switch {
 	case d.State.Finished():
 		return r.explained(adminapi.LimitEnded, "completed with state %s", d.State)
@@ -134,8 +185,8 @@ func (b *Backend) explainDriver(view fsm.View, d *fsm.Driver, workers *candidate
 	case d.State != fsm.DriverStateSubmitted:
 		return r.explained(adminapi.LimitNone, "running on %s", d.WorkerID)
 	}
-	now, running := b.cfg.Now().UnixMilli(), view.Totals().DriversRunning
-	switch d.Hold(running, b.cfg.MaxDrivers, view.Settings().DriverRelaunchDelayMillis, now) {
+	now, running := b.cfg.Now().UnixMilli(), workers.view.Totals().DriversRunning
+	switch d.Hold(running, b.cfg.MaxDrivers, workers.view.Settings().DriverRelaunchDelayMillis, now) {
 	case fsm.HeldByBackoff:
 		out := r.explained(adminapi.LimitPause, "launch is delayed for another %.1f s",
 			float64(d.NotBeforeMillis-now)/1000)
@@ -151,22 +202,20 @@ func (b *Backend) explainDriver(view fsm.View, d *fsm.Driver, workers *candidate
 }
 
 // Explain implements masterui.Details.
-func (b *Backend) Explain() map[string]string {
-	view, out := b.view(), map[string]string{}
-	workers := b.candidates(view)
-	view.PendingApplications(func(a *fsm.Application) bool {
-		for i := range a.Profiles {
-			if p := b.explainProfile(a, &a.Profiles[i], workers); p.Limit != adminapi.LimitTarget {
-				out[a.ID] = p.Text
-				break
-			}
+func (b *Backend) Explain() map[string]adminapi.Wait {
+	view, out := b.view(), map[string]adminapi.Wait{}
+	workers := newCandidates(view, b.session())
+	for i, a := range slices.Collect(view.PendingApplications) {
+		out[a.ID] = adminapi.Wait{QueuePosition: i + 1}
+	}
+	for a := range view.ActiveApplications {
+		if d, place := b.diagnoseApp(a, workers), out[a.ID].QueuePosition; place > 0 || d.Waiting || d.Exits != nil {
+			out[a.ID] = adminapi.Wait{WhyWaiting: d.Text, QueuePosition: place, Attention: d.Attention}
 		}
-		return len(out) < maxExplained
-	})
-	apps := len(out)
-	view.WaitingDrivers(func(d *fsm.Driver) bool {
-		out[d.ID] = b.explainDriver(view, d, workers).Text
-		return len(out) < apps+maxExplained
-	})
+	}
+	for i, driver := range slices.Collect(view.WaitingDrivers) {
+		d := b.diagnoseDriver(driver, workers)
+		out[d.ID] = adminapi.Wait{WhyWaiting: d.Text, QueuePosition: i + 1, Attention: d.Attention}
+	}
 	return out
 }

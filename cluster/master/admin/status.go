@@ -61,6 +61,9 @@ func (b *Backend) Brief() adminapi.Status {
 			Code: adminapi.AlarmStateBudget, Text: "the memory budget is running out: " + budget.String(),
 		})
 	}
+	if l := b.deadlock.Load(); l != nil {
+		st.Alarms = append(st.Alarms, adminapi.Alarm{Code: adminapi.AlarmDriversHoldCluster, Text: l.text + ". " + l.next})
+	}
 	st.Quorum = quorum(ns)
 	if l := ns.Leader; l.NodeID != "" {
 		st.Leader = &adminapi.Leader{NodeID: l.NodeID, Address: l.Address, WebURL: l.WebURL}

@@ -87,7 +87,7 @@ func TestS35_DriverLimits(t *testing.T) {
 		hopeless bool
 	}{
 		{"nothing", func(*driverFixture) {}, adminapi.LimitNone,
-			"1 worker can run the driver with 2 cores, 1024 MiB, 1 gpu; it should start shortly", false},
+			"1 worker can run one driver with 2 cores, 1 GiB, 1 gpu; it should start shortly", false},
 		{"no worker", func(w *driverFixture) {
 			w.n.apply(w.t, fsm.RemoveWorker{Meta: at, ID: "worker-1", Reason: "gone"})
 		}, adminapi.LimitNoWorker, "no worker is ALIVE", false},
@@ -102,28 +102,24 @@ func TestS35_DriverLimits(t *testing.T) {
 		}, adminapi.LimitReconcile, "1 not ready for work", false},
 		{"other wire version", func(w *driverFixture) {
 			w.n.apply(w.t, fsm.SetRelease{Meta: at, WorkerID: "worker-1", Release: "3.5.9", WireVersions: 0b1000})
-		}, adminapi.LimitRelease, "1 on another Spark release", true},
+		}, adminapi.LimitRelease, "; the workers have Spark 3.5.9", true},
 		{"excluded", func(w *driverFixture) {
 			w.session.DriverExclusions = map[string][]uint8{"worker-1": {0b10000}}
 		}, adminapi.LimitIncompatible, "1 excluded after failed launches", true},
 		{"resources in use", func(w *driverFixture) {
 			w.placeDriver(w.submit())
-		}, adminapi.LimitResources, "1 without enough free custom resources", false},
+		}, adminapi.LimitDrivers, "1 occupied by cluster-mode drivers", false},
 		{"cores", func(w *driverFixture) {
 			w.worker("worker-1", func(r *fsm.RegisterWorker) { r.Cores = 1 })
-		}, adminapi.LimitCores,
-			"1 without enough free cores; none is large enough even when idle", true},
+		}, adminapi.LimitTooLarge, "the best has 1 core, 4 GiB, 1 gpu", true},
 		{"memory", func(w *driverFixture) {
 			w.worker("worker-1", func(r *fsm.RegisterWorker) { r.MemoryMB = 1000 })
-		}, adminapi.LimitMemory,
-			"1 without enough free memory; none is large enough even when idle", true},
+		}, adminapi.LimitTooLarge, "the best has 8 cores, 1000 MiB, 1 gpu", true},
 		{"a drained worker is large enough", func(w *driverFixture) {
 			w.worker("worker-1", func(r *fsm.RegisterWorker) { r.Cores = 1 })
 			w.worker("worker-2", func(*fsm.RegisterWorker) {})
 			w.n.apply(w.t, fsm.DrainHost{Meta: at, Host: "worker-2", On: true})
-		}, adminapi.LimitCores,
-			"no worker can run the driver with 2 cores, 1024 MiB, 1 gpu: 1 without enough free cores, 1 drained by " +
-				"an operator", false},
+		}, adminapi.LimitDrain, ": 1 drained by an operator, 1 too small", false},
 		{"the one worker of its release is drained", func(w *driverFixture) {
 			w.worker("worker-2", func(r *fsm.RegisterWorker) { r.WireVersions = 0b1 })
 			w.n.apply(w.t, fsm.DrainHost{Meta: at, Host: "worker-1", On: true})
@@ -131,11 +127,11 @@ func TestS35_DriverLimits(t *testing.T) {
 		{"every drained worker is of another release", func(w *driverFixture) {
 			w.worker("worker-1", func(r *fsm.RegisterWorker) { r.WireVersions = 0b1 })
 			w.n.apply(w.t, fsm.DrainHost{Meta: at, Host: "worker-1", On: true})
-		}, adminapi.LimitRelease, ": 1 on another Spark release", true},
+		}, adminapi.LimitRelease, "no worker has Spark", true},
 		{"drained, and too small", func(w *driverFixture) {
 			w.worker("worker-1", func(r *fsm.RegisterWorker) { r.Cores = 1 })
 			w.n.apply(w.t, fsm.DrainHost{Meta: at, Host: "worker-1", On: true})
-		}, adminapi.LimitDrain, ": 1 drained by an operator; none is large enough even when idle", true},
+		}, adminapi.LimitTooLarge, "fits no worker, even an idle one", true},
 		{"maxDrivers", func(w *driverFixture) {
 			w.worker("worker-1", func(r *fsm.RegisterWorker) {
 				r.Resources = []fsm.Resource{{Name: "gpu", Addresses: []string{"0", "1"}}}
@@ -154,12 +150,11 @@ func TestS35_DriverLimits(t *testing.T) {
 			}
 			if !got.Waiting || got.QueuePosition != 1 || got.Kind != adminapi.KindDriver || got.ID != w.id ||
 				got.RequestedID != w.id || got.Next == "" && got.Limit != adminapi.LimitNone ||
-				strings.Contains(got.Next, "Waiting will not help") != (c.hopeless &&
-					(c.limit == adminapi.LimitCores || c.limit == adminapi.LimitMemory)) {
+				strings.Contains(got.Next, "Waiting will not help") != (c.limit == adminapi.LimitTooLarge) {
 				t.Errorf("%+v", got)
 			}
-			if all := w.backend().Explain(); all[w.id] != got.Text {
-				t.Errorf("Explain gives %q, WhyWaiting %q", all[w.id], got.Text)
+			if all := w.backend().Explain(); all[w.id].WhyWaiting != got.Text {
+				t.Errorf("Explain gives %+v, WhyWaiting %q", all[w.id], got.Text)
 			}
 			w.checkAgainstPlanner(got)
 		})

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"fmt"
+	"maps"
 	"strings"
 	"testing"
 
@@ -81,8 +82,8 @@ func TestRunningApplicationAtCapacityIsNormal(t *testing.T) {
 		!strings.HasPrefix(got.Next, "No action is needed.") {
 		t.Errorf("%s: %s %s", got.Limit, got.Text, got.Next)
 	}
-	if all := newBackend(w.n, w.session).Explain(); all[w.app] != got.Text {
-		t.Errorf("Explain gives %q", all[w.app])
+	if all := newBackend(w.n, w.session).Explain(); all[w.app].WhyWaiting != got.Text {
+		t.Errorf("Explain gives %+v", all[w.app])
 	}
 	w.n.apply(t, fsm.DrainHost{Meta: fsm.Meta{NowMillis: 700}, Host: "worker-1", On: true})
 	if got := w.why(); !strings.Contains(got.Text, "1 drained by an operator") ||
@@ -100,7 +101,7 @@ func TestS35_ApplicationLimits(t *testing.T) {
 		text  string
 	}{
 		{"nothing", func(*whyFixture) {}, adminapi.LimitNone,
-			"1 worker can run an executor with 2 cores, 1024 MiB, 1 gpu"},
+			"1 worker can run one executor with 2 cores, 1 GiB, 1 gpu"},
 		{"no worker", func(w *whyFixture) {
 			w.n.apply(t, fsm.RemoveWorker{Meta: fsm.Meta{NowMillis: 700}, ID: "worker-1", Reason: "gone"})
 		}, adminapi.LimitNoWorker, "no worker is ALIVE"},
@@ -117,7 +118,7 @@ func TestS35_ApplicationLimits(t *testing.T) {
 			w.n.apply(t, fsm.SetRelease{
 				Meta: fsm.Meta{NowMillis: 700}, WorkerID: "worker-1", Release: "3.5.9", WireVersions: 0b1000,
 			})
-		}, adminapi.LimitRelease, "1 on another Spark release"},
+		}, adminapi.LimitRelease, "; the workers have Spark 3.5.9"},
 		{"excluded", func(w *whyFixture) {
 			w.place()
 			w.n.apply(t, fsm.ExcludeWorker{
@@ -181,22 +182,16 @@ func TestS35_ClosestWorkerDeterminesLimit(t *testing.T) {
 	w.worker("worker-3", func(r *fsm.RegisterWorker) { r.MemoryMB = 512 })
 	w.worker("worker-4", func(r *fsm.RegisterWorker) { r.WireVersions = 0b1 })
 	got := w.why()
-	if got.Limit != adminapi.LimitResources ||
-		!strings.HasSuffix(got.Text,
-			": 1 without enough free custom resources, 1 without enough free memory, 1 without enough free cores, 1 "+
-				"on another Spark release") {
+	if got.Limit != adminapi.LimitResources || !strings.HasSuffix(got.Text,
+		": 1 without enough free custom resources, 2 too small, 1 on another Spark release") {
 		t.Errorf("%s: %s", got.Limit, got.Text)
 	}
-	counts := got.Profiles[0].Workers
-	for _, limit := range []string{adminapi.LimitResources, adminapi.LimitMemory, adminapi.LimitCores,
-		adminapi.LimitRelease} {
-		if counts[limit] != 1 {
-			t.Errorf("%s: %v", limit, counts)
-		}
+	want := map[string]int{adminapi.LimitResources: 1, adminapi.LimitTooLarge: 2, adminapi.LimitRelease: 1}
+	if counts := got.Profiles[0].Workers; !maps.Equal(counts, want) {
+		t.Errorf("workers by limit: %v", counts)
 	}
 	w.n.apply(t, fsm.RemoveWorker{Meta: fsm.Meta{NowMillis: 700}, ID: "worker-1", Reason: "gone"})
-	if got := w.why(); got.Limit != adminapi.LimitMemory ||
-		!strings.Contains(got.Text, "none is large enough even when idle") {
+	if got := w.why(); got.Limit != adminapi.LimitTooLarge || !got.Profiles[0].Unsatisfiable {
 		t.Errorf("%s: %s", got.Limit, got.Text)
 	}
 }
@@ -216,13 +211,13 @@ func TestG44_BackoffIsExplained(t *testing.T) {
 		})
 	}
 	got := w.why()
-	if got.Limit != adminapi.LimitBackOff ||
-		!strings.Contains(got.Text, "3 executors in a row failed early; the next starts in 0.7 s") ||
+	if got.Limit != adminapi.LimitExiting || got.Profiles[0].Limit != adminapi.LimitBackOff ||
+		!strings.Contains(got.Profiles[0].Text, "3 executors in a row failed early; the next starts in 0.7 s") ||
 		got.Profiles[0].UntilMillis != 1720 {
 		t.Errorf("%s: %s, until %d", got.Limit, got.Text, got.Profiles[0].UntilMillis)
 	}
-	if all := newBackend(w.n, w.session).Explain(); all[w.app] != got.Text {
-		t.Errorf("Explain gives %q", all[w.app])
+	if all := newBackend(w.n, w.session).Explain(); all[w.app].WhyWaiting != got.Text {
+		t.Errorf("Explain gives %+v", all[w.app])
 	}
 	expectDemand(t, newBackend(w.n, w.session), 0, 0) // more workers would not help
 }
@@ -322,7 +317,8 @@ func TestG69_PeerUI(t *testing.T) {
 	}
 }
 
-// BenchmarkLists measures a page or scrape with 10,000 workers that are too small for the waiting applications.
+// BenchmarkLists measures a page or scrape with 10,000 workers that are too small for 1,000 waiting applications,
+// which make 20 different requests.
 func BenchmarkLists(b *testing.B) {
 	n := newNode()
 	apply := func(cmd fsm.Command) { n.apply(b, cmd) }
@@ -333,8 +329,8 @@ func BenchmarkLists(b *testing.B) {
 			Address: fsm.Address{Host: host, Port: 9},
 			Cores:   1, MemoryMB: 4096, WireVersions: 0b10000})
 	}
-	cores := 2
-	for i := range 2 * maxExplained {
+	for i := range 1000 {
+		cores := 2 + i%20
 		apply(fsm.RegisterApplication{Meta: fsm.Meta{NowMillis: 600, Stamp: "20261130120000"}, Name: "Pi",
 			Driver:       fsm.Address{Host: "d", Port: 1 + i},
 			DefaultCores: fsm.UnlimitedCores, Payload: []byte{1}, WireVersions: 0b10000,
@@ -344,6 +340,11 @@ func BenchmarkLists(b *testing.B) {
 	b.Run("Cluster", func(b *testing.B) {
 		for b.Loop() {
 			backend.Cluster()
+		}
+	})
+	b.Run("WhyWaiting", func(b *testing.B) {
+		for b.Loop() {
+			backend.WhyWaiting("app-20261130120000-0999")
 		}
 	})
 	b.Run("Explain", func(b *testing.B) {

@@ -61,7 +61,7 @@ func TestStoppedWorkerCausesNoBackoff(t *testing.T) {
 				if err := leader.getJSON("/v1/why-waiting?id="+a.ID, &why); err != nil {
 					return err
 				}
-				if why.Limit == adminapi.LimitBackOff || why.Limit == adminapi.LimitEnded {
+				if why.Limit == adminapi.LimitBackOff || why.Exits != nil || why.Limit == adminapi.LimitEnded {
 					t.Fatalf("the application was charged: %s", why.Text)
 				}
 				list, err := leader.Executors()

@@ -40,6 +40,11 @@ func (h *Handler) readRoutes() {
 	h.get("/v1/logs", h.api(h.serveLogs))
 
 	h.objectRoutes()
+	h.get("/v1/fit", h.list(h.api(func(r *http.Request) (any, error) {
+		source := h.source()
+		fit, err := h.fit(r)
+		return adminapi.FitResponse{Source: source, Fit: fit}, err
+	})))
 
 	if drills := h.opts.Drills; drills != nil {
 		h.get("/v1/drill", h.value(func() any { return drills.DrillStatus() }))
@@ -155,14 +160,14 @@ func sourceOf(st adminapi.Status) adminapi.Source {
 	return adminapi.Source{Node: st.Address, State: st.State, Term: st.Term, AppliedIndex: st.AppliedIndex}
 }
 
-// explainedCluster returns the cluster with WhyWaiting filled in.
+// explainedCluster returns the cluster with Wait filled in.
 func (h *Handler) explainedCluster() adminapi.Cluster {
 	c, why := h.opts.State.Cluster(), h.opts.Details.Explain()
 	for i := range c.Apps {
-		c.Apps[i].WhyWaiting = why[c.Apps[i].ID]
+		c.Apps[i].Wait = why[c.Apps[i].ID]
 	}
 	for i := range c.Drivers {
-		c.Drivers[i].WhyWaiting = why[c.Drivers[i].ID]
+		c.Drivers[i].Wait = why[c.Drivers[i].ID]
 	}
 	return c
 }

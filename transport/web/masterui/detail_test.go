@@ -55,10 +55,14 @@ func (f *fakeDetails) Worker(id string) (adminapi.WorkerDetail, bool) {
 	return v, ok
 }
 func (f *fakeDetails) Exclusions() []adminapi.Exclusion { return f.pairs }
-func (f *fakeDetails) Explain() map[string]string {
-	out := map[string]string{}
+func (f *fakeDetails) Fit(cores, memoryMB int) adminapi.Fit {
+	return adminapi.Fit{Executors: min(8/cores, 8192/memoryMB), Workers: 1, Text: "Some would start."}
+}
+
+func (f *fakeDetails) Explain() map[string]adminapi.Wait {
+	out := map[string]adminapi.Wait{}
 	for id, w := range f.why {
-		out[id] = w.Text
+		out[id] = adminapi.Wait{WhyWaiting: w.Text, QueuePosition: w.QueuePosition, Attention: w.Attention}
 	}
 	return out
 }

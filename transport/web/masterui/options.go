@@ -96,8 +96,10 @@ type Details interface {
 	Driver(id string) (adminapi.Driver, bool)
 	// WhyWaiting explains why an application or a driver is waiting.
 	WhyWaiting(id string) (adminapi.WhyWaiting, bool)
-	// Explain returns WhyWaiting.Text by ID for the applications and drivers at the head of their queues.
-	Explain() map[string]string
+	// Explain returns, by ID, why applications and drivers are waiting.
+	Explain() map[string]adminapi.Wait
+	// Fit asks the scheduler how many executors of a size it could start now. Cores must be positive.
+	Fit(cores, memoryMB int) adminapi.Fit
 	// Exclusions returns all worker exclusions, sorted by worker and application.
 	Exclusions() []adminapi.Exclusion
 	// PeerUI returns the addresses of a live worker or an unfinished application.

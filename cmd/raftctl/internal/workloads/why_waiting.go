@@ -35,17 +35,34 @@ func whyTable(t *ctl.Table, v adminapi.WhyResponse) {
 	}
 	t.Row("Limit", v.Limit)
 	t.Row("Reason", v.Text)
+	if x := v.Exits; x != nil {
+		t.Field("Last exit", "executor %d on %s", x.Last.ID, x.Last.WorkerID)
+		t.Row("Cause", ctl.Notes(x.Cause, x.LogError))
+	}
 	t.Row("Next", v.Next)
 	if d := v.Driver; d != nil {
-		t.Row("Requests", resources(d.Cores, d.MemoryMB, d.Resources))
+		t.Row("Requests", d.Size)
 		t.Row("Workers", ctl.Tally(d.Workers))
-		return
 	}
-	t.Row()
-	t.Row("PROFILE", "EXECUTORS", "TARGET", "PER EXECUTOR", "LIMIT", "WORKERS BY LIMIT")
+	if v.Largest != nil {
+		t.Row("Best worker", v.Largest)
+	}
+	if v.Free != nil {
+		t.Row("Most free", v.Free)
+	}
+	if len(v.Holders) > 0 {
+		t.Row()
+		t.Row("HELD BY", "NAME", "HOLDS")
+	}
+	for _, h := range v.Holders {
+		t.Row(h.ID, h.Name, h.String()+ctl.If(h.Unlimited, " (no core limit)"))
+	}
+	if len(v.Profiles) > 0 {
+		t.Row()
+		t.Row("PROFILE", "EXECUTORS", "TARGET", "PER EXECUTOR", "LIMIT", "WORKERS BY LIMIT")
+	}
 	for _, p := range v.Profiles {
-		t.Row(p.ID, p.Executors, limit(p.Target), resources(p.Cores, p.MemoryMB, p.Resources), p.Limit,
-			ctl.Tally(p.Workers))
+		t.Row(p.ID, p.Executors, limit(p.Target), p.Size, p.Limit, ctl.Tally(p.Workers))
 	}
 }
 
@@ -55,11 +72,7 @@ func named(id, description string) string {
 }
 
 func resources(cores, memoryMB int, custom []adminapi.ResourceRequest) string {
-	text := ctl.Count(cores, "core") + ", " + ctl.Memory(memoryMB)
-	for _, r := range custom {
-		text += fmt.Sprintf(", %d %s", r.Amount, r.Name)
-	}
-	return text
+	return adminapi.Size{Cores: cores, MemoryMB: memoryMB, Resources: custom}.String()
 }
 
 func limit(n int64) string {

@@ -1,0 +1,101 @@
+package admin
+
+import (
+	"cmp"
+	"fmt"
+	"slices"
+	"strings"
+
+	"raftmaster/fsm"
+	"raftmaster/transport/adminapi"
+)
+
+const (
+	maxHolders = 5
+	// minMemoryMB is the least heap with which Spark starts (memory/UnifiedMemoryManager.scala).
+	minMemoryMB = 450
+)
+
+// advise adds what the workers offer, what holds their capacity, and the settings to change.
+func (d *diagnosis) advise(workers *candidates) {
+	r := d.request
+	d.Largest, d.Free = workers.closest(r)
+	if d.Limit == adminapi.LimitTooLarge {
+		if settings := r.settingsFor(d.Largest); settings != "" {
+			d.Next = "Waiting will not help: submit it with " + settings + ", or add a larger worker."
+		}
+		return
+	}
+	d.Holders = holders(workers.view, d.ID, d.Limit, r)
+	if i := slices.IndexFunc(d.Holders, func(h adminapi.Holder) bool { return h.Unlimited }); i >= 0 {
+		// The suggested limit is an equal share, and less than the holder has.
+		h, t := d.Holders[i], workers.view.Totals()
+		share := max(1, min(t.Cores/max(2, t.AppsRunning+t.AppsWaiting), h.Cores/2))
+		d.Next += fmt.Sprintf(" %s (%s) holds %s and has no limit: submit it with spark.cores.max=%d, or set "+
+			"spark.deploy.defaultCores=%[4]d on the masters.", h.ID, h.Name, h.Size, share)
+	} else if len(d.Holders) > 0 && d.Limit != adminapi.LimitDrivers {
+		d.Next += fmt.Sprintf(" %s (%s) holds the most: %s.", d.Holders[0].ID, d.Holders[0].Name, d.Holders[0].Size)
+	}
+	if settings := r.settingsFor(d.Free); settings != "" {
+		d.Next += " With " + settings + " it would start now."
+	}
+}
+
+// settingsFor returns the settings that shrink r to fit into s, or "" if nothing useful fits.
+func (r *pendingRequest) settingsFor(s *adminapi.Size) string {
+	var settings []string
+	possible := true
+	lower := func(format string, need, have, least int) {
+		if have < need {
+			settings, possible = append(settings, "spark."+r.role+"."+format), possible && have >= least
+		}
+	}
+	lower(fmt.Sprintf("cores=%d", s.Cores), r.Cores, s.Cores, 1)
+	lower(fmt.Sprintf("memory=%dm", s.MemoryMB), r.MemoryMB, s.MemoryMB, minMemoryMB)
+	for _, x := range r.Resources {
+		lower(fmt.Sprintf("resource.%s.amount=%d", x.Name, s.Amount(x.Name)), x.Amount, s.Amount(x.Name), 1)
+	}
+	if !possible {
+		return ""
+	}
+	return strings.Join(settings, " and ")
+}
+
+// holders returns the applications and drivers, other than self, that hold the most of what limit names.
+func holders(view fsm.View, self, limit string, r *pendingRequest) []adminapi.Holder {
+	out := []adminapi.Holder{}
+	for a := range view.ActiveApplications {
+		if a.ID == self || limit == adminapi.LimitDrivers {
+			continue
+		}
+		h := adminapi.Holder{
+			Kind: adminapi.KindApp, ID: a.ID, Name: a.Name, Unlimited: a.RequestedCores == fsm.UnlimitedCores,
+		}
+		for _, p := range a.Profiles {
+			h.Size = plus(h.Size, p.Profile.Demand(), p.Executors)
+		}
+		h.Cores = a.CoresGranted // executors without spark.executor.cores take more than their demand
+		out = append(out, h)
+	}
+	for d := range view.Drivers {
+		if d.State == fsm.DriverStateRunning {
+			size := plus(adminapi.Size{}, d.Demand(), 1)
+			out = append(out, adminapi.Holder{Kind: adminapi.KindDriver, ID: d.ID, Name: d.MainClass, Size: size})
+		}
+	}
+	held := func(h adminapi.Holder) (n int) {
+		switch limit {
+		case adminapi.LimitMemory:
+			return h.MemoryMB
+		case adminapi.LimitResources:
+			for _, x := range r.Resources {
+				n += h.Amount(x.Name)
+			}
+			return n
+		}
+		return h.Cores
+	}
+	out = slices.DeleteFunc(out, func(h adminapi.Holder) bool { return held(h) == 0 })
+	slices.SortStableFunc(out, func(x, y adminapi.Holder) int { return cmp.Compare(held(y), held(x)) })
+	return out[:min(len(out), maxHolders)]
+}

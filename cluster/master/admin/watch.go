@@ -1,0 +1,143 @@
+package admin
+
+import (
+	"cmp"
+	"context"
+	"fmt"
+	"slices"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"raftmaster/cluster/master/leader"
+	"raftmaster/fsm"
+	"raftmaster/transport/adminapi"
+)
+
+const (
+	// earlyExitMillis is the longest life of an executor that counts as having exited soon after its start. One that
+	// cannot reach its driver through a firewall makes three attempts of 120 s (CoarseGrainedExecutorBackend.scala).
+	earlyExitMillis = 10 * 60_000
+	// exitGapMillis is the longest pause within a series of exits. It exceeds the longest back-off.
+	exitGapMillis = 90_000
+	// terminated is the exit status of a JVM after SIGTERM, which a stopping worker sends.
+	terminated = 143
+)
+
+// Watch looks for work that will not run without an operator, every second until ctx ends. It maintains the alarm
+// drivers_hold_cluster. On the leader it logs one warning for each application whose executors keep exiting.
+func (b *Backend) Watch(ctx context.Context, log hclog.Logger) {
+	ticker := time.NewTicker(time.Second)
+	defer ticker.Stop()
+	var warned map[string]bool
+	for {
+		select {
+		case <-ticker.C:
+			warned = b.inspect(log, warned)
+		case <-ctx.Done():
+			return
+		}
+	}
+}
+
+// inspect is one round of Watch. It takes and returns the IDs of the applications that have had their warning.
+func (b *Backend) inspect(log hclog.Logger, warned map[string]bool) map[string]bool {
+	view, now, next := b.view(), b.cfg.Now().UnixMilli(), map[string]bool{}
+	// An application that has just ended may have failed since the last round, and its driver is about to exit.
+	recent := slices.AppendSeq(slices.Collect(view.ActiveApplications), view.CompletedApplications)
+	recent = slices.DeleteFunc(recent, func(a *fsm.Application) bool { return now-cmp.Or(a.EndMillis, now) > graceMillis })
+	b.deadlock.Store(findDeadlock(view, recent, now))
+	for _, a := range recent {
+		if next[a.ID] = warned[a.ID]; warned[a.ID] || !b.cfg.Alive() {
+			continue
+		}
+		if exits, text := repeatedExits(view, a, now); exits != nil {
+			next[a.ID] = true
+			log.Warn("executors keep exiting", "app_id", a.ID, "reason", text, "next", "raftctl why-waiting "+a.ID)
+		}
+	}
+	return next
+}
+
+// repeatedExits describes the application's latest series of failed executors, or returns nil if there is none or it
+// is over. Executors that ran at the same time can fail by chance, so a series requires that a replacement failed too.
+// Application.LoopFailures is not enough: it omits slow failures and is cleared when the application ends.
+func repeatedExits(view fsm.View, a *fsm.Application, now int64) (*adminapi.Exits, string) {
+	var first, last *fsm.RemovedExecutor
+	var count int
+	var longest int64
+	view.RemovedExecutors(a.ID, func(e *fsm.RemovedExecutor) bool {
+		life := e.EndedAtMillis - e.LaunchedAtMillis
+		if !e.Failed() || life > earlyExitMillis || e.ExitStatus != nil && *e.ExitStatus == terminated {
+			return true
+		}
+		if last == nil || e.LaunchedAtMillis-last.EndedAtMillis > exitGapMillis {
+			first, count, longest = e, 0, 0
+		}
+		last, count, longest = e, count+1, max(longest, life)
+		return true
+	})
+	if last == nil || cmp.Or(a.EndMillis, now)-last.EndedAtMillis > exitGapMillis+longest {
+		return nil, ""
+	}
+	replaced := count > 1 && last.LaunchedAtMillis >= first.EndedAtMillis
+	if !replaced && a.State != fsm.AppFailed && !a.Paused(now) {
+		return nil, ""
+	}
+	out := &adminapi.Exits{
+		Count: max(count, a.LoopFailures), Last: removedInfo(last), DriverAddress: a.Driver.String(), DriverSource: a.Source,
+	}
+	text := plural(out.Count, "executor") + " could not be started"
+	if last.ExitStatus != nil {
+		text = fmt.Sprintf("%s exited within %d s of starting, the last with exit code %d",
+			plural(out.Count, "executor"), longest/1000+1, *last.ExitStatus)
+	}
+	return out, text
+}
+
+// deadlock is the state in which cluster-mode drivers leave no room for the executors that they wait for.
+type deadlock struct{ text, next string }
+
+// findDeadlock returns a deadlock if drivers have blocked an application for graceMillis and none of them is getting
+// any work done, or else nil. Spark does not link a driver to its application, so every application on the host of a
+// running driver may be that driver's. The result does not depend on the drivers' ages, so it stays the same while
+// one is replaced by the next in the queue.
+func findDeadlock(view fsm.View, recent []*fsm.Application, now int64) *deadlock {
+	t := view.Totals()
+	if t.DriversRunning == 0 || t.AppsWaiting == 0 {
+		return nil
+	}
+	hosts, held := map[string]bool{}, adminapi.Size{}
+	for d := range view.Drivers {
+		if w, ok := view.Worker(d.WorkerID); ok {
+			hosts[w.Source], held = true, plus(held, fsm.Demand{Cores: d.Cores, MemoryMB: d.MemoryMB}, 1)
+		}
+	}
+	if slices.ContainsFunc(recent, func(a *fsm.Application) bool { return a.CoresGranted > 0 && hosts[a.Source] }) {
+		return nil
+	}
+	workers := newCandidates(view, leader.Status{})
+	if !slices.ContainsFunc(recent, func(a *fsm.Application) bool {
+		return a.State == fsm.AppWaiting && now-waitingSince(view, a) >= graceMillis &&
+			workers.explain(workers.executorRequest(a, &a.Profiles[0].Profile)).Limit == adminapi.LimitDrivers
+	}) {
+		return nil
+	}
+	prevention := "lower spark.driver.cores or spark.driver.memory"
+	if t.DriversRunning > 1 {
+		prevention = fmt.Sprintf("set spark.deploy.maxDrivers=%d on all masters", t.DriversRunning/2)
+	}
+	return &deadlock{
+		text: fmt.Sprintf("cluster-mode drivers hold %d of %s and %d of %d MiB and leave no room for executors, "+
+			"so waiting never ends", held.Cores, plural(t.Cores, "core"), held.MemoryMB, t.MemoryMB),
+		next: "Add a worker, or kill the queued drivers and then a running one (raftctl kill driver ID). To prevent " +
+			"this, " + prevention + ".",
+	}
+}
+
+// noteDeadlock replaces the summary if there is a deadlock.
+func (d *diagnosis) noteDeadlock(l *deadlock) {
+	if l != nil {
+		d.Limit, d.Text, d.Next, d.Attention = adminapi.LimitDrivers, l.text, l.next, adminapi.AttentionStuck
+	}
+}
