@@ -198,6 +198,7 @@ func (s *Server) startWeb(ln, redirect net.Listener) {
 		State: s.backend, Details: s.backend, Leadership: s.backend, Operations: s.backend,
 		Events: s.events, Usage: usage, Metrics: s.registry, OnAction: s.operatorEvent, Log: log,
 		Tokens: auth.Tokens, JWSKey: auth.JWSKey, Authenticate: s.cfg.Security.Authenticate, Peers: s.peers,
+		Redact: s.redactor.Text,
 		Drills: s.webDrills(), Snapshots: snapshots{s}, LogLevels: s.levels, Debug: s.debugParts(),
 		HandOver:    s.handOver,
 		Environment: s.environmentPage, OwnLog: s.ownLog, MetricsPaths: ui.MetricsPaths,

@@ -43,11 +43,12 @@ func (s *scene) pass(d time.Duration) {
 
 func (s *scene) worker(id string, cores, memoryMB int, gpus ...string) {
 	r := fsm.RegisterWorker{Meta: s.meta(), ID: id, Host: id, Port: 9, Address: fsm.Address{Host: id, Port: 9},
-		Cores: cores, MemoryMB: memoryMB, Release: "4.3.0", Source: "192.0.2.1"}
+		Cores: cores, MemoryMB: memoryMB, Source: "192.0.2.1"}
 	if gpus != nil {
 		r.Resources = []fsm.Resource{{Name: "gpu", Addresses: gpus}}
 	}
 	s.n.apply(s.t, r)
+	s.n.apply(s.t, fsm.SetRelease{Meta: s.meta(), WorkerID: id, Release: "4.3.0"})
 }
 
 // app registers an application from the workers' address, without a core limit, and schedules.
@@ -155,8 +156,9 @@ func TestRequestThatFitsNoWorkerGetsSettingsThatFit(t *testing.T) {
 	})
 	s.expect(fpga, adminapi.LimitTooLarge, adminapi.AttentionStuck, "1 fpga fits no worker", "add a larger worker")
 	s.expect(s.app(2, 1024, maxCores(1)), adminapi.LimitMaxCores, adminapi.AttentionStuck, "spark.cores.max")
-	s.expect(s.app(1, 1024, func(r *fsm.RegisterApplication) { r.Release = "3.5.9" }), adminapi.LimitRelease,
-		adminapi.AttentionStuck, "no worker has Spark 3.5.9; the workers have Spark 4.3.0")
+	old := s.app(64, 1024)
+	s.n.apply(t, fsm.SetRelease{Meta: s.meta(), AppID: old, Release: "3.5.9"})
+	s.expect(old, adminapi.LimitRelease, adminapi.AttentionStuck, "no worker has Spark 3.5.9; the workers have Spark 4.3.0")
 }
 
 func TestHoldersAreNamedLargestFirst(t *testing.T) {

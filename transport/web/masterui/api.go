@@ -85,20 +85,20 @@ func (h *Handler) objectRoutes() {
 		writeList(h, w, r, h.source(), "pairs", details.Exclusions())
 	}))
 
-	h.get("/v1/worker", h.byID(func(id string, source adminapi.Source) (any, bool) {
+	h.get("/v1/worker", h.byID(func(_ *http.Request, id string, source adminapi.Source) (any, bool) {
 		worker, ok := details.Worker(id)
 		return adminapi.WorkerResponse{Source: source, WorkerDetail: worker}, ok
 	}, adminapi.KindWorker))
-	h.get("/v1/app", h.byID(func(id string, source adminapi.Source) (any, bool) {
+	h.get("/v1/app", h.byID(func(_ *http.Request, id string, source adminapi.Source) (any, bool) {
 		app, ok := details.App(id)
 		return adminapi.AppResponse{Source: source, AppDetail: app}, ok
 	}, adminapi.KindApp))
-	h.get("/v1/driver", h.byID(func(id string, source adminapi.Source) (any, bool) {
+	h.get("/v1/driver", h.byID(func(_ *http.Request, id string, source adminapi.Source) (any, bool) {
 		driver, ok := details.Driver(id)
 		return adminapi.DriverResponse{Source: source, Driver: driver}, ok
 	}, adminapi.KindDriver))
-	h.get("/v1/why-waiting", h.byID(func(id string, source adminapi.Source) (any, bool) {
-		why, ok := details.WhyWaiting(id)
+	h.get("/v1/why-waiting", h.byID(func(r *http.Request, id string, source adminapi.Source) (any, bool) {
+		why, ok := h.whyWaiting(r, id)
 		return adminapi.WhyResponse{Source: source, WhyWaiting: why}, ok
 	}, adminapi.KindApp, adminapi.KindDriver))
 	h.get("/v1/resolve", h.list(h.api(func(r *http.Request) (any, error) {
@@ -135,7 +135,7 @@ func (h *Handler) value(get func() any) http.HandlerFunc {
 }
 
 // byID serves the object that the query parameter "id" names; see Details.Resolve.
-func (h *Handler) byID(find func(id string, source adminapi.Source) (any, bool), kinds ...string) http.HandlerFunc {
+func (h *Handler) byID(find func(*http.Request, string, adminapi.Source) (any, bool), kinds ...string) http.HandlerFunc {
 	return h.list(h.api(func(r *http.Request) (any, error) {
 		source := h.source()
 		ref, err := h.opts.Details.Resolve(r.URL.Query().Get("id"), kinds...)
@@ -145,7 +145,7 @@ func (h *Handler) byID(find func(id string, source adminapi.Source) (any, bool),
 		if err != nil {
 			return nil, err
 		}
-		if v, ok := find(ref.ID, source); ok {
+		if v, ok := find(r, ref.ID, source); ok {
 			return v, nil
 		}
 		return nil, adminapi.Errorf(adminapi.CodeNotFound, "%s is no longer retained", ref.ID)

@@ -1,11 +1,148 @@
 package masterui
 
 import (
+	"cmp"
+	"context"
+	"maps"
 	"net/http"
+	"regexp"
+	"slices"
 	"strconv"
+	"strings"
+	"sync"
+	"time"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/web/webauth"
 )
+
+const (
+	// causeLifetime is how long a line from an executor's log is reused, so that polling does not read logs.
+	causeLifetime = 20 * time.Second
+	causeTimeout  = 3 * time.Second
+	causeLogBytes = 64 << 10
+	maxCauseBytes = 400
+	// killed is the exit status of a process after SIGKILL.
+	killed = 137
+)
+
+// errorLine matches the lines of an executor's output that report an error: exceptions, messages of the JVM and its
+// launcher, and Spark's log at level ERROR.
+var errorLine = regexp.MustCompile(`(?m)^(Caused by: |Exception in thread |(# )?[\w.$]+(Exception|Error)\b|Error|` +
+	`Unrecognized |Invalid |Improperly |Could not |Too small |\S+ \S+ ERROR ).*`)
+
+// knownCauses gives the advice for errors. One error entails others, so the most specific come first.
+var knownCauses = []struct {
+	pattern *regexp.Regexp
+	advice  string
+}{
+	{regexp.MustCompile(`OutOfMemoryError|Executor memory \d+ must be|System memory \d+ must be`),
+		"Raise spark.executor.memory, or lower spark.executor.cores so that fewer tasks share it."},
+	{regexp.MustCompile(`UnsupportedClassVersionError`),
+		"The workers' Java is too old for this code. Set JAVA_HOME on the workers, or compile for their version."},
+	{regexp.MustCompile(`^(Unrecognized|Invalid|Improperly|Could not reserve|Too small|Error opening zip)`),
+		"The JVM rejects an option. Correct spark.executor.extraJavaOptions or spark.executor.memory."},
+	{regexp.MustCompile(`Sasl|SSLHandshake|AEADBadTag|secret key must be|Expected Auth|Unknown message type`),
+		"Give the application the same spark.authenticate, secret and encryption settings as the workers."},
+	{regexp.MustCompile(`InvalidClassException|NoSuchMethodError`),
+		"Use the same versions of Spark, Scala and libraries for the driver and the workers."},
+	{regexp.MustCompile(`ClassNotFoundException|NoClassDefFoundError`),
+		"Add the missing class with --jars or spark.executor.extraClassPath."},
+	{regexp.MustCompile(`external shuffle server`),
+		"Set spark.shuffle.service.enabled on the workers too, or turn it off for the application."},
+	{regexp.MustCompile(`No space left|Failed to create.* dir`),
+		"Free space in the worker's SPARK_LOCAL_DIRS and work directory, and check their permissions."},
+	{regexp.MustCompile(`UnknownHost|UnresolvedAddress|Connection refused|NoRouteToHost|(?i:connect.* timed out)|` +
+		`Network is unreachable|Cannot receive any reply`),
+		"Executors must be able to reach the driver at {driver}. Set spark.driver.host to an address that the " +
+			"workers can reach (the driver connected from {source}), and open spark.driver.port in firewalls."},
+}
+
+// decisiveLine returns the line of a log that best explains the exit, and advice if the error is a known one.
+func decisiveLine(log string) (line, advice string) {
+	lines := errorLine.FindAllString(log, -1)
+	slices.Reverse(lines) // the root cause of an exception is printed last
+	for _, known := range knownCauses {
+		if i := slices.IndexFunc(lines, known.pattern.MatchString); i >= 0 {
+			return lines[i], known.advice
+		}
+	}
+	if i := slices.IndexFunc(lines, func(s string) bool { return strings.HasPrefix(s, "Caused by: ") }); i >= 0 {
+		return lines[i], ""
+	}
+	return cmp.Or(lines...), ""
+}
+
+// cause is what an executor's log reveals.
+type cause struct{ line, advice, logError string }
+
+// causeCache holds causes by application and caller, because the access to logs depends on the caller.
+type causeCache struct {
+	mu      sync.Mutex
+	entries map[[2]string]cachedCause
+}
+
+type cachedCause struct {
+	at  time.Time
+	get func() cause
+}
+
+// get returns the cached cause, or that of read. Concurrent callers share one call of read.
+func (c *causeCache) get(key [2]string, now time.Time, read func() cause) cause {
+	c.mu.Lock()
+	maps.DeleteFunc(c.entries, func(_ [2]string, e cachedCause) bool { return now.Sub(e.at) >= causeLifetime })
+	e, ok := c.entries[key]
+	if !ok {
+		e = cachedCause{now, sync.OnceValue(read)}
+		c.entries[key] = e
+	}
+	c.mu.Unlock()
+	return e.get()
+}
+
+// whyWaiting is Details.WhyWaiting with the cause of executors' exits, as far as the caller may read their logs.
+func (h *Handler) whyWaiting(r *http.Request, id string) (adminapi.WhyWaiting, bool) {
+	why, ok := h.opts.Details.WhyWaiting(id)
+	x := why.Exits
+	if x == nil {
+		return why, ok
+	}
+	key := [2]string{id}
+	if token := webauth.CredentialsOf(r).Token; token != nil {
+		key[1] = "token " + token.Name
+	}
+	c := h.causes.get(key, h.opts.Now(), func() cause { return h.readCause(r, id, &x.Last) })
+	line := h.opts.Redact(cmp.Or(strings.TrimSpace(c.line), x.Last.Message))
+	x.Cause, x.LogError = strings.ToValidUTF8(line[:min(len(line), maxCauseBytes)], ""), c.logError
+	why.Next = cmp.Or(strings.NewReplacer("{driver}", x.DriverAddress, "{source}", x.DriverSource).Replace(c.advice),
+		why.Next)
+	return why, ok
+}
+
+func (h *Handler) readCause(r *http.Request, appID string, e *adminapi.RemovedExecutor) (c cause) {
+	switch {
+	case e.ExitStatus == nil:
+		return cause{advice: "The worker cannot start the process. Check its log, its disk and JAVA_HOME."}
+	case *e.ExitStatus == killed:
+		return cause{advice: "SIGKILL usually means that the host or container ran out of memory. Leave more of it " +
+			"to processes outside the heap: lower SPARK_WORKER_MEMORY or spark.executor.memory."}
+	}
+	// Other callers share the result, so it must not depend on this one staying connected.
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), causeTimeout)
+	defer cancel()
+	for _, stream := range []string{"stderr", "stdout"} { // the JVM reports some failures to start on stdout
+		log, err := h.readLog(r.WithContext(ctx), adminapi.LogQuery{
+			App: appID, Executor: strconv.Itoa(e.ID), Stream: stream, Offset: -1, Length: causeLogBytes,
+		})
+		if err != nil {
+			return cause{logError: err.Error()}
+		}
+		if c.line, c.advice = decisiveLine(log.Text); c.line != "" {
+			break
+		}
+	}
+	return c
+}
 
 // fit answers "Would it fit?" for the query parameters cores and memory_mb.
 func (h *Handler) fit(r *http.Request) (adminapi.Fit, error) {

@@ -40,6 +40,7 @@ type Handler struct {
 	csrfToken string
 	pages     *uibase.Pages
 	views     viewCache
+	causes    causeCache
 
 	auth                       *webauth.Authenticator
 	lists, followers, logReads *uibase.ConcurrencyLimiter
@@ -77,6 +78,7 @@ func NewHandler(opts Options) *Handler {
 		h.root = strings.TrimRight(u.EscapedPath(), "/")
 	}
 	h.pages = h.newPages()
+	h.causes.entries = map[[2]string]cachedCause{}
 	h.sparkRoutes()
 	h.consoleRoutes()
 	h.probeRoutes()

@@ -49,6 +49,8 @@ type Options struct {
 	Environment func() []EnvironmentSection
 	// OwnLog returns a part of this master's log, with secrets redacted; see adminapi.LogQuery. It is required.
 	OwnLog func(offset, length int64) adminapi.Log
+	// Redact hides the secrets in a line of an executor's log. It is required.
+	Redact func(string) string
 	// MetricsPaths holds the paths that metrics.properties gives to Spark's servlets.
 	MetricsPaths uibase.MetricsPaths
 	// Now returns the current time. Nil means time.Now.

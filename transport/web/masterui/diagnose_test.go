@@ -1,0 +1,164 @@
+package masterui
+
+import (
+	"encoding/json"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"raftmaster/transport/adminapi"
+)
+
+// executorLogHead holds the words of several known causes in lines that are not errors.
+const executorLogHead = `Spark Executor Command: "java" "-XX:OnOutOfMemoryError=kill" "-Dlevel=ERROR" "-Dx=Sasl"
+========================================
+
+26/12/01 10:00:00 INFO SecurityManager: SecurityManager: authentication disabled; ui acls disabled
+26/12/01 10:00:00 WARN NativeCodeLoader: Unable to load native-hadoop library: java.lang.NoSuchMethodError
+`
+
+const unknownHostLog = executorLogHead + `Exception in thread "main" java.lang.reflect.UndeclaredThrowableException
+	at org.apache.hadoop.security.UserGroupInformation.doAs(UserGroupInformation.java:1894)
+Caused by: java.io.IOException: Failed to connect to laptop/<unresolved>:4711
+Caused by: java.net.UnknownHostException: laptop
+	... 4 more
+`
+
+func TestDecisiveLine(t *testing.T) {
+	const wrapper = "Exception in thread \"main\" java.lang.reflect.UndeclaredThrowableException\n\tat a.B(B.java:1)\n"
+	for _, c := range []struct{ before, line, after, advice string }{
+		{wrapper, "Caused by: java.net.UnknownHostException: laptop", "\t... 4 more", "spark.driver.host"},
+		{wrapper + "Caused by: java.io.IOException: Failed to connect\n",
+			"Caused by: java.net.ConnectException: Connection refused", "", "spark.driver.port"},
+		{wrapper, "Caused by: java.io.IOException: Connecting to /192.0.2.1:1 timed out (120000 ms)", "", "firewalls"},
+		{"", "java.lang.OutOfMemoryError: Java heap space",
+			"26/12/01 10:00:09 ERROR Client: x\njava.net.ConnectException: Connection refused", "spark.executor.memory"},
+		{"", "Exception in thread \"main\" java.lang.UnsupportedClassVersionError: a/B", "", "JAVA_HOME"},
+		{"", "Unrecognized VM option 'UseNothing'", "Error: Could not create the Java Virtual Machine.",
+			"extraJavaOptions"},
+		{"Error occurred during initialization of VM\n", "Too small maximum heap", "", "spark.executor.memory"},
+		{wrapper, "Caused by: java.lang.RuntimeException: javax.security.sasl.SaslException: DIGEST-MD5", "",
+			"spark.authenticate"},
+		{wrapper, "Caused by: java.io.InvalidClassException: a.B; local class incompatible", "", "same versions"},
+		{"", "26/12/01 10:00:01 ERROR Backend: Unable to register with external shuffle server due to: x",
+			"Caused by: java.net.ConnectException: Connection refused", "spark.shuffle.service.enabled"},
+		{wrapper + "Caused by: a.Outer\n", "Caused by: a.Root: unheard of", "26/12/01 10:00:02 ERROR Hook: late", ""},
+		{"", "26/12/01 10:00:02 ERROR Backend: Executor self-exiting", "26/12/01 10:00:02 INFO Hook: called", ""},
+		{"", "", "", ""},
+	} {
+		line, advice := decisiveLine(executorLogHead + c.before + c.line + "\n" + c.after)
+		if line != c.line || !strings.Contains(advice, c.advice) || c.advice == "" && advice != "" {
+			t.Errorf("got %q with the advice %q, want %q with %q", line, advice, c.line, c.advice)
+		}
+	}
+}
+
+func FuzzDecisiveLine(f *testing.F) {
+	f.Add(unknownHostLog)
+	f.Fuzz(func(t *testing.T, log string) {
+		if line, _ := decisiveLine(log); !strings.Contains(log, line) || strings.Contains(line, "\n") {
+			t.Errorf("%q is not a line of the log", line)
+		}
+	})
+}
+
+// exitingDetails has an application whose executors keep exiting.
+type exitingDetails struct {
+	*fakeDetails
+	status *int
+}
+
+func (d exitingDetails) WhyWaiting(id string) (adminapi.WhyWaiting, bool) {
+	return adminapi.WhyWaiting{
+		Kind: adminapi.KindApp, ID: id, Limit: adminapi.LimitExiting, Attention: adminapi.AttentionFailing,
+		Text: "3 executors exited", Next: "Read the log.", Exits: &adminapi.Exits{
+			Count: 3, Last: adminapi.RemovedExecutor{ID: 2, ExitStatus: d.status, Message: "worker's message"},
+			DriverAddress: "laptop:4711", DriverSource: "192.0.2.7",
+		},
+	}, true
+}
+
+func newExitingFixture(t *testing.T, status *int, worker http.HandlerFunc) *fixture {
+	f := newLogFixture(t, worker)
+	f.opts.Details = exitingDetails{f.opts.Details.(*fakeDetails), status}
+	f.opts.Redact = func(s string) string { return strings.ReplaceAll(s, "s3cret", "***") }
+	return f
+}
+
+func askWhy(t *testing.T, h http.Handler, token string) adminapi.WhyResponse {
+	t.Helper()
+	r, w := httptest.NewRequestWithContext(t.Context(), "GET", "/v1/why-waiting?id=app-1", nil), httptest.NewRecorder()
+	if token != "" {
+		r.Header.Set("Authorization", "Bearer "+token)
+	}
+	h.ServeHTTP(w, r)
+	var why adminapi.WhyResponse
+	if err := json.Unmarshal(w.Body.Bytes(), &why); err != nil || why.Exits == nil {
+		t.Fatalf("%v: %s", err, w.Body)
+	}
+	return why
+}
+
+func TestCauseIsReadOnceForEachCaller(t *testing.T) {
+	var reads atomic.Int32
+	f := newExitingFixture(t, new(1), func(w http.ResponseWriter, r *http.Request) {
+		reads.Add(1)
+		serveLogText(unknownHostLog)(w, r)
+	})
+	now := time.Now()
+	f.opts.Now, f.opts.Tokens = func() time.Time { return now }, fakeTokens{byValue: twoTokens}
+	h := f.handler()
+	for range 3 {
+		why := askWhy(t, h, "")
+		if why.Exits.Cause != "Caused by: java.net.UnknownHostException: laptop" || reads.Load() != 1 ||
+			!strings.Contains(why.Next, "laptop:4711") || !strings.Contains(why.Next, "192.0.2.7") {
+			t.Fatalf("after %d reads: %+v: %s", reads.Load(), why.Exits, why.Next)
+		}
+	}
+	for token := range twoTokens {
+		askWhy(t, h, token)
+	}
+	now = now.Add(causeLifetime)
+	if askWhy(t, h, ""); reads.Load() != 4 || len(h.causes.entries) != 1 {
+		t.Errorf("%d reads and %d entries after two other callers and an expiry", reads.Load(), len(h.causes.entries))
+	}
+}
+
+func TestCauseWithoutAKnownErrorInStderr(t *testing.T) {
+	stdoutOnly := func(w http.ResponseWriter, r *http.Request) {
+		serveLogText(map[string]string{"stdout": "Too small maximum heap s3cret\n"}[r.FormValue("logType")])(w, r)
+	}
+	denied := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }
+	for _, c := range []struct {
+		status                *int
+		worker                http.HandlerFunc
+		cause, logError, next string
+	}{
+		{new(1), stdoutOnly, "Too small maximum heap ***", "", "rejects an option"},
+		{new(1), denied, "worker's message", "denied access", "Read the log."},
+		{new(killed), denied, "worker's message", "", "SIGKILL"},
+		{nil, denied, "worker's message", "", "cannot start the process"},
+	} {
+		why := askWhy(t, newExitingFixture(t, c.status, c.worker).handler(), "")
+		if x := why.Exits; x.Cause != c.cause || !strings.Contains(x.LogError, c.logError) ||
+			!strings.Contains(why.Next, c.next) {
+			t.Errorf("%+v: %s; want %q", x, why.Next, c.next)
+		}
+	}
+}
+
+func TestFitRoute(t *testing.T) {
+	f := newFixture(standbyStatus())
+	f.opts.Details = newDetails()
+	if body := f.get("/v1/fit?cores=2&memory_mb=1024").Body.String(); !strings.Contains(body, `"executors":4`) {
+		t.Error(body)
+	}
+	for _, query := range []string{"", "cores=0&memory_mb=1", "cores=1&memory_mb=1g", "cores=9999999999&memory_mb=1"} {
+		if code := f.get("/v1/fit?" + query).Code; code != http.StatusBadRequest {
+			t.Errorf("%q: status %d", query, code)
+		}
+	}
+}
