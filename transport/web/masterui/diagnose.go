@@ -13,7 +13,7 @@ import (
 	"time"
 
 	"raftmaster/transport/adminapi"
-	"raftmaster/transport/web/webauth"
+	"raftmaster/transport/web/uiproxy"
 )
 
 const (
@@ -76,10 +76,15 @@ func decisiveLine(log string) (line, advice string) {
 // cause is what an executor's log reveals.
 type cause struct{ line, advice, logError string }
 
-// causeCache holds causes by application and caller, because the access to logs depends on the caller.
+// causeKey separates the callers for which the master presents its credentials to a worker from the others.
+type causeKey struct {
+	appID         string
+	authenticated bool
+}
+
 type causeCache struct {
 	mu      sync.Mutex
-	entries map[[2]string]cachedCause
+	entries map[causeKey]cachedCause
 }
 
 type cachedCause struct {
@@ -88,9 +93,9 @@ type cachedCause struct {
 }
 
 // get returns the cached cause, or that of read. Concurrent callers share one call of read.
-func (c *causeCache) get(key [2]string, now time.Time, read func() cause) cause {
+func (c *causeCache) get(key causeKey, now time.Time, read func() cause) cause {
 	c.mu.Lock()
-	maps.DeleteFunc(c.entries, func(_ [2]string, e cachedCause) bool { return now.Sub(e.at) >= causeLifetime })
+	maps.DeleteFunc(c.entries, func(_ causeKey, e cachedCause) bool { return now.Sub(e.at) >= causeLifetime })
 	e, ok := c.entries[key]
 	if !ok {
 		e = cachedCause{now, sync.OnceValue(read)}
@@ -107,10 +112,7 @@ func (h *Handler) whyWaiting(r *http.Request, id string) (adminapi.WhyWaiting, b
 	if x == nil {
 		return why, ok
 	}
-	key := [2]string{id}
-	if token := webauth.CredentialsOf(r).Token; token != nil {
-		key[1] = "token " + token.Name
-	}
+	key := causeKey{id, uiproxy.Authenticated(r)}
 	c := h.causes.get(key, h.opts.Now(), func() cause { return h.readCause(r, id, &x.Last) })
 	line := h.opts.Redact(cmp.Or(strings.TrimSpace(c.line), x.Last.Message))
 	x.Cause, x.LogError = strings.ToValidUTF8(line[:min(len(line), maxCauseBytes)], ""), c.logError

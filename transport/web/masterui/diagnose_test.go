@@ -102,7 +102,7 @@ func askWhy(t *testing.T, h http.Handler, token string) adminapi.WhyResponse {
 	return why
 }
 
-func TestCauseIsReadOnceForEachCaller(t *testing.T) {
+func TestCauseIsReadOnceForEachKindOfCaller(t *testing.T) {
 	var reads atomic.Int32
 	f := newExitingFixture(t, new(1), func(w http.ResponseWriter, r *http.Request) {
 		reads.Add(1)
@@ -110,7 +110,7 @@ func TestCauseIsReadOnceForEachCaller(t *testing.T) {
 	})
 	now := time.Now()
 	f.opts.Now, f.opts.Tokens = func() time.Time { return now }, fakeTokens{byValue: twoTokens}
-	h := f.handler()
+	h := NewHandler(f.opts)
 	for range 3 {
 		why := askWhy(t, h, "")
 		if why.Exits.Cause != "Caused by: java.net.UnknownHostException: laptop" || reads.Load() != 1 ||
@@ -122,8 +122,8 @@ func TestCauseIsReadOnceForEachCaller(t *testing.T) {
 		askWhy(t, h, token)
 	}
 	now = now.Add(causeLifetime)
-	if askWhy(t, h, ""); reads.Load() != 4 || len(h.causes.entries) != 1 {
-		t.Errorf("%d reads and %d entries after two other callers and an expiry", reads.Load(), len(h.causes.entries))
+	if askWhy(t, h, ""); reads.Load() != 3 || len(h.causes.entries) != 1 {
+		t.Errorf("%d reads and %d entries after two callers with tokens and an expiry", reads.Load(), len(h.causes.entries))
 	}
 }
 
@@ -142,7 +142,7 @@ func TestCauseWithoutAKnownErrorInStderr(t *testing.T) {
 		{new(killed), denied, "worker's message", "", "SIGKILL"},
 		{nil, denied, "worker's message", "", "cannot start the process"},
 	} {
-		why := askWhy(t, newExitingFixture(t, c.status, c.worker).handler(), "")
+		why := askWhy(t, NewHandler(newExitingFixture(t, c.status, c.worker).opts), "")
 		if x := why.Exits; x.Cause != c.cause || !strings.Contains(x.LogError, c.logError) ||
 			!strings.Contains(why.Next, c.next) {
 			t.Errorf("%+v: %s; want %q", x, why.Next, c.next)
@@ -153,7 +153,7 @@ func TestCauseWithoutAKnownErrorInStderr(t *testing.T) {
 func TestFitRoute(t *testing.T) {
 	f := newFixture(standbyStatus())
 	f.opts.Details = newDetails()
-	if body := f.get("/v1/fit?cores=2&memory_mb=1024").Body.String(); !strings.Contains(body, `"executors":4`) {
+	if body := f.get("/v1/fit?cores=2&memory_mb=1024").Body.String(); !strings.Contains(body, `"executors": 4`) {
 		t.Error(body)
 	}
 	for _, query := range []string{"", "cores=0&memory_mb=1", "cores=1&memory_mb=1g", "cores=9999999999&memory_mb=1"} {

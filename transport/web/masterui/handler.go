@@ -78,7 +78,7 @@ func NewHandler(opts Options) *Handler {
 		h.root = strings.TrimRight(u.EscapedPath(), "/")
 	}
 	h.pages = h.newPages()
-	h.causes.entries = map[[2]string]cachedCause{}
+	h.causes.entries = map[causeKey]cachedCause{}
 	h.sparkRoutes()
 	h.consoleRoutes()
 	h.probeRoutes()

@@ -32,7 +32,7 @@ func (c *Client) ReadLog(ctx context.Context, caller *http.Request, worker Peer,
 		q.Set("offset", strconv.FormatInt(offset, 10))
 	}
 	// Spark replaces each invalid byte with three.
-	body, err := c.readText(ctx, worker, "/log/?"+q.Encode(), authenticated(caller), 3*length+maxHeader)
+	body, err := c.readText(ctx, worker, "/log/?"+q.Encode(), Authenticated(caller), 3*length+maxHeader)
 	if err == nil {
 		err = parseLog(body, log)
 	}
@@ -46,7 +46,7 @@ func (c *Client) ReadLog(ctx context.Context, caller *http.Request, worker Peer,
 		e.Code, next = adminapi.CodeNotFound, "it was cleaned up; spark.worker.cleanup.appDataTtl sets how long logs stay"
 	case errors.Is(err, errNoLog):
 		e.Code, next = adminapi.CodeRefused, "the process may not have started yet; retry shortly"
-	case errors.Is(err, errDenied) && !authenticated(caller):
+	case errors.Is(err, errDenied) && !Authenticated(caller):
 		e.Code, e.HTTPStatus = adminapi.CodeUnauthorized, http.StatusUnauthorized
 		next = "present a token of the masters (--token-file), or read the log at " + worker.URL
 	case errors.Is(err, errDenied):

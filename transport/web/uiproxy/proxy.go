@@ -61,9 +61,9 @@ type proxyTarget struct {
 	ownHeaders http.Header
 }
 
-// authenticated reports whether the caller has presented a credential or a client certificate. Otherwise its request is
+// Authenticated reports whether the caller has presented a credential or a client certificate. Otherwise its request is
 // sent without the master's credentials, so that the master opens no page that the peer has closed.
-func authenticated(r *http.Request) bool {
+func Authenticated(r *http.Request) bool {
 	return webauth.CredentialsOf(r).Token != nil || r.TLS != nil && len(r.TLS.VerifiedChains) > 0
 }
 
@@ -101,7 +101,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusMovedPermanently)
 		return
 	}
-	target.authenticated = authenticated(r)
+	target.authenticated = Authenticated(r)
 	// This fails only on a closed connection, where the next write fails too, or on a test's recorder.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(pageTimeout))
 	ctx, cancel := context.WithTimeout(context.WithValue(r.Context(), targetKey{}, target), pageTimeout)
