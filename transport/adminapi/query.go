@@ -26,6 +26,8 @@ type Table[T any] struct {
 	// States are the values of the filter "state", which ignores case. Groups are further values.
 	States []string
 	Groups map[string]func(*T) bool
+	// Order, if not nil, applies without the parameter "sort".
+	Order func(x, y *T) int
 }
 
 // The tables of /v1 and the console.
@@ -62,8 +64,8 @@ var (
 type Page[T any] struct {
 	// Rows point into the queried list. They are empty if Number is beyond the last page.
 	Rows []*T
-	// Total counts the matching rows of all pages. Limit is 0 if there is none.
-	Total, Number, Limit int
+	// Total counts the matching rows of all pages. Offset counts those on earlier pages. Limit is 0 if there is none.
+	Total, Offset, Number, Limit int
 }
 
 // Select applies the query parameters to rows, which it does not change. Rows that compare equal keep their order.
@@ -85,10 +87,13 @@ func (t Table[T]) Select(rows []T, params url.Values, now time.Time, other ...st
 			}
 		}
 	}
+	if t.Order != nil && params.Get("sort") == "" {
+		slices.SortFunc(q.selected, func(i, j int) int { return cmp.Or(t.Order(&rows[i], &rows[j]), i-j) })
+	}
 	q.page.Total = len(q.selected)
 	size := min(cmp.Or(q.page.Limit, q.page.Total), q.page.Total)
-	first := min(q.page.Number-1, q.page.Total) * size
-	for i := first; i < min(first+size, q.page.Total); i++ {
+	q.page.Offset = min(q.page.Number-1, q.page.Total) * size
+	for i := q.page.Offset; i < min(q.page.Offset+size, q.page.Total); i++ {
 		q.page.Rows = append(q.page.Rows, &rows[q.selected[i]])
 	}
 	return q.page, nil

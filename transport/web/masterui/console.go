@@ -28,6 +28,11 @@ var assets embed.FS
 // consoleRoutes registers the pages of the console that Spark's master does not have.
 func (h *Handler) consoleRoutes() {
 	h.get(uibase.StaticPath, uibase.ServeStatic)
+	h.page("/apps", h.console(h.appsPage))
+	h.page("/drivers", h.console(h.driversPage))
+	h.page("/workers", h.console(h.workersPage))
+	h.page("/worker", h.console(h.workerPage))
+	h.page("/search", h.serveSearch)
 }
 
 func (h *Handler) newPages() *uibase.Pages {

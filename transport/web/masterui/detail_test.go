@@ -214,14 +214,11 @@ func TestG72_ClusterPageText(t *testing.T) {
 		"w":        {Text: "no worker is ALIVE"},
 		"driver-2": {Text: "no worker has <1> gpu free"},
 	}}
-	mustContain(t, f.get("/").Body.String(),
-		`<tr class="wants"><td colspan="10">wants more executors: no worker has 1 core free`,
-		`<tr class="why"><td colspan="10">waiting: no worker is ALIVE`,
-		`<tr class="why"><td colspan="9">waiting: no worker has &lt;1&gt; gpu free`, "draining", "Running Drivers",
-		"Completed Drivers", "relaunched as driver-2", "relaunch 3", "launch not confirmed yet",
-		"(1 waiting)", "none yet",
-		`href="http://worker:8081/logPage/?driverId=driver-3&amp;logType=stdout"`,
-		`href="http://worker:8081/logPage/?driverId=driver-1&amp;logType=stderr"`)
+	mustContain(t, f.get("/apps/").Body.String(), "No worker has 1 core free.", "No worker is ALIVE.")
+	mustContain(t, f.get("/workers/").Body.String(), "badge DRAINING")
+	mustContain(t, f.get("/drivers/").Body.String(),
+		"No worker has &lt;1&gt; gpu free.", "Relaunched as", "Relaunch 3", "not confirmed yet",
+		`href="/logs/?driver=driver-3&amp;stream=stdout"`, `href="/logs/?driver=driver-1&amp;stream=stderr"`)
 }
 
 // Environment variables are shown only if their prefix is configured.

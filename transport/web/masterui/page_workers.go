@@ -1,0 +1,153 @@
+package masterui
+
+import (
+	"cmp"
+	"fmt"
+	"html"
+	"html/template"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"raftmaster/transport/adminapi"
+)
+
+// Limits of the worker map. Above maxTiles workers, a tile stands for several; above maxGroups, groups have no heading.
+const maxTiles, maxGroups = 2000, 100
+
+// workerStates is the order of workers on the console.
+var workerStates = []string{"DEAD", "DRAINING", "DECOMMISSIONED", adminapi.StateAlive}
+
+func workerState(w *adminapi.Worker) string {
+	if w.Draining && w.State == adminapi.StateAlive {
+		return "DRAINING"
+	}
+	return w.State
+}
+
+// workerGroups holds the values of the parameter "group".
+var workerGroups = map[string]func(*adminapi.Worker) string{
+	"":        func(*adminapi.Worker) string { return "" },
+	"host":    func(w *adminapi.Worker) string { return w.Host },
+	"release": func(w *adminapi.Worker) string { return cmp.Or(w.SparkVersion, w.WireVersion) },
+}
+
+type workerList struct {
+	adminapi.Page[adminapi.Worker]
+	Groups []*tileGroup
+	// TileSize is the number of workers per tile.
+	TileSize int
+	Fit      adminapi.Fit
+}
+
+// tileGroup holds the workers with the same state and, if that is ALIVE, the same host or release.
+type tileGroup struct {
+	State, Name string
+	Workers     []*adminapi.Worker
+	Tiles       template.HTML
+}
+
+func (h *Handler) workersPage(r *http.Request, v *view) (page, error) {
+	l, table, params := &workerList{}, adminapi.WorkerTable, r.URL.Query()
+	isMap := params.Get("view") == "map"
+	if isMap {
+		params.Set("group", cmp.Or(params.Get("group"), "host"))
+		for _, name := range []string{"view", "sort", "limit", "page"} {
+			params.Del(name)
+		}
+	}
+	group, ok := workerGroups[params.Get("group")]
+	if !ok {
+		return page{}, badRequest("group must be host or release")
+	}
+	table.Order = func(x, y *adminapi.Worker) int {
+		if a, b := workerState(x), workerState(y); a != b {
+			return slices.Index(workerStates, a) - slices.Index(workerStates, b)
+		}
+		return strings.Compare(group(x), group(y))
+	}
+	var err error
+	if other := []string{"view", "group", "color", "app", "cores", "memory_mb"}; isMap {
+		l.Page, err = table.Select(v.Workers, params, h.opts.Now(), other...)
+		l.groupWorkers(group)
+		h.drawTiles(l, params)
+	} else {
+		l.Page, err = selectRows(h, r, table, v.Workers, other...)
+	}
+	if err == nil && params.Has("cores") {
+		l.Fit, err = h.fit(r)
+	}
+	return page{Template: "workers", Data: l, Title: "Workers", Section: "/workers/"}, err
+}
+
+func (l *workerList) groupWorkers(name func(*adminapi.Worker) string) {
+	l.Groups = nil
+	last := &tileGroup{}
+	for _, w := range l.Rows {
+		state, group := workerState(w), ""
+		if state == adminapi.StateAlive {
+			group = name(w)
+		}
+		if state != last.State || group != last.Name {
+			last = &tileGroup{State: state, Name: group}
+			l.Groups = append(l.Groups, last)
+		}
+		if last.Workers = append(last.Workers, w); len(l.Groups) > maxGroups {
+			l.groupWorkers(workerGroups[""])
+			return
+		}
+	}
+}
+
+// drawTiles writes one element per tile, because a template takes too long for 2,000. A tile of several workers links
+// to the page of the table, selected by params, that starts to list them.
+func (h *Handler) drawTiles(l *workerList, params url.Values) {
+	lit, byMemory := map[string]bool{}, params.Get("color") == "memory"
+	if app := params.Get("app"); app != "" {
+		for _, e := range h.opts.State.Executors(app) {
+			lit[e.WorkerID] = true
+		}
+	}
+	if l.TileSize = 1; l.Total > maxTiles {
+		l.TileSize = 10 * (1 + (l.Total-1)/(5*maxTiles)) // at most 1,000 tiles
+	}
+	row, query := 0, params.Encode()
+	for _, g := range l.Groups {
+		var b strings.Builder
+		for workers := range slices.Chunk(g.Workers, l.TileSize) {
+			booked, total, class := 0, 0, ""
+			for _, w := range workers {
+				if byMemory {
+					booked, total = booked+w.MemoryUsedMB, total+w.MemoryMB
+				} else {
+					booked, total = booked+w.CoresUsed, total+w.Cores
+				}
+				if lit[w.ID] {
+					class = " lit"
+				}
+			}
+			link, title := h.root+"/worker/?id="+url.QueryEscape(workers[0].ID), workers[0].Host
+			if len(workers) > 1 {
+				link = fmt.Sprintf("?%s&page=%d", query, row/pageRows+1)
+				title = fmt.Sprintf("%s and %d more", title, len(workers)-1)
+			}
+			percent := min(100, 100*booked/max(total, 1))
+			fmt.Fprintf(&b, `<a class="fill%d%s" href="%s" title="%s: %d %% booked"></a>`,
+				(percent+19)/20, class, html.EscapeString(link), html.EscapeString(title), percent)
+			row += len(workers)
+		}
+		g.Tiles = template.HTML(b.String())
+	}
+}
+
+func (h *Handler) workerPage(r *http.Request, _ *view) (page, error) {
+	ref, err := h.opts.Details.Resolve(r.FormValue("id"), adminapi.KindWorker)
+	d, ok := h.opts.Details.Worker(ref.ID)
+	if !ok {
+		return page{}, cmp.Or(err, adminapi.Errorf(adminapi.CodeNotFound, "%s is no longer retained", ref.ID))
+	}
+	executors, err := selectRows(h, r, adminapi.ExecutorTable, d.Executors, "id")
+	data := map[string]any{"Detail": d, "Executors": executors}
+	return page{Template: "worker", Data: data, Title: "Worker " + d.Worker.Host, Section: "/workers/"}, err
+}
