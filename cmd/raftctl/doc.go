@@ -16,6 +16,6 @@
 //	top        top
 //
 // To add a command, create a cobra.Command, give it its function with ctl.Env.Bind, and list it in its package's
-// Commands function. A command that changes the cluster uses BindChange and ctl.Change, which provide --dry-run and the
-// confirmation prompt.
+// Commands function and in tasks. A command that changes the cluster uses BindChange and ctl.Change, which provide
+// --dry-run and the confirmation prompt. Standard output holds only the result: hints and remarks go through Notef.
 package main

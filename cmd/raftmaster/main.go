@@ -92,7 +92,7 @@ func (p *program) rootCommand() *cobra.Command {
 		Short:         "Highly available master for Apache Spark Standalone, replicated by Raft",
 		SilenceUsage:  true,
 		SilenceErrors: true,
-		Args:          cobra.NoArgs,
+		Version:       versionString(),
 		RunE: func(cmd *cobra.Command, _ []string) error {
 			if err := cmd.Help(); err != nil {
 				return err

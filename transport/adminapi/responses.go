@@ -9,6 +9,9 @@ type Source struct {
 	AppliedIndex uint64 `json:"applied_index"`
 }
 
+// Stale reports whether a standby gave the response.
+func (s Source) Stale() bool { return s.State == StateStandby }
+
 // PeersResponse is the body of /v1/peers.
 type PeersResponse struct {
 	Source

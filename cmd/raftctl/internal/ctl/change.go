@@ -2,6 +2,7 @@ package ctl
 
 import (
 	"bufio"
+	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -58,7 +59,7 @@ func (p Plan) preamble(t *Table) {
 		p.Details(t)
 	}
 	if p.Warning != "" {
-		t.Linef("WARNING: %s", p.Warning)
+		t.Notef("WARNING: %s", p.Warning)
 	}
 }
 
@@ -131,6 +132,8 @@ type Change[R any] struct {
 	// Plan describes the response to the dry run, and Result prints the final response.
 	Plan   func(R) Plan
 	Result func(*Table, R)
+	// Await, if not nil, waits for the effect of the change and updates the response, which is printed in any case.
+	Await func(*R) error
 }
 
 // Run performs the change.
@@ -162,7 +165,10 @@ func (c Change[R]) Run(ctx context.Context, f ChangeFlags) error {
 		if err != nil {
 			return err
 		}
-		return e.Print(r, func(t *Table) { c.Result(t, r) })
+		if c.Await != nil {
+			err = c.Await(&r)
+		}
+		return cmp.Or(e.Print(r, func(t *Table) { c.Result(t, r) }), err)
 	})
 }
 

@@ -45,10 +45,11 @@ func RequireSubcommand(cmd *cobra.Command) {
 			cmd.PrintErrln(cmd.UsageString())
 			return ExitUsage.Errorf("missing command")
 		}
-		suggestion := ""
-		if similar := cmd.SuggestionsFor(args[0]); len(similar) > 0 {
-			suggestion = "; did you mean " + strings.Join(similar, " or ") + "?"
+		similar := cmd.SuggestionsFor(args[0])
+		if len(similar) == 0 && cmd.HasParent() {
+			similar = Map(cmd.Commands(), (*cobra.Command).Name)
 		}
+		suggestion := If(len(similar) > 0, "; did you mean "+strings.Join(similar, " or ")+"?")
 		return ExitUsage.Errorf("unknown command %q for %s%s\n"+
 			"next: %[2]s --help", args[0], cmd.CommandPath(), suggestion)
 	}

@@ -29,13 +29,22 @@ type Terminal struct {
 	Out, Err io.Writer
 	// InTTY, OutTTY and ErrTTY report which streams are terminals.
 	InTTY, OutTTY, ErrTTY bool
-	Getenv                func(string) string
+	// Width is the number of columns of standard output, or 0 if it is not a terminal.
+	Width  int
+	Getenv func(string) string
+	// ConfigFiles are the default locations of the configuration file, in order of preference.
+	ConfigFiles []string
 }
 
 // SystemTerminal returns the Terminal of this process.
 func SystemTerminal() Terminal {
 	tty := func(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
-	return Terminal{os.Stdin, os.Stdout, os.Stderr, tty(os.Stdin), tty(os.Stdout), tty(os.Stderr), os.Getenv}
+	width, _, _ := term.GetSize(int(os.Stdout.Fd()))
+	configHome := cmp.Or(os.Getenv("XDG_CONFIG_HOME"), os.Getenv("HOME")+"/.config")
+	return Terminal{
+		os.Stdin, os.Stdout, os.Stderr, tty(os.Stdin), tty(os.Stdout), tty(os.Stderr), width, os.Getenv,
+		[]string{configHome + "/raftctl/config", "/etc/raftmaster/raftctl.conf"},
+	}
 }
 
 // CanRedraw reports whether standard output understands cursor control sequences.
@@ -55,40 +64,37 @@ type Env struct {
 	// EndpointsGiven is false if the default endpoint is in use.
 	EndpointsGiven bool
 
-	endpoints, tokenFile string
-	propertiesFile       string
-	tls                  tlsFlags
-	discovered           []string // endpoints of members found by MemberStatus
-	wroteOutput          bool
+	endpoints, tokenFile       string
+	configFile, propertiesFile string
+	tls                        tlsFlags
+	discovered                 []string // endpoints of members found by MemberStatus
+	wroteOutput                bool
 }
 
 // AddGlobalFlags adds the flags that every command accepts.
 func (e *Env) AddGlobalFlags(root *cobra.Command) {
 	fs := root.PersistentFlags()
+	fs.StringVar(&e.configFile, "config", "",
+		"configuration file (default ~/.config/raftctl/config, or else /etc/raftmaster/raftctl.conf)")
 	fs.StringVar(&e.endpoints, "endpoints", "",
-		"comma-separated web UI URLs of the masters (env RAFTCTL_ENDPOINTS; default http://"+defaultEndpoint+")")
+		"comma-separated web UI URLs of the masters (default http://"+defaultEndpoint+")")
 	fs.StringVarP(&e.Output, "output", "o", "table", "output format: table or json")
 	fs.DurationVar(&e.Timeout, "timeout", 5*time.Second, "timeout for each request")
-	fs.StringVar(&e.tokenFile, "token-file", "",
-		"file containing the admin token (env RAFTCTL_TOKEN_FILE, unless RAFTCTL_TOKEN is set to the token)")
+	fs.StringVar(&e.tokenFile, "token-file", "", "file containing the admin token; RAFTCTL_TOKEN holds the token itself")
 	fs.StringVar(&e.propertiesFile, "properties-file", "",
-		"file with Spark's security settings (env RAFTCTL_PROPERTIES_FILE; default spark-defaults.conf)")
-	fs.StringVar(&e.tls.caCert, "cacert", "",
-		"PEM file of the CA that signed the masters' certificates (env RAFTCTL_CACERT)")
-	fs.StringVar(&e.tls.cert, "cert", "", "PEM file of a client certificate (env RAFTCTL_CERT)")
-	fs.StringVar(&e.tls.key, "key", "", "PEM file of the client certificate's key (env RAFTCTL_KEY)")
-	fs.StringVar(&e.tls.serverName, "server-name", "",
-		"host name expected in the masters' certificates (env RAFTCTL_SERVER_NAME)")
+		"file with Spark's security settings (default spark-defaults.conf)")
+	fs.StringVar(&e.tls.caCert, "cacert", "", "PEM file of the CA that signed the masters' certificates")
+	fs.StringVar(&e.tls.cert, "cert", "", "PEM file of a client certificate")
+	fs.StringVar(&e.tls.key, "key", "", "PEM file of the client certificate's key")
+	fs.StringVar(&e.tls.serverName, "server-name", "", "host name expected in the masters' certificates")
 	fs.BoolVar(&e.tls.insecure, "insecure", false, "skip certificate verification, exposing the token to interception")
 }
 
-// Prepare validates the global flags and creates the client.
+// Prepare completes and validates the global flags, and creates the client.
 func (e *Env) Prepare(cmd *cobra.Command) error {
-	for _, name := range []string{"endpoints", "token-file", "properties-file", "cacert", "cert", "key", "server-name"} {
-		// An empty value usually comes from an unset shell variable and must not select the default.
-		if f := cmd.Flag(name); f.Changed && strings.TrimSpace(f.Value.String()) == "" {
-			return ExitUsage.Errorf("--%s must not be empty", name)
-		}
+	tlsFlagsGiven, tokenFileGiven := e.tls != tlsFlags{}, e.tokenFile != ""
+	if err := e.applySettings(cmd); err != nil {
+		return ExitUsage.Wrap(err)
 	}
 	if e.Output != "table" && !e.JSON() {
 		return ExitUsage.Errorf("invalid --output %q: must be table or json", e.Output)
@@ -96,22 +102,21 @@ func (e *Env) Prepare(cmd *cobra.Command) error {
 	if e.Timeout <= 0 {
 		return ExitUsage.Errorf("--timeout must be positive")
 	}
-	list := cmp.Or(e.endpoints, e.envVar("RAFTCTL_ENDPOINTS"))
-	e.EndpointsGiven = list != ""
-	tlsOptions, scheme := e.tls.withEnv(e), "http://"
-	if tlsOptions != (tlsFlags{}) {
+	e.EndpointsGiven = e.endpoints != ""
+	scheme := "http://"
+	if e.tls != (tlsFlags{}) {
 		scheme = "https://"
 	}
-	endpoints, err := parseEndpoints(cmp.Or(list, defaultEndpoint), scheme)
+	endpoints, err := parseEndpoints(cmp.Or(e.endpoints, defaultEndpoint), scheme)
 	if err != nil {
 		return err
 	}
-	// Environment variables may be meant for another cluster, so only flags are rejected here.
-	if e.tls != (tlsFlags{}) && !strings.Contains(strings.Join(endpoints, ","), "https://") {
+	// The environment and the file may be meant for another cluster, so only flags are rejected here.
+	if tlsFlagsGiven && !strings.Contains(strings.Join(endpoints, ","), "https://") {
 		return ExitUsage.Errorf("TLS flags require https:// endpoints, got %s", List(endpoints))
 	}
-	tlsConfig, tlsErr := tlsOptions.config()
-	token, tokenErr := e.readToken()
+	tlsConfig, tlsErr := e.tls.config()
+	token, tokenErr := e.readToken(tokenFileGiven)
 	if err := cmp.Or(tlsErr, tokenErr); err != nil {
 		return ExitUsage.Wrap(err)
 	}
@@ -178,13 +183,10 @@ func parseEndpoints(list, scheme string) (endpoints []string, err error) {
 
 // readToken reads the token from a file or the environment. There is no flag for the token itself, because other users
 // can read the command line.
-func (e *Env) readToken() (string, error) {
-	if e.tokenFile != "" {
-		return config.ReadTokenFile(e.tokenFile)
-	}
+func (e *Env) readToken(fileFlagGiven bool) (string, error) {
 	token := e.envVar("RAFTCTL_TOKEN")
-	if file := e.envVar("RAFTCTL_TOKEN_FILE"); token == "" && file != "" {
-		return config.ReadTokenFile(file)
+	if fileFlagGiven || token == "" && e.tokenFile != "" {
+		return config.ReadTokenFile(e.tokenFile)
 	}
 	if strings.ContainsFunc(token, func(r rune) bool { return unicode.IsSpace(r) || unicode.IsControl(r) }) {
 		return "", errors.New("RAFTCTL_TOKEN must not contain spaces or control characters")

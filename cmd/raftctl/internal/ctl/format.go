@@ -7,10 +7,12 @@ import (
 	"slices"
 	"strings"
 	"time"
+	"unicode/utf8"
 
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 
+	"raftmaster/cluster/security/redact"
 	"raftmaster/transport/adminapi"
 )
 
@@ -30,12 +32,12 @@ func Duration(millis int64) string {
 	}
 }
 
-// Since formats the time between two Unix millisecond timestamps, or "-" if then is unset.
+// Since formats the time between two Unix millisecond timestamps in whole seconds, or "-" if then is unset.
 func Since(then, now int64) string {
 	if then == 0 {
 		return "-"
 	}
-	return Duration(now - then)
+	return Duration(max(now-then, 0) / 1000 * 1000)
 }
 
 // Time formats Unix milliseconds in local time, or "-" for 0.
@@ -44,6 +46,20 @@ func Time(millis int64) string {
 		return "-"
 	}
 	return time.UnixMilli(millis).Format("2006-01-02 15:04:05.000")
+}
+
+// TimeAndAge formats Unix milliseconds in local time and as an age, or "" for 0.
+func TimeAndAge(millis int64) string {
+	return If(millis != 0, time.UnixMilli(millis).Format("2006-01-02 15:04:05 MST, ")+
+		Since(millis, time.Now().UnixMilli())+" ago")
+}
+
+// Clip shortens text to n characters, unless n is 0. It redacts first, because a secret that is cut is not recognized.
+func Clip(text string, n int) string {
+	if n == 0 || utf8.RuneCountInString(text) <= n {
+		return text
+	}
+	return fmt.Sprintf("%.*s…", n-1, redact.Default.Text(text))
 }
 
 // Bytes formats a size in binary units, or "-" if it is negative, which means unknown.

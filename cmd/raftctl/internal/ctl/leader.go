@@ -146,6 +146,7 @@ type Source struct {
 	*Master
 	Cluster ClusterStatus
 	env     *Env
+	problem error // the reason why the master's data is not authoritative
 }
 
 // Source selects the leader. Without one it selects the most advanced master and warns that the data may be stale.
@@ -154,22 +155,38 @@ func (e *Env) Source(ctx context.Context) (*Source, error) {
 	if err != nil {
 		return nil, err
 	}
+	if err := PartialError(e, s); err != nil {
+		e.Notef("WARNING: %v", err)
+	}
 	m, err := e.FindLeader(ctx, s)
 	if err != nil {
 		m = s.Best()
 		e.Notef("WARNING: no leader; using the state of %s at index %d, which may be stale",
 			m.Value.Address, m.Value.AppliedIndex)
 	}
-	return &Source{m, s, e}, nil
+	return &Source{m, s, e, cmp.Or(s.Conflict(), err)}, nil
 }
 
-// Print prints a result followed by its source. If some endpoints failed, the result is still complete, but Print
-// returns an ExitUnhealthy error.
+// Get reads path into v. Only the leader can report that an object does not exist.
+func (s *Source) Get(ctx context.Context, path string, v any) error {
+	err := s.env.Client.Get(ctx, s.Endpoint, path, v)
+	if adminapi.ErrorCode(err) == adminapi.CodeNotFound {
+		return cmp.Or(s.problem, WithHint(ExitError.Errorf("%s", err.Error()),
+			"list the IDs with raftctl apps, drivers or workers"))
+	}
+	return s.env.RequestError(s.Endpoint, err)
+}
+
+// Print prints a result and notes its source. It returns an ExitNoLeader error unless the leader gave the result.
 func (s *Source) Print(v any, table func(*Table)) error {
+	if r, ok := v.(interface{ Stale() bool }); ok && r.Stale() {
+		s.problem = cmp.Or(s.problem, ExitNoLeader.Errorf("%s has lost leadership, so the result may be stale\n"+
+			"next: retry", s.Value.Address))
+	}
 	return cmp.Or(s.env.Print(v, func(t *Table) {
 		table(t)
-		t.Linef("\nSource: %s (%s, term %d) at %s", s.Value.Address, s.Value.State, s.Value.Term, s.Endpoint)
-	}), PartialError(s.env, s.Cluster))
+		t.Notef("answered by %s (%s)", s.Value.Address, s.Value.State)
+	}), s.problem)
 }
 
 // Show reads path from the Source and prints the response.
@@ -179,12 +196,21 @@ func Show[T any](ctx context.Context, e *Env, path string, table func(*Table, T)
 		return err
 	}
 	var v T
-	if err := e.Client.Get(ctx, src.Endpoint, path, &v); err != nil {
-		notFound := adminapi.ErrorCode(err) == adminapi.CodeNotFound
-		return WithHint(e.RequestError(src.Endpoint, err),
-			If(notFound, "list the IDs with raftctl apps or raftctl drivers"))
+	if err := src.Get(ctx, path, &v); err != nil {
+		return err
 	}
 	return src.Print(v, func(t *Table) { table(t, v) })
+}
+
+// Resolve returns the ID of the only application, driver or worker of that kind with the given name or ID prefix.
+func (e *Env) Resolve(ctx context.Context, kind, name string) (string, error) {
+	leader, err := e.Leader(ctx)
+	if err != nil {
+		return "", err
+	}
+	var v adminapi.ResolveResponse
+	err = (&Source{Master: leader, env: e}).Get(ctx, "/v1/resolve?kind="+kind+"&id="+url.QueryEscape(name), &v)
+	return v.ID, err
 }
 
 // Leader identifies the master among s that holds the lease, or returns nil.

@@ -32,7 +32,9 @@ func (e *Env) PrintItem(v any, table func(*Table)) error { return e.print(v, "",
 
 func (e *Env) print(v any, indent string, table func(*Table)) error {
 	if !e.JSON() {
-		_, err := io.WriteString(redact.Default.Writer(e), Render(table))
+		text, notes := render(table)
+		_, err := io.WriteString(redact.Default.Writer(e), text)
+		fmt.Fprint(redact.Default.Writer(e.Err), notes)
 		return err
 	}
 	enc := json.NewEncoder(redact.Default.Writer(e))
@@ -49,15 +51,26 @@ func (e *Env) Notef(format string, args ...any) {
 }
 
 // Table formats text output. Consecutive rows are aligned in columns; a line starts a new block.
-type Table struct{ w io.Writer }
+type Table struct {
+	// MaxWidth, if not 0, cuts longer lines, so that the rows of a list do not wrap on a terminal.
+	MaxWidth int
+	w, notes io.Writer
+}
 
-// Render returns the text that table produces.
+// Render returns the text that table produces, followed by its notes.
 func Render(table func(*Table)) string {
-	var b strings.Builder
+	text, notes := render(table)
+	return text + notes
+}
+
+func render(table func(*Table)) (text, notes string) {
+	var b, n strings.Builder
 	w := tabwriter.NewWriter(&b, 0, 0, 2, ' ', 0)
-	table(&Table{w})
+	t := &Table{w: w, notes: &n}
+	table(t)
 	_ = w.Flush() // a strings.Builder cannot fail
-	return b.String()
+	lines := Map(strings.Split(b.String(), "\n"), func(line string) string { return Clip(line, t.MaxWidth) })
+	return strings.Join(lines, "\n"), n.String()
 }
 
 // Row adds a row. Without cells it adds a blank line.
@@ -78,6 +91,9 @@ func (t *Table) Linef(format string, args ...any) {
 		fmt.Fprintln(t.w, Escape(line))
 	}
 }
+
+// Notef adds a hint, warning or remark. Print writes it to standard error, after the text.
+func (t *Table) Notef(format string, args ...any) { (&Table{w: t.notes}).Linef(format, args...) }
 
 // Cell formats one table cell: booleans as yes or no, and an empty value as "-".
 func Cell(v any) string {

@@ -1,8 +1,6 @@
 package ctl
 
 import (
-	"cmp"
-
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/security"
 	"raftmaster/transport/spark/sparkauth"
@@ -17,8 +15,8 @@ type Spark struct {
 // SparkSource returns the environment and the properties file from which Spark's settings are read.
 func (e *Env) SparkSource() config.Source {
 	src := config.Source{LookupEnv: func(name string) (string, bool) { return e.Getenv(name), e.Getenv(name) != "" }}
-	if path := cmp.Or(e.propertiesFile, e.envVar("RAFTCTL_PROPERTIES_FILE")); path != "" {
-		src.Flags.PropertiesFile = &path
+	if e.propertiesFile != "" {
+		src.Flags.PropertiesFile = &e.propertiesFile
 	}
 	return src
 }

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -21,15 +20,6 @@ const maxKeyBytes = 1 << 20
 type tlsFlags struct {
 	caCert, cert, key, serverName string
 	insecure                      bool
-}
-
-// withEnv fills unset flags from the environment. --insecure has no variable, so that it cannot stay on unnoticed.
-func (f tlsFlags) withEnv(e *Env) tlsFlags {
-	f.caCert = cmp.Or(f.caCert, e.envVar("RAFTCTL_CACERT"))
-	f.cert = cmp.Or(f.cert, e.envVar("RAFTCTL_CERT"))
-	f.key = cmp.Or(f.key, e.envVar("RAFTCTL_KEY"))
-	f.serverName = cmp.Or(f.serverName, e.envVar("RAFTCTL_SERVER_NAME"))
-	return f
 }
 
 func (f tlsFlags) config() (*tls.Config, error) {

@@ -252,6 +252,6 @@ func (r debugResult) table(t *ctl.Table) {
 		missing := ctl.Map(m.Missing, func(p missingPart) string { return p.Name })
 		t.Row(m.Node, m.State, m.Term, m.Version, clock, len(m.Parts), ctl.List(missing), m.Endpoint)
 	}
-	t.Linef("\nwrote %s (%s)\n"+
+	t.Notef("wrote %s (%s)\n"+
 		"next: review it before sharing; it names hosts, users and applications", r.File, ctl.Bytes(r.Bytes))
 }

@@ -110,7 +110,7 @@ func printLogLevels(env *ctl.Env, results []adminapi.Result[adminapi.LogLevel], 
 				ctl.If(m.UntilMillis > 0, "to "+m.RevertsTo+" at "+ctl.Time(m.UntilMillis)), m.Endpoint)
 		}
 		if dryRun {
-			t.Linef("Dry run: nothing was changed")
+			t.Notef("Dry run: nothing was changed")
 		}
 	})
 }

@@ -296,6 +296,6 @@ func (h historyResult) table(t *ctl.Table) {
 			millis(worst), r.Outcome)
 	}
 	if h.Invalid > 0 {
-		t.Linef("skipped %s in %s", ctl.Count(h.Invalid, "invalid line"), h.File)
+		t.Notef("skipped %s in %s", ctl.Count(h.Invalid, "invalid line"), h.File)
 	}
 }

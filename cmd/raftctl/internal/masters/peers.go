@@ -44,8 +44,8 @@ func peersListCommand(env *ctl.Env) *cobra.Command {
 			return err
 		}
 		r := peersResult{Sizes: map[string]peerSizes{}}
-		if err := env.Client.Get(ctx, src.Endpoint, "/v1/peers", &r.PeersResponse); err != nil {
-			return env.RequestError(src.Endpoint, err)
+		if err := src.Get(ctx, "/v1/peers", &r.PeersResponse); err != nil {
+			return err
 		}
 		for _, st := range src.Cluster.Statuses() {
 			r.Sizes[st.NodeID] = peerSizes{st.LogBytes, st.SnapshotBytes, st.DiskFreeBytes}
@@ -55,19 +55,16 @@ func peersListCommand(env *ctl.Env) *cobra.Command {
 }
 
 func (r peersResult) table(t *ctl.Table) {
-	t.Row("ADDRESS", "ROLE", "VOTER", "CONTACT", "LAST CONTACT", "LAG", "VERSION", "PROTOCOL", "LOG", "SNAPSHOTS",
-		"FREE", "NODE ID", "PROBLEM")
+	t.Row("ADDRESS", "ROLE", "VOTER", "CONTACT", "LAST CONTACT", "LAG", "VERSION", "DATA", "NODE ID", "PROBLEM")
 	for _, p := range r.Peers {
 		sizes, known := r.Sizes[p.NodeID]
-		size := func(n int64) string { return ctl.If(known, ctl.Bytes(n)) }
 		voter := cmp.Or(ctl.If(!p.Member, "non-member"), ctl.Cell(p.Voter))
 		t.Row(p.Address, p.Role, voter, p.Reachable, ctl.Duration(p.LastContactMillis),
 			ctl.If(p.Lag != adminapi.Unknown, fmt.Sprint(p.Lag)), p.Version,
-			ctl.If(p.ProtocolVersion > 0, fmt.Sprint(p.ProtocolVersion)),
-			size(sizes.LogBytes), size(sizes.SnapshotBytes), size(sizes.DiskFreeBytes), p.NodeID,
+			ctl.If(known, ctl.Bytes(sizes.LogBytes+sizes.SnapshotBytes)), p.NodeID,
 			cmp.Or(p.Problem, p.OutOfSync, ctl.If(p.PartitionedFrom != "", "no link to "+p.PartitionedFrom)))
 	}
-	t.Linef("\n%s", r.Text())
+	t.Notef("%s", r.Text())
 }
 
 // peerChange returns the parts that all membership changes share. action and outcome are formats for the node ID and
@@ -79,11 +76,11 @@ func peerChange(
 		t.Row("Before:", c.Before.Text())
 		t.Row("After:", c.After.Text())
 		if c.After.Tolerance < 0 {
-			t.Linef("WARNING: no quorum; the cluster is unavailable until more voters are up")
+			t.Notef("WARNING: no quorum; the cluster is unavailable until more voters are up")
 		} else if c.After.Tolerance == 0 && c.After.Voters > 1 {
-			t.Linef("WARNING: losing one more master stops the cluster")
+			t.Notef("WARNING: losing one more master stops the cluster")
 		} else if c.After.Voters == 1 && c.Before.Voters > 1 {
-			t.Linef("WARNING: a single voter remains; losing it stops the cluster and can lose the state")
+			t.Notef("WARNING: a single voter remains; losing it stops the cluster and can lose the state")
 		}
 	}
 	return ctl.Change[adminapi.PeerChange]{
@@ -105,8 +102,9 @@ func peersAddCommand(env *ctl.Env) *cobra.Command {
 	var nonVoter, force bool
 	var wait time.Duration
 	cmd := &cobra.Command{
-		Use:   "add NODE_ID@HOST:PORT",
-		Short: "Add a master; it becomes a voter once it has caught up",
+		Use:     "add NODE_ID@HOST:PORT",
+		Short:   "Add a master; it becomes a voter once it has caught up",
+		Example: "  raftctl peers add 3f9c2a7b1d4e5f60@m4:7077 --dry-run",
 	}
 	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, arg string) error {
 		id, address, _ := strings.Cut(arg, "@")
@@ -121,11 +119,11 @@ func peersAddCommand(env *ctl.Env) *cobra.Command {
 		role := ctl.If(nonVoter, "non-") + "voter"
 		change := peerChange("add", &req, &req.DryRun, "add %s at %s as a "+role, "%s at %s is a "+role,
 			func(t *ctl.Table, _ adminapi.PeerChange) {
-				t.Linef("WARNING: while %s leads, new workers and applications can join only if their master URL "+
+				t.Notef("WARNING: while %s leads, new workers and applications can join only if their master URL "+
 					"lists it or the masters run with --forward", address)
-				t.Linef("undo: raftctl peers remove %s", id)
+				t.Notef("undo: raftctl peers remove %s", id)
 				if nonVoter {
-					t.Linef("next: raftctl peers promote %s", id)
+					t.Notef("next: raftctl peers promote %s", id)
 				}
 			})
 		change.Wait = wait
@@ -170,10 +168,10 @@ func peersRemoveCommand(env *ctl.Env) *cobra.Command {
 	var req adminapi.RemovePeerRequest
 	change := peerChange("remove", &req, &req.DryRun, "remove %s at %s", "%s at %s was removed",
 		func(t *ctl.Table, c adminapi.PeerChange) {
-			t.Linef("undo: raftctl peers add %s@%s%s (requires its data directory)",
+			t.Notef("undo: raftctl peers add %s@%s%s (requires its data directory)",
 				c.NodeID, c.Address, ctl.If(!c.Voter, " --non-voter"))
 			if c.Reachable {
-				t.Linef("next: stop the master at %s", c.Address)
+				t.Notef("next: stop the master at %s", c.Address)
 			}
 		})
 	cmd := &cobra.Command{Use: "remove ID|ADDRESS|HOST", Short: "Remove a master from the cluster"}
@@ -192,7 +190,7 @@ func peersPromoteCommand(env *ctl.Env) *cobra.Command {
 		req := adminapi.PromotePeerRequest{Peer: peer}
 		change := peerChange("promote", &req, &req.DryRun, "promote %s at %s", "%s at %s is a voter",
 			func(t *ctl.Table, c adminapi.PeerChange) {
-				t.Linef("undo: raftctl peers remove %s; raftctl peers add %[1]s@%s --non-voter", c.NodeID, c.Address)
+				t.Notef("undo: raftctl peers remove %s; raftctl peers add %[1]s@%s --non-voter", c.NodeID, c.Address)
 			})
 		change.Peer = &req.Peer
 		return change.Run(ctx, f)

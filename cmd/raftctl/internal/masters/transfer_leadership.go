@@ -20,10 +20,13 @@ func transferLeadershipCommand(env *ctl.Env) *cobra.Command {
 		},
 		Result: func(t *ctl.Table, r adminapi.TransferResult) {
 			t.Linef("%s is the leader, term %d, after %d ms", r.To.Address, r.Term, r.DurationMillis)
-			t.Linef("undo: raftctl transfer-leadership --to %s", r.From.Address)
+			t.Notef("undo: raftctl transfer-leadership --to %s", r.From.Address)
 		},
 	}
-	cmd := &cobra.Command{Use: "transfer-leadership", Short: "Transfer leadership to another master"}
+	cmd := &cobra.Command{
+		Use: "transfer-leadership", Short: "Transfer leadership to another master",
+		Example: "  raftctl transfer-leadership --to m2",
+	}
 	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, _ string) error {
 		return change.Run(ctx, f)
 	})

@@ -49,7 +49,7 @@ func parseAddress(flag, text string) (config.Address, error) {
 
 // regrowSteps prints how to grow a recovered single-master cluster.
 func regrowSteps(t *ctl.Table, address, dataDir string) {
-	t.Linef(`next:
+	t.Notef(`next:
   1. Start the master %s on %s with its usual flags.
   2. Start each other master on an EMPTY data directory, with the full --cluster list.
   3. For each, run raftctl peers add NODE_ID@HOST:PORT, using the node ID from its log.`, address, dataDir)

@@ -151,8 +151,8 @@ func (o *migrateOptions) run(ctx context.Context, f ctl.ChangeFlags) error {
 		return err
 	}
 	return o.perform(ctx, f, m, "stop Spark's masters and move their cluster", func(t *ctl.Table) {
-		t.Linef("moved %s\nnext: remove Spark's masters from your start-up scripts; raftctl status shows the new ones",
-			moved(&m.Report))
+		t.Linef("moved %s", moved(&m.Report))
+		t.Notef("next: remove Spark's masters from your start-up scripts; raftctl status shows the new ones")
 	})
 }
 
@@ -206,6 +206,6 @@ func (o *migrateOptions) printPlan(t *ctl.Table, r *migrate.Report) {
 		t.Linef("%d. %s", i+1, step.Action)
 	}
 	for _, risk := range r.Risks {
-		t.Linef("WARNING: %s", risk.Message)
+		t.Notef("WARNING: %s", risk.Message)
 	}
 }

@@ -28,11 +28,12 @@ func (o *migrateOptions) runBack(ctx context.Context, f ctl.ChangeFlags) error {
 	}
 	if o.cancel {
 		return o.perform(ctx, f, m, "cancel the handover to Spark's master", func(t *ctl.Table) {
-			t.Linef("canceled the handover\nnext: raftctl status shows the takeover")
+			t.Linef("canceled the handover")
+			t.Notef("next: raftctl status shows the takeover")
 		})
 	}
 	return o.perform(ctx, f, m, "hand the cluster over to Spark's master", func(t *ctl.Table) {
-		t.Linef("moved %s to Spark's master\nnext: stop the raftmaster servers and delete their data directories",
-			moved(&m.Report))
+		t.Linef("moved %s to Spark's master", moved(&m.Report))
+		t.Notef("next: stop the raftmaster servers and delete their data directories")
 	})
 }

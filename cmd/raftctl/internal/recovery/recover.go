@@ -259,7 +259,7 @@ func (r recoverResult) table(t *ctl.Table) {
 		e.line(t)
 	}
 	if more := len(r.Discarded) - maxDiscardedLines; more > 0 {
-		t.Linef("and %d more; -o json lists them all", more)
+		t.Notef("and %d more; -o json lists them all", more)
 	}
 }
 
@@ -267,12 +267,12 @@ func (o *recoverOptions) nextSteps(t *ctl.Table, r node.RecoverReport) {
 	addresses := strings.Join(ctl.Map(r.After, func(m node.Member) string { return m.Address }), ",")
 	if o.single {
 		regrowSteps(t, addresses, o.DataDir)
-		t.Linef("Never start a lost master on its old data directory.")
+		t.Notef("Never start a lost master on its old data directory.")
 		return
 	}
 	flags := ctl.If(o.peers != "", " --peers "+o.peers) +
 		ctl.If(o.DiscardFrom != 0, fmt.Sprint(" --discard-from ", o.DiscardFrom))
-	t.Linef(`next:
+	t.Notef(`next:
   1. On every other master, run raftctl recover --data-dir DIR%s
      and check that it reports the new cluster ID %s.
   2. Start each master with --cluster spark://%s and its other usual flags.

@@ -94,8 +94,8 @@ func (o *restoreOptions) restore(ctx context.Context, f ctl.ChangeFlags, file st
 		}
 		return o.env.Print(r, func(t *ctl.Table) {
 			countRows(t, r.Snapshot)
-			t.Linef("restored %s on all masters\n"+
-				"next: raftctl hash compares the masters, and raftctl status shows the takeover", file)
+			t.Linef("restored %s on all masters", file)
+			t.Notef("next: raftctl hash compares the masters, and raftctl status shows the takeover")
 		})
 	})
 }
@@ -202,7 +202,7 @@ func (o *restoreOptions) restoreOffline(ctx context.Context, f ctl.ChangeFlags, 
 			countRows(t, r.Snapshot)
 			t.Linef("restored the snapshot into %s", r.DataDir)
 			regrowSteps(t, r.Address, r.DataDir)
-			t.Linef("Restore on one machine only: each restored directory is a separate cluster.")
+			t.Notef("Restore on one machine only: each restored directory is a separate cluster.")
 		})
 	})
 }

@@ -19,8 +19,9 @@ func saveCommand(env *ctl.Env) *cobra.Command {
 	var from string
 	var force bool
 	cmd := &cobra.Command{
-		Use:   "save FILE|-",
-		Short: "Save the cluster state to a file or standard output",
+		Use:     "save FILE|-",
+		Short:   "Save the cluster state to a file or standard output",
+		Example: "  raftctl snapshot save state.snap",
 		Long: `Save the cluster state to a file or standard output.
 
 The file is written atomically with mode 0600. It contains the configuration of
@@ -49,7 +50,7 @@ applications and drivers, including any secrets.`,
 		return env.Print(r, func(t *ctl.Table) {
 			t.Linef("saved %s", file)
 			r.table(t)
-			t.Linef("next: test it with raftctl snapshot inspect %s --verify", file)
+			t.Notef("next: test it with raftctl snapshot inspect %s --verify", file)
 		})
 	})
 	cmd.Flags().BoolVar(&force, "force", false, "replace an existing file")

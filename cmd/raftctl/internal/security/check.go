@@ -203,7 +203,7 @@ func (r checkResult) table(t *ctl.Table) {
 			t.Row(p.Role, p.Service, cmp.Or(p.Address, p.Owner), p.Result, p.Detail, p.Fix)
 		}
 	}
-	t.Linef("\ncovered %s and %s%s", ctl.Count(r.Masters, "master"), ctl.Count(r.Workers, "worker"),
+	t.Notef("covered %s and %s%s", ctl.Count(r.Masters, "master"), ctl.Count(r.Workers, "worker"),
 		ctl.If(r.Workers == 0, "; repeat the check once workers are registered"))
 	t.Linef("%d closed, %d open, %d unchecked%s", r.Closed, r.Open, r.Unchecked,
 		ctl.If(omitted > 0, "; -o json also lists the closed ports of workers"))

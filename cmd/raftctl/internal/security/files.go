@@ -164,6 +164,14 @@ func (i *issuer) raftctl(string) (directory, error) {
 	d := directory{
 		"client.p12.password": password + "\n",
 		sharedSettings:        i.settings(driverSettings),
+		"config": `# raftctl reads this file if its directory is ~/.config/raftctl, or with --config.
+endpoints = ` + i.endpoints + `
+token-file = operate.token
+cacert = ca.pem
+cert = client.pem
+key = client.key
+properties-file = shared.conf
+`,
 		"env": `# Source this file in bash or zsh. In other shells, change to its directory first.
 raftctl_dir=$(CDPATH='' cd -- "$(dirname -- "${BASH_SOURCE:-${ZSH_VERSION:+$0}}")" && pwd)
 export RAFTCTL_ENDPOINTS='` + i.endpoints + `'

@@ -35,8 +35,10 @@ func (s *setup) bind(cmd *cobra.Command, run func() error) *cobra.Command {
 	fs.StringSliceVar(&s.workers, "workers", nil, "names or IP addresses of workers; *.DOMAIN covers a whole domain")
 	fs.StringVar(&s.dir, "dir", "", "directory of the authority and of all generated files")
 	fs.Uint16Var(&s.webPort, "webui-port", config.DefaultWebUIPort, "web UI port of the masters")
-	// No master is contacted, and the RAFTCTL variables may name the files that are about to be written again.
-	cmd.PreRun = func(*cobra.Command, []string) { s.env.Getenv = func(string) string { return "" } }
+	// No master is contacted, and the settings of raftctl may name the files that are about to be written again.
+	cmd.PreRun = func(*cobra.Command, []string) {
+		s.env.Getenv, s.env.ConfigFiles = func(string) string { return "" }, nil
+	}
 	return s.env.Bind(cmd, func(context.Context, string) error {
 		if len(s.masters) == 0 || s.dir == "" {
 			return ctl.ExitUsage.Errorf("--hosts and --dir are required")
@@ -204,7 +206,7 @@ func (r setupResult) table(t *ctl.Table) {
 	for _, d := range r.Directories {
 		t.Row(d.Role, d.Host, d.Path)
 	}
-	t.Linef(`
+	t.Notef(`
 Next:
 1. Keep the authority off the cluster's machines. Only raftctl security add needs it.
 2. Copy each other directory to its machine, to any path DIR, and give it to the user that runs the program.
@@ -213,7 +215,8 @@ Next:
      raftmaster worker  raftmaster worker --host HOST --properties-file DIR/raftmaster.conf
      Spark's worker     SPARK_CONF_DIR=DIR start-worker.sh %s --host HOST
      application        SPARK_CONF_DIR=DIR spark-submit ...
-4. Check the result:    . DIR/env && raftctl security check
+4. Check the result:    raftctl --config DIR/config security check
+   With its directory as ~/.config/raftctl, or after ". DIR/env", raftctl needs no flags.
 
 The certificates are valid for %d years. See docs/operations/security.md.`, r.MasterURL, certificateYears)
 }

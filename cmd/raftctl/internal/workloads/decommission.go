@@ -13,8 +13,9 @@ import (
 func decommissionCommand(env *ctl.Env) *cobra.Command {
 	var req adminapi.DecommissionRequest
 	cmd := &cobra.Command{
-		Use:   "decommission [WORKER]",
-		Short: "Permanently decommission a worker, or all workers of a host",
+		Use:     "decommission [WORKER]",
+		Short:   "Permanently decommission a worker, or all workers of a host",
+		Example: "  raftctl decommission --host w7.example.com --dry-run",
 	}
 	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, worker string) error {
 		req.Worker = worker
@@ -25,7 +26,9 @@ func decommissionCommand(env *ctl.Env) *cobra.Command {
 		return ctl.Change[adminapi.WorkerChange]{
 			Path: "/v1/decommission", Request: &req, DryRun: &req.DryRun, Lookup: workersLookup,
 			Plan: func(c adminapi.WorkerChange) ctl.Plan {
-				before = c.Workers
+				if before = c.Workers; worker != "" && len(before) == 1 {
+					req.Worker = before[0].ID // the name may match another worker by the time of the reply
+				}
 				return irreversible("decommission "+describeWorkers(before...), c.Changed == 0)
 			},
 			Result: func(t *ctl.Table, c adminapi.WorkerChange) {

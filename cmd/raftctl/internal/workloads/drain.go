@@ -1,7 +1,12 @@
 package workloads
 
 import (
+	"cmp"
 	"context"
+	"math"
+	"net/url"
+	"slices"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -12,49 +17,92 @@ import (
 const workersLookup = "raftctl workers"
 
 func drainCommand(env *ctl.Env) *cobra.Command {
-	req := adminapi.DrainRequest{On: true}
+	req, w := adminapi.DrainRequest{On: true}, waitFlags{}
 	cmd := &cobra.Command{
 		Use: "drain WORKER", Short: "Stop placing new work on a worker's host; running work continues",
-		Long: `WORKER is a worker's ID, its host:port, or a host. The drain applies to all workers of that host, also after
-they restart, and lasts until undrain. raftctl workers lists the drained hosts.`,
+		SuggestFor: []string{"cordon"},
+		Example:    `  raftctl drain w7.example.com --wait --wait-timeout 2h && ssh w7.example.com reboot`,
+		Long: `Stop placing new work on a worker's host; running work continues. The drain applies to all workers of
+that host, also after they restart, and lasts until undrain. raftctl workers lists the drained hosts.`,
 	}
-	env.BindChange(cmd, drain(&req, "drain", "undrain"))
+	env.BindChange(cmd, drain(env, &req, &w, "drain", "undrain"))
+	w.addFlags(cmd, "wait until the host runs no executor or driver, and so is safe to stop")
 	cmd.Flags().BoolVar(&req.IdleOnly, "idle-only", false, "refuse if the host runs an executor or driver")
 	return cmd
 }
 
 func undrainCommand(env *ctl.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "undrain WORKER", Short: "Resume placing work on a drained host"}
-	env.BindChange(cmd, drain(&adminapi.DrainRequest{}, "undrain", "drain"))
+	cmd := &cobra.Command{
+		Use: "undrain WORKER", Short: "Resume placing work on a drained host", SuggestFor: []string{"uncordon"},
+		Example: "  raftctl undrain w7.example.com",
+	}
+	env.BindChange(cmd, drain(env, &adminapi.DrainRequest{}, &waitFlags{}, "undrain", "drain"))
 	cmd.Flags().Bool("idle-only", false, "ignored; accepted for symmetry with drain")
 	return cmd
 }
 
 // drain returns the implementation of drain or undrain. Neither prompts, since each undoes the other.
-func drain(req *adminapi.DrainRequest, verb, undo string) ctl.ChangeFunc {
+func drain(env *ctl.Env, req *adminapi.DrainRequest, w *waitFlags, verb, undo string) ctl.ChangeFunc {
 	return func(ctx context.Context, f ctl.ChangeFlags, worker string) error {
+		if err := w.validate(); w.wait && err != nil {
+			return err
+		}
 		req.Worker = worker
 		return ctl.Change[adminapi.WorkerChange]{
 			Path: "/v1/drain", Request: req, DryRun: &req.DryRun, Lookup: workersLookup,
 			Plan: func(c adminapi.WorkerChange) ctl.Plan {
 				return ctl.Plan{Action: verb + " host " + c.Host, Harmless: true}
 			},
+			Await: func(c *adminapi.WorkerChange) error { return w.awaitIdle(ctx, env, c) },
 			Result: func(t *ctl.Table, c adminapi.WorkerChange) {
 				if c.Changed == 0 {
 					t.Linef("host %s is already %sed", c.Host, verb)
 				} else {
-					t.Linef("host %s %sed\nundo: raftctl %s %s", c.Host, verb, undo, c.Host)
+					t.Linef("host %s %sed", c.Host, verb)
+					t.Notef("undo: raftctl %s %s", undo, c.Host)
 				}
 				for _, w := range c.Workers {
 					if w.State == "DECOMMISSIONED" {
 						t.Linef("%s is DECOMMISSIONED and never receives new work", w.ID)
 					} else {
-						t.Linef("%s is %sed", describeWorkers(w), verb)
+						t.Linef("%s is %sed%s", describeWorkers(w), verb, ctl.If(req.On && !busy(w), " and safe to stop"))
 					}
 				}
 			},
 		}.Run(ctx, f)
 	}
+}
+
+func busy(w adminapi.Worker) bool { return w.Executors+w.Drivers > 0 }
+
+// awaitIdle implements --wait. It updates c.Workers from whichever master leads until none of them is busy.
+func (w *waitFlags) awaitIdle(ctx context.Context, env *ctl.Env, c *adminapi.WorkerChange) error {
+	ctx, cancel := context.WithTimeout(ctx, cmp.Or(w.timeout, math.MaxInt64))
+	defer cancel()
+	shown, problem := "", ""
+	for w.wait && slices.ContainsFunc(c.Workers, busy) {
+		if progress := ctl.Notes("waiting for "+describeWorkers(c.Workers...), problem); progress != shown {
+			env.Notef("%s", progress)
+			shown = progress
+		}
+		if !ctl.Sleep(ctx, w.poll) {
+			return ctl.CodeOf(ctx.Err()).Errorf("stopped waiting: host %s stays drained, but is not safe to stop\n"+
+				"next: raftctl executors --search %[1]s, or raftctl undrain %[1]s", c.Host)
+		}
+		var v adminapi.WorkersResponse
+		leader, err := env.Leader(ctx)
+		if err == nil {
+			err = env.Client.Get(ctx, leader.Endpoint, "/v1/workers?host="+url.QueryEscape(c.Host), &v)
+		}
+		if problem = ctl.FirstLine(ctl.NewFailure(err).Error); err != nil || v.Stale() {
+			continue
+		}
+		if !slices.Contains(v.DrainedHosts, strings.ToLower(c.Host)) {
+			return ctl.ExitError.Errorf("stopped waiting: host %s has been undrained", c.Host)
+		}
+		c.Workers = v.Workers
+	}
+	return nil
 }
 
 // describeWorkers names workers and totals their work.

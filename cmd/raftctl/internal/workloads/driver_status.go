@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"net/url"
-	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -17,7 +16,10 @@ import (
 func driverStatusCommand(env *ctl.Env) *cobra.Command {
 	g := &gateway{env: env}
 	var w waitFlags
-	cmd := &cobra.Command{Use: "driver-status ID", Short: "Show a driver, or wait for it to finish"}
+	cmd := &cobra.Command{
+		Use: "driver-status DRIVER", Short: "Show a driver, or wait for it to finish",
+		Example: "  raftctl driver-status driver-20240131093000-0007 --wait --wait-timeout 1h",
+	}
 	env.Bind(cmd, func(ctx context.Context, id string) error {
 		err := cmp.Or(g.validate(), w.validate())
 		var c submit.Client = adminDrivers{env: env, client: env.Client}
@@ -50,7 +52,7 @@ func driverStatusCommand(env *ctl.Env) *cobra.Command {
 		return cmp.Or(env.Print(s, func(t *ctl.Table) { gatewayDriverTable(t, s) }), err)
 	})
 	g.addFlags(cmd, gatewayAdmin)
-	w.addFlags(cmd)
+	w.addFlags(cmd, driverWaitUsage)
 	return cmd
 }
 
@@ -58,8 +60,6 @@ func driverPath(id string) string { return "/v1/driver?id=" + url.QueryEscape(id
 
 func driverTable(t *ctl.Table, v adminapi.DriverResponse) {
 	d := v.Driver
-	// A worker reports FAILED without a reason; only the driver's stderr has it.
-	logURL := strings.TrimRight(d.WorkerWebURL, "/") + "/logPage/?driverId=" + url.QueryEscape(d.ID) + "&logType=stderr"
 	t.Row("Driver", d.ID)
 	t.Row("State", d.State)
 	t.Row("Worker", named(d.WorkerID, d.Worker))
@@ -67,12 +67,12 @@ func driverTable(t *ctl.Table, v adminapi.DriverResponse) {
 	t.Row("Jar", d.JarURL)
 	t.Row("Requests", resources(d.Cores, d.MemoryMB, d.Requests))
 	t.Row("Supervised", d.Supervise)
-	t.Row("Submitted", ctl.Time(d.SubmittedMillis))
-	t.Row("Launched", ctl.Time(d.LaunchedMillis))
-	t.Row("Finished", ctl.Time(d.EndedMillis))
+	t.Row("Submitted", ctl.TimeAndAge(d.SubmittedMillis))
+	t.Row("Launched", ctl.TimeAndAge(d.LaunchedMillis))
+	t.Row("Finished", ctl.TimeAndAge(d.EndedMillis))
 	t.Row("Spark", release(d.SparkVersion, d.WireVersion))
-	t.Row("Log", ctl.If(d.WorkerWebURL != "", logURL))
 	t.Row("Note", driverNote(d, time.Now().UnixMilli()))
+	t.Notef("next: raftctl %s %s", cmp.Or(ctl.If(d.Waiting, "why-waiting"), "logs"), d.ID)
 }
 
 // gatewayDriverTable prints the few fields that a gateway reports.
@@ -81,7 +81,7 @@ func gatewayDriverTable(t *ctl.Table, s submit.Status) {
 	t.Row("State", s.State)
 	t.Row("Worker", named(s.WorkerID, s.WorkerAddress))
 	t.Row("Note", s.Message)
-	t.Linef("\nSource: %s", s.Master)
+	t.Notef("answered by %s", s.Master)
 }
 
 func describeState(s submit.Status) string {

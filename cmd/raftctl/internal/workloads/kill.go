@@ -12,13 +12,19 @@ import (
 )
 
 func killCommand(env *ctl.Env) *cobra.Command {
-	return ctl.Group("kill", "Kill an application or a driver", killAppCommand(env), killDriverCommand(env))
+	cmd := ctl.Group("kill", "Kill an application or a driver", killAppCommand(env), killDriverCommand(env))
+	cmd.SuggestFor = []string{"delete", "stop", "cancel"}
+	return cmd
 }
 
 func killAppCommand(env *ctl.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "app ID", Short: "Kill an application and its executors"}
+	cmd := &cobra.Command{
+		Use: "app APP", Short: "Kill an application and its executors",
+		Example: `  raftctl kill app etl --dry-run
+  raftctl kill app app-20240131093000-0042 --yes`,
+	}
 	return env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, id string) error {
-		return kill(ctx, f, adminapi.KindApp, id)
+		return kill(ctx, env, f, adminapi.KindApp, id)
 	})
 }
 
@@ -28,7 +34,11 @@ func irreversible(action string, noEffect bool) ctl.Plan {
 }
 
 // kill kills an application or a driver through the admin API.
-func kill(ctx context.Context, f ctl.ChangeFlags, kind, id string) error {
+func kill(ctx context.Context, env *ctl.Env, f ctl.ChangeFlags, kind, name string) error {
+	id, err := env.Resolve(ctx, kind, name)
+	if err != nil {
+		return err
+	}
 	req := adminapi.KillRequest{Kind: kind, ID: id}
 	return ctl.Change[adminapi.KillResult]{
 		Path: "/v1/kill", Request: &req, DryRun: &req.DryRun, Lookup: "raftctl " + kind + "s",
@@ -40,7 +50,7 @@ func kill(ctx context.Context, f ctl.ChangeFlags, kind, id string) error {
 		Result: func(t *ctl.Table, r adminapi.KillResult) {
 			t.Row(r.Message)
 			if kind == adminapi.KindDriver && !r.Done && !r.Already {
-				t.Linef("next: raftctl driver-status %s --wait", r.ID)
+				t.Notef("next: raftctl driver-status %s --wait", r.ID)
 			}
 		},
 	}.Run(ctx, f)
@@ -50,8 +60,9 @@ func killDriverCommand(env *ctl.Env) *cobra.Command {
 	g := &gateway{env: env}
 	var all bool
 	cmd := &cobra.Command{
-		Use:   "driver [ID]",
-		Short: "Kill a cluster-mode driver; a supervised driver is not restarted",
+		Use:     "driver [DRIVER]",
+		Short:   "Kill a cluster-mode driver; a supervised driver is not restarted",
+		Example: "  raftctl kill driver driver-20240131093000-0007",
 	}
 	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, id string) error {
 		switch err := g.validate(); {
@@ -64,7 +75,7 @@ func killDriverCommand(env *ctl.Env) *cobra.Command {
 		case all:
 			return ctl.ExitUsage.Errorf("--all requires --gateway rest or rpc")
 		}
-		return kill(ctx, f, adminapi.KindDriver, id)
+		return kill(ctx, env, f, adminapi.KindDriver, id)
 	})
 	g.addFlags(cmd, gatewayAdmin)
 	cmd.Flags().BoolVar(&all, "all", false,

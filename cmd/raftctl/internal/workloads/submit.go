@@ -58,6 +58,7 @@ is lost, the submission is not retried and the exit code is 124.
 Spark's security settings come from --conf and --properties-file. The driver gets
 them too, except for the secret, and the settings of its web UI (spark.ui.*), but
 no other property of that file.`,
+		Example: "  raftctl submit --class org.example.Main --driver-memory 2g --wait /shared/app.jar 2024-01-31",
 	}
 	env.Bind(cmd, func(ctx context.Context, resource string) error {
 		if resource == "" {
@@ -68,7 +69,7 @@ no other property of that file.`,
 	})
 	cmd.Args = cobra.ArbitraryArgs
 	o.gateway.addFlags(cmd, "")
-	o.waitFlags.addFlags(cmd)
+	o.waitFlags.addFlags(cmd, driverWaitUsage)
 	ctl.AddDryRunFlag(cmd, &o.dryRun)
 	fs := cmd.Flags()
 	fs.SetInterspersed(false)
@@ -169,7 +170,8 @@ func (o *submitOptions) run(ctx context.Context) error {
 	}
 	if !o.wait {
 		return o.env.Print(r, func(t *ctl.Table) {
-			t.Linef("%s was accepted by %s\nnext: %s", r.ID, r.Master, o.waitCommand(r.ID))
+			t.Row(r.ID)
+			t.Notef("%s was accepted by %s\nnext: %s", r.ID, r.Master, o.waitCommand(r.ID))
 		})
 	}
 	o.env.Notef("submitted as %s", r.ID)

@@ -16,17 +16,18 @@ import (
 	"raftmaster/transport/adminapi"
 )
 
-// waitFlags holds the flags of the commands that can wait for a driver.
+// waitFlags holds the flags of the commands that can wait for a driver or a drain.
 type waitFlags struct {
 	wait          bool
 	timeout, poll time.Duration
 }
 
-func (w *waitFlags) addFlags(cmd *cobra.Command) {
+const driverWaitUsage = "wait for the driver to finish; exit with 0 for FINISHED, 1 for FAILED, ERROR or UNKNOWN, " +
+	"4 for KILLED or RELAUNCHING"
+
+func (w *waitFlags) addFlags(cmd *cobra.Command, usage string) {
 	fs := cmd.Flags()
-	fs.BoolVar(&w.wait, "wait", false,
-		"wait for the driver to finish; exit with 0 for FINISHED, 1 for FAILED, ERROR or UNKNOWN, "+
-			"4 for KILLED or RELAUNCHING")
+	fs.BoolVar(&w.wait, "wait", false, usage)
 	fs.DurationVar(&w.timeout, "wait-timeout", 0, "with --wait, exit with 124 after this time (default: no limit)")
 	fs.DurationVar(&w.poll, "poll", time.Second, "polling interval for --wait")
 }
@@ -89,7 +90,7 @@ func finalStateError(s submit.Status) error {
 		hint = "it may have succeeded; check its output before you submit it again"
 	// with a message, ERROR means that it never ran and has no log
 	case s.State != submit.StateError || s.Message == "":
-		hint = "read its stderr (stdout for Python) in the web UI of " + cmp.Or(s.WorkerID, "its worker")
+		hint = "read its stderr (stdout for Python) with raftctl logs " + s.ID + ", or in the web UI of its worker"
 	}
 	return ctl.WithHint(code.Errorf("driver %s is %s", s.ID, named(s.State, s.Message)), hint)
 }

@@ -1,0 +1,67 @@
+package workloads
+
+import (
+	"cmp"
+	"fmt"
+	"time"
+
+	"raftmaster/cmd/raftctl/internal/ctl"
+	"raftmaster/transport/adminapi"
+)
+
+// maxEndedExecutors is the number of ended executors that a detail view shows.
+const maxEndedExecutors = 10
+
+func appDetails(t *ctl.Table, v adminapi.AppResponse) {
+	a := v.App
+	t.Row("Application", named(a.ID, a.Name))
+	t.Row("State", named(a.State, cmp.Or(a.WhyWaiting, a.EndReason)))
+	t.Row("User", a.User)
+	t.Row("Cores", appCores(a))
+	t.Row("Per executor", resources(a.CoresPerExecutor, a.MemoryPerExecutorMB, a.Resources))
+	t.Row("Driver", a.DriverAddress)
+	t.Row("Web UI", a.UIURL)
+	t.Row("Started", ctl.TimeAndAge(a.StartMillis))
+	t.Row("Ended", ctl.TimeAndAge(a.EndMillis))
+	executors(adminapi.ExecutorsResponse{Executors: v.Executors}, time.Now().UnixMilli()).printSection(t)
+	endedExecutors(v.Removed).printSection(t)
+	t.Notef("next: raftctl logs %s%s", a.ID, ctl.If(a.Active, ", or raftctl why-waiting "+a.ID))
+}
+
+func workerDetails(t *ctl.Table, v adminapi.WorkerResponse) {
+	w, now := v.Worker, time.Now().UnixMilli()
+	t.Row("Worker", w.ID)
+	t.Row("State", named(w.State, workerNote(w)))
+	t.Field("Address", "%s:%d", w.Host, w.Port)
+	t.Row("Web UI", w.WebURL)
+	t.Row("Spark", release(w.SparkVersion, w.WireVersion))
+	t.Field("Booked", "%d of %d cores, %s of %s", w.CoresUsed, w.Cores, ctl.Memory(w.MemoryUsedMB), memory(w.MemoryMB))
+	for _, r := range w.Resources {
+		t.Field("", "%d of %d %s", len(r.UsedAddresses), len(r.Addresses), r.Name)
+	}
+	t.Row("Registered", ctl.TimeAndAge(w.RegisteredMillis))
+	t.Row("Heartbeat", ctl.TimeAndAge(w.LastHeartbeatMillis))
+	t.Row("Excluded for", ctl.List(ctl.Map(v.Exclusions, excludedFor)))
+	executors(adminapi.ExecutorsResponse{Executors: v.Executors}, now).printSection(t)
+	Drivers(adminapi.DriversResponse{Drivers: v.Drivers}, now).printSection(t)
+	endedExecutors(v.Failures).printSection(t)
+}
+
+func endedExecutors(all []adminapi.RemovedExecutor) List {
+	return List{
+		Header: []any{"ENDED EXECUTOR", "STATE", "RAN FOR", "WORKER", "REASON"},
+		Rows: ctl.Map(all[max(0, len(all)-maxEndedExecutors):], func(e adminapi.RemovedExecutor) []any {
+			return []any{
+				fmt.Sprint(e.AppID, "/", e.ID), e.State, ctl.Since(e.StartMillis, e.EndMillis), e.WorkerID, e.Message,
+			}
+		}),
+	}
+}
+
+// printSection prints the list after a blank line, unless it is empty.
+func (l List) printSection(t *ctl.Table) {
+	if len(l.Rows) > 0 {
+		t.Row()
+		l.print(t)
+	}
+}
