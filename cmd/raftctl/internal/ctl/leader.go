@@ -203,10 +203,11 @@ func Show[T any](ctx context.Context, e *Env, path string, table func(*Table, T)
 }
 
 // Resolve returns the ID of the only application, driver or worker of that kind with the given name or ID prefix.
+// Without a leader it returns name and an error.
 func (e *Env) Resolve(ctx context.Context, kind, name string) (string, error) {
 	leader, err := e.Leader(ctx)
 	if err != nil {
-		return "", err
+		return name, err
 	}
 	var v adminapi.ResolveResponse
 	err = (&Source{Master: leader, env: e}).Get(ctx, "/v1/resolve?kind="+kind+"&id="+url.QueryEscape(name), &v)

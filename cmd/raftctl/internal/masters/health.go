@@ -16,7 +16,10 @@ import (
 
 func healthCommand(env *ctl.Env) *cobra.Command {
 	var live bool
-	cmd := &cobra.Command{Use: "health", Short: "Check the health of each master"}
+	cmd := &cobra.Command{
+		Use: "health", Short: "Check each master; exit with 0 only if all of them are healthy",
+		Example: "  until raftctl health > /dev/null 2>&1; do sleep 1; done",
+	}
 	env.Bind(cmd, func(ctx context.Context, _ string) error {
 		if live {
 			return checkLiveness(ctx, env)

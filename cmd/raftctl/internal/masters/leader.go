@@ -10,7 +10,9 @@ import (
 )
 
 func leaderCommand(env *ctl.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "leader", Short: "Print the address of the leader"}
+	cmd := &cobra.Command{
+		Use: "leader", Short: "Print the address of the leader", Example: `  ssh "$(raftctl leader | cut -d: -f1)"`,
+	}
 	return env.Bind(cmd, func(ctx context.Context, _ string) error {
 		leader, err := env.Leader(ctx)
 		if err != nil {

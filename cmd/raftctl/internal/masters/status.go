@@ -22,22 +22,24 @@ const (
 func statusCommand(env *ctl.Env) *cobra.Command {
 	var interval time.Duration
 	var count int
+	var verbose bool
 	cmd := &cobra.Command{
 		Use:   "status [--watch [INTERVAL]]",
-		Short: "Show the masters, the quorum and cluster totals",
-		Long: `Show the masters, the quorum and cluster totals.
+		Short: "Show whether the cluster is well, with its alarms, masters and totals",
+		Long: `Show whether the cluster is well, with its alarms, masters and totals.
 
 With --watch, the status is refreshed until interrupted, even while masters are
 down, and includes members that are not in --endpoints. JSON output then has one
 object per line.`,
-		Example: "  raftctl status --watch 1s",
+		Example: `  raftctl status --endpoints http://a:8080,http://b:8080,http://c:8080
+  raftctl status --watch 1s`,
 	}
 	env.Bind(cmd, func(ctx context.Context, arg string) (err error) {
 		if !cmd.Flag("watch").Changed {
 			if arg != "" || count != 0 {
 				return ctl.ExitUsage.Errorf("an interval and --count require --watch")
 			}
-			return showStatus(ctx, env)
+			return showStatus(ctx, env, verbose)
 		}
 		if arg != "" { // pflag parses the value in "--watch 1s" as an argument, because the value is optional
 			interval, err = time.ParseDuration(arg)
@@ -46,10 +48,11 @@ object per line.`,
 			return ctl.ExitUsage.Errorf("--watch must be a duration of at least %v, and --count must not be negative",
 				minWatchInterval)
 		}
-		return watchStatus(ctx, env, interval, count)
+		return watchStatus(ctx, env, interval, count, verbose)
 	})
 	cmd.Flags().DurationVar(&interval, "watch", 0, "refresh at this interval")
 	cmd.Flag("watch").NoOptDefVal = defaultWatchInterval.String()
+	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "also show storage, the protocol version and security warnings")
 	cmd.Flags().IntVar(&count, "count", 0,
 		"with --watch, stop after this many refreshes and exit with the code of the last")
 	return cmd
@@ -71,12 +74,13 @@ func newStatusResult(s ctl.ClusterStatus) statusResult {
 	return statusResult{s.Leader(), endpoints, s.Statuses(), s.Problem()}
 }
 
-func showStatus(ctx context.Context, env *ctl.Env) error {
+func showStatus(ctx context.Context, env *ctl.Env, verbose bool) error {
 	s, err := env.Status(ctx)
 	if err != nil {
 		return err
 	}
-	return cmp.Or(env.Print(newStatusResult(s), func(t *ctl.Table) { statusTable(t, s) }), env.CheckHealth(ctx, s))
+	err = env.Print(newStatusResult(s), func(t *ctl.Table) { statusTable(t, s, verbose) })
+	return cmp.Or(err, env.CheckHealth(ctx, s))
 }
 
 // statusUpdate is one line of the JSON output of "status --watch". Failure holds the error and exit code that "status"
@@ -87,7 +91,7 @@ type statusUpdate struct {
 	ctl.Failure
 }
 
-func watchStatus(ctx context.Context, env *ctl.Env, interval time.Duration, count int) error {
+func watchStatus(ctx context.Context, env *ctl.Env, interval time.Duration, count int, verbose bool) error {
 	for n := 1; ; n++ {
 		start := time.Now()
 		s, err := env.MemberStatus(ctx)
@@ -102,11 +106,11 @@ func watchStatus(ctx context.Context, env *ctl.Env, interval time.Duration, coun
 		err = env.PrintItem(update, func(t *ctl.Table) {
 			t.Linef("%s  raftctl status --watch", ctl.Time(update.TimeMillis))
 			if s.Best() != nil {
-				statusTable(t, s)
+				statusTable(t, s, verbose)
 			}
 			t.Row()
 			if problem != nil {
-				t.Linef("%v\n", problem)
+				t.Notef("%v\n", problem)
 			}
 		})
 		if err != nil || n == count {

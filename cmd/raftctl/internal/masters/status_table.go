@@ -35,6 +35,7 @@ var raftColumns = []column{
 
 var storageColumns = []column{
 	{"MASTER", func(m ctl.Master) any { return m.Value.Address }},
+	{"LAST INDEX", func(m ctl.Master) any { return m.Value.LastLogIndex }},
 	{"LOG ENTRIES", func(m ctl.Master) any { return m.Value.LogEntries }},
 	{"LOG", func(m ctl.Master) any { return ctl.Bytes(m.Value.LogBytes) }},
 	{"SINCE SNAPSHOT", func(m ctl.Master) any { return ctl.Bytes(m.Value.UncoveredBytes) }},
@@ -44,56 +45,72 @@ var storageColumns = []column{
 }
 
 // statusTable prints the text output of "status". At least one master must have responded.
-func statusTable(t *ctl.Table, s ctl.ClusterStatus) {
-	for _, columns := range [][]column{raftColumns, storageColumns} {
-		t.Row(ctl.Map(columns, func(c column) any { return c.header })...)
-		for _, m := range s {
-			if m.Err == nil {
-				t.Row(ctl.Map(columns, func(c column) any { return c.value(m) })...)
-			}
-		}
-		t.Row()
-	}
-	unreachableRows(t, ctl.Failures(s))
-	summaryTable(t, s.Best().Value)
+func statusTable(t *ctl.Table, s ctl.ClusterStatus, verbose bool) {
+	best := s.Best().Value
 	for _, alarm := range s.Alarms() {
-		t.Row("ALARM", alarm)
+		t.Linef("ALARM %s", alarm)
 	}
-	refusalRows(t, s.Statuses())
 	timeoutWarning(t, s.Statuses())
+	masterTable(t, s, raftColumns)
+	if verbose {
+		masterTable(t, s, storageColumns)
+	}
+	t.Row()
+	for _, f := range ctl.Failures(s) {
+		t.Field("Unreachable", "%s: %s", f.Endpoint, f.Error)
+	}
+	summaryTable(t, best, verbose)
+	refusalRows(t, s.Statuses())
+	t.Notef("answered by %s (%s)", best.Address, best.State)
+}
+
+func masterTable(t *ctl.Table, s ctl.ClusterStatus, columns []column) {
+	t.Row()
+	t.Row(ctl.Map(columns, func(c column) any { return c.header })...)
+	for _, m := range s {
+		if m.Err == nil {
+			t.Row(ctl.Map(columns, func(c column) any { return c.value(m) })...)
+		}
+	}
 }
 
 // summaryTable prints the cluster-wide values as the most up-to-date master reports them.
-func summaryTable(t *ctl.Table, st adminapi.Status) {
+func summaryTable(t *ctl.Table, st adminapi.Status, verbose bool) {
 	leader, c := cmp.Or(st.Leader, &adminapi.Leader{Address: "none"}), st.Counts
-	t.Field("Source", "%s (%s)", st.Address, st.State)
 	t.Field("Cluster", "%s  id %s", st.ClusterURL, st.ClusterID)
 	t.Field("Leader", "%s  %s", leader.Address, leader.WebURL)
 	t.Row("Quorum", st.Quorum.Text())
-	t.Row("Protocol", protocolVersion(st))
+	if upgrade := pendingUpgrade(st); verbose || upgrade != "" {
+		t.Row("Protocol", ctl.Notes(fmt.Sprint("version ", st.ProtocolVersion), upgrade))
+	}
 	if !st.StateKnown() {
-		t.Row("WARNING", "this master has not applied its log yet, so the following figures are incomplete")
+		t.Notef("WARNING: %s has not applied its log yet, so the totals are incomplete", st.Address)
 	}
 	t.Row("Workers", ctl.Tally(c.WorkersByState))
 	t.Row("Applications", ctl.Tally(c.AppsByState))
 	t.Row("Drivers", ctl.Tally(c.DriversByState))
 	t.Row("Executors", c.Executors)
-	t.Field("Cores", "%d of %d used", c.CoresUsed, c.Cores)
-	t.Field("Memory", "%s of %s used", ctl.Memory(c.MemoryUsedMB), ctl.Memory(c.MemoryMB))
+	t.Field("Cores", "%d of %d booked", c.CoresUsed, c.Cores)
+	t.Field("Memory", "%s of %s booked", ctl.Memory(c.MemoryUsedMB), ctl.Memory(c.MemoryMB))
 	if takeover := st.Takeover; takeover != nil {
 		t.Field("Takeover", "term %d, waiting for %s", takeover.Term, ctl.Count(len(takeover.Awaited), "peer"))
 		for _, p := range takeover.Awaited {
-			t.Field("  waiting for", "%s %s at %s until %s (%s)", p.Kind, p.ID, p.Address, ctl.Time(p.DeadlineMillis),
-				ctl.Count(p.Attempts, "attempt"))
+			t.Field("  waiting for", "%s %s at %s for another %s (%s)", p.Kind, p.ID, p.Address,
+				ctl.Since(st.NowMillis, p.DeadlineMillis), ctl.Count(p.Attempts, "attempt"))
 		}
 	}
-	for _, note := range st.Notes {
-		t.Row("Security", note)
+	if verbose {
+		for _, note := range st.Notes {
+			t.Row("Security", note)
+		}
+	} else if len(st.Notes) > 0 {
+		t.Field("Security", "%s; see raftctl status --verbose or raftctl security check",
+			ctl.Count(len(st.Notes), "warning"))
 	}
 }
 
-// protocolVersion describes the cluster's protocol version and the members that prevent raising it.
-func protocolVersion(st adminapi.Status) string {
+// pendingUpgrade names the members that prevent raising the cluster's protocol version, or returns "".
+func pendingUpgrade(st adminapi.Status) string {
 	highest := st.ProtocolVersion
 	for _, p := range st.Quorum.Peers {
 		highest = max(highest, p.ProtocolVersion)
@@ -104,8 +121,7 @@ func protocolVersion(st adminapi.Status) string {
 			outdated = append(outdated, fmt.Sprintf("%s (release %s)", p.Address, cmp.Or(p.Version, "unknown")))
 		}
 	}
-	return ctl.Notes(fmt.Sprint("version ", st.ProtocolVersion),
-		ctl.If(outdated != nil, fmt.Sprintf("version %d requires upgrading %s", highest, ctl.List(outdated))))
+	return ctl.If(outdated != nil, fmt.Sprintf("version %d requires upgrading %s", highest, ctl.List(outdated)))
 }
 
 // timeoutWarning reports masters with different failover timeouts. The shortest triggers elections while the leader's
@@ -117,14 +133,8 @@ func timeoutWarning(t *ctl.Table, statuses []adminapi.Status) {
 		timeouts := ctl.Map(statuses, func(st adminapi.Status) string {
 			return st.Address + " has " + ctl.Duration(st.FailoverMillis)
 		})
-		t.Field("WARNING", "failover timeouts differ: %s; use the same --failover-timeout everywhere",
+		t.Notef("WARNING: failover timeouts differ: %s; use the same --failover-timeout everywhere",
 			ctl.List(timeouts))
-	}
-}
-
-func unreachableRows(t *ctl.Table, failures []ctl.EndpointResult) {
-	for _, f := range failures {
-		t.Field("Unreachable", "%s: %s", f.Endpoint, f.Error)
 	}
 }
 
@@ -140,7 +150,8 @@ func refusalRows(t *ctl.Table, statuses []adminapi.Status) {
 	for _, r := range all {
 		key := r.Source + ": " + r.Reason
 		if !shown[key] && len(shown) < maxRows {
-			t.Field("Refused", "%s (%s, last at %s)", key, ctl.Count(r.Count, "time"), ctl.Time(r.LastMillis))
+			t.Field("Refused", "%s (%s, last %s ago)", key, ctl.Count(r.Count, "time"),
+				ctl.Since(r.LastMillis, statuses[0].NowMillis))
 		}
 		shown[key] = true
 	}

@@ -28,8 +28,9 @@ const (
 func Command(env *ctl.Env) *cobra.Command {
 	m := &model{}
 	cmd := &cobra.Command{
-		Use:   "top",
-		Short: "Watch masters, workers, applications and drivers in a full-screen view",
+		Use:     "top",
+		Short:   "Watch masters, workers, applications and drivers in a full-screen view",
+		Example: "  raftctl top --interval 1s",
 		Long: "Watch masters, workers, applications and drivers in a full-screen view.\n\nPress ? for the keys. " +
 			"Rates are measured at the leader.",
 	}

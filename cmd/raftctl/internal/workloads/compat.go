@@ -39,8 +39,12 @@ func compatClearCommand(env *ctl.Env) *cobra.Command {
 		return "exclusions of " + r.WorkerID + ": " + ctl.List(ctl.Shorten(ctl.Map(r.Pairs, excludedFor)))
 	}
 	cmd := &cobra.Command{Use: "clear WORKER", Short: "Clear the exclusions of a worker"}
-	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, worker string) error {
-		req.Worker = worker
+	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, worker string) (err error) {
+		if req.Worker = worker; req.AppID != "" {
+			if req.AppID, err = env.Resolve(ctx, adminapi.KindApp, req.AppID); err != nil {
+				return err
+			}
+		}
 		return ctl.Change[adminapi.ClearExclusionsResult]{
 			Path:    "/v1/clear-incompatible",
 			Request: &req,

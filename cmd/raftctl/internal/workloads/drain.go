@@ -92,7 +92,7 @@ func (w *waitFlags) awaitIdle(ctx context.Context, env *ctl.Env, c *adminapi.Wor
 		var v adminapi.WorkersResponse
 		leader, err := env.Leader(ctx)
 		if err == nil {
-			err = env.Client.Get(ctx, leader.Endpoint, "/v1/workers?host="+url.QueryEscape(c.Host), &v)
+			err = env.Client.Get(ctx, leader.Endpoint, "/v1/workers?q="+url.QueryEscape(c.Host), &v)
 		}
 		if problem = ctl.FirstLine(ctl.NewFailure(err).Error); err != nil || v.Stale() {
 			continue
@@ -100,7 +100,8 @@ func (w *waitFlags) awaitIdle(ctx context.Context, env *ctl.Env, c *adminapi.Wor
 		if !slices.Contains(v.DrainedHosts, strings.ToLower(c.Host)) {
 			return ctl.ExitError.Errorf("stopped waiting: host %s has been undrained", c.Host)
 		}
-		c.Workers = v.Workers
+		elsewhere := func(w adminapi.Worker) bool { return !strings.EqualFold(w.Host, c.Host) }
+		c.Workers = slices.DeleteFunc(v.Workers, elsewhere)
 	}
 	return nil
 }

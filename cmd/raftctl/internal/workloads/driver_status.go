@@ -30,9 +30,11 @@ func driverStatusCommand(env *ctl.Env) *cobra.Command {
 		case !w.wait:
 			return ctl.Show(ctx, env, driverPath(id), driverTable)
 		default:
-			// Waiting outlasts outages, so detect wrong endpoints first.
+			// Waiting outlasts outages, so detect wrong endpoints and an ambiguous prefix first.
 			g.webURLs = env.Client.Endpoints
-			_, err = env.Status(ctx)
+			if id, err = env.Resolve(ctx, adminapi.KindDriver, id); ctl.CodeOf(err) == ctl.ExitNoLeader {
+				err = nil
+			}
 		}
 		if err != nil {
 			return err
