@@ -45,7 +45,7 @@ var usageTemplate string
 
 // tasks groups the commands in the help. Each lists its commands in the order in which they appear.
 var tasks = []struct{ title, commands string }{
-	{"Check the cluster", "status health events top leader"},
+	{"Check the cluster", "status health events top leader version"},
 	{"Inspect applications, drivers and workers", "apps drivers executors workers describe why-waiting logs"},
 	{"Start and stop work", "submit driver-status kill clear"},
 	{"Maintain workers", "drain undrain decommission compat canary"},

@@ -86,8 +86,15 @@ func (s shell) run(words ...string) result {
 	var stdout, stderr strings.Builder
 	line := strings.Join(words, " ")
 	code := s.exec(s.t.Context(), &stdout, &stderr, line)
-	return result{s.t, line, code, stdout.String(), stderr.String()}
+	r := result{s.t, line, code, stdout.String(), stderr.String()}
+	if note.MatchString(r.stdout) {
+		s.t.Errorf("a note on standard output: %v", r)
+	}
+	return r
 }
+
+// note matches the lines that belong on standard error. Every command that a test runs is checked for them.
+var note = regexp.MustCompile(`(?m)^((next|Next|undo|note|WARNING|Source):|answered by |waiting for |no \w+( match)?$)`)
 
 type result struct {
 	t              *testing.T

@@ -29,7 +29,7 @@ func TestReplaceMasterThatLostItsData(t *testing.T) {
 	// The new voter and the other standby form a quorum.
 	leader.Kill()
 	c.Leader()
-	c.run("workers").expect(ctl.ExitUnhealthy, worker.ID())
+	c.run("workers").ok(worker.ID())
 	leader.Start()
 	c.expectConsistent(3)
 }

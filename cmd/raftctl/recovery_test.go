@@ -186,7 +186,7 @@ func TestAllMastersLost_Restore(t *testing.T) {
 	c.run(restore, "--yes").expect(ctl.ExitRefused, "another cluster",
 		"--force-other-cluster", "inspect "+file+" --verify")
 	c.run(restore, "--force-other-cluster").expect(ctl.ExitRefused, "Restore index ", "--yes")
-	c.run("apps").ok().lacks(w.app.ID())
+	c.run("apps").expect(ctl.ExitNoLeader).lacks(w.app.ID())
 	c.run(restore, "--force-other-cluster --yes").ok("restored " + file + " on all masters")
 	c.expectIntact(w)
 	c.expectConsistent(3)

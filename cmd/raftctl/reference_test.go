@@ -21,7 +21,7 @@ var update = flag.Bool("update", false, "rewrite docs/reference/raftctl.md")
 
 const (
 	referencePath     = "../../docs/reference/raftctl.md"
-	maxReferenceWords = 3200
+	maxReferenceWords = 4200
 )
 
 // TestReference checks that the command reference matches the help texts.
@@ -80,6 +80,10 @@ func reference(root *cobra.Command) string {
 			if top.GroupID != group.ID {
 				continue
 			}
+			if top.Name() == "describe" { // its subcommands repeat other commands
+				writeCommand(&b, top, describedBy)
+				continue
+			}
 			for _, cmd := range append([]*cobra.Command{top}, allCommands(top)...) {
 				if !cmd.HasSubCommands() || cmd.Long != "" {
 					writeCommand(&b, cmd, describedBy)
@@ -94,6 +98,12 @@ func writeCommand(b *strings.Builder, cmd *cobra.Command, describedBy map[string
 	name := strings.TrimPrefix(cmd.CommandPath(), "raftctl ")
 	fmt.Fprintf(b, "\n### `%s%s`\n\n%s\n", name, strings.TrimPrefix(cmd.Use, cmd.Name()),
 		cmp.Or(cmd.Long, cmd.Short+"."))
+	if len(cmd.Aliases) > 0 {
+		fmt.Fprintf(b, "Also: `%s`.\n", strings.Join(cmd.Aliases, "`, `"))
+	}
+	if cmd.Example != "" {
+		fmt.Fprintf(b, "\n  %s\n", strings.ReplaceAll(cmd.Example, "\n", "\n  "))
+	}
 	own, shared := "", map[string][]string{}
 	for _, line := range flagLines(cmd.LocalNonPersistentFlags()) {
 		if first, ok := describedBy[line]; ok {

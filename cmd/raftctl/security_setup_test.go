@@ -54,7 +54,7 @@ func TestSecurityInit(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "new")
 	const url = "spark://a.example:7077,10.0.0.2:7177,10.0.0.2:7178,[fd00::3]:7077"
 	r := at(t).run("security init --hosts a.example,10.0.0.2:7177,10.0.0.2:7178,fd00::3 --workers w1,*.pool.example",
-		"--dir", dir).ok("master a.example "+dir+"/masters/a.example", "raftctl security check", url)
+		"--dir", dir).ok("master a.example "+dir+"/masters/a.example", "config security check", url)
 	files := readPrivateTree(t, dir)
 
 	const server, client = x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth
@@ -84,6 +84,12 @@ func TestSecurityInit(t *testing.T) {
 	if env := sourceEnv(t, dir+"/raftctl/env"); env["RAFTCTL_ENDPOINTS"] !=
 		"https://a.example:8080,https://10.0.0.2:8080,https://10.0.0.2:8081,https://[fd00::3]:8080" {
 		t.Errorf("raftctl's environment: %v", env)
+	}
+
+	at(t).run("--config", dir+"/raftctl/config", "leader --endpoints 127.0.0.1:1").expect(ctl.ExitError,
+		"https://127.0.0.1:1")
+	if !strings.Contains(files["raftctl/config"], "endpoints = https://a.example:8080,https://10.0.0.2:8080,") {
+		t.Errorf("raftctl's configuration:\n%s", files["raftctl/config"])
 	}
 
 	// Each secret reaches only the machines that need it, and no file depends on its location.

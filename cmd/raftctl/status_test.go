@@ -18,12 +18,12 @@ func TestHealthyCluster(t *testing.T) {
 	t.Parallel()
 	_, s := newFakeCluster(t)
 	s.run("status").ok("a:7077 ALIVE leader 7 42 42", "c:7077 STANDBY", "Quorum 3 of 3 voters",
-		"Source a:7077").lacks("WARNING")
+		"answered by a:7077").lacks("WARNING", "Protocol")
 	if r := s.run("leader").ok(); r.stdout != "a:7077\n" {
 		t.Errorf("want a single word for scripts: %v", r)
 	}
 	s.run("health").ok("yes ALIVE leader 7 3/3 1 -")
-	s.run("peers list").ok("b:7077 follower yes yes", "Source: a:7077")
+	s.run("peers list").ok("b:7077 follower yes yes", "answered by a:7077")
 	s.run("version").ok("raftctl", "a:7077 1.0")
 	at(t).run("version").ok("raftctl") // the default endpoint need not respond
 }
@@ -34,11 +34,11 @@ func TestSizes(t *testing.T) {
 	st := &c[1].status
 	st.DataDir, st.LogEntries, st.LogBytes, st.UncoveredBytes = "/data/b", 1234, 5<<20, 1536
 	st.SnapshotBytes, st.DiskFreeBytes = 3<<30, 300<<20
-	s.run("status").ok("b:7077 1234 5.0 MiB 1.5 KiB 3.0 GiB 300 MiB /data/b")
+	s.run("status --verbose").ok("b:7077 0 1234 5.0 MiB 1.5 KiB 3.0 GiB 300 MiB /data/b")
 	s.run("status -o json").ok(`"log_entries": 1234`, `"data_dir": "/data/b"`)
-	s.run("peers list").ok(" 5.0 MiB 3.0 GiB 300 MiB bbbb")
+	s.run("peers list").ok(" 3.0 GiB bbbb")
 	s.run("peers list -o json").ok(`"disk_free_bytes": 314572800`)
-	at(t, c[0].url).run("peers list").ok(" - - - bbbb") // only b knows its sizes
+	at(t, c[0].url).run("peers list").ok(" - bbbb") // only b knows its sizes
 }
 
 func TestStatusShowsProtocolVersion(t *testing.T) {
@@ -48,7 +48,7 @@ func TestStatusShowsProtocolVersion(t *testing.T) {
 	st.ProtocolVersion, st.Quorum.Peers[0].ProtocolVersion, st.Quorum.Peers[1].ProtocolVersion = 1, 2, 2
 	s.run("status").ok("Protocol version 1; version 2 requires upgrading c:7077 (release unknown)")
 	st.ProtocolVersion = 2
-	s.run("status").ok("Protocol version 2\n")
+	s.run("status -v").ok("Protocol version 2\n")
 }
 
 func TestAlarmsAndWarnings(t *testing.T) {
@@ -56,14 +56,15 @@ func TestAlarmsAndWarnings(t *testing.T) {
 	c, s := newFakeCluster(t)
 	c[0].status.Notes = []string{"reads need no token"}
 	c[0].status.FailoverMillis, c[1].status.FailoverMillis, c[2].status.FailoverMillis = 500, 2000, 500
-	s.run("status").ok("Security reads need no token", "failover timeouts differ: a:7077 has 500ms, b:7077 has 2s")
+	s.run("status --verbose").ok("Security reads need no token")
+	s.run("status").ok("Security 1 warning;", "failover timeouts differ: a:7077 has 500ms, b:7077 has 2s")
 	s.run("health").ok()
 
 	c[1].status.Alarms = []adminapi.Alarm{{Text: "disk full"}, {Text: "lists differ"}}
 	c[2].status.Alarms = []adminapi.Alarm{{Text: "lists differ"}}
 	s.run("status").expect(ctl.ExitUnhealthy, "ALARM b:7077: disk full", "ALARM b:7077, c:7077: lists differ")
-	s.run("health").expect(ctl.ExitUnhealthy, "2 alarms", c[1].url+": ALARM: disk full",
-		c[2].url+": ALARM: lists differ")
+	s.run("health").expect(ctl.ExitUnhealthy, "2 alarms", "ALARM "+c[1].url+": disk full",
+		"ALARM "+c[2].url+": lists differ")
 
 	c[0].status.Quorum.Tolerance = -1
 	s.run("status").expect(ctl.ExitUnhealthy, "a:7077 has no writable quorum")
@@ -90,12 +91,68 @@ func TestPartialResults(t *testing.T) {
 	t.Parallel()
 	c, all := newFakeCluster(t)
 	s := at(t, c[0].url, c[1].url, deadEndpoint)
-	for _, line := range []string{"status", "events", "workers", "apps", "executors", "peers list", "version"} {
+	for _, line := range []string{"status", "version"} {
 		s.run(line).expect(ctl.ExitUnhealthy, "1 of 3 endpoints failed: "+deadEndpoint+" (")
 	}
 	s.run("health").expect(ctl.ExitUnhealthy, deadEndpoint+" no unreachable", "connection refused")
 	c[1].status.Quorum.Peers[0].Reachable = false
 	all.run("health").expect(ctl.ExitUnhealthy, "no STANDBY")
+}
+
+// The leader's answer is complete without the other masters. Any other answer may be stale.
+func TestExitCodesOfReads(t *testing.T) {
+	t.Parallel()
+	c, _ := newFakeCluster(t, withWorkloads)
+	s := at(t, c[0].url, c[1].url, deadEndpoint)
+	reads := []string{
+		"workers", "apps", "drivers", "executors", "peers list", "compat list", "why-waiting app-1",
+		"driver-status driver-1", "driver driver-1",
+	}
+	for _, line := range reads {
+		s.run(line).ok("1 of 3 endpoints failed: "+deadEndpoint+" (", "answered by a:7077 (ALIVE)")
+		decode[map[string]any](s.run(line, "-o json").ok())
+	}
+	s.run("leader").ok()
+
+	// The leader steps down after it has been selected.
+	deposed := serve(t, nil, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/v1/status" {
+			c.loseQuorum()
+		}
+		c[0].server.Config.Handler.ServeHTTP(w, r)
+	})
+	for _, line := range reads {
+		c.elect(0)
+		at(t, deposed).run(line).expect(ctl.ExitNoLeader, "may be stale")
+	}
+	for _, line := range reads {
+		if r := s.run(line).expect(ctl.ExitNoLeader, "may be stale", "the cluster has no leader"); r.stdout == "" {
+			t.Errorf("want the stale data: %v", r)
+		}
+	}
+	s.run("driver driver-9").expect(ctl.ExitNoLeader)
+}
+
+func TestVerdictComesFirst(t *testing.T) {
+	t.Parallel()
+	c, _ := newFakeCluster(t)
+	check := func(s shell, code ctl.ExitCode, want string) {
+		t.Helper()
+		for _, line := range []string{"status", "health"} {
+			if r := s.run(line).expect(code); !strings.HasPrefix(r.stdout, want) {
+				t.Errorf("want the start %q: %v", want, r)
+			}
+		}
+	}
+	leader := at(t, c[0].url)
+	check(leader, ctl.ExitOK, "Healthy: 3 masters")
+	check(at(t, c[0].url, deadEndpoint), ctl.ExitUnhealthy, "Unhealthy: ")
+	q := &c[0].status.Quorum
+	q.Reachable, q.Tolerance, q.Peers[2].Reachable = 2, 0, false
+	const atRisk = "At risk: c:7077 is down; one more failure stops scheduling\nTo do: start c:7077"
+	check(leader, ctl.ExitUnhealthy, atRisk)
+	c.loseQuorum()
+	check(leader, ctl.ExitNoLeader, "No leader: ")
 }
 
 func TestNoMasterResponds(t *testing.T) {

@@ -148,7 +148,7 @@ func TestWaitExitCodes(t *testing.T) {
 func TestGatewayStatusAndKill(t *testing.T) {
 	t.Parallel()
 	s, gateway := at(t), startGateway(t, "RUNNING").flags()
-	s.run("driver-status driver-1", gateway).ok("State RUNNING", "Source: ")
+	s.run("driver-status driver-1", gateway).ok("State RUNNING", "answered by ")
 	s.run("driver-status driver-9", gateway).expect(ctl.ExitError, "driver driver-9 not found", "raftctl drivers")
 	s.run("kill driver driver-1", gateway).expect(ctl.ExitRefused, "Kill driver driver-1 (RUNNING on worker-1)?",
 		"--yes")

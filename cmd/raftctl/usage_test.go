@@ -17,9 +17,14 @@ func TestUsageErrors(t *testing.T) {
 	dir := t.TempDir()
 	s := at(t).setenv("RAFTCTL_ENDPOINTS", deadEndpoint)
 	for line, want := range map[string]string{
-		"":                                   "Workloads:",
+		"":                                   "Maintain workers:",
 		"frob":                               `unknown command "frob" for raftctl`,
 		"helth":                              "did you mean health?",
+		"wrokers --state dead":               "did you mean workers?",
+		"cordon w":                           "did you mean drain?",
+		"kill app-1":                         "did you mean app or driver?",
+		"apps --stat x":                      "next: raftctl apps --help",
+		"drain w --wait --poll 0s":           "--poll",
 		"peers":                              "missing command",
 		"peers ad x@y:1":                     `unknown command "ad" for raftctl peers`,
 		"completion":                         "missing command",
@@ -54,7 +59,7 @@ func TestUsageErrors(t *testing.T) {
 		"peers remove a b":                 "unexpected arguments",
 		"transfer-leadership --to":         "needs an argument",
 		"kill worker w":                    "unknown command",
-		"kill app":                         "missing argument ID",
+		"kill app":                         "missing argument APP",
 		"kill driver":                      "either a driver ID or --all",
 		"kill driver x --all":              "either a driver ID or --all",
 		"kill driver --all":                "--gateway rest or rpc",
@@ -118,9 +123,9 @@ func TestJSONFields(t *testing.T) {
 	t.Parallel()
 	_, s := newFakeCluster(t)
 	for line, fields := range map[string]string{
-		"status":                    "leader endpoints statuses problem",
+		"status":                    "summary leader endpoints statuses problem",
 		"leader":                    "node is_leader leader_url term",
-		"health":                    "healthy masters errors",
+		"health":                    "summary healthy masters errors",
 		"health --live":             "alive endpoints",
 		"peers list":                "node voters tolerance peers sizes",
 		"workers":                   "node applied_index workers",

@@ -70,12 +70,12 @@ func withWorkloads(m *fakeMaster, _ *masterui.Options) {
 func TestLists(t *testing.T) {
 	t.Parallel()
 	c, s := newFakeCluster(t, withWorkloads)
-	s.run("workers").ok("worker-1 ALIVE h:1 2/8 0 B / 2.0 GiB", "Spark 4.1 to 4.3 drained; reconciling",
-		"repair - - 0 0 - - drained; no worker")
+	s.run("workers").ok("worker-1 ALIVE 2/8 0 B/2.0 GiB", "4.1 to 4.3 - drained; reconciling",
+		"drained hosts: h, repair")
 	s.run("apps").ok(`app-1 evil\x1b[2Jname\u202e WAITING`, "not enough memory").lacks("\x1b", "\u202e")
 	s.run("executors --app app-1").ok("app-1 3 RUNNING 2 512 MiB")
 	s.run("compat list").ok("worker-1 h:9 3.4.1 app-1 (Pi)", "Spark 4.3 drivers (Spark 4.1 to 4.3)")
-	at(t).setenv("RAFTCTL_ENDPOINTS", strings.TrimPrefix(c[1].url, "http://")).run("workers").ok("Source: a:7077")
+	at(t).setenv("RAFTCTL_ENDPOINTS", strings.TrimPrefix(c[1].url, "http://")).run("workers").ok("by a:7077")
 }
 
 func TestListsWithoutLeader(t *testing.T) {
@@ -83,7 +83,7 @@ func TestListsWithoutLeader(t *testing.T) {
 	c, s := newFakeCluster(t)
 	c.loseQuorum()
 	c[1].status.AppliedIndex, c[1].cluster.Workers = 50, []adminapi.Worker{{ID: "worker-of-b"}}
-	r := s.run("workers").ok("worker-of-b", "no leader; using the state of b:7077 at index 50")
+	r := s.run("workers").expect(ctl.ExitNoLeader, "worker-of-b", "no leader; using the state of b:7077 at index 50")
 	if strings.Contains(r.stdout, "no leader") {
 		t.Errorf("the warning belongs on stderr: %v", r)
 	}
@@ -96,8 +96,8 @@ func TestB141_DriverCommands(t *testing.T) {
 		`java.lang.Error\x1b`)
 	s.run("driver-status driver-2").ok("org.example.Main", "1 core, 512 MiB, 2 gpu", "Supervised yes")
 	s.run("driver-status driver-3").ok("RUNNING", "launch not confirmed yet")
-	s.run("driver-status driver-0").ok("http://worker:8081/logPage/?driverId=driver-0&logType=stderr")
-	s.run("driver-status driver-9").expect(ctl.ExitError, "driver-9", "raftctl drivers")
+	s.run("driver-status driver-0").ok("next: raftctl logs driver-0")
+	s.run("driver-status driver-9").expect(ctl.ExitError, "driver-9", "list the IDs")
 	s.run("driver-status driver-1 -o json").ok(`"node": "a:7077"`)
 }
 
@@ -109,6 +109,6 @@ func TestS35_WhyWaiting(t *testing.T) {
 		"Most free 2 cores, 1500 MiB", "app-7 Shell 6 cores, 14 GiB (no core limit)")
 	s.run("why-waiting driver-1").ok("Driver driver-2 (org.example.Main)", "Relaunch of driver-1", "position 1",
 		"1 core, 512 MiB", "2 drain").lacks("PROFILE", "Cores")
-	s.run("why-waiting app-9").expect(ctl.ExitError, "raftctl apps or raftctl drivers")
+	s.run("why-waiting app-9").expect(ctl.ExitError, "list the IDs")
 	s.run("why-waiting app-1 -o json").ok(`"node": "a:7077"`)
 }

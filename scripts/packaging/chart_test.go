@@ -233,7 +233,7 @@ func testFailoverAndDrain(t *testing.T, r *release) {
 	r.publishMasters()
 
 	hook := busy.exec(t, busy.Spec.Containers[0].Lifecycle.PreStop.Exec.Command...)
-	standby.await(t, `DECOMMISSIONED +`+regexp.QuoteMeta(busy.ip), "raftctl", "workers")
+	standby.await(t, "DECOMMISSIONED", "raftctl", "workers", "--host", busy.ip)
 	// A JVM takes longer to start than the hook would if it did not wait.
 	eventually.True(t, "a replacement executor", func() bool { return strings.Contains(read(t, job.log), "with ID 1") })
 	if hook.exited() {

@@ -211,6 +211,7 @@ func (c *Cluster) environment(host string, extra map[string]string) ([]string, e
 		"PATH":                    os.Getenv("PATH"),
 		"HOME":                    os.Getenv("HOME"),
 		"XDG_STATE_HOME":          filepath.Join(c.dir, "state"), // of raftctl
+		"RAFTCTL_CONFIG":          os.DevNull,
 		"LANG":                    "C.UTF-8",
 		"TMPDIR":                  filepath.Join(c.dir, "tmp"),
 		"JAVA_HOME":               java,

@@ -177,5 +177,20 @@ func (e *Env) CheckHealth(ctx context.Context, s ClusterStatus) error {
 			return ExitUnhealthy.Errorf("%s has an alarm: %s", st.Address, st.Alarms[0].Text)
 		}
 	}
+	if summary := adminapi.Summarize(s.Best().Value); summary.Level != adminapi.LevelOK {
+		return ExitUnhealthy.Errorf("%s", summary.Text)
+	}
 	return nil
+}
+
+// Summary returns the console's health line, as the most up-to-date master sees it. If that master sees no fault, it
+// describes problem, the error of the command, so that the verdict agrees with the exit code.
+func (s ClusterStatus) Summary(problem error) (summary adminapi.Summary) {
+	if best := s.Best(); best != nil {
+		summary = adminapi.Summarize(best.Value)
+	}
+	if problem != nil && cmp.Or(summary.Level, adminapi.LevelOK) == adminapi.LevelOK {
+		return adminapi.Summary{Level: adminapi.LevelWarn, Verdict: "Unhealthy", Text: FirstLine(problem.Error())}
+	}
+	return summary
 }

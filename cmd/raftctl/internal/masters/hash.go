@@ -100,7 +100,7 @@ func reportHashes(env *ctl.Env, s ctl.ClusterStatus, index uint64, byNode map[st
 			t.Row(h.Node, h.Index, h.Digest, h.Endpoint)
 		}
 		if r.Same {
-			t.Notef("%s, equal states", ctl.Count(len(r.Masters), "master"))
+			t.Linef("\n%s, equal states", ctl.Count(len(r.Masters), "master"))
 		}
 	}), problem)
 }

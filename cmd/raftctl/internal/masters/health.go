@@ -33,6 +33,7 @@ func healthCommand(env *ctl.Env) *cobra.Command {
 
 // healthResult is the JSON output of "health".
 type healthResult struct {
+	Summary adminapi.Summary     `json:"summary"`
 	Healthy bool                 `json:"healthy"`
 	Masters []masterHealth       `json:"masters"`
 	Errors  []ctl.EndpointResult `json:"errors"`
@@ -62,14 +63,22 @@ func checkHealth(ctx context.Context, env *ctl.Env) error {
 				!slices.ContainsFunc(h.Alarms, func(a adminapi.Alarm) bool { return !a.Advisory() })
 		}
 	}
-	printErr := env.Print(r, r.table)
 	if _, err = env.FindLeader(ctx, s); err == nil && !r.Healthy {
-		err = ctl.ExitUnhealthy.Errorf("the cluster is unhealthy")
+		err = ctl.ExitUnhealthy.Errorf("not all masters are healthy")
 	}
-	return cmp.Or(printErr, s.Conflict(), err)
+	err = cmp.Or(s.Conflict(), err)
+	r.Summary = s.Summary(err)
+	return cmp.Or(env.Print(r, r.table), err)
 }
 
 func (r healthResult) table(t *ctl.Table) {
+	verdict(t, r.Summary)
+	for _, m := range r.Masters {
+		for _, alarm := range m.Alarms {
+			t.Linef("ALARM %s: %s", m.Endpoint, alarm.Text)
+		}
+	}
+	t.Row()
 	t.Row("ENDPOINT", "READY", "STATE", "ROLE", "TERM", "VOTERS", "TOLERANCE", "REASON")
 	for _, m := range r.Masters {
 		tolerance := cmp.Or(ctl.If(m.Tolerance < 0, "no quorum"), strconv.Itoa(m.Tolerance))
@@ -80,11 +89,6 @@ func (r healthResult) table(t *ctl.Table) {
 	}
 	for _, e := range r.Errors {
 		t.Row(e.Endpoint, false, "unreachable", "", "", "", "", e.Error)
-	}
-	for _, m := range r.Masters {
-		for _, alarm := range m.Alarms {
-			t.Linef("%s: ALARM: %s", m.Endpoint, alarm.Text)
-		}
 	}
 }
 

@@ -60,6 +60,7 @@ object per line.`,
 
 // statusResult is the JSON output of "status".
 type statusResult struct {
+	Summary adminapi.Summary `json:"summary"`
 	// Leader is the master that holds the lease, or null.
 	Leader    *adminapi.Leader     `json:"leader"`
 	Endpoints []ctl.EndpointResult `json:"endpoints"`
@@ -69,9 +70,9 @@ type statusResult struct {
 	Problem string `json:"problem"`
 }
 
-func newStatusResult(s ctl.ClusterStatus) statusResult {
+func newStatusResult(s ctl.ClusterStatus, problem error) statusResult {
 	endpoints := ctl.Map(s, func(m ctl.Master) ctl.EndpointResult { return ctl.NewEndpointResult(m.Endpoint, m.Err) })
-	return statusResult{s.Leader(), endpoints, s.Statuses(), s.Problem()}
+	return statusResult{s.Summary(problem), s.Leader(), endpoints, s.Statuses(), s.Problem()}
 }
 
 func showStatus(ctx context.Context, env *ctl.Env, verbose bool) error {
@@ -79,8 +80,9 @@ func showStatus(ctx context.Context, env *ctl.Env, verbose bool) error {
 	if err != nil {
 		return err
 	}
-	err = env.Print(newStatusResult(s), func(t *ctl.Table) { statusTable(t, s, verbose) })
-	return cmp.Or(err, env.CheckHealth(ctx, s))
+	problem := env.CheckHealth(ctx, s)
+	err = env.Print(newStatusResult(s, problem), func(t *ctl.Table) { statusTable(t, s, problem, verbose) })
+	return cmp.Or(err, problem)
 }
 
 // statusUpdate is one line of the JSON output of "status --watch". Failure holds the error and exit code that "status"
@@ -102,11 +104,11 @@ func watchStatus(ctx context.Context, env *ctl.Env, interval time.Duration, coun
 		if env.CanRedraw() && !env.JSON() {
 			fmt.Fprint(env, clearScreen)
 		}
-		update := statusUpdate{time.Now().UnixMilli(), newStatusResult(s), ctl.NewFailure(problem)}
+		update := statusUpdate{time.Now().UnixMilli(), newStatusResult(s, problem), ctl.NewFailure(problem)}
 		err = env.PrintItem(update, func(t *ctl.Table) {
 			t.Linef("%s  raftctl status --watch", ctl.Time(update.TimeMillis))
 			if s.Best() != nil {
-				statusTable(t, s, verbose)
+				statusTable(t, s, problem, verbose)
 			}
 			t.Row()
 			if problem != nil {

@@ -45,8 +45,9 @@ var storageColumns = []column{
 }
 
 // statusTable prints the text output of "status". At least one master must have responded.
-func statusTable(t *ctl.Table, s ctl.ClusterStatus, verbose bool) {
+func statusTable(t *ctl.Table, s ctl.ClusterStatus, problem error, verbose bool) {
 	best := s.Best().Value
+	verdict(t, s.Summary(problem))
 	for _, alarm := range s.Alarms() {
 		t.Linef("ALARM %s", alarm)
 	}
@@ -62,6 +63,14 @@ func statusTable(t *ctl.Table, s ctl.ClusterStatus, verbose bool) {
 	summaryTable(t, best, verbose)
 	refusalRows(t, s.Statuses())
 	t.Notef("answered by %s (%s)", best.Address, best.State)
+}
+
+// verdict prints the first lines of "status" and "health".
+func verdict(t *ctl.Table, s adminapi.Summary) {
+	t.Linef("%s", s.String())
+	if s.Next != "" {
+		t.Linef("To do: %s", s.Next)
+	}
 }
 
 func masterTable(t *ctl.Table, s ctl.ClusterStatus, columns []column) {

@@ -141,7 +141,7 @@ func TestThousandsOfWorkers(t *testing.T) {
 		start := time.Now()
 		r := probeAll(t.Context(), ports, 5*time.Second)
 		table := ctl.Render(r.table)
-		if r.Secure || r.Closed != 9999 || time.Since(start) > time.Minute || strings.Count(table, "\n") != 5 ||
+		if r.Secure || r.Closed != 9999 || time.Since(start) > time.Minute || strings.Count(table, "\n") != 4 ||
 			!strings.Contains(table, "w9999") || !strings.Contains(table, "the setting") {
 			t.Errorf("after %v:\n%.1000s", time.Since(start), table)
 		}

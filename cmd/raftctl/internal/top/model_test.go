@@ -71,9 +71,9 @@ func TestKeys(t *testing.T) {
 	for _, step := range []struct{ keys, want string }{
 		{"", ascending},
 		{"r", descending},
-		{"r s s s", descending}, // by cores, numerically
+		{"r s s", descending}, // by cores, numerically
 		{"r", ascending},
-		{"/ h c enter", "worker-c"},
+		{"/ - c enter", "worker-c"},
 		{"/ backspace b enter", "worker-b"},
 		{"esc", ascending},
 		{"/ q", ""}, // does not quit
