@@ -22,7 +22,7 @@ func TestUsageErrors(t *testing.T) {
 		"helth":                              "did you mean health?",
 		"wrokers --state dead":               "did you mean workers?",
 		"cordon w":                           "did you mean drain?",
-		"kill app-1":                         "did you mean app or driver?",
+		"kill etl":                           "did you mean app or driver?",
 		"apps --stat x":                      "next: raftctl apps --help",
 		"drain w --wait --poll 0s":           "--poll",
 		"peers":                              "missing command",

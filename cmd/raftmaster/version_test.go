@@ -34,3 +34,15 @@ func TestVersionCommand(t *testing.T) {
 		t.Errorf("exit code %d for -o xml", code)
 	}
 }
+
+func TestVersionFlagAndSuggestion(t *testing.T) {
+	code, out := newFakeProgram(nil, stopAtOnce).main("--version")
+	if mustContain(t, out, "raftmaster version "+versionString()); code != exitOK {
+		t.Errorf("exit code %d for --version", code)
+	}
+	p := newFakeProgram(nil, stopAtOnce)
+	code, _ = p.main("sever")
+	if mustContain(t, p.log.String(), "Did you mean this?\n\tserver"); code == exitOK {
+		t.Error("exit code 0 for an unknown command")
+	}
+}

@@ -13,36 +13,7 @@ import (
 //
 //  1. Add it to adminapi.Status (transport/adminapi/status.go). That alone puts it in the JSON output.
 //  2. Fill it in where cluster/master/admin builds the Status.
-//  3. Add a line to raftColumns or storageColumns for a value per master, or to summaryTable for a cluster-wide one.
-
-// column is a column of a table with one row per master.
-type column struct {
-	header string
-	value  func(ctl.Master) any
-}
-
-var raftColumns = []column{
-	{"MASTER", func(m ctl.Master) any { return m.Value.Address }},
-	{"STATE", func(m ctl.Master) any { return cmp.Or(ctl.If(m.Value.Replaying, "REPLAYING"), m.Value.State) }},
-	{"ROLE", func(m ctl.Master) any { return m.Value.Role }},
-	{"TERM", func(m ctl.Master) any { return m.Value.Term }},
-	{"COMMIT", func(m ctl.Master) any { return ctl.If(m.Value.CommitIndex > 0, fmt.Sprint(m.Value.CommitIndex)) }},
-	{"APPLIED", func(m ctl.Master) any { return m.Value.AppliedIndex }},
-	{"UPTIME", func(m ctl.Master) any { return ctl.Since(m.Value.StartedMillis, m.Value.NowMillis) }},
-	{"VERSION", func(m ctl.Master) any { return m.Value.Version }},
-	{"ENDPOINT", func(m ctl.Master) any { return m.Endpoint }},
-}
-
-var storageColumns = []column{
-	{"MASTER", func(m ctl.Master) any { return m.Value.Address }},
-	{"LAST INDEX", func(m ctl.Master) any { return m.Value.LastLogIndex }},
-	{"LOG ENTRIES", func(m ctl.Master) any { return m.Value.LogEntries }},
-	{"LOG", func(m ctl.Master) any { return ctl.Bytes(m.Value.LogBytes) }},
-	{"SINCE SNAPSHOT", func(m ctl.Master) any { return ctl.Bytes(m.Value.UncoveredBytes) }},
-	{"SNAPSHOTS", func(m ctl.Master) any { return ctl.Bytes(m.Value.SnapshotBytes) }},
-	{"FREE", func(m ctl.Master) any { return ctl.Bytes(m.Value.DiskFreeBytes) }},
-	{"DATA DIRECTORY", func(m ctl.Master) any { return m.Value.DataDir }},
-}
+//  3. Add a column to raftTable or storageTable for a value per master, or a row to summaryTable.
 
 // statusTable prints the text output of "status". At least one master must have responded.
 func statusTable(t *ctl.Table, s ctl.ClusterStatus, problem error, verbose bool) {
@@ -52,9 +23,9 @@ func statusTable(t *ctl.Table, s ctl.ClusterStatus, problem error, verbose bool)
 		t.Linef("ALARM %s", alarm)
 	}
 	timeoutWarning(t, s.Statuses())
-	masterTable(t, s, raftColumns)
+	raftTable(t, s)
 	if verbose {
-		masterTable(t, s, storageColumns)
+		storageTable(t, s)
 	}
 	t.Row()
 	for _, f := range ctl.Failures(s) {
@@ -73,13 +44,24 @@ func verdict(t *ctl.Table, s adminapi.Summary) {
 	}
 }
 
-func masterTable(t *ctl.Table, s ctl.ClusterStatus, columns []column) {
+func raftTable(t *ctl.Table, s ctl.ClusterStatus) {
 	t.Row()
-	t.Row(ctl.Map(columns, func(c column) any { return c.header })...)
+	t.Row("MASTER", "STATE", "ROLE", "TERM", "COMMIT", "APPLIED", "UPTIME", "VERSION", "ENDPOINT")
 	for _, m := range s {
-		if m.Err == nil {
-			t.Row(ctl.Map(columns, func(c column) any { return c.value(m) })...)
+		if st := m.Value; m.Err == nil {
+			t.Row(st.Address, cmp.Or(ctl.If(st.Replaying, "REPLAYING"), st.State), st.Role, st.Term,
+				ctl.If(st.CommitIndex > 0, fmt.Sprint(st.CommitIndex)), st.AppliedIndex,
+				ctl.Since(st.StartedMillis, st.NowMillis), st.Version, m.Endpoint)
 		}
+	}
+}
+
+func storageTable(t *ctl.Table, s ctl.ClusterStatus) {
+	t.Row()
+	t.Row("MASTER", "LAST INDEX", "LOG ENTRIES", "LOG", "SINCE SNAPSHOT", "SNAPSHOTS", "FREE", "DATA DIRECTORY")
+	for _, st := range s.Statuses() {
+		t.Row(st.Address, st.LastLogIndex, st.LogEntries, ctl.Bytes(st.LogBytes), ctl.Bytes(st.UncoveredBytes),
+			ctl.Bytes(st.SnapshotBytes), ctl.Bytes(st.DiskFreeBytes), st.DataDir)
 	}
 }
 
