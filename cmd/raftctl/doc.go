@@ -12,7 +12,7 @@
 //	recovery   snapshot, recover, migrate, log dump
 //	security   security init, add, check
 //	exercise   drill, canary, load
-//	debug      debug, events, log-level
+//	debug      debug, logs, events, log-level
 //	top        top
 //
 // To add a command, create a cobra.Command, give it its function with ctl.Env.Bind, and list it in its package's

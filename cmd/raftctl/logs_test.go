@@ -1,10 +1,157 @@
 package main
 
 import (
+	"cmp"
+	"encoding/json"
+	"fmt"
+	"net/http"
+	"strconv"
+	"strings"
+	"sync"
+	"testing"
+
+	"raftmaster/cluster/testing/eventually"
+	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/web/masterui"
 	"raftmaster/transport/web/uiproxy"
 )
 
 func (*fakeMaster) FindLog(adminapi.LogQuery) (adminapi.Log, uiproxy.Peer, error) {
 	return adminapi.Log{}, uiproxy.Peer{}, adminapi.Errorf(adminapi.CodeNotFound, "no log")
+}
+
+// fakeLog is the log of an executor of the application "etl", and the worker that serves it.
+type fakeLog struct {
+	masterui.Details
+	url string
+
+	mu             sync.Mutex
+	text           string
+	waiting, ended bool
+}
+
+func (l *fakeLog) edit(change func()) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	change()
+}
+
+func (*fakeLog) Resolve(name string, _ ...string) (adminapi.Ref, error) {
+	if name != "etl" {
+		return adminapi.Ref{}, adminapi.Errorf(adminapi.CodeNotFound, "unknown name")
+	}
+	return adminapi.Ref{Kind: adminapi.KindApp, ID: "app-1"}, nil
+}
+
+func (l *fakeLog) FindLog(q adminapi.LogQuery) (adminapi.Log, uiproxy.Peer, error) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	if l.waiting {
+		return adminapi.Log{}, uiproxy.Peer{}, adminapi.Errorf(adminapi.CodeRefused, "no log yet")
+	}
+	id := cmp.Or(q.Executor, "4")
+	return adminapi.Log{AppID: q.App, ExecutorID: id, Name: "executor " + id, State: "STATE", Ended: l.ended},
+		uiproxy.Peer{URL: l.url, Host: "127.0.0.1", Source: "127.0.0.1"}, nil
+}
+
+func (l *fakeLog) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	q, text := r.URL.Query(), l.text
+	if q.Get("logType") == "stdout" {
+		text = "output of " + q.Get("executorId")
+	}
+	length, _ := strconv.Atoi(q.Get("byteLength"))
+	start, err := strconv.Atoi(q.Get("offset"))
+	if err != nil {
+		start = len(text) - length
+	}
+	start = min(max(0, start), len(text))
+	end := min(start+length, len(text))
+	fmt.Fprintf(w, "==== Bytes %d-%d of %d of /work ====\n%s", start, end, len(text), text[start:end])
+}
+
+func newLogCluster(t *testing.T, text string) (*fakeLog, fakeCluster, shell) {
+	l := &fakeLog{text: text}
+	l.url = serve(t, nil, l.ServeHTTP)
+	c, s := newFakeCluster(t, func(m *fakeMaster, o *masterui.Options) {
+		l.Details, o.Details = m, l
+		o.Peers = &uiproxy.Client{OwnHosts: []string{"127.0.0.1"}, Masters: func() []string { return nil }}
+	})
+	return l, c, s
+}
+
+func TestLogs(t *testing.T) {
+	t.Parallel()
+	var lines []string
+	for i := range 30_000 { // three parts
+		lines = append(lines, fmt.Sprintf("%d %s\n", i, strings.Repeat("é", 40)))
+	}
+	for _, lines := range [][]string{lines, append(lines[:3:3], "no newline"), nil} {
+		_, _, s := newLogCluster(t, strings.Join(lines, ""))
+		for _, n := range []int{-1, 0, 1, 2, 20_000, 40_000} {
+			want := lines
+			if n >= 0 {
+				want = lines[max(0, len(lines)-n):]
+			}
+			r := s.run("logs etl --tail", strconv.Itoa(n))
+			if r.code != 0 || r.stdout != strings.Join(want, "") || strings.Count(r.stderr, "showing executor 4") != 1 {
+				t.Errorf("--tail %d of %d lines: %d, %.100q, %s", n, len(lines), r.code, r.stdout, r.stderr)
+			}
+		}
+	}
+}
+
+func TestLogsFlags(t *testing.T) {
+	t.Parallel()
+	l, _, s := newLogCluster(t, "a\x1b[2J\tb\n")
+	if r := s.run("logs etl --executor 7 --stdout").ok(); r.stdout != "output of 7" || r.stderr != "" {
+		t.Error(r)
+	}
+	var part adminapi.Log
+	must(t, json.Unmarshal([]byte(s.run("logs etl -o json").ok().stdout), &part))
+	if part.Text != l.text || part.ExecutorID != "4" {
+		t.Errorf("%+v", part)
+	}
+	s.term.OutTTY = true
+	s.run("logs etl").ok("a␛[2J\tb\n")
+	s.run("logs other").expect(ctl.ExitError, "unknown name")
+	l.edit(func() { l.waiting = true })
+	s.run("logs etl").expect(ctl.ExitRefused, "no log yet")
+}
+
+// The command knows only the leader's endpoint.
+func TestLogsFollowOutlastsTheLeaderAndEndsWithTheProcess(t *testing.T) {
+	t.Parallel()
+	l, c, _ := newLogCluster(t, "one\ntw")
+	l.waiting = true
+	var stdout, stderr strings.Builder
+	locked := func(b *strings.Builder) writerFunc {
+		return func(p []byte) { l.edit(func() { b.Write(p) }) }
+	}
+	await := func(b *strings.Builder, want string) {
+		eventually.NoError(t, want, func() (err error) {
+			l.edit(func() {
+				if !strings.Contains(b.String(), want) {
+					err = fmt.Errorf("got %q", b)
+				}
+			})
+			return err
+		})
+	}
+	done := make(chan ctl.ExitCode, 1)
+	go func() { done <- at(t, c[0].url).exec(t.Context(), locked(&stdout), locked(&stderr), "logs etl -f") }()
+	await(&stderr, "no log yet")
+	l.edit(func() { l.waiting = false })
+	await(&stdout, "one\ntw")
+	c[0].server.Close()
+	c.elect(1)
+	l.edit(func() { l.text += "o\n" })
+	await(&stdout, "two\n")
+	l.edit(func() { l.text, l.ended = l.text+"last\n", true })
+	if code := <-done; code != 0 || stdout.String() != "one\ntwo\nlast\n" ||
+		!strings.Contains(stderr.String(), "executor 4 has ended") {
+		t.Errorf("exit code %d, %q, %s", code, &stdout, &stderr)
+	}
 }

@@ -1,5 +1,14 @@
 package adminapi
 
+import (
+	"strings"
+	"time"
+	"unicode"
+)
+
+// LogTimeout limits a master's read from a worker, which may have to decompress rolled files.
+const LogTimeout = 10 * time.Second
+
 // DefaultLogBytes and MaxLogBytes are the default and the limit of LogQuery.Length. Spark has the same default.
 const (
 	DefaultLogBytes = 100 << 10
@@ -37,4 +46,18 @@ type Log struct {
 	End   int64  `json:"end"`
 	Size  int64  `json:"size"`
 	Text  string `json:"text"`
+}
+
+// PrintableLog replaces invalid UTF-8 and control characters other than newline and tab: those of ASCII with their
+// pictures (from U+2400), the rest with U+FFFD.
+func PrintableLog(text string) string {
+	return strings.Map(func(c rune) rune {
+		switch {
+		case c == '\n', c == '\t', !unicode.IsControl(c):
+			return c
+		case c < ' ':
+			return 0x2400 + c
+		}
+		return unicode.ReplacementChar
+	}, strings.ReplaceAll(text, "\r\n", "\n"))
 }

@@ -5,15 +5,11 @@ import (
 	"context"
 	"fmt"
 	"net/http"
-	"time"
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/internal/uibase"
 	"raftmaster/transport/web/webauth"
 )
-
-// logTimeout limits one read from a worker, which may have to decompress rolled files.
-const logTimeout = 10 * time.Second
 
 // readLog returns a part of a log, if the caller may read it.
 func (h *Handler) readLog(r *http.Request, q adminapi.LogQuery) (log adminapi.Log, err error) {
@@ -40,7 +36,7 @@ func (h *Handler) readLog(r *http.Request, q adminapi.LogQuery) (log adminapi.Lo
 		return log, errBusy
 	}
 	defer h.logReads.Release(ip)
-	ctx, cancel := context.WithTimeout(r.Context(), logTimeout)
+	ctx, cancel := context.WithTimeout(r.Context(), adminapi.LogTimeout)
 	defer cancel()
 	err = h.opts.Peers.ReadLog(ctx, r, worker, &log, q.Offset, q.Length)
 	return log, err

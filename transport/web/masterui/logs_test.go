@@ -65,7 +65,8 @@ func TestLogsAreRelayed(t *testing.T) {
 		serveLogText("one\ntwo\nthree\n")(w, r)
 	})
 	for path, want := range map[string][2]string{
-		"app=app-1":                   {"appId=app-1&byteLength=102400&executorId=0&logType=stderr", "one\ntwo\nthree\n"},
+		"app=app-1": {
+			"appId=app-1&byteLength=102400&executorId=0&logType=stderr", "one\ntwo\nthree\n"},
 		"app=app-1&length=6":          {"appId=app-1&byteLength=6&executorId=0&logType=stderr", "three\n"},
 		"app=app-1&offset=4&length=6": {"appId=app-1&byteLength=6&executorId=0&logType=stderr&offset=4", "two\n"},
 		"driver=driver-1&stream=stdout&offset=8&length=9999999999": {
@@ -73,8 +74,8 @@ func TestLogsAreRelayed(t *testing.T) {
 	} {
 		var log adminapi.Log
 		w := f.get("/v1/logs?" + path)
-		if err := json.Unmarshal(w.Body.Bytes(), &log); err != nil || query != "/log/?"+want[0] || log.Text != want[1] ||
-			log.End-log.Start != int64(len(want[1])) || log.Size != 14 {
+		if err := json.Unmarshal(w.Body.Bytes(), &log); err != nil || query != "/log/?"+want[0] ||
+			log.Text != want[1] || log.End-log.Start != int64(len(want[1])) || log.Size != 14 {
 			t.Errorf("%s: requested %s, got %s", path, query, w.Body)
 		}
 	}

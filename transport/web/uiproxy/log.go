@@ -43,7 +43,7 @@ func (c *Client) ReadLog(ctx context.Context, caller *http.Request, worker Peer,
 	next := "check that this master can reach the worker's web UI at " + worker.URL
 	switch {
 	case errors.Is(err, errNoLog) && log.Ended:
-		e.Code, next = adminapi.CodeNotFound, "it was cleaned up; spark.worker.cleanup.appDataTtl sets how long logs stay"
+		e.Code, next = adminapi.CodeNotFound, "to keep logs longer, raise spark.worker.cleanup.appDataTtl"
 	case errors.Is(err, errNoLog):
 		e.Code, next = adminapi.CodeRefused, "the process may not have started yet; retry shortly"
 	case errors.Is(err, errDenied) && !Authenticated(caller):
@@ -58,7 +58,7 @@ func (c *Client) ReadLog(ctx context.Context, caller *http.Request, worker Peer,
 
 var (
 	errDenied = errors.New("the worker denied access")
-	errNoLog  = errors.New("the worker has no such log")
+	errNoLog  = errors.New("the worker has cleaned it up or never created it")
 )
 
 // readText returns up to maxBytes of a page with status 200.

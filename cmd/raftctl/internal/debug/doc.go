@@ -1,5 +1,5 @@
-// Package debug implements the raftctl commands for troubleshooting: events, log-level and debug. They query each
-// master directly and need no leader.
+// Package debug implements the raftctl commands for troubleshooting: logs, events, log-level and debug. They need no
+// leader.
 //
 // "events --follow" runs one goroutine per master; follower.mu serializes their output.
 package debug
@@ -12,5 +12,5 @@ import (
 
 // Commands returns the commands of this package.
 func Commands(env *ctl.Env) []*cobra.Command {
-	return []*cobra.Command{eventsCommand(env), logLevelCommand(env), debugCommand(env)}
+	return []*cobra.Command{logsCommand(env), eventsCommand(env), logLevelCommand(env), debugCommand(env)}
 }

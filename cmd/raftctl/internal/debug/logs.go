@@ -1,0 +1,157 @@
+package debug
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/url"
+	"strings"
+	"time"
+
+	"github.com/spf13/cobra"
+
+	"raftmaster/cmd/raftctl/internal/ctl"
+	"raftmaster/transport/adminapi"
+)
+
+const logPollInterval = 500 * time.Millisecond
+
+// logReader reads the log of one process through a master.
+type logReader struct {
+	env      *ctl.Env
+	client   *adminapi.Client
+	endpoint string
+	query    url.Values
+	follow   bool
+}
+
+func logsCommand(env *ctl.Env) *cobra.Command {
+	var (
+		l        = logReader{env: env}
+		executor string
+		stdout   bool
+		tail     int
+	)
+	cmd := &cobra.Command{Use: "logs APP|DRIVER", Short: "Print the log of an executor or a driver",
+		Example: `  raftctl logs nightly-etl --tail 50
+  raftctl logs app-20261201103000-0007 --executor 3 --follow
+  raftctl logs driver-20261201103000-0002 --stdout`}
+	env.Bind(cmd, func(ctx context.Context, name string) error {
+		src, err := env.Source(ctx)
+		if err != nil {
+			return err
+		}
+		var ref adminapi.ResolveResponse
+		err = env.Client.Get(ctx, src.Endpoint, "/v1/resolve?kind=app&kind=driver&id="+url.QueryEscape(name), &ref)
+		if err != nil {
+			return env.RequestError(src.Endpoint, err)
+		}
+		l.client, l.endpoint = env.ClientWithTimeout(env.Timeout+adminapi.LogTimeout), src.Endpoint
+		l.query = url.Values{ref.Kind: {ref.ID}, "executor": {executor}, "stream": {ctl.If(stdout, "stdout")}}
+		if l.follow {
+			_, _ = env.MemberStatus(ctx) // only to learn the other masters before this one fails
+		}
+		if err := l.copy(ctx, tail); ctx.Err() == nil || !l.follow {
+			return err
+		}
+		return nil
+	})
+	fs := cmd.Flags()
+	fs.StringVar(&executor, "executor", "", "`ID` of the executor (default: the oldest running, or the last that ended)")
+	fs.BoolVarP(&l.follow, "follow", "f", false, "print new lines until the process has ended")
+	fs.BoolVar(&stdout, "stdout", false, "print standard output instead of standard error, where Spark logs")
+	fs.IntVar(&tail, "tail", -1, "start with the last `N` lines; -1 means all")
+	return cmd
+}
+
+// copy prints the log. Without follow it stops at the size that the log had at first.
+func (l *logReader) copy(ctx context.Context, tail int) error {
+	part, err := l.firstPart(ctx, tail)
+	for size, ended := part.Size, false; err == nil; {
+		if err := l.print(part); err != nil || !l.follow && part.End >= min(size, part.Size) {
+			return err
+		}
+		if part.End == part.Size && ended {
+			l.env.Notef("%s has ended: %s", part.Name, part.State)
+			return nil
+		}
+		if part.End == part.Size || part.Start == part.End {
+			// A killed process still writes while it shuts down, so read once more after its end.
+			ended = part.Ended
+			ctl.Sleep(ctx, logPollInterval)
+		}
+		offset := part.End
+		if part, err = l.read(ctx, offset, adminapi.MaxLogBytes); err == nil && part.Start < offset {
+			l.env.Notef("the worker has deleted older parts of the log; some lines may be missing")
+		}
+	}
+	return err
+}
+
+// firstPart returns the part that begins with the last n lines, or with the first line if n is negative.
+func (l *logReader) firstPart(ctx context.Context, n int) (adminapi.Log, error) {
+	if n < 0 {
+		return l.read(ctx, 0, adminapi.MaxLogBytes)
+	}
+	part, err := l.read(ctx, -1, adminapi.MaxLogBytes)
+	if part.Text != "" && !strings.HasSuffix(part.Text, "\n") {
+		n-- // the incomplete last line
+	}
+	for err == nil {
+		lines := strings.SplitAfter(part.Text, "\n")
+		if skip := len(lines) - 1 - n; skip > 0 {
+			part.Text = strings.Join(lines[skip:], "")
+			part.Start = max(part.Start, part.End-int64(len(part.Text)))
+			break
+		}
+		if part.Start == 0 {
+			break
+		}
+		n -= len(lines) - 1
+		from := max(0, part.Start-adminapi.MaxLogBytes)
+		part, err = l.read(ctx, from, part.Start-from)
+	}
+	return part, err
+}
+
+// read requests one part. While following, it waits for a process that has not started, and outlasts outages of the
+// master and the worker.
+func (l *logReader) read(ctx context.Context, offset, length int64) (part adminapi.Log, err error) {
+	for reported := ""; ; {
+		path := fmt.Sprintf("/v1/logs?%s&length=%d", l.query.Encode(), length) +
+			ctl.If(offset >= 0, fmt.Sprint("&offset=", offset))
+		err = l.env.RequestError(l.endpoint, l.client.Get(ctx, l.endpoint, path, &part))
+		if err == nil {
+			break
+		}
+		switch code := adminapi.ErrorCode(err); {
+		case !l.follow, ctx.Err() != nil,
+			code == adminapi.CodeNotFound, code == adminapi.CodeBadRequest, code == adminapi.CodeUnauthorized:
+			return part, err
+		case err.Error() != reported:
+			reported = err.Error()
+			l.env.Notef("retrying: %v", err)
+		}
+		ctl.Sleep(ctx, logPollInterval)
+		if s, err := l.env.MemberStatus(ctx); err == nil {
+			l.endpoint = s.Best().Endpoint
+		}
+	}
+	if l.query.Get("executor") != part.ExecutorID {
+		l.query.Set("executor", part.ExecutorID)
+		l.env.Notef("showing %s (%s); choose another with --executor", part.Name, part.State)
+	}
+	return part, nil
+}
+
+// print writes the text unchanged, except that it cannot drive a terminal.
+func (l *logReader) print(part adminapi.Log) error {
+	if l.env.JSON() && (part.Text != "" || !l.follow) {
+		return l.env.PrintItem(part, nil)
+	}
+	if l.env.OutTTY {
+		part.Text = adminapi.PrintableLog(part.Text)
+	}
+	_, err := io.WriteString(l.env, part.Text)
+	return err
+}
