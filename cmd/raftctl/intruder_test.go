@@ -68,6 +68,8 @@ func TestIntruderAchievesNothing(t *testing.T) {
 		c.start(func(host string) string { return deliver("masters/"+host) + "/spark-defaults.conf" },
 			workerDir+"/raftmaster.conf")
 		c.expectCheck(ctl.ExitOK, "11 closed, 0 open, 0 unchecked")
+		c.run("logs --stdout", c.driverID).ok("output of " + confidential)
+		c.with("--token-file", dir+"/authority/read.token").run("logs --stdout", c.driverID).ok(confidential)
 
 		// A job can read its worker's key, which must not be enough either.
 		stolen, err := tls.LoadX509KeyPair(workerDir+"/web.pem", workerDir+"/web.key")

@@ -88,7 +88,7 @@ func TestLogs(t *testing.T) {
 	for i := range 30_000 { // three parts
 		lines = append(lines, fmt.Sprintf("%d %s\n", i, strings.Repeat("é", 40)))
 	}
-	for _, lines := range [][]string{lines, append(lines[:3:3], "no newline"), nil} {
+	for _, lines := range [][]string{lines, append(lines[:3:3], "unfinished"), nil} {
 		_, _, s := newLogCluster(t, strings.Join(lines, ""))
 		for _, n := range []int{-1, 0, 1, 2, 20_000, 40_000} {
 			want := lines

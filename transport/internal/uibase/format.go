@@ -10,6 +10,7 @@ import (
 	"github.com/dustin/go-humanize"
 	"github.com/dustin/go-humanize/english"
 
+	"raftmaster/transport/adminapi"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -30,6 +31,8 @@ var formatFuncs = template.FuncMap{
 	"release": func(version, wireVersion string) string {
 		return cmp.Or(version, sparkmsg.ParseWireVersions(wireVersion).Releases())
 	},
+	"sentence":  sentence,
+	"printable": adminapi.PrintableLog,
 	// args passes several values to a template, which reads them with index.
 	"args": func(values ...any) []any { return values },
 }
@@ -66,4 +69,12 @@ func formatDuration(millis int64) string {
 		return fmt.Sprintf("%.1f h", d.Hours())
 	}
 	return fmt.Sprintf("%.1f d", d.Hours()/24)
+}
+
+// sentence capitalizes a message and ends it with a period.
+func sentence(text string) string {
+	if text == "" {
+		return ""
+	}
+	return strings.ToUpper(text[:1]) + strings.TrimSuffix(text[1:], ".") + "."
 }

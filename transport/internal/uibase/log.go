@@ -2,16 +2,22 @@ package uibase
 
 import (
 	"cmp"
+	"fmt"
+	"maps"
 	"net/http"
+	"net/url"
+	"regexp"
+	"slices"
 	"strconv"
+	"strings"
+	"time"
 
 	"raftmaster/transport/adminapi"
 )
 
 // LogRange returns the parameter "offset", or -1 without one, and the length in the parameter lengthName, with its
 // default and its limit. As in Spark, a negative offset means the beginning.
-func LogRange(r *http.Request, lengthName string) (offset, length int64, err error) {
-	q := r.URL.Query()
+func LogRange(q url.Values, lengthName string) (offset, length int64, err error) {
 	offset, offsetErr := strconv.ParseInt(cmp.Or(q.Get("offset"), "0"), 10, 64)
 	length, err = strconv.ParseInt(cmp.Or(q.Get(lengthName), strconv.Itoa(adminapi.DefaultLogBytes)), 10, 64)
 	if offsetErr != nil || err != nil || length < 0 {
@@ -21,4 +27,122 @@ func LogRange(r *http.Request, lengthName string) (offset, length int64, err err
 		offset = -1
 	}
 	return offset, min(length, adminapi.MaxLogBytes), nil
+}
+
+// SparkLog formats a part of the log at path as the body of Spark's /log/.
+func SparkLog(log adminapi.Log, path string) []byte {
+	return fmt.Appendf(nil, "==== Bytes %d-%d of %d of %s ====\n%s", log.Start, log.End, log.Size, path, log.Text)
+}
+
+// DownloadTimeout limits the download of a log.
+const DownloadTimeout = 2 * time.Hour
+
+var unsafeInName = regexp.MustCompile(`[^-.\w]+`)
+
+// NewLogDownload sets the headers for the download of a log, and returns the writer for its content.
+func NewLogDownload(w http.ResponseWriter, log adminapi.Log) *PacedWriter {
+	name := unsafeInName.ReplaceAllString(strings.TrimSpace(log.Name+" "+log.Stream), "-")
+	w.Header().Set("Content-Type", PlainText)
+	w.Header().Set("Content-Disposition", `attachment; filename="`+name+`.txt"`)
+	return NewPacedWriter(w, DownloadTimeout)
+}
+
+// LogView is the data of the template "log" in assets/log.html.
+type LogView struct {
+	adminapi.Log
+	Entries []LogEntry
+	// Query identifies the log and holds the filters.
+	Query url.Values
+	// Tail is true if the view shows the end of the log, also when it grows.
+	Tail bool
+	// Err is the reason why the log could not be read.
+	Err error
+}
+
+// LogEntry is a line with a level and the following lines without one, such as a stack trace.
+type LogEntry struct {
+	// Severity is a value of severities, or 0 for a single line without a level.
+	Severity int
+	Text     string
+	offset   int64
+}
+
+var severities = map[string]int{"TRACE": 1, "DEBUG": 1, "INFO": 2, "WARN": 3, "ERROR": 4, "FATAL": 4, "CRITICAL": 4}
+
+// levelPattern finds the level at the start of a line or after its time, in text and in JSON. An uncaught exception of
+// Java or Python has no level.
+var levelPattern = regexp.MustCompile(
+	`^(?:(?:[\d{\[].{0,60}?\b)?(TRACE|DEBUG|INFO|WARN|ERROR|FATAL|CRITICAL)|Exception in thread|Traceback \()`)
+
+// ViewLog reads the part of a log that a page's parameters select: byteLength bytes from offset, up to before, or at
+// the end. The parameters q and level select the entries that contain a text and have at least a level.
+func ViewLog(q url.Values, read func(offset, length int64) (adminapi.Log, error)) LogView {
+	offset, maxShown, err := LogRange(q, "byteLength")
+	search, severity := strings.ToLower(q.Get("q")), severities[q.Get("level")]
+	length, forward := maxShown, offset >= 0
+	if search != "" || severity > 0 {
+		length = adminapi.MaxLogBytes
+	}
+	if before, err := strconv.ParseInt(q.Get("before"), 10, 64); err == nil && before >= 0 {
+		offset, length, forward = max(0, before-length), min(before, length), false
+	}
+	q.Del("offset")
+	q.Del("before")
+	v := LogView{Query: q, Tail: offset < 0, Err: err}
+	if err == nil {
+		v.Log, v.Err = read(offset, length)
+	}
+	if _, rest, _ := strings.Cut(v.Text, "\n"); !forward && v.Start > v.First && rest != "" {
+		v.Start, v.Text = v.Start+int64(len(v.Text)-len(rest)), rest // the first line may be incomplete
+	}
+	v.Entries = slices.DeleteFunc(splitLog(v.Text, v.Start), func(e LogEntry) bool {
+		return e.Severity < severity || !strings.Contains(strings.ToLower(e.Text), search)
+	})
+	v.truncate(int(maxShown), forward)
+	return v
+}
+
+// splitLog splits the text at an offset into its entries.
+func splitLog(text string, offset int64) (entries []LogEntry) {
+	var last LogEntry
+	end := 0
+	for line := range strings.Lines(text) {
+		m := levelPattern.FindStringSubmatch(line)
+		// A traceback belongs to the warning or error that quotes it.
+		if last.Severity == 0 || m != nil && (m[1] != "" || last.Severity < severities["WARN"]) {
+			last = LogEntry{offset: offset + int64(end)}
+			if m != nil {
+				last.Severity = severities[cmp.Or(m[1], "ERROR")]
+			}
+			entries = append(entries, last)
+		}
+		end += len(line)
+		entries[len(entries)-1].Text = text[last.offset-offset : end]
+	}
+	return entries
+}
+
+// truncate keeps about maxBytes of the first or the last entries, and narrows the range to them.
+func (v *LogView) truncate(maxBytes int, keepFirst bool) {
+	for i := range v.Entries {
+		next := len(v.Entries) - 1 - i
+		switch {
+		case maxBytes < 0 && keepFirst:
+			v.End, v.Entries = v.Entries[i].offset, v.Entries[:i]
+			return
+		case maxBytes < 0:
+			v.Start, v.Entries = v.Entries[next+1].offset, v.Entries[next+1:]
+			return
+		case keepFirst:
+			next = i
+		}
+		maxBytes -= len(v.Entries[next].Text)
+	}
+}
+
+// Link returns the relative URL of this log with one parameter set.
+func (v LogView) Link(name string, value any) string {
+	q := maps.Clone(v.Query)
+	q.Set(name, fmt.Sprint(value))
+	return "?" + q.Encode()
 }

@@ -19,7 +19,7 @@ import (
 // StaticPath is the route of the style sheet and the scripts. They reveal nothing, so they need no credential.
 const StaticPath = "/static/"
 
-//go:embed assets/layout.html assets/static
+//go:embed assets/layout.html assets/log.html assets/static
 var assets embed.FS
 
 // Pages renders the pages of one UI within assets/layout.html. It is safe for concurrent use.
@@ -66,7 +66,7 @@ func (p *Pages) template(name string) (*template.Template, error) {
 		"root":   func() string { return p.Root },
 		"now":    func() int64 { return p.Now().UnixMilli() },
 		"static": func(name string) string { return p.Root + StaticPath + name + "?v=" + staticVersions()[name] },
-	}).ParseFS(assets, "assets/layout.html")
+	}).ParseFS(assets, "assets/*.html")
 	if err == nil {
 		t, err = t.ParseFS(p.Files, "assets/shared/*.html", "assets/"+name+".html")
 	}

@@ -37,7 +37,7 @@ func (h *Handler) readRoutes() {
 		return adminapi.PeersResponse{Source: sourceOf(st), Quorum: st.Quorum}
 	}))
 	h.get("/v1/events", h.serveEvents)
-	h.get("/v1/logs", h.api(h.serveLogs))
+	h.get("/v1/logs", h.logRead(h.api(h.serveLogs)))
 
 	h.objectRoutes()
 	h.get("/v1/fit", h.list(h.api(func(r *http.Request) (any, error) {

@@ -6,7 +6,6 @@ import (
 	"html/template"
 	"net/http"
 	"net/url"
-	"strings"
 	"sync"
 	"time"
 
@@ -33,12 +32,12 @@ func (h *Handler) consoleRoutes() {
 	h.page("/workers", h.console(h.workersPage))
 	h.page("/worker", h.console(h.workerPage))
 	h.page("/search", h.serveSearch)
+	h.page("/logs", h.logRead(h.serveLogsPage))
 }
 
 func (h *Handler) newPages() *uibase.Pages {
 	return &uibase.Pages{Files: assets, Root: h.root, Now: h.opts.Now, Log: h.opts.Log, Funcs: template.FuncMap{
-		"peerUI":   h.peerUI,
-		"sentence": sentence,
+		"peerUI": h.peerUI,
 		// sparkURL formats the REST gateway's URL as spark-submit expects it.
 		"sparkURL": func(url string) string { return "spark://" + hostOf(url) },
 	}}
@@ -50,14 +49,6 @@ func (h *Handler) peerUI(id, uiURL string) string {
 		return uiURL
 	}
 	return h.root + "/proxy/" + url.PathEscape(id) + "/"
-}
-
-// sentence capitalizes a message and ends it with a period.
-func sentence(text string) string {
-	if text == "" {
-		return ""
-	}
-	return strings.ToUpper(text[:1]) + strings.TrimSuffix(text[1:], ".") + "."
 }
 
 // view is a copy of this master's state. Concurrent requests share it, so pages must not modify it.

@@ -22,7 +22,7 @@ const (
 	maxLists, maxListsPerIP         = 16, 4
 	maxFollowers, maxFollowersPerIP = 64, 16
 	maxProxied, maxProxiedPerIP     = 64, 16
-	maxLogReads, maxLogReadsPerIP   = 16, 8
+	maxLogReads, maxLogReadsPerIP   = 32, 8
 	maxTransfers                    = 2
 	// queueTimeout is how long a list or proxied request waits for a slot.
 	queueTimeout = time.Second
@@ -109,8 +109,8 @@ func (h *Handler) sparkRoutes() {
 	h.page("/app", h.list(h.serveAppPage))
 	h.page("/app/json", h.list(h.serveAppJSON))
 	h.page("/environment", h.serveEnvironment)
-	h.page("/logPage", h.list(h.serveSparkLog))
-	h.page("/log", h.list(h.serveSparkLog))
+	h.page("/logPage", h.logRead(h.serveLogsPage))
+	h.page("/log", h.logRead(h.serveSparkLog))
 	h.sparkMetricRoutes("master", masterGauges)
 	h.sparkMetricRoutes("applications", h.applicationGauges)
 	if h.opts.Operations != nil {
@@ -209,7 +209,5 @@ func (h *Handler) list(serve http.HandlerFunc) http.HandlerFunc {
 
 func (h *Handler) serveBusy(w http.ResponseWriter, r *http.Request) {
 	h.busy.Inc()
-	h.writeError(w, r, errBusy)
+	h.writeError(w, r, adminapi.Errorf(adminapi.CodeBusy, "too many concurrent requests of this kind; retry shortly"))
 }
-
-var errBusy = adminapi.Errorf(adminapi.CodeBusy, "too many concurrent requests of this kind; retry shortly")

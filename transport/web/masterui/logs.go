@@ -3,7 +3,6 @@ package masterui
 import (
 	"cmp"
 	"context"
-	"fmt"
 	"net/http"
 
 	"raftmaster/transport/adminapi"
@@ -11,9 +10,14 @@ import (
 	"raftmaster/transport/web/webauth"
 )
 
-// readLog returns a part of a log, if the caller may read it.
+// logRead applies the concurrency limit for the routes that read logs.
+func (h *Handler) logRead(serve http.HandlerFunc) http.HandlerFunc {
+	return h.logReads.Wrap(queueTimeout, serve, h.serveBusy)
+}
+
+// readLog returns a part of a log, if the caller may read it. The route must limit its concurrency.
 func (h *Handler) readLog(r *http.Request, q adminapi.LogQuery) (log adminapi.Log, err error) {
-	q.Stream, q.Length = cmp.Or(q.Stream, "stderr"), min(q.Length, adminapi.MaxLogBytes)
+	q.Stream = cmp.Or(q.Stream, "stderr")
 	switch {
 	case q.Stream != "stderr" && q.Stream != "stdout":
 		return log, badRequest("stream must be stderr or stdout, not %q", q.Stream)
@@ -30,12 +34,6 @@ func (h *Handler) readLog(r *http.Request, q adminapi.LogQuery) (log adminapi.Lo
 	if log.Stream = q.Stream; err != nil {
 		return log, err
 	}
-	ip := uibase.RemoteIP(r)
-	if !h.logReads.Acquire(r.Context(), ip, queueTimeout) {
-		h.busy.Inc()
-		return log, errBusy
-	}
-	defer h.logReads.Release(ip)
 	ctx, cancel := context.WithTimeout(r.Context(), adminapi.LogTimeout)
 	defer cancel()
 	err = h.opts.Peers.ReadLog(ctx, r, worker, &log, q.Offset, q.Length)
@@ -52,7 +50,7 @@ func logQuery(r *http.Request) adminapi.LogQuery {
 // serveLogs serves /v1/logs.
 func (h *Handler) serveLogs(r *http.Request) (_ any, err error) {
 	q := logQuery(r)
-	if q.Offset, q.Length, err = uibase.LogRange(r, "length"); err != nil {
+	if q.Offset, q.Length, err = uibase.LogRange(r.URL.Query(), "length"); err != nil {
 		return nil, err
 	}
 	return h.readLog(r, q)
@@ -60,7 +58,7 @@ func (h *Handler) serveLogs(r *http.Request) (_ any, err error) {
 
 // serveSparkLog serves this master's log in the format of Spark's /log/. All log types are the same here.
 func (h *Handler) serveSparkLog(w http.ResponseWriter, r *http.Request) {
-	offset, length, err := uibase.LogRange(r, "byteLength")
+	offset, length, err := uibase.LogRange(r.URL.Query(), "byteLength")
 	var log adminapi.Log
 	if err == nil {
 		log, err = h.readLog(r, adminapi.LogQuery{Offset: offset, Length: length})
@@ -69,6 +67,5 @@ func (h *Handler) serveSparkLog(w http.ResponseWriter, r *http.Request) {
 		h.errorPage(w, r, "No log", err)
 		return
 	}
-	uibase.WriteBody(w, r, http.StatusOK, uibase.PlainText,
-		fmt.Appendf(nil, "==== Bytes %d-%d of %d of %s ====\n%s", log.Start, log.End, log.Size, log.Name, log.Text))
+	uibase.WriteBody(w, r, http.StatusOK, uibase.PlainText, uibase.SparkLog(log, log.Name))
 }

@@ -3,6 +3,7 @@ package masterui
 import (
 	"encoding/json"
 	"fmt"
+	"io"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -42,7 +43,7 @@ func (f *fakeDetails) FindLog(q adminapi.LogQuery) (adminapi.Log, uiproxy.Peer, 
 // serveLogText serves text like a worker's /log/.
 func serveLogText(text string) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
-		offset, length, _ := uibase.LogRange(r, "byteLength")
+		offset, length, _ := uibase.LogRange(r.URL.Query(), "byteLength")
 		p := partOf(text, offset, length)
 		fmt.Fprintf(w, "==== Bytes %d-%d of %d of /work/log ====\n%s", p.Start, p.End, p.Size, p.Text)
 	}
@@ -172,5 +173,55 @@ func TestG75_SparksLogRoute(t *testing.T) {
 			w.Header().Get("Content-Type") != uibase.PlainText {
 			t.Errorf("%s: %d %q", query, w.Code, w.Body)
 		}
+	}
+}
+
+func TestLogsPage(t *testing.T) {
+	f := newLogFixture(t, serveLogText("1 INFO <script>alert(1)</script>\n2 ERROR failed\n\tat here\n"))
+	body := f.get("/logs/?app=app-1").Body.String()
+	mustContain(t, body, "Log of executor 0", "&lt;script&gt;alert(1)", "data-follow", "data-poll",
+		`<span class="severity4">2 ERROR failed`+"\n\tat here\n<", `href="?app=app-1&amp;executor=0&amp;stream=stdout"`)
+	if strings.Contains(f.get("/logs/?app=app-1&level=ERROR").Body.String(), "alert(1)") {
+		t.Error("the level is not applied")
+	}
+	for _, path := range []string{"/logs/", "/logPage/?self&logType=out"} {
+		mustContain(t, f.get(path).Body.String(), "Log of master a", "&lt;end&gt;")
+	}
+	if w := f.get("/logs/?app=other"); w.Code != http.StatusNotFound {
+		t.Errorf("an unknown application: %d", w.Code)
+	}
+	// The page outlasts an outage of the worker.
+	f.opts.Peers.OwnHosts = nil
+	if w := f.get("/logs/?app=app-1"); w.Code == http.StatusOK {
+		mustContain(t, w.Body.String(), "data-poll", "check that this master can reach")
+	} else {
+		t.Errorf("an unreachable worker: %d", w.Code)
+	}
+}
+
+func TestLogDownload(t *testing.T) {
+	text := strings.Repeat("a line with é and \xff\n", 150_000)
+	w := newLogFixture(t, serveLogText(text)).get("/logs/?app=app-1&download=1&q=ignored")
+	if w.Body.String() != text ||
+		w.Header().Get("Content-Disposition") != `attachment; filename="executor-0-of-app-1-stderr.txt"` {
+		t.Errorf("%d of %d bytes, %v", w.Body.Len(), len(text), w.Header())
+	}
+	for name, later := range map[string]http.HandlerFunc{"fails": http.NotFound, "shrinks": serveLogText("short")} {
+		server := httptest.NewServer(NewHandler(newLogFixture(t, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Query().Get("offset") == "0" {
+				serveLogText(text)(w, r)
+			} else {
+				later(w, r)
+			}
+		}).opts))
+		resp, err := server.Client().Get(server.URL + "/logs/?app=app-1&download=1")
+		if err != nil {
+			t.Fatal(err)
+		}
+		if _, err := io.Copy(io.Discard, resp.Body); err == nil {
+			t.Errorf("the log %s, but the download looks complete", name)
+		}
+		resp.Body.Close()
+		server.Close()
 	}
 }

@@ -1,5 +1,6 @@
 // Package uiproxy is a master's only way to the web UIs of workers and applications. Client sends the requests, and
 // Proxy uses it to forward /proxy/<id>/ (spark.ui.reverseProxy) for browsers that can reach only the master.
+// Client.ReadLog reads the log of a job from its worker.
 //
 // A peer can register any URL, so Client guards against server-side request forgery. It connects to the host of the
 // peer's RPC address, whatever host the URL names, and ignores the URL's path. After name resolution it rejects the

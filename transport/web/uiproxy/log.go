@@ -101,8 +101,8 @@ func parseLog(body string, log *adminapi.Log) error {
 	// If more follows, end after a complete line, so that no character is split between two parts. The offset of that
 	// line is known only if the worker has replaced nothing before it.
 	lines := text[:strings.LastIndexByte(text, '\n')+1]
-	if n := int64(len(lines)); log.End < log.Size && n > 0 && n <= log.End-log.Start &&
-		!strings.ContainsRune(lines, utf8.RuneError) {
+	exact := int64(len(text)) == log.End-log.Start || !strings.ContainsRune(lines, utf8.RuneError)
+	if n := int64(len(lines)); exact && log.End < log.Size && n > 0 && n <= log.End-log.Start {
 		log.End, text = log.Start+n, lines
 	}
 	log.Text = text

@@ -11,7 +11,8 @@ var logResponses = map[string]adminapi.Log{
 	"==== Bytes 0-0 of 0 of /w/a/0/stdout ====\n":       {},
 	"==== Bytes 0-3 of 3 of /w/a b/0/stdout ====\na\nb": {End: 3, Size: 3, Text: "a\nb"},
 	// Spark has replaced the first half of a character, which the next part must include.
-	"==== Bytes 5-9 of 29 of /w ====\na\nb\uFFFD": {Start: 5, End: 7, Size: 29, Text: "a\n"},
+	"==== Bytes 5-9 of 29 of /w ====\na\nb\uFFFD":  {Start: 5, End: 7, Size: 29, Text: "a\n"},
+	"==== Bytes 5-9 of 29 of /w ====\n\xa9\nb\xc3": {Start: 5, End: 7, Size: 29, Text: "\xa9\n"},
 	// The offset of the line is unknown after a replacement.
 	"==== Bytes 5-10 of 29 of /w ====\n\uFFFD\nabc": {Start: 5, End: 10, Size: 29, Text: "\uFFFD\nabc"},
 	"==== Bytes 5-8 of 29 of /w ====\nabc":          {Start: 5, End: 8, Size: 29, Text: "abc"},

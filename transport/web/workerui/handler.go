@@ -1,9 +1,6 @@
 package workerui
 
 import (
-	"embed"
-	"html/template"
-	"io/fs"
 	"net/http"
 	"path"
 	"strings"
@@ -17,27 +14,20 @@ import (
 	"raftmaster/transport/web/webauth"
 )
 
-//go:embed assets/static
-var staticFiles embed.FS
-
-//go:embed assets/message.html
-var messageHTML string
-
-var messageTemplate = uibase.ParsePage("message", messageHTML)
-
 // Handler serves all routes of the worker's web port.
 type Handler struct {
-	opts          Options
-	backend       Backend
-	mux           *http.ServeMux
-	auth          *webauth.Authenticator
-	headers       uibase.Headers
-	requests      *uibase.ConcurrencyLimiter
-	downloads     *uibase.ConcurrencyLimiter
-	lengths       *lengthCache
-	metrics       *prometheus.Registry
-	rejectedConns prometheus.Counter
-	busyResponses prometheus.Counter
+	opts               Options
+	backend            Backend
+	mux                *http.ServeMux
+	auth               *webauth.Authenticator
+	headers            uibase.Headers
+	requests           *uibase.ConcurrencyLimiter
+	downloads          *uibase.ConcurrencyLimiter
+	topPages, subPages *uibase.Pages
+	lengths            *lengthCache
+	metrics            *prometheus.Registry
+	rejectedConns      prometheus.Counter
+	busyResponses      prometheus.Counter
 
 	// These limits are constant except in tests.
 	maxFiles                    int
@@ -60,6 +50,7 @@ func NewHandler(opts Options, backend Backend) *Handler {
 		lengths:   newLengthCache(opts.CompressedLogLengths),
 		maxFiles:  maxLogFiles, measureTimeout: measureTimeout, tailTimeout: tailTimeout,
 	}
+	h.topPages, h.subPages = h.newPages("."), h.newPages("..")
 	h.registerMetrics()
 	h.routes()
 	return h
@@ -71,9 +62,9 @@ func (h *Handler) routes() {
 	h.redirect("/json")
 	// As on Spark's worker, every path below /json/ returns the whole object.
 	h.mux.HandleFunc("/json/", h.get(h.limited(h.serveJSON)))
-	h.page("/logPage", h.limited(h.serveLogPage))
-	h.page("/log", h.limited(h.serveLog))
-	h.page("/download", h.downloads.Wrap(queueTimeout, h.serveDownload, h.busy))
+	h.page("/logPage", h.limited(h.withLogQuery(h.serveLogPage)))
+	h.page("/log", h.limited(h.withLogQuery(h.serveLog)))
+	h.page("/download", h.downloads.Wrap(queueTimeout, h.withLogQuery(h.serveDownload), h.busy))
 	h.page("/metrics/json", h.limited(h.sparkMetrics(uibase.SparkJSON, uibase.WriteMetricsJSON)))
 	h.page("/metrics/prometheus", h.limited(h.sparkMetrics(uibase.PlainText, uibase.WriteMetricsPrometheus)))
 	own := promhttp.HandlerFor(h.metrics, promhttp.HandlerOpts{
@@ -84,7 +75,7 @@ func (h *Handler) routes() {
 	})))
 	h.mux.HandleFunc("/healthz", h.get(h.serveHealthz))
 	h.mux.HandleFunc("/readyz", h.get(h.serveReadyz))
-	h.mux.HandleFunc("/static/", h.get(h.serveStatic))
+	h.mux.HandleFunc(uibase.StaticPath, h.get(uibase.ServeStatic))
 }
 
 // page registers a handler for path with a trailing slash, and a redirect for path without it.
@@ -118,7 +109,8 @@ func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request) {
 	switch path := r.URL.Path; {
 	case err != nil:
 		http.Error(w, err.Error(), http.StatusTooManyRequests)
-	case openPaths[path], strings.HasPrefix(path, "/metrics/") && len(h.auth.JWSKey) == 0, h.auth.MayRead(r):
+	case openPaths[path], strings.HasPrefix(path, "/metrics/") && len(h.auth.JWSKey) == 0,
+		strings.HasPrefix(path, uibase.StaticPath), h.auth.MayRead(r):
 		h.mux.ServeHTTP(w, r)
 	default:
 		refusal := h.auth.PageRefusal(r)
@@ -156,25 +148,6 @@ func (h *Handler) busy(w http.ResponseWriter, r *http.Request) {
 // ConnectionRefused counts a connection that was rejected at the connection limit. Package httpserver calls it.
 func (h *Handler) ConnectionRefused() { h.rejectedConns.Inc() }
 
-// messagePage is the template data of an error page.
-type messagePage struct {
-	Title, Text, Nonce string
-}
-
-func (h *Handler) message(w http.ResponseWriter, r *http.Request, status int, title, text string) {
-	h.writePage(w, r, status, messageTemplate, messagePage{Title: title, Text: text, Nonce: uibase.Nonce(r.Context())})
-}
-
-func (h *Handler) writePage(w http.ResponseWriter, r *http.Request, status int, page *template.Template, data any) {
-	body, err := uibase.RenderPage(page, h.opts.Now(), data)
-	if err != nil {
-		h.opts.Log.Error("failed to render page", "path", r.URL.Path, "error", err)
-		http.Error(w, "cannot render the page, see the worker's log", http.StatusInternalServerError)
-		return
-	}
-	uibase.WriteBody(w, r, status, uibase.HTML, body)
-}
-
 // serveUnknown responds with 404. Spark serves its main page with 200 for any unknown path, which makes a mistyped
 // scrape URL look successful (G-72). Only health checkers get that status here.
 func (h *Handler) serveUnknown(w http.ResponseWriter, r *http.Request) {
@@ -186,20 +159,6 @@ func (h *Handler) serveUnknown(w http.ResponseWriter, r *http.Request) {
 		". Try /, /json/, /metrics, /metrics/json/, /healthz or /readyz.")
 }
 
-// serveStatic serves the embedded files, without directory listings.
-func (h *Handler) serveStatic(w http.ResponseWriter, r *http.Request) {
-	body, err := fs.ReadFile(staticFiles, "assets"+r.URL.Path)
-	if err != nil {
-		h.serveUnknown(w, r)
-		return
-	}
-	contentType := uibase.PlainText
-	if path.Ext(r.URL.Path) == ".js" {
-		contentType = "text/javascript;charset=utf-8"
-	}
-	uibase.WriteBody(w, r, http.StatusOK, contentType, body)
-}
-
 // serveHealthz reports that the process is up.
 func (h *Handler) serveHealthz(w http.ResponseWriter, r *http.Request) {
 	uibase.WriteBody(w, r, http.StatusOK, uibase.PlainText, []byte(adminapi.HealthzWorker+"\n"))
@@ -208,14 +167,14 @@ func (h *Handler) serveHealthz(w http.ResponseWriter, r *http.Request) {
 // serveReadyz reports whether the worker accepts executors.
 func (h *Handler) serveReadyz(w http.ResponseWriter, r *http.Request) {
 	status, text := http.StatusOK, "ready"
-	if why := notReady(h.backend.View()); why != "" {
+	if why := h.backend.View().NotReady(); why != "" {
 		status, text = http.StatusServiceUnavailable, why
 	}
 	uibase.WriteBody(w, r, status, uibase.PlainText, []byte(text+"\n"))
 }
 
-// notReady returns the reason why the worker accepts no executors, or "".
-func notReady(v View) string {
+// NotReady returns the reason why the worker accepts no executors, or "".
+func (v View) NotReady() string {
 	switch {
 	case v.Decommissioned:
 		return "the worker is decommissioned"

@@ -7,6 +7,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -23,24 +24,22 @@ func TestWorkerPage(t *testing.T) {
 	}
 	mustContain(t, body, "<title>Spark Worker at 127.0.0.1:22381</title>", "worker-20261130120657-127.0.0.1-22381",
 		"<code>spark://127.0.0.1:22377</code>",
-		`href="http://localhost:22380"`, "4 (2 Used)", "2.0 GiB (1.1 GiB Used, 948 MiB free)",
-		"gpu: 1 of 3 used [0, 1, 2]", "gpu: [1]",
-		"Running Executors <small>1</small>", "Finished Executors <small>2</small>", "Running Drivers <small>1</small>",
-		"Finished Drivers <small>1</small>",
-		"An &lt;b&gt;App&lt;/b&gt;", `href="http://driver:4040"`, "<b>User:</b> spark",
+		`href="http://localhost:22380"`, ">2 of 4<", "1.1 GiB of 2 GiB", "gpu <small>0, 1, 2</small>", ">1 of 3<",
+		"<small>gpu 1</small>", "Running executors <small>1</small>", "Finished executors <small>2</small>",
+		"Running drivers <small>1</small>", "Finished drivers <small>1</small>",
+		"An &lt;b&gt;App&lt;/b&gt;", `href="http://driver:4040"`, "<td>spark</td>",
 		"4711", "org.example.Main", "supervised, 2 starts", "the jar &lt;x&gt; cannot be fetched",
 		`href="logPage/?appId=app-20261130120819-0001&amp;executorId=3&amp;logType=stderr"`,
-		`href="download/?appId=app-20261130120819-0001&amp;executorId=3&amp;logType=stdout"`,
 		`href="logPage/?driverId=driver-20261130121300-0000&amp;logType=stdout"`, "Command exited with code 1",
-		`<span class="badge good">ready</span>`)
+		"<strong>Ready:", `href="./static/console.css?`)
 	mustNotContain(t, body, "<b>App", `href="/`, `src="/`)
 	if strings.Index(body, "KILLED</span>") > strings.Index(body, "EXITED</span>") {
 		t.Error("finished executors are not newest first")
 	}
 	f.backend.view = View{}
 	body = f.get("/").Body.String()
-	mustContain(t, body, "none yet", "Not accepting executors: not registered with a master")
-	mustNotContain(t, body, "Finished Executors", "Running Drivers", "Back to Master")
+	mustContain(t, body, "none yet", "Not accepting executors:</strong> not registered with a master")
+	mustNotContain(t, body, "Finished executors", "Running drivers", ">Master</a>")
 	f.backend.view = someView()
 	f.backend.view.Executors[0].App.UIURL = "javascript:alert(1)"
 	f.backend.view.MasterWebURL = "javascript:alert(2)"
@@ -49,7 +48,17 @@ func TestWorkerPage(t *testing.T) {
 		f.backend.view.FinishedExecutors = append(f.backend.view.FinishedExecutors,
 			Executor{AppID: "app-x", State: "EXITED"})
 	}
-	mustContain(t, f.get("/").Body.String(), "and 102 more")
+	mustContain(t, f.get("/").Body.String(), `href="?all#`)
+	for path, want := range map[string]int{"/": 50, "/?all": 600} {
+		if got := strings.Count(f.get(path).Body.String(), `<tr id="app-x-`); got != want {
+			t.Errorf("%s has %d rows, want %d", path, got, want)
+		}
+	}
+	// Masters look for finished drivers in the first 4 MiB. Spark's default is to retain 1000.
+	f.backend.view.FinishedDrivers = slices.Repeat(someView().FinishedDrivers, 1000)
+	if body = f.get("/").Body.String(); strings.Count(body, "cannot be fetched") != 1000 || len(body) > 2<<20 {
+		t.Errorf("the page of %d bytes is too large or omits drivers", len(body))
+	}
 }
 
 // Masters and raftctl submit read a worker's Spark release from the first span of class "version" on its main page
@@ -86,7 +95,7 @@ func TestAppLinksOfReverseProxy(t *testing.T) {
 // Every response has Spark 4.3's security headers. The policy allows only the page's own script and style.
 func TestHeaders(t *testing.T) {
 	f := newFixture(t)
-	for _, path := range []string{"/", "/json/", "/nosuch", "/static/log.js", "/metrics", "/healthz"} {
+	for _, path := range []string{"/", "/json/", "/nosuch", "/static/console.js", "/metrics", "/healthz"} {
 		head := f.get(path).Header()
 		if head.Get("X-Frame-Options") != "SAMEORIGIN" || head.Get("X-Content-Type-Options") != "nosniff" ||
 			head.Get("X-XSS-Protection") != "0" ||
@@ -96,9 +105,6 @@ func TestHeaders(t *testing.T) {
 		}
 	}
 	w := f.get("/")
-	_, nonce, _ := strings.Cut(w.Header().Get("Content-Security-Policy"), "'nonce-")
-	nonce, _, _ = strings.Cut(nonce, "'")
-	mustContain(t, w.Body.String(), `<style nonce="`+nonce+`">`)
 	mustNotContain(t, w.Body.String(), "style=", "onclick=")
 	f.opts.ContentSecurityPolicy, f.opts.AllowFramingFrom = false, "https://portal.example"
 	if head := f.get("/").Header(); head.Get("Content-Security-Policy") != "" ||
@@ -113,7 +119,7 @@ func TestMethods(t *testing.T) {
 	f.write("app-1/0/stderr", "text")
 	for _, path := range []string{"/", "/json/", "/log/?" + stderrOfApp1, "/logPage/?" + stderrOfApp1,
 		"/download/?" + stderrOfApp1, "/metrics/json/",
-		"/metrics/prometheus/", "/healthz", "/static/log.js"} {
+		"/metrics/prometheus/", "/healthz", "/static/console.js"} {
 		for method, want := range map[string]int{
 			"POST": 405, "PUT": 405, "DELETE": 405, "PATCH": 405, "TRACE": 405, "OPTIONS": 200, "HEAD": 200, "GET": 200,
 		} {

@@ -6,16 +6,11 @@ import "time"
 const (
 	// maxRequests and maxRequestsPerIP limit concurrent requests other than downloads. Each holds a View or a part of a
 	// log in memory. Further requests wait for up to queueTimeout.
-	maxRequests      = 16
-	maxRequestsPerIP = 4
-	queueTimeout     = time.Second
-	// defaultLogBytes is Spark's default for byteLength. Spark has no maximum.
-	defaultLogBytes = 100 << 10
-	maxLogBytes     = 1 << 20
-	// A download that exceeds downloadTimeout can be resumed with a Range request.
+	maxRequests       = 16
+	maxRequestsPerIP  = 4
+	queueTimeout      = time.Second
 	maxDownloads      = 8
 	maxDownloadsPerIP = 2
-	downloadTimeout   = 2 * time.Hour
 	// maxRanges limits the ranges of one request, because each backward seek decompresses a file from its start.
 	maxRanges = 4
 	// readTimeout limits a log page. Within it, measureTimeout limits the search for uncompressed lengths, and

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"syscall"
 	"unicode"
+
+	"raftmaster/transport/internal/uibase"
 )
 
 // gzipSuffix marks a rolled file as compressed (RollingFileAppender.GZIP_LOG_SUFFIX).
@@ -109,7 +111,7 @@ func (h *Handler) listLog(ctx context.Context, dir *os.Root, shown string, q log
 	// A download waits for all lengths, which also fills the cache for the log pages.
 	timeout := h.measureTimeout
 	if q.download {
-		timeout = downloadTimeout
+		timeout = uibase.DownloadTimeout
 	}
 	var err error
 	for range listAttempts {

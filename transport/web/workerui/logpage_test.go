@@ -11,7 +11,6 @@ import (
 	"os"
 	"strings"
 	"testing"
-	"unicode/utf8"
 
 	"raftmaster/transport/internal/uibase"
 )
@@ -105,25 +104,17 @@ func TestLogPage(t *testing.T) {
 	f := newFixture(t)
 	f.write("app-1/0/stderr", strings.Repeat("-", 100)+"<script>alert('x')</script>\x1b[31m\xff\x00end\r\n")
 	body := f.get("/logPage/?" + stderrOfApp1 + "&byteLength=45").Body.String()
+	const link = `href="?appId=app-1&amp;`
 	mustContain(t, body, "<!DOCTYPE html>", "<title>stderr log page for app-1/0</title>",
-		"&lt;script&gt;alert(&#39;x&#39;)&lt;/script&gt;", "␛[31m\uFFFD␀end\n",
-		`href="?appId=app-1&amp;executorId=0&amp;logType=stderr&amp;offset=49&amp;byteLength=45"`, "Load More",
-		"Load New",
-		`href="?appId=app-1&amp;executorId=0&amp;logType=stderr&amp;offset=139&amp;byteLength=45"`,
-		`href="?appId=app-1&amp;executorId=0&amp;logType=stdout"`,
-		`src="../static/log.js"`, `href="../download/?appId=app-1&amp;executorId=0&amp;logType=stderr"`,
-		`href="http://localhost:22380"`)
-	mustNotContain(t, body, "<script>alert", "\x1b", "\x00", "\r")
+		"&lt;script&gt;alert(&#39;x&#39;)&lt;/script&gt;", "␛[31m\uFFFD␀end\n", "data-follow",
+		link+`before=94&amp;byteLength=45&amp;executorId=0&amp;logType=stderr"`,
+		link+`byteLength=45&amp;executorId=0&amp;logType=stdout"`, `src="../static/console.js?`,
+		`href="../download/?appId=app-1&amp;`, `href="http://localhost:22380"`)
+	mustNotContain(t, body, "<script>alert", "\x1b", "\x00", "\r", "Later lines")
 	body = f.get("/logPage/?" + stderrOfApp1 + "&offset=10&byteLength=45").Body.String()
-	mustContain(t, body, `offset=0&amp;byteLength=10"`)
-	body = f.get("/logPage/?" + stderrOfApp1).Body.String()
-	mustContain(t, body, "Beginning of the log")
-	mustNotContain(t, body, "Load More")
-	// HTML drops one newline after <pre>, which must not be the log's own.
-	f.write("app-1/0/stdout", "\n\nx")
-	mustContain(t, f.get("/logPage/?appId=app-1&executorId=0&logType=stdout").Body.String(),
-		"data-length=\"102400\">\n\n\nx</pre>")
-	mustContain(t, f.get("/logPage/?"+stderrOfApp1+"&byteLength=0").Body.String(), "offset=139&amp;byteLength=102400")
+	mustContain(t, body, link+"before=10&", `logType=stderr&amp;offset=55"`)
+	mustNotContain(t, body, "data-follow")
+	mustNotContain(t, f.get("/logPage/?"+stderrOfApp1).Body.String(), "Earlier lines")
 	// Request parameters are escaped.
 	for _, q := range []string{"appId=<b>&executorId=%3Cscript%3E&logType=%22%3E",
 		"driverId=%22%3E%3Cimg+src=x%3E&logType=<i>"} {
@@ -134,18 +125,6 @@ func TestLogPage(t *testing.T) {
 	body = f.get("/log/?driverId=a%0a====+Bytes&logType=stdout").Body.String()
 	if strings.Count(body, "\n") != 1 {
 		t.Errorf("a forged line: %q", body)
-	}
-}
-
-// The result is valid UTF-8 with the same lines and no ASCII control characters.
-func TestShowText(t *testing.T) {
-	for in, want := range map[string]string{
-		"a\tb\r\nc\rd\n": "a\tb\nc␍d\n", "\xc3": "\uFFFD", "é\x7f": "é␡", "\xff\xfe": "\uFFFD\uFFFD", "": "",
-		"\r\n\r\n": "\n\n", "\u0085": "\u0085",
-	} {
-		if got := showText([]byte(in)); got != want || !utf8.ValidString(got) {
-			t.Errorf("%q: %q", in, got)
-		}
 	}
 }
 
@@ -221,10 +200,6 @@ func TestDownload(t *testing.T) {
 	f.write("x/stdout", "")
 	if w := f.get("/download/?driverId=" + name + "&logType=stdout"); w.Code != http.StatusNotFound {
 		t.Errorf("%d", w.Code)
-	}
-	if got := downloadName(logQuery{names: []string{"a\"b\r\nX: é"},
-		logType: "stdout"}); got != "a_b__X___-stdout.txt" {
-		t.Errorf("%q", got)
 	}
 }
 

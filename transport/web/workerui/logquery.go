@@ -1,6 +1,7 @@
 package workerui
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -10,9 +11,11 @@ import (
 	"os"
 	"path/filepath"
 	"slices"
-	"strconv"
 	"strings"
 	"unicode"
+
+	"raftmaster/transport/adminapi"
+	"raftmaster/transport/internal/uibase"
 )
 
 // logQuery holds the parameters of a log request (worker/ui/LogPage.scala).
@@ -23,9 +26,8 @@ type logQuery struct {
 	self bool
 	// logType is the unvalidated name of the log: stderr, stdout or, with self, out.
 	logType string
-	// The request is for length bytes at offset, or for the last length bytes if tail is set.
+	// The request is for length bytes at offset, or for the last length bytes if offset is negative.
 	offset, length int64
-	tail           bool
 	// download is set if the request is for the whole log.
 	download bool
 }
@@ -37,8 +39,8 @@ func (e clientError) Error() string { return string(e) }
 
 // parseLogQuery parses the parameters. Its errors result in status 400, including missing identifiers, for which Spark
 // responds with 500. As in Spark, all later errors are reported in place of the log text.
-func parseLogQuery(q url.Values) (logQuery, error) {
-	out := logQuery{logType: q.Get("logType"), tail: true, length: defaultLogBytes}
+func parseLogQuery(q url.Values) (out logQuery, err error) {
+	out = logQuery{logType: q.Get("logType")}
 	app, executor, driver, self := q.Has("appId"), q.Has("executorId"), q.Has("driverId"), q.Has("self")
 	switch {
 	case app && executor && !driver && !self:
@@ -50,36 +52,20 @@ func parseLogQuery(q url.Values) (logQuery, error) {
 	default:
 		return out, clientError("Request must specify either application or driver identifiers")
 	}
-	if s := q.Get("offset"); s != "" {
-		n, err := strconv.ParseInt(s, 10, 64)
-		if err != nil {
-			return out, clientError("offset must be a whole number")
-		}
-		out.offset, out.tail = n, false
-	}
-	if s := q.Get("byteLength"); s != "" {
-		n, err := strconv.ParseInt(s, 10, 64)
-		if err != nil || n < 0 {
-			return out, clientError("byteLength must be a whole number, 0 or more")
-		}
-		out.length = min(n, maxLogBytes)
-	}
-	return out, nil
+	out.offset, out.length, err = uibase.LogRange(q, "byteLength")
+	return out, err
 }
 
-// values returns the parameters that identify the log.
-func (q logQuery) values() url.Values {
-	v := url.Values{"logType": {q.logType}}
-	switch {
-	case q.self:
-		v.Set("self", "")
-	case len(q.names) == 2:
-		v.Set("appId", q.names[0])
-		v.Set("executorId", q.names[1])
-	default:
-		v.Set("driverId", q.names[0])
+// describe returns the log without its content.
+func (q logQuery) describe() adminapi.Log {
+	log := adminapi.Log{Name: cmp.Or(strings.Join(q.names, "/"), "worker"), Stream: q.logType}
+	switch len(q.names) {
+	case 1:
+		log.DriverID = q.names[0]
+	case 2:
+		log.AppID, log.ExecutorID = q.names[0], q.names[1]
 	}
-	return v
+	return log
 }
 
 // types returns the valid log types.
@@ -184,38 +170,29 @@ func (h *Handler) publicError(err error, shown string) error {
 	return clientError("Error getting logs due to exception: " + why)
 }
 
-// logPart is a byte range of a log.
-type logPart struct {
-	Path             string
-	Start, End, Size int64
-	Data             []byte
-	// Error is shown instead of Data if the log could not be read.
-	Error string
-}
-
-// readLog reads the requested part of a log, at most maxLogBytes.
-func (h *Handler) readLog(r *http.Request, q logQuery) logPart {
+// readLog reads the requested part of a log, and returns its path for display. The error is a clientError.
+func (h *Handler) readLog(r *http.Request, q logQuery) (adminapi.Log, string, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	for attempt := 1; ; attempt++ {
+	for attempt, log := 1, q.describe(); ; attempt++ {
 		l, path, err := h.openLog(ctx, q)
 		if err != nil {
-			return logPart{Path: path, Error: err.Error()}
+			return log, path, err
 		}
-		part, err := h.readPart(ctx, l, q)
+		start, data, err := h.readPart(ctx, l, q)
 		l.close()
-		part.Path = path
 		if err == nil {
-			return part
+			log.Start, log.End, log.Size, log.Text = start, start+int64(len(data)), l.size, string(data)
+			return log, path, nil
 		}
 		if attempt == listAttempts || !isChanging(err) {
-			return logPart{Path: path, Error: h.publicError(err, path).Error()}
+			return log, path, h.publicError(err, path)
 		}
 	}
 }
 
-func (h *Handler) readPart(ctx context.Context, l *logFiles, q logQuery) (logPart, error) {
-	if !q.tail {
+func (h *Handler) readPart(ctx context.Context, l *logFiles, q logQuery) (start int64, data []byte, err error) {
+	if q.offset >= 0 {
 		return readFrom(ctx, l, q.offset, q.length)
 	}
 	if l.live == nil {
@@ -225,15 +202,15 @@ func (h *Handler) readPart(ctx context.Context, l *logFiles, q logQuery) (logPar
 	// to the active file alone.
 	tailCtx, cancel := context.WithTimeout(ctx, h.tailTimeout)
 	defer cancel()
-	part, err := readFrom(tailCtx, l, l.size-q.length, q.length)
+	start, data, err = readFrom(tailCtx, l, l.size-q.length, q.length)
 	if err != nil && !isChanging(err) && ctx.Err() == nil {
 		return readFrom(ctx, l, l.size-min(q.length, l.files[len(l.files)-1].size), q.length)
 	}
-	return part, err
+	return start, data, err
 }
 
-// readFrom reads up to length bytes at offset start.
-func readFrom(ctx context.Context, l *logFiles, start, length int64) (logPart, error) {
+// readFrom reads up to length bytes at offset start, which it clamps and returns.
+func readFrom(ctx context.Context, l *logFiles, start, length int64) (int64, []byte, error) {
 	start = min(max(0, start), l.size)
 	reader := l.reader(ctx)
 	defer reader.close()
@@ -243,5 +220,5 @@ func readFrom(ctx context.Context, l *logFiles, start, length int64) (logPart, e
 	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) {
 		err = nil // the file has shrunk since it was listed
 	}
-	return logPart{Start: start, End: start + int64(n), Size: l.size, Data: data[:n]}, err
+	return start, data[:n], err
 }

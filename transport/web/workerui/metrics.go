@@ -61,7 +61,7 @@ func collectGauges(v View, send func(*prometheus.Desc, float64)) {
 	gauge := func(name, help string, value float64) {
 		send(prometheus.NewDesc(namespace+"_"+name, help, nil, nil), value)
 	}
-	gauge("ready", "1 if /readyz returns 200.", boolValue(notReady(v) == ""))
+	gauge("ready", "1 if /readyz returns 200.", boolValue(v.NotReady() == ""))
 	gauge("registered", "1 if a master has accepted the worker.", boolValue(v.Registered))
 	gauge("connected", "1 if connected to the master.", boolValue(v.Connected))
 	gauge("decommissioned", "1 if the worker is decommissioned.", boolValue(v.Decommissioned))

@@ -1,85 +1,63 @@
 package workerui
 
 import (
-	"maps"
+	"embed"
+	"html/template"
 	"net/http"
 	"net/url"
 	"slices"
-	"strconv"
 	"strings"
-
-	_ "embed"
 
 	"raftmaster/transport/internal/uibase"
 )
 
-//go:embed assets/worker.html
-var workerHTML string
+//go:embed assets
+var assets embed.FS
 
-var workerTemplate = uibase.ParsePage("worker", workerHTML)
-
-// workerPage is the template data of the main page (worker/ui/WorkerPage.scala).
-type workerPage struct {
-	Title, Nonce, Version string
-	V                     View
-	// NotReady is the reason why the worker accepts no executors.
-	NotReady string
-	// OwnLogs lists the available types of the worker's own log.
-	OwnLogs                         []string
-	MemoryFree                      int
-	Running, Finished               []executorRow
-	RunningDrivers, FinishedDrivers []driverRow
-	Resources                       bool
+// frame is the data of every template.
+type frame struct {
+	Title, Version string
+	// Static is true if the page must not be polled.
+	Static bool
+	// V is nil on a message page, which callers without a credential see too.
+	V    *View
+	Data any
 }
 
-// executorRow is an executor with its links.
-type executorRow struct {
-	Executor
-	// AppURL links to the application's UI while the executor is running.
-	AppURL string
+// newPages returns the renderer for the pages from which root is the relative URL of the main page.
+func (h *Handler) newPages(root string) *uibase.Pages {
+	return &uibase.Pages{Files: assets, Root: root, Now: h.opts.Now, Log: h.opts.Log,
+		Funcs: template.FuncMap{"appURL": h.appURL}}
 }
 
-// LogURL returns the URL of a log page.
-func (e executorRow) LogURL(logType string) string {
-	return logURL("logPage/", e.AppID, strconv.Itoa(e.ID), logType)
+func (h *Handler) render(w http.ResponseWriter, r *http.Request, status int, name string, f frame) {
+	pages := h.topPages
+	if strings.Count(r.URL.Path, "/") > 1 {
+		pages = h.subPages
+	}
+	f.Version = h.opts.Version
+	pages.Write(w, r, status, name, f)
 }
 
-// Download returns the URL that downloads a log.
-func (e executorRow) Download(logType string) string {
-	return logURL("download/", e.AppID, strconv.Itoa(e.ID), logType)
+func (h *Handler) message(w http.ResponseWriter, r *http.Request, status int, title, text string) {
+	h.render(w, r, status, "message", frame{Title: title, Static: true, Data: text})
 }
 
-// driverRow is a driver with its links.
-type driverRow struct{ Driver }
-
-// LogURL returns the URL of a log page.
-func (d driverRow) LogURL(logType string) string { return logURL("logPage/", "", d.ID, logType) }
-
-// Download returns the URL that downloads a log.
-func (d driverRow) Download(logType string) string { return logURL("download/", "", d.ID, logType) }
-
-// servePage serves the main page.
+// servePage serves the main page (worker/ui/WorkerPage.scala).
 func (h *Handler) servePage(w http.ResponseWriter, r *http.Request) {
-	v := h.backend.View()
-	p := workerPage{Title: "Spark Worker at " + strings.TrimPrefix(v.URL, "spark://"), Nonce: uibase.Nonce(r.Context()),
-		Version: h.opts.Version, V: v, NotReady: notReady(v), MemoryFree: v.MemoryMB - v.MemoryUsedMB,
-		Resources: len(v.Resources) > 0}
+	v, data := h.backend.View(), map[string]any{"All": r.URL.Query().Has("all")}
+	v.FinishedExecutors, v.FinishedDrivers = reversed(v.FinishedExecutors), reversed(v.FinishedDrivers)
 	if h.opts.LogFiles != nil {
-		p.OwnLogs = slices.Sorted(maps.Keys(h.opts.LogFiles()))
+		data["OwnLogs"] = h.opts.LogFiles()
 	}
-	for _, e := range v.Executors {
-		p.Running = append(p.Running, executorRow{e, h.appURL(e.AppID, e.App.UIURL)})
-	}
-	for _, e := range slices.Backward(v.FinishedExecutors) {
-		p.Finished = append(p.Finished, executorRow{Executor: e})
-	}
-	for _, d := range slices.Backward(v.Drivers) {
-		p.RunningDrivers = append(p.RunningDrivers, driverRow{d})
-	}
-	for _, d := range slices.Backward(v.FinishedDrivers) {
-		p.FinishedDrivers = append(p.FinishedDrivers, driverRow{d})
-	}
-	h.writePage(w, r, http.StatusOK, workerTemplate, p)
+	h.render(w, r, http.StatusOK, "worker",
+		frame{Title: "Spark Worker at " + strings.TrimPrefix(v.URL, "spark://"), V: &v, Data: data})
+}
+
+func reversed[T any](list []T) []T {
+	list = slices.Clone(list)
+	slices.Reverse(list)
+	return list
 }
 
 // appURL returns the URL of an application's UI, directly or through the master's proxy (UIUtils.makeHref).

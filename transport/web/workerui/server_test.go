@@ -113,12 +113,12 @@ func TestThroughTheMaster(t *testing.T) {
 		t.Errorf("a redirect leads to %v, %v", to, err)
 	}
 	_, body = fetch(t, client, base+"/logPage/?"+stderrOfApp1)
-	mustContain(t, body, "through the proxy", `src="../static/log.js"`)
-	resp, body = fetch(t, client, base+"/static/log.js")
-	if resp.StatusCode != http.StatusOK || resp.Header.Get("Content-Type") != "text/javascript;charset=utf-8" {
+	mustContain(t, body, "through the proxy", `src="../static/console.js?`)
+	resp, body = fetch(t, client, base+"/static/console.js")
+	if resp.StatusCode != http.StatusOK || !strings.HasPrefix(resp.Header.Get("Content-Type"), "text/javascript") {
 		t.Errorf("%d %v", resp.StatusCode, resp.Header)
 	}
-	mustContain(t, body, "Load More")
+	mustContain(t, body, "data-follow")
 	_, body = fetch(t, client, base+"/log/?"+stderrOfApp1)
 	mustContain(t, body, "==== Bytes 0-17 of 17 of ", "through the proxy")
 	_, body = fetch(t, client, base+"/download/?"+stderrOfApp1)

@@ -5,7 +5,7 @@
 //   a, form[data-dialog]  the target page opens in a dialog; inside it, [data-close] closes it
 //   form[data-native]     a form in the dialog that the browser submits itself, such as a download
 //   form[data-auto]       submitted when a select element, checkbox or radio button changes
-//   [data-follow]         a scrolling element that stays at its end unless the user scrolls up
+//   [data-follow]         a scrolling element that stays at its end, and is not updated while scrolled up
 //   [data-copy]           a button that copies the attribute's value
 //   time[datetime]        shown as a relative time
 "use strict";
@@ -162,8 +162,11 @@ const morphOptions = {
       return !(setByUser && element.matches("details, option, textarea, input:not([type=hidden])"));
     },
     beforeNodeMorphed(node, next) {
-      if (node.nodeType !== Node.TEXT_NODE || node.data === next.data || !isSelected(node)) return true;
-      etag = ""; // so that the text is updated after the selection has ended
+      const selected = node.nodeType === Node.TEXT_NODE && node.data !== next.data && isSelected(node);
+      // New lines push old ones out of a followed element, so it rests while the user reads or selects in it.
+      const inUse = node.matches?.("[data-follow]") && (!isAtEnd(node) || isSelected(node));
+      if (!selected && !inUse) return true;
+      etag = ""; // so that the node is updated afterwards
       return false;
     },
   },

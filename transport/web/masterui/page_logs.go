@@ -1,0 +1,64 @@
+package masterui
+
+import (
+	"cmp"
+	"context"
+	"net/http"
+	"time"
+
+	"raftmaster/transport/adminapi"
+	"raftmaster/transport/internal/uibase"
+)
+
+// logPageTimeout is shorter than the time after which a page reports that its master does not respond.
+const logPageTimeout = 4 * time.Second
+
+// serveLogsPage serves /logs/, and Spark's /logPage/. It does not use console, so that a slow worker cannot occupy the
+// slots of the other pages.
+func (h *Handler) serveLogsPage(w http.ResponseWriter, r *http.Request) {
+	q := logQuery(r)
+	if r.URL.Query().Has("download") {
+		h.downloadLog(w, r, q)
+		return
+	}
+	ctx, cancel := context.WithTimeout(r.Context(), logPageTimeout)
+	defer cancel()
+	v := uibase.ViewLog(r.URL.Query(), func(offset, length int64) (adminapi.Log, error) {
+		q.Offset, q.Length = offset, length
+		return h.readLog(r.WithContext(ctx), q)
+	})
+	// With these two errors the page keeps polling, because they can pass.
+	if code := adminapi.ErrorCode(v.Err); v.Err != nil && code != adminapi.CodeRefused &&
+		code != adminapi.CodeUnreachable {
+		h.errorPage(w, r, "No log", v.Err)
+		return
+	}
+	if v.ExecutorID != "" {
+		v.Query.Set("executor", v.ExecutorID)
+	}
+	h.render(w, r, page{Template: "logs", Data: v, Title: "Log of " + cmp.Or(v.Name, q.App, q.Driver)})
+}
+
+// downloadLog sends a log up to the size that it has at first.
+func (h *Handler) downloadLog(w http.ResponseWriter, r *http.Request, q adminapi.LogQuery) {
+	q.Length = adminapi.MaxLogBytes
+	log, err := h.readLog(r, q)
+	if err != nil {
+		h.errorPage(w, r, "No log", err)
+		return
+	}
+	out, size := uibase.NewLogDownload(w, log), log.Size
+	for err == nil {
+		if _, err = out.Write([]byte(log.Text)); log.End >= size || r.Method == http.MethodHead {
+			return
+		}
+		// An empty part means that the log has shrunk.
+		if err != nil || log.Start == log.End {
+			break
+		}
+		q.Executor, q.Offset = log.ExecutorID, log.End
+		log, err = h.readLog(r, q)
+	}
+	h.opts.Log.Debug("log download aborted", "remote", r.RemoteAddr, "error", err)
+	panic(http.ErrAbortHandler) // so that the client does not take the file for complete
+}
