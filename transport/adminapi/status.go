@@ -272,6 +272,8 @@ type Worker struct {
 	// LastHeartbeatMillis is session state of the leader, and 0 on a standby.
 	LastHeartbeatMillis int64 `json:"last_heartbeat_millis"`
 	RegisteredMillis    int64 `json:"registered_millis"`
+	// DiedMillis is the time at which the worker became DEAD, or 0.
+	DiedMillis int64 `json:"died_millis"`
 	// SparkVersion is the exact release, if known. WireVersion lists the possible wire versions, such as "E" or "DE".
 	SparkVersion string `json:"spark_version"`
 	WireVersion  string `json:"wire_version"`

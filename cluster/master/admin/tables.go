@@ -71,7 +71,7 @@ func workerInfo(w *fsm.Worker, session *leader.Status) adminapi.Worker {
 		out.LastHeartbeatMillis = at.UnixMilli()
 	}
 	if w.State == fsm.WorkerDead {
-		out.Note = cmp.Or(out.Note, w.RemovalReason)
+		out.Note, out.DiedMillis = cmp.Or(out.Note, w.RemovalReason), w.RemovedAtMillis
 	}
 	return out
 }

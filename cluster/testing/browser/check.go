@@ -24,7 +24,8 @@ const axeViolations = `axe.run({resultTypes: ["violations"], preload: false}).th
 
 // deadLinks skips downloads and the links to other servers, which may be down on purpose.
 const deadLinks = `(async () => {
-	const dead = [], links = [...document.links].filter(a => a.origin === location.origin && !a.hasAttribute("download"));
+	const dead = [];
+	const links = [...document.links].filter(a => a.origin === location.origin && !a.hasAttribute("download"));
 	for (const href of new Set(links.map(a => a.href))) {
 		const response = await fetchPage(href);
 		await response.arrayBuffer();

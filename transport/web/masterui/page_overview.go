@@ -32,9 +32,11 @@ type overview struct {
 
 // attention lists the objects that need an operator. Lists of ended objects are newest first.
 type attention struct {
-	Masters                       []adminapi.Peer
-	DeadWorkers                   []adminapi.Worker
-	WaitingApps, FailedApps       []adminapi.App
+	Masters     []adminapi.Peer
+	DeadWorkers []adminapi.Worker
+	// Apps holds the active applications by their Attention.
+	Apps                          map[string][]adminapi.App
+	FailedApps                    []adminapi.App
 	WaitingDrivers, FailedDrivers []adminapi.Driver
 }
 
@@ -69,16 +71,21 @@ func needsAttention(v *view, now time.Time) attention {
 	a := attention{
 		Masters:     matching(v.Status.Quorum.Peers, func(p *adminapi.Peer) bool { return p.Member && !p.InSync() }),
 		DeadWorkers: matching(v.Workers, func(w *adminapi.Worker) bool { return w.State == "DEAD" }),
-		WaitingApps: matching(v.Apps, func(a *adminapi.App) bool { return a.State == "WAITING" }),
+		Apps:        map[string][]adminapi.App{},
 		FailedApps: matching(v.Apps, func(a *adminapi.App) bool {
 			return a.State == "FAILED" && a.EndMillis > since
 		}),
-		WaitingDrivers: matching(v.Drivers, func(d *adminapi.Driver) bool { return d.Waiting }),
+		WaitingDrivers: matching(v.Drivers, func(d *adminapi.Driver) bool { return d.Active && d.Attention != "" }),
 		FailedDrivers: matching(v.Drivers, func(d *adminapi.Driver) bool {
 			return (d.State == "FAILED" || d.State == "ERROR") && d.EndedMillis > since
 		}),
 	}
-	slices.Reverse(a.DeadWorkers)
+	for _, app := range matching(v.Apps, func(a *adminapi.App) bool { return a.Active && a.Attention != "" }) {
+		a.Apps[app.Attention] = append(a.Apps[app.Attention], app)
+	}
+	slices.SortStableFunc(a.DeadWorkers, func(x, y adminapi.Worker) int {
+		return cmp.Compare(y.DiedMillis, x.DiedMillis)
+	})
 	slices.Reverse(a.FailedApps)
 	slices.Reverse(a.FailedDrivers)
 	return a

@@ -1,0 +1,66 @@
+package adminapi
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+)
+
+// followerStatus is the status of master b in a healthy cluster of n, whose leader is a.
+func followerStatus(n int) Status {
+	st := Status{ClusterID: "c", State: StateStandby, Role: RoleFollower, Leader: &Leader{Address: "a"}}
+	st.Quorum = Quorum{Voters: n, Needed: n/2 + 1, Reachable: n, Tolerance: (n - 1) / 2}
+	for i := range n {
+		st.Quorum.Peers = append(st.Quorum.Peers, Peer{
+			Address: fmt.Sprintf("%c", 'a'+i), Self: i == 1, Member: true, Voter: true, Reachable: true,
+		})
+	}
+	st.Quorum.Peers[0].Role = RoleLeader
+	return st
+}
+
+func lose(peers ...int) func(*Status) {
+	return func(st *Status) {
+		for _, i := range peers {
+			st.Quorum.Peers[i].Reachable = false
+			st.Quorum.Reachable--
+			st.Quorum.Tolerance--
+		}
+	}
+}
+
+func TestSummarize(t *testing.T) {
+	alarm := func(code string) func(*Status) {
+		return func(st *Status) { st.Alarms = []Alarm{{code, "text of " + code}} }
+	}
+	const stopped = "No leader: running jobs continue, nothing new starts"
+	for _, tt := range []struct {
+		name              string
+		masters           int
+		change            func(*Status)
+		level, line, next string
+	}{
+		{"healthy", 3, lose(), LevelOK, "Healthy: 3 masters are in sync, and 1 may fail", ""},
+		{"advisory alarm", 3, alarm(AlarmSettingsDiffer), LevelOK, "Healthy: 3 masters are in sync, and 1 may fail", ""},
+		{"alarm", 3, alarm(AlarmBackupFailed), LevelWarn, "Alarm: text of backup_failed", ""},
+		{"one of three", 3, lose(2), LevelWarn, "At risk: c is down; one more failure stops scheduling", "start c"},
+		{"one of five", 5, lose(2), LevelWarn, "Degraded: c is down", "start c"},
+		{"full disk", 3, func(st *Status) { st.Quorum.Peers[2].Unwritable, st.Quorum.Tolerance = true, 0 },
+			LevelWarn, "At risk: c cannot write its log; one more failure stops scheduling", "disks"},
+		{"election", 3, lose(0), LevelBad, stopped, "wait for the election"},
+		{"no majority", 3, lose(0, 2), LevelBad, stopped, "start or reconnect 1 of a, c"},
+		{"awaiting restore", 3, alarm(AlarmAwaitingRestore), LevelBad, stopped, "text of awaiting_restore"},
+		{"leader without a lease", 3, func(st *Status) { st.Quorum.Peers[0].Self = true }, LevelBad, stopped, "wait"},
+		{"stalled", 3, func(st *Status) { st.State, st.LeaseValid, st.Stalled = StateAlive, true, true },
+			LevelBad, "Stalled: running jobs continue, nothing new starts", "not committed"},
+		{"removed", 3, alarm(AlarmRemoved), LevelBad, "Not a member: text of removed", "another master"},
+		{"not formed", 3, func(st *Status) { st.ClusterID = "" },
+			LevelBad, "No leader: the cluster has not formed yet", "--cluster"},
+	} {
+		st := followerStatus(tt.masters)
+		tt.change(&st)
+		if got := Summarize(st); got.Level != tt.level || got.String() != tt.line || !strings.Contains(got.Next, tt.next) {
+			t.Errorf("%s: got %#v, want %s, %q and %q", tt.name, got, tt.level, tt.line, tt.next)
+		}
+	}
+}

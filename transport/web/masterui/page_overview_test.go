@@ -1,0 +1,117 @@
+package masterui
+
+import (
+	"fmt"
+	"html"
+	"net/http"
+	"net/http/httptest"
+	"regexp"
+	"strings"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"raftmaster/transport/adminapi"
+)
+
+// visibleText removes the tags from a page and joins its words with single spaces.
+func visibleText(page string) string {
+	text := regexp.MustCompile(`<[^>]*>`).ReplaceAllString(page, "")
+	return strings.Join(strings.Fields(html.UnescapeString(text)), " ")
+}
+
+func TestOverviewListsProblems(t *testing.T) {
+	st := leaderStatus()
+	st.Quorum.Peers[1].Reachable, st.Quorum.Reachable, st.Quorum.Tolerance = false, 2, 0
+	st.Alarms = []adminapi.Alarm{{Code: adminapi.AlarmBackupFailed, Text: "the last backup is 3 days old"}}
+	f := newFixture(st)
+	now := f.opts.Now().UnixMilli()
+	f.state.cluster = adminapi.Cluster{
+		Workers: []adminapi.Worker{
+			{ID: "worker-1", State: "DEAD", DiedMillis: now}, {ID: "worker-2", State: "DEAD", DiedMillis: now - 5000},
+		},
+		Apps: []adminapi.App{
+			{ID: "a1", Name: "huge", Active: true}, {ID: "a2", Name: "looping", Active: true, Cores: 4},
+			{ID: "a3", Name: "ancient", State: "FAILED", EndMillis: 1},
+			{ID: "a4", Name: "recent", State: "FAILED", EndMillis: now},
+		},
+		Drivers: []adminapi.Driver{{ID: "driver-1", State: "ERROR", EndedMillis: now, Exception: "no such jar"}},
+	}
+	f.opts.Details = &fakeDetails{why: map[string]adminapi.WhyWaiting{
+		"a1": {Text: "fits no worker", Attention: adminapi.AttentionStuck},
+		"a2": {Text: "9 executors exited", Attention: adminapi.AttentionFailing},
+	}}
+	text := visibleText(f.get("/").Body.String())
+	mustContain(t, text, "At risk · Spark Master at spark://10.0.0.1:7077",
+		"At risk: 10.0.0.2:7077 is down; one more failure stops scheduling. Next: start 10.0.0.2:7077",
+		"Master 10.0.0.2:7077 is down", "the last backup is 3 days old", "Worker worker-1 died", "and 1 more",
+		"huge cannot start. Fits no worker.", "looping loses its executors. 9 executors exited.", "recent failed",
+		"Driver driver-1 failed", "No such jar.")
+	if strings.Contains(text, "ancient") || strings.Contains(text, "Nothing.") {
+		t.Errorf("the overview shows an old failure or claims that all is well: %s", text)
+	}
+}
+
+func TestOverviewOfHealthyStandby(t *testing.T) {
+	f := newFixture(standbyStatus())
+	mustContain(t, visibleText(f.get("/").Body.String()), "No worker has registered")
+	f.state.cluster.Workers = []adminapi.Worker{{ID: "worker-1", State: adminapi.StateAlive}}
+	page := f.get("/").Body.String()
+	mustContain(t, visibleText(page), "Healthy: 3 masters", "Nothing. No job is waiting", "Status: STANDBY")
+	mustContain(t, page, `The leader is <a href="http://10.0.0.1:8080">`)
+	if w := f.get("/?span=1y"); w.Code != http.StatusBadRequest {
+		t.Errorf("an unknown span: %d", w.Code)
+	}
+}
+
+func TestChartsShowGapsAndFailovers(t *testing.T) {
+	f := newFixture(leaderStatus())
+	const end = 1_000_000_000 // the last of 360 intervals of 10 s
+	sample := func(intervalsAgo int64, booked int) Sample {
+		return Sample{TimeMillis: end - intervalsAgo*10_000, Cores: Amount{booked, 8}}
+	}
+	f.opts.Usage = &fakeUsage{[]Sample{
+		sample(400, 8), sample(59, 2), sample(58, 2), sample(56, 4), sample(1, 8), sample(0, 6),
+	}}
+	f.state.status.LeaderChanges = []adminapi.LeaderChange{
+		{TimeMillis: end - 900_000, Address: "first"}, {TimeMillis: end - 90_000, Address: "b", Reason: "a crashed"},
+	}
+	page := f.get("/").Body.String()
+	mustContain(t, page, `class="booked" d="M300 100H300V75H303V50H304V100M358 100H358V0H359V25H360V100"`,
+		`d="M350 0V100"><title>b took over: a crashed`, "6 of 8 booked")
+	if strings.Contains(page, "first took over") || strings.Contains(page, "GPUs") {
+		t.Error("the charts mark the first election, or show GPUs in a cluster without any")
+	}
+}
+
+func TestUnchangedPageIsNotSentAgain(t *testing.T) {
+	f := newFixture(leaderStatus())
+	r := httptest.NewRequest(http.MethodGet, "/", nil)
+	h, first := NewHandler(f.opts), httptest.NewRecorder()
+	h.ServeHTTP(first, r)
+	r.Header.Set("If-None-Match", first.Header().Get("ETag"))
+	for _, want := range []int{http.StatusNotModified, http.StatusOK} {
+		w := httptest.NewRecorder()
+		if h.ServeHTTP(w, r); w.Code != want {
+			t.Errorf("status %d, want %d", w.Code, want)
+		}
+		f.state.status.Counts.Executors++
+	}
+}
+
+func TestLargeViewIsShared(t *testing.T) {
+	f := newFixture(leaderStatus())
+	for i := range largeView + 1 {
+		f.state.cluster.Workers = append(f.state.cluster.Workers, adminapi.Worker{ID: fmt.Sprint(i)})
+	}
+	synctest.Test(t, func(t *testing.T) {
+		h := NewHandler(f.opts)
+		first := h.view()
+		if h.view() != first {
+			t.Error("the state was copied twice")
+		}
+		if time.Sleep(viewLifetime); h.view() == first {
+			t.Error("the view did not expire")
+		}
+	})
+}
