@@ -43,8 +43,7 @@ func TestMethods(t *testing.T) {
 // Spark serves its main page with 200 for unknown paths, which hides a mistyped URL.
 func TestG72_UnknownPathsAreNotFound(t *testing.T) {
 	f := newFixture(leaderStatus())
-	for _, path := range []string{"/no/such/page", "/metrics/json", "/metrics/prometheus", "/app/nothing",
-		"/static/webui.css"} {
+	for _, path := range []string{"/no/such/page", "/metrics/json", "/metrics/prometheus", "/app/nothing"} {
 		w := f.get(path)
 		if w.Code != http.StatusNotFound {
 			t.Errorf("%s: %d", path, w.Code)

@@ -59,6 +59,8 @@ func TestJWSFilterCoversAllButProbes(t *testing.T) {
 		status, text := http.StatusForbidden, "Authorization header is missing."
 		if openPaths[path] {
 			status, text = http.StatusOK, ""
+		} else if path == "/static/" {
+			status, text = http.StatusNotFound, "" // open, but not a file
 		} else if strings.HasPrefix(path, "/v1/") {
 			status, text = http.StatusUnauthorized, "JWS"
 		}
