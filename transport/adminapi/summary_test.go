@@ -33,6 +33,7 @@ func TestSummarize(t *testing.T) {
 	alarm := func(code string) func(*Status) {
 		return func(st *Status) { st.Alarms = []Alarm{{code, "text of " + code}} }
 	}
+	const healthy = "Healthy: 3 masters are in sync, and 1 may fail"
 	const stopped = "No leader: running jobs continue, nothing new starts"
 	for _, tt := range []struct {
 		name              string
@@ -40,8 +41,8 @@ func TestSummarize(t *testing.T) {
 		change            func(*Status)
 		level, line, next string
 	}{
-		{"healthy", 3, lose(), LevelOK, "Healthy: 3 masters are in sync, and 1 may fail", ""},
-		{"advisory alarm", 3, alarm(AlarmSettingsDiffer), LevelOK, "Healthy: 3 masters are in sync, and 1 may fail", ""},
+		{"healthy", 3, lose(), LevelOK, healthy, ""},
+		{"advisory alarm", 3, alarm(AlarmSettingsDiffer), LevelOK, healthy, ""},
 		{"alarm", 3, alarm(AlarmBackupFailed), LevelWarn, "Alarm: text of backup_failed", ""},
 		{"one of three", 3, lose(2), LevelWarn, "At risk: c is down; one more failure stops scheduling", "start c"},
 		{"one of five", 5, lose(2), LevelWarn, "Degraded: c is down", "start c"},
@@ -59,7 +60,8 @@ func TestSummarize(t *testing.T) {
 	} {
 		st := followerStatus(tt.masters)
 		tt.change(&st)
-		if got := Summarize(st); got.Level != tt.level || got.String() != tt.line || !strings.Contains(got.Next, tt.next) {
+		got := Summarize(st)
+		if got.Level != tt.level || got.String() != tt.line || !strings.Contains(got.Next, tt.next) {
 			t.Errorf("%s: got %#v, want %s, %q and %q", tt.name, got, tt.level, tt.line, tt.next)
 		}
 	}

@@ -132,7 +132,8 @@ func TestThemeSearchKeyAndPause(t *testing.T) {
 	tab.Wait(`!polling`)
 	c.Standbys()[0].Kill()
 	tab.Wait(`Date.now() - lastResponse > offlineMillis + pollMillis`)
-	if health := tab.Text("#health, #offline"); !strings.HasPrefix(health, "Healthy") || strings.Contains(health, "respond") {
+	health := tab.Text("#health, #offline")
+	if !strings.HasPrefix(health, "Healthy") || strings.Contains(health, "respond") {
 		t.Errorf("a paused page shows %q", health)
 	}
 	tab.Click("#pause")

@@ -62,7 +62,8 @@ func TestIdiomorphMatchesItsChecksum(t *testing.T) {
 }
 
 func TestFormatBytes(t *testing.T) {
-	for n, want := range map[int64]string{-1: "–", 0: "0 B", 512 << 20: "512 MiB", 3 << 29: "1.5 GiB", 2 << 40: "2 TiB"} {
+	sizes := map[int64]string{-1: "–", 0: "0 B", 512 << 20: "512 MiB", 3 << 29: "1.5 GiB", 2 << 40: "2 TiB"}
+	for n, want := range sizes {
 		if got := formatBytes(n); got != want {
 			t.Errorf("formatBytes(%d) = %q, want %q", n, got, want)
 		}
