@@ -97,6 +97,9 @@ type Config struct {
 	// Properties holds all spark.* properties from -D options and the file, without the secrets of Security. It may
 	// contain other secrets.
 	Properties map[string]string
+	// PropertiesFile is the file that was read, if any.
+	PropertiesFile string
+	sources        map[string]int // by flag, variable or property; see recordSources
 
 	// Warnings describes settings that were ignored or adjusted, for the caller to log.
 	Warnings []string

@@ -43,19 +43,17 @@ func (f format[T]) read(key, value string, dst *T) error {
 type setting struct {
 	key, allowed string
 	set          func(value string) error
-	// get returns the effective value. It is nil for a setting that may differ between masters.
-	get func() any
+	field        any  // the pointer that set writes to
+	mayDiffer    bool // between masters
 }
 
 func bind[T any](key string, dst *T, f format[T]) setting {
-	return setting{
-		key, f.allowed, func(value string) error { return f.read(key, value, dst) }, func() any { return *dst },
-	}
+	return setting{key, f.allowed, func(value string) error { return f.read(key, value, dst) }, dst, false}
 }
 
 // local marks a setting that affects no decision of the leader, and so is left out of Config.Policy.
 func (s setting) local() setting {
-	s.get = nil
+	s.mayDiffer = true
 	return s
 }
 

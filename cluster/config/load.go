@@ -78,7 +78,8 @@ func Load(src Source) (Config, error) {
 		return Config{}, err
 	}
 	slices.Sort(l.warnings)
-	l.cfg.Properties, l.cfg.Warnings = withoutSecrets(l.properties), l.warnings
+	l.recordSources()
+	l.cfg.Properties, l.cfg.PropertiesFile, l.cfg.Warnings = withoutSecrets(l.properties), l.file, l.warnings
 	return l.cfg, nil
 }
 

@@ -49,6 +49,7 @@ type loader struct {
 	properties map[string]string // the properties file, overridden by options
 	jvmOptions []string          // the other options, as VARIABLE: OPTION
 	warnings   []string
+	file       string // the properties file, if one was read
 }
 
 func newLoader(src Source) *loader {
@@ -162,6 +163,9 @@ func (l *loader) readFile() error {
 	file, err := l.parseFile(path)
 	if err != nil && (l.Flags.PropertiesFile != nil || !errors.Is(err, fs.ErrNotExist)) {
 		return err
+	}
+	if err == nil {
+		l.file = path
 	}
 	for key, value := range file {
 		if !strings.HasPrefix(key, "spark.") {

@@ -4,6 +4,7 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"math"
+	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -12,12 +13,15 @@ import (
 // maxShownValue is the length in bytes above which Policy replaces a value by its hash.
 const maxShownValue = 64
 
+// unlimited is shown for Int.MaxValue.
+const unlimited = "unlimited"
+
 // Policy returns the effective values, by property, of the settings that affect the leader's decisions, and of
 // Forward. They should be equal on all masters. Free text could contain a secret, so it is replaced by a hash.
 func (c Config) Policy() map[string]string {
 	policy := map[string]string{optForward.key: fmt.Sprint(c.Forward)}
 	for _, s := range append(c.settings(), c.Security.settings()...) {
-		if s.get != nil {
+		if !s.mayDiffer {
 			policy[s.key] = s.describe()
 		}
 	}
@@ -42,7 +46,7 @@ func (c Config) SecurityPolicy() map[string]string {
 
 func (s setting) describe() string {
 	var texts []string
-	switch v := s.get().(type) {
+	switch v := reflect.ValueOf(s.field).Elem().Interface().(type) {
 	case []string:
 		texts = slices.Clone(v)
 	case []*regexp.Regexp:
@@ -51,7 +55,7 @@ func (s setting) describe() string {
 		}
 	default:
 		if v == math.MaxInt32 {
-			return "no limit"
+			return unlimited
 		}
 		texts = []string{fmt.Sprint(v)}
 		if s.allowed != "" && len(texts[0]) <= maxShownValue {

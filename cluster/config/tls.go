@@ -80,6 +80,16 @@ func webTLS(v map[string]string) TLSFiles {
 	return TLSFiles{v["web-tls-cert"], v["web-tls-key"], v["web-tls-client-ca"]}
 }
 
+// tlsFields returns the fields that SecuritySettings set, in that order.
+func (c *Config) tlsFields() []*string {
+	cluster, rest, web, mode := &c.ClusterTLS, &c.RESTTLS, &c.WebTLS, "required"
+	if cluster.Optional {
+		mode = "optional"
+	}
+	return []*string{&cluster.Cert, &cluster.Key, &cluster.CA, &cluster.Name, &mode, &c.PeerCA,
+		&rest.Cert, &rest.Key, &rest.CA, &web.Cert, &web.Key, &web.CA}
+}
+
 func (l *masterLoader) applyTLS() error {
 	v := l.tlsValues(SecuritySettings, l.Flags.Security)
 	c, mode := &l.cfg, v["cluster-tls-mode"]

@@ -1,8 +1,6 @@
 package master
 
 import (
-	"syscall"
-
 	"raftmaster/cluster/master/node"
 	"raftmaster/transport/portmux"
 	"raftmaster/transport/spark/sparkrpc"
@@ -13,6 +11,7 @@ const (
 	// reservedFiles is the number of file descriptors kept for everything except workers and applications: the two HTTP
 	// ports, other masters, unidentified connections and the Raft log.
 	reservedFiles = 4096
+	wantedFiles   = sparkrpc.DefaultMaxConns + reservedFiles
 	// Each HTTP port and the unidentified connections get at most 1/untrustedShare of all descriptors. With a low
 	// limit, that leaves a fifth for other masters and the log.
 	untrustedShare = 10
@@ -28,26 +27,9 @@ type connLimits struct {
 	handshakes int // from masters, before the handshake is complete
 }
 
-// connLimits derives the limits from RLIMIT_NOFILE and warns if they are below the defaults.
-func (s *Server) connLimits() connLimits {
-	const wanted = sparkrpc.DefaultMaxConns + reservedFiles
-	var limit syscall.Rlimit // the Go runtime has raised the soft limit to the hard limit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		s.log.Warn("failed to read the open file limit", "error", err)
-		return connLimitsFor(wanted)
-	}
-	conns := connLimitsFor(limit.Cur)
-	if limit.Cur < wanted {
-		s.log.Warn("low open file limit reduces the connection limits; raise LimitNOFILE in the systemd unit, "+
-			"or ulimit -n",
-			"limit", limit.Cur, "recommended", wanted, "max_spark_connections", conns.spark,
-			"max_http_connections", conns.http)
-	}
-	return conns
-}
-
-func connLimitsFor(files uint64) connLimits {
-	n := int(min(files, sparkrpc.DefaultMaxConns+reservedFiles))
+// connLimitsFor divides a number of file descriptors.
+func connLimitsFor(files int) connLimits {
+	n := min(files, wantedFiles)
 	return connLimits{
 		spark:      max(n-reservedFiles, n/2),
 		http:       min(n/untrustedShare, httpserver.MaxConns),

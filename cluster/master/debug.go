@@ -73,27 +73,9 @@ var debugVariables = []string{"SPARK_", "RAFTMASTER_", "GOMAXPROCS", "GOMEMLIMIT
 
 // effectiveConfig returns the configuration in use. For keys and tokens it holds only the file paths.
 func (s *Server) effectiveConfig() map[string]any {
-	properties := map[string]string{}
-	rows, _ := s.environment()
-	for _, row := range rows {
-		properties[row.Name] = row.Value
-	}
-	variables := sortedVariables(debugVariables)
-	for i, v := range variables {
-		variables[i].Value = s.redactor.Value(v.Name, v.Value)
-	}
-	c := s.cfg
+	e := s.environment(debugVariables)
 	return map[string]any{
-		"version": s.version, "cluster": c.ClusterURL(), "host": c.Host, "port": c.Port,
-		"advertise_host": c.AdvertiseHost, "public_host": c.PublicHost,
-		"webui_host": c.WebUIHost, "webui_port": c.WebUIPort, "web_url": s.webURL,
-		"rest_enabled": c.RESTEnabled, "rest_host": c.RESTHost, "rest_port": c.RESTPort, "rest_url": s.restURL,
-		"data_dir": c.DataDir, "failover_timeout_millis": c.FailoverTimeout.Milliseconds(),
-		"log_level": s.levels.LogLevel(), "log_json": c.LogJSON,
-		"token_file": c.AdminTokenFile, "cluster_tls": c.ClusterTLS, "web_tls": c.WebTLS, "rest_tls": c.RESTTLS,
-		"drills_enabled": c.EnableDrills, "await_restore": c.AwaitRestore, "message_max_bytes": c.MessageMaxBytes,
-		"forward": c.Forward, "deploy": c.Deploy, "rest": c.REST, "ui": c.UI,
-		"properties": properties, "warnings": c.Warnings, "environment": variables,
+		"settings": e[0].Rows, "properties": e[1].Rows, "environment": e[2].Rows, "warnings": s.cfg.Warnings,
 	}
 }
 

@@ -4,33 +4,40 @@ import (
 	"maps"
 	"os"
 	"slices"
+	"strings"
 
 	"raftmaster/transport/web/masterui"
 )
 
-// environment returns the contents of the environment page, with secrets redacted.
-func (s *Server) environment() (properties, variables []masterui.EnvironmentRow) {
-	row := func(name, value string) masterui.EnvironmentRow {
-		return masterui.EnvironmentRow{Name: name, Value: s.redactor.Value(name, value)}
+// environment returns the settings in force, the given properties and the variables with one of the prefixes, with
+// secrets redacted.
+func (s *Server) environment(prefixes []string) []masterui.EnvironmentSection {
+	var settings, properties, variables []masterui.EnvironmentRow
+	add := func(rows *[]masterui.EnvironmentRow, name, value, source string) {
+		*rows = append(*rows, masterui.EnvironmentRow{Name: name, Value: s.redactor.Value(name, value), Source: source})
+	}
+	for _, e := range s.cfg.Effective() {
+		add(&settings, e.Name, e.Value, e.Source)
+		if strings.HasPrefix(e.Name, "--") { // No flag takes a secret, although --token-file looks like one.
+			settings[len(settings)-1].Value = s.redactor.Text(e.Value)
+		}
+	}
+	if level := s.levels.LogLevel(); level.Level != level.Configured {
+		add(&settings, "log level at present", level.Level, "raftctl")
 	}
 	for _, name := range slices.Sorted(maps.Keys(s.cfg.Properties)) {
-		properties = append(properties, row(name, s.cfg.Properties[name]))
+		add(&properties, name, s.cfg.Properties[name], s.cfg.SourceOf(name))
 	}
-	for _, v := range sortedVariables(s.cfg.UI.VisibleEnvVarPrefixes) {
-		variables = append(variables, row(v.Name, v.Value))
+	for _, v := range masterui.VisibleVariables(slices.Sorted(slices.Values(os.Environ())), prefixes) {
+		add(&variables, v.Name, v.Value, "")
 	}
-	return properties, variables
-}
-
-func (s *Server) environmentPage() []masterui.EnvironmentSection {
-	properties, variables := s.environment()
 	return []masterui.EnvironmentSection{
+		{Title: "Settings in force", Rows: settings},
 		{Title: "Spark properties", Rows: properties},
 		{Title: "Environment variables", Rows: variables},
 	}
 }
 
-// sortedVariables returns the environment variables whose names have one of the prefixes.
-func sortedVariables(prefixes []string) []masterui.EnvironmentRow {
-	return masterui.VisibleVariables(slices.Sorted(slices.Values(os.Environ())), prefixes)
+func (s *Server) environmentPage() []masterui.EnvironmentSection {
+	return s.environment(s.cfg.UI.VisibleEnvVarPrefixes)
 }

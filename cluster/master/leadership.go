@@ -143,7 +143,7 @@ func (s *Server) applied(batch []fsm.Applied) {
 		if a.Cmd.Type() != fsm.TypeCommitRestore || a.Result.Err != nil {
 			continue
 		}
-		s.log.Warn("state replaced by a restored snapshot", "index", a.Index)
+		s.log.Info("state replaced by a restored snapshot", "index", a.Index)
 		s.leads.mu.Lock()
 		if s.leads.term != 0 {
 			s.svc.Deposed(s.leads.term)

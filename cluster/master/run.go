@@ -69,7 +69,7 @@ func (s *Server) Stop() error {
 	s.log.Info("stopping")
 	if err := s.node.Leave(ctx); err != nil {
 		// This is expected when the whole cluster is being stopped, so it does not fail the stop.
-		s.log.Warn("stopping without a leadership transfer", "error", err)
+		s.log.Info("stopping without a leadership transfer", "error", err)
 	}
 	s.stopping.Store(true)
 	s.closeHTTP(s.rest, "REST server") // first, because its open requests need the leader service

@@ -22,6 +22,7 @@ import (
 	"raftmaster/cluster/security/redact"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/limit"
 	"raftmaster/transport/portmux"
 	"raftmaster/transport/spark/sparkrpc"
 	"raftmaster/transport/web/httpserver"
@@ -104,7 +105,7 @@ func Start(cfg config.Config, log hclog.Logger, version string) (_ *Server, err 
 	for _, w := range cfg.Warnings {
 		log.Warn(w)
 	}
-	s.conns = s.connLimits()
+	s.conns = connLimitsFor(limit.OpenFiles(log, wantedFiles))
 	s.levels = newLogLevels(log, cfg.Advertise().String(), s.record)
 	s.guard, err = security.New(cfg, security.Options{
 		Log: log.Named("security"), Event: s.securityEvent, PollInterval: filePollInterval,

@@ -123,13 +123,16 @@ func (g *Guard) REST() *tls.Config { return serverConfig(g.rest) }
 // It must be called before the Guard is used by other goroutines.
 func (g *Guard) SetPorts(web, rest int) { g.cfg.WebUIPort, g.cfg.RESTPort = web, rest }
 
-// LogStatus logs the notes and the certificates in use.
+// LogStatus logs the notes and the certificates in use. An open port is the operator's choice, and so no warning.
 func (g *Guard) LogStatus() {
 	for _, note := range g.Notes() {
-		g.opts.Log.Warn("security notice", "detail", note)
+		g.opts.Log.Info("security notice", "detail", note)
 	}
 	for _, c := range g.certificates {
 		g.opts.Log.Info("TLS enabled", "use", c.use, "expires", formatTime(c.get().notAfter))
+		if err := c.get().mismatch; err != nil {
+			g.opts.Log.Warn("certificate does not cover the advertised host", "use", c.use, "error", err)
+		}
 	}
 }
 

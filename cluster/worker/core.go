@@ -262,7 +262,8 @@ func (c *Core) Closed(connID uint64, attached bool) {
 		c.register()
 		return
 	}
-	c.log.Error("Connection to master failed! Waiting for master to reconnect...", "master", c.master.url())
+	// This is part of every restart of the leader. retryTick warns if no other takes over.
+	c.log.Info("Connection to master failed! Waiting for master to reconnect...", "master", c.master.url())
 	c.master.connected, c.master.registered = false, false
 	c.pauseReports()
 	if len(c.executors)+len(c.drivers) == 0 || c.cfg.ReconnectDelay <= 0 {

@@ -212,5 +212,5 @@ func (c *Core) killDriver(conn Conn, from *sparkmsg.Address, m *sparkmsg.KillDri
 		c.sendDriverReports(r) // the master missed its exit
 		return
 	}
-	c.log.Error("Asked to kill unknown driver " + m.DriverID)
+	c.log.Info("Asked to kill unknown driver " + m.DriverID)
 }

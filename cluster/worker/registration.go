@@ -59,7 +59,11 @@ func (c *Core) retryTick() {
 	if c.attempts >= c.cfg.ShortTries {
 		delay = c.cfg.RetryLong
 	}
-	c.log.Info(fmt.Sprintf("Retrying connection to master (attempt # %d)", c.attempts))
+	log := c.log.Warn
+	if c.attempts == 1 { // the masters may be starting too
+		log = c.log.Info
+	}
+	log(fmt.Sprintf("Retrying connection to master (attempt # %d)", c.attempts))
 	c.retry = c.after(delay, c.retryTick)
 	c.tryMasters()
 }
@@ -109,6 +113,8 @@ func (c *Core) logConnectFailure(master sparkmsg.Address, err error) {
 	switch {
 	case err == nil:
 		c.log.Warn(failed, "error", "the Spark process at this address is not a master")
+	case !sparkauth.IsMismatch(err) && (c.master.connected || errors.Is(err, sparkrpc.ErrDropped)):
+		c.log.Info(failed, "error", err) // one master is down, which the others report
 	case errors.Is(err, sparkrpc.ErrConnClosed) && !sparkauth.IsMismatch(err) && !c.master.known:
 		// After a successful registration the port is known to be right, so the hint would mislead.
 		c.log.Warn(failed, "error", err, "hint",
@@ -157,7 +163,7 @@ func (c *Core) registeredWorker(conn Conn, from *sparkmsg.Address, m *sparkmsg.R
 	}
 	c.log.Info("Successfully registered with master " + c.master.url())
 	if m.Duplicate {
-		c.log.Warn("Duplicate registration at master " + c.master.url())
+		c.log.Info("Duplicate registration at master " + c.master.url())
 	}
 	c.resendReports()
 	if m.Duplicate && len(c.executors)+len(c.drivers) > 0 {
@@ -291,7 +297,7 @@ func (c *Core) schedulerState() *sparkmsg.WorkerSchedulerStateResponse {
 func (c *Core) decommission() bool {
 	switch {
 	case c.decommissioned:
-		c.log.Warn("Worker was already decommissioned, decommissioning it again has no effect.", "worker_id", c.cfg.ID)
+		c.log.Info("Worker was already decommissioned, decommissioning it again has no effect.", "worker_id", c.cfg.ID)
 	case !c.cfg.DecommissionEnabled:
 		c.log.Warn("Receive decommission request, but decommission feature is disabled.")
 	default:

@@ -91,7 +91,7 @@ func TestDebugBundle(t *testing.T) {
 			t.Errorf("master = %+v, want 13 parts, a digest and no clock offset", m)
 		}
 		want := map[string]string{
-			"config": `"spark.master.rest.port": "6066"`, "log": "marker: password=*********(redacted)",
+			"config": `"name": "--rest-port, spark.master.rest.port"`, "log": "marker: password=*********(redacted)",
 			"goroutines": "goroutine ",
 			"disk":       "raft.db", "process": "gomaxprocs", "metrics": "raftmaster_term",
 			"log-level": `"level": "info"`,

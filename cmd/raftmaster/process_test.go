@@ -148,6 +148,10 @@ func TestProcess(t *testing.T) {
 	again := startLeader(t, ports, dir)
 	again.terminate(t, syscall.SIGINT)
 	mustContain(t, again.log.String(), "RECEIVED SIGNAL INT")
+	// The web UI is open to all, and the open file limit is whatever this machine has.
+	if lines := harness.Warnings(first.log.String() + again.log.String()); lines != nil {
+		t.Errorf("a normal start and stop logged:\n%s", strings.Join(lines, "\n"))
+	}
 }
 
 // If the web UI port is in use, the master takes the next one and logs it.

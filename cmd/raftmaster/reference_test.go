@@ -4,11 +4,14 @@ import (
 	"flag"
 	"fmt"
 	"os"
+	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/pflag"
+
+	"raftmaster/cluster/config"
 )
 
 var update = flag.Bool("update", false, "rewrite docs/reference/raftmaster.md")
@@ -69,4 +72,17 @@ func TestReference(t *testing.T) {
 	if diff := cmp.Diff(string(got), want); diff != "" {
 		t.Errorf("%s is out of date; run this test with -update (-file +generated):\n%s", referencePath, diff)
 	}
+}
+
+// The environment page and the debug bundle show Config.Effective.
+func TestEveryServerFlagIsListedAsInForce(t *testing.T) {
+	var names []string
+	for _, e := range new(config.Default()).Effective() {
+		names = append(names, strings.Split(e.Name, ", ")...)
+	}
+	new(program).serverCommand().Flags().VisitAll(func(f *pflag.Flag) {
+		if f.Name != "help" && f.Name != "ip" && !slices.Contains(names, "--"+f.Name) {
+			t.Errorf("--%s is missing; add it to inputs in cluster/config/effective.go", f.Name)
+		}
+	})
 }

@@ -34,7 +34,7 @@ func (s *stopper) signal(sig os.Signal) {
 	if !s.first.IsZero() && now.Sub(s.first) < signalDebounce {
 		return
 	}
-	s.log.Warn("RECEIVED SIGNAL " + signalNames[sig])
+	s.log.Info("RECEIVED SIGNAL " + signalNames[sig])
 	if !s.first.IsZero() {
 		s.beforeExit()
 		n, _ := sig.(syscall.Signal)

@@ -164,7 +164,7 @@ func decommissionBySignal(cfg worker.Config, decommission func()) (stop func()) 
 			cfg.Log.Warn("ignoring decommission signal: spark.decommission.enabled is false")
 			return
 		}
-		cfg.Log.Warn("RECEIVED SIGNAL " + cfg.Settings.DecommissionSignal + ": decommissioning")
+		cfg.Log.Info("RECEIVED SIGNAL " + cfg.Settings.DecommissionSignal + ": decommissioning")
 		decommission()
 	}, cfg.Settings.Signal())
 }

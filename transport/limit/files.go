@@ -7,7 +7,7 @@ import (
 )
 
 // OpenFiles returns how many files the process may open (RLIMIT_NOFILE), but at most want. Callers derive their
-// connection caps from the result. It logs a warning if the limit is below want or cannot be read.
+// connection caps from the result. A lower limit is common, and reaching a cap has its own warning.
 func OpenFiles(log hclog.Logger, want int) int {
 	var limit syscall.Rlimit // the Go runtime has already raised the soft limit to the hard limit
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
@@ -17,7 +17,7 @@ func OpenFiles(log hclog.Logger, want int) int {
 	if limit.Cur >= uint64(want) {
 		return want
 	}
-	log.Warn("open file limit is low, accepting fewer connections", "limit", limit.Cur, "recommended", want,
-		"hint", "raise LimitNOFILE in the systemd unit, or ulimit -n")
+	log.Info("the open file limit caps the number of connections", "limit", limit.Cur, "useful_maximum", want,
+		"hint", "for more, raise LimitNOFILE in the systemd unit, or ulimit -n")
 	return int(limit.Cur)
 }

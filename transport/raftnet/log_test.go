@@ -19,54 +19,26 @@ func (f failureLines) Write(p []byte) (int, error) {
 	return len(p), nil
 }
 
-func closedConn(t *testing.T) net.Conn {
-	t.Helper()
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	c, err := net.Dial("tcp", ln.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
-	c.Close()
-	return c
-}
-
-func TestLocalCloseIsNotLoggedAsError(t *testing.T) {
-	lines := make(failureLines, 3)
+func TestBrokenConnectionIsLoggedAtDebugLevel(t *testing.T) {
+	lines := make(failureLines, 1)
 	trans := newEndpoint(t, "a", func(cfg *TransportConfig) {
 		cfg.Logger = hclog.New(&hclog.LoggerOptions{Level: hclog.Debug, Output: lines})
 	}).trans
-	beginRPC := func(kind byte) {
-		local, remote := net.Pipe()
-		t.Cleanup(func() { remote.Close() })
-		trans.Serve(local)
-		if _, err := remote.Write([]byte{kind}); err != nil {
-			t.Fatal(err)
-		}
-	}
-	expect := func(level string) {
-		t.Helper()
-		select {
-		case line := <-lines:
-			if !strings.Contains(line, level) {
-				t.Errorf("want %s: %s", level, line)
-			}
-		case <-time.After(time.Minute):
-			t.Fatalf("no %s line was logged", level)
-		}
-	}
-
-	const appendEntries, unknown = 0, 200
-	beginRPC(unknown)
-	expect("[ERROR]")
-	trans.Serve(closedConn(t))
-	expect("[DEBUG]")
-	beginRPC(appendEntries)
-	if err := trans.Close(); err != nil {
+	local, remote := net.Pipe()
+	trans.Serve(local)
+	const appendEntries = 0
+	if _, err := remote.Write([]byte{appendEntries, 0x81}); err != nil {
 		t.Fatal(err)
 	}
-	expect("[DEBUG]")
+	if err := local.Close(); err != nil {
+		t.Fatal(err)
+	}
+	select {
+	case line := <-lines:
+		if !strings.Contains(line, "[DEBUG]") {
+			t.Error(line)
+		}
+	case <-time.After(time.Minute):
+		t.Fatal("the failure was not logged")
+	}
 }

@@ -301,3 +301,12 @@ func (c *partitionedConn) Close() (err error) {
 	})
 	return err
 }
+
+func isDone(c <-chan struct{}) bool {
+	select {
+	case <-c:
+		return true
+	default:
+		return false
+	}
+}

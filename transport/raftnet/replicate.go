@@ -108,7 +108,7 @@ func (t *Transport) retry(id raft.ServerID, addr raft.ServerAddress, term uint64
 			err = send(target + replicationSuffix)
 		}
 		if err == nil && failed {
-			t.cfg.Logger.Info("replication resumed", "peer", id, "address", addr)
+			t.cfg.Logger.Debug("replication resumed", "peer", addr)
 		}
 		if err == nil || t.IsShutdown() || !t.cfg.Replicating(id, term) {
 			return err
@@ -119,7 +119,7 @@ func (t *Transport) retry(id raft.ServerID, addr raft.ServerAddress, term uint64
 			}
 		})
 		if !failed {
-			t.cfg.Logger.Warn("replication failed, retrying", "peer", id, "address", addr,
+			t.cfg.Logger.Debug("replication failed, retrying", "peer", addr,
 				"request", fmt.Sprintf("%T", request), "error", err)
 		}
 		select {

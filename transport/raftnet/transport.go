@@ -100,7 +100,7 @@ func NewTransport(cfg TransportConfig) *Transport {
 	t.followers.byID, stream.onProgress = make(map[raft.ServerID]follower), t.onProgress
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		// Timeout is not set, because the connections manage their own deadlines.
-		Stream: stream, MaxPool: maxIdleConns, Logger: transportLogger{cfg.Logger, stream.closed},
+		Stream: stream, MaxPool: maxIdleConns, Logger: transportLogger{cfg.Logger},
 		// This turns pipelining off. A pipeline can deadlock after a follower rejects an append (hashicorp/raft #612),
 		// and it would bypass AppendEntries, which renews the lease.
 		MaxRPCsInFlight: 1,

@@ -38,7 +38,7 @@ func (r *appRegistry) sessionForRequest(id string, reply replyFunc) (*fsm.Applic
 func (r *appRegistry) requestExecutors(m *sparkmsg.RequestExecutors, reply replyFunc) {
 	app, a := r.sessionForRequest(m.AppID, reply)
 	if app == nil {
-		r.log.WarnThrottled("Unknown application " + m.AppID + " requested executors")
+		r.log.InfoThrottled("Unknown application " + m.AppID + " requested executors")
 		return
 	}
 	// A driver lists every profile that it has ever created. Leave out unchanged targets, unless an earlier request is
@@ -92,7 +92,7 @@ func (r *appRegistry) proposeTargets(a *appSession, seq int, targets []fsm.Profi
 // killExecutors handles KillExecutors (B-130).
 func (r *appRegistry) killExecutors(m *sparkmsg.KillExecutors, reply replyFunc) {
 	if app, _ := r.sessionForRequest(m.AppID, reply); app == nil {
-		r.log.WarnThrottled("Unregistered application " + m.AppID + " requested us to kill executors!")
+		r.log.InfoThrottled("Unregistered application " + m.AppID + " requested us to kill executors!")
 		return
 	}
 	cmd := fsm.KillExecutors{AppID: m.AppID}
@@ -112,7 +112,7 @@ func (r *appRegistry) proposeKills(cmd fsm.KillExecutors, reply replyFunc) {
 	r.propose(cmd, func(result fsm.Result) {
 		res := result.Value.(fsm.KillResult)
 		if len(res.Unknown) > 0 {
-			r.log.WarnThrottled("application tried to kill unknown executors",
+			r.log.InfoThrottled("application tried to kill unknown executors",
 				"app_id", cmd.AppID, "executors", res.Unknown[:min(len(res.Unknown), maxLoggedIDs)])
 		}
 		reply(&sparkmsg.Boolean{Value: res.Known}, nil)
@@ -132,7 +132,7 @@ func (r *appRegistry) executorStateChanged(src source, m *sparkmsg.ExecutorState
 	}
 	switch e := view.Executor(key); {
 	case e == nil:
-		r.log.WarnThrottled("Got status update for unknown executor "+key.String(), "state", m.State)
+		r.log.InfoThrottled("Got status update for unknown executor "+key.String(), "state", m.State)
 		if sender != nil && !m.State.Finished() { // A launch that was written off has arrived after all.
 			r.launcher.killExecutor(sender.Ref(), key)
 		}

@@ -200,7 +200,7 @@ func (r *appRegistry) acknowledgedWithoutID(src source) {
 
 // acknowledgedInactive handles a driver whose application has finished or is unknown.
 func (r *appRegistry) acknowledgedInactive(src source, id string) {
-	r.log.WarnThrottled("Master change ack from unknown app: " + id)
+	r.log.InfoThrottled("Master change ack from unknown app: " + id)
 	state := fsm.AppFailed
 	if app := r.view().Application(id); app != nil {
 		state = app.State

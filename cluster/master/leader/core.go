@@ -128,7 +128,7 @@ func (c *Core) Deposed(number uint64) {
 	c.serving.Store(false)
 	c.deps.Network.DropOutboxes()
 	t.end()
-	c.log.Warn("lost leadership, now STANDBY", "term", number)
+	c.log.Info("no longer the leader, now STANDBY", "term", number)
 	c.event(EventLeader, c.cfg.NodeID, fmt.Sprintf("stepped down in term %d", number))
 }
 

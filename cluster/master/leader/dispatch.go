@@ -25,17 +25,15 @@ func (c *Core) OneWay(conn Conn, from *sparkmsg.Address, versions sparkmsg.WireV
 // Messages that Spark's master sends to itself, such as DecommissionWorkers, are not supported.
 func (c *Core) oneWay(src source, msg sparkmsg.Message) {
 	t := c.term
-	if m, ok := msg.(*sparkmsg.RegisterWorker); ok { // Spark's standby logs this line too.
-		c.log.InfoThrottled(
-			fmt.Sprintf("Registering worker %s:%d with %d cores, %d MiB RAM", m.Host, m.Port, m.Cores, m.Memory),
-			"worker_id", m.ID)
-	}
 	if t == nil {
 		c.standbyOneWay(src, msg)
 		return
 	}
 	switch m := msg.(type) {
 	case *sparkmsg.RegisterWorker:
+		c.log.InfoThrottled(
+			fmt.Sprintf("Registering worker %s:%d with %d cores, %d MiB RAM", m.Host, m.Port, m.Cores, m.Memory),
+			"worker_id", m.ID)
 		t.workers.register(src, m)
 	case *sparkmsg.Heartbeat:
 		t.workers.heartbeat(src, m)

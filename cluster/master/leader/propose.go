@@ -78,7 +78,7 @@ func (t *term) applied(a *fsm.Applied) {
 
 func (t *term) proposeFailed(cmd fsm.Command, err error) {
 	if p, ours := t.takeProposal(cmd); ours {
-		t.log.WarnThrottled("command not committed", "command", cmd.Type().String(), "error", err)
+		t.log.InfoThrottled("command not committed", "command", cmd.Type().String(), "error", err)
 		p.fail(err)
 	}
 }

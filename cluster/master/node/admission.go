@@ -182,7 +182,7 @@ func (a *admission) join(leader raftnet.Hello) error {
 	if err := n.store.JoinCluster(leader.ClusterID, nil); err != nil {
 		return err
 	}
-	n.log.Info("joined the cluster", "cluster_id", leader.ClusterID, "leader", leader.NodeID, "address", leader.Address)
+	n.log.Info("joined the cluster", "cluster_id", leader.ClusterID, "leader", leader.Address)
 	n.spawn(n.watcher.announce)
 	return nil
 }

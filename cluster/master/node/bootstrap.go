@@ -37,7 +37,7 @@ func (n *Node) bootstrap(clusterID string, servers []raftstore.Server) error {
 	if err := n.raft().BootstrapCluster(c).Error(); err != nil {
 		return fmt.Errorf("bootstrap: %w", err)
 	}
-	n.log.Info("cluster formed", "cluster_id", clusterID, "servers", fmt.Sprint(servers))
+	n.log.Info("cluster formed", "cluster_id", clusterID, "masters", fmt.Sprint(n.cfg.Cluster))
 	return nil
 }
 

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"raftmaster/fsm"
+	"raftmaster/transport/limit"
 	"raftmaster/transport/raftnet"
 )
 
@@ -192,6 +193,6 @@ func (c *Config) raftConfig(nodeID string) *raft.Config {
 	r.SnapshotInterval = snapshotInterval
 	r.TrailingLogs = cmp.Or(c.Faults.trailingEntries, trailingEntries)
 	r.NoLegacyTelemetry = true
-	r.Logger = newRaftLogger(c.Logger.Named("raft"))
+	r.Logger = raftLogger{c.Logger.Named("raft"), new(limit.Throttle)}
 	return r
 }

@@ -26,6 +26,7 @@
 //	admission    decides which peers may connect, and raises the alarms about them and their settings
 //	progress     decides which members are in sync, and reports that to the peers
 //	stallMonitor gives up leadership if entries are not committed, and raises the alarms about followers
+//	outageLog    warns about members that are down, in place of Raft's own lines
 //	guards       validates incoming requests and works around known faults of hashicorp/raft
 //	diskMonitor  reports disk faults and moves leadership away from a faulty disk
 //	digests      compares the state of the replicas

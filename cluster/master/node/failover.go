@@ -72,7 +72,7 @@ func (f *failover) leaderDisconnected(addr string, leader raftnet.Hello, state r
 			return c // only the connection was lost
 		}
 		if err == nil || errors.Is(err, syscall.ECONNREFUSED) {
-			n.log.Info("leader process exited", "node_id", leader.NodeID, "address", addr, "term", state.term)
+			n.log.Info("leader process exited", "leader", addr, "term", state.term)
 			n.peers.update(addr, func(p *peer) { p.exitedBoot = leader.BootID })
 			if !n.cfg.Faults.disables(fastFailover) {
 				n.spawn(func() { f.run(leader, state, deadline) })
@@ -93,7 +93,7 @@ func (f *failover) run(leader raftnet.Hello, state raftState, deadline time.Time
 		n.log.Debug("fast failover abandoned", "leader", leader.NodeID, "term", state.term)
 		return
 	}
-	n.log.Info("starting fast failover", "leader", leader.NodeID, "term", state.term, "after", time.Since(start))
+	n.log.Info("starting fast failover", "leader", leader.Address, "term", state.term, "after", time.Since(start))
 	n.emit(EventFailover, leader.NodeID, "the leader's process exited")
 	n.campaign(state.term + 1)
 }

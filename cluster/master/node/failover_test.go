@@ -19,12 +19,12 @@ func TestFastFailover(t *testing.T) {
 		old := c.leader()
 		eventually.True(t, "watch connections", c.connected)
 		c.converge()
-		oldID, term, start := old.node.NodeID(), old.node.Status().Term, time.Now()
+		term, start := old.node.Status().Term, time.Now()
 		killed := old.killAsync()
 		l := c.leader()
 		t.Logf("kill to lease: %v", time.Since(start))
 		<-killed
-		if !l.logged("starting fast failover", oldID, fmt.Sprint("term=", term)) {
+		if !l.logged("starting fast failover", old.addr, fmt.Sprint("term=", term)) {
 			t.Error("the new leader was not elected by fast failover")
 		}
 		if !l.has(id) {

@@ -48,7 +48,7 @@ func (n *Node) stepUp(term uint64) {
 	n.transfers.active.Store(false)
 	n.admission.hasServed.Store(true)
 	n.leaderTerm.Store(term)
-	n.log.Info("leading", "term", term, "node_id", n.nodeID)
+	n.log.Debug("leading", "term", term)
 	n.cfg.OnEvent(Event{EventLeader, n.nodeID, term, "elected"})
 	n.hooks.Elected(term)
 	n.spawn(n.raiseVersion)
@@ -56,7 +56,9 @@ func (n *Node) stepUp(term uint64) {
 
 func (n *Node) stepDown() {
 	if term := n.leaderTerm.Swap(0); term != 0 {
-		n.log.Info("no longer the leader", "term", term)
+		if term != n.transfers.term.Load() && !n.left.Load() {
+			n.log.Warn("lost leadership without a transfer", "term", term)
+		}
 		n.cfg.OnEvent(Event{EventLeader, n.nodeID, term, "deposed"})
 		n.hooks.Deposed(term)
 	}

@@ -115,7 +115,7 @@ func (n *Node) AddPeer(ctx context.Context, nodeID, address string, voter bool) 
 		}
 	}
 	if !voter && members.voters().has(nodeID) {
-		return unsafef("%s is already a voter", nodeID)
+		return unsafef("%s is already a voter", address)
 	}
 	p := n.peers.get(address)
 	if other := p.otherCluster(n.ClusterID()); other != "" {
@@ -155,9 +155,9 @@ func (n *Node) RemovePeer(ctx context.Context, nodeID string, force bool) error 
 	case !members.has(nodeID):
 		return fmt.Errorf("%w: %q", ErrUnknownPeer, nodeID)
 	case len(remaining) == 0:
-		return unsafef("%s is the only voter", nodeID)
+		return unsafef("%s is the only voter", n.addressOf(members.find(nodeID)))
 	case nodeID == n.nodeID && !force:
-		return unsafef("%s is the leader; transfer leadership first", nodeID)
+		return unsafef("%s is the leader; transfer leadership first", n.cfg.Self)
 	case len(remaining) == 1 && members.voters().has(nodeID) && !force:
 		return unsafef("a single voter would remain, with the only copy of the state")
 	case alive <= len(remaining)/2 && !force:
@@ -199,7 +199,7 @@ func (n *Node) updateAddresses() {
 		n.log.Info("updating member address", "node_id", s.ID, "old", s.Address, "new", addr)
 		// For an existing member, AddNonvoter changes only the address.
 		if err := n.changeMembers(ctx, in, in.raft.AddNonvoter(s.ID, addr, 0, enqueueTimeout(ctx))); err != nil {
-			n.log.Warn("failed to update member address", "node_id", s.ID, "error", err)
+			n.log.Warn("failed to update member address", "address", addr, "error", err)
 			return
 		}
 	}

@@ -2,15 +2,18 @@ package node
 
 import (
 	"errors"
+	"fmt"
 	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/testing/eventually"
+	"raftmaster/transport/limit"
 	"raftmaster/transport/portmux"
 	"raftmaster/transport/raftnet"
 )
@@ -75,16 +78,18 @@ func TestMagicMatchesPortmux(t *testing.T) {
 	}
 }
 
-func TestRaftLoggerThrottlesRepeatedMessages(t *testing.T) {
+func TestRaftLoggerShowsOnlyLocalFailures(t *testing.T) {
 	sink := &logSink{}
-	log := newRaftLogger(hclog.New(&hclog.LoggerOptions{Output: sink}))
+	log := raftLogger{hclog.New(&hclog.LoggerOptions{Output: sink}), new(limit.Throttle)}
 	for range 100 {
-		log.Error("failed to heartbeat to", "peer", "a:1", "error", "refused")
-		log.Error("failed to heartbeat to", "peer", "b:1", "error", "refused")
+		log.Info("entering candidate state")
+		log.Warn("no known peers, aborting election")
+		log.Error("failed to heartbeat to", "peer", raft.Server{}, "error", errors.New("refused"))
+		log.Error("failed to make requestVote RPC", "target", []string{"not comparable"})
+		log.Error("failed to get log", "index", 7, "error", fmt.Errorf("read: %w", raft.ErrLogNotFound))
+		log.Error("failed to append to logs", "error", errors.New("no space left"))
 	}
-	log.Error("something else", "peer", "a:1")
-	log.Error("something else", "peer", "a:1")
-	if text := sink.String(); strings.Count(text, "heartbeat") != 2 || strings.Count(text, "something else") != 2 {
+	if text := sink.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "[ERROR] failed to append") {
 		t.Errorf("logged:\n%s", text)
 	}
 }

@@ -43,6 +43,7 @@ type stallMonitor struct {
 	stuck      map[raft.ServerID]stopwatch
 	handOverAt time.Time // of the last attempt
 	partition  stopwatch
+	outages    outageLog
 }
 
 // stopwatch measures for how long a condition has held.
@@ -56,7 +57,8 @@ func (d *stopwatch) observe(now time.Time, holds bool) time.Duration {
 }
 
 func newStallMonitor(n *Node) *stallMonitor {
-	return &stallMonitor{n: n, stuck: make(map[raft.ServerID]stopwatch)}
+	outages := outageLog{silent: make(map[raft.ServerID]stopwatch)}
+	return &stallMonitor{n: n, stuck: make(map[raft.ServerID]stopwatch), outages: outages}
 }
 
 // mayCampaign returns the reason why this node must not start an election, or nil.
@@ -86,11 +88,13 @@ func (m *stallMonitor) check(a *assessment) {
 	if now.Sub(m.lastCheck) > overdueAfter { // this process was paused, which is not the followers' fault
 		m.stalled, m.partition = stopwatch{}, stopwatch{}
 		clear(m.stuck)
+		clear(m.outages.silent)
 	}
 	m.lastCheck = now
 	voters := n.members().voters()
 	m.checkCommits(now, a, voters)
 	m.checkFollowers(now, a)
+	m.outages.check(n, now, a)
 
 	// Small entries may still reach a leader that has resigned. It could then win the next election, and two such
 	// masters of five would take turns.

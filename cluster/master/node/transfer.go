@@ -21,9 +21,10 @@ type Transfer struct {
 // transfers runs leadership transfers, one at a time.
 type transfers struct {
 	n      *Node
-	mu     sync.Mutex   // held during a transfer, and after a failed one until the lease is back
-	active atomic.Bool  // suspends the lease
-	target atomic.Value // the node ID of the target while Raft's transfer runs, and otherwise ""
+	mu     sync.Mutex    // held during a transfer, and after a failed one until the lease is back
+	active atomic.Bool   // suspends the lease
+	term   atomic.Uint64 // in which the last transfer began
+	target atomic.Value  // the node ID of the target while Raft's transfer runs, and otherwise ""
 
 	failedAt time.Duration // the end of the last failed transfer on the boot clock; guarded by mu
 }
@@ -51,13 +52,14 @@ func (n *Node) TransferLeadership(ctx context.Context, target string) (Transfer,
 	}
 
 	t.active.Store(true)
+	t.term.Store(term)
 	// A transfer can take effect after Raft has reported it as failed, so the role decides.
 	if err := t.run(ctx, in, to); in.leadsIn(term) {
 		t.failedAt = n.now()
 		if !n.spawn(func() { t.resumeLease(in, to.ID) }) {
 			t.finish()
 		}
-		return Transfer{}, fmt.Errorf("transfer leadership to %s (%s): %w", to.ID, to.Address, err)
+		return Transfer{}, fmt.Errorf("transfer leadership to %s: %w", to.Address, err)
 	}
 	defer t.finish()
 	ctx, cancel := context.WithTimeout(ctx, 4*n.cfg.FailoverTimeout)
@@ -65,7 +67,7 @@ func (n *Node) TransferLeadership(ctx context.Context, target string) (Transfer,
 	for !n.stopping() {
 		if id, addr := n.Leader(); id != "" && id != n.nodeID {
 			took := time.Since(start)
-			n.log.Info("leadership transferred", "to", id, "address", addr, "took", took)
+			n.log.Info("leadership transferred", "to", addr, "took", took)
 			return Transfer{LeaderID: id, LeaderAddress: addr, Took: took}, nil
 		}
 		if !sleep(ctx, time.Millisecond) {
@@ -145,7 +147,7 @@ func (t *transfers) run(ctx context.Context, in *instance, to raft.Server) error
 func (t *transfers) resumeLease(in *instance, target raft.ServerID) {
 	defer t.finish()
 	sleep(in.ctx, max(t.n.cfg.FailoverTimeout, t.n.lease.timeoutOf(target))*11/10)
-	if err := t.n.awaitBarrier(in); err != nil {
+	if err := t.n.awaitBarrier(in); err != nil && !t.n.stopping() {
 		t.n.log.Warn("cannot resume leadership after a failed transfer", "error", err)
 	}
 }
@@ -163,7 +165,7 @@ func (t *transfers) confirm(from string) bool {
 	}
 	remote, err := n.conns.probe(addr, n.cfg.FailoverTimeout/2)
 	if err != nil {
-		n.log.Warn("failed to confirm leadership transfer", "leader", leader, "address", addr, "error", err)
+		n.log.Warn("failed to confirm leadership transfer", "leader", addr, "error", err)
 		return false
 	}
 	if remote.NodeID != leader || remote.TransferTo != n.nodeID {
@@ -175,12 +177,12 @@ func (t *transfers) confirm(from string) bool {
 
 // abdicate transfers leadership because this node is unfit to lead, and reports whether that succeeded.
 func (n *Node) abdicate(target, reason string) bool {
-	n.log.Warn("giving up leadership", "to", target, "reason", reason)
+	n.log.Warn("giving up leadership", "reason", reason)
 	ctx, cancel := context.WithTimeout(n.ctx, 4*n.cfg.FailoverTimeout)
 	defer cancel()
 	_, err := n.TransferLeadership(ctx, target)
 	if err != nil && !errors.Is(err, ErrNotLeader) && !n.stopping() {
-		n.log.Warn("failed to give up leadership", "to", target, "error", err)
+		n.log.Warn("failed to give up leadership", "error", err)
 	}
 	return err == nil
 }

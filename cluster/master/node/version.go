@@ -35,10 +35,10 @@ func (n *Node) commonVersion() (common fsm.ProtocolVersion, limitedBy string) {
 		case version >= common:
 		case h.NodeID == "":
 			common = version
-			limitedBy = fmt.Sprintf("%s (%s) has not connected since this master started", s.Address, s.ID)
+			limitedBy = fmt.Sprintf("%s has not connected since this master started", s.Address)
 		default:
 			common = version
-			limitedBy = fmt.Sprintf("%s (%s, release %s) supports only version %d", h.Address, s.ID, h.Release, version)
+			limitedBy = fmt.Sprintf("%s (release %s) supports only version %d", h.Address, h.Release, version)
 		}
 	}
 	return common, limitedBy

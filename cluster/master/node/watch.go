@@ -192,7 +192,7 @@ func (w *watcher) handleDialed(addr string, from raftnet.Hello, m raftnet.WatchM
 		n.peers.update(addr, func(p *peer) { p.report, p.heardAt, p.queriedAt = m.Report, time.Now(), time.Time{} })
 		signal(n.progress.changed)
 	case m.Goodbye:
-		n.log.Info("peer is shutting down", "node_id", from.NodeID, "address", addr)
+		n.log.Info("peer is shutting down", "address", addr)
 		n.peers.update(addr, func(p *peer) { p.goodbyeBoot = from.BootID })
 	case m.NotMember && n.ClusterID() != "":
 		n.peers.update(addr, func(p *peer) { p.removalNotice = time.Now() })

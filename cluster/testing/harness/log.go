@@ -2,6 +2,7 @@ package harness
 
 import (
 	"bytes"
+	"regexp"
 	"sync"
 	"testing"
 
@@ -47,3 +48,8 @@ func (l *Log) String() string {
 	defer l.mu.Unlock()
 	return l.buf.String()
 }
+
+var warningLine = regexp.MustCompile(`(?m)^\S+ \[(WARN|ERROR)\].*`)
+
+// Warnings returns the lines of a master's or worker's log at the levels WARN and ERROR.
+func Warnings(log string) []string { return warningLine.FindAllString(log, -1) }

@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"raftmaster/cluster/testing/harness"
 )
 
 // A worker registers once with the resources from its command line, and its heartbeats arrive.
@@ -81,7 +83,18 @@ func TestWorkerJoinsRunningCluster_B010_B101_B113(t *testing.T) {
 		waitCompleted(t, c, a.ID, "FINISHED")
 		waitCoresUsed(t, c, 0)
 		checkEachTaskOnce(t, a)
+		checkNoWarnings(t, c)
 	})
+}
+
+// checkNoWarnings fails if a raftmaster process has logged above INFO. Spark's own lines have another format.
+func checkNoWarnings(t *testing.T, c *Cluster) {
+	t.Helper()
+	for _, p := range c.Daemons() {
+		if lines := harness.Warnings(p.Log()); lines != nil {
+			t.Errorf("%s logged:\n%s", p.Name, strings.Join(lines, "\n"))
+		}
+	}
 }
 
 // An application without Python and without an event log, submitted as a jar.

@@ -110,7 +110,7 @@ func (e *Endpoint) finishDial(p *peer, sock *socket, err error) {
 	case surplus:
 		_ = sock.Close()
 	case dropped > 0:
-		e.throttled("unreachable", p.addr.String()).Warn("peer unreachable, dropping its outbox",
+		e.throttled("unreachable", p.addr.String()).Info("peer unreachable, dropping its outbox",
 			"peer", p.addr, "messages", dropped, "error", err)
 	case hangsUp:
 		e.throttled("handshake", p.addr.Host).Warn("failed to set up connection", "peer", p.addr, "error", err)

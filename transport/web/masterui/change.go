@@ -124,7 +124,7 @@ func perform[Req, Resp any](
 	}
 	resp, err := do(ctx, req)
 	if err != nil {
-		log.Warn("change failed", "error", err)
+		log.Info("change failed", "error", err)
 	}
 	if !routine && !dryRun {
 		h.record(r, operation, request, err)

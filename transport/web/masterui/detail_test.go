@@ -226,7 +226,7 @@ func TestG68_Environment(t *testing.T) {
 	f := newFixture(leaderStatus())
 	f.opts.Environment = func() []EnvironmentSection {
 		return []EnvironmentSection{{Title: "Spark properties",
-			Rows: []EnvironmentRow{{"spark.a", "<1>"}, {"spark.secret", "*********(redacted)"}}},
+			Rows: []EnvironmentRow{{"spark.a", "<1>", "flag"}, {"spark.secret", "*********(redacted)", ""}}},
 			{Title: "Environment variables",
 				Rows: VisibleVariables([]string{"SPARK_X=1", "HOME=/root", "SPARK_Y=2=3"}, []string{"SPARK_"})}}
 	}

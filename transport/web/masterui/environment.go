@@ -18,7 +18,12 @@ type EnvironmentSection struct {
 }
 
 // EnvironmentRow is a name and its value, with secrets already redacted.
-type EnvironmentRow struct{ Name, Value string }
+type EnvironmentRow struct {
+	Name  string `json:"name"`
+	Value string `json:"value"`
+	// Source is where a setting comes from: default, file, environment or flag. It is empty for other rows.
+	Source string `json:"source"`
+}
 
 // environmentPage is /environment/: the parts of Spark 4's page that apply to a process without a JVM.
 type environmentPage struct {
@@ -42,21 +47,21 @@ func runtimeSection(st adminapi.Status) EnvironmentSection {
 		host = "unknown: " + err.Error()
 	}
 	rows := []EnvironmentRow{
-		{"raftmaster version", st.Version},
-		{"Go version", runtime.Version()},
-		{"Operating system", runtime.GOOS + "/" + runtime.GOARCH},
-		{"Host", host},
-		{"Process ID", strconv.Itoa(os.Getpid())},
-		{"CPUs (GOMAXPROCS)", strconv.Itoa(runtime.GOMAXPROCS(0))},
-		{"Node ID", st.NodeID},
-		{"Boot ID", st.BootID},
-		{"Cluster ID", st.ClusterID},
-		{"Cluster list", st.ClusterURL},
+		{Name: "raftmaster version", Value: st.Version},
+		{Name: "Go version", Value: runtime.Version()},
+		{Name: "Operating system", Value: runtime.GOOS + "/" + runtime.GOARCH},
+		{Name: "Host", Value: host},
+		{Name: "Process ID", Value: strconv.Itoa(os.Getpid())},
+		{Name: "CPUs (GOMAXPROCS)", Value: strconv.Itoa(runtime.GOMAXPROCS(0))},
+		{Name: "Node ID", Value: st.NodeID},
+		{Name: "Boot ID", Value: st.BootID},
+		{Name: "Cluster ID", Value: st.ClusterID},
+		{Name: "Cluster list", Value: st.ClusterURL},
 	}
 	if info, ok := debug.ReadBuildInfo(); ok {
 		for _, s := range info.Settings {
 			if s.Key == "vcs.revision" {
-				rows = append(rows, EnvironmentRow{"Revision", s.Value})
+				rows = append(rows, EnvironmentRow{Name: "Revision", Value: s.Value})
 			}
 		}
 	}
@@ -71,7 +76,7 @@ func VisibleVariables(environ, prefixes []string) []EnvironmentRow {
 		name, value, _ := strings.Cut(kv, "=")
 		for _, p := range prefixes {
 			if p != "" && strings.HasPrefix(name, p) {
-				out = append(out, EnvironmentRow{name, value})
+				out = append(out, EnvironmentRow{Name: name, Value: value})
 				break
 			}
 		}

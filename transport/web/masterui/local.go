@@ -24,18 +24,20 @@ var (
 
 // checkLocal returns an error unless the request comes directly from a process on this machine.
 func (h *Handler) checkLocal(r *http.Request) error {
-	const prefix = "no admin token is configured, "
-	if !remoteAddr(r).IsLoopback() {
-		return forbidden(prefix + "so this request is allowed only from the master's own machine")
+	var reason string
+	host := uiproxy.BareHost(r.Host)
+	switch sign := forwardedBy(r); {
+	case !hosts.Local(remoteAddr(r)):
+		reason = "this request comes from another machine"
+	case sign != "":
+		reason = "this request came through a proxy (" + sign + ")"
+	case host == "" || !hosts.Loopback(host) && host != uiproxy.BareHost(h.ownHost()): // defeats DNS rebinding
+		reason = "the Host header names neither loopback nor this master"
+	default:
+		return nil
 	}
-	if sign := forwardedBy(r); sign != "" {
-		return forbidden(prefix + "and this request came through a proxy (" + sign + "); configure a token")
-	}
-	// Checking Host defeats DNS rebinding.
-	if host := uiproxy.BareHost(r.Host); host == "" || !hosts.Loopback(host) && host != uiproxy.BareHost(h.ownHost()) {
-		return forbidden(prefix + "and the Host header names neither loopback nor this master; configure a token")
-	}
-	return nil
+	return forbidden("no admin token is configured, and " + reason +
+		"; start the masters with --token-file, or make the request on the machine of " + h.ownHost())
 }
 
 // forwardedBy returns the evidence that a proxy forwarded the request, or "". An empty header counts too.

@@ -1,6 +1,7 @@
 package masterui
 
 import (
+	"net"
 	"net/http"
 	"net/http/httptest"
 	"strings"
@@ -13,6 +14,29 @@ func localPost(path, body string) *http.Request {
 	req.RemoteAddr, req.Host = "127.0.0.1:5000", "localhost:8080"
 	req.Header.Set("Content-Type", "application/json")
 	return req
+}
+
+// With --endpoints http://HOST:8080, a request from the master's own machine has the address of an interface.
+func TestOwnAddressesAreLocal(t *testing.T) {
+	own, err := net.InterfaceAddrs()
+	if err != nil {
+		t.Fatal(err)
+	}
+	post := func(ip string) *httptest.ResponseRecorder {
+		req := localPost("/v1/transfer-leadership", "{}")
+		req.RemoteAddr, req.Host = net.JoinHostPort(ip, "5000"), "10.0.0.1:8080"
+		return newFixture(leaderStatus()).do(req)
+	}
+	for _, a := range own {
+		if w := post(a.(*net.IPNet).IP.String()); w.Code != http.StatusOK {
+			t.Errorf("from %s: %d %s", a, w.Code, w.Body)
+		}
+	}
+	w := post("203.0.113.9")
+	if w.Code != http.StatusForbidden {
+		t.Errorf("from another machine: %d", w.Code)
+	}
+	mustContain(t, w.Body.String(), "another machine", "start the masters with --token-file", "10.0.0.1:8080")
 }
 
 // A reverse proxy on the master's machine must not give its clients the rights of a local caller.

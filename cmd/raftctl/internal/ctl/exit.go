@@ -214,8 +214,8 @@ func (e *Env) Hint(err error) string {
 	case apiErr.HTTPStatus == http.StatusForbidden && strings.Contains(apiErr.Message, "spark.authenticate"):
 		return "start the masters with --token-file, and pass the token in --token-file or RAFTCTL_TOKEN"
 	case apiErr.Code == adminapi.CodeUnauthorized && apiErr.HTTPStatus == http.StatusForbidden:
-		// A master without a token accepts changes from loopback only.
-		return "run raftctl on the leader's machine with a loopback endpoint, or start the masters with --token-file"
+		// A master without a token accepts changes only from its own machine.
+		return "run raftctl on the leader's machine, or start the masters with --token-file"
 	case apiErr.HTTPStatus != http.StatusUnauthorized:
 		return ""
 	case e.Client.Token != "":

@@ -1,0 +1,70 @@
+package config
+
+import (
+	"slices"
+	"strings"
+	"testing"
+	"time"
+)
+
+func effective(t *testing.T, c Config, name string) Effective {
+	t.Helper()
+	all := c.Effective()
+	i := slices.IndexFunc(all, func(e Effective) bool { return slices.Contains(strings.Split(e.Name, ", "), name) })
+	if i < 0 {
+		t.Fatalf("%s is not listed", name)
+	}
+	return all[i]
+}
+
+func TestEffectiveValuesAndSources(t *testing.T) {
+	c := world{
+		flags: Flags{FailoverTimeout: ptr(2 * time.Second), WebUIPort: ptr(DefaultWebUIPort)},
+		env: map[string]string{
+			"SPARK_CONF_DIR": "/conf", "RAFTMASTER_LOG_LEVEL": "debug", "SPARK_LOCAL_IP": "10.1.2.3",
+			"SPARK_MASTER_OPTS": "-Dspark.worker.timeout=30",
+		},
+		files: map[string]string{"/conf/spark-defaults.conf": `
+			spark.raftmaster.failover.timeout 1s
+			spark.raftmaster.log.level warn
+			spark.worker.timeout 10
+			spark.deploy.spreadOut false
+			spark.master.ui.port 9090
+			spark.rpc.message.maxSize 128
+			spark.authenticate true
+			spark.authenticate.secret hush`},
+	}.mustLoad(t)
+	for name, want := range map[string]string{
+		"--failover-timeout": "2s flag", "spark.raftmaster.failover.timeout": "2s flag",
+		"--log-level": "debug environment", "spark.worker.timeout": "30s environment", "--host": "10.1.2.3 environment",
+		"spark.deploy.spreadOutApps": "false file", "--webui-port": "9090 file", "spark.rpc.message.maxSize": "16 file",
+		"--properties-file": "/conf/spark-defaults.conf environment", "spark.authenticate": "true file",
+		"--port": "7077 default", "spark.deploy.maxDrivers": "unlimited default",
+	} {
+		if e := effective(t, c, name); e.Value+" "+e.Source != want {
+			t.Errorf("%s: %+v, want %s", name, e, want)
+		}
+	}
+	if c.SourceOf("spark.worker.timeout") != "environment" || c.SourceOf("spark.deploy.spreadOut") != "file" {
+		t.Errorf("sources of properties: %v", c.sources)
+	}
+	for _, e := range c.Effective() {
+		if strings.Contains(e.Value, "hush") {
+			t.Errorf("the secret is shown: %+v", e)
+		}
+	}
+}
+
+func TestEffectiveTLSSettings(t *testing.T) {
+	flags := map[string]string{}
+	for _, s := range SecuritySettings {
+		flags[s.Flag] = "/" + s.Flag
+	}
+	flags["cluster-tls-mode"] = "optional"
+	c := world{flags: Flags{Security: flags}}.mustLoad(t)
+	for flag, want := range flags {
+		if e := effective(t, c, "--"+flag); e.Value != want || e.Source != "flag" {
+			t.Errorf("%s: %+v", flag, e)
+		}
+	}
+}
