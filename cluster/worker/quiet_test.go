@@ -85,16 +85,21 @@ func TestHealthyClusterLogsNoWarning(t *testing.T) {
 		})
 	}
 
+	var spare *testWorker
 	awaitDriver("Long", sparkmsg.DriverKilled, func(id string) {
 		w.waitDriverRunning(id)
+		spare = startWorker(t, settings(t, c.Addresses(), 4), java)
+		spare.waitRegistered()
 		w.stop()
 	})
+	eventually.True(t, "the executors to move", func() bool { return len(spare.pids()) == 2 })
 	eventually.True(t, "the worker's removal", func() bool { return strings.Contains(c.Leader().Log(), "Removing worker") })
 	stays.Unregister()
 	eventually.True(t, "the application's removal", func() bool {
 		return strings.Contains(c.Leader().Log(), "Removing app "+stays.ID())
 	})
-	logs := w.log.String()
+	spare.stop()
+	logs := spare.log.String() + w.log.String()
 	for _, m := range c.Masters {
 		m.Stop()
 		logs += m.Log()

@@ -53,7 +53,8 @@ func (r *driverRegistry) proposeExit(workerID, id string, state fsm.DriverState,
 		}
 		switch {
 		case !result.Value.(fsm.DriverChangedResult).Known:
-			r.log.WarnThrottled("Asked to remove unknown driver: "+id, "worker_id", workerID, "state", state)
+			// A raftmaster worker repeats its recent reports to each new leader.
+			r.log.InfoThrottled("Asked to remove unknown driver: "+id, "worker_id", workerID, "state", state)
 			return
 		case state == fsm.DriverStateRelaunching:
 			r.logLost([]string{id})

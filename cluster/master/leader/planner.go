@@ -41,6 +41,7 @@ func (p *planner) run() {
 		return
 	}
 	view, start := p.view(), p.now()
+	incomplete := false // A worker that is attaching may have room for what seems unschedulable.
 	plan := fsm.Plan(view.View, fsm.PlanParams{
 		SpreadOutApps:      p.cfg.SpreadOutApps,
 		SpreadOutDrivers:   p.cfg.SpreadOutDrivers,
@@ -50,7 +51,9 @@ func (p *planner) run() {
 		NowMillis:          start.UnixMilli(),
 		Usable: func(entry *fsm.Worker) bool {
 			w := p.workers.sessions[entry.ID]
-			return w != nil && w.schedulable()
+			usable := w != nil && w.schedulable()
+			incomplete = incomplete || !usable && (w == nil || w.releaseErr == nil)
+			return usable
 		},
 		Ready:      p.readyApps(view),
 		Compatible: Compatible,
@@ -62,7 +65,9 @@ func (p *planner) run() {
 	p.deps.Observer.Planned(p.now().Sub(start))
 	p.requested = plan.More
 
-	p.unschedulableApps = p.logUnschedulable(EventApp, "App", plan.UnschedulableApps, p.unschedulableApps)
+	if !incomplete {
+		p.unschedulableApps = p.logUnschedulable(EventApp, "App", plan.UnschedulableApps, p.unschedulableApps)
+	}
 	p.unschedulableDrivers = p.logUnschedulable(EventDriver, "Driver", plan.UnschedulableDrivers,
 		p.unschedulableDrivers)
 	p.logDriverLimit(plan.DriversOverLimit)
