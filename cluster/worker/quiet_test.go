@@ -24,7 +24,9 @@ func TestHealthyClusterLogsNoWarning(t *testing.T) {
 	}
 
 	c.Masters[2].Start()
-	eventually.True(t, "the first master to wait", func() bool { return strings.Contains(c.Masters[2].Log(), "waiting") })
+	eventually.True(t, "the first master to wait", func() bool {
+		return strings.Contains(c.Masters[2].Log(), "waiting")
+	})
 	c.StartAll()
 	c.AwaitFormed()
 	w := startWorker(t, settings(t, c.Addresses(), 4), java)
@@ -93,7 +95,9 @@ func TestHealthyClusterLogsNoWarning(t *testing.T) {
 		w.stop()
 	})
 	eventually.True(t, "the executors to move", func() bool { return len(spare.pids()) == 2 })
-	eventually.True(t, "the worker's removal", func() bool { return strings.Contains(c.Leader().Log(), "Removing worker") })
+	eventually.True(t, "the worker's removal", func() bool {
+		return strings.Contains(c.Leader().Log(), "Removing worker")
+	})
 	stays.Unregister()
 	eventually.True(t, "the application's removal", func() bool {
 		return strings.Contains(c.Leader().Log(), "Removing app "+stays.ID())

@@ -1,14 +1,21 @@
 package masterui
 
 import (
+	_ "embed"
 	"net/http"
 	"slices"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/internal/uibase"
 )
 
 // maxDrillEntries limits one response of /v1/drill/log.
 const maxDrillEntries = 4096
+
+// openAPI describes /v1. It is generated: go test ./transport/web/masterui -run OpenAPI -update.
+//
+//go:embed assets/openapi.json
+var openAPI []byte
 
 // readRoutes registers the GET routes under /v1.
 func (h *Handler) readRoutes() {
@@ -16,6 +23,9 @@ func (h *Handler) readRoutes() {
 	h.handle("/v1/", h.api(func(r *http.Request) (any, error) {
 		return nil, adminapi.Errorf(adminapi.CodeUnknownRoute, "unknown API route %s", r.URL.Path)
 	}))
+	h.get("/v1/openapi.json", func(w http.ResponseWriter, r *http.Request) {
+		uibase.WriteBody(w, r, http.StatusOK, jsonType, openAPI)
+	})
 	// Unlike the probes /leader and /readyz, these two respond with 200 in every state.
 	h.get("/v1/leader", h.value(func() any { return adminapi.LeaderOf(state.Brief()) }))
 	h.get("/v1/health", h.value(func() any { return adminapi.HealthOf(state.Brief()) }))

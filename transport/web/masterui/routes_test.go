@@ -52,6 +52,10 @@ func newFullHandler() (h *Handler, changed func() int) {
 		o.Tokens = fakeTokens{byValue: twoTokens, reads: true}
 		o.Drills, o.LogLevels, o.Snapshots, o.Metrics = drills, levels, saves, prometheus.NewRegistry()
 		o.Details, o.ReverseProxy, o.DecommissionAllow = newDetails(), true, AllowAll
+		o.HandOver = func(_ context.Context, req adminapi.HandOverRequest) (adminapi.HandOverRequest, error) {
+			levels.set++
+			return req, nil
+		}
 		o.Debug = []DebugPart{{Name: "config", ContentType: "text/plain",
 			Write: func(_ context.Context, w io.Writer) error {
 				_, err := io.WriteString(w, "x")
