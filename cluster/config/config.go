@@ -66,8 +66,8 @@ type Config struct {
 	// LogLevel is one of trace, debug, info, warn, error; LogJSON selects one JSON object per line.
 	LogLevel string
 	LogJSON  bool
-	// AdminTokenFile names the file of admin API tokens; see ParseTokens. If it is empty, only loopback clients may
-	// make changes.
+	// AdminTokenFile names the file of admin API tokens; see ParseTokens. If it is empty, only clients on this
+	// machine may make changes.
 	AdminTokenFile string
 	// ClusterTLS protects the connections between masters. WebTLS and RESTTLS enable HTTPS.
 	ClusterTLS      ClusterTLS

@@ -144,6 +144,7 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 	c.AwaitFormed()
 	leader, standby := c.leader(), c.standbys()[0]
 	a.readAll(leader, http.StatusOK)
+	a.call(leader, http.StatusOK, "/v1/snapshot/restore?dry_run=true", a.call(leader, http.StatusOK, "/v1/snapshot", nil))
 
 	w, ids := populate(c)
 	for _, m := range []*member{leader, standby} {
@@ -257,7 +258,7 @@ func checkDrills(a *apiChecker, m *member) {
 func checkChanges(a *apiChecker, c *cluster, w *worker, ids workloads, added *member) {
 	leader := c.leader()
 	change := func(path string, request any) { a.call(leader, http.StatusOK, path, request) }
-	change("/v1/snapshot/restore?dry_run=true", a.call(leader, http.StatusOK, "/v1/snapshot", nil))
+	a.call(leader, http.StatusConflict, "/v1/snapshot/restore", a.call(leader, http.StatusOK, "/v1/snapshot", nil))
 	change("/v1/kill", adminapi.KillRequest{Kind: adminapi.KindApp, ID: ids.apps[0]})
 	change("/v1/kill", adminapi.KillRequest{Kind: adminapi.KindDriver, ID: ids.drivers[0]})
 	change("/v1/drain", adminapi.DrainRequest{Worker: w.ID(), On: true})

@@ -154,6 +154,9 @@ func (p *program) checkSettings(ctx context.Context, out io.Writer, home *launch
 	case len(cfg.Cluster) == 1:
 		fmt.Fprintln(out, "The master is alone. For several, set RAFTMASTER_CLUSTER=spark://a:7077,b:7077,c:7077 in "+
 			"conf/spark-env.sh.")
+	case cfg.AdminTokenFile == "" && !cfg.Security.UIFilter:
+		fmt.Fprintln(out, "To administer the cluster from any machine, write a token (openssl rand -hex 32) to a "+
+			"private file on each master, and name it as RAFTMASTER_TOKEN_FILE in conf/spark-env.sh.")
 	}
 	if worker {
 		flags := config.WorkerFlags{Masters: new("spark://master:7077")} // an argument of sbin/start-worker.sh

@@ -152,6 +152,8 @@ func runbookScript(steps []runbookStep, root, subnet string) string {
 		for _, h := range hosts {
 			command := at.ReplaceAllString(s.command, root+"/"+h+"$1")
 			number, _ := strings.CutPrefix(h, "m")
+			// This makes raftctl find the machine's /etc/raftmaster/raftctl/config.
+			fmt.Fprintf(&b, "export XDG_CONFIG_HOME=%s/%s/etc/raftmaster\n", root, h)
 			fmt.Fprintf(&b, "HOST=%s.%s AT=%s/%s\n%s\n", subnet, number, root, h, runbookNames(command, root, subnet))
 			fmt.Fprintf(&b, "code=$?; [ $code = %d ] || { echo '@@ code' $code; exit 1; }\n", s.code)
 		}

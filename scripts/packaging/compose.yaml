@@ -3,7 +3,7 @@
 #   docker compose up --build --detach
 #   docker compose exec m1 raftctl status
 #   docker compose exec w1 spark-submit /opt/spark/examples/src/main/python/pi.py
-#   docker compose run --rm token cat /secrets/token    # the password for changes in the web UI
+#   docker compose run --rm token cat /secrets/token    # the token for signing in to the web UI
 #
 # The masters' web UIs are on ports 8081 to 8083 of 127.0.0.1. Other applications must join this project's network and
 # use the master URL spark://m1:7077,m2:7077,m3:7077. Never move a data volume to another master.

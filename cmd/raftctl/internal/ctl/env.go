@@ -43,7 +43,7 @@ func SystemTerminal() Terminal {
 	configHome := cmp.Or(os.Getenv("XDG_CONFIG_HOME"), os.Getenv("HOME")+"/.config")
 	return Terminal{
 		os.Stdin, os.Stdout, os.Stderr, tty(os.Stdin), tty(os.Stdout), tty(os.Stderr), width, os.Getenv,
-		[]string{configHome + "/raftctl/config", "/etc/raftmaster/raftctl.conf"},
+		[]string{configHome + "/raftctl/config", "/etc/raftmaster/raftctl/config"},
 	}
 }
 
@@ -75,7 +75,7 @@ type Env struct {
 func (e *Env) AddGlobalFlags(root *cobra.Command) {
 	fs := root.PersistentFlags()
 	fs.StringVar(&e.configFile, "config", "",
-		"configuration file (default ~/.config/raftctl/config, or else /etc/raftmaster/raftctl.conf)")
+		"configuration file (default ~/.config/raftctl/config, or else /etc/raftmaster/raftctl/config)")
 	fs.StringVar(&e.endpoints, "endpoints", "",
 		"comma-separated web UI URLs of the masters (default http://"+defaultEndpoint+")")
 	fs.StringVarP(&e.Output, "output", "o", "table", "output format: table or json")

@@ -63,7 +63,7 @@ func (e *Env) FindLeader(ctx context.Context, s ClusterStatus) (*Master, error) 
 }
 
 // Find returns the master with the given node ID, or nil. It prefers a loopback endpoint, because a master without a
-// token accepts changes only from there.
+// token accepts changes only from its own machine.
 func (s ClusterStatus) Find(nodeID string) (found *Master) {
 	for _, m := range s {
 		if m.Err != nil || m.Value.NodeID != nodeID {

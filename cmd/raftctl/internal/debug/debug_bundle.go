@@ -20,7 +20,7 @@ Each directory masters/ADDRESS/ contains:
   events.json                          retained events, oldest first
   metrics.txt                          Prometheus metrics
   log.txt log-level.json               recent log lines and the log level
-  config.json                          effective settings
+  config.json                          settings in force, with their sources
   raft.json disk.json process.json     Raft statistics, data directory files, process and host
   goroutines.txt                       goroutine stacks
   heap.pb.gz                           heap profile for go tool pprof

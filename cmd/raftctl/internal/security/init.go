@@ -217,6 +217,7 @@ Next:
      application        SPARK_CONF_DIR=DIR spark-submit ...
 4. Check the result:    raftctl --config DIR/config security check
    With its directory as ~/.config/raftctl, or after ". DIR/env", raftctl needs no flags.
+   In a browser, import its ca.pem as an authority, and sign in with its operate.token.
 
 The certificates are valid for %d years. See docs/operations/security.md.`, r.MasterURL, certificateYears)
 }
