@@ -20,6 +20,7 @@ import (
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/limit"
 	"raftmaster/transport/portmux"
+	"raftmaster/transport/raftnet"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
 )
@@ -97,7 +98,7 @@ func (s *Server) newEndpoint(metrics *admin.Metrics) *sparkrpc.Endpoint {
 		Dial:    s.drills.dial(),
 		Log:     s.log.Named("rpc"),
 		Refused: s.refused,
-		Relay:   s.relays, DialRelay: s.dialRelay,
+		Relay:   s.relays, DialRelay: s.leaderDialer(raftnet.KindRPC),
 		Limits: sparkrpc.Limits{
 			MaxConns: s.conns.spark, MaxTrustedFrame: s.cfg.MessageMaxBytes, MaxQueuedHeap: s.cfg.Deploy.MaxStateBytes,
 		},

@@ -8,9 +8,10 @@ import (
 	"os/signal"
 	"regexp"
 	"strconv"
-	"strings"
 	"syscall"
 	"time"
+
+	"raftmaster/transport/adminapi"
 )
 
 // PauseHelper is the first argument that makes the program run RunPauseHelper.
@@ -23,10 +24,10 @@ const wakeMargin = time.Second
 // the process again.
 func findSupervisor() (supervisor, command string) {
 	for _, arg := range os.Args {
-		command += " " + shellQuote(arg)
+		command += " " + adminapi.ShellQuote(arg)
 	}
 	if dir, err := os.Getwd(); err == nil {
-		command = "cd " + shellQuote(dir) + " &&" + command
+		command = "cd " + adminapi.ShellQuote(dir) + " &&" + command
 	}
 	switch {
 	case os.Getenv("INVOCATION_ID") != "": // set by systemd for every unit
@@ -41,18 +42,7 @@ func findSupervisor() (supervisor, command string) {
 	return "", command
 }
 
-var (
-	systemdUnit = regexp.MustCompile(`(?m)/([^/\n]+\.service)$`)
-	shellSafe   = regexp.MustCompile(`^[\w./:=,@%+-]+$`)
-)
-
-// shellQuote quotes an argument for a POSIX shell if necessary.
-func shellQuote(s string) string {
-	if shellSafe.MatchString(s) {
-		return s
-	}
-	return "'" + strings.ReplaceAll(s, "'", `'\''`) + "'"
-}
+var systemdUnit = regexp.MustCompile(`(?m)/([^/\n]+\.service)$`)
 
 // exit stops the master, either gracefully or like SIGKILL. A master that shares its process only simulates the kill.
 func (d *drills) exit(graceful bool) {

@@ -37,17 +37,6 @@ func TestPauseHelperSignalsOnlyItsParent(t *testing.T) {
 	}
 }
 
-func TestShellQuote(t *testing.T) {
-	for in, want := range map[string]string{
-		"--data-dir": "--data-dir", "spark://a:1,b:2": "spark://a:1,b:2", "": "''", "a b": "'a b'",
-		"it's": `'it'\''s'`, "$(x)": "'$(x)'",
-	} {
-		if got := shellQuote(in); got != want {
-			t.Errorf("%q: %s, want %s", in, got, want)
-		}
-	}
-}
-
 // Cancelling a helper waits for its exit, so that it cannot stop the master after the waking helper is gone.
 func TestCancelledPauseHelperHasExited(t *testing.T) {
 	dir := t.TempDir()

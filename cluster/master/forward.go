@@ -62,27 +62,34 @@ func (s *Server) relays(c *sparkrpc.Conn, in sparkrpc.Inbound) bool {
 	return false
 }
 
-// dialRelay returns a connection to the leader, or nil if this master has to respond itself.
-func (s *Server) dialRelay(ctx context.Context, client string) (c net.Conn) {
-	s.awaitLeader(ctx, func() bool {
-		c = s.node.DialLeader(ctx, raftnet.KindRPC, client)
-		return c != nil || s.alive.Load()
-	})
-	return c
+// leaderDialer returns a function that connects to the leader, or returns nil if this master has to respond itself.
+func (s *Server) leaderDialer(kind raftnet.Kind) func(context.Context, string) net.Conn {
+	return func(ctx context.Context, client string) (c net.Conn) {
+		s.awaitLeader(ctx, func() bool {
+			c = s.node.DialLeader(ctx, kind, client)
+			return c != nil || s.alive.Load()
+		})
+		return c
+	}
 }
 
 // serveForwarded serves a connection from DialLeader. A standby closes it, so no request is forwarded twice.
 func (s *Server) serveForwarded(kind raftnet.Kind, c net.Conn, client net.Addr) {
-	if !s.svc.Ready() {
+	console := s.console.Load()
+	if !s.svc.Ready() || console == nil {
 		return
 	}
 	err := c.SetDeadline(time.Now().Add(forwardTimeout))
 	if err == nil {
 		_, err = c.Write([]byte{1})
 	}
-	if err == nil && kind == raftnet.KindRPC {
+	switch {
+	case err != nil:
+	case kind == raftnet.KindRPC:
 		s.rpc.ServeRelay(c, client)
-	} else if err == nil {
+	case kind == raftnet.KindAction:
+		err = console.ServeForwarded(s.ctx, c, client)
+	default:
 		err = (&restBackend{s}).serve(c, client)
 	}
 	if err != nil {

@@ -24,6 +24,7 @@ import (
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/limit"
 	"raftmaster/transport/portmux"
+	"raftmaster/transport/raftnet"
 	"raftmaster/transport/spark/sparkrpc"
 	"raftmaster/transport/web/httpserver"
 	"raftmaster/transport/web/masterui"
@@ -55,7 +56,8 @@ type Server struct {
 	rpc         *sparkrpc.Endpoint
 	mux         *portmux.Mux
 	web         *httpserver.Server
-	rest        *httpserver.Server // nil if the gateway is disabled
+	console     atomic.Pointer[masterui.Handler] // nil until the web port is served
+	rest        *httpserver.Server               // nil if the gateway is disabled
 	guard       *security.Guard
 	redactor    *redact.Redactor
 	peers       *uiproxy.Client
@@ -201,7 +203,7 @@ func (s *Server) startWeb(ln, redirect net.Listener) {
 		Tokens: auth.Tokens, JWSKey: auth.JWSKey, Authenticate: s.cfg.Security.Authenticate, Peers: s.peers,
 		Redact: s.redactor.Text,
 		Drills: s.webDrills(), Snapshots: snapshots{s}, LogLevels: s.levels, Debug: s.debugParts(),
-		HandOver:    s.handOver,
+		HandOver: s.handOver, DialLeader: s.leaderDialer(raftnet.KindAction),
 		Environment: s.environmentPage, OwnLog: s.ownLog, MetricsPaths: ui.MetricsPaths,
 
 		Title:                 ui.Title,
@@ -215,6 +217,7 @@ func (s *Server) startWeb(ln, redirect net.Listener) {
 		ReverseProxyURL:       ui.ReverseProxyURL,
 		HistoryServerURL:      ui.HistoryServerURL,
 	})
+	s.console.Store(handler)
 	s.web = httpserver.Start(ln, handler, httpserver.Config{
 		TLS: s.guard.Web(), Redirect: redirect, MaxConns: s.conns.http, Log: log,
 	})

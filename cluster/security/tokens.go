@@ -40,10 +40,20 @@ func (f *tokenFile) Find(given string) (webauth.Token, bool) {
 	for i := range tokens {
 		found = subtle.ConstantTimeSelect(subtle.ConstantTimeCompare(sum[:], tokens[i].Sum[:]), i, found)
 	}
-	if found < 0 {
+	return tokenAt(tokens, found)
+}
+
+// Named implements webauth.Tokens.
+func (f *tokenFile) Named(name string) (webauth.Token, bool) {
+	tokens := *f.get()
+	return tokenAt(tokens, slices.IndexFunc(tokens, func(t config.Token) bool { return t.Name == name }))
+}
+
+func tokenAt(tokens []config.Token, i int) (webauth.Token, bool) {
+	if i < 0 {
 		return webauth.Token{}, false
 	}
-	return webauth.Token{Name: tokens[found].Name, Operate: tokens[found].Role == config.RoleOperate}, true
+	return webauth.Token{Name: tokens[i].Name, Operate: tokens[i].Role == config.RoleOperate, Sum: tokens[i].Sum}, true
 }
 
 // ReadsNeedToken implements webauth.Tokens. A master restricts reading as soon as any token has the role read.

@@ -297,6 +297,8 @@ func (fakeTokens) Find(given string) (webauth.Token, bool) {
 	return webauth.Token{Name: "ops", Operate: given == operateToken}, given == operateToken || given == readToken
 }
 
+func (fakeTokens) Named(string) (webauth.Token, bool) { return webauth.Token{}, false }
+
 func (f fakeTokens) ReadsNeedToken() bool { return f.forReads }
 
 func withTokens(forReads bool) fakeOption {

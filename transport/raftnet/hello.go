@@ -31,17 +31,19 @@ const (
 	KindRPC Kind = "rpc"
 	// KindREST does the same for a request to the REST gateway.
 	KindREST Kind = "rest"
+	// KindAction does the same for an action in the web console.
+	KindAction Kind = "action"
 )
 
 // Forwards reports whether the connection carries a client's request.
-func (k Kind) Forwards() bool { return k == KindRPC || k == KindREST }
+func (k Kind) Forwards() bool { return k == KindRPC || k == KindREST || k == KindAction }
 
 // Hello is the first message in each direction of a connection. It describes the sender.
 type Hello struct {
 	Kind Kind `json:"kind,omitempty"`
 	// Target is the node ID that the dialer expects to reach. Empty accepts any.
 	Target string `json:"target,omitempty"`
-	// Client is the "ip:port" that the request of a KindRPC or KindREST connection came from.
+	// Client is the "ip:port" that the request of a forwarding connection came from.
 	Client string `json:"client,omitempty"`
 	// Refusal is set in the response of a node that refuses the connection.
 	Refusal *Refusal `json:"refusal,omitempty"`

@@ -1,6 +1,7 @@
 package masterui
 
 import (
+	"cmp"
 	"net/http"
 	"strings"
 
@@ -10,10 +11,12 @@ import (
 	"raftmaster/transport/web/webauth"
 )
 
-// openPaths never require a credential, because probes and metrics collectors use them. They reveal the leader and
-// totals, but no names. The paths under openMetrics are Spark's equivalent, which JWSFilter covers as it does in Spark.
-// Spark's application metrics contain names and are not open.
-var openPaths = map[string]bool{"/healthz": true, "/readyz": true, "/leader": true, "/metrics": true}
+// openPaths never require a credential, because probes and metrics collectors use them, or browsers to get one. They
+// reveal the leader and totals, but no names. The paths under openMetrics are Spark's equivalent, which JWSFilter
+// covers as it does in Spark. Spark's application metrics contain names and are not open.
+var openPaths = map[string]bool{
+	"/healthz": true, "/readyz": true, "/leader": true, "/metrics": true, signInPath: true, signOutPath: true,
+}
 
 const openMetrics = "/metrics/master/"
 
@@ -40,18 +43,46 @@ func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request) {
 		h.writeError(w, r, err)
 		return
 	}
+	if h.opts.ReverseProxy && h.auth.Enabled() {
+		w.Header().Set("Cross-Origin-Opener-Policy", "same-origin") // a proxied page must not reach this window
+	}
 	switch path := r.URL.Path; {
 	case uiproxy.FromMaster(r):
 		h.writeError(w, r, forbidden(uiproxy.ErrFromMaster.Error()))
+	case h.escapesProxy(r):
+		h.writeError(w, r, forbidden("pages below /proxy/ cannot use the session; reload the page"))
 	case openPaths[path], strings.HasPrefix(path, uibase.StaticPath), h.auth.MayRead(r),
 		strings.HasPrefix(path, openMetrics) && len(h.opts.JWSKey) == 0:
 		h.mux.ServeHTTP(w, r)
 	case strings.HasPrefix(path, "/v1/"):
-		w.Header().Add("WWW-Authenticate", webauth.BasicChallenge)
+		h.offerBasic(w, r)
 		h.writeError(w, r, tokenRequired("reading requires "+h.credentialName()))
 	default:
 		h.errorPage(w, r, "Token required", h.auth.PageRefusal(r))
 	}
+}
+
+func isProxied(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/proxy/") }
+
+// escapesProxy reports whether a page below /proxy/ may have sent the request to use the session. Its content security
+// policy forbids that, but is evaded by dot segments that a server decodes. The console's script sends its CSRF token.
+func (h *Handler) escapesProxy(r *http.Request) bool {
+	if isProxied(r) {
+		return strings.Contains(r.URL.Path, "/..")
+	}
+	mode, csrf := r.Header.Get("Sec-Fetch-Mode"), webauth.CredentialsOf(r).CSRF
+	return h.opts.ReverseProxy && csrf != "" && mode != "" && mode != "navigate" &&
+		!strings.HasPrefix(r.URL.Path, uibase.StaticPath) && !equalSecrets(r.Header.Get("X-CSRF-Token"), csrf)
+}
+
+// offerBasic adds the challenge for a password, and reports whether it did. Browsers sign in instead, except for a
+// change in a peer's UI, which a session cannot make.
+func (h *Handler) offerBasic(w http.ResponseWriter, r *http.Request) bool {
+	offer := !strings.HasPrefix(r.UserAgent(), "Mozilla/") || isProxied(r) && h.auth.MayRead(r)
+	if offer {
+		w.Header().Add("WWW-Authenticate", webauth.BasicChallenge)
+	}
+	return offer
 }
 
 // credentialName names the credential that a caller should present.
@@ -86,6 +117,26 @@ func (h *Handler) checkSparkChange(r *http.Request, token *webauth.Token) error 
 	return h.checkOperator(r, token)
 }
 
+// checkAction authorizes an action of the console that Spark's UI does not have.
+func (h *Handler) checkAction(r *http.Request) error {
+	return cmp.Or(h.checkSharedOrigin(), h.checkOperator(r, webauth.CredentialsOf(r).Token))
+}
+
+// checkSparkAction is checkAction for the changes that Spark's UI offers too.
+func (h *Handler) checkSparkAction(r *http.Request) error {
+	return cmp.Or(h.checkSharedOrigin(), h.checkSparkChange(r, webauth.CredentialsOf(r).Token))
+}
+
+// checkSharedOrigin refuses changes from browsers if they would need no credential and pages below /proxy/ could make
+// them too: those share this master's origin, so their scripts have the rights of their visitor.
+func (h *Handler) checkSharedOrigin() error {
+	if h.opts.ReverseProxy && !h.secured() {
+		return forbidden("with spark.ui.reverseProxy, changes in a browser require an admin token; " +
+			"start the masters with --token-file, or use raftctl on the leader's machine")
+	}
+	return nil
+}
+
 // operatorsOnly guards an API route that makes changes or reveals secrets. It accepts bearer tokens only.
 func (h *Handler) operatorsOnly(serve http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
@@ -111,14 +162,17 @@ func (h *Handler) checkProxied(r *http.Request) error {
 	switch {
 	case reads || !h.secured():
 		return nil
-	case !h.sameOrigin(r):
+	case h.checkSameOrigin(r) != nil:
 		return errOtherSite
+	case webauth.CredentialsOf(r).CSRF != "":
+		// Any proxied page could have sent the browser here.
+		return tokenRequired("a session cannot make changes in a proxied UI; enter the token as the password")
 	}
 	return h.checkSparkChange(r, webauth.CredentialsOf(r).Token)
 }
 
 // fromBrowser reports whether a web page caused the request. Browsers send Origin with every POST. The master's own
-// pages never call the API, so such a request could only be an attempt to use the rights of the page's visitor.
+// pages make no changes through the API, so such a request could only be an attempt to use the rights of the page's visitor.
 func fromBrowser(r *http.Request) bool {
 	site := r.Header.Get("Sec-Fetch-Site")
 	return r.Header.Get("Origin") != "" || (site != "" && site != "none")

@@ -1,6 +1,7 @@
 package masterui
 
 import (
+	"crypto/sha256"
 	"errors"
 	"fmt"
 	"net/http"
@@ -27,8 +28,22 @@ type fakeTokens struct {
 	reads   bool
 }
 
-func (f fakeTokens) Find(given string) (webauth.Token, bool) { t, ok := f.byValue[given]; return t, ok }
-func (f fakeTokens) ReadsNeedToken() bool                    { return f.reads }
+func (f fakeTokens) Find(given string) (webauth.Token, bool) {
+	t, ok := f.byValue[given]
+	t.Sum = sha256.Sum256([]byte(given))
+	return t, ok
+}
+
+func (f fakeTokens) Named(name string) (webauth.Token, bool) {
+	for secret, t := range f.byValue {
+		if t.Name == name {
+			return f.Find(secret)
+		}
+	}
+	return webauth.Token{}, false
+}
+
+func (f fakeTokens) ReadsNeedToken() bool { return f.reads }
 
 var twoTokens = map[string]webauth.Token{"look": {Name: "grafana"}, "act": {Name: "ops", Operate: true}}
 
@@ -123,18 +138,6 @@ func TestReadsRequireToken(t *testing.T) {
 				t.Errorf("%s must be open: %d", path, w.Code)
 			}
 		}
-	}
-}
-
-func TestKillButtonIsHiddenFromReaders(t *testing.T) {
-	f := newForms(func(o *Options) { o.Tokens = fakeTokens{byValue: twoTokens, reads: true} })
-	if page := call(f.h, http.MethodGet, "/", "192.0.2.1:1", "basic look",
-		""); strings.Contains(page.Body.String(), "/app/kill/") {
-		t.Error("a reader is shown the button")
-	}
-	if page := call(f.h, http.MethodGet, "/", "192.0.2.1:1", "basic act",
-		""); !strings.Contains(page.Body.String(), "/app/kill/") {
-		t.Error("an operator is not shown the button")
 	}
 }
 

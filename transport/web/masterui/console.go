@@ -38,6 +38,7 @@ func (h *Handler) consoleRoutes() {
 func (h *Handler) newPages() *uibase.Pages {
 	return &uibase.Pages{Files: assets, Root: h.root, Now: h.opts.Now, Log: h.opts.Log, Funcs: template.FuncMap{
 		"peerUI": h.peerUI,
+		"shell":  adminapi.ShellQuote,
 		// sparkURL formats the REST gateway's URL as spark-submit expects it.
 		"sparkURL": func(url string) string { return "spark://" + hostOf(url) },
 	}}
@@ -105,7 +106,8 @@ type frame struct {
 	SiteTitle string
 	Request   *http.Request
 
-	h *Handler
+	h        *Handler
+	refusals map[string]string
 }
 
 // console adapts a function that builds a page.
@@ -123,29 +125,18 @@ func (h *Handler) console(build func(*http.Request, *view) (page, error)) http.H
 // render sends a page that was built without a view.
 func (h *Handler) render(w http.ResponseWriter, r *http.Request, p page) {
 	var v *view
-	if h.auth.MayRead(r) {
+	if h.auth.MayRead(r) && !isProxied(r) { // a proxied page can read the errors below its path
 		v = h.view()
 	}
 	h.renderView(w, r, p, v)
 }
 
 func (h *Handler) renderView(w http.ResponseWriter, r *http.Request, p page, v *view) {
-	f := &frame{page: p, View: v, SiteTitle: "Spark Master", Request: r, h: h}
+	f := &frame{page: p, View: v, SiteTitle: "Spark Master", Request: r, h: h, refusals: map[string]string{}}
 	if v != nil {
 		f.SiteTitle = cmp.Or(h.opts.Title, "Spark Master at "+v.Status.URL)
 	}
 	h.pages.Write(w, r, cmp.Or(p.Code, http.StatusOK), p.Template, f)
-}
-
-// CSRF returns the token that forms must carry.
-func (f *frame) CSRF() string { return f.h.csrfToken }
-
-// Refusal returns the reason why the caller may not perform an action, or "".
-func (f *frame) Refusal(string) string {
-	if err := f.h.checkOperator(f.Request, webauth.CredentialsOf(f.Request).Token); err != nil {
-		return err.Error()
-	}
-	return ""
 }
 
 // message sends a page with a short text.
@@ -156,10 +147,14 @@ func (h *Handler) message(w http.ResponseWriter, r *http.Request, status int, ti
 // errorPage is writeError for browsers.
 func (h *Handler) errorPage(w http.ResponseWriter, r *http.Request, title string, err error) {
 	e := toAPIError(err)
+	p := page{Template: "message", Data: e, Title: title, Static: true, Code: e.HTTPStatus}
 	if e.HTTPStatus == http.StatusUnauthorized {
-		w.Header()["Www-Authenticate"] = []string{webauth.BasicChallenge, webauth.BearerChallenge}
+		if !h.offerBasic(w, r) && h.opts.Tokens != nil {
+			p.Template, p.Title = "signin", "Sign in"
+		}
+		w.Header().Add("WWW-Authenticate", webauth.BearerChallenge)
 	}
-	h.render(w, r, page{Template: "message", Data: e, Title: title, Static: true, Code: e.HTTPStatus})
+	h.render(w, r, p)
 }
 
 // serveUnknown responds with 404. Spark serves its main page with 200 for every unknown path, which makes a mistyped

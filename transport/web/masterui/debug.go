@@ -1,9 +1,14 @@
 package masterui
 
 import (
+	"archive/zip"
+	"cmp"
 	"context"
+	"encoding/json"
 	"errors"
+	"fmt"
 	"io"
+	"math"
 	"net/http"
 	"slices"
 
@@ -34,7 +39,35 @@ func (h *Handler) debugRoutes() {
 	})))
 	limiter := uibase.NewConcurrencyLimiter(1, 1)
 	h.get("/v1/debug/{name}", h.operatorsOnly(limiter.Wrap(0, h.serveDebugPart, h.serveBusy)))
+	h.actions["debug"] = action{check: h.checkAction, download: limiter.Wrap(0, h.serveDebugBundle, h.serveBusy)}
 }
+
+// serveDebugBundle sends this master's status, events and debug parts as a zip archive. A part that fails ends with its
+// error, because the others are needed most when something is broken.
+func (h *Handler) serveDebugBundle(w http.ResponseWriter, r *http.Request) {
+	h.record(r, "debug", "", nil)
+	status := DebugPart{"status", jsonType, func(_ context.Context, w io.Writer) error {
+		events, _ := h.opts.Events.Since(0, math.MaxInt)
+		return json.NewEncoder(w).Encode(map[string]any{"status": h.opts.State.Status(), "events": events})
+	}}
+	w.Header().Set("Content-Disposition", `attachment; filename="raftmaster-debug.zip"`)
+	uibase.Stream(w, r, h.opts.Log, "application/zip", func(w io.Writer) error {
+		archive := zip.NewWriter(w)
+		for _, p := range append([]DebugPart{status}, h.opts.Debug...) {
+			name := p.Name + cmp.Or(debugExtensions[p.ContentType], ".txt")
+			file, err := archive.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Deflate, Modified: h.opts.Now()})
+			if err != nil {
+				return err
+			}
+			if err := p.Write(r.Context(), file); err != nil {
+				fmt.Fprintln(file, "\nerror:", err) // Close reports a failed write
+			}
+		}
+		return archive.Close()
+	})
+}
+
+var debugExtensions = map[string]string{jsonType: ".json", "application/octet-stream": ".pb.gz"}
 
 func (h *Handler) serveDebugPart(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")

@@ -305,7 +305,7 @@ func TestG69_ProxiedPagesAreBounded(t *testing.T) {
 		t.Errorf("another caller: %d, the peer was sent %q", w.Code, w.Body)
 	}
 	if got := w.Header().Values("X-Frame-Options"); len(got) != 1 || got[0] != "PEER" ||
-		w.Header().Get("Content-Security-Policy") != "" {
+		strings.Contains(w.Header().Get("Content-Security-Policy"), "default-src") {
 		t.Errorf("the master's headers are mixed with the peer's: %v", w.Header())
 	}
 	close(release)

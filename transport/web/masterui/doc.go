@@ -7,6 +7,7 @@
 //
 // Only POST requests make changes. They need a token with the role "operate", or a JWS. Only a master without any
 // protection accepts a caller on the same machine instead (auth.go). Spark's forms have additional rules (forms.go).
+// The console's actions follow the same rules, and a standby passes them to the leader (actions.go).
 //
 // The package starts no goroutines. Expensive routes share the semaphores created in NewHandler and respond with 503
 // when those are exhausted; probes never wait for them.

@@ -3,6 +3,7 @@ package masterui
 import (
 	"cmp"
 	"crypto/subtle"
+	"errors"
 	"net/http"
 	"strconv"
 	"strings"
@@ -56,47 +57,44 @@ func (h *Handler) formRoutes() {
 func disabled(setting string) error {
 	return &adminapi.Error{
 		Code:       adminapi.CodeRefused,
-		Message:    "this form is disabled by " + setting,
+		Message:    "this action is disabled by " + setting + "; set it to true on the masters",
 		HTTPStatus: http.StatusMethodNotAllowed,
 	}
 }
 
-// showKillButtons reports whether a kill from this caller could succeed.
-func (h *Handler) showKillButtons(r *http.Request, st adminapi.Status) bool {
-	// Without a token, assume a valid one: the browser prompts for it when the button is pressed.
-	token := cmp.Or(webauth.CredentialsOf(r).Token, &webauth.Token{Operate: true})
-	return h.opts.KillEnabled && h.opts.Operations != nil && st.Serving() && h.checkKillForm(r, token) == nil
-}
-
-// checkKillForm authorizes the kill forms. Pages under /proxy/ share this master's origin, so their scripts have the
-// rights of their visitor. With the proxy enabled, being on this machine is therefore not enough.
-func (h *Handler) checkKillForm(r *http.Request, token *webauth.Token) error {
-	if h.opts.ReverseProxy && !h.secured() {
-		return forbidden("with spark.ui.reverseProxy the kill forms require an admin token, and none is configured; " +
-			"use raftctl kill on the leader's machine")
-	}
-	return h.checkSparkChange(r, token)
-}
-
-func (h *Handler) serveKillForm(w http.ResponseWriter, r *http.Request, kind string) error {
+// checkKill authorizes a kill by Spark's form or in the console.
+func (h *Handler) checkKill(r *http.Request) error {
 	if !h.opts.KillEnabled {
 		return disabled("spark.ui.killEnabled")
 	}
-	if !h.sameOrigin(r) {
-		return errOtherSite
-	}
-	if h.secured() && !h.auth.Enabled() {
-		return errNoCredentials // more useful than a missing CSRF token
-	}
-	if err := parseForm(w, r); err != nil {
+	return h.checkSparkAction(r)
+}
+
+// csrfOf returns the token that the caller's forms must carry.
+func (h *Handler) csrfOf(r *http.Request) string {
+	return cmp.Or(webauth.CredentialsOf(r).CSRF, h.csrfToken)
+}
+
+func equalSecrets(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
+
+// parseOwnForm is parseForm for a form that must come from a page of this master.
+func (h *Handler) parseOwnForm(w http.ResponseWriter, r *http.Request) error {
+	if err := cmp.Or(h.checkSameOrigin(r), parseForm(w, r)); err != nil {
 		return err
 	}
 	// A page cannot make a browser send a bearer token, so such a request needs no CSRF token.
-	c := webauth.CredentialsOf(r)
-	if !c.Bearer && subtle.ConstantTimeCompare([]byte(r.Form.Get("csrfToken")), []byte(h.csrfToken)) != 1 {
+	if !webauth.CredentialsOf(r).Bearer && !equalSecrets(r.Form.Get("csrfToken"), h.csrfOf(r)) {
 		return forbidden(missingCSRF)
 	}
-	if err := h.checkKillForm(r, c.Token); err != nil {
+	return nil
+}
+
+func (h *Handler) serveKillForm(w http.ResponseWriter, r *http.Request, kind string) error {
+	refusal := h.checkKill(r)
+	if !h.opts.KillEnabled || errors.Is(refusal, errNoCredentials) {
+		return refusal // more useful than a missing CSRF token
+	}
+	if err := cmp.Or(h.parseOwnForm(w, r), refusal); err != nil {
 		return err
 	}
 	terminate, err := strconv.ParseBool(strings.ToLower(cmp.Or(r.Form.Get("terminate"), "false")))
@@ -117,9 +115,8 @@ func (h *Handler) serveKillForm(w http.ResponseWriter, r *http.Request, kind str
 // serveDecommissionForm decommissions all workers on the given hosts. It responds with an empty 200 if there is at
 // least one, and with 404 otherwise. No page has this form, so browsers are rejected.
 func (h *Handler) serveDecommissionForm(w http.ResponseWriter, r *http.Request) error {
-	if !h.opts.DecommissionEnabled {
-		// A worker with the same setting would ignore the request and keep running, marked as decommissioned (S33).
-		return disabled("spark.decommission.enabled")
+	if fromBrowser(r) {
+		return errFromBrowser
 	}
 	if err := cmp.Or(h.checkDecommission(r), parseForm(w, r)); err != nil {
 		return err
@@ -136,16 +133,20 @@ func (h *Handler) serveDecommissionForm(w http.ResponseWriter, r *http.Request) 
 // (G-66), and then requires a credential if the master is secured.
 func (h *Handler) checkDecommission(r *http.Request) error {
 	mode := cmp.Or(h.opts.DecommissionAllow, AllowLocal)
-	setting := "spark.master.ui.decommission.allow.mode is " + mode
+	refuse := func(cause string) error {
+		return forbidden("spark.master.ui.decommission.allow.mode is " + mode + cause +
+			"; set it to ALLOW, or use raftctl decommission")
+	}
 	switch {
-	case fromBrowser(r):
-		return errFromBrowser
+	case !h.opts.DecommissionEnabled:
+		// A worker with the same setting would ignore the request and keep running, marked as decommissioned (S33).
+		return disabled("spark.decommission.enabled")
 	case mode == AllowDeny:
-		return forbidden(setting)
+		return refuse("")
 	case mode == AllowLocal && !hosts.Local(remoteAddr(r)):
-		return forbidden(setting + ", and this request comes from another machine")
+		return refuse(", and this request comes from another machine")
 	case mode == AllowLocal && forwardedBy(r) != "":
-		return forbidden(setting + ", and this request came through a proxy (" + forwardedBy(r) + ")")
+		return refuse(", and this request came through a proxy (" + forwardedBy(r) + ")")
 	case h.secured():
 		return h.checkSparkChange(r, webauth.CredentialsOf(r).Token)
 	}
@@ -161,14 +162,15 @@ func parseForm(w http.ResponseWriter, r *http.Request) error {
 	return nil
 }
 
-// sameOrigin reports whether the request comes from a page of this master or of the configured proxy in front, or not
-// from a browser at all.
-func (h *Handler) sameOrigin(r *http.Request) bool {
-	if site := r.Header.Get("Sec-Fetch-Site"); site != "" && site != "none" && site != "same-origin" {
-		return false
-	}
-	origin := r.Header.Get("Origin")
+// checkSameOrigin returns an error unless the request comes from a page of this master or of the configured proxy in
+// front, or not from a browser at all.
+func (h *Handler) checkSameOrigin(r *http.Request) error {
+	site, origin := r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")
 	host := hostOf(origin)
 	fromProxy := h.opts.ReverseProxy && strings.EqualFold(host, hostOf(h.opts.ReverseProxyURL))
-	return origin == "" || host != "" && (fromProxy || strings.EqualFold(host, r.Host))
+	ownOrigin := origin == "" || host != "" && (fromProxy || strings.EqualFold(host, r.Host))
+	if !ownOrigin || site != "" && site != "none" && site != "same-origin" {
+		return errOtherSite
+	}
+	return nil
 }

@@ -142,26 +142,20 @@ func TestB112_KillFromUI(t *testing.T) {
 	}
 }
 
+// The forms recorded from Spark's page work here, with this master's CSRF token.
 func TestB112_FormFieldsMatchSpark(t *testing.T) {
-	field := regexp.MustCompile(`<input type="hidden" name="(\w+)"`)
-	action := regexp.MustCompile(`action="/?((?:app|driver)/kill/)" method="POST"`)
-	names := func(re *regexp.Regexp, text string) string {
-		out := ""
-		for _, m := range re.FindAllStringSubmatch(text, -1) {
-			out += m[1] + " "
+	f, field := newForms(nil), regexp.MustCompile(`<input type="hidden" name="(\w+)" value="(.*?)"`)
+	for _, recorded := range strings.Split(readFile(t, "spark-4.3.0_ui_csrf.txt"), `<form action="`)[1:] {
+		path, _, _ := strings.Cut(recorded, `"`)
+		form := url.Values{}
+		for _, m := range field.FindAllStringSubmatch(recorded, -1) {
+			form.Set(m[1], m[2])
 		}
-		return out
+		form["csrfToken"][0] = f.csrf(t, nil)
+		f.send(http.MethodPost, "/"+path, form, nil)
 	}
-	recorded := readFile(t, "spark-4.3.0_ui_csrf.txt")
-	page := newForms(nil).send(http.MethodGet, "/", nil, nil).Body.String()
-	for _, re := range []*regexp.Regexp{field, action} {
-		if got, want := names(re, page), names(re, recorded); got != want || want == "" {
-			t.Errorf("ours %q, Spark's %q", got, want)
-		}
-	}
-	// Unlike 4.3.0 and raftmaster, Spark 3.5.9 has no CSRF token.
-	if strings.Contains(readFile(t, "spark-3.5.9_ui_csrf.txt"), "csrfToken") {
-		t.Error("the recording of 3.5.9 has a CSRF token")
+	if len(f.ops.kills) != 2 || f.ops.kills[0].Kind != adminapi.KindApp || f.ops.kills[1].Kind != adminapi.KindDriver {
+		t.Errorf("kills = %v", f.ops.kills)
 	}
 }
 
@@ -266,35 +260,6 @@ func TestG66_KillNeedsTokens(t *testing.T) {
 	mustContain(t, w.Body.String(), missingCSRF)
 	if one, other := newForms(nil), newForms(nil); one.h.csrfToken == other.h.csrfToken {
 		t.Error("two processes share a CSRF token")
-	}
-}
-
-// Kill buttons appear only for unfinished work, and only if the caller could succeed.
-func TestG66_KillButtonVisibility(t *testing.T) {
-	count := func(f *forms, header map[string]string) int {
-		return strings.Count(f.send(http.MethodGet, "/", nil, header).Body.String(), `name="csrfToken"`)
-	}
-	if n := count(newForms(nil), nil); n != 2 {
-		t.Errorf("%d forms for one application and one driver", n)
-	}
-	for name, n := range map[string]int{
-		"another machine": count(newForms(nil), map[string]string{"caller": remoteCaller}),
-		"foreign name":    count(newForms(nil), map[string]string{"Host": "evil.example"}),
-		"disabled":        count(newForms(func(o *Options) { o.KillEnabled = false }), nil),
-		"standby": func() int {
-			f := newForms(nil)
-			f.state.status = standbyStatus()
-			return count(f, nil)
-		}(),
-	} {
-		if n != 0 {
-			t.Errorf("%s: %d forms", name, n)
-		}
-	}
-	if n := count(newForms(func(o *Options) {
-		o.Tokens = adminToken("secret")
-	}), map[string]string{"caller": remoteCaller}); n != 2 {
-		t.Errorf("with a token configured: %d forms, want 2", n)
 	}
 }
 

@@ -36,8 +36,10 @@ type Handler struct {
 	patterns []string
 	headers  uibase.Headers
 	// root is the path prefix of these pages at the proxy in front, or "".
-	root      string
+	root string
+	// csrfToken is the CSRF token of callers without a session.
 	csrfToken string
+	actions   map[string]action
 	pages     *uibase.Pages
 	views     viewCache
 	causes    causeCache
@@ -58,13 +60,14 @@ func NewHandler(opts Options) *Handler {
 	counter := func(name, help string) prometheus.Counter {
 		return promauto.With(metrics).NewCounter(prometheus.CounterOpts{Name: "raftmaster_" + name, Help: help})
 	}
+	auth := webauth.Config{Tokens: opts.Tokens, Sessions: true, JWSKey: opts.JWSKey}
 	h := &Handler{
-		opts: opts, mux: http.NewServeMux(), csrfToken: uibase.NewNonce(),
+		opts: opts, mux: http.NewServeMux(), csrfToken: uibase.NewNonce(), actions: map[string]action{},
 		headers: uibase.Headers{
 			AllowFramingFrom: opts.AllowFramingFrom, XXSSProtection: opts.XXSSProtection,
 			ContentSecurityPolicy: opts.ContentSecurityPolicy,
 		},
-		auth:         webauth.New(webauth.Config{Tokens: opts.Tokens, JWSKey: opts.JWSKey}, opts.Log, opts.Now),
+		auth:         webauth.New(auth, opts.Log, opts.Now),
 		lists:        uibase.NewConcurrencyLimiter(maxLists, maxListsPerIP),
 		followers:    uibase.NewConcurrencyLimiter(maxFollowers, maxFollowersPerIP),
 		logReads:     uibase.NewConcurrencyLimiter(maxLogReads, maxLogReadsPerIP),
@@ -86,6 +89,7 @@ func NewHandler(opts Options) *Handler {
 	h.changeRoutes()
 	h.snapshotRoutes()
 	h.debugRoutes()
+	h.actionRoutes()
 	return h
 }
 
@@ -124,7 +128,7 @@ func (h *Handler) sparkRoutes() {
 func (h *Handler) proxyRoute() {
 	opts := uiproxy.Options{
 		Root: h.root, Log: h.opts.Log, WriteError: h.message, Lookup: h.opts.Details.PeerUI, Client: h.opts.Peers,
-		StripAuthorization: h.auth.Enabled(),
+		Secured: h.auth.Enabled(),
 	}
 	if h.opts.Tokens != nil {
 		opts.Challenge = webauth.BasicChallenge

@@ -3,6 +3,7 @@ package masterui
 import (
 	"context"
 	"io"
+	"net"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -43,6 +44,9 @@ type Options struct {
 	Authenticate bool
 	// Peers reaches the UIs of workers and applications. It is required.
 	Peers *uiproxy.Client
+	// DialLeader, if not nil, connects to the leader's Handler.ServeForwarded for an action of the client at "ip:port".
+	// It returns nil if no other master leads.
+	DialLeader func(ctx context.Context, client string) net.Conn
 	// OnAction, if not nil, is called for every change that an operator attempts. It must not block.
 	OnAction func(Action)
 	// Environment, if not nil, returns further sections of /environment/, with secrets already redacted.

@@ -33,7 +33,7 @@ type pageBase struct {
 func (h *Handler) newPage(r *http.Request, title string, st adminapi.Status) pageBase {
 	return pageBase{
 		Title: title, Nonce: uibase.Nonce(r.Context()), Root: h.root, S: st,
-		Links: linker{proxy: h.opts.ReverseProxy, root: h.root}, Kill: h.showKillButtons(r, st), CSRF: h.csrfToken,
+		Links: linker{proxy: h.opts.ReverseProxy, root: h.root}, Kill: h.refusal(r, "kill") == nil, CSRF: h.csrfOf(r),
 	}
 }
 

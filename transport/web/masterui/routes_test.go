@@ -28,6 +28,7 @@ func newRevocableTokens(t fakeTokens) *revocableTokens {
 }
 
 func (s *revocableTokens) Find(given string) (webauth.Token, bool) { return s.now.Load().Find(given) }
+func (s *revocableTokens) Named(name string) (webauth.Token, bool) { return s.now.Load().Named(name) }
 func (s *revocableTokens) ReadsNeedToken() bool                    { return s.now.Load().reads }
 
 func (s *revocableTokens) revoke(token string) {
@@ -71,7 +72,8 @@ func newFullHandler() (h *Handler, changed func() int) {
 
 // operatorOnlyReads are the GET routes that reveal secrets.
 var operatorOnlyReads = map[string]bool{
-	"/v1/debug": true, "/v1/debug/{name}": true, "/v1/snapshot": true, "/log/{$}": true, "/logPage/{$}": true,
+	"/action/{name}": true,
+	"/v1/debug":      true, "/v1/debug/{name}": true, "/v1/snapshot": true, "/log/{$}": true, "/logPage/{$}": true,
 }
 
 // The test covers every route with every method. Without a valid token only the open routes respond. A read-only token
@@ -84,6 +86,12 @@ func TestEveryRouteEnforcesItsRole(t *testing.T) {
 	changing := 0
 	for _, pattern := range h.patterns {
 		path := strings.NewReplacer("{$}", "", "{name}", "config").Replace(pattern)
+		if path == signInPath || path == signOutPath {
+			continue // see page_signin_test.go
+		}
+		if pattern == "/action/{name}" {
+			path = "/action/drain"
+		}
 		open := openPaths[path] || strings.HasPrefix(path, openMetrics) || path == "/static/"
 		for _, method := range []string{"GET", "HEAD", "POST", "PUT", "PATCH", "DELETE", "OPTIONS", "CONNECT",
 			"PROPFIND", "post"} {

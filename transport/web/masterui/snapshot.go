@@ -36,7 +36,9 @@ func (h *Handler) snapshotRoutes() {
 		return
 	}
 	limiter := uibase.NewConcurrencyLimiter(maxTransfers, maxTransfers)
-	h.handle("/v1/snapshot", allow(h.operatorsOnly(limiter.Wrap(0, h.serveSnapshot, h.serveBusy)), http.MethodGet))
+	save := limiter.Wrap(0, h.serveSnapshot, h.serveBusy)
+	h.actions["snapshot"] = action{check: h.checkAction, download: save}
+	h.handle("/v1/snapshot", allow(h.operatorsOnly(save), http.MethodGet))
 	h.handle("/v1/snapshot/restore",
 		allow(h.operatorsOnly(limiter.Wrap(0, h.serveRestore, h.serveBusy)), http.MethodPost))
 }

@@ -8,7 +8,8 @@
 // that are not shown to be the peer's. It follows no redirects.
 //
 // A caller's credentials for the master never reach a peer. Client presents the master's certificate and a page token
-// (package webauth) instead; Proxy and ReadLog do so only for callers that have authenticated.
+// (package webauth) instead; Proxy and ReadLog do so only for callers that have authenticated. Proxied pages have the
+// master's origin, so Proxy confines their scripts to the peer's own path (ADR 0047).
 //
 // The package starts no goroutines of its own and leaves concurrency limits to its caller.
 package uiproxy

@@ -10,6 +10,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"path"
+	"slices"
 	"strings"
 	"time"
 
@@ -32,9 +33,10 @@ type Options struct {
 	Client *Client
 	// Root is the path prefix of these pages at a proxy in front, or "".
 	Root string
-	// StripAuthorization removes the Authorization header, which carries the master's token. It is removed whether
-	// valid or not, since forwarding only invalid ones would tell a peer which guess was right.
-	StripAuthorization bool
+	// Secured means that callers present credentials to the master. The pages of peers are then confined to their own
+	// paths, and the Authorization header is removed, valid or not: forwarding only invalid ones would reveal to a peer
+	// which guess was right.
+	Secured bool
 	// Challenge, if set, is sent as WWW-Authenticate when a peer responds with 401 to a caller without a credential.
 	Challenge string
 	// WriteError sends an error page.
@@ -136,17 +138,24 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 	}
 	pr.SetXForwarded()
 	out.Header.Set("X-Forwarded-Context", t.prefix) // Spark's pages prefix their links with this
-	if p.opts.StripAuthorization {
+	if p.opts.Secured {
 		out.Header.Del("Authorization")
+	}
+	cookies := strings.Split(strings.Join(out.Header["Cookie"], ";"), ";")
+	out.Header.Del("Cookie")
+	if kept := strings.Join(slices.DeleteFunc(cookies, namesSession), ";"); kept != "" {
+		out.Header.Set("Cookie", kept)
 	}
 	out.Header.Del("Upgrade") // an upgraded connection would escape the limits
 }
+
+func namesSession(cookie string) bool { return strings.Contains(cookie, webauth.SessionCookie) }
 
 // rewriteResponse confines the peer to its own path. A service worker with a wider scope could intercept the master's
 // pages, Clear-Site-Data would clear the master's data, and a password prompt would send that password to the master.
 func (p *Proxy) rewriteResponse(resp *http.Response) error {
 	t := resp.Request.Context().Value(targetKey{}).(*proxyTarget)
-	if p.opts.StripAuthorization {
+	if p.opts.Secured {
 		resp.Header.Del("WWW-Authenticate")
 	}
 	if resp.StatusCode == http.StatusUnauthorized && !t.authenticated && p.opts.Challenge != "" {
@@ -157,7 +166,31 @@ func (p *Proxy) rewriteResponse(resp *http.Response) error {
 	if location := resp.Header.Get("Location"); location != "" {
 		t.rewriteLocation(resp, location)
 	}
+	resp.Header["Set-Cookie"] = slices.DeleteFunc(resp.Header["Set-Cookie"], namesSession)
+	if p.opts.Secured {
+		t.confine(resp)
+	}
 	return nil
+}
+
+// confine keeps the scripts of a peer's page, which has the master's origin, away from the master's pages and from
+// those of other peers (ADR 0047).
+func (t *proxyTarget) confine(resp *http.Response) {
+	// A source with a path needs a host, and the one that the browser uses is unknown here. The sandbox blocks popups.
+	own := "*:*" + t.prefix + "/"
+	resp.Header.Add("Content-Security-Policy", "connect-src "+own+"; form-action "+own+"; frame-src 'none'; "+
+		"object-src 'none'; worker-src 'none'; "+
+		"sandbox allow-same-origin allow-scripts allow-forms allow-modals allow-downloads")
+	resp.Header.Del("Cross-Origin-Opener-Policy") // the master's pages have one, so they are in another window group
+	// The paths of a policy do not apply after a redirect. A window follows Refresh, but a script's request does not.
+	to := resp.Header.Get("Location")
+	decoded, err := url.PathUnescape(to)
+	if resp.Header["Location"] != nil &&
+		(err != nil || !strings.HasPrefix(to, t.prefix+"/") || strings.Contains(decoded, "/..")) {
+		resp.StatusCode = http.StatusOK
+		resp.Header.Del("Location")
+		resp.Header.Set("Refresh", "0; url="+to)
+	}
 }
 
 // rewriteLocation routes the peer's redirects back through this master.

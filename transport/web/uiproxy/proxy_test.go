@@ -2,9 +2,12 @@ package uiproxy
 
 import (
 	"io"
+	"maps"
 	"net/http"
 	"net/http/httptest"
 	"net/netip"
+	"net/url"
+	"slices"
 	"strings"
 	"testing"
 
@@ -127,7 +130,7 @@ func TestG69_AuthorizationIsStripped(t *testing.T) {
 	peer, seen := startPeer(t)
 	for _, own := range []bool{false, true} {
 		p := newProxy("127.0.0.1:8080", map[string]string{"worker-1": peer.URL})
-		p.opts.StripAuthorization = own
+		p.opts.Secured = own
 		w := get(p, "/proxy/worker-1/closed", map[string]string{"Authorization": "Bearer any"})
 		if reached := seen.Header.Get("Authorization") != ""; reached == own {
 			t.Errorf("strip %v: Authorization reached the peer: %v", own, reached)
@@ -189,6 +192,52 @@ func TestG69_ProxyReachesPeersOnly(t *testing.T) {
 		"100.100.100.201": true} {
 		if got := allowedIP(netip.MustParseAddr(ip).Unmap(), false); got != want {
 			t.Errorf("%s: %v", ip, got)
+		}
+	}
+}
+
+// startEcho starts a peer that sends its query parameters as response headers, and its cookies as the body.
+func startEcho(t *testing.T) *Proxy {
+	t.Helper()
+	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		maps.Copy(w.Header(), r.URL.Query())
+		if r.URL.Query().Has("Location") {
+			w.WriteHeader(http.StatusFound)
+		}
+		_, _ = io.WriteString(w, r.Header.Get("Cookie"))
+	}))
+	t.Cleanup(s.Close)
+	return newProxy("127.0.0.1:8080", map[string]string{"app-1": s.URL})
+}
+
+func TestSessionCookieStaysWithTheMaster(t *testing.T) {
+	query := url.Values{"Set-Cookie": {"raftmaster_session=forged; Path=/", "=raftmaster_session=forged", "own=1"}}
+	w := get(startEcho(t), "/proxy/app-1/?"+query.Encode(),
+		map[string]string{"Cookie": `raftmaster_session=x; a="1"; raftmaster_session=y; b=2`})
+	if got := w.Body.String(); got != `a="1"; b=2` {
+		t.Errorf("the peer received the cookies %q", got)
+	}
+	if got := w.Header()["Set-Cookie"]; !slices.Equal(got, []string{"own=1"}) {
+		t.Errorf("the peer set %q", got)
+	}
+}
+
+func TestSecuredProxyConfinesPages(t *testing.T) {
+	p := startEcho(t)
+	p.opts.Secured, p.opts.Root = true, "/spark"
+	h := get(p, "/proxy/app-1/?Content-Security-Policy=default-src+*&Cross-Origin-Opener-Policy=same-origin", nil).Header()
+	if policies := h["Content-Security-Policy"]; len(policies) != 2 || h.Get("Cross-Origin-Opener-Policy") != "" ||
+		!strings.HasPrefix(policies[1], "connect-src *:*/spark/proxy/app-1/;") {
+		t.Errorf("headers: %v", h)
+	}
+	for to, stays := range map[string]bool{
+		"/jobs/?id=1": true, "/../../": false, "/%2e%2e/%2E%2e/": false, "../../": false, `\action`: false,
+		"http://master:8080/": false, "//master/": false, "http:/action": true, "": false,
+	} {
+		w := get(p, "/proxy/app-1/?Location="+url.QueryEscape(to), nil)
+		if h := w.Header(); (h["Location"] != nil) != stays || (h["Refresh"] == nil) != stays ||
+			(w.Code == http.StatusFound) != stays {
+			t.Errorf("redirect to %q: %d %v", to, w.Code, h)
 		}
 	}
 }

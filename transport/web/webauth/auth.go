@@ -1,7 +1,9 @@
 package webauth
 
 import (
+	"cmp"
 	"context"
+	"crypto/sha256"
 	"fmt"
 	"net/http"
 	"slices"
@@ -26,6 +28,8 @@ const (
 type Tokens interface {
 	// Find returns the identity of a token. Its running time must not depend on the tokens.
 	Find(given string) (Token, bool)
+	// Named returns the token with a name.
+	Named(name string) (Token, bool)
 	// ReadsNeedToken reports whether reading requires a token too.
 	ReadsNeedToken() bool
 }
@@ -38,12 +42,16 @@ type Token struct {
 	Operate bool
 	// JWS marks a caller that passed JWSFilter. It has Operate only if there is no token file.
 	JWS bool
+	// Sum is the digest of a token from the token file. It signs sessions, so it is as secret as the token.
+	Sum [sha256.Size]byte `json:"-"`
 }
 
 // Config lists the credentials that a port accepts. With the zero value, every caller may read.
 type Config struct {
 	// Tokens is nil without a token file.
 	Tokens Tokens
+	// Sessions accepts the cookie of SignIn in place of a token.
+	Sessions bool
 	// JWSKey, if not empty, enables JWSFilter. Reading then requires a credential.
 	JWSKey []byte
 	// PageKeys, if not nil, returns the keys that verify page tokens for Audience, which is HOST:PORT of this worker.
@@ -76,6 +84,8 @@ type Credentials struct {
 	// Bearer is false for a token that came as the password of Basic authentication. A browser attaches that password
 	// to every request by itself, so it does not prove that the user intended the request.
 	Bearer bool
+	// CSRF is set only for a session. It is the token that the session's forms must carry, on any master.
+	CSRF string
 }
 
 type credentialsKey struct{}
@@ -84,6 +94,11 @@ type credentialsKey struct{}
 func CredentialsOf(r *http.Request) Credentials {
 	c, _ := r.Context().Value(credentialsKey{}).(Credentials)
 	return c
+}
+
+// WithCredentials returns a request for which CredentialsOf returns c.
+func WithCredentials(r *http.Request, c Credentials) *http.Request {
+	return r.WithContext(context.WithValue(r.Context(), credentialsKey{}, c))
 }
 
 // presentedToken returns the bearer token, or else the Basic password under any user name.
@@ -100,6 +115,9 @@ func presentedToken(r *http.Request) (secret string, bearer bool) {
 // invalid tokens, with an *adminapi.Error of status 429.
 func (a *Authenticator) Identify(w http.ResponseWriter, r *http.Request) (*http.Request, error) {
 	secret, bearer := presentedToken(r)
+	// A cookie can be forged from a guessed token, so it counts as a guess too.
+	session := secret == ""
+	secret = cmp.Or(secret, a.presentedSession(r))
 	if secret+r.Header.Get(pageTokenHeader) == "" || !a.Enabled() {
 		return r, nil
 	}
@@ -111,13 +129,17 @@ func (a *Authenticator) Identify(w http.ResponseWriter, r *http.Request) (*http.
 			Message: "too many invalid tokens from this address; wait, then retry with a valid one"}
 	}
 	if token, ok := a.find(r); ok {
-		return r.WithContext(context.WithValue(r.Context(), credentialsKey{}, Credentials{&token, bearer})), nil
+		c := Credentials{Token: &token, Bearer: bearer}
+		if session && a.Sessions {
+			c = Credentials{Token: &token, CSRF: token.sign("csrf")}
+		}
+		return WithCredentials(r, c), nil
+	}
+	if limited && !a.limiter.failed(client, secret) && session {
+		return r, nil // a browser repeats the cookie of a revoked token until it expires
 	}
 	if a.OnInvalid != nil {
 		a.OnInvalid()
-	}
-	if limited {
-		a.limiter.failed(client, secret)
 	}
 	a.limiter.log.Logger(a.log, client).Warn("invalid token", "remote", r.RemoteAddr, "path", r.URL.Path)
 	return r, nil
@@ -125,6 +147,9 @@ func (a *Authenticator) Identify(w http.ResponseWriter, r *http.Request) (*http.
 
 func (a *Authenticator) find(r *http.Request) (Token, bool) {
 	secret, _ := presentedToken(r)
+	if session := a.presentedSession(r); secret == "" && session != "" {
+		return a.verifySession(session)
+	}
 	if a.Tokens != nil {
 		if token, ok := a.Tokens.Find(secret); ok {
 			return token, true
@@ -132,7 +157,7 @@ func (a *Authenticator) find(r *http.Request) (Token, bool) {
 	}
 	if subject, err := CheckJWS(a.JWSKey, r, a.now()); err == nil {
 		name := strings.TrimSuffix(fmt.Sprintf("jws:%.64s", subject), ":")
-		return Token{Name: name, Operate: a.Tokens == nil, JWS: true}, true
+		return *a.Adopt(&Token{Name: name, JWS: true}), true
 	}
 	if a.PageKeys == nil {
 		return Token{}, false
@@ -143,6 +168,21 @@ func (a *Authenticator) find(r *http.Request) (Token, bool) {
 	}
 	return Token{Name: "master"}, valid(a.JWSKey, secret) ||
 		slices.ContainsFunc(a.PageKeys(), func(key []byte) bool { return valid(key, r.Header.Get(pageTokenHeader)) })
+}
+
+// Adopt returns the rights on this port of a caller that has been authenticated, possibly by another master. It returns
+// nil for nil, and if this port would not accept the caller's credential.
+func (a *Authenticator) Adopt(caller *Token) *Token {
+	switch {
+	case caller == nil:
+	case caller.JWS && len(a.JWSKey) > 0:
+		return &Token{Name: caller.Name, Operate: a.Tokens == nil, JWS: true}
+	case !caller.JWS && a.Tokens != nil:
+		if token, ok := a.Tokens.Named(caller.Name); ok {
+			return &token
+		}
+	}
+	return nil
 }
 
 // Current checks the request's credential again, because it may have been revoked or expired since the request began.

@@ -70,8 +70,9 @@ func TestJWSFilter(t *testing.T) {
 // noTokens is a token file that closes reading and matches nothing.
 type noTokens struct{}
 
-func (noTokens) Find(string) (Token, bool) { return Token{}, false }
-func (noTokens) ReadsNeedToken() bool      { return true }
+func (noTokens) Find(string) (Token, bool)  { return Token{}, false }
+func (noTokens) Named(string) (Token, bool) { return Token{}, false }
+func (noTokens) ReadsNeedToken() bool       { return true }
 
 func identify(t *testing.T, cfg Config, at time.Time, r *http.Request) *Token {
 	t.Helper()

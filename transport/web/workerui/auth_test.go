@@ -12,7 +12,8 @@ type oneToken string
 func (o oneToken) Find(given string) (webauth.Token, bool) {
 	return webauth.Token{}, given == string(o)
 }
-func (o oneToken) ReadsNeedToken() bool { return true }
+func (o oneToken) Named(string) (webauth.Token, bool) { return webauth.Token{}, true }
+func (o oneToken) ReadsNeedToken() bool               { return true }
 
 func TestPagesRequireCredential(t *testing.T) {
 	f := newFixture(t)

@@ -1,0 +1,55 @@
+package masterui
+
+import (
+	"cmp"
+	"net/http"
+	"net/url"
+
+	"raftmaster/transport/web/webauth"
+)
+
+const (
+	signInPath  = "/sign-in/"
+	signOutPath = "/sign-out/"
+)
+
+func (h *Handler) serveSignIn(w http.ResponseWriter, r *http.Request) {
+	if r.Method != http.MethodPost {
+		h.render(w, r, page{Template: "signin", Title: "Sign in", Static: true})
+		return
+	}
+	err := cmp.Or(h.checkSameOrigin(r), parseForm(w, r))
+	if err == nil {
+		err = h.auth.SignIn(w, r, r.PostForm.Get("token"), h.root+"/")
+	}
+	if err != nil {
+		e := toAPIError(err)
+		h.render(w, r, page{Template: "signin", Data: e, Title: "Sign in", Static: true, Code: e.HTTPStatus})
+		return
+	}
+	// Only the path and the query of next are used, so that it cannot name another site.
+	next, _ := url.Parse(r.Form.Get("next"))
+	next = cmp.Or(next, &url.URL{})
+	to := (&url.URL{Path: "/", RawQuery: next.RawQuery}).JoinPath(next.EscapedPath())
+	http.Redirect(w, r, h.root+to.String(), http.StatusSeeOther)
+}
+
+func (h *Handler) serveSignOut(w http.ResponseWriter, r *http.Request) {
+	if webauth.CredentialsOf(r).CSRF != "" {
+		if err := h.parseOwnForm(w, r); err != nil {
+			h.errorPage(w, r, "Not signed out", err)
+			return
+		}
+		webauth.SignOut(w, r, h.root+"/")
+	}
+	http.Redirect(w, r, h.root+"/", http.StatusSeeOther)
+}
+
+// Caller returns the credentials of the request.
+func (f *frame) Caller() webauth.Credentials { return webauth.CredentialsOf(f.Request) }
+
+// HasTokens reports whether a caller can sign in.
+func (f *frame) HasTokens() bool { return f.h.opts.Tokens != nil }
+
+// CSRF returns the token that forms must carry.
+func (f *frame) CSRF() string { return f.h.csrfOf(f.Request) }

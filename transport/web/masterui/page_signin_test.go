@@ -1,0 +1,149 @@
+package masterui
+
+import (
+	"maps"
+	"net/http"
+	"net/url"
+	"regexp"
+	"strings"
+	"testing"
+)
+
+func withTwoTokens(o *Options) { o.Tokens = fakeTokens{byValue: twoTokens, reads: true} }
+
+// visitor returns the headers of a browser on another machine, with further ones as names and values.
+func visitor(more ...string) map[string]string {
+	return with(map[string]string{"caller": remoteCaller, "User-Agent": "Mozilla/5.0"}, more...)
+}
+
+func with(header map[string]string, more ...string) map[string]string {
+	header = maps.Clone(header)
+	for i := 0; i < len(more); i += 2 {
+		header[more[i]] = more[i+1]
+	}
+	return header
+}
+
+var sessionCSRF = regexp.MustCompile(`name="csrfToken" value="(\w+)"`)
+
+// signIn returns the headers of a signed-in browser, and the CSRF token of its pages.
+func (f *forms) signIn(t *testing.T, token string) (header map[string]string, csrf string) {
+	t.Helper()
+	w := f.send(http.MethodPost, "/sign-in/", url.Values{"token": {token}}, visitor())
+	if w.Code != http.StatusSeeOther {
+		t.Fatalf("sign-in: %d %s", w.Code, w.Body)
+	}
+	cookie := w.Result().Cookies()[0]
+	header = visitor("Cookie", cookie.Name+"="+cookie.Value)
+	return header, sessionCSRF.FindStringSubmatch(f.send(http.MethodGet, "/", nil, header).Body.String())[1]
+}
+
+func TestBrowserGetsSignInPageAndScriptGetsChallenge(t *testing.T) {
+	f := newForms(withTwoTokens)
+	for _, path := range []string{"/", "/app/?appId=app-1", "/v1/status"} {
+		for agent, basic := range map[string]bool{"Mozilla/5.0": false, "Wget": true} {
+			w := f.send(http.MethodGet, path, nil, visitor("User-Agent", agent))
+			page := w.Body.String()
+			if w.Code != http.StatusUnauthorized || strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Basic") != basic ||
+				strings.Contains(page, "10.0.0.1") || strings.Contains(page, "csrfToken") {
+				t.Errorf("%s for %s: %d %v %s", path, agent, w.Code, w.Header(), page)
+			}
+			if !basic && path != "/v1/status" {
+				mustContain(t, page, `action="/sign-in/"`, `value="`+path+`"`)
+			}
+		}
+	}
+	for _, path := range []string{"/sign-in/", "/static/console.css"} {
+		if w := f.send(http.MethodGet, path, nil, visitor()); w.Code != http.StatusOK {
+			t.Errorf("%s: %d", path, w.Code)
+		}
+	}
+}
+
+func TestSignInStaysOnThisSite(t *testing.T) {
+	for _, root := range []string{"", "/spark"} {
+		f := newForms(func(o *Options) {
+			withTwoTokens(o)
+			o.ReverseProxy, o.ReverseProxyURL = true, "https://portal.example"+root
+		})
+		for next, want := range map[string]string{
+			"": "/", "/apps/?state=RUNNING": "/apps/?state=RUNNING", "https://evil.example/x": "/x",
+			"//evil.example": "/", "///evil.example": "/evil.example", `/\evil.example`: "/%5Cevil.example",
+			"/\t/evil.example": "/", "javascript:alert(1)": "/", "/../..//evil.example": "/evil.example",
+			"/%2Fevil.example": "/%2Fevil.example", "%zz": "/", "/.//evil.example": "/evil.example",
+		} {
+			w := f.send(http.MethodPost, "/sign-in/", url.Values{"token": {"act"}, "next": {next}}, visitor())
+			if got := w.Header().Get("Location"); got != root+want || w.Result().Cookies()[0].Path != root+"/" {
+				t.Errorf("next=%q leads to %q, want %q; headers %v", next, got, root+want, w.Header())
+			}
+		}
+	}
+}
+
+func TestSignInRefusals(t *testing.T) {
+	f := newForms(withTwoTokens)
+	try := func(path, token string, header map[string]string, want int) {
+		t.Helper()
+		w := f.send(http.MethodPost, path, url.Values{"token": {token}}, header)
+		if w.Code != want || len(w.Result().Cookies()) > 0 || !strings.Contains(w.Body.String(), "Not signed in") {
+			t.Errorf("%s with %q: %d, want %d; %v", path, token, w.Code, want, w.Header())
+		}
+	}
+	try("/sign-in/", "act", visitor("Origin", "http://evil.example"), http.StatusForbidden)
+	try("/sign-in/?token=act", "", visitor(), http.StatusUnauthorized)
+	for i := range authBurst {
+		try("/sign-in/", strings.Repeat("x", i+1), visitor(), http.StatusUnauthorized)
+	}
+	try("/sign-in/", "act", visitor(), http.StatusTooManyRequests)
+}
+
+func TestSignOutNeedsCSRFToken(t *testing.T) {
+	f := newForms(withTwoTokens)
+	header, csrf := f.signIn(t, "look")
+	mustContain(t, f.send(http.MethodGet, "/", nil, header).Body.String(), "grafana", "read only", "Sign out")
+	for token, removed := range map[string]bool{"": false, f.h.csrfToken: false, csrf: true} {
+		cookies := f.send(http.MethodPost, "/sign-out/", url.Values{"csrfToken": {token}}, header).Result().Cookies()
+		if (len(cookies) == 1 && cookies[0].MaxAge < 0) != removed {
+			t.Errorf("CSRF token %q: %v", token, cookies)
+		}
+	}
+}
+
+func TestSessionCannotChangeThroughAPI(t *testing.T) {
+	f := newForms(withTwoTokens)
+	header, csrf := f.signIn(t, "act")
+	for path, want := range map[string]int{"/v1/status": http.StatusOK, "/v1/debug": http.StatusUnauthorized} {
+		if w := f.send(http.MethodGet, path, nil, header); w.Code != want {
+			t.Errorf("%s: %d, want %d", path, w.Code, want)
+		}
+	}
+	w := f.send(http.MethodPost, "/v1/clear", nil, with(header, "Content-Type", "application/json", "X-CSRF-Token", csrf))
+	if w.Code != http.StatusUnauthorized || f.ops.clears > 0 {
+		t.Errorf("POST /v1/clear: %d", w.Code)
+	}
+}
+
+// No response that a proxied page can request may contain the session's CSRF token.
+func TestProxiedPagesCannotUseSession(t *testing.T) {
+	f := newForms(func(o *Options) { withTwoTokens(o); o.ReverseProxy = true })
+	header, csrf := f.signIn(t, "act")
+	script := with(header, "Sec-Fetch-Mode", "cors")
+	for path, want := range map[string]int{
+		"/": 403, "/sign-in/": 403, "/v1/status": 403, "/metrics/master/unknown": 403, "/static/unknown": 404,
+		"/proxy/unknown/": 404, "/proxy/app-1/|/..%2f..%2f..%2f": 403, "/proxy/app-1/jobs/job/kill/": 401,
+	} {
+		w := f.send(http.MethodGet, path, nil, script)
+		if page := w.Body.String(); w.Code != want || strings.Contains(page, csrf) || strings.Contains(page, "10.0.0.1") {
+			t.Errorf("%s: %d, want %d: %s", path, w.Code, want, page)
+		}
+		if want == 401 && !strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Basic") {
+			t.Errorf("%s: the browser is not asked for the token: %v", path, w.Header())
+		}
+	}
+	for _, own := range []map[string]string{with(script, "X-CSRF-Token", csrf), with(header, "Sec-Fetch-Mode", "navigate")} {
+		w := f.send(http.MethodGet, "/", nil, own)
+		if w.Code != http.StatusOK || w.Header().Get("Cross-Origin-Opener-Policy") != "same-origin" {
+			t.Errorf("%v: %d %v", own, w.Code, w.Header())
+		}
+	}
+}

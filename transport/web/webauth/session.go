@@ -1,0 +1,84 @@
+package webauth
+
+import (
+	"context"
+	"crypto/hmac"
+	"crypto/sha256"
+	"encoding/hex"
+	"net/http"
+	"strconv"
+	"strings"
+	"time"
+
+	"raftmaster/transport/adminapi"
+)
+
+// A session is a cookie EXPIRY.MAC.NAME, with the expiry in Unix seconds and the name of a token. The key of the MAC is
+// the token's digest, so every master that has the token can verify the cookie, and none that has lost it (ADR 0047).
+
+const (
+	// SessionCookie is the name of the cookie.
+	SessionCookie   = "raftmaster_session"
+	sessionLifetime = 12 * time.Hour
+)
+
+func (t Token) sign(text string) string {
+	mac := hmac.New(sha256.New, t.Sum[:])
+	mac.Write([]byte("raftmaster console " + text))
+	return hex.EncodeToString(mac.Sum(nil))
+}
+
+func (t Token) session(expiry string) string {
+	return expiry + "." + t.sign("session "+expiry+" "+t.Name) + "." + t.Name
+}
+
+// presentedSession returns the value of the request's session cookie, unless it has expired.
+func (a *Authenticator) presentedSession(r *http.Request) string {
+	cookie, err := r.Cookie(SessionCookie)
+	if err != nil || !a.Sessions || a.Tokens == nil {
+		return ""
+	}
+	expiry, _, _ := strings.Cut(cookie.Value, ".")
+	if seconds, err := strconv.ParseInt(expiry, 10, 64); err != nil || seconds <= a.now().Unix() {
+		return ""
+	}
+	return cookie.Value
+}
+
+func (a *Authenticator) verifySession(value string) (Token, bool) {
+	expiry, rest, _ := strings.Cut(value, ".")
+	_, name, _ := strings.Cut(rest, ".")
+	token, ok := a.Tokens.Named(name)
+	return token, hmac.Equal([]byte(value), []byte(token.session(expiry))) && ok
+}
+
+// SignIn checks a token as Identify does, and sets the cookie of a new session for the pages below path.
+func (a *Authenticator) SignIn(w http.ResponseWriter, r *http.Request, secret, path string) error {
+	attempt := r.Clone(context.Background())
+	attempt.Header = http.Header{}
+	attempt.SetBasicAuth("", secret)
+	attempt, err := a.Identify(w, attempt)
+	if err != nil {
+		return err
+	}
+	token := CredentialsOf(attempt).Token
+	if token == nil {
+		return &adminapi.Error{Code: adminapi.CodeUnauthorized, HTTPStatus: http.StatusUnauthorized,
+			Message: "this token is not in the master's token file"}
+	}
+	expiry := strconv.FormatInt(a.now().Add(sessionLifetime).Unix(), 10)
+	setCookie(w, r, token.session(expiry), path, int(sessionLifetime.Seconds()))
+	return nil
+}
+
+// SignOut removes the cookie that SignIn has set for path.
+func SignOut(w http.ResponseWriter, r *http.Request, path string) { setCookie(w, r, "", path, -1) }
+
+func setCookie(w http.ResponseWriter, r *http.Request, value, path string, maxAge int) {
+	http.SetCookie(w, &http.Cookie{
+		Name: SessionCookie, Value: value, Path: path, MaxAge: maxAge, HttpOnly: true, SameSite: http.SameSiteStrictMode,
+		// Origin has the browser's scheme, even behind a proxy that terminates TLS and adds no header.
+		Secure: r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https:") ||
+			r.Header.Get("X-Forwarded-Proto") == "https",
+	})
+}

@@ -1,0 +1,185 @@
+package webauth
+
+import (
+	"crypto/sha256"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"raftmaster/transport/adminapi"
+)
+
+// secrets maps the names of tokens to their secrets. The token "ops" may operate.
+type secrets map[string]string
+
+func (s secrets) Named(name string) (Token, bool) {
+	secret, ok := s[name]
+	if !ok {
+		return Token{}, false
+	}
+	return Token{Name: name, Operate: name == "ops", Sum: sha256.Sum256([]byte(secret))}, true
+}
+
+func (s secrets) Find(given string) (Token, bool) {
+	for name, secret := range s {
+		if secret == given {
+			return s.Named(name)
+		}
+	}
+	return Token{}, false
+}
+
+func (secrets) ReadsNeedToken() bool { return true }
+
+const opsSecret = "operate-0123456789"
+
+var tokenFile = secrets{"ops": opsSecret, "a.reader@x": "read-0123456789"}
+
+// masterAt returns the Authenticator of a master whose clock stands at now plus offset.
+func masterAt(offset time.Duration, tokens Tokens) *Authenticator {
+	return New(Config{Tokens: tokens, Sessions: true}, hclog.NewNullLogger(),
+		func() time.Time { return now.Add(offset) })
+}
+
+func signIn(t testing.TB, r *http.Request, secret string) *http.Cookie {
+	t.Helper()
+	w := httptest.NewRecorder()
+	if err := masterAt(0, tokenFile).SignIn(w, r, secret, "/spark/"); err != nil {
+		t.Fatal(err)
+	}
+	return w.Result().Cookies()[0]
+}
+
+func withSession(a *Authenticator, value string) (Credentials, error) {
+	r := request("")
+	r.Header.Set("Cookie", SessionCookie+"="+value)
+	r, err := a.Identify(httptest.NewRecorder(), r)
+	return CredentialsOf(r), err
+}
+
+func TestSessionCookieAttributes(t *testing.T) {
+	c := signIn(t, request(""), opsSecret)
+	if !c.HttpOnly || c.SameSite != http.SameSiteStrictMode || c.Path != "/spark/" || c.MaxAge != 12*3600 || c.Secure {
+		t.Errorf("cookie over HTTP: %v", c)
+	}
+	if sum := fmt.Sprintf("%x", sha256.Sum256([]byte(opsSecret))); strings.Contains(c.Value, opsSecret) ||
+		strings.Contains(c.Value, sum) {
+		t.Errorf("the cookie reveals the token: %v", c)
+	}
+	for name, value := range map[string]string{"Origin": "https://proxy", "X-Forwarded-Proto": "https"} {
+		r := request("")
+		r.Header.Set(name, value)
+		if !signIn(t, r, opsSecret).Secure {
+			t.Errorf("not Secure with %s: %s", name, value)
+		}
+	}
+	if !signIn(t, httptest.NewRequest(http.MethodPost, "https://master/", nil), opsSecret).Secure {
+		t.Error("not Secure over HTTPS")
+	}
+}
+
+func TestSessionEndsWithItsTokenOrLifetime(t *testing.T) {
+	value := signIn(t, request(""), opsSecret).Value
+	worker := masterAt(0, tokenFile)
+	worker.Sessions = false
+	for name, c := range map[string]struct {
+		a     *Authenticator
+		valid bool
+	}{
+		"another master":   {masterAt(0, secrets{"ops": opsSecret}), true},
+		"almost 12 hours":  {masterAt(12*time.Hour-time.Second, tokenFile), true},
+		"12 hours":         {masterAt(12*time.Hour, tokenFile), false},
+		"token replaced":   {masterAt(0, secrets{"ops": "another"}), false},
+		"token removed":    {masterAt(0, secrets{}), false},
+		"no token file":    {masterAt(0, nil), false},
+		"port of a worker": {worker, false},
+	} {
+		got, err := withSession(c.a, value)
+		if err != nil || (got.Token != nil) != c.valid || (got.CSRF != "") != c.valid || got.Bearer {
+			t.Errorf("%s: %+v, %v", name, got, err)
+		}
+	}
+}
+
+func TestCSRFTokenBelongsToOneToken(t *testing.T) {
+	csrf := func(secret string) string {
+		c, _ := withSession(masterAt(0, tokenFile), signIn(t, request(""), secret).Value)
+		return c.CSRF
+	}
+	if ops, reader := csrf(opsSecret), csrf("read-0123456789"); ops != csrf(opsSecret) || ops == reader || reader == "" {
+		t.Errorf("CSRF tokens %q and %q", ops, reader)
+	}
+}
+
+func TestSessionDoesNotRenewItself(t *testing.T) {
+	a, r, w := masterAt(0, tokenFile), request(""), httptest.NewRecorder()
+	r.AddCookie(signIn(t, request(""), opsSecret))
+	r, _ = a.Identify(w, r)
+	for _, secret := range []string{"", "wrong"} {
+		if err := a.SignIn(w, r, secret, "/"); err == nil || len(w.Result().Cookies()) > 0 {
+			t.Errorf("signed in with %q", secret)
+		}
+	}
+}
+
+// Sign-in and forged cookies both test a guessed token.
+func TestGuessesAreLimited(t *testing.T) {
+	expiry := fmt.Sprint(now.Add(time.Hour).Unix())
+	for name, try := range map[string]func(*Authenticator, string) error{
+		"sign-in": func(a *Authenticator, guess string) error {
+			return a.SignIn(httptest.NewRecorder(), request(""), guess, "/")
+		},
+		"cookie": func(a *Authenticator, guess string) error {
+			token, _ := secrets{"ops": guess}.Named("ops")
+			_, err := withSession(a, token.session(expiry))
+			return err
+		},
+	} {
+		a, invalid := masterAt(0, tokenFile), 0
+		a.OnInvalid = func() { invalid++ }
+		for i := range authBurst {
+			if err := try(a, fmt.Sprint("guess", i)); adminapi.ErrorCode(err) == adminapi.CodeRateLimited {
+				t.Errorf("%s: guess %d was limited", name, i)
+			}
+		}
+		if err := try(a, opsSecret); adminapi.ErrorCode(err) != adminapi.CodeRateLimited || invalid != authBurst {
+			t.Errorf("%s: %v after %d invalid tokens", name, err, invalid)
+		}
+	}
+}
+
+func TestRevokedSessionCountsOnce(t *testing.T) {
+	value := signIn(t, request(""), opsSecret).Value
+	a, invalid := masterAt(0, secrets{}), 0
+	a.OnInvalid = func() { invalid++ }
+	for range 3 * authBurst {
+		if _, err := withSession(a, value); err != nil || invalid != 1 {
+			t.Fatalf("%v after %d invalid tokens", err, invalid)
+		}
+	}
+}
+
+func FuzzSession(f *testing.F) {
+	ops, reader := signIn(f, request(""), opsSecret).Value, signIn(f, request(""), "read-0123456789").Value
+	expiry, rest, _ := strings.Cut(ops, ".")
+	for _, seed := range []string{
+		ops, reader, "", "..", "9" + ops, "+" + ops, expiry + "..ops", "99999999999999999999." + rest,
+		strings.TrimSuffix(reader, "a.reader@x") + "ops", Token{}.session(expiry), Token{Name: "ops"}.session(expiry),
+	} {
+		f.Add(seed)
+	}
+	f.Fuzz(func(t *testing.T, value string) {
+		c, err := withSession(masterAt(0, tokenFile), value)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if c.Token != nil && !strings.Contains(value, map[bool]string{true: ops, false: reader}[c.Token.Operate]) {
+			t.Errorf("%q was accepted as %s", value, c.Token.Name)
+		}
+	})
+}
