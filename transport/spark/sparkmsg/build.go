@@ -52,23 +52,9 @@ func (f fields) set(name string, v javaser.Value) fields {
 func (f fields) ref(name string, n javaser.Node) fields { return f.set(name, javaser.Value{Ref: n}) }
 func (f fields) str(name, s string) fields              { return f.set(name, javaser.Str(s)) }
 func (f fields) i32(name string, v int32) fields        { return f.set(name, javaser.Int(v)) }
-func (f fields) boolean(name string, v bool) fields     { return f.set(name, javaser.Bool(v)) }
 
-// i32If sets an int field if the wire version has it.
-func (f fields) i32If(name string, v int32) fields {
-	if f.o != nil {
-		f.o.Set(name, javaser.Int(v))
-	}
-	return f
-}
-
-// strOrNull writes "" as null.
-func (f fields) strOrNull(name, s string) fields {
-	if s == "" {
-		return f
-	}
-	return f.str(name, s)
-}
+// has reports whether the wire version has the field.
+func (f fields) has(name string) bool { return f.o != nil && record{o: f.o}.has(name) }
 
 func text(s string) javaser.Node { return &javaser.String{Value: s} }
 
@@ -104,18 +90,20 @@ func (b *builder) some(n javaser.Node) javaser.Node {
 	return b.object("scala.Some").ref("value", n).node()
 }
 
-func (b *builder) optString(s *string) javaser.Node {
-	if s == nil {
+// buildOption builds an Option, which is None if p is nil.
+func buildOption[T any](b *builder, p *T, build func(T) javaser.Node) javaser.Node {
+	if p == nil {
 		return b.none()
 	}
-	return b.some(text(*s))
+	return b.some(build(*p))
 }
 
-func (b *builder) optInt(v *int32) javaser.Node {
-	if v == nil {
-		return b.none()
-	}
-	return b.some(b.integer(*v))
+func (b *builder) array(class string, items []javaser.Node) *javaser.Array {
+	return &javaser.Array{Class: b.cat.classes[class], Refs: items}
+}
+
+func (b *builder) stringArray(list []string) javaser.Node {
+	return b.array("[Ljava.lang.String;", texts(list))
 }
 
 func (b *builder) address(a Address) javaser.Node {
@@ -148,19 +136,11 @@ func (b *builder) endpointRef(r EndpointRef) javaser.Node {
 		ref("defaultAskTimeout", timeout.node()).ref("endpointAddress", endpoint.node()).node()
 }
 
-func (b *builder) optRef(r *EndpointRef) javaser.Node {
-	if r == nil {
-		return nil
-	}
-	return b.endpointRef(*r)
-}
-
 // resources builds a Map[String, ResourceInformation]. keyOf chooses the string instance for each key; if it is nil or
 // returns nil, a new instance is used. This matters only for matching Spark's bytes.
 func (b *builder) resources(list []ResourceInformation, keyOf func(name *javaser.String) javaser.Node) javaser.Node {
 	entries := make([]pair, len(list))
 	for i, r := range list {
-		addresses := &javaser.Array{Class: b.cat.classes["[Ljava.lang.String;"], Refs: texts(r.Addresses)}
 		name := &javaser.String{Value: r.Name}
 		var key javaser.Node
 		if keyOf != nil {
@@ -170,7 +150,7 @@ func (b *builder) resources(list []ResourceInformation, keyOf func(name *javaser
 			key = text(r.Name)
 		}
 		entries[i] = pair{key, b.object("org.apache.spark.resource.ResourceInformation").
-			ref("addresses", addresses).ref("name", name).node()}
+			ref("addresses", b.stringArray(r.Addresses)).ref("name", name).node()}
 	}
 	return b.mapOf(entries)
 }
@@ -196,22 +176,17 @@ func keysOf(requests []javaser.Node) func(*javaser.String) javaser.Node {
 }
 
 // exception returns the throwable's original graph, or builds a java.lang.Exception without a stack trace.
-func (b *builder) exception(e *Exception) javaser.Node {
+func (b *builder) exception(e Exception) javaser.Node {
 	if e.Graph != nil {
 		return e.Graph
 	}
 	f := b.object("java.lang.Exception")
-	trace := &javaser.Array{Class: b.cat.classes["[Ljava.lang.StackTraceElement;"]}
-	// A throwable without a cause refers to itself (Throwable.cause).
-	return f.ref("cause", f.node()).strOrNull("detailMessage", e.Message).ref("stackTrace", trace).
-		ref("suppressedExceptions", b.object("java.util.Collections$EmptyList").node()).node()
-}
-
-func (b *builder) optException(e *Exception) javaser.Node {
-	if e == nil {
-		return b.none()
+	if e.Message != "" {
+		f.str("detailMessage", e.Message)
 	}
-	return b.some(b.exception(e))
+	// A throwable without a cause refers to itself (Throwable.cause).
+	return f.ref("cause", f.node()).ref("stackTrace", b.array("[Ljava.lang.StackTraceElement;", nil)).
+		ref("suppressedExceptions", b.object("java.util.Collections$EmptyList").node()).node()
 }
 
 // adopt makes the builder reuse the Scala objects in a received graph, because in Spark's master they would be the same

@@ -1,6 +1,10 @@
 package sparkmsg
 
-import "raftmaster/transport/spark/javaser"
+import (
+	"reflect"
+
+	"raftmaster/transport/spark/javaser"
+)
 
 // limits applies to every stream. Deploy messages are small; their longest lists are class paths.
 var limits = javaser.Limits{Depth: 64, Handles: 100_000, Values: 200_000, Bytes: 16 << 20}
@@ -39,27 +43,14 @@ func decode(stream []byte, limits javaser.Limits, budgetFactor int) (Decoded, er
 	if err != nil {
 		return Decoded{}, err
 	}
-	name := className(root)
-	if a, ok := root.(*javaser.Array); ok && name == threadDumpClass {
-		dump, err := readThreadDump(a)
-		if err != nil {
-			return Decoded{}, err
-		}
-		return Decoded{Msg: dump, WireVersions: versions}, nil
+	var msg Message
+	if a, ok := root.(*javaser.Array); ok && a.Class.Name == threadDumpClass {
+		msg, err = readThreadDump(a)
+	} else {
+		msg, err = readRoot[Message](root, budgetFactor)
 	}
-	read := reader(moduleName(root))
-	if read == nil {
-		read = reader(name)
-	}
-	o, ok := root.(*javaser.Object)
-	if read == nil || !ok {
-		return Decoded{}, &UnknownClassError{Class: name}
-	}
-	r := newRecord(o)
-	r.st.left, r.st.text = maxElements*budgetFactor, maxText*budgetFactor
-	msg := read(r)
-	if r.st.err != nil {
-		return Decoded{}, r.st.err
+	if err != nil {
+		return Decoded{}, err
 	}
 	if state, ok := msg.(*MasterStateResponse); ok {
 		state.WireVersions = versions
@@ -70,6 +61,21 @@ func decode(stream []byte, limits javaser.Limits, budgetFactor int) (Decoded, er
 		}
 	}
 	return Decoded{Msg: msg, WireVersions: versions}, nil
+}
+
+// readRoot reads the root of a graph into a new struct of its class, which must implement T.
+func readRoot[T any](root javaser.Node, budgetFactor int) (p T, err error) {
+	t, ok := typeOf[moduleName(root)]
+	if ok {
+		p, ok = reflect.New(t).Interface().(T)
+	}
+	if !ok {
+		return p, &UnknownClassError{Class: className(root)}
+	}
+	r := newRecord(root.(*javaser.Object))
+	r.st.left, r.st.text = maxElements*budgetFactor, maxText*budgetFactor
+	r.read(p)
+	return p, r.st.err
 }
 
 // decodeGraph decodes a stream and identifies the wire versions that match its descriptors.
@@ -100,69 +106,4 @@ func checkPayload(msg Message) error {
 		}
 	}
 	return err
-}
-
-const deployMessages = "org.apache.spark.deploy.DeployMessages$"
-
-// reader returns the read function for a message class, or nil if the class is not a message.
-func reader(class string) func(record) Message {
-	if read := readers[class]; read != nil {
-		return read
-	}
-	return executorReaders[class]
-}
-
-// caseObject is the read function of a message without fields.
-func caseObject[T any](record) Message { return any(new(T)).(Message) }
-
-// readers maps class names to read functions. The class name of a Scala case object ends in "$".
-var readers = map[string]func(record) Message{
-	deployMessages + "RegisterWorker":               readRegisterWorker,
-	deployMessages + "RegisteredWorker":             readRegisteredWorker,
-	deployMessages + "RegisterWorkerFailed":         readRegisterWorkerFailed,
-	deployMessages + "MasterInStandby$":             caseObject[MasterInStandby],
-	deployMessages + "Heartbeat":                    readHeartbeat,
-	deployMessages + "ReconnectWorker":              readReconnectWorker,
-	deployMessages + "WorkerLatestState":            readWorkerLatestState,
-	deployMessages + "LaunchExecutor":               readLaunchExecutor,
-	deployMessages + "KillExecutor":                 readKillExecutor,
-	deployMessages + "ApplicationFinished":          readApplicationFinished,
-	deployMessages + "ExecutorStateChanged":         readExecutorStateChanged,
-	deployMessages + "LaunchDriver":                 readLaunchDriver,
-	deployMessages + "KillDriver":                   readKillDriver,
-	deployMessages + "DriverStateChanged":           readDriverStateChanged,
-	deployMessages + "WorkerDecommissioning":        readWorkerDecommissioning,
-	deployMessages + "DecommissionWorker$":          caseObject[DecommissionWorker],
-	deployMessages + "MasterChanged":                readMasterChanged,
-	deployMessages + "WorkerSchedulerStateResponse": readWorkerSchedulerStateResponse,
-
-	deployMessages + "RegisterApplication":      readRegisterApplication,
-	deployMessages + "RegisteredApplication":    readRegisteredApplication,
-	deployMessages + "ExecutorAdded":            readExecutorAdded,
-	deployMessages + "ExecutorUpdated":          readExecutorUpdated,
-	deployMessages + "ApplicationRemoved":       readApplicationRemoved,
-	deployMessages + "WorkerRemoved":            readWorkerRemoved,
-	deployMessages + "UnregisterApplication":    readUnregisterApplication,
-	deployMessages + "MasterChangeAcknowledged": readMasterChangeAcknowledged,
-	deployMessages + "RequestExecutors":         readRequestExecutors,
-	deployMessages + "KillExecutors":            readKillExecutors,
-
-	deployMessages + "RequestSubmitDriver":                  readRequestSubmitDriver,
-	deployMessages + "SubmitDriverResponse":                 readSubmitDriverResponse,
-	deployMessages + "RequestKillDriver":                    readRequestKillDriver,
-	deployMessages + "KillDriverResponse":                   readKillDriverResponse,
-	deployMessages + "RequestDriverStatus":                  readRequestDriverStatus,
-	deployMessages + "DriverStatusResponse":                 readDriverStatusResponse,
-	deployMessages + "RequestKillAllDrivers$":               caseObject[RequestKillAllDrivers],
-	deployMessages + "KillAllDriversResponse":               readKillAllDriversResponse,
-	deployMessages + "RequestClearCompletedDriversAndApps$": caseObject[RequestClearCompletedDriversAndApps],
-	deployMessages + "RequestReadyz$":                       caseObject[RequestReadyz],
-
-	deployMessages + "RequestMasterState$": caseObject[RequestMasterState],
-	deployMessages + "MasterStateResponse": readMasterStateResponse,
-	revokedLeadershipClass:                 caseObject[RevokedLeadership],
-
-	"org.apache.spark.rpc.netty.RpcEndpointVerifier$CheckExistence": readCheckExistence,
-	"org.apache.spark.rpc.netty.RpcFailure":                         readRPCFailure,
-	"java.lang.Boolean":                                             readBoolean,
 }

@@ -70,7 +70,7 @@ func TestExceptionsOfAnOlderJDKPass(t *testing.T) {
 			{Type: 'I', Name: "lineNumber"}, {Type: 'L', Name: "declaringClass", Signature: sig},
 			{Type: 'L', Name: "fileName", Signature: sig}, {Type: 'L', Name: "methodName", Signature: sig}}, nil)
 	b := &builder{cat: loadCatalogues().of[WireB]}
-	e := b.exception(&Exception{Message: "old"}).(*javaser.Object)
+	e := b.exception(Exception{Message: "old"}).(*javaser.Object)
 	field(e, "stackTrace").Ref.(*javaser.Array).Refs = []javaser.Node{javaser.New(element)}
 	stream, err := Encode(&DriverStateChanged{DriverID: "d", Exception: &Exception{Graph: e}}, WireB)
 	if err != nil {
@@ -179,8 +179,8 @@ func stateResponse(t *testing.T, b *builder, field string, one javaser.Node, tim
 	for i := range list {
 		list[i] = one
 	}
-	f := b.deploy("WorkerSchedulerStateResponse").ref("driverResponses", b.list(nil)).ref("execResponses",
-		b.list(nil)).str("id", "w")
+	f := b.object(deployMessages+"WorkerSchedulerStateResponse").ref("driverResponses", b.list(nil)).
+		ref("execResponses", b.list(nil)).str("id", "w")
 	stream, err := javaser.Encode(f.ref(field, b.list(list)).node(), limits)
 	if err != nil || b.err != nil {
 		t.Fatal(err, b.err)
@@ -200,18 +200,18 @@ func TestRepeatedReferencesDoNotMultiply(t *testing.T) {
 		stream func(b *builder) []byte
 	}{
 		"resources of drivers": {"element limit", func(b *builder) []byte {
-			one := b.deploy("WorkerDriverStateResponse").str("driverId", "d").ref("resources",
+			one := b.object(deployMessages+"WorkerDriverStateResponse").str("driverId", "d").ref("resources",
 				b.resources(resources, nil)).node()
 			return stateResponse(t, b, "driverResponses", one, 3000)
 		}},
 		"a map of nulls": {"is null", func(b *builder) []byte {
 			desc := b.object("org.apache.spark.deploy.ExecutorDescription").node()
-			one := b.deploy("WorkerExecutorStateResponse").ref("desc", desc).ref("resources",
+			one := b.object(deployMessages+"WorkerExecutorStateResponse").ref("desc", desc).ref("resources",
 				b.hashMap212(nulls)).node()
 			return stateResponse(t, b, "execResponses", one, 5000)
 		}},
 		"a long string": {"text limit", func(b *builder) []byte {
-			long := b.deploy("WorkerDriverStateResponse").ref("driverId",
+			long := b.object(deployMessages+"WorkerDriverStateResponse").ref("driverId",
 				text(strings.Repeat("x", 100_000))).ref("resources", b.mapOf(nil)).node()
 			return stateResponse(t, b, "driverResponses", long, 3000)
 		}},

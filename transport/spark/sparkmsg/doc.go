@@ -13,6 +13,11 @@
 // For messages that a master sends, Encode produces the same bytes as Spark's master. Tests check this against
 // recordings of wire versions B, E and G.
 //
+// # Structs and classes
+//
+// A struct tag such as `spark:"appId"` names the Java field, and one table lists the classes (codec.go). Only a struct
+// whose class is irregular has code of its own for reading or building.
+//
 // # Payloads
 //
 // ApplicationDescription, DriverDescription and exceptions only pass through the master. They keep the object graph in

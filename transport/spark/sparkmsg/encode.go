@@ -26,7 +26,7 @@ func Append(dst []byte, msg Message, version WireVersion) ([]byte, error) {
 	if err != nil {
 		return nil, fmt.Errorf("sparkmsg: decode the description of %s: %w", msg.MessageName(), err)
 	}
-	root, err := buildGraph(version, msg.MessageName(), func(b *builder) javaser.Node { return b.build(msg) })
+	root, err := buildGraph(version, msg.MessageName(), msg)
 	if err != nil {
 		return nil, err
 	}
@@ -72,31 +72,15 @@ type ForWireVersion struct {
 	WireVersion WireVersion
 }
 
-// buildGraph runs build with a new builder. name identifies the message in errors.
-func buildGraph(version WireVersion, name string, build func(*builder) javaser.Node) (*javaser.Object, error) {
+// buildGraph returns the object graph of the struct that p points to. name identifies it in errors.
+func buildGraph(version WireVersion, name string, p any) (*javaser.Object, error) {
 	if version == WireUnknown || version >= wireEnd {
 		return nil, &UnsupportedError{Message: name, WireVersion: version, Reason: "no wire version is known"}
 	}
 	b := &builder{cat: loadCatalogues().of[version], message: name}
-	root := build(b)
+	root := b.build(p)
 	if b.err != nil {
 		return nil, b.err
 	}
 	return root.(*javaser.Object), nil
-}
-
-func (b *builder) deploy(name string) fields { return b.object(deployMessages + name) }
-
-// build returns the object graph of msg.
-func (b *builder) build(msg Message) javaser.Node {
-	groups := []func(Message) javaser.Node{
-		b.workerMessage, b.appMessage, b.clientMessage, b.executorMessage, b.masterMessage,
-	}
-	for _, group := range groups {
-		if n := group(msg); n != nil {
-			return n
-		}
-	}
-	b.fail("unknown message type") // has no effect if a group has already failed
-	return nil
 }

@@ -13,37 +13,41 @@ type Property struct{ Key, Value string }
 type StringPair struct{ Key, Value string }
 
 // RetrieveSparkAppConfig asks for the configuration (executor to driver, ask; SparkAppConfig).
-type RetrieveSparkAppConfig struct{ ResourceProfileID int32 }
+type RetrieveSparkAppConfig struct {
+	ResourceProfileID int32 `spark:"resourceProfileId"`
+}
 
 // SparkAppConfig answers RetrieveSparkAppConfig.
 type SparkAppConfig struct {
-	SparkProperties       []Property // spark.driver.host and spark.driver.port are needed
-	IOEncryptionKey       []byte     // nil: None
-	HadoopDelegationCreds []byte     // nil: None
-	ResourceProfile       ResourceProfile
-	LogLevel              *string // Spark 4 only
+	SparkProperties       []Property      // spark.driver.host and spark.driver.port are needed
+	IOEncryptionKey       []byte          `spark:"ioEncryptionKey"`       // nil: None
+	HadoopDelegationCreds []byte          `spark:"hadoopDelegationCreds"` // nil: None
+	ResourceProfile       ResourceProfile `spark:"resourceProfile"`
+	LogLevel              *string         `spark:"logLevel,optional"` // Spark 4 only
 }
 
 // RegisterExecutor announces an executor to its driver (ask; any Boolean accepts it, a failure rejects it). Maps of an
 // unknown class decode as empty, because a driver does not need them.
 type RegisterExecutor struct {
-	ExecutorID        string
-	Executor          EndpointRef // name "Executor", no address
-	Hostname          string
-	Cores             int32
-	LogURLs           []StringPair
-	Attributes        []StringPair
-	Resources         []ResourceInformation
-	ResourceProfileID int32
+	ExecutorID        string                `spark:"executorId"`
+	Executor          EndpointRef           `spark:"executorRef"` // name "Executor", no address
+	Hostname          string                `spark:"hostname"`
+	Cores             int32                 `spark:"cores"`
+	LogURLs           []StringPair          `spark:"logUrls"`
+	Attributes        []StringPair          `spark:"attributes"`
+	Resources         []ResourceInformation `spark:"resources"`
+	ResourceProfileID int32                 `spark:"resourceProfileId"`
 }
 
 // LaunchedExecutor reports that an executor is ready for tasks (executor to driver, one-way).
-type LaunchedExecutor struct{ ExecutorID string }
+type LaunchedExecutor struct {
+	ExecutorID string `spark:"executorId"`
+}
 
 // RemoveExecutor asks the driver to remove an executor that failed to start or has finished decommissioning (executor
 // to driver, one-way).
 type RemoveExecutor struct {
-	ExecutorID string
+	ExecutorID string `spark:"executorId"`
 	Reason     string // ExecutorLossReason.message
 	// ReasonClass is the class of the decoded reason. Encode always writes an ExecutorLossReason.
 	ReasonClass string
@@ -57,7 +61,9 @@ type DecommissionExecutor struct{}
 
 // ExecutorDecommissioning reports that an executor began decommissioning after a signal (executor to driver, ask;
 // Boolean).
-type ExecutorDecommissioning struct{ ExecutorID string }
+type ExecutorDecommissioning struct {
+	ExecutorID string `spark:"executorId"`
+}
 
 // BlockManagerID is org.apache.spark.storage.BlockManagerId.
 type BlockManagerID struct {
@@ -71,12 +77,12 @@ type BlockManagerID struct {
 
 // RegisterBlockManager announces an executor's block manager (ask; RegisteredBlockManager).
 type RegisterBlockManager struct {
-	ID                BlockManagerID
+	ID                BlockManagerID `spark:"blockManagerId"`
 	LocalDirs         []string
-	MaxOnHeapMemSize  int64 // bytes
-	MaxOffHeapMemSize int64 // bytes
-	Sender            EndpointRef
-	IsReRegister      bool // since Spark 3.3.3
+	MaxOnHeapMemSize  int64       `spark:"maxOnHeapMemSize"`  // bytes
+	MaxOffHeapMemSize int64       `spark:"maxOffHeapMemSize"` // bytes
+	Sender            EndpointRef `spark:"sender"`
+	IsReRegister      bool        `spark:"isReRegister,optional"` // since Spark 3.3.3
 }
 
 // RegisteredBlockManager answers RegisterBlockManager. On the wire it is just the BlockManagerId.
@@ -85,14 +91,16 @@ type RegisteredBlockManager struct{ ID BlockManagerID }
 // ExecutorHeartbeat is org.apache.spark.Heartbeat (executor to driver, ask; HeartbeatResponse). Its task metrics are
 // counted but not decoded.
 type ExecutorHeartbeat struct {
-	ExecutorID   string
-	BlockManager BlockManagerID
-	AccumUpdates int // running tasks
-	Updates      int // entries of executorUpdates, the peak memory metrics by stage
+	ExecutorID   string         `spark:"executorId"`
+	BlockManager BlockManagerID `spark:"blockManagerId"`
+	AccumUpdates int            // running tasks
+	Updates      int            // entries of executorUpdates, the peak memory metrics by stage
 }
 
 // HeartbeatResponse answers ExecutorHeartbeat.
-type HeartbeatResponse struct{ ReregisterBlockManager bool }
+type HeartbeatResponse struct {
+	ReregisterBlockManager bool `spark:"reregisterBlockManager"`
+}
 
 // TriggerThreadDump asks for the stack traces of an executor (driver to block manager endpoint, ask; ThreadDump).
 type TriggerThreadDump struct{}
@@ -102,8 +110,8 @@ type ThreadDump struct{ Threads []ThreadStackTrace }
 
 // ThreadStackTrace holds the fields of org.apache.spark.status.api.v1.ThreadStackTrace that all releases have.
 type ThreadStackTrace struct {
-	ThreadID int64
-	Name     string
+	ThreadID int64    `spark:"threadId"`
+	Name     string   `spark:"threadName"`
 	State    string   // a java.lang.Thread.State, such as RUNNABLE
 	Stack    []string // innermost frame first; a frame may end with a newline
 }

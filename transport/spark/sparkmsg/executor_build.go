@@ -7,59 +7,17 @@ import (
 	"raftmaster/transport/spark/javaser/mutf8"
 )
 
-// executorMessage builds a message between an executor and its driver. It returns nil for any other.
-func (b *builder) executorMessage(msg Message) javaser.Node {
-	switch m := msg.(type) {
-	case *RetrieveSparkAppConfig:
-		return b.executor("RetrieveSparkAppConfig").i32("resourceProfileId", m.ResourceProfileID).node()
-	case *SparkAppConfig:
-		return b.sparkAppConfig(m)
-	case *RegisterExecutor:
-		return b.registerExecutor(m)
-	case *LaunchedExecutor:
-		return b.executor("LaunchedExecutor").str("executorId", m.ExecutorID).node()
-	case *RemoveExecutor:
-		reason := b.object("org.apache.spark.scheduler.ExecutorLossReason").str("message", m.Reason).node()
-		return b.executor("RemoveExecutor").str("executorId", m.ExecutorID).ref("reason", reason).node()
-	case *StopExecutor:
-		return b.module(executorMessages + "StopExecutor$")
-	case *DecommissionExecutor:
-		return b.module(executorMessages + "DecommissionExecutor$")
-	case *ExecutorDecommissioning:
-		return b.executor("ExecutorDecommissioning").str("executorId", m.ExecutorID).node()
-	case *RegisterBlockManager:
-		return b.registerBlockManager(m)
-	case *RegisteredBlockManager:
-		return b.blockManagerID(m.ID)
-	case *ExecutorHeartbeat:
-		return b.executorHeartbeat(m)
-	case *HeartbeatResponse:
-		return b.object("org.apache.spark.HeartbeatResponse").boolean("reregisterBlockManager",
-			m.ReregisterBlockManager).node()
-	case *TriggerThreadDump:
-		return b.module(storageMessages + "TriggerThreadDump$")
-	case *ThreadDump:
-		b.fail("thread dumps can only be decoded")
-	}
-	return nil
-}
-
-func (b *builder) executor(name string) fields { return b.object(executorMessages + name) }
-
-func (b *builder) sparkAppConfig(m *SparkAppConfig) javaser.Node {
-	f := b.executor("SparkAppConfig")
+func (m *SparkAppConfig) build(b *builder) javaser.Node {
 	b.adopt(m.ResourceProfile.Graph)
-	f.ref("hadoopDelegationCreds", b.optBytes(m.HadoopDelegationCreds)).ref("ioEncryptionKey",
-		b.optBytes(m.IOEncryptionKey))
-	if f.o != nil && !f.o.Set("logLevel", javaser.Value{Ref: b.optString(m.LogLevel)}) && m.LogLevel != nil {
+	f := b.tagged(m)
+	if m.LogLevel != nil && !f.has("logLevel") {
 		b.fail("logLevel requires Spark 4")
 	}
 	entries := make([]javaser.Node, len(m.SparkProperties))
 	for i, p := range m.SparkProperties {
 		entries[i] = b.object("scala.Tuple2").ref("_1", text(p.Key)).ref("_2", text(p.Value)).node()
 	}
-	return f.ref("resourceProfile", b.resourceProfile(m.ResourceProfile)).
-		ref("sparkProperties", b.wrappedArray(&javaser.Array{Class: b.cat.classes[tupleArray], Refs: entries})).node()
+	return f.ref("sparkProperties", b.wrappedArray(b.array(tupleArray, entries))).node()
 }
 
 const tupleArray = "[Lscala.Tuple2;"
@@ -82,11 +40,14 @@ func (b *builder) optBytes(raw []byte) javaser.Node {
 	return b.some(&javaser.Array{Class: b.cat.classes["[B"], Raw: raw})
 }
 
-func (b *builder) registerExecutor(m *RegisterExecutor) javaser.Node {
-	return b.executor("RegisterExecutor").i32("cores", m.Cores).i32("resourceProfileId", m.ResourceProfileID).
-		ref("attributes", b.stringMap(m.Attributes)).str("executorId", m.ExecutorID).
-		ref("executorRef", b.endpointRef(m.Executor)).str("hostname", m.Hostname).
-		ref("logUrls", b.stringMap(m.LogURLs)).ref("resources", b.resources(m.Resources, nil)).node()
+func (m *RemoveExecutor) build(b *builder) javaser.Node {
+	reason := b.object("org.apache.spark.scheduler.ExecutorLossReason").str("message", m.Reason).node()
+	return b.tagged(m).ref("reason", reason).node()
+}
+
+func (*ThreadDump) build(b *builder) javaser.Node {
+	b.fail("thread dumps can only be decoded")
+	return nil
 }
 
 // stringMap builds a map as an executor does from its environment. In Scala 2.13 that is a HashMap at any size.
@@ -119,21 +80,18 @@ var registerBlockManagerClasses = func() (classes [2]*javaser.Class) {
 	return classes
 }()
 
-func (b *builder) registerBlockManager(m *RegisterBlockManager) javaser.Node {
+func (m *RegisterBlockManager) build(b *builder) javaser.Node {
 	class := registerBlockManagerClasses[0]
 	if b.cat.version.Scala213() {
 		class = registerBlockManagerClasses[1]
 	}
-	dirs := &javaser.Array{Class: b.cat.classes["[Ljava.lang.String;"], Refs: texts(m.LocalDirs)}
-	return fields{b: b, o: javaser.New(class)}.boolean("isReRegister", m.IsReRegister).
-		set("maxOffHeapMemSize", javaser.Long(m.MaxOffHeapMemSize)).set("maxOnHeapMemSize",
-		javaser.Long(m.MaxOnHeapMemSize)).
-		ref("blockManagerId", b.blockManagerID(m.ID)).ref("localDirs", dirs).ref("sender",
-		b.endpointRef(m.Sender)).node()
+	return fields{b, javaser.New(class)}.tagged(m).ref("localDirs", b.stringArray(m.LocalDirs)).node()
 }
 
-// blockManagerID returns the object as received, or builds one; see record.blockManagerID.
-func (b *builder) blockManagerID(id BlockManagerID) javaser.Node {
+func (m *RegisteredBlockManager) build(b *builder) javaser.Node { return m.ID.build(b) }
+
+// build returns the object as received, or builds one; see BlockManagerID.read.
+func (id *BlockManagerID) build(b *builder) javaser.Node {
 	if id.Graph != nil {
 		return id.Graph
 	}
@@ -162,14 +120,12 @@ func appendUTF(dst []byte, s string) []byte {
 	return mutf8.Append(binary.BigEndian.AppendUint16(dst, uint16(mutf8.Len(s))), s)
 }
 
-func (b *builder) executorHeartbeat(m *ExecutorHeartbeat) javaser.Node {
+func (m *ExecutorHeartbeat) build(b *builder) javaser.Node {
 	if m.AccumUpdates > 0 || m.Updates > 0 {
 		b.fail("task metrics cannot be encoded")
 		return nil
 	}
-	return b.object("org.apache.spark.Heartbeat").ref("accumUpdates", &javaser.Array{Class: b.cat.classes[tupleArray]}).
-		ref("blockManagerId", b.blockManagerID(m.BlockManager)).str("executorId", m.ExecutorID).
-		ref("executorUpdates", b.emptyMutableMap()).node()
+	return b.tagged(m).ref("accumUpdates", b.array(tupleArray, nil)).ref("executorUpdates", b.emptyMutableMap()).node()
 }
 
 func (b *builder) emptyMutableMap() javaser.Node {

@@ -248,7 +248,7 @@ func TestRegisterBlockManagerOfAnEarlyReleaseIsRead(t *testing.T) {
 	full := registerBlockManagerClasses[0]
 	early := javaser.NewClass(full.Name, 77, full.Flags, full.Fields[1:], nil)
 	b := &builder{cat: loadCatalogues().of[WireA]}
-	o := b.registerBlockManager(&RegisterBlockManager{Sender: EndpointRef{Name: "B"},
+	o := b.build(&RegisterBlockManager{Sender: EndpointRef{Name: "B"},
 		MaxOnHeapMemSize: 9}).(*javaser.Object)
 	stream, err := javaser.Encode(&javaser.Object{Class: early, Fields: o.Fields[1:]}, limits)
 	if err != nil {
@@ -304,7 +304,7 @@ func TestMapsOfUnknownClassesReadAsEmpty(t *testing.T) {
 	alien := javaser.New(javaser.NewClass("org.example.Map", 1, javaser.FlagSerializable, nil, nil))
 	for version := WireA; version < wireEnd; version++ {
 		b := &builder{cat: loadCatalogues().of[version]}
-		o := b.registerExecutor(&RegisterExecutor{ExecutorID: "1",
+		o := b.build(&RegisterExecutor{ExecutorID: "1",
 			Executor: EndpointRef{Name: "Executor"}}).(*javaser.Object)
 		o.Set("attributes", javaser.Ref(alien))
 		o.Set("logUrls", javaser.Ref(nil))

@@ -3,8 +3,6 @@ package sparkmsg
 import (
 	"fmt"
 	"time"
-
-	"raftmaster/transport/spark/javaser"
 )
 
 // Messages that only Spark's own master accepts, and the objects of its recovery store. They serve to move a cluster
@@ -42,13 +40,13 @@ func (s RecoveryState) String() string {
 // MasterStateResponse is the state of Spark's master, without completed applications and drivers. That of a large
 // cluster needs DecodeLarge. Encode writes it for tests only: a JVM does not accept the classes of its arrays.
 type MasterStateResponse struct {
-	Host          string
-	Port          int32
-	RestPort      *int32
-	Status        RecoveryState
-	Workers       []WorkerInfo // including dead ones
-	ActiveApps    []ApplicationInfo
-	ActiveDrivers []DriverInfo // running or queued
+	Host          string            `spark:"host"`
+	Port          int32             `spark:"port"`
+	RestPort      *int32            `spark:"restPort"`
+	Status        RecoveryState     `spark:"status"`
+	Workers       []WorkerInfo      `spark:"workers,array"` // including dead ones
+	ActiveApps    []ApplicationInfo `spark:"activeApps,array"`
+	ActiveDrivers []DriverInfo      `spark:"activeDrivers,array"` // running or queued
 	// WireVersions is set by decoding, as in Decoded. An empty state reveals only the Scala version.
 	WireVersions WireVersionSet
 }
@@ -58,40 +56,39 @@ type MasterStateResponse struct {
 type StoreEntry interface {
 	// Key returns the name of the entry's file or ZooKeeper node (PersistenceEngine).
 	Key() string
-	build(*builder) javaser.Node
 }
 
 // WorkerInfo is org.apache.spark.deploy.master.WorkerInfo.
 type WorkerInfo struct {
-	ID           string
-	Host         string
-	Port         int32
-	Cores        int32
-	Memory       int32 // MiB
-	Endpoint     EndpointRef
-	WebUIAddress string
+	ID           string      `spark:"id"`
+	Host         string      `spark:"host"`
+	Port         int32       `spark:"port"`
+	Cores        int32       `spark:"cores"`
+	Memory       int32       `spark:"memory"` // MiB
+	Endpoint     EndpointRef `spark:"endpoint"`
+	WebUIAddress string      `spark:"webUiAddress"`
 	Resources    []ResourceInformation
 }
 
 // ApplicationInfo is org.apache.spark.deploy.master.ApplicationInfo.
 type ApplicationInfo struct {
-	ID             string
-	StartTime      int64 // Unix milliseconds
-	SubmitDate     time.Time
-	Desc           *ApplicationDescription
-	Driver         EndpointRef
-	DefaultCores   int32 // spark.deploy.defaultCores
-	RequestedCores int32 // Desc.MaxCores, or else DefaultCores
-	RetryCount     int32
+	ID             string                  `spark:"id"`
+	StartTime      int64                   `spark:"startTime"` // Unix milliseconds
+	SubmitDate     time.Time               `spark:"submitDate"`
+	Desc           *ApplicationDescription `spark:"desc"`
+	Driver         EndpointRef             `spark:"driver"`
+	DefaultCores   int32                   `spark:"defaultCores"`   // spark.deploy.defaultCores
+	RequestedCores int32                   `spark:"requestedCores"` // Desc.MaxCores, or else DefaultCores
+	RetryCount     int32                   `spark:"_retryCount"`
 }
 
 // DriverInfo is org.apache.spark.deploy.master.DriverInfo.
 type DriverInfo struct {
-	ID         string
-	StartTime  int64 // Unix milliseconds
-	SubmitDate time.Time
-	Desc       *DriverDescription
-	Resources  []ResourceInformation // assigned to a running driver
+	ID         string                `spark:"id"`
+	StartTime  int64                 `spark:"startTime"` // Unix milliseconds
+	SubmitDate time.Time             `spark:"submitDate"`
+	Desc       *DriverDescription    `spark:"desc"`
+	Resources  []ResourceInformation `spark:"_resources"` // assigned to a running driver
 }
 
 // Key implements StoreEntry.

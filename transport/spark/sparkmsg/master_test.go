@@ -196,6 +196,7 @@ func TestEntryWithAnotherUIDIsRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
+	const workerInfoClass = masterPackage + "WorkerInfo"
 	raw[bytes.Index(raw, []byte(workerInfoClass))+len(workerInfoClass)]++
 	entry, versions, err := DecodeEntry(raw)
 	if err != nil || versions != SetOf(WireB) || entry.Key() != "worker_worker-w0" {

@@ -46,8 +46,7 @@ func PackApplication(payload []byte, edit func(*ApplicationDescription)) *Applic
 // fields of a fixed size.
 func (d *DriverDescription) Pack(payload []byte) *DriverDescription {
 	packed := &packedGraph{size: len(payload), decode: func() (*javaser.Object, error) {
-		r, err := parsePayload(payload, driverDescriptionClass)
-		return r.o, err
+		return parsePayload(payload, driverDescriptionClass)
 	}}
 	return &DriverDescription{Mem: d.Mem, Cores: d.Cores, Supervise: d.Supervise, packed: packed}
 }

@@ -25,23 +25,23 @@ var ErrNoGraph = errors.New("sparkmsg: description is not bound to a wire versio
 
 // ExecutorResourceRequest is one entry of ResourceProfile.ExecutorResources.
 type ExecutorResourceRequest struct {
-	ResourceName    string // "cores", "memory", "offHeap", "gpu"...
-	Amount          int64  // MiB for memory kinds, else a count
-	DiscoveryScript string
-	Vendor          string
+	ResourceName    string `spark:"resourceName"` // "cores", "memory", "offHeap", "gpu"...
+	Amount          int64  `spark:"amount"`       // MiB for memory kinds, else a count
+	DiscoveryScript string `spark:"discoveryScript"`
+	Vendor          string `spark:"vendor"`
 }
 
 // TaskResourceRequest is one entry of ResourceProfile.TaskResources.
 type TaskResourceRequest struct {
-	ResourceName string
-	Amount       float64
+	ResourceName string  `spark:"resourceName"`
+	Amount       float64 `spark:"amount"`
 }
 
 // ResourceProfile is org.apache.spark.resource.ResourceProfile. Lists are in wire order.
 type ResourceProfile struct {
-	ID                int32
-	ExecutorResources []ExecutorResourceRequest
-	TaskResources     []TaskResourceRequest
+	ID                int32                     `spark:"_id"`
+	ExecutorResources []ExecutorResourceRequest `spark:"executorResources,map"`
+	TaskResources     []TaskResourceRequest     `spark:"taskResources,map"`
 	// TaskOnly marks a TaskResourceProfile, whose executors are those of the default profile.
 	TaskOnly bool
 	// Graph is the profile as received, or nil if it was created in Go or synthesized for wire version A or F. Encode
@@ -54,12 +54,12 @@ type EnvVar struct{ Name, Value string }
 
 // Command is org.apache.spark.deploy.Command.
 type Command struct {
-	MainClass          string
-	Arguments          []string
+	MainClass          string   `spark:"mainClass"`
+	Arguments          []string `spark:"arguments"`
 	Environment        []EnvVar // in wire order
-	ClassPathEntries   []string
-	LibraryPathEntries []string
-	JavaOpts           []string
+	ClassPathEntries   []string `spark:"classPathEntries"`
+	LibraryPathEntries []string `spark:"libraryPathEntries"`
+	JavaOpts           []string `spark:"javaOpts"`
 	// Unread lists the fields that have an unknown Scala collection class. They are empty in this struct but are
 	// preserved in the description's graph.
 	Unread []string
@@ -68,15 +68,15 @@ type Command struct {
 // ApplicationDescription is org.apache.spark.deploy.ApplicationDescription. Wire versions A and F have memory and cores
 // as plain fields; for them DefaultProfile is synthesized with ID 0.
 type ApplicationDescription struct {
-	Name                 string
-	User                 string
-	AppUIURL             string
-	MaxCores             *int32
-	InitialExecutorLimit *int32
+	Name                 string  `spark:"name"`
+	User                 string  `spark:"user"`
+	AppUIURL             string  `spark:"appUiUrl"`
+	MaxCores             *int32  `spark:"maxCores"`
+	InitialExecutorLimit *int32  `spark:"initialExecutorLimit"`
 	EventLogDir          *string // a URI
-	EventLogCodec        *string
+	EventLogCodec        *string `spark:"eventLogCodec"`
 	DefaultProfile       ResourceProfile
-	Command              Command
+	Command              Command `spark:"command"`
 	// Graph is the description as received or as built by Bind. Encode writes it if it is set.
 	Graph *javaser.Object
 
@@ -85,12 +85,12 @@ type ApplicationDescription struct {
 
 // DriverDescription is org.apache.spark.deploy.DriverDescription.
 type DriverDescription struct {
-	JarURL       string
-	Mem          int32 // MiB
-	Cores        int32
-	Supervise    bool
-	Command      Command
-	ResourceReqs []ResourceRequirement
+	JarURL       string                `spark:"jarUrl"`
+	Mem          int32                 `spark:"mem"` // MiB
+	Cores        int32                 `spark:"cores"`
+	Supervise    bool                  `spark:"supervise"`
+	Command      Command               `spark:"command"`
+	ResourceReqs []ResourceRequirement `spark:"resourceReqs"`
 	// Graph is the description as received or as built by Bind. Encode writes it if it is set.
 	Graph *javaser.Object `json:"-"`
 

@@ -12,114 +12,68 @@ const (
 	driverDescriptionClass      = "org.apache.spark.deploy.DriverDescription"
 )
 
-func readApplicationDescription(r record) *ApplicationDescription {
+func (d *ApplicationDescription) read(r record) {
 	r.mustBe(applicationDescriptionClass)
-	d := &ApplicationDescription{
-		Name:                 r.str("name"),
-		User:                 r.str("user"),
-		AppUIURL:             r.str("appUiUrl"),
-		MaxCores:             r.optInt("maxCores"),
-		InitialExecutorLimit: r.optInt("initialExecutorLimit"),
-		EventLogCodec:        r.optString("eventLogCodec"),
-		Graph:                r.o,
-	}
+	r.tagged(d)
+	d.Graph = r.o
 	if n, ok := r.option("eventLogDir"); ok {
 		if uri, ok := r.asObject("eventLogDir", n, false); ok {
-			text := uri.str("string")
-			d.EventLogDir = &text
+			d.EventLogDir = new(uri.str("string"))
 		}
 	}
 	if r.has("memoryPerExecutorMB") { // before Spark 3.4
 		d.DefaultProfile = readLegacyProfile(r)
 	} else if o, ok := r.object("defaultProfile"); ok {
-		d.DefaultProfile = readResourceProfile(o)
+		d.DefaultProfile.read(o)
 	}
-	if o, ok := r.object("command"); ok {
-		d.Command = readCommand(o)
-	}
-	return d
+}
+
+// legacyProfile holds the fields that ApplicationDescription has in place of a profile before Spark 3.4.
+type legacyProfile struct {
+	MemoryMB  int32                 `spark:"memoryPerExecutorMB"`
+	Cores     *int32                `spark:"coresPerExecutor"`
+	Resources []ResourceRequirement `spark:"resourceReqsPerExecutor"`
 }
 
 // readLegacyProfile builds a profile from the application's own resource fields, as used before Spark 3.4.
-func readLegacyProfile(r record) ResourceProfile {
-	p := ResourceProfile{ExecutorResources: []ExecutorResourceRequest{
-		{ResourceName: "memory", Amount: int64(r.i32("memoryPerExecutorMB"))},
-	}}
-	if n := r.optInt("coresPerExecutor"); n != nil {
+func readLegacyProfile(r record) (p ResourceProfile) {
+	add := func(name string, amount int32) {
 		p.ExecutorResources = append(p.ExecutorResources,
-			ExecutorResourceRequest{ResourceName: "cores", Amount: int64(*n)})
+			ExecutorResourceRequest{ResourceName: name, Amount: int64(amount)})
 	}
-	for _, req := range readRequirements(r, "resourceReqsPerExecutor") {
-		p.ExecutorResources = append(p.ExecutorResources,
-			ExecutorResourceRequest{ResourceName: req.ResourceName, Amount: int64(req.Amount)})
+	var legacy legacyProfile
+	r.tagged(&legacy)
+	add("memory", legacy.MemoryMB)
+	if legacy.Cores != nil {
+		add("cores", *legacy.Cores)
+	}
+	for _, req := range legacy.Resources {
+		add(req.ResourceName, req.Amount)
 	}
 	return p
 }
 
-func readResourceProfile(r record) ResourceProfile {
-	p := ResourceProfile{
-		ID:       r.i32("_id"),
-		TaskOnly: r.o.Class.Name == "org.apache.spark.resource.TaskResourceProfile",
-		Graph:    r.o,
-	}
-	for _, e := range r.pairs("executorResources") {
-		o, ok := r.asObject("executorResources", e.value, false)
-		if !ok {
-			break
-		}
-		req := ExecutorResourceRequest{
-			ResourceName:    o.str("resourceName"),
-			Amount:          o.i64("amount"),
-			DiscoveryScript: o.str("discoveryScript"),
-			Vendor:          o.str("vendor"),
-		}
-		if req.Amount < 0 || req.Amount > math.MaxInt32 {
-			o.fail("amount", "is out of range")
-		}
-		p.ExecutorResources = append(p.ExecutorResources, req)
-	}
-	for _, e := range r.pairs("taskResources") {
-		if o, ok := r.asObject("taskResources", e.value, false); ok {
-			p.TaskResources = append(p.TaskResources,
-				TaskResourceRequest{ResourceName: o.str("resourceName"), Amount: o.f64("amount")})
-		}
-	}
-	return p
+func (p *ResourceProfile) read(r record) {
+	r.tagged(p)
+	p.TaskOnly, p.Graph = r.o.Class.Name == "org.apache.spark.resource.TaskResourceProfile", r.o
 }
 
-func readDriverDescription(r record) *DriverDescription {
+func (req *ExecutorResourceRequest) read(r record) {
+	r.tagged(req)
+	if req.Amount < 0 || req.Amount > math.MaxInt32 {
+		r.fail("amount", "is out of range")
+	}
+}
+
+func (d *DriverDescription) read(r record) {
 	r.mustBe(driverDescriptionClass)
-	d := &DriverDescription{
-		JarURL:       r.str("jarUrl"),
-		Mem:          r.i32("mem"),
-		Cores:        r.i32("cores"),
-		Supervise:    r.boolean("supervise"),
-		ResourceReqs: readRequirements(r, "resourceReqs"),
-		Graph:        r.o,
-	}
-	if o, ok := r.object("command"); ok {
-		d.Command = readCommand(o)
-	}
-	return d
+	r.tagged(d)
+	d.Graph = r.o
 }
 
-func readRequirements(r record, field string) []ResourceRequirement {
-	var out []ResourceRequirement
-	for _, n := range r.seq(field) {
-		if o, ok := r.asObject(field, n, false); ok {
-			out = append(out, ResourceRequirement{
-				ResourceName: o.str("resourceName"),
-				Amount:       o.i32("amount"),
-				NumParts:     o.i32("numParts"),
-			})
-		}
-	}
-	return out
-}
-
-// readCommand reads a Command. It is forwarded unchanged, so a collection of an unknown class is not an error.
-func readCommand(r record) Command {
-	c := Command{MainClass: r.str("mainClass")}
+// read does not use the tags: a Command is forwarded unchanged, so a collection of an unknown class is not an error.
+func (c *Command) read(r record) {
+	c.MainClass = r.str("mainClass")
 	list := func(field string) []string {
 		items, reason := readSeq(r.node(field))
 		if reason != "" {
@@ -145,7 +99,6 @@ func readCommand(r record) Command {
 				EnvVar{Name: r.asString("environment", e.key), Value: r.asString("environment", e.value)})
 		}
 	}
-	return c
 }
 
 // MarshalPayload encodes Graph as a Java stream of at most MaxPayload bytes. It returns ErrNoGraph if Graph is nil.
@@ -173,22 +126,20 @@ func marshalPayload(graph *javaser.Object) ([]byte, error) {
 
 // ParseApplicationDescription is the inverse of MarshalPayload.
 func ParseApplicationDescription(payload []byte) (*ApplicationDescription, error) {
-	r, err := parsePayload(payload, applicationDescriptionClass)
+	root, err := parsePayload(payload, applicationDescriptionClass)
 	if err != nil {
 		return nil, err
 	}
-	d := readApplicationDescription(r)
-	return d, r.st.err
+	return readRoot[*ApplicationDescription](root, 1)
 }
 
 // ParseDriverDescription is the inverse of MarshalPayload.
 func ParseDriverDescription(payload []byte) (*DriverDescription, error) {
-	r, err := parsePayload(payload, driverDescriptionClass)
+	root, err := parsePayload(payload, driverDescriptionClass)
 	if err != nil {
 		return nil, err
 	}
-	d := readDriverDescription(r)
-	return d, r.st.err
+	return readRoot[*DriverDescription](root, 1)
 }
 
 // ParseException is the inverse of MarshalPayload, except that it sets only Graph.
@@ -207,17 +158,18 @@ func PayloadWireVersions(payload []byte) (WireVersionSet, error) {
 	return versions, err
 }
 
-func parsePayload(payload []byte, class string) (record, error) {
+// parsePayload decodes the graph of a payload, whose root must have the given class.
+func parsePayload(payload []byte, class string) (*javaser.Object, error) {
 	if len(payload) > MaxPayload {
-		return record{}, &PayloadTooLargeError{Class: class, Size: len(payload)}
+		return nil, &PayloadTooLargeError{Class: class, Size: len(payload)}
 	}
 	root, _, err := decodeGraph(payload, limits)
 	if err != nil {
-		return record{}, err
+		return nil, err
 	}
 	o, ok := root.(*javaser.Object)
 	if !ok || o.Class.Name != class {
-		return record{}, &UnknownClassError{Class: className(root)}
+		return nil, &UnknownClassError{Class: className(root)}
 	}
-	return newRecord(o), nil
+	return o, nil
 }

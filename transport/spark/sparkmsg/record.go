@@ -75,10 +75,7 @@ func (r record) has(field string) bool {
 	return ok
 }
 
-func (r record) i32(field string) int32    { return r.value(field, 'I').Int() }
-func (r record) i64(field string) int64    { return r.value(field, 'J').Long() }
-func (r record) f64(field string) float64  { return r.value(field, 'D').Double() }
-func (r record) boolean(field string) bool { return r.value(field, 'Z').Bool() }
+func (r record) i32(field string) int32 { return r.value(field, 'I').Int() }
 
 func (r record) node(field string) javaser.Node { return r.value(field, 'L', '[').Ref }
 
@@ -148,22 +145,12 @@ func (r record) option(field string) (n javaser.Node, ok bool) {
 	return o.node("value"), true
 }
 
-func (r record) optString(field string) *string {
-	n, ok := r.option(field)
-	if !ok {
-		return nil
+// readOption reads an Option whose value read converts. It returns nil for None.
+func readOption[T any](r record, field string, read func(string, javaser.Node) T) *T {
+	if n, ok := r.option(field); ok {
+		return new(read(field, n))
 	}
-	s := r.asString(field, n)
-	return &s
-}
-
-func (r record) optInt(field string) *int32 {
-	n, ok := r.option(field)
-	if !ok {
-		return nil
-	}
-	v := r.integer(field, n)
-	return &v
+	return nil
 }
 
 // address reads an RpcAddress. It returns nil for null.
@@ -175,14 +162,13 @@ func (r record) address(field string) *Address {
 	return &Address{Host: o.str("host"), Port: o.i32("port")}
 }
 
-// requiredAddress reads an RpcAddress that must not be null.
-func (r record) requiredAddress(field string) Address {
-	a := r.address(field)
-	if a == nil {
+// required returns *p, the value of a field that must not be null.
+func required[T any](r record, field string, p *T) (zero T) {
+	if p == nil {
 		r.fail(field, "is null")
-		return Address{}
+		return zero
 	}
-	return *a
+	return *p
 }
 
 // optRef reads an endpoint reference. It returns nil for null.
@@ -195,16 +181,6 @@ func (r record) optRef(field string) *EndpointRef {
 		return nil
 	}
 	return &EndpointRef{Name: o.str("name"), Address: o.address("rpcAddress")}
-}
-
-// ref reads an endpoint reference that must not be null.
-func (r record) ref(field string) EndpointRef {
-	p := r.optRef(field)
-	if p == nil {
-		r.fail(field, "is null")
-		return EndpointRef{}
-	}
-	return *p
 }
 
 // seq reads a Scala sequence of any known class.
@@ -232,18 +208,19 @@ func (r record) asStrings(field string, items []javaser.Node) []string {
 	return out
 }
 
-// stringArray reads an Array[String].
-func (r record) stringArray(field string) []string {
+// array reads an Array of strings or objects.
+func (r record) array(field string) []javaser.Node {
 	list, ok := r.node(field).(*javaser.Array)
 	if !ok || len(list.Raw) > 0 {
-		r.fail(field, "is not an array of strings")
-		return nil
+		r.fail(field, "is not an array of references")
+	} else if r.spend(field, len(list.Refs)) {
+		return list.Refs
 	}
-	if !r.spend(field, len(list.Refs)) {
-		return nil
-	}
-	return r.asStrings(field, list.Refs)
+	return nil
 }
+
+// stringArray reads an Array[String].
+func (r record) stringArray(field string) []string { return r.asStrings(field, r.array(field)) }
 
 // pairs reads a Scala map of any known class, in wire order.
 func (r record) pairs(field string) []pair {
@@ -257,10 +234,8 @@ func (r record) pairs(field string) []pair {
 	return entries
 }
 
-// resources reads the field "resources", a Map[String, ResourceInformation].
-func (r record) resources() []ResourceInformation { return r.resourcesIn("resources") }
-
-func (r record) resourcesIn(field string) []ResourceInformation {
+// resources reads a Map[String, ResourceInformation].
+func (r record) resources(field string) []ResourceInformation {
 	entries := r.pairs(field)
 	if len(entries) == 0 {
 		return nil
@@ -299,10 +274,6 @@ func (r record) enumValue(field string, n javaser.Node, enum string, count int32
 		return 0
 	}
 	return uint8(i)
-}
-
-func (r record) executorState(field string) ExecutorState {
-	return ExecutorState(r.enumValue(field, r.node(field), executorStateClass, int32(executorStates)))
 }
 
 func (r record) driverState(field string, n javaser.Node) DriverState {

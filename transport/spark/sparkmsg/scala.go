@@ -14,6 +14,14 @@ const maxElements = 100_000
 // pair is one entry of a map.
 type pair struct{ key, value javaser.Node }
 
+func values(entries []pair) []javaser.Node {
+	out := make([]javaser.Node, len(entries))
+	for i, e := range entries {
+		out[i] = e.value
+	}
+	return out
+}
+
 // className returns the Java class of a node, or "" for null and block data.
 func className(n javaser.Node) string {
 	switch n := n.(type) {

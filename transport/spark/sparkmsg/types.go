@@ -41,9 +41,9 @@ type ResourceInformation struct {
 // ResourceRequirement is an amount of a custom resource that a driver or executor needs
 // (org.apache.spark.resource.ResourceRequirement).
 type ResourceRequirement struct {
-	ResourceName string
-	Amount       int32
-	NumParts     int32 // 1 unless a fractional amount is requested
+	ResourceName string `spark:"resourceName"`
+	Amount       int32  `spark:"amount"`
+	NumParts     int32  `spark:"numParts"` // 1 unless a fractional amount is requested
 }
 
 // ExecutorState is org.apache.spark.deploy.ExecutorState; the numbers are its ordinals.

@@ -89,14 +89,6 @@ func (s WireVersionSet) Narrow(next WireVersionSet) WireVersionSet {
 // IsEmpty reports whether the set is empty.
 func (s WireVersionSet) IsEmpty() bool { return s&AllWireVersions == 0 }
 
-// Single returns the only member of the set, or false if it does not have exactly one.
-func (s WireVersionSet) Single() (WireVersion, bool) {
-	if bits.OnesCount8(uint8(s&AllWireVersions)) != 1 {
-		return WireUnknown, false
-	}
-	return s.Lowest(), true
-}
-
 // Lowest returns the member with the lowest letter, or WireUnknown if the set is empty.
 func (s WireVersionSet) Lowest() WireVersion {
 	if s.IsEmpty() {

@@ -307,8 +307,8 @@ func TestWireVersionSet(t *testing.T) {
 		s.Highest() != WireD || WireVersionSet(0).Highest() != WireUnknown {
 		t.Errorf("set %s", s)
 	}
-	if f, ok := s.Intersect(SetOf(WireD, WireE)).Single(); f != WireD || !ok {
-		t.Errorf("intersection %s %v", f, ok)
+	if both := s.Intersect(SetOf(WireD, WireE)); both != SetOf(WireD) {
+		t.Errorf("intersection %s", both)
 	}
 	for _, tt := range []struct{ known, next, want WireVersionSet }{
 		{0, s, s},
@@ -321,9 +321,9 @@ func TestWireVersionSet(t *testing.T) {
 			t.Errorf("%s.Narrow(%s) = %s, want %s", tt.known, tt.next, got, tt.want)
 		}
 	}
-	if _, ok := s.Single(); ok || !WireVersionSet(0).IsEmpty() || WireVersionSet(0).String() != "none" ||
+	if !WireVersionSet(0).IsEmpty() || WireVersionSet(0).String() != "none" ||
 		AllWireVersions.String() != "ABCDEFG" {
-		t.Error("wrong result for an empty, full or two-member set")
+		t.Error("wrong result for an empty or full set")
 	}
 }
 
