@@ -6,18 +6,21 @@ import "raftmaster/transport/spark/javaser"
 
 // RegisterApplication announces an application (driver to master, one-way).
 type RegisterApplication struct {
+	message[RegisterApplication]
 	AppDescription *ApplicationDescription `spark:"appDescription"`
 	Driver         EndpointRef             `spark:"driver"`
 }
 
 // RegisteredApplication accepts an application (master to driver, one-way).
 type RegisteredApplication struct {
+	message[RegisteredApplication]
 	AppID  string      `spark:"appId"`
 	Master EndpointRef `spark:"master"`
 }
 
 // ExecutorAdded notifies a driver of a launched executor (master to driver, one-way).
 type ExecutorAdded struct {
+	message[ExecutorAdded]
 	ID       int32  `spark:"id"`
 	WorkerID string `spark:"workerId"`
 	HostPort string `spark:"hostPort"` // host:port of the worker's RPC server
@@ -27,6 +30,7 @@ type ExecutorAdded struct {
 
 // ExecutorUpdated notifies a driver of an executor's new state (master to driver, one-way).
 type ExecutorUpdated struct {
+	message[ExecutorUpdated]
 	ID         int32         `spark:"id"`
 	State      ExecutorState `spark:"state"`
 	Message    *string       `spark:"message"`
@@ -36,11 +40,13 @@ type ExecutorUpdated struct {
 
 // ApplicationRemoved notifies a driver that the master has removed its application (master to driver, one-way).
 type ApplicationRemoved struct {
+	message[ApplicationRemoved]
 	Message string `spark:"message"` // the name of the final state: FAILED or KILLED
 }
 
 // WorkerRemoved notifies a driver of a lost worker (master to driver, one-way).
 type WorkerRemoved struct {
+	message[WorkerRemoved]
 	ID      string `spark:"id"`
 	Host    string `spark:"host"`
 	Message string `spark:"message"`
@@ -49,12 +55,14 @@ type WorkerRemoved struct {
 // UnregisterApplication finishes an application normally (driver to master, one-way). AppID is "" (null on the wire) if
 // the driver never received one.
 type UnregisterApplication struct {
+	message[UnregisterApplication]
 	AppID string `spark:"appId,null"`
 }
 
 // MasterChangeAcknowledged answers MasterChanged (driver to master, one-way). AppID is "" (null on the wire) if the
 // driver never got its RegisteredApplication.
 type MasterChangeAcknowledged struct {
+	message[MasterChangeAcknowledged]
 	AppID string `spark:"appId,null"`
 }
 
@@ -67,45 +75,17 @@ type ProfileTotal struct {
 // RequestExecutors sets the number of executors of an application (driver to master, ask; Boolean). Wire versions A and
 // F have a single total, which decodes as one entry with profile ID 0.
 type RequestExecutors struct {
+	message[RequestExecutors]
 	AppID                       string         `spark:"appId"`
 	ResourceProfileToTotalExecs []ProfileTotal // in wire order
 }
 
 // KillExecutors asks for executors to be killed (driver to master, ask; Boolean).
 type KillExecutors struct {
+	message[KillExecutors]
 	AppID       string   `spark:"appId"`
 	ExecutorIDs []string `spark:"executorIds"`
 }
-
-// MessageName returns Spark's simple class name.
-func (*RegisterApplication) MessageName() string { return "RegisterApplication" }
-
-// MessageName returns Spark's simple class name.
-func (*RegisteredApplication) MessageName() string { return "RegisteredApplication" }
-
-// MessageName returns Spark's simple class name.
-func (*ExecutorAdded) MessageName() string { return "ExecutorAdded" }
-
-// MessageName returns Spark's simple class name.
-func (*ExecutorUpdated) MessageName() string { return "ExecutorUpdated" }
-
-// MessageName returns Spark's simple class name.
-func (*ApplicationRemoved) MessageName() string { return "ApplicationRemoved" }
-
-// MessageName returns Spark's simple class name.
-func (*WorkerRemoved) MessageName() string { return "WorkerRemoved" }
-
-// MessageName returns Spark's simple class name.
-func (*UnregisterApplication) MessageName() string { return "UnregisterApplication" }
-
-// MessageName returns Spark's simple class name.
-func (*MasterChangeAcknowledged) MessageName() string { return "MasterChangeAcknowledged" }
-
-// MessageName returns Spark's simple class name.
-func (*RequestExecutors) MessageName() string { return "RequestExecutors" }
-
-// MessageName returns Spark's simple class name.
-func (*KillExecutors) MessageName() string { return "KillExecutors" }
 
 func (m *RequestExecutors) read(r record) {
 	r.tagged(m)

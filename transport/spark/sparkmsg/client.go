@@ -7,17 +7,20 @@ import "raftmaster/transport/spark/javaser"
 // CheckExistence asks whether a process has an endpoint (anyone to "endpoint-verifier", ask; Boolean).
 // It is RpcEndpointVerifier.CheckExistence.
 type CheckExistence struct {
+	message[CheckExistence]
 	Name string `spark:"name"`
 }
 
 // RequestSubmitDriver submits a driver in cluster mode (client to master, ask).
 type RequestSubmitDriver struct {
+	message[RequestSubmitDriver]
 	DriverDescription *DriverDescription `spark:"driverDescription"`
 }
 
 // SubmitDriverResponse answers RequestSubmitDriver. Master may be nil (null): clients accept that, and the encoding is
 // then the same in more wire versions.
 type SubmitDriverResponse struct {
+	message[SubmitDriverResponse]
 	Master   *EndpointRef `spark:"master"`
 	Success  bool         `spark:"success"`
 	DriverID *string      `spark:"driverId"`
@@ -26,11 +29,13 @@ type SubmitDriverResponse struct {
 
 // RequestKillDriver kills a driver (client to master, ask).
 type RequestKillDriver struct {
+	message[RequestKillDriver]
 	DriverID string `spark:"driverId"`
 }
 
 // KillDriverResponse answers RequestKillDriver. Master is nil for null.
 type KillDriverResponse struct {
+	message[KillDriverResponse]
 	Master   *EndpointRef `spark:"master"`
 	DriverID string       `spark:"driverId"`
 	Success  bool         `spark:"success"`
@@ -39,11 +44,13 @@ type KillDriverResponse struct {
 
 // RequestDriverStatus requests a driver's state (client to master, ask).
 type RequestDriverStatus struct {
+	message[RequestDriverStatus]
 	DriverID string `spark:"driverId"`
 }
 
 // DriverStatusResponse answers RequestDriverStatus.
 type DriverStatusResponse struct {
+	message[DriverStatusResponse]
 	Found          bool         `spark:"found"`
 	State          *DriverState `spark:"state"`
 	WorkerID       *string      `spark:"workerId"`
@@ -52,73 +59,37 @@ type DriverStatusResponse struct {
 }
 
 // RequestKillAllDrivers kills all drivers (ask; Spark 4 only).
-type RequestKillAllDrivers struct{}
+type RequestKillAllDrivers struct{ message[RequestKillAllDrivers] }
 
 // KillAllDriversResponse answers RequestKillAllDrivers (Spark 4 only). Master is nil for null.
 type KillAllDriversResponse struct {
+	message[KillAllDriversResponse]
 	Master  *EndpointRef `spark:"master"`
 	Success bool         `spark:"success"`
 	Message string       `spark:"message"`
 }
 
 // RequestClearCompletedDriversAndApps clears the master's history (ask; Boolean; Spark 4 only).
-type RequestClearCompletedDriversAndApps struct{}
+type RequestClearCompletedDriversAndApps struct {
+	message[RequestClearCompletedDriversAndApps]
+}
 
 // RequestReadyz asks whether the master is ready (ask; Boolean; Spark 4 only).
-type RequestReadyz struct{}
+type RequestReadyz struct{ message[RequestReadyz] }
 
 // RpcFailure is the response to an ask that failed (org.apache.spark.rpc.netty.RpcFailure). Encode ignores Class and
 // writes a java.lang.Exception with Message.
 type RpcFailure struct { //nolint:revive // message types keep the names of their Spark classes
+	message[RpcFailure]
 	Class   string
 	Message string
 }
 
 // Boolean is a java.lang.Boolean, the response to most asks. It is the same in all wire versions.
 type Boolean struct {
+	message[Boolean]
 	Value bool `spark:"value"`
 }
-
-// MessageName returns Spark's simple class name.
-func (*CheckExistence) MessageName() string { return "CheckExistence" }
-
-// MessageName returns Spark's simple class name.
-func (*RequestSubmitDriver) MessageName() string { return "RequestSubmitDriver" }
-
-// MessageName returns Spark's simple class name.
-func (*SubmitDriverResponse) MessageName() string { return "SubmitDriverResponse" }
-
-// MessageName returns Spark's simple class name.
-func (*RequestKillDriver) MessageName() string { return "RequestKillDriver" }
-
-// MessageName returns Spark's simple class name.
-func (*KillDriverResponse) MessageName() string { return "KillDriverResponse" }
-
-// MessageName returns Spark's simple class name.
-func (*RequestDriverStatus) MessageName() string { return "RequestDriverStatus" }
-
-// MessageName returns Spark's simple class name.
-func (*DriverStatusResponse) MessageName() string { return "DriverStatusResponse" }
-
-// MessageName returns Spark's simple class name.
-func (*RequestKillAllDrivers) MessageName() string { return "RequestKillAllDrivers" }
-
-// MessageName returns Spark's simple class name.
-func (*KillAllDriversResponse) MessageName() string { return "KillAllDriversResponse" }
-
-// MessageName returns Spark's simple class name.
-func (*RequestClearCompletedDriversAndApps) MessageName() string {
-	return "RequestClearCompletedDriversAndApps"
-}
-
-// MessageName returns Spark's simple class name.
-func (*RequestReadyz) MessageName() string { return "RequestReadyz" }
-
-// MessageName returns Spark's simple class name.
-func (*RpcFailure) MessageName() string { return "RpcFailure" }
-
-// MessageName returns Spark's simple class name.
-func (*Boolean) MessageName() string { return "Boolean" }
 
 func (m *DriverStatusResponse) build(b *builder) javaser.Node {
 	if m.Exception != nil {

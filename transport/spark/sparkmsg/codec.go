@@ -61,8 +61,8 @@ var classOf, typeOf = indexClasses(map[string][]any{
 	"java.lang.": {Boolean{}},
 })
 
-// indexClasses takes structs by their class name, or by its prefix if the rest is the name of the struct. A struct
-// without fields is a Scala case object, whose class name ends in "$".
+// indexClasses takes structs by their class name, or by its prefix if the rest is the name of the struct. The class
+// name of a Scala case object ends in "$".
 func indexClasses(structs map[string][]any) (map[reflect.Type]string, map[string]reflect.Type) {
 	classes, types := map[reflect.Type]string{}, map[string]reflect.Type{}
 	for prefix, list := range structs {
@@ -71,7 +71,7 @@ func indexClasses(structs map[string][]any) (map[reflect.Type]string, map[string
 			if strings.HasSuffix(prefix, ".") || strings.HasSuffix(prefix, "$") {
 				class += t.Name()
 			}
-			if t.NumField() == 0 {
+			if isCaseObject(t) {
 				class += "$"
 			}
 			classes[t], types[class] = class, t
@@ -79,6 +79,9 @@ func indexClasses(structs map[string][]any) (map[reflect.Type]string, map[string
 	}
 	return classes, types
 }
+
+// isCaseObject reports whether a struct holds no data.
+func isCaseObject(t reflect.Type) bool { return t.Size() == 0 }
 
 // A struct with fields that tags cannot describe implements customReader, customBuilder or both. Its methods call
 // record.tagged and builder.tagged for the other fields.
@@ -230,7 +233,7 @@ func (b *builder) build(p any) javaser.Node {
 	case t.Kind() != reflect.Pointer || classOf[t.Elem()] == "":
 		b.fail("unknown message type")
 		return nil
-	case t.Elem().NumField() == 0:
+	case isCaseObject(t.Elem()):
 		return b.module(classOf[t.Elem()])
 	}
 	return b.tagged(p).node()

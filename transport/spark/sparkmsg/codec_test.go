@@ -16,11 +16,16 @@ func TestTagsNameTheFieldsOfTheirClasses(t *testing.T) {
 			t.Errorf("%s: the catalogue has no class %s", typ, name)
 			continue
 		}
+		if m, ok := reflect.New(typ).Interface().(Message); ok && m.MessageName() != typ.Name() &&
+			name != blockManagerIDClass {
+			t.Errorf("%s is named %s", typ, m.MessageName())
+		}
 		_, custom := reflect.New(typ).Interface().(customBuilder)
 		for i, tag := range tagsOf(typ) {
 			_, _, found := class.Slot(tag.name)
-			if !found && (tag.name != "" || !custom && typ.Field(i).Type != reflect.TypeFor[WireVersionSet]()) {
-				t.Errorf("%s.%s: %s has no field %q", typ, typ.Field(i).Name, name, tag.name)
+			f := typ.Field(i)
+			if !found && (tag.name != "" || !custom && !f.Anonymous && f.Name != "WireVersions") {
+				t.Errorf("%s.%s: %s has no field %q", typ, f.Name, name, tag.name)
 			}
 		}
 	}

@@ -14,11 +14,13 @@ type StringPair struct{ Key, Value string }
 
 // RetrieveSparkAppConfig asks for the configuration (executor to driver, ask; SparkAppConfig).
 type RetrieveSparkAppConfig struct {
+	message[RetrieveSparkAppConfig]
 	ResourceProfileID int32 `spark:"resourceProfileId"`
 }
 
 // SparkAppConfig answers RetrieveSparkAppConfig.
 type SparkAppConfig struct {
+	message[SparkAppConfig]
 	SparkProperties       []Property      // spark.driver.host and spark.driver.port are needed
 	IOEncryptionKey       []byte          `spark:"ioEncryptionKey"`       // nil: None
 	HadoopDelegationCreds []byte          `spark:"hadoopDelegationCreds"` // nil: None
@@ -29,6 +31,7 @@ type SparkAppConfig struct {
 // RegisterExecutor announces an executor to its driver (ask; any Boolean accepts it, a failure rejects it). Maps of an
 // unknown class decode as empty, because a driver does not need them.
 type RegisterExecutor struct {
+	message[RegisterExecutor]
 	ExecutorID        string                `spark:"executorId"`
 	Executor          EndpointRef           `spark:"executorRef"` // name "Executor", no address
 	Hostname          string                `spark:"hostname"`
@@ -41,12 +44,14 @@ type RegisterExecutor struct {
 
 // LaunchedExecutor reports that an executor is ready for tasks (executor to driver, one-way).
 type LaunchedExecutor struct {
+	message[LaunchedExecutor]
 	ExecutorID string `spark:"executorId"`
 }
 
 // RemoveExecutor asks the driver to remove an executor that failed to start or has finished decommissioning (executor
 // to driver, one-way).
 type RemoveExecutor struct {
+	message[RemoveExecutor]
 	ExecutorID string `spark:"executorId"`
 	Reason     string // ExecutorLossReason.message
 	// ReasonClass is the class of the decoded reason. Encode always writes an ExecutorLossReason.
@@ -54,14 +59,15 @@ type RemoveExecutor struct {
 }
 
 // StopExecutor makes an executor exit with status 0 (driver to executor, one-way).
-type StopExecutor struct{}
+type StopExecutor struct{ message[StopExecutor] }
 
 // DecommissionExecutor makes an executor migrate its blocks and then send RemoveExecutor (driver to executor, one-way).
-type DecommissionExecutor struct{}
+type DecommissionExecutor struct{ message[DecommissionExecutor] }
 
 // ExecutorDecommissioning reports that an executor began decommissioning after a signal (executor to driver, ask;
 // Boolean).
 type ExecutorDecommissioning struct {
+	message[ExecutorDecommissioning]
 	ExecutorID string `spark:"executorId"`
 }
 
@@ -77,6 +83,7 @@ type BlockManagerID struct {
 
 // RegisterBlockManager announces an executor's block manager (ask; RegisteredBlockManager).
 type RegisterBlockManager struct {
+	message[RegisterBlockManager]
 	ID                BlockManagerID `spark:"blockManagerId"`
 	LocalDirs         []string
 	MaxOnHeapMemSize  int64       `spark:"maxOnHeapMemSize"`  // bytes
@@ -91,6 +98,7 @@ type RegisteredBlockManager struct{ ID BlockManagerID }
 // ExecutorHeartbeat is org.apache.spark.Heartbeat (executor to driver, ask; HeartbeatResponse). Its task metrics are
 // counted but not decoded.
 type ExecutorHeartbeat struct {
+	message[ExecutorHeartbeat]
 	ExecutorID   string         `spark:"executorId"`
 	BlockManager BlockManagerID `spark:"blockManagerId"`
 	AccumUpdates int            // running tasks
@@ -99,11 +107,12 @@ type ExecutorHeartbeat struct {
 
 // HeartbeatResponse answers ExecutorHeartbeat.
 type HeartbeatResponse struct {
+	message[HeartbeatResponse]
 	ReregisterBlockManager bool `spark:"reregisterBlockManager"`
 }
 
 // TriggerThreadDump asks for the stack traces of an executor (driver to block manager endpoint, ask; ThreadDump).
-type TriggerThreadDump struct{}
+type TriggerThreadDump struct{ message[TriggerThreadDump] }
 
 // ThreadDump answers TriggerThreadDump. On the wire it is an array of ThreadStackTrace.
 type ThreadDump struct{ Threads []ThreadStackTrace }
@@ -117,43 +126,7 @@ type ThreadStackTrace struct {
 }
 
 // MessageName returns Spark's simple class name.
-func (*RetrieveSparkAppConfig) MessageName() string { return "RetrieveSparkAppConfig" }
-
-// MessageName returns Spark's simple class name.
-func (*SparkAppConfig) MessageName() string { return "SparkAppConfig" }
-
-// MessageName returns Spark's simple class name.
-func (*RegisterExecutor) MessageName() string { return "RegisterExecutor" }
-
-// MessageName returns Spark's simple class name.
-func (*LaunchedExecutor) MessageName() string { return "LaunchedExecutor" }
-
-// MessageName returns Spark's simple class name.
-func (*RemoveExecutor) MessageName() string { return "RemoveExecutor" }
-
-// MessageName returns Spark's simple class name.
-func (*StopExecutor) MessageName() string { return "StopExecutor" }
-
-// MessageName returns Spark's simple class name.
-func (*DecommissionExecutor) MessageName() string { return "DecommissionExecutor" }
-
-// MessageName returns Spark's simple class name.
-func (*ExecutorDecommissioning) MessageName() string { return "ExecutorDecommissioning" }
-
-// MessageName returns Spark's simple class name.
-func (*RegisterBlockManager) MessageName() string { return "RegisterBlockManager" }
-
-// MessageName returns Spark's simple class name.
 func (*RegisteredBlockManager) MessageName() string { return "BlockManagerId" }
-
-// MessageName returns "ExecutorHeartbeat", to distinguish it from a worker's Heartbeat.
-func (*ExecutorHeartbeat) MessageName() string { return "ExecutorHeartbeat" }
-
-// MessageName returns Spark's simple class name.
-func (*HeartbeatResponse) MessageName() string { return "HeartbeatResponse" }
-
-// MessageName returns Spark's simple class name.
-func (*TriggerThreadDump) MessageName() string { return "TriggerThreadDump" }
 
 // MessageName returns the simple name of Spark's array class.
 func (*ThreadDump) MessageName() string { return "ThreadStackTrace[]" }

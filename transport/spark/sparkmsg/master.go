@@ -9,11 +9,11 @@ import (
 // between the two masters.
 
 // RequestMasterState asks Spark's master for a MasterStateResponse. Its encoding depends only on the Scala version.
-type RequestMasterState struct{}
+type RequestMasterState struct{ message[RequestMasterState] }
 
 // RevokedLeadership makes Spark's master exit (MasterMessages, one-way). Its encoding depends only on the Scala
 // version.
-type RevokedLeadership struct{}
+type RevokedLeadership struct{ message[RevokedLeadership] }
 
 // RecoveryState is org.apache.spark.deploy.master.RecoveryState; the numbers are its ordinals.
 type RecoveryState uint8
@@ -40,6 +40,7 @@ func (s RecoveryState) String() string {
 // MasterStateResponse is the state of Spark's master, without completed applications and drivers. That of a large
 // cluster needs DecodeLarge. Encode writes it for tests only: a JVM does not accept the classes of its arrays.
 type MasterStateResponse struct {
+	message[MasterStateResponse]
 	Host          string            `spark:"host"`
 	Port          int32             `spark:"port"`
 	RestPort      *int32            `spark:"restPort"`
@@ -99,12 +100,3 @@ func (a *ApplicationInfo) Key() string { return "app_" + a.ID }
 
 // Key implements StoreEntry.
 func (d *DriverInfo) Key() string { return "driver_" + d.ID }
-
-// MessageName returns Spark's simple class name.
-func (*RequestMasterState) MessageName() string { return "RequestMasterState" }
-
-// MessageName returns Spark's simple class name.
-func (*RevokedLeadership) MessageName() string { return "RevokedLeadership" }
-
-// MessageName returns Spark's simple class name.
-func (*MasterStateResponse) MessageName() string { return "MasterStateResponse" }

@@ -2,6 +2,7 @@ package sparkmsg
 
 import (
 	"fmt"
+	"reflect"
 
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/javaser"
@@ -12,6 +13,13 @@ type Message interface {
 	// MessageName returns Spark's simple class name, such as "RegisterWorker".
 	MessageName() string
 }
+
+// message implements Message for the struct T that embeds it.
+type message[T any] struct{}
+
+// MessageName returns the name of the struct. It is Spark's simple class name, except that ExecutorHeartbeat is
+// distinguished from a worker's Heartbeat.
+func (*message[T]) MessageName() string { return reflect.TypeFor[T]().Name() }
 
 // Address is org.apache.spark.rpc.RpcAddress.
 type Address = frame.Address

@@ -6,6 +6,7 @@ import "raftmaster/transport/spark/javaser"
 
 // RegisterWorker announces a worker (worker to master, one-way).
 type RegisterWorker struct {
+	message[RegisterWorker]
 	ID             string                `spark:"id"`
 	Host           string                `spark:"host"`
 	Port           int32                 `spark:"port"`
@@ -19,6 +20,7 @@ type RegisterWorker struct {
 
 // RegisteredWorker accepts a worker (master to worker, one-way).
 type RegisteredWorker struct {
+	message[RegisteredWorker]
 	Master         EndpointRef `spark:"master"`
 	MasterWebUIURL string      `spark:"masterWebUiUrl"`
 	MasterAddress  Address     `spark:"masterAddress"`
@@ -27,20 +29,23 @@ type RegisteredWorker struct {
 
 // RegisterWorkerFailed rejects a worker, which then exits (master to worker, one-way).
 type RegisterWorkerFailed struct {
+	message[RegisterWorkerFailed]
 	Message string `spark:"message"`
 }
 
 // MasterInStandby informs a worker that this master is not the leader (master to worker, one-way).
-type MasterInStandby struct{}
+type MasterInStandby struct{ message[MasterInStandby] }
 
 // Heartbeat shows that a worker is alive (worker to master, one-way).
 type Heartbeat struct {
+	message[Heartbeat]
 	WorkerID string      `spark:"workerId"`
 	Worker   EndpointRef `spark:"worker"`
 }
 
 // ReconnectWorker asks a worker to register again (master to worker, one-way).
 type ReconnectWorker struct {
+	message[ReconnectWorker]
 	MasterURL string `spark:"masterUrl"`
 }
 
@@ -57,6 +62,7 @@ type ExecutorDescription struct {
 
 // WorkerLatestState lists a worker's executors and drivers after each RegisteredWorker (worker to master, one-way).
 type WorkerLatestState struct {
+	message[WorkerLatestState]
 	ID        string                `spark:"id"`
 	Executors []ExecutorDescription `spark:"executors"`
 	DriverIDs []string              `spark:"driverIds"`
@@ -64,6 +70,7 @@ type WorkerLatestState struct {
 
 // LaunchExecutor starts an executor (master to worker, one-way). Wire versions A and F lack RPID.
 type LaunchExecutor struct {
+	message[LaunchExecutor]
 	MasterURL string                  `spark:"masterUrl"`
 	AppID     string                  `spark:"appId"`
 	ExecID    int32                   `spark:"execId"`
@@ -76,6 +83,7 @@ type LaunchExecutor struct {
 
 // KillExecutor stops an executor (master to worker, one-way).
 type KillExecutor struct {
+	message[KillExecutor]
 	MasterURL string `spark:"masterUrl"`
 	AppID     string `spark:"appId"`
 	ExecID    int32  `spark:"execId"`
@@ -83,11 +91,13 @@ type KillExecutor struct {
 
 // ApplicationFinished lets a worker clean up after an application (master to worker, one-way).
 type ApplicationFinished struct {
+	message[ApplicationFinished]
 	ID string `spark:"id"`
 }
 
 // ExecutorStateChanged reports an executor's state (worker to master, ask; the response is Boolean true).
 type ExecutorStateChanged struct {
+	message[ExecutorStateChanged]
 	AppID      string        `spark:"appId"`
 	ExecID     int32         `spark:"execId"`
 	State      ExecutorState `spark:"state"`
@@ -97,6 +107,7 @@ type ExecutorStateChanged struct {
 
 // LaunchDriver starts a driver in cluster mode (master to worker, one-way).
 type LaunchDriver struct {
+	message[LaunchDriver]
 	DriverID   string                `spark:"driverId"`
 	DriverDesc *DriverDescription    `spark:"driverDesc"`
 	Resources  []ResourceInformation `spark:"resources"`
@@ -104,11 +115,13 @@ type LaunchDriver struct {
 
 // KillDriver stops a driver (master to worker, one-way).
 type KillDriver struct {
+	message[KillDriver]
 	DriverID string `spark:"driverId"`
 }
 
 // DriverStateChanged reports a driver's state (worker to master, one-way).
 type DriverStateChanged struct {
+	message[DriverStateChanged]
 	DriverID  string      `spark:"driverId"`
 	State     DriverState `spark:"state"`
 	Exception *Exception  `spark:"exception"`
@@ -116,15 +129,17 @@ type DriverStateChanged struct {
 
 // WorkerDecommissioning reports that a worker is being decommissioned (worker to master, one-way).
 type WorkerDecommissioning struct {
+	message[WorkerDecommissioning]
 	ID        string      `spark:"id"`
 	WorkerRef EndpointRef `spark:"workerRef"`
 }
 
 // DecommissionWorker asks a worker to decommission itself (master to worker, one-way).
-type DecommissionWorker struct{}
+type DecommissionWorker struct{ message[DecommissionWorker] }
 
 // MasterChanged announces a new leader (master to worker and to application client, one-way).
 type MasterChanged struct {
+	message[MasterChanged]
 	Master         EndpointRef `spark:"master"`
 	MasterWebUIURL string      `spark:"masterWebUiUrl"`
 }
@@ -143,64 +158,11 @@ type WorkerDriverStateResponse struct {
 
 // WorkerSchedulerStateResponse answers MasterChanged (worker to master, one-way).
 type WorkerSchedulerStateResponse struct {
+	message[WorkerSchedulerStateResponse]
 	ID              string                        `spark:"id"`
 	ExecResponses   []WorkerExecutorStateResponse `spark:"execResponses"`
 	DriverResponses []WorkerDriverStateResponse   `spark:"driverResponses"`
 }
-
-// MessageName returns Spark's simple class name.
-func (*RegisterWorker) MessageName() string { return "RegisterWorker" }
-
-// MessageName returns Spark's simple class name.
-func (*RegisteredWorker) MessageName() string { return "RegisteredWorker" }
-
-// MessageName returns Spark's simple class name.
-func (*RegisterWorkerFailed) MessageName() string { return "RegisterWorkerFailed" }
-
-// MessageName returns Spark's simple class name.
-func (*MasterInStandby) MessageName() string { return "MasterInStandby" }
-
-// MessageName returns Spark's simple class name.
-func (*Heartbeat) MessageName() string { return "Heartbeat" }
-
-// MessageName returns Spark's simple class name.
-func (*ReconnectWorker) MessageName() string { return "ReconnectWorker" }
-
-// MessageName returns Spark's simple class name.
-func (*WorkerLatestState) MessageName() string { return "WorkerLatestState" }
-
-// MessageName returns Spark's simple class name.
-func (*LaunchExecutor) MessageName() string { return "LaunchExecutor" }
-
-// MessageName returns Spark's simple class name.
-func (*KillExecutor) MessageName() string { return "KillExecutor" }
-
-// MessageName returns Spark's simple class name.
-func (*ApplicationFinished) MessageName() string { return "ApplicationFinished" }
-
-// MessageName returns Spark's simple class name.
-func (*ExecutorStateChanged) MessageName() string { return "ExecutorStateChanged" }
-
-// MessageName returns Spark's simple class name.
-func (*LaunchDriver) MessageName() string { return "LaunchDriver" }
-
-// MessageName returns Spark's simple class name.
-func (*KillDriver) MessageName() string { return "KillDriver" }
-
-// MessageName returns Spark's simple class name.
-func (*DriverStateChanged) MessageName() string { return "DriverStateChanged" }
-
-// MessageName returns Spark's simple class name.
-func (*WorkerDecommissioning) MessageName() string { return "WorkerDecommissioning" }
-
-// MessageName returns Spark's simple class name.
-func (*DecommissionWorker) MessageName() string { return "DecommissionWorker" }
-
-// MessageName returns Spark's simple class name.
-func (*MasterChanged) MessageName() string { return "MasterChanged" }
-
-// MessageName returns Spark's simple class name.
-func (*WorkerSchedulerStateResponse) MessageName() string { return "WorkerSchedulerStateResponse" }
 
 // The build methods below share instances as Spark does, which matters only for matching its bytes.
 
