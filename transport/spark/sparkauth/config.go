@@ -1,9 +1,9 @@
 package sparkauth
 
 import (
+	"cmp"
 	"crypto/tls"
 	"fmt"
-	"strings"
 	"time"
 )
 
@@ -15,16 +15,6 @@ const (
 	CTR Cipher = "AES/CTR/NoPadding"
 	GCM Cipher = "AES/GCM/NoPadding"
 )
-
-// ParseCipher parses a value of spark.network.crypto.cipher. Like Spark, it ignores case.
-func ParseCipher(s string) (Cipher, error) {
-	for _, c := range []Cipher{CTR, GCM} {
-		if strings.EqualFold(s, string(c)) {
-			return c, nil
-		}
-	}
-	return "", fmt.Errorf("unknown cipher %q; use %s or %s", s, GCM, CTR)
-}
 
 // Config holds the security settings of Spark's RPC connections. The zero value selects plain connections without
 // authentication. Nothing on the wire identifies EngineVersion or Cipher, so both ends must be configured alike.
@@ -67,9 +57,4 @@ func (c Config) String() string {
 	return mode
 }
 
-func (c Config) cipher() Cipher {
-	if c.Cipher == "" {
-		return CTR
-	}
-	return c.Cipher
-}
+func (c Config) cipher() Cipher { return cmp.Or(c.Cipher, CTR) }

@@ -12,6 +12,8 @@ import (
 	"net"
 	"time"
 
+	"golang.org/x/crypto/cryptobyte"
+
 	"raftmaster/transport/spark/frame"
 )
 
@@ -205,15 +207,14 @@ func decodeMessage(msg []byte, tag byte, n int) ([][]byte, error) {
 	if len(msg) == 0 || msg[0] != tag {
 		return nil, errMalformed
 	}
-	fields, rest := make([][]byte, n), msg[1:]
+	fields, rest := make([][]byte, n), cryptobyte.String(msg[1:])
 	for i := range fields {
-		if len(rest) < 4 || int64(binary.BigEndian.Uint32(rest)) > int64(len(rest)-4) {
+		var size uint32
+		if !rest.ReadUint32(&size) || !rest.ReadBytes(&fields[i], int(size)) {
 			return nil, errMalformed
 		}
-		end := 4 + int(binary.BigEndian.Uint32(rest))
-		fields[i], rest = rest[4:end], rest[end:]
 	}
-	if len(rest) > 0 {
+	if !rest.Empty() {
 		return nil, errMalformed
 	}
 	return fields, nil

@@ -1,8 +1,9 @@
 package sparkmsg
 
 import (
-	"encoding/binary"
 	"reflect"
+
+	"golang.org/x/crypto/cryptobyte"
 
 	"raftmaster/transport/spark/javaser"
 	"raftmaster/transport/spark/javaser/mutf8"
@@ -74,7 +75,7 @@ func (m *RegisteredBlockManager) read(r record) { m.ID.read(r) }
 func (id *BlockManagerID) read(r record) {
 	r.mustBe(blockManagerIDClass)
 	id.Graph = r.o
-	var data []byte
+	var data cryptobyte.String
 	for _, n := range r.o.Annotation(blockManagerIDClass) {
 		b, ok := n.(*javaser.Block) // a JVM splits long data into several blocks
 		if !ok {
@@ -83,55 +84,27 @@ func (id *BlockManagerID) read(r record) {
 		}
 		data = append(data, b.Data...)
 	}
-	in := externalReader{b: data}
-	id.ExecutorID, id.Host, id.Port = in.text(), in.text(), in.i32()
-	if in.boolean() {
-		id.Topology = new(in.text())
+	var port uint32
+	var hasTopology uint8
+	ok := readUTF(&data, &id.ExecutorID) && readUTF(&data, &id.Host) && data.ReadUint32(&port) &&
+		data.ReadUint8(&hasTopology)
+	id.Port = int32(port)
+	if ok && hasTopology != 0 {
+		id.Topology = new(string)
+		ok = readUTF(&data, id.Topology)
 	}
-	if in.bad || len(in.b) > 0 {
+	if !ok || !data.Empty() {
 		r.fail("content", "is not a valid BlockManagerId")
 	}
 }
 
-// externalReader reads data written by a java.io.DataOutput. After an error, all reads return zero values.
-type externalReader struct {
-	b   []byte
-	bad bool
-}
-
-// take returns the next n bytes, or nil after an error.
-func (e *externalReader) take(n int) []byte {
-	if e.bad || n > len(e.b) {
-		e.bad = true
-		return nil
-	}
-	out := e.b[:n]
-	e.b = e.b[n:]
-	return out
-}
-
-func (e *externalReader) i32() int32 {
-	if b := e.take(4); b != nil {
-		return int32(binary.BigEndian.Uint32(b))
-	}
-	return 0
-}
-
-func (e *externalReader) boolean() bool {
-	b := e.take(1)
-	return b != nil && b[0] != 0
-}
-
-func (e *externalReader) text() string {
-	n := e.take(2)
-	if n == nil {
-		return ""
-	}
-	s, err := mutf8.Decode(e.take(int(binary.BigEndian.Uint16(n))))
-	if err != nil {
-		e.bad = true
-	}
-	return s
+// readUTF reads a string as DataInput.readUTF does, and reports whether it is valid.
+func readUTF(in *cryptobyte.String, s *string) bool {
+	var raw cryptobyte.String
+	ok := in.ReadUint16LengthPrefixed(&raw)
+	text, err := mutf8.Decode(raw)
+	*s = text
+	return ok && err == nil
 }
 
 func (m *ExecutorHeartbeat) read(r record) {

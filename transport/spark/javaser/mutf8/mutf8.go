@@ -7,6 +7,7 @@ package mutf8
 
 import (
 	"fmt"
+	"unicode/utf16"
 	"unicode/utf8"
 )
 
@@ -30,29 +31,21 @@ func decodeSlow(b []byte, i int) (string, error) {
 	out := make([]byte, 0, len(b))
 	out = append(out, b[:i]...)
 	for i < len(b) {
-		c := b[i]
-		if c != 0 && c < 0x80 {
-			out = append(out, c)
-			i++
-			continue
-		}
 		u, size := unit(b[i:])
 		if size == 0 {
 			return "", &Error{Offset: i}
 		}
 		i += size
-		if isHigh(u) {
-			if low, n := unit(b[i:]); n == 3 && isLow(low) {
-				i += n
-				out = utf8.AppendRune(out, 0x10000+(u-0xD800)<<10+(low-0xDC00))
-				continue
-			}
-		}
-		if isHigh(u) || isLow(u) {
-			out = append(out, b[i-3:i]...)
+		if !utf16.IsSurrogate(u) {
+			out = utf8.AppendRune(out, u)
 			continue
 		}
-		out = utf8.AppendRune(out, u)
+		low, n := unit(b[i:])
+		if r := utf16.DecodeRune(u, low); r != utf8.RuneError {
+			out, i = utf8.AppendRune(out, r), i+n
+		} else {
+			out = append(out, b[i-size:i]...)
+		}
 	}
 	return string(out), nil
 }
@@ -79,9 +72,6 @@ func unit(b []byte) (u rune, size int) {
 	return 0, 0
 }
 
-func isHigh(u rune) bool { return u >= 0xD800 && u <= 0xDBFF }
-func isLow(u rune) bool  { return u >= 0xDC00 && u <= 0xDFFF }
-
 // Append appends s in modified UTF-8. Invalid UTF-8, other than a lone surrogate from Decode, is written as U+FFFD.
 func Append(dst []byte, s string) []byte {
 	for i := 0; i < len(s); {
@@ -106,8 +96,8 @@ func Append(dst []byte, s string) []byte {
 				dst = append(dst, 0xEF, 0xBF, 0xBD)
 			}
 		case r >= 0x10000:
-			r -= 0x10000
-			dst = appendUnit(appendUnit(dst, 0xD800+r>>10), 0xDC00+r&0x3FF)
+			high, low := utf16.EncodeRune(r)
+			dst = appendUnit(appendUnit(dst, high), low)
 		default:
 			dst = append(dst, s[i:i+n]...)
 		}
