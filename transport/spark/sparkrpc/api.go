@@ -97,11 +97,24 @@ type Config struct {
 	DialRelay func(ctx context.Context, remote string) net.Conn
 }
 
-// Metrics holds optional hooks. They run under the Endpoint's lock, so they must be quick and must not call it.
+// Metrics holds optional hooks. They are called concurrently, also under the Endpoint's lock, so they must be quick and
+// must not call it.
 type Metrics struct {
 	Connections func(delta int)                // a connection was opened or closed
-	DecodeError func(class string)             // a message was not delivered; the number of classes is bounded
+	DecodeError func(class string)             // a message was not delivered; peers can choose the class
 	Dropped     func(reason string, count int) // queued messages were dropped; reason is a Drop constant
+}
+
+func (m *Metrics) connections(delta int) {
+	if m.Connections != nil {
+		m.Connections(delta)
+	}
+}
+
+func (m *Metrics) dropped(reason string, count int) {
+	if m.Dropped != nil && count > 0 {
+		m.Dropped(reason, count)
+	}
 }
 
 // Reasons for dropping messages from an outbox.

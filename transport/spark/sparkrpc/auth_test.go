@@ -236,7 +236,7 @@ func TestUnauthenticatedPeerIsNeitherHeardNorAttached(t *testing.T) {
 	if f, err := p.next(); err == nil {
 		t.Errorf("received %v after the failure", f.Type)
 	}
-	if st := s.Stats(); len(s.rec.received()) > 0 || len(s.rec.closed()) > 0 || st.FramesOut > 0 {
+	if st := s.Stats(); len(s.rec.received()) > 0 || len(s.rec.closed()) > 0 || s.Queued(workerAddr) != 1 {
 		t.Errorf("the connection was served: %+v", st)
 	}
 }

@@ -105,7 +105,6 @@ func (c *Conn) reject(err error) {
 	if c.closed.Load() {
 		return
 	}
-	c.e.increment(&c.e.stats.BadFrames)
 	addr := c.ClaimedAddress()
 	c.e.throttled("reject", c.host).Warn("closing connection after protocol error",
 		"remote", c.remote, "peer", addr, "conn", c.id, "error", err)

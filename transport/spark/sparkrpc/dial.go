@@ -85,7 +85,6 @@ func (e *Endpoint) finishDial(p *peer, sock *socket, err error) {
 	mismatch := e.reportMismatch(p.addr.Host, err)
 	dropped, surplus := 0, false
 	e.mu.Lock()
-	e.stats.Dials++
 	hangsUp := errors.Is(err, sparkauth.ErrHungUp) && p.dialErrors >= 2 // An exiting process does so once or twice.
 	switch {
 	case mismatch && p.activeConn() == nil:

@@ -197,7 +197,9 @@ func (c *Conn) narrow(versions sparkmsg.WireVersionSet) sparkmsg.WireVersionSet 
 // reportUndelivered counts and logs an inbound message that was not delivered.
 func (c *Conn) reportUndelivered(err error) {
 	class := errorClass(err)
-	c.e.countDecodeError(class)
+	if count := c.e.cfg.Metrics.DecodeError; count != nil {
+		count(class)
+	}
 	addr := c.ClaimedAddress()
 	c.e.throttled(class, c.host).Warn("dropped inbound message",
 		"remote", c.remote, "peer", addr, "conn", c.id, "class", class, "error", err)

@@ -25,7 +25,7 @@
 // Each connection has one reader goroutine, which also calls the Handler, and a writer goroutine while it has data to
 // write. Each dial, probe and relay runs on its own goroutine. Endpoint.Close waits for all of them.
 //
-// Endpoint.mu guards all tables, queues and counters. It is never held during I/O or encoding, or while Gate,
+// Endpoint.mu guards all tables and queues. It is never held during I/O or encoding, or while Gate,
 // Confirm, the Handler or an ask's callback runs.
 //
 // Spark's side of the protocol is defined by org.apache.spark.rpc.netty (NettyRpcEnv, Outbox, Dispatcher,

@@ -48,7 +48,6 @@ type Endpoint struct {
 	wireVersions map[frame.Address]sparkmsg.WireVersion // last known, for probes
 	dials        dialQueue
 	queuedHeap   int // the sum of peer.outboxHeap
-	stats        Stats
 }
 
 // New returns an Endpoint, which the caller must Close. It does not listen: pass accepted connections to ServeConn.
@@ -72,7 +71,6 @@ func New(cfg Config, h Handler) *Endpoint {
 		peers:        map[frame.Address]*peer{},
 		claimants:    map[frame.Address][]*Conn{},
 		wireVersions: map[frame.Address]sparkmsg.WireVersion{},
-		stats:        Stats{DecodeErrors: map[string]uint64{}, Dropped: map[string]uint64{}},
 	}
 	e.ctx, e.cancel = context.WithCancel(context.Background())
 	e.remoteConns = limit.New(limit.Config{Max: limits.MaxConns, MaxPerKey: limits.MaxConnsPerHost, OnDrop: e.onLimit})
@@ -110,7 +108,6 @@ func (e *Endpoint) limiterFor(nc net.Conn) *limit.Limiter {
 }
 
 func (e *Endpoint) onLimit(nc net.Conn) {
-	e.increment(&e.stats.Refused)
 	ip := limit.RemoteIP(nc)
 	e.throttled("limit", ip).Warn("connection limit reached, closing connection", "remote", ip)
 	e.refused(ip, "connection closed: too many connections")
@@ -181,7 +178,7 @@ func (e *Endpoint) newConnLocked(sock *socket) *Conn {
 	c.opened = time.Now()
 	c.unsent = e.partial.Claim(c.host, limit.Idle, func() { c.reject(errPartialBudget) })
 	e.conns[c.id] = c
-	e.countConnLocked(1)
+	e.cfg.Metrics.connections(1)
 	return c
 }
 
@@ -192,7 +189,7 @@ func (e *Endpoint) detach(c *Conn, cause error) {
 	c.unsent.Release()
 	e.mu.Lock()
 	delete(e.conns, c.id)
-	e.countConnLocked(-1)
+	e.cfg.Metrics.connections(-1)
 	c.detached = true
 	if c.claimed != (frame.Address{}) { // its registration may still be committed, and the peer then probed
 		e.recordWireVersionLocked(c.claimed, c.WireVersions().Lowest())
@@ -247,28 +244,5 @@ func (e *Endpoint) goLocked(f func()) {
 		go f()
 	} else {
 		e.wg.Go(f)
-	}
-}
-
-// Queued returns the number of messages in the peer's outbox, including those being written.
-func (e *Endpoint) Queued(addr frame.Address) int {
-	e.mu.Lock()
-	defer e.mu.Unlock()
-	if p := e.peers[addr]; p != nil {
-		return len(p.outbox)
-	}
-	return 0
-}
-
-// CloseConn closes all connections attached to the peer and keeps its outbox. The reason is logged.
-func (e *Endpoint) CloseConn(addr frame.Address, reason string) {
-	e.mu.Lock()
-	var conns []*Conn
-	if p := e.peers[addr]; p != nil {
-		conns = slices.Clone(p.conns)
-	}
-	e.mu.Unlock()
-	for _, c := range conns {
-		c.Close(reason)
 	}
 }

@@ -210,7 +210,7 @@ func TestNamingAnAddressAttachesNothing(t *testing.T) {
 	impostor.ask(1, VerifierEndpoint, &sparkmsg.CheckExistence{Name: "Master"})
 	impostor.mustNext()
 	s.Send(workerAddr, "Worker", sparkmsg.WireB, &sparkmsg.KillDriver{DriverID: "d"})
-	eventually(t, "the write", func() bool { return s.Stats().FramesOut == 1 })
+	eventually(t, "the write", func() bool { return s.Queued(workerAddr) == 0 })
 	impostor.ask(2, VerifierEndpoint, &sparkmsg.CheckExistence{Name: "Master"})
 	if f := impostor.mustNext(); f.Type != frame.RPCResponse {
 		t.Fatalf("the impostor received a frame of type %v", f.Type)
@@ -345,10 +345,10 @@ func TestConnectionWithoutRawSocketIsServed(t *testing.T) {
 func TestFailedHandshakeCountsAsFailedDial(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		e := newEndpoint(t, Limits{DialMin: time.Second, DialMax: time.Second, GiveUp: 5 * time.Second}, &recorder{})
-		e.cfg.Dial = func(context.Context, string, string) (net.Conn, error) {
+		e.setDial(func(context.Context, string, string) (net.Conn, error) {
 			nc, peer := net.Pipe()
 			return nc, peer.Close()
-		}
+		})
 		e.cfg.Auth.Secret = "secret"
 		e.Send(workerAddr, "Worker", sparkmsg.WireB, &sparkmsg.ApplicationFinished{ID: "a"})
 		time.Sleep(time.Minute)

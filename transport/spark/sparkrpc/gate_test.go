@@ -155,13 +155,13 @@ func fillSocket(t *testing.T, s *server) int {
 		t.Fatal(err)
 	}
 	total := 0
-	last, since := uint64(0), time.Now()
+	last, since := 0, time.Now()
 	for {
 		for s.Queued(workerAddr) < 50 {
 			s.Send(workerAddr, "AppClient", sparkmsg.WireB, bigPush(total))
 			total++
 		}
-		if out := s.Stats().FramesOut; out != last {
+		if out := total - s.Queued(workerAddr); out != last {
 			last, since = out, time.Now()
 		} else if time.Since(since) > 300*time.Millisecond && s.Queued(workerAddr) == 50 {
 			return total
@@ -288,7 +288,7 @@ func TestUnreachablePeerIsGivenUp(t *testing.T) {
 	} {
 		synctest.Test(t, func(t *testing.T) {
 			e := newEndpoint(t, Limits{DialMax: time.Second}, &recorder{})
-			e.cfg.Dial = func(context.Context, string, string) (net.Conn, error) { return nil, dialErr }
+			e.setDial(func(context.Context, string, string) (net.Conn, error) { return nil, dialErr })
 			start := time.Now()
 			outcome := make(chan error, 1)
 			e.Send(workerAddr, "Worker", sparkmsg.WireB, &sparkmsg.KillDriver{DriverID: "d"})

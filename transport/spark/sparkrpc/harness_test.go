@@ -98,7 +98,7 @@ func serve(t testing.TB, tune func(*Config)) *server {
 	if tune != nil {
 		tune(&cfg)
 	}
-	s.Endpoint = New(cfg, s.rec)
+	s.Endpoint = newObserved(cfg, s.rec)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {
 		t.Fatal(err)

@@ -79,7 +79,7 @@ func pipeScript(t *testing.T, e *Endpoint) *script {
 }
 
 func newEndpoint(t *testing.T, limits Limits, rec *recorder) *Endpoint {
-	e := New(Config{Self: masterAddr, Exists: func(string) bool {
+	e := newObserved(Config{Self: masterAddr, Exists: func(string) bool {
 		return true
 	}, Log: hclog.NewNullLogger(), Limits: limits}, rec)
 	t.Cleanup(e.Close)

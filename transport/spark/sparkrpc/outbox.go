@@ -35,9 +35,7 @@ func (m envelope) appendFrame(dst []byte, id int64, from, to *frame.Address) ([]
 
 // reportEncodeError counts and logs a message that could not be encoded: a bug in the caller or an oversized payload.
 func (e *Endpoint) reportEncodeError(m envelope, err error) {
-	e.mu.Lock()
-	e.countDroppedLocked(DropEncode, 1)
-	e.mu.Unlock()
+	e.cfg.Metrics.dropped(DropEncode, 1)
 	e.throttled("encode", m.msg.MessageName()).Error("failed to encode message, dropping it",
 		"message", m.msg.MessageName(), "wire_version", m.version, "error", err)
 }
@@ -69,7 +67,7 @@ func (e *Endpoint) enqueueLocked(to frame.Address, m envelope) uint64 {
 	m.seq, m.size = e.lastSeq, estimateSize(m.msg)
 	if e.closed {
 		e.failLaterLocked(ErrClosed, asksOf(m)...)
-		e.countDroppedLocked(DropClosed, 1)
+		e.cfg.Metrics.dropped(DropClosed, 1)
 		return m.seq
 	}
 	p := e.peerLocked(to)
@@ -153,7 +151,7 @@ func (e *Endpoint) dropLocked(p *peer, reason string) []*ask {
 		return nil
 	}
 	e.markGapLocked(p)
-	e.countDroppedLocked(reason, len(p.outbox)-p.held)
+	e.cfg.Metrics.dropped(reason, len(p.outbox)-p.held)
 	return e.removeLocked(p, p.held, len(p.outbox))
 }
 

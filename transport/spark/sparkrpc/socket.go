@@ -76,7 +76,6 @@ func (e *Endpoint) newSocket(
 func (e *Endpoint) reportMismatch(remote string, err error) bool {
 	mismatch, ok := errors.AsType[*sparkauth.Error](err)
 	if ok {
-		e.increment(&e.stats.AuthFailures)
 		e.throttled("auth "+remote, mismatch.Error()).Warn("authentication failed", "remote", remote, "error", err)
 		e.refused(remote, "authentication failed: "+mismatch.Error())
 	}

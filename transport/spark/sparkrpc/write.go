@@ -204,7 +204,6 @@ func (c *Conn) afterWriteLocked(b *batch, p *peer, n int) (done int) {
 			if it.start >= n {
 				break
 			}
-			e.stats.FramesOut++
 			p.receipt.Record(c.id, it.ask != nil)
 		} else if it.err != nil {
 			e.invalidateReceiptLocked(p)
@@ -236,7 +235,7 @@ func (c *Conn) afterWriteLocked(b *batch, p *peer, n int) (done int) {
 func (e *Endpoint) dropHeldLocked(p *peer) {
 	if p.held > 0 {
 		e.markGapLocked(p)
-		e.countDroppedLocked(DropStepDown, p.held)
+		e.cfg.Metrics.dropped(DropStepDown, p.held)
 		e.failLaterLocked(ErrDropped, e.removeLocked(p, 0, p.held)...)
 	}
 }
