@@ -14,6 +14,7 @@ import (
 	"raftmaster/transport/spark/rest"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
+	"raftmaster/transport/wait"
 	"raftmaster/transport/web/httpserver"
 )
 
@@ -35,9 +36,7 @@ func (s *Server) awaitLeader(ctx context.Context, try func() bool) {
 	ctx, cancel := context.WithTimeout(ctx, leaderWait)
 	defer cancel()
 	for !try() && !s.stopping.Load() {
-		select {
-		case <-time.After(leaderPoll):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, leaderPoll) {
 			return
 		}
 	}

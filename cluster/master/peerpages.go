@@ -15,6 +15,7 @@ import (
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/transport/limit"
+	"raftmaster/transport/wait"
 	"raftmaster/transport/web/uiproxy"
 )
 
@@ -76,9 +77,7 @@ func (p *peerPages) Application(ui leader.WebUI, done func(string)) {
 			if release != "" || try == appReleaseTries {
 				break
 			}
-			select {
-			case <-time.After(retryInterval):
-			case <-p.ctx.Done():
+			if !wait.Sleep(p.ctx, retryInterval) {
 				return
 			}
 		}

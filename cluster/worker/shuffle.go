@@ -20,6 +20,7 @@ import (
 	"github.com/magiconair/properties"
 
 	"raftmaster/cluster/worker/runner"
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -120,9 +121,7 @@ func (s *shuffleService) supervise(ctx context.Context, first chan<- error) {
 			delay = minShuffleDelay
 		}
 		s.log.Error("shuffle service failed, restarting", "error", err, "delay", delay)
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, delay) {
 			return
 		}
 	}

@@ -18,6 +18,7 @@ import (
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master"
+	"raftmaster/transport/wait"
 )
 
 // devHost keeps a development cluster unreachable from other machines.
@@ -216,12 +217,10 @@ func (p *program) superviseDev(ctx context.Context, cfg config.Config, log hclog
 		if !errors.Is(err, master.ErrDrill) || ctx.Err() != nil {
 			return err
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, devRestartDelay) {
 			return nil
-		case <-time.After(devRestartDelay):
-			log.Info("restarting master after a drill")
 		}
+		log.Info("restarting master after a drill")
 	}
 }
 

@@ -16,6 +16,7 @@ import (
 	"golang.org/x/sync/errgroup"
 
 	"raftmaster/cluster/config"
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -102,10 +103,7 @@ func waitForLeader(ctx context.Context, cfgs []config.Config) {
 				return
 			}
 		}
-		select {
-		case <-ctx.Done():
-		case <-time.After(devLeaderPoll):
-		}
+		wait.Sleep(ctx, devLeaderPoll)
 	}
 }
 

@@ -20,6 +20,7 @@ import (
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/security/redact"
 	"raftmaster/cluster/worker/launcher"
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -181,10 +182,8 @@ func (p *program) adaptToDaemonScript() {
 				return err
 			}
 			log.Warn("waiting for the previous master to exit", "error", err)
-			select {
-			case <-ctx.Done():
+			if !wait.Sleep(ctx, time.Second) {
 				return ctx.Err()
-			case <-time.After(time.Second):
 			}
 		}
 	}

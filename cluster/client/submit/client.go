@@ -6,6 +6,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -118,10 +120,8 @@ func (c *client) withLeader(ctx context.Context, id string, request func(leaderS
 			return err
 		}
 		clear(standbys)
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, retryInterval) {
 			return errors.Join(ctx.Err(), err)
-		case <-time.After(retryInterval):
 		}
 	}
 }

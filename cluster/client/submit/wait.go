@@ -7,6 +7,8 @@ import (
 	"fmt"
 	"regexp"
 	"time"
+
+	"raftmaster/transport/wait"
 )
 
 // WaitOptions configures Wait. All fields are optional.
@@ -79,10 +81,8 @@ func Wait(ctx context.Context, c Client, id string, opts WaitOptions) (Status, e
 				continue
 			}
 		}
-		select {
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, cmp.Or(opts.Poll, time.Second)) {
 			return w.last, ctx.Err()
-		case <-time.After(cmp.Or(opts.Poll, time.Second)):
 		}
 	}
 }

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/fsm"
+	"raftmaster/transport/wait"
 )
 
 // Options configures a Schedule.
@@ -70,15 +71,10 @@ func NewSchedule(o Options) *Schedule {
 func (s *Schedule) Run(ctx context.Context) {
 	s.report(s.checkDir())
 	soon := min(s.o.Interval, retryPause)
-	for wait := soon; ; {
-		select {
-		case <-ctx.Done():
-			return
-		case <-time.After(wait):
-		}
-		wait = s.o.Interval
+	for delay := soon; wait.Sleep(ctx, delay); {
+		delay = s.o.Interval
 		if saved, err := s.Save(); err != nil || !saved {
-			wait = soon
+			delay = soon
 		}
 	}
 }

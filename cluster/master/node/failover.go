@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"raftmaster/transport/raftnet"
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -79,7 +80,7 @@ func (f *failover) leaderDisconnected(addr string, leader raftnet.Hello, state r
 			}
 			return c
 		}
-		if !sleep(n.ctx, pollInterval) {
+		if !wait.Sleep(n.ctx, pollInterval) {
 			break
 		}
 	}
@@ -102,7 +103,7 @@ func (f *failover) run(leader raftnet.Hello, state raftState, deadline time.Time
 // them took it, it announces this node's campaign and returns true. leader is the zero value if it is only silent.
 func (f *failover) claimElection(leader raftnet.Hello, state raftState, deadline time.Time) bool {
 	agreed, ok := f.pollVoters(leader, state, deadline)
-	if !ok || !sleep(f.n.ctx, time.Duration(f.rank(agreed))*rankDelay) || !f.mayCampaign(state) {
+	if !ok || !wait.Sleep(f.n.ctx, time.Duration(f.rank(agreed))*rankDelay) || !f.mayCampaign(state) {
 		return false
 	}
 	for id := range agreed {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"raftmaster/transport/wait"
 )
 
 var errFenced = errors.New("the cluster was recovered without this master")
@@ -78,7 +80,7 @@ func (n *Node) awaitBarrier(in *instance) error {
 	}
 	// Raft rejects the barrier during a leadership transfer. That may be about to end, or be stuck.
 	deadline := time.Now().Add(2 * n.cfg.FailoverTimeout)
-	for ; in.ctx.Err() == nil; sleep(in.ctx, n.cfg.FailoverTimeout/20) {
+	for ; in.ctx.Err() == nil; wait.Sleep(in.ctx, n.cfg.FailoverTimeout/20) {
 		err := in.wait(context.Background(), in.raft.Barrier(0))
 		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			return err

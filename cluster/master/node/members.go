@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -92,7 +94,7 @@ func (n *Node) AwaitPeer(ctx context.Context, nodeID, address string) {
 			return
 		}
 		signal(p.redial)
-		if !sleep(ctx, awaitPeerInterval) {
+		if !wait.Sleep(ctx, awaitPeerInterval) {
 			return
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/fsm"
 	"raftmaster/transport/limit"
+	"raftmaster/transport/wait"
 )
 
 // stopTimeout is how long shutdown waits for Raft and the store.
@@ -161,7 +162,7 @@ func (n *Node) now() time.Duration { return n.cfg.Faults.bootTime() }
 // maintain runs the periodic checks.
 func (n *Node) maintain() {
 	compactor := compactor{n: n}
-	for sleep(n.ctx, n.cfg.tickInterval()) {
+	for wait.Sleep(n.ctx, n.cfg.tickInterval()) {
 		n.guards.checkStaleLeader()
 		compactor.check()
 		n.syncMembers()
@@ -250,16 +251,6 @@ func (n *Node) spawn(f func()) bool {
 	}
 	n.wg.Go(f)
 	return true
-}
-
-// sleep waits for d and returns true, or returns false as soon as ctx is done.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(d):
-		return true
-	}
 }
 
 // signal sends on a channel of capacity 1, unless a signal is pending already.

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"raftmaster/transport/raftnet"
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -315,7 +316,7 @@ func (n *Node) Check(ctx context.Context) {
 	}
 	n.disk.probeNow(ctx)
 	for !n.progress.settled() {
-		if !sleep(ctx, checkInterval) {
+		if !wait.Sleep(ctx, checkInterval) {
 			return
 		}
 	}

@@ -8,6 +8,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"raftmaster/transport/raftnet"
+	"raftmaster/transport/wait"
 )
 
 // silence replaces a silent leader shortly after one failover timeout, through Raft's ordinary pre-vote.
@@ -26,20 +27,20 @@ type silence struct {
 // run has Raft check for contact whenever the failover timeout has passed without any.
 func (s *silence) run() {
 	n, timeout := s.n, s.n.cfg.FailoverTimeout
-	for wait := timeout; ; {
-		due := time.Now().Add(wait)
-		if !sleep(n.ctx, wait) {
+	for delay := timeout; ; {
+		due := time.Now().Add(delay)
+		if !wait.Sleep(n.ctx, delay) {
 			return
 		}
 		// If this process was paused, heartbeats may be waiting to be read.
-		if time.Since(due) > timeout/10 && !sleep(n.ctx, timeout/5) {
+		if time.Since(due) > timeout/10 && !wait.Sleep(n.ctx, timeout/5) {
 			return
 		}
 		r := n.raft()
-		if wait = timeout - time.Since(r.LastContact()); wait > 0 {
+		if delay = timeout - time.Since(r.LastContact()); delay > 0 {
 			continue
 		}
-		wait = timeout
+		delay = timeout
 		if _, leader := r.LeaderWithID(); leader != "" && r.State() == raft.Follower {
 			if err := checkContactNow(r); err != nil {
 				n.log.Warn("failed to start an election early", "error", err)

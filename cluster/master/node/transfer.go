@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"raftmaster/transport/wait"
 )
 
 // Transfer describes a completed leadership transfer.
@@ -70,7 +72,7 @@ func (n *Node) TransferLeadership(ctx context.Context, target string) (Transfer,
 			n.log.Info("leadership transferred", "to", addr, "took", took)
 			return Transfer{LeaderID: id, LeaderAddress: addr, Took: took}, nil
 		}
-		if !sleep(ctx, time.Millisecond) {
+		if !wait.Sleep(ctx, time.Millisecond) {
 			return Transfer{}, fmt.Errorf("stepped down, but no new leader is known: %w", ctx.Err())
 		}
 	}
@@ -146,7 +148,7 @@ func (t *transfers) run(ctx context.Context, in *instance, to raft.Server) error
 // (raftnet's TimeoutNowTTL), and voters grant those even while they follow this node. The lease must wait that out.
 func (t *transfers) resumeLease(in *instance, target raft.ServerID) {
 	defer t.finish()
-	sleep(in.ctx, max(t.n.cfg.FailoverTimeout, t.n.lease.timeoutOf(target))*11/10)
+	wait.Sleep(in.ctx, max(t.n.cfg.FailoverTimeout, t.n.lease.timeoutOf(target))*11/10)
 	if err := t.n.awaitBarrier(in); err != nil && !t.n.stopping() {
 		t.n.log.Warn("cannot resume leadership after a failed transfer", "error", err)
 	}

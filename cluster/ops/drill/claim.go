@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -32,7 +33,7 @@ func (d *runner) claim(ctx context.Context, members []*member) (release func() [
 	var wg sync.WaitGroup
 	for _, m := range members {
 		wg.Go(func() {
-			for sleep(renewing, renewInterval) {
+			for wait.Sleep(renewing, renewInterval) {
 				// Failures are expected while the master is down. The request is never canceled, so that it cannot
 				// arrive after the release.
 				_ = d.renew(ctx, m.Master)

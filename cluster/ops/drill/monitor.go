@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -65,7 +66,7 @@ func startMonitor(ctx context.Context, client Client, members []*member, after u
 	for _, m := range members {
 		w.wg.Go(func() { w.sample(ctx, m.Master) })
 		w.wg.Go(func() {
-			for next := after; sleep(ctx, logInterval); {
+			for next := after; wait.Sleep(ctx, logInterval); {
 				next = w.fetchLog(ctx, m.Master, next)
 			}
 		})
@@ -105,7 +106,7 @@ func (w *monitor) record(at time.Time, master, event string) {
 
 // sample polls one master until ctx is canceled and records each change of its state.
 func (w *monitor) sample(ctx context.Context, m Master) {
-	for previous := ""; ; sleep(ctx, sampleInterval) {
+	for previous := ""; ; wait.Sleep(ctx, sampleInterval) {
 		var resp adminapi.LeaderResponse
 		sent := time.Now()
 		reqCtx, cancel := context.WithTimeout(ctx, sampleTimeout)

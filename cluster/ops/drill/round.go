@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -238,7 +239,7 @@ func (t *trial) isProbe(a adminapi.Awaited) bool {
 func (t *trial) probe(ctx context.Context) {
 	probeCtx, cancel := context.WithTimeout(ctx, t.Limit)
 	defer cancel()
-	sleep(probeCtx, time.Until(t.start))
+	wait.Sleep(probeCtx, time.Until(t.start))
 	r := t.round
 	for attempt := range maxProbes {
 		name := fmt.Sprintf("%s%d-%d", t.probePrefix(), r.Number, attempt+1)
@@ -270,7 +271,7 @@ func (d *runner) probePrefix() string { return ProbeName + "-" + d.id + "-" }
 // awaitFaultEnd waits until the fault expires, or removes it if ctx is canceled.
 func (t *trial) awaitFaultEnd(ctx context.Context, duration time.Duration) {
 	r := t.round
-	if !sleep(ctx, time.Until(t.start.Add(duration))) {
+	if !wait.Sleep(ctx, time.Until(t.start.Add(duration))) {
 		t.reached(r.Target.Address, "interrupted, removing the fault")
 		_, err := t.inject(context.WithoutCancel(ctx), r.Target, adminapi.DrillFaultRequest{Kind: adminapi.DrillEnd})
 		if err != nil {

@@ -9,6 +9,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -150,7 +152,7 @@ func (d *runner) runRounds(ctx context.Context) string {
 	plan := d.plan()
 	for i, kind := range plan {
 		if i > 0 {
-			sleep(ctx, d.Between)
+			wait.Sleep(ctx, d.Between)
 		}
 		s, failed := d.awaitHealthy(ctx)
 		if ctx.Err() != nil {
@@ -216,20 +218,11 @@ func post[T any](
 func poll(ctx context.Context, limit, interval time.Duration, done func() bool) bool {
 	deadline := time.Now().Add(limit)
 	for !done() {
-		if time.Now().After(deadline) || !sleep(ctx, interval) {
+		if time.Now().After(deadline) || !wait.Sleep(ctx, interval) {
 			return false
 		}
 	}
 	return true
-}
-
-// sleep waits for d and reports whether ctx is still live.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }
 
 // parallel calls f for all members concurrently and waits.

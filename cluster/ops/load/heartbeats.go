@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"golang.org/x/sync/errgroup"
+
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -17,7 +19,7 @@ const (
 // backgroundHeartbeats sends the heartbeats of all workers, evenly spread over the interval, until ctx is done.
 func (g *generator) backgroundHeartbeats(ctx context.Context) {
 	rate := float64(len(g.workers)) / g.cfg.HeartbeatEvery.Seconds()
-	for next, due, last := 0, 0.0, time.Now(); sleep(ctx, 20*time.Millisecond); {
+	for next, due, last := 0, 0.0, time.Now(); wait.Sleep(ctx, 20*time.Millisecond); {
 		now := time.Now()
 		if !g.heartbeatsPaused.Load() {
 			due += now.Sub(last).Seconds() * rate
@@ -106,7 +108,7 @@ func (g *generator) holdPhase(ctx context.Context) error {
 	s := g.newSeries("steady heartbeats", 0)
 	defer s.showProgress(g.cfg.Duration)()
 	defer s.record()
-	for counted := g.heartbeats.Load(); time.Since(s.began) < g.cfg.Duration && sleep(ctx, 50*time.Millisecond); {
+	for counted := g.heartbeats.Load(); time.Since(s.began) < g.cfg.Duration && wait.Sleep(ctx, 50*time.Millisecond); {
 		sent := g.heartbeats.Load()
 		s.add(int(sent - counted))
 		counted = sent

@@ -19,6 +19,7 @@ import (
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/fakemaster"
 	"raftmaster/transport/spark/sparkmsg"
+	"raftmaster/transport/wait"
 )
 
 // testConfig returns a small run. Concurrent runs can share a subnet because each has its own port.
@@ -211,7 +212,7 @@ func TestRunStopsWhileMasterFloodsPeers(t *testing.T) {
 	cfg.After = func(Phase) error {
 		flooding := make(chan struct{})
 		flood.Go(func() {
-			for round := 0; sleep(t.Context(), time.Millisecond); round++ {
+			for round := 0; wait.Sleep(t.Context(), time.Millisecond); round++ {
 				for _, w := range fakemaster.Received[*sparkmsg.RegisterWorker](m) {
 					m.SendWorker(*w.Worker.Address, &sparkmsg.MasterChanged{Master: m.Ref()})
 				}

@@ -14,6 +14,7 @@ import (
 	"raftmaster/transport/spark/sparkauth"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
+	"raftmaster/transport/wait"
 )
 
 // unknownDriver is an ID that no master assigns. Requesting its status is cheap and has no effect.
@@ -165,7 +166,7 @@ func findLeader(ctx context.Context, cfg *Config) (sparkmsg.Address, error) {
 		if sparkauth.IsMismatch(err) {
 			return sparkmsg.Address{}, err
 		}
-		if !sleep(ctx, 200*time.Millisecond) {
+		if !wait.Sleep(ctx, 200*time.Millisecond) {
 			return sparkmsg.Address{}, ctx.Err()
 		}
 		if time.Now().After(deadline) {
@@ -186,14 +187,4 @@ func newSubmitClient(cfg *Config, masters ...sparkmsg.Address) (submit.Client, e
 		clientCfg.Masters = append(clientCfg.Masters, master.String())
 	}
 	return submit.NewRPC(clientCfg)
-}
-
-// sleep waits for d. It returns false if ctx is done first.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-time.After(d):
-		return ctx.Err() == nil
-	case <-ctx.Done():
-		return false
-	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"raftmaster/transport/spark/sparkauth"
 	"raftmaster/transport/spark/sparkrpc"
+	"raftmaster/transport/wait"
 )
 
 // pollInterval is how often a phase checks a condition. It does not affect latencies, which are timed by callbacks.
@@ -72,7 +73,7 @@ func (s *series) outcomes() (succeeded, total int) {
 // waitUntil polls cond.
 func (s *series) waitUntil(ctx context.Context, cond func() bool) error {
 	for !cond() {
-		if !sleep(ctx, pollInterval) {
+		if !wait.Sleep(ctx, pollInterval) {
 			return s.aborted(ctx)
 		}
 	}
@@ -158,7 +159,7 @@ func (s *series) showProgress(length time.Duration) (stop func()) {
 	var wg sync.WaitGroup
 	wg.Go(func() {
 		for running := true; running; {
-			running = sleep(ctx, 200*time.Millisecond)
+			running = wait.Sleep(ctx, 200*time.Millisecond)
 			done, _ := s.outcomes()
 			part := float64(time.Since(s.began)) / float64(max(length, 1))
 			if s.wanted > 0 {

@@ -11,6 +11,7 @@ import (
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/spark/sparkmsg"
+	"raftmaster/transport/wait"
 )
 
 // backSteps returns the steps of the way back that remain. Each may be repeated.
@@ -140,7 +141,7 @@ func (m *Migration) awaitSpark(ctx context.Context) error {
 		if time.Now().After(deadline) {
 			return fmt.Errorf("%w after %s", context.DeadlineExceeded, m.cfg.Wait)
 		}
-		if !sleep(ctx, retryInterval) {
+		if !wait.Sleep(ctx, retryInterval) {
 			return ctx.Err()
 		}
 		if err := m.dropEndedDrivers(ctx); err != nil {
@@ -172,7 +173,7 @@ func (m *Migration) verifyBack(ctx context.Context) error {
 			m.Report.Masters = []Master{{s.Address.String(), s.state.Status.String()}}
 			return m.compare(ctx, s.state)
 		}
-		if !sleep(ctx, pollInterval) {
+		if !wait.Sleep(ctx, pollInterval) {
 			return ctx.Err()
 		}
 	}

@@ -16,6 +16,7 @@ import (
 	"raftmaster/transport/spark/sparkauth"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
+	"raftmaster/transport/wait"
 )
 
 // Names of Spark's RPC endpoints.
@@ -201,7 +202,7 @@ func (s *session) hold(ctx context.Context, workers []Peer) (silent []Peer) {
 				running = append(running, silent[i])
 			}
 		}
-		sleep(ctx, delay)
+		wait.Sleep(ctx, delay)
 		silent = slices.DeleteFunc(running, s.holds)
 	}
 	return silent
@@ -218,13 +219,4 @@ func (s *session) forgetHolds() {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	clear(s.held)
-}
-
-// sleep waits for d and reports whether ctx is still live.
-func sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
 }

@@ -21,6 +21,7 @@ import (
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/spark/sparkauth"
 	"raftmaster/transport/spark/sparkmsg"
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -341,7 +342,7 @@ func (m *Migration) restore(ctx context.Context) error {
 			return fmt.Errorf("%w after %s: %w", context.DeadlineExceeded, m.cfg.Wait, err)
 		}
 		m.progress("restore", "waiting for the new masters; running jobs continue: "+err.Error())
-		sleep(ctx, retryInterval)
+		wait.Sleep(ctx, retryInterval)
 	}
 }
 
@@ -466,7 +467,7 @@ func (m *Migration) cleanup(ctx context.Context) error {
 }
 
 func (m *Migration) verify(ctx context.Context) error {
-	for deadline := time.Now().Add(takeoverTimeout); sleep(ctx, pollInterval); {
+	for deadline := time.Now().Add(takeoverTimeout); wait.Sleep(ctx, pollInterval); {
 		m.stopReturned(ctx, "verify")
 		endpoint, status, err := m.cfg.Client.FindLeader(ctx)
 		if err == nil && status.Takeover != nil {

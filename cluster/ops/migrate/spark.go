@@ -21,6 +21,7 @@ import (
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -91,7 +92,7 @@ func (s *session) stopMaster(ctx context.Context, m Peer, final func(*sparkmsg.M
 	ctx, cancel := context.WithTimeout(ctx, exitTimeout)
 	defer cancel()
 	for conn = cmp.Or(s.rpc.Connection(m.Address), conn); conn != nil && !conn.IsClosed(); {
-		if !sleep(ctx, pollInterval/10) {
+		if !wait.Sleep(ctx, pollInterval/10) {
 			return fmt.Errorf("stop Spark's master at %s: it is still running; stop it yourself", m.Address)
 		}
 	}

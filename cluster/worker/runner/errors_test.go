@@ -61,7 +61,7 @@ func TestScriptWithoutInterpreterLineRuns(t *testing.T) {
 	err := os.WriteFile(s.Argv[0], []byte("exit $1\n"), 0o755)
 	syscall.ForkLock.RUnlock()
 	must(t, err)
-	if exit := wait(t, start(t, r, s)); exit.Code != 7 {
+	if exit := waitFor(t, start(t, r, s)); exit.Code != 7 {
 		t.Errorf("exit %+v", exit)
 	}
 }
@@ -176,7 +176,7 @@ func TestFullDisk(t *testing.T) {
 	stop(t, r)
 	again := newRunnerIn(t, r.workDir())
 	must(t, os.Remove(ballast))
-	if e := wait(t, start(t, again, s)); e.Code != 0 {
+	if e := waitFor(t, start(t, again, s)); e.Code != 0 {
 		t.Errorf("exit %+v", e)
 	}
 }

@@ -108,7 +108,7 @@ func startIgnoringTERM(t *testing.T, r *Runner, name string) *Process {
 	return p
 }
 
-func wait(t testing.TB, p *Process) Exit {
+func waitFor(t testing.TB, p *Process) Exit {
 	t.Helper()
 	select {
 	case <-p.done:

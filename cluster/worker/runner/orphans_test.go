@@ -270,7 +270,7 @@ func TestSignalExactlyChecksStartTime(t *testing.T) {
 	earlier.Starttime--
 	must(t, signalExactly(earlier, unix.SIGKILL))
 	must(t, signalExactly(stat, unix.SIGTERM))
-	if exit := wait(t, p); exit.Code != 143 {
+	if exit := waitFor(t, p); exit.Code != 143 {
 		t.Errorf("exit %+v, want the second signal", exit)
 	}
 	waitAllReaped(t, r)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
+
+	"raftmaster/transport/wait"
 )
 
 var errSurvivedKill = errors.New("still running after SIGKILL, likely orphaned")
@@ -85,9 +87,7 @@ func (r *Runner) terminate(
 		case first:
 			r.log.Info("killing leftover processes", "name", name, "processes", count)
 		}
-		select {
-		case <-time.After(delay):
-		case <-ctx.Done():
+		if !wait.Sleep(ctx, delay) {
 			return ctx.Err()
 		}
 	}

@@ -28,7 +28,7 @@ func TestOutputExitAndHeader(t *testing.T) {
 	for _, path := range []string{s.path("stdout"), s.path("stderr")} {
 		must(t, os.WriteFile(path, []byte("before\n"), 0o644))
 	}
-	e := wait(t, start(t, r, s))
+	e := waitFor(t, start(t, r, s))
 	if e != (Exit{Code: 7}) {
 		t.Errorf("exit %+v", e)
 	}
@@ -39,7 +39,7 @@ func TestOutputExitAndHeader(t *testing.T) {
 		t.Errorf("stderr of an executor is not truncated: %q", got)
 	}
 	s.TruncateStderr = false
-	wait(t, start(t, r, s))
+	waitFor(t, start(t, r, s))
 	if got := read(t, s.path("stderr")); got != s.Header+"err\n"+s.Header+"err\n" {
 		t.Errorf("stderr of a driver is not appended to: %q", got)
 	}
@@ -48,7 +48,7 @@ func TestOutputExitAndHeader(t *testing.T) {
 func TestOtherUsersCannotReadNewLogFiles(t *testing.T) {
 	r := newRunner(t)
 	s := shell(r, "app/0", "exit 0")
-	wait(t, start(t, r, s))
+	waitFor(t, start(t, r, s))
 	old := unix.Umask(0o22)
 	unix.Umask(old)
 	for path, want := range map[string]os.FileMode{s.path("stdout"): 0o640, s.path("stderr"): 0o640,
@@ -72,7 +72,7 @@ func TestArgumentFileExistsWhileTheProcessRuns(t *testing.T) {
 		}
 	}
 	for range 2 {
-		wait(t, start(t, r, s))
+		waitFor(t, start(t, r, s))
 		noFiles("after the exit")
 	}
 	if got, want := read(t, s.path("stdout")), strings.Repeat("600\ncontent\nlast\n", 2); got != want {
@@ -98,7 +98,7 @@ func TestChildInheritsNoDescriptor(t *testing.T) {
 	for name, rolling := range map[string]*Rolling{"app/0": nil, "app/1": {MaxSize: testRollSize}} {
 		s := shell(r, name, "exec ls -l /proc/self/fd")
 		s.Rolling = rolling
-		if e := wait(t, start(t, r, s)); e.Code != 0 {
+		if e := waitFor(t, start(t, r, s)); e.Code != 0 {
 			t.Fatalf("exit %+v", e)
 		}
 		want := []string{"0 -> /dev/null", "1 -> " + s.path("stdout"), "2 -> " + s.path("stderr")}
@@ -143,11 +143,11 @@ func TestWaitWithoutPidfd(t *testing.T) {
 
 func TestSignalIsReportedAsByAJVM(t *testing.T) {
 	r := newRunner(t)
-	e := wait(t, start(t, r, shell(r, "app/0", "kill -TERM $$")))
+	e := waitFor(t, start(t, r, shell(r, "app/0", "kill -TERM $$")))
 	if e != (Exit{Code: 143}) {
 		t.Errorf("exit %+v", e)
 	}
-	e = wait(t, start(t, r, shell(r, "app/1", "kill -KILL $$")))
+	e = waitFor(t, start(t, r, shell(r, "app/1", "kill -KILL $$")))
 	if e.Code != 137 || !strings.Contains(e.Hint, "out-of-memory") {
 		t.Errorf("exit %+v", e)
 	}
@@ -164,7 +164,7 @@ func TestOOMCounter(t *testing.T) {
 	p := start(t, r, shell(r, "app/0", "sleep 60 & wait"))
 	write(3)
 	must(t, unix.Kill(p.Pid(), unix.SIGKILL))
-	if e := wait(t, p); e.Code != 137 || !strings.Contains(e.Hint, "reached its memory limit") {
+	if e := waitFor(t, p); e.Code != 137 || !strings.Contains(e.Hint, "reached its memory limit") {
 		t.Errorf("exit %+v", e)
 	}
 	got := oomCandidates([]procfs.Cgroup{
@@ -187,7 +187,7 @@ func TestKillEscalates(t *testing.T) {
 		t.Errorf("process that ignores SIGTERM: exit %+v", e)
 	}
 	p := start(t, r, shell(r, "app/2", "exit 3"))
-	wait(t, p)
+	waitFor(t, p)
 	if e := p.kill(time.Minute); e != (Exit{Code: 3}) {
 		t.Errorf("process that has already exited: exit %+v", e)
 	}
@@ -240,7 +240,7 @@ echo x > ready
 			if how == "killed" {
 				p.kill(100 * time.Millisecond)
 			}
-			wait(t, p)
+			waitFor(t, p)
 			for _, pid := range pids {
 				eventually.True(t, "a grandchild to exit", func() bool { return !running(pid) })
 			}
@@ -256,7 +256,7 @@ func TestLeaderStaysAZombieUntilItsGroupIsGone(t *testing.T) {
 	s := shell(r, "app/0",
 		`sh -c 'trap "" TERM; echo $$ > a; while :; do sleep 1; done' & while [ ! -s a ]; do sleep 0.01; done; exit 0`)
 	p := start(t, r, s)
-	wait(t, p)
+	waitFor(t, p)
 	grandchild := pidIn(t, filepath.Join(s.Dir, "a"))
 	for running(grandchild) {
 		stat, err := readStat(p.Pid())
@@ -310,7 +310,7 @@ func Test200AtOnce(t *testing.T) {
 	for _, rolled := range []bool{false, true} {
 		t.Run(fmt.Sprintf("rolling=%v", rolled), func(t *testing.T) {
 			r := newRunner(t)
-			wait(t, start(t, r, shell(r, "warm", "exit 0")))
+			waitFor(t, start(t, r, shell(r, "warm", "exit 0")))
 			waitAllReaped(t, r)
 			before := descriptors(t)
 			var wg sync.WaitGroup
@@ -352,7 +352,7 @@ func Test200AtOnce(t *testing.T) {
 			}
 			wg.Wait()
 			for _, p := range all {
-				if e := wait(t, p); e.Code != 143 {
+				if e := waitFor(t, p); e.Code != 143 {
 					t.Errorf("exit %+v", e)
 				}
 			}
@@ -395,7 +395,7 @@ func TestShutdownOverridesEarlierKill(t *testing.T) {
 	p := startIgnoringTERM(t, r, "app/0")
 	go p.kill(time.Hour)
 	must(t, r.Shutdown(50*time.Millisecond))
-	if e := wait(t, p); e.Code != 137 {
+	if e := waitFor(t, p); e.Code != 137 {
 		t.Errorf("exit %+v", e)
 	}
 }
@@ -406,7 +406,7 @@ func BenchmarkStart(b *testing.B) {
 	s.Argv = []string{"/bin/true"}
 	b.ReportAllocs()
 	for b.Loop() {
-		wait(b, start(b, r, s))
+		waitFor(b, start(b, r, s))
 	}
 }
 
@@ -414,7 +414,7 @@ func TestShutdownKillsChildrenAndRejectsStarts(t *testing.T) {
 	r := newRunner(t)
 	p := start(t, r, shell(r, "app/0", "exec sleep 600"))
 	must(t, r.Shutdown(time.Minute))
-	if e := wait(t, p); e.Code != 143 {
+	if e := waitFor(t, p); e.Code != 143 {
 		t.Errorf("exit %+v", e)
 	}
 	if _, err := r.Start(shell(r, "app/1", "exit 0")); !errors.Is(err, ErrClosed) {

@@ -77,7 +77,7 @@ func TestRollingBySizeLosesNothing(t *testing.T) {
 		s.Header, s.TruncateStderr = "header\n", true
 		s.Rolling = &Rolling{MaxSize: testRollSize, Compress: compress}
 		p := start(t, r, s)
-		if e := wait(t, p); e.Code != 0 {
+		if e := waitFor(t, p); e.Code != 0 {
 			t.Fatalf("exit %+v", e)
 		}
 		waitAllReaped(t, r)
@@ -190,7 +190,7 @@ func TestPipeHeldByDaemon(t *testing.T) {
 	p := start(t, r, s)
 	daemon := pidIn(t, filepath.Join(s.Dir, "daemon"))
 	defer func() { _ = unix.Kill(daemon, unix.SIGKILL) }()
-	if e := wait(t, p); e.Code != 4 || read(t, s.path("stdout")) != "bye\n" {
+	if e := waitFor(t, p); e.Code != 4 || read(t, s.path("stdout")) != "bye\n" {
 		t.Errorf("exit %+v", e)
 	}
 	waitAllReaped(t, r)
