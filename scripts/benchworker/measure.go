@@ -88,7 +88,7 @@ func (s *sample) withExecutor(
 	if err := a.Start(ctx); err != nil {
 		return err
 	}
-	list, err := a.Driver().Wait(ctx, func(list []app.Executor) bool {
+	list, err := a.Wait(ctx, func(list []app.Executor) bool {
 		return len(list) == 1 && (list[0].Reached(app.StepHeartbeat) || list[0].Failure != nil)
 	})
 	if err != nil {

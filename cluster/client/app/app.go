@@ -61,7 +61,6 @@ type App struct {
 	mismatches map[frame.Address]error // masters with other security settings
 	stopping   bool                    // Stop has been called, so no executor may register
 	ended      error                   // why the application has ended
-	profiles   map[int32]bool          // IDs of the resource profiles that have a target
 
 	leader          frame.Address // zero until a master responds
 	leaderRoute     frame.Address // the address that the leader's connection is attached to; may be an alias
@@ -94,7 +93,7 @@ func New(cfg Config) (*App, error) {
 		self: frame.Address{Host: cfg.Host, Port: int32(listener.Addr().(*net.TCPAddr).Port)},
 		done: make(chan struct{}), changed: make(chan struct{}),
 		mismatches: map[frame.Address]error{},
-		profiles:   map[int32]bool{0: true}, executors: map[int32]*executor{}, byConn: map[uint64]*executor{},
+		executors:  map[int32]*executor{}, byConn: map[uint64]*executor{},
 	}
 	a.desc = a.description()
 	if err := a.desc.Bind(version); err != nil {

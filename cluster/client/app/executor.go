@@ -24,18 +24,6 @@ const (
 	StepCount                    // the number of steps
 )
 
-var stepNames = [StepCount]string{
-	"granted", "launching", "running", "config requested", "registered", "block manager", "launched", "first heartbeat",
-}
-
-// String returns the step's name for logs and reports.
-func (s Step) String() string {
-	if s < StepCount {
-		return stepNames[s]
-	}
-	return "none"
-}
-
 // Executor is a snapshot of an executor. The values behind its pointers and map are shared and must not be modified.
 type Executor struct {
 	ID         int32

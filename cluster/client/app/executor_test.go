@@ -59,17 +59,17 @@ func TestRecordedExecutorsAreServed(t *testing.T) {
 			e := list[0]
 			for s := range StepCount {
 				if !e.Reached(s) {
-					t.Errorf("step %s has no time", s)
+					t.Errorf("step %d has no time", s)
 				}
 			}
 			if len(e.LogURLs) != 2 || e.WorkerAddr != "127.0.0.1:7078" || !e.Alive() {
 				t.Errorf("%+v", e)
 			}
-			dump, err := a.Driver().ThreadDump(within(t), 0)
+			dump, err := a.ThreadDump(within(t), 0)
 			if err != nil || len(dump.Threads) < 16 || len(dump.Threads[0].Stack) == 0 {
 				t.Errorf("%v", err)
 			}
-			if err := a.Driver().DecommissionExecutor(0); err != nil {
+			if err := a.DecommissionExecutor(0); err != nil {
 				t.Error(err)
 			}
 			x.write(recorded(t, release, "executor-to-driver-RemoveExecutor"))
@@ -110,7 +110,7 @@ func TestExecutorsOfEveryWireVersion(t *testing.T) {
 				t.Fatal(err)
 			}
 			waitExecutors(t, a, passed(1, StepHeartbeat))
-			if err := a.Driver().DecommissionExecutor(7); err != nil {
+			if err := a.DecommissionExecutor(7); err != nil {
 				t.Fatal(err)
 			}
 			eventually.True(t, "DecommissionExecutor", func() bool { return x.got("DecommissionExecutor") })
@@ -243,10 +243,10 @@ func TestFailureNamesStep(t *testing.T) {
 			"executor due to disk" {
 		t.Errorf("%+v", f)
 	}
-	if _, err := a.Driver().ThreadDump(within(t), 2); !errors.Is(err, ErrNoExecutor) {
+	if _, err := a.ThreadDump(within(t), 2); !errors.Is(err, ErrNoExecutor) {
 		t.Error(err)
 	}
-	if err := a.Driver().DecommissionExecutor(99); !errors.Is(err, ErrNoExecutor) {
+	if err := a.DecommissionExecutor(99); !errors.Is(err, ErrNoExecutor) {
 		t.Error(err)
 	}
 }
@@ -312,7 +312,7 @@ func TestConfigRequestsAreAttributedToExecutors(t *testing.T) {
 	if err := dialExecutor(t, a).register(a, 2); err != nil {
 		t.Fatal(err)
 	}
-	list := a.Driver().Executors()
+	list := a.Executors()
 	if list[0].Reached(StepConfigAsked) || list[1].Reached(StepConfigAsked) || !list[2].Reached(StepConfigAsked) {
 		t.Errorf("%+v", list)
 	}
@@ -320,7 +320,7 @@ func TestConfigRequestsAreAttributedToExecutors(t *testing.T) {
 	if err := dialExecutor(t, a).register(a, 1); err != nil {
 		t.Fatal(err)
 	}
-	if e, _ := a.Driver().Executor(1); !e.Reached(StepConfigAsked) {
+	if e, _ := a.Executor(1); !e.Reached(StepConfigAsked) {
 		t.Errorf("%+v", e)
 	}
 }

@@ -197,7 +197,7 @@ func (x *fakeExecutor) heartbeat(id int32) error {
 
 func waitExecutors(t testing.TB, a *App, cond func([]Executor) bool) []Executor {
 	t.Helper()
-	list, err := a.Driver().Wait(within(t), cond)
+	list, err := a.Wait(within(t), cond)
 	if err != nil {
 		t.Fatalf("%v: %+v", err, list)
 	}

@@ -91,7 +91,7 @@ func FuzzDriverEndpoint(f *testing.F) {
 			_ = theirs.Close()
 		}()
 		a.rpc.ServeConn(ours)
-		if list := a.Driver().Executors(); !slices.ContainsFunc(list, func(e Executor) bool { return e.ID == 0 }) {
+		if list := a.Executors(); !slices.ContainsFunc(list, func(e Executor) bool { return e.ID == 0 }) {
 			t.Error("executor 0 was dropped")
 		}
 	})

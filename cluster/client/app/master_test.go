@@ -145,7 +145,7 @@ func TestGivesUpAfterAllAttempts(t *testing.T) {
 	if n := len(m.seen("RegisterApplication")); n > 4 {
 		t.Errorf("%d registrations", n)
 	}
-	if err := a.RequestExecutors(within(t), map[int32]int32{0: 1}); !errors.Is(err, ErrNoMaster) {
+	if err := a.RequestExecutors(within(t), 1); !errors.Is(err, ErrNoMaster) {
 		t.Error(err)
 	}
 	if err := a.Stop(within(t)); err != nil {
@@ -216,12 +216,11 @@ func TestFollowsNewLeader(t *testing.T) {
 	if m, up := a.Master(); m != m2.Addr.String() || !up {
 		t.Errorf("master %s %v", m, up)
 	}
-	if err := a.RequestExecutors(within(t), map[int32]int32{0: 5, 2: 1}); err != nil {
+	if err := a.RequestExecutors(within(t), 5); err != nil {
 		t.Error(err)
 	}
 	r := m2.seen("RequestExecutors")[0].(*sparkmsg.RequestExecutors)
-	if r.AppID != a.ID() || len(r.ResourceProfileToTotalExecs) != 2 || r.ResourceProfileToTotalExecs[0].Total != 5 ||
-		r.ResourceProfileToTotalExecs[1].Profile.ID != 2 {
+	if r.AppID != a.ID() || len(r.ResourceProfileToTotalExecs) != 1 || r.ResourceProfileToTotalExecs[0].Total != 5 {
 		t.Errorf("%+v", r)
 	}
 	if err := a.KillExecutors(within(t), []int32{4, 1}); err != nil {
@@ -233,7 +232,7 @@ func TestFollowsNewLeader(t *testing.T) {
 	if err := a.KillExecutors(within(t), nil); err != nil || len(m2.seen("KillExecutors")) != 1 {
 		t.Errorf("nothing to kill: %v", err)
 	}
-	if err := a.RequestExecutors(within(t), map[int32]int32{0: -1}); err == nil {
+	if err := a.RequestExecutors(within(t), -1); err == nil {
 		t.Error("negative total was accepted")
 	}
 	m2.push(a, &sparkmsg.WorkerRemoved{ID: "w", Host: "h", Message: "lost"})
@@ -242,7 +241,7 @@ func TestFollowsNewLeader(t *testing.T) {
 	if err := a.Err(); !errors.Is(err, ErrEnded) || !strings.HasSuffix(err.Error(), "KILLED") {
 		t.Error(err)
 	}
-	if err := a.RequestExecutors(within(t), nil); !errors.Is(err, ErrEnded) {
+	if err := a.RequestExecutors(within(t), 0); !errors.Is(err, ErrEnded) {
 		t.Error(err)
 	}
 	if err := a.Stop(within(t)); err != nil {
@@ -264,7 +263,7 @@ func TestRequestMovesToNextLeader(t *testing.T) {
 			}
 			result := make(chan error, 1)
 			ctx := within(t)
-			go func() { result <- a.RequestExecutors(ctx, map[int32]int32{0: 3}) }()
+			go func() { result <- a.RequestExecutors(ctx, 3) }()
 			eventually.True(t, "the first request", func() bool { return len(m1.seen("RequestExecutors")) > 0 })
 			if how == "leader dies" {
 				m1.Stop()
@@ -285,11 +284,11 @@ func TestRequestOutcomes(t *testing.T) {
 	m := newMaster(t, sparkmsg.WireB)
 	a := startApp(t, nil, m)
 	m.respond(&sparkmsg.Boolean{}, nil)
-	if err := a.RequestExecutors(within(t), map[int32]int32{0: 1}); !errors.Is(err, ErrRefused) {
+	if err := a.RequestExecutors(within(t), 1); !errors.Is(err, ErrRefused) {
 		t.Error(err)
 	}
 	m.respond(&sparkmsg.MasterInStandby{}, nil)
-	if err := a.RequestExecutors(within(t), map[int32]int32{0: 1}); err == nil || errors.Is(err, ErrRefused) {
+	if err := a.RequestExecutors(within(t), 1); err == nil || errors.Is(err, ErrRefused) {
 		t.Error(err)
 	}
 	// RpcFailure is an error, so the request is retried until the context ends.
@@ -302,7 +301,7 @@ func TestRequestOutcomes(t *testing.T) {
 		}
 		r.Reply(&sparkmsg.RpcFailure{Message: "thrown"}, nil)
 	})
-	err := a.RequestExecutors(ctx, map[int32]int32{0: 1})
+	err := a.RequestExecutors(ctx, 1)
 	if remote := (*sparkrpc.RemoteError)(nil); !errors.Is(err, context.Canceled) || !errors.As(err, &remote) {
 		t.Error(err)
 	}

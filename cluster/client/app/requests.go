@@ -4,8 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"maps"
-	"slices"
 	"time"
 
 	"raftmaster/transport/spark/frame"
@@ -13,23 +11,15 @@ import (
 	"raftmaster/transport/spark/sparkrpc"
 )
 
-// RequestExecutors sets the total number of executors per resource profile ID; 0 is the default profile. It retries,
-// following leader changes, until ctx ends.
-func (a *App) RequestExecutors(ctx context.Context, totals map[int32]int32) error {
-	var targets []sparkmsg.ProfileTotal
-	for _, id := range slices.Sorted(maps.Keys(totals)) {
-		if totals[id] < 0 {
-			return fmt.Errorf("invalid executor total %d", totals[id])
-		}
-		profile := sparkmsg.ResourceProfile{ID: id}
-		if id == a.desc.DefaultProfile.ID {
-			profile = a.desc.DefaultProfile
-		}
-		targets = append(targets, sparkmsg.ProfileTotal{Profile: profile, Total: totals[id]})
-		a.update(func() { a.profiles[id] = true })
+// RequestExecutors sets the total number of executors. It retries, following leader changes, until ctx ends.
+func (a *App) RequestExecutors(ctx context.Context, total int32) error {
+	if total < 0 {
+		return fmt.Errorf("invalid executor total %d", total)
 	}
-	return a.askLeader(ctx, nil, masterEndpoint,
-		&sparkmsg.RequestExecutors{AppID: a.ID(), ResourceProfileToTotalExecs: targets})
+	return a.askLeader(ctx, nil, masterEndpoint, &sparkmsg.RequestExecutors{
+		AppID:                       a.ID(),
+		ResourceProfileToTotalExecs: []sparkmsg.ProfileTotal{{Profile: a.desc.DefaultProfile, Total: total}},
+	})
 }
 
 // KillExecutors asks the master to kill executors, retrying like RequestExecutors. The master replaces them unless the
@@ -122,17 +112,14 @@ func checkResponse(leader frame.Address, request, resp sparkmsg.Message) error {
 	return nil
 }
 
-// Stop shuts the application down in order: it sets all totals to 0, stops the executors, waits for them and
+// Stop shuts the application down in order: it sets the total to 0, stops the executors, waits for them and
 // unregisters. It returns the steps that were not confirmed within Timers.Stop and ctx; the master kills any executors
 // that are left. The App is closed in any case.
 func (a *App) Stop(ctx context.Context) error {
 	defer a.Close()
 	a.mu.Lock()
 	a.stopping = true
-	id, ended, totals := a.id, a.ended, map[int32]int32{}
-	for profile := range a.profiles {
-		totals[profile] = 0
-	}
+	id, ended := a.id, a.ended
 	a.mu.Unlock()
 	if id == "" || ended != nil {
 		return nil
@@ -146,7 +133,7 @@ func (a *App) Stop(ctx context.Context) error {
 	defer cancel()
 
 	var errs []error
-	if err := a.RequestExecutors(stopCtx, totals); err != nil { // Otherwise each stopped executor is replaced.
+	if err := a.RequestExecutors(stopCtx, 0); err != nil { // Otherwise each stopped executor is replaced.
 		errs = append(errs, fmt.Errorf("set executor total to 0: %w", err))
 	}
 	if err := a.stopExecutors(stopCtx); err != nil && !errors.Is(err, ErrEnded) {

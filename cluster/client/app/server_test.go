@@ -30,7 +30,7 @@ func TestWithRealMasters(t *testing.T) {
 	if err := a.Start(within(t)); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.RequestExecutors(within(t), map[int32]int32{0: 2}); err != nil {
+	if err := a.RequestExecutors(within(t), 2); err != nil {
 		t.Fatal(err)
 	}
 	waitExecutors(t, a, func(l []Executor) bool {
@@ -38,20 +38,20 @@ func TestWithRealMasters(t *testing.T) {
 	})
 	old, _ := a.Master()
 	cluster.At(old).Kill()
-	if err := a.RequestExecutors(within(t), map[int32]int32{0: 3}); err != nil {
+	if err := a.RequestExecutors(within(t), 3); err != nil {
 		t.Fatal(err)
 	}
 	list := waitExecutors(t, a, func(l []Executor) bool { return len(l) == 3 && l[2].Reached(StepRunning) })
 	if m, up := a.Master(); m == old || !up || list[2].ID != 2 {
 		t.Errorf("master %s, connected %v, executors %+v", m, up, list)
 	}
-	if err := a.RequestExecutors(within(t), map[int32]int32{0: 2}); err != nil {
+	if err := a.RequestExecutors(within(t), 2); err != nil {
 		t.Fatal(err)
 	}
 	if err := a.KillExecutors(within(t), []int32{1}); err != nil {
 		t.Fatal(err)
 	}
-	if e := a.Driver().Executors()[1]; e.State != sparkmsg.ExecutorKilled || e.Ended.IsZero() || e.Failure != nil {
+	if e := a.Executors()[1]; e.State != sparkmsg.ExecutorKilled || e.Ended.IsZero() || e.Failure != nil {
 		t.Errorf("%+v", e)
 	}
 	hasState := func(want fsm.AppState) func() bool {

@@ -26,7 +26,7 @@ func TestStopShutsDownInOrder(t *testing.T) {
 		}
 		m.Default(r)
 	})
-	if err := a.RequestExecutors(within(t), map[int32]int32{0: 2, 4: 1}); err != nil {
+	if err := a.RequestExecutors(within(t), 2); err != nil {
 		t.Fatal(err)
 	}
 	m.grant(a, 0, "127.0.0.1:1")
@@ -49,14 +49,14 @@ func TestStopShutsDownInOrder(t *testing.T) {
 		t.Error(err)
 	}
 	r := m.seen("RequestExecutors")
-	if last := r[len(r)-1].(*sparkmsg.RequestExecutors).ResourceProfileToTotalExecs; len(last) != 2 ||
-		last[0].Total != 0 || last[1].Total != 0 {
+	if last := r[len(r)-1].(*sparkmsg.RequestExecutors).ResourceProfileToTotalExecs; len(last) != 1 ||
+		last[0].Total != 0 {
 		t.Errorf("%+v", last)
 	}
 	if len(m.seen("UnregisterApplication")) != 1 {
 		t.Error("not unregistered")
 	}
-	list := a.Driver().Executors()
+	list := a.Executors()
 	if e := list[0]; e.Failure != nil || *e.ExitStatus != 0 || e.State != sparkmsg.ExecutorExited {
 		t.Errorf("%+v", e)
 	}
@@ -82,7 +82,7 @@ func TestKilledExecutorEndsOnDisconnect(t *testing.T) {
 	if err := a.KillExecutors(within(t), []int32{0, 77}); err != nil {
 		t.Fatal(err)
 	}
-	if e := a.Driver().Executors()[0]; !e.Ended.IsZero() || !e.Stopping {
+	if e := a.Executors()[0]; !e.Ended.IsZero() || !e.Stopping {
 		t.Errorf("before its connection ended: %+v", e)
 	}
 	x.close()
@@ -166,7 +166,7 @@ func TestRecordsAreBounded(t *testing.T) {
 			a.executorAddedLocked(&sparkmsg.ExecutorAdded{ID: id})
 		}
 	})
-	if n := len(a.Driver().Executors()); n != maxLiveExecutors {
+	if n := len(a.Executors()); n != maxLiveExecutors {
 		t.Errorf("%d executors are tracked, want %d", n, maxLiveExecutors)
 	}
 	a.update(func() {
@@ -174,7 +174,7 @@ func TestRecordsAreBounded(t *testing.T) {
 			a.executorUpdatedLocked(&sparkmsg.ExecutorUpdated{ID: id, State: sparkmsg.ExecutorExited})
 		}
 	})
-	list := a.Driver().Executors()
+	list := a.Executors()
 	if len(list) != maxEndedExecutors || list[0].ID != maxLiveExecutors-maxEndedExecutors || ended != maxLiveExecutors {
 		t.Errorf("%d executors from ID %d are kept after %d callbacks", len(list), list[0].ID, ended)
 	}
@@ -228,7 +228,7 @@ func TestGarbageFromExecutors(t *testing.T) {
 	if err := good.heartbeat(0); err != nil {
 		t.Errorf("the good executor: %v", err)
 	}
-	if e := a.Driver().Executors()[0]; !e.Ended.IsZero() {
+	if e := a.Executors()[0]; !e.Ended.IsZero() {
 		t.Errorf("%+v", e)
 	}
 }
@@ -259,7 +259,7 @@ func TestOnlyLeaderCanEndExecutorsOrApplication(t *testing.T) {
 		m, _ := a.Master()
 		return m != leader.Addr.String()
 	})
-	if l := a.Driver().Executors(); len(l) != 2 || !l[0].Ended.IsZero() || a.Err() != nil {
+	if l := a.Executors(); len(l) != 2 || !l[0].Ended.IsZero() || a.Err() != nil {
 		t.Errorf("%+v, %v", l, a.Err())
 	}
 	old.end(a, 1, sparkmsg.ExecutorFailed, 1)

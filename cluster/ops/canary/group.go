@@ -203,7 +203,7 @@ func (g *group) background(request func() (apply func())) {
 
 // update advances the trials and adjusts the executors. It reports whether all trials have an outcome.
 func (g *group) update(ctx context.Context) bool {
-	executors := g.app.Driver().Executors()
+	executors := g.app.Executors()
 	if len(executors) > g.granted {
 		g.granted, g.lastGrant = len(executors), time.Now()
 	}
@@ -244,7 +244,7 @@ func (g *group) abort(outcome Outcome, reason string) {
 		if t.done() {
 			continue
 		}
-		if e, ok := g.app.Driver().Executor(t.execID); ok && outcome == Failed {
+		if e, ok := g.app.Executor(t.execID); ok && outcome == Failed {
 			g.recordSteps(t, &e, time.Time{})
 			t.result.Failed = stepName(e.Next())
 		}

@@ -48,7 +48,7 @@ func (g *group) rebalance(ctx context.Context, executors []app.Executor) {
 	}
 	// A failed request is repeated by the next update.
 	if target != g.target {
-		if err := g.app.RequestExecutors(ctx, map[int32]int32{0: int32(target)}); err == nil {
+		if err := g.app.RequestExecutors(ctx, int32(target)); err == nil {
 			g.target, g.lastGrant = target, time.Now()
 		} else if ctx.Err() == nil {
 			g.cfg.Log.Warn("failed to request executors", "error", err)

@@ -68,13 +68,13 @@ func (g *group) requestDump(ctx context.Context, t *trial) {
 	g.background(func() func() {
 		dumpCtx, cancel := context.WithTimeout(ctx, dumpTimeout)
 		defer cancel()
-		dump, err := g.app.Driver().ThreadDump(dumpCtx, t.execID)
+		dump, err := g.app.ThreadDump(dumpCtx, t.execID)
 		if err == nil && len(dump.Threads) == 0 {
 			err = errors.New("no threads in response")
 		}
 		received := time.Now()
 		return func() {
-			e, _ := g.app.Driver().Executor(t.execID)
+			e, _ := g.app.Executor(t.execID)
 			switch {
 			case t.done() || ctx.Err() != nil:
 			case err != nil:

@@ -113,13 +113,13 @@ func holdExecutors(t *testing.T, kind MasterKind, spark Spark) {
 	if err := a.Start(ctx); err != nil {
 		t.Fatal(err)
 	}
-	list, err := a.Driver().Wait(ctx, allReached(2, app.StepHeartbeat))
+	list, err := a.Wait(ctx, allReached(2, app.StepHeartbeat))
 	if err != nil {
 		t.Fatalf("%v: %+v", err, list)
 	}
 	for _, e := range list {
 		checkSteps(t, e)
-		dump, err := a.Driver().ThreadDump(ctx, e.ID)
+		dump, err := a.ThreadDump(ctx, e.ID)
 		if err != nil || len(dump.Threads) == 0 || len(dump.Threads[0].Stack) == 0 {
 			t.Errorf("executor %d: thread dump %+v, %v", e.ID, dump, err)
 		} else {
@@ -132,7 +132,7 @@ func holdExecutors(t *testing.T, kind MasterKind, spark Spark) {
 	if err := a.Stop(ctx); err != nil {
 		t.Fatal(err)
 	}
-	for _, e := range a.Driver().Executors() {
+	for _, e := range a.Executors() {
 		if e.State != sparkmsg.ExecutorExited || e.ExitStatus == nil || *e.ExitStatus != 0 || e.Failure != nil {
 			t.Errorf("executor %d ended as %+v", e.ID, e)
 		}
@@ -167,16 +167,16 @@ func checkSteps(t *testing.T, e app.Executor) {
 	for s := range app.StepCount {
 		if !e.Reached(s) {
 			if s != app.StepLaunching {
-				t.Errorf("executor %d: no time of step %s", e.ID, s)
+				t.Errorf("executor %d: no time of step %d", e.ID, s)
 			}
 			continue
 		}
 		// Messages from the master and from the executor arrive on different connections.
 		if s > app.StepConfigAsked && e.Times[s].Before(last) {
-			t.Errorf("executor %d: step %s is out of order", e.ID, s)
+			t.Errorf("executor %d: step %d is out of order", e.ID, s)
 		}
 		last = e.Times[s]
-		text += fmt.Sprintf(" %s %d", s, last.Sub(e.Times[app.StepGranted]).Milliseconds())
+		text += fmt.Sprintf(" step %d: %d", s, last.Sub(e.Times[app.StepGranted]).Milliseconds())
 	}
 	t.Logf("executor %d on %s, ms after its grant:%s", e.ID, e.WorkerAddr, text)
 }
@@ -194,18 +194,18 @@ func TestAppClientKeepsItsExecutorsThroughAFailover(t *testing.T) {
 		if err := a.Start(ctx); err != nil {
 			t.Fatal(err)
 		}
-		if err := a.RequestExecutors(ctx, map[int32]int32{0: 1}); err != nil {
+		if err := a.RequestExecutors(ctx, 1); err != nil {
 			t.Fatal(err)
 		}
-		if list, err := a.Driver().Wait(ctx, allReached(1, app.StepLaunched)); err != nil {
+		if list, err := a.Wait(ctx, allReached(1, app.StepLaunched)); err != nil {
 			t.Fatalf("%v: %+v", err, list)
 		}
 		leader.Kill()
 		// The request is sent during the election and answered by the next leader.
-		if err := a.RequestExecutors(ctx, map[int32]int32{0: 2}); err != nil {
+		if err := a.RequestExecutors(ctx, 2); err != nil {
 			t.Fatal(err)
 		}
-		list, err := a.Driver().Wait(ctx, allReached(2, app.StepLaunched))
+		list, err := a.Wait(ctx, allReached(2, app.StepLaunched))
 		if err != nil {
 			t.Fatalf("%v: %+v", err, list)
 		}
@@ -216,16 +216,16 @@ func TestAppClientKeepsItsExecutorsThroughAFailover(t *testing.T) {
 			t.Errorf("master %s, connected %v", addr, up)
 		}
 		// One is decommissioned, the other is killed by the master; neither is replaced.
-		if err := a.RequestExecutors(ctx, map[int32]int32{0: 0}); err != nil {
+		if err := a.RequestExecutors(ctx, 0); err != nil {
 			t.Fatal(err)
 		}
-		if err := a.Driver().DecommissionExecutor(0); err != nil {
+		if err := a.DecommissionExecutor(0); err != nil {
 			t.Fatal(err)
 		}
 		if err := a.KillExecutors(ctx, []int32{1}); err != nil {
 			t.Fatal(err)
 		}
-		list, err = a.Driver().Wait(ctx, func(list []app.Executor) bool {
+		list, err = a.Wait(ctx, func(list []app.Executor) bool {
 			return len(list) == 2 && !list[0].Ended.IsZero() && !list[1].Ended.IsZero()
 		})
 		if err != nil {
@@ -261,7 +261,7 @@ func TestAppClientNamesTheStepThatFailed(t *testing.T) {
 			t.Fatal(err)
 		}
 		start := time.Now()
-		list, err := a.Driver().Wait(ctx, func(list []app.Executor) bool {
+		list, err := a.Wait(ctx, func(list []app.Executor) bool {
 			return len(list) > 0 && list[0].Failure != nil
 		})
 		if err != nil {

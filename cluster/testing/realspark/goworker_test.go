@@ -165,7 +165,7 @@ func missingJava(t *testing.T, c *Cluster, w *Worker) {
 	if err := a.Start(ctx); err != nil {
 		t.Fatal(err)
 	}
-	list, err := a.Driver().Wait(ctx, func(list []app.Executor) bool { return len(list) > 0 && list[0].Failure != nil })
+	list, err := a.Wait(ctx, func(list []app.Executor) bool { return len(list) > 0 && list[0].Failure != nil })
 	if err != nil {
 		t.Fatalf("%v: %+v", err, list)
 	}
@@ -185,7 +185,7 @@ func unresponsiveExecutor(t *testing.T, c *Cluster, w *Worker) {
 	if err := a.Start(ctx); err != nil {
 		t.Fatal(err)
 	}
-	if list, err := a.Driver().Wait(ctx, allReached(1, app.StepLaunched)); err != nil {
+	if list, err := a.Wait(ctx, allReached(1, app.StepLaunched)); err != nil {
 		t.Fatalf("%v: %+v", err, list)
 	}
 	pids := c.ExecutorPIDs(a.ID())
@@ -195,7 +195,7 @@ func unresponsiveExecutor(t *testing.T, c *Cluster, w *Worker) {
 	if err := syscall.Kill(pids[0], syscall.SIGSTOP); err != nil {
 		t.Fatal(err)
 	}
-	if err := a.RequestExecutors(ctx, map[int32]int32{0: 0}); err != nil { // prevent a replacement
+	if err := a.RequestExecutors(ctx, 0); err != nil { // prevent a replacement
 		t.Fatal(err)
 	}
 	if err := a.KillExecutors(ctx, []int32{0}); err != nil {

@@ -144,12 +144,12 @@ func (m *matrixCell) applicationClient(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
 	a := m.client
-	list, err := a.Driver().Wait(ctx, allReached(1, app.StepHeartbeat))
+	list, err := a.Wait(ctx, allReached(1, app.StepHeartbeat))
 	if err != nil {
 		t.Fatalf("%v: %+v", err, list)
 	}
 	checkSteps(t, list[0])
-	if dump, err := a.Driver().ThreadDump(ctx, list[0].ID); err != nil || len(dump.Threads) == 0 {
+	if dump, err := a.ThreadDump(ctx, list[0].ID); err != nil || len(dump.Threads) == 0 {
 		t.Errorf("thread dump %+v, %v", dump, err)
 	}
 	m.checkRunning(t, a.ID())
@@ -157,7 +157,7 @@ func (m *matrixCell) applicationClient(t *testing.T) {
 	if err := a.Stop(ctx); err != nil {
 		t.Fatal(err)
 	}
-	e := a.Driver().Executors()[0]
+	e := a.Executors()[0]
 	if e.State != sparkmsg.ExecutorExited || e.ExitStatus == nil || *e.ExitStatus != 0 || e.Failure != nil {
 		t.Errorf("the executor ended as %+v", e)
 	}
