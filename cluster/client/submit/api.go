@@ -32,8 +32,6 @@ type Client interface {
 	Kill(ctx context.Context, id string) (Kill, error)
 	// KillAll kills all drivers. It needs Spark 4 or raftmaster.
 	KillAll(ctx context.Context) (Kill, error)
-	// Clear removes completed drivers and applications. It needs Spark 4 or raftmaster.
-	Clear(ctx context.Context) error
 	// Close releases the client's resources.
 	Close()
 }

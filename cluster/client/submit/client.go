@@ -27,7 +27,6 @@ type gateway interface {
 	submit(ctx context.Context, leader leaderStatus, job *Job) (Submission, error)
 	// kill kills all drivers if id is "".
 	kill(ctx context.Context, master, id string) (Kill, error)
-	clear(ctx context.Context, master string) error
 	Close()
 }
 
@@ -88,11 +87,6 @@ func (c *client) killOnLeader(ctx context.Context, id string) (result Kill, err 
 		return err
 	})
 	return result, err
-}
-
-// Clear must find the leader first, because Spark's standbys accept the request too.
-func (c *client) Clear(ctx context.Context) error {
-	return c.withLeader(ctx, probeDriverID, func(leader leaderStatus) error { return c.clear(ctx, leader.Master) })
 }
 
 // withLeader calls request with a master that answers a status request for id. It repeats both until request succeeds,

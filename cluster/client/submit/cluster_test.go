@@ -70,7 +70,7 @@ func TestLeaderKilledBetweenSubmitAndStatus(t *testing.T) {
 }
 
 // Only Spark 4 and raftmaster have these requests (B-136, B-142).
-func TestKillAllAndClearOnRealMaster(t *testing.T) {
+func TestKillAllOnRealMaster(t *testing.T) {
 	t.Parallel()
 	for g, c := range clusterClients(t, harness.Start(t, 1, harness.WithREST)) {
 		job := plainJob
@@ -86,12 +86,6 @@ func TestKillAllAndClearOnRealMaster(t *testing.T) {
 		if st, err := Wait(t.Context(), c, s.ID, WaitOptions{Poll: 50 * time.Millisecond}); err != nil ||
 			st.State != StateKilled {
 			t.Errorf("%s: %+v, %v", g, st, err)
-		}
-		if err := c.Clear(t.Context()); err != nil {
-			t.Errorf("%s: clear: %v", g, err)
-		}
-		if st, err := c.Status(t.Context(), s.ID); err != nil || st.Found {
-			t.Errorf("%s: after clear: %+v, %v", g, st, err)
 		}
 	}
 }

@@ -135,14 +135,6 @@ func (g *restGateway) kill(ctx context.Context, master, id string) (Kill, error)
 	return Kill{ID: id, Accepted: resp.Success, Message: resp.Message, Master: master}, err
 }
 
-func (g *restGateway) clear(ctx context.Context, master string) error {
-	resp, err := g.post(ctx, master, "clear", nil)
-	if err == nil && !resp.Success {
-		return &RefusedError{master, resp.Message}
-	}
-	return err
-}
-
 // post sends a request that changes state. Only a 4xx status proves that it had no effect; any other failure may come
 // from a proxy or a server that crashed afterwards.
 func (g *restGateway) post(ctx context.Context, master, path string, body []byte) (restResponse, error) {

@@ -138,9 +138,6 @@ func TestRESTFindsLeader(t *testing.T) {
 		if k, err := c.KillAll(t.Context()); err != nil || !k.Accepted {
 			t.Errorf("kill all: %+v, %v", k, err)
 		}
-		if err := c.Clear(t.Context()); err != nil {
-			t.Errorf("clear: %v", err)
-		}
 		if len(lead.submitted) != i+1 || len(follower.submitted) != 0 {
 			t.Errorf("%d and %d submissions after %d", len(lead.submitted), len(follower.submitted), i+1)
 		}
@@ -251,9 +248,6 @@ func TestRESTRefusals(t *testing.T) {
 	}
 	if _, err := c.KillAll(t.Context()); !errors.Is(err, ErrUnsupported) {
 		t.Errorf("kill all: %v", err)
-	}
-	if err := c.Clear(t.Context()); !errors.Is(err, ErrUnsupported) {
-		t.Errorf("clear: %v", err)
 	}
 }
 

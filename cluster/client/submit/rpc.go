@@ -191,17 +191,6 @@ func (g *rpcGateway) kill(ctx context.Context, master, id string) (Kill, error) 
 	return k, checkStandby(k.Accepted, k.Message)
 }
 
-func (g *rpcGateway) clear(ctx context.Context, master string) error {
-	if g.version.Spark3() {
-		return ErrUnsupported
-	}
-	resp, err := ask[*sparkmsg.Boolean](ctx, g, master, &sparkmsg.RequestClearCompletedDriversAndApps{})
-	if err == nil && !resp.Value {
-		return &RefusedError{master, "nothing was cleared"}
-	}
-	return err
-}
-
 // ask sends one request and waits for a response of type M.
 func ask[M sparkmsg.Message](ctx context.Context, g *rpcGateway, master string, msg sparkmsg.Message) (M, error) {
 	var resp, zero M

@@ -85,9 +85,6 @@ func TestRPCFindsLeader(t *testing.T) {
 		if k, err := c.KillAll(t.Context()); err != nil || !k.Accepted {
 			t.Errorf("kill all: %+v, %v", k, err)
 		}
-		if err := c.Clear(t.Context()); err != nil {
-			t.Errorf("clear: %v", err)
-		}
 	}
 	if got := submissions(lead)[1].DriverDescription.Command.JavaOpts; !strings.Contains(strings.Join(got, " "),
 		"-Dspark.master=spark://"+dead+",") {

@@ -3,7 +3,6 @@ package drill
 import (
 	"context"
 	"fmt"
-	"net"
 	"time"
 
 	"raftmaster/cluster/client/app"
@@ -62,12 +61,11 @@ func (p SparkProbe) CheckCredentials(ctx context.Context, master string) error {
 // Register implements Prober.
 func (p SparkProbe) Register(ctx context.Context, masters []string, name string) (Registration, error) {
 	if p.Host == "" {
-		conn, err := net.Dial("udp", masters[0]) // selects a route; sends nothing
+		host, err := submit.LocalIP(masters[0])
 		if err != nil {
 			return Registration{}, fmt.Errorf("find local address: %w", err)
 		}
-		defer conn.Close()
-		p.Host = conn.LocalAddr().(*net.UDPAddr).IP.String()
+		p.Host = host
 	}
 	a, err := app.New(app.Config{
 		Masters: masters, Release: probeRelease, Host: p.Host, Name: name, User: "raftctl", InitialExecutors: new(int32),
