@@ -2,7 +2,6 @@
 //
 //   - [Worker] follows org.apache.spark.deploy.worker.Worker.
 //   - [App] follows org.apache.spark.deploy.client.StandaloneAppClient.
-//   - [AskMasters] follows the submission client, org.apache.spark.deploy.Client.
 //
 // The models reproduce Spark's behaviour including its flaws, because a master has to cope with them. For example, a
 // worker sends a driver's final state only once, and an application never registers again after it loses its master.

@@ -12,7 +12,6 @@ const (
 	MasterEndpoint = "Master"
 	WorkerEndpoint = "Worker"
 	AppEndpoint    = "AppClient"
-	ClientEndpoint = "client"
 )
 
 // AskTimeout is Spark's default for spark.rpc.askTimeout.

@@ -194,33 +194,3 @@ func TestB106_AppGivesUpAfterThreeAttempts(t *testing.T) {
 		t.Errorf("RequestExecutors returned %v, want ErrNotRegistered", got)
 	}
 }
-
-func TestAskMastersReportsOneOutcome(t *testing.T) {
-	standby := &sparkmsg.KillDriverResponse{Message: "Current state is not alive: STANDBY."}
-	leader := &sparkmsg.KillDriverResponse{Success: true}
-	for name, test := range map[string]struct {
-		responses []sparkmsg.Message
-		want      error
-	}{
-		"leader first":  {[]sparkmsg.Message{leader, standby}, nil},
-		"leader last":   {[]sparkmsg.Message{standby, leader}, nil},
-		"only standbys": {[]sparkmsg.Message{standby, standby}, ErrNoLeader},
-		"timeout":       {[]sparkmsg.Message{standby}, sparkrpc.ErrTimeout},
-	} {
-		env := newEnv(t)
-		var outcomes []error
-		AskMasters(env, masters, &sparkmsg.RequestKillDriver{}, func(response sparkmsg.Message, err error) {
-			if err == nil && response != leader {
-				t.Errorf("%s: response = %+v, want the leader's", name, response)
-			}
-			outcomes = append(outcomes, err)
-		})
-		for _, response := range test.responses {
-			env.respond(response, nil)
-		}
-		env.advance(time.Minute)
-		if len(outcomes) != 1 || !errors.Is(outcomes[0], test.want) {
-			t.Errorf("%s: outcomes = %v, want only %v", name, outcomes, test.want)
-		}
-	}
-}

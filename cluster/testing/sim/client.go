@@ -5,8 +5,8 @@ import (
 	"fmt"
 	"time"
 
-	"raftmaster/cluster/client/synthetic"
 	"raftmaster/cluster/master/leader"
+	"raftmaster/cluster/testing/sparkclient"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -30,7 +30,7 @@ func (c *client) waiting() bool { return !c.finished && (c.restMaster == nil || 
 func (s *Sim) newClient() *client {
 	n := len(s.clients)
 	name := fmt.Sprintf("client%d", n)
-	c := &client{peer: s.newPeer(name, synthetic.ClientEndpoint, s.newAddress(name)), started: s.now}
+	c := &client{peer: s.newPeer(name, sparkclient.Endpoint, s.newAddress(name)), started: s.now}
 	c.desc = sparkmsg.DriverDescription{
 		JarURL:    fmt.Sprintf("file:/jobs/%d.jar", n),
 		Cores:     1 + s.rng.Int32N(3),
@@ -92,7 +92,7 @@ func (c *client) submitTo(masters []sparkmsg.Address, noLeader func()) {
 		c.s.fail("encode the description of %s: %v", c.name, err)
 	}
 	msg := &sparkmsg.RequestSubmitDriver{DriverDescription: desc}
-	synthetic.AskMasters(c, masters, msg, func(msg sparkmsg.Message, err error) {
+	sparkclient.AskMasters(c, masters, msg, func(msg sparkmsg.Message, err error) {
 		c.tracef("submission returned %s, %v", describe(msg), err)
 		switch r, ok := msg.(*sparkmsg.SubmitDriverResponse); {
 		case err != nil:
@@ -151,7 +151,7 @@ func (c *client) requestStatus() {
 		return
 	}
 	master, id := c.pickTarget()
-	synthetic.AskMasters(c, master, &sparkmsg.RequestDriverStatus{DriverID: id}, func(msg sparkmsg.Message, _ error) {
+	sparkclient.AskMasters(c, master, &sparkmsg.RequestDriverStatus{DriverID: id}, func(msg sparkmsg.Message, _ error) {
 		if status, ok := msg.(*sparkmsg.DriverStatusResponse); ok {
 			c.s.check.driverStatus(id, status)
 		}
@@ -164,7 +164,7 @@ func (c *client) requestKill() {
 	}
 	master, id := c.pickTarget()
 	c.tracef("kills %s", id)
-	synthetic.AskMasters(c, master, &sparkmsg.RequestKillDriver{DriverID: id}, func(msg sparkmsg.Message, _ error) {
+	sparkclient.AskMasters(c, master, &sparkmsg.RequestKillDriver{DriverID: id}, func(msg sparkmsg.Message, _ error) {
 		switch r, ok := msg.(*sparkmsg.KillDriverResponse); {
 		case !ok:
 		case r.Success:

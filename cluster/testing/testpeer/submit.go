@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"raftmaster/cluster/client/synthetic"
+	"raftmaster/cluster/testing/sparkclient"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
 )
@@ -16,7 +17,7 @@ import (
 type SubmitConfig struct{ Common }
 
 // SubmitClient is Spark's submission client. Its calls return the leader's response, or an error that wraps
-// synthetic.ErrNoLeader.
+// sparkclient.ErrNoLeader.
 type SubmitClient struct {
 	peer
 	cfg SubmitConfig
@@ -25,7 +26,7 @@ type SubmitClient struct {
 // NewSubmitClient starts a client, which listens as Spark's does. The caller must Close it.
 func NewSubmitClient(cfg SubmitConfig) (*SubmitClient, error) {
 	c := &SubmitClient{cfg: cfg}
-	if err := c.listen(cfg.Common, synthetic.ClientEndpoint, clientReceiver{}); err != nil {
+	if err := c.listen(cfg.Common, sparkclient.Endpoint, clientReceiver{}); err != nil {
 		return nil, err
 	}
 	c.serve()
@@ -94,7 +95,7 @@ func (c *SubmitClient) WaitDriver(
 
 func ask[M sparkmsg.Message](ctx context.Context, c *SubmitClient, msg sparkmsg.Message) (M, error) {
 	response, err := await(&c.peer, ctx.Done(), func(done func(sparkmsg.Message, error)) {
-		synthetic.AskMasters(env{&c.peer}, c.cfg.Masters, msg, done)
+		sparkclient.AskMasters(env{&c.peer}, c.cfg.Masters, msg, done)
 	})
 	typed, ok := response.(M)
 	if err == nil && !ok {

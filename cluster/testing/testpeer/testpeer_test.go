@@ -5,9 +5,9 @@ import (
 	"testing"
 	"time"
 
-	"raftmaster/cluster/client/synthetic"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/fakemaster"
+	"raftmaster/cluster/testing/sparkclient"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -177,7 +177,7 @@ func TestSubmitClientUsesLeaderResponse(t *testing.T) {
 		t.Errorf("WaitDriver() = %+v, %v; want RUNNING", status, err)
 	}
 	leader.Standby.Store(true)
-	if _, err := c.Status(t.Context(), fakemaster.DriverID); !errors.Is(err, synthetic.ErrNoLeader) {
+	if _, err := c.Status(t.Context(), fakemaster.DriverID); !errors.Is(err, sparkclient.ErrNoLeader) {
 		t.Errorf("Status() without a leader returned %v, want ErrNoLeader", err)
 	}
 }

@@ -1,13 +1,19 @@
-package synthetic
+// Package sparkclient models Spark's submission client, org.apache.spark.deploy.Client, for the simulator and the test
+// peers. It runs in the same environments as the models of package synthetic.
+package sparkclient
 
 import (
 	"errors"
 	"strings"
 	"time"
 
+	"raftmaster/cluster/client/synthetic"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
 )
+
+// Endpoint is the name of the client's RPC endpoint.
+const Endpoint = "client"
 
 // clientTimeout is the value of spark.rpc.askTimeout that deploy.Client sets for itself.
 const clientTimeout = 10 * time.Second
@@ -18,7 +24,9 @@ var ErrNoLeader = errors.New("no master responded as leader")
 // AskMasters models Spark's submission client. It sends a driver request to all masters in parallel, without retries,
 // and calls done once: with the first response that is not a standby's, or with ErrNoLeader. masters must not be empty.
 // Unlike Spark's client, it does not require that all masters are reachable.
-func AskMasters(env Env, masters []sparkmsg.Address, msg sparkmsg.Message, done func(sparkmsg.Message, error)) {
+func AskMasters(
+	env synthetic.Env, masters []sparkmsg.Address, msg sparkmsg.Message, done func(sparkmsg.Message, error),
+) {
 	finished := false
 	finish := func(response sparkmsg.Message, err error) {
 		if !finished {
@@ -38,12 +46,12 @@ func AskMasters(env Env, masters []sparkmsg.Address, msg sparkmsg.Message, done 
 	}
 	env.After(clientTimeout, func() { finish(nil, errors.Join(ErrNoLeader, sparkrpc.ErrTimeout)) })
 	for _, master := range masters {
-		env.Lookup(master, func(conn Conn, err error) {
+		env.Lookup(master, func(conn synthetic.Conn, err error) {
 			switch {
 			case err != nil:
 				collect(nil, err)
 			case !finished:
-				conn.Ask(msg, AskTimeout, collect)
+				conn.Ask(msg, synthetic.AskTimeout, collect)
 			}
 		})
 	}
