@@ -2,10 +2,11 @@ package config
 
 import (
 	"fmt"
-	"strconv"
 	"strings"
 	"syscall"
 	"time"
+
+	"raftmaster/transport/spark/sparkmsg"
 )
 
 // Defaults of a worker, the same as Spark's.
@@ -128,8 +129,7 @@ type WorkerRolling struct {
 type WorkerResource struct {
 	Name   string
 	Amount int
-	Script string
-	Vendor string
+	Script string // if empty, the resources file must list the resource
 }
 
 // WorkerUI holds the settings of a worker's web UI.
@@ -152,9 +152,8 @@ type WorkerUI struct {
 
 // defaultWorker returns the defaults of the given Spark release.
 func defaultWorker(release string) *Worker {
-	major, _, _ := strings.Cut(release, ".")
-	n, err := strconv.Atoi(major)
-	cleanup := err == nil && n >= 4 // enabled by default since Spark 4.0
+	major, _ := sparkmsg.MinorRelease(release)
+	cleanup := major >= 4 // enabled by default since Spark 4.0
 	return &Worker{
 		WebUIHost:                    "0.0.0.0",
 		WebUIPort:                    DefaultWorkerWebUIPort,
@@ -183,9 +182,6 @@ func defaultWorker(release string) *Worker {
 		},
 	}
 }
-
-// MasterURL returns the URL of all masters, spark://a:7077,b:7077.
-func (w *Worker) MasterURL() string { return sparkURL(w.Masters...) }
 
 // WorkerID returns the ID of a worker with the given start time and RPC port. As in Spark, it uses local time.
 func (w *Worker) WorkerID(started time.Time, port int) string {

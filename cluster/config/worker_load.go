@@ -175,7 +175,6 @@ func (l *workerLoader) applyResources() error {
 		r := WorkerResource{
 			Name:   name,
 			Script: l.properties[prefix+".discoveryScript"],
-			Vendor: l.properties[prefix+".vendor"],
 		}
 		amount, ok := l.properties[prefix+".amount"]
 		if !ok {

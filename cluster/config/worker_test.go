@@ -75,8 +75,8 @@ func TestWorkerDefaults(t *testing.T) {
 	if !reflect.DeepEqual(*w, want) || len(warnings) != 0 {
 		t.Errorf("got  %+v\nwant %+v\nwarnings %q", *w, want, warnings)
 	}
-	if w.MasterURL() != "spark://m1:7077,m2:7078" || w.Signal() != syscall.SIGPWR {
-		t.Errorf("%s %v", w.MasterURL(), w.Signal())
+	if sparkURL(w.Masters...) != "spark://m1:7077,m2:7078" || w.Signal() != syscall.SIGPWR {
+		t.Errorf("%s %v", sparkURL(w.Masters...), w.Signal())
 	}
 	// Only Spark 4 cleans the work directory by default.
 	if w, _ := (workerWorld{release: "3.5.9"}).mustLoad(t); w.Cleanup.Enabled {
@@ -195,7 +195,7 @@ spark.worker.resource.fpga.amount 0
 		},
 		DecommissionEnabled: true, DecommissionSignal: "USR2", ResourcesFile: "/resources.json",
 		Resources: []WorkerResource{{Name: "fpga"}, {
-			Name: "gpu", Amount: 2, Script: "/gpu.sh", Vendor: "nvidia.com",
+			Name: "gpu", Amount: 2, Script: "/gpu.sh",
 		}},
 		RetainedExecutors: 5, RetainedDrivers: 6,
 		UI: WorkerUI{

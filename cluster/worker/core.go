@@ -109,12 +109,7 @@ func (c *Core) after(d time.Duration, fn func()) *timers.Timer {
 func (c *Core) NextDeadline() (time.Time, bool) { return c.timers.Next() }
 
 // Tick runs the timers that are due.
-func (c *Core) Tick() {
-	now := c.now()
-	for fn := c.timers.Due(now); fn != nil; fn = c.timers.Due(now) {
-		fn()
-	}
-}
+func (c *Core) Tick() { c.timers.Run(c.now()) }
 
 // Start begins registering with all masters.
 func (c *Core) Start() {

@@ -6,6 +6,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/security/redact"
+	"raftmaster/cluster/worker/launcher"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -45,16 +46,6 @@ type Conn interface {
 	Push(endpoint string, version sparkmsg.WireVersion, msg sparkmsg.Message)
 }
 
-// ExecutorLaunch describes an executor to start.
-type ExecutorLaunch struct {
-	AppID           string
-	ExecutorID      int32
-	ResourceProfile int32
-	Cores, MemoryMB int32
-	Command         sparkmsg.Command
-	Resources       []sparkmsg.ResourceInformation
-}
-
 // DriverLaunch describes a driver to start.
 type DriverLaunch struct {
 	DriverID  string
@@ -89,7 +80,8 @@ type Process interface {
 // goroutine. started is called each time a process starts, which may be never or, for a supervised driver, many times.
 // ended is called last and exactly once.
 type Processes interface {
-	StartExecutor(l ExecutorLaunch, started func(pid int), ended func(ExecutorEnd)) Process
+	// StartExecutor fills in the paths of l.
+	StartExecutor(l launcher.ExecutorSpec, started func(pid int), ended func(ExecutorEnd)) Process
 	StartDriver(l DriverLaunch, started func(pid int), ended func(DriverEnd)) Process
 	// ForgetApplication removes the local directories of an application without executors. An executor that starts
 	// afterwards gets new ones.

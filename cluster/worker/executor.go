@@ -7,6 +7,7 @@ import (
 	"strings"
 	"time"
 
+	"raftmaster/cluster/worker/launcher"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/web/workerui"
 )
@@ -107,8 +108,8 @@ func (c *Core) launchExecutor(conn Conn, from *sparkmsg.Address, m *sparkmsg.Lau
 	c.executors[e.instance] = e
 	c.coresUsed += e.cores
 	c.memoryUsed += e.memory
-	e.process = c.deps.Processes.StartExecutor(ExecutorLaunch{
-		AppID: m.AppID, ExecutorID: m.ExecID, ResourceProfile: m.RPID, Cores: m.Cores,
+	e.process = c.deps.Processes.StartExecutor(launcher.ExecutorSpec{
+		AppID: m.AppID, ExecutorID: m.ExecID, ResourceProfileID: m.RPID, Cores: m.Cores,
 		MemoryMB: m.Memory, Command: m.AppDesc.Command, Resources: m.Resources,
 	}, func(pid int) { c.executorStarted(e, pid) }, func(end ExecutorEnd) { c.executorEnded(e, end) })
 }

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"raftmaster/cluster/worker/launcher"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -66,7 +67,7 @@ func (b *fixture) Receipt(to sparkmsg.Address, _ time.Duration, done func(bool))
 // fakeProcess is an executor or driver. The test calls its callbacks.
 type fakeProcess struct {
 	name        string
-	exec        *ExecutorLaunch
+	exec        *launcher.ExecutorSpec
 	driver      *DriverLaunch
 	started     func(int)
 	ended       func(ExecutorEnd)
@@ -77,7 +78,7 @@ type fakeProcess struct {
 func (p *fakeProcess) Kill() { p.kills++ }
 
 // StartExecutor implements Processes.
-func (b *fixture) StartExecutor(l ExecutorLaunch, started func(int), ended func(ExecutorEnd)) Process {
+func (b *fixture) StartExecutor(l launcher.ExecutorSpec, started func(int), ended func(ExecutorEnd)) Process {
 	p := &fakeProcess{name: fmt.Sprintf("%s/%d", l.AppID, l.ExecutorID), exec: &l, started: started, ended: ended}
 	b.procs = append(b.procs, p)
 	return p

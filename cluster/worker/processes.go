@@ -97,13 +97,13 @@ func supervise[End any](p *processes, dirName string, run func(context.Context) 
 }
 
 // StartExecutor implements Processes.
-func (p *processes) StartExecutor(l ExecutorLaunch, started func(int), ended func(ExecutorEnd)) Process {
+func (p *processes) StartExecutor(l launcher.ExecutorSpec, started func(int), ended func(ExecutorEnd)) Process {
 	return supervise(p, l.AppID, func(ctx context.Context) ExecutorEnd {
 		return p.runExecutor(ctx, &l, started)
 	}, ended)
 }
 
-func (p *processes) runExecutor(ctx context.Context, l *ExecutorLaunch, started func(int)) ExecutorEnd {
+func (p *processes) runExecutor(ctx context.Context, l *launcher.ExecutorSpec, started func(int)) ExecutorEnd {
 	proc, err := p.startExecutor(ctx, l)
 	l.Command = sparkmsg.Command{} // large, and not needed while the executor runs
 	switch {
@@ -138,7 +138,7 @@ func (p *processes) runExecutor(ctx context.Context, l *ExecutorLaunch, started 
 }
 
 // killed returns the outcome that Spark's worker reports for a killed executor. Only Spark 4 includes a message.
-func (p *processes) killed(l *ExecutorLaunch) ExecutorEnd {
+func (p *processes) killed(l *launcher.ExecutorSpec) ExecutorEnd {
 	end := ExecutorEnd{State: sparkmsg.ExecutorKilled}
 	if p.spark4 {
 		end.Message = fmt.Sprintf("Runner thread for executor %s/%d interrupted", l.AppID, l.ExecutorID)
@@ -147,35 +147,30 @@ func (p *processes) killed(l *ExecutorLaunch) ExecutorEnd {
 }
 
 // startExecutor creates the directories, builds the command and starts it.
-func (p *processes) startExecutor(ctx context.Context, l *ExecutorLaunch) (_ *runner.Process, err error) {
+func (p *processes) startExecutor(ctx context.Context, l *launcher.ExecutorSpec) (_ *runner.Process, err error) {
 	if err := p.starts.Acquire(ctx, 1); err != nil {
 		return nil, err
 	}
 	defer p.starts.Release(1)
-	dir := filepath.Join(p.workDir, l.AppID, strconv.Itoa(int(l.ExecutorID)))
-	if err := os.MkdirAll(dir, runner.DirMode); err != nil {
-		return nil, fmt.Errorf("failed to create directory %s: %w", dir, err)
+	l.Dir = filepath.Join(p.workDir, l.AppID, strconv.Itoa(int(l.ExecutorID)))
+	if err := os.MkdirAll(l.Dir, runner.DirMode); err != nil {
+		return nil, fmt.Errorf("failed to create directory %s: %w", l.Dir, err)
 	}
-	file := ""
 	defer func() {
 		if err != nil { // repeated launches must not fill the work directory
-			if file != "" {
-				_ = os.Remove(file)
+			if l.ResourcesFile != "" {
+				_ = os.Remove(l.ResourcesFile)
 			}
-			_ = os.Remove(dir) // fails if another instance has files there
+			_ = os.Remove(l.Dir) // fails if another instance has files there
 		}
 	}()
-	locals, err := p.local.Create(l.AppID)
-	if err != nil {
+	if l.LocalDirs, err = p.local.Create(l.AppID); err != nil {
 		return nil, err
 	}
-	if file, err = launcher.WriteResourcesFile(dir, launcher.ComponentExecutor, l.Resources); err != nil {
+	if l.ResourcesFile, err = launcher.WriteResourcesFile(l.Dir, launcher.ComponentExecutor, l.Resources); err != nil {
 		return nil, err
 	}
-	cmd, err := p.builder.Executor(launcher.ExecutorSpec{
-		AppID: l.AppID, ExecutorID: l.ExecutorID, Cores: l.Cores, MemoryMB: l.MemoryMB,
-		ResourceProfileID: l.ResourceProfile, Command: l.Command, Dir: dir, LocalDirs: locals, ResourcesFile: file,
-	})
+	cmd, err := p.builder.Executor(*l)
 	if err != nil {
 		return nil, err
 	}

@@ -108,11 +108,8 @@ func (w *Worker) prepare(ctx context.Context) ([]sparkmsg.ResourceInformation, e
 	if err = errors.Join(err, w.procs.builder.Check(ctx, w.log.Warn)); err != nil {
 		return nil, err
 	}
-	req := launcher.ResourceRequest{File: s.ResourcesFile, Env: env}
-	for _, r := range s.Resources {
-		req.Wanted = append(req.Wanted, launcher.WantedResource{Name: r.Name, Amount: r.Amount, Script: r.Script})
-	}
-	resources, err := launcher.Resources(ctx, req)
+	resources, err := launcher.Resources(ctx,
+		launcher.ResourceRequest{File: s.ResourcesFile, Wanted: s.Resources, Env: env})
 	if err != nil {
 		const sparkMessage = "Failed to setup worker resources"
 		return nil, fmt.Errorf("%s: %w", sparkMessage, err)

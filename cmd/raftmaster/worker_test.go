@@ -61,7 +61,7 @@ func TestWorkerCommand(t *testing.T) {
 		}
 		s := b.worked[0].Settings
 		if s.Cores != 3 || s.MemoryMB != 5<<10 || s.WorkDir != "/tmp/w" || s.Host != "box" || s.Port != 7000 ||
-			s.WebUIPort != 9000 || s.MasterURL() != "spark://a:7077,b:7077" {
+			s.WebUIPort != 9000 || fmt.Sprint(s.Masters) != "[a:7077 b:7077]" {
 			t.Errorf("%q: %+v", args, s)
 		}
 		if !strings.Contains(b.log.String(), "Started daemon with process name: ") {
@@ -190,7 +190,7 @@ func TestDevWorkers(t *testing.T) {
 		s := cfg.Settings
 		uiPorts[s.WorkDir] = s.WebUIPort
 		if s.Cores != 3 || s.MemoryMB != 2048 || s.Port != 0 || s.Host != devHost || s.WebUIHost != devHost ||
-			s.MasterURL() != masterURL {
+			len(s.Masters) != 1 || "spark://"+s.Masters[0].String() != masterURL {
 			t.Errorf("%+v", s)
 		}
 	}

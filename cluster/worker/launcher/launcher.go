@@ -58,6 +58,7 @@ type ExecutorSpec struct {
 	Cores, MemoryMB   int32
 	ResourceProfileID int32
 	Command           sparkmsg.Command
+	Resources         []sparkmsg.ResourceInformation
 	// Dir is the executor's directory, which becomes its working directory.
 	Dir string
 	// LocalDirs are the application's directories on this worker (SPARK_EXECUTOR_DIRS).

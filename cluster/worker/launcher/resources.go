@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"raftmaster/cluster/config"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -27,18 +28,11 @@ type ResourceRequest struct {
 	// File is spark.worker.resourcesFile, "" for none.
 	File string
 	// Wanted are the resources of spark.worker.resource.NAME.*.
-	Wanted []WantedResource
+	Wanted []config.WorkerResource
 	// Env is the environment of the scripts. As in Spark, they run in the worker's working directory.
 	Env []string
 	// Timeout limits each script; 0 means one minute.
 	Timeout time.Duration
-}
-
-// WantedResource holds spark.worker.resource.NAME.amount and .discoveryScript.
-type WantedResource struct {
-	Name   string
-	Amount int
-	Script string // if empty, the resources file must list the resource
 }
 
 // Resources returns the worker's custom resources, sorted by name. It uses the resources file, and discovery scripts
@@ -116,7 +110,7 @@ func readResourcesFile(path string, found map[string][]string) error {
 }
 
 // discover runs the discovery script of a resource.
-func (r ResourceRequest) discover(ctx context.Context, want WantedResource) ([]string, error) {
+func (r ResourceRequest) discover(ctx context.Context, want config.WorkerResource) ([]string, error) {
 	if want.Script == "" {
 		return nil, errors.New("not set, and the resource is not in spark.worker.resourcesFile")
 	}

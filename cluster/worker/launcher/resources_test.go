@@ -10,6 +10,7 @@ import (
 	"testing"
 	"time"
 
+	"raftmaster/cluster/config"
 	"raftmaster/cluster/worker/launcher"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -37,7 +38,7 @@ func TestResourceDiscovery(t *testing.T) {
 		`echo noise >&2; echo '{"name":"fpga","addresses":["a","b","a","'"$WHERE"'","'"$(pwd)"'"]}'`)
 	got, err := launcher.Resources(context.Background(),
 		launcher.ResourceRequest{File: file, Env: []string{"WHERE=here", "PATH=/usr/bin:/bin"},
-			Wanted: []launcher.WantedResource{{Name: "gpu", Amount: 2, Script: "/never/run"},
+			Wanted: []config.WorkerResource{{Name: "gpu", Amount: 2, Script: "/never/run"},
 				{Name: "fpga", Amount: 1, Script: script}, {Name: "none", Amount: 0}}})
 	want := []sparkmsg.ResourceInformation{{Name: "extra", Addresses: []string{"e"}},
 		{Name: "fpga", Addresses: []string{"a", "b", "here", dir}},
@@ -57,7 +58,7 @@ func TestDiscoveryScriptWithoutInterpreterLine(t *testing.T) {
 		t.Fatal(err)
 	}
 	got, err := launcher.Resources(t.Context(),
-		launcher.ResourceRequest{Wanted: []launcher.WantedResource{{Name: "gpu", Amount: 1, Script: "gpus"}}})
+		launcher.ResourceRequest{Wanted: []config.WorkerResource{{Name: "gpu", Amount: 1, Script: "gpus"}}})
 	if err != nil || len(got) != 1 {
 		t.Errorf("%+v, %v", got, err)
 	}
@@ -68,7 +69,7 @@ func TestResourceErrors(t *testing.T) {
 	wanted := func(script string) launcher.ResourceRequest {
 		return launcher.ResourceRequest{
 			Env: []string{"PATH=/usr/bin:/bin"}, Timeout: 20 * time.Second,
-			Wanted: []launcher.WantedResource{{Name: "gpu", Amount: 2, Script: script}},
+			Wanted: []config.WorkerResource{{Name: "gpu", Amount: 2, Script: script}},
 		}
 	}
 	plain := filepath.Join(t.TempDir(), "plain")
