@@ -109,22 +109,14 @@ func longestValidChain(chains [][]*x509.Certificate) []*x509.Certificate {
 	return best
 }
 
-func parseCAs(data []byte) (cas []*x509.Certificate, _ error) {
-	certs, _, _ := scanPEM(data)
-	if len(certs) == 0 {
-		return nil, errors.New("no PEM certificate found")
-	}
-	for i, der := range certs {
-		c, err := x509.ParseCertificate(der)
-		if err != nil {
-			return nil, fmt.Errorf("certificate %d: %w", i+1, err)
-		}
+func parseCAs(data []byte) ([]*x509.Certificate, error) {
+	cas, err := parsePEMCertificates(data)
+	for i, c := range cas {
 		if !c.IsCA {
 			return nil, fmt.Errorf("certificate %d (%s) is not a CA", i+1, c.Subject)
 		}
-		cas = append(cas, c)
 	}
-	return cas, nil
+	return cas, err
 }
 
 // verifyClusterCert rejects a certificate that the other masters would reject. It must be valid for both server and

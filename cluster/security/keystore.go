@@ -107,14 +107,6 @@ func chainOf(key any, certs []*x509.Certificate) (chain []*x509.Certificate, _ e
 	return chain, nil
 }
 
-func parsePEMCertificates(data []byte) ([]*x509.Certificate, error) {
-	ders, _, _ := scanPEM(data)
-	if len(ders) == 0 {
-		return nil, errors.New("no PEM certificate found")
-	}
-	return x509.ParseCertificates(slices.Concat(ders...))
-}
-
 // parsePEMKey parses the first PKCS #8 key, which is the only form that Spark reads.
 func parsePEMKey(data []byte, password string) (key any, err error) {
 	defer func() {

@@ -15,22 +15,14 @@ func ParseKeyPair(certName, keyName string, certPEM, keyPEM []byte) (tls.Certifi
 	fail := func(name, reason string) (tls.Certificate, []*x509.Certificate, error) {
 		return tls.Certificate{}, nil, errors.New(name + ": " + reason)
 	}
-	certs, keys, encrypted := scanPEM(certPEM)
-	switch {
-	case len(certs) == 0 && keys+encrypted > 0:
+	if certs, keys, encrypted := scanPEM(certPEM); len(certs) == 0 && keys+encrypted > 0 {
 		return fail(certName, "found a key instead of a certificate; the two files may be swapped")
-	case len(certs) == 0:
-		return fail(certName, "no PEM certificate found")
 	}
-	var chain []*x509.Certificate
-	for i, der := range certs {
-		c, err := x509.ParseCertificate(der)
-		if err != nil {
-			return tls.Certificate{}, nil, fmt.Errorf("%s: certificate %d: %w", certName, i+1, err)
-		}
-		chain = append(chain, c)
+	chain, err := parsePEMCertificates(certPEM)
+	if err != nil {
+		return fail(certName, err.Error())
 	}
-	certs, keys, encrypted = scanPEM(keyPEM)
+	certs, keys, encrypted := scanPEM(keyPEM)
 	switch {
 	case encrypted > 0:
 		return fail(keyName, "the key is protected by a passphrase; remove it with openssl pkey")
@@ -44,6 +36,22 @@ func ParseKeyPair(certName, keyName string, certPEM, keyPEM []byte) (tls.Certifi
 		return tls.Certificate{}, nil, fmt.Errorf("%s with %s: %w", certName, keyName, err)
 	}
 	return pair, chain, nil
+}
+
+// parsePEMCertificates parses all certificates in data, of which there must be at least one.
+func parsePEMCertificates(data []byte) (certs []*x509.Certificate, _ error) {
+	ders, _, _ := scanPEM(data)
+	if len(ders) == 0 {
+		return nil, errors.New("no PEM certificate found")
+	}
+	for i, der := range ders {
+		c, err := x509.ParseCertificate(der)
+		if err != nil {
+			return nil, fmt.Errorf("certificate %d: %w", i+1, err)
+		}
+		certs = append(certs, c)
+	}
+	return certs, nil
 }
 
 // scanPEM returns the DER certificates in data and the numbers of plain and encrypted private keys.

@@ -6,6 +6,8 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+
+	"raftmaster/cluster/master/raftstore"
 )
 
 // tmpPattern marks incomplete files.
@@ -45,7 +47,7 @@ func replaceFile(path string, write func(*os.File) error) error {
 	if err != nil {
 		return errors.Join(err, ignoreMissing(os.Remove(f.Name())))
 	}
-	return syncDir(filepath.Dir(path))
+	return raftstore.SyncDir(filepath.Dir(path))
 }
 
 func ignoreMissing(err error) error {
@@ -53,14 +55,6 @@ func ignoreMissing(err error) error {
 		return nil
 	}
 	return err
-}
-
-func syncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }
 
 // ErrNoFile means that a path is not a regular file. A pipe could be read only once and might block forever.
