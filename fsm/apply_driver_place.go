@@ -63,7 +63,7 @@ func (t *tx) launchDriver(d *Driver, workerID string, resources []Resource) {
 	w.DriverCount++
 	t.putDriver(&changed)
 	t.emit(LaunchDriver{Worker: w.Ref(), DriverID: d.ID, Cores: d.Cores, MemoryMB: d.MemoryMB, Supervise: d.Supervise,
-		Resources: changed.Resources, Payload: d.Payload, DriverWireVersions: d.WireVersions, DriverRelease: d.Release})
+		Resources: changed.Resources, Payload: d.Payload})
 }
 
 // firstFree selects the first free addresses in lexicographic order, as Spark does (B-061).

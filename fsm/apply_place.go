@@ -100,11 +100,10 @@ func (t *tx) launchExecutor(p Placement) *Executor {
 	w.ExecutorCount++
 	t.putExecutor(e)
 	t.emit(LaunchExecutor{Worker: w.Ref(), AppID: a.ID, ExecID: e.ID, ProfileID: e.ProfileID, Cores: e.Cores,
-		MemoryMB:        e.MemoryMB,
-		Resources:       e.Resources,
-		Payload:         a.Payload,
-		AppWireVersions: a.WireVersions,
-		AppRelease:      a.Release})
+		MemoryMB:  e.MemoryMB,
+		Resources: e.Resources,
+		Payload:   a.Payload,
+	})
 	t.emit(ExecutorAdded{Driver: a.Ref(), ExecID: e.ID, WorkerID: w.ID, HostPort: w.HostPort(), Cores: e.Cores,
 		MemoryMB: e.MemoryMB})
 	return e

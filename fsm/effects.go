@@ -29,10 +29,7 @@ type LaunchExecutor struct {
 	ProfileID       int
 	Cores, MemoryMB int
 	Resources       []Resource
-	// Payload is the application's description; AppWireVersions and AppRelease describe its driver.
-	Payload         []byte
-	AppWireVersions uint8
-	AppRelease      string
+	Payload         []byte // the application's description
 }
 
 // ExecutorAdded notifies a driver that an executor was placed (B-121).
@@ -92,10 +89,7 @@ type LaunchDriver struct {
 	Cores, MemoryMB int
 	Supervise       bool
 	Resources       []Resource
-	// Payload is the driver's description; DriverWireVersions and DriverRelease describe its submission client.
-	Payload            []byte
-	DriverWireVersions uint8
-	DriverRelease      string
+	Payload         []byte // the driver's description
 }
 
 // KillDriver asks a worker to kill a driver (B-135). It is safe to repeat.

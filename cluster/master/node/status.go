@@ -43,10 +43,8 @@ type Status struct {
 	ProtocolVersion fsm.ProtocolVersion
 
 	// LastContact is the time since a leader last contacted this node. It is 0 on the leader and negative if never.
-	LastContact time.Duration
-	// LeaseRemaining is 0 if the node holds no lease.
-	LeaseRemaining time.Duration
-	Transferring   bool
+	LastContact  time.Duration
+	Transferring bool
 	// Replaying is set while the state machine restores a snapshot or works off a backlog of committed entries.
 	Replaying bool
 	// Stalled is set while AlarmCommitStalled is raised.
@@ -129,7 +127,7 @@ func (n *Node) Status() Status {
 		Term: r.CurrentTerm(), CommitIndex: progress.commit, AppliedIndex: progress.applied,
 		Replaying:     progress.reports[n.nodeID].Replaying,
 		SnapshotIndex: stats.uint("last_snapshot_index"), ProtocolVersion: n.View().ProtocolVersion(), LastContact: -1,
-		LeaseRemaining: n.leaseRemaining(), Transferring: n.transfers.active.Load(), Fenced: n.admission.isFenced(),
+		Transferring: n.transfers.active.Load(), Fenced: n.admission.isFenced(),
 		DataDir: n.cfg.DataDir, RefusedConnections: n.conns.refused.Load(), Digest: n.digests.lastStatus(),
 		Alarms: append(n.alarms.list(), n.admission.alarms()...),
 	}
