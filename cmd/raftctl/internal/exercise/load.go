@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/spf13/cobra"
+	"github.com/spf13/pflag"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/ops/load"
@@ -55,26 +56,20 @@ requests many executors), churn (executors exit and are replaced), drivers, hold
 			Warning: "real applications would get executors on workers that run nothing",
 		}, func() error { return runLoad(ctx, env, cfg) })
 	})
-	// load.Config treats zero as "use the default", which would hide a mistake in one of these flags.
-	cmd.PreRunE = func(cmd *cobra.Command, _ []string) error {
-		for _, name := range []string{
-			"workers", "executors", "cores", "memory", "executor-memory", "window", "app-window", "churn-window",
-			"drivers", "net", "heartbeat-every", "duration", "phase-timeout",
-		} {
-			if v := cmd.Flag(name).Value.String(); v == "0" || v == "0s" || strings.HasPrefix(v, "-") {
-				return ctl.ExitUsage.Errorf("--%s must be positive", name)
-			}
-		}
-		return nil
-	}
+	cmd.PreRunE = checkLoadFlags
 	fs := cmd.Flags()
 	fs.StringVar(&masters, "masters", "spark://127.0.0.1:7077", "master URL of the cluster")
+	fs.StringSliceVar(&phases, "phases", []string{"heartbeats", "apps", "burst", "churn"},
+		"phases to run after workers")
+	addLoadFlags(fs, &cfg)
+	return cmd
+}
+
+func addLoadFlags(fs *pflag.FlagSet, cfg *load.Config) {
 	fs.IntVar(&cfg.Workers, "workers", 100, "number of workers")
 	fs.IntVar(&cfg.Apps, "apps", 10, "number of applications")
 	fs.IntVar(&cfg.Executors, "executors", 10, "single-core executors per application")
 	fs.StringVar(&cfg.Release, "release", "4.3.0", "Spark version to imitate")
-	fs.StringSliceVar(&phases, "phases", []string{"heartbeats", "apps", "burst", "churn"},
-		"phases to run after workers")
 	fs.Int32Var(&cfg.Cores, "cores", 16, "cores per worker")
 	fs.Int32Var(&cfg.MemoryMB, "memory", 65536, "MiB per worker")
 	fs.Int32Var(&cfg.ExecutorMB, "executor-memory", 512, "MiB per executor")
@@ -93,7 +88,19 @@ requests many executors), churn (executors exit and are replaced), drivers, hold
 	fs.IntSliceVar(&cfg.Others, "other-pids", nil, "local PIDs of the other masters")
 	fs.IntVar(&cfg.Net, "net", 90, "second octet of the workers' addresses; applications use the next")
 	fs.IntVar(&cfg.Port, "port", 0, "port of the workers and applications (default: a free one)")
-	return cmd
+}
+
+// checkLoadFlags rejects zero, which load.Config treats as "use the default" and so would hide a mistake.
+func checkLoadFlags(cmd *cobra.Command, _ []string) error {
+	for _, name := range []string{
+		"workers", "executors", "cores", "memory", "executor-memory", "window", "app-window", "churn-window",
+		"drivers", "net", "heartbeat-every", "duration", "phase-timeout",
+	} {
+		if v := cmd.Flag(name).Value.String(); v == "0" || v == "0s" || strings.HasPrefix(v, "-") {
+			return ctl.ExitUsage.Errorf("--%s must be positive", name)
+		}
+	}
+	return nil
 }
 
 func runLoad(ctx context.Context, env *ctl.Env, cfg load.Config) error {
