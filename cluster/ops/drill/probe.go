@@ -68,8 +68,9 @@ func (p SparkProbe) Register(ctx context.Context, masters []string, name string)
 		p.Host = host
 	}
 	a, err := app.New(app.Config{
-		Masters: masters, Release: probeRelease, Host: p.Host, Name: name, User: "raftctl", InitialExecutors: new(int32),
-		Auth: p.Auth,
+		Masters: masters, Release: probeRelease, Host: p.Host, Name: name, User: "raftctl",
+		InitialExecutors: new(int32),
+		Auth:             p.Auth,
 		Timers: app.Timers{
 			RegisterEvery: probeRetryInterval,
 			RegisterTries: int(time.Hour / probeRetryInterval),
