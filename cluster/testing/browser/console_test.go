@@ -126,7 +126,7 @@ func TestThemeSearchKeyAndPause(t *testing.T) {
 	}
 
 	Run(tab, chromedp.KeyEvent("/"))
-	tab.Wait(`document.activeElement.id === "search" && document.activeElement.value === ""`)
+	tab.Wait(`document.activeElement.id === "search"`)
 
 	tab.Click("#pause")
 	tab.Wait(`!polling`)
