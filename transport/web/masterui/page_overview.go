@@ -12,7 +12,7 @@ import (
 
 const (
 	// overviewRows is the length of the overview's lists, chosen so that it fits on one screen.
-	overviewRows = 6
+	overviewRows = 5
 	// recentFailure is how long a failure stays on the overview.
 	recentFailure = time.Hour
 )
