@@ -54,8 +54,10 @@ func withWorkloads(m *fakeMaster, _ *masterui.Options) {
 			}}},
 		},
 		"driver-1": {
-			Kind: adminapi.KindDriver, ID: "driver-2", RequestedID: "driver-1", Name: "org.example.Main", QueuePosition: 1,
-			Driver: &adminapi.WhyRequest{Size: adminapi.Size{Cores: 1, MemoryMB: 512}, Workers: map[string]int{"drain": 2}},
+			Kind: adminapi.KindDriver, ID: "driver-2", RequestedID: "driver-1", Name: "org.example.Main",
+			QueuePosition: 1, Driver: &adminapi.WhyRequest{
+				Size: adminapi.Size{Cores: 1, MemoryMB: 512}, Workers: map[string]int{"drain": 2},
+			},
 		},
 	}
 	m.exclusions = []adminapi.Exclusion{

@@ -34,6 +34,11 @@ type RemovedExecutor struct {
 	ExitStatus *int `json:"exit_status"`
 }
 
+// Crashed reports whether the process exited by itself with an error.
+func (e *RemovedExecutor) Crashed() bool {
+	return e.State == "EXITED" && e.ExitStatus != nil && *e.ExitStatus != 0
+}
+
 // AppResponse is the body of /v1/app?id=ID.
 type AppResponse struct {
 	Source

@@ -39,6 +39,8 @@ type Driver struct {
 	Exception    string `json:"exception"`
 	SparkVersion string `json:"spark_version"`
 	WireVersion  string `json:"wire_version"`
+	// AppID is the driver's application, inferred from host and time. It is empty in lists and if it is uncertain.
+	AppID string `json:"app_id"`
 	Wait
 }
 

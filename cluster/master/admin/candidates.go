@@ -130,7 +130,8 @@ type pendingRequest struct {
 
 func (c *candidates) executorRequest(a *fsm.Application, p *fsm.Profile) *pendingRequest {
 	compatible := mapSlice(c.classes, func(w *fsm.Worker) bool { return leader.Compatible(a, w) })
-	return &pendingRequest{p.Demand(), "executor", releaseName(a.Release, a.WireVersions), compatible, a.ExcludedWorkers}
+	release := releaseName(a.Release, a.WireVersions)
+	return &pendingRequest{p.Demand(), "executor", release, compatible, a.ExcludedWorkers}
 }
 
 func (c *candidates) driverRequest(d *fsm.Driver) *pendingRequest {
@@ -261,7 +262,8 @@ func (b *Backend) Fit(cores, memoryMB int) adminapi.Fit {
 	out.Executors, out.Workers = fsm.Fit(view, fsm.PlanParams{
 		Usable: func(w *fsm.Worker) bool { return session.WorkerNotes[w.ID] == "" },
 	}, cores, memoryMB)
-	out.Text = fmt.Sprintf("%s would start now, on %s.", plural(out.Executors, "executor"), plural(out.Workers, "worker"))
+	out.Text = fmt.Sprintf("%s would start now, on %s.",
+		plural(out.Executors, "executor"), plural(out.Workers, "worker"))
 	if out.Executors == 0 {
 		c := newCandidates(view, session)
 		r := c.executorRequest(&fsm.Application{}, &fsm.Profile{Cores: &cores, MemoryMB: memoryMB})

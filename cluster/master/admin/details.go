@@ -97,7 +97,33 @@ func (b *Backend) Driver(id string) (adminapi.Driver, bool) {
 			return adminapi.Driver{}, false
 		}
 	}
-	return driverInfo(d), true
+	out := driverInfo(d)
+	out.AppID = appOfDriver(view, d)
+	return out, true
+}
+
+// appOfDriver returns the ID of the first application that registered from a driver's host soon after its launch, or
+// "" if there is none or another driver was starting there too. Spark's protocol does not link the two.
+func appOfDriver(view fsm.View, d *fsm.Driver) string {
+	const startupMillis = 60_000
+	starting := func(x *fsm.Driver, at int64) bool {
+		return x.WorkerHost == d.WorkerHost && at >= x.LaunchedAtMillis &&
+			at <= min(x.LaunchedAtMillis+startupMillis, cmp.Or(x.EndedAtMillis, at))
+	}
+	w, known := view.Worker(d.WorkerID)
+	apps := slices.AppendSeq(slices.Collect(view.ActiveApplications), view.CompletedApplications)
+	apps = slices.DeleteFunc(apps, func(a *fsm.Application) bool {
+		return !starting(d, a.StartMillis) || a.Driver.Host != d.WorkerHost && (!known || a.Source != w.Source)
+	})
+	if len(apps) == 0 {
+		return ""
+	}
+	first := slices.MinFunc(apps, func(x, y *fsm.Application) int { return cmp.Compare(x.Number, y.Number) })
+	drivers := slices.AppendSeq(slices.Collect(view.Drivers), view.CompletedDrivers)
+	if slices.ContainsFunc(drivers, func(x *fsm.Driver) bool { return x != d && starting(x, first.StartMillis) }) {
+		return ""
+	}
+	return first.ID
 }
 
 // Exclusions implements masterui.Details. Driver exclusions are session state and last for one term.

@@ -115,7 +115,7 @@ func (s *scene) expect(id, limit, attention string, phrases ...string) adminapi.
 	s.t.Helper()
 	why, _ := s.b.WhyWaiting(id)
 	if why.Limit != limit || why.Attention != attention {
-		s.t.Errorf("limit %q and attention %q, want %q and %q: %s", why.Limit, why.Attention, limit, attention, why.Text)
+		s.t.Errorf("got %q, %q, want %q, %q: %s", why.Limit, why.Attention, limit, attention, why.Text)
 	}
 	for _, phrase := range phrases {
 		if !strings.Contains(why.Text+" "+why.Next, phrase) {
@@ -158,7 +158,8 @@ func TestRequestThatFitsNoWorkerGetsSettingsThatFit(t *testing.T) {
 	s.expect(s.app(2, 1024, maxCores(1)), adminapi.LimitMaxCores, adminapi.AttentionStuck, "spark.cores.max")
 	old := s.app(64, 1024)
 	s.n.apply(t, fsm.SetRelease{Meta: s.meta(), AppID: old, Release: "3.5.9"})
-	s.expect(old, adminapi.LimitRelease, adminapi.AttentionStuck, "no worker has Spark 3.5.9; the workers have Spark 4.3.0")
+	s.expect(old, adminapi.LimitRelease, adminapi.AttentionStuck,
+		"no worker has Spark 3.5.9; the workers have Spark 4.3.0")
 }
 
 func TestHoldersAreNamedLargestFirst(t *testing.T) {
@@ -281,7 +282,8 @@ func TestExitsExplainAnApplicationThatHasEnded(t *testing.T) {
 		s.exit(app, time.Second, 1)
 	}
 	s.pass(24 * time.Hour)
-	if why := s.expect(app, adminapi.LimitExiting, adminapi.AttentionFailing, "10 executors"); why.SubjectState != "FAILED" {
+	why := s.expect(app, adminapi.LimitExiting, adminapi.AttentionFailing, "10 executors")
+	if why.SubjectState != "FAILED" {
 		t.Errorf("state %s", why.SubjectState)
 	}
 }
@@ -316,4 +318,25 @@ func TestFitAgreesWithThePlanner(t *testing.T) {
 	if fit := s.b.Fit(64, 1024); fit.Executors != 0 || !strings.Contains(fit.Text, "fits no worker") {
 		t.Errorf("%+v", fit)
 	}
+}
+
+func TestApplicationOfDriverIsNamedOnlyIfUnambiguous(t *testing.T) {
+	s := newScene(t)
+	s.worker("w", 16, 65536)
+	expect := func(driver, app string) {
+		t.Helper()
+		if d, _ := s.b.Driver(driver); d.AppID != app {
+			t.Errorf("the application of %s is %q, want %q", driver, d.AppID, app)
+		}
+	}
+	first := s.driver(1, 1024)
+	s.app(1, 1024, maxCores(1), func(r *fsm.RegisterApplication) { r.Source = "192.0.2.99" })
+	expect(first, "")
+	app := s.app(1, 1024, maxCores(1))
+	s.pass(5 * time.Minute)
+	second, third := s.driver(1, 1024), s.driver(1, 1024)
+	s.app(1, 1024, maxCores(1))
+	expect(first, app)
+	expect(second, "")
+	expect(third, "")
 }

@@ -62,7 +62,9 @@ func (b *Backend) Brief() adminapi.Status {
 		})
 	}
 	if l := b.deadlock.Load(); l != nil {
-		st.Alarms = append(st.Alarms, adminapi.Alarm{Code: adminapi.AlarmDriversHoldCluster, Text: l.text + ". " + l.next})
+		st.Alarms = append(st.Alarms, adminapi.Alarm{
+			Code: adminapi.AlarmDriversHoldCluster, Text: l.text + ". " + l.next,
+		})
 	}
 	st.Quorum = quorum(ns)
 	if l := ns.Leader; l.NodeID != "" {

@@ -43,9 +43,12 @@ func (b *Backend) Watch(ctx context.Context, log hclog.Logger) {
 // inspect is one round of Watch. It takes and returns the IDs of the applications that have had their warning.
 func (b *Backend) inspect(log hclog.Logger, warned map[string]bool) map[string]bool {
 	view, now, next := b.view(), b.cfg.Now().UnixMilli(), map[string]bool{}
-	// An application that has just ended may have failed since the last round, and its driver is about to exit.
+	// An application that has just ended still counts: it may have failed since the last round, and its driver may be
+	// about to free its cores.
 	recent := slices.AppendSeq(slices.Collect(view.ActiveApplications), view.CompletedApplications)
-	recent = slices.DeleteFunc(recent, func(a *fsm.Application) bool { return now-cmp.Or(a.EndMillis, now) > graceMillis })
+	recent = slices.DeleteFunc(recent, func(a *fsm.Application) bool {
+		return now-cmp.Or(a.EndMillis, now) > graceMillis
+	})
 	b.deadlock.Store(findDeadlock(view, recent, now))
 	for _, a := range recent {
 		if next[a.ID] = warned[a.ID]; warned[a.ID] || !b.cfg.Alive() {
@@ -85,7 +88,8 @@ func repeatedExits(view fsm.View, a *fsm.Application, now int64) (*adminapi.Exit
 		return nil, ""
 	}
 	out := &adminapi.Exits{
-		Count: max(count, a.LoopFailures), Last: removedInfo(last), DriverAddress: a.Driver.String(), DriverSource: a.Source,
+		Count: max(count, a.LoopFailures), Last: removedInfo(last),
+		DriverAddress: a.Driver.String(), DriverSource: a.Source,
 	}
 	text := plural(out.Count, "executor") + " could not be started"
 	if last.ExitStatus != nil {

@@ -1,6 +1,7 @@
 package realspark
 
 import (
+	"cmp"
 	_ "embed"
 	"fmt"
 	"os"
@@ -77,7 +78,7 @@ func (c *Cluster) submit(opts AppOptions, host string, flags []string, program .
 		opts.Master = c.URL()
 	}
 	conf := c.appConf(opts)
-	conf["spark.driver.host"] = host
+	conf["spark.driver.host"] = cmp.Or(conf["spark.driver.host"], host)
 	args := []string{filepath.Join(opts.Spark.Home, "bin", "spark-submit"), "--master", opts.Master}
 	for _, k := range sortedKeys(conf) {
 		args = append(args, "--conf", k+"="+conf[k])

@@ -1,0 +1,107 @@
+package realspark
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"raftmaster/transport/adminapi"
+)
+
+// waitDiagnosis waits until "raftctl why-waiting" reports the limit with all the phrases.
+func waitDiagnosis(t *testing.T, c *Cluster, id, limit string, phrases ...string) {
+	t.Helper()
+	Eventually(t, startTimeout, "the diagnosis "+limit, func() error {
+		var why adminapi.WhyResponse
+		if _, err := c.Raftctl(&why, "why-waiting", id); err != nil {
+			return err
+		}
+		text := why.Limit + ": " + why.Text + ". " + why.Next
+		if why.Exits != nil {
+			text += " " + why.Exits.Cause + why.Exits.LogError
+		}
+		for _, phrase := range append(phrases, limit+": ") {
+			if !strings.Contains(text, phrase) {
+				return fmt.Errorf("%q is missing in %q", phrase, text)
+			}
+		}
+		t.Log(text)
+		return nil
+	})
+}
+
+// One worker with two cores meets each cause of "Initial job has not accepted any resources".
+func TestDiagnosis(t *testing.T) {
+	needSeveralMasters(t)
+	forReleases(t, func(t *testing.T, spark Spark) {
+		other := install(t, "3.5.9")
+		if strings.HasPrefix(spark.Release, "3.") {
+			other = install(t, "4.3.0")
+		}
+		needCompiler(t, spark)
+		needCompiler(t, other)
+		c, leader := newCluster(t, spark, restConf())
+		c.StartWorkers(1, WorkerOptions{Cores: 2, Memory: "2g"})
+		start := func(opts AppOptions) *App {
+			opts.JVM = true
+			return c.StartApp(opts).WaitStarted()
+		}
+
+		a := start(AppOptions{ExecutorCores: 4, Conf: map[string]string{"spark.executor.memory": "3g"}})
+		waitDiagnosis(t, c, a.ID, adminapi.LimitTooLarge, "4 cores, 3 GiB", "the best has 2 cores, 2 GiB",
+			"spark.executor.cores=2 and spark.executor.memory=2048m")
+		a.Finish()
+
+		a = start(AppOptions{Spark: other})
+		waitDiagnosis(t, c, a.ID, adminapi.LimitRelease, "no worker has Spark "+other.Release,
+			"the workers have Spark "+strings.Split(spark.Release, "-")[0])
+		a.Finish()
+
+		holder := start(AppOptions{})
+		a = start(AppOptions{})
+		waitDiagnosis(t, c, a.ID, adminapi.LimitCores, holder.ID, "holds 2 cores", "spark.cores.max=1",
+			"spark.deploy.defaultCores=1")
+		a.Finish()
+		holder.Finish()
+
+		a = start(AppOptions{Cores: 1, Conf: map[string]string{
+			"spark.driver.host": "driver.invalid", "spark.driver.bindAddress": c.ClientHost(0),
+		}})
+		waitDiagnosis(t, c, a.ID, adminapi.LimitExiting, "exit code 1", "UnknownHostException: driver.invalid",
+			"spark.driver.host")
+		waitLog(t, leader.Process(), "executors keep exiting.*"+a.ID)
+		a.Finish()
+
+		a = start(AppOptions{Conf: map[string]string{"spark.executor.extraJavaOptions": "-XX:+NoSuchOption"}})
+		waitDiagnosis(t, c, a.ID, adminapi.LimitExiting, "Unrecognized VM option 'NoSuchOption'",
+			"spark.executor.extraJavaOptions")
+		a.Finish()
+
+		checkDriverDeadlock(t, c)
+	})
+}
+
+func checkDriverDeadlock(t *testing.T, c *Cluster) {
+	waitHealth := func(want int) {
+		Eventually(t, startTimeout, fmt.Sprint("raftctl health to exit with ", want), func() error {
+			if code, err := c.Raftctl(nil, "health"); code != want || err != nil {
+				return fmt.Errorf("exit code %d, error %v", code, err)
+			}
+			return nil
+		})
+	}
+	running := []*Driver{c.SubmitDriver(DriverOptions{}), c.SubmitDriver(DriverOptions{})}
+	queued := c.SubmitDriver(DriverOptions{})
+	waitHealth(0)
+	session := running[0].NextRun("")
+	session.StartContext()
+	for _, id := range []string{session.ID, queued.ID} {
+		waitDiagnosis(t, c, id, adminapi.LimitDrivers, "drivers hold 2 of 2 cores", "waiting never ends",
+			"spark.deploy.maxDrivers=1")
+	}
+	waitHealth(4)
+	c.KillDriver(queued.ID)
+	c.KillDriver(running[1].ID)
+	waitHealth(0)
+	c.KillDriver(running[0].ID)
+}
