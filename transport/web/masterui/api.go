@@ -145,7 +145,9 @@ func (h *Handler) value(get func() any) http.HandlerFunc {
 }
 
 // byID serves the object that the query parameter "id" names; see Details.Resolve.
-func (h *Handler) byID(find func(*http.Request, string, adminapi.Source) (any, bool), kinds ...string) http.HandlerFunc {
+func (h *Handler) byID(
+	find func(*http.Request, string, adminapi.Source) (any, bool), kinds ...string,
+) http.HandlerFunc {
 	return h.list(h.api(func(r *http.Request) (any, error) {
 		source := h.source()
 		ref, err := h.opts.Details.Resolve(r.URL.Query().Get("id"), kinds...)

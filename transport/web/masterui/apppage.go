@@ -1,52 +1,91 @@
 package masterui
 
 import (
+	"cmp"
 	"net/http"
 	"net/url"
-	"slices"
 	"strings"
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/internal/uibase"
 )
 
-// appPage is /app/?appId=ID: an active or completed application with its executors (ApplicationPage.scala).
-type appPage struct {
-	pageBase
-	D   adminapi.AppDetail
-	Why *adminapi.WhyWaiting
-	// UILink is set while the application is active; HistoryLink afterwards, if a history server is configured.
-	UILink, HistoryLink string
-	// Removed is newest first. As in Spark, it omits executors in the state EXITED.
-	Removed []adminapi.RemovedExecutor
+// executorHistory is the table of an application's executors. Live ones have no end time and come first.
+var executorHistory = adminapi.Table[adminapi.RemovedExecutor]{
+	Search: []string{"worker_id", "message"}, Time: "start_millis", Filters: []string{"state"},
+	Groups: map[string]func(*adminapi.RemovedExecutor) bool{
+		"LIVE":  func(e *adminapi.RemovedExecutor) bool { return e.EndMillis == 0 },
+		"ENDED": func(e *adminapi.RemovedExecutor) bool { return e.EndMillis != 0 },
+	},
+	Order: func(x, y *adminapi.RemovedExecutor) int {
+		return cmp.Or(cmp.Compare(min(x.EndMillis, 1), min(y.EndMillis, 1)), y.ID-x.ID)
+	},
 }
 
-func (h *Handler) serveAppPage(w http.ResponseWriter, r *http.Request) {
-	id := r.URL.Query().Get("appId")
+// appData is the data of the page of an application.
+type appData struct {
+	adminapi.AppDetail
+	Why         adminapi.WhyWaiting
+	Rows        adminapi.Page[adminapi.RemovedExecutor]
+	HistoryLink string
+	// From and To are the times at the ends of the executors' bars.
+	From, To int64
+}
+
+// Percent returns the position of a time on the bars. Zero is their end.
+func (d *appData) Percent(millis int64) float64 {
+	return 100 * float64(cmp.Or(millis, d.To)-d.From) / float64(max(d.To-d.From, 1))
+}
+
+// appPage is /app/?appId=ID. As in Spark (ApplicationPage.scala), an unknown ID has the status 200.
+func (h *Handler) appPage(r *http.Request, _ *view) (_ page, err error) {
+	id := r.FormValue("appId")
 	if id == "" {
-		// Spark responds with a stack trace.
-		h.message(w, r, http.StatusBadRequest, "Missing application ID", "Use /app/?appId=ID.")
-		return
+		return page{}, badRequest("the query parameter appId is required")
 	}
-	st := h.opts.State.Brief()
-	d, ok := h.opts.Details.App(id)
+	detail, ok := h.opts.Details.App(id)
 	if !ok {
-		h.message(w, r, http.StatusOK, "No running application with ID "+id, "It may no longer be retained.")
-		return
+		return page{Template: "message", Title: "No running application with ID " + id, Static: true,
+			Data: &adminapi.Error{Message: "it may no longer be retained"}}, nil
 	}
-	p := appPage{pageBase: h.newPage(r, "Application: "+d.App.Name, st), D: d}
-	p.Kill = p.Kill && d.App.Active
-	if d.App.Active {
-		p.UILink = p.Links.To(id, d.App.UIURL)
-		if why, ok := h.opts.Details.WhyWaiting(id); ok && (why.Waiting || why.QueuePosition > 0) {
-			p.Why = &why
+	d := &appData{AppDetail: detail, To: cmp.Or(detail.App.EndMillis, h.opts.Now().UnixMilli())}
+	d.Why, _ = h.whyWaiting(r, id)
+	if !d.App.Active && h.opts.HistoryServerURL != "" {
+		d.HistoryLink = strings.TrimRight(h.opts.HistoryServerURL, "/") + "/history/" + url.PathEscape(id)
+	}
+	all := d.Removed
+	for _, e := range d.Executors {
+		all = append(all, adminapi.RemovedExecutor{
+			ID: e.ID, WorkerID: e.WorkerID, State: e.State, Cores: e.Cores, MemoryMB: e.MemoryMB,
+			ProfileID: e.ProfileID, StartMillis: e.StartMillis,
+		})
+	}
+	d.Rows, err = selectRows(h, r, executorHistory, all, "appId")
+	d.From = d.To
+	for _, e := range d.Rows.Rows {
+		d.From = min(d.From, e.StartMillis)
+	}
+	return page{Template: "app", Data: d, Title: "Application: " + d.App.Name, Section: "/apps/"}, err
+}
+
+// driverPage is /driver/?id=ID.
+func (h *Handler) driverPage(r *http.Request, _ *view) (page, error) {
+	d, ok := h.opts.Details.Driver(r.FormValue("id"))
+	if !ok {
+		return page{}, adminapi.Errorf(adminapi.CodeNotFound, "no driver has this ID; it may no longer be retained")
+	}
+	// The diagnosis is that of the latest driver of the chain, from which the chain is listed backwards.
+	why, _ := h.opts.Details.WhyWaiting(d.ID)
+	var chain []*adminapi.Driver
+	for id := cmp.Or(why.ID, d.ID); id != "" && len(chain) < pageRows; {
+		link, _ := h.opts.Details.Driver(id)
+		if link.ID != id {
+			break // no longer retained
 		}
-	} else if h.opts.HistoryServerURL != "" {
-		p.HistoryLink = strings.TrimRight(h.opts.HistoryServerURL, "/") + "/history/" + url.PathEscape(id)
+		chain, id = append(chain, &link), link.Predecessor
 	}
-	_, p.Removed = partition(d.Removed, func(e adminapi.RemovedExecutor) bool { return e.State == "EXITED" })
-	slices.Reverse(p.Removed)
-	h.writePage(w, r, http.StatusOK, appTemplate, p)
+	data := map[string]any{"Driver": d, "Why": why, "Chain": chain}
+	return page{Template: "driver", Data: data, Title: "Driver: " + d.ID, Section: "/apps/"}, nil
 }
 
 // serveAppJSON serves /app/json/?appId=ID: the application as in /json/, with its executors. Spark's response is empty.

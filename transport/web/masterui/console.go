@@ -33,6 +33,7 @@ func (h *Handler) consoleRoutes() {
 	h.page("/worker", h.console(h.workerPage))
 	h.page("/search", h.serveSearch)
 	h.page("/logs", h.logRead(h.serveLogsPage))
+	h.page("/driver", h.console(h.driverPage))
 }
 
 func (h *Handler) newPages() *uibase.Pages {

@@ -103,17 +103,16 @@ func TestB113_ApplicationPage(t *testing.T) {
 	f := newFixture(leaderStatus())
 	f.opts.Details, f.opts.HistoryServerURL = newDetails(), "http://history:18080"
 	body := f.get("/app/?appId=app-1").Body.String()
-	mustContain(t, body, "Application: &lt;b&gt;one&lt;/b&gt;", "8 (3 granted, 5 left)", "2 (1 granted)",
-		"worker-1", "FAILED", "Command exited with code 7 (exit status 7)",
-		`href="http://driver:4040"`, "Wants more executors: no worker has 1 core and 9000 MiB free.",
-		`href="http://worker:8081/logPage/?appId=app-1&amp;executorId=1&amp;logType=stdout"`)
-	for _, no := range []string{"EXITED", "history:18080", "csrfToken", "<b>one"} {
+	mustContain(t, body, "Application: &lt;b&gt;one&lt;/b&gt;", "3 granted, limit 8", "1 granted, 2 requested",
+		`href="/worker/?id=worker-1"`, "FAILED", "EXITED", "Command exited with code 7", `href="http://driver:4040"`,
+		"No worker has 1 core and 9000 MiB free.", `href="/logs/?app=app-1&amp;executor=1&amp;stream=stdout"`)
+	for _, no := range []string{"history:18080", "<b>one"} {
 		if strings.Contains(body, no) {
 			t.Errorf("the page contains %q", no)
 		}
 	}
 	old := f.get("/app/?appId=app-0").Body.String()
-	mustContain(t, old, `href="http://history:18080/history/app-0"`, "Unlimited (0 granted)", "FINISHED")
+	mustContain(t, old, `href="http://history:18080/history/app-0"`, "0 granted, no limit", "FINISHED")
 	if w := f.get("/app/?appId=app-9"); w.Code != http.StatusOK ||
 		!strings.Contains(w.Body.String(), "No running application with ID app-9") {
 		t.Errorf("an unknown id: %d %s", w.Code, w.Body)
@@ -122,16 +121,16 @@ func TestB113_ApplicationPage(t *testing.T) {
 		t.Errorf("no id: %d", w.Code)
 	}
 	f.opts.ReverseProxy = true
-	mustContain(t, f.get("/app/?appId=app-1").Body.String(), `href="/proxy/app-1/"`, `href="/proxy/worker-1/logPage/?`)
+	mustContain(t, f.get("/app/?appId=app-1").Body.String(), `href="/proxy/app-1/"`)
 }
 
 // IDs are chosen by peers, so each must stay a single path segment.
 func TestLinksEscapeIDs(t *testing.T) {
-	l := linker{proxy: true, root: "/spark"}
-	if got := l.To("w/../x?y#z%20", "http://w:8081"); got != "/spark/proxy/w%2F..%2Fx%3Fy%23z%2520/" {
+	h := &Handler{opts: Options{ReverseProxy: true}, root: "/spark"}
+	if got := h.peerUI("w/../x?y#z%20", "http://w:8081"); got != "/spark/proxy/w%2F..%2Fx%3Fy%23z%2520/" {
 		t.Error(got)
 	}
-	if got := (linker{}).To("w/x", "http://w:8081"); got != "http://w:8081" {
+	if got := new(Handler).peerUI("w/x", "http://w:8081"); got != "http://w:8081" {
 		t.Error(got)
 	}
 }

@@ -28,7 +28,7 @@ Caused by: java.net.UnknownHostException: laptop
 `
 
 func TestDecisiveLine(t *testing.T) {
-	const wrapper = "Exception in thread \"main\" java.lang.reflect.UndeclaredThrowableException\n\tat a.B(B.java:1)\n"
+	const wrapper = "Exception in thread \"main\" java.lang.reflect.UndeclaredThrowableException\n\tat a.B\n"
 	for _, c := range []struct{ before, line, after, advice string }{
 		{wrapper, "Caused by: java.net.UnknownHostException: laptop", "\t... 4 more", "spark.driver.host"},
 		{wrapper + "Caused by: java.io.IOException: Failed to connect\n",
@@ -123,7 +123,7 @@ func TestCauseIsReadOnceForEachKindOfCaller(t *testing.T) {
 	}
 	now = now.Add(causeLifetime)
 	if askWhy(t, h, ""); reads.Load() != 3 || len(h.causes.entries) != 1 {
-		t.Errorf("%d reads and %d entries after two callers with tokens and an expiry", reads.Load(), len(h.causes.entries))
+		t.Errorf("%d reads and %d entries after tokens and an expiry", reads.Load(), len(h.causes.entries))
 	}
 }
 
@@ -160,5 +160,50 @@ func TestFitRoute(t *testing.T) {
 		if code := f.get("/v1/fit?" + query).Code; code != http.StatusBadRequest {
 			t.Errorf("%q: status %d", query, code)
 		}
+	}
+}
+
+func TestApplicationPageShowsTheCause(t *testing.T) {
+	f := newExitingFixture(t, new(1), serveLogText(unknownHostLog+"Caused by: java.net.UnknownHostException: <b>\n"))
+	mustContain(t, f.get("/app/?appId=app-1").Body.String(), "3 executors exited.", "spark.driver.host",
+		"<pre>Caused by: java.net.UnknownHostException: &lt;b&gt;</pre>", "executor=2&amp;stream=stderr")
+}
+
+func TestApplicationPagePagesExecutors(t *testing.T) {
+	f, details := newFixture(leaderStatus()), newDetails()
+	app := adminapi.AppDetail{App: adminapi.App{ID: "app-1", Active: true}}
+	for i := range 60 {
+		app.Executors = append(app.Executors, adminapi.Executor{ID: i, State: "RUNNING", StartMillis: 1000})
+	}
+	app.Removed = []adminapi.RemovedExecutor{{ID: 60, State: "EXITED", StartMillis: 2000, EndMillis: 3000}}
+	f.opts.Details, details.apps["app-1"] = details, app
+	f.opts.Now = func() time.Time { return time.UnixMilli(5000) }
+	for query, rows := range map[string]int{"": 50, "&page=2": 11, "&state=ended": 1, "&state=live&page=2": 10} {
+		if n := strings.Count(f.get("/app/?appId=app-1"+query).Body.String(), `<tr id="executor-`); n != rows {
+			t.Errorf("%q: %d rows, want %d", query, n, rows)
+		}
+	}
+	mustContain(t, f.get("/app/?appId=app-1&page=2").Body.String(), `x1="0%" x2="100%"`, `x1="25%" x2="50%"`)
+}
+
+func TestDriverPage(t *testing.T) {
+	f, details := newFixture(leaderStatus()), newDetails()
+	details.drivers = map[string]adminapi.Driver{
+		"driver-2": {ID: "driver-2", State: "RELAUNCHING", Attempt: 1, Predecessor: "driver-1", Successor: "driver-3",
+			WorkerID: "worker-1", Exception: "worker <lost>", AppID: "app-1"},
+		"driver-3": {ID: "driver-3", State: "SUBMITTED", Attempt: 2, Predecessor: "driver-2", Waiting: true},
+	}
+	why := adminapi.WhyWaiting{
+		ID: "driver-3", Waiting: true, Text: "no room", Driver: &adminapi.WhyRequest{Size: adminapi.Size{Cores: 2}},
+		Largest: &adminapi.Size{Cores: 8, MemoryMB: 1024},
+		Holders: []adminapi.Holder{{Kind: adminapi.KindApp, ID: "app-7", Unlimited: true}},
+	}
+	f.opts.Details, details.why = details, map[string]adminapi.WhyWaiting{"driver-2": why, "driver-3": why}
+	mustContain(t, f.get("/driver/?id=driver-2").Body.String(), "worker &lt;lost&gt;", `href="/app/?appId=app-1"`,
+		`id="attempt-1"`, `id="attempt-2"`, "/logs/?driver=driver-2&amp;stream=stderr")
+	mustContain(t, f.get("/driver/?id=driver-3").Body.String(), "No room.", "2 cores", "8 cores, 1 GiB",
+		`href="/app/?appId=app-7"`, "no core limit")
+	if code := f.get("/driver/?id=driver-1").Code; code != http.StatusNotFound {
+		t.Errorf("an unknown driver: status %d", code)
 	}
 }

@@ -110,7 +110,7 @@ func (h *Handler) sparkRoutes() {
 	h.get("/{$}", h.console(h.overviewPage))
 	h.redirect("/json")
 	h.get("/json/", h.list(h.serveSparkJSON))
-	h.page("/app", h.list(h.serveAppPage))
+	h.page("/app", h.console(h.appPage))
 	h.page("/app/json", h.list(h.serveAppJSON))
 	h.page("/environment", h.serveEnvironment)
 	h.page("/logPage", h.logRead(h.serveLogsPage))

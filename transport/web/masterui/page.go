@@ -11,12 +11,9 @@ import (
 )
 
 var (
-	//go:embed assets/app.html
-	appHTML string
 	//go:embed assets/environment.html
 	environmentHTML string
 
-	appTemplate         = uibase.ParsePage("app", appHTML)
 	environmentTemplate = uibase.ParsePage("environment", environmentHTML)
 )
 
