@@ -72,8 +72,8 @@ func TestDiagnosis(t *testing.T) {
 		waitLog(t, leader.Process(), "executors keep exiting.*"+a.ID)
 		a.Finish()
 
-		a = start(AppOptions{Conf: map[string]string{"spark.executor.extraJavaOptions": "-XX:+NoSuchOption"}})
-		waitDiagnosis(t, c, a.ID, adminapi.LimitExiting, "Unrecognized VM option 'NoSuchOption'",
+		a = start(AppOptions{Conf: map[string]string{"spark.executor.extraJavaOptions": "-Xms1g"}})
+		waitDiagnosis(t, c, a.ID, adminapi.LimitExiting, "Initial heap size set to a larger value",
 			"spark.executor.extraJavaOptions")
 		a.Finish()
 

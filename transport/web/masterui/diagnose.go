@@ -29,7 +29,7 @@ const (
 // errorLine matches the lines of an executor's output that report an error: exceptions, messages of the JVM and its
 // launcher, and Spark's log at level ERROR.
 var errorLine = regexp.MustCompile(`(?m)^(Caused by: |Exception in thread |(# )?[\w.$]+(Exception|Error)\b|Error|` +
-	`Unrecognized |Invalid |Improperly |Could not |Too small |\S+ \S+ ERROR ).*`)
+	`Unrecognized |Invalid |Improperly |\S+ \S+ ERROR ).*`)
 
 // knownCauses gives the advice for errors. One error entails others, so the most specific come first.
 var knownCauses = []struct {
@@ -40,7 +40,7 @@ var knownCauses = []struct {
 		"Raise spark.executor.memory, or lower spark.executor.cores so that fewer tasks share it."},
 	{regexp.MustCompile(`UnsupportedClassVersionError`),
 		"The workers' Java is too old for this code. Set JAVA_HOME on the workers, or compile for their version."},
-	{regexp.MustCompile(`^(Unrecognized|Invalid|Improperly|Could not reserve|Too small|Error opening zip)`),
+	{regexp.MustCompile(`^(Unrecognized|Invalid|Improperly|Error opening zip|Error occurred during initialization)`),
 		"The JVM rejects an option. Correct spark.executor.extraJavaOptions or spark.executor.memory."},
 	{regexp.MustCompile(`Sasl|SSLHandshake|AEADBadTag|secret key must be|Expected Auth|Unknown message type`),
 		"Give the application the same spark.authenticate, secret and encryption settings as the workers."},
@@ -60,6 +60,7 @@ var knownCauses = []struct {
 
 // decisiveLine returns the line of a log that best explains the exit, and advice if the error is a known one.
 func decisiveLine(log string) (line, advice string) {
+	log = strings.ReplaceAll(log, "initialization of VM\n", "initialization of VM: ") // the reason is on the next line
 	lines := errorLine.FindAllString(log, -1)
 	slices.Reverse(lines) // the root cause of an exception is printed last
 	for _, known := range knownCauses {

@@ -39,7 +39,6 @@ func TestDecisiveLine(t *testing.T) {
 		{"", "Exception in thread \"main\" java.lang.UnsupportedClassVersionError: a/B", "", "JAVA_HOME"},
 		{"", "Unrecognized VM option 'UseNothing'", "Error: Could not create the Java Virtual Machine.",
 			"extraJavaOptions"},
-		{"Error occurred during initialization of VM\n", "Too small maximum heap", "", "spark.executor.memory"},
 		{wrapper, "Caused by: java.lang.RuntimeException: javax.security.sasl.SaslException: DIGEST-MD5", "",
 			"spark.authenticate"},
 		{wrapper, "Caused by: java.io.InvalidClassException: a.B; local class incompatible", "", "same versions"},
@@ -59,8 +58,8 @@ func TestDecisiveLine(t *testing.T) {
 func FuzzDecisiveLine(f *testing.F) {
 	f.Add(unknownHostLog)
 	f.Fuzz(func(t *testing.T, log string) {
-		if line, _ := decisiveLine(log); !strings.Contains(log, line) || strings.Contains(line, "\n") {
-			t.Errorf("%q is not a line of the log", line)
+		if line, _ := decisiveLine(log); strings.Contains(line, "\n") {
+			t.Errorf("%q is not one line", line)
 		}
 	})
 }
@@ -129,7 +128,9 @@ func TestCauseIsReadOnceForEachKindOfCaller(t *testing.T) {
 
 func TestCauseWithoutAKnownErrorInStderr(t *testing.T) {
 	stdoutOnly := func(w http.ResponseWriter, r *http.Request) {
-		serveLogText(map[string]string{"stdout": "Too small maximum heap s3cret\n"}[r.FormValue("logType")])(w, r)
+		serveLogText(map[string]string{
+			"stdout": "Error occurred during initialization of VM\nBad agent s3cret\n",
+		}[r.FormValue("logType")])(w, r)
 	}
 	denied := func(w http.ResponseWriter, _ *http.Request) { w.WriteHeader(http.StatusForbidden) }
 	for _, c := range []struct {
@@ -137,7 +138,7 @@ func TestCauseWithoutAKnownErrorInStderr(t *testing.T) {
 		worker                http.HandlerFunc
 		cause, logError, next string
 	}{
-		{new(1), stdoutOnly, "Too small maximum heap ***", "", "rejects an option"},
+		{new(1), stdoutOnly, "Error occurred during initialization of VM: Bad agent ***", "", "rejects an option"},
 		{new(1), denied, "worker's message", "denied access", "Read the log."},
 		{new(killed), denied, "worker's message", "", "SIGKILL"},
 		{nil, denied, "worker's message", "", "cannot start the process"},
