@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -9,6 +8,7 @@ import (
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/spark/sparkmsg"
 )
 
 // obstacle is a reason why a worker cannot run an executor or driver now. Permanent reasons come first, so a higher
@@ -146,8 +146,14 @@ func (c *candidates) driverRequest(d *fsm.Driver) *pendingRequest {
 	return r
 }
 
+// releaseName returns a text such as "Spark 4.3.0", or a range if only the wire versions are known. It keeps the Scala
+// version, which may be the only difference between two installations.
 func releaseName(release string, versions uint8) string {
-	return "Spark " + cmp.Or(release, wireVersions(versions))
+	name := sparkmsg.WireVersionSet(versions).Releases()
+	if release == "" || strings.Contains(name, "Scala") {
+		return name
+	}
+	return "Spark " + release
 }
 
 func (r *pendingRequest) size() adminapi.Size { return plus(adminapi.Size{}, r.Demand, 1) }
