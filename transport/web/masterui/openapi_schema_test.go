@@ -184,7 +184,7 @@ func (s *schemas) of(t reflect.Type) object {
 	case reflect.Map:
 		return object{"type": "object", "additionalProperties": s.of(t.Elem()), "nullable": true}
 	case reflect.Pointer:
-		return with(s.of(t.Elem()), "nullable", true)
+		return withKeyword(s.of(t.Elem()), "nullable", true)
 	case reflect.Struct:
 		if s.components[t.Name()] == nil {
 			s.components[t.Name()] = object{} // ends a recursion
@@ -196,7 +196,7 @@ func (s *schemas) of(t reflect.Type) object {
 }
 
 // with adds a keyword to a schema. A reference can have none, so it is wrapped.
-func with(schema object, keyword string, value any) object {
+func withKeyword(schema object, keyword string, value any) object {
 	if schema["$ref"] != nil {
 		schema = object{"allOf": []object{schema}}
 	}
@@ -217,7 +217,7 @@ func (s *schemas) ofStruct(t reflect.Type) object {
 		}
 		schema := s.of(f.Type)
 		if text := s.describeField(owner.Name(), f.Name, name); text != "" {
-			schema = with(schema, "description", text)
+			schema = withKeyword(schema, "description", text)
 		}
 		if properties[name] = schema; options == "" {
 			required = append(required, name)
