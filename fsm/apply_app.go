@@ -40,6 +40,7 @@ func (t *tx) registerApplication(c RegisterApplication) (any, error) {
 	}
 	a.updateState()
 	t.putApp(a.ID, a)
+	t.record(Event{Kind: EventApp, Subject: a.ID, Message: "registered", Reason: a.Name, Remote: a.Source})
 	result.AppID = a.ID
 	return result, nil
 }
@@ -152,6 +153,7 @@ func (t *tx) finishApp(id string, state AppState, reason string, notifyDriver bo
 	g := t.editGlobals()
 	a.CompletedSeq = g.NextCompleted
 	g.NextCompleted++
+	t.recordEnd(EventApp, id, state.String(), reason)
 	if notifyDriver {
 		t.emit(ApplicationRemoved{Driver: a.Ref(), State: state})
 	}

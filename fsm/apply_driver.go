@@ -13,6 +13,7 @@ func (t *tx) submitDriver(c SubmitDriver) (any, error) {
 		return nil, invalid(c, "%w", err)
 	}
 	t.putDriver(d)
+	t.record(Event{Kind: EventDriver, Subject: d.ID, Message: "submitted", Reason: d.MainClass, Remote: d.Source})
 	return SubmitDriverResult{ID: d.ID}, nil
 }
 
@@ -119,6 +120,7 @@ func (t *tx) driverChanged(c DriverChanged) (any, error) {
 		changed := *d
 		changed.State, changed.Exception, changed.EndReason = c.State, truncate(c.Exception), ""
 		t.putDriver(&changed)
+		t.recordEnd(EventDriver, d.ID, c.State.String(), c.Exception)
 	case !d.running():
 		return DriverChangedResult{}, nil
 	case c.State == DriverStateRelaunching:
@@ -154,6 +156,10 @@ func (t *tx) endDriver(d *Driver, end driverEnding) {
 		truncate(end.reason), end.successor
 	changed.Payload, changed.NotBeforeMillis = nil, 0
 	t.putDriver(&changed)
+	if end.successor != "" {
+		end.reason = "as " + end.successor + ": " + end.reason
+	}
+	t.recordEnd(EventDriver, d.ID, end.state.String(), cmp.Or(end.reason, end.exception))
 }
 
 // freeDriver releases the resources that a running driver holds on its worker.

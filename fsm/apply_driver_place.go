@@ -62,6 +62,7 @@ func (t *tx) launchDriver(d *Driver, workerID string, resources []Resource) {
 	w.ResourcesUsed = addResources(w.ResourcesUsed, changed.Resources)
 	w.DriverCount++
 	t.putDriver(&changed)
+	t.record(Event{Kind: EventDriver, Subject: d.ID, Message: "launched", Reason: "on " + w.ID})
 	t.emit(LaunchDriver{Worker: w.Ref(), DriverID: d.ID, Cores: d.Cores, MemoryMB: d.MemoryMB, Supervise: d.Supervise,
 		Resources: changed.Resources, Payload: d.Payload})
 }

@@ -92,6 +92,7 @@ func (t *tx) requeueDriver(d *Driver) {
 	changed.WorkerID, changed.WorkerHost, changed.WorkerPort, changed.WorkerWebUIURL = "", "", 0, ""
 	changed.Resources = nil
 	t.putDriver(&changed)
+	t.record(Event{Kind: EventDriver, Subject: d.ID, Message: "queued again", Reason: "not started on " + d.WorkerID})
 }
 
 func (t *tx) deliverDriver(d *Driver) bool {

@@ -1,6 +1,7 @@
 package fsm
 
 import (
+	"cmp"
 	"slices"
 	"strconv"
 )
@@ -126,6 +127,7 @@ func (t *tx) executorFinished(e *Executor, c ExecutorChanged) bool {
 	if normalExit || c.WorkerStopping || e.State == ExecutorDecommissioned {
 		return false
 	}
+	t.recordFailure(e, cmp.Or(end.message, c.State.String()))
 	a := t.editApp(e.AppID)
 	limit := t.globals.Settings.MaxExecutorRetries
 	a.countFailure(e, c.ExitStatus, t.meta.NowMillis, limit)
@@ -135,6 +137,11 @@ func (t *tx) executorFinished(e *Executor, c ExecutorChanged) bool {
 	reason := "executors failed " + strconv.Itoa(a.RetryCount) + " times in a row"
 	t.finishApp(a.ID, AppFailed, reason, true)
 	return true
+}
+
+func (t *tx) recordFailure(e *Executor, reason string) {
+	t.record(Event{Kind: EventExecutor, Subject: e.Key().String(), Message: "failed",
+		Reason: "on " + e.WorkerID + ": " + reason, Failure: true})
 }
 
 // killExecutor ends an executor by the master's decision. As in Spark, the driver is not notified (B-126).
@@ -192,6 +199,7 @@ func (t *tx) excludeWorker(c ExcludeWorker) (any, error) {
 		t.emit(KillExecutor{Worker: w.Ref(), AppID: e.AppID, ExecID: e.ID})
 		t.emit(ExecutorUpdated{Driver: t.app(e.AppID).Ref(), ExecID: e.ID, State: ExecutorFailed, Message: &c.Reason})
 		t.endExecutor(e, ending{state: ExecutorFailed, message: c.Reason})
+		t.recordFailure(e, c.Reason)
 	}
 	a := t.editApp(c.AppID)
 	if i, found := slices.BinarySearch(a.ExcludedWorkers, c.WorkerID); !found {

@@ -32,8 +32,8 @@ type StageRestore struct {
 }
 
 // CommitRestore replaces the state with the staged snapshot, which must have Chunks chunks. The cluster keeps its id,
-// settings, protocol version and election history. It fails with ErrNotEmpty if the cluster has a live worker or an
-// unfinished application or driver. Value: nil.
+// settings, protocol version, election history and operator actions. It fails with ErrNotEmpty if the cluster has a
+// live worker or an unfinished application or driver. Value: nil.
 type CommitRestore struct {
 	Meta
 	RestoreID string
@@ -135,6 +135,7 @@ func Bootstrap(snapshot io.Reader, clusterID string, nowMillis int64) (*Machine,
 	}
 	from, target := m.current.Load(), emptyState()
 	target.globals.ClusterID, target.globals.ProtocolVersion = clusterID, from.globals.ProtocolVersion
+	target.tables.actions = from.tables.actions
 	return machineAt(adopt(from, target, from.index+1, from.term+1, nowMillis)), nil
 }
 
@@ -156,6 +157,12 @@ func adopt(snapshot, target *state, index, term uint64, nowMillis int64) *state 
 	g, own := t.editGlobals(), target.globals
 	g.ClusterID, g.Settings, g.Leaders, g.ProtocolVersion = own.ClusterID, own.Settings, own.Leaders,
 		own.ProtocolVersion
+	for _, e := range t.tables.actions.collect(anyKey) { // they are numbered by the log of the snapshot's cluster
+		t.deleteAction(e)
+	}
+	for _, e := range target.tables.actions.collect(anyKey) {
+		t.putAction(e)
+	}
 	g.NextAppNumber = max(g.NextAppNumber, own.NextAppNumber) + restoreGap
 	g.NextDriverNumber = max(g.NextDriverNumber, own.NextDriverNumber) + restoreGap
 	for _, id := range t.tables.queue.collect(anyKey) {

@@ -50,6 +50,9 @@ func (t *tx) registerWorker(c RegisterWorker) (any, error) {
 			result.Outcome = WorkerRevived
 		}
 	}
+	if result.Outcome != WorkerDuplicate {
+		t.record(Event{Kind: EventWorker, Subject: c.ID, Message: "registered", Remote: c.Source})
+	}
 	return result, nil
 }
 
@@ -107,6 +110,7 @@ func (t *tx) removeWorkerCommand(c RemoveWorker) (any, error) {
 // failures.
 func (t *tx) removeWorker(id, reason string) {
 	w := t.editWorker(id)
+	t.record(Event{Kind: EventWorker, Subject: id, Message: "lost", Reason: reason, Failure: true})
 	message, host := messageLostPrefix+reason, w.Host
 	for _, e := range t.executorsOfWorker(id) {
 		t.emit(ExecutorUpdated{Driver: t.app(e.AppID).Ref(), ExecID: e.ID, State: ExecutorLost, Message: &message,
@@ -189,6 +193,7 @@ func (t *tx) decommissionWorkers(c DecommissionWorkers) (any, error) {
 func (t *tx) decommissionWorker(id string) {
 	w := t.editWorker(id)
 	w.State, w.Decommissioned = WorkerDecommissioned, true
+	t.record(Event{Kind: EventWorker, Subject: id, Message: "decommissioned"})
 	message, host := MessageDecommissioned, w.Host
 	for _, e := range t.executorsOfWorker(id) {
 		t.emit(ExecutorUpdated{Driver: t.app(e.AppID).Ref(), ExecID: e.ID, State: ExecutorDecommissioned,
@@ -241,6 +246,7 @@ func (t *tx) reviveReporting(old *Worker) bool {
 	w := t.editWorker(old.ID)
 	w.State, w.RemovedAtMillis, w.RemovalReason = liveState(old), 0, ""
 	w.RegisteredAtMillis = t.meta.NowMillis
+	t.record(Event{Kind: EventWorker, Subject: w.ID, Message: "returned"})
 	return true
 }
 

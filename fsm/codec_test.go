@@ -88,7 +88,10 @@ func sampleCommands() []fsm.Command {
 		fsm.ClearExclusions{Meta: meta, WorkerID: worker, AppID: app},
 		fsm.StageRestore{Meta: meta, RestoreID: "restore-1", Seq: 3, Data: []byte("RAFTMSTR")},
 		fsm.CommitRestore{Meta: meta, RestoreID: "restore-1", Chunks: 4},
-		fsm.RaiseProtocolVersion{Meta: meta, Version: fsm.CurrentProtocolVersion},
+		fsm.RaiseProtocolVersion{Meta: meta, Version: fsm.FirstProtocolVersion},
+		fsm.RecordEvent{Meta: meta, Event: fsm.Event{Seq: 1, TimeMillis: 2, Kind: fsm.EventOperator, Term: 3,
+			Node: "a:7077", Subject: app, Message: "kill", Reason: "etl", Actor: "ops", Remote: "10.0.0.9:4000",
+			Failure: true}},
 	}
 }
 

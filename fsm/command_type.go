@@ -29,6 +29,7 @@ const (
 	TypeCommitRestore        CommandType = 21
 	TypeRaiseProtocolVersion CommandType = 22
 	TypeMarkUndialable       CommandType = 23
+	TypeRecordEvent          CommandType = 24
 	TypeSubmitDriver         CommandType = 32
 	TypeRequestKillDriver    CommandType = 33
 	TypeKillAllDrivers       CommandType = 34
@@ -92,6 +93,7 @@ func init() {
 		TypePlaceDrivers:         newSpec("PlaceDrivers", (*tx).placeDrivers),
 		TypeDrainHost:            newSpec("DrainHost", (*tx).drainHost),
 		TypeClearExclusions:      newSpec("ClearExclusions", (*tx).clearExclusions),
+		TypeRecordEvent:          newSpec("RecordEvent", (*tx).recordEvent),
 	}
 }
 
@@ -197,3 +199,6 @@ func (DrainHost) Type() CommandType { return TypeDrainHost }
 
 // Type implements Command.
 func (ClearExclusions) Type() CommandType { return TypeClearExclusions }
+
+// Type implements Command.
+func (RecordEvent) Type() CommandType { return TypeRecordEvent }

@@ -21,6 +21,7 @@
 // DecodeCommand decodes an entry. Unknown types, versions and fields are errors, so a replica that is too old for the
 // log halts and never diverges. Apply runs the command in a transaction (tx.go), which is discarded if the command is
 // rejected. The Result holds a value for the proposer and the Effects, which are the messages the leader must send.
+// Its Events describe the change for the history (event.go). Only those of RecordEvent are part of the log format.
 //
 // # Scheduling
 //

@@ -52,7 +52,7 @@ func (m *Machine) apply(base *state, index, term uint64, cmd Command) (Result, *
 	if t.replacement != nil {
 		return Result{Value: value}, t.replacement
 	}
-	return Result{Value: value, Effects: t.effects}, t.finish()
+	return Result{Value: value, Effects: t.effects, Events: t.events}, t.finish()
 }
 
 // Entry is one command of the log.

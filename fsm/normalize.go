@@ -74,11 +74,12 @@ func firstError(errs ...error) error {
 }
 
 // truncate limits informational text to MaxTextBytes without splitting a character.
-func truncate(text string) string {
-	if len(text) <= MaxTextBytes {
+func truncate(text string) string { return truncateTo(text, MaxTextBytes) }
+
+func truncateTo(text string, cut int) string {
+	if len(text) <= cut {
 		return text
 	}
-	cut := MaxTextBytes
 	for cut > 0 && !utf8.RuneStart(text[cut]) {
 		cut--
 	}

@@ -6,6 +6,7 @@ type Result struct {
 	Value   any
 	Err     error
 	Effects []Effect
+	Events  []Event
 }
 
 // WorkerOutcome is the outcome of RegisterWorker.

@@ -38,6 +38,7 @@ const (
 	kindRemoved       recordKind = 6
 	kindStaged        recordKind = 7
 	kindDrainedHost   recordKind = 8
+	kindAction        recordKind = 9
 	kindDriver        recordKind = 32
 	kindDriverPayload recordKind = 33
 	kindTrailer       recordKind = 255
@@ -107,6 +108,7 @@ func (s *state) records(fn func(recordKind, any)) {
 	eachRecord(&t.removed, kindRemoved, fn)
 	eachRecord(&t.staged, kindStaged, fn)
 	eachRecord(&t.drained, kindDrainedHost, fn)
+	eachRecord(&t.actions, kindAction, fn)
 	eachRecord(&t.drivers, kindDriver, fn)
 	for _, d := range t.drivers.collect(anyKey) {
 		if d.Payload != nil {

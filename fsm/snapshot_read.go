@@ -174,6 +174,8 @@ func (s *snapshotReader) add(kind recordKind) error {
 		err = s.addStaged()
 	case kindDrainedHost:
 		err = s.addDrainedHost()
+	case kindAction:
+		err = s.addAction()
 	case kindDriver:
 		err = s.addDriver()
 	case kindDriverPayload:
@@ -294,6 +296,18 @@ func (s *snapshotReader) addDrainedHost() error {
 		return errDuplicate
 	}
 	s.tx.setDrained(d.Host, true)
+	return nil
+}
+
+func (s *snapshotReader) addAction() error {
+	var e Event
+	if err := decodeMsgpack(s.body, &e); err != nil {
+		return err
+	}
+	if _, twice := s.tx.tables.actions.get(numberKey(e.Seq)); twice {
+		return errDuplicate
+	}
+	s.tx.putAction(e.Bounded()) // an oversized record fails the check of the digest
 	return nil
 }
 

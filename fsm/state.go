@@ -31,6 +31,7 @@ type tables struct {
 	removed   table[*RemovedExecutor]
 	staged    table[*stagedChunk] // by chunk number
 	drained   table[*drainedHost]
+	actions   table[Event] // by Seq
 
 	workerByAddress table[string]      // live workers, by RPC address
 	workerByHost    table[string]      // live workers, by lower-case host and id
@@ -58,6 +59,7 @@ func (t *tables) commit() {
 	t.removed.commit()
 	t.staged.commit()
 	t.drained.commit()
+	t.actions.commit()
 	t.workerByAddress.commit()
 	t.workerByHost.commit()
 	t.deadByHostPort.commit()

@@ -27,6 +27,7 @@ type tx struct {
 	index   uint64
 	term    uint64
 	effects []Effect
+	events  []Event
 	// replacement is the state produced by CommitRestore, with committed tables.
 	replacement *state
 }

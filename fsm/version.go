@@ -17,15 +17,20 @@ type ProtocolVersion uint8
 const (
 	// FirstProtocolVersion is the version of a new cluster.
 	FirstProtocolVersion ProtocolVersion = 1
+	// eventsVersion adds RecordEvent.
+	eventsVersion ProtocolVersion = 2
 	// CurrentProtocolVersion is the highest version that this release supports.
-	CurrentProtocolVersion = FirstProtocolVersion
+	CurrentProtocolVersion = eventsVersion
 )
 
 // RequiredVersion returns the protocol version that every member must support before cmd may be appended to the log.
 // A command type introduced by a later version needs a case here.
 func RequiredVersion(cmd Command) ProtocolVersion {
-	if raise, ok := cmd.(RaiseProtocolVersion); ok {
-		return raise.Version
+	switch c := cmd.(type) {
+	case RaiseProtocolVersion:
+		return c.Version
+	case RecordEvent:
+		return eventsVersion
 	}
 	return FirstProtocolVersion
 }

@@ -67,6 +67,8 @@ func (s *Server) startClusterPort(ln net.Listener) error {
 	s.metrics.Store(metrics)
 	s.rpc = s.newEndpoint(metrics)
 	s.startBackups()
+	s.wg.Go(s.reportDetails)
+	s.wg.Go(func() { s.events.Run(s.ctx) }) // only now is the data directory locked
 	s.wg.Go(func() { s.svc.Run(s.ctx) })
 	s.wg.Go(func() { s.backend.Watch(s.ctx, s.log) })
 	s.mux = portmux.Serve(ln, portmux.Handlers{
@@ -218,10 +220,11 @@ func (s *Server) hooks() node.Hooks {
 				m.Applied(took)
 			}
 		},
-		ProposeFailed: s.svc.ProposeFailed,
-		Restored: func(index uint64) {
+		ProposeFailed: s.proposeFailed,
+		Restored: func(view fsm.View) {
+			s.events.Add(view.Actions()...)
 			if s.drills != nil {
-				s.drills.journal.reset(index)
+				s.drills.journal.reset(view.Index())
 			}
 			s.log.Info("state loaded from a Raft snapshot")
 		},

@@ -3,6 +3,7 @@ package master
 import (
 	"io"
 	"net"
+	"slices"
 	"time"
 
 	"raftmaster/cluster/master/leader"
@@ -35,6 +36,6 @@ func (s *Server) ServeForwardedREST(c io.ReadWriter) error {
 }
 
 func (s *Server) Events() []adminapi.Event {
-	events, _ := s.events.Since(0, eventRingSize)
-	return events
+	events, _ := s.events.Since(0, 1<<30)
+	return slices.Clone(events)
 }

@@ -164,7 +164,7 @@ func TestForwardedREST(t *testing.T) {
 	}
 	id := drivers[0].ID
 	if !slices.ContainsFunc(leader.Server().Events(), func(e adminapi.Event) bool {
-		return e.Subject == id && strings.HasPrefix(e.Remote, client+":")
+		return e.Subject == id && e.Remote == client
 	}) {
 		t.Errorf("no event names the client: %+v", leader.Server().Events())
 	}

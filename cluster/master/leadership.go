@@ -136,6 +136,7 @@ func (s *Server) applied(batch []fsm.Applied) {
 		s.drills.journal.add(batch)
 	}
 	s.svc.Applied(batch)
+	s.recordApplied(batch)
 	for _, a := range batch {
 		if c, ok := a.Cmd.(fsm.LeaderElected); ok && c.NodeID == fsm.SparkMaster && a.Result.Err == nil {
 			s.standDown()

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -16,12 +17,14 @@ import (
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"raftmaster/cluster/master/leader"
+	"raftmaster/cluster/master/node"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/hosts"
 	"raftmaster/transport/spark/rest"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/web/httpserver"
+	"raftmaster/transport/web/masterui"
 	"raftmaster/transport/web/uiproxy"
 	"raftmaster/transport/web/webauth"
 )
@@ -70,9 +73,15 @@ func (s *Server) filterREST(w http.ResponseWriter, r *http.Request) error {
 		return nil
 	}
 	w.Header().Set("Cache-Control", "no-cache, no-store, must-revalidate")
-	_, err := webauth.CheckJWS([]byte(s.cfg.Security.JWSKey), r, time.Now())
+	subject, err := webauth.CheckJWS([]byte(s.cfg.Security.JWSKey), r, time.Now())
+	if subject != "" {
+		*r = *r.WithContext(context.WithValue(r.Context(), actorKey{}, "jws:"+subject))
+	}
 	return err
 }
+
+// actorKey is the context key of the name of an authenticated REST client.
+type actorKey struct{}
 
 // placeholder resolves an environment placeholder in a submission. Only variables that the operator has listed are
 // exposed (G-65).
@@ -91,6 +100,7 @@ type (
 	restRequest struct {
 		Call, ID   string
 		Submission rest.Submission `json:",omitzero"`
+		Event      fsm.Event       `json:",omitzero"`
 	}
 	restResponse struct {
 		Submitted rest.Submitted
@@ -106,12 +116,13 @@ const (
 	callKillAll = "killall"
 	callStatus  = "status"
 	callClear   = "clear"
+	callRecord  = "record" // not part of Spark's protocol; see Server.replicate
 )
 
 // route has the leader execute a request, and waits out an election. It repeats a change only after a
 // *leader.NotLeaderError, which guarantees that nothing was done.
 func (b *restBackend) route(ctx context.Context, req restRequest) (resp restResponse, err error) {
-	forward := b.s.cfg.Forward || req.Call == callStatus
+	forward := b.s.cfg.Forward || req.Call == callStatus || req.Call == callRecord
 	b.s.awaitLeader(ctx, func() bool {
 		if resp, err = b.execute(ctx, req); forward && isNotLeader(err) {
 			resp, err = b.forward(ctx, req)
@@ -123,6 +134,13 @@ func (b *restBackend) route(ctx context.Context, req restRequest) (resp restResp
 		err = refusal
 		return !forward && refusal.Leader != ""
 	})
+	if err == nil && (resp.Killed.Success || req.Call == callClear) {
+		remote := httpserver.RemoteAddr(ctx)
+		host, _, _ := net.SplitHostPort(remote)
+		actor, _ := ctx.Value(actorKey{}).(string)
+		b.s.operatorEvent(masterui.Action{Actor: cmp.Or(actor, host), Remote: remote, Operation: req.Call,
+			Subject: req.ID, Request: "through the REST gateway"})
+	}
 	return resp, err
 }
 
@@ -142,6 +160,10 @@ func (b *restBackend) execute(ctx context.Context, req restRequest) (resp restRe
 		resp.Status, err = b.status(ctx, req.ID)
 	case callClear:
 		err = svc.ClearCompleted(ctx)
+	case callRecord:
+		if err = b.s.node.Record(ctx, req.Event); errors.Is(err, node.ErrNotLeader) {
+			err = &leader.NotLeaderError{}
+		}
 	default:
 		err = fmt.Errorf("unknown call %.40q", req.Call)
 	}

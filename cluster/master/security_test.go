@@ -85,7 +85,7 @@ func TestTokensAndHTTPS(t *testing.T) {
 	}
 	events := s.Events()
 	if !slices.ContainsFunc(events, func(e adminapi.Event) bool {
-		return e.Kind == "operator" && e.Subject == "clear" && e.Actor == "oncall"
+		return e.Kind == "operator" && e.Message == "clear" && e.Actor == "oncall"
 	}) {
 		t.Errorf("no event names the operator: %+v", events)
 	}

@@ -6,6 +6,7 @@ import (
 	"errors"
 	"fmt"
 	"net"
+	"path/filepath"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,8 +32,11 @@ import (
 	"raftmaster/transport/web/uiproxy"
 )
 
-// eventRingSize is the number of events that a master keeps for raftctl events.
-const eventRingSize = 4096
+const (
+	// eventsFile is the name of the event history in the data directory.
+	eventsFile      = "events.log"
+	detailsInterval = 5 * time.Second
+)
 
 // Tests shorten these durations. Zero selects the default.
 var (
@@ -64,7 +68,8 @@ type Server struct {
 	backend     *admin.Backend
 	registry    *prometheus.Registry
 	metrics     atomic.Pointer[admin.Metrics] // nil while the node starts; set before any port is served
-	events      *admin.Ring
+	events      *admin.Journal
+	absentPeers sync.Map // the addresses of masters that have disconnected
 	refusals    admin.Refusals
 	levels      *logLevels
 	logRing     *logRing
@@ -88,7 +93,8 @@ func Start(cfg config.Config, log hclog.Logger, version string) (_ *Server, err 
 	s := &Server{
 		cfg: cfg, log: log, version: version, started: time.Now(), redactor: cfg.Redactor(),
 		nodeStarted: make(chan struct{}), fatal: make(chan error, 1),
-		events: admin.NewRing(eventRingSize), registry: prometheus.NewRegistry(), logRing: newLogRing(log),
+		registry: prometheus.NewRegistry(), logRing: newLogRing(log),
+		events: admin.OpenJournal(filepath.Join(cfg.DataDir, eventsFile), log),
 	}
 	s.ctx, s.cancel = context.WithCancel(context.Background())
 	var webListener, redirectListener, clusterListener, restListener net.Listener
@@ -175,6 +181,21 @@ func (s *Server) Node() *node.Node { return s.node }
 
 // IsLeader reports whether this master has taken over as the leader and holds a valid lease.
 func (s *Server) IsLeader() bool { return s.alive.Load() && s.node.LeaseValid() }
+
+// reportDetails keeps the facts up to date that every master shows about this one.
+func (s *Server) reportDetails() {
+	for tick := time.Tick(detailsInterval); s.ctx.Err() == nil; {
+		d := raftnet.Details{DiskFreeBytes: s.node.Status().DiskFreeBytes, CertificateExpiresMillis: s.guard.ExpiryMillis()}
+		if s.backups != nil {
+			d.LastBackupMillis, d.BackupIntervalMillis = s.backups.Stats().SavedMillis, s.cfg.Snapshots.Interval.Milliseconds()
+		}
+		s.node.SetDetails(d)
+		select {
+		case <-tick:
+		case <-s.ctx.Done():
+		}
+	}
+}
 
 // alarms returns the alarms that do not come from the node.
 func (s *Server) alarms() []adminapi.Alarm {

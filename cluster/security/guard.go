@@ -225,6 +225,16 @@ func (g *Guard) Alarms() []adminapi.Alarm {
 	return out
 }
 
+// ExpiryMillis returns when the first certificate expires, or 0 if there is none.
+func (g *Guard) ExpiryMillis() (first int64) {
+	for _, c := range g.certificates {
+		if expiry := c.get().notAfter.UnixMilli(); first == 0 || expiry < first {
+			first = expiry
+		}
+	}
+	return first
+}
+
 // Notes describes the ports that are open without authentication, and certificates that do not cover their host.
 func (g *Guard) Notes() []string {
 	exposures := g.cfg.Exposures

@@ -179,13 +179,25 @@ func TestLogLevel(t *testing.T) {
 func TestEventsAreMergedByTime(t *testing.T) {
 	t.Parallel()
 	c, s := newFakeCluster(t)
-	c[0].events = []adminapi.Event{{Seq: 1, TimeMillis: 1000, Message: "first"},
-		{Seq: 2, TimeMillis: 3000, Message: "third", Reason: "why"}}
-	c[1].events = []adminapi.Event{{Seq: 1, TimeMillis: 2000, Message: "second", Actor: "ops"}}
+	shared := adminapi.Event{Seq: 2, TimeMillis: 3000, Kind: "app", Subject: "app-1", Message: "third", Reason: "why"}
+	c[0].events = []adminapi.Event{{Seq: 1, TimeMillis: 1000, Node: "a:7077", Message: "first"}, shared}
+	c[1].events = []adminapi.Event{{Seq: 1, TimeMillis: 2000, Message: "second", Actor: "ops"}, shared}
 	r := s.run("events").ok()
-	if !regexp.MustCompile(`(?s)a:7077.*first.*b:7077.*second by ops.*third \(why\)`).MatchString(r.stdout) {
-		t.Errorf("events are not in order of time: %v", r)
+	if !regexp.MustCompile(`(?s)first .on a:7077.*second by ops.*third \(why\)`).MatchString(r.stdout) ||
+		strings.Count(r.stdout, "third") != 1 {
+		t.Errorf("events are repeated or not in order of time: %v", r)
 	}
+	for flags, want := range map[string]string{
+		"--kind app,worker": "third", "--subject pp-1": "third", "--actor ops": "second",
+		"--until 1970-01-01T00:00:02Z": "first", "--since 1970-01-01T00:00:03Z": "third",
+	} {
+		if got := decode[adminapi.EventsResponse](s.run("events -o json " + flags).ok()).Events; len(got) != 1 ||
+			got[0].Message != want {
+			t.Errorf("%s: %+v, want %s", flags, got, want)
+		}
+	}
+	s.run("events --since yesterday").expect(ctl.ExitUsage, "invalid time")
+	at(t, c[0].url, deadEndpoint).run("events").expect(ctl.ExitOK, "third", "are missing")
 }
 
 // Each event is printed once, even with a history of several pages, two endpoints of one master, and a master without
@@ -225,26 +237,26 @@ func TestEventsFollowThroughFailover(t *testing.T) {
 		t.Helper()
 		for found := false; !found; {
 			e := next[adminapi.Event](follow)
-			if e.Seq != last[e.Node]+1 && e.Seq != 1 {
+			if e.Seq <= last[e.Node] {
 				t.Errorf("event %d of %s follows %d", e.Seq, e.Node, last[e.Node])
 			}
 			last[e.Node], found = e.Seq, want(e)
 		}
 	}
-	await(func(e adminapi.Event) bool { return e.Kind == node.EventLeader && e.Node == old.String() })
+	await(func(e adminapi.Event) bool { return e.Kind == node.EventLeader && e.Subject == old.String() })
 	old.Kill()
 	var lost, elected bool // in either order
 	await(func(e adminapi.Event) bool {
 		lost = lost || e.Kind == node.EventPeerLost && e.Node != old.String()
-		elected = elected || e.Kind == node.EventLeader && e.Node != old.String() && e.Reason != ""
+		elected = elected || e.Kind == node.EventLeader && e.Subject != old.String() && e.Reason != ""
 		return lost && elected
 	})
 	old.Start()
 	c.run("log-level debug --node", old.String()).ok()
 	await(func(e adminapi.Event) bool {
-		return e.Node == old.String() && e.Subject == "log-level" && e.Actor == "local"
+		return e.Node == "" && e.Message == "log-level" && e.Actor == "local"
 	})
-	if code, _ := follow.stop(); code != ctl.ExitOK || strings.Contains(follow.stderr.String(), "missed") {
+	if code, _ := follow.stop(); code != ctl.ExitOK {
 		t.Errorf("exit code %d, stderr: %s", code, follow.stderr.String())
 	}
 }

@@ -112,6 +112,8 @@ func (g *generator) command() fsm.Command {
 		return g.leaderElected()
 	case n < 98:
 		return fsm.ClearCompleted{Meta: g.meta()}
+	case n < 99:
+		return fsm.RecordEvent{Meta: g.meta(), Event: fsm.Event{Kind: fsm.EventOperator, Subject: g.app()}}
 	default:
 		return fsm.CheckDigest{Meta: g.meta()}
 	}

@@ -80,6 +80,3 @@ type EventsResponse struct {
 	Node   string  `json:"node"`
 	Events []Event `json:"events"`
 }
-
-// HeaderBootID is set on responses of /v1/events. Sequence numbers are comparable only within one boot ID.
-const HeaderBootID = "Raftmaster-Boot-Id"

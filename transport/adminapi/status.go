@@ -15,6 +15,8 @@ const (
 	// RoleFresh is a master that has not joined a cluster yet.
 	RoleFresh   = "fresh"
 	RoleUnknown = "unknown"
+	// RoleRemoved is a master that is no longer a member of its cluster.
+	RoleRemoved = "removed"
 )
 
 // Unknown is the value of a duration, lag or size that the responding master does not know.
@@ -197,6 +199,19 @@ type Peer struct {
 	Unwritable bool `json:"unwritable"`
 	// Problem explains in one line why the peer is rejected, unreachable or unwritable.
 	Problem string `json:"problem"`
+	PeerDetails
+}
+
+// PeerDetails holds what a master last reported about itself, every few seconds. All fields are 0 while it is silent.
+type PeerDetails struct {
+	// DiskFreeBytes is as in Status.
+	DiskFreeBytes int64 `json:"disk_free_bytes"`
+	// CertificateExpiresMillis is when the first of its certificates expires, or 0 if it has none.
+	CertificateExpiresMillis int64 `json:"certificate_expires_millis"`
+	// LastBackupMillis is the time of its last scheduled snapshot, or 0 if it has saved none since its start.
+	LastBackupMillis int64 `json:"last_backup_millis"`
+	// BackupIntervalMillis is 0 if it has no schedule.
+	BackupIntervalMillis int64 `json:"backup_interval_millis"`
 }
 
 // InSync reports whether the peer could commit the next entry.
@@ -331,24 +346,4 @@ type Cluster struct {
 	Drivers []Driver `json:"drivers"`
 	// DrainedHosts is as in WorkersResponse.
 	DrainedHosts []string `json:"drained_hosts"`
-}
-
-// Event is an entry in the event history of one master process.
-type Event struct {
-	// Seq increases by one with each event. A gap means that events were dropped.
-	Seq        uint64 `json:"seq"`
-	TimeMillis int64  `json:"time_millis"`
-	// Kind is the stable code of the event; programs must not match on Message or Reason. The kinds are the Event
-	// constants of cluster/master/node and cluster/master/leader, and "operator", "security", "drill" and "log-level".
-	Kind string `json:"kind"`
-	Term uint64 `json:"term"`
-	// Node is the address of the master concerned, and Subject the ID of the worker, application or executor.
-	Node    string `json:"node"`
-	Subject string `json:"subject"`
-	Message string `json:"message"`
-	Reason  string `json:"reason"`
-	// Actor identifies the operator who caused the event, if any.
-	Actor string `json:"actor"`
-	// Remote is the source address of the connection whose message caused the event, if any. It may lack the port.
-	Remote string `json:"remote"`
 }

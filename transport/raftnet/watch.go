@@ -53,6 +53,12 @@ type Report struct {
 	Hears []string `json:"hears,omitempty"`
 	// Members is set by a leader. It maps each member's node ID to the reason why it is not in sync, or to "".
 	Members map[string]string `json:"members,omitempty"`
+	Details Details           `json:"details"`
+}
+
+// Details holds facts about the sender that are only for display; adminapi.PeerDetails documents them.
+type Details struct {
+	DiskFreeBytes, CertificateExpiresMillis, LastBackupMillis, BackupIntervalMillis int64
 }
 
 // LeaderQuery identifies a leader process that the sender has seen exit. BootID is empty if the leader is only silent.

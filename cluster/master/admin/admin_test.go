@@ -438,61 +438,6 @@ func TestTransfer(t *testing.T) {
 	}
 }
 
-func TestRing(t *testing.T) {
-	r := NewRing(3)
-	seqs := func(events []adminapi.Event) (out []uint64) {
-		for _, e := range events {
-			out = append(out, e.Seq)
-		}
-		return out
-	}
-	none, more := r.Since(0, 10)
-	if len(none) != 0 {
-		t.Fatal(none)
-	}
-	r.Add(adminapi.Event{Kind: "a", Message: strings.Repeat("x", 10_000)})
-	select {
-	case <-more:
-	default:
-		t.Error("a new event did not close the channel")
-	}
-	events, _ := r.Since(0, 10)
-	if events[0].TimeMillis == 0 || len(events[0].Message) > maxEventText+4 {
-		t.Errorf("%d bytes at %d", len(events[0].Message), events[0].TimeMillis)
-	}
-	for range 4 {
-		r.Add(adminapi.Event{TimeMillis: 5})
-	}
-	for _, c := range []struct {
-		after uint64
-		limit int
-		want  []uint64
-	}{{0, 10, []uint64{3, 4, 5}}, {1, 10, []uint64{3, 4, 5}}, {3, 10, []uint64{4, 5}}, {5, 10, nil},
-		{0, 2, []uint64{3, 4}}, {99, 10, []uint64{3, 4, 5}}} {
-		events, _ := r.Since(c.after, c.limit)
-		if diff := cmp.Diff(c.want, seqs(events)); diff != "" {
-			t.Errorf("after %d: %s", c.after, diff)
-		}
-	}
-}
-
-func TestRingConcurrentUse(t *testing.T) {
-	r := NewRing(16)
-	var wg sync.WaitGroup
-	for range 8 {
-		wg.Go(func() {
-			for range 100 {
-				r.Add(adminapi.Event{Kind: "x"})
-				r.Since(0, 10)
-			}
-		})
-	}
-	wg.Wait()
-	if events, _ := r.Since(0, 100); len(events) != 16 || events[15].Seq != 800 {
-		t.Errorf("%d events, the last is %d", len(events), events[len(events)-1].Seq)
-	}
-}
-
 func TestMetrics(t *testing.T) {
 	n := newNode()
 	populate(t, n)

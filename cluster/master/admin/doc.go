@@ -9,5 +9,5 @@
 // validate them again when they commit.
 //
 // The package starts no goroutines, and all types are safe for concurrent use. Backend.membershipMu is held for the
-// duration of a membership change; the mutexes of Metrics and Ring are leaf locks.
+// duration of a membership change; the mutexes of Metrics and Journal are leaf locks.
 package admin

@@ -13,6 +13,7 @@ import (
 const (
 	maxRefusals          = 32
 	maxRefusalsPerSource = 8
+	maxRefusalText       = 512
 	// refusalInterval is the minimum time between two events for one entry, and before an entry is replaced.
 	refusalInterval  = time.Minute
 	refusalRetention = time.Hour
@@ -34,7 +35,7 @@ type refusal struct {
 func (r *Refusals) Add(source, reason string, now time.Time) bool {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	reason = strings.Clone(reason[:min(len(reason), maxEventText)])
+	reason = strings.Clone(reason[:min(len(reason), maxRefusalText)])
 	entry := refusal{adminapi.Refusal{Source: source, Reason: reason, Count: 1, LastMillis: now.UnixMilli()}, now}
 	replace, oldestOfSource, ofSource := -1, -1, 0
 	for i := range slices.Backward(r.entries) {

@@ -110,7 +110,7 @@ func peerStatus(p node.Peer, ns node.Status) adminapi.Peer {
 	out := adminapi.Peer{
 		NodeID: p.NodeID, Address: p.Address, WebURL: p.WebURL, RESTURL: p.RESTURL, Member: p.Member, Voter: p.Voter,
 		Version: p.Version, ProtocolVersion: int(p.ProtocolVersion), Problem: p.Problem, Unwritable: p.Unwritable,
-		OutOfSync: p.OutOfSync, PartitionedFrom: p.PartitionedFrom,
+		OutOfSync: p.OutOfSync, PartitionedFrom: p.PartitionedFrom, PeerDetails: adminapi.PeerDetails(p.Details),
 		Self: p.NodeID == ns.NodeID && p.Address == ns.Address,
 		Role: adminapi.RoleUnknown, LastContactMillis: adminapi.Unknown, Lag: adminapi.Unknown,
 	}

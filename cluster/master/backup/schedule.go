@@ -94,6 +94,7 @@ func (s *Schedule) Save() (bool, error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	s.lastSave = s.now()
+	s.stats.SavedMillis = s.lastSave.UnixMilli()
 	return true, nil
 }
 
@@ -257,8 +258,10 @@ func (s *Schedule) Alarm() string {
 // Stats holds the figures exported as metrics.
 type Stats struct {
 	// Age is the time since the last successful save, or since the start if there was none.
-	Age      time.Duration
-	Failures int
+	Age time.Duration
+	// SavedMillis is the time of the last successful save, or 0.
+	SavedMillis int64
+	Failures    int
 	// Files and Bytes count this node's files in the directory.
 	Files int
 	Bytes int64

@@ -203,14 +203,12 @@ func (r *appRegistry) commit(reg *appRegistration, keepID bool) {
 func (r *appRegistry) committed(reg *appRegistration, res fsm.RegisterApplicationResult) {
 	if res.Outcome == fsm.AppReplaced {
 		r.drop(res.OldAppID)
-		r.event(EventApp, res.OldAppID, "ended: another driver registered at its address")
 	}
 	if res.Outcome == fsm.AppRepeated {
 		r.log.InfoThrottled("Attempted to re-register application at same address: "+reg.driver.addr.String(),
 			"app_id", res.AppID)
 	} else {
 		r.log.Info(fmt.Sprintf("Registered app %s with ID %s", reg.desc.Name, res.AppID))
-		r.event(EventApp, res.AppID, "registered: "+reg.desc.Name)
 	}
 	a := r.open(res.AppID, reg.driver)
 	if reg.src.isAt(a.addr) {

@@ -285,8 +285,6 @@ func (r *appRegistry) finish(cmd fsm.FinishApplication, failed func(error)) {
 
 // finished logs that an application has finished. Its session ends when the command's effects are sent.
 func (r *appRegistry) finished(id string, state fsm.AppState, reason string) {
-	outcome := state.String() + ": " + reason
-	r.log.Info("Removing app "+id, "reason", outcome)
-	r.event(EventApp, id, outcome)
+	r.log.Info("Removing app "+id, "reason", state.String()+": "+reason)
 	r.planner.request()
 }

@@ -14,13 +14,13 @@ import (
 // eventLog is an Observer that keeps the events.
 type eventLog struct {
 	nopObserver
-	events []Event
+	events []fsm.Event
 }
 
-func (l *eventLog) Event(e Event) { l.events = append(l.events, e) }
+func (l *eventLog) Event(e fsm.Event) { l.events = append(l.events, e) }
 
-func (l *eventLog) has(kind EventKind, text string, conn Conn) bool {
-	return slices.ContainsFunc(l.events, func(e Event) bool {
+func (l *eventLog) has(kind, text string, conn Conn) bool {
+	return slices.ContainsFunc(l.events, func(e fsm.Event) bool {
 		return e.Kind == kind && strings.Contains(e.Message, text) && e.Remote == conn.RemoteAddr()
 	})
 }
@@ -93,24 +93,25 @@ func TestMessagesCountOnlyOnTheOwnersConnection(t *testing.T) {
 func TestEventsAndLogNameTheConnection(t *testing.T) {
 	w := newWorld(t)
 	events := w.recordEvents()
-	fw, a, client := w.joined(1), w.joinedApp(1), clientConn()
+	w.joined(1)
+	a, client := w.joinedApp(1), clientConn()
 	var id string
 	w.core.Ask(client, nil, &sparkmsg.RequestSubmitDriver{DriverDescription: bound(t, driverDesc(), sparkmsg.WireE)},
 		func(m sparkmsg.Message, _ error) { id = *m.(*sparkmsg.SubmitDriverResponse).DriverID })
 	w.settle()
 	w.core.Ask(client, nil, &sparkmsg.RequestKillDriver{DriverID: id}, func(sparkmsg.Message, error) {})
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
-	if !events.has(EventWorker, "registered", fw.conn) || !events.has(EventApp, "unregistered", a.conn) ||
-		!events.has(EventDriver, "submitted", client) || !events.has(EventDriver, "KILLED", client) {
+	if !events.has(fsm.EventOperator, "kill", client) || len(events.events) != 1 || events.events[0].Subject != id {
 		t.Errorf("events are %+v", events.events)
 	}
 	if want := `unregistered" remote=` + a.conn.RemoteAddr(); !strings.Contains(w.log.String(), want) {
 		t.Errorf("the log lacks %q", want)
 	}
 	w.heartbeating = nil
+	w.log.Reset()
 	w.advance(2 * time.Minute)
-	if last := events.events[len(events.events)-1]; last.Remote != "" {
-		t.Errorf("a timeout is attributed to a peer: %+v", last)
+	if log := w.log.String(); !strings.Contains(log, "Removing worker") || strings.Contains(log, "remote=") {
+		t.Errorf("a timeout is not logged, or attributed to a peer:\n%s", log)
 	}
 }
 

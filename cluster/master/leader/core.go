@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"fmt"
 	"sync/atomic"
 	"time"
 
@@ -39,8 +38,10 @@ func (e *env) view() stateView { return stateView{e.deps.View()} }
 func (e *env) connected(addr sparkmsg.Address) bool { return e.deps.Network.Connection(addr) != nil }
 
 // event records an event for operators. The texts may quote peers, so they are sanitized.
-func (e *env) event(kind EventKind, subject, message string) {
-	e.deps.Observer.Event(Event{Kind: kind, Subject: sanitize(subject), Message: sanitize(message), Remote: e.log.remote})
+func (e *env) event(kind, subject, message, reason string) {
+	e.deps.Observer.Event(fsm.Event{
+		Kind: kind, Subject: sanitize(subject), Message: sanitize(message), Reason: sanitize(reason), Remote: e.log.remote,
+	})
 }
 
 // causedBy runs fn, and adds remote, the source address of a message, to the events and log lines that fn produces.
@@ -64,7 +65,7 @@ func keepCause[T any](e *env, fn func(T)) func(T) {
 func (e *env) refused(conn Conn, message, reason string) {
 	e.causedBy(conn.RemoteAddr(), func() {
 		e.log.WarnThrottled("message refused", "source", conn.RemoteHost(), "message", message, "reason", reason)
-		e.event(EventRefused, conn.RemoteHost(), message+": "+reason)
+		e.event(EventRefused, conn.RemoteHost(), message+": "+reason, "")
 	})
 }
 
@@ -98,17 +99,16 @@ func (c *Core) Elected(number uint64, reason string) {
 	c.term = t
 	c.serving.Store(true)
 	c.log.Info("I have been elected leader! New state: ALIVE", "term", number)
-	c.deps.Observer.Event(Event{
-		Kind: EventLeader, Subject: c.cfg.NodeID, Message: fmt.Sprintf("took over in term %d", number), Reason: reason,
-	})
 	t.propose(fsm.LeaderElected{
 		Meta:     t.meta(),
 		NodeID:   c.cfg.NodeID,
 		Reason:   reason,
 		Settings: c.cfg.Settings,
 	}, nil, nil)
+	c.event(EventLeader, c.cfg.Self.String(), "elected", reason)
 	t.claims.releaseInherited()
 	t.takeover.start()
+	t.after(takeoverPoll, t.takeover.recordWhenDone)
 	t.drivers.reviewUnknown()
 	t.apps.queryBufferedDrivers()
 	t.liveness.scheduleScan()
@@ -129,7 +129,6 @@ func (c *Core) Deposed(number uint64) {
 	c.deps.Network.DropOutboxes()
 	t.end()
 	c.log.Info("no longer the leader, now STANDBY", "term", number)
-	c.event(EventLeader, c.cfg.NodeID, fmt.Sprintf("stepped down in term %d", number))
 }
 
 // Applied takes commands that the state machine has applied, in log order.

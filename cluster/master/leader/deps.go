@@ -143,35 +143,21 @@ type Observer interface {
 	Committed(command string, took time.Duration)
 	// Planned reports the duration of a planning pass.
 	Planned(took time.Duration)
-	// Event records an entry for `raftctl events`.
-	Event(Event)
+	// Event records an event that the state machine does not derive from a command.
+	Event(fsm.Event)
 }
 
 type nopObserver struct{}
 
 func (nopObserver) Committed(string, time.Duration) {}
 func (nopObserver) Planned(time.Duration)           {}
-func (nopObserver) Event(Event)                     {}
+func (nopObserver) Event(fsm.Event)                 {}
 
-// EventKind is the subject area of an Event.
-type EventKind string
-
-// The kinds of events.
+// Kinds of events besides those of package fsm.
 const (
-	EventLeader EventKind = "leader"
-	EventWorker EventKind = "worker"
-	EventApp    EventKind = "app"
-	EventDriver EventKind = "driver"
+	EventLeader   = "leader"
+	EventTakeover = "takeover"
 	// EventRefused has the source's IP address as its subject. Peers can cause it at will, so the Observer must limit
 	// its rate.
-	EventRefused EventKind = "refused"
+	EventRefused = "refused"
 )
-
-// Event is an entry of `raftctl events`. Message and Reason are for display and must not be parsed.
-type Event struct {
-	Kind    EventKind
-	Subject string // ID of the master, worker, application or driver; may be empty
-	Message string
-	Reason  string // why leadership changed; set only when this master is elected
-	Remote  string // source address of the connection whose message caused the event; may be empty
-}

@@ -161,6 +161,9 @@ func (c *Core) clientRequest(conn Conn, from *sparkmsg.Address, msg sparkmsg.Mes
 		})
 	case *sparkmsg.RequestKillAllDrivers:
 		c.KillAllDrivers(func(k DriverKill, err error) {
+			if k.Success {
+				c.event(fsm.EventOperator, "", "killall", viaRPC)
+			}
 			resp := &sparkmsg.KillAllDriversResponse{Success: k.Success, Message: k.Message}
 			replyToClient(reply, resp, &resp.Message, "kill drivers", err)
 		})
@@ -183,6 +186,7 @@ func (c *Core) clientRequest(conn Conn, from *sparkmsg.Address, msg sparkmsg.Mes
 				reply(nil, err)
 				return
 			}
+			c.event(fsm.EventOperator, "", "clear", viaRPC)
 			reply(&sparkmsg.Boolean{Value: true}, nil)
 		})
 	case *sparkmsg.RequestReadyz:

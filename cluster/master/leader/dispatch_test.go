@@ -183,17 +183,14 @@ func TestRejectedCommandFailsRequest(t *testing.T) {
 	}
 }
 
-func TestObserverReceivesCommitsAndEvents(t *testing.T) {
+func TestObserverReceivesCommits(t *testing.T) {
 	w := newWorld(t)
 	o := &recordingObserver{}
 	w.core.deps.Observer = o
-	fw := w.joined(1)
-	a := w.joinedApp(1)
-	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
-	for _, want := range []string{"committed RegisterWorker", "event worker " + fw.id + " registered",
-		"committed RegisterApplication",
-		"event app " + a.id + " registered: app 1", "committed PlaceExecutors",
-		"event app " + a.id + " FINISHED: unregistered"} {
+	w.joined(1)
+	w.joinedApp(1)
+	for _, want := range []string{"committed RegisterWorker", "committed RegisterApplication",
+		"committed PlaceExecutors"} {
 		if !strings.Contains(o.text.String(), want+"\n") {
 			t.Errorf("%q is missing in:\n%s", want, o.text.String())
 		}

@@ -2,7 +2,6 @@ package leader
 
 import (
 	"fmt"
-	"strings"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -60,7 +59,6 @@ func (r *driverRegistry) proposeExit(workerID, id string, state fsm.DriverState,
 			r.logLost([]string{id})
 		default:
 			r.log.Info("Removing driver: "+id, "state", state, "exception", text)
-			r.event(EventDriver, id, strings.TrimSuffix(state.String()+": "+text, ": "))
 		}
 		if state == fsm.DriverStateUnknown {
 			r.scheduleReview()
@@ -76,13 +74,9 @@ func (r *driverRegistry) logLost(ids []string) {
 		case d == nil:
 		case d.Successor != "":
 			r.log.Warn(fmt.Sprintf("Re-launching %s as %s", id, d.Successor), "reason", d.EndReason)
-			r.event(EventDriver, id, "relaunched as "+d.Successor+": "+d.EndReason)
 		case d.State.Finished():
 			r.log.Warn("Did not re-launch "+id+" because it was not supervised",
 				"state", d.State, "reason", d.EndReason)
-			r.event(EventDriver, id, d.State.String()+": "+d.EndReason)
-		default:
-			r.event(EventDriver, id, "requeued: launch was not delivered")
 		}
 	}
 }

@@ -11,6 +11,9 @@ import (
 // spark.worker.driverTerminateTimeout (10 s) on each kill.
 const killInterval = 30 * time.Second
 
+// viaRPC is the reason in the events of actions that a Spark client requested.
+const viaRPC = "through Spark's RPC protocol"
+
 // DriverKill is the result of KillDriver and KillAllDrivers.
 type DriverKill struct {
 	ID      string // as requested; "" for KillAllDrivers
@@ -53,14 +56,18 @@ type killKey struct {
 func (c *Core) killOnce(conn Conn, client *sparkmsg.Address, id string, done func(DriverKill, error)) {
 	t := c.term
 	c.KillDriver(id, func(k DriverKill, err error) {
+		original := k.Success
 		if err == nil && client != nil {
 			key, kills := killKey{*client, id}, t.drivers.kills
 			if first, ok := kills[key]; ok && first != conn.RemoteAddr() {
-				k = acceptedKill(id)
+				k, original = acceptedKill(id), false
 			} else if !ok && k.Success {
 				kills[key] = conn.RemoteAddr()
 				t.after(DuplicateWindow, func() { delete(kills, key) })
 			}
+		}
+		if original {
+			c.event(fsm.EventOperator, id, "kill", viaRPC)
 		}
 		done(k, err)
 	})
@@ -89,10 +96,8 @@ func (c *Core) KillAllDrivers(done func(DriverKill, error)) {
 func (r *driverRegistry) killCommitted(waiting bool, ids ...string) {
 	for _, id := range ids {
 		if waiting {
-			r.event(EventDriver, id, "KILLED while waiting")
 			r.planner.request()
 		} else {
-			r.event(EventDriver, id, "kill sent to its worker")
 			r.killSentAt[id] = r.now()
 		}
 	}

@@ -206,7 +206,7 @@ func TestManyUnschedulableDriversAreSummarized(t *testing.T) {
 	w.log.Reset()
 	var logged map[string]bool
 	for range 2 {
-		logged = w.core.term.planner.logUnschedulable(EventDriver, "Driver", ids, logged)
+		logged = w.core.term.planner.logUnschedulable(fsm.EventDriver, "Driver", ids, logged)
 	}
 	const text = "require more resource than any of Workers could have."
 	if n := strings.Count(w.log.String(), "requires more resource"); n != maxUnschedulableLogged {
@@ -215,7 +215,7 @@ func TestManyUnschedulableDriversAreSummarized(t *testing.T) {
 	if n := strings.Count(w.log.String(), fmt.Sprintf("%d more drivers %s", 2*maxUnschedulableLogged, text)); n != 1 {
 		t.Errorf("the summary is logged %d times:\n%s", n, w.log)
 	}
-	w.core.term.planner.logUnschedulable(EventDriver, "Driver", append(ids, "driver-new"), logged)
+	w.core.term.planner.logUnschedulable(fsm.EventDriver, "Driver", append(ids, "driver-new"), logged)
 	if !strings.Contains(w.log.String(), "Driver driver-new requires") {
 		t.Error("a newly unschedulable driver is not logged")
 	}

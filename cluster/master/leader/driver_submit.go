@@ -121,7 +121,6 @@ func (r *driverRegistry) commit(cmd fsm.SubmitDriver, done func(DriverSubmission
 		id := result.Value.(fsm.SubmitDriverResult).ID
 		r.log.Info("Driver submitted "+cmd.MainClass, "driver_id", id, "jar", redact.URL(cmd.JarURL),
 			"runs_on", sparkmsg.WireVersionSet(cmd.WireVersions).Releases(), "release", cmd.Release)
-		r.event(EventDriver, id, "submitted: "+cmd.MainClass)
 		done(acceptedSubmission(id), nil)
 		r.planner.request()
 	}, func(err error) {

@@ -183,7 +183,6 @@ func (r *launcher) excludeWorker(workerID string, key fsm.ExecutorKey) {
 		"the worker's Spark release may not match the application's", int(launchTimeout.Seconds()), workerID)
 	cmd := fsm.ExcludeWorker{Meta: r.meta(), AppID: key.AppID, ExecID: key.ExecID, WorkerID: workerID, Reason: reason}
 	r.propose(cmd, func(fsm.Result) {
-		r.event(EventApp, key.AppID, reason)
 		r.planner.request()
 	}, r.retryOnFailure(func() { r.excludeWorker(workerID, key) }))
 }

@@ -34,7 +34,6 @@ func (r *launcher) launchDriver(e *fsm.LaunchDriver) {
 		return
 	}
 	r.log.Info(fmt.Sprintf("Launching driver %s on worker %s", id, w.id))
-	r.event(EventDriver, id, "launched on "+w.id)
 	seq := r.send(w.peer,
 		&sparkmsg.LaunchDriver{DriverID: id, DriverDesc: desc, Resources: fromFSMResources(e.Resources)})
 	l := &launch{driverID: id, seq: seq}
@@ -99,5 +98,5 @@ func (r *launcher) excludeForDrivers(w *workerSession, d *fsm.Driver) {
 	w.driverExclusions[d.WireVersions] = true
 	r.log.Warn("driver did not start, excluding worker for drivers of this release",
 		"worker_id", w.id, "driver_id", d.ID)
-	r.event(EventWorker, w.id, "excluded for drivers like "+d.ID+": its Spark release may not match theirs")
+	r.event(fsm.EventWorker, w.id, "excluded", d.ID+" did not start; the Spark releases may not match")
 }

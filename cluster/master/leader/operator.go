@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"cmp"
 	"slices"
 
 	"raftmaster/fsm"
@@ -33,7 +32,6 @@ func (c *Core) ClearCompleted(done func(error)) {
 		return
 	}
 	c.term.propose(fsm.ClearCompleted{Meta: c.term.meta()}, func(fsm.Result) {
-		c.event(EventApp, "", "completed applications and drivers cleared")
 		done(nil)
 	}, done)
 }
@@ -74,7 +72,6 @@ func (c *Core) DecommissionWorkers(ids []string, done func(fsm.DecommissionResul
 		res := r.Value.(fsm.DecommissionResult)
 		for _, id := range res.Changed {
 			t.log.Info("Decommissioning worker "+id, "reason", "operator request")
-			t.event(EventWorker, id, "decommissioned by an operator")
 		}
 		done(res, nil)
 		t.planner.request() // Replace the executors now; Spark waits for an unrelated event (G-42).
@@ -87,16 +84,8 @@ func (c *Core) DrainHost(host string, on, idleOnly bool, done func(fsm.DrainResu
 	if t == nil {
 		return
 	}
-	message := "host drained by an operator"
-	if !on {
-		message = "host undrained by an operator"
-	}
 	t.propose(fsm.DrainHost{Meta: t.meta(), Host: host, On: on, IdleOnly: idleOnly}, func(r fsm.Result) {
-		res := r.Value.(fsm.DrainResult)
-		if res.Changed {
-			t.event(EventWorker, host, message)
-		}
-		done(res, nil)
+		done(r.Value.(fsm.DrainResult), nil)
 		t.planner.request()
 	}, failWith(done))
 }
@@ -116,8 +105,6 @@ func (c *Core) ClearExclusions(workerID, appID string, done func(cleared int, er
 		}
 		if cleared > 0 {
 			t.log.Info("worker exclusion cleared", "worker_id", workerID, "app_id", appID)
-			t.event(EventWorker, workerID,
-				"exclusion cleared by an operator for "+cmp.Or(appID, "all applications and drivers"))
 			t.planner.request()
 		}
 		done(cleared, nil)

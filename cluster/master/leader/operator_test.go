@@ -3,7 +3,6 @@ package leader
 import (
 	"context"
 	"errors"
-	"strings"
 	"testing"
 	"time"
 
@@ -175,11 +174,6 @@ func TestS35_OperatorClearsApplicationExclusion(t *testing.T) {
 		t.Errorf("clearing all exclusions = %d, %v; want 1", n, err)
 	}
 	wantLen(t, "executors, at once", two.executors(), 1)
-	for _, subject := range []string{one.id, "all applications and drivers"} {
-		if text := "exclusion cleared by an operator for " + subject; strings.Count(events.text.String(), text) != 1 {
-			t.Errorf("want one event with %q in: %s", text, events.text.String())
-		}
-	}
 	standby := newStandby(t)
 	if _, err := standby.clearExclusions("x", ""); !isNotLeader(err) {
 		t.Errorf("standby returned %v, want NotLeaderError", err)

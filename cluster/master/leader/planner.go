@@ -66,9 +66,9 @@ func (p *planner) run() {
 	p.requested = plan.More
 
 	if !incomplete {
-		p.unschedulableApps = p.logUnschedulable(EventApp, "App", plan.UnschedulableApps, p.unschedulableApps)
+		p.unschedulableApps = p.logUnschedulable(fsm.EventApp, "App", plan.UnschedulableApps, p.unschedulableApps)
 	}
-	p.unschedulableDrivers = p.logUnschedulable(EventDriver, "Driver", plan.UnschedulableDrivers,
+	p.unschedulableDrivers = p.logUnschedulable(fsm.EventDriver, "Driver", plan.UnschedulableDrivers,
 		p.unschedulableDrivers)
 	p.logDriverLimit(plan.DriversOverLimit)
 	p.logBudget(view, plan.OverBudgetApps)
@@ -115,11 +115,7 @@ func (p *planner) commit(cmd fsm.Command) {
 }
 
 // logUnschedulable logs those of ids that are not in logged, and returns ids as a set.
-func (p *planner) logUnschedulable(kind EventKind, noun string, ids []string, logged map[string]bool) map[string]bool {
-	warn := func(id, text string) {
-		p.log.Warn(text)
-		p.event(kind, id, text)
-	}
+func (p *planner) logUnschedulable(kind, noun string, ids []string, logged map[string]bool) map[string]bool {
 	current, added := make(map[string]bool, len(ids)), 0
 	for _, id := range ids {
 		current[id] = true
@@ -127,11 +123,12 @@ func (p *planner) logUnschedulable(kind EventKind, noun string, ids []string, lo
 			continue
 		}
 		if added++; added <= maxUnschedulableLogged {
-			warn(id, noun+" "+id+" requires more resource than any of Workers could have.")
+			p.log.Warn(noun + " " + id + " requires more resource than any of Workers could have.")
+			p.event(kind, id, "found no worker that is large enough", "")
 		}
 	}
 	if rest := added - maxUnschedulableLogged; rest > 0 {
-		warn("", fmt.Sprintf("%d more %ss require more resource than any of Workers could have.", rest, kind))
+		p.log.Warn(fmt.Sprintf("%d more %ss require more resource than any of Workers could have.", rest, kind))
 	}
 	return current
 }
@@ -139,8 +136,7 @@ func (p *planner) logUnschedulable(kind EventKind, noun string, ids []string, lo
 func (p *planner) logDriverLimit(waiting int) {
 	if waiting > 0 && !p.overDriverLimit {
 		p.log.Warn("drivers are waiting for spark.deploy.maxDrivers", "drivers", waiting, "limit", p.cfg.MaxDrivers)
-		p.event(EventDriver, "", fmt.Sprintf("%d waiting because spark.deploy.maxDrivers is %d",
-			waiting, p.cfg.MaxDrivers))
+		p.event(fsm.EventDriver, "", "waiting", fmt.Sprint("spark.deploy.maxDrivers is ", p.cfg.MaxDrivers))
 	}
 	p.overDriverLimit = waiting > 0
 }
@@ -151,7 +147,7 @@ func (p *planner) logBudget(view stateView, appIDs []string) {
 		err := view.Budget(app.Source).Refusal()
 		p.log.WarnThrottled("executors are waiting for the memory budget", "remote", app.Source, "app_id", app.ID,
 			"error", err)
-		p.event(EventRefused, app.Source, "executors of "+app.ID+": "+err.Error())
+		p.event(EventRefused, app.Source, "executors of "+app.ID+": "+err.Error(), "")
 	}
 	p.overBudget = len(appIDs) > 0
 }

@@ -20,9 +20,8 @@ func (o *recordingObserver) Committed(command string, _ time.Duration) {
 func (o *recordingObserver) Planned(time.Duration) {}
 
 // Event implements Observer.
-func (o *recordingObserver) Event(e Event) {
-	kind, subject, detail := string(e.Kind), e.Subject, e.Message
-	o.text.WriteString("event " + kind + " " + subject + " " + detail + "\n")
+func (o *recordingObserver) Event(e fsm.Event) {
+	o.text.WriteString("event " + e.Kind + " " + e.Subject + " " + e.Message + " " + e.Reason + "\n")
 }
 
 func TestB160_NoPlanWithoutLease(t *testing.T) {

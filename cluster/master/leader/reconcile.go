@@ -212,9 +212,6 @@ func (r *reconciler) commit(w *workerSession, cmd fsm.ReconcileWorker) {
 	cmd.Meta, cmd.WorkerID = r.meta(), w.id
 	r.propose(cmd, func(result fsm.Result) {
 		res := result.Value.(fsm.ReconcileResult)
-		if res.Revived {
-			r.event(EventWorker, w.id, "revived")
-		}
 		for _, key := range res.Ended {
 			untrack(w.executorLaunches, key)
 		}
@@ -224,8 +221,8 @@ func (r *reconciler) commit(w *workerSession, cmd fsm.ReconcileWorker) {
 		r.drivers.logLost(res.EndedDrivers)
 		killed, missing := len(res.Killed)+len(res.KilledDrivers), len(res.Ended)+len(res.EndedDrivers)
 		if killed+missing > 0 {
-			r.event(EventWorker, w.id,
-				fmt.Sprintf("reconciled: %d unknown executors or drivers killed, %d missing", killed, missing))
+			r.event(fsm.EventWorker, w.id, "reconciled",
+				fmt.Sprintf("%d unknown executors or drivers killed, %d missing", killed, missing))
 		}
 		if res.Known && !cmd.NoReport {
 			r.reconciled(w)

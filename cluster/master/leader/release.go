@@ -88,7 +88,7 @@ func (f *releaseFinder) fetchWorker(w *workerSession, ui WebUI, backoff time.Dur
 		cmd := f.releaseCommand(entry.WireVersions, release)
 		cmd.WorkerID = w.id
 		f.propose(cmd, func(fsm.Result) {
-			f.warnIfNewer(EventWorker, w.id, cmd.Release)
+			f.warnIfNewer(fsm.EventWorker, w.id, cmd.Release)
 			f.applyWorkerRelease(w, cmd.Release)
 			f.planner.request()
 		}, func(error) { retry() })
@@ -104,11 +104,11 @@ func (f *releaseFinder) applyWorkerRelease(w *workerSession, release string) {
 	}
 }
 
-func (f *releaseFinder) warnIfNewer(kind EventKind, id, release string) {
+func (f *releaseFinder) warnIfNewer(kind, id, release string) {
 	if sparkmsg.IsNewerRelease(release) {
 		f.log.WarnThrottled("serving an untested Spark release",
 			"id", id, "release", release, "supported", sparkmsg.SupportedReleases())
-		f.event(kind, id, "runs Spark "+release+", which is untested: raftmaster supports "+sparkmsg.SupportedReleases())
+		f.event(kind, id, "started with the untested Spark "+release, "raftmaster supports "+sparkmsg.SupportedReleases())
 	}
 }
 
@@ -118,7 +118,7 @@ func (f *releaseFinder) refuseApp(a *appSession, app *fsm.Application, reason er
 	if !f.apps.current(a) {
 		return
 	}
-	f.event(EventRefused, app.Source, "application "+a.id+": "+reason.Error())
+	f.event(EventRefused, app.Source, "application "+a.id+": "+reason.Error(), "")
 	f.apps.notify(app.Ref(), &sparkmsg.ApplicationRemoved{Message: reason.Error()})
 	f.apps.finish(fsm.FinishApplication{AppID: a.id, State: fsm.AppFailed, Reason: reason.Error()},
 		f.retryOnFailure(func() { f.refuseApp(a, app, reason) }))
@@ -152,7 +152,7 @@ func (f *releaseFinder) findApp(a *appSession) {
 			f.refuseApp(a, app, err)
 			return
 		}
-		f.warnIfNewer(EventApp, a.id, cmd.Release)
+		f.warnIfNewer(fsm.EventApp, a.id, cmd.Release)
 		f.propose(cmd, func(fsm.Result) { settle() }, func(error) { settle() })
 	})
 }

@@ -228,7 +228,7 @@ func TestApplicationOfUnsupportedReleaseIsRefused(t *testing.T) {
 		!strings.Contains(removed[0].Message, reason) {
 		t.Errorf("the driver received %+v", removed)
 	}
-	if !slices.ContainsFunc(events.events, func(e Event) bool {
+	if !slices.ContainsFunc(events.events, func(e fsm.Event) bool {
 		return e.Kind == EventRefused && strings.Contains(e.Message, reason)
 	}) {
 		t.Errorf("events %+v", events.events)

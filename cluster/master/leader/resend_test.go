@@ -188,10 +188,8 @@ func bufferedAddresses(w *world) (out []string) {
 	return out
 }
 
-func TestApplicationFinishedTwiceCausesOneEvent(t *testing.T) {
+func TestApplicationFinishedTwiceIsLoggedOnce(t *testing.T) {
 	w := newWorld(t)
-	events := &recordingObserver{}
-	w.core.deps.Observer = events
 	a := w.joinedApp(1)
 	w.held = true
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
@@ -200,8 +198,8 @@ func TestApplicationFinishedTwiceCausesOneEvent(t *testing.T) {
 	w.held = false
 	w.settle()
 	a.wantState(fsm.AppFinished)
-	if text := events.text.String(); strings.Contains(text, "FAILED") || strings.Count(text, "FINISHED") != 1 {
-		t.Errorf("the events are:\n%s", text)
+	if text := w.log.String(); strings.Contains(text, "FAILED") || strings.Count(text, "FINISHED") != 1 {
+		t.Errorf("the log is:\n%s", text)
 	}
 	if len(w.core.term.apps.driverGone) != 0 {
 		t.Errorf("driverGone = %v, want empty", w.core.term.apps.driverGone)

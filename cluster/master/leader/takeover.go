@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"fmt"
 	"time"
 
 	"raftmaster/cluster/internal/timers"
@@ -15,6 +16,8 @@ const (
 	responseCost = 200 * time.Microsecond
 	// responseTimeout is how long a peer may take to respond to a takeover before it is probed.
 	responseTimeout = 5 * time.Second
+	// takeoverPoll is the interval at which a new leader checks whether its takeover is complete.
+	takeoverPoll = time.Second
 )
 
 // takeover brings peers over to this leader by repeating MasterChanged until they respond. The leader has to reach out:
@@ -25,6 +28,8 @@ const (
 type takeover struct {
 	*term
 	lastAttach time.Time // when an awaited peer last responded
+	// inherited holds the sessions of the live workers and applications of the previous term.
+	inherited []*session
 }
 
 // awaitState tracks a peer that has not responded to MasterChanged yet.
@@ -53,6 +58,7 @@ func (a *awaitState) postpone(d time.Duration) {
 // lapse.
 func (k *takeover) start() {
 	view := k.view()
+	k.inherited = nil
 	for entry := range view.Workers {
 		w := k.workers.open(entry.ID, workerPeer(entry))
 		k.awaitWorker(w)
@@ -64,6 +70,7 @@ func (k *takeover) start() {
 		}
 		if entry.Live() {
 			k.releases.findWorker(w)
+			k.inherited = append(k.inherited, &w.session)
 		}
 	}
 	for app := range view.ActiveApplications {
@@ -71,10 +78,30 @@ func (k *takeover) start() {
 		a.releaseRequested = a.releaseRequested || app.Release != ""
 		k.awaitApp(a)
 		k.releases.findApp(a)
+		k.inherited = append(k.inherited, &a.session)
 	}
 	k.drivers.inheritKills(view)
 	k.resendNotifications(view)
 	k.after(responseTimeout, k.probeSilentPeers)
+}
+
+// recordWhenDone records the outcome of the takeover once every inherited peer has responded or has been removed.
+func (k *takeover) recordWhenDone() {
+	view, attached := k.view(), 0
+	for _, s := range k.inherited {
+		if s.attached {
+			attached++
+		} else if s.await != nil && (view.LiveWorker(s.id) != nil || view.ActiveApplication(s.id) != nil) {
+			k.after(takeoverPoll, k.recordWhenDone)
+			return
+		}
+	}
+	if len(k.inherited) > 0 {
+		took := max(0, k.lastAttach.Sub(k.electedAt)).Round(time.Millisecond)
+		k.event(EventTakeover, k.cfg.Self.String(), "took over",
+			fmt.Sprintf("%d of %d workers and applications reattached in %s", attached, len(k.inherited), took))
+	}
+	k.inherited = nil
 }
 
 // awaitWorker repeats MasterChanged until the worker responds with a report. It gets no new work meanwhile. This is

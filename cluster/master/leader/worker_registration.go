@@ -224,7 +224,6 @@ func (r *workerRegistry) committed(reg *workerRegistration, res fsm.RegisterWork
 	case fsm.WorkerReplaced:
 		r.drop(res.HolderID)
 	}
-	r.event(EventWorker, reg.ID, "registered")
 	r.accept(reg, false)
 	// A new worker runs nothing and can take work at once. A revived one may still run executors that were written off.
 	// A response on another connection may reach a worker that has not sent this registration.

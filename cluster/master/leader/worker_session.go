@@ -126,7 +126,6 @@ func (r *workerRegistry) decommissioning(id string) {
 	}
 	r.log.InfoThrottled(fmt.Sprintf("Decommissioning worker %s on %s:%d", id, w.Host, w.Port))
 	r.propose(fsm.DecommissionWorkers{Meta: r.meta(), IDs: []string{id}}, func(fsm.Result) {
-		r.event(EventWorker, id, "decommissioned by signal")
 		r.planner.request() // Replace the executors now; Spark waits for an unrelated event (G-42).
 	}, r.retryOnFailure(func() { r.decommissioning(id) }))
 }
@@ -156,7 +155,6 @@ func (r *workerRegistry) remove(w *workerSession, code fsm.ReasonCode, reason st
 	r.log.Info(fmt.Sprintf("Removing worker %s on %s:%d", w.id, entry.Host, entry.Port), "reason", reason)
 	drivers := r.drivers.endLookups(w)
 	r.propose(fsm.RemoveWorker{Meta: r.meta(), ID: w.id, Code: code, Reason: reason}, func(fsm.Result) {
-		r.event(EventWorker, w.id, "lost: "+reason)
 		r.drivers.logLost(drivers)
 		r.drop(w.id)
 		if code == fsm.ReasonTimeout {

@@ -268,7 +268,9 @@ func (a *admission) isFenced() bool { return a.superseded.Load() && !a.hasServed
 // and runs on its old data directory. Only the leader checks this: a follower's configuration may be stale.
 func (a *admission) isNonMember(h raftnet.Hello) bool {
 	n := a.n
-	return n.leaderTerm.Load() != 0 && h.ClusterID == n.ClusterID() && !n.members().has(h.NodeID)
+	// The connection may be older than the cluster.
+	clusterID := cmp.Or(h.ClusterID, n.peers.byID(h.NodeID).hello.ClusterID)
+	return n.leaderTerm.Load() != 0 && clusterID == n.ClusterID() && !n.members().has(h.NodeID)
 }
 
 // peerAlarm returns the most important alarm about a peer, judging by the last dial. The text is empty if there is
@@ -353,7 +355,7 @@ func (a *admission) updateAlarms() {
 		}
 		n.throttle.Logger(n.log, fmt.Sprint(key)).Log(level, message, "alarm", key.code, "detail", text)
 		if ages[key] == 2 && (key.code == AlarmPeerNonMember || key.code == AlarmRemoved) {
-			n.emit(EventNonMember, cmp.Or(n.peers.get(key.subject).hello.NodeID, n.nodeID), text)
+			n.emit(EventNonMember, cmp.Or(n.peers.get(key.subject).addr, n.cfg.Self), text)
 		}
 	}
 }

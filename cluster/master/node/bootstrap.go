@@ -65,7 +65,7 @@ func (n *Node) awaitBootstrap() {
 				return
 			}
 			n.watcher.announce()
-			n.emit(EventFirstElection, n.nodeID, "the cluster was formed")
+			n.emit(EventFirstElection, n.cfg.Self, "the cluster was formed")
 			n.campaign(0) // no other master has a configuration yet
 		case len(waiting) > 0:
 			n.log.Info("waiting to form the cluster", "for", fmt.Sprint(waiting))

@@ -133,8 +133,8 @@ type Hooks struct {
 	// ProposeFailed receives a proposed command that is not known to be committed. err wraps one of this package's
 	// errors. After ErrUnknownOutcome the command may still be passed to Applied.
 	ProposeFailed func(cmd fsm.Command, err error)
-	// Restored is called after a snapshot has replaced the whole state, with the index of that state.
-	Restored func(index uint64)
+	// Restored is called after a snapshot has replaced the whole state.
+	Restored func(fsm.View)
 	// Elected is called when this node leads and has applied everything committed in earlier terms. Calls of Elected
 	// and Deposed alternate, and Deposed receives the term of the preceding Elected.
 	Elected func(term uint64)

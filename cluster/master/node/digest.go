@@ -131,7 +131,7 @@ func (d *digests) compare() error {
 		text := fmt.Sprintf("the masters' states differ at entry %d: %v", index, hashes)
 		n.log.Error("state digests differ", "index", index, "majority", status.Digest, "digests", fmt.Sprint(hashes))
 		n.alarms.set(AlarmStateDiverged, text)
-		n.emit(EventDigest, n.nodeID, text)
+		n.emit(EventDigest, n.cfg.Self, text)
 		if status.Digest != "" {
 			d.haltMinority(raftnet.Digest{Term: n.raft().CurrentTerm(), Index: index, Hash: status.Digest}, hashes)
 		}

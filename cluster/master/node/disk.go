@@ -132,7 +132,7 @@ func (d *diskMonitor) check() {
 		n.watcher.announce()
 	}
 	if now.Unwritable != previous.Unwritable || (now.Problem == "") != (previous.Problem == "") {
-		n.emit(EventStorage, n.nodeID, n.cfg.Self+": "+cmp.Or(now.Problem, "the disk is healthy again"))
+		n.emit(EventStorage, n.cfg.Self, cmp.Or(now.Problem, "the disk is healthy again"))
 		if slow != "" { // the store logs the other changes
 			n.log.Error("disk is slow, another master should lead", "detail", slow)
 		}

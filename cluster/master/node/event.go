@@ -1,9 +1,16 @@
 package node
 
+import (
+	"context"
+
+	"raftmaster/fsm"
+)
+
 // Kinds of Event.
 const (
 	EventLeader        = "leader"         // this node was elected or deposed
-	EventPeerLost      = "peer-lost"      // the watch connection to a peer closed
+	EventPeerLost      = "peer-lost"      // the watch connection to a peer closed unexpectedly
+	EventPeerStopped   = "peer-stopped"   // a peer has shut down
 	EventPeerBack      = "peer-back"      // the watch connection to a peer is up
 	EventFailover      = "failover"       // the leader exited or reported a disk fault
 	EventTransfer      = "transfer"       // the leader is transferring leadership to this node
@@ -18,13 +25,22 @@ const (
 
 // Event is an entry for the cluster's timeline.
 type Event struct {
-	Kind   string // one of the Event constants
-	NodeID string // the master that the event is about
-	Term   uint64
-	Detail string
+	Kind    string // one of the Event constants
+	Address string // of the master that the event is about
+	Term    uint64
+	Detail  string
 }
 
 // emit reports an event in the current term.
-func (n *Node) emit(kind, nodeID, detail string) {
-	n.cfg.OnEvent(Event{kind, nodeID, n.raft().CurrentTerm(), detail})
+func (n *Node) emit(kind, address, detail string) {
+	n.cfg.OnEvent(Event{kind, address, n.raft().CurrentTerm(), detail})
+}
+
+// EventCommand returns the command that replicates e.
+func EventCommand(e fsm.Event) fsm.Command { return fsm.RecordEvent{Meta: newMeta(""), Event: e} }
+
+// Record replicates e and waits until it is applied. Only after ErrNotLeader is it safe to repeat the call.
+func (n *Node) Record(ctx context.Context, e fsm.Event) error {
+	_, err := n.commit(ctx, EventCommand(e))
+	return err
 }

@@ -95,7 +95,7 @@ func (f *failover) run(leader raftnet.Hello, state raftState, deadline time.Time
 		return
 	}
 	n.log.Info("starting fast failover", "leader", leader.Address, "term", state.term, "after", time.Since(start))
-	n.emit(EventFailover, leader.NodeID, "the leader's process exited")
+	n.emit(EventFailover, leader.Address, "the leader's process exited")
 	n.campaign(state.term + 1)
 }
 

@@ -104,6 +104,7 @@ func fixtureRound(round int) []fsm.Command {
 		fsm.RemoveWorker{Meta: meta(), ID: worker(3), Reason: "fixture"},
 		register(5), fsm.RemoveWorker{Meta: meta(), ID: worker(5), Reason: "fixture"},
 		fsm.ReapWorkers{Meta: meta(), IDs: []string{worker(5)}},
+		fsm.RecordEvent{Meta: meta(), Event: fsm.Event{Kind: fsm.EventOperator, Subject: app(2), Actor: "ops"}},
 		fsm.CheckDigest{Meta: meta()},
 	}
 }

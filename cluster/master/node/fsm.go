@@ -182,7 +182,7 @@ func (a *fsmAdapter) Restore(r io.ReadCloser) error {
 	a.applied, a.received = 0, 0
 	a.machine.Store(machine)
 	a.publishView()
-	a.hooks.Restored(a.view.Load().Index())
+	a.hooks.Restored(machine.View())
 	return nil
 }
 

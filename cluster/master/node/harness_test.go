@@ -214,7 +214,7 @@ func (m *member) hooks() Hooks {
 			defer m.mu.Unlock()
 			m.failed[cmd.Header().RequestID] = err
 		},
-		Restored: func(uint64) {
+		Restored: func(fsm.View) {
 			m.mu.Lock()
 			defer m.mu.Unlock()
 			m.restored++
@@ -332,7 +332,7 @@ func (m *member) emitted(kind string, fragments ...string) bool {
 	m.mu.Lock()
 	defer m.mu.Unlock()
 	return slices.ContainsFunc(m.events, func(e Event) bool {
-		return e.Kind == kind && containsAll(e.Detail, fragments...)
+		return e.Kind == kind && containsAll(e.Address+" "+e.Detail, fragments...)
 	})
 }
 

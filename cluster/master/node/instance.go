@@ -137,7 +137,7 @@ func (n *Node) restartRaft(old *instance, reason string, repair func() error) {
 			return
 		}
 		n.log.Warn("restarting Raft", "reason", reason)
-		n.emit(EventRaftRestarted, n.nodeID, reason)
+		n.emit(EventRaftRestarted, n.cfg.Self, reason)
 		defer n.proposer.pause()()
 		if err := n.stopRaft(old); err != nil {
 			n.log.Warn("Raft stopped with an error", "error", err)

@@ -51,7 +51,7 @@ func (n *Node) stepUp(term uint64) {
 	n.admission.hasServed.Store(true)
 	n.leaderTerm.Store(term)
 	n.log.Debug("leading", "term", term)
-	n.cfg.OnEvent(Event{EventLeader, n.nodeID, term, "elected"})
+	n.cfg.OnEvent(Event{EventLeader, n.cfg.Self, term, "elected"})
 	n.hooks.Elected(term)
 	n.spawn(n.raiseVersion)
 }
@@ -61,7 +61,7 @@ func (n *Node) stepDown() {
 		if term != n.transfers.term.Load() && !n.left.Load() {
 			n.log.Warn("lost leadership without a transfer", "term", term)
 		}
-		n.cfg.OnEvent(Event{EventLeader, n.nodeID, term, "deposed"})
+		n.cfg.OnEvent(Event{EventLeader, n.cfg.Self, term, "deposed"})
 		n.hooks.Deposed(term)
 	}
 }
@@ -112,7 +112,7 @@ func (n *Node) campaign(term uint64) {
 // campaignIfSoleVoter spares the only voter the wait for a heartbeat that cannot come.
 func (n *Node) campaignIfSoleVoter() {
 	if n.members().isSoleVoter(n.nodeID) {
-		n.emit(EventSingleVoter, n.nodeID, "the only voter started")
+		n.emit(EventSingleVoter, n.cfg.Self, "the only voter started")
 		n.campaign(0)
 	}
 }

@@ -35,6 +35,7 @@ type progress struct {
 	n       *Node
 	changed chan struct{}                  // an input has changed
 	report  atomic.Pointer[raftnet.Report] // as last published
+	details atomic.Value                   // raftnet.Details
 
 	mu        sync.Mutex
 	term      uint64 // of followers
@@ -107,6 +108,9 @@ func newProgress(n *Node) *progress {
 	p.report.Store(&raftnet.Report{Problem: "starting"})
 	return p
 }
+
+// SetDetails sets the details that this node reports to the other masters.
+func (n *Node) SetDetails(d raftnet.Details) { n.progress.details.Store(d) }
 
 // acked records an acknowledgement.
 func (p *progress) acked(a raftnet.Ack) {
@@ -189,6 +193,7 @@ func (p *progress) assess() *assessment {
 		reports: make(map[string]raftnet.Report), verdicts: make(map[string]verdict),
 	}
 	own := raftnet.Report{Term: in.raft.CurrentTerm()}
+	own.Details, _ = p.details.Load().(raftnet.Details)
 	a.commit, a.applied, own.Replaying = p.observeApplied(in.raft)
 	own.Replaying = own.Replaying || n.fsm.restoring.Load()
 	own.Problem = p.localProblem(in, a.leading, own.Replaying)

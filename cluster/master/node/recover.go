@@ -191,7 +191,7 @@ func writeSnapshot(store *raftstore.Store, machine *fsm.Machine, index, term uin
 
 // newOfflineFSM returns a state machine that is not connected to a node.
 func newOfflineFSM() *fsmAdapter {
-	hooks := Hooks{Applied: func([]fsm.Applied) {}, Restored: func(uint64) {}}
+	hooks := Hooks{Applied: func([]fsm.Applied) {}, Restored: func(fsm.View) {}}
 	return newFSMAdapter(hooks, fsm.CurrentProtocolVersion, func(raftnet.Digest) {}, func(error) {})
 }
 

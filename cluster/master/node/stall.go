@@ -172,7 +172,7 @@ func (m *stallMonitor) checkCommits(now time.Time, a *assessment, voters members
 	m.resignedTerm.Store(term)
 	m.suspect = true
 	n.log.Warn("giving up leadership", "reason", "entries are not committed", "detail", text)
-	n.emit(EventStalled, n.nodeID, n.cfg.Self+" gives up leadership: entries are not committed: "+text)
+	n.emit(EventStalled, n.cfg.Self, "gives up leadership: entries are not committed: "+text)
 }
 
 // checkFollowers updates the leader's alarms about followers that respond but do not count. If a follower lacks entries

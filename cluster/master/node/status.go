@@ -20,7 +20,8 @@ const (
 	RoleLeader    Role = "LEADER"
 	RoleFollower  Role = "FOLLOWER"
 	RoleCandidate Role = "CANDIDATE"
-	RoleFresh     Role = "FRESH"   // has not joined a cluster yet
+	RoleFresh     Role = "FRESH" // has not joined a cluster yet
+	RoleRemoved   Role = "REMOVED"
 	RoleStopped   Role = "STOPPED" // Raft has shut down
 )
 
@@ -100,6 +101,7 @@ type Peer struct {
 	// MatchIndex is the last entry known to be on the peer's disk, and Lag its distance from the end of the log. Only
 	// the leader knows them.
 	MatchIndex, Lag uint64
+	Details         raftnet.Details
 }
 
 // raftStats is the result of Raft.Stats, the only source of some figures.
@@ -140,12 +142,16 @@ func (n *Node) Status() Status {
 	}
 	st.Peers = n.peerStatus(progress, st.LastLogIndex)
 	st.Leader.NodeID, st.Leader.Address = n.Leader()
-	for _, p := range st.Peers {
+	for i, p := range st.Peers {
+		st.Peers[i].Details = progress.reports[p.NodeID].Details
 		if p.NodeID != "" && p.NodeID == st.Leader.NodeID {
 			st.Leader = p
 		}
 	}
 	n.disk.addUsage(&st)
+	if slices.ContainsFunc(st.Alarms, func(a Alarm) bool { return a.Code == AlarmRemoved }) {
+		st.Role = RoleRemoved
+	}
 	st.Stalled = slices.ContainsFunc(st.Alarms, func(a Alarm) bool { return a.Code == AlarmCommitStalled })
 	slices.SortFunc(st.Alarms, func(a, b Alarm) int { return cmp.Compare(a.Text, b.Text) })
 	return st

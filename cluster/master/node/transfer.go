@@ -173,7 +173,7 @@ func (t *transfers) confirm(from string) bool {
 	if remote.NodeID != leader || remote.TransferTo != n.nodeID {
 		return false
 	}
-	n.emit(EventTransfer, leader, "leadership transfer from "+addr)
+	n.emit(EventTransfer, addr, "leadership transfer from "+addr)
 	return true
 }
 

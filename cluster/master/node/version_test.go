@@ -3,6 +3,7 @@ package node
 import (
 	"bytes"
 	"errors"
+	"fmt"
 	"io"
 	"strings"
 	"testing"
@@ -37,13 +38,13 @@ func (c *cluster) tryPropose(newCommand func() fsm.Command) (err error) {
 	return err
 }
 
-// checkNothingNewer fails if a master has applied a command that requires more than the first version.
+// checkNothingNewer fails if a master has applied a command that requires more than the current version.
 func (c *cluster) checkNothingNewer() {
 	c.t.Helper()
 	for _, m := range c.running() {
 		m.mu.Lock()
 		for _, a := range m.applied {
-			if fsm.RequiredVersion(a.Cmd) > fsm.FirstProtocolVersion {
+			if fsm.RequiredVersion(a.Cmd) > fsm.CurrentProtocolVersion {
 				c.t.Errorf("%s has applied %s at entry %d", m.addr, a.Cmd.Type(), a.Index)
 			}
 		}
@@ -51,7 +52,7 @@ func (c *cluster) checkNothingNewer() {
 			c.t.Errorf("%s: %v", m.addr, m.fatal)
 		}
 		m.mu.Unlock()
-		if got := m.node.View().ProtocolVersion(); got > fsm.FirstProtocolVersion {
+		if got := m.node.View().ProtocolVersion(); got > fsm.CurrentProtocolVersion {
 			c.t.Errorf("%s uses protocol version %d", m.addr, got)
 		}
 	}
@@ -145,7 +146,7 @@ func TestR10_DowngradeIsRefused(t *testing.T) {
 	c.awaitVersion(nextVersion)
 	victim := c.followers()[0]
 	victim.kill()
-	victim.supportVersion(fsm.FirstProtocolVersion)
+	victim.supportVersion(fsm.CurrentProtocolVersion)
 	refused := func() bool {
 		return raftnet.CodeOf(c.leader().node.peers.get(victim.addr).err) == raftnet.RefusedVersion
 	}
@@ -163,7 +164,8 @@ func TestR10_DowngradeIsRefused(t *testing.T) {
 			errors.Is(l.AddPeer(t.Context(), victim.node.NodeID(), victim.addr, false), ErrProtocolVersion)
 	})
 	eventually.True(t, "the reason in its log", func() bool {
-		return victim.logged("supports protocol version 1", "uses version 2")
+		return victim.logged(fmt.Sprint("supports protocol version ", nextVersion-1),
+			fmt.Sprint("uses version ", nextVersion))
 	})
 	c.propose()
 }
@@ -218,11 +220,33 @@ func TestR10_OlderReleaseDoesNotStartOnNewerData(t *testing.T) {
 		}
 	}
 	m.stop()
-	m.supportVersion(fsm.FirstProtocolVersion)
+	m.supportVersion(fsm.CurrentProtocolVersion)
 	if err, tooNew := m.tryStart(), new(*fsm.ProtocolVersionError); !errors.As(err, tooNew) {
 		t.Errorf("Start() = %v, want a ProtocolVersionError", err)
 	}
 	m.supportVersion(nextVersion)
 	m.start()
 	c.propose()
+}
+
+// Events are not appended while a master of the first release is a member.
+func TestR10_EventsWaitForTheUpgrade(t *testing.T) {
+	t.Parallel()
+	c := newCluster(t, 3)
+	old := c.members[2]
+	old.supportVersion(fsm.FirstProtocolVersion)
+	for _, m := range c.members {
+		m.start()
+	}
+	action := func() fsm.Command { return EventCommand(fsm.Event{Kind: fsm.EventOperator}) }
+	if err := c.tryPropose(action); !errors.Is(err, ErrProtocolVersion) {
+		t.Errorf("before the upgrade: %v", err)
+	}
+	old.kill()
+	old.supportVersion(fsm.CurrentProtocolVersion)
+	old.start()
+	c.awaitVersion(fsm.CurrentProtocolVersion)
+	if err := c.tryPropose(action); err != nil {
+		t.Errorf("after the upgrade: %v", err)
+	}
 }

@@ -150,7 +150,7 @@ func (w *watcher) dial(addr string, timeout time.Duration) (c *watchConn, err er
 // return the next connection.
 func (w *watcher) follow(addr string, c *watchConn) *watchConn {
 	n, id := w.n, c.remote.NodeID
-	n.emit(EventPeerBack, id, addr)
+	n.emit(EventPeerBack, addr, "reconnected")
 	err := c.run(n.ctx, func() *raftnet.Report { return nil }, func(m raftnet.WatchMessage) {
 		w.handleDialed(addr, c.remote, m)
 	})
@@ -164,8 +164,12 @@ func (w *watcher) follow(addr string, c *watchConn) *watchConn {
 		return nil
 	}
 	n.log.Debug("watch connection closed", "node_id", id, "address", addr, "orderly", orderly, "error", err)
-	n.emit(EventPeerLost, id, addr)
-	if orderly || state.leader != id {
+	if orderly {
+		n.emit(EventPeerStopped, addr, "stopped")
+		return nil
+	}
+	n.emit(EventPeerLost, addr, "disconnected")
+	if state.leader != id {
 		return nil
 	}
 	return n.failover.leaderDisconnected(addr, c.remote, state)
@@ -179,7 +183,7 @@ func (w *watcher) handleDialed(addr string, from raftnet.Hello, m raftnet.WatchM
 		// A fault of the leader's disk is the reason for the election that is about to follow.
 		previous, problem := n.peers.get(addr).hello.Disk.Problem, m.Update.Disk.Problem
 		if leader, _ := n.Leader(); leader == from.NodeID && previous == "" && problem != "" {
-			n.emit(EventFailover, leader, "the leader "+addr+" reported: "+problem)
+			n.emit(EventFailover, addr, "the leader "+addr+" reported: "+problem)
 		}
 		n.peers.update(addr, func(p *peer) {
 			if p.response = *m.Update; p.hello.NodeID != "" { // empty if the node is known under another address

@@ -5,6 +5,7 @@
 //	stable.db      the current term and vote
 //	snapshots/     Raft's file snapshot store
 //	damaged/       snapshots that were set aside
+//	events.log     the event history; written by admin.Journal and not verified here
 //	lock           flock(2) and the PID of its holder
 //
 // Open verifies all of it. A file that is damaged, foreign or in use is reported by path, with the next step.

@@ -42,6 +42,7 @@ type Options struct {
 	// Closed, if set, is the message with which every request is refused.
 	Closed string
 	// Filter, if not nil, is called first for every request, like a servlet filter. Its error is sent with status 403.
+	// It may replace the context of the request, which the Backend receives.
 	Filter func(http.ResponseWriter, *http.Request) error
 	// PlaceholderEnv, if not nil, looks up the variables that a submission may reference as {{NAME}}.
 	PlaceholderEnv func(name string) (string, bool)

@@ -90,7 +90,7 @@ func TestReadTokenCannotMakeChanges(t *testing.T) {
 			t.Errorf("%s", w.Body)
 		}
 	}
-	if len(done) != 1 || done[0] != (Action{Actor: "ops", Operation: "kill", Request: "kind=app id=app-1"}) {
+	if len(done) != 1 || done[0].Actor != "ops" || done[0].Operation != "kill" || done[0].Remote == "" {
 		t.Errorf("recorded: %+v", done)
 	}
 }

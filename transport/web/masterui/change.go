@@ -122,12 +122,16 @@ func perform[Req, Resp any](
 	if !routine {
 		log.Info("change requested")
 	}
+	if remove, ok := any(req).(adminapi.RemovePeerRequest); ok && remove.Force && !dryRun {
+		// A leader that has removed itself cannot record anything.
+		h.record(r, Action{Operation: operation + " requested", Subject: remove.Peer, Request: request})
+	}
 	resp, err := do(ctx, req)
 	if err != nil {
 		log.Info("change failed", "error", err)
 	}
 	if !routine && !dryRun {
-		h.record(r, operation, request, err)
+		h.record(r, Action{Operation: operation, Request: request, Err: err}.withResult(req, resp))
 	}
 	return resp, err
 }
@@ -142,20 +146,61 @@ func CallerOf(ctx context.Context) string {
 
 // Action is a change that an operator attempted over HTTP. Dry runs are not reported.
 type Action struct {
-	// Actor is the name of the token, "local" for a caller on this machine without one, or else the caller's IP.
-	Actor string
-	// Operation is the route without /v1/, such as "peers/remove".
+	// Actor, Remote and Subject are as in adminapi.Event.
+	Actor, Remote, Subject string
+	// Operation is the route without /v1/, such as "peers/remove", or "undrain".
 	Operation string
-	// Request lists the parameters as name=value.
+	// Request holds further details, such as the parameters as name=value.
 	Request string
 	// Err is nil if the change was made.
 	Err error
+	// Local marks a request that certainly changed nothing, or belongs to a drill. It need not be replicated.
+	Local bool
 }
 
-func (h *Handler) record(r *http.Request, operation, request string, err error) {
-	if h.opts.OnAction != nil {
-		h.opts.OnAction(Action{Actor: actor(r), Operation: operation, Request: request, Err: err})
+// withResult names the objects that a successful action has affected, however the request referred to them.
+func (a Action) withResult(request, result any) Action {
+	if drain, ok := request.(adminapi.DrainRequest); ok && !drain.On {
+		a.Operation = "undrain"
 	}
+	if a.Err != nil {
+		return a
+	}
+	switch r := result.(type) {
+	case adminapi.KillResult:
+		a.Subject, a.Request, a.Local = r.ID, r.Name, r.Already
+	case adminapi.WorkerChange:
+		ids := make([]string, len(r.Workers))
+		for i, w := range r.Workers {
+			ids[i] = w.ID
+		}
+		if a.Subject, a.Request = r.Host, strings.Join(ids, ", "); r.Host == "" && len(ids) == 1 {
+			a.Subject, a.Request = ids[0], ""
+		}
+	case adminapi.ClearExclusionsResult:
+		a.Subject = r.WorkerID
+	case adminapi.TransferResult:
+		a.Subject, a.Request = r.To.Address, "the leader was "+r.From.Address
+	case adminapi.PeerChange:
+		a.Subject, a.Request = r.Address, ""
+	case adminapi.DrillStatus:
+		a.Local = true
+	}
+	return a
+}
+
+func (h *Handler) record(r *http.Request, a Action) {
+	a.Actor, a.Remote = actor(r), r.RemoteAddr
+	a.Local = a.Local || a.Err != nil && !outcomeUnknown(a.Err)
+	if h.opts.OnAction != nil {
+		h.opts.OnAction(a)
+	}
+}
+
+// outcomeUnknown reports whether a change that failed with err may have taken effect.
+func outcomeUnknown(err error) bool {
+	code := toAPIError(err).Code
+	return code == adminapi.CodeTimeout || code == adminapi.CodeInternal
 }
 
 // describe formats the non-zero fields of a request struct, and reports whether its DryRun field is set.

@@ -34,6 +34,8 @@ func (h *Handler) consoleRoutes() {
 	h.page("/search", h.serveSearch)
 	h.page("/logs", h.logRead(h.serveLogsPage))
 	h.page("/driver", h.console(h.driverPage))
+	h.page("/events", h.console(h.eventsPage))
+	h.page("/masters", h.console(h.mastersPage))
 }
 
 func (h *Handler) newPages() *uibase.Pages {

@@ -25,19 +25,13 @@ type EnvironmentRow struct {
 	Source string `json:"source"`
 }
 
-// environmentPage is /environment/: the parts of Spark 4's page that apply to a process without a JVM.
-type environmentPage struct {
-	pageBase
-	Sections []EnvironmentSection
-}
-
-func (h *Handler) serveEnvironment(w http.ResponseWriter, r *http.Request) {
-	st := h.opts.State.Brief()
-	p := environmentPage{h.newPage(r, "Environment of "+st.URL, st), []EnvironmentSection{runtimeSection(st)}}
+// environmentPage serves /environment/: the parts of Spark 4's page that apply to a process without a JVM.
+func (h *Handler) environmentPage(_ *http.Request, v *view) (page, error) {
+	sections := []EnvironmentSection{runtimeSection(v.Status)}
 	if h.opts.Environment != nil {
-		p.Sections = append(p.Sections, h.opts.Environment()...)
+		sections = append(sections, h.opts.Environment()...)
 	}
-	h.writePage(w, r, http.StatusOK, environmentTemplate, p)
+	return page{Template: "environment", Data: sections, Title: "Environment", Section: "/masters/"}, nil
 }
 
 // runtimeSection corresponds to Spark's "Runtime Information".

@@ -1,10 +1,11 @@
 package masterui
 
 import (
+	"cmp"
 	"context"
 	"encoding/json"
-	"errors"
 	"io"
+	"math"
 	"net/http"
 	"time"
 
@@ -21,29 +22,28 @@ const (
 	followWriteTimeout = time.Minute
 )
 
-// serveEvents serves /v1/events?after=SEQ&limit=N: the events with a higher sequence number, oldest first. With
-// &follow it streams one JSON object per line. With &boot=ID, "after" is ignored unless ID is the boot ID of this
-// process, because sequence numbers restart at 1 in each process.
+// serveEvents serves /v1/events?after=SEQ: the events with a higher sequence number, oldest first, filtered as in
+// adminapi.SelectEvents. With &follow it streams one JSON object per line. A client may continue on any master.
 func (h *Handler) serveEvents(w http.ResponseWriter, r *http.Request) {
-	after, afterErr := uintParam(r, "after", 0)
-	limit, limitErr := uintParam(r, "limit", maxEventsPerResponse)
-	if err := errors.Join(afterErr, limitErr); err != nil {
+	q := r.URL.Query()
+	after, err := uintParam(r, "after", 0)
+	events, _ := h.opts.Events.Since(after, math.MaxInt)
+	page, queryErr := adminapi.SelectEvents(events, q, h.opts.Now(), "after", "follow")
+	if err := cmp.Or(err, queryErr); err != nil {
 		h.writeError(w, r, err)
 		return
 	}
-	st, q := h.opts.State.Brief(), r.URL.Query()
-	if boot := q.Get("boot"); boot != "" && boot != st.BootID {
-		after = 0
-	}
-	w.Header().Set(adminapi.HeaderBootID, st.BootID)
 	if q.Has("follow") && q.Get("follow") != "false" && q.Get("follow") != "0" {
 		follow := func(w http.ResponseWriter, r *http.Request) { h.followEvents(w, r, after) }
 		h.followers.Wrap(0, follow, h.serveBusy)(w, r)
 		return
 	}
 	h.list(h.value(func() any {
-		events, _ := h.opts.Events.Since(after, int(min(limit, maxEventsPerResponse)))
-		return adminapi.EventsResponse{Node: st.Address, Events: notNil(events)}
+		response := adminapi.EventsResponse{Node: h.opts.State.Brief().Address, Events: []adminapi.Event{}}
+		for _, e := range page.Rows[:min(len(page.Rows), maxEventsPerResponse)] {
+			response.Events = append(response.Events, *e)
+		}
+		return response
 	}))(w, r)
 }
 
@@ -62,11 +62,15 @@ func (h *Handler) followEvents(w http.ResponseWriter, r *http.Request, after uin
 			return // the client reconnects and gets the reason
 		}
 		setWriteTimeout(w, followWriteTimeout)
-		for _, e := range events {
+		// serveEvents has checked the query.
+		page, _ := adminapi.SelectEvents(events, r.URL.Query(), h.opts.Now(), "after", "follow", "limit", "page", "sort")
+		for _, e := range page.Rows {
 			if enc.Encode(e) != nil {
 				return
 			}
-			after = e.Seq
+		}
+		if len(events) > 0 {
+			after = events[len(events)-1].Seq
 		}
 		if http.NewResponseController(w).Flush() != nil {
 			return

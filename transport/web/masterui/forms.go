@@ -38,7 +38,7 @@ func (h *Handler) formRoutes() {
 				return
 			}
 			title := "Nothing was changed"
-			if code := toAPIError(err).Code; code == adminapi.CodeTimeout || code == adminapi.CodeInternal {
+			if outcomeUnknown(err) {
 				title = "The outcome is unknown"
 			}
 			h.errorPage(w, r, title, err)

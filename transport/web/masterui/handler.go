@@ -112,7 +112,7 @@ func (h *Handler) sparkRoutes() {
 	h.get("/json/", h.list(h.serveSparkJSON))
 	h.page("/app", h.console(h.appPage))
 	h.page("/app/json", h.list(h.serveAppJSON))
-	h.page("/environment", h.serveEnvironment)
+	h.page("/environment", h.console(h.environmentPage))
 	h.page("/logPage", h.logRead(h.serveLogsPage))
 	h.page("/log", h.logRead(h.serveSparkLog))
 	h.sparkMetricRoutes("master", masterGauges)

@@ -47,7 +47,7 @@ type Options struct {
 	// DialLeader, if not nil, connects to the leader's Handler.ServeForwarded for an action of the client at "ip:port".
 	// It returns nil if no other master leads.
 	DialLeader func(ctx context.Context, client string) net.Conn
-	// OnAction, if not nil, is called for every change that an operator attempts. It must not block.
+	// OnAction, if not nil, is called for every change that an operator attempts, before the response is sent.
 	OnAction func(Action)
 	// Environment, if not nil, returns further sections of /environment/, with secrets already redacted.
 	Environment func() []EnvironmentSection
@@ -117,7 +117,7 @@ type Details interface {
 // Events is the event history of this master.
 type Events interface {
 	// Since returns up to limit events with a sequence number above seq, oldest first, and a channel that is closed
-	// when the next event is added.
+	// when the next event is added. The caller must not modify the events.
 	Since(seq uint64, limit int) (events []adminapi.Event, more <-chan struct{})
 }
 

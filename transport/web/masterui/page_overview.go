@@ -2,7 +2,6 @@ package masterui
 
 import (
 	"cmp"
-	"math"
 	"net/http"
 	"slices"
 	"time"
@@ -27,7 +26,7 @@ type overview struct {
 	Charts    []chart
 	Failovers []failoverMark
 	Largest   []adminapi.App
-	Events    []adminapi.Event
+	Events    []eventRow
 }
 
 // attention lists the objects that need an operator. Lists of ended objects are newest first.
@@ -60,9 +59,7 @@ func (h *Handler) overviewPage(r *http.Request, v *view) (page, error) {
 	o.Largest = matching(v.Apps, func(a *adminapi.App) bool { return a.Active && a.Cores > 0 })
 	slices.SortStableFunc(o.Largest, func(a, b adminapi.App) int { return b.Cores - a.Cores })
 	o.Largest = o.Largest[:min(len(o.Largest), overviewRows)]
-	events, _ := h.opts.Events.Since(0, math.MaxInt)
-	o.Events = events[max(0, len(events)-overviewRows):]
-	slices.Reverse(o.Events)
+	o.Events = h.recentEvents(overviewRows, "")
 	return page{Template: "overview", Data: o, Section: "/"}, nil
 }
 

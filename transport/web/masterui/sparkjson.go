@@ -194,3 +194,19 @@ func clusterUtilization(c adminapi.Cluster) uibase.Object {
 		{"memoryutilization", percent(sum.MemoryUsedMB, sum.MemoryMB)},
 	}
 }
+
+func appIsActive(a adminapi.App) bool       { return a.Active }
+func driverIsActive(d adminapi.Driver) bool { return d.Active }
+func workerIsAlive(w adminapi.Worker) bool  { return w.State == adminapi.StateAlive }
+
+// partition splits list into the elements that match and the rest, keeping their order.
+func partition[T any](list []T, match func(T) bool) (matching, rest []T) {
+	for _, v := range list {
+		if match(v) {
+			matching = append(matching, v)
+		} else {
+			rest = append(rest, v)
+		}
+	}
+	return matching, rest
+}

@@ -209,8 +209,8 @@ func collectMaster(
 		data, truncated, err := fetchPart(ctx, env, endpoint+p.path)
 		add(p.file, data, truncated, err)
 	}
-	h, err := readHistory(ctx, env, endpoint)
-	data, encodeErr := json.MarshalIndent(h.events, "", "  ")
+	events, err := readEvents(ctx, env, endpoint, nil, 0)
+	data, encodeErr := json.MarshalIndent(events, "", "  ")
 	add("events.json", data, false, cmp.Or(err, encodeErr))
 	return m, firstErr
 }

@@ -3,11 +3,10 @@ package debug
 import (
 	"cmp"
 	"context"
-	"encoding/json"
 	"fmt"
-	"io"
 	"net/url"
 	"slices"
+	"time"
 
 	"github.com/spf13/cobra"
 
@@ -16,9 +15,11 @@ import (
 )
 
 const (
-	// maxHistoryPages bounds the requests for one history; a master keeps a few thousand events.
+	// maxHistoryPages bounds the requests for one history; a master keeps about 20 pages.
 	maxHistoryPages = 100
-	maxPageBytes    = 16 << 20
+	followInterval  = 500 * time.Millisecond
+	// discoveryRounds is the number of intervals between checks for new members.
+	discoveryRounds = 20
 )
 
 // eventsResult is the JSON output of "events".
@@ -28,101 +29,135 @@ type eventsResult struct {
 }
 
 func eventsCommand(env *ctl.Env) *cobra.Command {
-	var follow bool
-	cmd := &cobra.Command{Use: "events", Short: "Show leader changes and other cluster events"}
+	cmd := &cobra.Command{
+		Use: "events", Short: "Show what happened in the cluster, and who did it",
+		Example: "  raftctl events --since 12h --failed\n  raftctl events --subject app-20260102030405-0007\n" +
+			"  raftctl events --kind operator,leader --follow",
+	}
+	flags := cmd.Flags()
+	follow := flags.BoolP("follow", "f", false, "wait for new events; JSON output has one object per line")
+	flags.String("kind", "", "only these `kinds`, such as worker, app, driver, executor, leader or operator")
+	flags.String("subject", "", "only events that mention this `text`, such as an ID or a host")
+	flags.String("actor", "", "only actions of this `name`")
+	flags.String("since", "", "only events since this `time`: a duration such as 12h, or RFC 3339")
+	flags.String("until", "", "only events before this `time`")
+	flags.Bool("failed", false, "only failures")
 	env.Bind(cmd, func(ctx context.Context, _ string) error {
-		if follow {
-			return followEvents(ctx, env)
+		h := history{env: env, filter: url.Values{}, cursors: map[string]uint64{}, newest: map[string]uint64{}}
+		for _, name := range []string{"kind", "subject", "actor", "since", "until", "failed"} {
+			if f := flags.Lookup(name); f.Changed {
+				h.filter.Set(name, f.Value.String())
+			}
 		}
-		histories := readHistories(ctx, env, env.Client.Endpoints)
-		if err := ctl.UnreachableError(env, histories); err != nil {
+		if _, err := adminapi.SelectEvents(nil, h.filter, time.Now()); err != nil {
+			return ctl.ExitUsage.Wrap(err)
+		}
+		if *follow {
+			return h.follow(ctx)
+		}
+		events, results := h.next(ctx, env.Client.Endpoints)
+		if err := ctl.UnreachableError(env, results); err != nil {
 			return err
 		}
-		r := eventsResult{merge(histories), ctl.Failures(histories)}
-		return cmp.Or(env.Print(r, func(t *ctl.Table) {
-			t.Row("TIME", "MASTER", "TERM", "KIND", "SUBJECT", "EVENT")
-			for _, e := range r.Events {
+		h.noteFailures(results)
+		return env.Print(eventsResult{events, ctl.Failures(results)}, func(t *ctl.Table) {
+			t.Row("TIME", "KIND", "SUBJECT", "EVENT")
+			for _, e := range events {
 				eventRow(t, e)
 			}
-		}), ctl.PartialError(env, histories))
+		})
 	})
-	cmd.Flags().BoolVarP(&follow, "follow", "f", false,
-		"stream new events from all members; JSON output has one object per line")
 	return cmd
 }
 
 func eventRow(t *ctl.Table, e adminapi.Event) {
-	text := e.Message + ctl.If(e.Reason != "", " ("+e.Reason+")") + ctl.If(e.Actor != "", " by "+e.Actor) +
-		ctl.If(e.Remote != "", " from "+e.Remote)
-	t.Row(ctl.Time(e.TimeMillis), e.Node, e.Term, e.Kind, e.Subject, text)
+	t.Row(ctl.Time(e.TimeMillis), e.Kind, e.Subject, e.Message+ctl.If(e.Actor != "", " by "+e.Actor)+
+		ctl.If(e.Reason != "", " ("+e.Reason+")")+ctl.If(e.Remote != "", " from "+e.Remote)+
+		ctl.If(e.Node != "", " [on "+e.Node+"]"))
 }
 
-// cursor is a position in the events of one master process. Sequence numbers restart with each process.
-type cursor struct {
-	bootID string
-	seq    uint64
-}
-
-// open requests the events after the cursor. If the master has restarted, it sends all its events and open resets the
-// cursor.
-func (c *cursor) open(ctx context.Context, env *ctl.Env, endpoint string, follow bool) (io.ReadCloser, error) {
-	resp, err := env.Open(ctx, fmt.Sprintf("%s/v1/events?after=%d&boot=%s%s", endpoint, c.seq,
-		url.QueryEscape(c.bootID), ctl.If(follow, "&follow")))
-	if err != nil {
-		return nil, err
-	}
-	if bootID := resp.Header.Get(adminapi.HeaderBootID); bootID != c.bootID {
-		*c = cursor{bootID: bootID}
-	}
-	return resp.Body, nil
-}
-
-// history holds the events that one master retains, and the position after them.
+// history merges the events of all masters. They share most events, but each also has some of its own.
 type history struct {
-	events []adminapi.Event
-	cursor
+	env     *ctl.Env
+	filter  url.Values
+	cursors map[string]uint64 // the last Seq received, by endpoint
+	newest  map[string]uint64 // the last Seq returned, by Event.Node
+	down    []string          // the endpoints that failed last time
 }
 
-func readHistories(ctx context.Context, env *ctl.Env, endpoints []string) []adminapi.Result[history] {
-	return ctl.Each(endpoints, func(endpoint string) (history, error) { return readHistory(ctx, env, endpoint) })
-}
-
-func readHistory(ctx context.Context, env *ctl.Env, endpoint string) (h history, err error) {
-	for page, more := 0, true; more && page < maxHistoryPages; page++ {
-		more, err = h.readPage(ctx, env, endpoint)
-	}
-	return h, err
-}
-
-// readPage appends the next page and reports whether it had any events.
-func (h *history) readPage(ctx context.Context, env *ctl.Env, endpoint string) (bool, error) {
-	ctx, cancel := context.WithTimeout(ctx, env.Timeout)
-	defer cancel()
-	body, err := h.open(ctx, env, endpoint, false)
-	if err != nil {
-		return false, err
-	}
-	defer body.Close()
-	var page adminapi.EventsResponse
-	if json.NewDecoder(io.LimitReader(body, maxPageBytes)).Decode(&page) != nil || page.Node == "" {
-		return false, cmp.Or(ctx.Err(), adminapi.ErrNotMaster)
-	}
-	for _, e := range page.Events {
-		e.Node = cmp.Or(e.Node, page.Node)
-		h.events, h.seq = append(h.events, e), e.Seq
-	}
-	return len(page.Events) > 0, nil
-}
-
-// merge joins the histories in order of time. Two endpoints of the same process contribute only once.
-func merge(histories []adminapi.Result[history]) []adminapi.Event {
-	events, seen := []adminapi.Event{}, map[string]bool{}
-	for _, h := range histories {
-		if !seen[h.Value.bootID] {
-			seen[h.Value.bootID] = true
-			events = append(events, h.Value.events...)
+// next returns, in order of time, the events that no earlier call has returned.
+func (h *history) next(ctx context.Context, endpoints []string) ([]adminapi.Event, []adminapi.Result[[]adminapi.Event]) {
+	results := ctl.Each(endpoints, func(endpoint string) ([]adminapi.Event, error) {
+		return readEvents(ctx, h.env, endpoint, h.filter, h.cursors[endpoint])
+	})
+	events := []adminapi.Event{}
+	for _, r := range results {
+		for _, e := range r.Value {
+			events, h.cursors[r.Endpoint] = append(events, e), e.Seq
 		}
 	}
+	slices.SortStableFunc(events, func(a, b adminapi.Event) int { return cmp.Compare(a.Seq, b.Seq) })
+	events = slices.DeleteFunc(events, func(e adminapi.Event) bool {
+		last := h.newest[e.Node]
+		h.newest[e.Node] = max(last, e.Seq)
+		return e.Seq <= last
+	})
 	slices.SortStableFunc(events, func(a, b adminapi.Event) int { return cmp.Compare(a.TimeMillis, b.TimeMillis) })
-	return events
+	return events, results
+}
+
+// noteFailures reports each outage of a master once.
+func (h *history) noteFailures(results []adminapi.Result[[]adminapi.Event]) {
+	var down []string
+	for _, r := range results {
+		if r.Err == nil {
+			continue
+		}
+		if down = append(down, r.Endpoint); !slices.Contains(h.down, r.Endpoint) {
+			h.env.Notef("%s: %s; events that only this master has are missing", r.Endpoint, ctl.Reason(r.Err))
+		}
+	}
+	h.down = down
+}
+
+// follow prints the retained events and then new ones until ctx is canceled. It fails only if no master responds at the
+// start or the output fails.
+func (h *history) follow(ctx context.Context) error {
+	members, err := h.env.MemberStatus(ctx)
+	if err != nil {
+		return err
+	}
+	for round := 1; ctx.Err() == nil; round++ {
+		if round%discoveryRounds == 0 {
+			members, _ = h.env.MemberStatus(ctx) // noteFailures reports them
+		}
+		events, results := h.next(ctx, members.Endpoints())
+		for _, e := range events {
+			if err := h.env.PrintItem(e, func(t *ctl.Table) { eventRow(t, e) }); err != nil {
+				return err
+			}
+		}
+		if ctl.Sleep(ctx, followInterval) {
+			h.noteFailures(results)
+		}
+	}
+	return nil
+}
+
+// readEvents returns the events of one master that match the filter and have a Seq above after.
+func readEvents(
+	ctx context.Context, env *ctl.Env, endpoint string, filter url.Values, after uint64,
+) (events []adminapi.Event, err error) {
+	for range maxHistoryPages {
+		var page adminapi.EventsResponse
+		err = env.Client.Get(ctx, endpoint, fmt.Sprintf("/v1/events?after=%d&%s", after, filter.Encode()), &page)
+		if err == nil && page.Node == "" {
+			err = adminapi.ErrNotMaster
+		}
+		if err != nil || len(page.Events) == 0 {
+			break
+		}
+		events, after = append(events, page.Events...), page.Events[len(page.Events)-1].Seq
+	}
+	return events, err
 }

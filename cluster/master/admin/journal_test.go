@@ -1,0 +1,152 @@
+package admin
+
+import (
+	"bytes"
+	"context"
+	"errors"
+	"math"
+	"os"
+	"path/filepath"
+	"slices"
+	"strings"
+	"syscall"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+
+	"raftmaster/cluster/testing/eventually"
+	"raftmaster/fsm"
+)
+
+func openJournal(dir string) *Journal {
+	return OpenJournal(filepath.Join(dir, "events.log"), hclog.NewNullLogger())
+}
+
+// flush saves all events, as at a shutdown.
+func (j *Journal) flush() {
+	ctx, cancel := context.WithCancel(context.Background())
+	cancel()
+	j.Run(ctx)
+}
+
+func (j *Journal) addSeqs(seqs ...uint64) {
+	for _, seq := range seqs {
+		j.Add(fsm.Event{Seq: seq, Kind: fsm.EventWorker})
+	}
+}
+
+func (j *Journal) seqs() (out []uint64) {
+	events, _ := j.Since(0, math.MaxInt)
+	for _, e := range events {
+		out = append(out, e.Seq)
+	}
+	return out
+}
+
+func wantSeqs(t *testing.T, j *Journal, want ...uint64) {
+	t.Helper()
+	if got := j.seqs(); !slices.Equal(got, want) {
+		t.Errorf("events %v, want %v", got, want)
+	}
+}
+
+func TestJournalIgnoresReplay(t *testing.T) {
+	dir := t.TempDir()
+	j := openJournal(dir)
+	_, more := j.Since(0, 1)
+	j.addSeqs(100, 0, 200)
+	<-more
+	j.flush()
+	j = openJournal(dir)
+	j.addSeqs(0, 100, 200, 300)
+	j.flush()
+	wantSeqs(t, openJournal(dir), 100, 101, 200, 201, 300)
+	if events, _ := j.Since(101, 2); len(events) != 2 || events[0].Seq != 200 {
+		t.Errorf("two events after 101: %+v", events)
+	}
+}
+
+func TestJournalSkipsDamagedLines(t *testing.T) {
+	dir := t.TempDir()
+	j := openJournal(dir)
+	j.addSeqs(100, 200, 300, 400)
+	j.flush()
+	data, err := os.ReadFile(j.path)
+	data = bytes.Replace(data[:len(data)-9], []byte(`"seq":200`), []byte(`"seq":900`), 1)
+	if err := errors.Join(err, os.WriteFile(j.path, data, 0o600)); err != nil {
+		t.Fatal(err)
+	}
+	j = openJournal(dir)
+	wantSeqs(t, j, 100, 300)
+	j.addSeqs(100, 200, 300, 400) // the replay of the log
+	wantSeqs(t, j, 100, 200, 300, 400)
+	j.flush()
+	wantSeqs(t, openJournal(dir), 100, 300, 400)
+}
+
+func TestFloodKeepsActionsAndSize(t *testing.T) {
+	dir := t.TempDir()
+	j := openJournal(dir)
+	j.Add(fsm.Event{Kind: fsm.EventOperator, Actor: "ops"})
+	for i := range 2 * maxEvents {
+		if j.Add(fsm.Event{Kind: fsm.EventExecutor, Reason: strings.Repeat("x", 600)}); i%5000 == 0 {
+			j.flush()
+		}
+	}
+	if events, _ := j.Since(0, math.MaxInt); events[0].Actor != "ops" || len(events) < maxEvents ||
+		len(events) > maxEvents+2*fsm.MaxActions {
+		t.Errorf("%d events, the first is %+v", len(events), events[0])
+	}
+	files, err := os.ReadDir(dir)
+	if err != nil || len(files) != 2 {
+		t.Fatal(files, err)
+	}
+	for _, f := range files {
+		if info, err := f.Info(); err != nil || info.Size() > maxJournalBytes*11/10 {
+			t.Errorf("%s: %+v, %v", f.Name(), info, err)
+		}
+	}
+}
+
+func TestJournalOutlastsFailingDisk(t *testing.T) {
+	dir := filepath.Join(t.TempDir(), "missing")
+	j := openJournal(dir)
+	j.addSeqs(100)
+	j.flush()
+	if err := os.Mkdir(dir, 0o700); err != nil {
+		t.Fatal(err)
+	}
+	j.flush()
+	wantSeqs(t, openJournal(dir), 100)
+}
+
+func TestAddDoesNotWaitForDisk(t *testing.T) {
+	j := openJournal(t.TempDir())
+	if err := syscall.Mkfifo(j.path, 0o600); err != nil { // opening it blocks until there is a reader
+		t.Fatal(err)
+	}
+	j.addSeqs(1)
+	done := make(chan struct{})
+	go func() { j.flush(); close(done) }()
+	eventually.True(t, "100 more events", func() bool { j.addSeqs(0, 0, 0, 0, 0, 0, 0, 0, 0, 0); return len(j.seqs()) > 100 })
+	reader, err := os.OpenFile(j.path, os.O_RDWR, 0)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer reader.Close()
+	<-done
+}
+
+func FuzzJournal(f *testing.F) {
+	f.Add([]byte(`{"seq":5,"kind":"worker"}`))
+	f.Fuzz(func(t *testing.T, body []byte) {
+		dir := t.TempDir()
+		data := slices.Concat(body, []byte("\n"+checksum(body)+" "), body)
+		if err := os.WriteFile(filepath.Join(dir, "events.log"), data, 0o600); err != nil {
+			t.Fatal(err)
+		}
+		if seqs := openJournal(dir).seqs(); !slices.IsSorted(seqs) {
+			t.Errorf("events %v are out of order", seqs)
+		}
+	})
+}

@@ -1,0 +1,92 @@
+package fsm
+
+import "strings"
+
+// Kinds of Event that the state machine produces or treats specially.
+const (
+	EventWorker   = "worker"
+	EventApp      = "app"
+	EventDriver   = "driver"
+	EventExecutor = "executor"
+	EventOperator = "operator"
+)
+
+const (
+	// MaxActions is the number of operator events that the state retains.
+	MaxActions = 1000
+	// maxEventText bounds each text field of an Event, and with MaxActions the memory of the retained ones.
+	maxEventText = 512
+	// seqPerEntry is the range of Event.Seq that belongs to one log index.
+	seqPerEntry = 100_000
+)
+
+// Event is an entry of the cluster's history (ADR 0046); adminapi.Event documents the fields. Apply sets Seq,
+// TimeMillis and Term from the log entry, so every replica produces the same events.
+type Event struct {
+	Seq                                           uint64 `codec:",omitempty"`
+	TimeMillis                                    int64  `codec:",omitempty"`
+	Kind                                          string `codec:",omitempty"`
+	Term                                          uint64 `codec:",omitempty"`
+	Node, Subject, Message, Reason, Actor, Remote string `codec:",omitempty"`
+	Failure                                       bool   `codec:",omitempty"`
+}
+
+// Bounded returns e with long texts truncated.
+func (e Event) Bounded() Event {
+	for _, text := range []*string{&e.Kind, &e.Node, &e.Subject, &e.Message, &e.Reason, &e.Actor, &e.Remote} {
+		*text = truncateTo(*text, maxEventText)
+	}
+	return e
+}
+
+// RecordEvent passes an event to every replica. The state retains the last MaxActions of kind EventOperator. Value:
+// nil.
+type RecordEvent struct {
+	Meta
+	Event Event
+}
+
+func (t *tx) recordEvent(c RecordEvent) (any, error) {
+	if t.record(c.Event); c.Event.Kind == EventOperator {
+		t.putAction(t.events[0])
+	}
+	return nil, nil
+}
+
+// record adds an event to the command's Result.
+func (t *tx) record(e Event) {
+	e.Seq, e.TimeMillis, e.Term = t.index*seqPerEntry+uint64(len(t.events)), t.meta.NowMillis, t.term
+	t.events = append(t.events, e.Bounded())
+}
+
+// recordEnd records that an application or driver has reached the final state with the given name.
+func (t *tx) recordEnd(kind, id, state, reason string) {
+	message := strings.ToLower(state)
+	switch message {
+	case "error":
+		message = "failed"
+	case "unknown":
+		message = "ended with an unknown outcome"
+	case "relaunching":
+		message = "relaunched"
+	}
+	t.record(Event{Kind: kind, Subject: id, Message: message, Reason: reason,
+		Failure: message != "finished" && message != "killed"})
+}
+
+func (t *tx) putAction(e Event) {
+	t.digest.add(t.sums.sum(kindAction, e))
+	t.tables.actions.set(numberKey(e.Seq), e)
+	if actions := t.tables.actions.latest(); actions.Len() > MaxActions {
+		_, oldest, _ := actions.Min()
+		t.deleteAction(oldest)
+	}
+}
+
+func (t *tx) deleteAction(e Event) {
+	t.digest.subtract(t.sums.sum(kindAction, e))
+	t.tables.actions.del(numberKey(e.Seq))
+}
+
+// Actions returns the retained operator events, oldest first.
+func (v View) Actions() []Event { return v.state().tables.actions.collect(anyKey) }

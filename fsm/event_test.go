@@ -1,0 +1,94 @@
+package fsm_test
+
+import (
+	"bytes"
+	"fmt"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/google/go-cmp/cmp"
+
+	"raftmaster/fsm"
+)
+
+func action(subject string) fsm.Command {
+	return fsm.RecordEvent{Event: fsm.Event{Kind: fsm.EventOperator, Subject: subject, Actor: "ops"}}
+}
+
+func TestCommandsProduceEvents(t *testing.T) {
+	const app, driver = "app-20260102030405-0000", "driver-20260102030405-0000"
+	meta, status := fsm.Meta{NowMillis: 1234, Stamp: "20260102030405"}, 1
+	worker := fsm.RegisterWorker{Meta: meta, ID: "w", Host: "h", Port: 1, Address: fsm.Address{Host: "h", Port: 1},
+		Cores: 4, MemoryMB: 4096, Source: "10.0.0.1"}
+	m, last := fsm.NewMachine(), uint64(0)
+	for i, c := range []struct {
+		cmd  fsm.Command
+		want []string
+	}{
+		{worker, []string{"worker w registered () false"}},
+		{worker, nil},
+		{fsm.RegisterApplication{Meta: meta, Name: "etl", Driver: fsm.Address{Host: "d", Port: 1},
+			DefaultCores: fsm.UnlimitedCores}, []string{"app " + app + " registered (etl) false"}},
+		{fsm.PlaceExecutors{Meta: meta, Placements: []fsm.Placement{{AppID: app, WorkerID: "w", Cores: 1,
+			MemoryMB: 1024}}}, nil},
+		{fsm.ExecutorChanged{Meta: meta, AppID: app, WorkerID: "w", State: fsm.ExecutorExited, ExitStatus: &status},
+			[]string{"executor " + app + "/0 failed (on w: EXITED) true"}},
+		{fsm.FinishApplication{Meta: meta, AppID: app, State: fsm.AppKilled, Reason: "why"},
+			[]string{"app " + app + " killed (why) false"}},
+		{fsm.SubmitDriver{Meta: meta, Cores: 1, MemoryMB: 1, MainClass: "Main"},
+			[]string{"driver " + driver + " submitted (Main) false"}},
+		{fsm.PlaceDrivers{Meta: meta, Placements: []fsm.DriverPlacement{{DriverID: driver, WorkerID: "w"}}},
+			[]string{"driver " + driver + " launched (on w) false"}},
+		{fsm.DecommissionWorkers{Meta: meta, IDs: []string{"w"}}, []string{"worker w decommissioned () false"}},
+		{fsm.RemoveWorker{Meta: meta, ID: "w", Reason: "silent"},
+			[]string{"worker w lost (silent) true", "driver " + driver + " failed (worker lost: silent) true"}},
+		{fsm.ReconcileWorker{Meta: meta, WorkerID: "w"}, []string{"worker w returned () false"}},
+	} {
+		r := m.Apply(uint64(i+1), 7, c.cmd)
+		var got []string
+		for _, e := range r.Events {
+			got = append(got, fmt.Sprintf("%s %s %s (%s) %t", e.Kind, e.Subject, e.Message, e.Reason, e.Failure))
+			if e.Seq <= last || e.TimeMillis != 1234 || e.Term != 7 {
+				t.Errorf("after %d: %+v", last, e)
+			}
+			last = e.Seq
+		}
+		if diff := cmp.Diff(c.want, got); diff != "" || r.Err != nil {
+			t.Errorf("%s: %v\n%s", c.cmd.Type(), r.Err, diff)
+		}
+	}
+}
+
+func TestActionsAreBoundedAndInSnapshots(t *testing.T) {
+	var commands []fsm.Command
+	for i := range fsm.MaxActions + 5 {
+		commands = append(commands, action(fmt.Sprint(i, " ", strings.Repeat("é", 2000))),
+			fsm.RecordEvent{Event: fsm.Event{Kind: "leader"}})
+	}
+	m := machineOf(t, commands)
+	actions := m.View().Actions()
+	if len(actions) != fsm.MaxActions || !strings.HasPrefix(actions[0].Subject, "5 ") || len(actions[0].Subject) > 512 {
+		t.Fatalf("%d actions, the first is %+v", len(actions), actions[0])
+	}
+	restored, err := fsm.Restore(bytes.NewReader(snapshotOf(t, m)))
+	if err != nil || !slices.Equal(restored.View().Actions(), actions) {
+		t.Errorf("the actions did not survive a snapshot: %v", err)
+	}
+}
+
+// A cluster that is created from a snapshot continues its log, and so its actions. An existing one keeps its own.
+func TestActionsAfterRestore(t *testing.T) {
+	data := snapshotOf(t, machineOf(t, []fsm.Command{fsm.CheckDigest{}, action("old")}))
+	created, err := fsm.Bootstrap(bytes.NewReader(data), "c", 1)
+	if err != nil {
+		t.Fatal(err)
+	}
+	existing := machineOf(t, []fsm.Command{action("own"), fsm.StageRestore{RestoreID: "r", Data: data},
+		fsm.CommitRestore{RestoreID: "r", Chunks: 1}})
+	for want, v := range map[string]fsm.View{"old": created.View(), "own": existing.View()} {
+		if got := v.Actions(); len(got) != 1 || got[0].Subject != want || fsm.RecomputeDigest(v) != v.Digest() {
+			t.Errorf("actions are %+v, want %s and a correct digest", got, want)
+		}
+	}
+}

@@ -1,0 +1,84 @@
+package masterui
+
+import (
+	"cmp"
+	"fmt"
+	"math"
+	"net/http"
+	"net/url"
+	"slices"
+	"strings"
+
+	"raftmaster/transport/adminapi"
+)
+
+// At least minBurst consecutive events that are alike, at most burstGapMillis apart, are shown as one row.
+const (
+	minBurst       = 4
+	burstGapMillis = 60_000
+)
+
+// detailEvents is the number of rows of events on the page of one object.
+const detailEvents = 10
+
+// eventRow is a single event, or the newest one of a burst.
+type eventRow struct {
+	*adminapi.Event
+	// Burst holds all events of the row, oldest first.
+	Burst []*adminapi.Event
+}
+
+// AppID returns the application of the executor that the event is about.
+func (r eventRow) AppID() string { return r.Subject[:max(0, strings.LastIndex(r.Subject, "/"))] }
+
+// foldEvents returns the rows for events that are in order of Seq, newest first.
+func foldEvents(events []*adminapi.Event, limit int) (rows []eventRow) {
+	alike := func(a, b *adminapi.Event) bool {
+		return a.Kind == b.Kind && a.Message == b.Message && a.Actor == b.Actor &&
+			b.TimeMillis-a.TimeMillis <= burstGapMillis
+	}
+	for end := len(events); end > 0 && len(rows) < limit; {
+		start := end - 1
+		for start > 0 && alike(events[start-1], events[start]) {
+			start--
+		}
+		if end-start < minBurst {
+			start = end - 1
+		}
+		rows, end = append(rows, eventRow{events[end-1], events[start:end]}), start
+	}
+	return rows
+}
+
+func (h *Handler) selectEvents(params url.Values, other ...string) ([]*adminapi.Event, error) {
+	events, _ := h.opts.Events.Since(0, math.MaxInt)
+	p, err := adminapi.SelectEvents(events, params, h.opts.Now(), other...)
+	return p.Rows, err
+}
+
+// recentEvents returns the newest n rows for the template "eventList", of the events that mention subject.
+func (h *Handler) recentEvents(n int, subject string) []eventRow {
+	events, _ := h.selectEvents(url.Values{"subject": {subject}}) // the query is valid
+	return foldEvents(events, n)
+}
+
+// eventsPage serves /events/. With ?burst=FIRST-LAST it lists the events in that range of Seq without folding them.
+func (h *Handler) eventsPage(r *http.Request, _ *view) (page, error) {
+	q := r.URL.Query()
+	events, err := h.selectEvents(q, "burst", "page", "limit", "sort")
+	var rows []eventRow
+	var first, last uint64
+	if burst := q.Get("burst"); burst == "" {
+		rows = foldEvents(events, math.MaxInt)
+	} else if _, scanErr := fmt.Sscanf(burst, "%d-%d", &first, &last); scanErr != nil {
+		err = badRequest("burst must be a range such as 7-12, not %q", burst)
+	}
+	for _, e := range slices.Backward(events) {
+		if first <= e.Seq && e.Seq <= last {
+			rows = append(rows, eventRow{Event: e})
+		}
+	}
+	p, pageErr := selectRows(h, r, adminapi.Table[eventRow]{}, rows,
+		"burst", "kind", "subject", "q", "actor", "failed", "since", "until", "sort")
+	return page{Template: "events", Data: p, Title: "Events", Section: "/events/"}, cmp.Or(err, pageErr)
+}
