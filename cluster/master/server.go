@@ -185,9 +185,12 @@ func (s *Server) IsLeader() bool { return s.alive.Load() && s.node.LeaseValid() 
 // reportDetails keeps the facts up to date that every master shows about this one.
 func (s *Server) reportDetails() {
 	for tick := time.Tick(detailsInterval); s.ctx.Err() == nil; {
-		d := raftnet.Details{DiskFreeBytes: s.node.Status().DiskFreeBytes, CertificateExpiresMillis: s.guard.ExpiryMillis()}
+		d := raftnet.Details{
+			DiskFreeBytes: s.node.Status().DiskFreeBytes, CertificateExpiresMillis: s.guard.ExpiryMillis(),
+		}
 		if s.backups != nil {
-			d.LastBackupMillis, d.BackupIntervalMillis = s.backups.Stats().SavedMillis, s.cfg.Snapshots.Interval.Milliseconds()
+			d.LastBackupMillis = s.backups.Stats().SavedMillis
+			d.BackupIntervalMillis = s.cfg.Snapshots.Interval.Milliseconds()
 		}
 		s.node.SetDetails(d)
 		select {

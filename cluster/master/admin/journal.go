@@ -65,7 +65,8 @@ func (j *Journal) load(name string) error {
 	var events []fsm.Event
 	for line := range bytes.SplitSeq(data, []byte("\n")) {
 		var e adminapi.Event
-		if sum, body, _ := bytes.Cut(line, []byte(" ")); string(sum) == checksum(body) && json.Unmarshal(body, &e) == nil {
+		sum, body, _ := bytes.Cut(line, []byte(" "))
+		if string(sum) == checksum(body) && json.Unmarshal(body, &e) == nil {
 			events = append(events, fsm.Event(e))
 		} else if len(line) > 0 {
 			err = errors.New("skipped damaged lines")

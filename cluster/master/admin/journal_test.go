@@ -128,7 +128,10 @@ func TestAddDoesNotWaitForDisk(t *testing.T) {
 	j.addSeqs(1)
 	done := make(chan struct{})
 	go func() { j.flush(); close(done) }()
-	eventually.True(t, "100 more events", func() bool { j.addSeqs(0, 0, 0, 0, 0, 0, 0, 0, 0, 0); return len(j.seqs()) > 100 })
+	eventually.True(t, "100 more events", func() bool {
+		j.addSeqs(make([]uint64, 10)...)
+		return len(j.seqs()) > 100
+	})
 	reader, err := os.OpenFile(j.path, os.O_RDWR, 0)
 	if err != nil {
 		t.Fatal(err)

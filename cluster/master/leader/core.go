@@ -40,7 +40,8 @@ func (e *env) connected(addr sparkmsg.Address) bool { return e.deps.Network.Conn
 // event records an event for operators. The texts may quote peers, so they are sanitized.
 func (e *env) event(kind, subject, message, reason string) {
 	e.deps.Observer.Event(fsm.Event{
-		Kind: kind, Subject: sanitize(subject), Message: sanitize(message), Reason: sanitize(reason), Remote: e.log.remote,
+		Kind: kind, Subject: sanitize(subject), Message: sanitize(message), Reason: sanitize(reason),
+		Remote: e.log.remote,
 	})
 }
 

@@ -108,7 +108,8 @@ func (f *releaseFinder) warnIfNewer(kind, id, release string) {
 	if sparkmsg.IsNewerRelease(release) {
 		f.log.WarnThrottled("serving an untested Spark release",
 			"id", id, "release", release, "supported", sparkmsg.SupportedReleases())
-		f.event(kind, id, "started with the untested Spark "+release, "raftmaster supports "+sparkmsg.SupportedReleases())
+		f.event(kind, id, "started with the untested Spark "+release,
+			"raftmaster supports "+sparkmsg.SupportedReleases())
 	}
 }
 

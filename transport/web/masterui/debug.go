@@ -45,7 +45,7 @@ func (h *Handler) debugRoutes() {
 // serveDebugBundle sends this master's status, events and debug parts as a zip archive. A part that fails ends with its
 // error, because the others are needed most when something is broken.
 func (h *Handler) serveDebugBundle(w http.ResponseWriter, r *http.Request) {
-	h.record(r, "debug", "", nil)
+	h.record(r, Action{Operation: "debug"})
 	status := DebugPart{"status", jsonType, func(_ context.Context, w io.Writer) error {
 		events, _ := h.opts.Events.Since(0, math.MaxInt)
 		return json.NewEncoder(w).Encode(map[string]any{"status": h.opts.State.Status(), "events": events})

@@ -63,7 +63,8 @@ func (h *Handler) followEvents(w http.ResponseWriter, r *http.Request, after uin
 		}
 		setWriteTimeout(w, followWriteTimeout)
 		// serveEvents has checked the query.
-		page, _ := adminapi.SelectEvents(events, r.URL.Query(), h.opts.Now(), "after", "follow", "limit", "page", "sort")
+		page, _ := adminapi.SelectEvents(events, r.URL.Query(), h.opts.Now(),
+			"after", "follow", "limit", "page", "sort")
 		for _, e := range page.Rows {
 			if enc.Encode(e) != nil {
 				return

@@ -12,7 +12,8 @@ import (
 func newTimeline() *fixture {
 	f := newFixture(leaderStatus())
 	for i := range 312 {
-		f.events.add(adminapi.Event{TimeMillis: 1000, Kind: "worker", Subject: fmt.Sprint("worker-", i), Message: "registered"})
+		f.events.add(adminapi.Event{TimeMillis: 1000, Kind: "worker", Subject: fmt.Sprint("worker-", i),
+			Message: "registered"})
 	}
 	for _, e := range []adminapi.Event{
 		{Kind: "worker", Subject: "worker-late", Message: "registered"},

@@ -57,7 +57,8 @@ func (h *Handler) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set(adminapi.HeaderSnapshotBytes, strconv.FormatInt(head.EstimatedBytes, 10))
 		}
 	})
-	h.record(r, Action{Operation: "snapshot/save", Request: fmt.Sprintf("index=%d bytes=%d", index, out.written), Err: err})
+	h.record(r, Action{Operation: "snapshot/save", Err: err,
+		Request: fmt.Sprintf("index=%d bytes=%d", index, out.written)})
 	switch {
 	case err == nil:
 		h.opts.Log.Info("snapshot sent", "remote", r.RemoteAddr, "actor", actor(r), "bytes", out.written)

@@ -86,7 +86,9 @@ type history struct {
 }
 
 // next returns, in order of time, the events that no earlier call has returned.
-func (h *history) next(ctx context.Context, endpoints []string) ([]adminapi.Event, []adminapi.Result[[]adminapi.Event]) {
+func (h *history) next(
+	ctx context.Context, endpoints []string,
+) ([]adminapi.Event, []adminapi.Result[[]adminapi.Event]) {
 	results := ctl.Each(endpoints, func(endpoint string) ([]adminapi.Event, error) {
 		return readEvents(ctx, h.env, endpoint, h.filter, h.cursors[endpoint])
 	})
