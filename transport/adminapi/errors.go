@@ -22,7 +22,7 @@ const (
 	CodeInternal      = "internal"
 )
 
-// Error is the JSON body of every failed /v1 request. Server code returns it to choose the code of the response.
+// Error is the JSON body of every failed /v1 request.
 type Error struct {
 	Code    string `json:"code"`
 	Message string `json:"error"`

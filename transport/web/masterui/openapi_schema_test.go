@@ -142,20 +142,45 @@ func (s *schemas) translate(typeName, comment string) string {
 	return regexp.MustCompile(`\bnil\b`).ReplaceAllString(text, "null")
 }
 
-// conventions describes the fields without a comment by the end of their name.
+// conventions describes the fields without a comment, which have the same meaning everywhere, by their name or its end.
 var conventions = [][2]string{
 	{"dry_run", "The request is validated and its outcome reported, but nothing is changed."},
 	{"duration_millis", "In milliseconds."},
-	{"_millis", "In milliseconds since the Unix epoch."},
-	{"_mb", "In MiB."},
+	{"millis", "In milliseconds since the Unix epoch."},
+	{"mb", "In MiB."},
+	{"term", "The Raft term, which grows with each election."},
+	{"applied_index", "The last entry of the Raft log that the responding master has applied."},
+	{"last_log_index", "The last entry in the responding master's Raft log."},
+	{"snapshot_index", "The last entry of the Raft log that a snapshot covers."},
+	{"node", "The HOST:PORT of the responding master."},
+	{"node_id", "The generated ID of the master's data directory."},
+	{"address", "The HOST:PORT of the process's RPC port."},
+	{"web_url", "The base URL of the process's web UI."},
+	{"ui_url", "The URL of the application's own web UI, if it has one."},
+	{"rest_url", "The base URL of the REST gateway, if it is enabled."},
+	{"spark_version", "The Spark release, if it is known."},
+	{"wire_version", "Letters for the groups of Spark releases that may have sent the messages; see docs/PROTOCOL.md."},
+	{"protocol_version", "The version of the command set; see docs/operations/upgrade.md."},
+	{"version", "The raftmaster release."},
+	{"app_id", "The ID of the application."},
+	{"driver_id", "The ID of the cluster-mode driver."},
+	{"worker_id", "The ID of the worker."},
+	{"resource_profile_id", "Spark's ID of the resource profile; 0 is the default profile."},
+	{"cores_used", "The cores booked by executors and drivers. The master does not measure their use."},
+	{"cores_per_executor", "The cores of one executor, or 0 if the application sets none."},
+	{"voters", "The number of masters that vote."},
+	{"by_state", "The number in each state."},
+	{"state", "Spark's name for the state."},
+	{"error", "The cause and, if there is one, the next step, for people."},
 }
 
 func (s *schemas) describeField(typeName, field, jsonName string) string {
 	key := typeName + "." + field
 	text := s.translate(typeName, s.docs[key])
-	if i := slices.IndexFunc(conventions, func(c [2]string) bool { return strings.HasSuffix(jsonName, c[0]) }); i >= 0 &&
-		text == "" {
-		text = conventions[i][1]
+	for _, c := range conventions {
+		if text == "" && strings.HasSuffix("_"+jsonName, "_"+c[0]) {
+			text = c[1]
+		}
 	}
 	if s.values[key] != nil {
 		text += "\n\nValues:\n"

@@ -19,6 +19,7 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/web/webauth"
 )
 
 var updateOpenAPI = flag.Bool("update", false, "rewrite assets/openapi.json")
@@ -105,13 +106,15 @@ func generateOpenAPI(t *testing.T) []byte {
 			"title": "raftmaster", "version": "1", "description": apiDescription, "license": object{"name": "Apache-2.0"},
 		},
 		"servers":  []object{{"url": "..", "description": "The master that serves this document."}},
-		"security": []object{{}, {"bearer": []string{}}, {"basic": []string{}}},
+		"security": []object{{}, {"bearer": []string{}}, {"basic": []string{}}, {"session": []string{}}},
 		"paths":    paths,
 		"components": object{"schemas": s.components, "responses": responses, "securitySchemes": object{
 			"bearer": object{"type": "http", "scheme": "bearer",
 				"description": "A token from the masters' `--token-file`, or a JWS if `spark.ui.filters` is set."},
 			"basic": object{"type": "http", "scheme": "basic",
 				"description": "A token as the password, with any user name. It allows reading only."},
+			"session": object{"type": "apiKey", "in": "cookie", "name": webauth.SessionCookie,
+				"description": "The cookie of a browser that has signed in to the console. It allows reading only."},
 		}},
 	})
 	if err != nil {
