@@ -144,7 +144,8 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 	c.AwaitFormed()
 	leader, standby := c.leader(), c.standbys()[0]
 	a.readAll(leader, http.StatusOK)
-	a.call(leader, http.StatusOK, "/v1/snapshot/restore?dry_run=true", a.call(leader, http.StatusOK, "/v1/snapshot", nil))
+	empty := a.call(leader, http.StatusOK, "/v1/snapshot", nil)
+	a.call(leader, http.StatusOK, "/v1/snapshot/restore?dry_run=true", empty)
 
 	w, ids := populate(c)
 	for _, m := range []*member{leader, standby} {
@@ -207,7 +208,7 @@ func checkReads(a *apiChecker, m *member, w *worker, ids workloads) {
 		"/v1/status?check=true", "/v1/worker?id=" + w.ID(), "/v1/resolve?kind=app&kind=worker&id=" + w.ID(),
 		"/v1/workers?state=alive,dead&sort=-cores&limit=1&page=2", "/v1/apps?since=1h&q=app&state=active",
 		"/v1/drivers?state=waiting", "/v1/executors?app=" + ids.apps[0], "/v1/events?after=1&limit=2",
-		"/v1/fit?cores=1&memory_mb=512",
+		"/v1/fit?cores=1&memory_mb=512", "/v1/events?kind=worker&failed=true&since=1h",
 		"/v1/logs?offset=0&length=100", "/v1/drill/log?after=1", "/v1/debug/config", "/v1/debug/log", "/v1/debug/heap",
 	}
 	for i := range ids.apps {

@@ -31,7 +31,8 @@ type Event struct {
 	Failure bool `json:"failure"`
 }
 
-var eventTable = Table[Event]{
+// EventTable is the table behind SelectEvents.
+var EventTable = Table[Event]{
 	Search: []string{"subject", "reason"}, Time: "time_millis", Filters: []string{"kind", "actor"},
 }
 
@@ -55,5 +56,5 @@ func SelectEvents(events []Event, params url.Values, now time.Time, other ...str
 	default:
 		return Page[Event]{}, unknownValue("value of failed", failed, []string{"true", "false"})
 	}
-	return eventTable.Select(events, params, now, append(other, "subject", "failed")...)
+	return EventTable.Select(events, params, now, append(other, "subject", "failed")...)
 }

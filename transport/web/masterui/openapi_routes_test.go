@@ -112,13 +112,15 @@ func clusterOperations() []operation {
 			}},
 		{route: "GET /v1/peers", id: "listPeers", summary: "The masters", response: adminapi.PeersResponse{}},
 		{route: "GET /v1/events", id: "listEvents", summary: "The event history, oldest first",
-			response: adminapi.EventsResponse{}, others: []string{"application/x-ndjson"}, params: []parameter{
+			text:     fmt.Sprintf("A response has at most %d events; continue with `after`.", maxEventsPerResponse),
+			response: adminapi.EventsResponse{}, others: []string{"application/x-ndjson"},
+			params: tableParams(adminapi.EventTable,
 				optional("after", "integer", "Only events with a higher `seq`."),
-				optional("limit", "integer", "The number of events."),
-				optional("boot", "string", "The boot ID."),
+				optional("subject", "string", "A synonym for `q`."),
+				optional("failed", "boolean", "Only failures."),
 				optional("follow", "boolean", "Stream one `Event` per line, and blank lines while there is none. "+
-					"The stream ends after ten minutes; continue with `after`."),
-			}},
+					"The stream ends after ten minutes; continue with `after`, on any master."),
+			)},
 		{route: "GET /v1/logs", id: "readLog", summary: "A part of the log of an executor, a driver or this master",
 			text:     "Without `app` and `driver` it returns this master's log, which requires the role `operate`.",
 			response: adminapi.Log{}, errors: []int{404, 409, 502, 504}, params: []parameter{
