@@ -45,7 +45,7 @@ func (m *RemoveExecutor) build(b *builder) javaser.Node {
 	return b.tagged(m).ref("reason", reason).node()
 }
 
-func (*ThreadDump) build(b *builder) javaser.Node {
+func (*ThreadDump) build(b *builder) javaser.Node { //nolint:unparam // the signature of all builders
 	b.fail("thread dumps can only be decoded")
 	return nil
 }
