@@ -23,7 +23,7 @@ func TestHelp(t *testing.T) {
 	at(t).run("--help").ok("Maintain workers:\n drain ", "Other commands:\n completion", "--token-file")
 	at(t).run("help drain").ok("Examples:", "--wait-timeout").lacks("--cacert")
 	root := newRoot(&ctl.Env{})
-	for name := range strings.SplitSeq("status,health,leader,top,apps,drivers,executors,workers,submit,"+
+	for name := range strings.SplitSeq("status,health,leader,top,apps,drivers,executors,workers,why-waiting,submit,"+
 		"driver-status,kill app,kill driver,drain,undrain,decommission,snapshot save", ",") {
 		if cmd, _, err := root.Find(strings.Fields(name)); err != nil || cmd.Example == "" {
 			t.Errorf("%s has no example (%v)", name, err)
@@ -85,7 +85,8 @@ func TestTimeoutFromConfigurationFile(t *testing.T) {
 	for value, want := range map[string]ctl.ExitCode{"20ms": ctl.ExitTimeout, "20": ctl.ExitUsage} {
 		var log harness.Log
 		file := writeFile(t, "config", "endpoints "+serveNothing(t)+"\ntimeout "+value)
-		term := ctl.Terminal{Out: &log, Err: &log, Getenv: func(string) string { return "" }, ConfigFiles: []string{file}}
+		term := ctl.Terminal{Out: &log, Err: &log, Getenv: func(string) string { return "" }}
+		term.ConfigFiles = []string{file}
 		if code := run(t.Context(), term, []string{"leader"}); code != want {
 			t.Errorf("timeout %s: exit code %d, want %d\n%s", value, code, want, log.String())
 		}
@@ -136,6 +137,7 @@ func TestFiltersDetailsAndNames(t *testing.T) {
 	for _, command := range []string{"driver", "driver-status", "why-waiting"} {
 		c.run(command, driver[:10]).ok(driver)
 	}
+	c.run("app", twins[0].ID()).ok("State WAITING (")
 	c.run("executors job").ok(app)
 	c.run("compat clear worker- --app job").ok(worker)
 	c.run("app nothing").expect(ctl.ExitError, `no application matches "nothing"`)
@@ -154,7 +156,7 @@ func TestListFitsTerminal(t *testing.T) {
 	t.Parallel()
 	c, s := newFakeCluster(t)
 	reason := strings.Repeat("ü", 200)
-	c[0].cluster.Apps = []adminapi.App{{ID: "app-1", Name: strings.Repeat("n", 200), State: "FAILED", EndReason: reason}}
+	c[0].cluster.Apps = []adminapi.App{{Name: strings.Repeat("n", 200), State: "FAILED", EndReason: reason}}
 	s.run("apps").ok(reason)
 	s.term.Width = 100
 	for line := range strings.SplitSeq(s.run("apps").ok("n… FAILED", "ü…\n").stdout, "\n") {
@@ -174,7 +176,7 @@ func TestDrainWaitSurvivesFailover(t *testing.T) {
 	start := func() (stdout, stderr *harness.Log, done chan ctl.ExitCode) {
 		stdout, stderr, done = new(harness.Log), new(harness.Log), make(chan ctl.ExitCode, 1)
 		go func() { done <- c.exec(t.Context(), stdout, stderr, drain) }()
-		eventually.True(t, "progress", func() bool { return strings.Contains(stderr.String(), "2 executors, 1 driver") })
+		eventually.True(t, "progress", func() bool { return strings.Contains(stderr.String(), "2 executors, 1 dr") })
 		return stdout, stderr, done
 	}
 	_, stderr, done := start()

@@ -101,10 +101,12 @@ func (h *Handler) objectRoutes() {
 	}, adminapi.KindWorker))
 	h.get("/v1/app", h.byID(func(_ *http.Request, id string, source adminapi.Source) (any, bool) {
 		app, ok := details.App(id)
+		app.App.Wait = details.Explain()[id]
 		return adminapi.AppResponse{Source: source, AppDetail: app}, ok
 	}, adminapi.KindApp))
 	h.get("/v1/driver", h.byID(func(_ *http.Request, id string, source adminapi.Source) (any, bool) {
 		driver, ok := details.Driver(id)
+		driver.Wait = details.Explain()[id]
 		return adminapi.DriverResponse{Source: source, Driver: driver}, ok
 	}, adminapi.KindDriver))
 	h.get("/v1/why-waiting", h.byID(func(r *http.Request, id string, source adminapi.Source) (any, bool) {

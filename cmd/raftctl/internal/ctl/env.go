@@ -80,7 +80,8 @@ func (e *Env) AddGlobalFlags(root *cobra.Command) {
 		"comma-separated web UI URLs of the masters (default http://"+defaultEndpoint+")")
 	fs.StringVarP(&e.Output, "output", "o", "table", "output format: table or json")
 	fs.DurationVar(&e.Timeout, "timeout", 5*time.Second, "timeout for each request")
-	fs.StringVar(&e.tokenFile, "token-file", "", "file containing the admin token; RAFTCTL_TOKEN holds the token itself")
+	fs.StringVar(&e.tokenFile, "token-file", "",
+		"file containing the admin token; RAFTCTL_TOKEN holds the token itself")
 	fs.StringVar(&e.propertiesFile, "properties-file", "",
 		"file with Spark's security settings (default spark-defaults.conf)")
 	fs.StringVar(&e.tls.caCert, "cacert", "", "PEM file of the CA that signed the masters' certificates")

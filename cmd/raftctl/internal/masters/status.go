@@ -52,7 +52,8 @@ object per line.`,
 	})
 	cmd.Flags().DurationVar(&interval, "watch", 0, "refresh at this interval")
 	cmd.Flag("watch").NoOptDefVal = defaultWatchInterval.String()
-	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false, "also show storage, the protocol version and security warnings")
+	cmd.Flags().BoolVarP(&verbose, "verbose", "v", false,
+		"also show storage, the protocol version and security warnings")
 	cmd.Flags().IntVar(&count, "count", 0,
 		"with --watch, stop after this many refreshes and exit with the code of the last")
 	return cmd

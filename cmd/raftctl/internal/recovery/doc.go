@@ -14,6 +14,6 @@ func Commands(env *ctl.Env) []*cobra.Command {
 			saveCommand(env), inspectCommand(env), restoreCommand(env)),
 		recoverCommand(env),
 		migrateCommand(env),
-		ctl.Group("log", "Inspect the Raft log of a stopped master", dumpCommand(env)),
+		ctl.Group("log", "Inspect the Raft log of a stopped master; for the log of a job, see logs", dumpCommand(env)),
 	}
 }

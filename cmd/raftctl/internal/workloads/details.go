@@ -34,10 +34,10 @@ func workerDetails(t *ctl.Table, v adminapi.WorkerResponse) {
 	t.Row("State", named(w.State, workerNote(w)))
 	t.Field("Address", "%s:%d", w.Host, w.Port)
 	t.Row("Web UI", w.WebURL)
-	t.Row("Spark", release(w.SparkVersion, w.WireVersion))
+	t.Row("Release", release(w.SparkVersion, w.WireVersion))
 	t.Field("Booked", "%d of %d cores, %s of %s", w.CoresUsed, w.Cores, ctl.Memory(w.MemoryUsedMB), memory(w.MemoryMB))
 	for _, r := range w.Resources {
-		t.Field("", "%d of %d %s", len(r.UsedAddresses), len(r.Addresses), r.Name)
+		t.Field("Booked "+r.Name, "%d of %d", len(r.UsedAddresses), len(r.Addresses))
 	}
 	t.Row("Registered", ctl.TimeAndAge(w.RegisteredMillis))
 	t.Row("Heartbeat", ctl.TimeAndAge(w.LastHeartbeatMillis))

@@ -65,7 +65,8 @@ func drain(env *ctl.Env, req *adminapi.DrainRequest, w *waitFlags, verb, undo st
 					if w.State == "DECOMMISSIONED" {
 						t.Linef("%s is DECOMMISSIONED and never receives new work", w.ID)
 					} else {
-						t.Linef("%s is %sed%s", describeWorkers(w), verb, ctl.If(req.On && !busy(w), " and safe to stop"))
+						t.Linef("%s is %sed%s", describeWorkers(w), verb,
+							ctl.If(req.On && !busy(w), " and safe to stop"))
 					}
 				}
 			},

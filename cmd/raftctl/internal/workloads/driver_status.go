@@ -72,7 +72,7 @@ func driverTable(t *ctl.Table, v adminapi.DriverResponse) {
 	t.Row("Submitted", ctl.TimeAndAge(d.SubmittedMillis))
 	t.Row("Launched", ctl.TimeAndAge(d.LaunchedMillis))
 	t.Row("Finished", ctl.TimeAndAge(d.EndedMillis))
-	t.Row("Spark", release(d.SparkVersion, d.WireVersion))
+	t.Row("Release", release(d.SparkVersion, d.WireVersion))
 	t.Row("Note", driverNote(d, time.Now().UnixMilli()))
 	t.Notef("next: raftctl %s %s", cmp.Or(ctl.If(d.Waiting, "why-waiting"), "logs"), d.ID)
 }

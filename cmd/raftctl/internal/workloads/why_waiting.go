@@ -13,7 +13,10 @@ import (
 )
 
 func whyWaitingCommand(env *ctl.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "why-waiting ID", Short: "Explain why an application or driver is waiting"}
+	cmd := &cobra.Command{
+		Use: "why-waiting APP|DRIVER", Short: "Explain why an application or driver is waiting",
+		Example: "  raftctl why-waiting etl",
+	}
 	return env.Bind(cmd, func(ctx context.Context, id string) error {
 		return ctl.Show(ctx, env, "/v1/why-waiting?id="+url.QueryEscape(id), whyTable)
 	})
