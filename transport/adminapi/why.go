@@ -34,7 +34,7 @@ const (
 	AttentionFailing = "failing" // its executors keep exiting
 )
 
-// Wait is the short form of WhyWaiting. It is set in lists only.
+// Wait is the short form of WhyWaiting. It is set in lists and in the responses of /v1/app and /v1/driver.
 type Wait struct {
 	// WhyWaiting is WhyWaiting.Text for a queued driver, and for an application that lacks or loses executors.
 	WhyWaiting string `json:"why_waiting"`
