@@ -27,6 +27,7 @@ var completers = map[string][]completer{
 	"kill driver":              {drivers(true)},
 	"driver-status":            {drivers(false)},
 	"why-waiting":              {apps(true), drivers(true)},
+	"logs":                     {apps(false), drivers(false)},
 	"apps":                     {apps(false)},
 	"drivers":                  {drivers(false)},
 	"workers":                  {workers},

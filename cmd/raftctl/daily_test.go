@@ -24,13 +24,13 @@ func TestHelp(t *testing.T) {
 	at(t).run("help drain").ok("Examples:", "--wait-timeout").lacks("--cacert")
 	root := newRoot(&ctl.Env{})
 	for name := range strings.SplitSeq("status,health,leader,top,apps,drivers,executors,workers,why-waiting,submit,"+
-		"driver-status,kill app,kill driver,drain,undrain,decommission,snapshot save", ",") {
+		"driver-status,kill app,kill driver,drain,undrain,decommission,logs,snapshot save", ",") {
 		if cmd, _, err := root.Find(strings.Fields(name)); err != nil || cmd.Example == "" {
 			t.Errorf("%s has no example (%v)", name, err)
 		}
 	}
 	// Every example names a command and flags that exist.
-	for _, cmd := range allCommands(root) {
+	for _, cmd := range append(allCommands(root), root) {
 		for line := range strings.Lines(cmd.Example) {
 			if line, ok := strings.CutPrefix(line, "  raftctl "); ok {
 				line, _, _ = strings.Cut(line, "#")

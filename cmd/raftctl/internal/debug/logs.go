@@ -42,9 +42,8 @@ func logsCommand(env *ctl.Env) *cobra.Command {
 			return err
 		}
 		var ref adminapi.ResolveResponse
-		err = env.Client.Get(ctx, src.Endpoint, "/v1/resolve?kind=app&kind=driver&id="+url.QueryEscape(name), &ref)
-		if err != nil {
-			return env.RequestError(src.Endpoint, err)
+		if err := src.Get(ctx, "/v1/resolve?kind=app&kind=driver&id="+url.QueryEscape(name), &ref); err != nil {
+			return err
 		}
 		l.client, l.endpoint = env.ClientWithTimeout(env.Timeout+adminapi.LogTimeout), src.Endpoint
 		l.query = url.Values{ref.Kind: {ref.ID}, "executor": {executor}, "stream": {ctl.If(stdout, "stdout")}}
