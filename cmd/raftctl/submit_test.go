@@ -232,7 +232,7 @@ func TestRPCAloneFollowsRelaunch(t *testing.T) {
 	(<-done).expect(ctl.ExitUnhealthy, "driver "+before+" is KILLED")
 
 	id := decode[submit.Submission](at(t).run("-o json submit --spark-version 4.1.0", masters, jar).ok()).ID
-	c.run("driver-status", id).ok("Spark 4.1.0\n")
+	c.run("driver-status", id).ok("Release 4.1.0\n")
 	at(t).run("submit", masters, jar, strings.Repeat("x", 600<<10)).expect(ctl.ExitUsage, "shorten its arguments")
 }
 
