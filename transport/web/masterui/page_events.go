@@ -18,9 +18,6 @@ const (
 	burstGapMillis = 60_000
 )
 
-// detailEvents is the number of rows of events on the page of one object.
-const detailEvents = 10
-
 // eventRow is a single event, or the newest one of a burst.
 type eventRow struct {
 	*adminapi.Event
@@ -56,9 +53,9 @@ func (h *Handler) selectEvents(params url.Values, other ...string) ([]*adminapi.
 	return p.Rows, err
 }
 
-// recentEvents returns the newest n rows for the template "eventList", of the events that mention subject.
-func (h *Handler) recentEvents(n int, subject string) []eventRow {
-	events, _ := h.selectEvents(url.Values{"subject": {subject}}) // the query is valid
+// Events returns the newest n rows for the template "eventList", of the events that mention subject.
+func (f *frame) Events(n int, subject string) []eventRow {
+	events, _ := f.h.selectEvents(url.Values{"subject": {subject}}) // the query is valid
 	return foldEvents(events, n)
 }
 

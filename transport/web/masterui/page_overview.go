@@ -26,7 +26,6 @@ type overview struct {
 	Charts    []chart
 	Failovers []failoverMark
 	Largest   []adminapi.App
-	Events    []eventRow
 }
 
 // attention lists the objects that need an operator. Lists of ended objects are newest first.
@@ -59,7 +58,6 @@ func (h *Handler) overviewPage(r *http.Request, v *view) (page, error) {
 	o.Largest = matching(v.Apps, func(a *adminapi.App) bool { return a.Active && a.Cores > 0 })
 	slices.SortStableFunc(o.Largest, func(a, b adminapi.App) int { return b.Cores - a.Cores })
 	o.Largest = o.Largest[:min(len(o.Largest), overviewRows)]
-	o.Events = h.recentEvents(overviewRows, "")
 	return page{Template: "overview", Data: o, Section: "/"}, nil
 }
 

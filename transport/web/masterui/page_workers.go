@@ -148,6 +148,6 @@ func (h *Handler) workerPage(r *http.Request, _ *view) (page, error) {
 		return page{}, cmp.Or(err, adminapi.Errorf(adminapi.CodeNotFound, "%s is no longer retained", ref.ID))
 	}
 	executors, err := selectRows(h, r, adminapi.ExecutorTable, d.Executors, "id")
-	data := map[string]any{"Detail": d, "Executors": executors, "Events": h.recentEvents(detailEvents, ref.ID)}
+	data := map[string]any{"Detail": d, "Executors": executors}
 	return page{Template: "worker", Data: data, Title: "Worker " + d.Worker.Host, Section: "/workers/"}, err
 }
