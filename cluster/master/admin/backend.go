@@ -70,6 +70,7 @@ type Backend struct {
 	cfg Config
 	// membershipMu serializes membership changes: two changes that are each safe could together lose the quorum.
 	membershipMu sync.Mutex
+	lastSession  atomic.Pointer[timedSession]
 	deadlock     atomic.Pointer[deadlock] // set by Watch
 }
 
@@ -78,12 +79,27 @@ func NewBackend(cfg Config) *Backend { return &Backend{cfg: cfg} }
 
 func (b *Backend) view() fsm.View { return b.cfg.Node.View() }
 
-// session returns the leader's unreplicated state. It returns the zero value on a standby, and if the leader service
-// does not respond in time, so that the replicated state can still be shown.
+type timedSession struct {
+	leader.Status
+	at time.Time
+}
+
+// session is like readSession, but reuses a result with more than 1,000 workers for a second, because the leader's
+// event loop has to produce it.
 func (b *Backend) session() leader.Status {
+	if s := b.lastSession.Load(); s != nil && len(s.LastHeartbeats) > 1000 && b.cfg.Now().Sub(s.at) < time.Second {
+		return s.Status
+	}
+	return b.readSession()
+}
+
+// readSession returns the leader's unreplicated state. It returns the zero value on a standby, and if the leader
+// service does not respond in time, so that the replicated state can still be shown.
+func (b *Backend) readSession() leader.Status {
 	ctx, cancel := context.WithTimeout(context.Background(), sessionTimeout)
 	defer cancel()
 	if st, err := b.cfg.Leader.Status(ctx); err == nil && st.Leading {
+		b.lastSession.Store(&timedSession{st, b.cfg.Now()})
 		return st
 	}
 	return leader.Status{}

@@ -54,8 +54,10 @@ type candidates struct {
 	explained map[string]adminapi.WhyRequest
 }
 
+// candidate stands for all workers that no request can tell apart, which are most of a large cluster.
 type candidate struct {
 	*fsm.Worker
+	workers  int
 	class    int      // index into candidates.classes
 	obstacle obstacle // applies to every request
 	// idle is the worker's size, spare the part that its drivers leave, and free the part that is unused.
@@ -63,9 +65,12 @@ type candidate struct {
 }
 
 func newCandidates(view fsm.View, session leader.Status) *candidates {
-	out := &candidates{
-		view: view, session: session, explained: map[string]adminapi.WhyRequest{},
-		list: make([]candidate, 0, view.WorkerCounts().Alive),
+	out := &candidates{view: view, session: session, explained: map[string]adminapi.WhyRequest{}}
+	excluded, alike := map[string]bool{}, map[[6]int]int{}
+	for a := range view.ActiveApplications {
+		for _, id := range a.ExcludedWorkers {
+			excluded[id] = true
+		}
 	}
 	for w := range view.Workers {
 		if !w.Live() {
@@ -77,8 +82,7 @@ func newCandidates(view fsm.View, session leader.Status) *candidates {
 		if class < 0 {
 			class, out.classes = len(out.classes), append(out.classes, w)
 		}
-		c := candidate{Worker: w, class: class, obstacle: noObstacle}
-		c.measure(view)
+		c := candidate{Worker: w, workers: 1, class: class, obstacle: noObstacle}
 		switch {
 		case w.State == fsm.WorkerDecommissioned:
 			c.obstacle = decommissioned
@@ -87,6 +91,15 @@ func newCandidates(view fsm.View, session leader.Status) *candidates {
 		case session.WorkerNotes[w.ID] != "":
 			c.obstacle = reconciling
 		}
+		if len(w.Resources)+w.DriverCount+len(session.DriverExclusions[w.ID]) == 0 && !excluded[w.ID] {
+			key := [6]int{class, int(c.obstacle), w.Cores, w.CoresUsed, w.MemoryMB, w.MemoryUsedMB}
+			if i, ok := alike[key]; ok {
+				out.list[i].workers++
+				continue
+			}
+			alike[key] = len(out.list)
+		}
+		c.measure(view)
 		out.list = append(out.list, c)
 	}
 	return out
@@ -234,7 +247,7 @@ func (c *candidates) count(r *pendingRequest) adminapi.WhyRequest {
 	out := r.explained(adminapi.LimitNoWorker, "no worker is ALIVE")
 	var counts [noObstacle + 1]int
 	for i := range c.list {
-		counts[c.list[i].obstacleTo(r)]++
+		counts[c.list[i].obstacleTo(r)] += c.list[i].workers
 	}
 	var parts []string
 	for i, o := range obstacles {

@@ -64,8 +64,10 @@ func (r *resolver) offerAll(view fsm.View, kind string) {
 		if err != nil {
 			host = strings.Trim(r.name, "[]")
 		}
+		// Spark keeps IPv6 addresses in brackets.
+		isHost := func(h string) bool { return strings.EqualFold(strings.Trim(h, "[]"), host) }
 		for w := range view.Workers {
-			named := strings.EqualFold(strings.Trim(w.Address.Host, "[]"), host) && // Spark brackets IPv6 addresses
+			named := (isHost(w.Host) || isHost(w.Address.Host)) &&
 				(port == "" || port == strconv.Itoa(w.Port) || port == strconv.Itoa(w.Address.Port))
 			r.offer(kind, w.ID, named, w.Live())
 		}

@@ -27,7 +27,7 @@ func (b *Backend) Status() adminapi.Status {
 		}
 	})
 	if st.Serving() {
-		st.Takeover = takeover(st.Term, b.session())
+		st.Takeover = takeover(st.Term, b.readSession())
 	}
 	return st
 }

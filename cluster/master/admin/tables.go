@@ -21,7 +21,8 @@ func appendTo[T, U any](list *[]U, convert func(T) U) func(T) bool {
 // Cluster implements masterui.State.
 func (b *Backend) Cluster() adminapi.Cluster {
 	view, session := b.view(), b.session()
-	c := adminapi.Cluster{DrainedHosts: view.DrainedHosts()}
+	c, n := adminapi.Cluster{DrainedHosts: view.DrainedHosts()}, view.WorkerCounts()
+	c.Workers = slices.Grow(c.Workers, n.Alive+n.Dead+n.Decommissioned)
 	view.Workers(appendTo(&c.Workers, func(w *fsm.Worker) adminapi.Worker { return workerInfo(w, &session) }))
 	view.ActiveApplications(appendTo(&c.Apps, appInfo))
 	view.CompletedApplications(appendTo(&c.Apps, appInfo))

@@ -5,6 +5,7 @@ import (
 	"maps"
 	"strings"
 	"testing"
+	"time"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
@@ -352,4 +353,31 @@ func BenchmarkLists(b *testing.B) {
 			backend.Explain()
 		}
 	})
+}
+
+func TestEqualWorkersAreCountedSinglyUnlessExcluded(t *testing.T) {
+	w := newWhyFixture(t)
+	for i := range 4 {
+		w.worker(fmt.Sprint("plain-", i), func(r *fsm.RegisterWorker) { r.Resources, r.Cores = nil, 16 })
+	}
+	c := newCandidates(w.n.View(), leader.Status{DriverExclusions: map[string][]uint8{"plain-2": {0}}})
+	got := c.explain(c.driverRequest(&fsm.Driver{Cores: 16, MemoryMB: 1})).Workers
+	if len(c.list) != 3 || got[adminapi.LimitNone] != 3 || got[adminapi.LimitIncompatible] != 1 {
+		t.Errorf("%d candidates, workers by limit: %v", len(c.list), got)
+	}
+}
+
+func TestSessionOfLargeClusterIsReusedForASecond(t *testing.T) {
+	large := leader.Status{LastHeartbeats: map[string]time.Time{}, Term: 1}
+	for i := range 1001 {
+		large.LastHeartbeats[fmt.Sprint(i)] = time.Time{}
+	}
+	b := newBackend(newNode(), large)
+	b.session()
+	b.cfg.Leader.(*fakeLeader).session.Term = 2
+	reused := b.session().Term
+	b.cfg.Now = func() time.Time { return time.UnixMilli(2000) }
+	if fresh := b.session().Term; reused != 1 || fresh != 2 {
+		t.Errorf("terms %d and %d, want 1 and 2", reused, fresh)
+	}
 }

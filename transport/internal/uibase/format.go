@@ -25,6 +25,7 @@ var formatFuncs = template.FuncMap{
 	"bytes":    formatBytes,
 	"percent":  func(part, total int) int { return 100 * part / max(total, 1) },
 	"add":      func(a, b int) int { return a + b },
+	"sub":      func(a, b int) int { return a - b },
 	"ago":      formatTime,
 	"age":      formatDuration,
 	"duration": func(startMillis, endMillis int64) string { return formatDuration(endMillis - startMillis) },

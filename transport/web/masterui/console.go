@@ -71,16 +71,16 @@ type viewCache struct {
 }
 
 func (h *Handler) view() *view {
-	arrived := time.Now()
+	arrived := h.opts.Now()
 	h.views.mu.Lock()
 	defer h.views.mu.Unlock()
 	if v := h.views.last; v != nil {
 		large := len(v.Workers)+len(v.Apps)+len(v.Drivers) > largeView
-		if v.started.After(arrived) || large && time.Since(v.started) < viewLifetime {
+		if v.started.After(arrived) || large && h.opts.Now().Sub(v.started) < viewLifetime {
 			return v
 		}
 	}
-	v := &view{started: time.Now(), Status: h.opts.State.Status(), usage: h.opts.Usage.Current()}
+	v := &view{started: h.opts.Now(), Status: h.opts.State.Status(), usage: h.opts.Usage.Current()}
 	v.Health, v.Cluster = adminapi.Summarize(v.Status), h.explainedCluster()
 	h.views.last = v
 	return v

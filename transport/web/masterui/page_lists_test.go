@@ -78,7 +78,7 @@ func TestEmptyListsExplainThemselves(t *testing.T) {
 	manyApps(f, 1)
 	mustContain(t, f.get("/apps/?user=nobody").Body.String(), "Nothing matches")
 	mustContain(t, f.get("/workers/?page=2").Body.String(), "has no page 2")
-	for _, path := range []string{"/apps/?colour=1", "/drivers/?state=x", "/workers/?group=x", "/workers/?view=map&x="} {
+	for _, path := range []string{"/apps/?x=1", "/drivers/?state=x", "/workers/?group=x", "/workers/?view=map&x="} {
 		if w := f.get(path); w.Code != http.StatusBadRequest {
 			t.Errorf("%s: status %d", path, w.Code)
 		}
@@ -91,11 +91,11 @@ func TestWorkerMap(t *testing.T) {
 	workers[5].State, workers[5].Host = "DEAD", `"><script>`
 	f.state.executors = []adminapi.Executor{{AppID: "a", WorkerID: "w00002"}, {AppID: "b", WorkerID: "w00003"}}
 	for _, c := range []struct{ query, pattern, want string }{
-		{"", `class="tiles (\w+)"`, "DEAD ALIVE ALIVE ALIVE"},
-		{"", `class="fill2" href="/worker/\?id=(\w+)"`, "w00005 w00000 w00001 w00002 w00003 w00004"},
-		{"", `title="(&#34;[^"]+)"`, `"><script>: 25 % booked`},
+		{"", `class="tiles (\w+)`, "DEAD ALIVE ALIVE ALIVE"},
+		{"", `class="fill3" href="/worker/\?id=(\w+)"`, "w00005 w00000 w00001 w00002 w00003 w00004"},
+		{"", `title="(&#34;[^"]+)"`, "\"><script>\n25 % booked"},
 		{"&group=release&sort=-id", `<h2>(\d[^<]+)`, "3.5.9 · 3 4.3.0 · 2"},
-		{"&color=memory&q=h00001", `<a class="(fill\d)"`, "fill5 fill5"},
+		{"&color=memory&q=h00001", `<a class="(fill\d+)"`, "fill10 fill10"},
 		{"&app=a", ` lit" href="/worker/\?id=(\w+)"`, "w00002"},
 	} {
 		body := f.get("/workers/?view=map" + c.query).Body.String()
@@ -110,7 +110,7 @@ func TestWorkerMapGroupsTilesOfLargeClusters(t *testing.T) {
 	addWorkers(f, maxTiles+1, 1)[700].State = "DEAD"
 	body := f.get("/workers/?view=map").Body.String()
 	links := submatches(`<a class="fill\d" href="([^"]+)"`, body)
-	if len(links) != 201 || links[0] != "/worker/?id=w00700" || len(submatches(`class="tiles (\w+)"`, body)) != 2 {
+	if len(links) != 201 || links[0] != "/worker/?id=w00700" || len(submatches(`class="tiles (\w+)`, body)) != 2 {
 		t.Fatalf("tiles: %v", links)
 	}
 	if rows := rowIDs(f.get("/workers/" + links[200]).Body.String()); !slices.Contains(rows, "w01991") {

@@ -8,6 +8,7 @@ import (
 	"net/http"
 	"net/url"
 	"slices"
+	"strconv"
 	"strings"
 
 	"raftmaster/transport/adminapi"
@@ -127,14 +128,18 @@ func (h *Handler) drawTiles(l *workerList, params url.Values) {
 					class = " lit"
 				}
 			}
-			link, title := h.root+"/worker/?id="+url.QueryEscape(workers[0].ID), workers[0].Host
+			name, title := workers[0].ID, workers[0].Host
+			if l.Total > maxTiles/2 && g.State != "DEAD" {
+				name = title + ":" + strconv.Itoa(workers[0].Port) // so many IDs would exceed 40 KB, even compressed
+			}
+			link := h.root + "/worker/?id=" + url.QueryEscape(name)
 			if len(workers) > 1 {
 				link = fmt.Sprintf("?%s&page=%d", query, row/pageRows+1)
 				title = fmt.Sprintf("%s and %d more", title, len(workers)-1)
 			}
 			percent := min(100, 100*booked/max(total, 1))
-			fmt.Fprintf(&b, `<a class="fill%d%s" href="%s" title="%s: %d %% booked"></a>`,
-				(percent+19)/20, class, html.EscapeString(link), html.EscapeString(title), percent)
+			fmt.Fprintf(&b, `<a class="fill%d%s" href="%s" title="%s&#10;%d %% booked"></a>`,
+				(percent+5)/10, class, html.EscapeString(link), html.EscapeString(title), percent)
 			row += len(workers)
 		}
 		g.Tiles = template.HTML(b.String())
