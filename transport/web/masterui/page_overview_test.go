@@ -104,6 +104,7 @@ func TestLargeViewIsShared(t *testing.T) {
 	for i := range largeView + 1 {
 		f.state.cluster.Workers = append(f.state.cluster.Workers, adminapi.Worker{ID: fmt.Sprint(i)})
 	}
+	f.opts.Now = time.Now
 	synctest.Test(t, func(t *testing.T) {
 		h := NewHandler(f.opts)
 		first := h.view()
