@@ -44,7 +44,8 @@ func TestNewestOfAThousandWorkersDies(t *testing.T) {
 	newest.Close()
 	tab.WaitText("#attention", "worker-0999 died")
 
-	tab.Type(".brand", "/")
+	// Type would send the character as a separate event, which the page cannot cancel.
+	Eval[bool](tab, `document.body.dispatchEvent(new KeyboardEvent("keydown", {key: "/", bubbles: true}))`)
 	tab.Wait(`document.activeElement.id === "search"`)
 	tab.Load(chromedp.SendKeys(chromedp.CSS("#search"), "0999\n"))
 	tab.WaitText("#workers", "worker-0999 DEAD "+host)
