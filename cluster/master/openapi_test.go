@@ -273,7 +273,8 @@ func checkChanges(a *apiChecker, c *cluster, w *worker, ids workloads, added *me
 	id := added.Start().Node().NodeID()
 	change("/v1/peers/add", adminapi.AddPeerRequest{NodeID: id, Address: added.String()})
 	eventually.True(c.t, "a promotion", func() bool {
-		return !strings.Contains(a.call(leader, 0, "/v1/peers/promote", adminapi.PromotePeerRequest{Peer: id}), `"error"`)
+		response := a.call(leader, 0, "/v1/peers/promote", adminapi.PromotePeerRequest{Peer: id})
+		return !strings.Contains(response, `"error"`)
 	})
 	change("/v1/peers/remove", adminapi.RemovePeerRequest{Peer: id, Force: true})
 	added.Stop()

@@ -103,7 +103,8 @@ func generateOpenAPI(t *testing.T) []byte {
 	err := enc.Encode(object{
 		"openapi": "3.0.3",
 		"info": object{
-			"title": "raftmaster", "version": "1", "description": apiDescription, "license": object{"name": "Apache-2.0"},
+			"title": "raftmaster", "version": "1", "description": apiDescription,
+			"license": object{"name": "Apache-2.0"},
 		},
 		"servers":  []object{{"url": "..", "description": "The master that serves this document."}},
 		"security": []object{{}, {"bearer": []string{}}, {"basic": []string{}}, {"session": []string{}}},
