@@ -76,11 +76,10 @@ func (t Table[T]) Select(rows []T, params url.Values, now time.Time, other ...st
 	for i := range rows {
 		q.selected[i] = i
 	}
-	known := slices.Concat(t.Filters, []string{"q", "since", "until", "sort", "limit", "page"}, other)
+	if err := CheckParams(params, append(t.Params(), other...)...); err != nil {
+		return q.page, err
+	}
 	for _, name := range slices.Sorted(maps.Keys(params)) {
-		if !slices.Contains(known, name) {
-			return q.page, unknownValue("parameter", name, known)
-		}
 		if value := strings.Join(params[name], ","); value != "" && !slices.Contains(other, name) {
 			if err := q.apply(name, value, now); err != nil {
 				return q.page, err
@@ -97,6 +96,21 @@ func (t Table[T]) Select(rows []T, params url.Values, now time.Time, other ...st
 		q.page.Rows = append(q.page.Rows, &rows[q.selected[i]])
 	}
 	return q.page, nil
+}
+
+// Params returns the names of the query parameters that Select applies.
+func (t Table[T]) Params() []string {
+	return slices.Concat(t.Filters, []string{"q", "since", "until", "sort", "limit", "page"})
+}
+
+// CheckParams returns an error with CodeBadRequest if a parameter is not among the known ones.
+func CheckParams(params url.Values, known ...string) error {
+	for name := range params {
+		if !slices.Contains(known, name) {
+			return unknownValue("parameter", name, known)
+		}
+	}
+	return nil
 }
 
 // query is the state of one call of Select.

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"fmt"
 	"html/template"
+	"regexp"
 	"strings"
 	"time"
 
@@ -72,10 +73,16 @@ func formatDuration(millis int64) string {
 	return fmt.Sprintf("%.1f d", d.Hours()/24)
 }
 
+// plainWord matches a first word that is not an ID, address or setting.
+var plainWord = regexp.MustCompile(`^[a-z]+[,:;]?( |$)`)
+
 // sentence capitalizes a message and ends it with a period.
 func sentence(text string) string {
 	if text == "" {
 		return ""
 	}
-	return strings.ToUpper(text[:1]) + strings.TrimSuffix(text[1:], ".") + "."
+	if plainWord.MatchString(text) {
+		text = strings.ToUpper(text[:1]) + text[1:]
+	}
+	return strings.TrimSuffix(text, ".") + "."
 }

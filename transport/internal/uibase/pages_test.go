@@ -69,3 +69,14 @@ func TestFormatBytes(t *testing.T) {
 		}
 	}
 }
+
+func TestSentence(t *testing.T) {
+	for text, want := range map[string]string{
+		"": "", "no leader": "No leader.", "done.": "Done.", "spark.cores.max is 0": "spark.cores.max is 0.",
+		"worker-1 is dead": "worker-1 is dead.", "échec": "échec.",
+	} {
+		if got := sentence(text); got != want {
+			t.Errorf("sentence(%q) = %q, want %q", text, got, want)
+		}
+	}
+}

@@ -109,22 +109,6 @@ func TestStreamContentLength(t *testing.T) {
 	}
 }
 
-func TestHeadersNonce(t *testing.T) {
-	seen := map[string]bool{}
-	for range 3 {
-		w := httptest.NewRecorder()
-		r := Headers{ContentSecurityPolicy: true}.Set(w, httptest.NewRequest(http.MethodGet, "/", nil))
-		n := Nonce(r.Context())
-		if len(n) != 32 || seen[n] {
-			t.Errorf("nonce %q is malformed or repeated", n)
-		}
-		seen[n] = true
-	}
-	if Nonce(context.Background()) != "" {
-		t.Error("got a nonce outside a request")
-	}
-}
-
 func TestQuoteRoundTrip(t *testing.T) {
 	for _, s := range []string{"", "plain", `quote " backslash \`, "\b\t\n\f\r\x00\x1f", "ünïcode 😀",
 		"</script>", "\u2028"} {

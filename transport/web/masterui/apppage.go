@@ -2,8 +2,10 @@ package masterui
 
 import (
 	"cmp"
+	"maps"
 	"net/http"
 	"net/url"
+	"slices"
 	"strings"
 
 	"raftmaster/transport/adminapi"
@@ -60,7 +62,12 @@ func (h *Handler) appPage(r *http.Request, _ *view) (_ page, err error) {
 			ProfileID: e.ProfileID, StartMillis: e.StartMillis,
 		})
 	}
-	d.Rows, err = selectRows(h, r, executorHistory, all, "appId")
+	// This is Spark's URL, to which gateways add parameters of their own.
+	foreign := r.URL.Query()
+	for _, name := range executorHistory.Params() {
+		foreign.Del(name)
+	}
+	d.Rows, err = selectRows(h, r, executorHistory, all, slices.Collect(maps.Keys(foreign))...)
 	d.From = d.To
 	for _, e := range d.Rows.Rows {
 		d.From = min(d.From, e.StartMillis)

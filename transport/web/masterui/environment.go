@@ -47,9 +47,6 @@ func runtimeSection(st adminapi.Status) EnvironmentSection {
 		{Name: "Host", Value: host},
 		{Name: "Process ID", Value: strconv.Itoa(os.Getpid())},
 		{Name: "CPUs (GOMAXPROCS)", Value: strconv.Itoa(runtime.GOMAXPROCS(0))},
-		{Name: "Node ID", Value: st.NodeID},
-		{Name: "Boot ID", Value: st.BootID},
-		{Name: "Cluster ID", Value: st.ClusterID},
 		{Name: "Cluster list", Value: st.ClusterURL},
 	}
 	if info, ok := debug.ReadBuildInfo(); ok {

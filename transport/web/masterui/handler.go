@@ -1,6 +1,8 @@
 package masterui
 
 import (
+	"crypto/rand"
+	"fmt"
 	"net/http"
 	"net/url"
 	"strings"
@@ -60,9 +62,14 @@ func NewHandler(opts Options) *Handler {
 	counter := func(name, help string) prometheus.Counter {
 		return promauto.With(metrics).NewCounter(prometheus.CounterOpts{Name: "raftmaster_" + name, Help: help})
 	}
-	auth := webauth.Config{Tokens: opts.Tokens, Sessions: true, JWSKey: opts.JWSKey}
+	root := ""
+	if u, err := url.Parse(opts.ReverseProxyURL); err == nil && opts.ReverseProxy {
+		root = strings.TrimRight(u.EscapedPath(), "/")
+	}
+	auth := webauth.Config{Tokens: opts.Tokens, SessionPath: root + "/", JWSKey: opts.JWSKey}
 	h := &Handler{
-		opts: opts, mux: http.NewServeMux(), csrfToken: uibase.NewNonce(), actions: map[string]action{},
+		opts: opts, mux: http.NewServeMux(), root: root, actions: map[string]action{},
+		csrfToken: fmt.Sprintf("%.16x", rand.Text()), // 32 hexadecimal digits, like Spark's
 		headers: uibase.Headers{
 			AllowFramingFrom: opts.AllowFramingFrom, XXSSProtection: opts.XXSSProtection,
 			ContentSecurityPolicy: opts.ContentSecurityPolicy,
@@ -77,9 +84,6 @@ func NewHandler(opts Options) *Handler {
 		authLimited:  counter("auth_limited_total", "Web UI requests rejected with 429 after repeated invalid tokens."),
 	}
 	h.auth.OnInvalid = counter("auth_failures_total", "Web UI requests with an invalid token.").Inc
-	if u, err := url.Parse(opts.ReverseProxyURL); err == nil && opts.ReverseProxy {
-		h.root = strings.TrimRight(u.EscapedPath(), "/")
-	}
 	h.pages = h.newPages()
 	h.causes.entries = map[causeKey]cachedCause{}
 	h.sparkRoutes()
@@ -98,6 +102,11 @@ func (h *Handler) ConnectionRefused() { h.refusedConns.Inc() }
 
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	// The proxy in front removes the prefix, but a browser that has followed a link to this master sends it.
+	if _, pattern := h.mux.Handler(r); pattern == "/" && h.root != "" && strings.HasPrefix(r.URL.Path, h.root+"/") {
+		http.StripPrefix(h.root, h).ServeHTTP(w, r)
+		return
+	}
 	r = h.opts.MetricsPaths.Resolve(r)
 	uibase.Serve(w, r, h.headers, h.opts.Log, h.authenticate, func(w http.ResponseWriter, r *http.Request) {
 		h.writeError(w, r, errInternal)

@@ -61,11 +61,7 @@ func TestG72_UnknownPathsAreNotFound(t *testing.T) {
 
 func TestHeaders(t *testing.T) {
 	f := newFixture(leaderStatus())
-	first, second := f.get("/").Header().Get("Content-Security-Policy"),
-		f.get("/").Header().Get("Content-Security-Policy")
-	if first == second {
-		t.Error("two responses share a nonce")
-	}
+	mustContain(t, f.get("/").Header().Get("Content-Security-Policy"), "script-src 'self';", "style-src 'self';")
 	w := f.get("/v1/status")
 	for name, want := range map[string]string{"Cache-Control": "no-cache, no-store, must-revalidate",
 		"X-Frame-Options":  "SAMEORIGIN",

@@ -49,8 +49,10 @@ func logQuery(r *http.Request) adminapi.LogQuery {
 
 // serveLogs serves /v1/logs.
 func (h *Handler) serveLogs(r *http.Request) (_ any, err error) {
-	q := logQuery(r)
-	if q.Offset, q.Length, err = uibase.LogRange(r.URL.Query(), "length"); err != nil {
+	q, params := logQuery(r), r.URL.Query()
+	q.Offset, q.Length, err = uibase.LogRange(params, "length")
+	err = cmp.Or(adminapi.CheckParams(params, "app", "executor", "driver", "stream", "offset", "length"), err)
+	if err != nil {
 		return nil, err
 	}
 	return h.readLog(r, q)

@@ -62,7 +62,10 @@ func (f *frame) Events(n int, subject string) []eventRow {
 // eventsPage serves /events/. With ?burst=FIRST-LAST it lists the events in that range of Seq without folding them.
 func (h *Handler) eventsPage(r *http.Request, _ *view) (page, error) {
 	q := r.URL.Query()
-	events, err := h.selectEvents(q, "burst", "page", "limit", "sort")
+	if q.Has("sort") {
+		return page{}, badRequest("the timeline is always sorted by time")
+	}
+	events, err := h.selectEvents(q, "burst", "page", "limit")
 	var rows []eventRow
 	var first, last uint64
 	if burst := q.Get("burst"); burst == "" {
@@ -76,6 +79,6 @@ func (h *Handler) eventsPage(r *http.Request, _ *view) (page, error) {
 		}
 	}
 	p, pageErr := selectRows(h, r, adminapi.Table[eventRow]{}, rows,
-		"burst", "kind", "subject", "q", "actor", "failed", "since", "until", "sort")
+		"burst", "kind", "subject", "q", "actor", "failed", "since", "until")
 	return page{Template: "events", Data: p, Title: "Events", Section: "/events/"}, cmp.Or(err, pageErr)
 }

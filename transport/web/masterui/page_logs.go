@@ -10,8 +10,9 @@ import (
 	"raftmaster/transport/internal/uibase"
 )
 
-// logPageTimeout is shorter than the time after which a page reports that its master does not respond.
-const logPageTimeout = 4 * time.Second
+// logPageTimeout plus the time to the next poll is shorter than the five seconds after which a page reports that its
+// master does not respond.
+const logPageTimeout = 3 * time.Second
 
 // serveLogsPage serves /logs/, and Spark's /logPage/. It does not use console, so that a slow worker cannot occupy the
 // slots of the other pages.

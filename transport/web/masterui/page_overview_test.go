@@ -116,3 +116,23 @@ func TestLargeViewIsShared(t *testing.T) {
 		}
 	})
 }
+
+func TestLinksToOtherMastersKeepThePage(t *testing.T) {
+	f := newFixture(leaderStatus())
+	f.opts.Details, f.opts.ReverseProxy, f.opts.ReverseProxyURL = newDetails(), true, "https://gateway/spark"
+	// A browser that follows such a link gets pages whose links have the prefix, although no proxy removes it.
+	for _, prefix := range []string{"", "/spark"} {
+		mustContain(t, f.get(prefix+"/app/?appId=app-1&doAs=ops").Body.String(), `href="/spark/workers/"`,
+			`href="http://10.0.0.2:8080/app/?appId=app-1&amp;doAs=ops"`)
+		if w := f.get(prefix + "/static/console.css"); w.Code != http.StatusOK {
+			t.Errorf("%s/static/console.css: %d", prefix, w.Code)
+		}
+	}
+}
+
+func TestLogsRejectUnknownParameter(t *testing.T) {
+	w := newFixture(leaderStatus()).get("/v1/logs?application=app-1")
+	if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "executor") {
+		t.Errorf("%d %s", w.Code, w.Body)
+	}
+}

@@ -20,7 +20,7 @@ func (h *Handler) serveSignIn(w http.ResponseWriter, r *http.Request) {
 	}
 	err := cmp.Or(h.checkSameOrigin(r), parseForm(w, r))
 	if err == nil {
-		err = h.auth.SignIn(w, r, r.PostForm.Get("token"), h.root+"/")
+		err = h.auth.SignIn(w, r, r.PostForm.Get("token"))
 	}
 	if err != nil {
 		e := toAPIError(err)
@@ -40,7 +40,7 @@ func (h *Handler) serveSignOut(w http.ResponseWriter, r *http.Request) {
 			h.errorPage(w, r, "Not signed out", err)
 			return
 		}
-		webauth.SignOut(w, r, h.root+"/")
+		h.auth.SignOut(w, r)
 	}
 	http.Redirect(w, r, h.root+"/", http.StatusSeeOther)
 }
@@ -50,6 +50,9 @@ func (f *frame) Caller() webauth.Credentials { return webauth.CredentialsOf(f.Re
 
 // HasTokens reports whether a caller can sign in.
 func (f *frame) HasTokens() bool { return f.h.opts.Tokens != nil }
+
+// HasProxy reports whether the pages of peers share the console's origin.
+func (f *frame) HasProxy() bool { return f.h.opts.ReverseProxy }
 
 // CSRF returns the token that forms must carry.
 func (f *frame) CSRF() string { return f.h.csrfOf(f.Request) }

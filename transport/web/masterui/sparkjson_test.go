@@ -123,7 +123,7 @@ func checkSample(t *testing.T, f *fixture, s sample) {
 		switch name {
 		case "Date":
 		case "Content-Security-Policy":
-			mustContain(t, w.Header().Get(name), "default-src 'self'; script-src 'self' 'nonce-",
+			mustContain(t, w.Header().Get(name), "default-src 'self'; script-src 'self';",
 				"object-src 'none'; base-uri 'self';", "frame-ancestors 'self';")
 		default:
 			if diff := cmp.Diff(want, w.Header().Values(name)); diff != "" {

@@ -50,8 +50,8 @@ type Token struct {
 type Config struct {
 	// Tokens is nil without a token file.
 	Tokens Tokens
-	// Sessions accepts the cookie of SignIn in place of a token.
-	Sessions bool
+	// SessionPath is the path of the cookie of SignIn. If it is empty, no cookie is accepted.
+	SessionPath string
 	// JWSKey, if not empty, enables JWSFilter. Reading then requires a credential.
 	JWSKey []byte
 	// PageKeys, if not nil, returns the keys that verify page tokens for Audience, which is HOST:PORT of this worker.
@@ -116,8 +116,9 @@ func presentedToken(r *http.Request) (secret string, bearer bool) {
 func (a *Authenticator) Identify(w http.ResponseWriter, r *http.Request) (*http.Request, error) {
 	secret, bearer := presentedToken(r)
 	// A cookie can be forged from a guessed token, so it counts as a guess too.
-	session := secret == ""
-	secret = cmp.Or(secret, a.presentedSession(r))
+	cookie := a.presentedSession(r)
+	session := secret == "" && cookie != ""
+	secret = cmp.Or(secret, cookie)
 	if secret+r.Header.Get(pageTokenHeader) == "" || !a.Enabled() {
 		return r, nil
 	}
@@ -130,13 +131,17 @@ func (a *Authenticator) Identify(w http.ResponseWriter, r *http.Request) (*http.
 	}
 	if token, ok := a.find(r); ok {
 		c := Credentials{Token: &token, Bearer: bearer}
-		if session && a.Sessions {
+		if session {
 			c = Credentials{Token: &token, CSRF: token.sign("csrf")}
 		}
 		return WithCredentials(r, c), nil
 	}
-	if limited && !a.limiter.failed(client, secret) && session {
-		return r, nil // a browser repeats the cookie of a revoked token until it expires
+	if limited {
+		a.limiter.failed(client, secret)
+	}
+	if session {
+		// The token was probably replaced. Open pages would repeat the cookie and use up their address's attempts.
+		a.SignOut(w, r)
 	}
 	if a.OnInvalid != nil {
 		a.OnInvalid()

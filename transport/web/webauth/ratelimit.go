@@ -49,8 +49,8 @@ func (l *authRateLimiter) blocked(client string) bool {
 	return c != nil && c.TokensAt(l.now()) < 1
 }
 
-// failed records an invalid token, and reports whether it is a new guess.
-func (l *authRateLimiter) failed(client, secret string) bool {
+// failed records an invalid token. A recent one is not a new guess.
+func (l *authRateLimiter) failed(client, secret string) {
 	now, sum := l.now(), sha256.Sum256([]byte(secret))
 	l.mu.Lock()
 	defer l.mu.Unlock()
@@ -63,11 +63,10 @@ func (l *authRateLimiter) failed(client, secret string) bool {
 		l.clients[client] = c
 	}
 	if slices.Contains(c.recent, sum) {
-		return false
+		return
 	}
 	c.ReserveN(now, 1) // unlike AllowN, this also charges guesses that passed blocked concurrently
 	c.recent = append(c.recent[max(0, len(c.recent)-maxRecentTokens+1):], sum)
-	return true
 }
 
 // evict removes the clients whose allowance has recovered, or else an arbitrary one. The caller holds mu.

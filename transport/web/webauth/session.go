@@ -35,7 +35,7 @@ func (t Token) session(expiry string) string {
 // presentedSession returns the value of the request's session cookie, unless it has expired.
 func (a *Authenticator) presentedSession(r *http.Request) string {
 	cookie, err := r.Cookie(SessionCookie)
-	if err != nil || !a.Sessions || a.Tokens == nil {
+	if err != nil || a.SessionPath == "" || a.Tokens == nil {
 		return ""
 	}
 	expiry, _, _ := strings.Cut(cookie.Value, ".")
@@ -52,8 +52,8 @@ func (a *Authenticator) verifySession(value string) (Token, bool) {
 	return token, hmac.Equal([]byte(value), []byte(token.session(expiry))) && ok
 }
 
-// SignIn checks a token as Identify does, and sets the cookie of a new session for the pages below path.
-func (a *Authenticator) SignIn(w http.ResponseWriter, r *http.Request, secret, path string) error {
+// SignIn checks a token as Identify does, and sets the cookie of a new session.
+func (a *Authenticator) SignIn(w http.ResponseWriter, r *http.Request, secret string) error {
 	attempt := r.Clone(context.Background())
 	attempt.Header = http.Header{}
 	attempt.SetBasicAuth("", secret)
@@ -67,12 +67,14 @@ func (a *Authenticator) SignIn(w http.ResponseWriter, r *http.Request, secret, p
 			Message: "this token is not in the master's token file"}
 	}
 	expiry := strconv.FormatInt(a.now().Add(sessionLifetime).Unix(), 10)
-	setCookie(w, r, token.session(expiry), path, int(sessionLifetime.Seconds()))
+	setCookie(w, r, token.session(expiry), a.SessionPath, int(sessionLifetime.Seconds()))
 	return nil
 }
 
-// SignOut removes the cookie that SignIn has set for path.
-func SignOut(w http.ResponseWriter, r *http.Request, path string) { setCookie(w, r, "", path, -1) }
+// SignOut removes the cookie that SignIn has set.
+func (a *Authenticator) SignOut(w http.ResponseWriter, r *http.Request) {
+	setCookie(w, r, "", a.SessionPath, -1)
+}
 
 func setCookie(w http.ResponseWriter, r *http.Request, value, path string, maxAge int) {
 	http.SetCookie(w, &http.Cookie{

@@ -42,14 +42,14 @@ var tokenFile = secrets{"ops": opsSecret, "a.reader@x": "read-0123456789"}
 
 // masterAt returns the Authenticator of a master whose clock stands at now plus offset.
 func masterAt(offset time.Duration, tokens Tokens) *Authenticator {
-	return New(Config{Tokens: tokens, Sessions: true}, hclog.NewNullLogger(),
+	return New(Config{Tokens: tokens, SessionPath: "/spark/"}, hclog.NewNullLogger(),
 		func() time.Time { return now.Add(offset) })
 }
 
 func signIn(t testing.TB, r *http.Request, secret string) *http.Cookie {
 	t.Helper()
 	w := httptest.NewRecorder()
-	if err := masterAt(0, tokenFile).SignIn(w, r, secret, "/spark/"); err != nil {
+	if err := masterAt(0, tokenFile).SignIn(w, r, secret); err != nil {
 		t.Fatal(err)
 	}
 	return w.Result().Cookies()[0]
@@ -86,7 +86,7 @@ func TestSessionCookieAttributes(t *testing.T) {
 func TestSessionEndsWithItsTokenOrLifetime(t *testing.T) {
 	value := signIn(t, request(""), opsSecret).Value
 	worker := masterAt(0, tokenFile)
-	worker.Sessions = false
+	worker.SessionPath = ""
 	for name, c := range map[string]struct {
 		a     *Authenticator
 		valid bool
@@ -121,7 +121,7 @@ func TestSessionDoesNotRenewItself(t *testing.T) {
 	r.AddCookie(signIn(t, request(""), opsSecret))
 	r, _ = a.Identify(w, r)
 	for _, secret := range []string{"", "wrong"} {
-		if err := a.SignIn(w, r, secret, "/"); err == nil || len(w.Result().Cookies()) > 0 {
+		if err := a.SignIn(w, r, secret); err == nil || len(w.Result().Cookies()) > 0 {
 			t.Errorf("signed in with %q", secret)
 		}
 	}
@@ -132,7 +132,7 @@ func TestGuessesAreLimited(t *testing.T) {
 	expiry := fmt.Sprint(now.Add(time.Hour).Unix())
 	for name, try := range map[string]func(*Authenticator, string) error{
 		"sign-in": func(a *Authenticator, guess string) error {
-			return a.SignIn(httptest.NewRecorder(), request(""), guess, "/")
+			return a.SignIn(httptest.NewRecorder(), request(""), guess)
 		},
 		"cookie": func(a *Authenticator, guess string) error {
 			token, _ := secrets{"ops": guess}.Named("ops")
@@ -153,14 +153,15 @@ func TestGuessesAreLimited(t *testing.T) {
 	}
 }
 
-func TestRevokedSessionCountsOnce(t *testing.T) {
-	value := signIn(t, request(""), opsSecret).Value
-	a, invalid := masterAt(0, secrets{}), 0
-	a.OnInvalid = func() { invalid++ }
-	for range 3 * authBurst {
-		if _, err := withSession(a, value); err != nil || invalid != 1 {
-			t.Fatalf("%v after %d invalid tokens", err, invalid)
-		}
+// Many browsers can share an address, and each polls with its cookie every two seconds.
+func TestInvalidSessionIsRemoved(t *testing.T) {
+	r, w := request(""), httptest.NewRecorder()
+	r.AddCookie(&http.Cookie{Name: SessionCookie, Value: "9999999999.00.ops"})
+	if r, err := masterAt(0, tokenFile).Identify(w, r); err != nil || CredentialsOf(r).Token != nil {
+		t.Fatalf("credentials %+v, error %v", CredentialsOf(r), err)
+	}
+	if cookies := w.Result().Cookies(); len(cookies) != 1 || cookies[0].MaxAge >= 0 || cookies[0].Path != "/spark/" {
+		t.Errorf("cookies of the response: %v", cookies)
 	}
 }
 
