@@ -20,7 +20,7 @@ const logIsAtEnd = `isAtEnd(document.getElementById("log"))`
 // cannot reach the workers.
 func TestExecutorLogsThroughTheMaster(t *testing.T) {
 	skipUnlessFull(t)
-	c := realspark.NewCluster(t, realspark.Options{Spark: newestSpark(t)})
+	c := realspark.NewCluster(t, realspark.Options{Kind: realspark.KindRaft, Spark: newestSpark(t)})
 	leader := c.StartMasters()
 	workers := []*realspark.Worker{
 		c.StartWorker(realspark.WorkerOptions{Kind: realspark.WorkerSpark, Cores: 1}),

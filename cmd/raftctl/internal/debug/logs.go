@@ -56,7 +56,7 @@ func logsCommand(env *ctl.Env) *cobra.Command {
 		return nil
 	})
 	fs := cmd.Flags()
-	fs.StringVar(&executor, "executor", "", "`ID` of the executor (default: the oldest running, or the last that ended)")
+	fs.StringVar(&executor, "executor", "", "`ID` of the executor (default: the oldest running, or the last to end)")
 	fs.BoolVarP(&l.follow, "follow", "f", false, "print new lines until the process has ended")
 	fs.BoolVar(&stdout, "stdout", false, "print standard output instead of standard error, where Spark logs")
 	fs.IntVar(&tail, "tail", -1, "start with the last `N` lines; -1 means all")
