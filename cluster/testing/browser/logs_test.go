@@ -114,6 +114,9 @@ func checkLogViewer(t *testing.T, tab *Tab, path string) {
 	tab.WaitText("#log", "while scrolled up")
 	tab.Wait(logIsAtEnd)
 	tab.Check("logs")
+	tab.Emulate(Phone, "light")
+	tab.Wait(logIsAtEnd)
+	tab.Emulate(Wide, "light")
 
 	tab.Load(chromedp.SendKeys(chromedp.CSS("#log-search"), "job.java\n"))
 	if text := tab.Text("#log"); !strings.Contains(text, "ERROR Job") || strings.Contains(text, "Filler") {

@@ -70,17 +70,21 @@ func TestLogPartsAdjoin(t *testing.T) {
 	}
 	for filter, want := range map[string]string{"": all.String(), "level=WARN": warnings.String()} {
 		v, got := viewOf(t, all.String(), filter)
-		for part := got; v.Start > 0; got = part + got {
+		for v.Start > 0 {
+			var part string
 			if v, part = viewOf(t, all.String(), v.Link("before", v.Start)); len(part) > adminapi.DefaultLogBytes+100 {
 				t.Fatalf("a page of %d bytes", len(part))
 			}
+			got = part + got
 		}
 		if got != want {
 			t.Errorf("%q backward: %d bytes, want %d", filter, len(got), len(want))
 		}
 		v, got = viewOf(t, all.String(), v.Link("offset", 0))
-		for part := ""; v.End < v.Size; got += part {
+		for v.End < v.Size {
+			var part string
 			v, part = viewOf(t, all.String(), v.Link("offset", v.End))
+			got += part
 		}
 		if got != want {
 			t.Errorf("%q forward: %d bytes, want %d", filter, len(got), len(want))

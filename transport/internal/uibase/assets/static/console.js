@@ -287,6 +287,18 @@ document.addEventListener("keydown", (event) => {
   byId("search").focus();
 });
 
+// A new size wraps the lines anew, which must not end following.
+const scrolledUp = new WeakSet();
+
+document.addEventListener("scroll", ({ target }) => {
+  if (!target.matches?.("[data-follow]") || isAtEnd(target)) scrolledUp.delete(target);
+  else scrolledUp.add(target);
+}, { capture: true });
+
+window.addEventListener("resize", () => {
+  for (const element of document.querySelectorAll("[data-follow]")) if (!scrolledUp.has(element)) scrollToEnd(element);
+});
+
 document.addEventListener("visibilitychange", resume);
 
 document.addEventListener("DOMContentLoaded", () => {
