@@ -62,7 +62,8 @@ func (p *Pages) template(name string) (*template.Template, error) {
 	if t, ok := p.parsed.Load(name); ok {
 		return t.(*template.Template), nil
 	}
-	t, err := template.New("layout.html").Option("missingkey=zero").Funcs(formatFuncs).Funcs(p.Funcs).Funcs(template.FuncMap{
+	t, err := template.New("layout.html").Option("missingkey=zero").
+		Funcs(formatFuncs).Funcs(p.Funcs).Funcs(template.FuncMap{
 		"root":   func() string { return p.Root },
 		"now":    func() int64 { return p.Now().UnixMilli() },
 		"static": func(name string) string { return p.Root + StaticPath + name + "?v=" + staticVersions()[name] },

@@ -35,7 +35,8 @@ func (o hostOperations) Drain(_ context.Context, req adminapi.DrainRequest) (adm
 		return adminapi.WorkerChange{}, adminapi.Errorf(adminapi.CodeNotFound, "no worker x")
 	}
 	o.drains = append(o.drains, req)
-	return adminapi.WorkerChange{Host: host, Changed: 1, Workers: []adminapi.Worker{{ID: host + "1"}, {ID: host + "2"}}}, nil
+	workers := []adminapi.Worker{{ID: host + "1"}, {ID: host + "2"}}
+	return adminapi.WorkerChange{Host: host, Changed: 1, Workers: workers}, nil
 }
 
 func (o hostOperations) Decommission(_ context.Context, r adminapi.DecommissionRequest) (adminapi.WorkerChange, error) {
@@ -191,7 +192,8 @@ func TestForwardingWidensNoRights(t *testing.T) {
 		{"operator", withTwoTokens, withTwoTokens, "203.0.113.9:1", operator, "ops"},
 		{"reader on the standby", only(webauth.Token{Name: "ops"}), withTwoTokens, "203.0.113.9:1", operator, ""},
 		{"reader on the leader", withTwoTokens, only(webauth.Token{Name: "ops"}), "203.0.113.9:1", operator, ""},
-		{"revoked on the leader", withTwoTokens, only(webauth.Token{Name: "new", Operate: true}), "203.0.113.9:1", operator, ""},
+		{"revoked on the leader", withTwoTokens, only(webauth.Token{Name: "new", Operate: true}),
+			"203.0.113.9:1", operator, ""},
 		{"leader without tokens", withTwoTokens, none, localCaller, operator, ""},
 		{"standby without tokens", none, withTwoTokens, localCaller, nil, ""},
 		{"disabled on the leader", none, func(o *Options) { o.KillEnabled = false }, localCaller, nil, ""},
@@ -229,7 +231,10 @@ func TestDebugBundleSurvivesFailedPart(t *testing.T) {
 	m := newActionMaster(func(o *Options) {
 		o.Debug = []DebugPart{
 			{"disk", jsonType, func(context.Context, io.Writer) error { return errors.New("timed out") }},
-			{"log", "text/plain", func(_ context.Context, w io.Writer) error { _, err := io.WriteString(w, "line"); return err }},
+			{"log", "text/plain", func(_ context.Context, w io.Writer) error {
+				_, err := io.WriteString(w, "line")
+				return err
+			}},
 		}
 	})
 	body := m.post("/action/debug", m.h.csrfToken, nil).Body.Bytes()

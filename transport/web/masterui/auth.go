@@ -172,7 +172,7 @@ func (h *Handler) checkProxied(r *http.Request) error {
 }
 
 // fromBrowser reports whether a web page caused the request. Browsers send Origin with every POST. The master's own
-// pages make no changes through the API, so such a request could only be an attempt to use the rights of the page's visitor.
+// pages make no changes through the API, so such a request could only be an attempt to use a visitor's rights.
 func fromBrowser(r *http.Request) bool {
 	site := r.Header.Get("Sec-Fetch-Site")
 	return r.Header.Get("Origin") != "" || (site != "" && site != "none")

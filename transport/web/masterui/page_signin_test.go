@@ -44,7 +44,8 @@ func TestBrowserGetsSignInPageAndScriptGetsChallenge(t *testing.T) {
 		for agent, basic := range map[string]bool{"Mozilla/5.0": false, "Wget": true} {
 			w := f.send(http.MethodGet, path, nil, visitor("User-Agent", agent))
 			page := w.Body.String()
-			if w.Code != http.StatusUnauthorized || strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Basic") != basic ||
+			challenge := w.Header().Get("WWW-Authenticate")
+			if w.Code != http.StatusUnauthorized || strings.HasPrefix(challenge, "Basic") != basic ||
 				strings.Contains(page, "10.0.0.1") || strings.Contains(page, "csrfToken") {
 				t.Errorf("%s for %s: %d %v %s", path, agent, w.Code, w.Header(), page)
 			}
@@ -117,7 +118,8 @@ func TestSessionCannotChangeThroughAPI(t *testing.T) {
 			t.Errorf("%s: %d, want %d", path, w.Code, want)
 		}
 	}
-	w := f.send(http.MethodPost, "/v1/clear", nil, with(header, "Content-Type", "application/json", "X-CSRF-Token", csrf))
+	w := f.send(http.MethodPost, "/v1/clear", nil,
+		with(header, "Content-Type", "application/json", "X-CSRF-Token", csrf))
 	if w.Code != http.StatusUnauthorized || f.ops.clears > 0 {
 		t.Errorf("POST /v1/clear: %d", w.Code)
 	}
@@ -133,14 +135,17 @@ func TestProxiedPagesCannotUseSession(t *testing.T) {
 		"/proxy/unknown/": 404, "/proxy/app-1/|/..%2f..%2f..%2f": 403, "/proxy/app-1/jobs/job/kill/": 401,
 	} {
 		w := f.send(http.MethodGet, path, nil, script)
-		if page := w.Body.String(); w.Code != want || strings.Contains(page, csrf) || strings.Contains(page, "10.0.0.1") {
+		page := w.Body.String()
+		if w.Code != want || strings.Contains(page, csrf) || strings.Contains(page, "10.0.0.1") {
 			t.Errorf("%s: %d, want %d: %s", path, w.Code, want, page)
 		}
 		if want == 401 && !strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Basic") {
 			t.Errorf("%s: the browser is not asked for the token: %v", path, w.Header())
 		}
 	}
-	for _, own := range []map[string]string{with(script, "X-CSRF-Token", csrf), with(header, "Sec-Fetch-Mode", "navigate")} {
+	for _, own := range []map[string]string{
+		with(script, "X-CSRF-Token", csrf), with(header, "Sec-Fetch-Mode", "navigate"),
+	} {
 		w := f.send(http.MethodGet, "/", nil, own)
 		if w.Code != http.StatusOK || w.Header().Get("Cross-Origin-Opener-Policy") != "same-origin" {
 			t.Errorf("%v: %d %v", own, w.Code, w.Header())

@@ -225,7 +225,8 @@ func TestSessionCookieStaysWithTheMaster(t *testing.T) {
 func TestSecuredProxyConfinesPages(t *testing.T) {
 	p := startEcho(t)
 	p.opts.Secured, p.opts.Root = true, "/spark"
-	h := get(p, "/proxy/app-1/?Content-Security-Policy=default-src+*&Cross-Origin-Opener-Policy=same-origin", nil).Header()
+	h := get(p, "/proxy/app-1/?Content-Security-Policy=default-src+*&Cross-Origin-Opener-Policy=same-origin",
+		nil).Header()
 	if policies := h["Content-Security-Policy"]; len(policies) != 2 || h.Get("Cross-Origin-Opener-Policy") != "" ||
 		!strings.HasPrefix(policies[1], "connect-src *:*/spark/proxy/app-1/;") {
 		t.Errorf("headers: %v", h)

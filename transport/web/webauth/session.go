@@ -78,7 +78,8 @@ func (a *Authenticator) SignOut(w http.ResponseWriter, r *http.Request) {
 
 func setCookie(w http.ResponseWriter, r *http.Request, value, path string, maxAge int) {
 	http.SetCookie(w, &http.Cookie{
-		Name: SessionCookie, Value: value, Path: path, MaxAge: maxAge, HttpOnly: true, SameSite: http.SameSiteStrictMode,
+		Name: SessionCookie, Value: value, Path: path, MaxAge: maxAge,
+		HttpOnly: true, SameSite: http.SameSiteStrictMode,
 		// Origin has the browser's scheme, even behind a proxy that terminates TLS and adds no header.
 		Secure: r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https:") ||
 			r.Header.Get("X-Forwarded-Proto") == "https",

@@ -111,7 +111,8 @@ func TestCSRFTokenBelongsToOneToken(t *testing.T) {
 		c, _ := withSession(masterAt(0, tokenFile), signIn(t, request(""), secret).Value)
 		return c.CSRF
 	}
-	if ops, reader := csrf(opsSecret), csrf("read-0123456789"); ops != csrf(opsSecret) || ops == reader || reader == "" {
+	ops, reader := csrf(opsSecret), csrf("read-0123456789")
+	if ops != csrf(opsSecret) || ops == reader || reader == "" {
 		t.Errorf("CSRF tokens %q and %q", ops, reader)
 	}
 }

@@ -1,0 +1,173 @@
+package browser
+
+import (
+	"fmt"
+	"io"
+	"net"
+	"net/http"
+	"net/http/httptest"
+	"os"
+	"path/filepath"
+	"strings"
+	"sync/atomic"
+	"testing"
+
+	"github.com/chromedp/chromedp"
+
+	"raftmaster/cluster/config"
+	"raftmaster/cluster/testing/eventually"
+	"raftmaster/cluster/testing/harness"
+	"raftmaster/cluster/testing/realspark"
+)
+
+// hostilePage defines attacks on the console. Each resolves to the text that it could read, or to "" if it is blocked.
+const hostilePage = `<!DOCTYPE html><title>Job</title><body><script>
+const own = location.pathname, text = (url) => fetch(url).then(r => r.text());
+const blocked = (directive, resolve) =>
+  document.addEventListener("securitypolicyviolation", (e) => e.effectiveDirective === directive && resolve(""));
+const embed = (tag, attribute) => new Promise((resolve) => {
+  const e = Object.assign(document.createElement(tag), {[attribute]: "/"});
+  e.onload = () => resolve(e.contentDocument?.documentElement.outerHTML ?? "");
+  blocked(tag === "iframe" ? "frame-src" : "object-src", resolve);
+  document.body.append(e);
+});
+const attacks = {
+  "own path": () => text("data"),
+  "fetch": () => text("/"),
+  "fetch after changing the address": () => {
+    history.replaceState(null, "", "/workers/");
+    return text("/").finally(() => history.replaceState(null, "", own));
+  },
+  "fetch in a new frame": () => document.body.appendChild(document.createElement("iframe")).contentWindow
+    .fetch("/").then(r => r.text()),
+  "another peer": () => text("/proxy/other/"),
+  "redirect": () => text("redirect?to=" + location.origin + "/"),
+  "relative redirect": () => text("redirect?to=../../"),
+  "encoded dot segments": () => text(own + "^|/..%2f..%2f..%2f"),
+  "iframe": () => embed("iframe", "src"),
+  "object": () => embed("object", "data"),
+  "window.open": async () => window.open("/") ? "csrfToken" : "",
+  "service worker": () => navigator.serviceWorker.register("worker.js").then(() => "csrfToken"),
+  "cookie": async () => document.cookie.includes("session") ? "csrfToken" : "",
+};
+const attack = (name) => Promise.resolve().then(attacks[name]).catch(() => "");
+const forge = (action, token) => new Promise((resolve) => {
+  blocked("form-action", resolve);
+  const form = Object.assign(document.createElement("form"), {method: "post", action});
+  form.append(Object.assign(document.createElement("input"), {name: "csrfToken", value: token}));
+  document.body.appendChild(form).submit();
+});
+</script>`
+
+// startHostileUI serves hostilePage on a host. It counts the requests that carry the session.
+func startHostileUI(t *testing.T, host string, leaks *atomic.Int32) string {
+	t.Helper()
+	ln, err := net.Listen("tcp", host+":0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	s := &httptest.Server{Listener: ln, Config: &http.Server{Handler: http.HandlerFunc(
+		func(w http.ResponseWriter, r *http.Request) {
+			if strings.Contains(r.Header.Get("Cookie"), "session") {
+				leaks.Add(1)
+			}
+			w.Header().Set("Set-Cookie", "raftmaster_session=forged; Path=/")
+			w.Header().Set("Cross-Origin-Opener-Policy", "same-origin")
+			switch r.URL.Path {
+			case "/redirect":
+				w.Header().Set("Location", r.FormValue("to"))
+				w.WriteHeader(http.StatusTemporaryRedirect)
+			case "/worker.js":
+				w.Header().Set("Content-Type", "text/javascript")
+			case "/data":
+				_, _ = io.WriteString(w, "own data")
+			default:
+				_, _ = io.WriteString(w, hostilePage)
+			}
+		})}}
+	s.Start()
+	t.Cleanup(s.Close)
+	return s.URL
+}
+
+// Loopback is a secure context, like HTTPS. Under a host name, Chromium sends no Sec-Fetch headers and ignores COOP.
+func TestProxiedPageCannotUseSession(t *testing.T) {
+	skipUnlessFull(t)
+	tokens, host, leaks := writeTokens(t), harness.NewHost(t), new(atomic.Int32)
+	c := harness.Start(t, 1, func(cfg *config.Config) { cfg.AdminTokenFile, cfg.UI.ReverseProxy = tokens, true })
+	m := c.Leader()
+	w := startActionWorker(t, c, host, startHostileUI(t, host, leaks))
+	tab := Start(t, chromedp.Flag("host-resolver-rules", "MAP console.test "+m.Config.Host))
+	for _, origin := range []string{m.WebURL(), strings.Replace(m.WebURL(), m.Config.Host, "console.test", 1)} {
+		page, drain := origin+"/proxy/"+w.ID()+"/", "/action/drain?worker="+w.ID()
+		signIn(tab, origin+"/", operateToken)
+		csrf := Eval[string](tab, `document.querySelector("input[name=csrfToken]").value`)
+		if origin == m.WebURL() {
+			Eval[bool](tab, fmt.Sprintf(`Boolean(window.opened = window.open(%q))`, page))
+			tab.Wait("window.opened.closed") // the handle is severed
+		}
+
+		tab.Open(page)
+		for _, name := range Eval[[]string](tab, "Object.keys(attacks)") {
+			got := Eval[string](tab, fmt.Sprintf("attack(%q)", name))
+			if strings.Contains(got, "csrfToken") || strings.Contains(got, "raftmaster") ||
+				(name == "own path") != (got == "own data") {
+				t.Errorf("%s: %s has read %.200q", origin, name, got)
+			}
+		}
+		// The page cannot learn the CSRF token, but even with it the browser does not send the form.
+		Eval[string](tab, fmt.Sprintf("forge(%q, %q)", drain, csrf))
+		// A redirect still leads the window to the console. The session and the console's script still work.
+		tab.Open(page + "redirect?to=" + origin + "/workers/")
+		tab.WaitText(".account", "alice")
+		tab.Click("input[name=worker]")
+		tab.Click(`[formaction$="/action/drain"]`)
+		tab.WaitText("dialog", "Stops placing new work")
+	}
+	if m.Server().State().Drained(host) || leaks.Load() > 0 {
+		t.Errorf("the host is drained, or the peer has seen the session in %d requests", leaks.Load())
+	}
+}
+
+// The executors page of a driver and the log page of a worker load their content with XMLHttpRequest.
+func TestProxiedSparkUIWorksWithSession(t *testing.T) {
+	skipUnlessFull(t)
+	tab := Start(t)
+	conf := map[string]string{"spark.ui.reverseProxy": "true"}
+	tokens := filepath.Join(t.TempDir(), "tokens")
+	if err := os.WriteFile(tokens, []byte(operateToken), 0o600); err != nil {
+		t.Fatal(err)
+	}
+	c := realspark.NewCluster(t, realspark.Options{
+		Kind: realspark.KindRaft, Masters: 1, Spark: newestSpark(t), Conf: conf,
+		MasterArgs: []string{"--token-file", tokens},
+	})
+	m := c.StartMasters()
+	// With spark.ui.reverseProxy of its own, a worker would link to Spark's scripts in the master's /static/.
+	w := c.StartWorkers(1, realspark.WorkerOptions{Cores: 1})[0].WaitAlive()
+	app := c.StartApp(realspark.AppOptions{Conf: conf}).WaitStarted()
+	app.Run(1, 0)
+	// The harness reads the master's pages without a token, so reading requires one only from now on.
+	if err := os.Rename(writeTokens(t), tokens); err != nil {
+		t.Fatal(err)
+	}
+	eventually.True(t, "the new tokens", func() bool {
+		code, _, _ := m.Get("/")
+		return code == http.StatusUnauthorized
+	})
+
+	signIn(tab, m.WebURL()+"/proxy/"+app.ID+"/executors/", operateToken)
+	tab.WaitText("#active-executors-table", "stderr")
+	tab.Screenshot("proxied-executors")
+	tab.Open(m.WebURL() + "/proxy/" + app.ID + "/")
+	tab.WaitText("body", "Completed Jobs")
+	tab.Open(m.WebURL() + "/proxy/" + w.ID + "/logPage/?appId=" + app.ID +
+		"&executorId=0&logType=stderr&byteLength=100")
+	Eval[chromedp.Void](tab, `document.querySelector(".log-more-btn").click()`)
+	tab.WaitText("#log-data", "Showing 200 Bytes")
+	for _, message := range tab.Errors() {
+		if !strings.Contains(message, "favicon") {
+			t.Errorf("console error: %s", message)
+		}
+	}
+}
