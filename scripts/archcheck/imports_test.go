@@ -35,7 +35,7 @@ type part struct {
 var parts = []part{
 	{"fsm", nil, 43_500},
 	{"transport/spark", []string{"transport/limit", "transport/internal"}, 66_000},
-	{"transport/adminapi", nil, 5_500},
+	{"transport/adminapi", []string{"transport/wait"}, 5_500},
 	{"transport/web", []string{"transport"}, 31_500},
 	{"transport", nil, 19_500},
 	{"cluster/master/leader", []string{"fsm", "transport", "cluster/internal"}, 42_000},

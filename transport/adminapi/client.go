@@ -13,6 +13,8 @@ import (
 	"strings"
 	"sync"
 	"time"
+
+	"raftmaster/transport/wait"
 )
 
 // maxResponseBytes limits a response body. A list of 100,000 executors takes about 40 MB.
@@ -162,15 +164,11 @@ type Result[T any] struct {
 
 // GetAll requests path from all of the client's endpoints concurrently. The results are in endpoint order.
 func GetAll[T any](ctx context.Context, c *Client, path string) []Result[T] {
-	results := make([]Result[T], len(c.Endpoints))
-	var wg sync.WaitGroup
-	for i, endpoint := range c.Endpoints {
-		r := &results[i]
-		r.Endpoint = endpoint
-		wg.Go(func() { r.Err = c.Get(ctx, endpoint, path, &r.Value) })
-	}
-	wg.Wait()
-	return results
+	return wait.Map(c.Endpoints, func(endpoint string) Result[T] {
+		r := Result[T]{Endpoint: endpoint}
+		r.Err = c.Get(ctx, endpoint, path, &r.Value)
+		return r
+	})
 }
 
 // maxCheckTime is how long a master delays its response to CheckedStatusPath at most.
@@ -246,4 +244,24 @@ func (c *Client) FindLeader(ctx context.Context) (string, Status, error) {
 		}
 	}
 	return "", Status{}, errors.Join(errs...)
+}
+
+// ReadPage returns the first limit bytes of a page of any web UI, including Spark's. do sends the request, like the Do
+// method of a Client or an http.Client. Any status but 200 is an error.
+func ReadPage(
+	ctx context.Context, do func(*http.Request) (*http.Response, error), base, path string, limit int64,
+) ([]byte, error) {
+	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimRight(base, "/")+path, nil)
+	if err != nil {
+		return nil, err
+	}
+	resp, err := do(req)
+	if err != nil {
+		return nil, err
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode != http.StatusOK {
+		return nil, fmt.Errorf("%s: HTTP status %s", req.URL.Redacted(), resp.Status)
+	}
+	return io.ReadAll(io.LimitReader(resp.Body, limit))
 }

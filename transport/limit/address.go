@@ -4,7 +4,8 @@ import (
 	"context"
 	"net"
 	"slices"
-	"sync"
+
+	"raftmaster/transport/wait"
 )
 
 // RemoteIP returns the remote IP address of c without port or zone, IPv4-mapped addresses in IPv4 form. For a
@@ -19,16 +20,11 @@ func RemoteIP(c net.Conn) string {
 // Resolve looks up host names or IP literals concurrently and returns their addresses for Config.Exempt. A host that
 // does not resolve before ctx is done is left out, so its connections are limited like any others.
 func Resolve(ctx context.Context, hosts []string) []string {
-	found := make([][]string, len(hosts))
-	var wg sync.WaitGroup
-	for i, host := range hosts {
-		wg.Go(func() {
-			ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", host)
-			for _, ip := range ips {
-				found[i] = append(found[i], ip.String())
-			}
-		})
-	}
-	wg.Wait()
-	return slices.Concat(found...)
+	return slices.Concat(wait.Map(hosts, func(host string) (found []string) {
+		ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", host)
+		for _, ip := range ips {
+			found = append(found, ip.String())
+		}
+		return found
+	})...)
 }

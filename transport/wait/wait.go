@@ -1,8 +1,9 @@
-// Package wait provides a sleep that a context can interrupt.
+// Package wait waits for a time, for a condition, or for concurrent calls.
 package wait
 
 import (
 	"context"
+	"sync"
 	"time"
 )
 
@@ -13,4 +14,31 @@ func Sleep(ctx context.Context, d time.Duration) bool {
 	case <-time.After(d):
 	}
 	return ctx.Err() == nil
+}
+
+// Until calls done, at least once, until it returns true. It returns false after limit or when ctx is done.
+func Until(ctx context.Context, limit, interval time.Duration, done func() bool) bool {
+	deadline := time.Now().Add(limit)
+	for !done() {
+		if time.Now().After(deadline) || !Sleep(ctx, interval) {
+			return false
+		}
+	}
+	return true
+}
+
+// Each calls f for all items concurrently, and waits for the calls.
+func Each[T any](items []T, f func(i int, item T)) {
+	var wg sync.WaitGroup
+	for i, item := range items {
+		wg.Go(func() { f(i, item) })
+	}
+	wg.Wait()
+}
+
+// Map is like Each, and returns the results in the order of items.
+func Map[T, R any](items []T, f func(T) R) []R {
+	results := make([]R, len(items))
+	Each(items, func(i int, item T) { results[i] = f(item) })
+	return results
 }

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"strings"
-	"sync"
 	"time"
 
 	"raftmaster/transport/wait"
@@ -128,22 +127,17 @@ func (c *client) findLeader(ctx context.Context, id string, skip map[string]erro
 	defer cancel()
 	leaders := make(chan leaderStatus, len(c.cfg.Masters))
 	none := &NoLeaderError{make([]Answer, len(c.cfg.Masters))}
-	var wg sync.WaitGroup
-	for i, master := range c.cfg.Masters {
-		if err := skip[master]; err != nil {
-			none.Answers[i] = Answer{master, err}
-			continue
-		}
-		wg.Go(func() {
-			status, err := c.status(ctx, master, id)
-			none.Answers[i] = Answer{master, err}
-			if err == nil {
+	wait.Each(c.cfg.Masters, func(i int, master string) {
+		err := skip[master]
+		if err == nil {
+			var status leaderStatus
+			if status, err = c.status(ctx, master, id); err == nil {
 				leaders <- status
 				cancel()
 			}
-		})
-	}
-	wg.Wait()
+		}
+		none.Answers[i] = Answer{master, err}
+	})
 	if len(leaders) > 0 {
 		return <-leaders, nil
 	}

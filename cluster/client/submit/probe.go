@@ -10,8 +10,9 @@ import (
 	"net/url"
 	"regexp"
 	"slices"
-	"sync"
 	"time"
+
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -66,19 +67,15 @@ func parseClusterPortHint(text []byte) (webURL string, ok bool) {
 // authenticated, so no secret may be sent to these URLs.
 func DiscoverWebUIs(ctx context.Context, masters []string) (urls []string) {
 	candidates := make([]string, 2*len(masters))
-	var wg sync.WaitGroup
-	for i, master := range masters {
-		wg.Go(func() {
-			named, _ := parseClusterPortHint(probe(ctx, master))
-			if u, err := url.Parse(named); err == nil {
-				candidates[i] = named
-				if addr, ok := parseHostPort(master, 0); ok && u.Port() != "" {
-					candidates[len(masters)+i] = u.Scheme + "://" + net.JoinHostPort(addr.Host, u.Port())
-				}
+	wait.Each(masters, func(i int, master string) {
+		named, _ := parseClusterPortHint(probe(ctx, master))
+		if u, err := url.Parse(named); err == nil {
+			candidates[i] = named
+			if addr, ok := parseHostPort(master, 0); ok && u.Port() != "" {
+				candidates[len(masters)+i] = u.Scheme + "://" + net.JoinHostPort(addr.Host, u.Port())
 			}
-		})
-	}
-	wg.Wait()
+		}
+	})
 	for _, u := range candidates {
 		if u != "" && !slices.Contains(urls, u) {
 			urls = append(urls, u)

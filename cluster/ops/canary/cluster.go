@@ -6,7 +6,6 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"slices"
@@ -19,6 +18,7 @@ import (
 	"raftmaster/cluster/client/submit"
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/spark/sparkmsg"
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -100,16 +100,7 @@ func splitMasters(masterURL string) []string {
 func (c webClient) page(ctx context.Context, base, path string) []byte {
 	ctx, cancel := context.WithTimeout(ctx, c.Timeout)
 	defer cancel()
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimRight(base, "/")+path, nil)
-	if err != nil {
-		return nil
-	}
-	resp, err := c.Do(req)
-	if err != nil {
-		return nil
-	}
-	defer resp.Body.Close()
-	body, err := io.ReadAll(io.LimitReader(resp.Body, maxPageBytes))
+	body, err := adminapi.ReadPage(ctx, c.Do, base, path, maxPageBytes)
 	if err != nil {
 		return nil
 	}
@@ -188,19 +179,18 @@ func (c webClient) leftovers(ctx context.Context, appIDs []string, workers []*ad
 	return left, nil
 }
 
-// awaitCleanup polls for leftovers until there are none or wait has passed, and returns the last list.
+// awaitCleanup polls for leftovers until there are none or limit has passed, and returns the last list.
 func (c webClient) awaitCleanup(
-	ctx context.Context, appIDs []string, workers []*adminapi.Worker, wait time.Duration,
-) []string {
-	ctx, cancel := context.WithTimeout(ctx, wait+c.Timeout)
+	ctx context.Context, appIDs []string, workers []*adminapi.Worker, limit time.Duration,
+) (left []string) {
+	ctx, cancel := context.WithTimeout(ctx, limit+c.Timeout)
 	defer cancel()
-	for deadline := time.Now().Add(wait); ; time.Sleep(300 * time.Millisecond) {
-		left, err := c.leftovers(ctx, appIDs, workers)
-		if err != nil {
+	wait.Until(ctx, limit, 300*time.Millisecond, func() bool {
+		var err error
+		if left, err = c.leftovers(ctx, appIDs, workers); err != nil {
 			left = []string{"cleanup could not be verified: " + err.Error()}
 		}
-		if len(left) == 0 || time.Now().After(deadline) {
-			return left
-		}
-	}
+		return len(left) == 0
+	})
+	return left
 }

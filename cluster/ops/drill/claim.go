@@ -22,8 +22,7 @@ const (
 // claim claims all masters or none, and renews the claims until release is called. Releasing a claim also removes any
 // remaining fault. release returns one problem for each master that it could not reach.
 func (d *runner) claim(ctx context.Context, members []*member) (release func() []string, err error) {
-	errs := make([]error, len(members))
-	parallel(members, func(i int, m *member) { errs[i] = d.renew(ctx, m.Master) })
+	errs := wait.Map(members, func(m *member) error { return d.renew(ctx, m.Master) })
 	ctx = context.WithoutCancel(ctx)
 	if err := errors.Join(errs...); err != nil {
 		d.release(ctx, members)
@@ -56,14 +55,14 @@ func (d *runner) renew(ctx context.Context, m Master) error {
 }
 
 func (d *runner) release(ctx context.Context, members []*member) []string {
-	problems := make([]string, len(members))
 	req := adminapi.DrillReleaseRequest{Drill: d.id}
-	parallel(members, func(i int, m *member) {
+	problems := wait.Map(members, func(m *member) string {
 		_, err := post[adminapi.DrillStatus](ctx, d.Client, claimTTL, m.Master, "/v1/drill/release", req)
 		// A master that has exited or restarted holds no claim.
 		if err != nil && adminapi.ErrorCode(err) != adminapi.CodeRefused && !errors.Is(err, syscall.ECONNREFUSED) {
-			problems[i] = fmt.Sprintf("release claim on %s: %v; it expires within %s", m.Address, err, claimTTL)
+			return fmt.Sprintf("release claim on %s: %v; it expires within %s", m.Address, err, claimTTL)
 		}
+		return ""
 	})
 	return slices.DeleteFunc(problems, func(p string) bool { return p == "" })
 }

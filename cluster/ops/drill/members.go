@@ -8,6 +8,7 @@ import (
 	"slices"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/wait"
 )
 
 // ErrDisabled reports that a master runs without the drill API.
@@ -44,7 +45,7 @@ func discover(ctx context.Context, c Client, endpoints []string, statusPath stri
 	for _, e := range endpoints {
 		seeds = append(seeds, &member{Master: Master{WebURL: e}})
 	}
-	parallel(seeds, func(_ int, m *member) { m.fetchStatus(ctx, c, "/v1/status") })
+	wait.Each(seeds, func(_ int, m *member) { m.fetchStatus(ctx, c, "/v1/status") })
 	var errs []error
 	var newest *adminapi.Status
 	urls := map[string]string{} // by node ID; an endpoint that just responded is better than an advertised URL
@@ -70,7 +71,7 @@ func discover(ctx context.Context, c Client, endpoints []string, statusPath stri
 		}
 	}
 	results := make([]adminapi.Result[adminapi.Status], len(s.members))
-	parallel(s.members, func(i int, m *member) {
+	wait.Each(s.members, func(i int, m *member) {
 		m.fetchStatus(ctx, c, statusPath)
 		if m.err == nil {
 			results[i].Value = m.status

@@ -204,7 +204,7 @@ func (w *monitor) fetchLog(ctx context.Context, m Master, after uint64) uint64 {
 // log fetches the latest entries and returns all collected ones in order. complete reports whether they cover (from,
 // to].
 func (w *monitor) log(ctx context.Context, from, to uint64) (entries []adminapi.DrillEntry, complete bool) {
-	parallel(w.members, func(_ int, m *member) { w.fetchLog(ctx, m.Master, from) })
+	wait.Each(w.members, func(_ int, m *member) { w.fetchLog(ctx, m.Master, from) })
 	w.mu.Lock()
 	defer w.mu.Unlock()
 	for _, index := range slices.Sorted(maps.Keys(w.entries)) {

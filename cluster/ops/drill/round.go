@@ -190,7 +190,7 @@ func (t *trial) measureFailover(ctx context.Context) {
 
 // awaitElection waits until a new leader is ALIVE or the old one is known to stay.
 func (t *trial) awaitElection(ctx context.Context, limit time.Duration) (e election) {
-	poll(ctx, limit, sampleInterval, func() bool {
+	wait.Until(ctx, limit, sampleInterval, func() bool {
 		e = t.monitor.currentElection()
 		return !e.alive.IsZero() || t.leaderKept.Load()
 	})
@@ -201,7 +201,7 @@ func (t *trial) awaitElection(ctx context.Context, limit time.Duration) (e elect
 func (t *trial) awaitTakeover(ctx context.Context) {
 	steps := &t.round.Steps
 	var awaited []adminapi.Awaited
-	poll(ctx, t.Limit, pollInterval, func() bool {
+	wait.Until(ctx, t.Limit, pollInterval, func() bool {
 		m := t.monitor.currentElection().leader
 		st, err := get[adminapi.Status](ctx, t.Client, m.WebURL, "/v1/status")
 		if err != nil || st.State != adminapi.StateAlive {
@@ -280,7 +280,7 @@ func (t *trial) awaitFaultEnd(ctx context.Context, duration time.Duration) {
 		t.leaderKept.Store(true)
 		return
 	}
-	if poll(ctx, t.Limit, pollInterval, func() bool {
+	if wait.Until(ctx, t.Limit, pollInterval, func() bool {
 		st, err := get[adminapi.DrillStatus](ctx, t.Client, r.Target.WebURL, "/v1/drill")
 		if err == nil && st.BootID != t.target.drill.BootID && st.Fault == nil {
 			r.Notes = append(r.Notes, "the process restarted during the fault, possibly by its supervisor's watchdog")
@@ -304,7 +304,7 @@ func (t *trial) awaitFaultEnd(ctx context.Context, duration time.Duration) {
 func (t *trial) leaderOutlastsFault(ctx context.Context) (kept bool) {
 	t.awaitElection(ctx, electionGrace)
 	settled := time.Now()
-	poll(ctx, time.Until(t.start.Add(t.Limit)), sampleInterval, func() bool {
+	wait.Until(ctx, time.Until(t.start.Add(t.Limit)), sampleInterval, func() bool {
 		e := t.monitor.currentElection()
 		kept = e.alive.IsZero() && (e.gone.IsZero() || e.kept.After(settled))
 		return kept || !e.alive.IsZero()
@@ -315,7 +315,7 @@ func (t *trial) leaderOutlastsFault(ctx context.Context) (kept bool) {
 // awaitRecovery waits until a master would pass the preflight again and returns the step, or nil on failure. If the
 // master was stopped, stopped is the last status of its old process.
 func (t *trial) awaitRecovery(ctx context.Context, m Master, stopped *adminapi.DrillStatus) *int64 {
-	if poll(ctx, t.Limit, pollInterval, func() bool {
+	if wait.Until(ctx, t.Limit, pollInterval, func() bool {
 		st, err := get[adminapi.Status](ctx, t.Client, m.WebURL, "/v1/status")
 		return err == nil && (stopped == nil || st.BootID != stopped.BootID) && t.caughtUp(ctx, st)
 	}) {

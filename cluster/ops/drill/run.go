@@ -7,7 +7,6 @@ import (
 	"math/rand/v2"
 	"strconv"
 	"strings"
-	"sync"
 	"time"
 
 	"raftmaster/transport/wait"
@@ -178,7 +177,7 @@ func (d *runner) runRounds(ctx context.Context) string {
 // awaitHealthy repeats the preflight until it passes, because the cluster may still be recovering from the previous
 // fault. It returns the checks that still fail after Limit.
 func (d *runner) awaitHealthy(ctx context.Context) (s *clusterStatus, failed []string) {
-	poll(ctx, d.Limit, preflightInterval, func() bool {
+	wait.Until(ctx, d.Limit, preflightInterval, func() bool {
 		var checks []Check
 		s, checks = d.preflight(ctx)
 		failed = failures(checks)
@@ -212,26 +211,6 @@ func post[T any](
 	defer cancel()
 	err = c.Post(ctx, m.WebURL, path, req, &v)
 	return v, err
-}
-
-// poll calls done, at least once, until it returns true. It returns false after limit or when ctx is canceled.
-func poll(ctx context.Context, limit, interval time.Duration, done func() bool) bool {
-	deadline := time.Now().Add(limit)
-	for !done() {
-		if time.Now().After(deadline) || !wait.Sleep(ctx, interval) {
-			return false
-		}
-	}
-	return true
-}
-
-// parallel calls f for all members concurrently and waits.
-func parallel(members []*member, f func(int, *member)) {
-	var wg sync.WaitGroup
-	for i, m := range members {
-		wg.Go(func() { f(i, m) })
-	}
-	wg.Wait()
 }
 
 // oneLine formats an error or message for a table cell.

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -43,7 +44,7 @@ func (t *trial) verify(ctx context.Context, before adminapi.DrillState) {
 	ctx = context.WithoutCancel(ctx)
 	var s *clusterStatus
 	var err error
-	if !poll(ctx, limit, pollInterval, func() bool {
+	if !wait.Until(ctx, limit, pollInterval, func() bool {
 		s, err = discover(ctx, t.Client, t.Endpoints, "/v1/status")
 		return s.leader != nil
 	}) {
@@ -75,7 +76,7 @@ func (t *trial) stateWithoutProbes(ctx context.Context) (st adminapi.DrillState,
 	r, start := t.round, time.Now()
 	var id string
 	var killErr error
-	if !poll(ctx, verifyTimeout, 100*time.Millisecond, func() bool {
+	if !wait.Until(ctx, verifyTimeout, 100*time.Millisecond, func() bool {
 		st, err = t.fetchState(ctx, r.NewLeader)
 		i := slices.IndexFunc(st.Apps, func(a adminapi.DrillApp) bool {
 			return strings.HasPrefix(a.Name, t.probePrefix())
@@ -105,8 +106,8 @@ func (t *trial) compareReplicas(ctx context.Context, members []*member) {
 	digests := map[uint64]map[*member]string{} // by index
 	responded := map[*member]bool{}
 	start, limit := time.Now(), min(verifyTimeout, t.Limit)
-	if !poll(ctx, limit, pollInterval, func() bool {
-		parallel(members, func(_ int, m *member) { m.fetchStatus(ctx, t.Client, "/v1/status") })
+	if !wait.Until(ctx, limit, pollInterval, func() bool {
+		wait.Each(members, func(_ int, m *member) { m.fetchStatus(ctx, t.Client, "/v1/status") })
 		for _, m := range members {
 			if index := m.status.StateIndex; m.err == nil {
 				if digests[index] == nil {

@@ -1,6 +1,7 @@
 package migrate
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -168,16 +169,15 @@ func (m *Migration) startInstructions() string {
 }
 
 func (m *Migration) verifyBack(ctx context.Context) error {
-	for deadline := time.Now().Add(m.cfg.Wait); time.Now().Before(deadline); {
-		if s := m.activeSpark(ctx); s != nil && s.alive() {
-			m.Report.Masters = []Master{{s.Address.String(), s.state.Status.String()}}
-			return m.compare(ctx, s.state)
-		}
-		if !wait.Sleep(ctx, pollInterval) {
-			return ctx.Err()
-		}
+	var s *sparkMaster
+	if !wait.Until(ctx, m.cfg.Wait, pollInterval, func() bool {
+		s = m.activeSpark(ctx)
+		return s != nil && s.alive()
+	}) {
+		return cmp.Or(ctx.Err(), fmt.Errorf("%w after %s", context.DeadlineExceeded, m.cfg.Wait))
 	}
-	return fmt.Errorf("%w after %s", context.DeadlineExceeded, m.cfg.Wait)
+	m.Report.Masters = []Master{{s.Address.String(), s.state.Status.String()}}
+	return m.compare(ctx, s.state)
 }
 
 // compare reports the processes that are running but that Spark's master has not recovered. Its state includes the

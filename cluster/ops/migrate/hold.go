@@ -148,22 +148,17 @@ func ask[R sparkmsg.Message](
 
 // probe checks that each peer has the endpoint, and returns the errors in the order of peers.
 func (s *session) probe(ctx context.Context, peers []Peer, endpoint string) []error {
-	errs := make([]error, len(peers))
-	var wg sync.WaitGroup
-	for i, p := range peers {
-		wg.Go(func() {
-			exists, err := ask[*sparkmsg.Boolean](ctx, s, p, sparkrpc.VerifierEndpoint,
-				&sparkmsg.CheckExistence{Name: endpoint})
-			if err == nil && !exists.Value {
-				err = errOtherProcess
-			}
-			if err != nil {
-				errs[i] = fmt.Errorf("%s at %s: %w", p.ID, p.Address, err)
-			}
-		})
-	}
-	wg.Wait()
-	return errs
+	return wait.Map(peers, func(p Peer) error {
+		exists, err := ask[*sparkmsg.Boolean](ctx, s, p, sparkrpc.VerifierEndpoint,
+			&sparkmsg.CheckExistence{Name: endpoint})
+		if err == nil && !exists.Value {
+			err = errOtherProcess
+		}
+		if err != nil {
+			return fmt.Errorf("%s at %s: %w", p.ID, p.Address, err)
+		}
+		return nil
+	})
 }
 
 // requireResponses combines the results of probes into a refusal, or returns nil if all have succeeded.

@@ -6,19 +6,18 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"io"
 	"net/http"
 	"net/url"
 	"regexp"
 	"slices"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
 	"golang.org/x/sync/errgroup"
 
 	"raftmaster/fsm"
+	"raftmaster/transport/adminapi"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
 	"raftmaster/transport/wait"
@@ -68,12 +67,7 @@ func (s *session) masterState(ctx context.Context, addr sparkmsg.Address) (m spa
 
 // survey calls masterState for all addresses at once. ALIVE masters come last in the result.
 func (s *session) survey(ctx context.Context, addrs []sparkmsg.Address) []sparkMaster {
-	masters := make([]sparkMaster, len(addrs))
-	var wg sync.WaitGroup
-	for i, addr := range addrs {
-		wg.Go(func() { masters[i] = s.masterState(ctx, addr) })
-	}
-	wg.Wait()
+	masters := wait.Map(addrs, func(addr sparkmsg.Address) sparkMaster { return s.masterState(ctx, addr) })
 	return append(slices.DeleteFunc(slices.Clone(masters), sparkMaster.alive),
 		slices.DeleteFunc(masters, func(m sparkMaster) bool { return !m.alive() })...)
 }
@@ -89,12 +83,9 @@ func (s *session) stopMaster(ctx context.Context, m Peer, final func(*sparkmsg.M
 			return err
 		}
 	}
-	ctx, cancel := context.WithTimeout(ctx, exitTimeout)
-	defer cancel()
-	for conn = cmp.Or(s.rpc.Connection(m.Address), conn); conn != nil && !conn.IsClosed(); {
-		if !wait.Sleep(ctx, pollInterval/10) {
-			return fmt.Errorf("stop Spark's master at %s: it is still running; stop it yourself", m.Address)
-		}
+	conn = cmp.Or(s.rpc.Connection(m.Address), conn)
+	if conn != nil && !wait.Until(ctx, exitTimeout, pollInterval/10, conn.IsClosed) {
+		return fmt.Errorf("stop Spark's master at %s: it is still running; stop it yourself", m.Address)
 	}
 	return nil
 }
@@ -133,7 +124,7 @@ func readPages(ctx context.Context, client *http.Client, base string, state *spa
 		Workers        []struct{ ID, State string }
 	}
 	readJSON := func(base string) error {
-		body, err := readPage(ctx, client, base, "/json/")
+		body, err := adminapi.ReadPage(ctx, client.Do, base, "/json/", maxPageBytes)
 		return cmp.Or(err, json.Unmarshal(body, &page))
 	}
 	p := sparkPages{workerStates: map[string]string{}, targets: map[string]*int{}}
@@ -159,7 +150,7 @@ func readPages(ctx context.Context, client *http.Client, base string, state *spa
 	group.SetLimit(maxRequests)
 	for _, app := range state.ActiveApps {
 		group.Go(func() error {
-			body, err := readPage(ctx, client, base, "/app/?appId="+url.QueryEscape(app.ID))
+			body, err := adminapi.ReadPage(ctx, client.Do, base, "/app/?appId="+url.QueryEscape(app.ID), maxPageBytes)
 			match := executorLimit.FindSubmatch(body)
 			if match == nil {
 				return cmp.Or(err, fmt.Errorf("the page of %s shows no executor limit", app.ID))
@@ -176,20 +167,4 @@ func readPages(ctx context.Context, client *http.Client, base string, state *spa
 	}
 	p.err = group.Wait()
 	return p
-}
-
-func readPage(ctx context.Context, client *http.Client, base, path string) ([]byte, error) {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimRight(base, "/")+path, nil)
-	if err != nil {
-		return nil, err
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		return nil, err
-	}
-	defer resp.Body.Close()
-	if resp.StatusCode != http.StatusOK {
-		return nil, fmt.Errorf("%s: HTTP status %s", req.URL.Redacted(), resp.Status)
-	}
-	return io.ReadAll(io.LimitReader(resp.Body, maxPageBytes))
 }

@@ -17,6 +17,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
+
+	"raftmaster/transport/wait"
 )
 
 // ErrClosed is returned by Start after Shutdown.
@@ -191,20 +193,14 @@ func (r *Runner) Shutdown(grace time.Duration) error {
 	}
 	defer close(r.forks)
 
-	errs := make([]error, len(children))
-	var wg sync.WaitGroup
-	for i, p := range children {
-		wg.Go(func() {
-			if p.kill(grace).Orphaned {
-				p.closeFiles()
-				errs[i] = fmt.Errorf("kill %s (pid %d): %w", p.name, p.pid, errSurvivedKill)
-				return
-			}
-			<-p.reaped
-		})
-	}
-	wg.Wait()
-	return errors.Join(errs...)
+	return errors.Join(wait.Map(children, func(p *Process) error {
+		if p.kill(grace).Orphaned {
+			p.closeFiles()
+			return fmt.Errorf("kill %s (pid %d): %w", p.name, p.pid, errSurvivedKill)
+		}
+		<-p.reaped
+		return nil
+	})...)
 }
 
 // Close unlocks the ledger. Call it last, after Shutdown and LocalDirs.Close, because the next worker may take over the

@@ -7,10 +7,10 @@ import (
 	"maps"
 	"slices"
 	"strings"
-	"sync"
 	"time"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/wait"
 )
 
 // conflictRetryDelay gives a leader change time to finish. Two masters respond at different moments, so both can report
@@ -75,15 +75,10 @@ func (e *Env) settle(ctx context.Context, query func(context.Context) []Master) 
 
 // Each calls f for all endpoints concurrently and returns the results in order.
 func Each[T any](endpoints []string, f func(endpoint string) (T, error)) []adminapi.Result[T] {
-	results := make([]adminapi.Result[T], len(endpoints))
-	var wg sync.WaitGroup
-	for i, endpoint := range endpoints {
-		r := &results[i]
-		r.Endpoint = endpoint
-		wg.Go(func() { r.Value, r.Err = f(endpoint) })
-	}
-	wg.Wait()
-	return results
+	return wait.Map(endpoints, func(endpoint string) adminapi.Result[T] {
+		value, err := f(endpoint)
+		return adminapi.Result[T]{Endpoint: endpoint, Value: value, Err: err}
+	})
 }
 
 // Endpoints returns the queried endpoints.
