@@ -6,30 +6,21 @@ import (
 	"fmt"
 	"net"
 	"os"
-	"strconv"
-	"strings"
 	"syscall"
 
 	"raftmaster/cluster/config"
 	"raftmaster/transport/hosts"
+	"raftmaster/transport/web/httpserver"
 )
 
 // listen binds the RPC port. Port 0 selects any free port. If the port is in use, the following ones are tried, as in
 // Spark's Utils.startServiceOnPort.
 func listen(host string, port, retries int) (net.Listener, error) {
-	for offset := 0; ; offset++ {
-		next := port
-		if port != 0 && offset > 0 {
-			next = (port+offset-1024)%(65536-1024) + 1024
-		}
-		ln, err := net.Listen("tcp", net.JoinHostPort(strings.Trim(host, "[]"), strconv.Itoa(next)))
-		if err == nil {
-			return ln, nil
-		}
-		if port == 0 || offset >= retries || !errors.Is(err, syscall.EADDRINUSE) {
-			return nil, fmt.Errorf("%w (%s)", err, listenHint(err, port, offset))
-		}
+	ln, offset, err := httpserver.ListenFrom(context.Background(), host, port, retries)
+	if err != nil {
+		return nil, fmt.Errorf("%w (%s)", err, listenHint(err, port, offset))
 	}
+	return ln, nil
 }
 
 // checkReachable rejects a host name that resolves to loopback if a master is on another machine. For an explicit

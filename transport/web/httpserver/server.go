@@ -34,19 +34,24 @@ const (
 // Listen binds host:port. If the port is in use, it tries up to maxRetries following ports, as Spark does
 // (Utils.startServiceOnPort). Port 0 selects any free port. The service name is used in errors.
 func Listen(ctx context.Context, service, host string, port, maxRetries int) (net.Listener, error) {
-	var lc net.ListenConfig
-	for offset := 0; ; offset++ {
-		address := net.JoinHostPort(strings.Trim(host, "[]"), strconv.Itoa(portAfter(port, offset)))
-		ln, err := lc.Listen(ctx, "tcp", address)
-		switch {
-		case err == nil:
-			return ln, nil
-		case !errors.Is(err, syscall.EADDRINUSE):
-			return nil, fmt.Errorf("start %s: %w; check SPARK_LOCAL_IP (web UI) or spark.master.rest.host (REST)",
-				service, err)
-		case port == 0 || offset >= maxRetries:
-			return nil, fmt.Errorf("start %s: no free port from %d after %d retries (spark.port.maxRetries): %w",
-				service, port, offset, err)
+	ln, retries, err := ListenFrom(ctx, host, port, maxRetries)
+	switch {
+	case err == nil:
+		return ln, nil
+	case errors.Is(err, syscall.EADDRINUSE):
+		return nil, fmt.Errorf("start %s: no free port from %d after %d retries (spark.port.maxRetries): %w",
+			service, port, retries, err)
+	}
+	return nil, fmt.Errorf("start %s: %w; check SPARK_LOCAL_IP (web UI) or spark.master.rest.host (REST)", service, err)
+}
+
+// ListenFrom is like Listen, but returns the number of retries and the error of the last attempt, without advice.
+func ListenFrom(ctx context.Context, host string, port, maxRetries int) (ln net.Listener, retries int, err error) {
+	for ; ; retries++ {
+		address := net.JoinHostPort(strings.Trim(host, "[]"), strconv.Itoa(portAfter(port, retries)))
+		ln, err = new(net.ListenConfig).Listen(ctx, "tcp", address)
+		if !errors.Is(err, syscall.EADDRINUSE) || port == 0 || retries >= maxRetries {
+			return ln, retries, err
 		}
 	}
 }
