@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"net"
 	"sync"
-	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -34,10 +33,7 @@ var (
 	errClosed = fmt.Errorf("%w: closed", ErrEnded)
 )
 
-const (
-	maxConnections   = 32_768
-	acceptRetryDelay = 100 * time.Millisecond
-)
+const maxConnections = 32_768
 
 // App is one application. Its methods are safe for concurrent use. The caller must call Stop or Close.
 type App struct {
@@ -108,24 +104,9 @@ func New(cfg Config) (*App, error) {
 		Dial:   cfg.Dial,
 		Auth:   cfg.Auth,
 	}, handler{a})
-	a.wg.Go(a.accept)
+	a.wg.Go(func() { limit.Serve(listener, a.log, a.rpc.ServeConn) })
 	a.wg.Go(a.checkHeartbeats)
 	return a, nil
-}
-
-func (a *App) accept() {
-	for {
-		conn, err := a.listener.Accept()
-		switch {
-		case err == nil:
-			a.wg.Go(func() { a.rpc.ServeConn(conn) })
-		case errors.Is(err, net.ErrClosed):
-			return
-		default: // Errors such as EMFILE are temporary.
-			a.log.Error("failed to accept connection", "error", err)
-			time.Sleep(acceptRetryDelay)
-		}
-	}
 }
 
 // ID returns the application ID, or "" before the registration. Once set, it never changes.

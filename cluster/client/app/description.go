@@ -4,15 +4,15 @@ import (
 	"fmt"
 	"slices"
 
+	"raftmaster/cluster/client/synthetic"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
 // Endpoint names in Spark's RPC.
 const (
-	schedulerEndpoint = "CoarseGrainedScheduler"
-	clientEndpoint    = "AppClient"
-	executorEndpoint  = "Executor"
-	masterEndpoint    = "Master"
+	clientEndpoint   = "AppClient"
+	executorEndpoint = "Executor"
+	masterEndpoint   = "Master"
 )
 
 const (
@@ -37,37 +37,16 @@ var javaOptions = []string{
 // description returns the equivalent of what StandaloneSchedulerBackend.start builds.
 func (a *App) description() *sparkmsg.ApplicationDescription {
 	c := &a.cfg
-	profile := sparkmsg.ResourceProfile{
-		ExecutorResources: []sparkmsg.ExecutorResourceRequest{{ResourceName: "memory", Amount: int64(c.MemoryMB)}},
-		TaskResources:     []sparkmsg.TaskResourceRequest{{ResourceName: "cpus", Amount: 1}},
+	d := synthetic.DescribeApp(c.Name, a.self, c.CoresPerExecutor, c.MemoryMB)
+	d.User, d.AppUIURL, d.InitialExecutorLimit = c.User, c.UIURL, c.InitialExecutors
+	cmd := &d.Command
+	if !a.version.NamesProfiles() { // Older workers would not replace the placeholder.
+		cmd.Arguments = cmd.Arguments[:slices.Index(cmd.Arguments, "--resourceProfileId")]
 	}
-	if c.CoresPerExecutor > 0 {
-		profile.ExecutorResources = append(profile.ExecutorResources,
-			sparkmsg.ExecutorResourceRequest{ResourceName: "cores", Amount: int64(c.CoresPerExecutor)})
-	}
-	args := []string{
-		"--driver-url", sparkmsg.EndpointRef{Name: schedulerEndpoint, Address: &a.self}.URI(),
-		"--executor-id", "{{EXECUTOR_ID}}", "--hostname", "{{HOSTNAME}}", "--cores", "{{CORES}}",
-		"--app-id", "{{APP_ID}}", "--worker-url", "{{WORKER_URL}}",
-	}
-	if a.version.NamesProfiles() { // Older workers would not replace the placeholder.
-		args = append(args, "--resourceProfileId", "{{RESOURCE_PROFILE_ID}}")
-	}
-	d := &sparkmsg.ApplicationDescription{
-		Name:                 c.Name,
-		User:                 c.User,
-		AppUIURL:             c.UIURL,
-		InitialExecutorLimit: c.InitialExecutors,
-		DefaultProfile:       profile,
-		Command: sparkmsg.Command{
-			MainClass: "org.apache.spark.executor.CoarseGrainedExecutorBackend",
-			Arguments: args,
-			Environment: append([]sparkmsg.EnvVar{
-				{Name: "SPARK_USER", Value: c.User}, {Name: attributePrefix + runAttribute, Value: a.runID},
-			}, c.Environment...),
-			JavaOpts: slices.Concat(javaOptions, c.JavaOpts),
-		},
-	}
+	cmd.Environment = append([]sparkmsg.EnvVar{
+		{Name: "SPARK_USER", Value: c.User}, {Name: attributePrefix + runAttribute, Value: a.runID},
+	}, c.Environment...)
+	cmd.JavaOpts = slices.Concat(javaOptions, c.JavaOpts)
 	if c.MaxCores > 0 {
 		d.MaxCores = &c.MaxCores
 	}

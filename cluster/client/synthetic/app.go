@@ -147,7 +147,7 @@ func DescribeApp(name string, addr sparkmsg.Address, executorCores, executorMB i
 		Command: sparkmsg.Command{
 			MainClass: "org.apache.spark.executor.CoarseGrainedExecutorBackend",
 			Arguments: []string{
-				"--driver-url", "spark://CoarseGrainedScheduler@" + addr.String(),
+				"--driver-url", sparkmsg.EndpointRef{Name: "CoarseGrainedScheduler", Address: &addr}.URI(),
 				"--executor-id", "{{EXECUTOR_ID}}",
 				"--hostname", "{{HOSTNAME}}",
 				"--cores", "{{CORES}}",

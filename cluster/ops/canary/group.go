@@ -6,12 +6,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"strings"
 	"time"
 
 	"raftmaster/cluster/client/app"
 	"raftmaster/cluster/client/submit"
+	"raftmaster/cluster/client/synthetic"
 )
 
 const (
@@ -62,7 +62,7 @@ func (g *group) check(ctx context.Context) {
 		g.registrationFailed(err)
 		return
 	}
-	defer g.serveRelease(listener)()
+	defer synthetic.ServeRelease(listener, g.release, g.cfg.Log)()
 	if err := g.register(ctx, host, "http://"+listener.Addr().String()); err != nil {
 		g.registrationFailed(err)
 		return
@@ -101,24 +101,6 @@ func (g *group) listen() (host string, listener net.Listener, err error) {
 		return "", nil, fmt.Errorf("%w; set --host to an address of this machine that workers can reach", err)
 	}
 	return host, listener, nil
-}
-
-// serveRelease serves the part of a driver's REST API from which our master reads the application's release.
-func (g *group) serveRelease(listener net.Listener) (stop func()) {
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /api/v1/version", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprintf(w, `{"spark":%q}`, g.release)
-	})
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: 5 * time.Second, IdleTimeout: 5 * time.Second}
-	served := make(chan error)
-	go func() { served <- server.Serve(listener) }()
-	return func() {
-		_ = server.Close() // Serve reports any failure that matters
-		if err := <-served; !errors.Is(err, http.ErrServerClosed) {
-			g.cfg.Log.Warn("web server failed", "error", err)
-		}
-	}
 }
 
 func (g *group) register(ctx context.Context, host, uiURL string) (err error) {

@@ -4,21 +4,17 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"net/http"
 	"sync"
-	"time"
-
-	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/client/synthetic"
+	"raftmaster/transport/limit"
 )
 
 // server accepts the inbound connections of all peers: RPC on one port and HTTP on another. Both listeners are bound
 // to the wildcard address, because a socket cannot be bound to a whole /16.
 type server struct {
-	log              hclog.Logger
 	rpc              net.Listener
-	web              *http.Server
+	stopWeb          func()
 	rpcPort, webPort int
 	wg               sync.WaitGroup
 
@@ -35,30 +31,14 @@ func startServer(cfg *Config) (*server, error) {
 	if err != nil {
 		return nil, errors.Join(fmt.Errorf("listen for release queries: %w", err), rpc.Close())
 	}
-	// Our master reads the Spark release from a worker's web page and from a driver's REST API.
-	mux := http.NewServeMux()
-	mux.HandleFunc("GET /", func(w http.ResponseWriter, _ *http.Request) {
-		fmt.Fprintf(w, `<html><body><span class="version">%s</span></body></html>`, cfg.Release)
-	})
-	mux.HandleFunc("GET /api/v1/version", func(w http.ResponseWriter, _ *http.Request) {
-		w.Header().Set("Content-Type", "application/json")
-		fmt.Fprintf(w, `{"spark":%q}`, cfg.Release)
-	})
 	s := &server{
-		log:       cfg.Log,
 		rpc:       rpc,
-		web:       &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second},
+		stopWeb:   synthetic.ServeRelease(web, cfg.Release, cfg.Log),
 		rpcPort:   rpc.Addr().(*net.TCPAddr).Port,
 		webPort:   web.Addr().(*net.TCPAddr).Port,
 		processes: map[string]*synthetic.Process{},
 	}
-	s.web.SetKeepAlivesEnabled(false) // an idle connection per peer would double the open files
-	s.wg.Go(s.accept)
-	s.wg.Go(func() {
-		if err := s.web.Serve(web); !errors.Is(err, http.ErrServerClosed) {
-			s.log.Error("web server failed", "error", err)
-		}
-	})
+	s.wg.Go(func() { limit.Serve(rpc, cfg.Log, s.route) })
 	return s, nil
 }
 
@@ -69,31 +49,22 @@ func (s *server) add(p *synthetic.Process) {
 	s.processes[p.Address().Host] = p
 }
 
-func (s *server) accept() {
-	for {
-		conn, err := s.rpc.Accept()
-		if errors.Is(err, net.ErrClosed) {
-			return
-		}
-		if err != nil {
-			s.log.Error("accept failed", "error", err)
-			time.Sleep(100 * time.Millisecond)
-			continue
-		}
-		s.mu.Lock()
-		p := s.processes[conn.LocalAddr().(*net.TCPAddr).IP.String()]
-		s.mu.Unlock()
-		if p == nil {
-			_ = conn.Close() // not addressed to a peer
-			continue
-		}
-		s.wg.Go(func() { p.ServeConn(conn) })
+// route passes a connection to the process at its local address.
+func (s *server) route(conn net.Conn) {
+	s.mu.Lock()
+	p := s.processes[conn.LocalAddr().(*net.TCPAddr).IP.String()]
+	s.mu.Unlock()
+	if p == nil {
+		_ = conn.Close() // not addressed to a peer
+		return
 	}
+	p.ServeConn(conn)
 }
 
 // close stops the listeners and all peers. It must not run concurrently with add.
 func (s *server) close() error {
-	err := errors.Join(s.rpc.Close(), s.web.Close())
+	err := s.rpc.Close()
+	s.stopWeb()
 	for _, p := range s.processes {
 		p.Close()
 	}
