@@ -119,12 +119,7 @@ func (w *Worker) Executor(s ExecutorSpec) (Command, error) {
 	if err != nil {
 		return Command{}, err
 	}
-	logs := fmt.Sprintf("/logPage/?appId=%s&executorId=%s&logType=", s.AppID, id)
-	if w.ReverseProxy {
-		logs = w.proxyBase() + "/proxy/" + w.ID + logs
-	} else {
-		logs = w.WebUIURL + logs
-	}
+	logs := w.logPageURL("appId=" + s.AppID + "&executorId=" + id)
 	out.env.set("SPARK_EXECUTOR_DIRS", strings.Join(s.LocalDirs, ":"))
 	// Keep Spark's scripts from using the machine's Scala installation.
 	out.env.set("SPARK_LAUNCH_WITH_SCALA", "0")
@@ -151,11 +146,7 @@ func (w *Worker) Driver(s DriverSpec) (Command, error) {
 	if err != nil {
 		return Command{}, err
 	}
-	base := w.WebUIURL
-	if w.ReverseProxy {
-		base = w.proxyBase() + "/proxy/" + w.ID // Spark's DriverRunner uses the driver ID, which no master proxies
-	}
-	logs := base + "/logPage/?driverId=" + s.DriverID + "&logType="
+	logs := w.logPageURL("driverId=" + s.DriverID)
 	out.env.set("SPARK_DRIVER_LOG_URL_STDOUT", logs+"stdout")
 	out.env.set("SPARK_DRIVER_LOG_URL_STDERR", logs+"stderr")
 	cmd, err := w.finish(out, s.Dir, "Launch Command")
@@ -163,8 +154,14 @@ func (w *Worker) Driver(s DriverSpec) (Command, error) {
 	return cmd, err
 }
 
-// proxyBase returns the part of a reverse proxy URL before /proxy/.
-func (w *Worker) proxyBase() string { return strings.TrimSuffix(w.ReverseProxyURL, "/") }
+// logPageURL returns the URL of a process's log page, to which the caller appends the log type.
+func (w *Worker) logPageURL(query string) string {
+	base := w.WebUIURL
+	if w.ReverseProxy { // Spark's DriverRunner uses the driver ID here, which no master proxies.
+		base = strings.TrimSuffix(w.ReverseProxyURL, "/") + "/proxy/" + w.ID
+	}
+	return base + "/logPage/?" + query + "&logType="
+}
 
 // finish validates the command and adds the log header. Java is checked last, so that errors of the application take
 // precedence over those of the worker.

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"math"
 	"os"
+	"slices"
 	"strings"
 	"syscall"
 )
@@ -20,23 +21,17 @@ func checkStrings(c Command, firstArgument int) error {
 	}
 	limit := os.Getpagesize() * 32 // Linux's MAX_ARG_STRLEN, including the final NUL
 	total := 0
-	for i, a := range c.Argv {
-		if err := checkString(a, limit, func() string { return nameOf(i, firstArgument, a) }); err != nil {
-			return err
+	for i, s := range slices.Concat(c.Argv, c.Env) {
+		if strings.IndexByte(s, 0) >= 0 {
+			return errors.New(c.nameOf(i, firstArgument) + " has a NUL byte")
 		}
-		total += len(a) + 1
-	}
-	for _, entry := range c.Env {
-		name, _, _ := strings.Cut(entry, "=")
-		if err := checkString(entry, limit, func() string {
-			return fmt.Sprintf("environment variable %q", name)
-		}); err != nil {
-			return err
+		if len(s) >= limit {
+			return fmt.Errorf("%w: %s has %d bytes, limit is %d",
+				ErrTooLarge, c.nameOf(i, firstArgument), len(s), limit-1)
 		}
-		total += len(entry) + 1
+		const pointer = 8
+		total += len(s) + 1 + pointer
 	}
-	const pointer = 8
-	total += pointer * (len(c.Argv) + len(c.Env))
 	if limit := argumentSpace(); total > limit {
 		return fmt.Errorf("%w: %d arguments and %d variables take %d bytes, limit is %d (see ulimit -s)", ErrTooLarge,
 			len(c.Argv), len(c.Env), total, limit)
@@ -44,27 +39,19 @@ func checkStrings(c Command, firstArgument int) error {
 	return nil
 }
 
-func checkString(s string, limit int, name func() string) error {
-	if strings.IndexByte(s, 0) >= 0 {
-		return errors.New(name() + " has a NUL byte")
-	}
-	if len(s) >= limit {
-		return fmt.Errorf("%w: %s has %d bytes, limit is %d", ErrTooLarge, name(), len(s), limit-1)
-	}
-	return nil
-}
-
-// nameOf describes element i of an argument vector.
-func nameOf(i, firstArgument int, text string) string {
+// nameOf describes element i of Argv followed by Env.
+func (c Command) nameOf(i, firstArgument int) string {
+	key, _, hasValue := strings.Cut(slices.Concat(c.Argv, c.Env)[i], "=")
 	switch {
+	case i >= len(c.Argv):
+		return fmt.Sprintf("environment variable %q", key)
 	case i == 0:
 		return "the path of java"
 	case i >= firstArgument:
 		return fmt.Sprintf("argument %d", i-firstArgument+1)
 	case i == firstArgument-1:
 		return "the main class"
-	}
-	if key, _, ok := strings.Cut(text, "="); ok && strings.HasPrefix(key, "-") && len(key) < 200 {
+	case hasValue && strings.HasPrefix(key, "-") && len(key) < 200:
 		return fmt.Sprintf("java option %q", key)
 	}
 	return fmt.Sprintf("java option number %d", i)

@@ -1,6 +1,7 @@
 package launcher
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -22,11 +23,8 @@ func javaOptsFile(confDir string) (options []string, err error) {
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
 		return nil, nil
 	}
-	if err != nil {
-		return nil, fmt.Errorf("read java-opts: %w", err)
-	}
-	text, err := readBounded(path, maxJavaOptsBytes)
-	if err != nil {
+	text, readErr := readBounded(path, maxJavaOptsBytes)
+	if err = cmp.Or(err, readErr); err != nil {
 		return nil, fmt.Errorf("read java-opts: %w", err)
 	}
 	lines := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' || r == '\r' })
@@ -46,10 +44,8 @@ func readBounded(path string, limit int64) (text []byte, err error) {
 	if err != nil {
 		return nil, err
 	}
+	defer f.Close()
 	text, err = io.ReadAll(io.LimitReader(f, limit+1))
-	if closeErr := f.Close(); err == nil {
-		err = closeErr
-	}
 	if err == nil && int64(len(text)) > limit {
 		err = fmt.Errorf("%s has more than %d bytes", path, limit)
 	}
