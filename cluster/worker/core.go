@@ -3,13 +3,13 @@ package worker
 import (
 	"crypto/rand"
 	"fmt"
-	"maps"
 	"slices"
 	"time"
 
 	"raftmaster/cluster/internal/timers"
 	"raftmaster/transport/limit"
 	"raftmaster/transport/spark/sparkmsg"
+	"raftmaster/transport/web/workerui"
 )
 
 // Names of Spark's RPC endpoints (B-212).
@@ -49,19 +49,17 @@ type Core struct {
 	stopping       bool
 	exited         bool
 
-	lastInstance      uint64
-	executors         map[uint64]*executor // by instance
-	drivers           map[uint64]*driver   // by instance
+	executors         []*executor // unfinished, in launch order
+	drivers           []*driver   // unfinished, in launch order
 	apps              map[string]*application
-	finishedExecutors []*executor // oldest first
-	finishedDrivers   []*driver   // oldest first
+	finishedExecutors []workerui.Executor // oldest first
+	finishedDrivers   []workerui.Driver   // oldest first
 
 	reports       map[executorKey]*reportQueue
 	reportOrder   []executorKey   // keys of reports, oldest first
 	driverReports []*driverReport // final driver states that may have to be resent
 
-	coresUsed, memoryUsed int32
-	started               time.Time
+	started time.Time
 }
 
 // masterLink describes the active master.
@@ -86,8 +84,7 @@ func (l *masterLink) url() string { return "spark://" + l.addr.String() }
 func NewCore(cfg CoreConfig, deps Deps) *Core {
 	c := &Core{
 		cfg: cfg, deps: deps, log: logger{deps.Log}, probing: map[sparkmsg.Address]bool{},
-		executors: map[uint64]*executor{}, drivers: map[uint64]*driver{}, apps: map[string]*application{},
-		reports: map[executorKey]*reportQueue{},
+		apps: map[string]*application{}, reports: map[executorKey]*reportQueue{},
 	}
 	c.verifier = verifier{
 		token:    sparkmsg.ChallengePrefix + rand.Text(),
@@ -98,7 +95,7 @@ func NewCore(cfg CoreConfig, deps Deps) *Core {
 	return c
 }
 
-func (c *Core) now() time.Time { return c.deps.Clock.Now() }
+func (c *Core) now() time.Time { return c.deps.Now() }
 
 // after runs fn on the Core's goroutine once d has passed.
 func (c *Core) after(d time.Duration, fn func()) *timers.Timer {
@@ -125,10 +122,10 @@ func (c *Core) Stop() {
 	c.stopping = true
 	c.retry.Stop()
 	c.reconnect.Stop()
-	for _, e := range byInstance(c.executors) {
+	for _, e := range c.executors {
 		e.process.Kill()
 	}
-	for _, d := range byInstance(c.drivers) {
+	for _, d := range c.drivers {
 		d.process.Kill()
 	}
 }
@@ -143,12 +140,9 @@ func (c *Core) Pending() (processes, reports int) {
 	return len(c.executors) + len(c.drivers), reports + len(c.reports)
 }
 
-// byInstance returns the executors or drivers in launch order.
-func byInstance[T any](table map[uint64]T) (list []T) {
-	for _, instance := range slices.Sorted(maps.Keys(table)) {
-		list = append(list, table[instance])
-	}
-	return list
+// without returns a copy of list without item, so that a loop over list is not disturbed.
+func without[T comparable](list []T, item T) []T {
+	return slices.DeleteFunc(slices.Clone(list), func(other T) bool { return other == item })
 }
 
 func (c *Core) exit(err error) {
@@ -201,9 +195,13 @@ func (c *Core) handle(conn Conn, from *sparkmsg.Address, msg sparkmsg.Message) {
 	case *sparkmsg.KillExecutor:
 		c.killExecutor(conn, from, m)
 	case *sparkmsg.LaunchDriver:
-		c.launchDriver(conn, from, m)
+		if c.authorize(conn, from, m) {
+			c.launchDriver(m)
+		}
 	case *sparkmsg.KillDriver:
-		c.killDriver(conn, from, m)
+		if c.authorize(conn, from, m) {
+			c.killDriver(m)
+		}
 	case *sparkmsg.ApplicationFinished:
 		if c.authorize(conn, from, m) {
 			c.applicationFinished(m.ID)

@@ -10,11 +10,6 @@ import (
 	"raftmaster/transport/spark/sparkmsg"
 )
 
-// Clock provides the current time.
-type Clock interface {
-	Now() time.Time
-}
-
 // Network sends the Core's messages. Its methods do not block, and callbacks run on the Core's goroutine.
 type Network interface {
 	// Send queues a one-way message. Messages to one address stay in order, including those from Ask.
@@ -46,16 +41,6 @@ type Conn interface {
 	Push(endpoint string, version sparkmsg.WireVersion, msg sparkmsg.Message)
 }
 
-// DriverLaunch describes a driver to start.
-type DriverLaunch struct {
-	DriverID  string
-	JarURL    string
-	MemoryMB  int32
-	Supervise bool
-	Command   sparkmsg.Command
-	Resources []sparkmsg.ResourceInformation
-}
-
 // ExecutorEnd is the outcome of an executor.
 type ExecutorEnd struct {
 	State      sparkmsg.ExecutorState // KILLED, FAILED or EXITED
@@ -82,7 +67,7 @@ type Process interface {
 type Processes interface {
 	// StartExecutor fills in the paths of l.
 	StartExecutor(l launcher.ExecutorSpec, started func(pid int), ended func(ExecutorEnd)) Process
-	StartDriver(l DriverLaunch, started func(pid int), ended func(DriverEnd)) Process
+	StartDriver(l *sparkmsg.LaunchDriver, started func(pid int), ended func(DriverEnd)) Process
 	// ForgetApplication removes the local directories of an application without executors. An executor that starts
 	// afterwards gets new ones.
 	ForgetApplication(appID string)
@@ -92,7 +77,7 @@ type Processes interface {
 
 // Deps are the dependencies of a Core.
 type Deps struct {
-	Clock     Clock
+	Now       func() time.Time
 	Network   Network
 	Processes Processes
 	// Exit is called at most once, when the worker cannot continue. It must not block.

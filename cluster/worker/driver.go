@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"raftmaster/transport/spark/sparkmsg"
+	"raftmaster/transport/web/workerui"
 )
 
 const (
@@ -16,25 +17,15 @@ const (
 	maxDriverReports = 1000
 )
 
-// driver is a driver in cluster mode.
+// driver is an unfinished driver in cluster mode.
 type driver struct {
-	instance  uint64
-	id        string
-	mainClass string
-	cores     int32
-	memory    int32
-	supervise bool
+	workerui.Driver
+
 	resources []sparkmsg.ResourceInformation
-	state     sparkmsg.DriverState
-	process   Process
+	process   Process // nil once it has ended
 	killed    bool
 	abandoned bool      // stopped by watchDriver
 	confirmed time.Time // when the last request that a leader confirmed was sent
-	pid       int
-	attempts  int
-	started   time.Time
-	ended     time.Time
-	message   string
 }
 
 // driverReport is the final state of a driver.
@@ -46,7 +37,7 @@ type driverReport struct {
 
 func (c *Core) findDriver(id string) *driver {
 	for _, d := range c.drivers {
-		if d.id == id {
+		if d.ID == id {
 			return d
 		}
 	}
@@ -65,10 +56,7 @@ func (c *Core) findDriverReport(id string) *driverReport {
 
 // launchDriver handles LaunchDriver (B-140). The message has no master URL, so only its connection shows whether the
 // active master sent it (G-23).
-func (c *Core) launchDriver(conn Conn, from *sparkmsg.Address, m *sparkmsg.LaunchDriver) {
-	if !c.authorize(conn, from, m) {
-		return
-	}
+func (c *Core) launchDriver(m *sparkmsg.LaunchDriver) {
 	if c.stopping {
 		c.log.Info("ignoring launch during shutdown", "driver_id", m.DriverID)
 		return
@@ -91,20 +79,15 @@ func (c *Core) launchDriver(conn Conn, from *sparkmsg.Address, m *sparkmsg.Launc
 	}
 	c.log.Info("Asked to launch driver " + m.DriverID)
 	desc := m.DriverDesc
-	c.lastInstance++
-	d := &driver{
-		instance: c.lastInstance, id: m.DriverID, mainClass: c.cfg.Redactor.Text(mainClassOf(&desc.Command)),
-		cores: desc.Cores, memory: desc.Mem, resources: m.Resources, supervise: desc.Supervise,
-		state: sparkmsg.DriverRunning, started: c.now(), confirmed: c.now(),
-	}
-	c.drivers[d.instance] = d
-	c.coresUsed += d.cores
-	c.memoryUsed += d.memory
-	d.process = c.deps.Processes.StartDriver(DriverLaunch{
-		DriverID: d.id, JarURL: desc.JarURL, MemoryMB: desc.Mem, Supervise: desc.Supervise,
-		Command: desc.Command, Resources: m.Resources,
-	}, func(pid int) { d.pid = pid; d.attempts++ }, func(end DriverEnd) { c.driverEnded(d, end) })
-	if d.supervise && c.cfg.DriverMasterTimeout > 0 {
+	d := &driver{resources: m.Resources, confirmed: c.now(), Driver: workerui.Driver{
+		ID: m.DriverID, MainClass: c.cfg.Redactor.Text(mainClassOf(&desc.Command)), Supervise: desc.Supervise,
+		Cores: int(desc.Cores), MemoryMB: int(desc.Mem), Resources: resourceViews(m.Resources),
+		State: sparkmsg.DriverRunning.String(), StartMillis: millis(c.now()),
+	}}
+	c.drivers = append(c.drivers, d)
+	d.process = c.deps.Processes.StartDriver(m,
+		func(pid int) { d.PID = pid; d.Attempts++ }, func(end DriverEnd) { c.driverEnded(d, end) })
+	if d.Supervise && c.cfg.DriverMasterTimeout > 0 {
 		c.watchDriver(d)
 	}
 }
@@ -129,26 +112,23 @@ func (c *Core) driverEnded(d *driver, end DriverEnd) {
 		end = DriverEnd{State: sparkmsg.DriverRelaunching, Error: "stopped because no leader confirmed it"}
 	}
 	end.Error = c.cfg.Redactor.Text(end.Error)
-	d.state, d.message, d.ended = end.State, end.Error, c.now()
+	d.State, d.Message, d.EndMillis, d.PID = end.State.String(), end.Error, millis(c.now()), 0
 	switch end.State {
 	case sparkmsg.DriverError:
-		c.log.Warn("Driver "+d.id+" failed with unrecoverable exception: "+end.Error, "driver_id", d.id)
+		c.log.Warn("Driver "+d.ID+" failed with unrecoverable exception: "+end.Error, "driver_id", d.ID)
 	case sparkmsg.DriverFailed:
-		c.log.Warn("Driver "+d.id+" exited with failure", "driver_id", d.id)
+		c.log.Warn("Driver "+d.ID+" exited with failure", "driver_id", d.ID)
 	case sparkmsg.DriverFinished:
-		c.log.Info("Driver " + d.id + " exited successfully")
+		c.log.Info("Driver " + d.ID + " exited successfully")
 	case sparkmsg.DriverKilled:
-		c.log.Info("Driver " + d.id + " was killed")
+		c.log.Info("Driver " + d.ID + " was killed")
 	}
-	delete(c.drivers, d.instance)
-	d.process = nil
-	c.coresUsed -= d.cores
-	c.memoryUsed -= d.memory
-	c.finishedDrivers = trim(append(c.finishedDrivers, d), c.cfg.RetainedDrivers)
-	if c.stopping && !d.killed && d.supervise && end.State != sparkmsg.DriverFinished {
+	c.drivers, d.process = without(c.drivers, d), nil
+	c.finishedDrivers = trim(append(c.finishedDrivers, d.Driver), c.cfg.RetainedDrivers)
+	if c.stopping && !d.killed && d.Supervise && end.State != sparkmsg.DriverFinished {
 		return // the master relaunches it on another worker, which reporting KILLED would prevent
 	}
-	c.reportDriver(d.id, d.state, end.Error)
+	c.reportDriver(d.ID, end.State, end.Error)
 }
 
 // reportDriver records and sends the final state of a driver.
@@ -194,10 +174,7 @@ func (c *Core) sendDriverReports(reports ...*driverReport) {
 }
 
 // killDriver handles KillDriver.
-func (c *Core) killDriver(conn Conn, from *sparkmsg.Address, m *sparkmsg.KillDriver) {
-	if !c.authorize(conn, from, m) {
-		return
-	}
+func (c *Core) killDriver(m *sparkmsg.KillDriver) {
 	if list, ok := strings.CutPrefix(m.DriverID, sparkmsg.MigrationPrefix); ok {
 		c.announceMigration(list)
 		return

@@ -18,7 +18,7 @@ func (c *Core) watchDriver(d *driver) {
 	}
 	left := d.confirmed.Add(timeout).Sub(now)
 	if left <= 0 {
-		c.log.Warn("stopping supervised driver, no leader has confirmed it", "driver_id", d.id, "timeout", timeout)
+		c.log.Warn("stopping supervised driver, no leader has confirmed it", "driver_id", d.ID, "timeout", timeout)
 		d.abandoned = true
 		d.process.Kill()
 		return
@@ -29,7 +29,7 @@ func (c *Core) watchDriver(d *driver) {
 	}
 	// The heartbeat makes the leader's timeout for this worker start no earlier than the confirmation.
 	c.send(&sparkmsg.Heartbeat{WorkerID: c.cfg.ID, Worker: c.selfRef()})
-	c.deps.Network.Ask(c.master.to, endpointMaster, &sparkmsg.RequestDriverStatus{DriverID: d.id}, timeout,
+	c.deps.Network.Ask(c.master.to, endpointMaster, &sparkmsg.RequestDriverStatus{DriverID: d.ID}, timeout,
 		func(response sparkmsg.Message, err error) {
 			if err == nil && c.assignedHere(response) && now.After(d.confirmed) {
 				d.confirmed = now

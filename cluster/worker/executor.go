@@ -20,22 +20,14 @@ type executorKey struct {
 
 func (k executorKey) String() string { return fmt.Sprintf("%s/%d", k.app, k.id) }
 
-// executor is one instance of an executor, running or finished.
+// executor is one unfinished instance of an executor.
 type executor struct {
-	instance      uint64
-	key           executorKey
-	profile       int32
-	cores, memory int32
-	resources     []sparkmsg.ResourceInformation
-	state         sparkmsg.ExecutorState
-	app           *workerui.App
-	process       Process
-	killed        bool
-	pid           int
-	started       time.Time
-	ended         time.Time // zero until it finishes
-	message       string
-	exitStatus    *int32
+	key       executorKey
+	desc      sparkmsg.ExecutorDescription
+	resources []sparkmsg.ResourceInformation
+	view      workerui.Executor
+	process   Process
+	killed    bool
 }
 
 // application is an application that has or had executors on this worker.
@@ -46,20 +38,13 @@ type application struct {
 	info      *workerui.App
 }
 
-func (e *executor) description() sparkmsg.ExecutorDescription {
-	return sparkmsg.ExecutorDescription{
-		AppID:    e.key.app,
-		ExecID:   e.key.id,
-		RPID:     e.profile,
-		Cores:    e.cores,
-		MemoryMB: e.memory,
-		State:    e.state,
-	}
+func (e *executor) setState(state sparkmsg.ExecutorState) {
+	e.desc.State, e.view.State = state, state.String()
 }
 
 // instances returns the unfinished instances of an executor. There are several only if a master reused the ID.
 func (c *Core) instances(key executorKey) (out []*executor) {
-	for _, e := range byInstance(c.executors) {
+	for _, e := range c.executors {
 		if e.key == key {
 			out = append(out, e)
 		}
@@ -95,19 +80,24 @@ func (c *Core) launchExecutor(conn Conn, from *sparkmsg.Address, m *sparkmsg.Lau
 		c.log.Warn("launching a second executor with the same ID", "executor", key)
 	}
 	c.log.Info(fmt.Sprintf("Asked to launch executor %s for %s", key, m.AppDesc.Name))
-	c.lastInstance++
-	e := &executor{instance: c.lastInstance, key: key, profile: m.RPID, cores: m.Cores, memory: m.Memory,
-		resources: m.Resources, state: sparkmsg.ExecutorLaunching, started: c.now()}
 	app := c.apps[m.AppID]
 	if app == nil {
 		app = &application{info: newAppInfo(m.AppDesc, c.cfg.Redactor)}
 		c.apps[m.AppID] = app
 	}
 	app.live++
-	e.app = app.info
-	c.executors[e.instance] = e
-	c.coresUsed += e.cores
-	c.memoryUsed += e.memory
+	e := &executor{
+		key: key, resources: m.Resources,
+		desc: sparkmsg.ExecutorDescription{
+			AppID: m.AppID, ExecID: m.ExecID, RPID: m.RPID, Cores: m.Cores, MemoryMB: m.Memory,
+		},
+		view: workerui.Executor{
+			ID: int(m.ExecID), AppID: m.AppID, Cores: int(m.Cores), MemoryMB: int(m.Memory),
+			Resources: resourceViews(m.Resources), StartMillis: millis(c.now()), App: *app.info,
+		},
+	}
+	e.setState(sparkmsg.ExecutorLaunching)
+	c.executors = append(c.executors, e)
 	e.process = c.deps.Processes.StartExecutor(launcher.ExecutorSpec{
 		AppID: m.AppID, ExecutorID: m.ExecID, ResourceProfileID: m.RPID, Cores: m.Cores,
 		MemoryMB: m.Memory, Command: m.AppDesc.Command, Resources: m.Resources,
@@ -139,11 +129,11 @@ func checkLaunch(id string, cmd *sparkmsg.Command) error {
 }
 
 func (c *Core) executorStarted(e *executor, pid int) {
-	e.pid = pid
+	e.view.PID = pid
 	if e.killed || c.stopping {
 		return // it is about to exit
 	}
-	e.state = sparkmsg.ExecutorRunning
+	e.setState(sparkmsg.ExecutorRunning)
 	c.report(e.key, sparkmsg.ExecutorRunning, "", nil)
 }
 
@@ -152,22 +142,22 @@ func (c *Core) executorEnded(e *executor, end ExecutorEnd) {
 	if c.stopping && end.State != sparkmsg.ExecutorExited {
 		end.State, end.Message = sparkmsg.ExecutorFailed, "Worker shutting down"
 	}
-	e.state, e.message, e.exitStatus, e.ended = end.State, c.cfg.Redactor.Text(end.Message), end.ExitStatus, c.now()
-	line := fmt.Sprintf("Executor %s finished with state %s", e.key, e.state)
-	if e.message != "" {
-		line += " message " + e.message
+	end.Message = c.cfg.Redactor.Text(end.Message)
+	e.setState(end.State)
+	e.view.Message, e.view.EndMillis, e.view.PID = end.Message, millis(c.now()), 0
+	line := fmt.Sprintf("Executor %s finished with state %s", e.key, end.State)
+	if end.Message != "" {
+		line += " message " + end.Message
 	}
-	if e.exitStatus != nil {
-		line += fmt.Sprintf(" exitStatus %d", *e.exitStatus)
+	if end.ExitStatus != nil {
+		line += fmt.Sprintf(" exitStatus %d", *end.ExitStatus)
+		e.view.ExitCode = new(int(*end.ExitStatus))
 	}
 	c.log.Info(line)
-	delete(c.executors, e.instance)
-	e.process = nil
-	c.coresUsed -= e.cores
-	c.memoryUsed -= e.memory
-	c.finishedExecutors = trim(append(c.finishedExecutors, e), c.cfg.RetainedExecutors)
+	c.executors = without(c.executors, e)
+	c.finishedExecutors = trim(append(c.finishedExecutors, e.view), c.cfg.RetainedExecutors)
 	if len(c.instances(e.key)) == 0 {
-		c.report(e.key, e.state, e.message, e.exitStatus)
+		c.report(e.key, end.State, end.Message, end.ExitStatus)
 	} else {
 		c.log.Warn("not reporting executor exit, another instance has the same ID", "executor", e.key)
 	}

@@ -221,7 +221,7 @@ func TestStop(t *testing.T) {
 	p := b.launch(c, "app", 0)
 	p.started(1)
 	d, s := b.launchDriver(c, "driver-1"), b.launchDriver(c, "driver-2")
-	b.findDriver("driver-2").supervise = true
+	b.findDriver("driver-2").Supervise = true
 	b.answerReports(nil)
 	b.Stop()
 	b.Stop()
@@ -258,7 +258,7 @@ func TestStop(t *testing.T) {
 func TestSupervisedDriverFinishingDuringStopIsReported(t *testing.T) {
 	b, c := registered(t, nil)
 	p := b.launchDriver(c, "driver-1")
-	b.findDriver("driver-1").supervise = true
+	b.findDriver("driver-1").Supervise = true
 	b.Stop()
 	p.driverEnded(DriverEnd{State: sparkmsg.DriverFinished})
 	expect(t, "its end", b.driverStates(), "driver-1 FINISHED to a")

@@ -68,7 +68,7 @@ func (b *fixture) Receipt(to sparkmsg.Address, _ time.Duration, done func(bool))
 type fakeProcess struct {
 	name        string
 	exec        *launcher.ExecutorSpec
-	driver      *DriverLaunch
+	driver      *sparkmsg.LaunchDriver
 	started     func(int)
 	ended       func(ExecutorEnd)
 	driverEnded func(DriverEnd)
@@ -85,8 +85,8 @@ func (b *fixture) StartExecutor(l launcher.ExecutorSpec, started func(int), ende
 }
 
 // StartDriver implements Processes.
-func (b *fixture) StartDriver(l DriverLaunch, started func(int), ended func(DriverEnd)) Process {
-	p := &fakeProcess{name: l.DriverID, driver: &l, started: started, driverEnded: ended}
+func (b *fixture) StartDriver(l *sparkmsg.LaunchDriver, started func(int), ended func(DriverEnd)) Process {
+	p := &fakeProcess{name: l.DriverID, driver: l, started: started, driverEnded: ended}
 	b.procs = append(b.procs, p)
 	return p
 }
@@ -133,7 +133,7 @@ func newFixture(t *testing.T, tune func(*CoreConfig)) *fixture {
 	if tune != nil {
 		tune(&cfg)
 	}
-	b.Core = NewCore(cfg, Deps{Clock: b, Network: b, Processes: b, Log: hclog.NewNullLogger(),
+	b.Core = NewCore(cfg, Deps{Now: b.Now, Network: b, Processes: b, Log: hclog.NewNullLogger(),
 		Exit: func(err error) { b.exitErr = err; b.exits++ }})
 	b.Start()
 	return b

@@ -132,8 +132,7 @@ func (p *processes) runExecutor(ctx context.Context, l *launcher.ExecutorSpec, s
 			"pid", pid, "app_id", l.AppID, "executor_id", l.ExecutorID)
 		return end
 	}
-	status := int32(exit.Code)
-	end.ExitStatus = &status
+	end.ExitStatus = new(int32(exit.Code))
 	return end
 }
 
@@ -190,9 +189,9 @@ func specOf(name string, c launcher.Command) runner.Spec {
 }
 
 // StartDriver implements Processes.
-func (p *processes) StartDriver(l DriverLaunch, started func(int), ended func(DriverEnd)) Process {
+func (p *processes) StartDriver(l *sparkmsg.LaunchDriver, started func(int), ended func(DriverEnd)) Process {
 	plan := runner.DriverPlan{
-		Supervise: l.Supervise, Grace: p.driverGrace,
+		Supervise: l.DriverDesc.Supervise, Grace: p.driverGrace,
 		Prepare: func(ctx context.Context) (runner.Spec, error) { return p.prepareDriver(ctx, l) },
 		Started: func(pid int) {
 			p.log.Info("started driver", "driver_id", l.DriverID, "pid", pid)
@@ -209,12 +208,12 @@ func (p *processes) StartDriver(l DriverLaunch, started func(int), ended func(Dr
 }
 
 // prepareDriver creates the directory, fetches the jar and builds the command.
-func (p *processes) prepareDriver(ctx context.Context, l DriverLaunch) (runner.Spec, error) {
+func (p *processes) prepareDriver(ctx context.Context, l *sparkmsg.LaunchDriver) (runner.Spec, error) {
 	dir := filepath.Join(p.workDir, l.DriverID)
 	if err := os.MkdirAll(dir, runner.DirMode); err != nil {
 		return runner.Spec{}, fmt.Errorf("failed to create directory %s: %w", dir, err)
 	}
-	jar, err := runner.Fetch(ctx, l.JarURL, dir)
+	jar, err := runner.Fetch(ctx, l.DriverDesc.JarURL, dir)
 	if err != nil {
 		return runner.Spec{}, err
 	}
@@ -222,14 +221,15 @@ func (p *processes) prepareDriver(ctx context.Context, l DriverLaunch) (runner.S
 	if err != nil {
 		return runner.Spec{}, err
 	}
+	command := l.DriverDesc.Command
 	var dropped []sparkmsg.EnvVar
-	l.Command.Environment, dropped = launcher.DropMissingPaths(l.Command.Environment)
+	command.Environment, dropped = launcher.DropMissingPaths(command.Environment)
 	for _, v := range dropped {
 		p.log.Warn("submitter's path does not exist here, using the worker's environment",
 			"driver_id", l.DriverID, "variable", v.Name, "path", v.Value)
 	}
 	cmd, err := p.builder.Driver(launcher.DriverSpec{
-		DriverID: l.DriverID, MemoryMB: l.MemoryMB, Command: l.Command, UserJar: jar, Dir: dir, ResourcesFile: file,
+		DriverID: l.DriverID, MemoryMB: l.DriverDesc.Mem, Command: command, UserJar: jar, Dir: dir, ResourcesFile: file,
 	})
 	if err != nil {
 		return runner.Spec{}, err

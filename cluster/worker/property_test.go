@@ -97,7 +97,7 @@ func (d *fuzzer) check() {
 		drivers[p.name] = true
 	}
 	for _, v := range d.drivers {
-		cores, memory = cores+int(v.cores), memory+int(v.memory)
+		cores, memory = cores+v.Cores, memory+v.MemoryMB
 	}
 	s := d.View()
 	if s.CoresUsed != cores || s.MemoryUsedMB != memory || len(s.Executors)+len(s.Drivers) != len(d.live) ||

@@ -269,11 +269,11 @@ func (c *Core) sendState(list sparkmsg.Message) {
 // latestState builds the message that follows a registration (B-019).
 func (c *Core) latestState() *sparkmsg.WorkerLatestState {
 	m := &sparkmsg.WorkerLatestState{ID: c.cfg.ID}
-	for _, e := range byInstance(c.executors) {
-		m.Executors = append(m.Executors, e.description())
+	for _, e := range c.executors {
+		m.Executors = append(m.Executors, e.desc)
 	}
-	for _, d := range byInstance(c.drivers) {
-		m.DriverIDs = append(m.DriverIDs, d.id)
+	for _, d := range c.drivers {
+		m.DriverIDs = append(m.DriverIDs, d.ID)
 	}
 	return m
 }
@@ -281,13 +281,13 @@ func (c *Core) latestState() *sparkmsg.WorkerLatestState {
 // schedulerState builds the response to MasterChanged (B-168).
 func (c *Core) schedulerState() *sparkmsg.WorkerSchedulerStateResponse {
 	m := &sparkmsg.WorkerSchedulerStateResponse{ID: c.cfg.ID}
-	for _, e := range byInstance(c.executors) {
+	for _, e := range c.executors {
 		m.ExecResponses = append(m.ExecResponses,
-			sparkmsg.WorkerExecutorStateResponse{Desc: e.description(), Resources: e.resources})
+			sparkmsg.WorkerExecutorStateResponse{Desc: e.desc, Resources: e.resources})
 	}
-	for _, d := range byInstance(c.drivers) {
+	for _, d := range c.drivers {
 		m.DriverResponses = append(m.DriverResponses,
-			sparkmsg.WorkerDriverStateResponse{DriverID: d.id, Resources: d.resources})
+			sparkmsg.WorkerDriverStateResponse{DriverID: d.ID, Resources: d.resources})
 	}
 	return m
 }

@@ -4,13 +4,13 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"net"
 	"strings"
 	"time"
 
 	"raftmaster/cluster/internal/eventloop"
 	"raftmaster/cluster/worker/launcher"
 	"raftmaster/cluster/worker/runner"
+	"raftmaster/transport/limit"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -21,10 +21,6 @@ const (
 	reportTimeout = 2 * time.Second
 	drainInterval = 20 * time.Millisecond
 )
-
-type systemClock struct{}
-
-func (systemClock) Now() time.Time { return time.Now() }
 
 // Run serves until ctx is canceled or the worker cannot continue. It kills all executors and drivers before it returns.
 // The result is nil after a clean shutdown. Run must be called at most once.
@@ -62,7 +58,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 		Network: &network{
 			rpc: w.rpc, version: w.wireVersion, loop: w.loop, spark31: strings.HasPrefix(w.cfg.Home.Release, "3.1."),
 		},
-		Clock:     systemClock{},
+		Now:       time.Now,
 		Processes: w.procs, Log: w.log,
 		Exit: func(err error) {
 			exitErr = err
@@ -73,7 +69,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	w.loop.Post(w.core.Start)
 	w.started.Store(true)
 	w.wg.Go(func() { w.loop.Run(loopCtx, w.core) })
-	w.wg.Go(w.accept)
+	w.wg.Go(func() { limit.Serve(w.listener, w.log, w.rpc.ServeConn) })
 	w.wg.Go(func() { w.guard.Run(ctx) })
 	if w.cfg.Up != nil {
 		w.wg.Go(func() { w.cfg.Up(ctx, w) })
@@ -120,22 +116,6 @@ func (w *Worker) prepare(ctx context.Context) ([]sparkmsg.ResourceInformation, e
 		}
 	}
 	return resources, nil
-}
-
-// accept serves RPC connections until the listener is closed.
-func (w *Worker) accept() {
-	for {
-		nc, err := w.listener.Accept()
-		switch {
-		case errors.Is(err, net.ErrClosed):
-			return
-		case err != nil:
-			w.log.Error("accept failed", "error", err)
-			time.Sleep(100 * time.Millisecond) // most likely out of file descriptors; wait for some to be closed
-			continue
-		}
-		w.wg.Go(func() { w.rpc.ServeConn(nc) })
-	}
 }
 
 // drain kills all processes and waits until they have exited and a master has acknowledged their final states.

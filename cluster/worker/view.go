@@ -61,24 +61,32 @@ func (c *Core) View() workerui.View {
 	v := workerui.View{
 		ID: c.cfg.ID, URL: "spark://" + c.cfg.Self.String(), Registered: c.master.registered || c.master.connected,
 		Connected: c.master.connected, Decommissioned: c.decommissioned,
-		Cores: int(c.cfg.Cores), CoresUsed: int(c.coresUsed),
-		MemoryMB: int(c.cfg.MemoryMB), MemoryUsedMB: int(c.memoryUsed), Resources: c.resourcesInUse(),
+		Cores: int(c.cfg.Cores), MemoryMB: int(c.cfg.MemoryMB), Resources: resourceViews(c.cfg.Resources),
+		FinishedExecutors: slices.Clone(c.finishedExecutors), FinishedDrivers: slices.Clone(c.finishedDrivers),
 		StartMillis: millis(c.started), LastHeartbeatMillis: millis(c.lastHeartbeat), Problems: c.problems(),
 	}
 	if c.master.known {
 		v.MasterURL, v.MasterWebURL = c.master.url(), c.master.webURL
 	}
-	for _, e := range byInstance(c.executors) {
-		v.Executors = append(v.Executors, e.view())
+	used := map[string][]string{} // addresses by resource
+	use := func(cores, memoryMB int, resources []workerui.Resource) {
+		v.CoresUsed += cores
+		v.MemoryUsedMB += memoryMB
+		for _, r := range resources {
+			used[r.Name] = append(used[r.Name], r.Addresses...)
+		}
 	}
-	for _, e := range c.finishedExecutors {
-		v.FinishedExecutors = append(v.FinishedExecutors, e.view())
+	for _, e := range c.executors {
+		v.Executors = append(v.Executors, e.view)
+		use(e.view.Cores, e.view.MemoryMB, e.view.Resources)
 	}
-	for _, d := range byInstance(c.drivers) {
-		v.Drivers = append(v.Drivers, d.view())
+	for _, d := range c.drivers {
+		v.Drivers = append(v.Drivers, d.Driver)
+		use(d.Cores, d.MemoryMB, d.Resources)
 	}
-	for _, d := range c.finishedDrivers {
-		v.FinishedDrivers = append(v.FinishedDrivers, d.view())
+	for i, r := range v.Resources {
+		slices.Sort(used[r.Name])
+		v.Resources[i].UsedAddresses = used[r.Name]
 	}
 	return v
 }
@@ -97,60 +105,10 @@ func (c *Core) problems() (out []string) {
 	return out
 }
 
-// resourcesInUse returns the worker's resources with the addresses assigned to executors and drivers.
-func (c *Core) resourcesInUse() []workerui.Resource {
-	used := map[string][]string{}
-	note := func(list []sparkmsg.ResourceInformation) {
-		for _, r := range list {
-			used[r.Name] = append(used[r.Name], r.Addresses...)
-		}
-	}
-	for _, e := range c.executors {
-		note(e.resources)
-	}
-	for _, d := range c.drivers {
-		note(d.resources)
-	}
-	out := resourceViews(c.cfg.Resources)
-	for i := range out {
-		out[i].UsedAddresses = used[out[i].Name]
-		slices.Sort(out[i].UsedAddresses)
-	}
-	return out
-}
-
 func resourceViews(list []sparkmsg.ResourceInformation) []workerui.Resource {
 	out := make([]workerui.Resource, 0, len(list))
 	for _, r := range list {
 		out = append(out, workerui.Resource{Name: r.Name, Addresses: slices.Clone(r.Addresses)})
-	}
-	return out
-}
-
-func (e *executor) view() workerui.Executor {
-	out := workerui.Executor{
-		ID: int(e.key.id), AppID: e.key.app, State: e.state.String(), Cores: int(e.cores), MemoryMB: int(e.memory),
-		Resources: resourceViews(e.resources), PID: e.pid, StartMillis: millis(e.started), EndMillis: millis(e.ended),
-		Message: e.message, App: *e.app,
-	}
-	if !e.ended.IsZero() {
-		out.PID = 0
-	}
-	if e.exitStatus != nil {
-		code := int(*e.exitStatus)
-		out.ExitCode = &code
-	}
-	return out
-}
-
-func (d *driver) view() workerui.Driver {
-	out := workerui.Driver{
-		ID: d.id, MainClass: d.mainClass, State: d.state.String(), Cores: int(d.cores), MemoryMB: int(d.memory),
-		Resources: resourceViews(d.resources), Supervise: d.supervise, Attempts: d.attempts, PID: d.pid,
-		StartMillis: millis(d.started), EndMillis: millis(d.ended), Message: d.message,
-	}
-	if !d.ended.IsZero() {
-		out.PID = 0
 	}
 	return out
 }
