@@ -156,13 +156,19 @@ func listOnce(ctx context.Context, dir *os.Root, active string, maxFiles int) (*
 	return l, err
 }
 
-// openActive opens the active file. It returns nil if that is missing or not a regular file.
-func openActive(dir *os.Root, active string) (*os.File, fs.FileInfo, error) {
+// statActive describes the active file. It returns nil if that is missing or not a regular file.
+func statActive(dir *os.Root, active string) (fs.FileInfo, error) {
 	info, err := dir.Lstat(active)
 	if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
-		return nil, nil, nil
+		return nil, nil
 	}
-	if err != nil {
+	return info, err
+}
+
+// openActive opens the active file. It returns nil if that is missing or not a regular file.
+func openActive(dir *os.Root, active string) (*os.File, fs.FileInfo, error) {
+	info, err := statActive(dir, active)
+	if info == nil {
 		return nil, nil, err
 	}
 	f, err := openSame(dir, active, info)
@@ -171,10 +177,7 @@ func openActive(dir *os.Root, active string) (*os.File, fs.FileInfo, error) {
 
 // sameActive returns errMoved if the active file has been replaced.
 func sameActive(dir *os.Root, active string, was fs.FileInfo) error {
-	is, err := dir.Lstat(active)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && !is.Mode().IsRegular() {
-		is, err = nil, nil
-	}
+	is, err := statActive(dir, active)
 	if err == nil && ((is == nil) != (was == nil) || is != nil && !os.SameFile(is, was)) {
 		err = errMoved
 	}

@@ -141,12 +141,9 @@ func (h *Handler) openOwnLog(logType string) (*logFiles, string, error) {
 		return nil, path, h.publicError(err, path)
 	}
 	file, info, err := openActive(dir, filepath.Base(resolved))
-	if err == nil && file == nil {
-		err = errIrregular
-	}
-	if err != nil {
+	if file == nil {
 		closeReadOnly(dir)
-		return nil, path, h.publicError(err, path)
+		return nil, path, h.publicError(cmp.Or(err, errIrregular), path)
 	}
 	files := []logFile{{name: info.Name(), info: info, size: info.Size()}}
 	return &logFiles{dir: dir, live: file, files: files, size: info.Size()}, path, nil

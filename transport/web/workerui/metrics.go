@@ -49,53 +49,38 @@ func (h *Handler) registerMetrics() {
 // viewCollector exports a fresh View at each scrape.
 type viewCollector struct{ h *Handler }
 
-var (
-	resourceDesc = prometheus.NewDesc(namespace+"_resource_addresses", "Addresses of custom resources.",
-		[]string{"resource", "state"}, nil)
-	infoDesc = prometheus.NewDesc(namespace+"_info", "Identity of the worker; always 1.",
-		[]string{"version", "spark_version", "worker_id", "master"}, nil)
-)
-
-// collectGauges sends the metrics that have no labels.
-func collectGauges(v View, send func(*prometheus.Desc, float64)) {
-	gauge := func(name, help string, value float64) {
-		send(prometheus.NewDesc(namespace+"_"+name, help, nil, nil), value)
-	}
-	gauge("ready", "1 if /readyz returns 200.", boolValue(v.NotReady() == ""))
-	gauge("registered", "1 if a master has accepted the worker.", boolValue(v.Registered))
-	gauge("connected", "1 if connected to the master.", boolValue(v.Connected))
-	gauge("decommissioned", "1 if the worker is decommissioned.", boolValue(v.Decommissioned))
-	gauge("cores", "Cores offered.", float64(v.Cores))
-	gauge("cores_used", "Cores used by executors and drivers.", float64(v.CoresUsed))
-	gauge("memory_bytes", "Memory offered.", float64(v.MemoryMB)*(1<<20))
-	gauge("memory_used_bytes", "Memory used by executors and drivers.", float64(v.MemoryUsedMB)*(1<<20))
-	gauge("executors", "Unfinished executors.", float64(len(v.Executors)))
-	gauge("drivers", "Unfinished drivers.", float64(len(v.Drivers)))
-	gauge("problems", "Problems listed on the worker's page.", float64(len(v.Problems)))
-	gauge("last_heartbeat_timestamp_seconds", "Unix time of the last heartbeat, or 0.",
-		float64(v.LastHeartbeatMillis)/1000)
-}
-
-func boolValue(b bool) float64 {
+func boolValue(b bool) int {
 	if b {
 		return 1
 	}
 	return 0
 }
 
-// Describe implements prometheus.Collector. It must not call the backend, which may not be ready yet.
-func (c viewCollector) Describe(out chan<- *prometheus.Desc) {
-	collectGauges(View{}, func(desc *prometheus.Desc, _ float64) { out <- desc })
-	out <- resourceDesc
-	out <- infoDesc
-}
+// Describe implements prometheus.Collector. It must not call the backend, which may not be ready yet, so it leaves the
+// collector unchecked.
+func (viewCollector) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 	v := c.h.backend.View()
-	collectGauges(v, func(desc *prometheus.Desc, value float64) {
+	labeled := func(name, help string, value float64, labels prometheus.Labels) {
+		desc := prometheus.NewDesc(namespace+"_"+name, help, nil, labels)
 		out <- prometheus.MustNewConstMetric(desc, prometheus.GaugeValue, value)
-	})
+	}
+	gauge := func(name, help string, value int) { labeled(name, help, float64(value), nil) }
+	gauge("ready", "1 if /readyz returns 200.", boolValue(v.NotReady() == ""))
+	gauge("registered", "1 if a master has accepted the worker.", boolValue(v.Registered))
+	gauge("connected", "1 if connected to the master.", boolValue(v.Connected))
+	gauge("decommissioned", "1 if the worker is decommissioned.", boolValue(v.Decommissioned))
+	gauge("cores", "Cores offered.", v.Cores)
+	gauge("cores_used", "Cores used by executors and drivers.", v.CoresUsed)
+	gauge("memory_bytes", "Memory offered.", v.MemoryMB<<20)
+	gauge("memory_used_bytes", "Memory used by executors and drivers.", v.MemoryUsedMB<<20)
+	gauge("executors", "Unfinished executors.", len(v.Executors))
+	gauge("drivers", "Unfinished drivers.", len(v.Drivers))
+	gauge("problems", "Problems listed on the worker's page.", len(v.Problems))
+	labeled("last_heartbeat_timestamp_seconds", "Unix time of the last heartbeat, or 0.",
+		float64(v.LastHeartbeatMillis)/1000, nil)
 	seen := map[string]bool{} // a duplicate name would fail the scrape
 	for _, r := range v.Resources {
 		name, used := label(r.Name), len(r.UsedAddresses)
@@ -103,12 +88,15 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 			continue
 		}
 		seen[name] = true
-		out <- prometheus.MustNewConstMetric(resourceDesc, prometheus.GaugeValue, float64(used), name, "used")
-		out <- prometheus.MustNewConstMetric(resourceDesc, prometheus.GaugeValue, float64(len(r.Addresses)-used), name,
-			"free")
+		for state, n := range map[string]int{"used": used, "free": len(r.Addresses) - used} {
+			labeled("resource_addresses", "Addresses of custom resources.", float64(n),
+				prometheus.Labels{"resource": name, "state": state})
+		}
 	}
-	out <- prometheus.MustNewConstMetric(infoDesc, prometheus.GaugeValue, 1, label(c.h.opts.Version),
-		label(v.SparkVersion), label(v.ID), label(v.MasterURL))
+	labeled("info", "Identity of the worker; always 1.", 1, prometheus.Labels{
+		"version": label(c.h.opts.Version), "spark_version": label(v.SparkVersion),
+		"worker_id": label(v.ID), "master": label(v.MasterURL),
+	})
 }
 
 // label makes s a valid label value.

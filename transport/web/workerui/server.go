@@ -51,13 +51,10 @@ type Options struct {
 
 // Server is the web UI of one worker.
 type Server struct {
-	ln       net.Listener
-	redirect net.Listener // nil without a second port
-	tls      *tls.Config
-	maxConns int
-	handler  *Handler
-	log      hclog.Logger
-	running  *httpserver.Server
+	ln      net.Listener
+	config  httpserver.Config // Redirect is nil without a second port
+	handler *Handler
+	running *httpserver.Server
 }
 
 // NewServer binds the port, so that it is known before the worker registers. The backend is not used until Serve. The
@@ -71,22 +68,13 @@ func NewServer(opts Options, backend Backend) (*Server, error) {
 		return nil, err
 	}
 	opts.Auth.Audience = net.JoinHostPort(opts.Auth.Audience, strconv.Itoa(portOf(ln)))
-	return &Server{
-		ln:       ln,
-		redirect: redirect,
-		tls:      opts.TLS,
-		maxConns: cmp.Or(opts.MaxConns, httpserver.MaxConns),
-		handler:  NewHandler(opts, backend),
-		log:      opts.Log,
-	}, nil
+	return &Server{ln: ln, handler: NewHandler(opts, backend), config: httpserver.Config{
+		TLS: opts.TLS, Redirect: redirect, MaxConns: cmp.Or(opts.MaxConns, httpserver.MaxConns), Log: opts.Log,
+	}}, nil
 }
 
 // Serve starts serving in the background. It must be called at most once, and not after Close.
-func (s *Server) Serve() {
-	s.running = httpserver.Start(s.ln, s.handler, httpserver.Config{
-		TLS: s.tls, Redirect: s.redirect, MaxConns: s.maxConns, Log: s.log,
-	})
-}
+func (s *Server) Serve() { s.running = httpserver.Start(s.ln, s.handler, s.config) }
 
 // Addr returns the bound address.
 func (s *Server) Addr() net.Addr { return s.ln.Addr() }
@@ -95,7 +83,7 @@ func (s *Server) Addr() net.Addr { return s.ln.Addr() }
 func (s *Server) Port() int { return portOf(s.ln) }
 
 // FirstPort returns the port that was bound for UIAddress.Port.
-func (s *Server) FirstPort() int { return portOf(cmp.Or(s.redirect, s.ln)) }
+func (s *Server) FirstPort() int { return portOf(cmp.Or(s.config.Redirect, s.ln)) }
 
 func portOf(ln net.Listener) int { return ln.Addr().(*net.TCPAddr).Port }
 
@@ -105,8 +93,8 @@ func (s *Server) Close(ctx context.Context) error {
 	switch {
 	case s.running != nil:
 		return s.running.Shutdown(ctx)
-	case s.redirect != nil:
-		return errors.Join(s.ln.Close(), s.redirect.Close())
+	case s.config.Redirect != nil:
+		return errors.Join(s.ln.Close(), s.config.Redirect.Close())
 	}
 	return s.ln.Close()
 }

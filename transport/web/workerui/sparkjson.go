@@ -12,11 +12,7 @@ func (h *Handler) serveJSON(w http.ResponseWriter, r *http.Request) {
 }
 
 func workerState(v View) uibase.Object {
-	all, used := uibase.Object{}, uibase.Object{}
-	for _, r := range v.Resources {
-		all = append(all, uibase.Field{Name: r.Name, Value: resource(r.Name, r.Addresses)})
-		used = append(used, uibase.Field{Name: r.Name, Value: resource(r.Name, r.UsedAddresses)})
-	}
+	used := resources(v.Resources, func(r Resource) []string { return r.UsedAddresses })
 	return uibase.Object{
 		{"id", v.ID},
 		{"masterurl", v.MasterURL},
@@ -25,32 +21,32 @@ func workerState(v View) uibase.Object {
 		{"coresused", v.CoresUsed},
 		{"memory", v.MemoryMB},
 		{"memoryused", v.MemoryUsedMB},
-		{"resources", all},
+		{"resources", resources(v.Resources, allAddresses)},
 		{"resourcesused", used},
 		{"executors", uibase.ListOf(v.Executors, executor)},
 		{"finishedexecutors", uibase.ListOf(v.FinishedExecutors, executor)},
 	}
 }
 
-// resource is ResourceInformation.toJson.
-func resource(name string, addresses []string) uibase.Object {
-	list := make(uibase.Array, len(addresses))
-	for i, a := range addresses {
-		list[i] = a
+// resources maps the name of each resource to its ResourceInformation.toJson, with the given addresses.
+func resources(list []Resource, addresses func(Resource) []string) uibase.Object {
+	out := uibase.Object{}
+	for _, r := range list {
+		items := uibase.ListOf(addresses(r), func(address string) any { return address })
+		out = append(out, uibase.Field{Name: r.Name, Value: uibase.Object{{"name", r.Name}, {"addresses", items}}})
 	}
-	return uibase.Object{{"name", name}, {"addresses", list}}
+	return out
 }
+
+func allAddresses(r Resource) []string { return r.Addresses }
 
 // executor is JsonProtocol.writeExecutorRunner.
 func executor(e Executor) any {
-	held := uibase.Object{}
-	for _, r := range e.Resources {
-		held = append(held, uibase.Field{Name: r.Name, Value: resource(r.Name, r.Addresses)})
-	}
+
 	return uibase.Object{
 		{"id", e.ID},
 		{"memory", e.MemoryMB},
-		{"resources", held},
+		{"resources", resources(e.Resources, allAddresses)},
 		{"appid", e.AppID},
 		{"appdesc", application(e.App)},
 	}
