@@ -9,6 +9,7 @@ import (
 	"path/filepath"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -23,6 +24,9 @@ import (
 
 // devHost keeps a development cluster unreachable from other machines.
 const devHost = "127.0.0.1"
+
+func devAddress(port int) string { return net.JoinHostPort(devHost, strconv.Itoa(port)) }
+func devURL(port int) string     { return "http://" + devAddress(port) }
 
 // The offsets are relative to the base port. With the default base port, the first web UI is on Spark's default port.
 const (
@@ -103,17 +107,18 @@ func (o devOptions) configs(dir string, lookupEnv func(string) (string, bool)) (
 	}
 	var list []string
 	for i := range o.masters {
-		list = append(list, net.JoinHostPort(devHost, strconv.Itoa(o.basePort+i)))
+		list = append(list, devAddress(o.basePort+i))
 	}
-	cluster, host := "spark://"+strings.Join(list, ","), devHost
-	out := make([]config.Config, 0, o.masters)
+	var out []config.Config
 	for i := range o.masters {
-		port, ui, rest := o.basePort+i, o.basePort+devWebUIOffset+i, o.basePort+devRESTOffset+i
-		data := filepath.Join(dir, "master"+strconv.Itoa(i+1))
+		port := o.basePort + i
 		cfg, err := config.Load(config.Source{
-			Flags: config.Flags{Cluster: &cluster, Host: &host, Port: &port, WebUIPort: &ui,
-				RESTPort: &rest, DataDir: &data,
-				LogLevel: &o.logLevel, LogJSON: &o.logJSON},
+			Flags: config.Flags{
+				Cluster: new("spark://" + strings.Join(list, ",")), Host: new(devHost), Port: &port,
+				WebUIPort: new(port + devWebUIOffset), RESTPort: new(port + devRESTOffset),
+				DataDir:  new(filepath.Join(dir, "master"+strconv.Itoa(i+1))),
+				LogLevel: &o.logLevel, LogJSON: &o.logJSON,
+			},
 			LookupEnv: func(string) (string, bool) { return "", false },
 		})
 		if err != nil {
@@ -175,11 +180,8 @@ func (p *program) runCluster(
 	ctx context.Context, o devOptions, cfgs []config.Config, dir string, log hclog.Logger,
 ) error {
 	group, gctx := errgroup.WithContext(ctx)
-	workersDone := make(chan struct{})
-	group.Go(func() error {
-		defer close(workersDone)
-		return p.runWorkers(gctx, o, cfgs, dir, log)
-	})
+	var workers sync.WaitGroup
+	workers.Go(func() { p.runWorkers(gctx, o, cfgs, dir, log) })
 	stops := make([]func(), 0, len(cfgs))
 	for i, cfg := range cfgs {
 		mlog := log.Named("master" + strconv.Itoa(i+1))
@@ -199,7 +201,7 @@ func (p *program) runCluster(
 	}
 	group.Go(func() error {
 		<-gctx.Done()
-		<-workersDone
+		workers.Wait()
 		for _, stop := range stops {
 			stop()
 		}
@@ -251,10 +253,8 @@ func (p *program) printDev(o devOptions, cfgs []config.Config, dir string) {
 	fmt.Fprintf(&b, "  master URL   %s\n", cfgs[0].ClusterURL())
 	var endpoints, gateways []string
 	for i, c := range cfgs {
-		url := "http://" + net.JoinHostPort(devHost, strconv.Itoa(c.WebUIPort))
-		endpoints = append(endpoints, url)
-		gateway := net.JoinHostPort(devHost, strconv.Itoa(c.RESTPort))
-		gateways = append(gateways, gateway)
+		url, gateway := devURL(c.WebUIPort), devAddress(c.RESTPort)
+		endpoints, gateways = append(endpoints, url), append(gateways, gateway)
 		fmt.Fprintf(&b, "  master %d     %s  %s/  REST http://%s\n", i+1, c.Advertise(), url, gateway)
 	}
 	b.WriteString(o.workersHint(p, cfgs[0].ClusterURL()))

@@ -4,18 +4,18 @@ import (
 	"context"
 	"crypto/tls"
 	"fmt"
-	"net"
 	"net/http"
 	"path/filepath"
 	"slices"
 	"strconv"
 	"strings"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"golang.org/x/sync/errgroup"
 
 	"raftmaster/cluster/config"
+	"raftmaster/transport/adminapi"
 	"raftmaster/transport/wait"
 )
 
@@ -29,23 +29,24 @@ const (
 // runWorkers runs the workers of a development cluster, or logs why it cannot.
 func (p *program) runWorkers(
 	ctx context.Context, o devOptions, cfgs []config.Config, dir string, log hclog.Logger,
-) error {
+) {
 	if o.workers == 0 {
-		return nil
+		return
 	}
 	masters := cfgs[0].ClusterURL()
 	if home, _ := p.lookupEnv("SPARK_HOME"); home == "" {
 		if o.workersSet { // otherwise the hint from printDev suffices
 			log.Warn("no workers started: SPARK_HOME is not set", "hint", "set it to a Spark installation")
 		}
-		return nil
+		return
 	}
 	environ := devEnvironment(p.environ())
 	if opts, ok := p.lookupEnv("SPARK_MASTER_OPTS"); ok { // the workers need the masters' security settings
 		environ = append(environ, "SPARK_WORKER_OPTS="+opts)
 	}
 	waitForLeader(ctx, cfgs)
-	group, gctx := errgroup.WithContext(ctx)
+	var wg sync.WaitGroup
+	defer wg.Wait()
 	for i := 1; i <= o.workers; i++ {
 		name := "worker" + strconv.Itoa(i)
 		flags := o.workerFlags(masters, filepath.Join(dir, name), i)
@@ -59,15 +60,13 @@ func (p *program) runWorkers(
 		for _, w := range warnings {
 			cfg.Log.Warn(string(w))
 		}
-		group.Go(func() error {
-			if err := p.work(gctx, cfg); err != nil {
+		wg.Go(func() {
+			if err := p.work(ctx, cfg); err != nil {
 				// A restart would hide the problem from the developer.
 				cfg.Log.Error("worker failed and will not be restarted", "error", err)
 			}
-			return nil
 		})
 	}
-	return group.Wait()
 }
 
 // workerUI returns the web UI port of a worker, counting from 1. These ports follow those of the masters.
@@ -76,10 +75,11 @@ func (o devOptions) workerUI(number int) int {
 }
 
 func (o devOptions) workerFlags(masters, workDir string, number int) config.WorkerFlags {
-	host, port, ui := devHost, 0, o.workerUI(number)
-	return config.WorkerFlags{Masters: &masters, Host: &host, Port: &port, WebUIPort: &ui, Cores: &o.cores,
-		Memory:  &o.memory,
-		WorkDir: &workDir, LogLevel: &o.logLevel, LogJSON: &o.logJSON, PropertiesFile: o.propertiesFile}
+	return config.WorkerFlags{
+		Masters: &masters, Host: new(devHost), Port: new(0), WebUIPort: new(o.workerUI(number)), Cores: &o.cores,
+		Memory: &o.memory, WorkDir: &workDir, LogLevel: &o.logLevel, LogJSON: &o.logJSON,
+		PropertiesFile: o.propertiesFile,
+	}
 }
 
 // devEnvironment removes the variables that are meant for a machine's only worker.
@@ -97,26 +97,11 @@ func waitForLeader(ctx context.Context, cfgs []config.Config) {
 	// With spark.ssl.standalone.enabled, the masters redirect to HTTPS. They run in this process and need no check.
 	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	client := &http.Client{Transport: transport, Timeout: time.Second}
-	for ctx.Err() == nil {
-		for _, cfg := range cfgs {
-			if leads(ctx, client, "http://"+net.JoinHostPort(cfg.WebUIHost, strconv.Itoa(cfg.WebUIPort))+"/leader") {
-				return
-			}
-		}
-		wait.Sleep(ctx, devLeaderPoll)
+	leads := func(cfg config.Config) bool {
+		_, err := adminapi.ReadPage(ctx, client.Do, devURL(cfg.WebUIPort), "/leader", 0)
+		return err == nil
 	}
-}
-
-func leads(ctx context.Context, client *http.Client, url string) bool {
-	req, err := http.NewRequestWithContext(ctx, http.MethodGet, url, nil)
-	if err != nil {
-		return false
-	}
-	resp, err := client.Do(req)
-	if err != nil {
-		return false
-	}
-	return resp.Body.Close() == nil && resp.StatusCode == http.StatusOK
+	wait.Until(ctx, devLeaderWait, devLeaderPoll, func() bool { return slices.ContainsFunc(cfgs, leads) })
 }
 
 // workersHint returns the lines of printDev that describe the workers.
@@ -129,7 +114,7 @@ func (o devOptions) workersHint(p *program, masters string) string {
 		return "  workers      none: set SPARK_HOME to a Spark installation\n"
 	}
 	first, last := o.workerUI(1), o.workerUI(o.workers)
-	pages := "http://" + net.JoinHostPort(devHost, strconv.Itoa(first)) + "/"
+	pages := devURL(first) + "/"
 	if last != first {
 		pages += " to " + strconv.Itoa(last)
 	}

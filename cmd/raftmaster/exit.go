@@ -14,16 +14,14 @@ import (
 )
 
 // usageError marks an invalid command line or configuration.
-type usageError struct{ err error }
+type usageError struct{ error }
 
-func (e *usageError) Error() string { return e.err.Error() }
-func (e *usageError) Unwrap() error { return e.err }
+func (e *usageError) Unwrap() error { return e.error }
 
 // loggedError marks an error that has already been logged.
-type loggedError struct{ err error }
+type loggedError struct{ error }
 
-func (e *loggedError) Error() string { return e.err.Error() }
-func (e *loggedError) Unwrap() error { return e.err }
+func (e *loggedError) Unwrap() error { return e.error }
 
 // exitCode returns exitConfig for errors that a restart cannot fix, so that a supervisor does not retry forever.
 func exitCode(err error) int {

@@ -19,6 +19,7 @@ import (
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/security"
 	"raftmaster/cluster/worker/launcher"
+	"raftmaster/transport/wait"
 	"raftmaster/transport/web/httpserver"
 )
 
@@ -144,11 +145,11 @@ func prepareEphemeral(cfg *config.Config, log hclog.Logger) (cleanup func(), err
 		return nil, err
 	}
 	cfg.DataDir = dir
-	ln, err := net.Listen("tcp", cfg.BindAddress())
-	for deadline := time.Now().Add(portWait); errors.Is(err, syscall.EADDRINUSE) && time.Now().Before(deadline); {
-		time.Sleep(portWait / 20)
+	var ln net.Listener
+	wait.Until(context.Background(), portWait, portWait/20, func() bool {
 		ln, err = net.Listen("tcp", cfg.BindAddress())
-	}
+		return !errors.Is(err, syscall.EADDRINUSE)
+	})
 	if errors.Is(err, syscall.EADDRINUSE) {
 		log.Warn("cluster port is in use, trying higher ones", "port", cfg.Port)
 		ln, err = httpserver.Listen(context.Background(), "master", cfg.Host, cfg.Port, cfg.PortMaxRetries)
