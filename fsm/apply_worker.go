@@ -110,7 +110,11 @@ func (t *tx) removeWorkerCommand(c RemoveWorker) (any, error) {
 // failures.
 func (t *tx) removeWorker(id, reason string) {
 	w := t.editWorker(id)
-	t.record(Event{Kind: EventWorker, Subject: id, Message: "lost", Reason: reason, Failure: true})
+	event := Event{Kind: EventWorker, Subject: id, Message: "lost", Reason: reason, Failure: true}
+	if (w.Draining || w.Decommissioned) && w.ExecutorCount+w.DriverCount == 0 { // it was prepared to be stopped
+		event.Message, event.Failure = "removed", false
+	}
+	t.record(event)
 	message, host := messageLostPrefix+reason, w.Host
 	for _, e := range t.executorsOfWorker(id) {
 		t.emit(ExecutorUpdated{Driver: t.app(e.AppID).Ref(), ExecID: e.ID, State: ExecutorLost, Message: &message,

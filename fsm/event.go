@@ -9,6 +9,9 @@ const (
 	EventDriver   = "driver"
 	EventExecutor = "executor"
 	EventOperator = "operator"
+	// EventClient is an action that needed no credential. The state does not retain it, or any caller could displace
+	// the actions of operators.
+	EventClient = "client"
 )
 
 const (

@@ -21,6 +21,8 @@ func TestCommandsProduceEvents(t *testing.T) {
 	meta, status := fsm.Meta{NowMillis: 1234, Stamp: "20260102030405"}, 1
 	worker := fsm.RegisterWorker{Meta: meta, ID: "w", Host: "h", Port: 1, Address: fsm.Address{Host: "h", Port: 1},
 		Cores: 4, MemoryMB: 4096, Source: "10.0.0.1"}
+	second := worker
+	second.ID, second.Port, second.Address.Port = "w2", 2, 2
 	m, last := fsm.NewMachine(), uint64(0)
 	for i, c := range []struct {
 		cmd  fsm.Command
@@ -44,6 +46,12 @@ func TestCommandsProduceEvents(t *testing.T) {
 		{fsm.RemoveWorker{Meta: meta, ID: "w", Reason: "silent"},
 			[]string{"worker w lost (silent) true", "driver " + driver + " failed (worker lost: silent) true"}},
 		{fsm.ReconcileWorker{Meta: meta, WorkerID: "w"}, []string{"worker w returned () false"}},
+		{fsm.RemoveWorker{Meta: meta, ID: "w", Reason: "stop"}, []string{"worker w removed (stop) false"}},
+		{second, []string{"worker w2 registered () false"}},
+		{fsm.RemoveWorker{Meta: meta, ID: "w2", Reason: "stop"}, []string{"worker w2 lost (stop) true"}},
+		{fsm.ReconcileWorker{Meta: meta, WorkerID: "w2"}, []string{"worker w2 returned () false"}},
+		{fsm.DrainHost{Meta: meta, Host: "h", On: true}, nil},
+		{fsm.RemoveWorker{Meta: meta, ID: "w2", Reason: "stop"}, []string{"worker w2 removed (stop) false"}},
 	} {
 		r := m.Apply(uint64(i+1), 7, c.cmd)
 		var got []string

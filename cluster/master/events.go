@@ -70,6 +70,9 @@ func (s *Server) refusedFrom(source, remote, reason string) {
 func (s *Server) operatorEvent(a masterui.Action) {
 	e := fsm.Event{Kind: fsm.EventOperator, Subject: a.Subject, Message: a.Operation, Reason: a.Request,
 		Actor: a.Actor, Remote: a.Remote}
+	if net.ParseIP(a.Actor) != nil { // the caller has no name
+		e.Kind = fsm.EventClient
+	}
 	if a.Err != nil {
 		e.Message, e.Reason = a.Operation+" failed", a.Request+": "+a.Err.Error()
 	}
@@ -126,7 +129,7 @@ func (o observer) Event(e fsm.Event) {
 	case leader.EventRefused:
 		o.s.refusedFrom(e.Subject, e.Remote, e.Message)
 		return
-	case fsm.EventOperator: // Spark's RPC protocol has no user names
+	case fsm.EventClient: // Spark's RPC protocol has no user names
 		e.Actor, _, _ = net.SplitHostPort(e.Remote)
 	}
 	o.s.node.Propose(node.EventCommand(o.s.redacted(e)))

@@ -100,11 +100,15 @@ func TestRESTKillOnAStandbyIsRecorded(t *testing.T) {
 	c := start(t, 3, harness.WithREST, func(cfg *config.Config) { cfg.Forward = true })
 	id := c.leader().rest(t, http.MethodPost, "create", restBody("4.1.0", "spark://"+c.leader().String())).SubmissionID
 	c.standbys()[0].rest(t, http.MethodPost, "kill/"+id, "")
-	actions := c.leader().Server().State().Actions()
-	if len(actions) != 1 || !strings.HasPrefix(actions[0].Actor, "127.") {
-		t.Fatalf("actions after the response: %+v", actions)
+	if actions := c.leader().Server().State().Actions(); len(actions) != 0 {
+		t.Errorf("an anonymous request is retained among the operators' actions: %+v", actions)
 	}
-	c.awaitEvents("driver "+id+" killed", "operator "+id+" kill "+actions[0].Actor)
+	var got adminapi.EventsResponse
+	eventually.True(t, "the client's event", func() bool {
+		c.leader().getJSON(t, "/v1/events?kind=client", &got)
+		return len(got.Events) == 1 && strings.HasPrefix(got.Events[0].Actor, "127.")
+	})
+	c.awaitEvents("driver "+id+" killed", "client "+id+" kill "+got.Events[0].Actor)
 }
 
 func TestRemovalOfTheLeaderIsRecordedAndShown(t *testing.T) {

@@ -80,6 +80,20 @@ func TestConfigurationFile(t *testing.T) {
 	}
 }
 
+func TestOnlyTheSystemConfigurationMayBeUnreadable(t *testing.T) {
+	t.Parallel()
+	c, s := newFakeCluster(t)
+	unreadable := writeFile(t, "unreadable", "")
+	must(t, os.Chmod(unreadable, 0))
+	if os.Geteuid() == 0 {
+		unreadable = "/proc/sys/vm/drop_caches" // write-only even for root
+	}
+	s.term.ConfigFiles = []string{unreadable}
+	s.run("leader").ok()
+	s.term.ConfigFiles = []string{unreadable, writeFile(t, "system", "endpoints "+c[0].url)}
+	s.run("leader").expect(ctl.ExitUsage, "permission denied")
+}
+
 func TestTimeoutFromConfigurationFile(t *testing.T) {
 	t.Parallel()
 	for value, want := range map[string]ctl.ExitCode{"20ms": ctl.ExitTimeout, "20": ctl.ExitUsage} {

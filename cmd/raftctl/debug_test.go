@@ -221,8 +221,8 @@ func TestEventsFollow(t *testing.T) {
 	if code, rest := follow.stop(); code != ctl.ExitOK || rest != "" {
 		t.Errorf("exit code %d and extra output %q, want 0 and none", code, rest)
 	}
-	if got := decode[adminapi.EventsResponse](at(t, c[1].url).run("events -o json").ok()).Events; len(got) != count {
-		t.Errorf("events printed %d events, want %d", len(got), count)
+	if got := decode[adminapi.EventsResponse](at(t, c[1].url).run("events -o json").ok()).Events; len(got) != count+1 {
+		t.Errorf("events printed %d events, want %d", len(got), count+1)
 	}
 }
 

@@ -162,12 +162,19 @@ type Result[T any] struct {
 	Err      error
 }
 
+// Each calls f for all endpoints concurrently and returns the results in order.
+func Each[T any](endpoints []string, f func(endpoint string) (T, error)) []Result[T] {
+	return wait.Map(endpoints, func(endpoint string) Result[T] {
+		value, err := f(endpoint)
+		return Result[T]{Endpoint: endpoint, Value: value, Err: err}
+	})
+}
+
 // GetAll requests path from all of the client's endpoints concurrently. The results are in endpoint order.
 func GetAll[T any](ctx context.Context, c *Client, path string) []Result[T] {
-	return wait.Map(c.Endpoints, func(endpoint string) Result[T] {
-		r := Result[T]{Endpoint: endpoint}
-		r.Err = c.Get(ctx, endpoint, path, &r.Value)
-		return r
+	return Each(c.Endpoints, func(endpoint string) (v T, err error) {
+		err = c.Get(ctx, endpoint, path, &v)
+		return v, err
 	})
 }
 

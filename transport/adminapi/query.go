@@ -21,6 +21,8 @@ import (
 type Table[T any] struct {
 	Search []string
 	Time   string
+	// End, if set, is the time at which a row ended, or 0. "since" then also selects the rows that ended since.
+	End string
 	// Filters are text fields that are also parameters. A row must have one of the comma-separated values.
 	Filters []string
 	// States are the values of the filter "state", which ignores case. Groups are further values.
@@ -38,7 +40,7 @@ var (
 		Groups: map[string]func(*Worker) bool{"DRAINING": func(w *Worker) bool { return w.Draining }},
 	}
 	AppTable = Table[App]{
-		Search: []string{"id", "name", "user", "driver_address"}, Time: "start_millis",
+		Search: []string{"id", "name", "user", "driver_address"}, Time: "start_millis", End: "end_millis",
 		Filters: []string{"state", "user"},
 		States:  []string{"WAITING", "RUNNING", "FINISHED", "FAILED", "KILLED", "UNKNOWN"},
 		Groups: map[string]func(*App) bool{
@@ -46,7 +48,7 @@ var (
 		},
 	}
 	DriverTable = Table[Driver]{
-		Search: []string{"id", "main_class", "worker_id", "worker"}, Time: "submitted_millis",
+		Search: []string{"id", "main_class", "worker_id", "worker"}, Time: "submitted_millis", End: "ended_millis",
 		Filters: []string{"state"},
 		States:  []string{"SUBMITTED", "RUNNING", "FINISHED", "RELAUNCHING", "UNKNOWN", "KILLED", "FAILED", "ERROR"},
 		Groups: map[string]func(*Driver) bool{
@@ -133,8 +135,13 @@ func (q *query[T]) apply(name, value string, now time.Time) (err error) {
 	case "since", "until":
 		var bound time.Time
 		bound, err = ParseTime(value, now)
-		field := q.field(q.Time)
-		q.keep(func(i int) bool { return field(i).Int() >= bound.UnixMilli() == (name == "since") })
+		start, end := q.field(q.Time), q.field(cmp.Or(q.End, q.Time))
+		q.keep(func(i int) bool {
+			if name == "until" {
+				return start(i).Int() < bound.UnixMilli()
+			}
+			return max(start(i).Int(), end(i).Int()) >= bound.UnixMilli()
+		})
 	case "q":
 		q.search(strings.ToLower(strings.TrimSpace(value)))
 	default:

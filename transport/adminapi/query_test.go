@@ -16,7 +16,8 @@ func queryApps() []App {
 	return []App{
 		{ID: "a", Name: "My ETL", User: "ann", State: "RUNNING", Active: true, Cores: 10, StartMillis: ago(time.Hour)},
 		{ID: "b", Name: "shell", User: "bob", State: "WAITING", Active: true, Cores: 9, StartMillis: ago(time.Minute)},
-		{ID: "c", Name: "old etl", User: "ann", State: "FAILED", Cores: 10, StartMillis: ago(72 * time.Hour)},
+		{ID: "c", Name: "old etl", User: "ann", State: "FAILED", Cores: 10, StartMillis: ago(72 * time.Hour),
+			EndMillis: ago(40 * time.Hour)},
 		{ID: "d", Name: "report", User: "anna", State: "FINISHED", Cores: 2, StartMillis: ago(30 * time.Hour)},
 	}
 }
@@ -36,7 +37,9 @@ func TestSelect(t *testing.T) {
 		{"q=+Etl+", "ac", 2},
 		{"q=bob", "b", 1},
 		{"since=1h", "ab", 2},
-		{"since=2d", "abd", 3},
+		{"since=31h", "abd", 3},
+		{"since=2d&state=failed", "c", 1},
+		{"until=2d", "c", 1},
 		{"until=1h", "cd", 2},
 		{"since=2026-01-09T00:00:00Z&until=2026-01-10T13:30:00%2B02:00", "ad", 2},
 		{"sort=cores", "dbac", 4},

@@ -2,10 +2,12 @@ package admin
 
 import (
 	"context"
-	"fmt"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
+
+	"github.com/dustin/go-humanize/english"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/cluster/master/node"
@@ -145,10 +147,7 @@ func wireVersions(mask uint8) string {
 
 // plural formats a count with its noun: "1 core", "2 cores".
 func plural(n int, noun string) string {
-	if n == 1 {
-		return "1 " + noun
-	}
-	return fmt.Sprintf("%d %ss", n, noun)
+	return strconv.Itoa(n) + " " + english.PluralWord(n, noun, "")
 }
 
 // mapSlice converts each element of a slice. The result is never nil, so that it is encoded as [] in JSON.

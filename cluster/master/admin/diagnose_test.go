@@ -248,6 +248,16 @@ func TestDriverWithExecutorsIsNoDeadlock(t *testing.T) {
 	s.expectAlarm(false) // its driver is about to exit
 }
 
+func TestClientModeApplicationBehindADriverIsNoDeadlock(t *testing.T) {
+	s := newScene(t)
+	s.worker("w", 4, 8192)
+	s.driver(4, 1024)
+	app := s.app(1, 1024, func(r *fsm.RegisterApplication) { r.Source = "192.0.2.99" })
+	s.pass(time.Minute)
+	s.expectAlarm(false)
+	s.expect(app, adminapi.LimitDrivers, adminapi.AttentionWaiting)
+}
+
 func TestExitingExecutorsAreDiagnosedAndLoggedOnce(t *testing.T) {
 	for _, life := range []time.Duration{2 * time.Second, 6 * time.Minute} {
 		t.Run(life.String(), func(t *testing.T) {

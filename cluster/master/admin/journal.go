@@ -7,12 +7,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"hash/crc32"
 	"io"
 	"os"
 	"slices"
 	"sort"
 	"sync"
+	"sync/atomic"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -22,7 +22,7 @@ import (
 )
 
 const (
-	// maxEvents is the number of events that a Journal retains besides the last fsm.MaxActions operator actions.
+	// maxEvents is the number of events that a Journal retains besides the last fsm.MaxActions replicated actions.
 	maxEvents = 20_000
 	// maxJournalBytes is the size at which the file replaces its predecessor, whose name ends in oldSuffix.
 	maxJournalBytes = 6 << 20
@@ -32,14 +32,15 @@ const (
 )
 
 // Journal is this master's copy of the event history (ADR 0046). It serves events from memory; Run appends them to a
-// file, one per line after a checksum.
+// file, one JSON object per line.
 type Journal struct {
 	path  string
 	log   hclog.Logger
-	saved uint64 // Seq of the last event in the file; owned by Run
+	saved atomic.Uint64 // Seq of the last event in the file
 
 	mu     sync.Mutex
 	events []adminapi.Event // by Seq. Readers share the array, so its elements are never overwritten.
+	term   uint64           // the highest Term among the replicated events
 	more   chan struct{}    // closed and replaced by each change
 }
 
@@ -51,7 +52,7 @@ func OpenJournal(path string, log hclog.Logger) *Journal {
 			log.Warn("event history is incomplete", "file", name, "error", err)
 		}
 	}
-	j.saved = j.lastSeq()
+	j.saved.Store(j.lastSeq())
 	return j
 }
 
@@ -65,8 +66,7 @@ func (j *Journal) load(name string) error {
 	var events []fsm.Event
 	for line := range bytes.SplitSeq(data, []byte("\n")) {
 		var e adminapi.Event
-		sum, body, _ := bytes.Cut(line, []byte(" "))
-		if string(sum) == checksum(body) && json.Unmarshal(body, &e) == nil {
+		if json.Unmarshal(line, &e) == nil {
 			events = append(events, fsm.Event(e))
 		} else if len(line) > 0 {
 			err = errors.New("skipped damaged lines")
@@ -75,8 +75,6 @@ func (j *Journal) load(name string) error {
 	j.Add(events...)
 	return err
 }
-
-func checksum(body []byte) string { return fmt.Sprintf("%08x", crc32.ChecksumIEEE(body)) }
 
 func (j *Journal) lastSeq() uint64 {
 	if len(j.events) == 0 {
@@ -93,6 +91,15 @@ func (j *Journal) Add(events ...fsm.Event) {
 	var older []adminapi.Event
 	for _, e := range events {
 		e.Seq = cmp.Or(e.Seq, j.lastSeq()+1)
+		if e.Node == "" && e.Term > j.term {
+			j.term = e.Term
+			// A new term reuses numbers only if a recovery has cut the log. Its events replace those of the lost
+			// entries, and do so again when the file is loaded.
+			if i, _ := slices.BinarySearchFunc(j.events, adminapi.Event(e), bySeq); i < len(j.events) {
+				j.events = slices.Clip(j.events[:i])
+				j.saved.Store(j.lastSeq())
+			}
+		}
 		if e := adminapi.Event(e.Bounded()); e.Seq > j.lastSeq() {
 			j.events = append(j.events, e)
 		} else if _, found := slices.BinarySearchFunc(j.events, e, bySeq); !found {
@@ -104,7 +111,7 @@ func (j *Journal) Add(events ...fsm.Event) {
 	}
 	if over := len(j.events) - maxEvents; over > 2*fsm.MaxActions {
 		actions := slices.DeleteFunc(slices.Clone(j.events[:over]), func(e adminapi.Event) bool {
-			return e.Kind != fsm.EventOperator
+			return e.Kind != fsm.EventOperator || e.Node != ""
 		})
 		j.events = slices.Concat(actions[max(0, len(actions)-fsm.MaxActions):], j.events[over:])
 	}
@@ -126,12 +133,12 @@ func (j *Journal) Since(seq uint64, limit int) ([]adminapi.Event, <-chan struct{
 func (j *Journal) Run(ctx context.Context) {
 	var throttle limit.Throttle
 	for {
-		stopping := ctx.Err() != nil
-		events, more := j.Since(j.saved, saveBatch)
+		stopping, saved := ctx.Err() != nil, j.saved.Load()
+		events, more := j.Since(saved, saveBatch)
 		if len(events) > 0 {
 			err := j.save(events)
 			if err == nil {
-				j.saved = events[len(events)-1].Seq
+				j.saved.CompareAndSwap(saved, events[len(events)-1].Seq)
 				continue
 			}
 			throttle.Logger(j.log, "save").Warn("failed to save events", "error", err)
@@ -157,7 +164,7 @@ func (j *Journal) save(events []adminapi.Event) error {
 	for _, e := range events {
 		body, _ := json.Marshal(e) // numbers and strings cannot fail
 		// The leading newline ends a line that an earlier write left incomplete.
-		lines = fmt.Appendf(lines, "\n%s %s", checksum(body), body)
+		lines = fmt.Appendf(lines, "\n%s", body)
 	}
 	f, err := os.OpenFile(j.path, os.O_WRONLY|os.O_CREATE|os.O_APPEND, 0o600)
 	if err != nil {

@@ -66,13 +66,31 @@ func TestJournalIgnoresReplay(t *testing.T) {
 	}
 }
 
+func TestJournalFollowsALogThatWasCut(t *testing.T) {
+	dir := t.TempDir()
+	event := func(seq, term uint64) fsm.Event { return fsm.Event{Seq: seq, Term: term} }
+	j := openJournal(dir)
+	j.Add(event(100, 1), event(200, 2), event(400, 2), fsm.Event{Node: "m1:7077", Term: 9})
+	j.flush()
+	j = openJournal(dir)
+	j.Add(event(100, 1), event(200, 2)) // a replay
+	wantSeqs(t, j, 100, 200, 400, 401)
+	j.Add(event(200, 3), event(300, 3))
+	j.flush()
+	for _, j := range []*Journal{j, openJournal(dir)} {
+		if wantSeqs(t, j, 100, 200, 300); j.events[1].Term != 3 {
+			t.Errorf("the event of a discarded entry remains: %+v", j.events[1])
+		}
+	}
+}
+
 func TestJournalSkipsDamagedLines(t *testing.T) {
 	dir := t.TempDir()
 	j := openJournal(dir)
 	j.addSeqs(100, 200, 300, 400)
 	j.flush()
 	data, err := os.ReadFile(j.path)
-	data = bytes.Replace(data[:len(data)-9], []byte(`"seq":200`), []byte(`"seq":900`), 1)
+	data = bytes.Replace(data[:len(data)-9], []byte(`"seq":200`), []byte("\x00\x00"), 1)
 	if err := errors.Join(err, os.WriteFile(j.path, data, 0o600)); err != nil {
 		t.Fatal(err)
 	}
@@ -88,6 +106,9 @@ func TestFloodKeepsActionsAndSize(t *testing.T) {
 	dir := t.TempDir()
 	j := openJournal(dir)
 	j.Add(fsm.Event{Kind: fsm.EventOperator, Actor: "ops"})
+	for range 2 * fsm.MaxActions {
+		j.Add(fsm.Event{Kind: fsm.EventOperator, Node: "m1:7077"}, fsm.Event{Kind: fsm.EventClient})
+	}
 	for i := range 2 * maxEvents {
 		if j.Add(fsm.Event{Kind: fsm.EventExecutor, Reason: strings.Repeat("x", 600)}); i%5000 == 0 {
 			j.flush()
@@ -144,8 +165,7 @@ func FuzzJournal(f *testing.F) {
 	f.Add([]byte(`{"seq":5,"kind":"worker"}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		dir := t.TempDir()
-		data := slices.Concat(body, []byte("\n"+checksum(body)+" "), body)
-		if err := os.WriteFile(filepath.Join(dir, "events.log"), data, 0o600); err != nil {
+		if err := os.WriteFile(filepath.Join(dir, "events.log"), body, 0o600); err != nil {
 			t.Fatal(err)
 		}
 		if seqs := openJournal(dir).seqs(); !slices.IsSorted(seqs) {

@@ -102,10 +102,10 @@ func repeatedExits(view fsm.View, a *fsm.Application, now int64) (*adminapi.Exit
 // deadlock is the state in which cluster-mode drivers leave no room for the executors that they wait for.
 type deadlock struct{ text, next string }
 
-// findDeadlock returns a deadlock if drivers have blocked an application for graceMillis and none of them is getting
-// any work done, or else nil. Spark does not link a driver to its application, so every application on the host of a
-// running driver may be that driver's. The result does not depend on the drivers' ages, so it stays the same while
-// one is replaced by the next in the queue.
+// findDeadlock returns a deadlock if drivers have blocked one of their own applications for graceMillis and none of
+// them is getting any work done, or else nil. Spark does not link a driver to its application, so every application on
+// the host of a running driver may be that driver's. The result does not depend on the drivers' ages, so it stays the
+// same while one is replaced by the next in the queue.
 func findDeadlock(view fsm.View, recent []*fsm.Application, now int64) *deadlock {
 	t := view.Totals()
 	if t.DriversRunning == 0 || t.AppsWaiting == 0 {
@@ -122,7 +122,7 @@ func findDeadlock(view fsm.View, recent []*fsm.Application, now int64) *deadlock
 	}
 	workers := newCandidates(view, leader.Status{})
 	if !slices.ContainsFunc(recent, func(a *fsm.Application) bool {
-		return a.State == fsm.AppWaiting && now-waitingSince(view, a) >= graceMillis &&
+		return a.State == fsm.AppWaiting && hosts[a.Source] && now-waitingSince(view, a) >= graceMillis &&
 			workers.explain(workers.executorRequest(a, &a.Profiles[0].Profile)).Limit == adminapi.LimitDrivers
 	}) {
 		return nil

@@ -101,7 +101,7 @@ func TestEventsAndLogNameTheConnection(t *testing.T) {
 	w.settle()
 	w.core.Ask(client, nil, &sparkmsg.RequestKillDriver{DriverID: id}, func(sparkmsg.Message, error) {})
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
-	if !events.has(fsm.EventOperator, "kill", client) || len(events.events) != 1 || events.events[0].Subject != id {
+	if !events.has(fsm.EventClient, "kill", client) || len(events.events) != 1 || events.events[0].Subject != id {
 		t.Errorf("events are %+v", events.events)
 	}
 	if want := `unregistered" remote=` + a.conn.RemoteAddr(); !strings.Contains(w.log.String(), want) {

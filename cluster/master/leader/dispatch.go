@@ -162,7 +162,7 @@ func (c *Core) clientRequest(conn Conn, from *sparkmsg.Address, msg sparkmsg.Mes
 	case *sparkmsg.RequestKillAllDrivers:
 		c.KillAllDrivers(func(k DriverKill, err error) {
 			if k.Success {
-				c.event(fsm.EventOperator, "", "killall", viaRPC)
+				c.event(fsm.EventClient, "", "killall", viaRPC)
 			}
 			resp := &sparkmsg.KillAllDriversResponse{Success: k.Success, Message: k.Message}
 			replyToClient(reply, resp, &resp.Message, "kill drivers", err)
@@ -186,7 +186,7 @@ func (c *Core) clientRequest(conn Conn, from *sparkmsg.Address, msg sparkmsg.Mes
 				reply(nil, err)
 				return
 			}
-			c.event(fsm.EventOperator, "", "clear", viaRPC)
+			c.event(fsm.EventClient, "", "clear", viaRPC)
 			reply(&sparkmsg.Boolean{Value: true}, nil)
 		})
 	case *sparkmsg.RequestReadyz:

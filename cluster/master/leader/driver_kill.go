@@ -67,7 +67,7 @@ func (c *Core) killOnce(conn Conn, client *sparkmsg.Address, id string, done fun
 			}
 		}
 		if original {
-			c.event(fsm.EventOperator, id, "kill", viaRPC)
+			c.event(fsm.EventClient, id, "kill", viaRPC)
 		}
 		done(k, err)
 	})

@@ -124,7 +124,7 @@ func (p *planner) logUnschedulable(kind, noun string, ids []string, logged map[s
 		}
 		if added++; added <= maxUnschedulableLogged {
 			p.log.Warn(noun + " " + id + " requires more resource than any of Workers could have.")
-			p.event(kind, id, "found no worker that is large enough", "")
+			p.event(kind, id, "found no usable worker", "")
 		}
 	}
 	if rest := added - maxUnschedulableLogged; rest > 0 {

@@ -99,6 +99,7 @@ func TestPlanOfFinishedApplicationLaunchesNothing(t *testing.T) {
 
 func TestB178_UnschedulableApplicationIsLoggedOnce(t *testing.T) {
 	w := newWorld(t)
+	events := w.recordEvents()
 	w.joined(1)
 	a := w.joinedApp(1, func(d *sparkmsg.ApplicationDescription) { d.DefaultProfile.ExecutorResources[0].Amount = 64 })
 	a.target(1)
@@ -106,6 +107,10 @@ func TestB178_UnschedulableApplicationIsLoggedOnce(t *testing.T) {
 	if n := strings.Count(w.log.String(),
 		"App "+a.id+" requires more resource than any of Workers could have."); n != 1 {
 		t.Errorf("warned %d times", n)
+	}
+	// The planner does not know the cause, so the event must not name one.
+	if len(events.events) != 1 || events.events[0].Message != "found no usable worker" {
+		t.Errorf("events are %+v", events.events)
 	}
 }
 

@@ -69,5 +69,5 @@ func consequence(tolerance int) string {
 	case tolerance == 0:
 		return "one more failure stops scheduling"
 	}
-	return fmt.Sprintf("scheduling continues if %d more fail", tolerance)
+	return fmt.Sprintf("the cluster tolerates the loss of %d more of its masters", tolerance)
 }

@@ -5,6 +5,11 @@ import (
 	"net/http"
 	"regexp"
 	"strings"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promhttp"
 )
 
 // Spark responds to every unknown path with 200, so health checks that were written for it use any path. They are
@@ -43,8 +48,11 @@ func (p MetricsPaths) shared() bool {
 	return p["/metrics"] == "/metrics/master/prometheus/" || p["/metrics"] == "/metrics/prometheus/"
 }
 
-// Metrics returns the handler of /metrics: own, followed by Spark's gauges if its Prometheus servlet is there too.
-func (p MetricsPaths) Metrics(own http.Handler, gauges func() []Gauge) http.HandlerFunc {
+// Metrics returns the handler of /metrics: g, followed by Spark's gauges if its Prometheus servlet is there too.
+func (p MetricsPaths) Metrics(g prometheus.Gatherer, log hclog.Logger, gauges func() []Gauge) http.HandlerFunc {
+	own := promhttp.HandlerFor(g, promhttp.HandlerOpts{
+		ErrorLog: log.StandardLogger(nil), MaxRequestsInFlight: 8, Timeout: 10 * time.Second,
+	})
 	if !p.shared() {
 		return own.ServeHTTP
 	}

@@ -14,7 +14,7 @@ import (
 
 // executorHistory is the table of an application's executors. Live ones have no end time and come first.
 var executorHistory = adminapi.Table[adminapi.RemovedExecutor]{
-	Search: []string{"worker_id", "message"}, Time: "start_millis", Filters: []string{"state"},
+	Search: []string{"worker_id", "message"}, Time: "start_millis", End: "end_millis", Filters: []string{"state"},
 	Groups: map[string]func(*adminapi.RemovedExecutor) bool{
 		"LIVE":  func(e *adminapi.RemovedExecutor) bool { return e.EndMillis == 0 },
 		"ENDED": func(e *adminapi.RemovedExecutor) bool { return e.EndMillis != 0 },
@@ -57,10 +57,7 @@ func (h *Handler) appPage(r *http.Request, _ *view) (_ page, err error) {
 	}
 	all := d.Removed
 	for _, e := range d.Executors {
-		all = append(all, adminapi.RemovedExecutor{
-			ID: e.ID, WorkerID: e.WorkerID, State: e.State, Cores: e.Cores, MemoryMB: e.MemoryMB,
-			ProfileID: e.ProfileID, StartMillis: e.StartMillis,
-		})
+		all = append(all, executorRow(e))
 	}
 	// This is Spark's URL, to which gateways add parameters of their own.
 	foreign := r.URL.Query()
@@ -73,6 +70,14 @@ func (h *Handler) appPage(r *http.Request, _ *view) (_ page, err error) {
 		d.From = min(d.From, e.StartMillis)
 	}
 	return page{Template: "app", Data: d, Title: "Application: " + d.App.Name, Section: "/apps/"}, err
+}
+
+// executorRow describes a live executor in the same way as a removed one.
+func executorRow(e adminapi.Executor) adminapi.RemovedExecutor {
+	return adminapi.RemovedExecutor{
+		ID: e.ID, WorkerID: e.WorkerID, State: e.State, Cores: e.Cores, MemoryMB: e.MemoryMB,
+		ProfileID: e.ProfileID, StartMillis: e.StartMillis,
+	}
 }
 
 // driverPage is /driver/?id=ID.
@@ -101,19 +106,19 @@ func (h *Handler) serveAppJSON(w http.ResponseWriter, r *http.Request) {
 	if d, ok := h.opts.Details.App(r.URL.Query().Get("appId")); ok {
 		out = append(sparkApp(d.App, h.opts.Now()), uibase.Object{
 			{"executors", uibase.ListOf(d.Executors, func(e adminapi.Executor) any {
-				return uibase.Object{
-					{"id", e.ID}, {"worker", e.WorkerID}, {"cores", e.Cores}, {"memory", e.MemoryMB},
-					{"resourceprofileid", e.ProfileID}, {"state", e.State}, {"starttime", e.StartMillis},
-				}
+				return sparkExecutor(executorRow(e))
 			})},
 			{"removedexecutors", uibase.ListOf(d.Removed, func(e adminapi.RemovedExecutor) any {
-				return uibase.Object{
-					{"id", e.ID}, {"worker", e.WorkerID}, {"cores", e.Cores}, {"memory", e.MemoryMB},
-					{"resourceprofileid", e.ProfileID}, {"state", e.State}, {"starttime", e.StartMillis},
-					{"endtime", e.EndMillis}, {"message", e.Message},
-				}
+				return append(sparkExecutor(e), uibase.Object{{"endtime", e.EndMillis}, {"message", e.Message}}...)
 			})},
 		}...)
 	}
 	uibase.StreamJSON(w, r, h.opts.Log, out)
+}
+
+func sparkExecutor(e adminapi.RemovedExecutor) uibase.Object {
+	return uibase.Object{
+		{"id", e.ID}, {"worker", e.WorkerID}, {"cores", e.Cores}, {"memory", e.MemoryMB},
+		{"resourceprofileid", e.ProfileID}, {"state", e.State}, {"starttime", e.StartMillis},
+	}
 }

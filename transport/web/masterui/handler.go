@@ -10,7 +10,6 @@ import (
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/internal/uibase"
@@ -172,10 +171,8 @@ func (h *Handler) probeRoutes() {
 		probe(w, r, leader.IsLeader, leader)
 	})
 	if h.opts.Metrics != nil {
-		own := promhttp.HandlerFor(prometheus.Gatherers{h.opts.Metrics, h.metrics}, promhttp.HandlerOpts{
-			ErrorLog: h.opts.Log.StandardLogger(nil), MaxRequestsInFlight: 8, Timeout: 10 * time.Second,
-		})
-		h.get("/metrics", h.opts.MetricsPaths.Metrics(own, func() []uibase.Gauge {
+		own := prometheus.Gatherers{h.opts.Metrics, h.metrics}
+		h.get("/metrics", h.opts.MetricsPaths.Metrics(own, h.opts.Log, func() []uibase.Gauge {
 			_, c := h.sparkView()
 			return masterGauges(c)
 		}))

@@ -62,9 +62,10 @@ var errorStatuses = map[int]string{
 // tableParams returns the parameters of a list.
 func tableParams[T any](t adminapi.Table[T], more ...parameter) []parameter {
 	const when = " this time, given in RFC 3339 format or as a duration before now, such as `90m` or `7d`."
+	since := strings.TrimSuffix(t.Time+"` or `"+t.End, "` or `")
 	params := []parameter{
 		optional("q", "string", "Text to find, ignoring case, in `"+strings.Join(t.Search, "`, `")+"`."),
-		optional("since", "string", "Only rows whose `"+t.Time+"` is not before"+when),
+		optional("since", "string", "Only rows whose `"+since+"` is not before"+when),
 		optional("until", "string", "Only rows whose `"+t.Time+"` is before"+when),
 		optional("sort", "string", "A text, number or boolean field of the rows. The prefix `-` reverses the order."),
 		optional("limit", "integer", "The number of rows per page."),

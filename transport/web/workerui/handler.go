@@ -7,7 +7,6 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
-	"github.com/prometheus/client_golang/prometheus/promhttp"
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/internal/uibase"
@@ -67,10 +66,7 @@ func (h *Handler) routes() {
 	h.page("/download", h.downloads.Wrap(queueTimeout, h.withLogQuery(h.serveDownload), h.busy))
 	h.page("/metrics/json", h.limited(h.sparkMetrics(uibase.SparkJSON, uibase.WriteMetricsJSON)))
 	h.page("/metrics/prometheus", h.limited(h.sparkMetrics(uibase.PlainText, uibase.WriteMetricsPrometheus)))
-	own := promhttp.HandlerFor(h.metrics, promhttp.HandlerOpts{
-		ErrorLog: h.opts.Log.StandardLogger(nil), MaxRequestsInFlight: 8, Timeout: 10 * time.Second,
-	})
-	h.mux.HandleFunc("/metrics", h.get(h.opts.MetricsPaths.Metrics(own, func() []uibase.Gauge {
+	h.mux.HandleFunc("/metrics", h.get(h.opts.MetricsPaths.Metrics(h.metrics, h.opts.Log, func() []uibase.Gauge {
 		return gauges(h.backend.View())
 	})))
 	h.mux.HandleFunc("/healthz", h.get(h.serveHealthz))

@@ -47,7 +47,7 @@ func (e *Env) MemberStatus(ctx context.Context) (ClusterStatus, error) {
 				}
 			}
 		}
-		return append(s.distinct(), Each(e.discovered, func(endpoint string) (adminapi.Status, error) {
+		return append(s.distinct(), adminapi.Each(e.discovered, func(endpoint string) (adminapi.Status, error) {
 			return e.Client.Status(ctx, endpoint)
 		})...)
 	})
@@ -67,18 +67,10 @@ func (s ClusterStatus) distinct() (out ClusterStatus) {
 // settle repeats the query once if its result shows a conflict.
 func (e *Env) settle(ctx context.Context, query func(context.Context) []Master) (ClusterStatus, error) {
 	s := ClusterStatus(query(ctx))
-	if s.Conflict() != nil && Sleep(ctx, conflictRetryDelay) {
+	if s.Conflict() != nil && wait.Sleep(ctx, conflictRetryDelay) {
 		s = query(ctx)
 	}
 	return s, UnreachableError(e, s)
-}
-
-// Each calls f for all endpoints concurrently and returns the results in order.
-func Each[T any](endpoints []string, f func(endpoint string) (T, error)) []adminapi.Result[T] {
-	return wait.Map(endpoints, func(endpoint string) adminapi.Result[T] {
-		value, err := f(endpoint)
-		return adminapi.Result[T]{Endpoint: endpoint, Value: value, Err: err}
-	})
 }
 
 // Endpoints returns the queried endpoints.

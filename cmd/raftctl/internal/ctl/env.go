@@ -194,12 +194,3 @@ func (e *Env) readToken(fileFlagGiven bool) (string, error) {
 	}
 	return token, nil
 }
-
-// Sleep waits for d and reports whether ctx is still live.
-func Sleep(ctx context.Context, d time.Duration) bool {
-	select {
-	case <-ctx.Done():
-	case <-time.After(d):
-	}
-	return ctx.Err() == nil
-}

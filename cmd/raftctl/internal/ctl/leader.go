@@ -10,6 +10,7 @@ import (
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/hosts"
+	"raftmaster/transport/wait"
 )
 
 // A leader that the standbys report but that does not serve yet has usually just been elected, so it is polled briefly.
@@ -55,7 +56,7 @@ func (e *Env) FindLeader(ctx context.Context, s ClusterStatus) (*Master, error) 
 		if reported = st.Leader; reported != nil {
 			summary = "the cluster has a Raft leader, but no ALIVE master"
 		}
-		if !Sleep(ctx, leaderRetryDelay) {
+		if !wait.Sleep(ctx, leaderRetryDelay) {
 			return nil, ctx.Err()
 		}
 	}

@@ -58,9 +58,10 @@ func (e *Env) readConfig() (path string, file map[string]string, err error) {
 		file, err = e.parseConfig(path)
 		return path, file, err
 	}
-	for _, path = range e.ConfigFiles {
-		// The system's file is readable only by the users who may read its token.
-		if file, err = e.parseConfig(path); !errors.Is(err, fs.ErrNotExist) && !errors.Is(err, fs.ErrPermission) {
+	for i, path := range e.ConfigFiles {
+		file, err := e.parseConfig(path)
+		// The last file is the system's, which is readable only by the users who may read its token.
+		if !errors.Is(err, fs.ErrNotExist) && (i < len(e.ConfigFiles)-1 || !errors.Is(err, fs.ErrPermission)) {
 			return path, file, err
 		}
 	}

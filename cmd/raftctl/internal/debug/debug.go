@@ -143,7 +143,7 @@ func collectBundle(ctx context.Context, env *ctl.Env, file string) error {
 		return err
 	}
 	secrets := redact.New(redact.Options{Literals: []string{env.Client.Token}})
-	results := ctl.Each(s.Endpoints(), func(endpoint string) (*masterManifest, error) {
+	results := adminapi.Each(s.Endpoints(), func(endpoint string) (*masterManifest, error) {
 		return collectMaster(ctx, env, endpoint, secrets)
 	})
 	if ctx.Err() != nil {

@@ -1,7 +1,5 @@
 // Package debug implements the raftctl commands for troubleshooting: logs, events, log-level and debug. They need no
 // leader.
-//
-// "events --follow" runs one goroutine per master; follower.mu serializes their output.
 package debug
 
 import (

@@ -12,6 +12,7 @@ import (
 
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -52,20 +53,25 @@ func eventsCommand(env *ctl.Env) *cobra.Command {
 		if _, err := adminapi.SelectEvents(nil, h.filter, time.Now()); err != nil {
 			return ctl.ExitUsage.Wrap(err)
 		}
-		if *follow {
-			return h.follow(ctx)
+		members, err := env.MemberStatus(ctx)
+		if err != nil {
+			return err
 		}
-		events, results := h.next(ctx, env.Client.Endpoints)
+		if *follow {
+			return h.follow(ctx, members)
+		}
+		_, stale := env.FindLeader(ctx, members)
+		events, results := h.next(ctx, members.Endpoints())
 		if err := ctl.UnreachableError(env, results); err != nil {
 			return err
 		}
 		h.noteFailures(results)
-		return env.Print(eventsResult{events, ctl.Failures(results)}, func(t *ctl.Table) {
+		return cmp.Or(env.Print(eventsResult{events, ctl.Failures(results)}, func(t *ctl.Table) {
 			t.Row("TIME", "KIND", "SUBJECT", "EVENT")
 			for _, e := range events {
 				eventRow(t, e)
 			}
-		})
+		}), members.Conflict(), stale)
 	})
 	return cmd
 }
@@ -89,7 +95,7 @@ type history struct {
 func (h *history) next(
 	ctx context.Context, endpoints []string,
 ) ([]adminapi.Event, []adminapi.Result[[]adminapi.Event]) {
-	results := ctl.Each(endpoints, func(endpoint string) ([]adminapi.Event, error) {
+	results := adminapi.Each(endpoints, func(endpoint string) ([]adminapi.Event, error) {
 		return readEvents(ctx, h.env, endpoint, h.filter, h.cursors[endpoint])
 	})
 	events := []adminapi.Event{}
@@ -122,13 +128,8 @@ func (h *history) noteFailures(results []adminapi.Result[[]adminapi.Event]) {
 	h.down = down
 }
 
-// follow prints the retained events and then new ones until ctx is canceled. It fails only if no master responds at the
-// start or the output fails.
-func (h *history) follow(ctx context.Context) error {
-	members, err := h.env.MemberStatus(ctx)
-	if err != nil {
-		return err
-	}
+// follow prints the retained events and then new ones until ctx is canceled. It fails only if the output fails.
+func (h *history) follow(ctx context.Context, members ctl.ClusterStatus) error {
 	for round := 1; ctx.Err() == nil; round++ {
 		if round%discoveryRounds == 0 {
 			members, _ = h.env.MemberStatus(ctx) // noteFailures reports them
@@ -139,7 +140,7 @@ func (h *history) follow(ctx context.Context) error {
 				return err
 			}
 		}
-		if ctl.Sleep(ctx, followInterval) {
+		if wait.Sleep(ctx, followInterval) {
 			h.noteFailures(results)
 		}
 	}

@@ -56,7 +56,7 @@ A change needs no leader and lasts until the next restart, or until --for expire
 		if err != nil {
 			return err
 		}
-		results := ctl.Each(endpoints, func(endpoint string) (v adminapi.LogLevel, err error) {
+		results := adminapi.Each(endpoints, func(endpoint string) (v adminapi.LogLevel, err error) {
 			if level == "" {
 				err = env.Client.Get(ctx, endpoint, "/v1/log-level", &v)
 			} else {

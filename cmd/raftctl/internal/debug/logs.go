@@ -12,6 +12,7 @@ import (
 
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/wait"
 )
 
 const logPollInterval = 500 * time.Millisecond
@@ -77,7 +78,7 @@ func (l *logReader) copy(ctx context.Context, tail int) error {
 		if part.End == part.Size || part.Start == part.End {
 			// A killed process still writes while it shuts down, so read once more after its end.
 			ended = part.Ended
-			ctl.Sleep(ctx, logPollInterval)
+			wait.Sleep(ctx, logPollInterval)
 		}
 		offset := part.End
 		if part, err = l.read(ctx, offset, adminapi.MaxLogBytes); err == nil && part.Start < offset {
@@ -131,7 +132,7 @@ func (l *logReader) read(ctx context.Context, offset, length int64) (part admina
 			reported = err.Error()
 			l.env.Notef("retrying: %v", err)
 		}
-		ctl.Sleep(ctx, logPollInterval)
+		wait.Sleep(ctx, logPollInterval)
 		if s, err := l.env.MemberStatus(ctx); err == nil {
 			l.endpoint = s.Best().Endpoint
 		}

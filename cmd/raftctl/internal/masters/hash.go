@@ -10,6 +10,7 @@ import (
 
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/wait"
 )
 
 const hashPollInterval = 100 * time.Millisecond
@@ -46,7 +47,7 @@ func hashCommand(env *ctl.Env) *cobra.Command {
 			if index, ok := seen.add(s.Statuses()); ok || time.Now().After(deadline) {
 				return reportHashes(env, s, index, seen[index], ok)
 			}
-			if !ctl.Sleep(ctx, hashPollInterval) {
+			if !wait.Sleep(ctx, hashPollInterval) {
 				return ctx.Err()
 			}
 		}

@@ -10,6 +10,7 @@ import (
 
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -119,7 +120,7 @@ func watchStatus(ctx context.Context, env *ctl.Env, interval time.Duration, coun
 		if err != nil || n == count {
 			return cmp.Or(err, problem)
 		}
-		if !ctl.Sleep(ctx, interval-time.Since(start)) {
+		if !wait.Sleep(ctx, interval-time.Since(start)) {
 			return nil
 		}
 	}

@@ -12,6 +12,7 @@ import (
 
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/wait"
 )
 
 const workersLookup = "raftctl workers"
@@ -86,7 +87,7 @@ func (w *waitFlags) awaitIdle(ctx context.Context, env *ctl.Env, c *adminapi.Wor
 			env.Notef("%s", progress)
 			shown = progress
 		}
-		if !ctl.Sleep(ctx, w.poll) {
+		if !wait.Sleep(ctx, w.poll) {
 			return ctl.CodeOf(ctx.Err()).Errorf("stopped waiting: host %s stays drained, but is not safe to stop\n"+
 				"next: raftctl executors --search %[1]s, or raftctl undrain %[1]s", c.Host)
 		}

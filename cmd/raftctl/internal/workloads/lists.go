@@ -53,7 +53,7 @@ var queryFlags = map[string]string{
 	"host":   "only the workers on these comma-separated hosts",
 	"app":    "only the executors of this application",
 	"search": "only rows whose ID, name, user or host contains this text",
-	"since":  "only those started after this time: a duration such as 90m or 7d, or an RFC 3339 time",
+	"since":  "only those that started or ended since this time: a duration such as 90m or 7d, or RFC 3339",
 	"sort":   "sort by this field of the JSON output; prefix it with - for descending order",
 	"limit":  "show at most this many rows",
 }
