@@ -1,5 +1,8 @@
-// Package masterui serves a master's web UI port: Spark's pages, /json/, kill forms and metrics routes, the health
-// probes, and the /v1 API whose types are in transport/adminapi.
+// Package masterui serves a master's web UI port: the console, Spark's /json/, kill forms and metrics routes, the
+// health probes, and the /v1 API whose types are in transport/adminapi.
+//
+// A page of the console is a function in a file page_*.go, registered in console.go, and a template in assets. The
+// layout, style sheet and script are in transport/internal/uibase (ADR 0045).
 //
 // The package knows nothing of Raft or the state machine. It reads through the interfaces State, Details and Events and
 // makes changes through Leadership and Operations, all implemented by cluster/master/admin. Everything it shows is a
