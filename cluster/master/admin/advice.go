@@ -51,7 +51,11 @@ func (r *pendingRequest) settingsFor(s *adminapi.Size) string {
 		}
 	}
 	lower(fmt.Sprintf("cores=%d", s.Cores), r.Cores, s.Cores, 1)
-	lower(fmt.Sprintf("memory=%dm", s.MemoryMB), r.MemoryMB, s.MemoryMB, minMemoryMB)
+	memory := fmt.Sprintf("memory=%dm", s.MemoryMB)
+	if s.MemoryMB%1024 == 0 {
+		memory = fmt.Sprintf("memory=%dg", s.MemoryMB/1024)
+	}
+	lower(memory, r.MemoryMB, s.MemoryMB, minMemoryMB)
 	for _, x := range r.Resources {
 		lower(fmt.Sprintf("resource.%s.amount=%d", x.Name, s.Amount(x.Name)), x.Amount, s.Amount(x.Name), 1)
 	}

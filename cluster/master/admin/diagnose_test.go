@@ -143,11 +143,11 @@ func TestRequestThatFitsNoWorkerGetsSettingsThatFit(t *testing.T) {
 	s.worker("much-memory", 4, 16384, "0")
 	for id, advice := range map[string]string{
 		s.app(32, 1024):         "submit it with spark.executor.cores=16, or",
-		s.app(1, 20000):         "submit it with spark.executor.memory=16384m, or",
+		s.app(1, 20000):         "submit it with spark.executor.memory=16g, or",
 		s.app(5, 8192):          "submit it with spark.executor.cores=4, or", // each part fits, on different workers
-		s.app(5, 20000):         "with spark.executor.cores=4 and spark.executor.memory=16384m, or",
+		s.app(5, 20000):         "with spark.executor.cores=4 and spark.executor.memory=16g, or",
 		s.app(1, 1024, gpus(2)): "with spark.executor.resource.gpu.amount=1, or",
-		s.driver(1, 65536):      "with spark.driver.memory=16384m, or",
+		s.driver(1, 65536):      "with spark.driver.memory=16g, or",
 	} {
 		s.expect(id, adminapi.LimitTooLarge, adminapi.AttentionStuck, advice, "the best has ")
 	}
@@ -186,7 +186,7 @@ func TestHoldersOfMemoryAndResources(t *testing.T) {
 	s.app(4, 512, maxCores(4))
 	memory, gpu := s.app(1, 6144, maxCores(1)), s.app(1, 512, maxCores(1), gpus(1))
 	s.expect(s.app(1, 2048), adminapi.LimitMemory, "", memory+" (job2) holds the most: 1 core, 6 GiB",
-		"With spark.executor.memory=1024m it would start now")
+		"With spark.executor.memory=1g it would start now")
 	why := s.expect(s.app(1, 512, gpus(1)), adminapi.LimitResources, "", gpu+" (job3) holds the most")
 	if len(why.Holders) != 1 || strings.Contains(why.Next, "would start") {
 		t.Errorf("%+v: %s", why.Holders, why.Next)

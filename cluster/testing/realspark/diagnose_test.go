@@ -49,7 +49,7 @@ func TestDiagnosis(t *testing.T) {
 
 		a := start(AppOptions{ExecutorCores: 4, Conf: map[string]string{"spark.executor.memory": "3g"}})
 		waitDiagnosis(t, c, a.ID, adminapi.LimitTooLarge, "4 cores, 3 GiB", "the best has 2 cores, 2 GiB",
-			"spark.executor.cores=2 and spark.executor.memory=2048m")
+			"spark.executor.cores=2 and spark.executor.memory=2g")
 		a.Finish()
 
 		a = start(AppOptions{Spark: other})
