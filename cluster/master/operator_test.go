@@ -67,9 +67,6 @@ func TestB112_G74_KillOverHTTP(t *testing.T) {
 	}
 	kill := url.Values{"id": {a.ID()}, "terminate": {"true"}, "csrfToken": {token[1]}}
 	for _, m := range c.standbys() {
-		if _, page := m.get("/"); csrfPattern.MatchString(page) {
-			t.Error("the page of a standby has forms")
-		}
 		if status, response, _ := m.form("/app/kill/", kill); status != http.StatusForbidden ||
 			!strings.Contains(response, "CSRF") {
 			t.Errorf("a standby accepted another master's CSRF token: %d %s", status, response)

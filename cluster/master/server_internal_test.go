@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master/leader"
 	"raftmaster/transport/spark/rest"
@@ -98,10 +100,10 @@ func TestEnvironmentIsRedacted(t *testing.T) {
 		UI: config.UI{VisibleEnvVarPrefixes: []string{"REST_TEST_"},
 			RedactionRegex: config.DefaultRedactionRegex},
 	}}
-	s.redactor = s.cfg.Redactor()
+	s.redactor, s.levels = s.cfg.Redactor(), newLogLevels(hclog.NewNullLogger(), "a:7077", nil)
 	text := fmt.Sprint(s.environmentPage())
 	if strings.Contains(text, "hunter2") || strings.Contains(text, "PATH") ||
-		!strings.Contains(text, "{REST_TEST_ZONE z}") || !strings.Contains(text, "{spark.x y}") {
+		!strings.Contains(text, "{REST_TEST_ZONE z ") || !strings.Contains(text, "{spark.x y ") {
 		t.Error(text)
 	}
 }

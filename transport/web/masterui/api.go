@@ -154,7 +154,7 @@ func (h *Handler) byID(
 		source := h.source()
 		ref, err := h.opts.Details.Resolve(r.URL.Query().Get("id"), kinds...)
 		if adminapi.ErrorCode(err) == adminapi.CodeNotFound && source.State != adminapi.StateAlive {
-			err = adminapi.Errorf(adminapi.CodeNotFound, "%v, or this standby's state is stale", err)
+			err = adminapi.Errorf(adminapi.CodeNotFound, "%v; this master is STANDBY, so its state may be stale", err)
 		}
 		if err != nil {
 			return nil, err
