@@ -22,10 +22,11 @@ var axeScript string
 const axeViolations = `axe.run({resultTypes: ["violations"], preload: false}).then(result => result.violations.map(v =>
 	v.id + " (" + v.nodes.length + " elements): " + v.nodes[0].html + " " + v.nodes[0].failureSummary))`
 
-// deadLinks skips downloads and the links to other servers, which may be down on purpose.
+// deadLinks skips downloads, refused actions and the links to other servers, which may be down on purpose.
 const deadLinks = `(async () => {
 	const dead = [];
-	const links = [...document.links].filter(a => a.origin === location.origin && !a.hasAttribute("download"));
+	const links = [...document.links]
+		.filter(a => a.origin === location.origin && !a.matches("[download], [aria-disabled]"));
 	for (const href of new Set(links.map(a => a.href))) {
 		const response = await fetchPage(href);
 		await response.arrayBuffer();

@@ -86,14 +86,14 @@ func TestSmoke(t *testing.T) {
 	tab.Wait(`document.title.startsWith("At risk") && !window.injected`)
 }
 
-// checkPages runs Check on every kind of page. Logs need real workers, and are checked with those.
+// checkPages runs Check on every kind of page. Other tests check the pages that need real workers or tokens.
 func checkPages(tab *Tab, prefix, base, worker, app, driver string) {
 	for _, p := range [][2]string{
 		{"overview", "/"}, {"applications", "/apps/"}, {"application", "/app/?appId=" + app},
 		{"drivers", "/drivers/"}, {"driver", "/driver/?id=" + driver},
 		{"workers", "/workers/"}, {"map", "/workers/?view=map"}, {"worker", "/worker/?id=" + worker},
 		{"masters", "/masters/"}, {"environment", "/environment/"}, {"events", "/events/"}, {"master-log", "/logs/"},
-		{"search", "/search/?q=" + url.QueryEscape("r")}, {"sign-in", "/sign-in/"},
+		{"search", "/search/?q=" + url.QueryEscape("r")},
 		{"kill", "/action/kill?kind=app&id=" + app},
 	} {
 		if status := tab.Open(base + p[1]); status != 200 {
