@@ -84,10 +84,11 @@ func TestDiagnosis(t *testing.T) {
 func checkDriverDeadlock(t *testing.T, c *Cluster) {
 	waitHealth := func(want int) {
 		Eventually(t, startTimeout, fmt.Sprint("raftctl health to exit with ", want), func() error {
-			if code, err := c.Raftctl(nil, "health"); code != want || err != nil {
-				return fmt.Errorf("exit code %d, error %v", code, err)
+			code, err := c.Raftctl(nil, "health")
+			if err == nil && code != want {
+				err = fmt.Errorf("exit code %d", code)
 			}
-			return nil
+			return err
 		})
 	}
 	running := []*Driver{c.SubmitDriver(DriverOptions{}), c.SubmitDriver(DriverOptions{})}

@@ -170,7 +170,11 @@ func standbyOf(t *testing.T, leader *actionMaster, address string) func(*Options
 			near, far := net.Pipe()
 			done := make(chan error)
 			go func() { done <- leader.h.ServeForwarded(ctx, connFrom{far, address}, tcpAddr(client)) }()
-			t.Cleanup(func() { <-done })
+			t.Cleanup(func() {
+				if err := <-done; err != nil {
+					t.Errorf("serve the forwarded action: %v", err)
+				}
+			})
 			return near
 		}
 	}

@@ -126,7 +126,7 @@ func (s *schemas) translate(typeName, comment string) string {
 	text := strings.Join(strings.Fields(comment), " ")
 	first := true
 	text = goName.ReplaceAllStringFunc(text, func(name string) string {
-		ordinary := acronym.MatchString(name) && !(first && strings.HasPrefix(text, name))
+		ordinary := acronym.MatchString(name) && (!first || !strings.HasPrefix(text, name))
 		first = false
 		other, _, _ := strings.Cut(name, ".")
 		switch {
