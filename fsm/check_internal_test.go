@@ -51,7 +51,7 @@ func busyMachine(t testing.TB) *Machine {
 		KillExecutors{AppID: testApp, IDs: []int{7}},
 	} {
 		if r := m.Apply(uint64(i+1), 1, cmd); r.Err != nil {
-			t.Fatalf("%s: %v", cmd.Type(), r.Err)
+			t.Fatalf("%s: %v", TypeOf(cmd), r.Err)
 		}
 	}
 	if err := Check(m.View()); err != nil {

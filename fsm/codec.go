@@ -58,7 +58,10 @@ func EncodeCommand(cmd Command) ([]byte, error) { return NewEncoder().Encode(cmd
 
 // Encode is like EncodeCommand. The caller owns the returned entry.
 func (e *Encoder) Encode(cmd Command) ([]byte, error) {
-	kind := cmd.Type()
+	kind := TypeOf(cmd)
+	if kind == 0 {
+		return nil, fmt.Errorf("%w: %T is not a command", ErrInvalidCommand, cmd)
+	}
 	e.buf = e.buf[:0]
 	e.enc.ResetBytes(&e.buf)
 	if err := e.enc.Encode(cmd); err != nil {
@@ -86,8 +89,8 @@ func DecodeCommandAt(entry []byte, known ProtocolVersion) (Command, error) {
 		return nil, fmt.Errorf("%w: %d bytes", ErrMalformed, len(entry))
 	}
 	kind, version := CommandType(entry[0]), entry[1]
-	spec, ok := commandSpecs[kind]
-	if !ok || version != encodingVersion {
+	spec := commandSpecs[kind]
+	if spec == nil || version != encodingVersion {
 		return nil, &UnknownCommandError{Type: kind, Version: version}
 	}
 	if len(entry) > kind.maxBytes() {

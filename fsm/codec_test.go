@@ -125,8 +125,8 @@ func firstZero(v reflect.Value, path string) string {
 func TestGoldenCommands(t *testing.T) {
 	seen := map[fsm.CommandType]bool{}
 	for _, cmd := range sampleCommands() {
-		name := cmd.Type().String()
-		seen[cmd.Type()] = true
+		name := fsm.TypeOf(cmd).String()
+		seen[fsm.TypeOf(cmd)] = true
 		t.Run(name, func(t *testing.T) {
 			if zero := firstZero(reflect.ValueOf(cmd), name); zero != "" {
 				t.Fatalf("the sample does not set %s", zero)
@@ -165,11 +165,26 @@ func TestGoldenCommands(t *testing.T) {
 	}
 }
 
+// The first bytes of some commands.
+const (
+	typeRegisterWorker     = 1
+	typeReapWorkers        = 3
+	typeConfirmApplication = 6
+)
+
+func TestEncodeRejectsUnregisteredCommands(t *testing.T) {
+	for _, cmd := range []fsm.Command{fsm.Meta{}, &fsm.CheckDigest{}} {
+		if _, err := fsm.EncodeCommand(cmd); !errors.Is(err, fsm.ErrInvalidCommand) {
+			t.Errorf("%T: %v", cmd, err)
+		}
+	}
+}
+
 func TestUnknownCommands(t *testing.T) {
 	const emptyMap = 0x80
 	for name, entry := range map[string][]byte{
 		"unknown type":    {99, 1, emptyMap},
-		"unknown version": {byte(fsm.TypeRegisterWorker), 2, emptyMap},
+		"unknown version": {typeRegisterWorker, 2, emptyMap},
 	} {
 		cmd, err := fsm.DecodeCommand(entry)
 		var unknown *fsm.UnknownCommandError
@@ -186,7 +201,7 @@ func TestMalformedCommands(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	deep := append([]byte{byte(fsm.TypeConfirmApplication), 1, 0x81, 0xa5, 'A', 'p', 'p', 'I', 'D'},
+	deep := append([]byte{typeConfirmApplication, 1, 0x81, 0xa5, 'A', 'p', 'p', 'I', 'D'},
 		bytes.Repeat([]byte{0x91}, 100)...)
 	for name, entry := range map[string][]byte{
 		"empty":         {},
@@ -194,10 +209,10 @@ func TestMalformedCommands(t *testing.T) {
 		"no body":       {1, 1},
 		"truncated":     good[:len(good)-1],
 		"trailing byte": append(bytes.Clone(good), 0),
-		"another type":  append([]byte{byte(fsm.TypeReapWorkers), 1}, good[2:]...), // an unknown field
-		"huge string": {byte(fsm.TypeConfirmApplication), 1, 0x81, 0xa5, 'A', 'p', 'p', 'I', 'D', 0xdb, 0xff,
+		"another type":  append([]byte{typeReapWorkers, 1}, good[2:]...), // an unknown field
+		"huge string": {typeConfirmApplication, 1, 0x81, 0xa5, 'A', 'p', 'p', 'I', 'D', 0xdb, 0xff,
 			0xff, 0xff, 0xff},
-		"huge list":       {byte(fsm.TypeReapWorkers), 1, 0x81, 0xa3, 'I', 'D', 's', 0xdd, 0x7f, 0xff, 0xff, 0xff},
+		"huge list":       {typeReapWorkers, 1, 0x81, 0xa3, 'I', 'D', 's', 0xdd, 0x7f, 0xff, 0xff, 0xff},
 		"deep":            deep,
 		"too large":       append([]byte{1, 1}, make([]byte, fsm.MaxCommandBytes)...),
 		"payload too big": append([]byte{4, 1}, make([]byte, fsm.MaxPayloadCommandBytes)...),

@@ -10,13 +10,12 @@ type Meta struct {
 	RequestID string
 }
 
-// Header returns m. Embedding Meta thereby implements part of Command.
+// Header returns m. Embedding Meta thereby implements Command.
 func (m Meta) Header() Meta { return m }
 
 // Command is an entry of the replicated log. All implementations are structs of this package and are passed by value.
 // The documentation of each names the type of its Result.Value.
 type Command interface {
-	Type() CommandType
 	Header() Meta
 }
 

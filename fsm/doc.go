@@ -71,8 +71,7 @@
 //
 // # Adding a command
 //
-//  1. Define a struct that embeds Meta. In command_type.go, give it an unused number, a Type method and an entry in
-//     commandSpecs.
+//  1. Define a struct that embeds Meta. In command_type.go, give it an unused number in commandSpecs.
 //  2. Write its apply function: validate first, then edit.
 //  3. Increment CurrentProtocolVersion and return the new version from RequiredVersion (ADR 0025). A new field in a
 //     released command needs this too, along with a new encoding version.

@@ -63,7 +63,7 @@ func TestCommandsProduceEvents(t *testing.T) {
 			last = e.Seq
 		}
 		if diff := cmp.Diff(c.want, got); diff != "" || r.Err != nil {
-			t.Errorf("%s: %v\n%s", c.cmd.Type(), r.Err, diff)
+			t.Errorf("%s: %v\n%s", fsm.TypeOf(c.cmd), r.Err, diff)
 		}
 	}
 }

@@ -45,7 +45,7 @@ func (m *Machine) apply(base *state, index, term uint64, cmd Command) (Result, *
 	}
 	t := newTx(base, m.sums, index, term, cmd.Header())
 	t.refs = &m.refs
-	value, err := commandSpecs[cmd.Type()].apply(t, cmd)
+	value, err := commandSpecs[TypeOf(cmd)].apply(t, cmd)
 	if err != nil {
 		return Result{Err: err}, nil
 	}

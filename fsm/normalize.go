@@ -12,7 +12,7 @@ import (
 // Values are validated and normalized when they enter the state. The rest of the package relies on that.
 
 func invalid(cmd Command, format string, args ...any) error {
-	return fmt.Errorf("%w: %s: %w", ErrInvalidCommand, cmd.Type(), fmt.Errorf(format, args...))
+	return fmt.Errorf("%w: %s: %w", ErrInvalidCommand, TypeOf(cmd), fmt.Errorf(format, args...))
 }
 
 // isControl reports whether r is in Unicode category Cc, a set that never changes.

@@ -96,7 +96,7 @@ func (r *replay) apply(cmd fsm.Command) fsm.Result {
 	before := r.machine.View()
 	result := r.machine.Apply(r.index, 1, atTime(cmd, r.now))
 	if result.Err != nil {
-		r.t.Fatalf("%s: %v", cmd.Type(), result.Err)
+		r.t.Fatalf("%s: %v", fsm.TypeOf(cmd), result.Err)
 	}
 	for _, effect := range result.Effects {
 		r.observe(before, effect)

@@ -65,7 +65,7 @@ func machineOf(t testing.TB, commands []fsm.Command) *fsm.Machine {
 	m := fsm.NewMachine()
 	for i, cmd := range commands {
 		if r := m.Apply(uint64(i+1), 7, cmd); r.Err != nil {
-			t.Fatalf("command %d, %s: %v", i, cmd.Type(), r.Err)
+			t.Fatalf("command %d, %s: %v", i, fsm.TypeOf(cmd), r.Err)
 		}
 	}
 	return m

@@ -40,7 +40,7 @@ func applicationWeight(a *Application) int {
 
 func tooLarge(cmd Command, field string, size int) error {
 	return fmt.Errorf("%w: %s: %s needs about %d bytes, the limit is %d",
-		ErrTooLarge, cmd.Type(), field, size, MaxEntityBytes)
+		ErrTooLarge, TypeOf(cmd), field, size, MaxEntityBytes)
 }
 
 // idsWeight estimates the bytes of a list of ids.

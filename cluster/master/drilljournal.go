@@ -86,7 +86,7 @@ func drillEntry(a fsm.Applied) (adminapi.DrillEntry, bool) {
 	// The copy keeps the command's own slice intact and encodes an empty list as [].
 	subjects = append([]string{}, subjects[:min(len(subjects), maxSubjects)]...)
 	return adminapi.DrillEntry{
-		Index: a.Index, Term: a.Term, TimeMillis: a.Cmd.Header().NowMillis, Command: a.Cmd.Type().String(),
+		Index: a.Index, Term: a.Term, TimeMillis: a.Cmd.Header().NowMillis, Command: fsm.TypeOf(a.Cmd).String(),
 		Cause: cause, Reason: drillReason(a.Cmd),
 		Subjects: slices.DeleteFunc(subjects, func(id string) bool { return id == "" }),
 		Detail:   strings.ToValidUTF8(detail[:min(len(detail), maxEntryDetail)], "?"),

@@ -141,7 +141,7 @@ func (s *Server) applied(batch []fsm.Applied) {
 		if c, ok := a.Cmd.(fsm.LeaderElected); ok && c.NodeID == fsm.SparkMaster && a.Result.Err == nil {
 			s.standDown()
 		}
-		if a.Cmd.Type() != fsm.TypeCommitRestore || a.Result.Err != nil {
+		if _, ok := a.Cmd.(fsm.CommitRestore); !ok || a.Result.Err != nil {
 			continue
 		}
 		s.log.Info("state replaced by a restored snapshot", "index", a.Index)

@@ -61,7 +61,7 @@ func (t *term) applied(a *fsm.Applied) {
 	if a.Term > t.number {
 		return // A newer leader committed the command and sends its effects.
 	}
-	name := a.Cmd.Type().String()
+	name := fsm.TypeOf(a.Cmd).String()
 	if p, ours := t.takeProposal(a.Cmd); ours {
 		t.deps.Observer.Committed(name, t.now().Sub(p.since))
 		if err := a.Result.Err; err != nil {
@@ -78,7 +78,7 @@ func (t *term) applied(a *fsm.Applied) {
 
 func (t *term) proposeFailed(cmd fsm.Command, err error) {
 	if p, ours := t.takeProposal(cmd); ours {
-		t.log.InfoThrottled("command not committed", "command", cmd.Type().String(), "error", err)
+		t.log.InfoThrottled("command not committed", "command", fsm.TypeOf(cmd).String(), "error", err)
 		p.fail(err)
 	}
 }

@@ -71,7 +71,7 @@ func describeEntry(l *raft.Log, damage error) LogEntry {
 			break
 		}
 		meta := cmd.Header()
-		e.Command, e.RequestID, e.NowMillis, e.Detail = cmd.Type().String(), meta.RequestID, meta.NowMillis, cmd
+		e.Command, e.RequestID, e.NowMillis, e.Detail = fsm.TypeOf(cmd).String(), meta.RequestID, meta.NowMillis, cmd
 	case raft.LogConfiguration:
 		e.Detail = raft.DecodeConfiguration(l.Data).Servers
 	}

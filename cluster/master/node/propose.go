@@ -235,7 +235,7 @@ func (n *Node) appendCommand(in *instance, encoder *fsm.Encoder, cmd fsm.Command
 	}
 	data, err := encoder.Encode(cmd)
 	if err != nil {
-		return nil, fmt.Errorf("encode %s: %w", cmd.Type(), err)
+		return nil, fmt.Errorf("encode %s: %w", fsm.TypeOf(cmd), err)
 	}
 	return in.raft.Apply(raftstore.AddChecksum(data), timeout), nil
 }
@@ -256,7 +256,7 @@ func (n *Node) commit(ctx context.Context, cmd fsm.Command) (uint64, error) {
 	}
 	result, ok := future.Response().(fsm.Result)
 	if !ok {
-		return 0, fmt.Errorf("%w: this master halted before it applied %s", ErrUnknownOutcome, cmd.Type())
+		return 0, fmt.Errorf("%w: this master halted before it applied %s", ErrUnknownOutcome, fsm.TypeOf(cmd))
 	}
 	return future.Index(), result.Err
 }

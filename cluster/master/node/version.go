@@ -57,7 +57,7 @@ func (n *Node) requireVersion(in *instance, encoder *fsm.Encoder, cmd fsm.Comman
 	common, limitedBy := n.commonVersion()
 	if required > common {
 		return fmt.Errorf("%w: %s requires protocol version %d, but %s",
-			ErrProtocolVersion, cmd.Type(), required, limitedBy)
+			ErrProtocolVersion, fsm.TypeOf(cmd), required, limitedBy)
 	}
 	if _, isRaise := cmd.(fsm.RaiseProtocolVersion); isRaise {
 		return nil

@@ -45,7 +45,7 @@ func (c *cluster) checkNothingNewer() {
 		m.mu.Lock()
 		for _, a := range m.applied {
 			if fsm.RequiredVersion(a.Cmd) > fsm.CurrentProtocolVersion {
-				c.t.Errorf("%s has applied %s at entry %d", m.addr, a.Cmd.Type(), a.Index)
+				c.t.Errorf("%s has applied %s at entry %d", m.addr, fsm.TypeOf(a.Cmd), a.Index)
 			}
 		}
 		if m.fatal != nil {
