@@ -152,7 +152,7 @@ func Rewind(v View, index, term uint64) *Machine {
 
 // adopt returns the state of the target cluster after it has restored the snapshot.
 func adopt(snapshot, target *state, index, term uint64, nowMillis int64) *state {
-	t := newTx(snapshot, newSummer(), index, term, Meta{NowMillis: nowMillis})
+	t := newTx(snapshot, NewEncoder(), index, term, Meta{NowMillis: nowMillis})
 	t.dropStaged()
 	g, own := t.editGlobals(), target.globals
 	g.ClusterID, g.Settings, g.Leaders, g.ProtocolVersion = own.ClusterID, own.Settings, own.Leaders,

@@ -104,7 +104,7 @@ func TestCheckDetectsDriverCorruption(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			base := driverMachine(t).current.Load()
-			broken := newTx(base, newSummer(), base.index, base.term, Meta{})
+			broken := newTx(base, NewEncoder(), base.index, base.term, Meta{})
 			c.corrupt(broken)
 			err := Check(View{s: committed(broken)})
 			if c.want == "" {
@@ -204,8 +204,8 @@ func TestRanWellG44(t *testing.T) {
 
 // A snapshot with duplicate keys or orphaned payloads is invalid.
 func TestInvalidDriverRecords(t *testing.T) {
-	sums := newSummer()
-	record := func(entity any) []byte { return append([]byte(nil), sums.encode(entity)...) }
+	sums := NewEncoder()
+	record := func(entity any) []byte { return append([]byte(nil), sums.record(entity)...) }
 	waiting := &Driver{ID: "d", PayloadSum: payloadSum([]byte("p"))}
 	payload := &driverPayloadRecord{DriverID: "d", Payload: []byte("p")}
 	for name, c := range map[string]struct {
@@ -221,7 +221,7 @@ func TestInvalidDriverRecords(t *testing.T) {
 		"driver without id": {[]recordKind{kindDriver}, [][]byte{record(&Driver{Number: 1})}, "is empty"},
 	} {
 		empty := &state{globals: &globals{}}
-		s := &snapshotReader{tx: newTx(empty, newSummer(), 1, 1, Meta{})}
+		s := &snapshotReader{tx: newTx(empty, NewEncoder(), 1, 1, Meta{})}
 		var err error
 		for i, kind := range c.kinds {
 			s.body = c.records[i]

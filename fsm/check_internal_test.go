@@ -135,7 +135,7 @@ func TestCheckDetectsCorruption(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			base := busyMachine(t).current.Load()
-			broken := newTx(base, newSummer(), base.index, base.term, Meta{})
+			broken := newTx(base, NewEncoder(), base.index, base.term, Meta{})
 			c.corrupt(broken)
 			err := Check(View{s: committed(broken)})
 			if !errors.Is(err, ErrInvariant) || !strings.Contains(err.Error(), c.want) {
@@ -153,7 +153,7 @@ func bothLiveAndRemoved(t *tx) {
 
 // Changing any field of any entity must change the digest.
 func TestDigestCoversEveryField(t *testing.T) {
-	sums := newSummer()
+	sums := NewEncoder()
 	for kind, entity := range map[recordKind]any{kindGlobals: &globals{}, kindWorker: &Worker{},
 		kindApplication: &Application{},
 		kindExecutor:    &Executor{}, kindRemoved: &RemovedExecutor{}, kindDriver: &Driver{}} {
@@ -178,12 +178,12 @@ func TestDigestCoversEveryField(t *testing.T) {
 // If zero fields were encoded, adding a field would change the digest of existing entities and replicas of two releases
 // would appear to diverge. A struct that contains slices is never omitted, so such a field must be a pointer.
 func TestZeroFieldsAreNotEncoded(t *testing.T) {
-	sums := newSummer()
+	sums := NewEncoder()
 	for _, entity := range []any{&globals{}, &Worker{}, &Application{}, &Executor{}, &RemovedExecutor{}, &Driver{},
 		&Resource{}, &ResourceAmount{},
 		&Profile{}, &Settings{}, &LeaderRecord{}, &Address{}} {
 		const emptyMap = 0x80
-		if got := sums.encode(entity); !bytes.Equal(got, []byte{emptyMap}) {
+		if got := sums.record(entity); !bytes.Equal(got, []byte{emptyMap}) {
 			t.Errorf("%T is encoded as %x", entity, got)
 		}
 	}
@@ -191,7 +191,7 @@ func TestZeroFieldsAreNotEncoded(t *testing.T) {
 	for _, entity := range []any{&RemovedExecutor{ExitStatus: &zero},
 		&Application{MaxCores: &zero, InitialExecutors: &zero}} {
 		again := reflect.New(reflect.TypeOf(entity).Elem()).Interface()
-		if err := decodeMsgpack(bytes.Clone(sums.encode(entity)), again); err != nil {
+		if err := decodeMsgpack(bytes.Clone(sums.record(entity)), again); err != nil {
 			t.Fatal(err)
 		}
 		if !reflect.DeepEqual(entity, again) {

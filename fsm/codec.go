@@ -40,7 +40,7 @@ func decodeMsgpack(body []byte, into any) error {
 	return nil
 }
 
-// Encoder encodes commands, reusing one buffer. It is not safe for concurrent use.
+// Encoder encodes commands and entities, reusing one buffer. It is not safe for concurrent use.
 type Encoder struct {
 	buf []byte
 	enc *codec.Encoder
@@ -53,6 +53,13 @@ func NewEncoder() *Encoder {
 	return e
 }
 
+// fill replaces the buffer's content with the encoding of v.
+func (e *Encoder) fill(v any) error {
+	e.buf = e.buf[:0]
+	e.enc.ResetBytes(&e.buf)
+	return e.enc.Encode(v)
+}
+
 // EncodeCommand returns the log entry for cmd, or ErrTooLarge if it exceeds the limit of its type.
 func EncodeCommand(cmd Command) ([]byte, error) { return NewEncoder().Encode(cmd) }
 
@@ -62,9 +69,7 @@ func (e *Encoder) Encode(cmd Command) ([]byte, error) {
 	if kind == 0 {
 		return nil, fmt.Errorf("%w: %T is not a command", ErrInvalidCommand, cmd)
 	}
-	e.buf = e.buf[:0]
-	e.enc.ResetBytes(&e.buf)
-	if err := e.enc.Encode(cmd); err != nil {
+	if err := e.fill(cmd); err != nil {
 		return nil, fmt.Errorf("encode %s: %w", kind, err)
 	}
 	entry := append([]byte{byte(kind), encodingVersion}, e.buf...)

@@ -5,8 +5,6 @@ import (
 	"encoding/binary"
 	"encoding/hex"
 	"fmt"
-
-	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
 // Digest is a hash of the whole state. Replicas with equal state have equal digests, however they reached it. The last
@@ -41,31 +39,18 @@ func (d digestSum) digest() Digest {
 	return out
 }
 
-// summer encodes and hashes entities, reusing one buffer. It is not safe for concurrent use.
-type summer struct {
-	buf []byte
-	enc *codec.Encoder
-}
-
-func newSummer() *summer {
-	s := &summer{}
-	s.enc = codec.NewEncoderBytes(&s.buf, msgpackHandle)
-	return s
-}
-
-// encode returns the canonical record of an entity, valid until the next call. Entities are plain structs that msgpack
+// record returns the canonical record of an entity, valid until the next call. Entities are plain structs that msgpack
 // can always encode, so a failure is a programming error.
-func (s *summer) encode(entity any) []byte {
-	s.buf = s.buf[:0]
-	s.enc.ResetBytes(&s.buf)
-	if err := s.enc.Encode(entity); err != nil {
+func (e *Encoder) record(entity any) []byte {
+	if err := e.fill(entity); err != nil {
 		panic(fmt.Sprintf("fsm: cannot encode %T: %v", entity, err))
 	}
-	return s.buf
+	return e.buf
 }
 
-func (s *summer) sum(kind recordKind, entity any) digestSum {
-	body := s.encode(entity)
+// sum hashes an entity.
+func (e *Encoder) sum(kind recordKind, entity any) digestSum {
+	body := e.record(entity)
 	h := sha256.New()
 	h.Write([]byte{byte(kind)})
 	h.Write(body)
@@ -81,7 +66,7 @@ func (s *summer) sum(kind recordKind, entity any) digestSum {
 // RecomputeDigest hashes every entity from scratch, in time linear in the state's size. The result must equal
 // v.Digest().
 func RecomputeDigest(v View) Digest {
-	s, st := newSummer(), v.state()
+	s, st := NewEncoder(), v.state()
 	var total digestSum
 	st.records(func(kind recordKind, record any) {
 		if kind != kindPayload && kind != kindDriverPayload { // represented by their owners' PayloadSum

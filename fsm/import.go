@@ -59,7 +59,7 @@ type ImportedExecutor struct {
 // Snapshot returns the imported state at nowMillis. Its index is 0, which marks it as imported. The error names the
 // entity that is invalid.
 func (im *Import) Snapshot(nowMillis int64) (Snapshot, error) {
-	s, sums := emptyState(), newSummer()
+	s, sums := emptyState(), NewEncoder()
 	var err error
 	// Each step is a transaction of its own, because indexes are updated only when one ends.
 	step := func(id string, edit func(*tx) (any, error)) {

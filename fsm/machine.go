@@ -8,7 +8,7 @@ import (
 // Machine is the replicated state machine.
 type Machine struct {
 	current atomic.Pointer[state]
-	sums    *summer
+	sums    *Encoder
 	refs    workerRefs // cache of allWorkers
 }
 
@@ -16,7 +16,7 @@ type Machine struct {
 func NewMachine() *Machine { return machineAt(emptyState()) }
 
 func machineAt(s *state) *Machine {
-	m := &Machine{sums: newSummer()}
+	m := &Machine{sums: NewEncoder()}
 	m.current.Store(s)
 	return m
 }

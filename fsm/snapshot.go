@@ -69,7 +69,7 @@ func (s Snapshot) View() View { return View(s) }
 // differs from that of the replicas.
 func (s Snapshot) WithoutStaged() Snapshot {
 	st := s.View().state()
-	t := newTx(st, newSummer(), st.index, st.term, Meta{})
+	t := newTx(st, NewEncoder(), st.index, st.term, Meta{})
 	t.dropStaged()
 	next := t.finish()
 	next.tables.commit()
@@ -80,7 +80,7 @@ func (s Snapshot) WithoutStaged() Snapshot {
 func (s Snapshot) Write(w io.Writer) error {
 	st := s.View().state()
 	buffered := bufio.NewWriterSize(w, 64<<10)
-	sw := &recordWriter{w: buffered, hash: sha256.New(), sums: newSummer()}
+	sw := &recordWriter{w: buffered, hash: sha256.New(), sums: NewEncoder()}
 	sw.header(st)
 	st.records(sw.record)
 	sw.trailer(st)
@@ -125,7 +125,7 @@ func eachRecord[T any](t *table[T], kind recordKind, fn func(recordKind, any)) {
 type recordWriter struct {
 	w     io.Writer
 	hash  hash.Hash
-	sums  *summer
+	sums  *Encoder
 	count uint64
 	err   error
 }
@@ -151,7 +151,7 @@ func (s *recordWriter) record(kind recordKind, entity any) {
 	if s.err != nil {
 		return
 	}
-	body := s.sums.encode(entity)
+	body := s.sums.record(entity)
 	if len(body) > maxSnapshotRecordBytes {
 		s.err = fmt.Errorf("record of kind %d has %d bytes, the limit is %d", kind, len(body), maxSnapshotRecordBytes)
 		return

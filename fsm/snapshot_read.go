@@ -63,7 +63,7 @@ func (s *snapshotReader) restore() (*state, error) {
 		return nil, err
 	}
 	empty := &state{globals: &globals{}}
-	s.tx = newTx(empty, newSummer(), index, term, Meta{})
+	s.tx = newTx(empty, NewEncoder(), index, term, Meta{})
 	for {
 		kind, err := s.next()
 		if err != nil {

@@ -92,7 +92,7 @@ type state struct {
 // emptyState returns the state of a new cluster.
 func emptyState() *state {
 	g := &globals{Settings: DefaultSettings(), NextCompleted: 1, ProtocolVersion: FirstProtocolVersion}
-	g.sum = newSummer().sum(kindGlobals, g)
+	g.sum = NewEncoder().sum(kindGlobals, g)
 	return &state{globals: g, digest: g.sum}
 }
 

@@ -16,7 +16,7 @@ type tx struct {
 	digest  digestSum
 	fleet   uint64
 	globals *globals // a private copy once globalsEdited is set
-	sums    *summer
+	sums    *Encoder
 	refs    *workerRefs // the Machine's cache; nil outside Apply
 
 	globalsEdited bool
@@ -64,7 +64,7 @@ func (e *edits[T]) put(t *table[*T], id string, v *T) {
 	e.list = append(e.list, edit[T]{old, v})
 }
 
-func newTx(base *state, sums *summer, index, term uint64, meta Meta) *tx {
+func newTx(base *state, sums *Encoder, index, term uint64, meta Meta) *tx {
 	return &tx{base: base, tables: base.tables, totals: base.totals, digest: base.digest, fleet: base.fleet,
 		globals: base.globals,
 		sums:    sums, meta: meta, index: index, term: term}
