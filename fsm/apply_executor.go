@@ -13,6 +13,12 @@ type ending struct {
 	exitStatus *int
 }
 
+// notifyDriver sends an update about an executor to the driver of its application.
+func (t *tx) notifyDriver(e *Executor, update ExecutorUpdated) {
+	update.Driver, update.ExecID = t.app(e.AppID).Ref(), e.ID
+	t.emit(update)
+}
+
 // endExecutor releases an executor's resources on its worker and its application, and records it as removed.
 func (t *tx) endExecutor(e *Executor, end ending) {
 	t.deleteExecutor(e)
@@ -104,8 +110,7 @@ func (t *tx) executorChanged(c ExecutorChanged) (any, error) {
 		result.AppFailed = t.executorFinished(e, c)
 	case c.State == ExecutorRunning && e.State == ExecutorLaunching:
 		t.runExecutor(e)
-		t.emit(ExecutorUpdated{Driver: t.app(e.AppID).Ref(), ExecID: e.ID, State: ExecutorRunning, Message: c.Message,
-			ExitStatus: c.ExitStatus})
+		t.notifyDriver(e, ExecutorUpdated{State: ExecutorRunning, Message: c.Message, ExitStatus: c.ExitStatus})
 	default:
 		// LAUNCHING, or RUNNING again (G-16), only proves that the worker received the launch.
 		t.markDelivered(e)
@@ -120,8 +125,7 @@ func (t *tx) executorFinished(e *Executor, c ExecutorChanged) bool {
 	if c.Message != nil {
 		end.message = *c.Message
 	}
-	t.emit(ExecutorUpdated{Driver: t.app(e.AppID).Ref(), ExecID: e.ID, State: c.State, Message: c.Message,
-		ExitStatus: c.ExitStatus})
+	t.notifyDriver(e, ExecutorUpdated{State: c.State, Message: c.Message, ExitStatus: c.ExitStatus})
 	t.endExecutor(e, end)
 	normalExit := c.ExitStatus != nil && *c.ExitStatus == 0
 	if normalExit || c.WorkerStopping || e.State == ExecutorDecommissioned {
@@ -197,7 +201,7 @@ func (t *tx) excludeWorker(c ExcludeWorker) (any, error) {
 			return false, nil
 		}
 		t.emit(KillExecutor{Worker: w.Ref(), AppID: e.AppID, ExecID: e.ID})
-		t.emit(ExecutorUpdated{Driver: t.app(e.AppID).Ref(), ExecID: e.ID, State: ExecutorFailed, Message: &c.Reason})
+		t.notifyDriver(e, ExecutorUpdated{State: ExecutorFailed, Message: &c.Reason})
 		t.endExecutor(e, ending{state: ExecutorFailed, message: c.Reason})
 		t.recordFailure(e, c.Reason)
 	}

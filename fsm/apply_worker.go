@@ -117,8 +117,7 @@ func (t *tx) removeWorker(id, reason string) {
 	t.record(event)
 	message, host := messageLostPrefix+reason, w.Host
 	for _, e := range t.executorsOfWorker(id) {
-		t.emit(ExecutorUpdated{Driver: t.app(e.AppID).Ref(), ExecID: e.ID, State: ExecutorLost, Message: &message,
-			WorkerHost: &host})
+		t.notifyDriver(e, ExecutorUpdated{State: ExecutorLost, Message: &message, WorkerHost: &host})
 		t.endExecutor(e, ending{state: ExecutorLost, message: message})
 	}
 	t.refundFailures(id)
@@ -200,8 +199,7 @@ func (t *tx) decommissionWorker(id string) {
 	t.record(Event{Kind: EventWorker, Subject: id, Message: "decommissioned"})
 	message, host := MessageDecommissioned, w.Host
 	for _, e := range t.executorsOfWorker(id) {
-		t.emit(ExecutorUpdated{Driver: t.app(e.AppID).Ref(), ExecID: e.ID, State: ExecutorDecommissioned,
-			Message: &message, WorkerHost: &host})
+		t.notifyDriver(e, ExecutorUpdated{State: ExecutorDecommissioned, Message: &message, WorkerHost: &host})
 		a := t.editApp(e.AppID)
 		a.drop(e)
 		a.DecommissionedCount++
@@ -258,7 +256,7 @@ func (t *tx) reviveReporting(old *Worker) bool {
 func (t *tx) confirmReported(e *Executor, reported ExecutorState) {
 	if reported == ExecutorRunning && e.State == ExecutorLaunching {
 		t.runExecutor(e)
-		t.emit(ExecutorUpdated{Driver: t.app(e.AppID).Ref(), ExecID: e.ID, State: ExecutorRunning})
+		t.notifyDriver(e, ExecutorUpdated{State: ExecutorRunning})
 		return
 	}
 	t.markDelivered(e)
@@ -268,7 +266,7 @@ func (t *tx) confirmReported(e *Executor, reported ExecutorState) {
 // the exit report was lost. The kill covers the case that the report was wrong.
 func (t *tx) endMissing(w *Worker, e *Executor) {
 	message := "executor is not on worker " + w.ID
-	t.emit(ExecutorUpdated{Driver: t.app(e.AppID).Ref(), ExecID: e.ID, State: ExecutorLost, Message: &message})
+	t.notifyDriver(e, ExecutorUpdated{State: ExecutorLost, Message: &message})
 	t.emit(KillExecutor{Worker: w.Ref(), AppID: e.AppID, ExecID: e.ID})
 	t.endExecutor(e, ending{state: ExecutorLost, message: message})
 }
