@@ -162,19 +162,33 @@ type REST struct {
 	SparkVersion string
 }
 
-// UI holds the settings of a master's web UI.
-type UI struct {
+// CommonUI holds the settings that the web UIs of masters and workers share.
+type CommonUI struct {
 	// ReverseProxy and ReverseProxyURL are spark.ui.reverseProxy and spark.ui.reverseProxyUrl.
 	ReverseProxy    bool
 	ReverseProxyURL string
-	// Title replaces the page title when set (spark.master.ui.title).
-	Title string
 	// AllowFramingFrom names a site that may frame the pages (spark.ui.allowFramingFrom).
 	AllowFramingFrom string
 	// XXSSProtection is sent as X-XSS-Protection (spark.ui.xXssProtection).
 	XXSSProtection string
 	// ContentSecurityPolicy sends a Content-Security-Policy with every page.
 	ContentSecurityPolicy bool
+	// MetricsPaths maps the paths of Spark's metrics servlets, without a trailing slash, to built-in routes.
+	MetricsPaths map[string]string
+	// RedactionRegex matches the properties, variables and options whose values are hidden (spark.redaction.regex). An
+	// empty expression hides all.
+	RedactionRegex string
+	// StringRedactionRegex, unless empty, matches text that is hidden anywhere (spark.redaction.string.regex).
+	StringRedactionRegex string
+}
+
+var defaultUI = CommonUI{XXSSProtection: "0", ContentSecurityPolicy: true, RedactionRegex: DefaultRedactionRegex}
+
+// UI holds the settings of a master's web UI.
+type UI struct {
+	CommonUI
+	// Title replaces the page title when set (spark.master.ui.title).
+	Title string
 	// KillEnabled allows kill buttons (spark.ui.killEnabled).
 	KillEnabled bool
 	// HistoryServerURL is linked from finished applications (spark.master.ui.historyServerUrl).
@@ -185,12 +199,6 @@ type UI struct {
 	// VisibleEnvVarPrefixes selects the environment variables that are shown, by default none
 	// (spark.master.ui.visibleEnvVarPrefixes).
 	VisibleEnvVarPrefixes []string
-	// MetricsPaths maps the paths of Spark's metrics servlets, without a trailing slash, to built-in routes.
-	MetricsPaths map[string]string
-	// RedactionRegex matches the properties and variables whose values are hidden (spark.redaction.regex).
-	RedactionRegex string
-	// StringRedactionRegex, unless empty, matches text that is hidden anywhere (spark.redaction.string.regex).
-	StringRedactionRegex string
 }
 
 // Default returns the default settings. The caller must add the hosts, the cluster list and the data directory.
@@ -225,13 +233,7 @@ func Default() Config {
 			AppIDPattern:          fsm.DefaultAppIDPattern,
 			DriverIDPattern:       fsm.DefaultDriverIDPattern,
 		},
-		UI: UI{
-			XXSSProtection:        "0",
-			ContentSecurityPolicy: true,
-			KillEnabled:           true,
-			DecommissionAllow:     "LOCAL",
-			RedactionRegex:        DefaultRedactionRegex,
-		},
+		UI: UI{CommonUI: defaultUI, KillEnabled: true, DecommissionAllow: "LOCAL"},
 	}
 }
 

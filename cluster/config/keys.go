@@ -3,6 +3,7 @@ package config
 import (
 	"math"
 	"regexp"
+	"slices"
 	"strings"
 	"time"
 	"unicode"
@@ -37,7 +38,7 @@ const (
 func (c *Config) settings() []setting {
 	d, ui := &c.Deploy, &c.UI
 	anyDuration := durationRange(time.Second, 0, math.MaxInt64, "a duration such as 1h")
-	return []setting{
+	return slices.Concat([]setting{
 		bind("spark.worker.timeout", &d.WorkerTimeout, wholeSeconds),
 		bind(keyRecoveryTimeout, &d.RecoveryTimeout, timeout),
 		bind("spark.raftmaster.app.timeout", &d.AppTimeout, timeout),
@@ -78,6 +79,16 @@ func (c *Config) settings() []setting {
 		bind("spark.master.ui.decommission.allow.mode", &ui.DecommissionAllow, oneOf("LOCAL", "DENY", "ALLOW")),
 		bind("spark.master.ui.visibleEnvVarPrefixes", &ui.VisibleEnvVarPrefixes, list).local(),
 		bind("spark.ui.killEnabled", &ui.KillEnabled, boolean),
+	}, commonSettings(&ui.CommonUI, &c.LogJSON), []setting{
+		bind("spark.raftmaster.snapshot.interval", &c.Snapshots.Interval, anyDuration).local(),
+		bind("spark.raftmaster.snapshot.keep", &c.Snapshots.Keep, positive).local(),
+		bind("spark.raftmaster.snapshot.maxAge", &c.Snapshots.MaxAge, anyDuration).local(),
+	})
+}
+
+// commonSettings binds the properties of the web UI and the log that masters and workers share.
+func commonSettings(ui *CommonUI, logJSON *bool) []setting {
+	return []setting{
 		bind("spark.ui.reverseProxy", &ui.ReverseProxy, boolean).local(),
 		bind("spark.ui.reverseProxyUrl", &ui.ReverseProxyURL, text).local(),
 		bind("spark.ui.xXssProtection", &ui.XXSSProtection, text).local(),
@@ -85,12 +96,8 @@ func (c *Config) settings() []setting {
 		bind("spark.ui.contentSecurityPolicy.enabled", &ui.ContentSecurityPolicy, boolean).local(),
 		bind(keyRedaction, &ui.RedactionRegex, text).local(),
 		bind(keyStringRedaction, &ui.StringRedactionRegex, text).local(),
-
-		bind("spark.log.structuredLogging.enabled", &c.LogJSON, boolean).local(),
-		bind("spark.raftmaster.log.json", &c.LogJSON, boolean).local(),
-		bind("spark.raftmaster.snapshot.interval", &c.Snapshots.Interval, anyDuration).local(),
-		bind("spark.raftmaster.snapshot.keep", &c.Snapshots.Keep, positive).local(),
-		bind("spark.raftmaster.snapshot.maxAge", &c.Snapshots.MaxAge, anyDuration).local(),
+		bind("spark.log.structuredLogging.enabled", logJSON, boolean).local(),
+		bind("spark.raftmaster.log.json", logJSON, boolean).local(),
 	}
 }
 

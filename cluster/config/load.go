@@ -91,7 +91,7 @@ func (l *masterLoader) applyProperties() error {
 	if _, ok := l.properties[keyRecoveryTimeout]; !ok {
 		c.Deploy.RecoveryTimeout = c.Deploy.WorkerTimeout
 	}
-	l.adjustShared(&c.MessageMaxBytes, &c.UI.RedactionRegex, &c.UI.StringRedactionRegex)
+	l.adjustShared(&c.MessageMaxBytes, &c.UI.CommonUI)
 	clamp(l.loader, keyRESTBodySize, &c.REST.MaxBodyBytes, 0, DefaultRESTBodyBytes, "4 MiB")
 	c.UI.MetricsPaths = l.metricsPaths("master", "applications")
 	l.warnJVMOptions()

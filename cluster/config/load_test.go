@@ -237,9 +237,12 @@ func TestAllDeployKeys(t *testing.T) {
 	if !reflect.DeepEqual(c.REST, rest) {
 		t.Errorf("got  %+v\nwant %+v", c.REST, rest)
 	}
-	ui := UI{ReverseProxy: true, ReverseProxyURL: "/p", Title: "T", AllowFramingFrom: "https://x", XXSSProtection: "1",
-		HistoryServerURL:  "http://hs",
-		DecommissionAllow: "DENY", VisibleEnvVarPrefixes: []string{"SPARK_", "JAVA"}, RedactionRegex: "(?i)key"}
+	ui := UI{
+		CommonUI: CommonUI{ReverseProxy: true, ReverseProxyURL: "/p", AllowFramingFrom: "https://x",
+			XXSSProtection: "1", RedactionRegex: "(?i)key"},
+		Title: "T", HistoryServerURL: "http://hs", DecommissionAllow: "DENY",
+		VisibleEnvVarPrefixes: []string{"SPARK_", "JAVA"},
+	}
 	if !reflect.DeepEqual(c.UI, ui) {
 		t.Errorf("got  %+v\nwant %+v", c.UI, ui)
 	}

@@ -306,17 +306,17 @@ func clamp[T cmp.Ordered](l *loader, key string, v *T, low, high T, limit string
 }
 
 // adjustShared corrects the values of properties that are valid in Spark but not supported as they are.
-func (l *loader) adjustShared(messageBytes *int, redaction, stringRedaction *string) {
+func (l *loader) adjustShared(messageBytes *int, ui *CommonUI) {
 	clamp(l, keyMessageSize, messageBytes, 0, MaxMessageBytes, "16 MiB")
 	// A Java expression that RE2 rejects must neither reveal secrets nor, in a file shared with applications, prevent
 	// the start. The empty expression matches everything.
-	if _, err := regexp.Compile(*redaction); err != nil {
+	if _, err := regexp.Compile(ui.RedactionRegex); err != nil {
 		l.warn("%s is not a valid RE2 expression, redacting all values", keyRedaction)
-		*redaction = ""
+		ui.RedactionRegex = ""
 	}
-	if _, err := regexp.Compile(*stringRedaction); err != nil {
+	if _, err := regexp.Compile(ui.StringRedactionRegex); err != nil {
 		l.warn("%s is not a valid RE2 expression, redacting all values instead", keyStringRedaction)
-		*redaction, *stringRedaction = "", ""
+		ui.RedactionRegex, ui.StringRedactionRegex = "", ""
 	}
 }
 

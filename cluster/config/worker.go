@@ -134,18 +134,7 @@ type WorkerResource struct {
 
 // WorkerUI holds the settings of a worker's web UI.
 type WorkerUI struct {
-	ReverseProxy    bool
-	ReverseProxyURL string
-	// RedactionRegex matches the options whose values are hidden. An empty expression hides all.
-	RedactionRegex string
-	// StringRedactionRegex, unless empty, matches text that is hidden anywhere (spark.redaction.string.regex).
-	StringRedactionRegex string
-	// XXSSProtection, AllowFramingFrom and ContentSecurityPolicy are as in the master's UI.
-	XXSSProtection        string
-	AllowFramingFrom      string
-	ContentSecurityPolicy bool
-	// MetricsPaths is as in the master's UI.
-	MetricsPaths map[string]string
+	CommonUI
 	// CompressedLogLengths is the size of the cache of compressed log file lengths.
 	CompressedLogLengths int
 }
@@ -174,12 +163,7 @@ func defaultWorker(release string) *Worker {
 		Cleanup: WorkerCleanup{Enabled: cleanup, Interval: 30 * time.Minute, AppDataTTL: 7 * 24 * time.Hour},
 		Rolling: WorkerRolling{Interval: 24 * time.Hour, MaxBytes: 1 << 20, MaxRetainedFiles: -1},
 		Shuffle: WorkerShuffle{Port: 7337},
-		UI: WorkerUI{
-			RedactionRegex:        DefaultRedactionRegex,
-			XXSSProtection:        "0",
-			ContentSecurityPolicy: true,
-			CompressedLogLengths:  100,
-		},
+		UI:      WorkerUI{CommonUI: defaultUI, CompressedLogLengths: 100},
 	}
 }
 

@@ -30,8 +30,7 @@ const (
 
 // settings binds the properties of a worker to w. If two set the same field, the later one wins.
 func (w *Worker) settings() []setting {
-	ui := &w.UI
-	return []setting{
+	return append([]setting{
 		bind("spark.worker.timeout", &w.Timeout, wholeSeconds),
 		bind("spark.worker.initialRegistrationRetries", &w.InitialRegistrationRetries, positive),
 		bind("spark.worker.maxRegistrationRetries", &w.MaxRegistrationRetries, positive),
@@ -63,17 +62,8 @@ func (w *Worker) settings() []setting {
 
 		bind("spark.worker.ui.retainedExecutors", &w.RetainedExecutors, nonNegative),
 		bind("spark.worker.ui.retainedDrivers", &w.RetainedDrivers, nonNegative),
-		bind("spark.worker.ui.compressedLogFileLengthCacheSize", &ui.CompressedLogLengths, nonNegative),
-		bind("spark.ui.reverseProxy", &ui.ReverseProxy, boolean),
-		bind("spark.ui.reverseProxyUrl", &ui.ReverseProxyURL, text),
-		bind("spark.ui.xXssProtection", &ui.XXSSProtection, text),
-		bind("spark.ui.allowFramingFrom", &ui.AllowFramingFrom, text),
-		bind("spark.ui.contentSecurityPolicy.enabled", &ui.ContentSecurityPolicy, boolean),
-		bind(keyRedaction, &ui.RedactionRegex, text),
-		bind(keyStringRedaction, &ui.StringRedactionRegex, text),
-		bind("spark.log.structuredLogging.enabled", &w.LogJSON, boolean),
-		bind("spark.raftmaster.log.json", &w.LogJSON, boolean),
-	}
+		bind("spark.worker.ui.compressedLogFileLengthCacheSize", &w.UI.CompressedLogLengths, nonNegative),
+	}, commonSettings(&w.UI.CommonUI, &w.LogJSON)...)
 }
 
 // workerNoEffect maps properties that look as if they configured a worker to the reason given in the warning.

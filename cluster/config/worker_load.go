@@ -138,7 +138,7 @@ func (l *workerLoader) applyProperties() error {
 	w.WebTLS = webTLS(l.tlsValues(WebSettings, l.flags.Security))
 	w.LogLevel = l.logLevel(l.flags.LogLevel)
 	override(&w.LogJSON, l.flags.LogJSON)
-	l.adjustShared(&w.MessageMaxBytes, &w.UI.RedactionRegex, &w.UI.StringRedactionRegex)
+	l.adjustShared(&w.MessageMaxBytes, &w.UI.CommonUI)
 	// The minimums are Spark's (util/logging/RollingPolicy.scala).
 	clamp(l.loader, keyRollingInterval, &w.Rolling.Interval, time.Minute, math.MaxInt64, "60 seconds")
 	clamp(l.loader, keyRollingSize, &w.Rolling.MaxBytes, 80<<10, math.MaxInt64, "80 KiB")

@@ -66,7 +66,9 @@ func TestWorkerDefaults(t *testing.T) {
 		}, DecommissionSignal: "PWR",
 		RetainedExecutors: 1000, RetainedDrivers: 1000,
 		UI: WorkerUI{
-			RedactionRegex: DefaultRedactionRegex, XXSSProtection: "0", ContentSecurityPolicy: true,
+			CommonUI: CommonUI{
+				RedactionRegex: DefaultRedactionRegex, XXSSProtection: "0", ContentSecurityPolicy: true,
+			},
 			CompressedLogLengths: 100,
 		},
 		LogLevel: "info", MessageMaxBytes: 16 << 20, Properties: map[string]string{},
@@ -199,8 +201,11 @@ spark.worker.resource.fpga.amount 0
 		}},
 		RetainedExecutors: 5, RetainedDrivers: 6,
 		UI: WorkerUI{
-			ReverseProxy: true, ReverseProxyURL: "http://proxy/", RedactionRegex: "(?i)key", XXSSProtection: "1",
-			AllowFramingFrom: "https://x", CompressedLogLengths: 7,
+			CommonUI: CommonUI{
+				ReverseProxy: true, ReverseProxyURL: "http://proxy/", RedactionRegex: "(?i)key", XXSSProtection: "1",
+				AllowFramingFrom: "https://x",
+			},
+			CompressedLogLengths: 7,
 		},
 		LogLevel: "info", LogJSON: true, MessageMaxBytes: 8 << 20, Properties: w.Properties,
 		Security: DefaultSparkSecurity(),

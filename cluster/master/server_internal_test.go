@@ -98,7 +98,7 @@ func TestEnvironmentIsRedacted(t *testing.T) {
 			"spark.db": "jdbc:mysql://me:hunter2@db/x",
 		},
 		UI: config.UI{VisibleEnvVarPrefixes: []string{"REST_TEST_"},
-			RedactionRegex: config.DefaultRedactionRegex},
+			CommonUI: config.CommonUI{RedactionRegex: config.DefaultRedactionRegex}},
 	}}
 	s.redactor, s.levels = s.cfg.Redactor(), newLogLevels(hclog.NewNullLogger(), "a:7077", nil)
 	text := fmt.Sprint(s.environmentPage())
