@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"raftmaster/transport/spark/units"
 )
 
 // SettingError reports an invalid value.
@@ -82,7 +84,7 @@ var (
 	timeout = durationRange(time.Second, 1, math.MaxInt64, "a positive duration such as 60s")
 
 	byteSize = format[int64]{"a positive size such as 512k", func(v string) (int64, bool) {
-		n, ok := parseScaled(v, 1, byteUnits)
+		n, ok := units.Bytes(v)
 		return n, ok && n > 0
 	}}
 	// messageSize is spark.rpc.message.maxSize, in MiB within Spark's bounds (util/RpcUtils.scala).
@@ -102,7 +104,7 @@ func intRange(low, high int, allowed string) format[int] {
 // durationRange accepts Spark's time strings from low to high. bare is the unit of a number without one.
 func durationRange(bare, low, high time.Duration, allowed string) format[time.Duration] {
 	return format[time.Duration]{allowed, func(v string) (time.Duration, bool) {
-		d, ok := parseScaled(v, bare, timeUnits)
+		d, ok := units.Duration(v, bare)
 		return d, ok && d >= low && d <= high
 	}}
 }
@@ -118,30 +120,6 @@ func oneOf(names ...string) format[string] {
 // textWhere accepts the strings for which valid returns true.
 func textWhere(allowed string, valid func(string) bool) format[string] {
 	return format[string]{allowed, func(v string) (string, bool) { return v, valid(v) }}
-}
-
-// The suffixes of Spark's time and size strings (network/util/JavaUtils.java).
-var (
-	timeUnits = map[string]time.Duration{
-		"us": time.Microsecond, "ms": time.Millisecond, "s": time.Second, "m": time.Minute, "min": time.Minute,
-		"h": time.Hour, "d": 24 * time.Hour,
-	}
-	byteUnits = map[string]int64{
-		"b": 1, "k": 1 << 10, "kb": 1 << 10, "m": 1 << 20, "mb": 1 << 20, "g": 1 << 30, "gb": 1 << 30,
-		"t": 1 << 40, "tb": 1 << 40, "p": 1 << 50, "pb": 1 << 50,
-	}
-)
-
-// parseScaled parses a non-negative integer with an optional unit suffix. bare is the unit if there is no suffix.
-func parseScaled[T ~int64](v string, bare T, units map[string]T) (T, bool) {
-	v = strings.ToLower(strings.TrimSpace(v))
-	digits := strings.TrimRight(v, "abcdefghijklmnopqrstuvwxyz")
-	unit := bare
-	if digits != v {
-		unit = units[v[len(digits):]]
-	}
-	n, err := strconv.ParseInt(digits, 10, 64)
-	return T(n) * unit, err == nil && unit != 0 && n >= 0 && T(n) <= math.MaxInt64/unit
 }
 
 // splitList splits v at sep, trims the elements and drops empty ones.

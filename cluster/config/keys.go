@@ -9,6 +9,7 @@ import (
 	"unicode"
 
 	"raftmaster/fsm"
+	"raftmaster/transport/spark/units"
 )
 
 // Options of a master.
@@ -133,7 +134,7 @@ var (
 	}
 	// stateSize has a minimum that leaves room for the largest description.
 	stateSize = format[int]{"a size of at least 8m, such as 1g", func(v string) (int, bool) {
-		n, ok := parseScaled(v, 1, byteUnits)
+		n, ok := units.Bytes(v)
 		return int(n), ok && n >= 8<<20
 	}}
 	idPattern = textWhere("a pattern with %s for the time and %d for the number, without spaces or slashes",

@@ -5,6 +5,8 @@ import (
 	"math"
 	"strconv"
 	"strings"
+
+	"raftmaster/transport/spark/units"
 )
 
 var errValue = errors.New("value of the wrong type")
@@ -29,36 +31,14 @@ func parseCores(v string) (int32, error) {
 	return int32(n), nil
 }
 
-var memoryUnits = map[string]uint{
-	"":   0,
-	"b":  0,
-	"k":  10,
-	"kb": 10,
-	"m":  20,
-	"mb": 20,
-	"g":  30,
-	"gb": 30,
-	"t":  40,
-	"tb": 40,
-	"p":  50,
-	"pb": 50,
-}
-
 // ParseMemoryMB parses a Spark memory string into MiB, rounded down. A number without a unit counts bytes
 // (util/Utils.scala, memoryStringToMb).
 func ParseMemoryMB(v string) (int32, error) {
-	s := strings.ToLower(strings.TrimSpace(v))
-	digits := strings.TrimRight(s, "abcdefghijklmnopqrstuvwxyz")
-	n, err := strconv.ParseInt(digits, 10, 64)
-	shift, ok := memoryUnits[s[len(digits):]]
-	if err != nil || !ok || n < 0 || n > math.MaxInt64>>shift {
+	n, ok := units.Bytes(v)
+	if !ok || n>>20 > math.MaxInt32 {
 		return 0, errValue
 	}
-	mb := n << shift >> 20
-	if mb > math.MaxInt32 {
-		return 0, errValue
-	}
-	return int32(mb), nil
+	return int32(n >> 20), nil
 }
 
 // SplitCommand splits Java options into words as Spark does (util/Utils.scala, splitCommandString). Single and double
