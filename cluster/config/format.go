@@ -11,23 +11,14 @@ import (
 	"raftmaster/transport/spark/units"
 )
 
-// SettingError reports an invalid value.
-type SettingError struct {
-	Key, Value string
-	Allowed    string // completes the sentence "must be ..."
-}
-
-func (e *SettingError) Error() string {
-	return fmt.Sprintf("%s=%s: must be %s", e.Key, e.Value, e.Allowed)
-}
-
+// invalid reports an invalid value. allowed completes the sentence "must be ...".
 func invalid(key string, value any, allowed string) error {
-	return &SettingError{Key: key, Value: fmt.Sprint(value), Allowed: allowed}
+	return fmt.Errorf("%s=%v: must be %s", key, value, allowed)
 }
 
 // format defines the valid values of a setting.
 type format[T any] struct {
-	allowed string // as in SettingError; empty if every value is valid
+	allowed string // as for invalid; empty if every value is valid
 	parse   func(string) (T, bool)
 }
 

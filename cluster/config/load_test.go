@@ -302,8 +302,7 @@ func TestG27_ZooKeeperModeRequiresClusterList(t *testing.T) {
 			continue
 		}
 		_, err := w.load()
-		var setting *SettingError
-		if !errors.As(err, &setting) || setting.Key != "spark.deploy.recoveryMode" ||
+		if err == nil || !strings.HasPrefix(err.Error(), "spark.deploy.recoveryMode=") ||
 			!strings.Contains(err.Error(), "--cluster spark://10.1.2.3:7077") {
 			t.Errorf("%s: %v", option, err)
 		}

@@ -27,7 +27,7 @@ func checkRange[T cmp.Ordered](name string, v, low, high T) error {
 	return nil
 }
 
-// check returns a *SettingError unless ok is true.
+// check reports an invalid value unless ok is true.
 func check(ok bool, name string, value any, allowed string) error {
 	if !ok {
 		return invalid(name, value, allowed)

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"errors"
 	"strings"
 	"testing"
 	"time"
@@ -56,9 +55,8 @@ func TestInvalidProperties(t *testing.T) {
 	} {
 		t.Run(c.option, func(t *testing.T) {
 			_, err := (world{env: map[string]string{"SPARK_MASTER_OPTS": "'-D" + c.option + "'"}}).load()
-			var e *SettingError
-			if !errors.As(err, &e) || !strings.Contains(err.Error(), c.allowed) {
-				t.Fatalf("got %v, want a SettingError containing %q", err, c.allowed)
+			if err == nil || !strings.Contains(err.Error(), ": must be ") || !strings.Contains(err.Error(), c.allowed) {
+				t.Fatalf("got %v, want an error containing %q", err, c.allowed)
 			}
 			_, value, _ := strings.Cut(c.option, "=")
 			if !strings.Contains(err.Error(), value) && !strings.Contains(err.Error(), "2h0m0s") {

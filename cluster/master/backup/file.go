@@ -24,8 +24,6 @@ const (
 	chunkBytes = 256 << 10
 	// MaxState bounds the state inside a file.
 	MaxState = fsm.MaxRestoreBytes
-	// MaxFile bounds a whole file.
-	MaxFile = MaxState + 1<<20
 )
 
 // Errors of Read.
@@ -68,7 +66,7 @@ type Info struct {
 }
 
 // Write writes a snapshot file and returns its size. It sets the header's Index, Term and StateFormat from the state.
-// Chunks of a restore in progress are omitted: a restore would drop them, and they could push the file over MaxFile.
+// Chunks of a restore in progress are omitted: a restore would drop them, and they could push the state over MaxState.
 func Write(w io.Writer, h Header, s fsm.Snapshot) (int64, error) {
 	s = s.WithoutStaged()
 	v := s.View()

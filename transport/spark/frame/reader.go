@@ -17,24 +17,6 @@ func (e *SizeError) Error() string {
 	return fmt.Sprintf("frame: length %d outside %d..%d", e.Length, minFrame, e.Max)
 }
 
-// TypeError reports a message type that the deploy protocol does not use.
-type TypeError struct{ Type Type }
-
-func (e *TypeError) Error() string {
-	return fmt.Sprintf("frame: unsupported message type %d", uint8(e.Type))
-}
-
-// BodySizeError reports a body size that contradicts the frame length.
-type BodySizeError struct {
-	Type     Type
-	Declared int32 // the bodySize field
-	Actual   int64 // the body size implied by the frame length
-}
-
-func (e *BodySizeError) Error() string {
-	return fmt.Sprintf("frame: %s declares a body of %d bytes but has %d", e.Type, e.Declared, e.Actual)
-}
-
 // ErrTruncated is returned when the stream ends inside a frame. It wraps io.ErrUnexpectedEOF.
 var ErrTruncated = fmt.Errorf("frame: stream ended inside a frame: %w", io.ErrUnexpectedEOF)
 
@@ -53,8 +35,8 @@ func NewReader(r io.Reader) *Reader { return &Reader{r: r, max: DefaultMax} }
 func (r *Reader) SetMaxFrame(n int) { r.max = max(minFrame, min(int64(n), absoluteMax)) }
 
 // Next returns the next frame; its Body is owned by the caller. It returns io.EOF at the end of the stream between two
-// frames, ErrTruncated inside one, *SizeError, *TypeError or *BodySizeError for a malformed frame, and otherwise the
-// error of the underlying reader.
+// frames, ErrTruncated inside one, and *SizeError for a length outside the limits. Any other error describes a
+// malformed header or comes from the underlying reader.
 func (r *Reader) Next() (Frame, error) { return r.NextInto(nil) }
 
 // NextInto is like Next, but uses buf for the body if it fits.
@@ -99,7 +81,7 @@ func (r *Reader) header(length int64) (Frame, int, error) {
 	case OneWayMessage:
 		header = oneWayHeader
 	default:
-		return Frame{}, 0, &TypeError{Type: f.Type}
+		return Frame{}, 0, fmt.Errorf("frame: unsupported message type %d", f.Type)
 	}
 	if length < int64(header) {
 		return Frame{}, 0, &SizeError{Length: length, Max: r.max}
@@ -112,7 +94,7 @@ func (r *Reader) header(length int64) (Frame, int, error) {
 	}
 	declared, actual := int32(binary.BigEndian.Uint32(r.hdr[header-4:])), length-int64(header)
 	if int64(declared) != actual {
-		return Frame{}, 0, &BodySizeError{Type: f.Type, Declared: declared, Actual: actual}
+		return Frame{}, 0, fmt.Errorf("frame: %s declares a body of %d bytes but has %d", f.Type, declared, actual)
 	}
 	return f, int(actual), nil
 }

@@ -37,18 +37,7 @@ type Request struct {
 	Content []byte
 }
 
-// RequestError reports a malformed RequestMessage. It contains no bytes of the message.
-type RequestError struct {
-	Offset int    // in the body
-	Field  string // the part that was being read
-	Reason string
-}
-
-func (e *RequestError) Error() string {
-	return fmt.Sprintf("frame: request %s at offset %d: %s", e.Field, e.Offset, e.Reason)
-}
-
-// ParseRequest parses a RequestMessage. It returns a *RequestError for malformed input.
+// ParseRequest parses a RequestMessage. The error for malformed input contains no bytes of the message.
 func ParseRequest(body []byte) (Request, error) {
 	p := parser{b: body}
 	var req Request
@@ -102,7 +91,7 @@ type parser struct {
 
 func (p *parser) fail(field, reason string) {
 	if p.err == nil {
-		p.err = &RequestError{Offset: p.off, Field: field, Reason: reason}
+		p.err = fmt.Errorf("frame: request %s at offset %d: %s", field, p.off, reason)
 	}
 }
 

@@ -14,7 +14,7 @@ type builder struct {
 
 func (b *builder) fail(reason string) {
 	if b.err == nil {
-		b.err = &UnsupportedError{Message: b.message, WireVersion: b.cat.version, Reason: reason}
+		b.err = encodeError(b.message, b.cat.version, reason)
 	}
 }
 

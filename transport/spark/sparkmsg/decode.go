@@ -30,8 +30,8 @@ type Decoded struct {
 }
 
 // Decode decodes one Java stream, either the content of a request or the body of a response. Trailing data is an error.
-// Errors have type *javaser.Error, *UnknownClassError, *IncompatibleClassError, *FieldError or *PayloadTooLargeError,
-// and contain no data from the stream other than class and field names.
+// Errors name an invalid field or have type *javaser.Error, *UnknownClassError, *IncompatibleClassError or
+// *PayloadTooLargeError. They contain no data from the stream other than class and field names.
 func Decode(stream []byte) (Decoded, error) { return decode(stream, limits, 1) }
 
 // DecodeLarge is Decode with limits that fit the MasterStateResponse of any cluster. It can take gigabytes of memory,

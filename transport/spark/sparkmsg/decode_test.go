@@ -165,7 +165,7 @@ func TestUnexpectedNullsAreRejected(t *testing.T) {
 				t.Fatal(err)
 			}
 			_, err = Decode(stream)
-			if f := (*FieldError)(nil); !errors.As(err, &f) || f.Class != deployMessages+class {
+			if !errorHas(err, "sparkmsg: "+deployMessages+class+".") {
 				t.Errorf("%s %s: %v", name, class, err)
 			}
 		}
@@ -233,7 +233,7 @@ func TestRepeatedReferencesDoNotMultiply(t *testing.T) {
 			in := c.stream(&builder{cat: loadCatalogues().of[WireB], message: "test"})
 			var err error
 			used := allocated(func() { _, err = Decode(in) })
-			if f := (*FieldError)(nil); !errors.As(err, &f) || !strings.Contains(f.Reason, c.reason) {
+			if !errorHas(err, "sparkmsg: ") || !errorHas(err, c.reason) {
 				t.Errorf("%d bytes: %v", len(in), err)
 			}
 			if most := uint64(64*len(in) + 128*maxElements); used > most {
@@ -345,3 +345,5 @@ func FuzzDecode(f *testing.F) {
 		}
 	})
 }
+
+func errorHas(err error, text string) bool { return err != nil && strings.Contains(err.Error(), text) }

@@ -12,9 +12,9 @@ func Encode(msg Message, version WireVersion) ([]byte, error) {
 	return Append(make([]byte, 0, 2048), msg, version)
 }
 
-// Append appends the Java stream of msg, in the given wire version, to dst. It returns an *UnsupportedError if the wire
-// version does not have the message or msg is incomplete, and a *PayloadTooLargeError for an oversized payload. Boolean
-// has the same encoding in every wire version and also accepts WireUnknown.
+// Append appends the Java stream of msg, in the given wire version, to dst. It fails if the wire version does not have
+// the message or msg is incomplete, and with a *PayloadTooLargeError for an oversized payload. Boolean has
+// the same encoding in every wire version and also accepts WireUnknown.
 func Append(dst []byte, msg Message, version WireVersion) ([]byte, error) {
 	if f, ok := msg.(*ForWireVersion); ok {
 		msg, version = f.Message, f.WireVersion
@@ -46,8 +46,8 @@ func Append(dst []byte, msg Message, version WireVersion) ([]byte, error) {
 	return out, nil
 }
 
-// EncodeAny encodes msg for a peer whose wire version is known only to be one of a set. It returns an
-// *AmbiguousWireVersionError if their encodings differ.
+// EncodeAny encodes msg for a peer whose wire version is known only to be one of a set. It fails if their
+// encodings differ.
 func EncodeAny(msg Message, versions WireVersionSet) ([]byte, error) {
 	first, err := Encode(msg, versions.Lowest())
 	if _, same := msg.(*Boolean); same || err != nil {
@@ -59,7 +59,7 @@ func EncodeAny(msg Message, versions WireVersionSet) ([]byte, error) {
 			return nil, err
 		}
 		if !bytes.Equal(first, next) {
-			return nil, &AmbiguousWireVersionError{Message: msg.MessageName(), WireVersions: versions}
+			return nil, fmt.Errorf("sparkmsg: encoding of %s differs within %s", msg.MessageName(), versions.Releases())
 		}
 	}
 	return first, nil
@@ -75,7 +75,7 @@ type ForWireVersion struct {
 // buildGraph returns the object graph of the struct that p points to. name identifies it in errors.
 func buildGraph(version WireVersion, name string, p any) (*javaser.Object, error) {
 	if version == WireUnknown || version >= wireEnd {
-		return nil, &UnsupportedError{Message: name, WireVersion: version, Reason: "no wire version is known"}
+		return nil, encodeError(name, version, "no wire version is known")
 	}
 	b := &builder{cat: loadCatalogues().of[version], message: name}
 	root := b.build(p)

@@ -21,34 +21,7 @@ func (e *IncompatibleClassError) Error() string {
 		"run %s on the peer, or upgrade raftmaster", e.Class, e.WireVersions.Releases(), SupportedReleases())
 }
 
-// FieldError reports a message with an invalid field.
-type FieldError struct {
-	Class  string
-	Field  string
-	Reason string
-}
-
-func (e *FieldError) Error() string {
-	return fmt.Sprintf("sparkmsg: %s.%s: %s", e.Class, e.Field, e.Reason)
-}
-
-// UnsupportedError reports a message that is incomplete or does not exist in a wire version.
-type UnsupportedError struct {
-	Message     string
-	WireVersion WireVersion
-	Reason      string
-}
-
-func (e *UnsupportedError) Error() string {
-	return fmt.Sprintf("sparkmsg: encode %s for %s: %s", e.Message, e.WireVersion.Releases(), e.Reason)
-}
-
-// AmbiguousWireVersionError reports a message whose encoding differs between a peer's possible wire versions.
-type AmbiguousWireVersionError struct {
-	Message      string
-	WireVersions WireVersionSet
-}
-
-func (e *AmbiguousWireVersionError) Error() string {
-	return fmt.Sprintf("sparkmsg: encoding of %s differs within %s", e.Message, e.WireVersions.Releases())
+// encodeError reports a message that is incomplete or does not exist in a wire version.
+func encodeError(message string, version WireVersion, reason string) error {
+	return fmt.Errorf("sparkmsg: encode %s for %s: %s", message, version.Releases(), reason)
 }

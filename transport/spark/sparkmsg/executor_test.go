@@ -2,7 +2,6 @@ package sparkmsg
 
 import (
 	"bytes"
-	"errors"
 	"reflect"
 	"strings"
 	"testing"
@@ -222,7 +221,7 @@ func TestUnsupportedExecutorMessages(t *testing.T) {
 		{&ForWireVersion{Message: &StopExecutor{}}, WireE},
 	} {
 		_, err := Encode(tt.msg, tt.version)
-		if u := (*UnsupportedError)(nil); !errors.As(err, &u) {
+		if !errorHas(err, "sparkmsg: encode ") {
 			t.Errorf("%T for %s: %v", tt.msg, tt.version, err)
 		}
 	}
@@ -231,8 +230,8 @@ func TestUnsupportedExecutorMessages(t *testing.T) {
 // An executor's messages do not distinguish Spark 4.1 from 4.3, but the responses to RetrieveSparkAppConfig differ.
 func TestForWireVersionOverridesSet(t *testing.T) {
 	msg := &SparkAppConfig{SparkProperties: []Property{{"k", "v"}}}
-	if _, err := EncodeAny(msg, SetOf(WireD, WireE)); !errors.As(err, new(*AmbiguousWireVersionError)) {
-		t.Errorf("got %v, want an AmbiguousWireVersionError", err)
+	if _, err := EncodeAny(msg, SetOf(WireD, WireE)); !errorHas(err, "differs within") {
+		t.Errorf("got %v, want an error for differing encodings", err)
 	}
 	got, err := EncodeAny(&ForWireVersion{Message: msg, WireVersion: WireE}, SetOf(WireC, WireD, WireE))
 	if err != nil {

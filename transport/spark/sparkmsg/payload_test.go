@@ -211,8 +211,7 @@ func TestDescriptionOfAForeignClassIsRefused(t *testing.T) {
 		if bytes.Equal(stream, foreign) {
 			t.Fatalf("no %s in %s", class, name)
 		}
-		var field *FieldError
-		if _, err := Decode(foreign); !errors.As(err, &field) || field.Field != "class" {
+		if _, err := Decode(foreign); !errorHas(err, ".class: ") {
 			t.Errorf("%s: %v", name, err)
 		}
 	}

@@ -1,6 +1,7 @@
 package sparkmsg
 
 import (
+	"fmt"
 	"slices"
 
 	"raftmaster/transport/spark/javaser"
@@ -34,7 +35,7 @@ func newRecord(o *javaser.Object) record {
 
 func (r record) fail(field, reason string) {
 	if r.st.err == nil {
-		r.st.err = &FieldError{Class: r.o.Class.Name, Field: field, Reason: reason}
+		r.st.err = fmt.Errorf("sparkmsg: %s.%s: %s", r.o.Class.Name, field, reason)
 	}
 }
 

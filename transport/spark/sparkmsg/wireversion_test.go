@@ -2,7 +2,6 @@ package sparkmsg
 
 import (
 	"bytes"
-	"errors"
 	"reflect"
 	"testing"
 
@@ -211,7 +210,7 @@ func TestSpark4MessagesAreUnsupportedInSpark3(t *testing.T) {
 	for _, msg := range []Message{&RequestReadyz{}, &RequestKillAllDrivers{}, &RequestClearCompletedDriversAndApps{},
 		&KillAllDriversResponse{}} {
 		_, err := Encode(msg, WireB)
-		if u := (*UnsupportedError)(nil); !errors.As(err, &u) || u.WireVersion != WireB {
+		if !errorHas(err, "encode "+msg.MessageName()+" for "+WireB.Releases()) {
 			t.Errorf("%s: %v", msg.MessageName(), err)
 		}
 	}
@@ -250,7 +249,7 @@ func TestEncodeAnyRejectsAmbiguousEncoding(t *testing.T) {
 	}
 	ref := &EndpointRef{Name: "Master", Address: address("m", 1)}
 	_, err := EncodeAny(&SubmitDriverResponse{Master: ref}, versions)
-	if a := (*AmbiguousWireVersionError)(nil); !errors.As(err, &a) || a.WireVersions != versions {
+	if !errorHas(err, "differs within "+versions.Releases()) {
 		t.Errorf("a reply with reference: %v", err)
 	}
 	if _, err := EncodeAny(&MasterInStandby{}, 0); err == nil {
