@@ -56,7 +56,7 @@ var parts = []part{
 // support lists the trees that must never be linked into a release.
 var support = []string{
 	"cluster/testing", "cluster/worker/launcher/launchertest", "fsm/fsmtest", "transport/certtest", "scripts",
-	"cluster/master/raftstore/raftstoretest",
+	"cluster/master/raftstore/raftstoretest", "transport/spark/sparkmsgtest",
 }
 
 // raftUsers are the only trees that may import hashicorp/raft.

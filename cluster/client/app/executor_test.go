@@ -66,7 +66,7 @@ func TestRecordedExecutorsAreServed(t *testing.T) {
 				t.Errorf("%+v", e)
 			}
 			dump, err := a.ThreadDump(within(t), 0)
-			if err != nil || len(dump.Threads) < 16 || len(dump.Threads[0].Stack) == 0 {
+			if err != nil || dump.Threads < 16 {
 				t.Errorf("%v", err)
 			}
 			if err := a.DecommissionExecutor(0); err != nil {

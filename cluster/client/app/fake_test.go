@@ -13,6 +13,7 @@ import (
 
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkmsg"
+	"raftmaster/transport/spark/sparkmsgtest"
 )
 
 // fakeExecutor is an executor's connection to the driver. Like a real executor, it has no listening address.
@@ -170,12 +171,11 @@ func (x *fakeExecutor) register(a *App, id int32) error {
 	if !m.(*sparkmsg.Boolean).Value {
 		x.t.Error("registration answered false")
 	}
-	bm := sparkmsg.BlockManagerID{ExecutorID: name, Host: "127.0.0.1", Port: 4711}
-	if m, err = x.ask("BlockManagerMaster", &sparkmsg.RegisterBlockManager{ID: bm,
-		Sender: sparkmsg.EndpointRef{Name: "BlockManagerEndpoint1"}}); err != nil {
+	if m, err = x.ask("BlockManagerMaster", sparkmsgtest.RegisterBlockManager(name, x.version)); err != nil {
 		return err
 	}
-	if got := m.(*sparkmsg.RegisteredBlockManager).ID; got.ExecutorID != name || got.Port != 4711 {
+	if got := m.(*sparkmsg.RegisteredBlockManager).ID; got.ExecutorID != name ||
+		got.Port != sparkmsgtest.BlockManagerPort {
 		x.t.Errorf("block manager %+v", got)
 	}
 	x.send("CoarseGrainedScheduler", &sparkmsg.LaunchedExecutor{ExecutorID: name})
@@ -184,8 +184,7 @@ func (x *fakeExecutor) register(a *App, id int32) error {
 
 func (x *fakeExecutor) heartbeat(id int32) error {
 	x.t.Helper()
-	m, err := x.ask("HeartbeatReceiver", &sparkmsg.ExecutorHeartbeat{ExecutorID: strconv.Itoa(int(id)),
-		BlockManager: sparkmsg.BlockManagerID{ExecutorID: strconv.Itoa(int(id)), Host: "h"}})
+	m, err := x.ask("HeartbeatReceiver", &sparkmsg.ExecutorHeartbeat{ExecutorID: strconv.Itoa(int(id))})
 	if err != nil {
 		return err
 	}

@@ -12,6 +12,7 @@ import (
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkauth"
 	"raftmaster/transport/spark/sparkmsg"
+	"raftmaster/transport/spark/sparkmsgtest"
 )
 
 const threadDumpCapture = "../../../transport/spark/sparkmsg/testdata/executor-4.3.0/executor-to-driver-ThreadDump.bin"
@@ -108,10 +109,7 @@ func (e *fakeExecutor) startupFrames() (frames [][]byte) {
 		Executor:   sparkmsg.EndpointRef{Name: "Executor"},
 		Attributes: []sparkmsg.StringPair{e.app.attribute},
 	})
-	add(frame.RPCRequest, "BlockManagerMaster", &sparkmsg.RegisterBlockManager{
-		ID:     sparkmsg.BlockManagerID{ExecutorID: id, Host: "127.0.0.1", Port: 4711},
-		Sender: sparkmsg.EndpointRef{Name: "BlockManagerEndpoint1"},
-	})
+	add(frame.RPCRequest, "BlockManagerMaster", sparkmsgtest.RegisterBlockManager(id, e.app.version))
 	add(frame.OneWayMessage, scheduler, &sparkmsg.LaunchedExecutor{ExecutorID: id})
 	return frames
 }

@@ -69,7 +69,7 @@ func (g *group) requestDump(ctx context.Context, t *trial) {
 		dumpCtx, cancel := context.WithTimeout(ctx, dumpTimeout)
 		defer cancel()
 		dump, err := g.app.ThreadDump(dumpCtx, t.execID)
-		if err == nil && len(dump.Threads) == 0 {
+		if err == nil && dump.Threads == 0 {
 			err = errors.New("no threads in response")
 		}
 		received := time.Now()

@@ -120,10 +120,10 @@ func holdExecutors(t *testing.T, kind MasterKind, spark Spark) {
 	for _, e := range list {
 		checkSteps(t, e)
 		dump, err := a.ThreadDump(ctx, e.ID)
-		if err != nil || len(dump.Threads) == 0 || len(dump.Threads[0].Stack) == 0 {
+		if err != nil || dump.Threads == 0 {
 			t.Errorf("executor %d: thread dump %+v, %v", e.ID, dump, err)
 		} else {
-			t.Logf("executor %d: %d threads", e.ID, len(dump.Threads))
+			t.Logf("executor %d: %d threads", e.ID, dump.Threads)
 		}
 	}
 	if n := processesWith(t, a.ID()); n != 2 {

@@ -149,7 +149,7 @@ func (m *matrixCell) applicationClient(t *testing.T) {
 		t.Fatalf("%v: %+v", err, list)
 	}
 	checkSteps(t, list[0])
-	if dump, err := a.ThreadDump(ctx, list[0].ID); err != nil || len(dump.Threads) == 0 {
+	if dump, err := a.ThreadDump(ctx, list[0].ID); err != nil || dump.Threads == 0 {
 		t.Errorf("thread dump %+v, %v", dump, err)
 	}
 	m.checkRunning(t, a.ID())

@@ -10,7 +10,7 @@ func TestTagsNameTheFieldsOfTheirClasses(t *testing.T) {
 	for typ, name := range classOf {
 		class := loadCatalogues().of[WireE].classes[name]
 		if typ == reflect.TypeFor[RegisterBlockManager]() {
-			class = registerBlockManagerClasses[1]
+			continue // not in the catalogues; see TestDecodeExecutorRecordings
 		}
 		if class == nil {
 			t.Errorf("%s: the catalogue has no class %s", typ, name)

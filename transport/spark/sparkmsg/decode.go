@@ -45,11 +45,8 @@ func decode(stream []byte, limits javaser.Limits, budgetFactor int) (Decoded, er
 	}
 	var msg Message
 	if a, ok := root.(*javaser.Array); ok && a.Class.Name == threadDumpClass {
-		msg, err = readThreadDump(a)
-	} else {
-		msg, err = readRoot[Message](root, budgetFactor)
-	}
-	if err != nil {
+		msg = &ThreadDump{Threads: len(a.Refs)}
+	} else if msg, err = readRoot[Message](root, budgetFactor); err != nil {
 		return Decoded{}, err
 	}
 	if state, ok := msg.(*MasterStateResponse); ok {

@@ -13,8 +13,8 @@ func Encode(msg Message, version WireVersion) ([]byte, error) {
 }
 
 // Append appends the Java stream of msg, in the given wire version, to dst. It fails if the wire version does not have
-// the message or msg is incomplete, and with a *PayloadTooLargeError for an oversized payload. Boolean has
-// the same encoding in every wire version and also accepts WireUnknown.
+// the message or msg is incomplete, and with a *PayloadTooLargeError for an oversized payload. Boolean has the same
+// encoding in every wire version and also accepts WireUnknown.
 func Append(dst []byte, msg Message, version WireVersion) ([]byte, error) {
 	if f, ok := msg.(*ForWireVersion); ok {
 		msg, version = f.Message, f.WireVersion
@@ -46,8 +46,8 @@ func Append(dst []byte, msg Message, version WireVersion) ([]byte, error) {
 	return out, nil
 }
 
-// EncodeAny encodes msg for a peer whose wire version is known only to be one of a set. It fails if their
-// encodings differ.
+// EncodeAny encodes msg for a peer whose wire version is known only to be one of a set. It fails if their encodings
+// differ.
 func EncodeAny(msg Message, versions WireVersionSet) ([]byte, error) {
 	first, err := Encode(msg, versions.Lowest())
 	if _, same := msg.(*Boolean); same || err != nil {
@@ -70,6 +70,19 @@ func EncodeAny(msg Message, versions WireVersionSet) ([]byte, error) {
 type ForWireVersion struct {
 	Message
 	WireVersion WireVersion
+}
+
+// Object is a message given as its object graph, for one that Encode cannot build. Decode never returns it.
+type Object struct {
+	message[Object]
+	Graph *javaser.Object
+}
+
+func (m *Object) build(b *builder) javaser.Node {
+	if m.Graph == nil {
+		b.fail("missing object graph")
+	}
+	return m.Graph
 }
 
 // buildGraph returns the object graph of the struct that p points to. name identifies it in errors.

@@ -77,32 +77,26 @@ type BlockManagerID struct {
 	Host       string
 	Port       int32
 	Topology   *string
-	// Graph is the object as received. Encode writes it if it is set.
+	// Graph is the object as received. Encode writes only this.
 	Graph *javaser.Object
 }
 
-// RegisterBlockManager announces an executor's block manager (ask; RegisteredBlockManager).
+// RegisterBlockManager announces an executor's block manager (ask; RegisteredBlockManager). It can only be decoded:
+// its class is not in the catalogues, because early releases of Spark 3.3 lack one field, and is read by field name.
 type RegisterBlockManager struct {
 	message[RegisterBlockManager]
-	ID                BlockManagerID `spark:"blockManagerId"`
-	LocalDirs         []string
-	MaxOnHeapMemSize  int64       `spark:"maxOnHeapMemSize"`  // bytes
-	MaxOffHeapMemSize int64       `spark:"maxOffHeapMemSize"` // bytes
-	Sender            EndpointRef `spark:"sender"`
-	IsReRegister      bool        `spark:"isReRegister,optional"` // since Spark 3.3.3
+	ID     BlockManagerID `spark:"blockManagerId"`
+	Sender EndpointRef    `spark:"sender"`
 }
 
 // RegisteredBlockManager answers RegisterBlockManager. On the wire it is just the BlockManagerId.
 type RegisteredBlockManager struct{ ID BlockManagerID }
 
 // ExecutorHeartbeat is org.apache.spark.Heartbeat (executor to driver, ask; HeartbeatResponse). Its task metrics are
-// counted but not decoded.
+// not decoded. Encode writes it for tests only: the other fields are null.
 type ExecutorHeartbeat struct {
 	message[ExecutorHeartbeat]
-	ExecutorID   string         `spark:"executorId"`
-	BlockManager BlockManagerID `spark:"blockManagerId"`
-	AccumUpdates int            // running tasks
-	Updates      int            // entries of executorUpdates, the peak memory metrics by stage
+	ExecutorID string `spark:"executorId"`
 }
 
 // HeartbeatResponse answers ExecutorHeartbeat.
@@ -114,16 +108,9 @@ type HeartbeatResponse struct {
 // TriggerThreadDump asks for the stack traces of an executor (driver to block manager endpoint, ask; ThreadDump).
 type TriggerThreadDump struct{ message[TriggerThreadDump] }
 
-// ThreadDump answers TriggerThreadDump. On the wire it is an array of ThreadStackTrace.
-type ThreadDump struct{ Threads []ThreadStackTrace }
-
-// ThreadStackTrace holds the fields of org.apache.spark.status.api.v1.ThreadStackTrace that all releases have.
-type ThreadStackTrace struct {
-	ThreadID int64    `spark:"threadId"`
-	Name     string   `spark:"threadName"`
-	State    string   // a java.lang.Thread.State, such as RUNNABLE
-	Stack    []string // innermost frame first; a frame may end with a newline
-}
+// ThreadDump answers TriggerThreadDump. On the wire it is an array of ThreadStackTrace, whose classes differ between
+// releases of one wire version, so the elements are only counted.
+type ThreadDump struct{ Threads int }
 
 // MessageName returns Spark's simple class name.
 func (*RegisteredBlockManager) MessageName() string { return "BlockManagerId" }

@@ -1,8 +1,6 @@
 package sparkmsg
 
 import (
-	"reflect"
-
 	"golang.org/x/crypto/cryptobyte"
 
 	"raftmaster/transport/spark/javaser"
@@ -63,11 +61,6 @@ func (m *RemoveExecutor) read(r record) {
 	}
 }
 
-func (m *RegisterBlockManager) read(r record) {
-	r.tagged(m)
-	m.LocalDirs = r.stringArray("localDirs")
-}
-
 func (m *RegisteredBlockManager) read(r record) { m.ID.read(r) }
 
 // read reads the output of BlockManagerId.writeExternal: executor ID, host, port, a flag and, if the flag is
@@ -105,33 +98,4 @@ func readUTF(in *cryptobyte.String, s *string) bool {
 	text, err := mutf8.Decode(raw)
 	*s = text
 	return ok && err == nil
-}
-
-func (m *ExecutorHeartbeat) read(r record) {
-	r.tagged(m)
-	m.AccumUpdates = len(refs(r.node("accumUpdates")))
-	if entries, reason := readMap(r.node("executorUpdates")); reason == "" {
-		m.Updates = len(entries)
-	}
-}
-
-// readThreadDump reads the response to TriggerThreadDump. Its classes differ between releases of one wire version, so
-// they are not in the catalogues and are read by field name.
-func readThreadDump(a *javaser.Array) (*ThreadDump, error) {
-	r := newRecord(&javaser.Object{Class: a.Class})
-	m := &ThreadDump{}
-	if r.spend("elements", len(a.Refs)) {
-		r.elements("element", a.Refs, reflect.ValueOf(&m.Threads).Elem())
-	}
-	return m, r.st.err
-}
-
-func (t *ThreadStackTrace) read(r record) {
-	r.tagged(t)
-	if state, ok := r.node("threadState").(*javaser.Enum); ok && state.Name != nil {
-		t.State = state.Name.Value
-	}
-	if stack, ok := r.object("stackTrace"); ok {
-		t.Stack = stack.strings("elems")
-	}
 }

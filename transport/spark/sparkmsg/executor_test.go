@@ -16,10 +16,11 @@ func findExecutor(t testing.TB, file string, version WireVersion) capture {
 	return findIn(t, executorCaptures(t), file, version)
 }
 
-// Every recording is reproduced exactly, except those that cannot be encoded: thread dumps, heartbeats with task
-// metrics and failures with a stack trace.
+// Every recording is reproduced exactly, except those that cannot be encoded: thread dumps, heartbeats,
+// RegisterBlockManager and failures with a stack trace.
 func TestExecutorRecordingsAreReproduced(t *testing.T) {
 	readOnly := map[string]bool{"executor-to-driver-ThreadDump": true, "executor-to-driver-Heartbeat": true,
+		"executor-to-driver-Heartbeat-2": true, "executor-to-driver-RegisterBlockManager": true,
 		"driver-to-executor-RpcFailure": true}
 	same := 0
 	for _, c := range executorCaptures(t) {
@@ -59,7 +60,7 @@ func TestExecutorRecordingsAreReproduced(t *testing.T) {
 		}
 		same++
 	}
-	if same < 28 {
+	if same < 24 {
 		t.Errorf("only %d recordings were reproduced exactly", same)
 	}
 }
@@ -107,16 +108,14 @@ func TestDecodeExecutorRecordings(t *testing.T) {
 		}
 		b := decode("executor-to-driver-RegisterBlockManager").(*RegisterBlockManager)
 		if b.ID.ExecutorID != "0" || b.ID.Host != "127.0.0.1" || b.ID.Port == 0 || b.ID.Topology != nil ||
-			len(b.LocalDirs) != 1 ||
-			b.MaxOnHeapMemSize != 133378867 || b.Sender != (EndpointRef{Name: "BlockManagerEndpoint1"}) ||
-			b.IsReRegister {
+			b.Sender != (EndpointRef{Name: "BlockManagerEndpoint1"}) {
 			t.Errorf("%s: %+v", version, b)
 		}
 		h := decode("executor-to-driver-Heartbeat").(*ExecutorHeartbeat)
-		if h.ExecutorID != "0" || h.BlockManager.Port != b.ID.Port || h.Updates != 5 || h.AccumUpdates != 0 {
+		if h.ExecutorID != "0" {
 			t.Errorf("%s: %+v", version, h)
 		}
-		if h := decode("executor-to-driver-Heartbeat-2").(*ExecutorHeartbeat); h.Updates != 0 {
+		if h := decode("executor-to-driver-Heartbeat-2").(*ExecutorHeartbeat); h.ExecutorID == "" {
 			t.Errorf("%s: %+v", version, h)
 		}
 		x := decode("executor-to-driver-RemoveExecutor").(*RemoveExecutor)
@@ -129,10 +128,8 @@ func TestDecodeExecutorRecordings(t *testing.T) {
 			t.Errorf("%s: %+v", version, c)
 		}
 		dump := decode("executor-to-driver-ThreadDump").(*ThreadDump)
-		if len(dump.Threads) < 16 || dump.Threads[0].Name != "Common-Cleaner" ||
-			dump.Threads[0].State != "TIMED_WAITING" ||
-			!strings.Contains(dump.Threads[0].Stack[0], "Object.wait") || dump.Threads[0].ThreadID != 10 {
-			t.Errorf("%s: %d threads, %+v", version, len(dump.Threads), dump.Threads[0])
+		if dump.Threads < 16 {
+			t.Errorf("%s: %d threads", version, dump.Threads)
 		}
 	}
 	d, err := Decode(findExecutor(t, "driver-to-executor-RpcFailure", WireE).stream)
@@ -147,7 +144,6 @@ func TestDecodeExecutorRecordings(t *testing.T) {
 
 // executorSamples returns one of each encodable message between executors and drivers.
 func executorSamples(version WireVersion) []Message {
-	id := BlockManagerID{ExecutorID: "12", Host: "h\u00fc", Port: 7, Topology: ptr("/rack")}
 	config := &SparkAppConfig{
 		SparkProperties: []Property{{"spark.driver.host", "h"}, {"spark.driver.port", "1"}},
 		IOEncryptionKey: []byte{1, 2}, HadoopDelegationCreds: []byte{},
@@ -165,9 +161,7 @@ func executorSamples(version WireVersion) []Message {
 		&LaunchedExecutor{ExecutorID: "12"}, &StopExecutor{}, &DecommissionExecutor{},
 		&ExecutorDecommissioning{ExecutorID: "12"},
 		&RemoveExecutor{ExecutorID: "12", Reason: "r", ReasonClass: "org.apache.spark.scheduler.ExecutorLossReason"},
-		&RegisterBlockManager{ID: id, LocalDirs: []string{"/a", "/b"}, MaxOnHeapMemSize: 1 << 40, MaxOffHeapMemSize: 5,
-			Sender: EndpointRef{Name: "BlockManagerEndpoint1"}, IsReRegister: true},
-		&RegisteredBlockManager{ID: id}, &ExecutorHeartbeat{ExecutorID: "12", BlockManager: id},
+		&ExecutorHeartbeat{ExecutorID: "12"},
 		&HeartbeatResponse{ReregisterBlockManager: true}, &TriggerThreadDump{},
 	}
 }
@@ -196,14 +190,7 @@ func TestExecutorRoundTripInEveryWireVersion(t *testing.T) {
 }
 
 func dropExecutorGraphs(msg Message) Message {
-	switch m := msg.(type) {
-	case *RegisterBlockManager:
-		m.ID.Graph = nil
-	case *RegisteredBlockManager:
-		m.ID.Graph = nil
-	case *ExecutorHeartbeat:
-		m.BlockManager.Graph = nil
-	case *SparkAppConfig:
+	if m, ok := msg.(*SparkAppConfig); ok {
 		m.ResourceProfile.Graph = nil
 	}
 	return msg
@@ -216,8 +203,8 @@ func TestUnsupportedExecutorMessages(t *testing.T) {
 	}{
 		{&SparkAppConfig{LogLevel: ptr("WARN")}, WireB},
 		{&ThreadDump{}, WireE},
-		{&ExecutorHeartbeat{Updates: 1}, WireE},
-		{&RegisteredBlockManager{ID: BlockManagerID{Host: strings.Repeat("x", 1<<16)}}, WireE},
+		{&RegisterBlockManager{}, WireE},
+		{&RegisteredBlockManager{}, WireE},
 		{&ForWireVersion{Message: &StopExecutor{}}, WireE},
 	} {
 		_, err := Encode(tt.msg, tt.version)
@@ -244,11 +231,15 @@ func TestForWireVersionOverridesSet(t *testing.T) {
 
 // Releases of 3.3 before 3.3.3 have no isReRegister.
 func TestRegisterBlockManagerOfAnEarlyReleaseIsRead(t *testing.T) {
-	full := registerBlockManagerClasses[0]
-	early := javaser.NewClass(full.Name, 77, full.Flags, full.Fields[1:], nil)
-	b := &builder{cat: loadCatalogues().of[WireA]}
-	o := b.build(&RegisterBlockManager{Sender: EndpointRef{Name: "B"},
-		MaxOnHeapMemSize: 9}).(*javaser.Object)
+	root, _, err := decodeGraph(findExecutor(t, "executor-to-driver-RegisterBlockManager", WireB).stream, limits)
+	if err != nil {
+		t.Fatal(err)
+	}
+	o := root.(*javaser.Object)
+	if first := o.Class.Fields[0].Name; first != "isReRegister" {
+		t.Fatalf("the first field is %s", first)
+	}
+	early := javaser.NewClass(o.Class.Name, 77, o.Class.Flags, o.Class.Fields[1:], nil)
 	stream, err := javaser.Encode(&javaser.Object{Class: early, Fields: o.Fields[1:]}, limits)
 	if err != nil {
 		t.Fatal(err)
@@ -257,21 +248,14 @@ func TestRegisterBlockManagerOfAnEarlyReleaseIsRead(t *testing.T) {
 	if err != nil {
 		t.Fatal(err)
 	}
-	if m := d.Msg.(*RegisterBlockManager); m.MaxOnHeapMemSize != 9 || m.IsReRegister || !d.WireVersions.Has(WireA) {
+	if m := d.Msg.(*RegisterBlockManager); m.ID.ExecutorID != "0" || !d.WireVersions.Has(WireB) {
 		t.Errorf("%+v, wire versions %s", m, d.WireVersions)
 	}
 }
 
 func TestBlockManagerIDWithWrongContentIsRefused(t *testing.T) {
-	good, err := Encode(&RegisteredBlockManager{ID: BlockManagerID{ExecutorID: "1", Host: "h", Port: 5}}, WireB)
-	if err != nil {
-		t.Fatal(err)
-	}
 	class := loadCatalogues().of[WireB].classes[blockManagerIDClass]
 	content := []byte{0, 1, '1', 0, 1, 'h', 0, 0, 0, 5, 0}
-	if !bytes.Contains(good, content) {
-		t.Fatal("unexpected encoding of BlockManagerId")
-	}
 	for name, items := range map[string][]javaser.Node{
 		"nothing":     nil,
 		"short":       {&javaser.Block{Data: content[:9]}},
@@ -281,6 +265,7 @@ func TestBlockManagerIDWithWrongContentIsRefused(t *testing.T) {
 		"huge text":   {&javaser.Block{Data: []byte{0xff, 0xff}}},
 		"an object":   {&javaser.String{Value: "x"}},
 		"two halves":  {&javaser.Block{Data: content[:4]}, &javaser.Block{Data: content[4:]}},
+		"topology":    {&javaser.Block{Data: append(bytes.Clone(content[:10]), 1, 0, 1, 'r')}},
 		"valid":       {&javaser.Block{Data: content}},
 	} {
 		o := &javaser.Object{Class: class}
@@ -292,7 +277,7 @@ func TestBlockManagerIDWithWrongContentIsRefused(t *testing.T) {
 			t.Fatal(err)
 		}
 		_, err = Decode(stream)
-		if valid := name == "two halves" || name == "valid"; valid != (err == nil) {
+		if valid := name == "two halves" || name == "topology" || name == "valid"; valid != (err == nil) {
 			t.Errorf("%s: %v", name, err)
 		}
 	}
