@@ -14,13 +14,15 @@ import (
 func (s *Server) environment(prefixes []string) []masterui.EnvironmentSection {
 	var settings, properties, variables []masterui.EnvironmentRow
 	add := func(rows *[]masterui.EnvironmentRow, name, value, source string) {
-		*rows = append(*rows, masterui.EnvironmentRow{Name: name, Value: s.redactor.Value(name, value), Source: source})
+		shown := s.redactor.Value(name, value)
+		// No flag takes a secret, although --token-file looks like one. The pattern for secrets matches itself.
+		if strings.HasPrefix(name, "--") || name == "spark.redaction.regex" {
+			shown = s.redactor.Text(value)
+		}
+		*rows = append(*rows, masterui.EnvironmentRow{Name: name, Value: shown, Source: source})
 	}
 	for _, e := range s.cfg.Effective() {
 		add(&settings, e.Name, e.Value, e.Source)
-		if strings.HasPrefix(e.Name, "--") { // No flag takes a secret, although --token-file looks like one.
-			settings[len(settings)-1].Value = s.redactor.Text(e.Value)
-		}
 	}
 	if level := s.levels.LogLevel(); level.Level != level.Configured {
 		add(&settings, "log level at present", level.Level, "raftctl")

@@ -2,6 +2,7 @@ package master
 
 import (
 	"context"
+	"strings"
 	"sync"
 	"time"
 
@@ -27,11 +28,16 @@ type campaign struct {
 const campaignTTL = 5 * time.Second
 
 // electionReason returns the reason for the election that this node has just won. Each recorded reason is used once.
+// It names the previous leader, which has no other record of its own crash.
 func (s *Server) electionReason() string {
+	reason := "leader heartbeat timeout"
 	if c := s.campaign.Swap(nil); c != nil && time.Since(c.at) < campaignTTL {
-		return c.reason
+		reason = c.reason
 	}
-	return "leader heartbeat timeout"
+	if previous := s.node.RecordedLeader(); !strings.Contains(reason, previous) {
+		reason += "; the previous leader was " + previous
+	}
+	return reason
 }
 
 // awaitingRestore reports whether --await-restore is holding this master in STANDBY. That is the case until the

@@ -2,6 +2,7 @@ package master_test
 
 import (
 	"slices"
+	"strings"
 	"testing"
 
 	"raftmaster/cluster/testing/eventually"
@@ -14,7 +15,7 @@ func TestLeaderHistoryRecordsElectionReasons(t *testing.T) {
 	c := start(t, 3)
 	// The texts are the node's. Each election must have one of its own, not the fallback for a heartbeat timeout.
 	seen := map[string]bool{"": true, "leader heartbeat timeout": true}
-	checkReason := func(election string) {
+	checkReason := func(election, previous string) {
 		t.Helper()
 		l := c.leader().Server()
 		var last fsm.LeaderRecord
@@ -24,15 +25,16 @@ func TestLeaderHistoryRecordsElectionReasons(t *testing.T) {
 			}
 			return last.Term == l.Node().Status().Term
 		})
-		if seen[last.Reason] {
+		cause, _, _ := strings.Cut(last.Reason, ";")
+		if seen[cause] || !strings.Contains(last.Reason, previous) {
 			t.Errorf("the %s has the reason %q", election, last.Reason)
 		}
-		seen[last.Reason] = true
+		seen[cause] = true
 	}
-	checkReason("first election")
+	checkReason("first election", "")
 	old := c.leader()
 	old.Stop()
-	checkReason("transfer")
+	checkReason("transfer", old.String())
 	// On a loaded machine both followers may campaign at once. After such a split vote, Raft's own timeout elects one.
 	for attempt := 1; ; attempt++ {
 		old.Start()
@@ -49,5 +51,5 @@ func TestLeaderHistoryRecordsElectionReasons(t *testing.T) {
 			break
 		}
 	}
-	checkReason("failover")
+	checkReason("failover", old.String())
 }

@@ -95,7 +95,7 @@ func TestEnvironmentIsRedacted(t *testing.T) {
 		Properties: map[string]string{
 			"spark.x": "y", "spark.my.password": "hunter2", "spark.url": "http://h?token=hunter2",
 			"spark.hadoop.fs.azure.account.key.a.dfs.core.windows.net": "hunter2",
-			"spark.db": "jdbc:mysql://me:hunter2@db/x",
+			"spark.db": "jdbc:mysql://me:hunter2@db/x", "spark.redaction.regex": config.DefaultRedactionRegex,
 		},
 		UI: config.UI{VisibleEnvVarPrefixes: []string{"REST_TEST_"},
 			CommonUI: config.CommonUI{RedactionRegex: config.DefaultRedactionRegex}},
@@ -103,6 +103,7 @@ func TestEnvironmentIsRedacted(t *testing.T) {
 	s.redactor, s.levels = s.cfg.Redactor(), newLogLevels(hclog.NewNullLogger(), "a:7077", nil)
 	text := fmt.Sprint(s.environmentPage())
 	if strings.Contains(text, "hunter2") || strings.Contains(text, "PATH") ||
+		!strings.Contains(text, config.DefaultRedactionRegex) ||
 		!strings.Contains(text, "{REST_TEST_ZONE z ") || !strings.Contains(text, "{spark.x y ") {
 		t.Error(text)
 	}

@@ -31,7 +31,7 @@ func TestG71_Changes(t *testing.T) {
 		"kill driver driver-1": {"Kill driver driver-1 (Pi; RUNNING)?",
 			"{Kind:driver ID:driver-1 DryRun:false}", []string{"killed driver-1", "raftctl driver-status driver-1"}},
 		"drain w --idle-only": {"", "{Worker:w On:true IdleOnly:true DryRun:false}",
-			[]string{"w (1 executor, 2 drivers) is drained", "undo: raftctl undrain h"}},
+			[]string{"w (1 executor, 2 drivers) is draining", "undo: raftctl undrain h"}},
 		"undrain w --idle-only": {"", "{Worker:w On:false IdleOnly:false DryRun:false}",
 			[]string{"undrained", "undo: raftctl drain h"}},
 		"undrain decommissioned": {"", "{Worker:decommissioned On:false IdleOnly:false DryRun:false}",

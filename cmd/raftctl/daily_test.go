@@ -144,7 +144,7 @@ func TestFiltersDetailsAndNames(t *testing.T) {
 
 	w.worker.EndExecutor(app, int32(w.executors[0]), 137)
 	ended := fmt.Sprint(app, "/", w.executors[0])
-	for _, line := range []string{"app job", "apps " + app, "describe app job"} {
+	for _, line := range []string{"app job", "apps " + app, "describe app job", "describe job"} {
 		c.await(line, ctl.ExitOK, "Application "+app+" (job)", "Cores 2/2", "RUNNING 1 64 MiB", ended)
 	}
 	c.run("worker", worker[:10]).ok("Worker "+worker, "3 of 4 cores", app, driver, ended)
@@ -152,6 +152,10 @@ func TestFiltersDetailsAndNames(t *testing.T) {
 		c.run(command, driver[:10]).ok(driver)
 	}
 	c.run("app", twins[0].ID()).ok("State WAITING (")
+	c.run("describe", worker).ok("Worker " + worker)
+	c.run("describe", driver).ok("Driver " + driver)
+	c.run("describe nothing").expect(ctl.ExitError, `matches "nothing"`)
+	c.run("describe job --bogus").expect(ctl.ExitUsage, "--bogus")
 	c.run("executors job").ok(app)
 	c.run("compat clear worker- --app job").ok(worker)
 	c.run("app nothing").expect(ctl.ExitError, `no application matches "nothing"`)
@@ -161,6 +165,11 @@ func TestFiltersDetailsAndNames(t *testing.T) {
 	}
 	c.run("kill app job").expect(ctl.ExitRefused, "Kill app "+app+" (job")
 	c.run("kill app job --yes").ok(app)
+	c.run("app job").ok("KILLED (by an operator)", "Cores -", "events --subject "+app+" for who")
+	c.run("kill app job --yes").ok("already KILLED")
+	if r := c.run("events --subject job").ok("killed (by an operator)"); strings.Count(r.stdout, "kill by") != 1 {
+		t.Errorf("want one kill: %v", r)
+	}
 	c.run("kill driver --yes", driver[:10]).ok(driver)
 	c.run("driver-status --wait --poll 20ms", driver[:10]).expect(ctl.ExitUnhealthy, driver+" is KILLED")
 	c.run("apps --state active").ok(twins[0].ID(), twins[1].ID()).lacks(app)
@@ -185,7 +194,8 @@ func TestDrainWaitSurvivesFailover(t *testing.T) {
 	c := startCluster(t, 3)
 	w := c.startWorkload()
 	drain := "drain --wait --poll 20ms " + w.worker.ID()
-	c.run(drain, "--wait-timeout 50ms").expect(ctl.ExitTimeout, "stays drained", "(2 executors, 1 driver) is drained\n")
+	c.run(drain, "--wait-timeout 50ms").expect(ctl.ExitTimeout, "still draining", "1 driver) is draining\n")
+	c.run("workers").ok(" draining\n")
 
 	start := func() (stdout, stderr *harness.Log, done chan ctl.ExitCode) {
 		stdout, stderr, done = new(harness.Log), new(harness.Log), make(chan ctl.ExitCode, 1)

@@ -196,6 +196,7 @@ func TestEventsAreMergedByTime(t *testing.T) {
 			t.Errorf("%s: %+v, want %s", flags, got, want)
 		}
 	}
+	s.run("events --kind bogus").expect(ctl.ExitUsage, "operator, client")
 	s.run("events --since yesterday").expect(ctl.ExitUsage, "invalid time")
 	at(t, c[0].url, deadEndpoint).run("events").expect(ctl.ExitOK, "third", "are missing")
 }

@@ -118,7 +118,7 @@ func TestLogsFlags(t *testing.T) {
 	s.run("logs etl").ok("a␛[2J\tb\n")
 	s.run("logs other").expect(ctl.ExitError, "unknown name")
 	l.edit(func() { l.waiting = true })
-	s.run("logs etl").expect(ctl.ExitRefused, "no log yet")
+	s.run("logs etl").expect(ctl.ExitError, "no log yet")
 }
 
 // The command knows only the leader's endpoint.

@@ -79,7 +79,7 @@ Results go to standard output, and notes to standard error. Exit codes: 0 succes
 	root.SetErr(env.Err)
 	root.SetUsageTemplate(usageTemplate)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
-		if args := cmd.Flags().Args(); cmd.HasSubCommands() && len(args) > 0 {
+		if args := cmd.Flags().Args(); cmd.HasSubCommands() && cmd.Name() != "describe" && len(args) > 0 {
 			return cmd.RunE(cmd, args) // the flag is unknown because the command is
 		}
 		return ctl.ExitUsage.Errorf("%w\nnext: %s --help", cli.PlainFlagError(err), cmd.CommandPath())

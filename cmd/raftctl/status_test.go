@@ -28,6 +28,20 @@ func TestHealthyCluster(t *testing.T) {
 	at(t).run("version").ok("raftctl") // the default endpoint need not respond
 }
 
+func TestStatusListsWorkThatNeedsAttention(t *testing.T) {
+	t.Parallel()
+	c, s := newFakeCluster(t)
+	m := c[0]
+	m.status.Counts.WorkersByState = map[string]int{"DEAD": 1}
+	m.cluster.Workers = []adminapi.Worker{{State: "ALIVE", Draining: true}, {State: "DEAD"}}
+	m.cluster.Apps = []adminapi.App{{ID: "app-1", Active: true}, {ID: "app-2", Active: true}}
+	m.why = map[string]adminapi.WhyWaiting{"app-2": {Attention: adminapi.AttentionStuck}}
+	s.run("status").ok("Healthy", "no job can start", "1 dead worker", "1 application waiting", "why-waiting app-2")
+	m.status.Counts.WorkersByState, m.why = nil, nil
+	m.cluster.Workers[1].State = "ALIVE"
+	s.run("status").ok().lacks("Needs attention")
+}
+
 func TestSizes(t *testing.T) {
 	t.Parallel()
 	c, s := newFakeCluster(t)

@@ -107,10 +107,10 @@ func TestS35_WhyWaiting(t *testing.T) {
 	t.Parallel()
 	_, s := newFakeCluster(t, withWorkloads)
 	s.run("why-waiting app-1").ok("Application app-1 (Pi)", "0 of unlimited", "position 2", "Limit memory",
-		"not enough memory", "Add workers.", "1 core, 9 GiB", "3 memory", "Best worker 8 cores, 16 GiB",
+		"not enough memory", "Add workers.", "1 core, 9 GiB", "memory: 3", "Best worker 8 cores, 16 GiB",
 		"Most free 2 cores, 1500 MiB", "app-7 Shell 6 cores, 14 GiB (no core limit)")
 	s.run("why-waiting driver-1").ok("Driver driver-2 (org.example.Main)", "Relaunch of driver-1", "position 1",
-		"1 core, 512 MiB", "2 drain").lacks("PROFILE", "Cores")
+		"1 core, 512 MiB", "drain: 2").lacks("PROFILE", "Cores")
 	s.run("why-waiting app-9").expect(ctl.ExitError, "list the IDs")
 	s.run("why-waiting app-1 -o json").ok(`"node": "a:7077"`)
 }

@@ -1,8 +1,11 @@
 package adminapi
 
 import (
-	"maps"
+	"cmp"
 	"net/url"
+	"slices"
+	"strconv"
+	"strings"
 	"time"
 )
 
@@ -36,25 +39,35 @@ var EventTable = Table[Event]{
 	Search: []string{"subject", "reason"}, Time: "time_millis", Filters: []string{"kind", "actor"},
 }
 
-// SelectEvents is Table.Select for events, with the filters "kind" and "actor". The parameter "subject" is a synonym
-// for "q": it selects the events whose Subject or Reason contains the text. "failed=true" selects failures.
+// eventKinds holds the values of Event.Kind.
+var eventKinds = strings.Fields(`operator client worker app driver executor leader takeover peer-lost peer-stopped
+	peer-back non-member storage digest stalled raft-restarted refused security log-level drill`)
+
+// SelectEvents is Table.Select for events, with the filters "kind" and "actor". The parameter "subject" selects the
+// events whose Subject or Reason contains the text, and those of all applications with that name and their executors.
+// "failed=true" selects failures. "after" selects a higher Seq; the caller must validate it and list it in other.
 func SelectEvents(events []Event, params url.Values, now time.Time, other ...string) (Page[Event], error) {
-	if params.Get("subject") != "" {
-		params = maps.Clone(params)
-		params["q"] = params["subject"]
+	failed, subject := cmp.Or(params.Get("failed"), "false"), strings.TrimSpace(params.Get("subject"))
+	if valid := []string{"true", "false"}; !slices.Contains(valid, failed) {
+		return Page[Event]{}, unknownValue("value of failed", failed, valid)
 	}
-	switch failed := params.Get("failed"); failed {
-	case "", "false":
-	case "true":
-		var failures []Event
-		for _, e := range events {
-			if e.Failure {
-				failures = append(failures, e)
-			}
+	for kind := range strings.SplitSeq(params.Get("kind"), ",") {
+		if kind != "" && !slices.Contains(eventKinds, kind) {
+			return Page[Event]{}, unknownValue("kind", kind, eventKinds)
 		}
-		events = failures
-	default:
-		return Page[Event]{}, unknownValue("value of failed", failed, []string{"true", "false"})
 	}
-	return EventTable.Select(events, params, now, append(other, "subject", "failed")...)
+	named := map[string]bool{} // the history also knows the names of applications that are no longer retained
+	for _, e := range events {
+		if e.Reason == subject && e.Kind == KindApp && e.Message == "registered" {
+			named[e.Subject] = true
+		}
+	}
+	after, _ := strconv.ParseUint(params.Get("after"), 10, 64)
+	table, text := EventTable, strings.ToLower(subject)
+	table.Where = func(e *Event) bool {
+		app, _, _ := strings.Cut(e.Subject, "/")
+		return (after == 0 || e.Seq > after) && (e.Failure || failed == "false") &&
+			(text == "" || named[app] || strings.Contains(strings.ToLower(e.Subject+"\n"+e.Reason), text))
+	}
+	return table.Select(events, params, now, append(other, "subject", "failed")...)
 }

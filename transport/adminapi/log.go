@@ -18,7 +18,8 @@ const (
 // LogQuery holds the parameters of /v1/logs, whose names are those of the fields in lower case. Without App and Driver
 // it selects the log of the responding master.
 type LogQuery struct {
-	// An empty Executor selects the application's oldest running executor, or else the one that ended last.
+	// An empty Executor selects the last one that failed, if executors keep exiting or the application has ended.
+	// Otherwise it selects the oldest running executor, or else the one that ended last.
 	App, Executor, Driver string
 	// Stream is stderr, the default, or stdout.
 	Stream string

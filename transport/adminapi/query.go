@@ -28,6 +28,8 @@ type Table[T any] struct {
 	// States are the values of the filter "state", which ignores case. Groups are further values.
 	States []string
 	Groups map[string]func(*T) bool
+	// Where, if not nil, is a condition that every selected row meets.
+	Where func(*T) bool
 	// Order, if not nil, applies without the parameter "sort".
 	Order func(x, y *T) int
 }
@@ -74,9 +76,10 @@ type Page[T any] struct {
 // The caller handles the parameters named in other. An unknown parameter or an invalid value is a CodeBadRequest.
 func (t Table[T]) Select(rows []T, params url.Values, now time.Time, other ...string) (Page[T], error) {
 	q := query[T]{Table: t, rows: rows, list: reflect.ValueOf(rows), page: Page[T]{Number: 1}}
-	q.selected = make([]int, len(rows))
 	for i := range rows {
-		q.selected[i] = i
+		if t.Where == nil || t.Where(&rows[i]) {
+			q.selected = append(q.selected, i)
+		}
 	}
 	if err := CheckParams(params, append(t.Params(), other...)...); err != nil {
 		return q.page, err

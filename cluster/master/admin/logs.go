@@ -10,7 +10,7 @@ import (
 
 // FindLog implements masterui.Details.
 func (b *Backend) FindLog(q adminapi.LogQuery) (adminapi.Log, uiproxy.Peer, error) {
-	view, find := b.view(), findExecutorLog
+	view, find := b.view(), b.findExecutorLog
 	if q.Driver != "" {
 		find = findDriverLog
 	}
@@ -49,10 +49,20 @@ func findDriverLog(view fsm.View, q adminapi.LogQuery) (log adminapi.Log, webURL
 }
 
 // findExecutorLog is like findDriverLog. It returns the web UI only for an executor that has ended.
-func findExecutorLog(view fsm.View, q adminapi.LogQuery) (log adminapi.Log, webURL string, err error) {
+func (b *Backend) findExecutorLog(view fsm.View, q adminapi.LogQuery) (log adminapi.Log, webURL string, err error) {
 	a, ok := view.Application(q.App)
 	if !ok {
 		return log, "", notFound("no application has the ID %q; it may no longer be retained", q.App)
+	}
+	// The replacement of a failed executor has not logged the error yet, or was killed before it could.
+	if exits, _ := repeatedExits(view, a, b.cfg.Now().UnixMilli()); q.Executor == "" &&
+		(exits != nil || a.State.Finished()) {
+		view.RemovedExecutors(a.ID, func(e *fsm.RemovedExecutor) bool {
+			if e.Failed() {
+				q.Executor = strconv.Itoa(e.ID)
+			}
+			return true
+		})
 	}
 	choose := func(id int, workerID string, state fsm.ExecutorState, ended bool) bool {
 		name := strconv.Itoa(id)

@@ -3,6 +3,7 @@ package admin
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
@@ -40,11 +41,34 @@ func TestFindLog(t *testing.T) {
 	finds("", "1", false, "h")
 	finds("0", "0", true, "h")
 	n.apply(t, fsm.FinishApplication{AppID: app, State: fsm.AppFinished})
-	finds("", "1", true, "h")
+	finds("", "0", true, "h") // the one that failed
 
 	n.apply(t, fsm.RemoveWorker{ID: "worker-1"})
 	fails(adminapi.LogQuery{App: app}, "worker-1, which is gone")
 	n.apply(t, fsm.RegisterWorker{ID: "worker-2", Host: "h", Port: 10, Address: fsm.Address{Host: "h", Port: 10},
 		Cores: 8, MemoryMB: 4096, WebUIURL: "http://h:8081", WireVersions: 0b11000})
 	finds("0", "0", true, "h")
+}
+
+func TestCrashLoopSelectsFailedExecutorAndKillEndsWarnings(t *testing.T) {
+	s := newScene(t)
+	s.worker("w", 1, 4096)
+	app := s.app(1, 1024)
+	s.exit(app, time.Second, 1)
+	s.exit(app, time.Second, 1)
+	expect := func() {
+		t.Helper()
+		// The worker has no web UI, so only the choice is of interest.
+		if log, _, _ := s.b.FindLog(adminapi.LogQuery{App: app}); log.ExecutorID != "1" || !log.Ended {
+			t.Errorf("selected %+v", log)
+		}
+	}
+	expect()
+	s.n.apply(t, fsm.FinishApplication{Meta: s.meta(), AppID: app, State: fsm.AppKilled})
+	expect()
+	s.log.Reset()
+	s.warned = nil
+	if s.pass(time.Second); s.log.Len() > 0 {
+		t.Errorf("warning about a killed application: %s", s.log.String())
+	}
 }

@@ -51,7 +51,8 @@ func (b *Backend) inspect(log hclog.Logger, warned map[string]bool) map[string]b
 	})
 	b.deadlock.Store(findDeadlock(view, recent, now))
 	for _, a := range recent {
-		if next[a.ID] = warned[a.ID]; warned[a.ID] || !b.cfg.Alive() {
+		stopped := a.State.Finished() && a.State != fsm.AppFailed
+		if next[a.ID] = warned[a.ID]; warned[a.ID] || stopped || !b.cfg.Alive() {
 			continue
 		}
 		if exits, text := repeatedExits(view, a, now); exits != nil {

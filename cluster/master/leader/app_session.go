@@ -3,6 +3,7 @@ package leader
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"raftmaster/fsm"
@@ -232,7 +233,7 @@ func (r *appRegistry) unregister(id string) {
 	if a := r.sessions[id]; a != nil {
 		a.finishing = true // The connection is about to close, which is then no failure.
 	}
-	cmd := fsm.FinishApplication{AppID: id, State: fsm.AppFinished, Reason: "unregistered"}
+	cmd := fsm.FinishApplication{AppID: id, State: fsm.AppFinished}
 	r.finish(cmd, r.retryOnFailure(func() { r.unregister(id) }))
 }
 
@@ -285,6 +286,6 @@ func (r *appRegistry) finish(cmd fsm.FinishApplication, failed func(error)) {
 
 // finished logs that an application has finished. Its session ends when the command's effects are sent.
 func (r *appRegistry) finished(id string, state fsm.AppState, reason string) {
-	r.log.Info("Removing app "+id, "reason", state.String()+": "+reason)
+	r.log.Info("Removing app "+id, "reason", strings.TrimSuffix(state.String()+": "+reason, ": "))
 	r.planner.request()
 }

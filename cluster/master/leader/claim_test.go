@@ -104,7 +104,7 @@ func TestEventsAndLogNameTheConnection(t *testing.T) {
 	if !events.has(fsm.EventClient, "kill", client) || len(events.events) != 1 || events.events[0].Subject != id {
 		t.Errorf("events are %+v", events.events)
 	}
-	if want := `unregistered" remote=` + a.conn.RemoteAddr(); !strings.Contains(w.log.String(), want) {
+	if want := `reason=FINISHED remote=` + a.conn.RemoteAddr(); !strings.Contains(w.log.String(), want) {
 		t.Errorf("the log lacks %q", want)
 	}
 	w.heartbeating = nil

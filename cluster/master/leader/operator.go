@@ -47,7 +47,7 @@ func (c *Core) KillApplication(id string, done func(found bool, err error)) {
 		respondFromState(t, done, false)
 		return
 	}
-	cmd := fsm.FinishApplication{Meta: t.meta(), AppID: id, State: fsm.AppKilled, Reason: "killed by an operator"}
+	cmd := fsm.FinishApplication{Meta: t.meta(), AppID: id, State: fsm.AppKilled, Reason: "by an operator"}
 	t.propose(cmd, func(r fsm.Result) {
 		found := r.Value.(bool)
 		if found {

@@ -116,3 +116,14 @@ func (n *Node) campaignIfSoleVoter() {
 		n.campaign(0)
 	}
 }
+
+// RecordedLeader returns the address of the last leader in the replicated history, or "" if that is not a member.
+func (n *Node) RecordedLeader() string {
+	history := n.View().LeaderHistory()
+	for _, s := range n.members() {
+		if len(history) > 0 && string(s.ID) == history[len(history)-1].NodeID {
+			return n.addressOf(s)
+		}
+	}
+	return ""
+}

@@ -110,6 +110,17 @@ func TestActionsOfLocalCaller(t *testing.T) {
 	}
 }
 
+func TestRepeatedChangesAreNotRecorded(t *testing.T) {
+	for result, want := range map[*any]bool{
+		new(any(adminapi.KillResult{})): true, new(any(adminapi.KillResult{Already: true})): false,
+		new(any(adminapi.WorkerChange{Changed: 1})): true, new(any(adminapi.WorkerChange{})): false,
+	} {
+		if _, changed := (Action{}).withResult(*result); changed != want {
+			t.Errorf("%+v: changed is %t", *result, changed)
+		}
+	}
+}
+
 func TestReadsRequireToken(t *testing.T) {
 	f := newFixture(leaderStatus())
 	f.opts.Metrics = prometheus.NewRegistry()

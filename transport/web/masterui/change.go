@@ -22,7 +22,7 @@ const (
 	// operationTimeout limits a change, including its commit. Changes of leadership and membership get longer.
 	operationTimeout  = 15 * time.Second
 	membershipTimeout = 30 * time.Second
-	// claimPath is requested every few seconds while a drill runs, so it is not logged or recorded as an action.
+	// claimPath is requested every few seconds while a drill runs, so it is treated like a dry run.
 	claimPath = "/v1/drill/claim"
 )
 
@@ -117,21 +117,25 @@ func perform[Req, Resp any](
 	ctx, cancel := context.WithTimeout(context.WithValue(r.Context(), callerKey{}, caller), timeout)
 	defer cancel()
 	request, dryRun := describe(req)
-	log := h.opts.Log.With("operation", operation, "request", request, "caller", caller)
-	routine := r.URL.Path == claimPath
-	if !routine {
-		log.Info("change requested")
+	if drain, ok := any(req).(adminapi.DrainRequest); ok && !drain.On {
+		operation = "undrain"
 	}
+	log := h.opts.Log.With("operation", operation, "request", request, "caller", caller)
+	routine, logf := dryRun || r.URL.Path == claimPath, log.Info
+	if routine {
+		logf = log.Debug
+	}
+	logf("change requested")
 	if remove, ok := any(req).(adminapi.RemovePeerRequest); ok && remove.Force && !dryRun {
 		// A leader that has removed itself cannot record anything.
 		h.record(r, Action{Operation: operation + " requested", Subject: remove.Peer, Request: request})
 	}
 	resp, err := do(ctx, req)
 	if err != nil {
-		log.Info("change failed", "error", err)
+		logf("change failed", "error", err)
 	}
-	if !routine && !dryRun {
-		h.record(r, Action{Operation: operation, Request: request, Err: err}.withResult(req, resp))
+	if a, changed := (Action{Operation: operation, Request: request, Err: err}).withResult(resp); changed && !routine {
+		h.record(r, a)
 	}
 	return resp, err
 }
@@ -144,7 +148,7 @@ func CallerOf(ctx context.Context) string {
 	return s
 }
 
-// Action is a change that an operator attempted over HTTP. Dry runs are not reported.
+// Action is a change that an operator attempted over HTTP. Dry runs and repetitions are not reported.
 type Action struct {
 	// Actor, Remote and Subject are as in adminapi.Event.
 	Actor, Remote, Subject string
@@ -158,18 +162,18 @@ type Action struct {
 	Local bool
 }
 
-// withResult names the objects that a successful action has affected, however the request referred to them.
-func (a Action) withResult(request, result any) Action {
-	if drain, ok := request.(adminapi.DrainRequest); ok && !drain.On {
-		a.Operation = "undrain"
-	}
+// withResult names the objects that a successful action has affected, however the request referred to them. It
+// returns false if they were in the requested state already.
+func (a Action) withResult(result any) (_ Action, changed bool) {
+	changed = true
 	if a.Err != nil {
-		return a
+		return a, changed
 	}
 	switch r := result.(type) {
 	case adminapi.KillResult:
-		a.Subject, a.Request, a.Local = r.ID, r.Name, r.Already
+		a.Subject, a.Request, changed = r.ID, r.Name, !r.Already
 	case adminapi.WorkerChange:
+		changed = r.Changed > 0
 		ids := make([]string, len(r.Workers))
 		for i, w := range r.Workers {
 			ids[i] = w.ID
@@ -186,7 +190,7 @@ func (a Action) withResult(request, result any) Action {
 	case adminapi.DrillStatus:
 		a.Local = true
 	}
-	return a
+	return a, changed
 }
 
 func (h *Handler) record(r *http.Request, a Action) {

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"encoding/json"
+	"fmt"
 	"io"
 	"math"
 	"net/http"
@@ -26,21 +27,19 @@ const (
 // adminapi.SelectEvents. With &follow it streams one JSON object per line. A client may continue on any master.
 func (h *Handler) serveEvents(w http.ResponseWriter, r *http.Request) {
 	q := r.URL.Query()
-	after, err := uintParam(r, "after", 0)
-	events, _ := h.opts.Events.Since(after, math.MaxInt)
-	page, queryErr := adminapi.SelectEvents(events, q, h.opts.Now(), "after", "follow")
+	_, err := uintParam(r, "after", 0)
+	events, queryErr := h.selectEvents(q, "after", "follow")
 	if err := cmp.Or(err, queryErr); err != nil {
 		h.writeError(w, r, err)
 		return
 	}
 	if q.Has("follow") && q.Get("follow") != "false" && q.Get("follow") != "0" {
-		follow := func(w http.ResponseWriter, r *http.Request) { h.followEvents(w, r, after) }
-		h.followers.Wrap(0, follow, h.serveBusy)(w, r)
+		h.followers.Wrap(0, h.followEvents, h.serveBusy)(w, r)
 		return
 	}
 	h.list(h.value(func() any {
 		response := adminapi.EventsResponse{Node: h.opts.State.Brief().Address, Events: []adminapi.Event{}}
-		for _, e := range page.Rows[:min(len(page.Rows), maxEventsPerResponse)] {
+		for _, e := range events[:min(len(events), maxEventsPerResponse)] {
 			response.Events = append(response.Events, *e)
 		}
 		return response
@@ -48,36 +47,30 @@ func (h *Handler) serveEvents(w http.ResponseWriter, r *http.Request) {
 }
 
 // followEvents streams events until the client disconnects, its token is revoked or followLifetime is over.
-func (h *Handler) followEvents(w http.ResponseWriter, r *http.Request, after uint64) {
+func (h *Handler) followEvents(w http.ResponseWriter, r *http.Request) {
 	w.Header().Set("Content-Type", "application/x-ndjson;charset=utf-8")
 	if r.Method == http.MethodHead {
 		return
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), followLifetime)
 	defer cancel()
-	enc, keepAlive := json.NewEncoder(w), time.Tick(followKeepAlive)
+	q, enc, keepAlive := r.URL.Query(), json.NewEncoder(w), time.Tick(followKeepAlive)
 	for {
-		events, more := h.opts.Events.Since(after, maxEventsPerResponse)
+		events, more := h.opts.Events.Since(0, math.MaxInt)
 		if !h.auth.MayRead(r) {
 			return // the client reconnects and gets the reason
 		}
 		setWriteTimeout(w, followWriteTimeout)
 		// serveEvents has checked the query.
-		page, _ := adminapi.SelectEvents(events, r.URL.Query(), h.opts.Now(),
-			"after", "follow", "limit", "page", "sort")
+		page, _ := adminapi.SelectEvents(events, q, h.opts.Now(), "after", "follow", "limit", "page", "sort")
 		for _, e := range page.Rows {
 			if enc.Encode(e) != nil {
 				return
 			}
-		}
-		if len(events) > 0 {
-			after = events[len(events)-1].Seq
+			q.Set("after", fmt.Sprint(e.Seq))
 		}
 		if http.NewResponseController(w).Flush() != nil {
 			return
-		}
-		if len(events) == maxEventsPerResponse {
-			continue
 		}
 		select {
 		case <-ctx.Done():

@@ -117,7 +117,7 @@ func clusterOperations() []operation {
 			response: adminapi.EventsResponse{}, others: []string{"application/x-ndjson"},
 			params: tableParams(adminapi.EventTable,
 				optional("after", "integer", "Only events with a higher `seq`."),
-				optional("subject", "string", "A synonym for `q`."),
+				optional("subject", "string", "Like `q`. The name of an application also selects all of its events."),
 				optional("failed", "boolean", "Only failures."),
 				optional("follow", "boolean", "Stream one `Event` per line, and blank lines while there is none. "+
 					"The stream ends after ten minutes; continue with `after`, on any master."),
@@ -126,8 +126,9 @@ func clusterOperations() []operation {
 			text:     "Without `app` and `driver` it returns this master's log, which requires the role `operate`.",
 			response: adminapi.Log{}, errors: []int{404, 409, 502, 504}, params: []parameter{
 				optional("app", "string", "An application."),
-				optional("executor", "string", "The executor's number. The default is the application's oldest "+
-					"running executor, or else the one that ended last."),
+				optional("executor", "string", "The executor's number. The default is the last one that failed, if "+
+					"executors keep exiting or the application has ended; otherwise the oldest running executor, or "+
+					"else the one that ended last."),
 				optional("driver", "string", "A cluster-mode driver."),
 				optional("stream", "string", "`stderr`, the default, or `stdout`."),
 				optional("offset", "integer", "The first byte. If it is negative or absent, the end is returned."),

@@ -51,13 +51,32 @@ func TestEventsPageFoldsFiltersAndPages(t *testing.T) {
 			t.Errorf("%s: %d rows, want %d", query, got, rows)
 		}
 	}
-	for _, query := range []string{"kinds=app", "since=soon", "failed=maybe", "page=0", "burst=x"} {
+	for _, query := range []string{"kinds=app", "kind=bogus", "since=soon", "failed=maybe", "page=0", "burst=x"} {
 		for _, path := range []string{"/events/?", "/v1/events?"} {
 			if w := f.get(path + query); w.Code != http.StatusBadRequest {
 				t.Errorf("%s%s: %d", path, query, w.Code)
 			}
 		}
 	}
+}
+
+func TestEventsOfApplicationsByName(t *testing.T) {
+	f := newFixture(leaderStatus())
+	for _, app := range []string{"app-1 etl", "app-2 etl", "app-3 other"} {
+		id, name, _ := strings.Cut(app, " ")
+		f.events.add(adminapi.Event{Kind: "app", Subject: id, Message: "registered", Reason: name})
+		for i := range 5 {
+			f.events.add(adminapi.Event{Kind: "executor", Subject: fmt.Sprint(id, "/", i), Message: "failed"})
+		}
+		f.events.add(adminapi.Event{Kind: "app", Subject: id, Message: "failed"})
+	}
+	for query, want := range map[string]int{"": 14, "&after=8": 6, "&kind=executor": 10} {
+		if got := strings.Count(textOf(t, f, "/v1/events?subject=etl"+query), `"seq"`); got != want {
+			t.Errorf("%q: %d events, want %d", query, got, want)
+		}
+	}
+	mustContain(t, textOf(t, f, "/events/?subject=etl"), "5 executors of app-1 failed", "5 executors of app-2 failed")
+	mustContain(t, textOf(t, f, "/events/?kind=executor"), "15 executors failed")
 }
 
 func TestMastersPage(t *testing.T) {

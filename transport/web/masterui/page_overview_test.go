@@ -46,7 +46,7 @@ func TestOverviewListsProblems(t *testing.T) {
 		"At risk: 10.0.0.2:7077 is down; one more failure stops scheduling. Next: start 10.0.0.2:7077",
 		"Master 10.0.0.2:7077 is down", "the last backup is 3 days old", "Worker worker-1 died", "and 1 more",
 		"huge cannot start. Fits no worker.", "looping loses its executors. 9 executors exited.", "recent failed",
-		"Driver driver-1 failed", "No such jar.")
+		"No worker is alive and undrained", "Driver driver-1 failed", "No such jar.")
 	if strings.Contains(text, "ancient") || strings.Contains(text, "Nothing.") {
 		t.Errorf("the overview shows an old failure or claims that all is well: %s", text)
 	}

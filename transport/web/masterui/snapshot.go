@@ -57,8 +57,8 @@ func (h *Handler) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 			w.Header().Set(adminapi.HeaderSnapshotBytes, strconv.FormatInt(head.EstimatedBytes, 10))
 		}
 	})
-	h.record(r, Action{Operation: "snapshot/save", Err: err,
-		Request: fmt.Sprintf("index=%d bytes=%d", index, out.written)})
+	h.record(r, Action{Operation: "snapshot save", Err: err,
+		Request: fmt.Sprintf("%d bytes at log index %d", out.written, index)})
 	switch {
 	case err == nil:
 		h.opts.Log.Info("snapshot sent", "remote", r.RemoteAddr, "actor", actor(r), "bytes", out.written)
@@ -83,7 +83,7 @@ func (h *Handler) serveRestore(w http.ResponseWriter, r *http.Request) {
 	body := http.MaxBytesReader(w, io.NopCloser(&transfer{h: h, w: w, r: r.WithContext(ctx)}), maxSnapshotUpload)
 	result, err := h.opts.Snapshots.RestoreSnapshot(ctx, req, body)
 	if c := result.Snapshot; !req.DryRun {
-		h.record(r, Action{Operation: "snapshot/restore", Err: err,
+		h.record(r, Action{Operation: "snapshot restore", Err: err,
 			Request: fmt.Sprintf("forceothercluster=%t cluster=%s index=%d workers=%d applications=%d drivers=%d",
 				req.ForceOtherCluster, result.Cluster, result.Index, c.WorkersLive, c.AppsActive, c.DriversActive)})
 	}

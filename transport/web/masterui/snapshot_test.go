@@ -126,11 +126,11 @@ func TestSnapshotResponses(t *testing.T) {
 		f.restored[0] != "bytes" {
 		t.Errorf("%+v, %q", f.requests, f.restored)
 	}
-	if len(actions) != 1 || !strings.HasSuffix(actions[0].Request, "index=7 bytes=9") { // a dry run is not recorded
+	if len(actions) != 1 || !strings.HasSuffix(actions[0].Request, "9 bytes at log index 7") { // not the dry run
 		t.Errorf("%+v", actions)
 	}
 	callSnapshot(h, http.MethodPost, "/v1/snapshot/restore?force_other_cluster=1", operate, "bytes", nil)
-	if a := actions[len(actions)-1]; a.Operation != "snapshot/restore" || a.Actor == "" ||
+	if a := actions[len(actions)-1]; a.Operation != "snapshot restore" || a.Actor == "" ||
 		a.Request != "forceothercluster=true cluster=c9 index=7 workers=3 applications=2 drivers=0" {
 		t.Errorf("action = %+v", a)
 	}

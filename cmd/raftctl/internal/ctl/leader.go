@@ -210,9 +210,14 @@ func (e *Env) Resolve(ctx context.Context, kind, name string) (string, error) {
 	if err != nil {
 		return name, err
 	}
-	var v adminapi.ResolveResponse
-	err = (&Source{Master: leader, env: e}).Get(ctx, "/v1/resolve?kind="+kind+"&id="+url.QueryEscape(name), &v)
+	v, err := (&Source{Master: leader, env: e}).Resolve(ctx, name, kind)
 	return v.ID, err
+}
+
+// Resolve finds the only object with the given name or ID prefix among the kinds, or among all if there are none.
+func (s *Source) Resolve(ctx context.Context, name string, kinds ...string) (v adminapi.ResolveResponse, err error) {
+	err = s.Get(ctx, "/v1/resolve?"+url.Values{"id": {name}, "kind": kinds}.Encode(), &v)
+	return v, err
 }
 
 // Leader identifies the master among s that holds the lease, or returns nil.

@@ -38,7 +38,7 @@ func eventsCommand(env *ctl.Env) *cobra.Command {
 	flags := cmd.Flags()
 	follow := flags.BoolP("follow", "f", false, "wait for new events; JSON output has one object per line")
 	flags.String("kind", "", "only these `kinds`, such as worker, app, driver, executor, leader or operator")
-	flags.String("subject", "", "only events that mention this `text`, such as an ID or a host")
+	flags.String("subject", "", "only events that mention this `text`, such as an ID, a host or an application's name")
 	flags.String("actor", "", "only actions of this `name`")
 	flags.String("since", "", "only events since this `time`: a duration such as 12h, or RFC 3339")
 	flags.String("until", "", "only events before this `time`")

@@ -42,8 +42,8 @@ func logsCommand(env *ctl.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		var ref adminapi.ResolveResponse
-		if err := src.Get(ctx, "/v1/resolve?kind=app&kind=driver&id="+url.QueryEscape(name), &ref); err != nil {
+		ref, err := src.Resolve(ctx, name, adminapi.KindApp, adminapi.KindDriver)
+		if err != nil {
 			return err
 		}
 		l.client, l.endpoint = env.ClientWithTimeout(env.Timeout+adminapi.LogTimeout), src.Endpoint
@@ -57,7 +57,8 @@ func logsCommand(env *ctl.Env) *cobra.Command {
 		return nil
 	})
 	fs := cmd.Flags()
-	fs.StringVar(&executor, "executor", "", "`ID` of the executor (default: the oldest running, or the last to end)")
+	fs.StringVar(&executor, "executor", "",
+		"`ID` of the executor (default: the last to fail in a crash loop or after the end, else the oldest running)")
 	fs.BoolVarP(&l.follow, "follow", "f", false, "print new lines until the process has ended")
 	fs.BoolVar(&stdout, "stdout", false, "print standard output instead of standard error, where Spark logs")
 	fs.IntVar(&tail, "tail", -1, "start with the last `N` lines; -1 means all")
@@ -125,6 +126,8 @@ func (l *logReader) read(ctx context.Context, offset, length int64) (part admina
 			break
 		}
 		switch code := adminapi.ErrorCode(err); {
+		case !l.follow && code == adminapi.CodeRefused: // there is no log yet, which is no matter of safety
+			return part, ctl.ExitError.Wrap(err)
 		case !l.follow, ctx.Err() != nil,
 			code == adminapi.CodeNotFound, code == adminapi.CodeBadRequest, code == adminapi.CodeUnauthorized:
 			return part, err

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -28,6 +29,9 @@ func statusCommand(env *ctl.Env) *cobra.Command {
 		Use:   "status [--watch [INTERVAL]]",
 		Short: "Show whether the cluster is well, with its alarms, masters and totals",
 		Long: `Show whether the cluster is well, with its alarms, masters and totals.
+
+The verdict and the exit code are about the masters. Workers and applications
+that need attention are listed below the verdict.
 
 With --watch, the status is refreshed until interrupted, even while masters are
 down, and includes members that are not in --endpoints. JSON output then has one
@@ -83,8 +87,37 @@ func showStatus(ctx context.Context, env *ctl.Env, verbose bool) error {
 		return err
 	}
 	problem := env.CheckHealth(ctx, s)
-	err = env.Print(newStatusResult(s, problem), func(t *ctl.Table) { statusTable(t, s, problem, verbose) })
+	err = env.Print(newStatusResult(s, problem), func(t *ctl.Table) {
+		statusTable(t, s, problem, attention(ctx, env, s), verbose)
+	})
 	return cmp.Or(err, problem)
+}
+
+// attention describes the problems of workers and applications. At least one master must have responded.
+func attention(ctx context.Context, env *ctl.Env, s ctl.ClusterStatus) (problems []string) {
+	var workers adminapi.WorkersResponse
+	var apps adminapi.AppsResponse
+	best := s.Best()
+	if !best.Value.StateKnown() {
+		return nil
+	}
+	// The order puts an undrained worker first, if there is one.
+	if err := cmp.Or(env.Client.Get(ctx, best.Endpoint, "/v1/workers?state=alive&sort=draining&limit=1", &workers),
+		env.Client.Get(ctx, best.Endpoint, "/v1/apps?state=active", &apps)); err != nil {
+		return []string{"cannot check workers and applications: " + ctl.Reason(err)}
+	}
+	if len(workers.Workers) == 0 || workers.Workers[0].Draining {
+		problems = append(problems, "no worker is ALIVE and undrained, so no job can start; see raftctl workers")
+	}
+	if n := best.Value.Counts.WorkersByState["DEAD"]; n > 0 {
+		problems = append(problems, ctl.Count(n, "dead worker")+"; see raftctl workers --state dead")
+	}
+	troubled := slices.DeleteFunc(apps.Apps, func(a adminapi.App) bool { return a.Attention == "" })
+	if len(troubled) > 0 {
+		problems = append(problems, ctl.Count(len(troubled), "application")+
+			" waiting or losing executors; see raftctl apps --state active, or raftctl why-waiting "+troubled[0].ID)
+	}
+	return problems
 }
 
 // statusUpdate is one line of the JSON output of "status --watch". Failure holds the error and exit code that "status"
@@ -110,7 +143,7 @@ func watchStatus(ctx context.Context, env *ctl.Env, interval time.Duration, coun
 		err = env.PrintItem(update, func(t *ctl.Table) {
 			t.Linef("%s  raftctl status --watch", ctl.Time(update.TimeMillis))
 			if s.Best() != nil {
-				statusTable(t, s, problem, verbose)
+				statusTable(t, s, problem, attention(ctx, env, s), verbose)
 			}
 			t.Row()
 			if problem != nil {

@@ -16,11 +16,14 @@ import (
 //  3. Add a column to raftTable or storageTable for a value per master, or a row to summaryTable.
 
 // statusTable prints the text output of "status". At least one master must have responded.
-func statusTable(t *ctl.Table, s ctl.ClusterStatus, problem error, verbose bool) {
+func statusTable(t *ctl.Table, s ctl.ClusterStatus, problem error, attention []string, verbose bool) {
 	best := s.Best().Value
 	verdict(t, s.Summary(problem))
 	for _, alarm := range s.Alarms() {
 		t.Linef("ALARM %s", alarm)
+	}
+	for _, text := range attention {
+		t.Linef("Needs attention: %s", text)
 	}
 	timeoutWarning(t, s.Statuses())
 	raftTable(t, s)

@@ -3,6 +3,7 @@ package workloads
 import (
 	"cmp"
 	"fmt"
+	"strings"
 	"time"
 
 	"raftmaster/cmd/raftctl/internal/ctl"
@@ -18,14 +19,16 @@ func appDetails(t *ctl.Table, v adminapi.AppResponse) {
 	t.Row("State", named(a.State, cmp.Or(a.WhyWaiting, a.EndReason)))
 	t.Row("User", a.User)
 	t.Row("Cores", appCores(a))
-	t.Row("Per executor", resources(a.CoresPerExecutor, a.MemoryPerExecutorMB, a.Resources))
+	size, unlimited := strings.CutPrefix(resources(a.CoresPerExecutor, a.MemoryPerExecutorMB, a.Resources), "0 ")
+	t.Row("Per executor", ctl.If(unlimited, "all free ")+size)
 	t.Row("Driver", a.DriverAddress)
 	t.Row("Web UI", a.UIURL)
 	t.Row("Started", ctl.TimeAndAge(a.StartMillis))
 	t.Row("Ended", ctl.TimeAndAge(a.EndMillis))
 	executors(adminapi.ExecutorsResponse{Executors: v.Executors}, time.Now().UnixMilli()).printSection(t)
 	endedExecutors(v.Removed).printSection(t)
-	t.Notef("next: raftctl logs %s%s", a.ID, ctl.If(a.Active, ", or raftctl why-waiting "+a.ID))
+	t.Notef("next: raftctl logs %s, or raftctl %s %[1]s%[3]s", a.ID,
+		cmp.Or(ctl.If(a.Active, "why-waiting"), "events --subject"), ctl.If(a.State == "KILLED", " for who killed it"))
 }
 
 func workerDetails(t *ctl.Table, v adminapi.WorkerResponse) {

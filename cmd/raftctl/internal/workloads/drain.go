@@ -56,18 +56,17 @@ func drain(env *ctl.Env, req *adminapi.DrainRequest, w *waitFlags, verb, undo st
 			},
 			Await: func(c *adminapi.WorkerChange) error { return w.awaitIdle(ctx, env, c) },
 			Result: func(t *ctl.Table, c adminapi.WorkerChange) {
-				if c.Changed == 0 {
-					t.Linef("host %s is already %sed", c.Host, verb)
-				} else {
-					t.Linef("host %s %sed", c.Host, verb)
+				state := cmp.Or(ctl.If(req.On, drainState(c.Workers...)), "undrained")
+				t.Linef("host %s is %s%s", c.Host, ctl.If(c.Changed == 0, "already "), state)
+				if c.Changed > 0 {
 					t.Notef("undo: raftctl %s %s", undo, c.Host)
 				}
 				for _, w := range c.Workers {
 					if w.State == "DECOMMISSIONED" {
 						t.Linef("%s is DECOMMISSIONED and never receives new work", w.ID)
 					} else {
-						t.Linef("%s is %sed%s", describeWorkers(w), verb,
-							ctl.If(req.On && !busy(w), " and safe to stop"))
+						t.Linef("%s is %s%s", describeWorkers(w), state,
+							ctl.If(state == "drained", " and safe to stop"))
 					}
 				}
 			},
@@ -76,6 +75,11 @@ func drain(env *ctl.Env, req *adminapi.DrainRequest, w *waitFlags, verb, undo st
 }
 
 func busy(w adminapi.Worker) bool { return w.Executors+w.Drivers > 0 }
+
+// drainState describes workers of a drained host by whether they still have work.
+func drainState(workers ...adminapi.Worker) string {
+	return cmp.Or(ctl.If(slices.ContainsFunc(workers, busy), "draining"), "drained")
+}
 
 // awaitIdle implements --wait. It updates c.Workers from whichever master leads until none of them is busy.
 func (w *waitFlags) awaitIdle(ctx context.Context, env *ctl.Env, c *adminapi.WorkerChange) error {
@@ -88,7 +92,7 @@ func (w *waitFlags) awaitIdle(ctx context.Context, env *ctl.Env, c *adminapi.Wor
 			shown = progress
 		}
 		if !wait.Sleep(ctx, w.poll) {
-			return ctl.CodeOf(ctx.Err()).Errorf("stopped waiting: host %s stays drained, but is not safe to stop\n"+
+			return ctl.CodeOf(ctx.Err()).Errorf("stopped waiting: host %s is still draining, and not safe to stop\n"+
 				"next: raftctl executors --search %[1]s, or raftctl undrain %[1]s", c.Host)
 		}
 		var v adminapi.WorkersResponse

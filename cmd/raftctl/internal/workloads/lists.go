@@ -90,7 +90,7 @@ func bindList[L, D any](
 			t.MaxWidth = env.Width
 			l.print(t)
 			if w, ok := any(v).(adminapi.WorkersResponse); ok && len(w.DrainedHosts) > 0 {
-				t.Notef("drained hosts: %s", ctl.List(ctl.Shorten(w.DrainedHosts)))
+				t.Notef("draining or drained hosts: %s", ctl.List(ctl.Shorten(w.DrainedHosts)))
 			}
 			if l.Total == 0 {
 				t.Notef("no %s%s", cmd.Name(), ctl.If(len(query) > 0, " match"))
@@ -103,10 +103,27 @@ func bindList[L, D any](
 
 // describeCommand offers the lists and details under the verbs of kubectl.
 func describeCommand(env *ctl.Env) *cobra.Command {
-	cmd := ctl.Group("describe", "Show one application, driver or worker: describe app|driver|worker NAME",
-		appsCommand(env), driversCommand(env), workersCommand(env), executorsCommand(env))
-	cmd.Aliases = []string{"get"}
-	return cmd
+	cmd := &cobra.Command{
+		Use: "describe NAME", Aliases: []string{"get"},
+		Short: "Show one application, driver or worker: describe [app|driver|worker] NAME",
+	}
+	cmd.AddCommand(appsCommand(env), driversCommand(env), workersCommand(env), executorsCommand(env))
+	return env.Bind(cmd, func(ctx context.Context, name string) error {
+		src, err := env.Source(ctx)
+		if err != nil {
+			return err
+		}
+		ref, err := src.Resolve(ctx, name)
+		switch path := "/v1/" + ref.Kind + "?id=" + url.QueryEscape(ref.ID); ref.Kind {
+		case adminapi.KindApp:
+			return ctl.Show(ctx, env, path, appDetails)
+		case adminapi.KindDriver:
+			return ctl.Show(ctx, env, path, driverTable)
+		case adminapi.KindWorker:
+			return ctl.Show(ctx, env, path, workerDetails)
+		}
+		return err
+	})
 }
 
 func workersCommand(env *ctl.Env) *cobra.Command {
@@ -135,7 +152,9 @@ func Workers(v adminapi.WorkersResponse, now int64) List {
 	}
 }
 
-func workerNote(w adminapi.Worker) string { return ctl.Notes(ctl.If(w.Draining, "drained"), w.Note) }
+func workerNote(w adminapi.Worker) string {
+	return ctl.Notes(ctl.If(w.Draining, drainState(w)), w.Note)
+}
 
 // release returns the Spark version if it is known, or else the releases of the wire version.
 func release(sparkVersion, wireVersion string) string {
@@ -166,8 +185,11 @@ func Apps(v adminapi.AppsResponse, now int64) List {
 	}
 }
 
-// appCores formats the cores of an application, and its limit if it has one: "2/4".
+// appCores formats the cores of an application, and its limit if it has one: "2/4". One that has ended has none.
 func appCores(a adminapi.App) string {
+	if a.EndMillis > 0 {
+		return "-"
+	}
 	return fmt.Sprint(a.Cores) + ctl.If(a.MaxCores > 0, fmt.Sprint("/", a.MaxCores))
 }
 

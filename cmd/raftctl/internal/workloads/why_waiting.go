@@ -4,7 +4,9 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/url"
+	"slices"
 
 	"github.com/spf13/cobra"
 
@@ -41,11 +43,12 @@ func whyTable(t *ctl.Table, v adminapi.WhyResponse) {
 	if x := v.Exits; x != nil {
 		t.Field("Last exit", "executor %d on %s", x.Last.ID, x.Last.WorkerID)
 		t.Row("Cause", ctl.Notes(x.Cause, x.LogError))
+		v.Profiles = nil // their limits change with every exit, and are not the cause
 	}
 	t.Row("Next", v.Next)
 	if d := v.Driver; d != nil {
 		t.Row("Requests", d.Size)
-		t.Row("Workers", ctl.Tally(d.Workers))
+		t.Row("Workers", byLimit(d.Workers))
 	}
 	if v.Largest != nil {
 		t.Row("Best worker", v.Largest)
@@ -65,8 +68,15 @@ func whyTable(t *ctl.Table, v adminapi.WhyResponse) {
 		t.Row("PROFILE", "EXECUTORS", "TARGET", "PER EXECUTOR", "LIMIT", "WORKERS BY LIMIT")
 	}
 	for _, p := range v.Profiles {
-		t.Row(p.ID, p.Executors, limit(p.Target), p.Size, p.Limit, ctl.Tally(p.Workers))
+		t.Row(p.ID, p.Executors, limit(p.Target), p.Size, p.Limit, byLimit(p.Workers))
 	}
+}
+
+// byLimit formats the number of workers for each limit: "cores: 1, memory: 2".
+func byLimit(workers map[string]int) string {
+	return ctl.List(ctl.Map(slices.Sorted(maps.Keys(workers)), func(limit string) string {
+		return fmt.Sprint(limit, ": ", workers[limit])
+	}))
 }
 
 // named formats an ID with its optional description: "app-1 (Pi)".
