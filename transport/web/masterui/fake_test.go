@@ -5,6 +5,7 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -188,10 +189,13 @@ func (f *fixture) get(path string) *httptest.ResponseRecorder {
 	return f.do(httptest.NewRequest(http.MethodGet, path, nil))
 }
 
+// lineBreak matches the places where a template wraps a line.
+var lineBreak = regexp.MustCompile(`\n +`)
+
 func mustContain(t *testing.T, body string, wants ...string) {
 	t.Helper()
 	for _, want := range wants {
-		if !strings.Contains(body, want) {
+		if !strings.Contains(body, want) && !strings.Contains(lineBreak.ReplaceAllString(body, " "), want) {
 			t.Errorf("response does not contain %q", want)
 		}
 	}
