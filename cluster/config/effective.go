@@ -109,7 +109,7 @@ func (c *Config) Effective() (out []Effective) {
 		value := reflect.ValueOf(field).Elem().Interface()
 		switch {
 		case value == math.MaxInt32:
-			value = unlimited
+			value = "unlimited"
 		case field == &c.MessageMaxBytes:
 			value = c.MessageMaxBytes >> 20
 		}

@@ -13,9 +13,6 @@ import (
 // maxShownValue is the length in bytes above which Policy replaces a value by its hash.
 const maxShownValue = 64
 
-// unlimited is shown for Int.MaxValue.
-const unlimited = "unlimited"
-
 // Policy returns the effective values, by property, of the settings that affect the leader's decisions, and of
 // Forward. They should be equal on all masters. Free text could contain a secret, so it is replaced by a hash.
 func (c Config) Policy() map[string]string {
@@ -55,7 +52,7 @@ func (s setting) describe() string {
 		}
 	default:
 		if v == math.MaxInt32 {
-			return unlimited
+			return "no limit" // masters of different releases compare this text
 		}
 		texts = []string{fmt.Sprint(v)}
 		if s.allowed != "" && len(texts[0]) <= maxShownValue {

@@ -14,7 +14,7 @@ func TestPolicyHoldsEffectiveValues(t *testing.T) {
 	c.FailoverTimeout, c.Forward = 2*time.Second, true
 	policy := c.Policy()
 	for key, want := range map[string]string{
-		"spark.raftmaster.failover.timeout": "2s", "spark.deploy.maxDrivers": "unlimited",
+		"spark.raftmaster.failover.timeout": "2s", "spark.deploy.maxDrivers": "no limit",
 		"spark.worker.timeout": "1m0s", "spark.deploy.workerSelectionPolicy": "CORES_FREE_DESC",
 		"spark.master.rest.allowedAppResourcePatterns": "none", "spark.master.ui.title": "",
 		"spark.raftmaster.forward": "true",
