@@ -113,8 +113,8 @@ func (c *Core) logConnectFailure(master sparkmsg.Address, err error) {
 	switch {
 	case err == nil:
 		c.log.Warn(failed, "error", "the Spark process at this address is not a master")
-	case !sparkauth.IsMismatch(err) && (c.master.connected || errors.Is(err, sparkrpc.ErrDropped)):
-		c.log.Info(failed, "error", err) // one master is down, which the others report
+	case !sparkauth.IsMismatch(err) && (c.master.connected || errors.Is(err, sparkrpc.ErrDropped) && c.attempts <= 1):
+		c.log.Info(failed, "error", err) // one master is down, which the others report, or all are starting
 	case errors.Is(err, sparkrpc.ErrConnClosed) && !sparkauth.IsMismatch(err) && !c.master.known:
 		// After a successful registration the port is known to be right, so the hint would mislead.
 		c.log.Warn(failed, "error", err, "hint",
