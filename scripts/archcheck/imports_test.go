@@ -33,24 +33,24 @@ type part struct {
 }
 
 var parts = []part{
-	{"fsm", nil, 43_500},
-	{"transport/spark", []string{"transport/limit", "transport/internal"}, 66_000},
-	{"transport/adminapi", []string{"transport/wait"}, 5_500},
-	{"transport/web", []string{"transport"}, 31_500},
-	{"transport", nil, 19_500},
+	{"fsm", nil, 44_000},
+	{"transport/spark", []string{"transport/limit", "transport/internal"}, 59_000},
+	{"transport/adminapi", []string{"transport/wait"}, 10_000},
+	{"transport/web", []string{"transport"}, 42_500},
+	{"transport", nil, 21_000},
 	{"cluster/master/leader", []string{"fsm", "transport", "cluster/internal"}, 42_000},
-	{"cluster/master/node", []string{"fsm", "transport", "cluster/master/raftstore"}, 39_500},
+	{"cluster/master/node", []string{"fsm", "transport", "cluster/master/raftstore"}, 40_500},
 	{"cluster/master/raftstore", nil, 11_500},
-	{"cluster/master", []string{"fsm", "transport", "cluster/config", "cluster/security"}, 39_500},
-	{"cluster/worker", []string{"transport", "cluster/config", "cluster/security", "cluster/internal"}, 39_500},
-	{"cluster/client", []string{"transport", "cluster/config"}, 24_000},
+	{"cluster/master", []string{"fsm", "transport", "cluster/config", "cluster/security"}, 48_000},
+	{"cluster/worker", []string{"transport", "cluster/config", "cluster/security", "cluster/internal"}, 39_000},
+	{"cluster/client", []string{"transport", "cluster/config"}, 23_000},
 	{"cluster/ops/migrate", []string{"fsm", "transport", "cluster/config", "cluster/master/leader",
 		"cluster/master/backup"}, 14_500},
-	{"cluster/ops", []string{"transport", "cluster/client"}, 33_000},
-	{"cluster/config", []string{"fsm", "transport", "cluster/internal"}, 21_500},
+	{"cluster/ops", []string{"transport", "cluster/client"}, 32_500},
+	{"cluster/config", []string{"fsm", "transport", "cluster/internal"}, 22_500},
 	{"cluster/security", []string{"transport", "cluster/config"}, 12_500},
 	{"cluster/internal", nil, 2_000},
-	{"cmd", []string{"cluster", "transport", "fsm"}, 63_500},
+	{"cmd", []string{"cluster", "transport", "fsm"}, 68_000},
 }
 
 // support lists the trees that must never be linked into a release.

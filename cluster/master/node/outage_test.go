@@ -54,7 +54,7 @@ func TestOutageLog(t *testing.T) {
 	run(20*time.Second, onlyB, "[WARN]", "master is down", d.addr)
 	run(time.Minute, nil, "[WARN]", b.addr, d.addr, "quorum lost")
 	run(time.Minute, onlyB, "[INFO]", "master is back", b.addr, "one more failure stops scheduling")
-	run(time.Hour, both, "[INFO]", "master is back", d.addr, "scheduling continues")
+	run(time.Hour, both, "[INFO]", "master is back", d.addr, "tolerates the loss of 1 more")
 
 	n.peers.update(d.addr, func(p *peer) { p.goodbyeBoot = p.hello.BootID })
 	run(restartGrace-time.Second, onlyB) // a restart
