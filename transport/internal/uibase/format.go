@@ -74,7 +74,7 @@ func formatDuration(millis int64) string {
 }
 
 // plainWord matches a first word that is not an ID, address or setting.
-var plainWord = regexp.MustCompile(`^[a-z]+[,:;]?( |$)`)
+var plainWord = regexp.MustCompile(`^[a-z]+[,:;.]?( |$)`)
 
 // sentence capitalizes a message and ends it with a period.
 func sentence(text string) string {
