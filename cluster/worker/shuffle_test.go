@@ -2,6 +2,7 @@ package worker
 
 import (
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
@@ -30,10 +31,14 @@ func actAsShuffleService(port string) {
 	os.Exit(1)
 }
 
-// shuffleSettings enables the service on the port of the returned listener.
+// shuffleSettings enables the service on the port of the returned listener. The service binds all addresses, so the
+// port is below the ephemeral range, from which other tests take theirs on any loopback address.
 func shuffleSettings(t *testing.T) (*config.Worker, net.Listener) {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	var ln net.Listener
+	eventually.NoError(t, "a free port", func() (err error) {
+		ln, err = net.Listen("tcp", fmt.Sprint(":", 30000+rand.N(2000)))
+		return err
+	})
 	t.Cleanup(func() { _ = ln.Close() })
 	s := settings(t, []frame.Address{startFakeMaster(t, false).Addr}, 1)
 	s.Shuffle = config.WorkerShuffle{

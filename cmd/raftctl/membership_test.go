@@ -112,7 +112,7 @@ func TestRollingChangeOfSetting(t *testing.T) {
 		m.Config.Deploy.MaxDrivers = 2
 		m.Start()
 		if i == 0 {
-			texts := []string{"spark.deploy.maxDrivers", "2 on " + m.String(), "unlimited on ", c.Masters[1].String()}
+			texts := []string{"spark.deploy.maxDrivers", "2 on " + m.String(), "no limit on ", c.Masters[1].String()}
 			c.await("health", ctl.ExitOK, texts...)
 			c.await("status", ctl.ExitUnhealthy, texts...)
 		}

@@ -151,9 +151,16 @@ func startAll(t testing.TB, count int, edit func(*Config)) *cluster {
 func (c *cluster) awaitFormed() {
 	c.t.Helper()
 	eventually.True(c.t, "the cluster to form", func() bool {
-		last := c.leader().node.raft().LastIndex()
-		return c.connected() &&
-			!slices.ContainsFunc(c.running(), func(m *member) bool { return m.node.raft().LastIndex() < last })
+		leader := c.leader().node
+		if !c.connected() {
+			return false
+		}
+		// Otherwise the entry that raises the protocol version would arrive in the middle of a test.
+		if common, _ := leader.commonVersion(); leader.View().ProtocolVersion() < common {
+			return false
+		}
+		last := leader.raft().LastIndex()
+		return !slices.ContainsFunc(c.running(), func(m *member) bool { return m.node.raft().LastIndex() < last })
 	})
 }
 
