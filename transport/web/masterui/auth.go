@@ -6,6 +6,7 @@ import (
 	"strings"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/hosts"
 	"raftmaster/transport/internal/uibase"
 	"raftmaster/transport/web/uiproxy"
 	"raftmaster/transport/web/webauth"
@@ -183,7 +184,7 @@ func actor(r *http.Request) string {
 	if token := webauth.CredentialsOf(r).Token; token != nil {
 		return token.Name
 	}
-	if remoteAddr(r).IsLoopback() {
+	if hosts.Local(remoteAddr(r)) {
 		return "local"
 	}
 	return uibase.RemoteIP(r)

@@ -31,6 +31,10 @@ func TestOwnAddressesAreLocal(t *testing.T) {
 		if w := post(a.(*net.IPNet).IP.String()); w.Code != http.StatusOK {
 			t.Errorf("from %s: %d %s", a, w.Code, w.Body)
 		}
+		// An action whose actor is an address would not be retained among those of operators.
+		if got := actor(&http.Request{RemoteAddr: net.JoinHostPort(a.(*net.IPNet).IP.String(), "1")}); got != "local" {
+			t.Errorf("the actor at %s is %q", a, got)
+		}
 	}
 	w := post("203.0.113.9")
 	if w.Code != http.StatusForbidden {
