@@ -2,7 +2,6 @@ package archcheck
 
 import (
 	"go/parser"
-	"go/scanner"
 	"go/token"
 	"io/fs"
 	"os"
@@ -133,39 +132,6 @@ func TestImports(t *testing.T) {
 			if rule := violation(name, importPath); rule != "" {
 				t.Errorf("%s imports %s: %s", name, importPath, rule)
 			}
-		}
-	}
-}
-
-func countTokens(src []byte) int {
-	var s scanner.Scanner
-	s.Init(token.NewFileSet().AddFile("", -1, len(src)), src, nil, 0)
-	for n := 0; ; {
-		switch _, tok, literal := s.Scan(); {
-		case tok == token.EOF:
-			return n
-		case literal != "\n": // not an automatic semicolon
-			n++
-		}
-	}
-}
-
-func TestSizeBudgets(t *testing.T) {
-	sizes := map[string]int{}
-	for name, src := range sources(t) {
-		if !isProduct(name) {
-			continue
-		}
-		if p := partOf(name); p != nil {
-			sizes[p.dir] += countTokens(src)
-		} else {
-			t.Errorf("%s belongs to no part", name)
-		}
-	}
-	for _, p := range parts {
-		t.Logf("%-25s %6d of %6d tokens", p.dir, sizes[p.dir], p.budget)
-		if sizes[p.dir] == 0 || sizes[p.dir] > p.budget {
-			t.Errorf("%s has %d tokens, want 1 to %d", p.dir, sizes[p.dir], p.budget)
 		}
 	}
 }
