@@ -33,7 +33,7 @@ type part struct {
 
 var parts = []part{
 	{"fsm", nil, 44_000},
-	{"transport/spark", []string{"transport/limit", "transport/internal"}, 59_000},
+	{"transport/spark", []string{"transport/limit", "transport/internal", "transport/sockerr"}, 59_000},
 	{"transport/adminapi", []string{"transport/wait"}, 10_000},
 	{"transport/web", []string{"transport"}, 42_500},
 	{"transport", nil, 21_000},

@@ -30,7 +30,7 @@ var client = &http.Client{Timeout: 500 * time.Millisecond}
 // failovers runs all rounds of one kind on one cluster.
 func failovers(ctx context.Context, kind string, spark realspark.Spark, opts options) (Result, error) {
 	result := Result{Kind: kind}
-	err := realspark.Guard("bench-"+kind, benchmachine.Logf, func(h realspark.TB) error {
+	err := realspark.WithTB("bench-"+kind, benchmachine.Logf, func(h realspark.TB) error {
 		cluster := realspark.Options{Kind: realspark.KindRaft, Spark: spark}
 		var net *netns.Network
 		if kind == "cut-off" {
@@ -211,7 +211,7 @@ func freshMaster(ctx context.Context, opts options) (Figures, error) {
 		if ctx.Err() != nil {
 			return Figures{}, ctx.Err()
 		}
-		err := realspark.Guard("bench-fresh", benchmachine.Logf, func(h realspark.TB) error {
+		err := realspark.WithTB("bench-fresh", benchmachine.Logf, func(h realspark.TB) error {
 			c := realspark.NewCluster(h, realspark.Options{Kind: realspark.KindRaft, Masters: 1})
 			if _, err := realspark.Binaries(); err != nil {
 				return err

@@ -113,7 +113,7 @@ func measure(ctx context.Context, report *Report, kind string, spark realspark.S
 		report.Memory = &m
 		return err
 	case "cut-off":
-		if err := netns.Probe(func(n *netns.Network) error { return n.Cut(0) }); err != nil {
+		if err := netns.Check(func(n *netns.Network) error { return n.Cut(0) }); err != nil {
 			reason := "network namespaces need root and iproute2: " + err.Error()
 			benchmachine.Logf("LEFT OUT cut-off: %s", reason)
 			report.LeftOut = append(report.LeftOut, "cut-off: "+reason)

@@ -26,7 +26,7 @@ func memoryWithFleet(ctx context.Context, opts options) (Memory, error) {
 	if err := benchmachine.RaiseFileLimit(4*opts.fleet + 200); err != nil {
 		return result, err
 	}
-	err := realspark.Guard("bench-memory", benchmachine.Logf, func(h realspark.TB) (err error) {
+	err := realspark.WithTB("bench-memory", benchmachine.Logf, func(h realspark.TB) (err error) {
 		c := realspark.NewCluster(h, realspark.Options{Kind: realspark.KindRaft, Masters: 1})
 		leader := c.StartMasters()
 		if result.IdleMB, err = rssAnonMB(leader.Process().PID()); err != nil {

@@ -185,7 +185,7 @@ func compare(ctx context.Context, o options) ([]Comparison, error) {
 				continue
 			}
 			benchmachine.Logf("round %d of %d: %s", round+1, o.rounds, kind)
-			err := realspark.Guard("bench", benchmachine.Logf, func(tb realspark.TB) error {
+			err := realspark.WithTB("bench", benchmachine.Logf, func(tb realspark.TB) error {
 				return results[kind].measure(ctx, o, startMasters(tb, o, kind, spark))
 			})
 			if err != nil {

@@ -57,7 +57,7 @@ func scale(ctx context.Context, o options) (*Scale, error) {
 	if o.quick {
 		hold = 2 * time.Second
 	}
-	return out, realspark.Guard("bench-scale", benchmachine.Logf, func(tb realspark.TB) (err error) {
+	return out, realspark.WithTB("bench-scale", benchmachine.Logf, func(tb realspark.TB) (err error) {
 		s := &scaleRun{ctx: ctx, out: out, c: startMasters(tb, o, realspark.KindRaft, realspark.Spark{})}
 		out.Load, err = runLoad(ctx, s.c, load.Config{
 			Workers:     o.scaleWorkers,

@@ -23,7 +23,7 @@ const takeoverPoll = 10 * time.Millisecond
 func secure(ctx context.Context, o options) (*Scale, error) {
 	out := &Scale{Workers: o.workers}
 	auth := sparkauth.Config{Secret: rand.Text(), Engine: true, EngineVersion: 2, Cipher: sparkauth.GCM}
-	return out, realspark.Guard("bench-secure", benchmachine.Logf, func(tb realspark.TB) (err error) {
+	return out, realspark.WithTB("bench-secure", benchmachine.Logf, func(tb realspark.TB) (err error) {
 		c := realspark.NewCluster(tb, realspark.Options{Kind: realspark.KindRaft, ParentDir: o.dir, Conf: map[string]string{
 			"spark.authenticate":                     "true",
 			"spark.authenticate.secret":              auth.Secret,

@@ -28,7 +28,7 @@ type sample struct {
 func measure(
 	ctx context.Context, spark realspark.Spark, kind realspark.WorkerKind, settle time.Duration,
 ) (s sample, err error) {
-	err = realspark.Guard("bench-worker", benchmachine.Logf, func(tb realspark.TB) error {
+	err = realspark.WithTB("bench-worker", benchmachine.Logf, func(tb realspark.TB) error {
 		c := realspark.NewCluster(tb, realspark.Options{Kind: realspark.KindRaft, Masters: 1, Spark: spark})
 		master := c.StartMasters()
 		began := time.Now()

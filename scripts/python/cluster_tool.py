@@ -43,10 +43,10 @@ def ports(base, count):
     """Prints `count` free ports of 127.0.0.1 out of the twenty from `base` on."""
     free = []
     for port in range(int(base), int(base) + 20):
-        with socket.socket() as probe:
-            probe.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
+        with socket.socket() as trial:
+            trial.setsockopt(socket.SOL_SOCKET, socket.SO_REUSEADDR, 1)
             try:
-                probe.bind(("127.0.0.1", port))
+                trial.bind(("127.0.0.1", port))
             except OSError:
                 continue
             free.append(port)

@@ -1,23 +1,19 @@
 package limit
 
-import (
-	"syscall"
-
-	"github.com/hashicorp/go-hclog"
-)
+import "github.com/hashicorp/go-hclog"
 
 // OpenFiles returns how many files the process may open (RLIMIT_NOFILE), but at most want. Callers derive their
 // connection caps from the result. A lower limit is common, and reaching a cap has its own warning.
 func OpenFiles(log hclog.Logger, want int) int {
-	var limit syscall.Rlimit // the Go runtime has already raised the soft limit to the hard limit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
+	limit, err := openFileLimit()
+	if err != nil {
 		log.Warn("failed to read the open file limit", "error", err)
 		return want
 	}
-	if limit.Cur >= uint64(want) {
+	if limit >= uint64(want) {
 		return want
 	}
-	log.Info("the open file limit caps the number of connections", "limit", limit.Cur, "useful_maximum", want,
+	log.Info("the open file limit caps the number of connections", "limit", limit, "useful_maximum", want,
 		"hint", "for more, raise LimitNOFILE in the systemd unit, or ulimit -n")
-	return int(limit.Cur)
+	return int(limit)
 }

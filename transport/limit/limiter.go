@@ -58,7 +58,7 @@ func (l *Limiter) AdmitAs(c *Conn, key string, exempt bool) bool {
 		_ = c.Close() // its user sees the error on the next read or write
 	}
 	c.slot.Release()
-	c.slot = &Claim{pool: l.pool, key: key, exempt: exempt, evict: drop}
+	c.slot = &Reservation{pool: l.pool, key: key, exempt: exempt, evict: drop}
 	victims, ok := c.slot.grow(1)
 	c.mu.Unlock()
 
@@ -76,7 +76,7 @@ type Conn struct {
 	net.Conn
 
 	mu     sync.Mutex
-	slot   *Claim
+	slot   *Reservation
 	closed bool
 }
 

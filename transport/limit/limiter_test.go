@@ -107,12 +107,12 @@ func TestPinnedConnectionsAreNeitherEvictedNorHeldAgainstTheirAddress(t *testing
 	}
 }
 
-func TestPoolEvictsUntilAClaimFits(t *testing.T) {
+func TestPoolEvictsUntilAReservationFits(t *testing.T) {
 	p, evicted := NewPool(100, 0), 0
 	for range 10 {
-		p.Claim("flood", Idle, func() { evicted++ }).Grow(10)
+		p.Reserve("flood", Idle, func() { evicted++ }).Grow(10)
 	}
-	c := p.Claim("other", Idle, func() { t.Error("the smaller holder was evicted") })
+	c := p.Reserve("other", Idle, func() { t.Error("the smaller holder was evicted") })
 	if !c.Grow(25) || evicted != 3 || p.Used() != 95 {
 		t.Fatalf("%d evicted and %d used, want 3 and 95", evicted, p.Used())
 	}

@@ -6,40 +6,40 @@ import (
 )
 
 // Pool divides a quantity, such as connections or bytes, among keys, which are normally remote IP addresses. A key may
-// use as much as is free. Once the pool is full, the key that holds the most loses a claim, so a flood from one address
-// hurts only that address. A Pool is safe for concurrent use.
+// use as much as is free. Once the pool is full, the key that holds the most loses a reservation, so a flood from one
+// address hurts only that address. A Pool is safe for concurrent use.
 type Pool struct {
 	total, perKey int
 
 	mu      sync.Mutex
 	used    int
-	clock   uint64 // orders claims by age
+	clock   uint64 // orders reservations by age
 	holders map[string]*holder
 }
 
-// holder holds the claims of one key. It exists only while one of them is not empty.
+// holder holds the reservations of one key. It exists only while one of them is not empty.
 type holder struct {
-	used     int
-	unpinned int
-	exempt   bool
-	claims   [Pinned + 1]list.List // of *Claim by State, oldest first
+	used         int
+	unpinned     int
+	exempt       bool
+	reservations [Pinned + 1]list.List // of *Reservation by State, oldest first
 }
 
-// State determines when a claim may be evicted.
+// State determines when a reservation may be evicted.
 type State uint8
 
-// States of a claim.
+// States of a reservation.
 const (
-	// Idle claims are evicted first, even for a claim with the same key.
+	// Idle reservations are evicted first, even for a reservation with the same key.
 	Idle State = iota
-	// Active claims are evicted only for a key that holds less.
+	// Active reservations are evicted only for a key that holds less.
 	Active
-	// Pinned claims are never evicted and do not count when keys are compared.
+	// Pinned reservations are never evicted and do not count when keys are compared.
 	Pinned
 )
 
-// Claim is the part of a Pool that one user holds.
-type Claim struct {
+// Reservation is the part of a Pool that one user holds.
+type Reservation struct {
 	pool   *Pool
 	key    string
 	exempt bool
@@ -58,23 +58,24 @@ func NewPool(total, perKey int) *Pool {
 	return &Pool{total: total, perKey: perKey, holders: map[string]*holder{}}
 }
 
-// Used returns the sum of all claims.
+// Used returns the sum of all reservations.
 func (p *Pool) Used() int {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	return p.used
 }
 
-// Claim returns an empty claim. If another claim displaces it, it is released and evict is called, on the goroutine of
-// that claim's user. evict must not block, and must make the user of this claim free its resources.
-func (p *Pool) Claim(key string, state State, evict func()) *Claim {
-	return &Claim{pool: p, key: key, state: state, evict: evict}
+// Reserve returns an empty reservation. If another reservation displaces it, it is released and evict is called, on the
+// goroutine of that reservation's user. evict must not block, and must make the user of this reservation free its
+// resources.
+func (p *Pool) Reserve(key string, state State, evict func()) *Reservation {
+	return &Reservation{pool: p, key: key, state: state, evict: evict}
 }
 
-// Grow adds n to the claim and evicts others as needed. It returns false if the claim is released, or has to give way
-// itself, which releases it.
-func (c *Claim) Grow(n int) bool {
-	victims, ok := c.grow(n)
+// Grow adds n to the reservation and evicts others as needed. It returns false if the reservation is released, or has
+// to give way itself, which releases it.
+func (r *Reservation) Grow(n int) bool {
+	victims, ok := r.grow(n)
 	for _, v := range victims {
 		v.evict()
 	}
@@ -82,93 +83,94 @@ func (c *Claim) Grow(n int) bool {
 }
 
 // grow is like Grow, but leaves it to the caller to notify the victims.
-func (c *Claim) grow(n int) (victims []*Claim, ok bool) {
-	p := c.pool
+func (r *Reservation) grow(n int) (victims []*Reservation, ok bool) {
+	p := r.pool
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	c.update(c.size+n, c.state)
-	for c.size > 0 {
-		v := p.victimFor(c)
+	r.update(r.size+n, r.state)
+	for r.size > 0 {
+		v := p.victimFor(r)
 		if v == nil {
 			break
 		}
-		if v.release(); v != c {
+		if v.release(); v != r {
 			victims = append(victims, v)
 		}
 	}
-	return victims, !c.released
+	return victims, !r.released
 }
 
-// Shrink subtracts n from the claim.
-func (c *Claim) Shrink(n int) {
-	c.pool.mu.Lock()
-	defer c.pool.mu.Unlock()
-	c.update(c.size-n, c.state)
+// Shrink subtracts n from the reservation.
+func (r *Reservation) Shrink(n int) {
+	r.pool.mu.Lock()
+	defer r.pool.mu.Unlock()
+	r.update(r.size-n, r.state)
 }
 
-// SetState changes the state of the claim and makes it the youngest one in that state. A pinned claim stays pinned.
-func (c *Claim) SetState(state State) {
-	c.pool.mu.Lock()
-	defer c.pool.mu.Unlock()
-	if c.state != Pinned {
-		c.update(c.size, state)
+// SetState changes the state of the reservation and makes it the youngest one in that state. A pinned reservation stays
+// pinned.
+func (r *Reservation) SetState(state State) {
+	r.pool.mu.Lock()
+	defer r.pool.mu.Unlock()
+	if r.state != Pinned {
+		r.update(r.size, state)
 	}
 }
 
-// Release empties the claim for good. c may be nil or already released.
-func (c *Claim) Release() {
-	if c == nil {
+// Release empties the reservation for good. r may be nil or already released.
+func (r *Reservation) Release() {
+	if r == nil {
 		return
 	}
-	c.pool.mu.Lock()
-	defer c.pool.mu.Unlock()
-	c.release()
+	r.pool.mu.Lock()
+	defer r.pool.mu.Unlock()
+	r.release()
 }
 
-func (c *Claim) release() {
-	c.update(0, c.state)
-	c.released = true
+func (r *Reservation) release() {
+	r.update(0, r.state)
+	r.released = true
 }
 
-// update sets the size and the state of a claim that is not released.
-func (c *Claim) update(size int, state State) {
-	if c.released {
+// update sets the size and the state of a reservation that is not released.
+func (r *Reservation) update(size int, state State) {
+	if r.released {
 		return
 	}
-	p := c.pool
-	h := p.holders[c.key]
+	p := r.pool
+	h := p.holders[r.key]
 	if h == nil {
 		h = &holder{}
-		p.holders[c.key] = h
+		p.holders[r.key] = h
 	}
-	if c.element != nil {
-		h.claims[c.state].Remove(c.element)
-		c.element = nil
+	if r.element != nil {
+		h.reservations[r.state].Remove(r.element)
+		r.element = nil
 	}
-	if c.state != Pinned {
-		h.unpinned -= c.size
+	if r.state != Pinned {
+		h.unpinned -= r.size
 	}
 	if state != Pinned {
 		h.unpinned += size
 	}
-	h.used += size - c.size
-	p.used += size - c.size
+	h.used += size - r.size
+	p.used += size - r.size
 	p.clock++
-	c.size, c.state, c.since = size, state, p.clock
+	r.size, r.state, r.since = size, state, p.clock
 	if size > 0 {
-		c.element, h.exempt = h.claims[state].PushBack(c), c.exempt
+		r.element, h.exempt = h.reservations[state].PushBack(r), r.exempt
 	}
 	if h.used == 0 {
-		delete(p.holders, c.key)
+		delete(p.holders, r.key)
 	}
 }
 
-// victimFor returns the claim to evict now that c has grown, which may be c itself, or nil if no cap is exceeded.
-func (p *Pool) victimFor(c *Claim) *Claim {
-	own := p.holders[c.key]
+// victimFor returns the reservation to evict now that r has grown, which may be r itself, or nil if no cap is exceeded.
+func (p *Pool) victimFor(r *Reservation) *Reservation {
+	own := p.holders[r.key]
 	best, victim := own, own.oldest(Idle)
 	if victim == nil {
-		victim = c
+		victim = r
 	}
 	switch {
 	case p.perKey > 0 && own.used > p.perKey:
@@ -194,10 +196,10 @@ func (p *Pool) victimFor(c *Claim) *Claim {
 	return victim
 }
 
-// oldest returns the claim that has been in the state the longest without a change, or nil.
-func (h *holder) oldest(state State) *Claim {
-	if e := h.claims[state].Front(); e != nil {
-		return e.Value.(*Claim)
+// oldest returns the reservation that has been in the state the longest without a change, or nil.
+func (h *holder) oldest(state State) *Reservation {
+	if e := h.reservations[state].Front(); e != nil {
+		return e.Value.(*Reservation)
 	}
 	return nil
 }

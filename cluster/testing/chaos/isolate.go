@@ -39,30 +39,30 @@ const (
 
 func (c capabilities) has(needed capabilities) bool { return c&needed == needed }
 
-// probeCapabilities tries each feature, in a process started by isolate. It returns those that work, and a description
+// detectCapabilities tries each feature, in a process started by isolate. It returns those that work, and a description
 // of the faults that are lost with each of the others.
-func probeCapabilities() (found capabilities, missing []string) {
-	for _, probe := range []struct {
+func detectCapabilities() (found capabilities, missing []string) {
+	for _, feature := range []struct {
 		capability capabilities
 		faults     string
 		err        error
 	}{
-		{canFilter, "packet filters", netns.Probe(probeFilter)},
-		{canThrottle, "slow links", netns.Probe(func(n *netns.Network) error { return n.Throttle(0, slowLinkMbits) })},
-		{canMount, "real full disks", mountDisk("/run/probe")},
+		{canFilter, "packet filters", netns.Check(tryFilter)},
+		{canThrottle, "slow links", netns.Check(func(n *netns.Network) error { return n.Throttle(0, slowLinkMbits) })},
+		{canMount, "real full disks", mountDisk("/run/trial")},
 	} {
-		if probe.err != nil {
-			missing = append(missing, fmt.Sprintf("%s: %v", probe.faults, probe.err))
+		if feature.err != nil {
+			missing = append(missing, fmt.Sprintf("%s: %v", feature.faults, feature.err))
 		} else {
-			found |= probe.capability
+			found |= feature.capability
 		}
 	}
 	return found, missing
 }
 
-func probeFilter(n *netns.Network) error {
+func tryFilter(n *netns.Network) error {
 	for i, rule := range []string{ruleDrop, ruleReset, ruleUnreachable, ruleDropRequests, ruleDropLarge} {
-		if err := n.Filter(0, fmt.Sprint("probe", i), []string{n.Subnet + "2"}, rule); err != nil {
+		if err := n.Filter(0, fmt.Sprint("feature", i), []string{n.Subnet + "2"}, rule); err != nil {
 			return err
 		}
 	}

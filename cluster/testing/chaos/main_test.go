@@ -35,7 +35,7 @@ func runTests(m *testing.M) (int, error) {
 	}
 	if os.Getenv(isolatedEnv) != "" {
 		var missing []string
-		available, missing = probeCapabilities()
+		available, missing = detectCapabilities()
 		for _, text := range missing {
 			fmt.Println("LEFT OUT of the chaos test:", text)
 		}

@@ -46,8 +46,8 @@ func New(masters int) (*Network, error) {
 	return n, nil
 }
 
-// Probe returns the reason why New or use fails on this machine, or nil. use receives a network of one master.
-func Probe(use func(*Network) error) error {
+// Check returns the reason why New or use fails on this machine, or nil. use receives a network of one master.
+func Check(use func(*Network) error) error {
 	n, err := New(1)
 	if err != nil {
 		return err

@@ -46,7 +46,7 @@ func killExecutor(t *testing.T, appID, executorID string) {
 // liveExecutors lists the ids of the executors that the application has now.
 func liveExecutors(t *testing.T, p program) []string {
 	t.Helper()
-	h, err := p.session().History()
+	h, err := p.programRun().History()
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -172,7 +172,7 @@ func TestGPUAddresses_B061_B062(t *testing.T) {
 	})
 }
 
-// checkAddresses checks that the tasks from ledger entry from onwards used exactly the wanted addresses, each on one
+// checkAddresses checks that the tasks from task log entry from onwards used exactly the wanted addresses, each on one
 // executor.
 func checkAddresses(t *testing.T, a *App, from int, want []string) {
 	t.Helper()

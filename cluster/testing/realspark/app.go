@@ -25,7 +25,7 @@ type AppOptions struct {
 // App is a remote-controlled Python or Java application, started with spark-submit in client mode.
 type App struct {
 	*Process
-	*Session // nil before WaitScript
+	*ProgramRun // nil before WaitScript
 
 	cluster *Cluster
 	control *Control
@@ -54,7 +54,7 @@ func (c *Cluster) StartApp(opts AppOptions) *App {
 	}
 	var err error
 	a.Process, err = c.submit(opts, c.host(firstApp+n-1), flags,
-		append(program, a.control.Address(), a.control.Ledger())...)
+		append(program, a.control.Address(), a.control.TaskLog())...)
 	if err != nil {
 		c.tb.Fatalf("start %s: %v", opts.Name, err)
 	}
@@ -115,7 +115,7 @@ func (c *Cluster) appConf(opts AppOptions) map[string]string {
 // result.
 func (a *App) WaitScript() {
 	a.cluster.tb.Helper()
-	a.Session = a.control.Next(startTimeout)
+	a.ProgramRun = a.control.Next(startTimeout)
 	a.mustSend(map[string]any{"cmd": "start"})
 }
 

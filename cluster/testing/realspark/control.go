@@ -12,19 +12,19 @@ import (
 )
 
 // Control accepts connections from the remote-controlled programs testdata/app.py and testdata/ControlApp.java. Every
-// connection is a Session; a restarted driver opens a new one.
+// connection is a ProgramRun; a restarted driver opens a new one.
 type Control struct {
 	cluster  *Cluster
 	label    string
-	ledger   string
+	taskLog  string
 	listener net.Listener
-	sessions chan *Session // closed with the listener
-	mu       sync.Mutex    // guards open
+	runs     chan *ProgramRun // closed with the listener
+	mu       sync.Mutex       // guards open
 	open     []net.Conn
 }
 
-// Session is one run of a remote-controlled program. The tasks of all sessions of a Control append to one ledger file.
-type Session struct {
+// ProgramRun is one run of a remote-controlled program. The tasks of all runs of a Control append to one task log.
+type ProgramRun struct {
 	PID    int    // of the program
 	Dir    string // last element of its working directory: a cluster-mode driver's id; JVM programs only
 	Master string // its spark.master; JVM programs only
@@ -32,7 +32,7 @@ type Session struct {
 
 	cluster *Cluster
 	label   string
-	ledger  string
+	taskLog string
 	conn    net.Conn
 	events  chan appEvent // closed when the program has closed its side
 	gone    chan struct{} // closed together with events
@@ -52,14 +52,14 @@ type appEvent struct {
 	Message string `json:"message"`
 }
 
-// sessionBacklog is the number of sessions that can wait for Next. A driver in a crash loop opens many.
-const sessionBacklog = 256
+// runBacklog is the number of runs that can wait for Next. A driver in a crash loop opens many.
+const runBacklog = 256
 
-// NewControl opens a port for remote-controlled programs. label names them in messages and names their ledger.
+// NewControl opens a port for remote-controlled programs. label names them in messages and names their task log.
 func (c *Cluster) NewControl(label string) *Control {
 	c.tb.Helper()
-	ctl := &Control{cluster: c, label: label, ledger: filepath.Join(c.dir, label+".ledger"),
-		sessions: make(chan *Session, sessionBacklog)}
+	ctl := &Control{cluster: c, label: label, taskLog: filepath.Join(c.dir, label+".tasks"),
+		runs: make(chan *ProgramRun, runBacklog)}
 	var err error
 	if ctl.listener, err = net.Listen("tcp", net.JoinHostPort(c.host(harnessHost), "0")); err != nil {
 		c.tb.Fatalf("control port: %v", err)
@@ -72,12 +72,12 @@ func (c *Cluster) NewControl(label string) *Control {
 // Address returns the address that the program must connect to.
 func (ctl *Control) Address() string { return ctl.listener.Addr().String() }
 
-// Ledger returns the path of the file in which tasks record their start and end.
-func (ctl *Control) Ledger() string { return ctl.ledger }
+// TaskLog returns the path of the file in which tasks record their start and end.
+func (ctl *Control) TaskLog() string { return ctl.taskLog }
 
-// accept owns the sessions channel and returns when the listener is closed.
+// accept owns the runs channel and returns when the listener is closed.
 func (ctl *Control) accept() {
-	defer close(ctl.sessions)
+	defer close(ctl.runs)
 	for {
 		conn, err := ctl.listener.Accept()
 		if err != nil {
@@ -86,11 +86,11 @@ func (ctl *Control) accept() {
 		ctl.mu.Lock()
 		ctl.open = append(ctl.open, conn)
 		ctl.mu.Unlock()
-		s := &Session{cluster: ctl.cluster, label: ctl.label, ledger: ctl.ledger, conn: conn,
+		r := &ProgramRun{cluster: ctl.cluster, label: ctl.label, taskLog: ctl.taskLog, conn: conn,
 			events: make(chan appEvent, 16), gone: make(chan struct{})}
-		go s.serve()
+		go r.serve()
 		select {
-		case ctl.sessions <- s:
+		case ctl.runs <- r:
 		default:
 			_ = conn.Close() // the backlog is full; fail the test instead of blocking
 		}
@@ -98,30 +98,30 @@ func (ctl *Control) accept() {
 }
 
 // Next waits for the next run of the program to connect and send its greeting.
-func (ctl *Control) Next(timeout time.Duration) *Session {
+func (ctl *Control) Next(timeout time.Duration) *ProgramRun {
 	ctl.cluster.tb.Helper()
-	var s *Session
+	var r *ProgramRun
 	select {
-	case s = <-ctl.sessions: // nil once it is closed
+	case r = <-ctl.runs: // nil once it is closed
 	case <-time.After(timeout):
 	}
-	if s == nil {
+	if r == nil {
 		ctl.cluster.tb.Fatalf("%s has not connected within %v", ctl.label, timeout)
 	}
-	hello, err := s.await("hello", startTimeout)
+	hello, err := r.await("hello", startTimeout)
 	if err != nil {
 		ctl.cluster.tb.Fatalf("%v", err)
 	}
-	s.PID, s.Dir, s.Master = hello.PID, hello.Dir, hello.Master
-	return s
+	r.PID, r.Dir, r.Master = hello.PID, hello.Dir, hello.Master
+	return r
 }
 
 // ExpectNoRun fails the test if the program has run again since the last call to Next.
 func (ctl *Control) ExpectNoRun() {
 	ctl.cluster.tb.Helper()
 	select {
-	case s := <-ctl.sessions:
-		ctl.cluster.tb.Errorf("%s was started again unexpectedly (%s)", ctl.label, s.conn.RemoteAddr())
+	case r := <-ctl.runs:
+		ctl.cluster.tb.Errorf("%s was started again unexpectedly (%s)", ctl.label, r.conn.RemoteAddr())
 	default:
 	}
 }
@@ -135,14 +135,14 @@ func (ctl *Control) close() {
 	}
 }
 
-// session lets checks take an App and a driver's Session alike.
-func (s *Session) session() *Session { return s }
+// programRun lets checks take an App and a driver's ProgramRun alike.
+func (r *ProgramRun) programRun() *ProgramRun { return r }
 
 // serve forwards the program's events. It owns the events channel and returns when the connection closes.
-func (s *Session) serve() {
-	defer close(s.gone)
-	defer close(s.events)
-	scanner := bufio.NewScanner(s.conn)
+func (r *ProgramRun) serve() {
+	defer close(r.gone)
+	defer close(r.events)
+	scanner := bufio.NewScanner(r.conn)
 	scanner.Buffer(nil, 1<<20)
 	for scanner.Scan() {
 		var event appEvent
@@ -150,66 +150,66 @@ func (s *Session) serve() {
 			event = appEvent{Event: "garbled", Message: err.Error()}
 		}
 		select {
-		case s.events <- event:
+		case r.events <- event:
 		default: // the protocol has one event per command, so the program is misbehaving
 			return
 		}
 	}
 }
 
-func (s *Session) send(command map[string]any) error {
+func (r *ProgramRun) send(command map[string]any) error {
 	line, err := json.Marshal(command)
 	if err != nil {
 		return err
 	}
-	_, err = s.conn.Write(append(line, '\n'))
+	_, err = r.conn.Write(append(line, '\n'))
 	return err
 }
 
-func (s *Session) await(want string, timeout time.Duration) (appEvent, error) {
+func (r *ProgramRun) await(want string, timeout time.Duration) (appEvent, error) {
 	select {
-	case event, ok := <-s.events:
+	case event, ok := <-r.events:
 		if !ok {
-			return event, fmt.Errorf("%s disconnected before sending %q", s.label, want)
+			return event, fmt.Errorf("%s disconnected before sending %q", r.label, want)
 		}
 		if event.Event != want {
-			return event, fmt.Errorf("%s sent %q (%s), want %q", s.label, event.Event, event.Message, want)
+			return event, fmt.Errorf("%s sent %q (%s), want %q", r.label, event.Event, event.Message, want)
 		}
 		return event, nil
 	case <-time.After(timeout):
-		return appEvent{}, fmt.Errorf("%s did not send %q within %v", s.label, want, timeout)
+		return appEvent{}, fmt.Errorf("%s did not send %q within %v", r.label, want, timeout)
 	}
 }
 
 // command sends a command and waits for the event named want.
-func (s *Session) command(command map[string]any, want string, timeout time.Duration) appEvent {
-	s.cluster.tb.Helper()
-	s.mustSend(command)
-	event, err := s.await(want, timeout)
+func (r *ProgramRun) command(command map[string]any, want string, timeout time.Duration) appEvent {
+	r.cluster.tb.Helper()
+	r.mustSend(command)
+	event, err := r.await(want, timeout)
 	if err != nil {
-		s.cluster.tb.Fatalf("%v", err)
+		r.cluster.tb.Fatalf("%v", err)
 	}
 	return event
 }
 
-func (s *Session) mustSend(command map[string]any) {
-	s.cluster.tb.Helper()
-	if err := s.send(command); err != nil {
-		s.cluster.tb.Fatalf("%s: %v", s.label, err)
+func (r *ProgramRun) mustSend(command map[string]any) {
+	r.cluster.tb.Helper()
+	if err := r.send(command); err != nil {
+		r.cluster.tb.Fatalf("%s: %v", r.label, err)
 	}
 }
 
 // StartContext makes the program create its SparkContext, and waits until it is
 // registered as an application.
-func (s *Session) StartContext() {
-	s.cluster.tb.Helper()
-	s.ID = s.command(map[string]any{"cmd": "start"}, "started", startTimeout).AppID
+func (r *ProgramRun) StartContext() {
+	r.cluster.tb.Helper()
+	r.ID = r.command(map[string]any{"cmd": "start"}, "started", startTimeout).AppID
 }
 
 // Connected reports whether the program's connection is open. It stays open while the program is paused.
-func (s *Session) Connected() bool {
+func (r *ProgramRun) Connected() bool {
 	select {
-	case <-s.gone:
+	case <-r.gone:
 		return false
 	default:
 		return true
@@ -217,27 +217,27 @@ func (s *Session) Connected() bool {
 }
 
 // WaitGone waits until the program has exited.
-func (s *Session) WaitGone() {
-	s.cluster.tb.Helper()
+func (r *ProgramRun) WaitGone() {
+	r.cluster.tb.Helper()
 	select {
-	case <-s.gone:
+	case <-r.gone:
 	case <-time.After(startTimeout):
-		s.cluster.tb.Fatalf("%s (pid %d) is still running after %v", s.label, s.PID, startTimeout)
+		r.cluster.tb.Fatalf("%s (pid %d) is still running after %v", r.label, r.PID, startTimeout)
 	}
 }
 
 // Exit makes a JVM program exit immediately with the given code.
-func (s *Session) Exit(code int) {
-	s.cluster.tb.Helper()
-	s.mustSend(map[string]any{"cmd": "exit", "code": code})
-	s.WaitGone()
+func (r *ProgramRun) Exit(code int) {
+	r.cluster.tb.Helper()
+	r.mustSend(map[string]any{"cmd": "exit", "code": code})
+	r.WaitGone()
 }
 
 // Throw makes the main method of a JVM program throw an exception.
-func (s *Session) Throw() {
-	s.cluster.tb.Helper()
-	s.mustSend(map[string]any{"cmd": "throw"})
-	s.WaitGone()
+func (r *ProgramRun) Throw() {
+	r.cluster.tb.Helper()
+	r.mustSend(map[string]any{"cmd": "throw"})
+	r.WaitGone()
 }
 
 // jobTimeout bounds one job. It must outlive the start of an executor and a
@@ -245,56 +245,56 @@ func (s *Session) Throw() {
 const jobTimeout = 3 * time.Minute
 
 // Begin starts a job of count tasks of the given length; End waits for it.
-func (s *Session) Begin(count int, seconds float64) {
-	s.cluster.tb.Helper()
-	s.begin(map[string]any{"cmd": "run", "first": s.next, "count": count, "seconds": seconds})
+func (r *ProgramRun) Begin(count int, seconds float64) {
+	r.cluster.tb.Helper()
+	r.begin(map[string]any{"cmd": "run", "first": r.next, "count": count, "seconds": seconds})
 }
 
 // BeginWithProfile is like Begin but uses a resource profile with one core and the given memory, for example "600m". It
 // supports JVM programs only.
-func (s *Session) BeginWithProfile(count int, seconds float64, memory string) {
-	s.cluster.tb.Helper()
-	s.begin(map[string]any{"cmd": "run", "first": s.next, "count": count, "seconds": seconds, "profileMemory": memory})
+func (r *ProgramRun) BeginWithProfile(count int, seconds float64, memory string) {
+	r.cluster.tb.Helper()
+	r.begin(map[string]any{"cmd": "run", "first": r.next, "count": count, "seconds": seconds, "profileMemory": memory})
 }
 
-func (s *Session) begin(command map[string]any) {
-	s.cluster.tb.Helper()
-	s.mustSend(command)
-	s.next += command["count"].(int)
+func (r *ProgramRun) begin(command map[string]any) {
+	r.cluster.tb.Helper()
+	r.mustSend(command)
+	r.next += command["count"].(int)
 }
 
 // End waits for the job that Begin started and checks its sum.
-func (s *Session) End(count int) {
-	s.cluster.tb.Helper()
-	event, err := s.await("ran", jobTimeout)
+func (r *ProgramRun) End(count int) {
+	r.cluster.tb.Helper()
+	event, err := r.await("ran", jobTimeout)
 	if err != nil {
-		s.cluster.tb.Fatalf("%v", err)
+		r.cluster.tb.Fatalf("%v", err)
 	}
 	var want int64
-	for i := s.next - count; i < s.next; i++ {
+	for i := r.next - count; i < r.next; i++ {
 		want += int64(i) * int64(i)
 	}
 	if event.Sum != want || event.Count != count {
-		s.cluster.tb.Fatalf("%s: got %d tasks with sum %d, want %d tasks with sum %d",
-			s.label, event.Count, event.Sum, count, want)
+		r.cluster.tb.Fatalf("%s: got %d tasks with sum %d, want %d tasks with sum %d",
+			r.label, event.Count, event.Sum, count, want)
 	}
 }
 
 // Run is Begin and End.
-func (s *Session) Run(count int, seconds float64) {
-	s.cluster.tb.Helper()
-	s.Begin(count, seconds)
-	s.End(count)
+func (r *ProgramRun) Run(count int, seconds float64) {
+	r.cluster.tb.Helper()
+	r.Begin(count, seconds)
+	r.End(count)
 }
 
 // FinishProgram stops the application gracefully and waits for its confirmation.
-func (s *Session) FinishProgram() {
-	s.cluster.tb.Helper()
-	s.command(map[string]any{"cmd": "finish"}, "finished", startTimeout)
+func (r *ProgramRun) FinishProgram() {
+	r.cluster.tb.Helper()
+	r.command(map[string]any{"cmd": "finish"}, "finished", startTimeout)
 }
 
-// LedgerEntry records the start or end of one task attempt.
-type LedgerEntry struct {
+// TaskLogEntry records the start or end of one task attempt.
+type TaskLogEntry struct {
 	Task     int
 	Event    string `json:"what"` // "begin" or "end"
 	Executor string
@@ -302,38 +302,38 @@ type LedgerEntry struct {
 	GPU      []string // addresses; JVM programs only
 }
 
-// Entries reads the ledger so far.
-func (s *Session) Entries() []LedgerEntry {
-	s.cluster.tb.Helper()
-	file, err := os.Open(s.ledger)
+// Entries reads the task log so far.
+func (r *ProgramRun) Entries() []TaskLogEntry {
+	r.cluster.tb.Helper()
+	file, err := os.Open(r.taskLog)
 	if isMissing(err) {
 		return nil
 	}
 	if err != nil {
-		s.cluster.tb.Fatalf("ledger: %v", err)
+		r.cluster.tb.Fatalf("task log: %v", err)
 	}
 	defer file.Close()
-	var entries []LedgerEntry
+	var entries []TaskLogEntry
 	scanner := bufio.NewScanner(file)
 	for scanner.Scan() {
-		var entry LedgerEntry
+		var entry TaskLogEntry
 		if err := json.Unmarshal(scanner.Bytes(), &entry); err != nil {
-			s.cluster.tb.Fatalf("ledger of %s: %v", s.label, err)
+			r.cluster.tb.Fatalf("task log of %s: %v", r.label, err)
 		}
 		entries = append(entries, entry)
 	}
 	if err := scanner.Err(); err != nil {
-		s.cluster.tb.Fatalf("ledger of %s: %v", s.label, err)
+		r.cluster.tb.Fatalf("task log of %s: %v", r.label, err)
 	}
 	return entries
 }
 
 // TaskRuns counts, by task id, how often tasks have begun and ended, and names the
 // executors that ran each.
-func (s *Session) TaskRuns() (begun, ended map[int]int, executors map[int][]string) {
-	s.cluster.tb.Helper()
+func (r *ProgramRun) TaskRuns() (begun, ended map[int]int, executors map[int][]string) {
+	r.cluster.tb.Helper()
 	begun, ended, executors = map[int]int{}, map[int]int{}, map[int][]string{}
-	for _, entry := range s.Entries() {
+	for _, entry := range r.Entries() {
 		if entry.Event == "begin" {
 			begun[entry.Task]++
 			executors[entry.Task] = append(executors[entry.Task], entry.Executor)

@@ -94,9 +94,9 @@ func checkDriverDeadlock(t *testing.T, c *Cluster) {
 	running := []*Driver{c.SubmitDriver(DriverOptions{}), c.SubmitDriver(DriverOptions{})}
 	queued := c.SubmitDriver(DriverOptions{})
 	waitHealth(0)
-	session := running[0].NextRun("")
-	session.StartContext()
-	for _, id := range []string{session.ID, queued.ID} {
+	run := running[0].NextRun("")
+	run.StartContext()
+	for _, id := range []string{run.ID, queued.ID} {
 		waitDiagnosis(t, c, id, adminapi.LimitDrivers, "drivers hold 2 of 2 cores", "waiting never ends",
 			"spark.deploy.maxDrivers=1")
 	}

@@ -184,7 +184,7 @@ func (c *Cluster) driverConf(opts DriverOptions) map[string]string {
 }
 
 func (c *Cluster) submitArguments(opts DriverOptions, jar string, control *Control) []string {
-	program := []string{jar, control.Address(), control.Ledger()}
+	program := []string{jar, control.Address(), control.TaskLog()}
 	if opts.Gateway == GatewayClient {
 		args := []string{filepath.Join(opts.Spark.Home, "bin", "spark-class"), "org.apache.spark.deploy.Client",
 			"-c", strconv.Itoa(opts.DriverCores), "-m", opts.Memory}
@@ -215,7 +215,7 @@ func (c *Cluster) createRequest(opts DriverOptions, jar string, control *Control
 	properties["spark.jars"] = jar
 	return map[string]any{
 		"action":               "CreateSubmissionRequest",
-		"appArgs":              []string{control.Address(), control.Ledger()},
+		"appArgs":              []string{control.Address(), control.TaskLog()},
 		"appResource":          jar,
 		"clientSparkVersion":   opts.Spark.Release,
 		"environmentVariables": map[string]string{"SPARK_ENV_LOADED": "1"},
@@ -242,7 +242,7 @@ func (c *Cluster) postDriver(d *Driver, opts DriverOptions, jar string) error {
 
 // NextRun waits for the next run of the driver and checks that it has the given ID. An empty id means the ID of the
 // original submission.
-func (d *Driver) NextRun(id string) *Session {
+func (d *Driver) NextRun(id string) *ProgramRun {
 	d.cluster.tb.Helper()
 	if id == "" {
 		id = d.ID

@@ -49,7 +49,7 @@ func TestDriversThatExitUnobservedStartOnce(t *testing.T) {
 			checkSums(t, c, 0)
 		}
 		for range 2 {
-			var runs []*Session
+			var runs []*ProgramRun
 			for _, supervise := range []bool{false, true} {
 				d := c.SubmitDriver(light(DriverOptions{Supervise: supervise}))
 				drivers, runs = append(drivers, d), append(runs, d.NextRun(""))

@@ -36,7 +36,7 @@ func urlFor(g Gateway, masters ...*Master) string {
 }
 
 // checkMasterList checks that the driver's spark.master lists every master (S12).
-func checkMasterList(t *testing.T, c *Cluster, run *Session) {
+func checkMasterList(t *testing.T, c *Cluster, run *ProgramRun) {
 	t.Helper()
 	got := strings.Split(strings.TrimPrefix(run.Master, "spark://"), ",")
 	want := strings.Split(strings.TrimPrefix(c.URL(), "spark://"), ",")
@@ -115,7 +115,7 @@ func TestDriverGateways_B134_B135_B141_S13(t *testing.T) {
 }
 
 // endDriver stops a running driver, in a different way for each gateway.
-func endDriver(t *testing.T, c *Cluster, g Gateway, d *Driver, run *Session, list []*Master) {
+func endDriver(t *testing.T, c *Cluster, g Gateway, d *Driver, run *ProgramRun, list []*Master) {
 	t.Helper()
 	spark := c.opts.Spark
 	switch g {

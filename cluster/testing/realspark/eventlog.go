@@ -22,15 +22,15 @@ type History struct {
 }
 
 // History reads the event log. Spark flushes the log on job, stage and executor events, so task events can lag.
-func (s *Session) History() (History, error) {
+func (r *ProgramRun) History() (History, error) {
 	h := History{
 		ExecutorsRemoved: map[string]string{},
 		AddedHosts:       map[string]string{},
 		LogURLs:          map[string]map[string]string{},
 	}
-	paths, err := filepath.Glob(filepath.Join(s.cluster.dir, "events", s.ID+"*"))
-	if err != nil || s.ID == "" || len(paths) != 1 {
-		return h, errors.Join(fmt.Errorf("event log of %q: found %q", s.ID, paths), err)
+	paths, err := filepath.Glob(filepath.Join(r.cluster.dir, "events", r.ID+"*"))
+	if err != nil || r.ID == "" || len(paths) != 1 {
+		return h, errors.Join(fmt.Errorf("event log of %q: found %q", r.ID, paths), err)
 	}
 	data, err := os.ReadFile(paths[0])
 	if err != nil {

@@ -112,7 +112,7 @@ func TestAirflowFollowsDriverThroughFailover(t *testing.T) {
 		standby, control := c.Standbys(leader)[0], c.NewControl("airflow")
 		jar, err := ControlJar(spark)
 		dag := airflowGuide(t, "python", "/srv/jobs/etl.jar", jar, "com.example.Etl", controlClass,
-			`"{{ ds }}"`, fmt.Sprintf("%q, %q", control.Address(), control.Ledger()))
+			`"{{ ds }}"`, fmt.Sprintf("%q, %q", control.Address(), control.TaskLog()))
 		if err = errors.Join(err, os.WriteFile(filepath.Join(home, "etl.py"), []byte(dag), 0o644)); err != nil {
 			t.Fatal(err)
 		}

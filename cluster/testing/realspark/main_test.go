@@ -151,12 +151,12 @@ func needSeveralMasters(t *testing.T) {
 }
 
 // program is an application or a cluster-mode driver.
-type program interface{ session() *Session }
+type program interface{ programRun() *ProgramRun }
 
 // checkEachTaskOnce fails when a task has begun or ended other than once.
 func checkEachTaskOnce(t *testing.T, a program) {
 	t.Helper()
-	s := a.session()
+	s := a.programRun()
 	begun, ended, executors := s.TaskRuns()
 	if len(begun) != s.next {
 		t.Errorf("%s ran %d different tasks, want %d", s.label, len(begun), s.next)
@@ -172,14 +172,14 @@ func checkEachTaskOnce(t *testing.T, a program) {
 // checkExecutorIDs fails the test if the application saw an executor ID twice, and returns the application's history.
 func checkExecutorIDs(t *testing.T, a program) History {
 	t.Helper()
-	h, err := a.session().History()
+	h, err := a.programRun().History()
 	if err != nil {
 		t.Fatal(err)
 	}
 	seen := map[string]bool{}
 	for _, id := range h.ExecutorsAdded {
 		if seen[id] {
-			t.Errorf("%s saw executor ID %s twice: %v", a.session().label, id, h.ExecutorsAdded)
+			t.Errorf("%s saw executor ID %s twice: %v", a.programRun().label, id, h.ExecutorsAdded)
 		}
 		seen[id] = true
 	}
@@ -194,10 +194,10 @@ func checkUndisturbed(t *testing.T, a program, wantExecutors int, workers ...*Wo
 	h := checkExecutorIDs(t, a)
 	if len(h.ExecutorsAdded) != wantExecutors || len(h.ExecutorsRemoved) != 0 {
 		t.Errorf("%s: executors added %v, removed %v; want %d and none",
-			a.session().label, h.ExecutorsAdded, h.ExecutorsRemoved, wantExecutors)
+			a.programRun().label, h.ExecutorsAdded, h.ExecutorsRemoved, wantExecutors)
 	}
 	if h.Retries != 0 || len(h.FailedTasks) != 0 {
-		t.Errorf("%s: %d task attempts were repeated, failed: %v", a.session().label, h.Retries, h.FailedTasks)
+		t.Errorf("%s: %d task attempts were repeated, failed: %v", a.programRun().label, h.Retries, h.FailedTasks)
 	}
 	launched := 0
 	for _, w := range workers {
@@ -214,9 +214,9 @@ func checkUndisturbed(t *testing.T, a program, wantExecutors int, workers ...*Wo
 // waitExecutors waits until the application has seen the given numbers of executors added and removed.
 func waitExecutors(t *testing.T, a program, added, removed int) {
 	t.Helper()
-	Eventually(t, startTimeout, fmt.Sprintf("%s: %d executors added, %d removed", a.session().label, added, removed),
+	Eventually(t, startTimeout, fmt.Sprintf("%s: %d executors added, %d removed", a.programRun().label, added, removed),
 		func() error {
-			h, err := a.session().History()
+			h, err := a.programRun().History()
 			if err != nil {
 				return err
 			}
@@ -236,8 +236,8 @@ func waitLive(t *testing.T, a program, n int) {
 // waitReplaced is like waitLive but also waits for at least lost removals, so that the old executors do not count.
 func waitReplaced(t *testing.T, a program, n, lost int) {
 	t.Helper()
-	Eventually(t, startTimeout, fmt.Sprintf("%s: %d live executors", a.session().label, n), func() error {
-		h, err := a.session().History()
+	Eventually(t, startTimeout, fmt.Sprintf("%s: %d live executors", a.programRun().label, n), func() error {
+		h, err := a.programRun().History()
 		if err != nil {
 			return err
 		}

@@ -40,7 +40,7 @@ type matrixCell struct {
 	ports   []string // listening addresses before the jobs started
 	python  *App
 	driver  *Driver
-	run     *Session // of the driver
+	run     *ProgramRun // of the driver
 	client  *app.App
 	dirs    []string // expected in the work directory
 	logURLs []string // read again after the jobs finish

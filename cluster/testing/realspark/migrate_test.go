@@ -92,7 +92,7 @@ type migration struct {
 	spark, raft []*Master
 	workers     []*Worker
 	job         *App
-	drivers     map[*Driver]*Session
+	drivers     map[*Driver]*ProgramRun
 	queued      *Driver // nil if there is none
 	executors   []int   // process IDs
 	lost        int     // executors that the test has killed
@@ -111,7 +111,7 @@ func newMigration(t *testing.T, opts Options, firstRaft int) *migration {
 	c := NewCluster(t, opts)
 	m := &migration{
 		Cluster: c, t: t, spark: c.Masters(), raft: c.NewMasters("raft", KindRaft, firstRaft, 3),
-		drivers: map[*Driver]*Session{},
+		drivers: map[*Driver]*ProgramRun{},
 	}
 	c.StartMasters()
 	driver := light(DriverOptions{Supervise: true})
@@ -293,7 +293,7 @@ func (m *migration) checkFenced(master *Master) {
 		m.t.Fatal(err)
 	}
 	defer conn.Close()
-	// The sessions of the stopped masters expire first.
+	// The ZooKeeper sessions of the stopped masters expire first.
 	Eventually(m.t, startTimeout, "only the fence and "+master.Name()+" in the election", func() error {
 		nodes, _, err := conn.Children("/spark/leader_election")
 		// ZooKeeper numbers the nodes, so the first two belong to the stopped masters.

@@ -68,11 +68,11 @@ func TestSubmissionClients_B134_B135_B141(t *testing.T) {
 		for g, client := range clients {
 			ends := []struct {
 				state string
-				end   func(id string, run *Session)
+				end   func(id string, run *ProgramRun)
 			}{
-				{submit.StateFinished, func(_ string, run *Session) { run.Exit(0) }},
-				{submit.StateFailed, func(_ string, run *Session) { run.Exit(3) }},
-				{submit.StateKilled, func(id string, _ *Session) {
+				{submit.StateFinished, func(_ string, run *ProgramRun) { run.Exit(0) }},
+				{submit.StateFailed, func(_ string, run *ProgramRun) { run.Exit(3) }},
+				{submit.StateKilled, func(id string, _ *ProgramRun) {
 					if k, err := client.Kill(t.Context(), id); err != nil || !k.Accepted {
 						t.Errorf("%s: kill: %+v, %v", g, k, err)
 					}
@@ -81,7 +81,7 @@ func TestSubmissionClients_B134_B135_B141(t *testing.T) {
 			for _, e := range ends {
 				control := c.NewControl(string(g) + "-" + e.state)
 				s, err := client.Submit(t.Context(), submit.Job{Resource: "file://" + jar, MainClass: controlClass,
-					Args: []string{control.Address(), control.Ledger()},
+					Args: []string{control.Address(), control.TaskLog()},
 					Name: e.state, MemoryMB: 256, Environment: map[string]string{}})
 				if err != nil {
 					t.Fatalf("%s: submit: %v", g, err)
@@ -121,7 +121,7 @@ func TestPythonDriversRunOnTheCluster_S12(t *testing.T) {
 		for g, client := range gatewayClients(t, c, spark) {
 			control := c.NewControl(string(g))
 			_, err := client.Submit(t.Context(),
-				submit.Job{Resource: c.script(), Args: []string{control.Address(), control.Ledger()}, Name: string(g),
+				submit.Job{Resource: c.script(), Args: []string{control.Address(), control.TaskLog()}, Name: string(g),
 					Conf:        c.appConf(AppOptions{Name: string(g), Cores: 1}),
 					Environment: map[string]string{"PYSPARK_PYTHON": spark.Python},
 					JavaOptions: strings.Fields(moduleOptions)})

@@ -22,9 +22,9 @@ const (
 	firstBodyBytes = 16 << 10
 )
 
-// claimBody returns an empty claim on h.bodies for the body of r. Its eviction interrupts the read in progress.
-func (h *Handler) claimBody(r *http.Request) *limit.Claim {
-	return h.bodies.Claim(uibase.RemoteIP(r), limit.Active, func() {
+// reserveBody returns an empty reservation on h.bodies for the body of r. Its eviction interrupts the read in progress.
+func (h *Handler) reserveBody(r *http.Request) *limit.Reservation {
+	return h.bodies.Reserve(uibase.RemoteIP(r), limit.Active, func() {
 		if body, ok := r.Body.(interruptibleBody); ok {
 			_ = body.control.SetReadDeadline(time.Now()) // otherwise the server's read timeout ends the request
 		}
@@ -38,8 +38,8 @@ type interruptibleBody struct {
 }
 
 // readBody reads the body within the limits, or returns an error response. The buffer grows as bytes arrive, for any
-// declared length, and is charged to claim. The first buffer is free, so an ordinary submission is never refused.
-func (h *Handler) readBody(r *http.Request, claim *limit.Claim) ([]byte, *reply) {
+// declared length, and is charged to reservation. The first buffer is free, so an ordinary submission is never refused.
+func (h *Handler) readBody(r *http.Request, reservation *limit.Reservation) ([]byte, *reply) {
 	busy := func() *reply {
 		return new(h.failure(http.StatusServiceUnavailable,
 			"Too many submissions are being received. Please submit again."))
@@ -59,7 +59,7 @@ func (h *Handler) readBody(r *http.Request, claim *limit.Claim) ([]byte, *reply)
 		if 2*want > maxSize {
 			want = maxSize // avoids a last step of one byte
 		}
-		if body != nil && !claim.Grow(int(want)-cap(body)) {
+		if body != nil && !reservation.Grow(int(want)-cap(body)) {
 			return nil, busy()
 		}
 		body = append(make([]byte, 0, want), body...)
@@ -72,10 +72,10 @@ func (h *Handler) readBody(r *http.Request, claim *limit.Claim) ([]byte, *reply)
 		switch {
 		case int64(len(body)) > h.opts.MaxBodyBytes:
 			return nil, tooLarge()
-		case err != nil && !claim.Grow(0): // evicted
+		case err != nil && !reservation.Grow(0): // evicted
 			return nil, busy()
 		case errors.Is(err, io.EOF):
-			claim.SetState(limit.Pinned) // an eviction would no longer free anything
+			reservation.SetState(limit.Pinned) // an eviction would no longer free anything
 			return body, nil
 		case err != nil:
 			return nil, new(h.failure(http.StatusBadRequest, "Malformed request: the body is truncated."))

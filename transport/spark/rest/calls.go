@@ -16,9 +16,9 @@ const (
 )
 
 func (h *Handler) create(r *http.Request, _ string) reply {
-	claim := h.claimBody(r)
-	defer claim.Release()
-	body, refused := h.readBody(r, claim)
+	reservation := h.reserveBody(r)
+	defer reservation.Release()
+	body, refused := h.readBody(r, reservation)
 	if refused != nil {
 		return *refused
 	}

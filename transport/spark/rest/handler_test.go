@@ -304,7 +304,7 @@ func TestPerAddressBodyBudget(t *testing.T) {
 	if code := send("192.0.2.1", minimal+strings.Repeat(" ", defaultBodyBytes-len(minimal))); code != 200 {
 		t.Errorf("the largest body: %d", code)
 	}
-	held := h.bodies.Claim("192.0.2.1", limit.Pinned, nil)
+	held := h.bodies.Reserve("192.0.2.1", limit.Pinned, nil)
 	if !held.Grow(maxBodiesPerIP) {
 		t.Fatal("the address's share is not free")
 	}

@@ -9,6 +9,7 @@ import (
 	"os"
 	"syscall"
 
+	"raftmaster/transport/sockerr"
 	"raftmaster/transport/spark/frame"
 )
 
@@ -93,7 +94,7 @@ func isIOError(err error) bool {
 
 // hungUp names the settings to check if err means that the peer has closed the connection.
 func hungUp(err error, settings string) error {
-	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, syscall.ECONNRESET) {
+	if errors.Is(err, io.EOF) || errors.Is(err, io.ErrUnexpectedEOF) || errors.Is(err, sockerr.Reset) {
 		return fmt.Errorf("%w (%w); if this repeats, set the same %s on both sides", ErrHungUp, err, settings)
 	}
 	return err

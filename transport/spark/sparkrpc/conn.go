@@ -19,7 +19,7 @@ type Conn struct {
 	sock *socket
 	host string // remote IP address
 	// unsent is the part of Endpoint.partial that frames from sendDirect hold until they are written.
-	unsent *limit.Claim
+	unsent *limit.Reservation
 
 	remote  string // remote IP address and port
 	opened  time.Time

@@ -6,17 +6,17 @@ import (
 	"fmt"
 	"math/rand/v2"
 	"net"
-	"syscall"
 	"time"
 
 	"raftmaster/transport/limit"
+	"raftmaster/transport/sockerr"
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkauth"
 )
 
 // errSelfConnect reports a TCP simultaneous open: the kernel can connect a socket to itself when the target is an
 // unused local port in the ephemeral range. It proves, as a refusal does, that no process listens there.
-var errSelfConnect = fmt.Errorf("sparkrpc: socket connected to itself: %w", syscall.ECONNREFUSED)
+var errSelfConnect = fmt.Errorf("sparkrpc: socket connected to itself: %w", sockerr.Refused)
 
 // dialQueue holds the peers waiting to be dialed. First attempts go before retries, and retries may use only half of
 // the slots, so that unreachable peers do not delay the others. It is guarded by Endpoint.mu.
@@ -124,7 +124,7 @@ func (e *Endpoint) dialFailedLocked(p *peer, err error) (dropped int) {
 	if p.dialStart.IsZero() {
 		p.dialStart, p.allRefused = time.Now(), true
 	}
-	p.allRefused = p.allRefused && errors.Is(err, syscall.ECONNREFUSED)
+	p.allRefused = p.allRefused && errors.Is(err, sockerr.Refused)
 	timeout := e.limits.GiveUp
 	if p.allRefused {
 		timeout = min(timeout, e.limits.GiveUpAbsent)

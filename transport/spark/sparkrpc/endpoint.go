@@ -36,7 +36,7 @@ type Endpoint struct {
 	partial     *limit.Pool         // Limits.MaxPartialBytes
 	relays      *limit.Pool         // maxRelayBytes
 	decoding    *limit.Semaphore    // Limits.MaxDecodingBytes
-	probing     *semaphore.Weighted // Limits.MaxDials
+	probeSlots  *semaphore.Weighted // Limits.MaxDials
 
 	mu           sync.Mutex
 	closed       bool
@@ -66,7 +66,7 @@ func New(cfg Config, h Handler) *Endpoint {
 		partial:      limit.NewPool(limits.MaxPartialBytes, 0),
 		relays:       limit.NewPool(maxRelayBytes, maxRelayBytes/4),
 		decoding:     limit.NewSemaphore(limits.MaxDecodingBytes, limits.MaxDecodingBytes/decodingShares),
-		probing:      semaphore.NewWeighted(int64(limits.MaxDials)),
+		probeSlots:   semaphore.NewWeighted(int64(limits.MaxDials)),
 		conns:        map[uint64]*Conn{},
 		peers:        map[frame.Address]*peer{},
 		claimants:    map[frame.Address][]*Conn{},
@@ -176,7 +176,7 @@ func (e *Endpoint) newConnLocked(sock *socket) *Conn {
 	e.lastConnID++
 	c := &Conn{e: e, id: e.lastConnID, sock: sock, host: limit.RemoteIP(sock), remote: sock.RemoteAddr().String()}
 	c.opened = time.Now()
-	c.unsent = e.partial.Claim(c.host, limit.Idle, func() { c.reject(errPartialBudget) })
+	c.unsent = e.partial.Reserve(c.host, limit.Idle, func() { c.reject(errPartialBudget) })
 	e.conns[c.id] = c
 	e.cfg.Metrics.connections(1)
 	return c

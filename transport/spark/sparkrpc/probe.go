@@ -5,9 +5,9 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"syscall"
 	"time"
 
+	"raftmaster/transport/sockerr"
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkauth"
 	"raftmaster/transport/spark/sparkmsg"
@@ -40,12 +40,12 @@ func (r ProbeResult) String() string {
 func (e *Endpoint) Probe(to frame.Address, name string, timeout time.Duration, done func(ProbeResult)) {
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	versions := e.probeVersionsLocked(to)
+	versions := e.versionsToTryLocked(to)
 	e.goLocked(func() {
 		exists, err := e.probe(to, name, timeout, versions)
 		result := ProbeFalse
 		switch {
-		case errors.Is(err, syscall.ECONNREFUSED):
+		case errors.Is(err, sockerr.Refused):
 			result = ProbeRefused
 		case e.reportMismatch(to.Host, err):
 			result = ProbeAuthFailed
@@ -59,10 +59,10 @@ func (e *Endpoint) Probe(to frame.Address, name string, timeout time.Duration, d
 	})
 }
 
-// probeVersionsLocked returns one wire version per Scala version, which is all that CheckExistence depends on. The
+// versionsToTryLocked returns one wire version per Scala version, which is all that CheckExistence depends on. The
 // peer's last known one comes first, because a JVM logs a stack trace for a request that it cannot deserialize. The
 // other is still needed: a different release may have taken over the port.
-func (e *Endpoint) probeVersionsLocked(addr frame.Address) []sparkmsg.WireVersion {
+func (e *Endpoint) versionsToTryLocked(addr frame.Address) []sparkmsg.WireVersion {
 	known := e.wireVersions[addr]
 	conns := e.claimants[addr]
 	if p := e.peers[addr]; p != nil && len(p.conns) > 0 {
@@ -83,10 +83,10 @@ func (e *Endpoint) probeVersionsLocked(addr frame.Address) []sparkmsg.WireVersio
 func (e *Endpoint) probe(
 	to frame.Address, name string, timeout time.Duration, versions []sparkmsg.WireVersion,
 ) (exists bool, err error) {
-	if err := e.probing.Acquire(e.ctx, 1); err != nil {
+	if err := e.probeSlots.Acquire(e.ctx, 1); err != nil {
 		return false, err
 	}
-	defer e.probing.Release(1)
+	defer e.probeSlots.Release(1)
 	ctx, cancel := context.WithTimeout(e.ctx, timeout)
 	defer cancel()
 	nc, err := e.connect(ctx, to)

@@ -8,10 +8,10 @@ import (
 	"io"
 	"net"
 	"sync"
-	"syscall"
 	"time"
 
 	"raftmaster/transport/limit"
+	"raftmaster/transport/sockerr"
 	"raftmaster/transport/spark/frame"
 )
 
@@ -46,12 +46,12 @@ type reader struct {
 	hasDeadline bool // a read deadline is set
 	skipping    bool // the current frame is being discarded and takes no memory
 	received    int  // bytes received for the current frame, including read-ahead
-	charged     int  // the part of received that claim holds
+	charged     int  // the part of received that reservation holds
 
-	// claim is the current frame's part of Endpoint.partial, or nil. Its eviction cancels claimed.
-	claim   *limit.Claim
-	claimed context.Context
-	cancel  context.CancelFunc
+	// reservation is the current frame's part of Endpoint.partial, or nil. Its eviction cancels reservationCtx.
+	reservation    *limit.Reservation
+	reservationCtx context.Context
+	cancel         context.CancelFunc
 }
 
 // serve is the reader goroutine. The first frame must be complete by firstFrame, unless that is zero. Between later
@@ -75,7 +75,7 @@ func (c *Conn) serve(firstFrame time.Time) {
 func isDisconnect(err error) bool {
 	for _, target := range []error{
 		io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed,
-		syscall.ECONNRESET, syscall.EPIPE, syscall.ETIMEDOUT,
+		sockerr.Reset, sockerr.Broken, sockerr.TimedOut,
 	} {
 		if errors.Is(err, target) {
 			return true
@@ -125,7 +125,7 @@ func (r *reader) handleNext(first bool) error {
 	// Large frames wait for each other, because a decoded message takes up to thirty times the size of its frame.
 	if len(f.Body) > smallFrame {
 		size := int64(len(f.Body))
-		if !r.frameClaim().Grow(0) || !e.decoding.Acquire(r.claimed, c.host, size) {
+		if !r.frameReservation().Grow(0) || !e.decoding.Acquire(r.reservationCtx, c.host, size) {
 			return net.ErrClosed
 		}
 		defer e.decoding.Release(c.host, size)
@@ -172,7 +172,7 @@ func (r *reader) Read(p []byte) (int, error) {
 		r.received += n
 	}
 	if excess := r.received - smallFrame - r.charged; excess > 0 {
-		if !r.frameClaim().Grow(excess) {
+		if !r.frameReservation().Grow(excess) {
 			return 0, errPartialBudget
 		}
 		r.charged += excess
@@ -180,23 +180,24 @@ func (r *reader) Read(p []byte) (int, error) {
 	return n, err
 }
 
-// frameClaim returns the claim of the current frame, creating it if necessary.
-func (r *reader) frameClaim() *limit.Claim {
-	if r.claim == nil {
+// frameReservation returns the reservation of the current frame, creating it if necessary.
+func (r *reader) frameReservation() *limit.Reservation {
+	if r.reservation == nil {
 		ctx, cancel := context.WithCancel(r.c.e.ctx)
-		r.claimed, r.cancel = ctx, cancel
-		r.claim = r.c.e.partial.Claim(r.c.host, limit.Idle, func() {
+		r.reservationCtx, r.cancel = ctx, cancel
+		r.reservation = r.c.e.partial.Reserve(r.c.host, limit.Idle, func() {
 			r.c.reject(errPartialBudget)
 			cancel() // a complete frame may be waiting for Endpoint.decoding
 		})
 	}
-	return r.claim
+	return r.reservation
 }
 
 func (r *reader) refund() {
-	if r.claim != nil {
-		r.claim.Release()
+	if r.reservation != nil {
+		r.reservation.Release()
 		r.cancel()
-		r.claim, r.claimed, r.cancel, r.charged = nil, nil, nil, 0
+		r.reservation, r.reservationCtx, r.cancel = nil, nil, nil
+		r.charged = 0
 	}
 }

@@ -38,8 +38,8 @@ func (c *Conn) relay(f frame.Frame, in Inbound) bool {
 	if c.relayed || e.cfg.Relay == nil || !e.cfg.Relay(c, in) {
 		return false
 	}
-	claim := e.relays.Claim(c.host, limit.Pinned, func() {})
-	if !claim.Grow(relayBytes + len(f.Body)) {
+	reservation := e.relays.Reserve(c.host, limit.Pinned, func() {})
+	if !reservation.Grow(relayBytes + len(f.Body)) {
 		return false
 	}
 	request, id, isAsk := frame.Append([]byte{byte(in.WireVersions)}, f), f.RequestID, f.Type == frame.RPCRequest
@@ -47,7 +47,7 @@ func (c *Conn) relay(f frame.Frame, in Inbound) bool {
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.goLocked(func() {
-		defer claim.Release()
+		defer reservation.Release()
 		defer cancel()
 		if response, err := c.exchange(ctx, request, isAsk); err == nil {
 			c.sendDirect(frame.Append(nil, response))

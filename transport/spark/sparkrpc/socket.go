@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"os"
 	"slices"
 	"sync/atomic"
 	"syscall"
@@ -52,14 +51,11 @@ func (e *Endpoint) newSocket(
 			e.cfg.Log.Debug("failed to set socket options", "remote", tcp.RemoteAddr(), "error", err)
 		}
 	}
-	base := &gatedConn{Conn: nc}
-	if sc, ok := nc.Conn.(syscall.Conn); ok {
-		if raw, err := sc.SyscallConn(); err == nil {
-			base.raw = raw
-		} else if !errors.Is(err, errors.ErrUnsupported) {
-			return nil, errors.Join(err, nc.Close())
-		}
+	raw, err := rawConn(nc.Conn)
+	if err != nil {
+		return nil, errors.Join(err, nc.Close())
 	}
+	base := &gatedConn{Conn: nc, raw: raw}
 	conn, err := handshake(ctx, base, auth)
 	if err != nil {
 		return nil, err
@@ -129,28 +125,4 @@ func (c *gatedConn) Write(p []byte) (int, error) {
 		return 0, errGateClosed
 	}
 	return c.Conn.Write(p)
-}
-
-// writeRaw checks open before each system call. net.Conn.Write would block on a full socket and then continue
-// unchecked, possibly long after the lease has expired.
-func (c *gatedConn) writeRaw(buf []byte, open func() bool) (n int, err error) {
-	waitErr := c.raw.Write(func(fd uintptr) (done bool) {
-		for n < len(buf) && err == nil {
-			if !open() {
-				err = errGateClosed
-				break
-			}
-			m, writeErr := syscall.Write(int(fd), buf[n:])
-			switch {
-			case writeErr == nil:
-				n += m
-			case errors.Is(writeErr, syscall.EAGAIN):
-				return false // called again once the socket is writable
-			case !errors.Is(writeErr, syscall.EINTR):
-				err = os.NewSyscallError("write", writeErr)
-			}
-		}
-		return true
-	})
-	return n, errors.Join(err, waitErr)
 }

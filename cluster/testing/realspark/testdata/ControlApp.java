@@ -29,7 +29,7 @@ import org.apache.spark.resource.TaskResourceRequests;
 
 /**
  * The JVM twin of app.py, as an application and as a cluster-mode driver: it does what the harness tells it over a TCP
- * connection, one JSON object per line. Arguments: host:port of the harness, path of the ledger.
+ * connection, one JSON object per line. Arguments: host:port of the harness, path of the task log.
  *
  * <p>Beyond app.py it knows "exit" (ends the JVM with a code, the context left as it is) and "throw" (ends main with an
  * exception), and "run" takes "profileMemory": a resource profile of one core and that much memory for the job.
@@ -38,13 +38,13 @@ public final class ControlApp {
   private static final ObjectMapper JSON = new ObjectMapper();
 
   private final Socket control;
-  private final String ledger;
+  private final String taskLog;
   private final Map<String, ResourceProfile> profiles = new LinkedHashMap<>();
   private JavaSparkContext sc;
 
-  private ControlApp(Socket control, String ledger) {
+  private ControlApp(Socket control, String taskLog) {
     this.control = control;
-    this.ledger = ledger;
+    this.taskLog = taskLog;
   }
 
   public static void main(String[] args) throws Exception {
@@ -97,7 +97,7 @@ public final class ControlApp {
     }
     try {
       long sum = 0;
-      for (long square : rdd.map(new Task(ledger, (long) (1000 * command.get("seconds").asDouble()))).collect()) {
+      for (long square : rdd.map(new Task(taskLog, (long) (1000 * command.get("seconds").asDouble()))).collect()) {
         sum += square;
       }
       say("event", "ran", "sum", sum, "count", count);
@@ -123,13 +123,13 @@ public final class ControlApp {
     return (JSON.writeValueAsString(object) + "\n").getBytes(StandardCharsets.UTF_8);
   }
 
-  /** One task: it notes its beginning and its end in the ledger, so that a repeated task shows whatever Spark reports. */
+  /** One task: it notes its beginning and its end in the task log, so that a repeated task shows whatever Spark reports. */
   private static final class Task implements Function<Integer, Long>, Serializable {
-    private final String ledger;
+    private final String taskLog;
     private final long millis;
 
-    Task(String ledger, long millis) {
-      this.ledger = ledger;
+    Task(String taskLog, long millis) {
+      this.taskLog = taskLog;
       this.millis = millis;
     }
 
@@ -146,7 +146,7 @@ public final class ControlApp {
       ResourceInformation gpu = context.resourcesJMap().get("gpu");
       byte[] line = encode("task", number, "what", what, "executor", SparkEnv.get().executorId(), "attempt",
           context.attemptNumber(), "gpu", gpu == null ? List.of() : Arrays.asList(gpu.addresses()));
-      Files.write(Paths.get(ledger), line, StandardOpenOption.CREATE, StandardOpenOption.APPEND);
+      Files.write(Paths.get(taskLog), line, StandardOpenOption.CREATE, StandardOpenOption.APPEND);
     }
   }
 }

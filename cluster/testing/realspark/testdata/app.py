@@ -1,10 +1,10 @@
 """A PySpark application that does what the harness tells it over a TCP connection.
 
-Arguments: host:port of the harness, path of the ledger. One JSON object per line. Commands: {"cmd": "start"} creates the
+Arguments: host:port of the harness, path of the task log. One JSON object per line. Commands: {"cmd": "start"} creates the
 SparkContext and answers {"event": "started"}; {"cmd": "run", "first": F, "count": N, "seconds": S} runs one job of N tasks with the
 ids F .. F+N-1, each S seconds long, and answers {"event": "ran", "sum": the sum of the squares of the ids};
 {"cmd": "shuffle", "count": N} answers like "run" for the ids 0 .. N-1, through a shuffle whose tasks run only the first time;
-{"cmd": "finish"} stops the context and answers {"event": "finished"}. Each task appends one line to the ledger when it
+{"cmd": "finish"} stops the context and answers {"event": "finished"}. Each task appends one line to the task log when it
 begins and one when it ends, so that a repeated task shows whatever Spark itself reports.
 """
 
@@ -15,7 +15,7 @@ import sys
 import time
 
 
-def task(ledger, seconds):
+def task(task_log, seconds):
     def run(number):
         from pyspark import TaskContext
 
@@ -25,7 +25,7 @@ def task(ledger, seconds):
 
         def note(what):
             entry = {"task": number, "what": what, "executor": where, "attempt": context.attemptNumber()}
-            descriptor = os.open(ledger, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
+            descriptor = os.open(task_log, os.O_WRONLY | os.O_APPEND | os.O_CREAT, 0o644)
             try:
                 os.write(descriptor, (json.dumps(entry) + "\n").encode())
             finally:
@@ -41,7 +41,7 @@ def task(ledger, seconds):
 
 def main():
     host, port = sys.argv[1].rsplit(":", 1)
-    ledger = sys.argv[2]
+    task_log = sys.argv[2]
     control = socket.create_connection((host, int(port)))
     lines = control.makefile("r", encoding="utf-8")
 
@@ -61,14 +61,14 @@ def main():
             first, count = command["first"], command["count"]
             numbers = sc.parallelize(range(first, first + count), count)
             try:
-                results = numbers.map(task(ledger, command["seconds"])).collect()
+                results = numbers.map(task(task_log, command["seconds"])).collect()
                 say(event="ran", sum=sum(results), count=len(results))
             except Exception as error:
                 say(event="failed", message=str(error)[:2000])
         elif command["cmd"] == "shuffle":
             if shuffled is None:
                 numbers = sc.parallelize(range(command["count"]), command["count"])
-                shuffled = numbers.map(task(ledger, 0)).map(lambda n: (n, n)).partitionBy(1)
+                shuffled = numbers.map(task(task_log, 0)).map(lambda n: (n, n)).partitionBy(1)
             results = shuffled.values().collect()
             say(event="ran", sum=sum(results), count=len(results))
         elif command["cmd"] == "finish":

@@ -6,7 +6,7 @@ import (
 	"sync/atomic"
 )
 
-// standaloneTB replaces testing.TB outside tests. Fatalf panics, and Guard turns the panic into an error.
+// standaloneTB replaces testing.TB outside tests. Fatalf panics, and WithTB turns the panic into an error.
 type standaloneTB struct {
 	name     string
 	progress func(format string, args ...any)
@@ -31,9 +31,9 @@ func (h *standaloneTB) Fatalf(format string, a ...any) {
 	panic(fatal{fmt.Errorf(format, a...)})
 }
 
-// Guard runs f, which drives clusters outside a test, and then its cleanups. It returns a fatal failure as an error and
-// sends log output to progress.
-func Guard(name string, progress func(format string, args ...any), f func(tb TB) error) (err error) {
+// WithTB runs f, which drives clusters outside a test, and then its cleanups. It returns a fatal failure as an error
+// and sends log output to progress.
+func WithTB(name string, progress func(format string, args ...any), f func(tb TB) error) (err error) {
 	h := &standaloneTB{name: name, progress: progress}
 	defer func() {
 		if r := recover(); r != nil {
