@@ -128,7 +128,7 @@ func BenchmarkApply(b *testing.B) {
 	b.Run("SetRelease", func(b *testing.B) {
 		benchApply(b, func(i int) fsm.Command {
 			return fsm.SetRelease{
-				WorkerID: benchWorker(i % bigWorkers).ID, Release: "4.3.0", WireVersions: uint8(1 + i%7),
+				WorkerID: benchWorker(i % bigWorkers).ID, Release: "4.3.0", WireVersions: fsm.WireVersionSet(1 + i%7),
 			}
 		})
 	})

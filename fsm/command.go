@@ -28,7 +28,7 @@ type RegisterWorker struct {
 	Cores, MemoryMB int
 	WebUIURL        string
 	Resources       []Resource
-	WireVersions    uint8
+	WireVersions    WireVersionSet
 	// ReplaceHolder, if set, is the id of a worker that occupies Address, is known to be gone, and may be replaced.
 	ReplaceHolder string
 	// Source is the IP address that the request came from; see Budget.
@@ -76,7 +76,7 @@ type RegisterApplication struct {
 	DefaultProfile       Profile
 	InitialExecutorLimit *int
 	Payload              []byte // at most MaxPayloadBytes
-	WireVersions         uint8
+	WireVersions         WireVersionSet
 	// KeepID marks a request that arrived on the same connection as the previous one and is therefore a retry.
 	KeepID bool
 	// HolderUnseen means that the application at Driver has not responded to this leader. If it is replaced, it ends as
@@ -224,7 +224,7 @@ type SetRelease struct {
 	WorkerID, AppID string
 	DriverID        string `codec:",omitempty"`
 	Release         string // "4.3.0"
-	WireVersions    uint8
+	WireVersions    WireVersionSet
 }
 
 // LeaderElected is the first command of a leader's term. Value: nil.

@@ -8,9 +8,9 @@ type SubmitDriver struct {
 	Supervise         bool
 	ResourceReqs      []ResourceAmount
 	MainClass, JarURL string
-	WireVersions      uint8  // of the client; 0 if unknown
-	Release           string // of the client; "" if unknown
-	Payload           []byte // at most MaxPayloadBytes
+	WireVersions      WireVersionSet // of the client; 0 if unknown
+	Release           string         // of the client; "" if unknown
+	Payload           []byte         // at most MaxPayloadBytes
 	// IDPattern is spark.deploy.driverIdPattern; "" means DefaultDriverIDPattern. See CheckIDPattern.
 	IDPattern string
 	// Client is the address of the submitting process, if it has one. The leader uses it to recognise retries.

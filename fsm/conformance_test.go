@@ -25,11 +25,11 @@ func TestG49_CompatibilityCheckedOncePerRelease(t *testing.T) {
 	}
 	for i := range waiting {
 		app := benchApp(i, 1, nil)
-		app.WireVersions = 2 + uint8(i%2)
+		app.WireVersions = 2 + fsm.WireVersionSet(i%2)
 		app.DefaultProfile.MemoryMB = 1024 + i
 		apply(app)
 		apply(fsm.SubmitDriver{
-			Meta: fsm.Meta{Stamp: "20260102030405"}, Cores: 1, MemoryMB: 1024 + i, WireVersions: 2 + uint8(i%2),
+			Meta: fsm.Meta{Stamp: "20260102030405"}, Cores: 1, MemoryMB: 1024 + i, WireVersions: 2 + fsm.WireVersionSet(i%2),
 		})
 	}
 	var apps, drivers int

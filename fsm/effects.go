@@ -4,7 +4,7 @@ package fsm
 type WorkerRef struct {
 	ID           string
 	Address      Address
-	WireVersions uint8
+	WireVersions WireVersionSet
 	Release      string
 }
 
@@ -12,7 +12,7 @@ type WorkerRef struct {
 type DriverRef struct {
 	AppID        string
 	Address      Address
-	WireVersions uint8
+	WireVersions WireVersionSet
 	Release      string
 }
 

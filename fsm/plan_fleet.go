@@ -55,7 +55,7 @@ type unmetDemand struct {
 // value matches all workers.
 type compatClass struct {
 	owner        uint8
-	wireVersions uint8
+	wireVersions WireVersionSet
 	release      string
 }
 

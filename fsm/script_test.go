@@ -252,7 +252,7 @@ func (s *script) command() fsm.Command {
 		c := fsm.RegisterWorker{Meta: m, ID: s.text("id", ""), Cores: s.number("cores", 4),
 			MemoryMB: s.number("mem", 4096),
 			Address:  s.address("at", "h:1"), WebUIURL: s.text("ui", ""), ReplaceHolder: s.text("replace", ""),
-			WireVersions: uint8(s.number("wire-versions", 0))}
+			WireVersions: fsm.WireVersionSet(s.number("wire-versions", 0))}
 		c.Host, c.Port = c.Address.Host, c.Address.Port
 		if gpus := s.list("gpu"); len(gpus) > 0 {
 			c.Resources = []fsm.Resource{{Name: "gpu", Addresses: gpus}}
@@ -337,7 +337,7 @@ func (s *script) executorCommand(m fsm.Meta) fsm.Command {
 	case "set-release":
 		c := fsm.SetRelease{
 			Meta: m, WorkerID: s.text("worker", ""), Release: s.text("release", ""),
-			WireVersions: uint8(s.number("wire-versions", 0)),
+			WireVersions: fsm.WireVersionSet(s.number("wire-versions", 0)),
 		}
 		if s.has("app") {
 			c.AppID = s.app()

@@ -28,6 +28,11 @@ func (a Address) String() string { return a.Host + ":" + strconv.Itoa(a.Port) }
 // IsZero reports whether the address is unset.
 func (a Address) IsZero() bool { return a.Host == "" && a.Port == 0 }
 
+// WireVersionSet holds the wire versions that a Spark process may have, one bit for each, or 0 if nothing is known. It
+// is sparkmsg.WireVersionSet, which defines the bits. This package only stores and compares it, so a release can add a
+// wire version without a new protocol version.
+type WireVersionSet uint32
+
 // Resource is a named set of addresses, such as "gpu": "0", "1", that a worker offers or an executor was assigned.
 type Resource struct {
 	Name      string   `codec:",omitempty"`
@@ -186,15 +191,15 @@ type Worker struct {
 	Cores, MemoryMB         int `codec:",omitempty"`
 	CoresUsed, MemoryUsedMB int `codec:",omitempty"`
 	// Resources is sorted by name, and addresses lexicographically (B-061). ResourcesUsed omits unused resources.
-	Resources          []Resource  `codec:",omitempty"`
-	ResourcesUsed      []Resource  `codec:",omitempty"`
-	WebUIURL           string      `codec:",omitempty"`
-	State              WorkerState `codec:",omitempty"`
-	WireVersions       uint8       `codec:",omitempty"`
-	Release            string      `codec:",omitempty"`
-	RegisteredAtMillis int64       `codec:",omitempty"`
-	RemovedAtMillis    int64       `codec:",omitempty"`
-	RemovalReason      string      `codec:",omitempty"`
+	Resources          []Resource     `codec:",omitempty"`
+	ResourcesUsed      []Resource     `codec:",omitempty"`
+	WebUIURL           string         `codec:",omitempty"`
+	State              WorkerState    `codec:",omitempty"`
+	WireVersions       WireVersionSet `codec:",omitempty"`
+	Release            string         `codec:",omitempty"`
+	RegisteredAtMillis int64          `codec:",omitempty"`
+	RemovedAtMillis    int64          `codec:",omitempty"`
+	RemovalReason      string         `codec:",omitempty"`
 	// Decommissioned survives removal and revival, because a decommissioned worker process never accepts executors
 	// again (B-068, G-29).
 	Decommissioned bool `codec:",omitempty"`
@@ -260,7 +265,7 @@ type Application struct {
 	LastFailureMillis   int64          `codec:",omitempty"` // the last of LoopFailures
 	NotBeforeMillis     int64          `codec:",omitempty"` // end of the back-off (crashloop.go)
 	Confirmed           bool           `codec:",omitempty"` // see ConfirmApplication
-	WireVersions        uint8          `codec:",omitempty"`
+	WireVersions        WireVersionSet `codec:",omitempty"`
 	Release             string         `codec:",omitempty"`
 	// LastFailureWorker ran the last of LoopFailures. Executors with ids below ReplacementID were placed before it.
 	LastFailureWorker string `codec:",omitempty"`

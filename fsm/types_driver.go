@@ -51,7 +51,7 @@ type Driver struct {
 	MainClass       string           `codec:",omitempty"`
 	JarURL          string           `codec:",omitempty"`
 	Client          string           `codec:",omitempty"` // see SubmitDriver; not inherited by successors
-	WireVersions    uint8            `codec:",omitempty"` // of the submitting client
+	WireVersions    WireVersionSet   `codec:",omitempty"` // of the submitting client
 	Release         string           `codec:",omitempty"`
 	// Payload is the driver's description, opaque to this package. It is nil once the driver has ended.
 	Payload []byte `codec:"-"`

@@ -165,7 +165,7 @@ func (g *generator) registerWorker() fsm.Command {
 		Address:  fsm.Address{Host: host, Port: port},
 		Cores:    g.intn(0, 8, "cores"),
 		MemoryMB: 512 * g.intn(0, 16, "memory"),
-		WebUIURL: "http://" + host, WireVersions: uint8(g.intn(0, 31, "wire-versions"))}
+		WebUIURL: "http://" + host, WireVersions: fsm.WireVersionSet(g.intn(0, 31, "wire-versions"))}
 	if g.oneIn(4, "new process") {
 		c.ID = fmt.Sprintf("worker-%d", 10+n)
 	}
@@ -200,7 +200,8 @@ func (g *generator) registerApplication() fsm.Command {
 		UIURL:          "http://driver",
 		Driver:         fsm.Address{Host: "driver", Port: 40000 + n},
 		DefaultCores:   g.intn(0, 12, "default cores"),
-		DefaultProfile: g.profile(0), WireVersions: uint8(g.intn(0, 31, "wire-versions")), KeepID: g.bool("keep id")}
+		DefaultProfile: g.profile(0), WireVersions: fsm.WireVersionSet(g.intn(0, 31, "wire-versions")),
+		KeepID: g.bool("keep id")}
 	if g.bool("max cores set") {
 		cores := g.intn(0, 16, "max cores")
 		c.MaxCores = &cores
@@ -376,7 +377,7 @@ func (g *generator) launchReceipts() fsm.Command {
 }
 
 func (g *generator) setRelease() fsm.Command {
-	c := fsm.SetRelease{Meta: g.meta(), Release: "4.3.0", WireVersions: uint8(g.intn(0, 31, "wire-versions"))}
+	c := fsm.SetRelease{Meta: g.meta(), Release: "4.3.0", WireVersions: fsm.WireVersionSet(g.intn(0, 31, "wire-versions"))}
 	switch g.intn(0, 5, "of") {
 	case 0: // neither: invalid
 	case 5:

@@ -63,7 +63,7 @@ func (g *generator) submitDriver() fsm.Command {
 		Supervise:    g.bool("supervise"),
 		MainClass:    "Main",
 		JarURL:       "file:/a.jar",
-		WireVersions: uint8(g.intn(0, 31, "wire-versions")),
+		WireVersions: fsm.WireVersionSet(g.intn(0, 31, "wire-versions")),
 		Release:      "4.3.0"}
 	if g.oneIn(4, "gpu") {
 		c.ResourceReqs = []fsm.ResourceAmount{{Name: "gpu", Amount: g.intn(0, 2, "gpus")}}

@@ -138,7 +138,7 @@ func badRequest(format string, args ...any) error {
 }
 
 // wireVersions formats a set of wire versions, which fsm stores as a bit mask, as letters such as "DE".
-func wireVersions(mask uint8) string {
+func wireVersions(mask fsm.WireVersionSet) string {
 	if mask == 0 {
 		return ""
 	}

@@ -161,7 +161,7 @@ func (c *candidates) driverRequest(d *fsm.Driver) *pendingRequest {
 
 // releaseName returns a text such as "Spark 4.3.0", or a range if only the wire versions are known. It keeps the Scala
 // version, which may be the only difference between two installations.
-func releaseName(release string, versions uint8) string {
+func releaseName(release string, versions fsm.WireVersionSet) string {
 	name := sparkmsg.WireVersionSet(versions).Releases()
 	if release == "" || strings.Contains(name, "Scala") {
 		return name

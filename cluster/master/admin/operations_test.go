@@ -362,7 +362,7 @@ func TestS35_ClearExclusions(t *testing.T) {
 	n.apply(t, fsm.ExcludeWorker{
 		Meta: fsm.Meta{NowMillis: 700}, AppID: appID, ExecID: -1, WorkerID: "worker-2", Reason: "silent",
 	})
-	op.session.DriverExclusions = map[string][]uint8{"worker-2": {0b11000}}
+	op.session.DriverExclusions = map[string][]fsm.WireVersionSet{"worker-2": {0b11000}}
 	ctx := t.Context()
 	pairs := o.Exclusions()
 	if len(pairs) != 2 || pairs[0].Kind != adminapi.KindApp || pairs[0].AppID != appID ||

@@ -67,7 +67,7 @@ func TestWorkerDetail(t *testing.T) {
 				Resources: []fsm.Resource{{Name: "gpu", Addresses: []string{"1"}}}}}})
 	}
 	n.apply(t, fsm.RegisterWorker{ID: "idle", Host: "i", Port: 1, Address: fsm.Address{Host: "i", Port: 1}})
-	b := newBackend(n, leader.Status{DriverExclusions: map[string][]uint8{"worker-1": {1}}})
+	b := newBackend(n, leader.Status{DriverExclusions: map[string][]fsm.WireVersionSet{"worker-1": {1}}})
 
 	d, _ := b.Worker("worker-1")
 	if d.Worker.CoresUsed != 2 || len(d.Executors) != 1 || d.Executors[0].ID != 3 || len(d.Exclusions) != 1 {

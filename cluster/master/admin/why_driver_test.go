@@ -104,7 +104,7 @@ func TestS35_DriverLimits(t *testing.T) {
 			w.n.apply(w.t, fsm.SetRelease{Meta: at, WorkerID: "worker-1", Release: "3.5.9", WireVersions: 0b1000})
 		}, adminapi.LimitRelease, "; the workers have Spark 3.5.9", true},
 		{"excluded", func(w *driverFixture) {
-			w.session.DriverExclusions = map[string][]uint8{"worker-1": {0b10000}}
+			w.session.DriverExclusions = map[string][]fsm.WireVersionSet{"worker-1": {0b10000}}
 		}, adminapi.LimitIncompatible, "1 excluded after failed launches", true},
 		{"resources in use", func(w *driverFixture) {
 			w.placeDriver(w.submit())

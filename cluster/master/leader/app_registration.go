@@ -154,7 +154,7 @@ func (reg *appRegistration) command(cfg *Config) fsm.RegisterApplication {
 	desc := reg.desc
 	cmd := fsm.RegisterApplication{
 		Name: cfg.redacted(desc.Name), User: cfg.redacted(desc.User), UIURL: cfg.redacted(desc.AppUIURL),
-		Payload: reg.payload, Driver: toFSMAddress(reg.driver.addr), WireVersions: uint8(reg.driver.versions),
+		Payload: reg.payload, Driver: toFSMAddress(reg.driver.addr), WireVersions: fsm.WireVersionSet(reg.driver.versions),
 		MaxCores: convertOptional[int](desc.MaxCores), DefaultCores: cfg.DefaultCores,
 		DefaultProfile:       toFSMProfile(&desc.DefaultProfile),
 		InitialExecutorLimit: convertOptional[int](desc.InitialExecutorLimit),

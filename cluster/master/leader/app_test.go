@@ -47,7 +47,7 @@ func TestB101_RegisterApplicationIsStoredAnsweredAndScheduled(t *testing.T) {
 	a.id = first.AppID
 	e := a.entry()
 	if e == nil || e.Name != "app 1" || e.User != "etl" || e.Driver != toFSMAddress(a.addr) ||
-		e.WireVersions != uint8(wireE) {
+		e.WireVersions != fsm.WireVersionSet(wireE) {
 		t.Fatalf("the entry is %+v", e)
 	}
 	wantLen(t, "launches", fw.launches(), 4)

@@ -48,7 +48,7 @@ type invitation struct {
 }
 
 // verdict is the outcome of a registration's claim to an address.
-type verdict uint8
+type verdict fsm.WireVersionSet
 
 const (
 	// claimGranted attaches the sender's connection to the address.

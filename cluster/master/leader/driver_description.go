@@ -51,7 +51,8 @@ func (c *Config) submitCommand(req DriverRequest, log logger) (cmd fsm.SubmitDri
 	}
 	cmd = fsm.SubmitDriver{
 		Cores: int(desc.Cores), MemoryMB: int(desc.Mem), Supervise: desc.Supervise,
-		MainClass: desc.Command.MainClass, JarURL: c.redacted(desc.JarURL), WireVersions: uint8(req.WireVersions),
+		MainClass: desc.Command.MainClass, JarURL: c.redacted(desc.JarURL),
+		WireVersions: fsm.WireVersionSet(req.WireVersions),
 		Release: req.Release, IDPattern: c.DriverIDPattern, Source: req.Source,
 	}
 	if args := desc.Command.Arguments; len(args) > mainClassArg {

@@ -72,7 +72,7 @@ func (c *Config) ImportMessage(im *fsm.Import, from sparkmsg.Address, in sparkrp
 	w := &im.Workers[i]
 	switch m := in.Msg.(type) {
 	case *sparkmsg.WorkerSchedulerStateResponse:
-		w.WireVersions = uint8(sparkmsg.WireVersionSet(w.WireVersions).Narrow(in.WireVersions))
+		w.WireVersions = fsm.WireVersionSet(sparkmsg.WireVersionSet(w.WireVersions).Narrow(in.WireVersions))
 		for _, e := range m.ExecResponses {
 			im.Executors = append(im.Executors,
 				fsm.ImportedExecutor{ReportedExecutor: toReportedExecutor(e.Desc, e.Resources), WorkerID: w.ID})

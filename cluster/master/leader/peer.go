@@ -56,7 +56,7 @@ type peer struct {
 	versions sparkmsg.WireVersionSet
 }
 
-func newPeer(addr fsm.Address, endpoint string, versions uint8) peer {
+func newPeer(addr fsm.Address, endpoint string, versions fsm.WireVersionSet) peer {
 	return peer{fromFSMAddress(addr), endpoint, sparkmsg.WireVersionSet(versions)}
 }
 

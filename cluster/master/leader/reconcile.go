@@ -44,7 +44,7 @@ func (r *reconciler) schedulerState(src source, m *sparkmsg.WorkerSchedulerState
 	if !r.claims.authorize(src, entry.Address, m) {
 		return
 	}
-	w := r.workers.open(m.ID, newPeer(entry.Address, endpointWorker, uint8(src.versions)))
+	w := r.workers.open(m.ID, newPeer(entry.Address, endpointWorker, fsm.WireVersionSet(src.versions)))
 	w.lastSeen = r.now()
 	src.conn.SetTrusted()
 	if entry.Decommissioned {

@@ -31,7 +31,7 @@ type releaseFinder struct {
 	pacer    *pacer
 	retrying int // workers that wait for a retry
 	// mixed caches mixedReleases by wire version set. It is valid while the state has fleetVersion.
-	mixed        map[uint8]bool
+	mixed        map[fsm.WireVersionSet]bool
 	fleetVersion uint64
 }
 
@@ -160,13 +160,13 @@ func (f *releaseFinder) findApp(a *appSession) {
 
 // releaseCommand combines a release number with the wire versions that the peer's messages have shown. If the two
 // contradict each other, the messages win.
-func (f *releaseFinder) releaseCommand(shown uint8, number string) fsm.SetRelease {
+func (f *releaseFinder) releaseCommand(shown fsm.WireVersionSet, number string) fsm.SetRelease {
 	versions := sparkmsg.WireVersionSet(shown)
 	versions = cmp.Or(versions.Intersect(sparkmsg.WireVersionsForNumber(number)), versions)
 	return fsm.SetRelease{
 		Meta:         f.meta(),
 		Release:      sparkmsg.ReleaseName(number, versions),
-		WireVersions: uint8(versions),
+		WireVersions: fsm.WireVersionSet(versions),
 	}
 }
 
@@ -177,9 +177,9 @@ func (f *releaseFinder) blocks(view stateView, app *fsm.Application) bool {
 }
 
 // isMixed returns the cached result of mixedReleases.
-func (f *releaseFinder) isMixed(view stateView, versions uint8) bool {
+func (f *releaseFinder) isMixed(view stateView, versions fsm.WireVersionSet) bool {
 	if f.mixed == nil || f.fleetVersion != view.FleetVersion() {
-		f.mixed, f.fleetVersion = map[uint8]bool{}, view.FleetVersion()
+		f.mixed, f.fleetVersion = map[fsm.WireVersionSet]bool{}, view.FleetVersion()
 	}
 	if _, cached := f.mixed[versions]; !cached {
 		f.mixed[versions] = mixedReleases(view, versions)
@@ -188,7 +188,7 @@ func (f *releaseFinder) isMixed(view stateView, versions uint8) bool {
 }
 
 // mixedReleases reports whether the live workers with these wire versions run more than one minor release.
-func mixedReleases(view stateView, versions uint8) bool {
+func mixedReleases(view stateView, versions fsm.WireVersionSet) bool {
 	first := ""
 	for w := range view.Workers {
 		if w.Live() && canRunOn(versions, "", w) {
@@ -212,7 +212,7 @@ func DriverCompatible(d *fsm.Driver, w *fsm.Worker) bool {
 	return canRunOn(d.WireVersions, d.Release, w)
 }
 
-func canRunOn(versions uint8, release string, w *fsm.Worker) bool {
+func canRunOn(versions fsm.WireVersionSet, release string, w *fsm.Worker) bool {
 	return (versions == 0 || w.WireVersions == 0 || versions&w.WireVersions != 0) &&
 		SameMinorRelease(release, w.Release)
 }

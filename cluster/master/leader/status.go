@@ -26,7 +26,7 @@ type Status struct {
 	// SilentApps holds the IDs of the applications that get no executors because their driver does not respond.
 	SilentApps map[string]bool
 	// DriverExclusions maps worker IDs to the wire version sets of drivers that failed to start there.
-	DriverExclusions map[string][]uint8
+	DriverExclusions map[string][]fsm.WireVersionSet
 	// Pending counts the commands that have been proposed and not yet applied.
 	Pending int
 }
@@ -50,7 +50,7 @@ func (c *Core) Status() Status {
 		LastHeartbeats:   map[string]time.Time{},
 		WorkerNotes:      map[string]string{},
 		SilentApps:       map[string]bool{},
-		DriverExclusions: map[string][]uint8{},
+		DriverExclusions: map[string][]fsm.WireVersionSet{},
 		Pending:          len(t.proposals),
 	}
 	view := t.view()

@@ -175,7 +175,7 @@ func workerCommand(
 	return fsm.RegisterWorker{
 		ID: m.ID, Host: m.Host, Port: int(m.Port), Address: toFSMAddress(addr),
 		Cores: int(m.Cores), MemoryMB: int(m.Memory), WebUIURL: m.WorkerWebUIURL,
-		Resources: toFSMResources(m.Resources), WireVersions: uint8(versions),
+		Resources: toFSMResources(m.Resources), WireVersions: fsm.WireVersionSet(versions),
 	}
 }
 

@@ -51,7 +51,7 @@ type workerSession struct {
 	executorLaunches map[fsm.ExecutorKey]*launch
 	driverLaunches   map[string]*launch
 	// driverExclusions holds the wire version sets of drivers that the worker received but did not start.
-	driverExclusions map[uint8]bool
+	driverExclusions map[fsm.WireVersionSet]bool
 
 	releaseRequested bool
 	releaseSettled   bool  // the Spark release is known, or the wait for it is over
@@ -77,7 +77,7 @@ func (r *workerRegistry) open(id string, p peer) *workerSession {
 		w = &workerSession{
 			session: session{id: id}, lastSeen: r.now(), lastHeartbeat: r.now(),
 			executorLaunches: map[fsm.ExecutorKey]*launch{}, driverLaunches: map[string]*launch{},
-			driverExclusions: map[uint8]bool{},
+			driverExclusions: map[fsm.WireVersionSet]bool{},
 		}
 		r.sessions[id] = w
 		r.liveness.deadlinesChanged()

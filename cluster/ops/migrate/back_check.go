@@ -186,7 +186,7 @@ func (m *Migration) download(ctx context.Context, endpoint string) (fsm.View, er
 // commonRelease returns the release of all workers and applications. Spark's master can read and serve only its own.
 func commonRelease(view fsm.View) (name string, version sparkmsg.WireVersion, err error) {
 	versions, lines := sparkmsg.AllWireVersions, map[string]string{}
-	add := func(id, release string, shown uint8) {
+	add := func(id, release string, shown fsm.WireVersionSet) {
 		own := sparkmsg.WireVersionSet(shown)
 		if parts := strings.SplitN(release, ".", 3); len(parts) == 3 {
 			name, lines[parts[0]+"."+parts[1]] = "Spark "+release, id

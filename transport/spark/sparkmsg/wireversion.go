@@ -41,7 +41,7 @@ func (v WireVersion) Spark3() bool {
 func (v WireVersion) NamesProfiles() bool { return v != WireA && v != WireF }
 
 // WireVersionSet is a set of wire versions, with WireA at bit 0. The representation is stable and may be stored.
-type WireVersionSet uint8
+type WireVersionSet uint32
 
 // AllWireVersions contains every wire version.
 const AllWireVersions WireVersionSet = 1<<(wireEnd-WireA) - 1
@@ -94,12 +94,12 @@ func (s WireVersionSet) Lowest() WireVersion {
 	if s.IsEmpty() {
 		return WireUnknown
 	}
-	return WireA + WireVersion(bits.TrailingZeros8(uint8(s)))
+	return WireA + WireVersion(bits.TrailingZeros32(uint32(s)))
 }
 
 // Highest returns the member with the highest letter, or WireUnknown if the set is empty.
 func (s WireVersionSet) Highest() WireVersion {
-	return WireVersion(bits.Len8(uint8(s & AllWireVersions)))
+	return WireVersion(bits.Len32(uint32(s & AllWireVersions)))
 }
 
 // Members returns the members in alphabetical order.

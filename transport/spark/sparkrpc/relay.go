@@ -2,6 +2,7 @@ package sparkrpc
 
 import (
 	"context"
+	"encoding/binary"
 	"io"
 	"net"
 	"time"
@@ -12,8 +13,8 @@ import (
 	"raftmaster/transport/spark/sparkmsg"
 )
 
-// A relay is a connection between two Endpoints that carries one message of a peer: a byte with the peer's wire
-// versions, the peer's frame, and at most one frame in return.
+// A relay is a connection between two Endpoints that carries one message of a peer: the peer's wire versions as a
+// big-endian uint32, the peer's frame, and at most one frame in return.
 
 const (
 	// RelayTimeout bounds a relay from the arrival of its message. deploy.Client waits 10 s for a response.
@@ -42,7 +43,10 @@ func (c *Conn) relay(f frame.Frame, in Inbound) bool {
 	if !reservation.Grow(relayBytes + len(f.Body)) {
 		return false
 	}
-	request, id, isAsk := frame.Append([]byte{byte(in.WireVersions)}, f), f.RequestID, f.Type == frame.RPCRequest
+	request := binary.BigEndian.AppendUint32(nil, uint32(in.WireVersions))
+	request = frame.Append(request, f)
+	id := f.RequestID
+	isAsk := f.Type == frame.RPCRequest
 	ctx, cancel := context.WithTimeout(e.ctx, RelayTimeout)
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -87,7 +91,7 @@ func (c *Conn) exchange(ctx context.Context, request []byte, isAsk bool) (frame.
 // Endpoint has applied, so the caller must have authenticated that Endpoint.
 func (e *Endpoint) ServeRelay(nc net.Conn, remote net.Addr) {
 	defer nc.Close()
-	var versions [1]byte
+	var versions [4]byte
 	err := nc.SetReadDeadline(time.Now().Add(RelayTimeout))
 	if err == nil {
 		_, err = io.ReadFull(nc, versions[:])
@@ -106,7 +110,8 @@ func (e *Endpoint) ServeRelay(nc net.Conn, remote net.Addr) {
 	}
 	e.serveSocket(sock, func(c *Conn) {
 		c.relayed = true
-		c.narrow(sparkmsg.WireVersionSet(versions[0]).Intersect(sparkmsg.AllWireVersions))
+		shown := sparkmsg.WireVersionSet(binary.BigEndian.Uint32(versions[:]))
+		c.narrow(shown.Intersect(sparkmsg.AllWireVersions))
 	})
 }
 

@@ -1,7 +1,9 @@
 package sparkrpc
 
 import (
+	"encoding/binary"
 	"io"
+	"math"
 	"net"
 	"sync"
 	"testing"
@@ -15,8 +17,8 @@ func FuzzServeRelay(f *testing.F) {
 	peer := &script{self: frame.Address{Host: "127.0.0.1", Port: 21001}}
 	content := mustEncode(f, heartbeat("w", peer.self), sparkmsg.WireB)
 	for _, typ := range []frame.Type{frame.OneWayMessage, frame.RPCRequest} {
-		for _, versions := range []byte{0, byte(sparkmsg.SetOf(sparkmsg.WireB)), 0xff} {
-			f.Add(append([]byte{versions}, peer.request(typ, 1, "Master", content)...))
+		for _, versions := range []uint32{0, uint32(sparkmsg.SetOf(sparkmsg.WireB)), math.MaxUint32} {
+			f.Add(append(binary.BigEndian.AppendUint32(nil, versions), peer.request(typ, 1, "Master", content)...))
 		}
 	}
 	f.Add([]byte{})
