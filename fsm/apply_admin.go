@@ -5,7 +5,7 @@ import (
 	"slices"
 )
 
-// leaderElected records the election and adopts the new leader's settings.
+// leaderElected records the election, adopts the new leader's settings and ends a handover.
 func (t *tx) leaderElected(c LeaderElected) (any, error) {
 	s := c.Settings
 	if err := firstError(checkID("node id", c.NodeID), checkText("reason", c.Reason),
@@ -21,6 +21,7 @@ func (t *tx) leaderElected(c LeaderElected) (any, error) {
 	t.dropStaged() // the leader that staged the chunks can no longer commit them
 	g := t.editGlobals()
 	g.Settings = s
+	g.HandedOver = false
 	g.Leaders = append(slices.Clone(g.Leaders), LeaderRecord{Term: t.term, Index: t.index, NodeID: c.NodeID,
 		AtMillis: t.meta.NowMillis, Reason: c.Reason})
 	if over := len(g.Leaders) - min(max(s.LeaderHistory, 1), maxLeaders); over > 0 {
@@ -30,14 +31,19 @@ func (t *tx) leaderElected(c LeaderElected) (any, error) {
 	return nil, nil
 }
 
-// SparkMaster is the NodeID of a LeaderElected that hands the cluster over to Spark's own master.
-const SparkMaster = "spark"
-
-// HandedOver reports whether the latest leader in the history is Spark's own master.
-func (v View) HandedOver() bool {
-	leaders := v.state().globals.Leaders
-	return len(leaders) > 0 && leaders[len(leaders)-1].NodeID == SparkMaster
+// HandOver records that Spark's own master has the cluster (ADR 0044). The masters then stay in STANDBY, also after a
+// restart, until an operator cancels the handover and a leader commits LeaderElected. Value: nil.
+type HandOver struct {
+	Meta
 }
+
+func (t *tx) handOver(HandOver) (any, error) {
+	t.editGlobals().HandedOver = true
+	return nil, nil
+}
+
+// HandedOver reports whether a HandOver has been applied since the last LeaderElected.
+func (v View) HandedOver() bool { return v.state().globals.HandedOver }
 
 func (t *tx) checkDigest(CheckDigest) (any, error) {
 	return DigestReport{Index: t.index, Digest: t.digest.digest()}, nil

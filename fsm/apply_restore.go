@@ -154,9 +154,13 @@ func Rewind(v View, index, term uint64) *Machine {
 func adopt(snapshot, target *state, index, term uint64, nowMillis int64) *state {
 	t := newTx(snapshot, NewEncoder(), index, term, Meta{NowMillis: nowMillis})
 	t.dropStaged()
-	g, own := t.editGlobals(), target.globals
-	g.ClusterID, g.Settings, g.Leaders, g.ProtocolVersion = own.ClusterID, own.Settings, own.Leaders,
-		own.ProtocolVersion
+	own := target.globals
+	g := t.editGlobals()
+	g.ClusterID = own.ClusterID
+	g.Settings = own.Settings
+	g.Leaders = own.Leaders
+	g.ProtocolVersion = own.ProtocolVersion
+	g.HandedOver = own.HandedOver
 	for _, e := range t.tables.actions.collect(anyKey) { // they are numbered by the log of the snapshot's cluster
 		t.deleteAction(e)
 	}

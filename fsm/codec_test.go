@@ -75,6 +75,7 @@ func sampleCommands() []fsm.Command {
 			Settings: fsm.Settings{MaxExecutorRetries: 10, RetainedApplications: 200, RetainedDrivers: 150,
 				RetainedExecutors: 100, LeaderHistory: 64, DriverRelaunchDelayMillis: 60000, MaxStateBytes: 1 << 30}},
 		fsm.ClearCompleted{Meta: meta},
+		fsm.HandOver{Meta: meta},
 		fsm.SubmitDriver{Meta: meta, Cores: 2, MemoryMB: 2048, Supervise: true, ResourceReqs: profile.Resources,
 			MainClass: "org.example.Main", JarURL: "file:/jars/example.jar", WireVersions: 1, Release: "4.3.0",
 			Client:  "10.0.0.9:40123",

@@ -62,6 +62,7 @@ func init() {
 		22: newSpec((*tx).raiseProtocolVersion),
 		23: newSpec((*tx).markUndialable),
 		24: newSpec((*tx).recordEvent),
+		25: newSpec((*tx).handOver),
 		32: newSpec((*tx).submitDriver),
 		33: newSpec((*tx).requestKillDriver),
 		34: newSpec((*tx).killAllDrivers),

@@ -18,6 +18,8 @@ type globals struct {
 	StagedChunks, StagedBytes int    `codec:",omitempty"`
 	// ProtocolVersion is the version that the cluster uses.
 	ProtocolVersion ProtocolVersion `codec:",omitempty"`
+	// HandedOver means that Spark's own master has the cluster.
+	HandedOver bool `codec:",omitempty"`
 
 	sum digestSum
 }

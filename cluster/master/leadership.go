@@ -144,7 +144,7 @@ func (s *Server) applied(batch []fsm.Applied) {
 	s.svc.Applied(batch)
 	s.recordApplied(batch)
 	for _, a := range batch {
-		if c, ok := a.Cmd.(fsm.LeaderElected); ok && c.NodeID == fsm.SparkMaster && a.Result.Err == nil {
+		if _, ok := a.Cmd.(fsm.HandOver); ok {
 			s.standDown()
 		}
 		if _, ok := a.Cmd.(fsm.CommitRestore); !ok || a.Result.Err != nil {

@@ -108,8 +108,10 @@ func (g *generator) command() fsm.Command {
 		return fsm.ExcludeWorker{Meta: g.meta(), AppID: e.AppID, ExecID: e.ID, WorkerID: e.WorkerID, Reason: "test"}
 	case n < 93:
 		return g.setRelease()
-	case n < 96:
+	case n < 95:
 		return g.leaderElected()
+	case n < 96:
+		return fsm.HandOver{Meta: g.meta()}
 	case n < 98:
 		return fsm.ClearCompleted{Meta: g.meta()}
 	case n < 99:

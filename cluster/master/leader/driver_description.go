@@ -53,7 +53,7 @@ func (c *Config) submitCommand(req DriverRequest, log logger) (cmd fsm.SubmitDri
 		Cores: int(desc.Cores), MemoryMB: int(desc.Mem), Supervise: desc.Supervise,
 		MainClass: desc.Command.MainClass, JarURL: c.redacted(desc.JarURL),
 		WireVersions: fsm.WireVersionSet(req.WireVersions),
-		Release: req.Release, IDPattern: c.DriverIDPattern, Source: req.Source,
+		Release:      req.Release, IDPattern: c.DriverIDPattern, Source: req.Source,
 	}
 	if args := desc.Command.Arguments; len(args) > mainClassArg {
 		cmd.MainClass = args[mainClassArg] // as in Spark's web UI

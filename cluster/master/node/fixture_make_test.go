@@ -68,6 +68,7 @@ func fixtureRound(round int) []fsm.Command {
 	}
 	status := 1
 	return []fsm.Command{
+		fsm.HandOver{Meta: meta()},
 		fsm.LeaderElected{Meta: meta(), NodeID: "n", Reason: "fixture", Settings: fsm.DefaultSettings()},
 		register(1), register(2), register(3), register(4), start(0), start(1), start(2),
 		fsm.ConfirmApplication{Meta: meta(), AppID: app(0)},

@@ -263,9 +263,7 @@ func (n *Node) commit(ctx context.Context, cmd fsm.Command) (uint64, error) {
 
 // HandOver records that Spark's own master leads the cluster from now on (fsm.View.HandedOver).
 func (n *Node) HandOver(ctx context.Context) error {
-	_, err := n.commit(ctx, fsm.LeaderElected{
-		Meta: newMeta(""), NodeID: fsm.SparkMaster, Reason: "handed over", Settings: n.View().Settings(),
-	})
+	_, err := n.commit(ctx, fsm.HandOver{Meta: newMeta("")})
 	return err
 }
 
