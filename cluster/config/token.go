@@ -190,8 +190,8 @@ func ReadTokenFile(path string) (string, error) {
 }
 
 // ReadSecretFile reads at most limit+1 bytes of a file, so that the caller can detect an oversized file and a device
-// cannot block it forever. It rejects a regular file that other users can read or write, and waits for the writer of a
-// pipe. Errors omit the path.
+// cannot block it forever. Except on Windows, it rejects a regular file that other users can read or write. It waits
+// for the writer of a pipe. Errors omit the path.
 func ReadSecretFile(path string, limit int) ([]byte, error) {
 	f, err := os.Open(path)
 	if err != nil {
@@ -224,7 +224,7 @@ func readLimited(f *os.File, limit int, secret bool) ([]byte, error) {
 		return nil, withoutPath(err)
 	}
 	// Pipes and devices store nothing, so their permissions do not matter.
-	if mode := info.Mode(); secret && mode.IsRegular() && mode.Perm()&0o006 != 0 {
+	if mode := info.Mode(); secret && mode.IsRegular() && openToOthers(mode) {
 		return nil, fmt.Errorf("file is accessible to other users (mode %04o); run chmod o= %s", mode.Perm(), f.Name())
 	}
 	data, err := io.ReadAll(io.LimitReader(f, int64(limit)+1))

@@ -174,13 +174,10 @@ func (w *Worker) WorkerID(started time.Time, port int) string {
 
 // decommissionSignals holds the valid values of DecommissionSignal. It omits signals that stop a worker or that the Go
 // runtime needs.
-var decommissionSignals = map[string]syscall.Signal{
-	"HUP": syscall.SIGHUP, "USR1": syscall.SIGUSR1, "USR2": syscall.SIGUSR2,
-	"PWR": syscall.SIGPWR, "WINCH": syscall.SIGWINCH, "ALRM": syscall.SIGALRM,
-}
+var decommissionSignals = []string{"ALRM", "HUP", "PWR", "USR1", "USR2", "WINCH"}
 
-// Signal returns the signal named by DecommissionSignal.
-func (w *Worker) Signal() syscall.Signal { return decommissionSignals[w.DecommissionSignal] }
+// Signal returns the signal named by DecommissionSignal, or 0 if this system lacks it, as macOS lacks SIGPWR.
+func (w *Worker) Signal() syscall.Signal { return signalNumber(w.DecommissionSignal) }
 
 // Warning describes a setting that was ignored or adjusted, for the caller to log.
 type Warning string

@@ -1,10 +1,8 @@
 package config
 
 import (
-	"maps"
 	"math"
 	"regexp"
-	"slices"
 	"strings"
 	"time"
 )
@@ -87,7 +85,7 @@ var (
 	workerIDPattern = textWhere("a pattern with %s, %s and %d for time, host and port, without spaces or slashes",
 		func(v string) bool { return isWord(v) && len(v) <= maxWorkerIDPattern && workerIDVerbs.MatchString(v) })
 
-	signalNames = oneOf(slices.Sorted(maps.Keys(decommissionSignals))...)
+	signalNames = oneOf(decommissionSignals...)
 	signalName  = format[string]{signalNames.allowed, func(v string) (string, bool) {
 		return signalNames.parse(strings.TrimPrefix(strings.ToUpper(v), "SIG"))
 	}}

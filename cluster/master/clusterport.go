@@ -60,7 +60,7 @@ func (s *Server) startClusterPort(ln net.Listener) error {
 			StartedMillis: s.started.UnixMilli(), FailoverMillis: s.cfg.FailoverTimeout.Milliseconds(),
 		},
 		MaxDrivers: s.cfg.Deploy.MaxDrivers, DecommissionEnabled: s.cfg.Deploy.DecommissionEnabled,
-		Node: n, Leader: s.svc, Alive: s.alive.Load, Alarms: s.alarms, Notes: s.guard.Notes, Now: time.Now,
+		Node: n, Leader: s.svc, Alive: s.alive.Load, Alarms: s.alarms, Notes: s.creds.Notes, Now: time.Now,
 		Refusals: &s.refusals, Ephemeral: s.cfg.Ephemeral,
 	})
 	metrics := admin.NewMetrics(s.registry, s.backend)
@@ -81,7 +81,7 @@ func (s *Server) startClusterPort(ln net.Listener) error {
 			})})
 		},
 	}, s.log.Named("port"))
-	s.registry.MustRegister(s.guard, collectors.NewGoCollector(),
+	s.registry.MustRegister(s.creds, collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}),
 		prometheus.NewCounterFunc(prometheus.CounterOpts{
 			Name: "raftmaster_silent_connections_dropped_total",
@@ -96,7 +96,7 @@ func (s *Server) newEndpoint(metrics *admin.Metrics) *sparkrpc.Endpoint {
 		Exists:  func(name string) bool { return name == "Master" },
 		Gate:    s.node.LeaseValid,
 		Confirm: s.node.ConfirmLeadership, NeedsConfirmation: leader.NeedsConfirmation,
-		Auth:    s.guard.SparkAuth(),
+		Auth:    s.creds.SparkAuth(),
 		Dial:    s.drills.dial(),
 		Log:     s.log.Named("rpc"),
 		Refused: s.refused,
@@ -196,7 +196,7 @@ func (s *Server) nodeConfig() node.Config {
 		list = append(list, a.String())
 	}
 	return node.Config{
-		TLS:     s.guard.Cluster(),
+		TLS:     s.creds.Cluster(),
 		Cluster: list, Self: s.cfg.Advertise().String(), DataDir: s.cfg.DataDir, FailoverTimeout: s.cfg.FailoverTimeout,
 		WebURL:    s.webURL,
 		RESTURL:   s.restURL,
@@ -207,7 +207,7 @@ func (s *Server) nodeConfig() node.Config {
 		OnEvent:   s.nodeEvent,
 		Forwarded: s.serveForwarded,
 		Faults:    s.drills.faults(), MaxHandshakes: s.conns.handshakes,
-		SecuritySettings: s.cfg.SecurityPolicy(), // with a secret, guard.Cluster authenticates every peer
+		SecuritySettings: s.cfg.SecurityPolicy(), // with a secret, creds.Cluster authenticates every peer
 	}
 }
 

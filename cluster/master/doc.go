@@ -11,7 +11,7 @@
 //
 // # Goroutines and locks
 //
-// The package starts the leader service's event loop, the security guard's file watcher and the backup schedule, plus
+// The package starts the leader service's event loop, the reloading of credentials and the backup schedule, plus
 // one goroutine for each fetch of a peer's web page (at most maxPageFetches at a time). Callbacks from the node and the
 // RPC endpoint run on their goroutines and only post to the event loop, so they never block.
 //

@@ -29,7 +29,7 @@ func (s *Server) newPeerClient(listeners ...net.Listener) *uiproxy.Client {
 	return &uiproxy.Client{
 		OwnHosts:  []string{s.cfg.PublicHost, s.cfg.AdvertiseHost},
 		Masters:   func() []string { return slices.Concat(own, s.masterAddresses()) },
-		RunsSpark: spark.contains, TLS: s.guard.PeerTLS, AddPageTokens: s.guard.AddPageTokens,
+		RunsSpark: spark.contains, TLS: s.creds.PeerTLS, AddPageTokens: s.creds.AddPageTokens,
 	}
 }
 

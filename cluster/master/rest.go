@@ -55,7 +55,7 @@ func (s *Server) startREST(ln net.Listener) {
 		Observe: func(call string, status int) {
 			responses.WithLabelValues(call, strconv.Itoa(status)).Inc()
 		},
-	}), httpserver.Config{TLS: s.guard.REST(), MaxConns: s.conns.http, Log: log})
+	}), httpserver.Config{TLS: s.creds.REST(), MaxConns: s.conns.http, Log: log})
 	s.log.Info(fmt.Sprintf("Started REST server for submitting applications on %s with port %d",
 		s.cfg.RESTHost, s.rest.Port()))
 	if reason := s.cfg.RESTRefusal(); reason != "" {

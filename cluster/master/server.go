@@ -62,7 +62,7 @@ type Server struct {
 	web         *httpserver.Server
 	console     atomic.Pointer[masterui.Handler] // nil until the web port is served
 	rest        *httpserver.Server               // nil if the gateway is disabled
-	guard       *security.Guard
+	creds       *security.Credentials
 	redactor    *redact.Redactor
 	peers       *uiproxy.Client
 	backend     *admin.Backend
@@ -115,16 +115,16 @@ func Start(cfg config.Config, log hclog.Logger, version string) (_ *Server, err 
 	}
 	s.conns = connLimitsFor(limit.OpenFiles(log, wantedFiles))
 	s.levels = newLogLevels(log, cfg.Advertise().String(), s.record)
-	s.guard, err = security.New(cfg, security.Options{
+	s.creds, err = security.New(cfg, security.Options{
 		Log: log.Named("security"), Event: s.securityEvent, PollInterval: filePollInterval,
 	})
 	if err != nil {
 		return nil, err
 	}
-	if webListener, redirectListener, err = httpserver.ListenUI(s.ctx, "MasterUI", s.guard.WebAddress()); err != nil {
+	if webListener, redirectListener, err = httpserver.ListenUI(s.ctx, "MasterUI", s.creds.WebAddress()); err != nil {
 		return nil, err
 	}
-	s.webURL = httpURL(s.guard.Web(), cfg.PublicHost, webListener)
+	s.webURL = httpURL(s.creds.Web(), cfg.PublicHost, webListener)
 	if clusterListener, err = listenCluster(s.ctx, cfg, log); err != nil {
 		return nil, err
 	}
@@ -133,17 +133,17 @@ func Start(cfg config.Config, log hclog.Logger, version string) (_ *Server, err 
 		if err != nil {
 			return nil, err
 		}
-		s.restURL = httpURL(s.guard.REST(), s.restHost(), restListener)
+		s.restURL = httpURL(s.creds.REST(), s.restHost(), restListener)
 	}
-	s.guard.SetPorts(portOf(webListener), portOf(restListener))
+	s.creds.SetPorts(portOf(webListener), portOf(restListener))
 	s.peers = s.newPeerClient(webListener, redirectListener, clusterListener, restListener)
 	s.drills = s.newDrills()
 	if err := s.startClusterPort(s.drills.listener(clusterListener)); err != nil {
 		return nil, err
 	}
 	log.Info(fmt.Sprintf("Successfully started service 'sparkMaster' on port %d.", cfg.Port))
-	s.guard.LogStatus()
-	s.wg.Go(func() { s.guard.Run(s.ctx) })
+	s.creds.LogStatus()
+	s.wg.Go(func() { s.creds.Run(s.ctx) })
 	s.startWeb(s.drills.listener(webListener), redirectListener)
 	if cfg.RESTEnabled {
 		s.startREST(s.drills.listener(restListener))
@@ -186,7 +186,7 @@ func (s *Server) IsLeader() bool { return s.alive.Load() && s.node.LeaseValid() 
 func (s *Server) reportDetails() {
 	for tick := time.Tick(detailsInterval); s.ctx.Err() == nil; {
 		d := raftnet.Details{
-			DiskFreeBytes: s.node.Status().DiskFreeBytes, CertificateExpiresMillis: s.guard.ExpiryMillis(),
+			DiskFreeBytes: s.node.Status().DiskFreeBytes, CertificateExpiresMillis: s.creds.ExpiryMillis(),
 		}
 		if s.backups != nil {
 			d.LastBackupMillis = s.backups.Stats().SavedMillis
@@ -202,7 +202,7 @@ func (s *Server) reportDetails() {
 
 // alarms returns the alarms that do not come from the node.
 func (s *Server) alarms() []adminapi.Alarm {
-	alarms := s.guard.Alarms()
+	alarms := s.creds.Alarms()
 	if s.awaitingRestore() {
 		alarms = append(alarms, adminapi.Alarm{Code: adminapi.AlarmAwaitingRestore, Text: awaitingRestoreText})
 	}
@@ -218,7 +218,7 @@ func (s *Server) alarms() []adminapi.Alarm {
 }
 
 func (s *Server) startWeb(ln, redirect net.Listener) {
-	ui, auth, log := s.cfg.UI, s.guard.WebAuth(), s.log.Named("web")
+	ui, auth, log := s.cfg.UI, s.creds.WebAuth(), s.log.Named("web")
 	usage := admin.NewUsage(s.backend)
 	s.wg.Go(func() { usage.Run(s.ctx) })
 	handler := masterui.NewHandler(masterui.Options{
@@ -243,7 +243,7 @@ func (s *Server) startWeb(ln, redirect net.Listener) {
 	})
 	s.console.Store(handler)
 	s.web = httpserver.Start(ln, handler, httpserver.Config{
-		TLS: s.guard.Web(), Redirect: redirect, MaxConns: s.conns.http, Log: log,
+		TLS: s.creds.Web(), Redirect: redirect, MaxConns: s.conns.http, Log: log,
 	})
 	if s.cfg.Security.Authenticate && !auth.Enabled() {
 		log.Warn("spark.authenticate is set, so the web UI and raftctl cannot make changes without a credential; " +

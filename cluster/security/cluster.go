@@ -18,7 +18,7 @@ func clusterCertificate(c config.ClusterTLS, self config.Address, now func() tim
 }
 
 // Cluster returns the TLS settings for traffic between masters, or nil if that is not encrypted.
-func (g *Guard) Cluster() *raftnet.Security {
+func (g *Credentials) Cluster() *raftnet.Security {
 	return raftSecurity(g.cfg.ClusterTLS, g.cfg.Security.Secret, g.cfg.Advertise(), g.cluster)
 }
 
@@ -38,7 +38,7 @@ func raftSecurity(c config.ClusterTLS, secret config.Secret, self config.Address
 	return s
 }
 
-// ForTool is like Guard.Cluster for a tool that connects to masters on behalf of the one at self. It reads the files
+// ForTool is like Credentials.Cluster for a tool that connects to masters on behalf of the one at self. It reads the files
 // only once.
 func ForTool(c config.ClusterTLS, secret config.Secret, self config.Address) (*raftnet.Security, error) {
 	if !c.On() {

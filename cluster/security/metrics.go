@@ -7,10 +7,10 @@ var remaining = prometheus.NewDesc("raftmaster_certificate_remaining_seconds",
 	[]string{"use"}, nil)
 
 // Describe implements prometheus.Collector.
-func (g *Guard) Describe(ch chan<- *prometheus.Desc) { ch <- remaining }
+func (g *Credentials) Describe(ch chan<- *prometheus.Desc) { ch <- remaining }
 
 // Collect implements prometheus.Collector.
-func (g *Guard) Collect(ch chan<- prometheus.Metric) {
+func (g *Credentials) Collect(ch chan<- prometheus.Metric) {
 	now := g.opts.Now()
 	for _, c := range g.certificates {
 		ch <- prometheus.MustNewConstMetric(remaining, prometheus.GaugeValue, c.get().notAfter.Sub(now).Seconds(),

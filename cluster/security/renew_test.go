@@ -28,7 +28,7 @@ func testRenewedCAIsAccepted(t *testing.T) {
 		"both, reversed": append(append([]byte{}, renewed.PEM...), soon.PEM...)} {
 		cfg := base()
 		cfg.ClusterTLS.Cert, cfg.ClusterTLS.Key, cfg.ClusterTLS.CA = ca.Write(dir, mine)
-		g, _, _ := startGuard(t, cfg, nil)
+		g, _, _ := startCredentials(t, cfg, nil)
 		write(t, cfg.ClusterTLS.CA, file)
 		cas, err := parseCAs(file)
 		must(t, err)
@@ -81,7 +81,7 @@ func testNamedPipeDoesNotBlockReloads(t *testing.T) {
 	cfg.AdminTokenFile = filepath.Join(dir, "tokens")
 	cfg.WebTLS.Cert, cfg.WebTLS.Key, _ = ca.Write(dir, ca.Issue(nil, "127.0.0.1"))
 	write(t, cfg.AdminTokenFile, []byte("single-0123456789\n"))
-	g, _, _ := startGuard(t, cfg, nil)
+	g, _, _ := startCredentials(t, cfg, nil)
 	must(t, os.Remove(cfg.AdminTokenFile))
 	must(t, syscall.Mkfifo(cfg.AdminTokenFile, 0o600))
 	eventually.True(t, "an alarm about the pipe", func() bool {

@@ -87,7 +87,7 @@ func SparkAuth(s config.SparkSecurity) (sparkauth.Config, error) {
 }
 
 // SparkAuth returns the configuration of Spark's RPC connections. Each new connection uses the current files.
-func (g *Guard) SparkAuth() sparkauth.Config { return sparkAuth(g.cfg.Security, g.rpc) }
+func (g *Credentials) SparkAuth() sparkauth.Config { return sparkAuth(g.cfg.Security, g.rpc) }
 
 // sparkAuth converts the settings. rpc is nil without TLS.
 func sparkAuth(s config.SparkSecurity, rpc *reloadable[material]) sparkauth.Config {

@@ -16,15 +16,15 @@ import (
 )
 
 // NewForWorker is like New for a worker, which has only the web UI and its RPC port.
-func NewForWorker(w *config.Worker, opts Options) (*Guard, error) {
-	return newGuard(config.Config{
+func NewForWorker(w *config.Worker, opts Options) (*Credentials, error) {
+	return newCredentials(config.Config{
 		PublicHost: w.PublicHost, WebUIHost: w.WebUIHost, WebUIPort: w.WebUIPort, PortMaxRetries: w.PortMaxRetries,
 		AdminTokenFile: w.TokenFile, WebTLS: w.WebTLS, Security: w.Security,
 	}, opts, true)
 }
 
 // WebAddress returns the ports on which the web UI should listen.
-func (g *Guard) WebAddress() httpserver.UIAddress {
+func (g *Credentials) WebAddress() httpserver.UIAddress {
 	c, ssl := g.cfg, g.cfg.Security.WebSSL
 	a := httpserver.UIAddress{Host: c.WebUIHost, Port: c.WebUIPort, MaxRetries: c.PortMaxRetries, SecondPort: ssl.Enabled}
 	if ssl.PortSet {
@@ -34,7 +34,7 @@ func (g *Guard) WebAddress() httpserver.UIAddress {
 }
 
 // WebAuth returns the credentials that the web UI accepts. A worker must add the Audience.
-func (g *Guard) WebAuth() (c webauth.Config) {
+func (g *Credentials) WebAuth() (c webauth.Config) {
 	if g.tokens != nil {
 		c.Tokens = g.tokens
 	}
@@ -49,7 +49,7 @@ func (g *Guard) WebAuth() (c webauth.Config) {
 
 // pageKeys derives the keys of page tokens from the secrets that a master can share with its workers: the one of
 // spark.authenticate, then the tokens with the role read, then the others. A master signs with the first.
-func (g *Guard) pageKeys() (keys [][]byte) {
+func (g *Credentials) pageKeys() (keys [][]byte) {
 	add := func(secret []byte) {
 		mac := hmac.New(sha256.New, secret)
 		mac.Write([]byte("raftmaster page tokens"))
@@ -72,7 +72,7 @@ func (g *Guard) pageKeys() (keys [][]byte) {
 }
 
 // AddPageTokens adds a master's page tokens for the web UI at audience, as HOST:PORT, to the header of a request.
-func (g *Guard) AddPageTokens(header http.Header, audience string) error {
+func (g *Credentials) AddPageTokens(header http.Header, audience string) error {
 	var key []byte
 	if keys := g.pageKeys(); len(keys) > 0 {
 		key = keys[0]
@@ -83,7 +83,7 @@ func (g *Guard) AddPageTokens(header http.Header, audience string) error {
 // PeerTLS returns a master's configuration for the HTTPS pages of the worker or application at host. It trusts the
 // system's CAs, every CA that the master is configured with, and the master's own chains. It offers the master's
 // certificates, of which crypto/tls selects the first that the server accepts.
-func (g *Guard) PeerTLS(host string) *tls.Config {
+func (g *Credentials) PeerTLS(host string) *tls.Config {
 	c := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, InsecureSkipVerify: true} // see VerifyConnection
 	var trusted []*x509.Certificate
 	if g.peerCA != nil {

@@ -39,7 +39,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	}
 	w.log.Info("Spark home: " + w.cfg.Home.Dir)
 	w.log.Info(fmt.Sprintf("Bound WorkerWebUI to %s, and started at %s", w.ui.Addr(), w.uiURL))
-	w.guard.LogStatus()
+	w.creds.LogStatus()
 	if !s.DecommissionEnabled {
 		w.log.Info("Worker decommissioning not enabled.")
 	}
@@ -70,7 +70,7 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 	w.started.Store(true)
 	w.wg.Go(func() { w.loop.Run(loopCtx, w.core) })
 	w.wg.Go(func() { limit.Serve(w.listener, w.log, w.rpc.ServeConn) })
-	w.wg.Go(func() { w.guard.Run(ctx) })
+	w.wg.Go(func() { w.creds.Run(ctx) })
 	if w.cfg.Up != nil {
 		w.wg.Go(func() { w.cfg.Up(ctx, w) })
 	}

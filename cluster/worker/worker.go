@@ -77,7 +77,7 @@ type Worker struct {
 	listener    net.Listener
 	ui          *workerui.Server
 	uiURL       string
-	guard       *security.Guard
+	creds       *security.Credentials
 	runner      *runner.Runner
 	rpc         *sparkrpc.Endpoint
 	procs       *processes
@@ -104,7 +104,7 @@ func New(cfg Config) (_ *Worker, err error) {
 		return nil, err
 	}
 	s := cfg.Settings
-	if w.guard, err = security.NewForWorker(s, security.Options{Log: w.log.Named("security")}); err != nil {
+	if w.creds, err = security.NewForWorker(s, security.Options{Log: w.log.Named("security")}); err != nil {
 		return nil, err
 	}
 	if w.listener, err = listen(s.BindHost, s.Port, s.PortMaxRetries); err != nil {
@@ -136,7 +136,7 @@ func New(cfg Config) (_ *Worker, err error) {
 		return nil, err
 	}
 	w.rpc = sparkrpc.New(sparkrpc.Config{
-		Auth:   w.guard.SparkAuth(),
+		Auth:   w.creds.SparkAuth(),
 		Self:   w.self,
 		Exists: func(name string) bool { return name == endpointWorker },
 		Log:    w.log.Named("rpc"),
@@ -150,10 +150,10 @@ func New(cfg Config) (_ *Worker, err error) {
 
 // bindUI creates the web UI, with a limit of conns connections.
 func (w *Worker) bindUI(conns int) (err error) {
-	s, auth := w.cfg.Settings, w.guard.WebAuth()
+	s, auth := w.cfg.Settings, w.creds.WebAuth()
 	auth.Audience = strings.Trim(s.Host, "[]")
 	w.ui, err = workerui.NewServer(workerui.Options{
-		Address: w.guard.WebAddress(), TLS: w.guard.Web(), Auth: auth, MaxConns: conns,
+		Address: w.creds.WebAddress(), TLS: w.creds.Web(), Auth: auth, MaxConns: conns,
 		WorkDir: s.WorkDir, LogFiles: w.cfg.LogFiles, CompressedLogLengths: s.UI.CompressedLogLengths,
 		ReverseProxy: s.UI.ReverseProxy, ReverseProxyURL: s.UI.ReverseProxyURL, MetricsPaths: s.UI.MetricsPaths,
 		AllowFramingFrom: s.UI.AllowFramingFrom, XXSSProtection: s.UI.XXSSProtection,
@@ -163,9 +163,9 @@ func (w *Worker) bindUI(conns int) (err error) {
 		return fmt.Errorf("bind web UI: %w", err)
 	}
 	w.warnIfPortMoved("web UI", s.WebUIPort, w.ui.FirstPort())
-	w.guard.SetPorts(w.ui.Port(), 0)
+	w.creds.SetPorts(w.ui.Port(), 0)
 	scheme := "http://"
-	if w.guard.Web() != nil {
+	if w.creds.Web() != nil {
 		scheme = "https://"
 	}
 	w.uiURL = scheme + net.JoinHostPort(strings.Trim(s.PublicHost, "[]"), strconv.Itoa(w.ui.Port()))

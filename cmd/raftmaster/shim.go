@@ -12,6 +12,8 @@ import (
 	"path/filepath"
 	"strings"
 	"text/template"
+
+	"raftmaster/cluster/disk"
 )
 
 const (
@@ -98,7 +100,8 @@ func (c *sparkClass) install(script []byte) error {
 		}
 		fmt.Fprintf(c.out, "Kept Spark's script as %s.\n", c.originalPath)
 	}
-	if err := replaceScript(c.path, script); err != nil {
+	// The replacement is atomic, so that a shell that is reading the old script is not disturbed.
+	if err := disk.WriteFile(c.path, script, 0o755); err != nil {
 		return err
 	}
 	fmt.Fprintf(c.out, "Wrote %s.\n", c.path)
@@ -134,18 +137,4 @@ func (c *sparkClass) dropStaleOriginal() error {
 	fmt.Fprintf(c.out, "%s was replaced after the last install, as by an upgrade of Spark. "+
 		"The earlier script is now %s, and is no longer used.\n", c.path, kept)
 	return nil
-}
-
-// replaceScript replaces a file atomically, so that a shell that is reading the old one is not disturbed.
-func replaceScript(path string, script []byte) error {
-	temp, err := os.CreateTemp(filepath.Dir(path), ".raftmaster-")
-	if err != nil {
-		return err
-	}
-	defer os.Remove(temp.Name()) // fails after the rename
-	_, err = temp.Write(script)
-	if err = errors.Join(err, temp.Chmod(0o755), temp.Sync(), temp.Close()); err != nil {
-		return err
-	}
-	return os.Rename(temp.Name(), path)
 }

@@ -159,6 +159,14 @@ func serveWorker(ctx context.Context, cfg worker.Config) error {
 
 // decommissionBySignal calls decommission on spark.worker.decommission.signal, if decommissioning is enabled.
 func decommissionBySignal(cfg worker.Config, decommission func()) (stop func()) {
+	if cfg.Settings.Signal() == 0 {
+		// Like Spark's worker, this one runs without the handler. The master can still decommission it.
+		if cfg.Settings.DecommissionEnabled {
+			cfg.Log.Warn("this system lacks the decommission signal; set spark.worker.decommission.signal",
+				"signal", cfg.Settings.DecommissionSignal)
+		}
+		return func() {}
+	}
 	return handleSignals(func(os.Signal) {
 		if !cfg.Settings.DecommissionEnabled {
 			cfg.Log.Warn("ignoring decommission signal: spark.decommission.enabled is false")

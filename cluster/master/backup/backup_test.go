@@ -17,6 +17,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"go.uber.org/goleak"
 
+	"raftmaster/cluster/disk"
 	"raftmaster/fsm"
 )
 
@@ -229,7 +230,9 @@ func newSchedule(t *testing.T, keep int, maxAge time.Duration) *schedule {
 func (s *schedule) restart(o Options) {
 	s.Schedule = NewSchedule(o)
 	s.Schedule.now, s.lastSave = func() time.Time { return s.now }, s.now
-	s.diskSpace = func(string) (uint64, uint64, error) { return s.free, 100 << 30, nil }
+	s.diskSpace = func(string) (disk.Space, error) {
+		return disk.Space{Total: 100 << 30, Available: int64(s.free)}, nil
+	}
 }
 
 // change advances the state's index and the clock by an hour.
@@ -357,7 +360,7 @@ func TestScheduleReplacesDeletedFile(t *testing.T) {
 func TestScheduleOnAFileSystemWithoutASize(t *testing.T) {
 	t.Parallel()
 	s := newSchedule(t, 3, 0)
-	s.diskSpace = func(string) (uint64, uint64, error) { return 0, 0, nil }
+	s.diskSpace = func(string) (disk.Space, error) { return disk.Space{}, nil }
 	if saved, err := s.Save(); err != nil || !saved || len(s.files(t)) != 1 {
 		t.Errorf("%t, %v, %v", saved, err, s.files(t))
 	}
@@ -372,8 +375,8 @@ func TestSchedulePrunesOnlyOwnFiles(t *testing.T) {
 		t.Fatal(err)
 	}
 	others := []string{"raftmaster-20200102T060405Z-000000000005-99999999.snapshot", "before-upgrade.snapshot",
-		".raftmaster-20200102T060405Z-000000000005-99999999.snapshot.tmp-1"}
-	left := ".raftmaster-20200102T060405Z-000000000005-01234567.snapshot.tmp-1"
+		".raftmaster-20200102T060405Z-000000000005-99999999.snapshot1"}
+	left := ".raftmaster-20200102T060405Z-000000000005-01234567.snapshot1"
 	for _, name := range append(others, left) {
 		if err := os.WriteFile(filepath.Join(s.o.Dir, name), nil, 0o600); err != nil {
 			t.Fatal(err)
@@ -461,7 +464,7 @@ func TestUnusableDirectoryRaisesAlarmAtStart(t *testing.T) {
 		t.Errorf("with a usable directory: %t, %v, %q", saved, err, s.Alarm())
 	}
 	if left := s.files(t); len(left) != 0 {
-		t.Errorf("probe files remain: %v", left)
+		t.Errorf("files of the write test remain: %v", left)
 	}
 }
 

@@ -7,47 +7,22 @@ import (
 	"os"
 	"path/filepath"
 
-	"raftmaster/cluster/master/raftstore"
+	"raftmaster/cluster/disk"
 )
-
-// tmpPattern marks incomplete files.
-const tmpPattern = ".tmp-"
 
 // SaveFile atomically creates or replaces a snapshot file with mode 0600. The output of write goes to a temporary file
 // in the same directory, which is verified and synced before it is renamed.
-func SaveFile(path string, write func(io.Writer) error) (info Info, err error) {
-	err = replaceFile(path, func(f *os.File) (err error) {
-		if err = write(f); err == nil {
-			info, err = Inspect(f.Name())
+func SaveFile(path string, write func(io.Writer) error) (Info, error) {
+	var info Info
+	err := disk.ReplaceFile(path, 0o600, func(f *os.File) error {
+		err := write(f)
+		if err != nil {
+			return err
 		}
+		info, err = Inspect(f.Name())
 		return err
 	})
 	return info, err
-}
-
-// WriteFile is like SaveFile for any other data.
-func WriteFile(path string, data []byte) error {
-	return replaceFile(path, func(f *os.File) error {
-		_, err := f.Write(data)
-		return err
-	})
-}
-
-func replaceFile(path string, write func(*os.File) error) error {
-	f, err := os.CreateTemp(filepath.Dir(path), "."+filepath.Base(path)+tmpPattern+"*") // mode 0600
-	if err != nil {
-		return err
-	}
-	if err = write(f); err == nil {
-		err = f.Sync()
-	}
-	if err = errors.Join(err, f.Close()); err == nil {
-		err = os.Rename(f.Name(), path)
-	}
-	if err != nil {
-		return errors.Join(err, ignoreMissing(os.Remove(f.Name())))
-	}
-	return raftstore.SyncDir(filepath.Dir(path))
 }
 
 func ignoreMissing(err error) error {
@@ -85,10 +60,13 @@ func Load(path string) (Info, []byte, error) {
 
 func needRegular(path string) error {
 	st, err := os.Stat(path)
-	if err == nil && !st.Mode().IsRegular() {
-		err = fmt.Errorf("%s: %w", path, ErrNoFile)
+	if err != nil {
+		return err
 	}
-	return err
+	if !st.Mode().IsRegular() {
+		return fmt.Errorf("%s: %w", path, ErrNoFile)
+	}
+	return nil
 }
 
 // Target resolves a user-supplied path for SaveFile. It follows symbolic links and rejects directories, devices and

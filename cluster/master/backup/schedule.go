@@ -10,11 +10,11 @@ import (
 	"slices"
 	"strings"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"raftmaster/cluster/disk"
 	"raftmaster/fsm"
 	"raftmaster/transport/wait"
 )
@@ -50,7 +50,7 @@ type Schedule struct {
 	o Options
 	// now and diskSpace are replaced by tests.
 	now       func() time.Time
-	diskSpace func(dir string) (free, total uint64, err error)
+	diskSpace func(dir string) (disk.Space, error)
 
 	saved      []string // files saved by this process that still exist, oldest first
 	savedIndex uint64   // index of the newest of them; 0 if that file is gone
@@ -63,7 +63,7 @@ type Schedule struct {
 
 // NewSchedule returns a Schedule. Call Run to start it.
 func NewSchedule(o Options) *Schedule {
-	return &Schedule{o: o, now: time.Now, diskSpace: diskSpace, lastSave: time.Now()}
+	return &Schedule{o: o, now: time.Now, diskSpace: disk.SpaceOf, lastSave: time.Now()}
 }
 
 // Run saves snapshots until ctx is done. It checks the directory at once, makes the first save when the master has had
@@ -111,22 +111,22 @@ func (s *Schedule) report(err error) {
 // checkDir creates the directory and verifies that it is writable, so that a problem shows before the first backup is
 // due.
 func (s *Schedule) checkDir() error {
-	const probePattern = ".raftmaster-probe" + tmpPattern + "*"
+	const writeTestPattern = ".raftmaster-write-test-*"
 	if err := os.MkdirAll(s.o.Dir, 0o700); err != nil {
 		return err
 	}
-	f, err := os.CreateTemp(s.o.Dir, probePattern)
+	f, err := os.CreateTemp(s.o.Dir, writeTestPattern)
 	if err != nil {
 		return err
 	}
-	return errors.Join(f.Close(), s.removeMatching(probePattern))
+	return errors.Join(f.Close(), s.removeMatching(writeTestPattern))
 }
 
 func (s *Schedule) save(h Header, state fsm.Snapshot) error {
 	node, index := h.Node[:min(len(h.Node), nodeDigits)], state.View().Index()
 	// Remove the leftovers of a killed process, and prune first to make room and to notice deleted files.
-	if err := errors.Join(s.removeMatching(".raftmaster-*-"+node+fileExtension+tmpPattern+"*"),
-		s.prune(node)); err != nil {
+	leftovers := ".raftmaster-*-" + node + fileExtension + "*"
+	if err := errors.Join(s.removeMatching(leftovers), s.prune(node)); err != nil {
 		return err
 	}
 	if index == s.savedIndex && index > 0 {
@@ -157,24 +157,19 @@ func (s *Schedule) checkSpace(h Header, state fsm.Snapshot) error {
 	if err != nil {
 		return err
 	}
-	free, total, err := s.diskSpace(s.o.Dir)
+	space, err := s.diskSpace(s.o.Dir)
 	if err != nil {
 		return fmt.Errorf("check free space in %s: %w", s.o.Dir, err)
 	}
-	// File systems without a size, such as ramfs, report a total of 0.
-	if reserve := min(total/reserveDivide, reserveBytes); total > 0 && free < uint64(size)+reserve {
+	if space.Total == 0 {
+		return nil // a file system without a size, such as ramfs
+	}
+	reserve := min(space.Total/reserveDivide, reserveBytes)
+	if space.Available < size+reserve {
 		return fmt.Errorf("%s has %d MiB free, so a snapshot of %d KiB would leave less than the reserve of %d MiB; "+
-			"free some space or keep fewer snapshots", s.o.Dir, free>>20, size>>10, reserve>>20)
+			"free some space or keep fewer snapshots", s.o.Dir, space.Available>>20, size>>10, reserve>>20)
 	}
 	return nil
-}
-
-func diskSpace(dir string) (free, total uint64, err error) {
-	var st syscall.Statfs_t
-	if err := syscall.Statfs(dir, &st); err != nil {
-		return 0, 0, err
-	}
-	return st.Bavail * uint64(st.Bsize), st.Blocks * uint64(st.Bsize), nil
 }
 
 // ownFiles lists this node's files, oldest first. Files saved by this process sort last regardless of their names.

@@ -11,7 +11,7 @@ import (
 	"syscall"
 	"time"
 
-	"raftmaster/cluster/master/raftstore"
+	"raftmaster/cluster/disk"
 )
 
 const (
@@ -51,7 +51,7 @@ func backUp(dir, parent string, now time.Time) (to string, err error) {
 	if err != nil {
 		return to, errors.Join(err, os.RemoveAll(partial))
 	}
-	return to, raftstore.SyncDir(filepath.Dir(to))
+	return to, disk.SyncDir(filepath.Dir(to))
 }
 
 // walkDataDir calls visit for dir and everything below it except lost+found. Paths are relative to root, which keeps a
@@ -95,7 +95,7 @@ func copyTree(from, to string) error {
 		return fmt.Errorf("%s is neither a regular file nor a directory", path)
 	})
 	for _, dir := range dirs {
-		err = cmp.Or(err, raftstore.SyncDir(dir))
+		err = cmp.Or(err, disk.SyncDir(dir))
 	}
 	return err
 }

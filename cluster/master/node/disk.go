@@ -77,11 +77,11 @@ func (d *diskMonitor) probe() {
 		case <-n.ctx.Done():
 			return
 		case done := <-d.requests:
-			_ = n.store.ProbeWrite() // the store records the result
+			_ = n.store.TestWrite() // the store records the result
 			close(done)
 		case <-tick:
 			in := n.instance.Load()
-			if failure := n.store.RestartReason(); n.store.Probe() == nil && failure != nil {
+			if failure := n.store.RestartReason(); n.store.CheckDisk() == nil && failure != nil {
 				n.restartRaft(in, "the disk has recovered from a failed write: "+failure.Error(), nil)
 			}
 		}

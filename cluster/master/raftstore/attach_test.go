@@ -176,8 +176,8 @@ func TestFailedWriteBlocksLogUntilRestart(t *testing.T) {
 				t.Fatalf("failing write = %v, want EIO", err)
 			}
 			fault.Store(nil)
-			if err := s.Probe(); err != nil {
-				t.Errorf("Probe() = %v after the disk recovered", err)
+			if err := s.CheckDisk(); err != nil {
+				t.Errorf("CheckDisk() = %v after the disk recovered", err)
 			}
 			err := s.Logs().StoreLogs(entries(21, 21, 2, 10))
 			if (err != nil) != tc.broken || (s.RestartReason() != nil) != tc.broken ||

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"raftmaster/cluster/disk"
 )
 
 const (
@@ -18,10 +20,10 @@ const (
 	slowPeriod = 5 * time.Second
 	// largeAppendBytes is the size above which an append may take long without counting as slow.
 	largeAppendBytes = 1 << 20
-	// probeBytes is the size of the write that tests whether the disk has recovered: about one batch of entries.
-	probeBytes = 256 << 10
-	// idleProbeAfter is the time without a write after which Probe tries one.
-	idleProbeAfter = 2 * time.Second
+	// writeTestBytes is the size of the write that tests whether the disk has recovered: about one batch of entries.
+	writeTestBytes = 256 << 10
+	// writeTestAfter is the time without a write after which CheckDisk tries one.
+	writeTestAfter = 2 * time.Second
 	// minFreeBytes is the free space below which the log is not written, so that an idle node notices a full disk too.
 	// Writes resume at twice as much, so that a nearly full disk does not flap.
 	minFreeBytes = 2 << 20
@@ -30,9 +32,9 @@ const (
 // health is the observed state of the disk.
 type health struct {
 	writeErr    error     // the result of the last log write
-	probeErr    error     // the directory is gone or full; no write is attempted while this is set
+	checkErr    error     // the directory is gone or full; no write is attempted while this is set
 	appendStart time.Time // of the append in progress, if any
-	probeStart  time.Time // of the probe in progress, if any
+	checkStart  time.Time // of the disk check in progress, if any
 	lastWrite   time.Time
 	slow        slowRun
 }
@@ -82,10 +84,10 @@ func (s *Store) SlowWrite() time.Duration {
 	return 0
 }
 
-// PendingWrite returns for how long the append or the probe in progress has been running, or 0.
+// PendingWrite returns for how long the append or the disk check in progress has been running, or 0.
 func (s *Store) PendingWrite() (took time.Duration) {
 	h := s.healthState()
-	for _, start := range []time.Time{h.appendStart, h.probeStart} {
+	for _, start := range []time.Time{h.appendStart, h.checkStart} {
 		if !start.IsZero() {
 			took = max(took, time.Since(start))
 		}
@@ -106,28 +108,29 @@ func (s *Store) Health() error {
 	return cmp.Or(s.Hung(), s.healthState().writeErr, s.TermError(), s.RestartReason())
 }
 
-// Probe checks that the data directory still exists and has free space. Unless a recent write went well, it also tries
-// a write. Call it periodically, from one goroutine: an idle node would otherwise notice neither a fault nor its end.
-func (s *Store) Probe() error { return s.probe(idleProbeAfter) }
+// CheckDisk checks that the data directory still exists and has free space. Unless a recent write went well, it also
+// tries a write. Call it periodically, from one goroutine: an idle node would otherwise notice neither a fault nor its
+// end.
+func (s *Store) CheckDisk() error { return s.checkDisk(writeTestAfter) }
 
-// ProbeWrite is like Probe, but always tries a write.
-func (s *Store) ProbeWrite() error { return s.probe(0) }
+// TestWrite is like CheckDisk, but always tries a write.
+func (s *Store) TestWrite() error { return s.checkDisk(0) }
 
-func (s *Store) setProbeStart(t time.Time) {
+func (s *Store) setCheckStart(t time.Time) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	s.health.probeStart = t
+	s.health.checkStart = t
 }
 
-func (s *Store) probe(idle time.Duration) error {
+func (s *Store) checkDisk(idle time.Duration) error {
 	if err := s.Hung(); err != nil {
 		return s.recordWrite(err) // another write would block as well
 	}
-	s.setProbeStart(time.Now())
-	defer s.setProbeStart(time.Time{})
+	s.setCheckStart(time.Now())
+	defer s.setCheckStart(time.Time{})
 	err := cmp.Or(s.checkPresent(), s.checkFreeSpace())
 	s.mu.Lock()
-	s.health.probeErr = err
+	s.health.checkErr = err
 	healthy := s.health.writeErr == nil && s.health.slow.count == 0
 	s.mu.Unlock()
 	if err != nil {
@@ -136,12 +139,12 @@ func (s *Store) probe(idle time.Duration) error {
 	if healthy && time.Since(s.healthState().lastWrite) < idle {
 		return nil
 	}
-	start, key := time.Now(), []byte("probe")
+	start, key := time.Now(), []byte("write-test")
 	err = s.writeLog(func() error {
 		if healthy {
 			return s.log.Set(key, nil)
 		}
-		return cmp.Or(s.log.Set(key, make([]byte, probeBytes)), s.log.Set(key, nil))
+		return cmp.Or(s.log.Set(key, make([]byte, writeTestBytes)), s.log.Set(key, nil))
 	})
 	if err == nil && time.Since(start) < s.opts.SlowAfter {
 		s.mu.Lock()
@@ -154,7 +157,7 @@ func (s *Store) probe(idle time.Duration) error {
 // writeLog runs a write to the log file and records the result.
 func (s *Store) writeLog(write func() error) error {
 	s.injectDelay()
-	err := cmp.Or(s.healthState().probeErr, s.injectedFault())
+	err := cmp.Or(s.healthState().checkErr, s.injectedFault())
 	if err == nil {
 		err = write()
 	}
@@ -201,7 +204,7 @@ func (s *Store) injectedFault() error {
 
 func (s *Store) checkFreeSpace() error {
 	need := int64(minFreeBytes)
-	if errors.Is(s.healthState().probeErr, syscall.ENOSPC) {
+	if errors.Is(s.healthState().checkErr, syscall.ENOSPC) {
 		need *= 2
 	}
 	free, err := s.opts.freeBytes(s.Dir())
@@ -211,27 +214,26 @@ func (s *Store) checkFreeSpace() error {
 	return storageError("check free space of", s.Dir(), err)
 }
 
-// FreeUnbounded is the free space reported for a file system without a size: ramfs, a tmpfs without a limit and some
-// FUSE file systems, for which statfs(2) returns only zeros.
+// FreeUnbounded is the free space reported for a file system without a size; see disk.Space.
 const FreeUnbounded int64 = 1 << 60
 
 // FreeBytes returns the bytes available to this process on the file system of dir, or FreeUnbounded.
 func FreeBytes(dir string) (int64, error) {
-	var stat syscall.Statfs_t
-	if err := syscall.Statfs(dir, &stat); err != nil {
+	space, err := disk.SpaceOf(dir)
+	if err != nil {
 		return 0, err
 	}
-	return availableBytes(&stat, os.Geteuid() == 0), nil
+	return availableBytes(space, os.Geteuid() == 0), nil
 }
 
-func availableBytes(stat *syscall.Statfs_t, root bool) int64 {
+func availableBytes(space disk.Space, root bool) int64 {
 	switch {
-	case stat.Blocks == 0:
+	case space.Total == 0:
 		return FreeUnbounded
 	case root:
-		return int64(stat.Bfree) * stat.Bsize // includes the blocks reserved for root
+		return space.Free
 	}
-	return int64(stat.Bavail) * stat.Bsize
+	return space.Available
 }
 
 // recordOpenFiles records the identity of the open files for checkPresent.

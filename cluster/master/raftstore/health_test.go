@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+
+	"raftmaster/cluster/disk"
 )
 
 func openWith(t *testing.T, o Options) *Store {
@@ -35,21 +37,21 @@ func storeOne(s *Store, index uint64) error {
 }
 
 // Writes to a removed or unmounted directory would succeed and be lost, so they are rejected until it is back.
-func TestProbeDetectsMissingDirectory(t *testing.T) {
+func TestCheckDiskDetectsMissingDirectory(t *testing.T) {
 	t.Parallel()
 	root := t.TempDir()
 	dir, aside := filepath.Join(root, "data"), filepath.Join(root, "aside")
 	changes := 0
 	s := openWith(t, Options{Dir: dir, OnHealthChange: func() { changes++ }})
-	if err := errors.Join(storeOne(s, 1), s.Probe()); err != nil {
+	if err := errors.Join(storeOne(s, 1), s.CheckDisk()); err != nil {
 		t.Fatal(err)
 	}
 	if err := os.Rename(dir, aside); err != nil {
 		t.Fatal(err)
 	}
-	if err := s.Probe(); !errors.Is(err, ErrGone) || !errors.Is(err, ErrStorage) ||
+	if err := s.CheckDisk(); !errors.Is(err, ErrGone) || !errors.Is(err, ErrStorage) ||
 		!strings.Contains(err.Error(), dir) {
-		t.Errorf("Probe: %v", err)
+		t.Errorf("CheckDisk: %v", err)
 	}
 	if err := storeOne(s, 2); !errors.Is(err, ErrGone) {
 		t.Errorf("append = %v, want ErrGone", err)
@@ -63,13 +65,13 @@ func TestProbeDetectsMissingDirectory(t *testing.T) {
 			t.Fatal(err)
 		}
 	}
-	if err := s.Probe(); !errors.Is(err, ErrGone) || !strings.Contains(err.Error(), "another file") {
-		t.Errorf("Probe() with replaced files = %v, want ErrGone", err)
+	if err := s.CheckDisk(); !errors.Is(err, ErrGone) || !strings.Contains(err.Error(), "another file") {
+		t.Errorf("CheckDisk() with replaced files = %v, want ErrGone", err)
 	}
 	if err := errors.Join(os.RemoveAll(dir), os.Rename(aside, dir)); err != nil {
 		t.Fatal(err)
 	}
-	if err := errors.Join(s.Probe(), s.Health(), storeOne(s, 2)); err != nil {
+	if err := errors.Join(s.CheckDisk(), s.Health(), storeOne(s, 2)); err != nil {
 		t.Errorf("after the directory is back: %v", err)
 	}
 	if changes != 2 {
@@ -134,20 +136,20 @@ func testHungWrite(t *testing.T) {
 		t.Errorf("Hung() = %v before the limit", err)
 	}
 	time.Sleep(time.Millisecond)
-	if err := s.Probe(); !errors.Is(err, ErrHung) || !errors.Is(s.Health(), ErrHung) {
-		t.Errorf("Probe: %v, Health: %v", err, s.Health())
+	if err := s.CheckDisk(); !errors.Is(err, ErrHung) || !errors.Is(s.Health(), ErrHung) {
+		t.Errorf("CheckDisk: %v, Health: %v", err, s.Health())
 	}
 	hang.Store(false)
 	close(release)
 	if err := <-outcome; err != nil {
 		t.Error(err)
 	}
-	if err := errors.Join(s.Hung(), s.Health(), s.Probe()); err != nil {
+	if err := errors.Join(s.Hung(), s.Health(), s.CheckDisk()); err != nil {
 		t.Errorf("after the write returned: %v", err)
 	}
 }
 
-func TestProbeDetectsFrozenDiskWithoutAppends(t *testing.T) {
+func TestCheckDiskDetectsFrozenDiskWithoutAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var delay time.Duration
 		s := openWith(t, Options{Dir: t.TempDir(), BeforeSync: func() { time.Sleep(delay) }})
@@ -155,20 +157,20 @@ func TestProbeDetectsFrozenDiskWithoutAppends(t *testing.T) {
 			t.Fatal(err)
 		}
 		delay = time.Hour
-		time.Sleep(idleProbeAfter)
-		probed := make(chan error)
-		go func() { probed <- s.Probe() }()
+		time.Sleep(writeTestAfter)
+		checked := make(chan error)
+		go func() { checked <- s.CheckDisk() }()
 		time.Sleep(time.Minute)
 		if err := s.Health(); !errors.Is(err, ErrHung) {
 			t.Errorf("Health() = %v, want ErrHung", err)
 		}
-		if err := errors.Join(<-probed, s.Health()); err != nil {
+		if err := errors.Join(<-checked, s.Health()); err != nil {
 			t.Errorf("after the write returned: %v", err)
 		}
 	})
 }
 
-// The disk is slow if all appends over several seconds are. A fast probe ends that, and large appends do not count.
+// The disk is slow if all appends over several seconds are. A fast disk check ends that, and large appends do not count.
 func TestSlowDiskDetection(t *testing.T) { synctest.Test(t, testSlowDisk) }
 
 func testSlowDisk(t *testing.T) {
@@ -184,36 +186,36 @@ func testSlowDisk(t *testing.T) {
 	check("one slow append", storeOne(s, 1), 0)
 	check("two slow appends", storeOne(s, 2), 0)
 	check("three slow appends", storeOne(s, 3), slow)
-	check("slow probe", s.Probe(), slow)
+	check("slow disk check", s.CheckDisk(), slow)
 	delay = 0
-	check("fast probe", s.Probe(), 0)
+	check("fast disk check", s.CheckDisk(), 0)
 	delay = slow
 	for i := uint64(4); i < 9; i++ {
 		check("large append", s.Logs().StoreLog(&raft.Log{Index: i, Term: 1, Data: make([]byte, largeAppendBytes)}), 0)
 	}
 }
 
-func TestProbeDetectsLowFreeSpace(t *testing.T) {
+func TestCheckDiskDetectsLowFreeSpace(t *testing.T) {
 	t.Parallel()
 	var free atomic.Int64
 	free.Store(1 << 30)
 	s := openWith(t, Options{Dir: t.TempDir(), freeBytes: func(string) (int64, error) { return free.Load(), nil }})
-	if err := errors.Join(s.Probe(), storeOne(s, 1)); err != nil {
+	if err := errors.Join(s.CheckDisk(), storeOne(s, 1)); err != nil {
 		t.Fatal(err)
 	}
 	free.Store(minFreeBytes - 1)
-	if err := s.Probe(); !errors.Is(err, ErrStorage) || !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("Probe: %v", err)
+	if err := s.CheckDisk(); !errors.Is(err, ErrStorage) || !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("CheckDisk: %v", err)
 	}
 	if err := storeOne(s, 2); !errors.Is(err, syscall.ENOSPC) {
 		t.Errorf("append = %v, want ENOSPC", err)
 	}
 	free.Store(2*minFreeBytes - 1)
-	if err := s.Probe(); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("Probe() just below the resume threshold = %v, want ENOSPC", err)
+	if err := s.CheckDisk(); !errors.Is(err, syscall.ENOSPC) {
+		t.Errorf("CheckDisk() just below the resume threshold = %v, want ENOSPC", err)
 	}
 	free.Store(2 * minFreeBytes)
-	if err := errors.Join(s.Probe(), s.Health(), storeOne(s, 2)); err != nil {
+	if err := errors.Join(s.CheckDisk(), s.Health(), storeOne(s, 2)); err != nil {
 		t.Error(err)
 	}
 }
@@ -222,17 +224,17 @@ func TestProbeDetectsLowFreeSpace(t *testing.T) {
 func TestAvailableBytes(t *testing.T) {
 	t.Parallel()
 	for name, tc := range map[string]struct {
-		fs   syscall.Statfs_t
-		root bool
-		want int64
+		space disk.Space
+		root  bool
+		want  int64
 	}{
-		"ramfs":         {syscall.Statfs_t{Bsize: 4096}, false, FreeUnbounded},
-		"ramfs as root": {syscall.Statfs_t{Bsize: 4096}, true, FreeUnbounded},
-		"full":          {syscall.Statfs_t{Bsize: 4096, Blocks: 100, Bfree: 5}, false, 0},
-		"reserve":       {syscall.Statfs_t{Bsize: 4096, Blocks: 100, Bfree: 5}, true, 5 * 4096},
-		"some":          {syscall.Statfs_t{Bsize: 4096, Blocks: 100, Bfree: 5, Bavail: 3}, false, 3 * 4096},
+		"ramfs":         {disk.Space{}, false, FreeUnbounded},
+		"ramfs as root": {disk.Space{}, true, FreeUnbounded},
+		"full":          {disk.Space{Total: 100 * 4096, Free: 5 * 4096}, false, 0},
+		"reserve":       {disk.Space{Total: 100 * 4096, Free: 5 * 4096}, true, 5 * 4096},
+		"some":          {disk.Space{Total: 100 * 4096, Free: 5 * 4096, Available: 3 * 4096}, false, 3 * 4096},
 	} {
-		if got := availableBytes(&tc.fs, tc.root); got != tc.want {
+		if got := availableBytes(tc.space, tc.root); got != tc.want {
 			t.Errorf("%s: %d, want %d", name, got, tc.want)
 		}
 	}

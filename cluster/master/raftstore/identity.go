@@ -8,6 +8,8 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+
+	"raftmaster/cluster/disk"
 )
 
 // DataFormat is the version of the data directory's layout, recorded in identity.json. Open rejects any other.
@@ -101,38 +103,12 @@ func (s *Store) saveIdentity(id Identity) error {
 	}
 	path := s.path(identityFile)
 	raw, err := json.MarshalIndent(id, "", "  ")
-	if err == nil {
-		err = replaceFile(path, append(raw, '\n'))
-	}
-	if err == nil {
-		err = SyncDir(s.Dir())
-	}
 	if err != nil {
+		return storageError("encode", path, err)
+	}
+	if err := disk.WriteFile(path, append(raw, '\n'), 0o600); err != nil {
 		return storageError("write", path, err)
 	}
 	s.identity = id
 	return nil
-}
-
-// replaceFile replaces a file atomically.
-func replaceFile(path string, data []byte) error {
-	tmp := path + tmpSuffix
-	f, err := os.OpenFile(tmp, os.O_CREATE|os.O_TRUNC|os.O_WRONLY, 0o600)
-	if err != nil {
-		return err
-	}
-	_, err = f.Write(data)
-	if err := errors.Join(err, f.Sync(), f.Close()); err != nil {
-		return errors.Join(err, os.Remove(tmp))
-	}
-	return os.Rename(tmp, path)
-}
-
-// SyncDir makes the entries of a directory durable.
-func SyncDir(dir string) error {
-	d, err := os.Open(dir)
-	if err != nil {
-		return err
-	}
-	return errors.Join(d.Sync(), d.Close())
 }

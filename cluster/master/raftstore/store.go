@@ -3,15 +3,16 @@ package raftstore
 import (
 	"bytes"
 	"cmp"
+	"context"
 	"errors"
 	"fmt"
 	"io/fs"
 	"os"
 	"path/filepath"
 	"sync"
-	"syscall"
 	"time"
 
+	"github.com/gofrs/flock"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
@@ -31,6 +32,7 @@ const (
 	defaultLockTimeout = time.Second
 	defaultSlowAfter   = time.Second
 	defaultHangAfter   = 3 * time.Second
+	lockRetryInterval  = 20 * time.Millisecond
 )
 
 // Options configure Open. Dir and Logger are required.
@@ -64,7 +66,7 @@ type Store struct {
 	opts   Options
 	logger hclog.Logger
 
-	lock      *os.File // nil for a read-only copy that has no lock file
+	lock      *flock.Flock // nil for a read-only copy that has no lock file
 	openFiles map[string]fs.FileInfo
 	log       *raftboltdb.BoltStore
 	sizes     *logSizes
@@ -130,7 +132,7 @@ func (s *Store) open() (err error) {
 }
 
 // acquireLock locks the directory, unless the store holds the lock already.
-func (s *Store) acquireLock() (err error) {
+func (s *Store) acquireLock() error {
 	if s.lock != nil {
 		return nil
 	}
@@ -142,29 +144,37 @@ func (s *Store) acquireLock() (err error) {
 		}
 	}
 	path := s.path(lockFile)
-	s.lock, err = os.OpenFile(path, flags, 0o600)
-	if s.opts.ReadOnly && errors.Is(err, fs.ErrNotExist) {
-		return nil // a copy, which no process uses
+	lock := flock.New(path, flock.SetFlag(flags))
+	ctx, cancel := context.WithTimeout(context.Background(), s.opts.LockTimeout)
+	defer cancel()
+	// Unlike TryLockContext, this makes one attempt however short the timeout is.
+	locked, err := lock.TryLock()
+	if err == nil && !locked {
+		_, err = lock.TryLockContext(ctx, lockRetryInterval)
 	}
-	if err != nil {
+	switch {
+	case s.opts.ReadOnly && errors.Is(err, fs.ErrNotExist):
+		return nil // a copy, which no process uses
+	case errors.Is(err, context.DeadlineExceeded):
+		return fmt.Errorf("%w: %s is held by %s; stop it, or give this master its own --data-dir",
+			ErrInUse, s.Dir(), lockHolder(path))
+	case err != nil:
 		return storageError("open", path, err)
 	}
-	deadline := time.Now().Add(s.opts.LockTimeout)
-	for syscall.Flock(int(s.lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB) != nil {
-		if time.Now().After(deadline) {
-			holder := "another process"
-			if pid, err := os.ReadFile(path); err == nil && len(pid) > 0 {
-				holder = fmt.Sprintf("process %.16s", bytes.TrimSpace(pid))
-			}
-			return fmt.Errorf("%w: %s is held by %s; stop it, or give this master its own --data-dir",
-				ErrInUse, s.Dir(), holder)
-		}
-		time.Sleep(20 * time.Millisecond)
-	}
+	s.lock = lock
 	if !s.opts.ReadOnly {
-		_ = os.WriteFile(path, fmt.Appendln(nil, os.Getpid()), 0o600) // only used in the error above
+		_ = os.WriteFile(path, fmt.Appendln(nil, os.Getpid()), 0o600) // only for lockHolder; the disk may be full
 	}
 	return nil
+}
+
+// lockHolder names the process that holds the lock file at path.
+func lockHolder(path string) string {
+	pid, err := os.ReadFile(path)
+	if err != nil || len(pid) == 0 {
+		return "another process"
+	}
+	return fmt.Sprintf("process %.16s", bytes.TrimSpace(pid))
 }
 
 // Dir returns the path of the data directory.

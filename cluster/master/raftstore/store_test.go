@@ -407,12 +407,12 @@ func TestFullDiskRecovers(t *testing.T) {
 	if !errors.Is(err, ErrStorage) || !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "raft.db") {
 		t.Errorf("write: %v", err)
 	}
-	if err := s.Probe(); !errors.Is(err, syscall.ENOSPC) || s.Health() == nil {
-		t.Errorf("probe: %v, health: %v", err, s.Health())
+	if err := s.CheckDisk(); !errors.Is(err, syscall.ENOSPC) || s.Health() == nil {
+		t.Errorf("disk check: %v, health: %v", err, s.Health())
 	}
 	fault = nil
-	if err := s.Probe(); err != nil || s.Health() != nil {
-		t.Errorf("after the disk has space: probe %v, health %v", err, s.Health())
+	if err := s.CheckDisk(); err != nil || s.Health() != nil {
+		t.Errorf("after the disk has space: disk check %v, health %v", err, s.Health())
 	}
 }
 

@@ -5,7 +5,8 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"syscall"
+
+	"github.com/gofrs/flock"
 )
 
 const tempPattern = "raftmaster-state-*"
@@ -18,14 +19,16 @@ func TempDir(parents ...string) (dir string, remove func() error, err error) {
 	var failures error
 	for _, parent := range parents {
 		removeAbandoned(parent)
-		if dir, err = os.MkdirTemp(parent, tempPattern); err == nil {
-			lock, err := lockDir(dir)
-			if err != nil {
-				return "", nil, errors.Join(err, os.Remove(dir))
-			}
-			return dir, func() error { return errors.Join(os.RemoveAll(dir), lock.Close()) }, nil
+		dir, err := os.MkdirTemp(parent, tempPattern)
+		if err != nil {
+			failures = errors.Join(failures, err)
+			continue
 		}
-		failures = errors.Join(failures, err)
+		lock, err := lockDir(dir)
+		if err != nil {
+			return "", nil, errors.Join(err, os.Remove(dir))
+		}
+		return dir, func() error { return errors.Join(os.RemoveAll(dir), lock.Close()) }, nil
 	}
 	return "", nil, fmt.Errorf("create a temporary data directory: %w; set TMPDIR or --data-dir", failures)
 }
@@ -36,18 +39,20 @@ func removeAbandoned(parent string) {
 	identities, _ := filepath.Glob(filepath.Join(parent, tempPattern, identityFile))
 	for _, path := range identities {
 		if lock, err := lockDir(filepath.Dir(path)); err == nil {
-			_, _ = os.RemoveAll(lock.Name()), lock.Close()
+			_ = os.RemoveAll(lock.Path())
+			_ = lock.Close()
 		}
 	}
 }
 
-func lockDir(dir string) (*os.File, error) {
-	f, err := os.Open(dir)
+func lockDir(dir string) (*flock.Flock, error) {
+	lock := flock.New(dir, flock.SetFlag(os.O_RDONLY))
+	locked, err := lock.TryLock()
 	if err != nil {
-		return nil, err
+		return nil, fmt.Errorf("lock %s: %w", dir, err)
 	}
-	if err := syscall.Flock(int(f.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		return nil, errors.Join(fmt.Errorf("lock %s: %w", dir, err), f.Close())
+	if !locked {
+		return nil, fmt.Errorf("lock %s: %w", dir, ErrInUse)
 	}
-	return f, nil
+	return lock, nil
 }

@@ -14,6 +14,7 @@ import (
 	"syscall"
 	"time"
 
+	"raftmaster/cluster/disk"
 	"raftmaster/cluster/master/backup"
 	"raftmaster/cluster/master/leader"
 	"raftmaster/cluster/security/redact"
@@ -162,7 +163,7 @@ func (m *Migration) progress(step, text string) {
 func (m *Migration) save() error {
 	data, err := json.Marshal(&m.state)
 	if err == nil {
-		err = backup.WriteFile(m.cfg.StateFile, data)
+		err = disk.WriteFile(m.cfg.StateFile, data, 0o600)
 	}
 	if err != nil {
 		return fmt.Errorf("write the state file: %w", err)

@@ -12,7 +12,7 @@ import (
 	"syscall"
 	"time"
 
-	"raftmaster/cluster/master/backup"
+	"raftmaster/cluster/disk"
 )
 
 // Store locates the recovery store of Spark's master, which is either in ZooKeeper or in a local directory.
@@ -117,7 +117,7 @@ func (d directory) fill(entries map[string][]byte) error {
 	}
 	for key, value := range entries {
 		path := filepath.Join(string(d), key)
-		err := backup.WriteFile(path, value)
+		err := disk.WriteFile(path, value, 0o600)
 		if err == nil && os.Geteuid() == 0 && dir.Uid != 0 {
 			err = os.Chown(path, int(dir.Uid), int(dir.Gid))
 		}

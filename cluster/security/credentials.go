@@ -19,7 +19,7 @@ import (
 
 const defaultPollInterval = 2 * time.Second
 
-// Options are the dependencies of a Guard. Only Log is required.
+// Options are the dependencies of Credentials. Only Log is required.
 type Options struct {
 	Log hclog.Logger
 	// Event is called after each successful or failed reload.
@@ -30,8 +30,8 @@ type Options struct {
 	PollInterval time.Duration
 }
 
-// Guard holds the certificates and tokens of one master or worker. It is safe for concurrent use.
-type Guard struct {
+// Credentials holds the certificates and tokens of one master or worker. It is safe for concurrent use.
+type Credentials struct {
 	cfg    config.Config
 	opts   Options
 	worker bool // cfg has only the settings of NewForWorker
@@ -54,16 +54,18 @@ type certificate struct {
 }
 
 // New loads all files that the configuration names. Its error identifies the faulty file.
-func New(cfg config.Config, opts Options) (*Guard, error) { return newGuard(cfg, opts, false) }
+func New(cfg config.Config, opts Options) (*Credentials, error) {
+	return newCredentials(cfg, opts, false)
+}
 
-func newGuard(cfg config.Config, opts Options, worker bool) (*Guard, error) {
+func newCredentials(cfg config.Config, opts Options, worker bool) (*Credentials, error) {
 	if opts.Event == nil {
 		opts.Event = func(string) {}
 	}
 	if opts.Now == nil {
 		opts.Now = time.Now
 	}
-	g := &Guard{
+	g := &Credentials{
 		cfg: cfg, opts: opts, worker: worker,
 		hourly: limit.Throttle{Interval: time.Hour, Now: opts.Now},
 		daily:  limit.Throttle{Interval: 24 * time.Hour, Now: opts.Now},
@@ -114,17 +116,17 @@ func Check(cfg config.Config) error {
 func bareHost(host string) string { return strings.Trim(host, "[]") }
 
 // Web returns the TLS configuration of the web UI, or nil for plain HTTP.
-func (g *Guard) Web() *tls.Config { return serverConfig(g.web) }
+func (g *Credentials) Web() *tls.Config { return serverConfig(g.web) }
 
 // REST returns the TLS configuration of the REST gateway, or nil for plain HTTP.
-func (g *Guard) REST() *tls.Config { return serverConfig(g.rest) }
+func (g *Credentials) REST() *tls.Config { return serverConfig(g.rest) }
 
 // SetPorts records the ports that the web UI and the REST gateway actually listen on; rest is 0 if the gateway is off.
-// It must be called before the Guard is used by other goroutines.
-func (g *Guard) SetPorts(web, rest int) { g.cfg.WebUIPort, g.cfg.RESTPort = web, rest }
+// It must be called before the Credentials are used by other goroutines.
+func (g *Credentials) SetPorts(web, rest int) { g.cfg.WebUIPort, g.cfg.RESTPort = web, rest }
 
 // LogStatus logs the notes and the certificates in use. An open port is the operator's choice, and so no warning.
-func (g *Guard) LogStatus() {
+func (g *Credentials) LogStatus() {
 	for _, note := range g.Notes() {
 		g.opts.Log.Info("security notice", "detail", note)
 	}
@@ -137,7 +139,7 @@ func (g *Guard) LogStatus() {
 }
 
 // Run reloads changed files and logs reminders until ctx is done.
-func (g *Guard) Run(ctx context.Context) {
+func (g *Credentials) Run(ctx context.Context) {
 	if len(g.sources) == 0 {
 		return
 	}
@@ -153,7 +155,7 @@ func (g *Guard) Run(ctx context.Context) {
 	}
 }
 
-func (g *Guard) reload() {
+func (g *Credentials) reload() {
 	for _, s := range g.sources {
 		if !s.poll() {
 			continue
@@ -169,7 +171,7 @@ func (g *Guard) reload() {
 }
 
 // remind logs expiring certificates daily, and hourly from the last day on.
-func (g *Guard) remind() {
+func (g *Credentials) remind() {
 	now := g.opts.Now()
 	for _, c := range g.certificates {
 		m := c.get()
@@ -201,7 +203,7 @@ func reloadAlarm(s source, err error) adminapi.Alarm {
 }
 
 // Alarms returns the alarms about failed reloads and expiring certificates.
-func (g *Guard) Alarms() []adminapi.Alarm {
+func (g *Credentials) Alarms() []adminapi.Alarm {
 	var out []adminapi.Alarm
 	for _, s := range g.sources {
 		if err := s.err(); err != nil {
@@ -226,7 +228,7 @@ func (g *Guard) Alarms() []adminapi.Alarm {
 }
 
 // ExpiryMillis returns when the first certificate expires, or 0 if there is none.
-func (g *Guard) ExpiryMillis() (first int64) {
+func (g *Credentials) ExpiryMillis() (first int64) {
 	for _, c := range g.certificates {
 		if expiry := c.get().notAfter.UnixMilli(); first == 0 || expiry < first {
 			first = expiry
@@ -236,7 +238,7 @@ func (g *Guard) ExpiryMillis() (first int64) {
 }
 
 // Notes describes the ports that are open without authentication, and certificates that do not cover their host.
-func (g *Guard) Notes() []string {
+func (g *Credentials) Notes() []string {
 	exposures := g.cfg.Exposures
 	if g.worker {
 		exposures = g.cfg.WorkerExposures

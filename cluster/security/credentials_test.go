@@ -53,9 +53,9 @@ func write(t *testing.T, path string, data []byte) {
 	}
 }
 
-// startGuard runs a Guard, and returns its log and a function that returns its events. Call it inside a synctest
-// bubble: the Guard then polls only while the test sleeps, and never sees a change that is half made.
-func startGuard(t *testing.T, cfg config.Config, now func() time.Time) (*Guard, *syncBuffer, func() []string) {
+// startCredentials runs Credentials, and returns its log and a function that returns its events. Call it inside a synctest
+// bubble: they then poll only while the test sleeps, and never see a change that is half made.
+func startCredentials(t *testing.T, cfg config.Config, now func() time.Time) (*Credentials, *syncBuffer, func() []string) {
 	t.Helper()
 	log := &syncBuffer{}
 	var mu sync.Mutex
@@ -101,7 +101,7 @@ func testTokenReload(t *testing.T) {
 	write(t, path, []byte("single-0123456789\n"))
 	cfg := base()
 	cfg.AdminTokenFile = path
-	g, log, events := startGuard(t, cfg, nil)
+	g, log, events := startCredentials(t, cfg, nil)
 	k := g.WebAuth().Tokens
 	if x, ok := k.Find("single-0123456789"); !ok || x.Name != "admin" || !x.Operate || k.ReadsNeedToken() {
 		t.Fatalf("%+v %v", x, ok)
@@ -181,7 +181,7 @@ func testCertificateReload(t *testing.T) {
 	first, second := ca.Issue(nil, "127.0.0.1"), ca.Issue(nil, "127.0.0.1")
 	cfg := base()
 	cfg.WebTLS.Cert, cfg.WebTLS.Key, cfg.WebTLS.CA = ca.Write(dir, first)
-	g, log, _ := startGuard(t, cfg, nil)
+	g, log, _ := startCredentials(t, cfg, nil)
 	servedSerial := func() string {
 		s, err := handshake(t, g.Web(), &tls.Config{
 			RootCAs: ca.Pool, ServerName: "127.0.0.1", Certificates: []tls.Certificate{second.TLS},
@@ -235,7 +235,7 @@ func testCertificateExpiryAlarms(t *testing.T) {
 		defer mu.Unlock()
 		return at
 	}
-	g, log, _ := startGuard(t, cfg, now)
+	g, log, _ := startCredentials(t, cfg, now)
 	set := func(left time.Duration) {
 		mu.Lock()
 		defer mu.Unlock()
@@ -356,7 +356,7 @@ func testFutureCertificateIsLoadedOnceValid(t *testing.T) {
 	cfg := base()
 	cfg.WebTLS.Cert, cfg.WebTLS.Key, _ = ca.Write(dir, first)
 	var late atomic.Int64
-	g, log, events := startGuard(t, cfg, func() time.Time { return time.Now().Add(time.Duration(late.Load())) })
+	g, log, events := startCredentials(t, cfg, func() time.Time { return time.Now().Add(time.Duration(late.Load())) })
 	ca.Write(dir, later)
 	eventually.True(t, "the alarm", func() bool {
 		return len(g.Alarms()) == 1 && strings.Contains(g.Alarms()[0].Text, "this machine's clock")
