@@ -1,14 +1,12 @@
 package node
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
 	"io/fs"
 	"os"
 	"path/filepath"
-	"syscall"
 	"time"
 
 	"raftmaster/cluster/disk"
@@ -24,34 +22,55 @@ const (
 var errCopyInside = errors.New("the copy cannot be placed inside the data directory")
 
 // backUp durably copies a data directory, whose lock the caller holds, into parent, or next to itself if parent is
-// empty. The copy gets its final name only once it is complete. Errors wrap ErrBackupFailed.
-func backUp(dir, parent string, now time.Time) (to string, err error) {
-	defer func() {
-		if err != nil {
-			to, err = "", fmt.Errorf("%w to %s: %w", ErrBackupFailed, to, err)
-		}
-	}()
-	if dir, err = filepath.Abs(dir); err != nil {
-		return parent, err
+// empty. It returns the path of the copy. Errors wrap ErrBackupFailed.
+func backUp(dir, parent string, now time.Time) (string, error) {
+	to, err := backupPath(dir, parent, now)
+	if err != nil {
+		return "", fmt.Errorf("%w to %s: %w", ErrBackupFailed, parent, err)
+	}
+	if err := copyDataDir(dir, to); err != nil {
+		return "", fmt.Errorf("%w to %s: %w", ErrBackupFailed, to, err)
+	}
+	return to, nil
+}
+
+// backupPath returns the absolute path for a copy of dir.
+func backupPath(dir, parent string, now time.Time) (string, error) {
+	dir, err := filepath.Abs(dir)
+	if err != nil {
+		return "", err
+	}
+	if parent == "" {
+		parent = filepath.Dir(dir)
 	}
 	name := filepath.Base(dir) + ".before-recover-" + now.UTC().Format("20060102T150405")
-	if to, err = filepath.Abs(filepath.Join(cmp.Or(parent, filepath.Dir(dir)), name)); err != nil {
-		return parent, err
+	return filepath.Abs(filepath.Join(parent, name))
+}
+
+// copyDataDir copies dir to a new directory, which gets its final name only once it is complete.
+func copyDataDir(dir, to string) error {
+	_, err := os.Lstat(to)
+	if err == nil {
+		return fs.ErrExist
 	}
-	if _, err := os.Lstat(to); !errors.Is(err, fs.ErrNotExist) {
-		return to, cmp.Or(err, fs.ErrExist)
+	if !errors.Is(err, fs.ErrNotExist) {
+		return err
 	}
 	partial := to + partialSuffix
 	if err := os.Mkdir(partial, 0o700); err != nil {
-		return to, err
+		return err
 	}
-	if err = cmp.Or(copyTree(dir, partial), restoreOwnership(partial, dir)); err == nil {
-		err = os.Rename(partial, to)
+	discard := func(cause error) error { return errors.Join(cause, os.RemoveAll(partial)) }
+	if err := copyTree(dir, partial); err != nil {
+		return discard(err)
 	}
-	if err != nil {
-		return to, errors.Join(err, os.RemoveAll(partial))
+	if err := restoreOwnership(partial, dir); err != nil {
+		return discard(err)
 	}
-	return to, disk.SyncDir(filepath.Dir(to))
+	if err := os.Rename(partial, to); err != nil {
+		return discard(err)
+	}
+	return disk.SyncDir(filepath.Dir(to))
 }
 
 // walkDataDir calls visit for dir and everything below it except lost+found. Paths are relative to root, which keeps a
@@ -65,8 +84,11 @@ func walkDataDir(dir string, visit func(root *os.Root, path string, info fs.File
 		if path == lostAndFound {
 			return fs.SkipDir
 		}
+		if walkErr != nil {
+			return walkErr
+		}
 		info, err := root.Lstat(path)
-		if err := cmp.Or(walkErr, err); err != nil {
+		if err != nil {
 			return err
 		}
 		return visit(root, path, info)
@@ -94,10 +116,15 @@ func copyTree(from, to string) error {
 		}
 		return fmt.Errorf("%s is neither a regular file nor a directory", path)
 	})
-	for _, dir := range dirs {
-		err = cmp.Or(err, disk.SyncDir(dir))
+	if err != nil {
+		return err
 	}
-	return err
+	for _, dir := range dirs {
+		if err := disk.SyncDir(dir); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func copyFile(root *os.Root, from, to string) error {
@@ -105,33 +132,16 @@ func copyFile(root *os.Root, from, to string) error {
 	if err != nil {
 		return err
 	}
+	defer in.Close()
 	out, err := os.OpenFile(to, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o600)
-	if err == nil {
-		_, err = io.Copy(out, in)
-		err = errors.Join(err, out.Sync(), out.Close())
-	}
-	return errors.Join(err, in.Close())
-}
-
-// restoreOwnership gives the files below dir that belong to root to the owner of ownerDir. Without it, running an
-// offline tool as root would leave files that the master cannot read.
-func restoreOwnership(dir, ownerDir string) error {
-	if os.Geteuid() != 0 {
-		return nil
-	}
-	info, err := os.Stat(ownerDir)
 	if err != nil {
 		return err
 	}
-	owner := info.Sys().(*syscall.Stat_t)
-	if owner.Uid == 0 {
-		return nil
+	if _, err := io.Copy(out, in); err != nil {
+		return errors.Join(err, out.Close())
 	}
-	return walkDataDir(dir, func(root *os.Root, path string, info fs.FileInfo) error {
-		// A file with a second hard link could be any file of root's.
-		if stat := info.Sys().(*syscall.Stat_t); stat.Uid == 0 && (info.IsDir() || stat.Nlink == 1) {
-			return root.Lchown(path, int(owner.Uid), int(owner.Gid))
-		}
-		return nil
-	})
+	if err := out.Sync(); err != nil {
+		return errors.Join(err, out.Close())
+	}
+	return out.Close()
 }
