@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"io"
 )
@@ -120,6 +121,9 @@ func readForRestore(target *state, snapshot io.Reader) (*state, error) {
 	}
 	// The limit is the cluster's version, not this release's, so that all replicas decide alike.
 	m, err := RestoreAt(snapshot, target.globals.ProtocolVersion)
+	if _, newer := errors.AsType[*ProtocolVersionError](err); newer {
+		return nil, fmt.Errorf("%w: %w, and run raftctl upgrade finalize", ErrInvalidCommand, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w: %w", ErrInvalidCommand, err)
 	}

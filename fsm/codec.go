@@ -6,11 +6,11 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// A log entry is [type u8][encoding version u8][canonical msgpack]. The Go field names are the msgpack keys.
+// A log entry is [type u8][protocol version u8][canonical msgpack]. The version is the command's RequiredVersion, and
+// the Go field names are the msgpack keys. A later field is omitted while it is zero, so a command that does not use it
+// has the same bytes as in the releases before.
 const (
-	// encodingVersion is the version of every command type so far. Adding a field to a command needs a new one.
-	encodingVersion = 1
-	envelopeBytes   = 2
+	envelopeBytes = 2
 	// maxKeptBuffer bounds the buffer that an Encoder retains after a large command.
 	maxKeptBuffer = 64 << 10
 )
@@ -72,7 +72,7 @@ func (e *Encoder) Encode(cmd Command) ([]byte, error) {
 	if err := e.fill(cmd); err != nil {
 		return nil, fmt.Errorf("encode %s: %w", kind, err)
 	}
-	entry := append([]byte{byte(kind), encodingVersion}, e.buf...)
+	entry := append([]byte{byte(kind), byte(RequiredVersion(cmd))}, e.buf...)
 	if cap(e.buf) > maxKeptBuffer {
 		e.buf = nil
 	}
@@ -82,8 +82,8 @@ func (e *Encoder) Encode(cmd Command) ([]byte, error) {
 	return entry, nil
 }
 
-// DecodeCommand decodes a log entry. An entry of a newer release yields an *UnknownCommandError or a
-// *ProtocolVersionError; any other error wraps ErrMalformed. The result may share memory with entry.
+// DecodeCommand decodes a log entry. An entry of a higher protocol version yields a *ProtocolVersionError; any other
+// error wraps ErrMalformed. The result may share memory with entry.
 func DecodeCommand(entry []byte) (Command, error) {
 	return DecodeCommandAt(entry, CurrentProtocolVersion)
 }
@@ -93,10 +93,13 @@ func DecodeCommandAt(entry []byte, known ProtocolVersion) (Command, error) {
 	if len(entry) < envelopeBytes {
 		return nil, fmt.Errorf("%w: %d bytes", ErrMalformed, len(entry))
 	}
-	kind, version := CommandType(entry[0]), entry[1]
+	if err := CheckEntryVersion(entry, known); err != nil {
+		return nil, err
+	}
+	kind := CommandType(entry[0])
 	spec := commandSpecs[kind]
-	if spec == nil || version != encodingVersion {
-		return nil, &UnknownCommandError{Type: kind, Version: version}
+	if spec == nil {
+		return nil, fmt.Errorf("%w: unknown type %d", ErrMalformed, entry[0])
 	}
 	if len(entry) > kind.maxBytes() {
 		return nil, fmt.Errorf("%w: %s has %d bytes, the limit is %d", ErrMalformed, kind, len(entry), kind.maxBytes())
@@ -105,8 +108,18 @@ func DecodeCommandAt(entry []byte, known ProtocolVersion) (Command, error) {
 	if err != nil {
 		return nil, fmt.Errorf("%w: %s: %w", ErrMalformed, kind, err)
 	}
-	if needed := RequiredVersion(cmd); needed > known {
-		return nil, &ProtocolVersionError{Needed: needed, Known: known}
+	if required := RequiredVersion(cmd); required != ProtocolVersion(entry[1]) {
+		return nil, fmt.Errorf("%w: %s of protocol version %d is marked as version %d",
+			ErrMalformed, kind, required, entry[1])
 	}
 	return cmd, nil
+}
+
+// CheckEntryVersion returns a *ProtocolVersionError if a log entry requires a higher protocol version than known. It
+// reads only the envelope.
+func CheckEntryVersion(entry []byte, known ProtocolVersion) error {
+	if len(entry) >= envelopeBytes && ProtocolVersion(entry[1]) > known {
+		return &ProtocolVersionError{Needed: ProtocolVersion(entry[1]), Known: known}
+	}
+	return nil
 }

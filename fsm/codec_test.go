@@ -5,6 +5,7 @@ import (
 	"encoding/hex"
 	"errors"
 	"flag"
+	"fmt"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -17,7 +18,7 @@ import (
 )
 
 var update = flag.Bool("update", false,
-	"rewrite the golden encodings in testdata/commands; released ones must never change")
+	"write the golden files that are missing; released ones must never change")
 
 func ref[T any](v T) *T { return &v }
 
@@ -122,7 +123,7 @@ func firstZero(v reflect.Value, path string) string {
 	return ""
 }
 
-// TestGoldenCommands pins the encoding of every command, so that the next release can read this one's log.
+// TestGoldenCommands pins the encoding of every command in the protocol version that its sample requires.
 func TestGoldenCommands(t *testing.T) {
 	seen := map[fsm.CommandType]bool{}
 	for _, cmd := range sampleCommands() {
@@ -136,18 +137,12 @@ func TestGoldenCommands(t *testing.T) {
 			if err != nil {
 				t.Fatal(err)
 			}
-			file := filepath.Join("testdata", "commands", name+".hex")
+			file := filepath.Join("testdata", "commands", fmt.Sprint("v", fsm.RequiredVersion(cmd)), name+".hex")
 			if *update {
-				if err := os.WriteFile(file, []byte(hex.Dump(entry)), 0o644); err != nil {
-					t.Fatal(err)
-				}
+				writeIfMissing(t, file, hex.Dump(entry))
 			}
-			golden, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if diff := cmp.Diff(string(golden), hex.Dump(entry)); diff != "" {
-				t.Errorf("the encoding changed; that needs a new version:\n%s", diff)
+			if diff := cmp.Diff(hex.Dump(readHexDump(t, file)), hex.Dump(entry)); diff != "" {
+				t.Errorf("the encoding differs from %s; a new field needs a case in RequiredVersion:\n%s", file, diff)
 			}
 			decoded, err := fsm.DecodeCommand(entry)
 			if err != nil {
@@ -166,6 +161,62 @@ func TestGoldenCommands(t *testing.T) {
 	}
 }
 
+// This release reads the entries of every protocol version, and writes the same bytes for them. Masters of older
+// releases can therefore read its log until the upgrade is finalized.
+func TestGoldenCommandsOfAllVersions(t *testing.T) {
+	files, err := filepath.Glob(filepath.Join("testdata", "commands", "v*", "*.hex"))
+	if err != nil || len(files) == 0 {
+		t.Fatalf("%d golden files: %v", len(files), err)
+	}
+	for _, file := range files {
+		golden := readHexDump(t, file)
+		cmd, err := fsm.DecodeCommand(golden)
+		if err != nil {
+			t.Errorf("%s: %v", file, err)
+			continue
+		}
+		entry, err := fsm.EncodeCommand(cmd)
+		if err != nil {
+			t.Fatalf("%s: %v", file, err)
+		}
+		if diff := cmp.Diff(hex.Dump(golden), hex.Dump(entry)); diff != "" {
+			t.Errorf("%s is encoded differently now; a new field needs the tag omitempty:\n%s", file, diff)
+		}
+	}
+}
+
+func writeIfMissing(t *testing.T, file, content string) {
+	t.Helper()
+	if _, err := os.Stat(file); err == nil {
+		return
+	}
+	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
+		t.Fatal(err)
+	}
+	if err := os.WriteFile(file, []byte(content), 0o644); err != nil {
+		t.Fatal(err)
+	}
+}
+
+// readHexDump returns the bytes of a file in the format of hex.Dump.
+func readHexDump(t *testing.T, file string) []byte {
+	t.Helper()
+	text, err := os.ReadFile(file)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var digits strings.Builder
+	for line := range strings.Lines(string(text)) {
+		columns, _, _ := strings.Cut(line, "|")
+		digits.WriteString(strings.Join(strings.Fields(columns)[1:], "")) // the first column is the offset
+	}
+	data, err := hex.DecodeString(digits.String())
+	if err != nil {
+		t.Fatalf("%s: %v", file, err)
+	}
+	return data
+}
+
 // The first bytes of some commands.
 const (
 	typeRegisterWorker     = 1
@@ -181,18 +232,18 @@ func TestEncodeRejectsUnregisteredCommands(t *testing.T) {
 	}
 }
 
+// The envelope alone shows that an entry is from a newer release, whatever that release has changed.
 func TestUnknownCommands(t *testing.T) {
 	const emptyMap = 0x80
+	const newer = byte(nextVersion)
 	for name, entry := range map[string][]byte{
-		"unknown type":    {99, 1, emptyMap},
-		"unknown version": {typeRegisterWorker, 2, emptyMap},
+		"new type":  {99, newer, emptyMap},
+		"new field": {typeRegisterWorker, newer, 0x81, 0xa3, 'N', 'e', 'w', 1},
 	} {
 		cmd, err := fsm.DecodeCommand(entry)
-		var unknown *fsm.UnknownCommandError
-		if !errors.As(err, &unknown) || unknown.Type != fsm.CommandType(entry[0]) || unknown.Version != entry[1] {
+		got, ok := errors.AsType[*fsm.ProtocolVersionError](err)
+		if !ok || got.Needed != nextVersion || got.Known != fsm.CurrentProtocolVersion {
 			t.Errorf("%s: got %+v, %v", name, cmd, err)
-		} else if !strings.Contains(err.Error(), "too old") {
-			t.Errorf("%s: error does not name the cause: %v", name, err)
 		}
 	}
 }
@@ -208,6 +259,8 @@ func TestMalformedCommands(t *testing.T) {
 		"empty":         {},
 		"type alone":    {1},
 		"no body":       {1, 1},
+		"unknown type":  {99, 1, 0x80},
+		"version 0":     append([]byte{good[0], 0}, good[2:]...),
 		"truncated":     good[:len(good)-1],
 		"trailing byte": append(bytes.Clone(good), 0),
 		"another type":  append([]byte{typeReapWorkers, 1}, good[2:]...), // an unknown field

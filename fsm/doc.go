@@ -18,8 +18,8 @@
 //
 // # From a log entry to a new state
 //
-// DecodeCommand decodes an entry. Unknown types, versions and fields are errors, so a replica that is too old for the
-// log halts and never diverges. Apply runs the command in a transaction (tx.go), which is discarded if the command is
+// DecodeCommand decodes an entry. A higher protocol version, or an unknown type or field, is an error, so a replica
+// halts and never diverges. Apply runs the command in a transaction (tx.go), which is discarded if the command is
 // rejected. The Result holds a value for the proposer and the Effects, which are the messages the leader must send.
 // Its Events describe the change for the history (event.go). Only those of RecordEvent are part of the log format.
 //
@@ -69,14 +69,35 @@
 //   - Drivers are spread in a deterministic order (G-48), reconciled with their workers (G-35), and not relaunched
 //     after a kill request.
 //
-// # Adding a command
+// # Changing the format
 //
-//  1. Define a struct that embeds Meta. In command_type.go, give it an unused number in commandSpecs.
-//  2. Write its apply function: validate first, then edit.
-//  3. Increment CurrentProtocolVersion and return the new version from RequiredVersion (ADR 0025). A new field in a
-//     released command needs this too, along with a new encoding version.
-//  4. Store new state in a new omitempty field, or in a new record kind known to state.records, Restore and Check. A
-//     field of struct type that contains slices must be a pointer, or it is never omitted.
-//  5. Add a sample to codec_test.go (go test ./fsm -run Golden -update), a generator to fsmtest, and a script under
-//     testdata/scripts. Existing files in testdata/commands and testdata/snapshots must not change.
+// During an upgrade, and until the operator finalizes it, the cluster keeps its protocol version: a new release must
+// write the same entries and compute the same states as the old one. Each change therefore belongs to a new version.
+// If CurrentProtocolVersion has been released, add a constant for the next one in version.go and make it the current
+// one. The steps below call it V.
+//
+// To add a field to a command:
+//
+//  1. Add the field with the tag `codec:",omitempty"`. Its zero value must mean what the command meant before.
+//  2. In RequiredVersion, return V for the command if the field is set.
+//  3. Where the leader builds the command, set the field only if View.ProtocolVersion is at least V. Otherwise the
+//     command fails with ErrNotFinalized.
+//  4. Set the field in sampleCommands in codec_test.go, and run go test ./fsm -run Golden -update. That adds a file to
+//     testdata/commands/vV. The test fails if step 1 or 2 is missing.
+//
+// To add a command:
+//
+//  1. Define a struct that embeds Meta, and its apply function: validate first, then edit. In command_type.go, give it
+//     an unused number in commandSpecs.
+//  2. In RequiredVersion, return V for it. Add it to sampleCommands and update the golden files as above.
+//  3. Add a generator to fsmtest, a script to testdata/scripts, and a fixture of a data directory (see
+//     TestDataDirectoryFixtures in package node).
+//
+// To store something new, add an omitempty field, or a record kind known to state.records, Restore and Check. A field
+// of struct type that contains slices must be a pointer, or it is never omitted. Only a command that requires V may
+// fill it. Any other change to what Apply does must depend on tx.globals.ProtocolVersion being at least V.
+//
+// Files in testdata/commands and testdata/snapshots must not change once their version has been released. Until then,
+// delete a file to have -update write it again. Package cluster/testing/upgrade follows the first recipe to build a
+// next release, and runs it in one cluster with this one.
 package fsm

@@ -1,9 +1,6 @@
 package fsm
 
-import (
-	"errors"
-	"fmt"
-)
+import "errors"
 
 // Errors of rejected commands (Result.Err) and of decoding.
 var (
@@ -13,8 +10,10 @@ var (
 	ErrTooLarge = errors.New("too large")
 	// ErrOverBudget means that the share of a source has no room for a request. See Budget.
 	ErrOverBudget = errors.New("the masters' memory budget is exhausted")
-	// ErrMalformed is wrapped when a command of a known type and version cannot be decoded.
+	// ErrMalformed is wrapped when a log entry of a supported protocol version cannot be decoded.
 	ErrMalformed = errors.New("malformed command")
+	// ErrNotFinalized is wrapped when a command requires a higher protocol version than the cluster uses.
+	ErrNotFinalized = errors.New("the upgrade is not finalized")
 	// ErrNotEmpty rejects a restore into a cluster that has a live worker or an unfinished application or driver.
 	ErrNotEmpty = errors.New("the cluster is not empty")
 	// ErrSnapshot is wrapped when a snapshot is invalid.
@@ -22,16 +21,3 @@ var (
 	// ErrInvariant is wrapped by the errors of Check.
 	ErrInvariant = errors.New("invariant violated")
 )
-
-// UnknownCommandError reports a log entry written by a newer release. A replica that meets one must halt, because
-// skipping the entry would make it diverge.
-type UnknownCommandError struct {
-	Type    CommandType
-	Version uint8
-}
-
-// Error implements error.
-func (e *UnknownCommandError) Error() string {
-	return fmt.Sprintf("unknown command type %d version %d: this release is too old for the log",
-		uint8(e.Type), e.Version)
-}

@@ -43,6 +43,10 @@ func (m *Machine) apply(base *state, index, term uint64, cmd Command) (Result, *
 	if index <= base.index {
 		panic(fmt.Sprintf("fsm: index %d applied after %d", index, base.index))
 	}
+	// The node appends no such command. This makes a test without a node fail if the leader proposes one.
+	if err := checkAllowed(cmd, base.globals.ProtocolVersion); err != nil {
+		return Result{Err: err}, nil
+	}
 	t := newTx(base, m.sums, index, term, cmd.Header())
 	t.refs = &m.refs
 	value, err := commandSpecs[TypeOf(cmd)].apply(t, cmd)

@@ -224,9 +224,7 @@ func FuzzRestore(f *testing.F) {
 func TestGoldenSnapshots(t *testing.T) {
 	const file = "testdata/snapshots/format-1.snap"
 	if *update {
-		if err := os.WriteFile(file, snapshotOf(t, machineOf(t, everyRecordKind())), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		writeIfMissing(t, file, string(snapshotOf(t, machineOf(t, everyRecordKind()))))
 	}
 	golden, err := os.ReadFile(file)
 	if err != nil {

@@ -6,34 +6,47 @@ import (
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
 
-// ProtocolVersion identifies the set of commands that a release understands or a cluster uses. Each release that adds
-// or changes a command increments it.
+// ProtocolVersion identifies a format of the log and the state, and the rules by which Apply changes the state. A
+// release that alters any of them increments it, and still supports all lower versions.
 //
-// The cluster's version is replicated. The leader raises it once every member has announced support for a higher one,
-// and it never decreases. The leader appends no command beyond that version, so no replica meets an entry that it
-// cannot decode (ADR 0025).
+// The cluster's version is replicated and never decreases. It rises only when an operator finalizes an upgrade. Until
+// then upgraded masters keep to it, so that each of them can be rolled back (ADR 0025).
 type ProtocolVersion uint8
 
 const (
-	// FirstProtocolVersion is the version of a new cluster.
+	// FirstProtocolVersion is the version of the empty state.
 	FirstProtocolVersion ProtocolVersion = 1
-	// eventsVersion adds RecordEvent.
-	eventsVersion ProtocolVersion = 2
 	// CurrentProtocolVersion is the highest version that this release supports.
-	CurrentProtocolVersion = eventsVersion
+	CurrentProtocolVersion = FirstProtocolVersion
 )
 
-// RequiredVersion returns the protocol version that every member must support before cmd may be appended to the log.
-// A command type introduced by a later version needs a case here.
+// RequiredVersion returns the lowest protocol version that can express cmd. It depends on the value, not only on the
+// type: a command requires the version of a later field only if that field is set.
 func RequiredVersion(cmd Command) ProtocolVersion {
 	switch c := cmd.(type) {
 	case RaiseProtocolVersion:
-		return c.Version
-	case RecordEvent:
-		return eventsVersion
+		return max(c.Version, FirstProtocolVersion)
+	default:
+		return FirstProtocolVersion
 	}
-	return FirstProtocolVersion
 }
+
+// checkAllowed returns an error that wraps ErrNotFinalized if cmd requires a higher version than inUse.
+// RaiseProtocolVersion is the one command that may.
+func checkAllowed(cmd Command, inUse ProtocolVersion) error {
+	if _, ok := cmd.(RaiseProtocolVersion); ok {
+		return nil
+	}
+	if required := RequiredVersion(cmd); required > inUse {
+		return fmt.Errorf("%w: %s requires protocol version %d, but the cluster uses version %d; "+
+			"upgrade all masters and run raftctl upgrade finalize", ErrNotFinalized, TypeOf(cmd), required, inUse)
+	}
+	return nil
+}
+
+// CheckAllowed returns an error that wraps ErrNotFinalized if the cluster's protocol version is too low for cmd. Such a
+// command must not be appended to the log, because a master of an older release would halt on it.
+func (v View) CheckAllowed(cmd Command) error { return checkAllowed(cmd, v.ProtocolVersion()) }
 
 // RaiseProtocolVersion raises the cluster's protocol version; a lower Version has no effect. Value: ProtocolVersion,
 // the version now in use.
@@ -60,8 +73,8 @@ type ProtocolVersionError struct{ Needed, Known ProtocolVersion }
 
 // Error implements error.
 func (e *ProtocolVersionError) Error() string {
-	return fmt.Sprintf("data needs protocol version %d, but only version %d is supported; "+
-		"install the release that wrote it or a later one (a cluster cannot be downgraded)", e.Needed, e.Known)
+	return fmt.Sprintf("the data needs protocol version %d, but only version %d is supported; a finalized upgrade "+
+		"cannot be rolled back, so install the release that wrote the data or a later one", e.Needed, e.Known)
 }
 
 // checkVersion reads only the protocol version from a snapshot's globals record. It ignores unknown fields, so that a

@@ -54,6 +54,5 @@ func isPermanent(err error) bool {
 	}
 	// The data was written by a newer release.
 	_, newerProtocol := errors.AsType[*fsm.ProtocolVersionError](err)
-	_, unknownCommand := errors.AsType[*fsm.UnknownCommandError](err)
-	return newerProtocol || unknownCommand
+	return newerProtocol
 }

@@ -18,6 +18,7 @@ import (
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master"
+	"raftmaster/cluster/master/node"
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/security"
 	"raftmaster/fsm"
@@ -40,7 +41,7 @@ func TestExitCodeOfAFailedMaster(t *testing.T) {
 		"other cluster":    {fmt.Errorf("%w: x", raftstore.ErrOtherCluster), exitConfig},
 		"unreachable":      {fmt.Errorf("%w: x", master.ErrStranded), exitConfig},
 		"newer protocol":   {fmt.Errorf("restore: %w", &fsm.ProtocolVersionError{Needed: 3, Known: 2}), exitConfig},
-		"newer command":    {fmt.Errorf("entry 9: %w", &fsm.UnknownCommandError{Type: 99, Version: 1}), exitConfig},
+		"unknown command":  {fmt.Errorf("%w 9: %w", node.ErrBadEntry, fsm.ErrMalformed), exitConfig},
 		"no permission":    {storage(syscall.EACCES), exitConfig},
 		"not a directory":  {storage(syscall.ENOTDIR), exitConfig},
 		"no such host":     {listen(&net.DNSError{Err: "no such host", Name: "x", IsNotFound: true}), exitFailed},

@@ -88,15 +88,12 @@ func loadOnline(t *testing.T, dir string, want fixture) {
 	c := newCluster(t, 1)
 	m := c.members[0]
 	m.dir = dir
-	m.supportVersion(want.ProtocolVersion) // raising the version would change the digest
 	m.start()
 	if v := c.leader().node.View(); v.Digest().String() != want.Digest || v.Totals() != want.Totals {
 		t.Errorf("online: digest %s and %+v, want %s and %+v", v.Digest(), v.Totals(), want.Digest, want.Totals)
 	}
-	m.stop()
-	m.supportVersion(fsm.CurrentProtocolVersion)
-	m.start()
 	c.propose()
+	c.finalize()
 	c.awaitVersion(fsm.CurrentProtocolVersion)
 }
 

@@ -147,6 +147,10 @@ func decodeEntry(l *raft.Log, maxVersion fsm.ProtocolVersion) (fsm.Command, erro
 		return nil, err
 	}
 	cmd, err := fsm.DecodeCommandAt(data, maxVersion)
+	if _, newer := errors.AsType[*fsm.ProtocolVersionError](err); newer {
+		// The entry is valid, so discarding it would only lose data.
+		return nil, fmt.Errorf("%w %d of term %d: %w", ErrBadEntry, l.Index, l.Term, err)
+	}
 	if err != nil {
 		return nil, fmt.Errorf("%w %d of term %d: %w; install a release that supports it; %s",
 			ErrBadEntry, l.Index, l.Term, err, raftstore.DiscardHint(l.Index))

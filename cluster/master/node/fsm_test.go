@@ -40,7 +40,7 @@ func TestUnknownEntryHalts(t *testing.T) {
 	c := startAll(t, 1, nil)
 	m := c.members[0]
 	before := m.node.View().Index()
-	if err := m.node.raft().Apply(raftstore.AddChecksum([]byte{0x7F, 9, 0x80}), 0).Error(); err != nil {
+	if err := m.node.raft().Apply(raftstore.AddChecksum([]byte{0x7F, 1, 0x80}), 0).Error(); err != nil {
 		t.Fatal(err)
 	}
 	if err := m.fatalError(); err == nil || !containsAll(err.Error(), "install a release", "--discard-from") {

@@ -155,10 +155,6 @@ func (c *cluster) awaitFormed() {
 		if !c.connected() {
 			return false
 		}
-		// Otherwise the entry that raises the protocol version would arrive in the middle of a test.
-		if common, _ := leader.commonVersion(); leader.View().ProtocolVersion() < common {
-			return false
-		}
 		last := leader.raft().LastIndex()
 		return !slices.ContainsFunc(c.running(), func(m *member) bool { return m.node.raft().LastIndex() < last })
 	})

@@ -53,7 +53,6 @@ func (n *Node) stepUp(term uint64) {
 	n.log.Debug("leading", "term", term)
 	n.cfg.OnEvent(Event{EventLeader, n.cfg.Self, term, "elected"})
 	n.hooks.Elected(term)
-	n.spawn(n.raiseVersion)
 }
 
 func (n *Node) stepDown() {
@@ -82,6 +81,10 @@ func (n *Node) awaitBarrier(in *instance) error {
 	deadline := time.Now().Add(2 * n.cfg.FailoverTimeout)
 	for ; in.ctx.Err() == nil; wait.Sleep(in.ctx, n.cfg.FailoverTimeout/20) {
 		err := in.wait(context.Background(), in.raft.Barrier(0))
+		if err == nil {
+			n.setInitialVersion(in)
+			return nil
+		}
 		if !errors.Is(err, raft.ErrLeadershipTransferInProgress) {
 			return err
 		}

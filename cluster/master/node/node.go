@@ -89,6 +89,9 @@ func Start(cfg Config, hooks Hooks) (*Node, error) {
 	if n.store, err = raftstore.Open(n.disk.storeOptions()); err != nil {
 		return nil, err
 	}
+	if err := checkLogVersion(n.store, cfg.Faults.maxVersion); err != nil {
+		return nil, errors.Join(fmt.Errorf("open %s: %w", cfg.DataDir, err), n.store.Close())
+	}
 	n.nodeID = n.store.Identity().NodeID
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.stopOnce = sync.OnceValue(n.stopAll)
@@ -170,7 +173,6 @@ func (n *Node) maintain() {
 		if n.haltIfAddressIsWrong() == nil {
 			n.updateAddresses()
 		}
-		n.raiseVersion()
 	}
 }
 

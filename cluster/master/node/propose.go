@@ -226,11 +226,11 @@ func (p *proposer) wait() {
 	p.reporter.Wait()
 }
 
-// appendCommand hands a command to Raft, if every member supports it. A timeout of 0 waits for room in Raft's queue
-// forever.
+// appendCommand hands a command to Raft, if the cluster's protocol version allows it. A timeout of 0 waits for room in
+// Raft's queue forever.
 func (n *Node) appendCommand(in *instance, encoder *fsm.Encoder, cmd fsm.Command, timeout time.Duration,
 ) (raft.ApplyFuture, error) {
-	if err := n.requireVersion(in, encoder, cmd); err != nil {
+	if err := n.View().CheckAllowed(cmd); err != nil {
 		return nil, err
 	}
 	data, err := encoder.Encode(cmd)

@@ -461,7 +461,7 @@ func TestRecoverDiscardsUndecodableEntry(t *testing.T) {
 				return damage
 			})
 		}
-		bad := &raft.Log{Index: index + uint64(i), Term: term, Data: raftstore.AddChecksum([]byte{0x7F, 9, 0x80})}
+		bad := &raft.Log{Index: index + uint64(i), Term: term, Data: raftstore.AddChecksum([]byte{0x7F, 1, 0x80})}
 		logs = append(logs, bad)
 		if err := errors.Join(err, store.TruncateFrom(1), store.Logs().StoreLogs(logs), store.Close()); err != nil {
 			t.Fatal(err)

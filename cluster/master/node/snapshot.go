@@ -97,7 +97,6 @@ func (n *Node) CheckRestore(state []byte) error {
 	if len(state) > fsm.MaxRestoreBytes {
 		return unsafef("the snapshot is larger than %d bytes", fsm.MaxRestoreBytes)
 	}
-	n.raiseVersion() // a cluster that was just upgraded may not have done so yet
 	return fsm.CheckRestore(n.View(), bytes.NewReader(state))
 }
 

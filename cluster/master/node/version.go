@@ -6,14 +6,15 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"raftmaster/cluster/master/raftstore"
 	"raftmaster/fsm"
 	"raftmaster/transport/raftnet"
 )
 
-// Each master announces the highest fsm.ProtocolVersion it supports in its Hello. The leader raises the cluster's
-// version once every member, including learners, has announced a higher one, and appends no command beyond it. A member
-// that is down counts with its last announcement. One that has not connected since this process started could run any
-// release, so it holds the version down. After a raise, masters that do not support the new version are refused.
+// Each master announces the highest fsm.ProtocolVersion it supports in its Hello. A new cluster starts with the version
+// of its masters. After that only FinalizeUpgrade raises the cluster's version, and the leader appends no command
+// beyond it, so any master can go back to its previous release. Once the version has risen, an older release does not
+// start on the data, and the other masters refuse its connections (ADR 0025).
 
 // checkVersion refuses a master that does not support the cluster's protocol version.
 func checkVersion(h raftnet.Hello, clusterVersion uint8) *raftnet.Refusal {
@@ -25,56 +26,104 @@ func checkVersion(h raftnet.Hello, clusterVersion uint8) *raftnet.Refusal {
 		h.Address, h.Release, h.MaxVersion, clusterVersion)
 }
 
-// commonVersion returns the highest version that all members support, and describes the member that limits it.
-func (n *Node) commonVersion() (common fsm.ProtocolVersion, limitedBy string) {
-	common = n.cfg.Faults.maxVersion
-	limitedBy = fmt.Sprintf("this master supports only version %d", common)
-	for _, s := range n.members().without(n.nodeID) {
-		h := n.peers.byID(string(s.ID)).hello
-		switch version := max(fsm.ProtocolVersion(h.MaxVersion), fsm.FirstProtocolVersion); {
-		case version >= common:
-		case h.NodeID == "":
-			common = version
-			limitedBy = fmt.Sprintf("%s has not connected since this master started", s.Address)
-		default:
-			common = version
-			limitedBy = fmt.Sprintf("%s (release %s) supports only version %d", h.Address, h.Release, version)
+// checkLogVersion fails if the log has an entry of a higher protocol version than maxVersion. Raft would present that
+// entry only after hearing from a leader, which a refused master never does.
+func checkLogVersion(store *raftstore.Store, maxVersion fsm.ProtocolVersion) error {
+	snapshot, err := store.NewestSnapshot()
+	if err != nil {
+		return err
+	}
+	return readLog(store, snapshot.Index+1, 0, func(l *raft.Log, damage error) error {
+		if damage != nil || l.Type != raft.LogCommand {
+			return damage
+		}
+		entry, err := raftstore.VerifyChecksum(l.Index, l.Data)
+		if err != nil {
+			return err
+		}
+		if err := fsm.CheckEntryVersion(entry, maxVersion); err != nil {
+			return fmt.Errorf("read log entry %d: %w", l.Index, err)
+		}
+		return nil
+	})
+}
+
+// UpgradeTarget returns the protocol version that FinalizeUpgrade would set: the highest that any member supports. If
+// that is above the cluster's version, every member must support it, including non-voters, and must be connected,
+// because one that is down may come back with another release. Otherwise the error wraps ErrProtocolVersion.
+func (n *Node) UpgradeTarget() (fsm.ProtocolVersion, error) {
+	others := n.members().without(n.nodeID)
+	target := n.cfg.Faults.maxVersion
+	for _, s := range others {
+		announced := n.peers.byID(string(s.ID)).hello.MaxVersion
+		target = max(target, fsm.ProtocolVersion(announced))
+	}
+	if current := n.View().ProtocolVersion(); target <= current {
+		return current, nil
+	}
+
+	if err := checkUpgraded(n.hello(), target); err != nil {
+		return 0, err
+	}
+	for _, s := range others {
+		p := n.peers.byID(string(s.ID))
+		if p.conn == nil {
+			return 0, fmt.Errorf("%w: %s is unreachable, so its release is unknown; start it, or remove it with "+
+				"raftctl peers remove", ErrProtocolVersion, n.addressOf(s))
+		}
+		if err := checkUpgraded(p.hello, target); err != nil {
+			return 0, err
 		}
 	}
-	return common, limitedBy
+	return target, nil
 }
 
-// requireVersion returns an error unless every member supports cmd. If the cluster's version has not been raised far
-// enough yet, it appends that first. Raft keeps the order, and cmd fails whenever the raise does.
-func (n *Node) requireVersion(in *instance, encoder *fsm.Encoder, cmd fsm.Command) error {
-	required := fsm.RequiredVersion(cmd)
-	if required <= n.View().ProtocolVersion() {
+func checkUpgraded(h raftnet.Hello, target fsm.ProtocolVersion) error {
+	if fsm.ProtocolVersion(h.MaxVersion) >= target {
 		return nil
 	}
-	if in.raft.State() != raft.Leader {
-		return ErrNotLeader
-	}
-	common, limitedBy := n.commonVersion()
-	if required > common {
-		return fmt.Errorf("%w: %s requires protocol version %d, but %s",
-			ErrProtocolVersion, fsm.TypeOf(cmd), required, limitedBy)
-	}
-	if _, isRaise := cmd.(fsm.RaiseProtocolVersion); isRaise {
-		return nil
-	}
-	_, err := n.appendCommand(in, encoder, fsm.RaiseProtocolVersion{Meta: newMeta(""), Version: common}, 0)
-	return err
+	return fmt.Errorf("%w: %s (release %s) supports only protocol version %d, not %d; upgrade it first",
+		ErrProtocolVersion, h.Address, h.Release, h.MaxVersion, target)
 }
 
-// raiseVersion makes the leader raise the cluster's version if all members support a higher one.
-func (n *Node) raiseVersion() {
+// FinalizeUpgrade raises the cluster's protocol version to UpgradeTarget and returns it. This cannot be undone. Only
+// the leader can finalize an upgrade.
+func (n *Node) FinalizeUpgrade(ctx context.Context) (fsm.ProtocolVersion, error) {
+	in, err := n.leading()
+	if err != nil {
+		return 0, err
+	}
+	return n.raiseVersion(ctx, in)
+}
+
+func (n *Node) raiseVersion(ctx context.Context, in *instance) (fsm.ProtocolVersion, error) {
+	target, err := n.UpgradeTarget()
+	if err != nil {
+		return 0, err
+	}
 	current := n.View().ProtocolVersion()
-	if common, _ := n.commonVersion(); common > current && n.leaderTerm.Load() != 0 {
-		n.log.Info("raising protocol version, older releases will be refused", "from", current, "to", common)
-		ctx, cancel := context.WithTimeout(n.ctx, backgroundCommitTimeout)
-		defer cancel()
-		if _, err := n.commit(ctx, fsm.RaiseProtocolVersion{Meta: newMeta(""), Version: common}); err != nil {
-			n.log.Warn("failed to raise protocol version", "error", err)
-		}
+	if target <= current {
+		return current, nil
+	}
+	raise := fsm.RaiseProtocolVersion{Meta: newMeta(""), Version: target}
+	future, err := n.appendCommand(in, fsm.NewEncoder(), raise, enqueueTimeout(ctx))
+	if err != nil {
+		return 0, err
+	}
+	if err := in.wait(ctx, future); err != nil {
+		return 0, mapError(err)
+	}
+	n.log.Info("raised protocol version", "from", current, "to", target)
+	return target, nil
+}
+
+// setInitialVersion gives a cluster that has not applied any command the protocol version of its masters. It has no
+// earlier release to go back to. A new leader calls this before it serves.
+func (n *Node) setInitialVersion(in *instance) {
+	if n.View().Index() > 0 {
+		return
+	}
+	if _, err := n.raiseVersion(in.ctx, in); err != nil {
+		n.log.Warn("failed to set the protocol version of the new cluster", "error", err)
 	}
 }

@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"os"
 	"strings"
 	"testing"
 
@@ -23,19 +24,30 @@ func (m *member) supportVersion(v fsm.ProtocolVersion) {
 	m.edit = func(cfg *Config) { cfg.Faults.maxVersion = v }
 }
 
-// newerCommand returns a command that requires nextVersion.
-func newerCommand() fsm.Command {
-	return fsm.RaiseProtocolVersion{Meta: command().Header(), Version: nextVersion}
-}
-
-// tryPropose proposes a command until a leader gives a definite result, and returns that.
-func (c *cluster) tryPropose(newCommand func() fsm.Command) (err error) {
+// tryFinalize finalizes an upgrade until a leader gives a definite result, and returns that.
+func (c *cluster) tryFinalize() (err error) {
 	c.t.Helper()
 	eventually.True(c.t, "a result", func() bool {
-		_, err = c.leader().node.commit(c.t.Context(), newCommand())
+		_, err = c.leader().node.FinalizeUpgrade(c.t.Context())
 		return err == nil || errors.Is(err, ErrProtocolVersion)
 	})
 	return err
+}
+
+// finalize finalizes an upgrade, once the leader has connected to all members.
+func (c *cluster) finalize() {
+	c.t.Helper()
+	c.asLeader("finalizing the upgrade", func(n *Node) error {
+		_, err := n.FinalizeUpgrade(c.t.Context())
+		return err
+	})
+}
+
+// restartWith restarts the member as a release with this protocol version.
+func (m *member) restartWith(v fsm.ProtocolVersion) {
+	m.kill()
+	m.supportVersion(v)
+	m.start()
 }
 
 // checkNothingNewer fails if a master has applied a command that requires more than the current version.
@@ -79,23 +91,23 @@ func TestR10_RollingUpgradeRaisesVersionLast(t *testing.T) {
 	c.propose()
 	for i, m := range c.members {
 		c.checkNothingNewer()
-		m.kill()
-		m.supportVersion(nextVersion)
-		m.start()
+		m.restartWith(nextVersion)
 		c.propose()
 		eventually.True(t, "watch connections", c.connected)
 		if i == len(c.members)-1 {
 			break
 		}
 		c.transferTo(m)
-		if err := c.tryPropose(newerCommand); !errors.Is(err, ErrProtocolVersion) {
-			t.Errorf("a newer command before the last upgrade = %v, want ErrProtocolVersion", err)
+		if err := c.tryFinalize(); !errors.Is(err, ErrProtocolVersion) {
+			t.Errorf("finalizing before the last upgrade = %v, want ErrProtocolVersion", err)
 		}
 		c.propose()
 	}
+	c.checkNothingNewer()
+	c.finalize()
 	c.awaitVersion(nextVersion)
-	if err := c.tryPropose(newerCommand); err != nil {
-		t.Errorf("after the last upgrade: %v", err)
+	if err := c.tryFinalize(); err != nil {
+		t.Errorf("finalizing again: %v", err)
 	}
 	c.converge()
 	for _, p := range c.leader().node.Status().Peers {
@@ -105,47 +117,124 @@ func TestR10_RollingUpgradeRaisesVersionLast(t *testing.T) {
 	}
 }
 
-// A member that is down counts with its last announced version, or with the first if it has never connected.
+// Upgraded masters keep the cluster's version through elections and snapshots, so all of them can be rolled back.
+func TestUpgradeCanBeRolledBackUntilItIsFinalized(t *testing.T) {
+	t.Parallel()
+	c := startAll(t, 3, nil)
+	c.propose()
+	for _, m := range c.members {
+		m.restartWith(nextVersion)
+		c.propose()
+	}
+	eventually.True(t, "watch connections", c.connected)
+	c.transferTo(c.followers()[0])
+	c.propose()
+	if err := c.leader().node.TakeSnapshot(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	c.checkNothingNewer()
+
+	for _, m := range c.members {
+		m.kill()
+	}
+	for _, m := range c.members {
+		m.supportVersion(fsm.CurrentProtocolVersion)
+		m.start()
+	}
+	c.propose()
+	c.converge()
+	c.checkNothingNewer()
+}
+
+func TestNewClusterHasTheVersionOfItsMasters(t *testing.T) {
+	t.Parallel()
+	c := startAll(t, 1, nextRelease)
+	c.propose()
+	if got := c.leader().node.View().ProtocolVersion(); got != nextVersion {
+		t.Errorf("protocol version %d, want %d", got, nextVersion)
+	}
+}
+
+// The finalization is in the log only. The older release must not wait for a leader to tell it so, and must not advise
+// discarding a valid log.
+func TestOlderReleaseDoesNotStartOnFinalizedLog(t *testing.T) {
+	t.Parallel()
+	c := startAll(t, 3, nextRelease)
+	c.finalize()
+	c.awaitVersion(nextVersion)
+	for _, m := range c.members {
+		m.kill()
+	}
+	for _, m := range c.members {
+		m.supportVersion(fsm.CurrentProtocolVersion)
+		err := m.tryStart()
+		if _, ok := errors.AsType[*fsm.ProtocolVersionError](err); !ok || strings.Contains(err.Error(), "discard") {
+			t.Fatalf("Start() = %v, want a ProtocolVersionError without the advice to discard", err)
+		}
+	}
+	for _, m := range c.members {
+		m.supportVersion(nextVersion)
+		m.start()
+	}
+	c.propose()
+}
+
+// A member that is down may come back with any release, whichever it ran last.
 func TestR10_UnreachableMemberHoldsVersionDown(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 3)
 	old := c.members[2]
 	for _, m := range c.members {
-		if m != old {
-			m.supportVersion(nextVersion)
-		}
 		m.start()
 	}
 	c.propose()
+	for _, m := range c.members {
+		m.restartWith(nextVersion)
+		c.propose()
+	}
 	eventually.True(t, "watch connections", c.connected)
 	old.kill()
-	if err := c.tryPropose(newerCommand); !errors.Is(err, ErrProtocolVersion) ||
+	eventually.True(t, "the lost connection", func() bool { return c.leader().node.peers.get(old.addr).conn == nil })
+	if err := c.tryFinalize(); !errors.Is(err, ErrProtocolVersion) ||
 		!strings.Contains(err.Error(), old.addr) {
-		t.Errorf("while the old release is down: %v", err)
+		t.Errorf("while a member is down: %v", err)
 	}
 	for _, m := range c.members[:2] {
 		m.kill()
 		m.start()
 	}
 	c.propose()
-	if err := c.tryPropose(newerCommand); !errors.Is(err, ErrProtocolVersion) ||
-		!strings.Contains(err.Error(), "has not connected") {
+	if err := c.tryFinalize(); !errors.Is(err, ErrProtocolVersion) ||
+		!strings.Contains(err.Error(), old.addr) {
 		t.Errorf("after a restart of the others: %v", err)
 	}
 	c.checkNothingNewer()
-	old.supportVersion(nextVersion)
 	old.start()
+	c.finalize()
 	c.awaitVersion(nextVersion)
 }
 
-// A downgraded master is refused, with its data or without. The others are not affected.
+// A master of an older release that lacks the finalization in its data, or has no data, is refused. The others are not
+// affected.
 func TestR10_DowngradeIsRefused(t *testing.T) {
 	t.Parallel()
-	c := startAll(t, 3, nextRelease)
+	c := startAll(t, 3, nil)
 	c.propose()
-	c.awaitVersion(nextVersion)
+	for _, m := range c.members {
+		m.restartWith(nextVersion)
+		c.propose()
+	}
 	victim := c.followers()[0]
 	victim.kill()
+	outdated := t.TempDir()
+	if err := os.CopyFS(outdated, os.DirFS(victim.dir)); err != nil {
+		t.Fatal(err)
+	}
+	victim.start()
+	c.finalize()
+	c.awaitVersion(nextVersion)
+	victim.kill()
+	victim.dir = outdated
 	victim.supportVersion(fsm.CurrentProtocolVersion)
 	refused := func() bool {
 		return raftnet.CodeOf(c.leader().node.peers.get(victim.addr).err) == raftnet.RefusedVersion
@@ -227,26 +316,4 @@ func TestR10_OlderReleaseDoesNotStartOnNewerData(t *testing.T) {
 	m.supportVersion(nextVersion)
 	m.start()
 	c.propose()
-}
-
-// Events are not appended while a master of the first release is a member.
-func TestR10_EventsWaitForTheUpgrade(t *testing.T) {
-	t.Parallel()
-	c := newCluster(t, 3)
-	old := c.members[2]
-	old.supportVersion(fsm.FirstProtocolVersion)
-	for _, m := range c.members {
-		m.start()
-	}
-	action := func() fsm.Command { return EventCommand(fsm.Event{Kind: fsm.EventOperator}) }
-	if err := c.tryPropose(action); !errors.Is(err, ErrProtocolVersion) {
-		t.Errorf("before the upgrade: %v", err)
-	}
-	old.kill()
-	old.supportVersion(fsm.CurrentProtocolVersion)
-	old.start()
-	c.awaitVersion(fsm.CurrentProtocolVersion)
-	if err := c.tryPropose(action); err != nil {
-		t.Errorf("after the upgrade: %v", err)
-	}
 }
