@@ -17,7 +17,8 @@ linters:
     - unparam
     - unused
   settings:
-    # The import rules between the project's own packages are in scripts/archcheck.
+    # An import must satisfy every rule whose files match. In the lax mode, allow lists the exceptions to deny. Entries
+    # are prefixes, and no entry of a list may be a prefix of another, because depguard compares only the nearest.
     depguard:
       rules:
         logging:
@@ -25,11 +26,177 @@ linters:
           deny:
             - pkg: log/slog
               desc: use github.com/hashicorp/go-hclog
-        testing:
-          files: ["**/cmd/**", "**/cluster/master/**", "**/cluster/client/**", "**/cluster/ops/**", "!$test"]
+        raft:
+          files:
+            - "!${base-path}/transport/raftnet/**"
+            - "!${base-path}/cluster/master/{node,raftstore}/**"
           deny:
-            - pkg: testing
-              desc: test support belongs in cluster/testing
+            - pkg: github.com/hashicorp/raft
+              desc: only raftnet, node and raftstore may use hashicorp/raft
+        release:
+          files:
+            - "!$test"
+            - "!${base-path}/{scripts,cluster/testing}/**"
+            - "!**/{certtest,fsmtest,launchertest,raftstoretest,sparkmsgtest}/*.go"
+          deny:
+            - {pkg: testing, desc: &support test support must not be linked into a release}
+            - {pkg: raftmaster/cluster/master/raftstore/raftstoretest, desc: *support}
+            - {pkg: raftmaster/cluster/testing, desc: *support}
+            - {pkg: raftmaster/cluster/worker/launcher/launchertest, desc: *support}
+            - {pkg: raftmaster/fsm/fsmtest, desc: *support}
+            - {pkg: raftmaster/scripts, desc: *support}
+            - {pkg: raftmaster/transport/certtest, desc: *support}
+            - {pkg: raftmaster/transport/spark/sparkmsgtest, desc: *support}
+
+        # The layers. These rules apply to tests too.
+        layer-fsm:
+          list-mode: lax
+          files: ["${base-path}/fsm/**"]
+          allow: [raftmaster/fsm]
+          deny: &layer
+            - pkg: raftmaster/
+              desc: imports point from cmd and scripts to cluster, and from there to transport and fsm
+        layer-transport:
+          list-mode: lax
+          files: ["${base-path}/transport/**"]
+          allow: [raftmaster/transport]
+          deny: *layer
+        layer-cluster:
+          list-mode: lax
+          files: ["${base-path}/cluster/**"]
+          allow: [raftmaster/cluster, raftmaster/fsm, raftmaster/transport]
+          deny: *layer
+        layer-cmd:
+          list-mode: lax
+          files: ["${base-path}/cmd/**"]
+          allow: [raftmaster/cluster, raftmaster/cmd, raftmaster/fsm, raftmaster/transport]
+          deny: *layer
+        layer-scripts:
+          list-mode: lax
+          files: ["${base-path}/scripts/**"]
+          allow: [raftmaster/cluster, raftmaster/fsm, raftmaster/scripts, raftmaster/transport]
+          deny: *layer
+        layer-none:
+          files: ["!${base-path}/{cluster,cmd,fsm,scripts,transport}/**"]
+          deny: *layer
+
+        # The parts of a layer. These rules do not apply to tests and their support packages. Every part of cluster may
+        # import redact, because all output goes through it.
+        spark:
+          list-mode: lax
+          files: ["${base-path}/transport/spark/**", "!$test", "!**/*test/*.go"]
+          allow:
+            - raftmaster/transport/internal
+            - raftmaster/transport/limit
+            - raftmaster/transport/sockerr
+            - raftmaster/transport/spark
+          deny: &part
+            - pkg: raftmaster/
+              desc: this part must not depend on that package; see its rule in .golangci.yml
+        adminapi:
+          list-mode: lax
+          files: ["${base-path}/transport/adminapi/**", "!$test", "!**/*test/*.go"]
+          allow: [raftmaster/transport/adminapi, raftmaster/transport/wait]
+          deny: *part
+        master:
+          list-mode: lax
+          files:
+            - "${base-path}/cluster/master/**"
+            - "!${base-path}/cluster/master/{leader,node,raftstore}/**"
+            - "!$test"
+            - "!**/*test/*.go"
+          allow:
+            - raftmaster/cluster/config
+            - raftmaster/cluster/master
+            - raftmaster/cluster/security
+            - raftmaster/fsm
+            - raftmaster/transport
+          deny: *part
+        leader:
+          list-mode: lax
+          files: ["${base-path}/cluster/master/leader/**", "!$test", "!**/*test/*.go"]
+          allow:
+            - raftmaster/cluster/internal
+            - raftmaster/cluster/master/leader
+            - raftmaster/cluster/security/redact
+            - raftmaster/fsm
+            - raftmaster/transport
+          deny: *part
+        node:
+          list-mode: lax
+          files: ["${base-path}/cluster/master/node/**", "!$test", "!**/*test/*.go"]
+          allow:
+            - raftmaster/cluster/master/node
+            - raftmaster/cluster/master/raftstore
+            - raftmaster/cluster/security/redact
+            - raftmaster/fsm
+            - raftmaster/transport
+          deny: *part
+        raftstore:
+          list-mode: lax
+          files: ["${base-path}/cluster/master/raftstore/**", "!$test", "!**/*test/*.go"]
+          allow: [raftmaster/cluster/master/raftstore, raftmaster/cluster/security/redact]
+          deny: *part
+        worker:
+          list-mode: lax
+          files: ["${base-path}/cluster/worker/**", "!$test", "!**/*test/*.go"]
+          allow:
+            - raftmaster/cluster/config
+            - raftmaster/cluster/internal
+            - raftmaster/cluster/security
+            - raftmaster/cluster/worker
+            - raftmaster/transport
+          deny: *part
+        client:
+          list-mode: lax
+          files: ["${base-path}/cluster/client/**", "!$test", "!**/*test/*.go"]
+          allow:
+            - raftmaster/cluster/client
+            - raftmaster/cluster/config
+            - raftmaster/cluster/security/redact
+            - raftmaster/transport
+          deny: *part
+        ops:
+          list-mode: lax
+          files: ["${base-path}/cluster/ops/**", "!${base-path}/cluster/ops/migrate/**", "!$test", "!**/*test/*.go"]
+          allow:
+            - raftmaster/cluster/client
+            - raftmaster/cluster/ops
+            - raftmaster/cluster/security/redact
+            - raftmaster/transport
+          deny: *part
+        migrate:
+          list-mode: lax
+          files: ["${base-path}/cluster/ops/migrate/**", "!$test", "!**/*test/*.go"]
+          allow:
+            - raftmaster/cluster/config
+            - raftmaster/cluster/master/backup
+            - raftmaster/cluster/master/leader
+            - raftmaster/cluster/ops/migrate
+            - raftmaster/cluster/security/redact
+            - raftmaster/fsm
+            - raftmaster/transport
+          deny: *part
+        config:
+          list-mode: lax
+          files: ["${base-path}/cluster/config/**", "!$test", "!**/*test/*.go"]
+          allow:
+            - raftmaster/cluster/config
+            - raftmaster/cluster/internal
+            - raftmaster/cluster/security/redact
+            - raftmaster/fsm
+            - raftmaster/transport
+          deny: *part
+        security:
+          list-mode: lax
+          files: ["${base-path}/cluster/security/**", "!$test", "!**/*test/*.go"]
+          allow: [raftmaster/cluster/config, raftmaster/cluster/security, raftmaster/transport]
+          deny: *part
+        internal:
+          list-mode: lax
+          files: ["${base-path}/cluster/internal/**", "!$test", "!**/*test/*.go"]
+          allow: [raftmaster/cluster/internal, raftmaster/cluster/security/redact]
+          deny: *part
     lll:
       line-length: 120
   exclusions:

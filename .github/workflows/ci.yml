@@ -31,4 +31,6 @@ jobs:
         with:
           path: ~/.cache/raftmaster/spark-*
           key: pyspark-3.5.9-4.3.0-python-3.11
-      - run: .ci/run
+      # The runner's user is not root, so tests that need root are skipped and listed; see docs/TESTING.md.
+      - name: Lint, cross-compile and test
+        run: .ci/run

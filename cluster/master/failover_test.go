@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"raftmaster/cluster/testing/eventually"
+	"raftmaster/cluster/testing/race"
 	"raftmaster/cluster/testing/testpeer"
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -33,6 +34,8 @@ func TestManyLeaderKills(t *testing.T) {
 	rounds := leaderKills
 	if testing.Short() {
 		rounds = 3
+	} else if race.Enabled {
+		t.Log("LEFT OUT under -race: more than half of the rounds")
 	}
 	ids := []string{first.ID()}
 	for range rounds {

@@ -8,13 +8,12 @@ import (
 	"testing"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/testing/capability"
 )
 
 // The openssl commands in docs/operations/security.md produce certificates that a master accepts.
 func TestDocumentedCertificates(t *testing.T) {
-	if _, err := exec.LookPath("openssl"); err != nil {
-		t.Skip("LEFT OUT: openssl is not installed")
-	}
+	capability.NeedProgram(t, "openssl")
 	doc, err := os.ReadFile("../../docs/operations/security.md")
 	if err != nil {
 		t.Fatal(err)

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"raftmaster/cluster/master/node"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/adminapi"
 )
@@ -75,7 +76,7 @@ func startDiskCluster(t *testing.T) (c diskCluster) {
 	for i := range args {
 		m := &diskMaster{web: urls[i], fs: t.TempDir(), data: t.TempDir()}
 		if err := syscall.Mount("none", m.fs, "tmpfs", 0, "size=64m"); err != nil {
-			t.Skipf("LEFT OUT without permission to mount a file system: %v", err)
+			capability.Missing(t, "no permission to mount a file system: %v", err)
 		}
 		t.Cleanup(func() { unmount(t, m.fs) })
 		m.mount(t)

@@ -17,6 +17,7 @@ import (
 	"testing"
 	"time"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/realspark"
 )
 
@@ -319,9 +320,7 @@ func TestRunbook(t *testing.T) {
 			t.Errorf("procedure %s is missing", name)
 		}
 	}
-	if _, err := exec.LookPath("bash"); err != nil {
-		t.Skip("LEFT OUT: the procedures need bash")
-	}
+	capability.NeedProgram(t, "bash")
 	programs := ""
 	if !testing.Short() {
 		programs = t.TempDir()

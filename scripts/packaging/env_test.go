@@ -10,6 +10,8 @@ import (
 	"runtime"
 	"strings"
 	"testing"
+
+	"raftmaster/cluster/testing/capability"
 )
 
 // unitRun runs a unit's command with an environment file and returns its output. The shell splits the variables as
@@ -85,8 +87,8 @@ func TestVersionOfACheckout(t *testing.T) {
 	if runtime.GOOS != "linux" {
 		t.Skip("LEFT OUT: packages are made on Linux")
 	}
-	tool(t, "git")
-	tool(t, "bash")
+	capability.NeedProgram(t, "git")
+	capability.NeedProgram(t, "bash")
 	dir := t.TempDir()
 	run := func(name string, args ...string) string {
 		t.Helper()

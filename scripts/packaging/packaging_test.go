@@ -16,6 +16,8 @@ import (
 	"testing"
 
 	"go.yaml.in/yaml/v3"
+
+	"raftmaster/cluster/testing/capability"
 )
 
 const (
@@ -82,14 +84,6 @@ func script(t *testing.T, binaries, name string, args ...string) string {
 		t.Fatalf("%s: %v\n%s", name, err, errOut.String())
 	}
 	return strings.TrimSpace(string(out))
-}
-
-// tool skips the test if a program is not installed.
-func tool(t *testing.T, name string) {
-	t.Helper()
-	if _, err := exec.LookPath(name); err != nil {
-		t.Skipf("LEFT OUT: %s is not installed", name)
-	}
 }
 
 func output(t *testing.T, name string, args ...string) string {
@@ -198,7 +192,7 @@ func TestUnits(t *testing.T) {
 
 // systemd accepts the units and rates their exposure below a threshold.
 func TestUnitsForSystemd(t *testing.T) {
-	tool(t, "systemd-analyze")
+	capability.NeedProgram(t, "systemd-analyze")
 	dir := t.TempDir()
 	for unit, exposure := range map[string]string{"raftmaster.service": "20", "raftmaster-worker.service": "80"} {
 		raw, err := os.ReadFile("systemd/" + unit)
@@ -302,9 +296,9 @@ func TestContainerfile(t *testing.T) {
 // The package has the expected files and modes, can be installed and purged, and is reproducible.
 func TestDeb(t *testing.T) {
 	slow(t)
-	tool(t, "dpkg-deb")
+	capability.NeedProgram(t, "dpkg-deb")
 	if out, err := exec.Command("go", "mod", "download", nfpm).CombinedOutput(); err != nil {
-		t.Skipf("LEFT OUT: nfpm cannot be fetched: %s", out)
+		capability.Missing(t, "nfpm cannot be fetched: %s", out)
 	}
 	deb, again := script(t, binaries(t), "deb", t.TempDir()), script(t, "", "deb", t.TempDir())
 	if read(t, deb) != read(t, again) {
@@ -353,10 +347,7 @@ func TestDeb(t *testing.T) {
 // install installs, upgrades and purges the package in a temporary root.
 func install(t *testing.T, deb string) {
 	t.Helper()
-	if _, err := exec.LookPath("fakeroot"); err != nil {
-		t.Log("LEFT OUT: the installation, fakeroot is not installed")
-		return
-	}
+	capability.NeedProgram(t, "fakeroot")
 	dir := t.TempDir()
 	state := filepath.Join(dir, "var/lib/dpkg")
 	if err := errors.Join(os.MkdirAll(filepath.Join(state, "updates"), 0o755),

@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/master/raftstore"
+	"raftmaster/cluster/testing/capability"
 )
 
 // The copy is complete and next to the directory, however the directory is named, or it does not exist at all.
@@ -106,9 +107,7 @@ func TestInterruptedBackUp(t *testing.T) {
 
 // An offline tool that runs as root leaves no files that the master cannot read.
 func TestOfflineToolsPreserveOwner(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("LEFT OUT without root: only root can change the owner of a file")
-	}
+	capability.NeedRoot(t, "change the owner of a file")
 	dir := filepath.Join(t.TempDir(), "data")
 	s, err := raftstore.Open(raftstore.Options{Dir: dir, Logger: hclog.NewNullLogger()})
 	if err != nil {

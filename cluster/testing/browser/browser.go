@@ -21,6 +21,7 @@ import (
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 )
 
@@ -48,7 +49,7 @@ func Start(t testing.TB, options ...chromedp.ExecAllocatorOption) *Tab {
 	t.Helper()
 	path := Find()
 	if path == "" {
-		t.Skip("LEFT OUT: Chromium is not on PATH (Debian: apt-get install chromium)")
+		capability.Missing(t, "Chromium is not on PATH (Debian: apt-get install chromium)")
 	}
 	// The sandbox is unavailable to root and in most containers, and the browser loads only the test's own pages.
 	ctx, stopBrowser := chromedp.NewExecAllocator(context.Background(), slices.Concat(

@@ -17,7 +17,7 @@
 //
 // The tests run in private network, mount and PID namespaces (isolate.go), so nothing outlives them. Where the machine
 // does not permit that, they run on loopback with signals, membership changes and the drill hooks, and print a line
-// that starts with "LEFT OUT" for each missing capability.
+// that starts with "LEFT OUT" for each missing capability, or fail if package capability requires all.
 //
 // The programs differ from a release only in three constants that make snapshots frequent. They are patched with
 // "go build -overlay" (patch.go), as are the bugs that the tests plant.

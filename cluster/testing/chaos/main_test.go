@@ -7,6 +7,7 @@ import (
 	"strings"
 	"testing"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/realspark"
 )
 
@@ -36,10 +37,7 @@ func runTests(m *testing.M) (int, error) {
 	if os.Getenv(isolatedEnv) != "" {
 		var missing []string
 		available, missing = detectCapabilities()
-		for _, text := range missing {
-			fmt.Println("LEFT OUT of the chaos test:", text)
-		}
-		return m.Run(), nil
+		return runWithout(m, missing...)
 	}
 	if *binDir == "" {
 		parent, err := os.MkdirTemp("", "chaos-")
@@ -56,17 +54,33 @@ func runTests(m *testing.M) (int, error) {
 	} else if !os.IsExist(err) {
 		return 0, err
 	}
-	if out, err := isolate("true").CombinedOutput(); err != nil || *loopback {
-		reason := "-loopback"
-		if err != nil {
-			reason = fmt.Sprintf("no namespaces, run as root with iproute2 (%v: %s)", err, strings.TrimSpace(string(out)))
-		}
-		fmt.Println("LEFT OUT of the chaos test: packet filters, slow links and real full disks:", reason)
+	const isolatedFaults = "packet filters, slow links and real full disks"
+	if *loopback {
+		fmt.Println(leftOut, isolatedFaults+": -loopback")
 		return m.Run(), nil
+	}
+	if out, err := isolate("true").CombinedOutput(); err != nil {
+		return runWithout(m, fmt.Sprintf("%s: no namespaces, run as root with iproute2 (%v: %s)",
+			isolatedFaults, err, strings.TrimSpace(string(out))))
 	}
 	cmd := isolate(append(os.Args, "-bin", *binDir)...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	return 0, cmd.Run()
+}
+
+// leftOut starts the lines that scripts/test copies to its summary.
+const leftOut = "LEFT OUT of the chaos test:"
+
+// runWithout runs the tests without the faults that this machine cannot inject, unless all are required.
+func runWithout(m *testing.M, missing ...string) (int, error) {
+	if len(missing) > 0 && capability.Required() {
+		return 0, fmt.Errorf("missing capability for %s; provide it, or unset %s to leave these faults out",
+			strings.Join(missing, "; "), capability.RequiredEnv)
+	}
+	for _, faults := range missing {
+		fmt.Println(leftOut, faults)
+	}
+	return m.Run(), nil
 }
 
 // programs returns the programs under test. With -short it skips the test.

@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"raftmaster/cluster/testing/capability"
 )
 
 // Concurrent clusters never share a subnet, and a released subnet can be reused.
@@ -39,7 +41,7 @@ func TestSubnetsAreExclusive(t *testing.T) {
 func TestCloseReapsDescendants(t *testing.T) {
 	t.Setenv(CacheEnv, t.TempDir())
 	if _, err := JavaHome(); err != nil {
-		t.Skipf("LEFT OUT: %v", err)
+		capability.Missing(t, "%v", err)
 	}
 	c := NewCluster(t, Options{Kind: KindRaft})
 	pids := filepath.Join(c.Dir(), "pids")

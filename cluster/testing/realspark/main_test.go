@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"raftmaster/cluster/testing/capability"
 )
 
 var (
@@ -125,7 +127,7 @@ func needCompiler(t *testing.T, spark Spark) string {
 	t.Helper()
 	jar, err := ControlJar(spark)
 	if errors.Is(err, ErrNoCompiler) {
-		t.Skipf("LEFT OUT: %v", err)
+		capability.Missing(t, "%v", err)
 	}
 	if err != nil {
 		t.Fatal(err)

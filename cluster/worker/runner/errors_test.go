@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"golang.org/x/sys/unix"
+
+	"raftmaster/cluster/testing/capability"
 )
 
 func TestStartErrorsHaveHintsAndLeaveNoFiles(t *testing.T) {
@@ -140,7 +142,7 @@ func tmpfs(t *testing.T, options string) string {
 func mountTmpfs(t *testing.T, dir, options string) {
 	t.Helper()
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, options); err != nil {
-		t.Skip("LEFT OUT without permission to mount a file system: ", err)
+		capability.Missing(t, "no permission to mount a file system: %v", err)
 	}
 	t.Cleanup(func() { must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
 }
@@ -205,9 +207,7 @@ func TestNoInodesLeft(t *testing.T) {
 }
 
 func TestWorkDirectoryOfAnotherUser(t *testing.T) {
-	if os.Geteuid() != 0 {
-		t.Skip("LEFT OUT without root: the test changes its file system user")
-	}
+	capability.NeedRoot(t, "change the file system user")
 	dir := t.TempDir()
 	// The file system user is an attribute of the thread.
 	runtime.LockOSThread()

@@ -1,0 +1,46 @@
+// Package capability handles tests that need something from the machine, such as root, namespaces or a program.
+//
+// Where that is missing, the test is skipped with the reason. On a machine that is meant to have everything, a skip
+// would hide that the test never runs, so there it fails instead. A test that an option leaves out, such as -short,
+// calls t.Skip itself.
+package capability
+
+import (
+	"fmt"
+	"os"
+	"os/exec"
+	"testing"
+)
+
+// RequiredEnv is the environment variable that turns a missing capability into a failure, unless it is empty.
+// .ci/run sets it when it runs as root.
+const RequiredEnv = "RAFTMASTER_TEST_REQUIRE_CAPABILITIES"
+
+// Required reports whether a missing capability is a failure.
+func Required() bool { return os.Getenv(RequiredEnv) != "" }
+
+// Missing ends a test that cannot run on this machine. The message says what is missing.
+func Missing(t testing.TB, format string, args ...any) {
+	t.Helper()
+	reason := fmt.Sprintf(format, args...)
+	if Required() {
+		t.Fatalf("missing capability: %s; provide it, or unset %s to skip the test", reason, RequiredEnv)
+	}
+	t.Skipf("LEFT OUT: %s", reason)
+}
+
+// NeedRoot calls Missing unless the process runs as root. purpose completes "root is needed to".
+func NeedRoot(t testing.TB, purpose string) {
+	t.Helper()
+	if os.Geteuid() != 0 {
+		Missing(t, "root is needed to %s", purpose)
+	}
+}
+
+// NeedProgram calls Missing unless the program is on the PATH.
+func NeedProgram(t testing.TB, name string) {
+	t.Helper()
+	if _, err := exec.LookPath(name); err != nil {
+		Missing(t, "%s is not installed", name)
+	}
+}
