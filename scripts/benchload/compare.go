@@ -2,6 +2,7 @@ package main
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"io"
 	"slices"
@@ -20,7 +21,7 @@ type metric struct {
 	result string // name of the load.Result that value reads
 	value  func(r *load.Result) float64
 	less   bool    // a smaller value is better
-	target float64 // minimum ratio in raftmaster's favour; 0 if there is none
+	floor  float64 // minimum ratio in raftmaster's favour; 0 if there is none
 }
 
 func perSecond(r *load.Result) float64 { return r.PerSecond }
@@ -58,15 +59,15 @@ const (
 )
 
 var metrics = []metric{
-	{Name: registration, Unit: "1/s", result: registration, value: perSecond, target: 7},
-	{Name: "application registration, median", Unit: "ms", result: apps, value: median, less: true, target: 0.8},
-	{Name: replacing, Unit: "1/s", result: replacing, value: perSecond, target: 14},
+	{Name: registration, Unit: "1/s", result: registration, value: perSecond, floor: 5},
+	{Name: "application registration, median", Unit: "ms", result: apps, value: median, less: true, floor: 0.7},
+	{Name: replacing, Unit: "1/s", result: replacing, value: perSecond, floor: 7},
 	{Name: atOnce, Unit: "1/s", result: atOnce, value: perSecond},
 	{Name: changes, Unit: "1/s", result: changes, value: perSecond},
-	{Name: "heartbeats per CPU-second", Unit: "1/s", result: heartbeats, value: perCPU, target: 4},
+	{Name: "heartbeats per CPU-second", Unit: "1/s", result: heartbeats, value: perCPU, floor: 2},
 	{Name: "leader's CPU for a worker registration", Unit: "µs", result: registration, value: eachMicros, less: true},
 	{Name: "leader's CPU for a replaced executor", Unit: "µs", result: replacing, value: eachMicros, less: true},
-	{Name: rssWorkers, Unit: "MB", less: true, target: 3},
+	{Name: rssWorkers, Unit: "MB", less: true, floor: 3},
 	{Name: rssPeak, Unit: "MB", less: true},
 }
 
@@ -78,9 +79,23 @@ type Comparison struct {
 	RaftmasterMedian float64   `json:"raftmaster_median"`
 	SparkMedian      float64   `json:"spark_median"`
 	Times            float64   `json:"times_better"` // 0 if one side was not measured
-	Target           float64   `json:"target,omitempty"`
-	TargetMet        bool      `json:"target_met"`
+	Floor            float64   `json:"floor,omitempty"`
+	FloorMet         bool      `json:"floor_met"`
 	LessIsBetter     bool      `json:"less_is_better"`
+}
+
+// belowFloor reports whether both masters were measured and the ratio is too low.
+func (c Comparison) belowFloor() bool { return c.Times > 0 && c.Times < c.Floor }
+
+// checkFloors returns an error that names each ratio below its floor.
+func checkFloors(list []Comparison) error {
+	var errs []error
+	for _, c := range list {
+		if c.belowFloor() {
+			errs = append(errs, fmt.Errorf("%s: the ratio %.2f is below the floor of %g", c.Name, c.Times, c.Floor))
+		}
+	}
+	return errors.Join(errs...)
 }
 
 // series holds the values of each round by metric name.
@@ -196,7 +211,7 @@ func compare(ctx context.Context, o options) ([]Comparison, error) {
 	}
 	var out []Comparison
 	for _, m := range metrics {
-		c := Comparison{metric: m, Target: m.target, LessIsBetter: m.less}
+		c := Comparison{metric: m, Floor: m.floor, LessIsBetter: m.less}
 		c.Raftmaster, c.Spark = results[realspark.KindRaft][m.Name], results[realspark.KindSpark][m.Name]
 		c.RaftmasterMedian, c.SparkMedian = benchmachine.Median(c.Raftmaster), benchmachine.Median(c.Spark)
 		if c.RaftmasterMedian > 0 && c.SparkMedian > 0 {
@@ -204,7 +219,7 @@ func compare(ctx context.Context, o options) ([]Comparison, error) {
 			if m.less {
 				c.Times = 1 / c.Times
 			}
-			c.TargetMet = m.target > 0 && c.Times >= m.target
+			c.FloorMet = m.floor > 0 && c.Times >= m.floor
 		}
 		out = append(out, c)
 	}
@@ -213,17 +228,17 @@ func compare(ctx context.Context, o options) ([]Comparison, error) {
 
 func printComparison(w io.Writer, list []Comparison) error {
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "METRIC\tRAFTMASTER\tSPARK + ZOOKEEPER\tUNIT\tTIMES BETTER\tTARGET\tROUNDS (RAFTMASTER; SPARK)")
+	fmt.Fprintln(t, "METRIC\tRAFTMASTER\tSPARK + ZOOKEEPER\tUNIT\tTIMES BETTER\tFLOOR\tROUNDS (RAFTMASTER; SPARK)")
 	format := benchmachine.Format
 	for _, c := range list {
-		target := format(c.Target)
-		if c.TargetMet {
-			target += " met"
-		} else if c.Target > 0 && c.Times > 0 {
-			target += " MISSED"
+		floor := format(c.Floor)
+		if c.FloorMet {
+			floor += " met"
+		} else if c.belowFloor() {
+			floor += " MISSED"
 		}
 		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s; %s\n", c.Name, format(c.RaftmasterMedian), format(c.SparkMedian),
-			c.Unit, format(c.Times), target, format(c.Raftmaster...), format(c.Spark...))
+			c.Unit, format(c.Times), floor, format(c.Raftmaster...), format(c.Spark...))
 	}
 	return t.Flush()
 }

@@ -66,8 +66,16 @@ func flags() options {
 	flag.IntVar(&o.scaleExecutors, "scale-executors", 50, "executors of each application of --scale")
 	flag.Parse()
 	if o.quick {
-		o.rounds, o.workers, o.apps, o.window, o.churnWindow, o.duration, o.warmup = 1, 50, 5, 50, 8, time.Second, 0
-		o.scaleWorkers, o.scaleApps, o.scaleExecutors = 200, 20, 10
+		o.rounds = 1
+		o.workers = 50
+		o.apps = 5
+		o.window = 50
+		o.churnWindow = 8
+		o.duration = time.Second
+		o.warmup = 0
+		o.scaleWorkers = 200
+		o.scaleApps = 20
+		o.scaleExecutors = 10
 	}
 	return o
 }
@@ -80,6 +88,9 @@ func main() {
 	err = errors.Join(err, realspark.RemoveBinaries())
 	if report != nil {
 		err = errors.Join(err, show(report, o))
+		if !o.quick { // too short for meaningful ratios
+			err = errors.Join(err, checkFloors(report.Comparison))
+		}
 	}
 	if err != nil {
 		fmt.Fprintln(os.Stderr, "bench:", err)
