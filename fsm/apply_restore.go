@@ -32,7 +32,7 @@ type StageRestore struct {
 	Data      []byte
 }
 
-// CommitRestore replaces the state with the staged snapshot, which must have Chunks chunks. The cluster keeps its id,
+// CommitRestore replaces the state with the staged snapshot, which must have Chunks chunks. The cluster keeps its
 // settings, protocol version, election history and operator actions. It fails with ErrNotEmpty if the cluster has a
 // live worker or an unfinished application or driver. Value: nil.
 type CommitRestore struct {
@@ -130,19 +130,6 @@ func readForRestore(target *state, snapshot io.Reader) (*state, error) {
 	return m.current.Load(), nil
 }
 
-// Bootstrap returns the Machine of a new cluster whose initial state is the snapshot, as if CommitRestore had been
-// applied at nowMillis. Its index and term follow those of the snapshot, and it keeps the snapshot's protocol version.
-func Bootstrap(snapshot io.Reader, clusterID string, nowMillis int64) (*Machine, error) {
-	m, err := Restore(snapshot)
-	if err := firstError(err, checkID("cluster id", clusterID)); err != nil {
-		return nil, fmt.Errorf("%w: %w", ErrInvalidCommand, err)
-	}
-	from, target := m.current.Load(), emptyState()
-	target.globals.ClusterID, target.globals.ProtocolVersion = clusterID, from.globals.ProtocolVersion
-	target.tables.actions = from.tables.actions
-	return machineAt(adopt(from, target, from.index+1, from.term+1, nowMillis)), nil
-}
-
 // Rewind returns the Machine that continues from v after the log entries from index on were discarded. Those entries
 // may have assigned ids and launched drivers, so the result is that of restoring v at that index. It depends on the
 // arguments alone, because every master computes it separately.
@@ -160,7 +147,6 @@ func adopt(snapshot, target *state, index, term uint64, nowMillis int64) *state 
 	t.dropStaged()
 	own := target.globals
 	g := t.editGlobals()
-	g.ClusterID = own.ClusterID
 	g.Settings = own.Settings
 	g.Leaders = own.Leaders
 	g.ProtocolVersion = own.ProtocolVersion

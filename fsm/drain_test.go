@@ -23,10 +23,7 @@ func TestDrainsAreBoundedAndSurviveBackups(t *testing.T) {
 	if err := m.Snapshot().Write(&backup); err != nil {
 		t.Fatal(err)
 	}
-	restored, err := fsm.Bootstrap(&backup, "cluster", 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	restored := restoredCluster(t, backup.Bytes())
 	if n := len(restored.View().DrainedHosts()); n != fsm.MaxDrainedHosts {
 		t.Errorf("%d hosts are drained after a restore, want %d", n, fsm.MaxDrainedHosts)
 	}

@@ -216,7 +216,7 @@ func everything(v fsm.View) []any {
 	eachDriver := func(d *fsm.Driver) bool { out = append(out, d); return true }
 	v.Drivers(eachDriver)
 	v.CompletedDrivers(eachDriver)
-	return append(out, v.LeaderHistory(), v.Settings(), v.ClusterID())
+	return append(out, v.LeaderHistory(), v.Settings())
 }
 
 // exportAll lets go-cmp compare the entities' unexported digest sums too.

@@ -85,18 +85,12 @@ func TestActionsAreBoundedAndInSnapshots(t *testing.T) {
 	}
 }
 
-// A cluster that is created from a snapshot continues its log, and so its actions. An existing one keeps its own.
+// A cluster that restores a snapshot keeps its own actions.
 func TestActionsAfterRestore(t *testing.T) {
 	data := snapshotOf(t, machineOf(t, []fsm.Command{fsm.CheckDigest{}, action("old")}))
-	created, err := fsm.Bootstrap(bytes.NewReader(data), "c", 1)
-	if err != nil {
-		t.Fatal(err)
-	}
-	existing := machineOf(t, []fsm.Command{action("own"), fsm.StageRestore{RestoreID: "r", Data: data},
-		fsm.CommitRestore{RestoreID: "r", Chunks: 1}})
-	for want, v := range map[string]fsm.View{"old": created.View(), "own": existing.View()} {
-		if got := v.Actions(); len(got) != 1 || got[0].Subject != want || fsm.RecomputeDigest(v) != v.Digest() {
-			t.Errorf("actions are %+v, want %s and a correct digest", got, want)
-		}
+	v := machineOf(t, []fsm.Command{action("own"), fsm.StageRestore{RestoreID: "r", Data: data},
+		fsm.CommitRestore{RestoreID: "r", Chunks: 1}}).View()
+	if got := v.Actions(); len(got) != 1 || got[0].Subject != "own" || fsm.RecomputeDigest(v) != v.Digest() {
+		t.Errorf("actions are %+v, want its own and a correct digest", got)
 	}
 }

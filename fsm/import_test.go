@@ -3,6 +3,7 @@ package fsm_test
 import (
 	"bytes"
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -49,10 +50,25 @@ func restoreSnapshot(t *testing.T, snapshot fsm.Snapshot) *fsm.Machine {
 	if err := snapshot.Write(&file); err != nil {
 		t.Fatal(err)
 	}
-	m, err := fsm.Bootstrap(&file, "cluster", 2000)
-	if err != nil {
-		t.Fatal(err)
+	return restoredCluster(t, file.Bytes())
+}
+
+// restoredCluster returns a new cluster after it has restored the snapshot in data.
+func restoredCluster(t *testing.T, data []byte) *fsm.Machine {
+	t.Helper()
+	m := fsm.NewMachine()
+	apply := func(c fsm.Command) {
+		if r := m.Apply(m.View().Index()+1, 1, c); r.Err != nil {
+			t.Fatal(r.Err)
+		}
 	}
+	apply(fsm.RaiseProtocolVersion{Version: fsm.CurrentProtocolVersion})
+	chunks := 0
+	for chunk := range slices.Chunk(data, fsm.MaxStageBytes) {
+		apply(fsm.StageRestore{RestoreID: "r", Seq: chunks, Data: chunk})
+		chunks++
+	}
+	apply(fsm.CommitRestore{Meta: fsm.Meta{NowMillis: 2000}, RestoreID: "r", Chunks: chunks})
 	return m
 }
 

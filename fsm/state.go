@@ -2,8 +2,7 @@ package fsm
 
 // globals holds the state that belongs to no entity. Like the entities, it is immutable.
 type globals struct {
-	ClusterID string   `codec:",omitempty"`
-	Settings  Settings `codec:",omitempty"`
+	Settings Settings `codec:",omitempty"`
 	// NextAppNumber is the number of the next application. It never decreases (G-06).
 	NextAppNumber uint64 `codec:",omitempty"`
 	// NextCompleted is the CompletedSeq of the next completed application, starting at 1.

@@ -95,9 +95,6 @@ func (v View) Term() uint64 { return v.state().term }
 // comparable only within one Machine.
 func (v View) FleetVersion() uint64 { return v.state().fleet }
 
-// ClusterID returns the id passed to Bootstrap, or "" for a cluster that was not created from a snapshot.
-func (v View) ClusterID() string { return v.state().globals.ClusterID }
-
 // Counters returns the numbers of the next application and the next driver. Neither ever decreases.
 func (v View) Counters() (application, driver uint64) {
 	g := v.state().globals

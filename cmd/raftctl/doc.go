@@ -13,7 +13,6 @@
 //	security   security init, add, check
 //	exercise   drill, canary, load
 //	debug      debug, logs, events, log-level
-//	top        top
 //
 // To add a command, create a cobra.Command, give it its function with ctl.Env.Bind, and list it in its package's
 // Commands function and in tasks. A command that changes the cluster uses BindChange and ctl.Change, which provide

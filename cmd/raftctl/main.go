@@ -18,7 +18,6 @@ import (
 	"raftmaster/cmd/raftctl/internal/masters"
 	"raftmaster/cmd/raftctl/internal/recovery"
 	"raftmaster/cmd/raftctl/internal/security"
-	"raftmaster/cmd/raftctl/internal/top"
 	"raftmaster/cmd/raftctl/internal/workloads"
 )
 
@@ -45,7 +44,7 @@ var usageTemplate string
 
 // tasks groups the commands in the help. Each lists its commands in the order in which they appear.
 var tasks = []struct{ title, commands string }{
-	{"Check the cluster", "status health events top leader version"},
+	{"Check the cluster", "status health events leader version"},
 	{"Inspect applications, drivers and workers", "apps drivers executors workers describe why-waiting logs"},
 	{"Start and stop work", "submit driver-status kill clear"},
 	{"Maintain workers", "drain undrain decommission compat canary"},
@@ -86,7 +85,7 @@ Results go to standard output, and notes to standard error. Exit codes: 0 succes
 	})
 	env.AddGlobalFlags(root)
 	commands := slices.Concat(masters.Commands(env), workloads.Commands(env), recovery.Commands(env),
-		exercise.Commands(env), debug.Commands(env), []*cobra.Command{security.Command(env), top.Command(env)})
+		exercise.Commands(env), debug.Commands(env), []*cobra.Command{security.Command(env)})
 	for _, task := range tasks {
 		root.AddGroup(&cobra.Group{ID: task.title, Title: task.title})
 		for name := range strings.FieldsSeq(task.commands) {

@@ -1,11 +1,7 @@
 package main
 
 import (
-	"crypto/tls"
-	"errors"
 	"fmt"
-	"io"
-	"net/http"
 	"os"
 	"path/filepath"
 	"strings"
@@ -14,11 +10,9 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/config"
-	"raftmaster/cluster/master/backup"
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/cmd/raftctl/internal/ctl"
-	"raftmaster/fsm"
 )
 
 // After the loss of a majority, the survivor continues with the same executors and two empty masters rejoin.
@@ -192,62 +186,28 @@ func TestAllMastersLost_Restore(t *testing.T) {
 	c.expectConsistent(3)
 }
 
-func TestAllMastersLost_OfflineRestore(t *testing.T) {
+// Only one machine is available at first. It forms a cluster of its own, which the others join after the restore.
+func TestAllMastersLost_RestoreOnOneMaster(t *testing.T) {
 	t.Parallel()
 	c, w, file := savedCluster(t)
-	first, dir := c.Masters[0], filepath.Join(t.TempDir(), "new")
-	restore := fmt.Sprintf("snapshot restore %s --offline --address %s --data-dir ", file, first)
-	c.run(restore+dir, "--yes").expect(ctl.ExitRefused, "a cluster with the leader", "without --offline")
-	c.run(restore+first.Config.DataDir, "--yes --force").expect(ctl.ExitRefused, "next: stop that master")
-	// Even without its endpoints, the original cluster is found at the address in the snapshot.
-	elsewhere := at(t, deadEndpoint)
-	elsewhere.run(restore+dir, "--yes").expect(ctl.ExitRefused, "still has a master running")
-	elsewhere.run(restore+dir, "--force --dry-run").ok("nothing was changed")
-
-	oldDir := first.Config.DataDir
 	for _, m := range c.Masters {
 		c.wipe(m)
 	}
-	c.run(restore+oldDir, "--yes").expect(ctl.ExitRefused, oldDir)
-	c.run(restore+dir).expect(ctl.ExitRefused, "--yes")
-	c.run(restore+dir, "--dry-run").ok("1 active with 2 executors", "live workers: 1", "nothing was changed")
-	if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("stat after a dry run: %v, want no directory", err)
-	}
-	r := decode[map[string]any](c.run(restore+dir, "--yes -o json").ok(`"dry_run": false`))
-	if r["new_cluster_id"] == "" || r["new_cluster_id"] == r["cluster_id"] || r["node_id"] == "" ||
-		r["address"] != first.String() {
-		t.Errorf("result = %v, want a new cluster at %s", r, first)
-	}
-	c.run(restore+dir, "--yes").expect(ctl.ExitRefused, fmt.Sprint(r["new_cluster_id"]))
+	first := c.Masters[0]
+	all := first.Config.Cluster
+	first.Config.Cluster = []config.Address{first.Config.Advertise()}
+	first.Config.AwaitRestore = true
+	first.Start()
+	restore := "snapshot restore --force-other-cluster " + file
+	c.await(restore+" --dry-run", ctl.ExitOK, "1 active with 2 executors", "live workers: 1", "nothing was changed")
+	c.run(restore, "--yes").ok("restored " + file)
+	c.expectIntact(w)
 
-	first.Config.DataDir = dir
+	first.Kill()
+	first.Config.Cluster = all
+	first.Config.AwaitRestore = false
 	first.Start()
 	c.regrow(w, c.Masters[1:])
-}
-
-// An endpoint that cannot be queried for lack of credentials may belong to a running cluster.
-func TestOfflineRestoreChecksEndpoints(t *testing.T) {
-	t.Parallel()
-	file := filepath.Join(t.TempDir(), "state")
-	_, err := backup.SaveFile(file, func(w io.Writer) error {
-		_, err := backup.Write(w, backup.Header{ClusterID: "lost"}, fsm.NewMachine().Snapshot())
-		return err
-	})
-	must(t, err)
-	restore := "snapshot restore " + file + " --offline --dry-run --address 127.0.0.1:7077 --data-dir " + file + ".d"
-	https := serve(t, &tls.Config{}, http.NotFound)
-	for _, endpoint := range []string{serveText(t, http.StatusUnauthorized, ""), https,
-		serveText(t, http.StatusTooManyRequests, ""), strings.Replace(https, "https", "http", 1)} {
-		at(t, endpoint).run(restore).expect(ctl.ExitRefused, "cannot check for a running cluster at "+endpoint)
-		at(t, endpoint).run(restore, "--force").ok("Dry run")
-	}
-	at(t, serveText(t, http.StatusNotFound, "")).run(restore).ok("Dry run")
-	c, s := newFakeCluster(t)
-	s.run(restore).expect(ctl.ExitRefused, "the leader a:7077")
-	c.loseQuorum()
-	s.run(restore).ok("Dry run")
-	s.run(restore, "--address nowhere").expect(ctl.ExitUsage, "--address")
 }
 
 // Starting the master, recover and log dump all name the damaged file, and the first two explain how to proceed.

@@ -83,10 +83,6 @@ func TestUsageErrors(t *testing.T) {
 		"snapshot save DIR":                       dir,
 		"snapshot save DIR/s --from other":        "--from",
 		"snapshot restore -":                      "needs a file",
-		"snapshot restore f --offline":            "requires --data-dir and --address",
-		"snapshot restore f --data-dir DIR":       "require --offline",
-		"snapshot restore f --force":              "require --offline",
-		"snapshot restore f --offline --data-dir DIR --address h:1 --force-other-cluster": "--force-other-cluster",
 
 		"drill melt":                       "unknown command",
 		"drill transfer --duration 1s":     "unknown flag",
@@ -106,8 +102,6 @@ func TestUsageErrors(t *testing.T) {
 		"log-level info --for 10ms":        "--for",
 		"log-level info --for 48h":         "--for",
 		"debug -o a.tgz --file b.tgz":      "both name an archive",
-		"top":                              "requires a terminal",
-		"top --interval 1ms":               "must be between",
 	} {
 		s.run(strings.ReplaceAll(line, "DIR", dir)).expect(ctl.ExitUsage, "raftctl: ", want)
 	}

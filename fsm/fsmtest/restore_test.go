@@ -23,14 +23,10 @@ func applyNext(m *fsm.Machine, cmd fsm.Command) fsm.Result {
 	return m.Apply(m.View().Index()+1, 1, cmd)
 }
 
-// newCluster returns an empty cluster with the given id and the current protocol version.
-func newCluster(t *rapid.T, id string) *fsm.Machine {
-	empty := fsm.NewMachine()
-	applyNext(empty, fsm.RaiseProtocolVersion{Version: fsm.CurrentProtocolVersion})
-	m, err := fsm.Bootstrap(bytes.NewReader(snapshot(t, empty)), id, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+// newCluster returns an empty cluster with the current protocol version.
+func newCluster() *fsm.Machine {
+	m := fsm.NewMachine()
+	applyNext(m, fsm.RaiseProtocolVersion{Version: fsm.CurrentProtocolVersion})
 	return m
 }
 
@@ -86,7 +82,7 @@ func stageAndCommit(t *rapid.T, m *fsm.Machine, data []byte) error {
 func TestRestoreIntoEmptyCluster(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		lost, m := fsm.NewMachine(), newCluster(t, "new")
+		lost, m := fsm.NewMachine(), newCluster()
 		applyRandom(t, lost, "lost")
 		applyRandom(t, m, "new")
 		for _, cmd := range emptyingCommands(m.View()) {
@@ -106,8 +102,8 @@ func TestRestoreIntoEmptyCluster(t *testing.T) {
 		if got != want || fsm.RecomputeDigest(after) != after.Digest() {
 			t.Fatalf("totals %+v, want %+v, or the digest is wrong", got, want)
 		}
-		if after.ClusterID() != "new" || after.Settings() != before.Settings() {
-			t.Fatalf("cluster %s with settings %+v", after.ClusterID(), after.Settings())
+		if after.Settings() != before.Settings() {
+			t.Fatalf("settings %+v, want %+v", after.Settings(), before.Settings())
 		}
 		checkIDsSkipped(t, lost.View(), after)
 		checkIDsSkipped(t, before, after)
@@ -242,29 +238,23 @@ func TestRestoreInsideBatch(t *testing.T) {
 	})
 }
 
-// Bootstrap gives the same state as a restore into a new cluster, at a later index and term than the snapshot's.
-func TestBootstrapEqualsRestore(t *testing.T) {
+// Chunks that were staged when the snapshot was taken do not reach the restored state.
+func TestRestoreDropsStagedChunks(t *testing.T) {
 	t.Parallel()
 	rapid.Check(t, func(t *rapid.T) {
-		lost, restored := newCluster(t, "lost"), newCluster(t, "new")
+		restore := func(from *fsm.Machine) fsm.View {
+			m := newCluster()
+			if err := stageAndCommit(t, m, snapshot(t, from)); err != nil {
+				t.Fatal(err)
+			}
+			return m.View()
+		}
+		lost := newCluster()
 		applyRandom(t, lost, "lost")
-		if rapid.Bool().Draw(t, "snapshot has staged chunks") {
-			applyNext(lost, fsm.StageRestore{RestoreID: "left", Data: []byte("x")})
-		}
-		data := snapshot(t, lost)
-		if err := stageAndCommit(t, restored, data); err != nil {
-			t.Fatal(err)
-		}
-		m, err := fsm.Bootstrap(bytes.NewReader(data), "new", restoreMillis)
-		if err != nil {
-			t.Fatal(err)
-		}
-		v := fork(t, m).View()
-		if len(v.Actions()) == 0 && v.Digest() != restored.View().Digest() { // only Bootstrap keeps actions
+		without := restore(lost)
+		applyNext(lost, fsm.StageRestore{RestoreID: "left", Data: []byte("x")})
+		if restore(lost).Digest() != without.Digest() {
 			t.Fatal("the states differ")
-		}
-		if v.Index() <= lost.View().Index() || v.Term() <= lost.View().Term() {
-			t.Fatalf("index %d, term %d", v.Index(), v.Term())
 		}
 	})
 }

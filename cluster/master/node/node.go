@@ -137,13 +137,8 @@ func (n *Node) NodeID() string { return n.nodeID }
 // ClusterID returns the ID of the cluster, or "" if the node has not joined one yet.
 func (n *Node) ClusterID() string { return n.store.Identity().ClusterID }
 
-// SameCluster reports whether id is this cluster's ID, or was before a recovery. A cluster that was bootstrapped from
-// a snapshot is not the same as the snapshot's source, which may have assigned more IDs after the snapshot.
-func (n *Node) SameCluster(id string) bool {
-	restoredAs := n.View().ClusterID()
-	return raftstore.SameOrigin(id, n.ClusterID()) &&
-		(restoredAs == "" || id == restoredAs || raftstore.RecoveredSince(id, restoredAs))
-}
+// SameCluster reports whether id is this cluster's ID, or was before a recovery.
+func (n *Node) SameCluster(id string) bool { return raftstore.SameOrigin(id, n.ClusterID()) }
 
 // Leader returns the node ID and address of the leader, or empty strings if none is known.
 func (n *Node) Leader() (id, address string) {

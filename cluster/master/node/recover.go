@@ -399,11 +399,3 @@ func probeOffline(ctx context.Context, network raftnet.Network, address string, 
 	local.BootID, local.MaxVersion = raftstore.NewID(), uint8(fsm.CurrentProtocolVersion)
 	return network.Probe(ctx, address, local)
 }
-
-// ClusterRunsAt reports whether a master of the given cluster responds at address. A master that requires TLS does not
-// reveal its cluster, and counts as one. A false result does not prove that the cluster is gone.
-func ClusterRunsAt(ctx context.Context, clusterID, address string) bool {
-	local := raftnet.Hello{ClusterID: clusterID, NodeID: raftstore.NewID(), Address: "offline"}
-	remote, err := probeOffline(ctx, raftnet.Network{}, address, local)
-	return raftstore.SameOrigin(remote.ClusterID, clusterID) || errors.Is(err, raftnet.ErrAuthentication)
-}

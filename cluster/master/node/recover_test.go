@@ -15,7 +15,6 @@ import (
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/fsm"
-	"raftmaster/transport/certtest"
 	"raftmaster/transport/raftnet"
 )
 
@@ -68,6 +67,9 @@ func TestRecoverSingleSurvivor(t *testing.T) {
 	last.start()
 	if got := c.leader().node.View().Digest().String(); got != r.Digest {
 		t.Errorf("state %s after the recovery, want %s", got, r.Digest)
+	}
+	if !last.node.SameCluster(r.ClusterID) || !last.node.SameCluster(r.ClusterAfter) || last.node.SameCluster("other") {
+		t.Error("SameCluster must be true for the IDs before and after the recovery, and false for another")
 	}
 	c.propose()
 	for _, m := range c.members[:2] {
@@ -311,45 +313,6 @@ func TestSurvivorWithLongerLogFollowsLeader(t *testing.T) {
 		longer.start()
 		c.propose()
 		c.converge()
-	}
-}
-
-func TestClusterRunsAt(t *testing.T) {
-	t.Parallel()
-	ctx := context.Background()
-	m := startAll(t, 1, nil).members[0]
-	id := m.node.ClusterID()
-	if !ClusterRunsAt(ctx, id, m.addr) {
-		t.Error("a running master was not recognized")
-	}
-	if ClusterRunsAt(ctx, "another", m.addr) {
-		t.Error("a master of another cluster was recognized")
-	}
-	m.kill()
-	if ClusterRunsAt(ctx, id, m.addr) {
-		t.Error("a stopped master was recognized")
-	}
-	ca := certtest.New(t, "ca")
-	if s := startAll(t, 1, secure(ca)).members[0]; !ClusterRunsAt(ctx, s.node.ClusterID(), s.addr) {
-		t.Error("a master that requires TLS was not counted")
-	}
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
-	defer ln.Close()
-	go func() {
-		for {
-			c, err := ln.Accept()
-			if err != nil {
-				return
-			}
-			_, _ = c.Write([]byte("SSH-2.0-x\r\n"))
-			_ = c.Close()
-		}
-	}()
-	if ClusterRunsAt(ctx, id, ln.Addr().String()) {
-		t.Error("an SSH server was recognized")
 	}
 }
 

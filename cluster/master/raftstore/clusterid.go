@@ -7,7 +7,6 @@ import (
 	"slices"
 	"strconv"
 	"strings"
-	"time"
 )
 
 // A cluster keeps its ID for life, with one exception. When an operator rewrites the voters after a majority is lost,
@@ -16,8 +15,6 @@ import (
 //
 //	6d0570d09195689f             as bootstrapped
 //	6d0570d09195689f.2-90c1e2aa  after the second recovery
-//
-// A cluster bootstrapped from a snapshot counts as a recovery of the cluster that the snapshot came from.
 
 // recoveredID returns the ID of a cluster after its recovery with the given voters (node IDs) and cut. It depends on
 // nothing else, so all survivors compute the same ID even if their old configurations differ.
@@ -25,17 +22,6 @@ func recoveredID(id string, voters []string, cut string) string {
 	origin, generation := parseClusterID(id)
 	sum := sha256.Sum256([]byte(id + cut + "\n" + strings.Join(slices.Sorted(slices.Values(voters)), "\n")))
 	return fmt.Sprintf("%s.%d-%x", origin, generation+1, sum[:4])
-}
-
-// RestoredID returns a new, unique ID for a cluster bootstrapped from a snapshot of the cluster sourceID, which may be
-// empty. A snapshot does not record how often its cluster was recovered afterwards, so the generation is the Unix time,
-// which is higher than any of those.
-func RestoredID(sourceID string, now time.Time) string {
-	if sourceID == "" {
-		return NewID()
-	}
-	origin, generation := parseClusterID(sourceID)
-	return fmt.Sprintf("%s.%d-%s", origin, max(generation+1, now.Unix()), NewID()[:8])
 }
 
 func parseClusterID(id string) (origin string, generation int64) {

@@ -3,7 +3,6 @@ package raftstore
 import (
 	"strings"
 	"testing"
-	"time"
 )
 
 func TestRecoveredID(t *testing.T) {
@@ -13,7 +12,6 @@ func TestRecoveredID(t *testing.T) {
 	if other := recoveredID(formed, []string{"b", "a"}, ""); other != first || !strings.HasPrefix(first, formed+".1-") {
 		t.Errorf("the order of the voters changes the ID: %s and %s", first, other)
 	}
-	now := time.Unix(1_800_000_000, 0)
 	if recoveredID(formed, []string{"a", "b"}, "cut") == first {
 		t.Error("masters that kept different states get the same ID")
 	}
@@ -32,11 +30,6 @@ func TestRecoveredID(t *testing.T) {
 		{first, "7d0570d09195689f", false, false},
 		{"", "", false, false},
 		{formed, "", false, false},
-		{RestoredID(formed, now), formed, true, true},
-		{RestoredID(second, time.Unix(0, 0)), second, true, true}, // a clock that was never set
-		{RestoredID(formed, now), second, true, true},             // a snapshot from before the recoveries
-		{RestoredID(formed, now), recoveredID(RestoredID(formed, now.Add(-time.Minute)), nil, ""), true, true},
-		{RestoredID("", now), formed, false, false},
 	} {
 		if same, since := SameOrigin(tc.id, tc.before), RecoveredSince(tc.id, tc.before); same != tc.same ||
 			since != tc.since {

@@ -47,7 +47,6 @@ func TestRestoreIsRecommendedOnlyWithRaftLeader(t *testing.T) {
 	}
 }
 
-// An offline restore relies on the hint to recognize a master that is running but could not be verified.
 func TestTLSHintCoversEveryVerificationError(t *testing.T) {
 	if TLSHint(&tls.CertificateVerificationError{Err: x509.UnhandledCriticalExtension{}}) == "" {
 		t.Error("no hint")

@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"bytes"
 	"cmp"
 	"context"
 	"errors"
@@ -9,8 +10,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"raftmaster/cluster/master/backup"
-	"raftmaster/cluster/master/node"
 	"raftmaster/cmd/raftctl/internal/ctl"
+	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
 )
 
@@ -76,7 +77,7 @@ the workers and applications of the original cluster.`,
 		r := newSnapshotResult(file, info)
 		r.Verified = verify
 		if verify {
-			if err := node.VerifySnapshot(state); err != nil {
+			if err := verifyState(state); err != nil {
 				return ctl.ExitError.Errorf("verify %s: the checksum is valid, but the state cannot be restored: %w\n"+
 					"next: take another snapshot", file, err)
 			}
@@ -85,6 +86,17 @@ the workers and applications of the original cluster.`,
 	})
 	cmd.Flags().BoolVar(&verify, "verify", false, "also restore it in memory and check the state")
 	return cmd
+}
+
+// verifyState loads a snapshot in fsm's format, makes the changes that a restore makes, and checks the result.
+func verifyState(state []byte) error {
+	saved, err := fsm.Restore(bytes.NewReader(state))
+	if err != nil {
+		return err
+	}
+	view := saved.View()
+	restored := fsm.Rewind(view, view.Index()+1, view.Term()+1)
+	return fsm.Check(restored.View())
 }
 
 // snapshotError adds an exit code and advice to an error from reading a snapshot.

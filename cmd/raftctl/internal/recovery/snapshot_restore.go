@@ -3,17 +3,11 @@ package recovery
 import (
 	"cmp"
 	"context"
-	"errors"
 	"fmt"
-	"net/http"
-	"slices"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
 
-	"raftmaster/cluster/master/backup"
-	"raftmaster/cluster/master/node"
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
 )
@@ -23,9 +17,8 @@ import (
 const restoreTimeout = 30 * time.Minute
 
 type restoreOptions struct {
-	env                          *ctl.Env
-	otherCluster, offline, force bool
-	dataDir, address             string
+	env          *ctl.Env
+	otherCluster bool
 }
 
 func restoreCommand(env *ctl.Env) *cobra.Command {
@@ -39,36 +32,20 @@ Start the new masters with --await-restore, so that workers cannot register firs
 and lose their executors. The leader then takes over the workers and applications
 in the snapshot, so restore only if the original cluster is permanently lost.
 
-With --offline, the command instead initializes an empty data directory as the
-first master of a new cluster. FILE may also be an old data directory, as for
-snapshot inspect.`,
+FILE may also be an old data directory, as for snapshot inspect.`,
 	}
 	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, file string) error {
-		switch {
-		case file == "-":
+		if file == "-" {
 			return ctl.ExitUsage.Errorf("restore reads the snapshot several times and needs a file")
-		case !o.offline && (o.dataDir != "" || o.address != "" || o.force):
-			return ctl.ExitUsage.Errorf("--data-dir, --address and --force require --offline")
-		case o.offline && (o.dataDir == "" || o.address == "" || o.otherCluster):
-			return ctl.ExitUsage.Errorf("--offline requires --data-dir and --address, and excludes " +
-				"--force-other-cluster")
 		}
-		info, state, err := loadSnapshot(file)
+		info, _, err := loadSnapshot(file)
 		if err != nil {
 			return snapshotError(err)
 		}
-		if o.offline {
-			return o.restoreOffline(ctx, f, info, state)
-		}
 		return o.restore(ctx, f, file, info.Size)
 	})
-	fs := cmd.Flags()
-	fs.BoolVar(&o.otherCluster, "force-other-cluster", false,
+	cmd.Flags().BoolVar(&o.otherCluster, "force-other-cluster", false,
 		"take over the workers and applications of a snapshot from another cluster")
-	fs.BoolVar(&o.offline, "offline", false, "write a data directory instead of contacting the leader")
-	fs.StringVar(&o.dataDir, "data-dir", "", "with --offline, the empty or missing data directory")
-	fs.StringVar(&o.address, "address", "", "with --offline, the master's HOST:PORT as in --cluster")
-	fs.BoolVar(&o.force, "force", false, "with --offline, proceed even if a cluster appears to be running")
 	return cmd
 }
 
@@ -81,7 +58,7 @@ func (o *restoreOptions) restore(ctx context.Context, f ctl.ChangeFlags, file st
 	if err != nil {
 		return err
 	}
-	plan := restorePlan(preview, "the cluster")
+	plan := restorePlan(preview)
 	if plan.Warning != "" && !o.otherCluster && !f.DryRun {
 		return ctl.ExitRefused.Errorf("%s; nothing was changed\n"+
 			"next: pass --force-other-cluster if that cluster is permanently lost; to test a backup, run raftctl "+
@@ -121,10 +98,10 @@ func leaderEndpoint(ctx context.Context, env *ctl.Env) (string, error) {
 	return leader.Endpoint, nil
 }
 
-func restorePlan(r adminapi.RestoreResult, target string) ctl.Plan {
+func restorePlan(r adminapi.RestoreResult) ctl.Plan {
 	return ctl.Plan{
-		Action: fmt.Sprintf("restore index %d of cluster %s, taken %s, into %s",
-			r.Index, r.Cluster, ctl.Time(r.TakenMillis), target),
+		Action: fmt.Sprintf("restore index %d of cluster %s, taken %s, into the cluster",
+			r.Index, r.Cluster, ctl.Time(r.TakenMillis)),
 		Details: func(t *ctl.Table) { countRows(t, r.Snapshot) },
 		Warning: ctl.If(r.TakenOver() != "", "the restore takes over from another cluster, "+r.Cluster+" ("+
 			r.TakenOver()+")"),
@@ -148,85 +125,4 @@ func (o *restoreOptions) upload(
 	req := adminapi.RestoreRequest{DryRun: dryRun, ForceOtherCluster: o.otherCluster}
 	r, err = o.env.Client.Restore(ctx, endpoint, req, progress.Reader(f, "uploading", size), size)
 	return r, o.env.ChangeError(endpoint, err, dryRun, "raftctl events")
-}
-
-// offlineResult is the JSON output of "snapshot restore --offline".
-type offlineResult struct {
-	adminapi.RestoreResult
-	// NewCluster and NodeID are empty after a dry run in an empty directory.
-	NewCluster string `json:"new_cluster_id"`
-	NodeID     string `json:"node_id"`
-	Address    string `json:"address"`
-	DataDir    string `json:"data_dir"`
-	Digest     string `json:"digest"`
-}
-
-// restoreOffline creates the data directory of the first master of a new cluster.
-func (o *restoreOptions) restoreOffline(ctx context.Context, f ctl.ChangeFlags, info backup.Info, state []byte) error {
-	address, err := parseAddress("--address", o.address)
-	if err == nil && !o.force {
-		err = o.checkClusterLost(ctx, info)
-	}
-	if err != nil {
-		return err
-	}
-	r := offlineResult{RestoreResult: info.RestoreResult(), Address: address.String(), DataDir: o.dataDir}
-	bootstrap := func(dryRun bool) error {
-		report, err := node.BootstrapFromSnapshot(ctx, node.BootstrapOptions{
-			DataDir:       r.DataDir,
-			Address:       r.Address,
-			State:         state,
-			SourceCluster: info.ClusterID,
-			DryRun:        dryRun,
-			Logger:        hclog.NewNullLogger(),
-		})
-		r.OtherCluster = true
-		r.DryRun = dryRun
-		r.NewCluster = report.ClusterID
-		r.NodeID = report.NodeID
-		r.Digest = report.Digest
-		return dataDirError(err)
-	}
-	if err := bootstrap(true); err != nil {
-		return err
-	}
-	plan := restorePlan(r.RestoreResult, r.DataDir+" as a new cluster with the master "+r.Address)
-	plan.JSON = r
-	return f.Do(plan, func() error {
-		if err := bootstrap(false); err != nil {
-			return ctl.WithHint(err, "the data directory is incomplete; run the command again")
-		}
-		return o.env.Print(r, func(t *ctl.Table) {
-			t.Row("New cluster ID:", r.NewCluster)
-			t.Row("New voters:", r.NodeID+"@"+r.Address)
-			countRows(t, r.Snapshot)
-			t.Linef("restored the snapshot into %s", r.DataDir)
-			regrowSteps(t, r.Address, r.DataDir)
-			t.Notef("Restore on one machine only: each restored directory is a separate cluster.")
-		})
-	})
-}
-
-// checkClusterLost refuses if a cluster may still be running, because two clusters would compete for the workers.
-func (o *restoreOptions) checkClusterLost(ctx context.Context, info backup.Info) error {
-	s := ctl.ClusterStatus(o.env.Client.Statuses(ctx))
-	if leader := s.ReportedLeader(); leader != nil {
-		return ctl.ExitRefused.Errorf("a cluster with the leader %s is running\n"+
-			"next: restore without --offline, or pass --force if that is an unrelated cluster", leader.Address)
-	}
-	for _, m := range s {
-		apiErr, _ := errors.AsType[*adminapi.Error](m.Err)
-		denied := apiErr != nil && slices.Contains(
-			[]int{http.StatusUnauthorized, http.StatusForbidden, http.StatusTooManyRequests}, apiErr.HTTPStatus)
-		if denied || ctl.TLSHint(m.Err) != "" {
-			return ctl.ExitRefused.Errorf("cannot check for a running cluster at %s: %s\n"+
-				"next: pass the token or certificates for that master, or --force", m.Endpoint, ctl.Reason(m.Err))
-		}
-	}
-	if info.Address != "" && node.ClusterRunsAt(ctx, info.ClusterID, info.Address) {
-		return ctl.ExitRefused.Errorf("cluster %s still has a master running at %s\n"+
-			"next: test a backup with raftctl snapshot inspect --verify, repair a lost quorum with raftctl recover, "+
-			"or pass --force", info.ClusterID, info.Address)
-	}
-	return nil
 }
