@@ -51,7 +51,7 @@ const (
 type Config struct {
 	Settings *config.Worker
 	Home     *launcher.Home
-	// Environ returns the environment that executors and drivers inherit; see launcher.Environment. Run calls it once.
+	// Environ returns the environment that executors and drivers inherit; see sparkenv.Load. Run calls it once.
 	Environ func(context.Context) ([]string, error)
 	Log     hclog.Logger
 	// Version is the raftmaster version.

@@ -17,6 +17,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/config/sparkenv"
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/security/redact"
 	"raftmaster/cluster/worker/launcher"
@@ -135,7 +136,7 @@ func (p *program) checkSettings(ctx context.Context, out io.Writer, home *launch
 	warn := func(daemon string, err error) {
 		fmt.Fprintf(stderr, "Warning: the %s would not start on this machine: %v\n", daemon, err)
 	}
-	environ, _, err := launcher.Environment(ctx, home, p.environ())
+	environ, _, err := sparkenv.Load(ctx, home.Dir, p.environ())
 	if err != nil {
 		warn("daemons", err)
 		return

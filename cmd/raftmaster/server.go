@@ -15,6 +15,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/config/sparkenv"
 	"raftmaster/cluster/master"
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/security"
@@ -188,8 +189,8 @@ func (p *program) masterEnviron() (environ []string, envScript string, warnings 
 	if home, err := launcher.FindHome("", environ); err == nil { // a master also runs without Spark
 		environ = append(environ, "SPARK_HOME="+home.Dir)
 	}
-	envScript = launcher.EnvScript(nil, environ)
-	if environ, warnings, err = launcher.Environment(context.Background(), nil, environ); err != nil {
+	envScript = sparkenv.Path("", environ)
+	if environ, warnings, err = sparkenv.Load(context.Background(), "", environ); err != nil {
 		return nil, "", nil, fmt.Errorf("%w; correct this, or set SPARK_ENV_LOADED=1 to skip the file", err)
 	}
 	for _, entry := range environ {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/config/sparkenv"
 	"raftmaster/cluster/worker"
 	"raftmaster/cluster/worker/launcher"
 	"raftmaster/transport/spark/sparkmsg"
@@ -108,7 +109,7 @@ func (p *program) runWorker(flags config.WorkerFlags) error {
 	}
 	ctx, stop := p.signals(log, func() {})
 	defer stop()
-	logStart(log, launcher.EnvScript(cfg.Home, p.environ()))
+	logStart(log, sparkenv.Path(cfg.Home.Dir, p.environ()))
 	if err := p.work(ctx, cfg); err != nil {
 		log.Error("worker failed", "error", err)
 		return &loggedError{err}
@@ -129,13 +130,13 @@ func workerConfig(
 	cfg = worker.Config{
 		Home: home, Version: versionString(), LogFiles: workerui.ProcessLogFiles,
 		Environ: func(ctx context.Context) ([]string, error) {
-			env, _, err := launcher.Environment(ctx, home, environ) // only spark-env.sh causes warnings
+			env, _, err := sparkenv.Load(ctx, home.Dir, environ) // only spark-env.sh causes warnings
 			return env, err
 		},
 	}
 	effective, scriptWarnings := environ, []string(nil)
-	if launcher.EnvScript(home, environ) != "" {
-		if effective, scriptWarnings, err = launcher.Environment(ctx, home, environ); err != nil {
+	if sparkenv.Path(home.Dir, environ) != "" {
+		if effective, scriptWarnings, err = sparkenv.Load(ctx, home.Dir, environ); err != nil {
 			return cfg, nil, err
 		}
 		cfg.Environ = func(context.Context) ([]string, error) { return effective, nil }

@@ -15,6 +15,7 @@ import (
 	"testing"
 	"time"
 
+	"raftmaster/cluster/config/sparkenv"
 	"raftmaster/cluster/worker/launcher"
 	"raftmaster/cluster/worker/launcher/launchertest"
 )
@@ -81,7 +82,7 @@ func TestEnvironmentOfSparkClass(t *testing.T) {
 		base := []string{"PATH=" + os.Getenv("PATH"), "HOME=" + conf, "SPARK_CONF_DIR=" + conf, "GONE=1", "KEPT= x ",
 			"LC_ALL=C.UTF-8",
 			"SPARK_DIST_CLASSPATH=" + compileOracle(ctx, t, spark)}
-		ours, _, err := launcher.Environment(ctx, home, base)
+		ours, _, err := sparkenv.Load(ctx, home.Dir, base)
 		if err != nil {
 			t.Fatal(err)
 		}

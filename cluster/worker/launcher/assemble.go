@@ -1,7 +1,6 @@
 package launcher
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -21,7 +20,6 @@ type assembly struct {
 }
 
 const (
-	libraryPath = "LD_LIBRARY_PATH"
 	// authSecretEnv passes the shared secret without exposing it on the command line (SecurityManager.scala).
 	authSecretEnv = "_SPARK_AUTH_SECRET"
 	authKey       = "spark.authenticate"
@@ -113,7 +111,10 @@ func (w *Worker) addToEnvironment(command, worker *environ, libraries []string) 
 		command.set(libraryPath, strings.Join(parts, ":"))
 	}
 	if w.isTrue(authKey) {
-		secret := cmp.Or(worker.get(authSecretEnv), w.Properties[authSecretKey])
+		secret := worker.get(authSecretEnv)
+		if secret == "" {
+			secret = w.Properties[authSecretKey]
+		}
 		if secret == "" {
 			return fmt.Errorf("spark.authenticate is true but the worker has no secret: set %s", authSecretKey)
 		}
@@ -140,17 +141,17 @@ func (w *Worker) isTrue(key string) bool { return strings.EqualFold(w.Properties
 func (w *Worker) nodeLocalTLS(c sparkmsg.Command) (sparkmsg.Command, error) {
 	asked := ""
 	for _, o := range c.JavaOpts {
-		if v, ok := strings.CutPrefix(o, "-D"+nodeLocalKey+"="); ok && v != "" &&
-			!strings.ContainsAny(v, "\n\r\u0085\u2028\u2029") {
+		v, ok := strings.CutPrefix(o, "-D"+nodeLocalKey+"=")
+		oneLine := !strings.ContainsAny(v, "\n\r\u0085\u2028\u2029")
+		if ok && v != "" && oneLine {
 			asked = v
 			break
 		}
 	}
-	switch strings.ToLower(asked) {
-	case "", "false":
+	if asked == "" || strings.ToLower(asked) == "false" {
 		return c, nil
-	case "true":
-	default:
+	}
+	if strings.ToLower(asked) != "true" {
 		return c, fmt.Errorf("-D%s=%s: must be true or false", nodeLocalKey, asked)
 	}
 	options := slices.DeleteFunc(slices.Clone(c.JavaOpts), func(o string) bool {

@@ -13,11 +13,12 @@ import (
 	"strings"
 	"time"
 
+	"raftmaster/cluster/internal/script"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
-// probeTimeout limits each program that Check runs. A program that takes longer proves nothing, so Check passes.
-const probeTimeout = 3 * time.Second
+// checkTimeout limits each program that Check runs. A program that takes longer proves nothing, so Check passes.
+const checkTimeout = 3 * time.Second
 
 // javaVersion finds the feature release in the output of java -version, which names Java 8 "1.8".
 var javaVersion = regexp.MustCompile(`version "(?:1\.)?(\d+)`)
@@ -30,34 +31,52 @@ func (w *Worker) Check(ctx context.Context, warn func(msg string, args ...any)) 
 		return err
 	}
 	// Unlike package os/user, getent sees what the JVM sees: LDAP, and the nss_wrapper of Spark's container images.
-	if getent, err := lookPath("getent", env.get("PATH")); err == nil {
-		const notFound = 2
-		uid := strconv.Itoa(os.Getuid())
-		if _, status, _ := w.probe(ctx, getent, "passwd", uid); status == notFound {
-			return fmt.Errorf("user ID %s has no passwd entry, without which executors fail in Hadoop's login: "+
-				"add one to /etc/passwd, or provide it with nss_wrapper as the entrypoint of Spark's image does", uid)
+	if getent, err := script.LookPath("getent", env.get("PATH")); err == nil {
+		if err := w.checkUser(ctx, getent); err != nil {
+			return err
 		}
-		// Without these variables, every JVM calls InetAddress.getLocalHost, which throws (util/Utils.scala).
-		if name, err := os.Hostname(); err == nil && env.get("SPARK_LOCAL_IP")+env.get("SPARK_LOCAL_HOSTNAME") == "" {
-			if _, _, err := w.probe(ctx, getent, "ahosts", name); err != nil {
-				warn("host name does not resolve, setting SPARK_LOCAL_IP for jobs", "name", name, "value", w.Host)
-				env.set("SPARK_LOCAL_IP", w.Host)
-				w.Env = env.entries()
-			}
-		}
+		w.checkHostName(ctx, getent, env, warn)
 	}
 	return nil
 }
 
+func (w *Worker) checkUser(ctx context.Context, getent string) error {
+	const notFound = 2
+	uid := strconv.Itoa(os.Getuid())
+	if _, status, _ := w.query(ctx, getent, "passwd", uid); status == notFound {
+		return fmt.Errorf("user ID %s has no passwd entry, without which executors fail in Hadoop's login: "+
+			"add one to /etc/passwd, or provide it with nss_wrapper as the entrypoint of Spark's image does", uid)
+	}
+	return nil
+}
+
+// checkHostName sets SPARK_LOCAL_IP if the machine's name does not resolve. Without that variable or
+// SPARK_LOCAL_HOSTNAME, every JVM calls InetAddress.getLocalHost, which then throws (util/Utils.scala).
+func (w *Worker) checkHostName(ctx context.Context, getent string, env *environ, warn func(string, ...any)) {
+	if env.get("SPARK_LOCAL_IP") != "" || env.get("SPARK_LOCAL_HOSTNAME") != "" {
+		return
+	}
+	name, err := os.Hostname()
+	if err != nil {
+		warn("failed to get the host name", "error", err)
+		return
+	}
+	if _, _, err := w.query(ctx, getent, "ahosts", name); err != nil {
+		warn("host name does not resolve, setting SPARK_LOCAL_IP for jobs", "name", name, "value", w.Host)
+		env.set("SPARK_LOCAL_IP", w.Host)
+		w.Env = env.entries()
+	}
+}
+
 func (w *Worker) checkJavaVersion(ctx context.Context, env *environ, warn func(string, ...any)) error {
 	path, source, err := w.Home.java(layeredEnv{command: newEnviron(nil), worker: env})
-	if err == nil {
-		err = w.Home.checkJava(path, source)
-	}
 	if err != nil {
 		return err
 	}
-	output, status, err := w.probe(ctx, path, "-version")
+	if err := w.Home.checkJava(path, source); err != nil {
+		return err
+	}
+	output, status, err := w.query(ctx, path, "-version")
 	if status != 0 {
 		return fmt.Errorf("cannot run Java from %s: %s -version: %w; %s", source, path, err, w.Home.javaAdvice())
 	}
@@ -71,7 +90,9 @@ func (w *Worker) checkJavaVersion(ctx context.Context, env *environ, warn func(s
 		return len(jars) > 0
 	})
 	n, _ := strconv.Atoi(m[1])
-	if n < 8 || n < 17 && w.Home.major() >= 4 || n >= 24 && oldHadoop {
+	tooOld := n < 8 || (n < 17 && w.Home.major() >= 4)
+	tooNew := n >= 24 && oldHadoop
+	if tooOld || tooNew {
 		return fmt.Errorf("%s (from %s) is Java %d and cannot run Spark %s: %s",
 			path, source, n, w.Home.Release, w.Home.javaAdvice())
 	}
@@ -82,19 +103,20 @@ func (w *Worker) checkJavaVersion(ctx context.Context, env *environ, warn func(s
 	return nil
 }
 
-// probe runs a program and returns its standard error and exit status. The status is 0 after a timeout, and -1 if the
+// query runs a program and returns its standard error and exit status. The status is 0 after a timeout, and -1 if the
 // program did not start or was killed.
-func (w *Worker) probe(ctx context.Context, argv ...string) (stderr string, status int, err error) {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+func (w *Worker) query(ctx context.Context, argv ...string) (stderr string, status int, err error) {
+	ctx, cancel := context.WithTimeout(ctx, checkTimeout)
 	defer cancel()
-	run := script{argv: argv, env: w.Env, timeout: 2 * probeTimeout, maxOutput: maxResourceBytes}
-	if _, err = run.run(ctx); err != nil && ctx.Err() == nil {
+	program := script.Script{Argv: argv, Env: w.Env, Timeout: 2 * checkTimeout, MaxOutput: maxResourceBytes}
+	_, err = program.Run(ctx)
+	if err != nil && ctx.Err() == nil {
 		status = -1
 		if exit, ok := errors.AsType[*exec.ExitError](err); ok {
 			status = exit.ExitCode()
 		}
 	}
-	return string(run.stderr), status, err
+	return program.Stderr(), status, err
 }
 
 // pathVariables name files of the submitter's machine that a driver would use. The value is a file that must exist
@@ -109,15 +131,27 @@ var pathVariables = map[string]string{
 // holds the variables that name only absolute paths that do not exist here; the driver is better off with the worker's.
 func DropMissingPaths(env []sparkmsg.EnvVar) (kept, dropped []sparkmsg.EnvVar) {
 	for _, v := range env {
-		below, isPath := pathVariables[v.Name]
-		if !isPath || slices.ContainsFunc(strings.Split(v.Value, ":"), func(path string) bool {
-			_, err := os.Stat(strings.TrimSuffix(path, "*") + below)
-			return err == nil || !filepath.IsAbs(path)
-		}) {
-			kept = append(kept, v)
-		} else {
+		if namesOnlyMissingPaths(v) {
 			dropped = append(dropped, v)
+		} else {
+			kept = append(kept, v)
 		}
 	}
 	return kept, dropped
+}
+
+func namesOnlyMissingPaths(v sparkmsg.EnvVar) bool {
+	below, isPath := pathVariables[v.Name]
+	if !isPath {
+		return false
+	}
+	for path := range strings.SplitSeq(v.Value, ":") {
+		if !filepath.IsAbs(path) {
+			return false
+		}
+		if _, err := os.Stat(strings.TrimSuffix(path, "*") + below); err == nil {
+			return false
+		}
+	}
+	return true
 }

@@ -1,7 +1,6 @@
 package launcher
 
 import (
-	"cmp"
 	"regexp"
 	"strings"
 
@@ -45,7 +44,11 @@ var variableReference = regexp.MustCompile(`\$\{env:([^\s}]+)}`)
 // expand replaces ${env:NAME} as Spark does in spark.ssl.*. A reference to an unset variable stays.
 func (e *environ) expand(s string) string {
 	return variableReference.ReplaceAllStringFunc(s, func(ref string) string {
-		return cmp.Or(e.get(variableReference.FindStringSubmatch(ref)[1]), ref)
+		name := variableReference.FindStringSubmatch(ref)[1]
+		if value := e.get(name); value != "" {
+			return value
+		}
+		return ref
 	})
 }
 
@@ -74,4 +77,9 @@ func (e *environ) entries() []string {
 // empty value counts as unset (AbstractCommandBuilder.getenv).
 type layeredEnv struct{ command, worker *environ }
 
-func (e layeredEnv) get(name string) string { return cmp.Or(e.command.get(name), e.worker.get(name)) }
+func (e layeredEnv) get(name string) string {
+	if value := e.command.get(name); value != "" {
+		return value
+	}
+	return e.worker.get(name)
+}

@@ -1,9 +1,7 @@
 package launcher_test
 
 import (
-	"context"
 	"errors"
-	"io"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -257,68 +255,5 @@ func TestHomes(t *testing.T) {
 		if (err == nil) != (c.want != "") || err == nil && h.Release != c.want {
 			t.Errorf("%+v: %+v %v", c, h, err)
 		}
-	}
-}
-
-// TestEnvironment uses a minimal replacement for bin/load-spark-env.sh.
-func TestEnvironment(t *testing.T) {
-	home, _ := install(t, "4.3.0")
-	base := []string{"PATH=" + os.Getenv("PATH"), "SPARK_HOME=/another", "KEPT=a\nb", "not a variable"}
-	if _, _, err := launcher.Environment(context.Background(), home, base); err == nil ||
-		!strings.Contains(err.Error(), "load-spark-env.sh") {
-		t.Errorf("without the script: %v", err)
-	}
-	loader := `export SPARK_ENV_LOADED=1
-export SPARK_CONF_DIR="${SPARK_CONF_DIR:-"${SPARK_HOME}"/conf}"
-set -a
-. "$SPARK_CONF_DIR/spark-env.sh"
-set +a
-export SPARK_SCALA_VERSION=2.13
-`
-	write := func(name, text string) {
-		t.Helper()
-		path := filepath.Join(home.Dir, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755),
-			os.WriteFile(path, []byte(text), 0o644)); err != nil {
-			t.Fatal(err)
-		}
-	}
-	write("bin/load-spark-env.sh", loader)
-	write("conf/spark-env.sh",
-		"echo out\necho err >&2\nSPARK_WORKER_CORES=7\nMULTI='x\ny=z'\n(sleep 3 >/dev/null 2>&1 &)\n")
-	env, _, err := launcher.Environment(context.Background(), home, base)
-	if err != nil {
-		t.Fatal(err)
-	}
-	for name, want := range map[string]string{"SPARK_HOME": home.Dir, "SPARK_WORKER_CORES": "7",
-		"SPARK_SCALA_VERSION": "2.13", "SPARK_CONF_DIR": home.Dir + "/conf",
-		"SPARK_ENV_LOADED": "1", "KEPT": "a\nb", "MULTI": "x\ny=z"} {
-		if got := value(env, name); got != want {
-			t.Errorf("%s=%q, want %q", name, got, want)
-		}
-	}
-	for text, want := range map[string]string{
-		"echo that went wrong >&2; exit 3":       "exit status 3; stderr: that went wrong",
-		"echo bye >&2; exit 0":                   "exited the shell before the environment was complete; stderr: bye",
-		"if true; then":                          "syntax error",
-		"kill -9 $$":                             "signal: killed",
-		"head -c 9000000 /dev/zero | tr '\\0' x": "output exceeds",
-	} {
-		write("conf/spark-env.sh", text)
-		_, _, err := launcher.Environment(context.Background(), home, base)
-		if err == nil || !strings.Contains(err.Error(), want) ||
-			!strings.Contains(err.Error(), home.Dir+"/conf/spark-env.sh") {
-			t.Errorf("%q: %v, want %q", text, err, want)
-		}
-	}
-	write("conf/spark-env.sh", "sleep 600")
-	ctx, cancel := context.WithCancelCause(context.Background())
-	cancel(io.ErrClosedPipe)
-	if _, _, err := launcher.Environment(ctx, home, base); !errors.Is(err, io.ErrClosedPipe) {
-		t.Error(err)
-	}
-	if _, _, err := launcher.Environment(context.Background(), home, []string{"PATH=/nowhere"}); err == nil ||
-		!strings.Contains(err.Error(), "needs bash") {
-		t.Error(err)
 	}
 }

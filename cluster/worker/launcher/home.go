@@ -10,6 +10,7 @@ import (
 	"strings"
 	"syscall"
 
+	"raftmaster/cluster/internal/script"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -54,11 +55,10 @@ func OpenHome(dir string) (*Home, error) {
 			home.Scala, home.Release = m[1], m[2]
 		}
 	}
-	switch len(found) {
-	case 0:
+	if len(found) == 0 {
 		return nil, fmt.Errorf("%s is not a Spark installation: %s has no spark-core_SCALA-RELEASE.jar", abs, jars)
-	case 1:
-	default:
+	}
+	if len(found) > 1 {
 		return nil, fmt.Errorf("%s contains several Spark releases (%s): keep exactly one",
 			jars, strings.Join(found, ", "))
 	}
@@ -79,7 +79,7 @@ func FindHome(dir string, env []string) (*Home, error) {
 		return OpenHome(dir)
 	}
 	for _, name := range []string{"spark-class", "spark-submit"} {
-		program, err := lookPath(name, vars.get("PATH"))
+		program, err := script.LookPath(name, vars.get("PATH"))
 		if err != nil {
 			continue
 		}
@@ -109,6 +109,14 @@ func (h *Home) WireVersion() (sparkmsg.WireVersion, error) {
 	return f, nil
 }
 
+// confDir returns the configuration directory for a value of SPARK_CONF_DIR.
+func (h *Home) confDir(configured string) string {
+	if configured != "" {
+		return configured
+	}
+	return h.Dir + "/conf"
+}
+
 // major returns the major version, or 0 if the release is invalid.
 func (h *Home) major() int {
 	major, _ := sparkmsg.MinorRelease(h.Release)
@@ -119,20 +127,4 @@ func (h *Home) major() int {
 func (h *Home) substitutesProfile() bool {
 	major, minor := sparkmsg.MinorRelease(h.Release)
 	return major > 3 || major == 3 && minor >= 4
-}
-
-// lookPath finds an executable in the given PATH and resolves symbolic links. It skips relative entries, whose meaning
-// depends on the working directory.
-func lookPath(name, path string) (string, error) {
-	for _, dir := range filepath.SplitList(path) {
-		if !filepath.IsAbs(dir) {
-			continue
-		}
-		file := filepath.Join(dir, name)
-		if checkExecutable(file) != nil {
-			continue
-		}
-		return filepath.EvalSymlinks(file)
-	}
-	return "", fmt.Errorf("no %s in PATH", name)
 }

@@ -1,14 +1,10 @@
 package launcher
 
 import (
-	"errors"
 	"fmt"
-	"io/fs"
-	"os"
 	"path/filepath"
 
-	"golang.org/x/sys/unix"
-
+	"raftmaster/cluster/internal/script"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -39,7 +35,7 @@ func (h *Home) java(vars layeredEnv) (path, source string, err error) {
 	if home := vars.worker.get("JAVA_HOME"); home != "" {
 		return home + "/bin/java", "JAVA_HOME in the worker's environment", nil
 	}
-	found, err := lookPath("java", vars.worker.get("PATH"))
+	found, err := script.LookPath("java", vars.worker.get("PATH"))
 	if err != nil {
 		return "", "", fmt.Errorf("no Java found: %w, and JAVA_HOME is not set; %s", err, h.javaAdvice())
 	}
@@ -47,26 +43,12 @@ func (h *Home) java(vars layeredEnv) (path, source string, err error) {
 }
 
 func (h *Home) checkJava(path, source string) error {
-	if err := checkExecutable(path); err != nil {
+	if err := script.CheckExecutable(path); err != nil {
 		advice := h.javaAdvice()
 		if source == commandJava {
 			advice = "correct or remove spark.executorEnv.JAVA_HOME"
 		}
 		return fmt.Errorf("cannot run Java from %s: %w; %s", source, err, advice)
-	}
-	return nil
-}
-
-var errNotExecutable = errors.New("not an executable file")
-
-// checkExecutable checks that path is a regular file that this process may execute.
-func checkExecutable(path string) error {
-	info, err := os.Stat(path)
-	if err != nil {
-		return err
-	}
-	if !info.Mode().IsRegular() || unix.Access(path, unix.X_OK) != nil {
-		return &fs.PathError{Op: "execute", Path: path, Err: errNotExecutable}
 	}
 	return nil
 }

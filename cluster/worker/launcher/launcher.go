@@ -14,7 +14,7 @@ import (
 // the Spark installation on every call, so a changed java-opts file applies to the next launch, as in Spark.
 type Worker struct {
 	Home *Home
-	// Env is the result of Environment. Every process inherits it.
+	// Env is the result of sparkenv.Load. Every process inherits it.
 	Env []string
 	// ID is the worker ID. Host and Port are the address of its RPC endpoint.
 	ID   string

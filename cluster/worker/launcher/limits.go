@@ -3,11 +3,8 @@ package launcher
 import (
 	"errors"
 	"fmt"
-	"math"
-	"os"
 	"slices"
 	"strings"
-	"syscall"
 )
 
 // ErrTooLarge is returned if the arguments and environment exceed the kernel's limits.
@@ -19,7 +16,7 @@ func checkStrings(c Command, firstArgument int) error {
 	if strings.IndexByte(c.Dir, 0) >= 0 {
 		return errors.New("the working directory has a NUL byte")
 	}
-	limit := os.Getpagesize() * 32 // Linux's MAX_ARG_STRLEN, including the final NUL
+	limit := maxStringBytes()
 	total := 0
 	for i, s := range slices.Concat(c.Argv, c.Env) {
 		if strings.IndexByte(s, 0) >= 0 {
@@ -55,15 +52,4 @@ func (c Command) nameOf(i, firstArgument int) string {
 		return fmt.Sprintf("java option %q", key)
 	}
 	return fmt.Sprintf("java option number %d", i)
-}
-
-// argumentSpace returns Linux's limit for arguments and environment, including their pointers: a quarter of the stack
-// size, between 128 KiB and 6 MiB (fs/exec.c, bprm_stack_limits).
-func argumentSpace() int {
-	const least, most = 128 << 10, 6 << 20
-	var r syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_STACK, &r); err != nil || r.Cur > math.MaxInt64 {
-		return most
-	}
-	return int(min(max(r.Cur/4, least), most))
 }

@@ -1,7 +1,6 @@
 package launcher
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -20,11 +19,17 @@ const maxJavaOptsBytes = 1 << 20
 func javaOptsFile(confDir string) (options []string, err error) {
 	path := filepath.Join(confDir, "java-opts")
 	info, err := os.Stat(path)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	text, readErr := readBounded(path, maxJavaOptsBytes)
-	if err = cmp.Or(err, readErr); err != nil {
+	if err != nil {
+		return nil, fmt.Errorf("read java-opts: %w", err)
+	}
+	if !info.Mode().IsRegular() {
+		return nil, nil
+	}
+	text, err := readBounded(path, maxJavaOptsBytes)
+	if err != nil {
 		return nil, fmt.Errorf("read java-opts: %w", err)
 	}
 	lines := strings.FieldsFunc(string(text), func(r rune) bool { return r == '\n' || r == '\r' })
@@ -46,8 +51,11 @@ func readBounded(path string, limit int64) (text []byte, err error) {
 	}
 	defer f.Close()
 	text, err = io.ReadAll(io.LimitReader(f, limit+1))
-	if err == nil && int64(len(text)) > limit {
-		err = fmt.Errorf("%s has more than %d bytes", path, limit)
+	if err != nil {
+		return nil, err
 	}
-	return text, err
+	if int64(len(text)) > limit {
+		return nil, fmt.Errorf("%s has more than %d bytes", path, limit)
+	}
+	return text, nil
 }

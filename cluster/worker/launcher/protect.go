@@ -1,7 +1,6 @@
 package launcher
 
 import (
-	"cmp"
 	"maps"
 	"slices"
 	"strings"
@@ -26,7 +25,8 @@ const nettyHostCheckKey = "io.netty.handler.ssl.defaultEndpointVerificationAlgor
 // has a secret, so do the main class and all arguments. Other commands stay as Spark's worker builds them, except
 // that none inherits a token of raftctl.
 func (w *Worker) Protect(c Command) Command {
-	options, program := slices.Clone(c.Argv[1:c.mainClass]), c.Argv[c.mainClass:]
+	options := slices.Clone(c.Argv[1:c.mainClass])
+	program := c.Argv[c.mainClass:]
 	c.Env = slices.DeleteFunc(slices.Clone(c.Env), func(entry string) bool {
 		name, _, _ := strings.Cut(entry, "=")
 		return redact.IsOperatorToken(name)
@@ -48,8 +48,10 @@ func (w *Worker) Protect(c Command) Command {
 			}
 			return move
 		})
-		if hidden = append(moved, hidden...); w.hasSecret(program...) {
-			hidden, program = append(hidden, program...), nil
+		hidden = append(moved, hidden...)
+		if w.hasSecret(program...) {
+			hidden = append(hidden, program...)
+			program = nil
 		}
 	}
 	c.Argv = slices.Concat(c.Argv[:1], options, program)
@@ -58,14 +60,22 @@ func (w *Worker) Protect(c Command) Command {
 		c.ArgFile = append(c.ArgFile, `"`+argFileEscaper.Replace(arg)+"\"\n"...)
 	}
 	// Java decodes its arguments and environment by the locale, and the default locale has only ASCII.
-	if secret := env.get(authSecretEnv); w.isTrue(authKey) && utf8.RuneCountInString(secret) != len(secret) {
-		locale := strings.ToUpper(cmp.Or(env.get("LC_ALL"), env.get("LC_CTYPE"), env.get("LANG")))
-		if !strings.Contains(locale, "UTF") {
-			env.set("LC_ALL", "C.UTF-8")
-			c.Env = env.entries()
-		}
+	secret := env.get(authSecretEnv)
+	needsUTF8 := w.isTrue(authKey) && utf8.RuneCountInString(secret) != len(secret)
+	if needsUTF8 && !hasUTF8Locale(env) {
+		env.set("LC_ALL", "C.UTF-8")
+		c.Env = env.entries()
 	}
 	return c
+}
+
+func hasUTF8Locale(env *environ) bool {
+	for _, name := range []string{"LC_ALL", "LC_CTYPE", "LANG"} { // in order of precedence
+		if locale := env.get(name); locale != "" {
+			return strings.Contains(strings.ToUpper(locale), "UTF")
+		}
+	}
+	return false
 }
 
 func (w *Worker) hasSecret(args ...string) bool {
@@ -86,20 +96,23 @@ func (w *Worker) missingSettings(options []string, env *environ) (missing []stri
 		given[propertyName(o)] = true
 	}
 	authenticate := w.isTrue(authKey)
-	addTLS := w.Home.major() >= 4 && w.isTrue(rpcTLSPrefix+"enabled") && !given[rpcTLSPrefix+"enabled"]
+	rpcTLS := w.Home.major() >= 4 && w.isTrue(rpcTLSPrefix+"enabled")
+	addTLS := rpcTLS && !given[rpcTLSPrefix+"enabled"]
 	for _, key := range slices.Sorted(maps.Keys(w.Properties)) {
+		if given[key] {
+			continue
+		}
 		tlsKey, isTLS := strings.CutPrefix(key, tlsPrefix)
 		inherited := isTLS && !strings.Contains(tlsKey, ".")
-		switch {
-		case given[key]:
-		case authenticate && (key == authKey || strings.HasPrefix(key, "spark.network.crypto.")),
-			addTLS && (inherited || strings.HasPrefix(key, rpcTLSPrefix)),
-			// The master has removed these from a driver that uses spark.ssl.* for its web UI.
-			authenticate && inherited && redact.IsCredential(key) && given[tlsPrefix+"enabled"]:
+		forAuth := authenticate && (key == authKey || strings.HasPrefix(key, "spark.network.crypto."))
+		forTLS := addTLS && (inherited || strings.HasPrefix(key, rpcTLSPrefix))
+		// The master has removed these from a driver that uses spark.ssl.* for its web UI.
+		forWebUI := authenticate && inherited && redact.IsCredential(key) && given[tlsPrefix+"enabled"]
+		if forAuth || forTLS || forWebUI {
 			missing = append(missing, "-D"+key+"="+w.Properties[key])
 		}
 	}
-	if w.Home.major() >= 4 && w.isTrue(rpcTLSPrefix+"enabled") && !given[nettyHostCheckKey] {
+	if rpcTLS && !given[nettyHostCheckKey] {
 		missing = append(missing, "-D"+nettyHostCheckKey+"=NONE")
 	}
 	if authenticate {

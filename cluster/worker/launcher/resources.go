@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/internal/script"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -50,7 +51,8 @@ func Resources(ctx context.Context, r ResourceRequest) ([]sparkmsg.ResourceInfor
 		addresses, given := found[want.Name]
 		if !given && want.Amount > 0 {
 			var err error
-			if addresses, err = r.discover(ctx, want); err != nil {
+			addresses, err = r.discover(ctx, want)
+			if err != nil {
 				return nil, fmt.Errorf("%s.discoveryScript: %w", key, err)
 			}
 			found[want.Name] = addresses
@@ -61,8 +63,7 @@ func Resources(ctx context.Context, r ResourceRequest) ([]sparkmsg.ResourceInfor
 				source = r.File
 			}
 			return nil, fmt.Errorf("%s.amount is %d, but %s lists only %d distinct addresses: %.200q",
-				key, want.Amount, source,
-				len(addresses), fmt.Sprint(addresses))
+				key, want.Amount, source, len(addresses), fmt.Sprint(addresses))
 		}
 	}
 	out := make([]sparkmsg.ResourceInformation, 0, len(found))
@@ -94,17 +95,21 @@ func readResourcesFile(path string, found map[string][]string) error {
 		return fmt.Errorf("parse %s: %w (expected %s)", path, err, format)
 	}
 	for i, e := range entries {
-		switch _, twice := found[e.ID.ResourceName]; {
-		case e.ID.ComponentName != "spark.worker":
+		if e.ID.ComponentName != "spark.worker" {
 			continue // the file may also have entries for executors and drivers
-		case e.ID.ResourceName == "":
+		}
+		name := e.ID.ResourceName
+		if name == "" {
 			return fmt.Errorf("%s: entry %d has no resourceName", path, i+1)
-		case twice:
-			return fmt.Errorf("%s lists resource %q twice", path, e.ID.ResourceName)
 		}
-		if found[e.ID.ResourceName], err = checkAddresses(e.Addresses); err != nil {
-			return fmt.Errorf("%s: resource %q %w", path, e.ID.ResourceName, err)
+		if _, twice := found[name]; twice {
+			return fmt.Errorf("%s lists resource %q twice", path, name)
 		}
+		addresses, err := checkAddresses(e.Addresses)
+		if err != nil {
+			return fmt.Errorf("%s: resource %q %w", path, name, err)
+		}
+		found[name] = addresses
 	}
 	return nil
 }
@@ -115,14 +120,17 @@ func (r ResourceRequest) discover(ctx context.Context, want config.WorkerResourc
 		return nil, errors.New("not set, and the resource is not in spark.worker.resourcesFile")
 	}
 	path, err := filepath.Abs(want.Script) // a bare name must not be looked up in PATH
-	if err = cmp.Or(err, checkExecutable(want.Script)); err != nil {
+	if err != nil {
 		return nil, err
 	}
-	run := script{
-		argv: []string{path}, env: r.Env,
-		timeout: cmp.Or(r.Timeout, resourceTimeout), maxOutput: maxResourceBytes,
+	if err := script.CheckExecutable(want.Script); err != nil {
+		return nil, err
 	}
-	text, err := run.run(ctx)
+	discovery := script.Script{Argv: []string{path}, Env: r.Env, Timeout: r.Timeout, MaxOutput: maxResourceBytes}
+	if discovery.Timeout == 0 {
+		discovery.Timeout = resourceTimeout
+	}
+	text, err := discovery.Run(ctx)
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w", want.Script, err)
 	}

@@ -16,8 +16,8 @@ import (
 	"github.com/spf13/cobra"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/config/sparkenv"
 	"raftmaster/cluster/ops/migrate"
-	"raftmaster/cluster/worker/launcher"
 	"raftmaster/cmd/raftctl/internal/ctl"
 )
 
@@ -84,7 +84,7 @@ func (o *migrateOptions) masterProperties() (map[string]string, error) {
 	for _, name := range []string{"SPARK_HOME", "SPARK_CONF_DIR", "SPARK_DAEMON_JAVA_OPTS"} {
 		environ = append(environ, name+"="+o.env.Getenv(name))
 	}
-	environ, _, err := launcher.Environment(context.Background(), nil, environ)
+	environ, _, err := sparkenv.Load(context.Background(), "", environ)
 	if err != nil {
 		return nil, fmt.Errorf("%w; correct this, or set SPARK_ENV_LOADED=1 to skip the file", err)
 	}
