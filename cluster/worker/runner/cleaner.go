@@ -58,7 +58,8 @@ func (c *Cleaner) Hold(name string) {
 func (c *Cleaner) Release(name string) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.held[name]--; c.held[name] <= 0 {
+	c.held[name]--
+	if c.held[name] <= 0 {
 		delete(c.held, name)
 	}
 }
@@ -86,27 +87,15 @@ func (c *Cleaner) Clean(ctx context.Context) (removed []string, err error) {
 	for _, e := range entries {
 		name := e.Name()
 		resumed := strings.HasPrefix(name, removingPrefix)
-		if !e.IsDir() || c.Held(name) || running[name] || !resumed && !c.madeByWorker(name) {
+		if !e.IsDir() || c.Held(name) || running[name] {
 			continue
 		}
-		cutoff := time.Now().Add(-c.ttl)
-		dirErr := walk(root, name, func(entry fs.FileInfo) error {
-			switch {
-			case !resumed && entry.ModTime().After(cutoff):
-				return errModified
-			case entry.IsDir() && device(entry) != device(info):
-				return fmt.Errorf("%s %w", entry.Name(), errMountPoint)
-			}
-			return ctx.Err()
-		})
-		if dirErr == nil {
-			var doomed string
-			if doomed, dirErr = c.claim(root, name); doomed != "" {
-				dirErr = root.RemoveAll(doomed)
-				if !resumed {
-					removed = append(removed, name)
-				}
-			}
+		if !resumed && !c.madeByWorker(name) {
+			continue
+		}
+		renamed, dirErr := c.cleanDir(ctx, root, name, device(info))
+		if renamed && !resumed {
+			removed = append(removed, name)
 		}
 		// The cleaner of another worker may have been faster.
 		if dirErr != nil && !errors.Is(dirErr, errModified) && !errors.Is(dirErr, fs.ErrNotExist) {
@@ -114,6 +103,30 @@ func (c *Cleaner) Clean(ctx context.Context) (removed []string, err error) {
 		}
 	}
 	return removed, err
+}
+
+// cleanDir deletes a directory if it is old and lies entirely on rootDevice. renamed reports that the name is gone,
+// even if the deletion then failed.
+func (c *Cleaner) cleanDir(ctx context.Context, root *os.Root, name string, rootDevice int64) (renamed bool, _ error) {
+	resumed := strings.HasPrefix(name, removingPrefix)
+	cutoff := time.Now().Add(-c.ttl)
+	err := walk(root, name, func(entry fs.FileInfo) error {
+		switch {
+		case !resumed && entry.ModTime().After(cutoff):
+			return errModified
+		case entry.IsDir() && device(entry) != rootDevice:
+			return fmt.Errorf("%s %w", entry.Name(), errMountPoint)
+		}
+		return ctx.Err()
+	})
+	if err != nil {
+		return false, err
+	}
+	doomed, err := c.renameForRemoval(root, name)
+	if err != nil || doomed == "" {
+		return false, err
+	}
+	return true, root.RemoveAll(doomed)
 }
 
 // running returns the names of the directories in which any live worker has recorded a process. If the file system
@@ -143,7 +156,11 @@ func (c *Cleaner) madeByWorker(name string) bool {
 	id := regexp.QuoteMeta(name)
 	header, err := regexp.Compile( // fails for a name that is not UTF-8
 		`(?s)^(Spark Executor Command: .*"--app-id" "` + id + `"|Launch Command: .*/` + id + `[/"])`)
-	return err == nil && slices.ContainsFunc(append(glob(dir, "[0-9]*/stderr"), dir+"/stderr"), func(path string) bool {
+	if err != nil {
+		return false
+	}
+	logs := append(glob(dir, "[0-9]*/stderr"), dir+"/stderr")
+	return slices.ContainsFunc(logs, func(path string) bool {
 		file, err := openRegular(path, os.O_RDONLY|syscall.O_NOFOLLOW)
 		if err != nil {
 			return false
@@ -154,9 +171,9 @@ func (c *Cleaner) madeByWorker(name string) bool {
 	})
 }
 
-// claim renames a directory for deletion and returns the new name, or "" if it is held. The lock excludes a concurrent
+// renameForRemoval renames a directory and returns the new name, or "" if it is held. The lock excludes a concurrent
 // Hold.
-func (c *Cleaner) claim(root *os.Root, name string) (string, error) {
+func (c *Cleaner) renameForRemoval(root *os.Root, name string) (string, error) {
 	c.mu.Lock()
 	defer c.mu.Unlock()
 	if c.held[name] > 0 {
@@ -176,22 +193,30 @@ func walk(root *os.Root, path string, visit func(fs.FileInfo) error) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return errModified
 	}
-	if err == nil {
-		err = visit(info)
-	}
-	if err != nil || !info.IsDir() {
+	if err != nil {
 		return err
+	}
+	if err := visit(info); err != nil {
+		return err
+	}
+	if !info.IsDir() {
+		return nil
 	}
 	dir, err := root.OpenFile(path, os.O_RDONLY|syscall.O_DIRECTORY, 0)
 	if err != nil {
 		return err
 	}
 	names, err := dir.Readdirnames(-1)
-	err = errors.Join(err, dir.Close())
-	for i := 0; err == nil && i < len(names); i++ {
-		err = walk(root, filepath.Join(path, names[i]), visit)
+	if err := errors.Join(err, dir.Close()); err != nil {
+		return err
 	}
-	return err
+	for _, name := range names {
+		if err := walk(root, filepath.Join(path, name), visit); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
-func device(info fs.FileInfo) uint64 { return info.Sys().(*syscall.Stat_t).Dev }
+// device returns the ID of a file's file system. Its type differs between systems.
+func device(info fs.FileInfo) int64 { return int64(info.Sys().(*syscall.Stat_t).Dev) }

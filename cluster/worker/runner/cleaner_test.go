@@ -192,8 +192,8 @@ func TestCleanerDoesNotClaimHeldDirectory(t *testing.T) {
 	must(t, err)
 	defer root.Close()
 	c.Hold(app1)
-	if name, err := c.claim(root, app1); err != nil || name != "" || !exists(dir) {
-		t.Errorf("claim = %q, %v", name, err)
+	if name, err := c.renameForRemoval(root, app1); err != nil || name != "" || !exists(dir) {
+		t.Errorf("renameForRemoval = %q, %v", name, err)
 	}
 }
 

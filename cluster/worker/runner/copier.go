@@ -65,35 +65,47 @@ func (c *copier) run() {
 // Write implements io.Writer and never fails.
 func (c *copier) Write(data []byte) (int, error) {
 	// These are the conditions of Spark's TimeBasedRollingPolicy and SizeBasedRollingPolicy.
-	if c.policy.Interval > 0 && c.now().UnixMilli() > c.nextRoll ||
-		c.policy.MaxSize > 0 && c.sinceRoll+int64(len(data)) > c.policy.MaxSize {
+	tooOld := c.policy.Interval > 0 && c.now().UnixMilli() > c.nextRoll
+	tooLarge := c.policy.MaxSize > 0 && c.sinceRoll+int64(len(data)) > c.policy.MaxSize
+	if tooOld || tooLarge {
 		c.roll()
 	}
 	c.append(data)
 	return len(data), nil
 }
 
-// append writes data, preceded by a marker line if output was dropped.
+// append writes data, and counts what cannot be written as dropped.
 func (c *copier) append(data []byte) {
-	var n int
-	var err error
-	if c.file == nil {
-		c.file, err = openLog(c.path, 0)
-	}
-	if err == nil && c.dropped > 0 {
-		_, err = fmt.Fprintf(c.file, "\n[raftmaster worker: %d bytes of output dropped: %v]\n", c.dropped, c.dropCause)
-	}
+	n, err := c.writeFile(data)
 	if err == nil {
-		c.dropped = 0
-		n, err = c.file.Write(data)
-		c.sinceRoll += int64(n)
+		return
 	}
-	if err != nil {
-		if c.dropped == 0 {
-			c.log.Warn("dropping process output", "error", err)
+	if c.dropped == 0 {
+		c.log.Warn("dropping process output", "error", err)
+	}
+	c.dropped += len(data) - n
+	c.dropCause = err
+}
+
+// writeFile writes data to the active file, preceded by a marker line if output was dropped.
+func (c *copier) writeFile(data []byte) (int, error) {
+	if c.file == nil {
+		file, err := openLog(c.path, 0)
+		if err != nil {
+			return 0, err
 		}
-		c.dropped, c.dropCause = c.dropped+len(data)-n, err
+		c.file = file
 	}
+	if c.dropped > 0 {
+		const marker = "\n[raftmaster worker: %d bytes of output dropped: %v]\n"
+		if _, err := fmt.Fprintf(c.file, marker, c.dropped, c.dropCause); err != nil {
+			return 0, err
+		}
+		c.dropped = 0
+	}
+	n, err := c.file.Write(data)
+	c.sinceRoll += int64(n)
+	return n, err
 }
 
 // closeFile closes the active file and waits for the previous one to be compressed.
@@ -111,7 +123,8 @@ func (c *copier) closeFile() {
 // next attempt is scheduled as after a success.
 func (c *copier) roll() {
 	c.closeFile()
-	c.sinceRoll, c.nextRoll = 0, c.policy.next(c.now())
+	c.sinceRoll = 0
+	c.nextRoll = c.policy.next(c.now())
 	// Like RollingFileAppender.moveFile, append "--0", "--1" and so on to a name that is taken.
 	name := c.path + c.policy.suffix(c.now())
 	rolled := name
@@ -128,7 +141,7 @@ func (c *copier) roll() {
 		if c.policy.Compress {
 			err = gzipFile(rolled)
 		}
-		if err = errors.Join(err, c.removeOld()); err != nil {
+		if err := errors.Join(err, c.removeOld()); err != nil {
 			c.log.Warn("failed to compress or remove rolled log file", "error", err)
 		}
 	})
@@ -143,14 +156,15 @@ func gzipFile(path string) error {
 	defer in.Close()
 	err = createAtomically(path+gzipSuffix, func(out *os.File) error {
 		zw := gzip.NewWriter(out)
-		_, err := io.Copy(zw, in)
-		// Sync before the original is removed, so that a crash of the host cannot lose both.
-		return errors.Join(err, zw.Close(), out.Sync())
+		if _, err := io.Copy(zw, in); err != nil {
+			return err
+		}
+		return zw.Close()
 	})
 	if err != nil {
 		return err
 	}
-	return os.Remove(path)
+	return os.Remove(path) // The copy has been synced, so a crash of the host cannot lose both.
 }
 
 // removeOld keeps the newest MaxRetained rolled files. Their names sort by time (RollingFileAppender.deleteOldFiles).

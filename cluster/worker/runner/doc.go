@@ -1,10 +1,9 @@
 // Package runner manages the processes and files of a worker. It starts and kills executors and drivers, kills the
-// orphans of a previous worker process, and maintains their directories. Package worker decides what to run. Linux
-// only.
+// orphans of a previous worker process, and maintains their directories. Package worker decides what to run.
 //
 // # Processes
 //
-// Each child leads its own session and process group, so that its descendants (such as Python workers) can be found
+// Each child leads its own process session and group, so that its descendants (such as Python workers) can be found
 // and killed with it. A child appends directly to its stdout and stderr files; pipes are used only for log rolling.
 // It inherits no other descriptor and receives exactly the environment in its [Spec].
 //
@@ -12,9 +11,11 @@
 // kernel ties this signal to the forking thread, not the process, and the Go runtime may terminate threads at any
 // time. All forks therefore run on one locked thread that lives as long as the [Runner].
 //
-// An exited child is reported at once but reaped only after the rest of its session is gone. While the zombie exists,
-// its process, group and session ID cannot be reused, so they are safe to signal. The runner does not reap processes
-// that it did not start: in a container, run the worker under an init process (docker run --init).
+// An exited child is reported at once but reaped only after the rest of its process session is gone. While the zombie
+// exists, its ID cannot be reused, so its group is safe to signal. The runner does not reap processes that it did not
+// start: in a container, run the worker under an init process (docker run --init).
+//
+// This describes Linux. system_darwin.go lists what differs on macOS.
 //
 // # Ledger
 //

@@ -33,11 +33,11 @@ type DriverPlan struct {
 // 0, even during a kill; KILLED if ctx was canceled; ERROR, with the cause, if it could not be started; else FAILED.
 func (r *Runner) RunDriver(ctx context.Context, plan DriverPlan) (sparkmsg.DriverState, error) {
 	spec, err := plan.Prepare(ctx)
+	if err != nil && ctx.Err() == nil {
+		return sparkmsg.DriverError, err
+	}
 	for delay := minRestartDelay; ctx.Err() == nil; delay = min(2*delay, maxRestartDelay) {
-		var process *Process
-		if err == nil {
-			process, err = r.Start(spec)
-		}
+		process, err := r.Start(spec)
 		if err != nil {
 			return sparkmsg.DriverError, err
 		}

@@ -22,10 +22,11 @@ const (
 	// byte now and then would hold the driver's cores forever.
 	minProgress    = 4 << 10
 	maxURLBytes    = 16 << 10
-	maxNameBytes   = 255
 	maxRedirects   = 10
 	maxHeaderBytes = 64 << 10
 	connectTimeout = 15 * time.Second
+	// maxNameBytes leaves room for the dot and the 19 digits that renameio adds to the name of its temporary file.
+	maxNameBytes = 255 - 20
 	// cancelTimeout is how long a canceled download has to return before its goroutine is abandoned.
 	cancelTimeout = time.Second
 )
@@ -85,7 +86,8 @@ func parseJarURL(text string) (u *url.URL, name string, err error) {
 	if len(text) > maxURLBytes {
 		return nil, "", fmt.Errorf("longer than %d bytes", maxURLBytes)
 	}
-	if u, err = url.Parse(text); err != nil {
+	u, err = url.Parse(text)
+	if err != nil {
 		return nil, "", withoutURL(err)
 	}
 	if u.Scheme == "" {
@@ -98,7 +100,7 @@ func parseJarURL(text string) (u *url.URL, name string, err error) {
 		err = errors.New("no absolute path")
 	case name == "/" || name == "." || name == ".." || strings.ContainsRune(name, 0) || len(name) > maxNameBytes:
 		err = errors.New("the path does not end in a valid file name")
-	case stem == "stdout" || stem == "stderr" || strings.HasPrefix(name, partialPrefix):
+	case stem == "stdout" || stem == "stderr":
 		err = fmt.Errorf("the file name %s is reserved", name)
 	}
 	return u, name, err
@@ -159,22 +161,25 @@ func copyLocal(_ context.Context, u *url.URL, out *sink) error {
 	if u.Host != "" && u.Host != "localhost" {
 		return fmt.Errorf("a %s URL must not have a host: use three slashes", u.Scheme)
 	}
-	// Check the type first, because opening a device can have side effects. The cause is not wrapped, so that it gets
-	// no hint about the work directory.
+	// Check the type first, because opening a device can have side effects.
 	info, err := os.Stat(u.Path)
-	if err == nil && !info.Mode().IsRegular() {
-		err = errNotRegular
-	}
-	var file *os.File
-	if err == nil {
-		file, err = openRegular(u.Path, os.O_RDONLY)
-	}
 	if err != nil {
-		return errors.New(err.Error() + " on this worker")
+		return sourceError(err)
+	}
+	if !info.Mode().IsRegular() {
+		return sourceError(errNotRegular)
+	}
+	file, err := openRegular(u.Path, os.O_RDONLY)
+	if err != nil {
+		return sourceError(err)
 	}
 	defer file.Close()
 	return out.copyFrom(file, info.Size())
 }
+
+// sourceError describes a local jar that cannot be read. The cause is not wrapped, so that it gets no hint about the
+// work directory.
+func sourceError(err error) error { return errors.New(err.Error() + " on this worker") }
 
 func copyHTTP(ctx context.Context, u *url.URL, out *sink) error {
 	client := &retryablehttp.Client{
@@ -242,8 +247,13 @@ type sink struct {
 
 // copyFrom replaces the content of the file with r. size is -1 if unknown.
 func (s *sink) copyFrom(r io.Reader, size int64) error {
-	_, err := s.file.Seek(0, io.SeekStart)
-	if err = errors.Join(err, s.file.Truncate(0), s.checkSpace(max(size, 0))); err != nil {
+	if _, err := s.file.Seek(0, io.SeekStart); err != nil {
+		return permanentError{err}
+	}
+	if err := s.file.Truncate(0); err != nil {
+		return permanentError{err}
+	}
+	if err := s.checkSpace(max(size, 0)); err != nil {
 		return permanentError{err}
 	}
 	if size >= 0 {
@@ -257,14 +267,19 @@ func (s *sink) copyFrom(r io.Reader, size int64) error {
 }
 
 // Write implements io.Writer.
-func (s *sink) Write(b []byte) (n int, err error) {
-	if s.progress += len(b); s.progress >= minProgress {
+func (s *sink) Write(b []byte) (int, error) {
+	s.progress += len(b)
+	if s.progress >= minProgress {
 		s.progress = 0
 		s.stall.Reset(s.stallTimeout)
 	}
-	if err = errors.Join(s.ctx.Err(), s.checkSpace(int64(len(b)))); err == nil {
-		n, err = s.file.Write(b)
+	if err := s.ctx.Err(); err != nil {
+		return 0, permanentError{err}
 	}
+	if err := s.checkSpace(int64(len(b))); err != nil {
+		return 0, permanentError{err}
+	}
+	n, err := s.file.Write(b)
 	if err != nil {
 		return n, permanentError{err}
 	}
@@ -276,7 +291,8 @@ func (s *sink) checkSpace(needed int64) error {
 	if err := unix.Fstatfs(int(s.file.Fd()), &fs); err != nil {
 		return fmt.Errorf("check free space: %w", err)
 	}
-	if free := int64(fs.Bavail) * fs.Bsize; needed > free-s.reserve {
+	free := int64(fs.Bavail * uint64(fs.Bsize))
+	if needed > free-s.reserve {
 		return fmt.Errorf("%w: %d bytes needed, %d free, %d must stay free", unix.ENOSPC, needed, free, s.reserve)
 	}
 	return nil

@@ -75,6 +75,14 @@ func TestFetchKeepsExistingFile(t *testing.T) {
 	}
 }
 
+func TestFetchAcceptsTheLongestName(t *testing.T) {
+	source := filepath.Join(t.TempDir(), strings.Repeat("x", maxNameBytes))
+	must(t, os.WriteFile(source, []byte("jar"), 0o644))
+	if path, err := Fetch(t.Context(), source, t.TempDir()); err != nil || read(t, path) != "jar" {
+		t.Errorf("%s, %v", path, err)
+	}
+}
+
 func TestFetchRejectsInvalidURLs(t *testing.T) {
 	for u, mention := range map[string]string{
 		"http://h":                               "absolute path",
@@ -85,7 +93,6 @@ func TestFetchRejectsInvalidURLs(t *testing.T) {
 		"http://h/%00":                           "valid file name",
 		"http://h/stderr":                        "reserved",
 		"http://h/stdout--2026-12-01.gz":         "reserved",
-		"http://h/.partial-1":                    "reserved",
 		"http://h/" + strings.Repeat("x", 300):   "valid file name",
 		"file:relative.jar":                      "absolute path",
 		"relative.jar":                           "absolute path",

@@ -1,12 +1,13 @@
 package runner
 
 import (
-	"crypto/rand"
 	"errors"
 	"io"
 	"os"
 	"path/filepath"
+	"strconv"
 
+	"github.com/google/renameio/v2"
 	"golang.org/x/sys/unix"
 )
 
@@ -37,40 +38,49 @@ func (st *stdio) open(s Spec, r *Runner) error {
 		st.descriptors = []uintptr{null.Fd(), s.Output.Fd(), s.Output.Fd()}
 		return nil
 	}
-	for _, name := range []string{"stdout", "stderr"} {
-		path := filepath.Join(s.Dir, name)
-		if !exists(path) {
-			st.created = append(st.created, path)
-		}
-		flags, header := 0, ""
-		if name == "stderr" {
-			header = s.Header
-			if s.TruncateStderr {
-				flags = os.O_TRUNC
-			}
-		}
-		file, err := openLog(path, flags)
-		if err != nil {
-			return fileError(err)
-		}
-		st.files = append(st.files, file)
-		if _, err := io.WriteString(file, header); err != nil {
-			return fileError(err)
-		}
-		if s.Rolling != nil {
-			reader, writer, err := os.Pipe()
-			if err != nil {
-				return fileError(err)
-			}
-			st.files[len(st.files)-1] = writer
-			c := newCopier(file, *s.Rolling, r.now, r.log)
-			c.pipe = reader
-			st.copiers = append(st.copiers, c)
-			go c.run()
-		}
+	stdout, err := st.openStream(filepath.Join(s.Dir, "stdout"), 0, "", s.Rolling, r)
+	if err != nil {
+		return fileError(err)
 	}
-	st.descriptors = []uintptr{null.Fd(), st.files[1].Fd(), st.files[2].Fd()}
+	flags := 0
+	if s.TruncateStderr {
+		flags = os.O_TRUNC
+	}
+	stderr, err := st.openStream(filepath.Join(s.Dir, "stderr"), flags, s.Header, s.Rolling, r)
+	if err != nil {
+		return fileError(err)
+	}
+	st.descriptors = []uintptr{null.Fd(), stdout.Fd(), stderr.Fd()}
 	return nil
+}
+
+// openStream opens a log file and writes header to it. It returns what the child writes to: the file itself or, with
+// log rolling, a pipe to a copier.
+func (st *stdio) openStream(path string, flags int, header string, rolling *Rolling, r *Runner) (*os.File, error) {
+	if !exists(path) {
+		st.created = append(st.created, path)
+	}
+	file, err := openLog(path, flags)
+	if err != nil {
+		return nil, err
+	}
+	if _, err := io.WriteString(file, header); err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	if rolling == nil {
+		st.files = append(st.files, file)
+		return file, nil
+	}
+	reader, writer, err := os.Pipe()
+	if err != nil {
+		return nil, errors.Join(err, file.Close())
+	}
+	st.files = append(st.files, writer)
+	c := newCopier(file, *rolling, r.now, r.log)
+	c.pipe = reader
+	st.copiers = append(st.copiers, c)
+	go c.run()
+	return writer, nil
 }
 
 // release closes the parent's copies of the streams. After a failed start it also removes the new log files, so that
@@ -98,17 +108,24 @@ func openRegular(path string, flags int) (*os.File, error) {
 	if err != nil {
 		return nil, err
 	}
-	info, err := file.Stat()
-	if err == nil && !info.Mode().IsRegular() {
-		err = &os.PathError{Op: "open", Path: path, Err: errNotRegular}
+	if err := checkRegular(file); err != nil {
+		return nil, errors.Join(err, file.Close())
 	}
-	if err == nil {
-		err = unix.SetNonblock(int(file.Fd()), false) // a child would inherit the flag
-	}
-	if err != nil {
+	if err := unix.SetNonblock(int(file.Fd()), false); err != nil { // a child would inherit the flag
 		return nil, errors.Join(err, file.Close())
 	}
 	return file, nil
+}
+
+func checkRegular(file *os.File) error {
+	info, err := file.Stat()
+	if err != nil {
+		return err
+	}
+	if !info.Mode().IsRegular() {
+		return &os.PathError{Op: "open", Path: file.Name(), Err: errNotRegular}
+	}
+	return nil
 }
 
 // CheckWritable returns an error unless this process may create files in dir.
@@ -124,22 +141,36 @@ func exists(path string) bool {
 	return err == nil
 }
 
-// partialPrefix starts the name of a file that createAtomically is writing.
-const partialPrefix = ".partial-"
-
-// createAtomically calls write with a hidden temporary file and renames it to path on success, so that readers never
-// see an incomplete file.
-func createAtomically(path string, write func(*os.File) error) error {
-	partial := filepath.Join(filepath.Dir(path), partialPrefix+rand.Text())
-	file, err := os.OpenFile(partial, os.O_WRONLY|os.O_CREATE|os.O_EXCL, fileMode)
+// createAtomically calls write with a hidden temporary file next to path and renames it to path on success, so that
+// readers never see an incomplete file.
+func createAtomically(path string, write func(*os.File) error) (err error) {
+	pending, err := renameio.NewPendingFile(path,
+		renameio.WithTempDir(filepath.Dir(path)), renameio.WithPermissions(fileMode))
 	if err != nil {
 		return err
 	}
-	if err = errors.Join(write(file), file.Close()); err == nil {
-		err = os.Rename(partial, path)
+	defer func() { err = errors.Join(err, pending.Cleanup()) }()
+	if err := write(pending.File); err != nil {
+		return err
 	}
+	return pending.CloseAtomicallyReplace()
+}
+
+// firstExtraDescriptor follows the standard streams.
+const firstExtraDescriptor = 3
+
+// setCloseOnExecListed implements setCloseOnExec with a directory that lists the open descriptors.
+func setCloseOnExecListed(path string) error {
+	dir, err := os.Open(path)
 	if err != nil {
-		return errors.Join(err, os.Remove(partial))
+		return err
 	}
-	return nil
+	defer dir.Close()
+	names, err := dir.Readdirnames(-1)
+	for _, name := range names {
+		if fd, err := strconv.Atoi(name); err == nil && fd >= firstExtraDescriptor {
+			unix.CloseOnExec(fd)
+		}
+	}
+	return err
 }

@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"bytes"
 	"crypto/rand"
 	"encoding/json"
 	"errors"
@@ -12,9 +11,9 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"time"
 
+	"github.com/gofrs/flock"
 	"github.com/hashicorp/go-hclog"
 	"golang.org/x/sys/unix"
 )
@@ -25,8 +24,10 @@ var stateDir = statePrefix + strconv.Itoa(os.Getuid())
 
 const (
 	statePrefix = ".raftmaster-worker-"
-	// lockName is the file that a worker locks. It contains the boot ID of the last worker that owned the ledger.
+	// lockName is the file that a worker locks.
 	lockName = "lock"
+	// bootName is the file with the boot ID of the last worker that owned the ledger.
+	bootName = "boot"
 	// childrenName is the directory of the records.
 	childrenName = "children"
 	// secretsName is the directory of the files that hold secrets, such as argument files.
@@ -37,7 +38,10 @@ const (
 	maxStateBytes = 1 << 20
 	// lockTimeout covers the moment in which a killed worker still holds the lock.
 	lockTimeout = time.Second
+	lockPoll    = 20 * time.Millisecond
 )
+
+var errLedgerInUse = errors.New("ledger is locked by another worker")
 
 // machine identifies the scope in which a PID and start time are unique.
 type machine struct {
@@ -52,7 +56,7 @@ type record struct {
 	// Dir is the working directory, with symbolic links resolved.
 	Dir string `json:"dir"`
 	Pid int    `json:"pid"`
-	// Start is the start time from /proc/PID/stat, in clock ticks since boot.
+	// Start is the start time, as in procInfo.
 	Start uint64 `json:"start"`
 }
 
@@ -60,7 +64,7 @@ type record struct {
 type ledger struct {
 	dir      string
 	children string // directory of the records
-	lock     *os.File
+	lock     *flock.Flock
 	machine  machine
 }
 
@@ -71,66 +75,90 @@ func hostDir(workDir, host string) string {
 // openLedger locks the first free ledger of the host and takes over the content of all other free ones, so that it does
 // not matter which of several workers is restarted, or whether a container returns under another host name.
 func openLedger(workDir, host string, log hclog.Logger) (*ledger, error) {
-	boot, bootErr := os.ReadFile("/proc/sys/kernel/random/boot_id")
-	namespace, err := os.Readlink("/proc/self/ns/pid")
-	if err = errors.Join(bootErr, err); err != nil {
+	here, err := thisMachine()
+	if err != nil {
 		return nil, fmt.Errorf("identify machine: %w", err)
 	}
-	l := &ledger{machine: machine{strings.TrimSpace(string(boot)), namespace}}
 	if err := os.MkdirAll(workDir, DirMode); err != nil {
 		return nil, fileError(err)
 	}
 	deadline := time.Now().Add(lockTimeout)
-	for n := 1; l.lock == nil; n++ {
-		l.dir = filepath.Join(hostDir(workDir, host), strconv.Itoa(n))
-		if l.lock, err = lockLedger(l.dir, deadline); err != nil && !errors.Is(err, unix.EWOULDBLOCK) {
+	for n := 1; ; n++ {
+		dir := filepath.Join(hostDir(workDir, host), strconv.Itoa(n))
+		lock, err := lockLedger(dir, deadline)
+		if errors.Is(err, errLedgerInUse) {
+			continue
+		}
+		if err != nil {
 			return nil, fileError(err)
 		}
-	}
-	l.children = filepath.Join(l.dir, childrenName)
-	_, err = l.lock.Write(boot)
-	err = errors.Join(err, os.RemoveAll(filepath.Join(l.dir, secretsName)))
-	for _, dir := range glob(workDir, stateDir+"/*/*") {
-		// A network file system may hide the locks of other machines (NFS with nolock), but not those of this kernel.
-		owner, _ := os.ReadFile(filepath.Join(dir, lockName)) // an unknown owner counts as another machine
-		if dir != l.dir && (filepath.Dir(dir) == filepath.Dir(l.dir) || bytes.Equal(owner, boot)) {
-			err = errors.Join(err, l.adopt(dir, deadline))
+		l := &ledger{dir: dir, children: filepath.Join(dir, childrenName), lock: lock, machine: here}
+		if err := l.takeOver(workDir, deadline); err != nil {
+			log.Warn("failed to take over the state of a previous worker", "error", err)
 		}
+		return l, nil
 	}
-	if err != nil {
-		log.Warn("failed to take over the state of a previous worker", "error", err)
-	}
-	return l, nil
 }
 
-// lockLedger creates and locks a ledger. It returns EWOULDBLOCK if another worker holds the lock until the deadline.
-func lockLedger(dir string, deadline time.Time) (*os.File, error) {
+// lockLedger creates and locks a ledger. It returns errLedgerInUse if another worker holds the lock until the deadline.
+// Children do not inherit the lock, because Go opens every file with O_CLOEXEC.
+func lockLedger(dir string, deadline time.Time) (*flock.Flock, error) {
 	if err := os.MkdirAll(filepath.Join(dir, childrenName), 0o700); err != nil {
 		return nil, err
 	}
-	lock, err := openRegular(filepath.Join(dir, lockName), os.O_RDWR|os.O_CREATE|unix.O_NOFOLLOW)
-	if err != nil {
-		return nil, err
-	}
-	for ; ; time.Sleep(20 * time.Millisecond) {
-		err := unix.Flock(int(lock.Fd()), unix.LOCK_EX|unix.LOCK_NB)
-		if err == nil {
+	// NFS grants an exclusive lock only on a file that is open for writing.
+	const flags = os.O_RDWR | os.O_CREATE | unix.O_NOFOLLOW | unix.O_NONBLOCK
+	lock := flock.New(filepath.Join(dir, lockName), flock.SetFlag(flags), flock.SetPermissions(fileMode))
+	for {
+		locked, err := lock.TryLock()
+		if _, openFailed := errors.AsType[*os.PathError](err); openFailed {
+			return nil, err
+		}
+		if err != nil {
+			return nil, fmt.Errorf("lock %s: %w (the work directory must support file locks)", lock.Path(), err)
+		}
+		if locked {
 			return lock, nil
 		}
 		if time.Now().After(deadline) {
-			err = fmt.Errorf("lock %s: %w (the work directory must support file locks)", lock.Name(), err)
-			return nil, errors.Join(err, lock.Close())
+			return nil, errLedgerInUse
+		}
+		time.Sleep(lockPoll)
+	}
+}
+
+// takeOver makes l this worker's ledger and adopts the other free ones. It continues after an error.
+func (l *ledger) takeOver(workDir string, deadline time.Time) error {
+	errs := []error{
+		os.WriteFile(filepath.Join(l.dir, bootName), []byte(l.machine.Boot), fileMode),
+		os.RemoveAll(filepath.Join(l.dir, secretsName)),
+	}
+	for _, dir := range glob(workDir, stateDir+"/*/*") {
+		if dir != l.dir && l.isLocal(dir) {
+			errs = append(errs, l.adopt(dir, deadline))
 		}
 	}
+	return errors.Join(errs...)
+}
+
+// isLocal reports whether the ledger in dir was last used with this host name or on this running kernel. A network file
+// system may hide the locks of other machines (NFS with nolock).
+func (l *ledger) isLocal(dir string) bool {
+	if filepath.Dir(dir) == filepath.Dir(l.dir) {
+		return true
+	}
+	boot, err := os.ReadFile(filepath.Join(dir, bootName))
+	return err == nil && string(boot) == l.machine.Boot
 }
 
 // adopt moves the records and the lists of local directories from the ledger in dir to l, unless it is locked.
 // The empty ledger stays, because a starting worker may be waiting for its lock.
 func (l *ledger) adopt(dir string, deadline time.Time) error {
 	lock, err := lockLedger(dir, deadline)
-	if errors.Is(err, unix.EWOULDBLOCK) {
+	if errors.Is(err, errLedgerInUse) {
 		return nil
-	} else if err != nil {
+	}
+	if err != nil {
 		return err
 	}
 	defer lock.Close()
@@ -146,12 +174,10 @@ func (l *ledger) adopt(dir string, deadline time.Time) error {
 
 // abandoned reports whether the ledger in dir appears to be unlocked.
 func abandoned(dir string) bool {
-	lock, err := openRegular(filepath.Join(dir, lockName), os.O_RDONLY)
-	if err != nil {
-		return false
-	}
+	lock := flock.New(filepath.Join(dir, lockName), flock.SetFlag(os.O_RDONLY|unix.O_NONBLOCK))
 	defer lock.Close()
-	return unix.Flock(int(lock.Fd()), unix.LOCK_SH|unix.LOCK_NB) == nil
+	locked, err := lock.TryRLock()
+	return err == nil && locked
 }
 
 // glob returns the paths below dir that match pattern. Unlike with filepath.Glob, dir may contain any character.
@@ -165,21 +191,36 @@ func glob(dir, pattern string) []string {
 
 // add records a child that has not been reaped and returns the path of the record.
 func (l *ledger) add(s Spec, pid int) (string, error) {
-	stat, statErr := readStat(pid)
-	dir, err := filepath.EvalSymlinks(s.Dir)
-	// A cleaner of temporary files may have removed the directory while it was empty.
-	if err = errors.Join(statErr, err, os.MkdirAll(l.children, 0o700)); err != nil {
+	info, err := readProc(pid)
+	if err != nil {
 		return "", err
 	}
-	path := filepath.Join(l.children, fmt.Sprintf("%d-%d", pid, stat.Starttime))
-	return path, writeJSON(path, record{l.machine, s.Name, dir, pid, stat.Starttime})
+	dir, err := filepath.EvalSymlinks(s.Dir)
+	if err != nil {
+		return "", err
+	}
+	text, err := json.Marshal(record{machine: l.machine, Name: s.Name, Dir: dir, Pid: pid, Start: info.start})
+	if err != nil {
+		return "", err
+	}
+	// A cleaner of temporary files may have removed the directory while it was empty.
+	if err := os.MkdirAll(l.children, 0o700); err != nil {
+		return "", err
+	}
+	// A plain write keeps a sync out of every start. The file is new, readers ignore it while it is incomplete, and it
+	// has to survive only a crash of the worker, not of the host.
+	path := filepath.Join(l.children, fmt.Sprintf("%d-%d", pid, info.start))
+	return path, os.WriteFile(path, text, fileMode)
 }
 
 // WriteSecret creates a file with mode 0600 that lasts until Close at most, and returns its absolute path. The web UI
 // never serves it, because it rejects the name of stateDir.
 func (r *Runner) WriteSecret(name string, content []byte) (string, error) {
 	path, err := filepath.Abs(filepath.Join(r.ledger.dir, secretsName, name))
-	if err = errors.Join(err, os.MkdirAll(filepath.Dir(path), 0o700)); err != nil {
+	if err != nil {
+		return "", err
+	}
+	if err := os.MkdirAll(filepath.Dir(path), 0o700); err != nil {
 		return "", err
 	}
 	if err := os.WriteFile(path, content, 0o600); err != nil {
@@ -191,11 +232,13 @@ func (r *Runner) WriteSecret(name string, content []byte) (string, error) {
 
 func readRecord(path string) (record, error) {
 	var rec record
-	err := readJSON(path, &rec)
-	if err == nil && (rec.Pid <= 1 || rec.Start == 0 || !filepath.IsAbs(rec.Dir)) {
-		err = errors.New("missing PID, start time or directory")
+	if err := readJSON(path, &rec); err != nil {
+		return record{}, err
 	}
-	return rec, err
+	if rec.Pid <= 1 || rec.Start == 0 || !filepath.IsAbs(rec.Dir) {
+		return record{}, errors.New("missing PID, start time or directory")
+	}
+	return rec, nil
 }
 
 func readJSON(path string, v any) error {
@@ -207,7 +250,7 @@ func readJSON(path string, v any) error {
 	return json.NewDecoder(io.LimitReader(file, maxStateBytes)).Decode(v)
 }
 
-// writeJSON does not sync, because the state only has to survive a crash of the worker, not of the host.
+// writeJSON replaces a file atomically.
 func writeJSON(path string, v any) error {
 	return createAtomically(path, func(file *os.File) error { return json.NewEncoder(file).Encode(v) })
 }

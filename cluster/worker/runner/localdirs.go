@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -15,7 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// sparkDir matches the directories that RemoveLeftovers may delete. It guards against a corrupt list.
+// sparkDir matches the directories that RemoveLeftovers may delete. A corrupt list can name no others.
 var sparkDir = regexp.MustCompile(`^/(.*/)?spark-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
 // LocalDirs manages the directories for the shuffle and spill files of executors. Each root gets one spark-<uuid>
@@ -65,17 +64,24 @@ func (r *Runner) NewLocalDirs(roots []string) (*LocalDirs, error) {
 // may be what frees space.
 func (l *LocalDirs) Check() (usable string, err error) {
 	for _, parent := range l.parents {
-		root := filepath.Dir(parent)
-		if err = cmp.Or(os.MkdirAll(root, 0o755), CheckWritable(root)); err != nil {
+		err = prepareRoot(filepath.Dir(parent))
+		if err != nil {
 			l.log.Warn("local directory is unusable", "error", err)
-			continue
+		} else if usable == "" {
+			usable = parent
 		}
-		usable = cmp.Or(usable, parent)
 	}
 	if usable == "" {
 		return "", fmt.Errorf("no usable local directory: %w; set SPARK_LOCAL_DIRS or spark.local.dir", err)
 	}
 	return usable, nil
+}
+
+func prepareRoot(root string) error {
+	if err := os.MkdirAll(root, 0o755); err != nil {
+		return err
+	}
+	return CheckWritable(root)
 }
 
 // saveList must be called with mu held. A failure only means that a crash would leave the directories behind.
@@ -96,9 +102,7 @@ func (l *LocalDirs) Create(appID string) ([]string, error) {
 	var err error
 	for _, parent := range l.parents {
 		dir := filepath.Join(parent, "executor-"+newUUID())
-		if err = os.MkdirAll(filepath.Dir(parent), 0o755); err == nil {
-			err = os.MkdirAll(dir, 0o700)
-		}
+		err = createBelowRoot(filepath.Dir(parent), dir)
 		if err != nil {
 			l.log.Warn("skipping unusable local directory", "app_id", appID, "error", fileError(err))
 			continue
@@ -109,6 +113,14 @@ func (l *LocalDirs) Create(appID string) ([]string, error) {
 		return nil, fmt.Errorf("no usable local directory: %w", fileError(err))
 	}
 	return slices.Clone(l.apps[appID]), nil
+}
+
+// createBelowRoot creates dir, which is private, and its root, which other users may share.
+func createBelowRoot(root, dir string) error {
+	if err := os.MkdirAll(root, 0o755); err != nil {
+		return err
+	}
+	return os.MkdirAll(dir, 0o700)
 }
 
 // Remove deletes the directories of an application unless inUse reports true for it. Callers of Create must make inUse
@@ -156,7 +168,8 @@ func removeAll(ctx context.Context, dirs []string) (remaining []string, errs err
 			err = os.RemoveAll(dir)
 		}
 		if err != nil {
-			remaining, errs = append(remaining, dir), errors.Join(errs, err)
+			remaining = append(remaining, dir)
+			errs = errors.Join(errs, err)
 		}
 	}
 	return remaining, errs
@@ -165,7 +178,8 @@ func removeAll(ctx context.Context, dirs []string) (remaining []string, errs err
 // newUUID returns a random (version 4) UUID, like java.util.UUID.randomUUID.
 func newUUID() string {
 	var b [16]byte
-	_, _ = rand.Read(b[:]) // never fails
-	b[6], b[8] = b[6]&0x0f|0x40, b[8]&0x3f|0x80
+	_, _ = rand.Read(b[:])  // never fails
+	b[6] = b[6]&0x0f | 0x40 // version
+	b[8] = b[8]&0x3f | 0x80 // variant
 	return fmt.Sprintf("%x-%x-%x-%x-%x", b[0:4], b[4:6], b[6:8], b[8:10], b[10:])
 }

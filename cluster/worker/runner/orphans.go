@@ -7,7 +7,6 @@ import (
 	"path/filepath"
 	"strings"
 
-	"github.com/prometheus/procfs"
 	"golang.org/x/sync/errgroup"
 )
 
@@ -38,8 +37,8 @@ func (r *Runner) KillOrphans(ctx context.Context) error {
 
 func (r *Runner) killOrphan(ctx context.Context, rec record) error {
 	found := false
-	err := r.terminate(ctx, rec.Name, r.orphanGrace, func(s procfs.ProcStat) bool {
-		owned := rec.owns(s)
+	err := r.terminate(ctx, rec.Name, r.orphanGrace, func(info procInfo) bool {
+		owned := rec.owns(info)
 		found = found || owned
 		return owned
 	})
@@ -49,25 +48,23 @@ func (r *Runner) killOrphan(ctx context.Context, rec record) error {
 	return err
 }
 
-// owns reports whether s is the recorded process or a member of its session.
-func (rec record) owns(s procfs.ProcStat) bool {
-	if s.Session != rec.Pid {
+// owns reports whether a process is the recorded one or a member of its process session.
+func (rec record) owns(info procInfo) bool {
+	if info.sid != rec.Pid {
 		return false
 	}
-	if leader, err := readStat(rec.Pid); err == nil {
-		// The kernel does not reuse a PID while a session has that ID, so a different leader means a different session.
-		return leader.Starttime == rec.Start
+	if leader, err := readProc(rec.Pid); err == nil {
+		// The kernel does not reuse a PID while a process session has that ID, so a different leader means that the
+		// recorded one has ended.
+		return leader.start == rec.Start
 	}
 	// The leader is gone. The PID could have been reused by another leader that is gone too, so also require that the
 	// process runs in the child's directory.
-	return s.Starttime >= rec.Start && runsIn(s.PID, rec.Dir)
+	return info.start >= rec.Start && runsIn(info.pid, rec.Dir)
 }
 
-// runsIn reports whether the working directory of a process is dir or below it.
+// runsIn reports whether the working directory of a process is known to be dir or below it.
 func runsIn(pid int, dir string) bool {
-	cwd, err := os.Readlink(fmt.Sprintf("/proc/%d/cwd", pid))
-	if err != nil {
-		return false
-	}
-	return strings.HasPrefix(strings.TrimSuffix(cwd, " (deleted)")+"/", dir+"/")
+	cwd, err := workingDir(pid)
+	return err == nil && strings.HasPrefix(cwd+"/", dir+"/")
 }

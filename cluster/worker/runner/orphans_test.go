@@ -13,7 +13,6 @@ import (
 
 	"raftmaster/cluster/testing/eventually"
 
-	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -96,12 +95,12 @@ func TestStaleRecordsKillNothing(t *testing.T) {
 	expectRecords(t, r, 0)
 }
 
-// Once the leader is gone, a matching session ID is not enough.
-func TestLeaderlessSessionMustMatchDirectoryAndStart(t *testing.T) {
+// Once the leader is gone, a matching process session ID is not enough.
+func TestLeaderlessProcessSessionMustMatchDirectoryAndStart(t *testing.T) {
 	const unusedPID = 1 << 30
 	cwd, err := os.Readlink("/proc/self/cwd")
 	must(t, err)
-	member := procfs.ProcStat{PID: os.Getpid(), Session: unusedPID, Starttime: 60}
+	member := procInfo{pid: os.Getpid(), sid: unusedPID, start: 60}
 	for rec, want := range map[record]bool{
 		{Pid: unusedPID, Start: 50, Dir: cwd}:              true,
 		{Pid: unusedPID, Start: 70, Dir: cwd}:              false,
@@ -151,7 +150,7 @@ func TestLedgerOfAnotherHostName(t *testing.T) {
 		must(t, errors.Join(err, os.Mkdir(local, 0o700), writeJSON(filepath.Join(killed.ledger.children, "2-1"), rec),
 			writeJSON(filepath.Join(killed.ledger.dir, localDirsName), []string{local})))
 		if !sameKernel {
-			must(t, os.WriteFile(killed.ledger.lock.Name(), []byte("another boot"), 0o600))
+			must(t, os.WriteFile(filepath.Join(killed.ledger.dir, bootName), []byte("another boot"), 0o600))
 		}
 		must(t, errors.Join(killed.Shutdown(0), killed.ledger.lock.Close()))
 
@@ -264,10 +263,10 @@ func TestKillOrphansIsCanceled(t *testing.T) {
 func TestSignalExactlyChecksStartTime(t *testing.T) {
 	r := newRunner(t)
 	p := start(t, r, shell(r, "app/0", "exec sleep 600"))
-	stat, err := readStat(p.Pid())
+	stat, err := readProc(p.Pid())
 	must(t, err)
 	earlier := stat
-	earlier.Starttime--
+	earlier.start--
 	must(t, signalExactly(earlier, unix.SIGKILL))
 	must(t, signalExactly(stat, unix.SIGTERM))
 	if exit := waitFor(t, p); exit.Code != 143 {

@@ -8,7 +8,6 @@ import (
 	"sync"
 	"time"
 
-	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 
 	"raftmaster/transport/wait"
@@ -16,16 +15,24 @@ import (
 
 var errSurvivedKill = errors.New("still running after SIGKILL, likely orphaned")
 
-// processTable lists the running processes. Concurrent callers share a scan of /proc, which matters when many children
-// exit at once.
+// procInfo describes any process of the machine.
+type procInfo struct {
+	pid int
+	sid int // ID of its process session
+	// start tells apart the processes that have had this PID since the boot. Its unit depends on the system.
+	start uint64
+}
+
+// processTable lists the running processes. Concurrent callers share a scan, which matters when many children exit at
+// once.
 type processTable struct {
 	mu      sync.Mutex
 	scanned time.Time // start of the last scan
-	running []procfs.ProcStat
+	running []procInfo
 }
 
 // list returns the result of a scan that started after the call. Zombies are omitted.
-func (t *processTable) list() ([]procfs.ProcStat, error) {
+func (t *processTable) list() ([]procInfo, error) {
 	called := time.Now()
 	t.mu.Lock()
 	defer t.mu.Unlock()
@@ -33,74 +40,63 @@ func (t *processTable) list() ([]procfs.ProcStat, error) {
 		return t.running, nil
 	}
 	start := time.Now()
-	procs, err := procfs.AllProcs()
+	running, err := listProcs()
 	if err != nil {
 		return nil, fmt.Errorf("list processes: %w", err)
 	}
-	t.scanned, t.running = start, nil
-	for _, p := range procs {
-		// An error means that the process has exited since it was listed.
-		if s, err := p.Stat(); err == nil && s.State != "Z" && s.State != "X" {
-			t.running = append(t.running, s)
-		}
-	}
-	return t.running, nil
-}
-
-func readStat(pid int) (procfs.ProcStat, error) {
-	p, err := procfs.NewProc(pid)
-	if err != nil {
-		return procfs.ProcStat{}, err
-	}
-	return p.Stat()
+	t.scanned = start
+	t.running = running
+	return running, nil
 }
 
 // terminate sends SIGTERM to all processes that match, and SIGKILL after grace, until none is left. name is the child
 // that they belong to.
-func (r *Runner) terminate(
-	ctx context.Context, name string, grace time.Duration, match func(procfs.ProcStat) bool,
-) error {
+func (r *Runner) terminate(ctx context.Context, name string, grace time.Duration, match func(procInfo) bool) error {
 	start := time.Now()
-	for first, delay := true, 10*time.Millisecond; ; first, delay = false, min(2*delay, 250*time.Millisecond) {
+	delay := 10 * time.Millisecond
+	for round := 0; ; round++ {
 		elapsed := time.Since(start)
 		running, err := r.procs.list()
 		if err != nil {
 			return err
 		}
 		count := 0
-		for _, s := range running {
-			if !match(s) {
+		var signalErr error // matters only if a process survives
+		for _, info := range running {
+			if !match(info) {
 				continue
 			}
 			count++
 			if elapsed >= grace {
-				err = errors.Join(err, signalExactly(s, unix.SIGKILL))
-			} else if first {
-				err = errors.Join(err, signalExactly(s, unix.SIGTERM))
+				signalErr = errors.Join(signalErr, signalExactly(info, unix.SIGKILL))
+			} else if round == 0 {
+				signalErr = errors.Join(signalErr, signalExactly(info, unix.SIGTERM))
 			}
 		}
-		switch {
-		case count == 0:
+		if count == 0 {
 			return nil
-		case elapsed-grace > r.killTimeout:
-			return errors.Join(errSurvivedKill, err)
-		case first:
+		}
+		if elapsed-grace > r.killTimeout {
+			return errors.Join(errSurvivedKill, signalErr)
+		}
+		if round == 0 {
 			r.log.Info("killing leftover processes", "name", name, "processes", count)
 		}
 		if !wait.Sleep(ctx, delay) {
 			return ctx.Err()
 		}
+		delay = min(2*delay, 250*time.Millisecond)
 	}
 }
 
-// signalExactly signals the process described by s, unless it has exited or its PID has been reused.
-func signalExactly(s procfs.ProcStat, sig unix.Signal) error {
+// signalExactly signals a process, unless it has exited or its PID has been reused.
+func signalExactly(info procInfo, sig unix.Signal) error {
 	// FindProcess opens a pidfd where available, which pins the process between the check and the signal.
-	p, err := os.FindProcess(s.PID)
+	p, err := os.FindProcess(info.pid)
 	if err != nil {
 		return err
 	}
-	if now, statErr := readStat(s.PID); statErr == nil && now.Starttime == s.Starttime {
+	if now, readErr := readProc(info.pid); readErr == nil && now.start == info.start {
 		err = p.Signal(sig)
 	}
 	if errors.Is(err, os.ErrProcessDone) {

@@ -6,9 +6,7 @@ import (
 	"os"
 	"sync"
 	"time"
-	"unsafe"
 
-	"github.com/prometheus/procfs"
 	"golang.org/x/sys/unix"
 )
 
@@ -31,9 +29,9 @@ type Process struct {
 	runner          *Runner
 	name            string
 	pid             int
-	pidfd           *os.File // nil if the kernel does not support it
-	record          string   // path of the ledger record
-	argFile         string   // path of the argument file, or ""
+	handle          handle
+	record          string // path of the ledger record
+	argFile         string // path of the argument file, or ""
 	copiers         []*copier
 	oomKillsAtStart int64
 
@@ -47,7 +45,7 @@ type Process struct {
 	released bool // the PID may have been reused and must not be signaled
 }
 
-// Pid returns the process ID, which is also the ID of its process group and session.
+// Pid returns the process ID, which is also the ID of its process group and process session.
 func (p *Process) Pid() int { return p.pid }
 
 // Wait waits for the process to exit. If ctx is canceled first, it sends SIGTERM to the process group and SIGKILL after
@@ -111,75 +109,47 @@ func (p *Process) removeArgFile() {
 	}
 }
 
-// watch starts the goroutine that reports the exit, kills the remaining descendants and reaps the child.
-func (p *Process) watch(pidfd int) {
-	if pidfd >= 0 {
-		// os.NewFile adds only non-blocking descriptors to the poller. On failure waitExited blocks a thread instead.
-		_ = unix.SetNonblock(pidfd, true)
-		p.pidfd = os.NewFile(uintptr(pidfd), "pidfd")
+// watch waits for the exit and reports it. It then kills the remaining descendants and reaps the child.
+func (p *Process) watch() {
+	defer close(p.reaped)
+	status, err := p.handle.waitExited()
+	if err != nil {
+		p.runner.log.Error("failed to wait for process", "name", p.name, "pid", p.pid, "error", err)
+		p.finish(Exit{Code: -1, Orphaned: true})
+		return
 	}
-	go func() {
-		defer close(p.reaped)
-		info, err := p.waitExited()
-		if err != nil {
-			p.runner.log.Error("failed to wait for process", "name", p.name, "pid", p.pid, "error", err)
-			p.finish(Exit{Code: -1, Orphaned: true})
-			return
-		}
-		p.mu.Lock()
-		sentKill := p.sentKill
-		p.mu.Unlock()
-		p.flushLogs()
-		p.finish(p.exitOf(&info, sentKill))
+	p.mu.Lock()
+	sentKill := p.sentKill
+	p.mu.Unlock()
+	p.flushLogs()
+	p.finish(p.exitOf(status, sentKill))
 
-		grace := p.runner.groupGrace
-		if sentKill {
-			grace = 0
-		}
-		err = p.runner.terminate(context.Background(), p.name, grace, func(s procfs.ProcStat) bool {
-			return s.Session == p.pid
-		})
-		if err == nil && exists(p.record) {
-			err = os.Remove(p.record)
-		}
-		if err = errors.Join(err, p.reap()); err != nil {
-			p.runner.log.Error("failed to clean up after process", "name", p.name, "pid", p.pid, "error", err)
-		}
-	}()
+	grace := p.runner.groupGrace
+	if sentKill {
+		grace = 0
+	}
+	inProcessSession := func(info procInfo) bool { return info.sid == p.pid }
+	err = p.runner.terminate(context.Background(), p.name, grace, inProcessSession)
+	if err == nil && exists(p.record) {
+		err = os.Remove(p.record)
+	}
+	if err := errors.Join(err, p.reap()); err != nil {
+		p.runner.log.Error("failed to clean up after process", "name", p.name, "pid", p.pid, "error", err)
+	}
 }
 
-// waitExited waits until the child is a zombie, without reaping it.
-func (p *Process) waitExited() (info unix.Siginfo, err error) {
-	// The child is addressed by PID because Linux before 5.4 has pidfds but not waitid(P_PIDFD).
-	wait := func(options int) bool {
-		for err = unix.EINTR; errors.Is(err, unix.EINTR); {
-			err = unix.Waitid(unix.P_PID, p.pid, &info, unix.WEXITED|unix.WNOWAIT|options, nil)
-		}
-		return err != nil || info.Signo != 0
-	}
-	raw, pollErr := p.pidfd.SyscallConn()
-	if pollErr == nil {
-		pollErr = raw.Read(func(uintptr) bool { return wait(unix.WNOHANG) })
-	}
-	if pollErr != nil {
-		wait(0)
-	}
-	return info, err
+// exitStatus is what the kernel reports about an exited child.
+type exitStatus struct {
+	code   int         // valid if signal is 0
+	signal unix.Signal // the signal that killed it
 }
 
-func (p *Process) exitOf(info *unix.Siginfo, sentKill bool) Exit {
-	// Package unix does not expose si_status. It follows si_pid and si_uid in the pointer-aligned union at offset 12.
-	const (
-		cldExited    = 1
-		pointerSize  = unsafe.Sizeof(uintptr(0))
-		statusOffset = (12+pointerSize-1)/pointerSize*pointerSize + 8
-	)
-	status := int(*(*int32)(unsafe.Add(unsafe.Pointer(info), statusOffset)))
-	if info.Code == cldExited {
-		return Exit{Code: status}
+func (p *Process) exitOf(status exitStatus, sentKill bool) Exit {
+	if status.signal == 0 {
+		return Exit{Code: status.code}
 	}
-	exit := Exit{Code: 128 + status}
-	if status == int(unix.SIGKILL) && !sentKill {
+	exit := Exit{Code: 128 + int(status.signal)}
+	if status.signal == unix.SIGKILL && !sentKill {
 		exit.Hint = "Killed by a SIGKILL that the worker did not send, possibly from the kernel's out-of-memory killer"
 		if p.runner.oom.read() > p.oomKillsAtStart {
 			exit.Hint = "Killed by the kernel's out-of-memory killer: the worker's cgroup reached its memory limit"
@@ -203,7 +173,7 @@ func (p *Process) flushLogs() {
 func (p *Process) reap() error {
 	p.signalGroup(unix.SIGKILL) // catches a descendant that forked during the last scan
 	p.mu.Lock()
-	_, err := unix.Wait4(p.pid, nil, unix.WNOHANG, nil)
+	err := p.handle.reap()
 	p.released = true
 	p.mu.Unlock()
 	p.closeFiles()
@@ -214,10 +184,10 @@ func (p *Process) reap() error {
 	return err
 }
 
-// closeFiles closes the pidfd and the log pipes, which stops the copiers. None of them buffers data, so errors are
+// closeFiles closes the handle and the log pipes, which stops the copiers. None of them buffers data, so errors are
 // ignored.
 func (p *Process) closeFiles() {
-	_ = p.pidfd.Close()
+	p.handle.close()
 	for _, c := range p.copiers {
 		_ = c.pipe.Close()
 	}

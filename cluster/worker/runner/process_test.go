@@ -119,7 +119,7 @@ func TestChildInheritsNoDescriptor(t *testing.T) {
 	}
 }
 
-func TestChildLeadsItsSession(t *testing.T) {
+func TestChildLeadsItsProcessSession(t *testing.T) {
 	r := newRunner(t)
 	p := start(t, r, shell(r, "app/0", "exec sleep 600"))
 	if s, err := readStat(p.Pid()); err != nil || s.PGRP != p.Pid() || s.Session != p.Pid() || s.PPID != os.Getpid() {
@@ -127,14 +127,26 @@ func TestChildLeadsItsSession(t *testing.T) {
 	}
 }
 
+// macOS, and Linux before 5.11, find the descriptors in a directory.
+func TestSetCloseOnExecListed(t *testing.T) {
+	fd, err := unix.Open(os.DevNull, unix.O_RDONLY, 0)
+	must(t, err)
+	defer unix.Close(fd)
+	must(t, setCloseOnExecListed("/dev/fd"))
+	for fd, want := range map[int]int{fd: unix.FD_CLOEXEC, unix.Stderr: 0} {
+		if flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0); err != nil || flags != want {
+			t.Errorf("descriptor %d has flags %d, %v; want %d", fd, flags, err, want)
+		}
+	}
+}
+
 // Linux before 5.2 has no pidfd.
 func TestWaitWithoutPidfd(t *testing.T) {
 	cmd := exec.Command("/bin/sh", "-c", "exit 7")
 	must(t, cmd.Start())
-	p := &Process{pid: cmd.Process.Pid}
-	info, err := p.waitExited()
-	if exit := p.exitOf(&info, false); err != nil || exit.Code != 7 {
-		t.Errorf("exit %+v, %v", exit, err)
+	status, err := handle{pid: cmd.Process.Pid}.waitExited()
+	if err != nil || status != (exitStatus{code: 7}) {
+		t.Errorf("status %+v, %v", status, err)
 	}
 	if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != 7 {
 		t.Error("waitExited reaped the process")
@@ -205,8 +217,8 @@ func TestStoppedProcessIsKilled(t *testing.T) {
 	}
 }
 
-// The grandchildren are a member of the group, a leader of its own group in the session (like pyspark.daemon), and one
-// that ignores SIGTERM.
+// The grandchildren are a member of the group, a leader of its own group in the process session (like pyspark.daemon),
+// and one that ignores SIGTERM.
 func TestGrandchildrenAreKilledWithTheirLeader(t *testing.T) {
 	const script = `
 sh -c 'echo $$ > a; exec sleep 600' &

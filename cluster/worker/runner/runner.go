@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"maps"
-	"math"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -15,8 +14,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/prometheus/procfs"
-	"golang.org/x/sys/unix"
 
 	"raftmaster/transport/wait"
 )
@@ -89,6 +86,7 @@ func newForHost(workDir, host string, log hclog.Logger) (*Runner, error) {
 	if err != nil {
 		return nil, err
 	}
+	// Descriptors opened by Go are already marked, but not those that this process inherited, for example from a shell.
 	if err := setCloseOnExec(); err != nil {
 		log.Warn("children may inherit file descriptors from the worker's parent", "error", err)
 	}
@@ -105,27 +103,6 @@ func newForHost(workDir, host string, log hclog.Logger) (*Runner, error) {
 		}
 	}()
 	return r, nil
-}
-
-// setCloseOnExec keeps the descriptors that this process inherited, for example from a shell, out of its children.
-// Descriptors opened by Go are already marked.
-func setCloseOnExec() error {
-	const first = 3
-	if unix.CloseRange(first, math.MaxInt32, unix.CLOSE_RANGE_CLOEXEC) == nil {
-		return nil
-	}
-	// Linux before 5.11 lacks CLOSE_RANGE_CLOEXEC.
-	self, err := procfs.Self()
-	if err != nil {
-		return err
-	}
-	open, err := self.FileDescriptors()
-	for _, fd := range open {
-		if fd >= first {
-			unix.CloseOnExec(int(fd))
-		}
-	}
-	return err
 }
 
 // Start opens the log files and starts the process. If it fails, it removes the files that it created. Errors never
@@ -147,37 +124,41 @@ func (r *Runner) Start(s Spec) (_ *Process, err error) {
 		done: make(chan struct{}), reaped: make(chan struct{}),
 	}
 	if len(s.ArgFile) > 0 {
-		if p.argFile, err = r.WriteSecret(rand.Text(), s.ArgFile); err != nil {
+		p.argFile, err = r.WriteSecret(rand.Text(), s.ArgFile)
+		if err != nil {
 			return nil, fmt.Errorf("write argument file: %w", fileError(err))
 		}
 		s.Argv = slices.Insert(slices.Clone(s.Argv), s.ArgFileIndex, "@"+p.argFile)
 	}
-	pidfd := -1
-	forked := make(chan error)
-	r.forks <- func() {
-		attr := &syscall.ProcAttr{
-			Dir: s.Dir, Env: s.Env, Files: streams.descriptors,
-			Sys: &syscall.SysProcAttr{Setsid: true, Pdeathsig: syscall.SIGTERM, PidFD: &pidfd},
-		}
-		var err error
-		p.pid, err = syscall.ForkExec(s.Argv[0], s.Argv, attr)
-		if errors.Is(err, syscall.ENOEXEC) { // like the JVM, assume a script without #!
-			p.pid, err = syscall.ForkExec("/bin/sh", append([]string{"/bin/sh"}, s.Argv...), attr)
-		}
-		forked <- err
-	}
-	if err := <-forked; err != nil {
+	p.handle, err = r.fork(s.Argv, syscall.ProcAttr{Dir: s.Dir, Env: s.Env, Files: streams.descriptors})
+	if err != nil {
 		p.removeArgFile()
 		return nil, execError(s.Argv[0], err)
 	}
+	p.pid = p.handle.pid
 	// If the worker dies before the record is written, the parent-death signal suffices: a program that has just
 	// started does not handle SIGTERM yet.
-	if p.record, err = r.ledger.add(s, p.pid); err != nil {
+	p.record, err = r.ledger.add(s, p.pid)
+	if err != nil {
 		r.log.Warn("failed to record process, it will not be found after a worker crash", "name", s.Name, "error", err)
 	}
 	r.children[p] = struct{}{}
-	p.watch(pidfd)
+	go p.watch()
 	return p, nil
+}
+
+// fork starts a program on the forking thread.
+func (r *Runner) fork(argv []string, attr syscall.ProcAttr) (h handle, err error) {
+	done := make(chan struct{})
+	r.forks <- func() {
+		defer close(done)
+		h, err = forkExec(argv, attr)
+		if errors.Is(err, syscall.ENOEXEC) { // like the JVM, assume a script without #!
+			h, err = forkExec(append([]string{"/bin/sh"}, argv...), attr)
+		}
+	}
+	<-done
+	return h, err
 }
 
 // Shutdown kills all children, giving them grace to exit after SIGTERM, and waits for them and their descendants.
@@ -185,7 +166,8 @@ func (r *Runner) Start(s Spec) (_ *Process, err error) {
 // calls do nothing.
 func (r *Runner) Shutdown(grace time.Duration) error {
 	r.mu.Lock()
-	closed, children := r.closed, slices.Collect(maps.Keys(r.children))
+	closed := r.closed
+	children := slices.Collect(maps.Keys(r.children))
 	r.closed = true
 	r.mu.Unlock()
 	if closed {
