@@ -51,6 +51,7 @@ func (s *Server) startClusterPort(ln net.Listener) error {
 	s.node = n
 	close(s.nodeStarted)
 	s.backend = admin.NewBackend(admin.Config{
+		Redact: s.redactor.Text,
 		Static: adminapi.Status{
 			Version:       s.version,
 			URL:           s.cfg.MasterURL(),

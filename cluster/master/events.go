@@ -70,7 +70,7 @@ func (s *Server) refusedFrom(source, remote, reason string) {
 func (s *Server) operatorEvent(a masterui.Action) {
 	e := fsm.Event{Kind: fsm.EventOperator, Subject: a.Subject, Message: a.Operation, Reason: a.Request,
 		Actor: a.Actor, Remote: a.Remote}
-	if net.ParseIP(a.Actor) != nil { // the caller has no name
+	if a.Anonymous {
 		e.Kind = fsm.EventClient
 	}
 	if a.Err != nil {

@@ -36,6 +36,6 @@ func (s *Server) ServeForwardedREST(c io.ReadWriter) error {
 }
 
 func (s *Server) Events() []adminapi.Event {
-	events, _ := s.events.Since(0, 1<<30)
+	events := s.events.All()
 	return slices.Clone(events)
 }

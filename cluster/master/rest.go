@@ -139,7 +139,7 @@ func (b *restBackend) route(ctx context.Context, req restRequest) (resp restResp
 		host, _, _ := net.SplitHostPort(remote)
 		actor, _ := ctx.Value(actorKey{}).(string)
 		b.s.operatorEvent(masterui.Action{Actor: cmp.Or(actor, host), Remote: remote, Operation: req.Call,
-			Subject: req.ID, Request: "through the REST gateway"})
+			Anonymous: actor == "", Subject: req.ID, Request: "through the REST gateway"})
 	}
 	return resp, err
 }

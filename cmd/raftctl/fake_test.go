@@ -207,10 +207,9 @@ func (m *fakeMaster) Explain() map[string]adminapi.Wait {
 	return texts
 }
 
-func (m *fakeMaster) Since(seq uint64, limit int) ([]adminapi.Event, <-chan struct{}) {
-	events := m.events[min(int(seq), len(m.events)):]
-	return events[:min(limit, len(events))], nil
-}
+func (m *fakeMaster) All() []adminapi.Event { return m.events }
+
+func (m *fakeMaster) Recent() (adminapi.Status, adminapi.Cluster) { return m.Status(), m.Cluster() }
 
 func (m *fakeMaster) SetLogLevel(_ context.Context, r adminapi.LogLevelRequest) (adminapi.LogLevel, error) {
 	v := m.level

@@ -32,13 +32,16 @@ func TestStatusListsWorkThatNeedsAttention(t *testing.T) {
 	t.Parallel()
 	c, s := newFakeCluster(t)
 	m := c[0]
-	m.status.Counts.WorkersByState = map[string]int{"DEAD": 1}
-	m.cluster.Workers = []adminapi.Worker{{State: "ALIVE", Draining: true}, {State: "DEAD"}}
-	m.cluster.Apps = []adminapi.App{{ID: "app-1", Active: true}, {ID: "app-2", Active: true}}
-	m.why = map[string]adminapi.WhyWaiting{"app-2": {Attention: adminapi.AttentionStuck}}
-	s.run("status").ok("Healthy", "no job can start", "1 dead worker", "1 application waiting", "why-waiting app-2")
-	m.status.Counts.WorkersByState, m.why = nil, nil
-	m.cluster.Workers[1].State = "ALIVE"
+	m.status.Attention = []adminapi.Problem{
+		{Kind: adminapi.ProblemNoUsableWorker},
+		{Kind: adminapi.ProblemDeadWorkers, Count: 1, ID: "worker-1"},
+		{Kind: adminapi.ProblemStuckApps, Count: 1, ID: "app-2"},
+		{Kind: adminapi.ProblemWaitingDrivers, Count: 2, ID: "driver-1"},
+		{Kind: adminapi.ProblemFailedDrivers, Count: 1, ID: "driver-0"},
+	}
+	s.run("status").ok("Healthy", "no job can start", "1 dead worker", "1 application waiting", "why-waiting app-2",
+		"2 drivers waiting", "why-waiting driver-1", "1 driver failed")
+	m.status.Attention = nil
 	s.run("status").ok().lacks("Needs attention")
 }
 

@@ -75,7 +75,7 @@ type ExecutorsResponse struct {
 	Executors []Executor `json:"executors"`
 }
 
-// EventsResponse is the body of /v1/events without ?follow.
+// EventsResponse is the body of /v1/events.
 type EventsResponse struct {
 	Node   string  `json:"node"`
 	Events []Event `json:"events"`

@@ -89,6 +89,9 @@ type Status struct {
 	LeaderChanges []LeaderChange `json:"leader_changes"`
 	// Alarms are the conditions that need an operator.
 	Alarms []Alarm `json:"alarms"`
+	// Attention lists the problems of workers, applications and drivers, at most one of each kind. It is empty until
+	// this master has loaded the state. In a large cluster it may be a second old.
+	Attention []Problem `json:"attention"`
 	// Notes are remarks that need no immediate action, such as ports that are open without authentication.
 	Notes []string `json:"notes"`
 	// Refusals are the connections and messages of Spark's peers that this master refused in the last hour, oldest
@@ -284,7 +287,7 @@ type Worker struct {
 	Drivers   int `json:"drivers"`
 	// Draining is true if an operator has drained the worker's host.
 	Draining bool `json:"draining"`
-	// LastHeartbeatMillis is session state of the leader, and 0 on a standby.
+	// LastHeartbeatMillis is known only to the leader, and is 0 on a standby.
 	LastHeartbeatMillis int64 `json:"last_heartbeat_millis"`
 	RegisteredMillis    int64 `json:"registered_millis"`
 	// DiedMillis is the time at which the worker became DEAD, or 0.
@@ -346,4 +349,14 @@ type Cluster struct {
 	Drivers []Driver `json:"drivers"`
 	// DrainedHosts is as in WorkersResponse.
 	DrainedHosts []string `json:"drained_hosts"`
+}
+
+// SetWaits sets Wait of each application and driver to the element of waits with its ID.
+func (c *Cluster) SetWaits(waits map[string]Wait) {
+	for i := range c.Apps {
+		c.Apps[i].Wait = waits[c.Apps[i].ID]
+	}
+	for i := range c.Drivers {
+		c.Drivers[i].Wait = waits[c.Drivers[i].ID]
+	}
 }

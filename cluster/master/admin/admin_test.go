@@ -112,15 +112,16 @@ func newNode() *fakeNode {
 }
 
 // newBackend returns a Backend that started at 500 ms and whose clock stands at 1000 ms.
-func newBackend(n *fakeNode, session leader.Status) *Backend {
-	session.Leading = true
+func newBackend(n *fakeNode, local leader.Status) *Backend {
+	local.Leading = true
 	return NewBackend(Config{
 		Static: adminapi.Status{Version: "1.0", URL: "spark://a:7077", WebURL: "http://a:8080", StartedMillis: 500},
-		Node:   n, Leader: &fakeLeader{n: n, session: session}, DecommissionEnabled: true,
+		Node:   n, Leader: &fakeLeader{n: n, local: local}, DecommissionEnabled: true,
 		Alive:    func() bool { return true },
 		Alarms:   func() []adminapi.Alarm { return nil },
 		Notes:    func() []string { return nil },
 		Refusals: &Refusals{},
+		Redact:   func(s string) string { return strings.ReplaceAll(s, "hunter2", "***") },
 		Now:      func() time.Time { return time.UnixMilli(1000) },
 	})
 }

@@ -16,9 +16,6 @@ import (
 	"raftmaster/transport/spark/sparkmsg"
 )
 
-// sessionTimeout limits how long a read waits for a busy leader service.
-const sessionTimeout = 2 * time.Second
-
 // Node is the part of *node.Node that a Backend uses.
 type Node interface {
 	View() fsm.View
@@ -61,6 +58,8 @@ type Config struct {
 	Notes func() []string
 	// Refusals supplies adminapi.Status.Refusals.
 	Refusals *Refusals
+	// Redact hides the secrets in a text. A status goes into support bundles.
+	Redact func(string) string
 	// Now returns the current time.
 	Now func() time.Time
 	// Ephemeral is set if the data directory is removed at exit.
@@ -72,40 +71,16 @@ type Backend struct {
 	cfg Config
 	// membershipMu serializes membership changes: two changes that are each safe could together lose the quorum.
 	membershipMu sync.Mutex
-	lastSession  atomic.Pointer[timedSession]
 	deadlock     atomic.Pointer[deadlock] // set by Watch
+
+	readingMu   sync.Mutex
+	lastReading *reading // nil unless the cluster has been large
 }
 
 // NewBackend returns a Backend.
 func NewBackend(cfg Config) *Backend { return &Backend{cfg: cfg} }
 
 func (b *Backend) view() fsm.View { return b.cfg.Node.View() }
-
-type timedSession struct {
-	leader.Status
-	at time.Time
-}
-
-// session is like readSession, but reuses a result with more than 1,000 workers for a second, because the leader's
-// event loop has to produce it.
-func (b *Backend) session() leader.Status {
-	if s := b.lastSession.Load(); s != nil && len(s.LastHeartbeats) > 1000 && b.cfg.Now().Sub(s.at) < time.Second {
-		return s.Status
-	}
-	return b.readSession()
-}
-
-// readSession returns the leader's unreplicated state. It returns the zero value on a standby, and if the leader
-// service does not respond in time, so that the replicated state can still be shown.
-func (b *Backend) readSession() leader.Status {
-	ctx, cancel := context.WithTimeout(context.Background(), sessionTimeout)
-	defer cancel()
-	if st, err := b.cfg.Leader.Status(ctx); err == nil && st.Leading {
-		b.lastSession.Store(&timedSession{st, b.cfg.Now()})
-		return st
-	}
-	return leader.Status{}
-}
 
 // requireLeader returns the brief status, and an error unless this master is the Raft leader.
 func (b *Backend) requireLeader() (adminapi.Status, error) {

@@ -45,9 +45,9 @@ var obstacles = [...]struct{ limit, phrase string }{
 
 // candidates are the live workers, prepared once for checking many requests against them.
 type candidates struct {
-	view    fsm.View
-	session leader.Status
-	list    []candidate
+	view  fsm.View
+	local leader.Status
+	list  []candidate
 	// classes holds one worker per combination of release and wire versions. Compatibility is checked once per class.
 	classes []*fsm.Worker
 	// explained holds the results of explain. Many waiting applications and drivers make the same request.
@@ -64,8 +64,8 @@ type candidate struct {
 	idle, spare, free adminapi.Size
 }
 
-func newCandidates(view fsm.View, session leader.Status) *candidates {
-	out := &candidates{view: view, session: session, explained: map[string]adminapi.WhyRequest{}}
+func newCandidates(view fsm.View, local leader.Status) *candidates {
+	out := &candidates{view: view, local: local, explained: map[string]adminapi.WhyRequest{}}
 	excluded, alike := map[string]bool{}, map[[6]int]int{}
 	for a := range view.ActiveApplications {
 		for _, id := range a.ExcludedWorkers {
@@ -88,10 +88,10 @@ func newCandidates(view fsm.View, session leader.Status) *candidates {
 			c.obstacle = decommissioned
 		case w.Draining:
 			c.obstacle = drained
-		case session.WorkerNotes[w.ID] != "":
+		case local.WorkerNotes[w.ID] != "":
 			c.obstacle = reconciling
 		}
-		if len(w.Resources)+w.DriverCount+len(session.DriverExclusions[w.ID]) == 0 && !excluded[w.ID] {
+		if len(w.Resources)+w.DriverCount+len(local.DriverExclusions[w.ID]) == 0 && !excluded[w.ID] {
 			key := [6]int{class, int(c.obstacle), w.Cores, w.CoresUsed, w.MemoryMB, w.MemoryUsedMB}
 			if i, ok := alike[key]; ok {
 				out.list[i].workers++
@@ -150,7 +150,7 @@ func (c *candidates) executorRequest(a *fsm.Application, p *fsm.Profile) *pendin
 func (c *candidates) driverRequest(d *fsm.Driver) *pendingRequest {
 	r := &pendingRequest{Demand: d.Demand(), role: "driver", release: releaseName(d.Release, d.WireVersions)}
 	r.compatible = mapSlice(c.classes, func(w *fsm.Worker) bool { return leader.DriverCompatible(d, w) })
-	for id, masks := range c.session.DriverExclusions {
+	for id, masks := range c.local.DriverExclusions {
 		if slices.Contains(masks, d.WireVersions) {
 			r.excluded = append(r.excluded, id)
 		}
@@ -276,15 +276,15 @@ func (c *candidates) count(r *pendingRequest) adminapi.WhyRequest {
 
 // Fit implements masterui.Details.
 func (b *Backend) Fit(cores, memoryMB int) adminapi.Fit {
-	view, session := b.view(), b.session()
+	view, local := b.view(), b.local()
 	var out adminapi.Fit
 	out.Executors, out.Workers = fsm.Fit(view, fsm.PlanParams{
-		Usable: func(w *fsm.Worker) bool { return session.WorkerNotes[w.ID] == "" },
+		Usable: func(w *fsm.Worker) bool { return local.WorkerNotes[w.ID] == "" },
 	}, cores, memoryMB)
 	out.Text = fmt.Sprintf("%s would start now, on %s.",
 		plural(out.Executors, "executor"), plural(out.Workers, "worker"))
 	if out.Executors == 0 {
-		c := newCandidates(view, session)
+		c := newCandidates(view, local)
 		r := c.executorRequest(&fsm.Application{}, &fsm.Profile{Cores: &cores, MemoryMB: memoryMB})
 		out.Text = "No executor would start now: " + c.explain(r).Text + "."
 	}

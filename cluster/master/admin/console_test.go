@@ -54,7 +54,7 @@ func (c *largeConsole) Status(context.Context) (leader.Status, error) {
 	return st, nil
 }
 
-func (c *largeConsole) Since(uint64, int) ([]adminapi.Event, <-chan struct{}) { return c.events, nil }
+func (c *largeConsole) All() []adminapi.Event { return c.events }
 
 func newLargeConsole(tb testing.TB) *largeConsole {
 	c := &largeConsole{tb: tb, node: newNode()}

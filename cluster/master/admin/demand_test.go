@@ -55,7 +55,7 @@ func TestUnmetDemandOfApplications(t *testing.T) {
 				w.n.apply(t, fsm.PlaceExecutors{Meta: meta,
 					Placements: []fsm.Placement{{AppID: app, WorkerID: "worker-1", Cores: 2, MemoryMB: 1024}}})
 			}
-			expectDemand(t, newBackend(w.n, w.session), c.cores, c.memoryGiB)
+			expectDemand(t, newBackend(w.n, w.local), c.cores, c.memoryGiB)
 		})
 	}
 }

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"slices"
 
+	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/web/uiproxy"
@@ -53,7 +54,7 @@ func (b *Backend) Worker(id string) (adminapi.WorkerDetail, bool) {
 		return adminapi.WorkerDetail{}, false
 	}
 	out := adminapi.WorkerDetail{
-		Worker:     workerInfo(w, new(b.session())),
+		Worker:     workerInfo(w, new(b.local())),
 		Executors:  mapSlice(collect(view.ExecutorsOfWorker, id), executorInfo(view)),
 		Drivers:    mapSlice(collect(view.DriversOnWorker, id), driverInfo),
 		Exclusions: slices.DeleteFunc(b.Exclusions(), func(e adminapi.Exclusion) bool { return e.WorkerID != id }),
@@ -126,9 +127,12 @@ func appOfDriver(view fsm.View, d *fsm.Driver) string {
 	return first.ID
 }
 
-// Exclusions implements masterui.Details. Driver exclusions are session state and last for one term.
-func (b *Backend) Exclusions() []adminapi.Exclusion {
-	view, out := b.view(), []adminapi.Exclusion{}
+// Exclusions implements masterui.Details. Driver exclusions are not replicated, and last for one term.
+func (b *Backend) Exclusions() []adminapi.Exclusion { return b.exclusions(b.local()) }
+
+func (b *Backend) exclusions(local leader.Status) []adminapi.Exclusion {
+	view := b.view()
+	out := []adminapi.Exclusion{}
 	add := func(e adminapi.Exclusion) {
 		if w, ok := view.Worker(e.WorkerID); ok {
 			e.Worker, e.SparkVersion, e.WireVersion = w.HostPort(), w.Release, wireVersions(w.WireVersions)
@@ -140,7 +144,7 @@ func (b *Backend) Exclusions() []adminapi.Exclusion {
 			add(adminapi.Exclusion{WorkerID: id, Kind: adminapi.KindApp, AppID: a.ID, AppName: a.Name})
 		}
 	}
-	for id, masks := range b.session().DriverExclusions {
+	for id, masks := range local.DriverExclusions {
 		for _, mask := range masks {
 			add(adminapi.Exclusion{WorkerID: id, Kind: adminapi.KindDriver, DriverWireVersion: wireVersions(mask)})
 		}

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"slices"
 
+	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
 )
@@ -73,10 +74,10 @@ func position[T any](queue func(func(T) bool), match func(T) bool) int {
 }
 
 // WhyWaiting implements masterui.Details. It applies the scheduler's rules to the local state. On a standby, the
-// obstacles that depend on the leader's session state are missing.
+// obstacles that depend on the leader's unreplicated state are missing.
 func (b *Backend) WhyWaiting(id string) (adminapi.WhyWaiting, bool) {
 	view := b.view()
-	workers := newCandidates(view, b.session())
+	workers := newCandidates(view, b.local())
 	var out diagnosis
 	if a, ok := view.Application(id); ok {
 		out = b.diagnoseApp(a, workers)
@@ -158,7 +159,7 @@ func (b *Backend) explainProfile(a *fsm.Application, p *fsm.ProfileState, r *pen
 		out.WhyRequest = r.explained(adminapi.LimitMaxCores, "uses %d of at most %s, and another executor needs %s",
 			a.CoresGranted, plural(a.RequestedCores, "core"), plural(r.Cores, "core"))
 		out.Unsatisfiable = a.RequestedCores < r.Cores
-	case workers.session.SilentApps[a.ID]:
+	case workers.local.SilentApps[a.ID]:
 		out.WhyRequest = r.explained(adminapi.LimitSilent, "its driver at %s does not respond to the leader", a.Driver)
 	case a.Paused(now):
 		out.WhyRequest = r.explained(adminapi.LimitBackOff,
@@ -202,9 +203,12 @@ func (b *Backend) explainDriver(d *fsm.Driver, r *pendingRequest, workers *candi
 }
 
 // Explain implements masterui.Details.
-func (b *Backend) Explain() map[string]adminapi.Wait {
-	view, out := b.view(), map[string]adminapi.Wait{}
-	workers := newCandidates(view, b.session())
+func (b *Backend) Explain() map[string]adminapi.Wait { return b.explain(b.local()) }
+
+func (b *Backend) explain(local leader.Status) map[string]adminapi.Wait {
+	view := b.view()
+	workers := newCandidates(view, local)
+	out := map[string]adminapi.Wait{}
 	for i, a := range slices.Collect(view.PendingApplications) {
 		out[a.ID] = adminapi.Wait{QueuePosition: i + 1}
 	}

@@ -37,16 +37,16 @@ type Journal struct {
 	path  string
 	log   hclog.Logger
 	saved atomic.Uint64 // Seq of the last event in the file
+	added chan struct{} // wakes Run
 
 	mu     sync.Mutex
 	events []adminapi.Event // by Seq. Readers share the array, so its elements are never overwritten.
 	term   uint64           // the highest Term among the replicated events
-	more   chan struct{}    // closed and replaced by each change
 }
 
 // OpenJournal loads the events that were saved at path. It skips whatever cannot be read.
 func OpenJournal(path string, log hclog.Logger) *Journal {
-	j := &Journal{path: path, log: log, more: make(chan struct{})}
+	j := &Journal{path: path, log: log, added: make(chan struct{}, 1)}
 	for _, name := range []string{path + oldSuffix, path} {
 		if err := j.load(name); err != nil && !errors.Is(err, os.ErrNotExist) {
 			log.Warn("event history is incomplete", "file", name, "error", err)
@@ -115,26 +115,35 @@ func (j *Journal) Add(events ...fsm.Event) {
 		})
 		j.events = slices.Concat(actions[max(0, len(actions)-fsm.MaxActions):], j.events[over:])
 	}
-	close(j.more)
-	j.more = make(chan struct{})
+	select {
+	case j.added <- struct{}{}:
+	default:
+	}
 }
 
 func bySeq(a, b adminapi.Event) int { return cmp.Compare(a.Seq, b.Seq) }
 
-// Since implements masterui.Events.
-func (j *Journal) Since(seq uint64, limit int) ([]adminapi.Event, <-chan struct{}) {
+// All implements masterui.Events.
+func (j *Journal) All() []adminapi.Event {
 	j.mu.Lock()
 	defer j.mu.Unlock()
-	events := j.events[sort.Search(len(j.events), func(i int) bool { return j.events[i].Seq > seq }):]
-	return slices.Clip(events[:min(limit, len(events))]), j.more
+	return slices.Clip(j.events)
+}
+
+// after returns the first saveBatch events with a Seq above seq.
+func (j *Journal) after(seq uint64) []adminapi.Event {
+	events := j.All()
+	events = events[sort.Search(len(events), func(i int) bool { return events[i].Seq > seq }):]
+	return events[:min(saveBatch, len(events))]
 }
 
 // Run saves events until ctx is canceled and none is left. A failed write is repeated with the next event.
 func (j *Journal) Run(ctx context.Context) {
 	var throttle limit.Throttle
 	for {
-		stopping, saved := ctx.Err() != nil, j.saved.Load()
-		events, more := j.Since(saved, saveBatch)
+		stopping := ctx.Err() != nil
+		saved := j.saved.Load()
+		events := j.after(saved)
 		if len(events) > 0 {
 			err := j.save(events)
 			if err == nil {
@@ -147,7 +156,7 @@ func (j *Journal) Run(ctx context.Context) {
 			return
 		}
 		select {
-		case <-more:
+		case <-j.added:
 		case <-ctx.Done():
 		}
 	}

@@ -4,7 +4,6 @@ import (
 	"bytes"
 	"context"
 	"errors"
-	"math"
 	"os"
 	"path/filepath"
 	"slices"
@@ -36,7 +35,7 @@ func (j *Journal) addSeqs(seqs ...uint64) {
 }
 
 func (j *Journal) seqs() (out []uint64) {
-	events, _ := j.Since(0, math.MaxInt)
+	events := j.All()
 	for _, e := range events {
 		out = append(out, e.Seq)
 	}
@@ -53,16 +52,15 @@ func wantSeqs(t *testing.T, j *Journal, want ...uint64) {
 func TestJournalIgnoresReplay(t *testing.T) {
 	dir := t.TempDir()
 	j := openJournal(dir)
-	_, more := j.Since(0, 1)
 	j.addSeqs(100, 0, 200)
-	<-more
+	<-j.added
 	j.flush()
 	j = openJournal(dir)
 	j.addSeqs(0, 100, 200, 300)
 	j.flush()
 	wantSeqs(t, openJournal(dir), 100, 101, 200, 201, 300)
-	if events, _ := j.Since(101, 2); len(events) != 2 || events[0].Seq != 200 {
-		t.Errorf("two events after 101: %+v", events)
+	if events := j.after(101); len(events) != 3 || events[0].Seq != 200 {
+		t.Errorf("events after 101: %+v", events)
 	}
 }
 
@@ -114,7 +112,7 @@ func TestFloodKeepsActionsAndSize(t *testing.T) {
 			j.flush()
 		}
 	}
-	if events, _ := j.Since(0, math.MaxInt); events[0].Actor != "ops" || len(events) < maxEvents ||
+	if events := j.All(); events[0].Actor != "ops" || len(events) < maxEvents ||
 		len(events) > maxEvents+2*fsm.MaxActions {
 		t.Errorf("%d events, the first is %+v", len(events), events[0])
 	}

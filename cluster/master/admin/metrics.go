@@ -122,7 +122,8 @@ func (m *Metrics) Describe(chan<- *prometheus.Desc) {}
 
 // Collect implements prometheus.Collector.
 func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
-	st, totals := m.backend.Status(), m.backend.view().Totals()
+	st := m.backend.statusWithoutAttention(m.backend.reading())
+	totals := m.backend.view().Totals()
 	gauge, labeled := gauges(ch).plain, gauges(ch).labeled
 	// A value that this master does not know is NaN: a zero would be wrong, and a missing series ends alerts.
 	ofState := func(value float64) float64 { return knownIf(st.StateKnown(), value) }
@@ -174,7 +175,8 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	budget := m.backend.view().LargestBudget()
 	gauge("state_bytes", "Memory that workers, applications, executors, drivers and their history are charged.",
 		ofState(float64(budget.Used)))
-	gauge("state_limit_bytes", "The memory budget, "+fsm.BudgetSetting+" of the leader.", ofState(float64(budget.Limit)))
+	gauge("state_limit_bytes", "The memory budget, "+fsm.BudgetSetting+" of the leader.",
+		ofState(float64(budget.Limit)))
 	gauge("state_share_used_ratio", "Part of its share of the budget that the largest address holds.",
 		ofState(float64(budget.Held)/float64(max(budget.Share(), 1))))
 	gauge("cores", "Cores of ALIVE workers.", ofState(float64(totals.Cores)))

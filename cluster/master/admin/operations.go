@@ -228,12 +228,12 @@ func findHost(view fsm.View, name string) (string, error) {
 
 // currentWorkers returns the latest state of the given workers. One that has been removed since is shown as it was.
 func (b *Backend) currentWorkers(workers ...*fsm.Worker) []adminapi.Worker {
-	view, session := b.view(), b.session()
+	view, local := b.view(), b.local()
 	return mapSlice(workers, func(w *fsm.Worker) adminapi.Worker {
 		if latest, ok := view.Worker(w.ID); ok {
 			w = latest
 		}
-		return workerInfo(w, &session)
+		return workerInfo(w, &local)
 	})
 }
 
@@ -263,7 +263,7 @@ func (b *Backend) ClearExclusions(
 	if findErr == nil {
 		out.WorkerID = w.ID
 	}
-	out.Pairs = slices.DeleteFunc(b.Exclusions(), func(e adminapi.Exclusion) bool {
+	out.Pairs = slices.DeleteFunc(b.exclusions(b.readLocal()), func(e adminapi.Exclusion) bool {
 		return e.WorkerID != out.WorkerID || req.AppID != "" && e.AppID != req.AppID
 	})
 	if findErr != nil && len(out.Pairs) == 0 {
@@ -276,6 +276,7 @@ func (b *Backend) ClearExclusions(
 		return out, nil
 	}
 	_, err := b.cfg.Leader.ClearExclusions(ctx, out.WorkerID, req.AppID)
+	b.discardReading() // it holds the driver exclusions
 	return out, b.operationError("clear exclusions of worker "+out.WorkerID, err)
 }
 

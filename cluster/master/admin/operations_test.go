@@ -14,16 +14,16 @@ import (
 
 // fakeLeader is a leader service that commits at once.
 type fakeLeader struct {
-	t       *testing.T
-	n       *fakeNode
-	session leader.Status
-	calls   int
-	err     error
+	t     *testing.T
+	n     *fakeNode
+	local leader.Status
+	calls int
+	err   error
 	// before runs before a call takes effect, to simulate a concurrent change.
 	before func()
 }
 
-func (f *fakeLeader) Status(context.Context) (leader.Status, error) { return f.session, nil }
+func (f *fakeLeader) Status(context.Context) (leader.Status, error) { return f.local, nil }
 
 func (f *fakeLeader) begin() error {
 	f.calls++
@@ -362,7 +362,7 @@ func TestS35_ClearExclusions(t *testing.T) {
 	n.apply(t, fsm.ExcludeWorker{
 		Meta: fsm.Meta{NowMillis: 700}, AppID: appID, ExecID: -1, WorkerID: "worker-2", Reason: "silent",
 	})
-	op.session.DriverExclusions = map[string][]fsm.WireVersionSet{"worker-2": {0b11000}}
+	op.local.DriverExclusions = map[string][]fsm.WireVersionSet{"worker-2": {0b11000}}
 	ctx := t.Context()
 	pairs := o.Exclusions()
 	if len(pairs) != 2 || pairs[0].Kind != adminapi.KindApp || pairs[0].AppID != appID ||

@@ -16,18 +16,38 @@ import (
 const contactWindow = 2 * time.Second
 
 // Status implements masterui.State.
-func (b *Backend) Status() adminapi.Status {
-	st, view := b.Brief(), b.view()
-	st.StateIndex, st.StateDigest = view.Index(), view.Digest().String()
-	st.Counts, st.Refusals = counts(view.Totals()), b.cfg.Refusals.Recent(b.cfg.Now())
-	st.LeaderChanges = mapSlice(view.LeaderHistory(), func(r fsm.LeaderRecord) adminapi.LeaderChange {
-		return adminapi.LeaderChange{
-			Term: r.Term, Index: r.Index, NodeID: r.NodeID, Address: peerByID(st, r.NodeID).Address,
-			TimeMillis: r.AtMillis, Reason: r.Reason,
-		}
-	})
-	if st.Serving() {
-		st.Takeover = takeover(st.Term, b.readSession())
+func (b *Backend) Status() adminapi.Status { return b.status(b.reading()) }
+
+func (b *Backend) status(r *reading) adminapi.Status {
+	st := b.statusWithoutAttention(r)
+	if st.StateKnown() {
+		st.Attention = slices.Clone(r.attention())
+	}
+	return st
+}
+
+func (b *Backend) statusWithoutAttention(r *reading) adminapi.Status {
+	st := b.Brief()
+	view := b.view()
+	st.StateIndex = view.Index()
+	st.StateDigest = view.Digest().String()
+	st.Counts = counts(view.Totals())
+	st.Refusals = b.cfg.Refusals.Recent(b.cfg.Now())
+	st.LeaderChanges = []adminapi.LeaderChange{}
+	for _, record := range view.LeaderHistory() {
+		st.LeaderChanges = append(st.LeaderChanges, adminapi.LeaderChange{
+			Term: record.Term, Index: record.Index, NodeID: record.NodeID, Address: peerByID(st, record.NodeID).Address,
+			TimeMillis: record.AtMillis, Reason: record.Reason,
+		})
+	}
+	if !st.Serving() {
+		return st
+	}
+	// Drills and migrations time the end of a takeover, so a reading is trusted only once it is over.
+	local := r.local()
+	complete := local.Term == st.Term && takeover(st.Term, local) == nil
+	if !complete {
+		st.Takeover = takeover(st.Term, b.readLocal())
 	}
 	return st
 }
@@ -164,9 +184,9 @@ func peerByID(st adminapi.Status, nodeID string) adminapi.Peer {
 }
 
 // takeover returns the progress of a takeover, or nil if it is complete.
-func takeover(term uint64, session leader.Status) *adminapi.Takeover {
-	t := &adminapi.Takeover{Term: term, StartedMillis: session.ElectedAt.UnixMilli()}
-	for _, a := range session.Awaited {
+func takeover(term uint64, local leader.Status) *adminapi.Takeover {
+	t := &adminapi.Takeover{Term: term, StartedMillis: local.ElectedAt.UnixMilli()}
+	for _, a := range local.Awaited {
 		if a.Dead {
 			continue // a DEAD worker is notified too, but the takeover does not wait for it
 		}

@@ -19,11 +19,14 @@ func appendTo[T, U any](list *[]U, convert func(T) U) func(T) bool {
 }
 
 // Cluster implements masterui.State.
-func (b *Backend) Cluster() adminapi.Cluster {
-	view, session := b.view(), b.session()
-	c, n := adminapi.Cluster{DrainedHosts: view.DrainedHosts()}, view.WorkerCounts()
+func (b *Backend) Cluster() adminapi.Cluster { return b.cluster(b.local()) }
+
+func (b *Backend) cluster(local leader.Status) adminapi.Cluster {
+	view := b.view()
+	c := adminapi.Cluster{DrainedHosts: view.DrainedHosts()}
+	n := view.WorkerCounts()
 	c.Workers = slices.Grow(c.Workers, n.Alive+n.Dead+n.Decommissioned)
-	view.Workers(appendTo(&c.Workers, func(w *fsm.Worker) adminapi.Worker { return workerInfo(w, &session) }))
+	view.Workers(appendTo(&c.Workers, func(w *fsm.Worker) adminapi.Worker { return workerInfo(w, &local) }))
 	view.ActiveApplications(appendTo(&c.Apps, appInfo))
 	view.CompletedApplications(appendTo(&c.Apps, appInfo))
 	view.Drivers(appendTo(&c.Drivers, driverInfo))
@@ -60,15 +63,15 @@ func executorInfo(view fsm.View) func(*fsm.Executor) adminapi.Executor {
 	}
 }
 
-func workerInfo(w *fsm.Worker, session *leader.Status) adminapi.Worker {
+func workerInfo(w *fsm.Worker, local *leader.Status) adminapi.Worker {
 	out := adminapi.Worker{
 		ID: w.ID, Host: w.Host, Port: w.Port, WebURL: w.WebUIURL, State: w.State.String(),
 		Cores: w.Cores, CoresUsed: w.CoresUsed, MemoryMB: w.MemoryMB, MemoryUsedMB: w.MemoryUsedMB,
 		Resources: resources(w.Resources, w.ResourcesUsed), Executors: w.ExecutorCount, Drivers: w.DriverCount,
 		Draining: w.Draining, RegisteredMillis: w.RegisteredAtMillis,
-		SparkVersion: w.Release, WireVersion: wireVersions(w.WireVersions), Note: session.WorkerNotes[w.ID],
+		SparkVersion: w.Release, WireVersion: wireVersions(w.WireVersions), Note: local.WorkerNotes[w.ID],
 	}
-	if at, ok := session.LastHeartbeats[w.ID]; ok {
+	if at, ok := local.LastHeartbeats[w.ID]; ok {
 		out.LastHeartbeatMillis = at.UnixMilli()
 	}
 	if w.State == fsm.WorkerDead {
@@ -110,8 +113,16 @@ func driverInfo(d *fsm.Driver) adminapi.Driver {
 		WorkerID:        d.WorkerID, Worker: d.WorkerHostPort(), WorkerWebURL: d.WorkerWebUIURL,
 		KillRequested: d.KillRequested, LaunchUnconfirmed: d.State == fsm.DriverStateRunning && !d.Delivered,
 		Attempt: d.Attempt, Predecessor: d.Predecessor, Successor: d.Successor,
-		Exception: cmp.Or(d.Exception, d.EndReason), SparkVersion: d.Release, WireVersion: wireVersions(d.WireVersions),
+		Exception: driverException(d), SparkVersion: d.Release, WireVersion: wireVersions(d.WireVersions),
 	}
+}
+
+// driverException returns the error that a worker reported for a driver, or else the master's reason for ending it.
+func driverException(d *fsm.Driver) string {
+	if d.Exception != "" {
+		return d.Exception
+	}
+	return d.EndReason
 }
 
 func resources(all, used []fsm.Resource) []adminapi.Resource {

@@ -40,7 +40,7 @@ func (w *driverFixture) placeDriver(id string) {
 }
 
 func (w *driverFixture) backend() *Backend {
-	b := newBackend(w.n, w.session)
+	b := newBackend(w.n, w.local)
 	b.cfg.MaxDrivers = w.maxDrivers
 	return b
 }
@@ -58,9 +58,9 @@ func (w *driverFixture) explain(id string) adminapi.WhyWaiting {
 func (w *driverFixture) checkAgainstPlanner(got adminapi.WhyWaiting) {
 	w.t.Helper()
 	plan := fsm.Plan(w.n.View(), fsm.PlanParams{NowMillis: 1000, MaxDrivers: w.maxDrivers,
-		Usable: func(x *fsm.Worker) bool { return w.session.WorkerNotes[x.ID] == "" },
+		Usable: func(x *fsm.Worker) bool { return w.local.WorkerNotes[x.ID] == "" },
 		DriverCompatible: func(d *fsm.Driver, x *fsm.Worker) bool {
-			return d.WireVersions&x.WireVersions != 0 && len(w.session.DriverExclusions[x.ID]) == 0
+			return d.WireVersions&x.WireVersions != 0 && len(w.local.DriverExclusions[x.ID]) == 0
 		}})
 	placed := false
 	for _, p := range plan.Drivers {
@@ -98,13 +98,13 @@ func TestS35_DriverLimits(t *testing.T) {
 			w.n.apply(w.t, fsm.DrainHost{Meta: at, Host: "worker-1", On: true})
 		}, adminapi.LimitDrain, "1 drained by an operator", false},
 		{"after a takeover", func(w *driverFixture) {
-			w.session.WorkerNotes["worker-1"] = "awaiting its list"
+			w.local.WorkerNotes["worker-1"] = "awaiting its list"
 		}, adminapi.LimitReconcile, "1 not ready for work", false},
 		{"other wire version", func(w *driverFixture) {
 			w.n.apply(w.t, fsm.SetRelease{Meta: at, WorkerID: "worker-1", Release: "3.5.9", WireVersions: 0b1000})
 		}, adminapi.LimitRelease, "; the workers have Spark 3.5.9", true},
 		{"excluded", func(w *driverFixture) {
-			w.session.DriverExclusions = map[string][]fsm.WireVersionSet{"worker-1": {0b10000}}
+			w.local.DriverExclusions = map[string][]fsm.WireVersionSet{"worker-1": {0b10000}}
 		}, adminapi.LimitIncompatible, "1 excluded after failed launches", true},
 		{"resources in use", func(w *driverFixture) {
 			w.placeDriver(w.submit())

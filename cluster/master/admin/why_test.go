@@ -5,7 +5,6 @@ import (
 	"maps"
 	"strings"
 	"testing"
-	"time"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
@@ -14,14 +13,14 @@ import (
 
 // whyFixture has an application whose executors need 2 cores, 1024 MiB and a GPU, and one worker that has them.
 type whyFixture struct {
-	t       *testing.T
-	n       *fakeNode
-	session leader.Status
-	app     string
+	t     *testing.T
+	n     *fakeNode
+	local leader.Status
+	app   string
 }
 
 func newWhyFixture(t *testing.T) *whyFixture {
-	w := &whyFixture{t: t, n: newNode(), session: leader.Status{WorkerNotes: map[string]string{}}}
+	w := &whyFixture{t: t, n: newNode(), local: leader.Status{WorkerNotes: map[string]string{}}}
 	w.n.apply(t, fsm.LeaderElected{Meta: fsm.Meta{NowMillis: 600}, NodeID: "n1", Settings: fsm.DefaultSettings()})
 	w.worker("worker-1", func(*fsm.RegisterWorker) {})
 	cores, maxCores := 2, 4
@@ -46,7 +45,7 @@ func (w *whyFixture) worker(id string, change func(*fsm.RegisterWorker)) {
 
 func (w *whyFixture) why() adminapi.WhyWaiting {
 	w.t.Helper()
-	out, ok := newBackend(w.n, w.session).WhyWaiting(w.app)
+	out, ok := newBackend(w.n, w.local).WhyWaiting(w.app)
 	if !ok {
 		w.t.Fatal("unknown application")
 	}
@@ -83,7 +82,7 @@ func TestRunningApplicationAtCapacityIsNormal(t *testing.T) {
 		!strings.HasPrefix(got.Next, "No action is needed.") {
 		t.Errorf("%s: %s %s", got.Limit, got.Text, got.Next)
 	}
-	if all := newBackend(w.n, w.session).Explain(); all[w.app].WhyWaiting != got.Text {
+	if all := newBackend(w.n, w.local).Explain(); all[w.app].WhyWaiting != got.Text {
 		t.Errorf("Explain gives %+v", all[w.app])
 	}
 	w.n.apply(t, fsm.DrainHost{Meta: fsm.Meta{NowMillis: 700}, Host: "worker-1", On: true})
@@ -113,7 +112,7 @@ func TestS35_ApplicationLimits(t *testing.T) {
 			w.n.apply(t, fsm.DrainHost{Meta: fsm.Meta{NowMillis: 700}, Host: "worker-1", On: true})
 		}, adminapi.LimitDrain, "1 drained by an operator"},
 		{"not reconciled", func(w *whyFixture) {
-			w.session.WorkerNotes["worker-1"] = "awaiting its list"
+			w.local.WorkerNotes["worker-1"] = "awaiting its list"
 		}, adminapi.LimitReconcile, "1 not ready for work"},
 		{"other wire version", func(w *whyFixture) {
 			w.n.apply(t, fsm.SetRelease{
@@ -217,10 +216,10 @@ func TestG44_BackoffIsExplained(t *testing.T) {
 		got.Profiles[0].UntilMillis != 1720 {
 		t.Errorf("%s: %s, until %d", got.Limit, got.Text, got.Profiles[0].UntilMillis)
 	}
-	if all := newBackend(w.n, w.session).Explain(); all[w.app].WhyWaiting != got.Text {
+	if all := newBackend(w.n, w.local).Explain(); all[w.app].WhyWaiting != got.Text {
 		t.Errorf("Explain gives %+v", all[w.app])
 	}
-	expectDemand(t, newBackend(w.n, w.session), 0, 0) // more workers would not help
+	expectDemand(t, newBackend(w.n, w.local), 0, 0) // more workers would not help
 }
 
 func TestB141_DriverViews(t *testing.T) {
@@ -282,7 +281,7 @@ func TestB113_ApplicationDetail(t *testing.T) {
 		ExitStatus: &status,
 	})
 	w.place()
-	d, ok := newBackend(w.n, w.session).App(w.app)
+	d, ok := newBackend(w.n, w.local).App(w.app)
 	if !ok || d.CoreLimit != 4 || d.CoresLeft != 2 || d.ExecutorLimit != adminapi.Unlimited || len(d.Executors) != 1 ||
 		len(d.Removed) != 1 || d.RemovedTotal != 1 ||
 		d.Removed[0].State != "FAILED" || *d.Removed[0].ExitStatus != 3 {
@@ -292,10 +291,10 @@ func TestB113_ApplicationDetail(t *testing.T) {
 		Meta: fsm.Meta{NowMillis: 730}, AppID: w.app,
 		Targets: []fsm.ProfileTarget{{Profile: fsm.Profile{ID: 0}, Total: 3}},
 	})
-	if d, _ := newBackend(w.n, w.session).App(w.app); d.ExecutorLimit != 3 {
+	if d, _ := newBackend(w.n, w.local).App(w.app); d.ExecutorLimit != 3 {
 		t.Errorf("limit %d", d.ExecutorLimit)
 	}
-	if _, ok := newBackend(w.n, w.session).App("app-9"); ok {
+	if _, ok := newBackend(w.n, w.local).App("app-9"); ok {
 		t.Error("found an unknown application")
 	}
 }
@@ -364,20 +363,5 @@ func TestEqualWorkersAreCountedSinglyUnlessExcluded(t *testing.T) {
 	got := c.explain(c.driverRequest(&fsm.Driver{Cores: 16, MemoryMB: 1})).Workers
 	if len(c.list) != 3 || got[adminapi.LimitNone] != 3 || got[adminapi.LimitIncompatible] != 1 {
 		t.Errorf("%d candidates, workers by limit: %v", len(c.list), got)
-	}
-}
-
-func TestSessionOfLargeClusterIsReusedForASecond(t *testing.T) {
-	large := leader.Status{LastHeartbeats: map[string]time.Time{}, Term: 1}
-	for i := range 1001 {
-		large.LastHeartbeats[fmt.Sprint(i)] = time.Time{}
-	}
-	b := newBackend(newNode(), large)
-	b.session()
-	b.cfg.Leader.(*fakeLeader).session.Term = 2
-	reused := b.session().Term
-	b.cfg.Now = func() time.Time { return time.UnixMilli(2000) }
-	if fresh := b.session().Term; reused != 1 || fresh != 2 {
-		t.Errorf("terms %d and %d, want 1 and 2", reused, fresh)
 	}
 }

@@ -31,8 +31,12 @@ func (h *Handler) readRoutes() {
 	h.get("/v1/health", h.value(func() any { return adminapi.HealthOf(state.Brief()) }))
 	status := h.list(h.value(func() any {
 		st := state.Status()
-		st.Alarms, st.Notes, st.Refusals = notNil(st.Alarms), notNil(st.Notes), notNil(st.Refusals)
-		st.Quorum.Peers, st.LeaderChanges = notNil(st.Quorum.Peers), notNil(st.LeaderChanges)
+		st.Alarms = notNil(st.Alarms)
+		st.Attention = notNil(st.Attention)
+		st.Notes = notNil(st.Notes)
+		st.Refusals = notNil(st.Refusals)
+		st.Quorum.Peers = notNil(st.Quorum.Peers)
+		st.LeaderChanges = notNil(st.LeaderChanges)
 		return st
 	}))
 	h.get("/v1/status", func(w http.ResponseWriter, r *http.Request) {
@@ -46,7 +50,7 @@ func (h *Handler) readRoutes() {
 		st.Quorum.Peers = notNil(st.Quorum.Peers)
 		return adminapi.PeersResponse{Source: sourceOf(st), Quorum: st.Quorum}
 	}))
-	h.get("/v1/events", h.serveEvents)
+	h.get("/v1/events", h.list(h.api(h.serveEvents)))
 	h.get("/v1/logs", h.logRead(h.api(h.serveLogs)))
 
 	h.objectRoutes()
@@ -65,7 +69,7 @@ func (h *Handler) readRoutes() {
 			return st
 		})))
 		h.get("/v1/drill/log", h.list(h.api(func(r *http.Request) (any, error) {
-			after, err := uintParam(r, "after", 0)
+			after, err := uintParam(r, "after")
 			if err != nil {
 				return nil, err
 			}
@@ -176,12 +180,7 @@ func sourceOf(st adminapi.Status) adminapi.Source {
 
 // explainedCluster returns the cluster with Wait filled in.
 func (h *Handler) explainedCluster() adminapi.Cluster {
-	c, why := h.opts.State.Cluster(), h.opts.Details.Explain()
-	for i := range c.Apps {
-		c.Apps[i].Wait = why[c.Apps[i].ID]
-	}
-	for i := range c.Drivers {
-		c.Drivers[i].Wait = why[c.Drivers[i].ID]
-	}
+	c := h.opts.State.Cluster()
+	c.SetWaits(h.opts.Details.Explain())
 	return c
 }

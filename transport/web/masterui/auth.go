@@ -181,11 +181,19 @@ func fromBrowser(r *http.Request) bool {
 
 // actor returns the value of Action.Actor for a request.
 func actor(r *http.Request) string {
+	if name := callerName(r); name != "" {
+		return name
+	}
+	return uibase.RemoteIP(r)
+}
+
+// callerName returns the name of the caller's token, "local" for a caller on this machine without one, or else "".
+func callerName(r *http.Request) string {
 	if token := webauth.CredentialsOf(r).Token; token != nil {
 		return token.Name
 	}
 	if hosts.Local(remoteAddr(r)) {
 		return "local"
 	}
-	return uibase.RemoteIP(r)
+	return ""
 }

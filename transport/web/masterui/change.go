@@ -152,6 +152,8 @@ func CallerOf(ctx context.Context) string {
 type Action struct {
 	// Actor, Remote and Subject are as in adminapi.Event.
 	Actor, Remote, Subject string
+	// Anonymous marks a caller on another machine that presented no credential. Actor is then its IP address.
+	Anonymous bool
 	// Operation is the route without /v1/, such as "peers/remove", or "undrain".
 	Operation string
 	// Request holds further details, such as the parameters as name=value.
@@ -194,8 +196,12 @@ func (a Action) withResult(result any) (_ Action, changed bool) {
 }
 
 func (h *Handler) record(r *http.Request, a Action) {
-	a.Actor, a.Remote = actor(r), r.RemoteAddr
-	a.Local = a.Local || a.Err != nil && !outcomeUnknown(a.Err)
+	a.Actor = actor(r)
+	a.Anonymous = callerName(r) == ""
+	a.Remote = r.RemoteAddr
+	if a.Err != nil && !outcomeUnknown(a.Err) {
+		a.Local = true
+	}
 	if h.opts.OnAction != nil {
 		h.opts.OnAction(a)
 	}

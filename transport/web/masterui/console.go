@@ -6,19 +6,10 @@ import (
 	"html/template"
 	"net/http"
 	"net/url"
-	"sync"
-	"time"
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/internal/uibase"
 	"raftmaster/transport/web/webauth"
-)
-
-// A view of more than largeView rows is reused for viewLifetime. With a poll every two seconds, a change is then still
-// visible within three.
-const (
-	largeView    = 200
-	viewLifetime = 800 * time.Millisecond
 )
 
 //go:embed assets
@@ -30,11 +21,11 @@ func (h *Handler) consoleRoutes() {
 	h.page("/apps", h.console(h.appsPage))
 	h.page("/drivers", h.console(h.driversPage))
 	h.page("/workers", h.console(h.workersPage))
-	h.page("/worker", h.console(h.workerPage))
+	h.page("/worker", h.detail(h.workerPage))
 	h.page("/search", h.serveSearch)
 	h.page("/logs", h.logRead(h.serveLogsPage))
-	h.page("/driver", h.console(h.driverPage))
-	h.page("/events", h.console(h.eventsPage))
+	h.page("/driver", h.detail(h.driverPage))
+	h.page("/events", h.detail(h.eventsPage))
 	h.page("/masters", h.console(h.mastersPage))
 }
 
@@ -55,35 +46,24 @@ func (h *Handler) peerUI(id, uiURL string) string {
 	return h.root + "/proxy/" + url.PathEscape(id) + "/"
 }
 
-// view is a copy of this master's state. Concurrent requests share it, so pages must not modify it.
+// view is the part of this master's state that the templates read. Requests may share its contents, so pages must not
+// modify them.
 type view struct {
 	Status adminapi.Status
 	Health adminapi.Summary
 	adminapi.Cluster
-	usage   Sample
-	started time.Time
 }
 
-// viewCache makes the cost of copying the state independent of the number of open pages.
-type viewCache struct {
-	mu   sync.Mutex
-	last *view
+// fullView returns a view of the whole cluster.
+func (h *Handler) fullView() *view {
+	st, cluster := h.opts.State.Recent()
+	return &view{Status: st, Health: adminapi.Summarize(st), Cluster: cluster}
 }
 
-func (h *Handler) view() *view {
-	arrived := h.opts.Now()
-	h.views.mu.Lock()
-	defer h.views.mu.Unlock()
-	if v := h.views.last; v != nil {
-		large := len(v.Workers)+len(v.Apps)+len(v.Drivers) > largeView
-		if v.started.After(arrived) || large && h.opts.Now().Sub(v.started) < viewLifetime {
-			return v
-		}
-	}
-	v := &view{started: h.opts.Now(), Status: h.opts.State.Status(), usage: h.opts.Usage.Current()}
-	v.Health, v.Cluster = adminapi.Summarize(v.Status), h.explainedCluster()
-	h.views.last = v
-	return v
+// briefView returns what the frame of every page needs: State.Brief, and no Cluster.
+func (h *Handler) briefView() *view {
+	st := h.opts.State.Brief()
+	return &view{Status: st, Health: adminapi.Summarize(st)}
 }
 
 // page is the result of a console route.
@@ -100,6 +80,9 @@ type page struct {
 	Code int
 }
 
+// pageFunc builds a page.
+type pageFunc func(*http.Request, *view) (page, error)
+
 // frame is the data of every template.
 type frame struct {
 	page
@@ -113,15 +96,21 @@ type frame struct {
 	refusals map[string]string
 }
 
-// console adapts a function that builds a page.
-func (h *Handler) console(build func(*http.Request, *view) (page, error)) http.HandlerFunc {
+// console adapts a function that builds a page from the full view.
+func (h *Handler) console(build pageFunc) http.HandlerFunc { return h.servePage(h.fullView, build) }
+
+// detail adapts a function that looks up its own data, and so gets only the brief view.
+func (h *Handler) detail(build pageFunc) http.HandlerFunc { return h.servePage(h.briefView, build) }
+
+func (h *Handler) servePage(read func() *view, build pageFunc) http.HandlerFunc {
 	return h.list(func(w http.ResponseWriter, r *http.Request) {
-		v := h.view()
-		if p, err := build(r, v); err != nil {
+		v := read()
+		p, err := build(r, v)
+		if err != nil {
 			h.errorPage(w, r, http.StatusText(toAPIError(err).HTTPStatus), err)
-		} else {
-			h.renderView(w, r, p, v)
+			return
 		}
+		h.renderView(w, r, p, v)
 	})
 }
 
@@ -129,7 +118,7 @@ func (h *Handler) console(build func(*http.Request, *view) (page, error)) http.H
 func (h *Handler) render(w http.ResponseWriter, r *http.Request, p page) {
 	var v *view
 	if h.auth.MayRead(r) && !isProxied(r) { // a proxied page can read the errors below its path
-		v = h.view()
+		v = h.briefView()
 	}
 	h.renderView(w, r, p, v)
 }

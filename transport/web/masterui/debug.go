@@ -8,7 +8,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"math"
 	"net/http"
 	"slices"
 
@@ -47,7 +46,7 @@ func (h *Handler) debugRoutes() {
 func (h *Handler) serveDebugBundle(w http.ResponseWriter, r *http.Request) {
 	h.record(r, Action{Operation: "debug"})
 	status := DebugPart{"status", jsonType, func(_ context.Context, w io.Writer) error {
-		events, _ := h.opts.Events.Since(0, math.MaxInt)
+		events := h.opts.Events.All()
 		return json.NewEncoder(w).Encode(map[string]any{"status": h.opts.State.Status(), "events": events})
 	}}
 	w.Header().Set("Content-Disposition", `attachment; filename="raftmaster-debug.zip"`)

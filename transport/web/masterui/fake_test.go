@@ -25,12 +25,20 @@ type fakeState struct {
 	status    adminapi.Status
 	cluster   adminapi.Cluster
 	executors []adminapi.Executor
+	// explain is Details.Explain of the fixture.
+	explain func() map[string]adminapi.Wait
 }
 
 func (f *fakeState) Status() adminapi.Status   { return f.status }
 func (f *fakeState) Check(context.Context)     {}
 func (f *fakeState) Brief() adminapi.Status    { return f.status }
 func (f *fakeState) Cluster() adminapi.Cluster { return f.cluster }
+func (f *fakeState) Recent() (adminapi.Status, adminapi.Cluster) {
+	c := f.cluster
+	c.SetWaits(f.explain())
+	return f.status, c
+}
+
 func (f *fakeState) Executors(appID string) []adminapi.Executor {
 	var out []adminapi.Executor
 	for _, e := range f.executors {
@@ -58,30 +66,19 @@ func (f *fakeUsage) Samples(time.Duration) ([]Sample, time.Duration) {
 type fakeEvents struct {
 	mu   sync.Mutex
 	list []adminapi.Event
-	more chan struct{}
 }
-
-func newFakeEvents() *fakeEvents { return &fakeEvents{more: make(chan struct{})} }
 
 func (f *fakeEvents) add(e adminapi.Event) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	e.Seq = uint64(len(f.list) + 1)
 	f.list = append(f.list, e)
-	close(f.more)
-	f.more = make(chan struct{})
 }
 
-func (f *fakeEvents) Since(seq uint64, limit int) ([]adminapi.Event, <-chan struct{}) {
+func (f *fakeEvents) All() []adminapi.Event {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	var out []adminapi.Event
-	for _, e := range f.list {
-		if e.Seq > seq && len(out) < limit {
-			out = append(out, e)
-		}
-	}
-	return out, f.more
+	return slices.Clone(f.list)
 }
 
 // fakeLeadership records its requests.
@@ -161,7 +158,7 @@ type fixture struct {
 }
 
 func newFixture(st adminapi.Status) *fixture {
-	f := &fixture{state: &fakeState{status: st}, events: newFakeEvents(), lead: &fakeLeadership{}}
+	f := &fixture{state: &fakeState{status: st}, events: &fakeEvents{}, lead: &fakeLeadership{}}
 	f.opts = Options{State: f.state, Events: f.events, Leadership: f.lead, Details: &fakeDetails{}, Usage: &fakeUsage{},
 		ContentSecurityPolicy: true,
 		OwnLog:                func(offset, length int64) adminapi.Log { return partOf(ownLogText, offset, length) },
@@ -175,6 +172,7 @@ func newFixture(st adminapi.Status) *fixture {
 		Log: hclog.NewNullLogger(), Now: func() time.Time {
 			return time.UnixMilli(1796040514228).UTC()
 		}}
+	f.state.explain = func() map[string]adminapi.Wait { return f.opts.Details.Explain() }
 	return f
 }
 

@@ -20,11 +20,10 @@ import (
 // Limits on concurrent requests, in total and per remote address. Each list and each snapshot transfer holds a copy of
 // part of the state for as long as its client takes to read it.
 const (
-	maxLists, maxListsPerIP         = 16, 4
-	maxFollowers, maxFollowersPerIP = 64, 16
-	maxProxied, maxProxiedPerIP     = 64, 16
-	maxLogReads, maxLogReadsPerIP   = 32, 8
-	maxTransfers                    = 2
+	maxLists, maxListsPerIP       = 16, 4
+	maxProxied, maxProxiedPerIP   = 64, 16
+	maxLogReads, maxLogReadsPerIP = 32, 8
+	maxTransfers                  = 2
 	// queueTimeout is how long a list or proxied request waits for a slot.
 	queueTimeout = time.Second
 )
@@ -42,11 +41,10 @@ type Handler struct {
 	csrfToken string
 	actions   map[string]action
 	pages     *uibase.Pages
-	views     viewCache
 	causes    causeCache
 
-	auth                       *webauth.Authenticator
-	lists, followers, logReads *uibase.ConcurrencyLimiter
+	auth            *webauth.Authenticator
+	lists, logReads *uibase.ConcurrencyLimiter
 
 	metrics                         *prometheus.Registry
 	refusedConns, busy, authLimited prometheus.Counter
@@ -75,7 +73,6 @@ func NewHandler(opts Options) *Handler {
 		},
 		auth:         webauth.New(auth, opts.Log, opts.Now),
 		lists:        uibase.NewConcurrencyLimiter(maxLists, maxListsPerIP),
-		followers:    uibase.NewConcurrencyLimiter(maxFollowers, maxFollowersPerIP),
 		logReads:     uibase.NewConcurrencyLimiter(maxLogReads, maxLogReadsPerIP),
 		metrics:      metrics,
 		refusedConns: counter("http_connections_refused_total", "Web UI connections closed at a connection limit."),
@@ -118,9 +115,9 @@ func (h *Handler) sparkRoutes() {
 	h.get("/{$}", h.console(h.overviewPage))
 	h.redirect("/json")
 	h.get("/json/", h.list(h.serveSparkJSON))
-	h.page("/app", h.console(h.appPage))
+	h.page("/app", h.detail(h.appPage))
 	h.page("/app/json", h.list(h.serveAppJSON))
-	h.page("/environment", h.console(h.environmentPage))
+	h.page("/environment", h.detail(h.environmentPage))
 	h.page("/logPage", h.logRead(h.serveLogsPage))
 	h.page("/log", h.logRead(h.serveSparkLog))
 	h.sparkMetricRoutes("master", masterGauges)

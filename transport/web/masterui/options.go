@@ -79,11 +79,14 @@ type State interface {
 	Status() adminapi.Status
 	// Check tests this master's disk and links, so that the next Status is up to date. It takes at most two seconds.
 	Check(ctx context.Context)
-	// Brief is Status without StateIndex, StateDigest, Takeover, Counts and LeaderChanges. Probes use it, so it must be
-	// cheap and must not wait for the leader service.
+	// Brief is Status without StateIndex, StateDigest, Takeover, Counts, LeaderChanges, Attention and Refusals. Probes
+	// use it, so it must be cheap and must not wait for the leader service.
 	Brief() adminapi.Status
 	// Cluster returns the workers, applications and drivers.
 	Cluster() adminapi.Cluster
+	// Recent returns Status, and Cluster with each Wait set, at a cost that does not depend on the number of open
+	// pages. Unlike other results, they may be a second old and shared with other callers, who must not modify them.
+	Recent() (adminapi.Status, adminapi.Cluster)
 	// Executors returns the unfinished executors of one application, or of all for "", sorted by application and ID.
 	Executors(appID string) []adminapi.Executor
 }
@@ -116,9 +119,8 @@ type Details interface {
 
 // Events is the event history of this master.
 type Events interface {
-	// Since returns up to limit events with a sequence number above seq, oldest first, and a channel that is closed
-	// when the next event is added. The caller must not modify the events.
-	Since(seq uint64, limit int) (events []adminapi.Event, more <-chan struct{})
+	// All returns the retained events, oldest first. The caller must not modify them.
+	All() []adminapi.Event
 }
 
 // Leadership changes the leader and the membership. On a standby, its methods fail with adminapi.CodeNotLeader.

@@ -47,12 +47,6 @@ func foldEvents(events []*adminapi.Event, limit int) (rows []eventRow) {
 	return rows
 }
 
-func (h *Handler) selectEvents(params url.Values, other ...string) ([]*adminapi.Event, error) {
-	events, _ := h.opts.Events.Since(0, math.MaxInt)
-	p, err := adminapi.SelectEvents(events, params, h.opts.Now(), other...)
-	return p.Rows, err
-}
-
 // Events returns the newest n rows for the template "eventList", of the events that mention subject.
 func (f *frame) Events(n int, subject string) []eventRow {
 	events, _ := f.h.selectEvents(url.Values{"subject": {subject}}) // the query is valid

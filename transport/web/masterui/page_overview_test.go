@@ -1,15 +1,12 @@
 package masterui
 
 import (
-	"fmt"
 	"html"
 	"net/http"
 	"net/http/httptest"
 	"regexp"
 	"strings"
 	"testing"
-	"testing/synctest"
-	"time"
 
 	"raftmaster/transport/adminapi"
 )
@@ -26,35 +23,38 @@ func TestOverviewListsProblems(t *testing.T) {
 	st.Alarms = []adminapi.Alarm{{Code: adminapi.AlarmBackupFailed, Text: "the last backup is 3 days old"}}
 	f := newFixture(st)
 	now := f.opts.Now().UnixMilli()
-	f.state.cluster = adminapi.Cluster{
-		Workers: []adminapi.Worker{
-			{ID: "worker-1", State: "DEAD", DiedMillis: now}, {ID: "worker-2", State: "DEAD", DiedMillis: now - 5000},
-		},
-		Apps: []adminapi.App{
-			{ID: "a1", Name: "huge", Active: true}, {ID: "a2", Name: "looping", Active: true, Cores: 4},
-			{ID: "a3", Name: "ancient", State: "FAILED", EndMillis: 1},
-			{ID: "a4", Name: "recent", State: "FAILED", EndMillis: now},
-		},
-		Drivers: []adminapi.Driver{{ID: "driver-1", State: "ERROR", EndedMillis: now, Exception: "no such jar"}},
+	f.state.cluster.Workers = []adminapi.Worker{{ID: "worker-1", State: "DEAD"}, {ID: "worker-2", State: "DEAD"}}
+	f.state.status.Attention = []adminapi.Problem{
+		{Kind: adminapi.ProblemNoUsableWorker},
+		{Kind: adminapi.ProblemDeadWorkers, Count: 2, ID: "worker-1", EndMillis: now},
+		{Kind: adminapi.ProblemStuckApps, Count: 1, ID: "a1", Name: "huge", Reason: "fits no worker"},
+		{Kind: adminapi.ProblemFailingApps, Count: 1, ID: "a2", Name: "looping", Reason: "9 executors exited"},
+		{Kind: adminapi.ProblemWaitingApps, Count: 3, ID: "a3", Reason: "no free cores"},
+		{Kind: adminapi.ProblemWaitingDrivers, Count: 1, ID: "driver-2", Reason: "no free memory"},
+		{Kind: adminapi.ProblemFailedApps, Count: 1, ID: "a4", Name: "recent", EndMillis: now},
+		{Kind: adminapi.ProblemFailedDrivers, Count: 1, ID: "driver-1", EndMillis: now, Reason: "no such jar"},
 	}
-	f.opts.Details = &fakeDetails{why: map[string]adminapi.WhyWaiting{
-		"a1": {Text: "fits no worker", Attention: adminapi.AttentionStuck},
-		"a2": {Text: "9 executors exited", Attention: adminapi.AttentionFailing},
-	}}
 	text := visibleText(f.get("/").Body.String())
 	mustContain(t, text, "At risk · Spark Master at spark://10.0.0.1:7077",
 		"At risk: 10.0.0.2:7077 is down; one more failure stops scheduling. Next: start 10.0.0.2:7077",
 		"Master 10.0.0.2:7077 is down", "the last backup is 3 days old", "Worker worker-1 died", "and 1 more",
 		"huge cannot start. Fits no worker.", "looping loses its executors. 9 executors exited.", "recent failed",
-		"No worker is alive and undrained", "Driver driver-1 failed", "No such jar.")
-	if strings.Contains(text, "ancient") || strings.Contains(text, "Nothing.") {
-		t.Errorf("the overview shows an old failure or claims that all is well: %s", text)
+		"No worker is alive and undrained", "Driver driver-1 failed", "No such jar.",
+		"a3 is waiting. No free cores. and 2 more", "Driver driver-2 is waiting. No free memory.")
+	if strings.Contains(text, "Nothing.") {
+		t.Errorf("the overview says that all is well: %s", text)
 	}
 }
 
 func TestOverviewOfHealthyStandby(t *testing.T) {
 	f := newFixture(standbyStatus())
-	mustContain(t, visibleText(f.get("/").Body.String()), "No worker has registered")
+	f.state.status.Attention = []adminapi.Problem{{Kind: adminapi.ProblemNoUsableWorker}}
+	text := visibleText(f.get("/").Body.String())
+	mustContain(t, text, "No worker has registered")
+	if strings.Contains(text, "alive and undrained") {
+		t.Errorf("the lack of workers is reported twice: %s", text)
+	}
+	f.state.status.Attention = nil
 	f.state.cluster.Workers = []adminapi.Worker{{ID: "worker-1", State: adminapi.StateAlive}}
 	page := f.get("/").Body.String()
 	mustContain(t, visibleText(page), "Healthy: 3 masters", "Nothing. No job is waiting", "Status: STANDBY")
@@ -97,24 +97,6 @@ func TestUnchangedPageIsNotSentAgain(t *testing.T) {
 		}
 		f.state.status.Counts.Executors++
 	}
-}
-
-func TestLargeViewIsShared(t *testing.T) {
-	f := newFixture(leaderStatus())
-	for i := range largeView + 1 {
-		f.state.cluster.Workers = append(f.state.cluster.Workers, adminapi.Worker{ID: fmt.Sprint(i)})
-	}
-	f.opts.Now = time.Now
-	synctest.Test(t, func(t *testing.T) {
-		h := NewHandler(f.opts)
-		first := h.view()
-		if h.view() != first {
-			t.Error("the state was copied twice")
-		}
-		if time.Sleep(viewLifetime); h.view() == first {
-			t.Error("the view did not expire")
-		}
-	})
 }
 
 func TestLinksToOtherMastersKeepThePage(t *testing.T) {

@@ -147,11 +147,11 @@ func notNil[T any](s []T) []T {
 	return s
 }
 
-// uintParam returns a query parameter as a number, or fallback if it is absent.
-func uintParam(r *http.Request, name string, fallback uint64) (uint64, error) {
+// uintParam returns a query parameter as a number, or 0 if it is absent.
+func uintParam(r *http.Request, name string) (uint64, error) {
 	s := r.URL.Query().Get(name)
 	if s == "" {
-		return fallback, nil
+		return 0, nil
 	}
 	n, err := strconv.ParseUint(s, 10, 64)
 	if err != nil {

@@ -42,7 +42,7 @@ func TestStreamedListsMatchEncodingJSON(t *testing.T) {
 			f.state.executors = append(f.state.executors, adminapi.Executor{AppID: "a"})
 		}
 		src := adminapi.Source{Node: "10.0.0.1:7077", State: adminapi.StateAlive, Term: 7, AppliedIndex: 42}
-		events, _ := f.events.Since(0, maxEventsPerResponse)
+		events := f.events.All()
 		for path, v := range map[string]any{
 			"/v1/apps": adminapi.AppsResponse{Source: src, Total: n, Apps: notNil(f.state.cluster.Apps)},
 			"/v1/workers": adminapi.WorkersResponse{

@@ -1,7 +1,6 @@
 package masterui
 
 import (
-	"bufio"
 	"context"
 	"io"
 	"maps"
@@ -10,7 +9,6 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
-	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -163,52 +161,6 @@ func TestBearerSchemeIsCaseInsensitive(t *testing.T) {
 		h.ServeHTTP(w, r)
 		if w.Code != want {
 			t.Errorf("%q: %d, want %d", header, w.Code, want)
-		}
-	}
-}
-
-// After a token is revoked, its stream delivers no further event.
-func TestRevokedTokenStopsEventStream(t *testing.T) {
-	f := newFixture(leaderStatus())
-	tokens := newRevocableTokens(fakeTokens{byValue: twoTokens, reads: true})
-	f.opts.Tokens = tokens
-	s := httptest.NewServer(NewHandler(f.opts))
-	defer s.Close()
-	follow := func(token string) *http.Response {
-		t.Helper()
-		req, err := http.NewRequest(http.MethodGet, s.URL+"/v1/events?follow", nil)
-		if err != nil {
-			t.Fatal(err)
-		}
-		req.Header.Set("Authorization", "Bearer "+token)
-		resp, err := s.Client().Do(req)
-		if err != nil || resp.StatusCode != http.StatusOK {
-			t.Fatal(resp, err)
-		}
-		return resp
-	}
-	gone, stays := follow("look"), follow("act")
-	defer gone.Body.Close()
-	defer stays.Body.Close()
-	f.events.add(adminapi.Event{Seq: 1, Message: "before"})
-	lines, kept := bufio.NewScanner(gone.Body), bufio.NewScanner(stays.Body)
-	if !lines.Scan() || !strings.Contains(lines.Text(), "before") {
-		t.Fatalf("%q %v", lines.Text(), lines.Err())
-	}
-	tokens.revoke("look")
-	f.events.add(adminapi.Event{Seq: 2, Message: "after"})
-	began := time.Now()
-	for lines.Scan() {
-		if strings.Contains(lines.Text(), "after") {
-			t.Errorf("%q is shown", lines.Text())
-		}
-		if time.Since(began) > 30*time.Second {
-			t.Fatal("the stream was not closed")
-		}
-	}
-	for _, want := range []string{"before", "after"} {
-		if !kept.Scan() || !strings.Contains(kept.Text(), want) {
-			t.Errorf("stream of the other token: got %q, want %q", kept.Text(), want)
 		}
 	}
 }

@@ -54,7 +54,7 @@ func selectField(full uibase.Object, name string, c adminapi.Cluster) uibase.Obj
 
 // capacity returns the ALIVE workers and the sums of their cores and memory.
 func capacity(c adminapi.Cluster) (alive []adminapi.Worker, sum adminapi.Counts) {
-	alive, _ = partition(c.Workers, workerIsAlive)
+	alive = filter(c.Workers, workerIsAlive)
 	for _, w := range alive {
 		sum.Cores, sum.CoresUsed = sum.Cores+w.Cores, sum.CoresUsed+w.CoresUsed
 		sum.MemoryMB, sum.MemoryUsedMB = sum.MemoryMB+w.MemoryMB, sum.MemoryUsedMB+w.MemoryUsedMB
@@ -65,8 +65,10 @@ func capacity(c adminapi.Cluster) (alive []adminapi.Worker, sum adminapi.Counts)
 // masterState returns the fields in the order of JsonProtocol.writeMasterState.
 func masterState(url, status string, c adminapi.Cluster, now time.Time) uibase.Object {
 	alive, sum := capacity(c)
-	activeApps, completedApps := partition(c.Apps, appIsActive)
-	activeDrivers, completedDrivers := partition(c.Drivers, driverIsActive)
+	activeApps := filter(c.Apps, appIsActive)
+	completedApps := filter(c.Apps, func(a adminapi.App) bool { return !a.Active })
+	activeDrivers := filter(c.Drivers, func(d adminapi.Driver) bool { return d.Active })
+	completedDrivers := filter(c.Drivers, func(d adminapi.Driver) bool { return !d.Active })
 	app := func(a adminapi.App) any { return sparkApp(a, now) }
 	driver := func(d adminapi.Driver) any { return sparkDriver(d, now) }
 	return uibase.Object{
@@ -114,8 +116,7 @@ func sparkWorker(w adminapi.Worker) any {
 func allAddresses(r adminapi.Resource) []string  { return r.Addresses }
 func usedAddresses(r adminapi.Resource) []string { return r.UsedAddresses }
 func freeAddresses(r adminapi.Resource) []string {
-	_, free := partition(r.Addresses, func(a string) bool { return slices.Contains(r.UsedAddresses, a) })
-	return free
+	return filter(r.Addresses, func(a string) bool { return !slices.Contains(r.UsedAddresses, a) })
 }
 
 // sparkResources returns name -> {name, addresses} with the selected addresses of each resource, sorted.
@@ -183,7 +184,7 @@ func clusterUtilization(c adminapi.Cluster) uibase.Object {
 		return used * 100 / total
 	}
 	_, sum := capacity(c)
-	waiting, _ := partition(c.Drivers, func(d adminapi.Driver) bool { return d.Waiting })
+	waiting := filter(c.Drivers, func(d adminapi.Driver) bool { return d.Waiting })
 	return uibase.Object{
 		{"waitingDrivers", len(waiting)},
 		{"cores", sum.Cores},
@@ -195,18 +196,16 @@ func clusterUtilization(c adminapi.Cluster) uibase.Object {
 	}
 }
 
-func appIsActive(a adminapi.App) bool       { return a.Active }
-func driverIsActive(d adminapi.Driver) bool { return d.Active }
-func workerIsAlive(w adminapi.Worker) bool  { return w.State == adminapi.StateAlive }
+func appIsActive(a adminapi.App) bool      { return a.Active }
+func workerIsAlive(w adminapi.Worker) bool { return w.State == adminapi.StateAlive }
 
-// partition splits list into the elements that match and the rest, keeping their order.
-func partition[T any](list []T, match func(T) bool) (matching, rest []T) {
+// filter returns a new slice with the elements that match.
+func filter[T any](list []T, match func(T) bool) []T {
+	var out []T
 	for _, v := range list {
 		if match(v) {
-			matching = append(matching, v)
-		} else {
-			rest = append(rest, v)
+			out = append(out, v)
 		}
 	}
-	return matching, rest
+	return out
 }

@@ -26,9 +26,9 @@ func (h *Handler) sparkMetricRoutes(instance string, gauges func(adminapi.Cluste
 
 // masterGauges follows MasterSource: workers includes DEAD ones, and waitingApps counts the state, not the queue.
 func masterGauges(c adminapi.Cluster) []uibase.Gauge {
-	alive, _ := partition(c.Workers, workerIsAlive)
-	active, _ := partition(c.Apps, appIsActive)
-	waiting, _ := partition(active, func(a adminapi.App) bool { return a.State == "WAITING" })
+	alive := filter(c.Workers, workerIsAlive)
+	active := filter(c.Apps, appIsActive)
+	waiting := filter(active, func(a adminapi.App) bool { return a.State == "WAITING" })
 	return []uibase.Gauge{
 		{Name: "master.aliveWorkers", Number: int64(len(alive))},
 		{Name: "master.apps", Number: int64(len(active))},

@@ -4,7 +4,6 @@ import (
 	"cmp"
 	"context"
 	"fmt"
-	"slices"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -88,36 +87,43 @@ func showStatus(ctx context.Context, env *ctl.Env, verbose bool) error {
 	}
 	problem := env.CheckHealth(ctx, s)
 	err = env.Print(newStatusResult(s, problem), func(t *ctl.Table) {
-		statusTable(t, s, problem, attention(ctx, env, s), verbose)
+		statusTable(t, s, problem, attention(s), verbose)
 	})
 	return cmp.Or(err, problem)
 }
 
-// attention describes the problems of workers and applications. At least one master must have responded.
-func attention(ctx context.Context, env *ctl.Env, s ctl.ClusterStatus) (problems []string) {
-	var workers adminapi.WorkersResponse
-	var apps adminapi.AppsResponse
-	best := s.Best()
-	if !best.Value.StateKnown() {
-		return nil
+// attention describes the problems of workers, applications and drivers. At least one master must have responded.
+func attention(s ctl.ClusterStatus) []string {
+	var lines []string
+	for _, p := range s.Best().Value.Attention {
+		lines = append(lines, problemText(p))
 	}
-	// The order puts an undrained worker first, if there is one.
-	if err := cmp.Or(env.Client.Get(ctx, best.Endpoint, "/v1/workers?state=alive&sort=draining&limit=1", &workers),
-		env.Client.Get(ctx, best.Endpoint, "/v1/apps?state=active", &apps)); err != nil {
-		return []string{"cannot check workers and applications: " + ctl.Reason(err)}
+	return lines
+}
+
+func problemText(p adminapi.Problem) string {
+	apps := ctl.Count(p.Count, "application")
+	drivers := ctl.Count(p.Count, "driver")
+	why := "; see raftctl why-waiting " + p.ID
+	switch p.Kind {
+	case adminapi.ProblemNoUsableWorker:
+		return "no worker is ALIVE and undrained, so no job can start; see raftctl workers"
+	case adminapi.ProblemDeadWorkers:
+		return ctl.Count(p.Count, "dead worker") + "; see raftctl workers --state dead"
+	case adminapi.ProblemStuckApps:
+		return apps + " waiting and unable to start" + why
+	case adminapi.ProblemFailingApps:
+		return apps + " losing executors" + why
+	case adminapi.ProblemWaitingApps:
+		return apps + " waiting" + why
+	case adminapi.ProblemWaitingDrivers:
+		return drivers + " waiting" + why
+	case adminapi.ProblemFailedApps:
+		return apps + " failed in the last hour; see raftctl apps --state failed"
+	case adminapi.ProblemFailedDrivers:
+		return drivers + " failed in the last hour; see raftctl drivers --state failed,error"
 	}
-	if len(workers.Workers) == 0 || workers.Workers[0].Draining {
-		problems = append(problems, "no worker is ALIVE and undrained, so no job can start; see raftctl workers")
-	}
-	if n := best.Value.Counts.WorkersByState["DEAD"]; n > 0 {
-		problems = append(problems, ctl.Count(n, "dead worker")+"; see raftctl workers --state dead")
-	}
-	troubled := slices.DeleteFunc(apps.Apps, func(a adminapi.App) bool { return a.Attention == "" })
-	if len(troubled) > 0 {
-		problems = append(problems, ctl.Count(len(troubled), "application")+
-			" waiting or losing executors; see raftctl apps --state active, or raftctl why-waiting "+troubled[0].ID)
-	}
-	return problems
+	return p.Kind + " " + p.ID // from a newer master
 }
 
 // statusUpdate is one line of the JSON output of "status --watch". Failure holds the error and exit code that "status"
@@ -143,7 +149,7 @@ func watchStatus(ctx context.Context, env *ctl.Env, interval time.Duration, coun
 		err = env.PrintItem(update, func(t *ctl.Table) {
 			t.Linef("%s  raftctl status --watch", ctl.Time(update.TimeMillis))
 			if s.Best() != nil {
-				statusTable(t, s, problem, attention(ctx, env, s), verbose)
+				statusTable(t, s, problem, attention(s), verbose)
 			}
 			t.Row()
 			if problem != nil {

@@ -1,0 +1,97 @@
+package admin
+
+import (
+	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
+
+	"raftmaster/cluster/master/node"
+	"raftmaster/fsm"
+	"raftmaster/transport/adminapi"
+)
+
+func (s *scene) expectAttention(want ...adminapi.Problem) {
+	s.t.Helper()
+	if diff := cmp.Diff(want, s.b.Status().Attention); diff != "" {
+		s.t.Errorf("attention (-want +got):\n%s", diff)
+	}
+}
+
+func TestAttentionToWorkers(t *testing.T) {
+	s := newScene(t)
+	unusable := adminapi.Problem{Kind: adminapi.ProblemNoUsableWorker}
+	s.expectAttention(unusable)
+	for _, id := range []string{"a", "b", "c", "d"} {
+		s.worker(id, 4, 4096)
+	}
+	s.expectAttention()
+
+	for _, id := range []string{"a", "c", "b"} {
+		s.pass(time.Second)
+		s.n.apply(t, fsm.RemoveWorker{Meta: s.meta(), ID: id, Reason: "no heartbeat"})
+	}
+	dead := adminapi.Problem{
+		Kind: adminapi.ProblemDeadWorkers, Count: 3, ID: "b", EndMillis: s.now, Reason: "no heartbeat",
+	}
+	s.expectAttention(dead)
+	if _, err := s.b.Drain(t.Context(), adminapi.DrainRequest{Worker: "d", On: true}); err != nil {
+		t.Fatal(err)
+	}
+	s.expectAttention(unusable, dead)
+
+	s.n.set(func(st *node.Status) { st.Replaying = true })
+	s.expectAttention()
+}
+
+func TestAttentionToWaitingWork(t *testing.T) {
+	s := newScene(t)
+	s.worker("w", 4, 8192)
+	failing := s.app(4, 1024, maxCores(4))
+	for range 2 {
+		s.exit(failing, time.Minute, 1)
+	}
+	stuck := s.app(64, 1024)
+	waiting := s.app(2, 1024)
+	s.app(2, 1024)
+	driver := s.driver(2, 1024)
+	s.pass(graceMillis * time.Millisecond)
+
+	problem := func(kind string, count int, id, name string) adminapi.Problem {
+		return adminapi.Problem{Kind: kind, Count: count, ID: id, Name: name, Reason: s.b.Explain()[id].WhyWaiting}
+	}
+	s.expectAttention(
+		problem(adminapi.ProblemStuckApps, 1, stuck, "job2"),
+		problem(adminapi.ProblemFailingApps, 1, failing, "job1"),
+		problem(adminapi.ProblemWaitingApps, 2, waiting, "job3"),
+		problem(adminapi.ProblemWaitingDrivers, 1, driver, ""),
+	)
+}
+
+func TestAttentionToRecentFailures(t *testing.T) {
+	s := newScene(t)
+	s.worker("w", 4, 8192)
+	finish := func(state fsm.AppState) string {
+		id := s.app(1, 1024, maxCores(1))
+		s.n.apply(t, fsm.FinishApplication{Meta: s.meta(), AppID: id, State: state, Reason: "password hunter2"})
+		return id
+	}
+	finish(fsm.AppFailed)
+	s.pass(recentFailure)
+	app := finish(fsm.AppFailed)
+	finish(fsm.AppFinished)
+	driver := s.driver(1, 1024)
+	s.n.apply(t, fsm.DriverChanged{
+		Meta: s.meta(), DriverID: driver, WorkerID: "w", State: fsm.DriverStateError, Exception: "no such jar",
+	})
+	s.expectAttention(
+		adminapi.Problem{
+			Kind: adminapi.ProblemFailedApps, Count: 1, ID: app, Name: "job2", EndMillis: s.now, Reason: "password ***",
+		},
+		adminapi.Problem{
+			Kind: adminapi.ProblemFailedDrivers, Count: 1, ID: driver, EndMillis: s.now, Reason: "no such jar",
+		},
+	)
+	s.pass(recentFailure)
+	s.expectAttention()
+}
