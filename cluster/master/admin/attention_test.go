@@ -35,6 +35,7 @@ func TestAttentionToWorkers(t *testing.T) {
 		Kind: adminapi.ProblemDeadWorkers, Count: 3, ID: "b", EndMillis: s.now, Reason: "no heartbeat",
 	}
 	s.expectAttention(dead)
+	s.b.cfg.Leader.(*fakeLeader).t = t
 	if _, err := s.b.Drain(t.Context(), adminapi.DrainRequest{Worker: "d", On: true}); err != nil {
 		t.Fatal(err)
 	}

@@ -38,7 +38,7 @@ func writeTokens(t *testing.T) string {
 func signIn(tab *Tab, url, token string) {
 	tab.t.Helper()
 	if status := tab.Open(url); status != http.StatusUnauthorized {
-		tab.t.Fatalf("%s without a session: status %d", url, status)
+		tab.t.Fatalf("%s without a sign-in: status %d", url, status)
 	}
 	tab.Type("input[name=token]", token)
 	if status := tab.Follow(".sign-in button"); status != http.StatusOK || tab.URL() != url {
@@ -214,7 +214,7 @@ func TestActionsAsOperator(t *testing.T) {
 			tab.Click(`dialog a[href*="/action/transfer-leadership"]`)
 			confirm(tab, "--to "+before.String(), before.String()+" is the leader")
 
-			// The events and the session outlive a rolling restart.
+			// The events and the sign-in outlive a rolling restart.
 			for _, each := range s.Running() {
 				each.Stop()
 				each.Start()

@@ -48,7 +48,7 @@ const attacks = {
   "object": () => embed("object", "data"),
   "window.open": async () => window.open("/") ? "csrfToken" : "",
   "service worker": () => navigator.serviceWorker.register("worker.js").then(() => "csrfToken"),
-  "cookie": async () => document.cookie.includes("session") ? "csrfToken" : "",
+  "cookie": async () => document.cookie.includes("sign_in") ? "csrfToken" : "",
 };
 const attack = (name) => Promise.resolve().then(attacks[name]).catch(() => "");
 const forge = (action, token) => new Promise((resolve) => {
@@ -59,7 +59,7 @@ const forge = (action, token) => new Promise((resolve) => {
 });
 </script>`
 
-// startHostileUI serves hostilePage on a host. It counts the requests that carry the session.
+// startHostileUI serves hostilePage on a host. It counts the requests that carry the sign-in.
 func startHostileUI(t *testing.T, host string, leaks *atomic.Int32) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", host+":0")
@@ -68,10 +68,10 @@ func startHostileUI(t *testing.T, host string, leaks *atomic.Int32) string {
 	}
 	s := &httptest.Server{Listener: ln, Config: &http.Server{Handler: http.HandlerFunc(
 		func(w http.ResponseWriter, r *http.Request) {
-			if strings.Contains(r.Header.Get("Cookie"), "session") {
+			if strings.Contains(r.Header.Get("Cookie"), "sign_in") {
 				leaks.Add(1)
 			}
-			w.Header().Set("Set-Cookie", "raftmaster_session=forged; Path=/")
+			w.Header().Set("Set-Cookie", "raftmaster_sign_in=forged; Path=/")
 			w.Header().Set("Cross-Origin-Opener-Policy", "same-origin")
 			switch r.URL.Path {
 			case "/redirect":
@@ -91,7 +91,7 @@ func startHostileUI(t *testing.T, host string, leaks *atomic.Int32) string {
 }
 
 // Loopback is a secure context, like HTTPS. Under a host name, Chromium sends no Sec-Fetch headers and ignores COOP.
-func TestProxiedPageCannotUseSession(t *testing.T) {
+func TestProxiedPageCannotUseSignIn(t *testing.T) {
 	skipUnlessFull(t)
 	tokens, host, leaks := writeTokens(t), harness.NewHost(t), new(atomic.Int32)
 	c := harness.Start(t, 1, func(cfg *config.Config) { cfg.AdminTokenFile, cfg.UI.ReverseProxy = tokens, true })
@@ -117,7 +117,7 @@ func TestProxiedPageCannotUseSession(t *testing.T) {
 		}
 		// The page cannot learn the CSRF token, but even with it the browser does not send the form.
 		Eval[string](tab, fmt.Sprintf("forge(%q, %q)", drain, csrf))
-		// A redirect still leads the window to the console. The session and the console's script still work.
+		// A redirect still leads the window to the console. The sign-in and the console's script still work.
 		tab.Open(page + "redirect?to=" + origin + "/workers/")
 		tab.WaitText(".account", "alice")
 		tab.Click("input[name=worker]")
@@ -125,12 +125,12 @@ func TestProxiedPageCannotUseSession(t *testing.T) {
 		tab.WaitText("dialog", "Stops placing new work")
 	}
 	if m.Server().State().Drained(host) || leaks.Load() > 0 {
-		t.Errorf("the host is drained, or the peer has seen the session in %d requests", leaks.Load())
+		t.Errorf("the host is drained, or the peer has seen the sign-in in %d requests", leaks.Load())
 	}
 }
 
 // The executors page of a driver and the log page of a worker load their content with XMLHttpRequest.
-func TestProxiedSparkUIWorksWithSession(t *testing.T) {
+func TestProxiedSparkUIWorksWithSignIn(t *testing.T) {
 	skipUnlessFull(t)
 	tab := Start(t)
 	conf := map[string]string{"spark.ui.reverseProxy": "true"}

@@ -70,7 +70,7 @@ func TestActionAccess(t *testing.T) {
 	secured, open := newActionMaster(withTwoTokens), newActionMaster()
 	proxying := newActionMaster(func(o *Options) { o.ReverseProxy = true })
 	locked := newActionMaster(func(o *Options) { o.Authenticate = true })
-	// The sessions come from another master.
+	// The sign-in cookies come from another master.
 	operator, operatorCSRF := newActionMaster(withTwoTokens).signIn(t, "act")
 	reader, readerCSRF := newActionMaster(withTwoTokens).signIn(t, "look")
 	for _, c := range []struct {

@@ -51,7 +51,7 @@ func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request) {
 	case uiproxy.FromMaster(r):
 		h.writeError(w, r, forbidden(uiproxy.ErrFromMaster.Error()))
 	case h.escapesProxy(r):
-		h.writeError(w, r, forbidden("pages below /proxy/ cannot use the session; reload the page"))
+		h.writeError(w, r, forbidden("pages below /proxy/ cannot use the sign-in; reload the page"))
 	case openPaths[path], strings.HasPrefix(path, uibase.StaticPath), h.auth.MayRead(r),
 		strings.HasPrefix(path, openMetrics) && len(h.opts.JWSKey) == 0:
 		h.mux.ServeHTTP(w, r)
@@ -65,8 +65,9 @@ func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request) {
 
 func isProxied(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/proxy/") }
 
-// escapesProxy reports whether a page below /proxy/ may have sent the request to use the session. Its content security
-// policy forbids that, but is evaded by dot segments that a server decodes. The console's script sends its CSRF token.
+// escapesProxy reports whether a page below /proxy/ may have sent the request to use the sign-in cookie. Its content
+// security policy forbids that, but is evaded by dot segments that a server decodes. The console's own script is
+// recognized by its CSRF token.
 func (h *Handler) escapesProxy(r *http.Request) bool {
 	if isProxied(r) {
 		return strings.Contains(r.URL.Path, "/..")
@@ -77,7 +78,7 @@ func (h *Handler) escapesProxy(r *http.Request) bool {
 }
 
 // offerBasic adds the challenge for a password, and reports whether it did. Browsers sign in instead, except for a
-// change in a peer's UI, which a session cannot make.
+// change in a peer's UI, which a sign-in cookie cannot make.
 func (h *Handler) offerBasic(w http.ResponseWriter, r *http.Request) bool {
 	offer := !strings.HasPrefix(r.UserAgent(), "Mozilla/") || isProxied(r) && h.auth.MayRead(r)
 	if offer {
@@ -110,7 +111,8 @@ func (h *Handler) checkOperator(r *http.Request, token *webauth.Token) error {
 	return nil
 }
 
-// checkSparkChange is checkOperator for the changes that Spark's UIs offer too, for which a JWS is always enough.
+// checkSparkChange authorizes a change that Spark's UIs offer too, such as a kill. Spark allows those to anyone who has
+// passed JWSFilter, so a JWS is enough even without the role operate. Any other caller must pass checkOperator.
 func (h *Handler) checkSparkChange(r *http.Request, token *webauth.Token) error {
 	if token != nil && token.JWS {
 		return nil
@@ -138,7 +140,7 @@ func (h *Handler) checkSharedOrigin() error {
 	return nil
 }
 
-// operatorsOnly guards an API route that makes changes or reveals secrets. It accepts bearer tokens only.
+// operatorsOnly restricts an API route that makes changes or reveals secrets. It accepts bearer tokens only.
 func (h *Handler) operatorsOnly(serve http.HandlerFunc) http.HandlerFunc {
 	return func(w http.ResponseWriter, r *http.Request) {
 		c := webauth.CredentialsOf(r)
@@ -167,7 +169,7 @@ func (h *Handler) checkProxied(r *http.Request) error {
 		return errOtherSite
 	case webauth.CredentialsOf(r).CSRF != "":
 		// Any proxied page could have sent the browser here.
-		return tokenRequired("a session cannot make changes in a proxied UI; enter the token as the password")
+		return tokenRequired("a sign-in cannot make changes in a proxied UI; enter the token as the password")
 	}
 	return h.checkSparkChange(r, webauth.CredentialsOf(r).Token)
 }

@@ -37,7 +37,7 @@ type Handler struct {
 	headers  uibase.Headers
 	// root is the path prefix of these pages at the proxy in front, or "".
 	root string
-	// csrfToken is the CSRF token of callers without a session.
+	// csrfToken is the CSRF token of callers without a sign-in cookie.
 	csrfToken string
 	actions   map[string]action
 	pages     *uibase.Pages
@@ -63,7 +63,7 @@ func NewHandler(opts Options) *Handler {
 	if u, err := url.Parse(opts.ReverseProxyURL); err == nil && opts.ReverseProxy {
 		root = strings.TrimRight(u.EscapedPath(), "/")
 	}
-	auth := webauth.Config{Tokens: opts.Tokens, SessionPath: root + "/", JWSKey: opts.JWSKey}
+	auth := webauth.Config{Tokens: opts.Tokens, CookiePath: root + "/", JWSKey: opts.JWSKey}
 	h := &Handler{
 		opts: opts, mux: http.NewServeMux(), root: root, actions: map[string]action{},
 		csrfToken: fmt.Sprintf("%.16x", rand.Text()), // 32 hexadecimal digits, like Spark's

@@ -107,14 +107,14 @@ func generateOpenAPI(t *testing.T) []byte {
 			"license": object{"name": "Apache-2.0"},
 		},
 		"servers":  []object{{"url": "..", "description": "The master that serves this document."}},
-		"security": []object{{}, {"bearer": []string{}}, {"basic": []string{}}, {"session": []string{}}},
+		"security": []object{{}, {"bearer": []string{}}, {"basic": []string{}}, {"signIn": []string{}}},
 		"paths":    paths,
 		"components": object{"schemas": s.components, "responses": responses, "securitySchemes": object{
 			"bearer": object{"type": "http", "scheme": "bearer",
 				"description": "A token from the masters' `--token-file`, or a JWS if `spark.ui.filters` is set."},
 			"basic": object{"type": "http", "scheme": "basic",
 				"description": "A token as the password, with any user name. It allows reading only."},
-			"session": object{"type": "apiKey", "in": "cookie", "name": webauth.SessionCookie,
+			"signIn": object{"type": "apiKey", "in": "cookie", "name": webauth.SignInCookie,
 				"description": "The cookie of a browser that has signed in to the console. It allows reading only."},
 		}},
 	})

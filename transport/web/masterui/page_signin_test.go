@@ -24,7 +24,7 @@ func with(header map[string]string, more ...string) map[string]string {
 	return header
 }
 
-var sessionCSRF = regexp.MustCompile(`name="csrfToken" value="(\w+)"`)
+var csrfField = regexp.MustCompile(`name="csrfToken" value="(\w+)"`)
 
 // signIn returns the headers of a signed-in browser, and the CSRF token of its pages.
 func (f *forms) signIn(t *testing.T, token string) (header map[string]string, csrf string) {
@@ -35,7 +35,7 @@ func (f *forms) signIn(t *testing.T, token string) (header map[string]string, cs
 	}
 	cookie := w.Result().Cookies()[0]
 	header = visitor("Cookie", cookie.Name+"="+cookie.Value)
-	return header, sessionCSRF.FindStringSubmatch(f.send(http.MethodGet, "/", nil, header).Body.String())[1]
+	return header, csrfField.FindStringSubmatch(f.send(http.MethodGet, "/", nil, header).Body.String())[1]
 }
 
 func TestBrowserGetsSignInPageAndScriptGetsChallenge(t *testing.T) {
@@ -110,7 +110,7 @@ func TestSignOutNeedsCSRFToken(t *testing.T) {
 	}
 }
 
-func TestSessionCannotChangeThroughAPI(t *testing.T) {
+func TestSignInCannotChangeThroughAPI(t *testing.T) {
 	f := newForms(withTwoTokens)
 	header, csrf := f.signIn(t, "act")
 	for path, want := range map[string]int{"/v1/status": http.StatusOK, "/v1/debug": http.StatusUnauthorized} {
@@ -125,8 +125,8 @@ func TestSessionCannotChangeThroughAPI(t *testing.T) {
 	}
 }
 
-// No response that a proxied page can request may contain the session's CSRF token.
-func TestProxiedPagesCannotUseSession(t *testing.T) {
+// No response that a proxied page can request may contain the sign-in's CSRF token.
+func TestProxiedPagesCannotUseSignIn(t *testing.T) {
 	f := newForms(func(o *Options) { withTwoTokens(o); o.ReverseProxy = true })
 	header, csrf := f.signIn(t, "act")
 	script := with(header, "Sec-Fetch-Mode", "cors")

@@ -2,7 +2,7 @@
 // Proxy uses it to forward /proxy/<id>/ (spark.ui.reverseProxy) for browsers that can reach only the master.
 // Client.ReadLog reads the log of a job from its worker.
 //
-// A peer can register any URL, so Client guards against server-side request forgery. It connects to the host of the
+// A peer can register any URL, so Client defends against server-side request forgery. It connects to the host of the
 // peer's RPC address, whatever host the URL names, and ignores the URL's path. After name resolution it rejects the
 // ports of masters, link-local and cloud metadata addresses, loopback unless the master is there itself, and machines
 // that are not shown to be the peer's. It follows no redirects.

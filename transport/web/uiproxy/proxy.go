@@ -143,13 +143,13 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 	}
 	cookies := strings.Split(strings.Join(out.Header["Cookie"], ";"), ";")
 	out.Header.Del("Cookie")
-	if kept := strings.Join(slices.DeleteFunc(cookies, namesSession), ";"); kept != "" {
+	if kept := strings.Join(slices.DeleteFunc(cookies, namesSignInCookie), ";"); kept != "" {
 		out.Header.Set("Cookie", kept)
 	}
 	out.Header.Del("Upgrade") // an upgraded connection would escape the limits
 }
 
-func namesSession(cookie string) bool { return strings.Contains(cookie, webauth.SessionCookie) }
+func namesSignInCookie(cookie string) bool { return strings.Contains(cookie, webauth.SignInCookie) }
 
 // rewriteResponse confines the peer to its own path. A service worker with a wider scope could intercept the master's
 // pages, Clear-Site-Data would clear the master's data, and a password prompt would send that password to the master.
@@ -166,7 +166,7 @@ func (p *Proxy) rewriteResponse(resp *http.Response) error {
 	if location := resp.Header.Get("Location"); location != "" {
 		t.rewriteLocation(resp, location)
 	}
-	resp.Header["Set-Cookie"] = slices.DeleteFunc(resp.Header["Set-Cookie"], namesSession)
+	resp.Header["Set-Cookie"] = slices.DeleteFunc(resp.Header["Set-Cookie"], namesSignInCookie)
 	if p.opts.Secured {
 		t.confine(resp)
 	}

@@ -210,10 +210,10 @@ func startEcho(t *testing.T) *Proxy {
 	return newProxy("127.0.0.1:8080", map[string]string{"app-1": s.URL})
 }
 
-func TestSessionCookieStaysWithTheMaster(t *testing.T) {
-	query := url.Values{"Set-Cookie": {"raftmaster_session=forged; Path=/", "=raftmaster_session=forged", "own=1"}}
+func TestSignInCookieStaysWithTheMaster(t *testing.T) {
+	query := url.Values{"Set-Cookie": {"raftmaster_sign_in=forged; Path=/", "=raftmaster_sign_in=forged", "own=1"}}
 	w := get(startEcho(t), "/proxy/app-1/?"+query.Encode(),
-		map[string]string{"Cookie": `raftmaster_session=x; a="1"; raftmaster_session=y; b=2`})
+		map[string]string{"Cookie": `raftmaster_sign_in=x; a="1"; raftmaster_sign_in=y; b=2`})
 	if got := w.Body.String(); got != `a="1"; b=2` {
 		t.Errorf("the peer received the cookies %q", got)
 	}

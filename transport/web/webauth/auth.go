@@ -1,7 +1,6 @@
 package webauth
 
 import (
-	"cmp"
 	"context"
 	"crypto/sha256"
 	"fmt"
@@ -40,9 +39,10 @@ type Token struct {
 	Name string
 	// Operate allows changes. Without it the token can only read.
 	Operate bool
-	// JWS marks a caller that passed JWSFilter. It has Operate only if there is no token file.
+	// JWS marks a caller that passed JWSFilter. It may always make the changes that Spark's UIs offer, as in Spark. For
+	// the others it needs Operate, which it has only if there is no token file to name the operators.
 	JWS bool
-	// Sum is the digest of a token from the token file. It signs sessions, so it is as secret as the token.
+	// Sum is the digest of a token from the token file. It signs cookies, so it is as secret as the token.
 	Sum [sha256.Size]byte `json:"-"`
 }
 
@@ -50,8 +50,8 @@ type Token struct {
 type Config struct {
 	// Tokens is nil without a token file.
 	Tokens Tokens
-	// SessionPath is the path of the cookie of SignIn. If it is empty, no cookie is accepted.
-	SessionPath string
+	// CookiePath is the path of the sign-in cookie. If it is empty, no cookie is accepted.
+	CookiePath string
 	// JWSKey, if not empty, enables JWSFilter. Reading then requires a credential.
 	JWSKey []byte
 	// PageKeys, if not nil, returns the keys that verify page tokens for Audience, which is HOST:PORT of this worker.
@@ -84,7 +84,7 @@ type Credentials struct {
 	// Bearer is false for a token that came as the password of Basic authentication. A browser attaches that password
 	// to every request by itself, so it does not prove that the user intended the request.
 	Bearer bool
-	// CSRF is set only for a session. It is the token that the session's forms must carry, on any master.
+	// CSRF is set only for a sign-in cookie. It is the token that the caller's forms must carry, on any master.
 	CSRF string
 }
 
@@ -116,14 +116,18 @@ func presentedToken(r *http.Request) (secret string, bearer bool) {
 func (a *Authenticator) Identify(w http.ResponseWriter, r *http.Request) (*http.Request, error) {
 	secret, bearer := presentedToken(r)
 	// A cookie can be forged from a guessed token, so it counts as a guess too.
-	cookie := a.presentedSession(r)
-	session := secret == "" && cookie != ""
-	secret = cmp.Or(secret, cookie)
-	if secret+r.Header.Get(pageTokenHeader) == "" || !a.Enabled() {
+	cookie := a.presentedCookie(r)
+	byCookie := secret == "" && cookie != ""
+	if byCookie {
+		secret = cookie
+	}
+	presented := secret != "" || r.Header.Get(pageTokenHeader) != ""
+	if !presented || !a.Enabled() {
 		return r, nil
 	}
+	client := clientKey(uibase.RemoteIP(r))
 	// A JWS cannot be guessed, and expired ones are common, so they are not rate-limited.
-	client, limited := clientKey(uibase.RemoteIP(r)), a.Tokens != nil && secret != "" && !LooksLikeJWS(secret)
+	limited := a.Tokens != nil && secret != "" && !LooksLikeJWS(secret)
 	if limited && a.limiter.blocked(client) {
 		w.Header().Set("Retry-After", strconv.Itoa(int(authInterval.Seconds())))
 		return r, &adminapi.Error{Code: adminapi.CodeRateLimited, HTTPStatus: http.StatusTooManyRequests,
@@ -131,7 +135,7 @@ func (a *Authenticator) Identify(w http.ResponseWriter, r *http.Request) (*http.
 	}
 	if token, ok := a.find(r); ok {
 		c := Credentials{Token: &token, Bearer: bearer}
-		if session {
+		if byCookie {
 			c = Credentials{Token: &token, CSRF: token.sign("csrf")}
 		}
 		return WithCredentials(r, c), nil
@@ -139,7 +143,7 @@ func (a *Authenticator) Identify(w http.ResponseWriter, r *http.Request) (*http.
 	if limited {
 		a.limiter.failed(client, secret)
 	}
-	if session {
+	if byCookie {
 		// The token was probably replaced. Open pages would repeat the cookie and use up their address's attempts.
 		a.SignOut(w, r)
 	}
@@ -152,8 +156,8 @@ func (a *Authenticator) Identify(w http.ResponseWriter, r *http.Request) (*http.
 
 func (a *Authenticator) find(r *http.Request) (Token, bool) {
 	secret, _ := presentedToken(r)
-	if session := a.presentedSession(r); secret == "" && session != "" {
-		return a.verifySession(session)
+	if cookie := a.presentedCookie(r); secret == "" && cookie != "" {
+		return a.verifyCookie(cookie)
 	}
 	if a.Tokens != nil {
 		if token, ok := a.Tokens.Find(secret); ok {
@@ -164,15 +168,22 @@ func (a *Authenticator) find(r *http.Request) (Token, bool) {
 		name := strings.TrimSuffix(fmt.Sprintf("jws:%.64s", subject), ":")
 		return *a.Adopt(&Token{Name: name, JWS: true}), true
 	}
-	if a.PageKeys == nil {
-		return Token{}, false
+	if a.PageKeys != nil && a.hasPageToken(r, secret) {
+		return Token{Name: "master"}, true
 	}
+	return Token{}, false
+}
+
+// hasPageToken reports whether the request has a page token for this worker, in its own header or as the secret.
+func (a *Authenticator) hasPageToken(r *http.Request, secret string) bool {
 	valid := func(key []byte, token string) bool {
 		c, ok := verify(key, token, a.now())
 		return ok && c.Issuer == pageIssuer && slices.Contains(c.Audience, a.Audience)
 	}
-	return Token{Name: "master"}, valid(a.JWSKey, secret) ||
-		slices.ContainsFunc(a.PageKeys(), func(key []byte) bool { return valid(key, r.Header.Get(pageTokenHeader)) })
+	if valid(a.JWSKey, secret) {
+		return true
+	}
+	return slices.ContainsFunc(a.PageKeys(), func(key []byte) bool { return valid(key, r.Header.Get(pageTokenHeader)) })
 }
 
 // Adopt returns the rights on this port of a caller that has been authenticated, possibly by another master. It returns
@@ -180,6 +191,7 @@ func (a *Authenticator) find(r *http.Request) (Token, bool) {
 func (a *Authenticator) Adopt(caller *Token) *Token {
 	switch {
 	case caller == nil:
+		return nil
 	case caller.JWS && len(a.JWSKey) > 0:
 		return &Token{Name: caller.Name, Operate: a.Tokens == nil, JWS: true}
 	case !caller.JWS && a.Tokens != nil:
@@ -200,7 +212,8 @@ func (a *Authenticator) Current(r *http.Request) (Token, bool) {
 
 // MayRead reports whether the caller may read at this moment.
 func (a *Authenticator) MayRead(r *http.Request) bool {
-	if len(a.JWSKey) == 0 && (a.Tokens == nil || !a.Tokens.ReadsNeedToken()) {
+	needsCredential := len(a.JWSKey) > 0 || a.Tokens != nil && a.Tokens.ReadsNeedToken()
+	if !needsCredential {
 		return true
 	}
 	_, valid := a.Current(r)
@@ -213,7 +226,8 @@ func (a *Authenticator) PageRefusal(r *http.Request) *adminapi.Error {
 	e := &adminapi.Error{Code: adminapi.CodeUnauthorized, HTTPStatus: http.StatusUnauthorized,
 		Message: "enter the token as the password, with any user name"}
 	if _, err := CheckJWS(a.JWSKey, r, a.now()); err != nil && a.Tokens == nil {
-		e.HTTPStatus, e.Message = http.StatusForbidden, err.Error()
+		e.HTTPStatus = http.StatusForbidden
+		e.Message = err.Error()
 	}
 	return e
 }

@@ -38,18 +38,24 @@ func AddPageTokens(header http.Header, audience string, pageKey, jwsKey []byte, 
 	token := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.RegisteredClaims{
 		Issuer: pageIssuer, Audience: []string{audience}, ExpiresAt: jwt.NewNumericDate(now.Add(pageTokenLifetime)),
 	})
-	add := func(name, prefix string, key []byte) error {
-		if len(key) == 0 {
-			return nil
+	if len(pageKey) > 0 {
+		signed, err := token.SignedString(pageKey)
+		if err != nil {
+			return err
 		}
-		signed, err := token.SignedString(key)
-		header.Set(name, prefix+signed)
-		return err
+		header.Set(pageTokenHeader, signed)
 	}
-	return errors.Join(add(pageTokenHeader, "", pageKey), add("Authorization", "Bearer ", jwsKey))
+	if len(jwsKey) > 0 {
+		signed, err := token.SignedString(jwsKey)
+		if err != nil {
+			return err
+		}
+		header.Set("Authorization", "Bearer "+signed)
+	}
+	return nil
 }
 
-// verify returns the claims of a JWS whose signature, exp and nbf are valid.
+// verify returns the JWT claims of a JWS whose signature, exp and nbf are valid.
 func verify(key []byte, token string, now time.Time) (claims jwt.RegisteredClaims, ok bool) {
 	_, err := jwt.ParseWithClaims(token, &claims, func(t *jwt.Token) (any, error) {
 		// Like Spark's library, require a key at least as long as the hash (RFC 7518, section 3.2).

@@ -51,7 +51,8 @@ func (l *authRateLimiter) blocked(client string) bool {
 
 // failed records an invalid token. A recent one is not a new guess.
 func (l *authRateLimiter) failed(client, secret string) {
-	now, sum := l.now(), sha256.Sum256([]byte(secret))
+	now := l.now()
+	sum := sha256.Sum256([]byte(secret))
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	c := l.clients[client]
@@ -86,7 +87,8 @@ func clientKey(ip string) string {
 	if err != nil {
 		return ip
 	}
-	if addr = addr.Unmap(); addr.Is6() {
+	addr = addr.Unmap()
+	if addr.Is6() {
 		return netip.PrefixFrom(addr, 64).Masked().String()
 	}
 	return addr.String()

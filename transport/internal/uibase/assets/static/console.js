@@ -136,7 +136,7 @@ async function poll() {
     if (response.status === 429 || response.status >= 500) return;
     if (response.status !== 304) {
       const page = parsePage(await response.text());
-      // The session has ended, or the subject of the page no longer exists.
+      // The sign-in has expired, or the subject of the page no longer exists.
       if (response.redirected || !("poll" in page.body.dataset)) return location.reload();
       etag = response.headers.get("ETag") ?? "";
       merge(page);

@@ -13,13 +13,13 @@ import (
 	"raftmaster/transport/adminapi"
 )
 
-// A session is a cookie EXPIRY.MAC.NAME, with the expiry in Unix seconds and the name of a token. The key of the MAC is
+// A sign-in cookie is EXPIRY.MAC.NAME, with the expiry in Unix seconds and the name of a token. The key of the MAC is
 // the token's digest, so every master that has the token can verify the cookie, and none that has lost it (ADR 0047).
 
 const (
-	// SessionCookie is the name of the cookie.
-	SessionCookie   = "raftmaster_session"
-	sessionLifetime = 12 * time.Hour
+	// SignInCookie is the name of the cookie.
+	SignInCookie   = "raftmaster_sign_in"
+	signInLifetime = 12 * time.Hour
 )
 
 func (t Token) sign(text string) string {
@@ -28,14 +28,14 @@ func (t Token) sign(text string) string {
 	return hex.EncodeToString(mac.Sum(nil))
 }
 
-func (t Token) session(expiry string) string {
-	return expiry + "." + t.sign("session "+expiry+" "+t.Name) + "." + t.Name
+func (t Token) cookie(expiry string) string {
+	return expiry + "." + t.sign("sign-in "+expiry+" "+t.Name) + "." + t.Name
 }
 
-// presentedSession returns the value of the request's session cookie, unless it has expired.
-func (a *Authenticator) presentedSession(r *http.Request) string {
-	cookie, err := r.Cookie(SessionCookie)
-	if err != nil || a.SessionPath == "" || a.Tokens == nil {
+// presentedCookie returns the value of the request's sign-in cookie, unless it has expired.
+func (a *Authenticator) presentedCookie(r *http.Request) string {
+	cookie, err := r.Cookie(SignInCookie)
+	if err != nil || a.CookiePath == "" || a.Tokens == nil {
 		return ""
 	}
 	expiry, _, _ := strings.Cut(cookie.Value, ".")
@@ -45,14 +45,14 @@ func (a *Authenticator) presentedSession(r *http.Request) string {
 	return cookie.Value
 }
 
-func (a *Authenticator) verifySession(value string) (Token, bool) {
+func (a *Authenticator) verifyCookie(value string) (Token, bool) {
 	expiry, rest, _ := strings.Cut(value, ".")
 	_, name, _ := strings.Cut(rest, ".")
 	token, ok := a.Tokens.Named(name)
-	return token, hmac.Equal([]byte(value), []byte(token.session(expiry))) && ok
+	return token, hmac.Equal([]byte(value), []byte(token.cookie(expiry))) && ok
 }
 
-// SignIn checks a token as Identify does, and sets the cookie of a new session.
+// SignIn checks a token as Identify does, and sets a sign-in cookie.
 func (a *Authenticator) SignIn(w http.ResponseWriter, r *http.Request, secret string) error {
 	attempt := r.Clone(context.Background())
 	attempt.Header = http.Header{}
@@ -66,22 +66,22 @@ func (a *Authenticator) SignIn(w http.ResponseWriter, r *http.Request, secret st
 		return &adminapi.Error{Code: adminapi.CodeUnauthorized, HTTPStatus: http.StatusUnauthorized,
 			Message: "this token is not in the master's token file"}
 	}
-	expiry := strconv.FormatInt(a.now().Add(sessionLifetime).Unix(), 10)
-	setCookie(w, r, token.session(expiry), a.SessionPath, int(sessionLifetime.Seconds()))
+	expiry := strconv.FormatInt(a.now().Add(signInLifetime).Unix(), 10)
+	setCookie(w, r, token.cookie(expiry), a.CookiePath, int(signInLifetime.Seconds()))
 	return nil
 }
 
 // SignOut removes the cookie that SignIn has set.
 func (a *Authenticator) SignOut(w http.ResponseWriter, r *http.Request) {
-	setCookie(w, r, "", a.SessionPath, -1)
+	setCookie(w, r, "", a.CookiePath, -1)
 }
 
 func setCookie(w http.ResponseWriter, r *http.Request, value, path string, maxAge int) {
+	// Origin has the browser's scheme, even behind a proxy that terminates TLS and adds no header.
+	overHTTPS := r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https:") ||
+		r.Header.Get("X-Forwarded-Proto") == "https"
 	http.SetCookie(w, &http.Cookie{
-		Name: SessionCookie, Value: value, Path: path, MaxAge: maxAge,
-		HttpOnly: true, SameSite: http.SameSiteStrictMode,
-		// Origin has the browser's scheme, even behind a proxy that terminates TLS and adds no header.
-		Secure: r.TLS != nil || strings.HasPrefix(r.Header.Get("Origin"), "https:") ||
-			r.Header.Get("X-Forwarded-Proto") == "https",
+		Name: SignInCookie, Value: value, Path: path, MaxAge: maxAge,
+		HttpOnly: true, SameSite: http.SameSiteStrictMode, Secure: overHTTPS,
 	})
 }

@@ -42,7 +42,7 @@ var tokenFile = secrets{"ops": opsSecret, "a.reader@x": "read-0123456789"}
 
 // masterAt returns the Authenticator of a master whose clock stands at now plus offset.
 func masterAt(offset time.Duration, tokens Tokens) *Authenticator {
-	return New(Config{Tokens: tokens, SessionPath: "/spark/"}, hclog.NewNullLogger(),
+	return New(Config{Tokens: tokens, CookiePath: "/spark/"}, hclog.NewNullLogger(),
 		func() time.Time { return now.Add(offset) })
 }
 
@@ -55,14 +55,14 @@ func signIn(t testing.TB, r *http.Request, secret string) *http.Cookie {
 	return w.Result().Cookies()[0]
 }
 
-func withSession(a *Authenticator, value string) (Credentials, error) {
+func withCookie(a *Authenticator, value string) (Credentials, error) {
 	r := request("")
-	r.Header.Set("Cookie", SessionCookie+"="+value)
+	r.Header.Set("Cookie", SignInCookie+"="+value)
 	r, err := a.Identify(httptest.NewRecorder(), r)
 	return CredentialsOf(r), err
 }
 
-func TestSessionCookieAttributes(t *testing.T) {
+func TestSignInCookieAttributes(t *testing.T) {
 	c := signIn(t, request(""), opsSecret)
 	if !c.HttpOnly || c.SameSite != http.SameSiteStrictMode || c.Path != "/spark/" || c.MaxAge != 12*3600 || c.Secure {
 		t.Errorf("cookie over HTTP: %v", c)
@@ -83,10 +83,10 @@ func TestSessionCookieAttributes(t *testing.T) {
 	}
 }
 
-func TestSessionEndsWithItsTokenOrLifetime(t *testing.T) {
+func TestSignInEndsWithItsTokenOrLifetime(t *testing.T) {
 	value := signIn(t, request(""), opsSecret).Value
 	worker := masterAt(0, tokenFile)
-	worker.SessionPath = ""
+	worker.CookiePath = ""
 	for name, c := range map[string]struct {
 		a     *Authenticator
 		valid bool
@@ -99,7 +99,7 @@ func TestSessionEndsWithItsTokenOrLifetime(t *testing.T) {
 		"no token file":    {masterAt(0, nil), false},
 		"port of a worker": {worker, false},
 	} {
-		got, err := withSession(c.a, value)
+		got, err := withCookie(c.a, value)
 		if err != nil || (got.Token != nil) != c.valid || (got.CSRF != "") != c.valid || got.Bearer {
 			t.Errorf("%s: %+v, %v", name, got, err)
 		}
@@ -108,7 +108,7 @@ func TestSessionEndsWithItsTokenOrLifetime(t *testing.T) {
 
 func TestCSRFTokenBelongsToOneToken(t *testing.T) {
 	csrf := func(secret string) string {
-		c, _ := withSession(masterAt(0, tokenFile), signIn(t, request(""), secret).Value)
+		c, _ := withCookie(masterAt(0, tokenFile), signIn(t, request(""), secret).Value)
 		return c.CSRF
 	}
 	ops, reader := csrf(opsSecret), csrf("read-0123456789")
@@ -117,7 +117,7 @@ func TestCSRFTokenBelongsToOneToken(t *testing.T) {
 	}
 }
 
-func TestSessionDoesNotRenewItself(t *testing.T) {
+func TestSignInDoesNotRenewItself(t *testing.T) {
 	a, r, w := masterAt(0, tokenFile), request(""), httptest.NewRecorder()
 	r.AddCookie(signIn(t, request(""), opsSecret))
 	r, _ = a.Identify(w, r)
@@ -137,7 +137,7 @@ func TestGuessesAreLimited(t *testing.T) {
 		},
 		"cookie": func(a *Authenticator, guess string) error {
 			token, _ := secrets{"ops": guess}.Named("ops")
-			_, err := withSession(a, token.session(expiry))
+			_, err := withCookie(a, token.cookie(expiry))
 			return err
 		},
 	} {
@@ -155,9 +155,9 @@ func TestGuessesAreLimited(t *testing.T) {
 }
 
 // Many browsers can share an address, and each polls with its cookie every two seconds.
-func TestInvalidSessionIsRemoved(t *testing.T) {
+func TestInvalidSignInCookieIsRemoved(t *testing.T) {
 	r, w := request(""), httptest.NewRecorder()
-	r.AddCookie(&http.Cookie{Name: SessionCookie, Value: "9999999999.00.ops"})
+	r.AddCookie(&http.Cookie{Name: SignInCookie, Value: "9999999999.00.ops"})
 	if r, err := masterAt(0, tokenFile).Identify(w, r); err != nil || CredentialsOf(r).Token != nil {
 		t.Fatalf("credentials %+v, error %v", CredentialsOf(r), err)
 	}
@@ -166,17 +166,17 @@ func TestInvalidSessionIsRemoved(t *testing.T) {
 	}
 }
 
-func FuzzSession(f *testing.F) {
+func FuzzSignInCookie(f *testing.F) {
 	ops, reader := signIn(f, request(""), opsSecret).Value, signIn(f, request(""), "read-0123456789").Value
 	expiry, rest, _ := strings.Cut(ops, ".")
 	for _, seed := range []string{
 		ops, reader, "", "..", "9" + ops, "+" + ops, expiry + "..ops", "99999999999999999999." + rest,
-		strings.TrimSuffix(reader, "a.reader@x") + "ops", Token{}.session(expiry), Token{Name: "ops"}.session(expiry),
+		strings.TrimSuffix(reader, "a.reader@x") + "ops", Token{}.cookie(expiry), Token{Name: "ops"}.cookie(expiry),
 	} {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, value string) {
-		c, err := withSession(masterAt(0, tokenFile), value)
+		c, err := withCookie(masterAt(0, tokenFile), value)
 		if err != nil {
 			t.Fatal(err)
 		}
