@@ -266,6 +266,7 @@ func checkChanges(a *apiChecker, c *cluster, w *worker, ids workloads, added *me
 	change("/v1/clear-incompatible", adminapi.ClearExclusionsRequest{Worker: w.ID()})
 	change("/v1/decommission", adminapi.DecommissionRequest{Worker: w.ID()})
 	change("/v1/log-level", adminapi.LogLevelRequest{Level: "warn", ForMillis: 1})
+	change("/v1/upgrade/finalize", adminapi.FinalizeRequest{})
 	change("/v1/hand-over", adminapi.HandOverRequest{To: "spark:7077", DryRun: true})
 	a.readAll(leader, http.StatusOK)
 	change("/v1/clear", adminapi.ClearRequest{})

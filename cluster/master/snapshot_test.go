@@ -223,7 +223,7 @@ func TestSnapshotsOnASchedule(t *testing.T) {
 			if err != nil || len(files) == 0 {
 				return errors.Join(err, errors.New("no snapshot file"))
 			}
-			info, err := backup.Inspect(files[len(files)-1])
+			info, _, err := backup.Load(files[len(files)-1])
 			if err == nil && info.Totals.Workers.Alive != 1 {
 				err = fmt.Errorf("%+v", info)
 			}

@@ -44,6 +44,8 @@ func TestG71_Changes(t *testing.T) {
 			[]string{"cleared exclusions of w: app-1 (Pi), drivers (Spark 4.3)"}},
 		"clear": {"Clear 1 completed application and 2 completed drivers?",
 			"{DryRun:false}", []string{"cleared 1 completed"}},
+		"upgrade finalize": {"can be rolled back afterwards\nRaise the protocol version from 1 to 2?", "{DryRun:false}",
+			[]string{"the cluster uses protocol version 2"}},
 		"transfer-leadership --to B": {"Transfer leadership from a:7077 to b:7077?", "{To:b:7077 DryRun:false}",
 			[]string{"b:7077 is the leader, term 8, after 12 ms", "undo: raftctl transfer-leadership --to a:7077"}},
 		"peers add " + newNodeID + "@d:7077 --wait 90s": {"Add " + newNodeID + " at d:7077 as a voter?",

@@ -7,7 +7,7 @@
 // The commands are in one package per group under internal, in files named after them:
 //
 //	ctl        shared code: global flags, output, exit codes, prompts, finding the leader
-//	masters    status, leader, health, hash, peers, transfer-leadership, version
+//	masters    status, leader, health, hash, peers, transfer-leadership, upgrade, version
 //	workloads  workers, apps, executors, drivers, submit, kill, drain and related commands
 //	recovery   snapshot, recover, migrate, log dump
 //	security   security init, add, check

@@ -232,6 +232,10 @@ func (m *fakeMaster) TransferLeadership(
 	}, m.change(r, r.DryRun)
 }
 
+func (m *fakeMaster) FinalizeUpgrade(_ context.Context, r adminapi.FinalizeRequest) (adminapi.FinalizeResult, error) {
+	return adminapi.FinalizeResult{From: 1, To: 2, DryRun: r.DryRun}, m.change(r, r.DryRun)
+}
+
 func peerChange(id, address string, votersAfter int, dryRun bool) adminapi.PeerChange {
 	return adminapi.PeerChange{
 		NodeID: id, Address: address, Voter: true, Reachable: true, DryRun: dryRun,

@@ -48,7 +48,7 @@ var tasks = []struct{ title, commands string }{
 	{"Inspect applications, drivers and workers", "apps drivers executors workers describe why-waiting logs"},
 	{"Start and stop work", "submit driver-status kill clear"},
 	{"Maintain workers", "drain undrain decommission compat canary"},
-	{"Maintain masters", "peers transfer-leadership hash log-level debug"},
+	{"Maintain masters", "peers transfer-leadership upgrade hash log-level debug"},
 	{"Back up, recover and migrate", "snapshot recover log migrate"},
 	{"Secure and test", "security drill load"},
 }

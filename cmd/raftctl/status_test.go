@@ -64,6 +64,8 @@ func TestStatusShowsProtocolVersion(t *testing.T) {
 	st := &c[0].status
 	st.ProtocolVersion, st.Quorum.Peers[0].ProtocolVersion, st.Quorum.Peers[1].ProtocolVersion = 1, 2, 2
 	s.run("status").ok("Protocol version 1; version 2 requires upgrading c:7077 (release unknown)")
+	st.Quorum.Peers[2].ProtocolVersion = 2
+	s.run("status").ok("Protocol version 1; all masters support version 2", "raftctl upgrade finalize")
 	st.ProtocolVersion = 2
 	s.run("status -v").ok("Protocol version 2\n")
 }

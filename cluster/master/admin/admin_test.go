@@ -32,6 +32,9 @@ type fakeNode struct {
 	machine *fsm.Machine
 	index   uint64
 
+	upgradeTarget fsm.ProtocolVersion
+	upgradeErr    error
+
 	onTransfer func(n *fakeNode, target string) error
 	onAdd      func(n *fakeNode, id, address string, voter bool) error
 	onRemove   func(n *fakeNode, id string, force bool) error
@@ -72,6 +75,16 @@ func (n *fakeNode) AddPeer(_ context.Context, id, address string, voter bool) er
 
 func (n *fakeNode) RemovePeer(_ context.Context, id string, force bool) error {
 	return n.onRemove(n, id, force)
+}
+
+func (n *fakeNode) UpgradeTarget() (fsm.ProtocolVersion, error) { return n.upgradeTarget, n.upgradeErr }
+
+func (n *fakeNode) FinalizeUpgrade(context.Context) (fsm.ProtocolVersion, error) {
+	if n.upgradeErr == nil {
+		n.index++
+		n.machine.Apply(n.index, 1, fsm.RaiseProtocolVersion{Version: n.upgradeTarget})
+	}
+	return n.UpgradeTarget()
 }
 
 func (n *fakeNode) set(change func(*node.Status)) {

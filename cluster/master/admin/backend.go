@@ -26,6 +26,8 @@ type Node interface {
 	AwaitPeer(ctx context.Context, nodeID, address string)
 	AddPeer(ctx context.Context, nodeID, address string, voter bool) error
 	RemovePeer(ctx context.Context, nodeID string, force bool) error
+	UpgradeTarget() (fsm.ProtocolVersion, error)
+	FinalizeUpgrade(ctx context.Context) (fsm.ProtocolVersion, error)
 }
 
 // Leader is the part of *leader.Service that a Backend uses.

@@ -109,6 +109,37 @@ func TestTruncationAndCorruptionAreDetected(t *testing.T) {
 	}
 }
 
+// A backup job keeps working after the masters were upgraded, although it cannot read their state.
+func TestNewerStateIsSavedButNotRead(t *testing.T) {
+	upgraded := fsm.NewMachine()
+	upgraded.Apply(1, 1, fsm.RaiseProtocolVersion{Version: fsm.CurrentProtocolVersion + 1})
+	var file bytes.Buffer
+	if _, err := Write(&file, Header{ClusterID: "c1"}, upgraded.Snapshot()); err != nil {
+		t.Fatal(err)
+	}
+	path := filepath.Join(t.TempDir(), "state.snap")
+	save := func(data []byte) (Info, error) {
+		return SaveFile(path, func(w io.Writer) error {
+			_, err := w.Write(data)
+			return err
+		})
+	}
+
+	info, err := save(file.Bytes())
+	if err != nil || !info.Newer || info.Index != 1 || info.Size != int64(file.Len()) {
+		t.Fatalf("SaveFile() = %+v, %v", info, err)
+	}
+	if _, _, err := Load(path); !errors.Is(err, ErrNewer) || errors.Is(err, ErrDamaged) {
+		t.Errorf("Load() = %v, want ErrNewer", err)
+	}
+
+	damaged := bytes.Clone(file.Bytes())
+	damaged[len(damaged)-60] ^= 1
+	if _, err := save(damaged); !errors.Is(err, ErrDamaged) {
+		t.Errorf("SaveFile() of a damaged file = %v, want ErrDamaged", err)
+	}
+}
+
 // FuzzRead checks that Read never panics and that an accepted file is consistent.
 func FuzzRead(f *testing.F) {
 	small := fsm.NewMachine()
@@ -171,7 +202,7 @@ func TestTargetIsAFile(t *testing.T) {
 		}
 	}
 	for _, path := range []string{dir, in("device"), in("pipe")} { // opening a pipe without a writer would block
-		if _, err := Inspect(path); !errors.Is(err, ErrNoFile) {
+		if _, _, err := Load(path); !errors.Is(err, ErrNoFile) {
 			t.Errorf("%s: %v", path, err)
 		}
 	}
@@ -282,7 +313,7 @@ func TestScheduleRetention(t *testing.T) {
 		if st, err := os.Stat(path); err != nil || st.Mode().Perm() != 0o600 {
 			t.Errorf("%v, %v", st.Mode(), err)
 		}
-		if _, err := Inspect(path); err != nil {
+		if _, _, err := Load(path); err != nil {
 			t.Error(err)
 		}
 	}

@@ -51,7 +51,7 @@ type Header struct {
 	StateFormat int `json:"state_format"`
 }
 
-// Info describes a file that Read has verified.
+// Info describes a file that Read or Verify has accepted.
 type Info struct {
 	Header
 	// Format is the envelope's version. Size and StateSize are the bytes of the file and of the state.
@@ -59,6 +59,8 @@ type Info struct {
 	Size      int64  `json:"size"`
 	StateSize int64  `json:"state_size"`
 	Digest    string `json:"digest"`
+	// Newer means that the state is from a newer release and was not read: Digest, Totals and Peers are empty.
+	Newer bool `json:"newer"`
 	// Totals counts the contents of the state.
 	Totals fsm.Totals `json:"-"`
 	// Peers holds the first few addresses of live workers and application drivers.
@@ -125,6 +127,33 @@ func (c *chunkWriter) Write(p []byte) (int, error) {
 // Read reads a whole file and verifies the envelope and the state, including its digest and invariants. It also returns
 // the state in fsm's snapshot format. The error wraps one of this package's errors or the reader's.
 func Read(r io.Reader) (Info, []byte, error) {
+	info, state, err := readEnvelope(r)
+	if err != nil {
+		return info, nil, err
+	}
+	if err := info.readState(state); err != nil {
+		return info, nil, err
+	}
+	return info, state, nil
+}
+
+// Verify is like Read for a caller that only stores the file. It accepts an intact envelope with the state of a newer
+// release, and then sets Info.Newer, so that backups continue after the masters were upgraded.
+func Verify(r io.Reader) (Info, error) {
+	info, state, err := readEnvelope(r)
+	if err != nil {
+		return info, err
+	}
+	err = info.readState(state)
+	if errors.Is(err, ErrNewer) {
+		info.Newer = true
+		return info, nil
+	}
+	return info, err
+}
+
+// readEnvelope reads a whole file, verifies its checksum and returns the state without looking at it.
+func readEnvelope(r io.Reader) (Info, []byte, error) {
 	in := &hashingReader{r: bufio.NewReaderSize(r, 64<<10), hash: sha256.New()}
 	info, err := in.header()
 	if err != nil {
@@ -139,16 +168,30 @@ func Read(r io.Reader) (Info, []byte, error) {
 		return info, nil, err
 	}
 	info.Size = in.n
+	return info, state, nil
+}
+
+// readState verifies the state and sets the fields that describe it.
+func (i *Info) readState(state []byte) error {
+	if i.StateFormat > fsm.SnapshotFormat {
+		return fmt.Errorf("%w: release %s wrote state format %d, but this release reads up to %d",
+			ErrNewer, i.Release, i.StateFormat, fsm.SnapshotFormat)
+	}
 	m, err := fsm.Restore(bytes.NewReader(state))
+	if tooNew, ok := errors.AsType[*fsm.ProtocolVersionError](err); ok {
+		return fmt.Errorf("%w: %w", ErrNewer, tooNew)
+	}
 	if err != nil {
-		return info, nil, fmt.Errorf("%w: the envelope is intact, but the state is invalid: %w", ErrDamaged, err)
+		return fmt.Errorf("%w: the envelope is intact, but the state is invalid: %w", ErrDamaged, err)
 	}
 	v := m.View()
-	if v.Index() != info.Index || v.Term() != info.Term {
-		return info, nil, fmt.Errorf("%w: the header does not match the state", ErrDamaged)
+	if v.Index() != i.Index || v.Term() != i.Term {
+		return fmt.Errorf("%w: the header does not match the state", ErrDamaged)
 	}
-	info.Digest, info.Totals, info.Peers = v.Digest().String(), v.Totals(), peerAddresses(v)
-	return info, state, nil
+	i.Digest = v.Digest().String()
+	i.Totals = v.Totals()
+	i.Peers = peerAddresses(v)
+	return nil
 }
 
 type hashingReader struct {
@@ -196,10 +239,6 @@ func (h *hashingReader) header() (Info, error) {
 	}
 	if err := json.Unmarshal(text, &info.Header); err != nil {
 		return info, fmt.Errorf("%w: invalid header: %w", ErrDamaged, err)
-	}
-	if info.StateFormat > fsm.SnapshotFormat {
-		return info, fmt.Errorf("%w: release %s wrote state format %d, but this release reads up to %d",
-			ErrNewer, info.Release, info.StateFormat, fsm.SnapshotFormat)
 	}
 	return info, nil
 }

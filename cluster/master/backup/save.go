@@ -11,7 +11,7 @@ import (
 )
 
 // SaveFile atomically creates or replaces a snapshot file with mode 0600. The output of write goes to a temporary file
-// in the same directory, which is verified and synced before it is renamed.
+// in the same directory, which must pass Verify and is synced before it is renamed.
 func SaveFile(path string, write func(io.Writer) error) (Info, error) {
 	var info Info
 	err := disk.ReplaceFile(path, 0o600, func(f *os.File) error {
@@ -19,7 +19,10 @@ func SaveFile(path string, write func(io.Writer) error) (Info, error) {
 		if err != nil {
 			return err
 		}
-		info, err = Inspect(f.Name())
+		if _, err := f.Seek(0, io.SeekStart); err != nil {
+			return err
+		}
+		info, err = Verify(f)
 		return err
 	})
 	return info, err
@@ -35,13 +38,7 @@ func ignoreMissing(err error) error {
 // ErrNoFile means that a path is not a regular file. A pipe could be read only once and might block forever.
 var ErrNoFile = errors.New("not a regular file")
 
-// Inspect reads and verifies the file at path. Errors include the path.
-func Inspect(path string) (Info, error) {
-	info, _, err := Load(path)
-	return info, err
-}
-
-// Load is like Inspect but also returns the state.
+// Load reads and verifies the file at path, like Read. Errors include the path.
 func Load(path string) (Info, []byte, error) {
 	if err := needRegular(path); err != nil {
 		return Info{}, nil, err

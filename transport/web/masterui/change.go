@@ -33,6 +33,7 @@ func (h *Handler) changeRoutes() {
 		h.handle("/v1/peers/add", change(h, membershipTimeout, l.AddPeer))
 		h.handle("/v1/peers/remove", change(h, membershipTimeout, l.RemovePeer))
 		h.handle("/v1/peers/promote", change(h, membershipTimeout, l.PromotePeer))
+		h.handle("/v1/upgrade/finalize", change(h, membershipTimeout, l.FinalizeUpgrade))
 	}
 	if ops := h.opts.Operations; ops != nil {
 		h.handle("/v1/kill", change(h, operationTimeout, ops.Kill))
@@ -189,6 +190,9 @@ func (a Action) withResult(result any) (_ Action, changed bool) {
 		a.Subject, a.Request = r.To.Address, "the leader was "+r.From.Address
 	case adminapi.PeerChange:
 		a.Subject, a.Request = r.Address, ""
+	case adminapi.FinalizeResult:
+		changed = r.To > r.From
+		a.Request = fmt.Sprintf("protocol version %d to %d", r.From, r.To)
 	case adminapi.DrillStatus:
 		a.Local = true
 	}

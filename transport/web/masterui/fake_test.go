@@ -106,6 +106,10 @@ func (f *fakeLeadership) PromotePeer(_ context.Context, req adminapi.PromotePeer
 	return f.change, f.err
 }
 
+func (f *fakeLeadership) FinalizeUpgrade(context.Context, adminapi.FinalizeRequest) (adminapi.FinalizeResult, error) {
+	return adminapi.FinalizeResult{From: 1, To: 2}, f.err
+}
+
 func (f *fakeLeadership) TransferLeadership(
 	_ context.Context, req adminapi.TransferRequest,
 ) (adminapi.TransferResult, error) {

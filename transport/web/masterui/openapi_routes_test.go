@@ -193,6 +193,8 @@ func changeOperations() []operation {
 			request: adminapi.PromotePeerRequest{}, response: adminapi.PeerChange{}},
 		{route: "POST /v1/peers/remove", id: "removePeer", summary: "Remove a master permanently",
 			request: adminapi.RemovePeerRequest{}, response: adminapi.PeerChange{}},
+		{route: "POST /v1/upgrade/finalize", id: "finalizeUpgrade", summary: "Raise the cluster's protocol version",
+			request: adminapi.FinalizeRequest{}, response: adminapi.FinalizeResult{}},
 		{route: "POST /v1/hand-over", id: "handOver", summary: "Hand the cluster over to Spark's master",
 			text:    "This is one step of `raftctl migrate --back`.",
 			request: adminapi.HandOverRequest{}, response: adminapi.HandOverRequest{}},

@@ -123,7 +123,8 @@ type Events interface {
 	All() []adminapi.Event
 }
 
-// Leadership changes the leader and the membership. On a standby, its methods fail with adminapi.CodeNotLeader.
+// Leadership changes the leader, the membership and the protocol version. On a standby, its methods fail with
+// adminapi.CodeNotLeader.
 type Leadership interface {
 	// TransferLeadership returns once the new leader is known.
 	TransferLeadership(ctx context.Context, req adminapi.TransferRequest) (adminapi.TransferResult, error)
@@ -133,6 +134,8 @@ type Leadership interface {
 	RemovePeer(ctx context.Context, req adminapi.RemovePeerRequest) (adminapi.PeerChange, error)
 	// PromotePeer turns a non-voter that has caught up into a voter.
 	PromotePeer(ctx context.Context, req adminapi.PromotePeerRequest) (adminapi.PeerChange, error)
+	// FinalizeUpgrade raises the cluster's protocol version to that of its masters.
+	FinalizeUpgrade(ctx context.Context, req adminapi.FinalizeRequest) (adminapi.FinalizeResult, error)
 }
 
 // Operations changes workers, applications and drivers. Its methods return after the change is committed. On a

@@ -12,6 +12,6 @@ import (
 func Commands(env *ctl.Env) []*cobra.Command {
 	return []*cobra.Command{
 		statusCommand(env), leaderCommand(env), healthCommand(env), hashCommand(env), peersCommand(env),
-		transferLeadershipCommand(env), versionCommand(env),
+		transferLeadershipCommand(env), upgradeCommand(env), versionCommand(env),
 	}
 }

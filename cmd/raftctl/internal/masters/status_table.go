@@ -103,19 +103,33 @@ func summaryTable(t *ctl.Table, st adminapi.Status, verbose bool) {
 	}
 }
 
-// pendingUpgrade names the members that prevent raising the cluster's protocol version, or returns "".
+// pendingUpgrade returns the next step of an upgrade to a higher protocol version, or "" if there is none.
 func pendingUpgrade(st adminapi.Status) string {
 	highest := st.ProtocolVersion
 	for _, p := range st.Quorum.Peers {
-		highest = max(highest, p.ProtocolVersion)
+		if p.Member {
+			highest = max(highest, p.ProtocolVersion)
+		}
+	}
+	if highest == st.ProtocolVersion {
+		return ""
 	}
 	var outdated []string
 	for _, p := range st.Quorum.Peers {
-		if p.Member && p.ProtocolVersion < highest && highest > st.ProtocolVersion {
-			outdated = append(outdated, fmt.Sprintf("%s (release %s)", p.Address, cmp.Or(p.Version, "unknown")))
+		if !p.Member || p.ProtocolVersion == highest {
+			continue
 		}
+		release := p.Version
+		if release == "" {
+			release = "unknown"
+		}
+		outdated = append(outdated, fmt.Sprintf("%s (release %s)", p.Address, release))
 	}
-	return ctl.If(outdated != nil, fmt.Sprintf("version %d requires upgrading %s", highest, ctl.List(outdated)))
+	if len(outdated) > 0 {
+		return fmt.Sprintf("version %d requires upgrading %s", highest, ctl.List(outdated))
+	}
+	return fmt.Sprintf("all masters support version %d; they can be rolled back until you run raftctl upgrade finalize",
+		highest)
 }
 
 // timeoutWarning reports masters with different failover timeouts. The shortest triggers elections while the leader's

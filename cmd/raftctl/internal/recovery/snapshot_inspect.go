@@ -32,11 +32,17 @@ func newSnapshotResult(file string, info backup.Info) snapshotResult {
 func (r snapshotResult) table(t *ctl.Table) {
 	t.Row("Cluster:", r.ClusterID)
 	t.Field("Taken:", "%s%s (node %s)", ctl.Time(r.TakenMillis), ctl.If(r.Address != "", " at "+r.Address), r.Node)
-	t.Field("State:", "index %d, term %d, digest %s", r.Index, r.Term, r.Digest)
+	if r.Newer {
+		t.Field("State:", "index %d, term %d", r.Index, r.Term)
+	} else {
+		t.Field("State:", "index %d, term %d, digest %s", r.Index, r.Term, r.Digest)
+	}
 	t.Field("Release:", "%s, file format %d, state format %d", cmp.Or(r.Release, "unknown"), r.Format,
 		r.StateFormat)
 	t.Field("Size:", "%s, checksum ok", ctl.Bytes(r.Size))
-	countRows(t, r.Counts)
+	if !r.Newer {
+		countRows(t, r.Counts)
+	}
 	if r.Verified {
 		t.Row("Verified:", "a master can restore this snapshot")
 	}

@@ -42,6 +42,10 @@ applications and drivers, including any secrets.`,
 		if err != nil {
 			return env.RequestError(master.Endpoint, err)
 		}
+		if info.Newer {
+			env.Notef("WARNING: release %s wrote a state that this raftctl cannot read, so only the checksum was "+
+				"verified; upgrade raftctl to inspect or restore the snapshot", info.Release)
+		}
 		if file == "-" {
 			env.Notef("saved index %d of cluster %s, %s, checksum ok", info.Index, info.ClusterID, ctl.Bytes(info.Size))
 			return nil
@@ -50,7 +54,9 @@ applications and drivers, including any secrets.`,
 		return env.Print(r, func(t *ctl.Table) {
 			t.Linef("saved %s", file)
 			r.table(t)
-			t.Notef("next: test it with raftctl snapshot inspect %s --verify", file)
+			if !info.Newer {
+				t.Notef("next: test it with raftctl snapshot inspect %s --verify", file)
+			}
 		})
 	})
 	cmd.Flags().BoolVar(&force, "force", false, "replace an existing file")
@@ -108,7 +114,7 @@ func download(ctx context.Context, env *ctl.Env, endpoint, file string) (info ba
 		return resp.Body.Read(b)
 	}), "downloading", size)
 	if file == "-" {
-		info, _, err = backup.Read(io.TeeReader(body, env))
+		info, err = backup.Verify(io.TeeReader(body, env))
 	} else {
 		info, err = backup.SaveFile(file, func(w io.Writer) error { _, err := io.Copy(w, body); return err })
 	}
