@@ -225,7 +225,7 @@ func (s *Server) hooks() node.Hooks {
 		Restored: func(view fsm.View) {
 			s.events.Add(view.Actions()...)
 			if s.drills != nil {
-				s.drills.journal.reset(view.Index())
+				s.drills.history.reset(view.Index())
 			}
 			s.log.Info("state loaded from a Raft snapshot")
 		},

@@ -15,6 +15,6 @@
 // one goroutine for each fetch of a peer's web page (at most maxPageFetches at a time). Callbacks from the node and the
 // RPC endpoint run on their goroutines and only post to the event loop, so they never block.
 //
-// leadership.mu orders the notifications that start and stop the leader service. The drill state, the drill journal,
+// leadership.mu orders the notifications that start and stop the leader service. The drill state, the drill history,
 // the log level and the log ring each have one mutex of their own.
 package master

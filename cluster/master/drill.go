@@ -35,8 +35,8 @@ const (
 	maxDrillText = 128
 )
 
-// drills injects faults for raftctl drill (ADR 0023). A drill first claims the master and keeps renewing the claim. A
-// fault ends when its duration is over, on request, or when the claim expires.
+// drills injects faults for raftctl drill (ADR 0023). A drill first locks the master and keeps renewing the lock. A
+// fault ends when its duration is over, on request, or when the lock expires.
 //
 // Unless drills are enabled, the Server's *drills is nil, and no hook or route is installed.
 type drills struct {
@@ -50,19 +50,19 @@ type drills struct {
 	diskFull    atomic.Bool
 	syncDelay   atomic.Int64 // nanoseconds
 
-	journal drillJournal
+	history drillHistory
 
-	mu          sync.Mutex
-	claim       *adminapi.DrillClaim
-	claimExpiry time.Time // on the monotonic clock
-	claimTimer  *time.Timer
-	fault       *adminapi.DrillFault // the active fault
-	faultTimer  *time.Timer
-	undo        func()               // ends the active fault
-	last        *adminapi.DrillFault // the most recently ended fault
-	released    string               // the last released drill, whose late renewals are rejected
-	closed      bool
-	wg          sync.WaitGroup // of pause helpers
+	mu         sync.Mutex
+	lock       *adminapi.DrillLock
+	lockExpiry time.Time // on the monotonic clock
+	lockTimer  *time.Timer
+	fault      *adminapi.DrillFault // the active fault
+	faultTimer *time.Timer
+	undo       func()               // ends the active fault
+	last       *adminapi.DrillFault // the most recently ended fault
+	released   string               // the last released drill, whose late renewals are rejected
+	closed     bool
+	wg         sync.WaitGroup // of pause helpers
 }
 
 // newDrills returns nil unless drills are enabled.
@@ -133,14 +133,14 @@ func (d *drills) dial() func(ctx context.Context, network, addr string) (net.Con
 	}
 }
 
-// close ends the active fault and the claim when the master stops.
+// close ends the active fault and the lock when the master stops.
 func (d *drills) close() {
 	if d == nil {
 		return
 	}
 	d.mu.Lock()
 	d.endFaultLocked(adminapi.DrillEndedStopped)
-	d.dropClaimLocked()
+	d.unlockLocked()
 	d.closed = true
 	d.mu.Unlock()
 	d.peerTraffic.Stop()
@@ -161,7 +161,7 @@ func (d *drills) statusLocked() adminapi.DrillStatus {
 	out := adminapi.DrillStatus{
 		Node: st.Address, NodeID: st.NodeID, BootID: st.BootID, NowMillis: time.Now().UnixMilli(),
 		ExitMethod: "SIGKILL", PauseMethod: "SIGSTOP",
-		Claim: clonePtr(d.claim), Fault: clonePtr(d.fault), Last: clonePtr(d.last),
+		Lock: clonePtr(d.lock), Fault: clonePtr(d.fault), Last: clonePtr(d.last),
 	}
 	out.Supervisor, out.StartCommand = findSupervisor()
 	if d.inProcess {
@@ -200,38 +200,38 @@ func (d *drills) afterLocked(delay time.Duration, fn func()) *time.Timer {
 	})
 }
 
-// Claim implements masterui.Drills.
-func (d *drills) Claim(ctx context.Context, req adminapi.DrillClaimRequest) (adminapi.DrillStatus, error) {
+// Lock implements masterui.Drills.
+func (d *drills) Lock(ctx context.Context, req adminapi.DrillLockRequest) (adminapi.DrillStatus, error) {
 	return d.update(func() error {
-		d.expireClaimLocked()
+		d.expireLocked()
 		switch {
 		case req.Drill == "" || len(req.Drill) > maxDrillText || len(req.By) > maxDrillText:
-			return badRequest("a claim needs a drill id; the id and the author may have at most %d bytes", maxDrillText)
-		case req.TTLMillis < adminapi.DrillMinClaimMillis || req.TTLMillis > adminapi.DrillMaxClaimMillis:
+			return badRequest("a lock needs a drill id; the id and the author may have at most %d bytes", maxDrillText)
+		case req.TTLMillis < adminapi.DrillMinLockMillis || req.TTLMillis > adminapi.DrillMaxLockMillis:
 			return badRequest("ttl_millis must be from %d to %d",
-				adminapi.DrillMinClaimMillis, adminapi.DrillMaxClaimMillis)
+				adminapi.DrillMinLockMillis, adminapi.DrillMaxLockMillis)
 		case d.released == req.Drill:
 			return refused("drill %s has already finished", req.Drill)
-		case d.claim == nil:
-			d.claim = &adminapi.DrillClaim{Drill: req.Drill, By: req.By, Caller: masterui.CallerOf(ctx)}
-			d.recordLocked("claimed", req.Drill, "")
-		case d.claim.Drill != req.Drill:
-			return refused("another drill is running: %s; its claim expires at %s unless renewed",
-				d.claimantLocked(), d.claimExpiry.Format(time.TimeOnly))
+		case d.lock == nil:
+			d.lock = &adminapi.DrillLock{Drill: req.Drill, By: req.By, Caller: masterui.CallerOf(ctx)}
+			d.recordLocked("locked", req.Drill, "")
+		case d.lock.Drill != req.Drill:
+			return refused("another drill is running: %s; its lock expires at %s unless renewed",
+				d.holderLocked(), d.lockExpiry.Format(time.TimeOnly))
 		default:
-			d.claimTimer.Stop()
+			d.lockTimer.Stop()
 		}
 		ttl := time.Duration(req.TTLMillis) * time.Millisecond
-		d.claimExpiry = time.Now().Add(ttl)
-		d.claim.ExpiresMillis = d.claimExpiry.UnixMilli()
-		d.claimTimer = d.afterLocked(ttl, d.expireClaimLocked)
+		d.lockExpiry = time.Now().Add(ttl)
+		d.lock.ExpiresMillis = d.lockExpiry.UnixMilli()
+		d.lockTimer = d.afterLocked(ttl, d.expireLocked)
 		return nil
 	})
 }
 
-// expireClaimLocked ends the fault and the claim of a drill that has stopped renewing it.
-func (d *drills) expireClaimLocked() {
-	if d.claim == nil || time.Until(d.claimExpiry) > 0 {
+// expireLocked ends the fault and the lock of a drill that has stopped renewing it.
+func (d *drills) expireLocked() {
+	if d.lock == nil || time.Until(d.lockExpiry) > 0 {
 		return
 	}
 	how := adminapi.DrillEndedAbandoned
@@ -239,44 +239,44 @@ func (d *drills) expireClaimLocked() {
 		how = adminapi.DrillEndedDuration // after a pause, both timers are due
 	}
 	d.endFaultLocked(how)
-	d.recordLocked("claim expired", d.claim.Drill, "")
-	d.dropClaimLocked()
+	d.recordLocked("lock expired", d.lock.Drill, "")
+	d.unlockLocked()
 }
 
-func (d *drills) dropClaimLocked() {
-	if d.claim != nil {
-		d.claimTimer.Stop()
-		d.claim = nil
+func (d *drills) unlockLocked() {
+	if d.lock != nil {
+		d.lockTimer.Stop()
+		d.lock = nil
 	}
 }
 
 // Release implements masterui.Drills.
 func (d *drills) Release(_ context.Context, req adminapi.DrillReleaseRequest) (adminapi.DrillStatus, error) {
 	return d.update(func() error {
-		if d.claim != nil {
-			if d.claim.Drill != req.Drill {
-				return refused("this master is claimed by another drill: %s", d.claimantLocked())
+		if d.lock != nil {
+			if d.lock.Drill != req.Drill {
+				return refused("this master is locked by another drill: %s", d.holderLocked())
 			}
 			d.endFaultLocked(adminapi.DrillEndedRequested)
 			d.recordLocked("released", req.Drill, "")
-			d.dropClaimLocked()
+			d.unlockLocked()
 		}
 		d.released = req.Drill
 		return nil
 	})
 }
 
-func (d *drills) claimantLocked() string {
-	return fmt.Sprintf("%s by %s from %s", d.claim.Drill, d.claim.By, d.claim.Caller)
+func (d *drills) holderLocked() string {
+	return fmt.Sprintf("%s by %s from %s", d.lock.Drill, d.lock.By, d.lock.Caller)
 }
 
-// recordLocked writes an action of the claiming drill to the log and the timeline.
+// recordLocked writes an action of the drill that holds the lock to the log and the timeline.
 func (d *drills) recordLocked(action, subject, detail string) {
-	d.log.Warn("drill", "action", action, "subject", subject, "detail", detail, "drill", d.claimantLocked())
+	d.log.Warn("drill", "action", action, "subject", subject, "detail", detail, "drill", d.holderLocked())
 	d.s.record(adminapi.Event{
 		Kind:    "drill",
 		Subject: subject,
-		Message: action + ": " + d.claimantLocked(),
+		Message: action + ": " + d.holderLocked(),
 		Reason:  detail,
 	})
 }
@@ -288,8 +288,8 @@ func (d *drills) Inject(ctx context.Context, req adminapi.DrillFaultRequest) (ad
 	}
 	var delay time.Duration
 	st, err := d.update(func() error {
-		if d.claim == nil || d.claim.Drill != req.Drill {
-			return refused("drill %q has not claimed this master; claim every master before injecting a fault",
+		if d.lock == nil || d.lock.Drill != req.Drill {
+			return refused("drill %q has not locked this master; lock every master before injecting a fault",
 				req.Drill)
 		}
 		if req.Kind == adminapi.DrillEnd {
@@ -349,7 +349,7 @@ func (d *drills) startFaultLocked(
 	req adminapi.DrillFaultRequest, peers []adminapi.Peer,
 ) (delay time.Duration, err error) {
 	duration := time.Duration(req.DurationMillis) * time.Millisecond
-	f := &adminapi.DrillFault{Kind: req.Kind, Drill: req.Drill, By: d.claim.By, StartedMillis: time.Now().UnixMilli()}
+	f := &adminapi.DrillFault{Kind: req.Kind, Drill: req.Drill, By: d.lock.By, StartedMillis: time.Now().UnixMilli()}
 	switch req.Kind {
 	case adminapi.DrillExit, adminapi.DrillRestart:
 		delay, duration, f.Detail = responseDelay, 0, "the master exits"

@@ -106,7 +106,7 @@ func (m *member) supervise(t testing.TB) {
 // runDrill completes cfg and runs the drill as soon as its preflight passes.
 func (c *cluster) runDrill(cfg drill.Config) (r *drill.Report) {
 	cfg.Client, cfg.Endpoints, cfg.By, cfg.Limit = newDrillHTTP(c.t), c.WebURLs(), "test", eventually.Timeout
-	cfg.Probe = drill.SparkProbe{Host: harness.NewHost(c.t)}
+	cfg.TestApp = drill.SparkTestApp{Host: harness.NewHost(c.t)}
 	eventually.NoError(c.t, "the preflight to pass", func() (err error) {
 		if r, err = drill.Run(c.t.Context(), cfg); err == nil && len(r.Rounds) == 0 {
 			err = fmt.Errorf("%q", r.Problems)
@@ -228,7 +228,7 @@ func TestDrillsAreOffUnlessEnabled(t *testing.T) {
 	t.Parallel()
 	c := start(t, 1)
 	m := c.masters[0]
-	for _, path := range []string{"claim", "release", adminapi.DrillExit, adminapi.DrillRestart, adminapi.DrillPause,
+	for _, path := range []string{"lock", "release", adminapi.DrillExit, adminapi.DrillRestart, adminapi.DrillPause,
 		adminapi.DrillPartition, adminapi.DrillSlowDisk, adminapi.DrillFullDisk, adminapi.DrillEnd} {
 		if status, response, _ := m.post("/v1/drill/"+path, "application/json", "{}"); status != http.StatusNotFound {
 			t.Errorf("%s: %d %s", path, status, response)
@@ -244,16 +244,16 @@ func TestDrillsAreOffUnlessEnabled(t *testing.T) {
 	}
 }
 
-// claimAll waits until the masters are in contact, which a fault requires, and claims each for as long as possible.
-func (c *cluster) claimAll(id string) {
+// lockAll waits until the masters are in contact, which a fault requires, and locks each for as long as possible.
+func (c *cluster) lockAll(id string) {
 	c.t.Helper()
 	for _, m := range c.masters {
 		eventually.True(c.t, "three masters in contact", func() bool {
 			return m.Server().Brief().Quorum.Tolerance == 1
 		})
 		var st adminapi.DrillStatus
-		m.operate(c.t, "/v1/drill/claim",
-			adminapi.DrillClaimRequest{Drill: id, By: "test", TTLMillis: adminapi.DrillMaxClaimMillis}, &st)
+		m.operate(c.t, "/v1/drill/lock",
+			adminapi.DrillLockRequest{Drill: id, By: "test", TTLMillis: adminapi.DrillMaxLockMillis}, &st)
 	}
 }
 
@@ -275,23 +275,23 @@ func (m *member) lastFault() string {
 	return st.Last.Kind + " " + st.Last.Ended
 }
 
-// A fault ends when its claim is not renewed, as when raftctl is killed.
-func TestFaultEndsWhenClaimExpires(t *testing.T) {
+// A fault ends when its lock is not renewed, as when raftctl is killed.
+func TestFaultEndsWhenLockExpires(t *testing.T) {
 	slow(t)
 	t.Parallel()
 	c := start(t, 3, enableDrills)
 	for _, kind := range []string{adminapi.DrillPartition, adminapi.DrillSlowDisk, adminapi.DrillFullDisk,
 		adminapi.DrillPause} {
-		c.claimAll(kind)
+		c.lockAll(kind)
 		m := c.leader()
 		st := m.inject(t, adminapi.DrillFaultRequest{Kind: kind, Drill: kind, DurationMillis: 60_000, DelayMillis: 10})
-		if st.Fault == nil || st.Fault.Kind != kind || st.Claim == nil {
+		if st.Fault == nil || st.Fault.Kind != kind || st.Lock == nil {
 			t.Fatalf("%s: %+v", kind, st)
 		}
-		// Shorten the claims only now, so that they cannot expire first. A paused master does not serve HTTP.
+		// Shorten the locks only now, so that they cannot expire first. A paused master does not serve HTTP.
 		for _, m := range c.masters {
-			req := adminapi.DrillClaimRequest{Drill: kind, TTLMillis: 1000}
-			if _, err := m.Server().Drills().Claim(t.Context(), req); err != nil {
+			req := adminapi.DrillLockRequest{Drill: kind, TTLMillis: 1000}
+			if _, err := m.Server().Drills().Lock(t.Context(), req); err != nil {
 				t.Fatal(err)
 			}
 		}
@@ -299,9 +299,9 @@ func TestFaultEndsWhenClaimExpires(t *testing.T) {
 			return m.lastFault() == kind+" "+adminapi.DrillEndedAbandoned
 		})
 		c.leader()
-		eventually.True(t, "all claims to expire", func() bool {
+		eventually.True(t, "all locks to expire", func() bool {
 			for _, m := range c.masters {
-				if m.Server().DrillStatus().Claim != nil {
+				if m.Server().DrillStatus().Lock != nil {
 					return false
 				}
 			}
@@ -321,7 +321,7 @@ func TestFaultEndsByDurationOrRequest(t *testing.T) {
 	t.Parallel()
 	c := start(t, 3, enableDrills)
 	m := c.standbys()[0]
-	c.claimAll("x")
+	c.lockAll("x")
 	m.inject(t, adminapi.DrillFaultRequest{
 		Kind: adminapi.DrillSlowDisk, Drill: "x", DurationMillis: 300, DelayMillis: 1,
 	})
@@ -334,11 +334,11 @@ func TestFaultEndsByDurationOrRequest(t *testing.T) {
 	m.inject(t, adminapi.DrillFaultRequest{Kind: adminapi.DrillPartition, Drill: "x", DurationMillis: 60_000})
 	var st adminapi.DrillStatus
 	m.operate(t, "/v1/drill/release", adminapi.DrillReleaseRequest{Drill: "x"}, &st)
-	if st.Claim != nil || st.Fault != nil || m.lastFault() != "partition "+adminapi.DrillEndedRequested {
+	if st.Lock != nil || st.Fault != nil || m.lastFault() != "partition "+adminapi.DrillEndedRequested {
 		t.Errorf("after the release: %+v", st)
 	}
 	// A renewal that arrives after the release is rejected.
-	status, response, _ := m.post("/v1/drill/claim", "application/json", `{"drill":"x","by":"test","ttl_millis":1000}`)
+	status, response, _ := m.post("/v1/drill/lock", "application/json", `{"drill":"x","by":"test","ttl_millis":1000}`)
 	if status != http.StatusConflict || !strings.Contains(response, "already finished") {
 		t.Errorf("a late renewal: %d %s", status, response)
 	}
@@ -365,12 +365,12 @@ func TestUnsafeDrillRequestsAreRejected(t *testing.T) {
 	fault := func(millis, delay int64, peers ...string) adminapi.DrillFaultRequest {
 		return adminapi.DrillFaultRequest{Drill: "x", DurationMillis: millis, DelayMillis: delay, Peers: peers}
 	}
-	refused("no claim", adminapi.DrillPause, fault(10, 0), "claim every master")
-	c.claimAll("x")
-	refused("second claim", "claim", adminapi.DrillClaimRequest{Drill: "y", By: "other", TTLMillis: 1000},
+	refused("no lock", adminapi.DrillPause, fault(10, 0), "lock every master")
+	c.lockAll("x")
+	refused("second lock", "lock", adminapi.DrillLockRequest{Drill: "y", By: "other", TTLMillis: 1000},
 		"another drill is running: x by test")
 	refused("release by another drill", "release", adminapi.DrillReleaseRequest{Drill: "y"}, "another drill")
-	refused("claim too long", "claim", adminapi.DrillClaimRequest{Drill: "x", TTLMillis: 1 << 40}, "ttl_millis")
+	refused("lock too long", "lock", adminapi.DrillLockRequest{Drill: "x", TTLMillis: 1 << 40}, "ttl_millis")
 	refused("no duration", adminapi.DrillPartition, fault(0, 0), "duration_millis")
 	refused("duration too long", adminapi.DrillFullDisk, fault(86_400_000, 0), "duration_millis")
 	refused("delay too long", adminapi.DrillSlowDisk, fault(1000, 1<<40), "delay_millis")

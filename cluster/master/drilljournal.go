@@ -12,23 +12,23 @@ import (
 )
 
 const (
-	// maxJournal is the minimum number of entries that the journal retains.
-	maxJournal = 16384
+	// maxHistory is the minimum number of entries that the history retains.
+	maxHistory = 16384
 	// maxSubjects and maxEntryDetail bound the ids and the bytes of text in one entry.
 	maxSubjects    = 1024
 	maxEntryDetail = 256
 )
 
-// drillJournal summarizes recently applied commands, so that a drill can explain the differences it finds. The zero
+// drillHistory summarizes recently applied commands, so that a drill can explain the differences it finds. The zero
 // value is ready to use.
-type drillJournal struct {
+type drillHistory struct {
 	mu       sync.Mutex
 	from, to uint64 // entries covers the indexes in (from, to]
 	entries  []adminapi.DrillEntry
 }
 
 // add records applied commands. It runs on the FSM goroutine.
-func (j *drillJournal) add(batch []fsm.Applied) {
+func (j *drillHistory) add(batch []fsm.Applied) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	for _, a := range batch {
@@ -40,15 +40,15 @@ func (j *drillJournal) add(batch []fsm.Applied) {
 			j.entries = append(j.entries, e)
 		}
 	}
-	if n := len(j.entries); n > 2*maxJournal {
-		cut := n - maxJournal
+	if n := len(j.entries); n > 2*maxHistory {
+		cut := n - maxHistory
 		j.from = j.entries[cut-1].Index
 		j.entries = slices.Clone(j.entries[cut:])
 	}
 }
 
-// reset empties the journal after a snapshot has replaced the entries up to index.
-func (j *drillJournal) reset(index uint64) {
+// reset empties the history after a snapshot has replaced the entries up to index.
+func (j *drillHistory) reset(index uint64) {
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	j.from, j.to, j.entries = index, index, nil
@@ -56,7 +56,7 @@ func (j *drillJournal) reset(index uint64) {
 
 // DrillLog implements masterui.Drills.
 func (d *drills) DrillLog(after uint64, limit int) adminapi.DrillLog {
-	j := &d.journal
+	j := &d.history
 	j.mu.Lock()
 	defer j.mu.Unlock()
 	log := adminapi.DrillLog{From: max(j.from, after), To: max(j.to, after)}

@@ -6,17 +6,17 @@ import (
 	"raftmaster/fsm"
 )
 
-// Raft's own entries precede the first command after a start or a snapshot. They are no gap in the journal.
-func TestJournalCoversEntriesBeforeFirstCommand(t *testing.T) {
+// Raft's own entries precede the first command after a start or a snapshot. They are no gap in the history.
+func TestHistoryCoversEntriesBeforeFirstCommand(t *testing.T) {
 	var d drills
 	check := func(from uint64) {
 		t.Helper()
-		d.journal.add([]fsm.Applied{{Index: from + 4, Cmd: fsm.LeaderElected{}}})
+		d.history.add([]fsm.Applied{{Index: from + 4, Cmd: fsm.LeaderElected{}}})
 		if log := d.DrillLog(0, 10); log.From != from || log.To != from+4 || len(log.Entries) != 1 {
 			t.Errorf("log = %+v, want one entry in (%d, %d]", log, from, from+4)
 		}
 	}
 	check(0)
-	d.journal.reset(50)
+	d.history.reset(50)
 	check(50)
 }

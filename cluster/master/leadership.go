@@ -139,7 +139,7 @@ func (s *Server) standDown() {
 // it contacts the restored workers and applications.
 func (s *Server) applied(batch []fsm.Applied) {
 	if s.drills != nil {
-		s.drills.journal.add(batch)
+		s.drills.history.add(batch)
 	}
 	s.svc.Applied(batch)
 	s.recordApplied(batch)

@@ -244,8 +244,8 @@ func checkErrors(a *apiChecker, leader, standby *member) {
 }
 
 func checkDrills(a *apiChecker, m *member) {
-	claim := adminapi.DrillClaimRequest{Drill: "d", By: "test", TTLMillis: adminapi.DrillMaxClaimMillis}
-	a.call(m, http.StatusOK, "/v1/drill/claim", claim)
+	lock := adminapi.DrillLockRequest{Drill: "d", By: "test", TTLMillis: adminapi.DrillMaxLockMillis}
+	a.call(m, http.StatusOK, "/v1/drill/lock", lock)
 	fault := adminapi.DrillFaultRequest{Drill: "d", DurationMillis: 10_000, DelayMillis: 1, DryRun: true}
 	for _, kind := range []string{"exit", "restart", "pause", "partition", "full-disk"} {
 		a.call(m, http.StatusOK, "/v1/drill/"+kind, fault)

@@ -22,7 +22,7 @@ func (d fakeDrills) DrillStatus() adminapi.DrillStatus {
 	d.mu.Lock()
 	defer d.mu.Unlock()
 	return adminapi.DrillStatus{
-		Node: d.status.Address, BootID: d.status.BootID, Claim: d.claim, Fault: d.fault,
+		Node: d.status.Address, BootID: d.status.BootID, Lock: d.lock, Fault: d.fault,
 		Supervisor: "systemd", StartCommand: "systemctl start x.service",
 	}
 }
@@ -35,19 +35,19 @@ func (fakeDrills) DrillLog(after uint64, _ int) adminapi.DrillLog {
 	return adminapi.DrillLog{From: after, To: 40}
 }
 
-func (d fakeDrills) setClaim(c *adminapi.DrillClaim) (adminapi.DrillStatus, error) {
+func (d fakeDrills) setLock(c *adminapi.DrillLock) (adminapi.DrillStatus, error) {
 	d.mu.Lock()
-	d.claim = c
+	d.lock = c
 	d.mu.Unlock()
 	return d.DrillStatus(), nil
 }
 
-func (d fakeDrills) Claim(_ context.Context, r adminapi.DrillClaimRequest) (adminapi.DrillStatus, error) {
-	return d.setClaim(&adminapi.DrillClaim{Drill: r.Drill, By: r.By})
+func (d fakeDrills) Lock(_ context.Context, r adminapi.DrillLockRequest) (adminapi.DrillStatus, error) {
+	return d.setLock(&adminapi.DrillLock{Drill: r.Drill, By: r.By})
 }
 
 func (d fakeDrills) Release(context.Context, adminapi.DrillReleaseRequest) (adminapi.DrillStatus, error) {
-	return d.setClaim(nil)
+	return d.setLock(nil)
 }
 
 func (d fakeDrills) Inject(_ context.Context, r adminapi.DrillFaultRequest) (adminapi.DrillStatus, error) {
@@ -56,7 +56,7 @@ func (d fakeDrills) Inject(_ context.Context, r adminapi.DrillFaultRequest) (adm
 
 func TestDrillRefusals(t *testing.T) {
 	t.Parallel()
-	const kill = "drill kill-leader --yes --no-history --no-probe"
+	const kill = "drill kill-leader --yes --no-history --no-test-app"
 	_, disabled := newFakeCluster(t)
 	disabled.run(kill).expect(ctl.ExitRefused, "drill API no", "--enable-drills", "nothing was changed")
 	disabled.run("drill status").expect(ctl.ExitUnhealthy, "--enable-drills")
@@ -82,12 +82,12 @@ func TestDrillReportAndHistory(t *testing.T) {
 	state := t.TempDir()
 	s = s.setenv("XDG_STATE_HOME", state)
 	// The boot ID of the fake never changes, so the killed master does not seem to return.
-	s.run("drill kill-leader --yes --no-probe --limit 4s").expect(ctl.ExitUnhealthy,
+	s.run("drill kill-leader --yes --no-test-app --limit 4s").expect(ctl.ExitUnhealthy,
 		"new leader ALIVE", "a:7077 (term 7) -> b:7077 (term 8)", "0 differences", "all masters have equal states",
 		"did not recover within", "(supervisor: systemd): systemctl start x.service", "INCOMPLETE")
 	for _, m := range c {
-		if claim := (fakeDrills{m}).DrillStatus().Claim; claim != nil {
-			t.Errorf("claim %+v was not released", claim)
+		if lock := (fakeDrills{m}).DrillStatus().Lock; lock != nil {
+			t.Errorf("lock %+v was not released", lock)
 		}
 	}
 	file := filepath.Join(state, "raftmaster", "drills.jsonl")
@@ -103,7 +103,7 @@ func TestDrillTransferJSON(t *testing.T) {
 	t.Parallel()
 	c, s := newFakeCluster(t, withDrills)
 	c[0].onChange = func(bool) error { c.elect(1); return nil }
-	r := s.run("drill transfer --yes --no-history --no-probe -o json").ok(`"outcome": "passed"`, `"compared": true`,
+	r := s.run("drill transfer --yes --no-history --no-test-app -o json").ok(`"outcome": "passed"`, `"compared": true`,
 		`"problems": []`)
 	decode[drill.Report](r)
 	for _, step := range new(drill.Steps).List() {
@@ -114,7 +114,7 @@ func TestDrillTransferJSON(t *testing.T) {
 func TestDrillStatus(t *testing.T) {
 	t.Parallel()
 	c, _ := newFakeCluster(t, withDrills)
-	c[2].claim = &adminapi.DrillClaim{By: "ops@host", Caller: "local"}
+	c[2].lock = &adminapi.DrillLock{By: "ops@host", Caller: "local"}
 	c[2].fault = &adminapi.DrillFault{Detail: "paused for 9s", ExpiresMillis: 9000}
 	at(t, c[0].url).run("drill status").ok("a:7077 - - none", "b:7077 - - none",
 		"c:7077 ops@host local paused for 9s 9s - systemd")

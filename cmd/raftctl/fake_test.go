@@ -36,7 +36,7 @@ type fakeMaster struct {
 	why        map[string]adminapi.WhyWaiting
 	exclusions []adminapi.Exclusion
 	level      adminapi.LogLevel
-	claim      *adminapi.DrillClaim
+	lock       *adminapi.DrillLock
 	fault      *adminapi.DrillFault
 	// changes records the requests that were not dry runs, formatted with %+v.
 	changes []string

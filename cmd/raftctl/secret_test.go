@@ -52,9 +52,9 @@ func TestRPCCommandsUseSparkSecuritySettings(t *testing.T) {
 	// Without endpoints, the search for the Spark release meets the problem first.
 	at(t).run("submit", masters, jar).expect(ctl.ExitError, "spark.authenticate=true")
 
-	probe := drill.SparkProbe{Auth: c.Auth()}
-	if _, err := probe.Register(t.Context(), []string{c.Masters[0].String()}, "probe"); err != nil {
-		t.Errorf("register the probe of a drill: %v", err)
+	testApp := drill.SparkTestApp{Auth: c.Auth()}
+	if _, err := testApp.Register(t.Context(), []string{c.Masters[0].String()}, "test"); err != nil {
+		t.Errorf("register the test application of a drill: %v", err)
 	}
 	right.run("load --yes --workers 2 --apps 1 --executors 1 --phases apps", masters).ok("2 workers")
 }

@@ -43,7 +43,7 @@ func TestDrillsOfRealProcesses(t *testing.T) {
 	}
 	cfg := drill.Config{
 		Client: testClient, Endpoints: urls, By: "test", Limit: eventually.Timeout, Duration: 5 * time.Second,
-		Probe: drill.SparkProbe{},
+		TestApp: drill.SparkTestApp{},
 	}
 	// A loaded machine can fail the preflight at any moment. No fault has been injected then.
 	whenHealthy := func(run func(context.Context, drill.Config) (*drill.Report, error)) (r *drill.Report) {
@@ -73,11 +73,11 @@ func TestDrillsOfRealProcesses(t *testing.T) {
 // abandonedPause pauses a master and never resumes it. The master must resume by itself.
 func abandonedPause(t *testing.T, client *adminapi.Client, cfg drill.Config) {
 	t.Helper()
-	// The claim must outlast the checks that precede the pause, and the pause itself.
+	// The lock must outlast the checks that precede the pause, and the pause itself.
 	for _, e := range cfg.Endpoints {
 		var st adminapi.DrillStatus
-		must(t, client.Post(t.Context(), e, "/v1/drill/claim",
-			adminapi.DrillClaimRequest{Drill: "gone", By: "test", TTLMillis: 7000}, &st))
+		must(t, client.Post(t.Context(), e, "/v1/drill/lock",
+			adminapi.DrillLockRequest{Drill: "gone", By: "test", TTLMillis: 7000}, &st))
 	}
 	e := cfg.Endpoints[0]
 	var before, after adminapi.DrillStatus
@@ -90,7 +90,7 @@ func abandonedPause(t *testing.T, client *adminapi.Client, cfg drill.Config) {
 		err := client.Get(ctx, e, "/v1/drill", &after)
 		stopped = stopped || err != nil
 		return err == nil && after.Fault == nil && after.Last != nil && after.Last.Kind == adminapi.DrillPause &&
-			after.Claim == nil
+			after.Lock == nil
 	})
 	if !stopped || after.BootID != before.BootID || after.Last.Ended != adminapi.DrillEndedDuration {
 		t.Errorf("stopped %t, %+v", stopped, after)

@@ -16,24 +16,24 @@ const (
 	DrillEnd = "end"
 )
 
-// Limits of claims and faults, in milliseconds.
+// Limits of locks and faults, in milliseconds.
 const (
 	// DrillMaxMillis limits the duration of a fault.
 	DrillMaxMillis = 120_000
 	// DrillMaxDelayMillis limits the delay of one sync.
 	DrillMaxDelayMillis = 2_000
-	// DrillMinClaimMillis and DrillMaxClaimMillis limit DrillClaimRequest.TTLMillis.
-	DrillMinClaimMillis = 500
-	DrillMaxClaimMillis = 30_000
+	// DrillMinLockMillis and DrillMaxLockMillis limit DrillLockRequest.TTLMillis.
+	DrillMinLockMillis = 500
+	DrillMaxLockMillis = 30_000
 )
 
-// DrillClaimRequest is the body of POST /v1/drill/claim.
-type DrillClaimRequest struct {
+// DrillLockRequest is the body of POST /v1/drill/lock.
+type DrillLockRequest struct {
 	// Drill is an ID chosen by the caller. It also appears in events.
 	Drill string `json:"drill"`
 	// By names the user and host that run the drill.
 	By string `json:"by"`
-	// TTLMillis is how long the claim lasts without a renewal.
+	// TTLMillis is how long the lock lasts without a renewal.
 	TTLMillis int64 `json:"ttl_millis"`
 }
 
@@ -46,7 +46,7 @@ type DrillReleaseRequest struct {
 type DrillFaultRequest struct {
 	// Kind is the last part of the path.
 	Kind string `json:"-"`
-	// Drill is the ID under which the master was claimed.
+	// Drill is the ID under which the master was locked.
 	Drill string `json:"drill"`
 	// DurationMillis is how long the fault lasts, from 1 to DrillMaxMillis. It does not apply to exit and restart.
 	DurationMillis int64 `json:"duration_millis"`
@@ -58,8 +58,8 @@ type DrillFaultRequest struct {
 	DryRun bool `json:"dry_run"`
 }
 
-// DrillClaim identifies the drill that holds a master.
-type DrillClaim struct {
+// DrillLock identifies the drill that holds a master.
+type DrillLock struct {
 	Drill string `json:"drill"`
 	// By is as given in the request. Caller is the token name and remote address of that request.
 	By            string `json:"by"`
@@ -71,7 +71,7 @@ type DrillClaim struct {
 const (
 	DrillEndedDuration  = "duration"  // its duration elapsed
 	DrillEndedRequested = "requested" // the drill stopped it
-	DrillEndedAbandoned = "abandoned" // its claim was not renewed
+	DrillEndedAbandoned = "abandoned" // its lock was not renewed
 	DrillEndedStopped   = "stopped"   // the master stopped
 )
 
@@ -95,8 +95,8 @@ type DrillStatus struct {
 	NodeID    string `json:"node_id"`
 	BootID    string `json:"boot_id"`
 	NowMillis int64  `json:"now_millis"`
-	// Claim, Fault and Last are nil when there is none.
-	Claim *DrillClaim `json:"claim"`
+	// Lock, Fault and Last are nil when there is none.
+	Lock  *DrillLock  `json:"lock"`
 	Fault *DrillFault `json:"fault"`
 	Last  *DrillFault `json:"last"`
 	// StartsInMillis is the delay before the fault starts, which lets this response reach the caller.

@@ -40,7 +40,7 @@ type entry = adminapi.DrillEntry
 type comparison struct {
 	before, after adminapi.DrillState
 	bySubject     map[string][]*entry // the log between the states
-	probes        []string
+	testApps      []string
 	// exitCause holds, for each worker and application that left for a legitimate reason, the entry that shows it. That
 	// entry also explains the loss of its executors and drivers.
 	exitCause   map[string]*entry
@@ -48,13 +48,13 @@ type comparison struct {
 }
 
 // compare returns the differences between two states of a cluster and explains them by the log entries in between. The
-// applications in probes are ignored.
-func compare(before, after adminapi.DrillState, log []entry, probes []string) []Difference {
+// applications in testApps are ignored.
+func compare(before, after adminapi.DrillState, log []entry, testApps []string) []Difference {
 	c := &comparison{
 		before:    before,
 		after:     after,
 		bySubject: map[string][]*entry{},
-		probes:    probes,
+		testApps:  testApps,
 		exitCause: map[string]*entry{},
 	}
 	for _, e := range log {

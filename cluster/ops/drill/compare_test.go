@@ -156,7 +156,7 @@ func TestCompare(t *testing.T) {
 			damage: []string{"application a6 ended", "executor a6/0 lost"}},
 		{name: "new application", change: addApp("a7", 7),
 			log: []entry{logEntry(cmdRegisterApp, "a7")}, explained: []string{"application a7 new"}},
-		{name: "probe application is ignored", change: addApp("probe", 7)},
+		{name: "test application is ignored", change: addApp("test", 7)},
 		{name: "application number reused", change: addApp("a4", 4),
 			log: []entry{logEntry(cmdRegisterApp, "a4")}, damage: []string{"application a4 new"}},
 		{name: "queue reordered", change: func(s *state) { slices.Reverse(s.Apps) },
@@ -189,7 +189,7 @@ func TestCompare(t *testing.T) {
 			after.StateIndex = 110
 			c.change(&after)
 			var damage, explained []string
-			for _, d := range compare(sampleState(), after, c.log, []string{"probe"}) {
+			for _, d := range compare(sampleState(), after, c.log, []string{"test"}) {
 				text := strings.TrimSpace(d.Kind + " " + d.Subject + " " + d.Change)
 				if d.Explained {
 					explained = append(explained, text)

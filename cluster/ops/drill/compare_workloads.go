@@ -15,7 +15,7 @@ func (c *comparison) apps() {
 	key := func(a adminapi.DrillApp) string { return a.ID }
 	was, is := pair(c.before.Apps, c.after.Apps, key, func(id string, b, a *adminapi.DrillApp) {
 		switch s := c.about("application", id); {
-		case slices.Contains(c.probes, id):
+		case slices.Contains(c.testApps, id):
 		case a == nil:
 			c.appEnded(s, b.State)
 		case b == nil && a.Number < c.before.NextApp:

@@ -66,8 +66,8 @@ type Config struct {
 	Between time.Duration
 	// By identifies the operator to the masters and in the report.
 	By string
-	// Probe measures the first accepted registration. If nil, that step is skipped.
-	Probe Prober
+	// TestApp measures the first accepted registration. If nil, that step is skipped.
+	TestApp TestApp
 	// Progress, if not nil, receives progress messages. It must not block.
 	Progress func(string)
 }

@@ -14,7 +14,7 @@ import (
 	"raftmaster/transport/adminapi"
 )
 
-// fakeCluster simulates three masters, of which a:1 leads at first. It implements Client and Prober.
+// fakeCluster simulates three masters, of which a:1 leads at first. It implements Client and TestApp.
 type fakeCluster struct {
 	mu         sync.Mutex
 	leader     string
@@ -22,13 +22,13 @@ type fakeCluster struct {
 	st         adminapi.DrillState
 	log        []adminapi.DrillEntry
 	workers    []adminapi.Worker
-	claims     map[string]string // drill ID by master address
+	locks      map[string]string // drill ID by master address
 	faults     map[string]*adminapi.DrillFault
 	boots      map[string]int
 	supervisor string // reported by every master
 	down       map[string]bool
 	noDrill    map[string]bool
-	probes     int
+	testApps   int
 	// editStatus modifies each status response. onFault is called when a fault or a leadership transfer begins.
 	editStatus func(address string, st *adminapi.Status)
 	onFault    func(kind, address string)
@@ -37,7 +37,7 @@ type fakeCluster struct {
 var fakeMasters = []string{"a:1", "b:1", "c:1"}
 
 func newFake() *fakeCluster {
-	f := &fakeCluster{leader: "a:1", term: 3, st: sampleState(), claims: map[string]string{},
+	f := &fakeCluster{leader: "a:1", term: 3, st: sampleState(), locks: map[string]string{},
 		faults: map[string]*adminapi.DrillFault{},
 		boots:  map[string]int{}, down: map[string]bool{}, noDrill: map[string]bool{}}
 	for _, w := range f.st.Workers {
@@ -51,7 +51,7 @@ func newFake() *fakeCluster {
 func (f *fakeCluster) config(kind string) Config {
 	return Config{
 		Client: f, Endpoints: []string{"http://b:1"}, Kind: kind, Limit: 5 * time.Second,
-		Duration: time.Second, Probe: f,
+		Duration: time.Second, TestApp: f,
 	}
 }
 
@@ -109,15 +109,15 @@ func (f *fakeCluster) respond(at, path string, request any) (any, error) {
 		f.move("b:1")
 		f.begin("transfer", at)
 		return adminapi.TransferResult{To: adminapi.Leader{Address: "b:1"}}, nil
-	case "/v1/drill/claim":
-		drill := request.(adminapi.DrillClaimRequest).Drill
-		if held := f.claims[at]; held != "" && held != drill {
+	case "/v1/drill/lock":
+		drill := request.(adminapi.DrillLockRequest).Drill
+		if held := f.locks[at]; held != "" && held != drill {
 			return nil, adminapi.Errorf(adminapi.CodeRefused, "another drill is in progress")
 		}
-		f.claims[at] = drill
+		f.locks[at] = drill
 		return f.drill(at), nil
 	case "/v1/drill/release":
-		delete(f.claims, at)
+		delete(f.locks, at)
 		delete(f.faults, at)
 		return f.drill(at), nil
 	}
@@ -126,7 +126,7 @@ func (f *fakeCluster) respond(at, path string, request any) (any, error) {
 
 func (f *fakeCluster) fault(at, kind string, request any) (any, error) {
 	req, ok := request.(adminapi.DrillFaultRequest)
-	if !ok || f.claims[at] != req.Drill {
+	if !ok || f.locks[at] != req.Drill {
 		return nil, fmt.Errorf("unexpected call %s", kind)
 	}
 	if kind == adminapi.DrillEnd {
@@ -138,7 +138,7 @@ func (f *fakeCluster) fault(at, kind string, request any) (any, error) {
 	switch kind {
 	case adminapi.DrillExit, adminapi.DrillRestart:
 		f.boots[at]++
-		delete(f.claims, at)
+		delete(f.locks, at)
 	default:
 		f.faults[at] = st.Fault
 		time.AfterFunc(time.Duration(req.DurationMillis)*time.Millisecond, func() {
@@ -167,8 +167,8 @@ func (f *fakeCluster) drill(at string) adminapi.DrillStatus {
 		Node: at, NodeID: at[:1], BootID: fmt.Sprint(at, f.boots[at]), Fault: f.faults[at], Supervisor: f.supervisor,
 		StartCommand: "start " + at,
 	}
-	if c := f.claims[at]; c != "" {
-		st.Claim = &adminapi.DrillClaim{Drill: c, By: "ops"}
+	if c := f.locks[at]; c != "" {
+		st.Lock = &adminapi.DrillLock{Drill: c, By: "ops"}
 	}
 	return st
 }
@@ -200,10 +200,10 @@ func (f *fakeCluster) status(at string) adminapi.Status {
 	return st
 }
 
-// CheckCredentials implements Prober.
+// CheckCredentials implements TestApp.
 func (*fakeCluster) CheckCredentials(context.Context, string) error { return nil }
 
-// Register implements Prober.
+// Register implements TestApp.
 func (f *fakeCluster) Register(ctx context.Context, _ []string, _ string) (Registration, error) {
 	for ctx.Err() == nil {
 		f.mu.Lock()
@@ -212,20 +212,20 @@ func (f *fakeCluster) Register(ctx context.Context, _ []string, _ string) (Regis
 		if leader != "" {
 			f.mu.Lock()
 			defer f.mu.Unlock()
-			f.probes++
-			return Registration{AppID: fmt.Sprint("probe", f.probes), Master: leader, At: time.Now()}, nil
+			f.testApps++
+			return Registration{AppID: fmt.Sprint("test", f.testApps), Master: leader, At: time.Now()}, nil
 		}
 		time.Sleep(time.Millisecond)
 	}
 	return Registration{}, ctx.Err()
 }
 
-// checkIdle fails the test if a claim or a fault remains.
+// checkIdle fails the test if a lock or a fault remains.
 func (f *fakeCluster) checkIdle(t *testing.T) {
 	t.Helper()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(f.claims) > 0 || len(f.faults) > 0 {
-		t.Errorf("remaining claims %v and faults %v, want none", maps.Clone(f.claims), f.faults)
+	if len(f.locks) > 0 || len(f.faults) > 0 {
+		t.Errorf("remaining locks %v and faults %v, want none", maps.Clone(f.locks), f.faults)
 	}
 }

@@ -17,7 +17,7 @@ const (
 	maxListed = 10
 )
 
-// preflight checks that the cluster can tolerate one more fault. The drill's own claims are ignored.
+// preflight checks that the cluster can tolerate one more fault. The drill's own locks are ignored.
 func (d *runner) preflight(ctx context.Context) (*clusterStatus, []Check) {
 	s, err := discover(ctx, d.Client, d.Endpoints, adminapi.CheckedStatusPath)
 	if err != nil {
@@ -40,8 +40,8 @@ func (d *runner) preflight(ctx context.Context) (*clusterStatus, []Check) {
 		if m.drillErr != nil {
 			disabled = append(disabled, m.Address+": "+m.drillErr.Error())
 		}
-		if c := m.drill.Claim; c != nil && c.Drill != d.id {
-			busy = append(busy, fmt.Sprintf("%s is claimed by %s from %s", m.Address, c.By, c.Caller))
+		if c := m.drill.Lock; c != nil && c.Drill != d.id {
+			busy = append(busy, fmt.Sprintf("%s is locked by %s from %s", m.Address, c.By, c.Caller))
 		}
 		if f := m.drill.Fault; f != nil {
 			busy = append(busy, fmt.Sprintf("%s has an active fault: %s by %s", m.Address, f.Kind, f.By))
@@ -58,16 +58,16 @@ func (d *runner) preflight(ctx context.Context) (*clusterStatus, []Check) {
 	if len(d.stopped(s)) > 0 {
 		add("restart", nil, "%s", cmp.Or(d.supervisorWarning(s), "a supervisor restarts stopped masters"))
 	}
-	add("no other drill", busy, "no claim and no fault on any master")
+	add("no other drill", busy, "no lock and no fault on any master")
 	v, err := get[adminapi.WorkersResponse](ctx, d.Client, s.leader.WebURL, "/v1/workers")
 	atRisk := workersAtRisk(v.Workers, s.leader.status.NowMillis)
 	if err != nil {
 		atRisk = []string{"list workers: " + err.Error()}
 	}
 	add("workers", atRisk, "%d workers, none at risk", len(v.Workers))
-	if d.Probe != nil {
-		if err := d.Probe.CheckCredentials(ctx, s.leader.Address); err != nil {
-			add("probe", []string{err.Error() + "; pass --properties-file or --no-probe"}, "")
+	if d.TestApp != nil {
+		if err := d.TestApp.CheckCredentials(ctx, s.leader.Address); err != nil {
+			add("test application", []string{err.Error() + "; pass --properties-file or --no-test-app"}, "")
 		}
 	}
 	return s, checks

@@ -61,7 +61,7 @@ type Round struct {
 	Steps         Steps           `json:"steps_millis"`
 	Timeline      []TimelineEntry `json:"timeline"`
 	Restarted     []Restarted     `json:"restarted"`
-	ProbeApps     []string        `json:"probe_apps"`
+	TestApps      []string        `json:"test_apps"`
 	Before        Summary         `json:"before"`
 	After         Summary         `json:"after"`
 	Differences   []Difference    `json:"differences"`

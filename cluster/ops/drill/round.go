@@ -16,8 +16,8 @@ import (
 const (
 	// electionGrace is how long after a fault has expired it can still cause a leader change.
 	electionGrace = 2 * time.Second
-	// maxProbes bounds the applications that one round registers.
-	maxProbes = 3
+	// maxTestApps bounds the applications that one round registers.
+	maxTestApps = 3
 )
 
 // trial is a round in progress.
@@ -34,7 +34,7 @@ type trial struct {
 	leaderKept atomic.Bool
 	noLeader   bool
 
-	mu sync.Mutex // guards round.Problems and, during the fault, round.ProbeApps
+	mu sync.Mutex // guards round.Problems and, during the fault, round.TestApps
 }
 
 // runRound injects one fault and fills in r. s is the status of the healthy cluster.
@@ -170,8 +170,8 @@ func (t *trial) transferLeadership(ctx context.Context) (adminapi.TransferResult
 func (t *trial) measureFailover(ctx context.Context) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
-	if t.Probe != nil {
-		wg.Go(func() { t.probe(ctx) })
+	if t.TestApp != nil {
+		wg.Go(func() { t.timeRegistration(ctx) })
 	}
 	e, steps := t.awaitElection(ctx, t.Limit), &t.round.Steps
 	if e.alive.IsZero() && (t.leaderKept.Load() || !t.expectElection) {
@@ -209,7 +209,7 @@ func (t *trial) awaitTakeover(ctx context.Context) {
 		}
 		awaited = nil
 		if st.Takeover != nil {
-			awaited = slices.DeleteFunc(st.Takeover.Awaited, t.isProbe)
+			awaited = slices.DeleteFunc(st.Takeover.Awaited, t.isTestApp)
 		}
 		drivers := slices.DeleteFunc(slices.Clone(awaited), func(a adminapi.Awaited) bool { return a.Kind == "worker" })
 		if steps.WorkersAttached == nil && len(drivers) == len(awaited) {
@@ -227,37 +227,37 @@ func (t *trial) awaitTakeover(ctx context.Context) {
 	}
 }
 
-// isProbe reports whether the leader awaits a probe of this round. If its unregistration was lost with the old leader,
-// it has exited and never responds.
-func (t *trial) isProbe(a adminapi.Awaited) bool {
+// isTestApp reports whether the leader awaits a test application of this round. If its unregistration was lost with the
+// old leader, it has exited and never responds.
+func (t *trial) isTestApp(a adminapi.Awaited) bool {
 	t.mu.Lock()
 	defer t.mu.Unlock()
-	return slices.Contains(t.round.ProbeApps, a.ID)
+	return slices.Contains(t.round.TestApps, a.ID)
 }
 
-// probe registers applications until the leader that survives the fault accepts one.
-func (t *trial) probe(ctx context.Context) {
-	probeCtx, cancel := context.WithTimeout(ctx, t.Limit)
+// timeRegistration registers test applications until the leader that survives the fault accepts one.
+func (t *trial) timeRegistration(ctx context.Context) {
+	registerCtx, cancel := context.WithTimeout(ctx, t.Limit)
 	defer cancel()
-	wait.Sleep(probeCtx, time.Until(t.start))
+	wait.Sleep(registerCtx, time.Until(t.start))
 	r := t.round
-	for attempt := range maxProbes {
-		name := fmt.Sprintf("%s%d-%d", t.probePrefix(), r.Number, attempt+1)
-		reg, err := t.Probe.Register(probeCtx, t.cluster.addresses(), name)
+	for attempt := range maxTestApps {
+		name := fmt.Sprintf("%s%d-%d", t.testAppPrefix(), r.Number, attempt+1)
+		reg, err := t.TestApp.Register(registerCtx, t.cluster.addresses(), name)
 		if err != nil {
 			if ctx.Err() == nil {
-				t.problem("register probe application: %v", err)
+				t.problem("register test application: %v", err)
 			}
 			return
 		}
 		t.mu.Lock()
-		r.ProbeApps = append(r.ProbeApps, reg.AppID)
+		r.TestApps = append(r.TestApps, reg.AppID)
 		t.mu.Unlock()
 		alive := t.monitor.currentElection().alive
 		if t.expectElection && reg.Master == r.Leader.Address && !t.leaderKept.Load() &&
 			(alive.IsZero() || alive.After(reg.At)) {
 			// The old leader accepted the application before the fault took effect.
-			t.awaitElection(probeCtx, t.Limit)
+			t.awaitElection(registerCtx, t.Limit)
 			continue
 		}
 		r.Steps.FirstRegistration = t.elapsed(reg.At)
@@ -266,7 +266,7 @@ func (t *trial) probe(ctx context.Context) {
 	}
 }
 
-func (d *runner) probePrefix() string { return ProbeName + "-" + d.id + "-" }
+func (d *runner) testAppPrefix() string { return TestAppName + "-" + d.id + "-" }
 
 // awaitFaultEnd waits until the fault expires, or removes it if ctx is canceled.
 func (t *trial) awaitFaultEnd(ctx context.Context, duration time.Duration) {
@@ -275,7 +275,7 @@ func (t *trial) awaitFaultEnd(ctx context.Context, duration time.Duration) {
 		t.reached(r.Target.Address, "interrupted, removing the fault")
 		_, err := t.inject(context.WithoutCancel(ctx), r.Target, adminapi.DrillFaultRequest{Kind: adminapi.DrillEnd})
 		if err != nil {
-			t.problem("remove fault from %s: %v; it expires within %s", r.Target.Address, err, max(duration, claimTTL))
+			t.problem("remove fault from %s: %v; it expires within %s", r.Target.Address, err, max(duration, lockTTL))
 		}
 		t.leaderKept.Store(true)
 		return

@@ -57,9 +57,9 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	if warning := d.supervisorWarning(s); warning != "" {
 		d.Progress(warning)
 	}
-	release, err := d.claim(ctx, s.members)
+	release, err := d.lock(ctx, s.members)
 	if err != nil {
-		r.Problems = []string{"claim masters: " + oneLine(err)}
+		r.Problems = []string{"lock masters: " + oneLine(err)}
 		r.Outcome = Refused
 		return d.finish(), nil
 	}
@@ -190,7 +190,7 @@ func (d *runner) awaitHealthy(ctx context.Context) (s *clusterStatus, failed []s
 func newRound(n int, kind string) *Round {
 	return &Round{
 		Number: n, Kind: kind, StartedMillis: time.Now().UnixMilli(), Outcome: Refused,
-		Timeline: []TimelineEntry{}, Restarted: []Restarted{}, ProbeApps: []string{}, Differences: []Difference{},
+		Timeline: []TimelineEntry{}, Restarted: []Restarted{}, TestApps: []string{}, Differences: []Difference{},
 		Advice: []string{}, SideEffects: []string{}, Notes: []string{},
 	}
 }

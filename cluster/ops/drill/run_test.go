@@ -56,9 +56,9 @@ func statusOf(address string, edit func(*adminapi.Status)) func(*fakeCluster) {
 
 func raiseAlarm(st *adminapi.Status) { st.Alarms = []adminapi.Alarm{{Text: "disk"}} }
 
-// A probe that the old leader accepted just before the fault has exited, but the new leader still calls it.
-func TestTakeoverDoesNotWaitForProbes(t *testing.T) {
-	for id, outcome := range map[string]string{"probe1": Passed, "app-1": Incomplete} {
+// A test application that the old leader accepted just before the fault has exited, but the new leader still calls it.
+func TestTakeoverDoesNotWaitForTestApps(t *testing.T) {
+	for id, outcome := range map[string]string{"test1": Passed, "app-1": Incomplete} {
 		t.Run(id, func(t *testing.T) {
 			withFake(t, func(t *testing.T, f *fakeCluster) {
 				f.onFault = func(string, string) {
@@ -163,7 +163,7 @@ func TestPreflightRefusals(t *testing.T) {
 			st.Transferring = true
 		}), "transfer is in progress", Refused},
 		"disabled":    {func(f *fakeCluster) { f.noDrill["b:1"] = true }, "b:1: " + ErrDisabled.Error(), Refused},
-		"other drill": {func(f *fakeCluster) { f.claims["c:1"] = "other" }, "c:1 is claimed by ops", Refused},
+		"other drill": {func(f *fakeCluster) { f.locks["c:1"] = "other" }, "c:1 is locked by ops", Refused},
 		"active fault": {func(f *fakeCluster) { f.faults["c:1"] = &adminapi.DrillFault{Kind: "pause"} },
 			"c:1 has an active fault: pause", Refused},
 		"stale heartbeat": {func(f *fakeCluster) { f.workers[0].LastHeartbeatMillis -= 60_000 },
@@ -174,11 +174,11 @@ func TestPreflightRefusals(t *testing.T) {
 			withFake(t, func(t *testing.T, f *fakeCluster) {
 				c.setup(f)
 				f.onFault = func(kind, _ string) { t.Errorf("fault %s was injected", kind) }
-				claims := len(f.claims)
+				locks := len(f.locks)
 				expect(t, Preview, f.config(KillLeader), c.outcome, c.want)
 				if r := expect(t, Run, f.config(KillLeader), c.outcome, c.want); len(r.Rounds) > 0 ||
-					len(f.claims) != claims {
-					t.Errorf("rounds %+v and claims %v after a refusal", r.Rounds, f.claims)
+					len(f.locks) != locks {
+					t.Errorf("rounds %+v and locks %v after a refusal", r.Rounds, f.locks)
 				}
 			})
 		})

@@ -19,8 +19,8 @@ const (
 	stateTimeout = 30 * time.Second
 	// verifyTimeout bounds each wait of the verification, which also runs after an interruption.
 	verifyTimeout = 15 * time.Second
-	// probeGrace is how long a probe application may take to unregister before the drill kills it.
-	probeGrace = time.Second
+	// testAppGrace is how long a test application may take to unregister before the drill kills it.
+	testAppGrace = time.Second
 )
 
 func (d *runner) fetchState(ctx context.Context, m Master) (st adminapi.DrillState, err error) {
@@ -54,14 +54,14 @@ func (t *trial) verify(ctx context.Context, before adminapi.DrillState) {
 		return
 	}
 	r.NewLeader, r.NewTerm = s.leader.Master, s.leader.status.Term
-	after, err := t.stateWithoutProbes(ctx)
+	after, err := t.stateWithoutTestApps(ctx)
 	if err != nil {
 		t.problem("fetch state after the fault: %v", err)
 		return
 	}
 	r.After = summarize(r.NewLeader, after)
 	log, complete := t.monitor.log(ctx, before.StateIndex, after.StateIndex)
-	r.Differences = append(r.Differences, compare(before, after, log, r.ProbeApps)...)
+	r.Differences = append(r.Differences, compare(before, after, log, r.TestApps)...)
 	r.Compared = complete
 	if !complete {
 		t.problem("the log from index %d to %d is incomplete, so differences may be unexplained",
@@ -70,31 +70,31 @@ func (t *trial) verify(ctx context.Context, before adminapi.DrillState) {
 	t.compareReplicas(ctx, s.members)
 }
 
-// stateWithoutProbes fetches the state once the probe applications have left it. It kills a probe whose unregistration
-// was lost with the old leader.
-func (t *trial) stateWithoutProbes(ctx context.Context) (st adminapi.DrillState, err error) {
+// stateWithoutTestApps fetches the state once the test applications have left it. It kills a test application whose
+// unregistration was lost with the old leader.
+func (t *trial) stateWithoutTestApps(ctx context.Context) (st adminapi.DrillState, err error) {
 	r, start := t.round, time.Now()
 	var id string
 	var killErr error
 	if !wait.Until(ctx, verifyTimeout, 100*time.Millisecond, func() bool {
 		st, err = t.fetchState(ctx, r.NewLeader)
 		i := slices.IndexFunc(st.Apps, func(a adminapi.DrillApp) bool {
-			return strings.HasPrefix(a.Name, t.probePrefix())
+			return strings.HasPrefix(a.Name, t.testAppPrefix())
 		})
 		if i < 0 {
 			return true
 		}
 		id = st.Apps[i].ID
-		if !slices.Contains(r.ProbeApps, id) {
-			r.ProbeApps = append(r.ProbeApps, id)
+		if !slices.Contains(r.TestApps, id) {
+			r.TestApps = append(r.TestApps, id)
 		}
-		if time.Since(start) > probeGrace {
+		if time.Since(start) > testAppGrace {
 			req := adminapi.KillRequest{Kind: adminapi.KindApp, ID: id}
 			_, killErr = post[adminapi.KillResult](ctx, t.Client, requestTimeout, r.NewLeader, "/v1/kill", req)
 		}
 		return false
 	}) {
-		t.problem("probe application %s is still registered (last kill error: %v)", id, killErr)
+		t.problem("test application %s is still registered (last kill error: %v)", id, killErr)
 		r.Advice = append(r.Advice, "raftctl kill app "+id+" --yes")
 	}
 	return st, err
@@ -155,9 +155,9 @@ func (t *trial) conclude(ctx context.Context) {
 			"leadership moved from %s to %s (undo: raftctl transfer-leadership --to %[1]s)",
 			r.Leader.Address, r.NewLeader.Address))
 	}
-	if len(r.ProbeApps) > 0 {
+	if len(r.TestApps) > 0 {
 		r.SideEffects = append(r.SideEffects,
-			"probes among the completed applications: "+strings.Join(r.ProbeApps, ", "))
+			"test applications among the completed applications: "+strings.Join(r.TestApps, ", "))
 	}
 	switch {
 	case r.Damages() > 0, len(t.monitor.violations) > 0, r.ReplicasEqual != nil && !*r.ReplicasEqual:

@@ -227,8 +227,8 @@ func (r *runner) fullDisk() *fault {
 func (r *runner) drill(m *realspark.Master, kind string, request adminapi.DrillFaultRequest) *fault {
 	request.Drill, request.DurationMillis = drillID, adminapi.DrillMaxMillis
 	post := func(kind string) error {
-		claim := adminapi.DrillClaimRequest{Drill: drillID, TTLMillis: adminapi.DrillMaxClaimMillis}
-		if err := r.post(m, "/v1/drill/claim", claim); err != nil {
+		lock := adminapi.DrillLockRequest{Drill: drillID, TTLMillis: adminapi.DrillMaxLockMillis}
+		if err := r.post(m, "/v1/drill/lock", lock); err != nil {
 			return err
 		}
 		return r.post(m, "/v1/drill/"+kind, request)

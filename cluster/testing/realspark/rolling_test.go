@@ -189,7 +189,7 @@ func TestRandomDrills(t *testing.T) {
 	var r drill.Report
 	code, err := c.RaftctlWithin(time.Duration(count)*2*time.Minute, &r, "drill", "all", "--random", "--seed",
 		fmt.Sprint(seed), "--repeat", fmt.Sprint(count), "--duration", "2s",
-		"--between", "200ms", "--no-history", "--probe-host", c.ClientHost(0), "--yes")
+		"--between", "200ms", "--no-history", "--test-app-host", c.ClientHost(0), "--yes")
 	if err != nil {
 		t.Fatalf("raftctl exited with %d: %v", code, err)
 	}
@@ -220,7 +220,7 @@ func TestRandomDrills(t *testing.T) {
 func writeDrills(t *testing.T, r drill.Report) {
 	t.Helper()
 	for i := range r.Rounds {
-		r.Rounds[i].Timeline, r.Rounds[i].ProbeApps = nil, nil
+		r.Rounds[i].Timeline, r.Rounds[i].TestApps = nil, nil
 	}
 	b, err := json.Marshal(r)
 	if err != nil {

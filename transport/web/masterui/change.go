@@ -22,8 +22,8 @@ const (
 	// operationTimeout limits a change, including its commit. Changes of leadership and membership get longer.
 	operationTimeout  = 15 * time.Second
 	membershipTimeout = 30 * time.Second
-	// claimPath is requested every few seconds while a drill runs, so it is treated like a dry run.
-	claimPath = "/v1/drill/claim"
+	// drillLockPath is requested every few seconds while a drill runs, so it is treated like a dry run.
+	drillLockPath = "/v1/drill/lock"
 )
 
 // changeRoutes registers the POST routes under /v1 that take a JSON body.
@@ -46,7 +46,7 @@ func (h *Handler) changeRoutes() {
 		h.handle("/v1/hand-over", change(h, operationTimeout, handOver))
 	}
 	if drills := h.opts.Drills; drills != nil {
-		h.handle(claimPath, change(h, operationTimeout, drills.Claim))
+		h.handle(drillLockPath, change(h, operationTimeout, drills.Lock))
 		h.handle("/v1/drill/release", change(h, operationTimeout, drills.Release))
 		for _, kind := range []string{
 			adminapi.DrillExit, adminapi.DrillRestart, adminapi.DrillPause, adminapi.DrillPartition,
@@ -122,7 +122,7 @@ func perform[Req, Resp any](
 		operation = "undrain"
 	}
 	log := h.opts.Log.With("operation", operation, "request", request, "caller", caller)
-	routine, logf := dryRun || r.URL.Path == claimPath, log.Info
+	routine, logf := dryRun || r.URL.Path == drillLockPath, log.Info
 	if routine {
 		logf = log.Debug
 	}

@@ -25,8 +25,8 @@ func (d *fakeDrills) DrillLog(after uint64, _ int) adminapi.DrillLog {
 		Entries: []adminapi.DrillEntry{{Index: 9, Command: "SetTargets", Subjects: []string{"app"}}},
 	}
 }
-func (d *fakeDrills) Claim(ctx context.Context, r adminapi.DrillClaimRequest) (adminapi.DrillStatus, error) {
-	d.calls = append(d.calls, "claim "+r.Drill+" from "+CallerOf(ctx))
+func (d *fakeDrills) Lock(ctx context.Context, r adminapi.DrillLockRequest) (adminapi.DrillStatus, error) {
+	d.calls = append(d.calls, "lock "+r.Drill+" from "+CallerOf(ctx))
 	return adminapi.DrillStatus{}, nil
 }
 func (d *fakeDrills) Release(_ context.Context, r adminapi.DrillReleaseRequest) (adminapi.DrillStatus, error) {
@@ -50,7 +50,7 @@ var drillKinds = []string{adminapi.DrillExit, adminapi.DrillRestart, adminapi.Dr
 func TestDrillsRequireOperateRole(t *testing.T) {
 	d := &fakeDrills{}
 	h := drillHandler(d)
-	for _, kind := range append([]string{"claim", "release"}, drillKinds...) {
+	for _, kind := range append([]string{"lock", "release"}, drillKinds...) {
 		for auth, want := range map[string]int{"": 401, "bearer look": 403, "bearer other": 401} {
 			if w := call(h, http.MethodPost, "/v1/drill/"+kind, "192.0.2.1:1", auth, `{"drill":"x"}`); w.Code != want {
 				t.Errorf("%s with %q: %d %s", kind, auth, w.Code, w.Body)
@@ -74,15 +74,15 @@ func TestDrillsRequireOperateRole(t *testing.T) {
 		t.Errorf("calls %q", got)
 	}
 	d.calls = nil
-	call(h, http.MethodPost, "/v1/drill/claim", "192.0.2.1:7", "bearer act", `{"drill":"x"}`)
-	if len(d.calls) != 1 || d.calls[0] != "claim x from ops (192.0.2.1:7)" {
+	call(h, http.MethodPost, "/v1/drill/lock", "192.0.2.1:7", "bearer act", `{"drill":"x"}`)
+	if len(d.calls) != 1 || d.calls[0] != "lock x from ops (192.0.2.1:7)" {
 		t.Errorf("calls %q", d.calls)
 	}
 }
 
 func TestDrillRoutesAreAbsentWhenDisabled(t *testing.T) {
 	h := drillHandler(nil)
-	for _, path := range append([]string{"", "/state", "/log", "/claim", "/release"}, "/"+adminapi.DrillExit,
+	for _, path := range append([]string{"", "/state", "/log", "/lock", "/release"}, "/"+adminapi.DrillExit,
 		"/"+adminapi.DrillPause) {
 		for _, method := range []string{http.MethodGet, http.MethodPost} {
 			if w := call(h, method, "/v1/drill"+path, "127.0.0.1:1", "bearer act",

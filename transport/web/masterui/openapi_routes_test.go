@@ -230,16 +230,16 @@ func maintenanceOperations() []operation {
 
 func drillOperations() []operation {
 	all := []operation{
-		{route: "GET /v1/drill", id: "getDrill", summary: "This master's claim and fault",
+		{route: "GET /v1/drill", id: "getDrill", summary: "This master's drill lock and fault",
 			response: adminapi.DrillStatus{}},
 		{route: "GET /v1/drill/state", id: "getDrillState", summary: "The replicated state without history",
 			response: adminapi.DrillState{}},
 		{route: "GET /v1/drill/log", id: "getDrillLog", summary: "Recently applied commands",
 			params:   []parameter{optional("after", "integer", "Only commands with a higher index.")},
 			response: adminapi.DrillLog{}},
-		{route: "POST /v1/drill/claim", id: "claimDrill", summary: "Take or renew the claim on this master",
-			request: adminapi.DrillClaimRequest{}, response: adminapi.DrillStatus{}},
-		{route: "POST /v1/drill/release", id: "releaseDrill", summary: "End the fault and release the claim",
+		{route: "POST /v1/drill/lock", id: "lockDrill", summary: "Take or renew the drill lock on this master",
+			request: adminapi.DrillLockRequest{}, response: adminapi.DrillStatus{}},
+		{route: "POST /v1/drill/release", id: "releaseDrill", summary: "End the fault and release the drill lock",
 			request: adminapi.DrillReleaseRequest{}, response: adminapi.DrillStatus{}},
 	}
 	for _, fault := range [][3]string{

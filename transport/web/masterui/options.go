@@ -164,18 +164,18 @@ type Snapshots interface {
 
 // Drills injects faults on request and provides the data to assess their effect.
 //
-// A drill first claims every master and renews the claims while it runs. A master has at most one claim and one fault.
-// A fault stops when its duration is over, on request, or when the claim expires, because the drill is then gone.
+// A drill first locks every master and renews the locks while it runs. A master has at most one lock and one fault.
+// A fault stops when its duration is over, on request, or when the lock expires, because the drill is then gone.
 type Drills interface {
-	// DrillStatus returns the claim, the active fault and the previous fault.
+	// DrillStatus returns the lock, the active fault and the previous fault.
 	DrillStatus() adminapi.DrillStatus
 	// DrillState returns this master's copy of the replicated state.
 	DrillState() adminapi.DrillState
 	// DrillLog returns up to limit applied entries with an index above after.
 	DrillLog(after uint64, limit int) adminapi.DrillLog
-	// Claim takes or renews the claim. It fails if another drill holds it.
-	Claim(ctx context.Context, req adminapi.DrillClaimRequest) (adminapi.DrillStatus, error)
-	// Release stops the fault and releases the claim.
+	// Lock takes or renews the lock. It fails if another drill holds it.
+	Lock(ctx context.Context, req adminapi.DrillLockRequest) (adminapi.DrillStatus, error)
+	// Release stops the fault and releases the lock.
 	Release(ctx context.Context, req adminapi.DrillReleaseRequest) (adminapi.DrillStatus, error)
 	// Inject starts a fault or, for adminapi.DrillEnd, stops the active one.
 	Inject(ctx context.Context, req adminapi.DrillFaultRequest) (adminapi.DrillStatus, error)

@@ -21,7 +21,7 @@ import (
 
 const (
 	historyUsage = "report history file (default: $XDG_STATE_HOME/raftmaster/drills.jsonl)"
-	// maxOperatorName is the masters' limit for the author of a claim, in bytes.
+	// maxOperatorName is the masters' limit for the author of a lock, in bytes.
 	maxOperatorName = 128
 )
 
@@ -49,8 +49,8 @@ Exit codes: 0 passed, 3 no leader in time, 4 state lost, incomplete or interrupt
 
 type drillOptions struct {
 	drill.Config
-	history, probeHost string
-	noHistory, noProbe bool
+	history, testAppHost string
+	noHistory, noTestApp bool
 }
 
 func drillKindCommand(env *ctl.Env, kind, short string) *cobra.Command {
@@ -73,8 +73,8 @@ func drillKindCommand(env *ctl.Env, kind, short string) *cobra.Command {
 	fs.DurationVar(&o.Limit, "limit", time.Minute, "time limit for each stage of the recovery")
 	fs.StringVar(&o.history, "history", "", historyUsage)
 	fs.BoolVar(&o.noHistory, "no-history", false, "do not save the report")
-	fs.BoolVar(&o.noProbe, "no-probe", false, "do not register a probe application to time the first registration")
-	fs.StringVar(&o.probeHost, "probe-host", "", "address that the probe application advertises (default: detected)")
+	fs.BoolVar(&o.noTestApp, "no-test-app", false, "do not register a test application to time the first registration")
+	fs.StringVar(&o.testAppHost, "test-app-host", "", "address that the test application advertises (default: detected)")
 	hasTarget := kind == drill.Partition || kind == drill.SlowDisk || kind == drill.FullDisk
 	if hasTarget {
 		fs.StringVar(&o.Target, "target", "", "address or node ID of the affected master (default: the leader)")
@@ -105,12 +105,12 @@ func (o *drillOptions) run(ctx context.Context, env *ctl.Env, f ctl.ChangeFlags)
 	o.Endpoints = env.Client.Endpoints
 	o.By = operatorName()
 	o.Progress = func(text string) { env.Notef("%s %s", time.Now().Format(time.TimeOnly), text) }
-	if !o.noProbe {
+	if !o.noTestApp {
 		spark, err := env.Spark(nil)
 		if err != nil {
 			return err
 		}
-		o.Probe = drill.SparkProbe{Host: o.probeHost, Auth: spark.Auth}
+		o.TestApp = drill.SparkTestApp{Host: o.testAppHost, Auth: spark.Auth}
 	}
 	preview, err := drill.Preview(ctx, o.Config)
 	if err != nil {
@@ -214,7 +214,7 @@ type drillStatusResult struct {
 }
 
 func drillStatusCommand(env *ctl.Env) *cobra.Command {
-	cmd := &cobra.Command{Use: "status", Short: "Show the active claims and faults"}
+	cmd := &cobra.Command{Use: "status", Short: "Show the active drill locks and faults"}
 	return env.Bind(cmd, func(ctx context.Context, _ string) error {
 		results, err := drill.Statuses(ctx, env.Client, env.Client.Endpoints)
 		if err != nil {
@@ -231,9 +231,9 @@ func drillStatusCommand(env *ctl.Env) *cobra.Command {
 }
 
 func (r drillStatusResult) table(t *ctl.Table) {
-	t.Row("MASTER", "CLAIMED BY", "FROM", "FAULT", "EXPIRES IN", "LAST FAULT", "SUPERVISOR")
+	t.Row("MASTER", "LOCKED BY", "FROM", "FAULT", "EXPIRES IN", "LAST FAULT", "SUPERVISOR")
 	for _, m := range r.Masters {
-		claim, fault, expires, last := cmp.Or(m.Claim, &adminapi.DrillClaim{}), "none", "", ""
+		lock, fault, expires, last := cmp.Or(m.Lock, &adminapi.DrillLock{}), "none", "", ""
 		if f := m.Fault; f != nil {
 			fault = f.Detail
 			expires = ctl.Duration(max(0, f.ExpiresMillis-m.NowMillis))
@@ -241,7 +241,7 @@ func (r drillStatusResult) table(t *ctl.Table) {
 		if f := m.Last; f != nil {
 			last = fmt.Sprintf("%s, cleared %s ago (%s)", f.Kind, ctl.Since(f.EndedMillis, m.NowMillis), f.Ended)
 		}
-		t.Row(m.Node, claim.By, claim.Caller, fault, expires, last, m.Supervisor)
+		t.Row(m.Node, lock.By, lock.Caller, fault, expires, last, m.Supervisor)
 	}
 }
 

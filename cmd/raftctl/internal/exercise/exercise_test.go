@@ -143,7 +143,7 @@ func TestDrillRefusedWithoutTokenNamesTheFlag(t *testing.T) {
 	ctx := t.Context()
 	for name, request := range map[string]func(drill.Client) error{
 		"preflight": func(c drill.Client) error { return c.Get(ctx, "http://a:8080", "/v1/status", nil) },
-		"claim":     func(c drill.Client) error { return c.Post(ctx, "http://a:8080", "/v1/drill/claim", nil, nil) },
+		"lock":      func(c drill.Client) error { return c.Post(ctx, "http://a:8080", "/v1/drill/lock", nil, nil) },
 	} {
 		c := &drillClient{env: &ctl.Env{Client: &adminapi.Client{}}, api: unauthorized{}}
 		if err := request(c); adminapi.ErrorCode(err) != adminapi.CodeUnauthorized {

@@ -10,12 +10,12 @@ import (
 	"raftmaster/transport/spark/sparkauth"
 )
 
-// ProbeName is the name prefix of the applications that drills register.
-const ProbeName = "raftctl-drill-probe"
+// TestAppName is the name prefix of the applications that drills register.
+const TestAppName = "raftctl-drill-test"
 
-// probeRetryInterval is how often the probe repeats its registration. Standbys buffer a registration until they lead,
-// so a repeat is needed only for a master that was down.
-const probeRetryInterval = 3 * time.Second
+// testAppRetryInterval is how often the test application repeats its registration. Standbys buffer a registration until
+// they lead, so a repeat is needed only for a master that was down.
+const testAppRetryInterval = 3 * time.Second
 
 // Registration is an application registration that a master accepted.
 type Registration struct {
@@ -24,16 +24,16 @@ type Registration struct {
 	At     time.Time
 }
 
-// Prober registers an application that requests no executors with all masters (HOST:PORT), waits until one accepts it,
+// TestApp registers an application that requests no executors with all masters (HOST:PORT), waits until one accepts it,
 // and unregisters it.
-type Prober interface {
+type TestApp interface {
 	Register(ctx context.Context, masters []string, name string) (Registration, error)
 	// CheckCredentials returns an error if the master rejects the security settings. It changes nothing.
 	CheckCredentials(ctx context.Context, master string) error
 }
 
-// SparkProbe is a Prober that registers as a Spark 4.3 application.
-type SparkProbe struct {
+// SparkTestApp is a TestApp that registers as a Spark 4.3 application.
+type SparkTestApp struct {
 	// Host is the address that the application advertises. The default is the local address of the route to the first
 	// master.
 	Host string
@@ -41,12 +41,12 @@ type SparkProbe struct {
 	Auth sparkauth.Config
 }
 
-const probeRelease = "4.3.0"
+const testAppRelease = "4.3.0"
 
-// CheckCredentials implements Prober. Other failures are left to Register, which retries.
-func (p SparkProbe) CheckCredentials(ctx context.Context, master string) error {
+// CheckCredentials implements TestApp. Other failures are left to Register, which retries.
+func (p SparkTestApp) CheckCredentials(ctx context.Context, master string) error {
 	c, err := submit.NewRPC(submit.Config{
-		Masters: []string{master}, SparkVersion: probeRelease, Auth: p.Auth, LeaderTimeout: time.Nanosecond,
+		Masters: []string{master}, SparkVersion: testAppRelease, Auth: p.Auth, LeaderTimeout: time.Nanosecond,
 	})
 	if err != nil {
 		return err
@@ -58,8 +58,8 @@ func (p SparkProbe) CheckCredentials(ctx context.Context, master string) error {
 	return nil
 }
 
-// Register implements Prober.
-func (p SparkProbe) Register(ctx context.Context, masters []string, name string) (Registration, error) {
+// Register implements TestApp.
+func (p SparkTestApp) Register(ctx context.Context, masters []string, name string) (Registration, error) {
 	if p.Host == "" {
 		host, err := submit.LocalIP(masters[0])
 		if err != nil {
@@ -68,12 +68,12 @@ func (p SparkProbe) Register(ctx context.Context, masters []string, name string)
 		p.Host = host
 	}
 	a, err := app.New(app.Config{
-		Masters: masters, Release: probeRelease, Host: p.Host, Name: name, User: "raftctl",
+		Masters: masters, Release: testAppRelease, Host: p.Host, Name: name, User: "raftctl",
 		InitialExecutors: new(int32),
 		Auth:             p.Auth,
 		Timers: app.Timers{
-			RegisterEvery: probeRetryInterval,
-			RegisterTries: int(time.Hour / probeRetryInterval),
+			RegisterEvery: testAppRetryInterval,
+			RegisterTries: int(time.Hour / testAppRetryInterval),
 			Stop:          time.Second,
 		},
 	})

@@ -14,14 +14,14 @@ import (
 )
 
 const (
-	// claimTTL is how long a master waits for a renewal before it removes the drill's fault.
-	claimTTL      = 6 * time.Second
+	// lockTTL is how long a master waits for a renewal before it removes the drill's fault.
+	lockTTL       = 6 * time.Second
 	renewInterval = time.Second
 )
 
-// claim claims all masters or none, and renews the claims until release is called. Releasing a claim also removes any
+// lock locks all masters or none, and renews the locks until release is called. Releasing a lock also removes any
 // remaining fault. release returns one problem for each master that it could not reach.
-func (d *runner) claim(ctx context.Context, members []*member) (release func() []string, err error) {
+func (d *runner) lock(ctx context.Context, members []*member) (release func() []string, err error) {
 	errs := wait.Map(members, func(m *member) error { return d.renew(ctx, m.Master) })
 	ctx = context.WithoutCancel(ctx)
 	if err := errors.Join(errs...); err != nil {
@@ -47,8 +47,8 @@ func (d *runner) claim(ctx context.Context, members []*member) (release func() [
 }
 
 func (d *runner) renew(ctx context.Context, m Master) error {
-	req := adminapi.DrillClaimRequest{Drill: d.id, By: d.By, TTLMillis: claimTTL.Milliseconds()}
-	if _, err := post[adminapi.DrillStatus](ctx, d.Client, requestTimeout, m, "/v1/drill/claim", req); err != nil {
+	req := adminapi.DrillLockRequest{Drill: d.id, By: d.By, TTLMillis: lockTTL.Milliseconds()}
+	if _, err := post[adminapi.DrillStatus](ctx, d.Client, requestTimeout, m, "/v1/drill/lock", req); err != nil {
 		return fmt.Errorf("%s: %w", m.Address, err)
 	}
 	return nil
@@ -57,17 +57,17 @@ func (d *runner) renew(ctx context.Context, m Master) error {
 func (d *runner) release(ctx context.Context, members []*member) []string {
 	req := adminapi.DrillReleaseRequest{Drill: d.id}
 	problems := wait.Map(members, func(m *member) string {
-		_, err := post[adminapi.DrillStatus](ctx, d.Client, claimTTL, m.Master, "/v1/drill/release", req)
-		// A master that has exited or restarted holds no claim.
+		_, err := post[adminapi.DrillStatus](ctx, d.Client, lockTTL, m.Master, "/v1/drill/release", req)
+		// A master that has exited or restarted holds no lock.
 		if err != nil && adminapi.ErrorCode(err) != adminapi.CodeRefused && !errors.Is(err, syscall.ECONNREFUSED) {
-			return fmt.Sprintf("release claim on %s: %v; it expires within %s", m.Address, err, claimTTL)
+			return fmt.Sprintf("release lock on %s: %v; it expires within %s", m.Address, err, lockTTL)
 		}
 		return ""
 	})
 	return slices.DeleteFunc(problems, func(p string) bool { return p == "" })
 }
 
-// inject starts a fault on a master, or removes it for DrillEnd. It renews the claim first, because a restarted master
+// inject starts a fault on a master, or removes it for DrillEnd. It renews the lock first, because a restarted master
 // has lost it.
 func (d *runner) inject(ctx context.Context, m Master, req adminapi.DrillFaultRequest) (adminapi.DrillStatus, error) {
 	if req.Kind != adminapi.DrillEnd {
