@@ -47,8 +47,8 @@ type Budget struct {
 	Limit, Used, Held int
 }
 
-// Share returns how much the source may hold: half of what the others leave. No source can thus take all that is free,
-// and a single one, such as a gateway host, still gets a useful part.
+// Share returns how much the source may hold: half of the budget that other sources do not use. No source can thus take
+// all that is free, and a single one, such as a gateway host, still gets a useful part.
 func (b Budget) Share() int { return max(b.Limit-b.Used+b.Held, 0) / 2 }
 
 // Add returns the budget after the source has taken size more bytes.

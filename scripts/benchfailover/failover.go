@@ -35,7 +35,8 @@ func failovers(ctx context.Context, kind string, spark realspark.Spark, opts opt
 		var net *netns.Network
 		if kind == "cut-off" {
 			var err error
-			if net, err = netns.New(3); err != nil {
+			net, err = netns.New(3)
+			if err != nil {
 				return err
 			}
 			h.Cleanup(func() {
@@ -43,7 +44,8 @@ func failovers(ctx context.Context, kind string, spark realspark.Spark, opts opt
 					h.Logf("network clean-up: %v", err)
 				}
 			})
-			cluster.Subnet, cluster.MasterPrefix = net.Subnet, net.Prefix
+			cluster.Subnet = net.Subnet
+			cluster.MasterPrefix = net.Prefix
 		}
 		c := realspark.NewCluster(h, cluster)
 		leader := c.StartMasters()
@@ -63,12 +65,14 @@ func failovers(ctx context.Context, kind string, spark realspark.Spark, opts opt
 			restoreLeader(h, net, kind, leader, next)
 			leader = next
 			if round >= opts.warmups {
-				leaders, attached = append(leaders, toLeader), append(attached, toAttached)
+				leaders = append(leaders, toLeader)
+				attached = append(attached, toAttached)
 			}
 		}
 		app.Run(4, 0.05) // the application survived all failovers
 		app.Finish()
-		result.Leader, result.Attached = figures(leaders), figures(attached)
+		result.Leader = figures(leaders)
+		result.Attached = figures(attached)
 		return nil
 	})
 	return result, err
@@ -89,12 +93,14 @@ func failover(
 	if err := failLeader(net, kind, leader); err != nil {
 		return nil, 0, 0, err
 	}
-	if next, err = firstLeader(others, began); err != nil {
+	next, err = firstLeader(others, began)
+	if err != nil {
 		return nil, 0, 0, err
 	}
 	toLeader = time.Since(began)
 	for {
-		if err = allAttached(next); err == nil {
+		err = allAttached(next)
+		if err == nil {
 			return next, toLeader, time.Since(began), nil
 		}
 		if time.Since(began) > roundTimeout {

@@ -64,7 +64,8 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	report, err := run(ctx, opts)
-	if err = errors.Join(err, realspark.RemoveBinaries()); err == nil {
+	err = errors.Join(err, realspark.RemoveBinaries())
+	if err == nil {
 		printReport(report)
 		err = benchmachine.WriteJSON(opts.jsonPath, report)
 	}
@@ -83,7 +84,8 @@ func run(ctx context.Context, opts options) (Report, error) {
 		Commit:  benchmachine.Commit(),
 	}
 	var err error
-	if report.Machine, err = benchmachine.Describe(""); err != nil {
+	report.Machine, err = benchmachine.Describe("")
+	if err != nil {
 		return report, err
 	}
 	spark, err := realspark.Install(ctx, opts.release, benchmachine.Logf)

@@ -29,7 +29,8 @@ func memoryWithFleet(ctx context.Context, opts options) (Memory, error) {
 	err := realspark.WithTB("bench-memory", benchmachine.Logf, func(h realspark.TB) (err error) {
 		c := realspark.NewCluster(h, realspark.Options{Kind: realspark.KindRaft, Masters: 1})
 		leader := c.StartMasters()
-		if result.IdleMB, err = rssAnonMB(leader.Process().PID()); err != nil {
+		result.IdleMB, err = rssAnonMB(leader.Process().PID())
+		if err != nil {
 			return err
 		}
 		fleet, err := testpeer.NewFleet(testpeer.FleetConfig{

@@ -105,7 +105,8 @@ type series map[string][]float64
 func startMasters(tb realspark.TB, o options, kind realspark.MasterKind, spark realspark.Spark) *realspark.Cluster {
 	opts := realspark.Options{Kind: kind, ParentDir: o.dir}
 	if kind == realspark.KindSpark {
-		opts.Spark, opts.ZooKeeper = spark, true
+		opts.Spark = spark
+		opts.ZooKeeper = true
 		opts.Conf = map[string]string{"spark.master.rest.enabled": "false"}
 		opts.MasterEnv = map[string]string{"SPARK_DAEMON_MEMORY": "1g"}
 	}
@@ -117,7 +118,8 @@ func startMasters(tb realspark.TB, o options, kind realspark.MasterKind, spark r
 // runLoad runs cfg against the cluster and logs the errors that did not stop the run, except the expected ones.
 func runLoad(ctx context.Context, c *realspark.Cluster, cfg load.Config, expected ...string) (*load.Report, error) {
 	leader := c.WaitLeader()
-	cfg.PID, cfg.Progress = leader.Process().PID(), progressLine()
+	cfg.PID = leader.Process().PID()
+	cfg.Progress = progressLine()
 	for _, m := range c.Masters() {
 		cfg.Masters = append(cfg.Masters, m.RPCAddress())
 	}
@@ -155,7 +157,8 @@ func (s series) measure(ctx context.Context, o options, c *realspark.Cluster) er
 	}
 	if o.warmup > 0 {
 		warm := cfg
-		warm.Duration, warm.Warmup = o.warmup, 0
+		warm.Duration = o.warmup
+		warm.Warmup = 0
 		if _, err := runLoad(ctx, c, warm); err != nil {
 			return fmt.Errorf("warm-up: %w", err)
 		}
@@ -188,7 +191,8 @@ func compare(ctx context.Context, o options) ([]Comparison, error) {
 	var spark realspark.Spark
 	if o.only != "raftmaster" {
 		var err error
-		if spark, err = realspark.Install(ctx, o.release, benchmachine.Logf); err != nil {
+		spark, err = realspark.Install(ctx, o.release, benchmachine.Logf)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -212,8 +216,10 @@ func compare(ctx context.Context, o options) ([]Comparison, error) {
 	var out []Comparison
 	for _, m := range metrics {
 		c := Comparison{metric: m, Floor: m.floor, LessIsBetter: m.less}
-		c.Raftmaster, c.Spark = results[realspark.KindRaft][m.Name], results[realspark.KindSpark][m.Name]
-		c.RaftmasterMedian, c.SparkMedian = benchmachine.Median(c.Raftmaster), benchmachine.Median(c.Spark)
+		c.Raftmaster = results[realspark.KindRaft][m.Name]
+		c.Spark = results[realspark.KindSpark][m.Name]
+		c.RaftmasterMedian = benchmachine.Median(c.Raftmaster)
+		c.SparkMedian = benchmachine.Median(c.Spark)
 		if c.RaftmasterMedian > 0 && c.SparkMedian > 0 {
 			c.Times = c.RaftmasterMedian / c.SparkMedian
 			if m.less {

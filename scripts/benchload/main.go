@@ -133,7 +133,8 @@ func run(ctx context.Context, o options) (*Report, error) {
 		return nil, err
 	}
 	var err error
-	if report.Machine, err = benchmachine.Describe(o.dir); err != nil {
+	report.Machine, err = benchmachine.Describe(o.dir)
+	if err != nil {
 		return nil, err
 	}
 	switch {

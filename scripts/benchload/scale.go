@@ -231,7 +231,8 @@ func readHistogram(text, name string) histogram {
 		b, err := strconv.ParseFloat(bound, 64)
 		c, err2 := strconv.ParseFloat(count, 64)
 		if ok && err == nil && err2 == nil {
-			h.bounds, h.counts = append(h.bounds, b), append(h.counts, c)
+			h.bounds = append(h.bounds, b)
+			h.counts = append(h.counts, c)
 		}
 	}
 	return h

@@ -47,7 +47,10 @@ func secure(ctx context.Context, o options) (*Scale, error) {
 // killLeader measures a failover, and the memory of the leaders before and after it.
 func (s *scaleRun) killLeader() error {
 	leader := s.c.WaitLeader()
-	if err := errors.Join(s.awaitUsableWorkers(leader), s.addPeakMemory("first", leader)); err != nil {
+	if err := s.awaitUsableWorkers(leader); err != nil {
+		return err
+	}
+	if err := s.addPeakMemory("first", leader); err != nil {
 		return err
 	}
 	standbys := s.c.Standbys(leader)

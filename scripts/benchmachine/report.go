@@ -55,7 +55,8 @@ func RaiseFileLimit(want int) error {
 	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		return err
 	}
-	limit.Cur, limit.Max = max(limit.Cur, uint64(want)), max(limit.Max, uint64(want))
+	limit.Cur = max(limit.Cur, uint64(want))
+	limit.Max = max(limit.Max, uint64(want))
 	if err := syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
 		return fmt.Errorf("raise open file limit to %d: %w; raise the hard limit (ulimit -Hn)", want, err)
 	}

@@ -44,7 +44,8 @@ func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), os.Interrupt, syscall.SIGTERM)
 	defer stop()
 	report, err := run(ctx, opts)
-	if err = errors.Join(err, realspark.RemoveBinaries()); err == nil {
+	err = errors.Join(err, realspark.RemoveBinaries())
+	if err == nil {
 		printReport(report)
 		err = benchmachine.WriteJSON(opts.jsonPath, report)
 	}
@@ -61,7 +62,8 @@ func run(ctx context.Context, opts options) (Report, error) {
 		return report, err
 	}
 	report.Load = strings.Join(strings.Fields(string(load))[:3], " ")
-	if report.Machine, err = benchmachine.Describe(""); err != nil {
+	report.Machine, err = benchmachine.Describe("")
+	if err != nil {
 		return report, err
 	}
 	series := map[string]*series{}

@@ -43,10 +43,12 @@ func measure(
 			return err
 		}
 		s.registered = ms(time.Since(began))
-		if s.atRegistration, err = benchmachine.UsageOf(w.PID()); err != nil {
+		s.atRegistration, err = benchmachine.UsageOf(w.PID())
+		if err != nil {
 			return err
 		}
-		if s.idle, err = usageAfter(ctx, w.PID(), settle); err != nil {
+		s.idle, err = usageAfter(ctx, w.PID(), settle)
+		if err != nil {
 			return err
 		}
 		return s.withExecutor(ctx, c, w, spark, settle)
@@ -59,7 +61,8 @@ func waitRegistered(ctx context.Context, master *realspark.Master, w *realspark.
 	for {
 		state, err := master.JSON()
 		if err == nil {
-			if _, err = state.Worker(w.Host, "ALIVE"); err == nil {
+			_, err = state.Worker(w.Host, "ALIVE")
+			if err == nil {
 				return nil
 			}
 		}
@@ -99,8 +102,11 @@ func (s *sample) withExecutor(
 		return fmt.Errorf("the executor failed: %+v", *e.Failure)
 	}
 	since := func(step app.Step) float64 { return ms(e.Times[step].Sub(e.Times[app.StepGranted])) }
-	s.running, s.configAsked, s.launched = since(app.StepRunning), since(app.StepConfigAsked), since(app.StepLaunched)
-	if s.executor, err = usageAfter(ctx, w.PID(), settle); err != nil {
+	s.running = since(app.StepRunning)
+	s.configAsked = since(app.StepConfigAsked)
+	s.launched = since(app.StepLaunched)
+	s.executor, err = usageAfter(ctx, w.PID(), settle)
+	if err != nil {
 		return err
 	}
 	return a.Stop(ctx)

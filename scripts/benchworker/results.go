@@ -62,7 +62,8 @@ func results(all map[string]*series, releases []string) []Result {
 			r := Result{Release: release, Metric: m.name, Unit: m.unit, Target: m.target,
 				OursSeries:  values(all[key(release, realspark.WorkerRaft)], m),
 				SparkSeries: values(all[key(release, realspark.WorkerSpark)], m)}
-			r.Ours, r.Spark = benchmachine.Median(r.OursSeries), benchmachine.Median(r.SparkSeries)
+			r.Ours = benchmachine.Median(r.OursSeries)
+			r.Spark = benchmachine.Median(r.SparkSeries)
 			if m.target > 0 {
 				met := r.Ours <= m.target
 				r.Met = &met

@@ -63,9 +63,11 @@ func checkRun(rows []row, results outcomes, partial bool) (problems []string, om
 			}
 			seen[ref] = true
 			outcome := results.of(ref)
+			if outcome == "pass" {
+				continue
+			}
 			optional := partial || ref.mark != ""
 			switch {
-			case outcome == "pass":
 			case optional && (outcome == "skip" || results[ref.pkg] == nil):
 				omitted++
 			case outcome == "":

@@ -18,7 +18,8 @@ func checkSources(root string, rows []row) (problems []string) {
 			tests, read := packages[ref.pkg]
 			if !read {
 				var err error
-				if tests, err = testsOf(filepath.Join(root, filepath.FromSlash(ref.pkg))); err != nil {
+				tests, err = testsOf(filepath.Join(root, filepath.FromSlash(ref.pkg)))
+				if err != nil {
 					problems = append(problems, fmt.Sprintf("line %d: %s: %v", r.line, r.number, err))
 				}
 				packages[ref.pkg] = tests

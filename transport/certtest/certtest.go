@@ -99,7 +99,8 @@ func (a *Authority) Issue(edit func(*x509.Certificate), names ...string) Certifi
 	}
 	c := Certificate{Cert: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
 		Key: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})}
-	if c.TLS, err = tls.X509KeyPair(c.Cert, c.Key); err != nil {
+	c.TLS, err = tls.X509KeyPair(c.Cert, c.Key)
+	if err != nil {
 		a.t.Fatal(err)
 	}
 	return c
@@ -108,7 +109,9 @@ func (a *Authority) Issue(edit func(*x509.Certificate), names ...string) Certifi
 // Write writes the certificate, its key and the authority's certificate to dir and returns their paths.
 func (a *Authority) Write(dir string, c Certificate) (cert, key, ca string) {
 	a.t.Helper()
-	cert, key, ca = filepath.Join(dir, "cert.pem"), filepath.Join(dir, "key.pem"), filepath.Join(dir, "ca.pem")
+	cert = filepath.Join(dir, "cert.pem")
+	key = filepath.Join(dir, "key.pem")
+	ca = filepath.Join(dir, "ca.pem")
 	for path, data := range map[string][]byte{cert: c.Cert, key: c.Key, ca: a.PEM} {
 		if err := os.WriteFile(path, data, 0o600); err != nil {
 			a.t.Fatal(err)

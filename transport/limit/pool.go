@@ -93,7 +93,8 @@ func (r *Reservation) grow(n int) (victims []*Reservation, ok bool) {
 		if v == nil {
 			break
 		}
-		if v.release(); v != r {
+		v.release()
+		if v != r {
 			victims = append(victims, v)
 		}
 	}
@@ -156,9 +157,12 @@ func (r *Reservation) update(size int, state State) {
 	h.used += size - r.size
 	p.used += size - r.size
 	p.clock++
-	r.size, r.state, r.since = size, state, p.clock
+	r.size = size
+	r.state = state
+	r.since = p.clock
 	if size > 0 {
-		r.element, h.exempt = h.reservations[state].PushBack(r), r.exempt
+		r.element = h.reservations[state].PushBack(r)
+		h.exempt = r.exempt
 	}
 	if h.used == 0 {
 		delete(p.holders, r.key)
@@ -183,13 +187,14 @@ func (p *Pool) victimFor(r *Reservation) *Reservation {
 		if v == nil && h.unpinned > own.unpinned {
 			v = h.oldest(Active)
 		}
-		switch {
-		case v == nil:
-		case h.exempt != best.exempt:
-			if best.exempt {
-				best, victim = h, v
-			}
-		case h.unpinned > best.unpinned, h.unpinned == best.unpinned && v.since < victim.since:
+		if v == nil {
+			continue
+		}
+		better := h.unpinned > best.unpinned || h.unpinned == best.unpinned && v.since < victim.since
+		if h.exempt != best.exempt {
+			better = best.exempt // an exempt key loses last, whatever it holds
+		}
+		if better {
 			best, victim = h, v
 		}
 	}

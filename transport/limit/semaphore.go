@@ -59,7 +59,8 @@ func (s *Semaphore) addRef(key string, delta int) *semaphore.Weighted {
 		own = &share{Weighted: semaphore.NewWeighted(s.perKey)}
 		s.shares[key] = own
 	}
-	if own.refs += delta; own.refs == 0 {
+	own.refs += delta
+	if own.refs == 0 {
 		delete(s.shares, key)
 	}
 	return own.Weighted

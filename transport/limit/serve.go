@@ -14,7 +14,8 @@ func Serve(ln net.Listener, log hclog.Logger, serve func(net.Conn)) {
 	var wg sync.WaitGroup
 	defer wg.Wait()
 	for {
-		switch conn, err := ln.Accept(); {
+		conn, err := ln.Accept()
+		switch {
 		case err == nil:
 			wg.Go(func() { serve(conn) })
 		case errors.Is(err, net.ErrClosed):

@@ -1,7 +1,6 @@
 package limit
 
 import (
-	"cmp"
 	"maps"
 	"strings"
 	"sync"
@@ -87,7 +86,11 @@ func (t *Throttle) bucket(now time.Time, key string) *bucket {
 		if t.buckets == nil {
 			t.buckets = make(map[string]*bucket)
 		}
-		b = &bucket{limiter: rate.NewLimiter(rate.Every(cmp.Or(t.Interval, time.Minute)), 1)}
+		interval := t.Interval
+		if interval == 0 {
+			interval = time.Minute
+		}
+		b = &bucket{limiter: rate.NewLimiter(rate.Every(interval), 1)}
 		t.buckets[strings.Clone(key)] = b // the key may be a slice of a large message
 	}
 	return b

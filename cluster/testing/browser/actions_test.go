@@ -3,7 +3,7 @@ package browser
 import (
 	"archive/zip"
 	"bytes"
-	"cmp"
+	"errors"
 	"fmt"
 	"net/http"
 	"os"
@@ -243,9 +243,12 @@ func testDownloads(t *testing.T, tab *Tab, open func(action string)) {
 		eventually.NoError(t, "a valid "+file, func() error { return verify(filepath.Join(dir, file)) })
 	}
 	download("snapshot", "raftmaster.snapshot", func(path string) error {
-		data, readErr := os.ReadFile(path)
-		_, _, err := backup.Read(bytes.NewReader(data))
-		return cmp.Or(readErr, err)
+		data, err := os.ReadFile(path)
+		if err != nil {
+			return err
+		}
+		_, _, err = backup.Read(bytes.NewReader(data))
+		return err
 	})
 	download("debug", "raftmaster-debug.zip", func(path string) error {
 		archive, err := zip.OpenReader(path)
@@ -253,6 +256,6 @@ func testDownloads(t *testing.T, tab *Tab, open func(action string)) {
 			return err
 		}
 		_, err = archive.Open("goroutines.txt")
-		return cmp.Or(err, archive.Close())
+		return errors.Join(err, archive.Close())
 	})
 }

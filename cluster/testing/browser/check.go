@@ -1,7 +1,6 @@
 package browser
 
 import (
-	"cmp"
 	_ "embed"
 	"fmt"
 	"os"
@@ -37,7 +36,10 @@ const deadLinks = `(async () => {
 
 // ScreenshotDir returns the directory in which Check keeps screenshots.
 func ScreenshotDir() string {
-	return cmp.Or(os.Getenv("RAFTMASTER_SCREENSHOTS"), filepath.Join(os.TempDir(), "raftmaster-screenshots"))
+	if dir := os.Getenv("RAFTMASTER_SCREENSHOTS"); dir != "" {
+		return dir
+	}
+	return filepath.Join(os.TempDir(), "raftmaster-screenshots")
 }
 
 // Check tests the current page at both widths, light and dark: no accessibility violation, sideways scrolling, dead
@@ -70,8 +72,12 @@ func (tab *Tab) Check(name string) {
 func (tab *Tab) Screenshot(name string) {
 	tab.t.Helper()
 	const png = 100 // lower qualities select JPEG
-	image, dir := Run(tab, chromedp.FullScreenshot(png)), ScreenshotDir()
-	if err := cmp.Or(os.MkdirAll(dir, 0o755), os.WriteFile(filepath.Join(dir, name+".png"), image, 0o644)); err != nil {
+	image := Run(tab, chromedp.FullScreenshot(png))
+	dir := ScreenshotDir()
+	if err := os.MkdirAll(dir, 0o755); err != nil {
+		tab.t.Fatalf("save a screenshot: %v", err)
+	}
+	if err := os.WriteFile(filepath.Join(dir, name+".png"), image, 0o644); err != nil {
 		tab.t.Fatalf("save a screenshot: %v", err)
 	}
 }

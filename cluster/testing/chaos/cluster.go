@@ -70,9 +70,11 @@ func NewCluster(t testing.TB, opts Options) *Cluster {
 		c.network, err = netns.New(opts.Masters)
 		c.must(err)
 		t.Cleanup(func() { c.must(c.network.Remove()) })
-		cluster.Subnet, cluster.MasterPrefix = c.network.Subnet, c.network.Prefix
+		cluster.Subnet = c.network.Subnet
+		cluster.MasterPrefix = c.network.Prefix
 	}
-	c.Cluster, c.jar = realspark.NewCluster(t, cluster), filepath.Join(home, "job.jar")
+	c.Cluster = realspark.NewCluster(t, cluster)
+	c.jar = filepath.Join(home, "job.jar")
 	c.writeFile(c.jar, "jar")
 	c.writeFile(c.startsFile(), "")
 	c.writeFile(filepath.Join(home, "token"), adminToken)

@@ -121,7 +121,8 @@ func (r *runner) sides() [2]masters {
 	others := r.allExcept(minority[0])
 	r.rng.Shuffle(len(others), func(i, j int) { others[i], others[j] = others[j], others[i] })
 	if r.rng.IntN(2) == 0 && len(others) > 2 {
-		minority, others = append(minority, others[0]), others[1:]
+		minority = append(minority, others[0])
+		others = others[1:]
 	}
 	return [2]masters{minority, others[pick(r, 0, 0, 1):]}
 }
@@ -225,7 +226,8 @@ func (r *runner) fullDisk() *fault {
 
 // drill injects a fault through a master's drill hooks. The master refuses that unless the tolerance is at least 1.
 func (r *runner) drill(m *realspark.Master, kind string, request adminapi.DrillFaultRequest) *fault {
-	request.Drill, request.DurationMillis = drillID, adminapi.DrillMaxMillis
+	request.Drill = drillID
+	request.DurationMillis = adminapi.DrillMaxMillis
 	post := func(kind string) error {
 		lock := adminapi.DrillLockRequest{Drill: drillID, TTLMillis: adminapi.DrillMaxLockMillis}
 		if err := r.post(m, "/v1/drill/lock", lock); err != nil {
@@ -278,6 +280,7 @@ func (r *runner) addVoter(m *realspark.Master) error {
 	leader, status, err := r.leader()
 	switch {
 	case err != nil:
+		return fmt.Errorf("the addition is not committed: %w", err)
 	case !member(status, m).Voter:
 		request := adminapi.AddPeerRequest{NodeID: own.NodeID, Address: m.Address(), Voter: true}
 		err = r.post(leader, "/v1/peers/add", request)
@@ -400,7 +403,8 @@ func (r *runner) mixedTimeouts() *fault {
 	})
 	f := r.cutOff(m, pick(r, ruleDrop, ruleReset))
 	reconnect := f.heal
-	f.name, f.heal = f.name+" with a timeout of 2s", func() { reconnect(); restart() }
+	f.name = f.name + " with a timeout of 2s"
+	f.heal = func() { reconnect(); restart() }
 	return f
 }
 

@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -80,7 +79,8 @@ func (s driverState) step(op operation) (bool, driverState) {
 		s.ended = true
 		return !s.unplaceable, s
 	}
-	s.killed, s.ended = true, s.unplaceable
+	s.killed = true
+	s.ended = s.unplaceable
 	return true, s
 }
 
@@ -96,7 +96,10 @@ func (s driverState) observe(state string) (bool, driverState) {
 	case !(submit.Status{State: state}).Final():
 		return !s.ended, s
 	}
-	s.ended, s.final = true, cmp.Or(s.final, state)
+	s.ended = true
+	if s.final == "" {
+		s.final = state
+	}
 	return state == s.final && (s.killed || state != submit.StateKilled), s
 }
 
@@ -177,9 +180,13 @@ func checkFinalState(history []operation, drivers []adminapi.Driver) error {
 		}
 	}
 	for _, op := range history {
-		switch listed := ids[op.job.name]; {
-		case op.kind != opSubmit:
-		case len(listed) > 1, op.ok && !slices.Contains(listed, op.driver), !op.ok && !op.unknown && len(listed) > 0:
+		if op.kind != opSubmit {
+			continue
+		}
+		listed := ids[op.job.name]
+		lost := op.ok && !slices.Contains(listed, op.driver)
+		refused := !op.ok && !op.unknown
+		if len(listed) > 1 || lost || refused && len(listed) > 0 {
 			return fmt.Errorf("%v, but the leader lists it as %v", op, listed)
 		}
 	}
@@ -207,7 +214,8 @@ func longestPause(writes []period, window period) time.Duration {
 	longest, last := time.Duration(0), window.from
 	for _, w := range writes {
 		if w.to.After(last) && w.to.Before(window.to) {
-			longest, last = max(longest, w.to.Sub(last)), w.to
+			longest = max(longest, w.to.Sub(last))
+			last = w.to
 		}
 	}
 	return max(longest, window.to.Sub(last))

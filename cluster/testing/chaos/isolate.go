@@ -62,7 +62,7 @@ func detectCapabilities() (found capabilities, missing []string) {
 
 func tryFilter(n *netns.Network) error {
 	for i, rule := range []string{ruleDrop, ruleReset, ruleUnreachable, ruleDropRequests, ruleDropLarge} {
-		if err := n.Filter(0, fmt.Sprint("feature", i), []string{n.Subnet + "2"}, rule); err != nil {
+		if err := n.Filter(0, fmt.Sprint("trial", i), []string{n.Subnet + "2"}, rule); err != nil {
 			return err
 		}
 	}
@@ -91,7 +91,8 @@ func fillDisk(dir string) (err error) {
 			return os.NewSyscallError("statfs", err)
 		}
 		// EINVAL means that the content has grown meanwhile. A size of 0 would remove the limit.
-		if err = resizeDisk(dir, max(int64(stat.Blocks-stat.Bfree), 1)*stat.Bsize); !errors.Is(err, syscall.EINVAL) {
+		err = resizeDisk(dir, max(int64(stat.Blocks-stat.Bfree), 1)*stat.Bsize)
+		if !errors.Is(err, syscall.EINVAL) {
 			break
 		}
 	}

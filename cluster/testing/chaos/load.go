@@ -118,11 +118,9 @@ func (c *client) run(ctx context.Context) {
 	defer c.gateway.Close()
 	for ctx.Err() == nil {
 		leads := c.status()
-		switch {
-		case !leads:
-		case c.submits:
+		if leads && c.submits {
 			c.submit(c.newJob())
-		default:
+		} else if leads {
 			c.kill()
 		}
 		if !leads || !c.hurry.Load() {
@@ -149,7 +147,8 @@ func (c *client) status() bool {
 	if err != nil {
 		return false
 	}
-	op.ok, op.state = status.Found, status.State
+	op.ok = status.Found
+	op.state = status.State
 	c.record(op)
 	return true
 }
@@ -166,7 +165,8 @@ func (c *client) kill() {
 	for i, id := range targets {
 		op := operation{kind: opKill, client: c.id, driver: id, period: period{from: time.Now()}}
 		result, err := c.gateway.Kill(context.Background(), id)
-		op.ok, op.unknown = result.Accepted, err != nil
+		op.ok = result.Accepted
+		op.unknown = err != nil
 		c.record(op)
 		if err != nil {
 			c.mu.Lock()
@@ -183,7 +183,8 @@ func (c *client) newJob() job {
 	case c.largeJobs.Load() > 0:
 		j.bytes = largeJobBytes
 	case !c.hurry.Load() && c.rng.IntN(2) == 0:
-		j.unplaceable, j.supervise = false, c.rng.IntN(2) == 0
+		j.unplaceable = false
+		j.supervise = c.rng.IntN(2) == 0
 		j.duration = time.Duration(c.rng.IntN(2)*c.rng.IntN(3000)) * time.Millisecond
 		if !j.supervise { // the worker would rightly restart a supervised driver that fails
 			j.exitStatus = c.rng.IntN(2)
@@ -209,7 +210,8 @@ func (c *client) submit(j job) {
 	op := operation{kind: opSubmit, client: c.id, job: j, period: period{from: time.Now()}}
 	result, err := c.gateway.Submit(context.Background(), request)
 	_, op.unknown = errors.AsType[*submit.UnknownError](err)
-	op.ok, op.driver = err == nil, result.ID
+	op.ok = err == nil
+	op.driver = result.ID
 	c.record(op)
 }
 
@@ -222,7 +224,8 @@ func (l *Load) record(op operation) {
 	if op.kind != opSubmit || !op.ok {
 		return
 	}
-	l.writes, l.drivers = append(l.writes, op.period), append(l.drivers, op.driver)
+	l.writes = append(l.writes, op.period)
+	l.drivers = append(l.drivers, op.driver)
 	if op.job.bytes == largeJobBytes {
 		l.largeJobs.Add(-1)
 		if l.ballast.Add(-1) >= 0 {

@@ -211,13 +211,15 @@ func (r *runner) end(f *fault) {
 }
 
 func (r *runner) noteChange(text string) {
-	switch majority := hasMajority(r.Masters(), r.active); {
+	majority := hasMajority(r.Masters(), r.active)
+	switch {
 	case majority && r.majoritySince.IsZero():
 		r.majoritySince = time.Now()
 	case !majority:
 		text += " (no majority)"
 		if !r.majoritySince.IsZero() {
-			r.majorities, r.majoritySince = append(r.majorities, period{r.majoritySince, time.Now()}), time.Time{}
+			r.majorities = append(r.majorities, period{r.majoritySince, time.Now()})
+			r.majoritySince = time.Time{}
 		}
 	}
 	r.logf("%s", text)
@@ -309,7 +311,8 @@ func (r *runner) requireCatchUp(list ...*realspark.Master) {
 			if other, ok := digests[own.StateIndex]; ok && other != own.StateDigest {
 				r.require(promiseConsistency, fmt.Errorf("%s has another state after entry %d", m.Name(), own.StateIndex))
 			}
-			if digests[own.StateIndex] = own.StateDigest; own.StateIndex < leader.StateIndex {
+			digests[own.StateIndex] = own.StateDigest
+			if own.StateIndex < leader.StateIndex {
 				return fmt.Errorf("it is at entry %d of %d", own.StateIndex, leader.StateIndex)
 			}
 			return nil

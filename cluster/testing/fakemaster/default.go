@@ -53,7 +53,8 @@ func (m *Master) Default(r *Request) {
 		var status sparkmsg.DriverStatusResponse
 		if msg.DriverID == DriverID {
 			running := sparkmsg.DriverRunning
-			status.Found, status.State = true, &running
+			status.Found = true
+			status.State = &running
 		}
 		r.Reply(&status, nil)
 	default:

@@ -9,7 +9,6 @@
 package fakemaster
 
 import (
-	"cmp"
 	"fmt"
 	"net"
 	"slices"
@@ -59,7 +58,13 @@ type Master struct {
 // Start starts a Master and stops it when the test ends.
 func Start(t testing.TB, cfg Config) *Master {
 	t.Helper()
-	listener, err := net.Listen("tcp", cmp.Or(cfg.Listen, "127.0.0.1:0"))
+	if cfg.Listen == "" {
+		cfg.Listen = "127.0.0.1:0"
+	}
+	if cfg.Version == sparkmsg.WireUnknown {
+		cfg.Version = sparkmsg.WireB
+	}
+	listener, err := net.Listen("tcp", cfg.Listen)
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -67,7 +72,7 @@ func Start(t testing.TB, cfg Config) *Master {
 	m := &Master{
 		Addr:     frame.Address{Host: addr.IP.String(), Port: int32(addr.Port)},
 		t:        t,
-		version:  cmp.Or(cfg.Version, sparkmsg.WireB),
+		version:  cfg.Version,
 		listener: listener,
 		workers:  map[string]bool{},
 		apps:     map[frame.Address]string{},

@@ -29,8 +29,12 @@ func WithFailoverTimeout(d time.Duration) Option {
 func WithSecret(secret string) Option {
 	return func(cfg *config.Config) {
 		s := &cfg.Security
-		s.Authenticate, s.Secret = true, config.Secret(secret)
-		s.Crypto, s.AuthEngineVersion, s.Cipher, s.SASLFallback = true, 2, config.CipherGCM, false
+		s.Authenticate = true
+		s.Secret = config.Secret(secret)
+		s.Crypto = true
+		s.AuthEngineVersion = 2
+		s.Cipher = config.CipherGCM
+		s.SASLFallback = false
 	}
 }
 
@@ -113,13 +117,21 @@ func (c *Cluster) Add(options ...Option) *Master {
 func (c *Cluster) add(host string, list []config.Address, options []Option) *Master {
 	c.t.Helper()
 	cfg := config.Default()
-	cfg.Host, cfg.AdvertiseHost, cfg.PublicHost, cfg.WebUIHost, cfg.RESTHost = host, host, host, host, host
-	cfg.Port, cfg.WebUIPort, cfg.RESTPort = ClusterPort, WebPort, RESTPort
-	cfg.PortMaxRetries, cfg.RESTEnabled = 0, false
+	cfg.Host = host
+	cfg.AdvertiseHost = host
+	cfg.PublicHost = host
+	cfg.WebUIHost = host
+	cfg.RESTHost = host
+	cfg.Port = ClusterPort
+	cfg.WebUIPort = WebPort
+	cfg.RESTPort = RESTPort
+	cfg.PortMaxRetries = 0
+	cfg.RESTEnabled = false
 	cfg.Cluster = append(cfg.Cluster, list...)
 	cfg.DataDir = filepath.Join(c.t.TempDir(), "data")
 	cfg.FailoverTimeout = 3 * time.Second // so that a loaded machine causes no election
-	cfg.Deploy.WorkerTimeout, cfg.Deploy.RecoveryTimeout = 20*time.Second, 20*time.Second
+	cfg.Deploy.WorkerTimeout = 20 * time.Second
+	cfg.Deploy.RecoveryTimeout = 20 * time.Second
 	for _, option := range options {
 		option(&cfg)
 	}

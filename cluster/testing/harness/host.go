@@ -37,7 +37,8 @@ func NewHost(t testing.TB) string {
 		ln, err := net.Listen("tcp", fmt.Sprintf("%s254:%d", prefix, reservationPort))
 		if err == nil {
 			subnets.reservations = append(subnets.reservations, ln)
-			subnets.prefix, subnets.free = prefix, hostsPerSubnet
+			subnets.prefix = prefix
+			subnets.free = hostsPerSubnet
 		} else if attempt == 100 {
 			t.Fatalf("reserve a loopback subnet: %v", err)
 		}

@@ -1,7 +1,6 @@
 package realspark
 
 import (
-	"cmp"
 	_ "embed"
 	"fmt"
 	"os"
@@ -48,7 +47,8 @@ func (c *Cluster) StartApp(opts AppOptions) *App {
 		if err != nil {
 			c.tb.Fatalf("%v", err)
 		}
-		flags, program = []string{"--class", controlClass}, []string{jar}
+		flags = []string{"--class", controlClass}
+		program = []string{jar}
 	} else {
 		program = []string{c.script()}
 	}
@@ -78,7 +78,9 @@ func (c *Cluster) submit(opts AppOptions, host string, flags []string, program .
 		opts.Master = c.URL()
 	}
 	conf := c.appConf(opts)
-	conf["spark.driver.host"] = cmp.Or(conf["spark.driver.host"], host)
+	if conf["spark.driver.host"] == "" {
+		conf["spark.driver.host"] = host
+	}
 	args := []string{filepath.Join(opts.Spark.Home, "bin", "spark-submit"), "--master", opts.Master}
 	for _, k := range sortedKeys(conf) {
 		args = append(args, "--conf", k+"="+conf[k])

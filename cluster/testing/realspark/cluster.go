@@ -2,7 +2,6 @@ package realspark
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -12,7 +11,8 @@ import (
 	"sort"
 	"strings"
 	"sync/atomic"
-	"syscall"
+
+	"github.com/gofrs/flock"
 )
 
 // Every process has its own loopback address, so all clusters use Spark's default ports. These lie below the ephemeral
@@ -100,14 +100,19 @@ func NewCluster(tb TB, opts Options) *Cluster {
 	c := &Cluster{tb: tb, opts: opts}
 	var err error
 	if opts.Subnet != "" {
-		c.subnet, c.release = opts.Subnet, func() {}
-	} else if c.subnet, c.release, err = takeSubnet(); err != nil {
-		tb.Fatalf("loopback subnet: %v", err)
+		c.subnet = opts.Subnet
+		c.release = func() {}
+	} else {
+		c.subnet, c.release, err = takeSubnet()
+		if err != nil {
+			tb.Fatalf("loopback subnet: %v", err)
+		}
 	}
 	tb.Cleanup(c.Close)
 	// Spark splits jar paths at commas.
 	name := strings.NewReplacer("/", "-", " ", "-", ",", "-").Replace(tb.Name())
-	if c.dir, err = os.MkdirTemp(opts.ParentDir, "realspark-"+name+"-"); err != nil {
+	c.dir, err = os.MkdirTemp(opts.ParentDir, "realspark-"+name+"-")
+	if err != nil {
 		tb.Fatalf("create cluster directory: %v", err)
 	}
 	for _, sub := range []string{"conf", "log", "work", "events", "tmp", "data"} {
@@ -149,14 +154,16 @@ func takeSubnet() (subnet string, release func(), err error) {
 	for i := range 20_000 {
 		n := (start + i) % 20_000
 		a, b := 30+n/200, 10+n%200
-		unlock, err := tryLockFile(filepath.Join(dir, fmt.Sprintf("127.%d.%d.lock", a, b)))
-		if errors.Is(err, syscall.EWOULDBLOCK) {
+		subnet := fmt.Sprintf("127.%d.%d.", a, b)
+		lock := flock.New(filepath.Join(dir, subnet+"lock"))
+		locked, err := lock.TryLock()
+		if err != nil {
+			return "", nil, fmt.Errorf("lock %s: %w", lock.Path(), err)
+		}
+		if !locked {
 			continue
 		}
-		if err != nil {
-			return "", nil, err
-		}
-		subnet := fmt.Sprintf("127.%d.%d.", a, b)
+		unlock := func() { _ = lock.Unlock() } // at the latest, the exit of the process releases it
 		ln, err := net.Listen("tcp", subnet+"1:"+fmt.Sprint(masterPort))
 		if err != nil { // another process listens on the wildcard address
 			unlock()
@@ -202,7 +209,8 @@ func (c *Cluster) environment(host string, extra map[string]string) ([]string, e
 	java := c.opts.JavaHome
 	if java == "" {
 		var err error
-		if java, err = JavaHome(); err != nil {
+		java, err = JavaHome()
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -227,7 +235,8 @@ func (c *Cluster) environment(host string, extra map[string]string) ([]string, e
 	}
 	if old, _ := filepath.Glob(extra["SPARK_HOME"] + "/jars/spark-core_*-3.[0-2].*.jar"); old != nil {
 		var err error
-		if env["JAVA_HOME"], err = java11Home(); err != nil {
+		env["JAVA_HOME"], err = java11Home()
+		if err != nil {
 			return nil, err
 		}
 	}

@@ -61,7 +61,8 @@ func (c *Cluster) NewControl(label string) *Control {
 	ctl := &Control{cluster: c, label: label, taskLog: filepath.Join(c.dir, label+".tasks"),
 		runs: make(chan *ProgramRun, runBacklog)}
 	var err error
-	if ctl.listener, err = net.Listen("tcp", net.JoinHostPort(c.host(harnessHost), "0")); err != nil {
+	ctl.listener, err = net.Listen("tcp", net.JoinHostPort(c.host(harnessHost), "0"))
+	if err != nil {
 		c.tb.Fatalf("control port: %v", err)
 	}
 	c.controls = append(c.controls, ctl)
@@ -112,7 +113,9 @@ func (ctl *Control) Next(timeout time.Duration) *ProgramRun {
 	if err != nil {
 		ctl.cluster.tb.Fatalf("%v", err)
 	}
-	r.PID, r.Dir, r.Master = hello.PID, hello.Dir, hello.Master
+	r.PID = hello.PID
+	r.Dir = hello.Dir
+	r.Master = hello.Master
 	return r
 }
 
@@ -332,7 +335,9 @@ func (r *ProgramRun) Entries() []TaskLogEntry {
 // executors that ran each.
 func (r *ProgramRun) TaskRuns() (begun, ended map[int]int, executors map[int][]string) {
 	r.cluster.tb.Helper()
-	begun, ended, executors = map[int]int{}, map[int]int{}, map[int][]string{}
+	begun = map[int]int{}
+	ended = map[int]int{}
+	executors = map[int][]string{}
 	for _, entry := range r.Entries() {
 		if entry.Event == "begin" {
 			begun[entry.Task]++

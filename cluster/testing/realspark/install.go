@@ -10,8 +10,9 @@ import (
 	"path/filepath"
 	"regexp"
 	"strings"
-	"syscall"
 	"time"
+
+	"github.com/gofrs/flock"
 )
 
 // CacheEnv names the environment variable that moves the Spark installations
@@ -167,29 +168,11 @@ func runQuiet(ctx context.Context, name string, args ...string) error {
 // lockFile creates and exclusively locks path, and returns a function that unlocks it. The kernel releases the lock if
 // the process dies.
 func lockFile(ctx context.Context, path string) (unlock func(), err error) {
-	for {
-		unlock, err = tryLockFile(path)
-		if !errors.Is(err, syscall.EWOULDBLOCK) {
-			return unlock, err
-		}
-		select {
-		case <-ctx.Done():
-			return nil, fmt.Errorf("lock %s is held by another process: %w", path, ctx.Err())
-		case <-time.After(200 * time.Millisecond):
-		}
+	lock := flock.New(path)
+	if _, err := lock.TryLockContext(ctx, 200*time.Millisecond); err != nil {
+		return nil, fmt.Errorf("lock %s: %w", path, err)
 	}
-}
-
-func tryLockFile(path string) (unlock func(), err error) {
-	file, err := os.OpenFile(path, os.O_CREATE|os.O_RDWR, 0o644)
-	if err != nil {
-		return nil, fmt.Errorf("lock file: %w", err)
-	}
-	if err := syscall.Flock(int(file.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		closeErr := file.Close()
-		return nil, errors.Join(fmt.Errorf("lock %s: %w", path, err), closeErr)
-	}
-	return func() { _ = file.Close() }, nil // closing releases the lock; it has no data to lose
+	return func() { _ = lock.Unlock() }, nil // at the latest, the exit of the process releases it
 }
 
 // JavaHome returns the home of the Java that Spark will run on: JAVA_HOME, else

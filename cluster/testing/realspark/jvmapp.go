@@ -39,7 +39,8 @@ func ControlJar(spark Spark) (string, error) {
 		if err != nil {
 			return "", err
 		}
-		jars.dir, jars.byRelease = dir, map[string]string{}
+		jars.dir = dir
+		jars.byRelease = map[string]string{}
 	}
 	jar, err := compileControlApp(spark, filepath.Join(jars.dir, spark.Release))
 	if err == nil {
@@ -55,7 +56,8 @@ func compileControlApp(spark Spark, dir string) (string, error) {
 	}
 	javac := filepath.Join(java, "bin", "javac")
 	if _, err := os.Stat(javac); err != nil {
-		if javac, err = exec.LookPath("javac"); err != nil {
+		javac, err = exec.LookPath("javac")
+		if err != nil {
 			return "", ErrNoCompiler
 		}
 	}

@@ -139,7 +139,7 @@ func socketAddress(text string) (string, error) {
 		return "", fmt.Errorf("invalid socket address %q", text)
 	}
 	for i := 0; i < len(raw); i += 4 {
-		raw[i], raw[i+1], raw[i+2], raw[i+3] = raw[i+3], raw[i+2], raw[i+1], raw[i]
+		slices.Reverse(raw[i : i+4])
 	}
 	number, err := strconv.ParseUint(port, 16, 16)
 	if err != nil {

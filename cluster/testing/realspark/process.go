@@ -56,7 +56,8 @@ func startProcess(spec processSpec) (*Process, error) {
 	}
 	defer log.Close()
 	cmd := exec.Command(spec.args[0], spec.args[1:]...)
-	cmd.Env, cmd.Dir = spec.env, spec.dir
+	cmd.Env = spec.env
+	cmd.Dir = spec.dir
 	cmd.Stdout, cmd.Stderr = log, log
 	// Pdeathsig reaches the process itself when the test binary dies, however it
 	// dies; executors and Python workers follow their parents.

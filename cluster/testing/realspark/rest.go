@@ -91,7 +91,8 @@ func (c *Cluster) WaitDriver(id, state string) Submission {
 	var s Submission
 	Eventually(c.tb, startTimeout, id+" "+state, func() error {
 		var err error
-		if s, err = c.DriverStatus(id); err != nil {
+		s, err = c.DriverStatus(id)
+		if err != nil {
 			return err
 		}
 		if !s.Success || s.DriverState != state {

@@ -109,7 +109,8 @@ func (w *Worker) Restart() {
 	command = append(command, "--host", w.Host, "--port", strconv.Itoa(w.Port), "--webui-port",
 		strconv.Itoa(workerWebUI),
 		"--cores", strconv.Itoa(w.opts.Cores), "--memory", w.opts.Memory, "--work-dir", w.WorkDir(), w.opts.Master)
-	if w.Process, err = c.start(w.name, w.opts.IP, env, append(lowPriority, command...)); err != nil {
+	w.Process, err = c.start(w.name, w.opts.IP, env, append(lowPriority, command...))
+	if err != nil {
 		c.tb.Fatalf("start %s: %v", w.name, err)
 	}
 }

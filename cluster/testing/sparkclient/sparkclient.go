@@ -40,7 +40,8 @@ func AskMasters(
 			finish(response, nil)
 			return
 		}
-		if failures = append(failures, err); len(failures) == len(masters) {
+		failures = append(failures, err)
+		if len(failures) == len(masters) {
 			finish(nil, errors.Join(ErrNoLeader, errors.Join(failures...)))
 		}
 	}

@@ -47,9 +47,13 @@ func NewApp(cfg AppConfig) (*App, error) {
 		return nil, err
 	}
 	if a.desc == nil {
-		cores := *cmp.Or(cfg.CoresPerExecutor, new(int32))
+		var cores int32
+		if cfg.CoresPerExecutor != nil {
+			cores = *cfg.CoresPerExecutor
+		}
 		a.desc = synthetic.DescribeApp(cmp.Or(cfg.Name, "app"), a.Address(), cores, cmp.Or(cfg.MemoryMB, 1024))
-		a.desc.MaxCores, a.desc.InitialExecutorLimit = cfg.MaxCores, cfg.InitialLimit
+		a.desc.MaxCores = cfg.MaxCores
+		a.desc.InitialExecutorLimit = cfg.InitialLimit
 		a.desc.AppUIURL = "http://" + a.Address().Host + ":4040"
 		if err := a.desc.Bind(cfg.version()); err != nil {
 			a.Close()

@@ -29,7 +29,12 @@ type Common struct {
 	Auth        sparkauth.Config     // security of all connections (none)
 }
 
-func (c Common) version() sparkmsg.WireVersion { return cmp.Or(c.WireVersion, sparkmsg.WireB) }
+func (c Common) version() sparkmsg.WireVersion {
+	if c.WireVersion == sparkmsg.WireUnknown {
+		return sparkmsg.WireB
+	}
+	return c.WireVersion
+}
 
 // peer is a process with its own listener.
 type peer struct {
@@ -43,8 +48,12 @@ type peer struct {
 
 // listen opens the listener. The peer accepts connections after serve.
 func (p *peer) listen(cfg Common, endpoint string, receiver synthetic.Receiver) (err error) {
-	host := cmp.Or(cfg.Host, "127.0.0.1")
-	if p.listener, err = net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(cfg.Port))); err != nil {
+	host := cfg.Host
+	if host == "" {
+		host = "127.0.0.1"
+	}
+	p.listener, err = net.Listen("tcp", net.JoinHostPort(host, strconv.Itoa(cfg.Port)))
+	if err != nil {
 		return fmt.Errorf("start test peer: %w", err)
 	}
 	p.process = synthetic.NewProcess(synthetic.ProcessConfig{

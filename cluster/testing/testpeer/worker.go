@@ -152,7 +152,8 @@ type workerEnv struct {
 
 func (e workerEnv) Receive(conn synthetic.Conn, in sparkrpc.Inbound) {
 	e.logReceived(in)
-	switch err := e.w.model.Handle(switchedConn{conn, &e.w.Switches}, in.Msg); {
+	err := e.w.model.Handle(switchedConn{conn, &e.w.Switches}, in.Msg)
+	switch {
 	case errors.Is(err, synthetic.ErrDuplicate):
 		e.w.events.add(Event{Kind: DidDuplicate})
 	case err != nil:

@@ -19,7 +19,9 @@ type Graph struct {
 func Decode(stream []byte, lim Limits, known *Registry) (Graph, error) {
 	d := decoders.Get().(*decoder)
 	defer d.release()
-	d.b, d.lim, d.known = stream, lim.withDefaults(), known
+	d.b = stream
+	d.lim = lim.withDefaults()
+	d.known = known
 	if len(stream) > d.lim.Bytes {
 		d.fail(ErrLimit, "stream is too long")
 		return Graph{}, d.err
@@ -235,8 +237,10 @@ func (d *decoder) newString(tc byte) *String {
 // reserve counts n more values and reports whether they fit in the limit and, at one byte or more each, in the rest of
 // the stream.
 func (d *decoder) reserve(n int) bool {
+	if d.err != nil {
+		return false
+	}
 	switch {
-	case d.err != nil:
 	case n > len(d.b)-d.off:
 		d.fail(ErrTruncated, "")
 	case n > d.lim.Values-d.values:
@@ -353,7 +357,8 @@ func (d *decoder) annotation(o *Object, c *Class, depth int) {
 		case tcBlockData:
 			n = int(d.u8())
 		case tcBlockDataLong:
-			if n = int(d.i32()); n < 0 {
+			n = int(d.i32())
+			if n < 0 {
 				d.fail(ErrMalformed, "negative block length")
 			}
 		default:
@@ -374,7 +379,8 @@ func (d *decoder) array(depth int) Node {
 	if d.err != nil {
 		return nil
 	}
-	if c == nil || len(c.Name) < 2 || c.Name[0] != '[' || len(c.Fields) > 0 || c.Super != nil {
+	hasArrayName := c != nil && len(c.Name) >= 2 && c.Name[0] == '['
+	if !hasArrayName || len(c.Fields) > 0 || c.Super != nil {
 		d.fail(ErrMalformed, "invalid descriptor for an array")
 		return nil
 	}

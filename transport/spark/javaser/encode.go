@@ -11,7 +11,9 @@ import (
 func Append(dst []byte, root Node, lim Limits) ([]byte, error) {
 	e := encoders.Get().(*encoder)
 	defer e.release()
-	e.dst, e.start, e.lim = dst, len(dst), lim.withDefaults()
+	e.dst = dst
+	e.start = len(dst)
+	e.lim = lim.withDefaults()
 	e.dst = binary.BigEndian.AppendUint32(e.dst, magicAndVersion)
 	e.content(root, 0)
 	if e.err == nil && len(e.dst)-e.start > e.lim.Bytes {
@@ -290,7 +292,7 @@ func (e *encoder) classDesc(c *Class) {
 
 // written returns the handle of a descriptor equal to c.
 func (e *encoder) written(c *Class) (h uint32, ok bool) {
-	if h, ok = e.found[c]; ok {
+	if h, ok := e.found[c]; ok {
 		return h, true
 	}
 	for i := range e.classes {

@@ -1,7 +1,6 @@
 package javaser
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 )
@@ -27,10 +26,18 @@ const (
 )
 
 func (l Limits) withDefaults() Limits {
-	l.Depth = cmp.Or(l.Depth, DefaultDepth)
-	l.Handles = cmp.Or(l.Handles, DefaultHandles)
-	l.Values = cmp.Or(l.Values, DefaultValues)
-	l.Bytes = cmp.Or(l.Bytes, DefaultBytes)
+	if l.Depth == 0 {
+		l.Depth = DefaultDepth
+	}
+	if l.Handles == 0 {
+		l.Handles = DefaultHandles
+	}
+	if l.Values == 0 {
+		l.Values = DefaultValues
+	}
+	if l.Bytes == 0 {
+		l.Bytes = DefaultBytes
+	}
 	return l
 }
 

@@ -70,7 +70,8 @@ func (h *Handler) describe(req *request) (*sparkmsg.DriverDescription, error) {
 	}
 	d.Supervise = strings.EqualFold(props["spark.driver.supervise"], "true")
 	var err error
-	if d.ResourceReqs, err = ResourceRequirements(props); err != nil {
+	d.ResourceReqs, err = ResourceRequirements(props)
+	if err != nil {
 		return nil, err
 	}
 	d.Command = sparkmsg.Command{
@@ -91,7 +92,8 @@ func (h *Handler) placeholder(v string) string {
 	if !ok || h.opts.PlaceholderEnv == nil {
 		return v
 	}
-	if name, ok = strings.CutSuffix(name, "}}"); !ok {
+	name, ok = strings.CutSuffix(name, "}}")
+	if !ok {
 		return v
 	}
 	if value, ok := h.opts.PlaceholderEnv(name); ok {

@@ -101,29 +101,36 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	r = r.WithContext(r.Context()) // a copy: the server inspects the original body
 	r.Body = interruptibleBody{r.Body, http.NewResponseController(w)}
 	rt, id := findRoute(r.URL.Path)
-	call, out := "", reply{}
-	switch refusal := h.filter(w, r); {
-	case refusal != nil:
+	var call string
+	var out reply
+	if refusal := h.filter(w, r); refusal != nil {
 		out = *refusal
-	case rt == nil:
+	} else if rt == nil {
 		out = h.unknownPath(r.URL.Path)
-	case !rt.allows(r.Method):
-		call, out = rt.name, rt.rejectMethod(w, r.Method)
-	case r.Method == http.MethodPost && fromBrowser(r):
-		call, out = rt.name, h.failure(http.StatusForbidden, "Requests from web pages are not allowed. A proxy that "+
-			"forwards them must remove the Origin and Sec-Fetch-Site headers.")
-	case rt.needsID && id == "":
-		call, out = rt.name, h.failure(http.StatusBadRequest, "Submission ID is missing in "+rt.name+" request.")
-	case len(id) > maxIDBytes:
-		call, out = rt.name,
-			h.failure(http.StatusBadRequest, fmt.Sprintf("Submission ID is longer than %d bytes.", maxIDBytes))
-	default:
-		call, out = rt.name, rt.serve(h, r, id)
+	} else {
+		call = rt.name
+		out = h.serveRoute(w, r, rt, id)
 	}
 	h.write(w, r, out)
 	if h.opts.Observe != nil {
 		h.opts.Observe(call, out.status)
 	}
+}
+
+// serveRoute checks a request for a known route and serves it. id is the submission ID from the path, if any.
+func (h *Handler) serveRoute(w http.ResponseWriter, r *http.Request, rt *route, id string) reply {
+	switch {
+	case !rt.allows(r.Method):
+		return rt.rejectMethod(w, r.Method)
+	case r.Method == http.MethodPost && fromBrowser(r):
+		return h.failure(http.StatusForbidden, "Requests from web pages are not allowed. A proxy that "+
+			"forwards them must remove the Origin and Sec-Fetch-Site headers.")
+	case rt.needsID && id == "":
+		return h.failure(http.StatusBadRequest, "Submission ID is missing in "+rt.name+" request.")
+	case len(id) > maxIDBytes:
+		return h.failure(http.StatusBadRequest, fmt.Sprintf("Submission ID is longer than %d bytes.", maxIDBytes))
+	}
+	return rt.serve(h, r, id)
 }
 
 // filter returns the response to a caller that may not use the gateway, or nil.
@@ -178,7 +185,8 @@ func (h *Handler) unknownPath(path string) reply {
 	case len(parts) == 0:
 		text = "Missing protocol version."
 	case parts[0] != version:
-		status, text = statusUnknownVersion, fmt.Sprintf("Unknown protocol version '%s'.", clip(parts[0]))
+		status = statusUnknownVersion
+		text = fmt.Sprintf("Unknown protocol version '%s'.", clip(parts[0]))
 	case len(parts) == 1 || parts[1] != "submissions":
 		text = "Missing the /submissions prefix."
 	default:

@@ -2,7 +2,6 @@ package rest
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -71,7 +70,8 @@ func decodeRequest(body []byte) (*request, error) {
 	if err := req.fill(raw); err != nil {
 		return nil, err
 	}
-	if req.unknown, err = unknownFields(body); err != nil {
+	req.unknown, err = unknownFields(body)
+	if err != nil {
 		return nil, err
 	}
 	if n := req.minSize(); n > sparkmsg.MaxPayload {
@@ -102,18 +102,25 @@ var knownFields = []string{"action", "message", "clientSparkVersion", "appResour
 	"sparkProperties", "environmentVariables"}
 
 // unknownFields returns the unrecognized names in a valid JSON object, in order.
-func unknownFields(body []byte) (names []string, err error) {
+func unknownFields(body []byte) ([]string, error) {
 	dec := json.NewDecoder(bytes.NewReader(body))
-	_, err = dec.Token() // the opening brace
-	for err == nil && dec.More() {
-		var token json.Token
-		token, err = dec.Token()
+	if _, err := dec.Token(); err != nil { // the opening brace
+		return nil, err
+	}
+	var names []string
+	for dec.More() {
+		token, err := dec.Token()
+		if err != nil {
+			return nil, err
+		}
 		if name, _ := token.(string); !slices.Contains(knownFields, name) {
 			names = append(names, name)
 		}
-		err = cmp.Or(err, dec.Decode(new(json.RawMessage)))
+		if err := dec.Decode(new(json.RawMessage)); err != nil {
+			return nil, err
+		}
 	}
-	return names, err
+	return names, nil
 }
 
 func decodeObject(body []byte) (map[string]json.RawMessage, error) {
@@ -145,20 +152,23 @@ func (req *request) fill(raw map[string]json.RawMessage) error {
 		{"appResource", &req.AppResource, invalidField("'appResource' is missing in message %s.", createAction)},
 		{"mainClass", &req.MainClass, malformed(missingException, "Main class is missing.")},
 	} {
-		if *f.field, ok, err = textField(raw, f.name); err != nil {
+		*f.field, ok, err = textField(raw, f.name)
+		if err != nil {
 			return err
 		}
 		if !ok {
 			return f.missing
 		}
 	}
-	if req.SparkProperties, ok, err = textMap(raw, "sparkProperties"); err == nil && !ok {
-		err = invalidField("'sparkProperties' is missing in message %s.", createAction)
-	}
+	req.SparkProperties, ok, err = textMap(raw, "sparkProperties")
 	if err != nil {
 		return err
 	}
-	if req.EnvironmentVariables, _, err = textMap(raw, "environmentVariables"); err != nil {
+	if !ok {
+		return invalidField("'sparkProperties' is missing in message %s.", createAction)
+	}
+	req.EnvironmentVariables, _, err = textMap(raw, "environmentVariables")
+	if err != nil {
 		return err
 	}
 	req.AppArgs, err = textList(raw, "appArgs")
@@ -194,7 +204,10 @@ func textMap(raw map[string]json.RawMessage, name string) (map[string]string, bo
 			err = malformed(inputException,
 				"'"+name+"' must hold only strings, but "+strconv.Quote(clip(key))+" is not one")
 		}
-		if err = cmp.Or(err, checkText(key)); err != nil {
+		if err != nil {
+			return nil, false, err
+		}
+		if err := checkText(key); err != nil {
 			return nil, false, err
 		}
 		out[key] = s

@@ -49,7 +49,8 @@ func SplitCommand(s string) []string {
 	inWord, quote := false, rune(0)
 	runes := []rune(s)
 	for i := 0; i < len(runes); i++ {
-		switch c := runes[i]; {
+		c := runes[i]
+		switch {
 		case quote == '"' && c == '\\':
 			if i+1 < len(runes) {
 				i++
@@ -60,7 +61,8 @@ func SplitCommand(s string) []string {
 		case quote != 0:
 			word.WriteRune(c)
 		case c == '"' || c == '\'':
-			quote, inWord = c, true
+			quote = c
+			inWord = true
 		case strings.ContainsRune(" \t\r\n", c):
 			if inWord {
 				words = append(words, word.String())

@@ -1,7 +1,6 @@
 package sparkauth
 
 import (
-	"cmp"
 	"crypto/tls"
 	"fmt"
 	"time"
@@ -57,4 +56,16 @@ func (c Config) String() string {
 	return mode
 }
 
-func (c Config) cipher() Cipher { return cmp.Or(c.Cipher, CTR) }
+func (c Config) cipher() Cipher {
+	if c.Cipher == "" {
+		return CTR
+	}
+	return c.Cipher
+}
+
+func (c Config) timeout() time.Duration {
+	if c.Timeout == 0 {
+		return defaultTimeout
+	}
+	return c.Timeout
+}

@@ -6,7 +6,6 @@ import (
 	"crypto/ecdh"
 	"crypto/hkdf"
 	"crypto/sha256"
-	"errors"
 	"slices"
 
 	"raftmaster/transport/spark/frame"
@@ -119,29 +118,37 @@ func (h *handshake) acceptEngine(challenge []byte) error {
 	return h.startCipher(private, public, slices.Concat(challenge, response))
 }
 
-// startCipher derives the session's keys and inserts the cipher above the socket. Version 1 uses the shared secret of
+// startCipher derives the session keys and inserts the cipher above the socket. Version 1 uses the shared secret of
 // X25519 itself, as an AES-256 key. The names of the IVs are from the dialing side's point of view.
 func (h *handshake) startCipher(private *ecdh.PrivateKey, public *ecdh.PublicKey, transcript []byte) error {
 	shared, err := private.ECDH(public)
 	if err != nil {
 		return err
 	}
-	derive := func(info string) []byte {
-		b, deriveErr := hkdf.Key(sha256.New, shared, transcript, info, aes128KeySize)
-		err = errors.Join(err, deriveErr)
-		return b
+	derive := func(info string) ([]byte, error) {
+		return hkdf.Key(sha256.New, shared, transcript, info, aes128KeySize)
 	}
-	key, in, out := shared, derive("inputIv"), derive("outputIv")
-	if h.cfg.EngineVersion == 2 {
-		key = derive("derivedKey")
-	}
+	in, err := derive("inputIv")
 	if err != nil {
 		return err
 	}
+	out, err := derive("outputIv")
+	if err != nil {
+		return err
+	}
+	key := shared
+	if h.cfg.EngineVersion == 2 {
+		key, err = derive("derivedKey")
+		if err != nil {
+			return err
+		}
+	}
 	c := h.conn
-	c.encrypted, c.unchecked = true, zeroPrefix
+	c.encrypted = true
+	c.unchecked = zeroPrefix
 	if h.cfg.cipher() == GCM {
-		c.wire.r, c.wire.w = &gcmReader{r: c.Conn, key: key}, gcmWriter{w: c.Conn, key: key}
+		c.wire.r = &gcmReader{r: c.Conn, key: key}
+		c.wire.w = gcmWriter{w: c.Conn, key: key}
 		return nil
 	}
 	block, err := aes.NewCipher(key)

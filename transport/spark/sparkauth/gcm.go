@@ -13,11 +13,11 @@ import (
 //
 //	8 bytes   length of the whole message
 //	1 byte    length of this and the next two fields
-//	k bytes   salt, as long as the session's key
+//	k bytes   salt, as long as the session key
 //	7 bytes   nonce prefix
 //	segments  up to 32752 bytes of ciphertext and a tag each
 //
-// The message's key is derived from the session's key, the salt and the length. A segment's nonce is the prefix, its
+// The message's key is derived from the session key, the salt and the length. A segment's nonce is the prefix, its
 // 4-byte index, and one byte that marks the last segment.
 const (
 	lengthSize      = 8
@@ -109,7 +109,8 @@ func (g *gcmReader) Read(p []byte) (int, error) {
 		}
 	}
 	n := copy(p, g.plain)
-	if g.plain = g.plain[n:]; len(g.plain) == 0 {
+	g.plain = g.plain[n:]
+	if len(g.plain) == 0 {
 		g.plain = nil
 	}
 	return n, nil
@@ -125,7 +126,8 @@ func (g *gcmReader) readHeader() (err error) {
 		return errBadCiphertext
 	}
 	// Netty's TLS handler writes empty buffers after a large frame, and each becomes a message without segments.
-	if g.left = int64(length) - int64(len(header)); g.left > 0 {
+	g.left = int64(length) - int64(len(header))
+	if g.left > 0 {
 		g.message, err = newGCMMessage(g.key, header)
 	}
 	return err
@@ -148,10 +150,12 @@ func (g *gcmReader) readSegment(scratch []byte) (segment []byte, err error) {
 		return nil, io.ErrUnexpectedEOF
 	}
 	m := g.message
-	if g.left -= size; g.left == 0 {
+	g.left -= size
+	if g.left == 0 {
 		g.message = nil
 	}
-	if segment, err = m.aead.Open(segment[:0], m.nextNonce(g.left == 0), segment, nil); err != nil {
+	segment, err = m.aead.Open(segment[:0], m.nextNonce(g.left == 0), segment, nil)
+	if err != nil {
 		return nil, errBadCiphertext
 	}
 	return segment, nil

@@ -1,7 +1,6 @@
 package sparkauth
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"crypto/tls"
@@ -36,7 +35,7 @@ const (
 
 // Client secures a dialed connection. It gives up after Config.Timeout or when ctx is done. On error it closes nc.
 func Client(ctx context.Context, nc net.Conn, cfg Config) (*Conn, error) {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(cfg.Timeout, defaultTimeout))
+	ctx, cancel := context.WithTimeout(ctx, cfg.timeout())
 	defer cancel()
 	h := newHandshake(nc, cfg, true)
 	return h.run(ctx, h.dial)
@@ -116,14 +115,17 @@ func (h *handshake) roundTrip(body []byte) (frame.Frame, error) {
 		return frame.Frame{}, err
 	}
 	f, err := h.frames.Next()
-	switch {
-	case err != nil:
-	case isFailure(f, ErrTLSMismatch.text):
-		err = ErrTLSMismatch
-	case f.RequestID != h.id || f.Type != frame.RPCResponse && f.Type != frame.RPCFailure:
-		err = fmt.Errorf("%w: unexpected %v", errMalformed, f.Type)
+	if err != nil {
+		return f, err
 	}
-	return f, err
+	if isFailure(f, ErrTLSMismatch.text) {
+		return f, ErrTLSMismatch
+	}
+	isResponse := f.Type == frame.RPCResponse || f.Type == frame.RPCFailure
+	if !isResponse || f.RequestID != h.id {
+		return f, fmt.Errorf("%w: unexpected %v", errMalformed, f.Type)
+	}
+	return f, nil
 }
 
 func (h *handshake) accept() error {
@@ -153,7 +155,8 @@ func (h *handshake) accept() error {
 	case msg[0] == tagEngine:
 		// The peer falls back to SASL on this connection, or closes it if it may not.
 		_ = h.fail(failureNotSASL, ErrDowngrade)
-		if msg, err = h.nextRequest(); err != nil {
+		msg, err = h.nextRequest()
+		if err != nil {
 			return ErrDowngrade
 		}
 	case h.cfg.Engine && !h.cfg.SASLFallback:

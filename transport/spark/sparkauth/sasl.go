@@ -89,7 +89,8 @@ func (h *handshake) dialSASL() error {
 	username := nettyBase64(appID)
 	ours, theirs := saslProofs(h.cfg.Secret, username, challenge["nonce"], cnonce)
 	response := fmt.Appendf(nil, saslResponse, username, challenge["nonce"], cnonce, ours)
-	if f, err = h.roundTrip(encodeMessage(tagSASL, []byte(appID), response)); err != nil {
+	f, err = h.roundTrip(encodeMessage(tagSASL, []byte(appID), response))
+	if err != nil {
 		return err
 	}
 	if f.Type == frame.RPCFailure || !equalProofs(parseDirectives(f.Body)["rspauth"], theirs) {

@@ -274,7 +274,8 @@ func (b *builder) strings(list []string) javaser.Node { return b.list(texts(list
 
 // mapOf builds an immutable map with entries in the given order: a specialized class up to four, else a HashMap.
 func (b *builder) mapOf(entries []pair) javaser.Node {
-	switch n := len(entries); {
+	n := len(entries)
+	switch {
 	case n == 0:
 		return b.module("scala.collection.immutable.Map$EmptyMap$")
 	case n <= 4:

@@ -113,7 +113,8 @@ func (l *loader) class(name string) *javaser.Class {
 	}
 	var super *javaser.Class
 	if j.Super != "" {
-		if super = l.class(j.Super); super == nil {
+		super = l.class(j.Super)
+		if super == nil {
 			panic(fmt.Sprintf("sparkmsg: catalogue %s: %s lacks its superclass %s", l.cat.version, name, j.Super))
 		}
 	}
@@ -153,8 +154,9 @@ func (l *loader) signature(text string) *javaser.String {
 func (all *catalogues) identify(classes []*javaser.Class) (WireVersionSet, error) {
 	left := AllWireVersions
 	for _, c := range classes {
-		if strings.HasPrefix(c.Name, "java.") || strings.HasPrefix(c.Name, "[") ||
-			strings.HasPrefix(c.Name, masterPackage) && strings.HasSuffix(c.Name, "Info") {
+		ofJava := strings.HasPrefix(c.Name, "java.") || strings.HasPrefix(c.Name, "[")
+		ofRecoveryStore := strings.HasPrefix(c.Name, masterPackage) && strings.HasSuffix(c.Name, "Info")
+		if ofJava || ofRecoveryStore {
 			continue
 		}
 		versions, ok := all.versions[c]

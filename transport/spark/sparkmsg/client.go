@@ -101,7 +101,8 @@ func (m *DriverStatusResponse) build(b *builder) javaser.Node {
 func (m *RpcFailure) read(r record) {
 	if o, ok := r.object("e"); ok {
 		e := o.throwable()
-		m.Class, m.Message = e.Class, e.Message
+		m.Class = e.Class
+		m.Message = e.Message
 	}
 }
 

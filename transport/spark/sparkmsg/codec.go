@@ -117,7 +117,8 @@ func taggedFields(p any) iter.Seq[taggedField] {
 	return func(yield func(taggedField) bool) {
 		v := reflect.ValueOf(p).Elem()
 		for i, f := range tagsOf(v.Type()) {
-			if f.value = v.Field(i); f.name != "" && !yield(f) {
+			f.value = v.Field(i)
+			if f.name != "" && !yield(f) {
 				return
 			}
 		}
@@ -229,7 +230,8 @@ func (b *builder) build(p any) javaser.Node {
 	if custom, ok := p.(customBuilder); ok {
 		return custom.build(b)
 	}
-	switch t := reflect.TypeOf(p); {
+	t := reflect.TypeOf(p)
+	switch {
 	case t.Kind() != reflect.Pointer || classOf[t.Elem()] == "":
 		b.fail("unknown message type")
 		return nil

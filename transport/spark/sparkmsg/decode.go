@@ -46,8 +46,11 @@ func decode(stream []byte, limits javaser.Limits, budgetFactor int) (Decoded, er
 	var msg Message
 	if a, ok := root.(*javaser.Array); ok && a.Class.Name == threadDumpClass {
 		msg = &ThreadDump{Threads: len(a.Refs)}
-	} else if msg, err = readRoot[Message](root, budgetFactor); err != nil {
-		return Decoded{}, err
+	} else {
+		msg, err = readRoot[Message](root, budgetFactor)
+		if err != nil {
+			return Decoded{}, err
+		}
 	}
 	if state, ok := msg.(*MasterStateResponse); ok {
 		state.WireVersions = versions
@@ -70,7 +73,8 @@ func readRoot[T any](root javaser.Node, budgetFactor int) (p T, err error) {
 		return p, &UnknownClassError{Class: className(root)}
 	}
 	r := newRecord(root.(*javaser.Object))
-	r.st.left, r.st.text = maxElements*budgetFactor, maxText*budgetFactor
+	r.st.left = maxElements * budgetFactor
+	r.st.text = maxText * budgetFactor
 	r.read(p)
 	return p, r.st.err
 }

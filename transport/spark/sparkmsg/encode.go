@@ -17,7 +17,8 @@ func Encode(msg Message, version WireVersion) ([]byte, error) {
 // encoding in every wire version and also accepts WireUnknown.
 func Append(dst []byte, msg Message, version WireVersion) ([]byte, error) {
 	if f, ok := msg.(*ForWireVersion); ok {
-		msg, version = f.Message, f.WireVersion
+		msg = f.Message
+		version = f.WireVersion
 	}
 	if _, ok := msg.(*Boolean); ok {
 		version = WireA
@@ -55,7 +56,8 @@ func EncodeAny(msg Message, versions WireVersionSet) ([]byte, error) {
 	}
 	var next []byte
 	for _, version := range (versions &^ SetOf(versions.Lowest())).Members() {
-		if next, err = Append(next[:0], msg, version); err != nil {
+		next, err = Append(next[:0], msg, version)
+		if err != nil {
 			return nil, err
 		}
 		if !bytes.Equal(first, next) {

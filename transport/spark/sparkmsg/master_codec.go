@@ -9,7 +9,9 @@ import (
 
 const recoveryStateClass = masterPackage + "RecoveryState$"
 
-// DecodeEntry decodes an uncompressed entry of Spark's recovery store. Errors are those of Decode.
+// DecodeEntry decodes an uncompressed entry of Spark's recovery store. Errors are those of Decode. No program reads the
+// store; this inverse of EncodeEntry lets tests compare our entries with Spark's and check what a migration has
+// written.
 func DecodeEntry(stream []byte) (StoreEntry, WireVersionSet, error) {
 	root, versions, err := decodeGraph(stream, limits)
 	if err != nil {

@@ -55,7 +55,8 @@ func readLegacyProfile(r record) (p ResourceProfile) {
 
 func (p *ResourceProfile) read(r record) {
 	r.tagged(p)
-	p.TaskOnly, p.Graph = r.o.Class.Name == "org.apache.spark.resource.TaskResourceProfile", r.o
+	p.TaskOnly = r.o.Class.Name == "org.apache.spark.resource.TaskResourceProfile"
+	p.Graph = r.o
 }
 
 func (req *ExecutorResourceRequest) read(r record) {

@@ -48,7 +48,8 @@ func (r record) mustBe(class string) {
 
 // spend charges n elements to the budget and reports whether reading may continue.
 func (r record) spend(field string, n int) bool {
-	if r.st.left -= n; r.st.left < 0 {
+	r.st.left -= n
+	if r.st.left < 0 {
 		r.fail(field, "exceeds the element limit of a message")
 	}
 	return r.st.err == nil
@@ -85,7 +86,8 @@ func (r record) asString(field string, n javaser.Node) string {
 	switch n := n.(type) {
 	case nil:
 	case *javaser.String:
-		if r.st.text -= len(n.Value); r.st.text < 0 {
+		r.st.text -= len(n.Value)
+		if r.st.text < 0 {
 			r.fail(field, "exceeds the text limit of a message")
 		}
 		if r.st.err == nil {
@@ -178,7 +180,8 @@ func (r record) optRef(field string) *EndpointRef {
 	if !ok {
 		return nil
 	}
-	if o, ok = o.object("endpointAddress"); !ok {
+	o, ok = o.object("endpointAddress")
+	if !ok {
 		return nil
 	}
 	return &EndpointRef{Name: o.str("name"), Address: o.address("rpcAddress")}

@@ -1,7 +1,6 @@
 package sparkmsg
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -89,7 +88,12 @@ func CheckRelease(release string) error {
 func SupportedReleases() string { return AllWireVersions.Releases() }
 
 // Releases is like WireVersionSet.Releases, but never empty.
-func (v WireVersion) Releases() string { return cmp.Or(SetOf(v).Releases(), "an unknown release") }
+func (v WireVersion) Releases() string {
+	if text := SetOf(v).Releases(); text != "" {
+		return text
+	}
+	return "an unknown release"
+}
 
 // Releases describes the releases with these wire versions to users, such as "Spark 4.1 to 4.3" or
 // "Spark 3.3 for Scala 2.13". It returns "" for the empty set.
@@ -104,7 +108,8 @@ func (s WireVersionSet) Releases() string {
 		case !s.Has(l.scala212) && !s.Has(l.scala213):
 			first = ""
 		case first == "":
-			first, ranges = l.name, append(ranges, l.name)
+			first = l.name
+			ranges = append(ranges, l.name)
 		default:
 			ranges[len(ranges)-1] = first + " to " + l.name
 		}
@@ -158,8 +163,9 @@ func WireVersionsForNumber(number string) WireVersionSet {
 // example, "3.5.9" with wire version G becomes "3.5.9-scala2.13".
 func ReleaseName(number string, shown WireVersionSet) string {
 	l := lineOf(number)
-	if l.scala212 == WireUnknown || shown.Has(l.scala212) || !shown.Has(l.scala213) ||
-		strings.Contains(number, scalaSuffix) {
+	defaultIs212 := l.scala212 != WireUnknown
+	shows213 := shown.Has(l.scala213) && !shown.Has(l.scala212)
+	if !defaultIs212 || !shows213 || strings.Contains(number, scalaSuffix) {
 		return number
 	}
 	return number + scalaSuffix + "2.13"

@@ -148,7 +148,9 @@ func block(n javaser.Node, size int) ([]byte, bool) {
 // readVector212 reads a Scala 2.12 Vector, a tree of 32-slot arrays. As in Vector.getElem, the lookup of an element
 // starts at a level given by its distance from the focus, because the arrays above that level may be stale.
 func readVector212(o *javaser.Object) ([]javaser.Node, string) {
-	start, end, focus := field(o, "startIndex").Int(), field(o, "endIndex").Int(), field(o, "focus").Int()
+	start := field(o, "startIndex").Int()
+	end := field(o, "endIndex").Int()
+	focus := field(o, "focus").Int()
 	if start < 0 || end < start || end-start > maxElements || focus < 0 {
 		return nil, "has invalid bounds"
 	}
@@ -160,7 +162,8 @@ func readVector212(o *javaser.Object) ([]javaser.Node, string) {
 	for i := start; i < end; i++ {
 		level := 0
 		for i^focus >= 1<<(5*(level+1)) {
-			if level++; level == len(display) {
+			level++
+			if level == len(display) {
 				return nil, "has invalid bounds"
 			}
 		}

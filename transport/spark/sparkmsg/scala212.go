@@ -88,7 +88,8 @@ func newEnumTemplates(cat *catalogue) enumTemplates {
 	}
 	executors.object.ref("finishedStates", b.list212(finished))
 	copy(t.driver[:], b.enum212(driverStateClass, driverStateNames[:], ints[:]).values)
-	t.ints, t.listEnd = ints, end
+	t.ints = ints
+	t.listEnd = end
 	if b.err != nil {
 		panic(b.err)
 	}

@@ -47,7 +47,8 @@ func (c *Conn) registerLocked(a *ask, id int64) {
 		c.asks = map[int64]*ask{}
 	}
 	c.asks[id] = a
-	a.conn, a.id = c, id
+	a.conn = c
+	a.id = id
 }
 
 func (a *ask) unregisterLocked() {

@@ -22,7 +22,8 @@ func (c *Conn) Attach(addr frame.Address) {
 	e := c.e
 	e.mu.Lock()
 	defer e.mu.Unlock()
-	if c.peer != nil || c.relayed || c.closed.Load() || e.closed || !e.isPeerAddress(addr) {
+	attachable := c.peer == nil && !c.relayed && !c.closed.Load()
+	if !attachable || e.closed || !e.isPeerAddress(addr) {
 		return
 	}
 	p := e.peerLocked(addr)

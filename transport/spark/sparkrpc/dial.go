@@ -30,7 +30,10 @@ func (e *Endpoint) queueDialLocked(p *peer) {
 	if p.dialing {
 		return
 	}
-	p.dialing, p.dialStart, p.dialErrors, p.allRefused = true, time.Now(), 0, true
+	p.dialing = true
+	p.dialStart = time.Now()
+	p.dialErrors = 0
+	p.allRefused = true
 	e.dials.first = append(e.dials.first, p)
 	e.startDialsLocked()
 }
@@ -44,7 +47,9 @@ func (e *Endpoint) startDialsLocked() {
 		case len(q.first) > 0:
 			p, q.first = q.first[0], q.first[1:]
 		case len(q.retry) > 0 && q.runningRetries < max(1, e.limits.MaxDials/2):
-			p, q.retry, retries = q.retry[0], q.retry[1:], 1
+			p = q.retry[0]
+			q.retry = q.retry[1:]
+			retries = 1
 		default:
 			return
 		}
@@ -93,7 +98,8 @@ func (e *Endpoint) finishDial(p *peer, sock *socket, err error) {
 	case err != nil:
 		dropped = e.dialFailedLocked(p, err)
 	case e.closed || p.activeConn() != nil:
-		p.dialing, surplus = false, true
+		p.dialing = false
+		surplus = true
 	default:
 		p.dialing = false
 		c := e.newConnLocked(sock)
@@ -122,7 +128,8 @@ func (e *Endpoint) finishDial(p *peer, sock *socket, err error) {
 // dropped.
 func (e *Endpoint) dialFailedLocked(p *peer, err error) (dropped int) {
 	if p.dialStart.IsZero() {
-		p.dialStart, p.allRefused = time.Now(), true
+		p.dialStart = time.Now()
+		p.allRefused = true
 	}
 	p.allRefused = p.allRefused && errors.Is(err, sockerr.Refused)
 	timeout := e.limits.GiveUp
@@ -130,7 +137,8 @@ func (e *Endpoint) dialFailedLocked(p *peer, err error) (dropped int) {
 		timeout = min(timeout, e.limits.GiveUpAbsent)
 	}
 	if time.Since(p.dialStart) >= timeout {
-		p.dialing, dropped = false, len(p.outbox)
+		p.dialing = false
+		dropped = len(p.outbox)
 		e.failLaterLocked(fmt.Errorf("%w: peer unreachable: %w", ErrDropped, err), e.dropLocked(p, DropUnreachable)...)
 		return dropped
 	}

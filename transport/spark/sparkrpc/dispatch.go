@@ -81,10 +81,14 @@ func (c *Conn) refuse(f frame.Frame, err error) {
 	c.reportUndelivered(err)
 	versions, gate := c.WireVersions(), c.e.cfg.Gate
 	head := f.Body[:min(len(f.Body), headSize)]
-	switch {
-	case f.Type == frame.RPCRequest:
+	if f.Type == frame.RPCRequest {
 		c.replyFailure(f.RequestID, err.Error())
-	case versions.IsEmpty() || gate != nil && !gate():
+		return
+	}
+	if versions.IsEmpty() || gate != nil && !gate() {
+		return
+	}
+	switch {
 	case bytes.Contains(head, []byte("DeployMessages$RegisterApplication")):
 		c.Push("AppClient", versions.Highest(),
 			&sparkmsg.ApplicationRemoved{Message: "registration refused: " + err.Error()})
@@ -181,7 +185,8 @@ func decode(decoder decodeFunc, content []byte) (decoded sparkmsg.Decoded, err e
 			err = fmt.Errorf("%w: %v", errDecoderPanic, r)
 		}
 	}()
-	if decoded, err = decoder(content); err != nil {
+	decoded, err = decoder(content)
+	if err != nil {
 		return sparkmsg.Decoded{}, fmt.Errorf("decode message: %w", err)
 	}
 	return decoded, nil

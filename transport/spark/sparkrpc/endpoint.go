@@ -197,7 +197,8 @@ func (e *Endpoint) detach(c *Conn, cause error) {
 	e.dropClaimLocked(c)
 	if p := c.peer; p != nil {
 		p.removeConn(c)
-		addr, last = p.addr, p.activeConn() == nil
+		addr = p.addr
+		last = p.activeConn() == nil
 		if p.receipt.Uses(c.id) {
 			e.invalidateReceiptLocked(p) // the last writes may have been lost with the connection
 		}

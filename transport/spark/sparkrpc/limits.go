@@ -1,7 +1,6 @@
 package sparkrpc
 
 import (
-	"cmp"
 	"time"
 
 	"raftmaster/transport/spark/frame"
@@ -53,27 +52,74 @@ type Limits struct {
 }
 
 func (l Limits) withDefaults() Limits {
-	l.MaxConns = cmp.Or(l.MaxConns, DefaultMaxConns)
-	l.MaxConnsPerHost = cmp.Or(l.MaxConnsPerHost, 4096)
-	l.MaxHandshakes = cmp.Or(l.MaxHandshakes, 2048)
-	l.MaxFrame = cmp.Or(l.MaxFrame, frame.DefaultMax)
-	l.MaxTrustedFrame = max(cmp.Or(l.MaxTrustedFrame, frame.RegisteredMax), l.MaxMasterState)
-	l.MaxPartialBytes = cmp.Or(l.MaxPartialBytes, 64<<20) + l.MaxMasterState
-	l.MaxDecodingBytes = cmp.Or(l.MaxDecodingBytes, 4<<20)
-	l.MaxOpenRequests = cmp.Or(l.MaxOpenRequests, 8192)
-	l.MaxReplyQueueBytes = cmp.Or(l.MaxReplyQueueBytes, 8<<20)
-	l.MaxQueue = cmp.Or(l.MaxQueue, 16384)
-	l.MaxQueueBytes = cmp.Or(l.MaxQueueBytes, 32<<20)
-	l.MaxQueuedHeap = cmp.Or(l.MaxQueuedHeap, 256<<20)
-	l.MaxAsks = cmp.Or(l.MaxAsks, 4096)
-	l.MaxDials = cmp.Or(l.MaxDials, 256)
-	l.FirstFrame = cmp.Or(l.FirstFrame, 10*time.Second)
-	l.Frame = cmp.Or(l.Frame, time.Minute)
-	l.Write = cmp.Or(l.Write, 10*time.Second)
-	l.Dial = cmp.Or(l.Dial, 5*time.Second)
-	l.DialMin = cmp.Or(l.DialMin, 100*time.Millisecond)
-	l.DialMax = cmp.Or(l.DialMax, 5*time.Second)
-	l.GiveUp = cmp.Or(l.GiveUp, 30*time.Second)
-	l.GiveUpAbsent = cmp.Or(l.GiveUpAbsent, 5*time.Second)
+	if l.MaxConns == 0 {
+		l.MaxConns = DefaultMaxConns
+	}
+	if l.MaxConnsPerHost == 0 {
+		l.MaxConnsPerHost = 4096
+	}
+	if l.MaxHandshakes == 0 {
+		l.MaxHandshakes = 2048
+	}
+	if l.MaxFrame == 0 {
+		l.MaxFrame = frame.DefaultMax
+	}
+	if l.MaxTrustedFrame == 0 {
+		l.MaxTrustedFrame = frame.RegisteredMax
+	}
+	if l.MaxPartialBytes == 0 {
+		l.MaxPartialBytes = 64 << 20
+	}
+	if l.MaxDecodingBytes == 0 {
+		l.MaxDecodingBytes = 4 << 20
+	}
+	if l.MaxOpenRequests == 0 {
+		l.MaxOpenRequests = 8192
+	}
+	if l.MaxReplyQueueBytes == 0 {
+		l.MaxReplyQueueBytes = 8 << 20
+	}
+	if l.MaxQueue == 0 {
+		l.MaxQueue = 16384
+	}
+	if l.MaxQueueBytes == 0 {
+		l.MaxQueueBytes = 32 << 20
+	}
+	if l.MaxQueuedHeap == 0 {
+		l.MaxQueuedHeap = 256 << 20
+	}
+	if l.MaxAsks == 0 {
+		l.MaxAsks = 4096
+	}
+	if l.MaxDials == 0 {
+		l.MaxDials = 256
+	}
+	if l.FirstFrame == 0 {
+		l.FirstFrame = 10 * time.Second
+	}
+	if l.Frame == 0 {
+		l.Frame = time.Minute
+	}
+	if l.Write == 0 {
+		l.Write = 10 * time.Second
+	}
+	if l.Dial == 0 {
+		l.Dial = 5 * time.Second
+	}
+	if l.DialMin == 0 {
+		l.DialMin = 100 * time.Millisecond
+	}
+	if l.DialMax == 0 {
+		l.DialMax = 5 * time.Second
+	}
+	if l.GiveUp == 0 {
+		l.GiveUp = 30 * time.Second
+	}
+	if l.GiveUpAbsent == 0 {
+		l.GiveUpAbsent = 5 * time.Second
+	}
+
+	l.MaxTrustedFrame = max(l.MaxTrustedFrame, l.MaxMasterState)
+	l.MaxPartialBytes += l.MaxMasterState
 	return l
 }

@@ -64,7 +64,8 @@ func (e *Endpoint) Ask(
 
 func (e *Endpoint) enqueueLocked(to frame.Address, m envelope) uint64 {
 	e.lastSeq++
-	m.seq, m.size = e.lastSeq, estimateSize(m.msg)
+	m.seq = e.lastSeq
+	m.size = estimateSize(m.msg)
 	if e.closed {
 		e.failLaterLocked(ErrClosed, asksOf(m)...)
 		e.cfg.Metrics.dropped(DropClosed, 1)

@@ -21,8 +21,10 @@ const (
 
 // peer is one advertised address with its connections and outbox. Non-atomic fields are guarded by Endpoint.mu.
 type peer struct {
-	addr        frame.Address
-	conns       []*Conn // at most one is open
+	addr frame.Address
+	// conns holds the open connection, if any, and closed ones until Endpoint.detach has run for them. Those keep the
+	// peer in the table, because their last writes may have been lost and must still invalidate the next receipt.
+	conns       []*Conn
 	outbox      []envelope
 	outboxBytes int
 	outboxHeap  int // see envelope.heap
@@ -80,7 +82,8 @@ func (p *peer) activeConn() *Conn {
 func (p *peer) addConn(c *Conn) {
 	c.peer = p
 	p.conns = append(p.conns, c)
-	p.dialStart, p.dialErrors = time.Time{}, 0
+	p.dialStart = time.Time{}
+	p.dialErrors = 0
 }
 
 func (p *peer) removeConn(c *Conn) {
@@ -108,7 +111,10 @@ func (e *Endpoint) advanceLocked(p *peer) {
 		} else {
 			e.queueDialLocked(p)
 		}
-	} else if len(p.conns) == 0 && !p.dialing && p.writer == nil && !p.retained && e.peers[p.addr] == p {
+		return
+	}
+	inUse := len(p.conns) > 0 || p.dialing || p.writer != nil || p.retained
+	if !inUse && e.peers[p.addr] == p {
 		delete(e.peers, p.addr)
 	}
 }

@@ -109,7 +109,8 @@ func (r *reader) handleNext(first bool) error {
 	if err != nil {
 		return err
 	}
-	r.inFrame, r.received = false, r.buf.Buffered()
+	r.inFrame = false
+	r.received = r.buf.Buffered()
 	if r.hasDeadline {
 		r.hasDeadline = false
 		if err := c.sock.SetReadDeadline(time.Time{}); err != nil {
@@ -139,7 +140,8 @@ func (r *reader) skip(cause *frame.SizeError, head []byte) error {
 	if cause.Length <= cause.Max || cause.Length > maxSkippedFrame {
 		return cause
 	}
-	r.skipping, r.hasDeadline = true, true
+	r.skipping = true
+	r.hasDeadline = true
 	defer func() { r.skipping = false }()
 	if err := r.c.sock.SetReadDeadline(time.Now().Add(headTimeout)); err != nil {
 		return err
@@ -197,7 +199,9 @@ func (r *reader) refund() {
 	if r.reservation != nil {
 		r.reservation.Release()
 		r.cancel()
-		r.reservation, r.reservationCtx, r.cancel = nil, nil, nil
+		r.reservation = nil
+		r.reservationCtx = nil
+		r.cancel = nil
 		r.charged = 0
 	}
 }

@@ -35,7 +35,9 @@ var batches = sync.Pool{New: func() any { return new(batch) }}
 
 func (b *batch) release() {
 	clear(b.items)
-	b.items, b.buf, b.ends = b.items[:0], b.buf[:0], b.ends[:0]
+	b.items = b.items[:0]
+	b.buf = b.buf[:0]
+	b.ends = b.ends[:0]
 	if cap(b.buf) <= 4*maxBatchBytes {
 		batches.Put(b)
 	}
@@ -70,7 +72,8 @@ func (c *Conn) writeNext() bool {
 	case c.canWriteOutboxLocked():
 		p, b := c.peer, batches.Get().(*batch)
 		defer b.release()
-		p.writer, p.held = c, min(len(p.outbox), maxBatchMessages)
+		p.writer = c
+		p.held = min(len(p.outbox), maxBatchMessages)
 		for _, m := range p.outbox[:p.held] {
 			b.items = append(b.items, batchItem{envelope: m})
 		}
@@ -167,7 +170,8 @@ func (c *Conn) encodeBatch(b *batch, p *peer) {
 		if limited {
 			c.e.decoding.Release("", packed)
 		}
-		if it.end = len(b.buf); it.encoded() {
+		it.end = len(b.buf)
+		if it.encoded() {
 			b.ends = append(b.ends, it.end)
 		}
 	}
@@ -180,7 +184,8 @@ func (c *Conn) beforeWriteLocked(b *batch, p *peer) {
 	for _, it := range b.items {
 		switch {
 		case it.err != nil:
-			receipt.invalid, p.lastConn = true, nil
+			receipt.invalid = true
+			p.lastConn = nil
 		case it.encoded():
 			moved := receipt.Record(c.id, it.ask != nil)
 			if it.ask != nil {
@@ -188,7 +193,8 @@ func (c *Conn) beforeWriteLocked(b *batch, p *peer) {
 				c.registerLocked(it.ask, it.requestID)
 			}
 			if p.lastConn != c || c.firstSeq == 0 {
-				p.lastConn, c.firstSeq = c, it.seq
+				p.lastConn = c
+				c.firstSeq = it.seq
 			}
 			c.lastSeq = it.seq
 		}
@@ -222,7 +228,8 @@ func (c *Conn) afterWriteLocked(b *batch, p *peer, n int) (done int) {
 		e.invalidateReceiptLocked(p)
 	}
 	if done < len(b.items) {
-		if c.lastSeq = min(c.lastSeq, b.items[done].seq-1); c.lastSeq < c.firstSeq {
+		c.lastSeq = min(c.lastSeq, b.items[done].seq-1)
+		if c.lastSeq < c.firstSeq {
 			c.firstSeq, c.lastSeq = 0, 0
 		}
 	}

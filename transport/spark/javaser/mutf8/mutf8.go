@@ -42,7 +42,8 @@ func decodeSlow(b []byte, i int) (string, error) {
 		}
 		low, n := unit(b[i:])
 		if r := utf16.DecodeRune(u, low); r != utf8.RuneError {
-			out, i = utf8.AppendRune(out, r), i+n
+			out = utf8.AppendRune(out, r)
+			i += n
 		} else {
 			out = append(out, b[i-size:i]...)
 		}
@@ -55,7 +56,8 @@ func unit(b []byte) (u rune, size int) {
 	if len(b) == 0 {
 		return 0, 0
 	}
-	switch c := b[0]; {
+	c := b[0]
+	switch {
 	case c != 0 && c < 0x80:
 		return rune(c), 1
 	case c&0xE0 == 0xC0 && len(b) >= 2 && b[1]&0xC0 == 0x80:
@@ -89,7 +91,8 @@ func Append(dst []byte, s string) []byte {
 		r, n := utf8.DecodeRuneInString(s[i:])
 		switch {
 		case r == utf8.RuneError && n == 1:
-			if c == 0xED && i+2 < len(s) && s[i+1] >= 0xA0 && s[i+1] <= 0xBF && s[i+2]&0xC0 == 0x80 {
+			isSurrogate := c == 0xED && i+2 < len(s) && s[i+1]&0xE0 == 0xA0 && s[i+2]&0xC0 == 0x80
+			if isSurrogate {
 				dst = append(dst, s[i:i+3]...)
 				n = 3
 			} else {
