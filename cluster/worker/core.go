@@ -41,13 +41,12 @@ type Core struct {
 	// delayRegistration is set after ReconnectDelay has expired, to give a master that is found time to send
 	// MasterChanged.
 	delayRegistration bool
-	probing           map[sparkmsg.Address]bool // masters with an unanswered CheckExistence
+	lookups           map[sparkmsg.Address]bool // masters with an unanswered CheckExistence
 	heartbeatStarted  bool
 	lastHeartbeat     time.Time
 
+	phase          phase
 	decommissioned bool
-	stopping       bool
-	exited         bool
 
 	executors         []*executor // unfinished, in launch order
 	drivers           []*driver   // unfinished, in launch order
@@ -62,9 +61,27 @@ type Core struct {
 	started time.Time
 }
 
-// masterLink describes the active master.
+// phase is the Core's place in its life.
+type phase int
+
+const (
+	phaseRunning  phase = iota
+	phaseStopping       // after Stop: launches are ignored, but the final states are still reported
+	phaseFailed         // Deps.Exit has been called: all messages are ignored
+)
+
+// linkState is the worker's relation to the masters. The package comment has a diagram.
+type linkState int
+
+const (
+	linkNone      linkState = iota // no master has been active yet
+	linkConnected                  // the active master is connected
+	linkLost                       // the connections to the last active master have closed
+)
+
+// masterLink describes the active master, or the last one. In linkNone, only state is set.
 type masterLink struct {
-	known bool // some master has been active
+	state linkState
 	// addr is the address in the master's endpoint reference, from which its URL is formed (B-048).
 	addr sparkmsg.Address
 	// to is the address that messages are sent to, which may be an alias of addr.
@@ -73,17 +90,19 @@ type masterLink struct {
 	reconnect sparkmsg.Address
 	webURL    string
 	conns     map[uint64]bool // connections that carried RegisteredWorker or MasterChanged
-	connected bool
-	// registered is set by RegisteredWorker but not by MasterChanged.
-	registered bool
 }
+
+// known reports whether any master has been active.
+func (l *masterLink) known() bool { return l.state != linkNone }
+
+func (l *masterLink) connected() bool { return l.state == linkConnected }
 
 func (l *masterLink) url() string { return "spark://" + l.addr.String() }
 
 // NewCore returns a Core that is idle until Start.
 func NewCore(cfg CoreConfig, deps Deps) *Core {
 	c := &Core{
-		cfg: cfg, deps: deps, log: logger{deps.Log}, probing: map[sparkmsg.Address]bool{},
+		cfg: cfg, deps: deps, log: logger{deps.Log}, lookups: map[sparkmsg.Address]bool{},
 		apps: map[string]*application{}, reports: map[executorKey]*reportQueue{},
 	}
 	c.verifier = verifier{
@@ -96,6 +115,9 @@ func NewCore(cfg CoreConfig, deps Deps) *Core {
 }
 
 func (c *Core) now() time.Time { return c.deps.Now() }
+
+// stopping reports whether the worker is on its way out, after Stop or a failure.
+func (c *Core) stopping() bool { return c.phase != phaseRunning }
 
 // after runs fn on the Core's goroutine once d has passed.
 func (c *Core) after(d time.Duration, fn func()) *timers.Timer {
@@ -116,10 +138,12 @@ func (c *Core) Start() {
 
 // Stop kills all processes and ignores further launches. Use Pending to wait for the result.
 func (c *Core) Stop() {
-	if c.stopping {
+	if c.phase == phaseStopping {
 		return
 	}
-	c.stopping = true
+	if c.phase == phaseRunning { // A failed Core stays failed.
+		c.phase = phaseStopping
+	}
 	c.retry.Stop()
 	c.reconnect.Stop()
 	for _, e := range c.executors {
@@ -146,15 +170,15 @@ func without[T comparable](list []T, item T) []T {
 }
 
 func (c *Core) exit(err error) {
-	if !c.exited {
-		c.exited = true
+	if c.phase != phaseFailed {
+		c.phase = phaseFailed
 		c.deps.Exit(err)
 	}
 }
 
 // send sends a one-way message to the active master, or drops it if there is no connection.
 func (c *Core) send(msg sparkmsg.Message) {
-	if c.master.connected {
+	if c.master.connected() {
 		c.deps.Network.Send(c.master.to, endpointMaster, msg)
 	}
 }
@@ -164,9 +188,9 @@ func (c *Core) selfRef() sparkmsg.EndpointRef {
 	return sparkmsg.EndpointRef{Name: endpointWorker, Address: &addr}
 }
 
-// OneWay handles a one-way message. from is the address that the sender claims.
+// OneWay handles a one-way message. from is the sender field of the message, which proves nothing.
 func (c *Core) OneWay(conn Conn, from *sparkmsg.Address, msg sparkmsg.Message) {
-	if c.exited {
+	if c.phase == phaseFailed {
 		return
 	}
 	log := c.log
@@ -220,7 +244,7 @@ func (c *Core) handle(conn Conn, from *sparkmsg.Address, msg sparkmsg.Message) {
 func (c *Core) authorize(conn Conn, from *sparkmsg.Address, msg sparkmsg.Message) bool {
 	var reason string
 	switch {
-	case !c.master.known:
+	case !c.master.known():
 		reason = "not registered with any master"
 	case *from != c.master.addr:
 		reason = "the active master is " + c.master.addr.String()
@@ -231,7 +255,7 @@ func (c *Core) authorize(conn Conn, from *sparkmsg.Address, msg sparkmsg.Message
 	}
 	c.log.Warn("rejected message from inactive master", "message", msg.MessageName(), "from", addrString(from),
 		"reason", reason)
-	if c.master.connected && *from == c.master.addr {
+	if c.master.connected() && *from == c.master.addr {
 		c.register() // the master responds on the connection that it uses now
 	}
 	return false
@@ -247,7 +271,7 @@ func (c *Core) Closed(connID uint64, attached bool) {
 		return
 	}
 	delete(c.master.conns, connID)
-	if !c.master.connected || len(c.master.conns) > 0 || c.stopping || c.exited {
+	if !c.master.connected() || len(c.master.conns) > 0 || c.stopping() {
 		return
 	}
 	if attached {
@@ -257,7 +281,7 @@ func (c *Core) Closed(connID uint64, attached bool) {
 	}
 	// This is part of every restart of the leader. retryTick warns if no other takes over.
 	c.log.Info("Connection to master failed! Waiting for master to reconnect...", "master", c.master.url())
-	c.master.connected, c.master.registered = false, false
+	c.master.state = linkLost
 	c.pauseReports()
 	if len(c.executors)+len(c.drivers) == 0 || c.cfg.ReconnectDelay <= 0 {
 		c.register()

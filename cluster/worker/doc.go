@@ -23,6 +23,17 @@
 // on a connection that carried one of those two messages. LaunchExecutor and KillExecutor must also contain its URL. A
 // deposed master therefore cannot start a second copy of a driver. Spark's worker accepts all these from any sender.
 //
+// The link to the masters has three states:
+//
+//	         RegisteredWorker               last connection closes
+//	         or MasterChanged              ----------------------->
+//	linkNone ----------------> linkConnected                        linkLost
+//	                                       <-----------------------
+//	                                   RegisteredWorker or MasterChanged
+//
+// The worker tries to register in linkNone, in linkLost (after CoreConfig.ReconnectDelay if it runs processes), and in
+// linkConnected if the master asks for it or has changed its connection.
+//
 // raftctl migrate never becomes the active master. It only reads the list of processes (migration.go).
 //
 // # Ordering

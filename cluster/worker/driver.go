@@ -23,10 +23,18 @@ type driver struct {
 
 	resources []sparkmsg.ResourceInformation
 	process   Process // nil once it has ended
-	killed    bool
-	abandoned bool      // stopped by watchDriver
+	stop      stopReason
 	confirmed time.Time // when the last request that a leader confirmed was sent
 }
+
+// stopReason is why a driver has been told to stop, apart from the worker's own shutdown.
+type stopReason int
+
+const (
+	stopNone        stopReason = iota
+	stopUnconfirmed            // no leader has confirmed it; see watchDriver
+	stopKilled                 // the master has sent KillDriver, which overrides stopUnconfirmed
+)
 
 // driverReport is the final state of a driver.
 type driverReport struct {
@@ -57,7 +65,7 @@ func (c *Core) findDriverReport(id string) *driverReport {
 // launchDriver handles LaunchDriver (B-140). The message has no master URL, so only its connection shows whether the
 // active master sent it (G-23).
 func (c *Core) launchDriver(m *sparkmsg.LaunchDriver) {
-	if c.stopping {
+	if c.stopping() {
 		c.log.Info("ignoring launch during shutdown", "driver_id", m.DriverID)
 		return
 	}
@@ -85,8 +93,11 @@ func (c *Core) launchDriver(m *sparkmsg.LaunchDriver) {
 		State: sparkmsg.DriverRunning.String(), StartMillis: millis(c.now()),
 	}}
 	c.drivers = append(c.drivers, d)
-	d.process = c.deps.Processes.StartDriver(m,
-		func(pid int) { d.PID = pid; d.Attempts++ }, func(end DriverEnd) { c.driverEnded(d, end) })
+	started := func(pid int) {
+		d.PID = pid
+		d.Attempts++
+	}
+	d.process = c.deps.Processes.StartDriver(m, started, func(end DriverEnd) { c.driverEnded(d, end) })
 	if d.Supervise && c.cfg.DriverMasterTimeout > 0 {
 		c.watchDriver(d)
 	}
@@ -108,11 +119,14 @@ func mainClassOf(cmd *sparkmsg.Command) string {
 }
 
 func (c *Core) driverEnded(d *driver, end DriverEnd) {
-	if d.abandoned && !d.killed { // Even exit status 0 only means that the driver handled SIGTERM.
+	if d.stop == stopUnconfirmed { // Even exit status 0 only means that the driver handled SIGTERM.
 		end = DriverEnd{State: sparkmsg.DriverRelaunching, Error: "stopped because no leader confirmed it"}
 	}
 	end.Error = c.cfg.Redactor.Text(end.Error)
-	d.State, d.Message, d.EndMillis, d.PID = end.State.String(), end.Error, millis(c.now()), 0
+	d.State = end.State.String()
+	d.Message = end.Error
+	d.EndMillis = millis(c.now())
+	d.PID = 0
 	switch end.State {
 	case sparkmsg.DriverError:
 		c.log.Warn("Driver "+d.ID+" failed with unrecoverable exception: "+end.Error, "driver_id", d.ID)
@@ -123,9 +137,11 @@ func (c *Core) driverEnded(d *driver, end DriverEnd) {
 	case sparkmsg.DriverKilled:
 		c.log.Info("Driver " + d.ID + " was killed")
 	}
-	c.drivers, d.process = without(c.drivers, d), nil
+	d.process = nil
+	c.drivers = without(c.drivers, d)
 	c.finishedDrivers = trim(append(c.finishedDrivers, d.Driver), c.cfg.RetainedDrivers)
-	if c.stopping && !d.killed && d.Supervise && end.State != sparkmsg.DriverFinished {
+	interrupted := c.stopping() && d.stop != stopKilled && end.State != sparkmsg.DriverFinished
+	if interrupted && d.Supervise {
 		return // the master relaunches it on another worker, which reporting KILLED would prevent
 	}
 	c.reportDriver(d.ID, end.State, end.Error)
@@ -155,7 +171,7 @@ func (c *Core) resendDriverReports() {
 
 // sendDriverReports sends reports until a receipt confirms them or the master is lost.
 func (c *Core) sendDriverReports(reports ...*driverReport) {
-	if len(reports) == 0 || !c.master.connected {
+	if len(reports) == 0 || !c.master.connected() {
 		return
 	}
 	for _, r := range reports {
@@ -181,7 +197,7 @@ func (c *Core) killDriver(m *sparkmsg.KillDriver) {
 	}
 	c.log.Info("Asked to kill driver " + m.DriverID)
 	if d := c.findDriver(m.DriverID); d != nil {
-		d.killed = true
+		d.stop = stopKilled
 		d.process.Kill()
 		return
 	}

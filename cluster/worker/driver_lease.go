@@ -9,22 +9,23 @@ const statusRequestsPerTimeout = 8
 // may then start another copy. An open connection proves nothing, and neither does CheckExistence, which a master
 // without a quorum answers too. Only the leader answers RequestDriverStatus with a state (B-141).
 func (c *Core) watchDriver(d *driver) {
-	if d.process == nil || d.killed || c.stopping {
+	if d.process == nil || d.stop != stopNone || c.stopping() {
 		return
 	}
-	now, timeout := c.now(), c.cfg.DriverMasterTimeout
-	if c.migration.heldBy != 0 { // There is no master that could start another copy.
+	now := c.now()
+	timeout := c.cfg.DriverMasterTimeout
+	if c.migration.holding() { // There is no master that could start another copy.
 		d.confirmed = now
 	}
 	left := d.confirmed.Add(timeout).Sub(now)
 	if left <= 0 {
 		c.log.Warn("stopping supervised driver, no leader has confirmed it", "driver_id", d.ID, "timeout", timeout)
-		d.abandoned = true
+		d.stop = stopUnconfirmed
 		d.process.Kill()
 		return
 	}
 	c.after(min(left, timeout/statusRequestsPerTimeout), func() { c.watchDriver(d) })
-	if !c.master.connected || !now.After(d.confirmed) {
+	if !c.master.connected() || !now.After(d.confirmed) {
 		return
 	}
 	// The heartbeat makes the leader's timeout for this worker start no earlier than the confirmation.

@@ -55,7 +55,7 @@ func (c *Core) instances(key executorKey) (out []*executor) {
 // launchExecutor handles LaunchExecutor (B-047, B-121).
 func (c *Core) launchExecutor(conn Conn, from *sparkmsg.Address, m *sparkmsg.LaunchExecutor) {
 	key := executorKey{m.AppID, m.ExecID}
-	if !c.master.known || m.MasterURL != c.master.url() || *from != c.master.addr {
+	if !c.master.known() || m.MasterURL != c.master.url() || *from != c.master.addr {
 		// Do not report a failure: the active master may have another executor with the same ID.
 		c.log.Warn("Invalid Master ("+m.MasterURL+") attempted to launch executor.",
 			"executor", key, "from", addrString(from), "active", c.master.url())
@@ -64,7 +64,7 @@ func (c *Core) launchExecutor(conn Conn, from *sparkmsg.Address, m *sparkmsg.Lau
 	if !c.authorize(conn, from, m) {
 		return
 	}
-	if c.stopping {
+	if c.stopping() {
 		c.log.Info("ignoring launch during shutdown", "executor", key)
 		return
 	}
@@ -130,7 +130,7 @@ func checkLaunch(id string, cmd *sparkmsg.Command) error {
 
 func (c *Core) executorStarted(e *executor, pid int) {
 	e.view.PID = pid
-	if e.killed || c.stopping {
+	if e.killed || c.stopping() {
 		return // it is about to exit
 	}
 	e.setState(sparkmsg.ExecutorRunning)
@@ -139,12 +139,14 @@ func (c *Core) executorStarted(e *executor, pid int) {
 
 // executorEnded records the exit of an instance and reports it, unless another instance has the same ID.
 func (c *Core) executorEnded(e *executor, end ExecutorEnd) {
-	if c.stopping && end.State != sparkmsg.ExecutorExited {
+	if c.stopping() && end.State != sparkmsg.ExecutorExited {
 		end.State, end.Message = sparkmsg.ExecutorFailed, "Worker shutting down"
 	}
 	end.Message = c.cfg.Redactor.Text(end.Message)
 	e.setState(end.State)
-	e.view.Message, e.view.EndMillis, e.view.PID = end.Message, millis(c.now()), 0
+	e.view.Message = end.Message
+	e.view.EndMillis = millis(c.now())
+	e.view.PID = 0
 	line := fmt.Sprintf("Executor %s finished with state %s", e.key, end.State)
 	if end.Message != "" {
 		line += " message " + end.Message
@@ -171,7 +173,7 @@ func (c *Core) executorEnded(e *executor, end ExecutorEnd) {
 // killExecutor handles KillExecutor (B-126).
 func (c *Core) killExecutor(conn Conn, from *sparkmsg.Address, m *sparkmsg.KillExecutor) {
 	key := executorKey{m.AppID, m.ExecID}
-	if !c.master.known || m.MasterURL != c.master.url() {
+	if !c.master.known() || m.MasterURL != c.master.url() {
 		c.log.Warn("Invalid Master ("+m.MasterURL+") attempted to kill executor "+key.String(),
 			"from", addrString(from), "active", c.master.url())
 		return

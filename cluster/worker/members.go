@@ -23,11 +23,20 @@ func (c *Core) knownMasters() []sparkmsg.Address {
 	return c.mastersWith(slices.Concat(c.members, c.migration.successors), c.master.to)
 }
 
+// registrationCandidates returns the known masters that the worker registers with. The successors of a migration are
+// left out, and at the first attempt so are the members, which may be the configured masters under other names.
+func (c *Core) registrationCandidates() []sparkmsg.Address {
+	if c.attempts == 0 {
+		return c.mastersWith(nil, c.master.reconnect)
+	}
+	return c.mastersWith(c.members, c.master.reconnect)
+}
+
 // mastersWith returns the configured masters, the learned ones and the given address of the last active master, if
 // there was one, without duplicates.
 func (c *Core) mastersWith(learned []sparkmsg.Address, last sparkmsg.Address) []sparkmsg.Address {
 	all := slices.Concat(c.cfg.Masters, learned)
-	if c.master.known {
+	if c.master.known() {
 		all = append(all, last)
 	}
 	var masters []sparkmsg.Address
@@ -53,12 +62,15 @@ func (c *Core) watchMembers() {
 func (c *Core) refreshMembersAfter(delay time.Duration) {
 	c.membersRefresh.Stop()
 	c.membersRefresh = c.after(delay, func() {
-		if !c.master.connected || c.stopping {
+		if !c.master.connected() || c.stopping() {
 			return
 		}
 		refresh := c.membersRefresh
 		c.askMembers(c.master.to, c.cfg.AskTimeout, func(members []sparkmsg.Address, err error) {
-			if c.membersRefresh != refresh || err == nil && len(members) == 0 {
+			if c.membersRefresh != refresh {
+				return // superseded
+			}
+			if err == nil && len(members) == 0 {
 				return // Spark's master has no list, so it is not asked again.
 			}
 			if err == nil {
@@ -92,7 +104,8 @@ func parseMembers(list string) (members []sparkmsg.Address, _ error) {
 		if err != nil {
 			return nil, err
 		}
-		if members = append(members, parsed[0].RPC()); len(members) == maxMembers {
+		members = append(members, parsed[0].RPC())
+		if len(members) == maxMembers {
 			break
 		}
 	}

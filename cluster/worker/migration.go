@@ -11,12 +11,16 @@ type migration struct {
 	heldBy     uint64 // ID of the command's open connection, or 0; the worker does not register meanwhile
 }
 
+// holding reports whether raftctl migrate holds the worker.
+func (m *migration) holding() bool { return m.heldBy != 0 }
+
 // announceMigration handles the list of new masters that the active master has relayed; see sparkmsg.MigrationPrefix.
 func (c *Core) announceMigration(list string) {
 	var successors []sparkmsg.Address
 	if list != "" {
 		var err error
-		if successors, err = parseMembers(list); err != nil {
+		successors, err = parseMembers(list)
+		if err != nil {
 			c.log.Warn("ignoring invalid announcement of a migration", "error", err)
 			return
 		}

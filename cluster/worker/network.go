@@ -27,7 +27,8 @@ func (n *network) Ask(
 ) {
 	if _, ok := msg.(*sparkmsg.ExecutorStateChanged); ok && n.spark31 {
 		n.Send(to, endpoint, msg)
-		endpoint, msg = endpointVerifier, &sparkmsg.CheckExistence{Name: endpoint} // The response is the receipt.
+		msg = &sparkmsg.CheckExistence{Name: endpoint} // The response is the receipt.
+		endpoint = endpointVerifier
 	}
 	n.rpc.Ask(to, endpoint, n.version, msg, timeout, func(response sparkmsg.Message, err error) {
 		n.loop.Post(func() { done(response, sparkrpc.AnswerOnly(err)) })

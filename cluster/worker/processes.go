@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"sync"
 	"time"
 
@@ -50,11 +49,12 @@ func (w *Worker) newProcesses() (*processes, error) {
 	if err != nil {
 		return nil, err
 	}
+	major, _ := sparkmsg.MinorRelease(w.cfg.Home.Release)
 	ctx, cancel := context.WithCancel(context.Background())
 	return &processes{
 		log: w.log.Named("launch"), loop: w.loop, runner: w.runner, local: local, rolling: rollingOf(s.Rolling),
 		cleaner: runner.NewCleaner(s.WorkDir, s.Cleanup.AppDataTTL), workDir: s.WorkDir,
-		spark4: !strings.HasPrefix(w.cfg.Home.Release, "3."), driverGrace: s.DriverTerminateTimeout,
+		spark4: major >= 4, driverGrace: s.DriverTerminateTimeout,
 		ctx: ctx, cancel: cancel, starts: semaphore.NewWeighted(maxStarts),
 	}, nil
 }
@@ -163,10 +163,12 @@ func (p *processes) startExecutor(ctx context.Context, l *launcher.ExecutorSpec)
 			_ = os.Remove(l.Dir) // fails if another instance has files there
 		}
 	}()
-	if l.LocalDirs, err = p.local.Create(l.AppID); err != nil {
+	l.LocalDirs, err = p.local.Create(l.AppID)
+	if err != nil {
 		return nil, err
 	}
-	if l.ResourcesFile, err = launcher.WriteResourcesFile(l.Dir, launcher.ComponentExecutor, l.Resources); err != nil {
+	l.ResourcesFile, err = launcher.WriteResourcesFile(l.Dir, launcher.ComponentExecutor, l.Resources)
+	if err != nil {
 		return nil, err
 	}
 	cmd, err := p.builder.Executor(*l)
@@ -177,7 +179,8 @@ func (p *processes) startExecutor(ctx context.Context, l *launcher.ExecutorSpec)
 		return nil, err
 	}
 	spec := specOf(fmt.Sprintf("%s/%d", l.AppID, l.ExecutorID), p.builder.Protect(cmd))
-	spec.TruncateStderr, spec.Rolling = true, p.rolling
+	spec.TruncateStderr = true
+	spec.Rolling = p.rolling
 	return p.runner.Start(spec)
 }
 
@@ -198,12 +201,12 @@ func (p *processes) StartDriver(l *sparkmsg.LaunchDriver, started func(int), end
 			p.loop.Post(func() { started(pid) })
 		},
 	}
-	return supervise(p, l.DriverID, func(ctx context.Context) (end DriverEnd) {
-		var err error
-		if end.State, err = p.runner.RunDriver(ctx, plan); err != nil {
-			end.Error = err.Error()
+	return supervise(p, l.DriverID, func(ctx context.Context) DriverEnd {
+		state, err := p.runner.RunDriver(ctx, plan)
+		if err != nil {
+			return DriverEnd{State: state, Error: err.Error()}
 		}
-		return end
+		return DriverEnd{State: state}
 	}, ended)
 }
 

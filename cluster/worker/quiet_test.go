@@ -33,7 +33,7 @@ func TestHealthyClusterLogsNoWarning(t *testing.T) {
 	w.waitRegistered()
 	for _, m := range c.Standbys() {
 		if strings.Contains(m.Log(), "Registering worker") {
-			t.Errorf("the standby %s claims to register a worker", m)
+			t.Errorf("the standby %s says that it registers a worker", m)
 		}
 	}
 	idle := func() { eventually.True(t, "an idle worker", func() bool { return w.View().CoresUsed == 0 }) }

@@ -25,7 +25,7 @@ var ErrRegistration = errors.New("worker registration failed")
 
 // register starts registering with all masters, unless that is already in progress (B-022).
 func (c *Core) register() {
-	if c.stopping || c.exited {
+	if c.stopping() {
 		return
 	}
 	c.reconnect.Stop()
@@ -35,7 +35,6 @@ func (c *Core) register() {
 			"scheduled already.")
 		return
 	}
-	c.master.registered = false
 	c.attempts = 0
 	c.retry = c.after(c.cfg.RetryShort, c.retryTick)
 	c.tryMasters()
@@ -44,7 +43,7 @@ func (c *Core) register() {
 // retryTick makes the next registration attempt (B-023). Spark's worker retries only its last master; this one retries
 // all, because that master may never return.
 func (c *Core) retryTick() {
-	if c.migration.heldBy != 0 {
+	if c.migration.holding() {
 		c.retry = c.after(c.cfg.RetryShort, c.retryTick)
 		return
 	}
@@ -68,28 +67,23 @@ func (c *Core) retryTick() {
 	c.tryMasters()
 }
 
-// tryMasters tries all configured masters and the last active one in parallel. Only retries include the learned
-// members, which may be the configured masters under other names.
+// tryMasters makes one attempt to register with each candidate, in parallel.
 func (c *Core) tryMasters() {
-	var learned []sparkmsg.Address
-	if c.attempts > 0 {
-		learned = c.members
-	}
-	for _, master := range c.mastersWith(learned, c.master.reconnect) {
+	for _, master := range c.registrationCandidates() {
 		c.tryMaster(master)
 	}
 }
 
 // tryMaster checks that a master endpoint exists and then registers, like Spark's RpcEnv.setupEndpointRef.
 func (c *Core) tryMaster(master sparkmsg.Address) {
-	if c.probing[master] {
+	if c.lookups[master] {
 		return
 	}
-	c.probing[master] = true
+	c.lookups[master] = true
 	c.log.Info("Connecting to master " + master.String() + "...")
 	c.deps.Network.Ask(master, endpointVerifier, &sparkmsg.CheckExistence{Name: endpointMaster}, c.cfg.AskTimeout,
 		func(response sparkmsg.Message, err error) {
-			delete(c.probing, master)
+			delete(c.lookups, master)
 			if err != nil || !isTrue(response) {
 				c.logConnectFailure(master, err)
 				return
@@ -110,12 +104,16 @@ func isTrue(response sparkmsg.Message) bool {
 // logConnectFailure logs a failed CheckExistence. err is nil if the peer responded but is not a master.
 func (c *Core) logConnectFailure(master sparkmsg.Address, err error) {
 	failed := "Failed to connect to master " + master.String()
+	// One master is down, which the others report, or all are starting.
+	expected := c.master.connected() || (errors.Is(err, sparkrpc.ErrDropped) && c.attempts <= 1)
 	switch {
 	case err == nil:
 		c.log.Warn(failed, "error", "the Spark process at this address is not a master")
-	case !sparkauth.IsMismatch(err) && (c.master.connected || errors.Is(err, sparkrpc.ErrDropped) && c.attempts <= 1):
-		c.log.Info(failed, "error", err) // one master is down, which the others report, or all are starting
-	case errors.Is(err, sparkrpc.ErrConnClosed) && !sparkauth.IsMismatch(err) && !c.master.known:
+	case sparkauth.IsMismatch(err):
+		c.log.Warn(failed, "error", err)
+	case expected:
+		c.log.Info(failed, "error", err)
+	case errors.Is(err, sparkrpc.ErrConnClosed) && !c.master.known():
 		// After a successful registration the port is known to be right, so the hint would mislead.
 		c.log.Warn(failed, "error", err, "hint",
 			"use the master's RPC port (7077 by default), not its web UI or REST port")
@@ -126,7 +124,7 @@ func (c *Core) logConnectFailure(master sparkmsg.Address, err error) {
 
 // registerAt sends RegisterWorker, unless another master has accepted the worker meanwhile or a migration holds it.
 func (c *Core) registerAt(master sparkmsg.Address) {
-	if c.retry == nil || c.migration.heldBy != 0 {
+	if c.retry == nil || c.migration.holding() {
 		return
 	}
 	c.deps.Network.Send(master, endpointMaster, &sparkmsg.RegisterWorker{
@@ -147,16 +145,15 @@ func (c *Core) checkMasterRef(msg sparkmsg.Message, from *sparkmsg.Address, ref 
 
 // registeredWorker handles RegisteredWorker (B-019).
 func (c *Core) registeredWorker(conn Conn, from *sparkmsg.Address, m *sparkmsg.RegisteredWorker) {
-	if c.stopping || !c.checkMasterRef(m, from, m.Master) {
+	if c.stopping() || !c.checkMasterRef(m, from, m.Master) {
 		return
 	}
-	if c.retry == nil && c.master.connected && *m.Master.Address != c.master.addr {
+	if c.retry == nil && c.master.connected() && *m.Master.Address != c.master.addr {
 		c.log.Warn("ignoring late RegisteredWorker from inactive master",
 			"from", addrString(from), "active", c.master.url())
 		return
 	}
 	c.changeMaster(conn, m.Master, m.MasterWebUIURL)
-	c.master.registered = true
 	// A master copies the address from a registration, which may be forged, and the worker trusts what it dials.
 	if c.cfg.PreferConfiguredMaster && slices.Contains(c.knownMasters(), m.MasterAddress) {
 		c.master.reconnect = m.MasterAddress
@@ -169,7 +166,7 @@ func (c *Core) registeredWorker(conn Conn, from *sparkmsg.Address, m *sparkmsg.R
 	if m.Duplicate && len(c.executors)+len(c.drivers) > 0 {
 		master := c.master.addr
 		c.after(duplicateStateDelay, func() {
-			if c.master.connected && c.master.addr == master {
+			if c.master.connected() && c.master.addr == master {
 				c.sendState(c.latestState())
 			}
 		})
@@ -180,7 +177,7 @@ func (c *Core) registeredWorker(conn Conn, from *sparkmsg.Address, m *sparkmsg.R
 
 // registerWorkerFailed handles RegisterWorkerFailed (B-020).
 func (c *Core) registerWorkerFailed(from *sparkmsg.Address, m *sparkmsg.RegisterWorkerFailed) {
-	if c.master.registered || c.retry == nil {
+	if c.retry == nil { // not registering
 		return
 	}
 	c.log.Error("Worker registration failed: "+m.Message, "master", addrString(from))
@@ -189,7 +186,7 @@ func (c *Core) registerWorkerFailed(from *sparkmsg.Address, m *sparkmsg.Register
 
 // masterChanged handles MasterChanged (B-168).
 func (c *Core) masterChanged(conn Conn, from *sparkmsg.Address, m *sparkmsg.MasterChanged) {
-	if c.stopping || !c.checkMasterRef(m, from, m.Master) {
+	if c.stopping() || !c.checkMasterRef(m, from, m.Master) {
 		return
 	}
 	c.log.Info("Master has changed, new master is at spark://" + m.Master.Address.String())
@@ -201,7 +198,7 @@ func (c *Core) masterChanged(conn Conn, from *sparkmsg.Address, m *sparkmsg.Mast
 // reconnectWorker handles ReconnectWorker (B-046).
 func (c *Core) reconnectWorker(from *sparkmsg.Address, m *sparkmsg.ReconnectWorker) {
 	c.log.Info("Master with url " + m.MasterURL + " requested this worker to reconnect.")
-	if c.master.connected && *from != c.master.addr {
+	if c.master.connected() && *from != c.master.addr {
 		c.log.Warn("ignoring ReconnectWorker from inactive master", "from", addrString(from), "active", c.master.url())
 		return
 	}
@@ -211,11 +208,14 @@ func (c *Core) reconnectWorker(from *sparkmsg.Address, m *sparkmsg.ReconnectWork
 // changeMaster makes a master the active one and stops registering.
 func (c *Core) changeMaster(conn Conn, ref sparkmsg.EndpointRef, webURL string) {
 	l := &c.master
-	if !l.known || l.addr != *ref.Address {
-		l.conns, l.registered = map[uint64]bool{}, false
+	if !l.known() || l.addr != *ref.Address {
+		l.conns = map[uint64]bool{}
 	}
-	l.known, l.connected = true, true
-	l.addr, l.to, l.reconnect, l.webURL = *ref.Address, *ref.Address, *ref.Address, webURL
+	l.state = linkConnected
+	l.addr = *ref.Address
+	l.to = l.addr
+	l.reconnect = l.addr
+	l.webURL = webURL
 	l.conns[conn.ID()] = true
 	conn.SetTrusted()
 	conn.Attach(l.addr) // The leader accepts messages only on the connection that it uses itself.
@@ -227,7 +227,8 @@ func (c *Core) changeMaster(conn Conn, ref sparkmsg.EndpointRef, webURL string) 
 	c.retry = nil
 	c.reconnect.Stop()
 	c.reconnect = nil
-	c.delayRegistration, c.migration = false, migration{}
+	c.delayRegistration = false
+	c.migration = migration{}
 	c.startHeartbeat()
 }
 
@@ -239,10 +240,10 @@ func (c *Core) startHeartbeat() {
 	c.heartbeatStarted = true
 	var next func()
 	next = func() {
-		if c.stopping {
+		if c.stopping() {
 			return
 		}
-		if c.master.connected {
+		if c.master.connected() {
 			c.lastHeartbeat = c.now()
 			c.send(&sparkmsg.Heartbeat{WorkerID: c.cfg.ID, Worker: c.selfRef()})
 		}

@@ -12,11 +12,11 @@ import (
 	"raftmaster/transport/spark/sparkrpc"
 )
 
-// All masters are probed at once, and those that respond receive RegisterWorker.
+// All masters are looked up at once, and those that respond receive RegisterWorker.
 func TestRegistersAtAllMastersInParallel_B018(t *testing.T) {
 	b := newFixture(t, nil)
 	if asks := take[*sparkmsg.CheckExistence](b); len(asks) != 3 {
-		t.Fatalf("%d masters probed, want 3", len(asks))
+		t.Fatalf("%d masters looked up, want 3", len(asks))
 	} else {
 		for _, a := range asks[1:] { // the first never responds
 			a.answer(&sparkmsg.Boolean{Value: true}, nil)
@@ -49,7 +49,9 @@ func TestConnectFailureHints(t *testing.T) {
 		var text strings.Builder
 		b := newFixture(t, nil)
 		b.log = logger{hclog.New(&hclog.LoggerOptions{Output: &text})}
-		b.master.known = c.registered
+		if c.registered {
+			b.master.state = linkLost
+		}
 		for _, ask := range take[*sparkmsg.CheckExistence](b) {
 			ask.answer(&sparkmsg.Boolean{}, c.err)
 		}
@@ -92,7 +94,7 @@ func TestRetrySchedule_B023(t *testing.T) {
 	}
 }
 
-// There is only one retry loop, and one probe per master at a time.
+// There is only one retry loop, and one lookup per master at a time.
 func TestNoSecondLoop_B022(t *testing.T) {
 	b, c := registered(t, func(cfg *CoreConfig) { cfg.ReconnectDelay = 0 })
 	b.Closed(c.id, false)
@@ -103,7 +105,7 @@ func TestNoSecondLoop_B022(t *testing.T) {
 		b.Closed(c.id, false)
 	}
 	if n := len(take[*sparkmsg.CheckExistence](b)); n != 3 {
-		t.Errorf("%d probes, want one per master", n)
+		t.Errorf("%d lookups, want one per master", n)
 	}
 	b.advance(10 * time.Second)
 	if timers := b.timers.Len(); timers != 2 { // the heartbeat and the retry
@@ -185,17 +187,17 @@ func TestWaitsForMasterChangedWithChildren(t *testing.T) {
 	b.Closed(c.id, false)
 	b.advance(19 * time.Second)
 	if n := len(take[*sparkmsg.CheckExistence](b)); n != 0 {
-		t.Fatalf("%d probes before ReconnectDelay expired", n)
+		t.Fatalf("%d lookups before ReconnectDelay expired", n)
 	}
 	b.OneWay(&fakeConn{id: 2, peer: masterB}, &masterB, &sparkmsg.MasterChanged{Master: ref(masterB)})
 	b.advance(time.Hour)
 	if n := len(take[*sparkmsg.CheckExistence](b)); n != 0 {
-		t.Errorf("%d probes after MasterChanged", n)
+		t.Errorf("%d lookups after MasterChanged", n)
 	}
 	b.Closed(2, false)
 	b.advance(21 * time.Second)
 	if n := len(take[*sparkmsg.CheckExistence](b)); n != 3 {
-		t.Errorf("%d probes after ReconnectDelay, want 3", n)
+		t.Errorf("%d lookups after ReconnectDelay, want 3", n)
 	}
 	b.OneWay(&fakeConn{id: 3, peer: masterA}, &masterA, &sparkmsg.MasterChanged{Master: ref(masterA)})
 	b.advance(time.Minute)

@@ -49,7 +49,7 @@ func (c *Core) report(key executorKey, state sparkmsg.ExecutorState, message str
 
 // sendReport sends the first report of a queue if possible.
 func (c *Core) sendReport(q *reportQueue) {
-	if q.inFlight != 0 || q.retry != nil || len(q.items) == 0 || !c.master.connected {
+	if q.inFlight != 0 || q.retry != nil || len(q.items) == 0 || !c.master.connected() {
 		return
 	}
 	q.requests++
@@ -71,8 +71,8 @@ func (c *Core) sendReport(q *reportQueue) {
 func (c *Core) reportFailed(q *reportQueue, err error) {
 	state := q.items[0].State
 	q.failures++
-	if _, remote := errors.AsType[*sparkrpc.RemoteError](err); remote && !state.Finished() &&
-		q.failures >= runningTries {
+	_, rejected := errors.AsType[*sparkrpc.RemoteError](err)
+	if rejected && !state.Finished() && q.failures >= runningTries {
 		c.log.Warn("master rejected executor state, dropping it", "executor", q.key, "state", state, "error", err)
 		c.reportDone(q)
 		return
@@ -83,14 +83,16 @@ func (c *Core) reportFailed(q *reportQueue, err error) {
 	}
 	c.log.Log(level, "failed to report executor state, will retry",
 		"executor", q.key, "state", state, "attempts", q.failures, "error", err)
-	q.retry = c.after(min(minReportDelay<<min(q.failures-1, 10), maxReportDelay), func() {
+	delay := min(minReportDelay<<min(q.failures-1, 10), maxReportDelay)
+	q.retry = c.after(delay, func() {
 		q.retry = nil
 		c.sendReport(q)
 	})
 }
 
 func (c *Core) reportDone(q *reportQueue) {
-	q.items, q.failures = q.items[1:], 0
+	q.items = q.items[1:]
+	q.failures = 0
 	if len(q.items) > 0 {
 		c.sendReport(q)
 		return
@@ -103,7 +105,8 @@ func (c *Core) reportDone(q *reportQueue) {
 func (c *Core) pauseReports() {
 	for _, q := range c.reports {
 		q.retry.Stop()
-		q.inFlight, q.retry = 0, nil
+		q.retry = nil
+		q.inFlight = 0
 	}
 }
 

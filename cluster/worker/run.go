@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"strings"
 	"time"
 
 	"raftmaster/cluster/internal/eventloop"
@@ -53,11 +52,10 @@ func (w *Worker) Run(ctx context.Context) (err error) {
 
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
+	major, minor := sparkmsg.MinorRelease(w.cfg.Home.Release)
 	var exitErr error // written on the loop
 	w.core = NewCore(w.coreConfig(resources), Deps{
-		Network: &network{
-			rpc: w.rpc, version: w.wireVersion, loop: w.loop, spark31: strings.HasPrefix(w.cfg.Home.Release, "3.1."),
-		},
+		Network:   &network{rpc: w.rpc, version: w.wireVersion, loop: w.loop, spark31: major == 3 && minor == 1},
 		Now:       time.Now,
 		Processes: w.procs, Log: w.log,
 		Exit: func(err error) {
@@ -100,8 +98,8 @@ func (w *Worker) prepare(ctx context.Context) ([]sparkmsg.ResourceInformation, e
 		ReverseProxy: s.UI.ReverseProxy, ReverseProxyURL: s.UI.ReverseProxyURL,
 		Properties: s.Properties, Redactor: w.redactor,
 	}
-	localDir, err := w.procs.local.Check()
-	if err = errors.Join(err, w.procs.builder.Check(ctx, w.log.Warn)); err != nil {
+	localDir, localErr := w.procs.local.Check()
+	if err := errors.Join(localErr, w.procs.builder.Check(ctx, w.log.Warn)); err != nil {
 		return nil, err
 	}
 	resources, err := launcher.Resources(ctx,
@@ -127,7 +125,7 @@ func (w *Worker) drain() {
 	}
 	noReports := func() bool {
 		_, reports := w.core.Pending()
-		return reports == 0 || w.core.exited // after a failed registration there is no master to wait for
+		return reports == 0 || w.core.phase == phaseFailed // then there is no master to wait for
 	}
 	if !w.await(noProcesses, killTimeout) {
 		w.log.Warn("timed out waiting for executors and drivers to exit")

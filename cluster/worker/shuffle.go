@@ -3,7 +3,6 @@ package worker
 import (
 	"bufio"
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -57,7 +56,8 @@ func (w *Worker) startShuffleService(ctx context.Context, localDir string) error
 	spec.Output = writer
 	s := &shuffleService{log: w.log.Named("shuffle"), runner: w.runner, spec: spec, port: w.cfg.Settings.Shuffle.Port}
 	runCtx, cancel := context.WithCancel(context.Background())
-	s.cancel, w.shuffle = cancel, s
+	s.cancel = cancel
+	w.shuffle = s
 	s.wg.Go(func() { s.logOutput(output) })
 	started := make(chan error, 1)
 	s.wg.Go(func() {
@@ -88,14 +88,21 @@ func (w *Worker) shuffleSpec(localDir string) (runner.Spec, error) {
 		return runner.Spec{}, err
 	}
 	path, err := w.runner.WriteSecret("spark-defaults.conf", text.Bytes())
-	if err = cmp.Or(err, os.MkdirAll(localDir, 0o700)); err != nil {
+	if err != nil {
+		return runner.Spec{}, err
+	}
+	if err := os.MkdirAll(localDir, 0o700); err != nil {
 		return runner.Spec{}, err
 	}
 	cmd, err := w.procs.builder.ShuffleService(w.cfg.Settings.Shuffle.JavaOptions, filepath.Dir(path))
-	if err == nil {
-		cmd.Dir, err = os.Getwd() // options may have relative paths
+	if err != nil {
+		return runner.Spec{}, err
 	}
-	return specOf("shuffle service", cmd), err
+	cmd.Dir, err = os.Getwd() // options may have relative paths
+	if err != nil {
+		return runner.Spec{}, err
+	}
+	return specOf("shuffle service", cmd), nil
 }
 
 // supervise runs the service until ctx is canceled. It sends the outcome of the first start to first, and gives up if
@@ -110,7 +117,8 @@ func (s *shuffleService) supervise(ctx context.Context, first chan<- error) {
 				first = nil
 			}
 		})
-		if first != nil && (!errors.Is(err, syscall.EADDRINUSE) || began.After(deadline)) {
+		portMayBecomeFree := errors.Is(err, syscall.EADDRINUSE) && !began.After(deadline)
+		if first != nil && !portMayBecomeFree {
 			first <- err
 			return
 		}
@@ -170,12 +178,17 @@ var log4jLevel = regexp.MustCompile(`\b(INFO|WARN|ERROR)\b`)
 // logOutput copies the service's output to the log. Lines without a level, such as stack traces, are warnings.
 func (s *shuffleService) logOutput(output *os.File) {
 	defer output.Close()
-	for lines := bufio.NewReader(output); ; {
+	lines := bufio.NewReader(output)
+	for {
 		line, _, err := lines.ReadLine() // splits long lines
 		if err != nil {
 			return
 		}
-		s.log.Log(hclog.LevelFromString(cmp.Or(string(log4jLevel.Find(line)), "WARN")), oneLine(string(line)))
+		level := hclog.Warn
+		if name := log4jLevel.Find(line); name != nil {
+			level = hclog.LevelFromString(string(name))
+		}
+		s.log.Log(level, oneLine(string(line)))
 	}
 }
 

@@ -23,9 +23,17 @@ type verifier struct {
 	token    string
 	verified map[uint64]bool // by connection ID
 	held     map[uint64]*heldMessages
-	// waiting is set for challengeInterval after a round of challenges, and again if another is due after that.
-	waiting, again bool
+	round    roundState
 }
+
+// roundState keeps the rounds of challenges challengeInterval apart.
+type roundState int
+
+const (
+	roundIdle     roundState = iota // a round may start at once
+	roundRecent                     // the last round was less than challengeInterval ago
+	roundDeferred                   // the same, and another one is due afterwards
+)
 
 // heldMessages are the messages of an unverified connection that are handled once it is verified. The worker's report
 // makes up for any others.
@@ -76,11 +84,13 @@ func (c *Core) refuse(conn Conn, msg sparkmsg.Message, reason string) {
 
 // hold keeps a master's announcement and starts to verify its connection. text is the message's other strings.
 func (c *Core) hold(conn Conn, from sparkmsg.Address, msg sparkmsg.Message, ref sparkmsg.EndpointRef, text string) {
-	if ref.Address == nil || *ref.Address != from || len(from.Host)+len(ref.Name)+len(text) > maxAnnouncementText {
+	tooLong := len(from.Host)+len(ref.Name)+len(text) > maxAnnouncementText
+	if ref.Address == nil || *ref.Address != from || tooLong {
 		c.refuse(conn, msg, "invalid master address")
 		return
 	}
-	v, id := &c.verifier, conn.ID()
+	v := &c.verifier
+	id := conn.ID()
 	held := v.held[id]
 	if held == nil {
 		held = &heldMessages{finishedApps: map[string]bool{}, refuse: func() {
@@ -106,16 +116,23 @@ func (c *Core) hold(conn Conn, from sparkmsg.Address, msg sparkmsg.Message, ref 
 // because it may have joined since the last refresh.
 func (c *Core) challenge() {
 	v := &c.verifier
-	if v.again = v.waiting; v.waiting || len(v.held) == 0 {
+	if v.round != roundIdle {
+		v.round = roundDeferred
 		return
 	}
-	v.waiting = true
+	if len(v.held) == 0 {
+		return
+	}
+	v.round = roundRecent
 	c.after(challengeInterval, func() {
-		if v.waiting = false; v.again {
+		due := v.round == roundDeferred
+		v.round = roundIdle
+		if due {
 			c.challenge()
 		}
 	})
-	masters, unknown := c.knownMasters(), false
+	masters := c.knownMasters()
+	unknown := false
 	for _, held := range v.held {
 		unknown = unknown || !slices.Contains(masters, held.master)
 	}

@@ -38,7 +38,7 @@ func TestUnverifiedConnectionAchievesNothing(t *testing.T) {
 	b.advance(time.Second)
 	b.Closed(impostor.id, false)
 	if len(b.procs) != 2 || executor.kills+driver.kills > 0 || b.decommissioned || b.exits > 0 ||
-		b.apps["app"].finished || b.master.addr != masterA || !b.master.connected || len(b.verifier.held) > 0 {
+		b.apps["app"].finished || b.master.addr != masterA || !b.master.connected() || len(b.verifier.held) > 0 {
 		t.Errorf("the worker has changed: %+v", b.Core)
 	}
 	for _, s := range b.outbox {

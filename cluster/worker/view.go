@@ -13,6 +13,9 @@ import (
 // maxCommandText limits the command that is kept for the web UI, in bytes.
 const maxCommandText = 8 << 10
 
+// builtinResources are the entries of a resource profile that are not custom resources.
+var builtinResources = []string{"cores", "memory", "memoryOverhead", "offHeap", "pyspark.memory"}
+
 // newAppInfo copies the parts of a description that the web UI shows, so that the large description can be freed. All
 // executors of the application share the result, which is never modified.
 func newAppInfo(d *sparkmsg.ApplicationDescription, r *redact.Redactor) *workerui.App {
@@ -25,9 +28,7 @@ func newAppInfo(d *sparkmsg.ApplicationDescription, r *redact.Redactor) *workeru
 		app.MaxCores = int(*d.MaxCores)
 	}
 	for _, r := range d.DefaultProfile.ExecutorResources {
-		switch r.ResourceName {
-		case "cores", "memory", "memoryOverhead", "offHeap", "pyspark.memory":
-		default:
+		if !slices.Contains(builtinResources, r.ResourceName) {
 			app.ResourcesPerExecutor = append(app.ResourcesPerExecutor,
 				workerui.ResourceRequest{Name: r.ResourceName, Amount: int(r.Amount)})
 		}
@@ -59,13 +60,13 @@ func commandText(cmd *sparkmsg.Command, r *redact.Redactor) string {
 // View returns a snapshot of the Core for the web UI.
 func (c *Core) View() workerui.View {
 	v := workerui.View{
-		ID: c.cfg.ID, URL: "spark://" + c.cfg.Self.String(), Registered: c.master.registered || c.master.connected,
-		Connected: c.master.connected, Decommissioned: c.decommissioned,
+		ID: c.cfg.ID, URL: "spark://" + c.cfg.Self.String(), Registered: c.master.connected(),
+		Connected: c.master.connected(), Decommissioned: c.decommissioned,
 		Cores: int(c.cfg.Cores), MemoryMB: int(c.cfg.MemoryMB), Resources: resourceViews(c.cfg.Resources),
 		FinishedExecutors: slices.Clone(c.finishedExecutors), FinishedDrivers: slices.Clone(c.finishedDrivers),
 		StartMillis: millis(c.started), LastHeartbeatMillis: millis(c.lastHeartbeat), Problems: c.problems(),
 	}
-	if c.master.known {
+	if c.master.known() {
 		v.MasterURL, v.MasterWebURL = c.master.url(), c.master.webURL
 	}
 	used := map[string][]string{} // addresses by resource
@@ -92,14 +93,13 @@ func (c *Core) View() workerui.View {
 }
 
 func (c *Core) problems() (out []string) {
-	switch {
-	case c.master.connected:
-	case c.master.known:
+	switch c.master.state {
+	case linkLost:
 		out = append(out, "Lost the connection to the master; waiting for a new one.")
-	default:
+	case linkNone:
 		out = append(out, "Not registered with a master yet.")
 	}
-	if len(c.reports) > 0 && !c.master.connected {
+	if len(c.reports) > 0 && !c.master.connected() {
 		out = append(out, "Executor state updates are queued until a master is available.")
 	}
 	return out

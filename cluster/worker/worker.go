@@ -1,7 +1,6 @@
 package worker
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -100,14 +99,17 @@ func New(cfg Config) (_ *Worker, err error) {
 			err = errors.Join(err, w.Close())
 		}
 	}()
-	if w.wireVersion, err = cfg.Home.WireVersion(); err != nil {
+	w.wireVersion, err = cfg.Home.WireVersion()
+	if err != nil {
 		return nil, err
 	}
 	s := cfg.Settings
-	if w.creds, err = security.NewForWorker(s, security.Options{Log: w.log.Named("security")}); err != nil {
+	w.creds, err = security.NewForWorker(s, security.Options{Log: w.log.Named("security")})
+	if err != nil {
 		return nil, err
 	}
-	if w.listener, err = listen(s.BindHost, s.Port, s.PortMaxRetries); err != nil {
+	w.listener, err = listen(s.BindHost, s.Port, s.PortMaxRetries)
+	if err != nil {
 		return nil, fmt.Errorf("bind RPC port: %w", err)
 	}
 	warning, err := checkReachable(w.listener.Addr(), s, net.DefaultResolver.LookupNetIP)
@@ -121,10 +123,7 @@ func New(cfg Config) (_ *Worker, err error) {
 	w.warnIfPortMoved("RPC", s.Port, port)
 	w.self = sparkmsg.Address{Host: s.Host, Port: int32(port)}
 	w.id = s.WorkerID(time.Now(), port)
-	if w.runner, err = runner.New(s.WorkDir, w.log.Named("runner")); err == nil {
-		err = runner.CheckWritable(s.WorkDir)
-	}
-	if err != nil {
+	if err := w.openWorkDir(); err != nil {
 		return nil, fmt.Errorf("open work directory %s: %w; set --work-dir or SPARK_WORKER_DIR", s.WorkDir, err)
 	}
 
@@ -132,7 +131,8 @@ func New(cfg Config) (_ *Worker, err error) {
 	if err := w.bindUI(conns); err != nil {
 		return nil, err
 	}
-	if w.procs, err = w.newProcesses(); err != nil {
+	w.procs, err = w.newProcesses()
+	if err != nil {
 		return nil, err
 	}
 	w.rpc = sparkrpc.New(sparkrpc.Config{
@@ -148,9 +148,19 @@ func New(cfg Config) (_ *Worker, err error) {
 	return w, nil
 }
 
+func (w *Worker) openWorkDir() (err error) {
+	dir := w.cfg.Settings.WorkDir
+	w.runner, err = runner.New(dir, w.log.Named("runner"))
+	if err != nil {
+		return err
+	}
+	return runner.CheckWritable(dir)
+}
+
 // bindUI creates the web UI, with a limit of conns connections.
 func (w *Worker) bindUI(conns int) (err error) {
-	s, auth := w.cfg.Settings, w.creds.WebAuth()
+	s := w.cfg.Settings
+	auth := w.creds.WebAuth()
 	auth.Audience = strings.Trim(s.Host, "[]")
 	w.ui, err = workerui.NewServer(workerui.Options{
 		Address: w.creds.WebAddress(), TLS: w.creds.Web(), Auth: auth, MaxConns: conns,
@@ -222,12 +232,15 @@ func (w *Worker) View() workerui.View {
 	var v workerui.View
 	if w.started.Load() {
 		var err error
-		if v, err = eventloop.Call(context.Background(), w.loop, w.core.View); err != nil {
+		v, err = eventloop.Call(context.Background(), w.loop, w.core.View)
+		if err != nil {
 			<-w.loop.Done() // the loop is stopping; afterwards the Core no longer changes
 			v = w.core.View()
 		}
 	}
-	v.ID, v.URL, v.SparkVersion = w.id, "spark://"+w.self.String(), w.cfg.Home.Release
+	v.ID = w.id
+	v.URL = "spark://" + w.self.String()
+	v.SparkVersion = w.cfg.Home.Release
 	if ui := w.cfg.Settings.UI; v.MasterWebURL != "" {
 		v.MasterWebURL = config.MasterWebURL(v.MasterWebURL, ui.ReverseProxy, ui.ReverseProxyURL)
 	}
@@ -253,7 +266,12 @@ func (w *Worker) CheckLoop(ctx context.Context) error {
 }
 
 // StatusLine summarizes the worker's state as of the last successful CheckLoop.
-func (w *Worker) StatusLine() string { return *cmp.Or(w.statusLine.Load(), new("starting")) }
+func (w *Worker) StatusLine() string {
+	if line := w.statusLine.Load(); line != nil {
+		return *line
+	}
+	return "starting"
+}
 
 func (w *Worker) coreConfig(resources []sparkmsg.ResourceInformation) CoreConfig {
 	s := w.cfg.Settings

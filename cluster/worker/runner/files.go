@@ -142,7 +142,7 @@ func exists(path string) bool {
 }
 
 // createAtomically calls write with a hidden temporary file next to path and renames it to path on success, so that
-// readers never see an incomplete file.
+// readers never see an incomplete file. Unlike disk.ReplaceFile it obeys the umask, as all files of a job do.
 func createAtomically(path string, write func(*os.File) error) (err error) {
 	pending, err := renameio.NewPendingFile(path,
 		renameio.WithTempDir(filepath.Dir(path)), renameio.WithPermissions(fileMode))

@@ -14,7 +14,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 )
 
-// sparkDir matches the directories that RemoveLeftovers may delete. A corrupt list can name no others.
+// sparkDir matches the directories that RemoveLeftovers may delete, in case the list is corrupt.
 var sparkDir = regexp.MustCompile(`^/(.*/)?spark-[0-9a-f]{8}(-[0-9a-f]{4}){3}-[0-9a-f]{12}$`)
 
 // LocalDirs manages the directories for the shuffle and spill files of executors. Each root gets one spark-<uuid>
