@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"context"
 	"crypto/rand"
 	"errors"
@@ -58,21 +57,38 @@ type App struct {
 	stopping   bool                    // Stop has been called, so no executor may register
 	ended      error                   // why the application has ended
 
-	leader          frame.Address // zero until a master responds
-	leaderRoute     frame.Address // the address that the leader's connection is attached to; may be an alias
-	leaderConn      uint64        // the connection on which it last announced itself
-	leaderConnected bool
-	leaderEpoch     int // incremented whenever the leader changes or reconnects
+	leader leaderLink
 
 	executors map[int32]*executor
 	byConn    map[uint64]*executor // registered executors by connection ID
 	finished  []int32              // IDs of ended executors, oldest first
 }
 
+// linkState is the application's relation to the masters.
+type linkState int
+
+const (
+	linkNone      linkState = iota // no leader has announced itself yet
+	linkConnected                  // after RegisteredApplication or MasterChanged
+	linkLost                       // the leader's connection has closed; the application waits for MasterChanged
+)
+
+// leaderLink describes the leader, or the last one. In linkNone, all fields are zero.
+type leaderLink struct {
+	state linkState
+	addr  frame.Address
+	route frame.Address // the address that its connection is attached to; may be an alias
+	conn  uint64        // the connection on which it last announced itself
+	epoch int           // incremented whenever the leader changes or reconnects
+}
+
 // New validates the configuration and starts to listen. It contacts no master before Start.
 func New(cfg Config) (*App, error) {
 	masters, err := parseMasters(cfg.Masters)
-	if err = cmp.Or(err, cfg.validate()); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := cfg.validate(); err != nil {
 		return nil, err
 	}
 	version, ok := sparkmsg.WireVersionForRelease(cfg.Release)
@@ -120,10 +136,10 @@ func (a *App) ID() string {
 func (a *App) Master() (addr string, connected bool) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
-	if a.leaderEpoch == 0 {
+	if a.leader.state == linkNone {
 		return "", false
 	}
-	return a.leader.String(), a.leaderConnected
+	return a.leader.addr.String(), a.leader.state == linkConnected
 }
 
 // Done returns a channel that is closed when the application is removed by the master, stopped or closed.
@@ -167,7 +183,9 @@ func (a *App) update(fn func()) {
 func (a *App) await(ctx context.Context, cond func() bool) error {
 	for {
 		a.mu.Lock()
-		ok, ended, changed := cond(), a.ended, a.changed
+		ok := cond()
+		ended := a.ended
+		changed := a.changed
 		a.mu.Unlock()
 		if ok {
 			return nil

@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -87,22 +86,50 @@ func (c *Config) validate() error {
 
 func (c *Config) setDefaults() {
 	// Executors need an IPv6 address in brackets, both in the driver URL and in spark.driver.host.
-	if c.Host = strings.Trim(c.Host, "[]"); strings.Contains(c.Host, ":") {
+	c.Host = strings.Trim(c.Host, "[]")
+	if strings.Contains(c.Host, ":") {
 		c.Host = "[" + c.Host + "]"
 	}
-	c.Name = cmp.Or(c.Name, "raftmaster-app")
-	c.User = cmp.Or(c.User, "raftmaster")
-	c.CoresPerExecutor = cmp.Or(c.CoresPerExecutor, 1)
-	c.MemoryMB = cmp.Or(c.MemoryMB, 512)
-	t := &c.Timers
-	t.RegisterEvery = cmp.Or(t.RegisterEvery, 20*time.Second)
-	t.RegisterTries = cmp.Or(t.RegisterTries, 3)
-	t.Ask = cmp.Or(t.Ask, 120*time.Second)
-	t.AskRetry = cmp.Or(t.AskRetry, 500*time.Millisecond)
-	t.ExitWait = cmp.Or(t.ExitWait, 5*time.Second)
-	t.Heartbeat = cmp.Or(t.Heartbeat, 120*time.Second)
-	t.Stop = cmp.Or(t.Stop, 30*time.Second)
-	c.Log = cmp.Or(c.Log, hclog.NewNullLogger())
+	if c.Name == "" {
+		c.Name = "raftmaster-app"
+	}
+	if c.User == "" {
+		c.User = "raftmaster"
+	}
+	if c.CoresPerExecutor == 0 {
+		c.CoresPerExecutor = 1
+	}
+	if c.MemoryMB == 0 {
+		c.MemoryMB = 512
+	}
+	if c.Log == nil {
+		c.Log = hclog.NewNullLogger()
+	}
+	c.Timers.setDefaults()
+}
+
+func (t *Timers) setDefaults() {
+	if t.RegisterEvery == 0 {
+		t.RegisterEvery = 20 * time.Second
+	}
+	if t.RegisterTries == 0 {
+		t.RegisterTries = 3
+	}
+	if t.Ask == 0 {
+		t.Ask = 120 * time.Second
+	}
+	if t.AskRetry == 0 {
+		t.AskRetry = 500 * time.Millisecond
+	}
+	if t.ExitWait == 0 {
+		t.ExitWait = 5 * time.Second
+	}
+	if t.Heartbeat == 0 {
+		t.Heartbeat = 120 * time.Second
+	}
+	if t.Stop == 0 {
+		t.Stop = 30 * time.Second
+	}
 }
 
 func parseMasters(list []string) (masters []frame.Address, err error) {

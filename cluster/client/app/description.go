@@ -38,7 +38,9 @@ var javaOptions = []string{
 func (a *App) description() *sparkmsg.ApplicationDescription {
 	c := &a.cfg
 	d := synthetic.DescribeApp(c.Name, a.self, c.CoresPerExecutor, c.MemoryMB)
-	d.User, d.AppUIURL, d.InitialExecutorLimit = c.User, c.UIURL, c.InitialExecutors
+	d.User = c.User
+	d.AppUIURL = c.UIURL
+	d.InitialExecutorLimit = c.InitialExecutors
 	cmd := &d.Command
 	if !a.version.NamesProfiles() { // Older workers would not replace the placeholder.
 		cmd.Arguments = cmd.Arguments[:slices.Index(cmd.Arguments, "--resourceProfileId")]

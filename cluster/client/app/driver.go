@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -47,27 +46,38 @@ func (a *App) Wait(ctx context.Context, cond func([]Executor) bool) (list []Exec
 // ThreadDump requests an executor's stack traces, which proves that its JVM works. The executor must have reached
 // StepBlockManager.
 func (a *App) ThreadDump(ctx context.Context, id int32) (*sparkmsg.ThreadDump, error) {
+	dump, err := a.threadDump(ctx, id)
+	if err != nil {
+		return nil, fmt.Errorf("thread dump of executor %d: %w", id, err)
+	}
+	return dump, nil
+}
+
+func (a *App) threadDump(ctx context.Context, id int32) (*sparkmsg.ThreadDump, error) {
 	result := make(chan response, 1)
-	err := ErrNoExecutor
+	asked := false
 	a.updateLive([]int32{id}, func(e *executor) {
 		if e.conn != nil && e.Reached(StepBlockManager) {
-			err = nil
+			asked = true
 			e.conn.Ask(e.blockManagerEndpoint, a.version, &sparkmsg.TriggerThreadDump{}, a.cfg.Timers.Ask,
 				func(m sparkmsg.Message, err error) { result <- response{m, err} })
 		}
 	})
-	if err == nil {
-		select {
-		case resp := <-result:
-			if dump, ok := resp.msg.(*sparkmsg.ThreadDump); ok {
-				return dump, nil
-			}
-			err = cmp.Or(resp.err, fmt.Errorf("unexpected response %T", resp.msg))
-		case <-ctx.Done():
-			err = ctx.Err()
-		}
+	if !asked {
+		return nil, ErrNoExecutor
 	}
-	return nil, fmt.Errorf("thread dump of executor %d: %w", id, err)
+	select {
+	case resp := <-result:
+		if dump, ok := resp.msg.(*sparkmsg.ThreadDump); ok {
+			return dump, nil
+		}
+		if resp.err != nil {
+			return nil, resp.err
+		}
+		return nil, fmt.Errorf("unexpected response %T", resp.msg)
+	case <-ctx.Done():
+		return nil, ctx.Err()
+	}
 }
 
 // DecommissionExecutor asks an executor to finish its work and migrate its blocks. It is stopped when it has done so.

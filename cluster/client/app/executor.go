@@ -49,9 +49,6 @@ type Failure struct {
 // Reached reports whether the executor has reached a step.
 func (e *Executor) Reached(s Step) bool { return s < StepCount && !e.Times[s].IsZero() }
 
-// Alive reports whether the executor has registered and not ended.
-func (e *Executor) Alive() bool { return e.Reached(StepRegistered) && e.Ended.IsZero() }
-
 // Next returns the step after the latest one that was reached.
 func (e *Executor) Next() Step {
 	next := StepCount
@@ -67,7 +64,7 @@ const (
 	maxEndedExecutors = 1000
 )
 
-// executor is the App's record of an executor. It is guarded by App.mu.
+// executor is the App's record of an executor. App.mu guards it.
 type executor struct {
 	Executor
 	conn                 *sparkrpc.Conn // nil unless it is registered and connected
@@ -108,7 +105,10 @@ func (a *App) executorAddedLocked(m *sparkmsg.ExecutorAdded) {
 
 func (a *App) executorUpdatedLocked(m *sparkmsg.ExecutorUpdated) {
 	e := a.executorLocked(m.ID)
-	if e == nil || !e.Ended.IsZero() && !m.State.Finished() {
+	if e == nil {
+		return
+	}
+	if !e.Ended.IsZero() && !m.State.Finished() {
 		return
 	}
 	e.State = m.State
@@ -153,7 +153,8 @@ func (a *App) finishLocked(e *executor, reason string) {
 	if e.detail != "" {
 		reason += "; " + e.detail
 	}
-	if e.Failure != nil || e.Ended.IsZero() && !e.Stopping {
+	unexpected := e.Ended.IsZero() && !e.Stopping
+	if unexpected || e.Failure != nil {
 		e.Failure = &Failure{Step: e.Next(), Reason: reason}
 	}
 	if !e.Ended.IsZero() {
@@ -164,7 +165,8 @@ func (a *App) finishLocked(e *executor, reason string) {
 		e.conn.Close("executor ended")
 		e.conn = nil
 	}
-	if a.finished = append(a.finished, e.ID); len(a.finished) > maxEndedExecutors {
+	a.finished = append(a.finished, e.ID)
+	if len(a.finished) > maxEndedExecutors {
 		delete(a.executors, a.finished[0])
 		a.finished = a.finished[1:]
 	}
@@ -197,7 +199,8 @@ func (a *App) disconnectedLocked(e *executor) {
 // checkHeartbeats disconnects executors that have stopped sending heartbeats. One that is still running then exits.
 func (a *App) checkHeartbeats() {
 	timeout := a.cfg.Timers.Heartbeat
-	for ticks := time.Tick(max(timeout/4, time.Millisecond)); ; {
+	ticks := time.Tick(max(timeout/4, time.Millisecond))
+	for {
 		select {
 		case <-a.done:
 			return

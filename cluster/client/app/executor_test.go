@@ -62,7 +62,7 @@ func TestRecordedExecutorsAreServed(t *testing.T) {
 					t.Errorf("step %d has no time", s)
 				}
 			}
-			if len(e.LogURLs) != 2 || e.WorkerAddr != "127.0.0.1:7078" || !e.Alive() {
+			if len(e.LogURLs) != 2 || e.WorkerAddr != "127.0.0.1:7078" || !e.Ended.IsZero() {
 				t.Errorf("%+v", e)
 			}
 			dump, err := a.ThreadDump(within(t), 0)

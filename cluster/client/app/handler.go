@@ -1,7 +1,6 @@
 package app
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -38,7 +37,8 @@ func (h handler) Ask(conn *sparkrpc.Conn, in sparkrpc.Inbound, reply func(sparkm
 		case h.ended != nil:
 			err = h.ended
 		case in.Endpoint == clientEndpoint:
-			resp, err = &sparkmsg.Boolean{Value: true}, h.fromMasterLocked(conn, in)
+			resp = &sparkmsg.Boolean{Value: true}
+			err = h.fromMasterLocked(conn, in)
 		default: // The other endpoint names vary by release, and the message type is sufficient.
 			resp, err = h.fromExecutorLocked(conn, in)
 		}
@@ -57,10 +57,10 @@ func (h handler) Closed(conn *sparkrpc.Conn, _ frame.Address, _ bool) {
 		if e := h.byConn[conn.ID()]; e != nil {
 			delete(h.byConn, conn.ID())
 			h.disconnectedLocked(e)
-		} else if h.leaderConnected && h.ended == nil && conn.ID() == h.leaderConn {
+		} else if h.leader.state == linkConnected && h.ended == nil && conn.ID() == h.leader.conn {
 			// As in Spark, the application does not register again but waits indefinitely for MasterChanged.
-			h.leaderConnected = false
-			h.log.Warn("lost connection to master, waiting for a new leader", "app_id", h.id, "master", h.leader)
+			h.leader.state = linkLost
+			h.log.Warn("lost connection to master, waiting for a new leader", "app_id", h.id, "master", h.leader.addr)
 		}
 	})
 }
@@ -75,7 +75,7 @@ func (a *App) fromMasterLocked(conn *sparkrpc.Conn, in sparkrpc.Inbound) error {
 		return nil
 	}
 	// Neither a deposed master nor an executor may end executors or the application.
-	if conn.ID() != a.leaderConn || a.byConn[conn.ID()] != nil {
+	if conn.ID() != a.leader.conn || a.byConn[conn.ID()] != nil {
 		return errors.New("sender is not the leader")
 	}
 	switch m := in.Msg.(type) {
@@ -126,7 +126,11 @@ func (a *App) fromExecutorLocked(conn *sparkrpc.Conn, in sparkrpc.Inbound) (spar
 		return accepted, as(m.ExecutorID, func(e *executor) { e.Stopping = true })
 	case *sparkmsg.RemoveExecutor: // It has failed to start or finished decommissioning. Spark's driver stops it too.
 		return accepted, as(m.ExecutorID, func(e *executor) {
-			e.detail = "executor reported: " + truncate(cmp.Or(m.Reason, m.ReasonClass))
+			reason := m.Reason
+			if reason == "" {
+				reason = m.ReasonClass
+			}
+			e.detail = "executor reported: " + truncate(reason)
 			a.sendStopLocked(e)
 		})
 	}
@@ -134,38 +138,55 @@ func (a *App) fromExecutorLocked(conn *sparkrpc.Conn, in sparkrpc.Inbound) (spar
 }
 
 // configRequestedLocked records a RetrieveSparkAppConfig from host. The message has no executor ID, so it is attributed
-// to the oldest starting executor, preferably on that host, and corrected when one registers.
-func (a *App) configRequestedLocked(host string, versions sparkmsg.WireVersionSet) (err error) {
+// to a likely sender, and corrected when an executor registers.
+func (a *App) configRequestedLocked(host string, versions sparkmsg.WireVersionSet) error {
+	e := a.oldestStartingLocked(host)
 	if !versions.Has(a.version) { // The executor could not decode the response and would hang.
-		err = fmt.Errorf("executor runs %s, the application %s", versions.Releases(), a.version.Releases())
-	}
-	onHost := func(e *executor) bool {
-		workerHost, _, err := net.SplitHostPort(e.WorkerAddr)
-		return err == nil && workerHost == host
-	}
-	var best *executor
-	for _, e := range a.executors {
-		if e.Next() <= StepConfigAsked && e.Ended.IsZero() &&
-			(best == nil || onHost(e) && !onHost(best) || onHost(e) == onHost(best) && e.ID < best.ID) {
-			best = e
+		err := fmt.Errorf("executor runs %s, the application %s", versions.Releases(), a.version.Releases())
+		if e != nil {
+			e.detail = err.Error()
 		}
+		return err
 	}
-	if best != nil && err != nil {
-		best.detail = err.Error()
-	} else if best != nil {
-		best.configHost = host
-		best.reach(StepConfigAsked)
+	if e != nil {
+		e.configHost = host
+		e.reach(StepConfigAsked)
 	}
-	return err
+	return nil
 }
 
-// claimConfigRequestLocked gives a registering executor the earliest configuration request from its host, which may
+// oldestStartingLocked returns the oldest executor that has not requested its configuration, preferably on host. It
+// returns nil if there is none.
+func (a *App) oldestStartingLocked(host string) *executor {
+	var oldest, oldestOnHost *executor
+	for _, e := range a.executors {
+		if e.Next() > StepConfigAsked || !e.Ended.IsZero() {
+			continue
+		}
+		if oldest == nil || e.ID < oldest.ID {
+			oldest = e
+		}
+		workerHost, _, err := net.SplitHostPort(e.WorkerAddr)
+		onHost := err == nil && workerHost == host
+		if onHost && (oldestOnHost == nil || e.ID < oldestOnHost.ID) {
+			oldestOnHost = e
+		}
+	}
+	if oldestOnHost != nil {
+		return oldestOnHost
+	}
+	return oldest
+}
+
+// moveConfigRequestLocked gives a registering executor the earliest configuration request from its host, which may
 // have been attributed to another starting executor.
-func (a *App) claimConfigRequestLocked(e *executor, host string) {
+func (a *App) moveConfigRequestLocked(e *executor, host string) {
 	var other *executor
 	for _, o := range a.executors {
-		if o.configHost == host && !o.Reached(StepRegistered) &&
-			(other == nil || o.Times[StepConfigAsked].Before(other.Times[StepConfigAsked])) {
+		if o.configHost != host || o.Reached(StepRegistered) {
+			continue
+		}
+		if other == nil || o.Times[StepConfigAsked].Before(other.Times[StepConfigAsked]) {
 			other = o
 		}
 	}
@@ -194,16 +215,19 @@ func (a *App) registerExecutorLocked(conn *sparkrpc.Conn, m *sparkmsg.RegisterEx
 	if err := a.checkOwner(m, e != nil); err != nil {
 		return err
 	}
-	if e = a.executorLocked(id); e == nil {
+	e = a.executorLocked(id)
+	if e == nil {
 		return errors.New("too many executors")
 	}
 	e.LogURLs = map[string]string{}
 	for _, u := range m.LogURLs[:min(len(m.LogURLs), maxLogURLs)] {
 		e.LogURLs[truncate(u.Key)] = truncate(u.Value)
 	}
-	e.conn, e.lastHeartbeat, a.byConn[conn.ID()] = conn, time.Now(), e
+	e.conn = conn
+	e.lastHeartbeat = time.Now()
+	a.byConn[conn.ID()] = e
 	conn.SetTrusted()
-	a.claimConfigRequestLocked(e, conn.RemoteHost())
+	a.moveConfigRequestLocked(e, conn.RemoteHost())
 	e.reach(StepRegistered)
 	a.log.Info("executor registered", "executor_id", id, "host", truncate(m.Hostname), "cores", m.Cores)
 	return nil
@@ -220,7 +244,11 @@ func (a *App) checkOwner(m *sparkmsg.RegisterExecutor, announced bool) error {
 		}
 	}
 	i := slices.IndexFunc(m.Attributes, func(attr sparkmsg.StringPair) bool { return attr.Key == runAttribute })
-	if i < 0 && !announced || i >= 0 && m.Attributes[i].Value != a.runID {
+	ours := announced
+	if i >= 0 {
+		ours = m.Attributes[i].Value == a.runID
+	}
+	if !ours {
 		return errors.New("executor was not started for this application")
 	}
 	return nil

@@ -54,7 +54,9 @@ func (a *App) registerWith(master frame.Address, attempt int) {
 	lookup := &sparkmsg.CheckExistence{Name: masterEndpoint}
 	a.rpc.Ask(master, sparkrpc.VerifierEndpoint, a.version, lookup, a.cfg.Timers.Ask,
 		func(resp sparkmsg.Message, err error) {
-			if b, ok := resp.(*sparkmsg.Boolean); sparkrpc.AnswerOnly(err) != nil || !ok || !b.Value {
+			b, ok := resp.(*sparkmsg.Boolean)
+			found := sparkrpc.AnswerOnly(err) == nil && ok && b.Value
+			if !found {
 				a.log.Debug("master not found", "master", master, "error", err)
 				if sparkauth.IsMismatch(err) {
 					a.update(func() { a.mismatchLocked(master, err) })
@@ -74,7 +76,8 @@ func (a *App) registerWith(master frame.Address, attempt int) {
 // mismatchLocked records that a master has other security settings. Once all have, waiting for one is pointless.
 func (a *App) mismatchLocked(master frame.Address, err error) {
 	a.mismatches[master] = err
-	if a.id == "" && !slices.ContainsFunc(a.masters, func(m frame.Address) bool { return a.mismatches[m] == nil }) {
+	mayMatch := func(m frame.Address) bool { return a.mismatches[m] == nil }
+	if a.id == "" && !slices.ContainsFunc(a.masters, mayMatch) {
 		a.endLocked(fmt.Errorf("%w: %s: %w", ErrEnded, master, err))
 	}
 }
@@ -87,16 +90,17 @@ func (a *App) send(master frame.Address, msg sparkmsg.Message) {
 // attempt can cause, is withdrawn. Spark's client takes the last ID, which its executors may not have.
 func (a *App) registeredLocked(conn *sparkrpc.Conn, m *sparkmsg.RegisteredApplication) {
 	master := m.Master.Address
-	switch {
-	case m.AppID == "" || master == nil:
-	case a.id != "" && m.AppID != a.id:
+	if m.AppID == "" || master == nil {
+		return
+	}
+	if a.id != "" && m.AppID != a.id {
 		a.log.Warn("withdrawing duplicate registration", "app_id", a.id, "duplicate_id", m.AppID, "master", *master)
 		conn.Push(masterEndpoint, a.version, &sparkmsg.UnregisterApplication{AppID: m.AppID})
-	default:
-		a.id = m.AppID
-		a.setLeaderLocked(conn, *master)
-		a.log.Info("application registered", "app_id", a.id, "master", a.leader)
+		return
 	}
+	a.id = m.AppID
+	a.setLeaderLocked(conn, *master)
+	a.log.Info("application registered", "app_id", a.id, "master", a.leader.addr)
 }
 
 // masterChangedLocked follows a new leader. The acknowledgement has no ID if the response to the registration was lost.
@@ -105,16 +109,18 @@ func (a *App) masterChangedLocked(conn *sparkrpc.Conn, m *sparkmsg.MasterChanged
 		return
 	}
 	a.setLeaderLocked(conn, *m.Master.Address)
-	a.log.Info("master changed", "app_id", a.id, "master", a.leader)
-	a.send(a.leaderRoute, &sparkmsg.MasterChangeAcknowledged{AppID: a.id})
+	a.log.Info("master changed", "app_id", a.id, "master", a.leader.addr)
+	a.send(a.leader.route, &sparkmsg.MasterChangeAcknowledged{AppID: a.id})
 }
 
 func (a *App) setLeaderLocked(conn *sparkrpc.Conn, addr frame.Address) {
 	conn.SetTrusted()
 	conn.Attach(addr) // The leader accepts requests only on the connection that it uses itself.
-	a.leaderRoute = conn.ClaimedAddress()
-	if a.leaderConn != conn.ID() || a.leader != addr || !a.leaderConnected {
-		a.leaderEpoch++
+	next := leaderLink{
+		state: linkConnected, addr: addr, route: conn.ClaimedAddress(), conn: conn.ID(), epoch: a.leader.epoch,
 	}
-	a.leader, a.leaderConn, a.leaderConnected = addr, conn.ID(), true
+	if a.leader.state != linkConnected || a.leader.conn != next.conn || a.leader.addr != next.addr {
+		next.epoch++
+	}
+	a.leader = next
 }

@@ -68,7 +68,9 @@ func (a *App) askLeader(ctx context.Context, oneWay sparkmsg.Message, endpoint s
 	var lastErr error
 	for {
 		a.mu.Lock()
-		id, leader, epoch, ended := a.id, a.leaderRoute, a.leaderEpoch, a.ended
+		id := a.id
+		leader := a.leader
+		ended := a.ended
 		a.mu.Unlock()
 		switch {
 		case ended != nil:
@@ -79,20 +81,24 @@ func (a *App) askLeader(ctx context.Context, oneWay sparkmsg.Message, endpoint s
 			return errors.Join(ctx.Err(), lastErr)
 		}
 		if oneWay != nil {
-			a.send(leader, oneWay)
+			a.send(leader.route, oneWay)
 		}
 		var resp *response
-		a.rpc.Ask(leader, endpoint, a.version, msg, a.cfg.Timers.Ask, func(m sparkmsg.Message, err error) {
+		a.rpc.Ask(leader.route, endpoint, a.version, msg, a.cfg.Timers.Ask, func(m sparkmsg.Message, err error) {
 			a.update(func() { resp = &response{m, sparkrpc.AnswerOnly(err)} })
 		})
 		var got *response // A late callback may still write resp.
-		if a.await(ctx, func() bool { got = resp; return got != nil || a.leaderEpoch != epoch }) != nil || got == nil {
-			continue
+		err := a.await(ctx, func() bool {
+			got = resp
+			return got != nil || a.leader.epoch != leader.epoch
+		})
+		if err != nil || got == nil {
+			continue // The checks above report an error.
 		}
 		if got.err == nil {
-			return checkResponse(leader, msg, got.msg)
+			return checkResponse(leader.route, msg, got.msg)
 		}
-		lastErr = fmt.Errorf("%s to %s: %w", msg.MessageName(), leader, got.err)
+		lastErr = fmt.Errorf("%s to %s: %w", msg.MessageName(), leader.route, got.err)
 		a.log.Debug("request failed, retrying", "error", lastErr)
 		select {
 		case <-time.After(a.cfg.Timers.AskRetry):
@@ -103,10 +109,11 @@ func (a *App) askLeader(ctx context.Context, oneWay sparkmsg.Message, endpoint s
 }
 
 func checkResponse(leader frame.Address, request, resp sparkmsg.Message) error {
-	switch b, ok := resp.(*sparkmsg.Boolean); {
-	case !ok:
+	b, ok := resp.(*sparkmsg.Boolean)
+	if !ok {
 		return fmt.Errorf("%s to %s: unexpected response %s", request.MessageName(), leader, resp.MessageName())
-	case !b.Value:
+	}
+	if !b.Value {
 		return fmt.Errorf("%s to %s: %w", request.MessageName(), leader, ErrRefused)
 	}
 	return nil
@@ -119,7 +126,8 @@ func (a *App) Stop(ctx context.Context) error {
 	defer a.Close()
 	a.mu.Lock()
 	a.stopping = true
-	id, ended := a.id, a.ended
+	id := a.id
+	ended := a.ended
 	a.mu.Unlock()
 	if id == "" || ended != nil {
 		return nil
@@ -158,7 +166,8 @@ func (a *App) stopExecutors(ctx context.Context) error {
 				if !e.Ended.IsZero() {
 					continue
 				}
-				live, e.Stopping = append(live, id), true
+				live = append(live, id)
+				e.Stopping = true
 				a.sendStopLocked(e)
 				if !e.Reached(StepRegistered) {
 					unregistered = append(unregistered, id)

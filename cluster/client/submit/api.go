@@ -1,7 +1,6 @@
 package submit
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"slices"
@@ -60,10 +59,18 @@ type Config struct {
 
 // prepare validates the configuration and fills in its defaults.
 func (c *Config) prepare() error {
-	c.AskTimeout = cmp.Or(c.AskTimeout, 10*time.Second)
-	c.LeaderTimeout = cmp.Or(c.LeaderTimeout, 30*time.Second)
-	c.Scheme = cmp.Or(c.Scheme, "http")
-	c.Log = cmp.Or(c.Log, hclog.NewNullLogger())
+	if c.AskTimeout == 0 {
+		c.AskTimeout = 10 * time.Second
+	}
+	if c.LeaderTimeout == 0 {
+		c.LeaderTimeout = 30 * time.Second
+	}
+	if c.Scheme == "" {
+		c.Scheme = "http"
+	}
+	if c.Log == nil {
+		c.Log = hclog.NewNullLogger()
+	}
 	if len(c.Masters) == 0 {
 		return invalidf("no masters given")
 	}

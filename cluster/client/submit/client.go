@@ -12,9 +12,9 @@ import (
 const (
 	// retryInterval is the wait between two searches for the leader.
 	retryInterval = 250 * time.Millisecond
-	// probeDriverID is an ID that no master assigns. Querying its status reveals the leader and changes nothing.
-	probeDriverID = "driver-00000000000000-0000"
-	maxIDBytes    = 256
+	// placeholderDriverID is an ID that no master assigns. A request for its status reveals the leader.
+	placeholderDriverID = "driver-00000000000000-0000"
+	maxIDBytes          = 256
 )
 
 // gateway sends single requests to single masters. A standby's refusal is a *standbyError, and a failure before
@@ -49,7 +49,7 @@ func (c *client) Submit(ctx context.Context, job Job) (result Submission, err er
 	if err := c.validate(&job); err != nil {
 		return result, err
 	}
-	err = c.withLeader(ctx, probeDriverID, func(leader leaderStatus) (err error) {
+	err = c.withLeader(ctx, placeholderDriverID, func(leader leaderStatus) (err error) {
 		result, err = c.submit(ctx, leader, &job)
 		if err == nil || isPermanent(err) || is[*standbyError](err) || is[*unsentError](err) {
 			return err
@@ -81,7 +81,7 @@ func (c *client) Kill(ctx context.Context, id string) (Kill, error) {
 func (c *client) KillAll(ctx context.Context) (Kill, error) { return c.killOnLeader(ctx, "") }
 
 func (c *client) killOnLeader(ctx context.Context, id string) (result Kill, err error) {
-	err = c.withLeader(ctx, probeDriverID, func(leader leaderStatus) (err error) {
+	err = c.withLeader(ctx, placeholderDriverID, func(leader leaderStatus) (err error) {
 		result, err = c.kill(ctx, leader.Master, id)
 		return err
 	})
@@ -92,11 +92,21 @@ func (c *client) killOnLeader(ctx context.Context, id string) (result Kill, err 
 // fails permanently or has an unknown outcome, or until the time is up.
 func (c *client) withLeader(ctx context.Context, id string, request func(leaderStatus) error) error {
 	standbys := map[string]error{} // raftmaster's standbys answer status requests, but may refuse all others
-	for start := time.Now(); ; {
+	start := time.Now()
+	for {
 		leader, err := c.findLeader(ctx, id, standbys)
 		timeout := c.cfg.LeaderTimeout
-		if err == nil {
-			if err = request(leader); err == nil || isPermanent(err) || is[*UnknownError](err) {
+		if err != nil {
+			none, ok := errors.AsType[*NoLeaderError](err)
+			if !ok {
+				return err
+			}
+			if !none.hasStandby() {
+				timeout /= 3 // Without any standby, no election is to be expected.
+			}
+		} else {
+			err = request(leader)
+			if err == nil || isPermanent(err) || is[*UnknownError](err) {
 				return err
 			}
 			if is[*standbyError](err) {
@@ -104,10 +114,6 @@ func (c *client) withLeader(ctx context.Context, id string, request func(leaderS
 				continue
 			}
 			err = &NoLeaderError{[]Answer{{leader.Master, err}}}
-		} else if none, ok := errors.AsType[*NoLeaderError](err); !ok {
-			return err
-		} else if !none.hasStandby() {
-			timeout /= 3 // Without any standby, no election is to be expected.
 		}
 		if ctx.Err() == nil && time.Since(start) > timeout {
 			return err
@@ -128,15 +134,17 @@ func (c *client) findLeader(ctx context.Context, id string, skip map[string]erro
 	leaders := make(chan leaderStatus, len(c.cfg.Masters))
 	none := &NoLeaderError{make([]Answer, len(c.cfg.Masters))}
 	wait.Each(c.cfg.Masters, func(i int, master string) {
-		err := skip[master]
-		if err == nil {
-			var status leaderStatus
-			if status, err = c.status(ctx, master, id); err == nil {
-				leaders <- status
-				cancel()
-			}
+		if err := skip[master]; err != nil {
+			none.Answers[i] = Answer{master, err}
+			return
 		}
-		none.Answers[i] = Answer{master, err}
+		status, err := c.status(ctx, master, id)
+		if err != nil {
+			none.Answers[i] = Answer{master, err}
+			return
+		}
+		leaders <- status
+		cancel()
 	})
 	if len(leaders) > 0 {
 		return <-leaders, nil

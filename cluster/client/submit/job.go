@@ -1,7 +1,6 @@
 package submit
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"math"
@@ -175,26 +174,52 @@ func (j *Job) program() (jar, mainClass string, args []string) {
 func (j *Job) properties(masterURL string) map[string]string {
 	p := map[string]string{"spark.submit.pyFiles": "", "spark.driver.supervise": "false"}
 	maps.Copy(p, j.Conf)
-	setIf := func(cond bool, key, value string) {
-		if cond {
-			p[key] = value
-		}
+	submitted := j.Submitted
+	if submitted.IsZero() {
+		submitted = time.Now()
 	}
-	jar, _, _ := j.program()
 	p["spark.master"] = masterURL
-	p["spark.app.name"] = cmp.Or(j.Name, p["spark.app.name"], j.MainClass, filepath.Base(j.Resource))
-	p["spark.app.submitTime"] = fmt.Sprint(cmp.Or(j.Submitted, time.Now()).UnixMilli())
-	p["spark.submit.deployMode"] = "cluster"
-	// For Python the driver process is SparkSubmit, which runs the program in client mode.
-	setIf(j.isPython(), "spark.submit.deployMode", "client")
-	setIf(!j.isPython(), "spark.jars", strings.TrimPrefix(p["spark.jars"]+","+jar, ","))
-	setIf(j.Supervise, "spark.driver.supervise", "true")
-	setIf(j.Cores > 0, "spark.driver.cores", fmt.Sprint(j.Cores))
-	setIf(j.MemoryMB > 0, "spark.driver.memory", fmt.Sprintf("%dm", j.MemoryMB))
-	setIf(len(j.ClassPath) > 0, "spark.driver.extraClassPath", strings.Join(j.ClassPath, ":"))
-	setIf(len(j.LibraryPath) > 0, "spark.driver.extraLibraryPath", strings.Join(j.LibraryPath, ":"))
-	setIf(len(j.JavaOptions) > 0, "spark.driver.extraJavaOptions", joinCommand(j.JavaOptions))
+	p["spark.app.name"] = j.appName()
+	p["spark.app.submitTime"] = fmt.Sprint(submitted.UnixMilli())
+	if j.isPython() {
+		// The driver process is SparkSubmit, which runs the program in client mode.
+		p["spark.submit.deployMode"] = "client"
+	} else {
+		jar, _, _ := j.program()
+		p["spark.submit.deployMode"] = "cluster"
+		p["spark.jars"] = strings.TrimPrefix(p["spark.jars"]+","+jar, ",")
+	}
+	if j.Supervise {
+		p["spark.driver.supervise"] = "true"
+	}
+	if j.Cores > 0 {
+		p["spark.driver.cores"] = fmt.Sprint(j.Cores)
+	}
+	if j.MemoryMB > 0 {
+		p["spark.driver.memory"] = fmt.Sprintf("%dm", j.MemoryMB)
+	}
+	if len(j.ClassPath) > 0 {
+		p["spark.driver.extraClassPath"] = strings.Join(j.ClassPath, ":")
+	}
+	if len(j.LibraryPath) > 0 {
+		p["spark.driver.extraLibraryPath"] = strings.Join(j.LibraryPath, ":")
+	}
+	if len(j.JavaOptions) > 0 {
+		p["spark.driver.extraJavaOptions"] = joinCommand(j.JavaOptions)
+	}
 	return p
+}
+
+func (j *Job) appName() string {
+	switch {
+	case j.Name != "":
+		return j.Name
+	case j.Conf["spark.app.name"] != "":
+		return j.Conf["spark.app.name"]
+	case j.MainClass != "":
+		return j.MainClass
+	}
+	return filepath.Base(j.Resource)
 }
 
 // Description returns the description that deploy.Client would build for the job. masterURL becomes the driver's
@@ -204,7 +229,9 @@ func (j *Job) Description(masterURL string) (*sparkmsg.DriverDescription, error)
 		return nil, err
 	}
 	p := j.properties(masterURL)
-	p["spark.rpc.askTimeout"] = cmp.Or(p["spark.rpc.askTimeout"], "10s") // The driver inherits deploy.Client's default.
+	if p["spark.rpc.askTimeout"] == "" {
+		p["spark.rpc.askTimeout"] = "10s" // The driver inherits deploy.Client's default.
+	}
 	jar, mainClass, args := j.program()
 	d := &sparkmsg.DriverDescription{JarURL: jar, Cores: 1, Mem: 1024}
 	if err := applyDriverProperties(d, p); err != nil {
@@ -234,7 +261,8 @@ func (j *Job) Description(masterURL string) (*sparkmsg.DriverDescription, error)
 // applyDriverProperties sets the driver's resources and supervision by the rules of the REST server.
 func applyDriverProperties(d *sparkmsg.DriverDescription, p map[string]string) (err error) {
 	if v, ok := p["spark.driver.memory"]; ok {
-		if d.Mem, err = rest.ParseMemoryMB(v); err != nil || d.Mem < 1 {
+		d.Mem, err = rest.ParseMemoryMB(v)
+		if err != nil || d.Mem < 1 {
 			return invalidf("invalid spark.driver.memory %.40q: use at least 1 MiB, such as 512m or 2g; "+
 				"a number without a unit counts bytes", v)
 		}
@@ -247,10 +275,12 @@ func applyDriverProperties(d *sparkmsg.DriverDescription, p map[string]string) (
 		d.Cores = int32(cores)
 	}
 	supervise := strings.ToLower(p["spark.driver.supervise"])
-	if d.Supervise = supervise == "true"; !d.Supervise && supervise != "false" {
+	if supervise != "true" && supervise != "false" {
 		return invalidf("invalid spark.driver.supervise %.40q: neither true nor false", supervise)
 	}
-	if d.ResourceReqs, err = rest.ResourceRequirements(p); err != nil {
+	d.Supervise = supervise == "true"
+	d.ResourceReqs, err = rest.ResourceRequirements(p)
+	if err != nil {
 		return invalidf("invalid driver resources: %v", err)
 	}
 	return nil

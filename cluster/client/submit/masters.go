@@ -27,15 +27,16 @@ func ParseMasters(g Gateway, list string) (scheme string, masters []string, err 
 			continue
 		}
 		if s, rest, ok := strings.Cut(entry, "://"); ok {
-			switch {
-			case s == "spark":
-			case s != "http" && s != "https":
-				return fail("%.20s:// is not a Standalone master; use spark://HOST:PORT", s)
-			case g != GatewayREST:
-				return fail("the RPC gateway is the cluster port, spark://HOST:7077; for %s:// use the REST gateway", s)
-			case i > 0 && s != scheme:
-				return fail("http and https are mixed")
-			default:
+			if s != "spark" {
+				switch {
+				case s != "http" && s != "https":
+					return fail("%.20s:// is not a Standalone master; use spark://HOST:PORT", s)
+				case g != GatewayREST:
+					return fail("the RPC gateway is the cluster port, spark://HOST:7077; "+
+						"for %s:// use the REST gateway", s)
+				case i > 0 && s != scheme:
+					return fail("http and https are mixed")
+				}
 				scheme = s
 			}
 			entry, _, _ = strings.Cut(rest, "/")
@@ -69,6 +70,7 @@ func parseHostPort(s string, defaultPort int) (frame.Address, bool) {
 		host, port, _ = net.SplitHostPort(s + ":" + strconv.Itoa(defaultPort)) // An error leaves host empty.
 	}
 	n, err := strconv.ParseUint(port, 10, 16)
-	return frame.Address{Host: host, Port: int32(n)}, err == nil && n > 0 && host != "" &&
-		!strings.ContainsAny(host, " /@?#")
+	validPort := err == nil && n > 0
+	validHost := host != "" && !strings.ContainsAny(host, " /@?#")
+	return frame.Address{Host: host, Port: int32(n)}, validPort && validHost
 }

@@ -16,8 +16,8 @@ import (
 )
 
 const (
-	probeTimeout  = 2 * time.Second
-	maxProbeBytes = 1 << 10
+	portCheckTimeout  = 2 * time.Second
+	maxPortCheckBytes = 1 << 10
 )
 
 var errHTTPPort = errors.New(
@@ -27,10 +27,10 @@ var errHTTPPort = errors.New(
 var clusterPortHint = regexp.MustCompile(
 	`This is the cluster port of a Spark master \(RPC\)(?:; the web UI is at (https?://[^\s/,]+))?`)
 
-// probe sends an HTTP request to any port and returns the start of the response, or nil. Spark's RPC port takes it for
-// an invalid frame and closes the connection.
-func probe(ctx context.Context, address string) []byte {
-	ctx, cancel := context.WithTimeout(ctx, probeTimeout)
+// peekHTTP sends an HTTP request to any port and returns the start of the response, or nil. Spark's RPC port takes it
+// for an invalid frame and closes the connection.
+func peekHTTP(ctx context.Context, address string) []byte {
+	ctx, cancel := context.WithTimeout(ctx, portCheckTimeout)
 	defer cancel()
 	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
 	if err != nil {
@@ -40,24 +40,36 @@ func probe(ctx context.Context, address string) []byte {
 	if _, err := fmt.Fprintf(conn, "GET /json/ HTTP/1.0\r\nHost: %s\r\n\r\n", address); err != nil {
 		return nil
 	}
-	head, _ := io.ReadAll(io.LimitReader(conn, maxProbeBytes)) // A partial response is enough.
+	head, _ := io.ReadAll(io.LimitReader(conn, maxPortCheckBytes)) // A partial response is enough.
 	return head
 }
 
 // checkNotHTTP returns a *GatewayError if address is an HTTP server rather than a cluster port.
 func checkNotHTTP(ctx context.Context, address string) error {
-	if head := probe(ctx, address); clusterPortHint.Match(head) || !bytes.HasPrefix(head, []byte("HTTP/")) {
+	head := peekHTTP(ctx, address)
+	if clusterPortHint.Match(head) || !bytes.HasPrefix(head, []byte("HTTP/")) {
 		return nil
 	}
 	return &GatewayError{address, errHTTPPort}
+}
+
+// explainIfHTTP returns the result of checkNotHTTP if that explains err, and otherwise err.
+func explainIfHTTP(ctx context.Context, address string, err error) error {
+	if httpErr := checkNotHTTP(ctx, address); httpErr != nil {
+		return httpErr
+	}
+	return err
 }
 
 // parseClusterPortHint reports whether text is the response of raftmaster's cluster port to HTTP, and returns the web
 // UI that it names, if any.
 func parseClusterPortHint(text []byte) (webURL string, ok bool) {
 	m := clusterPortHint.FindSubmatch(text)
-	if m == nil || bytes.ContainsRune(m[1], '@') {
-		return "", m != nil
+	if m == nil {
+		return "", false
+	}
+	if bytes.ContainsRune(m[1], '@') {
+		return "", true
 	}
 	return string(m[1]), true
 }
@@ -68,7 +80,7 @@ func parseClusterPortHint(text []byte) (webURL string, ok bool) {
 func DiscoverWebUIs(ctx context.Context, masters []string) (urls []string) {
 	candidates := make([]string, 2*len(masters))
 	wait.Each(masters, func(i int, master string) {
-		named, _ := parseClusterPortHint(probe(ctx, master))
+		named, _ := parseClusterPortHint(peekHTTP(ctx, master))
 		if u, err := url.Parse(named); err == nil {
 			candidates[i] = named
 			if addr, ok := parseHostPort(master, 0); ok && u.Port() != "" {

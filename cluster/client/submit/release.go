@@ -1,7 +1,6 @@
 package submit
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -69,20 +68,30 @@ func (e *ReleaseError) Error() string {
 // FindRelease returns the release to act as: that of Spark's own master or, with raftmaster, that of the workers. The
 // error is a *ReleaseError, a *GatewayError or the context's.
 func FindRelease(ctx context.Context, s Sources) (Release, error) {
-	s.Timeout = cmp.Or(s.Timeout, 5*time.Second)
+	if s.Timeout == 0 {
+		s.Timeout = 5 * time.Second
+	}
+	if s.Scheme == "" {
+		s.Scheme = "http"
+	}
 	if s.Transport == nil {
 		s.Transport = &http.Transport{DisableKeepAlives: true}
 	}
 	f := &releaseFinder{Sources: s, http: newHTTPClient(s.Timeout, s.Transport)}
 	release, err := f.fromWebUIs(ctx, s.Web)
-	// raftmaster's gateways do not reveal the workers' release.
-	if release.Version == "" && err == nil && !f.failure.AcceptsAny {
-		release, err = f.fromGateways(ctx)
+	if err != nil || release.Version != "" {
+		return release, err
 	}
-	if release.Version == "" {
-		err = cmp.Or[error](err, ctx.Err(), &f.failure)
+	if !f.failure.AcceptsAny { // raftmaster's gateways do not reveal the workers' release.
+		release, err := f.fromGateways(ctx)
+		if err != nil || release.Version != "" {
+			return release, err
+		}
 	}
-	return release, err
+	if err := ctx.Err(); err != nil {
+		return Release{}, err
+	}
+	return Release{}, &f.failure
 }
 
 // releaseFinder is the state of FindRelease. Its methods return a zero Release and no error to continue the search.
@@ -113,18 +122,22 @@ func (f *releaseFinder) get(ctx context.Context, base, path string) ([]byte, err
 // fromWebUIs reads the workers from raftmaster's admin API, or else the release on the page of Spark's master.
 func (f *releaseFinder) fromWebUIs(ctx context.Context, urls []string) (Release, error) {
 	for _, base := range urls {
-		var list struct{ Workers []adminapi.Worker }
-		if data, err := f.get(ctx, base, "/v1/workers"); err != nil || json.Unmarshal(data, &list) != nil ||
-			list.Workers == nil {
+		workers, isRaftmaster := f.listWorkers(ctx, base)
+		if !isRaftmaster {
 			page, err := f.get(ctx, base, "/")
+			if err != nil {
+				f.note(base, err)
+				continue
+			}
 			if number := PageRelease(page); number != "" {
 				return Release{f.WithScala(ctx, number), "the page of " + base}, nil
 			}
-			f.note(base, cmp.Or(err, errors.New("page shows no release")))
+			f.note(base, "page shows no release")
 			continue
 		}
 		f.failure.AcceptsAny = true
-		switch releases := f.workerReleases(ctx, list.Workers); len(releases) {
+		releases := f.workerReleases(ctx, workers)
+		switch len(releases) {
 		case 0:
 			f.note(base, "no live worker")
 		case 1:
@@ -136,9 +149,23 @@ func (f *releaseFinder) fromWebUIs(ctx context.Context, urls []string) (Release,
 	return Release{}, nil
 }
 
+// listWorkers reads the workers from raftmaster's admin API. It returns false if base does not serve that.
+func (f *releaseFinder) listWorkers(ctx context.Context, base string) ([]adminapi.Worker, bool) {
+	data, err := f.get(ctx, base, "/v1/workers")
+	if err != nil {
+		return nil, false
+	}
+	var list struct{ Workers []adminapi.Worker }
+	if err := json.Unmarshal(data, &list); err != nil {
+		return nil, false
+	}
+	return list.Workers, list.Workers != nil
+}
+
 // workerReleases returns the distinct releases of the ALIVE workers, sorted.
 func (f *releaseFinder) workerReleases(ctx context.Context, workers []adminapi.Worker) []string {
-	releases, pages := map[string]bool{}, 0
+	releases := map[string]bool{}
+	pages := 0
 	for _, w := range workers {
 		if w.State != "ALIVE" {
 			continue
@@ -149,7 +176,10 @@ func (f *releaseFinder) workerReleases(ctx context.Context, workers []adminapi.W
 			page, _ := f.get(ctx, w.WebURL, "/") // The wire version is the fallback.
 			release = sparkmsg.ReleaseName(PageRelease(page), sparkmsg.ParseWireVersions(w.WireVersion))
 		}
-		releases[cmp.Or(release, representativeRelease(w.WireVersion))] = true
+		if release == "" {
+			release = representativeRelease(w.WireVersion)
+		}
+		releases[release] = true
 	}
 	delete(releases, "")
 	return slices.Sorted(maps.Keys(releases))
@@ -182,9 +212,9 @@ func PageRelease(page []byte) string {
 
 // fromGateways reads serverSparkVersion from the REST gateways, or else tries which release the RPC gateway decodes.
 func (f *releaseFinder) fromGateways(ctx context.Context) (Release, error) {
-	rest := restGateway{Config{Scheme: cmp.Or(f.Scheme, "http")}, f.http}
+	rest := restGateway{Config{Scheme: f.Scheme}, f.http}
 	for _, master := range f.REST {
-		status, err := rest.status(ctx, master, probeDriverID)
+		status, err := rest.status(ctx, master, placeholderDriverID)
 		if status.serverVersion != "" { // A standby's refusal has it too.
 			return Release{f.WithScala(ctx, status.serverVersion), "the REST gateway " + master}, nil
 		}
@@ -198,7 +228,8 @@ func (f *releaseFinder) fromGateways(ctx context.Context) (Release, error) {
 		return Release{}, err3
 	}
 	const from = "the messages that the RPC gateway decodes"
-	switch err4 := f.tryRelease(ctx, spark4Release); {
+	err4 := f.tryRelease(ctx, spark4Release)
+	switch {
 	case err3 == nil && err4 == nil:
 		return f.fromRaftmaster(ctx)
 	case err3 == nil:
@@ -228,7 +259,7 @@ func (s Sources) tryRelease(ctx context.Context, release string) error {
 		return err
 	}
 	defer c.Close()
-	_, err = c.(*client).findLeader(ctx, probeDriverID, nil)
+	_, err = c.(*client).findLeader(ctx, placeholderDriverID, nil)
 	if none, ok := errors.AsType[*NoLeaderError](err); ok && none.hasStandby() {
 		return nil
 	}

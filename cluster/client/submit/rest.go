@@ -2,7 +2,6 @@ package submit
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -112,7 +111,11 @@ func (g *restGateway) validate(job *Job) error {
 }
 
 func (g *restGateway) submit(ctx context.Context, leader leaderStatus, job *Job) (Submission, error) {
-	body, err := json.Marshal(job.request(sparkURL(g.cfg.Masters), cmp.Or(g.cfg.SparkVersion, leader.serverVersion)))
+	version := g.cfg.SparkVersion
+	if version == "" {
+		version = leader.serverVersion
+	}
+	body, err := json.Marshal(job.request(sparkURL(g.cfg.Masters), version))
 	if err != nil {
 		return Submission{}, invalidf("encode job: %v", err)
 	}
@@ -204,7 +207,8 @@ func fetch(ctx context.Context, c *http.Client, method, target, token string, bo
 
 // classifyHTTP translates a transport error, which may be nil.
 func classifyHTTP(err error, timeout time.Duration) error {
-	switch op, isOp := errors.AsType[*net.OpError](err); {
+	op, isOp := errors.AsType[*net.OpError](err)
+	switch {
 	case isOp && op.Op == "dial":
 		return &unsentError{err}
 	case os.IsTimeout(err):

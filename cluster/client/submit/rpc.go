@@ -1,7 +1,6 @@
 package submit
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -107,7 +106,8 @@ func (g *rpcGateway) status(ctx context.Context, master, id string) (leaderStatu
 	resp, err := ask[*sparkmsg.DriverStatusResponse](ctx, g, master, &sparkmsg.RequestDriverStatus{DriverID: id})
 	if sparkauth.IsMismatch(err) {
 		return leaderStatus{}, &GatewayError{master, err}
-	} else if err != nil {
+	}
+	if err != nil {
 		return leaderStatus{}, err
 	}
 	s := Status{ID: id, Found: resp.Found, Master: master}
@@ -118,7 +118,8 @@ func (g *rpcGateway) status(ctx context.Context, master, id string) (leaderStatu
 		s.WorkerID, s.WorkerAddress = *resp.WorkerID, *resp.WorkerHostPort
 	}
 	if resp.Exception != nil {
-		s.Message, err = resp.Exception.Error(), checkStandby(resp.Found, resp.Exception.Message)
+		s.Message = resp.Exception.Error()
+		err = checkStandby(resp.Found, resp.Exception.Message)
 	}
 	return leaderStatus{Status: s}, err
 }
@@ -129,16 +130,21 @@ func (g *rpcGateway) encode(job *Job) (*sparkmsg.DriverDescription, error) {
 	if err != nil {
 		return nil, err
 	}
-	if err = desc.Bind(g.version); err == nil {
-		_, err = desc.MarshalPayload()
+	if err := desc.Bind(g.version); err != nil {
+		return nil, encodeError(err)
 	}
-	if is[*sparkmsg.PayloadTooLargeError](err) {
-		return nil, invalidf("encode job: %v; shorten its arguments, properties and environment, "+
-			"or let the driver read them from a file", err)
-	} else if err != nil {
-		return nil, invalidf("encode job: %v", err)
+	if _, err := desc.MarshalPayload(); err != nil {
+		return nil, encodeError(err)
 	}
 	return desc, nil
+}
+
+func encodeError(err error) error {
+	if is[*sparkmsg.PayloadTooLargeError](err) {
+		return invalidf("encode job: %v; shorten its arguments, properties and environment, "+
+			"or let the driver read them from a file", err)
+	}
+	return invalidf("encode job: %v", err)
 }
 
 func (g *rpcGateway) validate(job *Job) error {
@@ -164,8 +170,10 @@ func (g *rpcGateway) submit(ctx context.Context, leader leaderStatus, job *Job) 
 		return Submission{}, err
 	}
 	if !resp.Success || resp.DriverID == nil {
-		return Submission{},
-			cmp.Or[error](checkStandby(false, resp.Message), &RefusedError{leader.Master, resp.Message})
+		if err := checkStandby(false, resp.Message); err != nil {
+			return Submission{}, err
+		}
+		return Submission{}, &RefusedError{leader.Master, resp.Message}
 	}
 	return Submission{ID: *resp.DriverID, Message: resp.Message, Master: leader.Master}, nil
 }
@@ -201,7 +209,8 @@ func ask[M sparkmsg.Message](ctx context.Context, g *rpcGateway, master string, 
 	done := make(chan error, 1)
 	g.rpc.Ask(addr, masterEndpoint, g.version, msg, g.cfg.AskTimeout, func(m sparkmsg.Message, err error) {
 		var ok bool
-		if resp, ok = m.(M); !ok && sparkrpc.AnswerOnly(err) == nil {
+		resp, ok = m.(M)
+		if !ok && sparkrpc.AnswerOnly(err) == nil {
 			err = fmt.Errorf("unexpected response %T to %s", m, msg.MessageName())
 		}
 		done <- sparkrpc.AnswerOnly(err)
@@ -216,7 +225,8 @@ func ask[M sparkmsg.Message](ctx context.Context, g *rpcGateway, master string, 
 
 // classify translates an error of sparkrpc, which may be nil.
 func (g *rpcGateway) classify(ctx context.Context, master string, err error) error {
-	switch remote, isRemote := errors.AsType[*sparkrpc.RemoteError](err); {
+	remote, isRemote := errors.AsType[*sparkrpc.RemoteError](err)
+	switch {
 	case isRemote && decodeFailure.MatchString(remote.Text):
 		return &GatewayError{master, fmt.Errorf(
 			"the master runs another Spark release than %s and cannot decode the request; specify its release",
@@ -231,11 +241,11 @@ func (g *rpcGateway) classify(ctx context.Context, master string, err error) err
 		if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" {
 			return &unsentError{fmt.Errorf("unreachable: %w", dial.Err)}
 		}
-		return cmp.Or[error](checkNotHTTP(ctx, master), &unsentError{err}) // The handshake failed.
+		return explainIfHTTP(ctx, master, &unsentError{err}) // The handshake failed.
 	case errors.Is(err, sparkauth.ErrHungUp):
-		return cmp.Or(checkNotHTTP(ctx, master), err)
+		return explainIfHTTP(ctx, master, err)
 	case errors.Is(err, sparkrpc.ErrConnClosed):
-		return cmp.Or(checkNotHTTP(ctx, master), errConnClosed)
+		return explainIfHTTP(ctx, master, errConnClosed)
 	case errors.Is(err, sparkrpc.ErrTimeout):
 		return timeoutError(g.cfg.AskTimeout)
 	}

@@ -1,7 +1,6 @@
 package submit
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -65,23 +64,33 @@ func SuccessorOf(s Status) string {
 // Wait polls a driver until its state is final, through failovers and relaunches. It returns the last status that it
 // has seen, also with an error.
 func Wait(ctx context.Context, c Client, id string, opts WaitOptions) (Status, error) {
-	opts.NotFoundTimeout = cmp.Or(opts.NotFoundTimeout, 10*time.Second)
+	if opts.NotFoundTimeout == 0 {
+		opts.NotFoundTimeout = 10 * time.Second
+	}
+	if opts.Poll == 0 {
+		opts.Poll = time.Second
+	}
 	w := waiter{WaitOptions: opts, id: id}
-	for hops := 0; ; {
+	hops := 0
+	for {
 		polled := w.id
 		s, err := c.Status(ctx, polled)
 		if ctx.Err() != nil {
 			return w.last, ctx.Err()
 		}
 		if done, err := w.observe(ctx, s, err); done {
-			return w.last, cmp.Or(ctx.Err(), err)
+			if ctx.Err() != nil {
+				return w.last, ctx.Err()
+			}
+			return w.last, err
 		}
 		if w.id != polled {
-			if hops++; hops%maxHops != 0 {
+			hops++
+			if hops%maxHops != 0 {
 				continue
 			}
 		}
-		if !wait.Sleep(ctx, cmp.Or(opts.Poll, time.Second)) {
+		if !wait.Sleep(ctx, opts.Poll) {
 			return w.last, ctx.Err()
 		}
 	}
@@ -104,7 +113,8 @@ func (w *waiter) observe(ctx context.Context, s Status, err error) (bool, error)
 	if err != nil && !w.failing && w.OnError != nil {
 		w.OnError(err)
 	}
-	if w.failing = err != nil; w.failing {
+	w.failing = err != nil
+	if w.failing {
 		return false, nil
 	}
 	if !s.Found {
@@ -135,12 +145,14 @@ func (w *waiter) followSuccessor(ctx context.Context, s Status) (done bool, err 
 		if w.Successor == nil {
 			return true, nil
 		}
-		if next, err = w.Successor(ctx, s.ID); err == nil && (next == s.ID || checkID(next) != nil) {
+		next, err = w.Successor(ctx, s.ID)
+		if err == nil && (next == s.ID || checkID(next) != nil) {
 			err = errors.New("no successor reported")
 		}
 	}
 	if err == nil {
-		w.id, w.missingSince = next, time.Time{}
+		w.id = next
+		w.missingSince = time.Time{}
 		return false, nil
 	}
 	return is[*NoSuccessorError](err) || w.missingTooLong(), &RelaunchedError{s.ID, err}

@@ -1,7 +1,6 @@
 package synthetic
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"time"
@@ -37,9 +36,15 @@ type App struct {
 
 // NewApp returns an application client that is idle until Register is called.
 func NewApp(env Env, cfg AppConfig) *App {
-	cfg.RegisterEvery = cmp.Or(cfg.RegisterEvery, 20*time.Second)
-	cfg.RegisterTries = cmp.Or(cfg.RegisterTries, 3)
-	cfg.AskTimeout = cmp.Or(cfg.AskTimeout, AskTimeout)
+	if cfg.RegisterEvery == 0 {
+		cfg.RegisterEvery = 20 * time.Second
+	}
+	if cfg.RegisterTries == 0 {
+		cfg.RegisterTries = 3
+	}
+	if cfg.AskTimeout == 0 {
+		cfg.AskTimeout = AskTimeout
+	}
 	return &App{cfg: cfg, env: env}
 }
 
@@ -59,13 +64,14 @@ func (a *App) Register() {
 		})
 	}
 	a.env.After(a.cfg.RegisterEvery, func() {
-		switch {
-		case a.ID != "" || a.Unregistered:
-		case attempt >= a.cfg.RegisterTries:
-			a.env.Exit(unresponsive)
-		default:
-			a.Register()
+		if a.ID != "" || a.Unregistered {
+			return
 		}
+		if attempt >= a.cfg.RegisterTries {
+			a.env.Exit(unresponsive)
+			return
+		}
+		a.Register()
 	})
 }
 

@@ -114,8 +114,10 @@ func (w *Worker) EndExecutor(e *Executor, state sparkmsg.ExecutorState, status i
 // Spark waits a whole ask timeout before it retries, so a retry can arrive after later states of the same executor.
 func (w *Worker) report(msg *sparkmsg.ExecutorStateChanged, attempt int) {
 	w.Master.Conn.Ask(msg, w.cfg.AskTimeout, func(_ sparkmsg.Message, err error) {
+		if err == nil {
+			return
+		}
 		switch {
-		case err == nil:
 		case attempt >= w.cfg.SyncTries:
 			w.env.Exit(fmt.Sprintf("report of executor state failed %d times: %v", attempt, err))
 		case errors.Is(err, sparkrpc.ErrTimeout):

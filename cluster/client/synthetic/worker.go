@@ -1,7 +1,6 @@
 package synthetic
 
 import (
-	"cmp"
 	"errors"
 	"time"
 
@@ -69,12 +68,24 @@ type registration struct{ attempts int }
 
 // NewWorker returns a worker that is idle until Register is called.
 func NewWorker(env WorkerEnv, cfg WorkerConfig) *Worker {
-	cfg.Heartbeat = cmp.Or(cfg.Heartbeat, 15*time.Second)
-	cfg.RetryShort = cmp.Or(cfg.RetryShort, 10*time.Second)
-	cfg.RetryLong = cmp.Or(cfg.RetryLong, 6*cfg.RetryShort)
-	cfg.MaxTries = cmp.Or(cfg.MaxTries, 16)
-	cfg.AskTimeout = cmp.Or(cfg.AskTimeout, AskTimeout)
-	cfg.SyncTries = cmp.Or(cfg.SyncTries, 5)
+	if cfg.Heartbeat == 0 {
+		cfg.Heartbeat = 15 * time.Second
+	}
+	if cfg.RetryShort == 0 {
+		cfg.RetryShort = 10 * time.Second
+	}
+	if cfg.RetryLong == 0 {
+		cfg.RetryLong = 6 * cfg.RetryShort
+	}
+	if cfg.MaxTries == 0 {
+		cfg.MaxTries = 16
+	}
+	if cfg.AskTimeout == 0 {
+		cfg.AskTimeout = AskTimeout
+	}
+	if cfg.SyncTries == 0 {
+		cfg.SyncTries = 5
+	}
 	return &Worker{cfg: cfg, env: env}
 }
 

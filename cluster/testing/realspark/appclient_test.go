@@ -78,7 +78,7 @@ func processesWith(t *testing.T, text string) int {
 func allReached(n int, s app.Step) func([]app.Executor) bool {
 	return func(list []app.Executor) bool {
 		for i := range list {
-			if !list[i].Alive() || !list[i].Reached(s) {
+			if !list[i].Reached(app.StepRegistered) || !list[i].Ended.IsZero() || !list[i].Reached(s) {
 				return false
 			}
 		}
