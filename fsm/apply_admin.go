@@ -7,28 +7,49 @@ import (
 
 // leaderElected records the election, adopts the new leader's settings and ends a handover.
 func (t *tx) leaderElected(c LeaderElected) (any, error) {
-	s := c.Settings
-	if err := firstError(checkID("node id", c.NodeID), checkText("reason", c.Reason),
-		checkAmount("retained applications", s.RetainedApplications),
-		checkAmount("retained drivers", s.RetainedDrivers),
-		checkAmount("retained executors", s.RetainedExecutors), checkAmount("leader history", s.LeaderHistory),
-		checkDelay(s.DriverRelaunchDelayMillis)); err != nil {
+	if err := checkElection(c); err != nil {
 		return nil, invalid(c, "%w", err)
-	}
-	if s.MaxStateBytes < 0 {
-		return nil, invalid(c, "budget of %d bytes is out of range", s.MaxStateBytes)
 	}
 	t.dropStaged() // the leader that staged the chunks can no longer commit them
 	g := t.editGlobals()
-	g.Settings = s
+	g.Settings = c.Settings
 	g.HandedOver = false
 	g.Leaders = append(slices.Clone(g.Leaders), LeaderRecord{Term: t.term, Index: t.index, NodeID: c.NodeID,
 		AtMillis: t.meta.NowMillis, Reason: c.Reason})
-	if over := len(g.Leaders) - min(max(s.LeaderHistory, 1), maxLeaders); over > 0 {
+	if over := len(g.Leaders) - min(max(c.Settings.LeaderHistory, 1), maxLeaders); over > 0 {
 		g.Leaders = slices.Clone(g.Leaders[over:])
 	}
 	t.clampBackoffs()
 	return nil, nil
+}
+
+func checkElection(c LeaderElected) error {
+	if err := checkID("node id", c.NodeID); err != nil {
+		return err
+	}
+	if err := checkText("reason", c.Reason); err != nil {
+		return err
+	}
+	s := c.Settings
+	if err := checkAmount("retained applications", s.RetainedApplications); err != nil {
+		return err
+	}
+	if err := checkAmount("retained drivers", s.RetainedDrivers); err != nil {
+		return err
+	}
+	if err := checkAmount("retained executors", s.RetainedExecutors); err != nil {
+		return err
+	}
+	if err := checkAmount("leader history", s.LeaderHistory); err != nil {
+		return err
+	}
+	if err := checkDelay(s.DriverRelaunchDelayMillis); err != nil {
+		return err
+	}
+	if s.MaxStateBytes < 0 {
+		return fmt.Errorf("budget of %d bytes is out of range", s.MaxStateBytes)
+	}
+	return nil
 }
 
 // HandOver records that Spark's own master has the cluster (ADR 0044). The masters then stay in STANDBY, also after a

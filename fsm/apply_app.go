@@ -29,7 +29,8 @@ func (t *tx) registerApplication(c RegisterApplication) (any, error) {
 			state = AppUnknown
 		}
 		t.finishApp(oldID, state, "replaced by a new driver at the same address", false)
-		result.Outcome, result.OldAppID = AppReplaced, oldID
+		result.Outcome = AppReplaced
+		result.OldAppID = oldID
 	}
 	a := t.newApplication(c, profile)
 	if err := t.nameApplication(a, c); err != nil {
@@ -48,12 +49,31 @@ func (t *tx) registerApplication(c RegisterApplication) (any, error) {
 // checkApplication validates a registration and returns its normalized default profile.
 func checkApplication(c RegisterApplication) (Profile, error) {
 	profile, err := normalProfile(c.DefaultProfile, Profile{MemoryMB: sparkDefaultMemoryMB})
-	if err == nil && profile.ID != DefaultProfileID {
-		err = fmt.Errorf("default profile has id %d", profile.ID)
+	if err != nil {
+		return Profile{}, err
 	}
-	return profile, firstError(err, checkPayload(c.Payload), checkStamp(c.Stamp), checkText("name", c.Name),
-		checkText("user", c.User),
-		checkURL("UI URL", c.UIURL), checkAddress("driver", c.Driver))
+	if profile.ID != DefaultProfileID {
+		return Profile{}, fmt.Errorf("default profile has id %d", profile.ID)
+	}
+	if err := checkPayload(c.Payload); err != nil {
+		return Profile{}, err
+	}
+	if err := checkStamp(c.Stamp); err != nil {
+		return Profile{}, err
+	}
+	if err := checkText("name", c.Name); err != nil {
+		return Profile{}, err
+	}
+	if err := checkText("user", c.User); err != nil {
+		return Profile{}, err
+	}
+	if err := checkURL("UI URL", c.UIURL); err != nil {
+		return Profile{}, err
+	}
+	if err := checkAddress("driver", c.Driver); err != nil {
+		return Profile{}, err
+	}
+	return profile, nil
 }
 
 // checkStamp accepts yyyyMMddHHmmss. The stamp becomes part of ids and directory names.
@@ -84,8 +104,13 @@ func (t *tx) nameApplication(a *Application, c RegisterApplication) error {
 		if c.NumberModulo > 0 {
 			shown %= uint64(c.NumberModulo)
 		}
+		pattern := c.IDPattern
+		if pattern == "" {
+			pattern = DefaultAppIDPattern
+		}
 		var err error
-		if id, err = formatID(cmp.Or(c.IDPattern, DefaultAppIDPattern), c.Stamp, shown); err != nil {
+		id, err = formatID(pattern, c.Stamp, shown)
+		if err != nil {
 			return err
 		}
 	}
@@ -93,7 +118,8 @@ func (t *tx) nameApplication(a *Application, c RegisterApplication) error {
 	if err != nil {
 		return err
 	}
-	a.ID, a.Number = id, number
+	a.ID = id
+	a.Number = number
 	t.editGlobals().NextAppNumber++
 	return nil
 }
@@ -146,10 +172,16 @@ func (t *tx) finishApp(id string, state AppState, reason string, notifyDriver bo
 		t.killExecutor(e, "application finished")
 	}
 	a := t.editApp(id)
-	a.State, a.EndMillis, a.EndReason, a.CoresGranted = state, t.meta.NowMillis, truncate(reason), granted
+	a.State = state
+	a.EndMillis = t.meta.NowMillis
+	a.EndReason = truncate(reason)
+	a.CoresGranted = granted
 	// Many completed applications are retained, so drop what only a running one needs, above all the payload.
 	a.endLoop()
-	a.Payload, a.PayloadSum, a.ExcludedWorkers, a.Profiles = nil, nil, nil, slices.Clone(a.Profiles[:1])
+	a.Payload = nil
+	a.PayloadSum = nil
+	a.ExcludedWorkers = nil
+	a.Profiles = slices.Clone(a.Profiles[:1])
 	g := t.editGlobals()
 	a.CompletedSeq = g.NextCompleted
 	g.NextCompleted++
@@ -231,7 +263,10 @@ func (t *tx) setTargets(c SetTargets) (any, error) {
 	wanted := make([]ProfileTarget, len(c.Targets))
 	for i, target := range c.Targets {
 		p, err := normalProfile(target.Profile, Profile{Cores: defaults.Cores, MemoryMB: defaults.MemoryMB})
-		if err := firstError(err, checkAmount("target", target.Total)); err != nil {
+		if err != nil {
+			return nil, invalid(c, "%w", err)
+		}
+		if err := checkAmount("target", target.Total); err != nil {
 			return nil, invalid(c, "%w", err)
 		}
 		wanted[i] = ProfileTarget{Profile: p, Total: target.Total}
@@ -252,7 +287,8 @@ func (t *tx) setTargets(c SetTargets) (any, error) {
 		if len(a.Profiles) >= MaxProfiles {
 			return nil, invalid(c, "%w: more than %d profiles", ErrTooLarge, MaxProfiles)
 		}
-		if weight += target.Profile.weight(); weight > MaxEntityBytes {
+		weight += target.Profile.weight()
+		if weight > MaxEntityBytes {
 			return nil, tooLarge(c, "the application", weight)
 		}
 		i, _ := slices.BinarySearchFunc(a.Profiles, target.Profile.ID, func(p ProfileState, id int) int {
@@ -288,27 +324,38 @@ func (t *tx) setRelease(c SetRelease) (any, error) {
 	if err := checkURL("release", c.Release); err != nil {
 		return nil, invalid(c, "%w", err)
 	}
-	hasWorker, hasApp, hasDriver := c.WorkerID != "", c.AppID != "", c.DriverID != ""
+	hasWorker := c.WorkerID != ""
+	hasApp := c.AppID != ""
+	hasDriver := c.DriverID != ""
 	switch {
 	case hasWorker && !hasApp && !hasDriver:
 		if t.worker(c.WorkerID) == nil {
 			return false, nil
 		}
 		w := t.editWorker(c.WorkerID)
-		w.Release, w.WireVersions = c.Release, cmp.Or(c.WireVersions, w.WireVersions)
+		w.Release = c.Release
+		if c.WireVersions != 0 {
+			w.WireVersions = c.WireVersions
+		}
 	case hasApp && !hasWorker && !hasDriver:
 		if t.activeApp(c.AppID) == nil {
 			return false, nil
 		}
 		a := t.editApp(c.AppID)
-		a.Release, a.WireVersions = c.Release, cmp.Or(c.WireVersions, a.WireVersions)
+		a.Release = c.Release
+		if c.WireVersions != 0 {
+			a.WireVersions = c.WireVersions
+		}
 	case hasDriver && !hasWorker && !hasApp:
 		d := t.driver(c.DriverID)
 		if d == nil || d.State.Finished() {
 			return false, nil
 		}
 		changed := *d
-		changed.Release, changed.WireVersions = c.Release, cmp.Or(c.WireVersions, d.WireVersions)
+		changed.Release = c.Release
+		if c.WireVersions != 0 {
+			changed.WireVersions = c.WireVersions
+		}
 		t.putDriver(&changed)
 	default:
 		return nil, invalid(c, "exactly one of worker, application and driver must be set")

@@ -1,15 +1,11 @@
 package fsm
 
-import (
-	"cmp"
-)
-
 func (t *tx) submitDriver(c SubmitDriver) (any, error) {
 	d, err := newDriver(c)
-	if err == nil {
-		err = t.nameDriver(d)
-	}
 	if err != nil {
+		return nil, invalid(c, "%w", err)
+	}
+	if err := t.nameDriver(d); err != nil {
 		return nil, invalid(c, "%w", err)
 	}
 	t.putDriver(d)
@@ -20,36 +16,81 @@ func (t *tx) submitDriver(c SubmitDriver) (any, error) {
 // newDriver validates a submission and returns its driver, which has no id yet.
 func newDriver(c SubmitDriver) (*Driver, error) {
 	reqs, err := normalAmounts(c.ResourceReqs)
-	if err := firstError(err, checkPayload(c.Payload), checkStamp(c.Stamp), checkAmount("driver cores", c.Cores),
-		checkAmount("driver memory", c.MemoryMB), checkURL("main class", c.MainClass), checkURL("jar URL", c.JarURL),
-		checkURL("client", c.Client), checkURL("release", c.Release)); err != nil {
+	if err != nil {
 		return nil, err
 	}
-	return &Driver{SubmittedAtMillis: c.NowMillis, SubmitStamp: c.Stamp, IDPattern: c.IDPattern, Cores: c.Cores,
-		MemoryMB: c.MemoryMB, Supervise: c.Supervise, ResourceReqs: reqs, MainClass: c.MainClass, JarURL: c.JarURL,
-		WireVersions: c.WireVersions,
-		Release:      c.Release,
-		Client:       c.Client,
-		Source:       c.Source,
-		Payload:      c.Payload,
-		PayloadSum:   payloadSum(c.Payload)}, nil
+	if err := checkSubmission(c); err != nil {
+		return nil, err
+	}
+	return &Driver{
+		SubmittedAtMillis: c.NowMillis,
+		SubmitStamp:       c.Stamp,
+		IDPattern:         c.IDPattern,
+		Cores:             c.Cores,
+		MemoryMB:          c.MemoryMB,
+		Supervise:         c.Supervise,
+		ResourceReqs:      reqs,
+		MainClass:         c.MainClass,
+		JarURL:            c.JarURL,
+		WireVersions:      c.WireVersions,
+		Release:           c.Release,
+		Client:            c.Client,
+		Source:            c.Source,
+		Payload:           c.Payload,
+		PayloadSum:        payloadSum(c.Payload),
+	}, nil
+}
+
+func checkSubmission(c SubmitDriver) error {
+	if err := checkPayload(c.Payload); err != nil {
+		return err
+	}
+	if err := checkStamp(c.Stamp); err != nil {
+		return err
+	}
+	if err := checkAmount("driver cores", c.Cores); err != nil {
+		return err
+	}
+	if err := checkAmount("driver memory", c.MemoryMB); err != nil {
+		return err
+	}
+	if err := checkURL("main class", c.MainClass); err != nil {
+		return err
+	}
+	if err := checkURL("jar URL", c.JarURL); err != nil {
+		return err
+	}
+	if err := checkURL("client", c.Client); err != nil {
+		return err
+	}
+	return checkURL("release", c.Release)
 }
 
 // nameDriver assigns a new driver's number and id. The first id of a relaunch chain stays reserved while the chain is
 // unfinished, even after its own entry is deleted, because the submitter still uses it (S10). Checking that scans all
 // unfinished drivers, so it is done only for patterns that can repeat an id.
 func (t *tx) nameDriver(d *Driver) error {
-	number, pattern := t.globals.NextDriverNumber, cmp.Or(d.IDPattern, DefaultDriverIDPattern)
-	id, err := formatID(pattern, d.SubmitStamp, number)
-	if err == nil {
-		id, err = uniqueID(id, number, func(id string) bool {
-			return t.driver(id) != nil || id == d.Origin || !showsNumber(pattern) && t.driverByOrigin(id) != nil
-		})
+	number := t.globals.NextDriverNumber
+	pattern := d.IDPattern
+	if pattern == "" {
+		pattern = DefaultDriverIDPattern
 	}
+	id, err := formatID(pattern, d.SubmitStamp, number)
 	if err != nil {
 		return err
 	}
-	d.ID, d.Number = id, number
+	taken := func(id string) bool {
+		if t.driver(id) != nil || id == d.Origin {
+			return true
+		}
+		return !showsNumber(pattern) && t.driverByOrigin(id) != nil
+	}
+	id, err = uniqueID(id, number, taken)
+	if err != nil {
+		return err
+	}
+	d.ID = id
+	d.Number = number
 	t.editGlobals().NextDriverNumber++
 	return nil
 }
@@ -113,12 +154,20 @@ func (t *tx) driverChanged(c DriverChanged) (any, error) {
 	if !c.State.Finished() {
 		return nil, invalid(c, "%s is not a final state", c.State)
 	}
-	switch d := t.driver(c.DriverID); {
-	case d == nil || d.WorkerID != c.WorkerID && d.WorkerID != "": // A restored driver may have run on any worker.
+	d := t.driver(c.DriverID)
+	if d == nil {
 		return DriverChangedResult{}, nil
+	}
+	// A restored driver has no worker, and may have run on any.
+	if d.WorkerID != "" && d.WorkerID != c.WorkerID {
+		return DriverChangedResult{}, nil
+	}
+	switch {
 	case d.State == DriverStateUnknown && c.State.reportable():
 		changed := *d
-		changed.State, changed.Exception, changed.EndReason = c.State, truncate(c.Exception), ""
+		changed.State = c.State
+		changed.Exception = truncate(c.Exception)
+		changed.EndReason = ""
 		t.putDriver(&changed)
 		t.recordEnd(EventDriver, d.ID, c.State.String(), c.Exception)
 	case !d.running():
@@ -151,15 +200,24 @@ func (t *tx) endDriver(d *Driver, end driverEnding) {
 	g := t.editGlobals()
 	g.CompletedDrivers++
 	changed := *d
-	changed.State, changed.EndedAtMillis, changed.CompletedSeq = end.state, t.meta.NowMillis, g.CompletedDrivers
-	changed.Exception, changed.EndReason, changed.Successor = truncate(end.exception),
-		truncate(end.reason), end.successor
-	changed.Payload, changed.NotBeforeMillis = nil, 0
+	changed.State = end.state
+	changed.EndedAtMillis = t.meta.NowMillis
+	changed.CompletedSeq = g.CompletedDrivers
+	changed.Exception = truncate(end.exception)
+	changed.EndReason = truncate(end.reason)
+	changed.Successor = end.successor
+	changed.Payload = nil
+	changed.NotBeforeMillis = 0
 	t.putDriver(&changed)
+
+	reason := end.reason
 	if end.successor != "" {
-		end.reason = "as " + end.successor + ": " + end.reason
+		reason = "as " + end.successor + ": " + reason
 	}
-	t.recordEnd(EventDriver, d.ID, end.state.String(), cmp.Or(end.reason, end.exception))
+	if reason == "" {
+		reason = end.exception
+	}
+	t.recordEnd(EventDriver, d.ID, end.state.String(), reason)
 }
 
 // freeDriver releases the resources that a running driver holds on its worker.

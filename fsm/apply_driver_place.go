@@ -53,9 +53,14 @@ func checkDriverPlacement(d *Driver, w *Worker) DropReason {
 func (t *tx) launchDriver(d *Driver, workerID string, resources []Resource) {
 	w := t.editWorker(workerID)
 	changed := *d
-	changed.State, changed.LaunchedAtMillis, changed.NotBeforeMillis = DriverStateRunning, t.meta.NowMillis, 0
-	changed.WorkerID, changed.WorkerHost, changed.WorkerPort = w.ID, w.Host, w.Port
-	changed.WorkerWebUIURL, changed.FinishedBefore = w.WebUIURL, w.LastDriver
+	changed.State = DriverStateRunning
+	changed.LaunchedAtMillis = t.meta.NowMillis
+	changed.NotBeforeMillis = 0
+	changed.WorkerID = w.ID
+	changed.WorkerHost = w.Host
+	changed.WorkerPort = w.Port
+	changed.WorkerWebUIURL = w.WebUIURL
+	changed.FinishedBefore = w.LastDriver
 	changed.Resources = resources
 	w.CoresUsed += d.Cores
 	w.MemoryUsedMB += d.MemoryMB

@@ -1,7 +1,5 @@
 package fsm
 
-import "cmp"
-
 // loseDrivers ends or relaunches the drivers of a removed worker (B-060, B-138).
 func (t *tx) loseDrivers(workerID, message string) {
 	for _, d := range t.driversOfWorker(workerID) {
@@ -25,16 +23,28 @@ func (t *tx) loseDriver(d *Driver, message string) {
 // relaunchDriver queues a successor. The successor gets a new id, so a late report about the old copy cannot be
 // mistaken for one about the new (S10).
 func (t *tx) relaunchDriver(d *Driver, message string) {
-	next := &Driver{SubmittedAtMillis: t.meta.NowMillis, SubmitStamp: t.meta.Stamp,
-		IDPattern: d.IDPattern, Cores: d.Cores,
-		MemoryMB: d.MemoryMB, Supervise: true, ResourceReqs: d.ResourceReqs, MainClass: d.MainClass, JarURL: d.JarURL,
-		WireVersions: d.WireVersions,
-		Release:      d.Release,
-		Payload:      d.Payload,
-		PayloadSum:   d.PayloadSum,
-		Source:       d.Source,
-		Predecessor:  d.ID,
-		Origin:       cmp.Or(d.Origin, d.ID), Attempt: d.Attempt + 1}
+	next := &Driver{
+		SubmittedAtMillis: t.meta.NowMillis,
+		SubmitStamp:       t.meta.Stamp,
+		Supervise:         true,
+		IDPattern:         d.IDPattern,
+		Cores:             d.Cores,
+		MemoryMB:          d.MemoryMB,
+		ResourceReqs:      d.ResourceReqs,
+		MainClass:         d.MainClass,
+		JarURL:            d.JarURL,
+		WireVersions:      d.WireVersions,
+		Release:           d.Release,
+		Payload:           d.Payload,
+		PayloadSum:        d.PayloadSum,
+		Source:            d.Source,
+		Origin:            d.Origin,
+		Predecessor:       d.ID,
+		Attempt:           d.Attempt + 1,
+	}
+	if next.Origin == "" {
+		next.Origin = d.ID
+	}
 	if checkStamp(next.SubmitStamp) != nil {
 		next.SubmitStamp = d.SubmitStamp
 	}
@@ -88,8 +98,13 @@ func (t *tx) requeueDriver(d *Driver) {
 	}
 	t.freeDriver(d)
 	changed := *d
-	changed.State, changed.LaunchedAtMillis, changed.FinishedBefore = DriverStateSubmitted, 0, ""
-	changed.WorkerID, changed.WorkerHost, changed.WorkerPort, changed.WorkerWebUIURL = "", "", 0, ""
+	changed.State = DriverStateSubmitted
+	changed.LaunchedAtMillis = 0
+	changed.FinishedBefore = ""
+	changed.WorkerID = ""
+	changed.WorkerHost = ""
+	changed.WorkerPort = 0
+	changed.WorkerWebUIURL = ""
 	changed.Resources = nil
 	t.putDriver(&changed)
 	t.record(Event{Kind: EventDriver, Subject: d.ID, Message: "queued again", Reason: "not started on " + d.WorkerID})

@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"slices"
 	"strconv"
 )
@@ -15,7 +14,8 @@ type ending struct {
 
 // notifyDriver sends an update about an executor to the driver of its application.
 func (t *tx) notifyDriver(e *Executor, update ExecutorUpdated) {
-	update.Driver, update.ExecID = t.app(e.AppID).Ref(), e.ID
+	update.Driver = t.app(e.AppID).Ref()
+	update.ExecID = e.ID
 	t.emit(update)
 }
 
@@ -81,7 +81,9 @@ func (a *Application) activeState() AppState {
 // runExecutor marks a LAUNCHING executor RUNNING. That does not reset the failure count; see crashloop.go.
 func (t *tx) runExecutor(e *Executor) {
 	changed := *e
-	changed.State, changed.Delivered, changed.RunningAtMillis = ExecutorRunning, true, t.meta.NowMillis
+	changed.State = ExecutorRunning
+	changed.Delivered = true
+	changed.RunningAtMillis = t.meta.NowMillis
 	t.putExecutor(&changed)
 	t.editApp(e.AppID).RunningCount++
 }
@@ -131,7 +133,11 @@ func (t *tx) executorFinished(e *Executor, c ExecutorChanged) bool {
 	if normalExit || c.WorkerStopping || e.State == ExecutorDecommissioned {
 		return false
 	}
-	t.recordFailure(e, cmp.Or(end.message, c.State.String()))
+	cause := end.message
+	if cause == "" {
+		cause = c.State.String()
+	}
+	t.recordFailure(e, cause)
 	a := t.editApp(e.AppID)
 	limit := t.globals.Settings.MaxExecutorRetries
 	a.countFailure(e, c.ExitStatus, t.meta.NowMillis, limit)

@@ -85,7 +85,9 @@ func (t *tx) dropStaged() {
 		t.tables.staged.del(numberKey(uint64(s.Seq)))
 	}
 	g := t.editGlobals()
-	g.StagedID, g.StagedChunks, g.StagedBytes = "", 0, 0
+	g.StagedID = ""
+	g.StagedChunks = 0
+	g.StagedBytes = 0
 }
 
 func (t *tx) commitRestore(c CommitRestore) (any, error) {

@@ -1,9 +1,6 @@
 package fsm
 
-import (
-	"cmp"
-	"slices"
-)
+import "slices"
 
 // These texts reach drivers and the UI. They are Spark's own, because operators search for them.
 const (
@@ -15,9 +12,10 @@ const (
 
 func (t *tx) registerWorker(c RegisterWorker) (any, error) {
 	resources, err := normalResources(c.Resources)
-	if err := firstError(err, checkID("worker id", c.ID), checkAddress("worker", Address{Host: c.Host, Port: c.Port}),
-		checkAddress("worker RPC", c.Address), checkAmount("cores", c.Cores), checkAmount("memory", c.MemoryMB),
-		checkURL("web UI URL", c.WebUIURL)); err != nil {
+	if err != nil {
+		return nil, invalid(c, "%w", err)
+	}
+	if err := checkWorker(c); err != nil {
 		return nil, invalid(c, "%w", err)
 	}
 	if w := resourcesWeight(resources); w > MaxEntityBytes {
@@ -56,6 +54,25 @@ func (t *tx) registerWorker(c RegisterWorker) (any, error) {
 	return result, nil
 }
 
+func checkWorker(c RegisterWorker) error {
+	if err := checkID("worker id", c.ID); err != nil {
+		return err
+	}
+	if err := checkAddress("worker", Address{Host: c.Host, Port: c.Port}); err != nil {
+		return err
+	}
+	if err := checkAddress("worker RPC", c.Address); err != nil {
+		return err
+	}
+	if err := checkAmount("cores", c.Cores); err != nil {
+		return err
+	}
+	if err := checkAmount("memory", c.MemoryMB); err != nil {
+		return err
+	}
+	return checkURL("web UI URL", c.WebUIURL)
+}
+
 // dropDeadPredecessors deletes DEAD workers with the same host and port. As in Spark, this happens even if the
 // registration is then rejected (B-014).
 func (t *tx) dropDeadPredecessors(c RegisterWorker) {
@@ -74,17 +91,29 @@ func (t *tx) freshWorker(c RegisterWorker, state WorkerState) *Worker {
 // instead (B-012, G-05).
 func (t *tx) refreshWorker(c RegisterWorker) {
 	w := t.editWorker(c.ID)
-	w.Host, w.Port, w.Address, w.Draining = c.Host, c.Port, c.Address, t.tables.isDrained(c.Address.Host)
-	w.Cores, w.MemoryMB, w.Resources, w.WebUIURL = c.Cores, c.MemoryMB, c.Resources, c.WebUIURL
-	w.WireVersions, w.Source = cmp.Or(c.WireVersions, w.WireVersions), c.Source
+	w.Host = c.Host
+	w.Port = c.Port
+	w.Address = c.Address
+	w.Draining = t.tables.isDrained(c.Address.Host)
+	w.Cores = c.Cores
+	w.MemoryMB = c.MemoryMB
+	w.Resources = c.Resources
+	w.WebUIURL = c.WebUIURL
+	w.Source = c.Source
+	if c.WireVersions != 0 {
+		w.WireVersions = c.WireVersions
+	}
 }
 
 // reviveRegistered replaces a DEAD entry with an empty live one. The release and the decommission flag carry
 // over, because the same id means the same process (B-204).
 func (t *tx) reviveRegistered(c RegisterWorker, old *Worker) {
 	w := t.freshWorker(c, liveState(old))
-	w.Release, w.Decommissioned = old.Release, old.Decommissioned
-	w.WireVersions = cmp.Or(w.WireVersions, old.WireVersions)
+	w.Release = old.Release
+	w.Decommissioned = old.Decommissioned
+	if w.WireVersions == 0 {
+		w.WireVersions = old.WireVersions
+	}
 	t.putWorker(c.ID, w)
 }
 
@@ -112,7 +141,8 @@ func (t *tx) removeWorker(id, reason string) {
 	w := t.editWorker(id)
 	event := Event{Kind: EventWorker, Subject: id, Message: "lost", Reason: reason, Failure: true}
 	if (w.Draining || w.Decommissioned) && w.ExecutorCount+w.DriverCount == 0 { // it was prepared to be stopped
-		event.Message, event.Failure = "removed", false
+		event.Message = "removed"
+		event.Failure = false
 	}
 	t.record(event)
 	message, host := messageLostPrefix+reason, w.Host
@@ -122,7 +152,9 @@ func (t *tx) removeWorker(id, reason string) {
 	}
 	t.refundFailures(id)
 	t.loseDrivers(id, message)
-	w.State, w.RemovedAtMillis, w.RemovalReason = WorkerDead, t.meta.NowMillis, reason
+	w.State = WorkerDead
+	w.RemovedAtMillis = t.meta.NowMillis
+	w.RemovalReason = reason
 	t.emit(WorkerRemoved{WorkerID: id, Host: w.Host, Message: reason, Drivers: t.activeDrivers()})
 }
 
@@ -195,7 +227,8 @@ func (t *tx) decommissionWorkers(c DecommissionWorkers) (any, error) {
 // stay assigned to the worker, where they still run (B-066).
 func (t *tx) decommissionWorker(id string) {
 	w := t.editWorker(id)
-	w.State, w.Decommissioned = WorkerDecommissioned, true
+	w.State = WorkerDecommissioned
+	w.Decommissioned = true
 	t.record(Event{Kind: EventWorker, Subject: id, Message: "decommissioned"})
 	message, host := MessageDecommissioned, w.Host
 	for _, e := range t.executorsOfWorker(id) {
@@ -211,8 +244,16 @@ func (t *tx) decommissionWorker(id string) {
 
 func (t *tx) reconcileWorker(c ReconcileWorker) (any, error) {
 	w := t.worker(c.WorkerID)
-	if w == nil || (!w.Live() && (c.NoReport || !t.reviveReporting(w))) {
+	if w == nil {
 		return ReconcileResult{}, nil
+	}
+	if !w.Live() {
+		if c.NoReport {
+			return ReconcileResult{}, nil
+		}
+		if revived := t.reviveReporting(w); !revived {
+			return ReconcileResult{}, nil
+		}
 	}
 	result := ReconcileResult{Known: true, Revived: !w.Live()}
 	reported := make(map[ExecutorKey]bool, len(c.Reported))
@@ -246,7 +287,9 @@ func (t *tx) reviveReporting(old *Worker) bool {
 		return false
 	}
 	w := t.editWorker(old.ID)
-	w.State, w.RemovedAtMillis, w.RemovalReason = liveState(old), 0, ""
+	w.State = liveState(old)
+	w.RemovedAtMillis = 0
+	w.RemovalReason = ""
 	w.RegisteredAtMillis = t.meta.NowMillis
 	t.record(Event{Kind: EventWorker, Subject: w.ID, Message: "returned"})
 	return true

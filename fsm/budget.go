@@ -1,7 +1,6 @@
 package fsm
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 )
@@ -53,7 +52,8 @@ func (b Budget) Share() int { return max(b.Limit-b.Used+b.Held, 0) / 2 }
 
 // Add returns the budget after the source has taken size more bytes.
 func (b Budget) Add(size int) Budget {
-	b.Used, b.Held = b.Used+size, b.Held+size
+	b.Used = b.Used + size
+	b.Held = b.Held + size
 	return b
 }
 
@@ -75,9 +75,13 @@ func (b Budget) Crowded() bool { return b.Held > 0 && b.Held >= b.Share()-b.Shar
 
 // String describes the budget and the next step.
 func (b Budget) String() string {
+	source := b.Source
+	if source == "" {
+		source = "(unknown)"
+	}
 	return fmt.Sprintf("address %s holds %d MiB of its share of %d MiB (all addresses: %d of %d MiB); end some of its "+
 		"drivers or applications, or raise %s on the masters",
-		cmp.Or(b.Source, "(unknown)"), b.Held>>20, b.Share()>>20, b.Used>>20, b.Limit>>20, BudgetSetting)
+		source, b.Held>>20, b.Share()>>20, b.Used>>20, b.Limit>>20, BudgetSetting)
 }
 
 // Budget returns the budget of a source in O(log n).
@@ -99,7 +103,12 @@ func (v View) LargestBudget() Budget {
 	return v.Budget(largest.source)
 }
 
-func (s Settings) budget() int { return cmp.Or(s.MaxStateBytes, DefaultMaxStateBytes) }
+func (s Settings) budget() int {
+	if s.MaxStateBytes == 0 {
+		return DefaultMaxStateBytes
+	}
+	return s.MaxStateBytes
+}
 
 // account holds the bytes that are charged to a source. history is the part for entities that have ended.
 type account struct {
@@ -114,7 +123,8 @@ func (t *tx) charge(source string, size int, history bool) {
 	}
 	t.totals.HeapBytes += size
 	a, _ := t.tables.accounts.get(idKey(source))
-	a.source, a.bytes = source, a.bytes+size
+	a.source = source
+	a.bytes = a.bytes + size
 	if history {
 		a.history += size
 	}
@@ -266,7 +276,9 @@ func (c *checker) accounts() error {
 	chargeAll(&c.t.executors, t.chargeExecutor)
 	chargeAll(&c.t.removed, t.chargeRemoved)
 	c.totals.HeapBytes = t.totals.HeapBytes
-	if got, want := c.t.accounts.collect(anyKey), t.tables.accounts.collect(anyKey); !slices.Equal(got, want) {
+	got := c.t.accounts.collect(anyKey)
+	want := t.tables.accounts.collect(anyKey)
+	if !slices.Equal(got, want) {
 		return fmt.Errorf("accounts are %v, want %v", got, want)
 	}
 	return nil

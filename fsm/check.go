@@ -180,9 +180,10 @@ func (c *checker) workerIndexes(w *Worker) error {
 	}
 	switch w.State {
 	case WorkerAlive, WorkerDecommissioned:
-		return firstError(
-			checkIndex("workers by address", &c.t.workerByAddress, addressKey(w.Address), w.ID),
-			checkIndex("workers by host", &c.t.workerByHost, hostKey(w.Address.Host, w.ID), w.ID))
+		if err := checkIndex("workers by address", &c.t.workerByAddress, addressKey(w.Address), w.ID); err != nil {
+			return err
+		}
+		return checkIndex("workers by host", &c.t.workerByHost, hostKey(w.Address.Host, w.ID), w.ID)
 	case WorkerDead:
 		return checkIndex("DEAD workers", &c.t.deadByHostPort, pairKey(w.HostPort(), w.ID), w.ID)
 	}
@@ -273,9 +274,10 @@ func (c *checker) activeApp(a *Application) error {
 	if _, ok := c.t.pending.get(numberKey(a.Number)); ok != wantsExecutors(a) {
 		return fmt.Errorf("application %s: presence in the pending index is %t", a.ID, ok)
 	}
-	return firstError(
-		checkIndex("applications by driver", &c.t.appByDriver, addressKey(a.Driver), a.ID),
-		checkIndex("queue", &c.t.queue, numberKey(a.Number), a.ID))
+	if err := checkIndex("applications by driver", &c.t.appByDriver, addressKey(a.Driver), a.ID); err != nil {
+		return err
+	}
+	return checkIndex("queue", &c.t.queue, numberKey(a.Number), a.ID)
 }
 
 func (c *checker) removed() error {

@@ -73,7 +73,10 @@ func (c *checker) waitingDriver(d *Driver) error {
 			d.ID, d.WorkerID,
 			d.Resources, d.KillRequested, d.Delivered)
 	}
-	return firstError(checkIndex("queue of drivers", &c.t.driverQueue, numberKey(d.Number), d.ID), c.activeDriver(d))
+	if err := checkIndex("queue of drivers", &c.t.driverQueue, numberKey(d.Number), d.ID); err != nil {
+		return err
+	}
+	return c.activeDriver(d)
 }
 
 func (c *checker) activeDriver(d *Driver) error {
@@ -98,6 +101,11 @@ func (c *checker) runningDriver(d *Driver) error {
 	h.cores += d.Cores
 	h.memoryMB += d.MemoryMB
 	h.drivers++
-	return firstError(h.take(w.ID, d.Resources), c.activeDriver(d),
-		checkIndex("drivers by worker", &c.t.driversByWorker, pairKey(d.WorkerID, d.ID), d.ID))
+	if err := h.take(w.ID, d.Resources); err != nil {
+		return err
+	}
+	if err := c.activeDriver(d); err != nil {
+		return err
+	}
+	return checkIndex("drivers by worker", &c.t.driversByWorker, pairKey(d.WorkerID, d.ID), d.ID)
 }

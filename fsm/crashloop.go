@@ -57,7 +57,11 @@ func (a *Application) resetFailures() {
 }
 
 func (a *Application) endLoop() {
-	a.LoopFailures, a.LastFailureMillis, a.NotBeforeMillis, a.LastFailureWorker, a.ReplacementID = 0, 0, 0, "", 0
+	a.LoopFailures = 0
+	a.LastFailureMillis = 0
+	a.NotBeforeMillis = 0
+	a.LastFailureWorker = ""
+	a.ReplacementID = 0
 }
 
 // signaled reports whether an exit status is that of a process ended by SIGHUP, SIGINT, SIGKILL or SIGTERM.
@@ -82,7 +86,9 @@ func (a *Application) countFailure(e *Executor, exitStatus *int, now int64, limi
 		return
 	}
 	a.LoopFailures++
-	a.LastFailureMillis, a.LastFailureWorker, a.ReplacementID = now, e.WorkerID, a.NextExecutorID
+	a.LastFailureMillis = now
+	a.LastFailureWorker = e.WorkerID
+	a.ReplacementID = a.NextExecutorID
 	if wait := crashLoopDelayMillis(a.LoopFailures); wait > 0 {
 		a.NotBeforeMillis = now + wait
 	}
@@ -96,7 +102,8 @@ func (t *tx) refundFailures(workerID string) {
 			a = t.editApp(id)
 			a.RetryCount--
 			a.LoopFailures--
-			a.NotBeforeMillis, a.LastFailureWorker = 0, ""
+			a.NotBeforeMillis = 0
+			a.LastFailureWorker = ""
 		}
 	}
 }

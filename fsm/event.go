@@ -50,7 +50,8 @@ type RecordEvent struct {
 }
 
 func (t *tx) recordEvent(c RecordEvent) (any, error) {
-	if t.record(c.Event); c.Event.Kind == EventOperator {
+	t.record(c.Event)
+	if c.Event.Kind == EventOperator {
 		t.putAction(t.events[0])
 	}
 	return nil, nil
@@ -58,7 +59,9 @@ func (t *tx) recordEvent(c RecordEvent) (any, error) {
 
 // record adds an event to the command's Result.
 func (t *tx) record(e Event) {
-	e.Seq, e.TimeMillis, e.Term = t.index*seqPerEntry+uint64(len(t.events)), t.meta.NowMillis, t.term
+	e.Seq = t.index*seqPerEntry + uint64(len(t.events))
+	e.TimeMillis = t.meta.NowMillis
+	e.Term = t.term
 	t.events = append(t.events, e.Bounded())
 }
 

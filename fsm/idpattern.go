@@ -109,13 +109,17 @@ func parseDirective(text string) (directive, int, error) {
 				d.zero = true
 			}
 			digits++
-			if number = number*10 + int(c-'0'); number > maxNumberWidth {
+			number = number*10 + int(c-'0')
+			if number > maxNumberWidth {
 				return d, 0, errors.New("width or index is too large")
 			}
 		case c == '$' && d.index == 0 && number > 0 && !d.zero:
-			d.index, number, digits = number, 0, 0
+			d.index = number
+			number = 0
+			digits = 0
 		case c == 's' || c == 'd' || (c == '%' && i == 0):
-			d.verb, d.width = c, number
+			d.verb = c
+			d.width = number
 			return d, i + 1, nil
 		default:
 			return d, 0, fmt.Errorf("%%%s is not supported", text[:i+1])

@@ -59,39 +59,77 @@ type ImportedExecutor struct {
 // Snapshot returns the imported state at nowMillis. Its index is 0, which marks it as imported. The error names the
 // entity that is invalid.
 func (im *Import) Snapshot(nowMillis int64) (Snapshot, error) {
-	s, sums := emptyState(), NewEncoder()
-	var err error
-	// Each step is a transaction of its own, because indexes are updated only when one ends.
-	step := func(id string, edit func(*tx) (any, error)) {
-		t := newTx(s, sums, 0, 0, Meta{NowMillis: nowMillis})
-		if _, failed := edit(t); failed != nil {
-			err = cmp.Or(err, fmt.Errorf("import %s: %w", truncate(id), failed))
-		} else {
-			s = t.finish()
-		}
-	}
-	for _, w := range im.Workers {
-		step(w.ID, func(t *tx) (any, error) { t.meta = w.Meta; return t.registerWorker(w.RegisterWorker) })
-	}
-	for _, a := range im.Applications {
-		step(a.ID, func(t *tx) (any, error) { return nil, t.importApplication(a) })
-	}
-	for _, d := range im.Drivers {
-		step(d.ID, func(t *tx) (any, error) { return nil, t.importDriver(d) })
-	}
-	if err != nil {
+	b := &importer{state: emptyState(), sums: NewEncoder(), nowMillis: nowMillis}
+	if err := b.addEntities(im); err != nil {
 		return Snapshot{}, err
 	}
-	step("executors", func(t *tx) (any, error) { t.importExecutors(im); return nil, nil })
+	if err := b.applyExits(im); err != nil {
+		return Snapshot{}, err
+	}
+	b.state.tables.commit()
+	if err := Check(View{b.state}); err != nil {
+		return Snapshot{}, err
+	}
+	return Snapshot{b.state}, nil
+}
+
+// importer builds a state. Each entity has a transaction of its own, because indexes are updated only when one ends.
+type importer struct {
+	state     *state
+	sums      *Encoder
+	nowMillis int64
+}
+
+func (b *importer) begin() *tx { return newTx(b.state, b.sums, 0, 0, Meta{NowMillis: b.nowMillis}) }
+
+func importError(id string, err error) error { return fmt.Errorf("import %s: %w", truncate(id), err) }
+
+func (b *importer) addEntities(im *Import) error {
+	for _, w := range im.Workers {
+		t := b.begin()
+		t.meta = w.Meta
+		if _, err := t.registerWorker(w.RegisterWorker); err != nil {
+			return importError(w.ID, err)
+		}
+		b.state = t.finish()
+	}
+	for _, a := range im.Applications {
+		t := b.begin()
+		if err := t.importApplication(a); err != nil {
+			return importError(a.ID, err)
+		}
+		b.state = t.finish()
+	}
+	for _, d := range im.Drivers {
+		t := b.begin()
+		if err := t.importDriver(d); err != nil {
+			return importError(d.ID, err)
+		}
+		b.state = t.finish()
+	}
+	t := b.begin()
+	t.importExecutors(im)
+	b.state = t.finish()
+	return nil
+}
+
+func (b *importer) applyExits(im *Import) error {
 	for _, c := range im.ExecutorExits {
 		c.WorkerStopping = true // None was replaced, so their number shows no crash loop.
-		step(c.AppID, func(t *tx) (any, error) { return t.executorChanged(c) })
+		t := b.begin()
+		if _, err := t.executorChanged(c); err != nil {
+			return importError(c.AppID, err)
+		}
+		b.state = t.finish()
 	}
 	for _, c := range im.DriverExits {
-		step(c.DriverID, func(t *tx) (any, error) { return t.driverChanged(c) })
+		t := b.begin()
+		if _, err := t.driverChanged(c); err != nil {
+			return importError(c.DriverID, err)
+		}
+		b.state = t.finish()
 	}
-	s.tables.commit()
-	return Snapshot{s}, cmp.Or(err, Check(View{s}))
+	return nil
 }
 
 // importNumber returns the number of an imported entity, and advances the counter beyond the digits that end its id.
@@ -106,12 +144,17 @@ func importNumber(counter *uint64, id string) uint64 {
 
 func (t *tx) importApplication(c ImportedApplication) error {
 	profile, err := checkApplication(c.RegisterApplication)
-	if err := firstError(err, checkID("application id", c.ID)); err != nil {
+	if err != nil {
+		return err
+	}
+	if err := checkID("application id", c.ID); err != nil {
 		return err
 	}
 	t.meta = c.Meta
 	a := t.newApplication(c.RegisterApplication, profile)
-	a.ID, a.Number, a.Confirmed = c.ID, importNumber(&t.editGlobals().NextAppNumber, c.ID), true
+	a.ID = c.ID
+	a.Number = importNumber(&t.editGlobals().NextAppNumber, c.ID)
+	a.Confirmed = true
 	a.updateState()
 	t.putApp(a.ID, a)
 	return nil
@@ -119,17 +162,26 @@ func (t *tx) importApplication(c ImportedApplication) error {
 
 func (t *tx) importDriver(c ImportedDriver) error {
 	d, err := newDriver(c.SubmitDriver)
-	resources, resourceErr := normalResources(c.Resources)
-	if err := firstError(err, resourceErr, checkID("driver id", c.ID)); err != nil {
+	if err != nil {
 		return err
 	}
-	d.ID, d.Number = c.ID, importNumber(&t.editGlobals().NextDriverNumber, c.ID)
+	resources, err := normalResources(c.Resources)
+	if err != nil {
+		return err
+	}
+	if err := checkID("driver id", c.ID); err != nil {
+		return err
+	}
+	d.ID = c.ID
+	d.Number = importNumber(&t.editGlobals().NextDriverNumber, c.ID)
 	t.putDriver(d)
-	switch w := t.worker(c.WorkerID); {
-	case c.WorkerID == "":
-	case w != nil && resourcesFit(w, Profile{Resources: d.ResourceReqs}, resources):
+	if c.WorkerID == "" {
+		return nil
+	}
+	w := t.worker(c.WorkerID)
+	if w != nil && resourcesFit(w, Profile{Resources: d.ResourceReqs}, resources) {
 		t.launchDriver(d, w.ID, resources)
-	default:
+	} else {
 		t.endDriver(d, driverEnding{state: DriverStateUnknown, reason: "its worker no longer runs the driver"})
 	}
 	return nil
@@ -155,7 +207,8 @@ func (t *tx) importExecutors(im *Import) {
 	}
 	for _, c := range im.Applications {
 		a := t.editApp(c.ID)
-		switch p := a.profile(DefaultProfileID); {
+		p := a.profile(DefaultProfileID)
+		switch {
 		case c.Target != nil:
 			p.Target = *c.Target
 		case c.InitialExecutorLimit != nil:
@@ -168,14 +221,26 @@ func (t *tx) importExecutors(im *Import) {
 
 // importExecutor adds an executor if there is room for it. A profile other than the default one is derived from it.
 func (t *tx) importExecutor(e ImportedExecutor) {
-	a, w := t.activeApp(e.AppID), t.worker(e.WorkerID)
+	a := t.activeApp(e.AppID)
+	if a == nil || e.Cores > a.CoresLeft() {
+		return
+	}
+	w := t.worker(e.WorkerID)
+	if w == nil || w.State != WorkerAlive {
+		return
+	}
+	if t.executor(ExecutorKey{e.AppID, e.ExecID}) != nil {
+		return
+	}
 	resources, err := normalResources(e.Resources)
+	if err != nil {
+		return
+	}
 	profile := Profile{ID: e.ProfileID, Cores: &e.Cores, MemoryMB: e.MemoryMB}
 	for _, r := range resources {
 		profile.Resources = append(profile.Resources, ResourceAmount{r.Name, len(r.Addresses)})
 	}
-	if err != nil || a == nil || w == nil || w.State != WorkerAlive || e.Cores > a.CoresLeft() ||
-		t.executor(ExecutorKey{e.AppID, e.ExecID}) != nil || !resourcesFit(w, profile, resources) {
+	if !resourcesFit(w, profile, resources) {
 		return
 	}
 	a = t.editApp(a.ID)
@@ -183,15 +248,21 @@ func (t *tx) importExecutor(e ImportedExecutor) {
 		a.Profiles = append(a.Profiles, ProfileState{Profile: profile})
 		slices.SortFunc(a.Profiles, func(p, q ProfileState) int { return cmp.Compare(p.Profile.ID, q.Profile.ID) })
 	}
-	p, next := a.profile(e.ProfileID), max(a.NextExecutorID, e.ExecID+1)
+	p := a.profile(e.ProfileID)
 	if e.ProfileID != DefaultProfileID {
 		p.Target++
 	}
+	memoryMB := e.MemoryMB
+	if memoryMB == 0 {
+		memoryMB = p.Profile.MemoryMB
+	}
+	next := max(a.NextExecutorID, e.ExecID+1)
 	a.NextExecutorID = e.ExecID
 	launched := t.launchExecutor(Placement{AppID: a.ID, WorkerID: w.ID, ProfileID: e.ProfileID, Cores: e.Cores,
-		MemoryMB: cmp.Or(e.MemoryMB, p.Profile.MemoryMB), Resources: resources})
+		MemoryMB: memoryMB, Resources: resources})
 	a.NextExecutorID = next
-	if t.markDelivered(launched); e.State == ExecutorRunning {
+	t.markDelivered(launched)
+	if e.State == ExecutorRunning {
 		t.runExecutor(launched)
 	}
 }

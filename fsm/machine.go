@@ -29,7 +29,8 @@ func (m *Machine) Apply(index, term uint64, cmd Command) Result {
 	r, next := m.apply(base, index, term, cmd)
 	if r.Err != nil {
 		unchanged := *base
-		unchanged.index, unchanged.term = index, term
+		unchanged.index = index
+		unchanged.term = term
 		m.current.Store(&unchanged)
 		return r
 	}
@@ -84,7 +85,8 @@ func (m *Machine) applyTogether(entries []Entry) ([]Result, bool) {
 	results := make([]Result, len(entries))
 	s := m.current.Load()
 	for i, e := range entries {
-		if results[i], s = m.apply(s, e.Index, e.Term, e.Cmd); s == nil {
+		results[i], s = m.apply(s, e.Index, e.Term, e.Cmd)
+		if s == nil {
 			return nil, false
 		}
 	}

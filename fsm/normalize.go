@@ -64,15 +64,6 @@ func checkAmount(field string, n int) error {
 	return nil
 }
 
-func firstError(errs ...error) error {
-	for _, err := range errs {
-		if err != nil {
-			return err
-		}
-	}
-	return nil
-}
-
 // truncate limits informational text to MaxTextBytes without splitting a character.
 func truncate(text string) string { return truncateTo(text, MaxTextBytes) }
 
@@ -124,7 +115,10 @@ func normalResources(in []Resource) ([]Resource, error) {
 
 // normalProfile fills in the application's defaults (B-181) and sorts the resources.
 func normalProfile(p Profile, defaults Profile) (Profile, error) {
-	if err := firstError(checkAmount("profile id", p.ID), checkAmount("executor memory", p.MemoryMB)); err != nil {
+	if err := checkAmount("profile id", p.ID); err != nil {
+		return Profile{}, err
+	}
+	if err := checkAmount("executor memory", p.MemoryMB); err != nil {
 		return Profile{}, err
 	}
 	if p.Cores == nil {
@@ -148,7 +142,10 @@ func normalAmounts(in []ResourceAmount) ([]ResourceAmount, error) {
 	}
 	var out []ResourceAmount
 	for _, r := range in {
-		if err := firstError(checkID("resource name", r.Name), checkAmount("resource amount", r.Amount)); err != nil {
+		if err := checkID("resource name", r.Name); err != nil {
+			return nil, err
+		}
+		if err := checkAmount("resource amount", r.Amount); err != nil {
 			return nil, err
 		}
 		if r.Amount > 0 {

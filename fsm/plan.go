@@ -274,7 +274,8 @@ func newRequest(ps *ProfileState, coresLeft int) *request {
 func (r *request) assign(usable []*planWorker, spreadOut bool) {
 	total := 0
 	for _, w := range usable {
-		w.assignedCores, w.assignedExecutors = 0, 0
+		w.assignedCores = 0
+		w.assignedExecutors = 0
 		total += w.coresFree
 	}
 	r.toAssign = min(r.coresLeft, total)

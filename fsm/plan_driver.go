@@ -190,7 +190,8 @@ func (f *fleet) forDrivers(v View) []*planWorker {
 	}
 	mean := v.Totals().DriversRunning / max(v.Totals().Workers.Alive, 1)
 	for _, w := range order {
-		w.driverLoad, w.failedStarts = w.worker.DriverCount, failed[w.worker.ID]
+		w.driverLoad = w.worker.DriverCount
+		w.failedStarts = failed[w.worker.ID]
 		if w.failedStarts > 0 {
 			w.driverLoad = max(w.driverLoad, mean) + w.failedStarts
 		}

@@ -26,7 +26,8 @@ func failingWorkers(v View, a *Application) (failing map[string]bool) {
 			continue
 		}
 		left--
-		if failures[e.WorkerID]++; failures[e.WorkerID] == failingAfter {
+		failures[e.WorkerID]++
+		if failures[e.WorkerID] == failingAfter {
 			if failing == nil {
 				failing = map[string]bool{}
 			}

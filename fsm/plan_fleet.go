@@ -134,7 +134,9 @@ func (f *fleet) allocate(w *Worker) *planWorker {
 	}
 	pw := &f.chunk[0]
 	f.chunk = f.chunk[1:]
-	pw.worker, pw.coresFree, pw.memoryFree = w, w.CoresFree(), w.MemoryFreeMB()
+	pw.worker = w
+	pw.coresFree = w.CoresFree()
+	pw.memoryFree = w.MemoryFreeMB()
 	return pw
 }
 
@@ -223,7 +225,9 @@ func (f *fleet) usable(a *Application, profile Profile, limit int, among func(*W
 	if f.isUnmet(class, &need) {
 		return nil
 	}
-	out, fits, compatible := f.scratch[:0], 0, 0
+	out := f.scratch[:0]
+	fits := 0
+	compatible := 0
 	f.walk(func(w *planWorker) bool {
 		if !w.canGive(&need) {
 			return true

@@ -203,8 +203,13 @@ func (s *snapshotReader) addGlobals() error {
 
 func (s *snapshotReader) addWorker() error {
 	w := &Worker{}
-	if err := firstError(decodeMsgpack(s.body, w), checkID("worker id", w.ID),
-		checkAddress("worker", w.Address)); err != nil {
+	if err := decodeMsgpack(s.body, w); err != nil {
+		return err
+	}
+	if err := checkID("worker id", w.ID); err != nil {
+		return err
+	}
+	if err := checkAddress("worker", w.Address); err != nil {
 		return err
 	}
 	if s.tx.worker(w.ID) != nil {
@@ -216,8 +221,13 @@ func (s *snapshotReader) addWorker() error {
 
 func (s *snapshotReader) addApplication() error {
 	a := &Application{}
-	if err := firstError(decodeMsgpack(s.body, a), checkID("application id", a.ID),
-		checkAddress("driver", a.Driver)); err != nil {
+	if err := decodeMsgpack(s.body, a); err != nil {
+		return err
+	}
+	if err := checkID("application id", a.ID); err != nil {
+		return err
+	}
+	if err := checkAddress("driver", a.Driver); err != nil {
 		return err
 	}
 	if s.tx.app(a.ID) != nil {
@@ -250,8 +260,16 @@ func attachPayload(field *[]byte, payload []byte) error {
 
 func (s *snapshotReader) addExecutor() error {
 	e := &Executor{}
-	if err := firstError(decodeMsgpack(s.body, e), checkID("worker id", e.WorkerID), checkID("application id", e.AppID),
-		checkAmount("executor id", e.ID)); err != nil {
+	if err := decodeMsgpack(s.body, e); err != nil {
+		return err
+	}
+	if err := checkID("worker id", e.WorkerID); err != nil {
+		return err
+	}
+	if err := checkID("application id", e.AppID); err != nil {
+		return err
+	}
+	if err := checkAmount("executor id", e.ID); err != nil {
 		return err
 	}
 	if s.tx.executor(e.Key()) != nil {
@@ -263,7 +281,10 @@ func (s *snapshotReader) addExecutor() error {
 
 func (s *snapshotReader) addRemoved() error {
 	e := &RemovedExecutor{}
-	if err := firstError(decodeMsgpack(s.body, e), checkID("application id", e.AppID)); err != nil {
+	if err := decodeMsgpack(s.body, e); err != nil {
+		return err
+	}
+	if err := checkID("application id", e.AppID); err != nil {
 		return err
 	}
 	if _, twice := s.tx.tables.removed.get(removedKey(e.AppID, e.Seq)); twice {
@@ -289,7 +310,10 @@ func (s *snapshotReader) addStaged() error {
 
 func (s *snapshotReader) addDrainedHost() error {
 	var d drainedHost
-	if err := firstError(decodeMsgpack(s.body, &d), checkID("host", d.Host)); err != nil {
+	if err := decodeMsgpack(s.body, &d); err != nil {
+		return err
+	}
+	if err := checkID("host", d.Host); err != nil {
 		return err
 	}
 	if s.tx.tables.isDrained(d.Host) {
@@ -313,7 +337,10 @@ func (s *snapshotReader) addAction() error {
 
 func (s *snapshotReader) addDriver() error {
 	d := &Driver{}
-	if err := firstError(decodeMsgpack(s.body, d), checkID("driver id", d.ID)); err != nil {
+	if err := decodeMsgpack(s.body, d); err != nil {
+		return err
+	}
+	if err := checkID("driver id", d.ID); err != nil {
 		return err
 	}
 	if s.tx.driver(d.ID) != nil {

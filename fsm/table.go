@@ -51,7 +51,8 @@ func (t *table[T]) begin() {
 // commit ends the transaction and makes its changes visible to scan, cursor and len.
 func (t *table[T]) commit() {
 	if t.txn != nil {
-		t.tree, t.txn = *t.txn, nil
+		t.tree = *t.txn
+		t.txn = nil
 	}
 }
 
@@ -76,7 +77,8 @@ func (t *table[T]) scan(prefix tableKey, fn func(T) bool) { ascend(&t.tree, pref
 func (t *table[T]) cursor() func() T {
 	i, more := t.tree.Iter(), true
 	return func() (v T) {
-		if more = more && i.Next(); more {
+		more = more && i.Next()
+		if more {
 			v = i.Value()
 		}
 		return v

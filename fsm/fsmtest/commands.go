@@ -73,7 +73,8 @@ func (g *generator) command() fsm.Command {
 	if g.oneIn(4, "about drivers") {
 		return g.driverCommand()
 	}
-	switch n := g.intn(0, 99, "kind"); {
+	n := g.intn(0, 99, "kind")
+	switch {
 	case n < 14:
 		return g.registerWorker()
 	case n < 18:

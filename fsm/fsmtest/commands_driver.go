@@ -10,7 +10,8 @@ import (
 
 // driverCommand generates a command about drivers, draining or clearing exclusions.
 func (g *generator) driverCommand() fsm.Command {
-	switch n := g.intn(0, 23, "driver kind"); {
+	n := g.intn(0, 23, "driver kind")
+	switch {
 	case n == 23:
 		return fsm.MarkUndialable{Meta: g.meta(), WorkerID: g.worker()}
 	case n < 5:
