@@ -184,7 +184,7 @@ func TestHoldAndReleaseCount(t *testing.T) {
 }
 
 // An application that returns between the scan and the deletion keeps its directory.
-func TestCleanerDoesNotClaimHeldDirectory(t *testing.T) {
+func TestCleanerDoesNotRenameHeldDirectory(t *testing.T) {
 	work := t.TempDir()
 	dir := old(t, work, app1)
 	c := NewCleaner(work, time.Minute)

@@ -180,7 +180,7 @@ func TestFullDiskDropsOutputAndMarksTheGap(t *testing.T) {
 	}
 }
 
-// A daemon that left the session keeps the pipe open. That must not delay the exit or leak the copiers.
+// A daemon that called setsid keeps the pipe open. That must not delay the exit or leak the copiers.
 func TestPipeHeldByDaemon(t *testing.T) {
 	t.Parallel()
 	r := newRunner(t)
