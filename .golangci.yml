@@ -107,6 +107,7 @@ linters:
             - "!**/*test/*.go"
           allow:
             - raftmaster/cluster/config
+            - raftmaster/cluster/disk
             - raftmaster/cluster/master
             - raftmaster/cluster/security
             - raftmaster/fsm
@@ -126,6 +127,7 @@ linters:
           list-mode: lax
           files: ["${base-path}/cluster/master/node/**", "!$test", "!**/*test/*.go"]
           allow:
+            - raftmaster/cluster/disk
             - raftmaster/cluster/master/node
             - raftmaster/cluster/master/raftstore
             - raftmaster/cluster/security/redact
@@ -135,13 +137,14 @@ linters:
         raftstore:
           list-mode: lax
           files: ["${base-path}/cluster/master/raftstore/**", "!$test", "!**/*test/*.go"]
-          allow: [raftmaster/cluster/master/raftstore, raftmaster/cluster/security/redact]
+          allow: [raftmaster/cluster/disk, raftmaster/cluster/master/raftstore, raftmaster/cluster/security/redact]
           deny: *part
         worker:
           list-mode: lax
           files: ["${base-path}/cluster/worker/**", "!$test", "!**/*test/*.go"]
           allow:
             - raftmaster/cluster/config
+            - raftmaster/cluster/disk
             - raftmaster/cluster/internal
             - raftmaster/cluster/security
             - raftmaster/cluster/worker
@@ -161,6 +164,7 @@ linters:
           files: ["${base-path}/cluster/ops/**", "!${base-path}/cluster/ops/migrate/**", "!$test", "!**/*test/*.go"]
           allow:
             - raftmaster/cluster/client
+            - raftmaster/cluster/disk
             - raftmaster/cluster/ops
             - raftmaster/cluster/security/redact
             - raftmaster/transport
@@ -170,6 +174,7 @@ linters:
           files: ["${base-path}/cluster/ops/migrate/**", "!$test", "!**/*test/*.go"]
           allow:
             - raftmaster/cluster/config
+            - raftmaster/cluster/disk
             - raftmaster/cluster/master/backup
             - raftmaster/cluster/master/leader
             - raftmaster/cluster/ops/migrate
@@ -182,6 +187,7 @@ linters:
           files: ["${base-path}/cluster/config/**", "!$test", "!**/*test/*.go"]
           allow:
             - raftmaster/cluster/config
+            - raftmaster/cluster/disk
             - raftmaster/cluster/internal
             - raftmaster/cluster/security/redact
             - raftmaster/fsm
@@ -190,7 +196,14 @@ linters:
         security:
           list-mode: lax
           files: ["${base-path}/cluster/security/**", "!$test", "!**/*test/*.go"]
-          allow: [raftmaster/cluster/config, raftmaster/cluster/security, raftmaster/transport]
+          allow:
+            - raftmaster/cluster/config
+            - raftmaster/cluster/disk
+            - raftmaster/cluster/security
+            - raftmaster/transport
+          deny: *part
+        disk:
+          files: ["${base-path}/cluster/disk/**", "!$test"]
           deny: *part
         internal:
           list-mode: lax
