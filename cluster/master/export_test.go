@@ -1,14 +1,16 @@
 package master
 
 import (
-	"io"
+	"context"
 	"net"
 	"slices"
 	"time"
 
+	"raftmaster/cluster/master/drills"
 	"raftmaster/cluster/master/leader"
 	"raftmaster/cluster/master/node"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/forward"
 	"raftmaster/transport/web/masterui"
 )
 
@@ -20,7 +22,7 @@ func init() {
 	maxMessageDelay = 3 * time.Second // nothing is retransmitted on loopback
 }
 
-var ErrDrillExit = errDrillExit
+var ErrDrillExit = drills.ErrKilled
 
 func (s *Server) Service() *leader.Service          { return s.svc }
 func (s *Server) Brief() adminapi.Status            { return s.backend.Brief() }
@@ -31,11 +33,12 @@ func (s *Server) Hooks() node.Hooks                 { return s.hooks() }
 func (s *Server) Fatal() <-chan error               { return s.fatal }
 func (s *Server) Fail(err error)                    { s.fail(err) }
 
-func (s *Server) ServeForwardedREST(c io.ReadWriter) error {
-	return (&restBackend{s}).serve(c, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1})
+// ServeForwarded serves one forwarded request on a connection that has been accepted.
+func (s *Server) ServeForwarded(ctx context.Context, c net.Conn) error {
+	return forward.Serve(ctx, c, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}, s.forwarded...)
 }
 
 func (s *Server) Events() []adminapi.Event {
-	events := s.events.All()
+	events := s.journal.All()
 	return slices.Clone(events)
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"sync"
 	"testing"
+	"time"
 
 	"github.com/golang-jwt/jwt/v5"
 
@@ -260,7 +261,7 @@ func TestOutsiderCannotForward(t *testing.T) {
 		c := start(t, 3, options...)
 		standby := c.standbys()[0]
 		hello := raftnet.Hello{
-			Kind: raftnet.KindREST, Client: "192.0.2.1:1", Address: standby.String(), NodeID: "0123456789abcdef",
+			Kind: raftnet.KindCall, Client: "192.0.2.1:1", Address: standby.String(), NodeID: "0123456789abcdef",
 			ClusterID: standby.Server().Node().ClusterID(), MaxVersion: 255,
 		}
 		if name == "secured" {
@@ -316,6 +317,18 @@ func TestForwardingInASecuredCluster(t *testing.T) {
 	}
 }
 
+// streamConn is a connection with a given input.
+type streamConn struct {
+	net.Conn
+	in  io.Reader
+	out io.Writer
+}
+
+func (c streamConn) Read(p []byte) (int, error)  { return c.in.Read(p) }
+func (c streamConn) Write(p []byte) (int, error) { return c.out.Write(p) }
+func (streamConn) SetDeadline(time.Time) error   { return nil }
+func (streamConn) RemoteAddr() net.Addr          { return nil }
+
 // The leader rejects a forwarded REST request or responds to it, and keeps leading.
 func FuzzForwardedREST(f *testing.F) {
 	for _, seed := range []string{
@@ -331,10 +344,8 @@ func FuzzForwardedREST(f *testing.F) {
 	s := start(f, 1).leader().Server()
 	f.Fuzz(func(t *testing.T, request []byte) {
 		var response bytes.Buffer
-		err := s.ServeForwardedREST(struct {
-			io.Reader
-			io.Writer
-		}{bytes.NewReader(request), &response})
+		in := io.MultiReader(strings.NewReader("rest\n"), bytes.NewReader(request))
+		err := s.ServeForwarded(t.Context(), streamConn{in: in, out: &response})
 		if (err == nil) != json.Valid(response.Bytes()) || len(s.Fatal()) > 0 {
 			t.Errorf("error %v, response %q, %d fatal errors", err, &response, len(s.Fatal()))
 		}

@@ -6,25 +6,89 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"slices"
 	"syscall"
 
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/security"
 	"raftmaster/transport/hosts"
+	"raftmaster/transport/web/httpserver"
 )
 
 // ErrStranded means that --host resolves to a loopback address, where masters on other machines cannot connect.
 var ErrStranded = errors.New("master is unreachable from other machines")
 
+// listeners holds the ports of a master.
+type listeners struct {
+	cluster  net.Listener
+	web      net.Listener
+	redirect net.Listener // from HTTP to HTTPS; nil without TLS
+	rest     net.Listener // nil if the gateway is disabled
+}
+
+// listen binds all ports, or none.
+func listen(ctx context.Context, cfg config.Config, creds *security.Credentials, log hclog.Logger) (listeners, error) {
+	var l listeners
+	var err error
+	l.web, l.redirect, err = httpserver.ListenUI(ctx, "MasterUI", creds.WebAddress())
+	if err != nil {
+		return listeners{}, err
+	}
+	l.cluster, err = listenCluster(ctx, cfg, log)
+	if err != nil {
+		return listeners{}, errors.Join(err, l.close())
+	}
+	if cfg.RESTEnabled {
+		l.rest, err = httpserver.Listen(ctx, "REST server", cfg.RESTHost, cfg.RESTPort, cfg.PortMaxRetries)
+		if err != nil {
+			return listeners{}, errors.Join(err, l.close())
+		}
+	}
+	return l, nil
+}
+
+func (l listeners) bound() []net.Listener {
+	all := []net.Listener{l.web, l.redirect, l.cluster, l.rest}
+	return slices.DeleteFunc(all, func(ln net.Listener) bool { return ln == nil })
+}
+
+func (l listeners) addresses() []string {
+	var addresses []string
+	for _, ln := range l.bound() {
+		addresses = append(addresses, ln.Addr().String())
+	}
+	return addresses
+}
+
+// close closes listeners that have not been served yet.
+func (l listeners) close() error {
+	var errs []error
+	for _, ln := range l.bound() {
+		errs = append(errs, ln.Close())
+	}
+	return errors.Join(errs...)
+}
+
+// portOf returns the port of a TCP listener, or 0 for nil.
+func portOf(ln net.Listener) int {
+	if ln == nil {
+		return 0
+	}
+	return ln.Addr().(*net.TCPAddr).Port
+}
+
 // listenCluster binds the cluster port. Unlike the HTTP ports it never tries another number, because the port is part
 // of the cluster list.
-func listenCluster(ctx context.Context, cfg config.Config, log hclog.Logger) (ln net.Listener, err error) {
-	if ln = cfg.Listener; ln == nil {
+func listenCluster(ctx context.Context, cfg config.Config, log hclog.Logger) (net.Listener, error) {
+	ln := cfg.Listener
+	if ln == nil {
+		var err error
 		ln, err = net.Listen("tcp", cfg.BindAddress())
-	}
-	if err != nil {
-		return nil, fmt.Errorf("listen on cluster port %s: %w; %s", cfg.BindAddress(), err, listenHint(err))
+		if err != nil {
+			return nil, fmt.Errorf("listen on cluster port %s: %w; %s", cfg.BindAddress(), err, listenHint(err))
+		}
 	}
 	warning, err := checkReachable(ctx, cfg, ln.Addr(), net.DefaultResolver.LookupNetIP)
 	if err != nil {

@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/master/drills"
+	"raftmaster/transport/wait"
 	"raftmaster/transport/web/httpserver"
 )
 
@@ -21,6 +23,9 @@ const (
 	// shutdownTimeout bounds the wait for background goroutines, which a hung disk can block.
 	shutdownTimeout = 5 * time.Second
 )
+
+// ErrDrill is returned by Run when a drill has stopped the master. The caller or supervisor must restart it.
+var ErrDrill = drills.ErrStopped
 
 // Run runs a master until ctx is done and then stops it gracefully. It returns an error if the master cannot start or
 // meets a fatal condition.
@@ -46,7 +51,7 @@ func RunWatched(
 	}
 	stopWatching()
 	wg.Wait()
-	if errors.Is(err, errDrillExit) {
+	if errors.Is(err, drills.ErrKilled) {
 		s.Kill()
 		return err
 	}
@@ -63,7 +68,7 @@ func (s *Server) fail(err error) {
 
 // Stop shuts the master down gracefully. A leader first transfers its leadership.
 func (s *Server) Stop() error {
-	s.drills.close()
+	s.closeDrills()
 	ctx, cancel := context.WithTimeout(context.Background(), transferTimeout)
 	defer cancel()
 	s.log.Info("stopping")
@@ -84,7 +89,7 @@ func (s *Server) Stop() error {
 // Kill stops the master abruptly, simulating a crash. As when a process dies, the listener and the connections close
 // first, so that peers get no further response and reconnects are refused.
 func (s *Server) Kill() {
-	s.drills.close()
+	s.closeDrills()
 	s.stopping.Store(true)
 	_ = s.mux.CloseListener() // closeMux logs a failure
 	s.rpc.Close()             // before closeMux, so that the leader does not react to the disconnects
@@ -98,25 +103,15 @@ func (s *Server) Kill() {
 // stopGoroutines stops the leader service, which answers outstanding requests, and the other background goroutines.
 func (s *Server) stopGoroutines() {
 	s.cancel()
-	if !finishesWithin(shutdownTimeout, s.wg.Wait) {
+	if !wait.FinishesWithin(shutdownTimeout, s.wg.Wait) {
 		s.log.Warn("shutdown timed out, possibly on a hung disk", "component", "background tasks",
 			"timeout", shutdownTimeout)
 	}
 }
 
-// finishesWithin runs fn on a new goroutine and reports whether it returned in time. If not, the goroutine keeps
-// running.
-func finishesWithin(timeout time.Duration, fn func()) bool {
-	done := make(chan struct{})
-	go func() {
-		defer close(done)
-		fn()
-	}()
-	select {
-	case <-done:
-		return true
-	case <-time.After(timeout):
-		return false
+func (s *Server) closeDrills() {
+	if s.drills != nil {
+		s.drills.Close()
 	}
 }
 
@@ -128,8 +123,8 @@ func (s *Server) closeMux() {
 
 func (s *Server) closeWeb() {
 	s.closeHTTP(s.web, "web UI")
-	s.levels.close()
-	s.logRing.close()
+	s.levels.Close()
+	s.logRing.Close()
 }
 
 // closeHTTP shuts an HTTP server down after its open requests have finished.
@@ -160,21 +155,4 @@ func (s *Server) CheckLoop(ctx context.Context) error {
 }
 
 // StatusLine describes the master's role in a few words, for systemd's status.
-func (s *Server) StatusLine() string {
-	id, address := s.node.Leader()
-	switch {
-	case s.alive.Load():
-		return fmt.Sprintf("leading, term %d", s.term.Load())
-	case s.awaitingRestore():
-		return "standby, awaiting a restore"
-	case s.handedOver():
-		return "standby, handed over to Spark's master"
-	case id == s.node.NodeID():
-		return "taking over as the leader"
-	case id != "":
-		return "standby of " + address
-	case s.node.ClusterID() == "":
-		return "waiting for the other masters to form the cluster"
-	}
-	return "standby, no known leader"
-}
+func (s *Server) StatusLine() string { return s.leadership.StatusLine() }

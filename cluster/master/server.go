@@ -2,10 +2,8 @@ package master
 
 import (
 	"context"
-	"crypto/tls"
 	"errors"
 	"fmt"
-	"net"
 	"path/filepath"
 	"sync"
 	"sync/atomic"
@@ -13,16 +11,23 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master/admin"
 	"raftmaster/cluster/master/backup"
+	"raftmaster/cluster/master/diagnostics"
+	"raftmaster/cluster/master/drills"
+	"raftmaster/cluster/master/events"
+	"raftmaster/cluster/master/gateway"
 	"raftmaster/cluster/master/leader"
+	"raftmaster/cluster/master/leadership"
 	"raftmaster/cluster/master/node"
+	"raftmaster/cluster/master/snapshots"
 	"raftmaster/cluster/security"
 	"raftmaster/cluster/security/redact"
 	"raftmaster/fsm"
-	"raftmaster/transport/adminapi"
+	"raftmaster/transport/forward"
 	"raftmaster/transport/limit"
 	"raftmaster/transport/portmux"
 	"raftmaster/transport/raftnet"
@@ -32,11 +37,8 @@ import (
 	"raftmaster/transport/web/uiproxy"
 )
 
-const (
-	// eventsFile is the name of the event history in the data directory.
-	eventsFile      = "events.log"
-	detailsInterval = 5 * time.Second
-)
+// eventsFile is the name of the journal in the data directory.
+const eventsFile = "events.log"
 
 // Tests shorten these durations. Zero selects the default.
 var (
@@ -54,118 +56,185 @@ type Server struct {
 	webURL  string
 	restURL string // "" if the gateway is disabled
 
-	node        *node.Node
-	nodeStarted chan struct{} // closed once node is set
-	svc         *leader.Service
-	rpc         *sparkrpc.Endpoint
-	mux         *portmux.Mux
-	web         *httpserver.Server
-	console     atomic.Pointer[masterui.Handler] // nil until the web port is served
-	rest        *httpserver.Server               // nil if the gateway is disabled
-	creds       *security.Credentials
-	redactor    *redact.Redactor
-	peers       *uiproxy.Client
-	backend     *admin.Backend
-	registry    *prometheus.Registry
-	metrics     atomic.Pointer[admin.Metrics] // nil while the node starts; set before any port is served
-	events      *admin.Journal
-	absentPeers sync.Map // the addresses of masters that have disconnected
-	refusals    admin.Refusals
-	levels      *logLevels
-	logRing     *logRing
-	drills      *drills          // nil unless enabled
-	backups     *backup.Schedule // nil unless enabled
+	// These parts exist before the node, whose hooks use them.
+	redactor   *redact.Redactor
+	registry   *prometheus.Registry
+	logRing    *diagnostics.LogRing
+	levels     *diagnostics.LogLevels
+	journal    *admin.Journal
+	refusals   admin.Refusals
+	events     *events.Recorder
+	creds      *security.Credentials
+	svc        *leader.Service
+	leadership *leadership.Controller
+	drillHooks *drills.Hooks // nil unless drills are enabled
 
-	term     atomic.Uint64            // the last term in which this node was elected
-	alive    atomic.Bool              // the leader service has taken over
-	stopping atomic.Bool              // requests no longer wait for a leader
-	campaign atomic.Pointer[campaign] // the election in progress, if this node started it
-	leads    leadership
+	node *node.Node
 
-	fatal  chan error // the first reason why the master must stop
-	ctx    context.Context
-	cancel context.CancelFunc
-	wg     sync.WaitGroup
+	// These parts need the node. They exist before any port is served.
+	backend    *admin.Backend
+	metrics    atomic.Pointer[admin.Metrics] // the node's hooks may run before it is set
+	usage      *admin.Usage
+	replicator *events.Replicator
+	snapshots  *snapshots.Backend
+	backups    *backup.Schedule // nil unless enabled
+	drills     *drills.Backend  // nil unless enabled
+	rpc        *sparkrpc.Endpoint
+	peers      *uiproxy.Client
+	gateway    *gateway.Backend
+	console    *masterui.Handler
+	forwarded  []forward.Handler
+
+	mux  *portmux.Mux
+	web  *httpserver.Server
+	rest *httpserver.Server // nil if the gateway is disabled
+
+	stopping atomic.Bool // requests no longer wait for a leader
+	fatal    chan error  // the first reason why the master must stop
+	ctx      context.Context
+	cancel   context.CancelFunc
+	wg       sync.WaitGroup
 }
 
 // Start starts a master. The caller must call Stop or Kill. A failed start leaves no port, lock or goroutine behind.
-func Start(cfg config.Config, log hclog.Logger, version string) (_ *Server, err error) {
-	s := &Server{
-		cfg: cfg, log: log, version: version, started: time.Now(), redactor: cfg.Redactor(),
-		nodeStarted: make(chan struct{}), fatal: make(chan error, 1),
-		registry: prometheus.NewRegistry(), logRing: newLogRing(log),
-		events: admin.OpenJournal(filepath.Join(cfg.DataDir, eventsFile), log),
-	}
-	s.ctx, s.cancel = context.WithCancel(context.Background())
-	var webListener, redirectListener, clusterListener, restListener net.Listener
-	defer func() {
-		if err == nil {
-			return
-		}
+func Start(cfg config.Config, log hclog.Logger, version string) (*Server, error) {
+	s := newServer(cfg, log, version)
+	if err := s.start(); err != nil {
 		s.cancel()
-		s.logRing.close()
-		for _, ln := range []net.Listener{webListener, redirectListener, clusterListener, restListener} {
-			if ln != nil {
-				err = errors.Join(err, ln.Close())
-			}
-		}
-	}()
-	for _, w := range cfg.Warnings {
-		log.Warn(w)
-	}
-	s.conns = connLimitsFor(limit.OpenFiles(log, wantedFiles))
-	s.levels = newLogLevels(log, cfg.Advertise().String(), s.record)
-	s.creds, err = security.New(cfg, security.Options{
-		Log: log.Named("security"), Event: s.securityEvent, PollInterval: filePollInterval,
-	})
-	if err != nil {
+		s.logRing.Close()
 		return nil, err
-	}
-	if webListener, redirectListener, err = httpserver.ListenUI(s.ctx, "MasterUI", s.creds.WebAddress()); err != nil {
-		return nil, err
-	}
-	s.webURL = httpURL(s.creds.Web(), cfg.PublicHost, webListener)
-	if clusterListener, err = listenCluster(s.ctx, cfg, log); err != nil {
-		return nil, err
-	}
-	if cfg.RESTEnabled {
-		restListener, err = httpserver.Listen(s.ctx, "REST server", cfg.RESTHost, cfg.RESTPort, cfg.PortMaxRetries)
-		if err != nil {
-			return nil, err
-		}
-		s.restURL = httpURL(s.creds.REST(), s.restHost(), restListener)
-	}
-	s.creds.SetPorts(portOf(webListener), portOf(restListener))
-	s.peers = s.newPeerClient(webListener, redirectListener, clusterListener, restListener)
-	s.drills = s.newDrills()
-	if err := s.startClusterPort(s.drills.listener(clusterListener)); err != nil {
-		return nil, err
-	}
-	log.Info(fmt.Sprintf("Successfully started service 'sparkMaster' on port %d.", cfg.Port))
-	s.creds.LogStatus()
-	s.wg.Go(func() { s.creds.Run(s.ctx) })
-	s.startWeb(s.drills.listener(webListener), redirectListener)
-	if cfg.RESTEnabled {
-		s.startREST(s.drills.listener(restListener))
 	}
 	return s, nil
 }
 
-// portOf returns the port of a TCP listener, or 0 for nil.
-func portOf(ln net.Listener) int {
-	if ln == nil {
-		return 0
+// newServer creates the parts that need no port, no credential and no node.
+func newServer(cfg config.Config, log hclog.Logger, version string) *Server {
+	s := &Server{
+		cfg:      cfg,
+		log:      log,
+		version:  version,
+		started:  time.Now(),
+		redactor: cfg.Redactor(),
+		registry: prometheus.NewRegistry(),
+		logRing:  diagnostics.NewLogRing(log),
+		journal:  admin.OpenJournal(filepath.Join(cfg.DataDir, eventsFile), log),
+		fatal:    make(chan error, 1),
 	}
-	return ln.Addr().(*net.TCPAddr).Port
+	s.ctx, s.cancel = context.WithCancel(context.Background())
+	s.events = &events.Recorder{
+		Address:  s.address(),
+		Journal:  s.journal,
+		Refusals: &s.refusals,
+		Redact:   s.redactor.Text,
+	}
+	s.levels = diagnostics.NewLogLevels(log, s.address(), s.events.Record)
+	s.svc = leader.NewService(s.redactor, s.newLeaderCore)
+	s.leadership = leadership.New(s.svc, cfg.AwaitRestore, log)
+	if cfg.EnableDrills {
+		s.drillHooks = drills.NewHooks(cfg.DrillsInProcess)
+	}
+	return s
 }
 
-func httpURL(secure *tls.Config, host string, ln net.Listener) string {
-	address := config.Address{Host: host, Port: portOf(ln)}.String()
-	if secure != nil {
-		return "https://" + address
+func (s *Server) start() error {
+	for _, w := range s.cfg.Warnings {
+		s.log.Warn(w)
 	}
-	return "http://" + address
+	s.conns = connLimitsFor(limit.OpenFiles(s.log, wantedFiles))
+	creds, err := security.New(s.cfg, security.Options{
+		Log:          s.log.Named("security"),
+		Event:        s.events.Security,
+		PollInterval: filePollInterval,
+	})
+	if err != nil {
+		return err
+	}
+	s.creds = creds
+
+	ports, err := listen(s.ctx, s.cfg, creds, s.log)
+	if err != nil {
+		return err
+	}
+	creds.SetPorts(portOf(ports.web), portOf(ports.rest))
+	s.webURL = httpURL(creds.Web(), s.cfg.PublicHost, ports.web)
+	if s.cfg.RESTEnabled {
+		s.restURL = httpURL(creds.REST(), restHost(s.cfg), ports.rest)
+	}
+
+	clusterIPs := s.clusterIPs()
+	if err := s.startNode(clusterIPs); err != nil {
+		return errors.Join(err, ports.close())
+	}
+	s.createParts(ports)
+	s.runBackground()
+
+	s.serveClusterPort(s.drillHooks.Listener(ports.cluster), clusterIPs)
+	s.log.Info(fmt.Sprintf("Successfully started service 'sparkMaster' on port %d.", s.cfg.Port))
+	creds.LogStatus()
+	s.serveWeb(s.drillHooks.Listener(ports.web), ports.redirect)
+	if s.cfg.RESTEnabled {
+		s.serveREST(s.drillHooks.Listener(ports.rest))
+	}
+	return nil
 }
+
+// createParts creates the parts that need the node, each after those that it uses.
+func (s *Server) createParts(ports listeners) {
+	s.backend = s.newAdminBackend()
+	s.metrics.Store(admin.NewMetrics(s.registry, s.backend))
+	s.registry.MustRegister(s.creds, collectors.NewGoCollector(),
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+	s.usage = admin.NewUsage(s.backend)
+	s.replicator = &events.Replicator{Local: s.events, Node: s.node, Leader: s.leaderFor(raftnet.KindCall), Log: s.log}
+	s.snapshots = &snapshots.Backend{
+		Node:          s.node,
+		Status:        s.backend.Brief,
+		Address:       s.address(),
+		Version:       s.version,
+		MaxStateBytes: s.cfg.Deploy.MaxStateBytes,
+	}
+	if s.cfg.Snapshots.Dir != "" {
+		s.backups = s.newBackupSchedule()
+	}
+	if s.cfg.EnableDrills {
+		s.drills = s.newDrills()
+	}
+	s.rpc = s.newEndpoint()
+	s.peers = s.newPeerClient(ports)
+	s.gateway = s.newGateway()
+	s.console = s.newConsole()
+	s.forwarded = []forward.Handler{s.gateway.Forwarded(), s.console.Forwarded(), s.replicator.Forwarded()}
+}
+
+func (s *Server) newBackupSchedule() *backup.Schedule {
+	c := s.cfg.Snapshots
+	schedule := backup.NewSchedule(backup.Options{
+		Dir:      c.Dir,
+		Interval: c.Interval,
+		Keep:     c.Keep,
+		MaxAge:   c.MaxAge,
+		Log:      s.log.Named("snapshots"),
+		Take:     s.snapshots.Take,
+	})
+	snapshots.RegisterMetrics(s.registry, schedule)
+	return schedule
+}
+
+// runBackground starts the goroutines that run until the master stops.
+func (s *Server) runBackground() {
+	s.wg.Go(func() { s.svc.Run(s.ctx) })
+	s.wg.Go(func() { s.journal.Run(s.ctx) }) // not before the node has locked the data directory
+	s.wg.Go(func() { s.backend.Watch(s.ctx, s.log) })
+	s.wg.Go(func() { s.usage.Run(s.ctx) })
+	s.wg.Go(func() { s.creds.Run(s.ctx) })
+	s.wg.Go(s.reportDetails)
+	if s.backups != nil {
+		s.wg.Go(func() { s.backups.Run(s.ctx) })
+	}
+}
+
+// address returns this master's entry in the cluster list.
+func (s *Server) address() string { return s.cfg.Advertise().String() }
 
 // URL returns the base URL of the web UI and the admin API.
 func (s *Server) URL() string { return s.webURL }
@@ -180,75 +249,4 @@ func (s *Server) State() fsm.View { return s.node.View() }
 func (s *Server) Node() *node.Node { return s.node }
 
 // IsLeader reports whether this master has taken over as the leader and holds a valid lease.
-func (s *Server) IsLeader() bool { return s.alive.Load() && s.node.LeaseValid() }
-
-// reportDetails keeps the facts up to date that every master shows about this one.
-func (s *Server) reportDetails() {
-	for tick := time.Tick(detailsInterval); s.ctx.Err() == nil; {
-		d := raftnet.Details{
-			DiskFreeBytes: s.node.Status().DiskFreeBytes, CertificateExpiresMillis: s.creds.ExpiryMillis(),
-		}
-		if s.backups != nil {
-			d.LastBackupMillis = s.backups.Stats().SavedMillis
-			d.BackupIntervalMillis = s.cfg.Snapshots.Interval.Milliseconds()
-		}
-		s.node.SetDetails(d)
-		select {
-		case <-tick:
-		case <-s.ctx.Done():
-		}
-	}
-}
-
-// alarms returns the alarms that do not come from the node.
-func (s *Server) alarms() []adminapi.Alarm {
-	alarms := s.creds.Alarms()
-	if s.awaitingRestore() {
-		alarms = append(alarms, adminapi.Alarm{Code: adminapi.AlarmAwaitingRestore, Text: awaitingRestoreText})
-	}
-	if s.handedOver() {
-		alarms = append(alarms, adminapi.Alarm{Code: adminapi.AlarmHandedOver, Text: handedOverText})
-	}
-	if s.backups != nil {
-		if text := s.backups.Alarm(); text != "" {
-			alarms = append(alarms, adminapi.Alarm{Code: adminapi.AlarmBackupFailed, Text: text})
-		}
-	}
-	return alarms
-}
-
-func (s *Server) startWeb(ln, redirect net.Listener) {
-	ui, auth, log := s.cfg.UI, s.creds.WebAuth(), s.log.Named("web")
-	usage := admin.NewUsage(s.backend)
-	s.wg.Go(func() { usage.Run(s.ctx) })
-	handler := masterui.NewHandler(masterui.Options{
-		State: s.backend, Details: s.backend, Leadership: s.backend, Operations: s.backend,
-		Events: s.events, Usage: usage, Metrics: s.registry, OnAction: s.operatorEvent, Log: log,
-		Tokens: auth.Tokens, JWSKey: auth.JWSKey, Authenticate: s.cfg.Security.Authenticate, Peers: s.peers,
-		Redact: s.redactor.Text,
-		Drills: s.webDrills(), Snapshots: snapshots{s}, LogLevels: s.levels, Debug: s.debugParts(),
-		HandOver: s.handOver, DialLeader: s.leaderDialer(raftnet.KindAction),
-		Environment: s.environmentPage, OwnLog: s.ownLog, MetricsPaths: ui.MetricsPaths,
-
-		Title:                 ui.Title,
-		AllowFramingFrom:      ui.AllowFramingFrom,
-		XXSSProtection:        ui.XXSSProtection,
-		ContentSecurityPolicy: ui.ContentSecurityPolicy,
-		KillEnabled:           ui.KillEnabled,
-		DecommissionEnabled:   s.cfg.Deploy.DecommissionEnabled,
-		DecommissionAllow:     ui.DecommissionAllow,
-		ReverseProxy:          ui.ReverseProxy,
-		ReverseProxyURL:       ui.ReverseProxyURL,
-		HistoryServerURL:      ui.HistoryServerURL,
-	})
-	s.console.Store(handler)
-	s.web = httpserver.Start(ln, handler, httpserver.Config{
-		TLS: s.creds.Web(), Redirect: redirect, MaxConns: s.conns.http, Log: log,
-	})
-	if s.cfg.Security.Authenticate && !auth.Enabled() {
-		log.Warn("spark.authenticate is set, so the web UI and raftctl cannot make changes without a credential; " +
-			"set --token-file")
-	}
-	s.log.Info(fmt.Sprintf("Successfully started service 'MasterUI' on port %d.", s.web.Port()))
-	s.log.Info(fmt.Sprintf("Bound MasterWebUI to %s, and started at %s", s.cfg.WebUIHost, s.webURL))
-}
+func (s *Server) IsLeader() bool { return s.leadership.Alive() && s.node.LeaseValid() }

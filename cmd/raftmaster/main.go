@@ -13,7 +13,7 @@ import (
 	"github.com/spf13/pflag"
 
 	"raftmaster/cluster/config"
-	"raftmaster/cluster/master"
+	"raftmaster/cluster/master/drills"
 	"raftmaster/cluster/security/redact"
 	"raftmaster/cluster/worker"
 	"raftmaster/cmd/internal/cli"
@@ -45,8 +45,8 @@ type program struct {
 }
 
 func main() {
-	if len(os.Args) > 1 && os.Args[1] == master.PauseHelper {
-		os.Exit(master.RunPauseHelper(os.Args[2:]))
+	if len(os.Args) > 1 && os.Args[1] == drills.PauseHelper {
+		os.Exit(drills.RunPauseHelper(os.Args[2:]))
 	}
 	if len(os.Args) > 1 && os.Args[1] == "server" {
 		syscall.Umask(0o077) // The state holds the secrets of applications, and Raft does not set file modes.

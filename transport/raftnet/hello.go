@@ -29,14 +29,12 @@ const (
 	KindProbe Kind = "probe"
 	// KindRPC carries one message of a Spark peer, which a standby passes on to the leader.
 	KindRPC Kind = "rpc"
-	// KindREST does the same for a request to the REST gateway.
-	KindREST Kind = "rest"
-	// KindAction does the same for an action in the web console.
-	KindAction Kind = "action"
+	// KindCall does the same for any other request, in the protocol of package forward.
+	KindCall Kind = "call"
 )
 
 // Forwards reports whether the connection carries a client's request.
-func (k Kind) Forwards() bool { return k == KindRPC || k == KindREST || k == KindAction }
+func (k Kind) Forwards() bool { return k == KindRPC || k == KindCall }
 
 // Hello is the first message in each direction of a connection. It describes the sender.
 type Hello struct {

@@ -42,3 +42,19 @@ func Map[T, R any](items []T, f func(T) R) []R {
 	Each(items, func(i int, item T) { results[i] = f(item) })
 	return results
 }
+
+// FinishesWithin runs fn on a new goroutine and reports whether it returned in time. If not, the goroutine keeps
+// running.
+func FinishesWithin(timeout time.Duration, fn func()) bool {
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		fn()
+	}()
+	select {
+	case <-done:
+		return true
+	case <-time.After(timeout):
+		return false
+	}
+}

@@ -98,6 +98,9 @@ func (b *Backend) Brief() adminapi.Status {
 	return st
 }
 
+// Quorum returns the Quorum of Brief. Unlike Brief, it never waits for other masters.
+func (b *Backend) Quorum() adminapi.Quorum { return quorum(b.cfg.Node.Status()) }
+
 func quorum(ns node.Status) adminapi.Quorum {
 	q := adminapi.Quorum{Peers: mapSlice(ns.Peers, func(p node.Peer) adminapi.Peer { return peerStatus(p, ns) })}
 	counted := 0

@@ -70,9 +70,9 @@ var plantedBugs = []struct {
 		}`,
 	}},
 	{"a standby reports the status of drivers", promiseConsistency, []string{"dropping partition"}, patch{
-		"cluster/master", `func \(b \*restBackend\) Status\([^{]*\{`,
+		"cluster/master/gateway", `func \(b \*Backend\) Status\([^{]*\{`,
 		`$0
-		if d, ok := b.s.node.View().Driver(id); ok && !b.s.svc.Ready() {
+		if d, ok := b.cfg.Node.View().Driver(id); ok && !b.cfg.Service.Ready() {
 			return rest.DriverStatus{Found: true, State: d.State.String()}, nil
 		}`,
 	}},

@@ -3,15 +3,13 @@ package masterui
 import (
 	"cmp"
 	"context"
-	"encoding/json"
-	"io"
-	"net"
+	"errors"
 	"net/http"
 	"net/url"
 	"slices"
-	"time"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/forward"
 	"raftmaster/transport/web/webauth"
 )
 
@@ -25,6 +23,11 @@ const (
 	// maxActionBytes limits a forwarded actionRequest or actionResult.
 	maxActionBytes = 8 << 20
 )
+
+// actionMethod has the leader run an action.
+var actionMethod = forward.Method[actionRequest, actionResult]{
+	Name: "action", Timeout: actionTimeout, MaxBytes: maxActionBytes,
+}
 
 // action is an entry of Handler.actions.
 type action struct {
@@ -149,46 +152,37 @@ func (h *Handler) runAction(r *http.Request, req actionRequest) (out actionResul
 	return out
 }
 
-// runOnLeader is like runAction, but passes the action to the leader if that is another master.
-func (h *Handler) runOnLeader(r *http.Request, req actionRequest) (out actionResult) {
-	var c net.Conn
-	if h.opts.DialLeader != nil && h.actions[req.Name].run != nil && h.refusal(r, req.Name) == nil {
-		c = h.opts.DialLeader(r.Context(), r.RemoteAddr)
-	}
-	if c == nil {
+// runOnLeader is like runAction, but passes the action to the leader if that is another master. The caller then needs
+// the permission of both masters.
+func (h *Handler) runOnLeader(r *http.Request, req actionRequest) actionResult {
+	mayForward := h.opts.DialLeader != nil && h.actions[req.Name].run != nil && h.refusal(r, req.Name) == nil
+	if !mayForward {
 		return h.runAction(r, req)
 	}
-	defer c.Close()
-	defer context.AfterFunc(r.Context(), func() { _ = c.Close() })()
-	if err := cmp.Or(setActionDeadline(c), json.NewEncoder(c).Encode(req), decodeAction(c, &out)); err != nil {
+	out, err := actionMethod.Call(r.Context(), h.opts.DialLeader, r.RemoteAddr, req)
+	if errors.Is(err, forward.ErrNotLeader) {
+		return h.runAction(r, req)
+	}
+	if err != nil {
 		out.Err = &adminapi.Error{Code: adminapi.CodeTimeout, Message: "the leader did not respond: " + err.Error()}
 	}
 	return out
 }
 
-// ServeForwarded serves a connection from another master's Options.DialLeader. That master has authenticated the
-// client, but the tokens and settings of this one decide about its rights.
-func (h *Handler) ServeForwarded(ctx context.Context, c net.Conn, client net.Addr) error {
-	var req actionRequest
-	if err := cmp.Or(setActionDeadline(c), decodeAction(c, &req)); err != nil {
-		return err
-	}
+// Forwarded returns the handler for the actions that standbys forward to this master. The standby has authenticated the
+// client, but the tokens and settings of this master decide about its rights.
+func (h *Handler) Forwarded() forward.Handler { return actionMethod.Handler(h.runForwarded) }
+
+func (h *Handler) runForwarded(ctx context.Context, from forward.Origin, req actionRequest) (actionResult, error) {
 	r, err := http.NewRequestWithContext(ctx, http.MethodPost, "http://localhost/", nil)
 	if err != nil {
-		return err
+		return actionResult{}, err
 	}
+	r.RemoteAddr = from.Client.String()
 	// A client on the standby's machine is local only if that is this machine too.
-	if r.RemoteAddr = client.String(); remoteAddr(r).IsLoopback() {
-		r.RemoteAddr = c.RemoteAddr().String()
+	if remoteAddr(r).IsLoopback() {
+		r.RemoteAddr = from.Standby.String()
 	}
 	r = webauth.WithCredentials(r, webauth.Credentials{Token: h.auth.Adopt(req.Caller)})
-	return json.NewEncoder(c).Encode(h.runAction(r, req))
-}
-
-func setActionDeadline(c net.Conn) error {
-	return c.SetDeadline(time.Now().Add(actionTimeout + time.Second))
-}
-
-func decodeAction(r io.Reader, v any) error {
-	return json.NewDecoder(io.LimitReader(r, maxActionBytes)).Decode(v)
+	return h.runAction(r, req), nil
 }

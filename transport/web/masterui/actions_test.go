@@ -2,6 +2,7 @@ package masterui
 
 import (
 	"archive/zip"
+	"bufio"
 	"bytes"
 	"context"
 	"errors"
@@ -18,6 +19,7 @@ import (
 	"testing"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/forward"
 	"raftmaster/transport/web/webauth"
 )
 
@@ -169,7 +171,7 @@ func standbyOf(t *testing.T, leader *actionMaster, address string) func(*Options
 		o.DialLeader = func(ctx context.Context, client string) net.Conn {
 			near, far := net.Pipe()
 			done := make(chan error)
-			go func() { done <- leader.h.ServeForwarded(ctx, connFrom{far, address}, tcpAddr(client)) }()
+			go func() { done <- forward.Serve(ctx, connFrom{far, address}, tcpAddr(client), leader.h.Forwarded()) }()
 			t.Cleanup(func() {
 				if err := <-done; err != nil {
 					t.Errorf("serve the forwarded action: %v", err)
@@ -221,7 +223,12 @@ func TestLostLeaderLeavesOutcomeUnknown(t *testing.T) {
 	m := newActionMaster(func(o *Options) {
 		o.DialLeader = func(context.Context, string) net.Conn {
 			near, far := net.Pipe()
-			go func() { _, _ = far.Read(make([]byte, 4096)); _ = far.Close() }()
+			go func() {
+				r := bufio.NewReader(far)
+				_, _ = r.ReadString('\n') // the method
+				_, _ = r.ReadString('\n') // the request
+				_ = far.Close()
+			}()
 			return near
 		}
 	})
@@ -266,8 +273,8 @@ func FuzzServeForwarded(f *testing.F) {
 			o.Tokens = fakeTokens{byValue: map[string]webauth.Token{"look": twoTokens["look"]}}
 		})
 		near, far := net.Pipe()
-		go func() { _, _ = io.WriteString(near, request); _ = near.Close() }()
-		_ = m.h.ServeForwarded(t.Context(), connFrom{far, localCaller}, tcpAddr(localCaller))
+		go func() { _, _ = io.WriteString(near, "action\n"+request); _ = near.Close() }()
+		_ = forward.Serve(t.Context(), connFrom{far, localCaller}, tcpAddr(localCaller), m.h.Forwarded())
 		if _ = far.Close(); len(m.ops.kills)+len(m.ops.drains)+len(m.lead.transfers)+len(m.done) > 0 {
 			t.Errorf("%q made a change on a master whose only token reads", request)
 		}

@@ -3,13 +3,13 @@ package masterui
 import (
 	"context"
 	"io"
-	"net"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/forward"
 	"raftmaster/transport/internal/uibase"
 	"raftmaster/transport/web/uiproxy"
 	"raftmaster/transport/web/webauth"
@@ -44,9 +44,8 @@ type Options struct {
 	Authenticate bool
 	// Peers reaches the UIs of workers and applications. It is required.
 	Peers *uiproxy.Client
-	// DialLeader, if not nil, connects to the leader's Handler.ServeForwarded for an action of the client at "ip:port".
-	// It returns nil if no other master leads.
-	DialLeader func(ctx context.Context, client string) net.Conn
+	// DialLeader, if not nil, lets a standby pass the console's actions to the leader's Handler.Forwarded.
+	DialLeader forward.Dialer
 	// OnAction, if not nil, is called for every change that an operator attempts, before the response is sent.
 	OnAction func(Action)
 	// Environment, if not nil, returns further sections of /environment/, with secrets already redacted.

@@ -61,6 +61,13 @@ var (
 	errNoLog  = errors.New("the worker has cleaned it up or never created it")
 )
 
+// IsTLSAlert reports whether a request failed because the peer rejected the TLS handshake, for example for a missing
+// client certificate.
+func IsTLSAlert(err error) bool {
+	op, ok := errors.AsType[*net.OpError](err)
+	return ok && op.Op == "remote error" // crypto/tls has no other name for it
+}
+
 // readText returns up to maxBytes of a page with status 200.
 func (c *Client) readText(ctx context.Context, peer Peer, path string, withCredentials bool, maxBytes int64,
 ) (string, error) {
@@ -69,10 +76,10 @@ func (c *Client) readText(ctx context.Context, peer Peer, path string, withCrede
 		return "", err
 	}
 	resp, err := c.send(req, peer, withCredentials)
-	// crypto/tls reports the server's alert, such as a missing client certificate, only under this name.
-	if op, ok := errors.AsType[*net.OpError](err); ok && op.Op == "remote error" {
+	if IsTLSAlert(err) {
 		return "", fmt.Errorf("%w (%w)", errDenied, err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return "", err
 	}
 	defer resp.Body.Close()

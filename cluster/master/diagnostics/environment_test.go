@@ -1,0 +1,33 @@
+package diagnostics
+
+import (
+	"fmt"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+
+	"raftmaster/cluster/config"
+)
+
+// The environment page redacts secrets and shows only the variables with a configured prefix.
+func TestEnvironmentIsRedacted(t *testing.T) {
+	t.Setenv("REST_TEST_ZONE", "z")
+	t.Setenv("REST_TEST_TOKEN", "hunter2")
+	cfg := config.Config{
+		Properties: map[string]string{
+			"spark.x": "y", "spark.my.password": "hunter2", "spark.url": "http://h?token=hunter2",
+			"spark.hadoop.fs.azure.account.key.a.dfs.core.windows.net": "hunter2",
+			"spark.db": "jdbc:mysql://me:hunter2@db/x", "spark.redaction.regex": config.DefaultRedactionRegex,
+		},
+		UI: config.UI{VisibleEnvVarPrefixes: []string{"REST_TEST_"},
+			CommonUI: config.CommonUI{RedactionRegex: config.DefaultRedactionRegex}},
+	}
+	e := Environment{Config: cfg, Redactor: cfg.Redactor(), Levels: NewLogLevels(hclog.NewNullLogger(), "a:7077", nil)}
+	text := fmt.Sprint(e.Page())
+	if strings.Contains(text, "hunter2") || strings.Contains(text, "PATH") ||
+		!strings.Contains(text, config.DefaultRedactionRegex) ||
+		!strings.Contains(text, "{REST_TEST_ZONE z ") || !strings.Contains(text, "{spark.x y ") {
+		t.Error(text)
+	}
+}

@@ -1,0 +1,87 @@
+package drills
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"os"
+	"path/filepath"
+	"strconv"
+	"strings"
+	"syscall"
+	"testing"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"raftmaster/cluster/testing/eventually"
+)
+
+// A pause helper signals no process other than its parent.
+func TestPauseHelperSignalsOnlyItsParent(t *testing.T) {
+	parent := strconv.Itoa(os.Getppid())
+	for name, c := range map[string]struct {
+		args []string
+		want string
+	}{
+		"no arguments":  {nil, "usage"},
+		"unknown role":  {[]string{"kill", parent, "0", "0"}, "usage"},
+		"other process": {[]string{"stop", strconv.Itoa(os.Getpid()), "0", "0"}, "is not the parent"},
+		"invalid pid":   {[]string{"stop", "x", "0", "0"}, "invalid syntax"},
+		"invalid delay": {[]string{"stop", parent, "x", "0"}, "invalid duration"},
+	} {
+		if err := runPauseHelper(c.args); err == nil || !strings.Contains(err.Error(), c.want) {
+			t.Errorf("%s: %v, want %q", name, err, c.want)
+		}
+	}
+}
+
+// Cancelling a helper waits for its exit, so that it cannot stop the master after the waking helper is gone.
+func TestCancelledPauseHelperHasExited(t *testing.T) {
+	dir := t.TempDir()
+	program, pidFile := filepath.Join(dir, "helper"), filepath.Join(dir, "pid")
+	if err := os.WriteFile(program, []byte("#!/bin/sh\necho $$ > "+pidFile+"\nexec sleep 300\n"), 0o700); err != nil {
+		t.Fatal(err)
+	}
+	d := NewBackend(Config{Log: hclog.NewNullLogger()})
+	end, err := d.startHelper(program, "stop", 0, time.Minute)
+	if err != nil {
+		t.Fatal(err)
+	}
+	var pid int
+	eventually.NoError(t, "the helper to start", func() error {
+		b, err := os.ReadFile(pidFile)
+		if err == nil {
+			_, err = fmt.Sscanf(string(b), "%d\n", &pid)
+		}
+		return err
+	})
+	end()
+	if err := syscall.Kill(pid, 0); !errors.Is(err, syscall.ESRCH) {
+		t.Errorf("process %d still exists: %v", pid, err)
+	}
+	end() // safe to repeat
+	d.helpers.Wait()
+}
+
+// A pause that is cancelled while its timer is firing must not begin afterwards.
+func TestCancelledPauseDoesNotBegin(t *testing.T) {
+	hooks := NewHooks(true)
+	d := NewBackend(Config{Hooks: hooks})
+	for range 300 {
+		d.mu.Lock()
+		undo, err := d.pauseLocked(time.Microsecond, time.Minute)
+		if err != nil {
+			t.Fatal(err)
+		}
+		undo()
+		d.mu.Unlock()
+	}
+	time.Sleep(10 * time.Millisecond) // let fired timers take the lock
+	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+	defer cancel()
+	if err := errors.Join(hooks.peerTraffic.WaitDial(ctx, "127.0.0.1:1"),
+		hooks.allTraffic.WaitDial(ctx, "127.0.0.1:1")); err != nil {
+		t.Errorf("traffic is blocked after the cancellation: %v", err)
+	}
+}

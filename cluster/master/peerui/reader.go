@@ -1,0 +1,138 @@
+package peerui
+
+import (
+	"context"
+	"crypto/tls"
+	"encoding/json"
+	"errors"
+	"io"
+	"net/http"
+	"regexp"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"raftmaster/cluster/master/leader"
+	"raftmaster/transport/limit"
+	"raftmaster/transport/wait"
+	"raftmaster/transport/web/uiproxy"
+)
+
+const (
+	// fetchTimeout bounds one request for a peer's web page.
+	fetchTimeout = 2 * time.Second
+	// maxPageHead bounds the bytes read to find the release, which is near the top of the page.
+	maxPageHead = 256 << 10
+	// maxWorkerPage bounds the bytes read to find a finished driver. That table is at the bottom, below up to 2000 rows
+	// of about 1 KiB.
+	maxWorkerPage = 4 << 20
+	// maxPageFetches bounds the concurrent requests in each set of slots.
+	maxPageFetches = 16
+	// A driver serves its release only after it has received its application id, so the request is retried.
+	appReleaseTries = 4
+	retryInterval   = 500 * time.Millisecond
+)
+
+// workerVersion matches the release on a worker's page, a span of class "version" in the navigation bar
+// (ui/UIUtils.scala).
+var workerVersion = regexp.MustCompile(
+	`<span class="version[^"]*"[^>]*>\s*([0-9]+\.[0-9]+\.[0-9]+[A-Za-z0-9.\-]*)\s*</span>`)
+
+// Reader implements leader.Releases and leader.WorkerPageFetcher.
+type Reader struct {
+	client   *uiproxy.Client
+	timeout  time.Duration // fetchTimeout, except in tests
+	log      hclog.Logger
+	throttle limit.Throttle
+	// Lookups of workers' releases have their own slots, because thousands of them can wait for a firewall's timeout.
+	slots, workerSlots chan struct{}
+	ctx                context.Context
+	post               func(func()) // runs a callback on the leader's event loop
+}
+
+// NewReader returns a Reader whose lookups end with ctx. post runs a callback on the leader's event loop.
+func NewReader(ctx context.Context, post func(func()), client *uiproxy.Client, log hclog.Logger) *Reader {
+	return &Reader{
+		client:      client,
+		timeout:     fetchTimeout,
+		log:         log,
+		slots:       make(chan struct{}, maxPageFetches),
+		workerSlots: make(chan struct{}, maxPageFetches),
+		ctx:         ctx,
+		post:        post,
+	}
+}
+
+// Worker implements leader.Releases using the worker's web page.
+func (r *Reader) Worker(ui leader.WebUI, done func(string)) {
+	go func() {
+		release := parseWorkerPage(r.fetch(r.workerSlots, ui, "/", maxPageHead))
+		r.post(func() { done(release) })
+	}()
+}
+
+// Application implements leader.Releases using the driver's REST API.
+func (r *Reader) Application(ui leader.WebUI, done func(string)) {
+	go func() {
+		var release string
+		for try := 1; ; try++ {
+			release = parseVersionJSON(r.fetch(r.slots, ui, "/api/v1/version", maxPageHead))
+			if release != "" || try == appReleaseTries {
+				break
+			}
+			if !wait.Sleep(r.ctx, retryInterval) {
+				return
+			}
+		}
+		r.post(func() { done(release) })
+	}()
+}
+
+// fetch returns up to maxBytes of a page, or nil if it cannot be read.
+func (r *Reader) fetch(slots chan struct{}, ui leader.WebUI, path string, maxBytes int64) []byte {
+	slots <- struct{}{}
+	defer func() { <-slots }()
+	ctx, cancel := context.WithTimeout(r.ctx, r.timeout)
+	defer cancel()
+	peer := uiproxy.Peer{URL: ui.URL, Host: ui.Address.Host, Port: ui.Address.Port, Source: ui.Source}
+	resp, err := r.client.Get(ctx, peer, path)
+	if err != nil {
+		if errors.As(err, new(*tls.CertificateVerificationError)) || uiproxy.IsTLSAlert(err) {
+			r.warn(ui, err.Error(), "--web-tls-peer-ca here, and the peer's CA for client certificates")
+		}
+		return nil
+	}
+	defer resp.Body.Close()
+	if resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden {
+		r.warn(ui, http.StatusText(resp.StatusCode), "that the clocks, spark.authenticate and spark.ui.filters agree")
+	}
+	body, err := io.ReadAll(io.LimitReader(resp.Body, maxBytes))
+	if err != nil || resp.StatusCode != http.StatusOK {
+		return nil
+	}
+	return body
+}
+
+// warn logs a failure that a setting causes. Unreachable pages are common and are not logged.
+func (r *Reader) warn(ui leader.WebUI, reason, check string) {
+	r.throttle.Logger(r.log, check).Warn("cannot read a peer's web UI",
+		"peer", ui.Address.String(), "error", reason, "check", check)
+}
+
+func parseWorkerPage(body []byte) string {
+	if m := workerVersion.FindSubmatch(body); m != nil {
+		return string(m[1])
+	}
+	return ""
+}
+
+func parseVersionJSON(body []byte) string {
+	const maxReleaseBytes = 64
+	var v struct {
+		Spark string `json:"spark"`
+	}
+	if json.Unmarshal(body, &v) != nil || len(v.Spark) > maxReleaseBytes {
+		return ""
+	}
+	return v.Spark
+}

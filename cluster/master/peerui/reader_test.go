@@ -1,0 +1,273 @@
+package peerui
+
+import (
+	"context"
+	"fmt"
+	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync/atomic"
+	"testing"
+	"time"
+
+	"raftmaster/cluster/master/leader"
+	"raftmaster/cluster/testing/eventually"
+	"raftmaster/fsm"
+	"raftmaster/transport/web/uiproxy"
+
+	"github.com/hashicorp/go-hclog"
+	"go.uber.org/goleak"
+)
+
+// The headers of worker pages as served by Spark 3.5.9 and 4.3.0 (ui/UIUtils.scala).
+const (
+	page359 = `<div class="col-12">
+              <h3 style="vertical-align: middle; display: inline-block;">
+                <a style="text-decoration: none" href="/">
+                  <img src="/static/spark-logo-77x50px-hd.png"/>
+                  <span class="version" style="margin-right: 15px;">3.5.9</span>
+                </a>
+                Spark Worker at 127.0.0.1:35277`
+	page430 = `<div class="col-12">
+              <h3 class="align-middle d-inline-block">
+                <a class="text-decoration-none" href="/">
+                  <img class="spark-logo" src="/static/spark-logo.svg" alt="Spark Logo" height="36"/>
+                  <span class="version me-3">4.3.0</span>
+                </a>
+                Spark Worker at 127.0.0.1:37323`
+)
+
+// newTestPages returns a Reader that calls its callbacks directly, and checks for leaked goroutines when the test
+// finishes.
+func newTestPages(t *testing.T) (*Reader, context.CancelFunc) {
+	t.Helper()
+	before := goleak.IgnoreCurrent()
+	ctx, cancel := context.WithCancel(context.Background())
+	t.Cleanup(func() {
+		cancel()
+		goleak.VerifyNone(t, before)
+	})
+	pages := NewReader(ctx, func(fn func()) { fn() }, &uiproxy.Client{
+		OwnHosts: []string{"127.0.0.1"}, Masters: func() []string { return nil },
+		AddPageTokens: func(http.Header, string) error { return nil },
+	}, hclog.NewNullLogger())
+	pages.timeout = time.Hour
+	return pages, cancel
+}
+
+// localUI describes a peer on this machine that has registered url.
+func localUI(url string) leader.WebUI {
+	return leader.WebUI{URL: url, Address: fsm.Address{Host: "127.0.0.1", Port: 7078}, Source: "127.0.0.1"}
+}
+
+func fetchRelease(t *testing.T, fetch func(leader.WebUI, func(string)), url string) string {
+	t.Helper()
+	got := make(chan string, 1)
+	fetch(localUI(url), func(release string) { got <- release })
+	select {
+	case release := <-got:
+		return release
+	case <-time.After(time.Minute):
+		t.Fatal("the callback was not called")
+		return ""
+	}
+}
+
+// serve runs a web server that is closed before the leak check.
+func serve(t *testing.T, handler http.HandlerFunc) string {
+	t.Helper()
+	s := httptest.NewServer(handler)
+	t.Cleanup(s.Close)
+	return s.URL
+}
+
+func TestWorkerRelease(t *testing.T) {
+	for name, c := range map[string]struct{ page, want string }{
+		"3.5.9":              {page359, "3.5.9"},
+		"4.3.0":              {page430, "4.3.0"},
+		"snapshot":           {`<span class="version"> 4.1.0-SNAPSHOT </span>`, "4.1.0-SNAPSHOT"},
+		"no span":            {`<html>4.3.0</html>`, ""},
+		"another class":      {`<span class="subversion">4.3.0</span>`, ""},
+		"no release":         {`<span class="version">latest</span>`, ""},
+		"markup in the span": {`<span class="version">4.3.0<script>x</script></span>`, ""},
+		"empty page":         {"", ""},
+		"beyond the limit":   {strings.Repeat(" ", maxPageHead) + page430, ""},
+		"large page":         {page430 + strings.Repeat("x", 4*maxPageHead), "4.3.0"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			r, _ := newTestPages(t)
+			url := serve(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, c.page) })
+			if got := fetchRelease(t, r.Worker, url); got != c.want {
+				t.Errorf("got %q, want %q", got, c.want)
+			}
+		})
+	}
+}
+
+// An endless page is read only up to the limit.
+func TestOversizedPageIsTruncated(t *testing.T) {
+	r, _ := newTestPages(t)
+	var written atomic.Int64
+	url := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		chunk := []byte(strings.Repeat("x", 64<<10))
+		for written.Load() < 1<<30 {
+			n, err := w.Write(chunk)
+			written.Add(int64(n))
+			if err != nil {
+				return
+			}
+		}
+	})
+	if got := fetchRelease(t, r.Worker, url); got != "" {
+		t.Errorf("got %q", got)
+	}
+	if n := written.Load(); n >= 1<<30 {
+		t.Errorf("read %d bytes of an endless page", n)
+	}
+}
+
+// The URL is untrusted, so a redirect must not be followed.
+func TestRedirectIsNotFollowed(t *testing.T) {
+	r, _ := newTestPages(t)
+	var elsewhere atomic.Int64
+	target := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		elsewhere.Add(1)
+		fmt.Fprint(w, page430)
+	})
+	url := serve(t, func(w http.ResponseWriter, req *http.Request) { http.Redirect(w, req, target, http.StatusFound) })
+	if got := fetchRelease(t, r.Worker, url); got != "" || elsewhere.Load() != 0 {
+		t.Errorf("got %q; the redirect target was requested %d times", got, elsewhere.Load())
+	}
+}
+
+func TestErrorPageIsNotRead(t *testing.T) {
+	r, _ := newTestPages(t)
+	url := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		w.WriteHeader(http.StatusInternalServerError)
+		fmt.Fprint(w, page430)
+	})
+	if got := fetchRelease(t, r.Worker, url); got != "" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestInvalidURLsAreNotFetched(t *testing.T) {
+	r, _ := newTestPages(t)
+	for _, url := range []string{"", "not a url", "file:///etc/hostname", "ftp://host/", "http://", "://",
+		"http://%zz/", "gopher://host:70/"} {
+		if got := fetchRelease(t, r.Worker, url); got != "" {
+			t.Errorf("%q gave %q", url, got)
+		}
+	}
+}
+
+func TestApplicationRelease(t *testing.T) {
+	r, _ := newTestPages(t)
+	var path atomic.Value
+	url := serve(t, func(w http.ResponseWriter, req *http.Request) {
+		path.Store(req.URL.Path)
+		fmt.Fprint(w, `{"spark" : "4.3.0"}`)
+	})
+	for _, address := range []string{url, url + "/", url + "/other?a=", url + "/other#"} {
+		if got := fetchRelease(t, r.Application, address); got != "4.3.0" || path.Load() != "/api/v1/version" {
+			t.Errorf("%s gave %q from %v", address, got, path.Load())
+		}
+	}
+}
+
+func TestHangingWorkerPagesDoNotDelayOtherLookups(t *testing.T) {
+	r, _ := newTestPages(t)
+	var hanging atomic.Int64
+	workerURL := serve(t, func(_ http.ResponseWriter, req *http.Request) {
+		hanging.Add(1)
+		select {
+		case <-req.Context().Done():
+		case <-t.Context().Done():
+		}
+	})
+	for range maxPageFetches {
+		r.Worker(localUI(workerURL), func(string) {})
+	}
+	eventually.True(t, "all lookups to hang", func() bool { return hanging.Load() == maxPageFetches })
+	appURL := serve(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"spark":"4.3.0"}`) })
+	if got := fetchRelease(t, r.Application, appURL); got != "4.3.0" {
+		t.Errorf("got %q", got)
+	}
+}
+
+func TestVersionJSON(t *testing.T) {
+	for _, body := range []string{"", "{", `[]`, `{}`, `{"spark":4}`, `{"spark":""}`, `{"other":"4.3.0"}`,
+		`{"spark":"` + strings.Repeat("4", 65) + `"}`, "<html>"} {
+		if got := parseVersionJSON([]byte(body)); got != "" {
+			t.Errorf("%.20q: got %q", body, got)
+		}
+	}
+	if got := parseVersionJSON([]byte(`{"spark":"3.5.9"}`)); got != "3.5.9" {
+		t.Errorf("got %q, want 3.5.9", got)
+	}
+}
+
+// A driver serves its release only after it has received its id, so the request is retried.
+func TestApplicationReleaseIsRetried(t *testing.T) {
+	r, _ := newTestPages(t)
+	var requests atomic.Int64
+	url := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+		if requests.Add(1) < 3 {
+			w.WriteHeader(http.StatusServiceUnavailable)
+			return
+		}
+		fmt.Fprint(w, `{"spark":"4.3.0"}`)
+	})
+	if got := fetchRelease(t, r.Application, url); got != "4.3.0" || requests.Load() != 3 {
+		t.Errorf("got %q after %d requests", got, requests.Load())
+	}
+}
+
+// Cancelling the context ends all requests, including queued ones, without calling their callbacks.
+func TestCancelEndsAllFetches(t *testing.T) {
+	var arrived, reported atomic.Int64
+	t.Cleanup(func() { // runs last, after the leak check
+		if reported.Load() != 0 {
+			t.Errorf("%d callbacks were called", reported.Load())
+		}
+	})
+	r, cancel := newTestPages(t)
+	release := make(chan struct{})
+	url := serve(t, func(_ http.ResponseWriter, req *http.Request) {
+		arrived.Add(1)
+		select {
+		case <-release:
+		case <-req.Context().Done():
+		}
+	})
+	defer close(release)
+	for range 3 * maxPageFetches {
+		r.Application(localUI(url), func(string) { reported.Add(1) })
+	}
+	eventually.True(t, "the requests to arrive", func() bool { return arrived.Load() >= maxPageFetches })
+	if n := arrived.Load(); n > maxPageFetches {
+		t.Errorf("%d concurrent requests, the limit is %d", n, maxPageFetches)
+	}
+	cancel()
+}
+
+// Whatever a peer serves, the parsers return a plain release or a final driver state, or nothing.
+func FuzzPeerPages(f *testing.F) {
+	for _, page := range []string{page359, page430, `{"spark":"4.3.0"}`,
+		"<tr><td>d-1</td><td>Main</td><td>FINISHED</td><td>note</td></tr>", "<tr><td>d-1</td></tr>"} {
+		f.Add([]byte(page))
+	}
+	f.Fuzz(func(t *testing.T, page []byte) {
+		if release := parseWorkerPage(page); strings.ContainsAny(release, "<>\n") {
+			t.Errorf("release %q contains markup", release)
+		}
+		if release := parseVersionJSON(page); len(release) > 64 {
+			t.Errorf("release of %d bytes", len(release))
+		}
+		for _, outcome := range parseDriverTables(string(page) + "</html>").Finished {
+			if !outcome.State.Finished() {
+				t.Errorf("outcome %+v is not final", outcome)
+			}
+		}
+	})
+}

@@ -1,0 +1,133 @@
+package master
+
+import (
+	"errors"
+	"fmt"
+	"time"
+
+	"raftmaster/cluster/master/node"
+	"raftmaster/cluster/master/raftstore"
+	"raftmaster/fsm"
+	"raftmaster/transport/adminapi"
+	"raftmaster/transport/raftnet"
+	"raftmaster/transport/wait"
+)
+
+// detailsInterval is how often a master updates the facts that the others show about it.
+const detailsInterval = 5 * time.Second
+
+// startNode starts the Raft node. If it fails, nothing has been started.
+func (s *Server) startNode(clusterIPs []string) error {
+	// Raft's metrics are lost until a sink is registered.
+	if err := node.RegisterMetrics(s.registry); err != nil {
+		return err
+	}
+	cfg := s.nodeConfig()
+	cfg.ClusterIPs = clusterIPs
+	n, err := node.Start(cfg, s.hooks())
+	if errors.Is(err, raftstore.ErrStorage) || errors.Is(err, raftstore.ErrForeign) {
+		return fmt.Errorf("%w; correct this, or choose another directory with --data-dir", err)
+	}
+	if err != nil {
+		return err
+	}
+	s.node = n
+	s.leadership.SetNode(n)
+	return nil
+}
+
+func (s *Server) nodeConfig() node.Config {
+	var list []string
+	for _, a := range s.cfg.Cluster {
+		list = append(list, a.String())
+	}
+	return node.Config{
+		Cluster:          list,
+		Self:             s.address(),
+		DataDir:          s.cfg.DataDir,
+		FailoverTimeout:  s.cfg.FailoverTimeout,
+		WebURL:           s.webURL,
+		RESTURL:          s.restURL,
+		Version:          s.version,
+		Settings:         s.cfg.Policy(),
+		SecuritySettings: s.cfg.SecurityPolicy(), // with a secret, creds.Cluster authenticates every peer
+		TLS:              s.creds.Cluster(),
+		MaxHandshakes:    s.conns.handshakes,
+		Logger:           s.log.Named("raft"),
+		Fatal:            s.fail,
+		OnEvent:          s.nodeEvent,
+		Forwarded:        s.serveForwarded,
+		Faults:           s.drillHooks.NodeFaults(),
+	}
+}
+
+// hooks connects the node to the other parts. None of the hooks blocks.
+func (s *Server) hooks() node.Hooks {
+	return node.Hooks{
+		Applied:       s.applied,
+		Measured:      s.measured,
+		ProposeFailed: s.proposeFailed,
+		Restored:      s.restored,
+		Elected:       s.leadership.Elected,
+		Deposed:       s.leadership.Deposed,
+	}
+}
+
+func (s *Server) applied(batch []fsm.Applied) {
+	s.drillHooks.Applied(batch)
+	s.svc.Applied(batch)
+	s.events.Applied(batch)
+	s.leadership.Applied(batch)
+}
+
+func (s *Server) measured(took time.Duration) {
+	if m := s.metrics.Load(); m != nil {
+		m.Applied(took)
+	}
+}
+
+// proposeFailed keeps an event that could not be replicated, and passes any other command to the leader service.
+func (s *Server) proposeFailed(cmd fsm.Command, err error) {
+	if c, ok := cmd.(fsm.RecordEvent); ok {
+		s.events.Record(adminapi.Event(c.Event))
+		return
+	}
+	s.svc.ProposeFailed(cmd, err)
+}
+
+func (s *Server) restored(view fsm.View) {
+	s.journal.Add(view.Actions()...)
+	s.drillHooks.Restored(view.Index())
+	s.log.Info("state loaded from a Raft snapshot")
+}
+
+func (s *Server) nodeEvent(e node.Event) {
+	switch e.Kind {
+	case node.EventFailover, node.EventTransfer, node.EventSingleVoter, node.EventFirstElection:
+		s.leadership.Campaigning(e.Detail)
+	case node.EventLeader:
+		if m := s.metrics.Load(); m != nil {
+			m.LeaderChanged()
+		}
+	default:
+		s.events.NodeEvent(e)
+	}
+}
+
+// reportDetails keeps the facts up to date that every master shows about this one.
+func (s *Server) reportDetails() {
+	for {
+		d := raftnet.Details{
+			DiskFreeBytes:            s.node.Status().DiskFreeBytes,
+			CertificateExpiresMillis: s.creds.ExpiryMillis(),
+		}
+		if s.backups != nil {
+			d.LastBackupMillis = s.backups.Stats().SavedMillis
+			d.BackupIntervalMillis = s.cfg.Snapshots.Interval.Milliseconds()
+		}
+		s.node.SetDetails(d)
+		if !wait.Sleep(s.ctx, detailsInterval) {
+			return
+		}
+	}
+}

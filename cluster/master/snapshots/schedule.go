@@ -1,0 +1,35 @@
+package snapshots
+
+import (
+	"github.com/prometheus/client_golang/prometheus"
+	"github.com/prometheus/client_golang/prometheus/promauto"
+
+	"raftmaster/cluster/master/backup"
+	"raftmaster/fsm"
+)
+
+// Take implements backup.Options.Take. There is nothing to save until this master has joined a cluster.
+func (b *Backend) Take() (backup.Header, fsm.Snapshot, bool) {
+	return b.header(), b.Node.Snapshot(), b.Node.ClusterID() != ""
+}
+
+// RegisterMetrics registers the metrics of scheduled backups.
+func RegisterMetrics(registry prometheus.Registerer, schedule *backup.Schedule) {
+	metrics := promauto.With(registry)
+	metrics.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "raftmaster_saved_snapshot_age_seconds",
+		Help: "Time since the last scheduled snapshot, or since the start.",
+	}, func() float64 { return schedule.Stats().Age.Seconds() })
+	metrics.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "raftmaster_saved_snapshots",
+		Help: "Scheduled snapshots of this master in the snapshot directory.",
+	}, func() float64 { return float64(schedule.Stats().Files) })
+	metrics.NewGaugeFunc(prometheus.GaugeOpts{
+		Name: "raftmaster_saved_snapshot_bytes",
+		Help: "Total size of this master's scheduled snapshots.",
+	}, func() float64 { return float64(schedule.Stats().Bytes) })
+	metrics.NewCounterFunc(prometheus.CounterOpts{
+		Name: "raftmaster_saved_snapshot_failures_total",
+		Help: "Scheduled snapshots that could not be saved.",
+	}, func() float64 { return float64(schedule.Stats().Failures) })
+}
