@@ -52,8 +52,8 @@ func (b Budget) Share() int { return max(b.Limit-b.Used+b.Held, 0) / 2 }
 
 // Add returns the budget after the source has taken size more bytes.
 func (b Budget) Add(size int) Budget {
-	b.Used = b.Used + size
-	b.Held = b.Held + size
+	b.Used += size
+	b.Held += size
 	return b
 }
 
@@ -124,7 +124,7 @@ func (t *tx) charge(source string, size int, history bool) {
 	t.totals.HeapBytes += size
 	a, _ := t.tables.accounts.get(idKey(source))
 	a.source = source
-	a.bytes = a.bytes + size
+	a.bytes += size
 	if history {
 		a.history += size
 	}
