@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"raftmaster/cluster/testing/realspark"
 )
 
 var (
@@ -51,9 +53,9 @@ var plantedBugs = []struct {
 	name    string
 	promise promise
 	kinds   []string
-	patch   patch
+	patch   realspark.Patch
 }{
-	{"a write needs every master", promiseLiveness, []string{"SIGKILL"}, patch{
+	{"a write needs every master", promiseLiveness, []string{"SIGKILL"}, patch(
 		"cluster/master/node", `func \(n \*Node\) Propose\(.*\{`,
 		`$0
 		for _, p := range n.Status().Peers {
@@ -61,31 +63,31 @@ var plantedBugs = []struct {
 				return
 			}
 		}`,
-	}},
-	{"snapshots are not sent", promiseCatchUp, []string{"membership change"}, patch{
+	)},
+	{"snapshots are not sent", promiseCatchUp, []string{"membership change"}, patch(
 		"transport/raftnet", `func \(t \*Transport\) InstallSnapshot\([^{]*\{`,
 		`$0
 		if true {
 			return raft.ErrTransportShutdown
 		}`,
-	}},
-	{"a standby reports the status of drivers", promiseConsistency, []string{"dropping partition"}, patch{
+	)},
+	{"a standby reports the status of drivers", promiseConsistency, []string{"dropping partition"}, patch(
 		"cluster/master/gateway", `func \(b \*Backend\) Status\([^{]*\{`,
 		`$0
 		if d, ok := b.cfg.Node.View().Driver(id); ok && !b.cfg.Service.Ready() {
 			return rest.DriverStatus{Found: true, State: d.State.String()}, nil
 		}`,
-	}},
-	{"health always succeeds", promiseHonesty, []string{"SIGKILL"}, patch{
+	)},
+	{"health always succeeds", promiseHonesty, []string{"SIGKILL"}, patch(
 		"cmd/raftctl/internal/masters", `func checkHealth\([^{]*\{`,
 		`$0
 		if true {
 			return env.Print(healthResult{Masters: []masterHealth{{Health: adminapi.Health{Tolerance: 1}}}}, nil)
 		}`,
-	}},
-	{"a supervised driver is restarted after success", promiseAtMostOnce, []string{"SIGKILL"}, patch{
+	)},
+	{"a supervised driver is restarted after success", promiseAtMostOnce, []string{"SIGKILL"}, patch(
 		"cluster/worker/runner", `case exit\.Code == 0:`, `case exit.Code == 0 && !plan.Supervise:`,
-	}},
+	)},
 }
 
 func TestPlantedBugsAreFound(t *testing.T) {
@@ -113,14 +115,14 @@ func TestPlantedBugsAreFound(t *testing.T) {
 
 // A change of the product must not leave the long run with a patch that no longer applies.
 func TestPatchesApply(t *testing.T) {
-	all := append([]patch{}, frequentSnapshots...)
+	all := append([]realspark.Patch{}, frequentSnapshots...)
 	for _, bug := range plantedBugs {
 		all = append(all, bug.patch)
 	}
-	if _, err := applyPatches(all); err != nil {
+	if _, err := realspark.ApplyPatches(all); err != nil {
 		t.Error(err)
 	}
-	if _, err := applyPatches([]patch{{"fsm", "no such text", ""}}); err == nil {
+	if _, err := realspark.ApplyPatches([]realspark.Patch{patch("fsm", "no such text", "")}); err == nil {
 		t.Error("a patch without a match was applied")
 	}
 }

@@ -37,6 +37,8 @@ type Master struct {
 	Args []string
 	// Conf holds additional spark.* settings for the next starts of this master.
 	Conf map[string]string
+	// Programs, if set, replaces the cluster's programs for the next starts of this master.
+	Programs Programs
 
 	cluster *Cluster
 	name    string
@@ -98,6 +100,9 @@ func (m *Master) startRaft() error {
 	bin, err := c.programs()
 	if err != nil {
 		return err
+	}
+	if m.Programs != (Programs{}) {
+		bin = m.Programs
 	}
 	props := filepath.Join(c.dir, "conf", m.Name()+".conf")
 	if err := os.WriteFile(props, []byte(properties(c.opts.Conf)+properties(m.Conf)), 0o644); err != nil {
