@@ -7,8 +7,9 @@ import (
 	"fmt"
 	"io"
 	"net"
-	"syscall"
 	"time"
+
+	"raftmaster/transport/sockerr"
 )
 
 const (
@@ -67,7 +68,7 @@ func (n Network) clientHandshake(ctx context.Context, c net.Conn, address string
 ) (net.Conn, Hello, error) {
 	if c.LocalAddr().String() == c.RemoteAddr().String() {
 		// TCP's simultaneous open connects a socket to itself if the ephemeral port equals a closed target port.
-		return nil, Hello{}, fmt.Errorf("connected to itself: %w", syscall.ECONNREFUSED)
+		return nil, Hello{}, fmt.Errorf("connected to itself: %w", sockerr.Refused)
 	}
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
@@ -168,5 +169,5 @@ func (n Network) authenticate(raw net.Conn) (c net.Conn, remote Hello, _ *Refusa
 
 // isClosedByPeer reports whether err means that the other side closed the connection.
 func isClosedByPeer(err error) bool {
-	return errors.Is(err, io.EOF) || errors.Is(err, syscall.ECONNRESET) || errors.Is(err, syscall.EPIPE)
+	return errors.Is(err, io.EOF) || errors.Is(err, sockerr.Reset) || errors.Is(err, sockerr.Broken)
 }

@@ -6,12 +6,12 @@ import (
 	"errors"
 	"sync"
 	"sync/atomic"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"raftmaster/transport/raftnet"
+	"raftmaster/transport/sockerr"
 	"raftmaster/transport/wait"
 )
 
@@ -72,7 +72,7 @@ func (f *failover) leaderDisconnected(addr string, leader raftnet.Hello, state r
 		if err == nil && c.remote.BootID == leader.BootID {
 			return c // only the connection was lost
 		}
-		if err == nil || errors.Is(err, syscall.ECONNREFUSED) {
+		if err == nil || errors.Is(err, sockerr.Refused) {
 			n.log.Info("leader process exited", "leader", addr, "term", state.term)
 			n.peers.update(addr, func(p *peer) { p.exitedBoot = leader.BootID })
 			if !n.cfg.Faults.disables(fastFailover) {

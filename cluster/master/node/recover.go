@@ -8,7 +8,6 @@ import (
 	"net"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
@@ -17,6 +16,7 @@ import (
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/fsm"
 	"raftmaster/transport/raftnet"
+	"raftmaster/transport/sockerr"
 )
 
 // offlineProbeTimeout limits the probe of one master by an offline tool.
@@ -375,7 +375,7 @@ func (r *RecoverReport) checkProbe(m Member, remote raftnet.Hello, err error) er
 	case errors.Is(err, raftnet.ErrAuthentication):
 		return unsafef("a master runs at %s, but cannot be asked whether it knows a leader: %w; pass the "+
 			"same secret or files for TLS between masters as that master uses", m.Address, err)
-	case isNetError && op.Op == "dial", errors.Is(err, syscall.ECONNREFUSED):
+	case isNetError && op.Op == "dial", errors.Is(err, sockerr.Refused):
 		return nil
 	case err != nil && raftnet.CodeOf(err) == "": // the kernel accepts connections for a stopped process
 		return unsafef("%s (node %s) accepts connections but does not respond: %w; a hanging master can resume and "+

@@ -8,12 +8,12 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/raft"
 
 	"raftmaster/transport/raftnet"
+	"raftmaster/transport/sockerr"
 )
 
 const (
@@ -136,7 +136,7 @@ func (w *watcher) dial(addr string, timeout time.Duration) (c *watchConn, err er
 		if removed {
 			p.removalNotice = time.Now()
 		}
-		if !errors.Is(err, syscall.ECONNREFUSED) {
+		if !errors.Is(err, sockerr.Refused) {
 			p.closedSince = time.Time{}
 		} else if p.closedSince.IsZero() {
 			p.closedSince = time.Now()

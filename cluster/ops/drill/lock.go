@@ -6,10 +6,10 @@ import (
 	"fmt"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/sockerr"
 	"raftmaster/transport/wait"
 )
 
@@ -59,7 +59,7 @@ func (d *runner) release(ctx context.Context, members []*member) []string {
 	problems := wait.Map(members, func(m *member) string {
 		_, err := post[adminapi.DrillStatus](ctx, d.Client, lockTTL, m.Master, "/v1/drill/release", req)
 		// A master that has exited or restarted holds no lock.
-		if err != nil && adminapi.ErrorCode(err) != adminapi.CodeRefused && !errors.Is(err, syscall.ECONNREFUSED) {
+		if err != nil && adminapi.ErrorCode(err) != adminapi.CodeRefused && !errors.Is(err, sockerr.Refused) {
 			return fmt.Sprintf("release lock on %s: %v; it expires within %s", m.Address, err, lockTTL)
 		}
 		return ""

@@ -8,6 +8,7 @@ import (
 	"syscall"
 	"time"
 
+	"raftmaster/transport/sockerr"
 	"raftmaster/transport/spark/sparkauth"
 	"raftmaster/transport/spark/sparkrpc"
 	"raftmaster/transport/wait"
@@ -177,7 +178,7 @@ func (s *series) showProgress(length time.Duration) (stop func()) {
 // errorClass returns the key under which an error is counted. Common errors are stripped of their addresses.
 func errorClass(err error) string {
 	switch {
-	case errors.Is(err, syscall.ECONNREFUSED):
+	case errors.Is(err, sockerr.Refused):
 		return "connection refused"
 	case errors.Is(err, syscall.EMFILE):
 		return "too many open files"

@@ -8,11 +8,11 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"syscall"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
+	"raftmaster/transport/sockerr"
 	"raftmaster/transport/spark/sparkauth"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -174,7 +174,7 @@ var errOtherProcess = errors.New("another kind of Spark process has this address
 
 // isGone reports whether the error of a request proves that the peer has exited.
 func isGone(err error) bool {
-	return errors.Is(err, syscall.ECONNREFUSED) || errors.Is(err, errOtherProcess)
+	return errors.Is(err, sockerr.Refused) || errors.Is(err, errOtherProcess)
 }
 
 // hold makes the session the master of the workers that it does not hold yet, and waits for their reports. A held
