@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,10 +8,7 @@ import (
 	"net"
 	"slices"
 	"sync"
-	"sync/atomic"
 	"time"
-
-	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/transport/raftnet"
@@ -26,6 +22,8 @@ const (
 	firstDialTimeout = time.Second
 	// removalNoticeTTL is how long a notice that this node is not a member counts. Peers repeat it every second.
 	removalNoticeTTL = 5 * time.Second
+	// alarmAge is the number of consecutive checks for which a condition must hold to raise its alarm.
+	alarmAge = 2
 )
 
 const rejoinHint = "stop it, empty its data directory, start it and run raftctl peers add"
@@ -34,16 +32,32 @@ const rejoinHint = "stop it, empty its data directory, start it and run raftctl 
 // raises alarms about peers that are misconfigured. Without TLS it has to trust the content of a Hello, so it protects
 // against mistakes and not against attacks.
 type admission struct {
-	n *Node
+	*env
+	cluster  *clusterState
+	store    *raftstore.Store
+	watcher  *watcher
+	settings *sharedSettings
+	hello    func() raftnet.Hello
+	probe    func(address string, timeout time.Duration) (raftnet.Hello, error)
+	halt     func(error)
+
 	// verified is closed once verifyClusterIdentity allows this node to lead.
 	verified chan struct{}
-	// superseded is set when a peer turns out to belong to a later recovery of this cluster.
-	superseded atomic.Bool
-	hasServed  atomic.Bool // this process has been the leader
+	standing atomicState[standing]
 
 	mu   sync.Mutex
 	ages map[alarmKey]int // for how many consecutive calls of updateAlarms each condition has held
 }
+
+// standing determines what follows when a peer turns out to belong to a later recovery of this cluster. A process that
+// has served carries on with only an alarm, since the recovery may have been the mistake. Any other is fenced.
+type standing int32
+
+const (
+	standingNew    standing = iota // this process has not been the leader
+	standingFenced                 // it must not serve, even if it is elected
+	standingServed                 // it has been the leader
+)
 
 // alarmKey identifies an alarm about the master at an address, or about a setting.
 type alarmKey struct {
@@ -51,7 +65,7 @@ type alarmKey struct {
 	subject string
 }
 
-func newAdmission(n *Node) *admission { return &admission{n: n, verified: make(chan struct{})} }
+func (a *admission) clusterID() string { return a.store.Identity().ClusterID }
 
 // respond returns the response to the Hello of an incoming connection.
 func (a *admission) respond(remote raftnet.Hello) raftnet.Hello {
@@ -59,7 +73,7 @@ func (a *admission) respond(remote raftnet.Hello) raftnet.Hello {
 	if refusal != nil && refusal.Code == raftnet.RefusedCertificate {
 		return raftnet.Hello{Refusal: refusal} // reveal nothing about the cluster
 	}
-	response := a.n.hello()
+	response := a.hello()
 	response.Refusal = refusal
 	return response
 }
@@ -67,32 +81,33 @@ func (a *admission) respond(remote raftnet.Hello) raftnet.Hello {
 // authorizePeer returns the reason to refuse an incoming connection, or nil. If this node is new and the connection is
 // from a leader that has added it, the node joins that leader's cluster.
 func (a *admission) authorizePeer(remote raftnet.Hello) *raftnet.Refusal {
-	n := a.n
-	members := n.members()
-	known := slices.Concat(n.cfg.Cluster, members.addresses())
-	if n.cfg.TLS.VerifiesHosts() {
+	members := a.cluster.members()
+	known := slices.Concat(a.cfg.Cluster, members.addresses())
+	if a.cfg.TLS.VerifiesHosts() {
 		// The authority may sign certificates for other machines too, so the host must be a master's. The port is not
 		// proven and is ignored.
 		host := hostOf(remote.Address)
 		if host == "" || !slices.ContainsFunc(known, func(addr string) bool { return hostOf(addr) == host }) {
 			return raftnet.Refusef(raftnet.RefusedCertificate, "%s (node %s) has a valid certificate, but its host is "+
 				"in neither the cluster list nor the configuration of %s; to move a master, add its new host to the "+
-				"other masters' --cluster, or use --cluster-tls-name", remote.Address, remote.NodeID, n.cfg.Self)
+				"other masters' --cluster, or use --cluster-tls-name", remote.Address, remote.NodeID, a.cfg.Self)
 		}
 	}
-	if remote.Kind == raftnet.KindRaft && remote.Target == n.nodeID && remote.ClusterID != "" && n.ClusterID() == "" {
+	invited := remote.Kind == raftnet.KindRaft && remote.Target == a.nodeID && remote.ClusterID != ""
+	if invited && a.clusterID() == "" {
 		if err := a.join(remote); err != nil {
 			return raftnet.Refusef(raftnet.RefusedNotJoined, "%s has no data and cannot join cluster %s: %v",
-				n.cfg.Self, remote.ClusterID, err)
+				a.cfg.Self, remote.ClusterID, err)
 		}
 	}
-	if refusal := checkCompatible(remote.Kind, n.hello(), remote); refusal != nil {
+	if refusal := checkCompatible(remote.Kind, a.hello(), remote); refusal != nil {
 		return refusal
 	}
 	// A member is also recognized by its node ID, because it may have moved.
-	if !n.cfg.TLS.VerifiesHosts() && !slices.Contains(known, remote.Address) && !members.has(remote.NodeID) {
+	recognized := slices.Contains(known, remote.Address) || members.has(remote.NodeID)
+	if !recognized && !a.cfg.TLS.VerifiesHosts() {
 		return raftnet.Refusef(raftnet.RefusedNotMember, "%s (node %s) is neither in the cluster list of %s nor a "+
-			"member of its cluster", remote.Address, remote.NodeID, n.cfg.Self)
+			"member of its cluster", remote.Address, remote.NodeID, a.cfg.Self)
 	}
 	return nil
 }
@@ -113,8 +128,9 @@ func checkResponse(local, remote raftnet.Hello, address string) *raftnet.Refusal
 // checkCompatible holds the rules that both sides of a connection apply.
 func checkCompatible(kind raftnet.Kind, local, remote raftnet.Hello) *raftnet.Refusal {
 	bothJoined := local.ClusterID != "" && remote.ClusterID != ""
+	knownKind := kind == raftnet.KindRaft || kind == raftnet.KindWatch || kind == raftnet.KindProbe || kind.Forwards()
 	switch {
-	case kind != raftnet.KindRaft && kind != raftnet.KindWatch && kind != raftnet.KindProbe && !kind.Forwards():
+	case !knownKind:
 		return raftnet.Refusef(raftnet.RefusedKind, "unknown kind of connection %q", kind)
 	case remote.NodeID == local.NodeID && remote.BootID == local.BootID:
 		return raftnet.Refusef(raftnet.RefusedSelf, "%s dialed itself; two entries of --cluster resolve to the same "+
@@ -134,7 +150,10 @@ func checkCompatible(kind raftnet.Kind, local, remote raftnet.Hello) *raftnet.Re
 		// The list may change one master at a time later, but it must be the same everywhere while a cluster forms.
 		return raftnet.Refusef(raftnet.RefusedClusterList, "%s", listMismatch(local, remote))
 	}
-	return cmp.Or(checkVersion(remote, local.ClusterVersion), checkVersion(local, remote.ClusterVersion))
+	if refusal := checkVersion(remote, local.ClusterVersion); refusal != nil {
+		return refusal
+	}
+	return checkVersion(local, remote.ClusterVersion)
 }
 
 // duplicateNodeID is the refusal for a copy of a running master's data directory. Raft identifies members by ID, so the
@@ -147,11 +166,14 @@ func duplicateNodeID(nodeID, first, second string) *raftnet.Refusal {
 
 // isDuplicate reports whether the node with this ID is connected at another address. An empty address is accepted.
 func (a *admission) isDuplicate(nodeID, address string) bool {
-	if nodeID == a.n.nodeID {
-		return address != "" && address != a.n.cfg.Self
+	if address == "" {
+		return false
 	}
-	p := a.n.peers.byID(nodeID)
-	return p.conn != nil && address != "" && address != p.addr && address != p.hello.Address
+	if nodeID == a.nodeID {
+		return address != a.cfg.Self
+	}
+	p := a.cluster.peers.byID(nodeID)
+	return p.conn != nil && address != p.addr && address != p.hello.Address
 }
 
 func listMismatch(local, remote raftnet.Hello) string {
@@ -167,11 +189,10 @@ func hostOf(address string) string {
 // join makes a new node join the cluster of a leader that addresses it by node ID, which means that the node is in that
 // leader's configuration. The leader must be in this node's list, and the master at that address must confirm it.
 func (a *admission) join(leader raftnet.Hello) error {
-	n := a.n
-	if leader.Address == n.cfg.Self || !slices.Contains(n.cfg.Cluster, leader.Address) {
+	if leader.Address == a.cfg.Self || !slices.Contains(a.cfg.Cluster, leader.Address) {
 		return fmt.Errorf("the leader %q is not another master of its cluster list", leader.Address)
 	}
-	actual, err := n.conns.probe(leader.Address, confirmTimeout)
+	actual, err := a.probe(leader.Address, confirmTimeout)
 	if actual.NodeID == "" { // even a refusal would identify its sender
 		return fmt.Errorf("confirm the leader at %s: %w", leader.Address, err)
 	}
@@ -179,11 +200,11 @@ func (a *admission) join(leader raftnet.Hello) error {
 		return fmt.Errorf("%s is node %s of cluster %q, not node %s",
 			leader.Address, actual.NodeID, actual.ClusterID, leader.NodeID)
 	}
-	if err := n.store.JoinCluster(leader.ClusterID, nil); err != nil {
+	if err := a.store.JoinCluster(leader.ClusterID, nil); err != nil {
 		return err
 	}
-	n.log.Info("joined the cluster", "cluster_id", leader.ClusterID, "leader", leader.Address)
-	n.spawn(n.watcher.announce)
+	a.log.Info("joined the cluster", "cluster_id", leader.ClusterID, "leader", leader.Address)
+	a.spawn(a.watcher.announce)
 	return nil
 }
 
@@ -194,28 +215,28 @@ func (a *admission) join(leader raftnet.Hello) error {
 // So a sole voter, and a member at a new address, first dial the other masters in the list. One of several voters at
 // its usual address can do no harm (ADR 0015).
 func (a *admission) verifyClusterIdentity() {
-	n := a.n
-	members := n.members()
-	sole, self := members.isSoleVoter(n.nodeID), members.find(n.nodeID)
+	members := a.cluster.members()
+	sole := members.isSoleVoter(a.nodeID)
+	atUsualAddress := string(members.find(a.nodeID).Address) == a.cfg.Self
 	allow := func() {
 		close(a.verified)
-		n.campaignIfSoleVoter()
+		a.cluster.campaignIfSoleVoter()
 	}
-	listed := func(addr string) bool { return slices.Contains(n.cfg.Cluster, addr) }
+	listed := func(addr string) bool { return slices.Contains(a.cfg.Cluster, addr) }
 	switch {
-	case n.ClusterID() == "" || len(n.cfg.Cluster) == 1 || !sole && string(self.Address) == n.cfg.Self:
+	case a.clusterID() == "", len(a.cfg.Cluster) == 1, !sole && atUsualAddress:
 		allow()
 	case sole && !slices.ContainsFunc(members.addresses(), listed):
 		a.haltWrongCluster(fmt.Sprintf("--cluster lists only other masters, %v (if just this master's address has "+
-			"changed, start it once with only its own address in --cluster)", n.cfg.Cluster))
+			"changed, start it once with only its own address in --cluster)", a.cfg.Cluster))
 	default:
-		n.spawn(func() {
-			ctx, cancel := context.WithTimeout(n.ctx, firstDialTimeout)
+		a.spawn(func() {
+			ctx, cancel := context.WithTimeout(a.ctx, firstDialTimeout)
 			defer cancel()
-			n.peers.await(ctx, func() bool {
-				return !slices.ContainsFunc(n.peers.list(), func(p peer) bool { return !p.dialed })
+			a.cluster.peers.await(ctx, func() bool {
+				return !slices.ContainsFunc(a.cluster.peers.list(), func(p peer) bool { return !p.dialed })
 			})
-			if !a.haltIfForeign(1) && !n.stopping() {
+			if !a.haltIfForeign(1) && !a.stopping() {
 				allow()
 			}
 		})
@@ -224,28 +245,28 @@ func (a *admission) verifyClusterIdentity() {
 
 // observeCluster is called with the cluster ID in each response to a dial.
 func (a *admission) observeCluster(clusterID string) {
-	n := a.n
-	if raftstore.RecoveredSince(clusterID, n.ClusterID()) {
-		a.superseded.Store(true)
+	if raftstore.RecoveredSince(clusterID, a.clusterID()) {
+		a.standing.change(standingNew, standingFenced)
 	}
 	// A sole voter may have started while the others were down. It gives way to a majority of its list, which can elect
 	// a leader of its own. A single foreign master does not stop it; that one halts itself when it starts.
-	if clusterID != "" && n.members().isSoleVoter(n.nodeID) {
-		a.haltIfForeign(len(n.cfg.Cluster)/2 + 1)
+	if clusterID != "" && a.cluster.members().isSoleVoter(a.nodeID) {
+		a.haltIfForeign(len(a.cfg.Cluster)/2 + 1)
 	}
 }
 
 // haltIfForeign halts the node if at least threshold masters in its list belong to the same other cluster. Masters that
 // were left out of a recovery of this cluster do not count.
 func (a *admission) haltIfForeign(threshold int) bool {
-	own := a.n.ClusterID()
+	own := a.clusterID()
 	byCluster := make(map[string][]string)
-	for _, p := range a.n.peers.list() {
+	for _, p := range a.cluster.peers.list() {
 		other := p.otherCluster(own)
-		if other == "" || !slices.Contains(a.n.cfg.Cluster, p.addr) || raftstore.RecoveredSince(own, other) {
+		if other == "" || !slices.Contains(a.cfg.Cluster, p.addr) || raftstore.RecoveredSince(own, other) {
 			continue
 		}
-		if byCluster[other] = append(byCluster[other], p.addr); len(byCluster[other]) >= threshold {
+		byCluster[other] = append(byCluster[other], p.addr)
+		if len(byCluster[other]) >= threshold {
 			a.haltWrongCluster(fmt.Sprintf("--cluster lists %v of cluster %s", byCluster[other], other))
 			return true
 		}
@@ -254,35 +275,37 @@ func (a *admission) haltIfForeign(threshold int) bool {
 }
 
 func (a *admission) haltWrongCluster(conflict string) {
-	n := a.n
-	n.halt(fmt.Errorf("%w: %s belongs to cluster %s (node %s, masters %v), but %s; correct --cluster or "+
+	a.halt(fmt.Errorf("%w: %s belongs to cluster %s (node %s, masters %v), but %s; correct --cluster or "+
 		"--data-dir, or start with an empty data directory and run raftctl peers add to join the others",
-		raftstore.ErrOtherCluster, n.cfg.DataDir, n.ClusterID(), n.nodeID, n.members().addresses(), conflict))
+		raftstore.ErrOtherCluster, a.cfg.DataDir, a.clusterID(), a.nodeID, a.cluster.members().addresses(), conflict))
 }
 
-// isFenced reports whether this node must not serve even if it is elected, because its cluster was recovered without
-// it. A process that has already served carries on with only an alarm, since the recovery may have been the mistake.
-func (a *admission) isFenced() bool { return a.superseded.Load() && !a.hasServed.Load() }
+// isFenced reports whether this node must not serve, because its cluster was recovered without it.
+func (a *admission) isFenced() bool { return a.standing.is(standingFenced) }
 
 // isNonMember reports whether a peer has this cluster's ID but is not in the configuration: it was removed or replaced,
 // and runs on its old data directory. Only the leader checks this: a follower's configuration may be stale.
 func (a *admission) isNonMember(h raftnet.Hello) bool {
-	n := a.n
-	// The connection may be older than the cluster.
-	clusterID := cmp.Or(h.ClusterID, n.peers.byID(h.NodeID).hello.ClusterID)
-	return n.leaderTerm.Load() != 0 && clusterID == n.ClusterID() && !n.members().has(h.NodeID)
+	clusterID := h.ClusterID
+	if clusterID == "" { // the connection may be older than the cluster
+		clusterID = a.cluster.peers.byID(h.NodeID).hello.ClusterID
+	}
+	return a.cluster.leaderTerm.Load() != 0 && clusterID == a.clusterID() && !a.cluster.members().has(h.NodeID)
 }
 
 // peerAlarm returns the most important alarm about a peer, judging by the last dial. The text is empty if there is
 // none.
 func (a *admission) peerAlarm(local raftnet.Hello, p peer) (AlarmCode, string) {
 	remote := p.response
-	switch other := p.otherCluster(local.ClusterID); {
+	other := p.otherCluster(local.ClusterID)
+	members := a.cluster.members()
+	switch {
 	case errors.Is(p.err, raftnet.ErrAuthentication):
 		return AlarmPeerAuthFailed, fmt.Sprintf("cannot connect to %s: %v", p.addr, p.err)
 	case raftnet.CodeOf(p.err) == raftnet.RefusedDuplicateID:
 		return AlarmPeerDuplicateID, p.err.Error()
 	case remote.NodeID == "" || remote.NodeID == local.NodeID:
+		return "", ""
 	case raftstore.RecoveredSince(local.ClusterID, other):
 		return AlarmPeerOtherCluster, fmt.Sprintf("%s (node %s) runs on its data from before the recovery of this "+
 			"cluster and may lead other lost masters; %s", p.addr, remote.NodeID, rejoinHint)
@@ -292,7 +315,7 @@ func (a *admission) peerAlarm(local raftnet.Hello, p peer) (AlarmCode, string) {
 	case other != "":
 		return AlarmPeerOtherCluster, fmt.Sprintf("%s belongs to cluster %s, but this master to cluster %s",
 			p.addr, other, local.ClusterID)
-	case remote.ClusterID == "" && len(a.n.members()) > 0 && !a.n.members().has(remote.NodeID):
+	case remote.ClusterID == "" && len(members) > 0 && !members.has(remote.NodeID):
 		return AlarmPeerNoData, fmt.Sprintf("%s has no data and is not a member of cluster %s; add it with raftctl "+
 			"peers add %s@%s", p.addr, local.ClusterID, remote.NodeID, p.addr)
 	case a.isNonMember(remote):
@@ -307,10 +330,10 @@ func (a *admission) peerAlarm(local raftnet.Hello, p peer) (AlarmCode, string) {
 // conditions derives the alarms from the current state of the peers: at most one per peer, plus those about this
 // node's own membership and one per setting that differs.
 func (a *admission) conditions() map[alarmKey]string {
-	local := a.n.hello()
+	local := a.hello()
 	found := make(map[alarmKey]string)
-	maps.Copy(found, a.n.differingSettings())
-	for _, p := range a.n.peers.list() {
+	maps.Copy(found, a.differingSettings())
+	for _, p := range a.cluster.peers.list() {
 		if code, text := a.peerAlarm(local, p); text != "" {
 			found[alarmKey{code, p.addr}] = text
 		}
@@ -333,9 +356,9 @@ func (a *admission) conditions() map[alarmKey]string {
 // updateAlarms raises the alarms whose conditions have lasted since the previous call, which filters out the transient
 // states of masters that are starting, stopping or joining. As leader, it also notifies non-members.
 func (a *admission) updateAlarms() {
-	n := a.n
-	n.watcher.broadcast(raftnet.WatchMessage{NotMember: true}, a.isNonMember)
-	conditions, ages := a.conditions(), make(map[alarmKey]int)
+	a.watcher.broadcast(raftnet.WatchMessage{NotMember: true}, a.isNonMember)
+	conditions := a.conditions()
+	ages := make(map[alarmKey]int)
 	a.mu.Lock()
 	for key := range conditions {
 		ages[key] = a.ages[key] + 1
@@ -343,20 +366,24 @@ func (a *admission) updateAlarms() {
 	a.ages = ages
 	a.mu.Unlock()
 	for key, text := range conditions {
-		if ages[key] < 2 {
-			continue
+		if ages[key] >= alarmAge {
+			a.logAlarm(key, text)
 		}
-		level, message := hclog.Error, "cluster membership problem"
-		switch key.code {
-		case AlarmPeerListMismatch, AlarmSettingsDiffer: // expected during a rolling change
-			level, message = hclog.Warn, "masters are configured differently"
-		case AlarmSecurityDiffers:
-			message = "masters have different security settings"
+		if ages[key] == alarmAge && (key.code == AlarmPeerNonMember || key.code == AlarmRemoved) {
+			a.cluster.emit(EventNonMember, key.subject, text)
 		}
-		n.throttle.Logger(n.log, fmt.Sprint(key)).Log(level, message, "alarm", key.code, "detail", text)
-		if ages[key] == 2 && (key.code == AlarmPeerNonMember || key.code == AlarmRemoved) {
-			n.emit(EventNonMember, cmp.Or(n.peers.get(key.subject).addr, n.cfg.Self), text)
-		}
+	}
+}
+
+func (a *admission) logAlarm(key alarmKey, text string) {
+	log := a.throttle.Logger(a.log, fmt.Sprint(key))
+	switch key.code {
+	case AlarmPeerListMismatch, AlarmSettingsDiffer: // expected during a rolling change
+		log.Warn("masters are configured differently", "alarm", key.code, "detail", text)
+	case AlarmSecurityDiffers:
+		log.Error("masters have different security settings", "alarm", key.code, "detail", text)
+	default:
+		log.Error("cluster membership problem", "alarm", key.code, "detail", text)
 	}
 }
 
@@ -366,7 +393,7 @@ func (a *admission) alarms() (alarms []Alarm) {
 	a.mu.Lock()
 	defer a.mu.Unlock()
 	for key, text := range conditions {
-		if a.ages[key] >= 2 {
+		if a.ages[key] >= alarmAge {
 			alarms = append(alarms, Alarm{key.code, text})
 		}
 	}

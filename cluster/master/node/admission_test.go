@@ -38,7 +38,7 @@ func TestImplausibleTermIsRejected(t *testing.T) {
 	if k := strings.Count(m.logs.String(), "rejected Raft request"); k != 1 {
 		t.Errorf("%d log lines, want 1", k)
 	}
-	if err := m.node.guards.checkTerm(in, &raft.RequestVoteRequest{Term: before + maxTermLead}); err != nil {
+	if err := m.node.workarounds.checkTerm(in, &raft.RequestVoteRequest{Term: before + maxTermLead}); err != nil {
 		t.Errorf("a term at the limit: %v", err)
 	}
 }
@@ -283,7 +283,10 @@ func TestAuthenticationFailuresRaiseAlarms(t *testing.T) {
 func TestPeerAlarmIsDebounced(t *testing.T) {
 	t.Parallel()
 	m := startAll(t, 1, nil).members[0]
-	a := newAdmission(m.node) // not driven by the node's own ticker
+	n := m.node
+	a := &admission{ // not driven by the node's own ticker
+		env: &n.env, cluster: &n.clusterState, store: n.store, watcher: n.watcher, settings: &n.settings, hello: n.hello,
+	}
 	m.node.peers.add("x:1")
 	m.node.peers.update("x:1", func(p *peer) { p.err = raftnet.ErrAuthentication })
 	for checks, want := range []int{0, 0, 1} {

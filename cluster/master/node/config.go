@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"net"
@@ -11,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"raftmaster/cluster/master/raftstore"
 	"raftmaster/fsm"
 	"raftmaster/transport/limit"
 	"raftmaster/transport/raftnet"
@@ -88,7 +88,7 @@ type Faults struct {
 	corruptDigest func(hash string) string
 	bootTime      func() time.Duration // replaces raftnet.BootTime
 	maxVersion    fsm.ProtocolVersion  // simulates another release
-	disabled      safeguard            // lets a test prove that a safeguard is needed
+	disabled      mechanism            // lets a test prove that a mechanism is needed
 
 	// These replace the constants and the method of the same names.
 	stopTimeout, stallTimeout    time.Duration
@@ -104,17 +104,36 @@ type (
 	receiveOp struct{ request any }
 )
 
-// safeguard is a set of mechanisms that tests can disable.
-type safeguard uint8
+// mechanism identifies something that tests can disable. The values are bits, so that they can be combined.
+type mechanism uint8
 
 const (
-	snapshotGuard safeguard = 1 << iota
-	transferGuard
-	staleLeaderGuard
+	snapshotWorkaround mechanism = 1 << iota
+	transferWorkaround
+	staleLeaderWorkaround
 	fastFailover
 )
 
-func (f *Faults) disables(s safeguard) bool { return f.disabled&s != 0 }
+// setDefaults fills in the production values of the fields that a test has not replaced.
+func (f *Faults) setDefaults() {
+	if f.bootTime == nil {
+		f.bootTime = raftnet.BootTime
+	}
+	if f.maxVersion == 0 {
+		f.maxVersion = fsm.CurrentProtocolVersion
+	}
+	if f.stopTimeout == 0 {
+		f.stopTimeout = stopTimeout
+	}
+	if f.snapshotBytes == 0 {
+		f.snapshotBytes = snapshotBytes
+	}
+	if f.trailingBytes == 0 {
+		f.trailingBytes = trailingBytes
+	}
+}
+
+func (f *Faults) disables(s mechanism) bool { return f.disabled&s != 0 }
 
 func (f *Faults) inject(op any, peer string) error {
 	if f.network == nil {
@@ -144,12 +163,13 @@ type Hooks struct {
 // withDefaults validates the configuration and fills in the defaults.
 func (c Config) withDefaults() (Config, error) {
 	c.Cluster = slices.Sorted(slices.Values(c.Cluster))
-	c.FailoverTimeout = cmp.Or(c.FailoverTimeout, defaultFailoverTimeout)
-	c.MaxHandshakes = cmp.Or(c.MaxHandshakes, MaxHandshakes)
-	c.Faults.maxVersion = cmp.Or(c.Faults.maxVersion, fsm.CurrentProtocolVersion)
-	if c.Faults.bootTime == nil {
-		c.Faults.bootTime = raftnet.BootTime
+	if c.FailoverTimeout == 0 {
+		c.FailoverTimeout = defaultFailoverTimeout
 	}
+	if c.MaxHandshakes == 0 {
+		c.MaxHandshakes = MaxHandshakes
+	}
+	c.Faults.setDefaults()
 	if c.OnEvent == nil {
 		c.OnEvent = func(Event) {}
 	}
@@ -167,17 +187,32 @@ func (c Config) withDefaults() (Config, error) {
 	return c, nil
 }
 
-// tickInterval is the period of maintenance and of the disk probe.
+// tickInterval is the period of maintenance and of the disk check.
 func (c *Config) tickInterval() time.Duration { return min(time.Second, 2*c.FailoverTimeout) }
 
 // stallTimeout is how long a write to the disk or the replication of entries may make no progress. It grows with the
 // failover timeout, which reflects the stalls that the operator expects.
 func (c *Config) stallTimeout() time.Duration {
-	return cmp.Or(c.Faults.stallTimeout, max(6*c.FailoverTimeout, minStall))
+	if c.Faults.stallTimeout != 0 {
+		return c.Faults.stallTimeout
+	}
+	return max(6*c.FailoverTimeout, minStall)
 }
 
 // slowWrite is the time after which a write to the disk counts as slow.
 func (c *Config) slowWrite() time.Duration { return c.stallTimeout() / 3 }
+
+func (c *Config) storeOptions(onHealthChange func()) raftstore.Options {
+	return raftstore.Options{
+		Dir:            c.DataDir,
+		Logger:         c.Logger.Named("store"),
+		WriteFault:     c.Faults.WriteFault,
+		BeforeSync:     c.Faults.BeforeSync,
+		SlowAfter:      c.slowWrite(),
+		HangAfter:      c.stallTimeout(),
+		OnHealthChange: onHealthChange,
+	}
+}
 
 func (c *Config) raftConfig(nodeID string) *raft.Config {
 	r := raft.DefaultConfig()
@@ -191,7 +226,10 @@ func (c *Config) raftConfig(nodeID string) *raft.Config {
 	r.ShutdownOnRemove = false
 	r.SnapshotThreshold = snapshotEntries
 	r.SnapshotInterval = snapshotInterval
-	r.TrailingLogs = cmp.Or(c.Faults.trailingEntries, trailingEntries)
+	r.TrailingLogs = trailingEntries
+	if c.Faults.trailingEntries != 0 {
+		r.TrailingLogs = c.Faults.trailingEntries
+	}
 	r.NoLegacyTelemetry = true
 	r.Logger = raftLogger{c.Logger.Named("raft"), new(limit.Throttle)}
 	return r

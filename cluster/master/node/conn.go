@@ -174,7 +174,7 @@ func (n *Node) hello() raftnet.Hello {
 		MaxVersion: uint8(n.cfg.Faults.maxVersion), ClusterVersion: uint8(n.View().ProtocolVersion()),
 		FailoverTimeout: n.cfg.FailoverTimeout,
 	}
-	h.SettingsHash = n.settingsHash
+	h.SettingsHash = n.settings.hash
 	h.TransferTo, _ = n.transfers.target.Load().(string)
 	if n.instance.Load() != nil { // Raft can dial before startRaft has returned
 		h.LeaderID, _ = n.Leader()

@@ -32,7 +32,15 @@ type DigestStatus struct {
 // digests detects replicas whose state has diverged. The leader commits a CheckDigest entry, every replica computes the
 // digest of its state when it applies the entry, and the followers send theirs to the leader, which compares them.
 type digests struct {
-	n        *Node
+	*env
+	cluster   *clusterState
+	fsm       *fsmAdapter
+	alarms    *alarmSet
+	lease     *lease
+	watcher   *watcher
+	transfers *transfers
+	commit    func(context.Context, fsm.Command) (index uint64, err error)
+
 	computed chan struct{} // this node has a new digest
 	received chan struct{} // a follower has sent one
 
@@ -41,21 +49,12 @@ type digests struct {
 	status DigestStatus
 }
 
-func newDigests(n *Node) *digests {
-	return &digests{
-		n:        n,
-		computed: make(chan struct{}, 1),
-		received: make(chan struct{}, 1),
-		latest:   make(map[string]raftnet.Digest),
-	}
-}
-
 // record stores this node's digest. It runs on the FSM goroutine and must not block.
 func (d *digests) record(digest raftnet.Digest) {
-	if corrupt := d.n.cfg.Faults.corruptDigest; corrupt != nil {
+	if corrupt := d.cfg.Faults.corruptDigest; corrupt != nil {
 		digest.Hash = corrupt(digest.Hash)
 	}
-	d.receive(d.n.nodeID, digest)
+	d.receive(d.nodeID, digest)
 	signal(d.computed)
 }
 
@@ -81,20 +80,20 @@ func (d *digests) lastStatus() DigestStatus {
 
 // run sends this node's digests to the leader. As leader, it starts a comparison periodically if the state has changed.
 func (d *digests) run() {
-	n := d.n
-	for tick := time.Tick(digestInterval); ; {
+	tick := time.Tick(digestInterval)
+	for {
 		select {
-		case <-n.ctx.Done():
+		case <-d.ctx.Done():
 			return
 		case <-d.computed:
-			leader, _ := n.Leader()
-			n.watcher.send(leader, raftnet.WatchMessage{Digest: new(d.latestOf(n.nodeID))})
+			leader, _ := d.cluster.leader()
+			d.watcher.send(leader, raftnet.WatchMessage{Digest: new(d.latestOf(d.nodeID))})
 		case <-tick:
-			if n.leaderTerm.Load() == 0 || n.View().Index() == d.lastStatus().Index {
+			if d.cluster.leaderTerm.Load() == 0 || d.fsm.currentView().Index() == d.lastStatus().Index {
 				continue
 			}
 			if err := d.compare(); err != nil {
-				n.log.Warn("failed to compare state digests", "error", err)
+				d.log.Warn("failed to compare state digests", "error", err)
 			}
 		}
 	}
@@ -103,23 +102,25 @@ func (d *digests) run() {
 // compare runs one comparison as leader. Replicas in the minority halt. Without a majority it is unknown which replicas
 // are right, so it only raises an alarm.
 func (d *digests) compare() error {
-	n := d.n
-	ctx, cancel := context.WithTimeout(n.ctx, 2*digestTimeout)
+	ctx, cancel := context.WithTimeout(d.ctx, 2*digestTimeout)
 	defer cancel()
-	index, err := n.commit(ctx, fsm.CheckDigest{Meta: newMeta("digest-" + raftstore.NewID())})
+	index, err := d.commit(ctx, fsm.CheckDigest{Meta: newMeta("digest-" + raftstore.NewID())})
 	if err != nil {
 		return err
 	}
 	hashes := d.collect(index)
-	voters, counts := n.members().voters(), make(map[string]int)
+	voters := d.cluster.members().voters()
+	counts := make(map[string]int)
 	status := DigestStatus{Index: index}
 	for id, hash := range hashes {
 		if !voters.has(id) {
 			continue
 		}
 		status.Replied++
-		if counts[hash]++; counts[hash] > len(voters)/2 {
-			status.Digest, status.Agreed = hash, counts[hash]
+		counts[hash]++
+		if counts[hash] > len(voters)/2 {
+			status.Digest = hash
+			status.Agreed = counts[hash]
 		}
 	}
 	d.mu.Lock()
@@ -129,28 +130,29 @@ func (d *digests) compare() error {
 	switch {
 	case len(counts) > 1:
 		text := fmt.Sprintf("the masters' states differ at entry %d: %v", index, hashes)
-		n.log.Error("state digests differ", "index", index, "majority", status.Digest, "digests", fmt.Sprint(hashes))
-		n.alarms.set(AlarmStateDiverged, text)
-		n.emit(EventDigest, n.cfg.Self, text)
+		d.log.Error("state digests differ", "index", index, "majority", status.Digest, "digests", fmt.Sprint(hashes))
+		d.alarms.set(AlarmStateDiverged, text)
+		d.cluster.emit(EventDigest, d.cfg.Self, text)
 		if status.Digest != "" {
-			d.haltMinority(raftnet.Digest{Term: n.raft().CurrentTerm(), Index: index, Hash: status.Digest}, hashes)
+			majority := raftnet.Digest{Term: d.cluster.raft().CurrentTerm(), Index: index, Hash: status.Digest}
+			d.haltMinority(majority, hashes)
 		}
 	case status.Digest == "":
 		return fmt.Errorf("only %d of %d voters reported a digest for entry %d", status.Replied, len(voters), index)
 	default:
-		n.alarms.set(AlarmStateDiverged, "")
+		d.alarms.set(AlarmStateDiverged, "")
 	}
 	return nil
 }
 
 // collect returns the members' digests at index by node ID. It waits up to digestTimeout for the voters in contact.
 func (d *digests) collect(index uint64) map[string]string {
-	ctx, cancel := context.WithTimeout(d.n.ctx, digestTimeout)
+	ctx, cancel := context.WithTimeout(d.ctx, digestTimeout)
 	defer cancel()
 	hashes := make(map[string]string)
-	pending := func(s raft.Server) bool { return hashes[string(s.ID)] == "" && d.n.inContact(s.ID) }
+	pending := func(s raft.Server) bool { return hashes[string(s.ID)] == "" && d.lease.inContact(s.ID, d.now()) }
 	for {
-		members := d.n.members()
+		members := d.cluster.members()
 		for _, s := range members {
 			if digest := d.latestOf(string(s.ID)); digest.Index == index {
 				hashes[string(s.ID)] = digest.Hash
@@ -170,13 +172,12 @@ func (d *digests) collect(index uint64) map[string]string {
 // haltMinority makes the followers that disagree with the majority halt. If the leader itself disagrees, it transfers
 // leadership to the majority and halts.
 func (d *digests) haltMinority(majority raftnet.Digest, hashes map[string]string) {
-	n := d.n
-	if hashes[n.nodeID] == majority.Hash {
-		n.watcher.broadcast(raftnet.WatchMessage{MajorityDigest: &majority}, nil)
+	if hashes[d.nodeID] == majority.Hash {
+		d.watcher.broadcast(raftnet.WatchMessage{MajorityDigest: &majority}, nil)
 		return
 	}
 	for id, hash := range hashes {
-		if hash == majority.Hash && n.abdicate(id, "state has diverged") {
+		if hash == majority.Hash && d.transfers.abdicate(id, "state has diverged") {
 			break
 		}
 	}
@@ -185,16 +186,15 @@ func (d *digests) haltMinority(majority raftnet.Digest, hashes map[string]string
 
 // receiveMajority handles the majority's digest. It counts only if it comes from the leader of the current term.
 func (d *digests) receiveMajority(from string, majority raftnet.Digest) {
-	if leader, _ := d.n.Leader(); leader == from && majority.Term == d.n.raft().CurrentTerm() {
+	if leader, _ := d.cluster.leader(); leader == from && majority.Term == d.cluster.raft().CurrentTerm() {
 		d.haltIfDiverged(majority)
 	}
 }
 
 func (d *digests) haltIfDiverged(majority raftnet.Digest) {
-	n := d.n
-	if own := d.latestOf(n.nodeID); own.Index == majority.Index && own.Hash != majority.Hash {
-		n.halt(fmt.Errorf("%w: the digest at entry %d is %s, not %s; to rejoin, keep %s for analysis, start "+
+	if own := d.latestOf(d.nodeID); own.Index == majority.Index && own.Hash != majority.Hash {
+		d.fsm.halt(fmt.Errorf("%w: the digest at entry %d is %s, not %s; to rejoin, keep %s for analysis, start "+
 			"with an empty data directory, and run raftctl peers remove %s and raftctl peers add for the new node ID",
-			ErrDiverged, own.Index, own.Hash, majority.Hash, n.cfg.DataDir, n.nodeID))
+			ErrDiverged, own.Index, own.Hash, majority.Hash, d.cfg.DataDir, d.nodeID))
 	}
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -29,30 +28,21 @@ const abdicateInterval = 10 * time.Second
 // In each case the node informs its peers and resumes by itself when the disk recovers. It does not campaign while the
 // disk is unwritable.
 type diskMonitor struct {
-	n        *Node
-	changed  chan struct{} // the store has become writable or unwritable
-	current  atomic.Value  // raftnet.DiskHealth
-	usage    usageGauge
-	requests chan chan struct{} // from probeNow
+	*env
+	cluster     *clusterState
+	store       *raftstore.Store
+	alarms      *alarmSet
+	watcher     *watcher
+	transfers   *transfers
+	leaseValid  func() bool
+	restartRaft func(old *instance, reason string, repair func() error)
+
+	changed    chan struct{} // the store has become writable or unwritable
+	current    atomic.Value  // raftnet.DiskHealth
+	usage      usageGauge
+	writeTests chan chan struct{} // from testWrite
 
 	lastAbdication time.Time // used only by run
-}
-
-func newDiskMonitor(n *Node) *diskMonitor {
-	return &diskMonitor{n: n, changed: make(chan struct{}, 1), requests: make(chan chan struct{})}
-}
-
-func (d *diskMonitor) storeOptions() raftstore.Options {
-	c := &d.n.cfg
-	return raftstore.Options{
-		Dir:            c.DataDir,
-		Logger:         c.Logger.Named("store"),
-		WriteFault:     c.Faults.WriteFault,
-		BeforeSync:     c.Faults.BeforeSync,
-		SlowAfter:      c.slowWrite(),
-		HangAfter:      c.stallTimeout(),
-		OnHealthChange: func() { signal(d.changed) },
-	}
 }
 
 // health returns the result of the last check.
@@ -63,36 +53,37 @@ func (d *diskMonitor) health() raftnet.DiskHealth {
 
 // healthOf returns the last known health of a member's disk.
 func (d *diskMonitor) healthOf(id raft.ServerID) raftnet.DiskHealth {
-	if string(id) == d.n.nodeID {
+	if string(id) == d.nodeID {
 		return d.health()
 	}
-	return d.n.peers.byID(string(id)).hello.Disk
+	return d.cluster.peers.byID(string(id)).hello.Disk
 }
 
-// probe probes the disk periodically and on request. It blocks while the disk hangs.
-func (d *diskMonitor) probe() {
-	n := d.n
-	for tick := time.Tick(n.cfg.tickInterval()); ; {
+// runWriteTests accesses the disk periodically and on request. It blocks while the disk hangs.
+func (d *diskMonitor) runWriteTests() {
+	tick := time.Tick(d.cfg.tickInterval())
+	for {
 		select {
-		case <-n.ctx.Done():
+		case <-d.ctx.Done():
 			return
-		case done := <-d.requests:
-			_ = n.store.TestWrite() // the store records the result
+		case done := <-d.writeTests:
+			_ = d.store.TestWrite() // the store records the result
 			close(done)
 		case <-tick:
-			in := n.instance.Load()
-			if failure := n.store.RestartReason(); n.store.CheckDisk() == nil && failure != nil {
-				n.restartRaft(in, "the disk has recovered from a failed write: "+failure.Error(), nil)
+			in := d.cluster.instance.Load()
+			failure := d.store.RestartReason()
+			if err := d.store.CheckDisk(); err == nil && failure != nil {
+				d.restartRaft(in, "the disk has recovered from a failed write: "+failure.Error(), nil)
 			}
 		}
 	}
 }
 
-// probeNow tries a write, and waits until it has ended or ctx is done.
-func (d *diskMonitor) probeNow(ctx context.Context) {
+// testWrite tries a write, and waits until it has ended or ctx is done.
+func (d *diskMonitor) testWrite(ctx context.Context) {
 	done := make(chan struct{})
 	select {
-	case d.requests <- done:
+	case d.writeTests <- done:
 	case <-ctx.Done():
 	}
 	select {
@@ -101,49 +92,64 @@ func (d *diskMonitor) probeNow(ctx context.Context) {
 	}
 }
 
-// run checks the disk periodically, and at once when a write fails or succeeds again.
+// run publishes the health of the disk periodically, and at once when a write fails or succeeds again.
 func (d *diskMonitor) run() {
-	for tick := time.Tick(d.n.cfg.tickInterval()); ; d.check() {
+	tick := time.Tick(d.cfg.tickInterval())
+	for {
 		select {
-		case <-d.n.ctx.Done():
+		case <-d.ctx.Done():
 			return
 		case <-d.changed:
 		case <-tick:
 		}
+		d.check()
 	}
 }
 
 // check publishes the health of the disk, and gives up leadership if it is bad.
 func (d *diskMonitor) check() {
-	n := d.n
-	err := n.store.Health()
+	err := d.store.Health()
 	var unwritable, slow string
-	if took := n.store.SlowWrite(); err != nil {
+	if err != nil {
 		unwritable = "the Raft log cannot be written: " + err.Error()
-	} else if took > 0 {
-		slow = fmt.Sprintf("the disk is slow: the last write to %s took %d ms", n.cfg.DataDir, took.Milliseconds())
+	} else if took := d.store.SlowWrite(); took > 0 {
+		slow = fmt.Sprintf("the disk is slow: the last write to %s took %d ms", d.cfg.DataDir, took.Milliseconds())
 	}
-	n.alarms.set(AlarmDiskUnwritable, unwritable)
-	n.alarms.set(AlarmDiskSlow, slow)
+	d.alarms.set(AlarmDiskUnwritable, unwritable)
+	d.alarms.set(AlarmDiskSlow, slow)
 
-	previous, now := d.health(), raftnet.DiskHealth{Problem: unwritable + slow, Unwritable: err != nil}
+	previous := d.health()
+	now := raftnet.DiskHealth{Problem: unwritable + slow, Unwritable: err != nil}
 	d.current.Store(now)
 	if now != previous {
-		n.watcher.announce()
+		d.watcher.announce()
 	}
-	if now.Unwritable != previous.Unwritable || (now.Problem == "") != (previous.Problem == "") {
-		n.emit(EventStorage, n.cfg.Self, cmp.Or(now.Problem, "the disk is healthy again"))
+	healthy, wasHealthy := now.Problem == "", previous.Problem == ""
+	if healthy != wasHealthy || now.Unwritable != previous.Unwritable {
+		detail := now.Problem
+		if healthy {
+			detail = "the disk is healthy again"
+		}
+		d.cluster.emit(EventStorage, d.cfg.Self, detail)
 		if slow != "" { // the store logs the other changes
-			n.log.Error("disk is slow, another master should lead", "detail", slow)
+			d.log.Error("disk is slow, another master should lead", "detail", slow)
 		}
 	}
 	// While a write hangs, Raft cannot run a transfer. The followers elect a leader instead.
-	if now.Problem == "" || errors.Is(err, raftstore.ErrHung) || !n.LeaseValid() ||
-		time.Since(d.lastAbdication) < abdicateInterval {
+	if !healthy && !errors.Is(err, raftstore.ErrHung) {
+		d.abdicate(now.Problem)
+	}
+}
+
+// abdicate transfers leadership, if this node has it, to a voter with a healthy disk.
+func (d *diskMonitor) abdicate(reason string) {
+	if !d.leaseValid() || time.Since(d.lastAbdication) < abdicateInterval {
 		return
 	}
-	if to, err := n.transfers.chooseTarget(""); err == nil && d.healthOf(to.ID).Problem == "" {
-		d.lastAbdication = time.Now()
-		n.spawn(func() { n.abdicate(string(to.ID), now.Problem) })
+	to, err := d.transfers.chooseTarget("")
+	if err != nil || d.healthOf(to.ID).Problem != "" {
+		return
 	}
+	d.lastAbdication = time.Now()
+	d.spawn(func() { d.transfers.abdicate(string(to.ID), reason) })
 }

@@ -31,11 +31,6 @@ type Event struct {
 	Detail  string
 }
 
-// emit reports an event in the current term.
-func (n *Node) emit(kind, address, detail string) {
-	n.cfg.OnEvent(Event{kind, address, n.raft().CurrentTerm(), detail})
-}
-
 // EventCommand returns the command that replicates e.
 func EventCommand(e fsm.Event) fsm.Command { return fsm.RecordEvent{Meta: newMeta(""), Event: e} }
 

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"errors"
+	"slices"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -31,7 +32,11 @@ const (
 // A firewall that rejects connections looks the same. The old leader then still holds its lease, but it fails
 // ConfirmLeadership, so a wrong conclusion costs only an election.
 type failover struct {
-	n       *Node
+	*env
+	cluster *clusterState
+	watcher *watcher
+	stalls  *stallMonitor
+
 	seq     atomic.Uint64
 	reports chan voterReport
 
@@ -52,12 +57,8 @@ type raftState struct {
 	role   raft.RaftState
 }
 
-func newFailover(n *Node) *failover {
-	return &failover{n: n, reports: make(chan voterReport, maxPeers)}
-}
-
 func (f *failover) observe() raftState {
-	r := f.n.raft()
+	r := f.cluster.raft()
 	_, leader := r.LeaderWithID()
 	return raftState{string(leader), r.CurrentTerm(), r.State()}
 }
@@ -65,22 +66,21 @@ func (f *failover) observe() raftState {
 // leaderDisconnected redials a leader whose watch connection has closed. If the port is closed or a new process
 // answers, the leader has exited and a failover starts. It returns the new watch connection, if there is one.
 func (f *failover) leaderDisconnected(addr string, leader raftnet.Hello, state raftState) *watchConn {
-	n := f.n
-	deadline := time.Now().Add(n.cfg.FailoverTimeout) // after that, Raft's own timeout takes over
+	deadline := time.Now().Add(f.cfg.FailoverTimeout) // after that, Raft's own timeout takes over
 	for time.Now().Before(deadline) {
-		c, err := n.watcher.dial(addr, exitDialTimeout)
+		c, err := f.watcher.dial(addr, exitDialTimeout)
 		if err == nil && c.remote.BootID == leader.BootID {
 			return c // only the connection was lost
 		}
 		if err == nil || errors.Is(err, sockerr.Refused) {
-			n.log.Info("leader process exited", "leader", addr, "term", state.term)
-			n.peers.update(addr, func(p *peer) { p.exitedBoot = leader.BootID })
-			if !n.cfg.Faults.disables(fastFailover) {
-				n.spawn(func() { f.run(leader, state, deadline) })
+			f.log.Info("leader process exited", "leader", addr, "term", state.term)
+			f.cluster.peers.update(addr, func(p *peer) { p.exitedBoot = leader.BootID })
+			if !f.cfg.Faults.disables(fastFailover) {
+				f.spawn(func() { f.run(leader, state, deadline) })
 			}
 			return c
 		}
-		if !wait.Sleep(n.ctx, pollInterval) {
+		if !wait.Sleep(f.ctx, pollInterval) {
 			break
 		}
 	}
@@ -89,25 +89,29 @@ func (f *failover) leaderDisconnected(addr string, leader raftnet.Hello, state r
 
 // run starts an election if a majority agrees that the leader has exited and no better candidate goes first.
 func (f *failover) run(leader raftnet.Hello, state raftState, deadline time.Time) {
-	n, start := f.n, time.Now()
-	if state.role != raft.Follower || !f.claimElection(leader, state, deadline) {
-		n.log.Debug("fast failover abandoned", "leader", leader.NodeID, "term", state.term)
+	start := time.Now()
+	if state.role != raft.Follower || !f.announceCampaign(leader, state, deadline) {
+		f.log.Debug("fast failover abandoned", "leader", leader.NodeID, "term", state.term)
 		return
 	}
-	n.log.Info("starting fast failover", "leader", leader.Address, "term", state.term, "after", time.Since(start))
-	n.emit(EventFailover, leader.Address, "the leader's process exited")
-	n.campaign(state.term + 1)
+	f.log.Info("starting fast failover", "leader", leader.Address, "term", state.term, "after", time.Since(start))
+	f.cluster.emit(EventFailover, leader.Address, "the leader's process exited")
+	f.cluster.campaign(state.term + 1)
 }
 
-// claimElection waits until a majority has lost the leader and the better candidates have had their turn. If none of
-// them took it, it announces this node's campaign and returns true. leader is the zero value if it is only silent.
-func (f *failover) claimElection(leader raftnet.Hello, state raftState, deadline time.Time) bool {
+// announceCampaign waits until a majority has lost the leader and the better candidates have had their turn. If none
+// of them took it, it announces this node's campaign and returns true. leader is the zero value if it is only silent.
+func (f *failover) announceCampaign(leader raftnet.Hello, state raftState, deadline time.Time) bool {
 	agreed, ok := f.pollVoters(leader, state, deadline)
-	if !ok || !wait.Sleep(f.n.ctx, time.Duration(f.rank(agreed))*rankDelay) || !f.mayCampaign(state) {
+	if !ok {
+		return false
+	}
+	delay := time.Duration(f.rank(agreed)) * rankDelay
+	if !wait.Sleep(f.ctx, delay) || !f.mayCampaign(state) {
 		return false
 	}
 	for id := range agreed {
-		f.n.watcher.send(id, raftnet.WatchMessage{Campaign: state.term + 1})
+		f.watcher.send(id, raftnet.WatchMessage{Campaign: state.term + 1})
 	}
 	return f.mayCampaign(state) // sending may have blocked
 }
@@ -117,15 +121,16 @@ func (f *failover) claimElection(leader raftnet.Hello, state raftState, deadline
 func (f *failover) contested(term uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.campaignTerm > term && time.Since(f.campaignAt) < f.n.cfg.FailoverTimeout
+	return f.campaignTerm > term && time.Since(f.campaignAt) < f.cfg.FailoverTimeout
 }
 
 // mayCampaign reports whether this node is still a healthy voter in the same state, and no other node has started an
 // election.
 func (f *failover) mayCampaign(state raftState) bool {
-	n := f.n
-	return !f.contested(state.term) && !n.stopping() && f.observe() == state &&
-		n.stalls.mayCampaign() == nil && n.members().voters().has(n.nodeID)
+	if f.contested(state.term) || f.stopping() || f.observe() != state {
+		return false
+	}
+	return f.stalls.mayCampaign() == nil && f.cluster.members().voters().has(f.nodeID)
 }
 
 // sawCampaign records that another node requests votes for a term, or is about to.
@@ -133,7 +138,8 @@ func (f *failover) sawCampaign(term uint64) {
 	f.mu.Lock()
 	defer f.mu.Unlock()
 	if term >= f.campaignTerm {
-		f.campaignTerm, f.campaignAt = term, time.Now()
+		f.campaignTerm = term
+		f.campaignAt = time.Now()
 	}
 }
 
@@ -141,11 +147,12 @@ func (f *failover) sawCampaign(term uint64) {
 // reports by node ID. It fails at the deadline, if a voter is in a later term, or if mayCampaign no longer holds.
 func (f *failover) pollVoters(leader raftnet.Hello, state raftState, deadline time.Time,
 ) (map[string]voterReport, bool) {
-	ctx, cancel := context.WithDeadline(f.n.ctx, deadline)
+	ctx, cancel := context.WithDeadline(f.ctx, deadline)
 	defer cancel()
-	voters := f.n.members().voters()
-	others := voters.without(f.n.nodeID).without(leader.NodeID)
+	voters := f.cluster.members().voters()
+	others := voters.without(f.nodeID).without(leader.NodeID)
 	query := &raftnet.LeaderQuery{Seq: f.seq.Add(1), BootID: leader.BootID}
+	leaderIsSilent := leader.BootID == ""
 	agreed := make(map[string]voterReport)
 	resend := time.After(0)
 	var grace <-chan time.Time
@@ -161,15 +168,17 @@ func (f *failover) pollVoters(leader raftnet.Hello, state raftState, deadline ti
 		select {
 		case <-resend:
 			for _, s := range others {
-				f.n.watcher.send(string(s.ID), raftnet.WatchMessage{LeaderQuery: query})
+				f.watcher.send(string(s.ID), raftnet.WatchMessage{LeaderQuery: query})
 			}
 			resend = time.After(pollInterval)
 		case r := <-f.reports:
-			switch {
-			case r.Seq != query.Seq || !others.has(r.from):
-			case r.Term > state.term:
+			if r.Seq != query.Seq || !others.has(r.from) {
+				continue
+			}
+			if r.Term > state.term {
 				return nil, false
-			case r.Exited, r.Leaderless && leader.BootID == "":
+			}
+			if r.Exited || leaderIsSilent && r.Leaderless {
 				agreed[r.from] = r
 			}
 		case <-grace:
@@ -193,19 +202,19 @@ func (f *failover) receiveReport(from string, r raftnet.LeaderReport) {
 func (f *failover) report(q raftnet.LeaderQuery) *raftnet.LeaderReport {
 	state := f.observe()
 	r := &raftnet.LeaderReport{Seq: q.Seq, Term: state.term, Leaderless: state.leader == ""}
-	r.LastIndex, r.LastTerm = raftStats(f.n.raft().Stats()).lastEntry()
-	for _, p := range f.n.peers.list() {
-		r.Exited = r.Exited || q.BootID != "" && p.exitedBoot == q.BootID && p.goodbyeBoot != q.BootID
-	}
+	r.LastIndex, r.LastTerm = raftStats(f.cluster.raft().Stats()).lastEntry()
+	crashed := func(p peer) bool { return p.exitedBoot == q.BootID && p.goodbyeBoot != q.BootID }
+	r.Exited = q.BootID != "" && slices.ContainsFunc(f.cluster.peers.list(), crashed)
 	return r
 }
 
 // rank counts the voters that should campaign before this node: those with a more recent log and, among equals, those
 // with a smaller node ID.
 func (f *failover) rank(reports map[string]voterReport) (rank int) {
-	index, term := raftStats(f.n.raft().Stats()).lastEntry()
+	index, term := raftStats(f.cluster.raft().Stats()).lastEntry()
 	for id, r := range reports {
-		if cmp.Or(cmp.Compare(r.LastTerm, term), cmp.Compare(r.LastIndex, index), cmp.Compare(f.n.nodeID, id)) > 0 {
+		order := cmp.Or(cmp.Compare(r.LastTerm, term), cmp.Compare(r.LastIndex, index), cmp.Compare(f.nodeID, id))
+		if order > 0 {
 			rank++
 		}
 	}

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -29,12 +28,20 @@ type fsmAdapter struct {
 	// a restarted instance replays the log.
 	received uint64
 
-	machine atomic.Pointer[fsm.Machine]
-	view    atomic.Pointer[fsm.View]
-	halted  atomic.Pointer[error]
-
-	applying, restoring atomic.Bool // ApplyBatch or Restore is running
+	machine  atomic.Pointer[fsm.Machine]
+	view     atomic.Pointer[fsm.View]
+	halted   atomic.Pointer[error]
+	activity atomicState[fsmActivity]
 }
+
+// fsmActivity is the call that Raft is making to the state machine.
+type fsmActivity int32
+
+const (
+	fsmIdle      fsmActivity = iota
+	fsmApplying              // ApplyBatch
+	fsmRestoring             // Restore
+)
 
 var _ raft.BatchingFSM = (*fsmAdapter)(nil)
 
@@ -45,6 +52,8 @@ func newFSMAdapter(hooks Hooks, maxVersion fsm.ProtocolVersion, onDigest func(ra
 	a.publishView()
 	return a
 }
+
+func (a *fsmAdapter) currentView() fsm.View { return *a.view.Load() }
 
 func (a *fsmAdapter) publishView() { a.view.Store(new(a.machine.Load().View())) }
 
@@ -69,8 +78,8 @@ func (a *fsmAdapter) Apply(l *raft.Log) any { return a.ApplyBatch([]*raft.Log{l}
 // ApplyBatch implements raft.BatchingFSM. The response is an fsm.Result for each entry that was applied, and nil for
 // the others.
 func (a *fsmAdapter) ApplyBatch(logs []*raft.Log) []any {
-	a.applying.Store(true)
-	defer a.applying.Store(false)
+	a.activity.set(fsmApplying)
+	defer a.activity.set(fsmIdle)
 	start := time.Now()
 	responses := make([]any, len(logs))
 	entries := make([]fsm.Entry, 0, len(logs))
@@ -101,7 +110,8 @@ func (a *fsmAdapter) ApplyBatch(logs []*raft.Log) []any {
 	applied := make([]fsm.Applied, len(entries))
 	for i, result := range results {
 		e := entries[i]
-		a.applied, responses[positions[i]] = e.Index, result
+		a.applied = e.Index
+		responses[positions[i]] = result
 		applied[i] = fsm.Applied{Index: e.Index, Term: e.Term, Cmd: e.Cmd, Result: result}
 		if report, ok := result.Value.(fsm.DigestReport); ok {
 			a.onDigest(raftnet.Digest{Index: e.Index, Hash: report.Digest.String()})
@@ -162,10 +172,13 @@ func decodeEntry(l *raft.Log, maxVersion fsm.ProtocolVersion) (fsm.Command, erro
 // none while the state is ahead of that.
 func (a *fsmAdapter) Snapshot() (raft.FSMSnapshot, error) {
 	state := a.machine.Load().Snapshot()
-	if a.received < state.View().Index() {
-		return nil, cmp.Or(a.err(), raft.ErrNothingNewToSnapshot)
+	if err := a.err(); err != nil {
+		return nil, err
 	}
-	return fsmSnapshot{state}, a.err()
+	if a.received < state.View().Index() {
+		return nil, raft.ErrNothingNewToSnapshot
+	}
+	return fsmSnapshot{state}, nil
 }
 
 // Restore implements raft.FSM.
@@ -173,8 +186,8 @@ func (a *fsmAdapter) Restore(r io.ReadCloser) error {
 	if err := a.err(); err != nil {
 		return err
 	}
-	a.restoring.Store(true)
-	defer a.restoring.Store(false)
+	a.activity.set(fsmRestoring)
+	defer a.activity.set(fsmIdle)
 	machine, err := fsm.RestoreAt(r, a.maxVersion)
 	if _, ok := errors.AsType[*fsm.ProtocolVersionError](err); ok {
 		// Raft would fall back to an older snapshot, or request this one again and again.

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,8 +23,9 @@ const (
 type instance struct {
 	raft      *raft.Raft
 	transport *raftnet.Transport
-	started   time.Duration // on the boot clock
-	hadState  bool          // the store was not empty at the start
+	hadState  bool // the store was not empty at the start
+	// votesFrom is the time on the boot clock until which the instance refuses to vote (ADR 0009).
+	votesFrom time.Duration
 
 	ctx        context.Context // canceled when the instance starts to stop
 	cancel     context.CancelFunc
@@ -36,12 +36,18 @@ type instance struct {
 // startRaft starts an instance and makes it the current one. No other may be running.
 func (n *Node) startRaft() error {
 	n.store.Attach()
-	hadState, stateErr := n.store.HasState()
-	snap, err := n.store.NewestSnapshot()
-	if err := cmp.Or(stateErr, err); err != nil {
+	hadState, err := n.store.HasState()
+	if err != nil {
 		return err
 	}
-	in := &instance{started: n.now(), hadState: hadState, leaderDone: make(chan struct{}), stopped: make(chan struct{})}
+	snap, err := n.store.NewestSnapshot()
+	if err != nil {
+		return err
+	}
+	in := &instance{hadState: hadState, leaderDone: make(chan struct{}), stopped: make(chan struct{})}
+	if hadState {
+		in.votesFrom = n.now() + n.cfg.FailoverTimeout
+	}
 	in.transport = n.newTransport(in)
 	var transport raft.Transport = in.transport
 	if wrap := n.cfg.Faults.wrapTransport; wrap != nil {
@@ -84,18 +90,26 @@ func (n *Node) newTransport(in *instance) *raftnet.Transport {
 			n.lease.acked(a, n.now())
 			n.progress.acked(a)
 		},
-		Inspect:  func(request any) error { return n.guards.inspect(in, request) },
+		Inspect:  func(request any) error { return n.workarounds.inspect(in, request) },
 		Spool:    n.spoolSnapshot,
 		Snapshot: in.lastSnapshot,
 		Replicating: func(id raft.ServerID, term uint64) bool {
 			return n.instance.Load() == in && in.leadsIn(term) && n.members().has(string(id))
 		},
 		Admit: func(request any) error {
-			return cmp.Or(n.guards.admit(in, request), n.cfg.Faults.inject(receiveOp{request}, ""))
+			if err := n.workarounds.admit(in, request); err != nil {
+				return err
+			}
+			return n.cfg.Faults.inject(receiveOp{request}, "")
 		},
 		BeforeSend: func(to raft.ServerID, request any) error {
-			return cmp.Or(n.stalls.checkSend(request), n.checkSnapshotTarget(to, request),
-				n.cfg.Faults.inject(sendOp{request}, string(to)))
+			if err := n.stalls.checkSend(request); err != nil {
+				return err
+			}
+			if err := n.checkSnapshotTarget(to, request); err != nil {
+				return err
+			}
+			return n.cfg.Faults.inject(sendOp{request}, string(to))
 		},
 	})
 }
@@ -138,23 +152,32 @@ func (n *Node) restartRaft(old *instance, reason string, repair func() error) {
 		}
 		n.log.Warn("restarting Raft", "reason", reason)
 		n.emit(EventRaftRestarted, n.cfg.Self, reason)
-		defer n.proposer.pause()()
+		resume := n.proposer.pause()
+		defer resume()
 		if err := n.stopRaft(old); err != nil {
 			n.log.Warn("Raft stopped with an error", "error", err)
 		}
-		var err error
 		if repair != nil {
-			err = repair()
+			if err := repair(); err != nil {
+				n.halt(fmt.Errorf("restart Raft (%s): %w", reason, err))
+				return
+			}
 		}
-		if err == nil {
-			err = n.startRaft()
-		}
-		if err != nil {
+		if err := n.startRaft(); err != nil {
 			n.halt(fmt.Errorf("restart Raft (%s): %w", reason, err))
 			return
 		}
 		n.campaignIfSoleVoter()
 	})
+}
+
+// takeSnapshot makes Raft write a snapshot and compact the log, unless nothing has been applied since the last one.
+func (in *instance) takeSnapshot(ctx context.Context) error {
+	err := in.wait(ctx, in.raft.Snapshot())
+	if err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
+		return fmt.Errorf("take snapshot: %w", err)
+	}
+	return nil
 }
 
 // lastSnapshot returns the last entry of the snapshot that Raft has taken or installed last, or zeros.

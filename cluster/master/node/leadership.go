@@ -25,7 +25,8 @@ func (n *Node) watchLeadership(in *instance, notify <-chan bool) {
 			barrier = nil
 			if isLeader {
 				result := make(chan error, 1)
-				term, barrier = in.raft.CurrentTerm(), result
+				term = in.raft.CurrentTerm()
+				barrier = result
 				n.spawn(func() { result <- n.awaitBarrier(in) })
 			}
 		case err := <-barrier:
@@ -48,7 +49,7 @@ func (n *Node) stepUp(term uint64) {
 	n.lease.setVoters(n.nodeID, n.members())
 	n.lease.beginTerm(term)
 	n.transfers.active.Store(false)
-	n.admission.hasServed.Store(true)
+	n.admission.standing.set(standingServed)
 	n.leaderTerm.Store(term)
 	n.log.Debug("leading", "term", term)
 	n.cfg.OnEvent(Event{EventLeader, n.cfg.Self, term, "elected"})
@@ -79,7 +80,7 @@ func (n *Node) awaitBarrier(in *instance) error {
 	}
 	// Raft rejects the barrier during a leadership transfer. That may be about to end, or be stuck.
 	deadline := time.Now().Add(2 * n.cfg.FailoverTimeout)
-	for ; in.ctx.Err() == nil; wait.Sleep(in.ctx, n.cfg.FailoverTimeout/20) {
+	for in.ctx.Err() == nil {
 		err := in.wait(context.Background(), in.raft.Barrier(0))
 		if err == nil {
 			n.setInitialVersion(in)
@@ -89,44 +90,23 @@ func (n *Node) awaitBarrier(in *instance) error {
 			return err
 		}
 		if time.Now().After(deadline) {
-			n.guards.clearStuckTransfer(in)
+			n.workarounds.clearStuckTransfer(in)
 			return err
 		}
+		wait.Sleep(in.ctx, n.cfg.FailoverTimeout/20)
 	}
 	return ErrStopped
-}
-
-// leading returns the current instance if this node is the leader and has passed its barrier.
-func (n *Node) leading() (*instance, error) {
-	in := n.instance.Load()
-	if !in.leadsIn(n.leaderTerm.Load()) {
-		return nil, ErrNotLeader
-	}
-	return in, nil
-}
-
-// campaign starts an election at once. If term is not 0, it does so only if that is still the next term.
-func (n *Node) campaign(term uint64) {
-	if err := n.instance.Load().transport.InjectTimeoutNow(term); err != nil {
-		n.log.Warn("failed to start an election early", "error", err)
-	}
-}
-
-// campaignIfSoleVoter spares the only voter the wait for a heartbeat that cannot come.
-func (n *Node) campaignIfSoleVoter() {
-	if n.members().isSoleVoter(n.nodeID) {
-		n.emit(EventSingleVoter, n.cfg.Self, "the only voter started")
-		n.campaign(0)
-	}
 }
 
 // RecordedLeader returns the address of the last leader in the replicated history, or "" if that is not a member.
 func (n *Node) RecordedLeader() string {
 	history := n.View().LeaderHistory()
-	for _, s := range n.members() {
-		if len(history) > 0 && string(s.ID) == history[len(history)-1].NodeID {
-			return n.addressOf(s)
-		}
+	if len(history) == 0 {
+		return ""
 	}
-	return ""
+	last := n.members().find(history[len(history)-1].NodeID)
+	if last.ID == "" {
+		return ""
+	}
+	return n.addressOf(last)
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"math"
 	"slices"
 	"sync"
@@ -77,7 +76,8 @@ func (l *lease) setVoters(self string, all members) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
 	voters := all.voters()
-	l.isVoter, l.others = voters.has(self), voters.without(self)
+	l.isVoter = voters.has(self)
+	l.others = voters.without(self)
 	l.update()
 }
 
@@ -93,11 +93,13 @@ func (l *lease) beginTerm(term uint64) {
 func (l *lease) acked(a raftnet.Ack, now time.Duration) {
 	l.mu.Lock()
 	defer l.mu.Unlock()
-	if l.advance(a.Term); a.Term == l.term {
-		old := l.acks[a.Peer]
-		l.acks[a.Peer] = ackState{sent: max(old.sent, a.Sent), received: now, match: max(old.match, a.Match)}
-		l.update()
+	l.advance(a.Term)
+	if a.Term != l.term {
+		return
 	}
+	old := l.acks[a.Peer]
+	l.acks[a.Peer] = ackState{sent: max(old.sent, a.Sent), received: now, match: max(old.match, a.Match)}
+	l.update()
 }
 
 func (l *lease) advance(term uint64) {
@@ -113,17 +115,20 @@ func (l *lease) update() {
 	var sent []time.Duration
 	timeout := l.timeout
 	for _, s := range l.others {
-		timeout = min(timeout, cmp.Or(l.timeouts[s.ID], timeout))
+		if theirs, ok := l.timeouts[s.ID]; ok {
+			timeout = min(timeout, theirs)
+		}
 		if ack, ok := l.acks[s.ID]; ok {
 			sent = append(sent, ack.sent)
 		}
 	}
 	expiry := leaseExpiry{term: l.term, length: timeout - timeout/20, replaced: make(chan struct{})}
-	switch needed := (len(l.others) + 1) / 2; { // a majority, not counting this node
-	case !l.isVoter || len(sent) < needed:
-	case needed == 0:
-		expiry.confirmed, expiry.at = math.MaxInt64, math.MaxInt64
-	default:
+	needed := (len(l.others) + 1) / 2 // a majority, not counting this node
+	switch {
+	case l.isVoter && needed == 0:
+		expiry.confirmed = math.MaxInt64
+		expiry.at = math.MaxInt64
+	case l.isVoter && len(sent) >= needed:
 		slices.Sort(sent)
 		expiry.confirmed = sent[len(sent)-needed]
 		expiry.at = expiry.confirmed + expiry.length
@@ -147,13 +152,21 @@ func (l *lease) follower(id raft.ServerID) (ackState, bool) {
 	return ack, ok
 }
 
+// inContact reports whether a follower has acknowledged a request from this leader recently.
+func (l *lease) inContact(id raft.ServerID, now time.Duration) bool {
+	ack, ok := l.follower(id)
+	return ok && now-ack.received < 2*l.timeout
+}
+
 // ConfirmLeadership reports whether this node leads, holds the lease, and has had a majority accept requests that it
 // sent after the call began. If so, View includes every write that any leader acknowledged before the call, in any
 // network and across pauses. It takes one round trip, which concurrent calls share, and at most one lease.
 func (n *Node) ConfirmLeadership() bool {
-	start, term := n.now(), n.leaderTerm.Load()
+	start := n.now()
+	term := n.leaderTerm.Load()
 	for requested := false; ; requested = true {
-		expiry, remaining := n.lease.expiry.Load(), n.leaseRemaining()
+		expiry := n.lease.expiry.Load()
+		remaining := n.leaseRemaining()
 		switch {
 		case remaining == 0 || n.leaderTerm.Load() != term:
 			return false
@@ -189,15 +202,11 @@ func (n *Node) LeaseValid() bool { return n.leaseRemaining() > 0 }
 
 func (n *Node) leaseRemaining() time.Duration {
 	term := n.leaderTerm.Load()
-	if term == 0 || n.transfers.active.Load() || n.stopping() || n.fsm.err() != nil ||
-		!n.instance.Load().leadsIn(term) {
+	if term == 0 || !n.instance.Load().leadsIn(term) {
+		return 0
+	}
+	if n.transfers.active.Load() || n.stopping() || n.fsm.err() != nil {
 		return 0
 	}
 	return n.lease.remaining(term, n.now())
-}
-
-// inContact reports whether a follower has acknowledged a request from this leader recently.
-func (n *Node) inContact(id raft.ServerID) bool {
-	ack, ok := n.lease.follower(id)
-	return ok && n.now()-ack.received < 2*n.cfg.FailoverTimeout
 }

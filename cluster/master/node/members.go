@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -24,9 +23,6 @@ const (
 
 // members is the list of servers in a Raft configuration. It is shared with Raft and must not be modified.
 type members []raft.Server
-
-// members returns the latest configuration, which may not be committed yet.
-func (n *Node) members() members { return n.raft().GetConfiguration().Configuration().Servers }
 
 // find returns the member with the given ID, or the zero value.
 func (m members) find(id string) raft.Server {
@@ -59,16 +55,6 @@ func (m members) addresses() (addrs []string) {
 	}
 	return addrs
 }
-
-// resolve returns the address at which a node was last connected, or else the configured one.
-func (n *Node) resolve(id raft.ServerID, configured raft.ServerAddress) raft.ServerAddress {
-	if string(id) == n.nodeID {
-		return raft.ServerAddress(n.cfg.Self)
-	}
-	return cmp.Or(raft.ServerAddress(n.peers.byID(string(id)).addr), configured)
-}
-
-func (n *Node) addressOf(s raft.Server) string { return string(n.resolve(s.ID, s.Address)) }
 
 // MemberAddresses returns the addresses of all members, including non-voters. It returns nil if no leader is known,
 // because this node may then have been removed and have an outdated configuration.

@@ -123,7 +123,8 @@ func TestRemovePeerIgnoresKilledVoter(t *testing.T) {
 	l, dead, other := c.leader(), c.followers()[0], c.followers()[1]
 	id, otherID := dead.node.NodeID(), other.node.NodeID()
 	eventually.True(t, "contact", func() bool {
-		return c.connected() && l.node.inContact(raft.ServerID(id)) && l.node.inContact(raft.ServerID(otherID))
+		inContact := func(id string) bool { return l.node.lease.inContact(raft.ServerID(id), l.node.now()) }
+		return c.connected() && inContact(id) && inContact(otherID)
 	})
 	dead.kill()
 	eventually.True(t, "the watch connection to close", func() bool { return l.node.peers.get(dead.addr).conn == nil })

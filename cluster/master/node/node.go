@@ -1,21 +1,15 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"maps"
 	"sync"
 	"sync/atomic"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
-
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/fsm"
-	"raftmaster/transport/limit"
 	"raftmaster/transport/wait"
 )
 
@@ -27,50 +21,36 @@ var errStopTimeout = fmt.Errorf("%w: timed out waiting for a disk write during s
 
 // Node is a running Raft node. It is safe for concurrent use.
 type Node struct {
-	cfg      Config
+	env
+	clusterState
 	hooks    Hooks
-	log      hclog.Logger
-	throttle limit.Throttle
-	nodeID   string
-	bootID   string
-	// settings holds cfg.Settings and cfg.SecuritySettings, and settingsHash identifies them. Neither may be shown.
-	settings     map[string]string
-	settingsHash string
+	settings sharedSettings
+	store    *raftstore.Store
+	alarms   alarmSet
 
-	store     *raftstore.Store
-	fsm       *fsmAdapter
-	proposer  *proposer
-	lease     *lease
-	transfers *transfers
-	failover  *failover
-	silence   *silence
-	progress  *progress
-	stalls    *stallMonitor
-	peers     peerTable
-	conns     *connections
-	watcher   *watcher
-	admission *admission
-	guards    *guards
-	disk      *diskMonitor
-	digests   *digests
-	alarms    alarmSet
+	// The parts, which the package comment describes and assemble connects.
+	fsm         *fsmAdapter
+	lease       *lease
+	conns       *connections
+	watcher     *watcher
+	proposer    proposer
+	transfers   transfers
+	failover    failover
+	silence     silence
+	admission   admission
+	progress    progress
+	stalls      stallMonitor
+	workarounds workarounds
+	disk        diskMonitor
+	compactor   compactor
+	digests     digests
 
-	// instance is the running Raft. restartRaft replaces it, holding lifecycleMu.
-	instance    atomic.Pointer[instance]
-	lifecycleMu sync.Mutex
-	// leaderTerm is the term between Hooks.Elected and Hooks.Deposed, and 0 at other times.
-	leaderTerm      atomic.Uint64
+	lifecycleMu     sync.Mutex    // held while Raft is stopped or replaced
+	restoreMu       sync.Mutex    // held during RestoreSnapshot
 	heartbeatWanted chan struct{} // signals sendHeartbeats
-	restoreMu       sync.Mutex
-	left            atomic.Bool
 	// moveChecked is set once checkAddress has accepted an address that differs from the recorded one.
 	moveChecked atomic.Bool
-
-	ctx      context.Context // canceled when the node starts to stop
-	cancel   context.CancelFunc
-	spawnMu  sync.Mutex // orders wg.Go before cancel
-	wg       sync.WaitGroup
-	stopOnce func() error
+	stopOnce    func() error
 }
 
 // Start opens the data directory, starts Raft and connects to the peers. If every master in the list is new, they
@@ -80,55 +60,57 @@ func Start(cfg Config, hooks Hooks) (*Node, error) {
 	if err != nil {
 		return nil, err
 	}
-	n := &Node{cfg: cfg, hooks: hooks, log: cfg.Logger.Named("node"), bootID: raftstore.NewID()}
-	n.settings = make(map[string]string)
-	maps.Copy(n.settings, cfg.Settings)
-	maps.Copy(n.settings, cfg.SecuritySettings)
-	n.settingsHash = hashSettings(n.settings)
-	n.disk = newDiskMonitor(n)
-	if n.store, err = raftstore.Open(n.disk.storeOptions()); err != nil {
+	diskChanged := make(chan struct{}, 1)
+	store, err := raftstore.Open(cfg.storeOptions(func() { signal(diskChanged) }))
+	if err != nil {
 		return nil, err
 	}
-	if err := checkLogVersion(n.store, cfg.Faults.maxVersion); err != nil {
-		return nil, errors.Join(fmt.Errorf("open %s: %w", cfg.DataDir, err), n.store.Close())
+	if err := checkLogVersion(store, cfg.Faults.maxVersion); err != nil {
+		return nil, errors.Join(fmt.Errorf("open %s: %w", cfg.DataDir, err), store.Close())
 	}
-	n.nodeID = n.store.Identity().NodeID
+	n := &Node{
+		env:      env{cfg: cfg, nodeID: store.Identity().NodeID, bootID: raftstore.NewID(), log: cfg.Logger.Named("node")},
+		hooks:    hooks,
+		settings: newSharedSettings(cfg.Settings, cfg.SecuritySettings),
+		store:    store,
+	}
 	n.ctx, n.cancel = context.WithCancel(context.Background())
 	n.stopOnce = sync.OnceValue(n.stopAll)
-	n.lease, n.heartbeatWanted = newLease(cfg.FailoverTimeout), make(chan struct{}, 1)
-	n.transfers = &transfers{n: n}
-	n.progress, n.stalls = newProgress(n), newStallMonitor(n)
-	n.guards = &guards{n: n}
-	n.watcher = newWatcher(n)
-	n.conns = newConnections(n)
-	n.admission = newAdmission(n)
-	n.failover = newFailover(n)
-	n.silence = &silence{n: n}
-	n.digests = newDigests(n)
-	n.fsm = newFSMAdapter(hooks, cfg.Faults.maxVersion, n.digests.record, n.onHalt)
-	n.proposer = newProposer(n)
+	n.assemble(diskChanged)
 
 	n.log.Info("starting", "node_id", n.nodeID, "cluster_id", n.ClusterID(), "address", cfg.Self,
 		"cluster", fmt.Sprint(cfg.Cluster), "data_dir", cfg.DataDir)
-	if err = n.startRaft(); err == nil {
-		err = cmp.Or(n.resumeBootstrap(), n.checkAddressIsFree())
-	}
-	if err != nil {
+	if err := n.start(); err != nil {
 		return nil, errors.Join(err, n.stop())
 	}
-	for _, addr := range cfg.Cluster {
+	return n, nil
+}
+
+// start starts Raft and the goroutines of the parts.
+func (n *Node) start() error {
+	n.proposer.start()
+	if err := n.startRaft(); err != nil {
+		return err
+	}
+	if err := n.resumeBootstrap(); err != nil {
+		return err
+	}
+	if err := n.checkAddressIsFree(); err != nil {
+		return err
+	}
+	for _, addr := range n.cfg.Cluster {
 		n.watcher.watch(addr)
 	}
 	n.admission.verifyClusterIdentity()
 	n.spawn(n.awaitBootstrap)
 	n.spawn(n.digests.run)
 	n.spawn(n.disk.run)
-	n.spawn(n.disk.probe)
+	n.spawn(n.disk.runWriteTests)
 	n.spawn(n.progress.run)
 	n.spawn(n.maintain)
 	n.spawn(n.sendHeartbeats)
 	n.spawn(n.silence.run)
-	return n, nil
+	return nil
 }
 
 // NodeID returns the ID of this node's data directory.
@@ -141,28 +123,16 @@ func (n *Node) ClusterID() string { return n.store.Identity().ClusterID }
 func (n *Node) SameCluster(id string) bool { return raftstore.SameOrigin(id, n.ClusterID()) }
 
 // Leader returns the node ID and address of the leader, or empty strings if none is known.
-func (n *Node) Leader() (id, address string) {
-	addr, leader := n.raft().LeaderWithID()
-	if leader == "" {
-		return "", ""
-	}
-	return string(leader), string(n.resolve(leader, addr))
-}
+func (n *Node) Leader() (id, address string) { return n.leader() }
 
 // View returns the replicated state as of the last applied batch, in O(1).
-func (n *Node) View() fsm.View { return *n.fsm.view.Load() }
-
-func (n *Node) raft() *raft.Raft { return n.instance.Load().raft }
-
-// now reads the boot clock.
-func (n *Node) now() time.Duration { return n.cfg.Faults.bootTime() }
+func (n *Node) View() fsm.View { return n.fsm.currentView() }
 
 // maintain runs the periodic checks.
 func (n *Node) maintain() {
-	compactor := compactor{n: n}
 	for wait.Sleep(n.ctx, n.cfg.tickInterval()) {
-		n.guards.checkStaleLeader()
-		compactor.check()
+		n.workarounds.checkStaleLeader()
+		n.compactor.check()
 		n.syncMembers()
 		n.admission.updateAlarms()
 		if n.haltIfAddressIsWrong() == nil {
@@ -214,7 +184,7 @@ func (n *Node) stop() error {
 	select {
 	case err := <-done:
 		return err
-	case <-time.After(cmp.Or(n.cfg.Faults.stopTimeout, stopTimeout)):
+	case <-time.After(n.cfg.Faults.stopTimeout):
 		return errStopTimeout
 	}
 }
@@ -235,25 +205,4 @@ func (n *Node) stopAll() error {
 	n.proposer.wait()
 	n.wg.Wait()
 	return errors.Join(err, n.store.Close())
-}
-
-func (n *Node) stopping() bool { return n.ctx.Err() != nil }
-
-// spawn runs f on a goroutine that shutdown waits for. If the node is stopping, it returns false instead.
-func (n *Node) spawn(f func()) bool {
-	n.spawnMu.Lock()
-	defer n.spawnMu.Unlock()
-	if n.stopping() {
-		return false
-	}
-	n.wg.Go(f)
-	return true
-}
-
-// signal sends on a channel of capacity 1, unless a signal is pending already.
-func signal(c chan<- struct{}) {
-	select {
-	case c <- struct{}{}:
-	default:
-	}
 }

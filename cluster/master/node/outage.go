@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"strings"
@@ -19,46 +18,73 @@ const (
 
 // outageLog logs which members are down and what follows from that. Only stallMonitor.check uses it.
 type outageLog struct {
+	*env
+	cluster *clusterState
+
 	silent   map[raft.ServerID]stopwatch
 	down     map[raft.ServerID]bool // named in a warning
 	warnedAt time.Time
 }
 
-func (o *outageLog) check(n *Node, now time.Time, a *assessment) {
-	members := n.members()
-	if !members.has(n.nodeID) || n.left.Load() {
+func newOutageLog(e *env, cluster *clusterState) outageLog {
+	return outageLog{env: e, cluster: cluster, silent: make(map[raft.ServerID]stopwatch)}
+}
+
+func (o *outageLog) check(now time.Time, a *assessment) {
+	members := o.cluster.members()
+	if !members.has(o.nodeID) || o.left.Load() {
 		return
 	}
-	voters, due := len(members.voters()), false
-	tolerance := (voters - 1) / 2
+	tolerance := (len(members.voters()) - 1) / 2
+	remind := now.Sub(o.warnedAt) >= reminderInterval
+	warn := false
 	absent := make(map[raft.ServerID]bool)
 	var down, reasons, back []string
-	for _, s := range members.without(n.nodeID) {
+	for _, s := range members.without(o.nodeID) {
+		address := o.cluster.addressOf(s)
 		_, heard := a.reports[string(s.ID)]
-		p, watch, grace := n.peers.get(n.addressOf(s)), o.silent[s.ID], syncWindow
-		if p.hello.BootID == p.goodbyeBoot { // both are empty if it has not been connected yet
-			grace = restartGrace
-		}
-		overdue := watch.observe(now, !heard) >= grace
+		watch := o.silent[s.ID]
+		silentFor := watch.observe(now, !heard)
 		o.silent[s.ID] = watch
-		if !heard {
-			absent[s.ID], down = true, append(down, n.addressOf(s))
-			reasons = append(reasons, cmp.Or(p.problem(), "no response"))
-			tolerance -= int(oneIf(s.Suffrage == raft.Voter))
-			due = due || overdue && (!o.down[s.ID] || now.Sub(o.warnedAt) >= reminderInterval)
-		} else if o.down[s.ID] {
-			back = append(back, n.addressOf(s))
+		if heard {
+			if o.down[s.ID] {
+				back = append(back, address)
+			}
+			continue
+		}
+		p := o.cluster.peers.get(address)
+		reason := p.problem()
+		if reason == "" {
+			reason = "no response"
+		}
+		absent[s.ID] = true
+		down = append(down, address)
+		reasons = append(reasons, reason)
+		if s.Suffrage == raft.Voter {
+			tolerance--
+		}
+		if silentFor >= gracePeriod(p) && (remind || !o.down[s.ID]) {
+			warn = true
 		}
 	}
 	maps.DeleteFunc(o.down, func(id raft.ServerID, _ bool) bool { return !absent[id] })
 	for _, address := range back {
-		n.log.Info("master is back", "master", address, "consequence", consequence(tolerance))
+		o.log.Info("master is back", "master", address, "consequence", consequence(tolerance))
 	}
-	if due {
-		o.down, o.warnedAt = absent, now
-		n.log.Warn("master is down", "master", strings.Join(down, ","), "consequence", consequence(tolerance),
+	if warn {
+		o.down = absent
+		o.warnedAt = now
+		o.log.Warn("master is down", "master", strings.Join(down, ","), "consequence", consequence(tolerance),
 			"reason", strings.Join(reasons, "; "))
 	}
+}
+
+// gracePeriod returns how long a peer may be silent without a warning.
+func gracePeriod(p peer) time.Duration {
+	if p.hello.BootID == p.goodbyeBoot { // both are empty if it has not been connected yet
+		return restartGrace
+	}
+	return syncWindow
 }
 
 // consequence describes a tolerance, which is negative without a majority.

@@ -6,7 +6,6 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-	"github.com/hashicorp/raft"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/raftnet"
@@ -20,10 +19,11 @@ func TestOutageLog(t *testing.T) {
 	c.converge()
 	self, b, d := c.members[0].node, c.members[1], c.members[2]
 	sink := &logSink{}
-	n := &Node{nodeID: self.nodeID, cfg: self.cfg, log: hclog.New(&hclog.LoggerOptions{Output: sink})}
+	e := &env{nodeID: self.nodeID, cfg: self.cfg, log: hclog.New(&hclog.LoggerOptions{Output: sink})}
+	n := &clusterState{env: e}
 	n.instance.Store(self.instance.Load())
 	n.peers.peers = self.peers.list()
-	o, now, seen := outageLog{silent: make(map[raft.ServerID]stopwatch)}, time.Now(), 0
+	o, now, seen := newOutageLog(e, n), time.Now(), 0
 	run := func(period time.Duration, heard []*member, want ...string) {
 		t.Helper()
 		a := &assessment{reports: make(map[string]raftnet.Report)}
@@ -31,7 +31,7 @@ func TestOutageLog(t *testing.T) {
 			a.reports[m.node.nodeID] = raftnet.Report{}
 		}
 		for end := now.Add(period); now.Before(end); now = now.Add(time.Second) {
-			o.check(n, now, a)
+			o.check(now, a)
 		}
 		text := sink.String()[seen:]
 		seen += len(text)

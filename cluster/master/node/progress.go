@@ -1,10 +1,8 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"fmt"
-	"maps"
 	"reflect"
 	"slices"
 	"sync"
@@ -13,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"raftmaster/cluster/master/raftstore"
 	"raftmaster/transport/raftnet"
 	"raftmaster/transport/wait"
 )
@@ -32,7 +31,13 @@ const (
 // Every master sends a raftnet.Report on its watch connections. The leader combines the reports with the followers'
 // acknowledgements and puts the result into its own report, which the followers adopt.
 type progress struct {
-	n       *Node
+	*env
+	cluster      *clusterState
+	store        *raftstore.Store
+	fsm          *fsmAdapter
+	watcher      *watcher
+	onAssessment func(*assessment)
+
 	changed chan struct{}                  // an input has changed
 	report  atomic.Pointer[raftnet.Report] // as last published
 	details atomic.Value                   // raftnet.Details
@@ -63,9 +68,9 @@ type catchUp struct {
 func (c *catchUp) observe(now time.Time, have, want uint64) bool {
 	switch {
 	case have >= want:
-		*c = catchUp{want, now, now}
+		*c = catchUp{target: want, targetAt: now, levelAt: now}
 	case have >= c.target:
-		*c = catchUp{want, now, c.targetAt}
+		*c = catchUp{target: want, targetAt: now, levelAt: c.targetAt}
 	}
 	return now.Sub(c.levelAt) < syncWindow
 }
@@ -103,12 +108,6 @@ func (a *assessment) heardByAny(id string) bool {
 	return false
 }
 
-func newProgress(n *Node) *progress {
-	p := &progress{n: n, changed: make(chan struct{}, 1), followers: make(map[raft.ServerID]followerProgress)}
-	p.report.Store(&raftnet.Report{Problem: "starting"})
-	return p
-}
-
 // SetDetails sets the details that this node reports to the other masters.
 func (n *Node) SetDetails(d raftnet.Details) { n.progress.details.Store(d) }
 
@@ -119,13 +118,16 @@ func (p *progress) acked(a raftnet.Ack) {
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	if p.advance(a.Term); a.Term == p.term {
-		f, known := p.followers[a.Peer]
-		f.match, f.ackedAt = max(f.match, a.Match), time.Now()
-		p.followers[a.Peer] = f
-		if !known {
-			signal(p.changed)
-		}
+	p.advance(a.Term)
+	if a.Term != p.term {
+		return
+	}
+	f, known := p.followers[a.Peer]
+	f.match = max(f.match, a.Match)
+	f.ackedAt = time.Now()
+	p.followers[a.Peer] = f
+	if !known {
+		signal(p.changed)
 	}
 }
 
@@ -153,9 +155,10 @@ func (p *progress) follower(id raft.ServerID, term, last uint64) (f followerProg
 // Raft's own applied index includes the entries that it has only queued for the state machine.
 func (p *progress) observeApplied(r *raft.Raft) (commit, applied uint64, replaying bool) {
 	stats := raftStats(r.Stats())
-	commit, applied = stats.uint("commit_index"), stats.uint("applied_index")
-	if stats.uint("fsm_pending") > 0 || p.n.fsm.applying.Load() {
-		applied = min(applied, p.n.View().Index())
+	commit = stats.uint("commit_index")
+	applied = stats.uint("applied_index")
+	if stats.uint("fsm_pending") > 0 || p.fsm.activity.is(fsmApplying) {
+		applied = min(applied, p.fsm.currentView().Index())
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
@@ -167,19 +170,19 @@ func (p *progress) observeApplied(r *raft.Raft) (commit, applied uint64, replayi
 // localProblem returns the reason, known without other masters, why this node could not commit the next entry or help
 // to elect the next leader.
 func (p *progress) localProblem(in *instance, leading, replaying bool) string {
-	n := p.n
-	switch diskErr := n.store.Health(); {
-	case n.fsm.err() != nil:
+	diskErr := p.store.Health()
+	switch {
+	case p.fsm.err() != nil:
 		return "halted"
-	case n.left.Load():
+	case p.left.Load():
 		return "shutting down"
 	case diskErr != nil:
 		return fmt.Sprintf("%.200s", diskErr) // the leader's report must hold one reason for each member
-	case n.store.PendingWrite() >= overdueAfter:
+	case p.store.PendingWrite() >= overdueAfter:
 		return "waiting for its disk"
 	case replaying:
 		return "replaying the log"
-	case !leading && n.justStarted(in):
+	case !leading && p.now() < in.votesFrom:
 		return "restarted a moment ago and does not vote yet"
 	}
 	return ""
@@ -187,63 +190,78 @@ func (p *progress) localProblem(in *instance, leading, replaying bool) string {
 
 // assess takes all readings. It does not block.
 func (p *progress) assess() *assessment {
-	n, in := p.n, p.n.instance.Load()
+	in := p.cluster.instance.Load()
 	a := &assessment{
-		leading: in.raft.State() == raft.Leader,
-		reports: make(map[string]raftnet.Report), verdicts: make(map[string]verdict),
+		leading:  in.raft.State() == raft.Leader,
+		reports:  make(map[string]raftnet.Report),
+		verdicts: make(map[string]verdict),
 	}
 	own := raftnet.Report{Term: in.raft.CurrentTerm()}
 	own.Details, _ = p.details.Load().(raftnet.Details)
 	a.commit, a.applied, own.Replaying = p.observeApplied(in.raft)
-	own.Replaying = own.Replaying || n.fsm.restoring.Load()
+	if p.fsm.activity.is(fsmRestoring) {
+		own.Replaying = true
+	}
 	own.Problem = p.localProblem(in, a.leading, own.Replaying)
-	for _, peer := range n.peers.list() {
+	for _, peer := range p.cluster.peers.list() {
 		if peer.reportIsRecent() {
-			a.reports[peer.hello.NodeID], own.Hears = *peer.report, append(own.Hears, peer.hello.NodeID)
+			a.reports[peer.hello.NodeID] = *peer.report
+			own.Hears = append(own.Hears, peer.hello.NodeID)
 		}
 	}
 	if a.leading {
 		own.Members = make(map[string]string)
 	}
-	members := n.members()
-	leader, _ := n.Leader()
+	members := p.cluster.members()
+	leader, _ := p.cluster.leader()
 	for _, s := range members {
+		id := string(s.ID)
 		var v verdict
-		switch id, fromLeader := string(s.ID), a.reports[leader]; {
-		case id == n.nodeID && (a.leading || own.Problem != ""):
+		switch {
+		case id == p.nodeID && (a.leading || own.Problem != ""):
 			v.reason = own.Problem
 		case a.leading:
 			v = p.judge(in, a, s.ID, own.Term)
-		case leader == "":
-			v.reason = "no leader is known"
 		default:
-			var listed bool
-			if v.reason, listed = fromLeader.Members[id]; !listed || fromLeader.Term != own.Term {
-				v.reason = "the leader has not confirmed its progress"
-			}
+			v = a.leadersVerdict(leader, id, own.Term)
 		}
-		a.verdicts[string(s.ID)] = v
+		a.verdicts[id] = v
 		if a.leading {
-			own.Members[string(s.ID)] = v.reason
+			own.Members[id] = v.reason
 		}
 	}
-	a.reports[n.nodeID] = own
+	a.reports[p.nodeID] = own
 	a.findPartitions(members.voters())
 	return a
+}
+
+// leadersVerdict returns the verdict on a member that the leader has reported in the given term.
+func (a *assessment) leadersVerdict(leader, id string, term uint64) verdict {
+	if leader == "" {
+		return verdict{reason: "no leader is known"}
+	}
+	report := a.reports[leader]
+	reason, listed := report.Members[id]
+	if !listed || report.Term != term {
+		return verdict{reason: "the leader has not confirmed its progress"}
+	}
+	return verdict{reason: reason}
 }
 
 // judge returns the leader's verdict on a follower.
 func (p *progress) judge(in *instance, a *assessment, id raft.ServerID, term uint64) verdict {
 	f, keepsUp := p.follower(id, term, in.raft.LastIndex())
-	peer, err := p.n.peers.byID(string(id)), in.transport.Replication(id).Err
-	switch report, heard := a.reports[string(id)]; {
+	peer := p.cluster.peers.byID(string(id))
+	err := in.transport.Replication(id).Err
+	report, heard := a.reports[string(id)]
+	switch {
 	case peer.conn == nil:
 		return verdict{reason: "not connected"}
 	case !heard:
 		return verdict{reason: "silent, or its link drops large packets"}
 	case report.Problem != "":
 		return verdict{reason: report.Problem}
-	case !slices.Contains(report.Hears, p.n.nodeID):
+	case !slices.Contains(report.Hears, p.nodeID):
 		return verdict{reason: "does not receive the leader's large packets"}
 	case err != nil:
 		return verdict{reason: fmt.Sprintf("replication fails: %.200s", err), behind: true}
@@ -269,41 +287,44 @@ func (a *assessment) findPartitions(voters members) {
 				return hears(s, o) && hears(o, s)
 			})
 			if len(broken) > len(most) {
-				worst, most = s.ID, broken
+				worst = s.ID
+				most = broken
 			}
 		}
 		if most == nil {
 			return
 		}
-		a.partitioned[string(worst)], voters = string(most[0].ID), voters.without(string(worst))
+		a.partitioned[string(worst)] = string(most[0].ID)
+		voters = voters.without(string(worst))
 	}
 }
 
-// run publishes this node's report whenever it changes, and passes each assessment to the stall monitor.
+// run publishes this node's report whenever it changes, and passes each assessment to onAssessment.
 func (p *progress) run() {
-	n := p.n
 	var replayStart time.Time
-	for tick := time.Tick(assessInterval); ; {
+	tick := time.Tick(assessInterval)
+	for {
 		select {
-		case <-n.ctx.Done():
+		case <-p.ctx.Done():
 			return
 		case <-p.changed:
 		case <-tick:
 		}
 		a := p.assess()
-		own := a.reports[n.nodeID]
-		if !reflect.DeepEqual(own, *p.report.Swap(&own)) {
-			n.watcher.pingAll()
+		own := a.reports[p.nodeID]
+		previous := p.report.Swap(&own)
+		if !reflect.DeepEqual(own, *previous) {
+			p.watcher.pingAll()
 		}
 		switch {
 		case own.Replaying && replayStart.IsZero():
 			replayStart = time.Now()
-			n.log.Info("replaying the log", "applied_index", a.applied, "commit_index", a.commit)
+			p.log.Info("replaying the log", "applied_index", a.applied, "commit_index", a.commit)
 		case !own.Replaying && !replayStart.IsZero():
-			n.log.Info("log replayed", "applied_index", a.applied, "took", time.Since(replayStart))
+			p.log.Info("log replayed", "applied_index", a.applied, "took", time.Since(replayStart))
 			replayStart = time.Time{}
 		}
-		n.stalls.check(a)
+		p.onAssessment(a)
 	}
 }
 
@@ -315,11 +336,15 @@ func (n *Node) Check(ctx context.Context) {
 	defer cancel()
 	for _, p := range n.peers.list() {
 		if p.conn != nil {
-			n.peers.update(p.addr, func(p *peer) { p.queriedAt = cmp.Or(p.queriedAt, time.Now()) })
+			n.peers.update(p.addr, func(p *peer) {
+				if p.queriedAt.IsZero() {
+					p.queriedAt = time.Now()
+				}
+			})
 			n.spawn(func() { p.conn.send(raftnet.WatchMessage{ReportQuery: true}) })
 		}
 	}
-	n.disk.probeNow(ctx)
+	n.disk.testWrite(ctx)
 	for !n.progress.settled() {
 		if !wait.Sleep(ctx, checkInterval) {
 			return
@@ -329,11 +354,20 @@ func (n *Node) Check(ctx context.Context) {
 
 // settled reports whether every connected member has sent its report and, if there is a leader, counts.
 func (p *progress) settled() bool {
-	n, a := p.n, p.assess()
-	leader, _ := n.Leader()
-	return !slices.ContainsFunc(slices.Collect(maps.Keys(a.verdicts)), func(id string) bool {
-		peer := n.peers.byID(id)
-		counts := leader == "" || a.inSync(raft.ServerID(id)) && a.partitioned[id] == ""
-		return (id == n.nodeID || peer.conn != nil) && (!peer.queriedAt.IsZero() || !counts)
-	})
+	a := p.assess()
+	leader, _ := p.cluster.leader()
+	for id := range a.verdicts {
+		peer := p.cluster.peers.byID(id)
+		if id != p.nodeID && peer.conn == nil {
+			continue
+		}
+		if !peer.queriedAt.IsZero() {
+			return false
+		}
+		counts := a.inSync(raft.ServerID(id)) && a.partitioned[id] == ""
+		if leader != "" && !counts {
+			return false
+		}
+	}
+	return true
 }

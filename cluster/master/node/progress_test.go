@@ -81,7 +81,7 @@ func TestCheckFindsFaultsOfIdleFollower(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			t.Parallel()
 			c := startFaulty(t)
-			// On a loaded machine, Check can time out before the probe has begun.
+			// On a loaded machine, Check can time out before the write test has begun.
 			eventually.True(t, "Check to find the fault", func() bool {
 				c.awaitCounted(3)
 				f := c.followers()[0]

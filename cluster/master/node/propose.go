@@ -22,7 +22,12 @@ const (
 // proposer accepts commands without blocking. One goroutine hands them to Raft in order, and another waits for their
 // results in the same order and reports the failures.
 type proposer struct {
-	n                   *Node
+	*env
+	cluster       *clusterState
+	workarounds   *workarounds
+	appendCommand func(*instance, *fsm.Encoder, fsm.Command, time.Duration) (raft.ApplyFuture, error)
+	onFailure     func(fsm.Command, error)
+
 	submitter, reporter sync.WaitGroup
 	// gate is a lock with a timeout. It is held to hand a command to Raft, and while Raft is stopped or replaced.
 	gate chan struct{}
@@ -32,9 +37,17 @@ type proposer struct {
 	queued    []fsm.Command
 	submitted []proposal
 	inflight  map[string]int // queued commands and submitted ones with a future, by account
-	closed    bool           // new commands fail with ErrStopped
-	finished  bool           // the submitter has exited, so the reporter exits when it is idle
+	state     proposerState
 }
+
+// proposerState is the progress of a proposer's shutdown.
+type proposerState int
+
+const (
+	proposerOpen     proposerState = iota
+	proposerClosed                 // new commands fail with ErrStopped, and the submitter exits when it is idle
+	proposerFinished               // the submitter has exited, and the reporter exits when it is idle
+)
 
 // proposal is a command that was either handed to a Raft instance or has failed with err.
 type proposal struct {
@@ -44,21 +57,21 @@ type proposal struct {
 	err    error
 }
 
-func newProposer(n *Node) *proposer {
-	p := &proposer{n: n, gate: make(chan struct{}, 1), inflight: map[string]int{}}
+func (p *proposer) start() {
+	p.gate = make(chan struct{}, 1)
+	p.inflight = make(map[string]int)
 	p.changed = sync.NewCond(&p.mu)
 	p.submitter.Go(p.submitLoop)
 	p.reporter.Go(p.reportLoop)
-	return p
 }
 
 // Propose queues a command and returns at once. The result arrives through Hooks.Applied or Hooks.ProposeFailed, unless
 // Shutdown or Kill has already returned.
 func (n *Node) Propose(cmd fsm.Command) {
-	p := n.proposer
+	p := &n.proposer
 	p.update(func() {
 		switch {
-		case p.closed:
+		case p.state != proposerOpen:
 			p.submitted = append(p.submitted, proposal{cmd: cmd, err: ErrStopped})
 		case p.inflight[account(cmd)] >= maxInflight:
 			p.submitted = append(p.submitted, proposal{cmd: cmd, err: ErrOverloaded})
@@ -89,7 +102,8 @@ func account(cmd fsm.Command) string {
 // count adds n to the proposals in flight for the account of cmd. The caller holds the lock.
 func (p *proposer) count(cmd fsm.Command, n int) {
 	key := account(cmd)
-	if p.inflight[key] += n; p.inflight[key] == 0 {
+	p.inflight[key] += n
+	if p.inflight[key] == 0 {
 		delete(p.inflight, key)
 	}
 }
@@ -102,20 +116,33 @@ func (p *proposer) update(change func()) {
 	p.changed.Broadcast()
 }
 
-// take waits until *queue is not empty or *done is set, and then removes and returns the queue's content.
-func take[T any](p *proposer, queue *[]T, done *bool) (batch []T) {
+// takeQueued waits for queued commands and removes them. It returns nil once there will be no more.
+func (p *proposer) takeQueued() []fsm.Command {
 	p.mu.Lock()
 	defer p.mu.Unlock()
-	for len(*queue) == 0 && !*done {
+	for len(p.queued) == 0 && p.state == proposerOpen {
 		p.changed.Wait()
 	}
-	batch, *queue = *queue, nil
+	batch := p.queued
+	p.queued = nil
+	return batch
+}
+
+// takeSubmitted is like takeQueued, for the proposals whose results have not been reported.
+func (p *proposer) takeSubmitted() []proposal {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	for len(p.submitted) == 0 && p.state != proposerFinished {
+		p.changed.Wait()
+	}
+	batch := p.submitted
+	p.submitted = nil
 	return batch
 }
 
 func (p *proposer) submitLoop() {
 	encoder := fsm.NewEncoder()
-	for batch := take(p, &p.queued, &p.closed); batch != nil; batch = take(p, &p.queued, &p.closed) {
+	for batch := p.takeQueued(); batch != nil; batch = p.takeQueued() {
 		for _, cmd := range batch {
 			result := p.submit(encoder, cmd)
 			p.update(func() {
@@ -131,11 +158,11 @@ func (p *proposer) submitLoop() {
 func (p *proposer) submit(encoder *fsm.Encoder, cmd fsm.Command) proposal {
 	p.gate <- struct{}{}
 	defer func() { <-p.gate }()
-	if p.n.stopping() {
+	if p.stopping() {
 		return proposal{cmd: cmd, err: ErrStopped}
 	}
-	in := p.n.instance.Load()
-	future, err := p.n.appendCommand(in, encoder, cmd, 0)
+	in := p.cluster.instance.Load()
+	future, err := p.appendCommand(in, encoder, cmd, 0)
 	if err != nil {
 		return proposal{cmd: cmd, err: err}
 	}
@@ -143,7 +170,7 @@ func (p *proposer) submit(encoder *fsm.Encoder, cmd fsm.Command) proposal {
 }
 
 func (p *proposer) reportLoop() {
-	for batch := take(p, &p.submitted, &p.finished); batch != nil; batch = take(p, &p.submitted, &p.finished) {
+	for batch := p.takeSubmitted(); batch != nil; batch = p.takeSubmitted() {
 		for len(batch) > 0 {
 			end := 1
 			for end < len(batch) && batch[end].in == batch[0].in {
@@ -168,10 +195,10 @@ func (p *proposer) report(batch []proposal) {
 			p.mu.Lock()
 			p.count(prop.cmd, -1)
 			p.mu.Unlock()
-			p.n.guards.observeProposal(in, prop.err)
+			p.workarounds.observeProposal(in, prop.err)
 		}
 		if prop.err != nil {
-			p.n.hooks.ProposeFailed(prop.cmd, prop.err)
+			p.onFailure(prop.cmd, prop.err)
 		}
 	}
 }
@@ -187,7 +214,8 @@ func (in *instance) collectResults(batch []proposal) func() error {
 			results <- prop.future.Error()
 		}
 	}()
-	stopped, abandoned := in.stopped, false
+	stopped := in.stopped
+	abandoned := false
 	var timeout <-chan time.Time
 	return func() error {
 		for !abandoned {
@@ -195,7 +223,8 @@ func (in *instance) collectResults(batch []proposal) func() error {
 			case err := <-results:
 				return err
 			case <-stopped:
-				stopped, timeout = nil, time.After(lateResultTimeout)
+				stopped = nil
+				timeout = time.After(lateResultTimeout)
 			case <-timeout:
 				abandoned = true
 			}
@@ -210,19 +239,19 @@ func (p *proposer) pause() (resume func()) {
 	select {
 	case p.gate <- struct{}{}:
 		return func() { <-p.gate }
-	case <-time.After(4 * p.n.cfg.FailoverTimeout):
-		p.n.log.Warn("stopping Raft while a proposal is blocked")
+	case <-time.After(4 * p.cfg.FailoverTimeout):
+		p.log.Warn("stopping Raft while a proposal is blocked")
 		return func() {}
 	}
 }
 
 // close makes new proposals fail with ErrStopped.
-func (p *proposer) close() { p.update(func() { p.closed = true }) }
+func (p *proposer) close() { p.update(func() { p.state = proposerClosed }) }
 
 // wait reports the remaining results and waits for both goroutines. Call it after close, once Raft has shut down.
 func (p *proposer) wait() {
 	p.submitter.Wait()
-	p.update(func() { p.finished = true })
+	p.update(func() { p.state = proposerFinished })
 	p.reporter.Wait()
 }
 

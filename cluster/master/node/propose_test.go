@@ -28,11 +28,12 @@ func (f completedFuture) Error() error { return f.err }
 // A future that a stopped Raft never completes must block neither the results of the next instance nor the shutdown.
 func TestAbandonedProposalsHaveUnknownOutcome(t *testing.T) {
 	var failed []error
-	n := &Node{hooks: Hooks{ProposeFailed: func(_ fsm.Command, err error) { failed = append(failed, err) }}}
-	n.guards = &guards{n: n}
 	stopped, running := &instance{stopped: make(chan struct{})}, &instance{stopped: make(chan struct{})}
 	close(stopped.stopped)
-	p := &proposer{n: n, inflight: map[string]int{"": 4}}
+	p := &proposer{
+		workarounds: &workarounds{}, inflight: map[string]int{"": 4},
+		onFailure: func(_ fsm.Command, err error) { failed = append(failed, err) },
+	}
 	p.report([]proposal{
 		{in: stopped, future: completedFuture{}},
 		{in: stopped, future: pendingFuture{t.Context().Done()}},
@@ -60,7 +61,7 @@ func TestEveryProposalGetsResultOnKill(t *testing.T) {
 					cmd := command()
 					n.Propose(cmd)
 					n.proposer.mu.Lock()
-					ended := n.proposer.finished
+					ended := n.proposer.state == proposerFinished
 					n.proposer.mu.Unlock()
 					if !ended { // a proposal after the shutdown gets no result
 						ids[i] = append(ids[i], cmd.Header().RequestID)
@@ -109,9 +110,9 @@ func TestProposeFailsOnFollower(t *testing.T) {
 }
 
 func TestFloodOfProposalsOverloadsOnlyItsOwnAccount(t *testing.T) {
-	p := &proposer{inflight: map[string]int{}} // without goroutines, so nothing completes
+	n := &Node{proposer: proposer{inflight: map[string]int{}}} // without goroutines, so nothing completes
+	p := &n.proposer
 	p.changed = sync.NewCond(&p.mu)
-	n := &Node{proposer: p}
 	for range maxInflight + 1 {
 		n.Propose(fsm.KillExecutors{})
 		n.Propose(fsm.SubmitDriver{Source: "192.0.2.1"})

@@ -86,19 +86,19 @@ func TestUnauthenticatedDialerHasNoEffect(t *testing.T) {
 	l, victim := c.leader(), c.followers()[0]
 	term, digest := victim.node.Status().Term, victim.node.View().Digest()
 	for name, security := range intruders(t, ca) {
-		for _, claim := range []raftnet.Hello{
+		for _, hello := range []raftnet.Hello{
 			l.hello(raftnet.KindWatch, l.node.NodeID(), l.addr),
 			l.hello(raftnet.KindProbe, "intruder", "elsewhere:1"),
 			l.hello(raftnet.KindRaft, l.node.NodeID(), "elsewhere:1"),
 		} {
-			remote, err := handshake(t, security, victim.addr, claim)
+			remote, err := handshake(t, security, victim.addr, hello)
 			if !errors.Is(err, raftnet.ErrAuthentication) {
-				t.Errorf("%s, as %s at %s: %v, want ErrAuthentication", name, claim.NodeID, claim.Address, err)
+				t.Errorf("%s, as %s at %s: %v, want ErrAuthentication", name, hello.NodeID, hello.Address, err)
 			}
 			if remote.ClusterID+remote.NodeID+remote.LeaderID != "" || len(remote.Cluster) > 0 {
 				t.Errorf("%s received %+v", name, remote)
 			}
-			for kind, err := range forgeRaftRequests(t, security, victim, claim, term+50) {
+			for kind, err := range forgeRaftRequests(t, security, victim, hello, term+50) {
 				if err == nil {
 					t.Errorf("%s: %s request was served", name, kind)
 				}

@@ -8,40 +8,55 @@ import (
 	"strings"
 )
 
-func hashSettings(settings map[string]string) string {
-	return fmt.Sprintf("%.8x", sha256.Sum256(fmt.Appendf(nil, "%q", settings))) // fmt sorts the keys
+// sharedSettings holds the settings that should be equal on all masters. Neither the values of security settings nor
+// the hash may be shown.
+type sharedSettings struct {
+	values map[string]string
+	hash   string
+}
+
+func newSharedSettings(plain, security map[string]string) sharedSettings {
+	values := make(map[string]string)
+	maps.Copy(values, plain)
+	maps.Copy(values, security)
+	sum := sha256.Sum256(fmt.Appendf(nil, "%q", values)) // fmt sorts the keys
+	return sharedSettings{values: values, hash: fmt.Sprintf("%.8x", sum)}
 }
 
 // differingSettings returns an alarm text for each setting on which this node and the connected members
 // disagree. The text is the same on all of them. A master whose release lacks a setting is left out for that one.
-func (n *Node) differingSettings() map[alarmKey]string {
-	members, byAddress := n.members(), map[string]map[string]string{n.cfg.Self: n.settings}
+func (a *admission) differingSettings() map[alarmKey]string {
+	members := a.cluster.members()
+	byAddress := map[string]map[string]string{a.cfg.Self: a.settings.values}
 	differ := false
-	for _, p := range n.peers.list() {
-		switch {
-		case p.conn == nil || !members.has(p.hello.NodeID):
-		case p.hello.SettingsHash == n.settingsHash:
-			byAddress[p.addr] = n.settings
-		default:
-			byAddress[p.addr], differ = p.settings, true
+	for _, p := range a.cluster.peers.list() {
+		if p.conn == nil || !members.has(p.hello.NodeID) {
+			continue
+		}
+		if p.hello.SettingsHash == a.settings.hash {
+			byAddress[p.addr] = a.settings.values
+		} else {
+			byAddress[p.addr] = p.settings
+			differ = true
 		}
 	}
 	if !differ {
 		return nil
 	}
 	texts := make(map[alarmKey]string)
-	for name := range n.settings {
+	for name := range a.settings.values {
 		byValue := make(map[string][]string)
 		for _, address := range slices.Sorted(maps.Keys(byAddress)) {
 			if value, ok := byAddress[address][name]; ok {
 				byValue[value] = append(byValue[value], address)
 			}
 		}
-		switch _, security := n.cfg.SecuritySettings[name]; {
-		case len(byValue) < 2:
-		case security:
+		if len(byValue) < 2 {
+			continue
+		}
+		if _, security := a.cfg.SecuritySettings[name]; security {
 			texts[alarmKey{AlarmSecurityDiffers, name}] = securityDifference(name, byValue)
-		default:
+		} else {
 			texts[alarmKey{AlarmSettingsDiffer, name}] = settingDifference(name, byValue)
 		}
 	}

@@ -29,7 +29,7 @@ func TestDifferingSettingRaisesAlarm(t *testing.T) {
 			return m.alarmed(AlarmSecurityDiffers, "key has one value on") && m.logged("different security settings")
 		})
 		if shown := fmt.Sprintf("%+v %s", m.node.Status(), m.logs.String()); strings.Contains(shown, "hush") ||
-			strings.Contains(shown, m.node.settingsHash) {
+			strings.Contains(shown, m.node.settings.hash) {
 			t.Errorf("%s reveals a security setting: %s", m.addr, shown)
 		}
 		if m.alarmed(AlarmSettingsDiffer, "equal") || m.alarmed(AlarmSettingsDiffer, "newer") {

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"sync"
 	"time"
 
@@ -17,7 +16,9 @@ import (
 // own check has failed. So every follower has Raft check exactly at the timeout. That removes the randomness that keeps
 // votes from splitting, so the followers take turns with their first pre-vote, as in a fast failover.
 type silence struct {
-	n *Node
+	*env
+	cluster  *clusterState
+	failover *failover
 
 	mu      sync.Mutex
 	contact time.Time   // the last contact with a leader before the silence that turn belongs to
@@ -26,24 +27,27 @@ type silence struct {
 
 // run has Raft check for contact whenever the failover timeout has passed without any.
 func (s *silence) run() {
-	n, timeout := s.n, s.n.cfg.FailoverTimeout
-	for delay := timeout; ; {
+	timeout := s.cfg.FailoverTimeout
+	delay := timeout
+	for {
 		due := time.Now().Add(delay)
-		if !wait.Sleep(n.ctx, delay) {
+		if !wait.Sleep(s.ctx, delay) {
 			return
 		}
 		// If this process was paused, heartbeats may be waiting to be read.
-		if time.Since(due) > timeout/10 && !wait.Sleep(n.ctx, timeout/5) {
+		paused := time.Since(due) > timeout/10
+		if paused && !wait.Sleep(s.ctx, timeout/5) {
 			return
 		}
-		r := n.raft()
-		if delay = timeout - time.Since(r.LastContact()); delay > 0 {
+		r := s.cluster.raft()
+		delay = timeout - time.Since(r.LastContact())
+		if delay > 0 {
 			continue
 		}
 		delay = timeout
 		if _, leader := r.LeaderWithID(); leader != "" && r.State() == raft.Follower {
 			if err := checkContactNow(r); err != nil {
-				n.log.Warn("failed to start an election early", "error", err)
+				s.log.Warn("failed to start an election early", "error", err)
 			}
 		}
 	}
@@ -55,31 +59,35 @@ func checkContactNow(r *raft.Raft) error {
 	raised := config
 	raised.HeartbeatTimeout++
 	raised.ElectionTimeout++
-	return errors.Join(r.ReloadConfig(raised), r.ReloadConfig(config))
+	if err := r.ReloadConfig(raised); err != nil {
+		return err
+	}
+	return r.ReloadConfig(config)
 }
 
 // awaitTurn delays the first pre-vote after a silence until it is this node's turn, and returns false if another node
 // goes first. If the voters do not agree within half a timeout, the pre-vote goes ahead, as do all later ones, so
 // elections never depend on the watch connections.
 func (s *silence) awaitTurn() bool {
-	n, in := s.n, s.n.instance.Load()
+	in := s.cluster.instance.Load()
 	if in == nil { // Raft can campaign before startRaft has returned
 		return true
 	}
 	contact := in.raft.LastContact()
-	deadline := contact.Add(n.cfg.FailoverTimeout * 3 / 2)
+	deadline := contact.Add(s.cfg.FailoverTimeout * 3 / 2)
 	if time.Now().After(deadline) {
 		return true
 	}
 	s.mu.Lock()
 	if !contact.Equal(s.contact) {
-		s.contact, s.turn = contact, sync.OnceValue(func() bool {
-			state := n.failover.observe()
-			if state.role == raft.Candidate && n.failover.claimElection(raftnet.Hello{}, state, deadline) {
-				n.log.Info("leader is silent, requesting pre-votes", "term", state.term, "after", time.Since(contact))
+		s.contact = contact
+		s.turn = sync.OnceValue(func() bool {
+			state := s.failover.observe()
+			if state.role == raft.Candidate && s.failover.announceCampaign(raftnet.Hello{}, state, deadline) {
+				s.log.Info("leader is silent, requesting pre-votes", "term", state.term, "after", time.Since(contact))
 				return true
 			}
-			return !n.failover.contested(state.term)
+			return !s.failover.contested(state.term)
 		})
 	}
 	turn := s.turn

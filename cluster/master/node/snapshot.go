@@ -2,7 +2,6 @@ package node
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -24,13 +23,7 @@ const minSnapshotInterval = 5 * time.Second
 func (n *Node) Snapshot() fsm.Snapshot { return n.fsm.machine.Load().Snapshot() }
 
 // TakeSnapshot makes Raft write a snapshot and compact the log now, unless nothing has been applied since the last one.
-func (n *Node) TakeSnapshot(ctx context.Context) error {
-	in := n.instance.Load()
-	if err := in.wait(ctx, in.raft.Snapshot()); err != nil && !errors.Is(err, raft.ErrNothingNewToSnapshot) {
-		return fmt.Errorf("take snapshot: %w", err)
-	}
-	return nil
-}
+func (n *Node) TakeSnapshot(ctx context.Context) error { return n.instance.Load().takeSnapshot(ctx) }
 
 // retainingLog keeps Raft from compacting the entries that a follower needs after a snapshot. If each transfer took
 // longer than the trailing entries last, the follower would never catch up. The limit in bytes still applies.
@@ -41,7 +34,8 @@ type retainingLog struct {
 
 // DeleteRange implements raft.LogStore. Followers need entries only from a leader, which never removes a suffix.
 func (l retainingLog) DeleteRange(from, to uint64) error {
-	if to = min(to, l.transport.FirstNeeded()-1); to < from {
+	to = min(to, l.transport.FirstNeeded()-1)
+	if to < from {
 		return nil
 	}
 	return l.LogStore.DeleteRange(from, to)
@@ -60,34 +54,37 @@ func (n *Node) checkSnapshotTarget(to raft.ServerID, request any) error {
 // compactor limits the size of the log in bytes. Raft only counts entries, and entries of hundreds of KiB would grow
 // the log to many GiB. It is used by maintain.
 type compactor struct {
-	n            *Node
+	*env
+	cluster *clusterState
+	store   *raftstore.Store
+	alarms  *alarmSet
+
 	lastSnapshot time.Time
 	running      atomic.Bool
 }
 
 func (c *compactor) check() {
-	n := c.n
 	var alarm string
-	if err := n.store.SnapshotError(); err != nil {
+	if err := c.store.SnapshotError(); err != nil {
 		alarm = "the log cannot be compacted: " + err.Error()
 	}
-	n.alarms.set(AlarmSnapshotFailed, alarm)
+	c.alarms.set(AlarmSnapshotFailed, alarm)
 
-	index, _ := n.instance.Load().lastSnapshot()
-	if err := n.store.TrimTo(cmp.Or(n.cfg.Faults.trailingBytes, trailingBytes), index); err != nil {
-		n.throttle.Logger(n.log, "trim").Warn("failed to compact the log", "error", err)
+	index, _ := c.cluster.instance.Load().lastSnapshot()
+	if err := c.store.TrimTo(c.cfg.Faults.trailingBytes, index); err != nil {
+		c.throttle.Logger(c.log, "trim").Warn("failed to compact the log", "error", err)
 	}
-	size := n.store.BytesAfter(index)
-	if size <= cmp.Or(n.cfg.Faults.snapshotBytes, snapshotBytes) || time.Since(c.lastSnapshot) < minSnapshotInterval ||
-		c.running.Swap(true) {
+	size := c.store.BytesAfter(index)
+	due := size > c.cfg.Faults.snapshotBytes && time.Since(c.lastSnapshot) >= minSnapshotInterval
+	if !due || c.running.Swap(true) {
 		return
 	}
 	c.lastSnapshot = time.Now()
-	n.log.Info("taking snapshot because of the log's size", "bytes", size, "snapshot_index", index)
-	n.spawn(func() {
+	c.log.Info("taking snapshot because of the log's size", "bytes", size, "snapshot_index", index)
+	c.spawn(func() {
 		defer c.running.Store(false)
-		if err := n.TakeSnapshot(n.ctx); err != nil && !n.stopping() {
-			n.log.Warn("snapshot failed", "error", err)
+		if err := c.cluster.instance.Load().takeSnapshot(c.ctx); err != nil && !c.stopping() {
+			c.log.Warn("snapshot failed", "error", err)
 		}
 	})
 }
@@ -113,7 +110,8 @@ func (n *Node) RestoreSnapshot(ctx context.Context, state []byte) (err error) {
 	if err := n.CheckRestore(state); err != nil {
 		return err
 	}
-	id, chunks := "restore-"+raftstore.NewID(), 0
+	id := "restore-" + raftstore.NewID()
+	chunks := 0
 	defer func() {
 		if err != nil && chunks > 0 {
 			n.discardStaged(id + "-aborted")

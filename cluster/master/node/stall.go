@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"strings"
@@ -10,13 +9,15 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"raftmaster/cluster/master/raftstore"
 )
 
 const (
 	// minStall is the lower bound of Config.stallTimeout.
 	minStall = 3 * time.Second
-	// handOverFactor times the stall timeout is how long a follower is stuck before the leader transfers leadership.
-	handOverFactor = 3
+	// transferFactor times the stall timeout is how long a follower is stuck before the leader transfers leadership.
+	transferFactor = 3
 )
 
 var errResigned = errors.New("this master gave up leadership because it could not commit")
@@ -27,13 +28,20 @@ var errResigned = errors.New("this master gave up leadership because it could no
 // leader stops sending, so that Raft steps down and the followers hold an election, and it does not campaign for one
 // stall timeout. If the others cannot elect a leader in that time, it may lead again.
 type stallMonitor struct {
-	n *Node
+	*env
+	cluster   *clusterState
+	store     *raftstore.Store
+	alarms    *alarmSet
+	lease     *lease
+	progress  *progress
+	disk      *diskMonitor
+	transfers *transfers
 
 	resignedTerm atomic.Uint64
 	holdUntil    atomic.Int64 // on the boot clock
-	// handedOver holds the IDs of the followers for which this node has transferred leadership. It does so once until
+	// transferred holds the IDs of the followers for which this node has transferred leadership. It does so once until
 	// the follower is in sync, or leadership would rotate forever.
-	handedOver sync.Map
+	transferred sync.Map
 
 	// The remaining fields are used only by check.
 	lastCheck  time.Time
@@ -41,7 +49,7 @@ type stallMonitor struct {
 	stalled    stopwatch // with pending entries and the same commit index
 	suspect    bool      // has resigned, and has not heard a majority since
 	stuck      map[raft.ServerID]stopwatch
-	handOverAt time.Time // of the last attempt
+	transferAt time.Time // of the last attempt
 	partition  stopwatch
 	outages    outageLog
 }
@@ -56,17 +64,12 @@ func (d *stopwatch) observe(now time.Time, holds bool) time.Duration {
 	return now.Sub(d.since)
 }
 
-func newStallMonitor(n *Node) *stallMonitor {
-	outages := outageLog{silent: make(map[raft.ServerID]stopwatch)}
-	return &stallMonitor{n: n, stuck: make(map[raft.ServerID]stopwatch), outages: outages}
-}
-
 // mayCampaign returns the reason why this node must not start an election, or nil.
 func (m *stallMonitor) mayCampaign() error {
-	if m.n.now() < time.Duration(m.holdUntil.Load()) {
+	if m.now() < time.Duration(m.holdUntil.Load()) {
 		return errResigned
 	}
-	return m.n.store.Health()
+	return m.store.Health()
 }
 
 // checkSend fails outgoing Raft requests that would make or keep this node the leader although it cannot commit.
@@ -78,125 +81,159 @@ func (m *stallMonitor) checkSend(request any) error {
 		if r.Term == m.resignedTerm.Load() {
 			return errResigned
 		}
-		return m.n.store.Hung()
+		return m.store.Hung()
 	}
 	return nil
 }
 
 func (m *stallMonitor) check(a *assessment) {
-	n, now := m.n, time.Now()
+	now := time.Now()
 	if now.Sub(m.lastCheck) > overdueAfter { // this process was paused, which is not the followers' fault
-		m.stalled, m.partition = stopwatch{}, stopwatch{}
+		m.stalled = stopwatch{}
+		m.partition = stopwatch{}
 		clear(m.stuck)
 		clear(m.outages.silent)
 	}
 	m.lastCheck = now
-	voters := n.members().voters()
+	voters := m.cluster.members().voters()
 	m.checkCommits(now, a, voters)
 	m.checkFollowers(now, a)
-	m.outages.check(n, now, a)
+	m.outages.check(now, a)
+	if m.suspect {
+		m.extendHold(a, voters)
+	}
+}
 
-	// Small entries may still reach a leader that has resigned. It could then win the next election, and two such
-	// masters of five would take turns.
+// extendHold keeps a node that has resigned from campaigning while another leads, until it hears a majority again.
+// Small entries may still reach it, so it could win the next election, and two such masters of five would take turns.
+func (m *stallMonitor) extendHold(a *assessment, voters members) {
 	heard := 0
 	for _, s := range voters {
 		if _, ok := a.reports[string(s.ID)]; ok {
 			heard++
 		}
 	}
-	m.suspect = m.suspect && heard <= len(voters)/2
-	if leader, _ := n.Leader(); m.suspect && leader != "" && leader != n.nodeID {
+	if heard > len(voters)/2 {
+		m.suspect = false
+		return
+	}
+	if leader, _ := m.cluster.leader(); leader != "" && leader != m.nodeID {
 		m.hold()
 	}
 }
 
-func (m *stallMonitor) hold() { m.holdUntil.Store(int64(m.n.now() + m.n.cfg.stallTimeout())) }
+func (m *stallMonitor) hold() { m.holdUntil.Store(int64(m.now() + m.cfg.stallTimeout())) }
 
 // moving reports whether a follower has received more of the log or of a snapshot within the given time.
 func (m *stallMonitor) moving(id raft.ServerID, within time.Duration) bool {
-	at := m.n.instance.Load().transport.Replication(id).Progress
-	return at != 0 && m.n.now()-at < within
+	at := m.cluster.instance.Load().transport.Replication(id).Progress
+	return at != 0 && m.now()-at < within
+}
+
+// voterTally counts the voters by what they can contribute to a commit.
+type voterTally struct {
+	unwritable int      // cannot write their log
+	able       int      // work, and are heard by some master
+	complete   int      // have the whole log
+	moving     int      // lack entries, but are receiving them
+	problems   []string // one line for each voter that has one
+}
+
+// tally examines the voters of a log that ends at last.
+func (m *stallMonitor) tally(a *assessment, voters members, last uint64) voterTally {
+	term := a.reports[m.nodeID].Term
+	var t voterTally
+	for _, s := range voters {
+		id := string(s.ID)
+		disk := m.disk.healthOf(s.ID)
+		heard := id == m.nodeID || m.lease.inContact(s.ID, m.now()) || a.heardByAny(id)
+		if disk.Unwritable {
+			t.unwritable++
+		} else if heard && a.reports[id].Problem == "" {
+			t.able++
+		}
+		f, _ := m.progress.follower(s.ID, term, last)
+		if id == m.nodeID || f.match >= last {
+			t.complete++
+		} else if m.moving(s.ID, m.cfg.stallTimeout()) {
+			t.moving++
+		}
+		problem := disk.Problem
+		if problem == "" {
+			problem = a.verdicts[id].reason
+		}
+		if problem != "" {
+			t.problems = append(t.problems, m.cluster.addressOf(s)+": "+problem)
+		}
+	}
+	return t
 }
 
 // checkCommits updates AlarmCommitStalled, and resigns unless waiting is the better choice.
 func (m *stallMonitor) checkCommits(now time.Time, a *assessment, voters members) {
-	n, timeout := m.n, m.n.cfg.stallTimeout()
-	last, term := n.raft().LastIndex(), a.reports[n.nodeID].Term
-	stalledFor := m.stalled.observe(now, a.leading && last > a.commit && a.commit == m.commit)
+	timeout := m.cfg.stallTimeout()
+	last := m.cluster.raft().LastIndex()
+	waiting := a.leading && last > a.commit && a.commit == m.commit
+	stalledFor := m.stalled.observe(now, waiting)
 	m.commit = a.commit
 
-	var unwritable, able, moving, complete int
-	var problems []string
-	for _, s := range voters {
-		id, disk := string(s.ID), n.disk.healthOf(s.ID)
-		f, _ := n.progress.follower(s.ID, term, last)
-		switch {
-		case disk.Unwritable:
-			unwritable++
-		case a.reports[id].Problem == "" && (id == n.nodeID || n.inContact(s.ID) || a.heardByAny(id)):
-			able++
-		}
-		if id == n.nodeID || f.match >= last {
-			complete++
-		} else if m.moving(s.ID, timeout) {
-			moving++
-		}
-		if problem := cmp.Or(disk.Problem, a.verdicts[id].reason); problem != "" {
-			problems = append(problems, n.addressOf(s)+": "+problem)
-		}
-	}
+	t := m.tally(a, voters, last)
 	var text string
 	switch {
-	case a.leading && unwritable > (len(voters)-1)/2:
-		text = fmt.Sprintf("%d of %d voters cannot write", unwritable, len(voters))
+	case a.leading && t.unwritable > (len(voters)-1)/2:
+		text = fmt.Sprintf("%d of %d voters cannot write", t.unwritable, len(voters))
 	case stalledFor >= timeout:
 		text = fmt.Sprintf("%d have been waiting for a majority for %v", last-a.commit, stalledFor.Round(time.Second))
 	default:
-		n.alarms.set(AlarmCommitStalled, "")
+		m.alarms.set(AlarmCommitStalled, "")
 		return
 	}
-	if len(problems) > 0 {
-		text += " (" + strings.Join(problems, "; ") + ")"
+	if len(t.problems) > 0 {
+		text += " (" + strings.Join(t.problems, "; ") + ")"
 	}
-	n.alarms.set(AlarmCommitStalled, "entries are not committed: "+text)
-	n.throttle.Logger(n.log, "stalled").Error("entries are not committed",
+	m.alarms.set(AlarmCommitStalled, "entries are not committed: "+text)
+	m.throttle.Logger(m.log, "stalled").Error("entries are not committed",
 		"last_index", last, "commit_index", a.commit, "detail", text)
 
 	// An election does not help if too few voters work, and it would discard a slow transfer that is under way.
 	quorum := len(voters)/2 + 1
-	advancing := moving > 0 && moving+complete >= quorum
-	if stalledFor < timeout || able < quorum || advancing || len(voters) == 1 || m.resignedTerm.Load() == term {
+	advancing := t.moving > 0 && t.moving+t.complete >= quorum
+	electionHelps := len(voters) > 1 && t.able >= quorum && !advancing
+	term := a.reports[m.nodeID].Term
+	if stalledFor < timeout || !electionHelps || m.resignedTerm.Load() == term {
 		return
 	}
 	m.hold()
 	m.resignedTerm.Store(term)
 	m.suspect = true
-	n.log.Warn("giving up leadership", "reason", "entries are not committed", "detail", text)
-	n.emit(EventStalled, n.cfg.Self, "gives up leadership: entries are not committed: "+text)
+	m.log.Warn("giving up leadership", "reason", "entries are not committed", "detail", text)
+	m.cluster.emit(EventStalled, m.cfg.Self, "gives up leadership: entries are not committed: "+text)
 }
 
 // checkFollowers updates the leader's alarms about followers that respond but do not count. If a follower lacks entries
 // for no known reason, the cause may be this leader's log or its replication, so it transfers leadership.
 func (m *stallMonitor) checkFollowers(now time.Time, a *assessment) {
-	n, timeout := m.n, m.n.cfg.stallTimeout()
+	timeout := m.cfg.stallTimeout()
 	var stuck, partitions []string
-	members := n.members()
-	for _, s := range members.without(n.nodeID) {
-		v, d := a.verdicts[string(s.ID)], m.stuck[s.ID]
+	members := m.cluster.members()
+	for _, s := range members.without(m.nodeID) {
+		v := a.verdicts[string(s.ID)]
 		recovering := a.reports[string(s.ID)].Replaying || v.behind && m.moving(s.ID, timeout)
-		stuckFor := d.observe(now, a.leading && v.reason != "" && n.inContact(s.ID) && !recovering)
-		m.stuck[s.ID] = d
+		responds := a.leading && m.lease.inContact(s.ID, m.now())
+		watch := m.stuck[s.ID]
+		stuckFor := watch.observe(now, responds && v.reason != "" && !recovering)
+		m.stuck[s.ID] = watch
 		if stuckFor >= timeout {
-			stuck = append(stuck, n.addressOf(s)+": "+v.reason)
+			stuck = append(stuck, m.cluster.addressOf(s)+": "+v.reason)
 		}
 		if v.reason == "" {
-			m.handedOver.Delete(s.ID)
+			m.transferred.Delete(s.ID)
 		}
-		if v.behind && min(stuckFor, now.Sub(m.handOverAt)) >= handOverFactor*timeout {
-			m.handOver(now, a, s)
+		if v.behind && min(stuckFor, now.Sub(m.transferAt)) >= transferFactor*timeout {
+			m.transferFor(now, a, s)
 		}
 		if other := a.partitioned[string(s.ID)]; other != "" {
-			partitions = append(partitions, n.addressOf(s)+" and "+n.addressOf(members.find(other)))
+			partitions = append(partitions, m.cluster.addressOf(s)+" and "+m.cluster.addressOf(members.find(other)))
 		}
 	}
 	if m.partition.observe(now, a.leading && partitions != nil) < timeout {
@@ -208,17 +245,19 @@ func (m *stallMonitor) checkFollowers(now time.Time, a *assessment) {
 		"check firewalls and the MTU between them", partitions)
 }
 
-// handOver transfers leadership because of a stuck follower. A transfer that fails does not count as a handover.
-func (m *stallMonitor) handOver(now time.Time, a *assessment, stuck raft.Server) {
-	n := m.n
-	to, err := n.transfers.chooseTarget("")
-	if _, done := m.handedOver.Load(stuck.ID); done || err != nil || !a.inSync(to.ID) {
+// transferFor transfers leadership because of a stuck follower. A transfer that fails is tried again later.
+func (m *stallMonitor) transferFor(now time.Time, a *assessment, stuck raft.Server) {
+	if _, done := m.transferred.Load(stuck.ID); done {
 		return
 	}
-	m.handOverAt = now
-	n.spawn(func() {
-		if n.abdicate(string(to.ID), "cannot replicate to "+n.addressOf(stuck)) {
-			m.handedOver.Store(stuck.ID, true)
+	to, err := m.transfers.chooseTarget("")
+	if err != nil || !a.inSync(to.ID) {
+		return
+	}
+	m.transferAt = now
+	m.spawn(func() {
+		if m.transfers.abdicate(string(to.ID), "cannot replicate to "+m.cluster.addressOf(stuck)) {
+			m.transferred.Store(stuck.ID, true)
 		}
 	})
 }
@@ -228,7 +267,7 @@ func (m *stallMonitor) raise(code AlarmCode, format string, items []string) {
 	var text string
 	if len(items) > 0 {
 		text = fmt.Sprintf(format, strings.Join(items, "; "))
-		m.n.throttle.Logger(m.n.log, string(code)).Warn("tolerance is reduced", "detail", text)
+		m.throttle.Logger(m.log, string(code)).Warn("tolerance is reduced", "detail", text)
 	}
-	m.n.alarms.set(code, text)
+	m.alarms.set(code, text)
 }

@@ -11,6 +11,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"raftmaster/transport/raftnet"
 	"raftmaster/transport/wait"
 )
 
@@ -22,7 +23,14 @@ type Transfer struct {
 
 // transfers runs leadership transfers, one at a time.
 type transfers struct {
-	n      *Node
+	*env
+	cluster      *clusterState
+	lease        *lease
+	progress     *progress
+	disk         *diskMonitor
+	probe        func(address string, timeout time.Duration) (raftnet.Hello, error)
+	awaitBarrier func(*instance) error
+
 	mu     sync.Mutex    // held during a transfer, and after a failed one until the lease is back
 	active atomic.Bool   // suspends the lease
 	term   atomic.Uint64 // in which the last transfer began
@@ -35,41 +43,53 @@ type transfers struct {
 // known to lead. If target is empty, it picks the best voter. The lease is suspended first, so that this node does not
 // act as the leader meanwhile, and comes back if the transfer fails.
 func (n *Node) TransferLeadership(ctx context.Context, target string) (Transfer, error) {
-	t := n.transfers
+	return n.transfers.transfer(ctx, target)
+}
+
+func (t *transfers) transfer(ctx context.Context, target string) (Transfer, error) {
 	if !t.mu.TryLock() {
 		return Transfer{}, ErrTransferring
 	}
-	in, err := n.leading()
-	start, term := time.Now(), n.leaderTerm.Load() // after the check, or it could be from before the election
-	var to raft.Server
-	if err == nil {
-		to, err = t.chooseTarget(target)
-	}
-	if err == nil {
-		err = t.checkQueue(in, to)
-	}
+	in, err := t.cluster.leading()
 	if err != nil {
+		t.mu.Unlock()
+		return Transfer{}, err
+	}
+	term := t.cluster.leaderTerm.Load() // after the check, or it could be from before the election
+	start := time.Now()
+	to, err := t.chooseTarget(target)
+	if err != nil {
+		t.mu.Unlock()
+		return Transfer{}, err
+	}
+	if err := t.checkQueue(in, to); err != nil {
 		t.mu.Unlock()
 		return Transfer{}, err
 	}
 
 	t.active.Store(true)
 	t.term.Store(term)
+	err = t.run(ctx, in, to)
 	// A transfer can take effect after Raft has reported it as failed, so the role decides.
-	if err := t.run(ctx, in, to); in.leadsIn(term) {
-		t.failedAt = n.now()
-		if !n.spawn(func() { t.resumeLease(in, to.ID) }) {
+	if in.leadsIn(term) {
+		t.failedAt = t.now()
+		if !t.spawn(func() { t.resumeLease(in, to.ID) }) {
 			t.finish()
 		}
 		return Transfer{}, fmt.Errorf("transfer leadership to %s: %w", to.Address, err)
 	}
 	defer t.finish()
-	ctx, cancel := context.WithTimeout(ctx, 4*n.cfg.FailoverTimeout)
+	return t.awaitSuccessor(ctx, start)
+}
+
+// awaitSuccessor waits until another node is known to lead.
+func (t *transfers) awaitSuccessor(ctx context.Context, start time.Time) (Transfer, error) {
+	ctx, cancel := context.WithTimeout(ctx, 4*t.cfg.FailoverTimeout)
 	defer cancel()
-	for !n.stopping() {
-		if id, addr := n.Leader(); id != "" && id != n.nodeID {
+	for !t.stopping() {
+		if id, addr := t.cluster.leader(); id != "" && id != t.nodeID {
 			took := time.Since(start)
-			n.log.Info("leadership transferred", "to", addr, "took", took)
+			t.log.Info("leadership transferred", "to", addr, "took", took)
 			return Transfer{LeaderID: id, LeaderAddress: addr, Took: took}, nil
 		}
 		if !wait.Sleep(ctx, time.Millisecond) {
@@ -87,26 +107,29 @@ func (t *transfers) finish() {
 // chooseTarget looks up the named voter. Without a name it prefers, among the voters in contact, one that is in
 // sync, then one that reaches the others, then one with a healthy disk, and then the one with the longest log.
 func (t *transfers) chooseTarget(name string) (best raft.Server, err error) {
-	n := t.n
-	voters := n.members().voters().without(n.nodeID)
+	voters := t.cluster.members().voters().without(t.nodeID)
 	if name != "" {
 		for _, s := range voters {
-			if name == string(s.ID) || name == string(s.Address) || name == n.addressOf(s) {
+			if name == string(s.ID) || name == string(s.Address) || name == t.cluster.addressOf(s) {
 				return s, nil
 			}
 		}
 		return best, fmt.Errorf("%w: %q is not another voter of this cluster", ErrUnknownPeer, name)
 	}
-	a := n.progress.assess()
+	a := t.progress.assess()
 	var bestRank []uint64
 	for _, s := range voters {
-		ack, ok := n.lease.follower(s.ID)
+		ack, ok := t.lease.follower(s.ID)
+		if !ok || t.now()-ack.received >= t.cfg.FailoverTimeout {
+			continue
+		}
 		rank := []uint64{
 			oneIf(a.inSync(s.ID)), oneIf(a.partitioned[string(s.ID)] == ""),
-			oneIf(n.disk.healthOf(s.ID).Problem == ""), ack.match,
+			oneIf(t.disk.healthOf(s.ID).Problem == ""), ack.match,
 		}
-		if ok && n.now()-ack.received < n.cfg.FailoverTimeout && slices.Compare(rank, bestRank) > 0 {
-			best, bestRank = s, rank
+		if slices.Compare(rank, bestRank) > 0 {
+			best = s
+			bestRank = rank
 		}
 	}
 	if best.ID == "" {
@@ -126,7 +149,7 @@ func oneIf(b bool) uint64 {
 // still occupy the replication's queue of one, and a second would block all writes (hashicorp/raft #696).
 func (t *transfers) checkQueue(in *instance, to raft.Server) error {
 	if r := in.transport.Replication(to.ID); r.Err != nil && r.FailingSince < t.failedAt {
-		return unsafef("%s does not receive entries: %v", t.n.addressOf(to), r.Err)
+		return unsafef("%s does not receive entries: %v", t.cluster.addressOf(to), r.Err)
 	}
 	return nil
 }
@@ -136,7 +159,8 @@ func (t *transfers) checkQueue(in *instance, to raft.Server) error {
 func (t *transfers) run(ctx context.Context, in *instance, to raft.Server) error {
 	t.target.Store(string(to.ID))
 	defer t.target.Store("")
-	if err := in.wait(ctx, in.raft.LeadershipTransferToServer(to.ID, t.n.resolve(to.ID, to.Address))); err != nil {
+	future := in.raft.LeadershipTransferToServer(to.ID, t.cluster.resolve(to.ID, to.Address))
+	if err := in.wait(ctx, future); err != nil {
 		return err
 	}
 	return errors.New("the target did not take over")
@@ -148,9 +172,9 @@ func (t *transfers) run(ctx context.Context, in *instance, to raft.Server) error
 // (raftnet's TimeoutNowTTL), and voters grant those even while they follow this node. The lease must wait that out.
 func (t *transfers) resumeLease(in *instance, target raft.ServerID) {
 	defer t.finish()
-	wait.Sleep(in.ctx, max(t.n.cfg.FailoverTimeout, t.n.lease.timeoutOf(target))*11/10)
-	if err := t.n.awaitBarrier(in); err != nil && !t.n.stopping() {
-		t.n.log.Warn("cannot resume leadership after a failed transfer", "error", err)
+	wait.Sleep(in.ctx, max(t.cfg.FailoverTimeout, t.lease.timeoutOf(target))*11/10)
+	if err := t.awaitBarrier(in); err != nil && !t.stopping() {
+		t.log.Warn("cannot resume leadership after a failed transfer", "error", err)
 	}
 }
 
@@ -160,31 +184,30 @@ func (t *transfers) resumeLease(in *instance, target raft.ServerID) {
 // Recent contact is not enough: a process that was paused finds old heartbeats next to the request. So the leader is
 // asked, which blocks incoming RPCs for one round trip, or for half a failover timeout if it does not respond.
 func (t *transfers) confirm(from string) bool {
-	n := t.n
-	leader, addr := n.Leader()
-	if leader != from || time.Since(n.raft().LastContact()) >= n.cfg.FailoverTimeout {
+	leader, addr := t.cluster.leader()
+	if leader != from || time.Since(t.cluster.raft().LastContact()) >= t.cfg.FailoverTimeout {
 		return false
 	}
-	remote, err := n.conns.probe(addr, n.cfg.FailoverTimeout/2)
+	remote, err := t.probe(addr, t.cfg.FailoverTimeout/2)
 	if err != nil {
-		n.log.Warn("failed to confirm leadership transfer", "leader", addr, "error", err)
+		t.log.Warn("failed to confirm leadership transfer", "leader", addr, "error", err)
 		return false
 	}
-	if remote.NodeID != leader || remote.TransferTo != n.nodeID {
+	if remote.NodeID != leader || remote.TransferTo != t.nodeID {
 		return false
 	}
-	n.emit(EventTransfer, addr, "leadership transfer from "+addr)
+	t.cluster.emit(EventTransfer, addr, "leadership transfer from "+addr)
 	return true
 }
 
 // abdicate transfers leadership because this node is unfit to lead, and reports whether that succeeded.
-func (n *Node) abdicate(target, reason string) bool {
-	n.log.Warn("giving up leadership", "reason", reason)
-	ctx, cancel := context.WithTimeout(n.ctx, 4*n.cfg.FailoverTimeout)
+func (t *transfers) abdicate(target, reason string) bool {
+	t.log.Warn("giving up leadership", "reason", reason)
+	ctx, cancel := context.WithTimeout(t.ctx, 4*t.cfg.FailoverTimeout)
 	defer cancel()
-	_, err := n.TransferLeadership(ctx, target)
-	if err != nil && !errors.Is(err, ErrNotLeader) && !n.stopping() {
-		n.log.Warn("failed to give up leadership", "error", err)
+	_, err := t.transfer(ctx, target)
+	if err != nil && !errors.Is(err, ErrNotLeader) && !t.stopping() {
+		t.log.Warn("failed to give up leadership", "error", err)
 	}
 	return err == nil
 }

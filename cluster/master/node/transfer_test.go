@@ -81,7 +81,7 @@ func TestTimeoutNowMustBeConfirmed(t *testing.T) {
 	} {
 		l.node.transfers.target.Store(tc.target)
 		request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ID: []byte(tc.from)}}
-		if err := f.node.guards.inspect(f.node.instance.Load(), request); !errors.Is(err, tc.want) {
+		if err := f.node.workarounds.inspect(f.node.instance.Load(), request); !errors.Is(err, tc.want) {
 			t.Errorf("%s: got %v, want %v", name, err, tc.want)
 		}
 	}

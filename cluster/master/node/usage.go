@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"fmt"
 	"sync"
 	"time"
@@ -39,13 +38,15 @@ type usageGauge struct {
 func (g *usageGauge) read(measure func() diskUsage) (diskUsage, time.Duration) {
 	g.mu.Lock()
 	if g.pending == nil {
-		g.started, g.pending = time.Now(), make(chan struct{})
+		g.started = time.Now()
+		g.pending = make(chan struct{})
 		go func() {
 			usage := measure()
 			g.mu.Lock()
 			defer g.mu.Unlock()
 			close(g.pending)
-			g.last, g.pending = usage, nil
+			g.pending = nil
+			g.last = usage
 		}()
 	}
 	started, pending := g.started, g.pending
@@ -62,11 +63,15 @@ func (g *usageGauge) read(measure func() diskUsage) (diskUsage, time.Duration) {
 }
 
 func (d *diskMonitor) measureUsage() (u diskUsage) {
-	var boundsErr, sizeErr, freeErr error
-	u.firstIndex, _, boundsErr = d.n.store.Bounds()
-	u.logBytes, u.snapshotBytes, sizeErr = d.n.store.Sizes()
-	u.freeBytes, freeErr = raftstore.FreeBytes(d.n.cfg.DataDir)
-	u.err = cmp.Or(boundsErr, sizeErr, freeErr)
+	u.firstIndex, _, u.err = d.store.Bounds()
+	if u.err != nil {
+		return u
+	}
+	u.logBytes, u.snapshotBytes, u.err = d.store.Sizes()
+	if u.err != nil {
+		return u
+	}
+	u.freeBytes, u.err = raftstore.FreeBytes(d.cfg.DataDir)
 	return u
 }
 
@@ -74,10 +79,13 @@ func (d *diskMonitor) measureUsage() (u diskUsage) {
 func (d *diskMonitor) addUsage(st *Status) {
 	u, overdue := d.usage.read(d.measureUsage)
 	st.FirstLogIndex = u.firstIndex
-	st.LogBytes, st.SnapshotBytes, st.DiskFreeBytes = u.logBytes, u.snapshotBytes, u.freeBytes
-	if u.err != nil || u == (diskUsage{}) || overdue > usageAlarmAfter {
-		st.LogBytes, st.SnapshotBytes, st.DiskFreeBytes = -1, -1, -1
+	measured := u != diskUsage{} // the first reading may still be pending
+	if !measured || u.err != nil || overdue > usageAlarmAfter {
+		u.logBytes, u.snapshotBytes, u.freeBytes = -1, -1, -1
 	}
+	st.LogBytes = u.logBytes
+	st.SnapshotBytes = u.snapshotBytes
+	st.DiskFreeBytes = u.freeBytes
 	raise := func(code AlarmCode, format string, arg any) {
 		st.Alarms = append(st.Alarms, Alarm{code, "the data directory " + st.DataDir + fmt.Sprintf(format, arg)})
 	}
@@ -86,7 +94,7 @@ func (d *diskMonitor) addUsage(st *Status) {
 		raise(AlarmDiskUnreadable, " has not responded for %v", overdue.Round(time.Second))
 	case u.err != nil:
 		raise(AlarmDiskUnreadable, " cannot be read: %v", u.err)
-	case u.freeBytes < lowSpaceBytes && u != diskUsage{}: // the first reading may still be pending
+	case measured && u.freeBytes < lowSpaceBytes:
 		raise(AlarmDiskLowSpace, " has only %d MiB free", u.freeBytes>>20)
 	}
 }

@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io"
@@ -33,7 +32,8 @@ func invalidf(format string, args ...any) error {
 // validateRequest checks that a request is well formed.
 func validateRequest(request any) error {
 	if r, ok := request.(raft.WithRPCHeader); ok {
-		if h := r.GetRPCHeader(); len(h.ID) == 0 || len(h.Addr) == 0 || len(h.ID)+len(h.Addr) > maxSenderBytes {
+		h := r.GetRPCHeader()
+		if len(h.ID) == 0 || len(h.Addr) == 0 || len(h.ID)+len(h.Addr) > maxSenderBytes {
 			return invalidf("the sender's ID or address is missing or too long")
 		}
 	}
@@ -41,8 +41,9 @@ func validateRequest(request any) error {
 	case *raft.AppendEntriesRequest:
 		return validateEntries(r)
 	case *raft.InstallSnapshotRequest:
-		if r.SnapshotVersion != raft.SnapshotVersionMax || r.Size <= 0 || r.LastLogTerm > r.Term ||
-			r.LastLogIndex > maxLogIndex || r.ConfigurationIndex > r.LastLogIndex {
+		readable := r.SnapshotVersion == raft.SnapshotVersionMax && r.Size > 0
+		plausible := r.LastLogTerm <= r.Term && r.LastLogIndex <= maxLogIndex && r.ConfigurationIndex <= r.LastLogIndex
+		if !readable || !plausible {
 			return invalidf("snapshot of version %d and %d bytes at index %d of term %d, with configuration %d",
 				r.SnapshotVersion, r.Size, r.LastLogIndex, r.LastLogTerm, r.ConfigurationIndex)
 		}
@@ -54,7 +55,8 @@ func validateRequest(request any) error {
 func validateEntries(r *raft.AppendEntriesRequest) error {
 	index, term := r.PrevLogEntry, r.PrevLogTerm
 	for _, e := range r.Entries {
-		if e == nil || index >= maxLogIndex || e.Index != index+1 || e.Term < term || e.Term > r.Term {
+		isNext := e != nil && index < maxLogIndex && e.Index == index+1
+		if !isNext || e.Term < term || e.Term > r.Term {
 			return invalidf("the entry after %d is missing or has an impossible term", index)
 		}
 		index, term = e.Index, e.Term
@@ -83,12 +85,14 @@ func validateConfiguration(encoded []byte) (err error) {
 		}
 	}()
 	servers := members(raft.DecodeConfiguration(encoded).Servers)
-	ids, addresses := make(map[raft.ServerID]bool), make(map[raft.ServerAddress]bool)
+	ids := make(map[raft.ServerID]bool)
+	addresses := make(map[raft.ServerAddress]bool)
 	for _, s := range servers {
 		if s.ID == "" || s.Address == "" || ids[s.ID] || addresses[s.Address] {
 			return invalidf("configuration with an empty or duplicate ID or address")
 		}
-		ids[s.ID], addresses[s.Address] = true, true
+		ids[s.ID] = true
+		addresses[s.Address] = true
 	}
 	if len(servers.voters()) == 0 {
 		return invalidf("configuration without voters")
@@ -98,17 +102,21 @@ func validateConfiguration(encoded []byte) (err error) {
 
 // checkAgainstLog rejects a request that would replace committed entries, or a snapshot from a second leader of this
 // node's term. Raft itself rejects requests from earlier terms.
-func (g *guards) checkAgainstLog(in *instance, request any) error {
-	current, commit := in.raft.CurrentTerm(), in.raft.CommitIndex()
+func (w *workarounds) checkAgainstLog(in *instance, request any) error {
+	current := in.raft.CurrentTerm()
+	commit := in.raft.CommitIndex()
 	check := func(index, term uint64) error {
 		if index > commit {
 			return nil
 		}
-		local, err := g.n.store.Term(index)
-		if err == nil && local != 0 && local != term {
+		local, err := w.store.Term(index)
+		if err != nil {
+			return err
+		}
+		if local != 0 && local != term {
 			return invalidf("entry %d was committed in term %d, not %d", index, local, term)
 		}
-		return err
+		return nil
 	}
 	switch r := request.(type) {
 	case *raft.AppendEntriesRequest:
@@ -143,24 +151,38 @@ func (n *Node) spoolSnapshot(r *raft.InstallSnapshotRequest, data io.Reader) (_ 
 	if _, err := io.CopyN(f, data, r.Size); err != nil {
 		return nil, fmt.Errorf("receive snapshot: %w", err)
 	}
-	machine, err := fsm.RestoreAt(io.NewSectionReader(f, 0, r.Size), n.cfg.Faults.maxVersion)
-	switch _, tooNew := errors.AsType[*fsm.ProtocolVersionError](err); {
-	case tooNew: // fsmAdapter.Restore halts the node
-	case err != nil:
-		return nil, invalidf("read snapshot: %w", err)
-	case machine.View().Index() > r.LastLogIndex:
-		return nil, invalidf("snapshot of index %d holds the state of %d", r.LastLogIndex, machine.View().Index())
+	if err := checkSnapshot(io.NewSectionReader(f, 0, r.Size), r.LastLogIndex, n.cfg.Faults.maxVersion); err != nil {
+		return nil, err
 	}
-	_, err = f.Seek(0, io.SeekStart)
-	return f, err
+	if _, err := f.Seek(0, io.SeekStart); err != nil {
+		return nil, err
+	}
+	return f, nil
+}
+
+// checkSnapshot returns an error if a snapshot is damaged or holds entries beyond index.
+func checkSnapshot(data io.Reader, index uint64, maxVersion fsm.ProtocolVersion) error {
+	machine, err := fsm.RestoreAt(data, maxVersion)
+	if _, tooNew := errors.AsType[*fsm.ProtocolVersionError](err); tooNew {
+		return nil // fsmAdapter.Restore halts the node
+	}
+	if err != nil {
+		return invalidf("read snapshot: %w", err)
+	}
+	if machine.View().Index() > index {
+		return invalidf("snapshot of index %d holds the state of %d", index, machine.View().Index())
+	}
+	return nil
 }
 
 // admit runs the checks of an incoming request that do not block.
-func (g *guards) admit(in *instance, request any) error {
-	n := g.n
-	err := cmp.Or(g.checkTerm(in, request), validateRequest(request))
-	if errors.Is(err, errInvalidRequest) {
-		n.throttle.Logger(n.log, "invalid request").Error("rejected Raft request", "error", err)
+func (w *workarounds) admit(in *instance, request any) error {
+	if err := w.checkTerm(in, request); err != nil {
+		return err
+	}
+	err := validateRequest(request)
+	if err != nil {
+		w.throttle.Logger(w.log, "invalid request").Error("rejected Raft request", "error", err)
 	}
 	return err
 }

@@ -124,7 +124,7 @@ func (w *watcher) dial(addr string, timeout time.Duration) (c *watchConn, err er
 	conn, remote, err := n.conns.dial(raftnet.KindWatch, "", addr, timeout)
 	if err == nil {
 		c = &watchConn{conn: conn, remote: remote}
-		inContact := n.raft().State() == raft.Leader && n.inContact(raft.ServerID(remote.NodeID))
+		inContact := n.raft().State() == raft.Leader && n.lease.inContact(raft.ServerID(remote.NodeID), n.now())
 		if err = n.peers.connect(addr, c, inContact); err != nil {
 			c, err = nil, errors.Join(err, conn.Close())
 		}
@@ -218,8 +218,8 @@ func (w *watcher) serve(c *watchConn) {
 	w.announceMu.Lock()
 	c.send(raftnet.WatchMessage{Update: new(n.hello())}) // an announcement since the handshake would have been missed
 	w.announceMu.Unlock()
-	if from.SettingsHash != n.settingsHash {
-		c.send(raftnet.WatchMessage{Settings: n.settings})
+	if from.SettingsHash != n.settings.hash {
+		c.send(raftnet.WatchMessage{Settings: n.settings.values})
 	}
 	if from.ClusterID != "" && from.ClusterID == n.ClusterID() {
 		w.watch(from.Address) // a member may have moved to an address that is not in the list

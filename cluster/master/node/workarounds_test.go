@@ -17,8 +17,8 @@ import (
 // smallSnapshots makes a follower that is behind a snapshot receive it instead of entries.
 func smallSnapshots(cfg *Config) { cfg.Faults.trailingEntries = 1 }
 
-// without returns a config edit that disables a safeguard.
-func without(s safeguard) func(*Config) {
+// without returns a config edit that disables a mechanism.
+func without(s mechanism) func(*Config) {
 	return func(cfg *Config) { cfg.Faults.disabled |= s }
 }
 
@@ -84,7 +84,7 @@ func TestSnapshotReplacesConflictingTail(t *testing.T) {
 	c.propose()
 	c.converge()
 	if !old.logged("conflicts with the leader's snapshot") {
-		t.Error("the test did not reach the guard")
+		t.Error("the test did not reach the workaround")
 	}
 	if k := installs.Load(); k < 1 || k > 10 {
 		t.Errorf("%d snapshots were sent; after the repair, one must be enough", k)
@@ -96,11 +96,11 @@ func TestSnapshotReplacesConflictingTail(t *testing.T) {
 	c.converge()
 }
 
-// Without the guard, Raft 1.7.3 keeps the conflicting tail, and would vote as if it lacked the snapshot. If this test
-// fails after an upgrade of Raft, the guard may no longer be needed.
-func TestWithoutSnapshotGuardTailRemains(t *testing.T) {
+// Without the workaround, Raft 1.7.3 keeps the conflicting tail, and would vote as if it lacked the snapshot. If this test
+// fails after an upgrade of Raft, the workaround may no longer be needed.
+func TestWithoutSnapshotWorkaroundTailRemains(t *testing.T) {
 	t.Parallel()
-	c, old := divergedLeader(t, without(snapshotGuard), true)
+	c, old := divergedLeader(t, without(snapshotWorkaround), true)
 	n := old.node
 	c.net.onDeliver(old.addr, func(kind string) error {
 		if index, _ := n.instance.Load().lastSnapshot(); index > 0 && kind == "AppendEntries" {
@@ -112,7 +112,7 @@ func TestWithoutSnapshotGuardTailRemains(t *testing.T) {
 	eventually.True(t, "the snapshot", func() bool { return old.node.Status().SnapshotIndex > 0 })
 	_, snapshotTerm := old.node.instance.Load().lastSnapshot()
 	if _, term := raftStats(old.node.raft().Stats()).lastEntry(); term >= snapshotTerm {
-		t.Error("Raft removed the tail by itself, so the guard is no longer needed")
+		t.Error("Raft removed the tail by itself, so the workaround is no longer needed")
 	}
 }
 
@@ -126,13 +126,13 @@ func TestSnapshotClearsConflictingPrefix(t *testing.T) {
 	checkNoStaleEntries(t, old)
 }
 
-func TestWithoutSnapshotGuardConflictsRemain(t *testing.T) {
+func TestWithoutSnapshotWorkaroundConflictsRemain(t *testing.T) {
 	t.Parallel()
-	c, old := divergedLeader(t, without(snapshotGuard), false)
+	c, old := divergedLeader(t, without(snapshotWorkaround), false)
 	c.net.isolate()
 	c.converge()
 	if staleEntries(t, old) == 0 {
-		t.Error("Raft cleared the log by itself, so the guard is no longer needed")
+		t.Error("Raft cleared the log by itself, so the workaround is no longer needed")
 	}
 }
 
@@ -268,15 +268,15 @@ func TestBarrierOnStoppedInstanceReturns(t *testing.T) {
 	c.propose()
 }
 
-func TestWithoutTransferGuardWritesAreRejected(t *testing.T) {
+func TestWithoutTransferWorkaroundWritesAreRejected(t *testing.T) {
 	t.Parallel()
-	c, old, _ := stuckTransfer(t, without(transferGuard))
+	c, old, _ := stuckTransfer(t, without(transferWorkaround))
 	in := old.node.instance.Load()
 	var stuck stopwatch
 	c.keepLeading(old, "writes to be rejected for longer than a transfer can take", func() bool {
 		err := in.raft.Barrier(0).Error()
 		if err == nil {
-			t.Fatal("Raft accepts writes, so the guard is no longer needed")
+			t.Fatal("Raft accepts writes, so the workaround is no longer needed")
 		}
 		return stuck.observe(time.Now(), errors.Is(err, raft.ErrLeadershipTransferInProgress)) > 2*testTimeout
 	})
@@ -357,16 +357,16 @@ func TestCandidateWithStaleLeaderIsRestarted(t *testing.T) {
 		t.Error("a master without the last entries was elected")
 	}
 	if !behind.emitted(EventRaftRestarted) {
-		t.Error("the test did not reach the guard")
+		t.Error("the test did not reach the workaround")
 	}
 	c.propose()
 	c.converge()
 }
 
-// If this test fails after an upgrade of Raft, the guard may no longer be needed.
-func TestWithoutStaleLeaderGuardElectionsFail(t *testing.T) {
+// If this test fails after an upgrade of Raft, the workaround may no longer be needed.
+func TestWithoutStaleLeaderWorkaroundElectionsFail(t *testing.T) {
 	t.Parallel()
-	c, behind := staleLeader(t, without(staleLeaderGuard))
+	c, behind := staleLeader(t, without(staleLeaderWorkaround))
 	var preVotes atomic.Int32
 	c.net.onDeliver(behind.addr, func(kind string) error {
 		if kind == "RequestPreVote" {

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+
+	"raftmaster/cluster/master/raftstore"
 )
 
 // maxTermLead is how far the term of a request may be ahead of this node's. Terms grow by one per election and can
@@ -20,10 +22,16 @@ var (
 	errRepairingLog  = errors.New("the log conflicts with the snapshot and is being repaired; retry")
 )
 
-// guards works around faults of hashicorp/raft 1.7.3, and rejects requests that would break the lease. Tests show for
-// each workaround that Raft still fails without it.
-type guards struct {
-	n *Node
+// workarounds keeps requests from Raft that would break it or the lease, and restarts Raft when it has run into one of
+// its known faults. docs/RAFT.md lists these together with the workarounds in other places.
+type workarounds struct {
+	*env
+	cluster     *clusterState
+	store       *raftstore.Store
+	admission   *admission
+	failover    *failover
+	transfers   *transfers
+	restartRaft func(old *instance, reason string, repair func() error)
 
 	rejectingSince time.Time // used only by the proposer's result goroutine
 	staleCandidate *instance // used only by maintain
@@ -31,7 +39,7 @@ type guards struct {
 
 // checkTerm rejects a request with an implausible term. It also rejects a new term while Raft is blocked saving the
 // previous one, because Raft would not respond.
-func (g *guards) checkTerm(in *instance, request any) error {
+func (w *workarounds) checkTerm(in *instance, request any) error {
 	var term uint64
 	switch r := request.(type) {
 	case *raft.AppendEntriesRequest:
@@ -48,50 +56,44 @@ func (g *guards) checkTerm(in *instance, request any) error {
 	case term <= current:
 		return nil
 	case term-current <= maxTermLead:
-		return g.n.store.TermError()
+		return w.store.TermError()
 	}
-	g.n.throttle.Logger(g.n.log, "term").Error("rejected Raft request with an implausible term",
+	w.throttle.Logger(w.log, "term").Error("rejected Raft request with an implausible term",
 		"term", term, "current_term", current)
 	return fmt.Errorf("%w: %d, but this master is in term %d", errTermTooFar, term, current)
 }
 
-// justStarted reports whether an instance still refuses to vote after its start (ADR 0009).
-func (n *Node) justStarted(in *instance) bool {
-	return in.hadState && n.now()-in.started < n.cfg.FailoverTimeout
-}
-
 // inspect rejects incoming requests that Raft must not see.
-func (g *guards) inspect(in *instance, request any) error {
-	n := g.n
+func (w *workarounds) inspect(in *instance, request any) error {
 	if r, ok := request.(raft.WithRPCHeader); ok {
-		if h := r.GetRPCHeader(); n.admission.isDuplicate(string(h.ID), string(h.Addr)) {
+		if h := r.GetRPCHeader(); w.admission.isDuplicate(string(h.ID), string(h.Addr)) {
 			return errDuplicateNode
 		}
 	}
-	if err := g.checkAgainstLog(in, request); err != nil {
+	if err := w.checkAgainstLog(in, request); err != nil {
 		return err
 	}
 	// A restart makes Raft forget that it follows a leader, whose lease may still rest on this node's last
 	// acknowledgement. Votes marked as a transfer are safe: a transfer suspends the lease first, and fast failover has
 	// proof that the leader has exited.
-	justStarted := n.justStarted(in)
+	justStarted := w.now() < in.votesFrom
 	switch r := request.(type) {
 	case *raft.RequestVoteRequest:
 		if justStarted && !r.LeadershipTransfer {
 			return errJustStarted
 		}
-		n.failover.sawCampaign(r.Term)
+		w.failover.sawCampaign(r.Term)
 	case *raft.RequestPreVoteRequest:
 		if justStarted {
 			return errJustStarted
 		}
 	case *raft.TimeoutNowRequest:
-		if !n.transfers.confirm(string(r.ID)) {
+		if !w.transfers.confirm(string(r.ID)) {
 			return errStaleTransfer
 		}
 	case *raft.InstallSnapshotRequest:
-		if !n.cfg.Faults.disables(snapshotGuard) {
-			return g.inspectSnapshot(in, r)
+		if !w.cfg.Faults.disables(snapshotWorkaround) {
+			return w.inspectSnapshot(in, r)
 		}
 	}
 	return nil
@@ -100,61 +102,74 @@ func (g *guards) inspect(in *instance, request any) error {
 // inspectSnapshot works around hashicorp/raft #697. Raft installs a snapshot but keeps log entries that conflict with
 // it. If they extend past the snapshot, Raft takes their term for that of its last entry. Such entries must be removed
 // (Raft paper, section 5.3 and figure 13), which takes a restart because Raft caches the last index.
-func (g *guards) inspectSnapshot(in *instance, r *raft.InstallSnapshotRequest) error {
-	n, index, term := g.n, r.LastLogIndex, r.LastLogTerm
-	switch ahead, err := n.store.ConflictsWithLeaderSnapshot(index, term); {
-	case err != nil:
+func (w *workarounds) inspectSnapshot(in *instance, r *raft.InstallSnapshotRequest) error {
+	index, term := r.LastLogIndex, r.LastLogTerm
+	ahead, err := w.store.ConflictsWithLeaderSnapshot(index, term)
+	if err != nil {
 		return err
-	case ahead && r.Term >= in.raft.CurrentTerm():
-		n.restartRaft(in, "the recovered cluster elected a leader with a shorter log", n.store.DiscardState)
+	}
+	if ahead && r.Term >= in.raft.CurrentTerm() {
+		w.restartRaft(in, "the recovered cluster elected a leader with a shorter log", w.store.DiscardState)
 		return errRepairingLog
 	}
 	if own, _ := in.lastSnapshot(); index < own && r.Term >= in.raft.CurrentTerm() {
 		// Raft would go back to this snapshot, and then panic because the entries after it have been compacted.
 		return invalidf("snapshot of index %d is older than this master's, of index %d", index, own)
 	}
-	switch conflict, err := g.logConflictsWith(index, term); {
-	case err != nil:
+	conflict, err := w.logConflictsWith(index, term)
+	if err != nil {
 		return err
-	case conflict:
-		n.restartRaft(in, fmt.Sprintf("log entry %d conflicts with the leader's snapshot", index),
-			func() error { return n.store.TruncateFrom(index) })
+	}
+	if conflict {
+		w.restartRaft(in, fmt.Sprintf("log entry %d conflicts with the leader's snapshot", index),
+			func() error { return w.store.TruncateFrom(index) })
 		return errRepairingLog
 	}
-	return n.store.ExpectInstall(index, term)
+	return w.store.ExpectInstall(index, term)
 }
 
 // logConflictsWith reports whether the log extends to a committed entry without containing it.
-func (g *guards) logConflictsWith(index, term uint64) (bool, error) {
-	store := g.n.store
-	if _, last, err := store.Bounds(); err != nil || last < index {
+func (w *workarounds) logConflictsWith(index, term uint64) (bool, error) {
+	_, last, err := w.store.Bounds()
+	if err != nil {
 		return false, err
 	}
-	if local, err := store.Term(index); err != nil || local != 0 {
-		return local != term, err
+	if last < index {
+		return false, nil
 	}
-	snap, err := store.NewestSnapshot() // the entry was compacted, so a local snapshot should cover it
-	return snap.Index < index, err
+	local, err := w.store.Term(index)
+	if err != nil {
+		return false, err
+	}
+	if local != 0 {
+		return local != term, nil
+	}
+	// The entry was compacted, so a local snapshot should cover it.
+	snap, err := w.store.NewestSnapshot()
+	if err != nil {
+		return false, err
+	}
+	return snap.Index < index, nil
 }
 
 // observeProposal detects that Raft keeps rejecting proposals because of a transfer that is not running.
-func (g *guards) observeProposal(in *instance, err error) {
+func (w *workarounds) observeProposal(in *instance, err error) {
 	switch {
-	case !errors.Is(err, ErrTransferring) || g.n.transfers.active.Load():
-		g.rejectingSince = time.Time{}
-	case g.rejectingSince.IsZero():
-		g.rejectingSince = time.Now()
-	case time.Since(g.rejectingSince) >= 2*g.n.cfg.FailoverTimeout:
-		g.rejectingSince = time.Time{}
-		g.clearStuckTransfer(in)
+	case !errors.Is(err, ErrTransferring) || w.transfers.active.Load():
+		w.rejectingSince = time.Time{}
+	case w.rejectingSince.IsZero():
+		w.rejectingSince = time.Now()
+	case time.Since(w.rejectingSince) >= 2*w.cfg.FailoverTimeout:
+		w.rejectingSince = time.Time{}
+		w.clearStuckTransfer(in)
 	}
 }
 
 // clearStuckTransfer works around hashicorp/raft #696: an interrupted transfer can leave Raft's in-progress flag set,
 // and a leader then rejects all writes.
-func (g *guards) clearStuckTransfer(in *instance) {
-	if !g.n.cfg.Faults.disables(transferGuard) {
-		g.n.restartRaft(in, "an earlier leadership transfer is stuck and blocks all writes", nil)
+func (w *workarounds) clearStuckTransfer(in *instance) {
+	if !w.cfg.Faults.disables(transferWorkaround) {
+		w.restartRaft(in, "an earlier leadership transfer is stuck and blocks all writes", nil)
 	}
 }
 
@@ -163,15 +178,19 @@ func (g *guards) clearStuckTransfer(in *instance) {
 // Raft handles heartbeats outside its main goroutine. If the timeout fires while one is being handled, the old leader
 // is recorded again after the transition to candidate has cleared it. The candidate then rejects every pre-vote for as
 // long as its own elections fail. With one of three masters down and this node's log behind, no leader is ever elected.
-func (g *guards) checkStaleLeader() {
-	in, previous := g.n.instance.Load(), g.staleCandidate
-	g.staleCandidate = nil
-	_, leader := in.raft.LeaderWithID()
-	switch {
-	case leader == "" || in.raft.State() != raft.Candidate || g.n.cfg.Faults.disables(staleLeaderGuard):
-	case in != previous:
-		g.staleCandidate = in // one reading may have fallen between two changes
-	default:
-		g.n.restartRaft(in, "this candidate still follows a lost leader and rejects all pre-votes", nil)
+func (w *workarounds) checkStaleLeader() {
+	if w.cfg.Faults.disables(staleLeaderWorkaround) {
+		return
 	}
+	previous := w.staleCandidate
+	w.staleCandidate = nil
+	in := w.cluster.instance.Load()
+	if _, leader := in.raft.LeaderWithID(); leader == "" || in.raft.State() != raft.Candidate {
+		return
+	}
+	if in != previous {
+		w.staleCandidate = in // one reading may have fallen between two changes
+		return
+	}
+	w.restartRaft(in, "this candidate still follows a lost leader and rejects all pre-votes", nil)
 }

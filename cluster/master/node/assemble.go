@@ -1,0 +1,62 @@
+package node
+
+import (
+	"github.com/hashicorp/raft"
+
+	"raftmaster/transport/raftnet"
+)
+
+// assemble gives each part what it uses. The store is open, and signals diskChanged. Nothing runs yet.
+func (n *Node) assemble(diskChanged chan struct{}) {
+	env, cluster := &n.env, &n.clusterState
+	cluster.env = env
+	n.heartbeatWanted = make(chan struct{}, 1)
+	n.fsm = newFSMAdapter(n.hooks, n.cfg.Faults.maxVersion, n.digests.record, n.onHalt)
+	n.lease = newLease(n.cfg.FailoverTimeout)
+	n.watcher = newWatcher(n)
+	n.conns = newConnections(n)
+
+	n.proposer = proposer{
+		env: env, cluster: cluster, workarounds: &n.workarounds,
+		appendCommand: n.appendCommand, onFailure: n.hooks.ProposeFailed,
+	}
+	n.transfers = transfers{
+		env: env, cluster: cluster, lease: n.lease, progress: &n.progress, disk: &n.disk,
+		probe: n.conns.probe, awaitBarrier: n.awaitBarrier,
+	}
+	n.failover = failover{
+		env: env, cluster: cluster, watcher: n.watcher, stalls: &n.stalls,
+		reports: make(chan voterReport, maxPeers),
+	}
+	n.silence = silence{env: env, cluster: cluster, failover: &n.failover}
+	n.admission = admission{
+		env: env, cluster: cluster, store: n.store, watcher: n.watcher, settings: &n.settings,
+		hello: n.hello, probe: n.conns.probe, halt: n.halt,
+		verified: make(chan struct{}),
+	}
+	n.progress = progress{
+		env: env, cluster: cluster, store: n.store, fsm: n.fsm, watcher: n.watcher, onAssessment: n.stalls.check,
+		changed: make(chan struct{}, 1), followers: make(map[raft.ServerID]followerProgress),
+	}
+	n.progress.report.Store(&raftnet.Report{Problem: "starting"})
+	n.stalls = stallMonitor{
+		env: env, cluster: cluster, store: n.store, alarms: &n.alarms, lease: n.lease, progress: &n.progress,
+		disk: &n.disk, transfers: &n.transfers,
+		stuck: make(map[raft.ServerID]stopwatch), outages: newOutageLog(env, cluster),
+	}
+	n.workarounds = workarounds{
+		env: env, cluster: cluster, store: n.store, admission: &n.admission, failover: &n.failover,
+		transfers: &n.transfers, restartRaft: n.restartRaft,
+	}
+	n.disk = diskMonitor{
+		env: env, cluster: cluster, store: n.store, alarms: &n.alarms, watcher: n.watcher, transfers: &n.transfers,
+		leaseValid: n.LeaseValid, restartRaft: n.restartRaft,
+		changed: diskChanged, writeTests: make(chan chan struct{}),
+	}
+	n.compactor = compactor{env: env, cluster: cluster, store: n.store, alarms: &n.alarms}
+	n.digests = digests{
+		env: env, cluster: cluster, fsm: n.fsm, alarms: &n.alarms, lease: n.lease, watcher: n.watcher,
+		transfers: &n.transfers, commit: n.commit,
+		computed: make(chan struct{}, 1), received: make(chan struct{}, 1), latest: make(map[string]raftnet.Digest),
+	}
+}
