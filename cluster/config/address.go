@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -67,11 +66,29 @@ func ParseCluster(list string) ([]Address, error) {
 	return out, nil
 }
 
+// addressList is a list of masters that prints as its URL.
+type addressList []Address
+
+func (a addressList) String() string { return sparkURL(a...) }
+
+// bindCluster returns the field for a list of masters. An empty value counts as no list.
+func bindCluster(dst *[]Address) field {
+	set := func(_, value string) error {
+		if value == "" {
+			return nil
+		}
+		var err error
+		*dst, err = ParseCluster(value)
+		return err
+	}
+	return field{ptr: (*addressList)(dst), set: set}
+}
+
 // checkHost rejects a host that is empty, contains spaces, has a port or is a URL. IPv6 brackets are optional.
 func checkHost(name, host string) error {
 	bare := unbracket(host)
-	if bare == "" || strings.ContainsAny(bare, " \t\r\n/@,%\"'<>") ||
-		strings.Contains(bare, ":") && net.ParseIP(bare) == nil {
+	hasPort := strings.Contains(bare, ":") && net.ParseIP(bare) == nil
+	if bare == "" || hasPort || strings.ContainsAny(bare, " \t\r\n/@,%\"'<>") {
 		return invalid(name, strconv.Quote(host), "a host name or address without a port")
 	}
 	return nil
@@ -168,7 +185,9 @@ func machineAddress() (string, error) {
 		if n.IP.To4() != nil {
 			return n.IP.String(), nil
 		}
-		v6 = cmp.Or(v6, n.IP.String())
+		if v6 == "" {
+			v6 = n.IP.String()
+		}
 	}
 	if v6 == "" {
 		return "", fmt.Errorf("%w: it has only loopback addresses; set --host", ErrNoAddress)

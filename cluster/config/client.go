@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -26,7 +25,7 @@ type Client struct {
 // driverUIProperty matches the properties that enable or protect a driver's web UI, including those of servlet filters.
 var driverUIProperty = regexp.MustCompile(`^spark\.(ui\.|ssl\.ui\.|(admin\.|modify\.)?acls|.+\.param(s$|\.))`)
 
-// LoadClient reads Spark's security settings as spark-submit does: from conf, then from src.Flags.PropertiesFile or
+// LoadClient reads Spark's security settings as spark-submit does: from conf, then from FlagPropertiesFile or
 // else spark-defaults.conf. A secret alone implies spark.authenticate, because a client gives up no protection by that.
 func LoadClient(src Source, conf map[string]string) (Client, error) {
 	l := newLoader(src)
@@ -35,7 +34,8 @@ func LoadClient(src Source, conf map[string]string) (Client, error) {
 	}
 	l.warnings = nil // the rest of the file is for other programs
 	maps.Copy(l.properties, conf)
-	if _, ok := l.properties[keyAuthenticate]; !ok && l.env(envAuthSecret)+l.properties[keyAuthSecret] != "" {
+	hasSecret := l.env(envAuthSecret) != "" || l.properties[keyAuthSecret] != ""
+	if _, ok := l.properties[keyAuthenticate]; !ok && hasSecret {
 		l.properties[keyAuthenticate] = "true"
 	}
 	c := Client{DriverProperties: map[string]string{}}
@@ -43,17 +43,25 @@ func LoadClient(src Source, conf map[string]string) (Client, error) {
 		return Client{}, err
 	}
 	for key, value := range l.properties {
-		if !IsSecretProperty(key) && (key == keyAuthenticate || strings.HasPrefix(key, cryptoPrefix) ||
-			driverUIProperty.MatchString(key) || c.Security.RPCSSL.Enabled && strings.HasPrefix(key, sslPrefix)) {
+		forRPC := key == keyAuthenticate || strings.HasPrefix(key, cryptoPrefix)
+		forTLS := c.Security.RPCSSL.Enabled && strings.HasPrefix(key, sslPrefix)
+		needed := forRPC || forTLS || driverUIProperty.MatchString(key)
+		if needed && !IsSecretProperty(key) {
 			c.DriverProperties[key] = value
 		}
 	}
 	all := c.Security
 	webPassword := func(name string) Secret {
-		return Secret(cmp.Or(l.properties[sslWebPrefix+name], l.properties[sslPrefix+name]))
+		if password := l.properties[sslWebPrefix+name]; password != "" {
+			return Secret(password)
+		}
+		return Secret(l.properties[sslPrefix+name])
 	}
 	all.WebSSL.KeyStorePassword = webPassword("keyStorePassword")
-	all.WebSSL.KeyPassword = cmp.Or(webPassword("keyPassword"), all.WebSSL.KeyStorePassword)
+	all.WebSSL.KeyPassword = webPassword("keyPassword")
+	if all.WebSSL.KeyPassword == "" {
+		all.WebSSL.KeyPassword = all.WebSSL.KeyStorePassword
+	}
 	all.WebSSL.TrustStorePassword = webPassword("trustStorePassword")
 	c.Redactor = newRedactor(&all, DefaultRedactionRegex, "", l.properties)
 	c.Warnings = slices.Sorted(slices.Values(l.warnings))
@@ -63,5 +71,8 @@ func LoadClient(src Source, conf map[string]string) (Client, error) {
 // SparkMasterProperties returns the properties that Spark's master would read, without checking them.
 func SparkMasterProperties(src Source) (map[string]string, error) {
 	l := newLoader(src)
-	return l.properties, l.readProperties("SPARK_MASTER_OPTS")
+	if err := l.readProperties(envMasterOpts); err != nil {
+		return nil, err
+	}
+	return l.properties, nil
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"math"
 	"net"
 	"regexp"
 	"time"
@@ -10,15 +9,11 @@ import (
 	"raftmaster/fsm"
 )
 
-// Defaults and limits. Settings that exist in Spark have Spark's default unless noted.
+// The defaults and limits that are needed outside the declaration of their setting.
 const (
-	DefaultPort            = 7077
-	DefaultWebUIPort       = 8080
-	DefaultRESTPort        = 6066
-	DefaultFailoverTimeout = 500 * time.Millisecond
-	DefaultWorkerTimeout   = 60 * time.Second
-	DefaultPortMaxRetries  = 16
-	DefaultLogLevel        = "info"
+	DefaultPort      = 7077
+	DefaultWebUIPort = 8080
+	DefaultLogLevel  = "info"
 	// DefaultRESTBodyBytes is both the default and the maximum size of a REST request. The Raft log accepts
 	// descriptions of at most 512 KiB, so Spark's 100m would only let clients waste memory.
 	DefaultRESTBodyBytes = 4 << 20
@@ -99,7 +94,7 @@ type Config struct {
 	Properties map[string]string
 	// PropertiesFile is the file that was read, if any.
 	PropertiesFile string
-	sources        map[string]int // by flag, variable or property; see recordSources
+	sources        map[string]source // by flag, variable or property; see recordSources
 
 	// Warnings describes settings that were ignored or adjusted, for the caller to log.
 	Warnings []string
@@ -182,7 +177,13 @@ type CommonUI struct {
 	StringRedactionRegex string
 }
 
-var defaultUI = CommonUI{XXSSProtection: "0", ContentSecurityPolicy: true, RedactionRegex: DefaultRedactionRegex}
+// Snapshots configures scheduled snapshots.
+type Snapshots struct {
+	Dir      string        // where to save them; empty disables them
+	Interval time.Duration // the time between snapshots
+	Keep     int           // the maximum number of files
+	MaxAge   time.Duration // the maximum age of a file; 0 means no limit
+}
 
 // UI holds the settings of a master's web UI.
 type UI struct {
@@ -203,38 +204,10 @@ type UI struct {
 
 // Default returns the default settings. The caller must add the hosts, the cluster list and the data directory.
 func Default() Config {
-	return Config{
-		Port:            DefaultPort,
-		WebUIHost:       "0.0.0.0",
-		WebUIPort:       DefaultWebUIPort,
-		RESTEnabled:     true,
-		RESTPort:        DefaultRESTPort,
-		REST:            REST{MaxBodyBytes: DefaultRESTBodyBytes, SparkVersion: "4.3.0"},
-		PortMaxRetries:  DefaultPortMaxRetries,
-		FailoverTimeout: DefaultFailoverTimeout,
-		LogLevel:        DefaultLogLevel,
-		Snapshots:       Snapshots{Interval: DefaultSnapshotInterval, Keep: DefaultSnapshotKeep},
-		MessageMaxBytes: MaxMessageBytes,
-		Security:        DefaultSparkSecurity(),
-		Deploy: Deploy{
-			WorkerTimeout:         DefaultWorkerTimeout,
-			RecoveryTimeout:       DefaultWorkerTimeout,
-			AppTimeout:            2 * time.Minute,
-			DeadWorkerPersistence: 15,
-			RetainedApplications:  200,
-			RetainedDrivers:       200,
-			MaxExecutorRetries:    10,
-			MaxStateBytes:         fsm.DefaultMaxStateBytes,
-			SpreadOutApps:         true,
-			SpreadOutDrivers:      true,
-			WorkerSelectionPolicy: fsm.CoresFreeDesc,
-			DefaultCores:          math.MaxInt32,
-			MaxDrivers:            math.MaxInt32,
-			AppIDPattern:          fsm.DefaultAppIDPattern,
-			DriverIDPattern:       fsm.DefaultDriverIDPattern,
-		},
-		UI: UI{CommonUI: defaultUI, KillEnabled: true, DecommissionAllow: "LOCAL"},
-	}
+	var c Config
+	applyDefaults(c.allSettings())
+	c.Deploy.RecoveryTimeout = c.Deploy.WorkerTimeout
+	return c
 }
 
 // Advertise returns this master's entry in Cluster.

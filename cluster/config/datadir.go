@@ -9,18 +9,19 @@ import (
 	"strings"
 )
 
-// applyDataDir decides where the master keeps its state, and whether it keeps any.
-func (l *masterLoader) applyDataDir() (err error) {
+// chooseDataDir decides where the master keeps its state, and whether it keeps any.
+func (l *masterLoader) chooseDataDir() (err error) {
 	c := &l.cfg
-	mode, recoveryDir := strings.ToUpper(l.properties[keyRecoveryMode]), l.properties[keyRecoveryDir]
+	mode := strings.ToUpper(l.properties[keyRecoveryMode])
+	recoveryDir := l.properties[keyRecoveryDir]
 	// These recovery modes imply several masters. Without a list, each would lead a cluster of its own.
 	if !l.listed && (mode == "ZOOKEEPER" || mode == "CUSTOM") {
 		return invalid(keyRecoveryMode, l.properties[keyRecoveryMode],
 			"accompanied by the list of masters, or each would form its own cluster: "+
-				"set --cluster or "+optCluster.env+" (for a single master, --cluster "+c.MasterURL()+")")
+				"set --cluster or "+clusterNames.env+" (for a single master, --cluster "+c.MasterURL()+")")
 	}
-	c.DataDir = l.text(l.Flags.DataDir, optDataDir)
-	keep := l.listed || c.AwaitRestore || l.env(envStateDir) != "" || mode != "NONE" && mode+recoveryDir != ""
+	sparkWouldKeep := mode != "NONE" && (mode != "" || recoveryDir != "")
+	keep := sparkWouldKeep || l.listed || c.AwaitRestore || l.env(envStateDir) != ""
 	switch {
 	case c.DataDir != "":
 		if recoveryDir != "" {

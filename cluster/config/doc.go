@@ -9,5 +9,22 @@
 // setting is also an error, because ignoring it would leave the cluster open. Other settings without effect produce
 // warnings for the caller to log.
 //
-// docs/reference/settings.md is generated from this package: go test ./cluster/config -run Reference -update.
+// # Adding a setting
+//
+// Add a field to Config or Worker, and declare the setting in settings_master.go, settings_worker.go or, for both,
+// settings_shared.go:
+//
+//	{
+//		key: "spark.deploy.retainedDrivers", field: bind(&d.RetainedDrivers, nonNegative), def: "200",
+//		doc: "Finished drivers to keep.",
+//	}
+//
+// Add env for an environment variable, and flag with help for a flag; a flag for a number or a duration also needs
+// valid. The masters compare their values of a property unless it is marked local. The type setting describes the rest.
+// Then use the field, and regenerate docs/reference:
+//
+//	go test ./cluster/config ./cmd/raftmaster -run Reference -update
+//
+// Load and LoadWorker first apply the declarations. They then derive the values that depend on others or on the machine,
+// and check the combinations.
 package config

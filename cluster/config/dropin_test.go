@@ -63,7 +63,7 @@ func TestMasterFindsItsAdvertisedHost(t *testing.T) {
 	for list, temporary := range map[string]bool{
 		"me:7077,also-me:7077": false, "other:7077,me:7078": false, "other:7077,unknown:7077": true,
 	} {
-		_, err := world{flags: Flags{Host: ptr("0.0.0.0"), Cluster: &list}}.load()
+		_, err := world{flags: Flags{"host": "0.0.0.0", "cluster": list}}.load()
 		if err == nil || !strings.Contains(err.Error(), "--advertise-host") ||
 			errors.Is(err, ErrNoAddress) != temporary {
 			t.Errorf("%s: %v", list, err)
@@ -88,9 +88,9 @@ func TestMachineWithoutNetwork(t *testing.T) {
 
 func TestWorkerOnAWildcard(t *testing.T) {
 	for _, w := range []workerWorld{
-		{flags: WorkerFlags{Host: ptr("0.0.0.0")}}, {env: map[string]string{"SPARK_LOCAL_IP": "0.0.0.0"}},
+		{flags: Flags{"host": "0.0.0.0"}}, {env: map[string]string{"SPARK_LOCAL_IP": "0.0.0.0"}},
 	} {
-		w.flags.Masters = ptr("spark://0.0.0.0:7077")
+		w.flags = w.flags.with(ArgMasters, "spark://0.0.0.0:7077")
 		c, _ := w.mustLoad(t)
 		if c.BindHost != "0.0.0.0" || c.Host != "10.1.2.3" || sparkURL(c.Masters...) != "spark://127.0.0.1:7077" {
 			t.Errorf("binds %s, advertises %s, dials %s", c.BindHost, c.Host, sparkURL(c.Masters...))
@@ -111,7 +111,7 @@ func TestRecoverySettingsChooseTheDataDirectory(t *testing.T) {
 		dir + list + ",b:7077":                  "/r/raftmaster-10.1.2.3-7077",
 		dir + " -Dspark.raftmaster.data.dir=/d": "/d",
 	} {
-		c := world{env: opts(options), flags: Flags{Host: ptr("10.1.2.3")}}.mustLoad(t)
+		c := world{env: opts(options), flags: Flags{"host": "10.1.2.3"}}.mustLoad(t)
 		if c.DataDir != want || c.Ephemeral != (want == "") {
 			t.Errorf("%q: %q, ephemeral %v; want %q", options, c.DataDir, c.Ephemeral, want)
 		}
@@ -120,7 +120,7 @@ func TestRecoverySettingsChooseTheDataDirectory(t *testing.T) {
 
 func TestOtherStateInTheRecoveryDirectoryIsReported(t *testing.T) {
 	dir := t.TempDir()
-	w := world{env: opts("-Dspark.deploy.recoveryDirectory=" + dir), flags: Flags{Host: ptr("a")}}
+	w := world{env: opts("-Dspark.deploy.recoveryDirectory=" + dir), flags: Flags{"host": "a"}}
 	if err := os.Mkdir(filepath.Join(dir, "raftmaster"), 0o700); err != nil {
 		t.Fatal(err)
 	}
@@ -128,7 +128,7 @@ func TestOtherStateInTheRecoveryDirectoryIsReported(t *testing.T) {
 	if err := os.WriteFile(filepath.Join(dir, "worker_1"), nil, 0o600); err != nil {
 		t.Fatal(err)
 	}
-	w.flags.Cluster = ptr("a:7077,b:7077")
+	w.flags = w.flags.with("cluster", "a:7077,b:7077")
 	mustWarn(t, w.mustLoad(t).Warnings, "raftctl migrate", "--data-dir")
 }
 
@@ -164,19 +164,19 @@ applications.sink.servlet.path=/apps`, "/m": "*.sink.prometheusServlet.path=/m"}
 // Spark's scripts always pass --webui-port, and Spark lets the property override it.
 func TestWebPortPropertyOverridesTheScripts(t *testing.T) {
 	env := opts("-Dspark.master.ui.port=9000 -Dspark.worker.ui.port=9001")
-	c := world{env: env, flags: Flags{WebUIPort: ptr(8080)}}.mustLoad(t)
-	w, _ := workerWorld{env: env, flags: WorkerFlags{WebUIPort: ptr(8081)}}.mustLoad(t)
+	c := world{env: env, flags: Flags{"webui-port": "8080"}}.mustLoad(t)
+	w, _ := workerWorld{env: env, flags: Flags{"webui-port": "8081"}}.mustLoad(t)
 	if c.WebUIPort != 9000 || w.WebUIPort != 9001 {
 		t.Error(c.WebUIPort, w.WebUIPort)
 	}
 	mustWarn(t, c.Warnings)
-	mustWarn(t, world{env: env, flags: Flags{WebUIPort: ptr(8000)}}.mustLoad(t).Warnings, "spark.master.ui.port")
+	mustWarn(t, world{env: env, flags: Flags{"webui-port": "8000"}}.mustLoad(t).Warnings, "spark.master.ui.port")
 }
 
 func TestLog4jConfigurationIsReported(t *testing.T) {
 	w := world{env: map[string]string{"SPARK_HOME": "/s"}, files: map[string]string{"/s/conf/log4j2.properties": ""}}
 	mustWarn(t, w.mustLoad(t).Warnings, "RAFTMASTER_LOG_LEVEL")
-	w.flags.LogLevel = ptr("warn")
+	w.flags = w.flags.with("log-level", "warn")
 	mustWarn(t, w.mustLoad(t).Warnings)
 }
 
@@ -192,7 +192,7 @@ func TestVariablesOfTheJVMAndOfImages(t *testing.T) {
 		}
 		world{env: map[string]string{name: "no"}}.mustLoad(t)
 	}
-	w, _, err := LoadWorker(WorkerFlags{Host: ptr("w")}, []string{"SPARK_MASTER_URL=spark://m:7077"},
+	w, _, err := LoadWorker(Flags{"host": "w"}, []string{"SPARK_MASTER_URL=spark://m:7077"},
 		WorkerHost{SparkHome: t.TempDir()})
 	if err != nil || sparkURL(w.Masters...) != "spark://m:7077" {
 		t.Errorf("SPARK_MASTER_URL: %+v, %v", w, err)

@@ -3,20 +3,22 @@ package config
 import (
 	"fmt"
 	"math"
-	"reflect"
 	"slices"
+	"strconv"
 	"strings"
 )
 
-// sources lists the values of Effective.Source in order of precedence. A -D option counts as the environment.
-var sources = []string{"default", "file", "environment", "flag"}
+// source is where a value came from. A later one takes precedence.
+type source int
 
-// Indexes of sources.
 const (
-	fromFile = iota + 1
-	fromEnvironment
+	fromDefault source = iota
+	fromFile
+	fromEnvironment // includes -D options
 	fromFlag
 )
+
+func (s source) String() string { return [...]string{"default", "file", "environment", "flag"}[s] }
 
 // Effective is a setting in force. Its value is not redacted, but never holds a secret of SparkSecurity.
 type Effective struct {
@@ -26,95 +28,86 @@ type Effective struct {
 	Source string
 }
 
-// input is one way to set a field of Config. Its names are optional.
-type input struct {
-	field any // a pointer
-	flag  string
-	given bool // the flag is on the command line
-	option
-}
-
-// inputs lists the flags, variables and properties of a master.
-func (c *Config) inputs(f Flags) []input {
-	all := []input{
-		{new(c.ClusterURL()), "cluster", f.Cluster != nil, optCluster},
-		{&c.Host, "host", f.Host != nil, optHost},
-		{&c.Host, "", false, option{env: envLocalHost}},
-		{&c.Host, "", false, option{env: envLocalIP}},
-		{&c.AdvertiseHost, "advertise-host", f.AdvertiseHost != nil, optAdvertiseHost},
-		{&c.PublicHost, "", false, option{env: envPublicDNS}},
-		{&c.WebUIHost, "", false, option{env: envLocalIP}},
-		{&c.Port, "port", f.Port != nil, optPort},
-		{&c.WebUIPort, "webui-port", f.WebUIPort != nil && *f.WebUIPort == c.WebUIPort, optWebUIPort},
-		{&c.RESTPort, "rest-port", f.RESTPort != nil, optRESTPort},
-		{&c.PropertiesFile, "properties-file", f.PropertiesFile != nil, option{env: envConfDir}},
-		{&c.DataDir, "data-dir", f.DataDir != nil, optDataDir},
-		{&c.FailoverTimeout, "failover-timeout", f.FailoverTimeout != nil, option{}},
-		{&c.Forward, "forward", f.Forward != nil, optForward},
-		{&c.AwaitRestore, "await-restore", f.AwaitRestore != nil, optAwaitRestore},
-		{&c.EnableDrills, "enable-drills", f.EnableDrills, option{}},
-		{&c.LogLevel, "log-level", f.LogLevel != nil, optLogLevel},
-		{&c.LogJSON, "log-json", f.LogJSON != nil, option{}},
-		{&c.Snapshots.Dir, "snapshot-dir", f.Snapshots.Dir != nil, optSnapshotDir},
-		{&c.Snapshots.Interval, "snapshot-interval", f.Snapshots.Interval != nil, option{}},
-		{&c.Snapshots.Keep, "snapshot-keep", f.Snapshots.Keep != nil, option{}},
-		{&c.Snapshots.MaxAge, "snapshot-max-age", f.Snapshots.MaxAge != nil, option{}},
-		{&c.AdminTokenFile, "token-file", f.AdminTokenFile != nil, optTokenFile},
+// variables lists the environment variables that can decide the value of a setting.
+func (s setting) variables() []string {
+	if s.env == "" {
+		return s.fallbackEnv
 	}
-	for i, field := range c.tlsFields() {
-		s := SecuritySettings[i]
-		all = append(all, input{field, s.Flag, f.Security[s.Flag] != "", option{s.Property, s.Env}})
-	}
-	for _, s := range append(c.settings(), c.Security.settings()...) {
-		all = append(all, input{field: s.field, option: option{key: s.key}})
-	}
-	return all
+	return append([]string{s.env}, s.fallbackEnv...)
 }
 
 // recordSources notes the flags, variables and properties that are set.
 func (l *masterLoader) recordSources() {
-	set := map[string]int{}
+	sources := map[string]source{}
 	for key := range l.properties {
-		set[key] = fromFile
+		sources[key] = fromFile
 	}
 	for key := range l.options {
-		set[key] = fromEnvironment
+		sources[key] = fromEnvironment
 	}
-	for _, in := range l.cfg.inputs(l.Flags) {
-		if in.given {
-			set[in.flag] = fromFlag
-		}
-		if l.env(in.env) != "" {
-			set[in.env] = fromEnvironment
+	for _, s := range l.cfg.settings() {
+		for _, name := range s.variables() {
+			if l.env(name) != "" {
+				sources[name] = fromEnvironment
+			}
 		}
 	}
-	l.cfg.sources = set
+	for name := range l.Flags {
+		sources["--"+name] = fromFlag
+	}
+	l.cfg.sources = sources
 }
 
 // SourceOf returns the Effective.Source of a property.
-func (c *Config) SourceOf(key string) string { return sources[c.sources[key]] }
+func (c *Config) SourceOf(key string) string { return c.sources[key].String() }
 
-// Effective returns the settings in force, those with a flag first.
-func (c *Config) Effective() (out []Effective) {
-	for rest := c.inputs(Flags{}); len(rest) > 0; {
-		field, source := rest[0].field, 0
-		var names []string
-		rest = slices.DeleteFunc(rest, func(in input) bool {
-			if in.field == field {
-				names = append(names, strings.TrimRight("--"+in.flag, "-"), in.env, in.key)
-				source = max(source, c.sources[in.flag], c.sources[in.env], c.sources[in.key])
+// Effective returns the settings in force, those with a flag or a variable first.
+func (c *Config) Effective() []Effective {
+	var first, rest []Effective
+	for _, group := range groupByField(c.allSettings()) {
+		var flags, variables []string
+		for _, s := range group {
+			if s.flag != "" {
+				flags = append(flags, "--"+s.flag)
 			}
-			return in.field == field
-		})
-		value := reflect.ValueOf(field).Elem().Interface()
-		switch {
-		case value == math.MaxInt32:
-			value = "unlimited"
-		case field == &c.MessageMaxBytes:
-			value = c.MessageMaxBytes >> 20
+			variables = append(variables, s.variables()...)
 		}
-		name := strings.Join(strings.Fields(strings.Join(names, " ")), ", ")
-		out = append(out, Effective{name, fmt.Sprint(value), sources[source]})
+		names := slices.Concat(flags, variables, keysOf(group))
+		from := fromDefault
+		for _, name := range names {
+			from = max(from, c.sources[name])
+		}
+		e := Effective{Name: strings.Join(names, ", "), Value: c.display(group[0].field), Source: from.String()}
+		if len(flags) > 0 || len(variables) > 0 {
+			first = append(first, e)
+		} else {
+			rest = append(rest, e)
+		}
 	}
-	return out
+	return append(first, rest...)
+}
+
+// display returns the value of a field for Effective.
+func (c *Config) display(f field) string {
+	if f.ptr == &c.MessageMaxBytes {
+		return strconv.Itoa(c.MessageMaxBytes >> 20) // the unit of the property
+	}
+	if f.value() == math.MaxInt32 {
+		return "unlimited"
+	}
+	return fmt.Sprint(f.value())
+}
+
+// groupByField puts the settings for the same field, such as an old and a new property, into one group.
+func groupByField(settings []setting) [][]setting {
+	var groups [][]setting
+	for _, s := range settings {
+		i := slices.IndexFunc(groups, func(group []setting) bool { return group[0].field.ptr == s.field.ptr })
+		if i < 0 {
+			groups = append(groups, []setting{s})
+		} else {
+			groups[i] = append(groups[i], s)
+		}
+	}
+	return groups
 }

@@ -4,7 +4,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 )
 
 func effective(t *testing.T, c Config, name string) Effective {
@@ -19,7 +18,7 @@ func effective(t *testing.T, c Config, name string) Effective {
 
 func TestEffectiveValuesAndSources(t *testing.T) {
 	c := world{
-		flags: Flags{FailoverTimeout: ptr(2 * time.Second), WebUIPort: ptr(DefaultWebUIPort)},
+		flags: Flags{"failover-timeout": "2s", "webui-port": "8080"},
 		env: map[string]string{
 			"SPARK_CONF_DIR": "/conf", "RAFTMASTER_LOG_LEVEL": "debug", "SPARK_LOCAL_IP": "10.1.2.3",
 			"SPARK_MASTER_OPTS": "-Dspark.worker.timeout=30",
@@ -57,11 +56,11 @@ func TestEffectiveValuesAndSources(t *testing.T) {
 
 func TestEffectiveTLSSettings(t *testing.T) {
 	flags := map[string]string{}
-	for _, s := range SecuritySettings {
-		flags[s.Flag] = "/" + s.Flag
+	for _, s := range new(Config).tlsSettings() {
+		flags[s.flag] = "/" + s.flag
 	}
 	flags["cluster-tls-mode"] = "optional"
-	c := world{flags: Flags{Security: flags}}.mustLoad(t)
+	c := world{flags: flags}.mustLoad(t)
 	for flag, want := range flags {
 		if e := effective(t, c, "--"+flag); e.Value != want || e.Source != "flag" {
 			t.Errorf("%s: %+v", flag, e)

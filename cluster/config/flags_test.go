@@ -4,30 +4,33 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
+	"strconv"
 	"strings"
 	"testing"
 )
 
 // An unset shell variable in a flag must not start a single-master cluster.
 func TestEmptyFlags(t *testing.T) {
-	for name, set := range map[string]func(*Flags, *string){
-		"cluster":         func(f *Flags, v *string) { f.Cluster = v },
-		"host":            func(f *Flags, v *string) { f.Host = v },
-		"advertise-host":  func(f *Flags, v *string) { f.AdvertiseHost = v },
-		"properties-file": func(f *Flags, v *string) { f.PropertiesFile = v },
-		"data-dir":        func(f *Flags, v *string) { f.DataDir = v },
-		"log-level":       func(f *Flags, v *string) { f.LogLevel = v },
-		"token-file":      func(f *Flags, v *string) { f.AdminTokenFile = v },
+	for _, name := range []string{
+		"cluster", "host", "advertise-host", "properties-file", "data-dir", "log-level", "token-file",
 	} {
 		for _, value := range []string{"", "  "} {
 			host, dir := "box", t.TempDir()
-			f := Flags{Host: &host, DataDir: &dir}
-			set(&f, &value)
+			f := Flags{"host": host, "data-dir": dir}
+			f[name] = value
 			_, err := Load(Source{Flags: f, LookupEnv: func(string) (string, bool) { return "", false }})
 			var empty *EmptyFlagError
 			if !errors.As(err, &empty) || empty.Flag != name || !strings.Contains(err.Error(), "--"+name+" is empty") {
 				t.Errorf("--%s %q: %v", name, value, err)
 			}
+		}
+	}
+}
+
+func TestMisspelledAndMalformedFlagsAreRejected(t *testing.T) {
+	for name, want := range map[string]string{"prot": "unknown flag --prot", "port": "--port: "} {
+		if _, err := (world{flags: Flags{name: "x"}}).load(); err == nil || !strings.Contains(err.Error(), want) {
+			t.Errorf("--%s: %v, want %q", name, err, want)
 		}
 	}
 }
@@ -46,7 +49,7 @@ func TestListErrorsNameTheEntry(t *testing.T) {
 	}
 	load := func(list, host string, port int) error {
 		dir := t.TempDir()
-		_, err := Load(Source{Flags: Flags{Cluster: &list, Host: &host, Port: &port, DataDir: &dir},
+		_, err := Load(Source{Flags: Flags{"cluster": list, "host": host, "port": strconv.Itoa(port), "data-dir": dir},
 			LookupEnv: func(string) (string, bool) {
 				return "", false
 			}})

@@ -32,24 +32,6 @@ func (f format[T]) read(key, value string, dst *T) error {
 	return nil
 }
 
-// setting binds a property to the field that receives its value.
-type setting struct {
-	key, allowed string
-	set          func(value string) error
-	field        any  // the pointer that set writes to
-	mayDiffer    bool // between masters
-}
-
-func bind[T any](key string, dst *T, f format[T]) setting {
-	return setting{key, f.allowed, func(value string) error { return f.read(key, value, dst) }, dst, false}
-}
-
-// local marks a setting that affects no decision of the leader, and so is left out of Config.Policy.
-func (s setting) local() setting {
-	s.mayDiffer = true
-	return s
-}
-
 var (
 	text = format[string]{"", func(v string) (string, bool) { return v, true }}
 	list = format[[]string]{"", func(v string) ([]string, bool) { return splitList(v, ","), true }}

@@ -1,46 +1,13 @@
 package config
 
 import (
-	"cmp"
 	"net/netip"
 	"slices"
-	"time"
 
 	"raftmaster/transport/hosts"
 )
 
-// Flags holds a master's command line flags. A nil field means that the flag was not given.
-type Flags struct {
-	Cluster         *string
-	Host            *string
-	Port            *int
-	AdvertiseHost   *string
-	WebUIPort       *int
-	RESTPort        *int
-	PropertiesFile  *string
-	DataDir         *string
-	FailoverTimeout *time.Duration
-	LogLevel        *string
-	Forward         *bool
-	LogJSON         *bool
-	AdminTokenFile  *string
-	// Security holds the given flags of SecuritySettings, by name.
-	Security     map[string]string
-	EnableDrills bool
-	AwaitRestore *bool
-	Snapshots    SnapshotFlags
-}
-
-func (f Flags) checkNotEmpty() error {
-	flags := map[string]*string{
-		"cluster": f.Cluster, "host": f.Host, "advertise-host": f.AdvertiseHost, "properties-file": f.PropertiesFile,
-		"data-dir": f.DataDir, "log-level": f.LogLevel, "token-file": f.AdminTokenFile, "snapshot-dir": f.Snapshots.Dir,
-	}
-	for name, value := range f.Security {
-		flags[name] = &value
-	}
-	return checkNotEmpty(flags)
-}
+const envMasterOpts = "SPARK_MASTER_OPTS"
 
 // Source is the input of Load. Nil functions default to the process's environment and file system.
 type Source struct {
@@ -67,114 +34,115 @@ type masterLoader struct {
 // Load returns the validated configuration of a master.
 func Load(src Source) (Config, error) {
 	l := &masterLoader{loader: newLoader(src), cfg: Default()}
-	err := runSteps(
-		src.Flags.checkNotEmpty,
-		func() error { return l.readProperties("SPARK_MASTER_OPTS") },
-		func() error { return l.applySecurity(&l.cfg.Security) },
-		l.applyProperties, l.applyTLS, l.applyCluster, l.applyAddresses, l.applyFlags, l.applyDataDir,
-		func() error { return l.cfg.Validate() },
-	)
-	if err != nil {
+	if err := l.load(); err != nil {
 		return Config{}, err
 	}
 	slices.Sort(l.warnings)
 	l.recordSources()
-	l.cfg.Properties, l.cfg.PropertiesFile, l.cfg.Warnings = withoutSecrets(l.properties), l.file, l.warnings
+	l.cfg.Properties = withoutSecrets(l.properties)
+	l.cfg.PropertiesFile = l.file
+	l.cfg.Warnings = l.warnings
 	return l.cfg, nil
 }
 
-func (l *masterLoader) applyProperties() error {
-	c := &l.cfg
-	if err := l.apply(c.settings()); err != nil {
+func (l *masterLoader) load() error {
+	settings := l.cfg.settings()
+	if err := l.Flags.check(settings); err != nil {
 		return err
 	}
+	if err := l.readProperties(envMasterOpts); err != nil {
+		return err
+	}
+	if err := l.applySecurity(&l.cfg.Security); err != nil {
+		return err
+	}
+	if err := l.apply(settings); err != nil {
+		return err
+	}
+	l.listed = len(l.cfg.Cluster) > 0
+	l.adjust()
+	if err := l.completeAddresses(); err != nil {
+		return err
+	}
+	if err := l.chooseDataDir(); err != nil {
+		return err
+	}
+	return l.cfg.Validate()
+}
+
+// adjust derives and limits values, and warns about what has no effect.
+func (l *masterLoader) adjust() {
+	c := &l.cfg
 	if _, ok := l.properties[keyRecoveryTimeout]; !ok {
 		c.Deploy.RecoveryTimeout = c.Deploy.WorkerTimeout
 	}
 	l.adjustShared(&c.MessageMaxBytes, &c.UI.CommonUI)
 	clamp(l.loader, keyRESTBodySize, &c.REST.MaxBodyBytes, 0, DefaultRESTBodyBytes, "4 MiB")
 	c.UI.MetricsPaths = l.metricsPaths("master", "applications")
+
+	hasFlag := func(s setting) bool { return l.Flags[s.flag] != "" }
+	if c.Snapshots.Dir == "" && slices.ContainsFunc(c.Snapshots.settings(), hasFlag) {
+		l.warn("--snapshot-interval, --snapshot-keep and --snapshot-max-age have no effect without --snapshot-dir")
+	}
 	l.warnJVMOptions()
 	l.warnUnused(masterKeys(), noEffect, "spark.deploy.", "spark.master.", "spark.raftmaster.")
-	return nil
 }
 
-// applyCluster reads the list of masters, if there is one.
-func (l *masterLoader) applyCluster() (err error) {
-	if list := l.text(l.Flags.Cluster, optCluster); list != "" {
-		l.listed = true
-		l.cfg.Cluster, err = ParseCluster(list)
-	}
-	return err
-}
-
-// applyAddresses sets this master's own hosts and ports, and makes it the only master if there is no list.
-func (l *masterLoader) applyAddresses() error {
-	f, c := l.Flags, &l.cfg
-	c.Host = l.text(f.Host, optHost)
+// completeAddresses sets the hosts that were not given, and makes this master the only one if there is no list.
+func (l *masterLoader) completeAddresses() error {
+	c := &l.cfg
 	if old := l.env("SPARK_MASTER_IP"); old != "" && c.Host == "" {
-		l.warn("SPARK_MASTER_IP is deprecated, please use %s", optHost.env)
+		l.warn("SPARK_MASTER_IP is deprecated, please use SPARK_MASTER_HOST")
 		c.Host = old
 	}
-	c.Host = cmp.Or(c.Host, l.env(envLocalHost), l.env(envLocalIP))
-	if err := cmp.Or(l.port(&c.Port, f.Port, optPort), l.chooseHosts()); err != nil {
+	if c.Host == "" {
+		c.Host = l.firstEnv(envLocalHost, envLocalIP)
+	}
+	var err error
+	switch {
+	case c.AdvertiseHost == "":
+		c.AdvertiseHost, err = l.defaultAdvertiseHost()
+	case c.Host == "":
+		c.Host, err = l.localHost(c.Cluster)
+	}
+	if err != nil {
 		return err
+	}
+	if c.Host == "" {
+		c.Host = c.AdvertiseHost
+	}
+	if c.RESTHost == "" {
+		c.RESTHost = c.Host
+	}
+	if c.PublicHost == "" {
+		c.PublicHost = c.AdvertiseHost
 	}
 	if !l.listed {
 		c.Cluster = []Address{c.Advertise()}
 	}
-	c.WebUIHost = cmp.Or(l.env(envLocalIP), c.WebUIHost)
-	c.RESTHost = cmp.Or(c.RESTHost, c.Host)
-	c.PublicHost = cmp.Or(l.env(envPublicDNS), c.AdvertiseHost)
-	return cmp.Or(
-		checkHost("advertise-host", c.AdvertiseHost),
-		l.webPort(&c.WebUIPort, f.WebUIPort, optWebUIPort),
-		l.port(&c.RESTPort, f.RESTPort, optRESTPort),
-		l.boolean(&c.Forward, f.Forward, optForward),
-	)
+	return checkHost("advertise-host", c.AdvertiseHost)
 }
 
-// chooseHosts sets AdvertiseHost, and Host if it is empty.
-func (l *masterLoader) chooseHosts() (err error) {
+// defaultAdvertiseHost returns the host to advertise if none is given.
+func (l *masterLoader) defaultAdvertiseHost() (string, error) {
 	c := &l.cfg
-	c.AdvertiseHost = l.text(l.Flags.AdvertiseHost, optAdvertiseHost)
-	specific := c.Host != "" && !hosts.Wildcard(c.Host)
-	switch {
-	case c.AdvertiseHost != "":
-		if c.Host == "" {
-			c.Host, err = l.localHost(c.Cluster)
-		}
-	case specific:
-		c.AdvertiseHost = c.Host
+	inList := func(host string) bool { return slices.Contains(c.Cluster, Address{Host: host, Port: c.Port}) }
+	if c.Host != "" && !hosts.Wildcard(c.Host) {
 		// Spark's start-master.sh passes the full host name, whereas the list may have a short name or an address.
 		// Validate reports a master that is not listed under any.
-		if l.listed && !slices.Contains(c.Cluster, c.Advertise()) {
-			entry, _ := l.ownEntry(c.Cluster, c.Host, c.Port)
-			c.AdvertiseHost = cmp.Or(entry, c.Host)
+		if l.listed && !inList(c.Host) {
+			if entry, err := l.ownEntry(c.Cluster, c.Host, c.Port); err == nil {
+				return entry, nil
+			}
 		}
-	case l.listed:
-		// The default address decides if the list has several of this machine. Its absence is no problem here.
-		if c.AdvertiseHost, _ = l.LocalHost(); c.Host != "" || !slices.Contains(c.Cluster, c.Advertise()) {
-			c.AdvertiseHost, err = l.ownEntry(c.Cluster, c.Host, c.Port)
-		}
-	default:
-		c.AdvertiseHost, err = l.localHost(nil)
+		return c.Host, nil
 	}
-	c.Host = cmp.Or(c.Host, c.AdvertiseHost)
-	return err
-}
-
-// applyFlags sets the remaining values that have a flag.
-func (l *masterLoader) applyFlags() error {
-	f, c := l.Flags, &l.cfg
-	c.LogLevel = l.logLevel(f.LogLevel)
-	override(&c.LogJSON, f.LogJSON)
-	override(&c.FailoverTimeout, f.FailoverTimeout)
-	c.EnableDrills = f.EnableDrills
-	if err := l.boolean(&c.AwaitRestore, f.AwaitRestore, optAwaitRestore); err != nil {
-		return err
+	if !l.listed {
+		return l.localHost(nil)
 	}
-	c.AdminTokenFile = l.text(f.AdminTokenFile, optTokenFile)
-	l.applySnapshotFlags()
-	return nil
+	// The default address decides if the list has several of this machine. Its absence is no problem here.
+	if host, err := l.LocalHost(); err == nil && c.Host == "" && inList(host) {
+		return host, nil
+	}
+	return l.ownEntry(c.Cluster, c.Host, c.Port)
 }

@@ -3,6 +3,7 @@ package config
 import (
 	"errors"
 	"io/fs"
+	"maps"
 	"os"
 	"path/filepath"
 	"reflect"
@@ -14,7 +15,13 @@ import (
 	"raftmaster/fsm"
 )
 
-func ptr[T any](v T) *T { return &v }
+// with returns a copy of f that has one more flag.
+func (f Flags) with(name, value string) Flags {
+	out := Flags{}
+	maps.Copy(out, f)
+	out[name] = value
+	return out
+}
 
 // world is a fake environment and file system for Load.
 type world struct {
@@ -81,8 +88,8 @@ func TestPrecedence(t *testing.T) {
 	full := func() world {
 		return world{
 			flags: Flags{
-				WebUIPort: ptr(1111), RESTPort: ptr(1112), Host: ptr("flaghost"), DataDir: ptr("/flag"),
-				LogLevel: ptr("debug"),
+				"webui-port": "1111", "rest-port": "1112", "host": "flaghost", "data-dir": "/flag",
+				"log-level": "debug",
 			},
 			env: map[string]string{"SPARK_CONF_DIR": "/conf", "SPARK_MASTER_HOST": "envhost",
 				"SPARK_MASTER_WEBUI_PORT": "2222",
@@ -132,19 +139,19 @@ func TestFileOrder(t *testing.T) {
 	}
 	env := map[string]string{"SPARK_HOME": "/spark", "SPARK_CONF_DIR": "/conf"}
 	for _, c := range []struct {
-		env  map[string]string
-		file *string
-		want int
+		env   map[string]string
+		flags Flags
+		want  int
 	}{
-		{env, ptr("/mine.conf"), 1}, {env, nil, 2}, {map[string]string{"SPARK_HOME": "/spark"}, nil, 3},
+		{env, Flags{FlagPropertiesFile: "/mine.conf"}, 1}, {env, nil, 2}, {map[string]string{"SPARK_HOME": "/spark"}, nil, 3},
 	} {
 		if got := (world{
-			env: c.env, files: files, flags: Flags{PropertiesFile: c.file},
+			env: c.env, files: files, flags: c.flags,
 		}).mustLoad(t).Deploy.DefaultCores; got != c.want {
-			t.Errorf("%v %v: %d, want %d", c.env, c.file, got, c.want)
+			t.Errorf("%v %v: %d, want %d", c.env, c.flags, got, c.want)
 		}
 	}
-	if _, err := (world{flags: Flags{PropertiesFile: ptr("/no.conf")}}).load(); !errors.Is(err, fs.ErrNotExist) ||
+	if _, err := (world{flags: Flags{FlagPropertiesFile: "/no.conf"}}).load(); !errors.Is(err, fs.ErrNotExist) ||
 		!strings.Contains(err.Error(), "/no.conf") {
 		t.Errorf("missing --properties-file: got %v, want fs.ErrNotExist", err)
 	}
@@ -163,7 +170,7 @@ spark.deploy.spreadOut=FALSE
 log4j.something ignored
 spark.ui.reverseProxyUrl	http\://proxy/spark
 `
-	c := world{files: map[string]string{"/f": file}, flags: Flags{PropertiesFile: ptr("/f")}}.mustLoad(t)
+	c := world{files: map[string]string{"/f": file}, flags: Flags{FlagPropertiesFile: "/f"}}.mustLoad(t)
 	if c.UI.Title != "${HOME} and more" || c.Deploy.DefaultCores != 7 || c.Deploy.WorkerTimeout != 90*time.Second ||
 		c.Deploy.SpreadOutApps || c.UI.ReverseProxyURL != "http://proxy/spark" {
 		t.Errorf("%+v", c)
@@ -173,7 +180,7 @@ spark.ui.reverseProxyUrl	http\://proxy/spark
 		t.Errorf("warnings: %v", c.Warnings)
 	}
 	if _, err := (world{files: map[string]string{"/f": "spark.x \\uZZZZ"},
-		flags: Flags{PropertiesFile: ptr("/f")}}).load(); err == nil || !strings.Contains(err.Error(), "/f") {
+		flags: Flags{FlagPropertiesFile: "/f"}}).load(); err == nil || !strings.Contains(err.Error(), "/f") {
 		t.Errorf("malformed file: got %v, want an error with its path", err)
 	}
 }
@@ -377,12 +384,12 @@ func TestDataDir(t *testing.T) {
 	if c := systemd.mustLoad(t); c.DataDir != "/var/lib/rm/10.1.2.3-7077" {
 		t.Error(c.DataDir)
 	}
-	c := world{flags: Flags{Host: ptr("::1"), Cluster: ptr("[::1]:7077")},
+	c := world{flags: Flags{"host": "::1", "cluster": "[::1]:7077"},
 		env: map[string]string{"XDG_STATE_HOME": "/s"}}.mustLoad(t)
 	if c.DataDir != "/s/raftmaster/__1-7077" || c.MasterURL() != "spark://[::1]:7077" {
 		t.Errorf("%s %s", c.DataDir, c.MasterURL())
 	}
-	got := world{flags: Flags{AwaitRestore: ptr(true)}}.mustLoad(t).DataDir
+	got := world{flags: Flags{"await-restore": "true"}}.mustLoad(t).DataDir
 	want := filepath.Join("/home/spark", ".local", "state", "raftmaster", "10.1.2.3-7077")
 	if os.Getuid() == 0 {
 		want = "/var/lib/raftmaster/10.1.2.3-7077"
@@ -408,7 +415,7 @@ func TestAwaitRestoreFromEnvironment(t *testing.T) {
 	if c := w.mustLoad(t); !c.AwaitRestore || c.DataDir == "" {
 		t.Errorf("await restore: %v, data directory %q", c.AwaitRestore, c.DataDir)
 	}
-	w.flags.AwaitRestore = ptr(false)
+	w.flags = w.flags.with("await-restore", "false")
 	if w.mustLoad(t).AwaitRestore {
 		t.Error("the variable overrides the flag")
 	}

@@ -10,7 +10,6 @@ import (
 	"path/filepath"
 	"regexp"
 	"slices"
-	"strconv"
 	"strings"
 
 	"github.com/magiconair/properties"
@@ -26,20 +25,6 @@ const (
 	envLocalIP    = "SPARK_LOCAL_IP"
 	envLocalHost  = "SPARK_LOCAL_HOSTNAME"
 	envPublicDNS  = "SPARK_PUBLIC_DNS"
-)
-
-// option is a setting that can come from a property, an environment variable or both, besides its flag.
-type option struct{ key, env string }
-
-var (
-	optCluster  = option{"spark.raftmaster.cluster", "RAFTMASTER_CLUSTER"}
-	optLogLevel = option{"spark.raftmaster.log.level", "RAFTMASTER_LOG_LEVEL"}
-)
-
-// Properties that masters and workers share and that need more than parsing.
-const (
-	keyMessageSize = "spark.rpc.message.maxSize"
-	keyRedaction   = "spark.redaction.regex"
 )
 
 // loader reads the sources that masters and workers have in common, and collects warnings.
@@ -68,6 +53,7 @@ func newLoader(src Source) *loader {
 	if src.HomeDir == nil {
 		src.HomeDir = os.UserHomeDir
 	}
+	src.Flags = maps.Clone(src.Flags) // the loader removes a flag that is overridden
 	return &loader{Source: src, options: map[string]string{}, properties: map[string]string{}}
 }
 
@@ -79,16 +65,6 @@ func LookupIn(environ []string) func(name string) (string, bool) {
 		vars[name] = value
 	}
 	return func(name string) (string, bool) { v, ok := vars[name]; return v, ok }
-}
-
-// runSteps calls the functions in order until one fails.
-func runSteps(steps ...func() error) error {
-	for _, step := range steps {
-		if err := step(); err != nil {
-			return err
-		}
-	}
-	return nil
 }
 
 func (l *loader) warn(format string, args ...any) {
@@ -120,9 +96,11 @@ func (l *loader) readProperties(optsEnv string) error {
 			}
 		}
 	}
-	err := l.readFile()
+	if err := l.readFile(); err != nil {
+		return err
+	}
 	maps.Copy(l.properties, l.options)
-	return err
+	return nil
 }
 
 // warnJVMOptions warns about the options that only a JVM would use.
@@ -158,22 +136,26 @@ func (l *loader) parseFile(path string) (map[string]string, error) {
 
 // readFile reads --properties-file, which must exist, or else spark-defaults.conf if there is one.
 func (l *loader) readFile() error {
-	path := l.confFile("spark-defaults.conf")
-	override(&path, l.Flags.PropertiesFile)
+	path, explicit := l.Flags[FlagPropertiesFile]
+	if !explicit {
+		path = l.confFile("spark-defaults.conf")
+	}
 	file, err := l.parseFile(path)
-	if err != nil && (l.Flags.PropertiesFile != nil || !errors.Is(err, fs.ErrNotExist)) {
+	if !explicit && errors.Is(err, fs.ErrNotExist) {
+		return nil
+	}
+	if err != nil {
 		return err
 	}
-	if err == nil {
-		l.file = path
-	}
+	l.file = path
+	credentials := credentialKeys()
 	for key, value := range file {
 		if !strings.HasPrefix(key, "spark.") {
 			l.warn("%s: %s has no effect: only spark.* properties are read", path, key)
 			continue
 		}
 		value = strings.TrimSpace(value)
-		if credentialFile.MatchString(key) && value != "" && !filepath.IsAbs(value) {
+		if slices.Contains(credentials, key) && value != "" && !filepath.IsAbs(value) {
 			value = filepath.Join(filepath.Dir(path), value)
 		}
 		l.properties[key] = value
@@ -181,120 +163,19 @@ func (l *loader) readFile() error {
 	return nil
 }
 
-// credentialFile matches the properties that name a certificate, key or token file. In a properties file, such a path
-// is relative to that file, so that a directory of credentials works wherever it is copied.
-var credentialFile = regexp.MustCompile(`^spark\.raftmaster\.(admin\.tokenFile|\w+\.tls\.(cert|key|ca|\w+Ca))$`)
+// credentialKeys lists the properties that name a credential. Those of a master include those of a worker.
+func credentialKeys() []string {
+	return keysOf(slices.DeleteFunc(new(Config).settings(), func(s setting) bool { return !s.credential }))
+}
 
-// apply sets the fields of all settings whose property is present, in order.
-func (l *loader) apply(settings []setting) error {
-	for _, s := range settings {
-		if v, ok := l.properties[s.key]; ok {
-			if err := s.set(v); err != nil {
-				return err
-			}
+// firstEnv returns the value of the first of the variables that is set, or "".
+func (l *loader) firstEnv(names ...string) string {
+	for _, name := range names {
+		if value := l.env(name); value != "" {
+			return value
 		}
 	}
-	return nil
-}
-
-// lookup returns an option's value from a -D property, the environment or the file, in that order, with the name under
-// which it was found. The name is empty if the option is not set.
-func (l *loader) lookup(o option) (name, value string) {
-	if _, ok := l.options[o.key]; !ok && l.env(o.env) != "" {
-		return o.env, l.env(o.env)
-	}
-	if v, ok := l.properties[o.key]; ok {
-		return o.key, v
-	}
-	return "", ""
-}
-
-// text returns the flag's value if it was given, and otherwise the option's.
-func (l *loader) text(flag *string, o option) string {
-	if flag != nil {
-		return strings.TrimSpace(*flag)
-	}
-	_, v := l.lookup(o)
-	return v
-}
-
-// port sets dst from the flag or the option, if either is given.
-func (l *loader) port(dst, flag *int, o option) error {
-	if flag != nil {
-		*dst = *flag
-		return nil
-	}
-	// Kubernetes sets SPARK_MASTER_PORT=tcp://1.2.3.4:7077 in every pod if a service is named spark-master.
-	if name, v := l.lookup(o); name == o.env && strings.HasPrefix(v, "tcp://") {
-		service := strings.ReplaceAll(strings.ToLower(strings.TrimSuffix(name, "_PORT")), "_", "-")
-		l.warn("%s=%s has no effect: Kubernetes sets it for a service named %s", name, v, service)
-		o.env = ""
-	}
-	if name, v := l.lookup(o); name != "" {
-		return portNumber.read(name, v, dst)
-	}
-	return nil
-}
-
-// boolean sets dst from the flag or the option, if either is given.
-func (l *loader) boolean(dst, flag *bool, o option) error {
-	if name, v := l.lookup(o); name != "" && flag == nil {
-		return boolean.read(name, v, dst)
-	}
-	override(dst, flag)
-	return nil
-}
-
-// webPort is port for a master's web UI. In Spark the property overrides the flag, which its scripts always pass.
-// Here it overrides only a flag that repeats the default, the initial value of dst.
-func (l *loader) webPort(dst, flag *int, o option) error {
-	property, set := l.properties[o.key]
-	if set && flag != nil && *flag == *dst {
-		flag, o.env = nil, ""
-	}
-	err := l.port(dst, flag, o)
-	if set && property != strconv.Itoa(*dst) {
-		l.warn("%s has no effect: --webui-port or %s overrides it", o.key, o.env)
-	}
-	return err
-}
-
-// override sets dst to the flag's value if it was given.
-func override[T any](dst, flag *T) {
-	if flag != nil {
-		*dst = *flag
-	}
-}
-
-// logLevel returns the log level. Unless one is set, it warns that Spark's logging configuration does not apply.
-func (l *loader) logLevel(flag *string) string {
-	level := l.text(flag, optLogLevel)
-	for _, name := range []string{"log4j2.properties", "log4j.properties"} {
-		if _, err := l.ReadFile(l.confFile(name)); err == nil && level == "" {
-			l.warn("%s has no effect on this log, which goes to stderr: set %s", l.confFile(name), optLogLevel.env)
-		}
-	}
-	return strings.ToLower(cmp.Or(level, DefaultLogLevel))
-}
-
-// EmptyFlagError reports a flag with an empty value. The usual cause is an unset shell variable, and treating the flag
-// as absent could start a different cluster than intended.
-type EmptyFlagError struct {
-	Flag string // without dashes
-}
-
-func (e *EmptyFlagError) Error() string {
-	return fmt.Sprintf("--%s is empty: check for an unset shell variable, or omit the flag", e.Flag)
-}
-
-// checkNotEmpty returns an *EmptyFlagError if one of the flags, by name, is given but blank.
-func checkNotEmpty(flags map[string]*string) error {
-	for _, name := range slices.Sorted(maps.Keys(flags)) {
-		if v := flags[name]; v != nil && strings.TrimSpace(*v) == "" {
-			return &EmptyFlagError{Flag: name}
-		}
-	}
-	return nil
+	return ""
 }
 
 // clamp limits the value of a property to a range, with a warning that mentions the limit.
@@ -316,7 +197,8 @@ func (l *loader) adjustShared(messageBytes *int, ui *CommonUI) {
 	}
 	if _, err := regexp.Compile(ui.StringRedactionRegex); err != nil {
 		l.warn("%s is not a valid RE2 expression, redacting all values instead", keyStringRedaction)
-		ui.RedactionRegex, ui.StringRedactionRegex = "", ""
+		ui.RedactionRegex = ""
+		ui.StringRedactionRegex = ""
 	}
 }
 
@@ -333,16 +215,4 @@ func (l *loader) warnUnused(known []string, noEffect map[string]string, prefixes
 			l.warn("%s has no effect: unknown property", key)
 		}
 	}
-}
-
-// keysOf lists the properties of settings and options.
-func keysOf(settings []setting, options ...option) []string {
-	var keys []string
-	for _, s := range settings {
-		keys = append(keys, s.key)
-	}
-	for _, o := range options {
-		keys = append(keys, o.key)
-	}
-	return keys
 }

@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"errors"
 	"io/fs"
 	"maps"
@@ -19,7 +18,10 @@ var metricsClass = regexp.MustCompile(`^([^.]+)\.(sink|source)\.([^.]+)\.class$`
 // It returns the paths of the servlets, each mapped to the built-in route with the same content, and warns about all
 // other sinks and sources.
 func (l *loader) metricsPaths(instances ...string) map[string]string {
-	name := cmp.Or(l.properties[keyMetrics], l.confFile("metrics.properties"))
+	name := l.properties[keyMetrics]
+	if name == "" {
+		name = l.confFile("metrics.properties")
+	}
 	file, err := l.parseFile(name)
 	if err != nil && (l.properties[keyMetrics] != "" || !errors.Is(err, fs.ErrNotExist)) {
 		l.warn("%s has no effect: %v", keyMetrics, err) // Spark also starts without it
@@ -33,8 +35,12 @@ func (l *loader) metricsPaths(instances ...string) map[string]string {
 	}
 	for key := range values {
 		m := metricsClass.FindStringSubmatch(key)
-		if m == nil || m[1] != "*" && !slices.Contains(instances, m[1]) ||
-			m[3] == "servlet" || m[3] == "prometheusServlet" { // Spark recognizes the servlets by these names
+		if m == nil {
+			continue
+		}
+		ours := m[1] == "*" || slices.Contains(instances, m[1])
+		servlet := m[3] == "servlet" || m[3] == "prometheusServlet" // Spark recognizes them by these names
+		if !ours || servlet {
 			continue
 		}
 		if _, ok := file[key]; ok {
@@ -44,20 +50,33 @@ func (l *loader) metricsPaths(instances ...string) map[string]string {
 		}
 		l.warn("%s has no effect on this process: metrics are served only over HTTP; scrape /metrics", key)
 	}
+	return servletPaths(values, instances)
+}
+
+// servletPaths returns the result of metricsPaths for the properties of the metrics system.
+func servletPaths(values map[string]string, instances []string) map[string]string {
 	paths := map[string]string{}
-	for _, instance := range slices.Backward(instances) { // the first instance wins a path that several share
-		route, inherited := "/metrics/"+instance, ""
-		if instance == "worker" { // only a worker has no default path of its own for JSON
-			route, inherited = "/metrics", values["*.sink.servlet.path"]
+	add := func(path, route string) {
+		path = strings.Trim(path, "/ \t")
+		if path != "" {
+			paths["/"+path] = route
 		}
-		add := func(path, format string) {
-			if path = strings.Trim(path, "/ \t"); path != "" {
-				paths["/"+path] = route + format
+	}
+	for _, instance := range slices.Backward(instances) { // the first instance wins a path that several share
+		prometheus := values[instance+".sink.prometheusServlet.path"]
+		if prometheus == "" {
+			prometheus = values["*.sink.prometheusServlet.path"]
+		}
+		json := values[instance+".sink.servlet.path"]
+		route := "/metrics/" + instance
+		if instance == "worker" {
+			route = "/metrics"
+			if json == "" { // only a worker has no default path of its own for JSON
+				json = values["*.sink.servlet.path"]
 			}
 		}
-		const prometheus = ".sink.prometheusServlet.path"
-		add(cmp.Or(values[instance+prometheus], values["*"+prometheus]), "/prometheus/")
-		add(cmp.Or(values[instance+".sink.servlet.path"], inherited), "/json/")
+		add(prometheus, route+"/prometheus/")
+		add(json, route+"/json/")
 	}
 	if len(paths) == 0 {
 		return nil

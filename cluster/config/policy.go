@@ -4,7 +4,6 @@ import (
 	"crypto/sha256"
 	"fmt"
 	"math"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -16,9 +15,9 @@ const maxShownValue = 64
 // Policy returns the effective values, by property, of the settings that affect the leader's decisions, and of
 // Forward. They should be equal on all masters. Free text could contain a secret, so it is replaced by a hash.
 func (c Config) Policy() map[string]string {
-	policy := map[string]string{optForward.key: fmt.Sprint(c.Forward)}
-	for _, s := range append(c.settings(), c.Security.settings()...) {
-		if !s.mayDiffer {
+	policy := map[string]string{}
+	for _, s := range c.allSettings() {
+		if s.key != "" && !s.local {
 			policy[s.key] = s.describe()
 		}
 	}
@@ -31,7 +30,8 @@ func (c Config) SecurityPolicy() map[string]string {
 	s := c.Security
 	policy := map[string]string{sslPrefix + "rpc.enabled": fmt.Sprint(s.RPCSSL.Enabled)}
 	for key, value := range c.Policy() {
-		if key == keyAuthenticate || key == keyCrypto || s.Crypto && strings.HasPrefix(key, cryptoPrefix) {
+		usedByCrypto := s.Crypto && strings.HasPrefix(key, cryptoPrefix)
+		if key == keyAuthenticate || key == keyCrypto || usedByCrypto {
 			policy[key] = value
 		}
 	}
@@ -43,7 +43,7 @@ func (c Config) SecurityPolicy() map[string]string {
 
 func (s setting) describe() string {
 	var texts []string
-	switch v := reflect.ValueOf(s.field).Elem().Interface().(type) {
+	switch v := s.field.value().(type) {
 	case []string:
 		texts = slices.Clone(v)
 	case []*regexp.Regexp:
@@ -55,7 +55,7 @@ func (s setting) describe() string {
 			return "no limit" // masters of different releases compare this text
 		}
 		texts = []string{fmt.Sprint(v)}
-		if s.allowed != "" && len(texts[0]) <= maxShownValue {
+		if s.field.allowed != "" && len(texts[0]) <= maxShownValue {
 			return texts[0]
 		}
 	}

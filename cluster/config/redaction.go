@@ -9,8 +9,6 @@ import (
 	"raftmaster/cluster/security/redact"
 )
 
-const keyStringRedaction = "spark.redaction.string.regex"
-
 // Redactor returns the redactor for everything that a master shows, logs and stores.
 func (c *Config) Redactor() *redact.Redactor {
 	return newRedactor(&c.Security, c.UI.RedactionRegex, c.UI.StringRedactionRegex, c.Properties)
@@ -32,7 +30,8 @@ func newRedactor(s *SparkSecurity, names, texts string, properties map[string]st
 		keyAuthSecret: string(s.Secret),
 		keyJWSKey:     base64.RawURLEncoding.EncodeToString([]byte(s.JWSKey)),
 	}
-	if key := properties[keyJWSKey]; s.JWSKey == "" && key != redact.Mark { // A worker ignores the REST gateway's filter.
+	// A worker ignores the REST gateway's filter, and so has not decoded its key.
+	if key := properties[keyJWSKey]; s.JWSKey == "" && key != redact.Mark {
 		opts.Credentials[keyJWSKey] = key
 	}
 	for prefix, ssl := range map[string]*SSL{"spark.ssl.rpc.": &s.RPCSSL, "spark.ssl.standalone.": &s.WebSSL} {

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 	"text/template"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 )
@@ -18,129 +19,6 @@ import (
 var update = flag.Bool("update", false, "rewrite "+referenceFile)
 
 const referenceFile = "../../docs/reference/settings.md"
-
-// propertyDoc documents one property. A default in backquotes is checked against the code.
-type propertyDoc struct{ def, meaning string }
-
-var masterDocs = map[string]propertyDoc{
-	"spark.worker.timeout": {"`60`", "A worker without heartbeats for this long is DEAD. Give workers the same value."},
-	keyRecoveryTimeout:     {"the worker timeout", "How long a new leader waits for a worker that does not respond."},
-	"spark.raftmaster.app.timeout": {"`120s`",
-		"An application whose driver does not respond for this long is FAILED."},
-	"spark.raftmaster.failover.timeout": {"`500ms`",
-		"Flag `--failover-timeout`. Raft's heartbeat and election timeout, " +
-			"from 50ms to 1m, in ms without a unit. Keep it well above the longest CPU or disk stall."},
-	"spark.dead.worker.persistence":     {"`15`", "DEAD workers stay listed for n+1 worker timeouts."},
-	"spark.deploy.retainedApplications": {"`200`", "Finished applications to keep."},
-	"spark.deploy.retainedDrivers":      {"`200`", "Finished drivers to keep."},
-	"spark.deploy.maxExecutorRetries": {"`10`",
-		"Consecutive executor failures that fail an application with no running executor. Negative disables it."},
-	"spark.deploy.defaultCores":          {"unlimited", "Default of an application's `spark.cores.max`."},
-	"spark.deploy.maxDrivers":            {"unlimited", "Drivers that may run at once."},
-	"spark.deploy.spreadOut":             {"`true`", "Old name of the next."},
-	"spark.deploy.spreadOutApps":         {"`true`", "Spread executors across workers."},
-	"spark.deploy.spreadOutDrivers":      {"`true`", "Spread drivers across workers."},
-	"spark.deploy.workerSelectionPolicy": {"`CORES_FREE_DESC`", "Order in which workers are used."},
-	"spark.deploy.appIdPattern":          {"`app-%s-%04d`", "Format of application IDs."},
-	"spark.deploy.driverIdPattern":       {"`driver-%s-%04d`", "Format of driver IDs."},
-	"spark.deploy.appNumberModulo":       {"none", "Wraps the number in application IDs."},
-
-	"spark.master.useAppNameAsAppId.enabled": {"`false`",
-		"Use an application's name as its ID, unless it is taken."},
-	"spark.master.useDriverIdAsAppName.enabled": {"`false`", "Use a driver's ID as its application's name."},
-	"spark.raftmaster.driver.relaunchDelay": {"`0`",
-		"Delay before relaunching a supervised driver whose worker was lost, " +
-			"which gives an unreachable copy time to exit."},
-	"spark.raftmaster.state.maxSize": {"`256m`",
-		"Memory budget for workers, applications, executors, drivers and their history. " +
-			"One address may use half of what the others leave."},
-	"spark.decommission.enabled": {"`false`", "Allow decommissioning workers over HTTP."},
-
-	"spark.master.rest.enabled": {"`true`", "Serve the REST submission gateway."},
-	"spark.master.rest.host":    {"the host", "Bind address of the gateway."},
-	keyRESTBodySize:             {"`4m`", "Largest request; capped at 4 MiB."},
-	"spark.master.rest.allowedAppResourcePatterns": {"none",
-		"If set, a driver's jar must match one expression in full, with `..` resolved, over REST and RPC. It " +
-			"prevents mistakes and is no security boundary: Java options can run any command."},
-	"spark.raftmaster.rest.placeholderEnv": {"none", "Comma-separated environment variables of the master that a " +
-		"submission may reference as `{{NAME}}`. Spark 4 exposes all of them."},
-	"spark.raftmaster.rest.sparkVersion": {"`4.3.0`", "`serverSparkVersion` in responses."},
-	"spark.port.maxRetries":              {"`16`", "Higher ports to try if a port is in use."},
-	keyMessageSize:                       {"`16`", "Largest message from a registered peer in MiB; capped at 16."},
-
-	"spark.master.ui.title":                   {"none", "Page title."},
-	"spark.master.ui.historyServerUrl":        {"none", "Linked from finished applications."},
-	"spark.master.ui.decommission.allow.mode": {"`LOCAL`", "Clients that may call `POST /workers/kill/`."},
-	"spark.master.ui.visibleEnvVarPrefixes":   {"none", "Comma-separated prefixes of the environment variables shown."},
-	"spark.ui.killEnabled":                    {"`true`", "Show kill links."},
-	"spark.ui.reverseProxy":                   {"`false`", "Serve worker and application UIs through the master."},
-	"spark.ui.reverseProxyUrl":                {"none", "External URL of the proxy."},
-	"spark.ui.xXssProtection":                 {"`0`", "Value of `X-XSS-Protection`."},
-	"spark.ui.allowFramingFrom":               {"none", "Site that may frame the pages."},
-	"spark.ui.contentSecurityPolicy.enabled":  {"`true`", "Send `Content-Security-Policy`."},
-	keyRedaction: {"`" + DefaultRedactionRegex + "`",
-		"RE2 expression for values to hide. An invalid one hides all."},
-	keyStringRedaction: {"none", "RE2 expression for text to hide in logs and on pages."},
-
-	"spark.log.structuredLogging.enabled": {"`false`", "Spark's name of the next."},
-	"spark.raftmaster.log.json":           {"`false`", "Flag `--log-json`. Log one JSON object per line."},
-	"spark.raftmaster.snapshot.interval":  {"`1h`", "Flag `--snapshot-interval`. From 10s to 168h."},
-	"spark.raftmaster.snapshot.keep":      {"`48`", "Flag `--snapshot-keep`. Snapshot files to keep, up to 10000."},
-	"spark.raftmaster.snapshot.maxAge": {"`0`",
-		"Flag `--snapshot-max-age`. Older snapshot files are removed, except the newest. 0 disables it."},
-}
-
-// workerDocs omits the properties that mean the same as on a master.
-var workerDocs = map[string]propertyDoc{
-	"spark.worker.timeout":                    {"`60`", "The heartbeat interval is a quarter of it."},
-	"spark.worker.initialRegistrationRetries": {"`6`", "Registration retries at short intervals."},
-	"spark.worker.maxRegistrationRetries":     {"`16`", "Registration retries in total."},
-	"spark.worker.preferConfiguredMasterAddress": {"`false`",
-		"Use a master's configured address, not its advertised one."},
-	"spark.worker.executorStateSync.maxAttempts": {"`5`",
-		"Failed reports of an executor's state before an error is logged. Unlike Spark's worker, this one " +
-			"keeps retrying."},
-	"spark.worker.idPattern": {"`worker-%s-%s-%d`", "Format of the worker ID."},
-	"spark.network.timeout":  {"`120s`", "Default of the next."},
-	"spark.rpc.askTimeout":   {"`120s`", "Timeout of requests to a master."},
-	"spark.worker.driverTerminateTimeout": {"`10s`",
-		"Timeout of each step of stopping a driver, in ms without a unit."},
-	"spark.raftmaster.driver.masterTimeout": {"`0`",
-		"Stop a supervised driver that no leader has confirmed for this long, " +
-			"so that it is relaunched; 0 means never."},
-	"spark.worker.cleanup.enabled":     {"true with Spark 4", "Remove the directories of finished applications."},
-	"spark.worker.cleanup.interval":    {"`1800`", "Time between cleanups."},
-	"spark.worker.cleanup.appDataTtl":  {"`604800`", "Age at which a directory is removed."},
-	"spark.decommission.enabled":       {"`false`", "Decommission the worker on a signal."},
-	"spark.worker.decommission.signal": {"`PWR`", "That signal."},
-	keyShuffleService:                  {"`false`", "Run Spark's external shuffle service."},
-	"spark.shuffle.service.port":       {"`7337`", "Its port."},
-	"spark.worker.resourcesFile":       {"none", "Custom resources, in Spark's JSON format."},
-
-	"spark.executor.logs.rolling.strategy": {"none", "Rolling of executor logs."},
-	keyRollingInterval:                     {"`daily`", "Rolling period, at least 60 seconds."},
-	keyRollingSize:                         {"`1m`", "Rolling size, at least 80 KiB."},
-
-	"spark.executor.logs.rolling.maxRetainedFiles":     {"`-1`", "Rolled files to keep; 0 or less keeps all."},
-	"spark.executor.logs.rolling.enableCompression":    {"`false`", "Compress rolled files with gzip."},
-	"spark.worker.ui.retainedExecutors":                {"`1000`", "Finished executors to show."},
-	"spark.worker.ui.retainedDrivers":                  {"`1000`", "Finished drivers to show."},
-	"spark.worker.ui.compressedLogFileLengthCacheSize": {"`100`", "Compressed log lengths to cache, plus 2000."},
-}
-
-var securityDocs = map[string]propertyDoc{
-	keyAuthenticate: {"`false`", "Authenticate all RPC connections and those between masters with the shared secret: " +
-		"`_SPARK_AUTH_SECRET`, else `spark.authenticate.secret`."},
-	keyCrypto:                                {"`false`", "Use AuthEngine, which also encrypts, instead of SASL."},
-	"spark.network.crypto.authEngineVersion": {"`1`", "Version of AuthEngine."},
-	"spark.network.crypto.cipher":            {"`" + CipherCTR + "`", "Only GCM detects altered data."},
-	"spark.network.crypto.saslFallback":      {"`true`", "Allow peers that use SASL, without encryption."},
-	"spark.rpc.sasl.timeout":                 {"`30s`", "Default of the next."},
-	"spark.network.auth.rpcTimeout":          {"`30s`", "Timeout of the handshake."},
-	keyUIFilters: {"none", "Require a JWS for the web UI, signed with the base64url key of at least 32 bytes in `" +
-		keyJWSKey + "`."},
-	keyRESTFilters: {"none", "The same for the REST gateway."},
-}
 
 // silent lists settings that Spark reads and that are ignored without a warning. A trailing * matches any suffix.
 var silent = []struct{ reason, names string }{
@@ -163,30 +41,75 @@ var silent = []struct{ reason, names string }{
 
 func code(names ...string) string { return "`" + strings.Join(names, "`, `") + "`" }
 
-// propertyTable renders the documented settings and returns the keys of the others. It shows the allowed values where
-// the default does not make them obvious.
-func propertyTable(t *testing.T, settings []setting, docs map[string]propertyDoc) (table string, others []string) {
+// documentedDefault returns the default of s, which another of the settings for the same field may declare.
+func documentedDefault(s setting, settings []setting) (text string, literal bool) {
+	for _, other := range settings {
+		switch {
+		case other.field.ptr != s.field.ptr:
+			continue
+		case other.defDoc != "":
+			return other.defDoc, false
+		case other.def == unlimited:
+			return "unlimited", false
+		case other.def != "":
+			return other.def, true
+		}
+	}
+	return "none", false
+}
+
+// flagLinks holds the pages that explain a flag.
+var flagLinks = map[string]string{"forward": "../operations/applications.md#one-address"}
+
+// flagRows renders the flags that are not in the table of properties or of TLS. The template describes those that are
+// only flags.
+func flagRows(settings []setting) string {
+	var rows strings.Builder
+	for _, s := range settings {
+		onlyFlag := s.key == "" && s.env == "" && s.defDoc == ""
+		if s.flag == "" || s.doc != "" || onlyFlag || slices.Contains(keysOf(new(Config).tlsSettings()), s.key) {
+			continue
+		}
+		name := code("--" + s.flag)
+		if link, ok := flagLinks[s.flag]; ok {
+			name = "[" + name + "](" + link + ")"
+		}
+		def, _ := documentedDefault(s, settings)
+		fmt.Fprintf(&rows, "| %s | %s | %s |\n", name, nameCells(s), def)
+	}
+	return rows.String()
+}
+
+// nameCells renders the variable and the property of a setting.
+func nameCells(s setting) string { return strings.ReplaceAll(code(s.env)+" | "+code(s.key), "``", "") }
+
+// propertyTable renders the settings that have a doc. It shows the allowed values where the default does not make them
+// obvious.
+func propertyTable(t *testing.T, settings []setting) string {
 	t.Helper()
 	obvious := []string{"", boolean.allowed, anyInt.allowed, nonNegative.allowed, positive.allowed, portCount.allowed,
 		timeout.allowed, byteSize.allowed, messageSize.allowed}
-	table = "| Property | Default | Meaning |\n|---|---|---|\n"
+	table := "| Property | Default | Meaning |\n|---|---|---|\n"
 	for _, s := range settings {
-		doc, ok := docs[s.key]
-		if !ok {
-			others = append(others, s.key)
+		if s.doc == "" {
+			if s.key != "" && s.flag == "" {
+				t.Errorf("%s is read but not documented", s.key)
+			}
 			continue
 		}
-		if !slices.Contains(obvious, s.allowed) && !strings.HasPrefix(doc.meaning, "Flag ") {
-			doc.meaning += " Must be " + s.allowed + "."
+		meaning := s.doc
+		if s.flag != "" {
+			meaning = "Flag " + code("--"+s.flag) + ". " + meaning
+		} else if !slices.Contains(obvious, s.field.allowed) {
+			meaning += " Must be " + s.field.allowed + "."
 		}
-		table += fmt.Sprintf("| `%s` | %s | %s |\n", s.key, strings.ReplaceAll(doc.def, "|", `\|`), doc.meaning)
-	}
-	for key := range docs {
-		if !slices.Contains(keysOf(settings), key) {
-			t.Errorf("%s is documented but not read", key)
+		def, literal := documentedDefault(s, settings)
+		if literal {
+			def = code(strings.ReplaceAll(def, "|", `\|`))
 		}
+		table += fmt.Sprintf("| `%s` | %s | %s |\n", s.key, def, meaning)
 	}
-	return table, others
+	return table
 }
 
 // warnedList renders a list of ignored properties, grouped by reason.
@@ -205,30 +128,25 @@ func warnedList(reasons map[string]string) string {
 
 func generateReference(t *testing.T) string {
 	t.Helper()
-	masterTable, undocumented := propertyTable(t, new(Config).settings(), masterDocs)
-	workerTable, shared := propertyTable(t, new(Worker).settings(), workerDocs)
-	securityTable, others := propertyTable(t, new(SparkSecurity).settings(), securityDocs)
-	for _, key := range slices.Concat(undocumented, shared, others) {
-		if _, ok := masterDocs[key]; !ok {
-			t.Errorf("%s is read but not documented", key)
+	master, worker := new(Config).settings(), new(Worker).settings()
+	var workerOnly, shared []setting
+	for _, s := range worker {
+		if s.doc != "" && slices.ContainsFunc(master, func(m setting) bool { return m.key == s.key && m.doc == s.doc }) {
+			shared = append(shared, s)
+		} else {
+			workerOnly = append(workerOnly, s)
 		}
+	}
+	var tlsRows []map[string]string
+	for _, s := range new(Config).tlsSettings() {
+		tlsRows = append(tlsRows, map[string]string{"Flag": s.flag, "Env": s.env, "Property": s.key, "Help": s.help})
 	}
 	var silentRows []map[string]string
 	for _, group := range silent {
 		silentRows = append(silentRows,
 			map[string]string{"Reason": group.reason, "Names": code(strings.Fields(group.names)...)})
 	}
-	options := map[string]option{
-		"AwaitRestore": optAwaitRestore,
-		"Cluster":      optCluster, "Host": optHost, "AdvertiseHost": optAdvertiseHost, "Port": optPort,
-		"WebUIPort": optWebUIPort, "RESTPort": optRESTPort, "DataDir": optDataDir, "TokenFile": optTokenFile,
-		"SnapshotDir": optSnapshotDir, "LogLevel": optLogLevel, "WorkerPort": optWorkerPort,
-		"WorkerWebUIPort": optWorkerWebUIPort, "WorkerCores": optWorkerCores, "WorkerMemory": optWorkerMemory,
-		"WorkDir": optWorkDir, "Forward": optForward,
-	}
-	tmpl, err := template.New("settings.md.tmpl").Funcs(template.FuncMap{"option": func(name string) string {
-		return strings.ReplaceAll(code(options[name].env)+" | "+code(options[name].key), "``", "")
-	}}).Option("missingkey=error").ParseFiles("testdata/settings.md.tmpl")
+	tmpl, err := template.New("settings.md.tmpl").Option("missingkey=error").ParseFiles("testdata/settings.md.tmpl")
 	if err != nil {
 		t.Fatal(err)
 	}
@@ -236,10 +154,11 @@ func generateReference(t *testing.T) string {
 	maps.Copy(warned, workerNoEffect)
 	var out strings.Builder
 	err = tmpl.Execute(&out, map[string]any{
-		"Master": Default(), "Worker": defaultWorker(""), "LogLevels": strings.Join(logLevels, ", "),
-		"MasterTable": masterTable, "WorkerTable": workerTable, "Shared": code(shared...),
-		"TLS": SecuritySettings, "TLSExample": tlsSetting("web-tls-client-ca", ""),
-		"SecurityTable": securityTable, "SSLVariables": code(slices.Sorted(maps.Values(sslPasswordVariables))...),
+		"MasterFlags": flagRows(master), "MasterTable": propertyTable(t, master), "Cluster": nameCells(clusterNames),
+		"WorkerFlags": flagRows(worker), "WorkerTable": propertyTable(t, workerOnly), "Shared": code(keysOf(shared)...),
+		"LogLevels": strings.Join(logLevels, ", "), "TLS": tlsRows, "TLSExample": tlsRows[len(tlsRows)-1],
+		"SecurityTable":  propertyTable(t, new(SparkSecurity).settings()),
+		"SSLVariables":   code(slices.Sorted(maps.Values(sslPasswordVariables))...),
 		"RejectedIfTrue": warnedList(rejectedIfTrue), "RejectedIfSet": warnedList(rejectedIfSet),
 		"Warned": warnedList(warned), "Silent": silentRows,
 	})
@@ -268,25 +187,34 @@ func TestReference(t *testing.T) {
 // Setting a property to its documented default must not change the default configuration.
 func TestDocumentedDefaults(t *testing.T) {
 	master, worker := Default(), defaultWorker("4.3.0")
-	check := func(settings []setting, docs map[string]propertyDoc) {
+	for _, settings := range [][]setting{master.allSettings(), worker.settings()} {
 		for _, s := range settings {
-			doc, ok := docs[s.key]
-			if !ok {
-				doc = masterDocs[s.key]
-			}
-			if !strings.HasPrefix(doc.def, "`") {
+			def, literal := documentedDefault(s, settings)
+			if !literal {
 				continue
 			}
-			err := s.set(strings.Trim(doc.def, "`"))
+			err := s.field.set(s.key, def)
 			if err != nil || !reflect.DeepEqual(master, Default()) ||
 				!reflect.DeepEqual(worker, defaultWorker("4.3.0")) {
-				t.Fatalf("%s is not the default of %s (error: %v)", doc.def, s.key, err)
+				t.Fatalf("%s is not the default of %s (error: %v)", def, s.name(), err)
 			}
 		}
 	}
-	check(master.settings(), masterDocs)
-	check(worker.settings(), workerDocs)
-	check(master.Security.settings(), securityDocs)
+}
+
+// The parser of a property does not see a flag that is a number or a duration, so only valid can check its range.
+func TestDeclarationsAreComplete(t *testing.T) {
+	for _, s := range append(new(Config).settings(), new(Worker).settings()...) {
+		if (s.flag == "") != (s.help == "") {
+			t.Errorf("%s: a flag needs help, and help needs a flag", s.name())
+		}
+		switch s.field.value().(type) {
+		case int, time.Duration:
+			if s.flag != "" && s.valid == nil {
+				t.Errorf("--%s has no valid function", s.flag)
+			}
+		}
+	}
 }
 
 // Every setting that Spark's master or worker reads must appear in the reference, by name or by pattern.
@@ -326,11 +254,11 @@ func TestSilentSettingsProduceNoWarning(t *testing.T) {
 		}
 	}
 	files := map[string]string{"/f": file}
-	if c := (world{files: files, flags: Flags{PropertiesFile: ptr("/f")}}).mustLoad(t); len(c.Warnings) > 0 {
+	if c := (world{files: files, flags: Flags{FlagPropertiesFile: "/f"}}).mustLoad(t); len(c.Warnings) > 0 {
 		t.Errorf("master warnings: %q", c.Warnings)
 	}
 	if _, warnings := (workerWorld{files: files,
-		flags: WorkerFlags{PropertiesFile: ptr("/f")}}).mustLoad(t); len(warnings) > 0 {
+		flags: Flags{FlagPropertiesFile: "/f"}}).mustLoad(t); len(warnings) > 0 {
 		t.Errorf("worker warnings: %q", warnings)
 	}
 }

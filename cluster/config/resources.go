@@ -20,7 +20,8 @@ func (r REST) AllowsResource(url string) bool {
 	if len(r.AllowedAppResources) == 0 {
 		return true
 	}
-	parts, resolved := resourceParts.FindStringSubmatch(url), url
+	parts := resourceParts.FindStringSubmatch(url)
+	resolved := url
 	if p := pathSyntax.Replace(parts[2]); strings.Contains(p, "..") {
 		resolved = parts[1] + path.Clean(p) + parts[3]
 	}

@@ -80,22 +80,43 @@ type SparkSecurity struct {
 
 // DefaultSparkSecurity returns Spark's defaults, in which all protection is disabled.
 func DefaultSparkSecurity() SparkSecurity {
-	return SparkSecurity{AuthTimeout: 30 * time.Second, AuthEngineVersion: 1, Cipher: CipherCTR, SASLFallback: true}
+	var s SparkSecurity
+	applyDefaults(s.settings())
+	return s
 }
 
-// settings binds the properties other than secrets and spark.ssl.* to s.
+// settings declares the properties other than secrets and spark.ssl.*.
 func (s *SparkSecurity) settings() []setting {
-	return []setting{
-		bind(keyAuthenticate, &s.Authenticate, boolean),
-		bind(keyCrypto, &s.Crypto, boolean),
-		bind("spark.network.crypto.authEngineVersion", &s.AuthEngineVersion, intRange(1, 2, "1 or 2")),
-		bind("spark.network.crypto.cipher", &s.Cipher, oneOf(CipherCTR, CipherGCM)),
-		bind("spark.network.crypto.saslFallback", &s.SASLFallback, boolean),
-		bind("spark.rpc.sasl.timeout", &s.AuthTimeout, timeout).local(),
-		bind("spark.network.auth.rpcTimeout", &s.AuthTimeout, timeout).local(),
-		bind(keyUIFilters, &s.UIFilter, filters),
-		bind(keyRESTFilters, &s.RESTFilter, filters),
-	}
+	return []setting{{
+		key: keyAuthenticate, field: bind(&s.Authenticate, boolean), def: "false",
+		doc: "Authenticate all RPC connections and those between masters with the shared secret: `" + envAuthSecret +
+			"`, else `" + keyAuthSecret + "`.",
+	}, {
+		key: keyCrypto, field: bind(&s.Crypto, boolean), def: "false",
+		doc: "Use AuthEngine, which also encrypts, instead of SASL.",
+	}, {
+		key: "spark.network.crypto.authEngineVersion", field: bind(&s.AuthEngineVersion, intRange(1, 2, "1 or 2")),
+		def: "1",
+		doc: "Version of AuthEngine.",
+	}, {
+		key: "spark.network.crypto.cipher", field: bind(&s.Cipher, oneOf(CipherCTR, CipherGCM)), def: CipherCTR,
+		doc: "Only GCM detects altered data.",
+	}, {
+		key: "spark.network.crypto.saslFallback", field: bind(&s.SASLFallback, boolean), def: "true",
+		doc: "Allow peers that use SASL, without encryption.",
+	}, {
+		key: "spark.rpc.sasl.timeout", field: bind(&s.AuthTimeout, timeout), local: true,
+		doc: "Default of the next.",
+	}, {
+		key: "spark.network.auth.rpcTimeout", field: bind(&s.AuthTimeout, timeout), def: "30s", local: true,
+		doc: "Timeout of the handshake.",
+	}, {
+		key: keyUIFilters, field: bind(&s.UIFilter, filters),
+		doc: "Require a JWS for the web UI, signed with the base64url key of at least 32 bytes in `" + keyJWSKey + "`.",
+	}, {
+		key: keyRESTFilters, field: bind(&s.RESTFilter, filters),
+		doc: "The same for the REST gateway.",
+	}}
 }
 
 var filters = format[bool]{
@@ -159,13 +180,20 @@ var (
 func (l *loader) applySecurity(s *SparkSecurity, ignored ...string) error {
 	*s = DefaultSparkSecurity()
 	read := slices.DeleteFunc(s.settings(), func(x setting) bool { return slices.Contains(ignored, x.key) })
-	return runSteps(
-		func() error { return l.rejectUnsupported(ignored) },
-		func() error { return l.apply(read) },
-		func() error { return l.applySecret(s) },
-		func() error { return l.applyJWSKey(s) },
-		func() error { return l.applySSL(s, !slices.Contains(ignored, keyUIFilters)) },
-	)
+	if err := l.rejectUnsupported(ignored); err != nil {
+		return err
+	}
+	if err := l.apply(read); err != nil {
+		return err
+	}
+	if err := l.applySecret(s); err != nil {
+		return err
+	}
+	if err := l.applyJWSKey(s); err != nil {
+		return err
+	}
+	hasWebUI := !slices.Contains(ignored, keyUIFilters)
+	return l.applySSL(s, hasWebUI)
 }
 
 // securityKeys lists the properties that applySecurity reads, other than spark.ssl.*.
@@ -177,7 +205,8 @@ func securityKeys() []string {
 // rejectUnsupported returns a *SecurityError for the first unsupported security setting that is not in ignored.
 func (l *loader) rejectUnsupported(ignored []string) error {
 	for _, key := range l.propertyNames() {
-		replacement, enabled := rejectedIfSet[key], l.properties[key] != ""
+		replacement := rejectedIfSet[key]
+		enabled := l.properties[key] != ""
 		if r, ok := rejectedIfTrue[key]; ok {
 			replacement = r
 			if err := boolean.read(key, l.properties[key], &enabled); err != nil {
@@ -203,7 +232,8 @@ func (l *loader) applySecret(s *SparkSecurity) error {
 	name := envAuthSecret
 	secret, _ := l.LookupEnv(name) // Spark does not trim it
 	if secret == "" {
-		name, secret = keyAuthSecret, l.properties[keyAuthSecret]
+		name = keyAuthSecret
+		secret = l.properties[name]
 	}
 	_, explicit := l.properties[keyAuthenticate]
 	switch {
@@ -220,10 +250,12 @@ func (l *loader) applySecret(s *SparkSecurity) error {
 	case secret != "":
 		l.warn("%s has no effect: %s is false", name, keyAuthenticate)
 	}
-	for _, x := range s.settings() {
-		_, set := l.properties[x.key]
-		if _, known := l.properties[keyCrypto]; set && !known && strings.HasPrefix(x.key, cryptoPrefix) {
-			l.warn("%s has no effect: %s is not set", x.key, keyCrypto)
+	if _, decided := l.properties[keyCrypto]; decided {
+		return nil
+	}
+	for _, key := range keysOf(s.settings()) {
+		if _, set := l.properties[key]; set && strings.HasPrefix(key, cryptoPrefix) {
+			l.warn("%s has no effect: %s is not set", key, keyCrypto)
 		}
 	}
 	return nil
@@ -248,8 +280,8 @@ func (l *loader) applyJWSKey(s *SparkSecurity) error {
 
 // IsSecretProperty reports whether a property holds one of the secrets or passwords of SparkSecurity.
 func IsSecretProperty(key string) bool {
-	return key == keyAuthSecret || strings.HasPrefix(key, "spark."+jwsFilter+".") ||
-		strings.HasPrefix(key, sslPrefix) && strings.HasSuffix(key, "Password")
+	sslPassword := strings.HasPrefix(key, sslPrefix) && strings.HasSuffix(key, "Password")
+	return sslPassword || key == keyAuthSecret || strings.HasPrefix(key, "spark."+jwsFilter+".")
 }
 
 // withoutSecrets returns a copy of properties in which the values of IsSecretProperty are redacted.
@@ -266,7 +298,7 @@ func withoutSecrets(properties map[string]string) map[string]string {
 // LoadSecurity returns only the security settings of Load, and the warnings about them.
 func LoadSecurity(src Source) (s SparkSecurity, warnings []string, err error) {
 	l := newLoader(src)
-	if err = l.readProperties("SPARK_MASTER_OPTS"); err != nil {
+	if err := l.readProperties(envMasterOpts); err != nil {
 		return s, nil, err
 	}
 	l.warnings = nil

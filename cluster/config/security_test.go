@@ -23,10 +23,10 @@ func (w securityWorld) loadAs(role string) (SparkSecurity, string, error) {
 	files := map[string]string{"/f": strings.Join(strings.Fields(w.properties), "\n")}
 	switch role {
 	case "master":
-		c, err := world{env: w.env, files: files, flags: Flags{PropertiesFile: ptr("/f")}}.load()
+		c, err := world{env: w.env, files: files, flags: Flags{FlagPropertiesFile: "/f"}}.load()
 		return c.Security, strings.Join(c.Warnings, "\n"), err
 	case "worker":
-		c, warnings, err := workerWorld{env: w.env, files: files, flags: WorkerFlags{PropertiesFile: ptr("/f")}}.load()
+		c, warnings, err := workerWorld{env: w.env, files: files, flags: Flags{FlagPropertiesFile: "/f"}}.load()
 		if err != nil {
 			return SparkSecurity{}, "", err
 		}
@@ -36,7 +36,7 @@ func (w securityWorld) loadAs(role string) (SparkSecurity, string, error) {
 		}
 		return c.Security, strings.Join(lines, "\n"), nil
 	}
-	c, err := LoadClient(world{env: w.env, files: files, flags: Flags{PropertiesFile: ptr("/f")}}.source(), nil)
+	c, err := LoadClient(world{env: w.env, files: files, flags: Flags{FlagPropertiesFile: "/f"}}.source(), nil)
 	return c.Security, strings.Join(c.Warnings, "\n"), err
 }
 
@@ -182,7 +182,7 @@ func TestSecuritySettingsWithoutEffectProduceWarnings(t *testing.T) {
 func TestSecretsAreNotPrinted(t *testing.T) {
 	file := authenticated + rpcStore + jwsProperties + "spark.ui.filters=" + jwsFilter +
 		" spark.ssl.rpc.keyStorePassword=hunter2 spark.ssl.ui.keyPassword=hunter2 spark.redaction.regex=nothing"
-	c := world{flags: Flags{PropertiesFile: ptr("/f")},
+	c := world{flags: Flags{FlagPropertiesFile: "/f"},
 		files: map[string]string{"/f": strings.ReplaceAll(file, " ", "\n")}}.mustLoad(t)
 	data, err := json.Marshal(c)
 	if err != nil {

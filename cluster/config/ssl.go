@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"crypto/tls"
 	"fmt"
 	"regexp"
@@ -63,16 +62,19 @@ var sslNames = []string{
 var otherSSLPrefixes = []string{"spark.ssl.historyServer.", "spark.ssl.ui.", "spark.ssl.useNodeLocalConf"}
 
 // applySSL reads spark.ssl.rpc.* and, for a program with a web UI, spark.ssl.standalone.*.
-func (l *loader) applySSL(s *SparkSecurity, web bool) (err error) {
+func (l *loader) applySSL(s *SparkSecurity, web bool) error {
 	var inherit bool
-	if err := l.apply([]setting{bind(sslPrefix+"enabled", &inherit, boolean)}); err != nil {
+	err := l.readProperty(sslPrefix+"enabled", bind(&inherit, boolean))
+	if err != nil {
 		return err
 	}
-	if s.RPCSSL, err = (sslReader{l, sslRPCPrefix, inherit}).read(); err != nil {
+	s.RPCSSL, err = sslReader{l, sslRPCPrefix, inherit}.read()
+	if err != nil {
 		return err
 	}
 	if web {
-		if s.WebSSL, err = (sslReader{l, sslWebPrefix, inherit}).read(); err != nil {
+		s.WebSSL, err = sslReader{l, sslWebPrefix, inherit}.read()
+		if err != nil {
 			return err
 		}
 	}
@@ -90,7 +92,8 @@ func (l *loader) checkSSLKeys(inherit bool) error {
 		}
 		prefix := prefixes[i]
 		_, switched := l.properties[prefix+"enabled"]
-		switch known := slices.Contains(sslNames, key[len(prefix):]); {
+		known := slices.Contains(sslNames, key[len(prefix):])
+		switch {
 		case !known && strings.HasSuffix(key, "enabled") && !strings.EqualFold(l.properties[key], "false"):
 			return &SecurityError{Key: key, Replacement: sslRPCPrefix + "enabled or " + sslWebPrefix + "enabled"}
 		case !known:
@@ -149,18 +152,22 @@ func (l *loader) substitute(value string) string {
 func (r sslReader) read() (SSL, error) {
 	rpc := r.prefix == sslRPCPrefix
 	s := SSL{Enabled: r.inherit && !rpc, Prefix: r.prefix} // RPC does not inherit the switch
-	if err := r.apply([]setting{bind(r.prefix+"enabled", &s.Enabled, boolean)}); err != nil || !s.Enabled {
+	if err := r.readProperty(r.prefix+"enabled", bind(&s.Enabled, boolean)); err != nil {
 		return SSL{}, err
 	}
+	if !s.Enabled {
+		return SSL{}, nil
+	}
 	var openSSL bool
-	for name, set := range map[string]func(key, value string) error{
-		"protocol":          func(k, v string) error { return tlsVersion.read(k, v, &s.Version) },
-		"enabledAlgorithms": func(k, v string) error { return cipherSuites.read(k, v, &s.CipherSuites) },
-		"needClientAuth":    func(k, v string) error { return boolean.read(k, v, &s.NeedClientAuth) },
-		"openSslEnabled":    func(k, v string) error { return boolean.read(k, v, &openSSL) },
-	} {
+	fields := map[string]field{
+		"protocol":          bind(&s.Version, tlsVersion),
+		"enabledAlgorithms": bind(&s.CipherSuites, cipherSuites),
+		"needClientAuth":    bind(&s.NeedClientAuth, boolean),
+		"openSslEnabled":    bind(&openSSL, boolean),
+	}
+	for name, f := range fields {
 		if key, value := r.get(name); key != "" {
-			if err := set(key, value); err != nil {
+			if err := f.set(key, value); err != nil {
 				return SSL{}, err
 			}
 		}
@@ -175,26 +182,38 @@ func (r sslReader) read() (SSL, error) {
 		s.NeedClientAuth = false
 		r.warn("%s has no effect on RPC: Spark's clients present no certificate; use %s", key, keyAuthenticate)
 	}
-	return s, r.readFiles(&s, rpc, openSSL)
+	if err := r.readFiles(&s, rpc, openSSL); err != nil {
+		return SSL{}, err
+	}
+	return s, nil
 }
 
 // readFiles selects the files as Spark does: RPC prefers PEM, and the web UI prefers the key store.
 func (r sslReader) readFiles(s *SSL, rpc, openSSL bool) error {
-	store, key, chain := r.text("keyStore"), r.text("privateKey"), r.text("certChain")
-	switch pem := key != "" && chain != ""; {
+	store := r.text("keyStore")
+	key, chain := r.text("privateKey"), r.text("certChain")
+	pem := key != "" && chain != ""
+	switch {
 	case pem && rpc && !openSSL && store == "": // TransportConf.sslRpcEnabledAndKeysAreValid
 		return fmt.Errorf("%sprivateKey requires %[1]sopenSslEnabled=true, as in Spark", r.prefix)
 	case pem && (rpc || store == ""):
-		s.PrivateKey, s.CertChain, s.KeyPassword = key, chain, Secret(r.text("privateKeyPassword"))
+		s.PrivateKey = key
+		s.CertChain = chain
+		s.KeyPassword = Secret(r.text("privateKeyPassword"))
 	case store != "":
-		s.KeyStore, s.KeyStorePassword = store, Secret(r.text("keyStorePassword"))
-		s.KeyPassword = cmp.Or(Secret(r.text("keyPassword")), s.KeyStorePassword)
+		s.KeyStore = store
+		s.KeyStorePassword = Secret(r.text("keyStorePassword"))
+		s.KeyPassword = Secret(r.text("keyPassword"))
+		if s.KeyPassword == "" {
+			s.KeyPassword = s.KeyStorePassword
+		}
 	default:
 		return fmt.Errorf("TLS is enabled for %s* but there is no key: set %[1]skeyStore, or %[1]sprivateKey and "+
 			"%[1]scertChain (spark.ssl.* applies only if spark.ssl.enabled is true)", r.prefix)
 	}
 	if rpc && s.KeyStore != "" || s.NeedClientAuth {
-		s.TrustStore, s.TrustStorePassword = r.text("trustStore"), Secret(r.text("trustStorePassword"))
+		s.TrustStore = r.text("trustStore")
+		s.TrustStorePassword = Secret(r.text("trustStorePassword"))
 	} else if name, _ := r.get("trustStore"); rpc && strings.HasPrefix(name, r.prefix) {
 		r.warn("%s has no effect: with PEM files, Spark trusts the certificates in %scertChain", name, r.prefix)
 	}

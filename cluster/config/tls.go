@@ -1,9 +1,9 @@
 package config
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
+	"slices"
 	"strings"
 
 	"raftmaster/transport/hosts"
@@ -26,86 +26,76 @@ type ClusterTLS struct {
 	Optional bool
 }
 
-// SecuritySetting describes a TLS setting by its flag, environment variable, property and help text.
-type SecuritySetting struct {
-	Flag, Env, Property, Help string
+// tlsSettings declares the TLS settings of a master.
+func (c *Config) tlsSettings() []setting {
+	cluster, rest := &c.ClusterTLS, &c.RESTTLS
+	mode := tlsSetting("cluster-tls-mode", field{ptr: (*tlsMode)(&cluster.Optional)},
+		"required (default), or optional while masters without a certificate remain")
+	mode.read = cluster.readMode
+	return append([]setting{
+		tlsFile("cluster-tls-cert", &cluster.Cert, "PEM certificate that enables mutual TLS between masters"),
+		tlsFile("cluster-tls-key", &cluster.Key, "PEM key of --cluster-tls-cert"),
+		tlsFile("cluster-tls-ca", &cluster.CA, "PEM CA of all masters' certificates"),
+		tlsSetting("cluster-tls-name", bind(&cluster.Name, text),
+			"name in every master's certificate (default: its host in --cluster)"),
+		mode,
+		tlsFile("web-tls-peer-ca", &c.PeerCA,
+			"PEM CA of the HTTPS pages of workers and applications (default: all configured CAs)"),
+		tlsFile("rest-tls-cert", &rest.Cert, "PEM certificate that enables HTTPS for the REST gateway"),
+		tlsFile("rest-tls-key", &rest.Key, "PEM key of --rest-tls-cert"),
+		tlsFile("rest-tls-client-ca", &rest.CA, "PEM CA; requires client certificates for the REST gateway"),
+	}, webTLSSettings(&c.WebTLS)...)
 }
 
-// WebSettings lists the TLS settings of the web UI, which masters and workers share.
-var WebSettings = []SecuritySetting{
-	tlsSetting("web-tls-cert", "PEM certificate that enables HTTPS for the web UI"),
-	tlsSetting("web-tls-key", "PEM key of --web-tls-cert"),
-	tlsSetting("web-tls-client-ca", "PEM CA; requires client certificates for the web UI"),
+// webTLSSettings declares the TLS settings of the web UI, which masters and workers share.
+func webTLSSettings(web *TLSFiles) []setting {
+	return []setting{
+		tlsFile("web-tls-cert", &web.Cert, "PEM certificate that enables HTTPS for the web UI"),
+		tlsFile("web-tls-key", &web.Key, "PEM key of --web-tls-cert"),
+		tlsFile("web-tls-client-ca", &web.CA, "PEM CA; requires client certificates for the web UI"),
+	}
 }
 
-// SecuritySettings lists the TLS settings of a master.
-var SecuritySettings = append([]SecuritySetting{
-	tlsSetting("cluster-tls-cert", "PEM certificate that enables mutual TLS between masters"),
-	tlsSetting("cluster-tls-key", "PEM key of --cluster-tls-cert"),
-	tlsSetting("cluster-tls-ca", "PEM CA of all masters' certificates"),
-	tlsSetting("cluster-tls-name", "name in every master's certificate (default: its host in --cluster)"),
-	tlsSetting("cluster-tls-mode", "required (default), or optional while masters without a certificate remain"),
-	tlsSetting("web-tls-peer-ca", "PEM CA of the HTTPS pages of workers and applications (default: all configured CAs)"),
-	tlsSetting("rest-tls-cert", "PEM certificate that enables HTTPS for the REST gateway"),
-	tlsSetting("rest-tls-key", "PEM key of --rest-tls-cert"),
-	tlsSetting("rest-tls-client-ca", "PEM CA; requires client certificates for the REST gateway"),
-}, WebSettings...)
+var tlsFlagToKey = strings.NewReplacer("client-ca", "clientCa", "peer-ca", "peerCa", "-", ".")
 
 // tlsSetting derives the other names from the flag: --web-tls-client-ca is RAFTMASTER_WEB_TLS_CLIENT_CA and
 // spark.raftmaster.web.tls.clientCa.
-func tlsSetting(flag, help string) SecuritySetting {
-	toProperty := strings.NewReplacer("client-ca", "clientCa", "peer-ca", "peerCa", "-", ".")
-	return SecuritySetting{
-		Flag:     flag,
-		Env:      "RAFTMASTER_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_")),
-		Property: "spark.raftmaster." + toProperty.Replace(flag),
-		Help:     help,
+func tlsSetting(flag string, f field, help string) setting {
+	return setting{
+		flag:  flag,
+		env:   "RAFTMASTER_" + strings.ToUpper(strings.ReplaceAll(flag, "-", "_")),
+		key:   "spark.raftmaster." + tlsFlagToKey.Replace(flag),
+		field: f, local: true, help: help,
 	}
 }
 
-// tlsValues returns the values of settings by flag name. flags holds the flags that were given.
-func (l *loader) tlsValues(settings []SecuritySetting, flags map[string]string) map[string]string {
-	v := map[string]string{}
-	for _, s := range settings {
-		var flag *string
-		if value, ok := flags[s.Flag]; ok {
-			flag = &value
-		}
-		v[s.Flag] = l.text(flag, option{s.Property, s.Env})
-	}
-	return v
+// tlsFile is tlsSetting for the path of a PEM file.
+func tlsFile(flag string, dst *string, help string) setting {
+	s := tlsSetting(flag, bind(dst, text), help)
+	s.credential = true
+	return s
 }
 
-func webTLS(v map[string]string) TLSFiles {
-	return TLSFiles{v["web-tls-cert"], v["web-tls-key"], v["web-tls-client-ca"]}
+// tlsMode is ClusterTLS.Optional as it is written.
+type tlsMode bool
+
+func (optional tlsMode) String() string {
+	if optional {
+		return "optional"
+	}
+	return "required"
 }
 
-// tlsFields returns the fields that SecuritySettings set, in that order.
-func (c *Config) tlsFields() []*string {
-	cluster, rest, web, mode := &c.ClusterTLS, &c.RESTTLS, &c.WebTLS, "required"
-	if cluster.Optional {
-		mode = "optional"
+// readMode reads --cluster-tls-mode. The certificate and the name must have been read.
+func (t *ClusterTLS) readMode(l *loader, s setting) error {
+	_, mode := l.lookup(s)
+	if mode != "" && mode != "required" && mode != "optional" {
+		return invalid(s.flag, mode, "required or optional")
 	}
-	return []*string{&cluster.Cert, &cluster.Key, &cluster.CA, &cluster.Name, &mode, &c.PeerCA,
-		&rest.Cert, &rest.Key, &rest.CA, &web.Cert, &web.Key, &web.CA}
-}
-
-func (l *masterLoader) applyTLS() error {
-	v := l.tlsValues(SecuritySettings, l.Flags.Security)
-	c, mode := &l.cfg, v["cluster-tls-mode"]
-	c.WebTLS, c.PeerCA = webTLS(v), v["web-tls-peer-ca"]
-	c.RESTTLS = TLSFiles{v["rest-tls-cert"], v["rest-tls-key"], v["rest-tls-client-ca"]}
-	c.ClusterTLS = ClusterTLS{
-		TLSFiles: TLSFiles{v["cluster-tls-cert"], v["cluster-tls-key"], v["cluster-tls-ca"]},
-		Name:     v["cluster-tls-name"],
-		Optional: mode == "optional",
-	}
-	switch {
-	case mode != "" && mode != "required" && mode != "optional":
-		return invalid("cluster-tls-mode", mode, "required or optional")
-	case (c.ClusterTLS.Name != "" || mode != "") && !c.ClusterTLS.On():
+	if (t.Name != "" || mode != "") && !t.On() {
 		return errors.New("--cluster-tls-name and --cluster-tls-mode cannot be used without --cluster-tls-cert")
 	}
+	t.Optional = mode == "optional"
 	return nil
 }
 
@@ -139,10 +129,16 @@ func (c Config) restAuthenticates() bool { return c.Security.RESTFilter || c.RES
 
 // validateTLS rejects incomplete TLS settings, which would protect less than they appear to.
 func (c Config) validateTLS() error {
-	err := cmp.Or(c.ClusterTLS.validate("cluster-tls"), validateWeb(c.WebTLS, c.Security), c.RESTTLS.validate("rest-tls"))
-	switch {
-	case err != nil:
+	if err := c.ClusterTLS.validate("cluster-tls"); err != nil {
 		return err
+	}
+	if err := validateWeb(c.WebTLS, c.Security); err != nil {
+		return err
+	}
+	if err := c.RESTTLS.validate("rest-tls"); err != nil {
+		return err
+	}
+	switch {
 	case c.ClusterTLS.On() && c.ClusterTLS.CA == "":
 		return errors.New("TLS between masters requires --cluster-tls-ca")
 	case c.RESTTLS.On() && !c.RESTEnabled:
@@ -154,34 +150,53 @@ func (c Config) validateTLS() error {
 // Exposures describes, one sentence each, the unauthenticated access that this master's ports allow. Ports on loopback
 // are not reported. readsNeedToken means that the token file has a token with RoleRead.
 func (c Config) Exposures(readsNeedToken bool) []string {
-	var out []string
-	add := func(exposed bool, port string, a Address, text string) {
-		if exposed && !hosts.Loopback(a.Host) {
-			out = append(out, fmt.Sprintf("%s %s: %s", port, a, text))
-		}
-	}
-	const raftAccess = "so any client can read and overwrite the cluster state and depose the leader"
-	cluster := Address{c.Host, c.Port}
-	spark := c.Security
-	add(!spark.Authenticate && !c.ClusterTLS.On(), "cluster port", cluster,
-		"masters are not authenticated (no spark.authenticate or --cluster-tls-cert), "+raftAccess)
-	add(!spark.Authenticate && c.ClusterTLS.On() && c.ClusterTLS.Optional, "cluster port", cluster,
-		"masters need not authenticate (--cluster-tls-mode=optional), "+raftAccess)
-	add(!spark.Authenticate, "cluster port", cluster,
-		"any client can register workers and run applications; set spark.authenticate")
-	add(spark.Authenticate && !spark.RPCSSL.Enabled && (!spark.Crypto || spark.SASLFallback), "cluster port", cluster,
-		"Spark's RPC can be read and altered on the network; set spark.network.crypto.enabled=true and "+
-			"spark.network.crypto.saslFallback=false")
-	add(c.RESTEnabled && !c.restAuthenticates() && !c.Security.Authenticate, "REST port", Address{c.RESTHost, c.RESTPort},
-		"any client can run programs on the workers; set --rest-tls-client-ca, "+keyRESTFilters+
-			" or spark.master.rest.enabled=false")
-	add(c.RESTEnabled && c.Security.RESTFilter && !c.RESTTLS.On(), "REST port", Address{c.RESTHost, c.RESTPort},
-		"tokens are sent unencrypted (no --rest-tls-cert)")
 	open := "everything, including the log"
 	if c.Security.Authenticate || c.AdminTokenFile != "" {
 		open = "the state of the cluster"
 	}
-	return append(out, c.webExposures(readsNeedToken, open+"; add a read token to --token-file")...)
+	web := c.webExposures(readsNeedToken, open+"; add a read token to --token-file")
+	return slices.Concat(c.clusterExposures(), c.restExposures(), web)
+}
+
+func (c Config) clusterExposures() []string {
+	if hosts.Loopback(c.Host) {
+		return nil
+	}
+	s := c.Security
+	prefix := fmt.Sprintf("cluster port %s: ", Address{c.Host, c.Port})
+	if s.Authenticate {
+		alwaysAuthEngine := s.Crypto && !s.SASLFallback
+		if s.RPCSSL.Enabled || alwaysAuthEngine {
+			return nil
+		}
+		return []string{prefix + "Spark's RPC can be read and altered on the network; " +
+			"set spark.network.crypto.enabled=true and spark.network.crypto.saslFallback=false"}
+	}
+	const raftAccess = "so any client can read and overwrite the cluster state and depose the leader"
+	var out []string
+	switch {
+	case !c.ClusterTLS.On():
+		out = append(out,
+			prefix+"masters are not authenticated (no spark.authenticate or --cluster-tls-cert), "+raftAccess)
+	case c.ClusterTLS.Optional:
+		out = append(out, prefix+"masters need not authenticate (--cluster-tls-mode=optional), "+raftAccess)
+	}
+	return append(out, prefix+"any client can register workers and run applications; set spark.authenticate")
+}
+
+func (c Config) restExposures() []string {
+	if !c.RESTEnabled || hosts.Loopback(c.RESTHost) {
+		return nil
+	}
+	prefix := fmt.Sprintf("REST port %s: ", Address{c.RESTHost, c.RESTPort})
+	switch {
+	case !c.restAuthenticates() && !c.Security.Authenticate:
+		return []string{prefix + "any client can run programs on the workers; set --rest-tls-client-ca, " +
+			keyRESTFilters + " or spark.master.rest.enabled=false"}
+	case c.Security.RESTFilter && !c.RESTTLS.On():
+		return []string{prefix + "tokens are sent unencrypted (no --rest-tls-cert)"}
+	}
+	return nil
 }
 
 // WorkerExposures is like Exposures for the web UI of a worker whose settings c holds.
@@ -193,11 +208,14 @@ func (c Config) webExposures(readsNeedToken bool, open string) (out []string) {
 	if hosts.Loopback(c.WebUIHost) {
 		return nil
 	}
-	s, prefix := c.Security, fmt.Sprintf("web UI %s: ", Address{c.WebUIHost, c.WebUIPort})
-	if !readsNeedToken && c.WebTLS.CA == "" && !s.WebSSL.NeedClientAuth && !s.UIFilter {
+	s := c.Security
+	prefix := fmt.Sprintf("web UI %s: ", Address{c.WebUIHost, c.WebUIPort})
+	needsCertificate := c.WebTLS.CA != "" || s.WebSSL.NeedClientAuth
+	if !readsNeedToken && !needsCertificate && !s.UIFilter {
 		out = append(out, prefix+"any client can read "+open+" or set --web-tls-client-ca")
 	}
-	if (c.AdminTokenFile != "" || s.UIFilter) && !c.WebTLS.On() && !s.WebSSL.Enabled {
+	usesTokens := c.AdminTokenFile != "" || s.UIFilter
+	if usesTokens && !c.WebTLS.On() && !s.WebSSL.Enabled {
 		out = append(out, prefix+"tokens are sent unencrypted (no --web-tls-cert)")
 	}
 	return out

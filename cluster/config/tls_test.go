@@ -8,8 +8,7 @@ import (
 
 func loadSecure(t *testing.T, env map[string]string, flags map[string]string) (Config, error) {
 	t.Helper()
-	host, dir := "box", t.TempDir()
-	return Load(Source{Flags: Flags{Host: &host, DataDir: &dir, Security: flags},
+	return Load(Source{Flags: Flags(flags).with("host", "box").with("data-dir", t.TempDir()),
 		LookupEnv: func(name string) (string, bool) { v, ok := env[name]; return v, ok }})
 }
 

@@ -2,7 +2,6 @@ package config
 
 import (
 	"bytes"
-	"cmp"
 	"crypto/sha256"
 	"errors"
 	"fmt"
@@ -68,7 +67,10 @@ func ParseWorkerTokens(data []byte) ([]Token, error) {
 	first, _, _ := bytes.Cut(data, []byte("\n"))
 	if line := strings.TrimSpace(string(first)); !strings.HasPrefix(line, "#") && len(strings.Fields(line)) < 2 {
 		token, err := singleToken(data)
-		if err := cmp.Or(err, checkStrength(token)); err != nil {
+		if err != nil {
+			return nil, err
+		}
+		if err := checkStrength(token); err != nil {
 			return nil, err
 		}
 		return []Token{{Name: SingleTokenName, Role: RoleOperate, Sum: sha256.Sum256([]byte(token))}}, nil
@@ -86,17 +88,16 @@ func ParseWorkerTokens(data []byte) ([]Token, error) {
 		t, err := parseTokenLine(text)
 		switch {
 		case err != nil:
-		case names[t.Name]:
-			err = errors.New("duplicate name")
-		case sums[t.Sum]:
-			err = errors.New("duplicate token")
-		case len(out) == maxTokens:
-			err = fmt.Errorf("more than %d tokens", maxTokens)
-		}
-		if err != nil {
 			return nil, fmt.Errorf("line %d: %w", i+1, err)
+		case names[t.Name]:
+			return nil, fmt.Errorf("line %d: duplicate name", i+1)
+		case sums[t.Sum]:
+			return nil, fmt.Errorf("line %d: duplicate token", i+1)
+		case len(out) == maxTokens:
+			return nil, fmt.Errorf("line %d: more than %d tokens", i+1, maxTokens)
 		}
-		names[t.Name], sums[t.Sum] = true, true
+		names[t.Name] = true
+		sums[t.Sum] = true
 		out = append(out, t)
 	}
 	return out, nil
@@ -125,7 +126,8 @@ func checkStrength(token string) error {
 	if len(characters) < minTokenLength {
 		return fmt.Errorf("the token is shorter than %d characters; %s", minTokenLength, help)
 	}
-	if slices.Sort(characters); len(slices.Compact(characters)) < minTokenVariety {
+	slices.Sort(characters)
+	if len(slices.Compact(characters)) < minTokenVariety {
 		return fmt.Errorf("the token has fewer than %d different characters; %s", minTokenVariety, help)
 	}
 	return nil
@@ -152,11 +154,11 @@ func singleToken(data []byte) (string, error) {
 
 // ReadTokens reads and parses a master's token file, which must not be accessible to other users.
 func ReadTokens(path string) ([]Token, error) {
-	var tokens []Token
 	data, err := ReadFileSoon(path, maxTokenFileBytes, true)
-	if err == nil {
-		tokens, err = ParseTokens(data)
+	if err != nil {
+		return nil, fmt.Errorf("read token file %s: %w", path, err)
 	}
+	tokens, err := ParseTokens(data)
 	if err != nil {
 		return nil, fmt.Errorf("read token file %s: %w", path, err)
 	}
@@ -174,17 +176,17 @@ func (c Config) CheckTokenFile() error {
 
 // ReadTokenFile reads a client's token from the first line of a file. The line must be a single word of at most 4 KiB.
 func ReadTokenFile(path string) (string, error) {
-	var token string
 	data, err := ReadSecretFile(path, maxTokenBytes+1)
-	if err == nil {
-		token, err = singleToken(bytes.TrimPrefix(data, byteOrderMark))
-	}
-	if len(strings.Fields(token)) > 1 {
-		err = errors.New("the first line has several words: a client's file holds only the token, without " +
-			"name and role")
-	}
 	if err != nil {
 		return "", fmt.Errorf("read token file %s: %w", path, err)
+	}
+	token, err := singleToken(bytes.TrimPrefix(data, byteOrderMark))
+	if err != nil {
+		return "", fmt.Errorf("read token file %s: %w", path, err)
+	}
+	if len(strings.Fields(token)) > 1 {
+		return "", fmt.Errorf("read token file %s: the first line has several words: "+
+			"a client's file holds only the token, without name and role", path)
 	}
 	return token, nil
 }

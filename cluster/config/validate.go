@@ -12,66 +12,89 @@ import (
 	"raftmaster/transport/hosts"
 )
 
-// Bounds of the failover timeout. Below the minimum, scheduling delays on a busy machine look like a dead leader.
-const (
-	minFailoverTimeout = 50 * time.Millisecond
-	maxFailoverTimeout = time.Minute
-)
-
-var logLevels = []string{"trace", "debug", "info", "warn", "error"}
-
-func checkRange[T cmp.Ordered](name string, v, low, high T) error {
-	if v < low || v > high {
-		return invalid(name, v, fmt.Sprintf("from %v to %v", low, high))
+// inRange returns a setting.valid for a value from low to high.
+func inRange[T cmp.Ordered](v *T, low, high T) func(name string) error {
+	return func(name string) error {
+		if *v < low || *v > high {
+			return invalid(name, *v, fmt.Sprintf("from %v to %v", low, high))
+		}
+		return nil
 	}
-	return nil
 }
 
-// check reports an invalid value unless ok is true.
-func check(ok bool, name string, value any, allowed string) error {
-	if !ok {
-		return invalid(name, value, allowed)
+// isPort returns a setting.valid for a port number.
+func isPort(v *int) func(name string) error { return inRange(v, 0, math.MaxUint16) }
+
+// above0 returns a setting.valid for a positive value.
+func above0[T int | time.Duration](v *T) func(name string) error {
+	return func(name string) error {
+		if *v <= 0 {
+			return invalid(name, *v, "positive")
+		}
+		return nil
 	}
-	return nil
 }
 
-func checkLogLevel(level string) error {
-	return check(slices.Contains(logLevels, level), "log-level", strconv.Quote(level),
-		"one of "+strings.Join(logLevels, ", "))
+// among returns a setting.valid for one of the allowed words.
+func among(v *string, allowed []string) func(name string) error {
+	return func(name string) error {
+		if !slices.Contains(allowed, *v) {
+			return invalid(name, strconv.Quote(*v), "one of "+strings.Join(allowed, ", "))
+		}
+		return nil
+	}
 }
 
 // Validate returns the first error in a Config. Load calls it.
 func (c Config) Validate() error {
-	const distinct = "different from the cluster port"
-	d := c.Deploy
-	var restErr error
-	if c.RESTEnabled {
-		restErr = cmp.Or(
-			check(c.RESTPort != c.Port || c.Port == 0, "rest-port", c.RESTPort, distinct),
-			checkHost("spark.master.rest.host", c.RESTHost),
-		)
+	if err := validateEach(c.settings()); err != nil {
+		return err
 	}
-	return cmp.Or(
-		checkRange("port", c.Port, 0, math.MaxUint16),
-		check(c.Port != 0 || c.Ephemeral, "port", 0, "fixed on a master that keeps its state: set --port"),
-		checkRange("webui-port", c.WebUIPort, 0, math.MaxUint16),
-		checkRange("rest-port", c.RESTPort, 0, math.MaxUint16),
-		check(c.WebUIPort != c.Port || c.Port == 0, "webui-port", c.WebUIPort, distinct),
-		checkRange("failover-timeout", c.FailoverTimeout, minFailoverTimeout, maxFailoverTimeout),
-		checkLogLevel(c.LogLevel),
-		check(c.DataDir != "" || c.Ephemeral, "data-dir", `""`, "a directory"),
-		c.Snapshots.validate(c.DataDir),
-		checkHost("host", c.Host),
-		restErr,
-		check(d.WorkerTimeout > 0, "spark.worker.timeout", d.WorkerTimeout, "positive"),
-		check(d.RecoveryTimeout > 0, keyRecoveryTimeout, d.RecoveryTimeout, "positive"),
-		check(d.AppTimeout > 0, "spark.raftmaster.app.timeout", d.AppTimeout, "positive"),
-		check(d.DefaultCores > 0, "spark.deploy.defaultCores", d.DefaultCores, "positive"),
-		checkRange(keyMessageSize, c.MessageMaxBytes, 1, MaxMessageBytes),
-		c.validateTLS(),
-		c.validateCluster(),
-		c.validateReachable(),
-	)
+	if err := c.validateListeners(); err != nil {
+		return err
+	}
+	if err := c.validateDirectories(); err != nil {
+		return err
+	}
+	if err := c.validateTLS(); err != nil {
+		return err
+	}
+	if err := c.validateCluster(); err != nil {
+		return err
+	}
+	return c.validateReachable()
+}
+
+func (c Config) validateListeners() error {
+	const distinct = "different from the cluster port"
+	if c.Port == 0 && !c.Ephemeral {
+		return invalid("port", 0, "fixed on a master that keeps its state: set --port")
+	}
+	if c.Port != 0 && c.WebUIPort == c.Port {
+		return invalid("webui-port", c.WebUIPort, distinct)
+	}
+	if err := checkHost("host", c.Host); err != nil {
+		return err
+	}
+	if !c.RESTEnabled {
+		return nil
+	}
+	if c.Port != 0 && c.RESTPort == c.Port {
+		return invalid("rest-port", c.RESTPort, distinct)
+	}
+	return checkHost(keyRESTHost, c.RESTHost)
+}
+
+func (c Config) validateDirectories() error {
+	if c.DataDir == "" && !c.Ephemeral {
+		return invalid("data-dir", `""`, "a directory")
+	}
+	dataDir := strings.TrimRight(c.DataDir, "/")
+	if dataDir != "" && strings.HasPrefix(c.Snapshots.Dir+"/", dataDir+"/") {
+		return invalid("snapshot-dir", strconv.Quote(c.Snapshots.Dir),
+			"outside the data directory, preferably on another disk")
+	}
+	return nil
 }
 
 // validateCluster checks that the cluster list contains this master and has no duplicates.

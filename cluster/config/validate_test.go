@@ -1,6 +1,7 @@
 package config
 
 import (
+	"strconv"
 	"strings"
 	"testing"
 	"time"
@@ -72,19 +73,19 @@ func TestInvalidFlagsAndEnvironment(t *testing.T) {
 		w    world
 		want string
 	}{
-		{"port", world{flags: Flags{Port: ptr(0), DataDir: ptr("/d")}}, "port=0"},
-		{"port too high", world{flags: Flags{Port: ptr(65536)}}, "port=65536"},
+		{"port", world{flags: Flags{"port": "0", "data-dir": "/d"}}, "port=0"},
+		{"port too high", world{flags: Flags{"port": "65536"}}, "port=65536"},
 		{"port variable", world{env: map[string]string{"SPARK_MASTER_PORT": "spark"}}, "SPARK_MASTER_PORT=spark"},
-		{"UI on the cluster port", world{flags: Flags{WebUIPort: ptr(7077)}}, "different from the cluster port"},
-		{"host with port", world{flags: Flags{Host: ptr("a:7077")}}, "without a port"},
-		{"empty advertise host", world{flags: Flags{AdvertiseHost: ptr("x y")}}, "advertise-host"},
-		{"snapshot interval", world{flags: Flags{Snapshots: SnapshotFlags{Interval: ptr(time.Second)}}},
+		{"UI on the cluster port", world{flags: Flags{"webui-port": "7077"}}, "different from the cluster port"},
+		{"host with port", world{flags: Flags{"host": "a:7077"}}, "without a port"},
+		{"empty advertise host", world{flags: Flags{"advertise-host": "x y"}}, "advertise-host"},
+		{"snapshot interval", world{flags: Flags{"snapshot-interval": "1s"}},
 			"snapshot-interval"},
-		{"snapshot age", world{flags: Flags{Snapshots: SnapshotFlags{MaxAge: ptr(-time.Second)}}}, "snapshot-max-age"},
-		{"snapshot count", world{flags: Flags{Snapshots: SnapshotFlags{Keep: ptr(0)}}}, "snapshot-keep"},
+		{"snapshot age", world{flags: Flags{"snapshot-max-age": "-1s"}}, "snapshot-max-age"},
+		{"snapshot count", world{flags: Flags{"snapshot-keep": "0"}}, "snapshot-keep"},
 		{"snapshots inside the data",
-			world{flags: Flags{DataDir: ptr("/d"), Snapshots: SnapshotFlags{Dir: ptr("/d/s")}}}, "snapshot-dir"},
-		{"failover", world{flags: Flags{FailoverTimeout: ptr(time.Millisecond)}}, "failover-timeout"},
+			world{flags: Flags{"data-dir": "/d", "snapshot-dir": "/d/s"}}, "snapshot-dir"},
+		{"failover", world{flags: Flags{"failover-timeout": "1ms"}}, "failover-timeout"},
 	} {
 		_, err := c.w.load()
 		if err == nil || !strings.Contains(err.Error(), c.want) {
@@ -96,9 +97,9 @@ func TestInvalidFlagsAndEnvironment(t *testing.T) {
 // A master finds its own entry in the cluster list by comparing text.
 func TestCluster(t *testing.T) {
 	load := func(list, host string, port int, advertise ...string) (Config, error) {
-		w := world{flags: Flags{Cluster: &list, Host: &host, Port: &port}}
+		w := world{flags: Flags{"cluster": list, "host": host, "port": strconv.Itoa(port)}}
 		if len(advertise) > 0 {
-			w.flags.AdvertiseHost = &advertise[0]
+			w.flags["advertise-host"] = advertise[0]
 		}
 		return w.load()
 	}

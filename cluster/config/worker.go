@@ -9,11 +9,8 @@ import (
 	"raftmaster/transport/spark/sparkmsg"
 )
 
-// Defaults of a worker, the same as Spark's.
-const (
-	DefaultWorkerWebUIPort = 8081
-	DefaultWorkerIDPattern = "worker-%s-%s-%d"
-)
+// DefaultWorkerIDPattern is the default of Worker.IDPattern.
+const DefaultWorkerIDPattern = "worker-%s-%s-%d"
 
 // Worker is the configuration of one worker, as returned by LoadWorker.
 type Worker struct {
@@ -141,30 +138,11 @@ type WorkerUI struct {
 
 // defaultWorker returns the defaults of the given Spark release.
 func defaultWorker(release string) *Worker {
+	w := &Worker{Security: DefaultSparkSecurity()}
+	applyDefaults(w.settings())
 	major, _ := sparkmsg.MinorRelease(release)
-	cleanup := major >= 4 // enabled by default since Spark 4.0
-	return &Worker{
-		WebUIHost:                    "0.0.0.0",
-		WebUIPort:                    DefaultWorkerWebUIPort,
-		PortMaxRetries:               DefaultPortMaxRetries,
-		Timeout:                      DefaultWorkerTimeout,
-		InitialRegistrationRetries:   6,
-		MaxRegistrationRetries:       16,
-		ExecutorStateSyncMaxAttempts: 5,
-		IDPattern:                    DefaultWorkerIDPattern,
-		AskTimeout:                   2 * time.Minute,
-		DriverTerminateTimeout:       10 * time.Second,
-		DecommissionSignal:           "PWR",
-		RetainedExecutors:            1000,
-		RetainedDrivers:              1000,
-		MessageMaxBytes:              MaxMessageBytes,
-		Security:                     DefaultSparkSecurity(),
-
-		Cleanup: WorkerCleanup{Enabled: cleanup, Interval: 30 * time.Minute, AppDataTTL: 7 * 24 * time.Hour},
-		Rolling: WorkerRolling{Interval: 24 * time.Hour, MaxBytes: 1 << 20, MaxRetainedFiles: -1},
-		Shuffle: WorkerShuffle{Port: 7337},
-		UI:      WorkerUI{CommonUI: defaultUI, CompressedLogLengths: 100},
-	}
+	w.Cleanup.Enabled = major >= 4
+	return w
 }
 
 // WorkerID returns the ID of a worker with the given start time and RPC port. As in Spark, it uses local time.

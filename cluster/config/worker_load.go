@@ -1,7 +1,6 @@
 package config
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"maps"
@@ -17,35 +16,6 @@ import (
 	"raftmaster/transport/hosts"
 )
 
-// WorkerFlags holds a worker's command line flags. A nil field means that the flag was not given.
-type WorkerFlags struct {
-	// Masters is the positional argument, spark://a:7077,b:7077.
-	Masters        *string
-	Host           *string
-	Port           *int
-	WebUIPort      *int
-	Cores          *int
-	Memory         *string
-	WorkDir        *string
-	PropertiesFile *string
-	LogLevel       *string
-	LogJSON        *bool
-	TokenFile      *string
-	// Security holds the given flags of WebSettings, by name.
-	Security map[string]string
-}
-
-func (f WorkerFlags) checkNotEmpty() error {
-	flags := map[string]*string{
-		"host": f.Host, "memory": f.Memory, "work-dir": f.WorkDir, "properties-file": f.PropertiesFile,
-		"log-level": f.LogLevel, "token-file": f.TokenFile,
-	}
-	for name, value := range f.Security {
-		flags[name] = &value
-	}
-	return checkNotEmpty(flags)
-}
-
 // WorkerHost describes the machine that a worker runs on. Nil functions default to the real machine.
 type WorkerHost struct {
 	// SparkHome and Release identify the installed Spark, on which some defaults depend.
@@ -60,37 +30,28 @@ type WorkerHost struct {
 // workerLoader holds the state of one call of LoadWorker.
 type workerLoader struct {
 	*loader
-	flags  WorkerFlags
 	host   WorkerHost
 	worker *Worker
 }
 
-// LoadWorker returns the validated configuration of a worker. environ is the worker's environment, including the
-// variables set by conf/spark-env.sh.
-func LoadWorker(flags WorkerFlags, environ []string, host WorkerHost) (*Worker, []Warning, error) {
+// LoadWorker returns the validated configuration of a worker. flags also holds ArgMasters. environ is the worker's
+// environment, including the variables set by conf/spark-env.sh.
+func LoadWorker(flags Flags, environ []string, host WorkerHost) (*Worker, []Warning, error) {
 	if home, _ := LookupIn(environ)(envSparkHome); strings.TrimSpace(home) == "" {
 		environ = append(slices.Clip(environ), envSparkHome+"="+host.SparkHome) // locates spark-defaults.conf
 	}
 	src := Source{
-		Flags:     Flags{PropertiesFile: flags.PropertiesFile},
+		Flags:     flags,
 		LookupEnv: LookupIn(environ),
 		ReadFile:  host.ReadFile,
 		LocalHost: host.LocalHost,
 	}
 	l := &workerLoader{
 		loader: newLoader(src),
-		flags:  flags,
 		host:   host.withDefaults(),
 		worker: defaultWorker(host.Release),
 	}
-	err := runSteps(
-		flags.checkNotEmpty,
-		func() error { return l.readProperties(envWorkerOpts) },
-		func() error { return l.applySecurity(&l.worker.Security, restKeys...) },
-		l.applyProperties, l.applyShuffleService, l.applyResources, l.applyMasters, l.applyAddresses,
-		l.applyCores, l.applyMemory, l.applyDirectories, l.worker.validate,
-	)
-	if err != nil {
+	if err := l.load(); err != nil {
 		return nil, nil, err
 	}
 	var warnings []Warning
@@ -98,6 +59,47 @@ func LoadWorker(flags WorkerFlags, environ []string, host WorkerHost) (*Worker, 
 		warnings = append(warnings, Warning(w))
 	}
 	return l.worker, warnings, nil
+}
+
+func (l *workerLoader) load() error {
+	w := l.worker
+	w.Cores = l.host.CPUs()
+	settings := w.settings()
+	if err := l.Flags.check(settings); err != nil {
+		return err
+	}
+	if err := l.readProperties(envWorkerOpts); err != nil {
+		return err
+	}
+	if err := l.applySecurity(&w.Security, restKeys...); err != nil {
+		return err
+	}
+	if err := l.apply(settings); err != nil {
+		return err
+	}
+	l.adjust()
+	if err := l.applyShuffleService(); err != nil {
+		return err
+	}
+	if err := l.applyResources(); err != nil {
+		return err
+	}
+	if err := l.applyMasters(); err != nil {
+		return err
+	}
+	if err := l.completeAddresses(); err != nil {
+		return err
+	}
+	if err := l.completeMemory(); err != nil {
+		return err
+	}
+	if err := l.completeWorkDir(); err != nil {
+		return err
+	}
+	if err := l.applyLocalDirs(); err != nil {
+		return err
+	}
+	return w.validate()
 }
 
 // javaOptions returns the JVM options in the variables, in order and without spark.* properties.
@@ -128,29 +130,23 @@ func (l *workerLoader) applyShuffleService() (err error) {
 	return err
 }
 
-func (l *workerLoader) applyProperties() error {
+// adjust derives and limits values, and warns about what has no effect.
+func (l *workerLoader) adjust() {
 	w := l.worker
-	if err := l.apply(w.settings()); err != nil {
-		return err
-	}
-	w.Properties, w.UI.MetricsPaths = l.properties, l.metricsPaths("worker")
-	w.TokenFile = l.text(l.flags.TokenFile, optTokenFile)
-	w.WebTLS = webTLS(l.tlsValues(WebSettings, l.flags.Security))
-	w.LogLevel = l.logLevel(l.flags.LogLevel)
-	override(&w.LogJSON, l.flags.LogJSON)
+	w.Properties = l.properties
+	w.UI.MetricsPaths = l.metricsPaths("worker")
 	l.adjustShared(&w.MessageMaxBytes, &w.UI.CommonUI)
 	// The minimums are Spark's (util/logging/RollingPolicy.scala).
 	clamp(l.loader, keyRollingInterval, &w.Rolling.Interval, time.Minute, math.MaxInt64, "60 seconds")
 	clamp(l.loader, keyRollingSize, &w.Rolling.MaxBytes, 80<<10, math.MaxInt64, "80 KiB")
 
-	known := append(keysOf(w.settings(), optWorkerWebUIPort), masterKeys()...) // a master may share the file
+	known := append(keysOf(w.settings()), masterKeys()...) // a master may share the file
 	for key := range l.properties {
 		if strings.HasPrefix(key, resourcePrefix) {
 			known = append(known, key) // checked by applyResources
 		}
 	}
 	l.warnUnused(known, workerNoEffect, "spark.worker.", "spark.raftmaster.")
-	return nil
 }
 
 // applyResources collects the custom resources, sorted by name (ResourceUtils.parseResourceRequest).
@@ -189,15 +185,20 @@ func (l *workerLoader) applyResources() error {
 }
 
 func (l *workerLoader) applyMasters() error {
-	list := l.text(l.flags.Masters, optCluster)
-	if l.flags.Masters == nil {
-		list = cmp.Or(list, l.env("SPARK_MASTER_URL")) // the convention of container images
+	names := clusterNames
+	names.flag = ArgMasters
+	name, list := l.lookup(names)
+	if list == "" && name != ArgMasters {
+		list = l.env("SPARK_MASTER_URL") // the convention of container images
 	}
 	if list == "" {
 		return errors.New("the list of masters is missing or empty: " +
 			"pass all masters, as in raftmaster worker spark://a:7077,b:7077,c:7077")
 	}
 	masters, err := ParseCluster(list)
+	if err != nil {
+		return err
+	}
 	for _, a := range masters {
 		if hosts.Wildcard(a.Host) { // Spark's scripts build the URL from SPARK_MASTER_HOST, and it reaches this machine
 			a.Host = loopback
@@ -208,106 +209,109 @@ func (l *workerLoader) applyMasters() error {
 			l.worker.Masters = append(l.worker.Masters, a)
 		}
 	}
-	return err
+	return nil
 }
 
-// applyAddresses sets the worker's own hosts and ports.
-func (l *workerLoader) applyAddresses() (err error) {
+// completeAddresses sets the hosts that were not given.
+func (l *workerLoader) completeAddresses() error {
 	w := l.worker
-	given := cmp.Or(l.text(l.flags.Host, option{}), l.env(envLocalHost), l.env(envLocalIP))
-	if w.Host = given; given == "" || hosts.Wildcard(given) {
-		if w.Host, err = l.localHost(w.Masters); err != nil {
+	if w.Host == "" {
+		w.Host = l.firstEnv(envLocalHost, envLocalIP)
+	}
+	given := w.Host
+	if given == "" || hosts.Wildcard(given) {
+		host, err := l.localHost(w.Masters)
+		if err != nil {
 			return err
 		}
+		w.Host = host
 	}
 	if ip := net.ParseIP(w.Host); ip != nil && ip.To4() == nil {
 		w.Host = "[" + w.Host + "]" // as in Spark's IDs and URLs
 	}
-	if w.BindHost = w.Host; hosts.Wildcard(given) {
+	w.BindHost = w.Host
+	if hosts.Wildcard(given) {
 		w.BindHost = given
 	}
-	w.WebUIHost = cmp.Or(l.env(envLocalIP), w.WebUIHost)
-	w.PublicHost = cmp.Or(l.env(envPublicDNS), w.Host)
+	if w.PublicHost == "" {
+		w.PublicHost = w.Host
+	}
 	remote := slices.IndexFunc(w.Masters, func(a Address) bool { return !hosts.Loopback(a.Host) })
 	if remote >= 0 && hosts.Loopback(w.Host) {
 		l.warn("this worker advertises the loopback host %s, which master %s and remote drivers cannot "+
 			"reach: set --host",
 			w.Host, w.Masters[remote])
 	}
-	return cmp.Or(
-		checkHost("host", w.Host),
-		check(uriHost.MatchString(w.Host) || net.ParseIP(unbracket(w.Host)) != nil, "host", w.Host,
-			"an address or a name that is valid in a Spark URL (no underscores): set --host or SPARK_LOCAL_HOSTNAME"),
-		l.port(&w.Port, l.flags.Port, optWorkerPort),
-		l.port(&w.WebUIPort, l.flags.WebUIPort, optWorkerWebUIPort),
-		// As in Spark, the property beats the flag, which start-worker.sh always passes.
-		l.apply([]setting{bind(optWorkerWebUIPort.key, &w.WebUIPort, portNumber)}),
-		checkHost(envPublicDNS, w.PublicHost),
-	)
+	if err := checkHost("host", w.Host); err != nil {
+		return err
+	}
+	if !uriHost.MatchString(w.Host) && net.ParseIP(unbracket(w.Host)) == nil {
+		return invalid("host", w.Host,
+			"an address or a name that is valid in a Spark URL (no underscores): set --host or SPARK_LOCAL_HOSTNAME")
+	}
+	return checkHost(envPublicDNS, w.PublicHost)
 }
 
-func (l *workerLoader) applyCores() error {
-	switch name, value := l.lookup(optWorkerCores); {
-	case l.flags.Cores != nil:
-		l.worker.Cores = *l.flags.Cores
-	case name != "":
-		return positive.read(name, value, &l.worker.Cores)
-	default:
-		l.worker.Cores = l.host.CPUs()
+// completeMemory sets the memory to offer if it was not given.
+func (l *workerLoader) completeMemory() error {
+	if l.worker.MemoryMB != 0 {
+		return nil
 	}
+	total, err := l.host.MemoryMB()
+	if err != nil {
+		return fmt.Errorf("determine available memory: %w; set --memory", err)
+	}
+	// Leave 1 GiB to the system, but offer at least 1 GiB (WorkerArguments.inferDefaultMemory).
+	l.worker.MemoryMB = max(total-1024, 1024)
 	return nil
 }
 
-func (l *workerLoader) applyMemory() error {
-	name, value := l.lookup(optWorkerMemory)
-	if l.flags.Memory != nil {
-		name, value = "memory", strings.TrimSpace(*l.flags.Memory)
-	}
-	if name == "" {
-		total, err := l.host.MemoryMB()
-		if err != nil {
-			return fmt.Errorf("determine available memory: %w; set --memory", err)
-		}
-		// Leave 1 GiB to the system, but offer at least 1 GiB (WorkerArguments.inferDefaultMemory).
-		l.worker.MemoryMB = max(total-1024, 1024)
-		return nil
-	}
-	bytes, ok := byteSize.parse(value)
-	if mb := bytes >> 20; ok && mb >= 1 && mb <= math.MaxInt32 {
-		l.worker.MemoryMB = int(mb)
-		return nil
-	}
-	allowed := "a size of at least 1m and below 2048t, such as 512m or 16g"
-	if _, err := strconv.Atoi(value); err == nil && ok {
-		allowed += "; a number without a unit counts bytes (did you mean " + value + "m?)"
-	}
-	return invalid(name, value, allowed)
-}
-
-// applyDirectories sets the work and scratch directories. They are made absolute, because executors and drivers run in
-// other working directories.
-func (l *workerLoader) applyDirectories() (err error) {
+// completeWorkDir sets the work directory if it was not given. It is made absolute, like the scratch directories,
+// because executors and drivers run in other working directories.
+func (l *workerLoader) completeWorkDir() error {
 	w := l.worker
-	if w.WorkDir = l.text(l.flags.WorkDir, optWorkDir); w.WorkDir == "" {
+	if w.WorkDir == "" {
 		if l.host.SparkHome == "" {
 			return errors.New("no default work directory without SPARK_HOME: set --work-dir")
 		}
 		w.WorkDir = filepath.Join(l.host.SparkHome, "work")
 	}
-	if w.WorkDir, err = filepath.Abs(w.WorkDir); err != nil {
+	abs, err := filepath.Abs(w.WorkDir)
+	if err != nil {
 		return fmt.Errorf("resolve work directory: %w", err)
 	}
-	dirs, sep := cmp.Or(l.env("SPARK_LOCAL_DIRS"), l.properties[keyLocalDir], l.javaTempDir()), ","
-	if v := l.env("SPARK_EXECUTOR_DIRS"); v != "" {
-		dirs, sep = v, ":"
-	}
-	w.LocalDirs = splitList(dirs, sep)
-	for i, dir := range w.LocalDirs {
-		if w.LocalDirs[i], err = filepath.Abs(dir); err != nil {
+	w.WorkDir = abs
+	return nil
+}
+
+// applyLocalDirs sets the scratch directories.
+func (l *workerLoader) applyLocalDirs() error {
+	dirs, separator := l.localDirs()
+	for _, dir := range splitList(dirs, separator) {
+		abs, err := filepath.Abs(dir)
+		if err != nil {
 			return fmt.Errorf("resolve local directory %s: %w", dir, err)
 		}
+		l.worker.LocalDirs = append(l.worker.LocalDirs, abs)
 	}
-	return check(len(w.LocalDirs) > 0, keyLocalDir, strconv.Quote(dirs), "one or more comma-separated directories")
+	if len(l.worker.LocalDirs) == 0 {
+		return invalid(keyLocalDir, strconv.Quote(dirs), "one or more comma-separated directories")
+	}
+	return nil
+}
+
+// localDirs returns the list of scratch directories from the first source that has one.
+func (l *workerLoader) localDirs() (dirs, separator string) {
+	if dirs := l.env("SPARK_EXECUTOR_DIRS"); dirs != "" {
+		return dirs, ":"
+	}
+	if dirs := l.env("SPARK_LOCAL_DIRS"); dirs != "" {
+		return dirs, ","
+	}
+	if dirs := l.properties[keyLocalDir]; dirs != "" {
+		return dirs, ","
+	}
+	return l.javaTempDir(), ","
 }
 
 // tempDirOption is the only JVM option that the worker itself reads.
@@ -325,14 +329,15 @@ func (l *workerLoader) javaTempDir() string {
 }
 
 func (w *Worker) validate() error {
-	return cmp.Or(
-		checkRange("port", w.Port, 0, math.MaxUint16),
-		checkRange("webui-port", w.WebUIPort, 0, math.MaxUint16),
-		checkRange("cores", w.Cores, 1, math.MaxInt32),
-		checkLogLevel(w.LogLevel),
-		validateWeb(w.WebTLS, w.Security),
-		check(w.MaxRegistrationRetries >= w.InitialRegistrationRetries,
-			"spark.worker.maxRegistrationRetries", w.MaxRegistrationRetries,
-			fmt.Sprintf("at least spark.worker.initialRegistrationRetries (%d)", w.InitialRegistrationRetries)),
-	)
+	if err := validateEach(w.settings()); err != nil {
+		return err
+	}
+	if err := validateWeb(w.WebTLS, w.Security); err != nil {
+		return err
+	}
+	if w.MaxRegistrationRetries < w.InitialRegistrationRetries {
+		return invalid(keyMaxRetries, w.MaxRegistrationRetries,
+			fmt.Sprintf("at least %s (%d)", keyInitialRetries, w.InitialRegistrationRetries))
+	}
+	return nil
 }

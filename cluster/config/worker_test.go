@@ -14,7 +14,7 @@ import (
 type workerWorld struct {
 	env     map[string]string
 	files   map[string]string
-	flags   WorkerFlags
+	flags   Flags
 	release string
 }
 
@@ -23,8 +23,8 @@ func (w workerWorld) load() (*Worker, []Warning, error) {
 	for k, v := range w.env {
 		environ = append(environ, k+"="+v)
 	}
-	if w.flags.Masters == nil {
-		w.flags.Masters = ptr("spark://m1:7077,m2:7078")
+	if _, ok := w.flags[ArgMasters]; !ok {
+		w.flags = w.flags.with(ArgMasters, "spark://m1:7077,m2:7078")
 	}
 	return LoadWorker(w.flags, environ, WorkerHost{
 		SparkHome: "/spark", Release: w.release,
@@ -97,9 +97,9 @@ func TestWorkerReadsPropertiesOfInstallation(t *testing.T) {
 
 func TestWorkerPrecedence(t *testing.T) {
 	w := workerWorld{
-		flags: WorkerFlags{
-			Host: ptr("flaghost"), Port: ptr(1), WebUIPort: ptr(2), Cores: ptr(3), Memory: ptr("4g"),
-			WorkDir: ptr("/flag"), LogLevel: ptr("DEBUG"), LogJSON: ptr(true),
+		flags: Flags{
+			"host": "flaghost", "port": "1", "webui-port": "2", "cores": "3", "memory": "4g",
+			"work-dir": "/flag", "log-level": "DEBUG", "log-json": "true",
 		},
 		env: map[string]string{
 			"SPARK_LOCAL_HOSTNAME": "envhost", "SPARK_WORKER_PORT": "11", "SPARK_WORKER_WEBUI_PORT": "12",
@@ -129,7 +129,7 @@ func TestWorkerPrecedence(t *testing.T) {
 		c.Cleanup.AppDataTTL != 9*time.Second {
 		t.Errorf("%+v", *c)
 	}
-	w.flags = WorkerFlags{}
+	w.flags = Flags{}
 	check("environment", "envhost", 11, 41, 13, 14*1024, "/env", "warn", 30*time.Second, "/a", "/b")
 	w.env["SPARK_EXECUTOR_DIRS"] = "/x:/y"
 	check("executor dirs win", "envhost", 11, 41, 13, 14*1024, "/env", "warn", 30*time.Second, "/x", "/y")
@@ -180,7 +180,7 @@ spark.worker.resource.gpu.vendor nvidia.com
 spark.worker.resource.fpga.amount 0
 `
 	w, warnings := workerWorld{
-		files: map[string]string{"/f": file}, flags: WorkerFlags{PropertiesFile: ptr("/f")}, release: "3.5.9",
+		files: map[string]string{"/f": file}, flags: Flags{FlagPropertiesFile: "/f"}, release: "3.5.9",
 	}.mustLoad(t)
 	want := Worker{
 		Masters: w.Masters, Host: w.Host, BindHost: w.BindHost, WebUIHost: w.WebUIHost, WebUIPort: 8081,
@@ -231,7 +231,7 @@ func TestWorkerMemory(t *testing.T) {
 		"512m": 512, "16g": 16384, "1048576": 1, "2048k": 2, "1T": 1 << 20, "1500MB": 1500,
 		"1073741824b": 1024, " 2g ": 2048,
 	} {
-		w, _ := workerWorld{flags: WorkerFlags{Memory: &in}}.mustLoad(t)
+		w, _ := workerWorld{flags: Flags{"memory": in}}.mustLoad(t)
 		if w.MemoryMB != want {
 			t.Errorf("%q: %d, want %d", in, w.MemoryMB, want)
 		}
@@ -239,7 +239,7 @@ func TestWorkerMemory(t *testing.T) {
 	for in, want := range map[string]string{"512": "did you mean 512m?", "1023k": "at least 1m", "1.5g": "such as 512m",
 		"0": "at least 1m", "-1g": "at least 1m", "x": "at least 1m",
 		"4000t": "below 2048t", "9999999999p": "at least 1m"} {
-		_, _, err := workerWorld{flags: WorkerFlags{Memory: &in}}.load()
+		_, _, err := workerWorld{flags: Flags{"memory": in}}.load()
 		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "memory="+in) {
 			t.Errorf("%q: %v, want %q", in, err, want)
 		}
@@ -249,7 +249,7 @@ func TestWorkerMemory(t *testing.T) {
 		t.Error(err)
 	}
 	// As in Spark, the default is at least 1 GiB.
-	w, _, err := LoadWorker(WorkerFlags{Masters: ptr("m:1"), Host: ptr("h"), WorkDir: ptr("/w")}, nil,
+	w, _, err := LoadWorker(Flags{ArgMasters: "m:1", "host": "h", "work-dir": "/w"}, nil,
 		WorkerHost{MemoryMB: func() (int, error) {
 			return 1500, nil
 		}})
@@ -264,21 +264,21 @@ func TestInvalidWorkerSettings(t *testing.T) {
 		world workerWorld
 		want  string
 	}{
-		{workerWorld{flags: WorkerFlags{Cores: ptr(0)}}, "cores=0: must be"},
+		{workerWorld{flags: Flags{"cores": "0"}}, "cores=0: must be"},
 		{workerWorld{env: map[string]string{"SPARK_WORKER_CORES": "two"}}, "SPARK_WORKER_CORES=two"},
-		{workerWorld{flags: WorkerFlags{Port: ptr(70000)}}, "port=70000"},
-		{workerWorld{flags: WorkerFlags{WebUIPort: ptr(-1)}}, "webui-port=-1"},
-		{workerWorld{flags: WorkerFlags{Host: ptr("a:b")}}, `host="a:b"`},
+		{workerWorld{flags: Flags{"port": "70000"}}, "port=70000"},
+		{workerWorld{flags: Flags{"webui-port": "-1"}}, "webui-port=-1"},
+		{workerWorld{flags: Flags{"host": "a:b"}}, `host="a:b"`},
 		{workerWorld{env: map[string]string{"SPARK_PUBLIC_DNS": "http://x"}}, "SPARK_PUBLIC_DNS="},
-		{workerWorld{flags: WorkerFlags{LogLevel: ptr("loud")}}, "log-level="},
-		{workerWorld{flags: WorkerFlags{Memory: ptr(" ")}}, "--memory is empty"},
-		{workerWorld{flags: WorkerFlags{WorkDir: ptr("")}}, "--work-dir is empty"},
-		{workerWorld{flags: WorkerFlags{Host: ptr("")}}, "--host is empty"},
-		{workerWorld{flags: WorkerFlags{PropertiesFile: ptr("")}}, "--properties-file is empty"},
-		{workerWorld{flags: WorkerFlags{LogLevel: ptr("")}}, "--log-level is empty"},
-		{workerWorld{flags: WorkerFlags{Masters: ptr("")}}, "list of masters is missing or empty"},
-		{workerWorld{flags: WorkerFlags{Masters: ptr("spark://m1:7077,m2")}}, `"m2" (number 2): must be host:port`},
-		{workerWorld{flags: WorkerFlags{PropertiesFile: ptr("/none")}}, "properties file: open /none"},
+		{workerWorld{flags: Flags{"log-level": "loud"}}, "log-level="},
+		{workerWorld{flags: Flags{"memory": " "}}, "--memory is empty"},
+		{workerWorld{flags: Flags{"work-dir": ""}}, "--work-dir is empty"},
+		{workerWorld{flags: Flags{"host": ""}}, "--host is empty"},
+		{workerWorld{flags: Flags{FlagPropertiesFile: ""}}, "--properties-file is empty"},
+		{workerWorld{flags: Flags{"log-level": ""}}, "--log-level is empty"},
+		{workerWorld{flags: Flags{ArgMasters: ""}}, "list of masters is missing or empty"},
+		{workerWorld{flags: Flags{ArgMasters: "spark://m1:7077,m2"}}, `"m2" (number 2): must be host:port`},
+		{workerWorld{flags: Flags{FlagPropertiesFile: "/none"}}, "properties file: open /none"},
 		{d("-Dspark.shuffle.service.port=0"), "port=0: must be a port number from 1 to 65535"},
 		{d("-Dspark.worker.timeout=60s"), "spark.worker.timeout=60s: must be"},
 		{d("-Dspark.worker.maxRegistrationRetries=3"), "spark.worker.maxRegistrationRetries=3: must be at least"},
@@ -299,11 +299,11 @@ func TestInvalidWorkerSettings(t *testing.T) {
 			t.Errorf("got %v, want %q", err, tc.want)
 		}
 	}
-	if _, _, err := LoadWorker(WorkerFlags{}, nil, WorkerHost{SparkHome: "/s"}); err == nil ||
+	if _, _, err := LoadWorker(Flags{}, nil, WorkerHost{SparkHome: "/s"}); err == nil ||
 		!strings.Contains(err.Error(), "list of masters is missing") {
 		t.Error(err)
 	}
-	if _, _, err := LoadWorker(WorkerFlags{Host: ptr("h")}, []string{"RAFTMASTER_CLUSTER=m:1"},
+	if _, _, err := LoadWorker(Flags{"host": "h"}, []string{"RAFTMASTER_CLUSTER=m:1"},
 		WorkerHost{}); err == nil || !strings.Contains(err.Error(), "--work-dir") {
 		t.Error(err)
 	}
@@ -330,7 +330,7 @@ func TestWorkerHostMustBeValidInSparkURL(t *testing.T) {
 		"a": true, "3f2a": true, "Node-1.example.org.": true, "10-0-0-1.ns.pod": true, "10.0.0.1": true, "::1": true,
 		"spark_worker_1": false, "a.b_c.d": false, "a-": false, "worker.1": false, "a..b": false, "ü": false,
 	} {
-		_, _, err := workerWorld{flags: WorkerFlags{Host: &host}}.load()
+		_, _, err := workerWorld{flags: Flags{"host": host}}.load()
 		if (err == nil) != valid || err != nil && !strings.Contains(err.Error(), "set --host") {
 			t.Errorf("%s: %v", host, err)
 		}
@@ -364,7 +364,7 @@ func TestWorkerWarnings(t *testing.T) {
 	w, warnings := workerWorld{env: map[string]string{
 		"SPARK_WORKER_OPTS": opts, "SPARK_WORKER_INSTANCES": "2", "SPARK_WORKER_PORT": "tcp://10.0.0.1:1",
 	},
-		flags: WorkerFlags{Masters: ptr("m1:1,spark://m1:1"), Host: ptr("127.0.0.1")}}.mustLoad(t)
+		flags: Flags{ArgMasters: "m1:1,spark://m1:1", "host": "127.0.0.1"}}.mustLoad(t)
 	var text []string
 	for _, warning := range warnings {
 		text = append(text, string(warning))
@@ -393,7 +393,7 @@ func TestWorkerWarnings(t *testing.T) {
 }
 
 func TestIPv6WorkerHasBrackets(t *testing.T) {
-	w, _ := workerWorld{flags: WorkerFlags{Host: ptr("fd00::1")}}.mustLoad(t)
+	w, _ := workerWorld{flags: Flags{"host": "fd00::1"}}.mustLoad(t)
 	if w.Host != "[fd00::1]" || w.WorkerID(time.Now(), 1)[22:] != "[fd00::1]-1" {
 		t.Errorf("%s %s", w.Host, w.WorkerID(time.Now(), 1))
 	}
@@ -447,8 +447,8 @@ func FuzzWorker(f *testing.F) {
 		"spark.local.dir /a,/b\nspark.executor.logs.rolling.maxSize 1m\n")
 	f.Add("[::1]:7077", "9223372036854775807p", "-Dspark.rpc.askTimeout=10min", "spark.x \\u0041 ${HOME}\n! comment\n")
 	f.Fuzz(func(t *testing.T, masters, memory, opts, file string) {
-		w, _, err := workerWorld{flags: WorkerFlags{
-			Masters: &masters, Memory: &memory, PropertiesFile: ptr("/f"),
+		w, _, err := workerWorld{flags: Flags{
+			ArgMasters: masters, "memory": memory, FlagPropertiesFile: "/f",
 		}, env: map[string]string{"SPARK_WORKER_OPTS": opts},
 			files: map[string]string{"/f": file}}.load()
 		if err != nil {

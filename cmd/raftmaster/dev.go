@@ -42,8 +42,8 @@ type devOptions struct {
 	logJSON, drills            bool
 	cores                      int
 	memory                     string
-	propertiesFile             *string // nil unless given
-	workersSet                 bool    // --workers was given
+	propertiesFile             string
+	workersSet                 bool // --workers was given
 }
 
 func (p *program) devCommand() *cobra.Command {
@@ -62,9 +62,6 @@ gateways at base+1100.`,
 				}
 			}
 			o.workersSet = cmd.Flags().Changed("workers")
-			if f := cmd.Flags().Lookup("properties-file"); f.Changed {
-				o.propertiesFile = new(f.Value.String())
-			}
 			return p.runDev(o)
 		},
 	}
@@ -73,7 +70,8 @@ gateways at base+1100.`,
 	fs.IntVar(&o.workers, "workers", 2, "number of workers, if SPARK_HOME is set")
 	fs.IntVar(&o.basePort, "base-port", config.DefaultPort, "cluster port of the first master")
 	fs.StringVar(&o.dataDir, "data-dir", "", "keep the state here (default: temporary)")
-	fs.String("properties-file", "", "workers' properties and Spark's security settings (default: spark-defaults.conf)")
+	fs.StringVar(&o.propertiesFile, "properties-file", "",
+		"workers' properties and Spark's security settings (default: spark-defaults.conf)")
 	fs.IntVar(&o.cores, "worker-cores", 2, "cores per worker")
 	fs.StringVar(&o.memory, "worker-memory", "2g", "memory per worker")
 	fs.StringVar(&o.logLevel, "log-level", config.DefaultLogLevel, "trace, debug, info, warn or error")
@@ -96,11 +94,19 @@ func (o devOptions) check() error {
 	return nil
 }
 
+// withPropertiesFile adds --properties-file to flags, if it was given.
+func (o devOptions) withPropertiesFile(flags config.Flags) config.Flags {
+	if o.propertiesFile != "" {
+		flags[config.FlagPropertiesFile] = o.propertiesFile
+	}
+	return flags
+}
+
 // configs returns one configuration per master. It reads only Spark's security settings from the environment and the
 // properties file, because variables such as SPARK_MASTER_PORT cannot apply to all masters.
 func (o devOptions) configs(dir string, lookupEnv func(string) (string, bool)) ([]config.Config, error) {
 	security, warnings, err := config.LoadSecurity(config.Source{
-		Flags: config.Flags{PropertiesFile: o.propertiesFile}, LookupEnv: lookupEnv,
+		Flags: o.withPropertiesFile(config.Flags{}), LookupEnv: lookupEnv,
 	})
 	if err != nil {
 		return nil, err
@@ -114,20 +120,26 @@ func (o devOptions) configs(dir string, lookupEnv func(string) (string, bool)) (
 		port := o.basePort + i
 		cfg, err := config.Load(config.Source{
 			Flags: config.Flags{
-				Cluster: new("spark://" + strings.Join(list, ",")), Host: new(devHost), Port: &port,
-				WebUIPort: new(port + devWebUIOffset), RESTPort: new(port + devRESTOffset),
-				DataDir:  new(filepath.Join(dir, "master"+strconv.Itoa(i+1))),
-				LogLevel: &o.logLevel, LogJSON: &o.logJSON,
+				"cluster":    "spark://" + strings.Join(list, ","),
+				"host":       devHost,
+				"port":       strconv.Itoa(port),
+				"webui-port": strconv.Itoa(port + devWebUIOffset),
+				"rest-port":  strconv.Itoa(port + devRESTOffset),
+				"data-dir":   filepath.Join(dir, "master"+strconv.Itoa(i+1)),
+				"log-level":  o.logLevel,
+				"log-json":   strconv.FormatBool(o.logJSON),
 			},
 			LookupEnv: func(string) (string, bool) { return "", false },
 		})
 		if err != nil {
 			return nil, err
 		}
-		cfg.Security, cfg.Warnings = security, warnings
+		cfg.Security = security
+		cfg.Warnings = warnings
 		cfg.WebUIHost = devHost
 		cfg.PortMaxRetries = 0 // the printed ports must be the actual ones
-		cfg.EnableDrills, cfg.DrillsInProcess = o.drills, true
+		cfg.EnableDrills = o.drills
+		cfg.DrillsInProcess = true
 		out = append(out, cfg)
 	}
 	return out, nil
@@ -239,7 +251,8 @@ func (o devOptions) directory() (string, func() error, error) {
 func removeTree(dir string) error {
 	var err error
 	for range 10 {
-		if err = os.RemoveAll(dir); err == nil {
+		err = os.RemoveAll(dir)
+		if err == nil {
 			return nil
 		}
 		time.Sleep(10 * time.Millisecond)
@@ -254,7 +267,8 @@ func (p *program) printDev(o devOptions, cfgs []config.Config, dir string) {
 	var endpoints, gateways []string
 	for i, c := range cfgs {
 		url, gateway := devURL(c.WebUIPort), devAddress(c.RESTPort)
-		endpoints, gateways = append(endpoints, url), append(gateways, gateway)
+		endpoints = append(endpoints, url)
+		gateways = append(gateways, gateway)
 		fmt.Fprintf(&b, "  master %d     %s  %s/  REST http://%s\n", i+1, c.Advertise(), url, gateway)
 	}
 	b.WriteString(o.workersHint(p, cfgs[0].ClusterURL()))

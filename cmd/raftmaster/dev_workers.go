@@ -74,12 +74,18 @@ func (o devOptions) workerUI(number int) int {
 	return o.basePort + devWebUIOffset + o.masters + number - 1
 }
 
-func (o devOptions) workerFlags(masters, workDir string, number int) config.WorkerFlags {
-	return config.WorkerFlags{
-		Masters: &masters, Host: new(devHost), Port: new(0), WebUIPort: new(o.workerUI(number)), Cores: &o.cores,
-		Memory: &o.memory, WorkDir: &workDir, LogLevel: &o.logLevel, LogJSON: &o.logJSON,
-		PropertiesFile: o.propertiesFile,
-	}
+func (o devOptions) workerFlags(masters, workDir string, number int) config.Flags {
+	return o.withPropertiesFile(config.Flags{
+		config.ArgMasters: masters,
+		"host":            devHost,
+		"port":            "0",
+		"webui-port":      strconv.Itoa(o.workerUI(number)),
+		"cores":           strconv.Itoa(o.cores),
+		"memory":          o.memory,
+		"work-dir":        workDir,
+		"log-level":       o.logLevel,
+		"log-json":        strconv.FormatBool(o.logJSON),
+	})
 }
 
 // devEnvironment removes the variables that are meant for a machine's only worker.

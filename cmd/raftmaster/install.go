@@ -57,20 +57,24 @@ func (p *program) installCommand() *cobra.Command {
 		if *dir == "" {
 			return &usageError{errors.New("no Spark installation given: use --spark-home DIR")}
 		}
-		script, err := openSparkClass(*dir, cmd.OutOrStdout())
-		switch {
-		case err != nil:
-		case *undo:
-			err = script.undo()
-		default:
-			err = p.install(cmd.Context(), script, *dir, *worker)
-		}
+		err := p.runInstall(cmd, *dir, *worker, *undo)
 		if errors.Is(err, fs.ErrPermission) {
 			return fmt.Errorf("%w; run this as the owner of %s", err, *dir)
 		}
 		return err
 	}
 	return cmd
+}
+
+func (p *program) runInstall(cmd *cobra.Command, dir string, worker, undo bool) error {
+	script, err := openSparkClass(dir, cmd.OutOrStdout())
+	if err != nil {
+		return err
+	}
+	if undo {
+		return script.undo()
+	}
+	return p.install(cmd.Context(), script, dir, worker)
 }
 
 func (p *program) install(ctx context.Context, target *sparkClass, dir string, worker bool) error {
@@ -143,13 +147,14 @@ func (p *program) checkSettings(ctx context.Context, out io.Writer, home *launch
 	}
 	loaded := *p
 	loaded.environ = func() []string { return environ }
-	var flags config.Flags
+	flags := config.Flags{}
 	if host, _ := config.LookupIn(environ)("SPARK_MASTER_HOST"); host == "" { // the default of sbin/start-master.sh
 		if name, err := exec.CommandContext(ctx, "hostname", "-f").Output(); err == nil {
-			flags.Host = new(strings.TrimSpace(string(name)))
+			flags["host"] = strings.TrimSpace(string(name))
 		}
 	}
-	switch cfg, _, err := loaded.masterConfig(flags); {
+	cfg, _, err := loaded.masterConfig(flags)
+	switch {
 	case err != nil:
 		warn("master", fmt.Errorf("%w\n  In conf/spark-env.sh, RAFTMASTER_CLUSTER sets --cluster, and "+
 			"SPARK_MASTER_HOST sets --host (default: hostname -f)", err))
@@ -161,7 +166,7 @@ func (p *program) checkSettings(ctx context.Context, out io.Writer, home *launch
 			"private file on each master, and name it as RAFTMASTER_TOKEN_FILE in conf/spark-env.sh.")
 	}
 	if worker {
-		flags := config.WorkerFlags{Masters: new("spark://master:7077")} // an argument of sbin/start-worker.sh
+		flags := config.Flags{config.ArgMasters: "spark://master:7077"} // an argument of sbin/start-worker.sh
 		if _, _, err := workerConfig(ctx, environ, flags); err != nil {
 			warn("worker", err)
 		}

@@ -7,6 +7,7 @@ import (
 	"io"
 	"os"
 	"syscall"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/spf13/cobra"
@@ -128,30 +129,35 @@ func flagError(cmd *cobra.Command, err error) error {
 	return fmt.Errorf("-h is --host, as in Spark, and needs a value; for help use %s --help", cmd.CommandPath())
 }
 
-// optionalFlags binds flags to pointers that stay nil unless the flag is given, so that the environment and the
-// properties file can supply the value instead.
-type optionalFlags struct {
-	*pflag.FlagSet
-	assignments []func()
-}
-
-// optional defines a flag with define, such as FlagSet.StringP, and binds it to target.
-func optional[T any](
-	fs *optionalFlags, define func(name, short string, value T, usage string) *T,
-	target **T, name, short string, value T, usage string,
-) {
-	parsed := define(name, short, value, usage)
-	fs.assignments = append(fs.assignments, func() {
-		if fs.Changed(name) {
-			*target = parsed
+// defineFlags adds the flags of a daemon to cmd. It returns a function that collects those that were given; for the
+// others, the environment and the properties file can supply a value.
+func defineFlags(cmd *cobra.Command, flags []config.Flag) (given func() config.Flags) {
+	fs := cmd.Flags()
+	fs.Bool("help", false, "help for "+cmd.Name()) // without -h, which is --host in Spark
+	ip := fs.StringP("ip", "i", "", "alias of --host")
+	for _, f := range flags {
+		switch value := f.Default.(type) {
+		case int:
+			fs.IntP(f.Name, f.Short, value, f.Help)
+		case bool:
+			fs.BoolP(f.Name, f.Short, value, f.Help)
+		case time.Duration:
+			fs.DurationP(f.Name, f.Short, value, f.Help)
+		case string:
+			fs.StringP(f.Name, f.Short, value, f.Help)
 		}
-	})
-}
-
-// assign sets the targets of the given flags. If two flags share a target, the one defined last wins.
-func (fs *optionalFlags) assign() {
-	for _, assign := range fs.assignments {
-		assign()
+	}
+	return func() config.Flags {
+		values := config.Flags{}
+		if fs.Changed("ip") {
+			values["host"] = *ip
+		}
+		for _, f := range flags {
+			if fs.Changed(f.Name) {
+				values[f.Name] = fs.Lookup(f.Name).Value.String()
+			}
+		}
+		return values
 	}
 }
 

@@ -82,7 +82,7 @@ func TestEveryServerFlagIsListedAsInForce(t *testing.T) {
 	}
 	new(program).serverCommand().Flags().VisitAll(func(f *pflag.Flag) {
 		if f.Name != "help" && f.Name != "ip" && !slices.Contains(names, "--"+f.Name) {
-			t.Errorf("--%s is missing; add it to inputs in cluster/config/effective.go", f.Name)
+			t.Errorf("--%s is missing; declare it in cluster/config/settings_master.go", f.Name)
 		}
 	})
 }

@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -42,65 +41,10 @@ func (p *program) serverCommand() *cobra.Command {
 		Long:    serverHelp,
 		Example: "  raftmaster server --cluster spark://a:7077,b:7077,c:7077 --host a",
 	}
-	var f config.Flags
-	fs := &optionalFlags{FlagSet: cmd.Flags()}
-	fs.Bool("help", false, "help for server") // without -h, which is --host in Spark
-	optional(fs, fs.StringP, &f.Cluster, "cluster", "", "", "all masters: spark://HOST:PORT,HOST:PORT,...")
-	optional(fs, fs.StringP, &f.Host, "ip", "i", "", "alias of --host")
-	optional(fs, fs.StringP, &f.Host, "host", "h", "", "host of the cluster and REST ports, but not of the web UI")
-	optional(fs, fs.StringP, &f.AdvertiseHost, "advertise-host", "", "",
-		"host that peers connect to (default: own --cluster entry, or --host)")
-	optional(fs, fs.IntP, &f.Port, "port", "p", config.DefaultPort, "cluster port")
-	optional(fs, fs.IntP, &f.WebUIPort, "webui-port", "", config.DefaultWebUIPort, "first web UI port to try")
-	optional(fs, fs.IntP, &f.RESTPort, "rest-port", "", config.DefaultRESTPort, "first REST gateway port to try")
-	optional(fs, fs.BoolP, &f.Forward, "forward", "", false,
-		"as a standby, pass registrations, submissions and kills on to the leader")
-	optional(fs, fs.StringP, &f.PropertiesFile, "properties-file", "", "", propertiesUsage)
-	optional(fs, fs.StringP, &f.DataDir, "data-dir", "", "",
-		"Raft directory (default: in spark.deploy.recoveryDirectory or the state directory)")
-	optional(fs, fs.StringP, &f.Snapshots.Dir, "snapshot-dir", "", "",
-		"save periodic snapshots here, ideally on another disk")
-	optional(fs, fs.DurationP, &f.Snapshots.Interval, "snapshot-interval", "", config.DefaultSnapshotInterval,
-		"time between snapshots")
-	optional(fs, fs.IntP, &f.Snapshots.Keep, "snapshot-keep", "", config.DefaultSnapshotKeep, "snapshots to keep")
-	optional(fs, fs.DurationP, &f.Snapshots.MaxAge, "snapshot-max-age", "", 0,
-		"delete older snapshots (default: no limit)")
-	optional(fs, fs.DurationP, &f.FailoverTimeout, "failover-timeout", "", config.DefaultFailoverTimeout,
-		"Raft's heartbeat and election timeout")
-	optional(fs, fs.StringP, &f.LogLevel, "log-level", "", config.DefaultLogLevel, "trace, debug, info, warn or error")
-	optional(fs, fs.BoolP, &f.LogJSON, "log-json", "", false, "log JSON lines")
-	optional(fs, fs.StringP, &f.AdminTokenFile, "token-file", "", "",
-		"admin token, or lines NAME ROLE TOKEN (default: only local clients may make changes)")
-	optional(fs, fs.BoolP, &f.AwaitRestore, "await-restore", "", false,
-		"keep a new cluster in STANDBY until raftctl migrate or snapshot restore")
-	fs.BoolVar(&f.EnableDrills, "enable-drills", false, "allow raftctl drill to inject faults")
-	tlsFlags := addTLSFlags(fs, config.SecuritySettings)
-
-	cmd.RunE = func(*cobra.Command, []string) error {
-		fs.assign()
-		f.Security = tlsFlags()
-		return p.runServer(f)
-	}
+	given := defineFlags(cmd, config.MasterFlags())
+	cmd.RunE = func(*cobra.Command, []string) error { return p.runServer(given()) }
 	return cmd
 }
-
-// addTLSFlags defines the flags of settings and returns a function that collects those that were given.
-func addTLSFlags(fs *optionalFlags, settings []config.SecuritySetting) func() map[string]string {
-	for _, s := range settings {
-		fs.String(s.Flag, "", s.Help)
-	}
-	return func() map[string]string {
-		given := map[string]string{}
-		for _, s := range settings {
-			if flag := fs.Lookup(s.Flag); flag.Changed {
-				given[s.Flag] = flag.Value.String()
-			}
-		}
-		return given
-	}
-}
-
-const propertiesUsage = "Spark properties (default: conf/spark-defaults.conf)"
 
 // runServer loads the configuration and runs the master until it receives a signal.
 func (p *program) runServer(flags config.Flags) error {
@@ -111,7 +55,8 @@ func (p *program) runServer(flags config.Flags) error {
 	log := p.logger(cfg.LogLevel, cfg.LogJSON, cfg.Redactor())
 	cleanup := func() {}
 	if cfg.Ephemeral {
-		if cleanup, err = prepareEphemeral(&cfg, log); err != nil {
+		cleanup, err = prepareEphemeral(&cfg, log)
+		if err != nil {
 			return err
 		}
 		defer cleanup()
@@ -156,7 +101,8 @@ func prepareEphemeral(cfg *config.Config, log hclog.Logger) (cleanup func(), err
 		ln, err = httpserver.Listen(context.Background(), "master", cfg.Host, cfg.Port, cfg.PortMaxRetries)
 	}
 	if err == nil { // otherwise the master fails in the same way, and reports it with the next step
-		cfg.Listener, cfg.Port = ln, ln.Addr().(*net.TCPAddr).Port
+		cfg.Listener = ln
+		cfg.Port = ln.Addr().(*net.TCPAddr).Port
 		cfg.Cluster[0].Port = cfg.Port
 	}
 	return func() {
@@ -172,14 +118,24 @@ func (p *program) masterConfig(flags config.Flags) (cfg config.Config, envScript
 	if err != nil {
 		return cfg, "", err
 	}
-	if cfg, err = config.Load(config.Source{Flags: flags, LookupEnv: config.LookupIn(environ)}); err == nil {
-		err = cmp.Or(cfg.CheckTokenFile(), security.Check(cfg))
-	}
+	cfg, err = loadAndCheck(config.Source{Flags: flags, LookupEnv: config.LookupIn(environ)})
 	if err != nil && envScript != "" {
 		err = fmt.Errorf("%w (the settings include those of %s)", err, envScript)
 	}
 	cfg.Warnings = append(cfg.Warnings, warnings...)
 	return cfg, envScript, err
+}
+
+// loadAndCheck loads a master's settings and checks the files that they name.
+func loadAndCheck(src config.Source) (config.Config, error) {
+	cfg, err := config.Load(src)
+	if err != nil {
+		return cfg, err
+	}
+	if err := cfg.CheckTokenFile(); err != nil {
+		return cfg, err
+	}
+	return cfg, security.Check(cfg)
 }
 
 // masterEnviron returns the environment after spark-env.sh, and the path of that file if it was run. It also exports

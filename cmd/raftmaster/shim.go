@@ -60,10 +60,12 @@ type sparkClass struct {
 func openSparkClass(home string, out io.Writer) (c *sparkClass, err error) {
 	path := filepath.Join(home, "bin", "spark-class")
 	c = &sparkClass{path: path, originalPath: path + originalSuffix, out: out}
-	if c.content, err = os.ReadFile(path); err != nil {
+	c.content, err = os.ReadFile(path)
+	if err != nil {
 		return nil, fmt.Errorf("%s is not a usable Spark installation: %w", home, err)
 	}
-	if c.original, err = os.ReadFile(c.originalPath); err != nil && !errors.Is(err, fs.ErrNotExist) {
+	c.original, err = os.ReadFile(c.originalPath)
+	if err != nil && !errors.Is(err, fs.ErrNotExist) {
 		return nil, err
 	}
 	c.hasOriginal = err == nil

@@ -58,42 +58,22 @@ func (p *program) workerCommand() *cobra.Command {
 		Long:    workerHelp,
 		Example: "  SPARK_HOME=/opt/spark raftmaster worker --cores 8 --memory 16g spark://a:7077,b:7077,c:7077",
 	}
-	var f config.WorkerFlags
-	fs := &optionalFlags{FlagSet: cmd.Flags()}
-	fs.Bool("help", false, "help for worker") // without -h, which is --host in Spark
-	optional(fs, fs.IntP, &f.Cores, "cores", "c", 0, "cores to offer (default: all available)")
-	optional(fs, fs.StringP, &f.Memory, "memory", "m", "",
-		"memory to offer, such as 16g; bytes without a unit (default: total minus 1g, at least 1g)")
-	optional(fs, fs.StringP, &f.WorkDir, "work-dir", "d", "",
-		"directory for processes and logs (default: $SPARK_HOME/work)")
-	optional(fs, fs.StringP, &f.Host, "ip", "i", "", "alias of --host")
-	optional(fs, fs.StringP, &f.Host, "host", "h", "",
-		"host to listen on and advertise (default: the address of the host name)")
-	optional(fs, fs.IntP, &f.Port, "port", "p", 0, "RPC port (default: any free port)")
-	optional(fs, fs.IntP, &f.WebUIPort, "webui-port", "", config.DefaultWorkerWebUIPort, "first web UI port to try")
-	optional(fs, fs.StringP, &f.PropertiesFile, "properties-file", "", "", propertiesUsage)
-	optional(fs, fs.StringP, &f.LogLevel, "log-level", "", config.DefaultLogLevel, "trace, debug, info, warn or error")
-	optional(fs, fs.BoolP, &f.LogJSON, "log-json", "", false, "log JSON lines")
-	optional(fs, fs.StringP, &f.TokenFile, "token-file", "", "",
-		"token, or lines NAME ROLE TOKEN, required to read the web UI (default: open to all)")
-	tlsFlags := addTLSFlags(fs, config.WebSettings)
-
+	given := defineFlags(cmd, config.WorkerFlags())
 	cmd.RunE = func(_ *cobra.Command, args []string) error {
 		if len(args) > 1 {
 			return fmt.Errorf("expected one list of masters, got %q", args)
 		}
+		flags := given()
 		if len(args) == 1 {
-			f.Masters = &args[0]
+			flags[config.ArgMasters] = args[0]
 		}
-		fs.assign()
-		f.Security = tlsFlags()
-		return p.runWorker(f)
+		return p.runWorker(flags)
 	}
 	return cmd
 }
 
 // runWorker loads the configuration and runs the worker until it receives a signal.
-func (p *program) runWorker(flags config.WorkerFlags) error {
+func (p *program) runWorker(flags config.Flags) error {
 	if os.Getenv("GOGC") == "" {
 		debug.SetGCPercent(workerGCPercent)
 	}
@@ -121,7 +101,7 @@ func (p *program) runWorker(flags config.WorkerFlags) error {
 // workerConfig finds the Spark installation and loads the worker's settings. It runs Spark's environment script only if
 // there is a spark-env.sh, which may contain settings. Otherwise the worker runs the script when it starts.
 func workerConfig(
-	ctx context.Context, environ []string, flags config.WorkerFlags,
+	ctx context.Context, environ []string, flags config.Flags,
 ) (cfg worker.Config, warnings []config.Warning, err error) {
 	home, err := launcher.FindHome("", environ)
 	if err != nil {
@@ -134,7 +114,8 @@ func workerConfig(
 			return env, err
 		},
 	}
-	effective, scriptWarnings := environ, []string(nil)
+	effective := environ
+	var scriptWarnings []string
 	if sparkenv.Path(home.Dir, environ) != "" {
 		if effective, scriptWarnings, err = sparkenv.Load(ctx, home.Dir, environ); err != nil {
 			return cfg, nil, err

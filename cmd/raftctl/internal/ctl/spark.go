@@ -16,7 +16,7 @@ type Spark struct {
 func (e *Env) SparkSource() config.Source {
 	src := config.Source{LookupEnv: func(name string) (string, bool) { return e.Getenv(name), e.Getenv(name) != "" }}
 	if e.propertiesFile != "" {
-		src.Flags.PropertiesFile = &e.propertiesFile
+		src.Flags = config.Flags{config.FlagPropertiesFile: e.propertiesFile}
 	}
 	return src
 }
