@@ -2,7 +2,6 @@ package adminapi
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -51,6 +50,13 @@ type Client struct {
 
 var defaultHTTP = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 
+func (c *Client) httpClient() *http.Client {
+	if c.HTTP != nil {
+		return c.HTTP
+	}
+	return defaultHTTP
+}
+
 // Get requests endpoint+path and decodes the JSON response into out. If out is a *[]byte, it receives the raw body.
 func (c *Client) Get(ctx context.Context, endpoint, path string, out any) error {
 	return c.call(ctx, http.MethodGet, endpoint+path, nil, out)
@@ -98,7 +104,7 @@ func (c *Client) call(ctx context.Context, method, url string, body io.Reader, o
 // Do sends req with the token, for streams and uploads. On status 200 the caller must close the response body. Any
 // other status is returned as an *Error, whose Code is empty if the body is not an API error.
 func (c *Client) Do(req *http.Request) (*http.Response, error) {
-	client := *cmp.Or(c.HTTP, defaultHTTP)
+	client := *c.httpClient()
 	client.CheckRedirect = func(*http.Request, []*http.Request) error { return http.ErrUseLastResponse }
 	resp, err := c.sendWithToken(req, client.Do)
 	if err != nil || resp.StatusCode == http.StatusOK {
@@ -129,14 +135,18 @@ func (c *Client) sendWithToken(
 	}
 	if _, needed := c.readsNeedToken.Load(req.URL.Host); !needed && req.Method == http.MethodGet {
 		resp, err := send(req)
-		if err != nil || resp.StatusCode != http.StatusUnauthorized && resp.StatusCode != http.StatusForbidden {
-			return resp, err
+		if err != nil {
+			return nil, err
+		}
+		if resp.StatusCode != http.StatusUnauthorized && resp.StatusCode != http.StatusForbidden {
+			return resp, nil
 		}
 		resp.Body.Close()
 		c.readsNeedToken.Store(req.URL.Host, true)
 	}
 	plain := func(url string) bool { return !strings.HasPrefix(url, "https://") }
-	if plain(req.URL.String()) && len(c.Endpoints) > 0 && !slices.ContainsFunc(c.Endpoints, plain) {
+	onlyHTTPS := len(c.Endpoints) > 0 && !slices.ContainsFunc(c.Endpoints, plain)
+	if onlyHTTPS && plain(req.URL.String()) {
 		return nil, fmt.Errorf("%w to %s", ErrPlaintextToken, req.URL.Host)
 	}
 	req = req.Clone(req.Context())
@@ -147,7 +157,10 @@ func (c *Client) sendWithToken(
 // RoundTrip implements http.RoundTripper for callers that also contact other servers, such as workers' web UIs. It
 // uses the client's transport, but sends the token only to Endpoints.
 func (c *Client) RoundTrip(req *http.Request) (*http.Response, error) {
-	transport := cmp.Or(cmp.Or(c.HTTP, defaultHTTP).Transport, http.DefaultTransport)
+	transport := c.httpClient().Transport
+	if transport == nil {
+		transport = http.DefaultTransport
+	}
 	origin := req.URL.Scheme + "://" + req.URL.Host + "/"
 	if slices.ContainsFunc(c.Endpoints, func(e string) bool { return strings.HasPrefix(e+"/", origin) }) {
 		return c.sendWithToken(req, transport.RoundTrip)
@@ -183,9 +196,19 @@ const maxCheckTime = 2 * time.Second
 
 // Status returns /v1/status of one master.
 func (c *Client) Status(ctx context.Context, endpoint string) (Status, error) {
+	return c.status(ctx, endpoint, "/v1/status")
+}
+
+func (c *Client) status(ctx context.Context, endpoint, path string) (Status, error) {
 	var st Status
-	err := c.Get(ctx, endpoint, "/v1/status", &st)
-	return st, cmp.Or(err, checkIdentity(&st))
+	if err := c.Get(ctx, endpoint, path, &st); err != nil {
+		return st, err
+	}
+	// Reject the JSON of an unrelated server: every master reports both fields, even before bootstrap.
+	if st.NodeID == "" || st.Address == "" {
+		return st, ErrNotMaster
+	}
+	return st, nil
 }
 
 // Statuses returns /v1/status of every endpoint, in endpoint order.
@@ -201,26 +224,18 @@ func (c *Client) CheckedStatuses(ctx context.Context) []Result[Status] {
 }
 
 func (c *Client) statuses(ctx context.Context, path string) []Result[Status] {
-	results := GetAll[Status](ctx, c, path)
-	for i := range results {
-		results[i].Err = cmp.Or(results[i].Err, checkIdentity(&results[i].Value))
-	}
-	return results
-}
-
-// checkIdentity rejects the JSON of an unrelated server: every master reports both fields, even before bootstrap.
-func checkIdentity(st *Status) error {
-	if st.NodeID == "" || st.Address == "" {
-		return ErrNotMaster
-	}
-	return nil
+	return Each(c.Endpoints, func(endpoint string) (Status, error) { return c.status(ctx, endpoint, path) })
 }
 
 // LeaderAmong returns the result of the serving leader with the highest term, or nil.
 func LeaderAmong(results []Result[Status]) *Result[Status] {
 	var best *Result[Status]
 	for i := range results {
-		if r := &results[i]; r.Err == nil && r.Value.Serving() && (best == nil || r.Value.Term > best.Value.Term) {
+		r := &results[i]
+		if r.Err != nil || !r.Value.Serving() {
+			continue
+		}
+		if best == nil || r.Value.Term > best.Value.Term {
 			best = r
 		}
 	}
@@ -234,7 +249,8 @@ func (c *Client) FindLeader(ctx context.Context) (string, Status, error) {
 	if leader := LeaderAmong(results); leader != nil {
 		return leader.Endpoint, leader.Value, nil
 	}
-	errs, tried := []error{ErrNoLeader}, slices.Clone(c.Endpoints)
+	errs := []error{ErrNoLeader}
+	tried := slices.Clone(c.Endpoints)
 	for _, r := range results {
 		if r.Err == nil && r.Value.Leader != nil {
 			r.Endpoint = strings.TrimRight(r.Value.Leader.WebURL, "/")
@@ -242,7 +258,8 @@ func (c *Client) FindLeader(ctx context.Context) (string, Status, error) {
 				continue
 			}
 			tried = append(tried, r.Endpoint)
-			if r.Value, r.Err = c.Status(ctx, r.Endpoint); r.Err == nil && r.Value.Serving() {
+			r.Value, r.Err = c.Status(ctx, r.Endpoint)
+			if r.Err == nil && r.Value.Serving() {
 				return r.Endpoint, r.Value, nil
 			}
 		}

@@ -1,7 +1,6 @@
 package adminapi
 
 import (
-	"cmp"
 	"net/url"
 	"slices"
 	"strconv"
@@ -47,8 +46,9 @@ var eventKinds = strings.Fields(`operator client worker app driver executor lead
 // events whose Subject or Reason contains the text, and those of all applications with that name and their executors.
 // "failed=true" selects failures. "after" selects a higher Seq; the caller must validate it and list it in other.
 func SelectEvents(events []Event, params url.Values, now time.Time, other ...string) (Page[Event], error) {
-	failed, subject := cmp.Or(params.Get("failed"), "false"), strings.TrimSpace(params.Get("subject"))
-	if valid := []string{"true", "false"}; !slices.Contains(valid, failed) {
+	subject := strings.TrimSpace(params.Get("subject"))
+	failed := params.Get("failed")
+	if valid := []string{"true", "false"}; failed != "" && !slices.Contains(valid, failed) {
 		return Page[Event]{}, unknownValue("value of failed", failed, valid)
 	}
 	for kind := range strings.SplitSeq(params.Get("kind"), ",") {
@@ -63,11 +63,17 @@ func SelectEvents(events []Event, params url.Values, now time.Time, other ...str
 		}
 	}
 	after, _ := strconv.ParseUint(params.Get("after"), 10, 64)
-	table, text := EventTable, strings.ToLower(subject)
+	table := EventTable
+	text := strings.ToLower(subject)
 	table.Where = func(e *Event) bool {
+		if after > 0 && e.Seq <= after {
+			return false
+		}
+		if failed == "true" && !e.Failure {
+			return false
+		}
 		app, _, _ := strings.Cut(e.Subject, "/")
-		return (after == 0 || e.Seq > after) && (e.Failure || failed == "false") &&
-			(text == "" || named[app] || strings.Contains(strings.ToLower(e.Subject+"\n"+e.Reason), text))
+		return text == "" || named[app] || strings.Contains(strings.ToLower(e.Subject+"\n"+e.Reason), text)
 	}
 	return table.Select(events, params, now, append(other, "subject", "failed")...)
 }

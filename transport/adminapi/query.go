@@ -95,7 +95,10 @@ func (t Table[T]) Select(rows []T, params url.Values, now time.Time, other ...st
 		slices.SortFunc(q.selected, func(i, j int) int { return cmp.Or(t.Order(&rows[i], &rows[j]), i-j) })
 	}
 	q.page.Total = len(q.selected)
-	size := min(cmp.Or(q.page.Limit, q.page.Total), q.page.Total)
+	size := q.page.Total
+	if q.page.Limit > 0 {
+		size = min(size, q.page.Limit)
+	}
 	q.page.Offset = min(q.page.Number-1, q.page.Total) * size
 	for i := q.page.Offset; i < min(q.page.Offset+size, q.page.Total); i++ {
 		q.page.Rows = append(q.page.Rows, &rows[q.selected[i]])
@@ -136,21 +139,32 @@ func (q *query[T]) apply(name, value string, now time.Time) (err error) {
 	case "sort":
 		err = q.sort(value)
 	case "since", "until":
-		var bound time.Time
-		bound, err = ParseTime(value, now)
-		start, end := q.field(q.Time), q.field(cmp.Or(q.End, q.Time))
-		q.keep(func(i int) bool {
-			if name == "until" {
-				return start(i).Int() < bound.UnixMilli()
-			}
-			return max(start(i).Int(), end(i).Int()) >= bound.UnixMilli()
-		})
+		err = q.bound(name, value, now)
 	case "q":
 		q.search(strings.ToLower(strings.TrimSpace(value)))
 	default:
 		err = q.filter(name, value)
 	}
 	return err
+}
+
+// bound applies the parameter "since" or "until".
+func (q *query[T]) bound(name, value string, now time.Time) error {
+	at, err := ParseTime(value, now)
+	if err != nil {
+		return err
+	}
+	start := q.field(q.Time)
+	if name == "until" {
+		q.keep(func(i int) bool { return start(i).Int() < at.UnixMilli() })
+		return nil
+	}
+	end := start
+	if q.End != "" {
+		end = q.field(q.End)
+	}
+	q.keep(func(i int) bool { return max(start(i).Int(), end(i).Int()) >= at.UnixMilli() })
+	return nil
 }
 
 func (q *query[T]) keep(match func(row int) bool) {
@@ -176,7 +190,8 @@ func (q *query[T]) search(text string) {
 }
 
 func (q *query[T]) filter(name, value string) error {
-	field, values := q.field(name), strings.Split(value, ",")
+	field := q.field(name)
+	values := strings.Split(value, ",")
 	if name == "state" {
 		values = strings.Split(strings.ToUpper(value), ",")
 		for _, v := range values {
@@ -187,7 +202,8 @@ func (q *query[T]) filter(name, value string) error {
 	}
 	q.keep(func(i int) bool {
 		return slices.ContainsFunc(values, func(v string) bool {
-			return field(i).String() == v || name == "state" && q.Groups[v] != nil && q.Groups[v](&q.rows[i])
+			inGroup := name == "state" && q.Groups[v] != nil && q.Groups[v](&q.rows[i])
+			return inGroup || field(i).String() == v
 		})
 	})
 	return nil

@@ -37,10 +37,11 @@ func (c *Client) Restore(
 	req.Header.Set("Content-Type", SnapshotContentType)
 	req.Header.Set("Expect", "100-continue") // lets the leader reject the caller before the upload
 	resp, err := c.Do(req)
-	if err == nil {
-		defer resp.Body.Close()
-		err = json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&result)
+	if err != nil {
+		return result, err
 	}
+	defer resp.Body.Close()
+	err = json.NewDecoder(io.LimitReader(resp.Body, 1<<20)).Decode(&result)
 	return result, err
 }
 

@@ -159,8 +159,10 @@ func (q Quorum) Text() string {
 	}
 	s := q.Votes().Text()
 	for _, p := range q.Peers {
+		if !p.Voter || !p.Reachable {
+			continue
+		}
 		switch {
-		case !p.Voter || !p.Reachable:
 		case p.Unwritable:
 			s += "; cannot write: " + p.Address
 		case p.OutOfSync != "":

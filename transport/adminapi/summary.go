@@ -13,6 +13,9 @@ const (
 	LevelBad  = "bad"  // nothing new starts
 )
 
+// stopped is the text of a Summary while no leader can commit.
+const stopped = "running jobs continue, nothing new starts"
+
 // Summary is the health of the whole cluster in one line, as one master sees it.
 type Summary struct {
 	Level string `json:"level"`
@@ -28,10 +31,8 @@ func (s Summary) String() string { return s.Verdict + ": " + s.Text }
 
 // Summarize returns the most serious condition in a master's status.
 func Summarize(st Status) Summary {
-	const stopped = "running jobs continue, nothing new starts"
 	q := st.Quorum
 	down, problems := voterProblems(q)
-	leading := func(p Peer) bool { return p.Role == RoleLeader && p.Reachable && !p.Self }
 	switch {
 	case st.ClusterID == "":
 		return Summary{LevelBad, "No leader", "the cluster has not formed yet",
@@ -40,20 +41,9 @@ func Summarize(st Status) Summary {
 		return Summary{LevelBad, "Not a member", notReady(st), "use another master"}
 	case st.Serving() && st.Stalled:
 		return Summary{LevelBad, "Stalled", stopped, StalledReason(st.Alarms)}
-	case st.Serving():
-	case q.Reachable < q.Needed && !slices.ContainsFunc(q.Peers, leading):
-		return Summary{LevelBad, "No leader", stopped, fmt.Sprintf(
-			"start or reconnect %d of %s; if they are lost for good, see raftctl recover --help",
-			q.Needed-q.Reachable, strings.Join(down, ", "))}
-	default:
-		held := alarmText(st.Alarms, AlarmAwaitingRestore, alarmText(st.Alarms, AlarmHandedOver, ""))
-		if held != "" {
-			return Summary{LevelBad, "No leader", stopped, held}
-		}
-		if !slices.ContainsFunc(q.Peers, leading) {
-			return Summary{LevelBad, "No leader", stopped,
-				"wait for the election; if it takes more than a few seconds, check the masters' disks and network"}
-		}
+	}
+	if next := adviceWithoutLeader(st, down); next != "" {
+		return Summary{LevelBad, "No leader", stopped, next}
 	}
 	if len(problems) > 0 {
 		s := Summary{LevelWarn, "At risk", strings.Join(problems, "; "), "check the disks and network of the masters"}
@@ -77,14 +67,39 @@ func Summarize(st Status) Summary {
 	return Summary{LevelOK, "Healthy", text, ""}
 }
 
+// adviceWithoutLeader returns the operator's next step if no master serves, or else "".
+func adviceWithoutLeader(st Status, down []string) string {
+	if st.Serving() {
+		return ""
+	}
+	q := st.Quorum
+	otherLeads := slices.ContainsFunc(q.Peers, func(p Peer) bool {
+		return p.Role == RoleLeader && p.Reachable && !p.Self
+	})
+	held := alarmText(st.Alarms, AlarmAwaitingRestore, alarmText(st.Alarms, AlarmHandedOver, ""))
+	switch {
+	case !otherLeads && q.Reachable < q.Needed:
+		return fmt.Sprintf("start or reconnect %d of %s; if they are lost for good, see raftctl recover --help",
+			q.Needed-q.Reachable, strings.Join(down, ", "))
+	case held != "":
+		return held
+	case !otherLeads:
+		return "wait for the election; if it takes more than a few seconds, check the masters' disks and network"
+	}
+	return ""
+}
+
 // voterProblems returns the addresses of the unreachable voters, and a phrase for each voter that does not count toward
 // the tolerance.
 func voterProblems(q Quorum) (down, problems []string) {
 	for _, p := range q.Peers {
+		if !p.Voter {
+			continue
+		}
 		switch {
-		case !p.Voter:
 		case !p.Reachable:
-			down, problems = append(down, p.Address), append(problems, p.Address+" is down")
+			down = append(down, p.Address)
+			problems = append(problems, p.Address+" is down")
 		case p.Unwritable:
 			problems = append(problems, p.Address+" cannot write its log")
 		case p.OutOfSync != "":

@@ -63,7 +63,8 @@ func (s *Size) Amount(name string) (n int) {
 
 // String returns a text such as "2 cores, 4 GiB, 1 gpu". It never rounds, because sizes are shown for comparison.
 func (s Size) String() string {
-	cores, memory := fmt.Sprint(s.Cores, " cores"), fmt.Sprint(s.MemoryMB, " MiB")
+	cores := fmt.Sprint(s.Cores, " cores")
+	memory := fmt.Sprint(s.MemoryMB, " MiB")
 	if s.Cores == 1 {
 		cores = "1 core"
 	}

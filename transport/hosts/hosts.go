@@ -27,8 +27,11 @@ func Wildcard(host string) bool {
 
 // Local reports whether addr is loopback or belongs to an interface of this machine.
 func Local(addr netip.Addr) bool {
+	if addr.IsLoopback() {
+		return true
+	}
 	own, _ := net.InterfaceAddrs() // on failure only loopback is local
-	return addr.IsLoopback() || slices.ContainsFunc(own, func(a net.Addr) bool {
+	return slices.ContainsFunc(own, func(a net.Addr) bool {
 		n, ok := a.(*net.IPNet)
 		return ok && n.IP.Equal(addr.AsSlice())
 	})

@@ -35,7 +35,8 @@ func FirstRemoteHost(ctx context.Context, lookup Lookup, others []string) string
 			ips = found
 		}
 		for _, ip := range ips {
-			if ip = ip.Unmap(); !ip.IsLoopback() && !ip.IsUnspecified() {
+			ip = ip.Unmap()
+			if !ip.IsLoopback() && !ip.IsUnspecified() {
 				return host
 			}
 		}

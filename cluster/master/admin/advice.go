@@ -29,7 +29,8 @@ func (d *diagnosis) advise(workers *candidates) {
 	d.Holders = holders(workers.view, d.ID, d.Limit, r)
 	if i := slices.IndexFunc(d.Holders, func(h adminapi.Holder) bool { return h.Unlimited }); i >= 0 {
 		// The suggested limit is an equal share, and less than the holder has.
-		h, t := d.Holders[i], workers.view.Totals()
+		h := d.Holders[i]
+		t := workers.view.Totals()
 		share := max(1, min(t.Cores/max(2, t.AppsRunning+t.AppsWaiting), h.Cores/2))
 		d.Next += fmt.Sprintf(" %s (%s) holds %s and has no limit: submit it with spark.cores.max=%d, or set "+
 			"spark.deploy.defaultCores=%[4]d on the masters.", h.ID, h.Name, h.Size, share)
@@ -47,7 +48,8 @@ func (r *pendingRequest) settingsFor(s *adminapi.Size) string {
 	possible := true
 	lower := func(format string, need, have, least int) {
 		if have < need {
-			settings, possible = append(settings, "spark."+r.role+"."+format), possible && have >= least
+			settings = append(settings, "spark."+r.role+"."+format)
+			possible = possible && have >= least
 		}
 	}
 	lower(fmt.Sprintf("cores=%d", s.Cores), r.Cores, s.Cores, 1)

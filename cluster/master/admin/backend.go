@@ -2,12 +2,9 @@ package admin
 
 import (
 	"context"
-	"strconv"
 	"sync"
 	"sync/atomic"
 	"time"
-
-	"github.com/dustin/go-humanize/english"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/cluster/master/node"
@@ -120,18 +117,4 @@ func wireVersions(mask fsm.WireVersionSet) string {
 		return ""
 	}
 	return sparkmsg.WireVersionSet(mask).String()
-}
-
-// plural formats a count with its noun: "1 core", "2 cores".
-func plural(n int, noun string) string {
-	return strconv.Itoa(n) + " " + english.PluralWord(n, noun, "")
-}
-
-// mapSlice converts each element of a slice. The result is never nil, so that it is encoded as [] in JSON.
-func mapSlice[T, U any](in []T, convert func(T) U) []U {
-	out := make([]U, len(in))
-	for i, v := range in {
-		out[i] = convert(v)
-	}
-	return out
 }

@@ -5,6 +5,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
@@ -66,7 +68,8 @@ type candidate struct {
 
 func newCandidates(view fsm.View, local leader.Status) *candidates {
 	out := &candidates{view: view, local: local, explained: map[string]adminapi.WhyRequest{}}
-	excluded, alike := map[string]bool{}, map[[6]int]int{}
+	excluded := map[string]bool{}
+	alike := map[[6]int]int{}
 	for a := range view.ActiveApplications {
 		for _, id := range a.ExcludedWorkers {
 			excluded[id] = true
@@ -80,7 +83,8 @@ func newCandidates(view fsm.View, local leader.Status) *candidates {
 			return o.WireVersions == w.WireVersions && o.Release == w.Release
 		})
 		if class < 0 {
-			class, out.classes = len(out.classes), append(out.classes, w)
+			class = len(out.classes)
+			out.classes = append(out.classes, w)
 		}
 		c := candidate{Worker: w, workers: 1, class: class, obstacle: noObstacle}
 		switch {
@@ -91,7 +95,8 @@ func newCandidates(view fsm.View, local leader.Status) *candidates {
 		case local.WorkerNotes[w.ID] != "":
 			c.obstacle = reconciling
 		}
-		if len(w.Resources)+w.DriverCount+len(local.DriverExclusions[w.ID]) == 0 && !excluded[w.ID] {
+		hasExclusions := excluded[w.ID] || len(local.DriverExclusions[w.ID]) > 0
+		if len(w.Resources) == 0 && w.DriverCount == 0 && !hasExclusions {
 			key := [6]int{class, int(c.obstacle), w.Cores, w.CoresUsed, w.MemoryMB, w.MemoryUsedMB}
 			if i, ok := alike[key]; ok {
 				out.list[i].workers++
@@ -108,13 +113,16 @@ func newCandidates(view fsm.View, local leader.Status) *candidates {
 // measure sets the sizes.
 func (c *candidate) measure(view fsm.View) {
 	size := func(cores, memoryMB int, addresses func(name string) int) adminapi.Size {
-		return adminapi.Size{Cores: max(cores, 0), MemoryMB: max(memoryMB, 0),
-			Resources: mapSlice(c.Resources, func(r fsm.Resource) adminapi.ResourceRequest {
-				return adminapi.ResourceRequest{Name: r.Name, Amount: int64(addresses(r.Name))}
-			})}
+		s := adminapi.Size{Cores: max(cores, 0), MemoryMB: max(memoryMB, 0), Resources: []adminapi.ResourceRequest{}}
+		for _, r := range c.Resources {
+			s.Resources = append(s.Resources, adminapi.ResourceRequest{Name: r.Name, Amount: int64(addresses(r.Name))})
+		}
+		return s
 	}
-	c.idle, c.free = size(c.Cores, c.MemoryMB, c.AllAddresses), size(c.CoresFree(), c.MemoryFreeMB(), c.FreeAddresses)
-	if c.spare = c.idle; c.DriverCount > 0 {
+	c.idle = size(c.Cores, c.MemoryMB, c.AllAddresses)
+	c.free = size(c.CoresFree(), c.MemoryFreeMB(), c.FreeAddresses)
+	c.spare = c.idle
+	if c.DriverCount > 0 {
 		view.DriversOnWorker(c.ID, func(d *fsm.Driver) bool {
 			c.spare = plus(c.spare, d.Demand(), -1)
 			return true
@@ -124,7 +132,8 @@ func (c *candidate) measure(view fsm.View) {
 
 // plus returns s with n times d added.
 func plus(s adminapi.Size, d fsm.Demand, n int) adminapi.Size {
-	s.Cores, s.MemoryMB = s.Cores+n*d.Cores, s.MemoryMB+n*d.MemoryMB
+	s.Cores += n * d.Cores
+	s.MemoryMB += n * d.MemoryMB
 	s.Resources = append([]adminapi.ResourceRequest{}, s.Resources...)
 	for _, r := range d.Resources {
 		s.Resources = append(s.Resources, adminapi.ResourceRequest{Name: r.Name, Amount: int64(n * r.Amount)})
@@ -142,14 +151,19 @@ type pendingRequest struct {
 }
 
 func (c *candidates) executorRequest(a *fsm.Application, p *fsm.Profile) *pendingRequest {
-	compatible := mapSlice(c.classes, func(w *fsm.Worker) bool { return leader.Compatible(a, w) })
+	compatible := make([]bool, len(c.classes))
+	for i, w := range c.classes {
+		compatible[i] = leader.Compatible(a, w)
+	}
 	release := releaseName(a.Release, a.WireVersions)
 	return &pendingRequest{p.Demand(), "executor", release, compatible, a.ExcludedWorkers}
 }
 
 func (c *candidates) driverRequest(d *fsm.Driver) *pendingRequest {
 	r := &pendingRequest{Demand: d.Demand(), role: "driver", release: releaseName(d.Release, d.WireVersions)}
-	r.compatible = mapSlice(c.classes, func(w *fsm.Worker) bool { return leader.DriverCompatible(d, w) })
+	for _, w := range c.classes {
+		r.compatible = append(r.compatible, leader.DriverCompatible(d, w))
+	}
 	for id, masks := range c.local.DriverExclusions {
 		if slices.Contains(masks, d.WireVersions) {
 			r.excluded = append(r.excluded, id)
@@ -193,7 +207,8 @@ func (c *candidate) obstacleTo(r *pendingRequest) obstacle {
 	if _, found := slices.BinarySearch(r.excluded, c.ID); found {
 		return min(excluded, c.obstacle)
 	}
-	switch shortage := r.short(&c.free); {
+	shortage := r.short(&c.free)
+	switch {
 	case shortage == fsm.Enough:
 		return c.obstacle
 	case r.short(&c.idle) != fsm.Enough:
@@ -252,16 +267,24 @@ func (c *candidates) count(r *pendingRequest) adminapi.WhyRequest {
 	var parts []string
 	for i, o := range obstacles {
 		if counts[i] > 0 {
-			out.Workers[o.limit], out.Limit, out.Unsatisfiable = counts[i], o.limit, obstacle(i) <= tooSmall
+			out.Workers[o.limit] = counts[i]
+			out.Limit = o.limit
+			out.Unsatisfiable = obstacle(i) <= tooSmall
 			parts = slices.Insert(parts, 0, fmt.Sprintf("%d %s", counts[i], o.phrase))
 		}
 	}
-	switch n := counts[noObstacle]; {
+	n := counts[noObstacle]
+	switch {
 	case n > 0:
-		out.Workers[adminapi.LimitNone], out.Limit, out.Unsatisfiable = n, adminapi.LimitNone, false
-		out.Text = fmt.Sprintf("%s can run %s; it should start shortly", plural(n, "worker"), r)
+		out.Workers[adminapi.LimitNone] = n
+		out.Limit = adminapi.LimitNone
+		out.Unsatisfiable = false
+		out.Text = fmt.Sprintf("%s can run %s; it should start shortly", english.Plural(n, "worker", ""), r)
 	case out.Limit == adminapi.LimitRelease:
-		releases := mapSlice(c.classes, func(w *fsm.Worker) string { return releaseName(w.Release, w.WireVersions) })
+		var releases []string
+		for _, w := range c.classes {
+			releases = append(releases, releaseName(w.Release, w.WireVersions))
+		}
 		slices.Sort(releases)
 		out.Text = fmt.Sprintf("no worker has %s; the workers have %s",
 			r.release, strings.Join(slices.Compact(releases), ", "))
@@ -276,13 +299,14 @@ func (c *candidates) count(r *pendingRequest) adminapi.WhyRequest {
 
 // Fit implements masterui.Details.
 func (b *Backend) Fit(cores, memoryMB int) adminapi.Fit {
-	view, local := b.view(), b.local()
+	view := b.view()
+	local := b.local()
 	var out adminapi.Fit
 	out.Executors, out.Workers = fsm.Fit(view, fsm.PlanParams{
 		Usable: func(w *fsm.Worker) bool { return local.WorkerNotes[w.ID] == "" },
 	}, cores, memoryMB)
 	out.Text = fmt.Sprintf("%s would start now, on %s.",
-		plural(out.Executors, "executor"), plural(out.Workers, "worker"))
+		english.Plural(out.Executors, "executor", ""), english.Plural(out.Workers, "worker", ""))
 	if out.Executors == 0 {
 		c := newCandidates(view, local)
 		r := c.executorRequest(&fsm.Application{}, &fsm.Profile{Cores: &cores, MemoryMB: memoryMB})

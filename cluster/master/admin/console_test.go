@@ -79,9 +79,11 @@ func newLargeConsole(tb testing.TB) *largeConsole {
 		usage.hour.add(sample)
 		usage.day.add(sample)
 	}
-	log := strings.Join(mapSlice(c.workers, func(id string) string {
-		return recently().Stamp + " [INFO]  raftmaster.leader: Registering worker: id=" + id + "\n"
-	}), "")
+	var lines strings.Builder
+	for _, id := range c.workers {
+		lines.WriteString(recently().Stamp + " [INFO]  raftmaster.leader: Registering worker: id=" + id + "\n")
+	}
+	log := lines.String()
 	c.handler = masterui.NewHandler(masterui.Options{
 		State: b, Details: b, Leadership: b, Operations: b, Usage: usage, Events: c, Log: hclog.NewNullLogger(),
 		KillEnabled: true, DecommissionEnabled: true, Now: b.cfg.Now,
@@ -143,7 +145,9 @@ func (c *largeConsole) addApps() {
 			}
 		}
 		place(executors)
-		failing := collect(c.node.View().ExecutorsOfApp, id)[:min(executors/10, 100)]
+		var failing []*fsm.Executor
+		c.node.View().ExecutorsOfApp(id, appendTo(&failing, func(e *fsm.Executor) *fsm.Executor { return e }))
+		failing = failing[:min(executors/10, 100)]
 		for _, e := range failing {
 			c.node.apply(c.tb, fsm.ExecutorChanged{
 				Meta: recently(), AppID: id, ExecID: e.ID, WorkerID: e.WorkerID, State: fsm.ExecutorExited,

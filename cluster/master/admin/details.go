@@ -53,17 +53,26 @@ func (b *Backend) Worker(id string) (adminapi.WorkerDetail, bool) {
 	if !ok {
 		return adminapi.WorkerDetail{}, false
 	}
+	local := b.local()
 	out := adminapi.WorkerDetail{
-		Worker:     workerInfo(w, new(b.local())),
-		Executors:  mapSlice(collect(view.ExecutorsOfWorker, id), executorInfo(view)),
-		Drivers:    mapSlice(collect(view.DriversOnWorker, id), driverInfo),
-		Exclusions: slices.DeleteFunc(b.Exclusions(), func(e adminapi.Exclusion) bool { return e.WorkerID != id }),
+		Worker:     workerInfo(w, &local),
+		Executors:  []adminapi.Executor{},
+		Drivers:    []adminapi.Driver{},
+		Exclusions: slices.DeleteFunc(b.exclusions(local), func(e adminapi.Exclusion) bool { return e.WorkerID != id }),
+		Failures:   failuresOn(view, id),
 	}
+	view.ExecutorsOfWorker(id, appendTo(&out.Executors, executorInfo(view)))
+	view.DriversOnWorker(id, appendTo(&out.Drivers, driverInfo))
+	return out, true
+}
+
+// failuresOn returns the value of WorkerDetail.Failures.
+func failuresOn(view fsm.View, workerID string) []adminapi.RemovedExecutor {
 	var failed []*fsm.RemovedExecutor
 	for a := range concat(view.CompletedApplications, view.ActiveApplications) {
 		view.RemovedExecutors(a.ID, func(e *fsm.RemovedExecutor) bool {
-			if e.WorkerID == id && (e.State == fsm.ExecutorFailed || e.State == fsm.ExecutorLost ||
-				e.State == fsm.ExecutorExited && e.ExitStatus != nil && *e.ExitStatus != 0) {
+			// Failed omits lost executors, because their application is not to blame. Their worker may be.
+			if e.WorkerID == workerID && (e.Failed() || e.State == fsm.ExecutorLost) {
 				failed = append(failed, e)
 			}
 			return true
@@ -72,13 +81,11 @@ func (b *Backend) Worker(id string) (adminapi.WorkerDetail, bool) {
 	slices.SortFunc(failed, func(x, y *fsm.RemovedExecutor) int {
 		return cmp.Compare(y.EndedAtMillis, x.EndedAtMillis)
 	})
-	out.Failures = mapSlice(failed[:min(len(failed), maxFailures)], removedInfo)
-	return out, true
-}
-
-// collect returns the elements that an iteration method of fsm.View visits for id.
-func collect[T any](visit func(string, func(T) bool), id string) []T {
-	return slices.Collect(func(yield func(T) bool) { visit(id, yield) })
+	out := []adminapi.RemovedExecutor{}
+	for _, e := range failed[:min(len(failed), maxFailures)] {
+		out = append(out, removedInfo(e))
+	}
+	return out
 }
 
 // apiLimit converts Spark's "no limit" (Int.MaxValue) to adminapi.Unlimited.
@@ -94,9 +101,10 @@ func (b *Backend) Driver(id string) (adminapi.Driver, bool) {
 	view := b.view()
 	d, ok := view.Driver(id)
 	if !ok {
-		if d, ok = view.DriverByOrigin(id); !ok {
-			return adminapi.Driver{}, false
-		}
+		d, ok = view.DriverByOrigin(id)
+	}
+	if !ok {
+		return adminapi.Driver{}, false
 	}
 	out := driverInfo(d)
 	out.AppID = appOfDriver(view, d)
@@ -108,13 +116,17 @@ func (b *Backend) Driver(id string) (adminapi.Driver, bool) {
 func appOfDriver(view fsm.View, d *fsm.Driver) string {
 	const startupMillis = 60_000
 	starting := func(x *fsm.Driver, at int64) bool {
-		return x.WorkerHost == d.WorkerHost && at >= x.LaunchedAtMillis &&
-			at <= min(x.LaunchedAtMillis+startupMillis, cmp.Or(x.EndedAtMillis, at))
+		end := x.LaunchedAtMillis + startupMillis
+		if x.EndedAtMillis != 0 {
+			end = min(end, x.EndedAtMillis)
+		}
+		return x.WorkerHost == d.WorkerHost && x.LaunchedAtMillis <= at && at <= end
 	}
 	w, known := view.Worker(d.WorkerID)
 	apps := slices.AppendSeq(slices.Collect(view.ActiveApplications), view.CompletedApplications)
 	apps = slices.DeleteFunc(apps, func(a *fsm.Application) bool {
-		return !starting(d, a.StartMillis) || a.Driver.Host != d.WorkerHost && (!known || a.Source != w.Source)
+		sameHost := a.Driver.Host == d.WorkerHost || known && a.Source == w.Source
+		return !sameHost || !starting(d, a.StartMillis)
 	})
 	if len(apps) == 0 {
 		return ""
@@ -135,7 +147,9 @@ func (b *Backend) exclusions(local leader.Status) []adminapi.Exclusion {
 	out := []adminapi.Exclusion{}
 	add := func(e adminapi.Exclusion) {
 		if w, ok := view.Worker(e.WorkerID); ok {
-			e.Worker, e.SparkVersion, e.WireVersion = w.HostPort(), w.Release, wireVersions(w.WireVersions)
+			e.Worker = w.HostPort()
+			e.SparkVersion = w.Release
+			e.WireVersion = wireVersions(w.WireVersions)
 		}
 		out = append(out, e)
 	}

@@ -172,7 +172,10 @@ func TestHoldersAreNamedLargestFirst(t *testing.T) {
 	s.pass(graceMillis * time.Millisecond)
 	why := s.expect(waiting, adminapi.LimitCores, adminapi.AttentionWaiting,
 		greedy+" (job2) holds 8 cores, 4 GiB and has no limit", "spark.cores.max=4", "spark.deploy.defaultCores=4")
-	ids := mapSlice(why.Holders, func(h adminapi.Holder) string { return h.ID })
+	var ids []string
+	for _, h := range why.Holders {
+		ids = append(ids, h.ID)
+	}
 	if fmt.Sprint(ids) != fmt.Sprint([]string{greedy, limited, driver}) || why.QueuePosition != 2 {
 		t.Errorf("holders %v, position %d", ids, why.QueuePosition)
 	}

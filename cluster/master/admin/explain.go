@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 
+	"github.com/dustin/go-humanize/english"
+
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
@@ -47,16 +49,19 @@ func atCapacity(p *adminapi.WhyProfile) bool {
 	return p.Executors > 0 && (lacksCapacity(p.Limit) || p.Limit == adminapi.LimitDrivers)
 }
 
-// diagnosis is a WhyWaiting in the making.
+// diagnosis is a WhyWaiting before advise has added the comparison with the workers.
 type diagnosis struct {
 	adminapi.WhyWaiting
-	// request is the one that Limit and Text describe. It is nil unless the workers are what holds it back.
+	// request is the executor or driver for which the workers lack capacity, and the input of advise. It is nil if
+	// the subject waits for another reason, or needs no advice.
 	request *pendingRequest
 }
 
 // summarize takes the limit from why. If the subject is waiting, it has been for waitedMillis.
 func (d *diagnosis) summarize(r *pendingRequest, why *adminapi.WhyRequest, waitedMillis int64) {
-	d.Limit, d.Text, d.Next = why.Limit, why.Text, nextSteps[why.Limit]
+	d.Limit = why.Limit
+	d.Text = why.Text
+	d.Next = nextSteps[why.Limit]
 	if lacksCapacity(d.Limit) || d.Limit == adminapi.LimitTooLarge || d.Limit == adminapi.LimitDrivers {
 		d.request = r
 	}
@@ -88,7 +93,8 @@ func (b *Backend) WhyWaiting(id string) (adminapi.WhyWaiting, bool) {
 	} else {
 		return out.WhyWaiting, false
 	}
-	out.RequestedID, out.Holders = id, []adminapi.Holder{}
+	out.RequestedID = id
+	out.Holders = []adminapi.Holder{}
 	if out.request != nil {
 		out.advise(workers)
 	}
@@ -107,19 +113,26 @@ func (b *Backend) diagnoseApp(a *fsm.Application, workers *candidates) diagnosis
 		p := b.explainProfile(a, &a.Profiles[i], r, workers)
 		out.Profiles = append(out.Profiles, p)
 		// The summary is that of the first profile that wants more executors, or else of the first profile.
-		if i == 0 || out.Limit == adminapi.LimitTarget && p.Limit != adminapi.LimitTarget {
-			if out.summarize(r, &p.WhyRequest, now-waitingSince(workers.view, a)); atCapacity(&p) {
-				out.Next = "No action is needed. It gets more executors when resources are freed or workers are added."
-				out.request = nil
-			}
+		firstToWantMore := out.Limit == adminapi.LimitTarget && p.Limit != adminapi.LimitTarget
+		if i > 0 && !firstToWantMore {
+			continue
+		}
+		out.summarize(r, &p.WhyRequest, now-waitingSince(workers.view, a))
+		if atCapacity(&p) {
+			out.Next = "No action is needed. It gets more executors when resources are freed or workers are added."
+			out.request = nil
 		}
 	}
 	if out.Waiting && out.Limit == adminapi.LimitDrivers {
 		out.noteDeadlock(b.deadlock.Load())
 	}
 	if exits, text := repeatedExits(workers.view, a, now); exits != nil {
-		out.Limit, out.Text, out.Next = adminapi.LimitExiting, text, nextSteps[adminapi.LimitExiting]
-		out.Exits, out.Attention, out.request = exits, adminapi.AttentionFailing, nil
+		out.Limit = adminapi.LimitExiting
+		out.Text = text
+		out.Next = nextSteps[adminapi.LimitExiting]
+		out.Exits = exits
+		out.Attention = adminapi.AttentionFailing
+		out.request = nil
 	}
 	return out
 }
@@ -154,10 +167,11 @@ func (b *Backend) explainProfile(a *fsm.Application, p *fsm.ProfileState, r *pen
 	case p.Target == 0:
 		out.WhyRequest = r.explained(adminapi.LimitTarget, "requests no executors")
 	case p.Executors >= p.Target:
-		out.WhyRequest = r.explained(adminapi.LimitTarget, "has the %s it requested", plural(p.Executors, "executor"))
+		out.WhyRequest = r.explained(adminapi.LimitTarget, "has the %s it requested",
+			english.Plural(p.Executors, "executor", ""))
 	case a.CoresLeft() < r.Cores:
 		out.WhyRequest = r.explained(adminapi.LimitMaxCores, "uses %d of at most %s, and another executor needs %s",
-			a.CoresGranted, plural(a.RequestedCores, "core"), plural(r.Cores, "core"))
+			a.CoresGranted, english.Plural(a.RequestedCores, "core", ""), english.Plural(r.Cores, "core", ""))
 		out.Unsatisfiable = a.RequestedCores < r.Cores
 	case workers.local.SilentApps[a.ID]:
 		out.WhyRequest = r.explained(adminapi.LimitSilent, "its driver at %s does not respond to the leader", a.Driver)
@@ -170,8 +184,10 @@ func (b *Backend) explainProfile(a *fsm.Application, p *fsm.ProfileState, r *pen
 		out.WhyRequest = r.explained(adminapi.LimitBudget,
 			"its address, %s, has used its share of the masters' memory budget", a.Source)
 	default:
-		if out.WhyRequest = workers.explain(r); atCapacity(&out) {
-			out.Text = fmt.Sprintf("has %s and wants more, but the cluster is full", plural(p.Executors, "executor"))
+		out.WhyRequest = workers.explain(r)
+		if atCapacity(&out) {
+			out.Text = fmt.Sprintf("has %s and wants more, but the cluster is full",
+				english.Plural(p.Executors, "executor", ""))
 		}
 	}
 	return out
@@ -186,18 +202,20 @@ func (b *Backend) explainDriver(d *fsm.Driver, r *pendingRequest, workers *candi
 	case d.State != fsm.DriverStateSubmitted:
 		return r.explained(adminapi.LimitNone, "running on %s", d.WorkerID)
 	}
-	now, running := b.cfg.Now().UnixMilli(), workers.view.Totals().DriversRunning
+	now := b.cfg.Now().UnixMilli()
+	running := workers.view.Totals().DriversRunning
 	switch d.Hold(running, b.cfg.MaxDrivers, workers.view.Settings().DriverRelaunchDelayMillis, now) {
 	case fsm.HeldByBackoff:
 		out := r.explained(adminapi.LimitPause, "launch is delayed for another %.1f s",
 			float64(d.NotBeforeMillis-now)/1000)
-		if out.UntilMillis = d.NotBeforeMillis; d.Predecessor != "" {
+		out.UntilMillis = d.NotBeforeMillis
+		if d.Predecessor != "" {
 			out.Text += fmt.Sprintf(" (relaunch %d, after %s)", d.Attempt, d.Predecessor)
 		}
 		return out
 	case fsm.HeldByMaxDrivers:
 		return r.explained(adminapi.LimitMaxDrivers, "%s running, and spark.deploy.maxDrivers is %d",
-			plural(running, "driver"), b.cfg.MaxDrivers)
+			english.Plural(running, "driver", ""), b.cfg.MaxDrivers)
 	}
 	return workers.explain(r)
 }
@@ -213,7 +231,9 @@ func (b *Backend) explain(local leader.Status) map[string]adminapi.Wait {
 		out[a.ID] = adminapi.Wait{QueuePosition: i + 1}
 	}
 	for a := range view.ActiveApplications {
-		if d, place := b.diagnoseApp(a, workers), out[a.ID].QueuePosition; place > 0 || d.Waiting || d.Exits != nil {
+		d := b.diagnoseApp(a, workers)
+		place := out[a.ID].QueuePosition
+		if place > 0 || d.Waiting || d.Exits != nil {
 			out[a.ID] = adminapi.Wait{WhyWaiting: d.Text, QueuePosition: place, Attention: d.Attention}
 		}
 	}

@@ -90,7 +90,9 @@ func (j *Journal) Add(events ...fsm.Event) {
 	defer j.mu.Unlock()
 	var older []adminapi.Event
 	for _, e := range events {
-		e.Seq = cmp.Or(e.Seq, j.lastSeq()+1)
+		if e.Seq == 0 {
+			e.Seq = j.lastSeq() + 1
+		}
 		if e.Node == "" && e.Term > j.term {
 			j.term = e.Term
 			// A new term reuses numbers only if a recovery has cut the log. Its events replace those of the lost

@@ -10,7 +10,8 @@ import (
 
 // FindLog implements masterui.Details.
 func (b *Backend) FindLog(q adminapi.LogQuery) (adminapi.Log, uiproxy.Peer, error) {
-	view, find := b.view(), b.findExecutorLog
+	view := b.view()
+	find := b.findExecutorLog
 	if q.Driver != "" {
 		find = findDriverLog
 	}
@@ -55,8 +56,9 @@ func (b *Backend) findExecutorLog(view fsm.View, q adminapi.LogQuery) (log admin
 		return log, "", notFound("no application has the ID %q; it may no longer be retained", q.App)
 	}
 	// The replacement of a failed executor has not logged the error yet, or was killed before it could.
-	if exits, _ := repeatedExits(view, a, b.cfg.Now().UnixMilli()); q.Executor == "" &&
-		(exits != nil || a.State.Finished()) {
+	exits, _ := repeatedExits(view, a, b.cfg.Now().UnixMilli())
+	preferFailed := exits != nil || a.State.Finished()
+	if q.Executor == "" && preferFailed {
 		view.RemovedExecutors(a.ID, func(e *fsm.RemovedExecutor) bool {
 			if e.Failed() {
 				q.Executor = strconv.Itoa(e.ID)

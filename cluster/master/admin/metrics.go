@@ -124,7 +124,8 @@ func (m *Metrics) Describe(chan<- *prometheus.Desc) {}
 func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	st := m.backend.statusWithoutAttention(m.backend.reading())
 	totals := m.backend.view().Totals()
-	gauge, labeled := gauges(ch).plain, gauges(ch).labeled
+	gauge := gauges(ch).plain
+	labeled := gauges(ch).labeled
 	// A value that this master does not know is NaN: a zero would be wrong, and a missing series ends alerts.
 	ofState := func(value float64) float64 { return knownIf(st.StateKnown(), value) }
 	byState := func(name, help string, counts map[string]int) {

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strings"
 
+	"github.com/dustin/go-humanize/english"
+
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
@@ -70,16 +72,23 @@ func (b *Backend) killApp(ctx context.Context, id string, out *adminapi.KillResu
 	if !ok {
 		return notFound("no application has the ID %q", id)
 	}
-	out.ID, out.Name, out.State = a.ID, a.Name, a.State.String()
+	out.ID = a.ID
+	out.Name = a.Name
+	out.State = a.State.String()
 	if a.State.Finished() {
-		out.Already, out.Message = true, "application "+id+" is already "+out.State
+		out.Already = true
+		out.Message = "application " + id + " is already " + out.State
 		return nil
 	}
-	if out.Executors, out.Cores = a.ExecutorCount, a.CoresGranted; out.DryRun {
+	out.Executors = a.ExecutorCount
+	out.Cores = a.CoresGranted
+	if out.DryRun {
 		return nil
 	}
 	found, err := b.cfg.Leader.KillApplication(ctx, id)
-	out.Done, out.Already, out.Message = found, !found, "application "+id+" was killed"
+	out.Done = found
+	out.Already = !found
+	out.Message = "application " + id + " was killed"
 	if !found {
 		out.Message = "application " + id + " finished before it could be killed"
 	}
@@ -89,20 +98,26 @@ func (b *Backend) killApp(ctx context.Context, id string, out *adminapi.KillResu
 func (b *Backend) killDriver(ctx context.Context, id string, out *adminapi.KillResult) error {
 	d, ok := b.view().Driver(id)
 	if !ok {
-		if d, ok = b.view().CurrentDriver(id); !ok {
-			return notFound("no driver has the ID %q", id)
-		}
+		d, ok = b.view().CurrentDriver(id)
 	}
-	out.ID, out.Name, out.State = d.ID, d.MainClass, d.State.String()
+	if !ok {
+		return notFound("no driver has the ID %q", id)
+	}
+	out.ID = d.ID
+	out.Name = d.MainClass
+	out.State = d.State.String()
 	if d.State.Finished() && d.Successor == "" {
-		out.Already, out.Message = true, "driver "+d.ID+" is already "+out.State
+		out.Already = true
+		out.Message = "driver " + d.ID + " is already " + out.State
 		return nil
 	}
-	if out.Cores = d.Cores; out.DryRun {
+	out.Cores = d.Cores
+	if out.DryRun {
 		return nil
 	}
 	result, err := b.cfg.Leader.KillDriver(ctx, id)
-	out.Message, out.Already = result.Message, !result.Success
+	out.Message = result.Message
+	out.Already = !result.Success
 	after, ok := b.view().CurrentDriver(d.ID)
 	out.Done = result.Success && ok && after.State.Finished()
 	return b.operationError("kill driver "+id, err)
@@ -140,13 +155,15 @@ func (b *Backend) Decommission(ctx context.Context, req adminapi.DecommissionReq
 	if len(workers) == 0 {
 		return out, notFound("no live worker is on %s", strings.Join(req.Hosts, ", "))
 	}
+	var ids []string
 	for _, w := range workers {
+		ids = append(ids, w.ID)
 		if w.State == fsm.WorkerAlive {
 			out.Changed++
 		}
 	}
 	if !req.DryRun {
-		result, err := b.cfg.Leader.DecommissionWorkers(ctx, mapSlice(workers, workerID))
+		result, err := b.cfg.Leader.DecommissionWorkers(ctx, ids)
 		if err != nil {
 			return out, b.operationError("decommission workers", err)
 		}
@@ -173,7 +190,8 @@ func (b *Backend) Drain(ctx context.Context, req adminapi.DrainRequest) (adminap
 	if err != nil {
 		return out, err
 	}
-	if out.Host = host; view.Drained(host) != req.On {
+	out.Host = host
+	if view.Drained(host) != req.On {
 		out.Changed = 1
 	}
 	busy := false
@@ -182,19 +200,27 @@ func (b *Backend) Drain(ctx context.Context, req adminapi.DrainRequest) (adminap
 		if err != nil {
 			return out, b.operationError("drain host "+host, err)
 		}
-		if busy, out.Changed = result.Busy, 0; result.Changed {
+		busy = result.Busy
+		out.Changed = 0
+		if result.Changed {
 			out.Changed = 1
 		}
 	}
 	var workers []*fsm.Worker
-	executors, drivers := 0, 0
+	var executors, drivers int
 	b.view().WorkersByHost(host, func(w *fsm.Worker) bool {
-		workers, executors, drivers = append(workers, w), executors+w.ExecutorCount, drivers+w.DriverCount
+		workers = append(workers, w)
+		executors += w.ExecutorCount
+		drivers += w.DriverCount
 		return true
 	})
-	if out.Workers = b.currentWorkers(workers...); busy || req.DryRun && req.IdleOnly && executors+drivers > 0 {
+	out.Workers = b.currentWorkers(workers...)
+	if req.DryRun {
+		busy = req.IdleOnly && executors+drivers > 0
+	}
+	if busy {
 		return out, refused("host %s is not idle: it runs %s and %s; nothing was changed", host,
-			plural(executors, "executor"), plural(drivers, "driver"))
+			english.Plural(executors, "executor", ""), english.Plural(drivers, "driver", ""))
 	}
 	return out, nil
 }
@@ -228,13 +254,16 @@ func findHost(view fsm.View, name string) (string, error) {
 
 // currentWorkers returns the latest state of the given workers. One that has been removed since is shown as it was.
 func (b *Backend) currentWorkers(workers ...*fsm.Worker) []adminapi.Worker {
-	view, local := b.view(), b.local()
-	return mapSlice(workers, func(w *fsm.Worker) adminapi.Worker {
+	view := b.view()
+	local := b.local()
+	out := make([]adminapi.Worker, len(workers))
+	for i, w := range workers {
 		if latest, ok := view.Worker(w.ID); ok {
 			w = latest
 		}
-		return workerInfo(w, &local)
-	})
+		out[i] = workerInfo(w, &local)
+	}
+	return out
 }
 
 // ClearCompleted implements masterui.Operations.
@@ -264,7 +293,8 @@ func (b *Backend) ClearExclusions(
 		out.WorkerID = w.ID
 	}
 	out.Pairs = slices.DeleteFunc(b.exclusions(b.readLocal()), func(e adminapi.Exclusion) bool {
-		return e.WorkerID != out.WorkerID || req.AppID != "" && e.AppID != req.AppID
+		otherApp := req.AppID != "" && e.AppID != req.AppID
+		return e.WorkerID != out.WorkerID || otherApp
 	})
 	if findErr != nil && len(out.Pairs) == 0 {
 		return out, findErr
@@ -279,8 +309,6 @@ func (b *Backend) ClearExclusions(
 	b.discardReading() // it holds the driver exclusions
 	return out, b.operationError("clear exclusions of worker "+out.WorkerID, err)
 }
-
-func workerID(w *fsm.Worker) string { return w.ID }
 
 func findLiveWorker(view fsm.View, name string) (*fsm.Worker, error) {
 	w, err := findWorker(view, name)

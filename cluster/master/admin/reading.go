@@ -57,8 +57,11 @@ func (b *Backend) reading() *reading {
 func (b *Backend) newReading(term uint64, alive bool) *reading {
 	r := &reading{started: b.cfg.Now(), term: term, alive: alive}
 	r.local = sync.OnceValue(func() leader.Status {
+		if !alive {
+			return leader.Status{}
+		}
 		local := b.readLocal()
-		if alive && !local.Leading {
+		if !local.Leading {
 			b.discardReading() // the next request tries again
 		}
 		return local

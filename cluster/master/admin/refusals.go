@@ -37,21 +37,14 @@ func (r *Refusals) Add(source, reason string, now time.Time) bool {
 	defer r.mu.Unlock()
 	reason = strings.Clone(reason[:min(len(reason), maxRefusalText)])
 	entry := refusal{adminapi.Refusal{Source: source, Reason: reason, Count: 1, LastMillis: now.UnixMilli()}, now}
-	replace, oldestOfSource, ofSource := -1, -1, 0
-	for i := range slices.Backward(r.entries) {
-		if e := &r.entries[i]; e.Source == source {
-			if oldestOfSource, ofSource = i, ofSource+1; e.Reason == reason {
-				e.Count, e.LastMillis = e.Count+1, entry.LastMillis
-				replace, entry.Count = i, e.Count
-			}
-		}
-	}
-	switch {
-	case replace >= 0:
-	case ofSource >= maxRefusalsPerSource:
-		replace = oldestOfSource
-	case len(r.entries) >= maxRefusals:
-		replace = 0
+	replace := slices.IndexFunc(r.entries, func(e refusal) bool { return e.Source == source && e.Reason == reason })
+	if replace >= 0 {
+		same := &r.entries[replace]
+		same.Count++
+		same.LastMillis = entry.LastMillis
+		entry.Count = same.Count
+	} else {
+		replace = r.displaced(source)
 	}
 	if replace >= 0 {
 		if now.Sub(r.entries[replace].reported) < refusalInterval {
@@ -61,6 +54,23 @@ func (r *Refusals) Add(source, reason string, now time.Time) bool {
 	}
 	r.entries = append(r.entries, entry)
 	return true
+}
+
+// displaced returns the index of the entry that must make room for a new one of source, or -1 if there is room.
+func (r *Refusals) displaced(source string) int {
+	var ofSource []int
+	for i, e := range r.entries {
+		if e.Source == source {
+			ofSource = append(ofSource, i)
+		}
+	}
+	switch {
+	case len(ofSource) >= maxRefusalsPerSource:
+		return ofSource[0]
+	case len(r.entries) >= maxRefusals:
+		return 0
+	}
+	return -1
 }
 
 // Recent returns the value of adminapi.Status.Refusals.

@@ -42,7 +42,8 @@ func (r *resolver) offer(kind, id string, named, active bool) {
 		return
 	}
 	if rank > r.rank {
-		r.rank, r.found = rank, nil
+		r.rank = rank
+		r.found = nil
 	}
 	if rank == r.rank {
 		r.found = append(r.found, adminapi.Ref{Kind: kind, ID: id})
@@ -67,9 +68,9 @@ func (r *resolver) offerAll(view fsm.View, kind string) {
 		// Spark keeps IPv6 addresses in brackets.
 		isHost := func(h string) bool { return strings.EqualFold(strings.Trim(h, "[]"), host) }
 		for w := range view.Workers {
-			named := (isHost(w.Host) || isHost(w.Address.Host)) &&
-				(port == "" || port == strconv.Itoa(w.Port) || port == strconv.Itoa(w.Address.Port))
-			r.offer(kind, w.ID, named, w.Live())
+			onHost := isHost(w.Host) || isHost(w.Address.Host)
+			onPort := port == "" || port == strconv.Itoa(w.Port) || port == strconv.Itoa(w.Address.Port)
+			r.offer(kind, w.ID, onHost && onPort, w.Live())
 		}
 	}
 }
@@ -99,7 +100,10 @@ func resolve(view fsm.View, name string, kinds ...string) (adminapi.Ref, error) 
 	case 1:
 		return r.found[0], nil
 	}
-	ids := mapSlice(r.found[max(0, len(r.found)-maxCandidates):], func(ref adminapi.Ref) string { return ref.ID })
+	var ids []string
+	for _, ref := range r.found[max(0, len(r.found)-maxCandidates):] {
+		ids = append(ids, ref.ID)
+	}
 	slices.Reverse(ids) // newest first
 	if len(r.found) > maxCandidates {
 		ids = append(ids, "...")
@@ -110,6 +114,9 @@ func resolve(view fsm.View, name string, kinds ...string) (adminapi.Ref, error) 
 
 func findWorker(view fsm.View, name string) (*fsm.Worker, error) {
 	ref, err := resolve(view, name, adminapi.KindWorker)
-	w, _ := view.Worker(ref.ID)
-	return w, err
+	if err != nil {
+		return nil, err
+	}
+	w, _ := view.Worker(ref.ID) // resolve has found it in the same view
+	return w, nil
 }

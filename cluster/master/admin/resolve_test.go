@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"fmt"
 	"strings"
 	"testing"
@@ -28,7 +27,10 @@ func TestResolve(t *testing.T) {
 			kinds = []string{adminapi.KindApp, adminapi.KindDriver, adminapi.KindWorker}
 		}
 		ref, err := b.Resolve(name, kinds...)
-		got := cmp.Or(adminapi.ErrorCode(err), ref.Kind) + " " + ref.ID
+		got := ref.Kind + " " + ref.ID
+		if err != nil {
+			got = adminapi.ErrorCode(err) + " " + ref.ID
+		}
 		if err != nil {
 			got += err.Error()
 		}

@@ -44,8 +44,7 @@ func (b *Backend) statusWithoutAttention(r *reading) adminapi.Status {
 		return st
 	}
 	// Drills and migrations time the end of a takeover, so a reading is trusted only once it is over.
-	local := r.local()
-	complete := local.Term == st.Term && takeover(st.Term, local) == nil
+	complete := r.alive && r.term == st.Term && takeover(st.Term, r.local()) == nil
 	if !complete {
 		st.Takeover = takeover(st.Term, b.readLocal())
 	}
@@ -59,23 +58,37 @@ func (b *Backend) Check(ctx context.Context) { b.cfg.Node.Check(ctx) }
 func (b *Backend) Brief() adminapi.Status {
 	// The role alone is not enough: a deposed leader may not have noticed, and cannot step down while its disk hangs.
 	confirmed := b.cfg.Alive() && b.cfg.Node.ConfirmLeadership()
-	ns, st := b.cfg.Node.Status(), b.cfg.Static
-	st.NodeID, st.BootID, st.Address, st.ClusterID = ns.NodeID, ns.BootID, ns.Address, ns.ClusterID
-	st.Role, st.Term = strings.ToLower(string(ns.Role)), ns.Term
-	st.Stalled, st.Fenced, st.Transferring = ns.Stalled, ns.Fenced, ns.Transferring
-	st.CommitIndex, st.AppliedIndex, st.Replaying = ns.CommitIndex, ns.AppliedIndex, ns.Replaying
-	st.LastLogIndex, st.SnapshotIndex = ns.LastLogIndex, ns.SnapshotIndex
-	st.DataDir, st.DiskFreeBytes = ns.DataDir, ns.DiskFreeBytes
-	st.LogBytes, st.SnapshotBytes, st.UncoveredBytes = ns.LogBytes, ns.SnapshotBytes, ns.UncoveredBytes
+	ns := b.cfg.Node.Status()
+	st := b.cfg.Static
+	st.NodeID = ns.NodeID
+	st.BootID = ns.BootID
+	st.Address = ns.Address
+	st.ClusterID = ns.ClusterID
+	st.Role = strings.ToLower(string(ns.Role))
+	st.Term = ns.Term
+	st.Stalled = ns.Stalled
+	st.Fenced = ns.Fenced
+	st.Transferring = ns.Transferring
+	st.CommitIndex = ns.CommitIndex
+	st.AppliedIndex = ns.AppliedIndex
+	st.Replaying = ns.Replaying
+	st.LastLogIndex = ns.LastLogIndex
+	st.SnapshotIndex = ns.SnapshotIndex
+	st.DataDir = ns.DataDir
+	st.DiskFreeBytes = ns.DiskFreeBytes
+	st.LogBytes = ns.LogBytes
+	st.SnapshotBytes = ns.SnapshotBytes
+	st.UncoveredBytes = ns.UncoveredBytes
 	if ns.FirstLogIndex > 0 && ns.FirstLogIndex <= ns.LastLogIndex {
 		st.LogEntries = ns.LastLogIndex - ns.FirstLogIndex + 1
 	}
 	st.ProtocolVersion = int(ns.ProtocolVersion)
 	st.NowMillis = b.cfg.Now().UnixMilli()
 	st.Notes = b.cfg.Notes()
-	st.Alarms = append(mapSlice(ns.Alarms, func(a node.Alarm) adminapi.Alarm {
-		return adminapi.Alarm{Code: string(a.Code), Text: a.Text}
-	}), b.cfg.Alarms()...)
+	for _, a := range ns.Alarms {
+		st.Alarms = append(st.Alarms, adminapi.Alarm{Code: string(a.Code), Text: a.Text})
+	}
+	st.Alarms = append(st.Alarms, b.cfg.Alarms()...)
 	if budget := b.view().LargestBudget(); budget.Crowded() {
 		st.Alarms = append(st.Alarms, adminapi.Alarm{
 			Code: adminapi.AlarmStateBudget, Text: "the memory budget is running out: " + budget.String(),
@@ -102,7 +115,10 @@ func (b *Backend) Brief() adminapi.Status {
 func (b *Backend) Quorum() adminapi.Quorum { return quorum(b.cfg.Node.Status()) }
 
 func quorum(ns node.Status) adminapi.Quorum {
-	q := adminapi.Quorum{Peers: mapSlice(ns.Peers, func(p node.Peer) adminapi.Peer { return peerStatus(p, ns) })}
+	q := adminapi.Quorum{Peers: []adminapi.Peer{}}
+	for _, p := range ns.Peers {
+		q.Peers = append(q.Peers, peerStatus(p, ns))
+	}
 	counted := 0
 	for _, p := range q.Peers {
 		if !p.Voter {
@@ -134,14 +150,15 @@ func peerStatus(p node.Peer, ns node.Status) adminapi.Peer {
 		NodeID: p.NodeID, Address: p.Address, WebURL: p.WebURL, RESTURL: p.RESTURL, Member: p.Member, Voter: p.Voter,
 		Version: p.Version, ProtocolVersion: int(p.ProtocolVersion), Problem: p.Problem, Unwritable: p.Unwritable,
 		OutOfSync: p.OutOfSync, PartitionedFrom: p.PartitionedFrom, PeerDetails: adminapi.PeerDetails(p.Details),
-		Self: p.NodeID == ns.NodeID && p.Address == ns.Address,
-		Role: adminapi.RoleUnknown, LastContactMillis: adminapi.Unknown, Lag: adminapi.Unknown,
+		Self:              p.NodeID == ns.NodeID && p.Address == ns.Address,
+		LastContactMillis: adminapi.Unknown, Lag: adminapi.Unknown,
 	}
 	contact := p.LastContact
+	heardAsLeader := p.Address == ns.Leader.Address && ns.LastContact >= 0
 	switch {
 	case out.Self:
 		contact = 0
-	case p.Address == ns.Leader.Address && ns.LastContact >= 0 && (contact < 0 || ns.LastContact < contact):
+	case heardAsLeader && (contact < 0 || ns.LastContact < contact):
 		contact = ns.LastContact
 	}
 	if contact >= 0 {
@@ -159,20 +176,26 @@ func peerStatus(p node.Peer, ns node.Status) adminapi.Peer {
 	})
 	out.Reachable = p.Connected || recent && !replaced
 
-	switch {
-	case out.Self:
-		out.Role = strings.ToLower(string(ns.Role))
-	case ns.Leader.NodeID == "":
-	case p.NodeID == ns.Leader.NodeID:
-		out.Role = adminapi.RoleLeader
-	case p.Member && out.Reachable:
-		out.Role = adminapi.RoleFollower
-	}
+	out.Role = peerRole(out, ns)
 	// Only the leader knows what each peer has acknowledged.
 	if ns.Role == node.RoleLeader && (out.Self || p.MatchIndex > 0) {
 		out.Lag = int64(p.Lag)
 	}
 	return out
+}
+
+func peerRole(p adminapi.Peer, ns node.Status) string {
+	switch {
+	case p.Self:
+		return strings.ToLower(string(ns.Role))
+	case ns.Leader.NodeID == "":
+		return adminapi.RoleUnknown
+	case p.NodeID == ns.Leader.NodeID:
+		return adminapi.RoleLeader
+	case p.Member && p.Reachable:
+		return adminapi.RoleFollower
+	}
+	return adminapi.RoleUnknown
 }
 
 // peerByID returns the peer with the given node ID, or the zero value.

@@ -36,7 +36,8 @@ func (b *Backend) cluster(local leader.Status) adminapi.Cluster {
 
 // Executors implements masterui.State.
 func (b *Backend) Executors(appID string) []adminapi.Executor {
-	view, out := b.view(), []adminapi.Executor{}
+	view := b.view()
+	out := []adminapi.Executor{}
 	add := appendTo(&out, executorInfo(view))
 	if appID != "" {
 		view.ExecutorsOfApp(appID, add)
@@ -75,7 +76,10 @@ func workerInfo(w *fsm.Worker, local *leader.Status) adminapi.Worker {
 		out.LastHeartbeatMillis = at.UnixMilli()
 	}
 	if w.State == fsm.WorkerDead {
-		out.Note, out.DiedMillis = cmp.Or(out.Note, w.RemovalReason), w.RemovedAtMillis
+		out.DiedMillis = w.RemovedAtMillis
+		if out.Note == "" {
+			out.Note = w.RemovalReason
+		}
 	}
 	return out
 }
@@ -94,7 +98,8 @@ func appInfo(a *fsm.Application) adminapi.App {
 		if p.Profile.ID != fsm.DefaultProfileID {
 			continue
 		}
-		out.MemoryPerExecutorMB, out.Resources = p.Profile.MemoryMB, resourceRequests(p.Profile.Resources)
+		out.MemoryPerExecutorMB = p.Profile.MemoryMB
+		out.Resources = resourceRequests(p.Profile.Resources)
 		if p.Profile.Cores != nil {
 			out.CoresPerExecutor = *p.Profile.Cores
 		}
@@ -125,20 +130,26 @@ func driverException(d *fsm.Driver) string {
 	return d.EndReason
 }
 
+// resources, like resourceRequests, never returns nil, so that JSON has [] instead of null.
 func resources(all, used []fsm.Resource) []adminapi.Resource {
-	return mapSlice(all, func(r fsm.Resource) adminapi.Resource {
-		out := adminapi.Resource{Name: r.Name, Addresses: append([]string{}, r.Addresses...), UsedAddresses: []string{}}
+	out := make([]adminapi.Resource, len(all))
+	for i, r := range all {
+		out[i] = adminapi.Resource{
+			Name: r.Name, Addresses: append([]string{}, r.Addresses...), UsedAddresses: []string{},
+		}
 		for _, u := range used {
 			if u.Name == r.Name {
-				out.UsedAddresses = append(out.UsedAddresses, u.Addresses...)
+				out[i].UsedAddresses = append(out[i].UsedAddresses, u.Addresses...)
 			}
 		}
-		return out
-	})
+	}
+	return out
 }
 
 func resourceRequests(amounts []fsm.ResourceAmount) []adminapi.ResourceRequest {
-	return mapSlice(amounts, func(r fsm.ResourceAmount) adminapi.ResourceRequest {
-		return adminapi.ResourceRequest{Name: r.Name, Amount: int64(r.Amount)}
-	})
+	out := make([]adminapi.ResourceRequest, len(amounts))
+	for i, r := range amounts {
+		out[i] = adminapi.ResourceRequest{Name: r.Name, Amount: int64(r.Amount)}
+	}
+	return out
 }

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"raftmaster/fsm"
+	"raftmaster/transport/wait"
 	"raftmaster/transport/web/masterui"
 )
 
@@ -28,7 +29,8 @@ type series struct {
 }
 
 func (s *series) add(sample masterui.Sample) {
-	interval, oldest := s.interval.Milliseconds(), sample.TimeMillis-s.span.Milliseconds()
+	interval := s.interval.Milliseconds()
+	oldest := sample.TimeMillis - s.span.Milliseconds()
 	s.samples = slices.DeleteFunc(s.samples, func(old masterui.Sample) bool {
 		// A sample from the future remains after the clock was set back.
 		return old.TimeMillis <= oldest || old.TimeMillis/interval >= sample.TimeMillis/interval
@@ -47,13 +49,8 @@ func NewUsage(backend *Backend) *Usage {
 
 // Run takes samples until ctx is done.
 func (u *Usage) Run(ctx context.Context) {
-	for tick := time.Tick(u.hour.interval); ; {
-		select {
-		case <-tick:
-			u.record()
-		case <-ctx.Done():
-			return
-		}
+	for wait.Sleep(ctx, u.hour.interval) {
+		u.record()
 	}
 }
 

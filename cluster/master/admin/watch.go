@@ -1,17 +1,18 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
 	"time"
 
+	"github.com/dustin/go-humanize/english"
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/wait"
 )
 
 const (
@@ -27,32 +28,28 @@ const (
 // Watch looks for work that will not run without an operator, every second until ctx ends. It maintains the alarm
 // drivers_hold_cluster. On the leader it logs one warning for each application whose executors keep exiting.
 func (b *Backend) Watch(ctx context.Context, log hclog.Logger) {
-	ticker := time.NewTicker(time.Second)
-	defer ticker.Stop()
 	var warned map[string]bool
-	for {
-		select {
-		case <-ticker.C:
-			warned = b.inspect(log, warned)
-		case <-ctx.Done():
-			return
-		}
+	for wait.Sleep(ctx, time.Second) {
+		warned = b.inspect(log, warned)
 	}
 }
 
 // inspect is one round of Watch. It takes and returns the IDs of the applications that have had their warning.
 func (b *Backend) inspect(log hclog.Logger, warned map[string]bool) map[string]bool {
-	view, now, next := b.view(), b.cfg.Now().UnixMilli(), map[string]bool{}
+	view := b.view()
+	now := b.cfg.Now().UnixMilli()
+	next := map[string]bool{}
 	// An application that has just ended still counts: it may have failed since the last round, and its driver may be
 	// about to free its cores.
 	recent := slices.AppendSeq(slices.Collect(view.ActiveApplications), view.CompletedApplications)
 	recent = slices.DeleteFunc(recent, func(a *fsm.Application) bool {
-		return now-cmp.Or(a.EndMillis, now) > graceMillis
+		return a.EndMillis != 0 && now-a.EndMillis > graceMillis
 	})
 	b.deadlock.Store(findDeadlock(view, recent, now))
 	for _, a := range recent {
 		stopped := a.State.Finished() && a.State != fsm.AppFailed
-		if next[a.ID] = warned[a.ID]; warned[a.ID] || stopped || !b.cfg.Alive() {
+		next[a.ID] = warned[a.ID]
+		if warned[a.ID] || stopped || !b.cfg.Alive() {
 			continue
 		}
 		if exits, text := repeatedExits(view, a, now); exits != nil {
@@ -72,16 +69,25 @@ func repeatedExits(view fsm.View, a *fsm.Application, now int64) (*adminapi.Exit
 	var longest int64
 	view.RemovedExecutors(a.ID, func(e *fsm.RemovedExecutor) bool {
 		life := e.EndedAtMillis - e.LaunchedAtMillis
-		if !e.Failed() || life > earlyExitMillis || e.ExitStatus != nil && *e.ExitStatus == terminated {
+		stopped := e.ExitStatus != nil && *e.ExitStatus == terminated
+		if !e.Failed() || stopped || life > earlyExitMillis {
 			return true
 		}
 		if last == nil || e.LaunchedAtMillis-last.EndedAtMillis > exitGapMillis {
-			first, count, longest = e, 0, 0
+			first = e
+			count = 0
+			longest = 0
 		}
-		last, count, longest = e, count+1, max(longest, life)
+		last = e
+		count++
+		longest = max(longest, life)
 		return true
 	})
-	if last == nil || cmp.Or(a.EndMillis, now)-last.EndedAtMillis > exitGapMillis+longest {
+	until := now
+	if a.EndMillis != 0 {
+		until = a.EndMillis
+	}
+	if last == nil || until-last.EndedAtMillis > exitGapMillis+longest {
 		return nil, ""
 	}
 	replaced := count > 1 && last.LaunchedAtMillis >= first.EndedAtMillis
@@ -92,10 +98,10 @@ func repeatedExits(view fsm.View, a *fsm.Application, now int64) (*adminapi.Exit
 		Count: max(count, a.LoopFailures), Last: removedInfo(last),
 		DriverAddress: a.Driver.String(), DriverSource: a.Source,
 	}
-	text := plural(out.Count, "executor") + " could not be started"
+	text := english.Plural(out.Count, "executor", "") + " could not be started"
 	if last.ExitStatus != nil {
 		text = fmt.Sprintf("%s exited within %d s of starting, the last with exit code %d",
-			plural(out.Count, "executor"), longest/1000+1, *last.ExitStatus)
+			english.Plural(out.Count, "executor", ""), longest/1000+1, *last.ExitStatus)
 	}
 	return out, text
 }
@@ -112,20 +118,26 @@ func findDeadlock(view fsm.View, recent []*fsm.Application, now int64) *deadlock
 	if t.DriversRunning == 0 || t.AppsWaiting == 0 {
 		return nil
 	}
-	hosts, held := map[string]bool{}, adminapi.Size{}
+	hosts := map[string]bool{}
+	held := adminapi.Size{}
 	for d := range view.Drivers {
 		if w, ok := view.Worker(d.WorkerID); ok {
-			hosts[w.Source], held = true, plus(held, fsm.Demand{Cores: d.Cores, MemoryMB: d.MemoryMB}, 1)
+			hosts[w.Source] = true
+			held = plus(held, fsm.Demand{Cores: d.Cores, MemoryMB: d.MemoryMB}, 1)
 		}
 	}
 	if slices.ContainsFunc(recent, func(a *fsm.Application) bool { return a.CoresGranted > 0 && hosts[a.Source] }) {
 		return nil
 	}
 	workers := newCandidates(view, leader.Status{})
-	if !slices.ContainsFunc(recent, func(a *fsm.Application) bool {
-		return a.State == fsm.AppWaiting && hosts[a.Source] && now-waitingSince(view, a) >= graceMillis &&
-			workers.explain(workers.executorRequest(a, &a.Profiles[0].Profile)).Limit == adminapi.LimitDrivers
-	}) {
+	blocked := func(a *fsm.Application) bool {
+		if a.State != fsm.AppWaiting || !hosts[a.Source] || now-waitingSince(view, a) < graceMillis {
+			return false
+		}
+		r := workers.executorRequest(a, &a.Profiles[0].Profile)
+		return workers.explain(r).Limit == adminapi.LimitDrivers
+	}
+	if !slices.ContainsFunc(recent, blocked) {
 		return nil
 	}
 	prevention := "lower spark.driver.cores or spark.driver.memory"
@@ -134,7 +146,7 @@ func findDeadlock(view fsm.View, recent []*fsm.Application, now int64) *deadlock
 	}
 	return &deadlock{
 		text: fmt.Sprintf("cluster-mode drivers hold %d of %s and %d of %d MiB and leave no room for executors, "+
-			"so waiting never ends", held.Cores, plural(t.Cores, "core"), held.MemoryMB, t.MemoryMB),
+			"so waiting never ends", held.Cores, english.Plural(t.Cores, "core", ""), held.MemoryMB, t.MemoryMB),
 		next: "Add a worker, or kill the queued drivers and then a running one (raftctl kill driver ID). To prevent " +
 			"this, " + prevention + ".",
 	}
@@ -143,6 +155,9 @@ func findDeadlock(view fsm.View, recent []*fsm.Application, now int64) *deadlock
 // noteDeadlock replaces the summary if there is a deadlock.
 func (d *diagnosis) noteDeadlock(l *deadlock) {
 	if l != nil {
-		d.Limit, d.Text, d.Next, d.Attention = adminapi.LimitDrivers, l.text, l.next, adminapi.AttentionStuck
+		d.Limit = adminapi.LimitDrivers
+		d.Text = l.text
+		d.Next = l.next
+		d.Attention = adminapi.AttentionStuck
 	}
 }

@@ -1,7 +1,6 @@
 package uibase
 
 import (
-	"cmp"
 	"net/http"
 	"regexp"
 	"strings"
@@ -31,14 +30,15 @@ type MetricsPaths map[string]string
 func (p MetricsPaths) Resolve(r *http.Request) *http.Request {
 	path := r.URL.Path
 	route := p[strings.TrimSuffix(path, "/")]
-	if probePath.MatchString(path) {
-		route = cmp.Or(route, "/healthz")
+	if route == "" && probePath.MatchString(path) {
+		route = "/healthz"
 	}
 	if route == "" || path == "/metrics" && p.shared() {
 		return r
 	}
 	r = r.Clone(r.Context())
-	r.URL.Path, r.URL.RawPath = route, ""
+	r.URL.Path = route
+	r.URL.RawPath = ""
 	return r
 }
 

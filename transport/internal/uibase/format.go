@@ -1,7 +1,6 @@
 package uibase
 
 import (
-	"cmp"
 	"fmt"
 	"html/template"
 	"regexp"
@@ -31,7 +30,10 @@ var formatFuncs = template.FuncMap{
 	"age":      formatDuration,
 	"duration": func(startMillis, endMillis int64) string { return formatDuration(endMillis - startMillis) },
 	"release": func(version, wireVersion string) string {
-		return cmp.Or(version, sparkmsg.ParseWireVersions(wireVersion).Releases())
+		if version != "" {
+			return version
+		}
+		return sparkmsg.ParseWireVersions(wireVersion).Releases()
 	},
 	"sentence":  sentence,
 	"printable": adminapi.PrintableLog,

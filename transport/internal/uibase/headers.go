@@ -1,7 +1,6 @@
 package uibase
 
 import (
-	"cmp"
 	"net/http"
 	"slices"
 	"strings"
@@ -19,7 +18,11 @@ type Headers struct {
 func (o Headers) Set(w http.ResponseWriter) {
 	head := w.Header()
 	head.Set("Cache-Control", "no-cache, no-store, must-revalidate")
-	head.Set("X-XSS-Protection", cmp.Or(o.XXSSProtection, "0"))
+	if o.XXSSProtection != "" {
+		head.Set("X-XSS-Protection", o.XXSSProtection)
+	} else {
+		head.Set("X-XSS-Protection", "0")
+	}
 	head.Set("X-Content-Type-Options", "nosniff")
 	frames := "'self'"
 	if o.AllowFramingFrom != "" {

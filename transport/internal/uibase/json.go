@@ -65,7 +65,8 @@ func writeValue(w *bufio.Writer, v any, newline string) {
 			fmt.Fprint(w, "{ }")
 			return
 		}
-		separator, inner := "", newline+"  "
+		separator := ""
+		inner := newline + "  "
 		fmt.Fprint(w, "{")
 		for _, f := range v {
 			fmt.Fprint(w, separator, inner, quote(f.Name), " : ")

@@ -1,7 +1,6 @@
 package uibase
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"net/http"
@@ -18,13 +17,21 @@ import (
 // LogRange returns the parameter "offset", or -1 without one, and the length in the parameter lengthName, with its
 // default and its limit. As in Spark, a negative offset means the beginning.
 func LogRange(q url.Values, lengthName string) (offset, length int64, err error) {
-	offset, offsetErr := strconv.ParseInt(cmp.Or(q.Get("offset"), "0"), 10, 64)
-	length, err = strconv.ParseInt(cmp.Or(q.Get(lengthName), strconv.Itoa(adminapi.DefaultLogBytes)), 10, 64)
-	if offsetErr != nil || err != nil || length < 0 {
-		return 0, 0, adminapi.Errorf(adminapi.CodeBadRequest, "offset and %s must be numbers of bytes", lengthName)
+	invalid := adminapi.Errorf(adminapi.CodeBadRequest, "offset and %s must be numbers of bytes", lengthName)
+	offset = -1
+	if text := q.Get("offset"); text != "" {
+		offset, err = strconv.ParseInt(text, 10, 64)
+		if err != nil {
+			return 0, 0, invalid
+		}
+		offset = max(0, offset)
 	}
-	if offset = max(0, offset); q.Get("offset") == "" {
-		offset = -1
+	length = adminapi.DefaultLogBytes
+	if text := q.Get(lengthName); text != "" {
+		length, err = strconv.ParseInt(text, 10, 64)
+		if err != nil || length < 0 {
+			return 0, 0, invalid
+		}
 	}
 	return offset, min(length, adminapi.MaxLogBytes), nil
 }
@@ -78,13 +85,17 @@ var levelPattern = regexp.MustCompile(
 // the end. The parameters q and level select the entries that contain a text and have at least a level.
 func ViewLog(q url.Values, read func(offset, length int64) (adminapi.Log, error)) LogView {
 	offset, maxShown, err := LogRange(q, "byteLength")
-	search, severity := strings.ToLower(q.Get("q")), severities[q.Get("level")]
-	length, forward := maxShown, offset >= 0
+	search := strings.ToLower(q.Get("q"))
+	severity := severities[q.Get("level")]
+	length := maxShown
+	forward := offset >= 0
 	if search != "" || severity > 0 {
 		length = adminapi.MaxLogBytes
 	}
 	if before, err := strconv.ParseInt(q.Get("before"), 10, 64); err == nil && before >= 0 {
-		offset, length, forward = max(0, before-length), min(before, length), false
+		length = min(before, length)
+		offset = before - length
+		forward = false
 	}
 	q.Del("offset")
 	q.Del("before")
@@ -93,7 +104,9 @@ func ViewLog(q url.Values, read func(offset, length int64) (adminapi.Log, error)
 		v.Log, v.Err = read(offset, length)
 	}
 	if _, rest, _ := strings.Cut(v.Text, "\n"); !forward && v.Start > v.First && rest != "" {
-		v.Start, v.Text = v.Start+int64(len(v.Text)-len(rest)), rest // the first line may be incomplete
+		// The first line may be incomplete.
+		v.Start += int64(len(v.Text) - len(rest))
+		v.Text = rest
 	}
 	v.Entries = slices.DeleteFunc(splitLog(v.Text, v.Start), func(e LogEntry) bool {
 		return e.Severity < severity || !strings.Contains(strings.ToLower(e.Text), search)
@@ -107,13 +120,11 @@ func splitLog(text string, offset int64) (entries []LogEntry) {
 	var last LogEntry
 	end := 0
 	for line := range strings.Lines(text) {
-		m := levelPattern.FindStringSubmatch(line)
+		severity, uncaught := lineSeverity(line)
 		// A traceback belongs to the warning or error that quotes it.
-		if last.Severity == 0 || m != nil && (m[1] != "" || last.Severity < severities["WARN"]) {
-			last = LogEntry{offset: offset + int64(end)}
-			if m != nil {
-				last.Severity = severities[cmp.Or(m[1], "ERROR")]
-			}
+		quoted := uncaught && last.Severity >= severities["WARN"]
+		if last.Severity == 0 || severity > 0 && !quoted {
+			last = LogEntry{Severity: severity, offset: offset + int64(end)}
 			entries = append(entries, last)
 		}
 		end += len(line)
@@ -122,16 +133,30 @@ func splitLog(text string, offset int64) (entries []LogEntry) {
 	return entries
 }
 
+// lineSeverity returns the severity of a line, or 0 without a level, and whether it starts an uncaught exception.
+func lineSeverity(line string) (severity int, uncaught bool) {
+	m := levelPattern.FindStringSubmatch(line)
+	switch {
+	case m == nil:
+		return 0, false
+	case m[1] == "":
+		return severities["ERROR"], true
+	}
+	return severities[m[1]], false
+}
+
 // truncate keeps about maxBytes of the first or the last entries, and narrows the range to them.
 func (v *LogView) truncate(maxBytes int, keepFirst bool) {
 	for i := range v.Entries {
 		next := len(v.Entries) - 1 - i
 		switch {
 		case maxBytes < 0 && keepFirst:
-			v.End, v.Entries = v.Entries[i].offset, v.Entries[:i]
+			v.End = v.Entries[i].offset
+			v.Entries = v.Entries[:i]
 			return
 		case maxBytes < 0:
-			v.Start, v.Entries = v.Entries[next+1].offset, v.Entries[next+1:]
+			v.Start = v.Entries[next+1].offset
+			v.Entries = v.Entries[next+1:]
 			return
 		case keepFirst:
 			next = i

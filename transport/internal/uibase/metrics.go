@@ -63,7 +63,8 @@ func WriteMetricsJSON(out io.Writer, gauges []Gauge) error {
 // WriteMetricsPrometheus writes gauges and Spark's static sources as PrometheusServlet does. Like Spark, it omits text
 // gauges. If several names map to the same key, only the first is written, because a duplicate fails the scrape.
 func WriteMetricsPrometheus(out io.Writer, gauges []Gauge) error {
-	w, seen := bufio.NewWriter(out), map[string]bool{}
+	w := bufio.NewWriter(out)
+	seen := map[string]bool{}
 	for _, g := range gauges {
 		if key := prometheusKey(g.Name); !g.IsText && !seen[key] {
 			seen[key] = true

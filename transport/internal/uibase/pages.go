@@ -68,13 +68,14 @@ func (p *Pages) template(name string) (*template.Template, error) {
 		"now":    func() int64 { return p.Now().UnixMilli() },
 		"static": func(name string) string { return p.Root + StaticPath + name + "?v=" + staticVersions()[name] },
 	}).ParseFS(assets, "assets/*.html")
-	if err == nil {
-		t, err = t.ParseFS(p.Files, "assets/shared/*.html", "assets/"+name+".html")
+	if err != nil {
+		return nil, err
 	}
-	if err == nil {
-		p.parsed.Store(name, t)
+	if _, err := t.ParseFS(p.Files, "assets/shared/*.html", "assets/"+name+".html"); err != nil {
+		return nil, err
 	}
-	return t, err
+	p.parsed.Store(name, t)
+	return t, nil
 }
 
 func checksum(content []byte) string { return fmt.Sprintf("%.8x", sha256.Sum256(content)) }

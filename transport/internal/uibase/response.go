@@ -43,7 +43,8 @@ func NewPacedWriter(w http.ResponseWriter, timeout time.Duration) *PacedWriter {
 
 // Write implements io.Writer.
 func (p *PacedWriter) Write(b []byte) (int, error) {
-	rc, sent := http.NewResponseController(p.ResponseWriter), 0
+	rc := http.NewResponseController(p.ResponseWriter)
+	sent := 0
 	for chunk := range slices.Chunk(b, ChunkBytes) {
 		deadline := time.Now().Add(ChunkTimeout)
 		if deadline.After(p.deadline) {
@@ -54,7 +55,8 @@ func (p *PacedWriter) Write(b []byte) (int, error) {
 			return sent, err
 		}
 		n, err := p.ResponseWriter.Write(chunk)
-		if sent += n; err != nil {
+		sent += n
+		if err != nil {
 			return sent, err
 		}
 	}
@@ -75,7 +77,8 @@ func respond(w http.ResponseWriter, r *http.Request, contentType string, write h
 func WriteBody(w http.ResponseWriter, r *http.Request, status int, contentType string, body []byte) {
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
 	respond(w, r, contentType, func(w http.ResponseWriter, r *http.Request) {
-		if w.WriteHeader(status); r.Method != http.MethodHead {
+		w.WriteHeader(status)
+		if r.Method != http.MethodHead {
 			_, _ = w.Write(body) // an error means that the client is gone, and net/http closes the connection
 		}
 	})
@@ -90,7 +93,8 @@ func Stream(w http.ResponseWriter, r *http.Request, log hclog.Logger, contentTyp
 		if r.Method == http.MethodHead {
 			out.buffer.Reset(io.Discard)
 		}
-		if err = write(out); err == nil {
+		err = write(out)
+		if err == nil {
 			// This has no effect if the response has outgrown the buffer, because the header has then been sent.
 			w.Header().Set("Content-Length", strconv.Itoa(out.n))
 			err = out.buffer.Flush()

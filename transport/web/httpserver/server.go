@@ -1,7 +1,6 @@
 package httpserver
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -112,7 +111,10 @@ func WithRemoteAddr(ctx context.Context, addr net.Addr) context.Context {
 // most connections loses the one that has gone longest without a request. One with a request in progress is closed only
 // in favor of an address that has fewer.
 func Start(ln net.Listener, handler http.Handler, cfg Config) *Server {
-	limits := limit.Config{Max: cmp.Or(cfg.MaxConns, MaxConns)}
+	limits := limit.Config{Max: cfg.MaxConns}
+	if limits.Max == 0 {
+		limits.Max = MaxConns
+	}
 	limits.MaxPerKey = max(1, limits.Max/4)
 	if counter, ok := handler.(DropCounter); ok {
 		limits.OnDrop = func(net.Conn) { counter.ConnectionRefused() }

@@ -26,19 +26,24 @@ type UIAddress struct {
 
 // ListenUI binds the ports of a web UI. redirect is nil without SecondPort; it belongs in Config.Redirect.
 func ListenUI(ctx context.Context, service string, a UIAddress) (ln, redirect net.Listener, err error) {
-	if ln, err = Listen(ctx, service, a.Host, a.Port, a.MaxRetries); err != nil || !a.SecondPort {
-		return ln, nil, err
+	first, err := Listen(ctx, service, a.Host, a.Port, a.MaxRetries)
+	if err != nil {
+		return nil, nil, err
 	}
-	redirect, port := ln, 0
+	if !a.SecondPort {
+		return first, nil, nil
+	}
+	port := 0
 	if a.SecurePort != nil {
 		port = *a.SecurePort
 	} else if a.Port != 0 {
 		port = portAfter(a.Port, securePortOffset)
 	}
-	if ln, err = Listen(ctx, service+" (HTTPS)", a.Host, port, a.MaxRetries); err != nil {
-		return nil, nil, errors.Join(err, redirect.Close())
+	second, err := Listen(ctx, service+" (HTTPS)", a.Host, port, a.MaxRetries)
+	if err != nil {
+		return nil, nil, errors.Join(err, first.Close())
 	}
-	return ln, redirect, nil
+	return second, first, nil
 }
 
 // redirectTo responds to every request with 302 and the same path on an HTTPS port of the requested host.

@@ -72,15 +72,20 @@ func (h *Handler) actionRoutes() {
 	}
 	if ops := h.opts.Operations; ops != nil {
 		h.actions["kill"] = action{check: h.checkKill, run: h.kill}
-		h.actions["decommission"] = action{run: eachWorker(h.decommission), check: func(r *http.Request) error {
-			return cmp.Or(h.checkDecommission(r), h.checkSparkAction(r))
-		}}
+		h.actions["decommission"] = action{check: h.checkDecommissionAction, run: eachWorker(h.decommission)}
 		h.actions["drain"] = action{check: h.checkAction, run: eachWorker(h.drain)}
 		h.actions["undrain"] = h.actions["drain"]
 	}
 	if h.opts.Leadership != nil {
 		h.actions["transfer-leadership"] = action{check: h.checkAction, run: h.transferLeadership}
 	}
+}
+
+func (h *Handler) checkDecommissionAction(r *http.Request) error {
+	if err := h.checkDecommission(r); err != nil {
+		return err
+	}
+	return h.checkSparkAction(r)
 }
 
 func (h *Handler) kill(r *http.Request, a actionRequest, out *actionResult) error {

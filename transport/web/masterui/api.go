@@ -63,9 +63,13 @@ func (h *Handler) readRoutes() {
 	if drills := h.opts.Drills; drills != nil {
 		h.get("/v1/drill", h.value(func() any { return drills.DrillStatus() }))
 		h.get("/v1/drill/state", h.list(h.value(func() any {
-			source, st := h.source(), drills.DrillState()
-			st.Source, st.Workers, st.Apps = source, notNil(st.Workers), notNil(st.Apps)
-			st.Drivers, st.Executors = notNil(st.Drivers), notNil(st.Executors)
+			source := h.source()
+			st := drills.DrillState()
+			st.Source = source
+			st.Workers = notNil(st.Workers)
+			st.Apps = notNil(st.Apps)
+			st.Drivers = notNil(st.Drivers)
+			st.Executors = notNil(st.Executors)
 			return st
 		})))
 		h.get("/v1/drill/log", h.list(h.api(func(r *http.Request) (any, error) {
@@ -73,8 +77,10 @@ func (h *Handler) readRoutes() {
 			if err != nil {
 				return nil, err
 			}
-			source, log := h.source(), drills.DrillLog(after, maxDrillEntries)
-			log.Source, log.Entries = source, notNil(log.Entries)
+			source := h.source()
+			log := drills.DrillLog(after, maxDrillEntries)
+			log.Source = source
+			log.Entries = notNil(log.Entries)
 			return log, nil
 		})))
 	}
@@ -82,9 +88,11 @@ func (h *Handler) readRoutes() {
 
 // objectRoutes registers the routes for workers, applications, drivers and executors.
 func (h *Handler) objectRoutes() {
-	state, details := h.opts.State, h.opts.Details
+	state := h.opts.State
+	details := h.opts.Details
 	h.get("/v1/workers", h.list(func(w http.ResponseWriter, r *http.Request) {
-		source, c := h.source(), state.Cluster()
+		source := h.source()
+		c := state.Cluster()
 		head := listHead{Source: source, DrainedHosts: notNil(c.DrainedHosts)}
 		writeTable(h, w, r, head, "workers", adminapi.WorkerTable, c.Workers)
 	}))
@@ -118,7 +126,8 @@ func (h *Handler) objectRoutes() {
 		return adminapi.WhyResponse{Source: source, WhyWaiting: why}, ok
 	}, adminapi.KindApp, adminapi.KindDriver))
 	h.get("/v1/resolve", h.list(h.api(func(r *http.Request) (any, error) {
-		source, kinds := h.source(), r.URL.Query()["kind"]
+		source := h.source()
+		kinds := r.URL.Query()["kind"]
 		if len(kinds) == 0 {
 			kinds = allKinds
 		}
@@ -134,15 +143,17 @@ func (h *Handler) objectRoutes() {
 var allKinds = []string{adminapi.KindApp, adminapi.KindDriver, adminapi.KindWorker}
 
 func (h *Handler) serveExecutors(w http.ResponseWriter, r *http.Request) {
-	head, app := listHead{Source: h.source()}, adminapi.Ref{}
+	head := listHead{Source: h.source()}
+	appID := ""
 	if name := r.URL.Query().Get("app"); name != "" {
-		var err error
-		if app, err = h.opts.Details.Resolve(name, adminapi.KindApp); err != nil {
+		app, err := h.opts.Details.Resolve(name, adminapi.KindApp)
+		if err != nil {
 			h.writeError(w, r, err)
 			return
 		}
+		appID = app.ID
 	}
-	writeTable(h, w, r, head, "executors", adminapi.ExecutorTable, h.opts.State.Executors(app.ID), "app")
+	writeTable(h, w, r, head, "executors", adminapi.ExecutorTable, h.opts.State.Executors(appID), "app")
 }
 
 // value adapts a function that returns a JSON response and cannot fail.

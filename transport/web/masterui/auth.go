@@ -1,7 +1,6 @@
 package masterui
 
 import (
-	"cmp"
 	"net/http"
 	"strings"
 
@@ -47,20 +46,27 @@ func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request) {
 	if h.opts.ReverseProxy && h.auth.Enabled() {
 		w.Header().Set("Cross-Origin-Opener-Policy", "same-origin") // a proxied page must not reach this window
 	}
-	switch path := r.URL.Path; {
+	switch {
 	case uiproxy.FromMaster(r):
 		h.writeError(w, r, forbidden(uiproxy.ErrFromMaster.Error()))
 	case h.escapesProxy(r):
 		h.writeError(w, r, forbidden("pages below /proxy/ cannot use the sign-in; reload the page"))
-	case openPaths[path], strings.HasPrefix(path, uibase.StaticPath), h.auth.MayRead(r),
-		strings.HasPrefix(path, openMetrics) && len(h.opts.JWSKey) == 0:
+	case h.isOpen(r.URL.Path) || h.auth.MayRead(r):
 		h.mux.ServeHTTP(w, r)
-	case strings.HasPrefix(path, "/v1/"):
+	case strings.HasPrefix(r.URL.Path, "/v1/"):
 		h.offerBasic(w, r)
 		h.writeError(w, r, tokenRequired("reading requires "+h.credentialName()))
 	default:
 		h.errorPage(w, r, "Token required", h.auth.PageRefusal(r))
 	}
+}
+
+// isOpen reports whether a path can be read without a credential.
+func (h *Handler) isOpen(path string) bool {
+	if strings.HasPrefix(path, openMetrics) {
+		return len(h.opts.JWSKey) == 0
+	}
+	return openPaths[path] || strings.HasPrefix(path, uibase.StaticPath)
 }
 
 func isProxied(r *http.Request) bool { return strings.HasPrefix(r.URL.Path, "/proxy/") }
@@ -72,15 +78,20 @@ func (h *Handler) escapesProxy(r *http.Request) bool {
 	if isProxied(r) {
 		return strings.Contains(r.URL.Path, "/..")
 	}
-	mode, csrf := r.Header.Get("Sec-Fetch-Mode"), webauth.CredentialsOf(r).CSRF
-	return h.opts.ReverseProxy && csrf != "" && mode != "" && mode != "navigate" &&
-		!strings.HasPrefix(r.URL.Path, uibase.StaticPath) && !equalSecrets(r.Header.Get("X-CSRF-Token"), csrf)
+	csrf := webauth.CredentialsOf(r).CSRF
+	if !h.opts.ReverseProxy || csrf == "" || strings.HasPrefix(r.URL.Path, uibase.StaticPath) {
+		return false
+	}
+	mode := r.Header.Get("Sec-Fetch-Mode")
+	navigates := mode == "" || mode == "navigate"
+	return !navigates && !equalSecrets(r.Header.Get("X-CSRF-Token"), csrf)
 }
 
 // offerBasic adds the challenge for a password, and reports whether it did. Browsers sign in instead, except for a
 // change in a peer's UI, which a sign-in cookie cannot make.
 func (h *Handler) offerBasic(w http.ResponseWriter, r *http.Request) bool {
-	offer := !strings.HasPrefix(r.UserAgent(), "Mozilla/") || isProxied(r) && h.auth.MayRead(r)
+	browser := strings.HasPrefix(r.UserAgent(), "Mozilla/")
+	offer := !browser || isProxied(r) && h.auth.MayRead(r)
 	if offer {
 		w.Header().Add("WWW-Authenticate", webauth.BasicChallenge)
 	}
@@ -122,12 +133,18 @@ func (h *Handler) checkSparkChange(r *http.Request, token *webauth.Token) error 
 
 // checkAction authorizes an action of the console that Spark's UI does not have.
 func (h *Handler) checkAction(r *http.Request) error {
-	return cmp.Or(h.checkSharedOrigin(), h.checkOperator(r, webauth.CredentialsOf(r).Token))
+	if err := h.checkSharedOrigin(); err != nil {
+		return err
+	}
+	return h.checkOperator(r, webauth.CredentialsOf(r).Token)
 }
 
 // checkSparkAction is checkAction for the changes that Spark's UI offers too.
 func (h *Handler) checkSparkAction(r *http.Request) error {
-	return cmp.Or(h.checkSharedOrigin(), h.checkSparkChange(r, webauth.CredentialsOf(r).Token))
+	if err := h.checkSharedOrigin(); err != nil {
+		return err
+	}
+	return h.checkSparkChange(r, webauth.CredentialsOf(r).Token)
 }
 
 // checkSharedOrigin refuses changes from browsers if they would need no credential and pages below /proxy/ could make
@@ -149,11 +166,13 @@ func (h *Handler) operatorsOnly(serve http.HandlerFunc) http.HandlerFunc {
 		}
 		if fromBrowser(r) {
 			h.writeError(w, r, errFromBrowser)
-		} else if err := h.checkOperator(r, c.Token); err != nil {
-			h.writeError(w, r, err)
-		} else {
-			serve(w, r)
+			return
 		}
+		if err := h.checkOperator(r, c.Token); err != nil {
+			h.writeError(w, r, err)
+			return
+		}
+		serve(w, r)
 	}
 }
 

@@ -60,7 +60,8 @@ func (h *Handler) changeRoutes() {
 		}
 	}
 	if levels := h.opts.LogLevels; levels != nil {
-		get, set := h.value(func() any { return levels.LogLevel() }), change(h, operationTimeout, levels.SetLogLevel)
+		get := h.value(func() any { return levels.LogLevel() })
+		set := change(h, operationTimeout, levels.SetLogLevel)
 		h.handle("/v1/log-level", allow(func(w http.ResponseWriter, r *http.Request) {
 			if r.Method == http.MethodPost {
 				set(w, r)
@@ -122,7 +123,8 @@ func perform[Req, Resp any](
 		operation = "undrain"
 	}
 	log := h.opts.Log.With("operation", operation, "request", request, "caller", caller)
-	routine, logf := dryRun || r.URL.Path == drillLockPath, log.Info
+	routine := dryRun || r.URL.Path == drillLockPath
+	logf := log.Info
 	if routine {
 		logf = log.Debug
 	}
@@ -135,7 +137,8 @@ func perform[Req, Resp any](
 	if err != nil {
 		logf("change failed", "error", err)
 	}
-	if a, changed := (Action{Operation: operation, Request: request, Err: err}).withResult(resp); changed && !routine {
+	a := Action{Operation: operation, Request: request, Err: err}
+	if a, changed := a.withResult(resp); changed && !routine {
 		h.record(r, a)
 	}
 	return resp, err
@@ -174,22 +177,29 @@ func (a Action) withResult(result any) (_ Action, changed bool) {
 	}
 	switch r := result.(type) {
 	case adminapi.KillResult:
-		a.Subject, a.Request, changed = r.ID, r.Name, !r.Already
+		a.Subject = r.ID
+		a.Request = r.Name
+		changed = !r.Already
 	case adminapi.WorkerChange:
 		changed = r.Changed > 0
 		ids := make([]string, len(r.Workers))
 		for i, w := range r.Workers {
 			ids[i] = w.ID
 		}
-		if a.Subject, a.Request = r.Host, strings.Join(ids, ", "); r.Host == "" && len(ids) == 1 {
-			a.Subject, a.Request = ids[0], ""
+		a.Subject = r.Host
+		a.Request = strings.Join(ids, ", ")
+		if r.Host == "" && len(ids) == 1 {
+			a.Subject = ids[0]
+			a.Request = ""
 		}
 	case adminapi.ClearExclusionsResult:
 		a.Subject = r.WorkerID
 	case adminapi.TransferResult:
-		a.Subject, a.Request = r.To.Address, "the leader was "+r.From.Address
+		a.Subject = r.To.Address
+		a.Request = "the leader was " + r.From.Address
 	case adminapi.PeerChange:
-		a.Subject, a.Request = r.Address, ""
+		a.Subject = r.Address
+		a.Request = ""
 	case adminapi.FinalizeResult:
 		changed = r.To > r.From
 		a.Request = fmt.Sprintf("protocol version %d to %d", r.From, r.To)

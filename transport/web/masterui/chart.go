@@ -56,12 +56,18 @@ func newChart(name string, axis timeAxis, samples []Sample, amount func(Sample) 
 	c := chart{Name: name, Current: amount(samples[len(samples)-1])}
 	var xs, booked, total []int
 	for _, s := range samples {
-		if x, a := axis.x(s.TimeMillis), amount(s); x >= 0 {
-			xs, booked, total = append(xs, x), append(booked, a.Booked), append(total, a.Total)
-			c.Max = max(c.Max, a.Total)
+		x := axis.x(s.TimeMillis)
+		if x < 0 {
+			continue
 		}
+		a := amount(s)
+		xs = append(xs, x)
+		booked = append(booked, a.Booked)
+		total = append(total, a.Total)
+		c.Max = max(c.Max, a.Total)
 	}
-	c.Booked, c.Total = areaPath(xs, booked, c.Max), areaPath(xs, total, c.Max)
+	c.Booked = areaPath(xs, booked, c.Max)
+	c.Total = areaPath(xs, total, c.Max)
 	return c
 }
 

@@ -1,7 +1,6 @@
 package masterui
 
 import (
-	"cmp"
 	"embed"
 	"html/template"
 	"net/http"
@@ -126,9 +125,16 @@ func (h *Handler) render(w http.ResponseWriter, r *http.Request, p page) {
 func (h *Handler) renderView(w http.ResponseWriter, r *http.Request, p page, v *view) {
 	f := &frame{page: p, View: v, SiteTitle: "Spark Master", Request: r, h: h, refusals: map[string]string{}}
 	if v != nil {
-		f.SiteTitle = cmp.Or(h.opts.Title, "Spark Master at "+v.Status.URL)
+		f.SiteTitle = h.opts.Title
+		if f.SiteTitle == "" {
+			f.SiteTitle = "Spark Master at " + v.Status.URL
+		}
 	}
-	h.pages.Write(w, r, cmp.Or(p.Code, http.StatusOK), p.Template, f)
+	status := p.Code
+	if status == 0 {
+		status = http.StatusOK
+	}
+	h.pages.Write(w, r, status, p.Template, f)
 }
 
 // message sends a page with a short text.
@@ -142,7 +148,8 @@ func (h *Handler) errorPage(w http.ResponseWriter, r *http.Request, title string
 	p := page{Template: "message", Data: e, Title: title, Static: true, Code: e.HTTPStatus}
 	if e.HTTPStatus == http.StatusUnauthorized {
 		if !h.offerBasic(w, r) && h.opts.Tokens != nil {
-			p.Template, p.Title = "signin", "Sign in"
+			p.Template = "signin"
+			p.Title = "Sign in"
 		}
 		w.Header().Add("WWW-Authenticate", webauth.BearerChallenge)
 	}

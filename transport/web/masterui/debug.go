@@ -2,7 +2,6 @@ package masterui
 
 import (
 	"archive/zip"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -53,7 +52,7 @@ func (h *Handler) serveDebugBundle(w http.ResponseWriter, r *http.Request) {
 	uibase.Stream(w, r, h.opts.Log, "application/zip", func(w io.Writer) error {
 		archive := zip.NewWriter(w)
 		for _, p := range append([]DebugPart{status}, h.opts.Debug...) {
-			name := p.Name + cmp.Or(debugExtensions[p.ContentType], ".txt")
+			name := p.Name + extension(p.ContentType)
 			file, err := archive.CreateHeader(&zip.FileHeader{Name: name, Method: zip.Deflate, Modified: h.opts.Now()})
 			if err != nil {
 				return err
@@ -66,7 +65,16 @@ func (h *Handler) serveDebugBundle(w http.ResponseWriter, r *http.Request) {
 	})
 }
 
-var debugExtensions = map[string]string{jsonType: ".json", "application/octet-stream": ".pb.gz"}
+// extension returns the end of the file name for a debug part.
+func extension(contentType string) string {
+	switch contentType {
+	case jsonType:
+		return ".json"
+	case "application/octet-stream":
+		return ".pb.gz"
+	}
+	return ".txt"
+}
 
 func (h *Handler) serveDebugPart(w http.ResponseWriter, r *http.Request) {
 	name := r.PathValue("name")
@@ -95,7 +103,8 @@ type boundedBuffer struct {
 
 func (b *boundedBuffer) Write(p []byte) (int, error) {
 	n := min(len(p), adminapi.MaxDebugBytes-len(b.data))
-	if b.data = append(b.data, p[:n]...); n < len(p) {
+	b.data = append(b.data, p[:n]...)
+	if n < len(p) {
 		b.truncated = true
 		return n, ErrDebugFull
 	}

@@ -1,7 +1,6 @@
 package masterui
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"net/http"
@@ -71,11 +70,21 @@ func decisiveLine(log string) (line, advice string) {
 	if i := slices.IndexFunc(lines, func(s string) bool { return strings.HasPrefix(s, "Caused by: ") }); i >= 0 {
 		return lines[i], ""
 	}
-	return cmp.Or(lines...), ""
+	if len(lines) == 0 {
+		return "", ""
+	}
+	return lines[0], ""
 }
 
-// cause is what an executor's log reveals.
-type cause struct{ line, advice, logError string }
+// cause explains why an executor exited, as far as its exit status and its log tell. Each field may be empty.
+type cause struct {
+	// line is the line of the log that reports the error.
+	line string
+	// advice is the next step for a known error. It may contain the placeholders {driver} and {source}.
+	advice string
+	// logError is the reason why the log could not be read.
+	logError string
+}
 
 // causeKey separates the callers for which the master presents its credentials to a worker from the others.
 type causeKey struct {
@@ -115,14 +124,20 @@ func (h *Handler) whyWaiting(r *http.Request, id string) (adminapi.WhyWaiting, b
 	}
 	key := causeKey{id, uiproxy.Authenticated(r)}
 	c := h.causes.get(key, h.opts.Now(), func() cause { return h.readCause(r, id, &x.Last) })
-	line := h.opts.Redact(cmp.Or(strings.TrimSpace(c.line), x.Last.Message))
-	x.Cause, x.LogError = strings.ToValidUTF8(line[:min(len(line), maxCauseBytes)], ""), c.logError
-	why.Next = cmp.Or(strings.NewReplacer("{driver}", x.DriverAddress, "{source}", x.DriverSource).Replace(c.advice),
-		why.Next)
+	line := strings.TrimSpace(c.line)
+	if line == "" {
+		line = x.Last.Message
+	}
+	line = h.opts.Redact(line)
+	x.Cause = strings.ToValidUTF8(line[:min(len(line), maxCauseBytes)], "")
+	x.LogError = c.logError
+	if c.advice != "" {
+		why.Next = strings.NewReplacer("{driver}", x.DriverAddress, "{source}", x.DriverSource).Replace(c.advice)
+	}
 	return why, ok
 }
 
-func (h *Handler) readCause(r *http.Request, appID string, e *adminapi.RemovedExecutor) (c cause) {
+func (h *Handler) readCause(r *http.Request, appID string, e *adminapi.RemovedExecutor) cause {
 	switch {
 	case e.ExitStatus == nil:
 		return cause{advice: "The worker cannot start the process. Check its log, its disk and JAVA_HOME."}
@@ -140,11 +155,11 @@ func (h *Handler) readCause(r *http.Request, appID string, e *adminapi.RemovedEx
 		if err != nil {
 			return cause{logError: err.Error()}
 		}
-		if c.line, c.advice = decisiveLine(log.Text); c.line != "" {
-			break
+		if line, advice := decisiveLine(log.Text); line != "" {
+			return cause{line: line, advice: advice}
 		}
 	}
-	return c
+	return cause{}
 }
 
 // fit answers "Would it fit?" for the query parameters cores and memory_mb.

@@ -1,11 +1,9 @@
 package masterui
 
 import (
-	"cmp"
 	"crypto/subtle"
 	"errors"
 	"net/http"
-	"strconv"
 	"strings"
 
 	"raftmaster/transport/adminapi"
@@ -72,14 +70,20 @@ func (h *Handler) checkKill(r *http.Request) error {
 
 // csrfOf returns the token that the caller's forms must carry.
 func (h *Handler) csrfOf(r *http.Request) string {
-	return cmp.Or(webauth.CredentialsOf(r).CSRF, h.csrfToken)
+	if csrf := webauth.CredentialsOf(r).CSRF; csrf != "" {
+		return csrf
+	}
+	return h.csrfToken
 }
 
 func equalSecrets(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
 // parseOwnForm is parseForm for a form that must come from a page of this master.
 func (h *Handler) parseOwnForm(w http.ResponseWriter, r *http.Request) error {
-	if err := cmp.Or(h.checkSameOrigin(r), parseForm(w, r)); err != nil {
+	if err := h.checkSameOrigin(r); err != nil {
+		return err
+	}
+	if err := parseForm(w, r); err != nil {
 		return err
 	}
 	// A page cannot make a browser send a bearer token, so such a request needs no CSRF token.
@@ -94,15 +98,19 @@ func (h *Handler) serveKillForm(w http.ResponseWriter, r *http.Request, kind str
 	if !h.opts.KillEnabled || errors.Is(refusal, errNoCredentials) {
 		return refusal // more useful than a missing CSRF token
 	}
-	if err := cmp.Or(h.parseOwnForm(w, r), refusal); err != nil {
+	if err := h.parseOwnForm(w, r); err != nil {
 		return err
 	}
-	terminate, err := strconv.ParseBool(strings.ToLower(cmp.Or(r.Form.Get("terminate"), "false")))
+	if refusal != nil {
+		return refusal
+	}
+	terminate, err := parseBool(strings.ToLower(r.Form.Get("terminate")))
 	if err != nil {
 		return badRequest("terminate must be true or false")
 	}
+	req := adminapi.KillRequest{Kind: kind, ID: r.Form.Get("id")}
 	// Like Spark, redirect without doing anything if the form is incomplete.
-	if req := (adminapi.KillRequest{Kind: kind, ID: r.Form.Get("id")}); terminate && req.ID != "" {
+	if terminate && req.ID != "" {
 		if _, err := perform(h, r, "kill", operationTimeout, h.opts.Operations.Kill, req); err != nil {
 			return err
 		}
@@ -118,7 +126,10 @@ func (h *Handler) serveDecommissionForm(w http.ResponseWriter, r *http.Request) 
 	if fromBrowser(r) {
 		return errFromBrowser
 	}
-	if err := cmp.Or(h.checkDecommission(r), parseForm(w, r)); err != nil {
+	if err := h.checkDecommission(r); err != nil {
+		return err
+	}
+	if err := parseForm(w, r); err != nil {
 		return err
 	}
 	req := adminapi.DecommissionRequest{Hosts: r.Form["host"]}
@@ -132,7 +143,10 @@ func (h *Handler) serveDecommissionForm(w http.ResponseWriter, r *http.Request) 
 // checkDecommission applies spark.master.ui.decommission.allow.mode to the address of the connection, never to a header
 // (G-66), and then requires a credential if the master is secured.
 func (h *Handler) checkDecommission(r *http.Request) error {
-	mode := cmp.Or(h.opts.DecommissionAllow, AllowLocal)
+	mode := h.opts.DecommissionAllow
+	if mode == "" {
+		mode = AllowLocal
+	}
 	refuse := func(cause string) error {
 		return forbidden("spark.master.ui.decommission.allow.mode is " + mode + cause +
 			"; set it to ALLOW, or use raftctl decommission")
@@ -165,11 +179,13 @@ func parseForm(w http.ResponseWriter, r *http.Request) error {
 // checkSameOrigin returns an error unless the request comes from a page of this master or of the configured proxy in
 // front, or not from a browser at all.
 func (h *Handler) checkSameOrigin(r *http.Request) error {
-	site, origin := r.Header.Get("Sec-Fetch-Site"), r.Header.Get("Origin")
+	site := r.Header.Get("Sec-Fetch-Site")
+	origin := r.Header.Get("Origin")
 	host := hostOf(origin)
 	fromProxy := h.opts.ReverseProxy && strings.EqualFold(host, hostOf(h.opts.ReverseProxyURL))
 	ownOrigin := origin == "" || host != "" && (fromProxy || strings.EqualFold(host, r.Host))
-	if !ownOrigin || site != "" && site != "none" && site != "same-origin" {
+	ownSite := site == "" || site == "none" || site == "same-origin"
+	if !ownOrigin || !ownSite {
 		return errOtherSite
 	}
 	return nil

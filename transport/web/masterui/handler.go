@@ -20,10 +20,11 @@ import (
 // Limits on concurrent requests, in total and per remote address. Each list and each snapshot transfer holds a copy of
 // part of the state for as long as its client takes to read it.
 const (
-	maxLists, maxListsPerIP       = 16, 4
-	maxProxied, maxProxiedPerIP   = 64, 16
-	maxLogReads, maxLogReadsPerIP = 32, 8
-	maxTransfers                  = 2
+	maxLists, maxListsPerIP     = 16, 4
+	maxProxied, maxProxiedPerIP = 64, 16
+	maxLogReads                 = 32
+	maxLogReadsPerIP            = 8
+	maxTransfers                = 2
 	// queueTimeout is how long a list or proxied request waits for a slot.
 	queueTimeout = time.Second
 )

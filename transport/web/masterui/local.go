@@ -25,19 +25,27 @@ var (
 // checkLocal returns an error unless the request comes directly from a process on this machine.
 func (h *Handler) checkLocal(r *http.Request) error {
 	var reason string
-	host := uiproxy.BareHost(r.Host)
-	switch sign := forwardedBy(r); {
+	sign := forwardedBy(r)
+	switch {
 	case !hosts.Local(remoteAddr(r)):
 		reason = "this request comes from another machine"
 	case sign != "":
 		reason = "this request came through a proxy (" + sign + ")"
-	case host == "" || !hosts.Loopback(host) && host != uiproxy.BareHost(h.ownHost()): // defeats DNS rebinding
+	case !h.isOwnHost(uiproxy.BareHost(r.Host)): // defeats DNS rebinding
 		reason = "the Host header names neither loopback nor this master"
 	default:
 		return nil
 	}
 	return forbidden("no admin token is configured, and " + reason +
 		"; start the masters with --token-file, or make the request on the machine of " + h.ownHost())
+}
+
+// isOwnHost reports whether host, a result of uiproxy.BareHost, names loopback or this master.
+func (h *Handler) isOwnHost(host string) bool {
+	if host == "" {
+		return false
+	}
+	return hosts.Loopback(host) || host == uiproxy.BareHost(h.ownHost())
 }
 
 // forwardedBy returns the evidence that a proxy forwarded the request, or "". An empty header counts too.

@@ -1,7 +1,6 @@
 package masterui
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 
@@ -17,7 +16,9 @@ func (h *Handler) logRead(serve http.HandlerFunc) http.HandlerFunc {
 
 // readLog returns a part of a log, if the caller may read it. The route must limit its concurrency.
 func (h *Handler) readLog(r *http.Request, q adminapi.LogQuery) (log adminapi.Log, err error) {
-	q.Stream = cmp.Or(q.Stream, "stderr")
+	if q.Stream == "" {
+		q.Stream = "stderr"
+	}
 	switch {
 	case q.Stream != "stderr" && q.Stream != "stdout":
 		return log, badRequest("stream must be stderr or stdout, not %q", q.Stream)
@@ -31,7 +32,8 @@ func (h *Handler) readLog(r *http.Request, q adminapi.LogQuery) (log adminapi.Lo
 		return h.opts.OwnLog(q.Offset, q.Length), nil
 	}
 	log, worker, err := h.opts.Details.FindLog(q)
-	if log.Stream = q.Stream; err != nil {
+	log.Stream = q.Stream
+	if err != nil {
 		return log, err
 	}
 	ctx, cancel := context.WithTimeout(r.Context(), adminapi.LogTimeout)
@@ -48,23 +50,29 @@ func logQuery(r *http.Request) adminapi.LogQuery {
 }
 
 // serveLogs serves /v1/logs.
-func (h *Handler) serveLogs(r *http.Request) (_ any, err error) {
-	q, params := logQuery(r), r.URL.Query()
-	q.Offset, q.Length, err = uibase.LogRange(params, "length")
-	err = cmp.Or(adminapi.CheckParams(params, "app", "executor", "driver", "stream", "offset", "length"), err)
+func (h *Handler) serveLogs(r *http.Request) (any, error) {
+	params := r.URL.Query()
+	if err := adminapi.CheckParams(params, "app", "executor", "driver", "stream", "offset", "length"); err != nil {
+		return nil, err
+	}
+	offset, length, err := uibase.LogRange(params, "length")
 	if err != nil {
 		return nil, err
 	}
+	q := logQuery(r)
+	q.Offset = offset
+	q.Length = length
 	return h.readLog(r, q)
 }
 
 // serveSparkLog serves this master's log in the format of Spark's /log/. All log types are the same here.
 func (h *Handler) serveSparkLog(w http.ResponseWriter, r *http.Request) {
 	offset, length, err := uibase.LogRange(r.URL.Query(), "byteLength")
-	var log adminapi.Log
-	if err == nil {
-		log, err = h.readLog(r, adminapi.LogQuery{Offset: offset, Length: length})
+	if err != nil {
+		h.errorPage(w, r, "No log", err)
+		return
 	}
+	log, err := h.readLog(r, adminapi.LogQuery{Offset: offset, Length: length})
 	if err != nil {
 		h.errorPage(w, r, "No log", err)
 		return

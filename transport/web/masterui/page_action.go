@@ -17,7 +17,8 @@ type actionPage struct {
 
 // serveAction responds to GET with a dry run, and performs the action for POST.
 func (h *Handler) serveAction(w http.ResponseWriter, r *http.Request) {
-	name, dryRun := r.PathValue("name"), r.Method != http.MethodPost
+	name := r.PathValue("name")
+	dryRun := r.Method != http.MethodPost
 	parse := h.parseOwnForm
 	if dryRun {
 		parse = parseForm
@@ -50,7 +51,8 @@ func (h *Handler) serveAction(w http.ResponseWriter, r *http.Request) {
 }
 
 func (h *Handler) countApps(result actionResult) int {
-	workers, apps := map[string]bool{}, map[string]bool{}
+	workers := map[string]bool{}
+	apps := map[string]bool{}
 	for _, w := range result.Workers() {
 		workers[w.ID] = true
 	}

@@ -36,7 +36,10 @@ type appData struct {
 
 // Percent returns the position of a time on the bars. Zero is their end.
 func (d *appData) Percent(millis int64) float64 {
-	return 100 * float64(cmp.Or(millis, d.To)-d.From) / float64(max(d.To-d.From, 1))
+	if millis == 0 {
+		millis = d.To
+	}
+	return 100 * float64(millis-d.From) / float64(max(d.To-d.From, 1))
 }
 
 // appPage is /app/?appId=ID. As in Spark (ApplicationPage.scala), an unknown ID has the status 200.
@@ -50,7 +53,7 @@ func (h *Handler) appPage(r *http.Request, _ *view) (_ page, err error) {
 		return page{Template: "message", Title: "No running application with ID " + id, Static: true,
 			Data: &adminapi.Error{Message: "it may no longer be retained"}}, nil
 	}
-	d := &appData{AppDetail: detail, To: cmp.Or(detail.App.EndMillis, h.opts.Now().UnixMilli())}
+	d := &appData{AppDetail: detail, To: endOrNow(detail.App, h.opts.Now())}
 	d.Why, _ = h.whyWaiting(r, id)
 	if !d.App.Active && h.opts.HistoryServerURL != "" {
 		d.HistoryLink = strings.TrimRight(h.opts.HistoryServerURL, "/") + "/history/" + url.PathEscape(id)
@@ -89,12 +92,17 @@ func (h *Handler) driverPage(r *http.Request, _ *view) (page, error) {
 	// The diagnosis is that of the latest driver of the chain, from which the chain is listed backwards.
 	why, _ := h.opts.Details.WhyWaiting(d.ID)
 	var chain []*adminapi.Driver
-	for id := cmp.Or(why.ID, d.ID); id != "" && len(chain) < pageRows; {
+	id := why.ID
+	if id == "" {
+		id = d.ID
+	}
+	for id != "" && len(chain) < pageRows {
 		link, _ := h.opts.Details.Driver(id)
 		if link.ID != id {
 			break // no longer retained
 		}
-		chain, id = append(chain, &link), link.Predecessor
+		chain = append(chain, &link)
+		id = link.Predecessor
 	}
 	data := map[string]any{"Driver": d, "Why": why, "Chain": chain}
 	return page{Template: "driver", Data: data, Title: "Driver: " + d.ID, Section: "/apps/"}, nil

@@ -1,7 +1,6 @@
 package masterui
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"net/http"
@@ -42,7 +41,8 @@ func foldEvents(events []*adminapi.Event, limit int) (rows []eventRow) {
 		if end-start < minBurst {
 			start = end - 1
 		}
-		rows, end = append(rows, eventRow{events[end-1], events[start:end]}), start
+		rows = append(rows, eventRow{events[end-1], events[start:end]})
+		end = start
 	}
 	return rows
 }
@@ -60,19 +60,32 @@ func (h *Handler) eventsPage(r *http.Request, _ *view) (page, error) {
 		return page{}, badRequest("the timeline is always sorted by time")
 	}
 	events, err := h.selectEvents(q, "burst", "page", "limit")
-	var rows []eventRow
-	var first, last uint64
-	if burst := q.Get("burst"); burst == "" {
-		rows = foldEvents(events, math.MaxInt)
-	} else if _, scanErr := fmt.Sscanf(burst, "%d-%d", &first, &last); scanErr != nil {
-		err = badRequest("burst must be a range such as 7-12, not %q", burst)
+	if err != nil {
+		return page{}, err
 	}
+	rows, err := eventRows(events, q.Get("burst"))
+	if err != nil {
+		return page{}, err
+	}
+	p, err := selectRows(h, r, adminapi.Table[eventRow]{}, rows,
+		"burst", "kind", "subject", "q", "actor", "failed", "since", "until")
+	return page{Template: "events", Data: p, Title: "Events", Section: "/events/"}, err
+}
+
+// eventRows returns the rows of the timeline, newest first: the events of a burst or, without one, all events folded.
+func eventRows(events []*adminapi.Event, burst string) ([]eventRow, error) {
+	if burst == "" {
+		return foldEvents(events, math.MaxInt), nil
+	}
+	var first, last uint64
+	if _, err := fmt.Sscanf(burst, "%d-%d", &first, &last); err != nil {
+		return nil, badRequest("burst must be a range such as 7-12, not %q", burst)
+	}
+	var rows []eventRow
 	for _, e := range slices.Backward(events) {
 		if first <= e.Seq && e.Seq <= last {
 			rows = append(rows, eventRow{Event: e})
 		}
 	}
-	p, pageErr := selectRows(h, r, adminapi.Table[eventRow]{}, rows,
-		"burst", "kind", "subject", "q", "actor", "failed", "since", "until")
-	return page{Template: "events", Data: p, Title: "Events", Section: "/events/"}, cmp.Or(err, pageErr)
+	return rows, nil
 }

@@ -32,10 +32,31 @@ func (f *frame) Param(name string) string { return strings.Join(f.Request.URL.Qu
 func (f *frame) With(name, value string) string {
 	params := f.Request.URL.Query()
 	params.Del("page")
-	if params.Set(name, value); value == "" {
+	if value == "" {
 		params.Del(name)
+	} else {
+		params.Set(name, value)
 	}
 	return "?" + params.Encode()
+}
+
+// column is the header of a sortable column.
+type column struct {
+	// Order is the value of aria-sort, or "" if the table is not sorted by this column.
+	Order string
+	Link  string
+}
+
+// Column returns the header of a column whose first click sets the parameter "sort" to first. The next reverses it.
+func (f *frame) Column(first string) column {
+	field := strings.TrimPrefix(first, "-")
+	switch f.Param("sort") {
+	case field:
+		return column{Order: "ascending", Link: f.With("sort", "-"+field)}
+	case "-" + field:
+		return column{Order: "descending", Link: f.With("sort", field)}
+	}
+	return column{Link: f.With("sort", first)}
 }
 
 // activeFirst orders active rows before completed ones, and each of them newest first.
@@ -61,24 +82,47 @@ func (h *Handler) driversPage(r *http.Request, v *view) (page, error) {
 	return page{Template: "drivers", Data: rows, Title: "Drivers", Section: "/apps/"}, err
 }
 
-// detailPages holds the start of the link to an object's page, by kind.
-var detailPages = map[string]string{
-	adminapi.KindApp: "/app/?appId=", adminapi.KindDriver: "/driver/?id=", adminapi.KindWorker: "/worker/?id=",
-}
-
 // serveSearch redirects to the page of an exact ID, or else lists the first matches of each kind.
 func (h *Handler) serveSearch(w http.ResponseWriter, r *http.Request) {
-	text := strings.TrimSpace(r.FormValue("q"))
-	if ref, err := h.opts.Details.Resolve(text, allKinds...); err == nil && ref.ID == text {
-		http.Redirect(w, r, h.root+detailPages[ref.Kind]+url.QueryEscape(text), http.StatusFound)
+	if link := h.detailLink(searchText(r)); link != "" {
+		http.Redirect(w, r, h.root+link, http.StatusFound)
 		return
 	}
-	h.console(func(_ *http.Request, v *view) (page, error) {
-		params, now := url.Values{"q": {text}, "sort": {"-id"}, "limit": {"10"}}, h.opts.Now()
-		apps, appsErr := adminapi.AppTable.Select(v.Apps, params, now)
-		drivers, driversErr := adminapi.DriverTable.Select(v.Drivers, params, now)
-		workers, workersErr := adminapi.WorkerTable.Select(v.Workers, params, now)
-		data := map[string]any{"Apps": apps, "Drivers": drivers, "Workers": workers}
-		return page{Template: "search", Data: data, Title: "Search"}, cmp.Or(appsErr, driversErr, workersErr)
-	})(w, r)
+	h.console(h.searchPage)(w, r)
+}
+
+func searchText(r *http.Request) string { return strings.TrimSpace(r.FormValue("q")) }
+
+// detailLink returns the link to the page of the object with an ID, or "". Every poll of the search page calls it, so
+// it avoids Details.Resolve, which compares the text with every object.
+func (h *Handler) detailLink(id string) string {
+	if _, ok := h.opts.Details.App(id); ok {
+		return "/app/?appId=" + url.QueryEscape(id)
+	}
+	if d, ok := h.opts.Details.Driver(id); ok && d.ID == id {
+		return "/driver/?id=" + url.QueryEscape(id)
+	}
+	if _, ok := h.opts.Details.Worker(id); ok {
+		return "/worker/?id=" + url.QueryEscape(id)
+	}
+	return ""
+}
+
+func (h *Handler) searchPage(r *http.Request, v *view) (page, error) {
+	params := url.Values{"q": {searchText(r)}, "sort": {"-id"}, "limit": {"10"}}
+	now := h.opts.Now()
+	apps, err := adminapi.AppTable.Select(v.Apps, params, now)
+	if err != nil {
+		return page{}, err
+	}
+	drivers, err := adminapi.DriverTable.Select(v.Drivers, params, now)
+	if err != nil {
+		return page{}, err
+	}
+	workers, err := adminapi.WorkerTable.Select(v.Workers, params, now)
+	if err != nil {
+		return page{}, err
+	}
+	data := map[string]any{"Apps": apps, "Drivers": drivers, "Workers": workers}
+	return page{Template: "search", Data: data, Title: "Search"}, nil
 }

@@ -1,7 +1,6 @@
 package masterui
 
 import (
-	"cmp"
 	"context"
 	"net/http"
 	"time"
@@ -25,19 +24,25 @@ func (h *Handler) serveLogsPage(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), logPageTimeout)
 	defer cancel()
 	v := uibase.ViewLog(r.URL.Query(), func(offset, length int64) (adminapi.Log, error) {
-		q.Offset, q.Length = offset, length
+		q.Offset = offset
+		q.Length = length
 		return h.readLog(r.WithContext(ctx), q)
 	})
 	// With these two errors the page keeps polling, because they can pass.
-	if code := adminapi.ErrorCode(v.Err); v.Err != nil && code != adminapi.CodeRefused &&
-		code != adminapi.CodeUnreachable {
+	code := adminapi.ErrorCode(v.Err)
+	temporary := code == adminapi.CodeRefused || code == adminapi.CodeUnreachable
+	if v.Err != nil && !temporary {
 		h.errorPage(w, r, "No log", v.Err)
 		return
 	}
 	if v.ExecutorID != "" {
 		v.Query.Set("executor", v.ExecutorID)
 	}
-	h.render(w, r, page{Template: "logs", Data: v, Title: "Log of " + cmp.Or(v.Name, q.App, q.Driver)})
+	name := v.Name
+	if name == "" {
+		name = q.App + q.Driver // at most one is set
+	}
+	h.render(w, r, page{Template: "logs", Data: v, Title: "Log of " + name})
 }
 
 // downloadLog sends a log up to the size that it has at first.
@@ -48,16 +53,19 @@ func (h *Handler) downloadLog(w http.ResponseWriter, r *http.Request, q adminapi
 		h.errorPage(w, r, "No log", err)
 		return
 	}
-	out, size := uibase.NewLogDownload(w, log), log.Size
+	out := uibase.NewLogDownload(w, log)
+	size := log.Size
 	for err == nil {
-		if _, err = out.Write([]byte(log.Text)); log.End >= size || r.Method == http.MethodHead {
+		_, err = out.Write([]byte(log.Text))
+		if log.End >= size || r.Method == http.MethodHead {
 			return
 		}
 		// An empty part means that the log has shrunk.
 		if err != nil || log.Start == log.End {
 			break
 		}
-		q.Executor, q.Offset = log.ExecutorID, log.End
+		q.Executor = log.ExecutorID
+		q.Offset = log.End
 		log, err = h.readLog(r, q)
 	}
 	h.opts.Log.Debug("log download aborted", "remote", r.RemoteAddr, "error", err)

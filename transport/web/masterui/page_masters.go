@@ -18,7 +18,8 @@ func (h *Handler) mastersPage(_ *http.Request, v *view) (page, error) {
 		Settings  *EnvironmentSection
 	}
 	changes := v.Status.LeaderChanges
-	data.Failovers, data.Takeovers = slices.Clone(changes[max(0, len(changes)-shownFailovers):]), map[uint64]string{}
+	data.Failovers = slices.Clone(changes[max(0, len(changes)-shownFailovers):])
+	data.Takeovers = map[uint64]string{}
 	slices.Reverse(data.Failovers)
 	events, err := h.selectEvents(url.Values{"kind": {"takeover"}})
 	for _, e := range events {

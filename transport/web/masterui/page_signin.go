@@ -1,7 +1,6 @@
 package masterui
 
 import (
-	"cmp"
 	"net/http"
 	"net/url"
 
@@ -18,20 +17,29 @@ func (h *Handler) serveSignIn(w http.ResponseWriter, r *http.Request) {
 		h.render(w, r, page{Template: "signin", Title: "Sign in", Static: true})
 		return
 	}
-	err := cmp.Or(h.checkSameOrigin(r), parseForm(w, r))
-	if err == nil {
-		err = h.auth.SignIn(w, r, r.PostForm.Get("token"))
-	}
-	if err != nil {
+	if err := h.signIn(w, r); err != nil {
 		e := toAPIError(err)
 		h.render(w, r, page{Template: "signin", Data: e, Title: "Sign in", Static: true, Code: e.HTTPStatus})
 		return
 	}
 	// Only the path and the query of next are used, so that it cannot name another site.
-	next, _ := url.Parse(r.Form.Get("next"))
-	next = cmp.Or(next, &url.URL{})
+	next, err := url.Parse(r.Form.Get("next"))
+	if err != nil {
+		next = &url.URL{}
+	}
 	to := (&url.URL{Path: "/", RawQuery: next.RawQuery}).JoinPath(next.EscapedPath())
 	http.Redirect(w, r, h.root+to.String(), http.StatusSeeOther)
+}
+
+// signIn checks the submitted form and sets the sign-in cookie.
+func (h *Handler) signIn(w http.ResponseWriter, r *http.Request) error {
+	if err := h.checkSameOrigin(r); err != nil {
+		return err
+	}
+	if err := parseForm(w, r); err != nil {
+		return err
+	}
+	return h.auth.SignIn(w, r, r.PostForm.Get("token"))
 }
 
 func (h *Handler) serveSignOut(w http.ResponseWriter, r *http.Request) {

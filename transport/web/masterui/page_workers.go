@@ -1,7 +1,6 @@
 package masterui
 
 import (
-	"cmp"
 	"fmt"
 	"html"
 	"html/template"
@@ -31,7 +30,14 @@ func workerState(w *adminapi.Worker) string {
 var workerGroups = map[string]func(*adminapi.Worker) string{
 	"":        func(*adminapi.Worker) string { return "" },
 	"host":    func(w *adminapi.Worker) string { return w.Host },
-	"release": func(w *adminapi.Worker) string { return cmp.Or(w.SparkVersion, w.WireVersion) },
+	"release": workerRelease,
+}
+
+func workerRelease(w *adminapi.Worker) string {
+	if w.SparkVersion != "" {
+		return w.SparkVersion
+	}
+	return w.WireVersion
 }
 
 type workerList struct {
@@ -50,10 +56,14 @@ type tileGroup struct {
 }
 
 func (h *Handler) workersPage(r *http.Request, v *view) (page, error) {
-	l, table, params := &workerList{}, adminapi.WorkerTable, r.URL.Query()
+	l := &workerList{}
+	table := adminapi.WorkerTable
+	params := r.URL.Query()
 	isMap := params.Get("view") == "map"
 	if isMap {
-		params.Set("group", cmp.Or(params.Get("group"), "host"))
+		if params.Get("group") == "" {
+			params.Set("group", "host")
+		}
 		for _, name := range []string{"view", "sort", "limit", "page"} {
 			params.Del(name)
 		}
@@ -63,13 +73,14 @@ func (h *Handler) workersPage(r *http.Request, v *view) (page, error) {
 		return page{}, badRequest("group must be host or release")
 	}
 	table.Order = func(x, y *adminapi.Worker) int {
-		if a, b := workerState(x), workerState(y); a != b {
-			return slices.Index(workerStates, a) - slices.Index(workerStates, b)
+		if workerState(x) != workerState(y) {
+			return slices.Index(workerStates, workerState(x)) - slices.Index(workerStates, workerState(y))
 		}
 		return strings.Compare(group(x), group(y))
 	}
 	var err error
-	if other := []string{"view", "group", "color", "app", "cores", "memory_mb"}; isMap {
+	other := []string{"view", "group", "color", "app", "cores", "memory_mb"}
+	if isMap {
 		l.Page, err = table.Select(v.Workers, params, h.opts.Now(), other...)
 		l.groupWorkers(group)
 		h.drawTiles(l, params)
@@ -86,7 +97,8 @@ func (l *workerList) groupWorkers(name func(*adminapi.Worker) string) {
 	l.Groups = nil
 	last := &tileGroup{}
 	for _, w := range l.Rows {
-		state, group := workerState(w), ""
+		state := workerState(w)
+		group := ""
 		if state == adminapi.StateAlive {
 			group = name(w)
 		}
@@ -94,7 +106,8 @@ func (l *workerList) groupWorkers(name func(*adminapi.Worker) string) {
 			last = &tileGroup{State: state, Name: group}
 			l.Groups = append(l.Groups, last)
 		}
-		if last.Workers = append(last.Workers, w); len(l.Groups) > maxGroups {
+		last.Workers = append(last.Workers, w)
+		if len(l.Groups) > maxGroups {
 			l.groupWorkers(workerGroups[""])
 			return
 		}
@@ -104,31 +117,38 @@ func (l *workerList) groupWorkers(name func(*adminapi.Worker) string) {
 // drawTiles writes one element per tile, because a template takes too long for 2,000. A tile of several workers links
 // to the page of the table, selected by params, that starts to list them.
 func (h *Handler) drawTiles(l *workerList, params url.Values) {
-	lit, byMemory := map[string]bool{}, params.Get("color") == "memory"
+	lit := map[string]bool{}
+	byMemory := params.Get("color") == "memory"
 	if app := params.Get("app"); app != "" {
 		for _, e := range h.opts.State.Executors(app) {
 			lit[e.WorkerID] = true
 		}
 	}
-	if l.TileSize = 1; l.Total > maxTiles {
+	l.TileSize = 1
+	if l.Total > maxTiles {
 		l.TileSize = 10 * (1 + (l.Total-1)/(5*maxTiles)) // at most 1,000 tiles
 	}
-	row, query := 0, params.Encode()
+	row := 0
+	query := params.Encode()
 	for _, g := range l.Groups {
 		var b strings.Builder
 		for workers := range slices.Chunk(g.Workers, l.TileSize) {
-			booked, total, class := 0, 0, ""
+			var booked, total int
+			class := ""
 			for _, w := range workers {
 				if byMemory {
-					booked, total = booked+w.MemoryUsedMB, total+w.MemoryMB
+					booked += w.MemoryUsedMB
+					total += w.MemoryMB
 				} else {
-					booked, total = booked+w.CoresUsed, total+w.Cores
+					booked += w.CoresUsed
+					total += w.Cores
 				}
 				if lit[w.ID] {
 					class = " lit"
 				}
 			}
-			name, title := workers[0].ID, workers[0].Host
+			name := workers[0].ID
+			title := workers[0].Host
 			if l.Total > maxTiles/2 && g.State != "DEAD" {
 				name = title + ":" + strconv.Itoa(workers[0].Port) // so many IDs would exceed 40 KB, even compressed
 			}
@@ -148,9 +168,12 @@ func (h *Handler) drawTiles(l *workerList, params url.Values) {
 
 func (h *Handler) workerPage(r *http.Request, _ *view) (page, error) {
 	ref, err := h.opts.Details.Resolve(r.FormValue("id"), adminapi.KindWorker)
+	if err != nil {
+		return page{}, err
+	}
 	d, ok := h.opts.Details.Worker(ref.ID)
 	if !ok {
-		return page{}, cmp.Or(err, adminapi.Errorf(adminapi.CodeNotFound, "%s is no longer retained", ref.ID))
+		return page{}, adminapi.Errorf(adminapi.CodeNotFound, "%s is no longer retained", ref.ID)
 	}
 	executors, err := selectRows(h, r, adminapi.ExecutorTable, d.Executors, "id")
 	data := map[string]any{"Detail": d, "Executors": executors}

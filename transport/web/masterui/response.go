@@ -2,7 +2,6 @@ package masterui
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -45,7 +44,12 @@ func toAPIError(err error) adminapi.Error {
 	} else if errors.Is(err, context.DeadlineExceeded) {
 		e.Code = adminapi.CodeTimeout
 	}
-	e.HTTPStatus = cmp.Or(e.HTTPStatus, defaultStatus[e.Code], http.StatusInternalServerError)
+	if e.HTTPStatus == 0 {
+		e.HTTPStatus = defaultStatus[e.Code]
+	}
+	if e.HTTPStatus == 0 {
+		e.HTTPStatus = http.StatusInternalServerError
+	}
 	return e
 }
 
@@ -123,7 +127,8 @@ func writeList[T any](h *Handler, w http.ResponseWriter, r *http.Request, first 
 		if _, err := fmt.Fprintf(w, "%s,\n  %q: [", bytes.TrimSuffix(head, []byte("\n}")), field); err != nil {
 			return err
 		}
-		separator, end := "", "]\n}\n"
+		separator := ""
+		end := "]\n}\n"
 		for i := range list {
 			element, err := json.MarshalIndent(&list[i], "    ", "  ")
 			if err != nil {
@@ -132,7 +137,8 @@ func writeList[T any](h *Handler, w http.ResponseWriter, r *http.Request, first 
 			if _, err := fmt.Fprintf(w, "%s\n    %s", separator, element); err != nil {
 				return err
 			}
-			separator, end = ",", "\n  ]\n}\n"
+			separator = ","
+			end = "\n  ]\n}\n"
 		}
 		_, err = io.WriteString(w, end)
 		return err
@@ -158,6 +164,14 @@ func uintParam(r *http.Request, name string) (uint64, error) {
 		return 0, badRequest("%s must be a non-negative integer, not %q", name, s)
 	}
 	return n, nil
+}
+
+// parseBool is strconv.ParseBool for a parameter that is false if it is absent.
+func parseBool(s string) (bool, error) {
+	if s == "" {
+		return false, nil
+	}
+	return strconv.ParseBool(s)
 }
 
 // setWriteTimeout replaces the server's write deadline for this response.

@@ -1,7 +1,6 @@
 package masterui
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"io"
@@ -46,7 +45,8 @@ func (h *Handler) snapshotRoutes() {
 func (h *Handler) serveSnapshot(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), snapshotTimeout)
 	defer cancel()
-	out, index := &transfer{h: h, w: w, r: r.WithContext(ctx)}, uint64(0)
+	out := &transfer{h: h, w: w, r: r.WithContext(ctx)}
+	index := uint64(0)
 	err := h.opts.Snapshots.SaveSnapshot(ctx, out, func(head SnapshotHead) {
 		index = head.Index
 		w.Header().Set("Content-Type", adminapi.SnapshotContentType)
@@ -82,7 +82,8 @@ func (h *Handler) serveRestore(w http.ResponseWriter, r *http.Request) {
 	setWriteTimeout(w, snapshotTimeout+httpserver.WriteTimeout)
 	body := http.MaxBytesReader(w, io.NopCloser(&transfer{h: h, w: w, r: r.WithContext(ctx)}), maxSnapshotUpload)
 	result, err := h.opts.Snapshots.RestoreSnapshot(ctx, req, body)
-	if c := result.Snapshot; !req.DryRun {
+	if !req.DryRun {
+		c := result.Snapshot
 		h.record(r, Action{Operation: "snapshot restore", Err: err,
 			Request: fmt.Sprintf("forceothercluster=%t cluster=%s index=%d workers=%d applications=%d drivers=%d",
 				req.ForceOtherCluster, result.Cluster, result.Index, c.WorkersLive, c.AppsActive, c.DriversActive)})
@@ -100,8 +101,9 @@ func parseRestoreRequest(r *http.Request) (req adminapi.RestoreRequest, err erro
 		return req, unsupportedMediaType(adminapi.SnapshotContentType)
 	}
 	for name, field := range map[string]*bool{"dry_run": &req.DryRun, "force_other_cluster": &req.ForceOtherCluster} {
-		value := cmp.Or(r.URL.Query().Get(name), "false")
-		if *field, err = strconv.ParseBool(value); err != nil {
+		value := r.URL.Query().Get(name)
+		*field, err = parseBool(value)
+		if err != nil {
 			return req, badRequest("%s must be true or false, not %q", name, value)
 		}
 	}

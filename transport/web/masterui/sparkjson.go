@@ -1,7 +1,6 @@
 package masterui
 
 import (
-	"cmp"
 	"net/http"
 	"regexp"
 	"slices"
@@ -56,8 +55,10 @@ func selectField(full uibase.Object, name string, c adminapi.Cluster) uibase.Obj
 func capacity(c adminapi.Cluster) (alive []adminapi.Worker, sum adminapi.Counts) {
 	alive = filter(c.Workers, workerIsAlive)
 	for _, w := range alive {
-		sum.Cores, sum.CoresUsed = sum.Cores+w.Cores, sum.CoresUsed+w.CoresUsed
-		sum.MemoryMB, sum.MemoryUsedMB = sum.MemoryMB+w.MemoryMB, sum.MemoryUsedMB+w.MemoryUsedMB
+		sum.Cores += w.Cores
+		sum.CoresUsed += w.CoresUsed
+		sum.MemoryMB += w.MemoryMB
+		sum.MemoryUsedMB += w.MemoryUsedMB
 	}
 	return alive, sum
 }
@@ -134,7 +135,15 @@ func sparkResources(resources []adminapi.Resource, selected func(adminapi.Resour
 
 // runtimeMillis returns how long an application has run.
 func runtimeMillis(a adminapi.App, now time.Time) int64 {
-	return cmp.Or(a.EndMillis, now.UnixMilli()) - a.StartMillis
+	return endOrNow(a, now) - a.StartMillis
+}
+
+// endOrNow returns the time in milliseconds up to which an application has run.
+func endOrNow(a adminapi.App, now time.Time) int64 {
+	if a.EndMillis == 0 {
+		return now.UnixMilli()
+	}
+	return a.EndMillis
 }
 
 func sparkApp(a adminapi.App, now time.Time) uibase.Object {
@@ -162,6 +171,10 @@ func sparkApp(a adminapi.App, now time.Time) uibase.Object {
 // "None". Spark takes mainclass from the third argument of the driver's command and fails the whole response if there
 // is none (G-72); here it is "" in that case.
 func sparkDriver(d adminapi.Driver, now time.Time) uibase.Object {
+	worker := d.WorkerID
+	if worker == "" {
+		worker = "None"
+	}
 	return uibase.Object{
 		{"id", d.ID},
 		{"starttime", strconv.FormatInt(d.SubmittedMillis, 10)},
@@ -170,7 +183,7 @@ func sparkDriver(d adminapi.Driver, now time.Time) uibase.Object {
 		{"memory", d.MemoryMB},
 		{"resources", sparkResources(d.Resources, allAddresses)},
 		{"submitdate", time.UnixMilli(d.SubmittedMillis).In(now.Location()).Format(javaDate)},
-		{"worker", cmp.Or(d.WorkerID, "None")},
+		{"worker", worker},
 		{"mainclass", d.MainClass},
 	}
 }

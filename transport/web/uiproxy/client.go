@@ -1,7 +1,6 @@
 package uiproxy
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -62,10 +61,14 @@ func (p Peer) base() (base *url.URL, publicHost string, err error) {
 
 // portOf returns the port of an HTTP or HTTPS URL, or "" for another scheme.
 func portOf(u *url.URL) string {
-	if usual, ok := map[string]string{"http": "80", "https": "443"}[u.Scheme]; ok {
-		return cmp.Or(u.Port(), usual)
+	usual, ok := map[string]string{"http": "80", "https": "443"}[u.Scheme]
+	if !ok {
+		return ""
 	}
-	return ""
+	if port := u.Port(); port != "" {
+		return port
+	}
+	return usual
 }
 
 // Client sends a master's requests to the web UIs of its peers. All functions are required, and must be safe for
@@ -99,7 +102,9 @@ func (c *Client) send(req *http.Request, peer Peer, withCredentials bool) (*http
 	if err != nil {
 		return nil, err
 	}
-	req.URL.Scheme, req.URL.Host, req.Host = base.Scheme, base.Host, ""
+	req.URL.Scheme = base.Scheme
+	req.URL.Host = base.Host
+	req.Host = ""
 	req.Header.Set(masterHeader, "true")
 	if withCredentials {
 		if err := c.AddPageTokens(req.Header, base.Host); err != nil {
@@ -142,8 +147,11 @@ func (c *Client) check(ctx context.Context, peer Peer, address string) error {
 	if !allowedIP(ip, loopback) || c.isMaster(ctx, ip, to.Port()) {
 		return ErrForbiddenPeer
 	}
+	if ip.String() == peer.Source {
+		return nil
+	}
 	rpc := netip.AddrPortFrom(ip, uint16(peer.Port))
-	if ip.String() != peer.Source && (c.isMaster(ctx, ip, rpc.Port()) || !c.RunsSpark(ctx, rpc)) {
+	if c.isMaster(ctx, ip, rpc.Port()) || !c.RunsSpark(ctx, rpc) {
 		return ErrForbiddenPeer
 	}
 	return nil
@@ -168,7 +176,10 @@ func (c *Client) isMaster(ctx context.Context, ip netip.Addr, port uint16) bool 
 var metadataAddresses = []netip.Addr{netip.MustParseAddr("fd00:ec2::254"), netip.MustParseAddr("100.100.100.200")}
 
 func allowedIP(ip netip.Addr, loopback bool) bool {
-	return ip.IsLoopback() && loopback || ip.IsGlobalUnicast() && !slices.Contains(metadataAddresses, ip.WithZone(""))
+	if ip.IsLoopback() {
+		return loopback
+	}
+	return ip.IsGlobalUnicast() && !slices.Contains(metadataAddresses, ip.WithZone(""))
 }
 
 // BareHost returns host in lower case, without port, brackets and trailing dot.

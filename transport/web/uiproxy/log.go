@@ -33,21 +33,29 @@ func (c *Client) ReadLog(ctx context.Context, caller *http.Request, worker Peer,
 	}
 	// Spark replaces each invalid byte with three.
 	body, err := c.readText(ctx, worker, "/log/?"+q.Encode(), Authenticated(caller), 3*length+maxHeader)
-	if err == nil {
-		err = parseLog(body, log)
+	if err != nil {
+		return logError(err, caller, worker, log)
 	}
-	if err == nil {
-		return nil
+	if err := parseLog(body, log); err != nil {
+		return logError(err, caller, worker, log)
 	}
+	return nil
+}
+
+// logError returns the API error for a failed ReadLog, with the next step.
+func logError(err error, caller *http.Request, worker Peer, log *adminapi.Log) error {
 	e := &adminapi.Error{Code: adminapi.CodeUnreachable}
 	next := "check that this master can reach the worker's web UI at " + worker.URL
 	switch {
 	case errors.Is(err, errNoLog) && log.Ended:
-		e.Code, next = adminapi.CodeNotFound, "to keep logs longer, raise spark.worker.cleanup.appDataTtl"
+		e.Code = adminapi.CodeNotFound
+		next = "to keep logs longer, raise spark.worker.cleanup.appDataTtl"
 	case errors.Is(err, errNoLog):
-		e.Code, next = adminapi.CodeRefused, "the process may not have started yet; retry shortly"
+		e.Code = adminapi.CodeRefused
+		next = "the process may not have started yet; retry shortly"
 	case errors.Is(err, errDenied) && !Authenticated(caller):
-		e.Code, e.HTTPStatus = adminapi.CodeUnauthorized, http.StatusUnauthorized
+		e.Code = adminapi.CodeUnauthorized
+		e.HTTPStatus = http.StatusUnauthorized
 		next = "present a token of the masters (--token-file), or read the log at " + worker.URL
 	case errors.Is(err, errDenied):
 		next = "check that the clocks, spark.authenticate, spark.ui.filters and the CAs of master and worker agree"
@@ -109,8 +117,11 @@ func parseLog(body string, log *adminapi.Log) error {
 	// line is known only if the worker has replaced nothing before it.
 	lines := text[:strings.LastIndexByte(text, '\n')+1]
 	exact := int64(len(text)) == log.End-log.Start || !strings.ContainsRune(lines, utf8.RuneError)
-	if n := int64(len(lines)); exact && log.End < log.Size && n > 0 && n <= log.End-log.Start {
-		log.End, text = log.Start+n, lines
+	n := int64(len(lines))
+	moreFollows := log.End < log.Size
+	if exact && moreFollows && 0 < n && n <= log.End-log.Start {
+		log.End = log.Start + n
+		text = lines
 	}
 	log.Text = text
 	return nil

@@ -1,7 +1,6 @@
 package uiproxy
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -134,7 +133,8 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 	t := pr.In.Context().Value(targetKey{}).(*proxyTarget)
 	out := pr.Out
 	if decoded, err := url.PathUnescape(t.rest); err == nil {
-		out.URL.Path, out.URL.RawPath = decoded, t.rest
+		out.URL.Path = decoded
+		out.URL.RawPath = t.rest
 	}
 	pr.SetXForwarded()
 	out.Header.Set("X-Forwarded-Context", t.prefix) // Spark's pages prefix their links with this
@@ -185,8 +185,8 @@ func (t *proxyTarget) confine(resp *http.Response) {
 	// The paths of a policy do not apply after a redirect. A window follows Refresh, but a script's request does not.
 	to := resp.Header.Get("Location")
 	decoded, err := url.PathUnescape(to)
-	if resp.Header["Location"] != nil &&
-		(err != nil || !strings.HasPrefix(to, t.prefix+"/") || strings.Contains(decoded, "/..")) {
+	confined := err == nil && strings.HasPrefix(to, t.prefix+"/") && !strings.Contains(decoded, "/..")
+	if resp.Header["Location"] != nil && !confined {
 		resp.StatusCode = http.StatusOK
 		resp.Header.Del("Location")
 		resp.Header.Set("Refresh", "0; url="+to)
@@ -200,14 +200,16 @@ func (t *proxyTarget) rewriteLocation(resp *http.Response, location string) {
 		resp.Header.Del("Location")
 		return
 	}
-	sent := resp.Request
-	if u.Host != "" && (u.Host != cmp.Or(sent.Host, sent.URL.Host) || u.Scheme != "" && u.Scheme != sent.URL.Scheme) {
+	if u.Host != "" && !sameSite(u, resp.Request) {
 		return // another site
 	}
 	if u.Host == "" && !strings.HasPrefix(u.Path, "/") {
 		return // a relative path stays valid
 	}
-	to := t.prefix + cmp.Or(u.EscapedPath(), "/")
+	to := t.prefix + u.EscapedPath()
+	if u.Path == "" {
+		to += "/"
+	}
 	if u.RawQuery != "" {
 		to += "?" + u.RawQuery
 	}
@@ -215,6 +217,15 @@ func (t *proxyTarget) rewriteLocation(resp *http.Response, location string) {
 		to += "#" + u.EscapedFragment()
 	}
 	resp.Header.Set("Location", to)
+}
+
+// sameSite reports whether u, which may lack a scheme, names the server that a request was sent to.
+func sameSite(u *url.URL, sent *http.Request) bool {
+	host := sent.Host
+	if host == "" {
+		host = sent.URL.Host
+	}
+	return u.Host == host && (u.Scheme == "" || u.Scheme == sent.URL.Scheme)
 }
 
 func (p *Proxy) handleError(w http.ResponseWriter, r *http.Request, err error) {

@@ -49,7 +49,8 @@ func NewHandler(opts Options, backend Backend) *Handler {
 		lengths:   newLengthCache(opts.CompressedLogLengths),
 		maxFiles:  maxLogFiles, measureTimeout: measureTimeout, tailTimeout: tailTimeout,
 	}
-	h.topPages, h.subPages = h.newPages("."), h.newPages("..")
+	h.topPages = h.newPages(".")
+	h.subPages = h.newPages("..")
 	h.registerMetrics()
 	h.routes()
 	return h
@@ -102,19 +103,27 @@ var openPaths = map[string]bool{"/healthz": true, "/readyz": true, "/metrics": t
 // authenticate checks that the caller may read, and routes the request.
 func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request) {
 	r, err := h.auth.Identify(w, r)
-	switch path := r.URL.Path; {
-	case err != nil:
+	if err != nil {
 		http.Error(w, err.Error(), http.StatusTooManyRequests)
-	case openPaths[path], strings.HasPrefix(path, "/metrics/") && len(h.auth.JWSKey) == 0,
-		strings.HasPrefix(path, uibase.StaticPath), h.auth.MayRead(r):
-		h.mux.ServeHTTP(w, r)
-	default:
-		refusal := h.auth.PageRefusal(r)
-		if refusal.HTTPStatus == http.StatusUnauthorized {
-			w.Header()["Www-Authenticate"] = []string{webauth.WorkerChallenge, webauth.BearerChallenge}
-		}
-		h.message(w, r, refusal.HTTPStatus, "Token required", refusal.Message)
+		return
 	}
+	if h.isOpen(r.URL.Path) || h.auth.MayRead(r) {
+		h.mux.ServeHTTP(w, r)
+		return
+	}
+	refusal := h.auth.PageRefusal(r)
+	if refusal.HTTPStatus == http.StatusUnauthorized {
+		w.Header()["Www-Authenticate"] = []string{webauth.WorkerChallenge, webauth.BearerChallenge}
+	}
+	h.message(w, r, refusal.HTTPStatus, "Token required", refusal.Message)
+}
+
+// isOpen reports whether a path can be read without a credential.
+func (h *Handler) isOpen(path string) bool {
+	if strings.HasPrefix(path, "/metrics/") {
+		return len(h.auth.JWSKey) == 0
+	}
+	return openPaths[path] || strings.HasPrefix(path, uibase.StaticPath)
 }
 
 // get allows GET and HEAD. Like Spark's servlets, it lists them for OPTIONS and rejects other methods with 405.

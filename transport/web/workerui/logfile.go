@@ -118,7 +118,8 @@ func (h *Handler) listLog(ctx context.Context, dir *os.Root, shown string, q log
 		var l *logFiles
 		l, err = listOnce(ctx, dir, q.logType, h.maxFiles)
 		if err == nil {
-			if err = h.measure(ctx, l, shown, timeout); err == nil {
+			err = h.measure(ctx, l, shown, timeout)
+			if err == nil {
 				return l, nil
 			}
 			if l.live != nil {
@@ -143,26 +144,39 @@ func listOnce(ctx context.Context, dir *os.Root, active string, maxFiles int) (*
 		return nil, err
 	}
 	l := &logFiles{dir: dir, live: live}
-	err = l.listRolled(ctx, active, maxFiles)
-	if err == nil && live != nil {
+	if err := l.list(ctx, active, info, maxFiles); err != nil {
+		if live != nil {
+			closeReadOnly(live)
+		}
+		return nil, err
+	}
+	return l, nil
+}
+
+// list adds the rolled files and then the active one, which info describes if it exists.
+func (l *logFiles) list(ctx context.Context, active string, info fs.FileInfo, maxFiles int) error {
+	if err := l.listRolled(ctx, active, maxFiles); err != nil {
+		return err
+	}
+	if l.live != nil {
 		l.files = append(l.files, logFile{name: active, info: info, size: info.Size()})
 	}
-	if err == nil {
-		err = sameActive(dir, active, info)
-	}
-	if err != nil && live != nil {
-		closeReadOnly(live)
-	}
-	return l, err
+	return sameActive(l.dir, active, info)
 }
 
 // statActive describes the active file. It returns nil if that is missing or not a regular file.
 func statActive(dir *os.Root, active string) (fs.FileInfo, error) {
 	info, err := dir.Lstat(active)
-	if errors.Is(err, fs.ErrNotExist) || err == nil && !info.Mode().IsRegular() {
+	if errors.Is(err, fs.ErrNotExist) {
 		return nil, nil
 	}
-	return info, err
+	if err != nil {
+		return nil, err
+	}
+	if !info.Mode().IsRegular() {
+		return nil, nil
+	}
+	return info, nil
 }
 
 // openActive opens the active file. It returns nil if that is missing or not a regular file.
@@ -178,10 +192,14 @@ func openActive(dir *os.Root, active string) (*os.File, fs.FileInfo, error) {
 // sameActive returns errMoved if the active file has been replaced.
 func sameActive(dir *os.Root, active string, was fs.FileInfo) error {
 	is, err := statActive(dir, active)
-	if err == nil && ((is == nil) != (was == nil) || is != nil && !os.SameFile(is, was)) {
-		err = errMoved
+	if err != nil {
+		return err
 	}
-	return err
+	stillMissing := is == nil && was == nil
+	if !stillMissing && !os.SameFile(is, was) {
+		return errMoved
+	}
+	return nil
 }
 
 // listRolled lists the newest maxFiles rolled files, oldest first.
@@ -234,7 +252,8 @@ func namesWithPrefix(ctx context.Context, dir *os.Root, prefix string) ([]string
 				names = append(names, e.Name())
 			}
 		}
-		if seen += len(entries); seen > maxDirEntries {
+		seen += len(entries)
+		if seen > maxDirEntries {
 			return nil, errTooMany
 		}
 		if errors.Is(err, io.EOF) {

@@ -33,7 +33,8 @@ func (h *Handler) serveLog(w http.ResponseWriter, r *http.Request, q logQuery) {
 // serveLogPage serves /logPage/, with the title that Spark's LogPage.scala uses.
 func (h *Handler) serveLogPage(w http.ResponseWriter, r *http.Request, q logQuery) {
 	log := uibase.ViewLog(r.URL.Query(), func(offset, length int64) (adminapi.Log, error) {
-		q.offset, q.length = offset, length
+		q.offset = offset
+		q.length = length
 		log, _, err := h.readLog(r, q)
 		return log, err
 	})

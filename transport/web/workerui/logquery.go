@@ -1,7 +1,6 @@
 package workerui
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -41,7 +40,10 @@ func (e clientError) Error() string { return string(e) }
 // responds with 500. As in Spark, all later errors are reported in place of the log text.
 func parseLogQuery(q url.Values) (out logQuery, err error) {
 	out = logQuery{logType: q.Get("logType")}
-	app, executor, driver, self := q.Has("appId"), q.Has("executorId"), q.Has("driverId"), q.Has("self")
+	app := q.Has("appId")
+	executor := q.Has("executorId")
+	driver := q.Has("driverId")
+	self := q.Has("self")
 	switch {
 	case app && executor && !driver && !self:
 		out.names = []string{q.Get("appId"), q.Get("executorId")}
@@ -58,12 +60,16 @@ func parseLogQuery(q url.Values) (out logQuery, err error) {
 
 // describe returns the log without its content.
 func (q logQuery) describe() adminapi.Log {
-	log := adminapi.Log{Name: cmp.Or(strings.Join(q.names, "/"), "worker"), Stream: q.logType}
+	log := adminapi.Log{Name: strings.Join(q.names, "/"), Stream: q.logType}
+	if log.Name == "" {
+		log.Name = "worker"
+	}
 	switch len(q.names) {
 	case 1:
 		log.DriverID = q.names[0]
 	case 2:
-		log.AppID, log.ExecutorID = q.names[0], q.names[1]
+		log.AppID = q.names[0]
+		log.ExecutorID = q.names[1]
 	}
 	return log
 }
@@ -113,13 +119,14 @@ func (h *Handler) openLog(ctx context.Context, q logQuery) (*logFiles, string, e
 	if errors.Is(err, errOutside) || errors.Is(err, fs.ErrNotExist) {
 		return nil, shown + q.logType, clientError("Error: invalid log directory " + shown)
 	}
-	if err == nil {
-		var l *logFiles
-		if l, err = h.listLog(ctx, dir, shown, q); err == nil {
-			return l, shown + q.logType, nil
-		}
+	if err != nil {
+		return nil, shown + q.logType, h.publicError(err, shown)
 	}
-	return nil, shown + q.logType, h.publicError(err, shown)
+	l, err := h.listLog(ctx, dir, shown, q)
+	if err != nil {
+		return nil, shown + q.logType, h.publicError(err, shown)
+	}
+	return l, shown + q.logType, nil
 }
 
 // openOwnLog opens the worker's own log. The path comes from the configuration, not from the request.
@@ -141,9 +148,12 @@ func (h *Handler) openOwnLog(logType string) (*logFiles, string, error) {
 		return nil, path, h.publicError(err, path)
 	}
 	file, info, err := openActive(dir, filepath.Base(resolved))
-	if file == nil {
+	if err == nil && file == nil {
+		err = errIrregular
+	}
+	if err != nil {
 		closeReadOnly(dir)
-		return nil, path, h.publicError(cmp.Or(err, errIrregular), path)
+		return nil, path, h.publicError(err, path)
 	}
 	files := []logFile{{name: info.Name(), info: info, size: info.Size()}}
 	return &logFiles{dir: dir, live: file, files: files, size: info.Size()}, path, nil
@@ -171,7 +181,8 @@ func (h *Handler) publicError(err error, shown string) error {
 func (h *Handler) readLog(r *http.Request, q logQuery) (adminapi.Log, string, error) {
 	ctx, cancel := context.WithTimeout(r.Context(), readTimeout)
 	defer cancel()
-	for attempt, log := 1, q.describe(); ; attempt++ {
+	log := q.describe()
+	for attempt := 1; ; attempt++ {
 		l, path, err := h.openLog(ctx, q)
 		if err != nil {
 			return log, path, err
@@ -179,7 +190,10 @@ func (h *Handler) readLog(r *http.Request, q logQuery) (adminapi.Log, string, er
 		start, data, err := h.readPart(ctx, l, q)
 		l.close()
 		if err == nil {
-			log.Start, log.End, log.Size, log.Text = start, start+int64(len(data)), l.size, string(data)
+			log.Start = start
+			log.End = start + int64(len(data))
+			log.Size = l.size
+			log.Text = string(data)
 			return log, path, nil
 		}
 		if attempt == listAttempts || !isChanging(err) {

@@ -27,7 +27,9 @@ func (r *logReader) close() {
 	if r.file != nil && r.file != r.l.live {
 		closeReadOnly(r.file)
 	}
-	r.file, r.gunzip, r.cur = nil, nil, -1
+	r.file = nil
+	r.gunzip = nil
+	r.cur = -1
 }
 
 // Seek implements io.Seeker. It does no I/O.
@@ -85,19 +87,27 @@ func (r *logReader) find() error {
 			return nil
 		}
 		r.close()
-		file := r.l.live
-		if f.text != "" {
-			file = nil
-		} else if file == nil || i < len(r.l.files)-1 {
-			var err error
-			if file, err = r.l.openRolled(i); err != nil {
-				return err
-			}
+		file, err := r.l.open(i)
+		if err != nil {
+			return err
 		}
-		r.file, r.cur, r.start = file, i, start
+		r.file = file
+		r.cur = i
+		r.start = start
 		return nil
 	}
 	return io.EOF
+}
+
+// open returns file i, or nil if that is a notice.
+func (l *logFiles) open(i int) (*os.File, error) {
+	switch {
+	case l.files[i].text != "":
+		return nil, nil
+	case l.live != nil && i == len(l.files)-1:
+		return l.live, nil
+	}
+	return l.openRolled(i)
 }
 
 func (r *logReader) readFile(b []byte, inside int64) (int, error) {
@@ -113,7 +123,8 @@ func (r *logReader) readFile(b []byte, inside int64) (int, error) {
 		if err != nil {
 			return 0, err
 		}
-		r.gunzip, r.at = gunzip, 0
+		r.gunzip = gunzip
+		r.at = 0
 	}
 	skipped, err := io.CopyN(io.Discard, r.gunzip, inside-r.at)
 	r.at += skipped

@@ -83,7 +83,8 @@ func (c viewCollector) Collect(out chan<- prometheus.Metric) {
 		float64(v.LastHeartbeatMillis)/1000, nil)
 	seen := map[string]bool{} // a duplicate name would fail the scrape
 	for _, r := range v.Resources {
-		name, used := label(r.Name), len(r.UsedAddresses)
+		name := label(r.Name)
+		used := len(r.UsedAddresses)
 		if seen[name] {
 			continue
 		}

@@ -45,8 +45,10 @@ func (h *Handler) message(w http.ResponseWriter, r *http.Request, status int, ti
 
 // servePage serves the main page (worker/ui/WorkerPage.scala).
 func (h *Handler) servePage(w http.ResponseWriter, r *http.Request) {
-	v, data := h.backend.View(), map[string]any{"All": r.URL.Query().Has("all")}
-	v.FinishedExecutors, v.FinishedDrivers = reversed(v.FinishedExecutors), reversed(v.FinishedDrivers)
+	v := h.backend.View()
+	data := map[string]any{"All": r.URL.Query().Has("all")}
+	v.FinishedExecutors = reversed(v.FinishedExecutors)
+	v.FinishedDrivers = reversed(v.FinishedDrivers)
 	if h.opts.LogFiles != nil {
 		data["OwnLogs"] = h.opts.LogFiles()
 	}

@@ -1,7 +1,6 @@
 package workerui
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"errors"
@@ -69,7 +68,7 @@ func NewServer(opts Options, backend Backend) (*Server, error) {
 	}
 	opts.Auth.Audience = net.JoinHostPort(opts.Auth.Audience, strconv.Itoa(portOf(ln)))
 	return &Server{ln: ln, handler: NewHandler(opts, backend), config: httpserver.Config{
-		TLS: opts.TLS, Redirect: redirect, MaxConns: cmp.Or(opts.MaxConns, httpserver.MaxConns), Log: opts.Log,
+		TLS: opts.TLS, Redirect: redirect, MaxConns: opts.MaxConns, Log: opts.Log,
 	}}, nil
 }
 
@@ -83,7 +82,12 @@ func (s *Server) Addr() net.Addr { return s.ln.Addr() }
 func (s *Server) Port() int { return portOf(s.ln) }
 
 // FirstPort returns the port that was bound for UIAddress.Port.
-func (s *Server) FirstPort() int { return portOf(cmp.Or(s.config.Redirect, s.ln)) }
+func (s *Server) FirstPort() int {
+	if s.config.Redirect != nil {
+		return portOf(s.config.Redirect)
+	}
+	return s.Port()
+}
 
 func portOf(ln net.Listener) int { return ln.Addr().(*net.TCPAddr).Port }
 

@@ -42,7 +42,6 @@ func allAddresses(r Resource) []string { return r.Addresses }
 
 // executor is JsonProtocol.writeExecutorRunner.
 func executor(e Executor) any {
-
 	return uibase.Object{
 		{"id", e.ID},
 		{"memory", e.MemoryMB},
