@@ -85,3 +85,16 @@ func TestWorkerDetail(t *testing.T) {
 		t.Error("found an unknown worker")
 	}
 }
+
+func TestWorkerDetailListsFailedAndLostExecutors(t *testing.T) {
+	for state, want := range map[fsm.ExecutorState]int{
+		fsm.ExecutorFailed: 1, fsm.ExecutorExited: 1, fsm.ExecutorLost: 1, fsm.ExecutorKilled: 0,
+	} {
+		n := newNode()
+		appID, _ := populate(t, n)
+		n.apply(t, fsm.ExecutorChanged{AppID: appID, WorkerID: "worker-1", State: state})
+		if d, _ := newBackend(n, leader.Status{}).Worker("worker-1"); len(d.Failures) != want {
+			t.Errorf("%s without an exit status: failures %+v, want %d", state, d.Failures, want)
+		}
+	}
+}

@@ -105,8 +105,26 @@ func TestActionsOfLocalCaller(t *testing.T) {
 	post(`{"kind":"app","id":"app-1","dry_run":true}`)
 	f.ops.err = errors.New("no")
 	post(`{"kind":"app","id":"app-1"}`)
-	if len(done) != 1 || done[0].Actor != "local" || done[0].Err == nil {
+	if len(done) != 1 || done[0].Actor != "local" || done[0].Anonymous || done[0].Err == nil {
 		t.Errorf("without a token: %+v", done)
+	}
+}
+
+func TestOnlyRemoteCallerWithoutTokenIsAnonymous(t *testing.T) {
+	var last Action
+	f := newFixture(leaderStatus())
+	f.opts.OnAction = func(a Action) { last = a }
+	h := NewHandler(f.opts)
+	r := httptest.NewRequest(http.MethodPost, "/", nil)
+	r.RemoteAddr = "192.0.2.1:1"
+
+	h.record(r, Action{})
+	if !last.Anonymous || last.Actor != "192.0.2.1" {
+		t.Errorf("without a token: %+v", last)
+	}
+	h.record(webauth.WithCredentials(r, webauth.Credentials{Token: &webauth.Token{Name: "192.0.2.1"}}), Action{})
+	if last.Anonymous {
+		t.Errorf("with a token that is named like an address: %+v", last)
 	}
 }
 

@@ -139,25 +139,25 @@ func TestWorkerPageShowsDrainProgress(t *testing.T) {
 	}
 }
 
-// exactIDs resolves only the IDs that start with "driver-".
-type exactIDs struct{ Details }
-
-func (exactIDs) Resolve(name string, _ ...string) (adminapi.Ref, error) {
-	return adminapi.Ref{Kind: adminapi.KindDriver, ID: "driver-" + strings.TrimPrefix(name, "driver-")}, nil
-}
-
 func TestSearch(t *testing.T) {
 	f := newFixture(leaderStatus())
-	f.opts.Details = exactIDs{f.opts.Details}
+	f.opts.Details = &fakeDetails{
+		apps:    map[string]adminapi.AppDetail{"app-7": {}},
+		drivers: map[string]adminapi.Driver{"driver-7": {ID: "driver-7"}, "h00001": {ID: "driver-8"}},
+		workers: map[string]adminapi.WorkerDetail{"worker-7": {}},
+	}
 	addWorkers(f, 30, 15)
 	f.state.cluster.Apps = []adminapi.App{{ID: "a1", Name: "<b>H00001</b>"}, {ID: "a2"}}
 	f.state.cluster.Drivers = []adminapi.Driver{{ID: "d1", Worker: "h00001:1"}}
 	body := f.get("/search/?q=h00001").Body.String()
 	mustContain(t, body, "&lt;b&gt;H00001", "/driver/?id=d1", `href="/workers/?q=h00001">15 workers`)
 	mustContain(t, f.get("/search/?q=zebra").Body.String(), "No application, driver or worker matches")
-	if w := f.get("/search/?q=+driver-7"); w.Code != http.StatusFound ||
-		w.Header().Get("Location") != "/driver/?id=driver-7" {
-		t.Errorf("exact ID: %d, %v", w.Code, w.Header())
+	for id, want := range map[string]string{
+		"app-7": "/app/?appId=app-7", "driver-7": "/driver/?id=driver-7", "worker-7": "/worker/?id=worker-7",
+	} {
+		if w := f.get("/search/?q=+" + id); w.Code != http.StatusFound || w.Header().Get("Location") != want {
+			t.Errorf("exact ID %s: %d, %v", id, w.Code, w.Header())
+		}
 	}
 }
 
