@@ -1,7 +1,6 @@
 package masterui
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net/http"
