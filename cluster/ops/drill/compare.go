@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -102,7 +101,15 @@ func (s subject) add(explained bool, change string, before, after any, e *entry,
 	if before == after {
 		return
 	}
-	d := Difference{s.kind, s.id, change, fmt.Sprint(before), fmt.Sprint(after), explained, why, 0}
+	d := Difference{
+		Kind:      s.kind,
+		Subject:   s.id,
+		Change:    change,
+		Before:    fmt.Sprint(before),
+		After:     fmt.Sprint(after),
+		Explained: explained,
+		Why:       why,
+	}
 	if e != nil {
 		d.Index = e.Index
 		d.Why += " (" + strings.TrimSuffix(e.Command+": "+e.Detail, ": ") + ")"
@@ -164,7 +171,8 @@ func (c *comparison) queueOrder(queue string, was, is []string) {
 func (c *comparison) workers() {
 	key := func(w adminapi.DrillWorker) string { return w.ID }
 	pair(c.before.Workers, c.after.Workers, key, func(id string, b, a *adminapi.DrillWorker) {
-		s, registered := c.about("worker", id), c.find(id, cmdRegisterWorker)
+		s := c.about("worker", id)
+		registered := c.find(id, cmdRegisterWorker)
 		switch {
 		case b == nil:
 			s.expect("new", "", a.State, registered, "registered during the drill")
@@ -194,8 +202,11 @@ func (c *comparison) workers() {
 }
 
 func (c *comparison) workerState(s subject, before, after string) {
-	switch removed := c.find(s.id, cmdRemoveWorker); {
-	case before == after:
+	if before == after {
+		return
+	}
+	removed := c.find(s.id, cmdRemoveWorker)
+	switch {
 	case after == "DECOMMISSIONED":
 		s.expect("state", before, after, c.find(s.id, cmdDecommission), "decommissioned")
 	case after != "DEAD":
@@ -203,8 +214,12 @@ func (c *comparison) workerState(s subject, before, after string) {
 	case removed != nil && removed.Reason != adminapi.DrillReasonDisconnected:
 		s.damage("state", before, after, removed, "the worker timed out")
 	default:
-		c.exitCause[s.id] = cmp.Or(removed, c.find(s.id, cmdRegisterWorker))
-		s.expect("state", before, after, c.exitCause[s.id], "the worker exited or was replaced")
+		cause := removed
+		if cause == nil {
+			cause = c.find(s.id, cmdRegisterWorker)
+		}
+		c.exitCause[s.id] = cause
+		s.expect("state", before, after, cause, "the worker exited or was replaced")
 	}
 }
 

@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -14,8 +13,11 @@ const idReused = "the ID was reused"
 func (c *comparison) apps() {
 	key := func(a adminapi.DrillApp) string { return a.ID }
 	was, is := pair(c.before.Apps, c.after.Apps, key, func(id string, b, a *adminapi.DrillApp) {
-		switch s := c.about("application", id); {
-		case slices.Contains(c.testApps, id):
+		if slices.Contains(c.testApps, id) {
+			return
+		}
+		s := c.about("application", id)
+		switch {
 		case a == nil:
 			c.appEnded(s, b.State)
 		case b == nil && a.Number < c.before.NextApp:
@@ -29,13 +31,19 @@ func (c *comparison) apps() {
 			s.monotonic("next executor ID", uint64(b.NextExecutor), uint64(a.NextExecutor))
 			s.expect("targets", fmt.Sprintf("%+v", b.Targets), fmt.Sprintf("%+v", a.Targets), c.find(id, cmdSetTargets),
 				"requested by the application")
-			if b.State != a.State && c.find(id, cmdSetTargets) == nil &&
-				slices.Equal(executorsOf(c.before, id), executorsOf(c.after, id)) {
+			if b.State != a.State && !c.executorsOrTargetsChanged(id) {
 				s.damage("state", b.State, a.State, nil, "the state changed although its executors and targets did not")
 			}
 		}
 	})
 	c.queueOrder("applications", was, is)
+}
+
+func (c *comparison) executorsOrTargetsChanged(appID string) bool {
+	if c.find(appID, cmdSetTargets) != nil {
+		return true
+	}
+	return !slices.Equal(executorsOf(c.before, appID), executorsOf(c.after, appID))
 }
 
 func (c *comparison) appEnded(s subject, state string) {
@@ -44,14 +52,21 @@ func (c *comparison) appEnded(s subject, state string) {
 		s.damage("ended", state, "", cause, "the application timed out")
 		return
 	}
-	// Too many executor failures also remove an application.
-	for _, e := range slices.Backward(c.bySubject[anySubject]) {
-		if cause == nil && exited(e) && len(e.Subjects) == 1 && strings.HasPrefix(e.Subjects[0], s.id+"/") {
-			cause = e
-		}
+	if cause == nil {
+		cause = c.lastExecutorExit(s.id) // too many of them also remove an application
 	}
 	c.exitCause[s.id] = cause
 	s.expect("ended", state, "", cause, "the application finished or was killed")
+}
+
+// lastExecutorExit returns the last entry in which an executor of the application exited on its own, or nil.
+func (c *comparison) lastExecutorExit(appID string) *entry {
+	for _, e := range slices.Backward(c.bySubject[anySubject]) {
+		if exited(e) && len(e.Subjects) == 1 && strings.HasPrefix(e.Subjects[0], appID+"/") {
+			return e
+		}
+	}
+	return nil
 }
 
 // exited reports whether e records that an executor's process exited on its own.
@@ -72,7 +87,8 @@ func (c *comparison) executors() {
 	}
 	launch := func(e *adminapi.DrillExecutor) string { return fmt.Sprint(e.WorkerID, ", launched ", e.LaunchedMillis) }
 	pair(c.before.Executors, c.after.Executors, executorName, func(name string, b, a *adminapi.DrillExecutor) {
-		switch s := c.about("executor", name); {
+		s := c.about("executor", name)
+		switch {
 		case a == nil:
 			c.executorEnded(s, b)
 		case b == nil && a.ID < nextID[a.AppID]:
@@ -97,8 +113,11 @@ func (c *comparison) executors() {
 func (c *comparison) executorEnded(s subject, x *adminapi.DrillExecutor) {
 	ended := func(e *entry, why string) { s.expect("ended", x.State, "", e, why) }
 	lost := func(e *entry, why string) { s.damage("lost", x.State, "", e, why) }
-	changed, reconciled := c.find(s.id, cmdExecutorChanged), c.find(s.id, cmdReconcile)
-	switch killed, excluded := c.find(s.id, cmdKillExecutors), c.find(s.id, cmdExclude); {
+	changed := c.find(s.id, cmdExecutorChanged)
+	reconciled := c.find(s.id, cmdReconcile)
+	killed := c.find(s.id, cmdKillExecutors)
+	excluded := c.find(s.id, cmdExclude)
+	switch {
 	case c.exitCause[x.AppID] != nil:
 		ended(c.exitCause[x.AppID], "its application finished")
 	case killed != nil:
@@ -124,37 +143,63 @@ func (c *comparison) drivers() {
 	key := func(d adminapi.DrillDriver) string { return d.ID }
 	killAll := c.find(anySubject, cmdKillDrivers)
 	was, is := pair(c.before.Drivers, c.after.Drivers, key, func(id string, b, a *adminapi.DrillDriver) {
-		switch s := c.about("driver", id); {
+		s := c.about("driver", id)
+		switch {
 		case a == nil:
-			cause := cmp.Or(c.find(id, cmdDriverChanged, cmdKillDriver), c.exitCause[b.WorkerID])
-			if b.State == "SUBMITTED" {
-				cause = cmp.Or(cause, killAll)
-			}
-			if cause == nil {
-				s.damage("lost", b.State, "", c.find(id, cmdReconcile),
-					"removed without a report from its worker or a kill request")
-			} else {
-				s.expect("ended", b.State, "", cause, "the driver exited or was killed")
-			}
-		case b == nil && a.Number < c.before.NextDriver:
-			s.damage("new", "", a.State, nil, idReused)
+			c.driverEnded(s, b, killAll)
 		case b == nil:
-			// A supervised driver is relaunched under a new ID when it or its worker exits.
-			cause := cmp.Or(c.find(id, cmdSubmitDriver), c.find(anySubject, cmdRemoveWorker, cmdDriverChanged))
-			s.expect("new", "", a.State, cause, "submitted or relaunched during the drill")
+			c.driverAdded(s, a)
 		default:
-			s.immutable("number", b.Number, a.Number)
-			s.immutable("size", size(b.Cores, b.MemoryMB), size(a.Cores, a.MemoryMB))
-			s.immutable("supervise", b.Supervise, a.Supervise)
-			s.expect("kill requested", b.KillRequested, a.KillRequested, cmp.Or(c.find(id, cmdKillDriver), killAll),
-				"requested by a client")
-			from, to := b.State+" "+b.WorkerID, a.State+" "+a.WorkerID
-			if placed := c.find(id, cmdPlaceDrivers); b.State == "SUBMITTED" && placed != nil {
-				s.expect("placed", from, to, placed, "a waiting driver was placed")
-			} else {
-				s.damage("moved", from, to, c.find(id, cmdReconcile), "a running driver must stay on its worker")
-			}
+			c.driverKept(s, b, a, killAll)
 		}
 	})
 	c.queueOrder("drivers", was, is)
+}
+
+// driverEnded determines why a driver is gone. killAll is the last request to kill all drivers, or nil.
+func (c *comparison) driverEnded(s subject, d *adminapi.DrillDriver, killAll *entry) {
+	cause := c.find(s.id, cmdDriverChanged, cmdKillDriver)
+	if cause == nil {
+		cause = c.exitCause[d.WorkerID]
+	}
+	if cause == nil && d.State == "SUBMITTED" {
+		cause = killAll
+	}
+	if cause == nil {
+		s.damage("lost", d.State, "", c.find(s.id, cmdReconcile),
+			"removed without a report from its worker or a kill request")
+		return
+	}
+	s.expect("ended", d.State, "", cause, "the driver exited or was killed")
+}
+
+func (c *comparison) driverAdded(s subject, d *adminapi.DrillDriver) {
+	if d.Number < c.before.NextDriver {
+		s.damage("new", "", d.State, nil, idReused)
+		return
+	}
+	cause := c.find(s.id, cmdSubmitDriver)
+	if cause == nil {
+		// A supervised driver is relaunched under a new ID when it or its worker exits.
+		cause = c.find(anySubject, cmdRemoveWorker, cmdDriverChanged)
+	}
+	s.expect("new", "", d.State, cause, "submitted or relaunched during the drill")
+}
+
+// driverKept compares a driver that is in both states.
+func (c *comparison) driverKept(s subject, b, a *adminapi.DrillDriver, killAll *entry) {
+	s.immutable("number", b.Number, a.Number)
+	s.immutable("size", size(b.Cores, b.MemoryMB), size(a.Cores, a.MemoryMB))
+	s.immutable("supervise", b.Supervise, a.Supervise)
+	kill := c.find(s.id, cmdKillDriver)
+	if kill == nil {
+		kill = killAll
+	}
+	s.expect("kill requested", b.KillRequested, a.KillRequested, kill, "requested by a client")
+	from, to := b.State+" "+b.WorkerID, a.State+" "+a.WorkerID
+	if placed := c.find(s.id, cmdPlaceDrivers); b.State == "SUBMITTED" && placed != nil {
+		s.expect("placed", from, to, placed, "a waiting driver was placed")
+	} else {
+		s.damage("moved", from, to, c.find(s.id, cmdReconcile), "a running driver must stay on its worker")
+	}
 }

@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -73,10 +72,18 @@ type Config struct {
 }
 
 func (c *Config) setDefaults() {
-	c.Rounds = cmp.Or(c.Rounds, 1)
-	c.Delay = cmp.Or(c.Delay, 50*time.Millisecond)
-	c.Limit = cmp.Or(c.Limit, time.Minute)
-	c.Between = cmp.Or(c.Between, time.Second)
+	if c.Rounds == 0 {
+		c.Rounds = 1
+	}
+	if c.Delay == 0 {
+		c.Delay = 50 * time.Millisecond
+	}
+	if c.Limit == 0 {
+		c.Limit = time.Minute
+	}
+	if c.Between == 0 {
+		c.Between = time.Second
+	}
 	if c.Progress == nil {
 		c.Progress = func(string) {}
 	}
@@ -104,8 +111,11 @@ func (c *Config) validate() error {
 
 // faultDuration returns the length of a fault of the given kind.
 func (c *Config) faultDuration(kind string) time.Duration {
-	if kind == PauseLeader {
-		return cmp.Or(c.Duration, 5*time.Second)
+	if c.Duration != 0 {
+		return c.Duration
 	}
-	return cmp.Or(c.Duration, 10*time.Second)
+	if kind == PauseLeader {
+		return 5 * time.Second
+	}
+	return 10 * time.Second
 }

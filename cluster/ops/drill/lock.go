@@ -19,8 +19,8 @@ const (
 	renewInterval = time.Second
 )
 
-// lock locks all masters or none, and renews the locks until release is called. Releasing a lock also removes any
-// remaining fault. release returns one problem for each master that it could not reach.
+// lock takes the drill lock of all masters or of none, and renews it until release is called. A release also removes
+// any remaining fault. release returns one problem for each master that it could not reach.
 func (d *runner) lock(ctx context.Context, members []*member) (release func() []string, err error) {
 	errs := wait.Map(members, func(m *member) error { return d.renew(ctx, m.Master) })
 	ctx = context.WithoutCancel(ctx)
@@ -60,7 +60,7 @@ func (d *runner) release(ctx context.Context, members []*member) []string {
 		_, err := post[adminapi.DrillStatus](ctx, d.Client, lockTTL, m.Master, "/v1/drill/release", req)
 		// A master that has exited or restarted holds no lock.
 		if err != nil && adminapi.ErrorCode(err) != adminapi.CodeRefused && !errors.Is(err, sockerr.Refused) {
-			return fmt.Sprintf("release lock on %s: %v; it expires within %s", m.Address, err, lockTTL)
+			return fmt.Sprintf("release the drill lock on %s: %v; it expires within %s", m.Address, err, lockTTL)
 		}
 		return ""
 	})

@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -37,39 +36,13 @@ type clusterStatus struct {
 	leader  *member // nil if no master holds a lease
 }
 
-// discover finds the voters through the endpoints and queries each of them at statusPath. The result is never
-// nil.
+// discover finds the voters through the endpoints and queries each of them at statusPath. The result is never nil.
 func discover(ctx context.Context, c Client, endpoints []string, statusPath string) (*clusterStatus, error) {
-	s := &clusterStatus{}
-	var seeds []*member
-	for _, e := range endpoints {
-		seeds = append(seeds, &member{Master: Master{WebURL: e}})
+	voters, err := findVoters(ctx, c, endpoints)
+	if err != nil {
+		return &clusterStatus{}, err
 	}
-	wait.Each(seeds, func(_ int, m *member) { m.fetchStatus(ctx, c, "/v1/status") })
-	var errs []error
-	var newest *adminapi.Status
-	urls := map[string]string{} // by node ID; an endpoint that just responded is better than an advertised URL
-	for _, m := range seeds {
-		switch st := &m.status; {
-		case m.err != nil:
-			errs = append(errs, fmt.Errorf("%s: %w", m.WebURL, m.err))
-			continue
-		case newest != nil && st.ClusterID != newest.ClusterID:
-			return s, fmt.Errorf("endpoints belong to different clusters: %s and %s", newest.ClusterID, st.ClusterID)
-		case newest == nil || st.Term > newest.Term || st.Term == newest.Term && st.Serving():
-			newest = st
-		}
-		urls[m.status.NodeID] = m.WebURL
-	}
-	if newest == nil {
-		return s, fmt.Errorf("no endpoint responded: %w", errors.Join(errs...))
-	}
-	for _, p := range newest.Quorum.Peers {
-		if p.Voter {
-			s.members = append(s.members,
-				&member{Master: Master{p.NodeID, p.Address, cmp.Or(urls[p.NodeID], p.WebURL)}})
-		}
-	}
+	s := &clusterStatus{members: voters}
 	results := make([]adminapi.Result[adminapi.Status], len(s.members))
 	wait.Each(s.members, func(i int, m *member) {
 		m.fetchStatus(ctx, c, statusPath)
@@ -85,6 +58,57 @@ func discover(ctx context.Context, c Client, endpoints []string, statusPath stri
 		s.leader = s.find(leader.Value.NodeID)
 	}
 	return s, nil
+}
+
+// findVoters returns the voters according to the endpoint with the latest term, preferring the leader.
+func findVoters(ctx context.Context, c Client, endpoints []string) ([]*member, error) {
+	var seeds []*member
+	for _, e := range endpoints {
+		seeds = append(seeds, &member{Master: Master{WebURL: e}})
+	}
+	wait.Each(seeds, func(_ int, m *member) { m.fetchStatus(ctx, c, "/v1/status") })
+
+	var errs []error
+	var newest *adminapi.Status
+	urls := map[string]string{} // by node ID; an endpoint that just responded is better than an advertised URL
+	for _, m := range seeds {
+		if m.err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", m.WebURL, m.err))
+			continue
+		}
+		st := &m.status
+		if newest != nil && st.ClusterID != newest.ClusterID {
+			return nil, fmt.Errorf("endpoints belong to different clusters: %s and %s", newest.ClusterID, st.ClusterID)
+		}
+		if newest == nil || supersedes(st, newest) {
+			newest = st
+		}
+		urls[st.NodeID] = m.WebURL
+	}
+	if newest == nil {
+		return nil, fmt.Errorf("no endpoint responded: %w", errors.Join(errs...))
+	}
+
+	var voters []*member
+	for _, p := range newest.Quorum.Peers {
+		if !p.Voter {
+			continue
+		}
+		m := Master{NodeID: p.NodeID, Address: p.Address, WebURL: p.WebURL}
+		if url, ok := urls[p.NodeID]; ok {
+			m.WebURL = url
+		}
+		voters = append(voters, &member{Master: m})
+	}
+	return voters, nil
+}
+
+// supersedes reports whether a knows the membership at least as well as b.
+func supersedes(a, b *adminapi.Status) bool {
+	if a.Term == b.Term {
+		return a.Serving()
+	}
+	return a.Term > b.Term
 }
 
 // find returns the voter with the given address or node ID, or nil. "" and "leader" select the leader.
@@ -121,11 +145,11 @@ func Statuses(
 ) (out []adminapi.Result[adminapi.DrillStatus], err error) {
 	s, err := discover(ctx, c, endpoints, "/v1/status")
 	for _, m := range s.members {
-		out = append(out, adminapi.Result[adminapi.DrillStatus]{
-			Endpoint: m.Address,
-			Value:    m.drill,
-			Err:      cmp.Or(m.err, m.drillErr),
-		})
+		result := adminapi.Result[adminapi.DrillStatus]{Endpoint: m.Address, Value: m.drill, Err: m.err}
+		if result.Err == nil {
+			result.Err = m.drillErr
+		}
+		out = append(out, result)
 	}
 	return out, err
 }

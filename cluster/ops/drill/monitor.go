@@ -85,7 +85,9 @@ func (w *monitor) stop() {
 func (w *monitor) expectElection(start time.Time, old Master, term uint64) {
 	w.mu.Lock()
 	defer w.mu.Unlock()
-	w.origin = cmp.Or(w.origin, start)
+	if w.origin.IsZero() {
+		w.origin = start
+	}
 	w.election = election{start: start, old: old, oldTerm: term}
 }
 
@@ -115,7 +117,8 @@ func (w *monitor) sample(ctx context.Context, m Master) {
 		if ctx.Err() != nil {
 			return
 		}
-		received, state := time.Now(), "unreachable"
+		received := time.Now()
+		state := "unreachable"
 		if err == nil {
 			state = describeState(resp)
 			w.observe(m, resp, sent, received)
@@ -155,17 +158,22 @@ func (w *monitor) observe(m Master, r adminapi.LeaderResponse, sent, received ti
 		return
 	}
 	newTerm := r.Term > e.oldTerm
-	if m.NodeID != e.old.NodeID && (newTerm || r.Leader == nil || r.Leader.NodeID != e.old.NodeID) {
-		e.gone = cmp.Or(e.gone, received)
+	followsOld := !newTerm && r.Leader != nil && r.Leader.NodeID == e.old.NodeID
+	if m.NodeID != e.old.NodeID && !followsOld && e.gone.IsZero() {
+		e.gone = received
 	}
 	if r.IsLeader && r.Term == e.oldTerm {
 		e.kept = sent
 	}
-	if newTerm && r.Role == adminapi.RoleLeader {
-		e.elected = cmp.Or(e.elected, received)
+	if newTerm && r.Role == adminapi.RoleLeader && e.elected.IsZero() {
+		e.elected = received
 	}
 	if newTerm && r.IsLeader && r.Term > e.term {
-		e.alive, e.leader, e.term = cmp.Or(e.alive, received), m, r.Term
+		e.leader = m
+		e.term = r.Term
+		if e.alive.IsZero() {
+			e.alive = received
+		}
 	}
 }
 
@@ -181,7 +189,9 @@ func (w *monitor) checkLease(m Master, term uint64, sent, received time.Time) {
 			return
 		}
 	}
-	w.leaseSince[term] = cmp.Or(w.leaseSince[term], received)
+	if _, seen := w.leaseSince[term]; !seen {
+		w.leaseSince[term] = received
+	}
 }
 
 // fetchLog collects the entries that a master has applied after an index and returns the index to continue from.

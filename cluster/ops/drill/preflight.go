@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -28,7 +27,10 @@ func (d *runner) preflight(ctx context.Context) (*clusterStatus, []Check) {
 	}
 	var checks []Check
 	add := func(name string, problems []string, format string, args ...any) {
-		detail := cmp.Or(oneLine(strings.Join(problems, "; ")), fmt.Sprintf(format, args...))
+		detail := fmt.Sprintf(format, args...)
+		if len(problems) > 0 {
+			detail = oneLine(strings.Join(problems, "; "))
+		}
 		checks = append(checks, Check{name, len(problems) == 0, detail})
 	}
 	add("leader", nil, "%s, term %d", s.leader.Address, s.leader.status.Term)
@@ -56,7 +58,11 @@ func (d *runner) preflight(ctx context.Context) (*clusterStatus, []Check) {
 	}
 	add("target", unknown, "found")
 	if len(d.stopped(s)) > 0 {
-		add("restart", nil, "%s", cmp.Or(d.supervisorWarning(s), "a supervisor restarts stopped masters"))
+		detail := d.supervisorWarning(s)
+		if detail == "" {
+			detail = "a supervisor restarts stopped masters"
+		}
+		add("restart", nil, "%s", detail)
 	}
 	add("no other drill", busy, "no lock and no fault on any master")
 	v, err := get[adminapi.WorkersResponse](ctx, d.Client, s.leader.WebURL, "/v1/workers")
@@ -88,24 +94,9 @@ func failures(checks []Check) []string {
 func (s *clusterStatus) unhealthy() (out []string) {
 	leader := s.leader.status
 	for _, m := range s.members {
-		problem := ""
-		switch h, p := adminapi.HealthOf(m.status), peerOf(leader, m.NodeID); {
-		case m.err != nil:
-			problem = "is unreachable: " + m.err.Error()
-		case m.status.ClusterID != leader.ClusterID:
-			problem = "belongs to another cluster"
-		case !h.Ready:
-			problem = "is not ready: " + h.Reason
-		case len(h.Alarms) > 0:
-			problem = "has an alarm: " + h.Alarms[0].Text
-		case !p.Reachable:
-			problem = "is not in contact with the leader"
-		case !p.InSync():
-			problem = fmt.Sprintf("is %d entries behind: %s", p.Lag, cmp.Or(p.OutOfSync, p.Problem))
-		default:
-			continue
+		if problem := m.problem(leader); problem != "" {
+			out = append(out, m.Address+" "+problem)
 		}
-		out = append(out, m.Address+" "+problem)
 	}
 	if leader.Transferring {
 		out = append(out, "a leadership transfer is in progress")
@@ -114,6 +105,31 @@ func (s *clusterStatus) unhealthy() (out []string) {
 		out = append(out, fmt.Sprintf("a takeover is in progress: waiting for %d peers", len(leader.Takeover.Awaited)))
 	}
 	return out
+}
+
+// problem returns why a master is not ready for a fault, by its own status and the leader's, or "".
+func (m *member) problem(leader adminapi.Status) string {
+	h := adminapi.HealthOf(m.status)
+	p := peerOf(leader, m.NodeID)
+	switch {
+	case m.err != nil:
+		return "is unreachable: " + m.err.Error()
+	case m.status.ClusterID != leader.ClusterID:
+		return "belongs to another cluster"
+	case !h.Ready:
+		return "is not ready: " + h.Reason
+	case len(h.Alarms) > 0:
+		return "has an alarm: " + h.Alarms[0].Text
+	case !p.Reachable:
+		return "is not in contact with the leader"
+	case !p.InSync():
+		reason := p.OutOfSync
+		if reason == "" {
+			reason = p.Problem
+		}
+		return fmt.Sprintf("is %d entries behind: %s", p.Lag, reason)
+	}
+	return ""
 }
 
 // quorum returns the leader's view of the quorum without the voters that did not respond. The leader itself counts a
@@ -159,8 +175,11 @@ func (d *runner) supervisorWarning(s *clusterStatus) string {
 // workersAtRisk lists the live workers that a failover could lose.
 func workersAtRisk(workers []adminapi.Worker, nowMillis int64) (out []string) {
 	for _, w := range workers {
-		switch age := time.Duration(nowMillis-w.LastHeartbeatMillis) * time.Millisecond; {
-		case w.State == "DEAD":
+		if w.State == "DEAD" {
+			continue
+		}
+		age := time.Duration(nowMillis-w.LastHeartbeatMillis) * time.Millisecond
+		switch {
 		case w.Note != "" && !w.Draining:
 			out = append(out, w.ID+": "+w.Note)
 		case w.LastHeartbeatMillis > 0 && age > maxHeartbeatAge:

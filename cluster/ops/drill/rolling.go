@@ -11,7 +11,8 @@ import (
 
 // rollingRestart restarts every master, the leader last, and waits for a healthy cluster after each.
 func (t *trial) rollingRestart(ctx context.Context) {
-	r, leader := t.round, t.cluster.leader
+	r := t.round
+	leader := t.cluster.leader
 	r.Fault = "rolling restart of all masters"
 	order := slices.DeleteFunc(slices.Clone(t.cluster.members), func(m *member) bool { return m == leader })
 	slices.SortFunc(order, func(a, b *member) int { return strings.Compare(a.Address, b.Address) })

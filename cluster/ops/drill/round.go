@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -101,7 +100,8 @@ func (t *trial) reached(master, event string) *int64 {
 
 // fault injects the round's fault into the target and waits for the recovery.
 func (t *trial) fault(ctx context.Context) {
-	r, duration := t.round, t.faultDuration(t.round.Kind)
+	r := t.round
+	duration := t.faultDuration(r.Kind)
 	req := adminapi.DrillFaultRequest{DurationMillis: duration.Milliseconds()}
 	switch r.Kind {
 	case KillLeader:
@@ -109,7 +109,8 @@ func (t *trial) fault(ctx context.Context) {
 	case PauseLeader:
 		req.Kind = adminapi.DrillPause
 	case Partition:
-		req.Kind, req.Peers = adminapi.DrillPartition, t.Peers
+		req.Kind = adminapi.DrillPartition
+		req.Peers = t.Peers
 	case SlowDisk:
 		req.Kind = adminapi.DrillSlowDisk
 		req.DelayMillis = t.Delay.Milliseconds()
@@ -122,12 +123,7 @@ func (t *trial) fault(ctx context.Context) {
 		return
 	}
 	t.begin(time.Now().Add(time.Duration(st.StartsInMillis) * time.Millisecond))
-	if st.Fault != nil {
-		r.Fault = st.Fault.Detail
-	}
-	if method := map[string]string{KillLeader: st.ExitMethod, PauseLeader: st.PauseMethod}[r.Kind]; method != "" {
-		r.Fault += " (" + method + ")"
-	}
+	r.Fault = describeFault(r.Kind, st)
 	t.monitor.record(t.start, r.Target.Address, "FAULT: "+r.Fault)
 	t.Progress("fault: " + r.Target.Address + ": " + r.Fault)
 	var wg sync.WaitGroup
@@ -139,6 +135,24 @@ func (t *trial) fault(ctx context.Context) {
 		r.Steps.TargetBack = t.awaitRecovery(ctx, r.Target, nil)
 	}
 	wg.Wait()
+}
+
+// describeFault returns the master's own description of the fault that it has just injected.
+func describeFault(kind string, st adminapi.DrillStatus) string {
+	var detail, method string
+	if st.Fault != nil {
+		detail = st.Fault.Detail
+	}
+	switch kind {
+	case KillLeader:
+		method = st.ExitMethod
+	case PauseLeader:
+		method = st.PauseMethod
+	}
+	if method == "" {
+		return detail
+	}
+	return detail + " (" + method + ")"
 }
 
 // transfer runs a round of the kind Transfer.
@@ -173,10 +187,11 @@ func (t *trial) measureFailover(ctx context.Context) {
 	if t.TestApp != nil {
 		wg.Go(func() { t.timeRegistration(ctx) })
 	}
-	e, steps := t.awaitElection(ctx, t.Limit), &t.round.Steps
+	e := t.awaitElection(ctx, t.Limit)
 	if e.alive.IsZero() && (t.leaderKept.Load() || !t.expectElection) {
 		return
 	}
+	steps := &t.round.Steps
 	steps.LeaderGone = t.elapsed(e.gone)
 	steps.LeaderElected = t.elapsed(e.elected)
 	steps.LeaderAlive = t.elapsed(e.alive)
@@ -253,10 +268,7 @@ func (t *trial) timeRegistration(ctx context.Context) {
 		t.mu.Lock()
 		r.TestApps = append(r.TestApps, reg.AppID)
 		t.mu.Unlock()
-		alive := t.monitor.currentElection().alive
-		if t.expectElection && reg.Master == r.Leader.Address && !t.leaderKept.Load() &&
-			(alive.IsZero() || alive.After(reg.At)) {
-			// The old leader accepted the application before the fault took effect.
+		if t.acceptedBeforeFault(reg) {
 			t.awaitElection(registerCtx, t.Limit)
 			continue
 		}
@@ -264,6 +276,15 @@ func (t *trial) timeRegistration(ctx context.Context) {
 		t.monitor.record(reg.At, reg.Master, "accepted application "+reg.AppID)
 		return
 	}
+}
+
+// acceptedBeforeFault reports whether the old leader accepted a registration before the fault took effect.
+func (t *trial) acceptedBeforeFault(reg Registration) bool {
+	if !t.expectElection || t.leaderKept.Load() || reg.Master != t.round.Leader.Address {
+		return false
+	}
+	alive := t.monitor.currentElection().alive
+	return alive.IsZero() || alive.After(reg.At)
 }
 
 func (d *runner) testAppPrefix() string { return TestAppName + "-" + d.id + "-" }
@@ -280,13 +301,17 @@ func (t *trial) awaitFaultEnd(ctx context.Context, duration time.Duration) {
 		t.leaderKept.Store(true)
 		return
 	}
-	if wait.Until(ctx, t.Limit, pollInterval, func() bool {
+	cleared := wait.Until(ctx, t.Limit, pollInterval, func() bool {
 		st, err := get[adminapi.DrillStatus](ctx, t.Client, r.Target.WebURL, "/v1/drill")
-		if err == nil && st.BootID != t.target.drill.BootID && st.Fault == nil {
+		if err != nil || st.Fault != nil {
+			return false
+		}
+		if st.BootID != t.target.drill.BootID {
 			r.Notes = append(r.Notes, "the process restarted during the fault, possibly by its supervisor's watchdog")
 		}
-		return err == nil && st.Fault == nil
-	}) {
+		return true
+	})
+	if cleared {
 		r.Steps.FaultEnded = t.reached(r.Target.Address, "fault cleared")
 	} else if ctx.Err() == nil {
 		t.problem("the fault on %s did not clear", r.Target.Address)
@@ -315,10 +340,15 @@ func (t *trial) leaderOutlastsFault(ctx context.Context) (kept bool) {
 // awaitRecovery waits until a master would pass the preflight again and returns the step, or nil on failure. If the
 // master was stopped, stopped is the last status of its old process.
 func (t *trial) awaitRecovery(ctx context.Context, m Master, stopped *adminapi.DrillStatus) *int64 {
-	if wait.Until(ctx, t.Limit, pollInterval, func() bool {
+	recovered := wait.Until(ctx, t.Limit, pollInterval, func() bool {
 		st, err := get[adminapi.Status](ctx, t.Client, m.WebURL, "/v1/status")
-		return err == nil && (stopped == nil || st.BootID != stopped.BootID) && t.caughtUp(ctx, st)
-	}) {
+		if err != nil {
+			return false
+		}
+		oldProcess := stopped != nil && st.BootID == stopped.BootID
+		return !oldProcess && t.caughtUp(ctx, st)
+	})
+	if recovered {
 		return t.reached(m.Address, "recovered and caught up")
 	}
 	if ctx.Err() == nil {
@@ -327,11 +357,18 @@ func (t *trial) awaitRecovery(ctx context.Context, m Master, stopped *adminapi.D
 		t.problem("interrupted before %s had restarted", m.Address)
 	}
 	if stopped != nil {
-		t.round.Advice = append(t.round.Advice,
-			fmt.Sprintf("start the master on the machine of %s (supervisor: %s): %s",
-				m.Address, cmp.Or(stopped.Supervisor, "none"), stopped.StartCommand))
+		t.round.Advice = append(t.round.Advice, restartAdvice(m, stopped))
 	}
 	return nil
+}
+
+func restartAdvice(m Master, stopped *adminapi.DrillStatus) string {
+	supervisor := stopped.Supervisor
+	if supervisor == "" {
+		supervisor = "none"
+	}
+	return fmt.Sprintf("start the master on the machine of %s (supervisor: %s): %s",
+		m.Address, supervisor, stopped.StartCommand)
 }
 
 // caughtUp reports whether a master is healthy and either leads or has the leader's log.
@@ -339,9 +376,12 @@ func (t *trial) caughtUp(ctx context.Context, st adminapi.Status) bool {
 	if h := adminapi.HealthOf(st); !h.Ready || len(h.Alarms) > 0 || st.Leader == nil {
 		return false
 	}
+	if st.Serving() {
+		return true
+	}
 	leader := t.cluster.find(st.Leader.NodeID)
-	if st.Serving() || leader == nil {
-		return st.Serving()
+	if leader == nil {
+		return false
 	}
 	view, err := get[adminapi.Status](ctx, t.Client, leader.WebURL, "/v1/status")
 	p := peerOf(view, st.NodeID)

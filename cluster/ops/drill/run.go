@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -83,9 +82,10 @@ func prepare(ctx context.Context, cfg Config) (*runner, *clusterStatus, error) {
 		Drill: id, Kind: cfg.Kind, By: cfg.By, StartedMillis: time.Now().UnixMilli(), Random: cfg.Random,
 		Seed: cfg.Seed, Plan: []string{}, Rounds: []Round{}, Outcome: Passed,
 	}
-	d := &runner{cfg, id, rand.New(rand.NewPCG(cfg.Seed, 0)), r}
+	d := &runner{Config: cfg, id: id, rng: rand.New(rand.NewPCG(cfg.Seed, 0)), report: r}
 	s, checks := d.preflight(ctx)
-	r.Preflight, r.Problems = checks, failures(checks)
+	r.Preflight = checks
+	r.Problems = failures(checks)
 	if len(r.Problems) > 0 {
 		r.Outcome = Refused
 	}
@@ -124,10 +124,13 @@ func (d *runner) describe(kind string, s *clusterStatus) string {
 	if s.leader != nil && !d.Random {
 		leader = s.leader.Address + " (the leader)"
 	}
-	target, duration := cmp.Or(d.Target, leader), d.faultDuration(kind)
+	target := leader
 	if d.Random {
 		target = "a random master"
+	} else if d.Target != "" {
+		target = d.Target
 	}
+	duration := d.faultDuration(kind)
 	action := fmt.Sprintf("restart all %d masters one at a time, the leader last", len(s.members))
 	switch kind {
 	case Transfer:
@@ -143,7 +146,10 @@ func (d *runner) describe(kind string, s *clusterStatus) string {
 	case KillLeader:
 		action = "kill " + leader + "; its supervisor must restart it"
 	}
-	return strings.TrimSuffix(action+"; "+d.supervisorWarning(s), "; ")
+	if warning := d.supervisorWarning(s); warning != "" {
+		return action + "; " + warning
+	}
+	return action
 }
 
 // runRounds executes the plan and returns the outcome of the drill.

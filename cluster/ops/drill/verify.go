@@ -1,7 +1,6 @@
 package drill
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -31,29 +30,42 @@ func (d *runner) fetchState(ctx context.Context, m Master) (st adminapi.DrillSta
 }
 
 func summarize(m Master, s adminapi.DrillState) Summary {
-	return Summary{m.Address, s.StateIndex, s.StateDigest, len(s.Workers), len(s.Apps),
-		len(s.Executors), len(s.Drivers)}
+	return Summary{
+		Node:      m.Address,
+		Index:     s.StateIndex,
+		Digest:    s.StateDigest,
+		Workers:   len(s.Workers),
+		Apps:      len(s.Apps),
+		Executors: len(s.Executors),
+		Drivers:   len(s.Drivers),
+	}
 }
 
 // verify compares the current state with before, and the replicas with each other.
 func (t *trial) verify(ctx context.Context, before adminapi.DrillState) {
-	r, limit := t.round, t.Limit
+	r := t.round
+	limit := t.Limit
 	if ctx.Err() != nil {
 		limit = min(limit, verifyTimeout)
 	}
 	ctx = context.WithoutCancel(ctx)
 	var s *clusterStatus
 	var err error
-	if !wait.Until(ctx, limit, pollInterval, func() bool {
+	hasLeader := wait.Until(ctx, limit, pollInterval, func() bool {
 		s, err = discover(ctx, t.Client, t.Endpoints, "/v1/status")
 		return s.leader != nil
-	}) {
+	})
+	if !hasLeader {
+		if err == nil {
+			err = errors.New("no leader")
+		}
 		t.noLeader = true
-		t.problem("compare states: %v", cmp.Or(err, errors.New("no leader")))
+		t.problem("compare states: %v", err)
 		r.Advice = append(r.Advice, "raftctl status")
 		return
 	}
-	r.NewLeader, r.NewTerm = s.leader.Master, s.leader.status.Term
+	r.NewLeader = s.leader.Master
+	r.NewTerm = s.leader.status.Term
 	after, err := t.stateWithoutTestApps(ctx)
 	if err != nil {
 		t.problem("fetch state after the fault: %v", err)
@@ -73,10 +85,11 @@ func (t *trial) verify(ctx context.Context, before adminapi.DrillState) {
 // stateWithoutTestApps fetches the state once the test applications have left it. It kills a test application whose
 // unregistration was lost with the old leader.
 func (t *trial) stateWithoutTestApps(ctx context.Context) (st adminapi.DrillState, err error) {
-	r, start := t.round, time.Now()
+	r := t.round
+	start := time.Now()
 	var id string
 	var killErr error
-	if !wait.Until(ctx, verifyTimeout, 100*time.Millisecond, func() bool {
+	gone := wait.Until(ctx, verifyTimeout, 100*time.Millisecond, func() bool {
 		st, err = t.fetchState(ctx, r.NewLeader)
 		i := slices.IndexFunc(st.Apps, func(a adminapi.DrillApp) bool {
 			return strings.HasPrefix(a.Name, t.testAppPrefix())
@@ -93,7 +106,8 @@ func (t *trial) stateWithoutTestApps(ctx context.Context) (st adminapi.DrillStat
 			_, killErr = post[adminapi.KillResult](ctx, t.Client, requestTimeout, r.NewLeader, "/v1/kill", req)
 		}
 		return false
-	}) {
+	})
+	if !gone {
 		t.problem("test application %s is still registered (last kill error: %v)", id, killErr)
 		r.Advice = append(r.Advice, "raftctl kill app "+id+" --yes")
 	}
@@ -105,19 +119,27 @@ func (t *trial) stateWithoutTestApps(ctx context.Context) (st adminapi.DrillStat
 func (t *trial) compareReplicas(ctx context.Context, members []*member) {
 	digests := map[uint64]map[*member]string{} // by index
 	responded := map[*member]bool{}
-	start, limit := time.Now(), min(verifyTimeout, t.Limit)
-	if !wait.Until(ctx, limit, pollInterval, func() bool {
+	start := time.Now()
+	limit := min(verifyTimeout, t.Limit)
+	compared := wait.Until(ctx, limit, pollInterval, func() bool {
 		wait.Each(members, func(_ int, m *member) { m.fetchStatus(ctx, t.Client, "/v1/status") })
 		for _, m := range members {
-			if index := m.status.StateIndex; m.err == nil {
-				if digests[index] == nil {
-					digests[index] = map[*member]string{}
-				}
-				digests[index][m], responded[m] = m.status.StateDigest, true
+			if m.err != nil {
+				continue
 			}
+			index := m.status.StateIndex
+			if digests[index] == nil {
+				digests[index] = map[*member]string{}
+			}
+			digests[index][m] = m.status.StateDigest
+			responded[m] = true
+		}
+		wanted := len(members)
+		if time.Since(start) > limit/2 {
+			wanted = len(responded)
 		}
 		for index, seen := range digests {
-			if len(seen) == len(members) || len(seen) == len(responded) && time.Since(start) > limit/2 {
+			if len(seen) == wanted {
 				equal := len(slices.Compact(slices.Collect(maps.Values(seen)))) == 1
 				t.round.ReplicasEqual = &equal
 				if !equal {
@@ -127,14 +149,16 @@ func (t *trial) compareReplicas(ctx context.Context, members []*member) {
 			}
 		}
 		return false
-	}) {
+	})
+	if !compared {
 		t.problem("the masters never reported the same index, so their states were not compared (see raftctl hash)")
 	}
 }
 
 // conclude stops the monitor, completes the round's report and sets its outcome.
 func (t *trial) conclude(ctx context.Context) {
-	r, steps := t.round, &t.round.Steps
+	r := t.round
+	steps := &r.Steps
 	t.monitor.stop()
 	r.Timeline = t.monitor.timeline
 	r.Problems = append(r.Problems, t.monitor.violations...)
