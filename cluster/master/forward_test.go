@@ -341,10 +341,21 @@ func FuzzForwardedREST(f *testing.F) {
 	} {
 		f.Add([]byte(seed))
 	}
+	fuzzForwarded(f, "rest")
+}
+
+func FuzzForwardedEvent(f *testing.F) {
+	for _, seed := range []string{``, `null`, `{}`, `{"Kind":1}`, `{"Kind":"operator","Message":"kill"}`} {
+		f.Add([]byte(seed))
+	}
+	fuzzForwarded(f, "event")
+}
+
+func fuzzForwarded(f *testing.F, method string) {
 	s := start(f, 1).leader().Server()
 	f.Fuzz(func(t *testing.T, request []byte) {
 		var response bytes.Buffer
-		in := io.MultiReader(strings.NewReader("rest\n"), bytes.NewReader(request))
+		in := io.MultiReader(strings.NewReader(method+"\n"), bytes.NewReader(request))
 		err := s.ServeForwarded(t.Context(), streamConn{in: in, out: &response})
 		if (err == nil) != json.Valid(response.Bytes()) || len(s.Fatal()) > 0 {
 			t.Errorf("error %v, response %q, %d fatal errors", err, &response, len(s.Fatal()))
