@@ -29,6 +29,15 @@ func (a Address) String() string { return net.JoinHostPort(unbracket(a.Host), st
 // RPC returns the address in the form that Spark's RPC layer uses.
 func (a Address) RPC() frame.Address { return frame.Address{Host: a.Host, Port: int32(a.Port)} }
 
+// RPCAddresses converts each address as Address.RPC does.
+func RPCAddresses(addresses []Address) []frame.Address {
+	var converted []frame.Address
+	for _, a := range addresses {
+		converted = append(converted, a.RPC())
+	}
+	return converted
+}
+
 func unbracket(host string) string { return strings.TrimSuffix(strings.TrimPrefix(host, "["), "]") }
 
 // sparkURL returns spark://a:7077,b:7077.

@@ -105,10 +105,13 @@ func TestG71_RejectedChanges(t *testing.T) {
 		adminapi.CodeNotFound: ctl.ExitError,
 	} {
 		c[0].onChange = func(bool) error { return adminapi.Errorf(code, "the reason") }
+		hint := ""
+		if code == adminapi.CodeNotFound {
+			hint = "list the IDs with raftctl"
+		}
 		for _, line := range []string{"transfer-leadership", "peers add x@d:1", "peers remove x",
 			"kill app a", "drain w"} {
-			s.run(line).expect(want, "the reason",
-				ctl.If(code == adminapi.CodeNotFound, "list the IDs with raftctl")).lacks("--dry-run")
+			s.run(line).expect(want, "the reason", hint).lacks("--dry-run")
 		}
 	}
 }

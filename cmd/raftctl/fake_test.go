@@ -16,7 +16,6 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/testing/harness"
-	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/web/masterui"
 	"raftmaster/transport/web/uiproxy"
@@ -90,7 +89,12 @@ func newFakeCluster(t *testing.T, options ...fakeOption) (fakeCluster, shell) {
 	return c, at(t, c.urls()...)
 }
 
-func (c fakeCluster) urls() []string { return ctl.Map(c, func(m *fakeMaster) string { return m.url }) }
+func (c fakeCluster) urls() (urls []string) {
+	for _, m := range c {
+		urls = append(urls, m.url)
+	}
+	return urls
+}
 
 // edit changes the status of every master.
 func (c fakeCluster) edit(f func(*adminapi.Status)) {

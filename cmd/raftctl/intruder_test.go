@@ -154,7 +154,11 @@ func newProcessCluster(t *testing.T, program string, masters int) *processCluste
 }
 
 func (c *processCluster) masterList() string {
-	return strings.Join(ctl.Map(c.hosts, func(h string) string { return fmt.Sprint(h, ":", harness.ClusterPort) }), ",")
+	var addresses []string
+	for _, h := range c.hosts {
+		addresses = append(addresses, fmt.Sprint(h, ":", harness.ClusterPort))
+	}
+	return strings.Join(addresses, ",")
 }
 
 // start starts the processes with the given properties files, and then a driver.
@@ -217,7 +221,11 @@ func (c *processCluster) state() (lines []string) {
 	for _, p := range decode[adminapi.PeersResponse](c.run("peers list -o json")).Peers {
 		lines = append(lines, fmt.Sprint("master ", p.NodeID, p.Address, p.Voter))
 	}
-	for _, pid := range append(c.launches(), ctl.Map(c.pids, func(pid int) string { return fmt.Sprint(pid) })...) {
+	pids := c.launches()
+	for _, pid := range c.pids {
+		pids = append(pids, fmt.Sprint(pid))
+	}
+	for _, pid := range pids {
 		_, err := os.Stat("/proc/" + pid + "/exe")
 		lines = append(lines, fmt.Sprint("process ", pid, " ", err))
 	}

@@ -73,7 +73,9 @@ Results go to standard output, and notes to standard error. Exit codes: 0 succes
   raftctl why-waiting etl         # Why is the application named etl not running?
   raftctl logs etl --follow       # Where is its log?
   raftctl events --since 12h      # What happened last night?`
-	root.Version, root.SilenceUsage, root.SilenceErrors = env.Build.Version, true, true
+	root.Version = env.Build.Version
+	root.SilenceUsage = true
+	root.SilenceErrors = true
 	root.SetOut(env.Out)
 	root.SetErr(env.Err)
 	root.SetUsageTemplate(usageTemplate)

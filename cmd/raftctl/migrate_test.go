@@ -1,7 +1,6 @@
 package main
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -58,7 +57,11 @@ func newMigration(t *testing.T, c *harness.Cluster, version sparkmsg.WireVersion
 	t.Helper()
 	m := &migration{realCluster: wrapCluster(t, c), t: t, version: version, stateFile: t.TempDir() + "/state"}
 	m.state, m.dead = sparkmsg.MasterStateResponse{Status: sparkmsg.MasterAlive}, "dead"
-	m.leader = m.startSpark(ctl.If(sameAddress, c.Masters[0].String()), &m.state)
+	address := ""
+	if sameAddress {
+		address = c.Masters[0].String()
+	}
+	m.leader = m.startSpark(address, &m.state)
 	m.standby = m.startSpark("", &sparkmsg.MasterStateResponse{})
 	m.standby.Standby.Store(true)
 	m.ui = httptest.NewServer(http.HandlerFunc(m.servePage))
@@ -162,7 +165,10 @@ func (m *migration) servePage(w http.ResponseWriter, r *http.Request) {
 		var workers []string
 		m.leader.Do(func() {
 			for _, w := range m.state.Workers {
-				state := cmp.Or(ctl.If(w.ID == m.dead, "DEAD"), "ALIVE")
+				state := "ALIVE"
+				if w.ID == m.dead {
+					state = "DEAD"
+				}
 				workers = append(workers, fmt.Sprintf(`{"id": %q, "state": %q}`, w.ID, state))
 			}
 		})
@@ -508,6 +514,10 @@ func TestMigrate_ReportsADriverThatTheLeaderCannotReach(t *testing.T) {
 	for _, want := range []ctl.ExitCode{ctl.ExitOK, ctl.ExitUnhealthy} {
 		c := harness.Start(t, 1, func(cfg *config.Config) { cfg.Deploy.AppTimeout = time.Second })
 		m := newMigration(t, c, sparkmsg.WireE, false)
+		problem := ""
+		if want != ctl.ExitOK {
+			problem = m.app.ID() + " is UNKNOWN"
+		}
 		m.runUntil("hold:", func(func()) {
 			if m.app.Close(); want == ctl.ExitOK { // The application has ended during the pause.
 				return
@@ -520,6 +530,6 @@ func TestMigrate_ReportsADriverThatTheLeaderCannotReach(t *testing.T) {
 					conn.Close()
 				}
 			}()
-		}).expect(want, ctl.If(want != ctl.ExitOK, m.app.ID()+" is UNKNOWN"))
+		}).expect(want, problem)
 	}
 }

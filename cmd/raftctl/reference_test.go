@@ -51,11 +51,17 @@ func allCommands(cmd *cobra.Command) (all []*cobra.Command) {
 func flagLines(fs *pflag.FlagSet) (lines []string) {
 	fs.VisitAll(func(f *pflag.Flag) {
 		kind, usage := pflag.UnquoteUsage(f)
-		name := ctl.If(f.Shorthand != "", "-"+f.Shorthand+", ") + "--" + f.Name +
-			ctl.If(kind != "", "="+strings.ToUpper(strings.Replace(kind, "Array", "", 1)))
-		hasDefault := !slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue)
-		usage = strings.ReplaceAll(usage, "*", `\*`) +
-			ctl.If(hasDefault, " (default "+strings.Trim(f.DefValue, "[]")+")")
+		name := "--" + f.Name
+		if f.Shorthand != "" {
+			name = "-" + f.Shorthand + ", " + name
+		}
+		if kind != "" {
+			name += "=" + strings.ToUpper(strings.Replace(kind, "Array", "", 1))
+		}
+		usage = strings.ReplaceAll(usage, "*", `\*`)
+		if !slices.Contains([]string{"", "0", "0s", "false", "[]"}, f.DefValue) {
+			usage += " (default " + strings.Trim(f.DefValue, "[]") + ")"
+		}
 		lines = append(lines, fmt.Sprintf("- `%s`: %s\n", name, usage))
 	})
 	return lines
@@ -114,7 +120,13 @@ func writeCommand(b *strings.Builder, cmd *cobra.Command, describedBy map[string
 		}
 	}
 	for _, first := range slices.Sorted(maps.Keys(shared)) {
-		own += fmt.Sprintf("- %s%s\n", strings.Join(shared[first], ", "), ctl.If(first != "", ": see `"+first+"`"))
+		own += "- " + strings.Join(shared[first], ", ")
+		if first != "" {
+			own += ": see `" + first + "`"
+		}
+		own += "\n"
 	}
-	b.WriteString(ctl.If(own != "", "\n"+own))
+	if own != "" {
+		b.WriteString("\n" + own)
+	}
 }

@@ -66,7 +66,11 @@ func (g *fakeGateway) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 			`,"driverState":"`+g.states[0]+`","workerId":"worker-1","workerHostPort":"h:1"`)
 		g.states = g.states[min(1, len(g.states)-1):]
 	default:
-		respond("SubmissionStatus", id == "driver-2", ctl.If(id == "driver-2", `,"driverState":"FINISHED"`))
+		if id == "driver-2" {
+			respond("SubmissionStatus", true, `,"driverState":"FINISHED"`)
+		} else {
+			respond("SubmissionStatus", false, "")
+		}
 	}
 }
 

@@ -187,7 +187,8 @@ func (c webClient) awaitCleanup(
 	defer cancel()
 	wait.Until(ctx, limit, 300*time.Millisecond, func() bool {
 		var err error
-		if left, err = c.leftovers(ctx, appIDs, workers); err != nil {
+		left, err = c.leftovers(ctx, appIDs, workers)
+		if err != nil {
 			left = []string{"cleanup could not be verified: " + err.Error()}
 		}
 		return len(left) == 0

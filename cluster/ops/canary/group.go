@@ -92,12 +92,15 @@ func (g *group) registrationFailed(err error) {
 
 // listen chooses the driver's host and opens the port of its web UI.
 func (g *group) listen() (host string, listener net.Listener, err error) {
-	if host = g.cfg.Host; host == "" {
-		if host, err = submit.LocalIP(g.cfg.Masters[0]); err != nil {
+	host = g.cfg.Host
+	if host == "" {
+		host, err = submit.LocalIP(g.cfg.Masters[0])
+		if err != nil {
 			return "", nil, fmt.Errorf("find route to %s: %w", g.cfg.Masters[0], err)
 		}
 	}
-	if listener, err = net.Listen("tcp", net.JoinHostPort(strings.Trim(host, "[]"), "0")); err != nil {
+	listener, err = net.Listen("tcp", net.JoinHostPort(strings.Trim(host, "[]"), "0"))
+	if err != nil {
 		return "", nil, fmt.Errorf("%w; set --host to an address of this machine that workers can reach", err)
 	}
 	return host, listener, nil

@@ -78,7 +78,8 @@ func (g *group) blameFailingWorker(executors []app.Executor) string {
 	launches := map[string]int{}
 	for i := range executors {
 		id := executors[i].WorkerID
-		if launches[id]++; launches[id] > normal && g.hasFailed(id) {
+		launches[id]++
+		if launches[id] > normal && g.hasFailed(id) {
 			return fmt.Sprintf("the master keeps placing executors on %s, where they fail; "+
 				"repair, drain or stop that worker and try again", g.trials[id].result.Address)
 		}

@@ -49,7 +49,8 @@ func (g *generator) connectApps(ctx context.Context, n, executors int, initial *
 	}
 	apps := make([]*application, n)
 	for i := range apps {
-		if apps[i], err = g.addApp(leader, executors, initial); err != nil {
+		apps[i], err = g.addApp(leader, executors, initial)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -195,7 +196,8 @@ func (g *generator) churn(ctx context.Context, s *series, length time.Duration) 
 		e, ok := executors.takeOldest()
 		if !ok { // all executors of this application are being replaced
 			<-slots
-			if idle++; idle%g.cfg.Apps == 0 {
+			idle++
+			if idle%g.cfg.Apps == 0 {
 				time.Sleep(pollInterval)
 			}
 			continue

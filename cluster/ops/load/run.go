@@ -63,7 +63,8 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 		Executors: cfg.Executors,
 		Errors:    map[string]int{},
 	}
-	if g.server, err = startServer(&cfg); err != nil {
+	g.server, err = startServer(&cfg)
+	if err != nil {
 		return nil, err
 	}
 	before, beforeErr := ReadUsage(os.Getpid())

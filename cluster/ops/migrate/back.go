@@ -209,7 +209,8 @@ func (m *Migration) compare(ctx context.Context, state *sparkmsg.MasterStateResp
 			}
 		}
 	}
-	if slices.Sort(missing); len(missing) > 0 {
+	slices.Sort(missing)
+	if len(missing) > 0 {
 		m.Report.problemf("Spark's master has not recovered %s; check its recovery settings and its log",
 			strings.Join(missing, ", "))
 	}

@@ -40,7 +40,8 @@ func CheckBack(ctx context.Context, cfg Config, cancel bool) (*Migration, error)
 		m.Close()
 		return nil, cmp.Or(ctx.Err(), refusedf("%w", err))
 	}
-	if m.Report.Steps = m.backSteps(); cancel {
+	m.Report.Steps = m.backSteps()
+	if cancel {
 		m.Report.Steps = []Step{{"cancel", "empty Spark's recovery store and let the masters serve again", m.cancel}}
 	}
 	return m, nil
@@ -61,7 +62,8 @@ func (m *Migration) checkBack(ctx context.Context, cancel bool) error {
 	if err != nil && (cancel || !resumed) {
 		return err
 	}
-	if m.Report.Resumed = resumed; !resumed {
+	m.Report.Resumed = resumed
+	if !resumed {
 		m.state = state{}
 	}
 	if err := m.findSpark(ctx, endpoint); err != nil {
@@ -89,7 +91,8 @@ func (m *Migration) checkBack(ctx context.Context, cancel bool) error {
 	if err := m.export(view); err != nil {
 		return err
 	}
-	if m.addBackRisks(view); view.HandedOver() { // It is too late to refuse.
+	m.addBackRisks(view)
+	if view.HandedOver() { // It is too late to refuse.
 		return nil
 	}
 	e := m.state.Export
@@ -102,7 +105,8 @@ func (m *Migration) checkCancel(ctx context.Context, view fsm.View) error {
 	if !view.HandedOver() {
 		return errors.New("the cluster has not been handed over")
 	}
-	if m.state.Store = m.cfg.Store; m.state.Store == (Store{}) {
+	m.state.Store = m.cfg.Store
+	if m.state.Store == (Store{}) {
 		return fmt.Errorf("there is no state file %s\nnext: pass the --recovery-dir or --zookeeper of the handover, "+
 			"and its --to", m.cfg.StateFile)
 	}
@@ -192,7 +196,8 @@ func commonRelease(view fsm.View) (name string, version sparkmsg.WireVersion, er
 			name, lines[parts[0]+"."+parts[1]] = "Spark "+release, id
 			own = sparkmsg.WireVersionsForNumber(release).Narrow(own)
 		}
-		if versions = versions.Intersect(own); err == nil && (versions.IsEmpty() || len(lines) > 1) {
+		versions = versions.Intersect(own)
+		if err == nil && (versions.IsEmpty() || len(lines) > 1) {
 			err = fmt.Errorf("%s runs another Spark release than the rest, but Spark's master serves only its own\n"+
 				"next: compare raftctl workers and raftctl apps, and stop all but one release", id)
 		}
@@ -240,7 +245,8 @@ func (m *Migration) export(view fsm.View) error {
 		if d.KillRequested { // Spark would start a supervised one again.
 			continue
 		}
-		if add(m.driverInfo(d, version)); d.Delivered {
+		add(m.driverInfo(d, version))
+		if d.Delivered {
 			e.Running[d.ID] = d.WorkerID
 		}
 	}
@@ -275,7 +281,8 @@ func (m *Migration) applicationInfo(a *fsm.Application) (info *sparkmsg.Applicat
 		Driver:       sparkmsg.EndpointRef{Name: appEndpoint, Address: new(rpcAddress(a.Driver))},
 		DefaultCores: cores, RequestedCores: cores,
 	}
-	if info.Desc, err = sparkmsg.ParseApplicationDescription(a.Payload); err == nil {
+	info.Desc, err = sparkmsg.ParseApplicationDescription(a.Payload)
+	if err == nil {
 		m.cfg.Redactor.RestoreApplication(info.Desc)
 	}
 	return info, err
@@ -286,7 +293,8 @@ func (m *Migration) applicationInfo(a *fsm.Application) (info *sparkmsg.Applicat
 func (m *Migration) driverInfo(d *fsm.Driver, version sparkmsg.WireVersion) (info *sparkmsg.DriverInfo, err error) {
 	at := d.SubmittedAtMillis
 	info = &sparkmsg.DriverInfo{ID: d.ID, StartTime: at, SubmitDate: time.UnixMilli(at)}
-	if info.Desc, err = sparkmsg.ParseDriverDescription(d.Payload); err != nil {
+	info.Desc, err = sparkmsg.ParseDriverDescription(d.Payload)
+	if err != nil {
 		return info, err
 	}
 	m.cfg.Redactor.RestoreDriver(info.Desc)

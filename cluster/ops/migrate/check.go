@@ -192,7 +192,8 @@ func (m *Migration) checkTarget(ctx context.Context, leaderErr error) (err error
 		case adminapi.ErrorCode(r.Err) != "":
 			return fmt.Errorf("%s: %w", r.Endpoint, r.Err)
 		case r.Err == nil:
-			if m.state.To, err = ParseMasters(r.Value.ClusterURL); err != nil {
+			m.state.To, err = ParseMasters(r.Value.ClusterURL)
+			if err != nil {
 				return err
 			}
 		case !errors.Is(r.Err, adminapi.ErrNotMaster) &&
@@ -201,7 +202,8 @@ func (m *Migration) checkTarget(ctx context.Context, leaderErr error) (err error
 		}
 	}
 	if m.state.To == nil && len(others) < len(statuses) {
-		if m.state.To = slices.Concat(from, slices.Compact(others)); len(m.state.To) < len(statuses) {
+		m.state.To = slices.Concat(from, slices.Compact(others))
+		if len(m.state.To) < len(statuses) {
 			return errors.New("several endpoints share a host\nnext: list the new masters in --to")
 		}
 	}

@@ -163,7 +163,8 @@ func (s *session) probe(ctx context.Context, peers []Peer, endpoint string) []er
 
 // requireResponses combines the results of probes into a refusal, or returns nil if all have succeeded.
 func requireResponses(errs []error) error {
-	if errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil }); len(errs) == 0 {
+	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
+	if len(errs) == 0 {
 		return nil
 	}
 	return fmt.Errorf("%d workers or applications do not respond:\n%w\nnext: run the command where it reaches all of "+

@@ -212,7 +212,8 @@ func (m *Migration) stop(ctx context.Context) error {
 		var final func(*sparkmsg.MasterStateResponse) error
 		if live && i == last {
 			var err error
-			if final, err = m.prepareStop(ctx, s); err != nil {
+			final, err = m.prepareStop(ctx, s)
+			if err != nil {
 				return err
 			}
 		}
@@ -238,7 +239,8 @@ func (m *Migration) announce(s sparkMaster) {
 // prepareStop saves the leader's current state, and returns the function that saves its last one.
 func (m *Migration) prepareStop(ctx context.Context, s sparkMaster) (func(*sparkmsg.MasterStateResponse) error, error) {
 	pages := readPages(ctx, m.cfg.HTTP, m.cfg.SparkUI, s.state)
-	if s = m.session.masterState(ctx, s.Address); s.err != nil { // Reading the pages takes a while.
+	s = m.session.masterState(ctx, s.Address)
+	if s.err != nil { // Reading the pages takes a while.
 		return nil, s.err
 	}
 	placed, err := m.session.driverWorkers(ctx, s)

@@ -50,7 +50,8 @@ func dialZooKeeper(ctx context.Context, url, dir string) (sparkStore, error) {
 		servers = resolved
 	}
 	var err error
-	if z.conn, _, err = zk.Connect(servers, askTimeout, zk.WithLogger(log.New(io.Discard, "", 0))); err != nil {
+	z.conn, _, err = zk.Connect(servers, askTimeout, zk.WithLogger(log.New(io.Discard, "", 0)))
+	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", z, err)
 	}
 	// Requests have no timeout while the client waits for a session.

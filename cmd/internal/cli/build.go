@@ -1,7 +1,6 @@
 package cli
 
 import (
-	"cmp"
 	"fmt"
 	"runtime"
 	"runtime/debug"
@@ -20,15 +19,23 @@ type Build struct {
 // BuildOf combines the version and commit set by the linker, which may be empty, with the toolchain's build
 // information.
 func BuildOf(version, commit string) Build {
-	revision, suffix := vcsInfo(buildSettings())
+	if commit == "" {
+		revision, suffix := vcsInfo(buildSettings())
+		commit = revision + suffix
+	}
 	return Build{
-		Version: Version(version), Commit: cmp.Or(commit, revision+suffix),
+		Version: Version(version), Commit: commit,
 		Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
 	}
 }
 
 // Version returns the version set by the linker, else one derived from the VCS revision, else "dev".
-func Version(linked string) string { return cmp.Or(linked, devVersion(buildSettings())) }
+func Version(linked string) string {
+	if linked != "" {
+		return linked
+	}
+	return devVersion(buildSettings())
+}
 
 func devVersion(settings []debug.BuildSetting) string {
 	revision, suffix := vcsInfo(settings)
@@ -60,5 +67,9 @@ func vcsInfo(settings []debug.BuildSetting) (revision, suffix string) {
 
 // String formats the lines that follow the name and version in the output of a version command.
 func (b Build) String() string {
-	return fmt.Sprintf("  commit      %s\n  go          %s %s\n", cmp.Or(b.Commit, "not recorded"), b.Go, b.Platform)
+	commit := b.Commit
+	if commit == "" {
+		commit = "not recorded"
+	}
+	return fmt.Sprintf("  commit      %s\n  go          %s %s\n", commit, b.Go, b.Platform)
 }

@@ -1,7 +1,6 @@
 package sdnotify
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -83,14 +82,21 @@ func (n *Notifier) Run(ctx context.Context, s Service, log hclog.Logger) {
 	send(daemon.SdNotifyReady, statusField(status), fmt.Sprint("MAINPID=", os.Getpid()))
 	defer send(daemon.SdNotifyStopping, statusField("stopping"))
 
-	tick := time.Tick(min(statusInterval, cmp.Or(n.watchdog/3, statusInterval)))
+	interval := statusInterval
+	timeout := statusInterval
+	if n.watchdog > 0 {
+		interval = min(statusInterval, n.watchdog/3)
+		timeout = n.watchdog
+	}
+	tick := time.Tick(interval)
 	for {
-		switch err := check(cmp.Or(n.watchdog, statusInterval)); {
-		case ctx.Err() != nil || n.watchdog == 0:
-		case err != nil:
-			log.Error("health check failed, skipping watchdog ping", "error", err, "watchdog", n.watchdog)
-		default:
-			send(daemon.SdNotifyWatchdog)
+		err := check(timeout) // it also refreshes the status line
+		if n.watchdog > 0 && ctx.Err() == nil {
+			if err != nil {
+				log.Error("health check failed, skipping watchdog ping", "error", err, "watchdog", n.watchdog)
+			} else {
+				send(daemon.SdNotifyWatchdog)
+			}
 		}
 		select {
 		case <-ctx.Done():

@@ -2,7 +2,6 @@ package ctl
 
 import (
 	"bufio"
-	"cmp"
 	"context"
 	"fmt"
 	"net"
@@ -140,11 +139,15 @@ type Change[R any] struct {
 func (c Change[R]) Run(ctx context.Context, f ChangeFlags) error {
 	e := f.env
 	leader, err := e.Leader(ctx)
-	if err == nil && c.Peer != nil {
-		*c.Peer, err = ResolveHost(*c.Peer, leader.Value.Quorum.Peers)
-	}
 	if err != nil {
 		return err
+	}
+	if c.Peer != nil {
+		peer, err := ResolveHost(*c.Peer, leader.Value.Quorum.Peers)
+		if err != nil {
+			return err
+		}
+		*c.Peer = peer
 	}
 	send := func(dryRun bool, client *adminapi.Client) (r R, err error) {
 		*c.DryRun = dryRun
@@ -152,11 +155,13 @@ func (c Change[R]) Run(ctx context.Context, f ChangeFlags) error {
 		return r, e.ChangeError(leader.Endpoint, err, dryRun, c.Lookup)
 	}
 	preview, err := send(true, e.Client)
-	if err == nil && c.Check != nil {
-		err = c.Check()
-	}
 	if err != nil {
 		return err
+	}
+	if c.Check != nil {
+		if err := c.Check(); err != nil {
+			return err
+		}
 	}
 	plan := c.Plan(preview)
 	plan.JSON = preview
@@ -165,10 +170,14 @@ func (c Change[R]) Run(ctx context.Context, f ChangeFlags) error {
 		if err != nil {
 			return err
 		}
+		var awaitErr error
 		if c.Await != nil {
-			err = c.Await(&r)
+			awaitErr = c.Await(&r)
 		}
-		return cmp.Or(e.Print(r, func(t *Table) { c.Result(t, r) }), err)
+		if err := e.Print(r, func(t *Table) { c.Result(t, r) }); err != nil {
+			return err
+		}
+		return awaitErr
 	})
 }
 

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -75,7 +74,11 @@ func (e *Env) settle(ctx context.Context, query func(context.Context) []Master) 
 
 // Endpoints returns the queried endpoints.
 func (s ClusterStatus) Endpoints() []string {
-	return Map(s, func(m Master) string { return m.Endpoint })
+	var endpoints []string
+	for _, m := range s {
+		endpoints = append(endpoints, m.Endpoint)
+	}
+	return endpoints
 }
 
 // Statuses returns the statuses of the masters that responded. The result is never nil.
@@ -91,13 +94,17 @@ func (s ClusterStatus) Statuses() []adminapi.Status {
 
 // Best returns the master with the most recent state: the leader, or else the one that has applied the most entries. It
 // returns nil if no master responded.
-func (s ClusterStatus) Best() (best *Master) {
+func (s ClusterStatus) Best() *Master {
+	if leader := adminapi.LeaderAmong(s); leader != nil {
+		return leader
+	}
+	var best *Master
 	for _, m := range s {
 		if m.Err == nil && (best == nil || m.Value.AppliedIndex > best.Value.AppliedIndex) {
 			best = &m
 		}
 	}
-	return cmp.Or(adminapi.LeaderAmong(s), best)
+	return best
 }
 
 // Conflict returns an error if the masters belong to different clusters or more than one holds a lease. An ALIVE master
@@ -145,15 +152,22 @@ func (s ClusterStatus) Alarms() []string {
 			masters[a.Text] = append(masters[a.Text], st.Address)
 		}
 	}
-	return Map(slices.Sorted(maps.Keys(masters)), func(text string) string {
-		return List(Distinct(masters[text])) + ": " + text
-	})
+	var alarms []string
+	for _, text := range slices.Sorted(maps.Keys(masters)) {
+		alarms = append(alarms, List(Distinct(masters[text]))+": "+text)
+	}
+	return alarms
 }
 
 // CheckHealth returns the most important problem of the cluster, or nil. It determines the exit code of "status".
 func (e *Env) CheckHealth(ctx context.Context, s ClusterStatus) error {
-	_, err := e.FindLeader(ctx, s)
-	if err := cmp.Or(s.Conflict(), err, PartialError(e, s)); err != nil {
+	if err := s.Conflict(); err != nil {
+		return err
+	}
+	if _, err := e.FindLeader(ctx, s); err != nil {
+		return err
+	}
+	if err := PartialError(e, s); err != nil {
 		return err
 	}
 	for _, st := range s.Statuses() {
@@ -176,7 +190,8 @@ func (s ClusterStatus) Summary(problem error) (summary adminapi.Summary) {
 	if best := s.Best(); best != nil {
 		summary = adminapi.Summarize(best.Value)
 	}
-	if problem != nil && cmp.Or(summary.Level, adminapi.LevelOK) == adminapi.LevelOK {
+	seesNoFault := summary.Level == "" || summary.Level == adminapi.LevelOK
+	if problem != nil && seesNoFault {
 		return adminapi.Summary{Level: adminapi.LevelWarn, Verdict: "Unhealthy", Text: FirstLine(problem.Error())}
 	}
 	return summary

@@ -12,10 +12,11 @@ import (
 func (e *Env) Bind(cmd *cobra.Command, run func(ctx context.Context, arg string) error) *cobra.Command {
 	_, param, _ := strings.Cut(cmd.Use, " ")
 	cmd.Args = func(cmd *cobra.Command, args []string) error {
-		switch optional := param == "" || strings.HasPrefix(param, "["); {
+		required := param != "" && !strings.HasPrefix(param, "[")
+		switch {
 		case len(args) > 1, len(args) == 1 && (param == "" || args[0] == ""):
 			return ExitUsage.Errorf("unexpected arguments %q\nusage: %s", args, cmd.UseLine())
-		case len(args) == 0 && !optional:
+		case len(args) == 0 && required:
 			return ExitUsage.Errorf("missing argument %s\nusage: %s", param, cmd.UseLine())
 		}
 		return nil
@@ -39,7 +40,8 @@ func Group(use, short string, subcommands ...*cobra.Command) *cobra.Command {
 
 // RequireSubcommand makes a missing or unknown subcommand a usage error. Cobra would print the help and exit with 0.
 func RequireSubcommand(cmd *cobra.Command) {
-	cmd.Args, cmd.SuggestionsMinimumDistance = cobra.ArbitraryArgs, 2
+	cmd.Args = cobra.ArbitraryArgs
+	cmd.SuggestionsMinimumDistance = 2
 	cmd.RunE = func(cmd *cobra.Command, args []string) error {
 		if len(args) == 0 {
 			cmd.PrintErrln(cmd.UsageString())
@@ -47,9 +49,14 @@ func RequireSubcommand(cmd *cobra.Command) {
 		}
 		similar := cmd.SuggestionsFor(args[0])
 		if len(similar) == 0 && cmd.HasParent() {
-			similar = Map(cmd.Commands(), (*cobra.Command).Name)
+			for _, sub := range cmd.Commands() {
+				similar = append(similar, sub.Name())
+			}
 		}
-		suggestion := If(len(similar) > 0, "; did you mean "+strings.Join(similar, " or ")+"?")
+		suggestion := ""
+		if len(similar) > 0 {
+			suggestion = "; did you mean " + strings.Join(similar, " or ") + "?"
+		}
 		return ExitUsage.Errorf("unknown command %q for %s%s\n"+
 			"next: %[2]s --help", args[0], cmd.CommandPath(), suggestion)
 	}

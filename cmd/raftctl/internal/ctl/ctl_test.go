@@ -77,7 +77,11 @@ func TestProgress(t *testing.T) {
 	show := func(tty bool) string {
 		var out strings.Builder
 		p := (&Env{Terminal: Terminal{Err: &out, ErrTTY: tty}}).NewProgress()
-		p.Update("workers", "0/2"+If(tty, strings.Repeat("x", 300)), 0)
+		detail := "0/2"
+		if tty {
+			detail += strings.Repeat("x", 300)
+		}
+		p.Update("workers", detail, 0)
 		p.Update("workers", "2/2", 1)
 		p.Update("heartbeats", "failed\a", 0.5)
 		p.Close()

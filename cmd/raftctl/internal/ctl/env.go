@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"io"
@@ -9,6 +8,8 @@ import (
 	"net/http"
 	"net/url"
 	"os"
+	"path/filepath"
+	"runtime"
 	"strings"
 	"time"
 	"unicode"
@@ -21,7 +22,10 @@ import (
 	"raftmaster/transport/adminapi"
 )
 
-const defaultEndpoint = "127.0.0.1:8080"
+const (
+	defaultEndpoint  = "127.0.0.1:8080"
+	systemConfigFile = "/etc/raftmaster/raftctl/config"
+)
 
 // Terminal holds the standard streams and the environment of the process.
 type Terminal struct {
@@ -39,16 +43,46 @@ type Terminal struct {
 // SystemTerminal returns the Terminal of this process.
 func SystemTerminal() Terminal {
 	tty := func(f *os.File) bool { return term.IsTerminal(int(f.Fd())) }
-	width, _, _ := term.GetSize(int(os.Stdout.Fd()))
-	configHome := cmp.Or(os.Getenv("XDG_CONFIG_HOME"), os.Getenv("HOME")+"/.config")
+	width, _, _ := term.GetSize(int(os.Stdout.Fd())) // it fails, with 0, unless the output is a terminal
 	return Terminal{
-		os.Stdin, os.Stdout, os.Stderr, tty(os.Stdin), tty(os.Stdout), tty(os.Stderr), width, os.Getenv,
-		[]string{configHome + "/raftctl/config", "/etc/raftmaster/raftctl/config"},
+		In:          os.Stdin,
+		Out:         os.Stdout,
+		Err:         os.Stderr,
+		InTTY:       tty(os.Stdin),
+		OutTTY:      tty(os.Stdout),
+		ErrTTY:      tty(os.Stderr),
+		Width:       width,
+		Getenv:      os.Getenv,
+		ConfigFiles: defaultConfigFiles(),
 	}
 }
 
+func defaultConfigFiles() []string {
+	configHome := os.Getenv("XDG_CONFIG_HOME")
+	if configHome == "" {
+		configHome = Terminal{Getenv: os.Getenv}.HomeDir() + "/.config"
+	}
+	own := filepath.Join(configHome, "raftctl", "config")
+	if runtime.GOOS == "windows" { // any user could create \etc there
+		return []string{own}
+	}
+	return []string{own, systemConfigFile}
+}
+
+// HomeDir is like os.UserHomeDir, but returns "" if the directory is unknown.
+func (t Terminal) HomeDir() string {
+	if runtime.GOOS == "windows" {
+		return t.Getenv("USERPROFILE")
+	}
+	return t.Getenv("HOME")
+}
+
 // CanRedraw reports whether standard output understands cursor control sequences.
-func (t Terminal) CanRedraw() bool { return t.OutTTY && t.Getenv("TERM") != "dumb" }
+func (t Terminal) CanRedraw() bool {
+	// The classic console of Windows prints them as text. Windows Terminal sets WT_SESSION.
+	isClassicConsole := runtime.GOOS == "windows" && t.Getenv("TERM") == "" && t.Getenv("WT_SESSION") == ""
+	return t.OutTTY && t.Getenv("TERM") != "dumb" && !isClassicConsole
+}
 
 // Env is the context in which a command runs.
 type Env struct {
@@ -75,7 +109,7 @@ type Env struct {
 func (e *Env) AddGlobalFlags(root *cobra.Command) {
 	fs := root.PersistentFlags()
 	fs.StringVar(&e.configFile, "config", "",
-		"configuration file (default ~/.config/raftctl/config, or else /etc/raftmaster/raftctl/config)")
+		"configuration file (default ~/.config/raftctl/config, or else "+systemConfigFile+")")
 	fs.StringVar(&e.endpoints, "endpoints", "",
 		"comma-separated web UI URLs of the masters (default http://"+defaultEndpoint+")")
 	fs.StringVarP(&e.Output, "output", "o", "table", "output format: table or json")
@@ -93,7 +127,8 @@ func (e *Env) AddGlobalFlags(root *cobra.Command) {
 
 // Prepare completes and validates the global flags, and creates the client.
 func (e *Env) Prepare(cmd *cobra.Command) error {
-	tlsFlagsGiven, tokenFileGiven := e.tls != tlsFlags{}, e.tokenFile != ""
+	tlsFlagsGiven := e.tls != tlsFlags{}
+	tokenFileGiven := e.tokenFile != ""
 	if err := e.applySettings(cmd); err != nil {
 		return ExitUsage.Wrap(err)
 	}
@@ -108,7 +143,11 @@ func (e *Env) Prepare(cmd *cobra.Command) error {
 	if e.tls != (tlsFlags{}) {
 		scheme = "https://"
 	}
-	endpoints, err := parseEndpoints(cmp.Or(e.endpoints, defaultEndpoint), scheme)
+	list := defaultEndpoint
+	if e.EndpointsGiven {
+		list = e.endpoints
+	}
+	endpoints, err := parseEndpoints(list, scheme)
 	if err != nil {
 		return err
 	}
@@ -116,9 +155,12 @@ func (e *Env) Prepare(cmd *cobra.Command) error {
 	if tlsFlagsGiven && !strings.Contains(strings.Join(endpoints, ","), "https://") {
 		return ExitUsage.Errorf("TLS flags require https:// endpoints, got %s", List(endpoints))
 	}
-	tlsConfig, tlsErr := e.tls.config()
-	token, tokenErr := e.readToken(tokenFileGiven)
-	if err := cmp.Or(tlsErr, tokenErr); err != nil {
+	tlsConfig, err := e.tls.config()
+	if err != nil {
+		return ExitUsage.Wrap(err)
+	}
+	token, err := e.readToken(tokenFileGiven)
+	if err != nil {
 		return ExitUsage.Wrap(err)
 	}
 	if e.tls.insecure {
@@ -170,7 +212,8 @@ func parseEndpoints(list, scheme string) (endpoints []string, err error) {
 		if err == nil && u.User != nil {
 			return nil, ExitUsage.Errorf("endpoint %s must not contain credentials: use --token-file", u.Host)
 		}
-		if err != nil || u.Host == "" || u.Scheme != "http" && u.Scheme != "https" || strings.ContainsAny(e, "?#") {
+		isWebURL := err == nil && u.Host != "" && (u.Scheme == "http" || u.Scheme == "https")
+		if !isWebURL || strings.ContainsAny(e, "?#") {
 			return nil, ExitUsage.Errorf("invalid endpoint %q: expected the web UI URL of a master, such as "+
 				"http://host:8080", e)
 		}

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -63,7 +62,10 @@ func CodeOf(err error) ExitCode {
 	case isTimeout(err):
 		return ExitTimeout
 	}
-	return cmp.Or(apiExitCodes[adminapi.ErrorCode(err)], ExitError)
+	if code, ok := apiExitCodes[adminapi.ErrorCode(err)]; ok {
+		return code
+	}
+	return ExitError
 }
 
 // Failure is the JSON output of a command that failed before it had a result, so that scripts always get an object.
@@ -136,18 +138,26 @@ func Failures[T any](results []adminapi.Result[T]) []EndpointResult {
 // PartialError returns an ExitUnhealthy error if some of the results are errors, and nil otherwise.
 func PartialError[T any](e *Env, results []adminapi.Result[T]) error {
 	var failed []string
-	hint := ""
 	for _, r := range results {
 		if r.Err != nil {
 			failed = append(failed, r.Endpoint+" ("+Reason(r.Err)+")")
-			hint = cmp.Or(hint, e.Hint(r.Err))
 		}
 	}
 	if failed == nil {
 		return nil
 	}
 	err := ExitUnhealthy.Errorf("%d of %d endpoints failed: %s", len(failed), len(results), List(failed))
-	return WithHint(err, hint)
+	return WithHint(err, firstHint(e, results))
+}
+
+// firstHint returns the advice for the first failed request that has any, or "".
+func firstHint[T any](e *Env, results []adminapi.Result[T]) string {
+	for _, r := range results {
+		if hint := e.Hint(r.Err); hint != "" {
+			return hint
+		}
+	}
+	return ""
 }
 
 // PortHint is the advice for an endpoint that does not respond like a master.
@@ -157,7 +167,9 @@ const PortHint = "check that the masters are running and that --endpoints lists 
 // UnreachableError returns an error if all results are errors, and nil otherwise. Its exit code is ExitTimeout if all
 // of them timed out.
 func UnreachableError[T any](e *Env, results []adminapi.Result[T]) error {
-	code, title, text, hint := ExitTimeout, "no master responded:", "", ""
+	code := ExitTimeout
+	title := "no master responded:"
+	text := ""
 	for _, r := range results {
 		if r.Err == nil {
 			return nil
@@ -168,10 +180,13 @@ func UnreachableError[T any](e *Env, results []adminapi.Result[T]) error {
 		if c := adminapi.ErrorCode(r.Err); c == adminapi.CodeUnauthorized || c == adminapi.CodeRateLimited {
 			title = "the masters refused the request:"
 		}
-		text = text + Sprintf("\n  %s: %s", r.Endpoint, Reason(r.Err))
-		hint = cmp.Or(hint, e.Hint(r.Err))
+		text += Sprintf("\n  %s: %s", r.Endpoint, Reason(r.Err))
 	}
-	return WithHint(code.Wrap(errors.New(title+text)), cmp.Or(hint, PortHint))
+	hint := firstHint(e, results)
+	if hint == "" {
+		hint = PortHint
+	}
+	return WithHint(code.Wrap(errors.New(title+text)), hint)
 }
 
 // RequestError adds the endpoint and advice to the error of a request. It returns nil for nil.

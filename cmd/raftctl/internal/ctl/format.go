@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"fmt"
 	"maps"
 	"slices"
@@ -18,7 +17,8 @@ import (
 
 // Duration formats milliseconds with a precision that suits their magnitude.
 func Duration(millis int64) string {
-	switch d := time.Duration(millis) * time.Millisecond; {
+	d := time.Duration(millis) * time.Millisecond
+	switch {
 	case millis == adminapi.Unknown:
 		return "-"
 	case d < 10*time.Second:
@@ -50,8 +50,10 @@ func Time(millis int64) string {
 
 // TimeAndAge formats Unix milliseconds in local time and as an age, or "" for 0.
 func TimeAndAge(millis int64) string {
-	return If(millis != 0, time.UnixMilli(millis).Format("2006-01-02 15:04:05 MST, ")+
-		Since(millis, time.Now().UnixMilli())+" ago")
+	if millis == 0 {
+		return ""
+	}
+	return time.UnixMilli(millis).Format("2006-01-02 15:04:05 MST, ") + Since(millis, time.Now().UnixMilli()) + " ago"
 }
 
 // Clip shortens text to n characters, unless n is 0. It redacts first, because a secret that is cut is not recognized.
@@ -77,7 +79,13 @@ func Memory(mb int) string { return Bytes(int64(mb) << 20) }
 func Count(n int, noun string) string { return english.Plural(n, noun, noun+"s") }
 
 // List joins items with commas, or returns "none".
-func List(items []string) string { return cmp.Or(strings.Join(items, ", "), "none") }
+func List(items []string) string {
+	list := strings.Join(items, ", ")
+	if list == "" {
+		return "none"
+	}
+	return list
+}
 
 // Shorten returns the first ten items and replaces the rest by their number.
 func Shorten(items []string) []string {
@@ -100,23 +108,6 @@ func Tally(counts map[string]int) string {
 // Notes joins the non-empty notes with semicolons.
 func Notes(notes ...string) string {
 	return strings.Join(slices.DeleteFunc(notes, func(s string) bool { return s == "" }), "; ")
-}
-
-// If returns text if cond is true, and "" otherwise.
-func If(cond bool, text string) string {
-	if cond {
-		return text
-	}
-	return ""
-}
-
-// Map returns f of each element. The result is never nil, so that it encodes as [] in JSON.
-func Map[T, U any](list []T, f func(T) U) []U {
-	out := make([]U, len(list))
-	for i, v := range list {
-		out[i] = f(v)
-	}
-	return out
 }
 
 // Distinct returns the non-empty values in sorted order, without duplicates.

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -22,7 +21,10 @@ const (
 // Leader returns the serving leader. It fails if the endpoints disagree about the cluster or its leader.
 func (e *Env) Leader(ctx context.Context) (*Master, error) {
 	s, err := e.Status(ctx)
-	if err := cmp.Or(err, s.Conflict()); err != nil {
+	if err != nil {
+		return nil, err
+	}
+	if err := s.Conflict(); err != nil {
 		return nil, err
 	}
 	return e.FindLeader(ctx, s)
@@ -37,23 +39,18 @@ func (e *Env) FindLeader(ctx context.Context, s ClusterStatus) (*Master, error) 
 	if err := UnreachableError(e, s); err != nil {
 		return nil, err
 	}
-	reported, summary := s.ReportedLeader(), "the cluster has no leader"
+	reported := s.ReportedLeader()
+	summary := "the cluster has no leader"
 	for try := 0; reported != nil && reported.WebURL != "" && try < leaderAttempts; try++ {
 		st, err := e.Client.Status(ctx, reported.WebURL)
 		if err != nil {
-			// The leader has just failed, or its URL does not work from here, as when using a tunnel.
-			hint := "retry in a few seconds if the leader has just failed"
-			if !slices.Contains(s.Endpoints(), reported.WebURL) {
-				hint = "add a reachable URL of the leader to --endpoints, or " + hint
-			}
-			problem := fmt.Sprintf("the leader %s is unreachable at %s: %s",
-				reported.Address, reported.WebURL, Reason(err))
-			return nil, s.noLeaderError(problem, cmp.Or(e.Hint(err), hint))
+			return nil, e.unreachableLeaderError(s, reported, err)
 		}
 		if st.Serving() {
 			return &Master{Endpoint: reported.WebURL, Value: st}, nil
 		}
-		if reported = st.Leader; reported != nil {
+		reported = st.Leader
+		if reported != nil {
 			summary = "the cluster has a Raft leader, but no ALIVE master"
 		}
 		if !wait.Sleep(ctx, leaderRetryDelay) {
@@ -61,6 +58,20 @@ func (e *Env) FindLeader(ctx context.Context, s ClusterStatus) (*Master, error) 
 		}
 	}
 	return nil, s.noLeaderError(summary, s.noLeaderHint())
+}
+
+// unreachableLeaderError explains why the leader that s reports did not respond. It has just failed, or its URL does
+// not work from here, as when using a tunnel.
+func (e *Env) unreachableLeaderError(s ClusterStatus, leader *adminapi.Leader, err error) error {
+	problem := fmt.Sprintf("the leader %s is unreachable at %s: %s", leader.Address, leader.WebURL, Reason(err))
+	if hint := e.Hint(err); hint != "" {
+		return s.noLeaderError(problem, hint)
+	}
+	hint := "retry in a few seconds if the leader has just failed"
+	if !slices.Contains(s.Endpoints(), leader.WebURL) {
+		hint = "add a reachable URL of the leader to --endpoints, or " + hint
+	}
+	return s.noLeaderError(problem, hint)
 }
 
 // Find returns the master with the given node ID, or nil. It prefers a loopback endpoint, because a master without a
@@ -73,7 +84,9 @@ func (s ClusterStatus) Find(nodeID string) (found *Master) {
 		if u, err := url.Parse(m.Endpoint); err == nil && hosts.Loopback(u.Hostname()) {
 			return &m
 		}
-		found = cmp.Or(found, &m)
+		if found == nil {
+			found = &m
+		}
 	}
 	return found
 }
@@ -83,7 +96,8 @@ func (s ClusterStatus) ReportedLeader() (leader *adminapi.Leader) {
 	var term uint64
 	for _, st := range s.Statuses() {
 		if st.Leader != nil && (leader == nil || st.Term > term) {
-			leader, term = st.Leader, st.Term
+			leader = st.Leader
+			term = st.Term
 		}
 	}
 	return leader
@@ -92,7 +106,9 @@ func (s ClusterStatus) ReportedLeader() (leader *adminapi.Leader) {
 func (s ClusterStatus) voters() (addresses []string) {
 	for _, st := range s.Statuses() {
 		for _, p := range st.Quorum.Peers {
-			addresses = append(addresses, If(p.Voter, p.Address))
+			if p.Voter {
+				addresses = append(addresses, p.Address)
+			}
 		}
 	}
 	return Distinct(addresses)
@@ -103,11 +119,22 @@ func isMember(st adminapi.Status) bool {
 	return slices.ContainsFunc(st.Quorum.Peers, func(p adminapi.Peer) bool { return p.Member && p.NodeID == st.NodeID })
 }
 
+func hasAlarm(st adminapi.Status, code string) bool {
+	return slices.ContainsFunc(st.Alarms, func(a adminapi.Alarm) bool { return a.Code == code })
+}
+
 func (s ClusterStatus) noLeaderError(problem, hint string) error {
-	responded := Map(s.Statuses(), func(st adminapi.Status) string {
-		return fmt.Sprintf("%s (%s, term %d%s)", st.Address, st.Role, st.Term, If(!isMember(st), ", not a member"))
-	})
-	failed := Map(Failures(s), func(r EndpointResult) string { return r.Endpoint + " (" + r.Error + ")" })
+	var responded, failed []string
+	for _, st := range s.Statuses() {
+		details := fmt.Sprintf("%s, term %d", st.Role, st.Term)
+		if !isMember(st) {
+			details += ", not a member"
+		}
+		responded = append(responded, st.Address+" ("+details+")")
+	}
+	for _, r := range Failures(s) {
+		failed = append(failed, r.Endpoint+" ("+r.Error+")")
+	}
 	return ExitNoLeader.Errorf("%s\n  voters:       %s\n  responded:    %s\n  unreachable:  %s\nnext: %s",
 		problem, List(s.voters()), List(responded), List(failed), hint)
 }
@@ -115,25 +142,32 @@ func (s ClusterStatus) noLeaderError(problem, hint string) error {
 // noLeaderHint uses each master's view of its peers, so a single endpoint is enough to distinguish an election from a
 // lost quorum.
 func (s ClusterStatus) noLeaderHint() string {
-	voters, members, hasQuorum := len(s.voters()), 0, false
-	awaitingRestore := func(a adminapi.Alarm) bool { return a.Code == adminapi.AlarmAwaitingRestore }
+	members := 0
+	hasQuorum := false
 	for _, st := range s.Statuses() {
-		switch q := st.Quorum; {
-		case st.Leader != nil && slices.ContainsFunc(st.Alarms, awaitingRestore): // a restore needs a Raft leader
+		if st.Leader != nil && hasAlarm(st, adminapi.AlarmAwaitingRestore) { // a restore needs a Raft leader
 			return "the masters were started with --await-restore; run raftctl migrate or snapshot restore"
-		case slices.ContainsFunc(st.Alarms, func(a adminapi.Alarm) bool { return a.Code == adminapi.AlarmHandedOver }):
+		}
+		if hasAlarm(st, adminapi.AlarmHandedOver) {
 			return "the cluster was handed over to Spark's master; see raftctl migrate --help"
-		case isMember(st):
-			members++
-			hasQuorum = hasQuorum || q.Needed > 0 && q.Reachable >= q.Needed
+		}
+		if !isMember(st) {
+			continue
+		}
+		members++
+		if st.Quorum.Needed > 0 && st.Quorum.Reachable >= st.Quorum.Needed {
+			hasQuorum = true
 		}
 	}
-	switch needed, first := voters/2+1, s.Best().Value; {
+	voters := len(s.voters())
+	needed := voters/2 + 1
+	switch {
 	case voters == 0:
 		return "the cluster has not formed yet; start every master with the same --cluster"
 	case members == 0:
+		best := s.Best().Value
 		return fmt.Sprintf("pass a voter in --endpoints; then stop %s or add it again with raftctl peers add %s@%[1]s",
-			first.Address, first.NodeID)
+			best.Address, best.NodeID)
 	case members < needed && !hasQuorum:
 		return fmt.Sprintf("%d of %d voters responded and %d are needed; start the others or add them to "+
 			"--endpoints. If %d data directories are permanently lost, run raftctl recover on a survivor",
@@ -159,35 +193,46 @@ func (e *Env) Source(ctx context.Context) (*Source, error) {
 	if err := PartialError(e, s); err != nil {
 		e.Notef("WARNING: %v", err)
 	}
-	m, err := e.FindLeader(ctx, s)
-	if err != nil {
+	m, problem := e.FindLeader(ctx, s)
+	if problem != nil {
 		m = s.Best()
 		e.Notef("WARNING: no leader; using the state of %s at index %d, which may be stale",
 			m.Value.Address, m.Value.AppliedIndex)
 	}
-	return &Source{m, s, e, cmp.Or(s.Conflict(), err)}, nil
+	if conflict := s.Conflict(); conflict != nil {
+		problem = conflict
+	}
+	return &Source{Master: m, Cluster: s, env: e, problem: problem}, nil
 }
 
 // Get reads path into v. Only the leader can report that an object does not exist.
 func (s *Source) Get(ctx context.Context, path string, v any) error {
 	err := s.env.Client.Get(ctx, s.Endpoint, path, v)
-	if adminapi.ErrorCode(err) == adminapi.CodeNotFound {
-		return cmp.Or(s.problem, WithHint(ExitError.Errorf("%s", err.Error()),
-			"list the IDs with raftctl apps, drivers or workers"))
+	if adminapi.ErrorCode(err) != adminapi.CodeNotFound {
+		return s.env.RequestError(s.Endpoint, err)
 	}
-	return s.env.RequestError(s.Endpoint, err)
+	if s.problem != nil {
+		return s.problem
+	}
+	return WithHint(ExitError.Errorf("%s", err.Error()), "list the IDs with raftctl apps, drivers or workers")
 }
 
 // Print prints a result and notes its source. It returns an ExitNoLeader error unless the leader gave the result.
 func (s *Source) Print(v any, table func(*Table)) error {
-	if r, ok := v.(interface{ Stale() bool }); ok && r.Stale() {
-		s.problem = cmp.Or(s.problem, ExitNoLeader.Errorf("%s has lost leadership, so the result may be stale\n"+
-			"next: retry", s.Value.Address))
-	}
-	return cmp.Or(s.env.Print(v, func(t *Table) {
+	err := s.env.Print(v, func(t *Table) {
 		table(t)
 		t.Notef("answered by %s (%s)", s.Value.Address, s.Value.State)
-	}), s.problem)
+	})
+	if err != nil {
+		return err
+	}
+	if s.problem != nil {
+		return s.problem
+	}
+	if r, ok := v.(interface{ Stale() bool }); ok && r.Stale() {
+		return ExitNoLeader.Errorf("%s has lost leadership, so the result may be stale\nnext: retry", s.Value.Address)
+	}
+	return nil
 }
 
 // Show reads path from the Source and prints the response.

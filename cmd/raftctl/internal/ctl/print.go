@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"encoding/json"
 	"fmt"
 	"io"
@@ -69,7 +68,10 @@ func render(table func(*Table)) (text, notes string) {
 	t := &Table{w: w, notes: &n}
 	table(t)
 	_ = w.Flush() // a strings.Builder cannot fail
-	lines := Map(strings.Split(b.String(), "\n"), func(line string) string { return Clip(line, t.MaxWidth) })
+	lines := strings.Split(b.String(), "\n")
+	for i, line := range lines {
+		lines[i] = Clip(line, t.MaxWidth)
+	}
 	return strings.Join(lines, "\n"), n.String()
 }
 
@@ -103,7 +105,11 @@ func Cell(v any) string {
 	case false:
 		return "no"
 	}
-	return cmp.Or(Escape(fmt.Sprint(v)), "-")
+	text := fmt.Sprint(v)
+	if text == "" {
+		return "-"
+	}
+	return Escape(text)
 }
 
 // Sprintf is fmt.Sprintf with string arguments escaped.

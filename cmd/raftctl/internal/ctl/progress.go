@@ -43,7 +43,8 @@ func (p *Progress) Update(stage, detail string, fraction float64) {
 		// A full bar stops rendering, but another stage may follow. A failure to draw must not stop the operation.
 		_ = p.bar.Set(min(int(fraction*progressSteps), progressSteps-1))
 	} else if stage != p.stage || time.Since(p.logged) > progressLogInterval {
-		p.stage, p.logged = stage, time.Now()
+		p.stage = stage
+		p.logged = time.Now()
 		p.env.Notef("%s: %s", stage, detail)
 	}
 }

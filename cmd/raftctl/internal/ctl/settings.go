@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -37,7 +36,8 @@ func (e *Env) applySettings(cmd *cobra.Command) error {
 		source := "RAFTCTL_" + strings.ToUpper(strings.ReplaceAll(name, "-", "_"))
 		value := e.envVar(source)
 		if value == "" {
-			source, value = path, file[name]
+			source = path
+			value = file[name]
 		}
 		// An empty value usually comes from an unset shell variable and must not select the default.
 		if flag.Changed && strings.TrimSpace(flag.Value.String()) == "" {
@@ -54,14 +54,19 @@ func (e *Env) applySettings(cmd *cobra.Command) error {
 
 // readConfig returns the path and the settings of the configuration file. Only a file that was named must exist.
 func (e *Env) readConfig() (path string, file map[string]string, err error) {
-	if path = cmp.Or(e.configFile, e.envVar("RAFTCTL_CONFIG")); path != "" {
+	path = e.configFile
+	if path == "" {
+		path = e.envVar("RAFTCTL_CONFIG")
+	}
+	if path != "" {
 		file, err = e.parseConfig(path)
 		return path, file, err
 	}
 	for i, path := range e.ConfigFiles {
 		file, err := e.parseConfig(path)
 		// The last file is the system's, which is readable only by the users who may read its token.
-		if !errors.Is(err, fs.ErrNotExist) && (i < len(e.ConfigFiles)-1 || !errors.Is(err, fs.ErrPermission)) {
+		isForOthers := i == len(e.ConfigFiles)-1 && errors.Is(err, fs.ErrPermission)
+		if !errors.Is(err, fs.ErrNotExist) && !isForOthers {
 			return path, file, err
 		}
 	}
@@ -88,7 +93,7 @@ func (e *Env) parseConfig(path string) (map[string]string, error) {
 		case !known:
 			return nil, fmt.Errorf("unknown key %q: expected %s", key, List(slices.Sorted(maps.Keys(settings))))
 		case isPath && strings.HasPrefix(value, "~/"):
-			value = e.Getenv("HOME") + value[1:]
+			value = e.HomeDir() + value[1:]
 		case isPath && !filepath.IsAbs(value):
 			value = filepath.Join(filepath.Dir(path), value)
 		}

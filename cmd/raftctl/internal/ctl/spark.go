@@ -35,18 +35,23 @@ func (e *Env) SparkSettings(conf map[string]string) (config.Client, error) {
 }
 
 // Spark is like SparkSettings, and also opens the key stores.
-func (e *Env) Spark(conf map[string]string) (s Spark, err error) {
-	if s.Client, err = e.SparkSettings(conf); err != nil {
-		return s, err
+func (e *Env) Spark(conf map[string]string) (Spark, error) {
+	settings, err := e.SparkSettings(conf)
+	if err != nil {
+		return Spark{}, err
 	}
-	if s.Auth, err = security.SparkAuth(s.Security); err != nil {
-		return s, ExitUsage.Wrap(err)
+	auth, err := security.SparkAuth(settings.Security)
+	if err != nil {
+		return Spark{}, ExitUsage.Wrap(err)
 	}
-	return s, nil
+	return Spark{Client: settings, Auth: auth}, nil
 }
 
 // SparkHint returns advice for an error that Spark's security settings caused, or "" for other errors.
 func SparkHint(err error) string {
-	return If(sparkauth.IsMismatch(err), "pass the cluster's settings with --properties-file; raftctl also reads "+
-		"$SPARK_CONF_DIR/spark-defaults.conf, and _SPARK_AUTH_SECRET overrides the secret")
+	if !sparkauth.IsMismatch(err) {
+		return ""
+	}
+	return "pass the cluster's settings with --properties-file; raftctl also reads " +
+		"$SPARK_CONF_DIR/spark-defaults.conf, and _SPARK_AUTH_SECRET overrides the secret"
 }

@@ -52,8 +52,11 @@ func (f tlsFlags) config() (*tls.Config, error) {
 		return nil, fmt.Errorf("read --key %s: %w", f.key, err)
 	}
 	pair, _, err := security.ParseKeyPair("--cert "+f.cert, "--key "+f.key, certPEM, keyPEM)
+	if err != nil {
+		return nil, err
+	}
 	c.Certificates = []tls.Certificate{pair}
-	return c, err
+	return c, nil
 }
 
 // TLSHint returns advice for a TLS failure, or "" for other errors.
@@ -62,7 +65,11 @@ func TLSHint(err error) string {
 		return "pass the CA that signed the masters' certificates with --cacert"
 	}
 	if e, ok := errors.AsType[x509.HostnameError](err); ok {
-		names := append(Map(e.Certificate.IPAddresses, net.IP.String), e.Certificate.DNSNames...)
+		var names []string
+		for _, ip := range e.Certificate.IPAddresses {
+			names = append(names, ip.String())
+		}
+		names = append(names, e.Certificate.DNSNames...)
 		return "use a name from the master's certificate (" + List(Shorten(names)) +
 			") in --endpoints or --server-name, or reissue it for " + e.Host
 	}

@@ -1,7 +1,6 @@
 package debug
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"fmt"
@@ -124,7 +123,8 @@ Configuration, logs and profiles require a token with the role operate.`,
 			if file != "" {
 				return ctl.ExitUsage.Errorf("-o and --file both name an archive")
 			}
-			file, env.Output = env.Output, "table"
+			file = env.Output
+			env.Output = "table"
 		}
 		return nil
 	}
@@ -134,7 +134,9 @@ Configuration, logs and profiles require a token with the role operate.`,
 func collectBundle(ctx context.Context, env *ctl.Env, file string) error {
 	now := time.Now()
 	name := "raftmaster-debug-" + now.UTC().Format("20060102T150405Z")
-	file = cmp.Or(file, name+".tar.gz")
+	if file == "" {
+		file = name + ".tar.gz"
+	}
 	if _, err := os.Lstat(file); err == nil {
 		return ctl.ExitUsage.Errorf("%s already exists: choose another name with --file", file)
 	}
@@ -167,13 +169,17 @@ func collectBundle(ctx context.Context, env *ctl.Env, file string) error {
 		r.Masters = append(r.Masters, m)
 	}
 	r.StatesEqual = statesEqual(r.Masters)
-	if r.Bytes, err = writeBundle(file, name, r.Manifest, secrets); err != nil {
+	r.Bytes, err = writeBundle(file, name, r.Manifest, secrets)
+	if err != nil {
 		return fmt.Errorf("write bundle: %w", err)
 	}
-	if err = ctl.PartialError(env, results); err != nil {
-		err = fmt.Errorf("the bundle is incomplete: %w", err)
+	if err := env.Print(r, r.table); err != nil {
+		return err
 	}
-	return cmp.Or(env.Print(r, r.table), err)
+	if err := ctl.PartialError(env, results); err != nil {
+		return fmt.Errorf("the bundle is incomplete: %w", err)
+	}
+	return nil
 }
 
 // collectMaster fetches the parts of one master. It always returns a manifest, along with the first error.
@@ -197,7 +203,9 @@ func collectMaster(
 		name, _, _ := strings.Cut(file, ".")
 		if err != nil {
 			m.Missing = append(m.Missing, missingPart{name, ctl.Reason(err)})
-			firstErr = cmp.Or(firstErr, err)
+			if firstErr == nil {
+				firstErr = err
+			}
 			return
 		}
 		if file != heapFile {
@@ -209,10 +217,17 @@ func collectMaster(
 		data, truncated, err := fetchPart(ctx, env, endpoint+p.path)
 		add(p.file, data, truncated, err)
 	}
-	events, err := readEvents(ctx, env, endpoint, nil, 0)
-	data, encodeErr := json.MarshalIndent(events, "", "  ")
-	add("events.json", data, false, cmp.Or(err, encodeErr))
+	data, err := fetchEvents(ctx, env, endpoint)
+	add("events.json", data, false, err)
 	return m, firstErr
+}
+
+func fetchEvents(ctx context.Context, env *ctl.Env, endpoint string) ([]byte, error) {
+	events, err := readEvents(ctx, env, endpoint, nil, 0)
+	if err != nil {
+		return nil, err
+	}
+	return json.MarshalIndent(events, "", "  ")
 }
 
 func fetchPart(ctx context.Context, env *ctl.Env, url string) (data []byte, truncated bool, err error) {
@@ -224,7 +239,8 @@ func fetchPart(ctx context.Context, env *ctl.Env, url string) (data []byte, trun
 	}
 	defer resp.Body.Close()
 	data, err = io.ReadAll(io.LimitReader(resp.Body, adminapi.MaxDebugBytes))
-	return data, len(data) == adminapi.MaxDebugBytes || resp.Header.Get(adminapi.HeaderTruncated) != "", err
+	truncated = len(data) == adminapi.MaxDebugBytes || resp.Header.Get(adminapi.HeaderTruncated) != ""
+	return data, truncated, err
 }
 
 func statesEqual(masters []*masterManifest) *bool {
@@ -249,7 +265,10 @@ func (r debugResult) table(t *ctl.Table) {
 			continue
 		}
 		clock := fmt.Sprintf("%+dms ±%d", m.ClockOffsetMillis, (m.RoundTripMillis+1)/2)
-		missing := ctl.Map(m.Missing, func(p missingPart) string { return p.Name })
+		var missing []string
+		for _, p := range m.Missing {
+			missing = append(missing, p.Name)
+		}
 		t.Row(m.Node, m.State, m.Term, m.Version, clock, len(m.Parts), ctl.List(missing), m.Endpoint)
 	}
 	t.Notef("wrote %s (%s)\n"+

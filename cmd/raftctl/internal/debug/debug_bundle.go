@@ -2,7 +2,6 @@ package debug
 
 import (
 	"archive/tar"
-	"cmp"
 	"compress/gzip"
 	"encoding/json"
 	"errors"
@@ -44,26 +43,31 @@ func writeBundle(file, dir string, m Manifest, secrets *redact.Redactor) (int64,
 	if err != nil {
 		return 0, err
 	}
-	zip := gzip.NewWriter(f)
-	archive := tar.NewWriter(zip)
-	for _, p := range parts {
-		header := tar.Header{
-			Name:    dir + "/" + p.File,
-			Mode:    0o600,
-			Size:    int64(len(p.data)),
-			ModTime: time.UnixMilli(m.CreatedMillis),
-		}
-		if err == nil {
-			err = archive.WriteHeader(&header)
-		}
-		if err == nil {
-			_, err = archive.Write(p.data)
-		}
-	}
-	err = cmp.Or(err, archive.Close(), zip.Close())
-	size, seekErr := f.Seek(0, io.SeekCurrent)
-	if err := cmp.Or(err, seekErr, f.Close()); err != nil {
+	writeErr := writeArchive(f, dir, parts, time.UnixMilli(m.CreatedMillis))
+	if err := errors.Join(writeErr, f.Close()); err != nil {
 		return 0, errors.Join(err, os.Remove(file))
 	}
-	return size, nil
+	info, err := os.Stat(file)
+	if err != nil {
+		return 0, err
+	}
+	return info.Size(), nil
+}
+
+func writeArchive(w io.Writer, dir string, parts []part, modTime time.Time) error {
+	zip := gzip.NewWriter(w)
+	archive := tar.NewWriter(zip)
+	for _, p := range parts {
+		header := tar.Header{Name: dir + "/" + p.File, Mode: 0o600, Size: int64(len(p.data)), ModTime: modTime}
+		if err := archive.WriteHeader(&header); err != nil {
+			return err
+		}
+		if _, err := archive.Write(p.data); err != nil {
+			return err
+		}
+	}
+	if err := archive.Close(); err != nil {
+		return err
+	}
+	return zip.Close()
 }

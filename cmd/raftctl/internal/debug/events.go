@@ -60,26 +60,26 @@ func eventsCommand(env *ctl.Env) *cobra.Command {
 		if *follow {
 			return h.follow(ctx, members)
 		}
-		_, stale := env.FindLeader(ctx, members)
-		events, results := h.next(ctx, members.Endpoints())
-		if err := ctl.UnreachableError(env, results); err != nil {
-			return err
-		}
-		h.noteFailures(results)
-		return cmp.Or(env.Print(eventsResult{events, ctl.Failures(results)}, func(t *ctl.Table) {
-			t.Row("TIME", "KIND", "SUBJECT", "EVENT")
-			for _, e := range events {
-				eventRow(t, e)
-			}
-		}), members.Conflict(), stale)
+		return h.print(ctx, members)
 	})
 	return cmd
 }
 
 func eventRow(t *ctl.Table, e adminapi.Event) {
-	t.Row(ctl.Time(e.TimeMillis), e.Kind, e.Subject, e.Message+ctl.If(e.Actor != "", " by "+e.Actor)+
-		ctl.If(e.Reason != "", " ("+e.Reason+")")+ctl.If(e.Remote != "", " from "+e.Remote)+
-		ctl.If(e.Node != "", " [on "+e.Node+"]"))
+	text := e.Message
+	if e.Actor != "" {
+		text += " by " + e.Actor
+	}
+	if e.Reason != "" {
+		text += " (" + e.Reason + ")"
+	}
+	if e.Remote != "" {
+		text += " from " + e.Remote
+	}
+	if e.Node != "" {
+		text += " [on " + e.Node + "]"
+	}
+	t.Row(ctl.Time(e.TimeMillis), e.Kind, e.Subject, text)
 }
 
 // history merges the events of all masters. They share most events, but each also has some of its own.
@@ -101,7 +101,8 @@ func (h *history) next(
 	events := []adminapi.Event{}
 	for _, r := range results {
 		for _, e := range r.Value {
-			events, h.cursors[r.Endpoint] = append(events, e), e.Seq
+			events = append(events, e)
+			h.cursors[r.Endpoint] = e.Seq
 		}
 	}
 	slices.SortStableFunc(events, func(a, b adminapi.Event) int { return cmp.Compare(a.Seq, b.Seq) })
@@ -121,11 +122,35 @@ func (h *history) noteFailures(results []adminapi.Result[[]adminapi.Event]) {
 		if r.Err == nil {
 			continue
 		}
-		if down = append(down, r.Endpoint); !slices.Contains(h.down, r.Endpoint) {
+		down = append(down, r.Endpoint)
+		if !slices.Contains(h.down, r.Endpoint) {
 			h.env.Notef("%s: %s; events that only this master has are missing", r.Endpoint, ctl.Reason(r.Err))
 		}
 	}
 	h.down = down
+}
+
+// print prints the retained events. Without a leader they may be stale, and it then returns an error as well.
+func (h *history) print(ctx context.Context, members ctl.ClusterStatus) error {
+	_, leaderErr := h.env.FindLeader(ctx, members)
+	events, results := h.next(ctx, members.Endpoints())
+	if err := ctl.UnreachableError(h.env, results); err != nil {
+		return err
+	}
+	h.noteFailures(results)
+	err := h.env.Print(eventsResult{events, ctl.Failures(results)}, func(t *ctl.Table) {
+		t.Row("TIME", "KIND", "SUBJECT", "EVENT")
+		for _, e := range events {
+			eventRow(t, e)
+		}
+	})
+	if err != nil {
+		return err
+	}
+	if err := members.Conflict(); err != nil {
+		return err
+	}
+	return leaderErr
 }
 
 // follow prints the retained events and then new ones until ctx is canceled. It fails only if the output fails.
@@ -150,17 +175,22 @@ func (h *history) follow(ctx context.Context, members ctl.ClusterStatus) error {
 // readEvents returns the events of one master that match the filter and have a Seq above after.
 func readEvents(
 	ctx context.Context, env *ctl.Env, endpoint string, filter url.Values, after uint64,
-) (events []adminapi.Event, err error) {
+) ([]adminapi.Event, error) {
+	var events []adminapi.Event
 	for range maxHistoryPages {
 		var page adminapi.EventsResponse
-		err = env.Client.Get(ctx, endpoint, fmt.Sprintf("/v1/events?after=%d&%s", after, filter.Encode()), &page)
-		if err == nil && page.Node == "" {
-			err = adminapi.ErrNotMaster
+		path := fmt.Sprintf("/v1/events?after=%d&%s", after, filter.Encode())
+		if err := env.Client.Get(ctx, endpoint, path, &page); err != nil {
+			return events, err
 		}
-		if err != nil || len(page.Events) == 0 {
+		if page.Node == "" {
+			return events, adminapi.ErrNotMaster
+		}
+		if len(page.Events) == 0 {
 			break
 		}
-		events, after = append(events, page.Events...), page.Events[len(page.Events)-1].Seq
+		events = append(events, page.Events...)
+		after = page.Events[len(page.Events)-1].Seq
 	}
-	return events, err
+	return events, nil
 }

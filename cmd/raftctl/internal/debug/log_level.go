@@ -1,7 +1,6 @@
 package debug
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strings"
@@ -64,7 +63,10 @@ A change needs no leader and lasts until the next restart, or until --for expire
 			}
 			return v, err
 		})
-		return cmp.Or(printLogLevels(env, results, req.DryRun), ctl.PartialError(env, results))
+		if err := printLogLevels(env, results, req.DryRun); err != nil {
+			return err
+		}
+		return ctl.PartialError(env, results)
 	})
 	cmd.Flags().StringVar(&node, "node", allMasters, "address, node ID, host or endpoint of one master")
 	cmd.Flags().DurationVar(&duration, "for", 0, "restore the previous level after this time")
@@ -78,19 +80,27 @@ func selectMasters(ctx context.Context, env *ctl.Env, node string) (endpoints []
 	if err != nil {
 		return nil, err
 	}
-	if node, err = ctl.ResolveHost(strings.TrimRight(node, "/"), s.Best().Value.Quorum.Peers); err != nil {
+	node, err = ctl.ResolveHost(strings.TrimRight(node, "/"), s.Best().Value.Quorum.Peers)
+	if err != nil {
 		return nil, err
 	}
 	seen := map[string]bool{}
 	for _, m := range s {
 		_, hostPort, _ := strings.Cut(m.Endpoint, "://")
-		key := cmp.Or(m.Value.NodeID, m.Endpoint)
+		key := m.Value.NodeID
+		if key == "" { // the master has not responded
+			key = m.Endpoint
+		}
 		if !seen[key] && slices.Contains([]string{allMasters, m.Endpoint, hostPort, key, m.Value.Address}, node) {
-			seen[key], endpoints = true, append(endpoints, m.Endpoint)
+			seen[key] = true
+			endpoints = append(endpoints, m.Endpoint)
 		}
 	}
 	if endpoints == nil {
-		known := ctl.Map(s.Statuses(), func(st adminapi.Status) string { return st.Address })
+		var known []string
+		for _, st := range s.Statuses() {
+			known = append(known, st.Address)
+		}
 		return nil, ctl.ExitUsage.Errorf("no reachable master matches %q: found %s", node, ctl.List(known))
 	}
 	return endpoints, nil
@@ -106,8 +116,11 @@ func printLogLevels(env *ctl.Env, results []adminapi.Result[adminapi.LogLevel], 
 	return env.Print(r, func(t *ctl.Table) {
 		t.Row("MASTER", "LEVEL", "PREVIOUS", "CONFIGURED", "REVERTS", "ENDPOINT")
 		for _, m := range r.Masters {
-			t.Row(m.Node, m.Level, m.Before, m.Configured,
-				ctl.If(m.UntilMillis > 0, "to "+m.RevertsTo+" at "+ctl.Time(m.UntilMillis)), m.Endpoint)
+			reverts := ""
+			if m.UntilMillis > 0 {
+				reverts = "to " + m.RevertsTo + " at " + ctl.Time(m.UntilMillis)
+			}
+			t.Row(m.Node, m.Level, m.Before, m.Configured, reverts, m.Endpoint)
 		}
 		if dryRun {
 			t.Notef("Dry run: nothing was changed")

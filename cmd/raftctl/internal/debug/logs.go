@@ -46,15 +46,21 @@ func logsCommand(env *ctl.Env) *cobra.Command {
 		if err != nil {
 			return err
 		}
-		l.client, l.endpoint = env.ClientWithTimeout(env.Timeout+adminapi.LogTimeout), src.Endpoint
-		l.query = url.Values{ref.Kind: {ref.ID}, "executor": {executor}, "stream": {ctl.If(stdout, "stdout")}}
+		l.client = env.ClientWithTimeout(env.Timeout + adminapi.LogTimeout)
+		l.endpoint = src.Endpoint
+		stream := ""
+		if stdout {
+			stream = "stdout"
+		}
+		l.query = url.Values{ref.Kind: {ref.ID}, "executor": {executor}, "stream": {stream}}
 		if l.follow {
 			_, _ = env.MemberStatus(ctx) // only to learn the other masters before this one fails
 		}
-		if err := l.copy(ctx, tail); ctx.Err() == nil || !l.follow {
-			return err
+		err = l.copy(ctx, tail)
+		if l.follow && ctx.Err() != nil { // an interrupt is the usual way to stop following
+			return nil
 		}
-		return nil
+		return err
 	})
 	fs := cmd.Flags()
 	fs.StringVar(&executor, "executor", "",
@@ -68,9 +74,17 @@ func logsCommand(env *ctl.Env) *cobra.Command {
 // copy prints the log. Without follow it stops at the size that the log had at first.
 func (l *logReader) copy(ctx context.Context, tail int) error {
 	part, err := l.firstPart(ctx, tail)
-	for size, ended := part.Size, false; err == nil; {
-		if err := l.print(part); err != nil || !l.follow && part.End >= min(size, part.Size) {
+	if err != nil {
+		return err
+	}
+	size := part.Size
+	ended := false
+	for {
+		if err := l.print(part); err != nil {
 			return err
+		}
+		if !l.follow && part.End >= min(size, part.Size) {
+			return nil
 		}
 		if part.End == part.Size && ended {
 			l.env.Notef("%s has ended: %s", part.Name, part.State)
@@ -82,11 +96,14 @@ func (l *logReader) copy(ctx context.Context, tail int) error {
 			wait.Sleep(ctx, logPollInterval)
 		}
 		offset := part.End
-		if part, err = l.read(ctx, offset, adminapi.MaxLogBytes); err == nil && part.Start < offset {
+		part, err = l.read(ctx, offset, adminapi.MaxLogBytes)
+		if err != nil {
+			return err
+		}
+		if part.Start < offset {
 			l.env.Notef("the worker has deleted older parts of the log; some lines may be missing")
 		}
 	}
-	return err
 }
 
 // firstPart returns the part that begins with the last n lines, or with the first line if n is negative.
@@ -118,20 +135,25 @@ func (l *logReader) firstPart(ctx context.Context, n int) (adminapi.Log, error) 
 // read requests one part. While following, it waits for a process that has not started, and outlasts outages of the
 // master and the worker.
 func (l *logReader) read(ctx context.Context, offset, length int64) (part adminapi.Log, err error) {
-	for reported := ""; ; {
-		path := fmt.Sprintf("/v1/logs?%s&length=%d", l.query.Encode(), length) +
-			ctl.If(offset >= 0, fmt.Sprint("&offset=", offset))
+	path := fmt.Sprintf("/v1/logs?%s&length=%d", l.query.Encode(), length)
+	if offset >= 0 {
+		path += fmt.Sprint("&offset=", offset)
+	}
+	reported := ""
+	for {
 		err = l.env.RequestError(l.endpoint, l.client.Get(ctx, l.endpoint, path, &part))
 		if err == nil {
 			break
 		}
-		switch code := adminapi.ErrorCode(err); {
-		case !l.follow && code == adminapi.CodeRefused: // there is no log yet, which is no matter of safety
+		code := adminapi.ErrorCode(err)
+		if !l.follow && code == adminapi.CodeRefused { // there is no log yet, which is no matter of safety
 			return part, ctl.ExitError.Wrap(err)
-		case !l.follow, ctx.Err() != nil,
-			code == adminapi.CodeNotFound, code == adminapi.CodeBadRequest, code == adminapi.CodeUnauthorized:
+		}
+		isFinal := code == adminapi.CodeNotFound || code == adminapi.CodeBadRequest || code == adminapi.CodeUnauthorized
+		if !l.follow || isFinal || ctx.Err() != nil {
 			return part, err
-		case err.Error() != reported:
+		}
+		if err.Error() != reported {
 			reported = err.Error()
 			l.env.Notef("retrying: %v", err)
 		}

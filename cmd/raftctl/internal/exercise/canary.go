@@ -1,7 +1,6 @@
 package exercise
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -47,7 +46,8 @@ Exit codes: 0 all workers passed, 4 some did not or cleanup failed, 1 none passe
 			return ctl.ExitUsage.Errorf("--limit, --step-limit and --settle must be positive")
 		}
 		if masters != "" {
-			if _, cfg.Masters, err = submit.ParseMasters(submit.GatewayRPC, masters); err != nil {
+			_, cfg.Masters, err = submit.ParseMasters(submit.GatewayRPC, masters)
+			if err != nil {
 				return ctl.ExitUsage.Wrap(err)
 			}
 		}
@@ -63,23 +63,7 @@ Exit codes: 0 all workers passed, 4 some did not or cleanup failed, 1 none passe
 		cfg.WebURLs = env.Client.Endpoints
 		cfg.AskTimeout = env.Timeout
 		cfg.Transport = env.Client
-		progress := env.NewProgress()
-		if !quiet {
-			cfg.Progress = func(p canary.Progress) {
-				progress.Update(fmt.Sprint(p.Done, "/", p.Total), strings.TrimSpace(p.WorkerID+" "+p.Text),
-					float64(p.Done)/float64(max(p.Total, 1)))
-			}
-		}
-		report, err := canary.Run(ctx, cfg)
-		progress.Close()
-		if errors.Is(err, adminapi.ErrNoLeader) {
-			return ctl.WithHint(ctl.ExitNoLeader.Wrap(err),
-				cmp.Or(env.Hint(err), "check --endpoints; raftctl status gives details"))
-		}
-		if err = canaryError(report, err); report == nil {
-			return err
-		}
-		return cmp.Or(env.Print(report, func(t *ctl.Table) { canaryTable(t, report) }), err)
+		return runCanary(ctx, env, cfg, quiet)
 	})
 	fs := cmd.Flags()
 	fs.StringArrayVar(&cfg.Workers, "worker", nil, "only test this worker: ID, HOST:PORT or HOST (repeatable)")
@@ -96,9 +80,35 @@ Exit codes: 0 all workers passed, 4 some did not or cleanup failed, 1 none passe
 	return cmd
 }
 
+func runCanary(ctx context.Context, env *ctl.Env, cfg canary.Config, quiet bool) error {
+	progress := env.NewProgress()
+	if !quiet {
+		cfg.Progress = func(p canary.Progress) {
+			progress.Update(fmt.Sprint(p.Done, "/", p.Total), strings.TrimSpace(p.WorkerID+" "+p.Text),
+				float64(p.Done)/float64(max(p.Total, 1)))
+		}
+	}
+	report, err := canary.Run(ctx, cfg)
+	progress.Close()
+	if errors.Is(err, adminapi.ErrNoLeader) {
+		hint := env.Hint(err)
+		if hint == "" {
+			hint = "check --endpoints; raftctl status gives details"
+		}
+		return ctl.WithHint(ctl.ExitNoLeader.Wrap(err), hint)
+	}
+	if report != nil {
+		if err := env.Print(report, func(t *ctl.Table) { canaryTable(t, report) }); err != nil {
+			return err
+		}
+	}
+	return canaryError(report, err)
+}
+
 // canaryError converts the result of canary.Run to the error of the command. r is nil if the run did not start.
 func canaryError(r *canary.Report, err error) error {
-	switch _, invalid := errors.AsType[*canary.InvalidError](err); {
+	_, invalid := errors.AsType[*canary.InvalidError](err)
+	switch {
 	case invalid:
 		return ctl.ExitUsage.Wrap(err)
 	case r != nil && !r.Clean:
@@ -145,10 +155,18 @@ func canaryTable(t *ctl.Table, r *canary.Report) {
 		for _, s := range canarySteps {
 			row = append(row, millis[s.name])
 		}
-		t.Row(append(row, ctl.If(w.TotalMillis > 0, fmt.Sprint(w.TotalMillis)), w.Failed, w.Reason)...)
+		total := ""
+		if w.TotalMillis > 0 {
+			total = fmt.Sprint(w.TotalMillis)
+		}
+		t.Row(append(row, total, w.Failed, w.Reason)...)
 	}
-	t.Linef("\n%d ok, %d failed, %d not reached of %s at %s in %s; cleanup %scomplete", r.OK, r.Failed, r.Skipped,
-		ctl.Count(len(r.Workers), "worker"), r.Leader, ctl.Duration(r.Millis), ctl.If(!r.Clean, "in"))
+	cleanup := "incomplete"
+	if r.Clean {
+		cleanup = "complete"
+	}
+	t.Linef("\n%d ok, %d failed, %d not reached of %s at %s in %s; cleanup %s", r.OK, r.Failed, r.Skipped,
+		ctl.Count(len(r.Workers), "worker"), r.Leader, ctl.Duration(r.Millis), cleanup)
 	for _, w := range r.Workers {
 		if w.Stderr != "" {
 			t.Linef("\nstderr of executor %s on %s:", w.ExecutorID, w.Address)

@@ -1,7 +1,6 @@
 package exercise
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"math/rand/v2"
@@ -119,7 +118,10 @@ func (o *drillOptions) run(ctx context.Context, env *ctl.Env, f ctl.ChangeFlags)
 	preview.DryRun = f.DryRun
 	details := func(t *ctl.Table) { preflightTable(t, preview) }
 	if preview.Outcome != drill.Passed {
-		return cmp.Or(env.Print(preview, details), client.explain(drillError(preview)))
+		if err := env.Print(preview, details); err != nil {
+			return err
+		}
+		return client.explain(drillError(preview))
 	}
 	return f.Do(ctl.Plan{
 		Action:  "inject these faults into cluster " + preview.ClusterID,
@@ -131,16 +133,23 @@ func (o *drillOptions) run(ctx context.Context, env *ctl.Env, f ctl.ChangeFlags)
 			return ctl.ExitUsage.Wrap(err)
 		}
 		if !o.noHistory {
-			path, err := historyPath(env, o.history)
-			if err == nil {
-				err = drill.Append(path, r)
-			}
-			if err != nil {
+			if err := o.saveReport(env, r); err != nil {
 				env.Notef("WARNING: save report: %v", err)
 			}
 		}
-		return cmp.Or(env.Print(r, func(t *ctl.Table) { reportTable(t, r) }), client.explain(drillError(r)))
+		if err := env.Print(r, func(t *ctl.Table) { reportTable(t, r) }); err != nil {
+			return err
+		}
+		return client.explain(drillError(r))
 	})
+}
+
+func (o *drillOptions) saveReport(env *ctl.Env, r *drill.Report) error {
+	path, err := historyPath(env, o.history)
+	if err != nil {
+		return err
+	}
+	return drill.Append(path, r)
 }
 
 // drillClient is a drill.Client that keeps the advice for a failed request, because a report holds only the error text.
@@ -179,8 +188,11 @@ func operatorName() string {
 	if u, err := user.Current(); err == nil {
 		name = u.Username
 	}
-	host, _ := os.Hostname() // empty on error
-	name += "@" + cmp.Or(host, "?")
+	host, err := os.Hostname()
+	if err != nil || host == "" {
+		host = "?"
+	}
+	name += "@" + host
 	return name[:min(len(name), maxOperatorName)]
 }
 
@@ -188,12 +200,16 @@ func operatorName() string {
 func drillError(r *drill.Report) error {
 	problems := slices.Clone(r.Problems)
 	for _, round := range r.Rounds {
-		damage := ctl.If(round.Damages() > 0, ctl.Count(round.Damages(), "unexplained difference"))
-		if text := ctl.Notes(append(slices.Clone(round.Problems), damage)...); text != "" {
+		notes := slices.Clone(round.Problems)
+		if n := round.Damages(); n > 0 {
+			notes = append(notes, ctl.Count(n, "unexplained difference"))
+		}
+		if text := ctl.Notes(notes...); text != "" {
 			problems = append(problems, fmt.Sprintf("round %d: %s", round.Number, text))
 		}
 	}
-	switch text := ctl.Notes(problems...); r.Outcome {
+	text := ctl.Notes(problems...)
+	switch r.Outcome {
 	case drill.Passed:
 		return nil
 	case drill.NoLeader:
@@ -226,14 +242,22 @@ func drillStatusCommand(env *ctl.Env) *cobra.Command {
 				r.Masters = append(r.Masters, m.Value)
 			}
 		}
-		return cmp.Or(env.Print(r, r.table), ctl.PartialError(env, results))
+		if err := env.Print(r, r.table); err != nil {
+			return err
+		}
+		return ctl.PartialError(env, results)
 	})
 }
 
 func (r drillStatusResult) table(t *ctl.Table) {
 	t.Row("MASTER", "LOCKED BY", "FROM", "FAULT", "EXPIRES IN", "LAST FAULT", "SUPERVISOR")
 	for _, m := range r.Masters {
-		lock, fault, expires, last := cmp.Or(m.Lock, &adminapi.DrillLock{}), "none", "", ""
+		var lock adminapi.DrillLock
+		if m.Lock != nil {
+			lock = *m.Lock
+		}
+		fault := "none"
+		var expires, last string
 		if f := m.Fault; f != nil {
 			fault = f.Detail
 			expires = ctl.Duration(max(0, f.ExpiresMillis-m.NowMillis))
@@ -258,10 +282,12 @@ func drillHistoryCommand(env *ctl.Env) *cobra.Command {
 	var last int
 	cmd := &cobra.Command{Use: "history", Short: "List past drills run from this machine"}
 	env.Bind(cmd, func(context.Context, string) (err error) {
-		if r.File, err = historyPath(env, r.File); err != nil {
+		r.File, err = historyPath(env, r.File)
+		if err != nil {
 			return err
 		}
-		if r.Reports, r.Invalid, err = drill.History(r.File, last); err != nil {
+		r.Reports, r.Invalid, err = drill.History(r.File, last)
+		if err != nil {
 			return err
 		}
 		return env.Print(r, r.table)
@@ -273,14 +299,17 @@ func drillHistoryCommand(env *ctl.Env) *cobra.Command {
 
 // historyPath returns path, or the default from the XDG Base Directory Specification, which ignores relative paths.
 func historyPath(env *ctl.Env, path string) (string, error) {
+	if path != "" {
+		return path, nil
+	}
 	dir := env.Getenv("XDG_STATE_HOME")
 	if !filepath.IsAbs(dir) {
-		dir = filepath.Join(env.Getenv("HOME"), ".local", "state")
+		dir = filepath.Join(env.HomeDir(), ".local", "state")
 	}
-	if path == "" && !filepath.IsAbs(dir) {
+	if !filepath.IsAbs(dir) {
 		return "", ctl.ExitUsage.Errorf("HOME is not set: pass --history")
 	}
-	return cmp.Or(path, filepath.Join(dir, "raftmaster", "drills.jsonl")), nil
+	return filepath.Join(dir, "raftmaster", "drills.jsonl"), nil
 }
 
 func (h historyResult) table(t *ctl.Table) {

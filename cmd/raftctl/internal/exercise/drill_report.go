@@ -66,8 +66,11 @@ func listRows[T any](t *ctl.Table, items []T, row func(T)) {
 }
 
 func reportTable(t *ctl.Table, r *drill.Report) {
-	t.Linef("Drill %s: %s by %s, cluster %s, %s%s", r.Drill, r.Kind, r.By, r.ClusterID, ctl.Time(r.StartedMillis),
-		ctl.If(r.Random, fmt.Sprint(", seed ", r.Seed)))
+	seed := ""
+	if r.Random {
+		seed = fmt.Sprint(", seed ", r.Seed)
+	}
+	t.Linef("Drill %s: %s by %s, cluster %s, %s%s", r.Drill, r.Kind, r.By, r.ClusterID, ctl.Time(r.StartedMillis), seed)
 	labeled(t, "PROBLEM", r.Problems)
 	brief := len(r.Rounds) > maxDetailedRounds
 	if brief {
@@ -75,12 +78,14 @@ func reportTable(t *ctl.Table, r *drill.Report) {
 		t.Row("ROUND", "KIND", "MASTER", "NEW LEADER", "ALIVE", "REGISTRATION", "WORKERS", "DRIVERS", "RECOVERED",
 			"TOTAL", "DIFFERENCES", "OUTCOME")
 		for _, x := range r.Rounds {
+			newLeader := ""
+			if x.NewLeader.NodeID != x.Leader.NodeID {
+				newLeader = x.NewLeader.Address
+			}
 			s := x.Steps
-			t.Row(x.Number, x.Kind, x.Target.Address,
-				ctl.If(x.NewLeader.NodeID != x.Leader.NodeID, x.NewLeader.Address),
+			t.Row(x.Number, x.Kind, x.Target.Address, newLeader,
 				millis(s.LeaderAlive), millis(s.FirstRegistration), millis(s.WorkersAttached),
-				millis(s.DriversAttached),
-				millis(s.TargetBack), millis(s.Total), len(x.Differences), x.Outcome)
+				millis(s.DriversAttached), millis(s.TargetBack), millis(s.Total), len(x.Differences), x.Outcome)
 		}
 	}
 	for _, x := range r.Rounds {
@@ -111,7 +116,10 @@ func roundTable(t *ctl.Table, r *drill.Round) {
 		}
 	}
 	for _, m := range r.Restarted {
-		transfer := ctl.If(m.TransferMillis != nil, "leadership transferred in "+millis(m.TransferMillis))
+		transfer := ""
+		if m.TransferMillis != nil {
+			transfer = "leadership transferred in " + millis(m.TransferMillis)
+		}
 		t.Row("  Restarted "+m.Master.Address, ctl.Notes(transfer, "recovered after "+millis(m.BackMillis)))
 	}
 	if len(r.Timeline) > 0 {
@@ -140,7 +148,12 @@ func comparisonTable(t *ctl.Table, r *drill.Round) {
 	summary("  before", r.Before)
 	summary("  after", r.After)
 	t.Linef("  %s, %d unexplained", ctl.Count(len(r.Differences), "difference"), r.Damages())
-	verdict := func(d drill.Difference) string { return cmp.Or(ctl.If(d.Explained, "  explained"), "  DAMAGE") }
+	verdict := func(d drill.Difference) string {
+		if d.Explained {
+			return "  explained"
+		}
+		return "  DAMAGE"
+	}
 	damageFirst := slices.SortedStableFunc(slices.Values(r.Differences), func(a, b drill.Difference) int {
 		return cmp.Compare(verdict(a), verdict(b))
 	})

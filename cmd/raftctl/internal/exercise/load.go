@@ -1,7 +1,6 @@
 package exercise
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -35,10 +34,11 @@ requests many executors), churn (executors exit and are replaced), drivers, hold
 		if err != nil {
 			return ctl.ExitUsage.Errorf("invalid --masters: %w", err)
 		}
-		cfg.Masters = ctl.Map(addresses, config.Address.RPC)
-		cfg.Phases = ctl.Map(append([]string{string(load.PhaseWorkers)}, phases...), func(p string) load.Phase {
-			return load.Phase(strings.TrimSpace(p))
-		})
+		cfg.Masters = config.RPCAddresses(addresses)
+		cfg.Phases = []load.Phase{load.PhaseWorkers}
+		for _, p := range phases {
+			cfg.Phases = append(cfg.Phases, load.Phase(strings.TrimSpace(p)))
+		}
 		spark, err := env.Spark(nil)
 		if err != nil {
 			return err
@@ -106,17 +106,26 @@ func checkLoadFlags(cmd *cobra.Command, _ []string) error {
 func runLoad(ctx context.Context, env *ctl.Env, cfg load.Config) error {
 	progress := env.NewProgress()
 	cfg.Progress = func(p load.Progress) {
-		progress.Update(p.Phase, fmt.Sprint(p.Done)+ctl.If(p.Total > 0, fmt.Sprint("/", p.Total)), p.Part)
+		count := fmt.Sprint(p.Done)
+		if p.Total > 0 {
+			count += fmt.Sprint("/", p.Total)
+		}
+		progress.Update(p.Phase, count, p.Part)
 	}
-	r, err := load.Run(ctx, cfg)
+	r, runErr := load.Run(ctx, cfg)
 	progress.Close()
-	if err = loadError(err); r == nil {
-		return err
+	if r != nil {
+		if err := env.Print(r, func(t *ctl.Table) { loadTable(t, r) }); err != nil {
+			return err
+		}
 	}
-	if err == nil && len(r.Errors) > 0 {
-		err = ctl.ExitUnhealthy.Errorf("some requests failed: %s", ctl.Tally(r.Errors))
+	if runErr != nil {
+		return loadError(runErr)
 	}
-	return cmp.Or(env.Print(r, func(t *ctl.Table) { loadTable(t, r) }), err)
+	if len(r.Errors) > 0 {
+		return ctl.ExitUnhealthy.Errorf("some requests failed: %s", ctl.Tally(r.Errors))
+	}
+	return nil
 }
 
 // loadError adds an exit code to an error of package load.
@@ -140,9 +149,21 @@ func loadTable(t *ctl.Table, r *load.Report) {
 	}
 	t.Row("MEASUREMENT", "COUNT", "SECONDS", "PER SECOND", "P50 MS", "P90 MS", "P99 MS", "MAX MS", "MASTER CPU S",
 		"PER CPU S", "RSS MB")
-	number := func(v float64, decimals int) string { return ctl.If(v > 0, fmt.Sprintf("%.*f", decimals, v)) }
+	number := func(v float64, decimals int) string {
+		if v > 0 {
+			return fmt.Sprintf("%.*f", decimals, v)
+		}
+		return ""
+	}
 	for _, s := range r.Results {
-		l, m := cmp.Or(s.LatencyMS, &load.Percentiles{}), cmp.Or(s.Master, &load.Usage{})
+		var l load.Percentiles
+		if s.LatencyMS != nil {
+			l = *s.LatencyMS
+		}
+		var m load.Usage
+		if s.Master != nil {
+			m = *s.Master
+		}
 		t.Row(s.Name, s.Count, number(s.Seconds, 3), number(s.PerSecond, 0),
 			number(l.P50, 2), number(l.P90, 2), number(l.P99, 2), number(l.Max, 2),
 			number(m.CPUSeconds, 2), number(m.PerCPUSecond, 0), number(m.RSSMB, 1))

@@ -1,7 +1,6 @@
 package masters
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"time"
@@ -68,7 +67,8 @@ func (d digests) add(statuses []adminapi.Status) (common uint64, ok bool) {
 	for index, byNode := range d {
 		missing := func(st adminapi.Status) bool { _, found := byNode[st.NodeID]; return !found }
 		if !slices.ContainsFunc(statuses, missing) {
-			common, ok = max(common, index), true
+			common = max(common, index)
+			ok = true
 		}
 	}
 	return common, ok
@@ -79,7 +79,8 @@ func reportHashes(env *ctl.Env, s ctl.ClusterStatus, index uint64, byNode map[st
 	for _, m := range s {
 		h := masterHash{m.Value.Address, m.Value.NodeID, m.Endpoint, m.Value.StateIndex, m.Value.StateDigest}
 		if common {
-			h.Index, h.Digest = index, byNode[h.NodeID]
+			h.Index = index
+			h.Digest = byNode[h.NodeID]
 		}
 		if m.Err == nil {
 			r.Masters = append(r.Masters, h)
@@ -93,15 +94,22 @@ func reportHashes(env *ctl.Env, s ctl.ClusterStatus, index uint64, byNode map[st
 		problem = ctl.ExitUnhealthy.Errorf("the states differ at log index %d\n"+
 			"next: keep all data directories for analysis", index)
 	}
-	problem = cmp.Or(s.Conflict(), problem)
+	if conflict := s.Conflict(); conflict != nil {
+		problem = conflict
+	}
 	r.Same = problem == nil
-	return cmp.Or(env.Print(r, func(t *ctl.Table) {
-		t.Row("MASTER", "INDEX", "DIGEST", "ENDPOINT")
-		for _, h := range r.Masters {
-			t.Row(h.Node, h.Index, h.Digest, h.Endpoint)
-		}
-		if r.Same {
-			t.Linef("\n%s, equal states", ctl.Count(len(r.Masters), "master"))
-		}
-	}), problem)
+	if err := env.Print(r, r.table); err != nil {
+		return err
+	}
+	return problem
+}
+
+func (r hashResult) table(t *ctl.Table) {
+	t.Row("MASTER", "INDEX", "DIGEST", "ENDPOINT")
+	for _, h := range r.Masters {
+		t.Row(h.Node, h.Index, h.Digest, h.Endpoint)
+	}
+	if r.Same {
+		t.Linef("\n%s, equal states", ctl.Count(len(r.Masters), "master"))
+	}
 }

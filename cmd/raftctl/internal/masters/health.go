@@ -1,7 +1,6 @@
 package masters
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"slices"
@@ -47,6 +46,12 @@ type masterHealth struct {
 	quorum adminapi.Quorum
 }
 
+func (m masterHealth) healthy() bool {
+	hasFullTolerance := m.quorum.Tolerance >= m.quorum.Voters-m.quorum.Needed
+	hasAlarm := slices.ContainsFunc(m.Alarms, func(a adminapi.Alarm) bool { return !a.Advisory() })
+	return m.Ready && hasFullTolerance && !hasAlarm
+}
+
 func checkHealth(ctx context.Context, env *ctl.Env) error {
 	s, err := env.CheckedStatus(ctx)
 	if err != nil {
@@ -55,20 +60,33 @@ func checkHealth(ctx context.Context, env *ctl.Env) error {
 	r := healthResult{Errors: ctl.Failures(s), Problem: s.Problem()}
 	r.Healthy = len(r.Errors) == 0 && r.Problem == ""
 	for _, m := range s {
-		if m.Err == nil {
-			h := adminapi.HealthOf(m.Value)
-			q := m.Value.Quorum
-			r.Masters = append(r.Masters, masterHealth{m.Endpoint, h, q})
-			r.Healthy = r.Healthy && h.Ready && q.Tolerance >= q.Voters-q.Needed &&
-				!slices.ContainsFunc(h.Alarms, func(a adminapi.Alarm) bool { return !a.Advisory() })
+		if m.Err != nil {
+			continue
 		}
+		h := masterHealth{m.Endpoint, adminapi.HealthOf(m.Value), m.Value.Quorum}
+		r.Masters = append(r.Masters, h)
+		r.Healthy = r.Healthy && h.healthy()
 	}
-	if _, err = env.FindLeader(ctx, s); err == nil && !r.Healthy {
-		err = ctl.ExitUnhealthy.Errorf("not all masters are healthy")
+	problem := healthProblem(ctx, env, s, r.Healthy)
+	r.Summary = s.Summary(problem)
+	if err := env.Print(r, r.table); err != nil {
+		return err
 	}
-	err = cmp.Or(s.Conflict(), err)
-	r.Summary = s.Summary(err)
-	return cmp.Or(env.Print(r, r.table), err)
+	return problem
+}
+
+// healthProblem returns the error that determines the exit code of "health", or nil.
+func healthProblem(ctx context.Context, env *ctl.Env, s ctl.ClusterStatus, allHealthy bool) error {
+	if err := s.Conflict(); err != nil {
+		return err
+	}
+	if _, err := env.FindLeader(ctx, s); err != nil {
+		return err
+	}
+	if !allHealthy {
+		return ctl.ExitUnhealthy.Errorf("not all masters are healthy")
+	}
+	return nil
 }
 
 func (r healthResult) table(t *ctl.Table) {
@@ -81,10 +99,17 @@ func (r healthResult) table(t *ctl.Table) {
 	t.Row()
 	t.Row("ENDPOINT", "READY", "STATE", "ROLE", "TERM", "VOTERS", "TOLERANCE", "REASON")
 	for _, m := range r.Masters {
-		tolerance := cmp.Or(ctl.If(m.Tolerance < 0, "no quorum"), strconv.Itoa(m.Tolerance))
-		reduced := m.Ready && m.Tolerance < m.Voters-m.quorum.Needed
-		reason := ctl.Notes(m.Reason, ctl.If(reduced, m.quorum.Text()),
-			ctl.If(len(m.Alarms) > 0, ctl.Count(len(m.Alarms), "alarm")))
+		tolerance := strconv.Itoa(m.Tolerance)
+		if m.Tolerance < 0 {
+			tolerance = "no quorum"
+		}
+		reason := m.Reason
+		if m.Ready && m.Tolerance < m.Voters-m.quorum.Needed {
+			reason = ctl.Notes(reason, m.quorum.Text())
+		}
+		if len(m.Alarms) > 0 {
+			reason = ctl.Notes(reason, ctl.Count(len(m.Alarms), "alarm"))
+		}
 		t.Row(m.Endpoint, m.Ready, m.State, m.Role, m.Term, fmt.Sprint(m.Reachable, "/", m.Voters), tolerance, reason)
 	}
 	for _, e := range r.Errors {

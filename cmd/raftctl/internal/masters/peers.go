@@ -1,7 +1,6 @@
 package masters
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"regexp"
@@ -57,14 +56,35 @@ func peersListCommand(env *ctl.Env) *cobra.Command {
 func (r peersResult) table(t *ctl.Table) {
 	t.Row("ADDRESS", "ROLE", "VOTER", "CONTACT", "LAST CONTACT", "LAG", "VERSION", "DATA", "NODE ID", "PROBLEM")
 	for _, p := range r.Peers {
-		sizes, known := r.Sizes[p.NodeID]
-		voter := cmp.Or(ctl.If(!p.Member, "non-member"), ctl.Cell(p.Voter))
-		t.Row(p.Address, p.Role, voter, p.Reachable, ctl.Duration(p.LastContactMillis),
-			ctl.If(p.Lag != adminapi.Unknown, fmt.Sprint(p.Lag)), p.Version,
-			ctl.If(known, ctl.Bytes(sizes.LogBytes+sizes.SnapshotBytes)), p.NodeID,
-			cmp.Or(p.Problem, p.OutOfSync, ctl.If(p.PartitionedFrom != "", "no link to "+p.PartitionedFrom)))
+		voter := "non-member"
+		if p.Member {
+			voter = ctl.Cell(p.Voter)
+		}
+		lag := ""
+		if p.Lag != adminapi.Unknown {
+			lag = fmt.Sprint(p.Lag)
+		}
+		data := ""
+		if sizes, ok := r.Sizes[p.NodeID]; ok {
+			data = ctl.Bytes(sizes.LogBytes + sizes.SnapshotBytes)
+		}
+		t.Row(p.Address, p.Role, voter, p.Reachable, ctl.Duration(p.LastContactMillis), lag, p.Version, data, p.NodeID,
+			peerProblem(p))
 	}
 	t.Notef("%s", r.Text())
+}
+
+// peerProblem returns the most important problem of a master, or "".
+func peerProblem(p adminapi.Peer) string {
+	switch {
+	case p.Problem != "":
+		return p.Problem
+	case p.OutOfSync != "":
+		return p.OutOfSync
+	case p.PartitionedFrom != "":
+		return "no link to " + p.PartitionedFrom
+	}
+	return ""
 }
 
 // peerChange returns the parts that all membership changes share. action and outcome are formats for the node ID and
@@ -116,7 +136,10 @@ func peersAddCommand(env *ctl.Env) *cobra.Command {
 			return ctl.ExitUsage.Errorf("--wait must be positive and at most %v", adminapi.MaxPeerWait)
 		}
 		req := adminapi.AddPeerRequest{NodeID: id, Address: address, Voter: !nonVoter, WaitMillis: wait.Milliseconds()}
-		role := ctl.If(nonVoter, "non-") + "voter"
+		role := "voter"
+		if nonVoter {
+			role = "non-voter"
+		}
 		change := peerChange("add", &req, &req.DryRun, "add %s at %s as a "+role, "%s at %s is a "+role,
 			func(t *ctl.Table, _ adminapi.PeerChange) {
 				t.Notef("WARNING: while %s leads, new workers and applications can join only if their master URL "+
@@ -168,15 +191,19 @@ func peersRemoveCommand(env *ctl.Env) *cobra.Command {
 	var req adminapi.RemovePeerRequest
 	change := peerChange("remove", &req, &req.DryRun, "remove %s at %s", "%s at %s was removed",
 		func(t *ctl.Table, c adminapi.PeerChange) {
-			t.Notef("undo: raftctl peers add %s@%s%s (requires its data directory)",
-				c.NodeID, c.Address, ctl.If(!c.Voter, " --non-voter"))
+			undo := "raftctl peers add " + c.NodeID + "@" + c.Address
+			if !c.Voter {
+				undo += " --non-voter"
+			}
+			t.Notef("undo: %s (requires its data directory)", undo)
 			if c.Reachable {
 				t.Notef("next: stop the master at %s", c.Address)
 			}
 		})
 	cmd := &cobra.Command{Use: "remove ID|ADDRESS|HOST", Short: "Remove a master from the cluster"}
 	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, peer string) error {
-		req.Peer, change.Peer = peer, &req.Peer
+		req.Peer = peer
+		change.Peer = &req.Peer
 		return change.Run(ctx, f)
 	})
 	cmd.Flags().BoolVar(&req.Force, "force", false,

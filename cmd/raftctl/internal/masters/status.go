@@ -1,7 +1,6 @@
 package masters
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -76,7 +75,10 @@ type statusResult struct {
 }
 
 func newStatusResult(s ctl.ClusterStatus, problem error) statusResult {
-	endpoints := ctl.Map(s, func(m ctl.Master) ctl.EndpointResult { return ctl.NewEndpointResult(m.Endpoint, m.Err) })
+	endpoints := []ctl.EndpointResult{}
+	for _, m := range s {
+		endpoints = append(endpoints, ctl.NewEndpointResult(m.Endpoint, m.Err))
+	}
 	return statusResult{s.Summary(problem), s.Leader(), endpoints, s.Statuses(), s.Problem()}
 }
 
@@ -89,7 +91,10 @@ func showStatus(ctx context.Context, env *ctl.Env, verbose bool) error {
 	err = env.Print(newStatusResult(s, problem), func(t *ctl.Table) {
 		statusTable(t, s, problem, attention(s), verbose)
 	})
-	return cmp.Or(err, problem)
+	if err != nil {
+		return err
+	}
+	return problem
 }
 
 // attention describes the problems of workers, applications and drivers. At least one master must have responded.
@@ -137,8 +142,10 @@ type statusUpdate struct {
 func watchStatus(ctx context.Context, env *ctl.Env, interval time.Duration, count int, verbose bool) error {
 	for n := 1; ; n++ {
 		start := time.Now()
-		s, err := env.MemberStatus(ctx)
-		problem := cmp.Or(err, env.CheckHealth(ctx, s))
+		s, problem := env.MemberStatus(ctx)
+		if problem == nil {
+			problem = env.CheckHealth(ctx, s)
+		}
 		if ctx.Err() != nil {
 			return nil
 		}
@@ -146,7 +153,7 @@ func watchStatus(ctx context.Context, env *ctl.Env, interval time.Duration, coun
 			fmt.Fprint(env, clearScreen)
 		}
 		update := statusUpdate{time.Now().UnixMilli(), newStatusResult(s, problem), ctl.NewFailure(problem)}
-		err = env.PrintItem(update, func(t *ctl.Table) {
+		err := env.PrintItem(update, func(t *ctl.Table) {
 			t.Linef("%s  raftctl status --watch", ctl.Time(update.TimeMillis))
 			if s.Best() != nil {
 				statusTable(t, s, problem, attention(s), verbose)
@@ -156,8 +163,11 @@ func watchStatus(ctx context.Context, env *ctl.Env, interval time.Duration, coun
 				t.Notef("%v\n", problem)
 			}
 		})
-		if err != nil || n == count {
-			return cmp.Or(err, problem)
+		if err != nil {
+			return err
+		}
+		if n == count {
+			return problem
 		}
 		if !wait.Sleep(ctx, interval-time.Since(start)) {
 			return nil

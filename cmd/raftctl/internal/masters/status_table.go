@@ -51,11 +51,20 @@ func raftTable(t *ctl.Table, s ctl.ClusterStatus) {
 	t.Row()
 	t.Row("MASTER", "STATE", "ROLE", "TERM", "COMMIT", "APPLIED", "UPTIME", "VERSION", "ENDPOINT")
 	for _, m := range s {
-		if st := m.Value; m.Err == nil {
-			t.Row(st.Address, cmp.Or(ctl.If(st.Replaying, "REPLAYING"), st.State), st.Role, st.Term,
-				ctl.If(st.CommitIndex > 0, fmt.Sprint(st.CommitIndex)), st.AppliedIndex,
-				ctl.Since(st.StartedMillis, st.NowMillis), st.Version, m.Endpoint)
+		if m.Err != nil {
+			continue
 		}
+		st := m.Value
+		state := st.State
+		if st.Replaying {
+			state = "REPLAYING"
+		}
+		commit := ""
+		if st.CommitIndex > 0 {
+			commit = fmt.Sprint(st.CommitIndex)
+		}
+		uptime := ctl.Since(st.StartedMillis, st.NowMillis)
+		t.Row(st.Address, state, st.Role, st.Term, commit, st.AppliedIndex, uptime, st.Version, m.Endpoint)
 	}
 }
 
@@ -70,7 +79,10 @@ func storageTable(t *ctl.Table, s ctl.ClusterStatus) {
 
 // summaryTable prints the cluster-wide values as the most up-to-date master reports them.
 func summaryTable(t *ctl.Table, st adminapi.Status, verbose bool) {
-	leader, c := cmp.Or(st.Leader, &adminapi.Leader{Address: "none"}), st.Counts
+	leader := st.Leader
+	if leader == nil {
+		leader = &adminapi.Leader{Address: "none"}
+	}
 	t.Field("Cluster", "%s  id %s", st.ClusterURL, st.ClusterID)
 	t.Field("Leader", "%s  %s", leader.Address, leader.WebURL)
 	t.Row("Quorum", st.Quorum.Text())
@@ -80,6 +92,7 @@ func summaryTable(t *ctl.Table, st adminapi.Status, verbose bool) {
 	if !st.StateKnown() {
 		t.Notef("WARNING: %s has not applied its log yet, so the totals are incomplete", st.Address)
 	}
+	c := st.Counts
 	t.Row("Workers", ctl.Tally(c.WorkersByState))
 	t.Row("Applications", ctl.Tally(c.AppsByState))
 	t.Row("Drivers", ctl.Tally(c.DriversByState))
@@ -135,15 +148,15 @@ func pendingUpgrade(st adminapi.Status) string {
 // timeoutWarning reports masters with different failover timeouts. The shortest triggers elections while the leader's
 // own sets its lease, so they must agree.
 func timeoutWarning(t *ctl.Table, statuses []adminapi.Status) {
-	if slices.ContainsFunc(statuses, func(st adminapi.Status) bool {
-		return st.FailoverMillis != statuses[0].FailoverMillis
-	}) {
-		timeouts := ctl.Map(statuses, func(st adminapi.Status) string {
-			return st.Address + " has " + ctl.Duration(st.FailoverMillis)
-		})
-		t.Notef("WARNING: failover timeouts differ: %s; use the same --failover-timeout everywhere",
-			ctl.List(timeouts))
+	differs := func(st adminapi.Status) bool { return st.FailoverMillis != statuses[0].FailoverMillis }
+	if !slices.ContainsFunc(statuses, differs) {
+		return
 	}
+	var timeouts []string
+	for _, st := range statuses {
+		timeouts = append(timeouts, st.Address+" has "+ctl.Duration(st.FailoverMillis))
+	}
+	t.Notef("WARNING: failover timeouts differ: %s; use the same --failover-timeout everywhere", ctl.List(timeouts))
 }
 
 // refusalRows prints the latest refusals. Peers contact all masters, so equal ones are shown once.

@@ -1,7 +1,6 @@
 package masters
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -15,7 +14,10 @@ func transferLeadershipCommand(env *ctl.Env) *cobra.Command {
 	change := ctl.Change[adminapi.TransferResult]{
 		Path: "/v1/transfer-leadership", Request: &req, DryRun: &req.DryRun, Peer: &req.To, Lookup: peersLookup,
 		Plan: func(r adminapi.TransferResult) ctl.Plan {
-			target := cmp.Or(r.To.Address, "the most up-to-date voter")
+			target := r.To.Address
+			if target == "" {
+				target = "the most up-to-date voter"
+			}
 			return ctl.Plan{Action: "transfer leadership from " + r.From.Address + " to " + target}
 		},
 		Result: func(t *ctl.Table, r adminapi.TransferResult) {

@@ -1,7 +1,6 @@
 package masters
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -25,9 +24,13 @@ func versionCommand(env *ctl.Env) *cobra.Command {
 		for _, st := range s.Statuses() {
 			r.Masters[st.Address] = st.Version
 		}
+		commit := r.Commit
+		if commit == "" {
+			commit = "unknown"
+		}
 		err := env.Print(r, func(t *ctl.Table) {
 			t.Row("raftctl", r.Version)
-			t.Row("commit", cmp.Or(r.Commit, "unknown"))
+			t.Row("commit", commit)
 			t.Row("go", r.Go+" "+r.Platform)
 			for _, st := range s.Statuses() {
 				t.Row(st.Address, st.Version)

@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"reflect"
@@ -83,8 +82,11 @@ func dumpCommand(env *ctl.Env) *cobra.Command {
 
 func newLogEntry(l node.LogEntry, payloadSizes bool) *logEntry {
 	e := &logEntry{
-		Index: l.Index, Term: l.Term, TimeMillis: cmp.Or(l.NowMillis, max(0, l.AppendedAt.UnixMilli())), Type: l.Type,
+		Index: l.Index, Term: l.Term, TimeMillis: l.NowMillis, Type: l.Type,
 		Command: l.Command, RequestID: l.RequestID, Subjects: []string{}, Bytes: l.Size, Problem: l.Problem,
+	}
+	if e.TimeMillis == 0 {
+		e.TimeMillis = max(0, l.AppendedAt.UnixMilli())
 	}
 	if l.Detail != nil {
 		e.collect("", reflect.ValueOf(l.Detail))
@@ -100,7 +102,8 @@ func newLogEntry(l node.LogEntry, payloadSizes bool) *logEntry {
 
 // collect walks the value of a command or of its field name. It records subjects and counts payload bytes.
 func (e *logEntry) collect(name string, v reflect.Value) {
-	switch isSlice := v.Kind() == reflect.Slice; {
+	isSlice := v.Kind() == reflect.Slice
+	switch {
 	case isSlice && v.Type().Elem().Kind() == reflect.Uint8:
 		e.PayloadBytes += v.Len()
 	case isSlice:
@@ -108,12 +111,20 @@ func (e *logEntry) collect(name string, v reflect.Value) {
 			e.collect(name, element)
 		}
 	case e.Command == "DrainHost" && name == "On":
-		e.Subjects = append(e.Subjects, cmp.Or(ctl.If(v.Bool(), "drain"), "undrain"))
-	case slices.Contains(subjectFields, name):
-		if !v.IsZero() || v.Kind() == reflect.Int { // 0 is a valid executor ID
-			label := ctl.If(name != "ID" && name != "IDs", strings.ToLower(name)+"=")
-			e.Subjects = append(e.Subjects, fmt.Sprint(label, v))
+		verb := "undrain"
+		if v.Bool() {
+			verb = "drain"
 		}
+		e.Subjects = append(e.Subjects, verb)
+	case slices.Contains(subjectFields, name):
+		if v.IsZero() && v.Kind() != reflect.Int { // 0 is a valid executor ID
+			return
+		}
+		label := ""
+		if name != "ID" && name != "IDs" {
+			label = strings.ToLower(name) + "="
+		}
+		e.Subjects = append(e.Subjects, fmt.Sprint(label, v))
 	case v.Kind() == reflect.Struct && name != "Meta":
 		for field, value := range v.Fields() {
 			if field.IsExported() {
@@ -124,9 +135,18 @@ func (e *logEntry) collect(name string, v reflect.Value) {
 }
 
 func (e *logEntry) line(t *ctl.Table) {
-	details := ctl.Notes(ctl.If(e.PayloadBytes >= 0, fmt.Sprint("payload=", e.PayloadBytes)),
-		strings.Join(e.Subjects, " "),
-		ctl.If(e.Problem != "", "PROBLEM: "+e.Problem))
-	t.Linef("%-8d %-4d %-23s  %-20s %6d B  %s", e.Index, e.Term, ctl.Time(e.TimeMillis), cmp.Or(e.Command, e.Type),
-		e.Bytes, details)
+	kind := e.Command
+	if kind == "" {
+		kind = e.Type
+	}
+	var details []string
+	if e.PayloadBytes >= 0 {
+		details = append(details, fmt.Sprint("payload=", e.PayloadBytes))
+	}
+	details = append(details, strings.Join(e.Subjects, " "))
+	if e.Problem != "" {
+		details = append(details, "PROBLEM: "+e.Problem)
+	}
+	t.Linef("%-8d %-4d %-23s  %-20s %6d B  %s",
+		e.Index, e.Term, ctl.Time(e.TimeMillis), kind, e.Bytes, ctl.Notes(details...))
 }

@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -75,7 +74,10 @@ func (o *migrateOptions) migrateError(err error) error {
 	if errors.Is(err, migrate.ErrRefused) {
 		err = ctl.ExitRefused.Wrap(err)
 	}
-	return ctl.WithHint(err, cmp.Or(ctl.SparkHint(err), o.env.Hint(err)))
+	if hint := ctl.SparkHint(err); hint != "" {
+		return ctl.WithHint(err, hint)
+	}
+	return ctl.WithHint(err, o.env.Hint(err))
 }
 
 // masterProperties returns the settings of a Spark master on this machine, which are often in spark-env.sh.
@@ -93,16 +95,24 @@ func (o *migrateOptions) masterProperties() (map[string]string, error) {
 	return config.SparkMasterProperties(src)
 }
 
+// storeGiven reports whether the flags name a recovery store.
+func (o *migrateOptions) storeGiven() bool {
+	return o.cfg.Store.ZooKeeperURL != "" || o.cfg.Store.Dir != ""
+}
+
 // store completes the flags for the recovery store from the settings of Spark's master.
 func (o *migrateOptions) store(properties map[string]string) (s migrate.Store, err error) {
 	s = o.cfg.Store
-	s.ZooKeeperDir = cmp.Or(s.ZooKeeperDir, properties["spark.deploy.zookeeper.dir"])
-	switch mode := strings.ToUpper(properties["spark.deploy.recoveryMode"]); {
-	case s.ZooKeeperURL+s.Dir != "":
-	case mode == "ZOOKEEPER":
-		s.ZooKeeperURL = properties["spark.deploy.zookeeper.url"]
-	case mode == "FILESYSTEM", mode == "ROCKSDB":
-		s.Dir = properties["spark.deploy.recoveryDirectory"]
+	if s.ZooKeeperDir == "" {
+		s.ZooKeeperDir = properties["spark.deploy.zookeeper.dir"]
+	}
+	if !o.storeGiven() {
+		switch strings.ToUpper(properties["spark.deploy.recoveryMode"]) {
+		case "ZOOKEEPER":
+			s.ZooKeeperURL = properties["spark.deploy.zookeeper.url"]
+		case "FILESYSTEM", "ROCKSDB":
+			s.Dir = properties["spark.deploy.recoveryDirectory"]
+		}
 	}
 	if s.ZooKeeperURL == "" {
 		s.ZooKeeperDir = ""
@@ -114,28 +124,38 @@ func (o *migrateOptions) store(properties map[string]string) (s migrate.Store, e
 }
 
 func (o *migrateOptions) config() (cfg migrate.Config, err error) {
-	cfg, env := o.cfg, o.env
-	if cfg.From, err = migrate.ParseMasters(o.from); err != nil && !o.back {
-		return cfg, ctl.ExitUsage.Errorf("--from must list Spark's masters: %w", err)
+	cfg = o.cfg
+	if !o.back {
+		cfg.From, err = migrate.ParseMasters(o.from)
+		if err != nil {
+			return cfg, ctl.ExitUsage.Errorf("--from must list Spark's masters: %w", err)
+		}
 	}
 	if o.to != "" {
-		if cfg.To, err = migrate.ParseMasters(o.to); err != nil {
+		cfg.To, err = migrate.ParseMasters(o.to)
+		if err != nil {
 			return cfg, ctl.ExitUsage.Errorf("--to: %w", err)
 		}
 	}
 	properties, err := o.masterProperties()
-	if err == nil {
-		cfg.Store, err = o.store(properties)
-	}
 	if err != nil {
 		return cfg, ctl.ExitUsage.Wrap(err)
 	}
-	spark, err := env.Spark(properties)
-	cfg.Auth, cfg.Redactor = spark.Auth, spark.Redactor
-	cfg.Client, cfg.HTTP = env.Client, &http.Client{Transport: env.Transport, Timeout: env.Timeout}
-	cfg.FindLeader = func(ctx context.Context) (string, error) { return leaderEndpoint(ctx, env) }
+	cfg.Store, err = o.store(properties)
+	if err != nil {
+		return cfg, ctl.ExitUsage.Wrap(err)
+	}
+	spark, err := o.env.Spark(properties)
+	if err != nil {
+		return cfg, err
+	}
+	cfg.Auth = spark.Auth
+	cfg.Redactor = spark.Redactor
+	cfg.Client = o.env.Client
+	cfg.HTTP = &http.Client{Transport: o.env.Transport, Timeout: o.env.Timeout}
+	cfg.FindLeader = func(ctx context.Context) (string, error) { return leaderEndpoint(ctx, o.env) }
 	cfg.Progress = o.progress
-	return cfg, err
+	return cfg, nil
 }
 
 // progress prints a line of progress. As an error, the text keeps its line breaks.
@@ -168,8 +188,11 @@ func (o *migrateOptions) perform(
 	defer m.Close()
 	r := &m.Report
 	r.DryRun = f.DryRun
+	if r.Resumed {
+		action = "resume, " + action
+	}
 	plan := ctl.Plan{
-		Action:  ctl.If(r.Resumed, "resume, ") + action,
+		Action:  action,
 		Details: func(t *ctl.Table) { o.printPlan(t, r) },
 		JSON:    r,
 	}

@@ -9,7 +9,8 @@ import (
 
 func (o *migrateOptions) runBack(ctx context.Context, f ctl.ChangeFlags) error {
 	// The store is never taken from Spark's settings: with ROCKSDB or a codec, those would not read what is written.
-	switch store := o.cfg.Store; {
+	store := o.cfg.Store
+	switch {
 	case !o.back || o.from != "":
 		return ctl.ExitUsage.Errorf("--cancel requires --back, which excludes --from")
 	case !o.cancel && (store.Dir == "") == (store.ZooKeeperURL == ""):
@@ -19,7 +20,7 @@ func (o *migrateOptions) runBack(ctx context.Context, f ctl.ChangeFlags) error {
 	if err != nil {
 		return err
 	}
-	if o.cfg.Store.Dir+o.cfg.Store.ZooKeeperURL == "" {
+	if !o.storeGiven() {
 		cfg.Store = migrate.Store{}
 	}
 	m, err := migrate.CheckBack(ctx, cfg, o.cancel)

@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"os"
@@ -115,29 +114,41 @@ func (o *recoverOptions) complete(env *ctl.Env) error {
 		}
 		o.Address = address.String()
 	case o.peers != "":
-		seen := map[string]bool{}
-		for p := range strings.SplitSeq(o.peers, ",") {
-			id, text, _ := strings.Cut(strings.TrimSpace(p), "@")
-			address, err := parseAddress("--peers", text)
-			m := node.Member{NodeID: id, Address: address.String()}
-			if err != nil || id == "" || seen[id] || seen[m.Address] {
-				return ctl.ExitUsage.Errorf("invalid --peers entry %q: expected a unique NODE_ID@HOST:PORT\n"+
-					"next: list the IDs with --single --dry-run", p)
-			}
-			seen[id] = true
-			seen[m.Address] = true
-			o.Members = append(o.Members, m)
+		members, err := parseMembers(o.peers)
+		if err != nil {
+			return err
 		}
+		o.Members = members
 	}
 	o.Logger = hclog.NewNullLogger()
 	spark, err := env.SparkSettings(nil)
 	if err != nil {
 		return err
 	}
-	if o.secret = spark.Security.Secret; o.tls.On() || o.secret != "" {
+	o.secret = spark.Security.Secret
+	if o.tls.On() || o.secret != "" {
 		o.TLSAt = o.security
 	}
 	return checkDataDir(o.DataDir)
+}
+
+// parseMembers parses the value of --peers.
+func parseMembers(list string) ([]node.Member, error) {
+	var members []node.Member
+	seen := map[string]bool{}
+	for entry := range strings.SplitSeq(list, ",") {
+		id, text, _ := strings.Cut(strings.TrimSpace(entry), "@")
+		address, err := parseAddress("--peers", text)
+		m := node.Member{NodeID: id, Address: address.String()}
+		if err != nil || id == "" || seen[id] || seen[m.Address] {
+			return nil, ctl.ExitUsage.Errorf("invalid --peers entry %q: expected a unique NODE_ID@HOST:PORT\n"+
+				"next: list the IDs with --single --dry-run", entry)
+		}
+		seen[id] = true
+		seen[m.Address] = true
+		members = append(members, m)
+	}
+	return members, nil
 }
 
 // security returns the credentials with which the master at address contacts the other members.
@@ -166,14 +177,7 @@ func (o *recoverOptions) run(ctx context.Context, env *ctl.Env, f ctl.ChangeFlag
 			t.Row("New cluster ID:", report.ClusterAfter)
 		})
 	}
-	action := "rewrite the voters in " + o.DataDir
-	committed := fmt.Sprintf("all entries up to index %d become committed", preview.LastIndex)
-	lostWrites := ctl.If(report.MayLoseWrites(),
-		"if the survivors' last indexes differ, acknowledged changes may be lost: use --single on the highest instead")
 	if o.DiscardFrom != 0 {
-		action, committed = fmt.Sprintf("discard the log from entry %d on in %s", o.DiscardFrom, o.DataDir), ""
-		lostWrites = "the discarded changes are lost even if they were acknowledged, and processes that they started " +
-			"will be killed"
 		err := node.DumpLog(o.DataDir, o.DiscardFrom, 0, o.Logger, func(l node.LogEntry) error {
 			preview.Discarded = append(preview.Discarded, newLogEntry(l, false))
 			return nil
@@ -182,16 +186,10 @@ func (o *recoverOptions) run(ctx context.Context, env *ctl.Env, f ctl.ChangeFlag
 			return dataDirError(err)
 		}
 	}
-	if lostWrites != "" && f.Yes && !f.DryRun {
-		env.Notef("WARNING: %s", lostWrites) // --yes skips the plan and its warnings
+	if warning := o.lostWritesWarning(report); warning != "" && f.Yes && !f.DryRun {
+		env.Notef("WARNING: %s", warning) // --yes skips the plan and its warnings
 	}
-	return f.Do(ctl.Plan{
-		Action: action, Details: preview.table, JSON: preview,
-		Warning: ctl.Notes(
-			committed,
-			ctl.If(len(preview.Unreachable) > 0, "make sure that the unreachable masters are not running"),
-			lostWrites),
-	}, func() error {
+	return f.Do(o.plan(report, preview), func() error {
 		report, r, err := o.recover(ctx, false)
 		if err != nil {
 			return err
@@ -209,24 +207,82 @@ func (o *recoverOptions) run(ctx context.Context, env *ctl.Env, f ctl.ChangeFlag
 	})
 }
 
+func (o *recoverOptions) plan(report node.RecoverReport, preview recoverResult) ctl.Plan {
+	plan := ctl.Plan{Details: preview.table, JSON: preview}
+	var warnings []string
+	if o.DiscardFrom != 0 {
+		plan.Action = fmt.Sprintf("discard the log from entry %d on in %s", o.DiscardFrom, o.DataDir)
+	} else {
+		plan.Action = "rewrite the voters in " + o.DataDir
+		warnings = append(warnings, fmt.Sprintf("all entries up to index %d become committed", report.LastIndex))
+	}
+	if len(report.Unreachable) > 0 {
+		warnings = append(warnings, "make sure that the unreachable masters are not running")
+	}
+	warnings = append(warnings, o.lostWritesWarning(report))
+	plan.Warning = ctl.Notes(warnings...)
+	return plan
+}
+
+// lostWritesWarning says how acknowledged changes can be lost, or returns "" if there is no better choice.
+func (o *recoverOptions) lostWritesWarning(report node.RecoverReport) string {
+	switch {
+	case o.DiscardFrom != 0:
+		return "the discarded changes are lost even if they were acknowledged, and processes that they started " +
+			"will be killed"
+	case report.MayLoseWrites():
+		return "if the survivors' last indexes differ, acknowledged changes may be lost: use --single on the highest " +
+			"instead"
+	}
+	return ""
+}
+
 func (o *recoverOptions) recover(ctx context.Context, dryRun bool) (node.RecoverReport, recoverResult, error) {
 	o.DryRun = dryRun
 	report, err := node.Recover(ctx, o.RecoverOptions)
-	name := func(m node.Member) string { return m.NodeID + "@" + m.Address }
-	r := recoverResult{
-		NodeID: report.NodeID, ClusterID: report.ClusterID, ClusterAfter: report.ClusterAfter,
-		Before: ctl.Map(report.Before, name), After: ctl.Map(report.After, name),
-		LastIndex: report.LastIndex, Digest: report.Digest, Backup: report.Backup, DryRun: dryRun,
-		Workers: report.Workers, ActiveApplications: report.Active, UnfinishedDrivers: report.Drivers,
-		Reachable: append([]string{}, report.Reachable...), Unreachable: append([]string{}, report.Unreachable...),
-		AlreadyDiscarded: report.AlreadyDiscarded, UnknownDrivers: report.UnknownDrivers, cut: o.DiscardFrom != 0,
-	}
 	if err != nil {
-		outcome := cmp.Or(ctl.If(r.Backup == "", "nothing was changed"), "the original directory is saved in "+r.Backup)
-		err = fmt.Errorf("%w\n%s", dataDirError(err),
-			ctl.Notes(outcome, ctl.If(len(r.Before) > 0, "current members: "+ctl.List(r.Before))))
+		return report, recoverResult{}, recoverError(report, err)
 	}
-	return report, r, err
+	return report, recoverResult{
+		NodeID:             report.NodeID,
+		ClusterID:          report.ClusterID,
+		ClusterAfter:       report.ClusterAfter,
+		Before:             memberNames(report.Before),
+		After:              memberNames(report.After),
+		LastIndex:          report.LastIndex,
+		Digest:             report.Digest,
+		Workers:            report.Workers,
+		ActiveApplications: report.Active,
+		UnfinishedDrivers:  report.Drivers,
+		Backup:             report.Backup,
+		Reachable:          append([]string{}, report.Reachable...),
+		Unreachable:        append([]string{}, report.Unreachable...),
+		DryRun:             dryRun,
+		AlreadyDiscarded:   report.AlreadyDiscarded,
+		UnknownDrivers:     report.UnknownDrivers,
+		cut:                o.DiscardFrom != 0,
+	}, nil
+}
+
+// recoverError adds to err what has become of the data directory.
+func recoverError(report node.RecoverReport, err error) error {
+	outcome := "nothing was changed"
+	if report.Backup != "" {
+		outcome = "the original directory is saved in " + report.Backup
+	}
+	if len(report.Before) > 0 {
+		outcome += "; current members: " + ctl.List(memberNames(report.Before))
+	}
+	return fmt.Errorf("%w\n%s", dataDirError(err), outcome)
+}
+
+// memberNames formats members as NODE_ID@HOST:PORT. The result is never nil.
+func memberNames(members []node.Member) []string {
+	names := []string{}
+	for _, m := range members {
+		names = append(names, m.NodeID+"@"+m.Address)
+	}
+	return names
 }
 
 func (r recoverResult) table(t *ctl.Table) {
@@ -264,14 +320,23 @@ func (r recoverResult) table(t *ctl.Table) {
 }
 
 func (o *recoverOptions) nextSteps(t *ctl.Table, r node.RecoverReport) {
-	addresses := strings.Join(ctl.Map(r.After, func(m node.Member) string { return m.Address }), ",")
+	var list []string
+	for _, m := range r.After {
+		list = append(list, m.Address)
+	}
+	addresses := strings.Join(list, ",")
 	if o.single {
 		regrowSteps(t, addresses, o.DataDir)
 		t.Notef("Never start a lost master on its old data directory.")
 		return
 	}
-	flags := ctl.If(o.peers != "", " --peers "+o.peers) +
-		ctl.If(o.DiscardFrom != 0, fmt.Sprint(" --discard-from ", o.DiscardFrom))
+	flags := ""
+	if o.peers != "" {
+		flags += " --peers " + o.peers
+	}
+	if o.DiscardFrom != 0 {
+		flags += fmt.Sprint(" --discard-from ", o.DiscardFrom)
+	}
 	t.Notef(`next:
   1. On every other master, run raftctl recover --data-dir DIR%s
      and check that it reports the new cluster ID %s.

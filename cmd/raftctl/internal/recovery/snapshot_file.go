@@ -14,10 +14,11 @@ import (
 
 // loadSnapshot is like backup.Load, but also accepts the paths that raftstore.FindSnapshot does.
 func loadSnapshot(path string) (backup.Info, []byte, error) {
-	switch file, err := convertStored(path); {
-	case err != nil:
+	file, err := convertStored(path)
+	if err != nil {
 		return backup.Info{}, nil, err
-	case file != nil:
+	}
+	if file != nil {
 		return backup.Read(file)
 	}
 	return backup.Load(path)
@@ -25,8 +26,12 @@ func loadSnapshot(path string) (backup.Info, []byte, error) {
 
 // openSnapshot opens the snapshot at path as a backup file.
 func openSnapshot(path string) (io.ReadCloser, error) {
-	if file, err := convertStored(path); err != nil || file != nil {
-		return io.NopCloser(file), err
+	file, err := convertStored(path)
+	if err != nil {
+		return nil, err
+	}
+	if file != nil {
+		return io.NopCloser(file), nil
 	}
 	return os.Open(path)
 }
@@ -49,7 +54,8 @@ func convertStored(path string) (*bytes.Buffer, error) {
 	machine, err := fsm.Restore(f)
 	if _, newer := errors.AsType[*fsm.ProtocolVersionError](err); newer {
 		return nil, fmt.Errorf("%s: %w: %w", f.Name(), backup.ErrNewer, err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return nil, fmt.Errorf("%s: %w: %w", f.Name(), backup.ErrDamaged, err)
 	}
 	header := backup.Header{

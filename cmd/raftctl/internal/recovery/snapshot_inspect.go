@@ -2,7 +2,6 @@ package recovery
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"os"
@@ -30,15 +29,22 @@ func newSnapshotResult(file string, info backup.Info) snapshotResult {
 }
 
 func (r snapshotResult) table(t *ctl.Table) {
+	taken := ctl.Time(r.TakenMillis)
+	if r.Address != "" {
+		taken += " at " + r.Address
+	}
+	release := r.Release
+	if release == "" {
+		release = "unknown"
+	}
 	t.Row("Cluster:", r.ClusterID)
-	t.Field("Taken:", "%s%s (node %s)", ctl.Time(r.TakenMillis), ctl.If(r.Address != "", " at "+r.Address), r.Node)
+	t.Field("Taken:", "%s (node %s)", taken, r.Node)
 	if r.Newer {
 		t.Field("State:", "index %d, term %d", r.Index, r.Term)
 	} else {
 		t.Field("State:", "index %d, term %d, digest %s", r.Index, r.Term, r.Digest)
 	}
-	t.Field("Release:", "%s, file format %d, state format %d", cmp.Or(r.Release, "unknown"), r.Format,
-		r.StateFormat)
+	t.Field("Release:", "%s, file format %d, state format %d", release, r.Format, r.StateFormat)
 	t.Field("Size:", "%s, checksum ok", ctl.Bytes(r.Size))
 	if !r.Newer {
 		countRows(t, r.Counts)

@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"time"
@@ -80,7 +79,10 @@ func (o *restoreOptions) restore(ctx context.Context, f ctl.ChangeFlags, file st
 // leaderEndpoint finds the Raft leader. With --await-restore it stays STANDBY, so the usual search would not accept it.
 func leaderEndpoint(ctx context.Context, env *ctl.Env) (string, error) {
 	s, err := env.Status(ctx)
-	if err := cmp.Or(err, s.Conflict()); err != nil {
+	if err != nil {
+		return "", err
+	}
+	if err := s.Conflict(); err != nil {
 		return "", err
 	}
 	if leader := s.ReportedLeader(); leader != nil && s.Leader() == nil {
@@ -99,14 +101,16 @@ func leaderEndpoint(ctx context.Context, env *ctl.Env) (string, error) {
 }
 
 func restorePlan(r adminapi.RestoreResult) ctl.Plan {
-	return ctl.Plan{
+	plan := ctl.Plan{
 		Action: fmt.Sprintf("restore index %d of cluster %s, taken %s, into the cluster",
 			r.Index, r.Cluster, ctl.Time(r.TakenMillis)),
 		Details: func(t *ctl.Table) { countRows(t, r.Snapshot) },
-		Warning: ctl.If(r.TakenOver() != "", "the restore takes over from another cluster, "+r.Cluster+" ("+
-			r.TakenOver()+")"),
-		JSON: r,
+		JSON:    r,
 	}
+	if peers := r.TakenOver(); peers != "" {
+		plan.Warning = "the restore takes over from another cluster, " + r.Cluster + " (" + peers + ")"
+	}
+	return plan
 }
 
 // upload sends the snapshot file to the leader.

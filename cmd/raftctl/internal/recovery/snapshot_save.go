@@ -1,7 +1,6 @@
 package recovery
 
 import (
-	"cmp"
 	"context"
 	"io"
 	"os"
@@ -27,11 +26,12 @@ func saveCommand(env *ctl.Env) *cobra.Command {
 The file is written atomically with mode 0600. It contains the configuration of
 applications and drivers, including any secrets.`,
 	}
-	env.Bind(cmd, func(ctx context.Context, file string) (err error) {
+	env.Bind(cmd, func(ctx context.Context, file string) error {
 		if from != "any" && from != "leader" {
 			return ctl.ExitUsage.Errorf("invalid --from %q: must be leader or any", from)
 		}
-		if file, err = checkTarget(env, file, force); err != nil {
+		file, err := checkTarget(env, file, force)
+		if err != nil {
 			return err
 		}
 		master, err := saveSource(ctx, env, from == "leader")
@@ -118,8 +118,8 @@ func download(ctx context.Context, env *ctl.Env, endpoint, file string) (info ba
 	} else {
 		info, err = backup.SaveFile(file, func(w io.Writer) error { _, err := io.Copy(w, body); return err })
 	}
-	if err != nil {
-		err = cmp.Or(context.Cause(ctx), err)
+	if err != nil && ctx.Err() != nil {
+		return info, context.Cause(ctx)
 	}
 	return info, err
 }

@@ -52,7 +52,8 @@ func sign(authority *tls.Certificate, years int, template *x509.Certificate) (tl
 	if authority == nil {
 		authority = &tls.Certificate{Leaf: template, PrivateKey: key}
 	}
-	template.NotBefore, template.NotAfter = time.Now().Add(-clockSkew), time.Now().AddDate(years, 0, 0)
+	template.NotBefore = time.Now().Add(-clockSkew)
+	template.NotAfter = time.Now().AddDate(years, 0, 0)
 	der, err := x509.CreateCertificate(rand.Reader, template, authority.Leaf, key.Public(), authority.PrivateKey)
 	if err != nil {
 		return tls.Certificate{}, fmt.Errorf("sign certificate of %s: %w", template.Subject.CommonName, err)
@@ -68,21 +69,30 @@ func certificatePEM(c tls.Certificate) string {
 // addPair adds the PEM files NAME.pem and NAME.key.
 func (d directory) addPair(name string, c tls.Certificate) error {
 	der, err := x509.MarshalPKCS8PrivateKey(c.PrivateKey)
+	if err != nil {
+		return err
+	}
 	d[name+".pem"] = certificatePEM(c)
 	d[name+".key"] = string(pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: der}))
-	return err
+	return nil
 }
 
 // addKeyStore adds a PKCS12 file, for programs that cannot read PEM.
 func (d directory) addKeyStore(name string, c, authority tls.Certificate, password string) error {
 	data, err := pkcs12.Modern2023.Encode(c.PrivateKey, c.Leaf, []*x509.Certificate{authority.Leaf}, password)
+	if err != nil {
+		return err
+	}
 	d[name] = string(data)
-	return err
+	return nil
 }
 
 // addTrustStore adds a PKCS12 file that Java accepts as a trust store.
 func (d directory) addTrustStore(name string, authority tls.Certificate, password string) error {
 	data, err := pkcs12.Modern2023.EncodeTrustStore([]*x509.Certificate{authority.Leaf}, password)
+	if err != nil {
+		return err
+	}
 	d[name] = string(data)
-	return err
+	return nil
 }

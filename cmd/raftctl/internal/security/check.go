@@ -3,6 +3,7 @@ package security
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"time"
 
@@ -22,8 +23,8 @@ const (
 )
 
 const (
-	// parallelProbes keeps the check within the common limit of 1,024 open files.
-	parallelProbes = 256
+	// parallelChecks keeps the check within the common limit of 1,024 open files.
+	parallelChecks = 256
 	// maxTableRows is the number of ports above which the table omits the closed ports of workers.
 	maxTableRows = 50
 )
@@ -31,21 +32,21 @@ const (
 // service is a protocol on a port.
 type service struct {
 	role, name string
-	// probe returns open, closed or unchecked, and the evidence.
-	probe func(ctx context.Context, address string) (result, detail string)
+	// check returns open, closed or unchecked, and the evidence.
+	check func(ctx context.Context, address string) (result, detail string)
 	// fix names the settings that close the port.
 	fix string
 }
 
 var (
-	masterRPC  = service{"master", "rpc", probeSparkRPC, "spark.authenticate=true"}
-	masterRaft = service{"master", "raft", probeRaft,
+	masterRPC  = service{"master", "rpc", checkSparkRPC, "spark.authenticate=true"}
+	masterRaft = service{"master", "raft", checkRaft,
 		"spark.authenticate=true, or --cluster-tls-cert without --cluster-tls-mode optional"}
-	masterREST = service{"master", "rest", probeREST,
+	masterREST = service{"master", "rest", checkREST,
 		"spark.master.rest.enabled=false, spark.master.rest.filters or --rest-tls-client-ca"}
-	masterWeb = service{"master", "web", probeWeb, "a read token in --token-file, or --web-tls-client-ca"}
-	workerRPC = service{"worker", "rpc", probeSparkRPC, "spark.authenticate=true"}
-	workerWeb = service{"worker", "web", probeWeb,
+	masterWeb = service{"master", "web", checkWeb, "a read token in --token-file, or --web-tls-client-ca"}
+	workerRPC = service{"worker", "rpc", checkSparkRPC, "spark.authenticate=true"}
+	workerWeb = service{"worker", "web", checkWeb,
 		"--token-file; on Spark's worker, spark.ssl.standalone.needClientAuth=true"}
 )
 
@@ -96,17 +97,34 @@ the command on a machine that reaches all of them.`,
 	}
 	return env.Bind(cmd, func(ctx context.Context, _ string) error {
 		s, err := env.MemberStatus(ctx)
-		if err := cmp.Or(err, s.Conflict()); err != nil {
+		if err != nil {
 			return err
 		}
-		r := probeAll(ctx, append(masterPorts(s), workerPorts(ctx, env, s)...), env.Timeout)
-		if err := env.Print(r, r.table); err != nil || r.Secure {
+		if err := s.Conflict(); err != nil {
 			return err
 		}
-		return ctl.ExitUnhealthy.Errorf("%s open, %d unchecked\nnext: %s", ctl.Count(r.Open, "port"), r.Unchecked,
-			ctl.Notes(ctl.If(r.Open > 0, "raftctl security init writes a configuration that closes all ports"),
-				ctl.If(r.Unchecked > 0, "start the missing processes, or check from a machine that reaches them")))
+		r := checkAll(ctx, append(masterPorts(s), workerPorts(ctx, env, s)...), env.Timeout)
+		if err := env.Print(r, r.table); err != nil {
+			return err
+		}
+		return r.problem()
 	})
+}
+
+// problem returns the error that determines the exit code, or nil.
+func (r checkResult) problem() error {
+	if r.Secure {
+		return nil
+	}
+	var advice []string
+	if r.Open > 0 {
+		advice = append(advice, "raftctl security init writes a configuration that closes all ports")
+	}
+	if r.Unchecked > 0 {
+		advice = append(advice, "start the missing processes, or check from a machine that reaches them")
+	}
+	return ctl.ExitUnhealthy.Errorf("%s open, %d unchecked\nnext: %s",
+		ctl.Count(r.Open, "port"), r.Unchecked, ctl.Notes(advice...))
 }
 
 // masterPorts lists the ports of the masters that responded and of all masters known to them.
@@ -116,7 +134,8 @@ func masterPorts(s ctl.ClusterStatus) (ports []port) {
 		if seen[address] {
 			return
 		}
-		seen[address], webURLs[webURL] = true, true
+		seen[address] = true
+		webURLs[webURL] = true
 		ports = append(ports, masterRPC.at(address, address), masterRaft.at(address, address))
 		if webURL == "" { // the master has never been reached, so an empty restURL means nothing
 			ports = append(ports, undiscovered("master", address, "its web UI and REST ports are unknown"))
@@ -146,11 +165,7 @@ func masterPorts(s ctl.ClusterStatus) (ports []port) {
 
 // workerPorts lists the ports of all workers that are not DEAD. Only the leader's list is known to be complete.
 func workerPorts(ctx context.Context, env *ctl.Env, s ctl.ClusterStatus) (ports []port) {
-	var list adminapi.WorkersResponse
-	leader, err := env.FindLeader(ctx, s)
-	if err == nil {
-		err = env.Client.Get(ctx, leader.Endpoint, "/v1/workers", &list)
-	}
+	list, err := leaderWorkers(ctx, env, s)
 	if err != nil {
 		return []port{undiscovered("worker", "", "cannot list the workers: "+ctl.FirstLine(ctl.Reason(err)))}
 	}
@@ -166,17 +181,28 @@ func workerPorts(ctx context.Context, env *ctl.Env, s ctl.ClusterStatus) (ports 
 	return ports
 }
 
-// probeAll tries the ports that have no result yet. The timeout applies to each.
-func probeAll(ctx context.Context, ports []port, timeout time.Duration) checkResult {
+func leaderWorkers(ctx context.Context, env *ctl.Env, s ctl.ClusterStatus) (list adminapi.WorkersResponse, err error) {
+	leader, err := env.FindLeader(ctx, s)
+	if err != nil {
+		return list, err
+	}
+	err = env.Client.Get(ctx, leader.Endpoint, "/v1/workers", &list)
+	return list, err
+}
+
+// checkAll tries the ports that have no result yet. The timeout applies to each.
+func checkAll(ctx context.Context, ports []port, timeout time.Duration) checkResult {
 	var g errgroup.Group
-	g.SetLimit(parallelProbes)
+	g.SetLimit(parallelChecks)
 	for i := range ports {
 		if p := &ports[i]; p.Result == "" {
 			g.Go(func() error {
 				ctx, cancel := context.WithTimeout(ctx, timeout)
 				defer cancel()
-				p.Result, p.Detail = p.service.probe(ctx, p.Address)
-				p.Fix = ctl.If(p.Result == open, p.service.fix)
+				p.Result, p.Detail = p.service.check(ctx, p.Address)
+				if p.Result == open {
+					p.Fix = p.service.fix
+				}
 				return nil
 			})
 		}
@@ -189,8 +215,15 @@ func probeAll(ctx context.Context, ports []port, timeout time.Duration) checkRes
 			processes[p.Role]++
 		}
 	}
-	return checkResult{count[closed] == len(ports), count[open], count[closed], count[unchecked],
-		processes["master"], processes["worker"], ports}
+	return checkResult{
+		Secure:    count[closed] == len(ports),
+		Open:      count[open],
+		Closed:    count[closed],
+		Unchecked: count[unchecked],
+		Masters:   processes["master"],
+		Workers:   processes["worker"],
+		Ports:     ports,
+	}
 }
 
 func (r checkResult) table(t *ctl.Table) {
@@ -199,12 +232,22 @@ func (r checkResult) table(t *ctl.Table) {
 	for _, p := range r.Ports {
 		if p.Role == "worker" && p.Result == closed && len(r.Ports) > maxTableRows {
 			omitted++
-		} else {
-			t.Row(p.Role, p.Service, cmp.Or(p.Address, p.Owner), p.Result, p.Detail, p.Fix)
+			continue
 		}
+		address := p.Address
+		if address == "" {
+			address = p.Owner
+		}
+		t.Row(p.Role, p.Service, address, p.Result, p.Detail, p.Fix)
 	}
-	t.Notef("covered %s and %s%s", ctl.Count(r.Masters, "master"), ctl.Count(r.Workers, "worker"),
-		ctl.If(r.Workers == 0, "; repeat the check once workers are registered"))
-	t.Linef("%d closed, %d open, %d unchecked%s", r.Closed, r.Open, r.Unchecked,
-		ctl.If(omitted > 0, "; -o json also lists the closed ports of workers"))
+	covered := ctl.Count(r.Masters, "master") + " and " + ctl.Count(r.Workers, "worker")
+	if r.Workers == 0 {
+		covered += "; repeat the check once workers are registered"
+	}
+	t.Notef("covered %s", covered)
+	totals := fmt.Sprintf("%d closed, %d open, %d unchecked", r.Closed, r.Open, r.Unchecked)
+	if omitted > 0 {
+		totals += "; -o json also lists the closed ports of workers"
+	}
+	t.Linef("%s", totals)
 }

@@ -60,7 +60,7 @@ func TestProbeSparkRPC(t *testing.T) {
 		{unchecked, nil},
 	} {
 		for _, useTLS := range []bool{false, true} {
-			if got, detail := probeSparkRPC(t.Context(), serveFrames(t, useTLS, c.responses)); got != c.want {
+			if got, detail := checkSparkRPC(t.Context(), serveFrames(t, useTLS, c.responses)); got != c.want {
 				t.Errorf("%v, TLS %t: %s (%s), want %s", c.responses, useTLS, got, detail, c.want)
 			}
 		}
@@ -94,8 +94,8 @@ func TestProbeHTTP(t *testing.T) {
 		server.StartTLS()
 		redirect := httptest.NewServer(http.RedirectHandler(server.URL, http.StatusFound))
 		for _, url := range []string{server.URL, redirect.URL} {
-			web, _ := probeWeb(t.Context(), url)
-			if rest, detail := probeREST(t.Context(), url); web != c.web || rest != c.rest {
+			web, _ := checkWeb(t.Context(), url)
+			if rest, detail := checkREST(t.Context(), url); web != c.web || rest != c.rest {
 				t.Errorf("%+v at %s: web %s, REST %s (%s)", c, url, web, rest, detail)
 			}
 		}
@@ -115,7 +115,7 @@ func TestSilentAndRefusingPortsAreUnchecked(t *testing.T) {
 		ports = append(ports, masterRPC.at("", address), masterRaft.at("", address),
 			masterREST.at("", "http://"+address), masterWeb.at("", "https://"+address))
 	}
-	if r := probeAll(t.Context(), ports, 100*time.Millisecond); r.Secure || r.Unchecked != len(ports) {
+	if r := checkAll(t.Context(), ports, 100*time.Millisecond); r.Secure || r.Unchecked != len(ports) {
 		t.Errorf("%+v", r)
 	}
 }
@@ -125,8 +125,8 @@ func TestThousandsOfWorkers(t *testing.T) {
 		var running atomic.Int32
 		slow := service{"worker", "rpc", func(ctx context.Context, address string) (string, string) {
 			defer running.Add(-1)
-			if n := running.Add(1); n > parallelProbes {
-				t.Errorf("%d probes at once", n)
+			if n := running.Add(1); n > parallelChecks {
+				t.Errorf("%d checks at once", n)
 			}
 			time.Sleep(time.Second)
 			if ctx.Err() != nil || address == "w9999" {
@@ -139,7 +139,7 @@ func TestThousandsOfWorkers(t *testing.T) {
 			ports = append(ports, slow.at("", fmt.Sprint("w", i)))
 		}
 		start := time.Now()
-		r := probeAll(t.Context(), ports, 5*time.Second)
+		r := checkAll(t.Context(), ports, 5*time.Second)
 		table := ctl.Render(r.table)
 		if r.Secure || r.Closed != 9999 || time.Since(start) > time.Minute || strings.Count(table, "\n") != 4 ||
 			!strings.Contains(table, "w9999") || !strings.Contains(table, "the setting") {

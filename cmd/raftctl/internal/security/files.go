@@ -1,7 +1,6 @@
 package security
 
 import (
-	"cmp"
 	"crypto/rand"
 	"crypto/tls"
 	"crypto/x509"
@@ -53,12 +52,21 @@ spark.master.rest.enabled false
 # together with spark.ssl.ui.needClientAuth, or with a filter in spark.ui.filters that authenticates.
 spark.ui.enabled false
 `}
-	web, webErr := newAuthority("raftmaster web authority")
-	cluster, clusterErr := newAuthority("raftmaster cluster authority")
-	if err := cmp.Or(webErr, clusterErr); err != nil {
+	web, err := newAuthority("raftmaster web authority")
+	if err != nil {
 		return nil, err
 	}
-	return d, cmp.Or(d.addPair("ca", web), d.addPair("cluster-ca", cluster))
+	cluster, err := newAuthority("raftmaster cluster authority")
+	if err != nil {
+		return nil, err
+	}
+	if err := d.addPair("ca", web); err != nil {
+		return nil, err
+	}
+	if err := d.addPair("cluster-ca", cluster); err != nil {
+		return nil, err
+	}
+	return d, nil
 }
 
 func readAuthorityDirectory(path string) (directory, error) {
@@ -83,14 +91,25 @@ type issuer struct {
 	masterURL, endpoints string
 }
 
-func (i *issuer) parseAuthorities() error {
-	for name, c := range map[string]*tls.Certificate{"ca": &i.web, "cluster-ca": &i.cluster} {
-		var err error
-		if *c, err = tls.X509KeyPair([]byte(i.authority[name+".pem"]), []byte(i.authority[name+".key"])); err != nil {
-			return fmt.Errorf("read authority %s.pem: %w", name, err)
-		}
+func newIssuer(authority directory) (*issuer, error) {
+	web, err := authority.parsePair("ca")
+	if err != nil {
+		return nil, err
 	}
-	return nil
+	cluster, err := authority.parsePair("cluster-ca")
+	if err != nil {
+		return nil, err
+	}
+	return &issuer{authority: authority, web: web, cluster: cluster}, nil
+}
+
+// parsePair parses the files NAME.pem and NAME.key of an authority.
+func (d directory) parsePair(name string) (tls.Certificate, error) {
+	c, err := tls.X509KeyPair([]byte(d[name+".pem"]), []byte(d[name+".key"]))
+	if err != nil {
+		return c, fmt.Errorf("read authority %s.pem: %w", name, err)
+	}
+	return c, nil
 }
 
 // settings returns a properties file with the shared settings and more.
@@ -103,9 +122,12 @@ spark.raftmaster.web.tls.key web.key
 `
 
 func (i *issuer) master(host string) (directory, error) {
-	web, webErr := issue(i.web, host, x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
-	cluster, clusterErr := issue(i.cluster, host, x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
-	if err := cmp.Or(webErr, clusterErr); err != nil {
+	web, err := issue(i.web, host, x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
+	if err != nil {
+		return nil, err
+	}
+	cluster, err := issue(i.cluster, host, x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
+	if err != nil {
 		return nil, err
 	}
 	d := directory{
@@ -118,7 +140,13 @@ spark.raftmaster.cluster.tls.cert cluster.pem
 spark.raftmaster.cluster.tls.key cluster.key
 spark.raftmaster.cluster.tls.ca cluster-ca.pem
 `)}
-	return d, cmp.Or(d.addPair("web", web), d.addPair("cluster", cluster))
+	if err := d.addPair("web", web); err != nil {
+		return nil, err
+	}
+	if err := d.addPair("cluster", cluster); err != nil {
+		return nil, err
+	}
+	return d, nil
 }
 
 // worker returns the files for both kinds of worker. Its certificate cannot authenticate a client, so a job that reads
@@ -142,8 +170,16 @@ spark.ssl.standalone.trustStore ${env:SPARK_CONF_DIR}/truststore.p12
 spark.ssl.standalone.trustStorePassword ` + password + `
 spark.ssl.standalone.trustStoreType PKCS12
 `)}
-	return d, cmp.Or(d.addPair("web", web), d.addKeyStore("keystore.p12", web, i.web, password),
-		d.addTrustStore("truststore.p12", i.web, password))
+	if err := d.addPair("web", web); err != nil {
+		return nil, err
+	}
+	if err := d.addKeyStore("keystore.p12", web, i.web, password); err != nil {
+		return nil, err
+	}
+	if err := d.addTrustStore("truststore.p12", i.web, password); err != nil {
+		return nil, err
+	}
+	return d, nil
 }
 
 // driverSettings are not shared, because masters read the same property.
@@ -184,7 +220,13 @@ export RAFTCTL_PROPERTIES_FILE="$raftctl_dir/shared.conf"
 	for _, name := range []string{"ca.pem", operateToken, readToken, workerToken} {
 		d[name] = i.authority[name]
 	}
-	return d, cmp.Or(d.addPair("client", client), d.addKeyStore("client.p12", client, i.web, password))
+	if err := d.addPair("client", client); err != nil {
+		return nil, err
+	}
+	if err := d.addKeyStore("client.p12", client, i.web, password); err != nil {
+		return nil, err
+	}
+	return d, nil
 }
 
 // write creates the directory at path, accessible only to its owner. It appears complete or not at all, and never

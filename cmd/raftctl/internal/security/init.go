@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"slices"
 	"strings"
 
@@ -37,7 +38,8 @@ func (s *setup) bind(cmd *cobra.Command, run func() error) *cobra.Command {
 	fs.Uint16Var(&s.webPort, "webui-port", config.DefaultWebUIPort, "web UI port of the masters")
 	// No master is contacted, and the settings of raftctl may name the files that are about to be written again.
 	cmd.PreRun = func(*cobra.Command, []string) {
-		s.env.Getenv, s.env.ConfigFiles = func(string) string { return "" }, nil
+		s.env.Getenv = func(string) string { return "" }
+		s.env.ConfigFiles = nil
 	}
 	return s.env.Bind(cmd, func(context.Context, string) error {
 		if len(s.masters) == 0 || s.dir == "" {
@@ -48,7 +50,8 @@ func (s *setup) bind(cmd *cobra.Command, run func() error) *cobra.Command {
 }
 
 func initCommand(env *ctl.Env) *cobra.Command {
-	s, cipher := &setup{env: env}, ""
+	s := &setup{env: env}
+	var cipher string
 	cmd := &cobra.Command{
 		Use: "init", Short: "Write the certificates, secret, tokens and configuration of a secured cluster",
 		Example: "  raftctl security init --hosts a,b,c --workers w1,w2 --dir secure",
@@ -100,6 +103,14 @@ func (t target) exists() bool {
 	return err == nil
 }
 
+func (t target) write() error {
+	d, err := t.generate(t.Host)
+	if err != nil {
+		return err
+	}
+	return d.write(t.Path)
+}
+
 // setupResult is the JSON output of "security init" and "security add".
 type setupResult struct {
 	MasterURL   string   `json:"master_url"`
@@ -108,8 +119,8 @@ type setupResult struct {
 
 // run writes the missing directories. A new authority is written too, and must not be mixed with existing files.
 func (s *setup) run(authority directory, isNew bool) error {
-	i := &issuer{authority: authority}
-	if err := i.parseAuthorities(); err != nil {
+	i, err := newIssuer(authority)
+	if err != nil {
 		return err
 	}
 	targets, err := s.plan(i, isNew)
@@ -125,11 +136,7 @@ func (s *setup) run(authority directory, isNew bool) error {
 		if t.exists() { // from an earlier run, or for another master or worker on the same host
 			continue
 		}
-		d, err := t.generate(t.Host)
-		if err == nil {
-			err = d.write(t.Path)
-		}
-		if err != nil {
+		if err := t.write(); err != nil {
 			return fmt.Errorf("write %s: %w", t.Path, err)
 		}
 		r.Directories = append(r.Directories, t)
@@ -137,6 +144,9 @@ func (s *setup) run(authority directory, isNew bool) error {
 	if r.Directories == nil {
 		return ctl.ExitRefused.Errorf("all directories exist and are not overwritten\n" +
 			"next: name the new host in --hosts or --workers, or delete a directory to renew it")
+	}
+	if runtime.GOOS == "windows" {
+		s.env.Notef("WARNING: the files have the permissions of %s; make sure that only you can read it", s.dir)
 	}
 	return s.env.Print(r, r.table)
 }
@@ -161,11 +171,13 @@ func (s *setup) plan(i *issuer, isNew bool) (targets []target, _ error) {
 		// Masters on one host take consecutive web UI ports.
 		web := config.Address{Host: a.Host, Port: int(s.webPort) + perHost[a.Host]}
 		perHost[a.Host]++
-		addresses, endpoints = append(addresses, a.String()), append(endpoints, "https://"+web.String())
+		addresses = append(addresses, a.String())
+		endpoints = append(endpoints, "https://"+web.String())
 		add("master", a.Host, "masters", i.master)
 		workers = append(workers, a.Host)
 	}
-	i.masterURL, i.endpoints = "spark://"+strings.Join(addresses, ","), strings.Join(endpoints, ",")
+	i.masterURL = "spark://" + strings.Join(addresses, ",")
+	i.endpoints = strings.Join(endpoints, ",")
 	if s.workers != nil || !isNew {
 		workers = s.workers
 	}

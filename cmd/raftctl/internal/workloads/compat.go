@@ -33,17 +33,28 @@ func excludedFor(x adminapi.Exclusion) string {
 	return named(x.AppID, x.AppName)
 }
 
+func allExcludedFor(exclusions []adminapi.Exclusion) []string {
+	var names []string
+	for _, x := range exclusions {
+		names = append(names, excludedFor(x))
+	}
+	return names
+}
+
 func compatClearCommand(env *ctl.Env) *cobra.Command {
 	var req adminapi.ClearExclusionsRequest
 	describe := func(r adminapi.ClearExclusionsResult) string {
-		return "exclusions of " + r.WorkerID + ": " + ctl.List(ctl.Shorten(ctl.Map(r.Pairs, excludedFor)))
+		return "exclusions of " + r.WorkerID + ": " + ctl.List(ctl.Shorten(allExcludedFor(r.Pairs)))
 	}
 	cmd := &cobra.Command{Use: "clear WORKER", Short: "Clear the exclusions of a worker"}
-	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, worker string) (err error) {
-		if req.Worker = worker; req.AppID != "" {
-			if req.AppID, err = env.Resolve(ctx, adminapi.KindApp, req.AppID); err != nil {
+	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, worker string) error {
+		req.Worker = worker
+		if req.AppID != "" {
+			id, err := env.Resolve(ctx, adminapi.KindApp, req.AppID)
+			if err != nil {
 				return err
 			}
+			req.AppID = id
 		}
 		return ctl.Change[adminapi.ClearExclusionsResult]{
 			Path:    "/v1/clear-incompatible",

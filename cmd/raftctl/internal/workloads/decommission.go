@@ -26,7 +26,8 @@ func decommissionCommand(env *ctl.Env) *cobra.Command {
 		return ctl.Change[adminapi.WorkerChange]{
 			Path: "/v1/decommission", Request: &req, DryRun: &req.DryRun, Lookup: workersLookup,
 			Plan: func(c adminapi.WorkerChange) ctl.Plan {
-				if before = c.Workers; worker != "" && len(before) == 1 {
+				before = c.Workers
+				if worker != "" && len(before) == 1 {
 					req.Worker = before[0].ID // the name may match another worker by the time of the reply
 				}
 				return irreversible("decommission "+describeWorkers(before...), c.Changed == 0)
@@ -37,8 +38,11 @@ func decommissionCommand(env *ctl.Env) *cobra.Command {
 					if i >= 0 {
 						w = before[i]
 					}
-					t.Linef("%s %sdecommissioned",
-						describeWorkers(w), ctl.If(i >= 0 && w.State == "DECOMMISSIONED", "was already "))
+					if i >= 0 && w.State == "DECOMMISSIONED" {
+						t.Linef("%s was already decommissioned", describeWorkers(w))
+					} else {
+						t.Linef("%s decommissioned", describeWorkers(w))
+					}
 				}
 			},
 		}.Run(ctx, f)

@@ -1,9 +1,7 @@
 package workloads
 
 import (
-	"cmp"
 	"context"
-	"math"
 	"net/url"
 	"slices"
 	"strings"
@@ -18,7 +16,8 @@ import (
 const workersLookup = "raftctl workers"
 
 func drainCommand(env *ctl.Env) *cobra.Command {
-	req, w := adminapi.DrainRequest{On: true}, waitFlags{}
+	req := adminapi.DrainRequest{On: true}
+	var w waitFlags
 	cmd := &cobra.Command{
 		Use: "drain WORKER", Short: "Stop placing new work on a worker's host; running work continues",
 		SuggestFor: []string{"cordon"},
@@ -56,21 +55,35 @@ func drain(env *ctl.Env, req *adminapi.DrainRequest, w *waitFlags, verb, undo st
 			},
 			Await: func(c *adminapi.WorkerChange) error { return w.awaitIdle(ctx, env, c) },
 			Result: func(t *ctl.Table, c adminapi.WorkerChange) {
-				state := cmp.Or(ctl.If(req.On, drainState(c.Workers...)), "undrained")
-				t.Linef("host %s is %s%s", c.Host, ctl.If(c.Changed == 0, "already "), state)
+				state := "undrained"
+				if req.On {
+					state = drainState(c.Workers...)
+				}
+				drainTable(t, c, state)
 				if c.Changed > 0 {
 					t.Notef("undo: raftctl %s %s", undo, c.Host)
 				}
-				for _, w := range c.Workers {
-					if w.State == "DECOMMISSIONED" {
-						t.Linef("%s is DECOMMISSIONED and never receives new work", w.ID)
-					} else {
-						t.Linef("%s is %s%s", describeWorkers(w), state,
-							ctl.If(state == "drained", " and safe to stop"))
-					}
-				}
 			},
 		}.Run(ctx, f)
+	}
+}
+
+// drainTable prints the state of a host and of each of its workers.
+func drainTable(t *ctl.Table, c adminapi.WorkerChange, state string) {
+	if c.Changed == 0 {
+		t.Linef("host %s is already %s", c.Host, state)
+	} else {
+		t.Linef("host %s is %s", c.Host, state)
+	}
+	for _, w := range c.Workers {
+		switch {
+		case w.State == "DECOMMISSIONED":
+			t.Linef("%s is DECOMMISSIONED and never receives new work", w.ID)
+		case state == "drained":
+			t.Linef("%s is drained and safe to stop", describeWorkers(w))
+		default:
+			t.Linef("%s is %s", describeWorkers(w), state)
+		}
 	}
 }
 
@@ -78,12 +91,15 @@ func busy(w adminapi.Worker) bool { return w.Executors+w.Drivers > 0 }
 
 // drainState describes workers of a drained host by whether they still have work.
 func drainState(workers ...adminapi.Worker) string {
-	return cmp.Or(ctl.If(slices.ContainsFunc(workers, busy), "draining"), "drained")
+	if slices.ContainsFunc(workers, busy) {
+		return "draining"
+	}
+	return "drained"
 }
 
 // awaitIdle implements --wait. It updates c.Workers from whichever master leads until none of them is busy.
 func (w *waitFlags) awaitIdle(ctx context.Context, env *ctl.Env, c *adminapi.WorkerChange) error {
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(w.timeout, math.MaxInt64))
+	ctx, cancel := w.withTimeout(ctx)
 	defer cancel()
 	shown, problem := "", ""
 	for w.wait && slices.ContainsFunc(c.Workers, busy) {
@@ -95,12 +111,13 @@ func (w *waitFlags) awaitIdle(ctx context.Context, env *ctl.Env, c *adminapi.Wor
 			return ctl.CodeOf(ctx.Err()).Errorf("stopped waiting: host %s is still draining, and not safe to stop\n"+
 				"next: raftctl executors --search %[1]s, or raftctl undrain %[1]s", c.Host)
 		}
-		var v adminapi.WorkersResponse
-		leader, err := env.Leader(ctx)
-		if err == nil {
-			err = env.Client.Get(ctx, leader.Endpoint, "/v1/workers?q="+url.QueryEscape(c.Host), &v)
+		v, err := searchWorkers(ctx, env, c.Host)
+		if err != nil {
+			problem = ctl.FirstLine(err.Error())
+			continue
 		}
-		if problem = ctl.FirstLine(ctl.NewFailure(err).Error); err != nil || v.Stale() {
+		problem = ""
+		if v.Stale() {
 			continue
 		}
 		if !slices.Contains(v.DrainedHosts, strings.ToLower(c.Host)) {
@@ -112,14 +129,24 @@ func (w *waitFlags) awaitIdle(ctx context.Context, env *ctl.Env, c *adminapi.Wor
 	return nil
 }
 
+// searchWorkers returns the leader's list of the workers that mention text.
+func searchWorkers(ctx context.Context, env *ctl.Env, text string) (v adminapi.WorkersResponse, err error) {
+	leader, err := env.Leader(ctx)
+	if err != nil {
+		return v, err
+	}
+	err = env.Client.Get(ctx, leader.Endpoint, "/v1/workers?q="+url.QueryEscape(text), &v)
+	return v, err
+}
+
 // describeWorkers names workers and totals their work.
 func describeWorkers(workers ...adminapi.Worker) string {
 	var ids []string
 	executors, drivers := 0, 0
 	for _, w := range workers {
 		ids = append(ids, w.ID)
-		executors = executors + w.Executors
-		drivers = drivers + w.Drivers
+		executors += w.Executors
+		drivers += w.Drivers
 	}
 	return named(ctl.List(ctl.Shorten(ids)), ctl.Count(executors, "executor")+", "+ctl.Count(drivers, "driver"))
 }

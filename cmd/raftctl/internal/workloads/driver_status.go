@@ -1,7 +1,6 @@
 package workloads
 
 import (
-	"cmp"
 	"context"
 	"net/url"
 	"time"
@@ -21,41 +20,60 @@ func driverStatusCommand(env *ctl.Env) *cobra.Command {
 		Example: "  raftctl driver-status driver-20240131093000-0007 --wait --wait-timeout 1h",
 	}
 	env.Bind(cmd, func(ctx context.Context, id string) error {
-		err := cmp.Or(g.validate(), w.validate())
-		var c submit.Client = adminDrivers{env: env, client: env.Client}
+		if err := g.validate(); err != nil {
+			return err
+		}
+		if err := w.validate(); err != nil {
+			return err
+		}
 		switch {
-		case err != nil:
 		case g.kind != gatewayAdmin:
-			c, err = g.connect(ctx, false)
-		case !w.wait:
-			return ctl.Show(ctx, env, driverPath(id), driverTable)
-		default:
-			// Waiting outlasts outages, so detect wrong endpoints and an ambiguous prefix first.
-			g.webURLs = env.Client.Endpoints
-			if id, err = env.Resolve(ctx, adminapi.KindDriver, id); ctl.CodeOf(err) == ctl.ExitNoLeader {
-				err = nil
+			c, err := g.connect(ctx, false)
+			if err != nil {
+				return err
 			}
+			defer c.Close()
+			return showDriver(ctx, c, g, &w, id)
+		case w.wait:
+			// Waiting outlasts outages, so detect wrong endpoints and an ambiguous prefix first.
+			id, err := env.Resolve(ctx, adminapi.KindDriver, id)
+			if err != nil && ctl.CodeOf(err) != ctl.ExitNoLeader {
+				return err
+			}
+			g.webURLs = env.Client.Endpoints
+			return showDriver(ctx, adminDrivers{env: env, client: env.Client}, g, &w, id)
+		default:
+			return ctl.Show(ctx, env, driverPath(id), driverTable)
 		}
-		if err != nil {
-			return err
-		}
-		defer c.Close()
-		var s submit.Status
-		if w.wait {
-			s, err = w.await(ctx, c, g, id)
-		} else if s, err = c.Status(ctx, id); err != nil {
-			return gatewayError(err)
-		} else if !s.Found {
-			err = unknownDriver(id)
-		}
-		if s.ID == "" {
-			return err
-		}
-		return cmp.Or(env.Print(s, func(t *ctl.Table) { gatewayDriverTable(t, s) }), err)
 	})
 	g.addFlags(cmd, gatewayAdmin)
 	w.addFlags(cmd, driverWaitUsage)
 	return cmd
+}
+
+// showDriver prints the status that c reports for a driver; with --wait, its last one.
+func showDriver(ctx context.Context, c submit.Client, g *gateway, w *waitFlags, id string) error {
+	var s submit.Status
+	var outcome error
+	if w.wait {
+		s, outcome = w.await(ctx, c, g, id)
+	} else {
+		var err error
+		s, err = c.Status(ctx, id)
+		if err != nil {
+			return gatewayError(err)
+		}
+		if !s.Found {
+			outcome = unknownDriver(id)
+		}
+	}
+	if s.ID == "" {
+		return outcome
+	}
+	if err := g.env.Print(s, func(t *ctl.Table) { gatewayDriverTable(t, s) }); err != nil {
+		return err
+	}
+	return outcome
 }
 
 func driverPath(id string) string { return "/v1/driver?id=" + url.QueryEscape(id) }
@@ -74,7 +92,11 @@ func driverTable(t *ctl.Table, v adminapi.DriverResponse) {
 	t.Row("Finished", ctl.TimeAndAge(d.EndedMillis))
 	t.Row("Release", release(d.SparkVersion, d.WireVersion))
 	t.Row("Note", driverNote(d, time.Now().UnixMilli()))
-	t.Notef("next: raftctl %s %s", cmp.Or(ctl.If(d.Waiting, "why-waiting"), "logs"), d.ID)
+	if d.Waiting {
+		t.Notef("next: raftctl why-waiting %s", d.ID)
+	} else {
+		t.Notef("next: raftctl logs %s", d.ID)
+	}
 }
 
 // gatewayDriverTable prints the few fields that a gateway reports.
@@ -87,5 +109,8 @@ func gatewayDriverTable(t *ctl.Table, s submit.Status) {
 }
 
 func describeState(s submit.Status) string {
-	return s.State + ctl.If(s.WorkerID != "", " on "+s.WorkerID)
+	if s.WorkerID == "" {
+		return s.State
+	}
+	return s.State + " on " + s.WorkerID
 }

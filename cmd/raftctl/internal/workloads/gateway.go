@@ -1,7 +1,6 @@
 package workloads
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"strings"
@@ -60,8 +59,13 @@ func (g *gateway) restToken() (string, error) {
 	if g.restTokenFile != "" {
 		return config.ReadTokenFile(g.restTokenFile)
 	}
-	token := g.env.Client.Token
-	return cmp.Or(strings.TrimSpace(g.env.Getenv("RAFTCTL_REST_TOKEN")), ctl.If(webauth.LooksLikeJWS(token), token)), nil
+	if token := strings.TrimSpace(g.env.Getenv("RAFTCTL_REST_TOKEN")); token != "" {
+		return token, nil
+	}
+	if token := g.env.Client.Token; webauth.LooksLikeJWS(token) {
+		return token, nil
+	}
+	return "", nil
 }
 
 // validate checks the flags and fills in the default gateway.
@@ -108,7 +112,8 @@ func (g *gateway) connect(ctx context.Context, submitting bool) (_ submit.Client
 		g.webURLs = g.env.Client.Endpoints
 	}
 	if g.masters == "" {
-		if g.masters, err = g.discover(ctx); err != nil {
+		g.masters, err = g.discover(ctx)
+		if err != nil {
 			return nil, err
 		}
 	}
@@ -119,20 +124,23 @@ func (g *gateway) connect(ctx context.Context, submitting bool) (_ submit.Client
 		Auth:          g.spark.Auth,
 		TLS:           g.env.Transport.TLSClientConfig,
 	}
-	if cfg.Scheme, cfg.Masters, err = submit.ParseMasters(g.kind, g.masters); err != nil {
+	cfg.Scheme, cfg.Masters, err = submit.ParseMasters(g.kind, g.masters)
+	if err != nil {
 		return nil, gatewayError(err)
 	}
 	g.hostPorts = cfg.Masters
 	g.masters = submit.FormatMasters(g.kind, cfg.Scheme, cfg.Masters)
 	if cfg.SparkVersion == "" && (g.kind == submit.GatewayRPC || submitting) {
-		if cfg.SparkVersion, err = g.findRelease(ctx, cfg.Scheme, submitting); err != nil {
+		cfg.SparkVersion, err = g.findRelease(ctx, cfg.Scheme, submitting)
+		if err != nil {
 			return nil, err
 		}
 	}
 	open := submit.NewRPC
 	if g.kind == submit.GatewayREST {
 		open = submit.NewREST
-		if cfg.Token, err = g.restToken(); err != nil {
+		cfg.Token, err = g.restToken()
+		if err != nil {
 			return nil, ctl.ExitUsage.Wrap(err)
 		}
 	}
@@ -147,14 +155,16 @@ func (g *gateway) findRelease(ctx context.Context, scheme string, submitting boo
 		Timeout:   g.env.Timeout,
 		Scheme:    scheme,
 		Transport: g.env.Client,
-		REST:      g.hostPorts,
 		Auth:      g.spark.Auth,
 	}
 	if g.kind == submit.GatewayRPC {
-		src.RPC, src.REST = g.hostPorts, nil
+		src.RPC = g.hostPorts
+	} else {
+		src.REST = g.hostPorts
 	}
 	found, err := submit.FindRelease(ctx, src)
-	switch unknown, ok := errors.AsType[*submit.ReleaseError](err); {
+	unknown, ok := errors.AsType[*submit.ReleaseError](err)
+	switch {
 	case !ok:
 		return found.Version, gatewayError(err)
 	case !submitting && unknown.AcceptsAny:
@@ -162,36 +172,56 @@ func (g *gateway) findRelease(ctx context.Context, scheme string, submitting boo
 	case g.kind == submit.GatewayREST && len(unknown.Found) == 0:
 		return "", nil
 	}
-	return "", ctl.ExitUsage.Errorf("%w\n"+
-		"next: pass --spark-version%s", err, ctl.If(g.webURLs == nil, ", or the masters' web UIs in --endpoints"))
+	hint := "pass --spark-version"
+	if g.webURLs == nil {
+		hint += ", or the masters' web UIs in --endpoints"
+	}
+	return "", ctl.WithHint(ctl.ExitUsage.Wrap(err), hint)
 }
 
 // discover finds the gateway's addresses through the endpoints, which may belong to raftmaster or to Spark's own
 // masters.
 func (g *gateway) discover(ctx context.Context) (string, error) {
-	join := func(urls []string) string { return strings.Join(ctl.Distinct(urls), ",") }
 	s, err := g.env.Status(ctx)
-	switch {
-	case err == nil && g.kind == submit.GatewayRPC:
-		return s.Best().Value.ClusterURL, nil
-	case err == nil:
-		st := s.Best().Value
-		if urls := cmp.Or(join(ctl.Map(st.Quorum.Peers, func(p adminapi.Peer) string {
-			return p.RESTURL
-		})), st.RESTURL); urls != "" {
-			return urls, nil
+	if err != nil {
+		if g.kind == submit.GatewayRPC {
+			if urls := g.sparkMasterURLs(ctx); urls != "" {
+				return urls, nil
+			}
 		}
-		return "", errors.New("no master has the REST gateway enabled\n" +
-			"next: use --gateway rpc, or set spark.master.rest.enabled=true")
-	case g.kind == submit.GatewayRPC:
-		states := adminapi.GetAll[adminapi.SparkState](ctx, g.env.Client, "/json/")
-		if urls := join(ctl.Map(states, func(r adminapi.Result[adminapi.SparkState]) string {
-			return r.Value.URL
-		})); urls != "" {
-			return urls, nil
-		}
+		return "", ctl.ExitUsage.Errorf("find the %s gateway: %w; or pass --masters", g.kind, err)
 	}
-	return "", ctl.ExitUsage.Errorf("find the %s gateway: %w; or pass --masters", g.kind, err)
+	st := s.Best().Value
+	if g.kind == submit.GatewayRPC {
+		return st.ClusterURL, nil
+	}
+	return restURLs(st)
+}
+
+// sparkMasterURLs returns the comma-separated URLs of Spark's own masters at the endpoints, or "".
+func (g *gateway) sparkMasterURLs(ctx context.Context) string {
+	var urls []string
+	for _, r := range adminapi.GetAll[adminapi.SparkState](ctx, g.env.Client, "/json/") {
+		urls = append(urls, r.Value.URL)
+	}
+	return strings.Join(ctl.Distinct(urls), ",")
+}
+
+// restURLs returns the comma-separated URLs of the REST gateways that a master knows.
+func restURLs(st adminapi.Status) (string, error) {
+	var urls []string
+	for _, p := range st.Quorum.Peers {
+		urls = append(urls, p.RESTURL)
+	}
+	urls = ctl.Distinct(urls)
+	if len(urls) > 0 {
+		return strings.Join(urls, ","), nil
+	}
+	if st.RESTURL != "" {
+		return st.RESTURL, nil
+	}
+	return "", errors.New("no master has the REST gateway enabled\n" +
+		"next: use --gateway rpc, or set spark.master.rest.enabled=true")
 }
 
 // gatewayError adds an exit code and advice to an error of package submit. It returns nil for nil.
@@ -223,11 +253,15 @@ func gatewayError(err error) error {
 			"next: check that the masters are running and that --masters lists all of them", err)
 	}
 	if _, ok := errors.AsType[*submit.GatewayError](err); ok {
-		return ctl.WithHint(err,
-			cmp.Or(ctl.TLSHint(err),
-				"check --masters, --gateway (rest: port 6066, rpc: port 7077) and --spark-version"))
+		if hint := ctl.TLSHint(err); hint != "" {
+			return ctl.WithHint(err, hint)
+		}
+		return ctl.WithHint(err, "check --masters, --gateway (rest: port 6066, rpc: port 7077) and --spark-version")
 	}
-	return ctl.WithHint(err, ctl.If(errors.Is(err, submit.ErrUnsupported), "kill the drivers one by one"))
+	if errors.Is(err, submit.ErrUnsupported) {
+		return ctl.WithHint(err, "kill the drivers one by one")
+	}
+	return err
 }
 
 func unknownDriver(id string) error {

@@ -1,7 +1,6 @@
 package workloads
 
 import (
-	"cmp"
 	"context"
 
 	"github.com/spf13/cobra"
@@ -30,7 +29,10 @@ func killAppCommand(env *ctl.Env) *cobra.Command {
 
 // irreversible returns the plan of a change that cannot be undone. If it has no effect, there is no prompt.
 func irreversible(action string, noEffect bool) ctl.Plan {
-	return ctl.Plan{Action: action, Warning: ctl.If(!noEffect, "this cannot be undone"), Harmless: noEffect}
+	if noEffect {
+		return ctl.Plan{Action: action, Harmless: true}
+	}
+	return ctl.Plan{Action: action, Warning: "this cannot be undone"}
 }
 
 // kill kills an application or a driver through the admin API.
@@ -43,8 +45,10 @@ func kill(ctx context.Context, env *ctl.Env, f ctl.ChangeFlags, kind, name strin
 	return ctl.Change[adminapi.KillResult]{
 		Path: "/v1/kill", Request: &req, DryRun: &req.DryRun, Lookup: "raftctl " + kind + "s",
 		Plan: func(r adminapi.KillResult) ctl.Plan {
-			usage := ctl.If(kind == adminapi.KindApp,
-				ctl.Count(r.Executors, "executor")+", "+ctl.Count(r.Cores, "core"))
+			usage := ""
+			if kind == adminapi.KindApp {
+				usage = ctl.Count(r.Executors, "executor") + ", " + ctl.Count(r.Cores, "core")
+			}
 			return irreversible("kill "+kind+" "+named(r.ID, ctl.Notes(r.Name, r.State, usage)), r.Already)
 		},
 		Result: func(t *ctl.Table, r adminapi.KillResult) {
@@ -65,9 +69,10 @@ func killDriverCommand(env *ctl.Env) *cobra.Command {
 		Example: "  raftctl kill driver driver-20240131093000-0007",
 	}
 	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, id string) error {
-		switch err := g.validate(); {
-		case err != nil:
+		if err := g.validate(); err != nil {
 			return err
+		}
+		switch {
 		case all == (id != ""):
 			return ctl.ExitUsage.Errorf("specify either a driver ID or --all")
 		case g.kind != gatewayAdmin:
@@ -90,11 +95,15 @@ func (g *gateway) kill(ctx context.Context, f ctl.ChangeFlags, id string) error 
 		return err
 	}
 	defer c.Close()
-	plan, send := irreversible("kill all drivers", false), c.KillAll
+	plan := irreversible("kill all drivers", false)
+	send := c.KillAll
 	if id != "" {
 		s, err := c.Status(ctx, id)
-		if err != nil || !s.Found {
-			return cmp.Or(gatewayError(err), unknownDriver(id))
+		if err != nil {
+			return gatewayError(err)
+		}
+		if !s.Found {
+			return unknownDriver(id)
 		}
 		plan = irreversible("kill driver "+named(id, describeState(s)), s.Final())
 		send = func(ctx context.Context) (submit.Kill, error) { return c.Kill(ctx, id) }
@@ -104,9 +113,12 @@ func (g *gateway) kill(ctx context.Context, f ctl.ChangeFlags, id string) error 
 		if err != nil {
 			return gatewayError(err)
 		}
-		if !r.Accepted {
-			err = ctl.ExitError.Errorf("%s rejected the request: %s", r.Master, r.Message)
+		if err := g.env.Print(r, func(t *ctl.Table) { t.Row(r.Message) }); err != nil {
+			return err
 		}
-		return cmp.Or(g.env.Print(r, func(t *ctl.Table) { t.Row(r.Message) }), err)
+		if !r.Accepted {
+			return ctl.ExitError.Errorf("%s rejected the request: %s", r.Master, r.Message)
+		}
+		return nil
 	})
 }

@@ -1,7 +1,6 @@
 package workloads
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -18,30 +17,19 @@ import (
 // maxNameLength is the number of characters of an application's name that a list shows.
 const maxNameLength = 32
 
-// List is a table of workers, applications, executors or drivers. The list commands print it, and top sorts and
-// filters it.
-type List struct {
-	Header []any
-	Rows   [][]any
-	// Total is the number of matching rows, including those beyond --limit.
-	Total int
+// list is a table of workers, applications, executors or drivers.
+type list struct {
+	header []any
+	rows   [][]any
+	// total is the number of matching rows, including those beyond --limit.
+	total int
 }
 
-// Number is a cell that is shown as Text and sorted by Value.
-type Number struct {
-	Value int
-	Text  string
-}
+func (l *list) add(cells ...any) { l.rows = append(l.rows, cells) }
 
-// String returns the text.
-func (n Number) String() string { return n.Text }
-
-func age(then, now int64) Number { return Number{int(now - then), ctl.Since(then, now)} }
-func memory(mb int) Number       { return Number{mb, ctl.Memory(mb)} }
-
-func (l List) print(t *ctl.Table) {
-	t.Row(l.Header...)
-	for _, row := range l.Rows {
+func (l list) print(t *ctl.Table) {
+	t.Row(l.header...)
+	for _, row := range l.rows {
 		t.Row(row...)
 	}
 }
@@ -61,7 +49,7 @@ var queryFlags = map[string]string{
 // bindList makes cmd print a list of its name, with flags for the common query parameters and for filter, if any. An
 // argument selects one object for details, by way of the singular alias.
 func bindList[L, D any](
-	env *ctl.Env, cmd *cobra.Command, filter string, states []string, list func(L, int64) List,
+	env *ctl.Env, cmd *cobra.Command, filter string, states []string, toList func(L, int64) list,
 	details func(*ctl.Table, D),
 ) *cobra.Command {
 	names := strings.Fields("state search since sort limit " + filter)
@@ -76,26 +64,29 @@ func bindList[L, D any](
 				query.Set(strings.Replace(name, "search", "q", 1), f.Value.String())
 			}
 		}
-		switch {
-		case id == "":
-		case details == nil:
-			query.Set(filter, id)
-		case len(query) > 0:
-			return ctl.ExitUsage.Errorf("filters apply only to the list: omit them or %q", id)
-		default:
+		if id != "" && details != nil {
+			if len(query) > 0 {
+				return ctl.ExitUsage.Errorf("filters apply only to the list: omit them or %q", id)
+			}
 			return ctl.Show(ctx, env, "/v1/"+cmd.Aliases[0]+"?id="+url.QueryEscape(id), details)
 		}
+		if id != "" {
+			query.Set(filter, id)
+		}
 		return ctl.Show(ctx, env, "/v1/"+cmd.Name()+"?"+query.Encode(), func(t *ctl.Table, v L) {
-			l := list(v, time.Now().UnixMilli())
+			l := toList(v, time.Now().UnixMilli())
 			t.MaxWidth = env.Width
 			l.print(t)
 			if w, ok := any(v).(adminapi.WorkersResponse); ok && len(w.DrainedHosts) > 0 {
 				t.Notef("draining or drained hosts: %s", ctl.List(ctl.Shorten(w.DrainedHosts)))
 			}
-			if l.Total == 0 {
-				t.Notef("no %s%s", cmd.Name(), ctl.If(len(query) > 0, " match"))
-			} else if l.Total > len(l.Rows) {
-				t.Notef("%d of %d %s shown", len(l.Rows), l.Total, cmd.Name())
+			switch {
+			case l.total == 0 && len(query) > 0:
+				t.Notef("no %s match", cmd.Name())
+			case l.total == 0:
+				t.Notef("no %s", cmd.Name())
+			case l.total > len(l.rows):
+				t.Notef("%d of %d %s shown", len(l.rows), l.total, cmd.Name())
 			}
 		})
 	})
@@ -114,7 +105,11 @@ func describeCommand(env *ctl.Env) *cobra.Command {
 			return err
 		}
 		ref, err := src.Resolve(ctx, name)
-		switch path := "/v1/" + ref.Kind + "?id=" + url.QueryEscape(ref.ID); ref.Kind {
+		if err != nil {
+			return err
+		}
+		path := "/v1/" + ref.Kind + "?id=" + url.QueryEscape(ref.ID)
+		switch ref.Kind {
 		case adminapi.KindApp:
 			return ctl.Show(ctx, env, path, appDetails)
 		case adminapi.KindDriver:
@@ -122,7 +117,7 @@ func describeCommand(env *ctl.Env) *cobra.Command {
 		case adminapi.KindWorker:
 			return ctl.Show(ctx, env, path, workerDetails)
 		}
-		return err
+		return fmt.Errorf("describe %s: unknown kind %q", name, ref.Kind)
 	})
 }
 
@@ -133,32 +128,38 @@ func workersCommand(env *ctl.Env) *cobra.Command {
 		Example: `  raftctl workers --state dead,draining
   raftctl workers --sort -cores_used --limit 10
   raftctl worker w7.example.com`,
-	}, "host", adminapi.WorkerTable.AllStates(), Workers, workerDetails)
+	}, "host", adminapi.WorkerTable.AllStates(), workerList, workerDetails)
 }
 
-// Workers returns the table of "raftctl workers". now is in Unix milliseconds.
-func Workers(v adminapi.WorkersResponse, now int64) List {
-	return List{
-		[]any{"WORKER", "STATE", "CORES", "MEMORY", "EXECUTORS", "DRIVERS", "SPARK", "AGE", "NOTE"},
-		ctl.Map(v.Workers, func(w adminapi.Worker) []any {
-			return []any{
-				w.ID, w.State, Number{w.CoresUsed, fmt.Sprint(w.CoresUsed, "/", w.Cores)},
-				Number{w.MemoryUsedMB, ctl.Memory(w.MemoryUsedMB) + "/" + ctl.Memory(w.MemoryMB)},
-				w.Executors, w.Drivers, strings.TrimPrefix(release(w.SparkVersion, w.WireVersion), "Spark "),
-				age(w.RegisteredMillis, now), workerNote(w),
-			}
-		}),
-		v.Total,
+// workerList returns the table of "raftctl workers". now is in Unix milliseconds.
+func workerList(v adminapi.WorkersResponse, now int64) list {
+	l := list{
+		header: []any{"WORKER", "STATE", "CORES", "MEMORY", "EXECUTORS", "DRIVERS", "SPARK", "AGE", "NOTE"},
+		total:  v.Total,
 	}
+	for _, w := range v.Workers {
+		cores := fmt.Sprint(w.CoresUsed, "/", w.Cores)
+		memory := ctl.Memory(w.MemoryUsedMB) + "/" + ctl.Memory(w.MemoryMB)
+		spark := strings.TrimPrefix(release(w.SparkVersion, w.WireVersion), "Spark ")
+		age := ctl.Since(w.RegisteredMillis, now)
+		l.add(w.ID, w.State, cores, memory, w.Executors, w.Drivers, spark, age, workerNote(w))
+	}
+	return l
 }
 
 func workerNote(w adminapi.Worker) string {
-	return ctl.Notes(ctl.If(w.Draining, drainState(w)), w.Note)
+	if w.Draining {
+		return ctl.Notes(drainState(w), w.Note)
+	}
+	return w.Note
 }
 
 // release returns the Spark version if it is known, or else the releases of the wire version.
 func release(sparkVersion, wireVersion string) string {
-	return cmp.Or(sparkVersion, sparkmsg.ParseWireVersions(wireVersion).Releases())
+	if sparkVersion != "" {
+		return sparkVersion
+	}
+	return sparkmsg.ParseWireVersions(wireVersion).Releases()
 }
 
 func appsCommand(env *ctl.Env) *cobra.Command {
@@ -168,21 +169,27 @@ func appsCommand(env *ctl.Env) *cobra.Command {
 		Example: `  raftctl apps --state waiting --user ann
   raftctl apps --state failed,killed --since 12h
   raftctl app etl`,
-	}, "user", adminapi.AppTable.AllStates(), Apps, appDetails)
+	}, "user", adminapi.AppTable.AllStates(), appList, appDetails)
 }
 
-// Apps returns the table of "raftctl apps".
-func Apps(v adminapi.AppsResponse, now int64) List {
-	return List{
-		[]any{"APPLICATION", "NAME", "STATE", "USER", "CORES", "EXECUTORS", "AGE", "NOTE"},
-		ctl.Map(v.Apps, func(a adminapi.App) []any {
-			return []any{
-				a.ID, ctl.Clip(a.Name, maxNameLength), a.State, a.User, Number{a.Cores, appCores(a)}, a.Executors,
-				age(a.StartMillis, now), cmp.Or(a.WhyWaiting, a.EndReason),
-			}
-		}),
-		v.Total,
+// appList returns the table of "raftctl apps".
+func appList(v adminapi.AppsResponse, now int64) list {
+	l := list{
+		header: []any{"APPLICATION", "NAME", "STATE", "USER", "CORES", "EXECUTORS", "AGE", "NOTE"},
+		total:  v.Total,
 	}
+	for _, a := range v.Apps {
+		name := ctl.Clip(a.Name, maxNameLength)
+		l.add(a.ID, name, a.State, a.User, appCores(a), a.Executors, ctl.Since(a.StartMillis, now), appNote(a))
+	}
+	return l
+}
+
+func appNote(a adminapi.App) string {
+	if a.WhyWaiting != "" {
+		return a.WhyWaiting
+	}
+	return a.EndReason
 }
 
 // appCores formats the cores of an application, and its limit if it has one: "2/4". One that has ended has none.
@@ -190,7 +197,10 @@ func appCores(a adminapi.App) string {
 	if a.EndMillis > 0 {
 		return "-"
 	}
-	return fmt.Sprint(a.Cores) + ctl.If(a.MaxCores > 0, fmt.Sprint("/", a.MaxCores))
+	if a.MaxCores > 0 {
+		return fmt.Sprint(a.Cores, "/", a.MaxCores)
+	}
+	return fmt.Sprint(a.Cores)
 }
 
 func driversCommand(env *ctl.Env) *cobra.Command {
@@ -198,33 +208,44 @@ func driversCommand(env *ctl.Env) *cobra.Command {
 		Use: "drivers [DRIVER]", Aliases: []string{"driver"}, Short: "List cluster-mode drivers, or show one",
 		Example: `  raftctl drivers --state failed,error --since 1d
   raftctl driver driver-20240131093000-0007`,
-	}, "", adminapi.DriverTable.AllStates(), Drivers, driverTable)
+	}, "", adminapi.DriverTable.AllStates(), driverList, driverTable)
 }
 
-// Drivers returns the table of "raftctl drivers".
-func Drivers(v adminapi.DriversResponse, now int64) List {
-	return List{
-		[]any{"DRIVER", "CLASS", "STATE", "CORES", "MEMORY", "WORKER", "AGE", "NOTE"},
-		ctl.Map(v.Drivers, func(d adminapi.Driver) []any {
-			return []any{
-				d.ID, d.MainClass[strings.LastIndex(d.MainClass, ".")+1:], d.State, d.Cores, memory(d.MemoryMB),
-				d.Worker, age(d.SubmittedMillis, now), driverNote(d, now),
-			}
-		}),
-		v.Total,
+// driverList returns the table of "raftctl drivers".
+func driverList(v adminapi.DriversResponse, now int64) list {
+	l := list{header: []any{"DRIVER", "CLASS", "STATE", "CORES", "MEMORY", "WORKER", "AGE", "NOTE"}, total: v.Total}
+	for _, d := range v.Drivers {
+		class := d.MainClass[strings.LastIndex(d.MainClass, ".")+1:]
+		age := ctl.Since(d.SubmittedMillis, now)
+		l.add(d.ID, class, d.State, d.Cores, ctl.Memory(d.MemoryMB), d.Worker, age, driverNote(d, now))
 	}
+	return l
 }
 
 func driverNote(d adminapi.Driver, now int64) string {
-	return ctl.Notes(
-		ctl.If(d.LaunchUnconfirmed, "launch not confirmed yet"),
-		ctl.If(d.KillRequested && d.Active, "being killed"),
-		ctl.If(d.Supervise && d.Active, "supervised"),
-		ctl.If(d.Attempt > 0, fmt.Sprintf("relaunch %d of %s", d.Attempt, d.Predecessor)),
-		cmp.Or(d.WhyWaiting, ctl.If(d.NotBeforeMillis > now, "backing off for "+ctl.Duration(d.NotBeforeMillis-now))),
-		ctl.If(d.Successor != "", "relaunched as "+d.Successor),
-		d.Exception,
-	)
+	var notes []string
+	if d.LaunchUnconfirmed {
+		notes = append(notes, "launch not confirmed yet")
+	}
+	if d.KillRequested && d.Active {
+		notes = append(notes, "being killed")
+	}
+	if d.Supervise && d.Active {
+		notes = append(notes, "supervised")
+	}
+	if d.Attempt > 0 {
+		notes = append(notes, fmt.Sprintf("relaunch %d of %s", d.Attempt, d.Predecessor))
+	}
+	if d.WhyWaiting != "" {
+		notes = append(notes, d.WhyWaiting)
+	} else if d.NotBeforeMillis > now {
+		notes = append(notes, "backing off for "+ctl.Duration(d.NotBeforeMillis-now))
+	}
+	if d.Successor != "" {
+		notes = append(notes, "relaunched as "+d.Successor)
+	}
+	notes = append(notes, d.Exception)
+	return ctl.Notes(notes...)
 }
 
 func executorsCommand(env *ctl.Env) *cobra.Command {
@@ -232,15 +253,13 @@ func executorsCommand(env *ctl.Env) *cobra.Command {
 		Use: "executors [APP]", Short: "List active executors",
 		Example: `  raftctl executors etl
   raftctl executors --search w7.example.com`,
-	}, "app", adminapi.ExecutorTable.AllStates(), executors, nil)
+	}, "app", adminapi.ExecutorTable.AllStates(), executorList, nil)
 }
 
-func executors(v adminapi.ExecutorsResponse, now int64) List {
-	return List{
-		[]any{"APPLICATION", "EXECUTOR", "STATE", "CORES", "MEMORY", "AGE", "WORKER"},
-		ctl.Map(v.Executors, func(e adminapi.Executor) []any {
-			return []any{e.AppID, e.ID, e.State, e.Cores, memory(e.MemoryMB), age(e.StartMillis, now), e.WorkerID}
-		}),
-		v.Total,
+func executorList(v adminapi.ExecutorsResponse, now int64) list {
+	l := list{header: []any{"APPLICATION", "EXECUTOR", "STATE", "CORES", "MEMORY", "AGE", "WORKER"}, total: v.Total}
+	for _, e := range v.Executors {
+		l.add(e.AppID, e.ID, e.State, e.Cores, ctl.Memory(e.MemoryMB), ctl.Since(e.StartMillis, now), e.WorkerID)
 	}
+	return l
 }

@@ -1,7 +1,6 @@
 package workloads
 
 import (
-	"cmp"
 	"context"
 	"maps"
 	"os"
@@ -16,8 +15,8 @@ import (
 	"raftmaster/transport/spark/sparkmsg"
 )
 
-// probeDriverID is an ID that no master assigns. A dry run queries it to find the leader.
-const probeDriverID = "driver-00000000000000-0000"
+// placeholderDriverID is an ID that no master assigns. A dry run queries it to find the leader.
+const placeholderDriverID = "driver-00000000000000-0000"
 
 // openedPackages are the java.base packages that a SparkContext needs opened on Java 17
 // (launcher/JavaModuleOptions.java).
@@ -64,7 +63,8 @@ no other property of that file.`,
 		if resource == "" {
 			return ctl.ExitUsage.Errorf("missing argument: the URL or path of a jar or .py file")
 		}
-		o.job.Resource, o.job.Args = resource, cmd.Flags().Args()[1:]
+		o.job.Resource = resource
+		o.job.Args = cmd.Flags().Args()[1:]
 		return o.run(ctx)
 	})
 	cmd.Args = cobra.ArbitraryArgs
@@ -100,7 +100,8 @@ func (o *submitOptions) buildJob() error {
 		}
 		j.MemoryMB = int(mb)
 	}
-	j.Conf, j.Environment = map[string]string{}, map[string]string{}
+	j.Conf = map[string]string{}
+	j.Environment = map[string]string{}
 	if !o.noSparkEnv {
 		j.Environment = submit.SparkEnvironment(os.Environ())
 	}
@@ -108,8 +109,10 @@ func (o *submitOptions) buildJob() error {
 	if o.kind == submit.GatewayRPC && o.sparkVersion != "" {
 		j.Conf[sparkmsg.ReleaseProperty] = o.sparkVersion
 	}
-	if err := cmp.Or(parsePairs(j.Conf, "--conf", o.conf),
-		parsePairs(j.Environment, "--env", o.environment)); err != nil {
+	if err := parsePairs(j.Conf, "--conf", o.conf); err != nil {
+		return err
+	}
+	if err := parsePairs(j.Environment, "--env", o.environment); err != nil {
 		return err
 	}
 	if err := o.loadSpark(j.Conf); err != nil {
@@ -121,15 +124,23 @@ func (o *submitOptions) buildJob() error {
 	j.LibraryPath = rest.SplitPath(o.libraryPath)
 	j.JavaOptions = rest.SplitCommand(o.javaOptions)
 	if o.javaModules {
-		j.JavaOptions = slices.Concat(
-			[]string{"-XX:+IgnoreUnrecognizedVMOptions"},
-			ctl.Map(openedPackages, func(p string) string { return "--add-opens=java.base/" + p + "=ALL-UNNAMED" }),
-			rest.SplitCommand(cmp.Or(o.javaOptions, j.Conf["spark.driver.extraJavaOptions"])))
+		if o.javaOptions == "" {
+			j.JavaOptions = rest.SplitCommand(j.Conf["spark.driver.extraJavaOptions"])
+		}
+		j.JavaOptions = append(javaModuleOptions(), j.JavaOptions...)
 	}
 	if j.MainClass == "" && strings.HasSuffix(j.Resource, ".jar") && slices.Contains(j.Args, "--class") {
 		return ctl.ExitUsage.Errorf("--class must precede %s; later arguments are passed to the driver", j.Resource)
 	}
 	return gatewayError(j.Validate())
+}
+
+func javaModuleOptions() []string {
+	options := []string{"-XX:+IgnoreUnrecognizedVMOptions"}
+	for _, p := range openedPackages {
+		options = append(options, "--add-opens=java.base/"+p+"=ALL-UNNAMED")
+	}
+	return options
 }
 
 func parsePairs(into map[string]string, flag string, pairs []string) error {
@@ -147,7 +158,13 @@ func (o *submitOptions) run(ctx context.Context) error {
 	if o.kind == gatewayAdmin {
 		return ctl.ExitUsage.Errorf("submit requires --gateway rest or rpc")
 	}
-	if err := cmp.Or(o.gateway.validate(), o.waitFlags.validate(), o.buildJob()); err != nil {
+	if err := o.gateway.validate(); err != nil {
+		return err
+	}
+	if err := o.waitFlags.validate(); err != nil {
+		return err
+	}
+	if err := o.buildJob(); err != nil {
 		return err
 	}
 	c, err := o.connect(ctx, true)
@@ -159,13 +176,14 @@ func (o *submitOptions) run(ctx context.Context) error {
 		o.env.Notef("note: %s must exist on every worker", o.job.Resource)
 	}
 	if o.dryRun {
-		if _, err := c.Status(ctx, probeDriverID); err != nil {
+		if _, err := c.Status(ctx, placeholderDriverID); err != nil {
 			return gatewayError(err)
 		}
 		return o.env.PrintDryRun(ctl.Plan{Action: "submit " + o.job.Resource})
 	}
 	r := submitResult{Gateway: o.kind}
-	if r.Submission, err = c.Submit(ctx, o.job); err != nil {
+	r.Submission, err = c.Submit(ctx, o.job)
+	if err != nil {
 		return gatewayError(err)
 	}
 	if !o.wait {
@@ -175,7 +193,10 @@ func (o *submitOptions) run(ctx context.Context) error {
 		})
 	}
 	o.env.Notef("submitted as %s", r.ID)
-	s, err := o.await(ctx, c, &o.gateway, r.ID)
+	s, outcome := o.await(ctx, c, &o.gateway, r.ID)
 	r.Status = &s
-	return cmp.Or(o.env.Print(r, func(t *ctl.Table) { gatewayDriverTable(t, s) }), err)
+	if err := o.env.Print(r, func(t *ctl.Table) { gatewayDriverTable(t, s) }); err != nil {
+		return err
+	}
+	return outcome
 }

@@ -1,11 +1,9 @@
 package workloads
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
-	"math"
 	"slices"
 	"time"
 
@@ -39,11 +37,19 @@ func (w *waitFlags) validate() error {
 	return nil
 }
 
+// withTimeout applies --wait-timeout to ctx.
+func (w *waitFlags) withTimeout(ctx context.Context) (context.Context, context.CancelFunc) {
+	if w.timeout == 0 {
+		return context.WithCancel(ctx)
+	}
+	return context.WithTimeout(ctx, w.timeout)
+}
+
 // await waits for a driver to finish, following relaunches and reporting each state change. It returns the last known
 // status, and an error unless the driver reached FINISHED.
 func (w *waitFlags) await(ctx context.Context, c submit.Client, g *gateway, id string) (submit.Status, error) {
 	start := time.Now()
-	ctx, cancel := context.WithTimeout(ctx, cmp.Or(w.timeout, math.MaxInt64))
+	ctx, cancel := w.withTimeout(ctx)
 	defer cancel()
 	s, err := submit.Wait(ctx, c, id, submit.WaitOptions{
 		Poll: w.poll, Successor: g.successor,
@@ -73,26 +79,34 @@ func (w *waitFlags) await(ctx context.Context, c submit.Client, g *gateway, id s
 // waitCommand returns the command that waits for a driver through the same gateway. It lists all masters, because the
 // leader may change.
 func (g *gateway) waitCommand(id string) string {
-	flags := ctl.If(g.kind != gatewayAdmin, fmt.Sprintf("--gateway %s --masters %s ", g.kind, g.masters))
-	return "raftctl driver-status " + flags + id + " --wait"
+	if g.kind == gatewayAdmin {
+		return "raftctl driver-status " + id + " --wait"
+	}
+	return fmt.Sprintf("raftctl driver-status --gateway %s --masters %s %s --wait", g.kind, g.masters, id)
 }
 
 func finalStateError(s submit.Status) error {
-	code, hint := ctl.ExitError, ""
-	switch {
-	case s.State == submit.StateFinished:
+	if s.State == submit.StateFinished {
 		return nil
-	case s.State == submit.StateKilled:
-		code = ctl.ExitUnhealthy
-	case s.State == submit.StateRelaunching:
-		code, hint = ctl.ExitUnhealthy, "find its new ID in raftctl drivers"
-	case s.State == submit.StateUnknown:
-		hint = "it may have succeeded; check its output before you submit it again"
-	// with a message, ERROR means that it never ran and has no log
-	case s.State != submit.StateError || s.Message == "":
-		hint = "read its stderr (stdout for Python) with raftctl logs " + s.ID + ", or in the web UI of its worker"
 	}
-	return ctl.WithHint(code.Errorf("driver %s is %s", s.ID, named(s.State, s.Message)), hint)
+	code := ctl.ExitError
+	if s.State == submit.StateKilled || s.State == submit.StateRelaunching {
+		code = ctl.ExitUnhealthy
+	}
+	return ctl.WithHint(code.Errorf("driver %s is %s", s.ID, named(s.State, s.Message)), finalStateHint(s))
+}
+
+func finalStateHint(s submit.Status) string {
+	neverRan := s.State == submit.StateError && s.Message != ""
+	switch {
+	case s.State == submit.StateKilled, neverRan:
+		return ""
+	case s.State == submit.StateRelaunching:
+		return "find its new ID in raftctl drivers"
+	case s.State == submit.StateUnknown:
+		return "it may have succeeded; check its output before you submit it again"
+	}
+	return "read its stderr (stdout for Python) with raftctl logs " + s.ID + ", or in the web UI of its worker"
 }
 
 // adminDrivers implements the part of submit.Client that waiting needs on top of the admin API.
@@ -149,7 +163,10 @@ func (g *gateway) successor(ctx context.Context, id string) (string, error) {
 	}
 	s, err := adminDrivers{env: g.env, client: client}.Status(ctx, id)
 	if err != nil {
-		return "", cmp.Or(sparkSuccessorError(ctx, client, id), err)
+		if sparkErr := sparkSuccessorError(ctx, client, id); sparkErr != nil {
+			return "", sparkErr
+		}
+		return "", err
 	}
 	if !s.Found {
 		return "", &submit.NoSuccessorError{Text: "the driver is unknown at " + ctl.List(client.Endpoints)}
@@ -174,10 +191,11 @@ func sparkSuccessorError(ctx context.Context, client *adminapi.Client, id string
 		if i < 0 {
 			continue
 		}
+		old := completed[i]
 		var candidates []string
 		for _, d := range append(r.Value.ActiveDrivers, completed...) {
-			if old := completed[i]; d.ID != id && d.MainClass == old.MainClass && d.Cores == old.Cores &&
-				d.Memory == old.Memory && d.StartTime >= old.StartTime {
+			isAlike := d.MainClass == old.MainClass && d.Cores == old.Cores && d.Memory == old.Memory
+			if d.ID != id && isAlike && d.StartTime >= old.StartTime {
 				candidates = append(candidates, d.ID)
 			}
 		}

@@ -1,7 +1,6 @@
 package workloads
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -61,7 +60,11 @@ func whyTable(t *ctl.Table, v adminapi.WhyResponse) {
 		t.Row("HELD BY", "NAME", "HOLDS")
 	}
 	for _, h := range v.Holders {
-		t.Row(h.ID, h.Name, h.String()+ctl.If(h.Unlimited, " (no core limit)"))
+		holds := h.String()
+		if h.Unlimited {
+			holds += " (no core limit)"
+		}
+		t.Row(h.ID, h.Name, holds)
 	}
 	if len(v.Profiles) > 0 {
 		t.Row()
@@ -74,14 +77,19 @@ func whyTable(t *ctl.Table, v adminapi.WhyResponse) {
 
 // byLimit formats the number of workers for each limit: "cores: 1, memory: 2".
 func byLimit(workers map[string]int) string {
-	return ctl.List(ctl.Map(slices.Sorted(maps.Keys(workers)), func(limit string) string {
-		return fmt.Sprint(limit, ": ", workers[limit])
-	}))
+	var counts []string
+	for _, limit := range slices.Sorted(maps.Keys(workers)) {
+		counts = append(counts, fmt.Sprint(limit, ": ", workers[limit]))
+	}
+	return ctl.List(counts)
 }
 
 // named formats an ID with its optional description: "app-1 (Pi)".
 func named(id, description string) string {
-	return id + ctl.If(description != "", " ("+description+")")
+	if description == "" {
+		return id
+	}
+	return id + " (" + description + ")"
 }
 
 func resources(cores, memoryMB int, custom []adminapi.ResourceRequest) string {
@@ -89,5 +97,8 @@ func resources(cores, memoryMB int, custom []adminapi.ResourceRequest) string {
 }
 
 func limit(n int64) string {
-	return cmp.Or(ctl.If(n == adminapi.Unlimited, "unlimited"), fmt.Sprint(n))
+	if n == adminapi.Unlimited {
+		return "unlimited"
+	}
+	return fmt.Sprint(n)
 }

@@ -22,11 +22,11 @@ import (
 // maxResponseBytes is how much of an HTTP response is examined.
 const maxResponseBytes = 4 << 10
 
-// anyServer accepts every certificate, as an intruder would. A probe sends no secret.
+// anyServer accepts every certificate, as an intruder would. A port check sends no secret.
 func anyServer() *tls.Config { return &tls.Config{InsecureSkipVerify: true} }
 
-// probeSparkRPC asks whether an endpoint exists. Spark's TLS does not authenticate clients, so it tries that too.
-func probeSparkRPC(ctx context.Context, address string) (result, detail string) {
+// checkSparkRPC asks whether an endpoint exists. Spark's TLS does not authenticate clients, so it tries that too.
+func checkSparkRPC(ctx context.Context, address string) (result, detail string) {
 	result, detail = askWithoutSecret(ctx, address, new(net.Dialer).DialContext)
 	if result == unchecked {
 		overTLS, why := askWithoutSecret(ctx, address, (&tls.Dialer{Config: anyServer()}).DialContext)
@@ -77,9 +77,9 @@ func checkExistence(conn net.Conn, version sparkmsg.WireVersion) (frame.Frame, e
 	return frame.NewReader(conn).Next()
 }
 
-// probeRaft starts the handshake between masters. Any other refusal than that of authentication depends only on names
+// checkRaft starts the handshake between masters. Any other refusal than that of authentication depends only on names
 // and IDs, which an intruder can copy.
-func probeRaft(ctx context.Context, address string) (result, detail string) {
+func checkRaft(ctx context.Context, address string) (result, detail string) {
 	_, err := raftnet.Network{}.Probe(ctx, address, raftnet.Hello{Address: "raftctl security check"})
 	switch {
 	case errors.Is(err, raftnet.ErrAuthentication):
@@ -90,21 +90,21 @@ func probeRaft(ctx context.Context, address string) (result, detail string) {
 	return unchecked, ctl.Reason(err)
 }
 
-// probeREST asks for the status of a driver that does not exist. A standby responds with an error, but in the protocol.
-func probeREST(ctx context.Context, baseURL string) (result, detail string) {
-	return probeHTTP(ctx, baseURL, "/v1/submissions/status/security-check", "accepts submissions",
+// checkREST asks for the status of a driver that does not exist. A standby responds with an error, but in the protocol.
+func checkREST(ctx context.Context, baseURL string) (result, detail string) {
+	return checkHTTP(ctx, baseURL, "/v1/submissions/status/security-check", "accepts submissions",
 		"a JWS (spark.master.rest.filters)",
 		func(_ int, body []byte) bool { return bytes.Contains(body, []byte("serverSparkVersion")) })
 }
 
-// probeWeb requests the state of a master or worker. No setting protects that and leaves changes unprotected.
-func probeWeb(ctx context.Context, baseURL string) (result, detail string) {
-	return probeHTTP(ctx, baseURL, "/json/", "serves its pages", "a token",
+// checkWeb requests the state of a master or worker. No setting protects that and leaves changes unprotected.
+func checkWeb(ctx context.Context, baseURL string) (result, detail string) {
+	return checkHTTP(ctx, baseURL, "/json/", "serves its pages", "a token",
 		func(status int, _ []byte) bool { return status == http.StatusOK })
 }
 
-// probeHTTP sends a GET request, following redirects. served reports whether a response is the real content.
-func probeHTTP(
+// checkHTTP sends a GET request, following redirects. served reports whether a response is the real content.
+func checkHTTP(
 	ctx context.Context, baseURL, path, exposure, credential string, served func(status int, body []byte) bool,
 ) (result, detail string) {
 	req, err := http.NewRequestWithContext(ctx, http.MethodGet, strings.TrimRight(baseURL, "/")+path, nil)
@@ -129,7 +129,10 @@ func probeHTTP(
 	body, _ := io.ReadAll(io.LimitReader(resp.Body, maxResponseBytes)) // a partial body is enough
 	switch {
 	case resp.StatusCode == http.StatusUnauthorized, resp.StatusCode == http.StatusForbidden:
-		return closed, "requires " + credential + ctl.If(resp.TLS == nil, ", but is not encrypted")
+		if resp.TLS == nil {
+			return closed, "requires " + credential + ", but is not encrypted"
+		}
+		return closed, "requires " + credential
 	case served(resp.StatusCode, body):
 		return open, exposure
 	}
