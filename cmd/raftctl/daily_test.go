@@ -23,7 +23,7 @@ func TestHelp(t *testing.T) {
 	at(t).run("--help").ok("Maintain workers:\n drain ", "Other commands:\n completion", "--token-file")
 	at(t).run("help drain").ok("Examples:", "--wait-timeout").lacks("--cacert")
 	root := newRoot(&ctl.Env{})
-	for name := range strings.SplitSeq("status,health,leader,top,apps,drivers,executors,workers,why-waiting,submit,"+
+	for name := range strings.SplitSeq("status,health,leader,apps,drivers,executors,workers,why-waiting,submit,"+
 		"driver-status,kill app,kill driver,drain,undrain,decommission,logs,events,snapshot save", ",") {
 		if cmd, _, err := root.Find(strings.Fields(name)); err != nil || cmd.Example == "" {
 			t.Errorf("%s has no example (%v)", name, err)

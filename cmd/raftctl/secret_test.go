@@ -56,7 +56,9 @@ func TestRPCCommandsUseSparkSecuritySettings(t *testing.T) {
 	if _, err := testApp.Register(t.Context(), []string{c.Masters[0].String()}, "test"); err != nil {
 		t.Errorf("register the test application of a drill: %v", err)
 	}
-	right.run("load --yes --workers 2 --apps 1 --executors 1 --phases apps", masters).ok("2 workers")
+	// The executor must not fit on w, where load would never see it.
+	right.run("load --yes --workers 2 --apps 1 --executors 1 --executor-memory 8192 --phases apps", masters).
+		ok("2 workers")
 }
 
 func TestSubmitForwardsSecuritySettingsWithoutTheSecret(t *testing.T) {

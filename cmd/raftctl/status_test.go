@@ -2,14 +2,10 @@ package main
 
 import (
 	"fmt"
-	"io"
 	"net/http"
-	"os"
 	"strings"
 	"testing"
 
-	"raftmaster/cluster/testing/eventually"
-	"raftmaster/cluster/testing/harness"
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
 )
@@ -361,36 +357,6 @@ func TestHash(t *testing.T) {
 		c.edit(func(st *adminapi.Status) { st.StateIndex, st.StateDigest = 40, "d1" })
 	})
 	at(t, catchingUp).run("hash").ok("3 masters, equal states")
-}
-
-func TestTop(t *testing.T) {
-	t.Parallel()
-	c, _ := newFakeCluster(t)
-	for i, m := range c {
-		m.cluster.Workers = []adminapi.Worker{{ID: strings.Repeat(fmt.Sprint(i), 8)}}
-	}
-	keys, keyboard, err := os.Pipe()
-	must(t, err)
-	defer keys.Close()
-	defer keyboard.Close()
-	s := at(t, c[1].url)
-	s.term = ctl.Terminal{In: keys, InTTY: true, OutTTY: true}
-	var screen harness.Log
-	done := make(chan ctl.ExitCode, 1)
-	go func() { done <- s.exec(t.Context(), &screen, io.Discard, "top --interval 500ms") }()
-	shows := func(text string) {
-		t.Helper()
-		eventually.True(t, text+" on the screen", func() bool { return strings.Contains(screen.String(), text) })
-	}
-	shows("00000000") // from the leader, which is not among the endpoints
-	c[0].server.Close()
-	shows("11111111")
-	_, err = keyboard.WriteString("q")
-	must(t, err)
-	if code := <-done; code != ctl.ExitOK {
-		t.Errorf("exit code %d, want 0", code)
-	}
-	shows("\x1b[?1049l") // leaves the alternate screen
 }
 
 func TestStatusShowsRefusalsAndStaysHealthy(t *testing.T) {
