@@ -118,8 +118,8 @@ func TestG60_UnplaceableDriversFillOnlyTheirOwnShare(t *testing.T) {
 	if b := w.view().LargestBudget(); b.Source != floodHost || !b.Crowded() || b.Held > testBudget/2 {
 		t.Errorf("largest budget is %+v, want that of the flood, nearly half of the limit", b)
 	}
-	if n := len(committed[fsm.SubmitDriver](w)); n != w.view().Totals().DriversWaiting || w.core.term.ledger.total != 0 {
-		t.Errorf("%d submissions reached the log, and %d bytes are reserved", n, w.core.term.ledger.total)
+	if n := len(committed[fsm.SubmitDriver](w)); n != w.view().Totals().DriversWaiting || w.core.term.budget.total != 0 {
+		t.Errorf("%d submissions reached the log, and %d bytes are reserved", n, w.core.term.budget.total)
 	}
 	w.failover(budgetOf(testBudget))
 	wantRefusal(t, w.submitFrom(floodHost, hugeDriver).Message)
@@ -315,7 +315,7 @@ func TestWaitingMessagesAreChargedToTheirSource(t *testing.T) {
 			t.Errorf("request from another address: %v", err)
 		}
 	})
-	if l := w.core.term.ledger; l.total != 0 || len(l.held) != 0 {
+	if l := w.core.term.budget; l.total != 0 || len(l.held) != 0 {
 		t.Errorf("after the commits, %d bytes are reserved: %v", l.total, l.held)
 	}
 }

@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"bytes"
 	"cmp"
 	"maps"
 	"slices"
@@ -23,10 +22,18 @@ const (
 // A driver registers at 0, 20 and 40 s and gives up at 60 s (B-106), so it would fail after an outage of 45 s although
 // the masters are back. Its connections stay open, though, so a standby can register it once elected (S22, G-03).
 type registrationBuffer struct {
-	*env
+	log    *logger
+	clock  Clock
+	budget *budgetTracker
+
 	entries   map[sparkmsg.Address]*bufferedRegistration // by driver address
-	ledger    *ledger
 	nextSweep time.Time
+}
+
+func newRegistrationBuffer(log *logger, clock Clock, budget *budgetTracker) *registrationBuffer {
+	return &registrationBuffer{
+		log: log, clock: clock, budget: budget, entries: map[sparkmsg.Address]*bufferedRegistration{},
+	}
 }
 
 type bufferedRegistration struct {
@@ -41,17 +48,20 @@ func (b *registrationBuffer) add(reg *appRegistration) {
 		return
 	}
 	addr := reg.driver.addr
-	if old := b.entries[addr]; old != nil && old.src.conn.ID() != reg.src.conn.ID() && !old.src.conn.IsClosed() {
+	old := b.entries[addr]
+	if old != nil && !sameConn(old.src.conn, reg.src.conn) && !old.src.conn.IsClosed() {
 		return
 	}
 	b.remove(addr)
-	held, err := b.ledger.reserve(reg.src.conn.RemoteHost(), requestBytes+cap(reg.payload))
+	held, err := b.budget.reserve(reg.src.conn.RemoteHost(), requestBytes+cap(reg.payload))
 	if err != nil {
-		b.refused(reg.src.conn, "RegisterApplication", err.Error())
+		b.log.refused(reg.src.conn, "RegisterApplication", err.Error())
 		return
 	}
-	entry := &bufferedRegistration{*reg, b.now()}
-	entry.desc, entry.buffered, entry.held = nil, true, held
+	entry := &bufferedRegistration{appRegistration: *reg, since: b.clock.Now()}
+	entry.desc = nil
+	entry.buffered = true
+	entry.held = held
 	b.entries[addr] = entry
 }
 
@@ -65,12 +75,18 @@ func (b *registrationBuffer) remove(addr sparkmsg.Address) {
 // entryOf returns the registration that arrived on the message's connection, or that is for the address to which the
 // connection is attached, or nil.
 func (b *registrationBuffer) entryOf(src source) *bufferedRegistration {
-	addr := cmp.Or(src.address(), src.from)
+	addr := src.address()
+	if addr == nil {
+		addr = src.from
+	}
 	if addr == nil {
 		return nil
 	}
 	entry := b.entries[*addr]
-	if entry == nil || entry.src.conn.IsClosed() || entry.src.conn.ID() != src.conn.ID() && !src.isAt(*addr) {
+	if entry == nil || entry.src.conn.IsClosed() {
+		return nil
+	}
+	if !sameConn(entry.src.conn, src.conn) && !src.isAt(*addr) {
 		return nil
 	}
 	return entry
@@ -92,51 +108,12 @@ func (b *registrationBuffer) expire(now time.Time) {
 // fromNewDriver reports whether the registration cannot come from the driver of holder, the application at the same
 // address: that driver has not confirmed its ID, and would repeat its description byte for byte.
 func (e *bufferedRegistration) fromNewDriver(holder *fsm.Application) bool {
-	return !holder.Confirmed && !bytes.Equal(e.payload, holder.Payload)
+	return !holder.Confirmed && !e.repeats(holder)
 }
 
-// queryBufferedDrivers sends MasterChanged to each driver with a buffered registration. Only the response shows whether
-// another leader has registered the driver meanwhile, because its application may have been removed from the state.
-func (r *appRegistry) queryBufferedDrivers() {
-	r.buffer.expire(r.now())
-	entries := slices.SortedFunc(maps.Values(r.buffer.entries), func(a, b *bufferedRegistration) int {
-		return cmp.Compare(a.driver.addr.String(), b.driver.addr.String())
+// sorted returns the entries by address, which is the fixed order that the simulator needs.
+func (b *registrationBuffer) sorted() []*bufferedRegistration {
+	return slices.SortedFunc(maps.Values(b.entries), func(x, y *bufferedRegistration) int {
+		return cmp.Compare(x.driver.addr.String(), y.driver.addr.String())
 	})
-	for _, entry := range entries {
-		// If an application holds the address, the takeover sends MasterChanged there anyway.
-		if holder := r.view().ApplicationAt(entry.driver.addr); holder == nil {
-			r.sendIfLeader(entry.src, endpointAppClient, r.cfg.masterChanged())
-		} else if !entry.fromNewDriver(holder) {
-			r.buffer.remove(entry.driver.addr)
-		}
-	}
-}
-
-// resumeRegistration continues the buffered registration of a driver that has acknowledged MasterChanged without an ID,
-// and reports whether there was one.
-func (r *appRegistry) resumeRegistration(src source) bool {
-	entry := r.buffer.entryOf(src)
-	if entry == nil {
-		return false
-	}
-	addr := entry.driver.addr
-	holder := r.view().ApplicationAt(addr)
-	if holder == nil && entry.src.conn.ID() != src.conn.ID() || holder != nil && !entry.fromNewDriver(holder) {
-		return false
-	}
-	r.buffer.remove(addr)
-	reg := &entry.appRegistration
-	desc, err := sparkmsg.ParseApplicationDescription(reg.payload)
-	if err != nil {
-		r.log.Error("failed to decode buffered registration", "driver", addr, "error", err)
-		return true
-	}
-	reg.desc = schedulingFields(desc)
-	r.log.Info("registering buffered application", "driver", addr, "waited", r.now().Sub(entry.since))
-	if holder != nil && src.isAt(addr) {
-		r.resolveAddressConflict(reg, holder)
-	} else {
-		r.claimAddress(reg)
-	}
-	return true
 }

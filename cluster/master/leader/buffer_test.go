@@ -28,8 +28,8 @@ func TestS22_G03_RegistrationDuringOutageIsResumed(t *testing.T) {
 	a.wantState(fsm.AppWaiting)
 	a.acknowledge()
 	wantLen(t, "registrations", committed[fsm.RegisterApplication](w), 1)
-	if len(w.core.buffer.entries) != 0 || w.core.buffer.ledger.total != 0 {
-		t.Errorf("%d registrations, %d bytes are still buffered", len(w.core.buffer.entries), w.core.buffer.ledger.total)
+	if len(w.core.buffer.entries) != 0 || w.core.buffer.budget.total != 0 {
+		t.Errorf("%d registrations, %d bytes are still buffered", len(w.core.buffer.entries), w.core.buffer.budget.total)
 	}
 }
 
@@ -207,8 +207,8 @@ func TestS22_BufferIsBounded(t *testing.T) {
 		}
 	}
 	w.advance(registrationTimeout)
-	if len(w.core.buffer.entries) != 0 || w.core.buffer.ledger.total != 0 {
+	if len(w.core.buffer.entries) != 0 || w.core.buffer.budget.total != 0 {
 		t.Errorf("%d registrations, %d bytes are buffered after their time",
-			len(w.core.buffer.entries), w.core.buffer.ledger.total)
+			len(w.core.buffer.entries), w.core.buffer.budget.total)
 	}
 }

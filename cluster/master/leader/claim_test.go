@@ -27,7 +27,7 @@ func (l *eventLog) has(kind, text string, conn Conn) bool {
 
 func (w *world) recordEvents() *eventLog {
 	log := &eventLog{}
-	w.core.deps.Observer = log
+	w.observer.Observer = log
 	return log
 }
 
@@ -245,7 +245,7 @@ func TestOnlyUndialablePeerIsInvitedOnItsOwnConnection(t *testing.T) {
 		w.advance(minAnnounceInterval)
 		invited := len(pushed[*sparkmsg.MasterChanged](a.conn)) > 0
 		a.acknowledge()
-		if attached := w.core.term.apps.sessions[a.id].attached; invited != want || attached != want {
+		if attached := w.core.term.apps.sessions[a.id].attached(); invited != want || attached != want {
 			t.Errorf("probe %v: invited %v, attached %v, want %v", result, invited, attached, want)
 		}
 	}

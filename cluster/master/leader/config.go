@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"cmp"
 	"time"
 
 	"raftmaster/cluster/security/redact"
@@ -70,10 +69,18 @@ type Config struct {
 const defaultMaxMessageDelay = 36 * time.Second
 
 func (c Config) withDefaults() Config {
-	c.MaxMessageDelay = cmp.Or(c.MaxMessageDelay, defaultMaxMessageDelay)
-	c.RecoveryTimeout = cmp.Or(c.RecoveryTimeout, c.WorkerTimeout)
-	c.DefaultCores = cmp.Or(c.DefaultCores, fsm.UnlimitedCores)
-	c.Location = cmp.Or(c.Location, time.Local)
+	if c.MaxMessageDelay == 0 {
+		c.MaxMessageDelay = defaultMaxMessageDelay
+	}
+	if c.RecoveryTimeout == 0 {
+		c.RecoveryTimeout = c.WorkerTimeout
+	}
+	if c.DefaultCores == 0 {
+		c.DefaultCores = fsm.UnlimitedCores
+	}
+	if c.Location == nil {
+		c.Location = time.Local
+	}
 	c.Settings.DriverRelaunchDelayMillis = c.RelaunchDelay.Milliseconds()
 	return c
 }

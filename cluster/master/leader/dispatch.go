@@ -17,7 +17,7 @@ var (
 // are consistent with the message.
 func (c *Core) OneWay(conn Conn, from *sparkmsg.Address, versions sparkmsg.WireVersionSet, msg sparkmsg.Message) {
 	msg = encodeDescription(msg, c.cfg.Redactor)
-	c.causedBy(conn.RemoteAddr(), func() { c.oneWay(source{conn, from, versions}, msg) })
+	c.log.causedBy(conn.RemoteAddr(), func() { c.oneWay(source{conn, from, versions}, msg) })
 	c.flush()
 }
 
@@ -31,16 +31,11 @@ func (c *Core) oneWay(src source, msg sparkmsg.Message) {
 	}
 	switch m := msg.(type) {
 	case *sparkmsg.RegisterWorker:
-		c.log.InfoThrottled(
-			fmt.Sprintf("Registering worker %s:%d with %d cores, %d MiB RAM", m.Host, m.Port, m.Cores, m.Memory),
-			"worker_id", m.ID)
-		t.workers.register(src, m)
+		t.workerRegistry.register(src, m)
 	case *sparkmsg.Heartbeat:
-		t.workers.heartbeat(src, m)
+		t.workerMonitor.heartbeat(src, m)
 	case *sparkmsg.WorkerDecommissioning:
-		if w := t.view().LiveWorker(m.ID); w == nil || t.claims.authorize(src, w.Address, m) {
-			t.workers.decommissioning(m.ID)
-		}
+		t.workerMonitor.decommissioning(src, m)
 	case *sparkmsg.WorkerLatestState:
 		if !t.claims.answerChallenge(src, m) {
 			t.reconciler.latestState(src, m)
@@ -49,21 +44,19 @@ func (c *Core) oneWay(src source, msg sparkmsg.Message) {
 		t.claims.acceptInvitation(src)
 		t.reconciler.schedulerState(src, m)
 	case *encodedRegistration:
-		t.apps.register(src, m)
+		t.appRegistry.register(src, m)
 	case *sparkmsg.UnregisterApplication:
-		if app := t.view().ActiveApplication(m.AppID); app == nil || t.claims.authorize(src, app.Driver, m) {
-			t.apps.unregister(m.AppID)
-		}
+		t.appRegistry.unregister(src, m)
 	case *sparkmsg.MasterChangeAcknowledged:
 		t.claims.acceptInvitation(src)
-		t.apps.masterChangeAcknowledged(src, m)
+		t.appRegistry.masterChangeAcknowledged(src, m)
 	case *sparkmsg.ExecutorStateChanged: // from Spark 3.1; the worker's next report repairs a lost update
-		t.apps.executorStateChanged(src, m, func(sparkmsg.Message, error) {})
+		t.executors.stateChanged(src, m, func(sparkmsg.Message, error) {})
 	case *sparkmsg.DriverStateChanged:
-		t.drivers.stateChanged(src, m)
+		t.driverMonitor.stateChanged(src, m)
 	default:
 		c.log.WarnThrottled("Unsupported message", "message", msg.MessageName())
-		c.refused(src.conn, msg.MessageName(), "raftmaster does not support this one-way message")
+		c.log.refused(src.conn, msg.MessageName(), "raftmaster does not support this one-way message")
 	}
 }
 
@@ -80,18 +73,20 @@ func (c *Core) standbyOneWay(src source, msg sparkmsg.Message) {
 		src.push(endpointWorker, &sparkmsg.MasterInStandby{})
 	case *encodedRegistration:
 		// A standby does not respond: the driver tries all masters and takes the first response (B-107).
-		if reg, err := newAppRegistration(src, m); err == nil {
-			c.reach.probeFromStandby(reg.driver)
-			if m.err == nil {
-				c.buffer.add(reg)
-			}
+		reg, err := newAppRegistration(src, m)
+		if err != nil {
+			return // The leader records the refusal.
+		}
+		c.reach.probeFromStandby(reg.driver)
+		if m.err == nil {
+			c.buffer.add(reg)
 		}
 	}
 }
 
 // Ask handles a request. It calls reply exactly once, now or later.
 func (c *Core) Ask(conn Conn, from *sparkmsg.Address, msg sparkmsg.Message, reply func(sparkmsg.Message, error)) {
-	c.causedBy(conn.RemoteAddr(), func() { c.ask(source{conn, from, conn.WireVersions()}, msg, reply) })
+	c.log.causedBy(conn.RemoteAddr(), func() { c.ask(source{conn, from, conn.WireVersions()}, msg, reply) })
 	c.flush()
 }
 
@@ -111,27 +106,16 @@ func (c *Core) ask(src source, msg sparkmsg.Message, reply replyFunc) {
 	// leads.
 	switch m := msg.(type) {
 	case *sparkmsg.ExecutorStateChanged:
-		t.apps.executorStateChanged(src, m, reply)
+		t.executors.stateChanged(src, m, reply)
 	case *sparkmsg.RequestExecutors:
-		if !t.apps.authorizeRequest(src, m.AppID, m, reply) {
-			return
-		}
-		name := m.MessageName() + " of " + m.AppID // The callback must not keep the decoded profiles.
-		t.apps.requestExecutors(m, func(resp sparkmsg.Message, err error) {
-			if errors.Is(err, fsm.ErrOverBudget) || isPermanent(err) { // The driver only logs the error, and waits.
-				c.refused(conn, name, err.Error())
-			}
-			reply(resp, err)
-		})
+		t.executors.request(src, m, reply)
 	case *sparkmsg.KillExecutors:
-		if t.apps.authorizeRequest(src, m.AppID, m, reply) {
-			t.apps.killExecutors(m, reply)
-		}
+		t.executors.kill(src, m, reply)
 	case *sparkmsg.RequestMasterState: // raftctl migrate is looking for Spark's master, which is no fault to record.
 		reply(nil, errUnsupported)
 	default:
 		c.log.WarnThrottled("Unsupported request", "message", msg.MessageName())
-		c.refused(conn, msg.MessageName(), errUnsupported.Error())
+		c.log.refused(conn, msg.MessageName(), errUnsupported.Error())
 		reply(nil, fmt.Errorf("%w: %s", errUnsupported, msg.MessageName()))
 	}
 }
@@ -150,7 +134,7 @@ func (c *Core) clientRequest(conn Conn, from *sparkmsg.Address, msg sparkmsg.Mes
 			if s.ID != "" {
 				resp.DriverID = &s.ID
 			} else if err == nil {
-				c.refused(conn, m.MessageName(), s.Message)
+				c.log.refused(conn, m.MessageName(), s.Message)
 			}
 			replyToClient(reply, resp, &resp.Message, "accept driver submissions", err)
 		})
@@ -162,7 +146,7 @@ func (c *Core) clientRequest(conn Conn, from *sparkmsg.Address, msg sparkmsg.Mes
 	case *sparkmsg.RequestKillAllDrivers:
 		c.KillAllDrivers(func(k DriverKill, err error) {
 			if k.Success {
-				c.event(fsm.EventClient, "", "killall", viaRPC)
+				c.log.event(fsm.EventClient, "", "killall", viaRPC)
 			}
 			resp := &sparkmsg.KillAllDriversResponse{Success: k.Success, Message: k.Message}
 			replyToClient(reply, resp, &resp.Message, "kill drivers", err)
@@ -186,13 +170,13 @@ func (c *Core) clientRequest(conn Conn, from *sparkmsg.Address, msg sparkmsg.Mes
 				reply(nil, err)
 				return
 			}
-			c.event(fsm.EventClient, "", "clear", viaRPC)
+			c.log.event(fsm.EventClient, "", "clear", viaRPC)
 			reply(&sparkmsg.Boolean{Value: true}, nil)
 		})
 	case *sparkmsg.RequestReadyz:
 		respond := func(ready bool) { reply(&sparkmsg.Boolean{Value: ready}, nil) }
 		if c.ready() {
-			c.term.confirm(respond)
+			c.term.leadership.confirm(respond)
 		} else {
 			respond(false)
 		}
@@ -218,6 +202,7 @@ func replyToClient(reply replyFunc, resp sparkmsg.Message, text *string, action 
 func (c *Core) ConnClosed(addr sparkmsg.Address, last bool) {
 	c.buffer.remove(addr)
 	if c.term != nil {
-		c.term.liveness.connClosed(addr, last)
+		c.term.workerMonitor.connClosed(addr, last)
+		c.term.appMonitor.connClosed(addr, last)
 	}
 }

@@ -186,7 +186,7 @@ func TestRejectedCommandFailsRequest(t *testing.T) {
 func TestObserverReceivesCommits(t *testing.T) {
 	w := newWorld(t)
 	o := &recordingObserver{}
-	w.core.deps.Observer = o
+	w.observer.Observer = o
 	w.joined(1)
 	w.joinedApp(1)
 	for _, want := range []string{"committed RegisterWorker", "committed RegisterApplication",

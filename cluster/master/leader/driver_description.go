@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"slices"
@@ -25,7 +24,7 @@ const (
 )
 
 // submitCommand validates a submission and builds its command, without a Meta. It may modify req.Desc.
-func (c *Config) submitCommand(req DriverRequest, log logger) (cmd fsm.SubmitDriver, err error) {
+func (c *Config) submitCommand(req DriverRequest, log *logger) (cmd fsm.SubmitDriver, err error) {
 	desc := req.Desc
 	if desc == nil {
 		return cmd, errors.New("driver description is missing")
@@ -75,7 +74,10 @@ func (req *DriverRequest) inspectEncoding() error {
 	if req.encoded.err != nil {
 		return req.encoded.err
 	}
-	req.WireVersions = cmp.Or(req.encoded.versions.Intersect(req.WireVersions), req.encoded.versions)
+	req.WireVersions = req.encoded.versions.Intersect(req.WireVersions)
+	if req.WireVersions.IsEmpty() {
+		req.WireVersions = req.encoded.versions
+	}
 	for _, opt := range req.Desc.Command.JavaOpts {
 		if release, ok := strings.CutPrefix(opt, releaseOption); ok {
 			req.WireVersions = sparkmsg.WireVersionsForNumber(release).Intersect(req.WireVersions)
@@ -93,12 +95,14 @@ func (req *DriverRequest) inspectEncoding() error {
 
 // payloadWithAllMasters encodes the description with all masters in spark.master. A driver outlives the leader that
 // launched it, so it must know every master, even if its submitter did not (S12).
-func (c *Config) payloadWithAllMasters(req DriverRequest, log logger) ([]byte, error) {
-	opts, changed := slices.Clone(req.Desc.Command.JavaOpts), false
+func (c *Config) payloadWithAllMasters(req DriverRequest, log *logger) ([]byte, error) {
+	opts := slices.Clone(req.Desc.Command.JavaOpts)
+	changed := false
 	for i, opt := range opts {
 		if url, ok := strings.CutPrefix(opt, masterOption); ok {
 			if full, ok := completeMasters(url, c.Masters); ok {
-				opts[i], changed = masterOption+full, true
+				opts[i] = masterOption + full
+				changed = true
 			}
 		}
 	}
@@ -137,7 +141,8 @@ func completeMasters(url string, masters []sparkmsg.Address) (string, bool) {
 	if len(missing) == 0 || len(missing) == len(all) {
 		return "", false
 	}
-	if listed = append(listed, missing...); len(listed) == len(all) {
+	listed = append(listed, missing...)
+	if len(listed) == len(all) {
 		listed = all // The URL names no other hosts, so use the cluster's order.
 	}
 	return sparkScheme + strings.Join(listed, ","), true
@@ -146,7 +151,8 @@ func completeMasters(url string, masters []sparkmsg.Address) (string, bool) {
 // setAppName sets spark.app.name in the Java options and in SparkSubmit's arguments, as Spark 4 does (B-206). On error
 // desc is unchanged.
 func setAppName(desc *sparkmsg.DriverDescription, name string, version sparkmsg.WireVersion) error {
-	cmd, original := &desc.Command, desc.Command
+	original := desc.Command
+	cmd := &desc.Command
 	property := appNameProperty + name
 	cmd.JavaOpts = slices.DeleteFunc(slices.Clone(cmd.JavaOpts), func(opt string) bool {
 		return strings.HasPrefix(opt, "-D"+appNameProperty)

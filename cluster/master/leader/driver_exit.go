@@ -7,75 +7,109 @@ import (
 	"raftmaster/transport/spark/sparkmsg"
 )
 
+// driverMonitor follows cluster-mode drivers to their end: it commits the exits that workers report, looks up those
+// that they did not (driver_outcome.go), and describes the result to clients (driver_status.go).
+type driverMonitor struct {
+	cfg        *Config
+	log        *logger
+	view       func() stateView
+	pages      WorkerPageFetcher
+	clock      *termClock
+	leadership *leadership
+	raft       *proposer
+	workers    *workerTable
+	replan     func()
+	requeue    func(w *workerSession, driverID string) // reconciler.requeueDriver
+
+	// resolving holds the drivers that their worker no longer lists, while their outcome is looked up.
+	resolving map[string]*fsm.Driver
+	// exiting marks the drivers whose final state has been proposed and not yet applied.
+	exiting map[string]bool
+	// reviewing is set while reviewUnknown is scheduled or reads pages.
+	reviewing bool
+	// exceptions holds the latest exceptions as workers sent them, oldest first. Only their text is replicated.
+	exceptions []driverException
+}
+
 // stateChanged handles DriverStateChanged, which a worker sends when a driver has exited (B-137). A raftmaster worker
 // sends RELAUNCHING for a supervised driver that it stopped because it had lost all masters.
-func (r *driverRegistry) stateChanged(src source, m *sparkmsg.DriverStateChanged) {
-	if !m.State.Finished() && m.State != sparkmsg.DriverRelaunching {
-		r.log.WarnThrottled(fmt.Sprintf("Received unexpected state update for driver %s: %s", m.DriverID, m.State))
+func (m *driverMonitor) stateChanged(src source, msg *sparkmsg.DriverStateChanged) {
+	if !msg.State.Finished() && msg.State != sparkmsg.DriverRelaunching {
+		m.log.WarnThrottled(fmt.Sprintf("Received unexpected state update for driver %s: %s", msg.DriverID, msg.State))
 		return
 	}
-	sender := r.view().WorkerAt(src.address())
+	sender := m.view().WorkerAt(src.address())
 	if sender == nil {
-		r.refused(src.conn, m.MessageName(), errNotOwner.Error())
-		r.log.WarnThrottled("ignoring driver update from an unknown worker", "driver_id", m.DriverID, "from", src.from)
+		m.log.refused(src.conn, msg.MessageName(), errNotOwner.Error())
+		m.log.WarnThrottled("ignoring driver update from an unknown worker", "driver_id", msg.DriverID, "from", src.from)
 		return
 	}
-	if w := r.workers.sessions[sender.ID]; w != nil {
-		w.lastSeen = r.now()
+	if w := m.workers.sessions[sender.ID]; w != nil {
+		w.lastSeen = m.clock.now()
 	}
 	text := ""
-	if m.Exception != nil {
-		r.redactException(m.Exception)
-		text = m.Exception.Error()
+	if msg.Exception != nil {
+		m.cfg.redactException(msg.Exception)
+		text = msg.Exception.Error()
 	}
-	// Only a report that decides the driver's outcome may replace its exception.
-	if d := r.view().Driver(m.DriverID); d != nil && d.WorkerID == sender.ID && !r.exiting[d.ID] &&
-		(d.State == fsm.DriverStateRunning || d.State == fsm.DriverStateUnknown) {
-		r.keepException(d.ID, m.Exception)
+	if m.decidesOutcome(sender.ID, msg.DriverID) { // No other update may replace the exception.
+		m.keepException(msg.DriverID, msg.Exception)
 	}
-	r.proposeExit(sender.ID, m.DriverID, fsm.DriverState(m.State), text)
+	m.proposeExit(sender.ID, msg.DriverID, fsm.DriverState(msg.State), text)
+}
+
+// decidesOutcome reports whether an update from the worker would give the driver its final state.
+func (m *driverMonitor) decidesOutcome(workerID, id string) bool {
+	d := m.view().Driver(id)
+	if d == nil || d.WorkerID != workerID || m.exiting[id] {
+		return false
+	}
+	return d.State == fsm.DriverStateRunning || d.State == fsm.DriverStateUnknown
 }
 
 // proposeExit commits a driver's final state. It retries on failure, because the worker reports the exit only once.
 // text describes the failure, if any.
-func (r *driverRegistry) proposeExit(workerID, id string, state fsm.DriverState, text string) {
-	text = truncate(r.cfg.redacted(text), fsm.MaxTextBytes)
-	if w := r.workers.sessions[workerID]; w != nil && r.view().RunningDriver(id, workerID) != nil {
+func (m *driverMonitor) proposeExit(workerID, id string, state fsm.DriverState, text string) {
+	text = truncate(m.cfg.redacted(text), fsm.MaxTextBytes)
+	if w := m.workers.sessions[workerID]; w != nil && m.view().RunningDriver(id, workerID) != nil {
 		untrack(w.driverLaunches, id)
-		delete(r.resolving, id)
-		r.exiting[id] = true
+		delete(m.resolving, id)
+		m.exiting[id] = true
 	}
-	cmd := fsm.DriverChanged{Meta: r.meta(), DriverID: id, WorkerID: workerID, State: state, Exception: text}
-	r.propose(cmd, func(result fsm.Result) {
-		if r.view().RunningDriver(id, workerID) == nil {
-			delete(r.exiting, id)
+	cmd := fsm.DriverChanged{Meta: m.raft.meta(), DriverID: id, WorkerID: workerID, State: state, Exception: text}
+	m.raft.propose(cmd, func(result fsm.Result) {
+		if m.view().RunningDriver(id, workerID) == nil {
+			delete(m.exiting, id)
 		}
 		switch {
 		case !result.Value.(fsm.DriverChangedResult).Known:
 			// A raftmaster worker repeats its recent reports to each new leader.
-			r.log.InfoThrottled("Asked to remove unknown driver: "+id, "worker_id", workerID, "state", state)
+			m.log.InfoThrottled("Asked to remove unknown driver: "+id, "worker_id", workerID, "state", state)
 			return
 		case state == fsm.DriverStateRelaunching:
-			r.logLost([]string{id})
+			m.logLost([]string{id})
 		default:
-			r.log.Info("Removing driver: "+id, "state", state, "exception", text)
+			m.log.Info("Removing driver: "+id, "state", state, "exception", text)
 		}
 		if state == fsm.DriverStateUnknown {
-			r.scheduleReview()
+			m.scheduleReview()
 		}
-		r.planner.request()
-	}, r.retryOnFailure(func() { r.proposeExit(workerID, id, state, text) }))
+		m.replan()
+	}, m.raft.retryOnFailure(func() { m.proposeExit(workerID, id, state, text) }))
 }
 
 // logLost logs the new state of drivers that were lost with their worker, given up by it, or never started.
-func (r *driverRegistry) logLost(ids []string) {
+func (m *driverMonitor) logLost(ids []string) {
 	for _, id := range ids {
-		switch d := r.view().Driver(id); {
-		case d == nil:
+		d := m.view().Driver(id)
+		if d == nil {
+			continue
+		}
+		switch {
 		case d.Successor != "":
-			r.log.Warn(fmt.Sprintf("Re-launching %s as %s", id, d.Successor), "reason", d.EndReason)
+			m.log.Warn(fmt.Sprintf("Re-launching %s as %s", id, d.Successor), "reason", d.EndReason)
 		case d.State.Finished():
-			r.log.Warn("Did not re-launch "+id+" because it was not supervised",
+			m.log.Warn("Did not re-launch "+id+" because it was not supervised",
 				"state", d.State, "reason", d.EndReason)
 		}
 	}

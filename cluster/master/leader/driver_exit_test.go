@@ -80,7 +80,7 @@ func TestS37_OutcomeLookupTimesOut(t *testing.T) {
 	w.wantDriver(id, fsm.DriverStateRunning)
 	w.advance(1)
 	w.wantDriver(id, fsm.DriverStateUnknown)
-	wantLen(t, "lookups in progress", sortedKeys(w.core.term.drivers.resolving), 0)
+	wantLen(t, "lookups in progress", sortedKeys(w.core.term.driverMonitor.resolving), 0)
 }
 
 func TestEndedDriverIsNotRelaunchedWhenItsWorkerIsReplaced(t *testing.T) {
@@ -127,7 +127,7 @@ func TestLaterLeadersKeepAskingForUnknownOutcome(t *testing.T) {
 	}
 	asked := w.pages.asked
 	w.advance(3 * reviewInterval)
-	if w.pages.asked != asked || w.core.term.drivers.reviewing {
+	if w.pages.asked != asked || w.core.term.driverMonitor.reviewing {
 		t.Error("the leader keeps asking after the outcome is known")
 	}
 }

@@ -27,20 +27,21 @@ func (c *Core) KillDriver(id string, done func(DriverKill, error)) {
 	if t == nil {
 		return
 	}
-	t.log.InfoThrottled("Asked to kill driver " + id)
+	c.log.InfoThrottled("Asked to kill driver " + id)
 	unknown := DriverKill{ID: id, Message: "Driver " + id + " has already finished or does not exist"}
 	// A command that would change nothing is not worth replicating.
-	if s := t.drivers.status(id); !s.Found || s.State.Finished() || s.State == sparkmsg.DriverUnknown {
-		respondFromState(t, done, unknown)
+	s := t.driverMonitor.status(id)
+	if !s.Found || s.State.Finished() || s.State == sparkmsg.DriverUnknown {
+		respondFromState(c, done, unknown)
 		return
 	}
-	t.propose(fsm.RequestKillDriver{Meta: t.meta(), DriverID: id}, func(r fsm.Result) {
+	t.raft.propose(fsm.RequestKillDriver{Meta: t.raft.meta(), DriverID: id}, func(r fsm.Result) {
 		res := r.Value.(fsm.KillDriverResult)
 		if !res.Known {
 			done(unknown, nil)
 			return
 		}
-		t.drivers.killCommitted(res.Waiting, res.ID)
+		t.driverRegistry.killCommitted(res.Waiting, res.ID)
 		done(acceptedKill(id), nil)
 	}, failWith(done))
 }
@@ -56,21 +57,35 @@ type killKey struct {
 func (c *Core) killOnce(conn Conn, client *sparkmsg.Address, id string, done func(DriverKill, error)) {
 	t := c.term
 	c.KillDriver(id, func(k DriverKill, err error) {
-		original := k.Success
 		if err == nil && client != nil {
-			key, kills := killKey{*client, id}, t.drivers.kills
-			if first, ok := kills[key]; ok && first != conn.RemoteAddr() {
-				k, original = acceptedKill(id), false
-			} else if !ok && k.Success {
-				kills[key] = conn.RemoteAddr()
-				t.after(DuplicateWindow, func() { delete(kills, key) })
+			key := killKey{client: *client, driverID: id}
+			if t.driverRegistry.isCopyOfKill(key, conn) {
+				done(acceptedKill(id), nil)
+				return
+			}
+			if k.Success {
+				t.driverRegistry.rememberKill(key, conn)
 			}
 		}
-		if original {
-			c.event(fsm.EventClient, id, "kill", viaRPC)
+		if k.Success {
+			c.log.event(fsm.EventClient, id, "kill", viaRPC)
 		}
 		done(k, err)
 	})
+}
+
+// isCopyOfKill reports whether the same kill has just succeeded on another connection.
+func (r *driverRegistry) isCopyOfKill(key killKey, conn Conn) bool {
+	first, ok := r.kills[key]
+	return ok && first != conn.RemoteAddr()
+}
+
+func (r *driverRegistry) rememberKill(key killKey, conn Conn) {
+	if _, ok := r.kills[key]; ok {
+		return
+	}
+	r.kills[key] = conn.RemoteAddr()
+	r.clock.after(DuplicateWindow, func() { delete(r.kills, key) })
 }
 
 func acceptedKill(id string) DriverKill {
@@ -83,11 +98,11 @@ func (c *Core) KillAllDrivers(done func(DriverKill, error)) {
 	if t == nil {
 		return
 	}
-	t.log.InfoThrottled("Asked to kill all drivers")
-	t.propose(fsm.KillAllDrivers{Meta: t.meta()}, func(r fsm.Result) {
+	c.log.InfoThrottled("Asked to kill all drivers")
+	t.raft.propose(fsm.KillAllDrivers{Meta: t.raft.meta()}, func(r fsm.Result) {
 		res := r.Value.(fsm.KillAllDriversResult)
-		t.drivers.killCommitted(true, res.Killed...)
-		t.drivers.killCommitted(false, res.Requested...)
+		t.driverRegistry.killCommitted(true, res.Killed...)
+		t.driverRegistry.killCommitted(false, res.Requested...)
 		done(DriverKill{Message: "Kill request for all drivers submitted", Success: true}, nil)
 	}, failWith(done))
 }
@@ -96,9 +111,9 @@ func (c *Core) KillAllDrivers(done func(DriverKill, error)) {
 func (r *driverRegistry) killCommitted(waiting bool, ids ...string) {
 	for _, id := range ids {
 		if waiting {
-			r.planner.request()
+			r.replan()
 		} else {
-			r.killSentAt[id] = r.now()
+			r.killSentAt[id] = r.clock.now()
 		}
 	}
 }
@@ -112,6 +127,13 @@ func (r *driverRegistry) inheritKills(view stateView) {
 	}
 }
 
+// postponeKills delays the repetition of all kills by the length of a pause of this process.
+func (r *driverRegistry) postponeKills(pause time.Duration) {
+	for id, at := range r.killSentAt {
+		r.killSentAt[id] = at.Add(pause)
+	}
+}
+
 // repeatKills resends KillDriver for drivers that are still running, in case the message was lost (G-36). It also
 // requests a worker report, in case the driver has exited and that update was lost.
 func (r *driverRegistry) repeatKills(view stateView, now time.Time) {
@@ -122,12 +144,12 @@ func (r *driverRegistry) repeatKills(view stateView, now time.Time) {
 			continue
 		}
 		w := r.workers.sessions[d.WorkerID]
-		if now.Sub(r.killSentAt[id]) < killInterval || w == nil || !r.connected(w.addr) {
+		if now.Sub(r.killSentAt[id]) < killInterval || w == nil || !r.net.connected(w.addr) {
 			continue
 		}
 		r.killSentAt[id] = now
 		r.log.Warn("driver still running, repeating kill", "driver_id", id, "worker_id", w.id)
-		r.send(w.peer, &sparkmsg.KillDriver{DriverID: id})
-		r.takeover.awaitWorker(w)
+		r.net.send(w.peer, &sparkmsg.KillDriver{DriverID: id})
+		r.announcer.awaitWorker(w)
 	}
 }

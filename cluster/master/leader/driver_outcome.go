@@ -21,43 +21,43 @@ const (
 )
 
 // resolveMissing looks up drivers that a worker does not list and whose launches can no longer arrive.
-func (r *driverRegistry) resolveMissing(w *workerSession, drivers []*fsm.Driver) {
-	drivers = slices.DeleteFunc(drivers, func(d *fsm.Driver) bool { return r.resolving[d.ID] != nil })
+func (m *driverMonitor) resolveMissing(w *workerSession, drivers []*fsm.Driver) {
+	drivers = slices.DeleteFunc(drivers, func(d *fsm.Driver) bool { return m.resolving[d.ID] != nil })
 	if len(drivers) == 0 {
 		return
 	}
 	for _, d := range drivers {
-		r.resolving[d.ID] = d
+		m.resolving[d.ID] = d
 	}
-	pending := func(d *fsm.Driver) bool { return r.resolving[d.ID] == d }
+	pending := func(d *fsm.Driver) bool { return m.resolving[d.ID] == d }
 	finish := func(page *WorkerPage) {
 		for _, d := range drivers {
 			if pending(d) {
-				r.resolve(w, d, page)
+				m.resolve(w, d, page)
 			}
 		}
 	}
-	r.after(outcomeTimeout, func() { finish(nil) })
+	m.clock.after(outcomeTimeout, func() { finish(nil) })
 	var ui WebUI
-	if entry := r.view().Worker(w.id); entry != nil {
+	if entry := m.view().Worker(w.id); entry != nil {
 		ui = workerUI(entry)
 	}
 	var try func()
 	try = func() {
-		r.readPage(ui, func(page *WorkerPage) {
+		m.readPage(ui, func(page *WorkerPage) {
 			if page != nil {
 				finish(page)
 			} else if slices.ContainsFunc(drivers, pending) {
-				r.after(outcomeRetryDelay, try)
+				m.clock.after(outcomeRetryDelay, try)
 			}
 		})
 	}
 	try()
 }
 
-func (r *driverRegistry) readPage(ui WebUI, done func(*WorkerPage)) {
-	r.deps.WorkerPages.WorkerPage(ui, func(page *WorkerPage) {
-		if !r.ended {
+func (m *driverMonitor) readPage(ui WebUI, done func(*WorkerPage)) {
+	m.pages.WorkerPage(ui, func(page *WorkerPage) {
+		if !m.leadership.ended() {
 			done(page)
 		}
 	})
@@ -65,10 +65,10 @@ func (r *driverRegistry) readPage(ui WebUI, done func(*WorkerPage)) {
 
 // endLookups resolves the drivers that a worker no longer listed, before that worker is removed: they ended before it
 // did, so they must not be relaunched. It returns the IDs of the worker's other drivers.
-func (r *driverRegistry) endLookups(w *workerSession) (running []string) {
-	r.view().DriversOnWorker(w.id, func(d *fsm.Driver) bool {
-		if missing := r.resolving[d.ID]; missing != nil {
-			r.resolve(w, missing, nil)
+func (m *driverMonitor) endLookups(w *workerSession) (running []string) {
+	m.view().DriversOnWorker(w.id, func(d *fsm.Driver) bool {
+		if missing := m.resolving[d.ID]; missing != nil {
+			m.resolve(w, missing, nil)
 		} else {
 			running = append(running, d.ID)
 		}
@@ -78,17 +78,17 @@ func (r *driverRegistry) endLookups(w *workerSession) (running []string) {
 }
 
 // resolve ends the lookup of a driver. page is nil if it could not be read.
-func (r *driverRegistry) resolve(w *workerSession, d *fsm.Driver, page *WorkerPage) {
-	delete(r.resolving, d.ID)
-	if now := r.view().RunningDriver(d.ID, w.id); now == nil || now.LaunchedAtMillis != d.LaunchedAtMillis {
+func (m *driverMonitor) resolve(w *workerSession, d *fsm.Driver, page *WorkerPage) {
+	delete(m.resolving, d.ID)
+	if now := m.view().RunningDriver(d.ID, w.id); now == nil || now.LaunchedAtMillis != d.LaunchedAtMillis {
 		return
 	}
 	if outcome, found := page.outcome(d); found {
-		r.proposeExit(w.id, d.ID, outcome.State, outcome.Note)
+		m.proposeExit(w.id, d.ID, outcome.State, outcome.Note)
 		return
 	}
 	if page.provesUnstarted(d) {
-		r.reconciler.commit(w, fsm.ReconcileWorker{UnstartedDrivers: []string{d.ID}, NoReport: true})
+		m.requeue(w, d.ID)
 		return
 	}
 	reason := "worker " + w.id + " no longer runs the driver"
@@ -101,7 +101,7 @@ func (r *driverRegistry) resolve(w *workerSession, d *fsm.Driver, page *WorkerPa
 	} else {
 		reason += " shows no outcome"
 	}
-	r.proposeExit(w.id, d.ID, fsm.DriverStateUnknown, reason)
+	m.proposeExit(w.id, d.ID, fsm.DriverStateUnknown, reason)
 }
 
 // outcome returns the final state of a driver, if the page shows one. p may be nil.
@@ -124,42 +124,44 @@ func (p *WorkerPage) provesUnstarted(d *fsm.Driver) bool {
 
 // reviewUnknown looks up the UNKNOWN drivers of live workers again, for as long as there are any. Their submitters may
 // have acted on that state, so none of them is started now.
-func (r *driverRegistry) reviewUnknown() {
-	view, byWorker := r.view(), map[string][]*fsm.Driver{}
+func (m *driverMonitor) reviewUnknown() {
+	view := m.view()
+	byWorker := map[string][]*fsm.Driver{}
 	for d := range view.CompletedDrivers {
 		if d.State == fsm.DriverStateUnknown && view.Worker(d.WorkerID) != nil { // A DEAD worker may return.
 			byWorker[d.WorkerID] = append(byWorker[d.WorkerID], d)
 		}
 	}
-	if r.reviewing = len(byWorker) > 0; r.reviewing {
-		r.reviewWorkers(sortedKeys(byWorker), byWorker)
+	m.reviewing = len(byWorker) > 0
+	if m.reviewing {
+		m.reviewWorkers(sortedKeys(byWorker), byWorker)
 	}
 }
 
 // reviewWorkers reads the pages of workers and then schedules the next review. It reads one at a time, because behind a
 // firewall every request waits for its timeout and would delay the first lookups of outcomes and releases.
-func (r *driverRegistry) reviewWorkers(ids []string, byWorker map[string][]*fsm.Driver) {
+func (m *driverMonitor) reviewWorkers(ids []string, byWorker map[string][]*fsm.Driver) {
 	for i, id := range ids {
-		w := r.view().LiveWorker(id)
+		w := m.view().LiveWorker(id)
 		if w == nil {
 			continue
 		}
-		r.readPage(workerUI(w), func(page *WorkerPage) {
+		m.readPage(workerUI(w), func(page *WorkerPage) {
 			for _, d := range byWorker[id] {
 				if outcome, found := page.outcome(d); found {
-					r.proposeExit(id, d.ID, outcome.State, outcome.Note)
+					m.proposeExit(id, d.ID, outcome.State, outcome.Note)
 				}
 			}
-			r.reviewWorkers(ids[i+1:], byWorker)
+			m.reviewWorkers(ids[i+1:], byWorker)
 		})
 		return
 	}
-	r.after(reviewInterval, r.reviewUnknown)
+	m.clock.after(reviewInterval, m.reviewUnknown)
 }
 
-func (r *driverRegistry) scheduleReview() {
-	if !r.reviewing {
-		r.reviewing = true
-		r.after(reviewInterval, r.reviewUnknown)
+func (m *driverMonitor) scheduleReview() {
+	if !m.reviewing {
+		m.reviewing = true
+		m.clock.after(reviewInterval, m.reviewUnknown)
 	}
 }

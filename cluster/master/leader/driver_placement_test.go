@@ -30,7 +30,7 @@ func TestB171_DriversBeforeExecutors(t *testing.T) {
 func TestB173_G56_MaxDriversIsEnforcedAndLoggedOnce(t *testing.T) {
 	events := &recordingObserver{}
 	w := newStandby(t, func(c *Config) { c.MaxDrivers = 1 })
-	w.core.deps.Observer = events
+	w.observer.Observer = events
 	w.elect()
 	w.joined(1)
 	first, second := w.submitted(), w.submitted()

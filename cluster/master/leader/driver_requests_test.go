@@ -340,7 +340,7 @@ func TestB201_B203_IDPatterns(t *testing.T) {
 
 func TestAllowedJarsApplyToRPCSubmissions(t *testing.T) {
 	w := newWorld(t)
-	w.core.term.drivers.cfg.AllowJar = func(url string) bool { return url == "file:/allowed.jar" }
+	w.core.cfg.AllowJar = func(url string) bool { return url == "file:/allowed.jar" }
 	for jar, want := range map[string]bool{"file:/allowed.jar": true, "file:/other.jar": false} {
 		desc := driverDesc()
 		desc.JarURL = jar

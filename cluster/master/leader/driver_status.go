@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"slices"
 	"strings"
 
 	"raftmaster/fsm"
@@ -38,14 +39,14 @@ type driverException struct {
 // DriverStatus calls done once with the status of an unfinished or retained driver (B-141).
 func (c *Core) DriverStatus(id string, done func(DriverStatus, error)) {
 	if t := requireLeader(c, done); t != nil {
-		respondFromState(t, done, t.drivers.status(id))
+		respondFromState(c, done, t.driverMonitor.status(id))
 	}
 }
 
 // latestAttempt returns the driver with this ID, or the last of its relaunches, or nil. The submitter knows only the
 // first ID, so that works even after its entry has left the history.
-func (r *driverRegistry) latestAttempt(id string) *fsm.Driver {
-	view := r.view()
+func (m *driverMonitor) latestAttempt(id string) *fsm.Driver {
+	view := m.view()
 	d, ok := view.CurrentDriver(id)
 	if !ok && id != "" {
 		for completed := range view.CompletedDrivers {
@@ -57,8 +58,8 @@ func (r *driverRegistry) latestAttempt(id string) *fsm.Driver {
 	return d
 }
 
-func (r *driverRegistry) status(id string) DriverStatus {
-	d := r.latestAttempt(id)
+func (m *driverMonitor) status(id string) DriverStatus {
+	d := m.latestAttempt(id)
 	if d == nil {
 		return DriverStatus{ID: id}
 	}
@@ -70,31 +71,43 @@ func (r *driverRegistry) status(id string) DriverStatus {
 		s.Successor = d.ID
 	}
 	if d.State == fsm.DriverStateUnknown { // spark-submit would poll forever, but exits on an exception.
-		s.Exception, s.Reason = plainException("The outcome of the driver is unknown: "+d.EndReason), ""
+		s.Exception = plainException("The outcome of the driver is unknown: " + d.EndReason)
+		s.Reason = ""
 	}
 	if d.Exception != "" {
-		s.Exception = plainException(d.Exception)
-		for _, kept := range r.exceptions {
-			if kept.driverID != d.ID {
-				continue
-			}
-			if e, err := sparkmsg.ParseException(kept.payload); err == nil {
-				e.Class, e.Message, s.Exception = kept.class, kept.message, e
-			}
-		}
+		s.Exception = m.exceptionOf(d)
 	}
 	return s
 }
 
+// exceptionOf returns a driver's exception in its original form if that was kept, and otherwise its replicated text.
+func (m *driverMonitor) exceptionOf(d *fsm.Driver) *sparkmsg.Exception {
+	for _, kept := range slices.Backward(m.exceptions) {
+		if kept.driverID != d.ID {
+			continue
+		}
+		if e, err := sparkmsg.ParseException(kept.payload); err == nil {
+			e.Class = kept.class
+			e.Message = kept.message
+			return e
+		}
+	}
+	return plainException(d.Exception)
+}
+
 // keepException keeps an exception in its original form, so that it can be passed on to clients. e may be nil.
-func (r *driverRegistry) keepException(id string, e *sparkmsg.Exception) {
+func (m *driverMonitor) keepException(id string, e *sparkmsg.Exception) {
 	if e == nil || e.Graph == nil {
 		return
 	}
-	if raw, err := e.MarshalPayload(); err == nil && len(raw) <= maxExceptionBytes {
-		r.exceptions = append(r.exceptions[max(len(r.exceptions)+1-maxExceptions, 0):],
-			driverException{id, e.Class, e.Message, raw})
+	raw, err := e.MarshalPayload()
+	if err != nil || len(raw) > maxExceptionBytes {
+		return // Clients get the replicated text instead.
 	}
+	if len(m.exceptions) == maxExceptions {
+		m.exceptions = m.exceptions[1:]
+	}
+	m.exceptions = append(m.exceptions, driverException{driverID: id, class: e.Class, message: e.Message, payload: raw})
 }
 
 // membersResponse responds to sparkmsg.MembersQuery. A standby does so too, so no quorum round is needed.
@@ -118,7 +131,8 @@ func statusResponse(s DriverStatus, conn Conn) *sparkmsg.DriverStatusResponse {
 		resp.State = &s.State
 	}
 	if s.WorkerID != "" {
-		resp.WorkerID, resp.WorkerHostPort = &s.WorkerID, &s.WorkerHostPort
+		resp.WorkerID = &s.WorkerID
+		resp.WorkerHostPort = &s.WorkerHostPort
 	}
 	if e := s.Exception; e != nil && e.Graph != nil && !canDecode(conn, e) {
 		resp.Exception = &sparkmsg.Exception{Class: e.Class, Message: e.Error()}

@@ -16,30 +16,25 @@ import (
 // response (10 s), and short enough that the client's port is unlikely to have been reused.
 const DuplicateWindow = 30 * time.Second
 
-// driverRegistry handles drivers that run on workers, in Spark's cluster deploy mode (B-134 to B-143).
+// driverRegistry submits and kills (driver_kill.go) drivers that run on workers, in Spark's cluster deploy mode (B-134
+// to B-143).
 type driverRegistry struct {
-	*term
+	log       *logger
+	view      func() stateView
+	clock     *termClock
+	budget    *budgetTracker
+	net       *messenger
+	raft      *proposer
+	workers   *workerTable
+	replan    func()
+	announcer *announcer
+
 	// submissions holds the recent submissions of RPC clients.
 	submissions map[submissionKey]*submission
 	// kills holds the recent kills of RPC clients, each with the remote address of its connection.
 	kills map[killKey]string
 	// killSentAt holds when KillDriver was last sent for each running driver that is to be killed.
 	killSentAt map[string]time.Time
-	// resolving holds the drivers that their worker no longer lists, while their outcome is looked up.
-	resolving map[string]*fsm.Driver
-	// exiting marks the drivers whose final state has been proposed and not yet applied.
-	exiting map[string]bool
-	// reviewing is set while reviewUnknown is scheduled or reads pages.
-	reviewing bool
-	// exceptions holds the latest exceptions as workers sent them, oldest first. Only their text is replicated.
-	exceptions []driverException
-}
-
-func newDriverRegistry(t *term) driverRegistry {
-	return driverRegistry{
-		term: t, submissions: map[submissionKey]*submission{}, killSentAt: map[string]time.Time{},
-		resolving: map[string]*fsm.Driver{}, exiting: map[string]bool{}, kills: map[killKey]string{},
-	}
 }
 
 // DriverRequest is a driver submission.
@@ -95,34 +90,34 @@ func (c *Core) SubmitDriver(req DriverRequest, done func(DriverSubmission, error
 	if t == nil {
 		return
 	}
-	cmd, err := t.cfg.submitCommand(req, t.log)
-	cmd.Meta = t.meta()
+	cmd, err := c.cfg.submitCommand(req, c.log)
+	cmd.Meta = t.raft.meta()
 	switch {
 	case err != nil:
 		done(refusedSubmission(err), nil)
 	case req.Client == nil:
-		t.drivers.commit(cmd, done)
+		t.driverRegistry.commit(cmd, done)
 	default:
 		cmd.Client = req.Client.String()
-		t.drivers.commitOnce(submissionKey{*req.Client, sha256.Sum256(cmd.Payload)}, cmd, done)
+		t.driverRegistry.commitOnce(submissionKey{*req.Client, sha256.Sum256(cmd.Payload)}, cmd, done)
 	}
 }
 
 func (r *driverRegistry) commit(cmd fsm.SubmitDriver, done func(DriverSubmission, error)) {
 	entry := fsm.Driver{MainClass: cmd.MainClass, JarURL: cmd.JarURL, ResourceReqs: cmd.ResourceReqs, Payload: cmd.Payload}
-	held, err := r.ledger.reserve(cmd.Source, entry.HeapBytes())
+	held, err := r.budget.reserve(cmd.Source, entry.HeapBytes())
 	if err != nil {
 		r.log.WarnThrottled("driver submission refused", "error", err)
 		done(refusedSubmission(err), nil)
 		return
 	}
-	r.propose(cmd, func(result fsm.Result) {
+	r.raft.propose(cmd, func(result fsm.Result) {
 		held.release()
 		id := result.Value.(fsm.SubmitDriverResult).ID
 		r.log.Info("Driver submitted "+cmd.MainClass, "driver_id", id, "jar", redact.URL(cmd.JarURL),
 			"runs_on", sparkmsg.WireVersionSet(cmd.WireVersions).Releases(), "release", cmd.Release)
 		done(acceptedSubmission(id), nil)
-		r.planner.request()
+		r.replan()
 	}, func(err error) {
 		held.release()
 		if isPermanent(err) {
@@ -145,13 +140,15 @@ func (r *driverRegistry) commitOnce(key submissionKey, cmd fsm.SubmitDriver, don
 		done(acceptedSubmission(s.id), nil)
 		return
 	}
-	if s.waiters = append(s.waiters, done); len(s.waiters) > 1 {
+	s.waiters = append(s.waiters, done)
+	if len(s.waiters) > 1 {
 		return
 	}
 	r.submissions[key] = s
 	r.commit(cmd, func(result DriverSubmission, err error) {
-		if s.id = result.ID; result.Success {
-			r.after(DuplicateWindow, func() { delete(r.submissions, key) })
+		s.id = result.ID
+		if result.Success {
+			r.clock.after(DuplicateWindow, func() { delete(r.submissions, key) })
 		} else {
 			delete(r.submissions, key)
 		}
@@ -163,10 +160,12 @@ func (r *driverRegistry) commitOnce(key submissionKey, cmd fsm.SubmitDriver, don
 
 // submittedToPreviousLeader returns the ID that a previous leader gave to the submission, or "".
 func (r *driverRegistry) submittedToPreviousLeader(key submissionKey) string {
-	if r.now().Sub(r.electedAt) > DuplicateWindow {
+	if r.clock.sinceElection() > DuplicateWindow {
 		return ""
 	}
-	view, client, since := r.view(), key.client.String(), r.millisAgo(DuplicateWindow)
+	view := r.view()
+	client := key.client.String()
+	since := r.clock.millisAgo(DuplicateWindow)
 	for _, drivers := range []iter.Seq[*fsm.Driver]{view.Drivers, view.CompletedDrivers} {
 		for d := range drivers {
 			if d.Client == client && d.SubmittedAtMillis >= since && bytes.Equal(d.PayloadSum, key.sum[:]) {

@@ -7,47 +7,57 @@ import (
 	"raftmaster/transport/spark/sparkmsg"
 )
 
-// sendEffects sends the messages that a committed command calls for, in order. It then requests one receipt from each
+// effectSender turns the effects of committed commands into messages.
+type effectSender struct {
+	log        *logger
+	workers    *workerTable
+	apps       *appTable
+	removals   *removalNotifier
+	appMonitor *appMonitor
+	launcher   *launcher
+}
+
+// send sends the messages that a committed command calls for, in order. It then requests one receipt from each
 // worker that was sent a launch.
-func (t *term) sendEffects(effects []fsm.Effect) {
+func (s *effectSender) send(effects []fsm.Effect) {
 	for _, effect := range effects {
 		switch e := effect.(type) {
 		case fsm.LaunchExecutor:
-			t.launcher.launchExecutor(&e)
+			s.launcher.launchExecutor(&e)
 		case fsm.LaunchDriver:
-			t.launcher.launchDriver(&e)
+			s.launcher.launchDriver(&e)
 		case fsm.KillExecutor:
-			t.launcher.killExecutor(e.Worker, fsm.ExecutorKey{AppID: e.AppID, ExecID: e.ExecID})
+			s.launcher.killExecutor(e.Worker, fsm.ExecutorKey{AppID: e.AppID, ExecID: e.ExecID})
 		case fsm.KillDriver:
-			t.workers.notify(e.Worker, &sparkmsg.KillDriver{DriverID: e.DriverID})
+			s.workers.notify(e.Worker, &sparkmsg.KillDriver{DriverID: e.DriverID})
 		case fsm.DecommissionWorker:
-			t.workers.notify(e.Worker, &sparkmsg.DecommissionWorker{})
+			s.workers.notify(e.Worker, &sparkmsg.DecommissionWorker{})
 		case fsm.ExecutorAdded:
-			t.apps.notify(e.Driver, &sparkmsg.ExecutorAdded{
+			s.apps.notify(e.Driver, &sparkmsg.ExecutorAdded{
 				ID: int32(e.ExecID), WorkerID: e.WorkerID, HostPort: e.HostPort,
 				Cores: int32(e.Cores), Memory: int32(e.MemoryMB),
 			})
 		case fsm.ExecutorUpdated:
-			t.apps.notify(e.Driver, &sparkmsg.ExecutorUpdated{
+			s.apps.notify(e.Driver, &sparkmsg.ExecutorUpdated{
 				ID: int32(e.ExecID), State: sparkmsg.ExecutorState(e.State), Message: e.Message,
 				ExitStatus: convertOptional[int32](e.ExitStatus), WorkerHost: e.WorkerHost,
 			})
 		case fsm.WorkerRemoved:
 			msg := &sparkmsg.WorkerRemoved{ID: e.WorkerID, Host: e.Host, Message: e.Message}
 			for _, driver := range e.Drivers {
-				t.apps.notify(driver, msg)
+				s.apps.notify(driver, msg)
 			}
 		case fsm.ApplicationRemoved:
-			t.removals.notify(e.Driver, e.State)
+			s.removals.notify(e.Driver, e.State)
 		case fsm.ApplicationFinished:
 			msg := &sparkmsg.ApplicationFinished{ID: e.AppID}
 			for _, worker := range e.Workers {
-				t.workers.notify(worker, msg)
+				s.workers.notify(worker, msg)
 			}
-			t.apps.drop(e.AppID) // This is the application's last effect; the earlier ones needed its session.
+			s.appMonitor.drop(e.AppID) // This is the application's last effect; the earlier ones needed its session.
 		default:
-			t.log.Error("unknown state machine effect", "effect", fmt.Sprintf("%T", effect))
+			s.log.Error("unknown state machine effect", "effect", fmt.Sprintf("%T", effect))
 		}
 	}
-	t.launcher.requestReceipts()
+	s.launcher.requestReceipts()
 }

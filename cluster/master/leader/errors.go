@@ -35,10 +35,10 @@ func (e *NotLeaderError) format(detail string) string {
 	return "Current state is not alive: " + e.State + "." + detail
 }
 
-func (e *env) notLeaderError() *NotLeaderError {
+func (c *Core) notLeaderError() *NotLeaderError {
 	err := &NotLeaderError{State: "STANDBY"}
-	if e.deps.Leader != nil {
-		if addr, ok := e.deps.Leader(); ok && addr != e.cfg.Self {
+	if c.deps.Leader != nil {
+		if addr, ok := c.deps.Leader(); ok && addr != c.cfg.Self {
 			err.Leader = sparkScheme + addr.String()
 		}
 	}

@@ -36,7 +36,8 @@ type world struct {
 	releases     *fakeReleases
 	pages        fakePages
 	log          *bytes.Buffer
-	heartbeating []*fakeWorker // workers that heartbeat while the clock advances
+	observer     *struct{ Observer } // a test may replace the inner one at any time
+	heartbeating []*fakeWorker       // workers that heartbeat while the clock advances
 	conns        uint64
 
 	fastPathHits int // heartbeats that took the fast path
@@ -89,8 +90,9 @@ func (w *world) newCore(cfg Config) {
 	lease := true
 	w.lease = &lease
 	w.net = newFakeNet(&lease)
+	w.observer = &struct{ Observer }{nopObserver{}}
 	w.core = NewCore(cfg, Deps{Clock: w.clock, Proposer: w, Network: w.net, Releases: w.releases, View: w.machine.View,
-		WorkerPages: &w.pages,
+		WorkerPages: &w.pages, Observer: w.observer,
 		Lease: func() bool {
 			return lease
 		}, Log: hclog.New(&hclog.LoggerOptions{Output: w.log, Level: hclog.Debug, DisableTime: true})})

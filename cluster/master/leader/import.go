@@ -37,14 +37,18 @@ func (c *Config) ImportState(state *sparkmsg.MasterStateResponse, now time.Time)
 		m := encodeDescription(&sparkmsg.RegisterApplication{AppDescription: a.Desc, Driver: a.Driver}, c.Redactor)
 		encoded := m.(*encodedRegistration)
 		reg, err := newAppRegistration(source{versions: state.WireVersions}, encoded)
-		if err = cmp.Or(err, encoded.err); err != nil {
+		if err != nil {
 			return im, fmt.Errorf("application %s: %w", a.ID, err)
 		}
+		if encoded.err != nil {
+			return im, fmt.Errorf("application %s: %w", a.ID, encoded.err)
+		}
 		cmd := reg.command(c)
-		cmd.Meta, cmd.DefaultCores = meta(time.UnixMilli(a.StartTime)), int(a.DefaultCores)
+		cmd.Meta = meta(time.UnixMilli(a.StartTime))
+		cmd.DefaultCores = int(a.DefaultCores)
 		im.Applications = append(im.Applications, fsm.ImportedApplication{RegisterApplication: cmd, ID: a.ID})
 	}
-	log := logger{out: hclog.NewNullLogger(), throttle: &limit.Throttle{}}
+	log := &logger{out: hclog.NewNullLogger(), throttle: &limit.Throttle{}}
 	for _, d := range state.ActiveDrivers {
 		cmd, err := c.submitCommand(DriverRequest{Desc: d.Desc, WireVersions: state.WireVersions}, log)
 		if err != nil {
@@ -80,7 +84,8 @@ func (c *Config) ImportMessage(im *fsm.Import, from sparkmsg.Address, in sparkrp
 		for _, r := range m.DriverResponses {
 			j := slices.IndexFunc(im.Drivers, func(d fsm.ImportedDriver) bool { return d.ID == r.DriverID })
 			if j >= 0 {
-				im.Drivers[j].WorkerID, im.Drivers[j].Resources = w.ID, toFSMResources(r.Resources)
+				im.Drivers[j].WorkerID = w.ID
+				im.Drivers[j].Resources = toFSMResources(r.Resources)
 			}
 		}
 	case *sparkmsg.WorkerDecommissioning:

@@ -22,7 +22,21 @@ const (
 // A launch is sent at most once, and only on an open connection: a queued one could reach another process at the
 // worker's address, which would run it.
 type launcher struct {
-	*term
+	cfg                *Config
+	log                *logger
+	view               func() stateView
+	clock              *termClock
+	leadership         *leadership
+	net                *messenger
+	raft               *proposer
+	workers            *workerTable
+	apps               *appTable
+	replan             func()
+	replanIfOverBudget func()
+	announcer          *announcer
+	driverMonitor      *driverMonitor
+	workerMonitor      *workerMonitor
+
 	// batch holds the launches of the current command by worker ID, until requestReceipts.
 	batch map[string][]*launch
 }
@@ -53,7 +67,8 @@ func untrack[K comparable](launches map[K]*launch, key K) {
 
 func (r *launcher) launchExecutor(e *fsm.LaunchExecutor) {
 	key := fsm.ExecutorKey{AppID: e.AppID, ExecID: e.ExecID}
-	w, app := r.workers.sessions[e.Worker.ID], r.view().ActiveApplication(e.AppID)
+	w := r.workers.sessions[e.Worker.ID]
+	app := r.view().ActiveApplication(e.AppID)
 	if app == nil {
 		return // A later command has finished the application.
 	}
@@ -62,16 +77,16 @@ func (r *launcher) launchExecutor(e *fsm.LaunchExecutor) {
 		r.withdrawExecutor(e.Worker.ID, key, nil)
 		return
 	}
-	if r.needsResync {
+	if r.leadership.needsResync() {
 		return // The worker is about to be asked for a report, which will end the executor.
 	}
-	a := r.apps.open(app.ID, appPeer(app))
+	a := r.apps.sessionOf(app)
 	if a.desc == nil {
 		// If the payload cannot be decoded, the Network drops the launch and the launch timeout withdraws the executor.
 		a.desc = sparkmsg.PackApplication(e.Payload, r.cfg.Redactor.RestoreApplication)
 	}
 	r.log.Info(fmt.Sprintf("Launching executor %s on worker %s", key, w.id))
-	seq := r.send(w.peer, &sparkmsg.LaunchExecutor{
+	seq := r.net.send(w.peer, &sparkmsg.LaunchExecutor{
 		MasterURL: r.cfg.masterURL(),
 		AppID:     e.AppID,
 		ExecID:    int32(e.ExecID),
@@ -85,16 +100,19 @@ func (r *launcher) launchExecutor(e *fsm.LaunchExecutor) {
 // canLaunchOn reports whether a worker has a session and a connection. If the connection is gone, the worker is marked
 // as disconnected now, because ConnClosed may be far back in the queue and the planner would pick the worker again.
 func (r *launcher) canLaunchOn(w *workerSession) bool {
-	if w != nil && !r.connected(w.addr) {
-		r.liveness.probeWorker(w)
+	if w == nil {
 		return false
 	}
-	return w != nil
+	if !r.net.connected(w.addr) {
+		r.workerMonitor.probe(w)
+		return false
+	}
+	return true
 }
 
 func (r *launcher) trackExecutor(w *workerSession, key fsm.ExecutorKey, seq uint64) *launch {
-	l := &launch{executor: key, seq: seq, sentAt: r.now()}
-	l.timeout = r.after(launchTimeout, func() { r.executorOverdue(w, l) })
+	l := &launch{executor: key, seq: seq, sentAt: r.clock.now()}
+	l.timeout = r.clock.after(launchTimeout, func() { r.executorOverdue(w, l) })
 	w.executorLaunches[key] = l
 	return l
 }
@@ -102,24 +120,28 @@ func (r *launcher) trackExecutor(w *workerSession, key fsm.ExecutorKey, seq uint
 // requestReceipts requests a receipt for the current batch of launches from each worker.
 func (r *launcher) requestReceipts() {
 	for _, id := range sortedKeys(r.batch) {
-		if w, launches := r.workers.sessions[id], r.batch[id]; w != nil {
-			r.requestReceipt(w.peer, receiptTimeout, func(exists bool, err error) {
-				switch {
-				case err == nil && exists:
-					r.commitReceipt(w, launches)
-				case r.workers.current(w) && slices.ContainsFunc(launches, (*launch).isDriver):
-					r.takeover.awaitWorker(w) // Unlike an executor, a driver is otherwise confirmed only by a report.
-				}
-			})
+		if w := r.workers.sessions[id]; w != nil {
+			r.requestReceipt(w, r.batch[id])
 		}
 	}
 	clear(r.batch)
 }
 
+func (r *launcher) requestReceipt(w *workerSession, launches []*launch) {
+	r.net.requestReceipt(w.peer, receiptTimeout, func(exists bool, err error) {
+		switch {
+		case err == nil && exists:
+			r.commitReceipt(w, launches)
+		case !w.ended() && slices.ContainsFunc(launches, (*launch).isDriver):
+			r.announcer.awaitWorker(w) // Unlike an executor, a driver is otherwise confirmed only by a report.
+		}
+	})
+}
+
 // commitReceipt replicates that launches were delivered, so that later leaders know it too.
 func (r *launcher) commitReceipt(w *workerSession, launches []*launch) {
-	w.lastSeen = r.now()
-	cmd := fsm.LaunchReceipts{Meta: r.meta(), WorkerID: w.id}
+	w.lastSeen = r.clock.now()
+	cmd := fsm.LaunchReceipts{Meta: r.raft.meta(), WorkerID: w.id}
 	for _, l := range launches {
 		if w.driverLaunches[l.driverID] == l {
 			cmd.Drivers = append(cmd.Drivers, l.driverID)
@@ -128,7 +150,7 @@ func (r *launcher) commitReceipt(w *workerSession, launches []*launch) {
 		}
 	}
 	if len(cmd.Executors)+len(cmd.Drivers) > 0 {
-		r.propose(cmd, func(fsm.Result) { r.planner.requestIfOverBudget() }, nil) // A delivered launch costs less.
+		r.raft.propose(cmd, func(fsm.Result) { r.replanIfOverBudget() }, nil) // A delivered launch costs less.
 	}
 }
 
@@ -139,7 +161,7 @@ func (r *launcher) executorReported(workerID string, key fsm.ExecutorKey, state 
 	if w == nil {
 		return
 	}
-	w.lastSeen = r.now()
+	w.lastSeen = r.clock.now()
 	if state.Finished() {
 		untrack(w.executorLaunches, key)
 	} else if l := w.executorLaunches[key]; l != nil && state != sparkmsg.ExecutorLaunching {
@@ -148,30 +170,43 @@ func (r *launcher) executorReported(workerID string, key fsm.ExecutorKey, state 
 	}
 }
 
+// executorListed updates a launch when a worker report lists the executor.
+func (r *launcher) executorListed(w *workerSession, e *fsm.Executor) {
+	l := w.executorLaunches[e.Key()]
+	if l == nil {
+		return
+	}
+	l.timeout.Stop()
+	if l.overdue && e.State == fsm.ExecutorLaunching { // It is just slow to start.
+		r.trackExecutor(w, e.Key(), l.seq)
+	}
+}
+
 // executorOverdue handles an executor that is not RUNNING within launchTimeout.
 func (r *launcher) executorOverdue(w *workerSession, l *launch) {
 	e := r.view().Executor(l.executor)
-	if !r.workers.current(w) || e == nil || e.State == fsm.ExecutorRunning {
+	if w.ended() || e == nil || e.State == fsm.ExecutorRunning {
 		return
 	}
 	// A worker silently ignores a launch after it was decommissioned, or while it follows another master (B-047, B-068,
 	// G-34). Only a worker that has sent a heartbeat since the launch had a chance to run the executor.
 	w.syncHeartbeat()
-	if !e.Delivered || e.State == fsm.ExecutorDecommissioned || !w.lastHeartbeat.After(l.sentAt) {
+	hadChance := e.Delivered && e.State != fsm.ExecutorDecommissioned && w.lastHeartbeat.After(l.sentAt)
+	if !hadChance {
 		r.log.Warn("executor launch was lost or ignored", "executor", l.executor, "worker_id", w.id)
-		r.withdrawExecutor(w.id, l.executor, r.retryOnFailure(func() { r.executorOverdue(w, l) }))
+		r.withdrawExecutor(w.id, l.executor, r.raft.retryOnFailure(func() { r.executorOverdue(w, l) }))
 		return
 	}
 	// The process or the network may just be slow. If the worker could decode the launch, its report lists the
 	// executor.
 	l.overdue = true
-	r.takeover.awaitWorker(w)
+	r.announcer.awaitWorker(w)
 }
 
 // withdrawExecutor ends an executor that was never started, so that it is planned again under a new ID.
 func (r *launcher) withdrawExecutor(workerID string, key fsm.ExecutorKey, failed func(error)) {
-	cmd := fsm.ReconcileWorker{Meta: r.meta(), WorkerID: workerID, Missing: []fsm.ExecutorKey{key}, NoReport: true}
-	r.propose(cmd, func(fsm.Result) { r.planner.request() }, failed)
+	cmd := fsm.ReconcileWorker{Meta: r.raft.meta(), WorkerID: workerID, Missing: []fsm.ExecutorKey{key}, NoReport: true}
+	r.raft.propose(cmd, func(fsm.Result) { r.replan() }, failed)
 }
 
 // excludeWorker fails an executor whose launch the worker received but could not decode, and keeps the application's
@@ -181,10 +216,10 @@ func (r *launcher) excludeWorker(workerID string, key fsm.ExecutorKey) {
 		"executor", key, "worker_id", workerID)
 	reason := fmt.Sprintf("executor was not RUNNING within %d s on worker %s: "+
 		"the worker's Spark release may not match the application's", int(launchTimeout.Seconds()), workerID)
-	cmd := fsm.ExcludeWorker{Meta: r.meta(), AppID: key.AppID, ExecID: key.ExecID, WorkerID: workerID, Reason: reason}
-	r.propose(cmd, func(fsm.Result) {
-		r.planner.request()
-	}, r.retryOnFailure(func() { r.excludeWorker(workerID, key) }))
+	cmd := fsm.ExcludeWorker{Meta: r.raft.meta(), AppID: key.AppID, ExecID: key.ExecID, WorkerID: workerID, Reason: reason}
+	r.raft.propose(cmd, func(fsm.Result) {
+		r.replan()
+	}, r.raft.retryOnFailure(func() { r.excludeWorker(workerID, key) }))
 }
 
 func (r *launcher) killExecutor(worker fsm.WorkerRef, key fsm.ExecutorKey) {

@@ -10,7 +10,8 @@ import (
 
 // launchDriver sends LaunchDriver. The message names no master, so a worker cannot reject a stale one (S19).
 func (r *launcher) launchDriver(e *fsm.LaunchDriver) {
-	id, w := e.DriverID, r.workers.sessions[e.Worker.ID]
+	id := e.DriverID
+	w := r.workers.sessions[e.Worker.ID]
 	if r.view().RunningDriver(id, e.Worker.ID) == nil {
 		return // A later command has ended or moved the driver.
 	}
@@ -23,18 +24,18 @@ func (r *launcher) launchDriver(e *fsm.LaunchDriver) {
 		r.requeueDriver(e.Worker.ID, id)
 		return
 	}
-	if r.needsResync || !r.hasLease() {
-		r.takeover.awaitWorker(w)
+	if r.leadership.needsResync() || !r.leadership.hasLease() {
+		r.announcer.awaitWorker(w)
 		return
 	}
 	desc, err := r.driverDescription(e, w.wireVersion())
 	if err != nil {
 		r.log.Error("driver not launched, cannot decode its description", "driver_id", id, "error", err)
-		r.drivers.proposeExit(w.id, id, fsm.DriverStateError, "master cannot decode the description: "+err.Error())
+		r.driverMonitor.proposeExit(w.id, id, fsm.DriverStateError, "master cannot decode the description: "+err.Error())
 		return
 	}
 	r.log.Info(fmt.Sprintf("Launching driver %s on worker %s", id, w.id))
-	seq := r.send(w.peer,
+	seq := r.net.send(w.peer,
 		&sparkmsg.LaunchDriver{DriverID: id, DriverDesc: desc, Resources: fromFSMResources(e.Resources)})
 	l := &launch{driverID: id, seq: seq}
 	r.trackDriver(w, l, launchTimeout)
@@ -68,24 +69,42 @@ func (r *launcher) driverDescription(e *fsm.LaunchDriver, v sparkmsg.WireVersion
 // update when a driver starts, so only a report confirms the launch.
 func (r *launcher) trackDriver(w *workerSession, l *launch, timeout time.Duration) {
 	w.driverLaunches[l.driverID] = l
-	l.timeout = r.after(timeout, func() {
-		if r.workers.current(w) && w.driverLaunches[l.driverID] == l &&
-			r.view().RunningDriver(l.driverID, w.id) != nil {
+	l.timeout = r.clock.after(timeout, func() {
+		tracked := !w.ended() && w.driverLaunches[l.driverID] == l
+		if tracked && r.view().RunningDriver(l.driverID, w.id) != nil {
 			l.overdue = true
-			r.takeover.awaitWorker(w)
+			r.announcer.awaitWorker(w)
 		}
 	})
 }
 
+// driverListed updates a launch when a worker report lists the driver.
+func (r *launcher) driverListed(w *workerSession, id string) {
+	l := w.driverLaunches[id]
+	if l == nil {
+		return
+	}
+	l.timeout.Stop()
+	if l.unlisted {
+		delete(w.driverLaunches, id)
+	}
+}
+
+// awaitDelayedDriver requests another report when a launch that may be in flight can no longer arrive.
+func (r *launcher) awaitDelayedDriver(w *workerSession, id string) {
+	untrack(w.driverLaunches, id)
+	r.trackDriver(w, &launch{driverID: id, unlisted: true}, r.cfg.MaxMessageDelay)
+}
+
 // requeueDriver returns a driver whose launch was not sent to the queue.
 func (r *launcher) requeueDriver(workerID, id string) {
-	r.propose(fsm.ReconcileWorker{
-		Meta: r.meta(), WorkerID: workerID, UnstartedDrivers: []string{id}, NoReport: true,
+	r.raft.propose(fsm.ReconcileWorker{
+		Meta: r.raft.meta(), WorkerID: workerID, UnstartedDrivers: []string{id}, NoReport: true,
 	}, func(fsm.Result) {
 		if w := r.workers.sessions[workerID]; w != nil {
 			untrack(w.driverLaunches, id)
 		}
-		r.planner.request()
+		r.replan()
 	}, nil)
 }
 
@@ -98,5 +117,5 @@ func (r *launcher) excludeForDrivers(w *workerSession, d *fsm.Driver) {
 	w.driverExclusions[d.WireVersions] = true
 	r.log.Warn("driver did not start, excluding worker for drivers of this release",
 		"worker_id", w.id, "driver_id", d.ID)
-	r.event(fsm.EventWorker, w.id, "excluded", d.ID+" did not start; the Spark releases may not match")
+	r.log.event(fsm.EventWorker, w.id, "excluded", d.ID+" did not start; the Spark releases may not match")
 }

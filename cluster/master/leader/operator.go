@@ -25,13 +25,24 @@ func failWith[T any](done func(T, error)) func(error) {
 	return func(err error) { done(zero, err) }
 }
 
+// respondFromState passes done a value that a leader has read from the state, or a *NotLeaderError if it may be stale.
+func respondFromState[T any](c *Core, done func(T, error), value T) {
+	c.term.leadership.confirm(func(ok bool) {
+		if ok {
+			done(value, nil)
+		} else {
+			failWith(done)(c.notLeaderError())
+		}
+	})
+}
+
 // ClearCompleted removes completed drivers and applications from the state.
 func (c *Core) ClearCompleted(done func(error)) {
 	if !c.leading() {
 		done(c.notLeaderError())
 		return
 	}
-	c.term.propose(fsm.ClearCompleted{Meta: c.term.meta()}, func(fsm.Result) {
+	c.term.raft.propose(fsm.ClearCompleted{Meta: c.term.raft.meta()}, func(fsm.Result) {
 		done(nil)
 	}, done)
 }
@@ -43,15 +54,15 @@ func (c *Core) KillApplication(id string, done func(found bool, err error)) {
 	if t == nil {
 		return
 	}
-	if t.view().ActiveApplication(id) == nil {
-		respondFromState(t, done, false)
+	if c.view().ActiveApplication(id) == nil {
+		respondFromState(c, done, false)
 		return
 	}
-	cmd := fsm.FinishApplication{Meta: t.meta(), AppID: id, State: fsm.AppKilled, Reason: "by an operator"}
-	t.propose(cmd, func(r fsm.Result) {
+	cmd := fsm.FinishApplication{Meta: t.raft.meta(), AppID: id, State: fsm.AppKilled, Reason: "by an operator"}
+	t.raft.propose(cmd, func(r fsm.Result) {
 		found := r.Value.(bool)
 		if found {
-			t.apps.finished(id, cmd.State, cmd.Reason)
+			t.appMonitor.finished(id, cmd.State, cmd.Reason)
 		}
 		done(found, nil)
 	}, failWith(done))
@@ -63,15 +74,15 @@ func (c *Core) DecommissionWorkers(ids []string, done func(fsm.DecommissionResul
 	if t == nil {
 		return
 	}
-	if !t.cfg.DecommissionEnabled {
+	if !c.cfg.DecommissionEnabled {
 		failWith(done)(ErrDecommissionDisabled)
 		return
 	}
 	ids = slices.Compact(slices.Sorted(slices.Values(ids)))
-	t.propose(fsm.DecommissionWorkers{Meta: t.meta(), IDs: ids, Notify: true}, func(r fsm.Result) {
+	t.raft.propose(fsm.DecommissionWorkers{Meta: t.raft.meta(), IDs: ids, Notify: true}, func(r fsm.Result) {
 		res := r.Value.(fsm.DecommissionResult)
 		for _, id := range res.Changed {
-			t.log.Info("Decommissioning worker "+id, "reason", "operator request")
+			c.log.Info("Decommissioning worker "+id, "reason", "operator request")
 		}
 		done(res, nil)
 		t.planner.request() // Replace the executors now; Spark waits for an unrelated event (G-42).
@@ -84,7 +95,7 @@ func (c *Core) DrainHost(host string, on, idleOnly bool, done func(fsm.DrainResu
 	if t == nil {
 		return
 	}
-	t.propose(fsm.DrainHost{Meta: t.meta(), Host: host, On: on, IdleOnly: idleOnly}, func(r fsm.Result) {
+	t.raft.propose(fsm.DrainHost{Meta: t.raft.meta(), Host: host, On: on, IdleOnly: idleOnly}, func(r fsm.Result) {
 		done(r.Value.(fsm.DrainResult), nil)
 		t.planner.request()
 	}, failWith(done))
@@ -97,14 +108,14 @@ func (c *Core) ClearExclusions(workerID, appID string, done func(cleared int, er
 	if t == nil {
 		return
 	}
-	t.propose(fsm.ClearExclusions{Meta: t.meta(), WorkerID: workerID, AppID: appID}, func(r fsm.Result) {
+	t.raft.propose(fsm.ClearExclusions{Meta: t.raft.meta(), WorkerID: workerID, AppID: appID}, func(r fsm.Result) {
 		cleared := r.Value.(int)
 		if w := t.workers.sessions[workerID]; w != nil && appID == "" {
 			cleared += len(w.driverExclusions) // These are not replicated.
 			clear(w.driverExclusions)
 		}
 		if cleared > 0 {
-			t.log.Info("worker exclusion cleared", "worker_id", workerID, "app_id", appID)
+			c.log.Info("worker exclusion cleared", "worker_id", workerID, "app_id", appID)
 			t.planner.request()
 		}
 		done(cleared, nil)

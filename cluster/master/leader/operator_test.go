@@ -147,7 +147,7 @@ func (w *world) clearExclusions(workerID, appID string) (n int, err error) {
 func TestS35_OperatorClearsApplicationExclusion(t *testing.T) {
 	events := &recordingObserver{}
 	w := newStandby(t)
-	w.core.deps.Observer = events
+	w.observer.Observer = events
 	w.elect()
 	fw := w.joined(1)
 	one, two := w.joinedApp(1, maxCores(1)), w.joinedApp(2, maxCores(1))

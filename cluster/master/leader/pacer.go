@@ -15,27 +15,31 @@ const (
 // pacer is a token bucket for background tasks that each open a connection. When thousands of workers register at once,
 // the registrations are served first.
 type pacer struct {
-	*term
+	clock   *termClock
+	backlog func() int // the number of worker registrations that await their commit
+
 	tokens    int
 	queue     []func()
 	refilling bool
 	skipped   int // steps since the bucket was last full
 }
 
-func newPacer(t *term) *pacer { return &pacer{term: t, tokens: paceBurst} }
+func newPacer(clock *termClock, backlog func() int) *pacer {
+	return &pacer{clock: clock, backlog: backlog, tokens: paceBurst}
+}
 
 // do runs task now, or when its turn comes within this term.
 func (p *pacer) do(task func()) {
 	if !p.refilling {
 		p.refilling = true
-		p.after(paceInterval, p.refill)
+		p.clock.after(paceInterval, p.refill)
 	}
 	p.queue = append(p.queue, task)
 	p.runQueued()
 }
 
 func (p *pacer) yielding() bool {
-	return p.workers.pendingCount > paceBurst && p.skipped < maxSkippedSteps
+	return p.backlog() > paceBurst && p.skipped < maxSkippedSteps
 }
 
 func (p *pacer) runQueued() {
@@ -54,8 +58,9 @@ func (p *pacer) refill() {
 		p.tokens = min(p.tokens+paceStep, paceBurst)
 		p.runQueued()
 	}
-	if p.refilling = p.tokens < paceBurst || len(p.queue) > 0; p.refilling {
-		p.after(paceInterval, p.refill)
+	p.refilling = p.tokens < paceBurst || len(p.queue) > 0
+	if p.refilling {
+		p.clock.after(paceInterval, p.refill)
 	} else {
 		p.skipped = 0
 	}

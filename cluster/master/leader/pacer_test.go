@@ -10,7 +10,7 @@ func TestPacerLimitsRate(t *testing.T) {
 	w := newWorld(t)
 	started := 0
 	item := func() { started++ }
-	p := w.core.term.liveness.pacer
+	p := w.core.term.prober.pacer
 	for range 3 * paceBurst {
 		p.do(item)
 	}
@@ -66,7 +66,7 @@ func TestPacerYieldsToRegistrations(t *testing.T) {
 					w.worker(100*round + n + 1).register()
 				}
 				started := false
-				w.core.term.liveness.pacer.do(func() { started = true })
+				w.core.term.prober.pacer.do(func() { started = true })
 				if w.advance(2 * paceInterval); started {
 					t.Fatalf("round %d: task started while registrations were pending", round)
 				}

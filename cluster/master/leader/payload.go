@@ -60,14 +60,16 @@ func schedulingFields(d *sparkmsg.ApplicationDescription) *sparkmsg.ApplicationD
 		Name: d.Name, User: d.User, AppUIURL: d.AppUIURL, MaxCores: d.MaxCores,
 		InitialExecutorLimit: d.InitialExecutorLimit, DefaultProfile: d.DefaultProfile,
 	}
-	out.DefaultProfile.Graph, out.DefaultProfile.TaskResources = nil, nil
+	out.DefaultProfile.Graph = nil
+	out.DefaultProfile.TaskResources = nil
 	return out
 }
 
 func encodeDriver(desc *sparkmsg.DriverDescription) *encodedDriver {
-	var e encodedDriver
-	if e.payload, e.err = desc.MarshalPayload(); e.err == nil {
-		e.versions, e.err = sparkmsg.PayloadWireVersions(e.payload)
+	payload, err := desc.MarshalPayload()
+	if err != nil {
+		return &encodedDriver{err: err}
 	}
-	return &e
+	versions, err := sparkmsg.PayloadWireVersions(payload)
+	return &encodedDriver{payload: payload, versions: versions, err: err}
 }

@@ -1,8 +1,6 @@
 package leader
 
 import (
-	"time"
-
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -41,6 +39,28 @@ func (s source) relayed() bool {
 	return ok && conn.Relayed()
 }
 
+// route is the way by which a message that names a peer has arrived.
+type route uint8
+
+const (
+	routeNone    route = iota
+	routeDirect        // on the connection that is attached to the peer's address
+	routeRelayed       // through a standby
+	routeOther         // on any other connection, and so perhaps from an impostor
+)
+
+// routeFrom returns the route of a message that names the peer at addr.
+func (s source) routeFrom(addr sparkmsg.Address) route {
+	switch {
+	case s.relayed():
+		return routeRelayed
+	case s.isAt(addr):
+		return routeDirect
+	default:
+		return routeOther
+	}
+}
+
 // address returns the address that the message's connection is attached to, or nil.
 func (s source) address() *sparkmsg.Address {
 	addr, ok := s.conn.PeerAddress()
@@ -63,23 +83,8 @@ func newPeer(addr fsm.Address, endpoint string, versions fsm.WireVersionSet) pee
 // wireVersion returns the encoding to use for messages to the peer.
 func (p peer) wireVersion() sparkmsg.WireVersion { return p.versions.Highest() }
 
-// session is the unreplicated state that workers and applications have in common.
-type session struct {
-	peer
-	id string
-	// attached is set once the peer has registered or responded to MasterChanged in this term.
-	attached bool
-	// await is set while the peer owes a response to MasterChanged.
-	await *awaitState
-	// probing is set while a probe is in flight or scheduled; probeDelay is the current backoff.
-	probing    bool
-	probeDelay time.Duration
-}
-
-// update records the peer's address and narrows its wire versions.
-func (s *session) update(p peer) {
-	s.peer = peer{p.addr, p.endpoint, s.versions.Narrow(p.versions)}
-}
+// sameConn reports whether a and b are the same connection. Either may be nil, which matches nothing.
+func sameConn(a, b Conn) bool { return a != nil && b != nil && a.ID() == b.ID() }
 
 // isTrue reports whether a response is Boolean(true).
 func isTrue(response sparkmsg.Message) bool {

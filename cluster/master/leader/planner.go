@@ -18,7 +18,17 @@ const queueGrace = time.Second
 // planner runs the scheduler, fsm.Plan, and proposes its placements. It coalesces any number of requests into one pass,
 // and keeps at most one plan in flight.
 type planner struct {
-	*term
+	cfg        *Config
+	log        *logger
+	observer   Observer
+	view       func() stateView
+	clock      *termClock
+	leadership *leadership
+	raft       *proposer
+	workers    *workerTable
+	apps       *appTable
+	releaseMix *releaseMix
+
 	requested bool
 	inFlight  int           // commands of the last plan that are not applied yet
 	wakeup    *timers.Timer // for placements that are delayed
@@ -28,20 +38,36 @@ type planner struct {
 	overDriverLimit, overBudget             bool
 }
 
+// start requests the first pass of a term, and another for when applications lose their place in the queue.
+func (p *planner) start() {
+	p.clock.after(queueGrace, p.request)
+	p.request()
+}
+
 // request schedules a planning pass for when the current events have been handled.
 func (p *planner) request() { p.requested = true }
 
 // requestIfOverBudget is request for changes that free nothing but a part of the budget.
-func (p *planner) requestIfOverBudget() { p.requested = p.requested || p.overBudget }
+func (p *planner) requestIfOverBudget() {
+	if p.overBudget {
+		p.request()
+	}
+}
 
 // run makes the requested pass, placing drivers before executors (B-160 to B-184).
 func (p *planner) run() {
-	// After a lease lapse the worker reports come first: a dropped kill leaves a worker busier than the state shows.
-	if !p.requested || p.inFlight > 0 || p.needsResync || !p.hasLease() {
+	if !p.requested || p.inFlight > 0 {
 		return
 	}
-	view, start := p.view(), p.now()
-	incomplete := false // A worker that is attaching may have room for what seems unschedulable.
+	// After a lease lapse the worker reports come first: a dropped kill leaves a worker busier than the state shows.
+	if p.leadership.needsResync() || !p.leadership.hasLease() {
+		return
+	}
+	view := p.view()
+	start := p.clock.now()
+	// A worker that is left out of this pass for now, for example until its report arrives, may have room for an
+	// application that fits nowhere else. No application is called unschedulable while there is such a worker.
+	workerLeftOut := false
 	plan := fsm.Plan(view.View, fsm.PlanParams{
 		SpreadOutApps:      p.cfg.SpreadOutApps,
 		SpreadOutDrivers:   p.cfg.SpreadOutDrivers,
@@ -51,9 +77,13 @@ func (p *planner) run() {
 		NowMillis:          start.UnixMilli(),
 		Usable: func(entry *fsm.Worker) bool {
 			w := p.workers.sessions[entry.ID]
-			usable := w != nil && w.schedulable()
-			incomplete = incomplete || !usable && (w == nil || w.releaseErr == nil)
-			return usable
+			if w != nil && w.schedulable() {
+				return true
+			}
+			if w == nil || w.release != releaseUnsupported {
+				workerLeftOut = true
+			}
+			return false
 		},
 		Ready:      p.readyApps(view),
 		Compatible: Compatible,
@@ -62,10 +92,10 @@ func (p *planner) run() {
 			return DriverCompatible(d, entry) && (w == nil || !w.driverExclusions[d.WireVersions])
 		},
 	})
-	p.deps.Observer.Planned(p.now().Sub(start))
+	p.observer.Planned(p.clock.since(start))
 	p.requested = plan.More
 
-	if !incomplete {
+	if !workerLeftOut {
 		p.unschedulableApps = p.logUnschedulable(fsm.EventApp, "App", plan.UnschedulableApps, p.unschedulableApps)
 	}
 	p.unschedulableDrivers = p.logUnschedulable(fsm.EventDriver, "Driver", plan.UnschedulableDrivers,
@@ -75,13 +105,13 @@ func (p *planner) run() {
 
 	p.wakeup.Stop()
 	if plan.WakeAtMillis > 0 { // A relaunched driver or an application in a crash loop is waiting.
-		p.wakeup = p.after(max(time.UnixMilli(plan.WakeAtMillis).Sub(p.now()), time.Millisecond), p.request)
+		p.wakeup = p.clock.after(max(time.UnixMilli(plan.WakeAtMillis).Sub(p.clock.now()), time.Millisecond), p.request)
 	}
 	if len(plan.Drivers) > 0 {
-		p.commit(fsm.PlaceDrivers{Meta: p.meta(), Placements: plan.Drivers})
+		p.commit(fsm.PlaceDrivers{Meta: p.raft.meta(), Placements: plan.Drivers})
 	}
 	if len(plan.Placements) > 0 {
-		p.commit(fsm.PlaceExecutors{Meta: p.meta(), Placements: plan.Placements})
+		p.commit(fsm.PlaceExecutors{Meta: p.raft.meta(), Placements: plan.Placements})
 	}
 }
 
@@ -92,15 +122,22 @@ func (p *planner) readyApps(view stateView) func(*fsm.Application) bool {
 	held := false
 	return func(app *fsm.Application) bool {
 		a := p.apps.sessions[app.ID]
-		held = held || a != nil && !a.seen && p.now().Sub(p.electedAt) < queueGrace
-		return !held && a.schedulable() && !p.releases.blocks(view, app)
+		if a != nil && !a.seen() && p.clock.sinceElection() < queueGrace {
+			held = true
+		}
+		return !held && a.schedulable() && !p.awaitsRelease(view, app, a)
 	}
+}
+
+// awaitsRelease reports whether an application must wait for its release, because the result decides where it can run.
+func (p *planner) awaitsRelease(view stateView, app *fsm.Application, a *appSession) bool {
+	return app.Release == "" && a.release == releasePending && p.releaseMix.isMixed(view, app.WireVersions)
 }
 
 // commit proposes one command of a plan. The state machine drops placements that have become invalid since the pass.
 func (p *planner) commit(cmd fsm.Command) {
 	p.inFlight++
-	p.propose(cmd, func(result fsm.Result) {
+	p.raft.propose(cmd, func(result fsm.Result) {
 		p.inFlight--
 		executors, _ := result.Value.(fsm.PlaceResult)
 		drivers, _ := result.Value.(fsm.PlaceDriversResult)
@@ -110,21 +147,23 @@ func (p *planner) commit(cmd fsm.Command) {
 		}
 	}, func(error) {
 		p.inFlight--
-		p.after(retryDelay, p.request)
+		p.clock.after(retryDelay, p.request)
 	})
 }
 
 // logUnschedulable logs those of ids that are not in logged, and returns ids as a set.
 func (p *planner) logUnschedulable(kind, noun string, ids []string, logged map[string]bool) map[string]bool {
-	current, added := make(map[string]bool, len(ids)), 0
+	current := make(map[string]bool, len(ids))
+	added := 0
 	for _, id := range ids {
 		current[id] = true
 		if logged[id] {
 			continue
 		}
-		if added++; added <= maxUnschedulableLogged {
+		added++
+		if added <= maxUnschedulableLogged {
 			p.log.Warn(noun + " " + id + " requires more resource than any of Workers could have.")
-			p.event(kind, id, "found no usable worker", "")
+			p.log.event(kind, id, "found no usable worker", "")
 		}
 	}
 	if rest := added - maxUnschedulableLogged; rest > 0 {
@@ -136,7 +175,7 @@ func (p *planner) logUnschedulable(kind, noun string, ids []string, logged map[s
 func (p *planner) logDriverLimit(waiting int) {
 	if waiting > 0 && !p.overDriverLimit {
 		p.log.Warn("drivers are waiting for spark.deploy.maxDrivers", "drivers", waiting, "limit", p.cfg.MaxDrivers)
-		p.event(fsm.EventDriver, "", "waiting", fmt.Sprint("spark.deploy.maxDrivers is ", p.cfg.MaxDrivers))
+		p.log.event(fsm.EventDriver, "", "waiting", fmt.Sprint("spark.deploy.maxDrivers is ", p.cfg.MaxDrivers))
 	}
 	p.overDriverLimit = waiting > 0
 }
@@ -147,7 +186,7 @@ func (p *planner) logBudget(view stateView, appIDs []string) {
 		err := view.Budget(app.Source).Refusal()
 		p.log.WarnThrottled("executors are waiting for the memory budget", "remote", app.Source, "app_id", app.ID,
 			"error", err)
-		p.event(EventRefused, app.Source, "executors of "+app.ID+": "+err.Error(), "")
+		p.log.event(EventRefused, app.Source, "executors of "+app.ID+": "+err.Error(), "")
 	}
 	p.overBudget = len(appIDs) > 0
 }

@@ -12,6 +12,21 @@ import (
 // written.
 const retryDelay = 500 * time.Millisecond
 
+// proposer proposes commands to Raft and runs their callbacks.
+type proposer struct {
+	cfg        *Config
+	log        *logger
+	observer   Observer
+	raftLog    Proposer
+	clock      *termClock
+	leadership *leadership
+	budget     *budgetTracker
+
+	termNumber uint64
+	requestSeq *uint64             // the Core's
+	pending    map[string]proposal // by request ID
+}
+
 // proposal is a command that has been proposed and not yet applied. Both callbacks may be nil.
 type proposal struct {
 	since   time.Time
@@ -30,56 +45,65 @@ func (p proposal) fail(err error) {
 const stampLayout = "20060102150405"
 
 // meta returns the header for a new command. Stamp is the local time that Spark puts into generated IDs (B-200).
-func (t *term) meta() fsm.Meta {
-	now := t.now()
-	t.requestSeq++
+func (r *proposer) meta() fsm.Meta {
+	now := r.clock.now()
+	*r.requestSeq++
 	return fsm.Meta{
 		NowMillis: now.UnixMilli(),
-		Stamp:     now.In(t.cfg.Location).Format(stampLayout),
-		RequestID: fmt.Sprintf("%s/%d/%d", t.cfg.NodeID, t.number, t.requestSeq),
+		Stamp:     now.In(r.cfg.Location).Format(stampLayout),
+		RequestID: fmt.Sprintf("%s/%d/%d", r.cfg.NodeID, r.termNumber, *r.requestSeq),
 	}
 }
 
 // propose appends a command to the Raft log. applied runs when the state machine has accepted the command, before its
 // effects are sent. failed runs if the command was rejected or its outcome is unknown. Either may be nil.
-func (t *term) propose(cmd fsm.Command, applied func(fsm.Result), failed func(error)) {
-	t.proposals[cmd.Header().RequestID] = proposal{t.now(), keepCause(t.env, applied), keepCause(t.env, failed),
-		t.ledger.keep()}
-	t.deps.Proposer.Propose(cmd)
+func (r *proposer) propose(cmd fsm.Command, applied func(fsm.Result), failed func(error)) {
+	r.pending[cmd.Header().RequestID] = proposal{
+		since:   r.clock.now(),
+		applied: keepCause(r.log, applied),
+		failed:  keepCause(r.log, failed),
+		held:    r.budget.keep(),
+	}
+	r.raftLog.Propose(cmd)
 }
 
-func (t *term) takeProposal(cmd fsm.Command) (proposal, bool) {
+func (r *proposer) take(cmd fsm.Command) (proposal, bool) {
 	id := cmd.Header().RequestID
-	p, ok := t.proposals[id]
-	delete(t.proposals, id)
+	p, ok := r.pending[id]
+	delete(r.pending, id)
 	p.held.release()
 	return p, ok
 }
 
-// applied completes the proposal of a committed command and sends the command's effects.
-func (t *term) applied(a *fsm.Applied) {
-	if a.Term > t.number {
-		return // A newer leader committed the command and sends its effects.
+// complete runs the callback of an applied command, and reports whether the command was pending here.
+func (r *proposer) complete(a *fsm.Applied) bool {
+	p, ok := r.take(a.Cmd)
+	if !ok {
+		return false
 	}
 	name := fsm.TypeOf(a.Cmd).String()
-	if p, ours := t.takeProposal(a.Cmd); ours {
-		t.deps.Observer.Committed(name, t.now().Sub(p.since))
-		if err := a.Result.Err; err != nil {
-			t.log.WarnThrottled("command rejected by the state machine", "command", name, "error", err)
-			p.fail(err)
-		} else if p.applied != nil {
-			p.applied(a.Result)
-		}
-	} else if len(a.Result.Effects) > 0 {
-		t.planner.request() // The command may have freed resources.
+	r.observer.Committed(name, r.clock.since(p.since))
+	if err := a.Result.Err; err != nil {
+		r.log.WarnThrottled("command rejected by the state machine", "command", name, "error", err)
+		p.fail(err)
+	} else if p.applied != nil {
+		p.applied(a.Result)
 	}
-	t.sendEffects(a.Result.Effects)
+	return true
 }
 
-func (t *term) proposeFailed(cmd fsm.Command, err error) {
-	if p, ours := t.takeProposal(cmd); ours {
-		t.log.InfoThrottled("command not committed", "command", fsm.TypeOf(cmd).String(), "error", err)
+// fail runs the callback of a command that Raft has not committed.
+func (r *proposer) fail(cmd fsm.Command, err error) {
+	if p, ok := r.take(cmd); ok {
+		r.log.InfoThrottled("command not committed", "command", fsm.TypeOf(cmd).String(), "error", err)
 		p.fail(err)
+	}
+}
+
+// failAll fails the open proposals of a term that has ended.
+func (r *proposer) failAll() {
+	for _, id := range sortedKeys(r.pending) {
+		r.pending[id].fail(errNotLeader)
 	}
 }
 
@@ -89,32 +113,35 @@ func isPermanent(err error) bool {
 	return errors.Is(err, fsm.ErrInvalidCommand) || errors.Is(err, fsm.ErrTooLarge)
 }
 
-// retryOnFailure returns a failure callback that runs retry after a delay, unless the error is permanent. It is for
-// commands that no peer will request again.
-func (t *term) retryOnFailure(retry func()) func(error) {
-	return func(err error) {
-		if !isPermanent(err) {
-			remote := t.log.remote
-			t.after(retryDelay, func() { t.causedBy(remote, retry) })
-		}
+// retryLater runs retry after a delay, unless err is permanent.
+func (r *proposer) retryLater(err error, retry func()) {
+	if isPermanent(err) {
+		return
 	}
+	remote := r.log.remote
+	r.clock.after(retryDelay, func() { r.log.causedBy(remote, retry) })
+}
+
+// retryOnFailure returns a failure callback that calls retryLater. It is for commands that no peer will request again.
+func (r *proposer) retryOnFailure(retry func()) func(error) {
+	return func(err error) { r.retryLater(err, retry) }
 }
 
 // retryOrReply is like retryOnFailure for a command whose sender awaits a response. The sender receives an error only
 // if it is permanent or the term ends.
-func (t *term) retryOrReply(retry func(), reply replyFunc) func(error) {
+func (r *proposer) retryOrReply(retry func(), reply replyFunc) func(error) {
 	fail := func(err error) { reply(nil, err) }
 	return func(err error) {
-		if t.ended || isPermanent(err) {
+		if r.leadership.ended() || isPermanent(err) {
 			fail(err)
 			return
 		}
 		// The placeholder makes sure that the request fails if the term ends during the delay.
-		id, remote := t.meta().RequestID, t.log.remote
-		t.proposals[id] = proposal{failed: fail}
-		t.after(retryDelay, func() {
-			delete(t.proposals, id)
-			t.causedBy(remote, retry)
+		id := r.meta().RequestID
+		r.pending[id] = proposal{failed: fail}
+		r.retryLater(err, func() {
+			delete(r.pending, id)
+			retry()
 		})
 	}
 }

@@ -17,16 +17,26 @@ const (
 
 // reachability records the peers to which this master has opened a connection before. Only for those does a refused
 // connection alone prove that the peer is gone; proxies, NAT and firewalls refuse connections too. A restart wipes the
-// record, so driverHasExited and workerHasExited look for other evidence.
+// record, so the monitors of workers and applications look for other evidence.
 type reachability struct {
-	*env
+	view    func() stateView
+	clock   Clock
+	network Network
+
 	reached    map[sparkmsg.Address]bool // false while the first probe is pending
 	anyReached bool                      // no firewall rejects all of this master's connections
 	inFlight   int
 	lastPrune  time.Time
 }
 
-func (r *reachability) confirm(addr sparkmsg.Address) { r.reached[addr], r.anyReached = true, true }
+func newReachability(view func() stateView, clock Clock, network Network) *reachability {
+	return &reachability{view: view, clock: clock, network: network, reached: map[sparkmsg.Address]bool{}}
+}
+
+func (r *reachability) confirm(addr sparkmsg.Address) {
+	r.reached[addr] = true
+	r.anyReached = true
+}
 
 func (r *reachability) forget(addr sparkmsg.Address) { delete(r.reached, addr) }
 
@@ -35,8 +45,8 @@ func (r *reachability) provesGone(addr sparkmsg.Address, result sparkrpc.ProbeRe
 	return result == sparkrpc.ProbeFalse || result == sparkrpc.ProbeRefused && r.reached[addr]
 }
 
-// reserve reports whether addr has yet to be checked. If so, the caller must call check.
-func (r *reachability) reserve(addr sparkmsg.Address) bool {
+// begin reports whether addr has yet to be checked. If so, the caller must call check.
+func (r *reachability) begin(addr sparkmsg.Address) bool {
 	if _, known := r.reached[addr]; known {
 		return false
 	}
@@ -45,7 +55,7 @@ func (r *reachability) reserve(addr sparkmsg.Address) bool {
 	return true
 }
 
-// dropUnconfirmed cancels all reservations. A term that ends leaves its queued checks undone.
+// dropUnconfirmed forgets the checks that have begun. A term that ends leaves its queued checks undone.
 func (r *reachability) dropUnconfirmed() {
 	maps.DeleteFunc(r.reached, func(_ sparkmsg.Address, confirmed bool) bool { return !confirmed })
 }
@@ -54,7 +64,7 @@ func (r *reachability) dropUnconfirmed() {
 // the next time it attaches.
 func (r *reachability) check(p peer, refused func()) {
 	r.inFlight++
-	r.deps.Network.Probe(p.addr, p.endpoint, probeTimeout, func(result sparkrpc.ProbeResult) {
+	r.network.Probe(p.addr, p.endpoint, probeTimeout, func(result sparkrpc.ProbeResult) {
 		r.inFlight--
 		if result == sparkrpc.ProbeTrue {
 			r.confirm(p.addr)
@@ -71,7 +81,7 @@ func (r *reachability) check(p peer, refused func()) {
 // together with the previous one.
 func (r *reachability) probeFromStandby(p peer) {
 	r.prune()
-	if r.inFlight < maxStandbyProbes && len(r.reached) < maxReachEntries && r.reserve(p.addr) {
+	if r.inFlight < maxStandbyProbes && len(r.reached) < maxReachEntries && r.begin(p.addr) {
 		r.check(p, func() {})
 	}
 }
@@ -79,10 +89,10 @@ func (r *reachability) probeFromStandby(p peer) {
 // prune forgets the addresses that are no longer in the state, once there are many. A standby is not notified when
 // peers leave.
 func (r *reachability) prune() {
-	if len(r.reached) < maxReachEntries || r.now().Sub(r.lastPrune) < pruneInterval {
+	if len(r.reached) < maxReachEntries || r.clock.Now().Sub(r.lastPrune) < pruneInterval {
 		return
 	}
-	r.lastPrune = r.now()
+	r.lastPrune = r.clock.Now()
 	view := r.view()
 	maps.DeleteFunc(r.reached, func(addr sparkmsg.Address, confirmed bool) bool {
 		return confirmed && view.WorkerAt(&addr) == nil && view.ApplicationAt(addr) == nil

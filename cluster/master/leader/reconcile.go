@@ -13,7 +13,22 @@ import (
 // would look as if the worker had lost it, so a report waits until the Core has caught up with the state at its
 // arrival.
 type reconciler struct {
-	*term
+	log           *logger
+	view          func() stateView
+	clock         *termClock
+	net           *messenger
+	raft          *proposer
+	workers       *workerTable
+	replan        func()
+	claims        *claimArbiter
+	prober        *prober
+	announcer     *announcer
+	driverMonitor *driverMonitor
+	workerMonitor *workerMonitor
+	releases      *releaseFinder
+	launcher      *launcher
+	identify      func(src source, id string) (replaced bool) // workerRegistry.identify
+
 	appliedIndex uint64          // of the last command that the Core has handled
 	waiting      []*workerReport // in order of arrival
 }
@@ -35,22 +50,22 @@ type workerReport struct {
 // schedulerState handles WorkerSchedulerStateResponse, a worker's response to MasterChanged (B-157, B-168).
 func (r *reconciler) schedulerState(src source, m *sparkmsg.WorkerSchedulerStateResponse) {
 	entry := r.view().Worker(m.ID)
-	replaced := r.workers.identified(src, m.ID)
+	replaced := r.identify(src, m.ID)
 	if entry == nil || replaced {
 		r.log.WarnThrottled("Scheduler state from unknown worker: " + m.ID + ". Asking it to re-register.")
-		r.workers.requestReconnect(src)
+		r.net.requestReconnect(src)
 		return
 	}
 	if !r.claims.authorize(src, entry.Address, m) {
 		return
 	}
 	w := r.workers.open(m.ID, newPeer(entry.Address, endpointWorker, fsm.WireVersionSet(src.versions)))
-	w.lastSeen = r.now()
+	w.lastSeen = r.clock.now()
 	src.conn.SetTrusted()
 	if entry.Decommissioned {
 		// The previous leader may have died before it sent this; workers ignore a repetition. It goes on this
 		// connection, because only the report shows which process is at the address.
-		r.sendIfLeader(src, endpointWorker, &sparkmsg.DecommissionWorker{})
+		r.net.sendIfLeader(src, endpointWorker, &sparkmsg.DecommissionWorker{})
 	}
 	report := &workerReport{worker: w, conn: src.conn}
 	for _, e := range m.ExecResponses {
@@ -64,17 +79,18 @@ func (r *reconciler) schedulerState(src source, m *sparkmsg.WorkerSchedulerState
 
 // latestState handles WorkerLatestState, a worker's response to RegisteredWorker (B-042).
 func (r *reconciler) latestState(src source, m *sparkmsg.WorkerLatestState) {
-	w, entry := r.workers.sessions[m.ID], r.view().Worker(m.ID)
+	w := r.workers.sessions[m.ID]
+	entry := r.view().Worker(m.ID)
 	if w == nil || entry == nil {
 		r.log.WarnThrottled("Worker state from unknown worker: " + m.ID + ". Asking it to re-register.")
-		r.workers.requestReconnect(src)
+		r.net.requestReconnect(src)
 		return
 	}
 	if !r.claims.authorize(src, entry.Address, m) {
 		return
 	}
-	w.lastSeen = r.now()
-	if w.await != nil {
+	w.lastSeen = r.clock.now()
+	if w.owesResponse() {
 		return
 	}
 	report := &workerReport{worker: w, conn: src.conn, drivers: m.DriverIDs, afterRegistration: true}
@@ -87,7 +103,9 @@ func (r *reconciler) latestState(src source, m *sparkmsg.WorkerLatestState) {
 // submit reconciles a report now, or when the Core has caught up. It supersedes the worker's waiting report, if any.
 func (r *reconciler) submit(report *workerReport) {
 	w := report.worker
-	report.view, report.seq, w.report = r.view(), w.reportSeq, report
+	report.view = r.view()
+	report.seq = w.reportSeq
+	w.report = report
 	if report.view.Index() <= r.appliedIndex {
 		r.reconcile(report)
 	} else {
@@ -99,15 +117,14 @@ func (r *reconciler) submit(report *workerReport) {
 func (r *reconciler) advance(index uint64) {
 	r.appliedIndex = max(r.appliedIndex, index)
 	for len(r.waiting) > 0 && r.waiting[0].view.Index() <= r.appliedIndex {
-		report, w := r.waiting[0], r.waiting[0].worker
+		report := r.waiting[0]
+		w := report.worker
 		r.waiting = r.waiting[1:]
-		if !r.workers.current(w) || w.report != report {
+		if w.ended() || w.report != report {
 			continue
 		}
 		r.reconcile(report)
-		if !r.connected(w.addr) {
-			r.liveness.probeWorker(w) // The connection closed after the report was sent.
-		}
+		r.workerMonitor.probeIfDisconnected(w) // The connection may have closed after the report was sent.
 	}
 }
 
@@ -115,7 +132,7 @@ func (r *reconciler) reconcile(report *workerReport) {
 	w := report.worker
 	w.report = nil
 	entry := r.view().Worker(w.id)
-	if entry == nil || report.afterRegistration && w.await != nil {
+	if entry == nil || report.afterRegistration && w.owesResponse() {
 		return
 	}
 	missing, executorsDiffer := r.compareExecutors(report)
@@ -139,22 +156,24 @@ func (r *reconciler) compareExecutors(report *workerReport) (missing []fsm.Execu
 	}
 	firstOnConn, _ := report.conn.Outbox()
 	report.view.ExecutorsOfWorker(w.id, func(e *fsm.Executor) bool {
-		key, launching := e.Key(), e.State == fsm.ExecutorLaunching
-		switch l := w.executorLaunches[key]; {
-		case listed[key]:
+		key := e.Key()
+		l := w.executorLaunches[key]
+		launching := e.State == fsm.ExecutorLaunching
+		if listed[key] {
 			delete(listed, key)
 			differ = differ || launching
-			if l != nil {
-				l.timeout.Stop()
-				if l.overdue && launching { // It is just slow to start.
-					r.launcher.trackExecutor(w, key, l.seq)
-				}
-			}
-		case l != nil && l.seq >= report.seq: // It was launched after the report was requested.
-		case l != nil && l.seq < firstOnConn && !e.Delivered: // It may be in flight on another connection.
-		case l != nil && l.overdue && launching:
+			r.launcher.executorListed(w, e)
+			return true
+		}
+		if l != nil && l.seq >= report.seq { // It was launched after the report was requested.
+			return true
+		}
+		if l != nil && l.seq < firstOnConn && !e.Delivered { // It may be in flight on another connection.
+			return true
+		}
+		if l != nil && l.overdue && launching {
 			r.launcher.excludeWorker(w.id, key)
-		default:
+		} else {
 			missing = append(missing, key)
 		}
 		return true
@@ -173,44 +192,63 @@ func (r *reconciler) compareDrivers(report *workerReport) (unsent []string, diff
 	firstOnConn, _ := report.conn.Outbox()
 	var missing []*fsm.Driver
 	report.view.DriversOnWorker(w.id, func(d *fsm.Driver) bool {
-		switch l := w.driverLaunches[d.ID]; {
-		case listed[d.ID]:
+		if listed[d.ID] {
 			delete(listed, d.ID)
 			differ = differ || !d.Delivered || d.KillRequested
-			if l != nil && l.unlisted {
-				untrack(w.driverLaunches, d.ID)
-			} else if l != nil {
-				l.timeout.Stop()
-			}
-		case r.drivers.exiting[d.ID]:
-		case l != nil && l.unsent:
+			r.launcher.driverListed(w, d.ID)
+			return true
+		}
+		if r.driverMonitor.exiting[d.ID] {
+			return true
+		}
+		if l := w.driverLaunches[d.ID]; l != nil && l.unsent {
 			unsent = append(unsent, d.ID)
-		case l != nil && !l.unlisted && l.seq >= report.seq: // It was launched after the report was requested.
-		case l != nil && !l.unlisted && l.seq >= firstOnConn: // The worker read the launch before that request.
-			if l.overdue && !d.KillRequested { // A killed driver may have exited before any report listed it.
-				r.launcher.excludeForDrivers(w, d)
-			}
-			delivered := *d
-			delivered.Delivered = true // The receipt may not be committed.
-			missing = append(missing, &delivered)
-		case d.Delivered || l != nil && l.unlisted && l.overdue:
-			missing = append(missing, d)
-		case l == nil || !l.unlisted:
-			// The launch may arrive for as long as its sender's kernel retransmits it. The wait starts now, because
-			// a worker that was paused until this report may not have read its other connections yet.
-			untrack(w.driverLaunches, d.ID)
-			r.launcher.trackDriver(w, &launch{driverID: d.ID, unlisted: true}, r.cfg.MaxMessageDelay)
+		} else if lost := r.checkUnlistedDriver(report, d, firstOnConn); lost != nil {
+			missing = append(missing, lost)
 		}
 		return true
 	})
-	r.drivers.resolveMissing(w, missing)
+	r.driverMonitor.resolveMissing(w, missing)
 	return unsent, differ || len(unsent) > 0 || len(listed) > 0
+}
+
+// checkUnlistedDriver returns a driver that a report lacks, or nil if its launch may still arrive. firstOnConn is the
+// sequence number of the first message that was written to the report's connection.
+func (r *reconciler) checkUnlistedDriver(report *workerReport, d *fsm.Driver, firstOnConn uint64) *fsm.Driver {
+	w := report.worker
+	l := w.driverLaunches[d.ID]
+	sentHere := l != nil && !l.unlisted
+	waiting := l != nil && l.unlisted
+	switch {
+	case sentHere && l.seq >= report.seq: // It was launched after the report was requested.
+		return nil
+	case sentHere && l.seq >= firstOnConn: // The worker read the launch before that request.
+		if l.overdue && !d.KillRequested { // A killed driver may have exited before any report listed it.
+			r.launcher.excludeForDrivers(w, d)
+		}
+		delivered := *d
+		delivered.Delivered = true // The receipt may not be committed.
+		return &delivered
+	case d.Delivered || waiting && l.overdue:
+		return d
+	case !waiting:
+		// The launch may arrive for as long as its sender's kernel retransmits it. The wait starts now, because a
+		// worker that was paused until this report may not have read its other connections yet.
+		r.launcher.awaitDelayedDriver(w, d.ID)
+	}
+	return nil
+}
+
+// requeueDriver returns a driver to the queue that is proven never to have started.
+func (r *reconciler) requeueDriver(w *workerSession, id string) {
+	r.commit(w, fsm.ReconcileWorker{UnstartedDrivers: []string{id}, NoReport: true})
 }
 
 // commit completes and proposes a ReconcileWorker command.
 func (r *reconciler) commit(w *workerSession, cmd fsm.ReconcileWorker) {
-	cmd.Meta, cmd.WorkerID = r.meta(), w.id
-	r.propose(cmd, func(result fsm.Result) {
+	cmd.Meta = r.raft.meta()
+	cmd.WorkerID = w.id
+	r.raft.propose(cmd, func(result fsm.Result) {
 		res := result.Value.(fsm.ReconcileResult)
 		for _, key := range res.Ended {
 			untrack(w.executorLaunches, key)
@@ -218,37 +256,37 @@ func (r *reconciler) commit(w *workerSession, cmd fsm.ReconcileWorker) {
 		for _, id := range res.EndedDrivers {
 			untrack(w.driverLaunches, id)
 		}
-		r.drivers.logLost(res.EndedDrivers)
-		killed, missing := len(res.Killed)+len(res.KilledDrivers), len(res.Ended)+len(res.EndedDrivers)
+		r.driverMonitor.logLost(res.EndedDrivers)
+		killed := len(res.Killed) + len(res.KilledDrivers)
+		missing := len(res.Ended) + len(res.EndedDrivers)
 		if killed+missing > 0 {
-			r.event(fsm.EventWorker, w.id, "reconciled",
+			r.log.event(fsm.EventWorker, w.id, "reconciled",
 				fmt.Sprintf("%d unknown executors or drivers killed, %d missing", killed, missing))
 		}
 		if res.Known && !cmd.NoReport {
 			r.reconciled(w)
 		}
-		r.planner.request()
+		r.replan()
 	}, r.requestReportOnFailure(w))
 }
 
 // requestReportOnFailure returns a failure callback for commands derived from a report. A worker sends a report only on
 // request.
 func (r *reconciler) requestReportOnFailure(w *workerSession) func(error) {
-	return r.retryOnFailure(func() {
-		if r.workers.current(w) {
-			r.takeover.awaitWorker(w)
+	return r.raft.retryOnFailure(func() {
+		if !w.ended() {
+			r.announcer.awaitWorker(w)
 		}
 	})
 }
 
 // reconciled records that the state matches the worker's report, so the worker may get new work.
 func (r *reconciler) reconciled(w *workerSession) {
-	if !w.attached {
+	if !w.attached() {
 		r.log.Info("Worker has been re-registered: " + w.id)
 	}
-	r.workers.attach(w)
-	w.reconciled = true
-	r.liveness.probeReachability(w.peer)
+	r.announcer.attachWorker(w, sessionActive)
+	r.prober.checkReachability(w.peer)
 	r.releases.findWorker(w)
-	r.planner.request()
+	r.replan()
 }

@@ -134,7 +134,7 @@ func TestConnectionClosingWhileReportWaitsBlocksWork(t *testing.T) {
 	fw.close()
 	w.core.Applied(applied)
 	w.settle()
-	if !w.core.term.workers.sessions[fw.id].disconnected {
+	if w.core.term.workers.sessions[fw.id].link != linkDown {
 		t.Error("worker is not marked as disconnected")
 	}
 	w.joinedApp(1)

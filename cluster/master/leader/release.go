@@ -1,7 +1,6 @@
 package leader
 
 import (
-	"cmp"
 	"strings"
 	"time"
 
@@ -27,43 +26,50 @@ const (
 // share a wire version, but an executor of one hangs with a driver of the other. It also refuses the unsupported
 // releases whose registration looks like that of a supported one.
 type releaseFinder struct {
-	*term
+	cfg        *Config
+	log        *logger
+	view       func() stateView
+	fetcher    ReleaseFetcher
+	clock      *termClock
+	leadership *leadership
+	net        *messenger
+	raft       *proposer
+	apps       *appTable
+	releaseMix *releaseMix
+	replan     func()
+	appMonitor *appMonitor
+
 	pacer    *pacer
 	retrying int // workers that wait for a retry
-	// mixed caches mixedReleases by wire version set. It is valid while the state has fleetVersion.
-	mixed        map[fsm.WireVersionSet]bool
-	fleetVersion uint64
 }
 
 // findWorker starts the lookup of a worker's release, once per session.
 func (f *releaseFinder) findWorker(w *workerSession) {
 	entry := f.view().Worker(w.id)
-	if w.releaseSettled || w.releaseRequested || entry == nil {
+	if entry == nil || !w.beginReleaseLookup() {
 		return
 	}
-	w.releaseRequested = true
 	if entry.WebUIURL == "" {
 		f.settleWorker(w)
 		return
 	}
 	// When thousands of workers register at once, the last lookup starts many seconds later. Only a cluster that is
 	// known to mix releases waits for that.
-	f.after(workerReleaseTimeout, func() {
-		if !w.releaseSettled && !f.isMixed(f.view(), entry.WireVersions) {
+	f.clock.after(workerReleaseTimeout, func() {
+		if w.release == releasePending && !f.releaseMix.isMixed(f.view(), entry.WireVersions) {
 			f.settleWorker(w)
 		}
 	})
 	f.pacer.do(func() {
-		f.after(workerReleaseTimeout, func() { f.settleWorker(w) })
+		f.clock.after(workerReleaseTimeout, func() { f.settleWorker(w) })
 		f.fetchWorker(w, workerUI(entry), minReleaseRetry)
 	})
 }
 
 // settleWorker lets a worker get work, whether or not its release is known.
 func (f *releaseFinder) settleWorker(w *workerSession) {
-	if !w.releaseSettled {
-		w.releaseSettled = true
-		f.planner.request()
+	if w.endReleaseWait() {
+		f.replan()
 	}
 }
 
@@ -72,35 +78,35 @@ func (f *releaseFinder) fetchWorker(w *workerSession, ui WebUI, backoff time.Dur
 	retry := func() {
 		f.settleWorker(w)
 		f.retrying++
-		f.after(max(backoff, time.Duration(f.retrying)*releaseRetrySpacing), func() {
+		f.clock.after(max(backoff, time.Duration(f.retrying)*releaseRetrySpacing), func() {
 			f.retrying--
-			if f.workers.current(w) {
+			if !w.ended() {
 				f.pacer.do(func() { f.fetchWorker(w, ui, min(3*backoff, maxReleaseRetry)) })
 			}
 		})
 	}
-	f.deps.Releases.Worker(ui, func(release string) {
+	f.fetcher.Worker(ui, func(release string) {
 		entry := f.view().Worker(w.id)
-		if release == "" || entry == nil || !f.hasLease() || !f.workers.current(w) {
+		if release == "" || entry == nil || !f.leadership.hasLease() || w.ended() {
 			retry()
 			return
 		}
 		cmd := f.releaseCommand(entry.WireVersions, release)
 		cmd.WorkerID = w.id
-		f.propose(cmd, func(fsm.Result) {
+		f.raft.propose(cmd, func(fsm.Result) {
 			f.warnIfNewer(fsm.EventWorker, w.id, cmd.Release)
 			f.applyWorkerRelease(w, cmd.Release)
-			f.planner.request()
+			f.replan()
 		}, func(error) { retry() })
 	})
 }
 
 // applyWorkerRelease acts on the known release of a worker. A registered worker ignores RegisterWorkerFailed, so one
-// with an unsupported release is first made to register again; workerRegistry.repeat then rejects it.
+// with an unsupported release is first made to register again; resolveRepetition then rejects it.
 func (f *releaseFinder) applyWorkerRelease(w *workerSession, release string) {
-	w.releaseSettled, w.releaseErr = true, sparkmsg.CheckRelease(release)
-	if w.releaseErr != nil {
-		f.send(w.peer, &sparkmsg.ReconnectWorker{MasterURL: f.cfg.masterURL()})
+	w.setRelease(release)
+	if w.release == releaseUnsupported {
+		f.net.send(w.peer, &sparkmsg.ReconnectWorker{MasterURL: f.cfg.masterURL()})
 	}
 }
 
@@ -108,7 +114,7 @@ func (f *releaseFinder) warnIfNewer(kind, id, release string) {
 	if sparkmsg.IsNewerRelease(release) {
 		f.log.WarnThrottled("serving an untested Spark release",
 			"id", id, "release", release, "supported", sparkmsg.SupportedReleases())
-		f.event(kind, id, "started with the untested Spark "+release,
+		f.log.event(kind, id, "started with the untested Spark "+release,
 			"raftmaster supports "+sparkmsg.SupportedReleases())
 	}
 }
@@ -116,30 +122,29 @@ func (f *releaseFinder) warnIfNewer(kind, id, release string) {
 // refuseApp finishes an application with an unsupported release. The driver shows the text of the first
 // ApplicationRemoved that it receives.
 func (f *releaseFinder) refuseApp(a *appSession, app *fsm.Application, reason error) {
-	if !f.apps.current(a) {
+	if a.ended() {
 		return
 	}
-	f.event(EventRefused, app.Source, "application "+a.id+": "+reason.Error(), "")
+	f.log.event(EventRefused, app.Source, "application "+a.id+": "+reason.Error(), "")
 	f.apps.notify(app.Ref(), &sparkmsg.ApplicationRemoved{Message: reason.Error()})
-	f.apps.finish(fsm.FinishApplication{AppID: a.id, State: fsm.AppFailed, Reason: reason.Error()},
-		f.retryOnFailure(func() { f.refuseApp(a, app, reason) }))
+	f.appMonitor.finish(fsm.FinishApplication{AppID: a.id, State: fsm.AppFailed, Reason: reason.Error()},
+		f.raft.retryOnFailure(func() { f.refuseApp(a, app, reason) }))
 }
 
 // findApp looks up and commits an application's release, once per session.
 func (f *releaseFinder) findApp(a *appSession) {
 	entry := f.view().ActiveApplication(a.id)
-	if a.releaseRequested || entry == nil || entry.UIURL == "" {
+	if entry == nil || entry.UIURL == "" || !a.beginReleaseLookup() {
 		return
 	}
-	a.releaseRequested, a.releasePending = true, true
 	settle := func() {
-		a.releasePending = false
-		f.planner.request()
+		a.endReleaseWait()
+		f.replan()
 	}
-	f.after(appReleaseTimeout, settle)
+	f.clock.after(appReleaseTimeout, settle)
 	ui := WebUI{URL: entry.UIURL, Address: entry.Driver, Source: entry.Source}
-	f.deps.Releases.Application(ui, func(release string) {
-		if !f.hasLease() {
+	f.fetcher.Application(ui, func(release string) {
+		if !f.leadership.hasLease() {
 			return
 		}
 		app := f.view().ActiveApplication(a.id)
@@ -154,7 +159,7 @@ func (f *releaseFinder) findApp(a *appSession) {
 			return
 		}
 		f.warnIfNewer(fsm.EventApp, a.id, cmd.Release)
-		f.propose(cmd, func(fsm.Result) { settle() }, func(error) { settle() })
+		f.raft.propose(cmd, func(fsm.Result) { settle() }, func(error) { settle() })
 	})
 }
 
@@ -162,39 +167,50 @@ func (f *releaseFinder) findApp(a *appSession) {
 // contradict each other, the messages win.
 func (f *releaseFinder) releaseCommand(shown fsm.WireVersionSet, number string) fsm.SetRelease {
 	versions := sparkmsg.WireVersionSet(shown)
-	versions = cmp.Or(versions.Intersect(sparkmsg.WireVersionsForNumber(number)), versions)
+	if agreed := versions.Intersect(sparkmsg.WireVersionsForNumber(number)); !agreed.IsEmpty() {
+		versions = agreed
+	}
 	return fsm.SetRelease{
-		Meta:         f.meta(),
+		Meta:         f.raft.meta(),
 		Release:      sparkmsg.ReleaseName(number, versions),
 		WireVersions: fsm.WireVersionSet(versions),
 	}
 }
 
-// blocks reports whether an application must wait for its release, because the result decides where it can run.
-func (f *releaseFinder) blocks(view stateView, app *fsm.Application) bool {
-	a := f.apps.sessions[app.ID]
-	return app.Release == "" && a != nil && a.releasePending && f.isMixed(view, app.WireVersions)
+// releaseMix knows whether the workers run several minor releases that share a wire version. Only then is it worth
+// waiting for the release of a peer.
+type releaseMix struct {
+	// mixed caches mixedReleases by wire version set. It is valid while the state has fleetVersion.
+	mixed        map[fsm.WireVersionSet]bool
+	fleetVersion uint64
 }
 
 // isMixed returns the cached result of mixedReleases.
-func (f *releaseFinder) isMixed(view stateView, versions fsm.WireVersionSet) bool {
-	if f.mixed == nil || f.fleetVersion != view.FleetVersion() {
-		f.mixed, f.fleetVersion = map[fsm.WireVersionSet]bool{}, view.FleetVersion()
+func (m *releaseMix) isMixed(view stateView, versions fsm.WireVersionSet) bool {
+	if m.fleetVersion != view.FleetVersion() {
+		m.fleetVersion = view.FleetVersion()
+		clear(m.mixed)
 	}
-	if _, cached := f.mixed[versions]; !cached {
-		f.mixed[versions] = mixedReleases(view, versions)
+	mixed, cached := m.mixed[versions]
+	if !cached {
+		mixed = mixedReleases(view, versions)
+		m.mixed[versions] = mixed
 	}
-	return f.mixed[versions]
+	return mixed
 }
 
 // mixedReleases reports whether the live workers with these wire versions run more than one minor release.
 func mixedReleases(view stateView, versions fsm.WireVersionSet) bool {
 	first := ""
 	for w := range view.Workers {
-		if w.Live() && canRunOn(versions, "", w) {
-			if first = cmp.Or(first, w.Release); !SameMinorRelease(first, w.Release) {
-				return true
-			}
+		if !w.Live() || !canRunOn(versions, "", w) {
+			continue
+		}
+		if first == "" {
+			first = w.Release
+		}
+		if !SameMinorRelease(first, w.Release) {
+			return true
 		}
 	}
 	return false
@@ -213,8 +229,8 @@ func DriverCompatible(d *fsm.Driver, w *fsm.Worker) bool {
 }
 
 func canRunOn(versions fsm.WireVersionSet, release string, w *fsm.Worker) bool {
-	return (versions == 0 || w.WireVersions == 0 || versions&w.WireVersions != 0) &&
-		SameMinorRelease(release, w.Release)
+	shareWireVersion := versions == 0 || w.WireVersions == 0 || versions&w.WireVersions != 0
+	return shareWireVersion && SameMinorRelease(release, w.Release)
 }
 
 // SameMinorRelease reports whether two Spark releases have the same major and minor number. An unknown release, "",

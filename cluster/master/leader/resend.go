@@ -14,7 +14,8 @@ const resendWindow = 60 * time.Second
 // command and sending its effects. Worker reports repair lost launches and kills; this covers the rest. All of these
 // messages are harmless when they arrive twice.
 func (k *takeover) resendNotifications(view stateView) {
-	since, retainedSince := k.millisAgo(resendWindow), k.millisAgo(k.cfg.deadRetention())
+	since := k.clock.millisAgo(resendWindow)
+	retainedSince := k.clock.millisAgo(k.cfg.deadRetention())
 	for app := range view.CompletedApplications {
 		if app.EndMillis >= retainedSince {
 			k.removals.ensureNotified(app)
@@ -22,7 +23,8 @@ func (k *takeover) resendNotifications(view stateView) {
 		if app.EndMillis < since {
 			continue
 		}
-		msg, ranOn := &sparkmsg.ApplicationFinished{ID: app.ID}, ranOnWorker(view, app)
+		msg := &sparkmsg.ApplicationFinished{ID: app.ID}
+		ranOn := ranOnWorker(view, app)
 		for w := range view.Workers {
 			if ranOn(w.ID) {
 				k.workers.notify(w.Ref(), msg)
@@ -31,16 +33,18 @@ func (k *takeover) resendNotifications(view stateView) {
 	}
 	removed := removedWorkers(view, since)
 	for app := range view.ActiveApplications {
-		k.resendUpdates(view, app, since, removed)
+		resendUpdates(k.apps, view, app, since, removed)
 	}
 }
 
 // resendUpdates repeats to a driver which of its executors have finished since the given Unix time in milliseconds,
 // which are DECOMMISSIONED, and which of the removed workers have run any.
-func (k *takeover) resendUpdates(view stateView, app *fsm.Application, since int64, removed []*sparkmsg.WorkerRemoved) {
+func resendUpdates(
+	apps *appTable, view stateView, app *fsm.Application, since int64, removed []*sparkmsg.WorkerRemoved,
+) {
 	view.RemovedExecutors(app.ID, func(e *fsm.RemovedExecutor) bool {
 		if e.EndedAtMillis >= since {
-			k.apps.notify(app.Ref(), &sparkmsg.ExecutorUpdated{
+			apps.notify(app.Ref(), &sparkmsg.ExecutorUpdated{
 				ID:         int32(e.ID),
 				State:      sparkmsg.ExecutorState(e.State),
 				ExitStatus: convertOptional[int32](e.ExitStatus),
@@ -53,7 +57,7 @@ func (k *takeover) resendUpdates(view stateView, app *fsm.Application, since int
 	if app.DecommissionedCount > 0 {
 		view.ExecutorsOfApp(app.ID, func(e *fsm.Executor) bool {
 			if w := view.Worker(e.WorkerID); w != nil && e.State == fsm.ExecutorDecommissioned {
-				k.apps.notify(app.Ref(), &sparkmsg.ExecutorUpdated{
+				apps.notify(app.Ref(), &sparkmsg.ExecutorUpdated{
 					ID: int32(e.ID), State: sparkmsg.ExecutorDecommissioned,
 					Message: new(fsm.MessageDecommissioned), WorkerHost: new(w.Host),
 				})
@@ -67,7 +71,7 @@ func (k *takeover) resendUpdates(view stateView, app *fsm.Application, since int
 	ranOn := ranOnWorker(view, app)
 	for _, msg := range removed {
 		if ranOn(msg.ID) {
-			k.apps.notify(app.Ref(), msg)
+			apps.notify(app.Ref(), msg)
 		}
 	}
 }

@@ -163,8 +163,8 @@ func TestS22_RepeatedRegistrationsAreBufferedOnce(t *testing.T) {
 		t.Errorf("%d registrations are buffered, want 1", n)
 	}
 	w.advance(registrationTimeout + time.Minute)
-	if len(w.core.buffer.entries) != 0 || w.core.buffer.ledger.total != 0 {
-		t.Errorf("%d registrations, %d bytes are still buffered", len(w.core.buffer.entries), w.core.buffer.ledger.total)
+	if len(w.core.buffer.entries) != 0 || w.core.buffer.budget.total != 0 {
+		t.Errorf("%d registrations, %d bytes are still buffered", len(w.core.buffer.entries), w.core.buffer.budget.total)
 	}
 }
 
@@ -193,16 +193,16 @@ func TestApplicationFinishedTwiceIsLoggedOnce(t *testing.T) {
 	a := w.joinedApp(1)
 	w.held = true
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
-	w.core.term.apps.sessions[a.id].finishing = false
-	w.core.term.apps.finishDriverGone(w.core.term.apps.sessions[a.id], "test")
+	w.core.term.apps.sessions[a.id].cancelEnding()
+	w.core.term.appMonitor.finishDriverGone(w.core.term.apps.sessions[a.id], "test")
 	w.held = false
 	w.settle()
 	a.wantState(fsm.AppFinished)
 	if text := w.log.String(); strings.Contains(text, "FAILED") || strings.Count(text, "FINISHED") != 1 {
 		t.Errorf("the log is:\n%s", text)
 	}
-	if len(w.core.term.apps.driverGone) != 0 {
-		t.Errorf("driverGone = %v, want empty", w.core.term.apps.driverGone)
+	if len(w.core.term.removals.driverGone) != 0 {
+		t.Errorf("driverGone = %v, want empty", w.core.term.removals.driverGone)
 	}
 }
 

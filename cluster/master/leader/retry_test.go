@@ -58,13 +58,13 @@ func TestFailingAppWithGoneDriverIsRetried(t *testing.T) {
 			w.net.reach[a.addr] = sparkrpc.ProbeFalse
 			w.uncommitted(func() {
 				gone(w, a)
-				if !w.core.term.apps.driverGone[a.id] {
+				if !w.core.term.removals.driverGone[a.id] {
 					t.Fatal("driver is not marked as gone")
 				}
 			})
 			a.wantState(fsm.AppFailed)
-			if len(w.core.term.apps.driverGone) > 0 {
-				t.Errorf("driverGone = %v, want empty", w.core.term.apps.driverGone)
+			if len(w.core.term.removals.driverGone) > 0 {
+				t.Errorf("driverGone = %v, want empty", w.core.term.removals.driverGone)
 			}
 		})
 	}
@@ -82,8 +82,8 @@ func TestFailingAppIsNotRetriedAfterDriverReturns(t *testing.T) {
 	a.acknowledge()
 	w.advance(retryDelay + time.Second)
 	a.wantState(fsm.AppWaiting)
-	if len(w.core.term.apps.driverGone) > 0 {
-		t.Errorf("driverGone = %v, want empty", w.core.term.apps.driverGone)
+	if len(w.core.term.removals.driverGone) > 0 {
+		t.Errorf("driverGone = %v, want empty", w.core.term.removals.driverGone)
 	}
 }
 

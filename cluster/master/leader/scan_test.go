@@ -18,7 +18,7 @@ func TestHealthyWorkersAreRarelyScanned(t *testing.T) {
 	scans := map[time.Time]bool{}
 	for range 300 {
 		w.advance(time.Second)
-		scans[w.core.term.liveness.nextExpiry] = true
+		scans[w.core.term.workers.nextExpiry] = true
 	}
 	if len(scans) < 10 || len(scans) > 21 {
 		t.Errorf("%d full scans in 300 s, want one every 15 to 30 s", len(scans))
@@ -46,7 +46,7 @@ func TestSkippingScansChangesNothing(t *testing.T) {
 			workerSteps[s.Action](workers[s.Worker])
 			for range s.Seconds {
 				if !skip {
-					w.core.term.liveness.deadlinesChanged()
+					w.core.term.workers.deadlinesChanged()
 				}
 				w.advance(time.Second)
 				for _, fw := range workers {

@@ -113,7 +113,7 @@ func call[T any](ctx context.Context, s *Service, start func(c *Core, done func(
 	result := make(chan error, 1)
 	s.Post(func() {
 		c := s.core.Load()
-		c.causedBy(httpserver.RemoteAddr(ctx), func() {
+		c.log.causedBy(httpserver.RemoteAddr(ctx), func() {
 			start(c, func(v T, err error) {
 				value = v
 				result <- err
@@ -168,7 +168,7 @@ func (s *Service) AnnounceMigration(ctx context.Context, masters string) error {
 			return
 		}
 		for _, w := range c.term.workers.sessions {
-			c.term.send(w.peer, &sparkmsg.KillDriver{DriverID: sparkmsg.MigrationPrefix + masters})
+			c.term.net.send(w.peer, &sparkmsg.KillDriver{DriverID: sparkmsg.MigrationPrefix + masters})
 		}
 		done(nil, nil)
 	})

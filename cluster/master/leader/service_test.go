@@ -194,7 +194,7 @@ func TestServiceProposeFailedFailsRequest(t *testing.T) {
 	var id string
 	eventually.True(t, "the proposal", func() bool {
 		id, _ = eventloop.Call(t.Context(), svc.loop, func() string {
-			return strings.Join(sortedKeys(svc.core.Load().term.proposals), ",")
+			return strings.Join(sortedKeys(svc.core.Load().term.raft.pending), ",")
 		})
 		return strings.HasSuffix(id, "/2") // The first proposal is LeaderElected.
 	})

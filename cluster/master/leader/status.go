@@ -46,21 +46,25 @@ func (c *Core) Status() Status {
 		return Status{}
 	}
 	s := Status{
-		Leading: t.hasLease(), Term: t.number, ElectedAt: t.electedAt, LastAttach: t.takeover.lastAttach,
+		Leading:          t.leadership.hasLease(),
+		Term:             t.number,
+		ElectedAt:        t.clock.electedAt,
+		LastAttach:       t.announcer.lastAttach,
 		LastHeartbeats:   map[string]time.Time{},
 		WorkerNotes:      map[string]string{},
 		SilentApps:       map[string]bool{},
 		DriverExclusions: map[string][]fsm.WireVersionSet{},
-		Pending:          len(t.proposals),
+		Pending:          len(t.raft.pending),
 	}
-	view := t.view()
+	view := c.view()
 	for entry := range view.Workers {
 		if note := workerNote(entry, t.workers.sessions[entry.ID]); note != "" {
 			s.WorkerNotes[entry.ID] = note
 		}
 	}
 	for _, id := range sortedKeys(t.workers.sessions) {
-		w, live := t.workers.sessions[id], view.LiveWorker(id) != nil
+		w := t.workers.sessions[id]
+		live := view.LiveWorker(id) != nil
 		w.syncHeartbeat()
 		if live || !w.silent() {
 			s.LastHeartbeats[id] = w.lastSeen
@@ -81,7 +85,7 @@ func (c *Core) Status() Status {
 }
 
 func (s *Status) addPeer(p *session, kind string, dead bool, attached *int) {
-	if p.attached {
+	if p.attached() {
 		*attached++
 	}
 	if a := p.await; a != nil {
@@ -101,15 +105,15 @@ func workerNote(entry *fsm.Worker, w *workerSession) string {
 		return fmt.Sprintf("at the limit of %d executors", entry.ExecutorCount)
 	case w == nil:
 		return "registration in progress"
-	case w.releaseErr != nil:
+	case w.release == releaseUnsupported:
 		return w.releaseErr.Error()
-	case w.disconnected:
+	case w.link == linkDown:
 		return "connection lost, probing"
 	case w.stopping:
 		return "shutting down"
-	case !w.reconciled:
+	case w.state != sessionActive:
 		return "awaiting its list of executors"
-	case !w.releaseSettled:
+	case w.release != releaseSettled:
 		return "determining its Spark release"
 	}
 	return ""

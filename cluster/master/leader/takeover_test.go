@@ -22,7 +22,7 @@ func TestB117_ResponseDoesNotWidenWireVersions(t *testing.T) {
 	fw.versions, a.versions = reported, reported
 	fw.schedulerState()
 	a.acknowledge()
-	w.core.term.takeover.awaitWorker(w.core.term.workers.sessions[fw.id])
+	w.core.term.announcer.awaitWorker(w.core.term.workers.sessions[fw.id])
 	w.advance(defaultMaxMessageDelay)
 	for _, to := range []sparkmsg.Address{fw.addr, a.addr} {
 		calls := 0

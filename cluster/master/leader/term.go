@@ -3,117 +3,198 @@ package leader
 import (
 	"time"
 
-	"raftmaster/cluster/internal/timers"
+	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
-	"raftmaster/transport/spark/sparkrpc"
 )
 
-// term holds the state of one period of leadership. Each part embeds the term to reach the others.
+// term owns the parts of the leader for one period of leadership; the package comment says what each is for. Only the
+// Core holds a term. A part is given the parts that it uses, all of which are listed above it.
 //
 // A deposed leader drops its term as a whole. The timers of an ended term never run, and its network callbacks are
 // ignored, so the parts need no reset and no checks for a change of leadership.
 type term struct {
-	*env
-	number    uint64
-	electedAt time.Time
-	ended     bool
-	// needsResync is set from when messages were dropped in a lease lapse until the takeover has been repeated.
-	needsResync bool
-	// clockLead is how far the local clock is ahead of the previous leader's, or 0 if it is not.
-	clockLead time.Duration
+	number uint64
 
-	timers        timers.Queue
-	proposals     map[string]proposal // by request ID
-	confirmations confirmations
-	ledger        *ledger
+	clock      *termClock
+	leadership *leadership
+	budget     *budgetTracker
+	net        *messenger
+	raft       *proposer
+	workers    *workerTable
+	apps       *appTable
+	releaseMix *releaseMix
+	planner    *planner
 
-	claims     claimArbiter
-	workers    workerRegistry
-	apps       appRegistry
-	drivers    driverRegistry
-	planner    planner
-	launcher   launcher
-	reconciler reconciler
-	takeover   takeover
-	liveness   liveness
-	releases   releaseFinder
-	removals   removalNotifier
+	claims    *claimArbiter
+	prober    *prober
+	announcer *announcer
+	removals  *removalNotifier
+
+	driverMonitor *driverMonitor
+	workerMonitor *workerMonitor
+	appMonitor    *appMonitor
+	releases      *releaseFinder
+	launcher      *launcher
+
+	workerRegistry *workerRegistry
+	appRegistry    *appRegistry
+	driverRegistry *driverRegistry
+	executors      *executorHandler
+	reconciler     *reconciler
+
+	effects  *effectSender
+	takeover *takeover
+	scanner  *scanner
 }
 
-func newTerm(e *env, number uint64, clockOffset time.Duration) *term {
-	t := &term{
-		env: e, number: number, electedAt: e.now(), clockLead: max(clockOffset, 0), proposals: map[string]proposal{},
-		ledger: newLedger(e.deps.View),
-	}
-	t.claims = claimArbiter{
-		term: t, busy: map[claimKey]bool{}, inviting: map[sparkmsg.Address]bool{}, invited: map[uint64]invitation{},
-	}
-	t.workers = workerRegistry{term: t, sessions: map[string]*workerSession{}}
-	t.apps = appRegistry{term: t, sessions: map[string]*appSession{}, driverGone: map[string]bool{}}
-	t.drivers = newDriverRegistry(t)
-	t.planner = planner{term: t}
-	t.launcher = launcher{term: t, batch: map[string][]*launch{}}
-	// A restored snapshot advances the state without a call of Applied, so start from the state's index.
-	t.reconciler = reconciler{term: t, appliedIndex: e.view().Index()}
-	t.takeover = takeover{term: t}
-	t.liveness = liveness{term: t, pacer: newPacer(t)}
-	t.releases = releaseFinder{term: t, pacer: newPacer(t)}
-	t.removals = removalNotifier{term: t, pending: map[sparkmsg.Address]*pendingRemovalNotice{}}
+// newTerm creates the parts and connects them, from the bottom up.
+func newTerm(c *Core, number uint64) *term {
+	t := &term{number: number}
+	t.wireBasics(c)
+	t.wireContact(c)
+	t.wireMonitors(c)
+	t.wireHandlers(c)
+	t.wireCoordinators(c)
 	return t
 }
 
-// end releases what the term holds outside itself and fails its open proposals.
-func (t *term) end() {
-	t.ended = true
-	t.confirmations.failAll()
-	t.reach.dropUnconfirmed()
-	for _, w := range t.workers.sessions {
-		w.fastPath.stop()
+// wireBasics creates the parts that nearly all others use.
+func (t *term) wireBasics(c *Core) {
+	t.clock = newTermClock(c.deps.Clock, c.clockOffset)
+	t.leadership = &leadership{log: c.log, lease: c.deps.Lease, askMajority: c.deps.Confirm, serving: &c.serving}
+	t.budget = newBudgetTracker(c.deps.View)
+	t.net = &messenger{cfg: &c.cfg, log: c.log, network: c.deps.Network, leadership: t.leadership}
+	t.raft = &proposer{
+		cfg: &c.cfg, log: c.log, observer: c.deps.Observer, raftLog: c.deps.Proposer,
+		clock: t.clock, leadership: t.leadership, budget: t.budget,
+		termNumber: t.number, requestSeq: &c.requestSeq, pending: map[string]proposal{},
 	}
-	for _, id := range sortedKeys(t.proposals) {
-		t.proposals[id].fail(errNotLeader)
+	t.workers = &workerTable{clock: t.clock, net: t.net, sessions: map[string]*workerSession{}}
+	t.apps = &appTable{clock: t.clock, net: t.net, sessions: map[string]*appSession{}}
+	t.releaseMix = &releaseMix{mixed: map[fsm.WireVersionSet]bool{}}
+	t.planner = &planner{
+		cfg: &c.cfg, log: c.log, observer: c.deps.Observer, view: c.view,
+		clock: t.clock, leadership: t.leadership, raft: t.raft,
+		workers: t.workers, apps: t.apps, releaseMix: t.releaseMix,
+		unschedulableApps: map[string]bool{}, unschedulableDrivers: map[string]bool{},
 	}
 }
 
-// hasLease reports whether the term may act right now.
-func (t *term) hasLease() bool { return !t.ended && t.deps.Lease() }
-
-// after runs fn when d has passed, unless the term ends first.
-func (t *term) after(d time.Duration, fn func()) *timers.Timer {
-	return t.timers.Add(t.now().Add(d), fn)
+// wireContact creates the parts that establish and keep contact with peers.
+func (t *term) wireContact(c *Core) {
+	t.claims = &claimArbiter{
+		log: c.log, view: c.view, reach: c.reach,
+		clock: t.clock, budget: t.budget, net: t.net, workers: t.workers,
+		busy: map[claimKey]bool{}, inviting: map[sparkmsg.Address]bool{}, invited: map[uint64]invitation{},
+	}
+	t.prober = &prober{
+		view: c.view, reach: c.reach,
+		clock: t.clock, leadership: t.leadership, net: t.net, raft: t.raft,
+		pacer: newPacer(t.clock, t.workers.backlog), active: map[*session]bool{},
+	}
+	t.announcer = &announcer{
+		cfg:   &c.cfg,
+		clock: t.clock, leadership: t.leadership, net: t.net,
+		workers: t.workers, apps: t.apps, claims: t.claims, prober: t.prober,
+	}
+	t.removals = &removalNotifier{
+		cfg: &c.cfg, view: c.view, reach: c.reach,
+		clock: t.clock, net: t.net, apps: t.apps, claims: t.claims, prober: t.prober,
+		pending: map[sparkmsg.Address]*pendingRemovalNotice{}, driverGone: map[string]bool{},
+	}
 }
 
-// millisAgo returns the Unix time d ago, for comparison with timestamps that the previous leader wrote. It uses the
-// slower of the two masters' clocks. After the replay of an old log the result is too early, which only causes harmless
-// messages to be repeated.
-func (t *term) millisAgo(d time.Duration) int64 { return t.now().Add(-t.clockLead - d).UnixMilli() }
-
-// send queues a message in the peer's outbox and returns its sequence number.
-func (t *term) send(to peer, msg sparkmsg.Message) uint64 {
-	return t.deps.Network.Send(to.addr, to.endpoint, to.wireVersion(), msg)
+// wireMonitors creates the parts that follow peers and processes over time.
+func (t *term) wireMonitors(c *Core) {
+	t.driverMonitor = &driverMonitor{
+		cfg: &c.cfg, log: c.log, view: c.view, pages: c.deps.WorkerPages,
+		clock: t.clock, leadership: t.leadership, raft: t.raft, workers: t.workers, replan: t.planner.request,
+		// This is the only call from a part to one that is created later.
+		requeue:   func(w *workerSession, driverID string) { t.reconciler.requeueDriver(w, driverID) },
+		resolving: map[string]*fsm.Driver{}, exiting: map[string]bool{},
+	}
+	t.workerMonitor = &workerMonitor{
+		cfg: &c.cfg, log: c.log, view: c.view, reach: c.reach,
+		clock: t.clock, net: t.net, raft: t.raft, workers: t.workers, replan: t.planner.request,
+		claims: t.claims, prober: t.prober, announcer: t.announcer, driverMonitor: t.driverMonitor,
+	}
+	t.appMonitor = &appMonitor{
+		cfg: &c.cfg, log: c.log, view: c.view, reach: c.reach, buffer: c.buffer,
+		clock: t.clock, net: t.net, raft: t.raft, apps: t.apps, replan: t.planner.request,
+		prober: t.prober, announcer: t.announcer, removals: t.removals,
+		pinging: map[*appSession]bool{},
+	}
+	t.releases = &releaseFinder{
+		cfg: &c.cfg, log: c.log, view: c.view, fetcher: c.deps.Releases,
+		clock: t.clock, leadership: t.leadership, net: t.net, raft: t.raft,
+		apps: t.apps, releaseMix: t.releaseMix, replan: t.planner.request, appMonitor: t.appMonitor,
+		pacer: newPacer(t.clock, t.workers.backlog),
+	}
+	t.launcher = &launcher{
+		cfg: &c.cfg, log: c.log, view: c.view,
+		clock: t.clock, leadership: t.leadership, net: t.net, raft: t.raft, workers: t.workers, apps: t.apps,
+		replan: t.planner.request, replanIfOverBudget: t.planner.requestIfOverBudget,
+		announcer: t.announcer, driverMonitor: t.driverMonitor, workerMonitor: t.workerMonitor,
+		batch: map[string][]*launch{},
+	}
 }
 
-// requestReceipt requests a receipt for the messages just sent to a peer; see Network.Receipt.
-func (t *term) requestReceipt(to peer, timeout time.Duration, done func(exists bool, err error)) {
-	t.deps.Network.Receipt(to.addr, to.endpoint, to.wireVersion(), timeout, inTerm(t, done))
+// wireHandlers creates the parts that turn the requests and reports of peers into commands.
+func (t *term) wireHandlers(c *Core) {
+	t.workerRegistry = &workerRegistry{
+		cfg: &c.cfg, log: c.log, view: c.view, reach: c.reach,
+		clock: t.clock, budget: t.budget, net: t.net, raft: t.raft, workers: t.workers, replan: t.planner.request,
+		claims: t.claims, prober: t.prober, announcer: t.announcer,
+		driverMonitor: t.driverMonitor, workerMonitor: t.workerMonitor, releases: t.releases,
+	}
+	t.appRegistry = &appRegistry{
+		cfg: &c.cfg, log: c.log, view: c.view, buffer: c.buffer,
+		clock: t.clock, leadership: t.leadership, budget: t.budget, net: t.net, raft: t.raft,
+		apps: t.apps, replan: t.planner.request,
+		claims: t.claims, prober: t.prober, announcer: t.announcer, removals: t.removals,
+		appMonitor: t.appMonitor, releases: t.releases,
+		confirming: map[string]bool{},
+	}
+	t.driverRegistry = &driverRegistry{
+		log: c.log, view: c.view,
+		clock: t.clock, budget: t.budget, net: t.net, raft: t.raft, workers: t.workers, replan: t.planner.request,
+		announcer:   t.announcer,
+		submissions: map[submissionKey]*submission{}, kills: map[killKey]string{}, killSentAt: map[string]time.Time{},
+	}
+	t.executors = &executorHandler{
+		cfg: &c.cfg, log: c.log, view: c.view,
+		budget: t.budget, net: t.net, raft: t.raft, workers: t.workers, replan: t.planner.request,
+		claims: t.claims, removals: t.removals, appMonitor: t.appMonitor, launcher: t.launcher,
+		touch: t.appRegistry.touch,
+	}
+	t.reconciler = &reconciler{
+		log: c.log, view: c.view,
+		clock: t.clock, net: t.net, raft: t.raft, workers: t.workers, replan: t.planner.request,
+		claims: t.claims, prober: t.prober, announcer: t.announcer,
+		driverMonitor: t.driverMonitor, workerMonitor: t.workerMonitor, releases: t.releases, launcher: t.launcher,
+		identify: t.workerRegistry.identify,
+		// A restored snapshot advances the state without a call of Applied, so start from the state's index.
+		appliedIndex: c.view().Index(),
+	}
 }
 
-// probe checks on a new connection whether the peer's endpoint exists.
-func (t *term) probe(to peer, timeout time.Duration, done func(sparkrpc.ProbeResult)) {
-	done = keepCause(t.env, done)
-	t.deps.Network.Probe(to.addr, to.endpoint, timeout, func(result sparkrpc.ProbeResult) {
-		if !t.ended {
-			done(result)
-		}
-	})
-}
-
-// inTerm wraps a callback so that it is ignored once the term has ended.
-func inTerm[A, B any](t *term, fn func(A, B)) func(A, B) {
-	remote := t.log.remote
-	return func(a A, b B) {
-		if !t.ended {
-			t.causedBy(remote, func() { fn(a, b) })
-		}
+// wireCoordinators creates the parts that drive the others after a commit, after an election and periodically.
+func (t *term) wireCoordinators(c *Core) {
+	t.effects = &effectSender{
+		log: c.log, workers: t.workers, apps: t.apps,
+		removals: t.removals, appMonitor: t.appMonitor, launcher: t.launcher,
+	}
+	t.takeover = &takeover{
+		cfg: &c.cfg, log: c.log, view: c.view,
+		clock: t.clock, workers: t.workers, apps: t.apps,
+		claims: t.claims, announcer: t.announcer, removals: t.removals,
+		workerMonitor: t.workerMonitor, appMonitor: t.appMonitor, releases: t.releases,
+		driverRegistry: t.driverRegistry,
+	}
+	t.scanner = &scanner{
+		cfg: &c.cfg, log: c.log, view: c.view,
+		clock: t.clock, leadership: t.leadership, claims: t.claims,
+		workerMonitor: t.workerMonitor, appMonitor: t.appMonitor, driverRegistry: t.driverRegistry,
+		takeover: t.takeover, termNumber: t.number,
 	}
 }

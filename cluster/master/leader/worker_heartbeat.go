@@ -9,30 +9,31 @@ import (
 
 // heartbeat handles Heartbeat. An unknown worker is always asked to register again; Spark ignores it once its DEAD
 // entry has been dropped (G-33).
-func (r *workerRegistry) heartbeat(src source, m *sparkmsg.Heartbeat) {
-	entry := r.view().LiveWorker(m.WorkerID)
+func (m *workerMonitor) heartbeat(src source, msg *sparkmsg.Heartbeat) {
+	entry := m.view().LiveWorker(msg.WorkerID)
 	if entry == nil {
-		r.log.WarnThrottled("Got heartbeat from unregistered worker " + m.WorkerID + ". Asking it to re-register.")
-		r.requestReconnect(src)
+		m.log.WarnThrottled("Got heartbeat from unregistered worker " + msg.WorkerID + ". Asking it to re-register.")
+		m.net.requestReconnect(src)
 		return
 	}
-	if !r.claims.authorize(src, entry.Address, m) {
-		r.requestReconnect(src) // If the sender is the worker, its registration settles which connection counts.
+	if !m.claims.authorize(src, entry.Address, msg) {
+		m.net.requestReconnect(src) // If the sender is the worker, its registration settles which connection counts.
 		return
 	}
-	w := r.sessions[m.WorkerID]
+	w := m.workers.sessions[msg.WorkerID]
 	if w == nil {
 		return
 	}
-	w.lastSeen, w.lastHeartbeat = r.now(), r.now()
-	if w.disconnected {
-		w.disconnected = false
-		r.planner.request()
+	if w.link != linkUp {
+		m.replan()
 	}
+	now := m.clock.now()
+	w.markUp(now)
+	w.lastHeartbeat = now
 	if conn, ok := src.conn.(repeater); ok {
 		w.fastPath.stop() // It may belong to an earlier connection.
-		w.fastPath = &heartbeatFastPath{base: r.now()}
-		conn.OnRepeat(m, w.fastPath.record)
+		w.fastPath = &heartbeatFastPath{base: now}
+		conn.OnRepeat(msg, w.fastPath.record)
 	}
 }
 

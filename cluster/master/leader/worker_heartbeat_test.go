@@ -255,11 +255,11 @@ func TestFastPathStopsWhenWorkerStateChanges(t *testing.T) {
 	w.net.reach[fw.addr] = sparkrpc.ProbeUnreachable
 	w.core.ConnClosed(fw.addr, true)
 	w.settle()
-	if !w.core.term.workers.sessions[fw.id].disconnected {
+	if w.core.term.workers.sessions[fw.id].link != linkDown {
 		t.Fatal("worker is not marked as disconnected")
 	}
 	fw.heartbeat()
-	if w.core.term.workers.sessions[fw.id].disconnected {
+	if w.core.term.workers.sessions[fw.id].link != linkUp {
 		t.Error("worker is still disconnected after a heartbeat")
 	}
 	fw.heartbeat()

@@ -11,7 +11,7 @@ import (
 // holdConfirmations collects the calls of Deps.Confirm for the test to complete.
 func (w *world) holdConfirmations() *[]func(bool) {
 	var calls []func(bool)
-	w.core.deps.Confirm = func(done func(bool)) { calls = append(calls, done) }
+	w.core.term.leadership.askMajority = func(done func(bool)) { calls = append(calls, done) }
 	return &calls
 }
 

@@ -1,0 +1,229 @@
+package leader
+
+import (
+	"fmt"
+	"time"
+
+	"raftmaster/fsm"
+	"raftmaster/transport/spark/sparkmsg"
+)
+
+// pingInterval is how often an idle driver is pinged. Applications send no heartbeats.
+const pingInterval = 15 * time.Second
+
+// appMonitor follows registered applications through pings, closed connections and timeouts, and finishes them.
+type appMonitor struct {
+	cfg       *Config
+	log       *logger
+	view      func() stateView
+	reach     *reachability
+	buffer    *registrationBuffer
+	clock     *termClock
+	net       *messenger
+	raft      *proposer
+	apps      *appTable
+	replan    func()
+	prober    *prober
+	announcer *announcer
+	removals  *removalNotifier
+
+	pinging map[*appSession]bool // the drivers that have yet to answer a ping
+}
+
+// connClosed handles a closed connection. Spark finishes the application at once; here it is only a reason to probe
+// (G-31).
+func (m *appMonitor) connClosed(addr sparkmsg.Address, last bool) {
+	app := m.view().ApplicationAt(addr)
+	if app == nil {
+		return
+	}
+	a := m.apps.sessions[app.ID]
+	if a == nil {
+		return
+	}
+	a.markDown()
+	if !last {
+		// A driver that loses its master connection waits for MasterChanged (B-116), and this may have been the one.
+		m.announcer.awaitApp(a)
+		return
+	}
+	m.log.InfoThrottled(addr.String()+" got disassociated", "app_id", a.id)
+	m.probe(a)
+}
+
+// probe probes a driver until its link is up again or it is proven to be gone.
+func (m *appMonitor) probe(a *appSession) {
+	m.prober.run(&a.session, probeLoop{
+		needed: a.needsProbe,
+		exited: func() bool { return m.driverHasExited(a) },
+		alive:  func() { m.announcer.recallApp(a) },
+		gone: func() {
+			m.finishDriverGone(a, "its driver at "+a.addr.String()+" is gone")
+			if !m.reach.reached[a.addr] {
+				m.removals.unsuppress(a.id) // If a firewall misled this master, the driver must still be notified.
+			}
+		},
+	})
+}
+
+// driverHasExited reports whether the executors confirm that a driver whose port refuses connections is gone. They exit
+// when they lose their driver, whereas a firewall in front of this master leaves them running. An application that had
+// no executors holds no cores, and is left to its timeout.
+func (m *appMonitor) driverHasExited(a *appSession) bool {
+	view := m.view()
+	app := view.ActiveApplication(a.id)
+	if app == nil || app.ExecutorCount > 0 {
+		return false
+	}
+	last, ok := view.LastRemovedExecutor(app)
+	if !ok {
+		return false
+	}
+	endedByItself := last.State == fsm.ExecutorExited || last.State == fsm.ExecutorLost
+	return endedByItself && view.LiveWorker(last.WorkerID) != nil
+}
+
+// scan pings idle drivers and finishes the applications of those that have timed out.
+func (m *appMonitor) scan(view stateView, now time.Time) {
+	for app := range view.ActiveApplications {
+		a := m.apps.sessions[app.ID]
+		if a == nil {
+			continue
+		}
+		idle := now.Sub(a.lastSeen)
+		if idle > m.cfg.AppTimeout {
+			m.finishTimedOut(a)
+		} else if idle > pingInterval && a.attached() {
+			m.ping(a)
+		}
+	}
+	for id := range m.apps.sessions {
+		if view.ActiveApplication(id) == nil {
+			m.drop(id)
+		}
+	}
+}
+
+// ping checks on the existing connection whether a driver still has its AppClient endpoint, unless a ping or a probe is
+// under way.
+func (m *appMonitor) ping(a *appSession) {
+	if m.pinging[a] || m.prober.isProbing(&a.session) {
+		return
+	}
+	m.pinging[a] = true
+	m.net.ping(a.peer, pingInterval, func(resp sparkmsg.Message, err error) {
+		delete(m.pinging, a)
+		exists, ok := resp.(*sparkmsg.Boolean)
+		switch {
+		case err != nil || !ok:
+			a.markUnresponsive()
+			m.probe(a)
+		case !exists.Value:
+			a.markUnresponsive()
+			m.finishDriverGone(a, "its driver has stopped the application client")
+		default:
+			a.lastSeen = m.clock.now()
+			if a.link == linkDown {
+				m.announcer.awaitApp(a)
+			}
+		}
+	})
+}
+
+// postpone extends all timeouts by the length of a pause of this process.
+func (m *appMonitor) postpone(pause time.Duration) {
+	for _, a := range m.apps.sessions {
+		a.lastSeen = a.lastSeen.Add(pause)
+		a.postponeResponse(pause)
+	}
+}
+
+// finishUnregistered finishes an application that has unregistered. Its driver says so once and exits, so a failed
+// proposal is retried.
+func (m *appMonitor) finishUnregistered(id string) {
+	m.log.InfoThrottled("Received unregister request from application " + id)
+	if a := m.apps.sessions[id]; a != nil {
+		a.beginEnding() // The connection is about to close, which is then no failure.
+	}
+	cmd := fsm.FinishApplication{AppID: id, State: fsm.AppFinished}
+	m.finish(cmd, m.raft.retryOnFailure(func() { m.finishUnregistered(id) }))
+}
+
+// finishDriverGone finishes an application whose driver has exited without unregistering.
+func (m *appMonitor) finishDriverGone(a *appSession, reason string) {
+	if !a.beginEnding() {
+		return
+	}
+	m.removals.suppress(a.id)
+	m.finish(lostAppCommand(a, fsm.ReasonDisconnected, reason), func(err error) {
+		a.cancelEnding()
+		m.removals.unsuppress(a.id)
+		m.raft.retryLater(err, func() { // The application's timeout is far off, so probe again.
+			if a.needsProbe() {
+				m.probe(a)
+			}
+		})
+	})
+}
+
+// finishTimedOut finishes an application whose driver has been silent for too long. The next scan retries a failed
+// proposal.
+func (m *appMonitor) finishTimedOut(a *appSession) {
+	if !a.beginEnding() {
+		return
+	}
+	reason := fmt.Sprintf("driver %s did not respond for %d s", a.addr, int(m.cfg.AppTimeout.Seconds()))
+	m.finish(lostAppCommand(a, fsm.ReasonTimeout, reason), func(error) { a.cancelEnding() })
+}
+
+// lostAppCommand returns the command for an application that ends without having unregistered. Spark reports FINISHED
+// in this case, which looks like success (B-111, G-32).
+func lostAppCommand(a *appSession, code fsm.ReasonCode, reason string) fsm.FinishApplication {
+	cmd := fsm.FinishApplication{AppID: a.id, State: fsm.AppFailed, Code: code, Reason: reason}
+	if !a.seen() {
+		cmd.State = fsm.AppUnknown
+		cmd.Reason += "; it may have finished normally while it had no master"
+	}
+	return cmd
+}
+
+// finish proposes the final state of an application, unless it has one already.
+func (m *appMonitor) finish(cmd fsm.FinishApplication, failed func(error)) {
+	if m.view().ActiveApplication(cmd.AppID) == nil {
+		return
+	}
+	cmd.Meta = m.raft.meta()
+	m.raft.propose(cmd, func(result fsm.Result) {
+		if result.Value.(bool) {
+			m.finished(cmd.AppID, cmd.State, cmd.Reason)
+		} else { // Another command finished it first.
+			m.removals.unsuppress(cmd.AppID)
+		}
+	}, failed)
+}
+
+// finished logs that an application has finished. Its session ends when the command's effects are sent.
+func (m *appMonitor) finished(id string, state fsm.AppState, reason string) {
+	text := state.String()
+	if reason != "" {
+		text += ": " + reason
+	}
+	m.log.Info("Removing app "+id, "reason", text)
+	m.replan()
+}
+
+// drop ends the application's session, if there is one.
+func (m *appMonitor) drop(id string) {
+	a := m.apps.sessions[id]
+	if a == nil {
+		return
+	}
+	m.apps.remove(a)
+	if a.contender != nil {
+		a.contender.held.release()
+		m.buffer.add(a.contender) // The new driver is registered when it responds.
+	}
+	if !m.removals.isTracking(a.addr) {
+		m.reach.forget(a.addr) // Drivers use ephemeral ports.
+	}
+}
