@@ -25,6 +25,6 @@
 //
 //	go test ./cluster/config ./cmd/raftmaster -run Reference -update
 //
-// Load and LoadWorker first apply the declarations. They then derive the values that depend on others or on the machine,
-// and check the combinations.
+// Load and LoadWorker first apply the declarations. They then derive the values that depend on others or on the
+// machine, and check the combinations.
 package config

@@ -99,7 +99,8 @@ func textWhere(allowed string, valid func(string) bool) format[string] {
 func splitList(v, sep string) []string {
 	var out []string
 	for e := range strings.SplitSeq(v, sep) {
-		if e = strings.TrimSpace(e); e != "" {
+		e = strings.TrimSpace(e)
+		if e != "" {
 			out = append(out, e)
 		}
 	}

@@ -20,7 +20,7 @@ func (h WorkerHost) withDefaults() WorkerHost {
 		h.CPUs = func() int { return m.cpus(runtime.NumCPU()) }
 	}
 	if h.MemoryMB == nil {
-		h.MemoryMB = m.memoryMB
+		h.MemoryMB = systemMemoryMB
 	}
 	return h
 }

@@ -1,7 +1,6 @@
 package security
 
 import (
-	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -49,13 +48,17 @@ func newCertificate(
 		m := &material{cert: cert, intermediates: chain[1:]}
 		m.restrictValidity(chain)
 		if f.CA != "" {
-			if m.trusted, err = parseCAs(contents[2]); err != nil {
+			m.trusted, err = parseCAs(contents[2])
+			if err != nil {
 				return nil, fmt.Errorf("%s: %w", f.CA, err)
 			}
 			m.pool = poolOf(m.trusted)
 		}
 		// The validity check comes first because its errors are clearer than those of x509.
-		err = cmp.Or(m.checkValidity(now()), verify(m, now()))
+		if err := m.checkValidity(now()); err != nil {
+			return nil, fmt.Errorf("%s: %w", f.Cert, err)
+		}
+		err = verify(m, now())
 		if errors.As(err, new(x509.UnknownAuthorityError)) {
 			err = fmt.Errorf("issuer %s is not trusted by %s; add that CA there and append any intermediate "+
 				"certificates to this file, or use a certificate from a trusted CA", cert.Leaf.Issuer, f.CA)
@@ -102,7 +105,8 @@ func longestValidChain(chains [][]*x509.Certificate) []*x509.Certificate {
 	var until time.Time
 	for _, chain := range chains {
 		var m material
-		if m.restrictValidity(chain); m.notAfter.After(until) {
+		m.restrictValidity(chain)
+		if m.notAfter.After(until) {
 			best, until = chain, m.notAfter
 		}
 	}
@@ -149,11 +153,12 @@ func prepareServerCert(host string) func(*material, time.Time) error {
 	return func(m *material, _ time.Time) error {
 		m.server = &tls.Config{
 			MinVersion: tls.VersionTLS12, Certificates: []tls.Certificate{m.cert}, NextProtos: []string{"http/1.1"},
-			// A resumed session would stay valid after its client's CA has been removed.
+			// A resumed TLS session would stay valid after its client's CA has been removed.
 			SessionTicketsDisabled: true,
 		}
 		if m.pool != nil {
-			m.server.ClientAuth, m.server.ClientCAs = tls.RequireAndVerifyClientCert, m.pool
+			m.server.ClientAuth = tls.RequireAndVerifyClientCert
+			m.server.ClientCAs = m.pool
 		}
 		m.mismatch = m.cert.Leaf.VerifyHostname(host)
 		return nil

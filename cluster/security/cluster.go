@@ -1,7 +1,6 @@
 package security
 
 import (
-	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -13,13 +12,16 @@ import (
 
 // clusterCertificate returns the certificate that the master at self presents to other masters.
 func clusterCertificate(c config.ClusterTLS, self config.Address, now func() time.Time) *reloadable[material] {
-	name := cmp.Or(c.Name, bareHost(self.Host))
+	name := c.Name
+	if name == "" {
+		name = bareHost(self.Host)
+	}
 	return newCertificate("cluster certificate", c.TLSFiles, now, verifyClusterCert(name))
 }
 
 // Cluster returns the TLS settings for traffic between masters, or nil if that is not encrypted.
-func (g *Credentials) Cluster() *raftnet.Security {
-	return raftSecurity(g.cfg.ClusterTLS, g.cfg.Security.Secret, g.cfg.Advertise(), g.cluster)
+func (cr *Credentials) Cluster() *raftnet.Security {
+	return raftSecurity(cr.cfg.ClusterTLS, cr.cfg.Security.Secret, cr.cfg.Advertise(), cr.cluster)
 }
 
 // raftSecurity returns nil if there is neither a secret nor a certificate r.
@@ -38,8 +40,8 @@ func raftSecurity(c config.ClusterTLS, secret config.Secret, self config.Address
 	return s
 }
 
-// ForTool is like Credentials.Cluster for a tool that connects to masters on behalf of the one at self. It reads the files
-// only once.
+// ForTool is like Credentials.Cluster for a tool that connects to masters on behalf of the one at self. It reads the
+// files only once.
 func ForTool(c config.ClusterTLS, secret config.Secret, self config.Address) (*raftnet.Security, error) {
 	if !c.On() {
 		return raftSecurity(c, secret, self, nil), nil

@@ -1,7 +1,6 @@
 package security
 
 import (
-	"cmp"
 	"context"
 	"crypto/tls"
 	"crypto/x509"
@@ -65,45 +64,49 @@ func newCredentials(cfg config.Config, opts Options, worker bool) (*Credentials,
 	if opts.Now == nil {
 		opts.Now = time.Now
 	}
-	g := &Credentials{
+	if opts.PollInterval == 0 {
+		opts.PollInterval = defaultPollInterval
+	}
+	cr := &Credentials{
 		cfg: cfg, opts: opts, worker: worker,
 		hourly: limit.Throttle{Interval: time.Hour, Now: opts.Now},
 		daily:  limit.Throttle{Interval: 24 * time.Hour, Now: opts.Now},
 	}
 	add := func(use string, r *reloadable[material]) *reloadable[material] {
-		g.certificates, g.sources = append(g.certificates, certificate{use, r}), append(g.sources, r)
+		cr.certificates = append(cr.certificates, certificate{use, r})
+		cr.sources = append(cr.sources, r)
 		return r
 	}
 	if cfg.AdminTokenFile != "" {
-		g.tokens = newTokenFile(cfg.AdminTokenFile, worker)
-		g.sources = append(g.sources, g.tokens)
+		cr.tokens = newTokenFile(cfg.AdminTokenFile, worker)
+		cr.sources = append(cr.sources, cr.tokens)
 	}
 	if cfg.ClusterTLS.On() {
-		g.cluster = add("cluster", clusterCertificate(cfg.ClusterTLS, cfg.Advertise(), opts.Now))
+		cr.cluster = add("cluster", clusterCertificate(cfg.ClusterTLS, cfg.Advertise(), opts.Now))
 	}
 	if cfg.WebTLS.On() {
 		prepare := prepareServerCert(bareHost(cfg.PublicHost))
-		g.web = add("web", newCertificate("web UI certificate", cfg.WebTLS, opts.Now, prepare))
+		cr.web = add("web", newCertificate("web UI certificate", cfg.WebTLS, opts.Now, prepare))
 	} else if s := cfg.Security.WebSSL; s.Enabled {
-		g.web = add("web", newSSLServer("web UI certificate", s, bareHost(cfg.PublicHost), opts.Now))
+		cr.web = add("web", newSSLServer("web UI certificate", s, bareHost(cfg.PublicHost), opts.Now))
 	}
 	if cfg.PeerCA != "" {
-		g.peerCA = newPeerCA(cfg.PeerCA)
-		g.sources = append(g.sources, g.peerCA)
+		cr.peerCA = newPeerCA(cfg.PeerCA)
+		cr.sources = append(cr.sources, cr.peerCA)
 	}
 	if cfg.RESTTLS.On() {
 		prepare := prepareServerCert(bareHost(cfg.AdvertiseHost))
-		g.rest = add("rest", newCertificate("REST certificate", cfg.RESTTLS, opts.Now, prepare))
+		cr.rest = add("rest", newCertificate("REST certificate", cfg.RESTTLS, opts.Now, prepare))
 	}
 	if s := cfg.Security.RPCSSL; s.Enabled {
-		g.rpc = add("rpc", newRPCCertificate(s, opts.Now))
+		cr.rpc = add("rpc", newRPCCertificate(s, opts.Now))
 	}
-	for _, s := range g.sources {
+	for _, s := range cr.sources {
 		if err := s.load(); err != nil {
 			return nil, err
 		}
 	}
-	return g, nil
+	return cr, nil
 }
 
 // Check validates the certificate and token files of a configuration.
@@ -116,37 +119,37 @@ func Check(cfg config.Config) error {
 func bareHost(host string) string { return strings.Trim(host, "[]") }
 
 // Web returns the TLS configuration of the web UI, or nil for plain HTTP.
-func (g *Credentials) Web() *tls.Config { return serverConfig(g.web) }
+func (cr *Credentials) Web() *tls.Config { return serverConfig(cr.web) }
 
 // REST returns the TLS configuration of the REST gateway, or nil for plain HTTP.
-func (g *Credentials) REST() *tls.Config { return serverConfig(g.rest) }
+func (cr *Credentials) REST() *tls.Config { return serverConfig(cr.rest) }
 
 // SetPorts records the ports that the web UI and the REST gateway actually listen on; rest is 0 if the gateway is off.
 // It must be called before the Credentials are used by other goroutines.
-func (g *Credentials) SetPorts(web, rest int) { g.cfg.WebUIPort, g.cfg.RESTPort = web, rest }
+func (cr *Credentials) SetPorts(web, rest int) { cr.cfg.WebUIPort, cr.cfg.RESTPort = web, rest }
 
 // LogStatus logs the notes and the certificates in use. An open port is the operator's choice, and so no warning.
-func (g *Credentials) LogStatus() {
-	for _, note := range g.Notes() {
-		g.opts.Log.Info("security notice", "detail", note)
+func (cr *Credentials) LogStatus() {
+	for _, note := range cr.Notes() {
+		cr.opts.Log.Info("security notice", "detail", note)
 	}
-	for _, c := range g.certificates {
-		g.opts.Log.Info("TLS enabled", "use", c.use, "expires", formatTime(c.get().notAfter))
+	for _, c := range cr.certificates {
+		cr.opts.Log.Info("TLS enabled", "use", c.use, "expires", formatTime(c.get().notAfter))
 		if err := c.get().mismatch; err != nil {
-			g.opts.Log.Warn("certificate does not cover the advertised host", "use", c.use, "error", err)
+			cr.opts.Log.Warn("certificate does not cover the advertised host", "use", c.use, "error", err)
 		}
 	}
 }
 
 // Run reloads changed files and logs reminders until ctx is done.
-func (g *Credentials) Run(ctx context.Context) {
-	if len(g.sources) == 0 {
+func (cr *Credentials) Run(ctx context.Context) {
+	if len(cr.sources) == 0 {
 		return
 	}
-	tick := time.Tick(cmp.Or(g.opts.PollInterval, defaultPollInterval))
+	tick := time.Tick(cr.opts.PollInterval)
 	for {
-		g.reload()
-		g.remind()
+		cr.reload()
+		cr.remind()
 		select {
 		case <-ctx.Done():
 			return
@@ -155,42 +158,46 @@ func (g *Credentials) Run(ctx context.Context) {
 	}
 }
 
-func (g *Credentials) reload() {
-	for _, s := range g.sources {
+func (cr *Credentials) reload() {
+	for _, s := range cr.sources {
 		if !s.poll() {
 			continue
 		}
 		if err := s.err(); err != nil {
-			g.opts.Log.Error("reload failed, keeping previous version", "name", s.name(), "error", err)
-			g.opts.Event(reloadAlarm(s, err).Text)
+			cr.opts.Log.Error("reload failed, keeping previous version", "name", s.name(), "error", err)
+			cr.opts.Event(reloadAlarm(s, err).Text)
 		} else {
-			g.opts.Log.Info("reloaded", "name", s.name())
-			g.opts.Event(s.name() + " reloaded; new connections use it")
+			cr.opts.Log.Info("reloaded", "name", s.name())
+			cr.opts.Event(s.name() + " reloaded; new connections use it")
 		}
 	}
 }
 
 // remind logs expiring certificates daily, and hourly from the last day on.
-func (g *Credentials) remind() {
-	now := g.opts.Now()
-	for _, c := range g.certificates {
+func (cr *Credentials) remind() {
+	now := cr.opts.Now()
+	for _, c := range cr.certificates {
 		m := c.get()
-		throttle, level, message := &g.daily, hclog.Warn, "certificate expires soon"
-		switch left := m.notAfter.Sub(now); {
-		case !now.After(m.alarmTime()):
+		if !now.After(m.alarmTime()) {
 			continue
-		case left <= 0:
-			throttle, level, message = &g.hourly, hclog.Error, "certificate has expired"
-		case left < 24*time.Hour:
-			throttle = &g.hourly
 		}
-		if _, due := throttle.Allow(c.use); due {
-			g.opts.Log.Log(level, message, "file", c.files[0].path, "expires", formatTime(m.notAfter))
+		left := m.notAfter.Sub(now)
+		throttle := &cr.daily
+		if left < 24*time.Hour {
+			throttle = &cr.hourly
+		}
+		if _, due := throttle.Allow(c.use); !due {
+			continue
+		}
+		if left <= 0 {
+			cr.opts.Log.Error("certificate has expired", "file", c.files[0].path, "expires", formatTime(m.notAfter))
+		} else {
+			cr.opts.Log.Warn("certificate expires soon", "file", c.files[0].path, "expires", formatTime(m.notAfter))
 		}
 	}
-	if g.cluster != nil && g.cfg.ClusterTLS.Optional {
-		if _, due := g.hourly.Allow("optional"); due {
-			g.opts.Log.Warn("accepting masters without certificates; set --cluster-tls-mode=required once all have one")
+	if cr.cluster != nil && cr.cfg.ClusterTLS.Optional {
+		if _, due := cr.hourly.Allow("optional"); due {
+			cr.opts.Log.Warn("accepting masters without certificates; set --cluster-tls-mode=required once all have one")
 		}
 	}
 }
@@ -203,15 +210,15 @@ func reloadAlarm(s source, err error) adminapi.Alarm {
 }
 
 // Alarms returns the alarms about failed reloads and expiring certificates.
-func (g *Credentials) Alarms() []adminapi.Alarm {
+func (cr *Credentials) Alarms() []adminapi.Alarm {
 	var out []adminapi.Alarm
-	for _, s := range g.sources {
+	for _, s := range cr.sources {
 		if err := s.err(); err != nil {
 			out = append(out, reloadAlarm(s, err))
 		}
 	}
-	now := g.opts.Now()
-	for _, c := range g.certificates {
+	now := cr.opts.Now()
+	for _, c := range cr.certificates {
 		m := c.get()
 		if !now.After(m.alarmTime()) {
 			continue
@@ -228,8 +235,8 @@ func (g *Credentials) Alarms() []adminapi.Alarm {
 }
 
 // ExpiryMillis returns when the first certificate expires, or 0 if there is none.
-func (g *Credentials) ExpiryMillis() (first int64) {
-	for _, c := range g.certificates {
+func (cr *Credentials) ExpiryMillis() (first int64) {
+	for _, c := range cr.certificates {
 		if expiry := c.get().notAfter.UnixMilli(); first == 0 || expiry < first {
 			first = expiry
 		}
@@ -238,13 +245,13 @@ func (g *Credentials) ExpiryMillis() (first int64) {
 }
 
 // Notes describes the ports that are open without authentication, and certificates that do not cover their host.
-func (g *Credentials) Notes() []string {
-	exposures := g.cfg.Exposures
-	if g.worker {
-		exposures = g.cfg.WorkerExposures
+func (cr *Credentials) Notes() []string {
+	exposures := cr.cfg.Exposures
+	if cr.worker {
+		exposures = cr.cfg.WorkerExposures
 	}
-	out := exposures(g.tokens != nil && g.tokens.ReadsNeedToken())
-	for _, c := range g.certificates {
+	out := exposures(cr.tokens != nil && cr.tokens.ReadsNeedToken())
+	for _, c := range cr.certificates {
 		if err := c.get().mismatch; err != nil {
 			out = append(out, fmt.Sprintf("the %s does not cover the advertised host: %v", c.description, err))
 		}

@@ -53,9 +53,11 @@ func write(t *testing.T, path string, data []byte) {
 	}
 }
 
-// startCredentials runs Credentials, and returns its log and a function that returns its events. Call it inside a synctest
-// bubble: they then poll only while the test sleeps, and never see a change that is half made.
-func startCredentials(t *testing.T, cfg config.Config, now func() time.Time) (*Credentials, *syncBuffer, func() []string) {
+// startCredentials runs Credentials, and returns their log and a function that returns their events. Call it inside a
+// synctest bubble: they then poll only while the test sleeps, and never see a change that is half made.
+func startCredentials(
+	t *testing.T, cfg config.Config, now func() time.Time,
+) (*Credentials, *syncBuffer, func() []string) {
 	t.Helper()
 	log := &syncBuffer{}
 	var mu sync.Mutex

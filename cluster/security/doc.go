@@ -4,6 +4,6 @@
 //
 // Certificates come from PEM files or, for spark.ssl.*, also from PKCS12 and JKS stores.
 //
-// The package handles no connections: raftnet, sparkauth and transport/web use the values it provides. Credentials.Run is the
-// only goroutine that reloads files. Readers get the current values through atomic pointers and take no locks.
+// The package handles no connections: raftnet, sparkauth and transport/web use the values it provides. Credentials.Run
+// is the only goroutine that reloads files. Readers get the current values through atomic pointers and take no locks.
 package security

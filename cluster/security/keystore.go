@@ -60,20 +60,24 @@ func parseSSL(s config.SSL, contents [][]byte) (_ tls.Certificate, chain, truste
 	if s.KeyStore != "" {
 		key, certs, err = parseKeyStore(contents[0], string(s.KeyStorePassword), string(s.KeyPassword))
 	} else {
-		if certs, err = parsePEMCertificates(contents[0]); err != nil {
+		certs, err = parsePEMCertificates(contents[0])
+		if err != nil {
 			return fail("certChain", s.CertChain, err)
 		}
-		name, path, trusted = "privateKey", s.PrivateKey, certs
+		trusted = certs
+		name, path = "privateKey", s.PrivateKey
 		key, err = parsePEMKey(contents[1], string(s.KeyPassword))
-	}
-	if err == nil {
-		chain, err = chainOf(key, certs)
 	}
 	if err != nil {
 		return fail(name, path, err)
 	}
+	chain, err = chainOf(key, certs)
+	if err != nil {
+		return fail(name, path, err)
+	}
 	if s.TrustStore != "" {
-		if trusted, err = parseTrustStore(contents[len(contents)-1], string(s.TrustStorePassword)); err != nil {
+		trusted, err = parseTrustStore(contents[len(contents)-1], string(s.TrustStorePassword))
+		if err != nil {
 			return fail("trustStore", s.TrustStore, err)
 		}
 	}
@@ -158,19 +162,30 @@ func parseKeyStore(data []byte, storePassword, keyPassword string) (any, []*x509
 
 // parseTrustStore returns the certificates to trust. As in Java, a key store can serve as a trust store, and the
 // certificates of its keys count too. For PKCS12 with a key, that includes the key's issuers.
-func parseTrustStore(data []byte, password string) (certs []*x509.Certificate, err error) {
+func parseTrustStore(data []byte, password string) ([]*x509.Certificate, error) {
+	parse := parsePKCS12TrustStore
 	if bytes.HasPrefix(data, jksMagic) {
-		certs, err = parseJKSTrustStore(data, password)
-	} else if certs, err = pkcs12.DecodeTrustStore(data, password); err != nil {
-		if _, withKey, keyErr := parseKeyStore(data, password, password); keyErr == nil {
-			return withKey, nil
-		}
-		err = pkcs12Error(data, err)
+		parse = parseJKSTrustStore
 	}
-	if err == nil && len(certs) == 0 {
-		err = errors.New("the store has no certificate")
+	certs, err := parse(data, password)
+	if err != nil {
+		return nil, err
 	}
-	return certs, err
+	if len(certs) == 0 {
+		return nil, errors.New("the store has no certificate")
+	}
+	return certs, nil
+}
+
+func parsePKCS12TrustStore(data []byte, password string) ([]*x509.Certificate, error) {
+	certs, err := pkcs12.DecodeTrustStore(data, password)
+	if err == nil {
+		return certs, nil
+	}
+	if _, withKey, keyErr := parseKeyStore(data, password, password); keyErr == nil {
+		return withKey, nil
+	}
+	return nil, pkcs12Error(data, err)
 }
 
 func parseJKSTrustStore(data []byte, password string) ([]*x509.Certificate, error) {

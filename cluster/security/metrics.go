@@ -7,12 +7,12 @@ var remaining = prometheus.NewDesc("raftmaster_certificate_remaining_seconds",
 	[]string{"use"}, nil)
 
 // Describe implements prometheus.Collector.
-func (g *Credentials) Describe(ch chan<- *prometheus.Desc) { ch <- remaining }
+func (cr *Credentials) Describe(ch chan<- *prometheus.Desc) { ch <- remaining }
 
 // Collect implements prometheus.Collector.
-func (g *Credentials) Collect(ch chan<- prometheus.Metric) {
-	now := g.opts.Now()
-	for _, c := range g.certificates {
+func (cr *Credentials) Collect(ch chan<- prometheus.Metric) {
+	now := cr.opts.Now()
+	for _, c := range cr.certificates {
 		ch <- prometheus.MustNewConstMetric(remaining, prometheus.GaugeValue, c.get().notAfter.Sub(now).Seconds(),
 			c.use)
 	}

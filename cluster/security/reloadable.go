@@ -63,7 +63,8 @@ func (r *reloadable[T]) read() (contents [][]byte, digest [sha256.Size]byte, err
 			err = fmt.Errorf("%s: %w", f.path, err)
 			return nil, sha256.Sum256([]byte(err.Error())), err
 		}
-		contents, digest = append(contents, data), sha256.Sum256(append(digest[:], data...))
+		contents = append(contents, data)
+		digest = sha256.Sum256(append(digest[:], data...))
 	}
 	return contents, digest, nil
 }
@@ -91,8 +92,11 @@ func (r *reloadable[T]) apply(contents [][]byte, digest [sha256.Size]byte, err e
 // atomically. Rejected files are retried at every poll, because a certificate that is not valid yet becomes valid.
 func (r *reloadable[T]) poll() (changed bool) {
 	contents, digest, err := r.read()
-	retry, stable := digest == r.tried, digest == r.seen
-	if r.seen = digest; !stable || retry && r.err() == nil {
+	stable := digest == r.seen
+	r.seen = digest
+	retry := digest == r.tried
+	inUse := retry && r.err() == nil
+	if !stable || inUse {
 		return false
 	}
 	return r.apply(contents, digest, err) == nil || !retry

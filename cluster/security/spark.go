@@ -1,7 +1,6 @@
 package security
 
 import (
-	"cmp"
 	"crypto/tls"
 	"crypto/x509"
 	"errors"
@@ -27,7 +26,10 @@ func newSSL(description string, s config.SSL, now func() time.Time, prepare func
 		if trusted != nil {
 			m.pool = poolOf(trusted)
 		}
-		if err := cmp.Or(m.checkValidity(now()), prepare(m, now())); err != nil {
+		if err := m.checkValidity(now()); err != nil {
+			return nil, fmt.Errorf("%s: %w", files[0].path, err)
+		}
+		if err := prepare(m, now()); err != nil {
 			return nil, fmt.Errorf("%s: %w", files[0].path, err)
 		}
 		return m, nil
@@ -58,7 +60,9 @@ func newSSLServer(description string, s config.SSL, host string, now func() time
 // applyProtocol restricts c to the protocol and enabledAlgorithms of s, and returns it. crypto/tls cannot select among
 // the cipher suites of TLS 1.3, so a list only decides whether that version is used.
 func applyProtocol(c *tls.Config, s config.SSL) *tls.Config {
-	c.MinVersion, c.MaxVersion, c.CipherSuites = cmp.Or(s.Version, tls.VersionTLS12), s.Version, s.CipherSuites
+	c.MinVersion = max(s.Version, tls.VersionTLS12)
+	c.MaxVersion = s.Version
+	c.CipherSuites = s.CipherSuites
 	tls13 := func(suite *tls.CipherSuite) bool {
 		return slices.Contains(s.CipherSuites, suite.ID) && slices.Contains(suite.SupportedVersions, tls.VersionTLS13)
 	}
@@ -87,7 +91,7 @@ func SparkAuth(s config.SparkSecurity) (sparkauth.Config, error) {
 }
 
 // SparkAuth returns the configuration of Spark's RPC connections. Each new connection uses the current files.
-func (g *Credentials) SparkAuth() sparkauth.Config { return sparkAuth(g.cfg.Security, g.rpc) }
+func (cr *Credentials) SparkAuth() sparkauth.Config { return sparkAuth(cr.cfg.Security, cr.rpc) }
 
 // sparkAuth converts the settings. rpc is nil without TLS.
 func sparkAuth(s config.SparkSecurity, rpc *reloadable[material]) sparkauth.Config {

@@ -36,7 +36,9 @@ func newTokenFile(path string, worker bool) *tokenFile {
 
 // Find implements webauth.Tokens. It compares the digest with that of every token, in constant time.
 func (f *tokenFile) Find(given string) (webauth.Token, bool) {
-	tokens, sum, found := *f.get(), sha256.Sum256([]byte(given)), -1
+	tokens := *f.get()
+	sum := sha256.Sum256([]byte(given))
+	found := -1
 	for i := range tokens {
 		found = subtle.ConstantTimeSelect(subtle.ConstantTimeCompare(sum[:], tokens[i].Sum[:]), i, found)
 	}

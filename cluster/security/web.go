@@ -24,9 +24,11 @@ func NewForWorker(w *config.Worker, opts Options) (*Credentials, error) {
 }
 
 // WebAddress returns the ports on which the web UI should listen.
-func (g *Credentials) WebAddress() httpserver.UIAddress {
-	c, ssl := g.cfg, g.cfg.Security.WebSSL
-	a := httpserver.UIAddress{Host: c.WebUIHost, Port: c.WebUIPort, MaxRetries: c.PortMaxRetries, SecondPort: ssl.Enabled}
+func (cr *Credentials) WebAddress() httpserver.UIAddress {
+	c, ssl := cr.cfg, cr.cfg.Security.WebSSL
+	a := httpserver.UIAddress{
+		Host: c.WebUIHost, Port: c.WebUIPort, MaxRetries: c.PortMaxRetries, SecondPort: ssl.Enabled,
+	}
 	if ssl.PortSet {
 		a.SecurePort = &ssl.Port
 	}
@@ -34,35 +36,35 @@ func (g *Credentials) WebAddress() httpserver.UIAddress {
 }
 
 // WebAuth returns the credentials that the web UI accepts. A worker must add the Audience.
-func (g *Credentials) WebAuth() (c webauth.Config) {
-	if g.tokens != nil {
-		c.Tokens = g.tokens
+func (cr *Credentials) WebAuth() (c webauth.Config) {
+	if cr.tokens != nil {
+		c.Tokens = cr.tokens
 	}
-	if g.cfg.Security.UIFilter {
-		c.JWSKey = []byte(g.cfg.Security.JWSKey)
+	if cr.cfg.Security.UIFilter {
+		c.JWSKey = []byte(cr.cfg.Security.JWSKey)
 	}
-	if g.worker {
-		c.PageKeys = g.pageKeys
+	if cr.worker {
+		c.PageKeys = cr.pageKeys
 	}
 	return c
 }
 
 // pageKeys derives the keys of page tokens from the secrets that a master can share with its workers: the one of
 // spark.authenticate, then the tokens with the role read, then the others. A master signs with the first.
-func (g *Credentials) pageKeys() (keys [][]byte) {
+func (cr *Credentials) pageKeys() (keys [][]byte) {
 	add := func(secret []byte) {
 		mac := hmac.New(sha256.New, secret)
 		mac.Write([]byte("raftmaster page tokens"))
 		keys = append(keys, mac.Sum(nil))
 	}
-	if s := g.cfg.Security; s.Authenticate {
+	if s := cr.cfg.Security; s.Authenticate {
 		add([]byte(s.Secret))
 	}
-	if g.tokens == nil {
+	if cr.tokens == nil {
 		return keys
 	}
 	for _, role := range []config.Role{config.RoleRead, config.RoleOperate} {
-		for _, t := range *g.tokens.get() {
+		for _, t := range *cr.tokens.get() {
 			if t.Role == role {
 				add(t.Sum[:])
 			}
@@ -72,24 +74,24 @@ func (g *Credentials) pageKeys() (keys [][]byte) {
 }
 
 // AddPageTokens adds a master's page tokens for the web UI at audience, as HOST:PORT, to the header of a request.
-func (g *Credentials) AddPageTokens(header http.Header, audience string) error {
+func (cr *Credentials) AddPageTokens(header http.Header, audience string) error {
 	var key []byte
-	if keys := g.pageKeys(); len(keys) > 0 {
+	if keys := cr.pageKeys(); len(keys) > 0 {
 		key = keys[0]
 	}
-	return webauth.AddPageTokens(header, audience, key, g.WebAuth().JWSKey, g.opts.Now())
+	return webauth.AddPageTokens(header, audience, key, cr.WebAuth().JWSKey, cr.opts.Now())
 }
 
 // PeerTLS returns a master's configuration for the HTTPS pages of the worker or application at host. It trusts the
 // system's CAs, every CA that the master is configured with, and the master's own chains. It offers the master's
 // certificates, of which crypto/tls selects the first that the server accepts.
-func (g *Credentials) PeerTLS(host string) *tls.Config {
+func (cr *Credentials) PeerTLS(host string) *tls.Config {
 	c := &tls.Config{MinVersion: tls.VersionTLS12, ServerName: host, InsecureSkipVerify: true} // see VerifyConnection
 	var trusted []*x509.Certificate
-	if g.peerCA != nil {
-		trusted = slices.Clone(*g.peerCA.get())
+	if cr.peerCA != nil {
+		trusted = slices.Clone(*cr.peerCA.get())
 	}
-	for _, r := range []*reloadable[material]{g.web, g.cluster, g.rpc} {
+	for _, r := range []*reloadable[material]{cr.web, cr.cluster, cr.rpc} {
 		if r == nil {
 			continue
 		}

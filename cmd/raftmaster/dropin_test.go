@@ -192,7 +192,8 @@ hostname node; mount --bind "$1" /etc/hosts
 # An unusable data directory ends the master after it has logged its address.
 "$0" server --data-dir "$1" || ip -4 -o addr show scope global | head -n 1`
 	unshare := []string{"--map-root-user", "--net", "--mount", "--uts", "sh", "-c"}
-	if out, err := exec.Command("unshare", append(unshare, "ip link add a type veth")...).CombinedOutput(); err != nil {
+	const addLink = "ip link add first type veth peer name second"
+	if out, err := exec.Command("unshare", append(unshare, addLink)...).CombinedOutput(); err != nil {
 		t.Skipf("network namespaces are not available: %v: %s", err, out)
 	}
 	for _, ip := range []string{"192.0.2.2", "198.51.100.2", "127.0.1.1"} {

@@ -9,6 +9,7 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
+	"runtime"
 	"strings"
 	"syscall"
 	"time"
@@ -175,8 +176,11 @@ func (p *program) checkSettings(ctx context.Context, out io.Writer, home *launch
 
 // adaptToDaemonScript prepares a process that the shim has started for sbin/spark-daemon.sh.
 func (p *program) adaptToDaemonScript() {
-	if err := os.WriteFile("/proc/self/comm", []byte(daemonName), 0); err != nil {
-		fmt.Fprintf(p.stderr, "raftmaster: spark-daemon.sh will not find this process: %v\n", err)
+	// The script reads the name with ps -o comm, which on macOS shows os.Args[0] already.
+	if runtime.GOOS == "linux" {
+		if err := os.WriteFile("/proc/self/comm", []byte(daemonName), 0); err != nil {
+			fmt.Fprintf(p.stderr, "raftmaster: spark-daemon.sh will not find this process: %v\n", err)
+		}
 	}
 	// The script's stop does not wait for the exit. A restart relies on the time that a JVM takes to start.
 	run := p.run

@@ -6,6 +6,7 @@ import (
 	"fmt"
 	"net"
 	"os"
+	"runtime"
 	"strings"
 	"syscall"
 	"time"
@@ -86,7 +87,11 @@ const portWait = 2 * time.Second
 // prepareEphemeral gives a master that keeps no state a temporary data directory, which cleanup removes. Like Spark's
 // master, it takes a higher port if its own is in use, as on a node that batch jobs share.
 func prepareEphemeral(cfg *config.Config, log hclog.Logger) (cleanup func(), err error) {
-	dir, remove, err := raftstore.TempDir(os.TempDir(), "/dev/shm")
+	parents := []string{os.TempDir()}
+	if runtime.GOOS == "linux" {
+		parents = append(parents, "/dev/shm") // writable even in a container with a read-only root
+	}
+	dir, remove, err := raftstore.TempDir(parents...)
 	if err != nil {
 		return nil, err
 	}
@@ -146,7 +151,8 @@ func (p *program) masterEnviron() (environ []string, envScript string, warnings 
 		environ = append(environ, "SPARK_HOME="+home.Dir)
 	}
 	envScript = sparkenv.Path("", environ)
-	if environ, warnings, err = sparkenv.Load(context.Background(), "", environ); err != nil {
+	environ, warnings, err = sparkenv.Load(context.Background(), "", environ)
+	if err != nil {
 		return nil, "", nil, fmt.Errorf("%w; correct this, or set SPARK_ENV_LOADED=1 to skip the file", err)
 	}
 	for _, entry := range environ {
@@ -160,12 +166,13 @@ func (p *program) masterEnviron() (environ []string, envScript string, warnings 
 // supervise runs a master and logs how it stopped. Stopping before ctx is canceled is a failure.
 func (p *program) supervise(ctx context.Context, cfg config.Config, log hclog.Logger) error {
 	err := p.run(ctx, cfg, log, versionString())
-	switch {
-	case err == nil && ctx.Err() == nil:
-		err = errors.New("stopped unexpectedly")
-	case err == nil, errors.Is(err, context.Canceled) && ctx.Err() != nil:
+	stopRequested := ctx.Err() != nil
+	if stopRequested && (err == nil || errors.Is(err, context.Canceled)) {
 		log.Info("shutdown complete")
 		return nil
+	}
+	if err == nil {
+		err = errors.New("stopped unexpectedly")
 	}
 	log.Error("master failed", "error", err)
 	return &loggedError{err}

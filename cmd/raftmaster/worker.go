@@ -117,7 +117,8 @@ func workerConfig(
 	effective := environ
 	var scriptWarnings []string
 	if sparkenv.Path(home.Dir, environ) != "" {
-		if effective, scriptWarnings, err = sparkenv.Load(ctx, home.Dir, environ); err != nil {
+		effective, scriptWarnings, err = sparkenv.Load(ctx, home.Dir, environ)
+		if err != nil {
 			return cfg, nil, err
 		}
 		cfg.Environ = func(context.Context) ([]string, error) { return effective, nil }

@@ -72,7 +72,8 @@ type Info struct {
 func Write(w io.Writer, h Header, s fsm.Snapshot) (int64, error) {
 	s = s.WithoutStaged()
 	v := s.View()
-	h.Index, h.Term, h.StateFormat = v.Index(), v.Term(), fsm.SnapshotFormat
+	h.Index, h.Term = v.Index(), v.Term()
+	h.StateFormat = fsm.SnapshotFormat
 	head, err := json.Marshal(h)
 	if err != nil {
 		return 0, fmt.Errorf("encode header: %w", err)

@@ -102,7 +102,8 @@ func (s *Schedule) Save() (bool, error) {
 func (s *Schedule) report(err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	if s.failure = err; err != nil {
+	s.failure = err
+	if err != nil {
 		s.o.Log.Error("failed to save a snapshot", "dir", s.o.Dir, "error", err)
 		s.stats.Failures++
 	}
@@ -123,7 +124,8 @@ func (s *Schedule) checkDir() error {
 }
 
 func (s *Schedule) save(h Header, state fsm.Snapshot) error {
-	node, index := h.Node[:min(len(h.Node), nodeDigits)], state.View().Index()
+	node := h.Node[:min(len(h.Node), nodeDigits)]
+	index := state.View().Index()
 	// Remove the leftovers of a killed process, and prune first to make room and to notice deleted files.
 	leftovers := ".raftmaster-*-" + node + fileExtension + "*"
 	if err := errors.Join(s.removeMatching(leftovers), s.prune(node)); err != nil {
@@ -140,7 +142,8 @@ func (s *Schedule) save(h Header, state fsm.Snapshot) error {
 	if _, err := SaveFile(path, func(w io.Writer) error { _, err := Write(w, h, state); return err }); err != nil {
 		return err
 	}
-	s.saved, s.savedIndex = append(s.saved, name), index
+	s.saved = append(s.saved, name)
+	s.savedIndex = index
 	s.o.Log.Info("saved a snapshot", "path", path, "index", index)
 	return s.prune(node)
 }

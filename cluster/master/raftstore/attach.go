@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
@@ -45,14 +44,13 @@ func (s *Store) Attach() {
 	from := s.attached.truncateFrom
 	s.attached = attachment{done: make(chan struct{})}
 	s.mu.Unlock()
-	var err error
 	if from > 0 {
-		err = s.deleteRange(from, math.MaxUint64)
+		if err := s.deleteRange(from, math.MaxUint64); err != nil {
+			s.requireRestart(0, err)
+			return
+		}
 	}
-	if err == nil {
-		err = s.dropLogBehindSnapshot()
-	}
-	if err != nil {
+	if err := s.dropLogBehindSnapshot(); err != nil {
 		s.requireRestart(0, err)
 	}
 }
@@ -98,15 +96,18 @@ func (s *Store) requireRestart(from uint64, err error) {
 	if a.done == nil {
 		return // no Raft instance has cached anything
 	}
-	a.failure = cmp.Or(a.failure, err)
-	if from > 0 {
-		a.truncateFrom = min(from, cmp.Or(a.truncateFrom, from))
+	if a.failure == nil {
+		a.failure = err
+	}
+	if from > 0 && (a.truncateFrom == 0 || from < a.truncateFrom) {
+		a.truncateFrom = from
 	}
 }
 
 // checkLogWritable rejects a write by a Raft instance whose cached state may differ from the log.
 func (s *Store) checkLogWritable() error {
-	switch a := s.attachment(); {
+	a := s.attachment()
+	switch {
 	case a.detached:
 		return errDetached
 	case a.failure != nil:

@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"cmp"
 	"crypto/sha256"
 	"fmt"
 	"slices"
@@ -68,9 +67,13 @@ func (id Identity) AfterRecovery(voters []string, lastIndex uint64, cut string) 
 	before := id.ClusterID
 	dropped := func(voter string) bool { return !slices.Contains(voters, voter) }
 	if r := id.Recovery; r != nil && lastIndex <= r.LastIndex && !slices.ContainsFunc(r.Voters, dropped) {
-		before, cut = r.Before, cmp.Or(cut, r.Cut)
+		before = r.Before
+		if cut == "" {
+			cut = r.Cut
+		}
 	}
-	id.ClusterID, id.Bootstrap = recoveredID(before, voters, cut), nil
+	id.ClusterID = recoveredID(before, voters, cut)
+	id.Bootstrap = nil
 	id.Recovery = &Recovery{Before: before, Voters: voters, LastIndex: lastIndex, Cut: cut}
 	return id
 }

@@ -11,7 +11,8 @@
 // Open verifies all of it. A file that is damaged, foreign or in use is reported by path, with the next step.
 // Damaged log entries that a snapshot covers are removed instead.
 //
-// The store also keeps Raft safe on a failing disk (see Store.Attach) and reports the disk's health (see Store.CheckDisk).
+// The store also keeps Raft safe on a failing disk (see Store.Attach) and reports the disk's health (see
+// Store.CheckDisk).
 //
 // The package starts no goroutines. Store.mu guards the identity and the health state; it is never held during a log
 // write, so health can be read while the disk hangs.

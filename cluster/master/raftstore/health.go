@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"io/fs"
@@ -58,7 +57,8 @@ func (s *Store) timeAppend(entries []*raft.Log) (done func()) {
 	for _, e := range entries {
 		bytes += entrySize(e)
 	}
-	start, h := time.Now(), &s.health
+	start := time.Now()
+	h := &s.health
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h.appendStart = start
@@ -66,13 +66,19 @@ func (s *Store) timeAppend(entries []*raft.Log) (done func()) {
 		s.mu.Lock()
 		defer s.mu.Unlock()
 		h.appendStart = time.Time{}
-		switch took := time.Since(start); {
-		case bytes > largeAppendBytes:
-		case took < s.opts.SlowAfter:
-			h.slow = slowRun{}
-		default:
-			h.slow = slowRun{count: h.slow.count + 1, start: cmp.Or(h.slow.start, start), last: took}
+		if bytes > largeAppendBytes {
+			return
 		}
+		took := time.Since(start)
+		if took < s.opts.SlowAfter {
+			h.slow = slowRun{}
+			return
+		}
+		if h.slow.count == 0 {
+			h.slow.start = start
+		}
+		h.slow.count++
+		h.slow.last = took
 	}
 }
 
@@ -105,7 +111,16 @@ func (s *Store) Hung() error {
 
 // Health returns the reason why Raft cannot write at the moment, or nil. It does not access the disk.
 func (s *Store) Health() error {
-	return cmp.Or(s.Hung(), s.healthState().writeErr, s.TermError(), s.RestartReason())
+	if err := s.Hung(); err != nil {
+		return err
+	}
+	if err := s.healthState().writeErr; err != nil {
+		return err
+	}
+	if err := s.TermError(); err != nil {
+		return err
+	}
+	return s.RestartReason()
 }
 
 // CheckDisk checks that the data directory still exists and has free space. Unless a recent write went well, it also
@@ -128,7 +143,7 @@ func (s *Store) checkDisk(idle time.Duration) error {
 	}
 	s.setCheckStart(time.Now())
 	defer s.setCheckStart(time.Time{})
-	err := cmp.Or(s.checkPresent(), s.checkFreeSpace())
+	err := s.checkDirectory()
 	s.mu.Lock()
 	s.health.checkErr = err
 	healthy := s.health.writeErr == nil && s.health.slow.count == 0
@@ -139,36 +154,59 @@ func (s *Store) checkDisk(idle time.Duration) error {
 	if healthy && time.Since(s.healthState().lastWrite) < idle {
 		return nil
 	}
-	start, key := time.Now(), []byte("write-test")
-	err = s.writeLog(func() error {
-		if healthy {
-			return s.log.Set(key, nil)
-		}
-		return cmp.Or(s.log.Set(key, make([]byte, writeTestBytes)), s.log.Set(key, nil))
-	})
-	if err == nil && time.Since(start) < s.opts.SlowAfter {
+	start := time.Now()
+	if err := s.writeLog(func() error { return s.writeTest(healthy) }); err != nil {
+		return err
+	}
+	if time.Since(start) < s.opts.SlowAfter {
 		s.mu.Lock()
 		s.health.slow = slowRun{}
 		s.mu.Unlock()
 	}
-	return err
+	return nil
+}
+
+// checkDirectory checks that the data directory still exists and has free space.
+func (s *Store) checkDirectory() error {
+	if err := s.checkPresent(); err != nil {
+		return err
+	}
+	return s.checkFreeSpace()
+}
+
+// writeTest writes to the log file without changing the log. A disk that was not healthy must take writeTestBytes.
+func (s *Store) writeTest(healthy bool) error {
+	key := []byte("write-test")
+	if !healthy {
+		if err := s.log.Set(key, make([]byte, writeTestBytes)); err != nil {
+			return err
+		}
+	}
+	return s.log.Set(key, nil)
 }
 
 // writeLog runs a write to the log file and records the result.
 func (s *Store) writeLog(write func() error) error {
+	return s.recordWrite(storageError("write", s.path(logFile), s.attemptWrite(write)))
+}
+
+func (s *Store) attemptWrite(write func() error) error {
 	s.injectDelay()
-	err := cmp.Or(s.healthState().checkErr, s.injectedFault())
-	if err == nil {
-		err = write()
+	if err := s.healthState().checkErr; err != nil {
+		return err
 	}
-	return s.recordWrite(storageError("write", s.path(logFile), err))
+	if err := s.injectedFault(); err != nil {
+		return err
+	}
+	return write()
 }
 
 // recordWrite stores the result of a log write and returns it.
 func (s *Store) recordWrite(err error) error {
 	s.mu.Lock()
 	previous := s.health.writeErr
-	s.health.writeErr, s.health.lastWrite = err, time.Now()
+	s.health.writeErr = err
+	s.health.lastWrite = time.Now()
 	s.mu.Unlock()
 	s.reportHealthChange(logFile, previous, err)
 	return err
@@ -237,13 +275,15 @@ func availableBytes(space disk.Space, root bool) int64 {
 }
 
 // recordOpenFiles records the identity of the open files for checkPresent.
-func (s *Store) recordOpenFiles() (err error) {
+func (s *Store) recordOpenFiles() error {
 	s.openFiles = make(map[string]fs.FileInfo)
 	for _, name := range []string{lockFile, logFile, stableFile} {
 		path := s.path(name)
-		if s.openFiles[path], err = os.Stat(path); err != nil {
+		info, err := os.Stat(path)
+		if err != nil {
 			return storageError("stat", path, err)
 		}
+		s.openFiles[path] = info
 	}
 	return nil
 }

@@ -170,7 +170,8 @@ func TestCheckDiskDetectsFrozenDiskWithoutAppends(t *testing.T) {
 	})
 }
 
-// The disk is slow if all appends over several seconds are. A fast disk check ends that, and large appends do not count.
+// The disk is slow if all appends over several seconds are. A fast write test ends that, and large appends do not
+// count.
 func TestSlowDiskDetection(t *testing.T) { synctest.Test(t, testSlowDisk) }
 
 func testSlowDisk(t *testing.T) {

@@ -57,7 +57,8 @@ func (s *Store) JoinCluster(clusterID string, bootstrap []Server) error {
 	case clusterID:
 		return nil
 	case "":
-		id.ClusterID, id.Bootstrap = clusterID, bootstrap
+		id.ClusterID = clusterID
+		id.Bootstrap = bootstrap
 		return s.saveIdentity(id)
 	}
 	return fmt.Errorf("%w: %s belongs to cluster %s, not to cluster %s",
@@ -84,9 +85,10 @@ func (s *Store) loadIdentity() error {
 		return storageError("read", path, err)
 	}
 	id := &s.identity
-	switch err := json.Unmarshal(raw, id); {
-	case err != nil:
+	if err := json.Unmarshal(raw, id); err != nil {
 		return damagedError(path, "invalid JSON: %v", err)
+	}
+	switch {
 	case id.Format == 0 || id.NodeID == "":
 		return damagedError(path, "format or node_id is missing")
 	case id.Format != DataFormat:

@@ -65,7 +65,8 @@ func (s *logSizes) excessThrough(maxBytes int64) uint64 {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for _, x := range slices.Backward(s.spans) {
-		if maxBytes -= x.bytes; maxBytes < 0 {
+		maxBytes -= x.bytes
+		if maxBytes < 0 {
 			return x.last
 		}
 	}

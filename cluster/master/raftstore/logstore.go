@@ -94,26 +94,37 @@ func (l logStore) DeleteRange(from, to uint64) error {
 // suffix it is unknown where the log ends, so the removal is repeated before Raft reads the log again.
 func (s *Store) deleteRange(from, to uint64) error {
 	_, last, err := s.Bounds()
-	if err == nil {
-		err = s.writeLog(func() error { return s.log.DeleteRange(from, to) })
-	}
-	if err == nil {
-		s.sizes.remove(from, to)
-	} else if to >= last {
+	if err != nil {
 		s.requireRestart(from, err)
+		return err
 	}
-	return err
+	if err := s.writeLog(func() error { return s.log.DeleteRange(from, to) }); err != nil {
+		if to >= last {
+			s.requireRestart(from, err)
+		}
+		return err
+	}
+	s.sizes.remove(from, to)
+	return nil
 }
 
 // Bounds returns the first and last index of the log, or zeros if it is empty.
 func (s *Store) Bounds() (first, last uint64, err error) {
-	if last, err = s.log.LastIndex(); last > 0 {
-		first, err = s.log.FirstIndex()
+	last, err = s.log.LastIndex()
+	if err != nil {
+		return 0, 0, storageError("read", s.path(logFile), err)
 	}
-	if first == 0 { // also if the log was emptied between the two reads
-		last = 0
+	if last == 0 {
+		return 0, 0, nil
 	}
-	return first, last, storageError("read", s.path(logFile), err)
+	first, err = s.log.FirstIndex()
+	if err != nil {
+		return 0, 0, storageError("read", s.path(logFile), err)
+	}
+	if first == 0 { // the log was emptied between the two reads
+		return 0, 0, nil
+	}
+	return first, last, nil
 }
 
 // Term returns the term of a log entry, or 0 if the log does not contain the entry.

@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/json"
 	"errors"
 	"fmt"
@@ -88,17 +87,23 @@ func (r *readOnlySnapshots) Open(id string) (*raft.SnapshotMeta, io.ReadCloser, 
 	if err != nil {
 		return nil, nil, err
 	}
-	sum := crc64.New(crc64.MakeTable(crc64.ECMA))
-	if _, err = io.Copy(sum, f); err == nil && !bytes.Equal(sum.Sum(nil), want) {
-		err = errors.New("checksum mismatch")
-	}
-	if err == nil {
-		_, err = f.Seek(0, io.SeekStart)
-	}
-	if err != nil {
+	if err := verifyAndRewind(f, want); err != nil {
 		return nil, nil, errors.Join(fmt.Errorf("%s: %w", f.Name(), err), f.Close())
 	}
 	return meta, f, nil
+}
+
+// verifyAndRewind compares the CRC of a snapshot's state with want.
+func verifyAndRewind(state io.ReadSeeker, want []byte) error {
+	sum := crc64.New(crc64.MakeTable(crc64.ECMA))
+	if _, err := io.Copy(sum, state); err != nil {
+		return err
+	}
+	if !bytes.Equal(sum.Sum(nil), want) {
+		return errors.New("checksum mismatch")
+	}
+	_, err := state.Seek(0, io.SeekStart)
+	return err
 }
 
 // StoredSnapshot locates a Raft snapshot.
@@ -118,8 +123,11 @@ func FindSnapshot(path string) (StoredSnapshot, error) {
 	}
 	if info, err := os.Stat(filepath.Join(path, snapshotDir)); err == nil && info.IsDir() {
 		names, err := (&Store{opts: Options{Dir: path, ReadOnly: true}}).listSnapshotDir()
-		if err != nil || len(names) == 0 {
-			return StoredSnapshot{}, cmp.Or(err, fmt.Errorf("%s has no snapshot: %w", path, fs.ErrNotExist))
+		if err != nil {
+			return StoredSnapshot{}, err
+		}
+		if len(names) == 0 {
+			return StoredSnapshot{}, fmt.Errorf("%s has no snapshot: %w", path, fs.ErrNotExist)
 		}
 		dir = filepath.Join(path, snapshotDir, names[0].id)
 	}

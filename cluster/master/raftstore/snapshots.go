@@ -78,12 +78,13 @@ func (s *Store) TempFile(size int64) (*os.File, error) {
 			fmt.Errorf("%w: %d KiB free, %d KiB needed", syscall.ENOSPC, free>>10, size>>9+minFreeBytes>>10))
 	}
 	f, err := os.CreateTemp(dir, "*"+tmpSuffix)
-	if err == nil {
-		if err = os.Remove(f.Name()); err != nil {
-			err = errors.Join(err, f.Close())
-		}
+	if err != nil {
+		return nil, storageError("receive snapshot in", dir, err)
 	}
-	return f, storageError("receive snapshot in", dir, err)
+	if err := os.Remove(f.Name()); err != nil {
+		return nil, storageError("receive snapshot in", dir, errors.Join(err, f.Close()))
+	}
+	return f, nil
 }
 
 // Open implements raft.SnapshotStore. Unlike that of Raft's store, the reader can seek, so a transfer can be repeated.
@@ -100,13 +101,17 @@ func (s *snapshotStore) Create(version raft.SnapshotVersion, index, term uint64,
 	sink.installing = s.expected == sink.last
 	s.mu.Unlock()
 	// Snapshots are written and pruned by path, so the path must still lead to this store's directory.
-	err := cmp.Or(s.store.checkPresent(), s.store.injectedFault())
-	if err == nil {
-		sink.SnapshotSink, err = s.SnapshotStore.Create(version, index, term, c, configIndex, trans)
+	if err := s.store.checkPresent(); err != nil {
+		return nil, sink.finish(err)
 	}
+	if err := s.store.injectedFault(); err != nil {
+		return nil, sink.finish(err)
+	}
+	files, err := s.SnapshotStore.Create(version, index, term, c, configIndex, trans)
 	if err != nil {
 		return nil, sink.finish(err)
 	}
+	sink.SnapshotSink = files
 	return sink, nil
 }
 
@@ -128,13 +133,18 @@ func (k *snapshotSink) Write(p []byte) (int, error) {
 
 // Cancel implements raft.SnapshotSink.
 func (k *snapshotSink) Cancel() error {
-	_ = k.finish(cmp.Or(k.err, errors.New("canceled"))) // the caller already has the cause
+	cause := k.err
+	if cause == nil {
+		cause = errors.New("canceled")
+	}
+	_ = k.finish(cause) // the caller already has the cause
 	return k.SnapshotSink.Cancel()
 }
 
 // Close implements raft.SnapshotSink.
 func (k *snapshotSink) Close() error {
-	if k.err = k.finish(k.SnapshotSink.Close()); k.err != nil || !k.installing {
+	k.err = k.finish(k.SnapshotSink.Close())
+	if k.err != nil || !k.installing {
 		return k.err
 	}
 	// This runs on Raft's main goroutine, the only one that appends. The log does not extend past the snapshot if it
@@ -217,10 +227,10 @@ func (s *Store) openSnapshots() error {
 // setAside moves a snapshot to where Raft does not see it, keeping it for analysis.
 func (s *Store) setAside(id string) error {
 	to := s.path(damagedDir)
-	err := os.MkdirAll(to, 0o700)
-	if err == nil {
-		err = os.Rename(filepath.Join(s.path(snapshotDir), id), filepath.Join(to, id))
+	if err := os.MkdirAll(to, 0o700); err != nil {
+		return storageError("move snapshot to", to, err)
 	}
+	err := os.Rename(filepath.Join(s.path(snapshotDir), id), filepath.Join(to, id))
 	return storageError("move snapshot to", to, err)
 }
 

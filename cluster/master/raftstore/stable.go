@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"bytes"
-	"cmp"
 	"encoding/binary"
 	"errors"
 	"sync"
@@ -48,7 +47,8 @@ func (s *Store) openStable() error {
 	s.stable = st
 	// Rewrite the term. If the previous process failed to sync it, it may exist only in the page cache.
 	err = st.update(func(b *bbolt.Bucket) error {
-		if st.term = bytes.Clone(b.Get([]byte(KeyCurrentTerm))); st.term == nil {
+		st.term = bytes.Clone(b.Get([]byte(KeyCurrentTerm)))
+		if st.term == nil {
 			st.term = make([]byte, 8)
 		}
 		return b.Put([]byte(KeyCurrentTerm), st.term)
@@ -60,10 +60,11 @@ func (s *Store) openStable() error {
 	if _, err := st.Get(key); !errors.Is(err, errNotFound) {
 		return err
 	}
-	return cmp.Or(
-		st.update(func(b *bbolt.Bucket) error { return b.Put(key, make([]byte, stableReserveBytes)) }),
-		st.update(func(b *bbolt.Bucket) error { return b.Put(key, []byte("done")) }),
-	)
+	err = st.update(func(b *bbolt.Bucket) error { return b.Put(key, make([]byte, stableReserveBytes)) })
+	if err != nil {
+		return err
+	}
+	return st.update(func(b *bbolt.Bucket) error { return b.Put(key, []byte("done")) })
 }
 
 func (s *stableStore) update(change func(*bbolt.Bucket) error) error {
@@ -85,13 +86,16 @@ func (s *stableStore) Set(key, value []byte) error {
 	if err == nil {
 		err = s.update(func(b *bbolt.Bucket) error {
 			if isVote && s.voteTerm != nil {
-				return cmp.Or(b.Put([]byte(keyVoteTerm), s.voteTerm), b.Put(key, value))
+				if err := b.Put([]byte(keyVoteTerm), s.voteTerm); err != nil {
+					return err
+				}
 			}
 			return b.Put(key, value)
 		})
 	}
 	if isVote {
-		s.voteTerm, s.voteFailed = nil, err != nil
+		s.voteTerm = nil
+		s.voteFailed = err != nil
 	} else if string(key) == KeyCurrentTerm && err == nil {
 		s.term = value
 	}
@@ -102,7 +106,8 @@ func (s *stableStore) Set(key, value []byte) error {
 func (s *stableStore) Get(key []byte) (value []byte, err error) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	switch name := string(key); {
+	name := string(key)
+	switch {
 	case name == KeyCurrentTerm:
 		return s.term, nil
 	case name == keyVoteTerm && s.voteTerm != nil:

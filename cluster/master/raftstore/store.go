@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -81,9 +80,15 @@ type Store struct {
 
 // Open opens and verifies a data directory, creating it if necessary. Errors wrap one of this package's sentinels.
 func Open(o Options) (*Store, error) {
-	o.LockTimeout = cmp.Or(o.LockTimeout, defaultLockTimeout)
-	o.SlowAfter = cmp.Or(o.SlowAfter, defaultSlowAfter)
-	o.HangAfter = cmp.Or(o.HangAfter, defaultHangAfter)
+	if o.LockTimeout == 0 {
+		o.LockTimeout = defaultLockTimeout
+	}
+	if o.SlowAfter == 0 {
+		o.SlowAfter = defaultSlowAfter
+	}
+	if o.HangAfter == 0 {
+		o.HangAfter = defaultHangAfter
+	}
 	if o.freeBytes == nil {
 		o.freeBytes = FreeBytes
 	}
@@ -199,10 +204,10 @@ func (s *Store) HasState() (bool, error) {
 
 // Sizes returns the bytes on disk of the log, including term and vote, and of the snapshots.
 func (s *Store) Sizes() (log, snapshots int64, err error) {
-	log, logErr := treeSize(s.path(logFile))
+	entries, logErr := treeSize(s.path(logFile))
 	stable, stableErr := treeSize(s.path(stableFile))
-	snapshots, err = treeSize(s.path(snapshotDir))
-	return log + stable, snapshots, cmp.Or(logErr, stableErr, err)
+	snapshots, snapshotsErr := treeSize(s.path(snapshotDir))
+	return entries + stable, snapshots, errors.Join(logErr, stableErr, snapshotsErr)
 }
 
 // treeSize returns the total size of the files at or below root.

@@ -2,7 +2,6 @@ package redact
 
 import (
 	"bytes"
-	"cmp"
 	"maps"
 	"regexp"
 	"slices"
@@ -43,8 +42,10 @@ type references struct {
 }
 
 func newReferences(credentials map[string]string) references {
+	byValue := map[string]string{}
 	// A submitter must not obtain a credential by writing a reference.
-	byValue, store, restore := map[string]string{}, []string{referencePrefix, "{{raftmaster-"}, []string{}
+	store := []string{referencePrefix, "{{raftmaster-"}
+	var restore []string
 	names := slices.Sorted(maps.Keys(credentials))
 	slices.SortStableFunc(names, func(a, b string) int { return len(credentials[b]) - len(credentials[a]) })
 	for _, name := range names {
@@ -52,8 +53,11 @@ func newReferences(credentials map[string]string) references {
 		if value == "" {
 			continue
 		}
-		byValue[value] = cmp.Or(byValue[value], reference)
-		if restore = append(restore, reference, value); distinctive(value) {
+		if byValue[value] == "" {
+			byValue[value] = reference
+		}
+		restore = append(restore, reference, value)
+		if distinctive(value) {
 			store = append(store, value, reference)
 		}
 	}
@@ -80,7 +84,7 @@ func FromWorker(name string, authenticate bool) bool {
 
 // HasCredential reports whether an argument contains the value of one of this process's credentials.
 func (r *Redactor) HasCredential(arg string) bool {
-	return strings.Contains(cmp.Or(r, Default).strip(arg, true, keepAll), referencePrefix)
+	return strings.Contains(r.orDefault().strip(arg, true, keepAll), referencePrefix)
 }
 
 // HasReference reports whether an encoded description contains a reference that has not been resolved.
@@ -90,7 +94,7 @@ func HasReference(encoded []byte) bool { return bytes.Contains(encoded, []byte(r
 // modified. Settings that the worker supplies are removed. Anywhere else, the value of one of this process's
 // credentials becomes a reference, which RestoreDriver resolves.
 func (r *Redactor) StripDriver(desc *sparkmsg.DriverDescription) *sparkmsg.DriverDescription {
-	r = cmp.Or(r, Default)
+	r = r.orDefault()
 	d := *desc
 	r.stripper(r.removesFromDriver).apply(d.Graph, &d.Command, &d.JarURL)
 	return &d
@@ -108,7 +112,7 @@ func (r *Redactor) removesFromDriver(name string, ours bool) bool {
 // StripApplication is like StripDriver, but modifies d. Executors have no web UI and get the passwords of their
 // connections from the worker, so they lose all such properties.
 func (r *Redactor) StripApplication(d *sparkmsg.ApplicationDescription) {
-	r = cmp.Or(r, Default)
+	r = r.orDefault()
 	e := r.stripper(func(name string, ours bool) bool {
 		return !strings.Contains(name, variablePrefix) || r.removesFromDriver(name, ours)
 	})
@@ -117,12 +121,12 @@ func (r *Redactor) StripApplication(d *sparkmsg.ApplicationDescription) {
 
 // RestoreDriver resolves the references that StripDriver has left.
 func (r *Redactor) RestoreDriver(d *sparkmsg.DriverDescription) {
-	cmp.Or(r, Default).restorer().apply(d.Graph, &d.Command, &d.JarURL)
+	r.orDefault().restorer().apply(d.Graph, &d.Command, &d.JarURL)
 }
 
 // RestoreApplication resolves the references that StripApplication has left.
 func (r *Redactor) RestoreApplication(d *sparkmsg.ApplicationDescription) {
-	cmp.Or(r, Default).restorer().apply(d.Graph, &d.Command, &d.Name, &d.User, &d.AppUIURL)
+	r.orDefault().restorer().apply(d.Graph, &d.Command, &d.Name, &d.User, &d.AppUIURL)
 }
 
 // StripSettings removes from a command line, or from one argument if whole is set, the settings that no job takes from
@@ -145,7 +149,9 @@ func keepAll(string, bool) bool { return false }
 // strip removes settings by a rule, and replaces the remaining credentials of this process with references.
 func (r *Redactor) strip(s string, whole bool, removes rule) string {
 	return editSettings(r.store.Replace(s), whole, func(name, value string) string {
-		value = cmp.Or(r.byValue[value], value)
+		if reference, ok := r.byValue[value]; ok {
+			value = reference
+		}
 		if removes(name, strings.Contains(value, referencePrefix)) {
 			return removedProperty
 		}
@@ -171,10 +177,12 @@ func editSettings(s string, whole bool, edit func(name, value string) string) st
 			length = len(s) - m[1]
 		}
 		edited := edit(s[m[0]:m[1]-1], s[m[1]:m[1]+length])
-		if b.WriteString(s[done:m[0]] + edited); edited == removedProperty && quote != 0 && after == 0 {
+		b.WriteString(s[done:m[0]] + edited)
+		if edited == removedProperty && quote != 0 && after == 0 {
 			b.WriteByte(quote) // The closing quote was part of the value.
 		}
-		done, quote = m[1]+length, after
+		done = m[1] + length
+		quote = after
 	}
 	return b.String() + s[done:]
 }
@@ -183,12 +191,14 @@ func editSettings(s string, whole bool, edit func(name, value string) string) st
 // the quote that is then open. If word is set, it stops at the first unquoted space.
 func scan(s string, quote byte, word bool) (int, byte) {
 	for i := 0; i < len(s); i++ {
-		switch c := s[i]; {
+		c := s[i]
+		switch {
 		case c == '\\' && quote != '\'':
 			i++
-		case quote != 0 && c == quote:
-			quote = 0
 		case quote != 0:
+			if c == quote {
+				quote = 0
+			}
 		case c == '"' || c == '\'':
 			quote = c
 		case word && strings.IndexByte(" \t\r\n", c) >= 0:
@@ -210,8 +220,11 @@ func (r *Redactor) stripper(removes rule) editor {
 	return editor{
 		text: func(s string, whole bool) string { return r.strip(s, whole, removes) },
 		removes: func(v sparkmsg.EnvVar) bool {
-			return IsOperatorToken(v.Name) || strings.Contains(v.Name, variablePrefix) && IsCredential(v.Name) &&
-				removes(v.Name, r.byValue[v.Value] != "")
+			if IsOperatorToken(v.Name) {
+				return true
+			}
+			credential := strings.Contains(v.Name, variablePrefix) && IsCredential(v.Name)
+			return credential && removes(v.Name, r.byValue[v.Value] != "")
 		},
 	}
 }
@@ -229,7 +242,8 @@ func (e editor) apply(graph *javaser.Object, c *sparkmsg.Command, fields ...*str
 	changes := map[string]string{}
 	set := func(s *string, to string) {
 		if _, listed := changes[*s]; listed || *s != to {
-			changes[*s], *s = to, to
+			changes[*s] = to
+			*s = to
 		}
 	}
 	c.Environment = slices.Clone(c.Environment)
@@ -239,7 +253,8 @@ func (e editor) apply(graph *javaser.Object, c *sparkmsg.Command, fields ...*str
 	for i := range c.Environment {
 		if v := &c.Environment[i]; e.removes(*v) {
 			set(&v.Name, removedVariable)
-			changes[v.Value], cleared = "", append(cleared, &v.Value)
+			changes[v.Value] = ""
+			cleared = append(cleared, &v.Value)
 		} else {
 			kept = append(kept, &v.Value)
 		}

@@ -1,7 +1,6 @@
 package redact
 
 import (
-	"cmp"
 	"io"
 	"maps"
 	"regexp"
@@ -55,7 +54,9 @@ type Redactor struct {
 
 // New returns a Redactor.
 func New(opts Options) *Redactor {
-	opts.Names = cmp.Or(opts.Names, regexp.MustCompile(DefaultNames))
+	if opts.Names == nil {
+		opts.Names = regexp.MustCompile(DefaultNames)
+	}
 	literals := slices.AppendSeq(slices.Clone(opts.Literals), maps.Values(opts.Credentials))
 	// Longest first, because one literal may contain another.
 	slices.SortFunc(literals, func(a, b string) int { return len(b) - len(a) })
@@ -66,6 +67,13 @@ func New(opts Options) *Redactor {
 		}
 	}
 	return &Redactor{opts, strings.NewReplacer(pairs...), newReferences(opts.Credentials)}
+}
+
+func (r *Redactor) orDefault() *Redactor {
+	if r == nil {
+		return Default
+	}
+	return r
 }
 
 // distinctive reports whether a secret can be searched for in any text. A short string or a word such as "password"
@@ -93,7 +101,7 @@ func (r *Redactor) hidesName(name string) bool { return Secret(name) || r.opts.N
 // Value returns the value of a property or variable for display. As in Spark (Utils.redact), all of it is hidden if
 // spark.redaction.regex matches the name or the value.
 func (r *Redactor) Value(name, value string) string {
-	r = cmp.Or(r, Default)
+	r = r.orDefault()
 	if value != "" && (r.hidesName(name) || r.opts.Names.MatchString(value)) {
 		return Mark
 	}
@@ -102,7 +110,7 @@ func (r *Redactor) Value(name, value string) string {
 
 // Args returns a command line for display.
 func (r *Redactor) Args(args []string) []string {
-	r = cmp.Or(r, Default)
+	r = r.orDefault()
 	out := make([]string, len(args))
 	afterFlag := false
 	for i, arg := range args {
@@ -115,8 +123,8 @@ func (r *Redactor) Args(args []string) []string {
 		} else {
 			out[i] = r.Text(arg)
 		}
-		afterFlag = strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "-D") && !strings.ContainsAny(arg, "= :") &&
-			r.hidesName(arg)
+		bareFlag := strings.HasPrefix(arg, "-") && !strings.HasPrefix(arg, "-D") && !strings.ContainsAny(arg, "= :")
+		afterFlag = bareFlag && r.hidesName(arg)
 	}
 	return out
 }

@@ -1,7 +1,6 @@
 package redact
 
 import (
-	"cmp"
 	"encoding/json"
 	"net/url"
 	"regexp"
@@ -60,7 +59,7 @@ var privateKey = regexp.MustCompile(
 
 // Text hides the secrets in free text. A JSON object or array stays valid, and so do lines of them.
 func (r *Redactor) Text(s string) string {
-	r = cmp.Or(r, Default)
+	r = r.orDefault()
 	if isJSON(s) {
 		return r.json(s)
 	}
@@ -138,7 +137,8 @@ func (r *Redactor) json(s string) string {
 	previous := ""
 	for {
 		between, rest, found := strings.Cut(s, `"`)
-		if b.WriteString(between); !found {
+		b.WriteString(between)
+		if !found {
 			return b.String()
 		}
 		end := 0
@@ -152,7 +152,8 @@ func (r *Redactor) json(s string) string {
 			_ = json.Unmarshal([]byte(token), &text) // The whole text is valid.
 		}
 		shown := Mark
-		if text == "" || strings.TrimSpace(between) != ":" || !hasStem(previous) || !Secret(previous) {
+		ofSecretKey := strings.TrimSpace(between) == ":" && hasStem(previous) && Secret(previous)
+		if text == "" || !ofSecretKey {
 			shown = r.Text(text)
 		}
 		if shown != text {
@@ -160,7 +161,8 @@ func (r *Redactor) json(s string) string {
 			token = string(encoded)
 		}
 		b.WriteString(token)
-		previous, s = text, rest[end+1:]
+		previous = text
+		s = rest[end+1:]
 	}
 }
 
