@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"testing"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/transport/adminapi"
@@ -194,7 +195,7 @@ hostname node; mount --bind "$1" /etc/hosts
 	unshare := []string{"--map-root-user", "--net", "--mount", "--uts", "sh", "-c"}
 	const addLink = "ip link add first type veth peer name second"
 	if out, err := exec.Command("unshare", append(unshare, addLink)...).CombinedOutput(); err != nil {
-		t.Skipf("network namespaces are not available: %v: %s", err, out)
+		capability.Missing(t, "network namespaces are not available: %v: %s", err, out)
 	}
 	for _, ip := range []string{"192.0.2.2", "198.51.100.2", "127.0.1.1"} {
 		hosts := filepath.Join(t.TempDir(), "hosts")
