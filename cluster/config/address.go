@@ -40,8 +40,8 @@ func RPCAddresses(addresses []Address) []frame.Address {
 
 func unbracket(host string) string { return strings.TrimSuffix(strings.TrimPrefix(host, "["), "]") }
 
-// sparkURL returns spark://a:7077,b:7077.
-func sparkURL(masters ...Address) string {
+// SparkURL returns spark://a:7077,b:7077.
+func SparkURL[A fmt.Stringer](masters ...A) string {
 	parts := make([]string, len(masters))
 	for i, a := range masters {
 		parts[i] = a.String()
@@ -78,7 +78,7 @@ func ParseCluster(list string) ([]Address, error) {
 // addressList is a list of masters that prints as its URL.
 type addressList []Address
 
-func (a addressList) String() string { return sparkURL(a...) }
+func (a addressList) String() string { return SparkURL(a...) }
 
 // bindCluster returns the field for a list of masters. An empty value counts as no list.
 func bindCluster(dst *[]Address) field {
@@ -150,7 +150,7 @@ func (l *loader) ownEntry(list []Address, bind string, port int) (string, error)
 			ErrNoAddress, strings.Join(unresolved, ", "), help)
 	}
 	return "", fmt.Errorf("cluster list %s has %d entries for port %d of this machine: %s",
-		sparkURL(list...), len(found), port, help)
+		SparkURL(list...), len(found), port, help)
 }
 
 const (

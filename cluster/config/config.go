@@ -214,10 +214,10 @@ func Default() Config {
 func (c Config) Advertise() Address { return Address{Host: c.AdvertiseHost, Port: c.Port} }
 
 // MasterURL returns spark://host:port of this master, the form that workers and applications compare.
-func (c Config) MasterURL() string { return sparkURL(c.Advertise()) }
+func (c Config) MasterURL() string { return SparkURL(c.Advertise()) }
 
 // ClusterURL returns the URL of all masters, spark://a:7077,b:7077,c:7077.
-func (c Config) ClusterURL() string { return sparkURL(c.Cluster...) }
+func (c Config) ClusterURL() string { return SparkURL(c.Cluster...) }
 
 // BindAddress returns the host:port that the cluster port listens on.
 func (c Config) BindAddress() string { return Address{Host: c.Host, Port: c.Port}.String() }

@@ -7,6 +7,8 @@ import (
 	"slices"
 	"strconv"
 	"strings"
+
+	"raftmaster/transport/spark/sparkmsg"
 )
 
 // chooseDataDir decides where the master keeps its state, and whether it keeps any.
@@ -57,7 +59,7 @@ func (l *masterLoader) subdirectory(dir string) string {
 		})
 	}
 	// These are the names in Spark's FILESYSTEM store and in RocksDB.
-	if has("app_", "driver_", "worker_", "CURRENT/") {
+	if has(sparkmsg.AppKeyPrefix, sparkmsg.DriverKeyPrefix, sparkmsg.WorkerKeyPrefix, "CURRENT/") {
 		l.warn("%s holds the state of Spark's master, which is not read: move a running cluster with raftctl migrate",
 			dir)
 	}

@@ -92,8 +92,8 @@ func TestWorkerOnAWildcard(t *testing.T) {
 	} {
 		w.flags = w.flags.with(ArgMasters, "spark://0.0.0.0:7077")
 		c, _ := w.mustLoad(t)
-		if c.BindHost != "0.0.0.0" || c.Host != "10.1.2.3" || sparkURL(c.Masters...) != "spark://127.0.0.1:7077" {
-			t.Errorf("binds %s, advertises %s, dials %s", c.BindHost, c.Host, sparkURL(c.Masters...))
+		if c.BindHost != "0.0.0.0" || c.Host != "10.1.2.3" || SparkURL(c.Masters...) != "spark://127.0.0.1:7077" {
+			t.Errorf("binds %s, advertises %s, dials %s", c.BindHost, c.Host, SparkURL(c.Masters...))
 		}
 	}
 }
@@ -194,7 +194,7 @@ func TestVariablesOfTheJVMAndOfImages(t *testing.T) {
 	}
 	w, _, err := LoadWorker(Flags{"host": "w"}, []string{"SPARK_MASTER_URL=spark://m:7077"},
 		WorkerHost{SparkHome: t.TempDir()})
-	if err != nil || sparkURL(w.Masters...) != "spark://m:7077" {
+	if err != nil || SparkURL(w.Masters...) != "spark://m:7077" {
 		t.Errorf("SPARK_MASTER_URL: %+v, %v", w, err)
 	}
 }

@@ -77,8 +77,8 @@ func TestWorkerDefaults(t *testing.T) {
 	if !reflect.DeepEqual(*w, want) || len(warnings) != 0 {
 		t.Errorf("got  %+v\nwant %+v\nwarnings %q", *w, want, warnings)
 	}
-	if sparkURL(w.Masters...) != "spark://m1:7077,m2:7078" || w.Signal() != syscall.SIGPWR {
-		t.Errorf("%s %v", sparkURL(w.Masters...), w.Signal())
+	if SparkURL(w.Masters...) != "spark://m1:7077,m2:7078" || w.Signal() != syscall.SIGPWR {
+		t.Errorf("%s %v", SparkURL(w.Masters...), w.Signal())
 	}
 	// Only Spark 4 cleans the work directory by default.
 	if w, _ := (workerWorld{release: "3.5.9"}).mustLoad(t); w.Cleanup.Enabled {

@@ -375,7 +375,7 @@ func TestMigrate_ResumesAfterEachStep(t *testing.T) {
 			m.runUntil(strings.Replace(step, "upload", "cleanup", 1)+":", func(interrupt func()) { interrupt() }).
 				expect(ctl.ExitError, "run the same command again")
 			if step == "upload" { // The command died between the restore and its record of it.
-				state := strings.Replace(readFile(t, m.stateFile), `"Restored":true`, `"Restored":false`, 1)
+				state := strings.Replace(readFile(t, m.stateFile), `"Phase":"restored"`, `"Phase":"uploading"`, 1)
 				must(t, os.WriteFile(m.stateFile, []byte(state), 0o600))
 			}
 			if r := decode[migrate.Report](m.run("migrate --yes -o json").ok()); !r.Resumed || r.Executors != 2 {

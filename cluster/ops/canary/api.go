@@ -1,7 +1,6 @@
 package canary
 
 import (
-	"cmp"
 	"fmt"
 	"net/http"
 	"strconv"
@@ -56,12 +55,24 @@ const maxMemoryMB = 1 << 20
 
 // prepare sets the defaults and validates the configuration.
 func (c *Config) prepare() error {
-	c.MemoryMB = cmp.Or(c.MemoryMB, 512)
-	c.Timeout = cmp.Or(c.Timeout, 2*time.Minute)
-	c.AskTimeout = cmp.Or(c.AskTimeout, 5*time.Second)
-	c.StepTimeout = cmp.Or(c.StepTimeout, time.Minute)
-	c.Settle = cmp.Or(c.Settle, 3*time.Second)
-	c.leftoverWait = cmp.Or(c.leftoverWait, 10*time.Second)
+	if c.MemoryMB == 0 {
+		c.MemoryMB = 512
+	}
+	if c.Timeout == 0 {
+		c.Timeout = 2 * time.Minute
+	}
+	if c.AskTimeout == 0 {
+		c.AskTimeout = 5 * time.Second
+	}
+	if c.StepTimeout == 0 {
+		c.StepTimeout = time.Minute
+	}
+	if c.Settle == 0 {
+		c.Settle = 3 * time.Second
+	}
+	if c.leftoverWait == 0 {
+		c.leftoverWait = 10 * time.Second
+	}
 	if c.Log == nil {
 		c.Log = hclog.NewNullLogger()
 	}

@@ -1,7 +1,6 @@
 package canary
 
 import (
-	"cmp"
 	"context"
 	"encoding/json"
 	"errors"
@@ -72,8 +71,12 @@ func (c webClient) view(ctx context.Context) (*clusterView, error) {
 func (c webClient) sparkView(ctx context.Context) (*clusterView, error) {
 	errs := []error{adminapi.ErrNoLeader}
 	for _, r := range adminapi.GetAll[adminapi.SparkState](ctx, c.Client, "/json/") {
-		if r.Err != nil || r.Value.Status != adminapi.StateAlive {
-			errs = append(errs, fmt.Errorf("%s: %w", r.Endpoint, cmp.Or(r.Err, errors.New("state is "+r.Value.Status))))
+		if r.Err != nil {
+			errs = append(errs, fmt.Errorf("%s: %w", r.Endpoint, r.Err))
+			continue
+		}
+		if r.Value.Status != adminapi.StateAlive {
+			errs = append(errs, fmt.Errorf("%s: state is %s", r.Endpoint, r.Value.Status))
 			continue
 		}
 		view := &clusterView{leaderURL: r.Endpoint, masters: splitMasters(r.Value.URL), isSpark: true}

@@ -1,7 +1,6 @@
 package canary
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -190,27 +189,37 @@ func (g *group) background(request func() (apply func())) {
 func (g *group) update(ctx context.Context) bool {
 	executors := g.app.Executors()
 	if len(executors) > g.granted {
-		g.granted, g.lastGrant = len(executors), time.Now()
+		g.granted = len(executors)
+		g.lastGrant = time.Now()
 	}
 	for i := range executors {
 		if t := g.assign(&executors[i]); t != nil && !t.done() {
 			g.advance(ctx, t, &executors[i])
 		}
 	}
-	switch {
-	case g.count((*trial).waiting) == 0:
-	case time.Since(g.lastGrant) > g.cfg.Settle:
-		g.skipUngranted(ctx, g.blameFailingWorker(executors))
-	case g.granted >= g.grantLimit:
-		g.skipWaiting(cmp.Or(g.blameFailingWorker(executors), fmt.Sprintf(
-			"the master placed %d executors on other workers; check whether spark.deploy.spreadOut is false",
-			g.granted)))
+	if g.count((*trial).waiting) > 0 {
+		g.skipUnreachable(ctx, executors)
 	}
 	if g.count((*trial).done) == len(g.trials) {
 		return true
 	}
 	g.rebalance(ctx, executors)
 	return false
+}
+
+// skipUnreachable skips the waiting trials once it is clear that their workers will not get an executor.
+func (g *group) skipUnreachable(ctx context.Context, executors []app.Executor) {
+	switch {
+	case time.Since(g.lastGrant) > g.cfg.Settle:
+		g.skipUngranted(ctx, g.blameFailingWorker(executors))
+	case g.granted >= g.grantLimit:
+		reason := g.blameFailingWorker(executors)
+		if reason == "" {
+			reason = fmt.Sprintf("the master placed %d executors on other workers; check whether "+
+				"spark.deploy.spreadOut is false", g.granted)
+		}
+		g.skipWaiting(reason)
+	}
 }
 
 func (g *group) count(match func(*trial) bool) (n int) {

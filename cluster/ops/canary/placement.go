@@ -1,7 +1,6 @@
 package canary
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strconv"
@@ -18,8 +17,10 @@ func (g *group) assign(e *app.Executor) *trial {
 	}
 	t := g.trials[e.WorkerID]
 	if t != nil && t.waiting() {
-		t.execID, t.granted = e.ID, time.Now()
-		t.result.AppID, t.result.ExecutorID = g.app.ID(), strconv.Itoa(int(e.ID))
+		t.execID = e.ID
+		t.granted = time.Now()
+		t.result.AppID = g.app.ID()
+		t.result.ExecutorID = strconv.Itoa(int(e.ID))
 		g.progress(e.WorkerID, "executor %d granted", e.ID)
 	}
 	if t == nil || t.granted.IsZero() || t.execID != e.ID {
@@ -38,18 +39,20 @@ func (g *group) rebalance(ctx context.Context, executors []app.Executor) {
 	for i := range executors {
 		e := &executors[i]
 		running, surplus := g.surplus[e.ID]
-		switch {
-		case !e.Ended.IsZero(), surplus && !running:
-		case surplus && (waiting == 0 || g.hasFailed(e.WorkerID)):
+		if !e.Ended.IsZero() || surplus && !running {
+			continue
+		}
+		if surplus && (waiting == 0 || g.hasFailed(e.WorkerID)) {
 			kill = append(kill, e.ID)
-		default:
+		} else {
 			target++
 		}
 	}
 	// A failed request is repeated by the next update.
 	if target != g.target {
 		if err := g.app.RequestExecutors(ctx, int32(target)); err == nil {
-			g.target, g.lastGrant = target, time.Now()
+			g.target = target
+			g.lastGrant = time.Now()
 		} else if ctx.Err() == nil {
 			g.cfg.Log.Warn("failed to request executors", "error", err)
 		}
@@ -101,7 +104,11 @@ func (g *group) skipUngranted(ctx context.Context, blame string) {
 	noGrant := fmt.Sprintf("the master granted no executor within %s", g.cfg.Settle)
 	view, err := g.web.view(ctx)
 	if err != nil {
-		g.skipWaiting(cmp.Or(blame, noGrant))
+		if blame != "" {
+			g.skipWaiting(blame)
+		} else {
+			g.skipWaiting(noGrant)
+		}
 		return
 	}
 	for _, t := range g.trials {
@@ -114,7 +121,16 @@ func (g *group) skipUngranted(ctx context.Context, blame string) {
 			continue
 		}
 		w.SparkVersion = t.result.Release
-		hint := cmp.Or(w.Note, "earlier applications may be waiting for the same cores; see raftctl apps")
-		g.finish(t, Skipped, cmp.Or(whyUnavailable(w, g.cfg.MemoryMB), blame, noGrant+": "+hint))
+		unavailable := whyUnavailable(w, g.cfg.MemoryMB)
+		switch {
+		case unavailable != "":
+			g.finish(t, Skipped, unavailable)
+		case blame != "":
+			g.finish(t, Skipped, blame)
+		case w.Note != "":
+			g.finish(t, Skipped, noGrant+": "+w.Note)
+		default:
+			g.finish(t, Skipped, noGrant+": earlier applications may be waiting for the same cores; see raftctl apps")
+		}
 	}
 }

@@ -1,7 +1,6 @@
 package canary
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"strings"
@@ -78,7 +77,10 @@ func Run(ctx context.Context, cfg Config) (*Report, error) {
 	r.runGroups(ctx)
 	report := r.report(context.WithoutCancel(ctx))
 	report.Millis = time.Since(start).Milliseconds()
-	return report, cmp.Or(ctx.Err(), r.registerErr)
+	if ctx.Err() != nil {
+		return report, ctx.Err()
+	}
+	return report, r.registerErr
 }
 
 // releaseByWireVersion maps an unambiguous wire version to a release that uses it.
@@ -100,7 +102,12 @@ func (r *run) resolveReleases(ctx context.Context) {
 			}
 			w.SparkVersion = withScala[number]
 		}
-		w.SparkVersion = cmp.Or(w.SparkVersion, r.cfg.SparkVersion, releaseByWireVersion[w.WireVersion])
+		if w.SparkVersion == "" {
+			w.SparkVersion = r.cfg.SparkVersion
+		}
+		if w.SparkVersion == "" {
+			w.SparkVersion = releaseByWireVersion[w.WireVersion]
+		}
 		t.result.Release = w.SparkVersion
 	}
 }
@@ -139,7 +146,8 @@ func releaseLine(release string) string {
 
 // finish sets the outcome of a trial. The reason is empty for OK.
 func (r *run) finish(t *trial, outcome Outcome, reason string) {
-	t.result.Outcome, t.result.Reason = outcome, reason
+	t.result.Outcome = outcome
+	t.result.Reason = reason
 	r.locked(func() { r.finished++ })
 	switch outcome {
 	case OK:
@@ -178,7 +186,9 @@ func (r *run) report(ctx context.Context) *Report {
 			used = append(used, t.worker)
 		}
 	}
-	report.OK, report.Failed, report.Skipped = counts[OK], counts[Failed], counts[Skipped]
+	report.OK = counts[OK]
+	report.Failed = counts[Failed]
+	report.Skipped = counts[Skipped]
 
 	var appIDs []string
 	for _, app := range r.apps {

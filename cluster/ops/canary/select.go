@@ -106,7 +106,8 @@ func whyUnavailable(w *adminapi.Worker, memoryMB int) string {
 	if w.Note != "" {
 		state += ": " + w.Note
 	}
-	switch free := w.MemoryMB - w.MemoryUsedMB; {
+	free := w.MemoryMB - w.MemoryUsedMB
+	switch {
 	case w.State == workerDead:
 		return state + "; restart it, or use --skip " + w.ID + " if it was removed permanently"
 	case w.State != workerAlive:

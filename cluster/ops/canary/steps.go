@@ -26,7 +26,12 @@ var stepNames = map[app.Step]string{
 }
 
 // stepName names an executor's step. Everything after its launch counts as the thread dump.
-func stepName(step app.Step) string { return cmp.Or(stepNames[step], StepThreadDump) }
+func stepName(step app.Step) string {
+	if name, ok := stepNames[step]; ok {
+		return name
+	}
+	return StepThreadDump
+}
 
 // lastStep returns the last completed step of a trial that has an executor.
 func (t *trial) lastStep() string { return t.result.Steps[len(t.result.Steps)-1].Name }
@@ -38,14 +43,19 @@ func (g *group) advance(ctx context.Context, t *trial, e *app.Executor) {
 	if len(t.result.Steps) > before {
 		g.progress(t.worker.ID, "%s", t.lastStep())
 	}
-	switch next := stepName(e.Next()); {
-	case !e.Ended.IsZero():
+	if !e.Ended.IsZero() {
 		g.fail(ctx, t, e, describeExit(e))
-	case t.dumping:
+		return
+	}
+	if t.dumping { // requestDump finishes the trial
+		return
+	}
+	switch {
 	case e.Reached(app.StepLaunched):
 		t.dumping = true
 		g.requestDump(ctx, t)
 	case time.Since(t.granted) > g.cfg.StepTimeout:
+		next := stepName(e.Next())
 		g.fail(ctx, t, e, fmt.Sprintf("timed out after %s waiting for step %s", g.cfg.StepTimeout, next))
 	}
 }
@@ -74,23 +84,26 @@ func (g *group) requestDump(ctx context.Context, t *trial) {
 		}
 		received := time.Now()
 		return func() {
+			if t.done() || ctx.Err() != nil {
+				return
+			}
 			e, _ := g.app.Executor(t.execID)
-			switch {
-			case t.done() || ctx.Err() != nil:
-			case err != nil:
+			if err != nil {
 				t.result.Failed = StepThreadDump
 				g.fail(ctx, t, &e, "get thread dump: "+err.Error())
-			default:
-				g.recordSteps(t, &e, received)
-				g.finish(t, OK, "")
+				return
 			}
+			g.recordSteps(t, &e, received)
+			g.finish(t, OK, "")
 		}
 	})
 }
 
 // fail fails a trial and fetches its executor's standard error.
 func (g *group) fail(ctx context.Context, t *trial, e *app.Executor, reason string) {
-	t.result.Failed = cmp.Or(t.result.Failed, stepName(e.Next()))
+	if t.result.Failed == "" {
+		t.result.Failed = stepName(e.Next())
+	}
 	g.surplus[t.execID] = e.Ended.IsZero()
 	g.finish(t, Failed, reason)
 	g.background(func() func() {
@@ -117,7 +130,9 @@ func (g *group) recordSteps(t *trial, e *app.Executor, dumped time.Time) {
 	slices.SortStableFunc(steps, func(a, b Step) int { return cmp.Compare(a.AtMillis, b.AtMillis) })
 	var previous int64
 	for i := range steps {
-		steps[i].Millis, previous = steps[i].AtMillis-previous, steps[i].AtMillis
+		steps[i].Millis = steps[i].AtMillis - previous
+		previous = steps[i].AtMillis
 	}
-	t.result.Steps, t.result.TotalMillis = steps, previous
+	t.result.Steps = steps
+	t.result.TotalMillis = previous
 }

@@ -18,11 +18,14 @@ type application struct {
 
 // addApp adds an application with single-core executors. A non-nil initial enables dynamic allocation.
 func (g *generator) addApp(leader sparkmsg.Address, executors int, initial *int32) (*application, error) {
-	a, index := &application{}, len(g.apps)
+	index := len(g.apps)
+	a := &application{}
 	a.peer = g.newPeer(g.cfg.Net+1, index, synthetic.AppEndpoint, leader, a)
 	a.desc = synthetic.DescribeApp(fmt.Sprintf("load-%04d", index), a.Address(), 1, g.cfg.ExecutorMB)
-	a.desc.User, a.desc.AppUIURL = "load", a.webURL()
-	a.desc.MaxCores, a.desc.InitialExecutorLimit = new(int32(executors)), initial
+	a.desc.User = "load"
+	a.desc.AppUIURL = a.webURL()
+	a.desc.MaxCores = new(int32(executors))
+	a.desc.InitialExecutorLimit = initial
 	a.model = synthetic.NewApp(a, synthetic.AppConfig{
 		Addr: a.Address(), Masters: []sparkmsg.Address{leader}, Description: a.desc,
 	})

@@ -1,10 +1,10 @@
 package load
 
 import (
-	"cmp"
 	"errors"
 	"fmt"
 	"math"
+	"runtime"
 	"slices"
 	"time"
 
@@ -103,27 +103,7 @@ type Progress struct {
 
 // prepare sets the defaults, validates the configuration and returns the wire version of its release.
 func (c *Config) prepare() (sparkmsg.WireVersion, error) {
-	c.Release = cmp.Or(c.Release, "4.3.0")
-	c.Workers = cmp.Or(c.Workers, 100)
-	c.Executors = cmp.Or(c.Executors, 1)
-	c.Cores = cmp.Or(c.Cores, 16)
-	c.MemoryMB = cmp.Or(c.MemoryMB, 65536)
-	c.ExecutorMB = cmp.Or(c.ExecutorMB, 512)
-	c.Net = cmp.Or(c.Net, 90)
-	c.Window = cmp.Or(c.Window, 256)
-	c.AppWindow = cmp.Or(c.AppWindow, 1)
-	c.ChurnWindow = cmp.Or(c.ChurnWindow, 32)
-	c.Burst = cmp.Or(c.Burst, c.Workers)
-	c.Drivers = cmp.Or(c.Drivers, 100)
-	c.HeartbeatEvery = cmp.Or(c.HeartbeatEvery, 15*time.Second)
-	c.Duration = cmp.Or(c.Duration, 5*time.Second)
-	c.Timeout = cmp.Or(c.Timeout, time.Minute)
-	if c.Phases == nil {
-		c.Phases = []Phase{PhaseWorkers, PhaseHeartbeats, PhaseApps, PhaseBurst, PhaseChurn}
-	}
-	if c.Log == nil {
-		c.Log = hclog.NewNullLogger()
-	}
+	c.setDefaults()
 	version, ok := sparkmsg.WireVersionForRelease(c.Release)
 	if !ok {
 		return 0, fmt.Errorf("%w: unsupported Spark release %q", ErrConfig, c.Release)
@@ -132,6 +112,60 @@ func (c *Config) prepare() (sparkmsg.WireVersion, error) {
 		return 0, fmt.Errorf("%w: %w", ErrConfig, err)
 	}
 	return version, nil
+}
+
+func (c *Config) setDefaults() {
+	if c.Release == "" {
+		c.Release = "4.3.0"
+	}
+	if c.Workers == 0 {
+		c.Workers = 100
+	}
+	if c.Executors == 0 {
+		c.Executors = 1
+	}
+	if c.Cores == 0 {
+		c.Cores = 16
+	}
+	if c.MemoryMB == 0 {
+		c.MemoryMB = 65536
+	}
+	if c.ExecutorMB == 0 {
+		c.ExecutorMB = 512
+	}
+	if c.Net == 0 {
+		c.Net = 90
+	}
+	if c.Window == 0 {
+		c.Window = 256
+	}
+	if c.AppWindow == 0 {
+		c.AppWindow = 1
+	}
+	if c.ChurnWindow == 0 {
+		c.ChurnWindow = 32
+	}
+	if c.Burst == 0 {
+		c.Burst = c.Workers
+	}
+	if c.Drivers == 0 {
+		c.Drivers = 100
+	}
+	if c.HeartbeatEvery == 0 {
+		c.HeartbeatEvery = 15 * time.Second
+	}
+	if c.Duration == 0 {
+		c.Duration = 5 * time.Second
+	}
+	if c.Timeout == 0 {
+		c.Timeout = time.Minute
+	}
+	if c.Phases == nil {
+		c.Phases = []Phase{PhaseWorkers, PhaseHeartbeats, PhaseApps, PhaseBurst, PhaseChurn}
+	}
+	if c.Log == nil {
+		c.Log = hclog.NewNullLogger()
+	}
 }
 
 func (c *Config) validate() error {
@@ -158,6 +192,8 @@ func (c *Config) validate() error {
 	case math.IsNaN(c.HeartbeatRate) || c.HeartbeatRate < 0 ||
 		min(c.Duration, c.Warmup, c.Timeout, c.HeartbeatEvery) < 0:
 		return errors.New("rates and times must not be negative")
+	case c.PID != 0 && runtime.GOOS != "linux":
+		return errNoUsage
 	case slices.Contains(c.Phases, PhaseChurn) && (!slices.Contains(c.Phases, PhaseApps) || c.Apps == 0):
 		return errors.New("phase churn needs phase apps and at least one application")
 	}

@@ -19,12 +19,16 @@ const (
 // backgroundHeartbeats sends the heartbeats of all workers, evenly spread over the interval, until ctx is done.
 func (g *generator) backgroundHeartbeats(ctx context.Context) {
 	rate := float64(len(g.workers)) / g.cfg.HeartbeatEvery.Seconds()
-	for next, due, last := 0, 0.0, time.Now(); wait.Sleep(ctx, 20*time.Millisecond); {
+	next := 0  // the worker whose turn it is
+	due := 0.0 // heartbeats that have not been sent yet
+	last := time.Now()
+	for wait.Sleep(ctx, 20*time.Millisecond) {
 		now := time.Now()
 		if !g.heartbeatsPaused.Load() {
 			due += now.Sub(last).Seconds() * rate
 		}
-		for last = now; due >= 1 && ctx.Err() == nil; due-- {
+		last = now
+		for ; due >= 1 && ctx.Err() == nil; due-- {
 			g.workers[next%len(g.workers)].sendHeartbeat()
 			next++
 		}
@@ -108,7 +112,8 @@ func (g *generator) holdPhase(ctx context.Context) error {
 	s := g.newSeries("steady heartbeats", 0)
 	defer s.showProgress(g.cfg.Duration)()
 	defer s.record()
-	for counted := g.heartbeats.Load(); time.Since(s.began) < g.cfg.Duration && wait.Sleep(ctx, 50*time.Millisecond); {
+	counted := g.heartbeats.Load()
+	for time.Since(s.began) < g.cfg.Duration && wait.Sleep(ctx, 50*time.Millisecond) {
 		sent := g.heartbeats.Load()
 		s.add(int(sent - counted))
 		counted = sent

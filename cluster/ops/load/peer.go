@@ -28,15 +28,18 @@ type peer struct {
 
 // newPeer returns the index-th peer in 127.subnet.0.0/16. The caller adds it to the server once it has a model.
 func (g *generator) newPeer(subnet, index int, endpoint string, leader sparkmsg.Address, r synthetic.Receiver) *peer {
-	host := fmt.Sprintf("127.%d.%d.%d", subnet, 1+index/250, 1+index%250)
 	return &peer{g: g, leader: leader, Process: synthetic.NewProcess(synthetic.ProcessConfig{
-		Addr:          sparkmsg.Address{Host: host, Port: int32(g.server.rpcPort)},
+		Addr:          sparkmsg.Address{Host: peerHost(subnet, index), Port: int32(g.server.rpcPort)},
 		Endpoint:      endpoint,
 		Version:       g.version,
 		LookupTimeout: g.cfg.Timeout,
 		Auth:          g.cfg.Auth,
 		Log:           g.cfg.Log,
 	}, r)}
+}
+
+func peerHost(subnet, index int) string {
+	return fmt.Sprintf("127.%d.%d.%d", subnet, 1+index/250, 1+index%250)
 }
 
 func (p *peer) webURL() string {
@@ -106,7 +109,11 @@ func (p *peer) handled(msg sparkmsg.Message, err error) {
 
 // disconnected counts the loss of a connection to the peer's master.
 func (p *peer) disconnected(master *synthetic.MasterRef, addr sparkmsg.Address) {
-	if master == nil && addr == p.leader || master != nil && addr == master.Addr {
+	own := p.leader
+	if master != nil {
+		own = master.Addr
+	}
+	if addr == own {
 		p.countError("connection lost")
 		p.finishRegistration(sparkrpc.ErrConnClosed)
 	}

@@ -1,7 +1,6 @@
 package load
 
 import (
-	"cmp"
 	"context"
 	"slices"
 	"strconv"
@@ -169,7 +168,8 @@ func (g *generator) churnPhase(ctx context.Context) error {
 			return err
 		}
 	}
-	launches, changes := g.newSeries("executor launches, replacing", 0), g.newSeries("executor state changes", 0)
+	launches := g.newSeries("executor launches, replacing", 0)
+	changes := g.newSeries("executor state changes", 0)
 	g.stateChanges.Store(changes)
 	err := g.churn(ctx, launches, g.cfg.Duration)
 	g.stateChanges.Store(nil)
@@ -263,5 +263,8 @@ func (g *generator) driverPhase(ctx context.Context) error {
 			done(accepted(kill.Accepted, err))
 		})
 	})
-	return cmp.Or(err, killErr)
+	if err != nil {
+		return err
+	}
+	return killErr
 }

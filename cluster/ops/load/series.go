@@ -130,7 +130,8 @@ func (s *series) measure(ctx context.Context, window int, send func(i int, done 
 
 // record adds the series to the report. A series with latencies is timed up to its last success.
 func (s *series) record() {
-	end, after := time.Now(), s.g.usage()
+	end := time.Now()
+	after := s.g.usage()
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	if !s.last.IsZero() {

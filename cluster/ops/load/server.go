@@ -22,7 +22,22 @@ type server struct {
 	processes map[string]*synthetic.Process // by host
 }
 
+// checkLoopback checks that the peers can use their addresses. Linux and Windows accept all of 127.0.0.0/8, but macOS
+// has only 127.0.0.1 unless each of the others is added to lo0.
+func checkLoopback(subnet int) error {
+	host := peerHost(subnet, 0)
+	ln, err := net.Listen("tcp4", net.JoinHostPort(host, "0"))
+	if err != nil {
+		return fmt.Errorf("use the loopback address %s: %w; each peer needs its own, so generate the load on Linux",
+			host, err)
+	}
+	return ln.Close()
+}
+
 func startServer(cfg *Config) (*server, error) {
+	if err := checkLoopback(cfg.Net); err != nil {
+		return nil, err
+	}
 	rpc, err := net.ListenTCP("tcp4", &net.TCPAddr{Port: cfg.Port})
 	if err != nil {
 		return nil, fmt.Errorf("listen for masters: %w", err)

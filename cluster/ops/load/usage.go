@@ -1,37 +1,11 @@
 package load
 
 import (
-	"fmt"
+	"errors"
 	"os"
-	"syscall"
-	"time"
-
-	"github.com/prometheus/procfs"
-	"golang.org/x/sys/unix"
 )
 
-// ReadUsage returns the total CPU time and the current memory of a process. It works only on Linux.
-func ReadUsage(pid int) (Usage, error) {
-	proc, err := procfs.NewProc(pid)
-	if err != nil {
-		return Usage{}, fmt.Errorf("find process %d: %w", pid, err)
-	}
-	status, err := proc.NewStatus()
-	if err != nil {
-		return Usage{}, fmt.Errorf("read memory of process %d: %w", pid, err)
-	}
-	// The times in /proc have a resolution of 10 ms, which is too coarse for short series. Read the process's CPU clock
-	// instead; its ID is computed as in clock_getcpuclockid(3).
-	var cpu unix.Timespec
-	if err := unix.ClockGettime(^int32(pid)<<3|2, &cpu); err != nil {
-		return Usage{}, fmt.Errorf("read CPU time of process %d: %w", pid, err)
-	}
-	return Usage{
-		CPUSeconds: time.Duration(cpu.Nano()).Seconds(),
-		RSSMB:      float64(status.VmRSS) / 1e6,
-		AnonMB:     float64(status.RssAnon) / 1e6,
-	}, nil
-}
+var errNoUsage = errors.New("the CPU time and memory of a process can be measured only on Linux")
 
 // usages is a reading of the processes that take part in a run. A field is nil if it is not measured.
 type usages struct{ leader, others, generator *Usage }
@@ -75,21 +49,4 @@ func (u *Usage) since(before *Usage, count int) *Usage {
 		delta.EachMicros = 1e6 / delta.PerCPUSecond
 	}
 	return &delta
-}
-
-// reserveFiles raises the open file limit, if necessary, to allow n connections.
-func reserveFiles(n int) error {
-	var limit syscall.Rlimit
-	if err := syscall.Getrlimit(syscall.RLIMIT_NOFILE, &limit); err != nil {
-		return fmt.Errorf("read open file limit: %w", err)
-	}
-	want := uint64(n) + 64 // standard streams, listeners and the runtime
-	if limit.Cur >= want {
-		return nil
-	}
-	if syscall.Setrlimit(syscall.RLIMIT_NOFILE, &syscall.Rlimit{Cur: want, Max: max(want, limit.Max)}) != nil {
-		return fmt.Errorf("%w: %d allowed, %d needed; run ulimit -n %[3]d here and for the masters",
-			ErrFiles, limit.Max, want)
-	}
-	return nil
 }

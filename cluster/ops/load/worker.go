@@ -87,7 +87,8 @@ func (c measuredConn) Ask(msg sparkmsg.Message, timeout time.Duration, done func
 		return
 	}
 	g := c.w.g
-	start, measured := time.Now(), g.stateChanges.Load()
+	start := time.Now()
+	measured := g.stateChanges.Load()
 	c.Conn.Ask(msg, timeout, func(response sparkmsg.Message, err error) {
 		done(response, err)
 		if err := accepted(synthetic.Boolean(response, err)); err != nil {

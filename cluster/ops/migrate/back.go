@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -25,7 +24,7 @@ func (m *Migration) backSteps() []Step {
 		{"start", "wait for Spark's master at " + candidates, m.awaitSpark},
 		{"verify", "wait until Spark's master has recovered the workers, applications and drivers", m.verifyBack},
 	}
-	if m.state.Stopped {
+	if m.state.Phase != phasePlanned {
 		return steps[1:]
 	}
 	return steps
@@ -57,35 +56,36 @@ func (m *Migration) handOver(ctx context.Context) error {
 	if err := m.export(view); err != nil {
 		return err
 	}
-	m.state.Stopped = true
-	return m.save()
+	return m.enter(phaseHandedOver)
 }
 
 // holdBack does nothing if Spark's master may have read the store, because it would take the workers away from that.
 func (m *Migration) holdBack(ctx context.Context) error {
 	answers := func(s sparkMaster) bool { return s.err == nil }
-	if m.state.Restored && slices.ContainsFunc(m.session.survey(ctx, m.state.To), answers) {
+	if m.state.Phase == phaseStoreWritten && slices.ContainsFunc(m.conns.survey(ctx, m.state.To), answers) {
 		return nil
 	}
 	// Spark's master kills the processes of a worker that registers during its recovery. That recovery and a cancel
 	// both call the workers, so they never need to register.
-	m.session.holdBeyondClose()
-	for _, w := range m.session.hold(ctx, m.state.Export.Workers) {
+	m.conns.holdBeyondClose()
+	for _, w := range m.conns.hold(ctx, m.state.Export.Workers) {
 		m.progress("hold", "worker "+w.ID+" does not respond")
 	}
 	return ctx.Err()
 }
 
 func (m *Migration) write(ctx context.Context) error {
-	if err := m.dropEndedDrivers(ctx); err != nil || m.state.Restored {
+	if err := m.dropEndedDrivers(ctx); err != nil {
 		return err
+	}
+	if m.state.Phase == phaseStoreWritten {
+		return nil
 	}
 	return m.withStore(ctx, func(store sparkStore) error {
 		if err := store.fill(m.state.Export.Entries); err != nil {
 			return err
 		}
-		m.state.Restored = true
-		return m.save()
+		return m.enter(phaseStoreWritten)
 	})
 }
 
@@ -94,7 +94,7 @@ func (m *Migration) write(ctx context.Context) error {
 func (m *Migration) dropEndedDrivers(ctx context.Context) error {
 	e := m.state.Export
 	var ended []string
-	for _, received := range m.session.drain() {
+	for _, received := range m.conns.drain() {
 		switch msg := received.Msg.(type) {
 		case *sparkmsg.DriverStateChanged:
 			if msg.State.Finished() {
@@ -114,7 +114,7 @@ func (m *Migration) dropEndedDrivers(ctx context.Context) error {
 	}
 	return m.withStore(ctx, func(store sparkStore) error {
 		for _, id := range ended {
-			key := (&sparkmsg.DriverInfo{ID: id}).Key()
+			key := sparkmsg.DriverKeyPrefix + id
 			if err := store.remove(key); err != nil {
 				return err
 			}
@@ -127,7 +127,7 @@ func (m *Migration) dropEndedDrivers(ctx context.Context) error {
 
 // activeSpark returns the master of Spark that has left STANDBY, or nil.
 func (m *Migration) activeSpark(ctx context.Context) *sparkMaster {
-	for _, s := range slices.Backward(m.session.survey(ctx, m.state.To)) {
+	for _, s := range slices.Backward(m.conns.survey(ctx, m.state.To)) {
 		if s.err == nil && s.state.Status != sparkmsg.MasterStandby {
 			return &s
 		}
@@ -153,7 +153,8 @@ func (m *Migration) awaitSpark(ctx context.Context) error {
 }
 
 func (m *Migration) startInstructions() string {
-	s, to := m.state.Store, m.state.To[0]
+	s := m.state.Store
+	to := m.state.To[0]
 	options := "-Dspark.deploy.recoveryMode=FILESYSTEM -Dspark.deploy.recoveryDirectory=" + s.Dir
 	masters := "exactly one master, as the owner of " + s.Dir
 	if s.ZooKeeperURL != "" {
@@ -170,11 +171,15 @@ func (m *Migration) startInstructions() string {
 
 func (m *Migration) verifyBack(ctx context.Context) error {
 	var s *sparkMaster
-	if !wait.Until(ctx, m.cfg.Wait, pollInterval, func() bool {
+	recovered := wait.Until(ctx, m.cfg.Wait, pollInterval, func() bool {
 		s = m.activeSpark(ctx)
 		return s != nil && s.alive()
-	}) {
-		return cmp.Or(ctx.Err(), fmt.Errorf("%w after %s", context.DeadlineExceeded, m.cfg.Wait))
+	})
+	if !recovered {
+		if ctx.Err() != nil {
+			return ctx.Err()
+		}
+		return fmt.Errorf("%w after %s", context.DeadlineExceeded, m.cfg.Wait)
 	}
 	m.Report.Masters = []Master{{s.Address.String(), s.state.Status.String()}}
 	return m.compare(ctx, s.state)
@@ -186,14 +191,21 @@ func (m *Migration) compare(ctx context.Context, state *sparkmsg.MasterStateResp
 	if err := m.dropEndedDrivers(ctx); err != nil {
 		return err
 	}
-	e, known := m.state.Export, map[string]bool{}
+	e := m.state.Export
+	known := map[string]bool{}
 	err := m.withStore(ctx, func(store sparkStore) error {
 		keys, err := store.keys()
+		if err != nil {
+			return err
+		}
 		for _, w := range state.Workers {
 			known[w.ID] = slices.Contains(keys, w.Key())
 		}
-		return err
+		return nil
 	})
+	if err != nil {
+		return err
+	}
 	for _, a := range state.ActiveApps {
 		known[a.ID] = true
 	}
@@ -203,7 +215,7 @@ func (m *Migration) compare(ctx context.Context, state *sparkmsg.MasterStateResp
 	missing := slices.DeleteFunc(slices.Collect(maps.Keys(e.Running)), func(id string) bool { return known[id] })
 	for endpoint, peers := range map[string][]Peer{workerEndpoint: e.Workers, appEndpoint: e.Apps} {
 		peers = slices.DeleteFunc(slices.Clone(peers), func(p Peer) bool { return known[p.ID] })
-		for i, err := range m.session.probe(ctx, peers, endpoint) {
+		for i, err := range m.conns.checkEndpoints(ctx, peers, endpoint) {
 			if !isGone(err) {
 				missing = append(missing, peers[i].ID)
 			}
@@ -214,14 +226,15 @@ func (m *Migration) compare(ctx context.Context, state *sparkmsg.MasterStateResp
 		m.Report.problemf("Spark's master has not recovered %s; check its recovery settings and its log",
 			strings.Join(missing, ", "))
 	}
-	return err
+	return nil
 }
 
 // cancel empties the store before the masters serve again, so that Spark's master cannot take the workers later.
 func (m *Migration) cancel(ctx context.Context) error {
 	err := m.withStore(ctx, func(store sparkStore) error { return errors.Join(store.fence(), store.clear()) })
-	if err == nil {
-		_, err = m.requestHandOver(ctx, adminapi.HandOverRequest{Cancel: true})
+	if err != nil {
+		return err
 	}
+	_, err = m.requestHandOver(ctx, adminapi.HandOverRequest{Cancel: true})
 	return err
 }

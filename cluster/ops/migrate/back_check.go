@@ -2,7 +2,6 @@ package migrate
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -14,6 +13,7 @@ import (
 	"strings"
 	"time"
 
+	"raftmaster/cluster/config"
 	"raftmaster/cluster/master/backup"
 	"raftmaster/cluster/security/redact"
 	"raftmaster/fsm"
@@ -38,11 +38,12 @@ func CheckBack(ctx context.Context, cfg Config, cancel bool) (*Migration, error)
 	m.progress("check", "examine the cluster and Spark's recovery store")
 	if err := m.checkBack(ctx, cancel); err != nil {
 		m.Close()
-		return nil, cmp.Or(ctx.Err(), refusedf("%w", err))
+		return nil, checkError(ctx, err)
 	}
-	m.Report.Steps = m.backSteps()
 	if cancel {
 		m.Report.Steps = []Step{{"cancel", "empty Spark's recovery store and let the masters serve again", m.cancel}}
+	} else {
+		m.Report.Steps = m.backSteps()
 	}
 	return m, nil
 }
@@ -52,13 +53,9 @@ func (m *Migration) checkBack(ctx context.Context, cancel bool) error {
 		return fmt.Errorf("state file %s: %w", m.cfg.StateFile, err)
 	}
 	hasFile := m.Report.Resumed
-	var view fsm.View
-	endpoint, err := m.requestHandOver(ctx, adminapi.HandOverRequest{DryRun: true})
-	if err == nil {
-		view, err = m.download(ctx, endpoint)
-	}
+	endpoint, view, err := m.previewHandOver(ctx)
 	// The masters may have made room for Spark's. If they serve again instead, the file is out of date.
-	resumed := m.state.Stopped && m.state.Export != nil && (err != nil || view.HandedOver())
+	resumed := m.state.Phase != phasePlanned && (err != nil || view.HandedOver())
 	if err != nil && (cancel || !resumed) {
 		return err
 	}
@@ -69,7 +66,8 @@ func (m *Migration) checkBack(ctx context.Context, cancel bool) error {
 	if err := m.findSpark(ctx, endpoint); err != nil {
 		return err
 	}
-	switch s := m.activeSpark(ctx); {
+	s := m.activeSpark(ctx)
+	switch {
 	case s != nil && (cancel || !resumed):
 		return fmt.Errorf("a master of Spark is already %s at %s", s.state.Status, s.Address)
 	case cancel && !hasFile:
@@ -77,9 +75,12 @@ func (m *Migration) checkBack(ctx context.Context, cancel bool) error {
 	case cancel:
 		return nil
 	case s != nil: // A standby takes over as soon as the store is filled, perhaps before that was noted.
-		m.state.Restored = true
+		m.state.Phase = phaseStoreWritten
 	case m.state.Store != m.cfg.Store:
-		m.state.Store, m.state.Restored = m.cfg.Store, false
+		m.state.Store = m.cfg.Store
+		if m.state.Phase == phaseStoreWritten { // That was another store.
+			m.state.Phase = phaseHandedOver
+		}
 		if err := m.withStore(ctx, requireEmpty); err != nil {
 			return err
 		}
@@ -96,8 +97,18 @@ func (m *Migration) checkBack(ctx context.Context, cancel bool) error {
 		return nil
 	}
 	e := m.state.Export
-	return requireResponses(append(m.session.probe(ctx, e.Workers, workerEndpoint),
-		m.session.probe(ctx, e.Apps, appEndpoint)...))
+	return requireResponses(append(m.conns.checkEndpoints(ctx, e.Workers, workerEndpoint),
+		m.conns.checkEndpoints(ctx, e.Apps, appEndpoint)...))
+}
+
+// previewHandOver checks that the leader would accept a handover, and returns its endpoint and its state.
+func (m *Migration) previewHandOver(ctx context.Context) (string, fsm.View, error) {
+	endpoint, err := m.requestHandOver(ctx, adminapi.HandOverRequest{DryRun: true})
+	if err != nil {
+		return endpoint, fsm.View{}, err
+	}
+	view, err := m.download(ctx, endpoint)
+	return endpoint, view, err
 }
 
 // checkCancel prepares to cancel a handover whose state file is lost. The store must not be that of another cluster.
@@ -111,16 +122,19 @@ func (m *Migration) checkCancel(ctx context.Context, view fsm.View) error {
 			"and its --to", m.cfg.StateFile)
 	}
 	m.Report.riskf("spark_unchecked", "without the state file, Spark's master was looked for only at %s; if it has "+
-		"taken over elsewhere, the work that it has started is killed", masterURL(m.state.To))
+		"taken over elsewhere, the work that it has started is killed", config.SparkURL(m.state.To...))
 	return m.withStore(ctx, func(store sparkStore) error {
 		keys, err := store.keys()
+		if err != nil {
+			return err
+		}
 		for _, key := range keys {
-			id, isWorker := strings.CutPrefix(key, "worker_")
+			id, isWorker := strings.CutPrefix(key, sparkmsg.WorkerKeyPrefix)
 			if _, known := view.Worker(id); isWorker && !known {
 				return fmt.Errorf("%s contains %s, which is not of this cluster", store, key)
 			}
 		}
-		return err
+		return nil
 	})
 }
 
@@ -137,18 +151,24 @@ func (m *Migration) findSpark(ctx context.Context, endpoint string) error {
 		return err
 	}
 	current, err := ParseMasters(status.ClusterURL)
+	if err != nil {
+		return err
+	}
 	if m.state.To == nil {
 		m.state.To = current
 	}
 	if added := without(m.state.To, current); len(added) > 0 {
 		m.Report.riskf("new_addresses", "workers and clients that restart need %s in their master list",
-			masterURL(added))
+			config.SparkURL(added...))
 	}
-	return err
+	return nil
 }
 
 func requireEmpty(store sparkStore) error {
 	names, err := store.keys()
+	if err != nil {
+		return err
+	}
 	if dir, ok := store.(directory); ok {
 		files, _ := os.ReadDir(string(dir)) // keys has reported any error
 		for _, f := range files {
@@ -160,7 +180,7 @@ func requireEmpty(store sparkStore) error {
 	if len(names) > 0 {
 		return fmt.Errorf("%s is not empty: it contains %s\nnext: choose another one, or empty it", store, names[0])
 	}
-	return err
+	return nil
 }
 
 // download returns the state of the master at endpoint.
@@ -189,77 +209,97 @@ func (m *Migration) download(ctx context.Context, endpoint string) (fsm.View, er
 
 // commonRelease returns the release of all workers and applications. Spark's master can read and serve only its own.
 func commonRelease(view fsm.View) (name string, version sparkmsg.WireVersion, err error) {
-	versions, lines := sparkmsg.AllWireVersions, map[string]string{}
-	add := func(id, release string, shown fsm.WireVersionSet) {
-		own := sparkmsg.WireVersionSet(shown)
-		if parts := strings.SplitN(release, ".", 3); len(parts) == 3 {
-			name, lines[parts[0]+"."+parts[1]] = "Spark "+release, id
-			own = sparkmsg.WireVersionsForNumber(release).Narrow(own)
-		}
-		versions = versions.Intersect(own)
-		if err == nil && (versions.IsEmpty() || len(lines) > 1) {
-			err = fmt.Errorf("%s runs another Spark release than the rest, but Spark's master serves only its own\n"+
-				"next: compare raftctl workers and raftctl apps, and stop all but one release", id)
-		}
+	type process struct {
+		id, release string
+		versions    sparkmsg.WireVersionSet
 	}
+	var processes []process
 	for w := range view.Workers {
 		if w.Live() {
-			add(w.ID, w.Release, w.WireVersions)
+			processes = append(processes, process{w.ID, w.Release, sparkmsg.WireVersionSet(w.WireVersions)})
 		}
 	}
 	for a := range view.ActiveApplications {
-		add(a.ID, a.Release, a.WireVersions)
+		processes = append(processes, process{a.ID, a.Release, sparkmsg.WireVersionSet(a.WireVersions)})
 	}
-	if versions == sparkmsg.AllWireVersions && view.Totals().DriversWaiting > 0 {
-		err = errors.New("no worker shows for which Spark release to write the queued drivers; start one, or kill them")
+
+	name = "the Spark release of the workers"
+	common := sparkmsg.AllWireVersions
+	lines := map[string]bool{} // such as "3.5"
+	for _, p := range processes {
+		if parts := strings.SplitN(p.release, ".", 3); len(parts) == 3 {
+			name = "Spark " + p.release
+			lines[parts[0]+"."+parts[1]] = true
+			p.versions = sparkmsg.WireVersionsForNumber(p.release).Narrow(p.versions)
+		}
+		common = common.Intersect(p.versions)
+		if common.IsEmpty() || len(lines) > 1 {
+			return "", 0, fmt.Errorf("%s runs another Spark release than the rest, but Spark's master serves only "+
+				"its own\nnext: compare raftctl workers and raftctl apps, and stop all but one release", p.id)
+		}
 	}
-	return cmp.Or(name, "the Spark release of the workers"), versions.Highest(), err
+	if common == sparkmsg.AllWireVersions && view.Totals().DriversWaiting > 0 {
+		return "", 0, errors.New("no worker shows for which Spark release to write the queued drivers; start one, " +
+			"or kill them")
+	}
+	return name, common.Highest(), nil
 }
 
 // export converts the state of the cluster.
 func (m *Migration) export(view fsm.View) error {
 	release, version, err := commonRelease(view)
-	e := &export{
-		Release: release, Entries: map[string][]byte{}, Running: map[string]string{},
-		Totals: view.Totals(),
+	if err != nil {
+		return err
 	}
-	add := func(entry sparkmsg.StoreEntry, failed error) {
-		if failed == nil && err == nil {
-			e.Entries[entry.Key()], failed = sparkmsg.EncodeEntry(entry, version)
-		}
-		if failed != nil && err == nil {
-			err = fmt.Errorf("convert %s: %w", entry.Key(), failed)
-		}
-	}
+	e := &export{Release: release, Entries: map[string][]byte{}, Running: map[string]string{}, Totals: view.Totals()}
+	var entries []sparkmsg.StoreEntry
 	for w := range view.Workers {
 		if w.Live() {
+			entries = append(entries, workerInfo(w))
 			e.Workers = append(e.Workers, Peer{w.ID, rpcAddress(w.Address), sparkmsg.SetOf(version)})
-			add(workerInfo(w), nil)
 		}
 	}
 	for a := range view.ActiveApplications {
+		info, err := m.applicationInfo(a)
+		if err != nil {
+			return fmt.Errorf("convert %s: %w", sparkmsg.AppKeyPrefix+a.ID, err)
+		}
+		entries = append(entries, info)
 		e.Apps = append(e.Apps, Peer{a.ID, rpcAddress(a.Driver), sparkmsg.SetOf(version)})
-		add(m.applicationInfo(a))
 	}
 	for d := range view.Drivers {
 		if d.KillRequested { // Spark would start a supervised one again.
 			continue
 		}
-		add(m.driverInfo(d, version))
+		info, err := m.driverInfo(d, version)
+		if err != nil {
+			return fmt.Errorf("convert %s: %w", sparkmsg.DriverKeyPrefix+d.ID, err)
+		}
+		entries = append(entries, info)
 		if d.Delivered {
 			e.Running[d.ID] = d.WorkerID
 		}
 	}
+	for _, entry := range entries {
+		data, err := sparkmsg.EncodeEntry(entry, version)
+		if err != nil {
+			return fmt.Errorf("convert %s: %w", entry.Key(), err)
+		}
+		e.Entries[entry.Key()] = data
+	}
 	m.state.Export = e
 	m.count()
-	return err
+	return nil
 }
 
 // count puts the numbers of the export into the report.
 func (m *Migration) count() {
-	r, e := &m.Report, m.state.Export
-	r.Workers, r.Applications, r.Executors = len(e.Workers), len(e.Apps), backup.CountsOf(e.Totals).Executors
-	r.DriversRunning, r.DriversQueued = e.Totals.DriversRunning, e.Totals.DriversWaiting
+	e := m.state.Export
+	m.Report.Workers = len(e.Workers)
+	m.Report.Applications = len(e.Apps)
+	m.Report.Executors = backup.CountsOf(e.Totals).Executors
+	m.Report.DriversRunning = e.Totals.DriversRunning
+	m.Report.DriversQueued = e.Totals.DriversWaiting
 }
 
 func workerInfo(w *fsm.Worker) *sparkmsg.WorkerInfo {
@@ -274,35 +314,39 @@ func workerInfo(w *fsm.Worker) *sparkmsg.WorkerInfo {
 	return info
 }
 
-func (m *Migration) applicationInfo(a *fsm.Application) (info *sparkmsg.ApplicationInfo, err error) {
+func (m *Migration) applicationInfo(a *fsm.Application) (*sparkmsg.ApplicationInfo, error) {
+	desc, err := sparkmsg.ParseApplicationDescription(a.Payload)
+	if err != nil {
+		return nil, err
+	}
+	m.cfg.Redactor.RestoreApplication(desc)
 	cores := int32(min(a.RequestedCores, math.MaxInt32))
-	info = &sparkmsg.ApplicationInfo{
-		ID: a.ID, StartTime: a.StartMillis, SubmitDate: time.UnixMilli(a.StartMillis),
+	return &sparkmsg.ApplicationInfo{
+		ID: a.ID, Desc: desc, StartTime: a.StartMillis, SubmitDate: time.UnixMilli(a.StartMillis),
 		Driver:       sparkmsg.EndpointRef{Name: appEndpoint, Address: new(rpcAddress(a.Driver))},
 		DefaultCores: cores, RequestedCores: cores,
-	}
-	info.Desc, err = sparkmsg.ParseApplicationDescription(a.Payload)
-	if err == nil {
-		m.cfg.Redactor.RestoreApplication(info.Desc)
-	}
-	return info, err
+	}, nil
 }
 
 // driverInfo encodes a description anew if it is of another release, as one from the REST gateway can be. Spark learns
 // the driver's resources from its worker.
-func (m *Migration) driverInfo(d *fsm.Driver, version sparkmsg.WireVersion) (info *sparkmsg.DriverInfo, err error) {
-	at := d.SubmittedAtMillis
-	info = &sparkmsg.DriverInfo{ID: d.ID, StartTime: at, SubmitDate: time.UnixMilli(at)}
-	info.Desc, err = sparkmsg.ParseDriverDescription(d.Payload)
+func (m *Migration) driverInfo(d *fsm.Driver, version sparkmsg.WireVersion) (*sparkmsg.DriverInfo, error) {
+	desc, err := sparkmsg.ParseDriverDescription(d.Payload)
 	if err != nil {
-		return info, err
+		return nil, err
 	}
-	m.cfg.Redactor.RestoreDriver(info.Desc)
+	m.cfg.Redactor.RestoreDriver(desc)
 	versions, err := sparkmsg.PayloadWireVersions(d.Payload)
-	if err == nil && !versions.Has(version) {
-		err = info.Desc.Bind(version)
+	if err != nil {
+		return nil, err
 	}
-	return info, err
+	if !versions.Has(version) {
+		if err := desc.Bind(version); err != nil {
+			return nil, err
+		}
+	}
+	at := d.SubmittedAtMillis
+	return &sparkmsg.DriverInfo{ID: d.ID, Desc: desc, StartTime: at, SubmitDate: time.UnixMilli(at)}, nil
 }
 
 // addBackRisks lists what Spark's recovery does not preserve.

@@ -1,14 +1,10 @@
 package migrate
 
 import (
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
-	"io/fs"
 	"net/url"
-	"os"
 	"slices"
 	"strings"
 	"time"
@@ -74,12 +70,12 @@ func (r *Report) problemf(format string, args ...any) {
 }
 
 // ParseMasters parses a list such as spark://a:7077,b:7077.
-func ParseMasters(list string) (addrs []sparkmsg.Address, err error) {
+func ParseMasters(list string) ([]sparkmsg.Address, error) {
 	parsed, err := config.ParseCluster(list)
-	for _, a := range parsed {
-		addrs = append(addrs, a.RPC())
+	if err != nil {
+		return nil, err
 	}
-	return addrs, err
+	return config.RPCAddresses(parsed), nil
 }
 
 // Check examines both clusters, or loads the state file of an unfinished migration. It changes nothing. The caller must
@@ -87,17 +83,25 @@ func ParseMasters(list string) (addrs []sparkmsg.Address, err error) {
 func Check(ctx context.Context, cfg Config) (*Migration, error) {
 	m := newMigration(cfg)
 	m.Report.Target = "absent"
-	m.progress("check", "examine "+masterURL(cfg.From)+" and the new masters")
-	err := m.check(ctx)
-	if err == nil {
-		_, err = m.snapshot()
-	}
-	if err != nil {
+	m.progress("check", "examine "+config.SparkURL(cfg.From...)+" and the new masters")
+	if err := m.check(ctx); err != nil {
 		m.Close()
-		return nil, cmp.Or(ctx.Err(), refusedf("%w", err))
+		return nil, checkError(ctx, err)
+	}
+	if _, err := m.snapshot(); err != nil {
+		m.Close()
+		return nil, checkError(ctx, err)
 	}
 	m.Report.Steps = m.steps()
 	return m, nil
+}
+
+// checkError turns the error of a check into a refusal, unless the check was interrupted.
+func checkError(ctx context.Context, err error) error {
+	if ctx.Err() != nil {
+		return ctx.Err()
+	}
+	return refusedf("%w", err)
 }
 
 func (m *Migration) check(ctx context.Context) error {
@@ -108,23 +112,24 @@ func (m *Migration) check(ctx context.Context) error {
 	endpoint, leaderErr := m.cfg.FindLeader(ctx)
 	if leaderErr == nil {
 		m.Report.Target = "running"
-		if m.state.Uploading {
-			if err := m.settleUpload(ctx, endpoint); err != nil || m.state.Uploading {
+		if m.state.Phase == phaseUploading || m.state.Phase == phaseRestored {
+			imported, err := m.settleUpload(ctx, endpoint)
+			if err != nil {
 				return err
+			}
+			if imported {
+				return nil
 			}
 		}
 	}
-	masters := m.session.survey(ctx, m.cfg.From)
+	masters := m.conns.survey(ctx, m.cfg.From)
 	if m.Report.Resumed {
 		// The file may be old. A master that recovers after the stop has an even older state, and is stopped again.
-		if !slices.ContainsFunc(masters, func(s sparkMaster) bool {
-			return s.hasCluster() && (s.alive() || !m.state.Stopped)
-		}) {
+		knowsMore := func(s sparkMaster) bool { return s.hasCluster() && (s.alive() || m.state.Phase == phasePlanned) }
+		if !slices.ContainsFunc(masters, knowsMore) {
 			return nil
 		}
-		masters = slices.DeleteFunc(masters, func(s sparkMaster) bool {
-			return isGone(s.err) || errors.Is(s.err, errNotSpark)
-		})
+		masters = slices.DeleteFunc(masters, sparkMaster.gone)
 	}
 	m.state = state{From: m.cfg.From, To: m.cfg.To, Started: time.Now()}
 	if err := m.checkMasters(masters); err != nil {
@@ -141,18 +146,6 @@ func (m *Migration) check(ctx context.Context) error {
 		return nil
 	}
 	return m.upload(ctx, endpoint, true)
-}
-
-func (m *Migration) load() error {
-	data, err := os.ReadFile(m.cfg.StateFile)
-	if errors.Is(err, fs.ErrNotExist) {
-		return nil
-	}
-	m.state, m.Report.Resumed = state{}, true
-	if err = cmp.Or(err, json.Unmarshal(data, &m.state)); err == nil && !slices.Equal(m.state.From, m.cfg.From) {
-		err = fmt.Errorf("it belongs to a migration from %s", masterURL(m.state.From))
-	}
-	return err
 }
 
 // checkMasters requires one ALIVE master, and standbys otherwise.
@@ -181,36 +174,14 @@ func (m *Migration) checkMasters(masters []sparkMaster) error {
 
 // checkTarget finds the addresses of the new masters. They may lack a leader only if they wait for Spark's ports or the
 // operator has named them; a mistyped endpoint must not stop a cluster's masters.
-func (m *Migration) checkTarget(ctx context.Context, leaderErr error) (err error) {
-	from, statuses := m.cfg.From, m.cfg.Client.Statuses(ctx)
-	var others []sparkmsg.Address // for the endpoints at which none of Spark's masters runs
-	for _, r := range statuses {
-		u, _ := url.Parse(r.Endpoint)
-		u = cmp.Or(u, &url.URL{})
-		host := strings.TrimSuffix(u.Host, ":"+u.Port())
-		switch {
-		case adminapi.ErrorCode(r.Err) != "":
-			return fmt.Errorf("%s: %w", r.Endpoint, r.Err)
-		case r.Err == nil:
-			m.state.To, err = ParseMasters(r.Value.ClusterURL)
-			if err != nil {
-				return err
-			}
-		case !errors.Is(r.Err, adminapi.ErrNotMaster) &&
-			!slices.ContainsFunc(from, func(a sparkmsg.Address) bool { return a.Host == host }):
-			others = append(others, sparkmsg.Address{Host: host, Port: from[0].Port})
-		}
+func (m *Migration) checkTarget(ctx context.Context, leaderErr error) error {
+	if err := m.findTarget(ctx); err != nil {
+		return err
 	}
-	if m.state.To == nil && len(others) < len(statuses) {
-		m.state.To = slices.Concat(from, slices.Compact(others))
-		if len(m.state.To) < len(statuses) {
-			return errors.New("several endpoints share a host\nnext: list the new masters in --to")
-		}
-	}
-	added := without(m.state.To, from)
+	added := without(m.state.To, m.cfg.From)
 	if len(added) > 0 {
 		m.Report.riskf("new_addresses", "workers and clients that restart use their old master list, which lacks %s; "+
-			"update their configuration", masterURL(added))
+			"update their configuration", config.SparkURL(added...))
 	}
 	if leaderErr == nil {
 		return nil
@@ -221,7 +192,45 @@ func (m *Migration) checkTarget(ctx context.Context, leaderErr error) (err error
 	}
 	m.Report.riskf("target_absent", "the new masters are not running, so their settings and the token are unchecked; "+
 		"start %s with --await-restore once Spark's masters have stopped. Until then nothing is scheduled. Without "+
-		"--token-file, only a leader on this machine accepts the state", masterURL(m.state.To))
+		"--token-file, only a leader on this machine accepts the state", config.SparkURL(m.state.To...))
+	return nil
+}
+
+// findTarget sets the addresses of the new masters. One that runs reports them. Without one, and without Config.To,
+// they follow from the endpoints if any of those is on a machine of Spark's masters.
+func (m *Migration) findTarget(ctx context.Context) error {
+	from := m.cfg.From
+	statuses := m.cfg.Client.Statuses(ctx)
+	var others []sparkmsg.Address // for the endpoints at which none of Spark's masters runs
+	for _, r := range statuses {
+		if adminapi.ErrorCode(r.Err) != "" {
+			return fmt.Errorf("%s: %w", r.Endpoint, r.Err)
+		}
+		if r.Err == nil {
+			to, err := ParseMasters(r.Value.ClusterURL)
+			if err != nil {
+				return err
+			}
+			m.state.To = to
+			continue
+		}
+		u, err := url.Parse(r.Endpoint)
+		if err != nil {
+			return err
+		}
+		host := strings.TrimSuffix(u.Host, ":"+u.Port()) // unlike u.Hostname, it keeps the brackets of an IPv6 address
+		isSparkHost := slices.ContainsFunc(from, func(a sparkmsg.Address) bool { return a.Host == host })
+		if !isSparkHost && !errors.Is(r.Err, adminapi.ErrNotMaster) {
+			others = append(others, sparkmsg.Address{Host: host, Port: from[0].Port})
+		}
+	}
+	if m.state.To != nil || len(others) == len(statuses) {
+		return nil
+	}
+	m.state.To = slices.Concat(from, slices.Compact(others))
+	if len(m.state.To) < len(statuses) {
+		return errors.New("several endpoints share a host\nnext: list the new masters in --to")
+	}
 	return nil
 }
 
@@ -234,7 +243,7 @@ func (m *Migration) checkPeers(ctx context.Context, s sparkMaster) error {
 			"as alive", pages.err)
 	}
 	m.excluded = map[string]bool{}
-	placed, err := m.session.driverWorkers(ctx, s)
+	placed, err := m.conns.driverWorkers(ctx, s)
 	if err != nil {
 		return err
 	}
@@ -247,18 +256,21 @@ func (m *Migration) checkPeers(ctx context.Context, s sparkMaster) error {
 			m.Report.riskf("dynamic_allocation", strandedExecutor, a.ID)
 		}
 	}
-	return requireResponses(append(m.probeWorkers(ctx, pages), m.probeApps(ctx, s)...))
+	return requireResponses(append(m.checkWorkers(ctx, pages), m.checkApps(ctx, s)...))
 }
 
-// probeWorkers probes the workers. Without the web UI, one whose port is closed is taken to be DEAD, unless no worker
-// responds.
-func (m *Migration) probeWorkers(ctx context.Context, pages sparkPages) []error {
-	workers, im := m.workers(), &m.state.Import
-	errs := m.session.probe(ctx, workers, workerEndpoint)
+// checkWorkers checks that the workers respond. Without the web UI, one whose port is closed is taken to be DEAD,
+// unless no worker responds.
+func (m *Migration) checkWorkers(ctx context.Context, pages sparkPages) []error {
+	workers := m.workers()
+	im := &m.state.Import
+	errs := m.conns.checkEndpoints(ctx, workers, workerEndpoint)
 	for i, w := range workers {
 		hasDriver := slices.ContainsFunc(im.Drivers, func(d fsm.ImportedDriver) bool { return d.WorkerID == w.ID })
-		if isGone(errs[i]) && pages.workerStates[w.ID] == "" && !hasDriver && slices.Contains(errs, nil) {
-			m.excluded[w.ID], errs[i] = true, nil
+		seemsDead := isGone(errs[i]) && pages.workerStates[w.ID] == "" && !hasDriver
+		if seemsDead && slices.Contains(errs, nil) {
+			m.excluded[w.ID] = true
+			errs[i] = nil
 			m.Report.riskf("worker_gone", "worker %s refuses connections at %s and is left out", w.ID, w.Address)
 		}
 	}
@@ -266,13 +278,15 @@ func (m *Migration) probeWorkers(ctx context.Context, pages sparkPages) []error 
 	return errs
 }
 
-// probeApps probes the drivers of the applications, and ignores those that have just ended.
-func (m *Migration) probeApps(ctx context.Context, s sparkMaster) []error {
+// checkApps checks that the drivers of the applications respond, and ignores those that have just ended.
+func (m *Migration) checkApps(ctx context.Context, s sparkMaster) []error {
 	apps := m.apps()
-	errs := m.session.probe(ctx, apps, appEndpoint)
-	now := cmp.Or(m.session.masterState(ctx, s.Address).state, s.state)
+	errs := m.conns.checkEndpoints(ctx, apps, appEndpoint)
+	if now := m.conns.masterState(ctx, s.Address); now.err == nil {
+		s = now
+	}
 	for i, p := range apps {
-		if !slices.ContainsFunc(now.ActiveApps, func(a sparkmsg.ApplicationInfo) bool { return a.ID == p.ID }) {
+		if !slices.ContainsFunc(s.state.ActiveApps, func(a sparkmsg.ApplicationInfo) bool { return a.ID == p.ID }) {
 			errs[i] = nil
 		}
 	}
@@ -283,12 +297,18 @@ func (m *Migration) probeApps(ctx context.Context, s sparkMaster) []error {
 // from its own copy of the command, which no master can change.
 func (m *Migration) checkDriverMasters(drivers []sparkmsg.DriverInfo, placed map[string]string) {
 	for _, d := range drivers {
+		if !d.Desc.Supervise || placed[d.ID] == "" {
+			continue
+		}
 		for _, option := range d.Desc.Command.JavaOpts {
 			list, ok := strings.CutPrefix(option, "-Dspark.master=")
+			if !ok {
+				continue
+			}
 			known, _ := ParseMasters(list) // An invalid list names no master.
-			if missing := without(m.state.To, known); ok && d.Desc.Supervise && placed[d.ID] != "" && len(missing) > 0 {
+			if missing := without(m.state.To, known); len(missing) > 0 {
 				m.Report.riskf("driver_masters", "the master list of driver %s lacks %s; if its worker restarts it "+
-					"while that master leads, it cannot register until you resubmit it", d.ID, masterURL(missing))
+					"while that master leads, it cannot register until you resubmit it", d.ID, config.SparkURL(missing...))
 			}
 		}
 	}
@@ -297,24 +317,28 @@ func (m *Migration) checkDriverMasters(drivers []sparkmsg.DriverInfo, placed map
 // checkStore adopts the configured store if it holds this cluster. Any other may belong to another cluster.
 func (m *Migration) checkStore(ctx context.Context) {
 	m.state.Store = m.cfg.Store
-	err := m.withStore(ctx, func(store sparkStore) error {
-		keys, err := store.keys()
-		ours := func(w fsm.ImportedWorker) bool {
-			return slices.Contains(keys, (&sparkmsg.WorkerInfo{ID: w.ID}).Key())
-		}
-		// RocksDB shows only its files.
-		if err == nil && !slices.Contains(keys, "CURRENT") && !slices.ContainsFunc(m.state.Import.Workers, ours) {
-			err = fmt.Errorf("%s does not hold this cluster", store)
-		}
-		return err
-	})
-	if m.cfg.Store == (Store{}) {
-		err = errors.New("no recovery store is configured here")
-	}
-	if err != nil {
+	if err := m.requireOurStore(ctx); err != nil {
 		m.state.Store = Store{}
 		m.Report.riskf("store", "%v. If Spark's master has a recovery mode, pass --zookeeper or --recovery-dir, or "+
 			"remove the store yourself afterwards; until then a master that restarts, or a standby that --from omits, "+
 			"takes the workers back", err)
 	}
+}
+
+func (m *Migration) requireOurStore(ctx context.Context) error {
+	if m.state.Store == (Store{}) {
+		return errors.New("no recovery store is configured here")
+	}
+	return m.withStore(ctx, func(store sparkStore) error {
+		keys, err := store.keys()
+		if err != nil {
+			return err
+		}
+		isStored := func(w fsm.ImportedWorker) bool { return slices.Contains(keys, sparkmsg.WorkerKeyPrefix+w.ID) }
+		isRocksDB := slices.Contains(keys, "CURRENT") // it shows only its files
+		if !isRocksDB && !slices.ContainsFunc(m.state.Import.Workers, isStored) {
+			return fmt.Errorf("%s does not hold this cluster", store)
+		}
+		return nil
+	})
 }

@@ -32,9 +32,9 @@ const (
 	// holdTimeout is how long hold waits for a worker that may still be running.
 	holdTimeout  = time.Minute
 	pollInterval = 250 * time.Millisecond
-	// sessionHost is the address under which workers know the command. They respond on the connection on which they
+	// commandHost is the address under which workers know the command. They respond on the connection on which they
 	// were called, so it need not resolve.
-	sessionHost = "raftctl-migrate.invalid"
+	commandHost = "raftctl-migrate.invalid"
 )
 
 // Peer is a Spark process.
@@ -44,9 +44,9 @@ type Peer struct {
 	Versions sparkmsg.WireVersionSet
 }
 
-// session holds the command's connections to Spark's processes. To the workers that it holds, it is a master that
-// launches and kills nothing.
-type session struct {
+// connections are the command's connections to Spark's processes. To the workers that it holds, the command is a master
+// that launches and kills nothing.
+type connections struct {
 	rpc  *sparkrpc.Endpoint
 	self sparkmsg.Address // that MasterChanged names
 
@@ -61,75 +61,76 @@ type workerMessage struct {
 	sparkrpc.Inbound
 }
 
-// newSession returns a session, which the caller must close.
-func newSession(auth sparkauth.Config) *session {
+// newConnections returns an empty set of connections, which the caller must close.
+func newConnections(auth sparkauth.Config) *connections {
 	// The port is random, or a worker could mistake the end of an earlier run's connection for the loss of this one.
-	s := &session{
-		self: sparkmsg.Address{Host: sessionHost, Port: 1024 + rand.Int32N(60000)},
+	c := &connections{
+		self: sparkmsg.Address{Host: commandHost, Port: 1024 + rand.Int32N(60000)},
 		held: map[sparkmsg.Address]*sparkrpc.Conn{},
 	}
-	s.rpc = sparkrpc.New(sparkrpc.Config{
-		Self:   s.self,
+	c.rpc = sparkrpc.New(sparkrpc.Config{
+		Self:   c.self,
 		Exists: func(name string) bool { return name == masterEndpoint },
 		Auth:   auth,
 		Log:    hclog.NewNullLogger(),
 		// The callers repeat a failed dial.
 		Limits: sparkrpc.Limits{GiveUp: time.Nanosecond, MaxMasterState: sparkmsg.MaxMasterState},
-	}, s)
-	return s
+	}, c)
+	return c
 }
 
 // close closes all connections. Workers that are still held start to register with the masters in their lists.
-func (s *session) close() { s.rpc.Close() }
+func (c *connections) close() { c.rpc.Close() }
 
 // holdBeyondClose makes later holds last until another master calls, even if the command dies. Spark's worker notices
 // the loss of its master only if the sender on the closed connection is the address that MasterChanged has named
 // (Worker.onDisconnected).
-func (s *session) holdBeyondClose() { s.self.Host = "back." + sessionHost }
+func (c *connections) holdBeyondClose() { c.self.Host = "back." + commandHost }
 
 // OneWay implements sparkrpc.Handler.
-func (s *session) OneWay(c *sparkrpc.Conn, in sparkrpc.Inbound) {
-	from, _ := c.PeerAddress()
-	s.mu.Lock()
-	defer s.mu.Unlock()
+func (c *connections) OneWay(conn *sparkrpc.Conn, in sparkrpc.Inbound) {
+	from, _ := conn.PeerAddress()
+	c.mu.Lock()
+	defer c.mu.Unlock()
 	switch in.Msg.(type) {
 	case *sparkmsg.Heartbeat:
 		return
 	case *sparkmsg.WorkerSchedulerStateResponse:
-		s.held[from] = c
+		c.held[from] = conn
 	}
-	s.received = append(s.received, workerMessage{from, in})
+	c.received = append(c.received, workerMessage{from, in})
 }
 
 // Ask implements sparkrpc.Handler. A worker exits if ExecutorStateChanged keeps failing.
-func (s *session) Ask(c *sparkrpc.Conn, in sparkrpc.Inbound, reply func(sparkmsg.Message, error)) {
-	s.OneWay(c, in)
+func (c *connections) Ask(conn *sparkrpc.Conn, in sparkrpc.Inbound, reply func(sparkmsg.Message, error)) {
+	c.OneWay(conn, in)
 	reply(&sparkmsg.Boolean{Value: true}, nil)
 }
 
 // Closed implements sparkrpc.Handler.
-func (*session) Closed(*sparkrpc.Conn, sparkmsg.Address, bool) {}
+func (*connections) Closed(*sparkrpc.Conn, sparkmsg.Address, bool) {}
 
 // drain returns the messages that held workers have sent since the last call.
-func (s *session) drain() (received []workerMessage) {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	received, s.received = s.received, nil
+func (c *connections) drain() []workerMessage {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	received := c.received
+	c.received = nil
 	return received
 }
 
 // ask sends a request, followed at once by the one-way messages in then, and waits for a response of type R.
 func ask[R sparkmsg.Message](
-	ctx context.Context, s *session, to Peer, endpoint string, msg sparkmsg.Message, then ...sparkmsg.Message,
+	ctx context.Context, c *connections, to Peer, endpoint string, msg sparkmsg.Message, then ...sparkmsg.Message,
 ) (response R, err error) {
 	var received sparkmsg.Message
 	done := make(chan error, 1)
-	s.rpc.Ask(to.Address, endpoint, to.Versions.Highest(), msg, askTimeout, func(m sparkmsg.Message, err error) {
+	c.rpc.Ask(to.Address, endpoint, to.Versions.Highest(), msg, askTimeout, func(m sparkmsg.Message, err error) {
 		received = m
 		done <- sparkrpc.AnswerOnly(err)
 	})
 	for _, m := range then {
-		s.rpc.Send(to.Address, endpoint, to.Versions.Highest(), m)
+		c.rpc.Send(to.Address, endpoint, to.Versions.Highest(), m)
 	}
 	select {
 	case <-ctx.Done():
@@ -139,17 +140,20 @@ func ask[R sparkmsg.Message](
 	if dial, ok := errors.AsType[*net.OpError](err); ok && dial.Op == "dial" {
 		return response, dial
 	}
-	response, ok := received.(R)
-	if err == nil && !ok {
-		err = errors.New("unexpected response " + received.MessageName())
+	if err != nil {
+		return response, err
 	}
-	return response, err
+	response, ok := received.(R)
+	if !ok {
+		return response, errors.New("unexpected response " + received.MessageName())
+	}
+	return response, nil
 }
 
-// probe checks that each peer has the endpoint, and returns the errors in the order of peers.
-func (s *session) probe(ctx context.Context, peers []Peer, endpoint string) []error {
+// checkEndpoints checks that each peer has the endpoint, and returns the errors in the order of peers.
+func (c *connections) checkEndpoints(ctx context.Context, peers []Peer, endpoint string) []error {
 	return wait.Map(peers, func(p Peer) error {
-		exists, err := ask[*sparkmsg.Boolean](ctx, s, p, sparkrpc.VerifierEndpoint,
+		exists, err := ask[*sparkmsg.Boolean](ctx, c, p, sparkrpc.VerifierEndpoint,
 			&sparkmsg.CheckExistence{Name: endpoint})
 		if err == nil && !exists.Value {
 			err = errOtherProcess
@@ -161,7 +165,7 @@ func (s *session) probe(ctx context.Context, peers []Peer, endpoint string) []er
 	})
 }
 
-// requireResponses combines the results of probes into a refusal, or returns nil if all have succeeded.
+// requireResponses combines the results of checkEndpoints into a refusal, or returns nil if all have succeeded.
 func requireResponses(errs []error) error {
 	errs = slices.DeleteFunc(errs, func(err error) bool { return err == nil })
 	if len(errs) == 0 {
@@ -178,41 +182,41 @@ func isGone(err error) bool {
 	return errors.Is(err, sockerr.Refused) || errors.Is(err, errOtherProcess)
 }
 
-// hold makes the session the master of the workers that it does not hold yet, and waits for their reports. A held
+// hold makes the command the master of the workers that it does not hold yet, and waits for their reports. A held
 // worker does not try to register elsewhere, but follows the next master that calls it. hold returns the workers that
 // have not reported in time, except for those that have exited.
-func (s *session) hold(ctx context.Context, workers []Peer) (silent []Peer) {
+func (c *connections) hold(ctx context.Context, workers []Peer) (silent []Peer) {
 	ctx, cancel := context.WithTimeout(ctx, holdTimeout)
 	defer cancel()
 	call := &sparkmsg.MasterChanged{
-		Master: sparkmsg.EndpointRef{Name: masterEndpoint, Address: &s.self}, MasterWebUIURL: sparkmsg.MigrationWebURL,
+		Master: sparkmsg.EndpointRef{Name: masterEndpoint, Address: &c.self}, MasterWebUIURL: sparkmsg.MigrationWebURL,
 	}
-	silent = slices.DeleteFunc(slices.Clone(workers), s.holds)
+	silent = slices.DeleteFunc(slices.Clone(workers), c.holds)
 	for delay := pollInterval; len(silent) > 0 && ctx.Err() == nil; delay = min(2*delay, 8*pollInterval) {
 		for _, w := range silent {
-			s.rpc.Send(w.Address, workerEndpoint, w.Versions.Highest(), call)
+			c.rpc.Send(w.Address, workerEndpoint, w.Versions.Highest(), call)
 		}
 		var running []Peer
-		for i, err := range s.probe(ctx, silent, workerEndpoint) {
+		for i, err := range c.checkEndpoints(ctx, silent, workerEndpoint) {
 			if !isGone(err) {
 				running = append(running, silent[i])
 			}
 		}
 		wait.Sleep(ctx, delay)
-		silent = slices.DeleteFunc(running, s.holds)
+		silent = slices.DeleteFunc(running, c.holds)
 	}
 	return silent
 }
 
-func (s *session) holds(w Peer) bool {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	return s.held[w.Address] != nil && !s.held[w.Address].IsClosed()
+func (c *connections) holds(w Peer) bool {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	return c.held[w.Address] != nil && !c.held[w.Address].IsClosed()
 }
 
 // forgetHolds makes the next hold call all workers. A worker that follows another master keeps its connection open.
-func (s *session) forgetHolds() {
-	s.mu.Lock()
-	defer s.mu.Unlock()
-	clear(s.held)
+func (c *connections) forgetHolds() {
+	c.mu.Lock()
+	defer c.mu.Unlock()
+	clear(c.held)
 }

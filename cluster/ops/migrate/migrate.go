@@ -2,19 +2,16 @@ package migrate
 
 import (
 	"bytes"
-	"cmp"
 	"context"
-	"encoding/json"
 	"errors"
 	"fmt"
 	"net/http"
 	"os"
 	"slices"
 	"strings"
-	"syscall"
 	"time"
 
-	"raftmaster/cluster/disk"
+	"raftmaster/cluster/config"
 	"raftmaster/cluster/master/backup"
 	"raftmaster/cluster/master/leader"
 	"raftmaster/cluster/security/redact"
@@ -57,28 +54,14 @@ type Config struct {
 	Progress func(step, text string)
 }
 
-// state is the content of the state file.
-type state struct {
-	From, To []sparkmsg.Address
-	// Started is the registration time of the imported workers, by which the import is recognized in the new cluster.
-	Started time.Time
-	Import  fsm.Import
-	Store   Store
-	// Stopped is set once all of Spark's masters have exited. Uploading is set while it is unknown whether a restore
-	// has taken effect; workers must not be called then, because that would take them away from the new leader.
-	Stopped, Uploading, Restored bool
-	// Export replaces From and Import on the way back. Stopped then refers to raftmaster, and Restored to Store.
-	Export *export
-}
-
 // Migration is a migration that has passed its checks, or is to be resumed.
 type Migration struct {
 	// Report is the plan. Run updates it.
 	Report Report
 
-	cfg     Config
-	session *session
-	state   state
+	cfg   Config
+	conns *connections
+	state state
 	// excluded holds the IDs of the workers that Spark's master still lists although they have exited. It is nil if
 	// the checks were skipped, because an earlier run has stopped Spark's leader.
 	excluded  map[string]bool
@@ -90,44 +73,51 @@ type Migration struct {
 func newMigration(cfg Config) *Migration {
 	return &Migration{
 		Report: Report{Masters: []Master{}, Risks: []Risk{}, Problems: []string{}},
-		cfg:    cfg, session: newSession(cfg.Auth), state: state{From: cfg.From},
+		cfg:    cfg, conns: newConnections(cfg.Auth), state: state{From: cfg.From},
 	}
 }
 
 // Close ends the hold of the workers, if any.
-func (m *Migration) Close() { m.session.close() }
+func (m *Migration) Close() { m.conns.close() }
 
 // Run performs or resumes the migration. After an error it can be resumed with the same Config. Otherwise the cluster
 // has moved, and Report.Problems lists the issues that the operator must resolve.
 func (m *Migration) Run(ctx context.Context) error {
-	// The command survives its terminal, so an operator who has lost that may well start another one.
-	lock, err := os.OpenFile(m.cfg.StateFile+".lock", os.O_CREATE|os.O_RDWR, 0o600)
+	lock, err := m.lockStateFile()
 	if err != nil {
-		return refusedf("create the state file: %w\nnext: pass --state-file in a writable directory", err)
+		return err
 	}
-	defer lock.Close()
-	if err := syscall.Flock(int(lock.Fd()), syscall.LOCK_EX|syscall.LOCK_NB); err != nil {
-		return refusedf("another migration is using %s: %w", m.cfg.StateFile, err)
+	if err := m.runSteps(ctx); err != nil {
+		return errors.Join(err, lock.Close())
 	}
+	// Windows cannot remove a file that is open.
+	return errors.Join(os.Remove(m.cfg.StateFile), lock.Close(), os.Remove(lock.Path()))
+}
+
+func (m *Migration) runSteps(ctx context.Context) error {
 	if err := m.save(); err != nil {
 		return err
 	}
 	for _, step := range m.Report.Steps {
 		m.progress(step.Name, step.Action)
-		err := ctx.Err()
-		if err == nil {
-			err = step.run(ctx)
+		if err := ctx.Err(); err != nil {
+			return m.stepError(step, err)
 		}
-		if err != nil {
-			err = fmt.Errorf("%s: %w\nnext: run the same command again at once to resume from %s; until then the "+
-				"cluster may have no master", step.Name, err, m.cfg.StateFile)
-			if m.state.Export != nil && step.Name != "cancel" {
-				err = fmt.Errorf("%w. To keep raftmaster, add --cancel before Spark's master starts", err)
-			}
-			return err
+		if err := step.run(ctx); err != nil {
+			return m.stepError(step, err)
 		}
 	}
-	return errors.Join(os.Remove(m.cfg.StateFile), os.Remove(lock.Name()))
+	return nil
+}
+
+// stepError adds to the error of a step how to go on.
+func (m *Migration) stepError(step Step, err error) error {
+	next := "run the same command again at once to resume from " + m.cfg.StateFile +
+		"; until then the cluster may have no master"
+	if m.state.Export != nil && step.Name != "cancel" {
+		next += ". To keep raftmaster, add --cancel before Spark's master starts"
+	}
+	return fmt.Errorf("%s: %w\nnext: %s", step.Name, err, next)
 }
 
 // Step is one step of a migration.
@@ -141,13 +131,13 @@ type Step struct {
 func (m *Migration) steps() []Step {
 	steps := []Step{
 		{"fence", "keep Spark's standbys from winning an election in ZooKeeper, if there is one", m.fence},
-		{"stop", "stop Spark's masters at " + masterURL(m.state.From) + ", the leader last", m.stop},
+		{"stop", "stop Spark's masters at " + config.SparkURL(m.state.From...) + ", the leader last", m.stop},
 		{"hold", "hold the workers and read their lists of executors and drivers", m.hold},
-		{"restore", "restore the state on the masters at " + masterURL(m.state.To), m.restore},
+		{"restore", "restore the state on the masters at " + config.SparkURL(m.state.To...), m.restore},
 		{"cleanup", "remove the entries of Spark's recovery store, if there is one", m.cleanup},
 		{"verify", "wait until the workers and applications follow the new leader", m.verify},
 	}
-	if m.state.Restored {
+	if m.state.Phase == phaseRestored {
 		return steps[4:]
 	}
 	return steps
@@ -158,17 +148,6 @@ func (m *Migration) progress(step, text string) {
 		m.lastLine = step + text
 		m.cfg.Progress(step, text)
 	}
-}
-
-func (m *Migration) save() error {
-	data, err := json.Marshal(&m.state)
-	if err == nil {
-		err = disk.WriteFile(m.cfg.StateFile, data, 0o600)
-	}
-	if err != nil {
-		return fmt.Errorf("write the state file: %w", err)
-	}
-	return nil
 }
 
 // withStore calls use with Spark's recovery store, if the checks have found this cluster in it.
@@ -185,7 +164,7 @@ func (m *Migration) withStore(ctx context.Context, use func(sparkStore) error) e
 }
 
 func (m *Migration) fence(ctx context.Context) error {
-	if m.state.Stopped {
+	if m.state.Phase != phasePlanned {
 		return nil
 	}
 	return m.withStore(ctx, sparkStore.fence)
@@ -193,16 +172,16 @@ func (m *Migration) fence(ctx context.Context) error {
 
 // stop stops Spark's masters. Unless the leader was already lost to an earlier run, it takes the state from there.
 func (m *Migration) stop(ctx context.Context) error {
-	masters := m.session.survey(ctx, m.sparkAddresses(ctx))
-	for _, s := range masters {
-		if s.err != nil && !m.state.Stopped && !isGone(s.err) && !errors.Is(s.err, errNotSpark) {
+	firstStop := m.state.Phase == phasePlanned
+	var masters []sparkMaster
+	for _, s := range m.conns.survey(ctx, m.sparkAddresses(ctx)) {
+		if s.err == nil {
+			masters = append(masters, s)
+		} else if firstStop && !s.gone() {
 			return fmt.Errorf("ask %s for its state: %w", s.Address, s.err)
 		}
 	}
-	masters = slices.DeleteFunc(masters, func(s sparkMaster) bool { return s.err != nil })
-	live, last := m.excluded != nil, len(masters)-1
-	if live && (last < 0 || !masters[last].alive()) ||
-		!live && !m.state.Stopped && slices.ContainsFunc(masters, sparkMaster.hasCluster) {
+	if m.leaderChanged(masters) {
 		return errors.New("the leader has changed since the checks")
 	}
 	for _, s := range masters {
@@ -210,20 +189,33 @@ func (m *Migration) stop(ctx context.Context) error {
 	}
 	for i, s := range masters {
 		var final func(*sparkmsg.MasterStateResponse) error
-		if live && i == last {
+		if m.leaderChecked() && i == len(masters)-1 {
 			var err error
 			final, err = m.prepareStop(ctx, s)
 			if err != nil {
 				return err
 			}
 		}
-		if err := m.session.stopMaster(ctx, s.Peer, final); err != nil {
+		if err := m.conns.stopMaster(ctx, s.Peer, final); err != nil {
 			return err
 		}
 		m.stoppedAt = time.Now()
 	}
-	m.state.Stopped = true
+	if firstStop { // a later phase must not be forgotten
+		m.state.Phase = phaseSparkStopped
+	}
 	return m.save()
+}
+
+// leaderChecked reports whether this run has examined Spark's leader. Otherwise an earlier run has stopped it.
+func (m *Migration) leaderChecked() bool { return m.excluded != nil }
+
+// leaderChanged reports whether Spark's running masters, as survey orders them, differ from what the checks found.
+func (m *Migration) leaderChanged(masters []sparkMaster) bool {
+	if m.leaderChecked() {
+		return len(masters) == 0 || !masters[len(masters)-1].alive()
+	}
+	return m.state.Phase == phasePlanned && slices.ContainsFunc(masters, sparkMaster.hasCluster)
 }
 
 // announce makes raftmaster's workers trust the command and the new masters, until they follow another master. Spark's
@@ -231,7 +223,7 @@ func (m *Migration) stop(ctx context.Context) error {
 func (m *Migration) announce(s sparkMaster) {
 	id := sparkmsg.MigrationPrefix + addressList(m.state.To)
 	for _, w := range s.state.Workers {
-		m.session.rpc.Send(s.Address, masterEndpoint, s.Versions.Highest(),
+		m.conns.rpc.Send(s.Address, masterEndpoint, s.Versions.Highest(),
 			&sparkmsg.WorkerLatestState{ID: w.ID, DriverIDs: []string{id}})
 	}
 }
@@ -239,11 +231,11 @@ func (m *Migration) announce(s sparkMaster) {
 // prepareStop saves the leader's current state, and returns the function that saves its last one.
 func (m *Migration) prepareStop(ctx context.Context, s sparkMaster) (func(*sparkmsg.MasterStateResponse) error, error) {
 	pages := readPages(ctx, m.cfg.HTTP, m.cfg.SparkUI, s.state)
-	s = m.session.masterState(ctx, s.Address)
-	if s.err != nil { // Reading the pages takes a while.
+	s = m.conns.masterState(ctx, s.Address) // Reading the pages takes a while.
+	if s.err != nil {
 		return nil, s.err
 	}
-	placed, err := m.session.driverWorkers(ctx, s)
+	placed, err := m.conns.driverWorkers(ctx, s)
 	if err != nil {
 		return nil, err
 	}
@@ -268,11 +260,13 @@ func (m *Migration) convert(state *sparkmsg.MasterStateResponse, pages sparkPage
 	im.Workers = slices.DeleteFunc(im.Workers, func(w fsm.ImportedWorker) bool { return m.excluded[w.ID] })
 	for i := range im.Workers {
 		w := &im.Workers[i]
-		w.Decommissioned, w.Source = pages.workerStates[w.ID] == "DECOMMISSIONED", m.source(w.Address)
+		w.Decommissioned = pages.workerStates[w.ID] == "DECOMMISSIONED"
+		w.Source = m.source(w.Address)
 	}
 	for i := range im.Applications {
 		a := &im.Applications[i]
-		a.Target, a.Source = pages.targets[a.ID], m.source(a.Driver)
+		a.Target = pages.targets[a.ID]
+		a.Source = m.source(a.Driver)
 	}
 	for i := range im.Drivers {
 		im.Drivers[i].WorkerID = placed[im.Drivers[i].ID] // Spark does not record who submitted it.
@@ -291,7 +285,7 @@ func (m *Migration) converter() *leader.Config {
 
 // source returns the IP address that is charged for a peer (ADR 0040).
 func (m *Migration) source(addr fsm.Address) string {
-	if conn := m.session.rpc.Connection(rpcAddress(addr)); conn != nil {
+	if conn := m.conns.rpc.Connection(rpcAddress(addr)); conn != nil {
 		return conn.RemoteHost()
 	}
 	return addr.Host
@@ -313,7 +307,7 @@ func (m *Migration) apps() (peers []Peer) {
 
 // hold sends MasterChanged to the workers that do not follow the command yet, and saves all new reports.
 func (m *Migration) hold(ctx context.Context) error {
-	if m.state.Uploading {
+	if m.state.Phase == phaseUploading {
 		return nil
 	}
 	callCtx := ctx
@@ -322,15 +316,17 @@ func (m *Migration) hold(ctx context.Context) error {
 		callCtx, cancel = context.WithTimeout(ctx, retryInterval)
 		defer cancel()
 	}
-	m.silent = m.session.hold(callCtx, m.workers())
-	received := m.session.drain()
+	m.silent = m.conns.hold(callCtx, m.workers())
+	received := m.conns.drain()
 	for _, msg := range received {
 		m.converter().ImportMessage(&m.state.Import, msg.from, msg.Inbound)
 	}
-	if len(received) == 0 {
-		return ctx.Err()
+	if len(received) > 0 {
+		if err := m.save(); err != nil {
+			return err
+		}
 	}
-	return cmp.Or(m.save(), ctx.Err())
+	return ctx.Err()
 }
 
 // restore keeps the workers until the new masters have the state. Spark's masters are gone, so no error is final.
@@ -339,8 +335,10 @@ func (m *Migration) restore(ctx context.Context) error {
 	for {
 		err := m.tryRestore(ctx)
 		switch {
-		case m.state.Restored || ctx.Err() != nil:
-			return cmp.Or(ctx.Err(), err)
+		case ctx.Err() != nil:
+			return ctx.Err()
+		case m.state.Phase == phaseRestored:
+			return err
 		case time.Now().After(deadline):
 			return fmt.Errorf("%w after %s: %w", context.DeadlineExceeded, m.cfg.Wait, err)
 		}
@@ -355,25 +353,28 @@ func (m *Migration) tryRestore(ctx context.Context) error {
 		reason, _, _ := strings.Cut(leaderErr.Error(), "\n")
 		leaderErr = fmt.Errorf("%s\nnext: start all of %s now, with empty data directories and --await-restore "+
 			"(for start-master.sh, set RAFTMASTER_AWAIT_RESTORE=true)",
-			strings.TrimSuffix(reason, ":"), masterURL(m.state.To))
+			strings.TrimSuffix(reason, ":"), config.SparkURL(m.state.To...))
 	}
-	if m.state.Uploading {
+	if m.state.Phase == phaseUploading {
 		if leaderErr != nil {
 			return leaderErr
 		}
-		if err := m.settleUpload(ctx, endpoint); err != nil {
+		imported, err := m.settleUpload(ctx, endpoint)
+		if err != nil {
 			return err
 		}
-		if m.state.Restored {
+		if imported {
 			return m.save()
 		}
 	}
 	m.stopReturned(ctx, "restore")
-	if err := cmp.Or(m.hold(ctx), leaderErr); err != nil {
+	if err := m.hold(ctx); err != nil {
 		return err
 	}
-	m.state.Uploading = true
-	if err := m.save(); err != nil {
+	if leaderErr != nil { // Only now, because the workers must be held while there is no leader.
+		return leaderErr
+	}
+	if err := m.enter(phaseUploading); err != nil {
 		return err
 	}
 	if err := m.upload(ctx, endpoint, false); err != nil {
@@ -382,33 +383,42 @@ func (m *Migration) tryRestore(ctx context.Context) error {
 	for _, w := range m.silent {
 		m.Report.problemf("worker %s did not respond; its executors are killed if it returns", w.ID)
 	}
-	m.state.Restored = true
-	return m.save()
+	return m.enter(phaseRestored)
 }
 
-// settleUpload finds out whether the leader at endpoint has the import.
-func (m *Migration) settleUpload(ctx context.Context, endpoint string) error {
+// settleUpload reports whether the leader at endpoint has the import, and so ends phaseUploading.
+func (m *Migration) settleUpload(ctx context.Context, endpoint string) (imported bool, err error) {
 	var r adminapi.WorkersResponse
 	if err := m.cfg.Client.Get(ctx, endpoint, "/v1/workers", &r); err != nil {
-		return err
+		return false, err
 	}
-	m.state.Uploading = slices.ContainsFunc(r.Workers, func(w adminapi.Worker) bool {
+	imported = slices.ContainsFunc(r.Workers, func(w adminapi.Worker) bool {
 		return w.RegisteredMillis == m.state.Started.UnixMilli()
 	})
-	m.state.Restored = m.state.Restored || m.state.Uploading
-	return nil
+	if imported {
+		m.state.Phase = phaseRestored
+	} else if m.state.Phase == phaseUploading {
+		m.state.Phase = phaseSparkStopped
+	}
+	return imported, nil
 }
 
 // snapshot builds the import, and counts its contents in the report.
 func (m *Migration) snapshot() (fsm.Snapshot, error) {
 	snapshot, err := m.state.Import.Snapshot(time.Now().UnixMilli())
-	n, r := snapshot.View().Totals(), &m.Report
-	counts := backup.CountsOf(n)
-	r.Workers, r.Applications, r.Executors = counts.WorkersLive, counts.AppsActive, counts.Executors
+	if err != nil {
+		return snapshot, err
+	}
+	totals := snapshot.View().Totals()
+	counts := backup.CountsOf(totals)
+	m.Report.Workers = counts.WorkersLive
+	m.Report.Applications = counts.AppsActive
+	m.Report.Executors = counts.Executors
 	// Before its worker has listed them, a driver's resources are unknown, and the snapshot does not count it.
 	im := &m.state.Import
-	r.DriversRunning, r.DriversQueued = max(len(im.Drivers)-len(im.DriverExits)-n.DriversWaiting, 0), n.DriversWaiting
-	return snapshot, err
+	m.Report.DriversRunning = max(len(im.Drivers)-len(im.DriverExits)-totals.DriversWaiting, 0)
+	m.Report.DriversQueued = totals.DriversWaiting
+	return snapshot, nil
 }
 
 // upload sends a snapshot of the import to the leader.
@@ -418,7 +428,7 @@ func (m *Migration) upload(ctx context.Context, endpoint string, dryRun bool) er
 		return err
 	}
 	var file bytes.Buffer
-	header := backup.Header{ClusterID: masterURL(m.state.From), TakenMillis: m.state.Started.UnixMilli()}
+	header := backup.Header{ClusterID: config.SparkURL(m.state.From...), TakenMillis: m.state.Started.UnixMilli()}
 	size, err := backup.Write(&file, header, snapshot)
 	if err != nil {
 		return err
@@ -444,21 +454,21 @@ func (m *Migration) sparkAddresses(ctx context.Context) []sparkmsg.Address {
 // stopReturned stops those of Spark's masters that have been restarted. One that has its store has called the workers,
 // so the next hold calls them again.
 func (m *Migration) stopReturned(ctx context.Context, step string) {
-	for _, s := range m.session.survey(ctx, m.sparkAddresses(ctx)) {
+	for _, s := range m.conns.survey(ctx, m.sparkAddresses(ctx)) {
 		if s.err != nil {
 			continue
 		}
 		text := "Spark's master at " + s.Address.String() + " was restarted; disable the service that restarts it"
-		if m.state.Restored && len(s.state.Workers) > 0 {
+		if m.state.Phase == phaseRestored && len(s.state.Workers) > 0 {
 			text += ", then run raftctl transfer-leadership at once, because it has called the workers"
 		}
 		m.progress(step, text)
 		m.Report.problemf("%s", text)
 		m.announce(s)
-		if err := m.session.stopMaster(ctx, s.Peer, nil); err != nil {
+		if err := m.conns.stopMaster(ctx, s.Peer, nil); err != nil {
 			m.Report.problemf("%v", err)
 		}
-		m.session.forgetHolds()
+		m.conns.forgetHolds()
 	}
 }
 
@@ -469,74 +479,9 @@ func (m *Migration) cleanup(ctx context.Context) error {
 	return ctx.Err()
 }
 
-func (m *Migration) verify(ctx context.Context) error {
-	for deadline := time.Now().Add(takeoverTimeout); wait.Sleep(ctx, pollInterval); {
-		m.stopReturned(ctx, "verify")
-		endpoint, status, err := m.cfg.Client.FindLeader(ctx)
-		if err == nil && status.Takeover != nil {
-			first := status.Takeover.Awaited[0]
-			err = fmt.Errorf("%d workers and applications do not follow the new leader, such as %s at %s",
-				len(status.Takeover.Awaited), first.ID, first.Address)
-		}
-		if err == nil && (time.Since(m.stoppedAt) > m.cfg.Watch || len(m.sparkAddresses(ctx)) == 0) {
-			if err = m.reportLosses(ctx, endpoint); err == nil {
-				break
-			}
-		}
-		if err != nil && time.Now().After(deadline) {
-			m.Report.problemf("%v; see raftctl status", err)
-			break
-		}
-	}
-	return cmp.Or(ctx.Err(), m.reportLeftOut())
-}
-
-// reportLosses reports the workers and imported applications that the leader at endpoint has given up.
-func (m *Migration) reportLosses(ctx context.Context, endpoint string) error {
-	var workers adminapi.WorkersResponse
-	var apps adminapi.AppsResponse
-	err := cmp.Or(m.cfg.Client.Get(ctx, endpoint, "/v1/workers", &workers),
-		m.cfg.Client.Get(ctx, endpoint, "/v1/apps", &apps))
-	for _, w := range workers.Workers {
-		if w.State == fsm.WorkerDead.String() {
-			m.Report.problemf("worker %s is DEAD: %s", w.ID, w.Note)
-		}
-	}
-	imported := m.apps()
-	for _, a := range apps.Apps {
-		i := slices.IndexFunc(imported, func(p Peer) bool { return p.ID == a.ID })
-		// UNKNOWN is also the state of an application that has ended normally during the pause.
-		if i >= 0 && (a.State == fsm.AppFailed.String() ||
-			a.State == fsm.AppUnknown.String() && !isGone(m.session.probe(ctx, imported[i:i+1], appEndpoint)[0])) {
-			m.Report.problemf("application %s is %s: %s", a.ID, a.State, a.EndReason)
-		}
-	}
-	return err
-}
-
-// reportLeftOut reports the running executors of imported applications for which the import had no room.
-func (m *Migration) reportLeftOut() error {
-	snapshot, err := m.snapshot()
-	view, im := snapshot.View(), &m.state.Import
-	for _, e := range im.Executors {
-		_, wanted := view.Application(e.AppID)
-		_, imported := view.Executor(fsm.ExecutorKey{AppID: e.AppID, ExecID: e.ExecID})
-		exited := func(c fsm.ExecutorChanged) bool { return c.AppID == e.AppID && c.ExecID == e.ExecID }
-		if wanted && !imported && !slices.ContainsFunc(im.ExecutorExits, exited) {
-			m.Report.problemf("executor %s/%d did not fit its worker or application and is killed", e.AppID, e.ExecID)
-		}
-	}
-	return err
-}
-
-func masterURL(addrs []sparkmsg.Address) string { return "spark://" + addressList(addrs) }
-
+// addressList returns a:7077,b:7077.
 func addressList(addrs []sparkmsg.Address) string {
-	names := make([]string, len(addrs))
-	for i, a := range addrs {
-		names[i] = a.String()
-	}
-	return strings.Join(names, ",")
+	return strings.TrimPrefix(config.SparkURL(addrs...), "spark://")
 }
 
 // without returns the addresses of all that are not in removed.

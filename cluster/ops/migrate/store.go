@@ -1,7 +1,6 @@
 package migrate
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -9,10 +8,10 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
-	"syscall"
 	"time"
 
 	"raftmaster/cluster/disk"
+	"raftmaster/transport/spark/sparkmsg"
 )
 
 // Store locates the recovery store of Spark's master, which is either in ZooKeeper or in a local directory.
@@ -22,7 +21,12 @@ type Store struct {
 	Dir          string // spark.deploy.recoveryDirectory
 }
 
-func (s Store) zooKeeperDir() string { return cmp.Or(s.ZooKeeperDir, "/spark") }
+func (s Store) zooKeeperDir() string {
+	if s.ZooKeeperDir == "" {
+		return "/spark"
+	}
+	return s.ZooKeeperDir
+}
 
 // sparkStore is an open Store. All methods may be repeated after a failure.
 type sparkStore interface {
@@ -49,10 +53,9 @@ func (s Store) open(ctx context.Context) (sparkStore, error) {
 	if err != nil {
 		return nil, err
 	}
-	const readWriteSearch = 7
-	err = syscall.Access(path, readWriteSearch)
+	err = checkAccess(path)
 	if errors.Is(err, fs.ErrNotExist) { // fill creates it
-		err = syscall.Access(filepath.Dir(path), readWriteSearch)
+		err = checkAccess(filepath.Dir(path))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("access recovery directory %s: %w", path, err)
@@ -64,9 +67,8 @@ func (s Store) open(ctx context.Context) (sparkStore, error) {
 // be a mount point or contain a raftmaster's data directory.
 type directory string
 
-// storeFile matches the files of FileSystemPersistenceEngine and of RocksDB.
-var storeFile = regexp.MustCompile(`^(worker_|app_|driver_|MANIFEST-|OPTIONS-|LOG\.old)|` +
-	`^(CURRENT|IDENTITY|LOCK|LOG|\d+\.(log|sst))$`)
+// rocksDBFile matches the files of RocksDB.
+var rocksDBFile = regexp.MustCompile(`^(MANIFEST-|OPTIONS-|LOG\.old)|^(CURRENT|IDENTITY|LOCK|LOG|\d+\.(log|sst))$`)
 
 func (d directory) String() string { return "recovery directory " + string(d) }
 
@@ -76,7 +78,7 @@ func (d directory) keys() (keys []string, err error) {
 		return nil, nil
 	}
 	for _, f := range files {
-		if storeFile.MatchString(f.Name()) {
+		if sparkmsg.IsStoreKey(f.Name()) || rocksDBFile.MatchString(f.Name()) {
 			keys = append(keys, f.Name())
 		}
 	}
@@ -111,17 +113,12 @@ func (d directory) fill(entries map[string][]byte) error {
 	if err := os.MkdirAll(string(d), 0o700); err != nil {
 		return err
 	}
-	var dir syscall.Stat_t
-	if err := syscall.Stat(string(d), &dir); err != nil {
-		return fmt.Errorf("stat %s: %w", d, err)
-	}
 	for key, value := range entries {
 		path := filepath.Join(string(d), key)
-		err := disk.WriteFile(path, value, 0o600)
-		if err == nil && os.Geteuid() == 0 && dir.Uid != 0 {
-			err = os.Chown(path, int(dir.Uid), int(dir.Gid))
+		if err := disk.WriteFile(path, value, 0o600); err != nil {
+			return err
 		}
-		if err != nil {
+		if err := giveToDirectoryOwner(path); err != nil {
 			return err
 		}
 	}

@@ -49,20 +49,21 @@ func dialZooKeeper(ctx context.Context, url, dir string) (sparkStore, error) {
 	if len(resolved) > 0 {
 		servers = resolved
 	}
-	var err error
-	z.conn, _, err = zk.Connect(servers, askTimeout, zk.WithLogger(log.New(io.Discard, "", 0)))
+	conn, _, err := zk.Connect(servers, askTimeout, zk.WithLogger(log.New(io.Discard, "", 0)))
 	if err != nil {
 		return nil, fmt.Errorf("connect to %s: %w", z, err)
 	}
-	// Requests have no timeout while the client waits for a session.
+	z.conn = conn
+	// Requests have no timeout while the client waits for a ZooKeeper session.
 	ctx, cancel := context.WithTimeout(ctx, askTimeout)
 	defer cancel()
 	defer context.AfterFunc(ctx, z.close)()
-	if err = z.checkRights(entriesNode); err == nil {
-		// ZooKeeper deletes the election's node while no master runs.
-		err = ignore(z.checkRights(electionNode), zk.ErrNoNode)
+	if err := z.checkRights(entriesNode); err != nil {
+		z.close()
+		return nil, err
 	}
-	if err != nil {
+	// ZooKeeper deletes the election's node while no master runs.
+	if err := ignore(z.checkRights(electionNode), zk.ErrNoNode); err != nil {
 		z.close()
 		return nil, err
 	}
@@ -118,10 +119,15 @@ func (z *zooKeeper) fence() error {
 
 func (z *zooKeeper) clear() error {
 	keys, err := z.keys()
-	for i := 0; i < len(keys) && err == nil; i++ {
-		err = z.remove(keys[i])
+	if err != nil {
+		return err
 	}
-	return err
+	for _, key := range keys {
+		if err := z.remove(key); err != nil {
+			return err
+		}
+	}
+	return nil
 }
 
 func (z *zooKeeper) fill(entries map[string][]byte) error {

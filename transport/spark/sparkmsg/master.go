@@ -2,6 +2,7 @@ package sparkmsg
 
 import (
 	"fmt"
+	"strings"
 	"time"
 )
 
@@ -92,11 +93,24 @@ type DriverInfo struct {
 	Resources  []ResourceInformation `spark:"_resources"` // assigned to a running driver
 }
 
-// Key implements StoreEntry.
-func (w *WorkerInfo) Key() string { return "worker_" + w.ID }
+// The key of a StoreEntry is one of these prefixes and an ID (PersistenceEngine).
+const (
+	WorkerKeyPrefix = "worker_"
+	AppKeyPrefix    = "app_"
+	DriverKeyPrefix = "driver_"
+)
+
+// IsStoreKey reports whether Spark's master reads a file or ZooKeeper node of this name as a StoreEntry.
+func IsStoreKey(name string) bool {
+	return strings.HasPrefix(name, WorkerKeyPrefix) || strings.HasPrefix(name, AppKeyPrefix) ||
+		strings.HasPrefix(name, DriverKeyPrefix)
+}
 
 // Key implements StoreEntry.
-func (a *ApplicationInfo) Key() string { return "app_" + a.ID }
+func (w *WorkerInfo) Key() string { return WorkerKeyPrefix + w.ID }
 
 // Key implements StoreEntry.
-func (d *DriverInfo) Key() string { return "driver_" + d.ID }
+func (a *ApplicationInfo) Key() string { return AppKeyPrefix + a.ID }
+
+// Key implements StoreEntry.
+func (d *DriverInfo) Key() string { return DriverKeyPrefix + d.ID }

@@ -168,8 +168,11 @@ func loadTable(t *ctl.Table, r *load.Report) {
 			number(l.P50, 2), number(l.P90, 2), number(l.P99, 2), number(l.Max, 2),
 			number(m.CPUSeconds, 2), number(m.PerCPUSecond, 0), number(m.RSSMB, 1))
 	}
-	t.Linef("\nleader %s; %d workers, %d applications, Spark %s; the generator used %.1f s of CPU and %.0f MB",
-		r.Leader, r.Workers, r.Apps, r.Release, r.Generator.CPUSeconds, r.Generator.RSSMB)
+	summary := fmt.Sprintf("leader %s; %d workers, %d applications, Spark %s", r.Leader, r.Workers, r.Apps, r.Release)
+	if used := r.Generator; used != (load.Usage{}) { // only Linux reports it
+		summary += fmt.Sprintf("; the generator used %.1f s of CPU and %.0f MB", used.CPUSeconds, used.RSSMB)
+	}
+	t.Linef("\n%s", summary)
 	if len(r.Errors) > 0 {
 		t.Linef("errors: %s", ctl.Tally(r.Errors))
 	}
