@@ -343,8 +343,8 @@ func TestMigrate_Refusals(t *testing.T) {
 	m.run("migrate --from a").expect(ctl.ExitUsage, "--from")
 
 	token := writeFile(t, "token", "an-admin-token-of-sufficient-length")
-	guarded := harness.Start(t, 1, func(cfg *config.Config) { cfg.AdminTokenFile = token })
-	refused(m.shell, "--endpoints "+guarded.WebURLs()[0], "RAFTCTL_TOKEN")
+	withToken := harness.Start(t, 1, func(cfg *config.Config) { cfg.AdminTokenFile = token })
+	refused(m.shell, "--endpoints "+withToken.WebURLs()[0], "RAFTCTL_TOKEN")
 	used := startCluster(t, 1)
 	used.startWorker()
 	refused(m.shell, "--endpoints "+used.WebURLs()[0], "live workers: 1")

@@ -308,7 +308,8 @@ func (m *Migration) checkDriverMasters(drivers []sparkmsg.DriverInfo, placed map
 			known, _ := ParseMasters(list) // An invalid list names no master.
 			if missing := without(m.state.To, known); len(missing) > 0 {
 				m.Report.riskf("driver_masters", "the master list of driver %s lacks %s; if its worker restarts it "+
-					"while that master leads, it cannot register until you resubmit it", d.ID, config.SparkURL(missing...))
+					"while that master leads, it cannot register until you resubmit it",
+					d.ID, config.SparkURL(missing...))
 			}
 		}
 	}

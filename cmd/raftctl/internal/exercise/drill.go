@@ -73,7 +73,8 @@ func drillKindCommand(env *ctl.Env, kind, short string) *cobra.Command {
 	fs.StringVar(&o.history, "history", "", historyUsage)
 	fs.BoolVar(&o.noHistory, "no-history", false, "do not save the report")
 	fs.BoolVar(&o.noTestApp, "no-test-app", false, "do not register a test application to time the first registration")
-	fs.StringVar(&o.testAppHost, "test-app-host", "", "address that the test application advertises (default: detected)")
+	fs.StringVar(&o.testAppHost, "test-app-host", "",
+		"address that the test application advertises (default: detected)")
 	hasTarget := kind == drill.Partition || kind == drill.SlowDisk || kind == drill.FullDisk
 	if hasTarget {
 		fs.StringVar(&o.Target, "target", "", "address or node ID of the affected master (default: the leader)")

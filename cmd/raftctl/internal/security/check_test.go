@@ -45,7 +45,7 @@ func serveFrames(t *testing.T, useTLS bool, responses []frame.Frame) string {
 }
 
 // The failures are those of Spark 3.5.9 and 4.3.0.
-func TestProbeSparkRPC(t *testing.T) {
+func TestCheckSparkRPC(t *testing.T) {
 	failure := func(text string) frame.Frame { return frame.Frame{Type: frame.RPCFailure, Body: []byte(text)} }
 	otherScala, success := failure("java.io.InvalidClassException"), frame.Frame{Type: frame.RPCResponse}
 	for _, c := range []struct {
@@ -67,7 +67,7 @@ func TestProbeSparkRPC(t *testing.T) {
 	}
 }
 
-func TestProbeHTTP(t *testing.T) {
+func TestCheckHTTP(t *testing.T) {
 	for _, c := range []struct {
 		status     int
 		body       string
