@@ -43,8 +43,8 @@ func TestJWSFilter(t *testing.T) {
 		key          []byte
 		header, want string
 	}{
-		"no JWT claims":    {shortKey, good, "<nil>"},
-		"any JWT claims":   {shortKey, hs256(jwt.MapClaims{"aud": "x", "a": 1, "exp": now.Unix() + 1}), "<nil>"},
+		"empty payload":    {shortKey, good, "<nil>"},
+		"any payload":      {shortKey, hs256(jwt.MapClaims{"aud": "x", "a": 1, "exp": now.Unix() + 1}), "<nil>"},
 		"no header":        {shortKey, "", missing},
 		"other scheme":     {shortKey, "Basic YTpi", malformed},
 		"lower case":       {shortKey, "b" + good[1:], malformed},
