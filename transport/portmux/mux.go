@@ -1,7 +1,6 @@
 package portmux
 
 import (
-	"cmp"
 	"errors"
 	"maps"
 	"net"
@@ -69,9 +68,12 @@ type Mux struct {
 
 // Serve starts accepting connections on ln, which the Mux then owns.
 func Serve(ln net.Listener, h Handlers, log hclog.Logger) *Mux {
+	if h.MaxUnidentified == 0 {
+		h.MaxUnidentified = MaxUnidentified
+	}
 	m := &Mux{ln: ln, handlers: h, log: log, conns: make(map[*conn]struct{})}
 	m.unidentified = limit.New(limit.Config{
-		Max:    cmp.Or(h.MaxUnidentified, MaxUnidentified),
+		Max:    h.MaxUnidentified,
 		Exempt: h.Exempt,
 		OnDrop: func(nc net.Conn) {
 			total := m.dropped.Add(1)

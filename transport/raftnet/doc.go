@@ -9,6 +9,7 @@
 // Heartbeats and election RPCs have a fixed timeout. Entries and snapshots have their own connections, which fail only
 // when they are idle: the receiver sends keepalives while it reads or processes a request. The Transport limits the
 // size of appends, retries failed replication itself, and passes only complete snapshots to Raft (ADR 0032).
+// docs/RAFT.md lists what it assumes about hashicorp/raft.
 //
 // In addition to those of raft.NetworkTransport, a Transport runs one goroutine that accepts incoming RPCs, one for
 // each RPC in progress, and one that reads each dialed connection. A Partitioner runs one goroutine per connection that

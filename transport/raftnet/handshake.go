@@ -73,14 +73,17 @@ func (n Network) clientHandshake(ctx context.Context, c net.Conn, address string
 	ctx, cancel := context.WithTimeout(ctx, handshakeTimeout)
 	defer cancel()
 	deadline, _ := ctx.Deadline()
-	err := c.SetDeadline(deadline)
-	if err == nil && n.TLS != nil {
-		c, err = n.TLS.client(c, address)
+	if err := c.SetDeadline(deadline); err != nil {
+		return nil, Hello{}, err
 	}
-	if err == nil {
-		err = WriteHello(c, local)
+	if n.TLS != nil {
+		secured, err := n.TLS.client(c, address)
+		if err != nil {
+			return nil, Hello{}, err
+		}
+		c = secured
 	}
-	if err != nil {
+	if err := WriteHello(c, local); err != nil {
 		return nil, Hello{}, err
 	}
 	remote, err := ReadHello(c)
@@ -150,9 +153,11 @@ func (n Network) authenticate(raw net.Conn) (c net.Conn, remote Hello, _ *Refusa
 			return raw, remote, Refusef(RefusedTLS, "the dialer authenticates by the secret but this master does "+
 				"not; %s", secretHint), nil
 		}
-		if c, err = n.TLS.secretServer(raw); err == nil {
-			remote, err = ReadHello(c)
+		c, err = n.TLS.secretServer(raw)
+		if err != nil {
+			return nil, remote, nil, err
 		}
+		remote, err = ReadHello(c)
 		return c, remote, nil, err
 	}
 	remote, err = ReadHello(io.MultiReader(bytes.NewReader(head), raw))

@@ -117,7 +117,8 @@ func (r *Refusal) Error() string { return r.Reason }
 
 // Is makes the refusals that concern credentials match ErrAuthentication.
 func (r *Refusal) Is(target error) bool {
-	return target == ErrAuthentication && (r.Code == RefusedTLS || r.Code == RefusedCertificate || r.Code == RefusedSecret)
+	credentials := r.Code == RefusedTLS || r.Code == RefusedCertificate || r.Code == RefusedSecret
+	return credentials && target == ErrAuthentication
 }
 
 // CodeOf returns the code of the Refusal in err's chain, or "" if there is none.
@@ -134,9 +135,10 @@ func WriteHello(w io.Writer, h Hello) error { return writeFrame(w, []byte{Magic,
 // ReadHello is the inverse of WriteHello. It reads nothing beyond the Hello.
 func ReadHello(r io.Reader) (h Hello, err error) {
 	var head [2]byte
-	switch _, err := io.ReadFull(r, head[:]); {
-	case err != nil:
+	if _, err := io.ReadFull(r, head[:]); err != nil {
 		return h, err
+	}
+	switch {
 	case head[0] != Magic:
 		return h, fmt.Errorf("%w: unexpected first byte %#x", ErrProtocol, head[0])
 	case head[1] != ProtocolVersion:

@@ -44,7 +44,8 @@ func (c *servedConn) Read(p []byte) (int, error) {
 	}
 	c.mu.Lock()
 	defer c.mu.Unlock()
-	if c.received = true; c.timer == nil {
+	c.received = true
+	if c.timer == nil {
 		c.timer = time.AfterFunc(c.timeout/keepalivesPerTimeout, c.sendKeepalive)
 	}
 	return n, nil
@@ -58,7 +59,8 @@ func (c *servedConn) sendKeepalive() {
 	}
 	keepalive := keepaliveWaiting
 	if c.received {
-		keepalive, c.received = keepaliveReceived, false
+		keepalive = keepaliveReceived
+		c.received = false
 	}
 	if _, err := c.write([]byte{keepalive}); err == nil { // otherwise the response fails too
 		c.timer.Reset(c.timeout / keepalivesPerTimeout)
@@ -103,17 +105,10 @@ func newDialedConn(conn net.Conn, timeout time.Duration, onProgress func()) *dia
 // receive reads until the connection is closed. It runs on its own so that keepalives also extend a blocked write.
 func (c *dialedConn) receive(responses net.Conn) {
 	defer responses.Close()
-	for buf := make([]byte, 512); ; {
+	buf := make([]byte, 512)
+	for {
 		n, err := c.Conn.Read(buf)
-		data := buf[:n]
-		for ; len(data) > 0 && data[0] <= keepaliveReceived && c.awaiting.Load(); data = data[1:] {
-			if c.onProgress != nil {
-				c.extend()
-				if data[0] == keepaliveReceived {
-					c.onProgress()
-				}
-			}
-		}
+		data := c.skipKeepalives(buf[:n])
 		if len(data) > 0 {
 			c.awaiting.Store(false)
 			_, err = responses.Write(data)
@@ -124,11 +119,26 @@ func (c *dialedConn) receive(responses net.Conn) {
 	}
 }
 
+// skipKeepalives handles the keepalives at the start of data, and returns the rest.
+func (c *dialedConn) skipKeepalives(data []byte) []byte {
+	for len(data) > 0 && data[0] <= keepaliveReceived && c.awaiting.Load() {
+		if c.onProgress != nil {
+			c.extend()
+			if data[0] == keepaliveReceived {
+				c.onProgress()
+			}
+		}
+		data = data[1:]
+	}
+	return data
+}
+
 // extend restarts the timeout.
 func (c *dialedConn) extend() {
 	deadline := time.Now().Add(c.timeout)
 	// These fail only on a closed connection, which the next read or write reports.
-	_, _ = c.SetWriteDeadline(deadline), c.responses.SetReadDeadline(deadline)
+	_ = c.SetWriteDeadline(deadline)
+	_ = c.responses.SetReadDeadline(deadline)
 }
 
 // Write implements net.Conn.

@@ -81,11 +81,14 @@ func (p *Partitioner) blocked(names ...string) <-chan struct{} {
 		return nil
 	}
 	cut := p.cut.Load()
-	isCut := func(name string) bool { return name != "" && slices.Contains(cut.names, name) }
-	if cut == nil || len(cut.names) > 0 && !slices.ContainsFunc(names, isCut) {
+	if cut == nil {
 		return nil
 	}
-	return cut.ended
+	isCut := func(name string) bool { return name != "" && slices.Contains(cut.names, name) }
+	if len(cut.names) == 0 || slices.ContainsFunc(names, isCut) {
+		return cut.ended
+	}
+	return nil
 }
 
 // WaitDial blocks while address is cut off.

@@ -51,6 +51,24 @@ type follower struct {
 	keepalives, mostKeepalives int
 }
 
+// failAttempt records that the current request has failed and will be sent again.
+func (f *follower) failAttempt(err error, now time.Duration) {
+	if f.Err == nil {
+		f.FailingSince = now
+	}
+	f.Err = err
+	f.needs = 0
+	f.keepalives = 0
+}
+
+// endRequest forgets the attempts of the current request.
+func (f *follower) endRequest() {
+	f.Err = nil
+	f.FailingSince = 0
+	f.keepalives = 0
+	f.mostKeepalives = 0
+}
+
 type followers struct {
 	mu   sync.Mutex
 	byID map[raft.ServerID]follower
@@ -88,8 +106,10 @@ func (t *Transport) FirstNeeded() uint64 {
 // onProgress records that a follower has received more of the current request.
 func (t *Transport) onProgress(id raft.ServerID) {
 	t.followers.update(id, func(f *follower) {
-		if f.keepalives++; f.keepalives > f.mostKeepalives {
-			f.mostKeepalives, f.Progress = f.keepalives, t.cfg.Now()
+		f.keepalives++
+		if f.keepalives > f.mostKeepalives {
+			f.mostKeepalives = f.keepalives
+			f.Progress = t.cfg.Now()
 		}
 	})
 }
@@ -99,26 +119,29 @@ func (t *Transport) onProgress(id raft.ServerID) {
 func (t *Transport) retry(id raft.ServerID, addr raft.ServerAddress, term uint64, request any,
 	send func(target raft.ServerAddress) error,
 ) error {
-	defer t.followers.update(id, func(f *follower) {
-		f.Err, f.FailingSince, f.keepalives, f.mostKeepalives = nil, 0, 0, 0
-	})
-	for delay, failed := minRetryDelay, false; ; delay, failed = min(2*delay, maxRetryDelay), true {
+	defer t.followers.update(id, (*follower).endRequest)
+	attempt := func() error {
 		target, err := t.prepare(id, addr, request)
-		if err == nil {
-			err = send(target + replicationSuffix)
-		}
-		if err == nil && failed {
-			t.cfg.Logger.Debug("replication resumed", "peer", addr)
-		}
-		if err == nil || t.IsShutdown() || !t.cfg.Replicating(id, term) {
+		if err != nil {
 			return err
 		}
-		t.followers.update(id, func(f *follower) {
-			if f.Err, f.needs, f.keepalives = err, 0, 0; !failed {
-				f.FailingSince = t.cfg.Now()
+		return send(target + replicationSuffix)
+	}
+	failed := false
+	for delay := minRetryDelay; ; delay = min(2*delay, maxRetryDelay) {
+		err := attempt()
+		if err == nil {
+			if failed {
+				t.cfg.Logger.Debug("replication resumed", "peer", addr)
 			}
-		})
+			return nil
+		}
+		if t.IsShutdown() || !t.cfg.Replicating(id, term) {
+			return err
+		}
+		t.followers.update(id, func(f *follower) { f.failAttempt(err, t.cfg.Now()) })
 		if !failed {
+			failed = true
 			t.cfg.Logger.Debug("replication failed, retrying", "peer", addr,
 				"request", fmt.Sprintf("%T", request), "error", err)
 		}
@@ -139,7 +162,8 @@ func (t *Transport) retry(id raft.ServerID, addr raft.ServerAddress, term uint64
 func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req *raft.AppendEntriesRequest,
 	resp *raft.AppendEntriesResponse,
 ) error {
-	if req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0 {
+	isHeartbeat := req.PrevLogEntry == 0 && len(req.Entries) == 0 && req.LeaderCommitIndex == 0
+	if isHeartbeat {
 		target, err := t.prepare(id, addr, req)
 		if err != nil {
 			return err
@@ -150,22 +174,31 @@ func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req
 		}
 		return t.appendOnce(id, target, req, resp)
 	}
-	part, rest, start := *req, req.Entries, t.cfg.Now()
+	start := t.cfg.Now()
+	part := *req
+	rest := req.Entries
 	for {
 		part.Entries, rest = splitEntries(rest)
 		err := t.retry(id, addr, req.Term, &part, func(target raft.ServerAddress) error {
-			err := t.appendOnce(id, target, &part, resp)
-			if err == nil && !resp.Success && !resp.NoRetryBackoff && resp.Term == req.Term {
+			if err := t.appendOnce(id, target, &part, resp); err != nil {
+				return err
+			}
+			// A follower that rejects an append because of its term or a mismatch says so.
+			if !resp.Success && !resp.NoRetryBackoff && resp.Term == req.Term {
 				return errNotStored
 			}
-			return err
+			return nil
 		})
-		if err != nil || !resp.Success || len(part.Entries) == 0 {
+		if err != nil {
 			return err
+		}
+		if !resp.Success || len(part.Entries) == 0 {
+			return nil
 		}
 		last := part.Entries[len(part.Entries)-1]
 		t.followers.update(id, func(f *follower) {
-			if f.Progress = t.cfg.Now(); f.needs > 0 {
+			f.Progress = t.cfg.Now()
+			if f.needs > 0 {
 				f.needs = last.Index
 			}
 		})
@@ -181,7 +214,8 @@ func (t *Transport) AppendEntries(id raft.ServerID, addr raft.ServerAddress, req
 func splitEntries(entries []*raft.Log) (next, rest []*raft.Log) {
 	size := 0
 	for i, e := range entries {
-		if size += len(e.Data); size > maxAppendBytes && i > 0 {
+		size += len(e.Data)
+		if size > maxAppendBytes && i > 0 {
 			return entries[:i], entries[i:]
 		}
 	}
@@ -212,11 +246,15 @@ func (t *Transport) InstallSnapshot(id raft.ServerID, addr raft.ServerAddress, r
 		if _, err := seeker.Seek(0, io.SeekStart); err != nil {
 			return err
 		}
-		t.followers.update(id, func(f *follower) { f.term, f.needs = req.Term, req.LastLogIndex })
+		t.followers.update(id, func(f *follower) {
+			f.term = req.Term
+			f.needs = req.LastLogIndex
+		})
 		err := t.NetworkTransport.InstallSnapshot(id, target, req, resp, whileLeading)
 		if err != nil && strings.HasPrefix(err.Error(), errSnapshotRejected.Error()) {
 			delay = min(max(2*delay, maxRetryDelay), maxResendDelay)
-			rejection, resendAt = err, t.cfg.Now()+delay
+			rejection = err
+			resendAt = t.cfg.Now() + delay
 		}
 		return err
 	})
@@ -238,9 +276,12 @@ func (t *Transport) receiveAppend(req *raft.AppendEntriesRequest) (any, error) {
 	}
 	index, term := t.cfg.Snapshot()
 	isSnapshot := func(e *raft.Log) bool { return e.Index == index && e.Term == term }
-	if i := slices.IndexFunc(req.Entries, isSnapshot); i >= 0 || prev == index && req.PrevLogTerm == term {
+	i := slices.IndexFunc(req.Entries, isSnapshot)
+	followsSnapshot := prev == index && req.PrevLogTerm == term
+	if i >= 0 || followsSnapshot {
 		// The request matches the snapshot, but Raft looked only in the log. It skips that check for index 0.
-		req.PrevLogEntry, req.PrevLogTerm, req.Entries = 0, 0, req.Entries[i+1:]
+		req.PrevLogEntry, req.PrevLogTerm = 0, 0
+		req.Entries = req.Entries[i+1:]
 		return t.submit(req, nil)
 	}
 	// The leader continues after LastLog or goes back by one entry, whichever is further. Doubling the distance from the

@@ -16,7 +16,7 @@ import (
 
 // Masters without certificates authenticate with a shared secret (ADR 0038). After Magic and secretMarker, they run TLS
 // with an unverified certificate. Each side then sends a proof: an HMAC, keyed with the secret, of a value exported
-// from the TLS session. A relay has two sessions, so a proof is of no use in the other one. The dialer proves first,
+// from the TLS session. A relay has two of those, so a proof is of no use in the other one. The dialer proves first,
 // and the acceptor answers a wrong proof with zeros, so a caller gets nothing against which to test guesses.
 
 // secretMarker is the second byte of such a connection. ProtocolVersion must never use it.
@@ -58,15 +58,25 @@ func (s *Security) proofs(c *tls.Conn) (dialer, acceptor []byte, err error) {
 		return nil, nil, err
 	}
 	state := c.ConnectionState()
-	proof := func(label string) []byte {
-		exported, exportErr := state.ExportKeyingMaterial(label, nil, sha256.Size)
-		err = errors.Join(err, exportErr)
-		mac := hmac.New(sha256.New, []byte(s.Secret))
-		mac.Write(exported)
-		return mac.Sum(nil)
+	dialer, err = s.proof(state, dialerLabel)
+	if err != nil {
+		return nil, nil, err
 	}
-	dialer, acceptor = proof(dialerLabel), proof(acceptorLabel)
-	return dialer, acceptor, err
+	acceptor, err = s.proof(state, acceptorLabel)
+	if err != nil {
+		return nil, nil, err
+	}
+	return dialer, acceptor, nil
+}
+
+func (s *Security) proof(state tls.ConnectionState, label string) ([]byte, error) {
+	exported, err := state.ExportKeyingMaterial(label, nil, sha256.Size)
+	if err != nil {
+		return nil, err
+	}
+	mac := hmac.New(sha256.New, []byte(s.Secret))
+	mac.Write(exported)
+	return mac.Sum(nil), nil
 }
 
 // secretClient authenticates a dialed connection with the secret.
@@ -80,13 +90,16 @@ func (s *Security) secretClient(raw net.Conn) (net.Conn, error) {
 	if _, ok := errors.AsType[tls.RecordHeaderError](err); ok {
 		return nil, errSecretNotAccepted
 	}
-	if err == nil {
-		_, err = c.Write(own)
+	if err != nil {
+		return nil, err
 	}
-	if err == nil {
-		err = readProof(c, want)
+	if _, err := c.Write(own); err != nil {
+		return nil, err
 	}
-	return tlsConn{c}, err
+	if err := readProof(c, want); err != nil {
+		return nil, err
+	}
+	return tlsConn{c}, nil
 }
 
 // secretServer authenticates an accepted connection with the secret, after secretMarker.
@@ -96,16 +109,19 @@ func (s *Security) secretServer(raw net.Conn) (net.Conn, error) {
 		GetCertificate: func(*tls.ClientHelloInfo) (*tls.Certificate, error) { return ephemeralCertificate() },
 	})
 	want, own, err := s.proofs(c)
-	if err == nil {
-		err = readProof(c, want)
+	if err != nil {
+		return nil, err
 	}
-	switch {
-	case errors.Is(err, errWrongSecret):
-		_, _ = c.Write(make([]byte, len(own))) // the wrong secret is the error to report
-	case err == nil:
-		_, err = c.Write(own)
+	if err := readProof(c, want); err != nil {
+		if errors.Is(err, errWrongSecret) {
+			_, _ = c.Write(make([]byte, len(own))) // the wrong secret is the error to report
+		}
+		return nil, err
 	}
-	return tlsConn{c}, err
+	if _, err := c.Write(own); err != nil {
+		return nil, err
+	}
+	return tlsConn{c}, nil
 }
 
 func readProof(r io.Reader, want []byte) error {

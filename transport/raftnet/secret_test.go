@@ -82,8 +82,8 @@ func openSession(t *testing.T, addr string) *tls.Conn {
 	return tls.Client(raw, &tls.Config{InsecureSkipVerify: true})
 }
 
-// A relay sends a valid proof of another session. It gets nothing that depends on the secret.
-func TestProofIsBoundToItsSession(t *testing.T) {
+// A relay sends a valid proof of another TLS session. It gets nothing that depends on the secret.
+func TestProofIsBoundToItsTLSSession(t *testing.T) {
 	s := serve(t, withSecret("hunter2"))
 	first := openSession(t, s.addr)
 	proof, _, err := withSecret("hunter2")("").proofs(first)

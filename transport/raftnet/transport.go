@@ -97,7 +97,8 @@ func NewTransport(cfg TransportConfig) *Transport {
 		conns: make(map[net.Conn]struct{}), timeout: cfg.Timeout,
 	}
 	t := &Transport{cfg: cfg, stream: stream, consumer: make(chan raft.RPC)}
-	t.followers.byID, stream.onProgress = make(map[raft.ServerID]follower), t.onProgress
+	t.followers.byID = make(map[raft.ServerID]follower)
+	stream.onProgress = t.onProgress
 	t.NetworkTransport = raft.NewNetworkTransportWithConfig(&raft.NetworkTransportConfig{
 		// Timeout is not set, because the connections manage their own deadlines.
 		Stream: stream, MaxPool: maxIdleConns, Logger: transportLogger{cfg.Logger},
@@ -197,9 +198,12 @@ func (t *Transport) SetHeartbeatHandler(fastPath func(raft.RPC)) {
 			return
 		}
 		role, term := t.cfg.State()
-		if req, ok := rpc.Command.(*raft.AppendEntriesRequest); ok && role == raft.Follower && term == req.Term {
+		req, ok := rpc.Command.(*raft.AppendEntriesRequest)
+		if ok && role == raft.Follower && term == req.Term {
 			fastPath(rpc)
-		} else if err := t.queueHeartbeat(rpc); err != nil {
+			return
+		}
+		if err := t.queueHeartbeat(rpc); err != nil {
 			reject(rpc, err)
 		}
 	})
@@ -296,7 +300,10 @@ func (t *Transport) prepare(id raft.ServerID, addr raft.ServerAddress, request a
 	if t.IsShutdown() {
 		return "", raft.ErrTransportShutdown
 	}
-	return raft.ServerAddress(id) + targetSeparator + t.cfg.Resolve(id, addr), t.cfg.BeforeSend(id, request)
+	if err := t.cfg.BeforeSend(id, request); err != nil {
+		return "", err
+	}
+	return raft.ServerAddress(id) + targetSeparator + t.cfg.Resolve(id, addr), nil
 }
 
 // sendWithRetry sends an election RPC, and sends it again if its pooled connection turns out to be dead. The pool keeps
@@ -310,7 +317,8 @@ func sendWithRetry[Req, Resp any](t *Transport, send func(raft.ServerID, raft.Se
 		return err
 	}
 	for range maxIdleConns + 1 {
-		if err = send(id, target, req, resp); !isClosedByPeer(err) {
+		err = send(id, target, req, resp)
+		if !isClosedByPeer(err) {
 			break
 		}
 	}
@@ -343,7 +351,8 @@ func (t *Transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *
 	resp *raft.RequestVoteResponse,
 ) error {
 	arrived := time.Duration(t.timeoutNowAt.Load())
-	if req.LeadershipTransfer && arrived != 0 && t.cfg.Now()-arrived > t.cfg.TimeoutNowTTL {
+	expired := arrived != 0 && t.cfg.Now()-arrived > t.cfg.TimeoutNowTTL
+	if req.LeadershipTransfer && expired {
 		return ErrStaleTimeoutNow
 	}
 	return sendWithRetry(t, t.NetworkTransport.RequestVote, id, addr, req, resp)
@@ -354,7 +363,8 @@ func (t *Transport) RequestPreVote(id raft.ServerID, addr raft.ServerAddress, re
 	resp *raft.RequestPreVoteResponse,
 ) error {
 	if t.cfg.AwaitTurn != nil && t.cfg.BeforeSend(id, req) == nil && !t.cfg.AwaitTurn() {
-		resp.Term, resp.Granted = req.Term, false
+		resp.Term = req.Term
+		resp.Granted = false
 		return nil
 	}
 	return sendWithRetry(t, t.NetworkTransport.RequestPreVote, id, addr, req, resp)

@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -13,24 +12,11 @@ import (
 
 	"raftmaster/cluster/master/node"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/wait"
 )
 
-const (
-	// pollInterval is how often the status is checked while waiting for a new leader or a new member.
-	pollInterval = 10 * time.Millisecond
-	// maxNodeID is the node package's limit on the length of a node ID.
-	maxNodeID = 64
-)
-
-// pause waits for one poll interval and reports whether ctx is still active.
-func pause(ctx context.Context) bool {
-	select {
-	case <-ctx.Done():
-		return false
-	case <-time.After(pollInterval):
-		return true
-	}
-}
+// pollInterval is how often the status is checked while waiting for a new leader or a new member.
+const pollInterval = 10 * time.Millisecond
 
 // TransferLeadership implements masterui.Leadership.
 func (b *Backend) TransferLeadership(
@@ -44,21 +30,30 @@ func (b *Backend) TransferLeadership(
 	}
 	target, err := transferTarget(st, req.To)
 	out.From = adminapi.Leader{NodeID: st.NodeID, Address: st.Address, WebURL: st.WebURL}
-	out.To, out.Term = adminapi.Leader{NodeID: target.NodeID, Address: target.Address, WebURL: target.WebURL}, st.Term
-	if err != nil || req.DryRun {
+	out.To = adminapi.Leader{NodeID: target.NodeID, Address: target.Address, WebURL: target.WebURL}
+	out.Term = st.Term
+	if err != nil {
 		return out, err
 	}
-	if _, err := b.cfg.Node.TransferLeadership(ctx, target.NodeID); errors.Is(err, context.DeadlineExceeded) {
+	if req.DryRun {
+		return out, nil
+	}
+	_, err = b.cfg.Node.TransferLeadership(ctx, target.NodeID)
+	if errors.Is(err, context.DeadlineExceeded) {
 		return out, adminapi.Errorf(adminapi.CodeTimeout, "transfer leadership: %v", err)
-	} else if err != nil {
+	}
+	if err != nil {
 		return out, refused("transfer leadership: %v", err)
 	}
 	for {
-		if now := b.Brief(); now.Leader != nil && now.Leader.NodeID != st.NodeID && now.Term > st.Term {
-			out.To, out.Term, out.DurationMillis = *now.Leader, now.Term, now.NowMillis-st.NowMillis
+		now := b.Brief()
+		if now.Leader != nil && now.Leader.NodeID != st.NodeID && now.Term > st.Term {
+			out.To = *now.Leader
+			out.Term = now.Term
+			out.DurationMillis = now.NowMillis - st.NowMillis
 			return out, nil
 		}
-		if !pause(ctx) {
+		if !wait.Sleep(ctx, pollInterval) {
 			return out, adminapi.Errorf(adminapi.CodeTimeout, "stepped down, but no new leader is known yet")
 		}
 	}
@@ -75,18 +70,28 @@ func transferTarget(st adminapi.Status, name string) (adminapi.Peer, error) {
 		return adminapi.Peer{}, nil
 	}
 	p, err := findMember(st, name)
-	switch {
-	case err != nil:
-	case p.Self:
-		err = refused("%s is already the leader", name)
-	case !p.Voter:
-		err = refused("%s is not a voter", name)
-	case !p.Reachable:
-		err = refused("%s is unreachable", name)
-	case !p.InSync():
-		err = refused("%s is not in sync: %s", name, cmp.Or(p.OutOfSync, p.Problem))
+	if err != nil {
+		return p, err
 	}
-	return p, err
+	switch {
+	case p.Self:
+		return p, refused("%s is already the leader", name)
+	case !p.Voter:
+		return p, refused("%s is not a voter", name)
+	case !p.Reachable:
+		return p, refused("%s is unreachable", name)
+	case !p.InSync():
+		return p, refused("%s is not in sync: %s", name, syncProblem(p))
+	}
+	return p, nil
+}
+
+// syncProblem returns the reason why a reachable peer is not in sync.
+func syncProblem(p adminapi.Peer) string {
+	if p.OutOfSync != "" {
+		return p.OutOfSync
+	}
+	return p.Problem
 }
 
 // beginChange locks membershipMu, except for a dry run, and checks that this master is the leader. The caller must
@@ -131,13 +136,16 @@ func (b *Backend) AddPeer(ctx context.Context, req adminapi.AddPeerRequest) (out
 	if err != nil {
 		return out, err
 	}
-	if err := checkNewPeer(st, req); err != nil {
+	if err := b.checkNewPeer(st, req); err != nil {
 		return out, err
 	}
 	p := peerByID(st, req.NodeID)
 	joined := p.Member && p.Address == req.Address
-	p.NodeID, p.Address, p.Voter = req.NodeID, req.Address, req.Voter
-	if out = planChange(st, p, req.DryRun); req.DryRun {
+	p.NodeID = req.NodeID
+	p.Address = req.Address
+	p.Voter = req.Voter
+	out = planChange(st, p, req.DryRun)
+	if req.DryRun {
 		return out, nil
 	}
 	if !joined {
@@ -155,44 +163,47 @@ func (b *Backend) AddPeer(ctx context.Context, req adminapi.AddPeerRequest) (out
 	return out, membershipError("promote "+p.NodeID, b.cfg.Node.AddPeer(ctx, p.NodeID, p.Address, true))
 }
 
-// checkNewPeer rejects a malformed request, an ID or address that is taken, and a listed master that is down.
-func checkNewPeer(st adminapi.Status, req adminapi.AddPeerRequest) error {
-	if req.NodeID == "" || len(req.NodeID) > maxNodeID || strings.ContainsAny(req.NodeID, "@ \t\r\n") {
-		return badRequest("invalid node ID %q; the new master logs its ID at startup, and raftctl peers list shows it",
-			req.NodeID)
-	}
-	host, port, err := net.SplitHostPort(req.Address)
-	n, portErr := strconv.ParseUint(port, 10, 16)
-	if err != nil || portErr != nil || host == "" || n == 0 || strings.ContainsAny(host, " \t\r\n@/,") {
+// checkNewPeer applies the node's rules to a request. It also rejects what the node would accept but an operator cannot
+// have meant: a malformed address, a master that is a member already, and one that is not at that address.
+func (b *Backend) checkNewPeer(st adminapi.Status, req adminapi.AddPeerRequest) error {
+	if !isHostPort(req.Address) {
 		return badRequest("invalid address %q; use the host:port of the new master from its --cluster list",
 			req.Address)
 	}
-	for _, p := range st.Quorum.Peers {
-		switch same := p.NodeID == req.NodeID; {
-		case !p.Member:
-		case same && p.Voter:
-			return refused("%s is already a voter, at %s", p.NodeID, p.Address)
-		case same && !req.Voter:
-			return refused("%s is already a non-voter, at %s", p.NodeID, p.Address)
-		case !same && p.Address == req.Address:
-			return refused("%s belongs to member %s; remove it first with raftctl peers remove %[2]s",
-				p.Address, p.NodeID)
-		}
+	known := peerByID(st, req.NodeID)
+	if known.Voter {
+		return refused("%s is already a voter, at %s", known.NodeID, known.Address)
+	}
+	if known.Member && !req.Voter {
+		return refused("%s is already a non-voter, at %s", known.NodeID, known.Address)
+	}
+	if err := b.cfg.Node.Status().CheckAddPeer(req.NodeID, req.Address, req.Voter); err != nil {
+		return membershipError("add peer", err)
 	}
 	for _, p := range st.Quorum.Peers {
+		if p.Member {
+			continue
+		}
+		atAddress := p.Address == req.Address
 		switch {
-		case p.Member:
-		case p.Address != req.Address:
-			if p.NodeID == req.NodeID {
-				return refused("%s is at %s, not at %s", p.NodeID, p.Address, req.Address)
-			}
-		case !p.Reachable:
+		case !atAddress && p.NodeID == req.NodeID:
+			return refused("%s is at %s, not at %s", p.NodeID, p.Address, req.Address)
+		case atAddress && !p.Reachable:
 			return refused("%s is unreachable (%s); start the master there first", p.Address, p.Problem)
-		case p.NodeID != req.NodeID:
+		case atAddress && p.NodeID != req.NodeID:
 			return refused("the master at %s is %s, not %s", p.Address, p.NodeID, req.NodeID)
 		}
 	}
 	return nil
+}
+
+func isHostPort(address string) bool {
+	host, port, err := net.SplitHostPort(address)
+	if err != nil || host == "" || strings.ContainsAny(host, " \t\r\n@/,") {
+		return false
+	}
+	n, err := strconv.ParseUint(port, 10, 16)
+	return err == nil && n != 0
 }
 
 // awaitCaughtUp waits until the new member can be promoted.
@@ -206,10 +217,11 @@ func (b *Backend) awaitCaughtUp(ctx context.Context, nodeID string, timeout time
 				nodeID, err)
 			return apiErr
 		}
-		if err = checkPromotable(peerByID(st, nodeID)); err == nil {
+		err = checkPromotable(peerByID(st, nodeID))
+		if err == nil {
 			return nil
 		}
-		if !pause(ctx) {
+		if !wait.Sleep(ctx, pollInterval) {
 			return adminapi.Errorf(adminapi.CodeTimeout,
 				"%s joined as a non-voter but did not catch up within %v: %v; "+
 					"run raftctl peers promote %[1]s later, or raftctl peers remove %[1]s", nodeID, timeout, err)
@@ -229,7 +241,7 @@ func checkPromotable(p adminapi.Peer) error {
 	case p.Lag == adminapi.Unknown:
 		return errors.New("no entries acknowledged yet")
 	case !p.InSync():
-		return fmt.Errorf("%d entries behind: %s", p.Lag, cmp.Or(p.OutOfSync, p.Problem))
+		return fmt.Errorf("%d entries behind: %s", p.Lag, syncProblem(p))
 	}
 	return nil
 }
@@ -253,14 +265,18 @@ func (b *Backend) PromotePeer(
 	if err := checkPromotable(p); err != nil {
 		return out, refused("cannot promote %s yet: %v", req.Peer, err)
 	}
+	if err := b.cfg.Node.Status().CheckAddPeer(p.NodeID, p.Address, true); err != nil {
+		return out, membershipError("promote "+p.NodeID, err)
+	}
 	p.Voter = true
-	if out = planChange(st, p, req.DryRun); req.DryRun {
+	out = planChange(st, p, req.DryRun)
+	if req.DryRun {
 		return out, nil
 	}
 	return out, membershipError("promote "+p.NodeID, b.cfg.Node.AddPeer(ctx, p.NodeID, p.Address, true))
 }
 
-// RemovePeer implements masterui.Leadership. It repeats the node's safety rules so that a dry run can apply them.
+// RemovePeer implements masterui.Leadership.
 func (b *Backend) RemovePeer(ctx context.Context, req adminapi.RemovePeerRequest) (out adminapi.PeerChange, err error) {
 	st, unlock, err := b.beginChange(ctx, req.DryRun)
 	defer unlock()
@@ -281,18 +297,10 @@ func (b *Backend) RemovePeer(ctx context.Context, req adminapi.RemovePeerRequest
 		}
 		out.After = adminapi.NewVotes(st.Quorum.Voters-1, healthy)
 	}
-	switch {
-	case p.Voter && st.Quorum.Voters == 1:
-		return out, refused("%s is the only voter", req.Peer)
-	case p.Self && !req.Force:
-		return out, refused("%s is the leader; run raftctl transfer-leadership first", req.Peer)
-	case p.Voter && st.Quorum.Voters == 2 && !req.Force:
-		return out, refused("a single voter would remain, with the only copy of the state; " +
-			"add another master first, or pass --force")
-	case p.Voter && out.After.Tolerance < 0 && !req.Force:
-		return out, refused("the cluster would lose its quorum: %d of the %d remaining voters are in sync, %d needed",
-			out.After.Reachable, out.After.Voters, out.After.Needed)
-	case req.DryRun:
+	if err := b.cfg.Node.Status().CheckRemovePeer(p.NodeID, req.Force); err != nil {
+		return out, membershipError("remove "+p.NodeID, err)
+	}
+	if req.DryRun {
 		return out, nil
 	}
 	return out, membershipError("remove "+p.NodeID, b.cfg.Node.RemovePeer(ctx, p.NodeID, req.Force))
@@ -319,6 +327,8 @@ func membershipError(operation string, err error) error {
 	switch {
 	case err == nil:
 		return nil
+	case errors.Is(err, node.ErrInvalidNodeID):
+		code = adminapi.CodeBadRequest
 	case errors.Is(err, node.ErrUnsafe), errors.Is(err, node.ErrProtocolVersion):
 		code = adminapi.CodeRefused
 	case errors.Is(err, node.ErrUnknownPeer):

@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/cluster/master/node"
+	"raftmaster/cluster/testing/eventually"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
 )
@@ -195,6 +197,10 @@ func TestRemovePeer(t *testing.T) {
 		{"a voter that is not in sync does not count", "n2", false, func(s *node.Status) {
 			s.Peers[0].OutOfSync = "behind"
 		}, adminapi.CodeRefused, "1 of the 2 remaining voters", ""},
+		{"a non-voter, while the voters in sync are no majority", "n4", false, func(s *node.Status) {
+			s.Peers[0].OutOfSync, s.Peers[2].OutOfSync = "behind", "behind"
+			s.Peers = append(s.Peers, node.Peer{NodeID: "n4", Address: "d:7077", Member: true})
+		}, adminapi.CodeRefused, "1 of the 3 remaining voters", ""},
 		{"forced", "n2", true, makeUnreachable, "", "", "remove n2 true"},
 		{"the only voter", "n1", true, func(s *node.Status) {
 			s.Peers = s.Peers[1:2]
@@ -217,6 +223,70 @@ func TestRemovePeer(t *testing.T) {
 		}
 	}
 }
+
+// With a real node, a dry run changes nothing and has the same result as the change itself.
+func TestDryRunAgreesWithChange(t *testing.T) {
+	const self, other = "127.0.0.1:1", "127.0.0.1:2"
+	n, err := node.Start(node.Config{
+		Cluster: []string{self}, Self: self, DataDir: t.TempDir(), Logger: hclog.NewNullLogger(),
+		Fatal: func(err error) { t.Error(err) },
+	}, node.Hooks{
+		Applied: func([]fsm.Applied) {}, ProposeFailed: func(fsm.Command, error) {}, Restored: func(fsm.View) {},
+		Elected: func(uint64) {}, Deposed: func(uint64) {},
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer n.Kill()
+	eventually.True(t, "leadership", n.LeaseValid)
+	b := newBackend(newNode(), leader.Status{})
+	b.cfg.Node = impatientNode{n}
+
+	type change func(dryRun bool) (adminapi.PeerChange, error)
+	add := func(id, address string) change {
+		return func(dryRun bool) (adminapi.PeerChange, error) {
+			return b.AddPeer(t.Context(), adminapi.AddPeerRequest{NodeID: id, Address: address, DryRun: dryRun})
+		}
+	}
+	remove := func(name string, force bool) change {
+		return func(dryRun bool) (adminapi.PeerChange, error) {
+			return b.RemovePeer(t.Context(), adminapi.RemovePeerRequest{Peer: name, Force: force, DryRun: dryRun})
+		}
+	}
+	for _, step := range []struct {
+		name   string
+		change change
+		code   string
+	}{
+		{"add an invalid ID", add("a b", other), adminapi.CodeBadRequest},
+		{"add at the leader's address", add("n2", self), adminapi.CodeRefused},
+		{"add the leader as a non-voter", add(n.NodeID(), self), adminapi.CodeRefused},
+		{"add a non-voter", add("n2", other), ""},
+		{"add at its address", add("n3", other), adminapi.CodeRefused},
+		{"remove the only voter", remove(self, true), adminapi.CodeRefused},
+		{"remove the non-voter", remove("n2", false), ""},
+		{"remove it again", remove("n2", false), adminapi.CodeNotFound},
+	} {
+		before := n.MemberAddresses()
+		planned, dryErr := step.change(true)
+		if diff := cmp.Diff(before, n.MemberAddresses()); diff != "" {
+			t.Fatalf("%s: the dry run changed the members:\n%s", step.name, diff)
+		}
+		done, err := step.change(false)
+		planned.DryRun = false
+		if planned != done || adminapi.ErrorCode(dryErr) != adminapi.ErrorCode(err) {
+			t.Errorf("%s: dry run %+v, %v; change %+v, %v", step.name, planned, dryErr, done, err)
+		}
+		if adminapi.ErrorCode(err) != step.code {
+			t.Errorf("%s: %v, want code %q", step.name, err, step.code)
+		}
+	}
+}
+
+// impatientNode does not wait for masters that will never start.
+type impatientNode struct{ *node.Node }
+
+func (impatientNode) AwaitPeer(context.Context, string, string) {}
 
 func TestPromotePeer(t *testing.T) {
 	nonVoter := node.Peer{NodeID: "n4", Address: "d:7077", Member: true, Connected: true, MatchIndex: 101}

@@ -14,8 +14,12 @@ const selfProbeTimeout = time.Second
 // checkAddressIsFree returns an error if this node is a member and advertises the address of another one.
 func (n *Node) checkAddressIsFree() error {
 	members := n.members()
+	self := members.find(n.nodeID)
+	if self.ID == "" {
+		return nil
+	}
 	for _, s := range members.without(n.nodeID) {
-		if self := members.find(n.nodeID); self.ID != "" && string(s.Address) == n.cfg.Self {
+		if string(s.Address) == n.cfg.Self {
 			return fmt.Errorf("%w: %s belongs to member %s, but %s holds member %s, which the cluster knows as %s; "+
 				"correct --host, --advertise-host, --port or --data-dir; if the masters have exchanged addresses, "+
 				"stop them all and run raftctl recover --peers", ErrWrongAddress, n.cfg.Self, s.ID, n.cfg.DataDir,
@@ -28,9 +32,13 @@ func (n *Node) checkAddressIsFree() error {
 // checkAddress is like checkAddressIsFree. It also returns an error if this node advertises a new address, but is
 // reached only at the recorded one. If neither reaches it, as behind some NATs, the new address is accepted.
 func (n *Node) checkAddress() error {
-	recorded := string(n.members().find(n.nodeID).Address)
-	if err := n.checkAddressIsFree(); err != nil || recorded == "" || recorded == n.cfg.Self || n.moveChecked.Load() {
+	if err := n.checkAddressIsFree(); err != nil {
 		return err
+	}
+	recorded := string(n.members().find(n.nodeID).Address)
+	moved := recorded != "" && recorded != n.cfg.Self
+	if !moved || n.moveChecked.Load() {
+		return nil
 	}
 	reachesSelf := func(address string) bool {
 		for range 2 { // a short pause of this process can fail one probe

@@ -53,3 +53,10 @@ func BenchmarkProposeMany(b *testing.B) {
 	}
 	b.ReportMetric(float64(b.N)/b.Elapsed().Seconds(), "commands/s")
 }
+
+func BenchmarkSnakeCase(b *testing.B) {
+	key := []string{"raftmaster", "raft", "replication", "appendEntries", "rpc"}
+	for b.Loop() {
+		snakeCase(key)
+	}
+}

@@ -15,7 +15,8 @@ const bootstrapLogInterval = 2 * time.Second
 
 // resumeBootstrap bootstraps a cluster of one, or finishes a bootstrap that a crash interrupted.
 func (n *Node) resumeBootstrap() error {
-	switch id := n.store.Identity(); {
+	id := n.store.Identity()
+	switch {
 	case id.ClusterID == "" && len(n.cfg.Cluster) == 1:
 		return n.bootstrap(raftstore.NewID(), []raftstore.Server{{ID: n.nodeID, Address: n.cfg.Self}})
 	case len(id.Bootstrap) > 0 && !n.instance.Load().hadState:
@@ -57,8 +58,10 @@ func (n *Node) awaitBootstrap() {
 			return len(waiting) == 0 && n.cfg.Self == n.cfg.Cluster[0]
 		})
 		cancel()
+		if n.ClusterID() != "" || n.stopping() {
+			return
+		}
 		switch {
-		case n.ClusterID() != "" || n.stopping():
 		case ready:
 			if err := n.bootstrap(raftstore.NewID(), servers); err != nil {
 				n.halt(err)
@@ -76,7 +79,8 @@ func (n *Node) awaitBootstrap() {
 // bootstrapServers returns the initial configuration, and the masters that are not ready with the reason for each.
 func (n *Node) bootstrapServers() (servers []raftstore.Server, waiting []string) {
 	for _, addr := range n.cfg.Cluster {
-		switch p := n.peers.get(addr); {
+		p := n.peers.get(addr)
+		switch {
 		case addr == n.cfg.Self:
 			servers = append(servers, raftstore.Server{ID: n.nodeID, Address: addr})
 		case p.conn == nil:

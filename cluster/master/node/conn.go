@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"net"
@@ -27,7 +26,8 @@ const (
 	maxRaftConnsPerNode  = 64
 )
 
-// connections dials and accepts the connections between masters.
+// connections dials and accepts the connections between masters. It holds the Node, because it hands each incoming
+// connection to another part.
 type connections struct {
 	n       *Node
 	network raftnet.Network
@@ -59,19 +59,25 @@ func newConnections(n *Node) *connections {
 
 // ServeConn takes ownership of an incoming connection from another master. It does not block.
 func (n *Node) ServeConn(tcp net.Conn) {
-	if raw, ok := n.conns.handshakes.Admit(tcp); ok && !n.spawn(func() { n.conns.serve(raw) }) {
+	raw, ok := n.conns.handshakes.Admit(tcp)
+	if !ok {
+		return
+	}
+	if !n.spawn(func() { n.conns.serve(raw) }) {
 		_ = raw.Close() // the node is stopping
 	}
 }
 
 func (cs *connections) serve(raw *limit.Conn) {
 	n := cs.n
-	defer context.AfterFunc(n.ctx, func() { _ = raw.Close() })()
+	stop := context.AfterFunc(n.ctx, func() { _ = raw.Close() })
+	defer stop()
 	c, remote, err := cs.network.Accept(raw, n.admission.respond)
 	if err != nil {
 		// Several masters may share a host, and the port differs with every dial.
-		if peer := limit.RemoteIP(raw) + " (" + remote.Address + ")"; cs.logStranger(peer, err) ||
-			cs.logFailure(peer, err) {
+		peer := limit.RemoteIP(raw) + " (" + remote.Address + ")"
+		refused := cs.logStranger(peer, err) || cs.logFailure(peer, err)
+		if refused {
 			cs.refused.Add(1)
 		}
 		return
@@ -105,19 +111,21 @@ func (cs *connections) dialFor(client string, kind raftnet.Kind, target, address
 	ctx, cancel := context.WithTimeout(cs.n.ctx, timeout)
 	defer cancel()
 	local := cs.n.hello()
-	local.Kind, local.Target, local.Client = kind, target, client
+	local.Kind = kind
+	local.Target = target
+	local.Client = client
 	c, remote, err := cs.network.Dial(ctx, address, local)
-	if err == nil {
-		if refusal := checkResponse(local, remote, address); refusal != nil {
-			c, err = nil, errors.Join(refusal, c.Close())
-		}
-	}
 	if err != nil {
 		cs.logFailure(address, err)
-	} else {
-		cs.n.lease.setTimeout(raft.ServerID(remote.NodeID), remote.FailoverTimeout)
+		return nil, remote, err
 	}
-	return c, remote, err
+	if refusal := checkResponse(local, remote, address); refusal != nil {
+		err := errors.Join(refusal, c.Close())
+		cs.logFailure(address, err)
+		return nil, remote, err
+	}
+	cs.n.lease.setTimeout(raft.ServerID(remote.NodeID), remote.FailoverTimeout)
+	return c, remote, nil
 }
 
 func (cs *connections) dialRaft(id, address string, timeout time.Duration) (net.Conn, error) {
@@ -141,14 +149,19 @@ func (cs *connections) logStranger(peer string, err error) bool {
 	if !errors.Is(err, raftnet.ErrAuthentication) || code == raftnet.RefusedCertificate {
 		return false
 	}
+	reason := string(code)
+	if reason == "" {
+		reason = err.Error()
+	}
 	cs.n.throttle.Logger(cs.n.log, "stranger "+peer).Warn("unauthenticated connection to the cluster port refused",
-		"remote", peer, "reason", cmp.Or(string(code), err.Error()))
+		"remote", peer, "reason", reason)
 	return true
 }
 
 // logFailure logs a failed handshake, at most once a minute per peer and code, and reports whether it was a refusal.
 func (cs *connections) logFailure(peer string, err error) (refused bool) {
-	n, code := cs.n, raftnet.CodeOf(err)
+	n := cs.n
+	code := raftnet.CodeOf(err)
 	switch {
 	case code != "" || errors.Is(err, raftnet.ErrAuthentication):
 		level := hclog.Error
@@ -172,9 +185,8 @@ func (n *Node) hello() raftnet.Hello {
 		ClusterID: n.ClusterID(), NodeID: n.nodeID, BootID: n.bootID, Address: n.cfg.Self, Cluster: n.cfg.Cluster,
 		WebURL: n.cfg.WebURL, RESTURL: n.cfg.RESTURL, Release: n.cfg.Version, Disk: n.disk.health(),
 		MaxVersion: uint8(n.cfg.Faults.maxVersion), ClusterVersion: uint8(n.View().ProtocolVersion()),
-		FailoverTimeout: n.cfg.FailoverTimeout,
+		FailoverTimeout: n.cfg.FailoverTimeout, SettingsHash: n.settings.hash,
 	}
-	h.SettingsHash = n.settings.hash
 	h.TransferTo, _ = n.transfers.target.Load().(string)
 	if n.instance.Load() != nil { // Raft can dial before startRaft has returned
 		h.LeaderID, _ = n.Leader()

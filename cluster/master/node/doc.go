@@ -1,5 +1,6 @@
 // Package node runs one Raft node of a master: bootstrap, membership, leadership with a lease, fast failover, disk
-// health and offline recovery. It is the only package that uses hashicorp/raft's API directly.
+// health and offline recovery. It is the only package that uses hashicorp/raft's API directly. docs/RAFT.md lists what it
+// assumes about that library, and how to upgrade it.
 //
 // # Guarantees
 //
@@ -14,7 +15,8 @@
 // # Parts
 //
 // Node ties together parts that each own their state and, where needed, one lock. No part holds its lock while it
-// calls another.
+// calls another. All parts share an env, and most read the clusterState. A part's fields name whatever else it uses,
+// and assemble.go connects them. Only the watcher and connections hold the Node, because they dispatch to the others.
 //
 //	proposer     queues commands for Raft and reports failures, in order
 //	fsmAdapter   applies committed entries to the fsm.Machine
@@ -22,13 +24,15 @@
 //	transfers    runs leadership transfers
 //	failover     starts an election as soon as the leader's process has exited
 //	silence      starts an election as soon as the leader has been silent for the failover timeout
+//	connections  dials and accepts the connections between masters
 //	watcher      keeps a watch connection to each peer and records its state in the peerTable
 //	admission    decides which peers may connect, and raises the alarms about them and their settings
 //	progress     decides which members are in sync, and reports that to the peers
 //	stallMonitor gives up leadership if entries are not committed, and raises the alarms about followers
 //	outageLog    warns about members that are down, in place of Raft's own lines
-//	guards       validates incoming requests and works around known faults of hashicorp/raft
+//	workarounds  validates incoming requests and works around known faults of hashicorp/raft
 //	diskMonitor  reports disk faults and moves leadership away from a faulty disk
+//	compactor    limits the size of the log in bytes
 //	digests      compares the state of the replicas
 //
 // # Goroutines

@@ -43,18 +43,24 @@ func DumpLog(dataDir string, from, to uint64, log hclog.Logger, visit func(LogEn
 // readLog calls visit for a range of entries. If damage is not nil, only the entry's index is reliable.
 func readLog(store *raftstore.Store, from, to uint64, visit func(l *raft.Log, damage error) error) error {
 	first, last, err := store.Bounds()
+	if err != nil {
+		return err
+	}
 	if to == 0 || to > last {
 		to = last
 	}
-	for i := max(first, from, 1); i <= to && err == nil; i++ {
+	for i := max(first, from, 1); i <= to; i++ {
 		var l raft.Log
-		// A missing entry is covered by a snapshot, unless the store was opened without verifying it.
-		if damage := store.Logs().GetLog(i, &l); !errors.Is(damage, raft.ErrLogNotFound) {
-			l.Index = i
-			err = visit(&l, damage)
+		damage := store.Logs().GetLog(i, &l)
+		if errors.Is(damage, raft.ErrLogNotFound) {
+			continue // covered by a snapshot, unless the store was opened without verifying it
+		}
+		l.Index = i
+		if err := visit(&l, damage); err != nil {
+			return err
 		}
 	}
-	return err
+	return nil
 }
 
 func describeEntry(l *raft.Log, damage error) LogEntry {
@@ -71,7 +77,10 @@ func describeEntry(l *raft.Log, damage error) LogEntry {
 			break
 		}
 		meta := cmd.Header()
-		e.Command, e.RequestID, e.NowMillis, e.Detail = fsm.TypeOf(cmd).String(), meta.RequestID, meta.NowMillis, cmd
+		e.Command = fsm.TypeOf(cmd).String()
+		e.RequestID = meta.RequestID
+		e.NowMillis = meta.NowMillis
+		e.Detail = cmd
 	case raft.LogConfiguration:
 		e.Detail = raft.DecodeConfiguration(l.Data).Servers
 	}

@@ -26,6 +26,8 @@ var (
 	ErrStopped = errors.New("node is stopped")
 	// ErrUnknownPeer means that no member has the given node ID or address.
 	ErrUnknownPeer = errors.New("no such master")
+	// ErrInvalidNodeID means that a string cannot be a node ID.
+	ErrInvalidNodeID = errors.New("invalid node ID")
 	// ErrProtocolVersion means that a master, named in the text, does not support the required protocol version.
 	ErrProtocolVersion = errors.New("not every master is upgraded")
 	// ErrUnsafe means that the operation could lose data or the quorum. The text has the reason.

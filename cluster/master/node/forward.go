@@ -33,14 +33,23 @@ func (n *Node) DialLeader(ctx context.Context, kind raftnet.Kind, client string)
 	if err != nil { // dialFor has logged it
 		return nil
 	}
-	if err = c.SetDeadline(time.Now().Add(leaderDialTimeout)); err == nil {
-		_, err = io.ReadFull(c, make([]byte, 1))
-	}
-	if err != nil || c.SetDeadline(time.Time{}) != nil {
+	if err := awaitAcceptance(c); err != nil {
+		n.log.Debug("leader did not accept a forwarded request", "leader", address, "error", err)
 		_ = c.Close() // nothing was written after the handshake
 		return nil
 	}
 	return c
+}
+
+// awaitAcceptance reads the byte with which the leader accepts a forwarding connection.
+func awaitAcceptance(c net.Conn) error {
+	if err := c.SetDeadline(time.Now().Add(leaderDialTimeout)); err != nil {
+		return err
+	}
+	if _, err := io.ReadFull(c, make([]byte, 1)); err != nil {
+		return err
+	}
+	return c.SetDeadline(time.Time{})
 }
 
 // serveForwarded passes a member's connection from DialLeader to Config.Forwarded, and closes it.

@@ -139,14 +139,16 @@ func applyEntries(machine *fsm.Machine, entries []fsm.Entry) (results []fsm.Resu
 			err = fmt.Errorf("%w %d: panic: %v; %s", ErrBadEntry, index, cause, raftstore.DiscardHint(index))
 			return
 		}
-		for i := 0; i < len(entries) && err == nil; i++ {
-			if entries[i].Index > machine.View().Index() {
-				_, err = applyEntries(machine, entries[i:i+1])
+		for i, e := range entries {
+			if e.Index <= machine.View().Index() {
+				continue
+			}
+			_, err = applyEntries(machine, entries[i:i+1])
+			if err != nil {
+				return
 			}
 		}
-		if err == nil {
-			panic(cause) // no single entry causes it
-		}
+		panic(cause) // no single entry causes it
 	}()
 	return machine.ApplyBatch(entries), nil
 }

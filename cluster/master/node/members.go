@@ -2,9 +2,7 @@ package node
 
 import (
 	"context"
-	"fmt"
 	"slices"
-	"strings"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -13,7 +11,6 @@ import (
 )
 
 const (
-	maxNodeIDLength = 64
 	// awaitPeerTimeout is how long AwaitPeer redials, every awaitPeerInterval.
 	awaitPeerTimeout  = 2 * time.Second
 	awaitPeerInterval = 20 * time.Millisecond
@@ -76,7 +73,8 @@ func (n *Node) AwaitPeer(ctx context.Context, nodeID, address string) {
 	defer cancel()
 	for {
 		p := n.peers.get(address)
-		if p.addr == "" || p.conn != nil && p.closedSince.IsZero() && p.hello.NodeID == nodeID {
+		connected := p.conn != nil && p.closedSince.IsZero() && p.hello.NodeID == nodeID
+		if connected || p.addr == "" {
 			return
 		}
 		signal(p.redial)
@@ -87,33 +85,15 @@ func (n *Node) AwaitPeer(ctx context.Context, nodeID, address string) {
 }
 
 // AddPeer adds a voter or, if voter is false, a learner, which receives the log but does not vote. Adding a learner as
-// a voter promotes it, and adding a member under a new address moves it. Only the leader can add peers.
+// a voter promotes it, and adding a member under a new address moves it. Only the leader can add peers, and only
+// those that pass Status.CheckAddPeer.
 func (n *Node) AddPeer(ctx context.Context, nodeID, address string, voter bool) error {
 	in, err := n.leading()
 	if err != nil {
 		return err
 	}
-	if nodeID == "" || len(nodeID) > maxNodeIDLength || strings.ContainsAny(nodeID, "@ \t\n") {
-		return unsafef("invalid node ID %q", nodeID)
-	}
-	members := n.members()
-	for _, s := range members.without(nodeID) {
-		if string(s.Address) == address {
-			return unsafef("%s belongs to member %s; remove that member first", address, s.ID)
-		}
-	}
-	if !voter && members.voters().has(nodeID) {
-		return unsafef("%s is already a voter", address)
-	}
-	p := n.peers.get(address)
-	if other := p.otherCluster(n.ClusterID()); other != "" {
-		return unsafef("%s belongs to cluster %s and would never respond; start it with an empty data directory and "+
-			"add its new node ID", address, other)
-	}
-	if p.response.NodeID == nodeID {
-		if refusal := checkVersion(p.response, uint8(n.View().ProtocolVersion())); refusal != nil {
-			return fmt.Errorf("%w: %w", ErrProtocolVersion, refusal)
-		}
+	if err := n.membership().CheckAddPeer(nodeID, address, voter); err != nil {
+		return err
 	}
 	add := in.raft.AddNonvoter
 	if voter {
@@ -122,8 +102,7 @@ func (n *Node) AddPeer(ctx context.Context, nodeID, address string, voter bool) 
 	return n.changeMembers(ctx, in, add(raft.ServerID(nodeID), raft.ServerAddress(address), 0, enqueueTimeout(ctx)))
 }
 
-// RemovePeer removes a member. Unless force is set, it refuses to remove the leader, the last voter but one, or a
-// member without which the voters in sync would not be a majority. Only the leader can remove peers.
+// RemovePeer removes a member. Only the leader can remove peers, and only those that pass Status.CheckRemovePeer.
 func (n *Node) RemovePeer(ctx context.Context, nodeID string, force bool) error {
 	in, err := n.leading()
 	if err != nil {
@@ -132,27 +111,15 @@ func (n *Node) RemovePeer(ctx context.Context, nodeID string, force bool) error 
 	if !force {
 		n.Check(ctx)
 	}
-	members, progress := n.members(), n.progress.assess()
-	remaining, alive := members.voters().without(nodeID), 0
-	for _, s := range remaining {
-		if progress.inSync(s.ID) {
-			alive++
-		}
-	}
-	switch {
-	case !members.has(nodeID):
-		return fmt.Errorf("%w: %q", ErrUnknownPeer, nodeID)
-	case len(remaining) == 0:
-		return unsafef("%s is the only voter", n.addressOf(members.find(nodeID)))
-	case nodeID == n.nodeID && !force:
-		return unsafef("%s is the leader; transfer leadership first", n.cfg.Self)
-	case len(remaining) == 1 && members.voters().has(nodeID) && !force:
-		return unsafef("a single voter would remain, with the only copy of the state")
-	case alive <= len(remaining)/2 && !force:
-		return unsafef("only %d of the %d remaining voters are in sync, so the cluster would lose its quorum",
-			alive, len(remaining))
+	if err := n.membership().CheckRemovePeer(nodeID, force); err != nil {
+		return err
 	}
 	return n.changeMembers(ctx, in, in.raft.RemoveServer(raft.ServerID(nodeID), 0, enqueueTimeout(ctx)))
+}
+
+// membership returns the part of Status that the rules for changes use. Unlike Status, it does not wait for the disk.
+func (n *Node) membership() Status {
+	return Status{NodeID: n.nodeID, Peers: n.peerStatus(n.progress.assess(), n.raft().LastIndex())}
 }
 
 // changeMembers waits for a configuration change and applies it to the lease and the watcher.

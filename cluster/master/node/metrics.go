@@ -2,8 +2,6 @@ package node
 
 import (
 	"fmt"
-	"regexp"
-	"strings"
 
 	metrics "github.com/hashicorp/go-metrics/compat"
 	prom "github.com/hashicorp/go-metrics/compat/prometheus"
@@ -16,13 +14,13 @@ import (
 func RegisterMetrics(reg prometheus.Registerer) error {
 	// Gauges must not expire: one that has not changed for a minute is still correct.
 	sink, err := prom.NewPrometheusSinkFrom(prom.PrometheusOpts{Registerer: reg, Expiration: 0})
-	if err == nil {
-		conf := metrics.DefaultConfig("raftmaster")
-		conf.EnableHostname = false
-		conf.EnableRuntimeMetrics = false // client_golang has its own
-		_, err = metrics.NewGlobal(conf, renamingSink{sink})
-	}
 	if err != nil {
+		return fmt.Errorf("register Raft metrics: %w", err)
+	}
+	conf := metrics.DefaultConfig("raftmaster")
+	conf.EnableHostname = false
+	conf.EnableRuntimeMetrics = false // client_golang has its own
+	if _, err := metrics.NewGlobal(conf, renamingSink{sink}); err != nil {
 		return fmt.Errorf("register Raft metrics: %w", err)
 	}
 	return nil
@@ -33,19 +31,37 @@ func RegisterMetrics(reg prometheus.Registerer) error {
 type renamingSink struct{ metrics.MetricSink }
 
 func (s renamingSink) SetGaugeWithLabels(key []string, value float32, labels []metrics.Label) {
-	s.MetricSink.SetGaugeWithLabels(snakeCase(key), value, labels)
+	s.MetricSink.SetGaugeWithLabels([]string{snakeCase(key)}, value, labels)
 }
 
 func (s renamingSink) IncrCounterWithLabels(key []string, value float32, labels []metrics.Label) {
-	s.MetricSink.IncrCounterWithLabels(append(snakeCase(key), "total"), value, labels)
+	s.MetricSink.IncrCounterWithLabels([]string{snakeCase(key), "total"}, value, labels)
 }
 
 func (s renamingSink) AddSampleWithLabels(key []string, value float32, labels []metrics.Label) {
-	s.MetricSink.AddSampleWithLabels(snakeCase(key), value, labels)
+	s.MetricSink.AddSampleWithLabels([]string{snakeCase(key)}, value, labels)
 }
 
-var upperCase = regexp.MustCompile(`[A-Z]+`)
-
-func snakeCase(key []string) []string {
-	return []string{strings.ToLower(upperCase.ReplaceAllString(strings.Join(key, "_"), "_$0"))}
+// snakeCase joins the parts of a key with underscores, starts a new word at each run of capitals, and lowers those. It
+// runs for every sample, several times per commit.
+func snakeCase(key []string) string {
+	name := make([]byte, 0, 128) // on the stack
+	for i, part := range key {
+		if i > 0 {
+			name = append(name, '_')
+		}
+		inCapitals := false
+		for _, c := range []byte(part) {
+			capital := 'A' <= c && c <= 'Z'
+			if capital && !inCapitals {
+				name = append(name, '_')
+			}
+			if capital {
+				c += 'a' - 'A'
+			}
+			name = append(name, c)
+			inCapitals = capital
+		}
+	}
+	return string(name)
 }

@@ -144,6 +144,20 @@ func TestRaftMetricsReachPrometheus(t *testing.T) {
 	})
 }
 
+func TestSnakeCase(t *testing.T) {
+	for key, want := range map[string]string{
+		"raftmaster.raft.commitTime":                    "raftmaster_raft_commit_time",
+		"raftmaster.raft.replication.appendEntries.rpc": "raftmaster_raft_replication_append_entries_rpc",
+		"raftmaster.raft.leader.oldestLogAge":           "raftmaster_raft_leader_oldest_log_age",
+		"raftmaster.raft.transition.heartbeat_timeout":  "raftmaster_raft_transition_heartbeat_timeout",
+		"raftmaster.raft.net.getRPCType":                "raftmaster_raft_net_get_rpctype",
+	} {
+		if got := snakeCase(strings.Split(key, ".")); got != want {
+			t.Errorf("snakeCase(%s) = %s, want %s", key, got, want)
+		}
+	}
+}
+
 func TestStatusReportsClosedPort(t *testing.T) {
 	t.Parallel()
 	c := startAll(t, 3, nil)

@@ -3,6 +3,7 @@ package node
 import (
 	"cmp"
 	"context"
+	"fmt"
 	"slices"
 	"sync"
 	"time"
@@ -46,10 +47,28 @@ func (p *peer) otherCluster(own string) string {
 	return p.response.ClusterID
 }
 
+// checkJoin returns an error if the master that responded to the last dial could not join the cluster.
+func (p *peer) checkJoin(local raftnet.Hello) error {
+	if p.response.NodeID == "" {
+		return nil
+	}
+	if other := p.otherCluster(local.ClusterID); other != "" {
+		return unsafef("%s belongs to cluster %s and would never respond; start it with an empty data directory and "+
+			"add its new node ID", p.addr, other)
+	}
+	if refusal := checkVersion(p.response, local.ClusterVersion); refusal != nil {
+		return fmt.Errorf("%w: %w", ErrProtocolVersion, refusal)
+	}
+	return nil
+}
+
 // reportIsRecent reports whether the peer's reports arrive in time.
 func (p *peer) reportIsRecent() bool {
-	return p.conn != nil && p.report != nil && time.Since(p.heardAt) < pingInterval+syncWindow &&
-		(p.queriedAt.IsZero() || time.Since(p.queriedAt) < overdueAfter)
+	if p.conn == nil || p.report == nil {
+		return false
+	}
+	overdue := !p.queriedAt.IsZero() && time.Since(p.queriedAt) >= overdueAfter
+	return !overdue && time.Since(p.heardAt) < pingInterval+syncWindow
 }
 
 // problem describes why the peer is unreachable or unhealthy, if it is.
@@ -114,15 +133,22 @@ func (t *peerTable) connect(addr string, c *watchConn, inContact bool) (err erro
 				continue
 			}
 			boot := old.hello.BootID
-			running := old.conn != nil || inContact && old.exitedBoot != boot && old.goodbyeBoot != boot
+			ended := old.exitedBoot == boot || old.goodbyeBoot == boot
+			running := old.conn != nil || inContact && !ended
 			if running && boot != c.remote.BootID { // the same boot ID is one process under two names
 				err = duplicateNodeID(c.remote.NodeID, old.addr, addr)
 				return
 			}
 			old.hello = raftnet.Hello{}
 		}
-		p.conn, p.hello, p.settings, p.err = c, c.remote, nil, nil
-		p.report, p.connectedAt, p.heardAt, p.queriedAt = nil, time.Now(), time.Now(), time.Time{}
+		p.conn = c
+		p.hello = c.remote
+		p.settings = nil
+		p.err = nil
+		p.report = nil
+		p.connectedAt = time.Now()
+		p.heardAt = p.connectedAt
+		p.queriedAt = time.Time{}
 		if p.exitedBoot == c.remote.BootID {
 			p.exitedBoot = ""
 		}

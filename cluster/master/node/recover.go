@@ -1,7 +1,6 @@
 package node
 
 import (
-	"cmp"
 	"context"
 	"errors"
 	"fmt"
@@ -117,7 +116,8 @@ func Recover(ctx context.Context, o RecoverOptions) (report RecoverReport, err e
 		}
 	}()
 	id := store.Identity()
-	report.NodeID, report.ClusterID = id.NodeID, id.ClusterID
+	report.NodeID = id.NodeID
+	report.ClusterID = id.ClusterID
 	machine, err := report.replay(store, o.DiscardFrom)
 	if err != nil {
 		return report, err
@@ -138,38 +138,48 @@ func Recover(ctx context.Context, o RecoverOptions) (report RecoverReport, err e
 		// The lost voters may have committed launches that this log lacks.
 		machine = report.rewind(machine.View())
 	}
-	view, cut := machine.View(), ""
+	view := machine.View()
 	report.Digest = view.Digest().String()
-	report.Workers, report.Active = count(view.Workers), count(view.ActiveApplications)
+	report.Workers = count(view.Workers)
+	report.Active = count(view.ActiveApplications)
 	report.Drivers = count(view.Drivers)
+	var cut string
 	if o.DiscardFrom != 0 {
 		cut = fmt.Sprintf("%d-%d-%s", report.lastTerm, report.LastIndex, report.Digest)
 	}
 	report.ClusterAfter = id.AfterRecovery(nodeIDs(report.After), report.LastIndex, cut).ClusterID
-	if err := report.checkClusterIsDown(ctx, o); err != nil || o.DryRun {
+	if err := report.checkClusterIsDown(ctx, o); err != nil {
 		return report, err
 	}
+	if o.DryRun {
+		return report, nil
+	}
+	report.Backup, err = backUp(o.DataDir, o.BackupDir, time.Now())
+	if err != nil {
+		return report, err
+	}
+	return report, report.rewrite(store, machine, o.DiscardFrom, cut)
+}
 
-	if report.Backup, err = backUp(o.DataDir, o.BackupDir, time.Now()); err != nil {
-		return report, err
-	}
+// rewrite replaces the content of the data directory with a snapshot of the recovered state.
+func (r *RecoverReport) rewrite(store *raftstore.Store, machine *fsm.Machine, discardFrom uint64, cut string) error {
 	if err := store.EnableWrites(); err != nil {
-		return report, err
+		return err
 	}
 	// The new ID is saved first. After a crash in between, the node is cut off from the old voters and cannot lead.
-	if err := store.MarkRecovered(nodeIDs(report.After), report.LastIndex, cut); err != nil {
-		return report, err
+	if err := store.MarkRecovered(nodeIDs(r.After), r.LastIndex, cut); err != nil {
+		return err
 	}
 	// Discarded entries go before the snapshot is written, or they would be applied to it after a crash.
-	if o.DiscardFrom != 0 {
-		if err := store.TruncateFrom(o.DiscardFrom); err != nil {
-			return report, err
+	if discardFrom != 0 {
+		if err := store.TruncateFrom(discardFrom); err != nil {
+			return err
 		}
 	}
-	if err := writeSnapshot(store, machine, report.LastIndex, report.lastTerm, report.After); err != nil {
-		return report, err
+	if err := writeSnapshot(store, machine, r.LastIndex, r.lastTerm, r.After); err != nil {
+		return err
 	}
-	return report, store.TruncateFrom(1)
+	return store.TruncateFrom(1)
 }
 
 // writeSnapshot saves a state as the snapshot at index, with the given voters.
@@ -210,17 +220,15 @@ func (r *RecoverReport) replay(store *raftstore.Store, discardFrom uint64) (*fsm
 		return nil, err
 	}
 	if snap.ID != "" {
-		_, state, err := store.Snapshots().Open(snap.ID)
-		if err == nil {
-			err = errors.Join(replica.Restore(state), state.Close())
-		}
-		if err != nil {
+		if err := loadSnapshot(store, snap.ID, replica); err != nil {
 			return nil, fmt.Errorf("read snapshot %s in %s: %w", snap.ID, store.Dir(), err)
 		}
 	}
-	machine, servers := replica.machine.Load(), snap.Configuration.Servers
+	machine := replica.machine.Load()
+	servers := snap.Configuration.Servers
 	// New entries must follow the state even if the snapshot's label is older.
-	r.LastIndex, r.lastTerm = max(snap.Index, machine.View().Index()), max(snap.Term, machine.View().Term())
+	r.LastIndex = max(snap.Index, machine.View().Index())
+	r.lastTerm = max(snap.Term, machine.View().Term())
 	if discardFrom != 0 && discardFrom <= r.LastIndex {
 		if done := store.Identity().Recovery; done != nil && done.Cut != "" && done.LastIndex == discardFrom {
 			return machine, r.repeatDiscard(store, discardFrom, servers)
@@ -233,14 +241,16 @@ func (r *RecoverReport) replay(store *raftstore.Store, discardFrom uint64) (*fsm
 		if damage == nil && l.Type == raft.LogConfiguration {
 			servers = raft.DecodeConfiguration(l.Data).Servers
 		}
-		if l.Index <= r.LastIndex || discardFrom != 0 && l.Index >= discardFrom {
+		discarded := discardFrom != 0 && l.Index >= discardFrom
+		if discarded || l.Index <= r.LastIndex {
 			return nil
 		}
 		r.LastIndex, r.lastTerm = l.Index, l.Term
-		if damage == nil {
-			replica.Apply(l)
+		if damage != nil {
+			return damage
 		}
-		return cmp.Or(damage, replica.err())
+		replica.Apply(l)
+		return replica.err()
 	})
 	r.setOldMembers(servers)
 	switch {
@@ -260,14 +270,26 @@ func (r *RecoverReport) replay(store *raftstore.Store, discardFrom uint64) (*fsm
 	return r.rewind(machine.View()), nil
 }
 
+func loadSnapshot(store *raftstore.Store, id string, replica *fsmAdapter) error {
+	_, state, err := store.Snapshots().Open(id)
+	if err != nil {
+		return err
+	}
+	err = replica.Restore(state)
+	return errors.Join(err, state.Close())
+}
+
 // repeatDiscard fills in the report if the snapshot already reflects the discard at index. The state must not be
 // rewound again, and later entries belong to the recovered cluster. Work remains only if the earlier run was
 // interrupted before it removed the entries that precede its snapshot.
 func (r *RecoverReport) repeatDiscard(store *raftstore.Store, index uint64, servers []raft.Server) error {
 	r.setOldMembers(servers)
 	last, err := store.Logs().LastIndex()
+	if err != nil {
+		return err
+	}
 	r.AlreadyDiscarded = r.LastIndex > index || last == 0 || last >= index
-	return err
+	return nil
 }
 
 func (r *RecoverReport) setOldMembers(servers []raft.Server) {
@@ -281,7 +303,8 @@ func (r *RecoverReport) setOldMembers(servers []raft.Server) {
 
 // rewind rewinds the state at r.LastIndex and records the drivers that end as a result.
 func (r *RecoverReport) rewind(before fsm.View) *fsm.Machine {
-	machine, kept := fsm.Rewind(before, r.LastIndex, r.lastTerm), map[string]bool{}
+	machine := fsm.Rewind(before, r.LastIndex, r.lastTerm)
+	kept := make(map[string]bool)
 	for d := range machine.View().Drivers {
 		kept[d.ID] = true
 	}
@@ -308,7 +331,10 @@ func (r *RecoverReport) chooseMembers(o RecoverOptions) error {
 		})
 	}
 	if len(o.Members) == 0 {
-		address := cmp.Or(o.Address, addressIn(r.Before, r.NodeID))
+		address := o.Address
+		if address == "" {
+			address = addressIn(r.Before, r.NodeID)
+		}
 		if address == "" {
 			return unsafef("this node, %s, is not in the old configuration; specify its address", r.NodeID)
 		}
@@ -330,20 +356,22 @@ func (r *RecoverReport) chooseMembers(o RecoverOptions) error {
 
 // checkClusterIsDown probes the other members at their old and new addresses. Unless o.Force is set, it fails if one of
 // them knows a leader or might, or if enough voters respond to elect one alongside the recovered cluster.
-func (r *RecoverReport) checkClusterIsDown(ctx context.Context, o RecoverOptions) (err error) {
+func (r *RecoverReport) checkClusterIsDown(ctx context.Context, o RecoverOptions) error {
 	self := addressIn(r.After, r.NodeID)
 	var network raftnet.Network
 	if o.TLSAt != nil {
-		if network.TLS, err = o.TLSAt(self); err != nil {
+		security, err := o.TLSAt(self)
+		if err != nil {
 			return err
 		}
+		network.TLS = security
 	}
 	// The address must not be that of a running master, but its host must match the certificate.
 	local := raftnet.Hello{ClusterID: r.ClusterID, NodeID: r.NodeID, Address: net.JoinHostPort(hostOf(self), "0")}
 	running := map[string]bool{r.NodeID: true}
 	for _, m := range slices.Concat(r.Before, r.After) {
-		if m.NodeID == r.NodeID || slices.Contains(r.Reachable, m.Address) ||
-			slices.Contains(r.Unreachable, m.Address) {
+		probed := slices.Contains(r.Reachable, m.Address) || slices.Contains(r.Unreachable, m.Address)
+		if probed || m.NodeID == r.NodeID {
 			continue
 		}
 		remote, err := probeOffline(ctx, network, m.Address, local)
@@ -355,13 +383,16 @@ func (r *RecoverReport) checkClusterIsDown(ctx context.Context, o RecoverOptions
 		}
 		if raftstore.SameOrigin(remote.ClusterID, r.ClusterID) { // even if it refused, because this node was removed
 			r.Reachable = append(r.Reachable, m.Address)
-			running[remote.NodeID] = running[remote.NodeID] || err == nil
+			if err == nil {
+				running[remote.NodeID] = true
+			}
 		} else {
 			r.Unreachable = append(r.Unreachable, m.Address)
 		}
 	}
 	alive := len(slices.DeleteFunc(slices.Clone(r.oldVoters), func(id string) bool { return !running[id] }))
-	if len(r.Reachable) > 0 && alive > len(r.oldVoters)/2 && !o.Force && !r.keepsVoters() {
+	canElect := len(r.Reachable) > 0 && alive > len(r.oldVoters)/2
+	if canElect && !o.Force && !r.keepsVoters() {
 		return unsafef("%s responded, so with this master %d of %d voters are available and can elect a leader; start "+
 			"this master instead", strings.Join(r.Reachable, ", "), alive, len(r.oldVoters))
 	}
@@ -396,6 +427,7 @@ func probeOffline(ctx context.Context, network raftnet.Network, address string, 
 ) (raftnet.Hello, error) {
 	ctx, cancel := context.WithTimeout(ctx, offlineProbeTimeout)
 	defer cancel()
-	local.BootID, local.MaxVersion = raftstore.NewID(), uint8(fsm.CurrentProtocolVersion)
+	local.BootID = raftstore.NewID()
+	local.MaxVersion = uint8(fsm.CurrentProtocolVersion)
 	return network.Probe(ctx, address, local)
 }

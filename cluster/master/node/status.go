@@ -94,6 +94,8 @@ type Peer struct {
 	// PartitionedFrom is the address of a voter that this one cannot exchange entries with, although both are in sync.
 	// The voters for which both fields are empty all reach each other.
 	PartitionedFrom string
+	// CannotJoin is set if the master at this address belongs to another cluster, or its release is too old.
+	CannotJoin error
 
 	// LastContact is the time since the last message from the peer. It is negative if there was none, and 0 for this
 	// node.
@@ -122,7 +124,8 @@ func (s raftStats) lastEntry() (index, term uint64) {
 
 // Status needs neither a leader nor a quorum. It blocks for at most a second, even if the disk hangs.
 func (n *Node) Status() Status {
-	r, progress := n.raft(), n.progress.assess()
+	r := n.raft()
+	progress := n.progress.assess()
 	stats := raftStats(r.Stats())
 	st := Status{
 		NodeID: n.nodeID, ClusterID: n.ClusterID(), BootID: n.bootID, Address: n.cfg.Self, Role: n.role(),
@@ -181,12 +184,16 @@ func peerFromHello(addr string, h raftnet.Hello) Peer {
 
 // peerStatus merges the peer table with the Raft configuration.
 func (n *Node) peerStatus(progress *assessment, lastIndex uint64) []Peer {
-	self := peerFromHello(n.cfg.Self, n.hello())
-	self.Connected, self.LastContact = true, 0
+	local := n.hello()
+	self := peerFromHello(n.cfg.Self, local)
+	self.Connected = true
+	self.LastContact = 0
 	peers := []Peer{self}
 	for _, p := range n.peers.list() {
 		status := peerFromHello(p.addr, p.hello)
-		status.Connected, status.Problem = p.conn != nil, p.problem()
+		status.Connected = p.conn != nil
+		status.Problem = p.problem()
+		status.CannotJoin = p.checkJoin(local)
 		if !p.closedSince.IsZero() {
 			status.ClosedFor = time.Since(p.closedSince)
 		}
@@ -198,15 +205,22 @@ func (n *Node) peerStatus(progress *assessment, lastIndex uint64) []Peer {
 	members := n.members()
 	for _, s := range members {
 		id, addr := string(s.ID), n.addressOf(s)
-		i := slices.IndexFunc(peers, func(p Peer) bool { return p.Address == addr && cmp.Or(p.NodeID, id) == id })
+		i := slices.IndexFunc(peers, func(p Peer) bool {
+			return p.Address == addr && (p.NodeID == id || p.NodeID == "")
+		})
 		if i < 0 { // another node has taken the member's address, or it has not been dialed yet
-			i, peers = len(peers), append(peers, Peer{Address: addr, LastContact: -1})
+			i = len(peers)
+			peers = append(peers, Peer{Address: addr, LastContact: -1})
 		}
 		p := &peers[i]
-		p.NodeID, p.Member, p.Voter = id, true, s.Suffrage == raft.Voter
-		if !progress.inSync(s.ID) {
-			p.OutOfSync = cmp.Or(progress.verdicts[id].reason, "joined a moment ago")
-		} else if other := progress.partitioned[id]; other != "" {
+		p.NodeID = id
+		p.Member = true
+		p.Voter = s.Suffrage == raft.Voter
+		p.OutOfSync = "joined a moment ago"
+		if v, assessed := progress.verdicts[id]; assessed {
+			p.OutOfSync = v.reason
+		}
+		if other := progress.partitioned[id]; other != "" {
 			p.PartitionedFrom = n.addressOf(members.find(other))
 		}
 		if !progress.leading {

@@ -37,7 +37,8 @@ type watchConn struct {
 func (c *watchConn) send(m raftnet.WatchMessage) {
 	c.writeMu.Lock()
 	defer c.writeMu.Unlock()
-	if c.conn.SetWriteDeadline(time.Now().Add(watchWriteTimeout)) != nil || raftnet.WriteWatch(c.conn, m) != nil {
+	_ = c.conn.SetWriteDeadline(time.Now().Add(watchWriteTimeout)) // a closed connection also fails the write
+	if err := raftnet.WriteWatch(c.conn, m); err != nil {
 		_ = c.conn.Close()
 	}
 }
@@ -75,6 +76,8 @@ func (c *watchConn) run(ctx context.Context, ping func() *raftnet.Report, handle
 
 // watcher keeps a watch connection to every other master, and serves theirs. Raft connects a follower only to the
 // leader. Watch connections let every master see the state of all others, and notice at once when a process exits.
+//
+// It holds the Node, because it passes each message to another part.
 type watcher struct {
 	n          *Node
 	announceMu sync.Mutex // keeps announcements in order
@@ -99,14 +102,16 @@ func (w *watcher) keepConnected(addr string) {
 	for delay := minRedialDelay; !n.stopping(); delay = min(2*delay, maxRedialDelay) {
 		c, err := w.dial(addr, watchDialTimeout)
 		for c != nil {
-			c, delay = w.follow(addr, c), minRedialDelay
+			c = w.follow(addr, c)
+			delay = minRedialDelay
 		}
 		isMember := slices.ContainsFunc(n.members(), func(s raft.Server) bool {
 			return string(s.Address) == addr || n.addressOf(s) == addr
 		})
 		// A copy of a member is watched for as long as it runs, to keep its alarm raised.
 		isCopy := raftnet.CodeOf(err) == raftnet.RefusedDuplicateID
-		if err != nil && !isMember && !isCopy && !slices.Contains(n.cfg.Cluster, addr) {
+		wanted := isMember || isCopy || slices.Contains(n.cfg.Cluster, addr)
+		if err != nil && !wanted {
 			n.peers.remove(addr)
 			return
 		}
@@ -119,20 +124,33 @@ func (w *watcher) keepConnected(addr string) {
 }
 
 // dial opens a watch connection and records the result in the peer table.
-func (w *watcher) dial(addr string, timeout time.Duration) (c *watchConn, err error) {
+func (w *watcher) dial(addr string, timeout time.Duration) (*watchConn, error) {
 	n := w.n
 	conn, remote, err := n.conns.dial(raftnet.KindWatch, "", addr, timeout)
-	if err == nil {
-		c = &watchConn{conn: conn, remote: remote}
-		inContact := n.raft().State() == raft.Leader && n.lease.inContact(raft.ServerID(remote.NodeID), n.now())
-		if err = n.peers.connect(addr, c, inContact); err != nil {
-			c, err = nil, errors.Join(err, conn.Close())
-		}
+	if err != nil {
+		w.recordDial(addr, remote, err)
+		return nil, err
 	}
-	removed := raftnet.CodeOf(err) == raftnet.RefusedNotMember && remote.ClusterID != "" &&
-		remote.ClusterID == n.ClusterID()
+	c := &watchConn{conn: conn, remote: remote}
+	inContact := n.raft().State() == raft.Leader && n.lease.inContact(raft.ServerID(remote.NodeID), n.now())
+	if err := n.peers.connect(addr, c, inContact); err != nil {
+		err = errors.Join(err, conn.Close())
+		w.recordDial(addr, remote, err)
+		return nil, err
+	}
+	w.recordDial(addr, remote, nil)
+	return c, nil
+}
+
+// recordDial records the result of a dial. remote is the zero value if the peer did not respond.
+func (w *watcher) recordDial(addr string, remote raftnet.Hello, err error) {
+	n := w.n
+	sameCluster := remote.ClusterID != "" && remote.ClusterID == n.ClusterID()
+	removed := sameCluster && raftnet.CodeOf(err) == raftnet.RefusedNotMember
 	n.peers.update(addr, func(p *peer) {
-		p.dialed, p.response, p.err = true, remote, err
+		p.dialed = true
+		p.response = remote
+		p.err = err
 		if removed {
 			p.removalNotice = time.Now()
 		}
@@ -143,13 +161,13 @@ func (w *watcher) dial(addr string, timeout time.Duration) (c *watchConn, err er
 		}
 	})
 	n.admission.observeCluster(remote.ClusterID)
-	return c, err
 }
 
 // follow reads a dialed connection until it closes. If the peer was the leader, it starts the failover, which may
 // return the next connection.
 func (w *watcher) follow(addr string, c *watchConn) *watchConn {
-	n, id := w.n, c.remote.NodeID
+	n := w.n
+	id := c.remote.NodeID
 	n.emit(EventPeerBack, addr, "reconnected")
 	err := c.run(n.ctx, func() *raftnet.Report { return nil }, func(m raftnet.WatchMessage) {
 		w.handleDialed(addr, c.remote, m)
@@ -157,7 +175,8 @@ func (w *watcher) follow(addr string, c *watchConn) *watchConn {
 	state := n.failover.observe() // first, to learn which node led when the connection closed
 	var orderly bool
 	n.peers.update(addr, func(p *peer) {
-		p.conn, p.err = nil, fmt.Errorf("watch connection lost: %w", err)
+		p.conn = nil
+		p.err = fmt.Errorf("watch connection lost: %w", err)
 		orderly = p.goodbyeBoot == c.remote.BootID
 	})
 	if n.stopping() {
@@ -181,19 +200,25 @@ func (w *watcher) handleDialed(addr string, from raftnet.Hello, m raftnet.WatchM
 	switch {
 	case m.Update != nil && m.Update.NodeID == from.NodeID && m.Update.BootID == from.BootID:
 		// A fault of the leader's disk is the reason for the election that is about to follow.
-		previous, problem := n.peers.get(addr).hello.Disk.Problem, m.Update.Disk.Problem
+		previous := n.peers.get(addr).hello.Disk.Problem
+		problem := m.Update.Disk.Problem
 		if leader, _ := n.Leader(); leader == from.NodeID && previous == "" && problem != "" {
 			n.emit(EventFailover, addr, "the leader "+addr+" reported: "+problem)
 		}
 		n.peers.update(addr, func(p *peer) {
-			if p.response = *m.Update; p.hello.NodeID != "" { // empty if the node is known under another address
+			p.response = *m.Update
+			if p.hello.NodeID != "" { // empty if the node is known under another address
 				p.hello = *m.Update
 			}
 		})
 	case m.Settings != nil:
 		n.peers.update(addr, func(p *peer) { p.settings = m.Settings })
 	case m.Report != nil:
-		n.peers.update(addr, func(p *peer) { p.report, p.heardAt, p.queriedAt = m.Report, time.Now(), time.Time{} })
+		n.peers.update(addr, func(p *peer) {
+			p.report = m.Report
+			p.heardAt = time.Now()
+			p.queriedAt = time.Time{}
+		})
 		signal(n.progress.changed)
 	case m.Goodbye:
 		n.log.Info("peer is shutting down", "address", addr)
@@ -209,7 +234,8 @@ func (w *watcher) handleDialed(addr string, from raftnet.Hello, m raftnet.WatchM
 
 // serve runs an accepted connection until it closes.
 func (w *watcher) serve(c *watchConn) {
-	n, from := w.n, c.remote
+	n := w.n
+	from := c.remote
 	c.pingNow = make(chan struct{}, 1)
 	signal(c.pingNow)
 	w.mu.Lock()
@@ -225,23 +251,29 @@ func (w *watcher) serve(c *watchConn) {
 		w.watch(from.Address) // a member may have moved to an address that is not in the list
 	}
 	signal(n.peers.get(from.Address).redial)
-	err := c.run(n.ctx, n.progress.report.Load, func(m raftnet.WatchMessage) {
-		switch {
-		case m.ReportQuery:
-			signal(c.pingNow)
-		case m.LeaderQuery != nil:
-			c.send(raftnet.WatchMessage{LeaderReport: n.failover.report(*m.LeaderQuery)})
-		case !n.members().has(from.NodeID) || n.admission.isDuplicate(from.NodeID, from.Address):
-		case m.Campaign != 0:
-			n.failover.sawCampaign(m.Campaign)
-		case m.Digest != nil:
-			n.digests.receive(from.NodeID, *m.Digest)
-		}
-	})
+	err := c.run(n.ctx, n.progress.report.Load, func(m raftnet.WatchMessage) { w.handleAccepted(c, m) })
 	w.mu.Lock()
 	delete(w.accepted, c)
 	w.mu.Unlock()
 	n.log.Debug("incoming watch connection closed", "node_id", from.NodeID, "error", err)
+}
+
+// handleAccepted handles a message on a connection that this node accepted. Any peer may ask, but only the campaigns
+// and digests of members count.
+func (w *watcher) handleAccepted(c *watchConn, m raftnet.WatchMessage) {
+	n := w.n
+	from := c.remote
+	isMember := n.members().has(from.NodeID) && !n.admission.isDuplicate(from.NodeID, from.Address)
+	switch {
+	case m.ReportQuery:
+		signal(c.pingNow)
+	case m.LeaderQuery != nil:
+		c.send(raftnet.WatchMessage{LeaderReport: n.failover.report(*m.LeaderQuery)})
+	case m.Campaign != 0 && isMember:
+		n.failover.sawCampaign(m.Campaign)
+	case m.Digest != nil && isMember:
+		n.digests.receive(from.NodeID, *m.Digest)
+	}
 }
 
 // send sends a message on the connection that this node dialed to a peer. It is dropped if there is none.

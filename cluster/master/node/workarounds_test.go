@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"strconv"
 	"sync"
 	"sync/atomic"
 	"testing"
@@ -382,4 +383,44 @@ func TestWithoutStaleLeaderWorkaroundElectionsFail(t *testing.T) {
 		}
 		return preVotes.Load() >= 2
 	})
+}
+
+// After a restart, Raft would vote at once, although the leader's lease may rest on its last acknowledgement.
+func TestRestartedVoterDoesNotVoteAtOnce(t *testing.T) {
+	t.Parallel()
+	m := startAll(t, 1, nil).members[0]
+	m.kill()
+	var clock atomic.Int64
+	m.edit = func(cfg *Config) { cfg.Faults.bootTime = func() time.Duration { return time.Duration(clock.Load()) } }
+	m.start()
+	inspect := func(request any) error { return m.node.workarounds.inspect(m.node.instance.Load(), request) }
+	requests := []any{&raft.RequestVoteRequest{}, &raft.RequestPreVoteRequest{}}
+	for _, request := range requests {
+		if err := inspect(request); !errors.Is(err, errJustStarted) {
+			t.Errorf("%T right after the start: %v, want errJustStarted", request, err)
+		}
+	}
+	if err := inspect(&raft.RequestVoteRequest{LeadershipTransfer: true}); err != nil {
+		t.Errorf("a vote for the target of a transfer: %v", err)
+	}
+	clock.Add(int64(m.node.cfg.FailoverTimeout))
+	for _, request := range requests {
+		if err := inspect(request); err != nil {
+			t.Errorf("%T after one failover timeout: %v", request, err)
+		}
+	}
+}
+
+// raftStats reads a figure that Raft has dropped or reformatted as 0.
+func TestRaftStatsHaveTheFiguresInUse(t *testing.T) {
+	t.Parallel()
+	stats := startAll(t, 1, nil).members[0].node.raft().Stats()
+	for _, key := range []string{
+		"commit_index", "applied_index", "fsm_pending",
+		"last_log_index", "last_log_term", "last_snapshot_index", "last_snapshot_term",
+	} {
+		if _, err := strconv.ParseUint(stats[key], 10, 64); err != nil {
+			t.Errorf("%s: %v", key, err)
+		}
+	}
 }
