@@ -348,3 +348,43 @@ func TestRequestVoteRetriesDeadConnection(t *testing.T) {
 		t.Errorf("the vote request was not retried: %v", err)
 	}
 }
+
+// Raft sends heartbeats until its replication to a follower has ended, even if it no longer leads.
+func TestFormerLeaderSendsNoHeartbeats(t *testing.T) {
+	var leading atomic.Bool
+	a := newEndpoint(t, "a", func(cfg *TransportConfig) {
+		cfg.Replicating = func(raft.ServerID, uint64) bool { return leading.Load() }
+	})
+	b := newEndpoint(t, "b")
+	b.respond(t, func(any) any { return &raft.AppendEntriesResponse{Success: true} })
+	heartbeat := func() error {
+		return a.trans.AppendEntries("b", raft.ServerAddress(b.addr), &raft.AppendEntriesRequest{Term: 1},
+			&raft.AppendEntriesResponse{})
+	}
+	leading.Store(true)
+	if err := heartbeat(); err != nil {
+		t.Fatal(err)
+	}
+	leading.Store(false)
+	if err := heartbeat(); !errors.Is(err, errNotReplicating) {
+		t.Errorf("heartbeat after stepping down: %v, want errNotReplicating", err)
+	}
+}
+
+// Raft's shutdown waits for its RPCs, which raft.NetworkTransport.Close leaves running.
+func TestCloseEndsPendingRPC(t *testing.T) {
+	patient := func(cfg *TransportConfig) { cfg.Timeout = time.Hour }
+	a, b := newEndpoint(t, "a", patient), newEndpoint(t, "b", patient)
+	done := make(chan error, 1)
+	go func() {
+		done <- a.trans.RequestVote("b", raft.ServerAddress(b.addr), &raft.RequestVoteRequest{},
+			&raft.RequestVoteResponse{})
+	}()
+	<-b.trans.Consumer() // and never respond
+	if err := a.trans.Close(); err != nil {
+		t.Fatal(err)
+	}
+	if err := <-done; err == nil {
+		t.Error("the request succeeded without a response")
+	}
+}

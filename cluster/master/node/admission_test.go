@@ -285,7 +285,8 @@ func TestPeerAlarmIsDebounced(t *testing.T) {
 	m := startAll(t, 1, nil).members[0]
 	n := m.node
 	a := &admission{ // not driven by the node's own ticker
-		env: &n.env, cluster: &n.clusterState, store: n.store, watcher: n.watcher, settings: &n.settings, hello: n.hello,
+		env: &n.env, cluster: &n.clusterState, store: n.store, watcher: n.watcher, settings: &n.settings,
+		hello: n.hello,
 	}
 	m.node.peers.add("x:1")
 	m.node.peers.update("x:1", func(p *peer) { p.err = raftnet.ErrAuthentication })

@@ -3,7 +3,6 @@ package node
 import (
 	"archive/tar"
 	"bytes"
-	"cmp"
 	"compress/gzip"
 	"encoding/json"
 	"errors"
@@ -123,7 +122,10 @@ func writeFixture(t *testing.T, name string) {
 	}
 	run(fsm.RaiseProtocolVersion{Version: fsm.CurrentProtocolVersion})
 	var empty bytes.Buffer
-	if err := cmp.Or(m.node.Snapshot().Write(&empty), m.node.RestoreSnapshot(t.Context(), empty.Bytes())); err != nil {
+	if err := m.node.Snapshot().Write(&empty); err != nil {
+		t.Fatal(err)
+	}
+	if err := m.node.RestoreSnapshot(t.Context(), empty.Bytes()); err != nil {
 		t.Fatal(err)
 	}
 	run(fixtureRound(0)...)

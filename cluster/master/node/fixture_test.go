@@ -3,7 +3,6 @@ package node
 import (
 	"archive/tar"
 	"bytes"
-	"cmp"
 	"compress/gzip"
 	"encoding/json"
 	"errors"
@@ -47,8 +46,12 @@ func TestDataDirectoryFixtures(t *testing.T) {
 	commands, hasCurrentFormat := make(map[string]int), false
 	for _, file := range files {
 		var want fixture
-		if raw, err := os.ReadFile(file); cmp.Or(err, json.Unmarshal(raw, &want)) != nil {
-			t.Fatalf("%s cannot be read or decoded (%v)", file, err)
+		raw, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if err := json.Unmarshal(raw, &want); err != nil {
+			t.Fatalf("decode %s: %v", file, err)
 		}
 		maps.Copy(commands, want.Commands)
 		hasCurrentFormat = hasCurrentFormat || want.Format == raftstore.DataFormat

@@ -2,7 +2,6 @@ package node
 
 import (
 	"bytes"
-	"cmp"
 	"context"
 	"errors"
 	"flag"
@@ -382,8 +381,10 @@ func (c *cluster) transferTo(m *member) {
 		if n == m.node {
 			return nil
 		}
-		_, err := n.TransferLeadership(c.t.Context(), m.addr)
-		return cmp.Or(err, errors.New("not leading yet"))
+		if _, err := n.TransferLeadership(c.t.Context(), m.addr); err != nil {
+			return err
+		}
+		return errors.New("not leading yet")
 	})
 }
 

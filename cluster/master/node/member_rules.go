@@ -19,7 +19,8 @@ func (st Status) CheckAddPeer(nodeID, address string, voter bool) error {
 	}
 	for _, p := range st.Peers {
 		if p.Member && p.Address == address && p.NodeID != nodeID {
-			return unsafef("%s belongs to member %s; remove it first with raftctl peers remove %[2]s", address, p.NodeID)
+			return unsafef("%s belongs to member %s; remove it first with raftctl peers remove %[2]s",
+				address, p.NodeID)
 		}
 		if p.Voter && p.NodeID == nodeID && !voter {
 			return unsafef("%s is a voter, and cannot become a non-voter", nodeID)

@@ -69,7 +69,9 @@ func Start(cfg Config, hooks Hooks) (*Node, error) {
 		return nil, errors.Join(fmt.Errorf("open %s: %w", cfg.DataDir, err), store.Close())
 	}
 	n := &Node{
-		env:      env{cfg: cfg, nodeID: store.Identity().NodeID, bootID: raftstore.NewID(), log: cfg.Logger.Named("node")},
+		env: env{
+			cfg: cfg, nodeID: store.Identity().NodeID, bootID: raftstore.NewID(), log: cfg.Logger.Named("node"),
+		},
 		hooks:    hooks,
 		settings: newSharedSettings(cfg.Settings, cfg.SecuritySettings),
 		store:    store,

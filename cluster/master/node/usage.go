@@ -81,7 +81,9 @@ func (d *diskMonitor) addUsage(st *Status) {
 	st.FirstLogIndex = u.firstIndex
 	measured := u != diskUsage{} // the first reading may still be pending
 	if !measured || u.err != nil || overdue > usageAlarmAfter {
-		u.logBytes, u.snapshotBytes, u.freeBytes = -1, -1, -1
+		u.logBytes = -1
+		u.snapshotBytes = -1
+		u.freeBytes = -1
 	}
 	st.LogBytes = u.logBytes
 	st.SnapshotBytes = u.snapshotBytes

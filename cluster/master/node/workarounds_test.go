@@ -4,11 +4,13 @@ import (
 	"context"
 	"errors"
 	"strconv"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
 	"raftmaster/cluster/testing/eventually"
@@ -97,8 +99,8 @@ func TestSnapshotReplacesConflictingTail(t *testing.T) {
 	c.converge()
 }
 
-// Without the workaround, Raft 1.7.3 keeps the conflicting tail, and would vote as if it lacked the snapshot. If this test
-// fails after an upgrade of Raft, the workaround may no longer be needed.
+// Without the workaround, Raft 1.7.3 keeps the conflicting tail, and would vote as if it lacked the snapshot. If this
+// test fails after an upgrade of Raft, the workaround may no longer be needed.
 func TestWithoutSnapshotWorkaroundTailRemains(t *testing.T) {
 	t.Parallel()
 	c, old := divergedLeader(t, without(snapshotWorkaround), true)
@@ -422,5 +424,76 @@ func TestRaftStatsHaveTheFiguresInUse(t *testing.T) {
 		if _, err := strconv.ParseUint(stats[key], 10, 64); err != nil {
 			t.Errorf("%s: %v", key, err)
 		}
+	}
+}
+
+// recordingStableStore records the keys that Raft writes.
+type recordingStableStore struct {
+	raft.StableStore
+	keys []string
+}
+
+func (s *recordingStableStore) Set(key, value []byte) error {
+	s.keys = append(s.keys, string(key))
+	return s.StableStore.Set(key, value)
+}
+
+func (s *recordingStableStore) SetUint64(key []byte, value uint64) error {
+	s.keys = append(s.keys, string(key))
+	return s.StableStore.SetUint64(key, value)
+}
+
+// Package raftstore holds back the first half of a vote until Raft writes the second.
+func TestRaftWritesVoteInKnownOrder(t *testing.T) {
+	t.Parallel()
+	config := (&Config{FailoverTimeout: minFailoverTimeout, Logger: hclog.NewNullLogger()}).raftConfig("a")
+	store, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+	_, transport := raft.NewInmemTransport("a")
+	voters := raft.Configuration{Servers: configuration("a")}
+	if err := raft.BootstrapCluster(config, store, store, snapshots, transport, voters); err != nil {
+		t.Fatal(err)
+	}
+	stable := &recordingStableStore{StableStore: store}
+	r, err := raft.NewRaft(config, &raft.MockFSM{}, store, stable, snapshots, transport)
+	if err != nil {
+		t.Fatal(err)
+	}
+	eventually.True(t, "the election", func() bool { return r.State() == raft.Leader })
+	if err := r.Shutdown().Error(); err != nil {
+		t.Fatal(err)
+	}
+	if got := strings.Join(stable.keys, " "); !strings.HasSuffix(got, "CurrentTerm LastVoteTerm LastVoteCand") {
+		t.Errorf("Raft wrote %s", got)
+	}
+}
+
+// raftLogger recognizes the errors about other masters by their keys.
+func TestUnreachablePeerCausesNoRaftErrors(t *testing.T) {
+	t.Parallel()
+	sink := &logSink{}
+	log := hclog.New(&hclog.LoggerOptions{Output: sink, Level: hclog.Debug})
+	config := (&Config{FailoverTimeout: minFailoverTimeout, Logger: log}).raftConfig("a")
+	store, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
+	_, transport := raft.NewInmemTransport("a")
+	if err := raft.BootstrapCluster(config, store, store, snapshots, transport,
+		raft.Configuration{Servers: configuration("a")}); err != nil {
+		t.Fatal(err)
+	}
+	r, err := raft.NewRaft(config, &raft.MockFSM{}, store, store, snapshots, transport)
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer func() { _ = r.Shutdown().Error() }()
+	eventually.True(t, "the election", func() bool { return r.State() == raft.Leader })
+	if err := r.AddNonvoter("b", "b", 0, 0).Error(); err != nil {
+		t.Fatal(err)
+	}
+	eventually.True(t, "replication to fail", func() bool {
+		return containsAll(sink.String(), "failed to heartbeat", "failed to appendEntries")
+	})
+	r.AddVoter("b", "b", 0, 0) // never commits, and costs the leader its majority
+	eventually.True(t, "an election to fail", func() bool { return containsAll(sink.String(), "requestVote RPC") })
+	if text := sink.String(); strings.Contains(text, "[ERROR]") {
+		t.Errorf("logged:\n%s", text)
 	}
 }
