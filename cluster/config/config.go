@@ -7,6 +7,7 @@ import (
 
 	"raftmaster/cluster/security/redact"
 	"raftmaster/fsm"
+	"raftmaster/transport/spark/rest"
 )
 
 // The defaults and limits that are needed outside the declaration of their setting.
@@ -16,7 +17,7 @@ const (
 	DefaultLogLevel  = "info"
 	// DefaultRESTBodyBytes is both the default and the maximum size of a REST request. The Raft log accepts
 	// descriptions of at most 512 KiB, so Spark's 100m would only let clients waste memory.
-	DefaultRESTBodyBytes = 4 << 20
+	DefaultRESTBodyBytes = rest.DefaultBodyBytes
 	// DefaultRedactionRegex matches the names whose values are hidden (spark.redaction.regex).
 	DefaultRedactionRegex = redact.DefaultNames
 	// MaxMessageBytes is the limit of the message decoder, and the default of spark.rpc.message.maxSize.

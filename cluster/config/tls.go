@@ -28,7 +28,7 @@ type ClusterTLS struct {
 
 // tlsSettings declares the TLS settings of a master.
 func (c *Config) tlsSettings() []setting {
-	cluster, rest := &c.ClusterTLS, &c.RESTTLS
+	cluster, gateway := &c.ClusterTLS, &c.RESTTLS
 	mode := tlsSetting("cluster-tls-mode", field{ptr: (*tlsMode)(&cluster.Optional)},
 		"required (default), or optional while masters without a certificate remain")
 	mode.read = cluster.readMode
@@ -41,9 +41,9 @@ func (c *Config) tlsSettings() []setting {
 		mode,
 		tlsFile("web-tls-peer-ca", &c.PeerCA,
 			"PEM CA of the HTTPS pages of workers and applications (default: all configured CAs)"),
-		tlsFile("rest-tls-cert", &rest.Cert, "PEM certificate that enables HTTPS for the REST gateway"),
-		tlsFile("rest-tls-key", &rest.Key, "PEM key of --rest-tls-cert"),
-		tlsFile("rest-tls-client-ca", &rest.CA, "PEM CA; requires client certificates for the REST gateway"),
+		tlsFile("rest-tls-cert", &gateway.Cert, "PEM certificate that enables HTTPS for the REST gateway"),
+		tlsFile("rest-tls-key", &gateway.Key, "PEM key of --rest-tls-cert"),
+		tlsFile("rest-tls-client-ca", &gateway.CA, "PEM CA; requires client certificates for the REST gateway"),
 	}, webTLSSettings(&c.WebTLS)...)
 }
 

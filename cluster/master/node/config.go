@@ -17,8 +17,7 @@ import (
 )
 
 const (
-	defaultFailoverTimeout = 500 * time.Millisecond
-	minFailoverTimeout     = 50 * time.Millisecond
+	minFailoverTimeout = 50 * time.Millisecond
 
 	// A snapshot is taken after snapshotEntries entries, checked every snapshotInterval, or after snapshotBytes.
 	snapshotEntries  = 8192
@@ -42,7 +41,7 @@ type Config struct {
 	// DataDir is created if it does not exist. See package raftstore for its content.
 	DataDir string
 	// FailoverTimeout is Raft's heartbeat and election timeout. The smallest among the voters limits the lease. The
-	// default is 500ms and the minimum 50ms.
+	// minimum is 50ms.
 	FailoverTimeout time.Duration
 	// MaxHandshakes limits incoming connections that have not completed the handshake. The default is MaxHandshakes.
 	MaxHandshakes int
@@ -163,9 +162,6 @@ type Hooks struct {
 // withDefaults validates the configuration and fills in the defaults.
 func (c Config) withDefaults() (Config, error) {
 	c.Cluster = slices.Sorted(slices.Values(c.Cluster))
-	if c.FailoverTimeout == 0 {
-		c.FailoverTimeout = defaultFailoverTimeout
-	}
 	if c.MaxHandshakes == 0 {
 		c.MaxHandshakes = MaxHandshakes
 	}

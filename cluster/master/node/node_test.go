@@ -100,6 +100,7 @@ func TestStartRejectsLockedDirectory(t *testing.T) {
 	m := c.members[0]
 	_, err := Start(Config{
 		Cluster: []string{"x:1"}, Self: "x:1", DataDir: m.dir, Logger: m.config().Logger, Fatal: func(error) {},
+		FailoverTimeout: testTimeout,
 	}, m.hooks())
 	if !errors.Is(err, raftstore.ErrInUse) || !strings.Contains(err.Error(), m.dir) {
 		t.Errorf("second start on %s: %v", m.dir, err)

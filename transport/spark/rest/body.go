@@ -12,7 +12,8 @@ import (
 )
 
 const (
-	defaultBodyBytes = 4 << 20
+	// DefaultBodyBytes is the default of Options.MaxBodyBytes.
+	DefaultBodyBytes = 4 << 20
 	// maxBodiesTotal bounds the request bodies held at one time, beyond the firstBodyBytes of each.
 	// Decoding a body of very short strings takes up to twenty times its size.
 	maxBodiesTotal = 16 << 20

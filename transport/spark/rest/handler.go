@@ -65,7 +65,7 @@ func NewHandler(opts Options) *Handler {
 		panic("rest: Backend, Log, ClusterURL and SparkVersion are required")
 	}
 	if opts.MaxBodyBytes <= 0 {
-		opts.MaxBodyBytes = defaultBodyBytes
+		opts.MaxBodyBytes = DefaultBodyBytes
 	}
 	return &Handler{opts: opts, bodies: limit.NewPool(maxBodiesTotal, maxBodiesPerIP)}
 }

@@ -301,7 +301,7 @@ func TestPerAddressBodyBudget(t *testing.T) {
 		h.ServeHTTP(w, r)
 		return w.Code
 	}
-	if code := send("192.0.2.1", minimal+strings.Repeat(" ", defaultBodyBytes-len(minimal))); code != 200 {
+	if code := send("192.0.2.1", minimal+strings.Repeat(" ", DefaultBodyBytes-len(minimal))); code != 200 {
 		t.Errorf("the largest body: %d", code)
 	}
 	held := h.bodies.Reserve("192.0.2.1", limit.Pinned, nil)
