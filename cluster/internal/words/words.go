@@ -17,7 +17,8 @@ var ErrOpen = errors.New("unterminated quote or trailing backslash")
 func Split(line string) ([]string, error) {
 	var words []string
 	var word strings.Builder
-	inWord, quote, escaped := false, rune(0), false
+	var quote rune // the open quotation mark, or 0
+	var inWord, escaped bool
 	for _, c := range line {
 		switch {
 		case escaped:

@@ -113,7 +113,9 @@ func (a *application) repeat(mean time.Duration, fn func()) {
 
 func (a *application) changeTargets() {
 	setTarget := func(p *profile, total int32) {
-		p.Total, p.set, p.acknowledged = total, true, false
+		p.Total = total
+		p.set = true
+		p.acknowledged = false
 		a.sendTargets()
 	}
 	setTarget(a.profiles[0], a.s.rng.Int32N(5))

@@ -220,8 +220,9 @@ func (c *checker) targetsRefused(a *application) {
 
 // mayRemove reports whether the master has a reason to remove the application of a running process.
 func (c *checker) mayRemove(a *application) bool {
-	return a.Unregistered || a.wasUndialable || a.killedByOperator || c.appFailed[a.ID] ||
-		c.longestOutage(a.process) >= minAppOutage
+	ended := a.Unregistered || a.killedByOperator || c.appFailed[a.ID]
+	seemedGone := a.wasUndialable || c.longestOutage(a.process) >= minAppOutage
+	return ended || seemedGone
 }
 
 // unreachable records that a peer is cut off for d from now.

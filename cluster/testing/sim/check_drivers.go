@@ -133,8 +133,11 @@ func checkTransition(from, to fsm.DriverState, cmd fsm.Command) error {
 	_, placed := cmd.(fsm.PlaceDrivers)
 	_, reconciled := cmd.(fsm.ReconcileWorker)
 	_, exited := cmd.(fsm.DriverChanged)
+	outcomeLearned := exited && to.Finished() && to != fsm.DriverStateRelaunching
+	if from == fsm.DriverStateUnknown && outcomeLearned {
+		return nil
+	}
 	switch {
-	case from == fsm.DriverStateUnknown && exited && to.Finished() && to != fsm.DriverStateRelaunching:
 	case exited && to == fsm.DriverStateRelaunching: // Spark's worker never gives up a driver.
 		return errors.New("relaunched although its worker is alive")
 	case from.Finished(),
@@ -176,7 +179,8 @@ func (c *checker) driversDropped(cmd fsm.Command, view fsm.View) {
 
 // driversPlaced checks the driver limit, the relaunch delays and the queue order.
 func (c *checker) driversPlaced(cmd fsm.PlaceDrivers, result fsm.PlaceDriversResult, view fsm.View) {
-	if running, limit := view.Totals().DriversRunning, c.s.opt.MaxDrivers; limit > 0 && running > limit {
+	running := view.Totals().DriversRunning
+	if limit := c.s.opt.MaxDrivers; limit > 0 && running > limit {
 		c.s.fail("%d running drivers exceed the limit of %d", running, limit)
 	}
 	rejected := map[string]bool{}
@@ -208,14 +212,16 @@ func fitsWhere(d, other *fsm.Driver) bool {
 	for _, r := range other.ResourceReqs {
 		available[r.Name] = r.Amount
 	}
-	return d.Cores <= other.Cores && d.MemoryMB <= other.MemoryMB &&
-		d.WireVersions == other.WireVersions && d.Release == other.Release &&
-		!slices.ContainsFunc(d.ResourceReqs, func(r fsm.ResourceAmount) bool { return r.Amount > available[r.Name] })
+	noLarger := d.Cores <= other.Cores && d.MemoryMB <= other.MemoryMB
+	sameRelease := d.WireVersions == other.WireVersions && d.Release == other.Release
+	exceeds := func(r fsm.ResourceAmount) bool { return r.Amount > available[r.Name] }
+	return noLarger && sameRelease && !slices.ContainsFunc(d.ResourceReqs, exceeds)
 }
 
 // driverLaunchSent checks that a launch is sent again only after the state has recorded the previous one as lost.
 func (c *checker) driverLaunchSent(m *masterNode, id string) {
-	switch r := c.drivers.byID[id]; {
+	r := c.drivers.byID[id]
+	switch {
 	case r == nil:
 		c.s.fail("%s launches the unknown driver %s", m.name, id)
 	case r.launchesSent > r.requeues:
@@ -232,7 +238,8 @@ func (c *checker) driverLaunchArrived(w *worker, id string) {
 		c.s.fail("%s receives a launch of the unknown driver %s", w.name, id)
 		return
 	}
-	if r.launchesArrived++; r.launchesArrived > 1 {
+	r.launchesArrived++
+	if r.launchesArrived > 1 {
 		c.s.fail("%s receives a duplicate launch of driver %s", w.name, id)
 	}
 }
@@ -246,12 +253,19 @@ func (c *checker) submissionAccepted(cl *client) {
 
 // driverStatus checks a leader's response to a status request.
 func (c *checker) driverStatus(id string, status *sparkmsg.DriverStatusResponse) {
-	r, last := c.drivers.byID[id], c.drivers.last(id)
-	switch {
-	case !status.Found && (!r.dropped || r.predecessor == "" && !last.state.Finished()):
-		c.s.fail("the leader does not know driver %s", id)
-	case status.Found && *status.State == sparkmsg.DriverUnknown && last.state.Finished(): // It may have been corrected.
-	case status.Found && fsm.DriverState(*status.State).Finished() && fsm.DriverState(*status.State) != last.state:
+	r := c.drivers.byID[id]
+	last := c.drivers.last(id)
+	if !status.Found {
+		mustBeKnown := !r.dropped || r.predecessor == "" && !last.state.Finished()
+		if mustBeKnown {
+			c.s.fail("the leader does not know driver %s", id)
+		}
+		return
+	}
+	if *status.State == sparkmsg.DriverUnknown && last.state.Finished() {
+		return // It may have been corrected.
+	}
+	if reported := fsm.DriverState(*status.State); reported.Finished() && reported != last.state {
 		c.s.fail("driver %s is %v but was reported as %v", id, last.state, *status.State)
 	}
 }
@@ -262,7 +276,9 @@ func (c *checker) driverKillAccepted(id string) { c.drivers.killAccepted[id] = t
 // driverKillRefused checks that the lineage has finished. After ClearCompleted, only its first ID, which the submitter
 // knows, and its last ID remain valid.
 func (c *checker) driverKillRefused(id, reason string) {
-	if r := c.drivers.byID[id]; (!r.dropped || r.predecessor == "") && !c.drivers.last(id).state.Finished() {
+	r := c.drivers.byID[id]
+	validID := !r.dropped || r.predecessor == ""
+	if validID && !c.drivers.last(id).state.Finished() {
 		c.s.fail("the kill of the unfinished driver %s was refused: %s", id, reason)
 	}
 }
@@ -270,12 +286,14 @@ func (c *checker) driverKillRefused(id, reason string) {
 // watchDuplicateDrivers periodically checks that the leader kills a second copy of a lineage once it can reach both.
 func (c *checker) watchDuplicateDrivers() {
 	const interval, limit = time.Second, 75 * time.Second
-	copies, duplicateFor := c.reachableCopies(), map[string]time.Duration{}
+	copies := c.reachableCopies()
+	duplicateFor := map[string]time.Duration{}
 	for _, id := range c.drivers.ids {
 		if copies[id] < 2 {
 			continue
 		}
-		if duplicateFor[id] = c.drivers.duplicateFor[id] + interval; duplicateFor[id] > limit {
+		duplicateFor[id] = c.drivers.duplicateFor[id] + interval
+		if duplicateFor[id] > limit {
 			c.s.fail("%d copies of %s have been running for %v", copies[id], id, duplicateFor[id])
 		}
 	}
@@ -291,7 +309,9 @@ func (c *checker) reachableCopies() map[string]int {
 		return copies
 	}
 	for _, w := range c.s.liveWorkers() {
-		if o := c.outages[w.process]; w.paused || !connectedTo(w.Master, m) || o != nil && c.s.now < o.to+outageGap {
+		o := c.outages[w.process]
+		recentOutage := o != nil && c.s.now < o.to+outageGap
+		if w.paused || !connectedTo(w.Master, m) || recentOutage {
 			continue
 		}
 		for _, d := range w.Drivers {

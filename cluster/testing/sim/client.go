@@ -94,7 +94,8 @@ func (c *client) submitTo(masters []sparkmsg.Address, noLeader func()) {
 	msg := &sparkmsg.RequestSubmitDriver{DriverDescription: desc}
 	sparkclient.AskMasters(c, masters, msg, func(msg sparkmsg.Message, err error) {
 		c.tracef("submission returned %s, %v", describe(msg), err)
-		switch r, ok := msg.(*sparkmsg.SubmitDriverResponse); {
+		r, ok := msg.(*sparkmsg.SubmitDriverResponse)
+		switch {
 		case err != nil:
 			noLeader()
 		case !ok || !r.Success || r.DriverID == nil:
@@ -136,7 +137,8 @@ func (s *Sim) submitREST() {
 }
 
 func (c *client) accepted(id string) {
-	c.driverID, c.finished = id, true
+	c.driverID = id
+	c.finished = true
 	c.s.check.submissionAccepted(c)
 }
 
@@ -165,11 +167,13 @@ func (c *client) requestKill() {
 	master, id := c.pickTarget()
 	c.tracef("kills %s", id)
 	sparkclient.AskMasters(c, master, &sparkmsg.RequestKillDriver{DriverID: id}, func(msg sparkmsg.Message, _ error) {
-		switch r, ok := msg.(*sparkmsg.KillDriverResponse); {
-		case !ok:
-		case r.Success:
+		r, ok := msg.(*sparkmsg.KillDriverResponse)
+		if !ok {
+			return
+		}
+		if r.Success {
 			c.s.check.driverKillAccepted(id)
-		default:
+		} else {
 			c.s.check.driverKillRefused(id, r.Message)
 		}
 	})

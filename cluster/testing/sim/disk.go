@@ -42,7 +42,8 @@ func (m *masterNode) restore(snapshot []byte, index int) {
 	}
 	m.machine, m.applied = machine, index
 	m.tracef("restores the snapshot at index %d", index)
-	view, want := machine.View(), m.s.check.digests[index-1]
+	view := machine.View()
+	want := m.s.check.digests[index-1]
 	if view.Digest() != want || fsm.RecomputeDigest(view) != want {
 		m.s.fail("%s has a different digest after restoring a snapshot at index %d", m.name, index)
 	}

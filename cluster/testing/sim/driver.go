@@ -15,13 +15,14 @@ func (w *worker) StartDriver(d *synthetic.Driver) {
 	s.check.workerCapacity(w)
 	fails := s.chance(s.opt.Load.FailStart) && !s.healed
 	w.after(s.between(5*time.Millisecond, 2*time.Second), func() {
-		switch {
-		case !d.Active():
-		case fails:
-			w.endDriver(d, sparkmsg.DriverError, &sparkmsg.Exception{Class: "java.io.IOException", Message: "no jar"})
-		default:
-			w.runDriver(d)
+		if !d.Active() {
+			return
 		}
+		if fails {
+			w.endDriver(d, sparkmsg.DriverError, &sparkmsg.Exception{Class: "java.io.IOException", Message: "no jar"})
+			return
+		}
+		w.runDriver(d)
 	})
 }
 
@@ -33,8 +34,10 @@ func (w *worker) runDriver(d *synthetic.Driver) {
 		return
 	}
 	w.after(w.s.exponential(mean), func() {
+		if !d.Active() || w.s.healed {
+			return
+		}
 		switch {
-		case !d.Active() || w.s.healed:
 		case w.s.chance(0.4):
 			w.endDriver(d, sparkmsg.DriverFinished, nil)
 		case d.DriverDesc.Supervise:
@@ -68,7 +71,8 @@ func (w *worker) endDriver(d *synthetic.Driver, state sparkmsg.DriverState, exce
 
 // page returns the worker's web page, or nil if it cannot be read.
 func (w *worker) page() *leader.WorkerPage {
-	if w.paused || w.isIncompatible() || w.unreadable && !w.s.healed {
+	unreadable := w.unreadable && !w.s.healed
+	if w.paused || w.isIncompatible() || unreadable {
 		return nil
 	}
 	page := &leader.WorkerPage{Text: w.ID(), Finished: map[string]leader.DriverOutcome{}}

@@ -131,7 +131,8 @@ func (s *Sim) swizzle() {
 	}
 	for _, i := range s.rng.Perm(len(chosen)) {
 		at += s.between(10*time.Millisecond, 2*time.Second)
-		p, end := chosen[i], at
+		p := chosen[i]
+		end := at
 		s.after(starts[i], func() {
 			if s.healed {
 				return

@@ -10,7 +10,7 @@ import (
 // TCP timeouts.
 const (
 	masterUserTimeout = 30 * time.Second // sparkrpc's TCP_USER_TIMEOUT
-	masterKeepAlive   = time.Minute      // sparkrpc's keep-alive, including its probes
+	masterKeepAlive   = time.Minute      // sparkrpc's keep-alive, including its retries
 	peerUserTimeout   = 15 * time.Minute // Linux's default limit for unacknowledged data
 )
 
@@ -81,15 +81,16 @@ type process struct {
 
 // run runs fn in the process: now, when the process resumes, or never if it has terminated.
 func (p *process) run(fn func()) {
-	switch {
-	case !p.up:
-	case p.paused:
+	if !p.up {
+		return
+	}
+	if p.paused {
 		p.deferred = append(p.deferred, fn)
-	default:
-		fn()
-		if p.afterEvent != nil {
-			p.afterEvent()
-		}
+		return
+	}
+	fn()
+	if p.afterEvent != nil {
+		p.afterEvent()
 	}
 }
 
@@ -159,7 +160,9 @@ func (n *network) dial(from *process, to sparkmsg.Address, timeout time.Duration
 		switch {
 		case target == nil:
 			result = dialRefused
-		case n.isBlocked(from, target) || n.isBlocked(target, from) || !target.up && target.vanished:
+		case n.isBlocked(from, target) || n.isBlocked(target, from):
+			result = dialUnreachable
+		case !target.up && target.vanished:
 			result = dialUnreachable
 		case !target.up:
 			result = dialRefused
@@ -214,8 +217,11 @@ func (n *network) transmit(sock *socket, p *packet) {
 // arrive delivers a packet that was sent on sock.
 func (n *network) arrive(sock *socket, p *packet) {
 	remote := sock.remote
+	senderVanished := !sock.open && sock.owner.vanished
+	if sock.reset || senderVanished {
+		return
+	}
 	switch {
-	case sock.reset || !sock.open && sock.owner.vanished:
 	case remote.vanished:
 		if n.listeners[remote.owner.addr].up && sock.open {
 			n.s.after(n.latency(), func() { n.closeLocal(sock) }) // the machine has rebooted and sends a reset
@@ -321,7 +327,8 @@ func (n *network) block(from, to sparkmsg.Address) {
 // unblock undoes one block. When none is left on the route, the held packets are delivered.
 func (n *network) unblock(from, to sparkmsg.Address) {
 	w := route{from, to}
-	if n.blocked[w]--; n.blocked[w] > 0 {
+	n.blocked[w]--
+	if n.blocked[w] > 0 {
 		return
 	}
 	delete(n.blocked, w)
@@ -345,7 +352,8 @@ func (n *network) eachSocket(a, b sparkmsg.Address, fn func(*socket)) {
 		return !sock.open && len(sock.queue) == 0 && !sock.remote.open
 	})
 	for _, sock := range n.sockets {
-		if x, y := sock.owner.addr, sock.remote.owner.addr; x == a && y == b || x == b && y == a {
+		ends := route{sock.owner.addr, sock.remote.owner.addr}
+		if ends == (route{a, b}) || ends == (route{b, a}) {
 			fn(sock)
 		}
 	}
@@ -356,7 +364,10 @@ func (n *network) terminate(p *process, withFIN bool) {
 	if !p.up {
 		return
 	}
-	p.up, p.deferred, p.vanished, p.paused = false, nil, !withFIN, false
+	p.up = false
+	p.deferred = nil
+	p.vanished = !withFIN
+	p.paused = false
 	for _, sock := range p.sockets {
 		if !sock.open {
 			continue
@@ -365,7 +376,9 @@ func (n *network) terminate(p *process, withFIN bool) {
 			n.close(sock) // the kernel still delivers pending data
 			continue
 		}
-		sock.open, sock.vanished, sock.queue = false, true, nil
+		sock.open = false
+		sock.vanished = true
+		sock.queue = nil
 		if sock.remote.owner.isMaster {
 			n.abortIfStalled(sock.remote, masterKeepAlive)
 		}

@@ -62,7 +62,8 @@ func (p *peer) Exit(reason string) {
 // Lookup implements synthetic.Env.
 func (p *peer) Lookup(addr sparkmsg.Address, done func(synthetic.Conn, error)) {
 	verify := func() {
-		c, check := p.dialed[addr], &sparkmsg.CheckExistence{Name: synthetic.MasterEndpoint}
+		c := p.dialed[addr]
+		check := &sparkmsg.CheckExistence{Name: synthetic.MasterEndpoint}
 		// Every simulated master has the endpoint.
 		c.ask(sparkrpc.VerifierEndpoint, check, synthetic.AskTimeout, func(_ sparkmsg.Message, err error) {
 			done(c, err)
@@ -178,7 +179,8 @@ func (c *peerConn) ask(
 }
 
 func (c *peerConn) write(out *packet) bool {
-	out.sender, out.versions = &c.p.addr, c.p.s.compatibleVersions(out.msg, c.p.version)
+	out.sender = &c.p.addr
+	out.versions = c.p.s.compatibleVersions(out.msg, c.p.version)
 	return c.p.s.net.send(c.sock, out)
 }
 

@@ -137,7 +137,9 @@ func (r *raft) stepDown(m *masterNode) {
 	}
 	r.s.tracef("raft", "%s is no longer the leader", m.name)
 	r.leader = nil
-	r.uncommitted, r.uncommittedTerm, r.pending = r.pending, r.term, nil
+	r.uncommitted = r.pending
+	r.uncommittedTerm = r.term
+	r.pending = nil
 	failed := slices.Concat(r.uncommitted, m.unreplicated)
 	m.unreplicated = nil
 	if !m.up {

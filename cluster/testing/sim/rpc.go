@@ -205,12 +205,14 @@ func (r *rpc) flush(b *outbox) {
 // write writes one message. It is never written again.
 func (r *rpc) write(b *outbox, c *masterConn, p *push) {
 	if b.last != c {
-		b.last, c.first = c, p.seq
+		b.last = c
+		c.first = p.seq
 	}
 	out := &packet{kind: oneWay, sender: &r.m.addr, endpoint: p.endpoint, version: p.version}
 	p.moved = b.receipt.Record(c.id, p.ask != nil)
 	if p.ask != nil {
-		out.kind, out.id = request, c.add(p.ask)
+		out.kind = request
+		out.id = c.add(p.ask)
 	}
 	c.last = p.seq
 	r.m.s.check.sent(r.m, b.addr, p.msg)

@@ -86,12 +86,15 @@ func (s *Sim) workerByID(id string) *worker {
 
 // workersMatch checks that exactly the running workers are live and attached to the leader.
 func (c *checker) workersMatch(view fsm.View) error {
-	leader, running := c.s.raft.leader, c.s.liveWorkers()
+	leader := c.s.raft.leader
+	running := c.s.liveWorkers()
 	for _, w := range running {
-		switch record, ok := view.Worker(w.ID()); {
+		record, ok := view.Worker(w.ID())
+		mayBeDecommissioned := w.Decommissioned || w.decommissionRequested
+		switch {
 		case !ok:
 			return fmt.Errorf("%s is not in the state", w.name)
-		case !record.Live() || record.State != fsm.WorkerAlive && !w.Decommissioned && !w.decommissionRequested:
+		case !record.Live() || record.State != fsm.WorkerAlive && !mayBeDecommissioned:
 			return fmt.Errorf("%s is %v", w.name, record.State)
 		case !w.Connected || !connectedTo(w.Master, leader):
 			return fmt.Errorf("%s is not connected to the leader", w.name)
@@ -156,14 +159,18 @@ func (c *checker) activeAppsMatch(view fsm.View) error {
 // exitedAppsMatch checks the final states of the applications whose processes have exited.
 func (c *checker) exitedAppsMatch(view fsm.View) error {
 	for _, a := range c.s.apps {
-		switch record, ok := view.Application(a.ID); {
-		case a.up || a.ID == "" || !ok && c.cleared:
-		case !ok:
+		record, ok := view.Application(a.ID)
+		cleared := !ok && c.cleared
+		if a.up || a.ID == "" || cleared {
+			continue
+		}
+		if !ok {
 			return fmt.Errorf("application %s of the exited %s is not in the state", a.ID, a.name)
-		case record.State == fsm.AppFailed, record.State == fsm.AppUnknown,
-			record.State == fsm.AppFinished && a.Unregistered,
-			record.State == fsm.AppKilled && a.killedByOperator:
-		default:
+		}
+		lost := record.State == fsm.AppFailed || record.State == fsm.AppUnknown
+		unregistered := record.State == fsm.AppFinished && a.Unregistered
+		killed := record.State == fsm.AppKilled && a.killedByOperator
+		if !lost && !unregistered && !killed {
 			return fmt.Errorf("application %s of the exited %s is %v", a.ID, a.name, record.State)
 		}
 	}
@@ -217,9 +224,9 @@ func (c *checker) executorsScheduled(view fsm.View) error {
 				continue
 			}
 			for w := range view.Workers {
-				if hasRoom(w, cores, p.Profile.MemoryMB, p.Profile.Resources) &&
-					!slices.Contains(a.ExcludedWorkers, w.ID) &&
-					releasesMatch(w, sparkmsg.WireVersionSet(a.WireVersions), a.Release) {
+				allowed := !slices.Contains(a.ExcludedWorkers, w.ID) &&
+					releasesMatch(w, sparkmsg.WireVersionSet(a.WireVersions), a.Release)
+				if allowed && hasRoom(w, cores, p.Profile.MemoryMB, p.Profile.Resources) {
 					return fmt.Errorf("application %s has %d of %d executors of profile %d, although %s has room",
 						a.ID, p.Executors, p.Target, p.Profile.ID, w.ID)
 				}
@@ -235,7 +242,8 @@ func (c *checker) exclusionsJustified(view fsm.View) error {
 	for a := range view.ActiveApplications {
 		for _, id := range a.ExcludedWorkers {
 			w := c.s.workerByID(id)
-			if !w.Decommissioned && !w.decommissionRequested && !w.isIncompatible() && c.outages[w.process] == nil {
+			ignoresLaunches := w.Decommissioned || w.decommissionRequested || w.isIncompatible()
+			if !ignoresLaunches && c.outages[w.process] == nil {
 				return fmt.Errorf("application %s excludes %s, which could run it", a.ID, w.name)
 			}
 		}

@@ -64,8 +64,10 @@ func (c *checker) driversScheduled(view fsm.View) error {
 		}
 		for w := range view.Workers {
 			// The leader stops trying an incompatible worker after it has dropped a launch.
-			if hasRoom(w, d.Cores, d.MemoryMB, d.ResourceReqs) && !c.s.workerByID(w.ID).isIncompatible() &&
-				releasesMatch(w, sparkmsg.WireVersionSet(d.WireVersions), d.Release) {
+			if !hasRoom(w, d.Cores, d.MemoryMB, d.ResourceReqs) || c.s.workerByID(w.ID).isIncompatible() {
+				continue
+			}
+			if releasesMatch(w, sparkmsg.WireVersionSet(d.WireVersions), d.Release) {
 				return fmt.Errorf("driver %s is waiting, although %s has room", d.ID, w.ID)
 			}
 		}

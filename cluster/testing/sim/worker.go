@@ -39,7 +39,8 @@ func (s *Sim) newWorker(addr *sparkmsg.Address) {
 		memoryMB: 1024 * (2 + s.rng.IntN(8)),
 	}
 	if s.opt.Load.Submit > 0 {
-		w.unreadable, w.retainedDrivers = s.chance(s.opt.Faults.Unreadable), []int{1, 3, 1000}[s.rng.IntN(3)]
+		w.unreadable = s.chance(s.opt.Faults.Unreadable)
+		w.retainedDrivers = []int{1, 3, 1000}[s.rng.IntN(3)]
 	}
 	if s.chance(s.opt.Load.UnknownRelease) {
 		w.version, w.release = sparkmsg.WireD, ""
@@ -115,14 +116,15 @@ func (w *worker) StartExecutor(e *synthetic.Executor) {
 	}
 	fails := s.chance(s.opt.Load.FailStart) && !s.healed
 	w.after(delay, func() {
-		switch {
-		case !e.Active():
-		case fails:
-			w.EndExecutor(e, sparkmsg.ExecutorFailed, 0)
-		default:
-			w.ExecutorRunning(e)
-			w.scheduleExit(e)
+		if !e.Active() {
+			return
 		}
+		if fails {
+			w.EndExecutor(e, sparkmsg.ExecutorFailed, 0)
+			return
+		}
+		w.ExecutorRunning(e)
+		w.scheduleExit(e)
 	})
 }
 
@@ -139,7 +141,8 @@ func (w *worker) scheduleExit(e *synthetic.Executor) {
 		}
 	}
 	// Without a retry limit, a crash loop has to stop with the other faults, or the cluster would never settle.
-	if a := s.appByID(e.AppID); a != nil && a.crashLoop && (!s.healed || !s.opt.UnlimitedRetries) {
+	loopsStopped := s.healed && s.opt.UnlimitedRetries
+	if a := s.appByID(e.AppID); a != nil && a.crashLoop && !loopsStopped {
 		w.after(s.between(10*time.Millisecond, 300*time.Millisecond), func() { exit(!s.opt.Plant.HideCrashes) })
 	} else if mean := s.opt.Load.ExecutorLife; mean > 0 {
 		w.after(s.exponential(mean), func() {

@@ -90,8 +90,10 @@ func hasRoom(w *fsm.Worker, cores, memoryMB int, resources []fsm.ResourceAmount)
 	for _, r := range w.ResourcesUsed {
 		free[r.Name] -= len(r.Addresses)
 	}
-	return w.State == fsm.WorkerAlive && !w.Draining && w.CoresFree() >= cores && w.MemoryFreeMB() >= memoryMB &&
-		!slices.ContainsFunc(resources, func(r fsm.ResourceAmount) bool { return free[r.Name] < r.Amount })
+	acceptsWork := w.State == fsm.WorkerAlive && !w.Draining
+	largeEnough := w.CoresFree() >= cores && w.MemoryFreeMB() >= memoryMB
+	exceeds := func(r fsm.ResourceAmount) bool { return free[r.Name] < r.Amount }
+	return acceptsWork && largeEnough && !slices.ContainsFunc(resources, exceeds)
 }
 
 // releasesMatch reports whether the state allows work of the given wire versions and release on w.
