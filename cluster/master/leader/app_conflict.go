@@ -50,8 +50,8 @@ func (r *appRegistry) resolveConflict(reg *appRegistration) {
 	})
 }
 
-// answeredThroughRelay reports whether a copy of the registration has just been accepted by way of a standby. The driver
-// has sent one to each of its masters, and resolving the copies as conflicts would interrupt the messages to it.
+// answeredThroughRelay reports whether a copy of the registration has just been accepted by way of a standby. The
+// driver has sent one to each of its masters, and resolving the copies as conflicts would interrupt the messages to it.
 func (r *appRegistry) answeredThroughRelay(reg *appRegistration) bool {
 	holder := r.view().ApplicationAt(reg.driver.addr)
 	if holder == nil || !reg.repeats(holder) {

@@ -9,7 +9,8 @@ import (
 const requestBytes = 1 << 10
 
 // budgetTracker extends the state's budget (fsm.Budget, ADR 0040) to the memory held for peers outside the state. The
-// term's tracker covers messages that wait for a commit, a confirmation or a probe; the registration buffer has its own.
+// term's tracker covers messages that wait for a commit, a confirmation or a probe. The registration buffer has its
+// own.
 type budgetTracker struct {
 	state func() fsm.View
 	held  map[string]int // by source; entries are removed at 0

@@ -213,6 +213,7 @@ func (c *claimArbiter) decide(
 	src source, p peer, holder Conn, alive bool, result sparkrpc.ProbeResult, done func(verdict),
 ) {
 	current := c.net.connection(p.addr)
+	holderResponds := current != nil && alive
 	switch {
 	case current != nil && !sameConn(current, holder): // The address has changed hands meanwhile.
 		if result == sparkrpc.ProbeTrue && current.Dialed() {
@@ -227,7 +228,7 @@ func (c *claimArbiter) decide(
 			c.moved(p.addr)
 		}
 		done(claimRedirected)
-	case result == sparkrpc.ProbeFalse || current != nil && alive:
+	case result == sparkrpc.ProbeFalse || holderResponds:
 		done(claimDenied)
 	case current != nil && c.mayBePaused(current, src.conn, p.addr, result):
 		c.log.refused(src.conn, "registration", p.addr.String()+" does not respond, but its connection is still open")

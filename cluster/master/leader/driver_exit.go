@@ -41,7 +41,8 @@ func (m *driverMonitor) stateChanged(src source, msg *sparkmsg.DriverStateChange
 	sender := m.view().WorkerAt(src.address())
 	if sender == nil {
 		m.log.refused(src.conn, msg.MessageName(), errNotOwner.Error())
-		m.log.WarnThrottled("ignoring driver update from an unknown worker", "driver_id", msg.DriverID, "from", src.from)
+		m.log.WarnThrottled("ignoring driver update from an unknown worker",
+			"driver_id", msg.DriverID, "from", src.from)
 		return
 	}
 	if w := m.workers.sessions[sender.ID]; w != nil {

@@ -115,11 +115,15 @@ func (p *WorkerPage) outcome(d *fsm.Driver) (outcome DriverOutcome, found bool) 
 // provesUnstarted reports whether the page proves that a driver's launch never reached the worker: the page is that
 // worker's, does not mention the driver, and cannot have dropped it from its bounded history. p may be nil.
 func (p *WorkerPage) provesUnstarted(d *fsm.Driver) bool {
-	if p == nil || d.Delivered || !strings.Contains(p.Text, d.WorkerID) || strings.Contains(p.Text, d.ID) {
+	if p == nil || d.Delivered {
+		return false
+	}
+	if !strings.Contains(p.Text, d.WorkerID) || strings.Contains(p.Text, d.ID) {
 		return false
 	}
 	_, olderListed := p.Finished[d.FinishedBefore]
-	return olderListed || d.FinishedBefore == "" && len(p.Finished) == 0
+	neverHadAny := d.FinishedBefore == "" && len(p.Finished) == 0
+	return olderListed || neverHadAny
 }
 
 // reviewUnknown looks up the UNKNOWN drivers of live workers again, for as long as there are any. Their submitters may

@@ -284,7 +284,7 @@ func TestB141_ExceptionIsPassedThrough(t *testing.T) {
 	}
 }
 
-// Unlike Spark's, a standby does not claim success.
+// Unlike Spark's, a standby does not report success.
 func TestB142_G73_OnlyLeaderClearsCompletedDrivers(t *testing.T) {
 	w := newWorld(t)
 	fw := w.joined(1)

@@ -104,7 +104,9 @@ func (c *Core) SubmitDriver(req DriverRequest, done func(DriverSubmission, error
 }
 
 func (r *driverRegistry) commit(cmd fsm.SubmitDriver, done func(DriverSubmission, error)) {
-	entry := fsm.Driver{MainClass: cmd.MainClass, JarURL: cmd.JarURL, ResourceReqs: cmd.ResourceReqs, Payload: cmd.Payload}
+	entry := fsm.Driver{
+		MainClass: cmd.MainClass, JarURL: cmd.JarURL, ResourceReqs: cmd.ResourceReqs, Payload: cmd.Payload,
+	}
 	held, err := r.budget.reserve(cmd.Source, entry.HeapBytes())
 	if err != nil {
 		r.log.WarnThrottled("driver submission refused", "error", err)

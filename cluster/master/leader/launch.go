@@ -216,7 +216,9 @@ func (r *launcher) excludeWorker(workerID string, key fsm.ExecutorKey) {
 		"executor", key, "worker_id", workerID)
 	reason := fmt.Sprintf("executor was not RUNNING within %d s on worker %s: "+
 		"the worker's Spark release may not match the application's", int(launchTimeout.Seconds()), workerID)
-	cmd := fsm.ExcludeWorker{Meta: r.raft.meta(), AppID: key.AppID, ExecID: key.ExecID, WorkerID: workerID, Reason: reason}
+	cmd := fsm.ExcludeWorker{
+		Meta: r.raft.meta(), AppID: key.AppID, ExecID: key.ExecID, WorkerID: workerID, Reason: reason,
+	}
 	r.raft.propose(cmd, func(fsm.Result) {
 		r.replan()
 	}, r.raft.retryOnFailure(func() { r.excludeWorker(workerID, key) }))

@@ -31,7 +31,8 @@ func (r *launcher) launchDriver(e *fsm.LaunchDriver) {
 	desc, err := r.driverDescription(e, w.wireVersion())
 	if err != nil {
 		r.log.Error("driver not launched, cannot decode its description", "driver_id", id, "error", err)
-		r.driverMonitor.proposeExit(w.id, id, fsm.DriverStateError, "master cannot decode the description: "+err.Error())
+		reason := "master cannot decode the description: " + err.Error()
+		r.driverMonitor.proposeExit(w.id, id, fsm.DriverStateError, reason)
 		return
 	}
 	r.log.Info(fmt.Sprintf("Launching driver %s on worker %s", id, w.id))

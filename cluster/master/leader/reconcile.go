@@ -132,7 +132,8 @@ func (r *reconciler) reconcile(report *workerReport) {
 	w := report.worker
 	w.report = nil
 	entry := r.view().Worker(w.id)
-	if entry == nil || report.afterRegistration && w.owesResponse() {
+	outdated := report.afterRegistration && w.owesResponse()
+	if entry == nil || outdated {
 		return
 	}
 	missing, executorsDiffer := r.compareExecutors(report)

@@ -19,7 +19,7 @@ import (
 //
 // Each ends in commit, acceptAgain or reject, or leaves the sender to try again.
 
-// mayConflict reports whether the ID or the address is in use, or the sender has yet to prove that it is at the address.
+// mayConflict reports whether the ID or the address is in use, or the sender's claim to it must be checked.
 func (r *workerRegistry) mayConflict(reg *workerRegistration) bool {
 	view := r.view()
 	return view.LiveWorker(reg.ID) != nil || view.WorkerAt(&reg.addr) != nil || !r.claims.uncontested(reg.src, reg.addr)
@@ -85,7 +85,7 @@ func (r *workerRegistry) claimAddress(reg *workerRegistration) {
 }
 
 // resolveRepetition handles a registration with the ID and the address of a live worker. It fails only for an
-// unsupported release, because the sender may be that worker. before is the worker's connection before the claim, or nil.
+// unsupported release, because the sender may be that worker. before is its connection before the claim, or nil.
 func (r *workerRegistry) resolveRepetition(reg *workerRegistration, known *fsm.Worker, v verdict, before Conn) {
 	w := r.workers.sessionOf(known)
 	// An impostor can cost a worker its connection by registering, so that loss is no sign of a restart.
@@ -131,7 +131,8 @@ func (reg *workerRegistration) sameOffer(w *fsm.Worker) bool {
 func (r *workerRegistry) acceptAgain(reg *workerRegistration) {
 	w := r.workers.open(reg.ID, reg.peer())
 	route := reg.src.routeFrom(reg.addr)
-	mayBeCopy := route == routeRelayed || route == routeOther && w.accepted.route == routeRelayed
+	overtakenByRelay := route == routeOther && w.accepted.route == routeRelayed
+	mayBeCopy := route == routeRelayed || overtakenByRelay
 	if mayBeCopy && r.clock.since(w.accepted.at) < sparkrpc.RelayTimeout {
 		return
 	}
@@ -151,7 +152,8 @@ func (r *workerRegistry) resolveAddressConflict(reg *workerRegistration, holder 
 		return
 	}
 	// Only a report shows which worker is at the address; see identify.
-	w.contender = &workerRegistration{RegisterWorker: &sparkmsg.RegisterWorker{ID: reg.ID}, src: reg.src, addr: reg.addr}
+	idOnly := &sparkmsg.RegisterWorker{ID: reg.ID} // The rest is not needed, and may be large.
+	w.contender = &workerRegistration{RegisterWorker: idOnly, src: reg.src, addr: reg.addr}
 	r.announcer.awaitWorker(w)
 }
 

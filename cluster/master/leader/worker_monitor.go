@@ -139,8 +139,8 @@ func (m *workerMonitor) scan(view stateView, now time.Time) {
 	}
 }
 
-// checkTimeouts applies the recovery timeout to a worker that has been silent since the takeover, and the worker timeout
-// to any other. It returns when the worker must be checked again.
+// checkTimeouts applies the recovery timeout to a worker that has been silent since the takeover, and the worker
+// timeout to any other. It returns when the worker must be checked again.
 func (m *workerMonitor) checkTimeouts(w *workerSession, now time.Time) time.Time {
 	w.syncHeartbeat()
 	timeout := m.cfg.WorkerTimeout

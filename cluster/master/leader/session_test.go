@@ -1,0 +1,49 @@
+package leader
+
+import (
+	"testing"
+	"time"
+
+	"raftmaster/transport/spark/sparkrpc"
+)
+
+// The steps follow the diagrams in the package comment.
+func TestWorkerSessionStates(t *testing.T) {
+	w := newWorld(t)
+	fw := w.joined(1)
+	want := func(step string, state sessionState, link linkState) *workerSession {
+		t.Helper()
+		s := w.core.term.workers.sessions[fw.id]
+		if s.state != state || s.link != link || s.life != lifeOpen {
+			t.Fatalf("%s: state %d, link %d, life %d; want %d, %d, %d",
+				step, s.state, s.link, s.life, state, link, lifeOpen)
+		}
+		if s.owesResponse() != (s.await != nil) {
+			t.Fatalf("%s: await is %v in state %d", step, s.await, s.state)
+		}
+		return s
+	}
+	want("registered", sessionActive, linkUp)
+
+	w.failover()
+	want("takeover", sessionAwaited, linkUp)
+	fw.online()
+	fw.schedulerState()
+	want("reported", sessionActive, linkUp)
+
+	w.net.reach[fw.addr] = sparkrpc.ProbeTrue
+	fw.close()
+	want("connection closed, probe positive", sessionQueried, linkDown)
+	fw.online()
+	fw.schedulerState()
+	old := want("reported again", sessionActive, linkUp)
+
+	w.heartbeating = nil
+	w.advance(w.core.cfg.WorkerTimeout + 2*time.Second)
+	if !old.ended() {
+		t.Errorf("life = %d after the timeout, want %d", old.life, lifeEnded)
+	}
+	want("timed out", sessionAwaited, linkUp)
+	fw.register()
+	want("registered after it was DEAD", sessionUnreconciled, linkUp)
+}

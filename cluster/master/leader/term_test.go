@@ -1,0 +1,82 @@
+package leader
+
+import (
+	"os"
+	"reflect"
+	"regexp"
+	"slices"
+	"strings"
+	"testing"
+)
+
+// parts returns the structs that make up a new leader.
+func parts(t *testing.T) []reflect.Value {
+	t.Helper()
+	core := newStandby(t).core
+	all := []reflect.Value{
+		reflect.ValueOf(core.log).Elem(), reflect.ValueOf(core.buffer).Elem(), reflect.ValueOf(core.reach).Elem(),
+	}
+	for _, field := range reflect.ValueOf(newTerm(core, 1)).Elem().Fields() {
+		if field.Kind() != reflect.Pointer {
+			continue
+		}
+		if field.IsNil() {
+			t.Fatalf("newTerm does not create the %v", field.Type())
+		}
+		all = append(all, field.Elem())
+	}
+	return all
+}
+
+// A collaborator that newTerm forgets, or creates too late, would cause a panic only on the path that uses it.
+func TestPartsAreWired(t *testing.T) {
+	references := []reflect.Kind{reflect.Pointer, reflect.Func, reflect.Interface, reflect.Map}
+	startsNil := map[string]bool{"budgetTracker.current": true, "planner.wakeup": true}
+	for _, part := range parts(t) {
+		for field, value := range part.Fields() {
+			name := part.Type().Name() + "." + field.Name
+			if slices.Contains(references, value.Kind()) && value.IsNil() && !startsNil[name] {
+				t.Errorf("%s is nil", name)
+			}
+		}
+	}
+}
+
+func TestPartsNameWhatTheyUse(t *testing.T) {
+	everything := map[reflect.Type]bool{
+		reflect.TypeFor[*term](): true, reflect.TypeFor[*Core](): true,
+		reflect.TypeFor[Deps](): true, reflect.TypeFor[*Deps](): true,
+	}
+	for _, part := range parts(t) {
+		for field := range part.Type().Fields() {
+			if field.Anonymous || everything[field.Type] {
+				t.Errorf("%v embeds or holds a whole %v; give it a field for each part that it uses",
+					part.Type(), field.Type)
+			}
+		}
+	}
+}
+
+func TestPackageCommentNamesAllPartsAndStates(t *testing.T) {
+	read := func(name string) string {
+		text, err := os.ReadFile(name)
+		if err != nil {
+			t.Fatal(err)
+		}
+		return string(text)
+	}
+	var names []string
+	for _, part := range parts(t) {
+		names = append(names, part.Type().Name())
+	}
+	states := regexp.MustCompile(`(?m)^\t((session|link|life|release)[A-Z]\w+)`)
+	for _, match := range states.FindAllStringSubmatch(read("session.go"), -1) {
+		names = append(names, match[1])
+	}
+	doc := read("doc.go")
+	for _, name := range names {
+		if !strings.Contains(doc, name) {
+			t.Errorf("doc.go does not mention %s", name)
+		}
+	}
+}
