@@ -68,8 +68,8 @@ func TestHandshakesWithASecret(t *testing.T) {
 	}
 }
 
-// openSession starts TLS as a dialer with a secret does.
-func openSession(t *testing.T, addr string) *tls.Conn {
+// openTLS starts TLS as a dialer with a secret does.
+func openTLS(t *testing.T, addr string) *tls.Conn {
 	t.Helper()
 	raw, err := net.Dial("tcp", addr)
 	if err != nil {
@@ -85,17 +85,17 @@ func openSession(t *testing.T, addr string) *tls.Conn {
 // A relay sends a valid proof of another TLS session. It gets nothing that depends on the secret.
 func TestProofIsBoundToItsTLSSession(t *testing.T) {
 	s := serve(t, withSecret("hunter2"))
-	first := openSession(t, s.addr)
+	first := openTLS(t, s.addr)
 	proof, _, err := withSecret("hunter2")("").proofs(first)
 	if err != nil {
 		t.Fatal(err)
 	}
 	first.Close()
 	if err := <-s.errs; err == nil {
-		t.Fatal("a session without a proof was accepted")
+		t.Fatal("a TLS session without a proof was accepted")
 	}
 
-	second := openSession(t, s.addr)
+	second := openTLS(t, s.addr)
 	if _, err := second.Write(proof); err != nil {
 		t.Fatal(err)
 	}

@@ -35,6 +35,21 @@ func TestFastFailover(t *testing.T) {
 	}
 }
 
+// Fast failover relies on voters that have just heard from their leader, and would refuse an ordinary candidate.
+func TestCampaignWinsWhileVotersFollowLeader(t *testing.T) {
+	t.Parallel()
+	c := startAll(t, 3, nil)
+	c.propose()
+	c.converge()
+	n := c.followers()[0].node
+	eventually.True(t, "the follower to win", func() bool {
+		if leader, _ := n.Leader(); leader != "" && leader != n.nodeID {
+			n.campaign(n.raft().CurrentTerm() + 1)
+		}
+		return n.LeaseValid()
+	})
+}
+
 // R13: a follower that was cut off rejoins without causing an election.
 func TestIsolatedFollowerRejoinsWithoutElection(t *testing.T) {
 	t.Parallel()
