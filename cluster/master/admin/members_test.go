@@ -229,7 +229,7 @@ func TestDryRunAgreesWithChange(t *testing.T) {
 	const self, other = "127.0.0.1:1", "127.0.0.1:2"
 	n, err := node.Start(node.Config{
 		Cluster: []string{self}, Self: self, DataDir: t.TempDir(), Logger: hclog.NewNullLogger(),
-		Fatal: func(err error) { t.Error(err) },
+		FailoverTimeout: time.Second, Fatal: func(err error) { t.Error(err) },
 	}, node.Hooks{
 		Applied: func([]fsm.Applied) {}, ProposeFailed: func(fsm.Command, error) {}, Restored: func(fsm.View) {},
 		Elected: func(uint64) {}, Deposed: func(uint64) {},

@@ -383,7 +383,7 @@ func TestCopiedDataDirectoryIsRefused(t *testing.T) {
 		}
 		eventually.True(t, "the entry at the original", func() bool { return original.has(r) })
 	}
-	if a := others[0].node.admission; !a.isDuplicate(id, addr) || a.isDuplicate(id, original.addr) {
+	if a := &others[0].node.admission; !a.isDuplicate(id, addr) || a.isDuplicate(id, original.addr) {
 		t.Error("the copy's votes would count, or the original's would not")
 	}
 
