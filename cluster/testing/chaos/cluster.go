@@ -23,6 +23,8 @@ const (
 	adminToken   = "token-of-the-chaos-test"
 	// adminTimeout limits one request to the admin API.
 	adminTimeout = 5 * time.Second
+
+	keyWorkerTimeout = "spark.worker.timeout"
 )
 
 // javaStandIn records the start of a driver, runs for a while and exits. %s is the file of records.
@@ -39,6 +41,10 @@ type Options struct {
 	Programs realspark.Programs
 
 	capabilities capabilities
+	// byName lists the masters by name, and gives them two name servers.
+	byName bool
+	// defaultTimeouts leaves spark.worker.timeout as it is.
+	defaultTimeouts bool
 }
 
 // Cluster is a running cluster of master processes and two workers that need neither Spark nor Java. After a failure,
@@ -51,6 +57,9 @@ type Cluster struct {
 	network *netns.Network // nil on loopback
 	api     *adminapi.Client
 	jar     string
+
+	conditions      conditions
+	firstNameServer *nameServer // nil unless the masters are listed by name
 }
 
 // NewCluster starts a cluster and waits until its workers are registered.
@@ -63,15 +72,20 @@ func NewCluster(t testing.TB, opts Options) *Cluster {
 		Spark: realspark.Spark{Home: home}, JavaHome: home, NoLogTails: true,
 		MasterArgs: []string{"--enable-drills", "--token-file", filepath.Join(home, "token")},
 		// A driver must stay known, and a worker must outlast every fault even on an overloaded machine.
-		Conf: map[string]string{"spark.deploy.retainedDrivers": "1000000", "spark.worker.timeout": "1800"},
+		Conf: map[string]string{"spark.deploy.retainedDrivers": "1000000", keyWorkerTimeout: "1800"},
 	}
-	if opts.capabilities&(canFilter|canThrottle) != 0 {
-		var err error
-		c.network, err = netns.New(opts.Masters)
-		c.must(err)
-		t.Cleanup(func() { c.must(c.network.Remove()) })
+	if opts.defaultTimeouts {
+		delete(cluster.Conf, keyWorkerTimeout)
+	}
+	if opts.capabilities&(canFilter|canThrottle|canDelayPackets) != 0 {
+		c.startNetwork()
 		cluster.Subnet = c.network.Subnet
 		cluster.MasterPrefix = c.network.Prefix
+	}
+	if opts.byName {
+		resolver := filepath.Join(home, "resolv.conf")
+		c.writeFile(resolver, c.startNameServers())
+		cluster.MasterPrefix = func(i int) []string { return withResolver(c.network.Prefix(i), resolver) }
 	}
 	c.Cluster = realspark.NewCluster(t, cluster)
 	c.jar = filepath.Join(home, "job.jar")
@@ -83,6 +97,9 @@ func NewCluster(t testing.TB, opts Options) *Cluster {
 	c.writeFile(filepath.Join(home, "bin", "java"), fmt.Sprintf(javaStandIn, c.startsFile()))
 	for _, m := range c.Masters() {
 		c.api.Endpoints = append(c.api.Endpoints, m.WebURL())
+		if opts.byName {
+			m.HostName = hostName(m.Host)
+		}
 		if opts.capabilities.has(canMount) {
 			c.must(mountDisk(m.DataDir()))
 			t.Cleanup(func() { c.unmount(m) })
@@ -93,6 +110,32 @@ func NewCluster(t testing.TB, opts Options) *Cluster {
 		Cores: workerCores, Memory: "1000g", Conf: map[string]string{"spark.worker.maxRegistrationRetries": "1000"},
 	})
 	return c
+}
+
+func (c *Cluster) startNetwork() {
+	create := netns.New
+	if c.opts.capabilities.has(canDelayPackets) {
+		create = netns.NewDelayed
+	}
+	var err error
+	c.network, err = create(c.opts.Masters)
+	c.must(err)
+	c.t.Cleanup(func() { c.must(c.network.Remove()) })
+}
+
+// startNameServers starts the masters' two name servers, on addresses of the bridge that no worker has. It returns the
+// text of their resolv.conf.
+func (c *Cluster) startNameServers() string {
+	addresses := []string{c.network.Subnet + "120", c.network.Subnet + "250"}
+	for i, ip := range addresses {
+		server, err := startNameServer(ip)
+		c.must(err)
+		c.t.Cleanup(func() { c.must(server.conn.Close()) })
+		if i == 0 {
+			c.firstNameServer = server
+		}
+	}
+	return resolverSettings(addresses...)
 }
 
 func (c *Cluster) must(err error) {

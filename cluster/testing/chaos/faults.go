@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"time"
 
 	"raftmaster/cluster/testing/realspark"
 	"raftmaster/transport/adminapi"
@@ -73,7 +74,7 @@ var faultKinds = []faultKind{
 	}},
 	{name: "partition from the workers", needs: canFilter, inject: (*runner).cutWorkers},
 	{name: "slow link", needs: canThrottle, inject: func(r *runner) *fault { return r.throttle(r.target()) }},
-	{name: "full disk", inject: (*runner).fullDisk},
+	{name: "full disk", inject: func(r *runner) *fault { return r.fullDisk(r.target()) }},
 	{name: "slow disk", inject: func(r *runner) *fault {
 		return r.drill(r.target(), adminapi.DrillSlowDisk, adminapi.DrillFaultRequest{DelayMillis: pick[int64](r, 50, 700)})
 	}},
@@ -151,6 +152,16 @@ func (r *runner) stopped(signal string, targets masters) *fault {
 	}}
 }
 
+// powerLoss ends a master without a packet that would tell the others.
+func (r *runner) powerLoss(m *realspark.Master) *fault {
+	r.must(r.network.Cut(m.Index()))
+	m.Kill()
+	return &fault{name: "power loss of " + m.Name(), down: masters{m}, heal: func() {
+		r.must(r.network.Restore(m.Index()))
+		m.Start()
+	}}
+}
+
 func (r *runner) pause(m *realspark.Master) *fault {
 	m.Pause()
 	return &fault{name: "SIGSTOP " + m.Name(), down: masters{m}, heal: m.Resume}
@@ -211,8 +222,7 @@ func (r *runner) throttle(m *realspark.Master) *fault {
 	}}
 }
 
-func (r *runner) fullDisk() *fault {
-	m := r.target()
+func (r *runner) fullDisk(m *realspark.Master) *fault {
 	// A master that is still starting would exit.
 	r.await(promiseLiveness, "start of "+m.Name(), settleLimit, func() error { return m.GetOK("/healthz") })
 	if !r.opts.capabilities.has(canMount) {
@@ -221,6 +231,14 @@ func (r *runner) fullDisk() *fault {
 	r.must(fillDisk(m.DataDir()))
 	return &fault{name: "full disk of " + m.Name(), down: masters{m}, heal: func() {
 		r.must(resizeDisk(m.DataDir(), diskBytes))
+	}}
+}
+
+// slowSyncs makes every sync of one master take the given time.
+func (r *runner) slowSyncs(m *realspark.Master, delay time.Duration) *fault {
+	disks.set(m.DataDir(), delay)
+	return &fault{name: fmt.Sprintf("syncs of %v on %s", delay, m.Name()), down: masters{m}, heal: func() {
+		disks.set(m.DataDir(), r.conditions.sync)
 	}}
 }
 
@@ -257,7 +275,7 @@ func (r *runner) replaceMember() *fault {
 		case leader == m:
 			err = r.post(m, "/v1/transfer-leadership", adminapi.TransferRequest{})
 		case member(status, m).Member:
-			err = r.post(leader, "/v1/peers/remove", adminapi.RemovePeerRequest{Peer: m.Address()})
+			err = r.post(leader, "/v1/peers/remove", adminapi.RemovePeerRequest{Peer: m.ListedAddress()})
 		case status.CommitIndex == status.LastLogIndex:
 			return nil
 		}
@@ -282,7 +300,7 @@ func (r *runner) addVoter(m *realspark.Master) error {
 	case err != nil:
 		return fmt.Errorf("the addition is not committed: %w", err)
 	case !member(status, m).Voter:
-		request := adminapi.AddPeerRequest{NodeID: own.NodeID, Address: m.Address(), Voter: true}
+		request := adminapi.AddPeerRequest{NodeID: own.NodeID, Address: m.ListedAddress(), Voter: true}
 		err = r.post(leader, "/v1/peers/add", request)
 	case status.CommitIndex == status.LastLogIndex:
 		return nil
@@ -293,7 +311,7 @@ func (r *runner) addVoter(m *realspark.Master) error {
 // member returns the entry of m in a master's configuration, or the zero value.
 func member(status adminapi.Status, m *realspark.Master) adminapi.Peer {
 	for _, p := range status.Quorum.Peers {
-		if p.Member && p.Address == m.Address() {
+		if p.Member && p.Address == m.ListedAddress() {
 			return p
 		}
 	}
@@ -399,7 +417,7 @@ func (r *runner) mixedTimeouts() *fault {
 			return err
 		}
 		return errors.Join(fmt.Errorf("%s leads", leader.Name()),
-			r.post(leader, "/v1/transfer-leadership", adminapi.TransferRequest{To: m.Address()}))
+			r.post(leader, "/v1/transfer-leadership", adminapi.TransferRequest{To: m.ListedAddress()}))
 	})
 	f := r.cutOff(m, pick(r, ruleDrop, ruleReset))
 	reconnect := f.heal

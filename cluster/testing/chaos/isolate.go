@@ -35,12 +35,17 @@ const (
 	canFilter capabilities = 1 << iota
 	canThrottle
 	canMount
+	canDelayPackets
+	canDelaySyncs
+	canServeNames
+
+	allCapabilities = canServeNames<<1 - 1
 )
 
 func (c capabilities) has(needed capabilities) bool { return c&needed == needed }
 
-// detectCapabilities tries each feature, in a process started by isolate. It returns those that work, and a description
-// of the faults that are lost with each of the others.
+// detectCapabilities sets up or tries each feature, in a process started by isolate. It returns those that work, and a
+// description of the faults that are lost with each of the others.
 func detectCapabilities() (found capabilities, missing []string) {
 	for _, feature := range []struct {
 		capability capabilities
@@ -50,6 +55,9 @@ func detectCapabilities() (found capabilities, missing []string) {
 		{canFilter, "packet filters", netns.Check(tryFilter)},
 		{canThrottle, "slow links", netns.Check(func(n *netns.Network) error { return n.Throttle(0, slowLinkMbits) })},
 		{canMount, "real full disks", mountDisk("/run/trial")},
+		{canDelayPackets, "delay on all links", tryDelay()},
+		{canDelaySyncs, "slow syncs", disks.intercept()},
+		{canServeNames, "name servers", serveNames()},
 	} {
 		if feature.err != nil {
 			missing = append(missing, fmt.Sprintf("%s: %v", feature.faults, feature.err))
@@ -58,6 +66,14 @@ func detectCapabilities() (found capabilities, missing []string) {
 		}
 	}
 	return found, missing
+}
+
+func tryDelay() error {
+	n, err := netns.NewDelayed(1)
+	if err != nil {
+		return err
+	}
+	return n.Remove()
 }
 
 func tryFilter(n *netns.Network) error {

@@ -58,26 +58,37 @@ type Load struct {
 }
 
 // StartLoad starts the clients. They stop when the test ends.
-func (c *Cluster) StartLoad(seed uint64) *Load {
+func (c *Cluster) StartLoad(seed uint64) *Load { return c.startClients(seed, (*client).run) }
+
+// startWriters starts clients that only submit, and so often that the time between two writes is a measurement.
+func (c *Cluster) startWriters() *Load { return c.startClients(1, (*client).write) }
+
+func (c *Cluster) startClients(seed uint64, run func(*client, context.Context)) *Load {
 	ctx, stop := context.WithCancel(context.Background())
 	l := &Load{jar: c.jar, stop: stop}
 	c.t.Cleanup(l.Stop)
 	for i, m := range c.Masters() {
-		// The shortest LeaderTimeout disables retries, so one call is one operation.
-		cfg := submit.Config{SparkVersion: sparkRelease, AskTimeout: askTimeout, LeaderTimeout: time.Nanosecond}
-		cfg.Masters = []string{m.RESTAddress()}
-		rest, err := submit.NewREST(cfg)
+		rest, err := submit.NewREST(clientConfig(m.RESTAddress()))
 		c.must(err)
-		cfg.Masters = []string{m.Address()}
-		rpc, err := submit.NewRPC(cfg)
+		rpc, err := submit.NewRPC(clientConfig(m.Address()))
 		c.must(err)
 		for j, gateway := range []submit.Client{rest, rpc} {
 			id := 2*i + j
 			cl := &client{Load: l, id: id, gateway: gateway, submits: j == 0, rng: rand.New(rand.NewPCG(seed, uint64(id)))}
-			l.clients.Go(func() { cl.run(ctx) })
+			l.clients.Go(func() {
+				defer gateway.Close()
+				run(cl, ctx)
+			})
 		}
 	}
 	return l
+}
+
+// clientConfig has the shortest LeaderTimeout, which disables retries, so one call is one operation.
+func clientConfig(master string) submit.Config {
+	return submit.Config{
+		Masters: []string{master}, SparkVersion: sparkRelease, AskTimeout: askTimeout, LeaderTimeout: time.Nanosecond,
+	}
 }
 
 // Stop waits for the operations in progress and stops the clients.
@@ -115,7 +126,6 @@ type client struct {
 }
 
 func (c *client) run(ctx context.Context) {
-	defer c.gateway.Close()
 	for ctx.Err() == nil {
 		leads := c.status()
 		if leads && c.submits {
@@ -126,6 +136,14 @@ func (c *client) run(ctx context.Context) {
 		if !leads || !c.hurry.Load() {
 			time.Sleep(time.Duration(c.rng.Int64N(int64(2 * clientPause))))
 		}
+	}
+}
+
+// write submits drivers that stay in the queue.
+func (c *client) write(ctx context.Context) {
+	for c.submits && ctx.Err() == nil {
+		c.submit(job{name: fmt.Sprint("Job", c.jobs.Add(1)), bytes: minJobBytes, unplaceable: true})
+		time.Sleep(pollInterval)
 	}
 }
 

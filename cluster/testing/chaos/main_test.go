@@ -16,10 +16,21 @@ var (
 	loopback = flag.Bool("loopback", false, "use no namespaces, as on a machine that does not permit them")
 )
 
+// forced holds the values of the flag -conditions.
+var forced []conditions
+
+func addConditions(text string) error {
+	c, err := parseConditions(text)
+	forced = append(forced, c)
+	return err
+}
+
 // available holds the capabilities of this process.
 var available capabilities
 
 func TestMain(m *testing.M) {
+	flag.Func("conditions", "use these `conditions` instead of drawing them: none, or any of "+
+		"sync=30ms,rtt=50ms,dns=ok,dns=dead,workers=lost; may be repeated", addConditions)
 	flag.Parse()
 	code, err := runTests(m)
 	if err != nil {
@@ -48,13 +59,13 @@ func runTests(m *testing.M) (int, error) {
 		*binDir = parent + "/bin"
 	}
 	if err := os.Mkdir(*binDir, 0o755); err == nil {
-		if _, err := build(*binDir); err != nil {
+		if err := buildPrograms(*binDir); err != nil {
 			return 0, err
 		}
 	} else if !os.IsExist(err) {
 		return 0, err
 	}
-	const isolatedFaults = "packet filters, slow links and real full disks"
+	const isolatedFaults = "packet filters, slow links, real full disks and all hostile conditions"
 	if *loopback {
 		fmt.Println(leftOut, isolatedFaults+": -loopback")
 		return m.Run(), nil
@@ -66,6 +77,15 @@ func runTests(m *testing.M) (int, error) {
 	cmd := isolate(append(os.Args, "-bin", *binDir)...)
 	cmd.Stdout, cmd.Stderr = os.Stdout, os.Stderr
 	return 0, cmd.Run()
+}
+
+func buildPrograms(dir string) error {
+	patches := frequentSnapshots
+	if *singleFaults {
+		patches = nil
+	}
+	_, err := realspark.BuildPatched(dir, patches)
+	return err
 }
 
 // leftOut starts the lines that scripts/test copies to its summary.

@@ -48,6 +48,8 @@ type violation struct {
 	err     error
 }
 
+func (v *violation) Error() string { return fmt.Sprintf("violation of %s: %v", v.promise, v.err) }
+
 // plan describes a run. It lasts until the duration and the number of faults are reached, and half of the kinds have
 // opened an episode.
 type plan struct {
@@ -334,11 +336,18 @@ func (r *runner) tryHonesty(limit time.Duration) {
 	}
 }
 
+func (r *runner) hasTolerance() error {
+	if tolerance, healthy := r.Health(); !healthy || tolerance < 1 {
+		return errors.New(`"raftctl health" reports no tolerance`)
+	}
+	return nil
+}
+
 // checkHonesty stops a random master and requires a write, if "raftctl health" permits that. Otherwise it returns an
 // error.
 func (r *runner) checkHonesty() error {
-	if tolerance, healthy := r.Health(); !healthy || tolerance < 1 {
-		return errors.New(`"raftctl health" reports no tolerance`)
+	if err := r.hasTolerance(); err != nil {
+		return err
 	}
 	r.logf(`"raftctl health" reports a tolerance`)
 	m := pick(r, r.ranked()...)

@@ -1,6 +1,6 @@
 // Package netns puts each master of a test cluster into a network namespace of its own, so that the kernel can cut,
-// filter and throttle its link. It runs ip and tc (Debian: iproute2) and nft (Debian: nftables), and needs root or a
-// user namespace.
+// filter and throttle its link, and the caller's process can delay it. It runs ip and tc (Debian: iproute2) and nft
+// (Debian: nftables), and needs root or a user namespace.
 package netns
 
 import (
@@ -10,6 +10,7 @@ import (
 	"os/exec"
 	"strings"
 	"sync/atomic"
+	"time"
 
 	"github.com/prometheus/procfs"
 )
@@ -30,13 +31,20 @@ type Network struct {
 
 	id      int
 	masters int
+	relay   *relay // nil if the links are veth pairs
 }
 
 // New creates the bridge and the namespaces. Names and subnet derive from the pid so that concurrent runs do not
 // collide. The caller must call Remove.
-func New(masters int) (*Network, error) {
+func New(masters int) (*Network, error) { return create(masters, nil) }
+
+// NewDelayed is like New, but all packets pass through the caller's process, so that Delay works. It needs
+// /dev/net/tun.
+func NewDelayed(masters int) (*Network, error) { return create(masters, &relay{}) }
+
+func create(masters int, r *relay) (*Network, error) {
 	id := (os.Getpid()*16 + int(networks.Add(1))) % 30_000
-	n := &Network{Subnet: fmt.Sprintf("10.%d.%d.", 64+id/200, 10+id%200), id: id}
+	n := &Network{Subnet: fmt.Sprintf("10.%d.%d.", 64+id/200, 10+id%200), id: id, relay: r}
 	if err := run("ip", "link", "add", n.bridge(), "up", "type", "bridge", "forward_delay", "0"); err != nil {
 		return nil, err
 	}
@@ -66,8 +74,10 @@ func (n *Network) build(masters int) error {
 			return err
 		}
 		n.masters++
+		if err := n.addLink(i); err != nil {
+			return err
+		}
 		steps = append(steps,
-			[]string{"link", "add", n.port(i), "type", "veth", "peer", "name", device, "netns", ns},
 			[]string{"link", "set", n.port(i), "master", n.bridge(), "up"},
 			[]string{"-n", ns, "link", "set", "lo", "up"},
 			[]string{"-n", ns, "addr", "add", fmt.Sprintf("%s%d/24", n.Subnet, i+1), "dev", device},
@@ -81,9 +91,24 @@ func (n *Network) build(masters int) error {
 	return nil
 }
 
+// addLink creates both ends of a master's link.
+func (n *Network) addLink(i int) error {
+	if n.relay == nil {
+		return run("ip", "link", "add", n.port(i), "type", "veth", "peer", "name", device, "netns", n.namespace(i))
+	}
+	far := fmt.Sprintf("rmi%d-%d", n.id, i)
+	if err := n.relay.connect(n.port(i), far); err != nil {
+		return err
+	}
+	return run("ip", "link", "set", far, "netns", n.namespace(i), "name", device)
+}
+
 // Remove deletes the bridge, the namespaces and thereby their links and rules.
 func (n *Network) Remove() error {
 	errs := []error{run("ip", "link", "del", n.bridge())}
+	if n.relay != nil {
+		errs = append(errs, n.relay.close())
+	}
 	for i := range n.masters {
 		errs = append(errs, run("ip", "netns", "del", n.namespace(i)))
 	}
@@ -132,6 +157,13 @@ func (n *Network) qdisc(i int, verb string, args ...string) error {
 	return errors.Join(
 		run("tc", append([]string{"qdisc", verb, "dev", n.port(i), "root"}, args...)...),
 		run("tc", append([]string{"-n", n.namespace(i), "qdisc", verb, "dev", device, "root"}, args...)...))
+}
+
+// Delay adds a time to the round trip between any two masters of a network from NewDelayed. Hosts on the bridge are in
+// the middle, at half of that from each master.
+func (n *Network) Delay(roundTrip time.Duration) {
+	const crossings = 4 // two links, there and back
+	n.relay.delay.Store(int64(roundTrip / crossings))
 }
 
 // Received returns the number of bytes that have been sent to a master.

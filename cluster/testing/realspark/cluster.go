@@ -199,7 +199,7 @@ func (c *Cluster) URL() string { return URLOf(c.masters...) }
 func URLOf(masters ...*Master) string {
 	list := make([]string, len(masters))
 	for i, m := range masters {
-		list[i] = m.Address()
+		list[i] = m.ListedAddress()
 	}
 	return "spark://" + strings.Join(list, ",")
 }

@@ -33,6 +33,8 @@ const startTimeout = 2 * time.Minute
 // Master is one master of a cluster. It can be restarted after it exits.
 type Master struct {
 	Host string
+	// HostName, if set, replaces Host in the list of masters. The caller makes it resolve.
+	HostName string
 	// Args are additional flags for the next starts of this master.
 	Args []string
 	// Conf holds additional spark.* settings for the next starts of this master.
@@ -50,6 +52,14 @@ type Master struct {
 
 // Address is host:port of the cluster port.
 func (m *Master) Address() string { return net.JoinHostPort(m.Host, strconv.Itoa(masterPort)) }
+
+// ListedAddress is the master's entry in the list of masters.
+func (m *Master) ListedAddress() string {
+	if m.HostName == "" {
+		return m.Address()
+	}
+	return net.JoinHostPort(m.HostName, strconv.Itoa(masterPort))
+}
 
 // RPCAddress returns Address in the form that Spark's RPC layer uses.
 func (m *Master) RPCAddress() frame.Address { return frame.Address{Host: m.Host, Port: masterPort} }
