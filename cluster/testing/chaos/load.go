@@ -141,7 +141,7 @@ func (c *client) run(ctx context.Context) {
 
 // write submits drivers that stay in the queue.
 func (c *client) write(ctx context.Context) {
-	for c.submits && ctx.Err() == nil {
+	for ctx.Err() == nil {
 		c.submit(job{name: fmt.Sprint("Job", c.jobs.Add(1)), bytes: minJobBytes, unplaceable: true})
 		time.Sleep(pollInterval)
 	}
