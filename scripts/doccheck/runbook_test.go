@@ -240,6 +240,7 @@ func runProcedure(t *testing.T, programs string, number int, steps []runbookStep
 		}
 	}
 	cmd.Env = append(cmd.Env, "PATH="+programs+":"+os.Getenv("PATH"), "XDG_STATE_HOME="+t.TempDir())
+	cmd.Dir = filepath.Join(root, runbookAdmin)
 	cmd.WaitDelay = time.Second
 	var out bytes.Buffer
 	cmd.Stdout = &out
@@ -313,8 +314,8 @@ func TestRunbook(t *testing.T) {
 		byName[b.name] = b
 	}
 	for _, name := range []string{
-		"quorum", "upgrade", "replace", "replace-machine", "address", "stop-all", "backup", "lost-quorum", "all-lost",
-		"new-addresses", "alarm", "zookeeper",
+		"quorum", "restart", "upgrade", "replace", "replace-machine", "address", "stop-all", "backup", "lost-quorum",
+		"all-lost", "new-addresses", "alarm", "zookeeper",
 	} {
 		if _, ok := byName[name]; !ok {
 			t.Errorf("procedure %s is missing", name)
