@@ -88,6 +88,7 @@ linters:
           allow:
             - raftmaster/transport/internal
             - raftmaster/transport/limit
+            - raftmaster/transport/resolve
             - raftmaster/transport/sockerr
             - raftmaster/transport/spark
           deny: &part
@@ -96,7 +97,7 @@ linters:
         adminapi:
           list-mode: lax
           files: ["${base-path}/transport/adminapi/**", "!$test", "!**/*test/*.go"]
-          allow: [raftmaster/transport/adminapi, raftmaster/transport/wait]
+          allow: [raftmaster/transport/adminapi, raftmaster/transport/resolve, raftmaster/transport/wait]
           deny: *part
         master:
           list-mode: lax

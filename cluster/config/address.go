@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"raftmaster/transport/hosts"
+	"raftmaster/transport/resolve"
 	"raftmaster/transport/spark/frame"
 )
 
@@ -155,21 +156,18 @@ func (l *loader) ownEntry(list []Address, bind string, port int) (string, error)
 
 const (
 	loopback = "127.0.0.1"
-	// resolveTimeout bounds the delay that one name adds to the start.
-	resolveTimeout = 2 * time.Second
+	// resolveTimeout bounds the delay that one name adds to the start. It allows for a slow name server.
+	resolveTimeout = 6 * time.Second
 )
 
 // ErrNoAddress reports that no host was given and none could be found. It may be temporary during boot.
 var ErrNoAddress = errors.New("cannot find the address of this machine")
 
-// resolve returns the addresses of a host, IPv4 first as in the JVM. It returns none if the lookup fails.
-func resolve(host string) []netip.Addr {
+// lookupHost returns the addresses of a host, IPv4 first as in the JVM. It returns none if the lookup fails.
+func lookupHost(host string) []netip.Addr {
 	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
-	ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", unbracket(host))
-	for i, ip := range ips {
-		ips[i] = ip.Unmap()
-	}
+	ips, _ := resolve.Default.Lookup(ctx, unbracket(host))
 	slices.SortStableFunc(ips, func(a, b netip.Addr) int { return a.BitLen() - b.BitLen() })
 	return ips
 }
@@ -178,7 +176,7 @@ func resolve(host string) []netip.Addr {
 // first global address of an interface, preferably IPv4.
 func machineAddress() (string, error) {
 	name, _ := os.Hostname() // an empty name does not resolve
-	if ips := resolve(name); len(ips) > 0 && ips[0].IsGlobalUnicast() && hosts.Local(ips[0]) {
+	if ips := lookupHost(name); len(ips) > 0 && ips[0].IsGlobalUnicast() && hosts.Local(ips[0]) {
 		return ips[0].String(), nil
 	}
 	addrs, err := net.InterfaceAddrs()

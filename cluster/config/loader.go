@@ -48,7 +48,7 @@ func newLoader(src Source) *loader {
 		src.LocalHost = machineAddress
 	}
 	if src.Resolve == nil {
-		src.Resolve = resolve
+		src.Resolve = lookupHost
 	}
 	if src.HomeDir == nil {
 		src.HomeDir = os.UserHomeDir

@@ -14,6 +14,7 @@ import (
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/security"
 	"raftmaster/transport/hosts"
+	"raftmaster/transport/resolve"
 	"raftmaster/transport/web/httpserver"
 )
 
@@ -85,7 +86,7 @@ func listenCluster(ctx context.Context, cfg config.Config, log hclog.Logger) (ne
 	ln := cfg.Listener
 	if ln == nil {
 		var err error
-		ln, err = net.Listen("tcp", cfg.BindAddress())
+		ln, err = resolve.Default.Listen(ctx, cfg.BindAddress())
 		if err != nil {
 			return nil, fmt.Errorf("listen on cluster port %s: %w; %s", cfg.BindAddress(), err, listenHint(err))
 		}

@@ -10,6 +10,7 @@ import (
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/raftnet"
+	"raftmaster/transport/resolve"
 	"raftmaster/transport/wait"
 )
 
@@ -68,8 +69,25 @@ func (s *Server) hooks() node.Hooks {
 		Measured:      s.measured,
 		ProposeFailed: s.proposeFailed,
 		Restored:      s.restored,
-		Elected:       s.leadership.Elected,
+		Elected:       s.elected,
 		Deposed:       s.leadership.Deposed,
+	}
+}
+
+func (s *Server) elected(term uint64) {
+	s.svc.Post(s.suggestPeerAddresses) // the service's loop runs only once s.node is set
+	s.leadership.Elected(term)
+}
+
+// suggestPeerAddresses prepares the takeover, which dials every peer. This master may never have looked up their names,
+// so the addresses that they registered from stand in if that fails.
+func (s *Server) suggestPeerAddresses() {
+	view := s.node.View()
+	for w := range view.Workers {
+		resolve.Default.Suggest(w.Address.Host, w.Source)
+	}
+	for a := range view.ActiveApplications {
+		resolve.Default.Suggest(a.Driver.Host, a.Source)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"sync"
 	"time"
 
+	"raftmaster/transport/resolve"
 	"raftmaster/transport/wait"
 )
 
@@ -48,7 +49,9 @@ type Client struct {
 	readsNeedToken sync.Map // set of hosts
 }
 
-var defaultHTTP = &http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
+var defaultHTTP = &http.Client{
+	Transport: &http.Transport{DialContext: resolve.Default.DialContext, DisableKeepAlives: true},
+}
 
 func (c *Client) httpClient() *http.Client {
 	if c.HTTP != nil {

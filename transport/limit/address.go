@@ -5,6 +5,7 @@ import (
 	"net"
 	"slices"
 
+	"raftmaster/transport/resolve"
 	"raftmaster/transport/wait"
 )
 
@@ -21,7 +22,7 @@ func RemoteIP(c net.Conn) string {
 // does not resolve before ctx is done is left out, so its connections are limited like any others.
 func Resolve(ctx context.Context, hosts []string) []string {
 	return slices.Concat(wait.Map(hosts, func(host string) (found []string) {
-		ips, _ := net.DefaultResolver.LookupIP(ctx, "ip", host)
+		ips, _ := resolve.Default.Lookup(ctx, host)
 		for _, ip := range ips {
 			found = append(found, ip.String())
 		}

@@ -12,6 +12,6 @@
 // docs/RAFT.md lists what it assumes about hashicorp/raft.
 //
 // In addition to those of raft.NetworkTransport, a Transport runs one goroutine that accepts incoming RPCs, one for
-// each RPC in progress, and one that reads each dialed connection. A Partitioner runs one goroutine per connection that
-// has delayed writes.
+// each RPC in progress, one that reads each dialed connection, and one for each spare connection that is being dialed.
+// A Partitioner runs one goroutine per connection that has delayed writes.
 package raftnet

@@ -9,6 +9,7 @@ import (
 	"net"
 	"time"
 
+	"raftmaster/transport/resolve"
 	"raftmaster/transport/sockerr"
 )
 
@@ -28,25 +29,40 @@ type Network struct {
 	TLS *Security
 	// Partitioner, if not nil, can cut the connections.
 	Partitioner *Partitioner
+	// Resolver looks up host names. Nil means resolve.Default.
+	Resolver *resolve.Resolver
 }
 
-// Dial connects to a master and exchanges Hello messages. The host name is resolved on every call. If the peer refuses,
-// Dial returns its Hello together with an error that wraps a *Refusal. The connection has no deadlines set.
+// Dial connects to a master and exchanges Hello messages. The host name is looked up on every call; if that fails or
+// takes long, its last known address is used. If the peer refuses, Dial returns its Hello together with an error that
+// wraps a *Refusal. The connection has no deadlines set.
 func (n Network) Dial(ctx context.Context, address string, local Hello) (net.Conn, Hello, error) {
 	if err := n.Partitioner.WaitDial(ctx, address); err != nil {
 		return nil, Hello{}, err
 	}
-	tcp, err := new(net.Dialer).DialContext(ctx, "tcp", address)
+	if n.Resolver == nil {
+		n.Resolver = resolve.Default
+	}
+	tcp, current, err := n.Resolver.DialBriefly(ctx, address)
 	if err != nil {
 		return nil, Hello{}, err
 	}
 	_ = tcp.(*net.TCPConn).SetWriteBuffer(sendBufferBytes) // a broken connection also fails the handshake
 	raw := n.Partitioner.Wrap(tcp, address)
+	stop := context.AfterFunc(ctx, func() { _ = raw.Close() }) // interrupts the handshake
 	c, remote, err := n.clientHandshake(ctx, raw, address, local)
+	if !stop() && remote.Refusal == nil {
+		err = ctx.Err()
+	}
+	if !current && remote.Address != "" && remote.Address != address {
+		err = fmt.Errorf("the name does not resolve, and its last known address now belongs to %s", remote.Address)
+		remote = Hello{}
+	}
 	if err != nil {
 		_ = raw.Close() // the handshake error is the one to report
 		if n.TLS != nil && n.TLS.Optional && errors.Is(err, errPlaintextPeer) {
-			return Network{n.TLS.withoutCertificate(), n.Partitioner}.Dial(ctx, address, local)
+			n.TLS = n.TLS.withoutCertificate()
+			return n.Dial(ctx, address, local)
 		}
 		return nil, remote, fmt.Errorf("%s connection to %s: %w", local.Kind, address, err)
 	}

@@ -89,15 +89,16 @@ type dialedConn struct {
 	net.Conn
 	timeout time.Duration
 	// onProgress is called for each keepaliveReceived. It is nil unless the connection is for replication.
-	onProgress func()
+	onProgress atomic.Pointer[func()]
 
 	responses net.Conn    // the incoming bytes without keepalives
 	awaiting  atomic.Bool // a request has started and its response has not
+	ended     atomic.Bool // nothing more can be read
 }
 
-func newDialedConn(conn net.Conn, timeout time.Duration, onProgress func()) *dialedConn {
+func newDialedConn(conn net.Conn, timeout time.Duration) *dialedConn {
 	r, w := net.Pipe()
-	c := &dialedConn{Conn: conn, timeout: timeout, onProgress: onProgress, responses: r}
+	c := &dialedConn{Conn: conn, timeout: timeout, responses: r}
 	go c.receive(w)
 	return c
 }
@@ -105,6 +106,7 @@ func newDialedConn(conn net.Conn, timeout time.Duration, onProgress func()) *dia
 // receive reads until the connection is closed. It runs on its own so that keepalives also extend a blocked write.
 func (c *dialedConn) receive(responses net.Conn) {
 	defer responses.Close()
+	defer c.ended.Store(true)
 	buf := make([]byte, 512)
 	for {
 		n, err := c.Conn.Read(buf)
@@ -122,10 +124,10 @@ func (c *dialedConn) receive(responses net.Conn) {
 // skipKeepalives handles the keepalives at the start of data, and returns the rest.
 func (c *dialedConn) skipKeepalives(data []byte) []byte {
 	for len(data) > 0 && data[0] <= keepaliveReceived && c.awaiting.Load() {
-		if c.onProgress != nil {
+		if onProgress := c.onProgress.Load(); onProgress != nil {
 			c.extend()
 			if data[0] == keepaliveReceived {
-				c.onProgress()
+				(*onProgress)()
 			}
 		}
 		data = data[1:]

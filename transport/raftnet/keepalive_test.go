@@ -13,7 +13,10 @@ import (
 // connect returns both sides of a Raft connection without buffers.
 func connect(t *testing.T, onProgress func()) (*dialedConn, *servedConn) {
 	a, b := net.Pipe()
-	dialed, served := newDialedConn(a, simTimeout, onProgress), &servedConn{Conn: b, timeout: simTimeout}
+	dialed, served := newDialedConn(a, simTimeout), &servedConn{Conn: b, timeout: simTimeout}
+	if onProgress != nil {
+		dialed.onProgress.Store(&onProgress)
+	}
 	t.Cleanup(func() {
 		dialed.Close()
 		served.Close()

@@ -26,6 +26,7 @@ type streamLayer struct {
 	onProgress func(raft.ServerID)
 	accepted   chan net.Conn
 	closed     chan struct{}
+	spares     spares
 
 	mu    sync.Mutex
 	conns map[net.Conn]struct{} // nil after Close
@@ -69,6 +70,7 @@ func (s *streamLayer) Close() error {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	close(s.closed)
+	s.spares.closeAll()
 	for c := range s.conns {
 		_ = c.Close() // its user sees the error
 	}
@@ -83,15 +85,18 @@ func (s *streamLayer) Addr() net.Addr { return s.local }
 func (s *streamLayer) Dial(target raft.ServerAddress, _ time.Duration) (net.Conn, error) {
 	id, addr, _ := strings.Cut(string(target), targetSeparator)
 	addr, replication := strings.CutSuffix(addr, replicationSuffix)
-	c, err := s.dial(id, addr, s.timeout)
-	if err != nil {
-		return nil, err
+	c := s.spares.take(raft.ServerID(id), addr)
+	if c == nil {
+		conn, err := s.dial(id, addr, s.timeout)
+		if err != nil {
+			return nil, err
+		}
+		c = newDialedConn(conn, s.timeout)
 	}
-	var onProgress func()
 	if replication {
-		onProgress = func() { s.onProgress(raft.ServerID(id)) }
+		c.onProgress.Store(new(func() { s.onProgress(raft.ServerID(id)) }))
 	}
-	return s.track(newDialedConn(c, s.timeout, onProgress))
+	return s.track(c)
 }
 
 // address is a net.Addr that may contain a host name.

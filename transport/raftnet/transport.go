@@ -316,7 +316,7 @@ func sendWithRetry[Req, Resp any](t *Transport, send func(raft.ServerID, raft.Se
 	if err != nil {
 		return err
 	}
-	for range maxIdleConns + 1 {
+	for range maxIdleConns + sparesPerPeer + 1 {
 		err = send(id, target, req, resp)
 		if !isClosedByPeer(err) {
 			break

@@ -26,6 +26,8 @@ type WatchMessage struct {
 	NotMember bool `json:"not_member,omitempty"`
 	// LeaderReport is the response to a LeaderQuery.
 	LeaderReport *LeaderReport `json:"leader_report,omitempty"`
+	// TransferReport is the response to a TransferQuery.
+	TransferReport *TransferReport `json:"transfer_report,omitempty"`
 	// MajorityDigest is sent by a leader to a follower whose state differs from the majority's.
 	MajorityDigest *Digest `json:"majority_digest,omitempty"`
 
@@ -35,6 +37,8 @@ type WatchMessage struct {
 	ReportQuery bool `json:"report_query,omitempty"`
 	// LeaderQuery asks whether the receiver has also lost the leader.
 	LeaderQuery *LeaderQuery `json:"leader_query,omitempty"`
+	// TransferQuery asks to which node the receiver is transferring leadership. Its value numbers the query.
+	TransferQuery uint64 `json:"transfer_query,omitempty"`
 	// Campaign is the term for which the sender is about to request votes. Saving its own vote takes a few disk syncs,
 	// during which no other voter should start an election.
 	Campaign uint64 `json:"campaign,omitempty"`
@@ -75,6 +79,12 @@ type LeaderReport struct {
 	Term       uint64 `json:"term"`
 	LastIndex  uint64 `json:"last_index"`
 	LastTerm   uint64 `json:"last_term"`
+}
+
+// TransferReport is a master's Hello.TransferTo at a moment after it received a TransferQuery.
+type TransferReport struct {
+	Seq uint64 `json:"seq"` // from the query
+	To  string `json:"to"`
 }
 
 // Digest is the hash of the replicated state at a log index.

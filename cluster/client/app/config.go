@@ -50,7 +50,7 @@ type Config struct {
 	OnExecutorEnded func()
 	Timers          Timers
 	Log             hclog.Logger
-	// Dial opens connections to masters. Nil means net.Dialer.
+	// Dial opens connections to masters. Nil means resolve.Default.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 }
 

@@ -12,6 +12,7 @@ import (
 	"slices"
 	"time"
 
+	"raftmaster/transport/resolve"
 	"raftmaster/transport/wait"
 )
 
@@ -32,7 +33,7 @@ var clusterPortHint = regexp.MustCompile(
 func peekHTTP(ctx context.Context, address string) []byte {
 	ctx, cancel := context.WithTimeout(ctx, portCheckTimeout)
 	defer cancel()
-	conn, err := (&net.Dialer{}).DialContext(ctx, "tcp", address)
+	conn, err := resolve.Default.DialContext(ctx, "tcp", address)
 	if err != nil {
 		return nil
 	}

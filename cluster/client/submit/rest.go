@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/resolve"
 )
 
 const (
@@ -44,7 +45,7 @@ func NewREST(cfg Config) (Client, error) {
 		return nil, err
 	}
 	return &client{&restGateway{cfg, newHTTPClient(cfg.AskTimeout, &http.Transport{
-		DialContext: (&net.Dialer{Timeout: cfg.dialTimeout()}).DialContext,
+		DialContext: resolve.Default.Dialer(cfg.dialTimeout()),
 		// A request on a reused connection that the server is just closing would have an unknown outcome.
 		DisableKeepAlives:      true,
 		TLSClientConfig:        cfg.TLS.Clone(),

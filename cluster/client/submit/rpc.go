@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"time"
 
+	"raftmaster/transport/resolve"
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkauth"
 	"raftmaster/transport/spark/sparkmsg"
@@ -73,7 +74,7 @@ func openRPC(cfg Config) (*rpcGateway, error) {
 
 // LocalIP returns the local IP address that routes to HOST:PORT. It sends no packet.
 func LocalIP(address string) (string, error) {
-	conn, err := net.Dial("udp", address)
+	conn, err := resolve.Default.DialContext(context.Background(), "udp", address)
 	if err != nil {
 		return "", err
 	}

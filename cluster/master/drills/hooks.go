@@ -11,6 +11,7 @@ import (
 	"raftmaster/cluster/master/node"
 	"raftmaster/fsm"
 	"raftmaster/transport/raftnet"
+	"raftmaster/transport/resolve"
 )
 
 // Hooks are the places where a drill interferes with a master or observes it. A nil *Hooks is valid and installs
@@ -70,7 +71,7 @@ func (h *Hooks) Dialer() func(ctx context.Context, network, addr string) (net.Co
 		if err := h.allTraffic.WaitDial(ctx, addr); err != nil {
 			return nil, err
 		}
-		c, err := new(net.Dialer).DialContext(ctx, network, addr)
+		c, err := resolve.Default.DialContext(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}

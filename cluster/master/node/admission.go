@@ -324,7 +324,7 @@ func (a *admission) peerAlarm(local raftnet.Hello, p peer) (AlarmCode, string) {
 	case !slices.Equal(local.Cluster, remote.Cluster):
 		return AlarmPeerListMismatch, listMismatch(local, remote)
 	}
-	return "", ""
+	return AlarmNameUnresolved, p.nameAlarm()
 }
 
 // conditions derives the alarms from the current state of the peers: at most one per peer, plus those about this
@@ -380,6 +380,8 @@ func (a *admission) logAlarm(key alarmKey, text string) {
 	switch key.code {
 	case AlarmPeerListMismatch, AlarmSettingsDiffer: // expected during a rolling change
 		log.Warn("masters are configured differently", "alarm", key.code, "detail", text)
+	case AlarmNameUnresolved:
+		log.Warn("name lookups fail", "alarm", key.code, "detail", text)
 	case AlarmSecurityDiffers:
 		log.Error("masters have different security settings", "alarm", key.code, "detail", text)
 	default:

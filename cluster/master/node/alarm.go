@@ -60,6 +60,8 @@ const (
 	AlarmPeerDuplicateID AlarmCode = "peer_duplicate_id"
 	// AlarmPeerAuthFailed means that TLS authentication between this master and the peer keeps failing.
 	AlarmPeerAuthFailed AlarmCode = "peer_auth_failed"
+	// AlarmNameUnresolved means that the peer is connected, but lookups of its host name fail or take seconds.
+	AlarmNameUnresolved AlarmCode = "name_unresolved"
 	// AlarmPeerNonMember means that a removed or replaced master is still running on its old data directory.
 	AlarmPeerNonMember AlarmCode = "peer_non_member"
 )

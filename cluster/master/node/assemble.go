@@ -22,7 +22,7 @@ func (n *Node) assemble(diskChanged chan struct{}) {
 	}
 	n.transfers = transfers{
 		env: env, cluster: cluster, lease: n.lease, progress: &n.progress, disk: &n.disk,
-		probe: n.conns.probe, awaitBarrier: n.awaitBarrier,
+		watcher: n.watcher, probe: n.conns.probe, awaitBarrier: n.awaitBarrier,
 	}
 	n.failover = failover{
 		env: env, cluster: cluster, watcher: n.watcher, stalls: &n.stalls,

@@ -14,6 +14,7 @@ import (
 	"raftmaster/fsm"
 	"raftmaster/transport/limit"
 	"raftmaster/transport/raftnet"
+	"raftmaster/transport/resolve"
 )
 
 const (
@@ -84,6 +85,7 @@ type Faults struct {
 
 	network       func(op any, peer string) error         // can fail a dialOp, sendOp or receiveOp
 	wrapTransport func(*raftnet.Transport) raft.Transport // intercepts Raft's calls to the transport
+	resolver      *resolve.Resolver                       // replaces resolve.Default
 	corruptDigest func(hash string) string
 	bootTime      func() time.Duration // replaces raftnet.BootTime
 	maxVersion    fsm.ProtocolVersion  // simulates another release
@@ -117,6 +119,9 @@ const (
 func (f *Faults) setDefaults() {
 	if f.bootTime == nil {
 		f.bootTime = raftnet.BootTime
+	}
+	if f.resolver == nil {
+		f.resolver = resolve.Default
 	}
 	if f.maxVersion == 0 {
 		f.maxVersion = fsm.CurrentProtocolVersion

@@ -46,9 +46,10 @@ func newConnections(n *Node) *connections {
 		}
 		return limit.New(limit.Config{Max: total, MaxPerKey: perNode, Exempt: n.cfg.ClusterIPs, OnDrop: onDrop})
 	}
+	network := raftnet.Network{TLS: n.cfg.TLS, Partitioner: n.cfg.Faults.Partitioner, Resolver: n.cfg.Faults.resolver}
 	return &connections{
 		n:           n,
-		network:     raftnet.Network{TLS: n.cfg.TLS, Partitioner: n.cfg.Faults.Partitioner},
+		network:     network,
 		handshakes:  limiter("handshake", n.cfg.MaxHandshakes, 0),
 		watches:     limiter(raftnet.KindWatch, maxWatchConns, maxWatchConnsPerNode),
 		rafts:       limiter(raftnet.KindRaft, maxRaftConns, maxRaftConnsPerNode),
@@ -83,6 +84,10 @@ func (cs *connections) serve(raw *limit.Conn) {
 		return
 	}
 	member := n.members().has(remote.NodeID) // a member's connection is not evicted for a non-member's
+	if member {
+		// A master that starts while names do not resolve knows no other way to the members.
+		cs.network.Resolver.Suggest(hostOf(remote.Address), limit.RemoteIP(raw))
+	}
 	switch {
 	case remote.Kind == raftnet.KindRaft && cs.rafts.AdmitAs(raw, remote.NodeID, member):
 		n.instance.Load().transport.Serve(c)
@@ -99,17 +104,17 @@ func (cs *connections) serve(raw *limit.Conn) {
 // is returned even if either side refuses the connection.
 func (cs *connections) dial(kind raftnet.Kind, target, address string, timeout time.Duration,
 ) (net.Conn, raftnet.Hello, error) {
-	return cs.dialFor("", kind, target, address, timeout)
+	ctx, cancel := context.WithTimeout(cs.n.ctx, timeout)
+	defer cancel()
+	return cs.dialFor(ctx, "", kind, target, address)
 }
 
 // dialFor is like dial, and sets Hello.Client.
-func (cs *connections) dialFor(client string, kind raftnet.Kind, target, address string, timeout time.Duration,
+func (cs *connections) dialFor(ctx context.Context, client string, kind raftnet.Kind, target, address string,
 ) (net.Conn, raftnet.Hello, error) {
 	if err := cs.n.cfg.Faults.inject(dialOp{}, address); err != nil {
 		return nil, raftnet.Hello{}, err
 	}
-	ctx, cancel := context.WithTimeout(cs.n.ctx, timeout)
-	defer cancel()
 	local := cs.n.hello()
 	local.Kind = kind
 	local.Target = target
@@ -187,7 +192,7 @@ func (n *Node) hello() raftnet.Hello {
 		MaxVersion: uint8(n.cfg.Faults.maxVersion), ClusterVersion: uint8(n.View().ProtocolVersion()),
 		FailoverTimeout: n.cfg.FailoverTimeout, SettingsHash: n.settings.hash,
 	}
-	h.TransferTo, _ = n.transfers.target.Load().(string)
+	h.TransferTo = n.transfers.currentTarget()
 	if n.instance.Load() != nil { // Raft can dial before startRaft has returned
 		h.LeaderID, _ = n.Leader()
 	}

@@ -40,6 +40,6 @@
 // Raft's FSM goroutine calls Hooks.Applied and Hooks.Restored. One goroutine per Raft instance calls Hooks.Elected and
 // Hooks.Deposed. The proposer has two, and its queue holds up to 8192 commands. Each watch connection has a reader and
 // a pinger. The disk monitor has two. The assessment of progress, the digest check, the silence timer, heartbeats on
-// demand and periodic maintenance have one each. Shutdown waits for all of them, except for calls that are blocked on a
-// hanging disk.
+// demand, spare connections, the check of names, periodic maintenance and each forwarded request have one each.
+// Shutdown waits for all of them, except for calls that are blocked on a hanging disk.
 package node

@@ -16,6 +16,7 @@ import (
 	"raftmaster/transport/wait"
 )
 
+// exitDialTimeout and rankDelay are the values for masters next to each other. The measured distance is added.
 const (
 	exitDialTimeout = 100 * time.Millisecond // for one dial to a leader whose watch connection has closed
 	pollInterval    = 5 * time.Millisecond   // between such dials, and between queries to the other voters
@@ -46,7 +47,8 @@ type failover struct {
 }
 
 type voterReport struct {
-	from string
+	from      string
+	roundTrip time.Duration // from the first query to the voter's first response
 	raftnet.LeaderReport
 }
 
@@ -65,10 +67,11 @@ func (f *failover) observe() raftState {
 
 // leaderDisconnected redials a leader whose watch connection has closed. If the port is closed or a new process
 // answers, the leader has exited and a failover starts. It returns the new watch connection, if there is one.
-func (f *failover) leaderDisconnected(addr string, leader raftnet.Hello, state raftState) *watchConn {
+func (f *failover) leaderDisconnected(addr string, lost *watchConn, state raftState) *watchConn {
+	leader := lost.remote
 	deadline := time.Now().Add(f.cfg.FailoverTimeout) // after that, Raft's own timeout takes over
 	for time.Now().Before(deadline) {
-		c, err := f.watcher.dial(addr, exitDialTimeout)
+		c, err := f.watcher.dial(addr, exitDialTimeout+lost.dialTook)
 		if err == nil && c.remote.BootID == leader.BootID {
 			return c // only the connection was lost
 		}
@@ -106,7 +109,12 @@ func (f *failover) announceCampaign(leader raftnet.Hello, state raftState, deadl
 	if !ok {
 		return false
 	}
-	delay := time.Duration(f.rank(agreed)) * rankDelay
+	// A better candidate may finish its poll up to a round trip later, and its announcement has to get here.
+	var roundTrip time.Duration
+	for _, r := range agreed {
+		roundTrip = max(roundTrip, r.roundTrip)
+	}
+	delay := time.Duration(f.rank(agreed)) * (rankDelay + 2*roundTrip)
 	if !wait.Sleep(f.ctx, delay) || !f.mayCampaign(state) {
 		return false
 	}
@@ -154,6 +162,8 @@ func (f *failover) pollVoters(leader raftnet.Hello, state raftState, deadline ti
 	query := &raftnet.LeaderQuery{Seq: f.seq.Add(1), BootID: leader.BootID}
 	leaderIsSilent := leader.BootID == ""
 	agreed := make(map[string]voterReport)
+	start := time.Now()
+	roundTrips := make(map[string]time.Duration)
 	resend := time.After(0)
 	var grace <-chan time.Time
 	for f.mayCampaign(state) {
@@ -178,6 +188,10 @@ func (f *failover) pollVoters(leader raftnet.Hello, state raftState, deadline ti
 			if r.Term > state.term {
 				return nil, false
 			}
+			if roundTrips[r.from] == 0 {
+				roundTrips[r.from] = time.Since(start)
+			}
+			r.roundTrip = roundTrips[r.from]
 			if r.Exited || leaderIsSilent && r.Leaderless {
 				agreed[r.from] = r
 			}
@@ -193,7 +207,7 @@ func (f *failover) pollVoters(leader raftnet.Hello, state raftState, deadline ti
 // receiveReport passes a voter's response to pollVoters.
 func (f *failover) receiveReport(from string, r raftnet.LeaderReport) {
 	select {
-	case f.reports <- voterReport{from, r}:
+	case f.reports <- voterReport{from: from, LeaderReport: r}:
 	default: // no poll is running
 	}
 }
@@ -203,8 +217,8 @@ func (f *failover) report(q raftnet.LeaderQuery) *raftnet.LeaderReport {
 	state := f.observe()
 	r := &raftnet.LeaderReport{Seq: q.Seq, Term: state.term, Leaderless: state.leader == ""}
 	r.LastIndex, r.LastTerm = raftStats(f.cluster.raft().Stats()).lastEntry()
-	crashed := func(p peer) bool { return p.exitedBoot == q.BootID && p.goodbyeBoot != q.BootID }
-	r.Exited = q.BootID != "" && slices.ContainsFunc(f.cluster.peers.list(), crashed)
+	exited := func(p peer) bool { return p.exitedBoot == q.BootID }
+	r.Exited = q.BootID != "" && slices.ContainsFunc(f.cluster.peers.list(), exited)
 	return r
 }
 

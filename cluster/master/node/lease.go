@@ -205,7 +205,7 @@ func (n *Node) leaseRemaining() time.Duration {
 	if term == 0 || !n.instance.Load().leadsIn(term) {
 		return 0
 	}
-	if n.transfers.active.Load() || n.stopping() || n.fsm.err() != nil {
+	if n.transfers.suspendsLease() || n.stopping() || n.fsm.err() != nil {
 		return 0
 	}
 	return n.lease.remaining(term, n.now())

@@ -112,6 +112,8 @@ func (n *Node) start() error {
 	n.spawn(n.maintain)
 	n.spawn(n.sendHeartbeats)
 	n.spawn(n.silence.run)
+	n.spawn(n.keepSpares)
+	n.spawn(n.checkNames)
 	return nil
 }
 
@@ -153,15 +155,18 @@ func (n *Node) onHalt(err error) {
 }
 
 // Leave transfers leadership if this node has it, and announces the shutdown so that peers do not take it for a crash.
-// The node keeps running as a follower until Shutdown. ctx limits the transfer.
+// The node keeps running until Shutdown, but without a lease if there are other voters. ctx limits the transfer.
 func (n *Node) Leave(ctx context.Context) error {
 	if n.left.Swap(true) {
 		return nil
 	}
-	defer n.watcher.announceShutdown()
 	if n.leaderTerm.Load() == 0 || len(n.members().voters().without(n.nodeID)) == 0 {
+		n.watcher.announceShutdown()
 		return nil
 	}
+	// The announcement goes first, because it spares the target the confirmation.
+	n.transfers.leaving.Store(true)
+	n.watcher.announceShutdown()
 	n.log.Info("transferring leadership before shutdown")
 	_, err := n.TransferLeadership(ctx, "")
 	return err

@@ -34,6 +34,9 @@ type peer struct {
 	err         error         // why there is no connection
 	closedSince time.Time     // since when every dial has found the port closed
 
+	nameErr      error // from the last check of the host name
+	nameFailures int   // consecutive failed checks
+
 	exitedBoot    string    // boot ID of a process that is proven to have exited
 	goodbyeBoot   string    // boot ID of a process that announced its shutdown
 	removalNotice time.Time // when the peer last reported that this node is not a member

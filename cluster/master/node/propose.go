@@ -262,6 +262,9 @@ func (n *Node) appendCommand(in *instance, encoder *fsm.Encoder, cmd fsm.Command
 	if err := n.View().CheckAllowed(cmd); err != nil {
 		return nil, err
 	}
+	if n.transfers.currentTarget() != "" && in.raft.State() == raft.Leader { // the target must be able to catch up
+		return nil, ErrTransferring
+	}
 	data, err := encoder.Encode(cmd)
 	if err != nil {
 		return nil, fmt.Errorf("encode %s: %w", fsm.TypeOf(cmd), err)

@@ -402,7 +402,11 @@ func (r *RecoverReport) checkClusterIsDown(ctx context.Context, o RecoverOptions
 // checkProbe returns an error if the result of probing a member shows that it has a leader, or leaves that open.
 func (r *RecoverReport) checkProbe(m Member, remote raftnet.Hello, err error) error {
 	op, isNetError := errors.AsType[*net.OpError](err)
+	lookup, isLookupError := errors.AsType[*net.DNSError](err)
 	switch {
+	case isLookupError && !lookup.IsNotFound:
+		return unsafef("cannot tell whether %s (node %s) is running: %w; repair the name servers or add the name to "+
+			"/etc/hosts", m.Address, m.NodeID, err)
 	case errors.Is(err, raftnet.ErrAuthentication):
 		return unsafef("a master runs at %s, but cannot be asked whether it knows a leader: %w; pass the "+
 			"same secret or files for TLS between masters as that master uses", m.Address, err)

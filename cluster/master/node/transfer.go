@@ -28,15 +28,39 @@ type transfers struct {
 	lease        *lease
 	progress     *progress
 	disk         *diskMonitor
+	watcher      *watcher
 	probe        func(address string, timeout time.Duration) (raftnet.Hello, error)
 	awaitBarrier func(*instance) error
 
-	mu     sync.Mutex    // held during a transfer, and after a failed one until the lease is back
-	active atomic.Bool   // suspends the lease
-	term   atomic.Uint64 // in which the last transfer began
-	target atomic.Value  // the node ID of the target while Raft's transfer runs, and otherwise ""
+	mu      sync.Mutex    // held during a transfer, and after a failed one until the lease is back
+	active  atomic.Bool   // suspends the lease
+	term    atomic.Uint64 // in which the last transfer began
+	target  atomic.Value  // the node ID of the target while a transfer runs, and otherwise ""
+	leaving atomic.Bool   // ends the lease for good; set before a leader announces its shutdown
 
-	failedAt time.Duration // the end of the last failed transfer on the boot clock; guarded by mu
+	seq   atomic.Uint64                 // numbers the queries of confirm
+	query atomic.Pointer[transferQuery] // the latest
+}
+
+// transferQuery is a question to the leader about the target of its transfer.
+type transferQuery struct {
+	seq     uint64
+	leader  string
+	answers chan string // has room for the first
+}
+
+func (q *transferQuery) answer(target string) {
+	select {
+	case q.answers <- target:
+	default:
+	}
+}
+
+func (t *transfers) suspendsLease() bool { return t.active.Load() || t.leaving.Load() }
+
+func (t *transfers) currentTarget() string {
+	id, _ := t.target.Load().(string)
+	return id
 }
 
 // TransferLeadership transfers leadership to the voter with the given node ID or address, and waits until that voter is
@@ -62,17 +86,19 @@ func (t *transfers) transfer(ctx context.Context, target string) (Transfer, erro
 		t.mu.Unlock()
 		return Transfer{}, err
 	}
-	if err := t.checkQueue(in, to); err != nil {
-		t.mu.Unlock()
-		return Transfer{}, err
-	}
 
 	t.active.Store(true)
 	t.term.Store(term)
+	t.target.Store(string(to.ID))
+	if err := t.awaitCatchUp(ctx, in, to); err != nil {
+		t.target.Store("")
+		t.finish()
+		return Transfer{}, fmt.Errorf("transfer leadership to %s: %w", to.Address, err)
+	}
 	err = t.run(ctx, in, to)
+	t.target.Store("")
 	// A transfer can take effect after Raft has reported it as failed, so the role decides.
 	if in.leadsIn(term) {
-		t.failedAt = t.now()
 		if !t.spawn(func() { t.resumeLease(in, to.ID) }) {
 			t.finish()
 		}
@@ -145,20 +171,30 @@ func oneIf(b bool) uint64 {
 	return 0
 }
 
-// checkQueue rejects a target to which replication has been failing since the last failed transfer. That transfer may
-// still occupy the replication's queue of one, and a second would block all writes (hashicorp/raft #696).
-func (t *transfers) checkQueue(in *instance, to raft.Server) error {
-	if r := in.transport.Replication(to.ID); r.Err != nil && r.FailingSince < t.failedAt {
-		return unsafef("%s does not receive entries: %v", t.cluster.addressOf(to), r.Err)
+// awaitCatchUp waits for up to a failover timeout until the target has the whole log. Raft would do so too, but out of
+// the one timeout that it allows for the round trips of TimeoutNow as well. And each of its attempts would stay in the
+// replication's queue of one, where a second blocks all writes (hashicorp/raft #696).
+func (t *transfers) awaitCatchUp(ctx context.Context, in *instance, to raft.Server) error {
+	ctx, cancel := context.WithTimeout(ctx, t.cfg.FailoverTimeout)
+	defer cancel()
+	for in.raft.State() == raft.Leader {
+		if ack, _ := t.lease.follower(to.ID); ack.match >= in.raft.LastIndex() {
+			return nil
+		}
+		if wait.Sleep(ctx, time.Millisecond) {
+			continue
+		}
+		if err := in.transport.Replication(to.ID).Err; err != nil {
+			return unsafef("%s does not receive entries: %v", t.cluster.addressOf(to), err)
+		}
+		return fmt.Errorf("the target has not caught up with the log: %w", ctx.Err())
 	}
-	return nil
+	return ErrNotLeader
 }
 
 // run runs Raft's transfer, which takes at most two election timeouts. The result is the error to report if this node
 // still leads afterwards.
 func (t *transfers) run(ctx context.Context, in *instance, to raft.Server) error {
-	t.target.Store(string(to.ID))
-	defer t.target.Store("")
 	future := in.raft.LeadershipTransferToServer(to.ID, t.cluster.resolve(to.ID, to.Address))
 	if err := in.wait(ctx, future); err != nil {
 		return err
@@ -182,22 +218,51 @@ func (t *transfers) resumeLease(in *instance, target raft.ServerID) {
 // leadership to this node. A delayed request would otherwise depose a leader that has resumed its lease.
 //
 // Recent contact is not enough: a process that was paused finds old heartbeats next to the request. So the leader is
-// asked, which blocks incoming RPCs for one round trip, or for half a failover timeout if it does not respond.
+// asked, unless it has announced its shutdown and so never resumes its lease.
 func (t *transfers) confirm(from string) bool {
 	leader, addr := t.cluster.leader()
 	if leader != from || time.Since(t.cluster.raft().LastContact()) >= t.cfg.FailoverTimeout {
 		return false
 	}
-	remote, err := t.probe(addr, t.cfg.FailoverTimeout/2)
-	if err != nil {
-		t.log.Warn("failed to confirm leadership transfer", "leader", addr, "error", err)
-		return false
-	}
-	if remote.NodeID != leader || remote.TransferTo != t.nodeID {
+	p := t.cluster.peers.byID(leader)
+	leaving := p.conn != nil && p.goodbyeBoot == p.hello.BootID
+	if !leaving && t.askForTarget(leader, addr) != t.nodeID {
 		return false
 	}
 	t.cluster.emit(EventTransfer, addr, "leadership transfer from "+addr)
 	return true
+}
+
+// askForTarget returns the node to which the leader is transferring leadership, or "". It blocks incoming RPCs for one
+// round trip, or for two thirds of a failover timeout if the leader does not respond; the rest is for the vote.
+//
+// It asks in two ways at once. The watch connection needs no handshake, but only a probe crosses a link that drops
+// large packets.
+func (t *transfers) askForTarget(leader, addr string) string {
+	timeout := t.cfg.FailoverTimeout * 2 / 3
+	q := &transferQuery{seq: t.seq.Add(1), leader: leader, answers: make(chan string, 1)}
+	t.query.Store(q)
+	t.spawn(func() { t.watcher.send(leader, raftnet.WatchMessage{TransferQuery: q.seq}) })
+	t.spawn(func() {
+		if remote, err := t.probe(addr, timeout); err == nil && remote.NodeID == leader {
+			q.answer(remote.TransferTo)
+		}
+	})
+	select {
+	case target := <-q.answers:
+		return target
+	case <-time.After(timeout):
+		t.log.Warn("timed out confirming a leadership transfer", "leader", addr)
+	case <-t.ctx.Done():
+	}
+	return ""
+}
+
+// receiveReport passes a response on a watch connection to askForTarget.
+func (t *transfers) receiveReport(from string, r raftnet.TransferReport) {
+	if q := t.query.Load(); q != nil && q.seq == r.Seq && q.leader == from {
+		q.answer(r.To)
+	}
 }
 
 // abdicate transfers leadership because this node is unfit to lead, and reports whether that succeeded.

@@ -27,10 +27,11 @@ const (
 
 // watchConn is a watch connection, dialed or accepted.
 type watchConn struct {
-	conn    net.Conn
-	remote  raftnet.Hello // from the handshake
-	writeMu sync.Mutex
-	pingNow chan struct{} // nil on a dialed connection
+	conn     net.Conn
+	remote   raftnet.Hello // from the handshake
+	dialTook time.Duration // including the handshake; 0 on an accepted connection
+	writeMu  sync.Mutex
+	pingNow  chan struct{} // nil on a dialed connection
 }
 
 // send writes a message. If that fails, it closes the connection, and run returns an error.
@@ -126,12 +127,13 @@ func (w *watcher) keepConnected(addr string) {
 // dial opens a watch connection and records the result in the peer table.
 func (w *watcher) dial(addr string, timeout time.Duration) (*watchConn, error) {
 	n := w.n
+	start := time.Now()
 	conn, remote, err := n.conns.dial(raftnet.KindWatch, "", addr, timeout)
 	if err != nil {
 		w.recordDial(addr, remote, err)
 		return nil, err
 	}
-	c := &watchConn{conn: conn, remote: remote}
+	c := &watchConn{conn: conn, remote: remote, dialTook: time.Since(start)}
 	inContact := n.raft().State() == raft.Leader && n.lease.inContact(raft.ServerID(remote.NodeID), n.now())
 	if err := n.peers.connect(addr, c, inContact); err != nil {
 		err = errors.Join(err, conn.Close())
@@ -185,13 +187,13 @@ func (w *watcher) follow(addr string, c *watchConn) *watchConn {
 	n.log.Debug("watch connection closed", "node_id", id, "address", addr, "orderly", orderly, "error", err)
 	if orderly {
 		n.emit(EventPeerStopped, addr, "stopped")
+	} else {
+		n.emit(EventPeerLost, addr, "disconnected")
+	}
+	if state.leader != id { // after an orderly stop, it still leads only if its transfer has failed
 		return nil
 	}
-	n.emit(EventPeerLost, addr, "disconnected")
-	if state.leader != id {
-		return nil
-	}
-	return n.failover.leaderDisconnected(addr, c.remote, state)
+	return n.failover.leaderDisconnected(addr, c, state)
 }
 
 // handleDialed handles a message on a connection that this node dialed.
@@ -227,6 +229,8 @@ func (w *watcher) handleDialed(addr string, from raftnet.Hello, m raftnet.WatchM
 		n.peers.update(addr, func(p *peer) { p.removalNotice = time.Now() })
 	case m.LeaderReport != nil:
 		n.failover.receiveReport(from.NodeID, *m.LeaderReport)
+	case m.TransferReport != nil:
+		n.transfers.receiveReport(from.NodeID, *m.TransferReport)
 	case m.MajorityDigest != nil:
 		n.digests.receiveMajority(from.NodeID, *m.MajorityDigest)
 	}
@@ -269,6 +273,9 @@ func (w *watcher) handleAccepted(c *watchConn, m raftnet.WatchMessage) {
 		signal(c.pingNow)
 	case m.LeaderQuery != nil:
 		c.send(raftnet.WatchMessage{LeaderReport: n.failover.report(*m.LeaderQuery)})
+	case m.TransferQuery != 0:
+		report := raftnet.TransferReport{Seq: m.TransferQuery, To: n.transfers.currentTarget()}
+		c.send(raftnet.WatchMessage{TransferReport: &report})
 	case m.Campaign != 0 && isMember:
 		n.failover.sawCampaign(m.Campaign)
 	case m.Digest != nil && isMember:

@@ -195,25 +195,21 @@ func stuckTransfer(t *testing.T, edit func(*Config)) (c *cluster, old *member, r
 		}
 		return nil
 	})
-	ctx, cancel := context.WithTimeout(t.Context(), eventually.Timeout)
-	defer cancel()
 	eventually.True(t, "replication to hang", hung.Load)
 	c.propose() // an entry that the target lacks
-	if _, err := old.node.TransferLeadership(ctx, targetID); err == nil {
+	// TransferLeadership would wait for that entry itself, and so gets here only if one is appended just afterwards.
+	transfer := func() raft.Future {
+		return old.node.raft().LeadershipTransferToServer(raft.ServerID(targetID), raft.ServerAddress(target.addr))
+	}
+	if transfer().Error() == nil {
 		t.Fatal("the transfer to a target that does not answer succeeded")
 	}
-	eventually.True(t, "the lease to resume", old.node.LeaseValid)
 	c.propose()
-	second := make(chan struct{})
-	go func() {
-		defer close(second)
-		if _, err := old.node.TransferLeadership(ctx, targetID); err == nil {
-			t.Log("the second transfer succeeded because leadership was lost meanwhile")
-		}
-	}()
-	eventually.True(t, "the second transfer", old.node.transfers.active.Load)
+	second := transfer()
 	c.net.isolate(old.addr)
-	<-second
+	if second.Error() == nil {
+		t.Log("the second transfer succeeded because leadership was lost meanwhile")
+	}
 	eventually.True(t, "another leader", func() bool { l := c.leader(); return l != old })
 	hanging.Store(false)
 	c.net.isolate()

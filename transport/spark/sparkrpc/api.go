@@ -81,7 +81,7 @@ type Config struct {
 
 	Log    hclog.Logger
 	Limits Limits
-	// Dial opens a connection to an unresolved host:port. Nil means net.Dialer.
+	// Dial opens a connection to an unresolved host:port. Nil means resolve.Default.
 	Dial func(ctx context.Context, network, addr string) (net.Conn, error)
 	// Auth secures all connections, accepted and dialed. The zero value leaves them plain. If a peer's settings
 	// differ, one line is logged and asks fail at once with an error for which sparkauth.IsMismatch is true.

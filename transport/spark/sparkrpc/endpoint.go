@@ -14,6 +14,7 @@ import (
 	"golang.org/x/sync/semaphore"
 
 	"raftmaster/transport/limit"
+	"raftmaster/transport/resolve"
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkauth"
 	"raftmaster/transport/spark/sparkmsg"
@@ -56,7 +57,7 @@ func New(cfg Config, h Handler) *Endpoint {
 		cfg.Gate = func() bool { return true }
 	}
 	if cfg.Dial == nil {
-		cfg.Dial = (&net.Dialer{}).DialContext
+		cfg.Dial = resolve.Default.DialContext
 	}
 	limits := cfg.Limits.withDefaults()
 	e := &Endpoint{

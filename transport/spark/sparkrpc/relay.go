@@ -47,13 +47,18 @@ func (c *Conn) relay(f frame.Frame, in Inbound) bool {
 	request = frame.Append(request, f)
 	id := f.RequestID
 	isAsk := f.Type == frame.RPCRequest
+	_, readOnly := in.Msg.(*sparkmsg.RequestDriverStatus)
 	ctx, cancel := context.WithTimeout(e.ctx, RelayTimeout)
 	e.mu.Lock()
 	defer e.mu.Unlock()
 	e.goLocked(func() {
 		defer reservation.Release()
 		defer cancel()
-		if response, err := c.exchange(ctx, request, isAsk); err == nil {
+		response, err := c.exchange(ctx, request, isAsk)
+		if err != nil && readOnly && ctx.Err() == nil { // the leader may have been replaced
+			response, err = c.exchange(ctx, request, isAsk)
+		}
+		if err == nil {
 			c.sendDirect(frame.Append(nil, response))
 		} else if isAsk {
 			c.replyFailure(id, "no response from the leader, the outcome is unknown: "+err.Error())

@@ -16,6 +16,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/transport/limit"
+	"raftmaster/transport/resolve"
 )
 
 const (
@@ -48,7 +49,7 @@ func Listen(ctx context.Context, service, host string, port, maxRetries int) (ne
 func ListenFrom(ctx context.Context, host string, port, maxRetries int) (ln net.Listener, retries int, err error) {
 	for ; ; retries++ {
 		address := net.JoinHostPort(strings.Trim(host, "[]"), strconv.Itoa(portAfter(port, retries)))
-		ln, err = new(net.ListenConfig).Listen(ctx, "tcp", address)
+		ln, err = resolve.Default.Listen(ctx, address)
 		if !errors.Is(err, syscall.EADDRINUSE) || port == 0 || retries >= maxRetries {
 			return ln, retries, err
 		}

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"io"
-	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -20,6 +19,7 @@ import (
 	"raftmaster/cluster/config"
 	"raftmaster/cmd/internal/cli"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/resolve"
 )
 
 const (
@@ -167,7 +167,7 @@ func (e *Env) Prepare(cmd *cobra.Command) error {
 		e.Notef("WARNING: --insecure skips certificate verification; the token can be intercepted")
 	}
 	e.Transport = &http.Transport{
-		DialContext:           (&net.Dialer{Timeout: min(e.Timeout, 2*time.Second)}).DialContext,
+		DialContext:           resolve.Default.Dialer(min(e.Timeout, 2*time.Second)),
 		TLSClientConfig:       tlsConfig,
 		TLSHandshakeTimeout:   e.Timeout,
 		ExpectContinueTimeout: time.Second,

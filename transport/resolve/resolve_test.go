@@ -1,0 +1,181 @@
+package resolve
+
+import (
+	"context"
+	"errors"
+	"fmt"
+	"net"
+	"net/netip"
+	"slices"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"raftmaster/transport/sockerr"
+)
+
+var (
+	here      = netip.MustParseAddr("127.0.0.1")
+	elsewhere = netip.MustParseAddr("127.0.0.2")
+)
+
+// server is a name server that gives the same answer for every name.
+type server struct {
+	delay time.Duration
+	addrs []netip.Addr // nil means that the name does not exist
+}
+
+var dead = server{delay: time.Hour}
+
+func answers(addrs ...netip.Addr) server { return server{addrs: addrs} }
+
+// servers behaves like the system's resolver.
+type servers struct{ list atomic.Pointer[[]server] }
+
+func (s *servers) set(list ...server) { s.list.Store(&list) }
+
+func (s *servers) query(ctx context.Context, host string, skip int) ([]netip.Addr, error) {
+	list := *s.list.Load()
+	for _, next := range list[min(skip, len(list)):] {
+		select {
+		case <-time.After(min(next.delay, 5*time.Second)):
+		case <-ctx.Done():
+			return nil, ctx.Err()
+		}
+		if next.addrs != nil {
+			return next.addrs, nil
+		}
+		if next.delay != dead.delay {
+			return nil, &net.DNSError{Name: host, Err: "no such host", IsNotFound: true}
+		}
+	}
+	return nil, &net.DNSError{Name: host, Err: "i/o timeout", IsTimeout: true}
+}
+
+func newResolver(list ...server) (*Resolver, *servers) {
+	s := new(servers)
+	s.set(list...)
+	return &Resolver{Query: s.query}, s
+}
+
+func TestLookup(t *testing.T) {
+	moved := answers(elsewhere)
+	slow := server{3 * time.Second, moved.addrs}
+	for name, c := range map[string]struct {
+		servers    []server
+		want, next netip.Addr // next is the result a minute later
+		takes      time.Duration
+		healthy    bool
+	}{
+		"moved":      {[]server{moved}, elsewhere, elsewhere, 0, true},
+		"first dead": {[]server{dead, moved}, elsewhere, elsewhere, nextServerDelay, false},
+		"two dead":   {[]server{dead, dead, moved}, elsewhere, elsewhere, 2 * nextServerDelay, false},
+		"all dead":   {[]server{dead, dead}, here, here, patience, false},
+		"not found":  {[]server{answers()}, here, here, 0, false},
+		"slow":       {[]server{slow}, here, elsewhere, patience, false},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			r, s := newResolver(answers(here))
+			expect := func(want netip.Addr) {
+				t.Helper()
+				if got, err := r.Lookup(t.Context(), "a"); !slices.Equal(got, []netip.Addr{want}) {
+					t.Errorf("%s: got %v, %v; want %v", name, got, err, want)
+				}
+			}
+			expect(here)
+			s.set(c.servers...)
+			began := time.Now()
+			expect(c.want)
+			if took := time.Since(began); took != c.takes {
+				t.Errorf("%s: took %v, want %v", name, took, c.takes)
+			}
+			time.Sleep(time.Minute)
+			expect(c.next)
+			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
+			defer cancel()
+			if err := r.Check(ctx, "a"); (err == nil) != c.healthy {
+				t.Errorf("%s: Check: %v", name, err)
+			}
+			time.Sleep(time.Minute)
+		})
+	}
+}
+
+func TestLookupOutlivesImpatientCallers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		r, _ := newResolver(server{3 * time.Second, []netip.Addr{here}})
+		for _, succeeds := range []bool{false, true} {
+			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
+			_, err := r.Lookup(ctx, "a")
+			cancel()
+			if (err == nil) != succeeds {
+				t.Errorf("error %v, want success: %v", err, succeeds)
+			}
+		}
+	})
+}
+
+func TestSuggestionsAreLimitedAndReplaceNothing(t *testing.T) {
+	r, _ := newResolver(answers())
+	r.Suggest("a", here.String())
+	r.Suggest("a", elsewhere.String())
+	if got, err := r.Lookup(t.Context(), "a"); !slices.Equal(got, []netip.Addr{here}) {
+		t.Errorf("got %v, %v", got, err)
+	}
+	for i := range maxNames + 10 {
+		r.Suggest(fmt.Sprint("h", i), here.String())
+	}
+	if len(r.known) != maxNames {
+		t.Errorf("%d names are remembered", len(r.known))
+	}
+}
+
+func TestDial(t *testing.T) {
+	r, s := newResolver(answers(netip.IPv6Loopback(), here))
+	ln, err := r.Listen(t.Context(), "a:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	address := fmt.Sprint("a:", ln.Addr().(*net.TCPAddr).Port)
+	dial := func() error {
+		c, err := r.DialContext(t.Context(), "tcp", address)
+		if err != nil {
+			return err
+		}
+		return c.Close()
+	}
+	if err := dial(); err != nil {
+		t.Errorf("second address: %v", err)
+	}
+	s.set(answers(here))
+	if err := dial(); err != nil {
+		t.Errorf("only address: %v", err)
+	}
+	s.set(answers())
+	if err := dial(); err != nil {
+		t.Errorf("last known address: %v", err)
+	}
+
+	ln.Close()
+	if err := dial(); err == nil || errors.Is(err, sockerr.Refused) {
+		t.Errorf("a refusal at the last known address proves nothing, but got %v", err)
+	}
+	if _, current, err := r.DialBriefly(t.Context(), address); current || !errors.Is(err, sockerr.Refused) {
+		t.Errorf("DialBriefly: %v, %v", current, err)
+	}
+	s.set(answers(here))
+	if err := dial(); !errors.Is(err, sockerr.Refused) {
+		t.Errorf("closed port at the current address: %v", err)
+	}
+}
+
+func TestSkipServers(t *testing.T) {
+	dial := skipServers(1, func(context.Context, string, string) (net.Conn, error) { return nil, nil })
+	for _, server := range []string{"first", "first", "second", "first", "second"} {
+		if _, err := dial(t.Context(), "udp", server); (err != nil) != (server == "first") {
+			t.Errorf("%s: %v", server, err)
+		}
+	}
+}
