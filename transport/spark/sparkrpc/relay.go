@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"io"
 	"net"
+	"os"
 	"time"
 
 	"raftmaster/transport/limit"
@@ -47,7 +48,7 @@ func (c *Conn) relay(f frame.Frame, in Inbound) bool {
 	request = frame.Append(request, f)
 	id := f.RequestID
 	isAsk := f.Type == frame.RPCRequest
-	_, readOnly := in.Msg.(*sparkmsg.RequestDriverStatus)
+	repeatable := mayRelayTwice(in.Msg)
 	ctx, cancel := context.WithTimeout(e.ctx, RelayTimeout)
 	e.mu.Lock()
 	defer e.mu.Unlock()
@@ -55,7 +56,8 @@ func (c *Conn) relay(f frame.Frame, in Inbound) bool {
 		defer reservation.Release()
 		defer cancel()
 		response, err := c.exchange(ctx, request, isAsk)
-		if err != nil && readOnly && ctx.Err() == nil { // the leader may have been replaced
+		broken := err != nil && !os.IsTimeout(err) && ctx.Err() == nil // as when the leader is replaced
+		if broken && repeatable {
 			response, err = c.exchange(ctx, request, isAsk)
 		}
 		if err == nil {
@@ -65,6 +67,16 @@ func (c *Conn) relay(f frame.Frame, in Inbound) bool {
 		}
 	})
 	return true
+}
+
+// mayRelayTwice reports whether a message may be relayed again although it may have arrived. Peers repeat their
+// registrations themselves, but only after 5 to 20 s.
+func mayRelayTwice(msg sparkmsg.Message) bool {
+	switch msg.(type) {
+	case *sparkmsg.RequestDriverStatus, *sparkmsg.RegisterWorker, *sparkmsg.RegisterApplication:
+		return true
+	}
+	return false
 }
 
 // exchange writes a request to a new relay, once, and returns the frame that comes back.

@@ -1,11 +1,13 @@
 package sparkrpc
 
 import (
+	"context"
 	"encoding/binary"
 	"io"
 	"math"
 	"net"
 	"sync"
+	"sync/atomic"
 	"testing"
 
 	"raftmaster/transport/spark/frame"
@@ -37,4 +39,30 @@ func FuzzServeRelay(f *testing.F) {
 		closeQuietly(client)
 		wg.Wait()
 	})
+}
+
+// If a relay breaks, a request that changes nothing is relayed again. Any other may have had its effect.
+func TestBrokenRelayIsRepeatedOnlyIfSafe(t *testing.T) {
+	for want, msg := range map[frame.Type]sparkmsg.Message{
+		frame.RPCResponse: &sparkmsg.RequestDriverStatus{DriverID: "d"},
+		frame.RPCFailure:  &sparkmsg.RequestKillDriver{DriverID: "d"},
+	} {
+		var replaced atomic.Bool
+		srv := serve(t, func(cfg *Config) {
+			cfg.Relay = func(*Conn, Inbound) bool { return true }
+			cfg.DialRelay = func(context.Context, string) net.Conn {
+				if replaced.Swap(true) {
+					return nil // this endpoint responds
+				}
+				near, far := net.Pipe()
+				closeQuietly(far)
+				return near
+			}
+		})
+		peer := dialScript(t, srv.addr, frame.Address{Host: "127.0.0.1", Port: 21001})
+		peer.ask(1, "Master", msg)
+		if f, err := peer.next(); err != nil || f.Type != want {
+			t.Errorf("%s: got %v, %v; want %v", msg.MessageName(), f.Type, err, want)
+		}
+	}
 }
