@@ -18,14 +18,13 @@ type DialFunc = func(ctx context.Context, network, address string) (net.Conn, er
 // DialContext is like net.Dialer.DialContext. A refusal in its error is from an address that the name has now: if the
 // last known one fails, which says nothing about the host, it waits for the lookup and returns the error of that.
 func (r *Resolver) DialContext(ctx context.Context, network, address string) (net.Conn, error) {
-	return r.Dialer(0)(ctx, network, address)
+	return r.Dialer(net.Dialer{})(ctx, network, address)
 }
 
-// Dialer returns a function like DialContext that gives up on connecting after timeout, unless that is 0. The time for
-// the lookup does not count.
-func (r *Resolver) Dialer(timeout time.Duration) DialFunc {
+// Dialer returns a function like DialContext that connects with dialer, whose timeout does not include the lookup.
+func (r *Resolver) Dialer(dialer net.Dialer) DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		t := target{dialer: net.Dialer{Timeout: timeout}, network: network}
+		t := target{dialer: dialer, network: network}
 		c, unconfirmed, err := r.dial(ctx, t, address, r.patience())
 		if err == nil || unconfirmed == nil {
 			return c, err

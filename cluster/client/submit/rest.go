@@ -45,7 +45,7 @@ func NewREST(cfg Config) (Client, error) {
 		return nil, err
 	}
 	return &client{&restGateway{cfg, newHTTPClient(cfg.AskTimeout, &http.Transport{
-		DialContext: resolve.Default.Dialer(cfg.dialTimeout()),
+		DialContext: resolve.Default.Dialer(net.Dialer{Timeout: cfg.dialTimeout()}),
 		// A request on a reused connection that the server is just closing would have an unknown outcome.
 		DisableKeepAlives:      true,
 		TLSClientConfig:        cfg.TLS.Clone(),

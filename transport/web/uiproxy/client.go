@@ -16,6 +16,7 @@ import (
 	"time"
 
 	"raftmaster/transport/hosts"
+	"raftmaster/transport/resolve"
 )
 
 const (
@@ -116,7 +117,7 @@ func (c *Client) send(req *http.Request, peer Peer, withCredentials bool) (*http
 			return c.check(ctx, peer, address)
 		}}
 	transport := &http.Transport{
-		DialContext: dialer.DialContext, DisableKeepAlives: true, MaxResponseHeaderBytes: maxHeader,
+		DialContext: resolve.Default.Dialer(dialer), DisableKeepAlives: true, MaxResponseHeaderBytes: maxHeader,
 		ResponseHeaderTimeout: headerTimeout, TLSHandshakeTimeout: dialTimeout,
 	}
 	if base.Scheme == "https" {
@@ -167,8 +168,8 @@ func (c *Client) isMaster(ctx context.Context, ip netip.Addr, port uint16) bool 
 			return hosts.Local(ip)
 		}
 		// A master whose name does not resolve still rejects the request; see masterHeader.
-		ips, _ := net.DefaultResolver.LookupNetIP(ctx, "ip", host)
-		return slices.ContainsFunc(ips, func(a netip.Addr) bool { return a.Unmap() == ip })
+		ips, _ := resolve.Default.Lookup(ctx, host)
+		return slices.Contains(ips, ip)
 	})
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"io"
+	"net"
 	"net/http"
 	"net/url"
 	"os"
@@ -167,7 +168,7 @@ func (e *Env) Prepare(cmd *cobra.Command) error {
 		e.Notef("WARNING: --insecure skips certificate verification; the token can be intercepted")
 	}
 	e.Transport = &http.Transport{
-		DialContext:           resolve.Default.Dialer(min(e.Timeout, 2*time.Second)),
+		DialContext:           resolve.Default.Dialer(net.Dialer{Timeout: min(e.Timeout, 2*time.Second)}),
 		TLSClientConfig:       tlsConfig,
 		TLSHandshakeTimeout:   e.Timeout,
 		ExpectContinueTimeout: time.Second,
