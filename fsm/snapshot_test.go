@@ -232,7 +232,7 @@ func TestGoldenSnapshots(t *testing.T) {
 	}
 	m, err := fsm.Restore(bytes.NewReader(golden))
 	if err != nil {
-		t.Fatal(err)
+		t.Fatalf("restore %s: %v; a new field of a record needs the tag omitempty", file, err)
 	}
 	if diff := cmp.Diff(machineOf(t, everyRecordKind()).View().Totals(), m.View().Totals()); diff != "" {
 		t.Errorf("totals (-want +got):\n%s", diff)
@@ -251,6 +251,8 @@ func everyRecordKind() []fsm.Command {
 		fsm.FinishApplication{AppID: benchAppID(1), State: fsm.AppKilled, Reason: "killed"},
 		fsm.PlaceExecutors{Placements: []fsm.Placement{placement, placement}},
 		fsm.KillExecutors{AppID: benchAppID(0), IDs: []int{0}},
+		fsm.DrainHost{Host: "node1", On: true},
+		fsm.RecordEvent{Event: fsm.Event{Kind: fsm.EventOperator, Subject: "node1", Message: "drain", Actor: "ops"}},
 		fsm.StageRestore{RestoreID: "restore-1", Data: []byte("chunk")})
 }
 
