@@ -81,9 +81,11 @@
 //  1. Add the field with the tag `codec:",omitempty"`. Its zero value must mean what the command meant before.
 //  2. In RequiredVersion, return V for the command if the field is set.
 //  3. Where the leader builds the command, set the field only if View.ProtocolVersion is at least V. Otherwise the
-//     command fails with ErrNotFinalized.
+//     command fails with ErrNotFinalized. The leader's tests run at FirstProtocolVersion, so they notice a missing
+//     check if one of them supplies a value for the field.
 //  4. Set the field in sampleCommands in codec_test.go, and run go test ./fsm -run Golden -update. That adds a file to
 //     testdata/commands/vV. The test fails if step 1 or 2 is missing.
+//  5. Set the field in the command's generator in fsmtest. Otherwise the property tests never apply it.
 //
 // To add a command:
 //
@@ -93,9 +95,16 @@
 //  3. Add a generator to fsmtest, a script to testdata/scripts, and a fixture of a data directory (see
 //     TestDataDirectoryFixtures in package node).
 //
-// To store something new, add an omitempty field, or a record kind known to state.records, Restore and Check. A field
-// of struct type that contains slices must be a pointer, or it is never omitted. Only a command that requires V may
-// fill it. Any other change to what Apply does must depend on tx.globals.ProtocolVersion being at least V.
+// To store something new:
+//
+//  1. Add an omitempty field to a record, or a record kind known to state.records, Restore and Check. A field of struct
+//     type that contains slices must be a pointer, or it is never omitted.
+//  2. Fill it only in a command that requires V.
+//  3. Check that Restore keeps the field (snapshot_read.go), and that a deletion subtracts the stored record from the
+//     digest. Some records, such as drainedHost, are rebuilt from their key in both places. TestRandomCommands in
+//     fsmtest checks this, provided that a generator sets the field.
+//
+// Any other change to what Apply does must depend on tx.globals.ProtocolVersion being at least V.
 //
 // Files in testdata/commands and testdata/snapshots must not change once their version has been released. Until then,
 // delete a file to have -update write it again. Package cluster/testing/upgrade follows the first recipe to build a

@@ -35,7 +35,7 @@ const (
 )
 
 // MaxExecutorsPerWorker is the number of executors beyond which the planner skips a worker. Without it, a worker that
-// claims an absurd number of cores would be given executors until the masters run out of memory. It is a planner limit
+// offers an absurd number of cores would be given executors until the masters run out of memory. It is a planner limit
 // and not part of the log format.
 const MaxExecutorsPerWorker = 16_384
 

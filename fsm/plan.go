@@ -270,7 +270,7 @@ func newRequest(ps *ProfileState, coresLeft int) *request {
 
 // assign distributes cores over the usable workers and stores the result in their assignedCores (B-179). When spreading
 // out, each round gives every worker one step; otherwise workers are filled in turn. Identical rounds are applied at
-// once, because their number depends on the cores that a worker claims and may be huge.
+// once, because their number depends on the cores that a worker offers and may be huge.
 func (r *request) assign(usable []*planWorker, spreadOut bool) {
 	total := 0
 	for _, w := range usable {

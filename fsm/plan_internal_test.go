@@ -72,7 +72,7 @@ func TestB179_BulkAssignmentEqualsStepwise(t *testing.T) {
 	}
 }
 
-// A worker can claim any number of cores. A pass that took one step per core would block the leader for seconds.
+// A worker can offer any number of cores. A pass that took one step per core would block the leader for seconds.
 func TestPlanIsFastWithHugeCoreCounts(t *testing.T) {
 	one := 1
 	for name, cores := range map[string]*int{"growing executor": nil, "many executors": &one} {
@@ -105,7 +105,7 @@ func TestPlanIsFastWithHugeCoreCounts(t *testing.T) {
 	}
 }
 
-// The executors on a worker are bounded however many cores it claims.
+// The executors on a worker are bounded however many cores it offers.
 func TestExecutorsOfOneWorkerAreBounded(t *testing.T) {
 	one := 1
 	m := NewMachine()
