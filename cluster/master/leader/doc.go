@@ -86,10 +86,10 @@
 //	sessionNew ---------- asked ----------> sessionAwaited
 //	    |                                       |
 //	    | registered, reported                  | registered, reported
-//	    v                                       |
+//	    v                                       v
 //	sessionActive <-----------------------------+
-//	    ^      |                                | registered, reported
-//	    |      |                                |
+//	    ^      |                                ^
+//	    |      |                                | registered, reported
 //	    |      +--------- asked ----------> sessionQueried
 //	    |                                       ^
 //	    | registered, reported                  |
@@ -107,8 +107,8 @@
 //
 // The link says whether messages reach the worker. It is probed while the link is down.
 //
-//	linkUp ---- its last connection closes, or it is silent for 5 s of a takeover ----> linkDown
-//	       <--- heartbeat, RegisteredWorker sent, or reported -------------------------
+//	linkUp ---- it has no connection left, or is silent for 5 s of a takeover ----> linkDown
+//	       <--- heartbeat, RegisteredWorker sent, or reported ---------------------
 //
 // The life says whether the worker is being removed. After a timeout it gets a new session in sessionAwaited, so that
 // it can return.
@@ -119,7 +119,7 @@
 //	    +-------- replaced by another worker, or its DEAD entry has expired ----> lifeEnded
 //
 // The release says whether the worker's Spark release has been looked up. A result, from the worker's web UI or from
-// the replicated state, is accepted in any of these states.
+// the replicated state, is accepted in any of these states. The lookup fails at once for a worker without a web UI.
 //
 //	releaseUnasked ---- attached or inherited ----> releasePending ---- timeout or failure ----> releaseSettled
 //	(any state) ------- a supported release is found ------------------------------------------> releaseSettled
@@ -128,15 +128,16 @@
 // # An application's session
 //
 // An application has the same four fields. It gets executors while it is in sessionActive or sessionQueried, and in
-// linkUp. If the workers run several releases, it also waits while it is in releasePending.
+// linkUp. If the workers run several releases, it also waits while it is in releasePending. One without a web UI never
+// enters that state.
 //
 //	sessionNew ---------- asked ----------> sessionAwaited
 //	    |                                       |
 //	    | attached                              | attached
-//	    v                                       |
-//	sessionActive <-----------------------------+-----------------------------------+
+//	    v                                       v
+//	sessionActive <-----------------------------+<----------------------------------+
+//	    |                                       ^                                   ^
 //	    |                                       | attached                          | attached
-//	    |                                       |                                   |
 //	    +---------------- asked ----------> sessionQueried ---- recalled ----> sessionDetached
 //
 //	asked     The leader starts to repeat MasterChanged: in a takeover, when one of several connections closes, after

@@ -19,7 +19,7 @@ const (
 	sessionAwaited
 	// sessionUnreconciled is a registered worker that may run processes of which the leader does not know.
 	sessionUnreconciled
-	// sessionActive is a peer that follows this leader. It is the only state in which a peer gets new work.
+	// sessionActive is a peer that follows this leader. It is the only state in which a worker gets new work.
 	sessionActive
 	// sessionQueried is an attached peer that has been sent MasterChanged again, for its report or its ID.
 	sessionQueried
@@ -34,8 +34,8 @@ const (
 	linkUp linkState = iota
 	// linkUnresponsive is a driver that has failed to answer a ping or MasterChanged. It is probed.
 	linkUnresponsive
-	// linkDown is a peer whose connection has closed, or a driver whose address another may have taken. Messages to a
-	// driver are withheld, because they could reach a new driver at the same address.
+	// linkDown is a peer whose connection has closed, a worker that is silent in a takeover, or a driver whose address
+	// another may have taken. Messages to a driver are withheld, because they could reach a new driver at that address.
 	linkDown
 )
 
