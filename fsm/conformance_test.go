@@ -107,6 +107,21 @@ func TestG49_PassCostFollowsPlacements(t *testing.T) {
 	}
 }
 
+func TestG49_PassCostFollowsDrivers(t *testing.T) {
+	var commands []fsm.Command
+	for i := range 100 {
+		commands = append(commands, benchWorker(i))
+	}
+	submit := fsm.SubmitDriver{Meta: fsm.Meta{Stamp: testStamp}, Cores: 1, MemoryMB: 1}
+	examined := 0
+	plan := fsm.Plan(machineOf(t, append(commands, submit, submit)).View(), fsm.PlanParams{
+		SpreadOutDrivers: true, Usable: func(*fsm.Worker) bool { examined++; return true },
+	})
+	if len(plan.Drivers) != 2 || examined > 8 {
+		t.Errorf("%d workers examined for %d drivers", examined, len(plan.Drivers))
+	}
+}
+
 // B-133: driver states have Spark's names and ordinals, and six of them are final.
 func TestB133_DriverStatesMatchSpark(t *testing.T) {
 	names := []string{"SUBMITTED", "RUNNING", "FINISHED", "RELAUNCHING", "UNKNOWN", "KILLED", "FAILED", "ERROR"}

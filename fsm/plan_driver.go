@@ -1,18 +1,14 @@
 package fsm
 
-import (
-	"cmp"
-	"slices"
-	"strings"
-)
+import "slices"
 
 // driverPass is the part of a pass that places drivers.
 type driverPass struct {
 	*pass
-	order   []*planWorker // the order in which workers are tried
-	cursor  int           // where the search for the next driver starts (B-172)
-	running int           // running drivers, including planned ones
-	bytes   int           // estimated size of the command
+	order   *driverOrder // nil until a driver needs it
+	cursor  int          // where the search for the next driver starts (B-172)
+	running int          // running drivers, including planned ones
+	bytes   int          // estimated size of the command
 
 	idle []*Worker // result of largestWorkers, computed on first use
 }
@@ -79,15 +75,10 @@ func (p *driverPass) find(d *Driver, need *Demand) *planWorker {
 			p.fleet.markUnmet(compatClass{}, need)
 			return nil
 		}
-		p.order = p.fleet.forDrivers(p.view)
+		p.order = newDriverOrder(p.fleet, p.view)
 	}
 	fits := 0
-	for i := range p.order {
-		at := i
-		if p.params.SpreadOutDrivers {
-			at = (p.cursor + i) % len(p.order)
-		}
-		w := p.order[at]
+	for at, w := range p.order.from(p.cursor) {
 		if !w.canGive(need) {
 			continue
 		}
@@ -95,7 +86,9 @@ func (p *driverPass) find(d *Driver, need *Demand) *planWorker {
 		if p.params.DriverCompatible != nil && !p.params.DriverCompatible(d, w.worker) {
 			continue
 		}
-		p.cursor = (at + 1) % len(p.order)
+		if p.params.SpreadOutDrivers {
+			p.cursor = at + 1
+		}
 		return w
 	}
 	if fits == 0 {
@@ -166,39 +159,4 @@ func (w *Worker) hasAll(o *Worker) bool {
 		}
 	}
 	return true
-}
-
-// forDrivers returns the usable workers in the order in which drivers try them. Without spreading, that is by id
-// (B-174).
-//
-// With spreading, Spark shuffles the workers (B-172). Here the order is fewest drivers first, then most free cores,
-// which is as even and also deterministic (G-48). A worker with recent failed starts is ranked as if it ran at least
-// the mean number of drivers plus those failures. It thus loses first place, while a bad job that failed everywhere
-// does not disable spreading.
-func (f *fleet) forDrivers(v View) []*planWorker {
-	for f.load() {
-	}
-	order := append([]*planWorker{}, f.base...) // not nil: find computes the order only once
-	byID := func(a, b *planWorker) int { return strings.Compare(a.worker.ID, b.worker.ID) }
-	if !f.params.SpreadOutDrivers {
-		slices.SortFunc(order, byID)
-		return order
-	}
-	var failed map[string]int
-	if f.params.FailingWorkersLast {
-		failed = failedStarts(v, f.params.NowMillis)
-	}
-	mean := v.Totals().DriversRunning / max(v.Totals().Workers.Alive, 1)
-	for _, w := range order {
-		w.driverLoad = w.worker.DriverCount
-		w.failedStarts = failed[w.worker.ID]
-		if w.failedStarts > 0 {
-			w.driverLoad = max(w.driverLoad, mean) + w.failedStarts
-		}
-	}
-	slices.SortFunc(order, func(a, b *planWorker) int {
-		return cmp.Or(cmp.Compare(a.driverLoad, b.driverLoad), cmp.Compare(a.failedStarts, b.failedStarts),
-			cmp.Compare(a.worker.DriverCount, b.worker.DriverCount), cmp.Compare(b.coresFree, a.coresFree), byID(b, a))
-	})
-	return order
 }

@@ -12,7 +12,7 @@ type planWorker struct {
 	coresFree, memoryFree int
 	taken                 []Resource // addresses assigned in this pass
 
-	// Sort keys for drivers; see forDrivers.
+	// Sort keys for drivers; see driverOrder.
 	driverLoad, failedStarts int
 
 	// Progress of the current request.
