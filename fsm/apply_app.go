@@ -161,9 +161,10 @@ func (t *tx) finishApplicationCommand(c FinishApplication) (any, error) {
 }
 
 // finishApp finishes an application (B-113). It kills its executors, including those on decommissioned workers, and
-// notifies all workers and optionally the driver. It may be called only once per command, because trimCompleted reads
-// an index that is updated when the command ends.
+// notifies the workers on its hosts and optionally the driver. It may be called only once per command, and not by one
+// that adds or deletes workers, because it reads indexes that are updated when the command ends.
 func (t *tx) finishApp(id string, state AppState, reason string, notifyDriver bool) {
+	t.expireHosts()
 	t.trimCompleted()
 	trimHistory(t, t.app(id).Source, t.completedApps, func(a *Application) string { return a.Source },
 		func(a *Application) { t.deleteApplication(a.ID) })
@@ -189,19 +190,7 @@ func (t *tx) finishApp(id string, state AppState, reason string, notifyDriver bo
 	if notifyDriver {
 		t.emit(ApplicationRemoved{Driver: a.Ref(), State: state})
 	}
-	t.emit(ApplicationFinished{AppID: id, Workers: t.allWorkers()})
-}
-
-// allWorkers returns a reference to every worker. The list is cached until the fleet changes and must not be modified.
-// Commands that finish an application do not add, remove or move workers, so the table is up to date.
-func (t *tx) allWorkers() []WorkerRef {
-	if t.refs.list == nil || t.refs.fleet != t.fleet {
-		*t.refs = workerRefs{fleet: t.fleet, list: []WorkerRef{}}
-		for _, w := range t.tables.workers.collect(anyKey) {
-			t.refs.list = append(t.refs.list, w.Ref())
-		}
-	}
-	return t.refs.list
+	t.emit(ApplicationFinished{AppID: id, Workers: t.tables.workersToNotify(a)})
 }
 
 // trimCompleted makes room for one more completed application. Like Spark, it drops a tenth of the limit at a time
@@ -229,12 +218,13 @@ func (t *tx) completedApps() []*Application {
 	return out
 }
 
-// deleteApplication deletes a completed application and its removed executors.
+// deleteApplication deletes a completed application, its removed executors and its hosts.
 func (t *tx) deleteApplication(id string) {
 	a := t.app(id)
 	for seq := a.RemovedFirst; seq < a.RemovedNext; seq++ {
 		t.deleteRemoved(id, seq)
 	}
+	t.forgetHosts(id)
 	t.putApp(id, nil)
 }
 

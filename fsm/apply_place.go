@@ -99,6 +99,7 @@ func (t *tx) launchExecutor(p Placement) *Executor {
 	w.ResourcesUsed = addResources(w.ResourcesUsed, e.Resources)
 	w.ExecutorCount++
 	t.putExecutor(e)
+	t.recordHost(a, w.Address.Host)
 	t.emit(LaunchExecutor{Worker: w.Ref(), AppID: a.ID, ExecID: e.ID, ProfileID: e.ProfileID, Cores: e.Cores,
 		MemoryMB:  e.MemoryMB,
 		Resources: e.Resources,

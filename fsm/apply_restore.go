@@ -167,6 +167,7 @@ func adopt(snapshot, target *state, index, term uint64, nowMillis int64) *state 
 			a.NextExecutorID = max(a.NextExecutorID, finished.NextExecutorID)
 		}
 		a.NextExecutorID += restoreGap
+		t.forgetHosts(id) // It may have had executors after the snapshot was taken, or before it was imported.
 	}
 	// Any driver may have been launched after the snapshot was taken, so none is queued and none can be requeued.
 	// An imported state is the exception: its cluster has had no master since.

@@ -26,6 +26,7 @@ const (
 	driverBytes   = 896
 	executorBytes = 512
 	removedBytes  = 256
+	appHostBytes  = 112
 	// elementBytes is the size of a struct in a list, and stringBytes that of a string header.
 	elementBytes = 64
 	stringBytes  = 16
@@ -33,10 +34,12 @@ const (
 	ordinaryPayload = 32 << 10
 )
 
-// A source's history is trimmed when it exceeds a fraction of the free budget. Removed executors go first.
+// A source's history is trimmed when it exceeds a fraction of the free budget. Removed executors go first, then
+// completed entities, and last the hosts of a running application.
 const (
 	removedFraction   = 8
 	completedFraction = 4
+	hostsFraction     = 3
 )
 
 // Budget is the state of the budget as it concerns one source. All sizes are heap bytes.
@@ -110,7 +113,8 @@ func (s Settings) budget() int {
 	return s.MaxStateBytes
 }
 
-// account holds the bytes that are charged to a source. history is the part for entities that have ended.
+// account holds the bytes that are charged to a source. history is the part that can be trimmed: entities that
+// have ended, and the hosts of applications.
 type account struct {
 	source         string
 	bytes, history int
@@ -151,7 +155,7 @@ func (t *tx) chargeApp(a *Application, n int) {
 
 func (t *tx) chargeDriver(d *Driver, n int) { t.charge(d.Source, n*d.HeapBytes(), d.State.Finished()) }
 
-// chargeExecutor and chargeRemoved find no application only in a damaged snapshot, which Check rejects.
+// chargeExecutor, chargeRemoved and chargeAppHost find no application only in a damaged snapshot, which Check rejects.
 func (t *tx) chargeExecutor(e *Executor, n int) {
 	if a := t.app(e.AppID); a != nil {
 		t.charge(a.Source, n*e.heapBytes(a), false)
@@ -161,6 +165,12 @@ func (t *tx) chargeExecutor(e *Executor, n int) {
 func (t *tx) chargeRemoved(r *RemovedExecutor, n int) {
 	if a := t.app(r.AppID); a != nil {
 		t.charge(a.Source, n*r.heapBytes(), true)
+	}
+}
+
+func (t *tx) chargeAppHost(h appHost, n int) {
+	if a := t.app(h.AppID); a != nil {
+		t.charge(a.Source, n*(appHostBytes+allocated(len(h.AppID)+1+len(h.Host))), true)
 	}
 }
 
@@ -275,6 +285,7 @@ func (c *checker) accounts() error {
 	chargeAll(&c.t.drivers, t.chargeDriver)
 	chargeAll(&c.t.executors, t.chargeExecutor)
 	chargeAll(&c.t.removed, t.chargeRemoved)
+	chargeAll(&c.t.appHosts, t.chargeAppHost)
 	c.totals.HeapBytes = t.totals.HeapBytes
 	got := c.t.accounts.collect(anyKey)
 	want := t.tables.accounts.collect(anyKey)

@@ -10,7 +10,7 @@ import (
 // first violation.
 func Check(v View) error {
 	c := &checker{v: v, t: &v.state().tables, held: map[string]*workerUsage{}, apps: map[string]*appUsage{}}
-	for _, step := range []func() error{c.executors, c.drivers, c.workers, c.applications, c.removed,
+	for _, step := range []func() error{c.executors, c.drivers, c.workers, c.applications, c.removed, c.hosts,
 		c.indexSizes, c.accounts, c.rest} {
 		if err := step(); err != nil {
 			return fmt.Errorf("%w: %w", ErrInvariant, err)
@@ -40,9 +40,9 @@ func (h *workerUsage) take(workerID string, resources []Resource) error {
 
 // appUsage sums up the executors of one application.
 type appUsage struct {
-	cores, count, running, decommissioned, highest int
-	profiles                                       map[int]int
-	removed                                        uint64
+	cores, count, running, decommissioned, highest, hosts int
+	profiles                                              map[int]int
+	removed                                               uint64
 }
 
 type checker struct {
@@ -178,12 +178,12 @@ func (c *checker) workerIndexes(w *Worker) error {
 	if indexed, _ := c.t.free.get(freeKey(w)); w.takesWork() && indexed != w {
 		return fmt.Errorf("worker %s is missing from the index of free workers", w.ID)
 	}
+	if err := checkIndex("workers by host", &c.t.workerByHost, hostKey(w.Address.Host, w.ID), w.ID); err != nil {
+		return err
+	}
 	switch w.State {
 	case WorkerAlive, WorkerDecommissioned:
-		if err := checkIndex("workers by address", &c.t.workerByAddress, addressKey(w.Address), w.ID); err != nil {
-			return err
-		}
-		return checkIndex("workers by host", &c.t.workerByHost, hostKey(w.Address.Host, w.ID), w.ID)
+		return checkIndex("workers by address", &c.t.workerByAddress, addressKey(w.Address), w.ID)
 	case WorkerDead:
 		return checkIndex("DEAD workers", &c.t.deadByHostPort, pairKey(w.HostPort(), w.ID), w.ID)
 	}
@@ -315,7 +315,7 @@ func (c *checker) indexSizes() error {
 		got, want int
 	}{
 		{"workers by address", c.t.workerByAddress.len(), live},
-		{"workers by host", c.t.workerByHost.len(), live},
+		{"workers by host", c.t.workerByHost.len(), c.t.workers.len()},
 		{"DEAD workers", c.t.deadByHostPort.len(), c.totals.Workers.Dead},
 		{"applications by driver", c.t.appByDriver.len(), active},
 		{"queue", c.t.queue.len(), active},

@@ -86,6 +86,8 @@ func TestCheckDetectsCorruption(t *testing.T) {
 		"same address":   {func(t *tx) { t.editWorker("w2").Address = t.worker(testWorker).Address }, "by address"},
 		"address index":  {func(t *tx) { t.tables.workerByAddress.del(addressKey(Address{"h1", 1})) }, "by address"},
 		"host index":     {func(t *tx) { t.tables.workerByHost.del(hostKey("h1", "w1")) }, "by host"},
+		"host count":     {alterApp(testApp, func(a *Application) { a.HostCount++ }), "2 hosts"},
+		"hosts unknown":  {alterApp(testApp, func(a *Application) { a.HostsUnknown = true }), "known hosts"},
 		"dead index":     {func(t *tx) { t.tables.deadByHostPort.del(pairKey("h3:1", "w3")) }, "DEAD"},
 		"free index":     {func(t *tx) { t.tables.free.del(freeKey(t.worker("w1"))) }, "free workers"},
 		"free surplus":   {func(t *tx) { t.tables.free.set("x", t.worker("w2")) }, "free cores"},
@@ -156,7 +158,8 @@ func TestDigestCoversEveryField(t *testing.T) {
 	sums := NewEncoder()
 	for kind, entity := range map[recordKind]any{kindGlobals: &globals{}, kindWorker: &Worker{},
 		kindApplication: &Application{},
-		kindExecutor:    &Executor{}, kindRemoved: &RemovedExecutor{}, kindDriver: &Driver{}} {
+		kindExecutor:    &Executor{}, kindRemoved: &RemovedExecutor{}, kindDriver: &Driver{},
+		kindAppHost: &appHost{}} {
 		before := sums.sum(kind, entity)
 		v := reflect.ValueOf(entity).Elem()
 		for i := range v.NumField() {
@@ -181,7 +184,7 @@ func TestZeroFieldsAreNotEncoded(t *testing.T) {
 	sums := NewEncoder()
 	for _, entity := range []any{&globals{}, &Worker{}, &Application{}, &Executor{}, &RemovedExecutor{}, &Driver{},
 		&Resource{}, &ResourceAmount{},
-		&Profile{}, &Settings{}, &LeaderRecord{}, &Address{}} {
+		&Profile{}, &Settings{}, &LeaderRecord{}, &Address{}, &appHost{}} {
 		const emptyMap = 0x80
 		if got := sums.record(entity); !bytes.Equal(got, []byte{emptyMap}) {
 			t.Errorf("%T is encoded as %x", entity, got)

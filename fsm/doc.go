@@ -61,6 +61,7 @@
 //   - An application is WAITING exactly while it wants an executor and has none (S05, S06).
 //   - Decommissioning survives a failover, and exits free the worker's resources (G-29, G-41). Executors on
 //     decommissioned workers are killed when their application finishes.
+//   - ApplicationFinished goes only to the workers on the hosts that had an executor, if those are known (hosts.go).
 //   - Repeated executor and worker reports are harmless (G-16, G-17).
 //   - Histories and the driver queue are bounded and replicated (G-28, G-60). Waiting drivers keep their id and
 //     position across a failover (G-12, S17).

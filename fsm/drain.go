@@ -38,9 +38,7 @@ func (t *tx) drainHost(c DrainHost) (any, error) {
 	if err := checkID("host", c.Host); err != nil {
 		return nil, invalid(c, "%w", err)
 	}
-	workers := slices.DeleteFunc(t.tables.workers.collect(anyKey), func(w *Worker) bool {
-		return drainKey(w.Address.Host) != drainKey(c.Host)
-	})
+	workers := t.tables.workersOnHost(c.Host)
 	busy := slices.ContainsFunc(workers, func(w *Worker) bool { return w.ExecutorCount+w.DriverCount > 0 })
 	switch {
 	case c.On && c.IdleOnly && busy:

@@ -70,7 +70,8 @@ type ApplicationRemoved struct {
 	State  AppState
 }
 
-// ApplicationFinished notifies all workers, including DEAD ones, that an application has finished (B-113).
+// ApplicationFinished notifies the workers that may have to clean up that an application has finished (B-113); see
+// View.WorkersToNotify.
 type ApplicationFinished struct {
 	AppID   string
 	Workers []WorkerRef

@@ -25,6 +25,8 @@ const (
 	maxUsedBytes = 2 * MaxEntityBytes
 	// MaxDrainedHosts bounds the drains, which outlast their workers.
 	MaxDrainedHosts = 16_384
+	// maxAppHosts bounds the hosts that are recorded for one application.
+	maxAppHosts = 8192
 	// maxLeaders bounds the election history regardless of the settings.
 	maxLeaders = 512
 	// maxSnapshotRecordBytes bounds one record of a snapshot.

@@ -9,7 +9,6 @@ import (
 type Machine struct {
 	current atomic.Pointer[state]
 	sums    *Encoder
-	refs    workerRefs // cache of allWorkers
 }
 
 // NewMachine returns a Machine with the empty state at index 0.
@@ -49,7 +48,6 @@ func (m *Machine) apply(base *state, index, term uint64, cmd Command) (Result, *
 		return Result{Err: err}, nil
 	}
 	t := newTx(base, m.sums, index, term, cmd.Header())
-	t.refs = &m.refs
 	value, err := commandSpecs[TypeOf(cmd)].apply(t, cmd)
 	if err != nil {
 		return Result{Err: err}, nil

@@ -39,6 +39,7 @@ const (
 	kindStaged        recordKind = 7
 	kindDrainedHost   recordKind = 8
 	kindAction        recordKind = 9
+	kindAppHost       recordKind = 10
 	kindDriver        recordKind = 32
 	kindDriverPayload recordKind = 33
 	kindTrailer       recordKind = 255
@@ -109,6 +110,7 @@ func (s *state) records(fn func(recordKind, any)) {
 	eachRecord(&t.staged, kindStaged, fn)
 	eachRecord(&t.drained, kindDrainedHost, fn)
 	eachRecord(&t.actions, kindAction, fn)
+	eachRecord(&t.appHosts, kindAppHost, fn)
 	eachRecord(&t.drivers, kindDriver, fn)
 	for _, d := range t.drivers.collect(anyKey) {
 		if d.Payload != nil {

@@ -176,6 +176,8 @@ func (s *snapshotReader) add(kind recordKind) error {
 		err = s.addDrainedHost()
 	case kindAction:
 		err = s.addAction()
+	case kindAppHost:
+		err = s.addAppHost()
 	case kindDriver:
 		err = s.addDriver()
 	case kindDriverPayload:
@@ -332,6 +334,21 @@ func (s *snapshotReader) addAction() error {
 		return errDuplicate
 	}
 	s.tx.putAction(e.Bounded()) // an oversized record fails the check of the digest
+	return nil
+}
+
+func (s *snapshotReader) addAppHost() error {
+	var h appHost
+	if err := decodeMsgpack(s.body, &h); err != nil {
+		return err
+	}
+	if err := checkID("application id", h.AppID); err != nil {
+		return err
+	}
+	if _, twice := s.tx.tables.appHosts.get(appHostKey(h.AppID, h.Host)); twice {
+		return errDuplicate
+	}
+	s.tx.putAppHost(h.AppID, h.Host)
 	return nil
 }
 

@@ -12,6 +12,8 @@ type globals struct {
 	NextDriverNumber uint64 `codec:",omitempty"`
 	// CompletedDrivers is the CompletedSeq of the most recently completed driver.
 	CompletedDrivers uint64 `codec:",omitempty"`
+	// HostsExpired is the CompletedSeq up to which expireHosts has dealt with the completed applications.
+	HostsExpired uint64 `codec:",omitempty"`
 	// StagedID identifies the restore being staged, if any; StagedChunks and StagedBytes are its size so far.
 	StagedID                  string `codec:",omitempty"`
 	StagedChunks, StagedBytes int    `codec:",omitempty"`
@@ -30,12 +32,13 @@ type tables struct {
 	apps      table[*Application]
 	executors table[*Executor]
 	removed   table[*RemovedExecutor]
+	appHosts  table[appHost]      // by application id and host
 	staged    table[*stagedChunk] // by chunk number
 	drained   table[*drainedHost]
 	actions   table[Event] // by Seq
 
 	workerByAddress table[string]      // live workers, by RPC address
-	workerByHost    table[string]      // live workers, by lower-case host and id
+	workerByHost    table[string]      // all workers, by lower-case host and id
 	deadByHostPort  table[string]      // DEAD workers, by advertised host:port and id (B-014)
 	free            table[*Worker]     // workers that can take work, in CoresFreeDesc order
 	appByDriver     table[string]      // unfinished applications
@@ -58,6 +61,7 @@ func (t *tables) commit() {
 	t.apps.commit()
 	t.executors.commit()
 	t.removed.commit()
+	t.appHosts.commit()
 	t.staged.commit()
 	t.drained.commit()
 	t.actions.commit()

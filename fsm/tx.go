@@ -17,7 +17,6 @@ type tx struct {
 	fleet   uint64
 	globals *globals // a private copy once globalsEdited is set
 	sums    *Encoder
-	refs    *workerRefs // the Machine's cache; nil outside Apply
 
 	globalsEdited bool
 	workers       edits[Worker]
@@ -223,12 +222,6 @@ func (t *tx) finish() *state {
 	}
 }
 
-// workerRefs lists all workers at one fleet version.
-type workerRefs struct {
-	fleet uint64
-	list  []WorkerRef
-}
-
 // sameWorkerPlace reports whether two versions of a worker have the same entries in the address and host indexes.
 func sameWorkerPlace(old, w *Worker) bool {
 	return old != nil && w != nil && old.Live() && w.Live() && old.Address == w.Address
@@ -245,13 +238,13 @@ func (t *tx) unindexWorker(old, w *Worker) {
 	}
 	t.digest.subtract(old.sum)
 	t.totals.countWorker(old, -1)
-	switch {
-	case sameWorkerPlace(old, w):
-	case old.Live():
-		t.tables.workerByAddress.del(addressKey(old.Address))
+	if !sameWorkerPlace(old, w) {
 		t.tables.workerByHost.del(hostKey(old.Address.Host, old.ID))
-	default:
-		t.tables.deadByHostPort.del(pairKey(old.HostPort(), old.ID))
+		if old.Live() {
+			t.tables.workerByAddress.del(addressKey(old.Address))
+		} else {
+			t.tables.deadByHostPort.del(pairKey(old.HostPort(), old.ID))
+		}
 	}
 	if old.takesWork() && !sameFreeKey(old, w) {
 		t.tables.free.del(freeKey(old))
@@ -269,13 +262,13 @@ func (t *tx) indexWorker(old, w *Worker) {
 	t.digest.add(w.sum)
 	t.totals.countWorker(w, 1)
 	t.tables.workers.set(idKey(w.ID), w)
-	switch {
-	case sameWorkerPlace(old, w):
-	case w.Live():
-		t.tables.workerByAddress.set(addressKey(w.Address), w.ID)
+	if !sameWorkerPlace(old, w) {
 		t.tables.workerByHost.set(hostKey(w.Address.Host, w.ID), w.ID)
-	default:
-		t.tables.deadByHostPort.set(pairKey(w.HostPort(), w.ID), w.ID)
+		if w.Live() {
+			t.tables.workerByAddress.set(addressKey(w.Address), w.ID)
+		} else {
+			t.tables.deadByHostPort.set(pairKey(w.HostPort(), w.ID), w.ID)
+		}
 	}
 	if w.takesWork() {
 		t.tables.free.set(freeKey(w), w)

@@ -280,6 +280,9 @@ type Application struct {
 	CompletedSeq uint64 `codec:",omitempty"`
 	// The retained removed executors have RemovedFirst <= Seq < RemovedNext.
 	RemovedFirst, RemovedNext uint64 `codec:",omitempty"`
+	// HostCount is the number of hosts that were given an executor. It is 0 if HostsUnknown is set (hosts.go).
+	HostCount    int  `codec:",omitempty"`
+	HostsUnknown bool `codec:",omitempty"`
 	// Source is the IP address that registered the application, and is charged for it (Budget).
 	Source string `codec:",omitempty"`
 

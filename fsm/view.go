@@ -130,7 +130,9 @@ func (v View) Workers(fn func(*Worker) bool) { v.state().tables.workers.scan(any
 
 // WorkersByHost visits, in id order, the live workers whose RPC host equals host ignoring case (B-065).
 func (v View) WorkersByHost(host string, fn func(*Worker) bool) {
-	scanIndex(&v.state().tables.workerByHost, hostKey(host, ""), v.Worker, fn)
+	scanIndex(&v.state().tables.workerByHost, hostKey(host, ""), v.Worker, func(w *Worker) bool {
+		return !w.Live() || fn(w)
+	})
 }
 
 // Application returns an application, which may be completed.

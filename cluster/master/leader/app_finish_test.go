@@ -234,16 +234,23 @@ func TestB112_KilledApplicationIsNotifiedAndFreesCores(t *testing.T) {
 	fw.wantState(fsm.WorkerAlive)
 }
 
-// Its executors are killed, other applications get the cores, and even DEAD workers are notified.
-func TestB113_FinishedApplicationNotifiesAllWorkers(t *testing.T) {
+// Its executors are killed, other applications get the cores, and even DEAD workers of its hosts are notified.
+func TestB113_FinishedApplicationNotifiesItsHosts(t *testing.T) {
 	w := newWorld(t)
 	dead := w.worker(2)
+	dead.host = w.worker(1).host
+	dead.addr.Host = dead.host
+	dead.online()
 	dead.register()
 	w.advance(61 * time.Second)
 	dead.wantState(fsm.WorkerDead)
 	fw := w.joined(1)
 	a, b := w.joinedApp(1), w.joinedApp(2)
+	elsewhere := w.worker(3)
+	elsewhere.cores = 0
+	elsewhere.register()
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
+	wantLen(t, "ApplicationFinished on another host", got[*sparkmsg.ApplicationFinished](w.net, elsewhere.addr), 0)
 	for _, x := range []*fakeWorker{fw, dead} {
 		finished := got[*sparkmsg.ApplicationFinished](w.net, x.addr)
 		wantLen(t, "ApplicationFinished at "+x.id, finished, 1)

@@ -7,7 +7,8 @@ import (
 	"raftmaster/transport/spark/sparkmsg"
 )
 
-// resendWindow is how far back a new leader looks for notifications that may have been lost.
+// resendWindow is how far back a new leader looks for notifications that may have been lost. The state knows the
+// hosts of a finished application for twice as long.
 const resendWindow = 60 * time.Second
 
 // resendNotifications repeats recent notifications, because a leader can die or lose its lease between committing a
@@ -24,11 +25,8 @@ func (k *takeover) resendNotifications(view stateView) {
 			continue
 		}
 		msg := &sparkmsg.ApplicationFinished{ID: app.ID}
-		ranOn := ranOnWorker(view, app)
-		for w := range view.Workers {
-			if ranOn(w.ID) {
-				k.workers.notify(w.Ref(), msg)
-			}
+		for _, worker := range view.WorkersToNotify(app) {
+			k.workers.notify(worker, msg)
 		}
 	}
 	removed := removedWorkers(view, since)

@@ -58,15 +58,20 @@ func TestB065_B066_NextLeaderResendsDecommission(t *testing.T) {
 	wantLen(t, "DECOMMISSIONED updates", decommissionUpdates(a), 1)
 }
 
-// Only the workers that ran the application are notified.
+// It notifies the same workers as the first leader would have: those on the hosts that ran the application.
 func TestB113_NextLeaderResendsApplicationFinished(t *testing.T) {
 	w := newWorld(t)
 	fw := w.joined(1)
 	a := w.joinedApp(1, maxCores(1))
 	fw.runAll()
 	idle := w.joined(2)
+	neighbour := w.worker(9)
+	neighbour.host, neighbour.addr.Host = fw.host, fw.host
+	neighbour.online()
+	neighbour.register()
 	w.commit(fsm.FinishApplication{Meta: w.meta(), AppID: a.id, State: fsm.AppFinished})
 	w.failover()
+	wantLen(t, "ApplicationFinished to its neighbour", got[*sparkmsg.ApplicationFinished](w.net, neighbour.addr), 1)
 	wantLen(t, "ApplicationFinished", got[*sparkmsg.ApplicationFinished](w.net, fw.addr), 1)
 	wantLen(t, "ApplicationFinished to a worker without it", got[*sparkmsg.ApplicationFinished](w.net, idle.addr), 0)
 }

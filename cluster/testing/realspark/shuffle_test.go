@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"maps"
 	"net"
+	"path/filepath"
 	"strconv"
 	"strings"
 	"syscall"
@@ -23,15 +24,22 @@ func TestShuffleServiceWithoutAuthentication(t *testing.T) {
 	forNewest(t, func(t *testing.T, spark Spark) { testShuffleService(t, spark, map[string]string{}) })
 }
 
-func testShuffleService(t *testing.T, spark Spark, conf map[string]string) {
-	c, _ := newCluster(t, spark, conf)
+// shuffleServiceConf returns the settings that enable the shuffle service on a free port.
+func shuffleServiceConf(t *testing.T) map[string]string {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil || ln.Close() != nil {
 		t.Fatal("no free port: ", err)
 	}
+	return map[string]string{
+		"spark.shuffle.service.enabled": "true",
+		"spark.shuffle.service.port":    strconv.Itoa(ln.Addr().(*net.TCPAddr).Port),
+	}
+}
+
+func testShuffleService(t *testing.T, spark Spark, conf map[string]string) {
+	c, _ := newCluster(t, spark, conf)
 	conf = maps.Clone(conf)
-	conf["spark.shuffle.service.enabled"] = "true"
-	conf["spark.shuffle.service.port"] = strconv.Itoa(ln.Addr().(*net.TCPAddr).Port)
+	maps.Copy(conf, shuffleServiceConf(t))
 	w := c.StartWorkers(1, WorkerOptions{Kind: WorkerRaft, Cores: 1, Conf: conf})[0]
 	service := func(start int) (pid int) {
 		Eventually(t, startTimeout, "the shuffle service", func() (err error) {
@@ -71,12 +79,80 @@ func testShuffleService(t *testing.T, spark Spark, conf map[string]string) {
 	if begun, _, _ := a.TaskRuns(); !maps.Equal(begun, map[int]int{0: 1, 1: 1, 2: 1}) {
 		t.Errorf("runs of the map tasks: %v", begun)
 	}
-	Eventually(t, startTimeout, "removal of the shuffle files", func() error {
+	waitNoLocalDirs(t, c)
+	w.Kill()
+	waitOnlyDaemons(t, c)
+}
+
+func waitNoLocalDirs(t *testing.T, c *Cluster) {
+	t.Helper()
+	Eventually(t, startTimeout, "removal of the local directories and their shuffle files", func() error {
 		if left := localDirsOf(t, c); len(left) > 0 {
 			return fmt.Errorf("%v", left)
 		}
 		return nil
 	})
-	w.Kill()
-	waitOnlyDaemons(t, c)
+}
+
+// Only the workers on an application's hosts are told that it has finished, and that is enough to remove its files.
+func TestCleanUpAfterApplication_B113_B214(t *testing.T) {
+	forNewest(t, func(t *testing.T, spark Spark) {
+		needSeveralMasters(t)
+		for _, kind := range []WorkerKind{WorkerSpark, WorkerRaft} {
+			t.Run(string(kind), func(t *testing.T) { testCleanUp(t, spark, kind) })
+		}
+	})
+}
+
+func testCleanUp(t *testing.T, spark Spark, kind WorkerKind) {
+	c, _ := newCluster(t, spark, nil)
+	serviceConf := shuffleServiceConf(t)
+	runner := c.StartWorkers(1, WorkerOptions{Kind: kind, Cores: 1})[0]
+	// The shuffle service belongs to another worker of the host, which has no room for an executor. It is always
+	// Spark's, whose log shows what the service is told.
+	service := c.StartWorker(WorkerOptions{
+		Kind: WorkerSpark, Host: runner.Host, Port: runner.Port + 1, Memory: "100m", Conf: serviceConf,
+	})
+	waitServiceLog := func(pattern string) {
+		t.Helper()
+		Eventually(t, startTimeout, pattern, func() error {
+			if len(service.LogMatches(pattern)) == 0 {
+				return fmt.Errorf("not in the log of %s", service.Name)
+			}
+			return nil
+		})
+	}
+	waitServiceLog(registeredPattern)
+
+	withService := dynamic(0, 1)
+	maps.Copy(withService, serviceConf)
+	withService["spark.dynamicAllocation.shuffleTracking.enabled"] = "false"
+	for _, run := range []struct {
+		name     string
+		conf     map[string]string
+		failover bool
+	}{
+		{"running-executor", nil, false},
+		{"removed-executor", withService, false},
+		{"failover", withService, true},
+	} {
+		a := c.StartApp(AppOptions{Name: run.name, ExecutorCores: 1, Conf: run.conf}).WaitStarted()
+		a.command(map[string]any{"cmd": "shuffle", "count": 3}, "ran", jobTimeout)
+		if run.conf != nil {
+			waitReplaced(t, a, 0, 1)
+			waitCoresUsed(t, c, 0)
+		}
+		if run.failover {
+			leader := c.WaitLeader()
+			leader.Kill()
+			c.WaitLeader(leader)
+		}
+		files, err := filepath.Glob(filepath.Join(c.Dir(), "tmp/spark-*/executor-*/blockmgr-*/*/shuffle_*.data"))
+		if len(files) == 0 {
+			t.Fatalf("%s: there are no shuffle files before the application ends (%v)", run.name, err)
+		}
+		a.Finish()
+		waitNoLocalDirs(t, c)
+		waitServiceLog("Application " + a.ID + " removed, cleanupLocalDirs = true")
+	}
 }

@@ -20,11 +20,12 @@ const (
 
 // checker observes the simulation and fails it when a safety property is violated.
 type checker struct {
-	s       *Sim
-	drivers *driverHistory
-	digests []fsm.Digest // by log index - 1
-	asks    []*openAsk
-	outages map[*process]*outage
+	s        *Sim
+	drivers  *driverHistory
+	cleanups cleanups
+	digests  []fsm.Digest // by log index - 1
+	asks     []*openAsk
+	outages  map[*process]*outage
 
 	appIDs     map[string]bool
 	appFailed  map[string]bool // applications that exceeded the executor retry limit
@@ -55,6 +56,7 @@ func newChecker(s *Sim) *checker {
 	c := &checker{
 		s:                 s,
 		drivers:           newDriverHistory(),
+		cleanups:          cleanups{hosts: map[appOnHost]bool{}, reset: map[*process]bool{}},
 		outages:           map[*process]*outage{},
 		appIDs:            map[string]bool{},
 		appFailed:         map[string]bool{},
@@ -86,6 +88,7 @@ func (c *checker) applied(m *masterNode, index uint64, cmd fsm.Command, r fsm.Re
 		c.s.fail("index %d, %T: %v", index, cmd, err)
 	}
 	c.driversApplied(index, cmd, r, view)
+	c.cleanupsApplied(r, view)
 	switch result := r.Value.(type) {
 	case fsm.ExecutorChangedResult:
 		if result.AppFailed {
@@ -135,6 +138,8 @@ func (c *checker) sent(m *masterNode, to sparkmsg.Address, msg sparkmsg.Message)
 		c.launchSent[key] = true
 	case *sparkmsg.KillExecutor:
 		c.killSent[executorKey(msg.AppID, msg.ExecID)] = true
+	case *sparkmsg.ApplicationFinished:
+		c.finishedSent(m, to, msg.ID)
 	case *sparkmsg.LaunchDriver:
 		c.driverLaunchSent(m, msg.DriverID)
 	case *sparkmsg.KillDriver:

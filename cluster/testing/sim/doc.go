@@ -23,7 +23,7 @@
 //
 // # Checks
 //
-// check.go, check_drivers.go and workload.go check safety properties as events happen. settle.go and settle_drivers.go
-// check that the cluster converges after the faults are healed. plant.go injects bugs, with which the tests show that
-// the checks can fail.
+// The check files and workload.go check safety properties as events happen. settle.go and settle_drivers.go check that
+// the cluster converges after the faults are healed. plant.go injects bugs, with which the tests show that the checks
+// can fail.
 package sim

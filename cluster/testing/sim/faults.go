@@ -85,6 +85,8 @@ func (s *Sim) resetConnection() {
 	open := filter(s.net.sockets, func(sock *socket) bool { return sock.open && sock.remote.open })
 	if sock, ok := pick(s, open); ok {
 		s.tracef("fault", "connection between %s and %s is reset", sock.owner.name, sock.remote.owner.name)
+		s.check.cleanups.reset[sock.owner] = true
+		s.check.cleanups.reset[sock.remote.owner] = true
 		s.net.reset(sock)
 	}
 }
@@ -201,7 +203,7 @@ func (s *Sim) committed(cmd fsm.Command) {
 	}
 	switch cmd.(type) {
 	case fsm.RegisterApplication, fsm.RegisterWorker, fsm.PlaceExecutors, fsm.ReconcileWorker, fsm.ExecutorChanged,
-		fsm.SubmitDriver, fsm.PlaceDrivers, fsm.DriverChanged, fsm.RequestKillDriver:
+		fsm.SubmitDriver, fsm.PlaceDrivers, fsm.DriverChanged, fsm.RequestKillDriver, fsm.FinishApplication:
 		if m := s.raft.leader; m != nil && s.chance(s.opt.Faults.KillAtCommit) {
 			s.after(s.between(0, 3*time.Millisecond), func() {
 				if s.raft.leader == m && !s.healed {

@@ -88,6 +88,7 @@ type Plant struct {
 	LeaseAlways    bool // masters always consider their lease valid
 	SkipEntry      bool // one master skips a log entry
 	LoseKills      bool // KillExecutor and KillDriver are lost
+	LoseFinished   bool // ApplicationFinished is lost
 	NoProbe        bool // probes report every peer as gone
 	LoseRegistered bool // RegisteredWorker is lost in the second half of the run
 	NoResponses    bool // masters do not respond to requests

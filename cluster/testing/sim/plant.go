@@ -86,6 +86,10 @@ func (s *Sim) copies(msg sparkmsg.Message) int {
 		if s.opt.Plant.LoseKills {
 			return 0
 		}
+	case *sparkmsg.ApplicationFinished:
+		if s.opt.Plant.LoseFinished {
+			return 0
+		}
 	case *sparkmsg.RegisteredWorker:
 		if s.opt.Plant.LoseRegistered && s.now > s.opt.Active/2 {
 			return 0

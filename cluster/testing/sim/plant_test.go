@@ -22,6 +22,7 @@ var plantedBugs = []struct {
 	{"message without lease", "isolation", Plant{LeaseAlways: true}, "without the lease", nil},
 	{"log entry skipped", "no-faults", Plant{SkipEntry: true}, "different digest at index", nil},
 	{"executor not killed", "no-faults", Plant{LoseKills: true}, "the state has executors", nil},
+	{"worker never cleans up", "takeover", Plant{LoseFinished: true}, "has not been told", nil},
 	{"running application removed", "connections", Plant{NoProbe: true}, "is not active", nil},
 	{"worker registration lost", "no-faults", Plant{LoseRegistered: true}, "is not connected to the leader",
 		func(o *Options) { o.Load.NewWorker = 5 * time.Second }},

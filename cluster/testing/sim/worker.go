@@ -27,11 +27,15 @@ type worker struct {
 	finishedDrivers []string // oldest first
 }
 
-// newWorker starts a worker. If addr is nil, it gets a new host.
+// newWorker starts a worker. If addr is nil, it gets a new address, and every fourth shares the previous host.
 func (s *Sim) newWorker(addr *sparkmsg.Address) {
 	n := len(s.workers)
 	if addr == nil {
-		addr = new(s.newAddress(fmt.Sprintf("host%d", n)))
+		host := fmt.Sprintf("host%d", n)
+		if n%4 == 3 {
+			host = s.workers[n-1].addr.Host
+		}
+		addr = new(s.newAddress(host))
 	}
 	w := &worker{
 		peer:     s.newPeer(fmt.Sprintf("worker%d", n), synthetic.WorkerEndpoint, *addr),
@@ -92,6 +96,8 @@ func (w *worker) receive(conn synthetic.Conn, msg sparkmsg.Message) error {
 		if w.isIncompatible() {
 			return errOtherRelease
 		}
+	case *sparkmsg.ApplicationFinished:
+		w.s.check.finishedArrived(w, m.ID)
 	}
 	return w.Handle(conn, msg)
 }
