@@ -8,6 +8,8 @@ import (
 	"os"
 	"os/signal"
 	"path/filepath"
+	"slices"
+	"strings"
 	"syscall"
 	"time"
 
@@ -53,7 +55,8 @@ func flags() options {
 	flag.Float64Var(&o.heartbeatRate, "heartbeat-rate", 0,
 		"total heartbeats per second (default: as many as the master accepts)")
 	flag.StringVar(&o.release, "spark", "4.3.0", "release of Spark's master")
-	flag.StringVar(&o.only, "only", "", "measure only raftmaster or spark")
+	flag.StringVar(&o.only, "only", "",
+		"measure only raftmaster or spark; with --scale, finish measures only the finished applications per second")
 	flag.StringVar(&o.dir, "dir", "",
 		"directory for the masters' data, on a real disk (default: ~/.cache/raftmaster/bench)")
 	flag.StringVar(&o.jsonPath, "json", "", "also write the report to this file; - prints only the JSON")
@@ -99,8 +102,12 @@ func main() {
 }
 
 func run(ctx context.Context, o options) (*Report, error) {
-	if o.only != "" && o.only != "raftmaster" && o.only != "spark" {
-		return nil, fmt.Errorf("--only %s: must be raftmaster or spark", o.only)
+	parts := []string{"raftmaster", "spark"}
+	if o.scale {
+		parts = []string{onlyFinish}
+	}
+	if o.only != "" && !slices.Contains(parts, o.only) {
+		return nil, fmt.Errorf("--only %s: must be %s", o.only, strings.Join(parts, " or "))
 	}
 	if o.scale && o.secure {
 		return nil, errors.New("--scale and --secure are separate measurements; choose one")

@@ -32,6 +32,7 @@ type ScaleFact struct {
 	Value  float64 `json:"value"`
 	Unit   string  `json:"unit"`
 	Target float64 `json:"target,omitempty"` // upper limit; 0 if there is none
+	Floor  float64 `json:"floor,omitempty"`  // lower limit; 0 if there is none
 	Note   string  `json:"note,omitempty"`
 }
 
@@ -50,14 +51,25 @@ type scaleRun struct {
 	plans histogram // planning times before the churn phase
 }
 
-// scale fills a cluster, holds it steady and restarts a follower.
+// scale measures the rate of finished applications, and then a full cluster.
 func scale(ctx context.Context, o options) (*Scale, error) {
-	out := &Scale{Workers: o.scaleWorkers, Apps: o.scaleApps, Executors: o.scaleApps * o.scaleExecutors}
+	rates, err := finishRates(ctx, o)
+	out := &Scale{Workers: o.scaleWorkers, Figures: rates}
+	if err != nil || o.only == onlyFinish {
+		return out, err
+	}
+	return out, fullCluster(ctx, o, out)
+}
+
+// fullCluster fills a cluster, holds it steady and restarts a follower.
+func fullCluster(ctx context.Context, o options, out *Scale) error {
+	out.Apps = o.scaleApps
+	out.Executors = o.scaleApps * o.scaleExecutors
 	hold := steadyTime
 	if o.quick {
 		hold = 2 * time.Second
 	}
-	return out, realspark.WithTB("bench-scale", benchmachine.Logf, func(tb realspark.TB) (err error) {
+	return realspark.WithTB("bench-scale", benchmachine.Logf, func(tb realspark.TB) (err error) {
 		s := &scaleRun{ctx: ctx, out: out, c: startMasters(tb, o, realspark.KindRaft, realspark.Spark{})}
 		out.Load, err = runLoad(ctx, s.c, load.Config{
 			Workers:     o.scaleWorkers,
@@ -76,7 +88,7 @@ func scale(ctx context.Context, o options) (*Scale, error) {
 }
 
 func (s *scaleRun) add(name string, value float64, unit string, target float64, note string) {
-	s.out.Figures = append(s.out.Figures, ScaleFact{name, value, unit, target, note})
+	s.out.Figures = append(s.out.Figures, ScaleFact{Name: name, Value: value, Unit: unit, Target: target, Note: note})
 }
 
 // after takes the measurements that belong to the end of a phase.
@@ -169,8 +181,10 @@ func (s *scaleRun) restartFollower(leader *realspark.Master) error {
 }
 
 func (s *Scale) print(w io.Writer) error {
-	fmt.Fprintf(w, "%d workers, %d applications, %d executors on one leader of three masters\n\n",
-		s.Workers, s.Apps, s.Executors)
+	if s.Load != nil {
+		fmt.Fprintf(w, "%d workers, %d applications, %d executors on one leader of three masters\n\n",
+			s.Workers, s.Apps, s.Executors)
+	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
 	fmt.Fprintln(t, "METRIC\tVALUE\tUNIT\tTARGET\tNOTE")
 	for _, f := range s.all() {
@@ -178,6 +192,12 @@ func (s *Scale) print(w io.Writer) error {
 		if f.Target > 0 {
 			target = fmt.Sprintf("under %g", f.Target)
 			if f.Value >= f.Target {
+				target += " MISSED"
+			}
+		}
+		if f.Floor > 0 {
+			target = fmt.Sprintf("at least %.3g", f.Floor)
+			if f.Value < f.Floor {
 				target += " MISSED"
 			}
 		}

@@ -16,9 +16,16 @@ type application struct {
 	model *synthetic.App
 }
 
-// addApp adds an application with single-core executors. A non-nil initial enables dynamic allocation.
+// addApp adds a new application that stays until the end of the run.
 func (g *generator) addApp(leader sparkmsg.Address, executors int, initial *int32) (*application, error) {
-	index := len(g.apps)
+	a, err := g.newApp(len(g.apps), leader, executors, initial)
+	g.apps = append(g.apps, a)
+	return a, err
+}
+
+// newApp returns the index-th application, which has single-core executors, even if it fails. A non-nil initial
+// enables dynamic allocation.
+func (g *generator) newApp(index int, leader sparkmsg.Address, executors int, initial *int32) (*application, error) {
 	a := &application{}
 	a.peer = g.newPeer(g.cfg.Net+1, index, synthetic.AppEndpoint, leader, a)
 	a.desc = synthetic.DescribeApp(fmt.Sprintf("load-%04d", index), a.Address(), 1, g.cfg.ExecutorMB)
@@ -30,7 +37,6 @@ func (g *generator) addApp(leader sparkmsg.Address, executors int, initial *int3
 		Addr: a.Address(), Masters: []sparkmsg.Address{leader}, Description: a.desc,
 	})
 	g.server.add(a.Process)
-	g.apps = append(g.apps, a)
 	return a, a.desc.Bind(g.version)
 }
 
@@ -66,6 +72,8 @@ type appExecutors struct {
 	mu       sync.Mutex
 	running  []runningExecutor // oldest first; the master has acknowledged their RUNNING state
 	onLaunch []func()          // each launch calls and removes the first
+	// unnotified holds the workers that have launched an executor and have not received ApplicationFinished.
+	unnotified map[*worker]bool
 }
 
 type runningExecutor struct {
@@ -77,7 +85,7 @@ func (g *generator) executorsOf(appID string) *appExecutors {
 	g.mu.Lock()
 	defer g.mu.Unlock()
 	if g.executors[appID] == nil {
-		g.executors[appID] = &appExecutors{}
+		g.executors[appID] = &appExecutors{unnotified: map[*worker]bool{}}
 	}
 	return g.executors[appID]
 }
@@ -89,13 +97,27 @@ func (x *appExecutors) expectLaunch(fn func()) {
 	x.onLaunch = append(x.onLaunch, fn)
 }
 
-func (x *appExecutors) launched() {
+func (x *appExecutors) launched(w *worker) {
 	x.mu.Lock()
 	defer x.mu.Unlock()
+	x.unnotified[w] = true
 	if len(x.onLaunch) > 0 {
 		x.onLaunch[0]()
 		x.onLaunch = x.onLaunch[1:]
 	}
+}
+
+// notified records that a worker has received ApplicationFinished.
+func (x *appExecutors) notified(w *worker) {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	delete(x.unnotified, w)
+}
+
+func (x *appExecutors) allNotified() bool {
+	x.mu.Lock()
+	defer x.mu.Unlock()
+	return len(x.unnotified) == 0
 }
 
 func (x *appExecutors) add(e runningExecutor) {

@@ -32,12 +32,20 @@ const (
 	PhaseChurn Phase = "churn"
 	// PhaseDrivers submits drivers, waits until they run, and kills them.
 	PhaseDrivers Phase = "drivers"
+	// PhaseFinish runs short applications, Config.AppWindow at a time: each registers, waits for its executors and
+	// unregisters. It counts when their workers have received ApplicationFinished.
+	PhaseFinish Phase = "finish"
 	// PhaseHold keeps the cluster as it is. Workers send heartbeats every Config.HeartbeatEvery.
 	PhaseHold Phase = "hold"
 )
 
 // Phases lists all phases in the order in which they run.
-var Phases = []Phase{PhaseWorkers, PhaseHeartbeats, PhaseApps, PhaseBurst, PhaseChurn, PhaseDrivers, PhaseHold}
+var Phases = []Phase{
+	PhaseWorkers, PhaseHeartbeats, PhaseApps, PhaseBurst, PhaseChurn, PhaseDrivers, PhaseFinish, PhaseHold,
+}
+
+// FinishedApps is the name of the Result of PhaseFinish.
+const FinishedApps = "finished applications"
 
 // MaxPeers is the number of addresses that are used in one 127.NET.0.0/16. It limits workers and applications.
 const MaxPeers = 250 * 250
@@ -72,14 +80,14 @@ type Config struct {
 	Phases []Phase
 
 	Window      int // outstanding connections, worker registrations or driver requests (256)
-	AppWindow   int // outstanding application registrations (1)
+	AppWindow   int // outstanding application registrations, or applications in PhaseFinish (1)
 	ChurnWindow int // executors that have exited and are not yet replaced (32)
 	Burst       int // executors in PhaseBurst (one per worker)
 	Drivers     int // drivers in PhaseDrivers (100)
 
 	HeartbeatRate  float64       // heartbeats per second in PhaseHeartbeats (unlimited)
 	HeartbeatEvery time.Duration // each worker's heartbeat interval in other phases (15 s)
-	Duration       time.Duration // length of the phases heartbeats, churn and hold (5 s)
+	Duration       time.Duration // length of the phases heartbeats, churn, finish and hold (5 s)
 	Warmup         time.Duration // unmeasured time before the phases heartbeats and churn
 	Timeout        time.Duration // limit for a phase, and for the search for the leader (60 s)
 

@@ -101,7 +101,7 @@ func TestRunMeasuresEveryPhase(t *testing.T) {
 				}
 			}
 			for _, name := range []string{
-				"heartbeats", "executor launches, replacing", "executor state changes", "steady heartbeats",
+				"heartbeats", "executor launches, replacing", "executor state changes", "steady heartbeats", FinishedApps,
 			} {
 				if count(t, report, name) == 0 {
 					t.Errorf("%s: count = 0", name)
@@ -113,8 +113,8 @@ func TestRunMeasuresEveryPhase(t *testing.T) {
 			if !slices.Equal(finished, Phases) {
 				t.Errorf("After was called for %v, want %v", finished, Phases)
 			}
-			eventually.True(t, "5 applications to unregister, including that of the burst", func() bool {
-				return len(fakemaster.Received[*sparkmsg.UnregisterApplication](m)) == 5
+			eventually.True(t, "the short applications and 5 more to unregister, including that of the burst", func() bool {
+				return len(fakemaster.Received[*sparkmsg.UnregisterApplication](m)) == 5+count(t, report, FinishedApps)
 			})
 			hosts := map[string]bool{}
 			for _, heartbeat := range fakemaster.Received[*sparkmsg.Heartbeat](m) {

@@ -58,6 +58,7 @@ func (s *scheduler) handle(r *fakemaster.Request, msg sparkmsg.Message) {
 	case *sparkmsg.UnregisterApplication:
 		for id, worker := range s.apps[msg.AppID].executors {
 			s.SendWorker(worker, &sparkmsg.KillExecutor{MasterURL: s.masterURL, AppID: msg.AppID, ExecID: int32(id)})
+			s.SendWorker(worker, &sparkmsg.ApplicationFinished{ID: msg.AppID})
 		}
 	case *sparkmsg.RequestSubmitDriver:
 		id := fmt.Sprintf("driver-%d", len(s.drivers))

@@ -89,6 +89,7 @@ func (g *generator) runPhases(ctx context.Context) error {
 		PhaseBurst:      g.burstPhase,
 		PhaseChurn:      g.churnPhase,
 		PhaseDrivers:    g.driverPhase,
+		PhaseFinish:     g.finishPhase,
 		PhaseHold:       g.holdPhase,
 	}
 	for _, phase := range Phases {
@@ -116,8 +117,8 @@ func (g *generator) runPhases(ctx context.Context) error {
 // unregisterApps unregisters the remaining applications, even if ctx is canceled.
 func (g *generator) unregisterApps(ctx context.Context) error {
 	g.stopping.Store(true)
-	// The master notifies every worker of every finished application (B-113), which takes minutes in a large cluster.
-	// The timeout therefore starts again with each outcome.
+	// Spark's master notifies every worker of every finished application (B-113), which takes minutes in a large
+	// cluster. The timeout therefore starts again with each outcome.
 	ctx, cancel := context.WithCancelCause(context.WithoutCancel(ctx))
 	defer cancel(nil)
 	timeout := min(unregisterTimeout, g.cfg.Timeout)

@@ -73,10 +73,8 @@ func (s *series) outcomes() (succeeded, total int) {
 
 // waitUntil polls cond.
 func (s *series) waitUntil(ctx context.Context, cond func() bool) error {
-	for !cond() {
-		if !wait.Sleep(ctx, pollInterval) {
-			return s.aborted(ctx)
-		}
+	if !pollUntil(ctx, cond) {
+		return s.aborted(ctx)
 	}
 	return nil
 }

@@ -64,6 +64,14 @@ func (s *server) add(p *synthetic.Process) {
 	s.processes[p.Address().Host] = p
 }
 
+// remove closes a process that was added.
+func (s *server) remove(p *synthetic.Process) {
+	s.mu.Lock()
+	delete(s.processes, p.Address().Host)
+	s.mu.Unlock()
+	p.Close()
+}
+
 // route passes a connection to the process at its local address.
 func (s *server) route(conn net.Conn) {
 	s.mu.Lock()
@@ -76,7 +84,7 @@ func (s *server) route(conn net.Conn) {
 	p.ServeConn(conn)
 }
 
-// close stops the listeners and all peers. It must not run concurrently with add.
+// close stops the listeners and all peers. It must not run concurrently with add or remove.
 func (s *server) close() error {
 	err := s.rpc.Close()
 	s.stopWeb()

@@ -37,11 +37,13 @@ func (g *generator) newWorker(index int, leader sparkmsg.Address) *worker {
 }
 
 func (w *worker) Receive(conn synthetic.Conn, in sparkrpc.Inbound) {
-	switch in.Msg.(type) {
+	switch msg := in.Msg.(type) {
 	case *sparkmsg.RegisteredWorker:
 		w.finishRegistration(nil)
 	case *sparkmsg.MasterInStandby:
 		w.finishRegistration(errStandby)
+	case *sparkmsg.ApplicationFinished:
+		w.g.executorsOf(msg.ID).notified(w)
 	}
 	w.handled(in.Msg, w.model.Handle(measuredConn{conn, w}, in.Msg))
 }
@@ -52,7 +54,7 @@ func (w *worker) Disconnected(addr sparkmsg.Address) {
 }
 
 func (w *worker) StartExecutor(e *synthetic.Executor) {
-	w.g.executorsOf(e.AppID).launched()
+	w.g.executorsOf(e.AppID).launched(w)
 	w.model.ExecutorRunning(e)
 }
 

@@ -26,8 +26,9 @@ func loadCommand(env *ctl.Env) *cobra.Command {
 
 Synthetic workers and applications connect from loopback addresses. The phases
 run in this order: workers (always), heartbeats, apps, burst (one application
-requests many executors), churn (executors exit and are replaced), drivers, hold
-(steady heartbeats only). The exit code is 4 if any request failed.`,
+requests many executors), churn (executors exit and are replaced), drivers, finish
+(short applications), hold (steady heartbeats only). The exit code is 4 if any
+request failed.`,
 	}
 	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, _ string) error {
 		addresses, err := config.ParseCluster(masters)
@@ -74,14 +75,14 @@ func addLoadFlags(fs *pflag.FlagSet, cfg *load.Config) {
 	fs.Int32Var(&cfg.MemoryMB, "memory", 65536, "MiB per worker")
 	fs.Int32Var(&cfg.ExecutorMB, "executor-memory", 512, "MiB per executor")
 	fs.IntVar(&cfg.Window, "window", 256, "concurrent worker registrations")
-	fs.IntVar(&cfg.AppWindow, "app-window", 1, "concurrent application registrations")
+	fs.IntVar(&cfg.AppWindow, "app-window", 1, "concurrent application registrations, or short applications")
 	fs.IntVar(&cfg.ChurnWindow, "churn-window", 32, "concurrent executor replacements")
 	fs.IntVar(&cfg.Burst, "burst", 0, "executors in the burst phase (default: one per worker)")
 	fs.IntVar(&cfg.Drivers, "drivers", 100, "drivers in the drivers phase")
 	fs.Float64Var(&cfg.HeartbeatRate, "heartbeat-rate", 0,
 		"heartbeats per second in the heartbeats phase (default: unlimited)")
 	fs.DurationVar(&cfg.HeartbeatEvery, "heartbeat-every", 15*time.Second, "heartbeat interval in other phases")
-	fs.DurationVar(&cfg.Duration, "duration", 5*time.Second, "length of the heartbeats, churn and hold phases")
+	fs.DurationVar(&cfg.Duration, "duration", 5*time.Second, "length of the heartbeats, churn, finish and hold phases")
 	fs.DurationVar(&cfg.Warmup, "warmup", 0, "unmeasured time before heartbeats and churn")
 	fs.DurationVar(&cfg.Timeout, "phase-timeout", time.Minute, "time limit per phase")
 	fs.IntVar(&cfg.PID, "pid", 0, "local PID of the leader, to measure CPU and memory")
