@@ -82,7 +82,7 @@ func (a *apiChecker) call(m *member, want int, target string, body any) string {
 
 func (a *apiChecker) validate(req *http.Request, status int, header http.Header, body string) error {
 	path, params := req.URL.Path, map[string]string{}
-	if name, ok := strings.CutPrefix(path, "/v1/debug/"); ok {
+	if name, ok := strings.CutPrefix(path, "/v1/debug/"); ok && name != "cpu" {
 		path, params["name"] = "/v1/debug/{name}", name
 	}
 	item := a.doc.Paths.Value(path)
@@ -210,6 +210,7 @@ func checkReads(a *apiChecker, m *member, w *worker, ids workloads) {
 		"/v1/drivers?state=waiting", "/v1/executors?app=" + ids.apps[0], "/v1/events?after=1&limit=2",
 		"/v1/fit?cores=1&memory_mb=512", "/v1/events?kind=worker&failed=true&since=1h",
 		"/v1/logs?offset=0&length=100", "/v1/drill/log?after=1", "/v1/debug/config", "/v1/debug/log", "/v1/debug/heap",
+		"/v1/debug/cpu?for_millis=1",
 	}
 	for i := range ids.apps {
 		targets = append(targets, "/v1/app?id="+ids.apps[i], "/v1/why-waiting?id="+ids.apps[i],

@@ -92,6 +92,7 @@ func (s *Server) newConsole() *masterui.Handler {
 		OwnLog:      s.logRing.Reader(s.address(), s.redactor.Text),
 		Redact:      s.redactor.Text,
 		Log:         s.log.Named("web"),
+		CPUProfile:  diagnostics.CPUProfile,
 		Debug: diagnostics.DebugParts(diagnostics.Sources{
 			Environment: environment,
 			Log:         s.logRing,

@@ -11,8 +11,10 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"runtime/pprof"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 
 	"raftmaster/cluster/config"
@@ -80,7 +82,9 @@ func TestDebugBundle(t *testing.T) {
 		m.Logger.Debug("below the level")
 	}
 	file := filepath.Join(t.TempDir(), "all.tar.gz")
-	c.setenv("RAFTCTL_TOKEN", secret+"-operate").run("debug -o", file).ok("wrote "+file, "STANDBY", "review it")
+	// These masters share one process, which can take only one CPU profile at a time.
+	c.setenv("RAFTCTL_TOKEN", secret+"-operate").run("debug --cpu-profile 0 -o", file).
+		ok("wrote "+file, "STANDBY", "review it")
 	files, manifest := readBundle(t, file)
 	if manifest.Format != 1 || manifest.Leader == nil || len(manifest.Masters) != 3 {
 		t.Fatalf("manifest = %+v, want a leader and three masters", manifest)
@@ -116,9 +120,53 @@ func TestDebugBundle(t *testing.T) {
 	reader.run("debug -o json --file", file).expect(ctl.ExitUnhealthy, `"leader": null`, "incomplete",
 		"a token with the role operate")
 	_, manifest = readBundle(t, file)
-	if m := manifest.Masters; m[0].Error == "" || m[1].Error == "" || m[2].Error != "" || len(m[2].Missing) != 7 ||
+	if m := manifest.Masters; m[0].Error == "" || m[1].Error == "" || m[2].Error != "" || len(m[2].Missing) != 8 ||
 		len(m[2].Parts) != 6 {
 		t.Errorf("masters = %+v %+v %+v, want two errors and a partial result", m[0], m[1], m[2])
+	}
+}
+
+func TestDebugTakesCPUProfile(t *testing.T) {
+	c := startCluster(t, 1)
+	file := filepath.Join(t.TempDir(), "cpu.tar.gz")
+	c.run("debug --cpu-profile 50ms -o", file).ok()
+	files, manifest := readBundle(t, file)
+	if p := manifest.Masters[0].Parts[0]; !strings.HasSuffix(p.File, "/cpu.pb.gz") || files[p.File] == "" {
+		t.Errorf("the first part is %+v, want a CPU profile", p)
+	}
+
+	must(t, pprof.StartCPUProfile(io.Discard))
+	defer pprof.StopCPUProfile()
+	c.run("debug --file", file+".2").expect(ctl.ExitUnhealthy, "a CPU profile of this master is already running")
+	if _, manifest := readBundle(t, file+".2"); len(manifest.Masters[0].Missing) != 1 {
+		t.Errorf("missing parts are %+v, want only the CPU profile", manifest.Masters[0].Missing)
+	}
+}
+
+func TestDebugProfilesAllMastersAtOnce(t *testing.T) {
+	t.Parallel()
+	c, _ := newFakeCluster(t)
+	var asked sync.WaitGroup
+	var endpoints []string
+	for _, m := range c {
+		asked.Add(1)
+		endpoints = append(endpoints, serve(t, nil, func(w http.ResponseWriter, r *http.Request) {
+			if r.URL.Path != "/v1/debug/cpu" {
+				m.server.Config.Handler.ServeHTTP(w, r)
+				return
+			}
+			asked.Done()
+			asked.Wait() // No master responds before all have been asked.
+			must(t, gzip.NewWriter(w).Close())
+		}))
+	}
+	file := filepath.Join(t.TempDir(), "all.tar.gz")
+	at(t, endpoints...).run("debug -o", file)
+	_, manifest := readBundle(t, file)
+	for i := range c {
+		if m := manifest.Masters[i]; m.Parts[0].Name != "cpu" {
+			t.Errorf("%s has no CPU profile: %+v", m.Node, m.Missing)
+		}
 	}
 }
 

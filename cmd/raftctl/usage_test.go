@@ -101,6 +101,7 @@ func TestUsageErrors(t *testing.T) {
 		"log-level --for 1m":               "require a level",
 		"log-level info --for 10ms":        "--for",
 		"log-level info --for 48h":         "--for",
+		"debug --cpu-profile 1m":           "between 0 and 10s",
 		"debug -o a.tgz --file b.tgz":      "both name an archive",
 	} {
 		s.run(strings.ReplaceAll(line, "DIR", dir)).expect(ctl.ExitUsage, "raftctl: ", want)

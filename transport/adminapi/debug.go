@@ -6,6 +6,13 @@ const MaxDebugBytes = 8 << 20
 // HeaderTruncated is set on a response of /v1/debug/NAME that was cut at MaxDebugBytes.
 const HeaderTruncated = "Raftmaster-Truncated"
 
+// DefaultCPUProfileMillis and MaxCPUProfileMillis are the default and the limit of the parameter for_millis of
+// /v1/debug/cpu. The limit is below the timeouts of a master's HTTP server.
+const (
+	DefaultCPUProfileMillis = 5_000
+	MaxCPUProfileMillis     = 10_000
+)
+
 // DebugPartsResponse is the body of /v1/debug.
 type DebugPartsResponse struct {
 	Node  string          `json:"node"`

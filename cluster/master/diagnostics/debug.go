@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"raftmaster/cluster/master/node"
+	"raftmaster/transport/adminapi"
+	"raftmaster/transport/wait"
 	"raftmaster/transport/web/masterui"
 )
 
@@ -82,6 +84,19 @@ func writeGoroutines(_ context.Context, w io.Writer) error {
 }
 
 func writeHeap(_ context.Context, w io.Writer) error { return pprof.WriteHeapProfile(w) }
+
+// CPUProfile implements masterui.Options.CPUProfile. A process can take only one profile at a time.
+func CPUProfile(ctx context.Context, w io.Writer, length time.Duration) error {
+	if err := pprof.StartCPUProfile(w); err != nil { // This is its only error.
+		return adminapi.Errorf(adminapi.CodeRefused, "a CPU profile of this master is already running; retry in %d s",
+			adminapi.MaxCPUProfileMillis/1000)
+	}
+	defer pprof.StopCPUProfile()
+	if !wait.Sleep(ctx, length) {
+		return ctx.Err()
+	}
+	return nil
+}
 
 // processInfo describes the process, its build and its machine.
 func (s Sources) processInfo() map[string]any {

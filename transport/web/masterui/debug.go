@@ -9,6 +9,8 @@ import (
 	"io"
 	"net/http"
 	"slices"
+	"strconv"
+	"time"
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/internal/uibase"
@@ -21,6 +23,9 @@ type DebugPart struct {
 	// Write produces the part, with secrets already redacted. It should stop when w returns ErrDebugFull.
 	Write func(ctx context.Context, w io.Writer) error
 }
+
+// profileType is the content type of the parts that go tool pprof reads.
+const profileType = "application/octet-stream"
 
 // ErrDebugFull is returned to DebugPart.Write once the part has reached adminapi.MaxDebugBytes.
 var ErrDebugFull = errors.New("debug part reached its size limit")
@@ -38,6 +43,26 @@ func (h *Handler) debugRoutes() {
 	limiter := uibase.NewConcurrencyLimiter(1, 1)
 	h.get("/v1/debug/{name}", h.operatorsOnly(limiter.Wrap(0, h.serveDebugPart, h.serveBusy)))
 	h.actions["debug"] = action{check: h.checkAction, download: limiter.Wrap(0, h.serveDebugBundle, h.serveBusy)}
+	// A CPU profile takes seconds, so it is not in the console's download and does not hold the slot of the other parts.
+	if h.opts.CPUProfile != nil {
+		h.get("/v1/debug/cpu", h.operatorsOnly(h.serveCPUProfile))
+	}
+}
+
+func (h *Handler) serveCPUProfile(w http.ResponseWriter, r *http.Request) {
+	millis := adminapi.DefaultCPUProfileMillis
+	if text := r.URL.Query().Get("for_millis"); text != "" {
+		n, err := strconv.Atoi(text)
+		if err != nil || n < 1 || n > adminapi.MaxCPUProfileMillis {
+			h.writeError(w, r, adminapi.Errorf(adminapi.CodeBadRequest, "for_millis must be a number from 1 to %d",
+				adminapi.MaxCPUProfileMillis))
+			return
+		}
+		millis = n
+	}
+	h.sendDebugPart(w, r, DebugPart{"cpu", profileType, func(ctx context.Context, w io.Writer) error {
+		return h.opts.CPUProfile(ctx, w, time.Duration(millis)*time.Millisecond)
+	}})
 }
 
 // serveDebugBundle sends this master's status, events and debug parts as a zip archive. A part that fails ends with its
@@ -70,7 +95,7 @@ func extension(contentType string) string {
 	switch contentType {
 	case jsonType:
 		return ".json"
-	case "application/octet-stream":
+	case profileType:
 		return ".pb.gz"
 	}
 	return ".txt"
@@ -83,16 +108,20 @@ func (h *Handler) serveDebugPart(w http.ResponseWriter, r *http.Request) {
 		h.writeError(w, r, adminapi.Errorf(adminapi.CodeNotFound, "unknown debug part %q; see /v1/debug", name))
 		return
 	}
-	h.opts.Log.Info("debug part requested", "part", name, "remote", r.RemoteAddr, "actor", actor(r))
+	h.sendDebugPart(w, r, h.opts.Debug[i])
+}
+
+func (h *Handler) sendDebugPart(w http.ResponseWriter, r *http.Request, part DebugPart) {
+	h.opts.Log.Info("debug part requested", "part", part.Name, "remote", r.RemoteAddr, "actor", actor(r))
 	var out boundedBuffer
-	if err := h.opts.Debug[i].Write(r.Context(), &out); err != nil && !errors.Is(err, ErrDebugFull) {
+	if err := part.Write(r.Context(), &out); err != nil && !errors.Is(err, ErrDebugFull) {
 		h.writeError(w, r, err)
 		return
 	}
 	if out.truncated {
 		w.Header().Set(adminapi.HeaderTruncated, "true")
 	}
-	uibase.WriteBody(w, r, http.StatusOK, h.opts.Debug[i].ContentType, out.data)
+	uibase.WriteBody(w, r, http.StatusOK, part.ContentType, out.data)
 }
 
 // boundedBuffer keeps the first adminapi.MaxDebugBytes bytes written to it.

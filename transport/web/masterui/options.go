@@ -37,6 +37,8 @@ type Options struct {
 	HandOver func(context.Context, adminapi.HandOverRequest) (adminapi.HandOverRequest, error)
 	// Debug lists the parts served under /v1/debug.
 	Debug []DebugPart
+	// CPUProfile serves /v1/debug/cpu. It profiles the process for the given time, or until ctx ends.
+	CPUProfile func(ctx context.Context, w io.Writer, length time.Duration) error
 	// Tokens and JWSKey authenticate callers; see webauth.Config. Without either, callers on this machine can make
 	// changes, unless Authenticate (spark.authenticate) is set.
 	Tokens       webauth.Tokens

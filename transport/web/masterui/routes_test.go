@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 
@@ -55,6 +56,7 @@ func newFullHandler() (h *Handler, changed func() int) {
 			levels.set++
 			return req, nil
 		}
+		o.CPUProfile = func(context.Context, io.Writer, time.Duration) error { return nil }
 		o.Debug = []DebugPart{{Name: "config", ContentType: "text/plain",
 			Write: func(_ context.Context, w io.Writer) error {
 				_, err := io.WriteString(w, "x")
@@ -70,8 +72,8 @@ func newFullHandler() (h *Handler, changed func() int) {
 
 // operatorOnlyReads are the GET routes that reveal secrets.
 var operatorOnlyReads = map[string]bool{
-	"/action/{name}": true,
-	"/v1/debug":      true, "/v1/debug/{name}": true, "/v1/snapshot": true, "/log/{$}": true, "/logPage/{$}": true,
+	"/action/{name}": true, "/v1/debug/cpu": true,
+	"/v1/debug": true, "/v1/debug/{name}": true, "/v1/snapshot": true, "/log/{$}": true, "/logPage/{$}": true,
 }
 
 // The test covers every route with every method. Without a valid token only the open routes respond. A read-only token
@@ -202,5 +204,19 @@ func TestDebugParts(t *testing.T) {
 	}
 	if w := call(h, http.MethodGet, "/v1/debug/other", localCaller, "", ""); w.Code != http.StatusNotFound {
 		t.Errorf("unknown part: %d", w.Code)
+	}
+}
+
+func TestCPUProfileIsBounded(t *testing.T) {
+	f := newFixture(leaderStatus())
+	f.opts.CPUProfile = func(_ context.Context, w io.Writer, length time.Duration) error {
+		_, err := io.WriteString(w, "took "+length.String())
+		return err
+	}
+	h := NewHandler(f.opts)
+	for millis, want := range map[string]string{
+		"": "took 5s", "10000": "took 10s", "10001": "from 1 to 10000", "0": "from 1 to 10000", "x": "from 1 to 10000",
+	} {
+		mustContain(t, call(h, http.MethodGet, "/v1/debug/cpu?for_millis="+millis, localCaller, "", "").Body.String(), want)
 	}
 }

@@ -22,11 +22,16 @@ const (
 	bundleFormat = 1
 	// minPartTimeout leaves time for a profile, which takes longer than a status.
 	minPartTimeout = 15 * time.Second
-	// heapFile is binary and holds only addresses, sizes and function names, so it is not redacted.
-	heapFile = "heap.pb.gz"
+	// profileSuffix ends the names of profiles. They are binary and hold only addresses, counts and function names, so
+	// they are not redacted.
+	profileSuffix = ".pb.gz"
+	// defaultCPUProfile and maxCPUProfile are the default and the limit of --cpu-profile.
+	defaultCPUProfile = adminapi.DefaultCPUProfileMillis * time.Millisecond
+	maxCPUProfile     = adminapi.MaxCPUProfileMillis * time.Millisecond
 )
 
-// bundleParts lists the files collected from each master besides events.json. Each is at most adminapi.MaxDebugBytes.
+// bundleParts lists the files collected from each master besides events.json and the CPU profile. Each is at most
+// adminapi.MaxDebugBytes.
 var bundleParts = []struct{ file, path string }{
 	{"status.json", "/v1/status"},
 	{"health.json", "/v1/health"},
@@ -39,7 +44,7 @@ var bundleParts = []struct{ file, path string }{
 	{"raft.json", "/v1/debug/raft"},
 	{"log.txt", "/v1/debug/log"},
 	{"goroutines.txt", "/v1/debug/goroutines"},
-	{heapFile, "/v1/debug/heap"},
+	{"heap" + profileSuffix, "/v1/debug/heap"},
 }
 
 var unsafeInFileName = regexp.MustCompile(`^\.|\.\.|[^0-9A-Za-z.-]`)
@@ -103,19 +108,26 @@ type debugResult struct {
 
 func debugCommand(env *ctl.Env) *cobra.Command {
 	var file string
+	var cpuProfile time.Duration
 	cmd := &cobra.Command{
 		Use:   "debug",
 		Short: "Collect diagnostics from all masters into one archive",
 		Long: `Collect status, events, metrics, configuration, logs and profiles from all masters
-into one archive. No leader is needed.
+into one archive. No leader is needed. All masters take their CPU profiles at the
+same time.
 
 Secrets are redacted; the names of hosts, users and applications are not.
 Configuration, logs and profiles require a token with the role operate.`,
 		Example: "  raftctl debug -o case-1234.tar.gz",
 	}
 	env.Bind(cmd, func(ctx context.Context, _ string) error {
-		return collectBundle(ctx, env, file)
+		if cpuProfile < 0 || cpuProfile > maxCPUProfile {
+			return ctl.ExitUsage.Errorf("--cpu-profile must be between 0 and %s", maxCPUProfile)
+		}
+		return collectBundle(ctx, env, file, cpuProfile)
 	})
+	cmd.Flags().DurationVar(&cpuProfile, "cpu-profile", defaultCPUProfile,
+		fmt.Sprintf("length of the CPU profile, at most %s; 0 leaves it out", maxCPUProfile))
 	cmd.Flags().StringVar(&file, "file", "", "archive to create (default: raftmaster-debug-TIME.tar.gz)")
 	// As in similar tools, -o can name the archive. No output format ends in "gz".
 	cmd.PreRunE = func(*cobra.Command, []string) error {
@@ -131,7 +143,7 @@ Configuration, logs and profiles require a token with the role operate.`,
 	return cmd
 }
 
-func collectBundle(ctx context.Context, env *ctl.Env, file string) error {
+func collectBundle(ctx context.Context, env *ctl.Env, file string, cpuProfile time.Duration) error {
 	now := time.Now()
 	name := "raftmaster-debug-" + now.UTC().Format("20060102T150405Z")
 	if file == "" {
@@ -146,7 +158,7 @@ func collectBundle(ctx context.Context, env *ctl.Env, file string) error {
 	}
 	secrets := redact.New(redact.Options{Literals: []string{env.Client.Token}})
 	results := adminapi.Each(s.Endpoints(), func(endpoint string) (*masterManifest, error) {
-		return collectMaster(ctx, env, endpoint, secrets)
+		return collectMaster(ctx, env, endpoint, secrets, cpuProfile)
 	})
 	if ctx.Err() != nil {
 		return ctx.Err()
@@ -184,7 +196,7 @@ func collectBundle(ctx context.Context, env *ctl.Env, file string) error {
 
 // collectMaster fetches the parts of one master. It always returns a manifest, along with the first error.
 func collectMaster(
-	ctx context.Context, env *ctl.Env, endpoint string, secrets *redact.Redactor,
+	ctx context.Context, env *ctl.Env, endpoint string, secrets *redact.Redactor, cpuProfile time.Duration,
 ) (*masterManifest, error) {
 	sent := time.Now()
 	st, firstErr := env.Client.Status(ctx, endpoint)
@@ -208,13 +220,19 @@ func collectMaster(
 			}
 			return
 		}
-		if file != heapFile {
+		if !strings.HasSuffix(file, profileSuffix) {
 			data = []byte(secrets.Text(string(data)))
 		}
 		m.Parts = append(m.Parts, part{name, file, len(data), truncated, data})
 	}
+	// The profile comes first, so that it covers the same period on all masters, and not the work of the other parts.
+	if millis := cpuProfile.Milliseconds(); millis > 0 {
+		url := fmt.Sprintf("%s/v1/debug/cpu?for_millis=%d", endpoint, millis)
+		data, truncated, err := fetchPart(ctx, env, url, cpuProfile)
+		add("cpu"+profileSuffix, data, truncated, err)
+	}
 	for _, p := range bundleParts {
-		data, truncated, err := fetchPart(ctx, env, endpoint+p.path)
+		data, truncated, err := fetchPart(ctx, env, endpoint+p.path, 0)
 		add(p.file, data, truncated, err)
 	}
 	data, err := fetchEvents(ctx, env, endpoint)
@@ -230,8 +248,11 @@ func fetchEvents(ctx context.Context, env *ctl.Env, endpoint string) ([]byte, er
 	return json.MarshalIndent(events, "", "  ")
 }
 
-func fetchPart(ctx context.Context, env *ctl.Env, url string) (data []byte, truncated bool, err error) {
-	ctx, cancel := context.WithTimeout(ctx, max(env.Timeout, minPartTimeout))
+// fetchPart reads a part for which the master needs the time takes, in addition to that of an ordinary request.
+func fetchPart(
+	ctx context.Context, env *ctl.Env, url string, takes time.Duration,
+) (data []byte, truncated bool, err error) {
+	ctx, cancel := context.WithTimeout(ctx, takes+max(env.Timeout, minPartTimeout))
 	defer cancel()
 	resp, err := env.Open(ctx, url)
 	if err != nil {

@@ -22,7 +22,7 @@ Each directory masters/ADDRESS/ contains:
   config.json                          settings in force, with their sources
   raft.json disk.json process.json     Raft statistics, data directory files, process and host
   goroutines.txt                       goroutine stacks
-  heap.pb.gz                           heap profile for go tool pprof
+  cpu.pb.gz heap.pb.gz                 CPU and heap profiles for go tool pprof
 `
 
 // writeBundle creates a gzipped tar file with mode 0600, whose entries are under dir, and returns its size. It removes
