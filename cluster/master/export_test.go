@@ -33,6 +33,9 @@ func (s *Server) Hooks() node.Hooks                 { return s.hooks() }
 func (s *Server) Fatal() <-chan error               { return s.fatal }
 func (s *Server) Fail(err error)                    { s.fail(err) }
 
+// CutSparkTraffic ends all contact with workers and drivers. The other masters are not affected.
+func (s *Server) CutSparkTraffic() { s.rpc.Close() }
+
 // ServeForwarded serves one forwarded request on a connection that has been accepted.
 func (s *Server) ServeForwarded(ctx context.Context, c net.Conn) error {
 	return forward.Serve(ctx, c, &net.TCPAddr{IP: net.IPv4(127, 0, 0, 1), Port: 1}, s.forwarded...)

@@ -57,6 +57,7 @@ func (s *Server) nodeConfig() node.Config {
 		Logger:           s.log.Named("raft"),
 		Fatal:            s.fail,
 		OnEvent:          s.nodeEvent,
+		Probe:            s.probeForLeader,
 		Forwarded:        s.serveForwarded,
 		Faults:           s.drillHooks.NodeFaults(),
 	}

@@ -85,6 +85,7 @@ func (s *Server) newLeaderCore(post func(func())) *leader.Core {
 		Releases:    pages,
 		WorkerPages: pages,
 		Observer:    observer{s.metrics.Load(), s.replicator},
+		Standbys:    standbys{ctx: s.ctx, node: s.node, spawn: s.wg.Go, post: post},
 		View:        s.node.View,
 		Lease:       s.node.LeaseValid,
 		Leader:      s.leaderAddress,

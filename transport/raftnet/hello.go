@@ -66,6 +66,8 @@ type Hello struct {
 	// FailoverTimeout is how long the sender refuses to vote after it has acknowledged a request from a leader.
 	FailoverTimeout time.Duration `json:"failover_timeout_ns"`
 
+	// LastIndex is the end of the sender's log, or of its snapshot if that is newer.
+	LastIndex uint64 `json:"last_index,omitempty"`
 	// LeaderID is the leader known to the sender, if any.
 	LeaderID string `json:"leader_id,omitempty"`
 	// TransferTo is the node to which the sender is transferring leadership right now, if any.

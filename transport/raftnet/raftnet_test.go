@@ -33,6 +33,7 @@ var watchMessages = []WatchMessage{
 	{LeaderQuery: &LeaderQuery{Seq: 1, BootID: "b"}},
 	{LeaderReport: &LeaderReport{Seq: 1, Exited: true, Term: 9, LastIndex: 300, LastTerm: 8}},
 	{Digest: &Digest{Index: 1 << 60, Hash: "d"}}, {MajorityDigest: &Digest{Term: 3, Index: 4, Hash: "d"}},
+	{ProbeQuery: &ProbeQuery{Seq: 1, Host: "w", Port: 7078}}, {ProbeReport: &ProbeReport{Seq: 1, Reached: true}},
 }
 
 func encode[T any](t testing.TB, write func(io.Writer, T) error, v T) []byte {
@@ -77,6 +78,8 @@ func TestWireFormat(t *testing.T) {
 		`{"leader_query":{"seq":1,"boot_id":"b"}}`,
 		`{"leader_report":{"seq":1,"exited":true,"leaderless":false,"term":9,"last_index":300,"last_term":8}}`,
 		`{"digest":{"index":1152921504606846976,"hash":"d"}}`, `{"majority_digest":{"term":3,"index":4,"hash":"d"}}`,
+		`{"probe_query":{"seq":1,"host":"w","port":7078}}`,
+		`{"probe_report":{"seq":1,"reached":true,"isolated":false}}`,
 	} {
 		if got := encode(t, WriteWatch, watchMessages[i]); !bytes.Equal(got, frame(want)) {
 			t.Errorf("got %q, want %s", got, want)

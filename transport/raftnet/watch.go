@@ -28,6 +28,8 @@ type WatchMessage struct {
 	LeaderReport *LeaderReport `json:"leader_report,omitempty"`
 	// TransferReport is the response to a TransferQuery.
 	TransferReport *TransferReport `json:"transfer_report,omitempty"`
+	// ProbeReport is the response to a ProbeQuery.
+	ProbeReport *ProbeReport `json:"probe_report,omitempty"`
 	// MajorityDigest is sent by a leader to a follower whose state differs from the majority's.
 	MajorityDigest *Digest `json:"majority_digest,omitempty"`
 
@@ -39,6 +41,8 @@ type WatchMessage struct {
 	LeaderQuery *LeaderQuery `json:"leader_query,omitempty"`
 	// TransferQuery asks to which node the receiver is transferring leadership. Its value numbers the query.
 	TransferQuery uint64 `json:"transfer_query,omitempty"`
+	// ProbeQuery is sent by a leader that has lost a worker or a driver.
+	ProbeQuery *ProbeQuery `json:"probe_query,omitempty"`
 	// Campaign is the term for which the sender is about to request votes. Saving its own vote takes a few disk syncs,
 	// during which no other voter should start an election.
 	Campaign uint64 `json:"campaign,omitempty"`
@@ -49,6 +53,8 @@ type WatchMessage struct {
 // Report describes whether the sender could take part in the next commit and the next election.
 type Report struct {
 	Term uint64 `json:"term"`
+	// Commit is the last committed entry that the sender has stored. A change of it alone causes no Report.
+	Commit uint64 `json:"commit,omitempty"`
 	// Problem is the reason why it could not, as far as it knows by itself.
 	Problem string `json:"problem,omitempty"`
 	// Replaying is set while it applies a backlog of entries or restores a snapshot.
@@ -85,6 +91,20 @@ type LeaderReport struct {
 type TransferReport struct {
 	Seq uint64 `json:"seq"` // from the query
 	To  string `json:"to"`
+}
+
+// ProbeQuery asks whether the receiver reaches the worker or driver that the replicated state has at an address.
+type ProbeQuery struct {
+	Seq  uint64 `json:"seq"`
+	Host string `json:"host"`
+	Port int32  `json:"port"`
+}
+
+// ProbeReport is the result of a standby's probe.
+type ProbeReport struct {
+	Seq      uint64 `json:"seq"`      // from the query
+	Reached  bool   `json:"reached"`  // the process has responded
+	Isolated bool   `json:"isolated"` // the sender gave up leadership a short while ago, because it had lost its peers
 }
 
 // Digest is the hash of the replicated state at a log index.

@@ -1,6 +1,7 @@
 package events
 
 import (
+	"slices"
 	"sync"
 	"time"
 
@@ -10,6 +11,9 @@ import (
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
 )
+
+// nodeFailures lists the kinds of node.Event that are failures.
+var nodeFailures = []string{node.EventPeerLost, node.EventDigest, node.EventStalled, node.EventEntriesLost}
 
 // Recorder adds events to the journal of one master. All exported fields are required.
 type Recorder struct {
@@ -76,6 +80,6 @@ func (r *Recorder) NodeEvent(e node.Event) {
 			return
 		}
 	}
-	failure := e.Kind == node.EventPeerLost || e.Kind == node.EventDigest || e.Kind == node.EventStalled
+	failure := slices.Contains(nodeFailures, e.Kind)
 	r.Record(adminapi.Event{Kind: e.Kind, Subject: e.Address, Term: e.Term, Message: e.Detail, Failure: failure})
 }

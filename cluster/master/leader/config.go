@@ -97,6 +97,10 @@ func (c Config) masterChanged() *sparkmsg.MasterChanged {
 	return &sparkmsg.MasterChanged{Master: c.selfRef(), MasterWebUIURL: c.WebUIURL}
 }
 
+// isolationMemory is how long a master reports that it was isolated. That is longer than all other masters need to
+// lead in turn and find the same.
+func (c Config) isolationMemory() time.Duration { return 10 * max(c.WorkerTimeout, c.AppTimeout) }
+
 // deadRetention is how long a DEAD worker stays in the state. Spark adds one timeout to the configured number.
 func (c Config) deadRetention() time.Duration {
 	return time.Duration(c.DeadWorkerPersistence+1) * c.WorkerTimeout

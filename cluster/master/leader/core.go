@@ -6,6 +6,7 @@ import (
 
 	"raftmaster/fsm"
 	"raftmaster/transport/limit"
+	"raftmaster/transport/spark/sparkmsg"
 )
 
 // Core is the logic of one master, whether it leads or is a standby. Its methods must be called from one goroutine.
@@ -31,6 +32,9 @@ type Core struct {
 func NewCore(cfg Config, deps Deps) *Core {
 	if deps.Observer == nil {
 		deps.Observer = nopObserver{}
+	}
+	if deps.Standbys == nil {
+		deps.Standbys = noStandbys{}
 	}
 	if deps.Confirm == nil {
 		deps.Confirm = func(done func(bool)) { done(deps.Lease()) }
@@ -128,6 +132,12 @@ func (c *Core) PushesDropped() {
 	if c.term != nil {
 		c.term.leadership.enter(termNeedsResync)
 	}
+}
+
+// ProbeForLeader probes the live worker or the driver that the replicated state has at addr. Any other address counts
+// as not reached. done runs now or later.
+func (c *Core) ProbeForLeader(addr sparkmsg.Address, done func(StandbyResult)) {
+	c.reach.probeForLeader(addr, done)
 }
 
 // NextDeadline returns when Tick must be called next, or false if no timer is set.

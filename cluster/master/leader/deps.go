@@ -18,8 +18,9 @@ type Deps struct {
 	Network     Network
 	Releases    ReleaseFetcher
 	WorkerPages WorkerPageFetcher
-	// Observer may be nil.
+	// Observer and Standbys may be nil.
 	Observer Observer
+	Standbys Standbys
 	// View returns the current replicated state in O(1).
 	View func() fsm.View
 	// Lease reports whether this master holds the leader lease right now. It must be safe for concurrent use.
@@ -66,6 +67,29 @@ type Network interface {
 	// DropOutboxes discards all queued messages.
 	DropOutboxes()
 }
+
+// Standbys gives the leader access to the other masters, which are named by address. No method blocks.
+type Standbys interface {
+	// List returns the standbys that are in contact and could take over.
+	List() []string
+	// Probe calls Core.ProbeForLeader on a standby. done runs later, with the zero value if the timeout passes first.
+	Probe(standby string, addr sparkmsg.Address, timeout time.Duration, done func(StandbyResult))
+	// Transfer transfers leadership to a standby.
+	Transfer(standby string, done func(error))
+}
+
+// StandbyResult is the result of a standby's probe.
+type StandbyResult struct {
+	// Reached is set if the peer has responded and has its endpoint.
+	Reached bool
+	// Isolated is set if the standby gave up leadership a short while ago, because most peers were silent.
+	Isolated bool
+}
+
+// noStandbys lists none, so its other methods are never called.
+type noStandbys struct{ Standbys }
+
+func (noStandbys) List() []string { return nil }
 
 // Conn is the connection on which a message arrived.
 type Conn interface {
@@ -157,6 +181,8 @@ func (nopObserver) Event(fsm.Event)                 {}
 const (
 	EventLeader   = "leader"
 	EventTakeover = "takeover"
+	// EventIsolated says why a leader that has lost its peers gives up leadership.
+	EventIsolated = "isolated"
 	// EventRefused has the source's IP address as its subject. Peers can cause it at will, so the Observer must limit
 	// its rate.
 	EventRefused = "refused"

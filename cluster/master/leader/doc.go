@@ -49,6 +49,7 @@
 // These establish and keep contact with peers:
 //
 //	claimArbiter        decides which connection may act for a peer                claim.go
+//	refusalChecker      asks the standbys whether a refused connection misleads    refusal.go
 //	prober              probes a peer until it is back or proven to be gone        prober.go
 //	announcer           repeats MasterChanged until a peer attaches                announcer.go
 //	removalNotifier     makes sure that a driver learns of its removal             removal.go
@@ -73,6 +74,7 @@
 //
 //	effectSender        sends the messages that a committed command calls for      effects.go
 //	takeover            announces a new leader and repeats lost notifications      takeover.go
+//	isolationMonitor    moves leadership to a standby that reaches more peers      isolation.go
 //	scanner             checks all timeouts about once a second                    scan.go
 //
 // # A worker's session

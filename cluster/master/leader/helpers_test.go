@@ -29,6 +29,8 @@ type world struct {
 	net   *fakeNet
 	lease *bool
 
+	standbys *fakeStandbys // none unless a test adds them
+
 	queue        []fsm.Command // proposed and not committed yet
 	held         bool          // settle commits nothing while set
 	proposed     []fsm.Command // everything ever proposed
@@ -91,8 +93,9 @@ func (w *world) newCore(cfg Config) {
 	w.lease = &lease
 	w.net = newFakeNet(&lease)
 	w.observer = &struct{ Observer }{nopObserver{}}
+	w.standbys = &fakeStandbys{w: w}
 	w.core = NewCore(cfg, Deps{Clock: w.clock, Proposer: w, Network: w.net, Releases: w.releases, View: w.machine.View,
-		WorkerPages: &w.pages, Observer: w.observer,
+		WorkerPages: &w.pages, Observer: w.observer, Standbys: w.standbys,
 		Lease: func() bool {
 			return lease
 		}, Log: hclog.New(&hclog.LoggerOptions{Output: w.log, Level: hclog.Debug, DisableTime: true})})

@@ -24,6 +24,7 @@ type prober struct {
 	leadership *leadership
 	net        *messenger
 	raft       *proposer
+	refusals   *refusalChecker
 
 	pacer  *pacer            // for probes that are not urgent
 	active map[*session]bool // the peers with a probe in flight or scheduled
@@ -55,7 +56,7 @@ func (p *prober) run(s *session, loop probeLoop) {
 			return
 		}
 		if p.provesGone(s.addr, result, loop) {
-			loop.gone()
+			p.conclude(s, result, loop)
 			return
 		}
 		if result == sparkrpc.ProbeTrue {
@@ -72,6 +73,28 @@ func (p *prober) provesGone(addr sparkmsg.Address, result sparkrpc.ProbeResult, 
 	}
 	portClosed := result == sparkrpc.ProbeRefused && !p.net.connected(addr)
 	return portClosed && loop.exited != nil && loop.exited()
+}
+
+// conclude ends the loop of a peer that seems to be gone. A refusal must not remove a peer that a standby reaches.
+func (p *prober) conclude(s *session, result sparkrpc.ProbeResult, loop probeLoop) {
+	view := p.view()
+	inState := view.WorkerAt(&s.addr) != nil || view.ApplicationAt(s.addr) != nil
+	if result != sparkrpc.ProbeRefused || !inState {
+		loop.gone()
+		return
+	}
+	p.active[s] = true
+	p.refusals.check(s.addr, func(gone bool) {
+		delete(p.active, s)
+		if !loop.needed() {
+			return
+		}
+		if gone {
+			loop.gone()
+		} else {
+			p.runAfterBackoff(s, loop)
+		}
+	})
 }
 
 func (p *prober) runAfterBackoff(s *session, loop probeLoop) {

@@ -27,6 +27,9 @@ type reachability struct {
 	anyReached bool                      // no firewall rejects all of this master's connections
 	inFlight   int
 	lastPrune  time.Time
+
+	inFlightForLeader int       // counted apart, because any peer can use up the limit of the others
+	isolatedUntil     time.Time // the end of StandbyResult.Isolated
 }
 
 func newReachability(view func() stateView, clock Clock, network Network) *reachability {
@@ -84,6 +87,26 @@ func (r *reachability) probeFromStandby(p peer) {
 	if r.inFlight < maxStandbyProbes && len(r.reached) < maxReachEntries && r.begin(p.addr) {
 		r.check(p, func() {})
 	}
+}
+
+// probeForLeader implements Core.ProbeForLeader.
+func (r *reachability) probeForLeader(addr sparkmsg.Address, done func(StandbyResult)) {
+	view := r.view()
+	var endpoint string
+	if view.WorkerAt(&addr) != nil {
+		endpoint = endpointWorker
+	} else if view.ApplicationAt(addr) != nil {
+		endpoint = endpointAppClient
+	}
+	if endpoint == "" || r.inFlightForLeader >= maxStandbyProbes {
+		done(StandbyResult{})
+		return
+	}
+	r.inFlightForLeader++
+	r.network.Probe(addr, endpoint, standbyTimeout, func(result sparkrpc.ProbeResult) {
+		r.inFlightForLeader--
+		done(StandbyResult{Reached: result == sparkrpc.ProbeTrue, Isolated: r.clock.Now().Before(r.isolatedUntil)})
+	})
 }
 
 // prune forgets the addresses that are no longer in the state, once there are many. A standby is not notified when

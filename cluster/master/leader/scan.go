@@ -14,6 +14,7 @@ type scanner struct {
 	appMonitor     *appMonitor
 	driverRegistry *driverRegistry
 	takeover       *takeover
+	isolation      *isolationMonitor
 
 	termNumber uint64
 	lastScan   time.Time
@@ -42,6 +43,9 @@ func (s *scanner) scan() {
 	}
 	view := s.view()
 	now := s.clock.now()
+	if moving := s.isolation.check(view, now); moving {
+		return
+	}
 	s.workerMonitor.scan(view, now)
 	s.appMonitor.scan(view, now)
 	s.driverRegistry.repeatKills(view, now)

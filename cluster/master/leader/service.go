@@ -95,6 +95,11 @@ func (s *Service) Deposed(term uint64) { s.Post(func() { s.core.Load().Deposed(t
 // PushesDropped posts Core.PushesDropped.
 func (s *Service) PushesDropped() { s.Post(func() { s.core.Load().PushesDropped() }) }
 
+// ProbeForLeader posts Core.ProbeForLeader. done must not block.
+func (s *Service) ProbeForLeader(addr sparkmsg.Address, done func(StandbyResult)) {
+	s.Post(func() { s.core.Load().ProbeForLeader(addr, done) })
+}
+
 // Ready reports whether this master holds the lease and can serve requests. It never blocks.
 func (s *Service) Ready() bool {
 	core := s.core.Load()

@@ -26,6 +26,7 @@ type term struct {
 	planner    *planner
 
 	claims    *claimArbiter
+	refusals  *refusalChecker
 	prober    *prober
 	announcer *announcer
 	removals  *removalNotifier
@@ -42,9 +43,10 @@ type term struct {
 	executors      *executorHandler
 	reconciler     *reconciler
 
-	effects  *effectSender
-	takeover *takeover
-	scanner  *scanner
+	effects   *effectSender
+	takeover  *takeover
+	isolation *isolationMonitor
+	scanner   *scanner
 }
 
 // newTerm creates the parts and connects them, from the bottom up.
@@ -87,9 +89,10 @@ func (t *term) wireContact(c *Core) {
 		clock: t.clock, budget: t.budget, net: t.net, workers: t.workers,
 		busy: map[claimKey]bool{}, inviting: map[sparkmsg.Address]bool{}, invited: map[uint64]invitation{},
 	}
+	t.refusals = &refusalChecker{log: c.log, standbys: c.deps.Standbys, clock: t.clock, leadership: t.leadership}
 	t.prober = &prober{
 		view: c.view, reach: c.reach,
-		clock: t.clock, leadership: t.leadership, net: t.net, raft: t.raft,
+		clock: t.clock, leadership: t.leadership, net: t.net, raft: t.raft, refusals: t.refusals,
 		pacer: newPacer(t.clock, t.workers.backlog), active: map[*session]bool{},
 	}
 	t.announcer = &announcer{
@@ -191,10 +194,14 @@ func (t *term) wireCoordinators(c *Core) {
 		workerMonitor: t.workerMonitor, appMonitor: t.appMonitor, releases: t.releases,
 		driverRegistry: t.driverRegistry,
 	}
+	t.isolation = &isolationMonitor{
+		cfg: &c.cfg, log: c.log, reach: c.reach, standbys: c.deps.Standbys,
+		clock: t.clock, net: t.net, raft: t.raft, workers: t.workers, apps: t.apps,
+	}
 	t.scanner = &scanner{
 		cfg: &c.cfg, log: c.log, view: c.view,
 		clock: t.clock, leadership: t.leadership, claims: t.claims,
 		workerMonitor: t.workerMonitor, appMonitor: t.appMonitor, driverRegistry: t.driverRegistry,
-		takeover: t.takeover, termNumber: t.number,
+		takeover: t.takeover, isolation: t.isolation, termNumber: t.number,
 	}
 }

@@ -31,7 +31,7 @@ func parts(t *testing.T) []reflect.Value {
 // A collaborator that newTerm forgets, or creates too late, would cause a panic only on the path that uses it.
 func TestPartsAreWired(t *testing.T) {
 	references := []reflect.Kind{reflect.Pointer, reflect.Func, reflect.Interface, reflect.Map}
-	startsNil := map[string]bool{"budgetTracker.current": true, "planner.wakeup": true}
+	startsNil := map[string]bool{"budgetTracker.current": true, "planner.wakeup": true, "isolationMonitor.survey": true}
 	for _, part := range parts(t) {
 		for field, value := range part.Fields() {
 			name := part.Type().Name() + "." + field.Name

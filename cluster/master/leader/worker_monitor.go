@@ -166,6 +166,7 @@ func (m *workerMonitor) checkTimeouts(w *workerSession, now time.Time) time.Time
 	if w.owesResponse() {
 		expiry = earlier(expiry, w.await.deadline)
 	}
+	expiry = earlier(expiry, w.halfway(timeout))
 	return earlier(expiry, heartbeatOverdue)
 }
 

@@ -58,6 +58,14 @@ func (w *workerSession) silent() bool {
 	return w.state == sessionAwaited && !w.lastSeen.After(w.await.since)
 }
 
+// halfway returns when the worker will have been silent for half of the time that it is allowed.
+func (w *workerSession) halfway(workerTimeout time.Duration) time.Time {
+	if w.silent() {
+		return w.await.since.Add(min(workerTimeout, w.await.deadline.Sub(w.await.since)) / 2)
+	}
+	return w.lastSeen.Add(workerTimeout / 2)
+}
+
 // markAccepted records that a registration is being answered.
 func (w *workerSession) markAccepted(route route, now time.Time) {
 	w.accepted = acceptance{at: now, route: route}
@@ -102,7 +110,7 @@ type workerTable struct {
 	sessions map[string]*workerSession // by worker ID
 	// registering counts the registrations that have been proposed and not yet applied.
 	registering int
-	// nextExpiry is a time before which no session can time out; see workerMonitor.scan.
+	// nextExpiry is a time before which no session is halfway to its timeout; see workerMonitor.scan.
 	nextExpiry time.Time
 }
 

@@ -30,6 +30,9 @@ const (
 const (
 	// AlarmFollowerStuck means that a follower acknowledges heartbeats but is neither in sync nor catching up.
 	AlarmFollowerStuck AlarmCode = "follower_stuck"
+	// AlarmEntriesLost means that a member lacks committed entries that it had stored before, as after a restore of
+	// its disk. It lasts until the member has them again, even if this node no longer leads.
+	AlarmEntriesLost AlarmCode = "entries_lost"
 	// AlarmLinkBroken means that two followers are in sync but cannot exchange entries with each other.
 	AlarmLinkBroken AlarmCode = "link_broken"
 )

@@ -53,6 +53,13 @@ func (n *Node) assemble(diskChanged chan struct{}) {
 		leaseValid: n.LeaseValid, restartRaft: n.restartRaft,
 		changed: diskChanged, writeTests: make(chan chan struct{}),
 	}
+	n.restarts = restarts{
+		env: env, cluster: cluster, alarms: &n.alarms, lease: n.lease, progress: &n.progress,
+		byID: make(map[raft.ServerID]memberHistory),
+	}
+	n.remoteProbes = remoteProbes{
+		env: env, cluster: cluster, watcher: n.watcher, waiting: make(map[remoteProbe]chan raftnet.ProbeReport),
+	}
 	n.compactor = compactor{env: env, cluster: cluster, store: n.store, alarms: &n.alarms}
 	n.digests = digests{
 		env: env, cluster: cluster, fsm: n.fsm, alarms: &n.alarms, lease: n.lease, watcher: n.watcher,

@@ -65,6 +65,8 @@ type Config struct {
 	Fatal func(error)
 	// OnEvent, if set, receives events for the timeline. It must not block.
 	OnEvent func(Event)
+	// Probe, if not nil, serves the leader's ProbeFrom and calls done once. Neither it nor done blocks.
+	Probe func(query raftnet.ProbeQuery, done func(raftnet.ProbeReport))
 	// Forwarded, if not nil, serves a connection that a member has opened with DialLeader. It may block.
 	Forwarded func(kind raftnet.Kind, c net.Conn, client net.Addr)
 	Faults    Faults

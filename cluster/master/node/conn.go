@@ -134,8 +134,13 @@ func (cs *connections) dialFor(ctx context.Context, client string, kind raftnet.
 }
 
 func (cs *connections) dialRaft(id, address string, timeout time.Duration) (net.Conn, error) {
-	c, _, err := cs.dial(raftnet.KindRaft, id, address, timeout)
-	return c, err
+	stored := cs.n.restarts.stored(raft.ServerID(id))
+	c, remote, err := cs.dial(raftnet.KindRaft, id, address, timeout)
+	if err != nil {
+		return nil, err
+	}
+	cs.n.restarts.dialed(address, remote, stored)
+	return c, nil
 }
 
 // probe returns the current Hello of the master at address.
@@ -195,6 +200,7 @@ func (n *Node) hello() raftnet.Hello {
 	h.TransferTo = n.transfers.currentTarget()
 	if n.instance.Load() != nil { // Raft can dial before startRaft has returned
 		h.LeaderID, _ = n.Leader()
+		h.LastIndex = n.raft().LastIndex()
 	}
 	return h
 }

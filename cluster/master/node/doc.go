@@ -28,6 +28,8 @@
 //	watcher      keeps a watch connection to each peer and records its state in the peerTable
 //	admission    decides which peers may connect, and raises the alarms about them and their settings
 //	progress     decides which members are in sync, and reports that to the peers
+//	restarts     resets a member's progress when it restarts, and raises an alarm if it has lost entries
+//	remoteProbes lets the leader have a standby probe a worker or a driver
 //	stallMonitor gives up leadership if entries are not committed, and raises the alarms about followers
 //	outageLog    warns about members that are down, in place of Raft's own lines
 //	workarounds  validates incoming requests and works around known faults of hashicorp/raft

@@ -20,6 +20,7 @@ const (
 	EventDigest        = "digest"         // the masters' states differ
 	EventStorage       = "storage"        // the health of this node's disk changed
 	EventStalled       = "stalled"        // this node gives up leadership because it cannot commit
+	EventEntriesLost   = "entries-lost"   // a member has returned without entries that it had stored
 	EventNonMember     = "non-member"     // a removed master is still running
 )
 

@@ -102,6 +102,14 @@ func (l *lease) acked(a raftnet.Ack, now time.Duration) {
 	l.update()
 }
 
+// forget discards the acknowledgements of a follower whose process has been replaced.
+func (l *lease) forget(id raft.ServerID) {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	delete(l.acks, id)
+	l.update()
+}
+
 func (l *lease) advance(term uint64) {
 	if term > l.term {
 		l.term = term

@@ -45,6 +45,9 @@ type Node struct {
 	compactor   compactor
 	digests     digests
 
+	restarts     restarts
+	remoteProbes remoteProbes
+
 	lifecycleMu     sync.Mutex    // held while Raft is stopped or replaced
 	restoreMu       sync.Mutex    // held during RestoreSnapshot
 	heartbeatWanted chan struct{} // signals sendHeartbeats
@@ -138,6 +141,7 @@ func (n *Node) maintain() {
 		n.workarounds.checkStaleLeader()
 		n.compactor.check()
 		n.syncMembers()
+		n.restarts.forgetRemoved()
 		n.admission.updateAlarms()
 		if n.haltIfAddressIsWrong() == nil {
 			n.updateAddresses()

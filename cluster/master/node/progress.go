@@ -131,6 +131,13 @@ func (p *progress) acked(a raftnet.Ack) {
 	}
 }
 
+// forget discards the progress of a follower whose process has been replaced.
+func (p *progress) forget(id raft.ServerID) {
+	p.mu.Lock()
+	defer p.mu.Unlock()
+	delete(p.followers, id)
+}
+
 func (p *progress) advance(term uint64) {
 	if term > p.term {
 		p.term = term
@@ -199,6 +206,7 @@ func (p *progress) assess() *assessment {
 	own := raftnet.Report{Term: in.raft.CurrentTerm()}
 	own.Details, _ = p.details.Load().(raftnet.Details)
 	a.commit, a.applied, own.Replaying = p.observeApplied(in.raft)
+	own.Commit = a.commit
 	if p.fsm.activity.is(fsmRestoring) {
 		own.Replaying = true
 	}
@@ -312,8 +320,9 @@ func (p *progress) run() {
 		}
 		a := p.assess()
 		own := a.reports[p.nodeID]
-		previous := p.report.Swap(&own)
-		if !reflect.DeepEqual(own, *previous) {
+		previous := *p.report.Swap(&own)
+		previous.Commit = own.Commit // it changes with every entry, and can wait for the next ping
+		if !reflect.DeepEqual(own, previous) {
 			p.watcher.pingAll()
 		}
 		switch {

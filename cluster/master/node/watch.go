@@ -221,6 +221,7 @@ func (w *watcher) handleDialed(addr string, from raftnet.Hello, m raftnet.WatchM
 			p.heardAt = time.Now()
 			p.queriedAt = time.Time{}
 		})
+		n.restarts.reported(raft.ServerID(from.NodeID), m.Report.Commit)
 		signal(n.progress.changed)
 	case m.Goodbye:
 		n.log.Info("peer is shutting down", "address", addr)
@@ -231,6 +232,8 @@ func (w *watcher) handleDialed(addr string, from raftnet.Hello, m raftnet.WatchM
 		n.failover.receiveReport(from.NodeID, *m.LeaderReport)
 	case m.TransferReport != nil:
 		n.transfers.receiveReport(from.NodeID, *m.TransferReport)
+	case m.ProbeReport != nil:
+		n.remoteProbes.receive(from.NodeID, *m.ProbeReport)
 	case m.MajorityDigest != nil:
 		n.digests.receiveMajority(from.NodeID, *m.MajorityDigest)
 	}
@@ -262,8 +265,8 @@ func (w *watcher) serve(c *watchConn) {
 	n.log.Debug("incoming watch connection closed", "node_id", from.NodeID, "error", err)
 }
 
-// handleAccepted handles a message on a connection that this node accepted. Any peer may ask, but only the campaigns
-// and digests of members count.
+// handleAccepted handles a message on a connection that this node accepted. Any peer may ask, but only the campaigns,
+// digests and probe queries of members count.
 func (w *watcher) handleAccepted(c *watchConn, m raftnet.WatchMessage) {
 	n := w.n
 	from := c.remote
@@ -276,6 +279,8 @@ func (w *watcher) handleAccepted(c *watchConn, m raftnet.WatchMessage) {
 	case m.TransferQuery != 0:
 		report := raftnet.TransferReport{Seq: m.TransferQuery, To: n.transfers.currentTarget()}
 		c.send(raftnet.WatchMessage{TransferReport: &report})
+	case m.ProbeQuery != nil && isMember:
+		n.remoteProbes.serve(c, *m.ProbeQuery)
 	case m.Campaign != 0 && isMember:
 		n.failover.sawCampaign(m.Campaign)
 	case m.Digest != nil && isMember:

@@ -24,9 +24,10 @@ var (
 	ErrHung = errors.New("log write is hanging")
 )
 
-const repairHint = "restore the directory from a backup; or, if the other masters are healthy, move it away, start " +
-	"with an empty one and replace this master with raftctl peers remove and peers add; if no master is healthy, " +
-	"start a new cluster on empty directories and load the newest snapshot with raftctl snapshot restore"
+const repairHint = "if the other masters are healthy, move the directory away, start with an empty one and replace " +
+	"this master with raftctl peers remove and peers add; if no master is healthy, start a new cluster on empty " +
+	"directories and load the newest snapshot with raftctl snapshot restore; never put back an older copy of the " +
+	"directory, which can lose acknowledged changes"
 
 // DiscardHint returns the next step for a log entry that no master can read or apply.
 func DiscardHint(index uint64) string {

@@ -1,0 +1,72 @@
+package node
+
+import (
+	"os"
+	"path/filepath"
+	"testing"
+
+	"raftmaster/cluster/testing/eventually"
+)
+
+// takeImage copies the data directory of a stopped master, and returns a function that puts the copy back.
+func (m *member) takeImage() (restore func()) {
+	m.t.Helper()
+	image := filepath.Join(m.t.TempDir(), "image")
+	if err := os.CopyFS(image, os.DirFS(m.dir)); err != nil {
+		m.t.Fatal(err)
+	}
+	return func() {
+		m.t.Helper()
+		if err := os.RemoveAll(m.dir); err != nil {
+			m.t.Fatal(err)
+		}
+		if err := os.Rename(image, m.dir); err != nil {
+			m.t.Fatal(err)
+		}
+	}
+}
+
+func TestFollowerFromOldDiskImage(t *testing.T) {
+	t.Parallel()
+	for name, whileDown := range map[string]func(*cluster){
+		"same leader": func(*cluster) {},
+		"new leader":  func(c *cluster) { c.transferTo(c.followers()[0]) },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			c := startAll(t, 3, nil)
+			c.converge()
+			f := c.followers()[0]
+			f.kill()
+			restore := f.takeImage()
+			f.start()
+			c.proposeMany(20)
+			id := c.propose()
+			c.converge()
+			for _, m := range c.running() {
+				m.node.Check(t.Context()) // fetches the reports
+				if m.emitted(EventEntriesLost) {
+					t.Errorf("%s took an ordinary restart for a loss of entries", m.addr)
+				}
+			}
+
+			f.kill()
+			whileDown(c)
+			restore()
+			c.rejectEntries(f) // as over a slow link
+			f.start()
+			l := c.leader()
+			eventually.True(t, "the lag", func() bool { return l.peer(f.addr).Lag >= 20 })
+			eventually.True(t, "the alarm", func() bool { return l.alarmed(AlarmEntriesLost, f.addr) })
+			eventually.True(t, "the event", func() bool { return l.emitted(EventEntriesLost) })
+			if l.peer(f.addr).OutOfSync == "" {
+				t.Error("the follower counts as in sync")
+			}
+
+			c.net.onDeliver(f.addr, nil)
+			eventually.True(t, "the follower to catch up without a new entry", func() bool { return f.has(id) })
+			eventually.True(t, "the alarm to clear", func() bool { return !c.anyAlarm(AlarmEntriesLost) })
+			c.awaitCounted(3)
+		})
+	}
+}
