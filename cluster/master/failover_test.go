@@ -6,10 +6,14 @@ import (
 	"testing"
 	"time"
 
+	"raftmaster/cluster/config"
+	"raftmaster/cluster/master/leader"
 	"raftmaster/cluster/testing/eventually"
+	"raftmaster/cluster/testing/harness"
 	"raftmaster/cluster/testing/race"
 	"raftmaster/cluster/testing/testpeer"
 	"raftmaster/fsm"
+	"raftmaster/transport/adminapi"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -159,5 +163,39 @@ func TestTargetsAreKept(t *testing.T) {
 	c.StartAll()
 	if got := c.waitRunning(a, 2); !slices.Equal(got, []int32{2, 3}) {
 		t.Errorf("executors %v", got)
+	}
+}
+
+// The cluster is secured, so the standbys must authenticate for their probes.
+func TestLeaderThatLosesItsPeersIsReplaced(t *testing.T) {
+	slow(t)
+	t.Parallel()
+	c := start(t, 3, harness.WithSecret("the secret of the isolated leader"), func(cfg *config.Config) {
+		cfg.Deploy.WorkerTimeout = 10 * time.Second
+	})
+	workers := []*worker{c.readyWorker(sparkmsg.WireB, 1), c.readyWorker(sparkmsg.WireB, 1)}
+	app := c.readyApp(sparkmsg.WireB, 2)
+	c.waitRunning(app, 2)
+	exits := ended(app)
+
+	old := c.leader()
+	old.Server().CutSparkTraffic()
+	eventually.True(t, "another leader", func() bool {
+		l := c.findLeader()
+		return l != nil && l != old
+	})
+	for _, w := range workers {
+		wait(t, w.Log(), "MasterChanged")
+	}
+	c.settle()
+	events := c.leader().Server().Events()
+	if !slices.ContainsFunc(events, func(e adminapi.Event) bool { return e.Kind == leader.EventIsolated }) {
+		t.Errorf("no event gives the reason: %+v", events)
+	}
+	if slices.ContainsFunc(events, func(e adminapi.Event) bool { return e.Kind == fsm.EventWorker && e.Failure }) {
+		t.Errorf("a worker was removed: %+v", events)
+	}
+	if got := ended(app); got != exits {
+		t.Errorf("%d executors have ended, want %d", got, exits)
 	}
 }

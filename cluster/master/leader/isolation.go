@@ -206,8 +206,9 @@ func (v *survey) coverageOf(standby *surveyedStandby) coverage {
 func (m *isolationMonitor) move(to *surveyedStandby, silence string) {
 	v := m.survey
 	c := v.coverageOf(to)
-	reason := fmt.Sprintf("%s, but %s reaches %d of %d workers and %d of %d drivers that it has probed; "+
-		"check this master's network and firewalls", silence, to.address, c.workers, len(v.workers), c.drivers, len(v.apps))
+	reached := fmt.Sprintf("%d of %d workers and %d of %d drivers", c.workers, len(v.workers), c.drivers, len(v.apps))
+	reason := fmt.Sprintf("%s, but %s reaches %s in a sample; check the network and firewalls of %s",
+		silence, to.address, reached, m.cfg.Self)
 	m.log.Warn("giving up leadership", "reason", reason)
 	m.moving = true
 	m.reach.isolatedUntil = m.clock.now().Add(m.cfg.isolationMemory())
@@ -220,7 +221,8 @@ func (m *isolationMonitor) move(to *surveyedStandby, silence string) {
 		}
 	}
 	event := fsm.Event{
-		Kind: EventIsolated, Subject: m.cfg.Self.String(), Message: "gives up leadership", Reason: reason, Failure: true,
+		Kind: EventIsolated, Subject: m.cfg.Self.String(), Message: "gives up leadership", Reason: reason,
+		Failure: true,
 	}
 	transfer := func(fsm.Result) { m.standbys.Transfer(to.address, ended) }
 	m.raft.propose(fsm.RecordEvent{Meta: m.raft.meta(), Event: event}, transfer, ended)

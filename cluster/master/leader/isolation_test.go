@@ -66,6 +66,7 @@ func (w *world) dropTraffic(workers ...*fakeWorker) {
 	})
 	for _, fw := range workers {
 		w.net.reach[fw.addr] = sparkrpc.ProbeUnreachable
+		delete(w.net.receipts, fw.addr)
 	}
 }
 

@@ -75,11 +75,12 @@ func (r *restarts) dialed(address string, remote raftnet.Hello, stored uint64) {
 	restarted := h.bootID != "" && h.bootID != remote.BootID
 	// A virtual machine that is restored with its memory keeps its boot ID.
 	lost := remote.LastIndex < stored && h.loss == ""
+	detail := fmt.Sprintf("returned with a log that ends at entry %d, but had stored entry %d",
+		remote.LastIndex, stored)
 	h.bootID = remote.BootID
 	h.stored = max(h.stored, stored)
 	if lost {
-		h.loss = fmt.Sprintf("%s returned with a log that ends at entry %d, but had stored entry %d",
-			address, remote.LastIndex, stored)
+		h.loss = address + " " + detail
 	}
 	r.byID[id] = h
 	r.updateAlarm()
@@ -92,7 +93,7 @@ func (r *restarts) dialed(address string, remote raftnet.Hello, stored uint64) {
 	if lost {
 		r.log.Error("master has lost committed entries", "master", address,
 			"last_index", remote.LastIndex, "stored_index", stored)
-		r.cfg.OnEvent(Event{Kind: EventEntriesLost, Address: address, Detail: h.loss})
+		r.cluster.emit(EventEntriesLost, address, detail) // stored is 0 before there is an instance
 	}
 }
 

@@ -21,7 +21,7 @@ func (s *Sim) startFaults() {
 		{f.CrashWorker, func() { s.crashWorker(true) }}, {f.VanishWorker, func() { s.crashWorker(false) }},
 		{f.PauseWorker, s.pauseWorker}, {f.Decommission, s.decommissionWorker},
 		{f.CrashApp, func() { s.crashApp(true) }}, {f.VanishApp, func() { s.crashApp(false) }},
-		{f.ReplaceApp, s.replaceApp},
+		{f.ReplaceApp, s.replaceApp}, {f.CutLeader, s.cutLeaderFromPeers},
 		{f.PauseApp, s.pauseApp},
 		{f.Drain, s.drainWorker}, {f.OperatorDecommission, s.operatorDecommission}, {f.KillApp, s.operatorKillApp},
 		{f.Clear, s.operatorClear}, {f.KillAll, s.operatorKillAll},

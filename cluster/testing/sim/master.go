@@ -70,6 +70,7 @@ func newMaster(s *Sim, number int) *masterNode {
 		Clock:       s,
 		Proposer:    m,
 		Network:     m.rpc,
+		Standbys:    standbys{m},
 		Releases:    releases{m},
 		WorkerPages: workerPages{m},
 		View:        func() fsm.View { return m.machine.View() },

@@ -41,7 +41,7 @@ type Options struct {
 // FaultOptions are the intervals between faults of the network, the masters and the peers. A process that vanishes
 // closes no connections.
 type FaultOptions struct {
-	Reset, Partition, Swizzle              time.Duration
+	Reset, Partition, Swizzle, CutLeader   time.Duration
 	KillMaster, PauseMaster, Isolate       time.Duration
 	Transfer, Storm, Outage                time.Duration
 	CrashWorker, VanishWorker, PauseWorker time.Duration
@@ -152,6 +152,12 @@ var scenarios = map[string]func(*Options){
 	"partitions": func(o *Options) {
 		o.Faults.Partition = 10 * time.Second
 		o.Faults.Reset = 20 * time.Second
+	},
+	"cut-leader": func(o *Options) {
+		o.Faults.CutLeader = 20 * time.Second
+		o.Active = 3 * time.Minute
+		o.Load.NewWorker = 0 // They would reach the leader.
+		o.Load.NewApp = 0
 	},
 	"swizzle": func(o *Options) {
 		o.Faults.Swizzle = 30 * time.Second

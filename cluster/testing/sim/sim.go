@@ -41,6 +41,8 @@ type Sim struct {
 	healed  bool // activity and faults are over
 	failure error
 	settled time.Duration // time from healing to convergence
+
+	cutUntil time.Duration // the end of the last cutLeaderFromPeers
 }
 
 // Result is the outcome of a simulation.
