@@ -62,6 +62,9 @@ func TestStatusShowsProtocolVersion(t *testing.T) {
 	s.run("status").ok("Protocol version 1; version 2 requires upgrading c:7077 (release unknown)")
 	st.Quorum.Peers[2].ProtocolVersion = 2
 	s.run("status").ok("Protocol version 1; all masters support version 2", "raftctl upgrade finalize")
+	st.Quorum.Peers[2].Reachable = false
+	s.run("status").expect(ctl.ExitUnhealthy, "Protocol version 1; version 2 requires starting c:7077")
+	st.Quorum.Peers[2].Reachable = true
 	st.ProtocolVersion = 2
 	s.run("status -v").ok("Protocol version 2\n")
 }

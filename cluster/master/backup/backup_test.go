@@ -126,7 +126,8 @@ func TestNewerStateIsSavedButNotRead(t *testing.T) {
 	}
 
 	info, err := save(file.Bytes())
-	if err != nil || !info.Newer || info.Index != 1 || info.Size != int64(file.Len()) {
+	if err != nil || !info.Newer || info.ProtocolVersion != int(upgraded.View().ProtocolVersion()) ||
+		info.Index != 1 || info.Size != int64(file.Len()) {
 		t.Fatalf("SaveFile() = %+v, %v", info, err)
 	}
 	if _, _, err := Load(path); !errors.Is(err, ErrNewer) || errors.Is(err, ErrDamaged) {

@@ -59,6 +59,8 @@ type Info struct {
 	Size      int64  `json:"size"`
 	StateSize int64  `json:"state_size"`
 	Digest    string `json:"digest"`
+	// ProtocolVersion is the lowest that a cluster needs to restore the state, or 0 if that is unknown.
+	ProtocolVersion int `json:"protocol_version"`
 	// Newer means that the state is from a newer release and was not read: Digest, Totals and Peers are empty.
 	Newer bool `json:"newer"`
 	// Totals counts the contents of the state.
@@ -153,6 +155,12 @@ func Verify(r io.Reader) (Info, error) {
 	return info, err
 }
 
+// NewerError returns the ErrNewer for a state of a higher protocol version than this release supports.
+func NewerError(e *fsm.ProtocolVersionError) error {
+	return fmt.Errorf("%w: protocol version %d, but this release reads up to %d; use the release that wrote it, or a "+
+		"later one", ErrNewer, e.Needed, e.Known)
+}
+
 // readEnvelope reads a whole file, verifies its checksum and returns the state without looking at it.
 func readEnvelope(r io.Reader) (Info, []byte, error) {
 	in := &hashingReader{r: bufio.NewReaderSize(r, 64<<10), hash: sha256.New()}
@@ -180,7 +188,8 @@ func (i *Info) readState(state []byte) error {
 	}
 	m, err := fsm.Restore(bytes.NewReader(state))
 	if tooNew, ok := errors.AsType[*fsm.ProtocolVersionError](err); ok {
-		return fmt.Errorf("%w: %w", ErrNewer, tooNew)
+		i.ProtocolVersion = int(tooNew.Needed)
+		return NewerError(tooNew)
 	}
 	if err != nil {
 		return fmt.Errorf("%w: the envelope is intact, but the state is invalid: %w", ErrDamaged, err)
@@ -189,6 +198,7 @@ func (i *Info) readState(state []byte) error {
 	if v.Index() != i.Index || v.Term() != i.Term {
 		return fmt.Errorf("%w: the header does not match the state", ErrDamaged)
 	}
+	i.ProtocolVersion = int(v.ProtocolVersion())
 	i.Digest = v.Digest().String()
 	i.Totals = v.Totals()
 	i.Peers = peerAddresses(v)

@@ -127,9 +127,15 @@ func pendingUpgrade(st adminapi.Status) string {
 	if highest == st.ProtocolVersion {
 		return ""
 	}
-	var outdated []string
+	var outdated, down []string
 	for _, p := range st.Quorum.Peers {
-		if !p.Member || p.ProtocolVersion == highest {
+		if !p.Member {
+			continue
+		}
+		if p.ProtocolVersion == highest {
+			if !p.Reachable {
+				down = append(down, p.Address)
+			}
 			continue
 		}
 		release := p.Version
@@ -140,6 +146,9 @@ func pendingUpgrade(st adminapi.Status) string {
 	}
 	if len(outdated) > 0 {
 		return fmt.Sprintf("version %d requires upgrading %s", highest, ctl.List(outdated))
+	}
+	if len(down) > 0 {
+		return fmt.Sprintf("version %d requires starting %s", highest, ctl.List(down))
 	}
 	return fmt.Sprintf("all masters support version %d; they can be rolled back until you run raftctl upgrade finalize",
 		highest)

@@ -52,8 +52,8 @@ func convertStored(path string) (*bytes.Buffer, error) {
 		return nil, err
 	}
 	machine, err := fsm.Restore(f)
-	if _, newer := errors.AsType[*fsm.ProtocolVersionError](err); newer {
-		return nil, fmt.Errorf("%s: %w: %w", f.Name(), backup.ErrNewer, err)
+	if tooNew, newer := errors.AsType[*fsm.ProtocolVersionError](err); newer {
+		return nil, fmt.Errorf("%s: %w", f.Name(), backup.NewerError(tooNew))
 	}
 	if err != nil {
 		return nil, fmt.Errorf("%s: %w: %w", f.Name(), backup.ErrDamaged, err)

@@ -45,6 +45,9 @@ func (r snapshotResult) table(t *ctl.Table) {
 		t.Field("State:", "index %d, term %d, digest %s", r.Index, r.Term, r.Digest)
 	}
 	t.Field("Release:", "%s, file format %d, state format %d", release, r.Format, r.StateFormat)
+	if r.ProtocolVersion > 0 {
+		t.Field("Protocol:", "version %d", r.ProtocolVersion)
+	}
 	t.Field("Size:", "%s, checksum ok", ctl.Bytes(r.Size))
 	if !r.Newer {
 		countRows(t, r.Counts)
