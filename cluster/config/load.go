@@ -79,6 +79,9 @@ func (l *masterLoader) adjust() {
 	l.adjustShared(&c.MessageMaxBytes, &c.UI.CommonUI)
 	clamp(l.loader, keyRESTBodySize, &c.REST.MaxBodyBytes, 0, DefaultRESTBodyBytes, "4 MiB")
 	c.UI.MetricsPaths = l.metricsPaths("master", "applications")
+	if c.KeepsPorts() {
+		c.PortMaxRetries = 0
+	}
 
 	hasFlag := func(s setting) bool { return l.Flags[s.flag] != "" }
 	if c.Snapshots.Dir == "" && slices.ContainsFunc(c.Snapshots.settings(), hasFlag) {

@@ -253,7 +253,7 @@ func TestAllDeployKeys(t *testing.T) {
 	if !reflect.DeepEqual(c.UI, ui) {
 		t.Errorf("got  %+v\nwant %+v", c.UI, ui)
 	}
-	if c.RESTEnabled || c.RESTHost != "resthost" || c.PortMaxRetries != 3 || c.MessageMaxBytes != 8<<20 ||
+	if c.RESTEnabled || c.RESTHost != "resthost" || c.PortMaxRetries != 0 || c.MessageMaxBytes != 8<<20 ||
 		c.FailoverTimeout != 750*time.Millisecond ||
 		!c.LogJSON || c.AdminTokenFile != "/t" {
 		t.Errorf("%+v", c)

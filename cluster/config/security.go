@@ -227,6 +227,9 @@ func (l *loader) rejectUnsupported(ignored []string) error {
 	return nil
 }
 
+// WeakSecret reports whether there is a shared secret that would be too weak for a token. Spark accepts any secret.
+func (s SparkSecurity) WeakSecret() bool { return s.Secret != "" && weakness(string(s.Secret)) != "" }
+
 // applySecret sets the secret and checks the settings that depend on spark.authenticate.
 func (l *loader) applySecret(s *SparkSecurity) error {
 	name := envAuthSecret
@@ -242,6 +245,9 @@ func (l *loader) applySecret(s *SparkSecurity) error {
 			envAuthSecret)
 	case s.Authenticate:
 		s.Secret = Secret(secret)
+		if s.WeakSecret() {
+			l.warn("%s can be guessed, because it %s; %s", name, weakness(secret), generateSecret)
+		}
 	case s.Crypto: // SparkConf.validateSettings
 		return errors.New(keyCrypto + " is true, which requires " + keyAuthenticate + "=true")
 	case secret != "" && !explicit:

@@ -41,9 +41,9 @@ func (w securityWorld) loadAs(role string) (SparkSecurity, string, error) {
 }
 
 const (
-	authenticated = "spark.authenticate=true spark.authenticate.secret=hunter2 "
+	authenticated = "spark.authenticate=true spark.authenticate.secret=hunter2-01234567 "
 	rpcStore      = "spark.ssl.rpc.enabled=true spark.ssl.rpc.keyStore=/k "
-	jwsKey        = "hunter2-hunter2-hunter2-hunter2-\xfb\xff"
+	jwsKey        = "hunter2-01234567-hunter2-01234567-hunter2-01234567-hunter2-01234567-\xfb\xff"
 )
 
 var jwsProperties = keyJWSKey + "=" + base64.URLEncoding.EncodeToString([]byte(jwsKey)) + " "
@@ -55,18 +55,18 @@ func TestAllRolesReadTheSameRPCSecurity(t *testing.T) {
 	}{
 		"defaults": {securityWorld{}, func(*SparkSecurity) {}},
 		"SASL": {securityWorld{authenticated + "spark.rpc.sasl.timeout=7", nil}, func(s *SparkSecurity) {
-			s.Authenticate, s.Secret, s.AuthTimeout = true, "hunter2", 7*time.Second
+			s.Authenticate, s.Secret, s.AuthTimeout = true, "hunter2-01234567", 7*time.Second
 		}},
 		"the environment wins and is not trimmed": {
-			securityWorld{authenticated, map[string]string{envAuthSecret: " other "}},
-			func(s *SparkSecurity) { s.Authenticate, s.Secret = true, " other " },
+			securityWorld{authenticated, map[string]string{envAuthSecret: " other-0123456789 "}},
+			func(s *SparkSecurity) { s.Authenticate, s.Secret = true, " other-0123456789 " },
 		},
 		"AuthEngine": {
 			securityWorld{authenticated + "spark.network.crypto.enabled=true spark.network.crypto.saslFallback=false " +
 				"spark.network.crypto.authEngineVersion=2 spark.network.crypto.cipher=aes/gcm/nopadding " +
 				"spark.rpc.sasl.timeout=7 spark.network.auth.rpcTimeout=2min", nil},
 			func(s *SparkSecurity) {
-				s.Authenticate, s.Secret, s.AuthTimeout = true, "hunter2", 2*time.Minute
+				s.Authenticate, s.Secret, s.AuthTimeout = true, "hunter2-01234567", 2*time.Minute
 				s.Crypto, s.SASLFallback, s.AuthEngineVersion, s.Cipher = true, false, 2, CipherGCM
 			},
 		},
@@ -126,31 +126,31 @@ func TestWebSecurity(t *testing.T) {
 // An unsupported or incomplete security setting prevents the start. The error names the next step, but no secret.
 func TestSecurityIsNeverIgnored(t *testing.T) {
 	for properties, want := range map[string]string{
-		"spark.authenticate=true":                                 envAuthSecret,
-		"spark.authenticate.secret=hunter2":                       "spark.authenticate is not",
-		"spark.network.crypto.enabled=true":                       "requires spark.authenticate=true",
-		"spark.network.crypto.cipher=AES":                         CipherGCM,
-		"spark.network.crypto.authEngineVersion=3":                "1 or 2",
-		"spark.authenticate.secret.file=/hunter2":                 envAuthSecret,
-		"spark.authenticate.enableSaslEncryption=true":            "spark.network.crypto.enabled=true",
-		"spark.network.sasl.serverAlwaysEncrypt=TRUE":             "spark.network.crypto.enabled=true",
-		"spark.acls.enable=true":                                  "--token-file",
-		"spark.ui.acls.enable=true":                               "--token-file",
-		"spark.ui.filters=" + jwsFilter + ",a.Filter":             "a proxy",
-		"spark.ui.filters=" + jwsFilter:                           keyJWSKey,
-		keyJWSKey + "=hunter2 spark.ui.filters=" + jwsFilter:      "at least 32 bytes",
-		"spark.ssl.enabled=true":                                  "spark.ssl.standalone.keyStore",
-		"spark.ssl.rcp.enabled=true":                              "spark.ssl.rpc.enabled",
-		"spark.ssl.rpc.enabled=true spark.ssl.keyStore=/k":        "only if spark.ssl.enabled is true",
-		rpcStore + "spark.ssl.rpc.protocol=TLSv1.1":               "TLSv1.2",
-		rpcStore + "spark.ssl.rpc.enabledAlgorithms=SSL_RSA_NULL": "TLS_AES_256_GCM_SHA384",
+		"spark.authenticate=true":                                     envAuthSecret,
+		"spark.authenticate.secret=hunter2-01234567":                  "spark.authenticate is not",
+		"spark.network.crypto.enabled=true":                           "requires spark.authenticate=true",
+		"spark.network.crypto.cipher=AES":                             CipherGCM,
+		"spark.network.crypto.authEngineVersion=3":                    "1 or 2",
+		"spark.authenticate.secret.file=/hunter2-01234567":            envAuthSecret,
+		"spark.authenticate.enableSaslEncryption=true":                "spark.network.crypto.enabled=true",
+		"spark.network.sasl.serverAlwaysEncrypt=TRUE":                 "spark.network.crypto.enabled=true",
+		"spark.acls.enable=true":                                      "--token-file",
+		"spark.ui.acls.enable=true":                                   "--token-file",
+		"spark.ui.filters=" + jwsFilter + ",a.Filter":                 "a proxy",
+		"spark.ui.filters=" + jwsFilter:                               keyJWSKey,
+		keyJWSKey + "=hunter2-01234567 spark.ui.filters=" + jwsFilter: "at least 32 bytes",
+		"spark.ssl.enabled=true":                                      "spark.ssl.standalone.keyStore",
+		"spark.ssl.rcp.enabled=true":                                  "spark.ssl.rpc.enabled",
+		"spark.ssl.rpc.enabled=true spark.ssl.keyStore=/k":            "only if spark.ssl.enabled is true",
+		rpcStore + "spark.ssl.rpc.protocol=TLSv1.1":                   "TLSv1.2",
+		rpcStore + "spark.ssl.rpc.enabledAlgorithms=SSL_RSA_NULL":     "TLS_AES_256_GCM_SHA384",
 
 		"spark.ssl.rpc.enabled=true spark.ssl.rpc.privateKey=/p spark.ssl.rpc.certChain=/c": "openSslEnabled",
 		"spark.ssl.enabled=true spark.ssl.keyStore=/k spark.ssl.needClientAuth=true":        "trustStore",
 	} {
 		for _, role := range []string{"master", "worker"} {
 			_, _, err := securityWorld{properties: properties}.loadAs(role)
-			if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2") {
+			if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2-01234567") {
 				t.Errorf("%s with %s: error %v, want %q and no secret", role, properties, err, want)
 			}
 		}
@@ -159,20 +159,20 @@ func TestSecurityIsNeverIgnored(t *testing.T) {
 
 func TestSecuritySettingsWithoutEffectProduceWarnings(t *testing.T) {
 	for properties, want := range map[string]string{
-		"spark.authenticate=false spark.authenticate.secret=hunter2": "spark.authenticate is false",
-		authenticated + "spark.network.crypto.authEngineVersion=2":   "spark.network.crypto.enabled is not set",
-		authenticated + "spark.network.crypto.enable=true":           "unknown property",
-		"spark.ssl.rpc.keyStore=/k":                                  "spark.ssl.rpc.enabled is not set",
-		"spark.ssl.keyStorePassword=hunter2":                         "spark.ssl.enabled is not set",
-		rpcStore + "spark.ssl.rpc.truststore=/t":                     "unknown property",
-		rpcStore + "spark.ssl.rpc.needClientAuth=true":               "present no certificate",
+		"spark.authenticate=false spark.authenticate.secret=hunter2-01234567": "spark.authenticate is false",
+		authenticated + "spark.network.crypto.authEngineVersion=2":            "spark.network.crypto.enabled is not set",
+		authenticated + "spark.network.crypto.enable=true":                    "unknown property",
+		"spark.ssl.rpc.keyStore=/k":                                           "spark.ssl.rpc.enabled is not set",
+		"spark.ssl.keyStorePassword=hunter2-01234567":                         "spark.ssl.enabled is not set",
+		rpcStore + "spark.ssl.rpc.truststore=/t":                              "unknown property",
+		rpcStore + "spark.ssl.rpc.needClientAuth=true":                        "present no certificate",
 		jwsProperties: "neither spark.ui.filters",
 
 		rpcStore + "spark.ssl.rpc.privateKey=/p spark.ssl.rpc.certChain=/c spark.ssl.rpc.trustStore=/t": "certChain",
 	} {
 		for _, role := range []string{"master", "worker"} {
 			_, warnings, err := securityWorld{properties: properties}.loadAs(role)
-			if err != nil || !strings.Contains(warnings, want) || strings.Contains(warnings, "hunter2") {
+			if err != nil || !strings.Contains(warnings, want) || strings.Contains(warnings, "hunter2-01234567") {
 				t.Errorf("%s with %s: error %v, warnings %q, want %q", role, properties, err, warnings, want)
 			}
 		}
@@ -181,7 +181,7 @@ func TestSecuritySettingsWithoutEffectProduceWarnings(t *testing.T) {
 
 func TestSecretsAreNotPrinted(t *testing.T) {
 	file := authenticated + rpcStore + jwsProperties + "spark.ui.filters=" + jwsFilter +
-		" spark.ssl.rpc.keyStorePassword=hunter2 spark.ssl.ui.keyPassword=hunter2 spark.redaction.regex=nothing"
+		" spark.ssl.rpc.keyStorePassword=hunter2-01234567 spark.ssl.ui.keyPassword=hunter2-01234567 spark.redaction.regex=nothing"
 	c := world{flags: Flags{FlagPropertiesFile: "/f"},
 		files: map[string]string{"/f": strings.ReplaceAll(file, " ", "\n")}}.mustLoad(t)
 	data, err := json.Marshal(c)
@@ -189,7 +189,7 @@ func TestSecretsAreNotPrinted(t *testing.T) {
 		t.Fatal(err)
 	}
 	out := fmt.Sprintf("%v %+[1]v %#[1]v %q %s", c, c.Policy(), data)
-	for _, secret := range []string{"hunter2", base64.URLEncoding.EncodeToString([]byte(jwsKey))[:20]} {
+	for _, secret := range []string{"hunter2-01234567", base64.URLEncoding.EncodeToString([]byte(jwsKey))[:20]} {
 		if strings.Contains(out, secret) {
 			t.Errorf("the output contains %s: %s", secret, out)
 		}
@@ -201,13 +201,13 @@ func TestSecretsAreNotPrinted(t *testing.T) {
 
 func TestClientSources(t *testing.T) {
 	w := world{
-		env: map[string]string{envConfDir: "/conf", envAuthSecret: "hunter2"},
+		env: map[string]string{envConfDir: "/conf", envAuthSecret: "hunter2-01234567"},
 		files: map[string]string{"/conf/spark-defaults.conf": "spark.network.crypto.enabled true\nother 1\n" +
 			"spark.network.crypto.authEngineVersion 1\nspark.acls.enable true\nspark.ui.filters a.Filter\n" +
 			"spark.ssl.rpc.enabled true\nspark.ssl.rpc.keyStore ${env:D}/k\nspark.ssl.rpc.keyStorePassword p\n"},
 	}
 	c, err := LoadClient(w.source(), map[string]string{"spark.network.crypto.authEngineVersion": "2"})
-	if err != nil || c.Security.Secret != "hunter2" || c.Security.AuthEngineVersion != 2 || len(c.Warnings) > 0 {
+	if err != nil || c.Security.Secret != "hunter2-01234567" || c.Security.AuthEngineVersion != 2 || len(c.Warnings) > 0 {
 		t.Fatalf("%+v, %v", c, err)
 	}
 	want := map[string]string{

@@ -48,7 +48,7 @@ func decommissionSetting(dst *bool, doc string) setting {
 func portRetriesSetting(dst *int) setting {
 	return setting{
 		key: "spark.port.maxRetries", field: bind(dst, portCount), def: "16", local: true,
-		doc: "Higher ports to try if a port is in use.",
+		doc: "Higher ports to try if a port is in use. A master with tokens, HTTPS or `JWSFilter` tries none.",
 	}
 }
 

@@ -127,6 +127,13 @@ func (c Config) RESTRefusal() string {
 
 func (c Config) restAuthenticates() bool { return c.Security.RESTFilter || c.RESTTLS.CA != "" }
 
+// KeepsPorts reports whether the master fails to start if a port is in use. That is so if its clients send credentials,
+// because they would keep sending them to the process that has taken the port.
+func (c Config) KeepsPorts() bool {
+	https := c.WebTLS.On() || c.Security.WebSSL.Enabled || c.RESTTLS.On()
+	return https || c.AdminTokenFile != "" || c.Security.UIFilter || c.Security.RESTFilter
+}
+
 // validateTLS rejects incomplete TLS settings, which would protect less than they appear to.
 func (c Config) validateTLS() error {
 	if err := c.ClusterTLS.validate("cluster-tls"); err != nil {

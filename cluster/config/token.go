@@ -42,12 +42,18 @@ const (
 	RoleOperate Role = "operate"
 )
 
-// Token is an entry of a master's token file. Only the digest of the secret is kept.
+// Token is an entry of a master's token file. Requests are checked against the digest Sum.
 type Token struct {
 	// Name identifies the token in events and logs.
 	Name string
 	Role Role
 	Sum  [sha256.Size]byte
+	// Value is kept to be masked in the logs of jobs.
+	Value Secret
+}
+
+func newToken(name string, role Role, value string) Token {
+	return Token{Name: name, Role: role, Sum: sha256.Sum256([]byte(value)), Value: Secret(value)}
 }
 
 // ParseTokens parses a master's token file, which has one of two forms. If the first line is a single word, it is the
@@ -73,7 +79,7 @@ func ParseWorkerTokens(data []byte) ([]Token, error) {
 		if err := checkStrength(token); err != nil {
 			return nil, err
 		}
-		return []Token{{Name: SingleTokenName, Role: RoleOperate, Sum: sha256.Sum256([]byte(token))}}, nil
+		return []Token{newToken(SingleTokenName, RoleOperate, token)}, nil
 	}
 	if len(data) > maxTokenFileBytes {
 		return nil, fmt.Errorf("file is larger than %d bytes", maxTokenFileBytes)
@@ -117,20 +123,29 @@ func parseTokenLine(text string) (Token, error) {
 	case strings.ContainsFunc(f[2], unicode.IsControl):
 		return Token{}, errors.New("the token contains control characters")
 	}
-	return Token{Name: f[0], Role: Role(f[1]), Sum: sha256.Sum256([]byte(f[2]))}, checkStrength(f[2])
+	return newToken(f[0], Role(f[1]), f[2]), checkStrength(f[2])
 }
 
 func checkStrength(token string) error {
-	const help = "generate one with openssl rand -hex 32"
-	characters := []rune(token)
+	if why := weakness(token); why != "" {
+		return fmt.Errorf("the token %s; %s", why, generateSecret)
+	}
+	return nil
+}
+
+const generateSecret = "generate one with openssl rand -hex 32"
+
+// weakness returns the reason why a token or the shared secret can be guessed, or "".
+func weakness(secret string) string {
+	characters := []rune(secret)
 	if len(characters) < minTokenLength {
-		return fmt.Errorf("the token is shorter than %d characters; %s", minTokenLength, help)
+		return fmt.Sprintf("is shorter than %d characters", minTokenLength)
 	}
 	slices.Sort(characters)
 	if len(slices.Compact(characters)) < minTokenVariety {
-		return fmt.Errorf("the token has fewer than %d different characters; %s", minTokenVariety, help)
+		return fmt.Sprintf("has fewer than %d different characters", minTokenVariety)
 	}
-	return nil
+	return ""
 }
 
 var tokenName = regexp.MustCompile(`^[a-zA-Z0-9._@-]+$`)

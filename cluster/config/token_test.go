@@ -14,15 +14,15 @@ const (
 )
 
 func TestParseTokens(t *testing.T) {
-	single := []Token{{SingleTokenName, RoleOperate, sha256.Sum256([]byte(longToken))}}
+	single := []Token{{SingleTokenName, RoleOperate, sha256.Sum256([]byte(longToken)), longToken}}
 	for text, want := range map[string][]Token{
 		longToken + "\n":                 single,
 		"\ufeff" + longToken + "\r\n":    single,
-		"\ufeffops operate " + longToken: {{"ops", RoleOperate, sha256.Sum256([]byte(longToken))}},
+		"\ufeffops operate " + longToken: {{"ops", RoleOperate, sha256.Sum256([]byte(longToken)), longToken}},
 		" " + longToken + " \r\nanother": single,
 		"# name role token\r\n\r\nops operate " + longToken + "\r\n\tgrafana  read\t" + otherToken: {
-			{"ops", RoleOperate, sha256.Sum256([]byte(longToken))},
-			{"grafana", RoleRead, sha256.Sum256([]byte(otherToken))}},
+			{"ops", RoleOperate, sha256.Sum256([]byte(longToken)), longToken},
+			{"grafana", RoleRead, sha256.Sum256([]byte(otherToken)), otherToken}},
 	} {
 		got, err := ParseTokens([]byte(text))
 		if err != nil || len(got) != len(want) {

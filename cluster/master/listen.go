@@ -35,7 +35,7 @@ func listen(ctx context.Context, cfg config.Config, creds *security.Credentials,
 	var err error
 	l.web, l.redirect, err = httpserver.ListenUI(ctx, "MasterUI", creds.WebAddress())
 	if err != nil {
-		return listeners{}, err
+		return listeners{}, explainFixedPort(cfg, err)
 	}
 	l.cluster, err = listenCluster(ctx, cfg, log)
 	if err != nil {
@@ -44,10 +44,19 @@ func listen(ctx context.Context, cfg config.Config, creds *security.Credentials,
 	if cfg.RESTEnabled {
 		l.rest, err = httpserver.Listen(ctx, "REST server", cfg.RESTHost, cfg.RESTPort, cfg.PortMaxRetries)
 		if err != nil {
-			return listeners{}, errors.Join(err, l.close())
+			return listeners{}, errors.Join(explainFixedPort(cfg, err), l.close())
 		}
 	}
 	return l, nil
+}
+
+// explainFixedPort adds the next step to the error for an HTTP port that is in use, if no other was tried on purpose.
+func explainFixedPort(cfg config.Config, err error) error {
+	if !cfg.KeepsPorts() || !errors.Is(err, syscall.EADDRINUSE) {
+		return err
+	}
+	return fmt.Errorf("%w; a secured master takes no other port, because clients would send their credentials to "+
+		"the process on this one; stop that process, or choose another port", err)
 }
 
 func (l listeners) bound() []net.Listener {

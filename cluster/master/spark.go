@@ -72,6 +72,7 @@ func (s *Server) newPeerClient(ports listeners) *uiproxy.Client {
 		NodeStatus:   s.node.Status,
 		RPC:          s.rpc,
 		Credentials:  s.creds,
+		Mask:         s.creds.LogMask(s.redactor),
 	})
 }
 

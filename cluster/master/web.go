@@ -39,6 +39,7 @@ func (s *Server) newAdminBackend() *admin.Backend {
 		Alive:               s.leadership.Alive,
 		Alarms:              s.alarms,
 		Notes:               s.creds.Notes,
+		WeakSecret:          s.cfg.Security.WeakSecret(),
 		Refusals:            &s.refusals,
 		Redact:              s.redactor.Text,
 		Now:                 time.Now,

@@ -11,7 +11,9 @@ import (
 	"slices"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/security/redact"
 	"raftmaster/transport/web/httpserver"
+	"raftmaster/transport/web/logmask"
 	"raftmaster/transport/web/webauth"
 )
 
@@ -47,6 +49,20 @@ func (cr *Credentials) WebAuth() (c webauth.Config) {
 		c.PageKeys = cr.pageKeys
 	}
 	return c
+}
+
+// LogMask returns a function that yields the secrets to hide in the logs of jobs: those that the process is configured
+// with, and its current tokens.
+func (cr *Credentials) LogMask(configured *redact.Redactor) func() logmask.Mask {
+	return func() logmask.Mask {
+		secrets := configured.Values()
+		if cr.tokens != nil {
+			for _, t := range *cr.tokens.get() {
+				secrets = append(secrets, string(t.Value))
+			}
+		}
+		return logmask.New(secrets...)
+	}
 }
 
 // pageKeys derives the keys of page tokens from the secrets that a master can share with its workers: the one of

@@ -164,6 +164,7 @@ func (w *Worker) bindUI(conns int) (err error) {
 	auth.Audience = strings.Trim(s.Host, "[]")
 	w.ui, err = workerui.NewServer(workerui.Options{
 		Address: w.creds.WebAddress(), TLS: w.creds.Web(), Auth: auth, MaxConns: conns,
+		Mask:    w.creds.LogMask(w.redactor),
 		WorkDir: s.WorkDir, LogFiles: w.cfg.LogFiles, CompressedLogLengths: s.UI.CompressedLogLengths,
 		ReverseProxy: s.UI.ReverseProxy, ReverseProxyURL: s.UI.ReverseProxyURL, MetricsPaths: s.UI.MetricsPaths,
 		AllowFramingFrom: s.UI.AllowFramingFrom, XXSSProtection: s.UI.XXSSProtection,

@@ -37,14 +37,14 @@ func readPrivateTree(t *testing.T, dir string) map[string]string {
 	return files
 }
 
-// verifyCertificate checks NAME.pem and NAME.key against an authority.
+// verifyCertificate checks NAME.pem and NAME.key against the file of an authority.
 func verifyCertificate(files map[string]string, name, authority, host string, usage x509.ExtKeyUsage) error {
 	pair, err := tls.X509KeyPair([]byte(files[name+".pem"]), []byte(files[name+".key"]))
 	if err != nil {
 		return err
 	}
 	roots := x509.NewCertPool()
-	roots.AppendCertsFromPEM([]byte(files["authority/"+authority+".pem"]))
+	roots.AppendCertsFromPEM([]byte(files[authority]))
 	_, err = pair.Leaf.Verify(x509.VerifyOptions{Roots: roots, DNSName: host, KeyUsages: []x509.ExtKeyUsage{usage}})
 	return err
 }
@@ -59,13 +59,13 @@ func TestSecurityInit(t *testing.T) {
 
 	const server, client = x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth
 	for name, host := range map[string]string{"a.example": "a.example", "10.0.0.2": "10.0.0.2", "fd00__3": "fd00::3"} {
-		must(t, verifyCertificate(files, "masters/"+name+"/web", "ca", host, server))
-		must(t, verifyCertificate(files, "masters/"+name+"/cluster", "cluster-ca", host, client))
+		must(t, verifyCertificate(files, "masters/"+name+"/web", "authority/ca.pem", host, server))
+		must(t, verifyCertificate(files, "masters/"+name+"/cluster", "authority/cluster-ca.pem", host, client))
 	}
-	must(t, verifyCertificate(files, "workers/_.pool.example/web", "ca", "n7.pool.example", server))
-	must(t, verifyCertificate(files, "raftctl/client", "ca", "", client))
-	if verifyCertificate(files, "workers/w1/web", "cluster-ca", "w1", server) == nil ||
-		verifyCertificate(files, "workers/w1/web", "ca", "w1", client) == nil {
+	must(t, verifyCertificate(files, "workers/_.pool.example/web", "raftctl/worker-ca.pem", "n7.pool.example", server))
+	must(t, verifyCertificate(files, "raftctl/client", "authority/ca.pem", "", client))
+	if verifyCertificate(files, "workers/w1/web", "authority/cluster-ca.pem", "w1", server) == nil ||
+		verifyCertificate(files, "workers/w1/web", "authority/worker-ca.pem", "w1", client) == nil {
 		t.Error("a worker's certificate is valid for a master or a client")
 	}
 
@@ -103,7 +103,8 @@ func TestSecurityInit(t *testing.T) {
 		return ctl.Distinct(roles)
 	}
 	for name, want := range map[string][]string{
-		"ca.key": {"authority"}, "cluster-ca.key": {"authority"}, "worker.token": {"authority", "raftctl", "workers"},
+		"ca.key": {"authority"}, "cluster-ca.key": {"authority"}, "worker-ca.key": {"authority"},
+		"worker.token":  {"authority", "raftctl", "workers"},
 		"operate.token": {"authority", "masters", "raftctl"}, "read.token": {"authority", "masters", "raftctl"},
 	} {
 		if got := holders(files["authority/"+name]); !slices.Equal(got, want) {
@@ -147,7 +148,8 @@ func TestSecurityInitAndAddNeverOverwrite(t *testing.T) {
 	s.run("security add --hosts a,c --workers w -o json").ok(`"master_url": "spark://a:7077,c:7077"`)
 
 	after := readPrivateTree(t, dir)
-	must(t, verifyCertificate(after, "masters/c/cluster", "cluster-ca", "c", x509.ExtKeyUsageClientAuth))
+	must(t, verifyCertificate(after, "masters/c/cluster", "authority/cluster-ca.pem", "c",
+		x509.ExtKeyUsageClientAuth))
 	if after["masters/c/tokens"] != after["masters/a/tokens"] ||
 		!strings.HasPrefix(after["workers/w/raftmaster.conf"], before["authority/shared.conf"]) ||
 		!strings.Contains(before["authority/shared.conf"], "AES/CTR/NoPadding") {
@@ -156,6 +158,10 @@ func TestSecurityInitAndAddNeverOverwrite(t *testing.T) {
 	maps.DeleteFunc(after, func(name, _ string) bool {
 		return strings.HasPrefix(name, "masters/c/") || strings.HasPrefix(name, "workers/w/")
 	})
+	// The authorities for browsers list the hosts.
+	for _, name := range []string{"authority/ca", "authority/worker-ca", "raftctl/ca", "raftctl/worker-ca"} {
+		before[name+".pem"] = after[name+".pem"]
+	}
 	if diff := cmp.Diff(before, after); diff != "" {
 		t.Error(diff)
 	}
@@ -194,6 +200,17 @@ func TestSecurityCheckReportsWhatItCannotReach(t *testing.T) {
 	at(t, c[0].url, deadEndpoint).run("security check").expect(ctl.ExitUnhealthy,
 		"worker all - unchecked cannot list the workers", "master all "+deadEndpoint+" unchecked")
 	at(t, deadEndpoint).run("security check").expect(ctl.ExitError, "no master responded")
+}
+
+func TestSecurityCheckFailsWithAWeakSecret(t *testing.T) {
+	t.Parallel()
+	c, s := newFakeCluster(t)
+	c.edit(func(st *adminapi.Status) {
+		st.Address = map[string]string{"a": "127.0.0.1:1", "b": "127.0.0.2:1", "c": "127.0.0.3:1"}[st.Address[:1]]
+		st.Quorum.Peers = nil
+		st.WeakSecret = true
+	})
+	s.run("security check").expect(ctl.ExitUnhealthy, "master rpc 127.0.0.1:1 open the secret can be guessed")
 }
 
 // sourceEnv returns the RAFTCTL variables that a shell script exports.

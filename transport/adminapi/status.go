@@ -94,6 +94,8 @@ type Status struct {
 	Attention []Problem `json:"attention"`
 	// Notes are remarks that need no immediate action, such as ports that are open without authentication.
 	Notes []string `json:"notes"`
+	// WeakSecret means that the secret of spark.authenticate is short or repetitive enough to be guessed.
+	WeakSecret bool `json:"weak_secret"`
 	// Refusals are the connections and messages of Spark's peers that this master refused in the last hour, oldest
 	// first. The list is bounded.
 	Refusals []Refusal `json:"refusals"`

@@ -55,6 +55,8 @@ type Config struct {
 	Alarms func() []adminapi.Alarm
 	// Notes returns the value of adminapi.Status.Notes.
 	Notes func() []string
+	// WeakSecret is the value of adminapi.Status.WeakSecret.
+	WeakSecret bool
 	// Refusals supplies adminapi.Status.Refusals.
 	Refusals *Refusals
 	// Redact hides the secrets in a text. A status goes into support bundles.

@@ -85,6 +85,7 @@ func (b *Backend) Brief() adminapi.Status {
 	st.ProtocolVersion = int(ns.ProtocolVersion)
 	st.NowMillis = b.cfg.Now().UnixMilli()
 	st.Notes = b.cfg.Notes()
+	st.WeakSecret = b.cfg.WeakSecret
 	for _, a := range ns.Alarms {
 		st.Alarms = append(st.Alarms, adminapi.Alarm{Code: string(a.Code), Text: a.Text})
 	}

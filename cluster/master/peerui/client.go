@@ -14,6 +14,7 @@ import (
 	"raftmaster/cluster/master/node"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
+	"raftmaster/transport/web/logmask"
 	"raftmaster/transport/web/uiproxy"
 )
 
@@ -40,6 +41,8 @@ type ClientConfig struct {
 	NodeStatus  func() node.Status
 	RPC         Prober
 	Credentials Credentials
+	// Mask returns the secrets to hide in logs and proxied pages.
+	Mask func() logmask.Mask
 }
 
 // NewClient returns the client for the web UIs of peers.
@@ -53,6 +56,7 @@ func NewClient(cfg ClientConfig) *uiproxy.Client {
 		RunsSpark:     spark.contains,
 		TLS:           cfg.Credentials.PeerTLS,
 		AddPageTokens: cfg.Credentials.AddPageTokens,
+		Mask:          cfg.Mask,
 	}
 }
 

@@ -69,6 +69,18 @@ func New(opts Options) *Redactor {
 	return &Redactor{opts, strings.NewReplacer(pairs...), newReferences(opts.Credentials)}
 }
 
+// Values returns the configured secrets that can be searched for in the output of jobs.
+func (r *Redactor) Values() []string {
+	r = r.orDefault()
+	values := slices.AppendSeq(slices.Clone(r.opts.Literals), maps.Values(r.opts.Credentials))
+	values = slices.DeleteFunc(values, func(v string) bool { return !distinctive(v) })
+	// Every job has the shared secret in its environment, so even a word is better hidden wherever it occurs.
+	if shared := r.opts.Credentials["spark.authenticate.secret"]; len(shared) >= minSearched {
+		values = append(values, shared)
+	}
+	return values
+}
+
 func (r *Redactor) orDefault() *Redactor {
 	if r == nil {
 		return Default
@@ -76,10 +88,13 @@ func (r *Redactor) orDefault() *Redactor {
 	return r
 }
 
+// minSearched is the length of the shortest secret that is searched for.
+const minSearched = 6
+
 // distinctive reports whether a secret can be searched for in any text. A short string or a word such as "password"
 // also occurs by chance, and hiding it there would reveal it.
 func distinctive(secret string) bool {
-	return len(secret) >= 13 || len(secret) >= 6 && strings.Trim(secret, "abcdefghijklmnopqrstuvwxyz") != ""
+	return len(secret) >= 13 || len(secret) >= minSearched && strings.Trim(secret, "abcdefghijklmnopqrstuvwxyz") != ""
 }
 
 // Secret reports whether a name is that of a secret by the built-in list.

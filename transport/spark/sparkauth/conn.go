@@ -56,6 +56,19 @@ func (c *Conn) Plain() bool { return !c.encrypted && c.top == &c.wire }
 // FellBack reports whether SASL was used although Config.Engine is set.
 func (c *Conn) FellBack() bool { return c.fellBack }
 
+// NextFrameID returns an ID for the frame whose last byte has just been read. It is the random salt of the AES-GCM
+// message plus the number of calls for that message, so it recurs only if the message is replayed. replayable is false
+// without AES-GCM: TLS and AES-CTR cannot decrypt a replay, and a plain frame can be forged anyway. It must not be
+// called during Read.
+func (c *Conn) NextFrameID() (id int64, replayable bool) {
+	g, ok := c.wire.r.(*gcmReader)
+	if !ok {
+		return 0, false
+	}
+	g.frameID++
+	return g.frameID, true
+}
+
 // Write encrypts and sends p. If it fails, the peer may have received more than the count indicates.
 func (c *Conn) Write(p []byte) (int, error) { return c.top.Write(p) }
 

@@ -94,6 +94,7 @@ type gcmReader struct {
 	message *gcmMessage // nil between messages
 	left    int64       // unread bytes of the message
 	plain   []byte      // decrypted bytes that Read has not returned
+	frameID int64       // starts at the message's salt; see Conn.NextFrameID
 }
 
 func (g *gcmReader) Read(p []byte) (int, error) {
@@ -128,6 +129,7 @@ func (g *gcmReader) readHeader() (err error) {
 	// Netty's TLS handler writes empty buffers after a large frame, and each becomes a message without segments.
 	g.left = int64(length) - int64(len(header))
 	if g.left > 0 {
+		g.frameID = int64(binary.BigEndian.Uint64(header[lengthSize+1:]))
 		g.message, err = newGCMMessage(g.key, header)
 	}
 	return err

@@ -31,6 +31,7 @@ type Conn struct {
 	wireVersions  atomic.Uint32 // a sparkmsg.WireVersionSet
 	openRequests  atomic.Int64  // requests that the Handler has not answered
 	lastHeartbeat atomic.Pointer[cachedHeartbeat]
+	seen          requestIDs
 
 	// Guarded by e.mu.
 	peer              *peer          // nil unless the connection is attached

@@ -51,6 +51,10 @@ func (c *Conn) dispatch(f frame.Frame) error {
 		c.refuse(f, err)
 		return nil
 	}
+	if c.isReplay(f, decoded.Msg) {
+		c.reportUndelivered(errReplayed) // A failure could overtake the response to the original.
+		return nil
+	}
 	in := Inbound{
 		Sender:       req.Sender,
 		Endpoint:     req.Endpoint,
@@ -223,6 +227,8 @@ func errorClass(err error) string {
 		return "unknown endpoint"
 	case errors.Is(err, errTooManyRequests):
 		return "too many open requests"
+	case errors.Is(err, errReplayed):
+		return "replayed"
 	case errors.Is(err, errTooLarge):
 		return "too large"
 	case errors.Is(err, errDecoderPanic):

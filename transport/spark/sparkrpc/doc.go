@@ -13,6 +13,8 @@
 //     outbox is dropped. Config.Confirm adds a slower check for some messages. Responses are not gated.
 //   - With Config.Auth, a connection exists only once its handshake has succeeded. Until then it is not attached, no
 //     message is decoded or sent, and it can be evicted at a cap. The gate is checked below TLS and the cipher.
+//   - A request that changes something is neither delivered nor relayed a second time on its connection, as long as it
+//     is among the first or the latest 256 (Conn.isReplay).
 //   - No peer can delay another. Send and Ask never block, writes have deadlines, and concurrent dials are bounded. A
 //     peer whose outbox overflows loses the outbox and its connection. At a limit that peers share, the address that
 //     holds the most loses a connection or waits.

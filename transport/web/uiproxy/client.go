@@ -17,6 +17,7 @@ import (
 
 	"raftmaster/transport/hosts"
 	"raftmaster/transport/resolve"
+	"raftmaster/transport/web/logmask"
 )
 
 const (
@@ -72,8 +73,8 @@ func portOf(u *url.URL) string {
 	return usual
 }
 
-// Client sends a master's requests to the web UIs of its peers. All functions are required, and must be safe for
-// concurrent use.
+// Client sends a master's requests to the web UIs of its peers. All functions but Mask are required, and must be
+// safe for concurrent use.
 type Client struct {
 	// OwnHosts are the names of this master's host. Loopback is allowed if one of them is loopback, or is the peer's
 	// host name, which may resolve to loopback.
@@ -86,6 +87,8 @@ type Client struct {
 	TLS func(host string) *tls.Config
 	// AddPageTokens adds this master's tokens for the web UI at audience, as HOST:PORT, to a request's header.
 	AddPageTokens func(header http.Header, audience string) error
+	// Mask returns the secrets to hide in logs and proxied pages.
+	Mask func() logmask.Mask
 }
 
 // Get requests a path from a peer with this master's credentials. It does not follow redirects.

@@ -11,5 +11,7 @@
 // (package webauth) instead; Proxy and ReadLog do so only for callers that have authenticated. Proxied pages have the
 // master's origin, so Proxy confines their scripts to the peer's own path (ADR 0047).
 //
+// ReadLog and Proxy hide the secrets of Client.Mask, because a job may print them and Spark's worker hides nothing.
+//
 // The package starts no goroutines of its own and leaves concurrency limits to its caller.
 package uiproxy

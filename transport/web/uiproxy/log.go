@@ -8,7 +8,6 @@ import (
 	"net"
 	"net/http"
 	"net/url"
-	"strconv"
 	"strings"
 	"unicode/utf8"
 
@@ -16,27 +15,28 @@ import (
 )
 
 // ReadLog reads up to length bytes of the log that log identifies from a worker's /log/ route (worker/ui/LogPage.scala)
-// and fills in the range and the text. A negative offset selects the end. The master presents its credentials only if
-// the caller has authenticated. The error is an *adminapi.Error.
+// and fills in the range and the masked text. A negative offset selects the end. The master presents its credentials
+// only if the caller has authenticated. The error is an *adminapi.Error.
 func (c *Client) ReadLog(ctx context.Context, caller *http.Request, worker Peer, log *adminapi.Log,
 	offset, length int64,
 ) error {
-	q := url.Values{"logType": {log.Stream}, "byteLength": {strconv.FormatInt(length, 10)}}
+	q := url.Values{"logType": {log.Stream}}
 	if log.DriverID != "" {
 		q.Set("driverId", log.DriverID)
 	} else {
 		q.Set("appId", log.AppID)
 		q.Set("executorId", log.ExecutorID)
 	}
-	if offset >= 0 {
-		q.Set("offset", strconv.FormatInt(offset, 10))
-	}
-	// Spark replaces each invalid byte with three.
-	body, err := c.readText(ctx, worker, "/log/?"+q.Encode(), Authenticated(caller), 3*length+maxHeader)
+	source := logSource{client: c, peer: worker, withCredentials: Authenticated(caller), mask: c.mask(), query: q}
+	body, err := source.read(ctx, offset, length)
 	if err != nil {
 		return logError(err, caller, worker, log)
 	}
 	if err := parseLog(body, log); err != nil {
+		return logError(err, caller, worker, log)
+	}
+	log.Text, err = source.maskPart(ctx, *log)
+	if err != nil {
 		return logError(err, caller, worker, log)
 	}
 	return nil
@@ -65,8 +65,9 @@ func logError(err error, caller *http.Request, worker Peer, log *adminapi.Log) e
 }
 
 var (
-	errDenied = errors.New("the worker denied access")
-	errNoLog  = errors.New("the worker has cleaned it up or never created it")
+	errDenied  = errors.New("the worker denied access")
+	errNoLog   = errors.New("the worker has cleaned it up or never created it")
+	errNotALog = errors.New("the response is not a log")
 )
 
 // IsTLSAlert reports whether a request failed because the peer rejected the TLS handshake, for example for a missing
@@ -101,13 +102,22 @@ func (c *Client) readText(ctx context.Context, peer Peer, path string, withCrede
 	return "", fmt.Errorf("HTTP status %d", resp.StatusCode)
 }
 
+// parseLogRange parses the first line of a response of /log/.
+func parseLogRange(head string, log *adminapi.Log) error {
+	_, err := fmt.Sscanf(head, logPrefix+"%d-%d of %d of", &log.Start, &log.End, &log.Size)
+	if err != nil || log.Start < 0 || log.End < log.Start || log.Size < log.End {
+		return errNotALog
+	}
+	return nil
+}
+
 // parseLog parses a response of /log/: a line with the byte range, followed by the text or, with size 0, by an error.
 func parseLog(body string, log *adminapi.Log) error {
 	head, text, _ := strings.Cut(body, "\n")
-	_, err := fmt.Sscanf(head, "==== Bytes %d-%d of %d of", &log.Start, &log.End, &log.Size)
+	if err := parseLogRange(head, log); err != nil {
+		return err
+	}
 	switch {
-	case err != nil || log.Start < 0 || log.End < log.Start || log.Size < log.End:
-		return errors.New("the response is not a log")
 	case log.Size == 0 && strings.HasPrefix(text, "Error: invalid log directory"):
 		return errNoLog
 	case log.Size == 0 && text != "":

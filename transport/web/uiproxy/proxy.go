@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"raftmaster/transport/web/logmask"
 	"raftmaster/transport/web/webauth"
 )
 
@@ -60,6 +61,7 @@ type proxyTarget struct {
 	prefix, rest string
 	// ownHeaders are the master's response headers, restored for an error page.
 	ownHeaders http.Header
+	mask       logmask.Mask
 }
 
 // Authenticated reports whether the caller has presented a credential or a client certificate. Otherwise its request is
@@ -103,6 +105,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		return
 	}
 	target.authenticated = Authenticated(r)
+	target.mask = p.opts.Client.mask()
 	// This fails only on a closed connection, where the next write fails too, or on a test's recorder.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(pageTimeout))
 	ctx, cancel := context.WithTimeout(context.WithValue(r.Context(), targetKey{}, target), pageTimeout)
@@ -147,6 +150,11 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 		out.Header.Set("Cookie", kept)
 	}
 	out.Header.Del("Upgrade") // an upgraded connection would escape the limits
+	if !t.mask.Empty() {
+		// Secrets can be found only in a whole, uncompressed response.
+		out.Header.Del("Range")
+		out.Header.Del("Accept-Encoding")
+	}
 }
 
 func namesSignInCookie(cookie string) bool { return strings.Contains(cookie, webauth.SignInCookie) }
@@ -170,7 +178,7 @@ func (p *Proxy) rewriteResponse(resp *http.Response) error {
 	if p.opts.Secured {
 		t.confine(resp)
 	}
-	return nil
+	return p.maskResponse(resp, t)
 }
 
 // confine keeps the scripts of a peer's page, which has the master's origin, away from the master's pages and from
@@ -238,6 +246,8 @@ func (p *Proxy) handleError(w http.ResponseWriter, r *http.Request, err error) {
 	switch {
 	case errors.Is(err, ErrForbiddenPeer):
 		status, text = http.StatusForbidden, "The master does not forward to the registered address."
+	case errors.Is(err, errLargeLogPage):
+		text = "The page is too large to be forwarded. Choose a smaller byteLength, or read the log in the console."
 	case errors.As(err, &large):
 		status, text = http.StatusRequestEntityTooLarge, "The request is too large to be forwarded."
 	case errors.Is(err, context.DeadlineExceeded):

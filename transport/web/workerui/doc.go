@@ -4,6 +4,7 @@
 // It is read-only. State comes from a [Backend] and logs from the work directory. A request cannot reach files outside
 // that directory: IDs must be single path elements, symbolic links are not followed, and only regular files are read.
 // (Spark's LogPage.scala checks only the normalized path.) A log page reads at most 1 MiB, and downloads are streamed.
+// Every route reads logs through maskedReader, which hides the secrets of Options.Mask.
 //
 // With a token file or JWSFilter, everything but the health checks and metrics requires a credential (package
 // webauth).

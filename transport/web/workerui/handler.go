@@ -10,6 +10,7 @@ import (
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/internal/uibase"
+	"raftmaster/transport/web/logmask"
 	"raftmaster/transport/web/webauth"
 )
 
@@ -37,6 +38,9 @@ type Handler struct {
 func NewHandler(opts Options, backend Backend) *Handler {
 	if opts.Now == nil {
 		opts.Now = time.Now
+	}
+	if opts.Mask == nil {
+		opts.Mask = func() logmask.Mask { return logmask.Mask{} }
 	}
 	h := &Handler{
 		opts: opts, backend: backend, mux: http.NewServeMux(), auth: webauth.New(opts.Auth, opts.Log, opts.Now),

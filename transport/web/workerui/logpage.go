@@ -52,7 +52,7 @@ func (h *Handler) serveDownload(w http.ResponseWriter, r *http.Request, q logQue
 		return
 	}
 	defer l.close()
-	reader := l.reader(r.Context())
+	reader := h.maskedReader(r.Context(), l)
 	defer reader.close()
 	if strings.Count(r.Header.Get("Range"), ",") >= maxRanges {
 		r.Header.Del("Range") // the full content is a valid response to any Range request

@@ -204,26 +204,26 @@ func (h *Handler) readLog(r *http.Request, q logQuery) (adminapi.Log, string, er
 
 func (h *Handler) readPart(ctx context.Context, l *logFiles, q logQuery) (start int64, data []byte, err error) {
 	if q.offset >= 0 {
-		return readFrom(ctx, l, q.offset, q.length)
+		return h.readFrom(ctx, l, q.offset, q.length)
 	}
 	if l.live == nil {
-		return readFrom(ctx, l, l.size-q.length, q.length)
+		return h.readFrom(ctx, l, l.size-q.length, q.length)
 	}
 	// Reading the end of a compressed file requires decompressing all of it. If that fails or takes too long, fall back
 	// to the active file alone.
 	tailCtx, cancel := context.WithTimeout(ctx, h.tailTimeout)
 	defer cancel()
-	start, data, err = readFrom(tailCtx, l, l.size-q.length, q.length)
+	start, data, err = h.readFrom(tailCtx, l, l.size-q.length, q.length)
 	if err != nil && !isChanging(err) && ctx.Err() == nil {
-		return readFrom(ctx, l, l.size-min(q.length, l.files[len(l.files)-1].size), q.length)
+		return h.readFrom(ctx, l, l.size-min(q.length, l.files[len(l.files)-1].size), q.length)
 	}
 	return start, data, err
 }
 
 // readFrom reads up to length bytes at offset start, which it clamps and returns.
-func readFrom(ctx context.Context, l *logFiles, start, length int64) (int64, []byte, error) {
+func (h *Handler) readFrom(ctx context.Context, l *logFiles, start, length int64) (int64, []byte, error) {
 	start = min(max(0, start), l.size)
-	reader := l.reader(ctx)
+	reader := h.maskedReader(ctx, l)
 	defer reader.close()
 	reader.pos = start
 	data := make([]byte, min(length, l.size-start))

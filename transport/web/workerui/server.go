@@ -10,6 +10,7 @@ import (
 
 	"raftmaster/transport/internal/uibase"
 	"raftmaster/transport/web/httpserver"
+	"raftmaster/transport/web/logmask"
 	"raftmaster/transport/web/webauth"
 
 	"github.com/hashicorp/go-hclog"
@@ -28,6 +29,8 @@ type Options struct {
 	WorkDir string
 	// LogFiles returns the paths of the worker's own logs by type (stderr, stdout, out). It may be nil.
 	LogFiles func() map[string]string
+	// Mask returns the secrets to hide in logs. It may be nil.
+	Mask func() logmask.Mask
 	// CompressedLogLengths is the number of uncompressed lengths to cache beyond the 2000 that one log can need
 	// (spark.worker.ui.compressedLogFileLengthCacheSize).
 	CompressedLogLengths int

@@ -26,7 +26,8 @@ const (
 func newAuthority(name string) (tls.Certificate, error) {
 	return sign(nil, authorityYears, &x509.Certificate{
 		Subject: pkix.Name{CommonName: name}, KeyUsage: x509.KeyUsageCertSign,
-		IsCA: true, BasicConstraintsValid: true, MaxPathLenZero: true,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth},
+		IsCA:        true, BasicConstraintsValid: true, MaxPathLenZero: true,
 	})
 }
 
@@ -41,6 +42,14 @@ func issue(authority tls.Certificate, host string, usage ...x509.ExtKeyUsage) (t
 		template.DNSNames = []string{host}
 	}
 	return sign(&authority, certificateYears, template)
+}
+
+// issueClient returns a certificate for a client. It names no host, so name constraints do not apply to it.
+func issueClient(authority tls.Certificate, name string) (tls.Certificate, error) {
+	return sign(&authority, certificateYears, &x509.Certificate{
+		Subject: pkix.Name{CommonName: name}, KeyUsage: x509.KeyUsageDigitalSignature,
+		ExtKeyUsage: []x509.ExtKeyUsage{x509.ExtKeyUsageClientAuth},
+	})
 }
 
 // sign generates a key and its certificate, which is self-signed if authority is nil.

@@ -42,6 +42,10 @@ var (
 	masterRPC  = service{"master", "rpc", checkSparkRPC, "spark.authenticate=true"}
 	masterRaft = service{"master", "raft", checkRaft,
 		"spark.authenticate=true, or --cluster-tls-cert without --cluster-tls-mode optional"}
+	// masterWeakRPC replaces masterRPC if the master reports a weak secret, which no request could reveal.
+	masterWeakRPC = service{"master", "rpc",
+		func(context.Context, string) (string, string) { return open, "the secret can be guessed" },
+		"a random spark.authenticate.secret (openssl rand -hex 32)"}
 	masterREST = service{"master", "rest", checkREST,
 		"spark.master.rest.enabled=false, spark.master.rest.filters or --rest-tls-client-ca"}
 	masterWeb = service{"master", "web", checkWeb, "a read token in --token-file, or --web-tls-client-ca"}
@@ -130,13 +134,13 @@ func (r checkResult) problem() error {
 // masterPorts lists the ports of the masters that responded and of all masters known to them.
 func masterPorts(s ctl.ClusterStatus) (ports []port) {
 	seen, webURLs := map[string]bool{}, map[string]bool{}
-	add := func(address, webURL, restURL string) {
+	add := func(rpc service, address, webURL, restURL string) {
 		if seen[address] {
 			return
 		}
 		seen[address] = true
 		webURLs[webURL] = true
-		ports = append(ports, masterRPC.at(address, address), masterRaft.at(address, address))
+		ports = append(ports, rpc.at(address, address), masterRaft.at(address, address))
 		if webURL == "" { // the master has never been reached, so an empty restURL means nothing
 			ports = append(ports, undiscovered("master", address, "its web UI and REST ports are unknown"))
 			return
@@ -147,11 +151,15 @@ func masterPorts(s ctl.ClusterStatus) (ports []port) {
 		}
 	}
 	for _, st := range s.Statuses() {
-		add(st.Address, st.WebURL, st.RESTURL)
+		rpc := masterRPC
+		if st.WeakSecret {
+			rpc = masterWeakRPC
+		}
+		add(rpc, st.Address, st.WebURL, st.RESTURL)
 	}
 	for _, st := range s.Statuses() {
 		for _, p := range st.Quorum.Peers {
-			add(p.Address, p.WebURL, p.RESTURL)
+			add(masterRPC, p.Address, p.WebURL, p.RESTURL)
 		}
 	}
 	slices.SortStableFunc(ports, func(a, b port) int { return cmp.Compare(a.Owner, b.Owner) })

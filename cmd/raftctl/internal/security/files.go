@@ -34,8 +34,9 @@ func newSecret() string {
 	return hex.EncodeToString(b)
 }
 
-// newAuthorityDirectory returns everything that the other directories are derived from. Masters trust a separate
-// authority among themselves, so that the key of a worker on a master's host gives no access to Raft.
+// newAuthorityDirectory returns everything that the other directories are derived from. There are three
+// authorities: for the masters' web ports and for clients, for the workers' web ports, and for Raft. Jobs can read
+// their worker's key, which must not pass for that of a master on the same host.
 func newAuthorityDirectory(cipher string) (directory, error) {
 	d := directory{
 		operateToken: newSecret() + "\n", readToken: newSecret() + "\n", workerToken: newSecret() + "\n",
@@ -52,7 +53,11 @@ spark.master.rest.enabled false
 # together with spark.ssl.ui.needClientAuth, or with a filter in spark.ui.filters that authenticates.
 spark.ui.enabled false
 `}
-	web, err := newAuthority("raftmaster web authority")
+	web, err := newWebAuthority("raftmaster web authority")
+	if err != nil {
+		return nil, err
+	}
+	workers, err := newWebAuthority("raftmaster worker authority")
 	if err != nil {
 		return nil, err
 	}
@@ -61,6 +66,9 @@ spark.ui.enabled false
 		return nil, err
 	}
 	if err := d.addPair("ca", web); err != nil {
+		return nil, err
+	}
+	if err := d.addPair("worker-ca", workers); err != nil {
 		return nil, err
 	}
 	if err := d.addPair("cluster-ca", cluster); err != nil {
@@ -72,7 +80,8 @@ spark.ui.enabled false
 func readAuthorityDirectory(path string) (directory, error) {
 	d := directory{}
 	for _, name := range []string{
-		sharedSettings, operateToken, readToken, workerToken, "ca.pem", "ca.key", "cluster-ca.pem", "cluster-ca.key",
+		sharedSettings, operateToken, readToken, workerToken,
+		"ca.pem", "ca.key", "worker-ca.pem", "worker-ca.key", "cluster-ca.pem", "cluster-ca.key",
 	} {
 		data, err := os.ReadFile(filepath.Join(path, name))
 		if err != nil {
@@ -85,14 +94,19 @@ func readAuthorityDirectory(path string) (directory, error) {
 
 // issuer derives the directories of a cluster's machines from its authority.
 type issuer struct {
-	authority    directory
-	web, cluster tls.Certificate
+	authority        directory
+	masters, workers *webAuthority
+	cluster          tls.Certificate
 	// masterURL lists all masters, and endpoints their web UIs.
 	masterURL, endpoints string
 }
 
 func newIssuer(authority directory) (*issuer, error) {
-	web, err := authority.parsePair("ca")
+	masters, err := authority.parseWebAuthority("ca")
+	if err != nil {
+		return nil, err
+	}
+	workers, err := authority.parseWebAuthority("worker-ca")
 	if err != nil {
 		return nil, err
 	}
@@ -100,7 +114,7 @@ func newIssuer(authority directory) (*issuer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &issuer{authority: authority, web: web, cluster: cluster}, nil
+	return &issuer{authority: authority, masters: masters, workers: workers, cluster: cluster}, nil
 }
 
 // parsePair parses the files NAME.pem and NAME.key of an authority.
@@ -122,7 +136,7 @@ spark.raftmaster.web.tls.key web.key
 `
 
 func (i *issuer) master(host string) (directory, error) {
-	web, err := issue(i.web, host, x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
+	web, err := issue(i.masters.forPrograms, host, x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth)
 	if err != nil {
 		return nil, err
 	}
@@ -131,11 +145,11 @@ func (i *issuer) master(host string) (directory, error) {
 		return nil, err
 	}
 	d := directory{
-		"ca.pem":         i.authority["ca.pem"],
-		"cluster-ca.pem": i.authority["cluster-ca.pem"],
-		"tokens":         "admin operate " + i.authority[operateToken] + "reader read " + i.authority[readToken],
+		"trusted-workers.pem": certificatePEM(i.workers.forPrograms),
+		"cluster-ca.pem":      i.authority["cluster-ca.pem"],
+		"tokens":              "admin operate " + i.authority[operateToken] + "reader read " + i.authority[readToken],
 		sparkDefaults: i.settings("spark.raftmaster.cluster " + i.masterURL + "\n\n" + webSettings +
-			`spark.raftmaster.web.tls.peerCa ca.pem
+			`spark.raftmaster.web.tls.peerCa trusted-workers.pem
 spark.raftmaster.cluster.tls.cert cluster.pem
 spark.raftmaster.cluster.tls.key cluster.key
 spark.raftmaster.cluster.tls.ca cluster-ca.pem
@@ -152,7 +166,7 @@ spark.raftmaster.cluster.tls.ca cluster-ca.pem
 // worker returns the files for both kinds of worker. Its certificate cannot authenticate a client, so a job that reads
 // the key cannot use it on other workers.
 func (i *issuer) worker(host string) (directory, error) {
-	web, err := issue(i.web, host, x509.ExtKeyUsageServerAuth)
+	web, err := issue(i.workers.forPrograms, host, x509.ExtKeyUsageServerAuth)
 	if err != nil {
 		return nil, err
 	}
@@ -173,10 +187,10 @@ spark.ssl.standalone.trustStoreType PKCS12
 	if err := d.addPair("web", web); err != nil {
 		return nil, err
 	}
-	if err := d.addKeyStore("keystore.p12", web, i.web, password); err != nil {
+	if err := d.addKeyStore("keystore.p12", web, i.workers.forPrograms, password); err != nil {
 		return nil, err
 	}
-	if err := d.addTrustStore("truststore.p12", i.web, password); err != nil {
+	if err := d.addTrustStore("truststore.p12", i.masters.forPrograms, password); err != nil {
 		return nil, err
 	}
 	return d, nil
@@ -192,18 +206,19 @@ func (i *issuer) client(string) (directory, error) {
 }
 
 func (i *issuer) raftctl(string) (directory, error) {
-	client, err := issue(i.web, "raftctl", x509.ExtKeyUsageClientAuth)
+	client, err := issueClient(i.masters.forPrograms, "raftctl")
 	if err != nil {
 		return nil, err
 	}
 	password := newSecret()
 	d := directory{
 		"client.p12.password": password + "\n",
+		"trusted-masters.pem": certificatePEM(i.masters.forPrograms),
 		sharedSettings:        i.settings(driverSettings),
 		"config": `# raftctl reads this file if its directory is ~/.config/raftctl, or with --config.
 endpoints = ` + i.endpoints + `
 token-file = operate.token
-cacert = ca.pem
+cacert = trusted-masters.pem
 cert = client.pem
 key = client.key
 properties-file = shared.conf
@@ -212,18 +227,18 @@ properties-file = shared.conf
 raftctl_dir=$(CDPATH='' cd -- "$(dirname -- "${BASH_SOURCE:-${ZSH_VERSION:+$0}}")" && pwd)
 export RAFTCTL_ENDPOINTS='` + i.endpoints + `'
 export RAFTCTL_TOKEN="$(cat "$raftctl_dir/operate.token")"
-export RAFTCTL_CACERT="$raftctl_dir/ca.pem"
+export RAFTCTL_CACERT="$raftctl_dir/trusted-masters.pem"
 export RAFTCTL_CERT="$raftctl_dir/client.pem"
 export RAFTCTL_KEY="$raftctl_dir/client.key"
 export RAFTCTL_PROPERTIES_FILE="$raftctl_dir/shared.conf"
 `}
-	for _, name := range []string{"ca.pem", operateToken, readToken, workerToken} {
+	for _, name := range []string{i.masters.file, i.workers.file, operateToken, readToken, workerToken} {
 		d[name] = i.authority[name]
 	}
 	if err := d.addPair("client", client); err != nil {
 		return nil, err
 	}
-	if err := d.addKeyStore("client.p12", client, i.web, password); err != nil {
+	if err := d.addKeyStore("client.p12", client, i.masters.forBrowsers, password); err != nil {
 		return nil, err
 	}
 	return d, nil

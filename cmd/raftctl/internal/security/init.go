@@ -2,6 +2,7 @@ package security
 
 import (
 	"context"
+	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -14,11 +15,12 @@ import (
 	"github.com/spf13/cobra"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/disk"
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/hosts"
 )
 
-const authorityDir = "authority"
+const authorityDir, raftctlDir = "authority", "raftctl"
 
 var ciphers = map[string]string{"gcm": "AES/GCM/NoPadding", "ctr": "AES/CTR/NoPadding"}
 
@@ -78,7 +80,8 @@ func addCommand(env *ctl.Env) *cobra.Command {
 		Use: "add", Short: "Write the files of more masters or workers, with the existing authority",
 		Example: "  raftctl security add --hosts a,b,c --workers w3 --dir secure",
 		Long: `Write the directories that are missing for the given masters and workers, applications and raftctl.
-To renew a certificate or apply a change in authority/shared.conf, delete the directory first.`,
+To renew a certificate or apply a change in authority/shared.conf, delete the directory first. The authorities for
+browsers, ca.pem and worker-ca.pem, list the cluster's hosts and are updated.`,
 	}
 	return s.bind(cmd, func() error {
 		authority, err := readAuthorityDirectory(filepath.Join(s.dir, authorityDir))
@@ -131,6 +134,16 @@ func (s *setup) run(authority directory, isNew bool) error {
 		return ctl.ExitRefused.Errorf("%s exists and is not overwritten\n"+
 			"next: choose another --dir, or add hosts with raftctl security add", targets[at].Path)
 	}
+	masterHosts := hostsOf(targets, "master")
+	changed, err := i.cover(masterHosts, hostsOf(targets, "worker"))
+	if err != nil {
+		return err
+	}
+	if !isNew {
+		if err := s.replaceAuthorities(authority, changed); err != nil {
+			return err
+		}
+	}
 	r := setupResult{MasterURL: i.masterURL}
 	for _, t := range targets {
 		if t.exists() { // from an earlier run, or for another master or worker on the same host
@@ -148,7 +161,46 @@ func (s *setup) run(authority directory, isNew bool) error {
 	if runtime.GOOS == "windows" {
 		s.env.Notef("WARNING: the files have the permissions of %s; make sure that only you can read it", s.dir)
 	}
-	return s.env.Print(r, r.table)
+	if err := s.env.Print(r, r.table); err != nil {
+		return err
+	}
+	if shared := i.sharedHosts(masterHosts); len(shared) > 0 {
+		s.env.Notef(sharedHostsWarning, strings.Join(shared, ", "))
+	}
+	return nil
+}
+
+const sharedHostsWarning = `
+WARNING: workers share a host with a master: %s
+A job there can take the ports of a stopped master and, if it runs as the same user, read the master's credentials.
+Prefer separate machines (--workers). Otherwise run the master as another user, and never override a browser's
+certificate warning on these hosts: browsers do not trust the workers there, so read job logs in the console.`
+
+func hostsOf(targets []target, role string) (list []string) {
+	for _, t := range targets {
+		if t.Role == role {
+			list = append(list, t.Host)
+		}
+	}
+	return list
+}
+
+// replaceAuthorities writes the changed authorities for browsers. The directory authority comes last, so that a second
+// run repeats a change that has failed.
+func (s *setup) replaceAuthorities(authority directory, changed []string) error {
+	for _, dir := range []string{raftctlDir, authorityDir} {
+		for _, name := range changed {
+			path := filepath.Join(s.dir, dir, name)
+			err := disk.WriteFile(path, []byte(authority[name]), 0o600)
+			if err != nil && !errors.Is(err, os.ErrNotExist) { // A missing directory is written later.
+				return fmt.Errorf("write %s: %w", path, err)
+			}
+		}
+	}
+	for _, name := range changed {
+		s.env.Notef("for browsers to accept the new hosts, import %s again", filepath.Join(s.dir, raftctlDir, name))
+	}
+	return nil
 }
 
 // plan validates the hosts, gives i the masters' URLs, and lists all directories of the cluster.
@@ -189,7 +241,7 @@ func (s *setup) plan(i *issuer, isNew bool) (targets []target, _ error) {
 		add("worker", a.Host, "workers", i.worker)
 	}
 	add("applications", "", "client", i.client)
-	add("raftctl", "", "raftctl", i.raftctl)
+	add("raftctl", "", raftctlDir, i.raftctl)
 	return targets, nil
 }
 
@@ -230,6 +282,7 @@ Next:
 4. Check the result:    raftctl --config DIR/config security check
    With its directory as ~/.config/raftctl, or after ". DIR/env", raftctl needs no flags.
    In a browser, import its ca.pem as an authority, and sign in with its operate.token.
+   For the workers' own pages, also import worker-ca.pem.
 
 The certificates are valid for %d years. See docs/operations/security.md.`, r.MasterURL, certificateYears)
 }
