@@ -57,6 +57,8 @@ func TestIntruderAchievesNothing(t *testing.T) {
 			"--webui-port", fmt.Sprint(harness.WebPort)).ok()
 		secrets := regexp.MustCompile(`[0-9a-f]{64}`).FindAllString(readFile(t, dir+"/authority/shared.conf")+
 			readFile(t, dir+"/masters/"+c.hosts[0]+"/tokens")+readFile(t, dir+"/authority/worker.token"), -1)
+		// The job prints them all, although the masters know only some and the worker others.
+		must(t, os.WriteFile(c.sparkHome+"/printed", []byte(strings.Join(secrets, "\n")+"\n"), 0o600))
 		// Each machine has only its own directory, at another path.
 		deliver := func(name string) string {
 			path := filepath.Join(t.TempDir(), "delivered")
@@ -69,7 +71,8 @@ func TestIntruderAchievesNothing(t *testing.T) {
 			workerDir+"/raftmaster.conf")
 		c.expectCheck(ctl.ExitOK, "11 closed, 0 open, 0 unchecked")
 		c.run("logs --stdout", c.driverID).ok("output of " + confidential)
-		c.with("--token-file", dir+"/authority/read.token").run("logs --stdout", c.driverID).ok(confidential)
+		c.with("--token-file", dir+"/authority/read.token").run("logs --stdout", c.driverID).
+			ok(confidential, strings.Repeat("*", len(secrets[0]))).lacks(secrets...)
 
 		// A job can read its worker's key, which must not be enough either.
 		stolen, err := tls.LoadX509KeyPair(workerDir+"/web.pem", workerDir+"/web.key")
@@ -143,8 +146,9 @@ func newProcessCluster(t *testing.T, program string, masters int) *processCluste
 	c.env = map[string]string{"RAFTCTL_ENDPOINTS": strings.Join(endpoints, ",")}
 	for name, content := range map[string]string{
 		"jars/spark-core_2.13-4.3.0.jar": "", "job.jar": "", "launches": "", "bin/load-spark-env.sh": "",
+		"printed": "",
 		"bin/java": "#!/bin/sh\n[ \"$1\" = -version ] && exit\necho output of " + confidential +
-			"\necho $$ >> \"$JAVA_HOME/launches\"\nexec sleep 600\n",
+			"\ncat \"$JAVA_HOME/printed\"\necho $$ >> \"$JAVA_HOME/launches\"\nexec sleep 600\n",
 	} {
 		path := filepath.Join(c.sparkHome, name)
 		must(t, os.MkdirAll(filepath.Dir(path), 0o700))
