@@ -181,7 +181,8 @@ func TestSecuritySettingsWithoutEffectProduceWarnings(t *testing.T) {
 
 func TestSecretsAreNotPrinted(t *testing.T) {
 	file := authenticated + rpcStore + jwsProperties + "spark.ui.filters=" + jwsFilter +
-		" spark.ssl.rpc.keyStorePassword=hunter2-01234567 spark.ssl.ui.keyPassword=hunter2-01234567 spark.redaction.regex=nothing"
+		" spark.ssl.rpc.keyStorePassword=hunter2-01234567 spark.ssl.ui.keyPassword=hunter2-01234567" +
+		" spark.redaction.regex=nothing"
 	c := world{flags: Flags{FlagPropertiesFile: "/f"},
 		files: map[string]string{"/f": strings.ReplaceAll(file, " ", "\n")}}.mustLoad(t)
 	data, err := json.Marshal(c)
