@@ -38,8 +38,6 @@ func Listen(ctx context.Context, service, host string, port, maxRetries int) (ne
 	switch {
 	case err == nil:
 		return ln, nil
-	case errors.Is(err, syscall.EADDRINUSE) && maxRetries == 0:
-		return nil, fmt.Errorf("start %s: %w", service, err)
 	case errors.Is(err, syscall.EADDRINUSE):
 		return nil, fmt.Errorf("start %s: no free port from %d after %d retries (spark.port.maxRetries): %w",
 			service, port, retries, err)
