@@ -5,8 +5,11 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"net"
+	"os/exec"
 	"testing"
 	"time"
+
+	"raftmaster/cluster/testing/capability"
 )
 
 // accepts reports whether a client that trusts the file authority accepts NAME.pem for a server at host.
@@ -76,6 +79,26 @@ func TestBrowserAuthoritiesCoverOnlyTheCluster(t *testing.T) {
 				if _, err := forge(t, files, "authority/"+name, other).Verify(x509.VerifyOptions{Roots: roots}); err == nil {
 					t.Errorf("%s: %s.pem is valid for %s", hosts, name, other)
 				}
+			}
+		}
+	}
+}
+
+// OpenSSL also applies name constraints to a common name that looks like a host name.
+func TestOpenSSLAcceptsTheCertificates(t *testing.T) {
+	t.Parallel()
+	capability.NeedProgram(t, "openssl")
+	dir := t.TempDir()
+	at(t).run("security init --hosts a.example,10.0.0.1,fd00::1 --workers w,10.0.0.2,*.pool.example --dir", dir).ok()
+	for authority, certificates := range map[string][]string{
+		"ca":        {"masters/a.example/web", "masters/10.0.0.1/web", "masters/fd00__1/web", "raftctl/client"},
+		"worker-ca": {"workers/w/web", "workers/10.0.0.2/web", "workers/_.pool.example/web"},
+	} {
+		for _, name := range certificates {
+			verify := exec.Command("openssl", "verify", "-CAfile", "raftctl/"+authority+".pem", name+".pem")
+			verify.Dir = dir
+			if out, err := verify.CombinedOutput(); err != nil {
+				t.Errorf("%s: %v\n%s", name, err, out)
 			}
 		}
 	}

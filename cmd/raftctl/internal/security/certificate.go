@@ -38,6 +38,8 @@ func issue(authority tls.Certificate, host string, usage ...x509.ExtKeyUsage) (t
 	}
 	if ip := net.ParseIP(host); ip != nil {
 		template.IPAddresses = []net.IP{ip}
+		// OpenSSL would take a bare address for a host name, which the authority's name constraints do not permit.
+		template.Subject.CommonName = "address " + host
 	} else {
 		template.DNSNames = []string{host}
 	}
