@@ -144,7 +144,7 @@ type Quorum struct {
 	// Writable counts the reachable voters that can write their log. Only those acknowledge entries.
 	Writable int `json:"writable"`
 	// Tolerance is how many voters, whichever they are, may fail without stopping writes. It counts only voters that
-	// are in sync and reach each other. If negative, that many are missing for a quorum.
+	// are in sync, reach each other and have no slow disk. If negative, that many are missing for a quorum.
 	Tolerance int    `json:"tolerance"`
 	Peers     []Peer `json:"peers"`
 }
@@ -167,6 +167,8 @@ func (q Quorum) Text() string {
 		switch {
 		case p.Unwritable:
 			s += "; cannot write: " + p.Address
+		case p.SlowDisk:
+			s += "; " + p.syncText()
 		case p.OutOfSync != "":
 			s += "; not in sync: " + p.Address
 		case p.PartitionedFrom != "":
@@ -195,6 +197,11 @@ type Peer struct {
 	OutOfSync string `json:"out_of_sync"`
 	// PartitionedFrom is the address of a voter with which this one cannot exchange entries, although both are in sync.
 	PartitionedFrom string `json:"partitioned_from"`
+	// SyncMillis is how long a sync of the peer's disk takes, as last measured. It is 0 while the peer is silent.
+	SyncMillis int64 `json:"sync_millis"`
+	// SlowDisk is true if its syncs are so slow that a failover could stop writes for longer than promised. The peer
+	// then does not count toward the tolerance.
+	SlowDisk bool `json:"slow_disk"`
 	// LastContactMillis is the time since the peer last responded, or Unknown.
 	LastContactMillis int64 `json:"last_contact_millis"`
 	// Lag is the number of log entries by which the peer trails the leader. It is Unknown on a follower.
@@ -225,7 +232,7 @@ type PeerDetails struct {
 func (p Peer) InSync() bool { return p.Reachable && !p.Unwritable && p.OutOfSync == "" }
 
 // Counts reports whether the peer counts toward the tolerance.
-func (p Peer) Counts() bool { return p.Voter && p.InSync() && p.PartitionedFrom == "" }
+func (p Peer) Counts() bool { return p.Voter && p.InSync() && p.PartitionedFrom == "" && !p.SlowDisk }
 
 // Takeover is a new leader's progress in reattaching the workers and applications of the previous term.
 type Takeover struct {

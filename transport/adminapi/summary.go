@@ -16,6 +16,9 @@ const (
 // stopped is the text of a Summary while no leader can commit.
 const stopped = "running jobs continue, nothing new starts"
 
+// quickSyncMillis is the longest sync with which no single fault stops writes for more than 2 s.
+const quickSyncMillis = 30
+
 // Summary is the health of the whole cluster in one line, as one master sees it.
 type Summary struct {
 	Level string `json:"level"`
@@ -52,6 +55,8 @@ func Summarize(st Status) Summary {
 		}
 		if q.Tolerance > 0 {
 			s.Verdict = "Degraded"
+		} else if len(down) == 0 && slowestVoter(q).SlowDisk {
+			s.Text += "; a failure may stop scheduling for more than 10 s"
 		} else {
 			s.Text += "; one more failure stops scheduling"
 		}
@@ -64,7 +69,25 @@ func Summarize(st Status) Summary {
 		return Summary{LevelOK, "Healthy", "one master, without a standby", ""}
 	}
 	text := fmt.Sprintf("%d masters are in sync, and %d may fail", q.Voters, q.Tolerance)
+	if p := slowestVoter(q); p.SyncMillis > quickSyncMillis {
+		text += "; a failover may take more than 2 s, because " + p.syncText()
+	}
 	return Summary{LevelOK, "Healthy", text, ""}
+}
+
+// syncText states how long a sync of the peer's disk takes.
+func (p Peer) syncText() string {
+	return fmt.Sprintf("%s takes %d ms per disk sync", p.Address, p.SyncMillis)
+}
+
+// slowestVoter returns the voter with the slowest disk.
+func slowestVoter(q Quorum) (slowest Peer) {
+	for _, p := range q.Peers {
+		if p.Voter && p.SyncMillis > slowest.SyncMillis {
+			slowest = p
+		}
+	}
+	return slowest
 }
 
 // adviceWithoutLeader returns the operator's next step if no master serves, or else "".
@@ -102,6 +125,8 @@ func voterProblems(q Quorum) (down, problems []string) {
 			problems = append(problems, p.Address+" is down")
 		case p.Unwritable:
 			problems = append(problems, p.Address+" cannot write its log")
+		case p.SlowDisk:
+			problems = append(problems, p.syncText())
 		case p.OutOfSync != "":
 			problems = append(problems, p.Address+" is not in sync")
 		case p.PartitionedFrom != "":

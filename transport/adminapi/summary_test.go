@@ -48,6 +48,13 @@ func TestSummarize(t *testing.T) {
 		{"one of five", 5, lose(2), LevelWarn, "Degraded: c is down", "start c"},
 		{"full disk", 3, func(st *Status) { st.Quorum.Peers[2].Unwritable, st.Quorum.Tolerance = true, 0 },
 			LevelWarn, "At risk: c cannot write its log; one more failure stops scheduling", "disks"},
+		{"sync beyond 30 ms", 3, func(st *Status) { st.Quorum.Peers[2].SyncMillis = 200 },
+			LevelOK, healthy + "; a failover may take more than 2 s, because c takes 200 ms per disk sync", ""},
+		{"slow disk", 3, func(st *Status) {
+			st.Quorum.Peers[2].SyncMillis = 500
+			st.Quorum.Peers[2].SlowDisk = true
+			st.Quorum.Tolerance = 0
+		}, LevelWarn, "At risk: c takes 500 ms per disk sync; a failure may stop scheduling for more than 10 s", "disks"},
 		{"election", 3, lose(0), LevelBad, stopped, "wait for the election"},
 		{"no majority", 3, lose(0, 2), LevelBad, stopped, "start or reconnect 1 of a, c"},
 		{"awaiting restore", 3, alarm(AlarmAwaitingRestore), LevelBad, stopped, "text of awaiting_restore"},

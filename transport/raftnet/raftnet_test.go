@@ -352,6 +352,38 @@ func TestRequestVoteRetriesDeadConnection(t *testing.T) {
 	}
 }
 
+// A voter with a slow disk can take longer than Timeout to save its vote, in every election.
+func TestRequestVoteWaitsForSlowVoter(t *testing.T) {
+	attempts := 0
+	saved := make(chan struct{})
+	a := newEndpoint(t, "a", func(cfg *TransportConfig) {
+		cfg.Timeout = 100 * time.Millisecond
+		cfg.State = func() (raft.RaftState, uint64) { return raft.Candidate, 7 }
+		cfg.BeforeSend = func(raft.ServerID, any) error {
+			if attempts++; attempts == 3 {
+				close(saved)
+			}
+			return nil
+		}
+	})
+	b := newEndpoint(t, "b")
+	b.respond(t, func(any) any {
+		select {
+		case <-saved:
+		case <-t.Context().Done():
+		}
+		return &raft.RequestVoteResponse{Granted: true}
+	})
+	var resp raft.RequestVoteResponse
+	if err := a.trans.RequestVote("b", raft.ServerAddress(b.addr), &raft.RequestVoteRequest{Term: 6}, &resp); err == nil {
+		t.Error("the request of an election that is over did not time out")
+	}
+	err := a.trans.RequestVote("b", raft.ServerAddress(b.addr), &raft.RequestVoteRequest{Term: 7}, &resp)
+	if err != nil || !resp.Granted {
+		t.Errorf("RequestVote() = %v, granted: %t", err, resp.Granted)
+	}
+}
+
 // Raft sends heartbeats until its replication to a follower has ended, even if it no longer leads.
 func TestFormerLeaderSendsNoHeartbeats(t *testing.T) {
 	var leading atomic.Bool

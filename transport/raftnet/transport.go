@@ -346,8 +346,24 @@ func (t *Transport) appendOnce(id raft.ServerID, target raft.ServerAddress, req 
 	return err
 }
 
-// RequestVote implements raft.Transport.
+// RequestVote implements raft.Transport. A request that times out is repeated for as long as the election lasts: the
+// voter may still be saving its vote, and then grants it again without another write.
 func (t *Transport) RequestVote(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestVoteRequest,
+	resp *raft.RequestVoteResponse,
+) error {
+	for {
+		start := t.cfg.Now()
+		err := t.requestVoteOnce(id, addr, req, resp)
+		if err == nil || t.cfg.Now()-start < t.cfg.Timeout {
+			return err
+		}
+		if role, term := t.cfg.State(); role != raft.Candidate || term != req.Term {
+			return err
+		}
+	}
+}
+
+func (t *Transport) requestVoteOnce(id raft.ServerID, addr raft.ServerAddress, req *raft.RequestVoteRequest,
 	resp *raft.RequestVoteResponse,
 ) error {
 	arrived := time.Duration(t.timeoutNowAt.Load())

@@ -3,6 +3,7 @@ package raftnet
 import (
 	"io"
 	"strings"
+	"time"
 )
 
 // reportPadding makes a Report larger than a jumbo frame, so that its arrival proves that the link carries entries.
@@ -46,6 +47,12 @@ type WatchMessage struct {
 	// Campaign is the term for which the sender is about to request votes. Saving its own vote takes a few disk syncs,
 	// during which no other voter should start an election.
 	Campaign uint64 `json:"campaign,omitempty"`
+	// OfferQuery is a number, not 0, with which a stalled leader asks whether the receiver could replace it. A follower
+	// that could returns the number as Offer, on the connection that it dialed itself.
+	OfferQuery uint64 `json:"offer_query,omitempty"`
+	Offer      uint64 `json:"offer,omitempty"`
+	// Resigned is the term in which the sender has given up leadership. The receiver should campaign at once.
+	Resigned uint64 `json:"resigned,omitempty"`
 	// Digest reports a follower's state to the leader.
 	Digest *Digest `json:"digest,omitempty"`
 }
@@ -59,6 +66,8 @@ type Report struct {
 	Problem string `json:"problem,omitempty"`
 	// Replaying is set while it applies a backlog of entries or restores a snapshot.
 	Replaying bool `json:"replaying,omitempty"`
+	// WriteTime is how long a write to its disk takes, in nanoseconds. A change alone does not cause a report.
+	WriteTime time.Duration `json:"write_time,omitempty"`
 	// Hears lists the node IDs of the masters whose reports it receives.
 	Hears []string `json:"hears,omitempty"`
 	// Members is set by a leader. It maps each member's node ID to the reason why it is not in sync, or to "".

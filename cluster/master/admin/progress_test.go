@@ -20,6 +20,7 @@ func TestToleranceCountsOnlyVotersInSync(t *testing.T) {
 		"all in sync":     {nil, 1},
 		"one behind":      {func(s *node.Status) { s.Peers[0].OutOfSync = "behind" }, 0},
 		"no link":         {func(s *node.Status) { s.Peers[0].PartitionedFrom = "b:7077" }, 0},
+		"slow disk":       {func(s *node.Status) { s.Peers[0].SlowDisk = true }, 0},
 		"both behind":     {bothBehind, 0},
 		"commits held up": {func(s *node.Status) { bothBehind(s); s.Stalled = true }, -1},
 	} {

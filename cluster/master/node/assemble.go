@@ -25,23 +25,31 @@ func (n *Node) assemble(diskChanged chan struct{}) {
 		watcher: n.watcher, probe: n.conns.probe, awaitBarrier: n.awaitBarrier,
 	}
 	n.failover = failover{
-		env: env, cluster: cluster, watcher: n.watcher, stalls: &n.stalls,
+		env: env, cluster: cluster, watcher: n.watcher, stalls: &n.stalls, elections: &n.elections,
 		reports: make(chan voterReport, maxPeers),
 	}
 	n.silence = silence{env: env, cluster: cluster, failover: &n.failover}
+	n.elections = electionTimer{env: env, cluster: cluster}
+	n.succession = succession{
+		env: env, cluster: cluster, store: n.store, disk: &n.disk, progress: &n.progress, watcher: n.watcher,
+	}
 	n.admission = admission{
 		env: env, cluster: cluster, store: n.store, watcher: n.watcher, settings: &n.settings,
 		hello: n.hello, probe: n.conns.probe, halt: n.halt,
 		verified: make(chan struct{}),
 	}
 	n.progress = progress{
-		env: env, cluster: cluster, store: n.store, fsm: n.fsm, watcher: n.watcher, onAssessment: n.stalls.check,
+		env: env, cluster: cluster, store: n.store, fsm: n.fsm, watcher: n.watcher,
+		onAssessment: func(a *assessment) {
+			n.elections.adjust(a)
+			n.stalls.check(a)
+		},
 		changed: make(chan struct{}, 1), followers: make(map[raft.ServerID]followerProgress),
 	}
 	n.progress.report.Store(&raftnet.Report{Problem: "starting"})
 	n.stalls = stallMonitor{
 		env: env, cluster: cluster, store: n.store, alarms: &n.alarms, lease: n.lease, progress: &n.progress,
-		disk: &n.disk, transfers: &n.transfers,
+		disk: &n.disk, transfers: &n.transfers, succession: &n.succession,
 		stuck: make(map[raft.ServerID]stopwatch), outages: newOutageLog(env, cluster),
 	}
 	n.workarounds = workarounds{

@@ -41,8 +41,8 @@ type Config struct {
 	Self    string
 	// DataDir is created if it does not exist. See package raftstore for its content.
 	DataDir string
-	// FailoverTimeout is Raft's heartbeat and election timeout. The smallest among the voters limits the lease. The
-	// minimum is 50ms.
+	// FailoverTimeout is Raft's heartbeat timeout and its shortest election timeout. The smallest among the voters
+	// limits the lease. The minimum is 50ms.
 	FailoverTimeout time.Duration
 	// MaxHandshakes limits incoming connections that have not completed the handshake. The default is MaxHandshakes.
 	MaxHandshakes int
@@ -202,8 +202,12 @@ func (c *Config) stallTimeout() time.Duration {
 	return max(6*c.FailoverTimeout, minStall)
 }
 
-// slowWrite is the time after which a write to the disk counts as slow.
-func (c *Config) slowWrite() time.Duration { return c.stallTimeout() / 3 }
+// successionTimeout takes the place of stallTimeout if another voter would do better than the leader.
+func (c *Config) successionTimeout() time.Duration { return max(c.FailoverTimeout*3/2, minStall/4) }
+
+// slowWrite is the time after which a write to the disk counts as slow. From a leader's failure to the next commit it
+// takes about twelve writes in a row, so at the default of 500 ms that still ends within 10 s.
+func (c *Config) slowWrite() time.Duration { return c.stallTimeout() / 6 }
 
 func (c *Config) storeOptions(onHealthChange func()) raftstore.Options {
 	return raftstore.Options{

@@ -23,7 +23,7 @@ const abdicateInterval = 10 * time.Second
 //   - The term cannot be saved. Raft blocks until it can (see raftstore.Store.Attach).
 //   - The directory is removed or unmounted. Writes are rejected, and even an idle leader transfers leadership.
 //   - A write hangs. Raft's heartbeats would continue and prevent an election, so they are suppressed.
-//   - Every write is slow. Leadership is transferred to a master with a healthy disk.
+//   - Every write is slow. The leader resigns if succession finds a voter with a quick disk.
 //
 // In each case the node informs its peers and resumes by itself when the disk recovers. It does not campaign while the
 // disk is unwritable.
@@ -44,6 +44,9 @@ type diskMonitor struct {
 
 	lastAbdication time.Time // used only by run
 }
+
+// syncTime converts the duration of a write into that of a sync, which is what operators know about their disks.
+func syncTime(write time.Duration) time.Duration { return write / raftstore.SyncsPerWrite }
 
 // health returns the result of the last check.
 func (d *diskMonitor) health() raftnet.DiskHealth {
@@ -106,14 +109,14 @@ func (d *diskMonitor) run() {
 	}
 }
 
-// check publishes the health of the disk, and gives up leadership if it is bad.
+// check publishes the health of the disk, and gives up leadership if writes fail.
 func (d *diskMonitor) check() {
 	err := d.store.Health()
 	var unwritable, slow string
 	if err != nil {
 		unwritable = "the Raft log cannot be written: " + err.Error()
 	} else if took := d.store.SlowWrite(); took > 0 {
-		slow = fmt.Sprintf("the disk is slow: the last write to %s took %d ms", d.cfg.DataDir, took.Milliseconds())
+		slow = fmt.Sprintf("the disk is slow: a sync of %s takes %d ms", d.cfg.DataDir, syncTime(took).Milliseconds())
 	}
 	d.alarms.set(AlarmDiskUnwritable, unwritable)
 	d.alarms.set(AlarmDiskSlow, slow)
@@ -132,11 +135,11 @@ func (d *diskMonitor) check() {
 		}
 		d.cluster.emit(EventStorage, d.cfg.Self, detail)
 		if slow != "" { // the store logs the other changes
-			d.log.Error("disk is slow, another master should lead", "detail", slow)
+			d.log.Error("disk is slow", "detail", slow)
 		}
 	}
 	// While a write hangs, Raft cannot run a transfer. The followers elect a leader instead.
-	if !healthy && !errors.Is(err, raftstore.ErrHung) {
+	if err != nil && !errors.Is(err, raftstore.ErrHung) {
 		d.abdicate(now.Problem)
 	}
 }

@@ -261,7 +261,7 @@ func TestShutdownWithHangingDisk(t *testing.T) {
 	c.converge()
 }
 
-func TestLeaderWithSlowDiskTransfersLeadership(t *testing.T) {
+func TestLeaderWithSlowDiskIsReplaced(t *testing.T) {
 	t.Parallel()
 	c := startFaulty(t, shortStall)
 	l := c.leader()

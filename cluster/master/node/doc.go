@@ -18,24 +18,26 @@
 // calls another. All parts share an env, and most read the clusterState. A part's fields name whatever else it uses,
 // and assemble.go connects them. Only the watcher and connections hold the Node, because they dispatch to the others.
 //
-//	proposer     queues commands for Raft and reports failures, in order
-//	fsmAdapter   applies committed entries to the fsm.Machine
-//	lease        derives the lease and confirmations from the followers' acknowledgements
-//	transfers    runs leadership transfers
-//	failover     starts an election as soon as the leader's process has exited
-//	silence      starts an election as soon as the leader has been silent for the failover timeout
-//	connections  dials and accepts the connections between masters
-//	watcher      keeps a watch connection to each peer and records its state in the peerTable
-//	admission    decides which peers may connect, and raises the alarms about them and their settings
-//	progress     decides which members are in sync, and reports that to the peers
-//	restarts     resets a member's progress when it restarts, and raises an alarm if it has lost entries
-//	remoteProbes lets the leader have a standby probe a worker or a driver
-//	stallMonitor gives up leadership if entries are not committed, and raises the alarms about followers
-//	outageLog    warns about members that are down, in place of Raft's own lines
-//	workarounds  validates incoming requests and works around known faults of hashicorp/raft
-//	diskMonitor  reports disk faults and moves leadership away from a faulty disk
-//	compactor    limits the size of the log in bytes
-//	digests      compares the state of the replicas
+//	proposer      queues commands for Raft and reports failures, in order
+//	fsmAdapter    applies committed entries to the fsm.Machine
+//	lease         derives the lease and confirmations from the followers' acknowledgements
+//	transfers     runs leadership transfers
+//	failover      starts an election as soon as the leader's process has exited
+//	silence       starts an election as soon as the leader has been silent for the failover timeout
+//	electionTimer lengthens elections on slow disks, and after each one that fails
+//	connections   dials and accepts the connections between masters
+//	watcher       keeps a watch connection to each peer and records its state in the peerTable
+//	admission     decides which peers may connect, and raises the alarms about them and their settings
+//	progress      decides which members are in sync, and reports that to the peers
+//	restarts      resets a member's progress when it restarts, and raises an alarm if it has lost entries
+//	remoteProbes  lets the leader have a standby probe a worker or a driver
+//	stallMonitor  gives up leadership if entries are not committed, and raises the alarms about followers
+//	succession    finds a voter that would do better than a stalled leader, and has it take over
+//	outageLog     warns about members that are down, in place of Raft's own lines
+//	workarounds   validates incoming requests and works around known faults of hashicorp/raft
+//	diskMonitor   reports disk faults and moves leadership away from a faulty disk
+//	compactor     limits the size of the log in bytes
+//	digests       compares the state of the replicas
 //
 // # Goroutines
 //

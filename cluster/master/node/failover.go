@@ -34,9 +34,10 @@ const (
 // ConfirmLeadership, so a wrong conclusion costs only an election.
 type failover struct {
 	*env
-	cluster *clusterState
-	watcher *watcher
-	stalls  *stallMonitor
+	cluster   *clusterState
+	watcher   *watcher
+	stalls    *stallMonitor
+	elections *electionTimer
 
 	seq     atomic.Uint64
 	reports chan voterReport
@@ -129,7 +130,7 @@ func (f *failover) announceCampaign(leader raftnet.Hello, state raftState, deadl
 func (f *failover) contested(term uint64) bool {
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	return f.campaignTerm > term && time.Since(f.campaignAt) < f.cfg.FailoverTimeout
+	return f.campaignTerm > term && time.Since(f.campaignAt) < f.elections.timeout()
 }
 
 // mayCampaign reports whether this node is still a healthy voter in the same state, and no other node has started an

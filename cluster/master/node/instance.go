@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"sync"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -26,6 +27,7 @@ type instance struct {
 	hadState  bool // the store was not empty at the start
 	// votesFrom is the time on the boot clock until which the instance refuses to vote (ADR 0009).
 	votesFrom time.Duration
+	reloadMu  sync.Mutex // held while Raft's configuration is read and replaced
 
 	ctx        context.Context // canceled when the instance starts to stop
 	cancel     context.CancelFunc

@@ -210,7 +210,7 @@ func (n *Node) LeaseValid() bool { return n.leaseRemaining() > 0 }
 
 func (n *Node) leaseRemaining() time.Duration {
 	term := n.leaderTerm.Load()
-	if term == 0 || !n.instance.Load().leadsIn(term) {
+	if term == 0 || !n.instance.Load().leadsIn(term) || n.stalls.resignedTerm.Load() == term {
 		return 0
 	}
 	if n.transfers.suspendsLease() || n.stopping() || n.fsm.err() != nil {

@@ -37,6 +37,8 @@ type Node struct {
 	transfers   transfers
 	failover    failover
 	silence     silence
+	elections   electionTimer
+	succession  succession
 	admission   admission
 	progress    progress
 	stalls      stallMonitor

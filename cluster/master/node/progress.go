@@ -86,6 +86,7 @@ type verdict struct {
 type assessment struct {
 	leading         bool
 	commit, applied uint64
+	writeTime       time.Duration             // see majorityWriteTime
 	reports         map[string]raftnet.Report // the recent ones by node ID, including this node's
 	verdicts        map[string]verdict        // by node ID, for every member
 	// partitioned holds voters that are in sync but cannot exchange entries with another such voter, whose node ID is
@@ -185,7 +186,7 @@ func (p *progress) localProblem(in *instance, leading, replaying bool) string {
 		return "shutting down"
 	case diskErr != nil:
 		return fmt.Sprintf("%.200s", diskErr) // the leader's report must hold one reason for each member
-	case p.store.PendingWrite() >= overdueAfter:
+	case p.store.PendingWrite() >= overdueAfter+2*p.store.WriteTime(): // it may have had to wait for another
 		return "waiting for its disk"
 	case replaying:
 		return "replaying the log"
@@ -203,7 +204,7 @@ func (p *progress) assess() *assessment {
 		reports:  make(map[string]raftnet.Report),
 		verdicts: make(map[string]verdict),
 	}
-	own := raftnet.Report{Term: in.raft.CurrentTerm()}
+	own := raftnet.Report{Term: in.raft.CurrentTerm(), WriteTime: p.store.WriteTime()}
 	own.Details, _ = p.details.Load().(raftnet.Details)
 	a.commit, a.applied, own.Replaying = p.observeApplied(in.raft)
 	own.Commit = a.commit
@@ -239,6 +240,7 @@ func (p *progress) assess() *assessment {
 		}
 	}
 	a.reports[p.nodeID] = own
+	a.writeTime = a.majorityWriteTime(p.nodeID, members.voters())
 	a.findPartitions(members.voters())
 	return a
 }
@@ -321,7 +323,9 @@ func (p *progress) run() {
 		a := p.assess()
 		own := a.reports[p.nodeID]
 		previous := *p.report.Swap(&own)
-		previous.Commit = own.Commit // it changes with every entry, and can wait for the next ping
+		// These change with every entry, and can wait for the next ping.
+		previous.Commit = own.Commit
+		previous.WriteTime = own.WriteTime
 		if !reflect.DeepEqual(own, previous) {
 			p.watcher.pingAll()
 		}

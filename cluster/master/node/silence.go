@@ -39,14 +39,18 @@ func (s *silence) run() {
 		if paused && !wait.Sleep(s.ctx, timeout/5) {
 			return
 		}
-		r := s.cluster.raft()
+		in := s.cluster.instance.Load()
+		r := in.raft
 		delay = timeout - time.Since(r.LastContact())
 		if delay > 0 {
 			continue
 		}
 		delay = timeout
 		if _, leader := r.LeaderWithID(); leader != "" && r.State() == raft.Follower {
-			if err := checkContactNow(r); err != nil {
+			in.reloadMu.Lock()
+			err := checkContactNow(r)
+			in.reloadMu.Unlock()
+			if err != nil {
 				s.log.Warn("failed to start an election early", "error", err)
 			}
 		}

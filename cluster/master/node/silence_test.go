@@ -65,7 +65,8 @@ func TestContactCheckDoesNotWaitForRaftsTimer(t *testing.T) {
 // A campaign whose pre-vote failed leaves the term unchanged, and must not block fast failover for the rest of it.
 func TestCampaignAnnouncementExpires(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
-		f := &failover{env: &env{cfg: Config{FailoverTimeout: time.Second}}}
+		e := &env{cfg: Config{FailoverTimeout: time.Second}}
+		f := &failover{env: e, elections: &electionTimer{env: e}}
 		f.sawCampaign(8)
 		if !f.contested(7) || f.contested(8) {
 			t.Error("a campaign for term 8 must contest term 7 only")

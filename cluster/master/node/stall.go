@@ -26,16 +26,18 @@ var errResigned = errors.New("this master gave up leadership because it could no
 //
 // A leader that cannot commit resigns. A transfer would fail, because its target needs the whole log. Instead the
 // leader stops sending, so that Raft steps down and the followers hold an election, and it does not campaign for one
-// stall timeout. If the others cannot elect a leader in that time, it may lead again.
+// stall timeout. If the others cannot elect a leader in that time, it may lead again. It resigns sooner if
+// succession finds a voter that would do better.
 type stallMonitor struct {
 	*env
-	cluster   *clusterState
-	store     *raftstore.Store
-	alarms    *alarmSet
-	lease     *lease
-	progress  *progress
-	disk      *diskMonitor
-	transfers *transfers
+	cluster    *clusterState
+	store      *raftstore.Store
+	alarms     *alarmSet
+	lease      *lease
+	progress   *progress
+	disk       *diskMonitor
+	transfers  *transfers
+	succession *succession
 
 	resignedTerm atomic.Uint64
 	holdUntil    atomic.Int64 // on the boot clock
@@ -124,6 +126,11 @@ func (m *stallMonitor) extendHold(a *assessment, voters members) {
 
 func (m *stallMonitor) hold() { m.holdUntil.Store(int64(m.now() + m.cfg.stallTimeout())) }
 
+// timeout returns the stall timeout, lengthened on slow disks so that entries that take their usual time are no stall.
+func (m *stallMonitor) timeout(a *assessment) time.Duration {
+	return max(m.cfg.stallTimeout(), raftstore.StallWrites*a.writeTime)
+}
+
 // moving reports whether a follower has received more of the log or of a snapshot within the given time.
 func (m *stallMonitor) moving(id raft.ServerID, within time.Duration) bool {
 	at := m.cluster.instance.Load().transport.Replication(id).Progress
@@ -139,8 +146,9 @@ type voterTally struct {
 	problems   []string // one line for each voter that has one
 }
 
-// tally examines the voters of a log that ends at last.
-func (m *stallMonitor) tally(a *assessment, voters members, last uint64) voterTally {
+// tally examines the voters of a log that ends at last. They are moving if they have received something within the
+// given time.
+func (m *stallMonitor) tally(a *assessment, voters members, last uint64, within time.Duration) voterTally {
 	term := a.reports[m.nodeID].Term
 	var t voterTally
 	for _, s := range voters {
@@ -155,7 +163,7 @@ func (m *stallMonitor) tally(a *assessment, voters members, last uint64) voterTa
 		f, _ := m.progress.follower(s.ID, term, last)
 		if id == m.nodeID || f.match >= last {
 			t.complete++
-		} else if m.moving(s.ID, m.cfg.stallTimeout()) {
+		} else if m.moving(s.ID, within) {
 			t.moving++
 		}
 		problem := disk.Problem
@@ -171,13 +179,14 @@ func (m *stallMonitor) tally(a *assessment, voters members, last uint64) voterTa
 
 // checkCommits updates AlarmCommitStalled, and resigns unless waiting is the better choice.
 func (m *stallMonitor) checkCommits(now time.Time, a *assessment, voters members) {
-	timeout := m.cfg.stallTimeout()
+	timeout := m.timeout(a)
 	last := m.cluster.raft().LastIndex()
 	waiting := a.leading && last > a.commit && a.commit == m.commit
 	stalledFor := m.stalled.observe(now, waiting)
 	m.commit = a.commit
+	m.checkSuccession(now, a, voters, stalledFor)
 
-	t := m.tally(a, voters, last)
+	t := m.tally(a, voters, last, timeout)
 	var text string
 	switch {
 	case a.leading && t.unwritable > (len(voters)-1)/2:
@@ -203,17 +212,51 @@ func (m *stallMonitor) checkCommits(now time.Time, a *assessment, voters members
 	if stalledFor < timeout || !electionHelps || m.resignedTerm.Load() == term {
 		return
 	}
+	m.resign(term, "entries are not committed", text)
+}
+
+// checkSuccession resigns before the stall timeout if this leader's disk or its links hold up writes, and another voter
+// would do better. stalledFor is how long the commit index has stood still.
+//
+// A leader that does not serve yet is left alone. It may still be connecting, and so would each of its successors.
+func (m *stallMonitor) checkSuccession(now time.Time, a *assessment, voters members, stalledFor time.Duration) {
+	term := m.cluster.leaderTerm.Load()
+	if !a.leading || term != a.reports[m.nodeID].Term || term == m.resignedTerm.Load() {
+		return
+	}
+	limit := m.cfg.successionTimeout()
+	waited := m.store.PendingWrite()
+	detail := fmt.Sprintf("a write to its disk has taken %v so far", waited.Round(time.Millisecond))
+	if took := m.store.SlowWrite(); took > 0 && waited < limit {
+		waited = limit
+		detail = fmt.Sprintf("its disk is slow: each write takes %v", took.Round(time.Millisecond))
+	}
+	if stalledFor > waited {
+		t := m.tally(a, voters, m.cluster.raft().LastIndex(), min(stalledFor, limit))
+		if t.moving+t.complete <= len(voters)/2 {
+			waited = stalledFor
+			detail = fmt.Sprintf("entries have not reached a majority for %v", waited.Round(time.Millisecond))
+		}
+	}
+	if successor := m.succession.find(now, waited, term); successor != "" {
+		m.resign(term, "another master can commit sooner", detail)
+		m.succession.appoint(successor, term)
+	}
+}
+
+// resign ends this node's lease and its requests for the rest of the term.
+func (m *stallMonitor) resign(term uint64, reason, detail string) {
 	m.hold()
 	m.resignedTerm.Store(term)
 	m.suspect = true
-	m.log.Warn("giving up leadership", "reason", "entries are not committed", "detail", text)
-	m.cluster.emit(EventStalled, m.cfg.Self, "gives up leadership: entries are not committed: "+text)
+	m.log.Warn("giving up leadership", "reason", reason, "detail", detail)
+	m.cluster.emit(EventStalled, m.cfg.Self, "gives up leadership: "+reason+": "+detail)
 }
 
 // checkFollowers updates the leader's alarms about followers that respond but do not count. If a follower lacks entries
 // for no known reason, the cause may be this leader's log or its replication, so it transfers leadership.
 func (m *stallMonitor) checkFollowers(now time.Time, a *assessment) {
-	timeout := m.cfg.stallTimeout()
+	timeout := m.timeout(a)
 	var stuck, partitions []string
 	members := m.cluster.members()
 	for _, s := range members.without(m.nodeID) {

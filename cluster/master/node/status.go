@@ -94,6 +94,10 @@ type Peer struct {
 	// PartitionedFrom is the address of a voter that this one cannot exchange entries with, although both are in sync.
 	// The voters for which both fields are empty all reach each other.
 	PartitionedFrom string
+	// SyncTime is how long a sync of the peer's disk takes, or 0 if unknown. SlowDisk is set if that is too long for
+	// a failover that depends on this peer to end in time.
+	SyncTime time.Duration
+	SlowDisk bool
 	// CannotJoin is set if the master at this address belongs to another cluster, or its release is too old.
 	CannotJoin error
 
@@ -146,7 +150,10 @@ func (n *Node) Status() Status {
 	st.Peers = n.peerStatus(progress, st.LastLogIndex)
 	st.Leader.NodeID, st.Leader.Address = n.Leader()
 	for i, p := range st.Peers {
-		st.Peers[i].Details = progress.reports[p.NodeID].Details
+		report := progress.reports[p.NodeID]
+		st.Peers[i].Details = report.Details
+		st.Peers[i].SyncTime = syncTime(report.WriteTime)
+		st.Peers[i].SlowDisk = report.WriteTime >= n.cfg.slowWrite()
 		if p.NodeID != "" && p.NodeID == st.Leader.NodeID {
 			st.Leader = p
 		}

@@ -265,8 +265,8 @@ func (w *watcher) serve(c *watchConn) {
 	n.log.Debug("incoming watch connection closed", "node_id", from.NodeID, "error", err)
 }
 
-// handleAccepted handles a message on a connection that this node accepted. Any peer may ask, but only the campaigns,
-// digests and probe queries of members count.
+// handleAccepted handles a message on a connection that this node accepted. Any peer may ask about the state of this
+// node, but everything else counts only if it comes from a member.
 func (w *watcher) handleAccepted(c *watchConn, m raftnet.WatchMessage) {
 	n := w.n
 	from := c.remote
@@ -283,6 +283,12 @@ func (w *watcher) handleAccepted(c *watchConn, m raftnet.WatchMessage) {
 		n.remoteProbes.serve(c, *m.ProbeQuery)
 	case m.Campaign != 0 && isMember:
 		n.failover.sawCampaign(m.Campaign)
+	case m.OfferQuery != 0 && isMember:
+		n.succession.receiveQuery(from.NodeID, m.OfferQuery)
+	case m.Offer != 0 && isMember:
+		n.succession.receiveOffer(from.NodeID, m.Offer)
+	case m.Resigned != 0 && isMember:
+		n.succession.receiveResignation(from.NodeID, m.Resigned)
 	case m.Digest != nil && isMember:
 		n.digests.receive(from.NodeID, *m.Digest)
 	}

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io/fs"
 	"os"
+	"slices"
 	"syscall"
 	"time"
 
@@ -14,11 +15,21 @@ import (
 )
 
 const (
-	// The disk counts as slow after at least slowWrites consecutive slow appends over at least slowPeriod.
+	// SyncsPerWrite is the number of syncs in one write: bbolt syncs the data and then the page that points to it.
+	SyncsPerWrite = 2
+	// StallWrites times the usual duration of a write is the least that counts as a stall. A commit takes two writes in
+	// a row, and each may have to wait for another.
+	StallWrites = 5
+)
+
+const (
+	// The disk counts as slow after at least slowWrites consecutive slow writes over at least slowPeriod.
 	slowWrites = 3
 	slowPeriod = 5 * time.Second
 	// largeAppendBytes is the size above which an append may take long without counting as slow.
 	largeAppendBytes = 1 << 20
+	// largeAppendTime is the time that an append is allowed for each largeAppendBytes.
+	largeAppendTime = 50 * time.Millisecond
 	// writeTestBytes is the size of the write that tests whether the disk has recovered: about one batch of entries.
 	writeTestBytes = 256 << 10
 	// writeTestAfter is the time without a write after which CheckDisk tries one.
@@ -30,15 +41,17 @@ const (
 
 // health is the observed state of the disk.
 type health struct {
-	writeErr    error     // the result of the last log write
-	checkErr    error     // the directory is gone or full; no write is attempted while this is set
-	appendStart time.Time // of the append in progress, if any
-	checkStart  time.Time // of the disk check in progress, if any
+	writeErr    error         // the result of the last log write
+	checkErr    error         // the directory is gone or full; no write is attempted while this is set
+	appendStart time.Time     // of the append in progress, if any
+	checkStart  time.Time     // of the disk check in progress, if any
+	allowance   time.Duration // for the size of the append in progress
 	lastWrite   time.Time
+	recent      [slowWrites]time.Duration // the durations of the last writes, the newest first
 	slow        slowRun
 }
 
-// slowRun is a sequence of consecutive slow appends.
+// slowRun is a sequence of consecutive slow writes.
 type slowRun struct {
 	count int
 	start time.Time
@@ -62,27 +75,48 @@ func (s *Store) timeAppend(entries []*raft.Log) (done func()) {
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	h.appendStart = start
+	h.allowance = time.Duration(bytes/largeAppendBytes) * largeAppendTime
 	return func() {
 		s.mu.Lock()
-		defer s.mu.Unlock()
 		h.appendStart = time.Time{}
-		if bytes > largeAppendBytes {
-			return
+		h.allowance = 0
+		succeeded := h.writeErr == nil
+		s.mu.Unlock()
+		if succeeded && bytes <= largeAppendBytes {
+			s.measureWrite(start, 1)
 		}
-		took := time.Since(start)
-		if took < s.opts.SlowAfter {
-			h.slow = slowRun{}
-			return
-		}
-		if h.slow.count == 0 {
-			h.slow.start = start
-		}
-		h.slow.count++
-		h.slow.last = took
 	}
 }
 
-// SlowWrite returns the duration of the last append if all appends of the last few seconds were slow, and otherwise 0.
+// measureWrite records the duration of a successful write. It replaces the given number of the earlier ones.
+func (s *Store) measureWrite(start time.Time, weight int) {
+	took := time.Since(start)
+	h := &s.health
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for range weight {
+		copy(h.recent[1:], h.recent[:])
+		h.recent[0] = took
+	}
+	if took < s.opts.SlowAfter {
+		h.slow = slowRun{}
+		return
+	}
+	if h.slow.count == 0 {
+		h.slow.start = start
+	}
+	h.slow.count++
+	h.slow.last = took
+}
+
+// WriteTime returns how long a small write takes: the shortest of the last few, so that a single stall does not count.
+// It is 0 until there have been that many.
+func (s *Store) WriteTime() time.Duration {
+	recent := s.healthState().recent
+	return slices.Min(recent[:])
+}
+
+// SlowWrite returns the duration of the last write if all writes of the last few seconds were slow, and otherwise 0.
 func (s *Store) SlowWrite() time.Duration {
 	if run := s.healthState().slow; run.count >= slowWrites && time.Since(run.start) >= slowPeriod {
 		return run.last
@@ -90,20 +124,22 @@ func (s *Store) SlowWrite() time.Duration {
 	return 0
 }
 
-// PendingWrite returns for how long the append or the disk check in progress has been running, or 0.
+// PendingWrite returns for how long the append or the disk check in progress has been running, or 0. It leaves out the
+// time that the size of a large append explains.
 func (s *Store) PendingWrite() (took time.Duration) {
 	h := s.healthState()
 	for _, start := range []time.Time{h.appendStart, h.checkStart} {
 		if !start.IsZero() {
-			took = max(took, time.Since(start))
+			took = max(took, time.Since(start)-h.allowance)
 		}
 	}
 	return took
 }
 
-// Hung returns an error that wraps ErrHung while PendingWrite exceeds Options.HangAfter. It does not access the disk.
+// Hung returns an error that wraps ErrHung while PendingWrite exceeds both Options.HangAfter and StallWrites times
+// WriteTime. It does not access the disk.
 func (s *Store) Hung() error {
-	if took := s.PendingWrite(); took > s.opts.HangAfter {
+	if took := s.PendingWrite(); took > max(s.opts.HangAfter, StallWrites*s.WriteTime()) {
 		return storageError("write", s.path(logFile), fmt.Errorf("%w for %v", ErrHung, took.Round(time.Second)))
 	}
 	return nil
@@ -123,13 +159,14 @@ func (s *Store) Health() error {
 	return s.RestartReason()
 }
 
-// CheckDisk checks that the data directory still exists and has free space. Unless a recent write went well, it also
+// CheckDisk checks that the data directory still exists and has free space. Unless a recent write succeeded, it also
 // tries a write. Call it periodically, from one goroutine: an idle node would otherwise notice neither a fault nor its
 // end.
-func (s *Store) CheckDisk() error { return s.checkDisk(writeTestAfter) }
+func (s *Store) CheckDisk() error { return s.checkDisk(writeTestAfter, 1) }
 
-// TestWrite is like CheckDisk, but always tries a write.
-func (s *Store) TestWrite() error { return s.checkDisk(0) }
+// TestWrite is like CheckDisk, but always tries a write. WriteTime is then the duration of that write, so that it shows
+// a disk that has only just become slow.
+func (s *Store) TestWrite() error { return s.checkDisk(0, slowWrites) }
 
 func (s *Store) setCheckStart(t time.Time) {
 	s.mu.Lock()
@@ -137,7 +174,7 @@ func (s *Store) setCheckStart(t time.Time) {
 	s.health.checkStart = t
 }
 
-func (s *Store) checkDisk(idle time.Duration) error {
+func (s *Store) checkDisk(idle time.Duration, weight int) error {
 	if err := s.Hung(); err != nil {
 		return s.recordWrite(err) // another write would block as well
 	}
@@ -146,7 +183,7 @@ func (s *Store) checkDisk(idle time.Duration) error {
 	err := s.checkDirectory()
 	s.mu.Lock()
 	s.health.checkErr = err
-	healthy := s.health.writeErr == nil && s.health.slow.count == 0
+	healthy := s.health.writeErr == nil
 	s.mu.Unlock()
 	if err != nil {
 		return s.recordWrite(err)
@@ -158,10 +195,8 @@ func (s *Store) checkDisk(idle time.Duration) error {
 	if err := s.writeLog(func() error { return s.writeTest(healthy) }); err != nil {
 		return err
 	}
-	if time.Since(start) < s.opts.SlowAfter {
-		s.mu.Lock()
-		s.health.slow = slowRun{}
-		s.mu.Unlock()
+	if healthy { // otherwise the test was several writes
+		s.measureWrite(start, weight)
 	}
 	return nil
 }

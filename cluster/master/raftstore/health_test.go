@@ -187,13 +187,51 @@ func testSlowDisk(t *testing.T) {
 	check("one slow append", storeOne(s, 1), 0)
 	check("two slow appends", storeOne(s, 2), 0)
 	check("three slow appends", storeOne(s, 3), slow)
+	time.Sleep(writeTestAfter)
 	check("slow disk check", s.CheckDisk(), slow)
 	delay = 0
+	time.Sleep(writeTestAfter)
 	check("fast disk check", s.CheckDisk(), 0)
 	delay = slow
 	for i := uint64(4); i < 9; i++ {
 		check("large append", s.Logs().StoreLog(&raft.Log{Index: i, Term: 1, Data: make([]byte, largeAppendBytes)}), 0)
 	}
+}
+
+// A disk that is always slow must not count as hanging, or no master with such a disk could lead.
+func TestHangLimitFollowsWriteTime(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const slow = 2 * defaultHangAfter
+		delay := slow
+		s := openWith(t, Options{Dir: t.TempDir(), BeforeSync: func() { time.Sleep(delay) }})
+		check := func(when string, err error, want time.Duration) {
+			t.Helper()
+			if got := s.WriteTime(); err != nil || got != want {
+				t.Errorf("%s: WriteTime() = %v, want %v (%v)", when, got, want, err)
+			}
+		}
+		check("one stall", storeOne(s, 1), 0)
+		check("a term", s.Stable().SetUint64([]byte(KeyCurrentTerm), 2), 0)
+		check("three slow writes", storeOne(s, 2), slow)
+
+		delay = time.Hour
+		outcome := make(chan error)
+		go func() { outcome <- storeOne(s, 3) }()
+		time.Sleep(2 * slow)
+		if err := s.Hung(); err != nil {
+			t.Errorf("Hung() = %v after twice the usual time", err)
+		}
+		time.Sleep(StallWrites * slow)
+		if err := s.Hung(); !errors.Is(err, ErrHung) {
+			t.Errorf("Hung() = %v, want ErrHung", err)
+		}
+		check("a hang", <-outcome, slow)
+
+		delay = 0
+		check("one fast write", storeOne(s, 4), 0)
+		delay = time.Second
+		check("a test on request", s.TestWrite(), time.Second)
+	})
 }
 
 func TestCheckDiskDetectsLowFreeSpace(t *testing.T) {

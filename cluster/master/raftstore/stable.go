@@ -5,6 +5,7 @@ import (
 	"encoding/binary"
 	"errors"
 	"sync"
+	"time"
 
 	"go.etcd.io/bbolt"
 )
@@ -79,6 +80,15 @@ func (s *stableStore) update(change func(*bbolt.Bucket) error) error {
 
 // Set implements raft.StableStore.
 func (s *stableStore) Set(key, value []byte) error {
+	start := time.Now()
+	if err := s.set(key, value); err != nil {
+		return err
+	}
+	s.store.measureWrite(start, 1)
+	return nil
+}
+
+func (s *stableStore) set(key, value []byte) error {
 	err := storageError("write", s.db.Path(), s.store.checkStableWritable())
 	s.mu.Lock()
 	defer s.mu.Unlock()

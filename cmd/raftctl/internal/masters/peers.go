@@ -81,6 +81,8 @@ func peerProblem(p adminapi.Peer) string {
 		return p.Problem
 	case p.OutOfSync != "":
 		return p.OutOfSync
+	case p.SlowDisk:
+		return fmt.Sprintf("takes %d ms per disk sync", p.SyncMillis)
 	case p.PartitionedFrom != "":
 		return "no link to " + p.PartitionedFrom
 	}
