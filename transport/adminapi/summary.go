@@ -56,7 +56,7 @@ func Summarize(st Status) Summary {
 		if q.Tolerance > 0 {
 			s.Verdict = "Degraded"
 		} else if len(down) == 0 && slowestVoter(q).SlowDisk {
-			s.Text += "; a failure may stop scheduling for more than 10 s"
+			s.Text += "; that is too slow for a timely failover"
 		} else {
 			s.Text += "; one more failure stops scheduling"
 		}

@@ -54,7 +54,7 @@ func TestSummarize(t *testing.T) {
 			st.Quorum.Peers[2].SyncMillis = 500
 			st.Quorum.Peers[2].SlowDisk = true
 			st.Quorum.Tolerance = 0
-		}, LevelWarn, "At risk: c takes 500 ms per disk sync; a failure may stop scheduling for more than 10 s", "disks"},
+		}, LevelWarn, "At risk: c takes 500 ms per disk sync; that is too slow for a timely failover", "disks"},
 		{"election", 3, lose(0), LevelBad, stopped, "wait for the election"},
 		{"no majority", 3, lose(0, 2), LevelBad, stopped, "start or reconnect 1 of a, c"},
 		{"awaiting restore", 3, alarm(AlarmAwaitingRestore), LevelBad, stopped, "text of awaiting_restore"},

@@ -205,9 +205,13 @@ func (c *Config) stallTimeout() time.Duration {
 // successionTimeout takes the place of stallTimeout if another voter would do better than the leader.
 func (c *Config) successionTimeout() time.Duration { return max(c.FailoverTimeout*3/2, minStall/4) }
 
-// slowWrite is the time after which a write to the disk counts as slow. From a leader's failure to the next commit it
-// takes about twelve writes in a row, so at the default of 500 ms that still ends within 10 s.
+// slowWrite is the time after which a write to the disk counts as slow.
 func (c *Config) slowWrite() time.Duration { return c.stallTimeout() / 6 }
+
+// quickWrite is the time below which a disk is fit for a failover, which takes about twelve writes in a row. At the
+// default of 250 ms, that leaves room for a split vote within the promised 10 s. The distance from slowWrite keeps
+// leadership from moving between disks that are about equal.
+func (c *Config) quickWrite() time.Duration { return c.slowWrite() / 2 }
 
 func (c *Config) storeOptions(onHealthChange func()) raftstore.Options {
 	return raftstore.Options{

@@ -358,6 +358,9 @@ func (n *Node) Check(ctx context.Context) {
 		}
 	}
 	n.disk.testWrite(ctx)
+	if n.store.WriteTime() >= n.cfg.quickWrite() {
+		n.disk.testWrite(ctx) // one stall does not make a slow disk
+	}
 	for !n.progress.settled() {
 		if !wait.Sleep(ctx, checkInterval) {
 			return

@@ -153,7 +153,7 @@ func (n *Node) Status() Status {
 		report := progress.reports[p.NodeID]
 		st.Peers[i].Details = report.Details
 		st.Peers[i].SyncTime = syncTime(report.WriteTime)
-		st.Peers[i].SlowDisk = report.WriteTime >= n.cfg.slowWrite()
+		st.Peers[i].SlowDisk = report.WriteTime >= n.cfg.quickWrite()
 		if p.NodeID != "" && p.NodeID == st.Leader.NodeID {
 			st.Leader = p
 		}

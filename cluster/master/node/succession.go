@@ -98,7 +98,7 @@ func (s *succession) receiveOffer(from string, seq uint64) {
 // receiveQuery makes an offer to the leader if this node could replace it. It does not block.
 func (s *succession) receiveQuery(from string, seq uint64) {
 	// A disk that is known to be slow is spared the test, which would delay its next append.
-	quick := s.cfg.slowWrite() / 2
+	quick := s.cfg.quickWrite()
 	if s.store.WriteTime() >= quick || !s.couldReplace(from) || s.testing.Swap(true) {
 		return
 	}
