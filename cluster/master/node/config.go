@@ -202,8 +202,9 @@ func (c *Config) stallTimeout() time.Duration {
 	return max(6*c.FailoverTimeout, minStall)
 }
 
-// successionTimeout takes the place of stallTimeout if another voter would do better than the leader.
-func (c *Config) successionTimeout() time.Duration { return max(c.FailoverTimeout*3/2, minStall/4) }
+// successionTimeout takes the place of stallTimeout if another voter would do better than the leader. It is a little
+// above the failover timeout, after which a silent leader is replaced, so that both faults cost about the same.
+func (c *Config) successionTimeout() time.Duration { return max(c.FailoverTimeout*6/5, minStall/5) }
 
 // slowWrite is the time after which a write to the disk counts as slow.
 func (c *Config) slowWrite() time.Duration { return c.stallTimeout() / 6 }
