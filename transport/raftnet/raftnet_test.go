@@ -375,10 +375,11 @@ func TestRequestVoteWaitsForSlowVoter(t *testing.T) {
 		return &raft.RequestVoteResponse{Granted: true}
 	})
 	var resp raft.RequestVoteResponse
-	if err := a.trans.RequestVote("b", raft.ServerAddress(b.addr), &raft.RequestVoteRequest{Term: 6}, &resp); err == nil {
+	err := a.trans.RequestVote("b", raft.ServerAddress(b.addr), &raft.RequestVoteRequest{Term: 6}, &resp)
+	if err == nil {
 		t.Error("the request of an election that is over did not time out")
 	}
-	err := a.trans.RequestVote("b", raft.ServerAddress(b.addr), &raft.RequestVoteRequest{Term: 7}, &resp)
+	err = a.trans.RequestVote("b", raft.ServerAddress(b.addr), &raft.RequestVoteRequest{Term: 7}, &resp)
 	if err != nil || !resp.Granted {
 		t.Errorf("RequestVote() = %v, granted: %t", err, resp.Granted)
 	}

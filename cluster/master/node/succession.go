@@ -52,7 +52,10 @@ func (s *succession) find(now time.Time, waited time.Duration, term uint64) stri
 		return ""
 	}
 	// After a pause of this process, the wait seems long at once. The write then gets some more time.
-	if waited < limit || age < limit/3 {
+	if left := max(limit-waited, limit/3-age); left > 0 {
+		if left < assessInterval {
+			time.AfterFunc(left, func() { signal(s.progress.changed) }) // writes must not wait for the next tick
+		}
 		return ""
 	}
 	var offered int

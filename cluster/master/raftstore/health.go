@@ -188,7 +188,10 @@ func (s *Store) checkDisk(idle time.Duration, weight int) error {
 	if err != nil {
 		return s.recordWrite(err)
 	}
-	if healthy && time.Since(s.healthState().lastWrite) < idle {
+	// An append that is under way tests the disk as well, and a slow one must not be delayed further.
+	h := s.healthState()
+	busy := idle > 0 && !h.appendStart.IsZero()
+	if healthy && (busy || time.Since(h.lastWrite) < idle) {
 		return nil
 	}
 	start := time.Now()
