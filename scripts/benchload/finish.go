@@ -72,17 +72,16 @@ func finishRate(ctx context.Context, o options, workers int) (*load.Result, erro
 
 // awaitReleases waits until the leader has read the release of every worker, which is the last cost of their start.
 func awaitReleases(ctx context.Context, leader *realspark.Master) error {
-	for began := time.Now(); time.Since(began) < restartTime; {
-		workers, err := leader.Workers()
-		if err != nil {
-			return err
-		}
-		if !slices.ContainsFunc(workers, func(w adminapi.Worker) bool { return w.SparkVersion == "" }) {
+	for began := time.Now(); ; {
+		workers, err := leader.Workers() // On a busy machine, so long a list can time out.
+		if err == nil && !slices.ContainsFunc(workers, func(w adminapi.Worker) bool { return w.SparkVersion == "" }) {
 			return nil
+		}
+		if time.Since(began) > restartTime {
+			return errors.Join(errors.New("the releases of some workers stayed unknown"), err)
 		}
 		if !wait.Sleep(ctx, time.Second) {
 			return ctx.Err()
 		}
 	}
-	return errors.New("the releases of some workers stayed unknown")
 }
