@@ -36,11 +36,16 @@ func TestChaos(t *testing.T) {
 				faults: cmp.Or(*faults, defaults.faults), reversed: masters == 5,
 				kinds: strings.FieldsFunc(*kinds, func(r rune) bool { return r == ',' }),
 			}
+			p.conditions = forced
+			if forced == nil {
+				p.conditions = drawConditions(rand.New(rand.NewPCG(p.seed, uint64(masters))))
+			}
+			t.Logf("seed %d, conditions of the phases: %v", p.seed, p.conditions)
 			t.Logf("repeat with: go test ./cluster/testing/chaos -v -timeout 0 -run %s -seed %d -duration %v -faults %d",
 				t.Name(), p.seed, p.duration, p.faults)
 			r := newRunner(t, p)
 			if v := r.run(); v != nil {
-				t.Errorf("violation of %s: %v", v.promise, v.err)
+				t.Errorf("with %v: %v", r.conditions, v)
 			} else if *timeline {
 				t.Logf("timeline:\n%s", strings.Join(r.timeline, "\n"))
 			}

@@ -12,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"raftmaster/cluster/client/submit"
 	"raftmaster/cluster/testing/netns"
 	"raftmaster/cluster/testing/realspark"
 	"raftmaster/transport/adminapi"
@@ -57,6 +58,8 @@ type Cluster struct {
 	network *netns.Network // nil on loopback
 	api     *adminapi.Client
 	jar     string
+	// operator submits outside the load's history.
+	operator submit.Client
 
 	conditions      conditions
 	firstNameServer *nameServer // nil unless the masters are listed by name
@@ -74,7 +77,9 @@ func NewCluster(t testing.TB, opts Options) *Cluster {
 		// A driver must stay known, and a worker must outlast every fault even on an overloaded machine.
 		Conf: map[string]string{"spark.deploy.retainedDrivers": "1000000", keyWorkerTimeout: "1800"},
 	}
+	workerConf := map[string]string{"spark.worker.maxRegistrationRetries": "1000", keyWorkerTimeout: shortWorkerTimeout}
 	if opts.defaultTimeouts {
+		delete(workerConf, keyWorkerTimeout)
 		delete(cluster.Conf, keyWorkerTimeout)
 	}
 	if opts.capabilities&(canFilter|canThrottle|canDelayPackets) != 0 {
@@ -105,11 +110,23 @@ func NewCluster(t testing.TB, opts Options) *Cluster {
 			t.Cleanup(func() { c.unmount(m) })
 		}
 	}
+	c.startOperator()
 	c.StartMasters()
 	c.StartWorkers(2, realspark.WorkerOptions{
-		Cores: workerCores, Memory: "1000g", Conf: map[string]string{"spark.worker.maxRegistrationRetries": "1000"},
+		Cores: workerCores, Memory: "1000g", Conf: workerConf,
 	})
 	return c
+}
+
+func (c *Cluster) startOperator() {
+	var addresses []string
+	for _, m := range c.Masters() {
+		addresses = append(addresses, m.RESTAddress())
+	}
+	var err error
+	c.operator, err = submit.NewREST(clientConfig(addresses...))
+	c.must(err)
+	c.t.Cleanup(c.operator.Close)
 }
 
 func (c *Cluster) startNetwork() {

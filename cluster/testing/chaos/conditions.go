@@ -86,6 +86,15 @@ func (c conditions) promised() bool {
 	return c.sync <= promisedSync && c.roundTrip <= promisedRoundTrip
 }
 
+// healthy reports whether "raftctl health" must exit 0 once all faults are healed.
+func (c conditions) healthy() bool { return c.promised() && c.dns != dnsDead }
+
+func (c conditions) withoutDelays() conditions {
+	c.sync = 0
+	c.roundTrip = 0
+	return c
+}
+
 // possibleWith returns the part of the conditions that a machine can provide.
 func (c conditions) possibleWith(available capabilities) conditions {
 	if !available.has(canDelaySyncs) {

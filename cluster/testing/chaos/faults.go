@@ -30,6 +30,7 @@ const (
 	// transferBytes is how much of a snapshot has arrived when its transfer is interrupted.
 	transferBytes = 500 << 10
 	drillID       = "chaos"
+	crawlingSync  = 1200 * time.Millisecond
 )
 
 type masters = []*realspark.Master
@@ -50,6 +51,8 @@ type faultKind struct {
 	needs capabilities
 	// opens restricts the kind to the start of an episode, because it needs a working cluster. It is healed last.
 	opens bool
+	// needsSpeed restricts the kind to the promised conditions, because it consists of steps that have time limits.
+	needsSpeed bool
 	// inject returns nil if the fault is not possible at the moment.
 	inject func(*runner) *fault
 }
@@ -72,16 +75,16 @@ var faultKinds = []faultKind{
 	{name: "size-dependent partition", needs: canFilter, inject: func(r *runner) *fault {
 		return r.partition(r.sides(), ruleDropLarge, ruleDropLarge)
 	}},
-	{name: "partition from the workers", needs: canFilter, inject: (*runner).cutWorkers},
+	{name: "partition from the workers", needs: canFilter, inject: func(r *runner) *fault {
+		return r.cutWorkers(r.target())
+	}},
 	{name: "slow link", needs: canThrottle, inject: func(r *runner) *fault { return r.throttle(r.target()) }},
 	{name: "full disk", inject: func(r *runner) *fault { return r.fullDisk(r.target()) }},
-	{name: "slow disk", inject: func(r *runner) *fault {
-		return r.drill(r.target(), adminapi.DrillSlowDisk, adminapi.DrillFaultRequest{DelayMillis: pick[int64](r, 50, 700)})
-	}},
-	{name: "membership change", opens: true, inject: (*runner).replaceMember},
-	{name: "backlog of large entries", opens: true, inject: (*runner).backlog},
-	{name: "snapshot in transfer", opens: true, inject: (*runner).snapshotTransfer},
-	{name: "mixed timeouts", opens: true, inject: (*runner).mixedTimeouts},
+	{name: "slow disk", inject: (*runner).slowDisk},
+	{name: "membership change", opens: true, needsSpeed: true, inject: (*runner).replaceMember},
+	{name: "backlog of large entries", opens: true, needsSpeed: true, inject: (*runner).backlog},
+	{name: "snapshot in transfer", opens: true, needsSpeed: true, inject: (*runner).snapshotTransfer},
+	{name: "mixed timeouts", opens: true, needsSpeed: true, inject: (*runner).mixedTimeouts},
 }
 
 func pick[T any](r *runner, choices ...T) T { return choices[r.rng.IntN(len(choices))] }
@@ -204,16 +207,6 @@ func (r *runner) dropPartition() *fault {
 	return r.partition(r.sides(), ruleDrop, ruleDrop)
 }
 
-// cutWorkers hides the workers' receipts and reports from a master, while its launches still arrive.
-func (r *runner) cutWorkers() *fault {
-	m := r.target()
-	var sources []string
-	for _, w := range r.Workers() {
-		sources = append(sources, w.Host)
-	}
-	return &fault{name: "drop packets from the workers to " + m.Name(), heal: r.filter(m, sources, ruleDrop)}
-}
-
 // throttle slows a master's link. Queueing can then delay heartbeats, so a majority must not depend on this master.
 func (r *runner) throttle(m *realspark.Master) *fault {
 	r.must(r.network.Throttle(m.Index(), slowLinkMbits))
@@ -232,6 +225,14 @@ func (r *runner) fullDisk(m *realspark.Master) *fault {
 	return &fault{name: "full disk of " + m.Name(), down: masters{m}, heal: func() {
 		r.must(resizeDisk(m.DataDir(), diskBytes))
 	}}
+}
+
+func (r *runner) slowDisk() *fault {
+	m := r.target()
+	if r.rng.IntN(2) == 0 && r.opts.capabilities.has(canDelaySyncs) {
+		return r.slowSyncs(m, pick(r, crawlingSync, forever))
+	}
+	return r.drill(m, adminapi.DrillSlowDisk, adminapi.DrillFaultRequest{DelayMillis: pick[int64](r, 50, 700)})
 }
 
 // slowSyncs makes every sync of one master take the given time.
@@ -322,9 +323,13 @@ func member(status adminapi.Status, m *realspark.Master) adminapi.Peer {
 // link.
 func (r *runner) fallBehind(m *realspark.Master, done func() error) (slowLink *fault) {
 	killed := r.begin(r.kill(m))
+	// With slow disks or links, the writes would take a minute.
+	conditions := r.conditions
+	r.impose(conditions.withoutDelays())
 	r.load.hurry.Store(true)
 	r.await(promiseLiveness, "writes while "+m.Name()+" is down", settleLimit, done)
 	r.load.hurry.Store(false)
+	r.impose(conditions)
 	slowLink = &fault{name: "catch-up of " + m.Name(), down: masters{m}, heal: func() {}}
 	if r.opts.capabilities.has(canThrottle) {
 		slowLink = r.throttle(m)
@@ -406,11 +411,23 @@ func (r *runner) cutOff(m *realspark.Master, rule string) *fault {
 // mixedTimeouts cuts off a leader whose failover timeout is four times that of the others, as during a rolling change.
 func (r *runner) mixedTimeouts() *fault {
 	m := r.follower()
-	restart := func(args ...string) {
-		m.Args = args
-		r.end(r.begin(r.kill(m)))
+	m.Args = []string{"--failover-timeout", "2s"}
+	r.restart(m)
+	r.makeLeader(m)
+	f := r.cutOff(m, pick(r, ruleDrop, ruleReset))
+	reconnect := f.heal
+	f.name += " with a timeout of 2s"
+	f.heal = func() {
+		reconnect()
+		m.Args = nil
+		r.restart(m)
 	}
-	restart("--failover-timeout", "2s")
+	return f
+}
+
+func (r *runner) restart(m *realspark.Master) { r.end(r.begin(r.kill(m))) }
+
+func (r *runner) makeLeader(m *realspark.Master) {
 	r.await(promiseLiveness, "transfer of leadership to "+m.Name(), settleLimit, func() error {
 		leader, _, err := r.leader()
 		if err != nil || leader == m {
@@ -419,11 +436,6 @@ func (r *runner) mixedTimeouts() *fault {
 		return errors.Join(fmt.Errorf("%s leads", leader.Name()),
 			r.post(leader, "/v1/transfer-leadership", adminapi.TransferRequest{To: m.ListedAddress()}))
 	})
-	f := r.cutOff(m, pick(r, ruleDrop, ruleReset))
-	reconnect := f.heal
-	f.name = f.name + " with a timeout of 2s"
-	f.heal = func() { reconnect(); restart() }
-	return f
 }
 
 func isDown(active []*fault, m *realspark.Master) bool {

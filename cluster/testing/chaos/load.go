@@ -85,9 +85,9 @@ func (c *Cluster) startClients(seed uint64, run func(*client, context.Context)) 
 }
 
 // clientConfig has the shortest LeaderTimeout, which disables retries, so one call is one operation.
-func clientConfig(master string) submit.Config {
+func clientConfig(masters ...string) submit.Config {
 	return submit.Config{
-		Masters: []string{master}, SparkVersion: sparkRelease, AskTimeout: askTimeout, LeaderTimeout: time.Nanosecond,
+		Masters: masters, SparkVersion: sparkRelease, AskTimeout: askTimeout, LeaderTimeout: time.Nanosecond,
 	}
 }
 
@@ -216,8 +216,18 @@ func (c *client) submit(j job) {
 	for i := range padding {
 		padding[i] = byte('a' + c.rng.IntN(26))
 	}
+	request := c.request(j, string(padding))
+	op := operation{kind: opSubmit, client: c.id, job: j, period: period{from: time.Now()}}
+	result, err := c.gateway.Submit(context.Background(), request)
+	_, op.unknown = errors.AsType[*submit.UnknownError](err)
+	op.ok = err == nil
+	op.driver = result.ID
+	c.record(op)
+}
+
+func (l *Load) request(j job, argument string) submit.Job {
 	request := submit.Job{
-		Resource: c.jar, MainClass: j.name, Args: []string{string(padding)}, Supervise: j.supervise,
+		Resource: l.jar, MainClass: j.name, Args: []string{argument}, Supervise: j.supervise,
 		Environment: map[string]string{
 			"JOB_NAME": j.name, "JOB_SECONDS": fmt.Sprint(j.duration.Seconds()), "JOB_STATUS": strconv.Itoa(j.exitStatus),
 		},
@@ -225,12 +235,7 @@ func (c *client) submit(j job) {
 	if j.unplaceable {
 		request.Cores = workerCores + 1
 	}
-	op := operation{kind: opSubmit, client: c.id, job: j, period: period{from: time.Now()}}
-	result, err := c.gateway.Submit(context.Background(), request)
-	_, op.unknown = errors.AsType[*submit.UnknownError](err)
-	op.ok = err == nil
-	op.driver = result.ID
-	c.record(op)
+	return request
 }
 
 // record adds an operation that has just ended to the history.

@@ -17,10 +17,8 @@ import (
 )
 
 const (
-	// writeLimit is the time in which a majority must acknowledge a submission.
+	// writeLimit is the time in which a majority must acknowledge a submission, in the promised conditions.
 	writeLimit = 10 * time.Second
-	// honestWriteLimit replaces it after a master of a healthy cluster was stopped: an election must suffice.
-	honestWriteLimit = 5 * time.Second
 	// detectionTime is how long "raftctl health" may take to notice a fault.
 	detectionTime = 3 * time.Second
 	// settleLimit bounds the steps for which no time is promised, such as catching up.
@@ -40,6 +38,7 @@ const (
 	promiseConsistency promise = "consistency"
 	promiseHonesty     promise = "honesty"
 	promiseAtMostOnce  promise = "at most once"
+	promiseWork        promise = "survival of work"
 )
 
 // violation is a broken promise. The runner panics with it, and run recovers it.
@@ -57,6 +56,8 @@ type plan struct {
 	seed     uint64
 	duration time.Duration
 	faults   int
+	// conditions are those of the phases, in order and repeated as needed. The default is one phase without any.
+	conditions []conditions
 	// kinds restricts the faults to those with these names, unless it is empty.
 	kinds []string
 	// reversed takes the kinds in the opposite order, so that two short runs with one seed cover all of them.
@@ -78,6 +79,9 @@ type runner struct {
 
 	timeline      []string
 	counts        map[string]int // of faults, by kind
+	began         time.Time
+	phases        []phaseResult // that have ended
+	episodes      int
 	faults        int
 	honestyChecks int
 	// majoritySince is when the masters last regained a majority; it is zero while there is none.
@@ -87,6 +91,14 @@ type runner struct {
 
 // newRunner starts the cluster and the load of a plan.
 func newRunner(t testing.TB, p plan) *runner {
+	p.conditions = slices.Clone(p.conditions)
+	if len(p.conditions) == 0 {
+		p.conditions = []conditions{{}}
+	}
+	for i, c := range p.conditions {
+		p.conditions[i] = c.possibleWith(p.capabilities)
+	}
+	p.byName = slices.ContainsFunc(p.conditions, func(c conditions) bool { return c.dns != dnsUnused })
 	r := &runner{Cluster: NewCluster(t, p.Options), plan: p, counts: map[string]int{}}
 	for _, kind := range faultKinds {
 		if p.capabilities.has(kind.needs) && (len(p.kinds) == 0 || slices.Contains(p.kinds, kind.name)) {
@@ -115,33 +127,44 @@ func (r *runner) run() (found *violation) {
 	r.load.ballast.Store(ballastJobs)
 	r.load.largeJobs.Store(ballastJobs)
 	r.await(promiseLiveness, "first submissions", settleLimit, r.largeJobsDone)
-	began := time.Now()
-	r.majoritySince = began
-	for n := 0; time.Since(began) < r.plan.duration || r.faults < r.plan.faults || 2*n < len(r.kinds); n++ {
-		r.rng = rand.New(rand.NewPCG(r.plan.seed, uint64(n)))
-		r.episode(r.nextKind())
-		r.require(promiseAtMostOnce, checkStarts(r.starts(), nil))
+	r.began = time.Now()
+	r.majoritySince = r.began
+	for n := 0; !r.complete(); n++ {
+		r.phase(r.plan.conditions[n%len(r.plan.conditions)])
 	}
-	r.requireCatchUp(r.Masters()...)
-	r.await(promiseLiveness, `"raftctl health" to exit 0`, settleLimit, r.checkHonesty)
-	r.requireWrite(promiseLiveness, writeLimit)
+	if !r.conditions.healthy() {
+		r.impose(conditions{})
+		r.await(promiseLiveness, `"raftctl health" to exit 0`, settleLimit, r.hasTolerance)
+	}
+	r.requireLiveness()
 	ended := time.Now()
 	r.checkHistory()
-	r.t.Log(r.summary(period{began, ended}))
+	r.t.Log(r.summary(period{r.began, ended}))
 	return nil
 }
 
-// nextKind returns every kind once, in random order, before it repeats one.
+func (r *runner) complete() bool {
+	return time.Since(r.began) >= r.plan.duration && r.faults >= r.plan.faults && 2*r.episodes >= len(r.kinds)
+}
+
+func (r *runner) reseed() { r.rng = rand.New(rand.NewPCG(r.plan.seed, uint64(r.episodes))) }
+
+// nextKind returns every kind that suits the conditions once, in random order, before it repeats one.
 func (r *runner) nextKind() faultKind {
-	if len(r.deck) == 0 {
-		r.deck = slices.Clone(r.kinds)
-		r.rng.Shuffle(len(r.deck), func(i, j int) { r.deck[i], r.deck[j] = r.deck[j], r.deck[i] })
+	suits := func(kind faultKind) bool { return r.conditions.promised() || !kind.needsSpeed }
+	if !slices.ContainsFunc(r.deck, suits) {
+		fresh := shuffled(r.rng, slices.Clone(r.kinds)...)
 		if r.plan.reversed {
-			slices.Reverse(r.deck)
+			slices.Reverse(fresh)
 		}
+		r.deck = append(r.deck, fresh...)
 	}
-	kind := r.deck[0]
-	r.deck = r.deck[1:]
+	i := slices.IndexFunc(r.deck, suits)
+	if i < 0 {
+		r.t.Fatalf("none of the faults %q is possible with %v; choose others with -conditions", r.plan.kinds, r.conditions)
+	}
+	kind := r.deck[i]
+	r.deck = slices.Delete(r.deck, i, i+1)
 	return kind
 }
 
@@ -168,7 +191,7 @@ func (r *runner) episode(first faultKind) {
 	r.hold()
 	if healthDuring && len(r.ranked()) > 0 {
 		time.Sleep(detectionTime)
-		r.tryHonesty(0)
+		r.tryHonesty(0, r.anyMaster)
 	}
 	for len(r.active) > 0 {
 		next := len(r.active) - 1
@@ -177,7 +200,7 @@ func (r *runner) episode(first faultKind) {
 		}
 		r.end(r.active[next])
 		if afterwards == 0 && len(r.active) == 0 {
-			r.tryHonesty(detectionTime) // at the first moment at which a rolling restart would continue
+			r.tryHonesty(detectionTime, r.anyMaster) // at the first moment at which a rolling restart would continue
 		}
 		r.requireLiveness()
 	}
@@ -280,7 +303,7 @@ func (r *runner) requireRunning() {
 
 func (r *runner) requireLiveness() {
 	if !r.majoritySince.IsZero() {
-		r.requireWrite(promiseLiveness, writeLimit)
+		r.requireWrite(promiseLiveness, r.limits().write)
 	}
 }
 
@@ -299,7 +322,7 @@ func (r *runner) requireWrite(p promise, limit time.Duration) {
 // state whenever they are at the same entry.
 func (r *runner) requireCatchUp(list ...*realspark.Master) {
 	var leader adminapi.Status
-	r.await(promiseLiveness, "a leader", writeLimit, func() (err error) {
+	r.await(promiseLiveness, "a leader", r.limits().write, func() (err error) {
 		_, leader, err = r.leader()
 		return err
 	})
@@ -323,9 +346,9 @@ func (r *runner) requireCatchUp(list ...*realspark.Master) {
 }
 
 // tryHonesty runs checkHonesty for at most the given time, and at least once.
-func (r *runner) tryHonesty(limit time.Duration) {
+func (r *runner) tryHonesty(limit time.Duration, victim func() *realspark.Master) {
 	for began := time.Now(); ; time.Sleep(5 * pollInterval) {
-		err := r.checkHonesty()
+		err := r.checkHonesty(victim)
 		if err == nil {
 			return
 		}
@@ -336,6 +359,8 @@ func (r *runner) tryHonesty(limit time.Duration) {
 	}
 }
 
+func (r *runner) anyMaster() *realspark.Master { return pick(r, r.ranked()...) }
+
 func (r *runner) hasTolerance() error {
 	if tolerance, healthy := r.Health(); !healthy || tolerance < 1 {
 		return errors.New(`"raftctl health" reports no tolerance`)
@@ -343,16 +368,15 @@ func (r *runner) hasTolerance() error {
 	return nil
 }
 
-// checkHonesty stops a random master and requires a write, if "raftctl health" permits that. Otherwise it returns an
-// error.
-func (r *runner) checkHonesty() error {
+// checkHonesty stops a master and requires a write, if "raftctl health" permits that. Otherwise it returns an error.
+func (r *runner) checkHonesty(victim func() *realspark.Master) error {
 	if err := r.hasTolerance(); err != nil {
 		return err
 	}
 	r.logf(`"raftctl health" reports a tolerance`)
-	m := pick(r, r.ranked()...)
+	m := victim()
 	f := r.begin(pick(r, r.terminate, func(m *realspark.Master) *fault { return r.kill(m) })(m))
-	r.requireWrite(promiseHonesty, honestWriteLimit)
+	r.requireWrite(promiseHonesty, r.limits().honestWrite)
 	r.end(f)
 	r.honestyChecks++
 	return nil
@@ -391,20 +415,35 @@ func (r *runner) checkHistory() {
 }
 
 func (r *runner) summary(whole period) string {
-	var longest time.Duration
-	for _, p := range append(r.majorities, period{r.majoritySince, whole.to}) {
-		longest = max(longest, r.load.LongestPause(p.from, p.to))
-	}
 	var b strings.Builder
 	fmt.Fprintf(&b, "chaos: %d masters, seed %d: %d faults in %v, longest time without a write %v (%v including "+
 		"times without a majority)\n", r.plan.Masters, r.plan.seed, r.faults, whole.to.Sub(whole.from).Round(time.Second),
-		longest.Round(time.Millisecond), r.load.LongestPause(whole.from, whole.to).Round(time.Millisecond))
+		r.longestPause(whole), r.load.LongestPause(whole.from, whole.to).Round(time.Millisecond))
 	fmt.Fprintf(&b, "%d operations, %d acknowledged submissions, %d drivers started, %d checks of honesty",
 		len(r.load.history), len(r.load.writes), len(r.starts()), r.honestyChecks)
+	for _, p := range r.phases {
+		fmt.Fprintf(&b, "\n%5d faults with %v in %v: %d checks of honesty, longest time without a write %v",
+			p.faults, p.conditions, p.to.Sub(p.from).Round(time.Second), p.honestyChecks, r.longestPause(p.period))
+	}
 	for _, name := range slices.Sorted(maps.Keys(r.counts)) {
 		fmt.Fprintf(&b, "\n%5d %s", r.counts[name], name)
 	}
 	return b.String()
+}
+
+// longestPause returns the longest time within a window in which there was a majority, but no write.
+func (r *runner) longestPause(window period) time.Duration {
+	var longest time.Duration
+	for _, p := range append(r.majorities, period{r.majoritySince, window.to}) {
+		if p.from.Before(window.from) {
+			p.from = window.from
+		}
+		if p.to.After(window.to) {
+			p.to = window.to
+		}
+		longest = max(longest, r.load.LongestPause(p.from, p.to))
+	}
+	return longest.Round(time.Millisecond)
 }
 
 // explainFailure prints the end of the timeline if the test has failed, and saves it and the history with the logs.

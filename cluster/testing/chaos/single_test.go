@@ -23,8 +23,7 @@ const (
 	// singleGiveUp ends the wait for a write.
 	singleGiveUp = 30 * time.Second
 
-	stallTime    = 2500 * time.Millisecond
-	crawlingSync = 1200 * time.Millisecond
+	stallTime = 2500 * time.Millisecond
 )
 
 // singleFault is a row of the table.
