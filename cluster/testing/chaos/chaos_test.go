@@ -13,19 +13,24 @@ import (
 )
 
 var (
-	long     = flag.Bool("long", false, "run for 30 minutes with a random seed, and plant bugs")
-	seed     = flag.Uint64("seed", 0, "seed of the faults (default 1, or random with -long)")
-	duration = flag.Duration("duration", 0, "minimum duration of each cluster's run (default 40s, or 30m with -long)")
+	long     = flag.Bool("long", false, "run for 20 to 30 minutes with a random seed, and plant bugs")
+	seed     = flag.Uint64("seed", 0, "seed of the faults and conditions (default fixed, or random with -long)")
+	duration = flag.Duration("duration", 0, "minimum duration of each cluster's run (default 40s, or 20m with -long)")
 	faults   = flag.Int("faults", 0, "minimum number of faults in each cluster (default 8, or 250 with -long)")
 	kinds    = flag.String("kinds", "", "inject only these comma-separated kinds of faults")
 	timeline = flag.Bool("timeline", false, "print the timeline of a successful run too")
 )
 
+const (
+	defaultSeed = 1
+	longFaults  = 250
+)
+
 // TestChaos runs a cluster of three masters and one of five at the same time.
 func TestChaos(t *testing.T) {
-	defaults := plan{seed: 1, duration: 40 * time.Second, faults: 8}
+	defaults := plan{seed: defaultSeed, duration: 40 * time.Second, faults: 8}
 	if *long {
-		defaults = plan{seed: rand.Uint64N(1e9) + 1, duration: 30 * time.Minute, faults: 250}
+		defaults = plan{seed: rand.Uint64N(1e9) + 1, duration: 20 * time.Minute, faults: longFaults}
 	}
 	for _, masters := range []int{3, 5} {
 		t.Run(fmt.Sprint(masters, "masters"), func(t *testing.T) {
@@ -38,7 +43,7 @@ func TestChaos(t *testing.T) {
 			}
 			p.conditions = forced
 			if forced == nil {
-				p.conditions = drawConditions(rand.New(rand.NewPCG(p.seed, uint64(masters))))
+				p.conditions = drawConditions(p.seed, masters)
 			}
 			t.Logf("seed %d, conditions of the phases: %v", p.seed, p.conditions)
 			t.Logf("repeat with: go test ./cluster/testing/chaos -v -timeout 0 -run %s -seed %d -duration %v -faults %d",

@@ -114,7 +114,8 @@ func (c conditions) possibleWith(available capabilities) conditions {
 
 // drawConditions returns the conditions that a run goes through. Every third is beyond the promised range. Whatever the
 // seed, they include the extremes of both ranges, a dead name server and lost workers.
-func drawConditions(rng *rand.Rand) []conditions {
+func drawConditions(seed uint64, masters int) []conditions {
+	rng := rand.New(rand.NewPCG(seed, ^uint64(masters))) // low numbers are taken by the episodes
 	const ms = time.Millisecond
 	syncs := shuffled(rng, 0, 0, 5*ms, 15*ms, promisedSync, promisedSync)
 	roundTrips := shuffled(rng, 0, 0, 10*ms, 25*ms, promisedRoundTrip, promisedRoundTrip)

@@ -1,15 +1,21 @@
-// Package chaos injects random faults into a cluster of real master processes and checks the four promises:
+// Package chaos injects random faults into a cluster of real master processes and checks these promises:
 //
 //   - Liveness. While a majority of masters is running, connected and able to write, a submission succeeds within 10 s.
 //     A fault is not healed before that. After healing, every follower catches up.
 //   - Consistency. The responses to submissions, kills and status requests are linearizable. Each master has its own
 //     clients, so a deposed leader keeps receiving requests.
-//   - Honesty. If "raftctl health" exits 0 with a tolerance of at least 1, a random master is stopped, and a submission
+//   - Honesty. If "raftctl health" exits 0 with a tolerance of at least 1, a master is stopped, and a submission
 //     must succeed within 5 s.
 //   - At most once. Workers run a stand-in for java that records every start. No worker fails and no supervised driver
 //     exits with an error, so no driver may start twice.
+//   - Survival of work. If a leader loses only its workers, leadership moves, and no worker or driver is lost.
 //
-// A run is a sequence of episodes (run.go). An episode injects up to three overlapping faults (faults.go) and heals
+// A run is divided into phases (phase.go), each with conditions drawn from the seed (conditions.go): slow syncs on all
+// masters (disks.go), delay on all links (package netns), a dead name server (names.go) and a leader that loses its
+// workers (workers.go). With syncs above 30 ms or round trips above 50 ms, the limits of liveness and honesty are 60 s
+// and 30 s.
+//
+// A phase is a sequence of episodes (run.go). An episode injects up to three overlapping faults (faults.go) and heals
 // them. The seed determines the faults and the ranks of their targets, but not the timing of the processes.
 //
 // Time limits are measured on a clock that runs slower while the machine is overloaded (clock.go). Reported times are

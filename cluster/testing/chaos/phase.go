@@ -6,12 +6,14 @@ import (
 	"raftmaster/cluster/testing/realspark"
 )
 
-// A run is divided into phases, each with its own conditions. A phase ends after a number of faults, which is lower
-// beyond the promised range because everything takes longer there.
-const (
-	faultsPerPhase     = 25
-	faultsPerSlowPhase = 8
-)
+// faultsOfPhase returns the number of faults after which a run changes its conditions. It is lower beyond the promised
+// range, because everything takes longer there.
+func faultsOfPhase(c conditions) int {
+	if c.promised() {
+		return 25
+	}
+	return 8
+}
 
 // limits are the times in which a submission must be acknowledged.
 type limits struct {
@@ -33,15 +35,11 @@ func (r *runner) phase(c conditions) {
 	r.logf("conditions: %v", c)
 	r.impose(c)
 	began, faultsBefore, checksBefore := time.Now(), r.faults, r.honestyChecks
-	share := faultsPerPhase
-	if !c.promised() {
-		share = faultsPerSlowPhase
-	}
 	r.reseed()
 	if c.lostWorkers {
 		r.loseWorkers()
 	}
-	for r.faults-faultsBefore < share && !r.complete() {
+	for r.faults-faultsBefore < faultsOfPhase(c) && !r.complete() {
 		r.reseed()
 		r.episode(r.nextKind())
 		r.episodes++

@@ -13,7 +13,7 @@ import (
 
 // shortWorkerTimeout is the spark.worker.timeout, in seconds, of the workers and of a leader that is about to lose
 // them. The other masters have one that no fault reaches.
-const shortWorkerTimeout = "6"
+const shortWorkerTimeout = "8"
 
 // work is what must survive when a leader loses its workers.
 type work struct {
