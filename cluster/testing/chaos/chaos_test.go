@@ -22,7 +22,8 @@ var (
 )
 
 const (
-	defaultSeed = 1
+	// defaultSeed gives every condition, and the slow disks and links to the cluster whose faults take less time.
+	defaultSeed = 828
 	longFaults  = 250
 )
 

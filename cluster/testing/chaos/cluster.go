@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"raftmaster/cluster/client/submit"
+	"raftmaster/cluster/master/node"
 	"raftmaster/cluster/testing/netns"
 	"raftmaster/cluster/testing/realspark"
 	"raftmaster/transport/adminapi"
@@ -209,15 +210,36 @@ func (c *Cluster) starts() map[string][]string {
 }
 
 // Health runs "raftctl health". It reports whether the exit code was 0, and the lowest tolerance shown.
+//
+// A dead name server raises an alarm, but the tolerance beside it must still be true. So if that alarm is the only
+// problem, the cluster counts as healthy.
 func (c *Cluster) Health() (tolerance int, healthy bool) {
-	var result struct{ Masters []adminapi.Health }
+	var result healthResult
 	code, err := c.Raftctl(&result, "health")
-	if code != 0 {
+	excused := c.conditions.dns == dnsDead && err == nil && result.healthyButForNames()
+	if code != 0 && !excused {
 		return 0, false
 	}
 	c.must(err)
 	lowest := slices.MinFunc(result.Masters, func(a, b adminapi.Health) int { return a.Tolerance - b.Tolerance })
 	return lowest.Tolerance, true
+}
+
+// healthResult is the output of "raftctl health".
+type healthResult struct {
+	Masters []adminapi.Health
+	Errors  []any
+	Problem string
+}
+
+func (r healthResult) healthyButForNames() bool {
+	otherAlarm := func(a adminapi.Alarm) bool { return !a.Advisory() && a.Code != string(node.AlarmNameUnresolved) }
+	for _, m := range r.Masters {
+		if !m.Ready || m.Tolerance < (m.Voters-1)/2 || slices.ContainsFunc(m.Alarms, otherAlarm) {
+			return false
+		}
+	}
+	return len(r.Masters) > 0 && len(r.Errors) == 0 && r.Problem == ""
 }
 
 // leader returns the first master that reports itself as the serving leader, without waiting for paused ones.

@@ -86,9 +86,6 @@ func (c conditions) promised() bool {
 	return c.sync <= promisedSync && c.roundTrip <= promisedRoundTrip
 }
 
-// healthy reports whether "raftctl health" must exit 0 once all faults are healed.
-func (c conditions) healthy() bool { return c.promised() && c.dns != dnsDead }
-
 func (c conditions) withoutDelays() conditions {
 	c.sync = 0
 	c.roundTrip = 0

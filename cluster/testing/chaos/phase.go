@@ -48,7 +48,7 @@ func (r *runner) phase(c conditions) {
 	r.requireCatchUp(r.Masters()...)
 	// The leader's failure is the one that depends on the conditions.
 	leader := func() *realspark.Master { return r.ranked()[0] }
-	if c.healthy() {
+	if c.promised() {
 		r.await(promiseLiveness, `"raftctl health" to exit 0`, settleLimit, func() error { return r.checkHonesty(leader) })
 	} else {
 		r.tryHonesty(detectionTime, leader)

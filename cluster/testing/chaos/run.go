@@ -132,7 +132,7 @@ func (r *runner) run() (found *violation) {
 	for n := 0; !r.complete(); n++ {
 		r.phase(r.plan.conditions[n%len(r.plan.conditions)])
 	}
-	if !r.conditions.healthy() {
+	if !r.conditions.promised() {
 		r.impose(conditions{})
 		r.await(promiseLiveness, `"raftctl health" to exit 0`, settleLimit, r.hasTolerance)
 	}
