@@ -34,7 +34,9 @@ func (r *runner) limits() limits {
 func (r *runner) phase(c conditions) {
 	r.logf("conditions: %v", c)
 	r.impose(c)
-	began, faultsBefore, checksBefore := time.Now(), r.faults, r.honestyChecks
+	began := time.Now()
+	faultsBefore := r.faults
+	checksBefore := r.honestyChecks
 	r.reseed()
 	if c.lostWorkers {
 		r.loseWorkers()
