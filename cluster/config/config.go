@@ -65,6 +65,8 @@ type Config struct {
 	// AdminTokenFile names the file of admin API tokens; see ParseTokens. If it is empty, only clients on this
 	// machine may make changes.
 	AdminTokenFile string
+	// WebReads is ReadsOpen, ReadsClosed, or "" to follow the form of the token file; see ReadsNeedToken.
+	WebReads string
 	// ClusterTLS protects the connections between masters. WebTLS and RESTTLS enable HTTPS.
 	ClusterTLS      ClusterTLS
 	WebTLS, RESTTLS TLSFiles
@@ -154,6 +156,8 @@ type REST struct {
 	// PlaceholderEnv lists the master's environment variables that a submission may reference as {{NAME}}
 	// (spark.raftmaster.rest.placeholderEnv).
 	PlaceholderEnv []string
+	// OpenStatus serves the status route without a credential (spark.raftmaster.rest.openStatus).
+	OpenStatus bool
 	// SparkVersion is sent as serverSparkVersion in responses (spark.raftmaster.rest.sparkVersion).
 	SparkVersion string
 }
@@ -167,6 +171,8 @@ type CommonUI struct {
 	AllowFramingFrom string
 	// XXSSProtection is sent as X-XSS-Protection (spark.ui.xXssProtection).
 	XXSSProtection string
+	// StrictTransportSecurity, unless empty, is sent as that header over HTTPS (spark.ui.strictTransportSecurity).
+	StrictTransportSecurity string
 	// ContentSecurityPolicy sends a Content-Security-Policy with every page.
 	ContentSecurityPolicy bool
 	// MetricsPaths maps the paths of Spark's metrics servlets, without a trailing slash, to built-in routes.

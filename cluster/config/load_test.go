@@ -325,7 +325,6 @@ func TestIgnoredAndAdjustedSettingsWarn(t *testing.T) {
 		"spark.master.rest.maxThreads":              "no JVM",
 		"spark.master.rest.virtualThread.enabled":   "no JVM",
 		"spark.metrics.conf":                        "open x",
-		"spark.ui.strictTransportSecurity":          "proxy",
 		"spark.metrics.conf.*.sink.graphite.class":  "over HTTP",
 		"spark.redaction.regex=(?<!x)y":             "redacting all values",
 	} {

@@ -18,7 +18,6 @@ import (
 const (
 	keyRecoveryMode    = "spark.deploy.recoveryMode"
 	keyRecoveryDir     = "spark.deploy.recoveryDirectory"
-	keyHSTS            = "spark.ui.strictTransportSecurity"
 	keyRecoveryTimeout = "spark.deploy.recoveryTimeout"
 	keyRESTHost        = "spark.master.rest.host"
 	keyRESTBodySize    = "spark.master.rest.maxRequestBodySize"
@@ -109,6 +108,10 @@ func (c *Config) operationSettings() []setting {
 		field: bind(&c.DataDir, text), defDoc: "see below", local: true,
 		help: "Raft directory (default: in spark.deploy.recoveryDirectory or the state directory)",
 	}, tokenFileSetting(&c.AdminTokenFile, tokenHelp, "none"), {
+		flag: "web-reads", env: "RAFTMASTER_WEB_READS", key: "spark.raftmaster.web.reads",
+		field: bind(&c.WebReads, oneOf(ReadsOpen, ReadsClosed)), defDoc: "see below", local: true,
+		help: "open, or closed to require a token (default: closed if the token file has names and roles)",
+	}, {
 		flag: "await-restore", env: "RAFTMASTER_AWAIT_RESTORE", key: "spark.raftmaster.awaitRestore",
 		field: bind(&c.AwaitRestore, boolean), def: "false", local: true,
 		help: "keep a new cluster in STANDBY until raftctl migrate or snapshot restore",
@@ -225,6 +228,9 @@ func (c *Config) restSettings() []setting {
 		doc: "Comma-separated environment variables of the master that a submission may reference as `{{NAME}}`. " +
 			"Spark 4 exposes all of them.",
 	}, {
+		key: "spark.raftmaster.rest.openStatus", field: bind(&r.OpenStatus, boolean), def: "false",
+		doc: "Serve the status of drivers without a credential, for Airflow. All other routes stay protected.",
+	}, {
 		key: "spark.raftmaster.rest.sparkVersion", field: bind(&r.SparkVersion, sparkVersion), def: "4.3.0",
 		local: true,
 		doc:   "`serverSparkVersion` in responses.",
@@ -272,11 +278,8 @@ func (s *Snapshots) settings() []setting {
 	}}
 }
 
-const noHSTS = "set the header in a proxy"
-
 // noEffect maps properties of Spark's master that have no effect here to the reason given in the warning.
 var noEffect = map[string]string{
-	keyHSTS:                                    noHSTS,
 	"spark.deploy.recoveryMode.factory":        "the state is always replicated by Raft",
 	"spark.deploy.recoveryCompressionCodec":    "the state is kept in the data directory",
 	"spark.deploy.recoverySerializationFilter": "the state is kept in the data directory",

@@ -71,6 +71,9 @@ func (ui *CommonUI) settings() []setting {
 		key: "spark.ui.xXssProtection", field: bind(&ui.XXSSProtection, text), def: "0", local: true,
 		doc: "Value of `X-XSS-Protection`.",
 	}, {
+		key: "spark.ui.strictTransportSecurity", field: bind(&ui.StrictTransportSecurity, text), local: true,
+		doc: "Value of `Strict-Transport-Security`, which is sent over HTTPS only.",
+	}, {
 		key: "spark.ui.allowFramingFrom", field: bind(&ui.AllowFramingFrom, text), local: true,
 		doc: "Site that may frame the pages.",
 	}, {

@@ -194,7 +194,6 @@ func (w *Worker) uiSettings() []setting {
 
 // workerNoEffect maps properties that look as if they configured a worker to the reason given in the warning.
 var workerNoEffect = map[string]string{
-	keyHSTS:               noHSTS,
 	"spark.worker.cores":  "use --cores or SPARK_WORKER_CORES",
 	"spark.worker.memory": "use --memory or SPARK_WORKER_MEMORY",
 	"spark.worker.dir":    "use --work-dir or SPARK_WORKER_DIR",

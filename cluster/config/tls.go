@@ -115,13 +115,17 @@ func validateWeb(f TLSFiles, s SparkSecurity) error {
 	return f.validate("web-tls")
 }
 
-// RESTRefusal returns the reason why the REST gateway must refuse every request, or "". The gateway cannot check the
+// RESTRefusal returns the reason why the REST gateway must refuse every protected route, or "". It cannot check the
 // secret of spark.authenticate, so it needs a credential of its own.
 func (c Config) RESTRefusal() string {
 	if !c.Security.Authenticate || c.restAuthenticates() {
 		return ""
 	}
-	return "spark.authenticate is set, so the REST gateway refuses all requests until it has a credential: set " +
+	refused := "all requests"
+	if c.REST.OpenStatus {
+		refused = "all but status requests"
+	}
+	return "spark.authenticate is set, so the REST gateway refuses " + refused + " until it has a credential: set " +
 		keyRESTFilters + "=" + jwsFilter + " or --rest-tls-client-ca, or submit through " + c.ClusterURL()
 }
 
@@ -142,6 +146,9 @@ func (c Config) validateTLS() error {
 	if err := validateWeb(c.WebTLS, c.Security); err != nil {
 		return err
 	}
+	if err := c.validateReads(); err != nil {
+		return err
+	}
 	if err := c.RESTTLS.validate("rest-tls"); err != nil {
 		return err
 	}
@@ -155,13 +162,13 @@ func (c Config) validateTLS() error {
 }
 
 // Exposures describes, one sentence each, the unauthenticated access that this master's ports allow. Ports on loopback
-// are not reported. readsNeedToken means that the token file has a token with RoleRead.
+// are not reported. readsNeedToken is the result of ReadsNeedToken at the start, or false without a token file.
 func (c Config) Exposures(readsNeedToken bool) []string {
 	open := "everything, including the log"
 	if c.Security.Authenticate || c.AdminTokenFile != "" {
 		open = "the state of the cluster"
 	}
-	web := c.webExposures(readsNeedToken, open+"; add a read token to --token-file")
+	web := c.webExposures(readsNeedToken, open+"; pass --token-file with --web-reads closed")
 	return slices.Concat(c.clusterExposures(), c.restExposures(), web)
 }
 
@@ -196,14 +203,18 @@ func (c Config) restExposures() []string {
 		return nil
 	}
 	prefix := fmt.Sprintf("REST port %s: ", Address{c.RESTHost, c.RESTPort})
-	switch {
-	case !c.restAuthenticates() && !c.Security.Authenticate:
+	if !c.restAuthenticates() && !c.Security.Authenticate {
 		return []string{prefix + "any client can run programs on the workers; set --rest-tls-client-ca, " +
 			keyRESTFilters + " or spark.master.rest.enabled=false"}
-	case c.Security.RESTFilter && !c.RESTTLS.On():
-		return []string{prefix + "tokens are sent unencrypted (no --rest-tls-cert)"}
 	}
-	return nil
+	var out []string
+	if c.Security.RESTFilter && !c.RESTTLS.On() {
+		out = append(out, prefix+"tokens are sent unencrypted (no --rest-tls-cert)")
+	}
+	if c.REST.OpenStatus {
+		out = append(out, prefix+"any client can read the state of a driver (spark.raftmaster.rest.openStatus)")
+	}
+	return out
 }
 
 // WorkerExposures is like Exposures for the web UI of a worker whose settings c holds.

@@ -42,6 +42,12 @@ const (
 	RoleOperate Role = "operate"
 )
 
+// The values of Config.WebReads.
+const (
+	ReadsOpen   = "open"
+	ReadsClosed = "closed"
+)
+
 // Token is an entry of a master's token file. Requests are checked against the digest Sum.
 type Token struct {
 	// Name identifies the token in events and logs.
@@ -50,6 +56,8 @@ type Token struct {
 	Sum  [sha256.Size]byte
 	// Value is kept to be masked in the logs of jobs.
 	Value Secret
+	// Single marks the token of a file that has no names and roles.
+	Single bool
 }
 
 func newToken(name string, role Role, value string) Token {
@@ -79,7 +87,9 @@ func ParseWorkerTokens(data []byte) ([]Token, error) {
 		if err := checkStrength(token); err != nil {
 			return nil, err
 		}
-		return []Token{newToken(SingleTokenName, RoleOperate, token)}, nil
+		t := newToken(SingleTokenName, RoleOperate, token)
+		t.Single = true
+		return []Token{t}, nil
 	}
 	if len(data) > maxTokenFileBytes {
 		return nil, fmt.Errorf("file is larger than %d bytes", maxTokenFileBytes)
@@ -178,6 +188,26 @@ func ReadTokens(path string) ([]Token, error) {
 		return nil, fmt.Errorf("read token file %s: %w", path, err)
 	}
 	return tokens, nil
+}
+
+// ReadsNeedToken reports whether a master that starts with these tokens requires one for reading. Without WebReads,
+// only a file in the form of a single token leaves reading open. Deleting lines from a list never yields that form, so
+// revoking a token opens nothing, even after a restart.
+func (c Config) ReadsNeedToken(tokens []Token) bool {
+	if c.WebReads != "" {
+		return c.WebReads == ReadsClosed
+	}
+	return len(tokens) != 1 || !tokens[0].Single
+}
+
+// validateReads rejects a WebReads that cannot take effect.
+func (c Config) validateReads() error {
+	s := c.Security
+	otherCredential := s.UIFilter || c.WebTLS.CA != "" || s.WebSSL.NeedClientAuth
+	if c.WebReads == ReadsClosed && c.AdminTokenFile == "" && !otherCredential {
+		return errors.New("--web-reads is closed, but no credential could open it: set --token-file")
+	}
+	return nil
 }
 
 // CheckTokenFile returns the error of ReadTokens for AdminTokenFile, if it is set.

@@ -14,15 +14,15 @@ const (
 )
 
 func TestParseTokens(t *testing.T) {
-	single := []Token{{SingleTokenName, RoleOperate, sha256.Sum256([]byte(longToken)), longToken}}
+	single := []Token{{SingleTokenName, RoleOperate, sha256.Sum256([]byte(longToken)), longToken, true}}
 	for text, want := range map[string][]Token{
 		longToken + "\n":                 single,
 		"\ufeff" + longToken + "\r\n":    single,
-		"\ufeffops operate " + longToken: {{"ops", RoleOperate, sha256.Sum256([]byte(longToken)), longToken}},
+		"\ufeffops operate " + longToken: {{"ops", RoleOperate, sha256.Sum256([]byte(longToken)), longToken, false}},
 		" " + longToken + " \r\nanother": single,
 		"# name role token\r\n\r\nops operate " + longToken + "\r\n\tgrafana  read\t" + otherToken: {
-			{"ops", RoleOperate, sha256.Sum256([]byte(longToken)), longToken},
-			{"grafana", RoleRead, sha256.Sum256([]byte(otherToken)), otherToken}},
+			{"ops", RoleOperate, sha256.Sum256([]byte(longToken)), longToken, false},
+			{"grafana", RoleRead, sha256.Sum256([]byte(otherToken)), otherToken, false}},
 	} {
 		got, err := ParseTokens([]byte(text))
 		if err != nil || len(got) != len(want) {
@@ -161,5 +161,16 @@ func TestWeakTokensAreRejected(t *testing.T) {
 	}
 	if tokens, err := ParseWorkerTokens([]byte("viewer read 0123456789abcdef")); err != nil || len(tokens) != 1 {
 		t.Errorf("a worker's file with only a read token: %v", err)
+	}
+}
+
+func TestClosedReadsNeedACredential(t *testing.T) {
+	c := world{env: map[string]string{"RAFTMASTER_WEB_READS": "closed", "RAFTMASTER_TOKEN_FILE": "t"}}.mustLoad(t)
+	if !c.ReadsNeedToken([]Token{{Single: true}}) {
+		t.Error("reading is open")
+	}
+	c.AdminTokenFile = ""
+	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "--token-file") {
+		t.Errorf("without a token file: %v", err)
 	}
 }

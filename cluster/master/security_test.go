@@ -76,7 +76,7 @@ func TestTokensAndHTTPS(t *testing.T) {
 		t.Helper()
 		return send(t, overTLS(ca), method, s.URL()+path, token, body)
 	}
-	if code, body := request(http.MethodGet, "/v1/status", "", ""); code != http.StatusOK ||
+	if code, body := request(http.MethodGet, "/v1/status", oncall, ""); code != http.StatusOK ||
 		!strings.Contains(body, `"web_url": "https://`) {
 		t.Errorf("%d %s", code, body)
 	}
@@ -90,10 +90,13 @@ func TestTokensAndHTTPS(t *testing.T) {
 		t.Errorf("no event names the operator: %+v", events)
 	}
 	write(tokens, "oncall operate "+oncall+"\ngrafana read "+grafana+"\n")
-	eventually.True(t, "reads to require a token", func() bool {
-		code, _ := request(http.MethodGet, "/v1/status", "", "")
-		return code == http.StatusUnauthorized
+	eventually.True(t, "the new token to be accepted", func() bool {
+		code, _ := request(http.MethodGet, "/v1/status", grafana, "")
+		return code == http.StatusOK
 	})
+	if code, body := request(http.MethodGet, "/v1/status", "", ""); code != http.StatusUnauthorized {
+		t.Errorf("%d %s", code, body)
+	}
 	if code, body := request(http.MethodPost, "/v1/clear", grafana, "{}"); code != http.StatusForbidden {
 		t.Errorf("%d %s", code, body)
 	}

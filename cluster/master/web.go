@@ -106,17 +106,18 @@ func (s *Server) newConsole() *masterui.Handler {
 		JWSKey:       auth.JWSKey,
 		Authenticate: s.cfg.Security.Authenticate,
 
-		MetricsPaths:          ui.MetricsPaths,
-		Title:                 ui.Title,
-		AllowFramingFrom:      ui.AllowFramingFrom,
-		XXSSProtection:        ui.XXSSProtection,
-		ContentSecurityPolicy: ui.ContentSecurityPolicy,
-		KillEnabled:           ui.KillEnabled,
-		DecommissionEnabled:   s.cfg.Deploy.DecommissionEnabled,
-		DecommissionAllow:     ui.DecommissionAllow,
-		ReverseProxy:          ui.ReverseProxy,
-		ReverseProxyURL:       ui.ReverseProxyURL,
-		HistoryServerURL:      ui.HistoryServerURL,
+		MetricsPaths:            ui.MetricsPaths,
+		Title:                   ui.Title,
+		AllowFramingFrom:        ui.AllowFramingFrom,
+		XXSSProtection:          ui.XXSSProtection,
+		StrictTransportSecurity: ui.StrictTransportSecurity,
+		ContentSecurityPolicy:   ui.ContentSecurityPolicy,
+		KillEnabled:             ui.KillEnabled,
+		DecommissionEnabled:     s.cfg.Deploy.DecommissionEnabled,
+		DecommissionAllow:       ui.DecommissionAllow,
+		ReverseProxy:            ui.ReverseProxy,
+		ReverseProxyURL:         ui.ReverseProxyURL,
+		HistoryServerURL:        ui.HistoryServerURL,
 	}
 	if s.drills != nil { // a nil pointer would not be a nil interface
 		opts.Drills = s.drills
@@ -163,6 +164,7 @@ func (s *Server) newGateway() *gateway.Backend {
 		Leader:         s.leaderFor(raftnet.KindCall),
 		Status:         s.backend.Brief,
 		OnAction:       s.recordAction,
+		Log:            s.log.Named("rest"),
 		ForwardChanges: s.cfg.Forward,
 		MaxBodyBytes:   s.cfg.REST.MaxBodyBytes,
 	})
@@ -174,7 +176,7 @@ func (s *Server) serveREST(ln net.Listener) {
 	s.rest = httpserver.Start(ln, handler, httpserver.Config{TLS: s.creds.REST(), MaxConns: s.conns.http, Log: log})
 	s.log.Info(fmt.Sprintf("Started REST server for submitting applications on %s with port %d",
 		s.cfg.RESTHost, s.rest.Port()))
-	if reason := s.cfg.RESTRefusal(); reason != "" {
+	if reason := s.cfg.RESTRefusal(); reason != "" && !s.cfg.REST.OpenStatus {
 		// Scripts take the master's URL from the only line that contains the scheme.
 		log.Warn("REST gateway is closed", "reason", strings.ReplaceAll(reason, "spark://", ""))
 	}

@@ -165,6 +165,20 @@ func prepareServerCert(host string) func(*material, time.Time) error {
 	}
 }
 
+// prepareRESTCert is prepareServerCert for the REST gateway. With openStatus, a client needs no certificate to connect,
+// and the gateway demands it for each of the other routes.
+func prepareRESTCert(host string, openStatus bool) func(*material, time.Time) error {
+	return func(m *material, now time.Time) error {
+		if err := prepareServerCert(host)(m, now); err != nil {
+			return err
+		}
+		if openStatus && m.pool != nil {
+			m.server.ClientAuth = tls.VerifyClientCertIfGiven
+		}
+		return nil
+	}
+}
+
 // serverConfig returns a configuration that gives each new connection the current certificate, or nil for nil.
 func serverConfig(r *reloadable[material]) *tls.Config {
 	if r == nil {

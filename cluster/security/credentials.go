@@ -95,7 +95,7 @@ func newCredentials(cfg config.Config, opts Options, worker bool) (*Credentials,
 		cr.sources = append(cr.sources, cr.peerCA)
 	}
 	if cfg.RESTTLS.On() {
-		prepare := prepareServerCert(bareHost(cfg.AdvertiseHost))
+		prepare := prepareRESTCert(bareHost(cfg.AdvertiseHost), cfg.REST.OpenStatus)
 		cr.rest = add("rest", newCertificate("REST certificate", cfg.RESTTLS, opts.Now, prepare))
 	}
 	if s := cfg.Security.RPCSSL; s.Enabled {
@@ -105,6 +105,9 @@ func newCredentials(cfg config.Config, opts Options, worker bool) (*Credentials,
 		if err := s.load(); err != nil {
 			return nil, err
 		}
+	}
+	if cr.tokens != nil {
+		cr.tokens.readsNeedToken = cr.readsNeedTokenAtStart()
 	}
 	return cr, nil
 }
@@ -169,6 +172,9 @@ func (cr *Credentials) reload() {
 		} else {
 			cr.opts.Log.Info("reloaded", "name", s.name())
 			cr.opts.Event(s.name() + " reloaded; new connections use it")
+			if note := cr.readsNote(); note != "" {
+				cr.opts.Log.Warn("security notice", "detail", note)
+			}
 		}
 	}
 }
@@ -251,6 +257,9 @@ func (cr *Credentials) Notes() []string {
 		exposures = cr.cfg.WorkerExposures
 	}
 	out := exposures(cr.tokens != nil && cr.tokens.ReadsNeedToken())
+	if note := cr.readsNote(); note != "" {
+		out = append(out, note)
+	}
 	for _, c := range cr.certificates {
 		if err := c.get().mismatch; err != nil {
 			out = append(out, fmt.Sprintf("the %s does not cover the advertised host: %v", c.description, err))

@@ -110,7 +110,7 @@ func testTokenReload(t *testing.T) {
 	}
 	write(t, path, []byte("ops operate "+opsToken+"\ngrafana read "+readToken+"\n"))
 	eventually.True(t, "the new tokens", func() bool { _, ok := k.Find(opsToken); return ok })
-	if x, ok := k.Find(readToken); !ok || x.Name != "grafana" || x.Operate || !k.ReadsNeedToken() {
+	if x, ok := k.Find(readToken); !ok || x.Name != "grafana" || x.Operate {
 		t.Errorf("%+v %v", x, ok)
 	}
 	for _, old := range []string{"single-0123456789", "", "ops", opsToken + "x"} {

@@ -13,7 +13,8 @@ import (
 // tokenFile implements webauth.Tokens with the admin token file.
 type tokenFile struct {
 	reloadable[[]config.Token]
-	worker bool
+	// readsNeedToken is decided at the start. No reload changes it.
+	readsNeedToken bool
 }
 
 func newTokenFile(path string, worker bool) *tokenFile {
@@ -21,7 +22,7 @@ func newTokenFile(path string, worker bool) *tokenFile {
 	if worker {
 		parse = config.ParseWorkerTokens
 	}
-	return &tokenFile{worker: worker, reloadable: reloadable[[]config.Token]{
+	return &tokenFile{reloadable: reloadable[[]config.Token]{
 		description: "admin token file",
 		files:       []file{{path: path, secret: true}},
 		parse: func(contents [][]byte) (*[]config.Token, error) {
@@ -58,8 +59,24 @@ func tokenAt(tokens []config.Token, i int) (webauth.Token, bool) {
 	return webauth.Token{Name: tokens[i].Name, Operate: tokens[i].Role == config.RoleOperate, Sum: tokens[i].Sum}, true
 }
 
-// ReadsNeedToken implements webauth.Tokens. A master restricts reading as soon as any token has the role read.
-// A worker always does, since it has nothing else to protect.
-func (f *tokenFile) ReadsNeedToken() bool {
-	return f.worker || slices.ContainsFunc(*f.get(), func(t config.Token) bool { return t.Role == config.RoleRead })
+// ReadsNeedToken implements webauth.Tokens.
+func (f *tokenFile) ReadsNeedToken() bool { return f.readsNeedToken }
+
+// readsNeedTokenAtStart reports whether a process that started now would require a token for reading. A worker always
+// does, since it has nothing else to protect.
+func (cr *Credentials) readsNeedTokenAtStart() bool {
+	return cr.worker || cr.cfg.ReadsNeedToken(*cr.tokens.get())
+}
+
+// readsNote describes how a restart would change who may read, or returns "".
+func (cr *Credentials) readsNote() string {
+	switch {
+	case cr.tokens == nil || cr.tokens.readsNeedToken == cr.readsNeedTokenAtStart():
+		return ""
+	case cr.tokens.readsNeedToken:
+		return "the token file now holds a single token, so the next start opens reading to any client; " +
+			"set --web-reads closed to prevent that"
+	}
+	return "the token file now has names and roles, but reading stays open to any client until the next start; " +
+		"restart this master, or set --web-reads open"
 }

@@ -61,9 +61,8 @@ func TestPageTokensWithoutSecret(t *testing.T) {
 		issued := time.Now()
 		must(t, master.AddPageTokens(r.Header, "w:8081"))
 		auth := webauth.New(cfg, opts.Log, func() time.Time { return issued })
-		identified, err := auth.Identify(httptest.NewRecorder(), r)
-		if err != nil || auth.MayRead(identified) != want {
-			t.Errorf("%q: may read: %t, %v", file, !want, err)
+		if auth.MayRead(auth.Identify(httptest.NewRecorder(), r)) != want {
+			t.Errorf("%q: may read: %t", file, !want)
 		}
 	}
 }

@@ -168,7 +168,8 @@ func (w *Worker) bindUI(conns int) (err error) {
 		WorkDir: s.WorkDir, LogFiles: w.cfg.LogFiles, CompressedLogLengths: s.UI.CompressedLogLengths,
 		ReverseProxy: s.UI.ReverseProxy, ReverseProxyURL: s.UI.ReverseProxyURL, MetricsPaths: s.UI.MetricsPaths,
 		AllowFramingFrom: s.UI.AllowFramingFrom, XXSSProtection: s.UI.XXSSProtection,
-		ContentSecurityPolicy: s.UI.ContentSecurityPolicy, Version: w.cfg.Version, Log: w.log.Named("web"),
+		StrictTransportSecurity: s.UI.StrictTransportSecurity,
+		ContentSecurityPolicy:   s.UI.ContentSecurityPolicy, Version: w.cfg.Version, Log: w.log.Named("web"),
 	}, w)
 	if err != nil {
 		return fmt.Errorf("bind web UI: %w", err)

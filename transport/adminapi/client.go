@@ -38,8 +38,8 @@ type Client struct {
 	// Endpoints are the base URLs of the masters' web UIs, without a trailing slash. Get and Post also accept others,
 	// such as a leader's URL reported by a standby.
 	Endpoints []string
-	// Token is sent with every POST, and with a GET only after that host has responded with status 401 or,
-	// like Spark's JWSFilter, 403.
+	// Token is sent with every POST, and with a GET only after that host has responded with status 401, with 403 like
+	// Spark's JWSFilter, or that its slots for anonymous callers are taken.
 	Token string
 	// Timeout limits each Get and Post, but not Do. Zero means no limit.
 	Timeout time.Duration
@@ -141,7 +141,9 @@ func (c *Client) sendWithToken(
 		if err != nil {
 			return nil, err
 		}
-		if resp.StatusCode != http.StatusUnauthorized && resp.StatusCode != http.StatusForbidden {
+		refused := resp.StatusCode == http.StatusUnauthorized || resp.StatusCode == http.StatusForbidden
+		busy := resp.StatusCode == http.StatusServiceUnavailable && resp.Header.Get("Retry-After") != ""
+		if !refused && !busy {
 			return resp, nil
 		}
 		resp.Body.Close()

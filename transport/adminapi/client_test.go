@@ -136,6 +136,19 @@ func TestTokenIsSentOnlyWhereNeeded(t *testing.T) {
 	}
 }
 
+func TestTokenIsSentIfAnonymousSlotsAreTaken(t *testing.T) {
+	busy := func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("Authorization") == "" {
+			w.Header().Set("Retry-After", "1")
+			w.WriteHeader(http.StatusServiceUnavailable)
+		}
+	}
+	c, _ := newClient(map[string]http.HandlerFunc{"a": busy}, "http://a")
+	if err := c.Get(t.Context(), "http://a", "/", new([]byte)); err != nil {
+		t.Error(err)
+	}
+}
+
 func TestTokenIsNotDowngradedToHTTP(t *testing.T) {
 	c, sent := newClient(map[string]http.HandlerFunc{"b": requireToken}, "https://a")
 	_, getErr := c.Status(t.Context(), "http://b")

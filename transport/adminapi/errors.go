@@ -10,7 +10,6 @@ const (
 	CodeBadRequest    = "bad_request"
 	CodeUnauthorized  = "unauthorized"    // no valid token (401), or a caller that may not make the request (403)
 	CodeReadOnlyToken = "read_only_token" // the token is valid but lacks the role "operate"
-	CodeRateLimited   = "rate_limited"    // too many invalid tokens came from the caller's address
 	CodeNotFound      = "not_found"       // the request names an unknown worker, application, driver or peer
 	CodeUnknownRoute  = "unknown_route"   // this master does not serve the path
 	CodeNotLeader     = "not_leader"      // another master is the leader; see Error.Leader

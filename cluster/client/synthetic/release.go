@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+
+	"raftmaster/transport/web/httpserver"
 )
 
 // ServeRelease serves a Spark release on ln until stop is called, which closes ln. Our master reads the release from a
@@ -21,7 +23,7 @@ func ServeRelease(ln net.Listener, release string, log hclog.Logger) (stop func(
 		w.Header().Set("Content-Type", "application/json")
 		fmt.Fprintf(w, `{"spark":%q}`, release)
 	})
-	server := &http.Server{Handler: mux, ReadHeaderTimeout: 10 * time.Second}
+	server := &http.Server{Handler: httpserver.LimitBodies(mux), ReadHeaderTimeout: 10 * time.Second}
 	server.SetKeepAlivesEnabled(false) // an idle connection per peer would double the open files
 	served := make(chan error)
 	go func() { served <- server.Serve(ln) }()

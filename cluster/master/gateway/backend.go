@@ -5,6 +5,8 @@ import (
 	"net"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
@@ -46,6 +48,7 @@ type Config struct {
 	Status func() adminapi.Status
 	// OnAction is called for each successful kill or clear, on the master that the client has called.
 	OnAction func(masterui.Action)
+	Log      hclog.Logger
 
 	// ForwardChanges is --forward.
 	ForwardChanges bool
@@ -73,6 +76,14 @@ func (b *Backend) Submit(ctx context.Context, sub rest.Submission) (rest.Submitt
 	resp, err := b.route(ctx, request{Call: callSubmit, Submission: sub})
 	if resp.Invalid != nil {
 		return rest.Submitted{}, resp.Invalid
+	}
+	if actor, named := ctx.Value(actorKey{}).(string); named {
+		log := b.cfg.Log.With("caller", actor, "remote", httpserver.RemoteAddr(ctx))
+		if resp.Submitted.Success {
+			log.Info("submission accepted", "driver", resp.Submitted.ID)
+		} else {
+			log.Info("submission failed or its outcome is unknown")
+		}
 	}
 	return resp.Submitted, err
 }
@@ -153,7 +164,7 @@ func (b *Backend) Forwarded() forward.Handler {
 	})
 }
 
-// reportAction names the client by the subject of its JWS, or else by its IP address.
+// reportAction names the client by its JWS or certificate, or else by its IP address.
 func (b *Backend) reportAction(ctx context.Context, req request) {
 	remote := httpserver.RemoteAddr(ctx)
 	actor, named := ctx.Value(actorKey{}).(string)

@@ -2,6 +2,7 @@ package gateway
 
 import (
 	"context"
+	"errors"
 	"net/http"
 	"os"
 	"slices"
@@ -14,6 +15,7 @@ import (
 
 	"raftmaster/cluster/config"
 	"raftmaster/transport/spark/rest"
+	"raftmaster/transport/web/httpserver"
 	"raftmaster/transport/web/uiproxy"
 	"raftmaster/transport/web/webauth"
 )
@@ -24,6 +26,12 @@ func NewHandler(cfg config.Config, backend *Backend, metrics prometheus.Register
 		Name: "raftmaster_rest_requests_total",
 		Help: "Responses of the REST submission gateway, by call and HTTP status.",
 	}, []string{"call", "status"})
+	access := filter{
+		requireCertificate: cfg.RESTTLS.CA != "",
+		requireJWS:         cfg.Security.RESTFilter,
+		key:                []byte(cfg.Security.JWSKey),
+		maxBodyBytes:       cfg.REST.MaxBodyBytes,
+	}
 	return rest.NewHandler(rest.Options{
 		Backend:        backend,
 		Log:            log,
@@ -32,7 +40,9 @@ func NewHandler(cfg config.Config, backend *Backend, metrics prometheus.Register
 		MaxBodyBytes:   cfg.REST.MaxBodyBytes,
 		AllowResource:  cfg.REST.AllowsResource,
 		Closed:         cfg.RESTRefusal(),
-		Filter:         filter{requireJWS: cfg.Security.RESTFilter, key: []byte(cfg.Security.JWSKey)}.check,
+		Filter:         access.check,
+		OpenStatus:     cfg.REST.OpenStatus,
+		OnRefusal:      webauth.New(webauth.Config{}, log, time.Now).Refuse,
 		PlaceholderEnv: placeholders(cfg.REST.PlaceholderEnv).lookup,
 		Redact:         cfg.Redactor().Text,
 		Observe: func(call string, status int) {
@@ -46,24 +56,48 @@ type actorKey struct{}
 
 // filter decides which requests reach the gateway.
 type filter struct {
-	requireJWS bool // spark.master.rest.filters
-	key        []byte
+	// requireCertificate is --rest-tls-client-ca. With an open status route, the TLS handshake does not insist on one.
+	requireCertificate bool
+	requireJWS         bool // spark.master.rest.filters
+	key                []byte
+	maxBodyBytes       int64
 }
 
-// check rejects the requests of masters' proxies, and those without a required JWS.
+var errNoCertificate = errors.New("a client certificate is required")
+
+// check authorizes a request, and adds the name of its client to its context.
 func (f filter) check(w http.ResponseWriter, r *http.Request) error {
+	err := f.authenticate(w, r)
+	if err != nil {
+		httpserver.MarkAnonymous(r)
+		return err
+	}
+	if webauth.Authenticated(r) {
+		*r = *r.WithContext(context.WithValue(r.Context(), actorKey{}, webauth.CallerName(r)))
+	}
+	// The gateway reads only submissions, within a budget, and one byte more to recognize an oversized one.
+	httpserver.AllowBody(r, f.maxBodyBytes+1)
+	return nil
+}
+
+// authenticate rejects the requests of masters' proxies, and those without a required credential.
+func (f filter) authenticate(w http.ResponseWriter, r *http.Request) error {
 	if uiproxy.FromMaster(r) {
 		return uiproxy.ErrFromMaster
+	}
+	if f.requireCertificate && !webauth.Authenticated(r) {
+		return errNoCertificate
 	}
 	if !f.requireJWS {
 		return nil
 	}
 	w.Header().Set("Cache-Control", "no-cache, no-store, must-revalidate")
 	subject, err := webauth.CheckJWS(f.key, r, time.Now())
-	if subject != "" {
-		*r = *r.WithContext(context.WithValue(r.Context(), actorKey{}, "jws:"+subject))
+	if err != nil {
+		return err
 	}
-	return err
+	*r = *webauth.WithCredentials(r, webauth.Credentials{Token: webauth.JWSToken(subject)})
+	return nil
 }
 
 // placeholders lists the environment variables that a submission may refer to (G-65).

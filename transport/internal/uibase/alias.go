@@ -51,7 +51,7 @@ func (p MetricsPaths) shared() bool {
 // Metrics returns the handler of /metrics: g, followed by Spark's gauges if its Prometheus servlet is there too.
 func (p MetricsPaths) Metrics(g prometheus.Gatherer, log hclog.Logger, gauges func() []Gauge) http.HandlerFunc {
 	own := promhttp.HandlerFor(g, promhttp.HandlerOpts{
-		ErrorLog: log.StandardLogger(nil), MaxRequestsInFlight: 8, Timeout: 10 * time.Second,
+		ErrorLog: log.StandardLogger(nil), MaxRequestsInFlight: 2 * MaxOpenRequests, Timeout: 10 * time.Second,
 	})
 	if !p.shared() {
 		return own.ServeHTTP

@@ -9,14 +9,18 @@ import (
 // Headers configures the security headers of every response.
 type Headers struct {
 	// The fields are Spark's settings of the same names. An empty XXSSProtection means "0".
-	AllowFramingFrom      string
-	XXSSProtection        string
-	ContentSecurityPolicy bool
+	AllowFramingFrom        string
+	XXSSProtection          string
+	ContentSecurityPolicy   bool
+	StrictTransportSecurity string
 }
 
-// Set sets the headers on w.
-func (o Headers) Set(w http.ResponseWriter) {
+// Set sets the headers of the response to r.
+func (o Headers) Set(w http.ResponseWriter, r *http.Request) {
 	head := w.Header()
+	if o.StrictTransportSecurity != "" && r.TLS != nil { // RFC 6797, section 7.2, forbids it over plain HTTP
+		head.Set("Strict-Transport-Security", o.StrictTransportSecurity)
+	}
 	head.Set("Cache-Control", "no-cache, no-store, must-revalidate")
 	if o.XXSSProtection != "" {
 		head.Set("X-XSS-Protection", o.XXSSProtection)

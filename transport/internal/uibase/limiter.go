@@ -9,6 +9,13 @@ import (
 	"raftmaster/transport/limit"
 )
 
+// Limits on concurrent requests for the metrics that need no credential, for each kind of caller. They share no slots
+// with other routes.
+const (
+	MaxOpenRequests      = 8
+	MaxOpenRequestsPerIP = 4
+)
+
 // ConcurrencyLimiter limits the requests that are served at once, in total and per remote address. A client that has
 // used up its share waits in its own queue and does not delay others. It is safe for concurrent use.
 type ConcurrencyLimiter struct{ slots *limit.Semaphore }

@@ -2,6 +2,7 @@ package uibase
 
 import (
 	"bufio"
+	"bytes"
 	"errors"
 	"io"
 	"net/http"
@@ -67,28 +68,44 @@ func (p *PacedWriter) Write(b []byte) (int, error) {
 // invalid options.
 var compress, _ = gzhttp.NewWrapper(gzhttp.EnableZstd(false))
 
-// respond sends the output of write, paced, and compressed if the client accepts gzip.
-func respond(w http.ResponseWriter, r *http.Request, contentType string, write http.HandlerFunc) {
-	w.Header().Set("Content-Type", contentType)
-	compress(write)(NewPacedWriter(w, responseTimeout), r)
+// Buffered returns a handler that sends the response of next only after next has returned. A client that does not read
+// then holds none of the resources of next. It suits small responses.
+func Buffered(next http.HandlerFunc) http.HandlerFunc {
+	return func(w http.ResponseWriter, r *http.Request) {
+		out := &bufferedResponse{ResponseWriter: w}
+		next(out, r)
+		// An error means that the client is gone, and net/http closes the connection.
+		_, _ = NewPacedWriter(w, responseTimeout).Write(out.body.Bytes())
+	}
 }
+
+type bufferedResponse struct {
+	http.ResponseWriter
+	body bytes.Buffer
+}
+
+func (b *bufferedResponse) Write(p []byte) (int, error) { return b.body.Write(p) }
 
 // WriteBody sends a complete response.
 func WriteBody(w http.ResponseWriter, r *http.Request, status int, contentType string, body []byte) {
+	w.Header().Set("Content-Type", contentType)
 	w.Header().Set("Content-Length", strconv.Itoa(len(body)))
-	respond(w, r, contentType, func(w http.ResponseWriter, r *http.Request) {
+	write := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(status)
 		if r.Method != http.MethodHead {
-			_, _ = w.Write(body) // an error means that the client is gone, and net/http closes the connection
+			_, _ = w.Write(body) // the buffer accepts everything
 		}
 	})
+	// A compressor takes about a megabyte, which an outsider must not hold for each connection.
+	Buffered(compress(write))(w, r)
 }
 
 // Stream sends the output of write with status 200, without holding all of it in memory. If write fails, Stream aborts
 // the connection, so that the client cannot mistake the truncated response for a complete one.
 func Stream(w http.ResponseWriter, r *http.Request, log hclog.Logger, contentType string, write func(io.Writer) error) {
 	var err error
-	respond(w, r, contentType, func(w http.ResponseWriter, r *http.Request) {
+	w.Header().Set("Content-Type", contentType)
+	stream := http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		out := &countingWriter{buffer: bufio.NewWriterSize(w, ChunkBytes)}
 		if r.Method == http.MethodHead {
 			out.buffer.Reset(io.Discard)
@@ -100,6 +117,7 @@ func Stream(w http.ResponseWriter, r *http.Request, log hclog.Logger, contentTyp
 			err = out.buffer.Flush()
 		}
 	})
+	compress(stream)(NewPacedWriter(w, responseTimeout), r)
 	if err != nil {
 		log.Debug("response aborted", "path", r.URL.Path, "remote", r.RemoteAddr, "error", err)
 		panic(http.ErrAbortHandler)

@@ -22,7 +22,7 @@ func Serve(w http.ResponseWriter, r *http.Request, headers Headers, log hclog.Lo
 		log.Error("HTTP handler failed", "method", r.Method, "path", r.URL.Path, "error", fmt.Sprint(v))
 		failed(w, r)
 	}()
-	headers.Set(w)
+	headers.Set(w, r)
 	if r.Method == http.MethodTrace {
 		w.WriteHeader(http.StatusMethodNotAllowed)
 		return

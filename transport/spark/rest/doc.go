@@ -5,6 +5,6 @@
 // Responses have the fields of the newest supported Spark release, which clients of 3.x and 4.x both accept.
 //
 // Clients are untrusted. Request bodies are bounded individually, per address and in total; responses echo only short
-// excerpts of a request; and every call to the Backend has a deadline. The package starts no goroutines. Its only lock
-// guards the body budget.
+// excerpts of a request; and every call to the Backend has a deadline. The package starts no goroutines. Its only locks
+// guard the body budget and the slots of the open status route.
 package rest

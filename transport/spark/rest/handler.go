@@ -12,6 +12,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"raftmaster/transport/internal/uibase"
 	"raftmaster/transport/limit"
 )
 
@@ -23,6 +24,9 @@ const (
 	backendTimeout = 8 * time.Second
 	// maxIDBytes bounds a submission ID, far above the length of any generated one.
 	maxIDBytes = 512
+	// maxPolls and maxPollsPerIP limit the concurrent status requests of callers without a credential, so that they
+	// cannot crowd out submissions at the leader. Further ones wait for up to backendTimeout.
+	maxPolls, maxPollsPerIP = 16, 8
 	// statusUnknownVersion is Spark's own status code.
 	statusUnknownVersion = 468
 )
@@ -44,6 +48,10 @@ type Options struct {
 	// Filter, if not nil, is called first for every request, like a servlet filter. Its error is sent with status 403.
 	// It may replace the context of the request, which the Backend receives.
 	Filter func(http.ResponseWriter, *http.Request) error
+	// OpenStatus serves the status route even to a caller that Closed or Filter refuses, but without the message.
+	OpenStatus bool
+	// OnRefusal, if not nil, is called before each response with status 403.
+	OnRefusal func(r *http.Request, reason string)
 	// PlaceholderEnv, if not nil, looks up the variables that a submission may reference as {{NAME}}.
 	PlaceholderEnv func(name string) (string, bool)
 	// Redact, if not nil, hides secrets in the message of a response, which may quote the request or an exception.
@@ -57,6 +65,8 @@ type Options struct {
 type Handler struct {
 	opts   Options
 	bodies *limit.Pool
+	// polls limits the requests that only Options.OpenStatus admits.
+	polls *uibase.ConcurrencyLimiter
 }
 
 // NewHandler returns a Handler. It panics if a required option is missing.
@@ -67,7 +77,11 @@ func NewHandler(opts Options) *Handler {
 	if opts.MaxBodyBytes <= 0 {
 		opts.MaxBodyBytes = DefaultBodyBytes
 	}
-	return &Handler{opts: opts, bodies: limit.NewPool(maxBodiesTotal, maxBodiesPerIP)}
+	return &Handler{
+		opts:   opts,
+		bodies: limit.NewPool(maxBodiesTotal, maxBodiesPerIP),
+		polls:  uibase.NewConcurrencyLimiter(maxPolls, maxPollsPerIP),
+	}
 }
 
 // route is one call of the protocol. It also matches all paths below its own.
@@ -95,6 +109,14 @@ type reply struct {
 	text string
 }
 
+// message returns the text that explains the reply, if any.
+func (r reply) message() string {
+	if message, ok := r.fields["message"].(string); ok {
+		return message
+	}
+	return r.text
+}
+
 // ServeHTTP implements http.Handler.
 func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	defer h.recoverPanic(w, r)
@@ -103,18 +125,41 @@ func (h *Handler) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	rt, id := findRoute(r.URL.Path)
 	var call string
 	var out reply
-	if refusal := h.filter(w, r); refusal != nil {
+	refusal := h.filter(w, r)
+	openStatus := h.opts.OpenStatus && rt != nil && rt.name == "status" && rt.allows(r.Method)
+	switch {
+	case refusal != nil && openStatus:
+		call = rt.name
+		out = h.serveOpenStatus(w, r, rt, id)
+	case refusal != nil:
 		out = *refusal
-	} else if rt == nil {
+	case rt == nil:
 		out = h.unknownPath(r.URL.Path)
-	} else {
+	default:
 		call = rt.name
 		out = h.serveRoute(w, r, rt, id)
+	}
+	if out.status == http.StatusForbidden && h.opts.OnRefusal != nil {
+		h.opts.OnRefusal(r, out.message())
 	}
 	h.write(w, r, out)
 	if h.opts.Observe != nil {
 		h.opts.Observe(call, out.status)
 	}
+}
+
+// serveOpenStatus serves the status route to a caller without a credential.
+func (h *Handler) serveOpenStatus(w http.ResponseWriter, r *http.Request, rt *route, id string) reply {
+	ip := uibase.RemoteIP(r)
+	if !h.polls.Acquire(r.Context(), ip, backendTimeout) {
+		return h.failure(http.StatusServiceUnavailable, "Too many status requests are in progress. Please retry.")
+	}
+	defer h.polls.Release(ip)
+	out := h.serveRoute(w, r, rt, id)
+	if out.status == http.StatusOK {
+		delete(out.fields, "message") // a driver's exception can quote its command and configuration
+	}
+	return out
 }
 
 // serveRoute checks a request for a known route and serves it. id is the submission ID from the path, if any.

@@ -10,6 +10,7 @@ import (
 	"net/http"
 	"strconv"
 	"strings"
+	"sync"
 	"syscall"
 	"time"
 
@@ -92,6 +93,7 @@ type Server struct {
 
 type (
 	connKey   struct{}
+	serverKey struct{}
 	remoteKey struct{}
 )
 
@@ -108,17 +110,37 @@ func WithRemoteAddr(ctx context.Context, addr net.Addr) context.Context {
 	return context.WithValue(ctx, remoteKey{}, addr)
 }
 
+// MarkAnonymous lets the connection of a request without a credential be closed like an idle one, so that outsiders
+// cannot hold the connections that others need, even if a proxy gives all of them one address.
+func MarkAnonymous(r *http.Request) {
+	if conn, ok := r.Context().Value(connKey{}).(*limit.Conn); ok {
+		conn.SetIdle(true)
+	}
+}
+
+// ServerContext returns a context for work that several requests share. It is canceled only when the Server shuts down.
+func ServerContext(r *http.Request) context.Context {
+	if ctx, ok := r.Context().Value(serverKey{}).(context.Context); ok {
+		return ctx
+	}
+	return context.Background()
+}
+
 // Start serves handler on ln until Shutdown, and takes ownership of ln. At a connection limit, the address with the
 // most connections loses the one that has gone longest without a request. One with a request in progress is closed only
-// in favor of an address that has fewer.
+// in favor of an address that has fewer, or after MarkAnonymous.
 func Start(ln net.Listener, handler http.Handler, cfg Config) *Server {
 	limits := limit.Config{Max: cfg.MaxConns}
 	if limits.Max == 0 {
 		limits.Max = MaxConns
 	}
 	limits.MaxPerKey = max(1, limits.Max/4)
-	if counter, ok := handler.(DropCounter); ok {
-		limits.OnDrop = func(net.Conn) { counter.ConnectionRefused() }
+	requests := &activeRequests{handler: LimitBodies(handler)}
+	limits.OnDrop = func(c net.Conn) {
+		requests.cancel(c)
+		if counter, ok := handler.(DropCounter); ok {
+			counter.ConnectionRefused()
+		}
 	}
 	ln = limit.New(limits).Listener(ln)
 	if cfg.TLS != nil {
@@ -126,13 +148,8 @@ func Start(ln net.Listener, handler http.Handler, cfg Config) *Server {
 	}
 	ctx, cancel := context.WithCancel(context.Background())
 	s := &Server{ln: ln, cancelRequests: cancel, done: make(chan struct{}), http: &http.Server{
-		Handler: http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			conn := r.Context().Value(connKey{}).(*limit.Conn)
-			conn.SetIdle(false)
-			defer conn.SetIdle(true)
-			handler.ServeHTTP(w, r)
-		}),
-		BaseContext:       func(net.Listener) context.Context { return ctx },
+		Handler:           requests,
+		BaseContext:       func(net.Listener) context.Context { return context.WithValue(ctx, serverKey{}, ctx) },
 		ConnContext:       connContext,
 		ReadHeaderTimeout: 5 * time.Second,
 		ReadTimeout:       15 * time.Second,
@@ -151,6 +168,31 @@ func Start(ln net.Listener, handler http.Handler, cfg Config) *Server {
 		}
 	}()
 	return s
+}
+
+// activeRequests tracks the request in progress on each connection.
+type activeRequests struct {
+	handler http.Handler
+	cancels sync.Map // context.CancelFunc by *limit.Conn
+}
+
+func (a *activeRequests) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	conn := r.Context().Value(connKey{}).(*limit.Conn)
+	conn.SetIdle(false)
+	defer conn.SetIdle(true)
+	ctx, cancel := context.WithCancel(r.Context())
+	defer cancel()
+	a.cancels.Store(conn, cancel)
+	defer a.cancels.Delete(conn)
+	a.handler.ServeHTTP(w, r.WithContext(ctx))
+}
+
+// cancel ends the request of an evicted connection, so that the limit on connections also bounds the waiting handlers.
+// net/http would do that only if the client had sent nothing after the request's header.
+func (a *activeRequests) cancel(conn net.Conn) {
+	if cancel, ok := a.cancels.Load(conn); ok {
+		cancel.(context.CancelFunc)()
+	}
 }
 
 // connContext limits the send buffer of a new connection and makes its *limit.Conn available to requests.

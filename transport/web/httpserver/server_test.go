@@ -188,3 +188,28 @@ func TestConnectionCountsBeforeHandshake(t *testing.T) {
 		t.Errorf("read error %v and %d dropped connections, want the first evicted", err, h.dropped.Load())
 	}
 }
+
+// Behind a load balancer, outsiders have the same address as everyone else.
+func TestAnonymousRequestGivesWayToNewConnection(t *testing.T) {
+	waiting, canceled := make(chan struct{}), make(chan struct{})
+	handler := http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		if r.Method == http.MethodPost {
+			MarkAnonymous(r)
+			close(waiting)
+			<-r.Context().Done()
+			close(canceled)
+		}
+	})
+	s := Start(must(Listen(t.Context(), "test", "127.0.0.1", 0, 0)), handler,
+		Config{MaxConns: 4, Log: hclog.NewNullLogger()})
+	defer shutdown(t, s)
+	// With an unread body, net/http does not notice that the connection is closed.
+	must(io.WriteString(dial(t, s, "127.0.0.1"), "POST / HTTP/1.1\r\nHost: a\r\nContent-Length: 1\r\n\r\n"))
+	<-waiting
+	c := dial(t, s, "127.0.0.1")
+	must(io.WriteString(c, "GET / HTTP/1.0\r\n\r\n"))
+	if status, err := bufio.NewReader(c).ReadString('\n'); !strings.Contains(status, "200") {
+		t.Fatalf("the new connection got %q, %v", status, err)
+	}
+	<-canceled
+}

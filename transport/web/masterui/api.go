@@ -4,13 +4,23 @@ import (
 	_ "embed"
 	"net/http"
 	"slices"
+	"time"
+
+	"golang.org/x/sync/singleflight"
+	"golang.org/x/time/rate"
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/internal/uibase"
+	"raftmaster/transport/web/httpserver"
+	"raftmaster/transport/web/webauth"
 )
 
-// maxDrillEntries limits one response of /v1/drill/log.
-const maxDrillEntries = 4096
+const (
+	// maxDrillEntries limits one response of /v1/drill/log.
+	maxDrillEntries = 4096
+	// checkInterval is the least time between the starts of two calls of State.Check.
+	checkInterval = 100 * time.Millisecond
+)
 
 // openAPI describes /v1. It is generated: go test ./transport/web/masterui -run OpenAPI -update.
 //
@@ -39,11 +49,13 @@ func (h *Handler) readRoutes() {
 		st.LeaderChanges = notNil(st.LeaderChanges)
 		return st
 	}))
+	checkedStatus := h.afterCheck(status)
 	h.get("/v1/status", func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("check") == "true" {
-			state.Check(r.Context())
+			checkedStatus(w, r)
+		} else {
+			status(w, r)
 		}
-		status(w, r)
 	})
 	h.get("/v1/peers", h.value(func() any {
 		st := state.Brief()
@@ -84,6 +96,23 @@ func (h *Handler) readRoutes() {
 			return log, nil
 		})))
 	}
+}
+
+// afterCheck calls next after a State.Check that has begun since the request arrived. A check writes to the disk of
+// every master, so all requests that arrive within checkInterval share one.
+func (h *Handler) afterCheck(next http.HandlerFunc) http.HandlerFunc {
+	var upcoming singleflight.Group
+	pace := rate.NewLimiter(rate.Every(checkInterval), 1)
+	check := func(w http.ResponseWriter, r *http.Request) {
+		_, _, _ = upcoming.Do("", func() (any, error) { // there is no result
+			time.Sleep(pace.Reserve().Delay())
+			upcoming.Forget("")
+			h.opts.State.Check(httpserver.ServerContext(r))
+			return nil, nil
+		})
+		next(w, r)
+	}
+	return webauth.NewLimiter(maxChecks, maxChecksPerIP).Wrap(queueTimeout, check, h.serveBusy)
 }
 
 // objectRoutes registers the routes for workers, applications, drivers and executors.

@@ -37,12 +37,7 @@ func (h *Handler) secured() bool { return h.auth.Enabled() || h.opts.Authenticat
 
 // authenticate identifies the caller, checks that it may read, and routes the request.
 func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request) {
-	r, err := h.auth.Identify(w, r)
-	if err != nil {
-		h.authLimited.Inc()
-		h.writeError(w, r, err)
-		return
-	}
+	r = h.auth.Identify(w, r)
 	if h.opts.ReverseProxy && h.auth.Enabled() {
 		w.Header().Set("Cross-Origin-Opener-Policy", "same-origin") // a proxied page must not reach this window
 	}

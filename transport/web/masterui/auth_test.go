@@ -17,12 +17,6 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 )
 
-// The limits of package webauth.
-const (
-	authBurst    = 10
-	authInterval = 6 * time.Second
-)
-
 type fakeTokens struct {
 	byValue map[string]webauth.Token
 	reads   bool
@@ -170,68 +164,23 @@ func TestReadsRequireToken(t *testing.T) {
 	}
 }
 
-func TestInvalidTokensAreRateLimited(t *testing.T) {
+func TestInvalidTokensAreLoggedOncePerMinute(t *testing.T) {
 	now := time.Unix(1_000_000, 0)
 	log := &strings.Builder{}
 	f := newFixture(leaderStatus())
 	f.opts.Now, f.opts.Tokens = func() time.Time { return now }, fakeTokens{byValue: twoTokens}
 	f.opts.Log = hclog.New(&hclog.LoggerOptions{Output: log})
 	h := NewHandler(f.opts)
-	try := func(remote, token string) int {
-		return call(h, http.MethodGet, "/v1/status", remote, "bearer "+token, "").Code
-	}
-	for range 3 * authBurst { // a program with an old token
-		if code := try("192.0.2.9:1", "old"); code != http.StatusOK {
-			t.Fatalf("a repeated wrong token: %d", code)
+	for minute := 1; minute <= 2; minute++ {
+		for i := range 30 {
+			w := call(h, http.MethodGet, "/v1/status", fmt.Sprintf("192.0.2.%d:1", i%2), fmt.Sprint("bearer guess", i), "")
+			if w.Code != http.StatusOK {
+				t.Fatalf("an open page with a wrong token: %d", w.Code)
+			}
 		}
-	}
-	for i := range authBurst {
-		if code := try("192.0.2.1:1", fmt.Sprint("guess", i)); code != http.StatusOK {
-			t.Fatalf("guess %d: %d", i, code)
+		if n := strings.Count(log.String(), "invalid token"); n != 2*minute || strings.Contains(log.String(), "guess") {
+			t.Errorf("%d lines for two addresses in %d minutes:\n%s", n, minute, log)
 		}
-	}
-	for _, token := range []string{"one more", "act"} {
-		if code := try("192.0.2.1:2", token); code != http.StatusTooManyRequests {
-			t.Errorf("%s: %d", token, code)
-		}
-	}
-	if code := try("192.0.2.2:1", "act"); code != http.StatusOK {
-		t.Errorf("another address: %d", code)
-	}
-	if code := call(h, http.MethodGet, "/v1/status", "192.0.2.1:3", "", "").Code; code != http.StatusOK {
-		t.Errorf("without a token: %d", code)
-	}
-	now = now.Add(authInterval)
-	if code := try("192.0.2.1:1", "act"); code != http.StatusOK {
-		t.Errorf("after a while: %d", code)
-	}
-	if n := strings.Count(log.String(), "invalid token"); n != 2 {
-		t.Errorf("%d lines for two addresses in a minute:\n%s", n, log)
-	}
-	for _, secret := range []string{"guess1", "one more", "old"} {
-		if strings.Contains(log.String(), secret) {
-			t.Errorf("the log contains a presented token: %s", log)
-		}
-	}
-	now = now.Add(time.Minute)
-	try("192.0.2.1:1", "guess")
-	if n := strings.Count(log.String(), "invalid token"); n != 3 {
-		t.Errorf("%d lines a minute later", n)
-	}
-}
-
-func TestRateLimitCoversProxy(t *testing.T) {
-	f := newFixture(leaderStatus())
-	f.opts.Tokens, f.opts.ReverseProxy = fakeTokens{byValue: twoTokens}, true
-	h := NewHandler(f.opts)
-	for i := range authBurst {
-		if code := call(h, http.MethodGet, "/proxy/app-1/", "192.0.2.1:1", "bearer "+fmt.Sprint("guess", i),
-			"").Code; code == http.StatusTooManyRequests {
-			t.Fatalf("guess %d: %d", i, code)
-		}
-	}
-	if code := call(h, http.MethodGet, "/proxy/app-1/", "192.0.2.1:1", "bearer act",
-		"").Code; code != http.StatusTooManyRequests {
-		t.Errorf("after %d guesses: %d", authBurst, code)
+		now = now.Add(time.Minute)
 	}
 }

@@ -17,8 +17,6 @@ import (
 )
 
 const (
-	// maxBodyBytes limits the body of a POST. Legitimate ones have a few dozen bytes.
-	maxBodyBytes = 16 << 10
 	// operationTimeout limits a change, including its commit. Changes of leadership and membership get longer.
 	operationTimeout  = 15 * time.Second
 	membershipTimeout = 30 * time.Second
@@ -79,7 +77,7 @@ func change[Req, Resp any](
 	return allow(h.operatorsOnly(func(w http.ResponseWriter, r *http.Request) {
 		h.api(func(r *http.Request) (any, error) {
 			var req Req
-			if err := decodeRequest(w, r, &req); err != nil {
+			if err := decodeRequest(r, &req); err != nil {
 				return nil, err
 			}
 			timeout := timeout
@@ -93,13 +91,13 @@ func change[Req, Resp any](
 }
 
 // decodeRequest reads a JSON body strictly, because a misspelled or ignored dry_run must not cause a real change.
-func decodeRequest(w http.ResponseWriter, r *http.Request, req any) error {
+func decodeRequest(r *http.Request, req any) error {
 	// An HTML form cannot send this type, which is a second defense against cross-site requests.
 	mediaType, _, err := mime.ParseMediaType(r.Header.Get("Content-Type"))
 	if err != nil || mediaType != "application/json" {
 		return unsupportedMediaType("application/json")
 	}
-	dec := json.NewDecoder(http.MaxBytesReader(w, r.Body, maxBodyBytes))
+	dec := json.NewDecoder(r.Body)
 	dec.DisallowUnknownFields()
 	if err := dec.Decode(req); err != nil && !errors.Is(err, io.EOF) {
 		return badRequest("invalid request body for %s: %v", r.URL.Path, err)

@@ -144,7 +144,7 @@ func (h *Handler) message(w http.ResponseWriter, r *http.Request, status int, ti
 
 // errorPage is writeError for browsers.
 func (h *Handler) errorPage(w http.ResponseWriter, r *http.Request, title string, err error) {
-	e := toAPIError(err)
+	e := h.failure(r, err)
 	p := page{Template: "message", Data: e, Title: title, Static: true, Code: e.HTTPStatus}
 	if e.HTTPStatus == http.StatusUnauthorized {
 		if !h.offerBasic(w, r) && h.opts.Tokens != nil {

@@ -12,7 +12,7 @@ import (
 	"time"
 
 	"raftmaster/transport/adminapi"
-	"raftmaster/transport/web/uiproxy"
+	"raftmaster/transport/web/webauth"
 )
 
 const (
@@ -122,7 +122,7 @@ func (h *Handler) whyWaiting(r *http.Request, id string) (adminapi.WhyWaiting, b
 	if x == nil {
 		return why, ok
 	}
-	key := causeKey{id, uiproxy.Authenticated(r)}
+	key := causeKey{id, webauth.Authenticated(r)}
 	c := h.causes.get(key, h.opts.Now(), func() cause { return h.readCause(r, id, &x.Last) })
 	line := strings.TrimSpace(c.line)
 	if line == "" {
@@ -164,8 +164,8 @@ func (h *Handler) readCause(r *http.Request, appID string, e *adminapi.RemovedEx
 
 // fit answers "Would it fit?" for the query parameters cores and memory_mb.
 func (h *Handler) fit(r *http.Request) (adminapi.Fit, error) {
-	cores, coresErr := strconv.ParseInt(r.FormValue("cores"), 10, 32)
-	memory, memoryErr := strconv.ParseInt(r.FormValue("memory_mb"), 10, 32)
+	cores, coresErr := strconv.ParseInt(r.URL.Query().Get("cores"), 10, 32)
+	memory, memoryErr := strconv.ParseInt(r.URL.Query().Get("memory_mb"), 10, 32)
 	if coresErr != nil || memoryErr != nil || cores < 1 || memory < 1 {
 		return adminapi.Fit{}, badRequest("cores and memory_mb must be positive integers")
 	}

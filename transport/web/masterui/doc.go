@@ -13,5 +13,6 @@
 // The console's actions follow the same rules, and a standby passes them to the leader (actions.go).
 //
 // The package starts no goroutines. Expensive routes share the semaphores created in NewHandler and respond with 503
-// when those are exhausted; probes never wait for them.
+// when those are exhausted; probes never wait for them. Open routes and anonymous callers have slots of their own.
+// Package httpserver limits the bodies of requests, and only the sign-in reads one before authorization.
 package masterui

@@ -16,6 +16,7 @@ import (
 	"go.uber.org/goleak"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/web/httpserver"
 	"raftmaster/transport/web/uiproxy"
 )
 
@@ -183,7 +184,7 @@ func newFixture(st adminapi.Status) *fixture {
 // do sends one request to a new handler.
 func (f *fixture) do(req *http.Request) *httptest.ResponseRecorder {
 	w := httptest.NewRecorder()
-	NewHandler(f.opts).ServeHTTP(w, req)
+	httpserver.LimitBodies(NewHandler(f.opts)).ServeHTTP(w, req)
 	return w
 }
 

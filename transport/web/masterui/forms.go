@@ -2,7 +2,6 @@ package masterui
 
 import (
 	"crypto/subtle"
-	"errors"
 	"net/http"
 	"strings"
 
@@ -79,11 +78,11 @@ func (h *Handler) csrfOf(r *http.Request) string {
 func equalSecrets(a, b string) bool { return subtle.ConstantTimeCompare([]byte(a), []byte(b)) == 1 }
 
 // parseOwnForm is parseForm for a form that must come from a page of this master.
-func (h *Handler) parseOwnForm(w http.ResponseWriter, r *http.Request) error {
+func (h *Handler) parseOwnForm(r *http.Request) error {
 	if err := h.checkSameOrigin(r); err != nil {
 		return err
 	}
-	if err := parseForm(w, r); err != nil {
+	if err := parseForm(r); err != nil {
 		return err
 	}
 	// A page cannot make a browser send a bearer token, so such a request needs no CSRF token.
@@ -94,15 +93,11 @@ func (h *Handler) parseOwnForm(w http.ResponseWriter, r *http.Request) error {
 }
 
 func (h *Handler) serveKillForm(w http.ResponseWriter, r *http.Request, kind string) error {
-	refusal := h.checkKill(r)
-	if !h.opts.KillEnabled || errors.Is(refusal, errNoCredentials) {
-		return refusal // more useful than a missing CSRF token
-	}
-	if err := h.parseOwnForm(w, r); err != nil {
+	if err := h.checkKill(r); err != nil {
 		return err
 	}
-	if refusal != nil {
-		return refusal
+	if err := h.parseOwnForm(r); err != nil {
+		return err
 	}
 	terminate, err := parseBool(strings.ToLower(r.Form.Get("terminate")))
 	if err != nil {
@@ -122,14 +117,14 @@ func (h *Handler) serveKillForm(w http.ResponseWriter, r *http.Request, kind str
 
 // serveDecommissionForm decommissions all workers on the given hosts. It responds with an empty 200 if there is at
 // least one, and with 404 otherwise. No page has this form, so browsers are rejected.
-func (h *Handler) serveDecommissionForm(w http.ResponseWriter, r *http.Request) error {
+func (h *Handler) serveDecommissionForm(_ http.ResponseWriter, r *http.Request) error {
 	if fromBrowser(r) {
 		return errFromBrowser
 	}
 	if err := h.checkDecommission(r); err != nil {
 		return err
 	}
-	if err := parseForm(w, r); err != nil {
+	if err := parseForm(r); err != nil {
 		return err
 	}
 	req := adminapi.DecommissionRequest{Hosts: r.Form["host"]}
@@ -168,8 +163,7 @@ func (h *Handler) checkDecommission(r *http.Request) error {
 }
 
 // parseForm reads the parameters from both the query and the body, as Spark does.
-func parseForm(w http.ResponseWriter, r *http.Request) error {
-	r.Body = http.MaxBytesReader(w, r.Body, maxBodyBytes)
+func parseForm(r *http.Request) error {
 	if err := r.ParseForm(); err != nil {
 		return badRequest("invalid form: %v", err)
 	}

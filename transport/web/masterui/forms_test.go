@@ -11,6 +11,7 @@ import (
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/hosts"
+	"raftmaster/transport/web/httpserver"
 )
 
 // fakeOperations records its requests.
@@ -98,7 +99,7 @@ func (f *forms) send(method, target string, form url.Values, header map[string]s
 		}
 	}
 	w := httptest.NewRecorder()
-	f.h.ServeHTTP(w, r)
+	httpserver.LimitBodies(f.h).ServeHTTP(w, r)
 	return w
 }
 
@@ -179,7 +180,7 @@ func TestB112_IncompleteFormChangesNothing(t *testing.T) {
 		{"GET", http.MethodGet, nil, http.StatusMethodNotAllowed},
 		{"HEAD", http.MethodHead, nil, http.StatusMethodNotAllowed},
 		{"PUT", http.MethodPut, nil, http.StatusMethodNotAllowed},
-		{"too large", http.MethodPost, url.Values{"id": {strings.Repeat("x", maxBodyBytes)}}, http.StatusBadRequest},
+		{"too large", http.MethodPost, url.Values{"id": {strings.Repeat("x", httpserver.MaxBodyBytes)}}, http.StatusBadRequest},
 	} {
 		if w := f.send(c.method, "/app/kill/", c.form, nil); w.Code != c.want {
 			t.Errorf("%s: %d, want %d", c.name, w.Code, c.want)
@@ -384,7 +385,7 @@ func TestG71_OperationRoutes(t *testing.T) {
 		r.Header.Set("Content-Type", "application/json")
 		r.Header.Set("Authorization", auth)
 		w := httptest.NewRecorder()
-		f.h.ServeHTTP(w, r)
+		httpserver.LimitBodies(f.h).ServeHTTP(w, r)
 		return w
 	}
 	calls := map[string]string{"/v1/kill": `{"kind":"app","id":"app-1","dry_run":true}`,

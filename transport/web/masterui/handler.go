@@ -25,6 +25,7 @@ const (
 	maxLogReads                 = 32
 	maxLogReadsPerIP            = 8
 	maxTransfers                = 2
+	maxChecks, maxChecksPerIP   = 64, 16
 	// queueTimeout is how long a list or proxied request waits for a slot.
 	queueTimeout = time.Second
 )
@@ -44,11 +45,11 @@ type Handler struct {
 	pages     *uibase.Pages
 	causes    causeCache
 
-	auth            *webauth.Authenticator
-	lists, logReads *uibase.ConcurrencyLimiter
+	auth                        *webauth.Authenticator
+	lists, logReads, openRoutes webauth.Limiter
 
-	metrics                         *prometheus.Registry
-	refusedConns, busy, authLimited prometheus.Counter
+	metrics            *prometheus.Registry
+	refusedConns, busy prometheus.Counter
 }
 
 // NewHandler returns a Handler with the routes that opts enables.
@@ -70,15 +71,15 @@ func NewHandler(opts Options) *Handler {
 		csrfToken: fmt.Sprintf("%.16x", rand.Text()), // 32 hexadecimal digits, like Spark's
 		headers: uibase.Headers{
 			AllowFramingFrom: opts.AllowFramingFrom, XXSSProtection: opts.XXSSProtection,
-			ContentSecurityPolicy: opts.ContentSecurityPolicy,
+			ContentSecurityPolicy: opts.ContentSecurityPolicy, StrictTransportSecurity: opts.StrictTransportSecurity,
 		},
 		auth:         webauth.New(auth, opts.Log, opts.Now),
-		lists:        uibase.NewConcurrencyLimiter(maxLists, maxListsPerIP),
-		logReads:     uibase.NewConcurrencyLimiter(maxLogReads, maxLogReadsPerIP),
+		lists:        webauth.NewLimiter(maxLists, maxListsPerIP),
+		logReads:     webauth.NewLimiter(maxLogReads, maxLogReadsPerIP),
+		openRoutes:   webauth.NewLimiter(uibase.MaxOpenRequests, uibase.MaxOpenRequestsPerIP),
 		metrics:      metrics,
 		refusedConns: counter("http_connections_refused_total", "Web UI connections closed at a connection limit."),
 		busy:         counter("http_busy_total", "Web UI requests rejected with 503 at a concurrency limit."),
-		authLimited:  counter("auth_limited_total", "Web UI requests rejected with 429 after repeated invalid tokens."),
 	}
 	h.auth.OnInvalid = counter("auth_failures_total", "Web UI requests with an invalid token.").Inc
 	h.pages = h.newPages()
@@ -121,8 +122,8 @@ func (h *Handler) sparkRoutes() {
 	h.page("/environment", h.detail(h.environmentPage))
 	h.page("/logPage", h.logRead(h.serveLogsPage))
 	h.page("/log", h.logRead(h.serveSparkLog))
-	h.sparkMetricRoutes("master", masterGauges)
-	h.sparkMetricRoutes("applications", h.applicationGauges)
+	h.sparkMetricRoutes("master", h.openRoute, masterGauges)
+	h.sparkMetricRoutes("applications", h.list, h.applicationGauges)
 	if h.opts.Operations != nil {
 		h.formRoutes()
 	}
@@ -139,7 +140,7 @@ func (h *Handler) proxyRoute() {
 	if h.opts.Tokens != nil {
 		opts.Challenge = webauth.BasicChallenge
 	}
-	limiter := uibase.NewConcurrencyLimiter(maxProxied, maxProxiedPerIP)
+	limiter := webauth.NewLimiter(maxProxied, maxProxiedPerIP)
 	forward := limiter.Wrap(queueTimeout, uiproxy.New(opts).ServeHTTP, h.serveBusy)
 	h.handle("/proxy/", func(w http.ResponseWriter, r *http.Request) {
 		if err := h.checkProxied(r); err != nil {
@@ -170,10 +171,10 @@ func (h *Handler) probeRoutes() {
 	})
 	if h.opts.Metrics != nil {
 		own := prometheus.Gatherers{h.opts.Metrics, h.metrics}
-		h.get("/metrics", h.opts.MetricsPaths.Metrics(own, h.opts.Log, func() []uibase.Gauge {
+		h.get("/metrics", h.openRoute(h.opts.MetricsPaths.Metrics(own, h.opts.Log, func() []uibase.Gauge {
 			_, c := h.sparkView()
 			return masterGauges(c)
-		}))
+		})))
 	}
 }
 
@@ -213,6 +214,11 @@ func (h *Handler) redirect(path string) {
 // list applies the concurrency limit for responses whose size grows with the cluster.
 func (h *Handler) list(serve http.HandlerFunc) http.HandlerFunc {
 	return h.lists.Wrap(queueTimeout, serve, h.serveBusy)
+}
+
+// openRoute applies the concurrency limit for small responses that need no credential but take work to compute.
+func (h *Handler) openRoute(serve http.HandlerFunc) http.HandlerFunc {
+	return uibase.Buffered(h.openRoutes.Wrap(queueTimeout, serve, h.serveBusy))
 }
 
 func (h *Handler) serveBusy(w http.ResponseWriter, r *http.Request) {

@@ -52,7 +52,6 @@ var errorStatuses = map[int]string{
 	404: "The object is unknown (`not_found`), or this master does not serve the route (`unknown_route`).",
 	409: "Another master leads (`not_leader`), or the request is not safe or possible now (`refused`).",
 	415: "The Content-Type is wrong (`bad_request`).",
-	429: "Too many invalid tokens came from this address (`rate_limited`).",
 	500: "The master failed (`internal`).",
 	502: "The worker cannot be reached (`unreachable`).",
 	503: "There is no leader (`no_leader`), or a concurrency limit was reached (`busy`).",

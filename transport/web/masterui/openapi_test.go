@@ -54,7 +54,7 @@ func (op operation) document(s *schemas) object {
 	if op.text != "" {
 		doc["description"] = op.text
 	}
-	statuses := append([]int{401, 403, 429, 500, 503}, op.errors...)
+	statuses := append([]int{401, 403, 500, 503}, op.errors...)
 	var params []object
 	for _, p := range op.params {
 		schema, in := object{"type": p.kind}, "query"

@@ -61,16 +61,17 @@ type Options struct {
 	// Now returns the current time. Nil means time.Now.
 	Now func() time.Time
 
-	Title                 string // spark.master.ui.title
-	AllowFramingFrom      string // spark.ui.allowFramingFrom
-	XXSSProtection        string // spark.ui.xXssProtection
-	ContentSecurityPolicy bool   // spark.ui.contentSecurityPolicy.enabled
-	KillEnabled           bool   // spark.ui.killEnabled
-	DecommissionEnabled   bool   // spark.decommission.enabled
-	DecommissionAllow     string // spark.master.ui.decommission.allow.mode; "" means AllowLocal
-	ReverseProxy          bool   // spark.ui.reverseProxy: serve the UIs of workers and applications under /proxy/
-	ReverseProxyURL       string // spark.ui.reverseProxyUrl: the URL of a proxy in front of this master
-	HistoryServerURL      string // spark.master.ui.historyServerUrl
+	Title                   string // spark.master.ui.title
+	AllowFramingFrom        string // spark.ui.allowFramingFrom
+	XXSSProtection          string // spark.ui.xXssProtection
+	StrictTransportSecurity string // spark.ui.strictTransportSecurity
+	ContentSecurityPolicy   bool   // spark.ui.contentSecurityPolicy.enabled
+	KillEnabled             bool   // spark.ui.killEnabled
+	DecommissionEnabled     bool   // spark.decommission.enabled
+	DecommissionAllow       string // spark.master.ui.decommission.allow.mode; "" means AllowLocal
+	ReverseProxy            bool   // spark.ui.reverseProxy: serve the UIs of workers and applications under /proxy/
+	ReverseProxyURL         string // spark.ui.reverseProxyUrl: the URL of a proxy in front of this master
+	HistoryServerURL        string // spark.master.ui.historyServerUrl
 }
 
 // State provides this master's current view. Its methods return copies. Status and Brief may wait for one round trip

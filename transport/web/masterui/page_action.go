@@ -25,7 +25,7 @@ func (h *Handler) serveAction(w http.ResponseWriter, r *http.Request) {
 	}
 	err := h.refusal(r, name)
 	if err == nil {
-		err = parse(w, r)
+		err = parse(r)
 	}
 	if err != nil {
 		h.errorPage(w, r, "Action not available", err)
@@ -45,7 +45,7 @@ func (h *Handler) serveAction(w http.ResponseWriter, r *http.Request) {
 	}
 	out := page{Template: "action", Data: p, Title: "Action", Static: true}
 	if p.Err != nil {
-		out.Code = toAPIError(p.Err).HTTPStatus
+		out.Code = h.failure(r, p.Err).HTTPStatus
 	}
 	h.render(w, r, out)
 }

@@ -44,7 +44,7 @@ func (d *appData) Percent(millis int64) float64 {
 
 // appPage is /app/?appId=ID. As in Spark (ApplicationPage.scala), an unknown ID has the status 200.
 func (h *Handler) appPage(r *http.Request, _ *view) (_ page, err error) {
-	id := r.FormValue("appId")
+	id := r.URL.Query().Get("appId")
 	if id == "" {
 		return page{}, badRequest("the query parameter appId is required")
 	}
@@ -85,7 +85,7 @@ func executorRow(e adminapi.Executor) adminapi.RemovedExecutor {
 
 // driverPage is /driver/?id=ID.
 func (h *Handler) driverPage(r *http.Request, _ *view) (page, error) {
-	d, ok := h.opts.Details.Driver(r.FormValue("id"))
+	d, ok := h.opts.Details.Driver(r.URL.Query().Get("id"))
 	if !ok {
 		return page{}, adminapi.Errorf(adminapi.CodeNotFound, "no driver has this ID; it may no longer be retained")
 	}

@@ -91,7 +91,7 @@ func (h *Handler) serveSearch(w http.ResponseWriter, r *http.Request) {
 	h.console(h.searchPage)(w, r)
 }
 
-func searchText(r *http.Request) string { return strings.TrimSpace(r.FormValue("q")) }
+func searchText(r *http.Request) string { return strings.TrimSpace(r.URL.Query().Get("q")) }
 
 // detailLink returns the link to the page of the object with an ID, or "". Every poll of the search page calls it, so
 // it avoids Details.Resolve, which compares the text with every object.

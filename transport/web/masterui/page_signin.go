@@ -34,9 +34,10 @@ func (h *Handler) serveSignIn(w http.ResponseWriter, r *http.Request) {
 // signIn checks the submitted form and sets the sign-in cookie.
 func (h *Handler) signIn(w http.ResponseWriter, r *http.Request) error {
 	if err := h.checkSameOrigin(r); err != nil {
+		h.auth.Refuse(r, err.Error())
 		return err
 	}
-	if err := parseForm(w, r); err != nil {
+	if err := parseForm(r); err != nil {
 		return err
 	}
 	return h.auth.SignIn(w, r, r.PostForm.Get("token"))
@@ -44,7 +45,7 @@ func (h *Handler) signIn(w http.ResponseWriter, r *http.Request) error {
 
 func (h *Handler) serveSignOut(w http.ResponseWriter, r *http.Request) {
 	if webauth.CredentialsOf(r).CSRF != "" {
-		if err := h.parseOwnForm(w, r); err != nil {
+		if err := h.parseOwnForm(r); err != nil {
 			h.errorPage(w, r, "Not signed out", err)
 			return
 		}
@@ -55,6 +56,14 @@ func (h *Handler) serveSignOut(w http.ResponseWriter, r *http.Request) {
 
 // Caller returns the credentials of the request.
 func (f *frame) Caller() webauth.Credentials { return webauth.CredentialsOf(f.Request) }
+
+// Next returns the page to open after a sign-in. Unlike http.Request.FormValue, it never reads the body.
+func (f *frame) Next() string {
+	if f.Request.Form != nil {
+		return f.Request.Form.Get("next")
+	}
+	return f.Request.URL.Query().Get("next")
+}
 
 // HasTokens reports whether a caller can sign in.
 func (f *frame) HasTokens() bool { return f.h.opts.Tokens != nil }

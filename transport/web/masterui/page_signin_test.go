@@ -92,10 +92,7 @@ func TestSignInRefusals(t *testing.T) {
 	}
 	try("/sign-in/", "act", visitor("Origin", "http://evil.example"), http.StatusForbidden)
 	try("/sign-in/?token=act", "", visitor(), http.StatusUnauthorized)
-	for i := range authBurst {
-		try("/sign-in/", strings.Repeat("x", i+1), visitor(), http.StatusUnauthorized)
-	}
-	try("/sign-in/", "act", visitor(), http.StatusTooManyRequests)
+	try("/sign-in/", "wrong", visitor(), http.StatusUnauthorized)
 }
 
 func TestSignOutNeedsCSRFToken(t *testing.T) {

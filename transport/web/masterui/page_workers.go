@@ -167,7 +167,7 @@ func (h *Handler) drawTiles(l *workerList, params url.Values) {
 }
 
 func (h *Handler) workerPage(r *http.Request, _ *view) (page, error) {
-	ref, err := h.opts.Details.Resolve(r.FormValue("id"), adminapi.KindWorker)
+	ref, err := h.opts.Details.Resolve(r.URL.Query().Get("id"), adminapi.KindWorker)
 	if err != nil {
 		return page{}, err
 	}

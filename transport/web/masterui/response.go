@@ -25,7 +25,6 @@ var defaultStatus = map[string]int{
 	adminapi.CodeBadRequest:    http.StatusBadRequest,
 	adminapi.CodeUnauthorized:  http.StatusForbidden,
 	adminapi.CodeReadOnlyToken: http.StatusForbidden,
-	adminapi.CodeRateLimited:   http.StatusTooManyRequests,
 	adminapi.CodeNotFound:      http.StatusNotFound,
 	adminapi.CodeUnknownRoute:  http.StatusNotFound,
 	adminapi.CodeNotLeader:     http.StatusConflict,
@@ -65,8 +64,17 @@ func unsupportedMediaType(want string) error {
 	}
 }
 
-func (h *Handler) writeError(w http.ResponseWriter, r *http.Request, err error) {
+// failure is toAPIError for an error that is about to be sent. It records a refusal.
+func (h *Handler) failure(r *http.Request, err error) adminapi.Error {
 	e := toAPIError(err)
+	if e.HTTPStatus == http.StatusUnauthorized || e.HTTPStatus == http.StatusForbidden {
+		h.auth.Refuse(r, e.Message)
+	}
+	return e
+}
+
+func (h *Handler) writeError(w http.ResponseWriter, r *http.Request, err error) {
+	e := h.failure(r, err)
 	if e.HTTPStatus == http.StatusUnauthorized {
 		w.Header().Add("WWW-Authenticate", webauth.BearerChallenge)
 	}

@@ -102,7 +102,7 @@ func testSaturatedListsReturn503(t *testing.T) {
 	f.opts.Metrics = prometheus.NewRegistry()
 	h := NewHandler(f.opts)
 	for i := range maxLists {
-		if !h.lists.Acquire(context.Background(), fmt.Sprintf("192.0.2.%d", i), 0) {
+		if !h.lists.Anonymous.Acquire(context.Background(), fmt.Sprintf("192.0.2.%d", i), 0) {
 			t.Fatal("free slot not granted")
 		}
 	}
@@ -127,7 +127,7 @@ func testSaturatedListsReturn503(t *testing.T) {
 	}
 	mustContain(t, get("/metrics").Body.String(), "raftmaster_http_busy_total 8",
 		"raftmaster_http_connections_refused_total 0")
-	h.lists.Release("192.0.2.0")
+	h.lists.Anonymous.Release("192.0.2.0")
 	for range 2 { // each request releases the slot
 		if w := get("/v1/apps"); w.Code != http.StatusOK {
 			t.Errorf("with a free slot: %d", w.Code)
@@ -182,7 +182,7 @@ func TestEachChunkHasADeadline(t *testing.T) {
 		}
 	}
 	for range maxListsPerIP {
-		if !h.lists.Acquire(t.Context(), "192.0.2.1", 0) {
+		if !h.lists.Anonymous.Acquire(t.Context(), "192.0.2.1", 0) {
 			t.Error("an aborted request still holds its slot")
 		}
 	}

@@ -9,6 +9,7 @@ import (
 	"strings"
 	"sync/atomic"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
@@ -78,7 +79,9 @@ var operatorOnlyReads = map[string]bool{
 
 // The test covers every route with every method. Without a valid token only the open routes respond. A read-only token
 // changes nothing and sees no operator-only data.
-func TestEveryRouteEnforcesItsRole(t *testing.T) {
+func TestEveryRouteEnforcesItsRole(t *testing.T) { synctest.Test(t, testEveryRouteEnforcesItsRole) }
+
+func testEveryRouteEnforcesItsRole(t *testing.T) {
 	h, changed := newFullHandler()
 	if len(h.patterns) < 60 {
 		t.Fatalf("only %d routes: %q", len(h.patterns), h.patterns)
@@ -100,8 +103,7 @@ func TestEveryRouteEnforcesItsRole(t *testing.T) {
 				body = "{}"
 			}
 			for _, auth := range []string{"", "bearer other", "basic other"} {
-				if w := call(h, method, path, "127.0.0.1:1", auth, body); (w.Code == http.StatusUnauthorized) == open &&
-					w.Code != http.StatusTooManyRequests {
+				if w := call(h, method, path, "127.0.0.1:1", auth, body); (w.Code == http.StatusUnauthorized) == open {
 					t.Errorf("%s %s with %q: %d, open %v", method, path, auth, w.Code, open)
 				}
 			}
@@ -174,10 +176,7 @@ func TestRevokedTokenStopsSnapshotTransfer(t *testing.T) {
 	r := httptest.NewRequest(http.MethodPost, "/v1/snapshot/restore", strings.NewReader("body"))
 	r.Header.Set("Authorization", "Bearer act")
 	h, w := NewHandler(f.opts), httptest.NewRecorder()
-	r, err := h.auth.Identify(w, r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	r = h.auth.Identify(w, r)
 	tr, buf := &transfer{h: h, w: w, r: r}, make([]byte, 1)
 	for _, want := range []string{"", adminapi.CodeUnauthorized} {
 		_, writeErr := tr.Write(buf)

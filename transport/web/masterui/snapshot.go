@@ -3,7 +3,6 @@ package masterui
 import (
 	"context"
 	"fmt"
-	"io"
 	"net/http"
 	"strconv"
 	"time"
@@ -80,7 +79,8 @@ func (h *Handler) serveRestore(w http.ResponseWriter, r *http.Request) {
 	ctx, cancel := context.WithTimeout(r.Context(), snapshotTimeout)
 	defer cancel()
 	setWriteTimeout(w, snapshotTimeout+httpserver.WriteTimeout)
-	body := http.MaxBytesReader(w, io.NopCloser(&transfer{h: h, w: w, r: r.WithContext(ctx)}), maxSnapshotUpload)
+	httpserver.AllowBody(r, maxSnapshotUpload)
+	body := &transfer{h: h, w: w, r: r.WithContext(ctx)}
 	result, err := h.opts.Snapshots.RestoreSnapshot(ctx, req, body)
 	if !req.DryRun {
 		c := result.Snapshot

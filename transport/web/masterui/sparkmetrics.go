@@ -13,9 +13,11 @@ import (
 
 // sparkMetricRoutes serves one instance of Spark's metrics system as JSON (MetricsServlet) and in Spark's Prometheus
 // format (PrometheusServlet). Both are always enabled, whereas Spark requires configuration for the second.
-func (h *Handler) sparkMetricRoutes(instance string, gauges func(adminapi.Cluster) []uibase.Gauge) {
+func (h *Handler) sparkMetricRoutes(
+	instance string, limited func(http.HandlerFunc) http.HandlerFunc, gauges func(adminapi.Cluster) []uibase.Gauge,
+) {
 	route := func(format, contentType string, write func(io.Writer, []uibase.Gauge) error) {
-		h.page("/metrics/"+instance+"/"+format, h.list(func(w http.ResponseWriter, r *http.Request) {
+		h.page("/metrics/"+instance+"/"+format, limited(func(w http.ResponseWriter, r *http.Request) {
 			_, c := h.sparkView()
 			uibase.Stream(w, r, h.opts.Log, contentType, func(w io.Writer) error { return write(w, gauges(c)) })
 		}))

@@ -12,6 +12,7 @@ import (
 	"unicode/utf8"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/web/webauth"
 )
 
 // ReadLog reads up to length bytes of the log that log identifies from a worker's /log/ route (worker/ui/LogPage.scala)
@@ -27,7 +28,9 @@ func (c *Client) ReadLog(ctx context.Context, caller *http.Request, worker Peer,
 		q.Set("appId", log.AppID)
 		q.Set("executorId", log.ExecutorID)
 	}
-	source := logSource{client: c, peer: worker, withCredentials: Authenticated(caller), mask: c.mask(), query: q}
+	source := logSource{
+		client: c, peer: worker, withCredentials: webauth.Authenticated(caller), mask: c.mask(), query: q,
+	}
 	body, err := source.read(ctx, offset, length)
 	if err != nil {
 		return logError(err, caller, worker, log)
@@ -53,7 +56,7 @@ func logError(err error, caller *http.Request, worker Peer, log *adminapi.Log) e
 	case errors.Is(err, errNoLog):
 		e.Code = adminapi.CodeRefused
 		next = "the process may not have started yet; retry shortly"
-	case errors.Is(err, errDenied) && !Authenticated(caller):
+	case errors.Is(err, errDenied) && !webauth.Authenticated(caller):
 		e.Code = adminapi.CodeUnauthorized
 		e.HTTPStatus = http.StatusUnauthorized
 		next = "present a token of the masters (--token-file), or read the log at " + worker.URL

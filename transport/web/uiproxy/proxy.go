@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"raftmaster/transport/web/httpserver"
 	"raftmaster/transport/web/logmask"
 	"raftmaster/transport/web/webauth"
 )
@@ -64,12 +65,6 @@ type proxyTarget struct {
 	mask       logmask.Mask
 }
 
-// Authenticated reports whether the caller has presented a credential or a client certificate. Otherwise its request is
-// sent without the master's credentials, so that the master opens no page that the peer has closed.
-func Authenticated(r *http.Request) bool {
-	return webauth.CredentialsOf(r).Token != nil || r.TLS != nil && len(r.TLS.VerifiedChains) > 0
-}
-
 // New returns a Proxy.
 func New(opts Options) *Proxy {
 	p := &Proxy{opts: opts}
@@ -104,7 +99,8 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 		w.WriteHeader(http.StatusMovedPermanently)
 		return
 	}
-	target.authenticated = Authenticated(r)
+	// An anonymous request is sent without the master's credentials, so that it opens no page that the peer has closed.
+	target.authenticated = webauth.Authenticated(r)
 	target.mask = p.opts.Client.mask()
 	// This fails only on a closed connection, where the next write fails too, or on a test's recorder.
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(pageTimeout))
@@ -114,7 +110,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	target.ownHeaders = w.Header().Clone()
 	clear(w.Header())
 	r = r.WithContext(ctx)
-	r.Body = http.MaxBytesReader(w, r.Body, maxBody)
+	httpserver.AllowBody(r, maxBody)
 	p.proxy.ServeHTTP(w, r)
 }
 

@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"go.uber.org/goleak"
+
+	"raftmaster/transport/web/httpserver"
 )
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
@@ -115,7 +117,7 @@ func TestG69_ReverseProxy(t *testing.T) {
 	large := httptest.NewRequest(http.MethodPost, "/proxy/worker-1/large",
 		strings.NewReader(strings.Repeat("x", maxBody+1)))
 	rec := httptest.NewRecorder()
-	p.ServeHTTP(rec, large)
+	httpserver.LimitBodies(p).ServeHTTP(rec, large)
 	if rec.Code != http.StatusRequestEntityTooLarge {
 		t.Errorf("a large body: %d", rec.Code)
 	}

@@ -3,17 +3,16 @@ package webauth
 import (
 	"context"
 	"crypto/sha256"
-	"fmt"
 	"net/http"
 	"slices"
-	"strconv"
 	"strings"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/transport/adminapi"
-	"raftmaster/transport/internal/uibase"
+	"raftmaster/transport/limit"
+	"raftmaster/transport/web/httpserver"
 )
 
 // WWW-Authenticate values. Basic is offered only where a browser's password prompt can help.
@@ -23,13 +22,13 @@ const (
 	WorkerChallenge = `Basic realm="raftmaster: any user, the worker's token as password", charset="UTF-8"`
 )
 
-// Tokens looks up the tokens that callers present. Its results may change while the process runs.
+// Tokens looks up the tokens that callers present. The tokens may change while the process runs.
 type Tokens interface {
 	// Find returns the identity of a token. Its running time must not depend on the tokens.
 	Find(given string) (Token, bool)
 	// Named returns the token with a name.
 	Named(name string) (Token, bool)
-	// ReadsNeedToken reports whether reading requires a token too.
+	// ReadsNeedToken reports whether reading requires a token too. The result never changes.
 	ReadsNeedToken() bool
 }
 
@@ -68,17 +67,17 @@ type Authenticator struct {
 	// OnInvalid, if not nil, is called for every request with an invalid credential.
 	OnInvalid func()
 
-	log     hclog.Logger
-	now     func() time.Time
-	limiter *authRateLimiter
+	log      hclog.Logger
+	now      func() time.Time
+	throttle limit.Throttle // of the log lines that outsiders cause
 }
 
 // New returns an Authenticator that reads the time from now.
 func New(cfg Config, log hclog.Logger, now func() time.Time) *Authenticator {
-	return &Authenticator{Config: cfg, log: log, now: now, limiter: newAuthRateLimiter(now)}
+	return &Authenticator{Config: cfg, log: log, now: now, throttle: limit.Throttle{Now: now}}
 }
 
-// Credentials describe the valid credential of a request. They are zero if it has none.
+// Credentials describe the valid credential of a request. Token is nil if it has none.
 type Credentials struct {
 	Token *Token
 	// Bearer is false for a token that came as the password of Basic authentication. A browser attaches that password
@@ -86,6 +85,8 @@ type Credentials struct {
 	Bearer bool
 	// CSRF is set only for a sign-in cookie. It is the token that the caller's forms must carry, on any master.
 	CSRF string
+	// invalid is set if the request has a credential, but no valid one.
+	invalid bool
 }
 
 type credentialsKey struct{}
@@ -111,62 +112,60 @@ func presentedToken(r *http.Request) (secret string, bearer bool) {
 	return secret, false
 }
 
-// Identify returns the request with its Credentials attached. It fails only for an address that has presented too many
-// invalid tokens, with an *adminapi.Error of status 429.
-func (a *Authenticator) Identify(w http.ResponseWriter, r *http.Request) (*http.Request, error) {
-	secret, bearer := presentedToken(r)
-	// A cookie can be forged from a guessed token, so it counts as a guess too.
+// Identify returns the request with its Credentials attached. A valid credential is always accepted, whatever else has
+// come from its address.
+func (a *Authenticator) Identify(w http.ResponseWriter, r *http.Request) *http.Request {
+	if !a.Enabled() {
+		return r
+	}
+	if c := a.find(r); c.Token != nil {
+		return WithCredentials(r, c)
+	}
+	if !Authenticated(r) {
+		httpserver.MarkAnonymous(r)
+	}
+	secret, _ := presentedToken(r)
 	cookie := a.presentedCookie(r)
-	byCookie := secret == "" && cookie != ""
-	if byCookie {
-		secret = cookie
+	if secret == "" && cookie == "" && r.Header.Get(pageTokenHeader) == "" {
+		return r
 	}
-	presented := secret != "" || r.Header.Get(pageTokenHeader) != ""
-	if !presented || !a.Enabled() {
-		return r, nil
+	if cookie != "" {
+		a.SignOut(w, r) // the token was probably replaced, and open pages would repeat the cookie
 	}
-	client := clientKey(uibase.RemoteIP(r))
-	// A JWS cannot be guessed, and expired ones are common, so they are not rate-limited.
-	limited := a.Tokens != nil && secret != "" && !LooksLikeJWS(secret)
-	if limited && a.limiter.blocked(client) {
-		w.Header().Set("Retry-After", strconv.Itoa(int(authInterval.Seconds())))
-		return r, &adminapi.Error{Code: adminapi.CodeRateLimited, HTTPStatus: http.StatusTooManyRequests,
-			Message: "too many invalid tokens from this address; wait, then retry with a valid one"}
-	}
-	if token, ok := a.find(r); ok {
-		c := Credentials{Token: &token, Bearer: bearer}
-		if byCookie {
-			c = Credentials{Token: &token, CSRF: token.sign("csrf")}
-		}
-		return WithCredentials(r, c), nil
-	}
-	if limited {
-		a.limiter.failed(client, secret)
-	}
-	if byCookie {
-		// The token was probably replaced. Open pages would repeat the cookie and use up their address's attempts.
-		a.SignOut(w, r)
-	}
+	return a.reportInvalid(r)
+}
+
+// reportInvalid counts and logs an invalid credential, and notes it in the returned request for Refuse.
+func (a *Authenticator) reportInvalid(r *http.Request) *http.Request {
 	if a.OnInvalid != nil {
 		a.OnInvalid()
 	}
-	a.limiter.log.Logger(a.log, client).Warn("invalid token", "remote", r.RemoteAddr, "path", r.URL.Path)
-	return r, nil
+	a.auditLog(r, "invalid").Warn("invalid token")
+	return WithCredentials(r, Credentials{invalid: true})
 }
 
-func (a *Authenticator) find(r *http.Request) (Token, bool) {
-	secret, _ := presentedToken(r)
-	if cookie := a.presentedCookie(r); secret == "" && cookie != "" {
-		return a.verifyCookie(cookie)
+// find returns the valid credential in the request's header, or else that in its sign-in cookie.
+func (a *Authenticator) find(r *http.Request) Credentials {
+	secret, bearer := presentedToken(r)
+	if token, ok := a.findInHeader(r, secret); ok {
+		return Credentials{Token: &token, Bearer: bearer}
 	}
+	if cookie := a.presentedCookie(r); cookie != "" {
+		if token, ok := a.verifyCookie(cookie); ok {
+			return Credentials{Token: &token, CSRF: token.sign("csrf")}
+		}
+	}
+	return Credentials{}
+}
+
+func (a *Authenticator) findInHeader(r *http.Request, secret string) (Token, bool) {
 	if a.Tokens != nil {
 		if token, ok := a.Tokens.Find(secret); ok {
 			return token, true
 		}
 	}
 	if subject, err := CheckJWS(a.JWSKey, r, a.now()); err == nil {
-		name := strings.TrimSuffix(fmt.Sprintf("jws:%.64s", subject), ":")
-		return *a.Adopt(&Token{Name: name, JWS: true}), true
+		return *a.Adopt(JWSToken(subject)), true
 	}
 	if a.PageKeys != nil && a.hasPageToken(r, secret) {
 		return Token{Name: "master"}, true
@@ -207,7 +206,11 @@ func (a *Authenticator) Current(r *http.Request) (Token, bool) {
 	if CredentialsOf(r).Token == nil {
 		return Token{}, false
 	}
-	return a.find(r)
+	token := a.find(r).Token
+	if token == nil {
+		return Token{}, false
+	}
+	return *token, true
 }
 
 // MayRead reports whether the caller may read at this moment.

@@ -74,13 +74,9 @@ func (noTokens) Find(string) (Token, bool)  { return Token{}, false }
 func (noTokens) Named(string) (Token, bool) { return Token{}, false }
 func (noTokens) ReadsNeedToken() bool       { return true }
 
-func identify(t *testing.T, cfg Config, at time.Time, r *http.Request) *Token {
-	t.Helper()
-	r, err := New(cfg, hclog.NewNullLogger(), func() time.Time { return at }).Identify(httptest.NewRecorder(), r)
-	if err != nil {
-		t.Fatal(err)
-	}
-	return CredentialsOf(r).Token
+func identify(cfg Config, at time.Time, r *http.Request) *Token {
+	a := New(cfg, hclog.NewNullLogger(), func() time.Time { return at })
+	return CredentialsOf(a.Identify(httptest.NewRecorder(), r)).Token
 }
 
 func TestPageTokenReadsOneWorkerForOneMinute(t *testing.T) {
@@ -93,35 +89,24 @@ func TestPageTokenReadsOneWorkerForOneMinute(t *testing.T) {
 		"tokens":    {Tokens: noTokens{}, PageKeys: keys(bigKey, shortKey), Audience: "a:8081"},
 		"JWSFilter": {JWSKey: bigKey, PageKeys: keys(), Audience: "a:8081"},
 	} {
-		if token := identify(t, worker, now.Add(59*time.Second), r); token == nil || token.Operate || token.JWS {
+		if token := identify(worker, now.Add(59*time.Second), r); token == nil || token.Operate || token.JWS {
 			t.Errorf("%s: got %+v, want the role read", name, token)
 		}
-		if identify(t, worker, now.Add(time.Minute), r) != nil {
+		if identify(worker, now.Add(time.Minute), r) != nil {
 			t.Errorf("%s: valid after a minute", name)
 		}
-		if worker.Audience = "b:8081"; identify(t, worker, now, r) != nil {
+		if worker.Audience = "b:8081"; identify(worker, now, r) != nil {
 			t.Errorf("%s: valid at another worker", name)
 		}
-		if worker.Audience, worker.PageKeys = "a:8081", nil; identify(t, worker, now, r) != nil {
+		if worker.Audience, worker.PageKeys = "a:8081", nil; identify(worker, now, r) != nil {
 			t.Errorf("%s: valid at a master", name)
 		}
 	}
-	if identify(t, Config{Tokens: noTokens{}, PageKeys: keys(bigKey), Audience: "a:8081"}, now, r) != nil {
+	if identify(Config{Tokens: noTokens{}, PageKeys: keys(bigKey), Audience: "a:8081"}, now, r) != nil {
 		t.Error("valid with another key")
 	}
 	if _, err := CheckJWS(bigKey, r, now); err == nil {
 		t.Error("valid at the REST gateway")
-	}
-}
-
-func TestExpiredJWSDoesNotBlockAddress(t *testing.T) {
-	a := New(Config{Tokens: noTokens{}, JWSKey: bigKey}, hclog.NewNullLogger(), func() time.Time { return now })
-	for i := range 3 * authBurst {
-		r, err := a.Identify(httptest.NewRecorder(),
-			request(bearer(t, jwt.SigningMethodHS256, bigKey, jwt.MapClaims{"exp": i})))
-		if err != nil || a.MayRead(r) {
-			t.Fatalf("request %d: %v, may read: %t", i, err, a.MayRead(r))
-		}
 	}
 }
 

@@ -5,6 +5,6 @@
 //   - a JWS, as Spark's JWSFilter accepts it (jws.go);
 //   - a page token: a JWS with which a master reads the pages of one worker for one minute.
 //
-// The package decides who may read. The routes decide who may make changes. It starts no goroutines, and its only lock
-// is that of authRateLimiter.
+// The package decides who may read. The routes decide who may make changes. It logs sign-ins and refusals
+// (audit.go), and keeps the slots of outsiders apart from those of other callers (limiter.go). It starts no goroutines.
 package webauth

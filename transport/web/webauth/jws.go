@@ -2,6 +2,7 @@ package webauth
 
 import (
 	"errors"
+	"fmt"
 	"net/http"
 	"strings"
 	"time"
@@ -30,6 +31,11 @@ var (
 // LooksLikeJWS reports whether a token has the form of a compact JWS, whose header is a JSON object in base64url.
 func LooksLikeJWS(token string) bool {
 	return strings.HasPrefix(token, "ey") && strings.Count(token, ".") == 2
+}
+
+// JWSToken returns the identity of a caller whose JWS has the given subject, which may be empty.
+func JWSToken(subject string) *Token {
+	return &Token{Name: strings.TrimSuffix(fmt.Sprintf("jws:%.64s", subject), ":"), JWS: true}
 }
 
 // AddPageTokens adds tokens for reading the web UI at audience, as HOST:PORT, to the header of a request: one signed

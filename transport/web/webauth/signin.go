@@ -1,7 +1,6 @@
 package webauth
 
 import (
-	"context"
 	"crypto/hmac"
 	"crypto/sha256"
 	"encoding/hex"
@@ -52,20 +51,15 @@ func (a *Authenticator) verifyCookie(value string) (Token, bool) {
 	return token, hmac.Equal([]byte(value), []byte(token.cookie(expiry))) && ok
 }
 
-// SignIn checks a token as Identify does, and sets a sign-in cookie.
+// SignIn checks a token and sets a sign-in cookie. It calls Refuse itself.
 func (a *Authenticator) SignIn(w http.ResponseWriter, r *http.Request, secret string) error {
-	attempt := r.Clone(context.Background())
-	attempt.Header = http.Header{}
-	attempt.SetBasicAuth("", secret)
-	attempt, err := a.Identify(w, attempt)
-	if err != nil {
-		return err
+	token, ok := a.Tokens.Find(secret)
+	if !ok {
+		const reason = "this token is not in the master's token file"
+		a.Refuse(a.reportInvalid(r), reason)
+		return &adminapi.Error{Code: adminapi.CodeUnauthorized, HTTPStatus: http.StatusUnauthorized, Message: reason}
 	}
-	token := CredentialsOf(attempt).Token
-	if token == nil {
-		return &adminapi.Error{Code: adminapi.CodeUnauthorized, HTTPStatus: http.StatusUnauthorized,
-			Message: "this token is not in the master's token file"}
-	}
+	a.log.Info("signed in", "caller", token.Name, "remote", r.RemoteAddr)
 	expiry := strconv.FormatInt(a.now().Add(signInLifetime).Unix(), 10)
 	setCookie(w, r, token.cookie(expiry), a.CookiePath, int(signInLifetime.Seconds()))
 	return nil

@@ -7,11 +7,10 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
-
-	"raftmaster/transport/adminapi"
 )
 
 // secrets maps the names of tokens to their secrets. The token "ops" may operate.
@@ -55,11 +54,10 @@ func signIn(t testing.TB, r *http.Request, secret string) *http.Cookie {
 	return w.Result().Cookies()[0]
 }
 
-func withCookie(a *Authenticator, value string) (Credentials, error) {
+func withCookie(a *Authenticator, value string) Credentials {
 	r := request("")
 	r.Header.Set("Cookie", SignInCookie+"="+value)
-	r, err := a.Identify(httptest.NewRecorder(), r)
-	return CredentialsOf(r), err
+	return CredentialsOf(a.Identify(httptest.NewRecorder(), r))
 }
 
 func TestSignInCookieAttributes(t *testing.T) {
@@ -99,16 +97,16 @@ func TestSignInEndsWithItsTokenOrLifetime(t *testing.T) {
 		"no token file":    {masterAt(0, nil), false},
 		"port of a worker": {worker, false},
 	} {
-		got, err := withCookie(c.a, value)
-		if err != nil || (got.Token != nil) != c.valid || (got.CSRF != "") != c.valid || got.Bearer {
-			t.Errorf("%s: %+v, %v", name, got, err)
+		got := withCookie(c.a, value)
+		if (got.Token != nil) != c.valid || (got.CSRF != "") != c.valid || got.Bearer {
+			t.Errorf("%s: %+v", name, got)
 		}
 	}
 }
 
 func TestCSRFTokenBelongsToOneToken(t *testing.T) {
 	csrf := func(secret string) string {
-		c, _ := withCookie(masterAt(0, tokenFile), signIn(t, request(""), secret).Value)
+		c := withCookie(masterAt(0, tokenFile), signIn(t, request(""), secret).Value)
 		return c.CSRF
 	}
 	ops, reader := csrf(opsSecret), csrf("read-0123456789")
@@ -120,7 +118,7 @@ func TestCSRFTokenBelongsToOneToken(t *testing.T) {
 func TestSignInDoesNotRenewItself(t *testing.T) {
 	a, r, w := masterAt(0, tokenFile), request(""), httptest.NewRecorder()
 	r.AddCookie(signIn(t, request(""), opsSecret))
-	r, _ = a.Identify(w, r)
+	r = a.Identify(w, r)
 	for _, secret := range []string{"", "wrong"} {
 		if err := a.SignIn(w, r, secret); err == nil || len(w.Result().Cookies()) > 0 {
 			t.Errorf("signed in with %q", secret)
@@ -129,37 +127,33 @@ func TestSignInDoesNotRenewItself(t *testing.T) {
 }
 
 // Sign-in and forged cookies both test a guessed token.
-func TestGuessesAreLimited(t *testing.T) {
-	expiry := fmt.Sprint(now.Add(time.Hour).Unix())
-	for name, try := range map[string]func(*Authenticator, string) error{
-		"sign-in": func(a *Authenticator, guess string) error {
-			return a.SignIn(httptest.NewRecorder(), request(""), guess)
-		},
-		"cookie": func(a *Authenticator, guess string) error {
-			token, _ := secrets{"ops": guess}.Named("ops")
-			_, err := withCookie(a, token.cookie(expiry))
-			return err
-		},
-	} {
+func TestGuessesLockNobodyOut(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const guesses = 50
 		a, invalid := masterAt(0, tokenFile), 0
 		a.OnInvalid = func() { invalid++ }
-		for i := range authBurst {
-			if err := try(a, fmt.Sprint("guess", i)); adminapi.ErrorCode(err) == adminapi.CodeRateLimited {
-				t.Errorf("%s: guess %d was limited", name, i)
+		accepted := func(guess string) (bySignIn, byCookie bool) {
+			token, _ := secrets{"ops": guess}.Named("ops")
+			cookie := token.cookie(fmt.Sprint(now.Add(time.Hour).Unix()))
+			return a.SignIn(httptest.NewRecorder(), request(""), guess) == nil, withCookie(a, cookie).Token != nil
+		}
+		for i := range guesses {
+			if bySignIn, byCookie := accepted(fmt.Sprint("guess", i)); bySignIn || byCookie {
+				t.Errorf("guess %d was accepted", i)
 			}
 		}
-		if err := try(a, opsSecret); adminapi.ErrorCode(err) != adminapi.CodeRateLimited || invalid != authBurst {
-			t.Errorf("%s: %v after %d invalid tokens", name, err, invalid)
+		if bySignIn, byCookie := accepted(opsSecret); !bySignIn || !byCookie || invalid != 2*guesses {
+			t.Errorf("after %d invalid tokens: sign-in %t, cookie %t", invalid, bySignIn, byCookie)
 		}
-	}
+	})
 }
 
 // Many browsers can share an address, and each polls with its cookie every two seconds.
 func TestInvalidSignInCookieIsRemoved(t *testing.T) {
 	r, w := request(""), httptest.NewRecorder()
 	r.AddCookie(&http.Cookie{Name: SignInCookie, Value: "9999999999.00.ops"})
-	if r, err := masterAt(0, tokenFile).Identify(w, r); err != nil || CredentialsOf(r).Token != nil {
-		t.Fatalf("credentials %+v, error %v", CredentialsOf(r), err)
+	if r := masterAt(0, tokenFile).Identify(w, r); CredentialsOf(r).Token != nil {
+		t.Fatalf("credentials %+v", CredentialsOf(r))
 	}
 	if cookies := w.Result().Cookies(); len(cookies) != 1 || cookies[0].MaxAge >= 0 || cookies[0].Path != "/spark/" {
 		t.Errorf("cookies of the response: %v", cookies)
@@ -176,10 +170,7 @@ func FuzzSignInCookie(f *testing.F) {
 		f.Add(seed)
 	}
 	f.Fuzz(func(t *testing.T, value string) {
-		c, err := withCookie(masterAt(0, tokenFile), value)
-		if err != nil {
-			t.Fatal(err)
-		}
+		c := withCookie(masterAt(0, tokenFile), value)
 		if c.Token != nil && !strings.Contains(value, map[bool]string{true: ops, false: reader}[c.Token.Operate]) {
 			t.Errorf("%q was accepted as %s", value, c.Token.Name)
 		}

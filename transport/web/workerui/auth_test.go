@@ -1,8 +1,13 @@
 package workerui
 
 import (
+	"fmt"
 	"net/http"
+	"net/http/httptest"
+	"strings"
+	"sync"
 	"testing"
+	"testing/synctest"
 
 	"raftmaster/transport/web/webauth"
 )
@@ -15,7 +20,9 @@ func (o oneToken) Find(given string) (webauth.Token, bool) {
 func (o oneToken) Named(string) (webauth.Token, bool) { return webauth.Token{}, true }
 func (o oneToken) ReadsNeedToken() bool               { return true }
 
-func TestPagesRequireCredential(t *testing.T) {
+func TestPagesRequireCredential(t *testing.T) { synctest.Test(t, testPagesRequireCredential) }
+
+func testPagesRequireCredential(t *testing.T) {
 	f := newFixture(t)
 	f.write("app-1/0/stderr", "private")
 	const query = "/?appId=app-1&executorId=0&logType=stderr"
@@ -47,6 +54,71 @@ func TestPagesRequireCredential(t *testing.T) {
 	for _, path := range []string{"/healthz", "/readyz", "/metrics"} {
 		if w := f.get(path); w.Code != http.StatusOK {
 			t.Errorf("%s must be open: %d", path, w.Code)
+		}
+	}
+}
+
+// unreadResponse belongs to a client that does not read until done is closed.
+type unreadResponse struct {
+	http.ResponseWriter
+	done <-chan struct{}
+}
+
+func (u unreadResponse) Write(b []byte) (int, error) {
+	<-u.done
+	return len(b), nil
+}
+
+func TestOutsiderCannotTakeTheSlotsOfOthers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(t)
+		f.opts.Auth.Tokens = oneToken("good")
+		h := NewHandler(f.opts, f.backend)
+		done := make(chan struct{})
+		var outsiders sync.WaitGroup
+		for i := range 100 {
+			r := httptest.NewRequest(http.MethodGet, "/metrics/prometheus/", nil)
+			r.RemoteAddr = fmt.Sprintf("192.0.2.%d:1", i%10)
+			outsiders.Go(func() { h.ServeHTTP(unreadResponse{httptest.NewRecorder(), done}, r) })
+		}
+		synctest.Wait()
+		r := httptest.NewRequest(http.MethodGet, "/json/", nil)
+		r.Header.Set("Authorization", "Bearer good")
+		w := httptest.NewRecorder()
+		h.ServeHTTP(w, r)
+		if w.Code != http.StatusOK {
+			t.Errorf("status %d", w.Code)
+		}
+		close(done)
+		outsiders.Wait()
+	})
+}
+
+func TestNoRouteReadsABody(t *testing.T) {
+	f := newFixture(t)
+	h := NewHandler(f.opts, f.backend)
+	for _, pattern := range h.patterns {
+		for _, contentType := range []string{"multipart/form-data; boundary=b", "application/x-www-form-urlencoded"} {
+			for _, method := range []string{http.MethodGet, http.MethodPost} {
+				body := strings.NewReader("a")
+				r := httptest.NewRequest(method, strings.TrimSuffix(pattern, "{$}"), body)
+				r.Header.Set("Content-Type", contentType)
+				h.ServeHTTP(httptest.NewRecorder(), r)
+				if body.Len() == 0 {
+					t.Errorf("%s %s reads %s", method, pattern, contentType)
+				}
+			}
+		}
+	}
+}
+
+// As in Spark, the header is sent over HTTPS only.
+func TestStrictTransportSecurity(t *testing.T) {
+	f := newFixture(t)
+	f.opts.StrictTransportSecurity = "max-age=60"
+	for url, want := range map[string]string{"https://w/": "max-age=60", "http://w/": ""} {
+		if got := f.get(url).Header().Get("Strict-Transport-Security"); got != want {
+			t.Errorf("%s: got %q, want %q", url, got, want)
 		}
 	}
 }

@@ -19,10 +19,12 @@ type Handler struct {
 	opts               Options
 	backend            Backend
 	mux                *http.ServeMux
+	patterns           []string // of all routes, for tests
 	auth               *webauth.Authenticator
 	headers            uibase.Headers
-	requests           *uibase.ConcurrencyLimiter
-	downloads          *uibase.ConcurrencyLimiter
+	requests           webauth.Limiter
+	downloads          webauth.Limiter
+	openRoutes         webauth.Limiter
 	topPages, subPages *uibase.Pages
 	lengths            *lengthCache
 	metrics            *prometheus.Registry
@@ -46,12 +48,13 @@ func NewHandler(opts Options, backend Backend) *Handler {
 		opts: opts, backend: backend, mux: http.NewServeMux(), auth: webauth.New(opts.Auth, opts.Log, opts.Now),
 		headers: uibase.Headers{
 			AllowFramingFrom: opts.AllowFramingFrom, XXSSProtection: opts.XXSSProtection,
-			ContentSecurityPolicy: opts.ContentSecurityPolicy,
+			ContentSecurityPolicy: opts.ContentSecurityPolicy, StrictTransportSecurity: opts.StrictTransportSecurity,
 		},
-		requests:  uibase.NewConcurrencyLimiter(maxRequests, maxRequestsPerIP),
-		downloads: uibase.NewConcurrencyLimiter(maxDownloads, maxDownloadsPerIP),
-		lengths:   newLengthCache(opts.CompressedLogLengths),
-		maxFiles:  maxLogFiles, measureTimeout: measureTimeout, tailTimeout: tailTimeout,
+		requests:   webauth.NewLimiter(maxRequests, maxRequestsPerIP),
+		downloads:  webauth.NewLimiter(maxDownloads, maxDownloadsPerIP),
+		openRoutes: webauth.NewLimiter(uibase.MaxOpenRequests, uibase.MaxOpenRequestsPerIP),
+		lengths:    newLengthCache(opts.CompressedLogLengths),
+		maxFiles:   maxLogFiles, measureTimeout: measureTimeout, tailTimeout: tailTimeout,
 	}
 	h.topPages = h.newPages(".")
 	h.subPages = h.newPages("..")
@@ -61,33 +64,38 @@ func NewHandler(opts Options, backend Backend) *Handler {
 }
 
 func (h *Handler) routes() {
-	h.mux.HandleFunc("/", h.serveUnknown)
-	h.mux.HandleFunc("/{$}", h.get(h.limited(h.servePage)))
+	h.handle("/", h.serveUnknown)
+	h.handle("/{$}", h.get(h.limited(h.servePage)))
 	h.redirect("/json")
 	// As on Spark's worker, every path below /json/ returns the whole object.
-	h.mux.HandleFunc("/json/", h.get(h.limited(h.serveJSON)))
+	h.handle("/json/", h.get(h.limited(h.serveJSON)))
 	h.page("/logPage", h.limited(h.withLogQuery(h.serveLogPage)))
 	h.page("/log", h.limited(h.withLogQuery(h.serveLog)))
 	h.page("/download", h.downloads.Wrap(queueTimeout, h.withLogQuery(h.serveDownload), h.busy))
-	h.page("/metrics/json", h.limited(h.sparkMetrics(uibase.SparkJSON, uibase.WriteMetricsJSON)))
-	h.page("/metrics/prometheus", h.limited(h.sparkMetrics(uibase.PlainText, uibase.WriteMetricsPrometheus)))
-	h.mux.HandleFunc("/metrics", h.get(h.opts.MetricsPaths.Metrics(h.metrics, h.opts.Log, func() []uibase.Gauge {
+	h.page("/metrics/json", h.openRoute(h.sparkMetrics(uibase.SparkJSON, uibase.WriteMetricsJSON)))
+	h.page("/metrics/prometheus", h.openRoute(h.sparkMetrics(uibase.PlainText, uibase.WriteMetricsPrometheus)))
+	h.handle("/metrics", h.get(h.openRoute(h.opts.MetricsPaths.Metrics(h.metrics, h.opts.Log, func() []uibase.Gauge {
 		return gauges(h.backend.View())
-	})))
-	h.mux.HandleFunc("/healthz", h.get(h.serveHealthz))
-	h.mux.HandleFunc("/readyz", h.get(h.serveReadyz))
-	h.mux.HandleFunc(uibase.StaticPath, h.get(uibase.ServeStatic))
+	}))))
+	h.handle("/healthz", h.get(h.serveHealthz))
+	h.handle("/readyz", h.get(h.serveReadyz))
+	h.handle(uibase.StaticPath, h.get(uibase.ServeStatic))
+}
+
+func (h *Handler) handle(pattern string, serve http.HandlerFunc) {
+	h.patterns = append(h.patterns, pattern)
+	h.mux.HandleFunc(pattern, serve)
 }
 
 // page registers a handler for path with a trailing slash, and a redirect for path without it.
 func (h *Handler) page(path string, serve http.HandlerFunc) {
 	h.redirect(path)
-	h.mux.HandleFunc(path+"/{$}", h.get(serve))
+	h.handle(path+"/{$}", h.get(serve))
 }
 
 // redirect adds the trailing slash with status 301, as Spark 4 does. The target is relative, to work behind a proxy.
 func (h *Handler) redirect(from string) {
-	h.mux.HandleFunc(from, h.get(func(w http.ResponseWriter, r *http.Request) {
+	h.handle(from, h.get(func(w http.ResponseWriter, r *http.Request) {
 		uibase.Redirect(w, r, path.Base(from)+"/")
 	}))
 }
@@ -106,16 +114,13 @@ var openPaths = map[string]bool{"/healthz": true, "/readyz": true, "/metrics": t
 
 // authenticate checks that the caller may read, and routes the request.
 func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request) {
-	r, err := h.auth.Identify(w, r)
-	if err != nil {
-		http.Error(w, err.Error(), http.StatusTooManyRequests)
-		return
-	}
+	r = h.auth.Identify(w, r)
 	if h.isOpen(r.URL.Path) || h.auth.MayRead(r) {
 		h.mux.ServeHTTP(w, r)
 		return
 	}
 	refusal := h.auth.PageRefusal(r)
+	h.auth.Refuse(r, refusal.Message)
 	if refusal.HTTPStatus == http.StatusUnauthorized {
 		w.Header()["Www-Authenticate"] = []string{webauth.WorkerChallenge, webauth.BearerChallenge}
 	}
@@ -147,6 +152,11 @@ func (h *Handler) get(next http.HandlerFunc) http.HandlerFunc {
 // limited applies the limit on concurrent requests.
 func (h *Handler) limited(next http.HandlerFunc) http.HandlerFunc {
 	return h.requests.Wrap(queueTimeout, next, h.busy)
+}
+
+// openRoute applies the limit for the metrics, which need no credential.
+func (h *Handler) openRoute(next http.HandlerFunc) http.HandlerFunc {
+	return uibase.Buffered(h.openRoutes.Wrap(queueTimeout, next, h.busy))
 }
 
 func (h *Handler) busy(w http.ResponseWriter, r *http.Request) {

@@ -230,7 +230,7 @@ func TestPanicReturns500(t *testing.T) {
 		t.Errorf("%d", w.Code)
 	}
 	for range maxRequestsPerIP {
-		if !h.requests.Acquire(t.Context(), uibase.RemoteIP(httptest.NewRequest(http.MethodGet, "/", nil)), 0) {
+		if !h.requests.Anonymous.Acquire(t.Context(), uibase.RemoteIP(httptest.NewRequest(http.MethodGet, "/", nil)), 0) {
 			t.Fatal("the failed request still holds its slot")
 		}
 	}

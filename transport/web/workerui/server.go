@@ -42,11 +42,12 @@ type Options struct {
 	// (spark.ui.reverseProxyUrl) is the URL of a proxy in front of the master, if any.
 	ReverseProxy    bool
 	ReverseProxyURL string
-	// AllowFramingFrom, XXSSProtection and ContentSecurityPolicy are Spark's settings of the same names.
-	AllowFramingFrom      string
-	XXSSProtection        string
-	ContentSecurityPolicy bool
-	Log                   hclog.Logger
+	// These four are Spark's settings of the same names.
+	StrictTransportSecurity string
+	AllowFramingFrom        string
+	XXSSProtection          string
+	ContentSecurityPolicy   bool
+	Log                     hclog.Logger
 	// Now is the clock; nil means time.Now.
 	Now func() time.Time
 }

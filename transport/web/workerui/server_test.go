@@ -189,7 +189,7 @@ func TestDownloadLimit(t *testing.T) {
 	f.write("app-1/0/stderr", "x")
 	h := f.handler()
 	for range maxDownloadsPerIP {
-		if !h.downloads.Acquire(context.Background(), "192.0.2.1", 0) { // the address of httptest's requests
+		if !h.downloads.Anonymous.Acquire(context.Background(), "192.0.2.1", 0) { // the address of httptest's requests
 			t.Fatal("Acquire failed below the limit")
 		}
 	}

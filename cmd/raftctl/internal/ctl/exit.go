@@ -177,7 +177,7 @@ func UnreachableError[T any](e *Env, results []adminapi.Result[T]) error {
 		if !isTimeout(r.Err) {
 			code = ExitError
 		}
-		if c := adminapi.ErrorCode(r.Err); c == adminapi.CodeUnauthorized || c == adminapi.CodeRateLimited {
+		if adminapi.ErrorCode(r.Err) == adminapi.CodeUnauthorized {
 			title = "the masters refused the request:"
 		}
 		text += Sprintf("\n  %s: %s", r.Endpoint, Reason(r.Err))
@@ -224,8 +224,6 @@ func (e *Env) Hint(err error) string {
 		return "raftctl status"
 	case apiErr.Code == adminapi.CodeReadOnlyToken:
 		return "pass a token with the role operate in --token-file or RAFTCTL_TOKEN"
-	case apiErr.Code == adminapi.CodeRateLimited:
-		return "wait a minute, and compare the token with the master's --token-file"
 	case apiErr.HTTPStatus == http.StatusForbidden && strings.Contains(apiErr.Message, "spark.authenticate"):
 		return "start the masters with --token-file, and pass the token in --token-file or RAFTCTL_TOKEN"
 	case apiErr.Code == adminapi.CodeUnauthorized && apiErr.HTTPStatus == http.StatusForbidden:

@@ -48,7 +48,7 @@ var (
 		"a random spark.authenticate.secret (openssl rand -hex 32)"}
 	masterREST = service{"master", "rest", checkREST,
 		"spark.master.rest.enabled=false, spark.master.rest.filters or --rest-tls-client-ca"}
-	masterWeb = service{"master", "web", checkWeb, "a read token in --token-file, or --web-tls-client-ca"}
+	masterWeb = service{"master", "web", checkWeb, "--token-file with --web-reads closed, or --web-tls-client-ca"}
 	workerRPC = service{"worker", "rpc", checkSparkRPC, "spark.authenticate=true"}
 	workerWeb = service{"worker", "web", checkWeb,
 		"--token-file; on Spark's worker, spark.ssl.standalone.needClientAuth=true"}

@@ -104,6 +104,20 @@ func TestCheckHTTP(t *testing.T) {
 	}
 }
 
+// An open status route is the operator's choice. It is reported, but does not make the port open.
+func TestCheckRESTWithOpenStatus(t *testing.T) {
+	server := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
+		if !strings.HasPrefix(r.URL.Path, "/v1/submissions/status/") {
+			w.WriteHeader(http.StatusForbidden)
+		}
+		fmt.Fprint(w, `{"serverSparkVersion":"4.3.0"}`)
+	}))
+	defer server.Close()
+	if result, detail := checkREST(t.Context(), server.URL); result != closed || !strings.Contains(detail, "openStatus") {
+		t.Errorf("%s: %s", result, detail)
+	}
+}
+
 func TestSilentAndRefusingPortsAreUnchecked(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
 	if err != nil {

@@ -149,7 +149,8 @@ func (i *issuer) master(host string) (directory, error) {
 		"cluster-ca.pem":      i.authority["cluster-ca.pem"],
 		"tokens":              "admin operate " + i.authority[operateToken] + "reader read " + i.authority[readToken],
 		sparkDefaults: i.settings("spark.raftmaster.cluster " + i.masterURL + "\n\n" + webSettings +
-			`spark.raftmaster.web.tls.peerCa trusted-workers.pem
+			`spark.raftmaster.web.reads closed
+spark.raftmaster.web.tls.peerCa trusted-workers.pem
 spark.raftmaster.cluster.tls.cert cluster.pem
 spark.raftmaster.cluster.tls.key cluster.key
 spark.raftmaster.cluster.tls.ca cluster-ca.pem

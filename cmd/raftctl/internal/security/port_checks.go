@@ -90,11 +90,21 @@ func checkRaft(ctx context.Context, address string) (result, detail string) {
 	return unchecked, ctl.Reason(err)
 }
 
-// checkREST asks for the status of a driver that does not exist. A standby responds with an error, but in the protocol.
+// checkREST makes two incomplete requests, to which any master responds at once and in the protocol. A gateway that
+// serves only the status of drivers counts as closed, because that takes a setting with no other purpose.
 func checkREST(ctx context.Context, baseURL string) (result, detail string) {
-	return checkHTTP(ctx, baseURL, "/v1/submissions/status/security-check", "accepts submissions",
-		"a JWS (spark.master.rest.filters)",
-		func(_ int, body []byte) bool { return bytes.Contains(body, []byte("serverSparkVersion")) })
+	try := func(path string) (result, detail string) {
+		return checkHTTP(ctx, baseURL, "/v1/submissions/"+path, "accepts submissions", "a credential",
+			func(_ int, body []byte) bool { return bytes.Contains(body, []byte("serverSparkVersion")) })
+	}
+	result, detail = try("security-check")
+	if result != closed {
+		return result, detail
+	}
+	if status, _ := try("status/"); status == open {
+		return closed, "shows only the status of drivers (spark.raftmaster.rest.openStatus)"
+	}
+	return closed, detail
 }
 
 // checkWeb requests the state of a master or worker. No setting protects that and leaves changes unprotected.

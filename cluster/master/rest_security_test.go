@@ -1,0 +1,95 @@
+package master_test
+
+import (
+	"crypto/x509"
+	"net/http"
+	"regexp"
+	"strings"
+	"testing"
+
+	"raftmaster/cluster/config"
+	"raftmaster/cluster/testing/harness"
+	"raftmaster/transport/certtest"
+)
+
+// withHTTPS serves the web UI and the REST gateway over HTTPS. It returns the path of the authority's certificate.
+func withHTTPS(t *testing.T, ca *certtest.Authority, cfg *config.Config) (caFile string) {
+	harness.WithREST(cfg)
+	cfg.WebTLS.Cert, cfg.WebTLS.Key, caFile = ca.Write(t.TempDir(), ca.Issue(nil, cfg.Host))
+	cfg.RESTTLS = cfg.WebTLS
+	return caFile
+}
+
+func TestOpenStatusOpensNoOtherRoute(t *testing.T) {
+	t.Parallel()
+	ca := certtest.New(t, "ca")
+	for name, protect := range map[string]func(cfg *config.Config, caFile string){
+		"spark.authenticate": func(cfg *config.Config, _ string) {
+			cfg.Security.Authenticate = true
+			cfg.Security.Secret = "a-secret-0123456789-0123456789-0123456789"
+		},
+		"JWSFilter": func(cfg *config.Config, _ string) {
+			cfg.Security.RESTFilter = true
+			cfg.Security.JWSKey = config.Secret(strings.Repeat("k", 32))
+		},
+		"client certificates": func(cfg *config.Config, caFile string) { cfg.RESTTLS.CA = caFile },
+	} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			m := start(t, 1, func(cfg *config.Config) {
+				protect(cfg, withHTTPS(t, ca, cfg))
+				cfg.REST.OpenStatus = true
+			}).masters[0]
+			for _, route := range []string{
+				"GET status/x", "GET status/../killall", "POST status/x", "POST create", "POST kill/x", "POST killall",
+				"POST clear", "GET readyz", "GET statuses",
+			} {
+				method, path, _ := strings.Cut(route, " ")
+				want := http.StatusForbidden
+				if strings.HasPrefix(route, "GET status/") {
+					want = http.StatusOK
+				}
+				status, body := send(t, overTLS(ca), method, m.Server().RESTURL()+"/v1/submissions/"+path, "", "")
+				if status != want || status == http.StatusOK && !strings.Contains(body, "SubmissionStatusResponse") {
+					t.Errorf("%s: %d %s", route, status, body)
+				}
+			}
+			if n := strings.Count(m.Log(), "request refused"); n != 1 {
+				t.Errorf("%d lines about the refused requests of one outsider", n)
+			}
+		})
+	}
+}
+
+func TestSubmissionIsLoggedWithItsCertificate(t *testing.T) {
+	t.Parallel()
+	ca := certtest.New(t, "ca")
+	m := start(t, 1, func(cfg *config.Config) {
+		caFile := withHTTPS(t, ca, cfg)
+		cfg.RESTTLS.CA = caFile
+	}).masters[0]
+	// The body is larger than other routes allow.
+	submission := restBody("4.3.0", "spark://a:7077") + strings.Repeat(" ", 1<<20)
+	client := overTLS(ca, ca.Issue(func(c *x509.Certificate) { c.Subject.CommonName = "airflow" }).TLS)
+	_, body := send(t, client, http.MethodPost, m.Server().RESTURL()+"/v1/submissions/create", "", submission)
+	if !regexp.MustCompile(`caller="?cert:airflow.*driver=driver-`).MatchString(m.Log()) {
+		t.Errorf("response %s\nlog %s", body, m.Log())
+	}
+}
+
+func TestStrictTransportSecurity(t *testing.T) {
+	t.Parallel()
+	ca := certtest.New(t, "ca")
+	m := start(t, 1, func(cfg *config.Config) {
+		withHTTPS(t, ca, cfg)
+		cfg.UI.StrictTransportSecurity = "max-age=60"
+	}).masters[0]
+	resp, err := overTLS(ca).Get(m.Server().URL())
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer resp.Body.Close()
+	if got := resp.Header.Get("Strict-Transport-Security"); got != "max-age=60" {
+		t.Errorf("got %q", got)
+	}
+}

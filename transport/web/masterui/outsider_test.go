@@ -1,0 +1,215 @@
+package masterui
+
+import (
+	"context"
+	"fmt"
+	"io"
+	"net/http"
+	"net/http/httptest"
+	"net/url"
+	"strings"
+	"sync"
+	"sync/atomic"
+	"testing"
+	"testing/synctest"
+	"time"
+
+	"github.com/hashicorp/go-hclog"
+
+	"raftmaster/transport/web/httpserver"
+)
+
+// largeBody is a request body of 2 MiB that counts the bytes read from it.
+type largeBody struct {
+	io.Reader
+	read int
+}
+
+func newLargeBody(prefix string) *largeBody {
+	return &largeBody{Reader: io.MultiReader(strings.NewReader(prefix), strings.NewReader(filler))}
+}
+
+var filler = strings.Repeat("x", 2<<20)
+
+func (b *largeBody) Read(p []byte) (int, error) {
+	n, err := b.Reader.Read(p)
+	b.read += n
+	return n, err
+}
+
+// An outsider's body is read only as the form of a sign-in, and an operator's only up to the default limit.
+func TestEveryRouteLimitsItsBody(t *testing.T) {
+	bodies := map[string]string{
+		"multipart/form-data; boundary=b":   "--b\r\nContent-Disposition: form-data; name=\"a\"\r\n\r\n",
+		"application/x-www-form-urlencoded": "a=",
+		"application/json":                  `{"id":"`,
+	}
+	full, _ := newFullHandler()
+	for _, readsNeedToken := range []bool{true, false} {
+		opts := full.opts
+		opts.Tokens = fakeTokens{byValue: twoTokens, reads: readsNeedToken}
+		server := httpserver.LimitBodies(NewHandler(opts))
+		for _, pattern := range full.patterns {
+			path := strings.NewReplacer("{$}", "", "{name}", "drain").Replace(pattern)
+			for contentType, prefix := range bodies {
+				for _, method := range []string{http.MethodGet, http.MethodPost, http.MethodPut} {
+					read := func(authorization string) int {
+						body := newLargeBody(prefix)
+						r := httptest.NewRequest(method, path, body)
+						r.Header.Set("Content-Type", contentType)
+						r.Header.Set("Authorization", authorization)
+						server.ServeHTTP(httptest.NewRecorder(), r)
+						return body.read
+					}
+					limit := httpserver.MaxBodyBytes + 1
+					if method != http.MethodPost || strings.HasPrefix(contentType, "multipart/") {
+						limit = 0
+					}
+					if n := read("Bearer act"); n > limit {
+						t.Errorf("%s %s, %s: read %d bytes from an operator", method, path, contentType, n)
+					}
+					if path != signInPath {
+						limit = 0
+					}
+					if n := read(""); n > limit {
+						t.Errorf("%s %s, %s: read %d bytes from an outsider", method, path, contentType, n)
+					}
+				}
+			}
+		}
+	}
+}
+
+func TestValidTokenIsNeverRefused(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newForms(func(o *Options) { o.Tokens = fakeTokens{byValue: twoTokens, reads: true} })
+		try := func(token string) (status int, delayed bool) {
+			start := time.Now()
+			w := call(f.h, http.MethodGet, "/v1/leader", localCaller, "bearer "+token, "")
+			return w.Code, time.Since(start) > 0
+		}
+		for i := range 50 {
+			if status, delayed := try(fmt.Sprint("guess", i)); status != http.StatusUnauthorized || !delayed {
+				t.Fatalf("guess %d: status %d, delayed: %t", i, status, delayed)
+			}
+			if status, delayed := try("act"); status != http.StatusOK || delayed {
+				t.Fatalf("after guess %d: status %d, delayed: %t", i, status, delayed)
+			}
+		}
+		// A browser repeats a saved password, even after its token has been replaced.
+		header, _ := f.signIn(t, "look")
+		header["Authorization"] = "Basic YTpvbGQ="
+		if w := f.send(http.MethodGet, "/", nil, header); w.Code != http.StatusOK {
+			t.Errorf("a sign-in with an old password: %d", w.Code)
+		}
+	})
+}
+
+// unreadResponse belongs to a client that does not read until done is closed.
+type unreadResponse struct {
+	http.ResponseWriter
+	done <-chan struct{}
+}
+
+func (u unreadResponse) Write(b []byte) (int, error) {
+	<-u.done
+	return len(b), nil
+}
+
+func TestOutsiderCannotTakeTheSlotsOfOthers(t *testing.T) {
+	for _, c := range []struct {
+		readsNeedToken     bool
+		unread, path, auth string
+	}{
+		{true, "/metrics/master/prometheus/", "/v1/status", "bearer look"},
+		{true, "/metrics/master/json/", "/metrics/master/prometheus/", ""},
+		{false, "/metrics/master/prometheus/", "/v1/status", ""},
+		{false, "/json/", "/v1/status", "bearer look"},
+		{false, "/v1/logs", "/v1/logs", "bearer act"},
+	} {
+		synctest.Test(t, func(t *testing.T) {
+			f := newForms(func(o *Options) { o.Tokens = fakeTokens{byValue: twoTokens, reads: c.readsNeedToken} })
+			done := make(chan struct{})
+			var outsiders sync.WaitGroup
+			for i := range 100 {
+				r := httptest.NewRequest(http.MethodGet, c.unread, nil)
+				r.RemoteAddr = fmt.Sprintf("192.0.2.%d:1", i%10)
+				outsiders.Go(func() { f.h.ServeHTTP(unreadResponse{httptest.NewRecorder(), done}, r) })
+			}
+			synctest.Wait()
+			if w := call(f.h, http.MethodGet, c.path, "192.0.2.1:2", c.auth, ""); w.Code != http.StatusOK {
+				t.Errorf("%+v: %d", c, w.Code)
+			}
+			close(done)
+			outsiders.Wait()
+		})
+	}
+}
+
+// countingState counts its checks, each of which takes as long as given.
+type countingState struct {
+	State
+	duration time.Duration
+	checks   atomic.Int32
+}
+
+func (s *countingState) Check(context.Context) {
+	s.checks.Add(1)
+	time.Sleep(s.duration)
+}
+
+func TestChecksAreLimited(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		f := newFixture(leaderStatus())
+		state := &countingState{State: f.state, duration: 10 * time.Millisecond}
+		f.opts.State = state
+		h := NewHandler(f.opts)
+		end := time.Now().Add(time.Second)
+		var callers sync.WaitGroup
+		for i := range 8 {
+			callers.Go(func() {
+				for time.Now().Before(end) {
+					before := state.checks.Load()
+					w := call(h, http.MethodGet, "/v1/status?check=true", fmt.Sprintf("192.0.2.%d:1", i), "", "")
+					if w.Code != http.StatusOK || state.checks.Load() == before {
+						t.Errorf("status %d, or no check began after the request", w.Code)
+					}
+				}
+			})
+		}
+		callers.Wait()
+		if n := state.checks.Load(); n > 15 {
+			t.Errorf("%d checks in a second", n)
+		}
+	})
+}
+
+func TestSignInsAndRefusalsAreLogged(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		var log strings.Builder
+		f := newForms(func(o *Options) {
+			o.Tokens = fakeTokens{byValue: twoTokens, reads: true}
+			o.Log = hclog.New(&hclog.LoggerOptions{Output: &log})
+		})
+		// twice expects lines in the log for two equal requests.
+		twice := func(lines int, want string, send func()) {
+			t.Helper()
+			log.Reset()
+			send()
+			send()
+			got := log.String()
+			if strings.Count(got, "\n") != lines || strings.Count(got, want) != lines || strings.Contains(got, "guess") {
+				t.Errorf("want %d lines with %q:\n%s", lines, want, got)
+			}
+		}
+		twice(2, "signed in: caller=ops", func() { f.signIn(t, "act") })
+		for _, path := range []string{"/v1/kill", "/app/kill/", "/action/drain"} {
+			twice(2, "request refused: caller=grafana", func() {
+				call(f.h, http.MethodPost, path, remoteCaller, "bearer look", "{}")
+			})
+		}
+		twice(1, "request refused: caller=anonymous", func() { call(f.h, http.MethodGet, "/", "192.0.2.1:1", "", "") })
+		twice(1, "invalid token", func() { call(f.h, http.MethodGet, "/v1/apps", "192.0.2.2:1", "bearer guess", "") })
+		twice(1, "invalid token", func() { f.send(http.MethodPost, signInPath, url.Values{"token": {"guess"}}, nil) })
+	})
+}
