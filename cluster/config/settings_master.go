@@ -110,7 +110,7 @@ func (c *Config) operationSettings() []setting {
 	}, tokenFileSetting(&c.AdminTokenFile, tokenHelp, "none"), {
 		flag: "web-reads", env: "RAFTMASTER_WEB_READS", key: "spark.raftmaster.web.reads",
 		field: bind(&c.WebReads, oneOf(ReadsOpen, ReadsClosed)), defDoc: "see below", local: true,
-		help: "open, or closed to require a token (default: closed if the token file has names and roles)",
+		help: "open, or closed to require a token (default: closed if the tokens have names and roles)",
 	}, {
 		flag: "await-restore", env: "RAFTMASTER_AWAIT_RESTORE", key: "spark.raftmaster.awaitRestore",
 		field: bind(&c.AwaitRestore, boolean), def: "false", local: true,

@@ -51,7 +51,10 @@ func TestEventsOutliveRestarts(t *testing.T) {
 	if err := os.WriteFile(tokens, []byte("oncall operate "+token+"\n"), 0o600); err != nil {
 		t.Fatal(err)
 	}
-	c := start(t, 3, func(cfg *config.Config) { cfg.AdminTokenFile = tokens })
+	c := start(t, 3, func(cfg *config.Config) {
+		cfg.AdminTokenFile = tokens
+		cfg.WebReads = config.ReadsOpen
+	})
 	operate := func(path, body string) {
 		t.Helper()
 		if code, text := send(t, web, http.MethodPost, c.leader().WebURL()+path, token, body); code != http.StatusOK {

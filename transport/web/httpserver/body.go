@@ -32,7 +32,8 @@ func (b *limitedBody) Read(p []byte) (int, error) {
 func LimitBodies(next http.Handler) http.Handler {
 	return http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		body := &limitedBody{ReadCloser: r.Body, w: w, max: MaxBodyBytes}
-		r = r.WithContext(context.WithValue(r.Context(), bodyKey{}, body)) // a copy: net/http inspects the original body
+		// This copies the request, as it must: net/http inspects the body of the original.
+		r = r.WithContext(context.WithValue(r.Context(), bodyKey{}, body))
 		r.Body = body
 		next.ServeHTTP(w, r)
 	})

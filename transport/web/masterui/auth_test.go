@@ -173,7 +173,8 @@ func TestInvalidTokensAreLoggedOncePerMinute(t *testing.T) {
 	h := NewHandler(f.opts)
 	for minute := 1; minute <= 2; minute++ {
 		for i := range 30 {
-			w := call(h, http.MethodGet, "/v1/status", fmt.Sprintf("192.0.2.%d:1", i%2), fmt.Sprint("bearer guess", i), "")
+			remote := fmt.Sprintf("192.0.2.%d:1", i%2)
+			w := call(h, http.MethodGet, "/v1/status", remote, fmt.Sprint("bearer guess", i), "")
 			if w.Code != http.StatusOK {
 				t.Fatalf("an open page with a wrong token: %d", w.Code)
 			}

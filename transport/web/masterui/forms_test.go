@@ -180,7 +180,8 @@ func TestB112_IncompleteFormChangesNothing(t *testing.T) {
 		{"GET", http.MethodGet, nil, http.StatusMethodNotAllowed},
 		{"HEAD", http.MethodHead, nil, http.StatusMethodNotAllowed},
 		{"PUT", http.MethodPut, nil, http.StatusMethodNotAllowed},
-		{"too large", http.MethodPost, url.Values{"id": {strings.Repeat("x", httpserver.MaxBodyBytes)}}, http.StatusBadRequest},
+		{"too large", http.MethodPost, url.Values{"id": {strings.Repeat("x", httpserver.MaxBodyBytes)}},
+			http.StatusBadRequest},
 	} {
 		if w := f.send(c.method, "/app/kill/", c.form, nil); w.Code != c.want {
 			t.Errorf("%s: %d, want %d", c.name, w.Code, c.want)
@@ -225,7 +226,7 @@ func TestG66_KillNeedsTokens(t *testing.T) {
 		{"password without CSRF token", withToken, "", map[string]string{"Authorization": basic("secret")}, 403},
 		{"bearer needs no CSRF token",
 			withToken, "", map[string]string{"caller": remoteCaller, "Authorization": "Bearer secret"}, 302},
-		{"wrong bearer", withToken, "", map[string]string{"Authorization": "Bearer other"}, 403},
+		{"wrong bearer", withToken, "", map[string]string{"Authorization": "Bearer other"}, 401},
 		{"bearer from a foreign page", withToken, right, map[string]string{"Authorization": "Bearer secret",
 			"Origin": "http://evil.example"}, 403},
 		{"reverse proxy and no token", func(o *Options) { o.ReverseProxy = true }, right, nil, 403},

@@ -160,7 +160,8 @@ func TestTransferBodiesAndErrors(t *testing.T) {
 	if w := post(f, ""); w.Code != 200 || f.lead.transfers[0] != (adminapi.TransferRequest{}) {
 		t.Errorf("an empty body: %d %v", w.Code, f.lead.transfers)
 	}
-	for _, body := range []string{"{", `{"too":"n2"}`, `{"to":"` + strings.Repeat("x", httpserver.MaxBodyBytes) + `"}`} {
+	tooLarge := `{"to":"` + strings.Repeat("x", httpserver.MaxBodyBytes) + `"}`
+	for _, body := range []string{"{", `{"too":"n2"}`, tooLarge} {
 		if w := post(f, body); w.Code != 400 || !strings.Contains(w.Body.String(), adminapi.CodeBadRequest) {
 			t.Errorf("%.20s: %d %s", body, w.Code, w.Body)
 		}

@@ -198,7 +198,8 @@ func TestSignInsAndRefusalsAreLogged(t *testing.T) {
 			send()
 			send()
 			got := log.String()
-			if strings.Count(got, "\n") != lines || strings.Count(got, want) != lines || strings.Contains(got, "guess") {
+			asExpected := strings.Count(got, "\n") == lines && strings.Count(got, want) == lines
+			if !asExpected || strings.Contains(got, "guess") {
 				t.Errorf("want %d lines with %q:\n%s", lines, want, got)
 			}
 		}

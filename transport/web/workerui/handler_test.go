@@ -230,7 +230,8 @@ func TestPanicReturns500(t *testing.T) {
 		t.Errorf("%d", w.Code)
 	}
 	for range maxRequestsPerIP {
-		if !h.requests.Anonymous.Acquire(t.Context(), uibase.RemoteIP(httptest.NewRequest(http.MethodGet, "/", nil)), 0) {
+		ip := uibase.RemoteIP(httptest.NewRequest(http.MethodGet, "/", nil))
+		if !h.requests.Anonymous.Acquire(t.Context(), ip, 0) {
 			t.Fatal("the failed request still holds its slot")
 		}
 	}

@@ -113,7 +113,8 @@ func TestCheckRESTWithOpenStatus(t *testing.T) {
 		fmt.Fprint(w, `{"serverSparkVersion":"4.3.0"}`)
 	}))
 	defer server.Close()
-	if result, detail := checkREST(t.Context(), server.URL); result != closed || !strings.Contains(detail, "openStatus") {
+	result, detail := checkREST(t.Context(), server.URL)
+	if result != closed || !strings.Contains(detail, "openStatus") {
 		t.Errorf("%s: %s", result, detail)
 	}
 }
