@@ -61,7 +61,11 @@ func (cr *Credentials) LogMask(configured *redact.Redactor) func() logmask.Mask 
 				secrets = append(secrets, string(t.Value))
 			}
 		}
-		return logmask.New(secrets...)
+		mask := logmask.New(secrets...)
+		if shared := string(cr.cfg.Security.Secret); slices.Contains(secrets, shared) {
+			mask = mask.WithFragments(shared)
+		}
+		return mask
 	}
 }
 

@@ -74,3 +74,25 @@ func TestOpenWorkerPagesAreNoted(t *testing.T) {
 		t.Errorf("notes: %q", notes)
 	}
 }
+
+// Whoever writes a log or serves a proxied page sees what is masked. A masked fragment would confirm the first or last
+// characters of a token, and then each further one.
+func TestLogMaskConfirmsNoPartOfAToken(t *testing.T) {
+	const token, shared = "5a0c3f9e71b24d86aa01", "0d9b77c2e4f6135880bb"
+	cfg := config.Config{AdminTokenFile: filepath.Join(t.TempDir(), "tokens")}
+	cfg.Security.Secret = shared
+	write(t, cfg.AdminTokenFile, []byte(token))
+	creds, err := New(cfg, Options{Log: hclog.NewNullLogger()})
+	must(t, err)
+	mask := creds.LogMask(cfg.Redactor())()
+	for text, want := range map[string]string{
+		"a " + token + " b": "a ******************** b",
+		"guess 5a0c3":       "guess 5a0c3",
+		"6aa01 guess":       "6aa01 guess",
+		"880bb cut 0d9b7":   "***** cut *****",
+	} {
+		if got := mask.Part("", text, ""); got != want {
+			t.Errorf("%q becomes %q, want %q", text, got, want)
+		}
+	}
+}

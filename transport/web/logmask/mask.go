@@ -13,8 +13,7 @@ import (
 )
 
 const (
-	// minFragment is the length from which the beginning of a secret is masked at the end of a log, which may be
-	// growing, and its end at the beginning of a log, whose older files may be gone. Shorter ones occur by chance.
+	// minFragment is the length of the shortest fragment that is masked. Shorter ones occur by chance.
 	minFragment = 4
 	chunkSize   = 32 << 10
 )
@@ -22,7 +21,9 @@ const (
 // Mask is a set of secrets. The zero value hides nothing. It is safe for concurrent use.
 type Mask struct {
 	secrets [][]byte
-	margin  int
+	// fragmented lists the secrets whose fragments are masked too.
+	fragmented [][]byte
+	margin     int
 }
 
 // asciiRun matches the parts of a secret that stay intact when Spark decodes a log with another character set, or a
@@ -46,6 +47,18 @@ func New(secrets ...string) Mask {
 		m.margin = max(m.margin, len(form)-1)
 	}
 	return m
+}
+
+// WithFragments returns a Mask that also hides secret, its beginning at the end of a log, which may be growing, and its
+// end at the beginning of a log, whose older files may be gone. The writer of a log can use that to guess the secret
+// one character at a time, so it suits only a secret that every job has anyway.
+func (m Mask) WithFragments(secret string) Mask {
+	added := New(secret)
+	return Mask{
+		secrets:    slices.Concat(m.secrets, added.secrets),
+		fragmented: slices.Concat(m.fragmented, added.secrets),
+		margin:     max(m.margin, added.margin),
+	}
 }
 
 // Empty reports whether there is nothing to hide.
@@ -77,6 +90,8 @@ func (m Mask) apply(text []byte) []byte {
 			at += i
 			hide(at, len(secret))
 		}
+	}
+	for _, secret := range m.fragmented {
 		for n := minFragment; n < len(secret); n++ {
 			if bytes.HasPrefix(text, secret[len(secret)-n:]) {
 				hide(0, n)

@@ -9,7 +9,7 @@ import (
 )
 
 func TestWholeLog(t *testing.T) {
-	m := New("", "0123456789", "89abcdef", `pa"ss-word`, "xyxyxy", "é-some-secret")
+	m := New("", "89abcdef", `pa"ss-word`, "xyxyxy", "é-some-secret").WithFragments("0123456789")
 	for text, want := range map[string]string{
 		"a 0123456789 b":           "a ********** b",
 		"a 0123456789abcdef b":     "a **************** b",
@@ -18,6 +18,7 @@ func TestWholeLog(t *testing.T) {
 		`a pa"ss-word pa\"ss-word`: "a ********** ***********",
 		"a 012345678 123456789 b":  "a 012345678 123456789 b",
 		"456789 rolled, now 01234": "****** rolled, now *****",
+		"cdef is a guess, 89abc":   "cdef is a guess, 89abc",
 		"789 by chance 012":        "789 by chance 012",
 	} {
 		if got := m.Part("", text, ""); got != want {
@@ -28,7 +29,7 @@ func TestWholeLog(t *testing.T) {
 
 func TestReaderReturnsTheErrorLast(t *testing.T) {
 	source := io.MultiReader(strings.NewReader("a 01234"), iotest.ErrReader(io.ErrUnexpectedEOF))
-	got, err := io.ReadAll(New("0123456789").Reader("", source, ""))
+	got, err := io.ReadAll(New().WithFragments("0123456789").Reader("", source, ""))
 	if string(got) != "a *****" || !errors.Is(err, io.ErrUnexpectedEOF) {
 		t.Errorf("%q, %v", got, err)
 	}
@@ -44,7 +45,7 @@ func FuzzPartsEqualTheWhole(f *testing.F) {
 	}
 	f.Add("0123456789", "", strings.Repeat("x", chunkSize-5)+text, uint(0), uint(2*chunkSize))
 	f.Fuzz(func(t *testing.T, first, second, text string, offset, length uint) {
-		m := New(first, second)
+		m := New(second).WithFragments(first)
 		start := int(min(offset, uint(len(text))))
 		end := start + int(min(length, uint(len(text)-start)))
 		before := text[max(0, start-m.margin):start]

@@ -8,7 +8,7 @@ import (
 )
 
 // maxLookBehind is the size up to which a compressed file is decompressed only for the last bytes before a part. After
-// a larger one, the rest of a secret is masked as at the beginning of a log.
+// a larger one, the rest of a secret is treated as at the beginning of a log.
 const maxLookBehind = 8 << 20
 
 // maskedReader is an io.ReadSeeker over a log with its secrets hidden.
