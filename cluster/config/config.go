@@ -47,7 +47,8 @@ type Config struct {
 	RESTPort    int
 	// REST holds the gateway's other settings.
 	REST REST
-	// PortMaxRetries is the number of higher ports that the web UI and the gateway try if theirs is in use.
+	// PortMaxRetries is the number of higher ports that the web UI and the gateway try if theirs is in use. It is 0
+	// if KeepsPorts is true.
 	PortMaxRetries int
 
 	// DataDir holds the Raft log, the snapshots and the identity of this node.
