@@ -166,13 +166,14 @@ func (n *Node) Leave(ctx context.Context) error {
 	if n.left.Swap(true) {
 		return nil
 	}
-	if n.leaderTerm.Load() == 0 || len(n.members().voters().without(n.nodeID)) == 0 {
-		n.watcher.announceShutdown()
+	leads := n.leaderTerm.Load() != 0
+	replaceable := len(n.members().voters().without(n.nodeID)) > 0
+	n.transfers.leaving.Store(replaceable) // also on a follower, which may still be elected
+	// The announcement goes first, because it spares the target the confirmation.
+	n.watcher.announceShutdown()
+	if !leads || !replaceable {
 		return nil
 	}
-	// The announcement goes first, because it spares the target the confirmation.
-	n.transfers.leaving.Store(true)
-	n.watcher.announceShutdown()
 	n.log.Info("transferring leadership before shutdown")
 	_, err := n.TransferLeadership(ctx, "")
 	return err

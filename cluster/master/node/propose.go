@@ -262,7 +262,7 @@ func (n *Node) appendCommand(in *instance, encoder *fsm.Encoder, cmd fsm.Command
 	if err := n.View().CheckAllowed(cmd); err != nil {
 		return nil, err
 	}
-	if n.transfers.currentTarget() != "" && in.raft.State() == raft.Leader { // the target must be able to catch up
+	if n.transfers.holding.Load() && in.raft.State() == raft.Leader {
 		return nil, ErrTransferring
 	}
 	data, err := encoder.Encode(cmd)

@@ -35,8 +35,9 @@ type transfers struct {
 	mu      sync.Mutex    // held during a transfer, and after a failed one until the lease is back
 	active  atomic.Bool   // suspends the lease
 	term    atomic.Uint64 // in which the last transfer began
-	target  atomic.Value  // the node ID of the target while a transfer runs, and otherwise ""
-	leaving atomic.Bool   // ends the lease for good; set before a leader announces its shutdown
+	holding atomic.Bool   // rejects proposals, so that the target can catch up
+	target  atomic.Value  // the node ID of the target while it may be told to campaign, and otherwise ""
+	leaving atomic.Bool   // ends the lease for good; set before this node announces its shutdown
 
 	seq   atomic.Uint64                 // numbers the queries of confirm
 	query atomic.Pointer[transferQuery] // the latest
@@ -89,14 +90,17 @@ func (t *transfers) transfer(ctx context.Context, target string) (Transfer, erro
 
 	t.active.Store(true)
 	t.term.Store(term)
-	t.target.Store(string(to.ID))
+	t.holding.Store(true)
 	if err := t.awaitCatchUp(ctx, in, to); err != nil {
-		t.target.Store("")
+		t.holding.Store(false)
 		t.finish()
 		return Transfer{}, fmt.Errorf("transfer leadership to %s: %w", to.Address, err)
 	}
+	// From here on the target can confirm a TimeoutNow request, even an old one, so a failure must go to resumeLease.
+	t.target.Store(string(to.ID))
 	err = t.run(ctx, in, to)
 	t.target.Store("")
+	t.holding.Store(false)
 	// A transfer can take effect after Raft has reported it as failed, so the role decides.
 	if in.leadsIn(term) {
 		if !t.spawn(func() { t.resumeLease(in, to.ID) }) {

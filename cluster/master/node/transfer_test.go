@@ -125,6 +125,58 @@ func TestDelayedTimeoutNowIsHarmless(t *testing.T) {
 	c.transferTo(f)
 }
 
+// The lease comes back at once if the target does not catch up, so a TimeoutNow request from an earlier transfer must
+// not be confirmed meanwhile.
+func TestTransferIsNotConfirmedDuringCatchUp(t *testing.T) {
+	t.Parallel()
+	c := startAll(t, 3, nil)
+	l, f := c.leader(), c.followers()[0]
+	c.net.onDeliver(f.addr, func(kind string) error {
+		if kind == "AppendEntries" {
+			return errCut
+		}
+		return nil
+	})
+	c.propose()
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	done := make(chan struct{})
+	go func() {
+		defer close(done)
+		if _, err := l.node.TransferLeadership(ctx, f.addr); err == nil {
+			t.Error("the transfer to a target that lacks entries succeeded")
+		}
+	}()
+	for {
+		select {
+		case <-done:
+			return
+		case <-time.After(10 * time.Millisecond):
+		}
+		active := l.node.transfers.active.Load()
+		if to := l.node.hello().TransferTo; to != "" {
+			t.Errorf("the leader confirms a transfer to %s", to)
+		}
+		if active {
+			cancel()
+		}
+	}
+}
+
+// Peers do not confirm the transfers of a master that has announced its shutdown, so it must never hold a lease again.
+func TestFollowerThatHasLeftGetsNoLease(t *testing.T) {
+	t.Parallel()
+	c := startAll(t, 3, nil)
+	c.leader()
+	f := c.followers()[0]
+	if err := f.node.Leave(t.Context()); err != nil {
+		t.Fatal(err)
+	}
+	if !f.node.transfers.suspendsLease() {
+		t.Error("the follower would hold a lease if it were elected")
+	}
+}
+
 func TestTransferPrefersHealthyDisk(t *testing.T) {
 	t.Parallel()
 	c := startAll(t, 3, nil)
