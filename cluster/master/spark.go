@@ -11,6 +11,7 @@ import (
 	"raftmaster/cluster/master/sparknet"
 	"raftmaster/fsm"
 	"raftmaster/transport/raftnet"
+	"raftmaster/transport/resolve"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
 	"raftmaster/transport/web/uiproxy"
@@ -30,7 +31,7 @@ func (s *Server) newEndpoint() *sparkrpc.Endpoint {
 		Confirm:           s.node.ConfirmLeadership,
 		NeedsConfirmation: leader.NeedsConfirmation,
 		Auth:              s.creds.SparkAuth(),
-		Dial:              s.drillHooks.Dialer(),
+		Dial:              s.drillHooks.Dialer(resolve.Default.DialExisting),
 		Log:               s.log.Named("rpc"),
 		Refused:           s.events.Refused,
 		Relay: func(c *sparkrpc.Conn, in sparkrpc.Inbound) bool {

@@ -21,21 +21,30 @@ func (r *Resolver) DialContext(ctx context.Context, network, address string) (ne
 	return r.Dialer(net.Dialer{})(ctx, network, address)
 }
 
+// DialExisting is like DialContext, but fails if the name server responds in time that the name does not exist. It is
+// for a caller that cannot check who answers: the address of a deleted host may have been given to another.
+func (r *Resolver) DialExisting(ctx context.Context, network, address string) (net.Conn, error) {
+	return r.dialPatiently(ctx, target{network: network, mustExist: true}, address)
+}
+
 // Dialer returns a function like DialContext that connects with dialer, whose timeout does not include the lookup.
 func (r *Resolver) Dialer(dialer net.Dialer) DialFunc {
 	return func(ctx context.Context, network, address string) (net.Conn, error) {
-		t := target{dialer: dialer, network: network}
-		c, unconfirmed, err := r.dial(ctx, t, address, r.patience())
-		if err == nil || unconfirmed == nil {
-			return c, err
-		}
-		addrs, lookupErr := unconfirmed.wait(ctx)
-		if lookupErr != nil {
-			return nil, fmt.Errorf("%w (last known address: %s)", t.failure(lookupErr), err.Error())
-		}
-		_, t.port, _ = net.SplitHostPort(address) // dial has checked it
-		return t.connect(ctx, addrs)
+		return r.dialPatiently(ctx, target{dialer: dialer, network: network}, address)
 	}
+}
+
+func (r *Resolver) dialPatiently(ctx context.Context, t target, address string) (net.Conn, error) {
+	c, unconfirmed, err := r.dial(ctx, t, address, r.patience())
+	if err == nil || unconfirmed == nil {
+		return c, err
+	}
+	addrs, lookupErr := unconfirmed.wait(ctx)
+	if lookupErr != nil {
+		return nil, fmt.Errorf("%w (last known address: %s)", t.failure(lookupErr), err.Error())
+	}
+	_, t.port, _ = net.SplitHostPort(address) // dial has checked it
+	return t.connect(ctx, addrs)
 }
 
 // DialBriefly opens a TCP connection for a caller that is in a hurry and tries again. It hardly waits for a lookup if
@@ -57,6 +66,9 @@ func (r *Resolver) dial(ctx context.Context, t target, address string, limit tim
 	addrs, unconfirmed, err := r.addresses(ctx, host, limit)
 	if err != nil {
 		return nil, nil, t.failure(err)
+	}
+	if t.mustExist && unconfirmed != nil && unconfirmed.notFound() {
+		return nil, nil, t.failure(unconfirmed.err)
 	}
 	ctx, cancel := context.WithCancel(ctx)
 	defer cancel()
@@ -89,6 +101,7 @@ func (r *Resolver) Listen(ctx context.Context, address string) (net.Listener, er
 type target struct {
 	dialer        net.Dialer
 	network, port string
+	mustExist     bool // see DialExisting
 }
 
 func (t target) failure(err error) error { return &net.OpError{Op: "dial", Net: t.network, Err: err} }

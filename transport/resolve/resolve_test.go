@@ -171,6 +171,28 @@ func TestDial(t *testing.T) {
 	}
 }
 
+// Kubernetes removes the name of a deleted pod, and gives its address to another that listens on the same port.
+func TestDialExistingAvoidsAddressOfDeletedName(t *testing.T) {
+	var failure atomic.Pointer[net.DNSError]
+	r := &Resolver{Query: func(context.Context, string, int) ([]netip.Addr, error) { return nil, failure.Load() }}
+	ln, err := r.Listen(t.Context(), "127.0.0.1:0")
+	if err != nil {
+		t.Fatal(err)
+	}
+	defer ln.Close()
+	r.Suggest("a", here.String())
+	for _, deleted := range []bool{false, true} {
+		failure.Store(&net.DNSError{IsNotFound: deleted, IsTemporary: !deleted})
+		c, err := r.DialExisting(t.Context(), "tcp", fmt.Sprint("a:", ln.Addr().(*net.TCPAddr).Port))
+		if err == nil {
+			c.Close()
+		}
+		if (err != nil) != deleted {
+			t.Errorf("name deleted: %v, but the error is %v", deleted, err)
+		}
+	}
+}
+
 func TestSkipServers(t *testing.T) {
 	dial := skipServers(1, func(context.Context, string, string) (net.Conn, error) { return nil, nil })
 	for _, server := range []string{"first", "first", "second", "first", "second"} {

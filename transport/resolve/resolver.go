@@ -63,6 +63,17 @@ func (l *lookup) wait(ctx context.Context) ([]netip.Addr, error) {
 	}
 }
 
+// notFound reports whether the lookup has ended with the answer that the name does not exist.
+func (l *lookup) notFound() bool {
+	select {
+	case <-l.done:
+		cause, ok := errors.AsType[*net.DNSError](l.err)
+		return ok && cause.IsNotFound
+	default:
+		return false
+	}
+}
+
 // Lookup returns the addresses of a host name or IP address: the current ones or, failing that, the last known ones.
 func (r *Resolver) Lookup(ctx context.Context, host string) ([]netip.Addr, error) {
 	addrs, _, err := r.addresses(ctx, host, r.patience())

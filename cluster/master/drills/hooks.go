@@ -62,16 +62,16 @@ func (h *Hooks) Listener(ln net.Listener) net.Listener {
 	return h.allTraffic.Listener(ln)
 }
 
-// Dialer returns a dialer for workers and drivers that a simulated pause can block, or nil for the default dialer.
-func (h *Hooks) Dialer() func(ctx context.Context, network, addr string) (net.Conn, error) {
+// Dialer wraps dial so that a simulated pause can block it and its connections.
+func (h *Hooks) Dialer(dial resolve.DialFunc) resolve.DialFunc {
 	if h == nil || !h.inProcess {
-		return nil
+		return dial
 	}
 	return func(ctx context.Context, network, addr string) (net.Conn, error) {
 		if err := h.allTraffic.WaitDial(ctx, addr); err != nil {
 			return nil, err
 		}
-		c, err := resolve.Default.DialContext(ctx, network, addr)
+		c, err := dial(ctx, network, addr)
 		if err != nil {
 			return nil, err
 		}
