@@ -23,7 +23,7 @@ var (
 
 const (
 	// defaultSeed gives every condition, and the slow disks and links to the cluster whose faults take less time.
-	defaultSeed = 828
+	defaultSeed = 4398
 	longFaults  = 250
 )
 
