@@ -1,4 +1,4 @@
-// Package resolve connects to hosts by name while name servers fail (ADR 0050).
+// Package resolve connects to hosts by name while name servers fail (ADR 0048).
 //
 // Every call asks the system's resolver, so a name that has moved is followed at once. Three rules keep a failing
 // name server from stopping the caller:

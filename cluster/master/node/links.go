@@ -10,7 +10,7 @@ import (
 )
 
 // An election uses paths that a steady cluster does not: new connections, also between followers, and therefore name
-// servers. This file prepares the former and checks the latter (ADR 0050).
+// servers. This file prepares the former and checks the latter (ADR 0048).
 
 const (
 	// nameCheckInterval is the pause between two checks of the other masters' names.
