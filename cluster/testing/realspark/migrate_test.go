@@ -35,7 +35,9 @@ var (
 func TestMigrationFromZooKeeperToNewAddresses(t *testing.T) {
 	forReleases(t, func(t *testing.T, spark Spark) {
 		m := newMigration(t, Options{Spark: spark, Masters: 2, ZooKeeper: true, Conf: restConf()}, newHosts)
-		startStopped(m.raft)
+		m.UseMasters(m.raft)
+		m.StartMasters() // raftctl migrate refuses masters that have no leader yet
+		m.UseMasters(m.spark)
 		m.queueDriver()
 		m.refuseUnreachableWorker()
 		m.refuseTargetWithState()
