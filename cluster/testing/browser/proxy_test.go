@@ -6,8 +6,6 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
-	"os"
-	"path/filepath"
 	"strings"
 	"sync/atomic"
 	"testing"
@@ -15,7 +13,6 @@ import (
 	"github.com/chromedp/chromedp"
 
 	"raftmaster/cluster/config"
-	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/cluster/testing/realspark"
 )
@@ -134,27 +131,15 @@ func TestProxiedSparkUIWorksWithSignIn(t *testing.T) {
 	skipUnlessFull(t)
 	tab := Start(t)
 	conf := map[string]string{"spark.ui.reverseProxy": "true"}
-	tokens := filepath.Join(t.TempDir(), "tokens")
-	if err := os.WriteFile(tokens, []byte(operateToken), 0o600); err != nil {
-		t.Fatal(err)
-	}
 	c := realspark.NewCluster(t, realspark.Options{
 		Kind: realspark.KindRaft, Masters: 1, Spark: newestSpark(t), Conf: conf,
-		MasterArgs: []string{"--token-file", tokens},
+		MasterArgs: []string{"--token-file", writeTokens(t)}, ReadToken: readToken,
 	})
 	m := c.StartMasters()
 	// With spark.ui.reverseProxy of its own, a worker would link to Spark's scripts in the master's /static/.
 	w := c.StartWorkers(1, realspark.WorkerOptions{Cores: 1})[0].WaitAlive()
 	app := c.StartApp(realspark.AppOptions{Conf: conf}).WaitStarted()
 	app.Run(1, 0)
-	// The harness reads the master's pages without a token, so reading requires one only from now on.
-	if err := os.Rename(writeTokens(t), tokens); err != nil {
-		t.Fatal(err)
-	}
-	eventually.True(t, "the new tokens", func() bool {
-		code, _, _ := m.Get("/")
-		return code == http.StatusUnauthorized
-	})
 
 	signIn(tab, m.WebURL()+"/proxy/"+app.ID+"/executors/", operateToken)
 	tab.WaitText("#active-executors-table", "stderr")

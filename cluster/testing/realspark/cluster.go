@@ -44,6 +44,8 @@ type Options struct {
 	Conf map[string]string
 	// MasterArgs are additional flags for "raftmaster server".
 	MasterArgs []string
+	// ReadToken, if set, is presented by Master.Get and the methods that use it.
+	ReadToken string
 	// MasterEnv holds additional environment variables for a KindSpark master.
 	MasterEnv map[string]string
 	// ZooKeeper makes KindSpark masters store their state in a ZooKeeper server instead of the file system.

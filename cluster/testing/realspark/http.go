@@ -50,7 +50,14 @@ func (s State) App(id string) (adminapi.SparkApp, error) {
 
 // Get fetches a path of the web port and returns status code and body.
 func (m *Master) Get(path string) (int, string, error) {
-	response, err := client.Get(m.WebURL() + path)
+	request, err := http.NewRequest(http.MethodGet, m.WebURL()+path, nil)
+	if err != nil {
+		return 0, "", err
+	}
+	if token := m.cluster.opts.ReadToken; token != "" {
+		request.Header.Set("Authorization", "Bearer "+token)
+	}
+	response, err := client.Do(request)
 	if err != nil {
 		return 0, "", err
 	}
