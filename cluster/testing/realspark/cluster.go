@@ -44,7 +44,7 @@ type Options struct {
 	Conf map[string]string
 	// MasterArgs are additional flags for "raftmaster server".
 	MasterArgs []string
-	// ReadToken, if set, is presented by Master.Get and the methods that use it.
+	// ReadToken, if set, is presented when the pages and the API of a master are read.
 	ReadToken string
 	// MasterEnv holds additional environment variables for a KindSpark master.
 	MasterEnv map[string]string

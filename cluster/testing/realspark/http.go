@@ -79,7 +79,7 @@ func (m *Master) GetOK(path string) error {
 }
 
 func (m *Master) getJSON(path string, out any) error {
-	api := adminapi.Client{HTTP: client, Timeout: client.Timeout}
+	api := adminapi.Client{HTTP: client, Timeout: client.Timeout, Token: m.cluster.opts.ReadToken}
 	return api.Get(context.Background(), m.WebURL(), path, out)
 }
 
