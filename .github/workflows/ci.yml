@@ -30,7 +30,7 @@ jobs:
       - uses: actions/cache@v4
         with:
           path: ~/.cache/raftmaster/spark-*
-          key: pyspark-3.5.9-4.3.0-python-3.11
+          key: pyspark-3.5.10-4.3.0-python-3.11
       # The runner's user is not root, so tests that need root are skipped and listed; see docs/TESTING.md.
       - name: Lint, cross-compile and test
         run: .ci/run

@@ -36,7 +36,7 @@ func main() {
 	var opts options
 	var releases string
 	flag.IntVar(&opts.rounds, "rounds", 5, "rounds; medians are printed")
-	flag.StringVar(&releases, "spark", "3.5.9 4.3.0", "PySpark releases")
+	flag.StringVar(&releases, "spark", "3.5.10 4.3.0", "PySpark releases")
 	flag.DurationVar(&opts.settle, "settle", 8*time.Second, "time before memory is read")
 	flag.StringVar(&opts.jsonPath, "json", "", "also write the report to this file")
 	flag.Parse()

@@ -39,7 +39,7 @@ func waitDiagnosis(t *testing.T, c *Cluster, id, limit string, phrases ...string
 func TestDiagnosis(t *testing.T) {
 	needSeveralMasters(t)
 	forReleases(t, func(t *testing.T, spark Spark) {
-		other := install(t, "3.5.9")
+		other := install(t, "3.5.10")
 		if strings.HasPrefix(spark.Release, "3.") {
 			other = install(t, "4.3.0")
 		}

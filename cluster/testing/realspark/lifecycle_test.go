@@ -152,7 +152,7 @@ func TestKillForms_B065_B069_B112_B135(t *testing.T) {
 		c, leader := newCluster(t, spark, restConf())
 		w := c.StartWorkers(1, WorkerOptions{Cores: 4})[0]
 		code, err := leader.PostForm("/workers/kill/", url.Values{"host": {w.Host}})
-		// Spark 3.5.9 rejects the request. Spark 4 has no such route and returns its main page or 405.
+		// Spark 3.5 rejects the request. Spark 4 has no such route and returns its main page or 405.
 		if err != nil || code == http.StatusOK && MasterKind(*mastersFlag) == KindRaft {
 			t.Errorf("POST /workers/kill/ while decommissioning is off: %d (%v)", code, err)
 		}

@@ -26,7 +26,7 @@ var (
 )
 
 // defaultReleases are the oldest and the newest supported Spark release lines.
-const defaultReleases = "3.5.9 4.3.0"
+const defaultReleases = "3.5.10 4.3.0"
 
 // releasesEnv chooses the Spark releases of the tests, separated by spaces.
 const releasesEnv = "RAFTMASTER_SPARK_RELEASES"
@@ -64,10 +64,10 @@ func install(t *testing.T, release string) Spark {
 
 // smokeTests are the tests and subtests that run without -full. Together they take each release through a failover.
 var smokeTests = []string{
-	"TestMatrix_B013_B101_B121_B134/3.5.9/masters-raftmaster_worker-spark",
+	"TestMatrix_B013_B101_B121_B134/3.5.10/masters-raftmaster_worker-spark",
 	"TestMatrix_B013_B101_B121_B134/4.3.0/masters-raftmaster_worker-spark",
 	"TestMatrix_B013_B101_B121_B134/4.3.0/masters-raftmaster_worker-raftmaster",
-	"TestSecuredJobThroughLeaderKill/3.5.9/engine2-gcm",
+	"TestSecuredJobThroughLeaderKill/3.5.10/engine2-gcm",
 	"TestDriversThroughFailover_S07_S12_S14_S17/4.3.0",
 	"TestAllMastersRestart_R15_S03/4.3.0",
 	"TestMixedReleases",

@@ -129,7 +129,7 @@ func TestPythonInClusterMode(t *testing.T) {
 
 // Unlike a jar, a script also gets the secret from Spark's worker.
 func TestSecuredPythonInClusterMode(t *testing.T) {
-	modes := map[string][]string{"3.5.9": {"engine2-gcm"}, "4.3.0": {"jks-engine2-gcm"}}
+	modes := map[string][]string{"3.5.10": {"engine2-gcm"}, "4.3.0": {"jks-engine2-gcm"}}
 	forModes(t, modes, func(t *testing.T, spark Spark, conf map[string]string) {
 		forWorkerKinds(t, func(t *testing.T, kind WorkerKind) {
 			p := newPythonJobs(t, spark, kind, conf)

@@ -10,7 +10,7 @@ import (
 )
 
 // allReleases are the newest release of each supported Spark line, and the Scala 2.13 builds of Spark 3.
-const allReleases = "3.1.3 3.3.4 3.4.4 3.5.9 4.0.5 4.1.4 4.2.1 4.3.0 3.3.4-scala2.13 3.5.9-scala2.13"
+const allReleases = "3.1.3 3.3.4 3.4.4 3.5.10 4.0.5 4.1.4 4.2.1 4.3.0 3.3.4-scala2.13 3.5.10-scala2.13"
 
 func skipUnlessAll(t *testing.T) {
 	t.Helper()

@@ -91,7 +91,7 @@ func forModes(t *testing.T, modes map[string][]string, test func(t *testing.T, s
 func TestSecuredJobThroughLeaderKill(t *testing.T) {
 	needSeveralMasters(t)
 	forModes(t, map[string][]string{
-		"3.5.9": {"sasl", "engine1-ctr", "engine2-gcm"},
+		"3.5.10": {"sasl", "engine1-ctr", "engine2-gcm"},
 		"4.3.0": {"sasl", "engine1-gcm", "engine2-ctr", "jks-sasl", "pem-engine2-gcm"},
 	}, func(t *testing.T, spark Spark, conf map[string]string) {
 		c, _ := newCluster(t, spark, conf)
@@ -127,7 +127,7 @@ func TestSecuredJobThroughLeaderKill(t *testing.T) {
 
 func TestGoWorkerUnderSecuredSparkMaster(t *testing.T) {
 	forModes(t, map[string][]string{
-		"3.5.9": {"engine2-gcm"},
+		"3.5.10": {"engine2-gcm"},
 		"4.3.0": {"jks-engine1-ctr"},
 	}, func(t *testing.T, spark Spark, conf map[string]string) {
 		c := NewCluster(t, Options{Kind: KindSpark, Spark: spark, Conf: conf})
@@ -145,7 +145,7 @@ func TestGoWorkerUnderSecuredSparkMaster(t *testing.T) {
 func TestSecuredCanary(t *testing.T) {
 	needSeveralMasters(t)
 	forModes(t, map[string][]string{
-		"3.5.9": {"engine1-ctr"},
+		"3.5.10": {"engine1-ctr"},
 		"4.3.0": {"pem-engine2-gcm"},
 	}, func(t *testing.T, spark Spark, conf map[string]string) {
 		c, leader := newCluster(t, spark, conf)

@@ -16,7 +16,7 @@ func TestSecuredClusterModeDriver(t *testing.T) {
 	// The word "token" moves the option to the argument file, so the name shows how Java reads that file.
 	const name = "token \"a\" \\n # 'b'\t@c\nd\\"
 	forModes(t, map[string][]string{
-		"3.5.9": {"engine2-gcm"},
+		"3.5.10": {"engine2-gcm"},
 		"4.3.0": {"jks-engine2-gcm", "pem-sasl"},
 	}, func(t *testing.T, spark Spark, conf map[string]string) {
 		c, _ := newCluster(t, spark, conf)

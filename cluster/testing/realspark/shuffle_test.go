@@ -15,7 +15,7 @@ import (
 // although the service was killed in between. The service does not outlive a killed worker.
 func TestShuffleServiceOfGoWorker(t *testing.T) {
 	forModes(t, map[string][]string{
-		"3.5.9": {"sasl"},
+		"3.5.10": {"sasl"},
 		"4.3.0": {"jks-engine2-gcm"},
 	}, testShuffleService)
 }
