@@ -71,7 +71,9 @@ func TestUpgradeAndRollback(t *testing.T) {
 	}
 	previous := build(t, nil)
 	next := build(t, nextRelease)
-	c := newCluster(t, previous)
+	c := prepareCluster(t, previous, 3)
+	c.StartMasters()
+	c.expect(0, "", "health")
 	c.addWorker()
 
 	// Each upgraded master leads in turn and registers a worker. The others must be able to apply that.
@@ -126,7 +128,7 @@ func build(t *testing.T, patches []realspark.Patch) realspark.Programs {
 	return programs
 }
 
-// cluster is three masters and the raftctl of the previous release, which is upgraded last.
+// cluster is the masters and the raftctl of the previous release, which is upgraded last.
 type cluster struct {
 	*realspark.Cluster
 	t       *testing.T
@@ -134,15 +136,15 @@ type cluster struct {
 	workers int
 }
 
-func newCluster(t *testing.T, programs realspark.Programs) *cluster {
+// prepareCluster returns a cluster whose masters have not been started.
+func prepareCluster(t *testing.T, programs realspark.Programs, masters int) *cluster {
 	c := &cluster{t: t, raftctl: programs.Raftctl}
 	c.Cluster = realspark.NewCluster(t, realspark.Options{
 		Kind:     realspark.KindRaft,
+		Masters:  masters,
 		Programs: programs,
 		JavaHome: t.TempDir(), // no JVM is started
 	})
-	c.StartMasters()
-	c.expect(0, "", "health")
 	return c
 }
 
@@ -200,22 +202,34 @@ func (c *cluster) makeLeader(m *realspark.Master) {
 	})
 }
 
-// addWorker registers one more worker, and checks that all masters have every worker so far and equal states.
-func (c *cluster) addWorker() {
-	c.t.Helper()
+func (c *cluster) addresses() []sparkmsg.Address {
 	var masters []sparkmsg.Address
 	for _, m := range c.Masters() {
 		masters = append(masters, m.RPCAddress())
 	}
+	return masters
+}
+
+// startWorker starts a worker and waits for its registration.
+func (c *cluster) startWorker(host string, cores int32) *testpeer.Worker {
+	c.t.Helper()
 	w, err := testpeer.NewWorker(testpeer.WorkerConfig{
-		Common: testpeer.Common{Host: c.ClientHost(c.workers), Masters: masters},
+		Common: testpeer.Common{Host: host, Masters: c.addresses()},
+		Cores:  cores,
 	})
 	if err != nil {
 		c.t.Fatal(err)
 	}
 	c.t.Cleanup(w.Close)
-	c.workers++
 	eventually.True(c.t, "the registration", w.Registered)
+	return w
+}
+
+// addWorker registers one more worker, and checks that all masters have every worker so far and equal states.
+func (c *cluster) addWorker() {
+	c.t.Helper()
+	c.startWorker(c.ClientHost(c.workers), 4)
+	c.workers++
 	for _, m := range c.Masters() {
 		eventually.NoError(c.t, "the workers on "+m.Name(), func() error {
 			workers, err := m.Workers()
