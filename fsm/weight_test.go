@@ -37,7 +37,7 @@ func hostileResources(names, addresses int) []fsm.Resource {
 }
 
 // The size of an application or worker is bounded, and a rejected command changes nothing.
-func TestF2_EntitiesAreBounded(t *testing.T) {
+func TestEntitiesAreBounded(t *testing.T) {
 	m := machineOf(t, []fsm.Command{benchApp(1, 1, nil)})
 	app := "app-20260102030405-0000"
 	if _, ok := m.View().Application(app); !ok {
@@ -170,7 +170,7 @@ func (h *hostileCommands) driverCommand() fsm.Command {
 }
 
 // After any sequence of oversized commands, the state can still be written as a snapshot and restored.
-func TestF2_EveryAcceptedStateHasASnapshot(t *testing.T) {
+func TestEveryAcceptedStateHasASnapshot(t *testing.T) {
 	t.Parallel()
 	for seed := range uint64(3) {
 		h := &hostileCommands{t: t, rng: rand.New(rand.NewPCG(seed, 7)), m: fsm.NewMachine()}
@@ -212,7 +212,7 @@ func TestF2_EveryAcceptedStateHasASnapshot(t *testing.T) {
 }
 
 // Excluding many workers does not grow an application's record without bound.
-func TestF2_ExclusionsAreBounded(t *testing.T) {
+func TestExclusionsAreBounded(t *testing.T) {
 	cmds := []fsm.Command{benchApp(1, 1, nil)}
 	for i := range 1200 {
 		w := benchWorker(i)
@@ -227,7 +227,7 @@ func TestF2_ExclusionsAreBounded(t *testing.T) {
 }
 
 // Values that end up in log lines and paths must not contain control characters.
-func TestF10_ControlCharactersAreRefused(t *testing.T) {
+func TestControlCharactersAreRefused(t *testing.T) {
 	for name, change := range map[string]func(*fsm.RegisterWorker){
 		"id": func(c *fsm.RegisterWorker) { c.ID += "\n" }, "host": func(c *fsm.RegisterWorker) { c.Host += "\r" },
 		"RPC host": func(c *fsm.RegisterWorker) {
@@ -249,7 +249,7 @@ func TestF10_ControlCharactersAreRefused(t *testing.T) {
 }
 
 // Only the worker that runs an executor may report on it.
-func TestF10_ReportFromOtherWorkerIsIgnored(t *testing.T) {
+func TestReportFromOtherWorkerIsIgnored(t *testing.T) {
 	m := machineOf(t, []fsm.Command{benchWorker(1), benchApp(1, 1, nil)})
 	plan := fsm.Plan(m.View(), fsm.PlanParams{})
 	if len(plan.Placements) == 0 {

@@ -52,7 +52,7 @@ var webDifferences = []struct {
 	example: "spark.metrics.conf.*.sink.prometheusServlet.path /metrics", harmless: true,
 }, {
 	names:      "spark.metrics.staticSources.enabled",
-	difference: "The series `CodeGenerator` and `HiveExternalCatalog`, which are always 0 in a daemon, are never served",
+	difference: "The series `CodeGenerator` and `HiveExternalCatalog`, which are 0 in a daemon, are always served",
 	example:    "spark.metrics.staticSources.enabled true", harmless: true,
 }, {
 	names:      "spark.log.structuredLogging.enabled",

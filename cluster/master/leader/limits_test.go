@@ -12,7 +12,7 @@ import (
 )
 
 // A repeated target costs no commit, unless an earlier request is about to change it.
-func TestF2_RepeatedTargetsAreNotProposed(t *testing.T) {
+func TestRepeatedTargetsAreNotProposed(t *testing.T) {
 	w := newWorld(t)
 	w.joined(1)
 	a := w.joinedApp(1, initialLimit(0))
@@ -39,7 +39,7 @@ func TestF2_RepeatedTargetsAreNotProposed(t *testing.T) {
 	}
 }
 
-func TestF10_ExecutorUpdateFromNonWorkerIsIgnored(t *testing.T) {
+func TestExecutorUpdateFromNonWorkerIsIgnored(t *testing.T) {
 	w := newWorld(t)
 	fw := w.joined(1)
 	a := w.joinedApp(1, maxCores(1))
@@ -61,7 +61,7 @@ func TestF10_ExecutorUpdateFromNonWorkerIsIgnored(t *testing.T) {
 }
 
 // Each unknown worker causes one line per minute, and the total is bounded too.
-func TestF10_PeersCannotFloodLog(t *testing.T) {
+func TestPeersCannotFloodLog(t *testing.T) {
 	w := newWorld(t)
 	lines := func() int { return strings.Count(w.log.String(), "Got heartbeat from unregistered worker") }
 	conn := w.conn(sparkmsg.Address{Host: "h", Port: 1})
@@ -88,7 +88,7 @@ func TestF10_PeersCannotFloodLog(t *testing.T) {
 	wantLen(t, "ReconnectWorker", pushed[*sparkmsg.ReconnectWorker](conn), 201+flood)
 }
 
-func TestF10_NamesCannotForgeLogLines(t *testing.T) {
+func TestNamesCannotForgeLogLines(t *testing.T) {
 	w := newWorld(t)
 	w.joinedApp(1, func(d *sparkmsg.ApplicationDescription) {
 		d.Name = "a\n[INFO] forged\x1b[2J" + strings.Repeat("x", 5000)
@@ -105,7 +105,7 @@ func TestF10_NamesCannotForgeLogLines(t *testing.T) {
 	}
 }
 
-func TestF10_IDOfLiveWorkerCannotBeTaken(t *testing.T) {
+func TestIDOfLiveWorkerCannotBeTaken(t *testing.T) {
 	for name, change := range map[string]func(*sparkmsg.RegisterWorker){
 		"host":    func(m *sparkmsg.RegisterWorker) { m.Host = "impostor" },
 		"port":    func(m *sparkmsg.RegisterWorker) { m.Port++ },
@@ -139,7 +139,7 @@ func TestF10_IDOfLiveWorkerCannotBeTaken(t *testing.T) {
 	}
 }
 
-func TestF10_IDOfUnreachableWorkerCanMove(t *testing.T) {
+func TestIDOfUnreachableWorkerCanMove(t *testing.T) {
 	w := newWorld(t)
 	fw := w.joined(1)
 	old := fw.addr
@@ -155,7 +155,7 @@ func TestF10_IDOfUnreachableWorkerCanMove(t *testing.T) {
 }
 
 // This requires that the new leader has reached them before.
-func TestF9_PeersThatDiedWithLeaderAreRemovedQuickly(t *testing.T) {
+func TestPeersThatDiedWithLeaderAreRemovedQuickly(t *testing.T) {
 	for _, reached := range []bool{true, false} {
 		w := newWorld(t)
 		fw, alive := w.joined(1), w.joined(2)
@@ -197,7 +197,7 @@ func TestF9_PeersThatDiedWithLeaderAreRemovedQuickly(t *testing.T) {
 }
 
 // A peer that receives MasterChanged and dies before it responds counts as reached.
-func TestF9_ConnectedPeerIsCheckedForReachability(t *testing.T) {
+func TestConnectedPeerIsCheckedForReachability(t *testing.T) {
 	w := newWorld(t)
 	fw := w.joined(1)
 	a := w.joinedApp(1)
@@ -214,7 +214,7 @@ func TestF9_ConnectedPeerIsCheckedForReachability(t *testing.T) {
 	a.wantState(fsm.AppUnknown)
 }
 
-func TestF9_StandbyProbesAreBounded(t *testing.T) {
+func TestStandbyProbesAreBounded(t *testing.T) {
 	w := newStandby(t)
 	for n := range 3 * maxStandbyProbes {
 		fw := w.worker(n)
@@ -227,7 +227,7 @@ func TestF9_StandbyProbesAreBounded(t *testing.T) {
 	}
 }
 
-func TestF9_StandbyPrunesAddressesOfGonePeers(t *testing.T) {
+func TestStandbyPrunesAddressesOfGonePeers(t *testing.T) {
 	w := newWorld(t)
 	here := w.joined(1)
 	w.core.Deposed(w.term)
