@@ -118,22 +118,33 @@ spark_works() {
   compgen -G "$1/lib/python*/site-packages/pyspark/jars/spark-core_*-$2.jar" >/dev/null
 }
 
-# package_version: prints VERSION if it is set, or else the checkout's tag. An untagged commit gets the previous tag
-# (or 0.0.0) plus its time and hash, so that later commits sort later.
-package_version() {
-  local tag
-  if [[ -n ${VERSION:-} ]]; then echo "$VERSION"; return; fi
-  tag=$(git -C "$root" describe --tags --exact-match 2>/dev/null) && { echo "$tag"; return; }
-  tag=$(git -C "$root" describe --tags --abbrev=0 2>/dev/null || echo 0.0.0)
-  echo "$tag$(TZ=UTC git -C "$root" log -1 --abbrev=12 --date=format-local:%Y%m%d%H%M%S --format=+git%cd.%h \
-    2>/dev/null || true)"
+# release_version VERSION: prints the version without a leading v. It accepts those semantic versions that can also be
+# the version of a Debian package and the tag of an image.
+release_version() {
+  local LC_ALL=C number='(0|[1-9][0-9]*)' part
+  part="($number|[0-9]*[A-Za-z][0-9A-Za-z]*)"
+  [[ $1 =~ ^v?$number\.$number\.$number(-$part(\.$part)*)?$ ]] ||
+    die "invalid version \"$1\": it must be like 0.1.0, v0.1.0 or 0.2.0-rc.1"
+  echo "${1#v}"
 }
 
-# copy_docs DIRECTORY: copies the documentation into a package.
-copy_docs() {
-  mkdir -p "$1"
-  cp -r "$root"/docs/. "$1/"
-  chmod -R u=rwX,go=rX "$1"
+# source_commit: prints the checkout's commit, followed by "+changes" if the files differ from it. In a source tree
+# without .git it prints COMMIT, which may be empty.
+source_commit() {
+  local commit changes
+  if [[ ! -e $root/.git ]]; then
+    echo "${COMMIT:-}"
+    return
+  fi
+  commit=$(git -C "$root" rev-parse HEAD) || die "cannot read the commit of $root"
+  changes=$(git -C "$root" status --porcelain --untracked-files=normal) || die "cannot read the status of $root"
+  echo "$commit${changes:++changes}"
+}
+
+# release_go_environment: overrides the caller's settings that would change what Go builds.
+release_go_environment() {
+  export GOFLAGS='-trimpath -mod=readonly' CGO_ENABLED=0 GOAMD64=v1 GOARM64=v8.0 GOFIPS140=off GOWORK=off
+  unset GOEXPERIMENT
 }
 
 build_programs() { # DIRECTORY

@@ -21,9 +21,6 @@ import (
 	"raftmaster/cmd/raftctl/internal/workloads"
 )
 
-// version and commit are set by the linker: -ldflags "-X main.version=1.2.3 -X main.commit=0123abc".
-var version, commit string
-
 func main() {
 	ctx, stop := signal.NotifyContext(context.Background(), syscall.SIGINT, syscall.SIGTERM)
 	code := run(ctx, ctl.SystemTerminal(), os.Args[1:])
@@ -33,7 +30,7 @@ func main() {
 
 // run executes one command line.
 func run(ctx context.Context, t ctl.Terminal, args []string) ctl.ExitCode {
-	env := &ctl.Env{Terminal: t, Build: cli.BuildOf(version, commit)}
+	env := &ctl.Env{Terminal: t, Build: cli.CurrentBuild()}
 	root := newRoot(env)
 	root.SetArgs(args)
 	return env.Exit(root.ExecuteContext(ctx))

@@ -15,10 +15,7 @@ import (
 	"raftmaster/transport/spark/sparkmsg"
 )
 
-// version and commit are set by the linker: -ldflags "-X main.version=1.2.3 -X main.commit=0123abc".
-var version, commit = "", ""
-
-func versionString() string { return cli.Version(version) }
+func versionString() string { return cli.CurrentBuild().Version }
 
 // versionInfo is the output of the version command.
 type versionInfo struct {
@@ -36,7 +33,7 @@ type versionInfo struct {
 
 func newVersionInfo() versionInfo {
 	return versionInfo{
-		Build: cli.BuildOf(version, commit), ProtocolVersion: int(fsm.CurrentProtocolVersion),
+		Build: cli.CurrentBuild(), ProtocolVersion: int(fsm.CurrentProtocolVersion),
 		DataFormat: raftstore.DataFormat, SnapshotFormat: fsm.SnapshotFormat,
 		HandshakeVersion: int(raftnet.ProtocolVersion), SparkReleases: sparkmsg.Lines(),
 	}

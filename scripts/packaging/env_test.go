@@ -7,11 +7,8 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"testing"
-
-	"raftmaster/cluster/testing/capability"
 )
 
 // unitRun runs a unit's command with an environment file and returns its output. The shell splits the variables as
@@ -79,57 +76,6 @@ func TestFlagsFromTheEnvironmentFile(t *testing.T) {
 		if got := unitRun(t, dir, "systemd/raftmaster.service", env); !strings.Contains(got, want) {
 			t.Errorf("%s: %s", env, got)
 		}
-	}
-}
-
-// Without VERSION, the version names the commit, and dpkg sorts a later commit higher.
-func TestVersionOfACheckout(t *testing.T) {
-	if runtime.GOOS != "linux" {
-		t.Skip("LEFT OUT: packages are made on Linux")
-	}
-	capability.NeedProgram(t, "git")
-	capability.NeedProgram(t, "bash")
-	dir := t.TempDir()
-	run := func(name string, args ...string) string {
-		t.Helper()
-		cmd := exec.Command(name, args...)
-		cmd.Dir = dir
-		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + dir, "GIT_CONFIG_NOSYSTEM=1",
-			"GIT_COMMITTER_DATE=2026-03-01T12:00:00+02:00"}
-		out, err := cmd.CombinedOutput()
-		if err != nil {
-			t.Fatalf("%s %q: %v\n%s", name, args, err, out)
-		}
-		return strings.TrimSpace(string(out))
-	}
-	if err := errors.Join(os.Mkdir(filepath.Join(dir, "scripts"), 0o755),
-		os.WriteFile(filepath.Join(dir, "scripts/lib.sh"), []byte(read(t, "../lib.sh")), 0o644)); err != nil {
-		t.Fatal(err)
-	}
-	version := func() string { return run("bash", "-c", "source scripts/lib.sh; package_version") }
-	commit := func() {
-		run("git", "-c", "user.name=n", "-c", "user.email=e@localhost", "commit", "-q", "--allow-empty", "-m", "m")
-	}
-	if got := version(); got != "0.0.0" {
-		t.Errorf("without git: %s", got)
-	}
-	run("git", "init", "-q")
-	commit()
-	if got := version(); !regexp.MustCompile(`^0\.0\.0\+git20260301100000\.[0-9a-f]{12}$`).MatchString(got) {
-		t.Errorf("without a tag: %s", got)
-	}
-	run("git", "tag", "v1.2.3")
-	if got := version(); got != "v1.2.3" {
-		t.Errorf("at a tag: %s", got)
-	}
-	commit()
-	got := version()
-	if !regexp.MustCompile(`^v1\.2\.3\+git20260301100000\.[0-9a-f]{12}$`).MatchString(got) {
-		t.Errorf("after a tag: %s", got)
-	}
-	if _, err := exec.LookPath("dpkg"); err == nil {
-		run("dpkg", "--compare-versions", strings.TrimPrefix(got, "v"), "gt", "1.2.3")
-		run("dpkg", "--compare-versions", strings.TrimPrefix(got, "v"), "lt", "1.2.4")
 	}
 }
 

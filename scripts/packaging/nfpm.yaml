@@ -1,4 +1,4 @@
-# The Debian package; scripts/packaging/deb sets the variables.
+# The Debian package. scripts/release sets the variables, and runs nfpm among the files of the Linux archive.
 name: raftmaster
 arch: ${ARCH}
 platform: linux
@@ -18,20 +18,23 @@ recommends:
 suggests:
   - bash-completion
 contents:
-  - { src: "${STAGE}/raftmaster", dst: /usr/bin/raftmaster, expand: true, file_info: { mode: 0755 } }
-  - { src: "${STAGE}/raftctl", dst: /usr/bin/raftctl, expand: true, file_info: { mode: 0755 } }
-  - { src: "${STAGE}/systemd/raftmaster.service", dst: /usr/lib/systemd/system/raftmaster.service, expand: true, file_info: { mode: 0644 } }
-  - { src: "${STAGE}/systemd/raftmaster-worker.service", dst: /usr/lib/systemd/system/raftmaster-worker.service, expand: true, file_info: { mode: 0644 } }
-  - { src: "${STAGE}/config/sysusers.conf", dst: /usr/lib/sysusers.d/raftmaster.conf, expand: true, file_info: { mode: 0644 } }
-  - { src: "${STAGE}/config/tmpfiles.conf", dst: /usr/lib/tmpfiles.d/raftmaster.conf, expand: true, file_info: { mode: 0644 } }
-  - { src: "${STAGE}/config/master.env", dst: /etc/raftmaster/master.env, type: config|noreplace, expand: true, file_info: { mode: 0640 } }
-  - { src: "${STAGE}/config/worker.env", dst: /etc/raftmaster/worker.env, type: config|noreplace, expand: true, file_info: { mode: 0644 } }
-  - { src: "${STAGE}/raftmaster.8.gz", dst: /usr/share/man/man8/raftmaster.8.gz, expand: true, file_info: { mode: 0644 } }
-  - { src: "${STAGE}/raftctl.8.gz", dst: /usr/share/man/man8/raftctl.8.gz, expand: true, file_info: { mode: 0644 } }
-  - { src: "${STAGE}/raftctl.bash", dst: /usr/share/bash-completion/completions/raftctl, expand: true, file_info: { mode: 0644 } }
-  - { src: "${STAGE}/docs", dst: /usr/share/doc/raftmaster, type: tree, expand: true }
-  - { src: "${STAGE}/changelog.gz", dst: /usr/share/doc/raftmaster/changelog.gz, expand: true, file_info: { mode: 0644 } }
-  - { src: "${STAGE}/LICENSE", dst: /usr/share/doc/raftmaster/copyright, expand: true, file_info: { mode: 0644 } }
+  - { src: bin/raftmaster, dst: /usr/bin/raftmaster }
+  - { src: bin/raftctl, dst: /usr/bin/raftctl }
+  - { src: systemd/raftmaster.service, dst: /usr/lib/systemd/system/raftmaster.service }
+  - { src: systemd/raftmaster-worker.service, dst: /usr/lib/systemd/system/raftmaster-worker.service }
+  - { src: config/sysusers.conf, dst: /usr/lib/sysusers.d/raftmaster.conf }
+  - { src: config/tmpfiles.conf, dst: /usr/lib/tmpfiles.d/raftmaster.conf }
+  - src: config/master.env
+    dst: /etc/raftmaster/master.env
+    type: config|noreplace
+    file_info: { mode: 0640 }
+  - { src: config/worker.env, dst: /etc/raftmaster/worker.env, type: config|noreplace }
+  - { src: man/raftmaster.8.gz, dst: /usr/share/man/man8/raftmaster.8.gz }
+  - { src: man/raftctl.8.gz, dst: /usr/share/man/man8/raftctl.8.gz }
+  - { src: raftctl.bash, dst: /usr/share/bash-completion/completions/raftctl }
+  - { src: docs, dst: /usr/share/doc/raftmaster, type: tree }
+  - { src: changelog.gz, dst: /usr/share/doc/raftmaster/changelog.gz }
+  - { src: LICENSES.txt, dst: /usr/share/doc/raftmaster/copyright }
 scripts:
   postinstall: debian/postinst
   preremove: debian/prerm

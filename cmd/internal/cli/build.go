@@ -4,7 +4,11 @@ import (
 	"fmt"
 	"runtime"
 	"runtime/debug"
+	"strings"
 )
+
+// version and commit are set by the linker; see scripts/packaging/build.
+var version, commit string
 
 // Build describes how a binary was built.
 type Build struct {
@@ -16,44 +20,36 @@ type Build struct {
 	Platform string `json:"platform"`
 }
 
-// BuildOf combines the version and commit set by the linker, which may be empty, with the toolchain's build
-// information.
-func BuildOf(version, commit string) Build {
+// CurrentBuild describes the running program. Its version is the one set by the linker, else the module's, which Go
+// derives from the checkout's tag or commit, else "dev".
+func CurrentBuild() Build {
+	info, ok := debug.ReadBuildInfo()
+	if !ok {
+		info = &debug.BuildInfo{}
+	}
+	return buildOf(version, commit, info)
+}
+
+func buildOf(version, commit string, info *debug.BuildInfo) Build {
+	if version == "" {
+		version = moduleVersion(info.Main)
+	}
 	if commit == "" {
-		revision, suffix := vcsInfo(buildSettings())
-		commit = revision + suffix
+		commit = vcsCommit(info.Settings)
 	}
-	return Build{
-		Version: Version(version), Commit: commit,
-		Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH,
-	}
+	return Build{Version: version, Commit: commit, Go: runtime.Version(), Platform: runtime.GOOS + "/" + runtime.GOARCH}
 }
 
-// Version returns the version set by the linker, else one derived from the VCS revision, else "dev".
-func Version(linked string) string {
-	if linked != "" {
-		return linked
-	}
-	return devVersion(buildSettings())
-}
-
-func devVersion(settings []debug.BuildSetting) string {
-	revision, suffix := vcsInfo(settings)
-	if revision == "" {
+func moduleVersion(m debug.Module) string {
+	if m.Version == "" || m.Version == "(devel)" {
 		return "dev"
 	}
-	return fmt.Sprintf("dev-%.12s%s", revision, suffix)
+	return strings.TrimPrefix(m.Version, "v")
 }
 
-func buildSettings() []debug.BuildSetting {
-	if info, ok := debug.ReadBuildInfo(); ok {
-		return info.Settings
-	}
-	return nil
-}
-
-// vcsInfo returns the revision, and the suffix "+changes" if the working tree was modified.
-func vcsInfo(settings []debug.BuildSetting) (revision, suffix string) {
+// vcsCommit returns the revision, with the suffix "+changes" if the working tree was modified.
+func vcsCommit(settings []debug.BuildSetting) string {
+	var revision, suffix string
 	for _, s := range settings {
 		switch {
 		case s.Key == "vcs.revision":
@@ -62,7 +58,7 @@ func vcsInfo(settings []debug.BuildSetting) (revision, suffix string) {
 			suffix = "+changes"
 		}
 	}
-	return revision, suffix
+	return revision + suffix
 }
 
 // String formats the lines that follow the name and version in the output of a version command.

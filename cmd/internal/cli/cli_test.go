@@ -9,23 +9,28 @@ import (
 	"github.com/spf13/cobra"
 )
 
-func TestVersion(t *testing.T) {
-	if got := Version("1.2.3"); got != "1.2.3" {
-		t.Errorf("the linked version is %q", got)
-	}
-	set := func(kv ...string) (out []debug.BuildSetting) {
-		for i := 0; i < len(kv); i += 2 {
-			out = append(out, debug.BuildSetting{Key: kv[i], Value: kv[i+1]})
-		}
-		return out
-	}
-	for want, settings := range map[string][]debug.BuildSetting{
-		"dev":                      nil,
-		"dev-0123":                 set("vcs.revision", "0123", "vcs.modified", "false"),
-		"dev-0123456789ab+changes": set("vcs.revision", "0123456789abcdef", "vcs.modified", "true"),
+func TestVersionAndCommit(t *testing.T) {
+	const pseudo = "0.1.1-0.20260301100000-0123456789ab+dirty"
+	for _, c := range []struct {
+		linkedVersion, linkedCommit, module, revision, modified string
+		version, commit                                         string
+	}{
+		{version: "dev"},
+		{module: "(devel)", version: "dev"},
+		{module: "v0.1.0", revision: "0123", modified: "false", version: "0.1.0", commit: "0123"},
+		{module: "v" + pseudo, revision: "0123", modified: "true", version: pseudo, commit: "0123+changes"},
+		{linkedVersion: "1.2.3", linkedCommit: "abcd", module: "v0.1.0", revision: "0123", version: "1.2.3",
+			commit: "abcd"},
 	} {
-		if got := devVersion(settings); got != want {
-			t.Errorf("%v: %q, want %q", settings, got, want)
+		info := &debug.BuildInfo{
+			Main: debug.Module{Version: c.module},
+			Settings: []debug.BuildSetting{
+				{Key: "vcs.revision", Value: c.revision}, {Key: "vcs.modified", Value: c.modified},
+			},
+		}
+		got := buildOf(c.linkedVersion, c.linkedCommit, info)
+		if got.Version != c.version || got.Commit != c.commit {
+			t.Errorf("%+v: version %q, commit %q", c, got.Version, got.Commit)
 		}
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"net/http"
 	"os"
 	"runtime"
-	"runtime/debug"
 	"strconv"
 	"strings"
 
@@ -48,13 +47,6 @@ func runtimeSection(st adminapi.Status) EnvironmentSection {
 		{Name: "Process ID", Value: strconv.Itoa(os.Getpid())},
 		{Name: "CPUs (GOMAXPROCS)", Value: strconv.Itoa(runtime.GOMAXPROCS(0))},
 		{Name: "Cluster list", Value: st.ClusterURL},
-	}
-	if info, ok := debug.ReadBuildInfo(); ok {
-		for _, s := range info.Settings {
-			if s.Key == "vcs.revision" {
-				rows = append(rows, EnvironmentRow{Name: "Revision", Value: s.Value})
-			}
-		}
 	}
 	return EnvironmentSection{Title: "Runtime information", Rows: rows}
 }

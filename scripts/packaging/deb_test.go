@@ -1,0 +1,115 @@
+package packaging
+
+import (
+	"errors"
+	"os"
+	"path/filepath"
+	"runtime"
+	"slices"
+	"strings"
+	"testing"
+
+	"raftmaster/cluster/testing/capability"
+)
+
+// The packages have the expected files and modes, and the one for this machine can be installed and purged.
+func TestDeb(t *testing.T) {
+	dist := release(t).dist
+	capability.NeedProgram(t, "dpkg-deb")
+	for _, arch := range []string{"amd64", "arm64"} {
+		deb := filepath.Join(dist, "raftmaster_"+testVersion+"_"+arch+".deb")
+		info := output(t, "dpkg-deb", "--field", deb)
+		for _, want := range []string{"Package: raftmaster", "Architecture: " + arch, "Suggests: bash-completion"} {
+			if !strings.Contains(info, want) {
+				t.Errorf("%q is missing:\n%s", want, info)
+			}
+		}
+		version := strings.TrimSpace(output(t, "dpkg-deb", "--field", deb, "Version"))
+		output(t, "dpkg", "--compare-versions", version, "gt", "1.2.2")
+		output(t, "dpkg", "--compare-versions", version, "lt", "1.2.3")
+		checkDebFiles(t, deb)
+
+		dir := t.TempDir()
+		output(t, "dpkg-deb", "--extract", deb, dir)
+		for _, name := range []string{"raftmaster", "raftctl"} {
+			checkProgram(t, filepath.Join(dir, "usr/bin", name), "linux", arch,
+				filepath.Join(dir, "usr/share/doc/raftmaster/copyright"))
+		}
+		if !strings.Contains(read(t, filepath.Join(dir, "usr/share/bash-completion/completions/raftctl")), "complete ") {
+			t.Errorf("%s has no completion script", deb)
+		}
+		if arch == runtime.GOARCH {
+			install(t, deb)
+		}
+	}
+}
+
+func checkDebFiles(t *testing.T, deb string) {
+	t.Helper()
+	list := output(t, "dpkg-deb", "-c", deb)
+	for path, mode := range map[string]string{
+		"usr/bin/raftmaster": "-rwxr-xr-x root/root", "usr/bin/raftctl": "-rwxr-xr-x root/root",
+		"usr/lib/systemd/system/raftmaster.service":                "-rw-r--r-- root/root",
+		"usr/lib/systemd/system/raftmaster-worker.service":         "-rw-r--r-- root/root",
+		"usr/lib/sysusers.d/raftmaster.conf":                       "-rw-r--r-- root/root",
+		"usr/lib/tmpfiles.d/raftmaster.conf":                       "-rw-r--r-- root/root",
+		"etc/raftmaster/master.env":                                "-rw-r----- root/root",
+		"etc/raftmaster/worker.env":                                "-rw-r--r-- root/root",
+		"usr/share/man/man8/raftmaster.8.gz":                       "-rw-r--r-- root/root",
+		"usr/share/doc/raftmaster/operations/install.md":           "-rw-r--r-- root/root",
+		"usr/share/doc/raftmaster/monitoring/alerts.yml":           "-rw-r--r-- root/root",
+		"usr/share/doc/raftmaster/adr/0001-raft-and-its-stores.md": "-rw-r--r-- root/root",
+		"usr/share/bash-completion/completions/raftctl":            "-rw-r--r-- root/root",
+	} {
+		if !slices.ContainsFunc(strings.Split(list, "\n"), func(l string) bool {
+			return strings.HasPrefix(l, mode) && strings.HasSuffix(l, " ./"+path)
+		}) {
+			t.Errorf("%s with %s is missing:\n%s", path, mode, list)
+		}
+	}
+	control := t.TempDir()
+	output(t, "dpkg-deb", "--control", deb, control)
+	if got := read(t,
+		filepath.Join(control, "conffiles")); got != "/etc/raftmaster/master.env\n/etc/raftmaster/worker.env\n" {
+		t.Errorf("conffiles: %q", got)
+	}
+	for _, name := range []string{"postinst", "prerm", "postrm"} {
+		output(t, "sh", "-n", filepath.Join(control, name))
+	}
+}
+
+// install installs, upgrades and purges the package in a temporary root.
+func install(t *testing.T, deb string) {
+	t.Helper()
+	capability.NeedProgram(t, "fakeroot")
+	dir := t.TempDir()
+	state := filepath.Join(dir, "var/lib/dpkg")
+	if err := errors.Join(os.MkdirAll(filepath.Join(state, "updates"), 0o755),
+		os.MkdirAll(filepath.Join(state, "info"), 0o755),
+		os.WriteFile(filepath.Join(state, "status"), nil, 0o644)); err != nil {
+		t.Fatal(err)
+	}
+	dpkg := func(args ...string) {
+		t.Helper()
+		output(t, "fakeroot",
+			append([]string{"dpkg", "--root=" + dir, "--force-script-chrootless", "--force-not-root",
+				"--log=" + filepath.Join(dir, "log")}, args...)...)
+	}
+	dpkg("--install", deb)
+	if got := output(t, filepath.Join(dir, "usr/bin/raftmaster"), "version"); !strings.HasPrefix(got,
+		"raftmaster "+testVersion+"\n") {
+		t.Errorf("installed: %s", got)
+	}
+	config := filepath.Join(dir, "etc/raftmaster/master.env")
+	if err := os.WriteFile(config, []byte("SPARK_MASTER_HOST=mine\n"), 0o640); err != nil {
+		t.Fatal(err)
+	}
+	dpkg("--force-confold", "--install", deb)
+	if got := read(t, config); got != "SPARK_MASTER_HOST=mine\n" {
+		t.Errorf("an upgrade has changed the configuration to %q", got)
+	}
+	dpkg("--purge", "raftmaster")
+	if _, err := os.Stat(filepath.Join(dir, "usr/bin/raftmaster")); !errors.Is(err, os.ErrNotExist) {
+		t.Errorf("after a purge: %v", err)
+	}
+}
