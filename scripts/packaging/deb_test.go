@@ -14,7 +14,7 @@ import (
 
 // The packages have the expected files and modes, and the one for this machine can be installed and purged.
 func TestDeb(t *testing.T) {
-	dist := release(t).dist
+	dist := sharedRelease(t).dist
 	capability.NeedProgram(t, "dpkg-deb")
 	for _, arch := range []string{"amd64", "arm64"} {
 		deb := filepath.Join(dist, "raftmaster_"+testVersion+"_"+arch+".deb")

@@ -45,8 +45,8 @@ func TestMain(m *testing.M) {
 	os.Exit(code)
 }
 
-// release runs scripts/release in a copy of the source tree, on first use.
-func release(t *testing.T) *releaseFiles {
+// sharedRelease runs scripts/release in a copy of the source tree, on first use.
+func sharedRelease(t *testing.T) *releaseFiles {
 	t.Helper()
 	slow(t)
 	if released != nil {
@@ -120,7 +120,7 @@ func linuxArchive(arch string) string { return "raftmaster-" + testVersion + "-l
 // binaries returns a directory with the released programs for this machine.
 func binaries(t *testing.T) string {
 	t.Helper()
-	return filepath.Join(unpack(t, release(t).dist, linuxArchive(runtime.GOARCH), ".tar.gz"), "bin")
+	return filepath.Join(unpack(t, sharedRelease(t).dist, linuxArchive(runtime.GOARCH), ".tar.gz"), "bin")
 }
 
 // checkProgram checks that a program is for the platform, and that the file licenses covers the modules that the linker
@@ -153,7 +153,7 @@ func checkProgram(t *testing.T, path, goos, arch, licenses string) {
 }
 
 func TestReleaseHasChecksumsOfAllFiles(t *testing.T) {
-	got := shell(t, release(t).dist, "LC_ALL=C sha256sum --check --strict SHA256SUMS")
+	got := shell(t, sharedRelease(t).dist, "LC_ALL=C sha256sum --check --strict SHA256SUMS")
 	want := strings.ReplaceAll(`raftctl-V-darwin-amd64.tar.gz: OK
 raftctl-V-darwin-arm64.tar.gz: OK
 raftctl-V-windows-amd64.zip: OK
@@ -168,7 +168,7 @@ raftmaster_V_arm64.deb: OK`, "V", testVersion)
 }
 
 func TestReleaseArchives(t *testing.T) {
-	dist := release(t).dist
+	dist := sharedRelease(t).dist
 	for _, arch := range []string{"amd64", "arm64"} {
 		dir := unpack(t, dist, linuxArchive(arch), ".tar.gz")
 		shell(t, dir, `ls README.md LICENSE systemd/raftmaster.service config/master.env man/raftctl.8 \
@@ -193,7 +193,7 @@ func TestReleaseArchives(t *testing.T) {
 }
 
 func TestReleaseChart(t *testing.T) {
-	text := shell(t, release(t).dist, "tar -xzOf raftmaster-"+testVersion+".tgz raftmaster/Chart.yaml")
+	text := shell(t, sharedRelease(t).dist, "tar -xzOf raftmaster-"+testVersion+".tgz raftmaster/Chart.yaml")
 	var chart map[string]any
 	if err := yaml.Unmarshal([]byte(text), &chart); err != nil {
 		t.Fatal(err)
@@ -218,7 +218,7 @@ func checkVersion(t *testing.T, dir, version, commit string) {
 }
 
 func TestReleaseReportsItsVersion(t *testing.T) {
-	checkVersion(t, binaries(t), testVersion, release(t).commit)
+	checkVersion(t, binaries(t), testVersion, sharedRelease(t).commit)
 }
 
 func TestOtherBuildsReportTheVersionOfTheModule(t *testing.T) {
@@ -234,7 +234,7 @@ func TestOtherBuildsReportTheVersionOfTheModule(t *testing.T) {
 
 // The second tree has no .git, but lies in an unrelated repository.
 func TestReleaseIsReproducible(t *testing.T) {
-	first := release(t)
+	first := sharedRelease(t)
 	parent := t.TempDir()
 	shell(t, parent, "touch file")
 	commitAll(t, parent)
