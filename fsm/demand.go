@@ -80,7 +80,8 @@ const (
 	HeldByMaxCores
 )
 
-// Hold returns what holds back all profiles of an application, whose source has the given budget.
+// Hold returns why an application gets no executor now, however much room the workers have, or NotHeld. The budget is
+// View.Budget of the application's Source. Reasons that concern only one of its profiles come from ProfileState.Hold.
 func (p *PlanParams) Hold(a *Application, budget Budget) Hold {
 	switch {
 	case a.Paused(p.NowMillis):

@@ -57,6 +57,16 @@ type PlanParams struct {
 	NoReclaims bool
 }
 
+// suitsApp calls Compatible, which may be nil.
+func (p *PlanParams) suitsApp(a *Application, w *Worker) bool {
+	return p.Compatible == nil || p.Compatible(a, w)
+}
+
+// suitsDriver calls DriverCompatible, which may be nil.
+func (p *PlanParams) suitsDriver(d *Driver, w *Worker) bool {
+	return p.DriverCompatible == nil || p.DriverCompatible(d, w)
+}
+
 // PlanResult is the outcome of a planning pass.
 type PlanResult struct {
 	// Park and Evict fit into one ReclaimExecutors command, which must be proposed before the other two.
@@ -124,9 +134,7 @@ func (p *pass) planQueue(sharing Sharing, drivers *driverPass) {
 		p.planApplication(a)
 		return !p.result.More
 	})
-	if p.view.Totals().ExecutorsParked > 0 {
-		p.planEvictions(sharing, drivers)
-	}
+	p.planEvictions(sharing, drivers)
 }
 
 // Fit returns how many executors Plan would start now for an application without limits whose executors have the given
@@ -141,11 +149,12 @@ func Fit(v View, params PlanParams, cores, memoryMB int) (executors, workers int
 
 // pass is one planning pass.
 type pass struct {
-	params PlanParams
-	view   View
-	fleet  *fleet // nil until an application needs it
-	result PlanResult
-	bytes  int // estimated size of the command
+	params   PlanParams
+	view     View
+	fleet    *fleet  // nil until an application needs it
+	surveyed *survey // nil until survey is called
+	result   PlanResult
+	bytes    int // estimated size of the command
 
 	// charged holds the heap bytes of the planned executors by source, and chargedTotal their sum.
 	charged      map[string]int

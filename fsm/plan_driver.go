@@ -1,39 +1,34 @@
 package fsm
 
-import "slices"
-
 // driverPass is the part of a pass that places drivers.
 type driverPass struct {
 	*pass
 	order   *driverOrder // nil until a driver needs it
-	cursor  int          // where the search for the next driver starts (B-172)
 	running int          // running drivers, including planned ones
 	bytes   int          // estimated size of the command
-
-	idle []*Worker // result of largestWorkers, computed on first use
 
 	// With sharing, drivers take precedence only while half of the cluster remains for executors. A long queue of them
 	// would otherwise leave the applications, their own included, nothing to run on.
 	sharing bool
-	// preferred is the sum of the running drivers and of the waiting ones that have taken precedence.
-	preferred Demand
-	// unplaced holds those of the latter that have found no room, and surplus the waiting drivers beyond the half.
+	// preferred is the sum of the running drivers and of the waiting ones that have taken precedence. It is empty
+	// without sharing.
+	preferred tally
+	// unplaced holds the drivers that take precedence but found no room, and surplus those beyond the half.
 	unplaced, surplus []*Driver
 }
 
 // planDrivers places waiting drivers in submission order. One that fits nowhere does not block the next (B-172, B-174).
 func (p *pass) planDrivers(sharing bool) *driverPass {
 	dp := &driverPass{pass: p, running: p.view.Totals().DriversRunning, sharing: sharing}
-	if sharing && p.view.Totals().DriversWaiting > 0 {
+	if sharing {
 		for d := range p.view.Drivers {
 			if d.running() {
-				dp.prefer(d)
+				dp.preferred.addDriver(d)
 			}
 		}
 	}
-	delay := p.view.Settings().DriverRelaunchDelayMillis
 	p.view.WaitingDrivers(func(d *Driver) bool {
-		switch d.Hold(dp.running, p.params.MaxDrivers, delay, p.params.NowMillis) {
+		switch dp.hold(d, dp.running) {
 		case HeldByBackoff:
 			p.wakeAt(d.NotBeforeMillis)
 		case HeldByMaxDrivers:
@@ -44,6 +39,11 @@ func (p *pass) planDrivers(sharing bool) *driverPass {
 		return !p.result.More
 	})
 	return dp
+}
+
+// hold is Driver.Hold with the settings of the pass.
+func (p *driverPass) hold(d *Driver, running int) Hold {
+	return d.Hold(running, p.params.MaxDrivers, p.view.Settings().DriverRelaunchDelayMillis, p.params.NowMillis)
 }
 
 // wakeAt requests another pass at the given time.
@@ -63,10 +63,10 @@ func (p *driverPass) plan(d *Driver) {
 			p.surplus = append(p.surplus, d)
 			return
 		}
-		p.prefer(d)
+		p.preferred.addDriver(d)
 	}
 	var w *planWorker
-	if p.idle == nil || p.fitsIdle(&need) { // idle is computed only after a driver could not be placed
+	if p.surveyed == nil || p.fitsIdle(&need) { // a shortcut, which is not worth a survey of its own
 		w = p.find(d, &need)
 	}
 	if w == nil {
@@ -80,49 +80,27 @@ func (p *driverPass) plan(d *Driver) {
 	p.place(d, w)
 }
 
-func (p *driverPass) prefer(d *Driver) {
-	p.preferred.Cores += d.Cores
-	p.preferred.MemoryMB += d.MemoryMB
-}
-
 // isSurplus reports whether a driver does not take precedence under sharing. The first one always does.
 func (p *driverPass) isSurplus(d *Driver) bool {
 	if p.running+len(p.unplaced) == 0 {
 		return false
 	}
 	t := p.view.Totals()
-	overHalf := 2*(p.preferred.Cores+d.Cores) > t.Cores || 2*(p.preferred.MemoryMB+d.MemoryMB) > t.MemoryMB
-	return overHalf || p.atMaxDrivers(p.running+len(p.unplaced))
-}
-
-func (p *driverPass) atMaxDrivers(n int) bool {
-	return p.params.MaxDrivers > 0 && n >= p.params.MaxDrivers
+	overHalf := 2*(p.preferred.cores+d.Cores) > t.Cores || 2*(p.preferred.memoryMB+d.MemoryMB) > t.MemoryMB
+	return overHalf || p.hold(d, p.running+len(p.unplaced)) == HeldByMaxDrivers
 }
 
 // placeSurplus gives the surplus drivers the room that no application needs for its share.
 func (p *driverPass) placeSurplus() {
+	p.order = nil // executors have changed the fleet since it was made
 	for _, d := range p.surplus {
-		if p.result.More || p.atMaxDrivers(p.running) {
+		if p.result.More || p.hold(d, p.running) == HeldByMaxDrivers {
 			return
 		}
 		need := d.Demand()
-		class := compatClass{ownerDriver, d.WireVersions, d.Release}
-		if p.fleet.unmet.has(class, &need) {
-			continue
+		if w := p.find(d, &need); w != nil {
+			p.place(d, w)
 		}
-		var found *planWorker
-		p.fleet.walk(func(w *planWorker) bool {
-			compatible := p.params.DriverCompatible == nil || p.params.DriverCompatible(d, w.worker)
-			if compatible && w.worker.Fault == nil && w.canGive(&need) {
-				found = w
-			}
-			return found == nil
-		})
-		if found == nil {
-			p.fleet.unmet.add(class, &need)
-			continue
-		}
-		p.place(d, found)
 	}
 }
 
@@ -146,7 +124,7 @@ func (p *driverPass) find(d *Driver, need *Demand) *planWorker {
 		return nil // a full search would fail and leave the cursor unchanged
 	}
 	if p.order == nil {
-		if !p.fitsUntouched(need) {
+		if len(p.fleet.moved) == 0 && !p.fitsUntouched(need) {
 			p.fleet.unmet.add(compatClass{}, need)
 			return nil
 		}
@@ -154,12 +132,12 @@ func (p *driverPass) find(d *Driver, need *Demand) *planWorker {
 	}
 	fits := 0
 	var trial *planWorker // a faulty worker is the last resort, for one driver
-	for at, w := range p.order.from(p.cursor) {
+	for at, w := range p.order.fromCursor {
 		if !w.canGive(need) {
 			continue
 		}
 		fits++
-		if p.params.DriverCompatible != nil && !p.params.DriverCompatible(d, w.worker) {
+		if !p.params.suitsDriver(d, w.worker) {
 			continue
 		}
 		if w.worker.Fault != nil {
@@ -169,7 +147,7 @@ func (p *driverPass) find(d *Driver, need *Demand) *planWorker {
 			continue
 		}
 		if p.params.SpreadOutDrivers {
-			p.cursor = at + 1
+			p.order.cursor = at + 1
 		}
 		return w
 	}
@@ -192,7 +170,7 @@ func (p *driverPass) fitsHealthy(d *Driver, need *Demand) bool {
 		if w.Fault != nil || !p.params.Offers(w) || need.Short(w.Cores, w.MemoryMB, w.AllAddresses) != Enough {
 			continue
 		}
-		if p.params.DriverCompatible == nil || p.params.DriverCompatible(d, w) {
+		if p.params.suitsDriver(d, w) {
 			return true
 		}
 	}
@@ -223,41 +201,4 @@ func (p *driverPass) driversFull(d *Driver, w *planWorker) bool {
 	}
 	p.bytes += size
 	return false
-}
-
-// fitsIdle reports whether the driver would fit on some ALIVE worker if that worker were idle. Clusters have few
-// distinct worker sizes, so this is cheap even for thousands of drivers.
-func (p *driverPass) fitsIdle(need *Demand) bool {
-	if p.idle == nil {
-		p.idle = largestWorkers(p.view)
-	}
-	return slices.ContainsFunc(p.idle, func(w *Worker) bool {
-		return need.Short(w.Cores, w.MemoryMB, w.AllAddresses) == Enough
-	})
-}
-
-// largestWorkers returns a minimal set of ALIVE workers such that every other ALIVE worker is no larger than one of
-// them in any dimension.
-func largestWorkers(v View) []*Worker {
-	out := []*Worker{}
-	v.Workers(func(w *Worker) bool {
-		if w.State == WorkerAlive && !slices.ContainsFunc(out, func(o *Worker) bool { return o.hasAll(w) }) {
-			out = append(slices.DeleteFunc(out, w.hasAll), w)
-		}
-		return true
-	})
-	return out
-}
-
-// hasAll reports whether w has at least as much as o of every resource.
-func (w *Worker) hasAll(o *Worker) bool {
-	if w.Cores < o.Cores || w.MemoryMB < o.MemoryMB {
-		return false
-	}
-	for i := range o.Resources {
-		if w.AllAddresses(o.Resources[i].Name) < len(o.Resources[i].Addresses) {
-			return false
-		}
-	}
-	return true
 }

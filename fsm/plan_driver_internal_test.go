@@ -29,13 +29,14 @@ func TestG56_LargestWorkers(t *testing.T) {
 	}
 	register(2, 1024, "0", "1")
 	register(2, 1024, "0")
-	if n := len(largestWorkers(m.View())); n != 3 { // 8 cores, 16 GiB, two gpus
+	p := &pass{view: m.View()}
+	if n := len(p.survey().largest); n != 3 { // 8 cores, 16 GiB, two gpus
 		t.Errorf("%d largest workers, want 3", n)
 	}
-	if n := len(largestWorkers(NewMachine().View())); n != 0 {
+	empty := &pass{view: NewMachine().View()}
+	if n := len(empty.survey().largest); n != 0 {
 		t.Errorf("%d largest workers in an empty cluster", n)
 	}
-	dp := &driverPass{pass: &pass{view: m.View()}}
 	for _, c := range []struct {
 		need Demand
 		fits bool
@@ -48,7 +49,7 @@ func TestG56_LargestWorkers(t *testing.T) {
 		{Demand{Cores: 3, MemoryMB: 1024, Resources: []ResourceAmount{{Name: "gpu", Amount: 1}}}, false},
 		{Demand{Cores: 1, MemoryMB: 1, Resources: []ResourceAmount{{Name: "fpga", Amount: 1}}}, false},
 	} {
-		if got := dp.fitsIdle(&c.need); got != c.fits {
+		if got := p.fitsIdle(&c.need); got != c.fits {
 			t.Errorf("%+v fits: %t", c.need, got)
 		}
 	}

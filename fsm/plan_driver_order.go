@@ -14,7 +14,9 @@ import (
 // does not disable spreading.
 //
 // With the default settings, the fleet already yields the workers without drivers in this order. The others are then
-// sorted only if a driver gets that far.
+// sorted only if a driver gets that far. So are those that the pass had changed before the order was made.
+//
+// An order is valid until the fleet is walked for executors.
 type driverOrder struct {
 	fleet  *fleet
 	failed map[string]int // see failedStarts
@@ -22,7 +24,9 @@ type driverOrder struct {
 
 	list []*planWorker // the start of the order
 	rest []*planWorker // read from the fleet and not yet sorted
-	read int           // workers in list and rest
+	read int           // position in fleet.base
+
+	cursor int // the position at which the search for the next driver starts (B-172)
 }
 
 func newDriverOrder(f *fleet, v View) *driverOrder {
@@ -30,22 +34,24 @@ func newDriverOrder(f *fleet, v View) *driverOrder {
 	if f.params.FailingWorkersLast {
 		o.failed = failedStarts(v, f.params.NowMillis)
 	}
+	o.rest = slices.Clone(f.moved)
+	for _, w := range o.rest {
+		o.rank(w)
+	}
 	return o
 }
 
-// from yields each position and its worker once, beginning at start and wrapping around. start is at most one beyond a
-// position that has been yielded.
-func (o *driverOrder) from(start int) func(yield func(int, *planWorker) bool) {
-	return func(yield func(int, *planWorker) bool) {
-		for i := start; i < len(o.list) || o.extend(); i++ {
-			if !yield(i, o.list[i]) {
-				return
-			}
+// fromCursor yields each position and its worker once, beginning at the cursor and wrapping around. The cursor is at
+// most one beyond a position that has been yielded.
+func (o *driverOrder) fromCursor(yield func(int, *planWorker) bool) {
+	for i := o.cursor; i < len(o.list) || o.extend(); i++ {
+		if !yield(i, o.list[i]) {
+			return
 		}
-		for i := range start {
-			if !yield(i, o.list[i]) {
-				return
-			}
+	}
+	for i := range o.cursor {
+		if !yield(i, o.list[i]) {
+			return
 		}
 	}
 }
@@ -57,11 +63,10 @@ func (o *driverOrder) extend() bool {
 	for o.read < len(f.base) || f.load() {
 		w := f.base[o.read]
 		o.read++
-		w.driverLoad = w.worker.DriverCount
-		w.failedStarts = o.failed[w.worker.ID]
-		if w.failedStarts > 0 {
-			w.driverLoad = max(w.driverLoad, o.mean) + w.failedStarts
+		if w.moved {
+			continue // it has been in rest from the start
 		}
+		o.rank(w)
 		if presorted && w.driverLoad == 0 {
 			o.list = append(o.list, w)
 			return true
@@ -75,6 +80,15 @@ func (o *driverOrder) extend() bool {
 	o.list = append(o.list, o.rest...)
 	o.rest = nil
 	return true
+}
+
+// rank sets the worker's sort keys.
+func (o *driverOrder) rank(w *planWorker) {
+	w.driverLoad = w.worker.DriverCount
+	w.failedStarts = o.failed[w.worker.ID]
+	if w.failedStarts > 0 {
+		w.driverLoad = max(w.driverLoad, o.mean) + w.failedStarts
+	}
 }
 
 func (o *driverOrder) compare(a, b *planWorker) int {

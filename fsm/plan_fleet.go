@@ -269,7 +269,7 @@ func (f *fleet) usable(a *Application, profile Profile, limit int, among func(*W
 			return true
 		}
 		fits++
-		if f.params.Compatible != nil && !f.params.Compatible(a, w.worker) {
+		if !f.params.suitsApp(a, w.worker) {
 			return true
 		}
 		compatible++

@@ -51,16 +51,23 @@ type reclaimer struct {
 }
 
 func newReclaimer(s *sharePass) *reclaimer {
-	r := &reclaimer{sharePass: s, sites: map[string]*site{}, withVictims: map[reclaimMethod][]string{}}
-	if s.view.Totals().ExecutorsParked > 0 {
-		s.view.state().tables.free.scan(anyKey, func(w *Worker) bool {
-			if w.ParkedCount > 0 {
-				r.withParked = append(r.withParked, w.ID)
-			}
-			return true
-		})
+	return &reclaimer{sharePass: s, sites: map[string]*site{}, withParked: freeWorkersWithParked(s.view),
+		withVictims: map[reclaimMethod][]string{}}
+}
+
+// freeWorkersWithParked returns the ids of the workers that have both free cores and parked executors.
+func freeWorkersWithParked(v View) []string {
+	if v.Totals().ExecutorsParked == 0 {
+		return nil
 	}
-	return r
+	var ids []string
+	v.state().tables.free.scan(anyKey, func(w *Worker) bool {
+		if w.ParkedCount > 0 {
+			ids = append(ids, w.ID)
+		}
+		return true
+	})
+	return ids
 }
 
 // serve makes room for as much of the tenant's share as it can.
@@ -331,13 +338,13 @@ func (r *reclaimer) makeRoom(method reclaimMethod, t *tenant, s *site) bool {
 
 func (r *reclaimer) canRunOn(t *tenant, w *Worker) bool {
 	if t.driver != nil {
-		return r.params.DriverCompatible == nil || r.params.DriverCompatible(t.driver, w)
+		return r.params.suitsDriver(t.driver, w)
 	}
 	a := &t.member.app
 	if isExcluded(a, w.ID) || a.Avoids(r.params.NowMillis) == w.ID {
 		return false
 	}
-	return r.params.Compatible == nil || r.params.Compatible(a, w)
+	return r.params.suitsApp(a, w)
 }
 
 // takeWhole adds the executors that their owners can do without, as far as they bring something that is missing.

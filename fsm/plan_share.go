@@ -113,7 +113,6 @@ type sharePass struct {
 // order.
 func (p *pass) planShares(sharing Sharing, drivers *driverPass) {
 	s := newSharePass(p, sharing, drivers)
-	s.setAsideDrivers()
 	divideShares(s.capacity, s.tenants)
 	s.serveShares()
 	drivers.placeSurplus()
@@ -128,12 +127,15 @@ func (p *pass) planShares(sharing Sharing, drivers *driverPass) {
 // planEvictions deals with the executors that are still parked after sharing was turned off. Their memory must not keep
 // applications from cores that are free.
 func (p *pass) planEvictions(sharing Sharing, drivers *driverPass) {
+	somebodyWaits := p.view.state().tables.pending.len() > 0 || len(drivers.unplaced) > 0
+	if !somebodyWaits || len(freeWorkersWithParked(p.view)) == 0 {
+		return
+	}
 	if len(p.result.Placements) > 0 {
 		p.result.More = true // a share pass must start from a state that includes them
 		return
 	}
 	s := newSharePass(p, sharing, drivers)
-	s.setAsideDrivers()
 	for _, t := range s.tenants {
 		t.share = t.demand
 	}
@@ -155,10 +157,14 @@ func newSharePass(p *pass, sharing Sharing, drivers *driverPass) *sharePass {
 	if p.fleet == nil {
 		p.fleet = newFleet(p.view, p.params)
 	}
-	s.capacity = measureCapacity(p.view, s.customResources())
+	s.capacity = s.measureCapacity()
 	for _, t := range s.tenants {
 		t.size = s.capacity.ofDemand(t.need)
 		t.demand = s.demandOf(t)
+	}
+	for _, d := range drivers.unplaced {
+		need := d.Demand()
+		s.waiting = append(s.waiting, &tenant{driver: d, need: need, size: s.capacity.ofDemand(need), share: d.Cores})
 	}
 	return s
 }
@@ -204,11 +210,27 @@ func (s *sharePass) ownerOf(e *Executor) *tenant {
 	return m.tenants[i]
 }
 
+// measureCapacity returns what the workers have, less what the drivers that take precedence hold or wait for.
+func (s *sharePass) measureCapacity() *capacity {
+	workers := s.survey()
+	c := &capacity{names: s.customResources()}
+	c.total = c.ofTally(workers.total)
+	for i, amount := range c.ofTally(s.drivers.preferred) {
+		c.total[i] = max(c.total[i]-amount, 0)
+	}
+	totals := s.view.Totals()
+	c.usualCores = max(divideUp(totals.Cores, max(totals.Workers.Alive, 1)), 1)
+	for _, w := range workers.largest {
+		c.mostCores = max(c.mostCores, w.Cores)
+	}
+	return c
+}
+
 // customResources returns the names of those that some tenant or waiting driver needs and could get.
 func (s *sharePass) customResources() []string {
 	var names []string
 	collect := func(need Demand) {
-		if len(need.Resources) > 0 && s.drivers.fitsIdle(&need) {
+		if len(need.Resources) > 0 && s.fitsIdle(&need) {
 			for _, r := range need.Resources {
 				names = append(names, r.Name)
 			}
@@ -228,7 +250,7 @@ func (s *sharePass) customResources() []string {
 // target: dynamic allocation lowers the target at the end of every stage, but releases executors only once they have
 // stayed idle.
 func (s *sharePass) demandOf(t *tenant) int {
-	if !s.drivers.fitsIdle(&t.need) {
+	if !s.fitsIdle(&t.need) {
 		return 0
 	}
 	executorCores := t.need.Cores
@@ -237,29 +259,6 @@ func (s *sharePass) demandOf(t *tenant) int {
 	}
 	wanted := min(t.member.app.Profiles[t.profile].Target*executorCores, t.member.app.RequestedCores)
 	return max(wanted, t.cores)
-}
-
-// setAsideDrivers takes off the capacity what drivers hold, and what those need that take precedence and still wait.
-func (s *sharePass) setAsideDrivers() {
-	c := s.capacity
-	held := make(amounts, len(c.total))
-	for d := range s.view.Drivers {
-		if d.running() {
-			held.add(c.ofDemand(d.Demand()), 1)
-		}
-	}
-	for _, placement := range s.result.Drivers {
-		d, _ := s.view.Driver(placement.DriverID)
-		held.add(c.ofDemand(d.Demand()), 1)
-	}
-	for _, d := range s.drivers.unplaced {
-		t := &tenant{driver: d, need: d.Demand(), size: c.ofDemand(d.Demand()), share: d.Cores}
-		held.add(t.size, 1)
-		s.waiting = append(s.waiting, t)
-	}
-	for i := range held {
-		c.total[i] = max(c.total[i]-held[i], 0)
-	}
 }
 
 // serveShares gives each tenant what it lacks for its share. Those that hold the least go first, so room that was made

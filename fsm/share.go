@@ -31,49 +31,30 @@ func (a amounts) covers(need amounts, from int) bool {
 	return true
 }
 
-// capacity is what fair sharing divides.
+// capacity is the part of the cluster that is divided into shares: the resources of the ALIVE workers, less those set
+// aside for drivers. It also decides which custom resources the amounts of a pass have, and in which order.
 type capacity struct {
-	names []string // the custom resources that somebody asks for
+	names []string // the custom resources that somebody asks for, sorted
 	total amounts
-	// usualCores is the mean size of a worker, and mostCores the largest.
+	// usualCores is the mean number of cores of a worker, and mostCores the largest. They stand in for the size of an
+	// executor without spark.executor.cores: the first in its share, and the second in its demand.
 	usualCores, mostCores int
-}
-
-// measureCapacity sums up the ALIVE workers. One that takes no new work contributes only what is in use.
-func measureCapacity(v View, names []string) *capacity {
-	c := &capacity{names: names, total: make(amounts, firstCustomAt+len(names))}
-	workers := 0
-	cores := 0
-	for w := range v.Workers {
-		if w.State != WorkerAlive {
-			continue
-		}
-		c.total[coresAt] += w.Cores
-		c.total[memoryAt] += w.MemoryMB
-		for i, name := range names {
-			c.total[firstCustomAt+i] += w.AllAddresses(name)
-		}
-		if w.Draining || w.Fault != nil {
-			c.total.add(c.amountsOf(w.CoresFree(), w.MemoryFreeMB(), w.FreeAddresses), -1)
-		}
-		workers++
-		cores += w.Cores
-		c.mostCores = max(c.mostCores, w.Cores)
-	}
-	c.usualCores = max(divideUp(cores, max(workers, 1)), 1)
-	return c
 }
 
 func divideUp(a, b int) int { return (a + b - 1) / b }
 
 func (c *capacity) amountsOf(cores, memoryMB int, custom func(name string) int) amounts {
-	a := make(amounts, len(c.total))
+	a := make(amounts, firstCustomAt+len(c.names))
 	a[coresAt] = cores
 	a[memoryAt] = memoryMB
 	for i, name := range c.names {
 		a[firstCustomAt+i] = custom(name)
 	}
 	return a
+}
+
+func (c *capacity) ofTally(t tally) amounts {
+	return c.amountsOf(t.cores, t.memoryMB, func(name string) int { return t.custom[name] })
 }
 
 func (c *capacity) ofDemand(d Demand) amounts {

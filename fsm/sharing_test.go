@@ -436,3 +436,62 @@ func TestIdleProfilesAreDroppedBesideParkedExecutors(t *testing.T) {
 		}})
 	}
 }
+
+func TestIdlePassesIgnoreParkedExecutorsWhileSharingIsOff(t *testing.T) {
+	c := newSharedCluster(t, grace)
+	c.addWorkers(1, 4, 16*gib, 0)
+	first := c.start(job{cores: 2})
+	served := c.start(job{cores: 2, maxCores: 2})
+	c.apply(fsm.SetSharing{})
+	c.wantReclaims(1, 0)
+	wantUnread := func(id, when string) {
+		c.params.Ready = func(a *fsm.Application) bool {
+			if a.ID == id {
+				t.Errorf("%s, the pass reads an application that wants nothing", when)
+			}
+			return true
+		}
+		c.plan()
+	}
+	wantUnread(served, "with no free core")
+
+	c.apply(fsm.SetTargets{AppID: first, Targets: []fsm.ProfileTarget{{Profile: job{cores: 2}.profile(0)}}})
+	c.finish(served)
+	wantUnread(first, "with nobody waiting")
+}
+
+func TestDriversBeyondTheHalfFollowTheOrderOfDrivers(t *testing.T) {
+	c := newSharedCluster(t, grace)
+	c.params.SpreadOutDrivers = false
+	c.addWorkers(3, 4, 16*gib, 0)
+	c.register(job{cores: 1, maxCores: 3})
+	for range 10 {
+		c.submitDriver(1, gib)
+	}
+	var got []string
+	for _, d := range c.plan().Drivers[6:] {
+		got = append(got, d.WorkerID)
+	}
+	// The first six have filled w0 and half of w1, and the application has a core on w1 and two on w2.
+	if want := []string{"w1", "w2", "w2"}; !slices.Equal(got, want) {
+		t.Errorf("the drivers go to %v, want %v", got, want)
+	}
+}
+
+func TestDriverBeyondTheHalfTriesAFaultyWorker(t *testing.T) {
+	c := newSharedCluster(t, grace)
+	c.addWorkers(1, 4, 16*gib, 0)
+	c.submitDriver(1, gib)
+	plan := c.plan()
+	c.commit(plan)
+	c.apply(fsm.DriverChanged{Meta: c.meta(), DriverID: plan.Drivers[0].DriverID, WorkerID: "w0",
+		State: fsm.DriverStateRelaunching, Exception: diskFull, WorkerFault: true})
+	c.addWorkers(1, 4, 16*gib, 0)
+	for range 5 {
+		c.submitDriver(1, gib)
+	}
+	c.settle()
+	if w, _ := c.view().Worker("w0"); w.Fault == nil || w.DriverCount == 0 {
+		t.Errorf("the worker has the fault %+v and %d drivers", w.Fault, w.DriverCount)
+	}
+}

@@ -28,7 +28,8 @@ func sharingEnvironment(env []sparkmsg.EnvVar) []sparkmsg.EnvVar {
 	return out
 }
 
-// setSharingFields fills in what a description's environment says about fair sharing.
+// setSharingFields sets cmd.NeverReclaim and cmd.Submitter from env, the environment that the application asks for its
+// executors. cmd.User must be set already: Submitter is stored only if it names another user.
 func setSharingFields(cmd *fsm.RegisterApplication, env []sparkmsg.EnvVar, cfg *Config) {
 	for _, v := range env {
 		switch v.Name {
