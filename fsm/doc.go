@@ -111,7 +111,8 @@
 //     digest. Some records, such as drainedHost, are rebuilt from their key in both places. TestRandomCommands in
 //     fsmtest checks this, provided that a generator sets the field.
 //
-// Any other change to what Apply does must depend on tx.globals.ProtocolVersion being at least V.
+// Any other change to what Apply does must depend on tx.globals.ProtocolVersion being at least V. That includes the
+// wording of a text that Apply stores, such as the reason for an application's end.
 //
 // Do not raise SnapshotFormat, raftstore.DataFormat or raftnet.ProtocolVersion for such a change. A release accepts
 // only its own value of each, so raising one rules out a rolling upgrade and its rollback.

@@ -185,3 +185,28 @@ func TestInvalidTokensAreLoggedOncePerMinute(t *testing.T) {
 		now = now.Add(time.Minute)
 	}
 }
+
+func TestMetricsNameUsersOnlyToReaders(t *testing.T) {
+	registry := prometheus.NewRegistry()
+	registry.MustRegister(
+		prometheus.NewGauge(prometheus.GaugeOpts{Name: "by_user", ConstLabels: prometheus.Labels{"user": "ann"}}),
+		prometheus.NewGauge(prometheus.GaugeOpts{Name: "in_total"}))
+	for _, tc := range []struct {
+		readsNeedToken bool
+		auth           string
+		wantName       bool
+	}{
+		{false, "", true},
+		{true, "", false},
+		{true, "bearer guess", false},
+		{true, "bearer look", true},
+	} {
+		f := newFixture(leaderStatus())
+		f.opts.Metrics = registry
+		f.opts.Tokens = fakeTokens{byValue: twoTokens, reads: tc.readsNeedToken}
+		body := call(NewHandler(f.opts), http.MethodGet, "/metrics", "192.0.2.1:1", tc.auth, "").Body.String()
+		if strings.Contains(body, `"ann"`) != tc.wantName || !strings.Contains(body, "in_total") {
+			t.Errorf("%+v:\n%s", tc, body)
+		}
+	}
+}

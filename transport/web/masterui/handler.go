@@ -4,10 +4,12 @@ import (
 	"crypto/rand"
 	"fmt"
 	"net/http"
+	"slices"
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
+	dto "github.com/prometheus/client_model/go"
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/internal/uibase"
@@ -174,11 +176,38 @@ func (h *Handler) probeRoutes() {
 		probe(w, r, leader.IsLeader, leader)
 	})
 	if h.opts.Metrics != nil {
-		own := prometheus.Gatherers{h.opts.Metrics, h.metrics}
-		h.get("/metrics", h.openRoute(h.opts.MetricsPaths.Metrics(own, h.opts.Log, func() []uibase.Gauge {
-			_, c := h.sparkView()
-			return masterGauges(c)
-		})))
+		h.get("/metrics", h.openRoute(h.metricsHandler()))
+	}
+}
+
+// metricsHandler serves /metrics to everybody, but the names of users only to a caller that may read the pages.
+func (h *Handler) metricsHandler() http.HandlerFunc {
+	sparkGauges := func() []uibase.Gauge {
+		_, c := h.sparkView()
+		return masterGauges(c)
+	}
+	own := prometheus.Gatherers{h.opts.Metrics, h.metrics}
+	serveAll := h.opts.MetricsPaths.Metrics(own, h.opts.Log, sparkGauges)
+	serveTotals := h.opts.MetricsPaths.Metrics(withoutUsers(own), h.opts.Log, sparkGauges)
+	return func(w http.ResponseWriter, r *http.Request) {
+		if h.auth.MayRead(r) {
+			serveAll(w, r)
+			return
+		}
+		serveTotals(w, r)
+	}
+}
+
+// withoutUsers returns the metrics of g that have no label "user".
+func withoutUsers(g prometheus.Gatherer) prometheus.GathererFunc {
+	isUser := func(label *dto.LabelPair) bool { return label.GetName() == "user" }
+	namesUser := func(m *dto.Metric) bool { return slices.ContainsFunc(m.GetLabel(), isUser) }
+	return func() ([]*dto.MetricFamily, error) {
+		families, err := g.Gather()
+		families = slices.DeleteFunc(families, func(f *dto.MetricFamily) bool {
+			return slices.ContainsFunc(f.GetMetric(), namesUser)
+		})
+		return families, err
 	}
 }
 
