@@ -53,7 +53,8 @@ func recorded(f *fixture, active bool, now int64) {
 	worker := adminapi.Worker{ID: "worker-20261130120657-127.0.0.1-22381", Host: "127.0.0.1", Port: 22381,
 		WebURL: "http://127.0.0.1:22382",
 		State:  adminapi.StateAlive, Cores: 2, MemoryMB: 2048, LastHeartbeatMillis: 1796040540246}
-	app := adminapi.App{ID: "app-20261130120819-0000", Name: "Sample App", User: "root", State: "FINISHED", Cores: 1,
+	app := adminapi.App{ID: "app-20261130120819-0000", Name: "Sample App", User: "root", Cores: 1,
+		State: "FAILED", SparkState: "FINISHED", // its driver has failed
 		MemoryPerExecutorMB: 600, StartMillis: 1796040499244, EndMillis: 1796040499244 + 48346}
 	if active {
 		worker.CoresUsed, worker.MemoryUsedMB, worker.LastHeartbeatMillis = 1, 600, 1796040510250
