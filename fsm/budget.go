@@ -49,9 +49,9 @@ type Budget struct {
 	Limit, Used, Held int
 }
 
-// Share returns how much the source may hold: half of the budget that other sources do not use. No source can thus take
+// Quota returns how much the source may hold: half of the budget that other sources do not use. No source can thus take
 // all that is free, and a single one, such as a gateway host, still gets a useful part.
-func (b Budget) Share() int { return max(b.Limit-b.Used+b.Held, 0) / 2 }
+func (b Budget) Quota() int { return max(b.Limit-b.Used+b.Held, 0) / 2 }
 
 // Add returns the budget after the source has taken size more bytes.
 func (b Budget) Add(size int) Budget {
@@ -62,7 +62,7 @@ func (b Budget) Add(size int) Budget {
 
 // Fits reports whether the source may take size more bytes. A request must leave room for several more of its size, so
 // that large ones are refused first and do not block ordinary ones from the same host.
-func (b Budget) Fits(size int) bool { return b.Held+size+min(8*size, b.Limit/32) <= b.Share() }
+func (b Budget) Fits(size int) bool { return b.Held+size+min(8*size, b.Limit/32) <= b.Quota() }
 
 // FitsExecutor is like Fits for another executor of the application. Its launch is charged only briefly, so it may use
 // the room that the application has left.
@@ -73,8 +73,8 @@ func (b Budget) FitsExecutor(a *Application) bool {
 // Refusal returns the error for a request that does not fit. It wraps ErrOverBudget.
 func (b Budget) Refusal() error { return fmt.Errorf("%w: %s", ErrOverBudget, b) }
 
-// Crowded reports whether the source holds three quarters of its share or more.
-func (b Budget) Crowded() bool { return b.Held > 0 && b.Held >= b.Share()-b.Share()/4 }
+// Crowded reports whether the source holds three quarters of its quota or more.
+func (b Budget) Crowded() bool { return b.Held > 0 && b.Held >= b.Quota()-b.Quota()/4 }
 
 // String describes the budget and the next step.
 func (b Budget) String() string {
@@ -82,9 +82,9 @@ func (b Budget) String() string {
 	if source == "" {
 		source = "(unknown)"
 	}
-	return fmt.Sprintf("address %s holds %d MiB of its share of %d MiB (all addresses: %d of %d MiB); end some of its "+
+	return fmt.Sprintf("address %s holds %d MiB of its quota of %d MiB (all addresses: %d of %d MiB); end some of its "+
 		"drivers or applications, or raise %s on the masters",
-		source, b.Held>>20, b.Share()>>20, b.Used>>20, b.Limit>>20, BudgetSetting)
+		source, b.Held>>20, b.Quota()>>20, b.Used>>20, b.Limit>>20, BudgetSetting)
 }
 
 // Budget returns the budget of a source in O(log n).
@@ -94,7 +94,7 @@ func (v View) Budget(source string) Budget {
 	return Budget{Source: source, Limit: s.globals.Settings.budget(), Used: s.totals.HeapBytes, Held: a.bytes}
 }
 
-// LargestBudget returns the budget of the source that holds the most, which is also the closest to its share.
+// LargestBudget returns the budget of the source that holds the most, which is also the closest to its quota.
 func (v View) LargestBudget() Budget {
 	var largest account
 	v.state().tables.accounts.scan(anyKey, func(a account) bool {

@@ -106,7 +106,7 @@ func TestAccountsSurviveASnapshot(t *testing.T) {
 	}
 }
 
-func TestHistoryCannotFillAShareOrEraseThatOfAnother(t *testing.T) {
+func TestHistoryCannotFillAQuotaOrEraseThatOfAnother(t *testing.T) {
 	const many = 1 << 20
 	m := newBudgetMachine(t, fsm.Settings{
 		MaxStateBytes: 1 << 20, RetainedApplications: many, RetainedDrivers: many, RetainedExecutors: many,

@@ -44,7 +44,7 @@
 // # Budget
 //
 // The state keeps an account of the heap bytes that each source address has caused (budget.go). The leader refuses
-// requests and the planner places no executors beyond a source's share, and Apply trims its history (ADR 0040).
+// requests and the planner places no executors beyond a source's quota, and Apply trims its history (ADR 0040).
 //
 // # Drivers
 //

@@ -8,7 +8,7 @@ var (
 	ErrInvalidCommand = errors.New("invalid command")
 	// ErrTooLarge means that a command exceeds its size limit or would make an entity exceed its own.
 	ErrTooLarge = errors.New("too large")
-	// ErrOverBudget means that the share of a source has no room for a request. See Budget.
+	// ErrOverBudget means that the quota of a source has no room for a request. See Budget.
 	ErrOverBudget = errors.New("the masters' memory budget is exhausted")
 	// ErrMalformed is wrapped when a log entry of a supported protocol version cannot be decoded.
 	ErrMalformed = errors.New("malformed command")

@@ -20,7 +20,7 @@ type Import struct {
 	Applications []ImportedApplication
 	Drivers      []ImportedDriver
 	// Executors may have duplicates. Those of no application, or for which there is no room, are left out and then
-	// killed by the leader: a worker lists an executor that is being killed even after Spark has reassigned its share.
+	// killed by the leader: a worker lists an executor that is being killed even after Spark has reassigned its cores.
 	Executors []ImportedExecutor
 	// ExecutorExits and DriverExits are the exits since the workers listed their processes.
 	ExecutorExits []ExecutorChanged

@@ -80,7 +80,7 @@ type PlanResult struct {
 	Drivers []DriverPlacement
 	// Placements fit into one PlaceExecutors command. Executors get their ids in this order.
 	Placements []Placement
-	// More means that another pass should follow once the commands are applied: one of them is full, has filled a share
+	// More means that another pass should follow once the commands are applied: one of them is full, has filled a quota
 	// of the Budget, or reclaims executors.
 	More bool
 	// UnschedulableApps holds the application for which Spark would warn: the only active one, without executors, that

@@ -34,7 +34,7 @@ const (
 	AlarmCertificateExpired = "certificate_expired"
 	// AlarmBackupFailed means that scheduled snapshots are failing or overdue.
 	AlarmBackupFailed = "backup_failed"
-	// AlarmStateBudget means that an address has used most of its share of the memory budget.
+	// AlarmStateBudget means that an address has used most of its quota of the memory budget.
 	AlarmStateBudget = "state_budget"
 	// AlarmDriversHoldCluster means that cluster-mode drivers leave no room for the executors that they wait for.
 	AlarmDriversHoldCluster = "drivers_hold_cluster"

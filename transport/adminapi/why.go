@@ -13,7 +13,7 @@ const (
 	LimitBackOff      = "back_off"     // new executors are delayed after failures
 	LimitPause        = "pause"        // the relaunch of a driver is delayed
 	LimitMaxDrivers   = "drivers_max"  // spark.deploy.maxDrivers is reached
-	LimitBudget       = "budget"       // the address of the application has used its share of the memory budget
+	LimitBudget       = "budget"       // the address of the application has used its quota of the memory budget
 	LimitNoWorker     = "no_worker"    // no worker is ALIVE
 	LimitDecommission = "decommission" // workers are decommissioned
 	LimitSilent       = "silent"       // the application's driver does not respond to the leader

@@ -8,27 +8,27 @@ import (
 )
 
 // Semaphore divides a quantity among keys for work that ends by itself, so that waiting is better than eviction. A key
-// that has used up its share waits in its own queue and does not delay others. It is safe for concurrent use.
+// that has used up its quota waits in its own queue and does not delay others. It is safe for concurrent use.
 type Semaphore struct {
 	total  *semaphore.Weighted
 	perKey int64
 
 	mu     sync.Mutex
-	shares map[string]*share
+	quotas map[string]*quota
 }
 
-// share is the semaphore of one key. It exists only while a caller holds or awaits it.
-type share struct {
+// quota is the semaphore of one key. It exists only while a caller holds or awaits it.
+type quota struct {
 	*semaphore.Weighted
 	refs int
 }
 
 // NewSemaphore returns a Semaphore of the given size, of which one key may hold perKey.
 func NewSemaphore(total, perKey int64) *Semaphore {
-	return &Semaphore{total: semaphore.NewWeighted(total), perKey: perKey, shares: map[string]*share{}}
+	return &Semaphore{total: semaphore.NewWeighted(total), perKey: perKey, quotas: map[string]*quota{}}
 }
 
-// Acquire takes n for key, or the key's whole share if n is larger. It returns false if ctx is done while it waits.
+// Acquire takes n for key, or the key's whole quota if n is larger. It returns false if ctx is done while it waits.
 // Otherwise the caller must call Release with the same arguments.
 func (s *Semaphore) Acquire(ctx context.Context, key string, n int64) bool {
 	n = min(n, s.perKey)
@@ -54,14 +54,14 @@ func (s *Semaphore) Release(key string, n int64) {
 func (s *Semaphore) addRef(key string, delta int) *semaphore.Weighted {
 	s.mu.Lock()
 	defer s.mu.Unlock()
-	own := s.shares[key]
+	own := s.quotas[key]
 	if own == nil {
-		own = &share{Weighted: semaphore.NewWeighted(s.perKey)}
-		s.shares[key] = own
+		own = &quota{Weighted: semaphore.NewWeighted(s.perKey)}
+		s.quotas[key] = own
 	}
 	own.refs += delta
 	if own.refs == 0 {
-		delete(s.shares, key)
+		delete(s.quotas, key)
 	}
 	return own.Weighted
 }

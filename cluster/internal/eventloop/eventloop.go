@@ -42,7 +42,7 @@ type Message struct {
 	Reject func()
 }
 
-// weight returns the message's share of QueueBytes. The minimum enforces QueueLength, and the maximum lets an
+// weight returns the message's part of QueueBytes. The minimum enforces QueueLength, and the maximum lets an
 // oversized message pass alone.
 func (m Message) weight() int64 {
 	size := m.Size + (largeFactor-1)*max(m.Size-ordinarySize, 0)

@@ -139,7 +139,7 @@ func newBackend(n *fakeNode, local leader.Status) *Backend {
 	})
 }
 
-func TestFullShareRaisesAnAlarmAndExplainsWaitingApplications(t *testing.T) {
+func TestFullQuotaRaisesAnAlarmAndExplainsWaitingApplications(t *testing.T) {
 	n := newNode()
 	b := newBackend(n, leader.Status{})
 	meta := fsm.Meta{Stamp: "20260102030405"}

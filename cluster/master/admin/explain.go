@@ -214,7 +214,7 @@ func explainProfile(a *fsm.Application, p *fsm.ProfileState, r *pendingRequest,
 		out.Unsatisfiable = a.RequestedCores < r.Cores
 	case hold == fsm.HeldByBudget:
 		out.WhyRequest = r.explained(adminapi.LimitBudget,
-			"its address, %s, has used its share of the masters' memory budget", a.Source)
+			"its address, %s, has used its quota of the masters' memory budget", a.Source)
 	case hold == fsm.HeldByBackoff || a.Avoids(now) != "":
 		out.WhyRequest = r.explained(adminapi.LimitBackOff,
 			"%d executors in a row failed early; the next starts in %.1f s",

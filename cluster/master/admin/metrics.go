@@ -186,8 +186,8 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 		ofState(float64(budget.Used)))
 	gauge("state_limit_bytes", "The memory budget, "+fsm.BudgetSetting+" of the leader.",
 		ofState(float64(budget.Limit)))
-	gauge("state_share_used_ratio", "Part of its share of the budget that the largest address holds.",
-		ofState(float64(budget.Held)/float64(max(budget.Share(), 1))))
+	gauge("state_quota_used_ratio", "Part of its quota of the budget that the largest address holds.",
+		ofState(float64(budget.Held)/float64(max(budget.Quota(), 1))))
 	gauge("cores", "Cores of ALIVE workers.", ofState(float64(totals.Cores)))
 	gauge("cores_used", "Cores in use on ALIVE workers.", ofState(float64(totals.CoresUsed)))
 	gauge("memory_bytes", "Memory of ALIVE workers.", ofState(float64(totals.MemoryMB)*(1<<20)))

@@ -240,7 +240,7 @@ func (reg *appRegistration) command(cfg *Config) fsm.RegisterApplication {
 	return cmd
 }
 
-// appGrowth returns the bytes that a registration adds to its source's share of the state.
+// appGrowth returns the bytes that a registration adds to its source's quota of the state.
 func appGrowth(cmd *fsm.RegisterApplication) int {
 	if cmd.KeepID {
 		return 0

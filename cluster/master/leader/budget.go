@@ -38,7 +38,7 @@ func (t *budgetTracker) budget(source string) fsm.Budget {
 	return b
 }
 
-// reserve takes size bytes from the share of a source, for a request that adds as much to the state. A request that
+// reserve takes size bytes from the quota of a source, for a request that adds as much to the state. A request that
 // adds nothing always succeeds. An error wraps fsm.ErrOverBudget.
 func (t *budgetTracker) reserve(source string, size int) (*reservation, error) {
 	if size <= 0 {
@@ -50,7 +50,7 @@ func (t *budgetTracker) reserve(source string, size int) (*reservation, error) {
 	return t.take(source, size), nil
 }
 
-// borrow is like reserve for a message as such. A source whose share is full must still be able to report exits and to
+// borrow is like reserve for a message as such. A source whose quota is full must still be able to report exits and to
 // kill drivers, so only its other reservations count. They may equal the free budget, or a minimum if it is less.
 func (t *budgetTracker) borrow(source string, size int) (*reservation, error) {
 	b := t.budget(source)

@@ -82,8 +82,8 @@ func hugeDriver(d *sparkmsg.DriverDescription) {
 	d.Cores, d.Command.JavaOpts = 1000, []string{strings.Repeat("x", 100_000)}
 }
 
-// fillShare submits unplaceable drivers from floodHost, all at once, and returns the last response.
-func (w *world) fillShare() (last *sparkmsg.SubmitDriverResponse) {
+// fillQuota submits unplaceable drivers from floodHost, all at once, and returns the last response.
+func (w *world) fillQuota() (last *sparkmsg.SubmitDriverResponse) {
 	w.together(func() {
 		for range testBudget / 2 / 100_000 {
 			last = w.submitFrom(floodHost, hugeDriver)
@@ -112,9 +112,9 @@ func (w *world) wantOthersServed() {
 	}
 }
 
-func TestG60_UnplaceableDriversFillOnlyTheirOwnShare(t *testing.T) {
+func TestG60_UnplaceableDriversFillOnlyTheirOwnQuota(t *testing.T) {
 	w := newBudgetWorld(t, testBudget)
-	wantRefusal(t, w.fillShare().Message)
+	wantRefusal(t, w.fillQuota().Message)
 	if b := w.view().LargestBudget(); b.Source != floodHost || !b.Crowded() || b.Held > testBudget/2 {
 		t.Errorf("largest budget is %+v, want that of the flood, nearly half of the limit", b)
 	}
@@ -222,7 +222,7 @@ func TestAccountFollowsTheHeap(t *testing.T) {
 	}
 }
 
-func TestG60_ExecutorsFillOnlyTheShareOfTheirApplication(t *testing.T) {
+func TestG60_ExecutorsFillOnlyTheQuotaOfTheirApplication(t *testing.T) {
 	w := newBudgetWorld(t, 1<<20)
 	fw := w.worker(2)
 	fw.cores, fw.memory = 10_000, 1<<30
@@ -230,8 +230,8 @@ func TestG60_ExecutorsFillOnlyTheShareOfTheirApplication(t *testing.T) {
 	a := w.app(2)
 	a.conn.host = floodHost
 	a.register()
-	if b := w.view().Budget(floodHost); !b.Crowded() || b.Held > b.Share() {
-		t.Errorf("%d executors hold %+v, want nearly the share", len(a.executors()), b)
+	if b := w.view().Budget(floodHost); !b.Crowded() || b.Held > b.Quota() {
+		t.Errorf("%d executors hold %+v, want nearly the quota", len(a.executors()), b)
 	}
 	wantRefusal(t, w.log.String())
 	if other := w.joinedApp(1, maxCores(10)); len(other.executors()) != 10 {
@@ -270,7 +270,7 @@ func TestLargeLaunchesAreChargedUntilTheyAreDelivered(t *testing.T) {
 	wantLen(t, "launches once the worker reads them", fw.launches(), 100)
 }
 
-func TestG60_WorkersFillOnlyTheirOwnShare(t *testing.T) {
+func TestG60_WorkersFillOnlyTheirOwnQuota(t *testing.T) {
 	w := newBudgetWorld(t, 1<<20)
 	var first, last *fakeWorker
 	w.together(func() {

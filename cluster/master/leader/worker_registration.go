@@ -178,7 +178,7 @@ func workerCommand(
 	}
 }
 
-// workerGrowth returns the bytes that a registration adds to its source's share of the state.
+// workerGrowth returns the bytes that a registration adds to its source's quota of the state.
 func workerGrowth(view stateView, cmd *fsm.RegisterWorker) int {
 	entry := fsm.Worker{
 		ID: cmd.ID, Host: cmd.Host, Address: cmd.Address, WebUIURL: cmd.WebUIURL, Resources: cmd.Resources,

@@ -82,7 +82,7 @@ func (n *Node) Propose(cmd fsm.Command) {
 	})
 }
 
-// account returns the share of proposals that a command counts against. Registrations and submissions have one for each
+// account returns the quota of proposals that a command counts against. Registrations and submissions have one for each
 // source and the planner has its own, so that a flood of other commands cannot make them fail. The leader's memory
 // budget bounds their sum.
 func account(cmd fsm.Command) string {

@@ -17,7 +17,7 @@ const (
 )
 
 // ConcurrencyLimiter limits the requests that are served at once, in total and per remote address. A client that has
-// used up its share waits in its own queue and does not delay others. It is safe for concurrent use.
+// used up its quota waits in its own queue and does not delay others. It is safe for concurrent use.
 type ConcurrencyLimiter struct{ slots *limit.Semaphore }
 
 // NewConcurrencyLimiter returns a limiter with the given numbers of slots.

@@ -19,7 +19,7 @@ import (
 
 func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 
-// One address holds at most its share of the slots and waits in its own queue.
+// One address holds at most its quota of the slots and waits in its own queue.
 func TestG61_OneAddressCannotTakeAllSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, ctx := NewConcurrencyLimiter(8, 3), t.Context()
@@ -29,7 +29,7 @@ func TestG61_OneAddressCannotTakeAllSlots(t *testing.T) {
 			}
 		}
 		if l.Acquire(ctx, "a", time.Second) {
-			t.Error("an address got more than its share")
+			t.Error("an address got more than its quota")
 		}
 		queued := make(chan bool)
 		go func() { queued <- l.Acquire(ctx, "a", time.Minute) }()

@@ -17,7 +17,7 @@ const (
 	// maxBodiesTotal bounds the request bodies held at one time, beyond the firstBodyBytes of each.
 	// Decoding a body of very short strings takes up to twenty times its size.
 	maxBodiesTotal = 16 << 20
-	// maxBodiesPerIP is one address's share: two bodies of the maximum size.
+	// maxBodiesPerIP is one address's quota: two bodies of the maximum size.
 	maxBodiesPerIP = 8 << 20
 	// firstBodyBytes is the initial buffer size, enough for nearly every submission.
 	firstBodyBytes = 16 << 10

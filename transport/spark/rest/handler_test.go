@@ -306,10 +306,10 @@ func TestPerAddressBodyBudget(t *testing.T) {
 	}
 	held := h.bodies.Reserve("192.0.2.1", limit.Pinned, nil)
 	if !held.Grow(maxBodiesPerIP) {
-		t.Fatal("the address's share is not free")
+		t.Fatal("the address's quota is not free")
 	}
 	if code := send("192.0.2.1", largeBody); code != http.StatusServiceUnavailable {
-		t.Errorf("beyond its share: %d", code)
+		t.Errorf("beyond its quota: %d", code)
 	}
 	if code := send("192.0.2.2", largeBody); code != 200 {
 		t.Errorf("another address: %d", code)

@@ -177,7 +177,7 @@ func TestCloseReleasesWaitingMessages(t *testing.T) {
 		rec := &recorder{}
 		e := newEndpoint(t, Limits{MaxDecodingBytes: 10 << 10}, rec)
 		if !e.decoding.Acquire(t.Context(), "pipe", 10<<10) {
-			t.Fatal("the share is not free")
+			t.Fatal("the quota is not free")
 		}
 		pipeScript(t, e).send("Master", largeMessage())
 		synctest.Wait()
