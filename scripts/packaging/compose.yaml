@@ -9,8 +9,13 @@
 # use the master URL spark://m1:7077,m2:7077,m3:7077. Never move a data volume to another master.
 name: raftmaster
 
+x-build: &build
+  context: ../..
+  dockerfile: scripts/packaging/Containerfile
+  args: [GO_IMAGE, SPARK_IMAGE] # other base images, if the environment names them
+
 x-master: &master
-  image: raftmaster:local
+  image: ${COMPOSE_PROJECT_NAME}:local
   pull_policy: never # m1 builds it
   depends_on:
     token: { condition: service_completed_successfully }
@@ -29,7 +34,7 @@ x-master-environment: &master-environment
   RAFTCTL_ENDPOINTS: http://m1:8080,http://m2:8080,http://m3:8080
 
 x-worker: &worker
-  image: raftmaster-worker:local
+  image: ${COMPOSE_PROJECT_NAME}-worker:local
   pull_policy: never # token builds it
   depends_on: [m1, m2, m3]
   environment:
@@ -45,8 +50,8 @@ x-worker: &worker
 services:
   # Generates the admin token once, for the masters' user. It uses the workers' image because that has a shell.
   token:
-    image: raftmaster-worker:local
-    build: { context: ../.., dockerfile: scripts/packaging/Containerfile, target: worker }
+    image: ${COMPOSE_PROJECT_NAME}-worker:local
+    build: { <<: *build, target: worker }
     user: "0:0"
     entrypoint: []
     command:
@@ -60,7 +65,7 @@ services:
     volumes: ["secrets:/secrets"]
   m1:
     <<: *master
-    build: { context: ../.., dockerfile: scripts/packaging/Containerfile }
+    build: *build
     hostname: m1
     environment: { <<: *master-environment, SPARK_MASTER_HOST: m1 }
     ports: ["127.0.0.1:8081:8080"]

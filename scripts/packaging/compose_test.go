@@ -1,8 +1,15 @@
 package packaging
 
 import (
-	"cmp"
-	"encoding/json"
+	"errors"
+	"flag"
+	"fmt"
+	"io"
+	"net/http"
+	"net/url"
+	"os"
+	"os/exec"
+	"path/filepath"
 	"regexp"
 	"strings"
 	"testing"
@@ -10,107 +17,237 @@ import (
 	"raftmaster/cluster/testing/eventually"
 )
 
-// composeContainers returns the services of the compose file as docker-compose understands them.
-func composeContainers(t *testing.T, e *engine) map[string]*container {
-	var file struct {
-		Services map[string]struct {
-			Image, Hostname, User string
-			Build                 *struct{ Target string }
-			Entrypoint, Command   []string
-			Environment           map[string]string
-			ReadOnly              bool `json:"read_only"`
-			Tmpfs                 []string
-			Volumes               []struct {
-				Source, Target string
-				ReadOnly       bool `json:"read_only"`
-			}
-		}
+var containers = flag.Bool("containers", false, "also test the images, the compose file and the chart; see with-engine")
+
+// needEngine skips the test without -containers, and returns the name of the compose project that with-engine has
+// reserved. All containers, volumes and images of the tests begin with that name.
+func needEngine(t *testing.T) string {
+	t.Helper()
+	if !*containers {
+		t.Skip("LEFT OUT without -containers: this test needs a container engine and more tools")
 	}
-	check(t, json.Unmarshal([]byte(output(t, "docker-compose", "config", "--format", "json")), &file))
-	targets := map[string]string{}
-	for _, s := range file.Services {
-		if s.Build != nil {
-			targets[s.Image] = s.Build.Target
-		}
+	name := os.Getenv("COMPOSE_PROJECT_NAME")
+	if !strings.HasPrefix(name, "raftmaster-test-") {
+		t.Fatal("-containers needs go test -exec $PWD/scripts/packaging/with-engine")
 	}
-	// A volume has the owner of the image's directory.
-	volumes := map[string]string{"secrets": e.volume(0, 0, 0o755)}
-	all := map[string]*container{}
-	for name, s := range file.Services {
-		target, ok := targets[s.Image]
-		if !ok {
-			t.Fatalf("no service builds %s", s.Image)
-		}
-		c := fromImage(t, target)
-		c.hostname, c.readOnly = cmp.Or(s.Hostname, name), s.ReadOnly
-		c.user = cmp.Or(s.User, c.user)
-		if s.Entrypoint != nil {
-			c.entrypoint = s.Entrypoint
-		}
-		if s.Command != nil {
-			c.args = s.Command
-		}
-		for key, value := range s.Environment {
-			c.env = append(c.env, key+"="+value)
-		}
-		for _, dir := range s.Tmpfs {
-			c.mounts = append(c.mounts, mount{e.volume(0, 0, 0o777), dir, false})
-		}
-		for _, v := range s.Volumes {
-			if volumes[v.Source] == "" {
-				volumes[v.Source] = e.volume(65532, 65532, 0o755)
-			}
-			c.mounts = append(c.mounts, mount{volumes[v.Source], v.Target, v.ReadOnly})
-		}
-		e.publish(name, e.assignAddress(c))
-		all[name] = c
-	}
-	return all
+	return name
 }
 
-// The services of the compose file form a cluster, survive the loss of the leader and run the documented commands.
-func TestDeployCompose(t *testing.T) {
-	needTools(t, "docker-compose")
-	e := newEngine(t)
-	all := composeContainers(t, e)
-	var tokens [2]string
-	for i := range tokens {
-		e.start(all["token"])
-		all["token"].succeeds(t)
-		tokens[i] = read(t, all["token"].mounts[0].source+"/token")
+func check(t *testing.T, errs ...error) {
+	t.Helper()
+	if err := errors.Join(errs...); err != nil {
+		t.Fatal(err)
 	}
-	if tokens[0] != tokens[1] {
-		t.Error("a second start has changed the token")
-	}
-	for _, name := range []string{"m1", "m2", "m3", "w1", "w2"} {
-		e.start(all[name])
-	}
-	eventually.True(t, "the workers' registration", func() bool {
-		return strings.Contains(read(t, all["w1"].log), "registered with") &&
-			strings.Contains(read(t, all["w2"].log), "registered with")
-	})
-	m1 := all["m1"]
-	m1.await(t, "", "raftctl", "health")
-	m1.exec(t, m1.healthCheck...).succeeds(t)
+}
 
-	leader := all[m1.await(t, `(m\d):7077`, "raftctl", "leader")[1]]
-	leader.kill()
-	e.start(leader)
-	eventually.True(t, "the restart", func() bool { return strings.Contains(read(t, leader.log), "raftmaster") })
-	for _, name := range []string{"m1", "m2", "m3"} {
-		all[name].await(t, "", "raftctl", "health")
-		all[name].await(t, "drained", "raftctl", "drain", "w2", "--yes")
+// project runs shell commands in a temporary directory, where "docker compose" refers to one compose file.
+type project struct {
+	t         *testing.T
+	dir, file string
+}
+
+func newProject(t *testing.T, file string) *project {
+	file, err := filepath.Abs(file)
+	check(t, err)
+	p := &project{t: t, dir: t.TempDir(), file: file}
+	t.Cleanup(func() {
+		if t.Failed() {
+			t.Log(p.run("docker compose logs --tail 40"))
+		}
+		p.run("docker compose down --volumes --timeout 1")
+	})
+	return p
+}
+
+func (p *project) command(line string) *exec.Cmd {
+	cmd := exec.Command("sh", "-ec", line)
+	cmd.Dir = p.dir
+	cmd.Env = append(os.Environ(), "COMPOSE_FILE="+p.file)
+	return cmd
+}
+
+// start runs a command in the background. wait fails the test unless it succeeds, and returns its standard output.
+func (p *project) start(line string) (wait func() string) {
+	p.t.Helper()
+	var stdout, stderr strings.Builder
+	cmd := p.command(line)
+	cmd.Stdout = &stdout
+	cmd.Stderr = &stderr
+	check(p.t, cmd.Start())
+	return func() string {
+		p.t.Helper()
+		if err := cmd.Wait(); err != nil {
+			p.t.Fatalf("%s: %v\n%s%s", line, err, &stdout, &stderr)
+		}
+		return stdout.String()
 	}
-	commands := regexp.MustCompile(`docker compose exec (\w+) (.*)`).FindAllStringSubmatch(read(t, "compose.yaml"), -1)
+}
+
+func (p *project) run(line string) string {
+	p.t.Helper()
+	return p.start(line)()
+}
+
+// await repeats a command until it succeeds and its output matches the pattern. It returns the submatches.
+func (p *project) await(pattern, line string) (match []string) {
+	p.t.Helper()
+	eventually.NoError(p.t, fmt.Sprintf("%q in the output of %s", pattern, line), func() error {
+		out, err := p.command(line).CombinedOutput()
+		match = regexp.MustCompile(pattern).FindStringSubmatch(string(out))
+		if err != nil || match == nil {
+			return errors.Join(err, errors.New(string(out)))
+		}
+		return nil
+	})
+	return match
+}
+
+// blockingJob has one task, which runs until the file /tmp/finish exists in its worker's container.
+const blockingJob = `
+import os, time, pyspark
+def task(_):
+    open("/tmp/started", "w").close()
+    while not os.path.exists("/tmp/finish"):
+        time.sleep(0.1)
+    return "finished in attempt %d" % pyspark.TaskContext.get().attemptNumber()
+print(pyspark.SparkContext(appName="blocking").parallelize([0], 1).map(task).collect())
+`
+
+// startJob submits blockingJob in a worker's container and waits until its task runs there. finish ends the task, and
+// checks that it has run only once.
+func (p *project) startJob(worker string) (finish func()) {
+	p.t.Helper()
+	in := "docker compose exec -T " + worker
+	check(p.t, os.WriteFile(filepath.Join(p.dir, "job.py"), []byte(blockingJob), 0o600))
+	p.run(in + " tee /tmp/job.py < job.py")
+	wait := p.start(in + " spark-submit --total-executor-cores 1 /tmp/job.py")
+	p.await("", in+" ls /tmp/started")
+	return func() {
+		p.t.Helper()
+		p.run(in + " touch /tmp/finish")
+		if out := wait(); !strings.Contains(out, "finished in attempt 0") {
+			p.t.Errorf("the job's result:\n%s", out)
+		}
+	}
+}
+
+// documented returns the matches of a pattern's first group in the installation guide.
+func documented(t *testing.T, pattern string) (found []string) {
+	t.Helper()
+	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(read(t, "../../docs/operations/install.md"), -1) {
+		found = append(found, m[1])
+	}
+	if len(found) == 0 {
+		t.Fatalf("install.md has nothing like %s", pattern)
+	}
+	return found
+}
+
+// The guide's commands work one after the other, a job survives the leader, and the state survives the containers.
+func TestDeployCompose(t *testing.T) {
+	needEngine(t)
+	p := newProject(t, "compose.yaml")
+	const printToken = "docker compose run --rm token cat /secrets/token"
 	var out string
-	for _, m := range commands {
-		out += all[m[1]].exec(t, strings.Fields(m[2])...).succeeds(t)
+	for _, line := range documented(t, `\n    (docker compose .*)`) {
+		out += p.run(line)
 	}
-	if !strings.Contains(out, "Pi is roughly 3.") {
-		t.Errorf("the job has no result:\n%s", out)
+	token := p.run(printToken)
+	if !strings.Contains(out, "Pi is roughly 3.") || !strings.Contains(out, token) {
+		t.Errorf("the commands have not printed both the job's result and the token:\n%s", out)
 	}
-	m1.await(t, `PythonPi +FINISHED`, "raftctl", "apps")
-	for _, name := range []string{"w1", "w2", "m1", "m2", "m3"} {
-		all[name].stop(t)
+	p.run("docker compose exec -T m1 raftctl snapshot inspect - --verify < state.snap")
+	checkSignIn(t, strings.TrimSpace(token))
+
+	p.run("docker compose exec m1 raftctl drain w2 --yes")
+	finish := p.startJob("w1")
+	leader := p.await(`(m\d):7077`, "docker compose exec m1 raftctl leader")[1]
+	standby := map[string]string{"m1": "m2", "m2": "m3", "m3": "m1"}[leader]
+	p.run("docker compose kill " + leader)
+	p.await(`m[^`+leader[1:]+`]:7077`, "docker compose exec "+standby+" raftctl leader")
+	p.await(`blocking +RUNNING`, "docker compose exec "+standby+" raftctl apps")
+	p.run("docker compose start " + leader)
+	p.await("", "docker compose exec "+leader+" raftctl health")
+	finish()
+	p.await(`blocking +FINISHED`, "docker compose exec "+leader+" raftctl apps")
+
+	p.run("docker compose stop")
+	if codes := p.run("docker compose ps --all --format '{{.ExitCode}}'"); codes != strings.Repeat("0\n", 6) {
+		t.Errorf("exit codes after SIGTERM:\n%s", codes)
 	}
+	p.run("docker compose down; docker compose up --detach")
+	p.await(`(?s)(FINISHED.*){2}`, "docker compose exec m1 raftctl apps")
+	p.await(`w1.* ALIVE`, "docker compose exec m1 raftctl workers")
+	p.await(`^(healthy\n){3}$`, "docker compose ps --format '{{.Health}}' m1 m2 m3")
+	if p.run(printToken) != token {
+		t.Error("the restart has changed the token")
+	}
+}
+
+// checkSignIn signs in at the first published port and uses all three, as a browser does through an Ingress that ends
+// TLS and balances between the masters.
+func checkSignIn(t *testing.T, token string) {
+	var cookies []*http.Cookie
+	send := func(method, address, form string, wantStatus int) (http.Header, string) {
+		r, err := http.NewRequestWithContext(t.Context(), method, address, strings.NewReader(form))
+		check(t, err)
+		r.Host = "spark.example"
+		r.Header.Set("Origin", "https://spark.example")
+		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
+		for _, c := range cookies {
+			r.AddCookie(c)
+		}
+		resp, err := http.DefaultTransport.RoundTrip(r)
+		check(t, err)
+		body, err := io.ReadAll(resp.Body)
+		check(t, err, resp.Body.Close())
+		if resp.StatusCode != wantStatus {
+			t.Fatalf("%s %s: %s\n%s", method, address, resp.Status, body)
+		}
+		cookies = append(cookies, resp.Cookies()...)
+		return resp.Header, string(body)
+	}
+	form := url.Values{"token": {token}}.Encode()
+	header, _ := send(http.MethodPost, "http://localhost:8081/sign-in/", form, http.StatusSeeOther)
+	if header.Get("Location") != "/" {
+		t.Errorf("the sign-in leads to %s", header.Get("Location"))
+	}
+	for _, port := range []string{"8081", "8082", "8083"} {
+		if _, page := send(http.MethodGet, "http://localhost:"+port, "", http.StatusOK); !strings.Contains(page, "/sign-out/") {
+			t.Errorf("the master at port %s has not accepted the sign-in", port)
+		}
+	}
+}
+
+// The guide's other ways to build an image work, and both images run as a user that they do not know.
+func TestDeployImages(t *testing.T) {
+	name := needEngine(t)
+	p := newProject(t, "compose.yaml")
+	root, err := filepath.Abs("../..")
+	check(t, err)
+	for _, line := range documented(t, "`(docker build [^`]*)`") {
+		image := name
+		if strings.Contains(line, "--target worker") {
+			image += "-worker"
+		}
+		p.run(fmt.Sprintf("cd %q; %s --build-arg GO_IMAGE --build-arg SPARK_IMAGE --tag %s:local", root, line, image))
+	}
+
+	steps := strings.Join(documented(t, `\n    ((COPY|RUN) .*)`), "\n")
+	steps = strings.ReplaceAll(steps, "raftmaster:1.2.3", name+":local")
+	file := fmt.Sprintf("FROM %s\n%s\n", os.Getenv("SPARK_IMAGE"), steps)
+	check(t, os.WriteFile(filepath.Join(p.dir, "Dockerfile"), []byte(file), 0o600))
+	p.run("docker build --tag " + name + "-shim:local .")
+	p.await("raftmaster server",
+		"docker run --rm "+name+"-shim:local /opt/spark/bin/spark-class org.apache.spark.deploy.master.Master --help")
+
+	check(t, os.WriteFile(filepath.Join(p.dir, "compose.yaml"), fmt.Appendf(nil, `services:
+  m: {image: "%s:local", user: "54321", hostname: m, command: [server, --host, m]}
+  w: {image: "%[1]s-worker:local", user: "54321", command: [worker, --memory, 2g, "spark://m:7077"],
+      environment: {MASTER: "spark://m:7077"}}`, name), 0o600))
+	p = newProject(t, filepath.Join(p.dir, "compose.yaml"))
+	p.run("docker compose up --detach")
+	p.await("ALIVE", "docker compose exec m raftctl workers")
+	finish := p.startJob("w")
+	finish()
 }

@@ -186,7 +186,7 @@ func TestContainerfile(t *testing.T) {
 	mod := read(t, "../../go.mod")
 	_, rest, _ := strings.Cut(mod, "\ngo ")
 	if need := strings.Join(strings.Split(strings.Fields(rest)[0], ".")[:2], "."); !strings.Contains(text,
-		"golang:"+need+" ") {
+		"golang:"+need+"\n") {
 		t.Errorf("go.mod wants Go %s", need)
 	}
 }

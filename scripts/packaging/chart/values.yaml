@@ -1,7 +1,7 @@
 # See docs/operations/kubernetes.md.
 
 master:
-  # Required: the default image of scripts/packaging/Containerfile.
+  # Required: the default image of scripts/packaging/Containerfile. The tag defaults to the chart's appVersion.
   image: ""
   # Changing this does not change the members: use raftctl peers, and remove members before their pods.
   replicas: 3
@@ -13,14 +13,21 @@ master:
   resources:
     requests: { cpu: 250m, memory: 512Mi }
     limits: { memory: 1Gi }
+  # Any IDs but root's work. null leaves them to the platform, which must then assign an fsGroup, as OpenShift does.
+  podSecurityContext: { runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532 }
   env: []
   podAnnotations: {}
   nodeSelector: {}
   tolerations: []
+  # Pass through to the pod, for example for snapshots. A claim template gives each master a volume of its own, and
+  # cannot be added to an existing StatefulSet.
+  volumes: []
+  volumeClaimTemplates: []
+  volumeMounts: []
 
 worker:
   enabled: true
-  # Required: the target "worker" of scripts/packaging/Containerfile.
+  # Required: the target "worker" of scripts/packaging/Containerfile. The tag defaults to the chart's appVersion.
   image: ""
   # null leaves the number to an autoscaler.
   replicas: 2
@@ -32,6 +39,8 @@ worker:
     limits: { memory: 6Gi }
   # How long a pod that is being stopped waits for its executors and drivers.
   drainSeconds: 600
+  # As for the masters.
+  podSecurityContext: { runAsUser: 185, runAsGroup: 185, fsGroup: 185 }
   env: []
   podAnnotations: {}
   nodeSelector: {}
@@ -62,6 +71,26 @@ security:
     # A Secret with tls.crt, tls.key and ca.crt, instead of a generated one. The certificate must be valid for servers
     # and clients, and name *.NAME-masters.NAMESPACE.svc.DOMAIN and NAME.NAMESPACE.svc.DOMAIN.
     existingSecret: ""
+
+# The masters' console and API under a host name of their own.
+ingress:
+  enabled: false
+  host: ""
+  className: "" # the cluster's default
+  # A Secret with a certificate for the host. Without TLS, tokens cross the network in the clear.
+  tlsSecret: ""
+  annotations: {}
+  # For the Service behind the Ingress, from which some controllers read their settings.
+  serviceAnnotations: {}
+
+# Admits connections to masters and workers only from each other and from these lists of NetworkPolicy peers.
+networkPolicy:
+  enabled: false
+  # Drivers, submitters and workers outside this release, on all ports. The default is every pod of the namespace.
+  clients:
+    - podSelector: {}
+  # The ingress controller and Prometheus, on the web ports only.
+  webClients: []
 
 # Needs the Prometheus Operator.
 serviceMonitor:

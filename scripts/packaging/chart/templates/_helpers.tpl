@@ -54,6 +54,12 @@ spark://{{ include "raftmaster.masters" (list . "%s:7077") }}
 {{ .Values.security.tls.existingSecret | default (print (include "raftmaster.name" .) "-tls") }}
 {{- end }}
 
+{{/* Takes the root context and an image, and adds the tag if it has neither tag nor digest. */}}
+{{- define "raftmaster.image" -}}
+{{- $tag := (first .).Chart.AppVersion | replace "+" "_" -}}
+{{- contains ":" (base (last .)) | ternary (last .) (print (last .) ":" $tag) | quote -}}
+{{- end }}
+
 {{/* spark-defaults.conf after the list of masters. Of two lines with the same key, the later one applies. */}}
 {{- define "raftmaster.properties" -}}
 spark.decommission.enabled true
@@ -92,6 +98,8 @@ automountServiceAccountToken: false
 imagePullSecrets: {{ toJson (first .).Values.imagePullSecrets }}
 nodeSelector: {{ toJson (last .).nodeSelector }}
 tolerations: {{ toJson (last .).tolerations }}
+{{- $context := (last .).podSecurityContext | default dict }}
+securityContext: {{ mergeOverwrite (dict "fsGroupChangePolicy" "OnRootMismatch") $context | toJson }}
 {{- end }}
 
 {{- define "raftmaster.container" -}}

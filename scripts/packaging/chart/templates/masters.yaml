@@ -1,5 +1,6 @@
 {{- $name := include "raftmaster.name" . }}
 {{- $master := .Values.master }}
+{{- $image := required "set master.image to the image built from scripts/packaging/Containerfile" $master.image }}
 {{- $shared := list . $master }}
 {{- $scheme := include "raftmaster.scheme" . -}}
 apiVersion: apps/v1
@@ -23,7 +24,6 @@ spec:
       annotations: {{- include "raftmaster.podAnnotations" $shared | nindent 8 }}
     spec:
       {{- include "raftmaster.pod" $shared | nindent 6 }}
-      securityContext: { runAsUser: 65532, runAsGroup: 65532, fsGroup: 65532, fsGroupChangePolicy: OnRootMismatch }
       affinity:
         podAntiAffinity:
           {{- $masters := dict "matchLabels" (include "raftmaster.masterLabels" . | fromYaml) | toJson }}
@@ -38,7 +38,7 @@ spec:
             {{- end }}
       containers:
         - name: master
-          image: {{ required "set master.image to the image built from scripts/packaging/Containerfile" $master.image | quote }}
+          image: {{ include "raftmaster.image" (list . $image) }}
           {{- include "raftmaster.container" $shared | nindent 10 }}
           args:
             - server
@@ -90,6 +90,9 @@ spec:
             - { name: conf, mountPath: /conf, readOnly: true }
             - { name: secrets, mountPath: /secrets, readOnly: true }
             - { name: tls, mountPath: /tls, readOnly: true }
+            {{- range $master.volumeMounts }}
+            - {{ toJson . }}
+            {{- end }}
       volumes:
         - { name: tmp, emptyDir: {} }
         - { name: conf, configMap: { name: {{ $name }} } }
@@ -100,6 +103,9 @@ spec:
             items: [{ key: master-tokens, path: master-tokens }, { key: admin-token, path: admin-token }]
         - name: tls
           secret: { secretName: {{ include "raftmaster.tlsSecret" . }}, defaultMode: 0440 }
+        {{- range $master.volumes }}
+        - {{ toJson . }}
+        {{- end }}
   volumeClaimTemplates:
     - metadata: { name: data }
       spec:
@@ -109,6 +115,9 @@ spec:
         {{- end }}
         resources:
           requests: { storage: {{ $master.storage.size }} }
+    {{- range $master.volumeClaimTemplates }}
+    - {{ toJson . }}
+    {{- end }}
 ---
 apiVersion: policy/v1
 kind: PodDisruptionBudget

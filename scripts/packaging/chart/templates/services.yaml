@@ -21,6 +21,9 @@ kind: Service
 metadata:
   name: {{ $name }}
   labels: {{- include "raftmaster.labels" . | nindent 4 }}
+  {{- with .Values.ingress.serviceAnnotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   selector: {{- include "raftmaster.masterLabels" . | nindent 4 }}
   ports:

@@ -22,12 +22,12 @@ spec:
       {{- with $worker.serviceAccountName }}
       serviceAccountName: {{ quote . }}
       {{- end }}
-      securityContext: { runAsUser: 185, runAsGroup: 185, fsGroup: 185 }
       # After the drain, stopping the remaining processes takes up to 20 seconds.
       terminationGracePeriodSeconds: {{ add $worker.drainSeconds 30 }}
       containers:
         - name: worker
-          image: {{ required "set worker.image to the image built with --target worker" $worker.image | quote }}
+          {{- $image := required "set worker.image to the image built with --target worker" $worker.image }}
+          image: {{ include "raftmaster.image" (list . $image) }}
           {{- include "raftmaster.container" $shared | nindent 10 }}
           args:
             - worker
