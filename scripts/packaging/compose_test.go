@@ -213,7 +213,8 @@ func checkSignIn(t *testing.T, token string) {
 		t.Errorf("the sign-in leads to %s", header.Get("Location"))
 	}
 	for _, port := range []string{"8081", "8082", "8083"} {
-		if _, page := send(http.MethodGet, "http://localhost:"+port, "", http.StatusOK); !strings.Contains(page, "/sign-out/") {
+		_, page := send(http.MethodGet, "http://localhost:"+port, "", http.StatusOK)
+		if !strings.Contains(page, "/sign-out/") {
 			t.Errorf("the master at port %s has not accepted the sign-in", port)
 		}
 	}
