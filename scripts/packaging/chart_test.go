@@ -206,7 +206,8 @@ func testNetworkPolicy(t *testing.T) {
 		"without-web": `[]`, "with-web": `[{"podSelector":{"matchLabels":{"role":"web"}}}]`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			all := installChart(t, 5, "--set=networkPolicy.enabled=true", "--set-json=networkPolicy.webClients="+webClients,
+			all := installChart(t, 5, "--set=networkPolicy.enabled=true",
+				"--set-json=networkPolicy.webClients="+webClients,
 				"--set=networkPolicy.clients[0].podSelector.matchLabels.role=driver")
 			trusted := append(podsOf(all, ""), labelled("driver"))
 			for _, pod := range podsOf(all, "") {

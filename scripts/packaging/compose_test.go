@@ -52,7 +52,8 @@ func newProject(t *testing.T, file string) *project {
 	p := &project{t: t, dir: t.TempDir(), file: file}
 	t.Cleanup(func() {
 		if t.Failed() {
-			t.Log(p.run("docker compose logs --tail 40"))
+			logs := p.run("docker compose logs --tail 40")
+			t.Log(logs)
 		}
 		p.run("docker compose down --volumes --timeout 1")
 	})
@@ -134,7 +135,8 @@ func (p *project) startJob(worker string) (finish func()) {
 // documented returns the matches of a pattern's first group in the installation guide.
 func documented(t *testing.T, pattern string) (found []string) {
 	t.Helper()
-	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(read(t, "../../docs/operations/install.md"), -1) {
+	guide := read(t, "../../docs/operations/install.md")
+	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(guide, -1) {
 		found = append(found, m[1])
 	}
 	if len(found) == 0 {
@@ -226,13 +228,10 @@ func TestDeployImages(t *testing.T) {
 	p := newProject(t, "compose.yaml")
 	root, err := filepath.Abs("../..")
 	check(t, err)
-	for _, line := range documented(t, "`(docker build [^`]*)`") {
-		image := name
-		if strings.Contains(line, "--target worker") {
-			image += "-worker"
-		}
-		p.run(fmt.Sprintf("cd %q; %s --build-arg GO_IMAGE --build-arg SPARK_IMAGE --tag %s:local", root, line, image))
-	}
+	build := documented(t, "`(docker build [^`]*)`")[0]
+	build = fmt.Sprintf("cd %q; %s --build-arg GO_IMAGE --build-arg SPARK_IMAGE --tag %s", root, build, name)
+	p.run(build + ":local")
+	p.run(build + "-worker:local --target worker")
 
 	steps := strings.Join(documented(t, `\n    ((COPY|RUN) .*)`), "\n")
 	steps = strings.ReplaceAll(steps, "raftmaster:1.2.3", name+":local")

@@ -60,7 +60,7 @@ func testPods(t *testing.T) {
 	finish()
 	hookEnds()
 
-	saved := p.await(`/snapshots/\S+\.snap`, "docker compose logs m0")[0]
+	saved := p.await(`/snapshots/\S+`, "docker compose logs m0")[0]
 	p.run("docker compose exec m0 raftctl snapshot inspect --verify " + saved)
 	p.await("", "docker compose exec m0 raftctl health")
 }

@@ -2,7 +2,6 @@ apiVersion: v2
 name: raftmaster
 description: Apache Spark Standalone with masters that are replicated with Raft
 version: 0.1.0
-# The tag of images that are named without one.
 appVersion: 0.1.0
 # The masters' preStop hook uses the sleep action.
 kubeVersion: ">=1.30.0-0"
