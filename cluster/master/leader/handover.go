@@ -30,17 +30,22 @@ func (c *Core) PrepareHandOver(masters string, done func(error)) {
 	t.planner.noReclaimsUntil = t.clock.now().Add(handOverWindow)
 	t.clock.after(handOverWindow, t.planner.request)
 	t.raft.propose(fsm.ReclaimExecutors{Meta: t.raft.meta(), EvictAll: true}, func(r fsm.Result) {
-		t.clock.after(0, func() { t.effects.awaitDelivery(r.Effects, done) }) // they are sent after this callback
+		cancel := t.raft.failAtEnd(done)
+		delivered := func() {
+			cancel()
+			done(nil)
+		}
+		t.clock.after(0, func() { t.effects.awaitDelivery(r.Effects, delivered) }) // they are sent after this callback
 	}, done)
 }
 
 // awaitDelivery calls done when the recipients of the evictions among effects have confirmed them or timed out.
-func (s *effectSender) awaitDelivery(effects []fsm.Effect, done func(error)) {
+func (s *effectSender) awaitDelivery(effects []fsm.Effect, done func()) {
 	recipients := map[sparkmsg.Address]peer{}
 	for _, effect := range effects {
 		switch e := effect.(type) {
 		case fsm.KillExecutor:
-			to := newPeer(e.Worker.Address, endpointWorker, e.Worker.WireVersions)
+			to := s.workers.peerOf(e.Worker)
 			recipients[to.addr] = to
 		case fsm.ExecutorUpdated:
 			to := s.apps.peerOf(e.Driver)
@@ -49,7 +54,7 @@ func (s *effectSender) awaitDelivery(effects []fsm.Effect, done func(error)) {
 	}
 	left := len(recipients)
 	if left == 0 {
-		done(nil)
+		done()
 	}
 	for _, to := range recipients {
 		s.apps.net.requestReceipt(to, evictionReceiptTimeout, func(_ bool, err error) {
@@ -58,7 +63,7 @@ func (s *effectSender) awaitDelivery(effects []fsm.Effect, done func(error)) {
 			}
 			left--
 			if left == 0 {
-				done(nil)
+				done()
 			}
 		})
 	}

@@ -107,6 +107,14 @@ func (r *proposer) failAll() {
 	}
 }
 
+// failAtEnd calls fail if the term ends before cancel is called. A request that waits for a timer or for the network
+// needs this, because their callbacks end with the term.
+func (r *proposer) failAtEnd(fail func(error)) (cancel func()) {
+	id := r.meta().RequestID
+	r.pending[id] = proposal{failed: fail}
+	return func() { delete(r.pending, id) }
+}
+
 // isPermanent reports whether the state machine will never accept the command that failed with err. After any other
 // error the command may be repeated, here or on the next leader.
 func isPermanent(err error) bool {
@@ -136,11 +144,9 @@ func (r *proposer) retryOrReply(retry func(), reply replyFunc) func(error) {
 			fail(err)
 			return
 		}
-		// The placeholder makes sure that the request fails if the term ends during the delay.
-		id := r.meta().RequestID
-		r.pending[id] = proposal{failed: fail}
+		cancel := r.failAtEnd(fail)
 		r.retryLater(err, func() {
-			delete(r.pending, id)
+			cancel()
 			retry()
 		})
 	}

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"errors"
 	"testing"
 	"time"
 
@@ -160,6 +161,25 @@ func TestExecutorEnvironmentNamesTheUserAndOptsOut(t *testing.T) {
 		t.Errorf("without SPARK_USER, the user is %q", got)
 	}
 	wantParkedUpdates(t, c.first, 0)
+}
+
+func TestHandOverFailsIfTheTermEndsBeforeTheReceipts(t *testing.T) {
+	for _, receiptsRequested := range []bool{false, true} {
+		c := newFullCluster(t)
+		c.joinedApp(2)
+		delete(c.net.receipts, c.first.addr)
+		var results []error
+		c.core.PrepareHandOver("spark:7077", func(err error) { results = append(results, err) })
+		c.settle()
+		if receiptsRequested {
+			c.advance(0)
+		}
+		c.core.Deposed(c.term)
+		c.advance(2 * evictionReceiptTimeout)
+		if len(results) != 1 || !errors.Is(results[0], errNotLeader) {
+			t.Errorf("receipts requested: %t; done was called with %v", receiptsRequested, results)
+		}
+	}
 }
 
 func TestParkedExecutorsAreEvictedBeforeAHandOver(t *testing.T) {

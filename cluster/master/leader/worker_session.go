@@ -162,9 +162,14 @@ func (t *workerTable) backlog() int { return t.registering }
 
 // notify queues a message for a worker, which need not have a session.
 func (t *workerTable) notify(ref fsm.WorkerRef, msg sparkmsg.Message) {
+	t.net.send(t.peerOf(ref), msg)
+}
+
+// peerOf returns the endpoint of a worker, which need not have a session.
+func (t *workerTable) peerOf(ref fsm.WorkerRef) peer {
 	to := newPeer(ref.Address, endpointWorker, ref.WireVersions)
 	if w := t.sessions[ref.ID]; w != nil && !w.versions.IsEmpty() {
 		to.versions = w.versions
 	}
-	t.net.send(to, msg)
+	return to
 }
