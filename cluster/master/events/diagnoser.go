@@ -6,6 +6,8 @@ import (
 	"slices"
 	"time"
 
+	"golang.org/x/sync/errgroup"
+
 	"raftmaster/cluster/master/admin"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
@@ -18,10 +20,14 @@ const (
 	diagnosisPause = 20 * time.Second
 	// repeatAfter is the age at which an unchanged diagnosis is recorded again, so that it explains new failures.
 	repeatAfter = adminapi.DiagnosisLifetime / 2
+	// maxDiagnoses limits the diagnoses that are made at a time. One can take seconds if a worker is slow to serve its
+	// logs, and it no longer explains an executor's failure after a minute.
+	maxDiagnoses = 8
 )
 
 // Diagnoser records why applications fail while their workers still have the logs. It finds its work in the journal, so
-// a new leader continues where the old one ended. All exported fields are required.
+// a new leader continues where the old one ended. All exported fields are required, and their functions
+// must be safe for concurrent use.
 type Diagnoser struct {
 	Journal *admin.Journal
 	// Leading reports whether this master is the leader.
@@ -54,23 +60,34 @@ func (d *Diagnoser) Run(ctx context.Context) {
 
 func (d *Diagnoser) round(ctx context.Context, now time.Time) {
 	d.readJournal(now)
+	var diagnoses errgroup.Group
+	diagnoses.SetLimit(maxDiagnoses)
 	for _, id := range slices.Sorted(maps.Keys(d.apps)) {
 		t := d.apps[id]
 		if !t.pending || now.Before(t.pausedUntil) || !d.Leading() || ctx.Err() != nil {
 			continue
 		}
-		t.pending = false
-		diagnosis, next := d.Diagnose(ctx, id)
-		if diagnosis == "" {
-			continue
-		}
-		t.pausedUntil = now.Add(diagnosisPause)
-		if diagnosis != t.recorded || now.Sub(t.recordedAt) >= repeatAfter {
-			d.Record(fsm.Event{
-				Kind: fsm.EventDiagnosis, Subject: id, Message: "is failing", Failure: true,
-				Diagnosis: diagnosis, Next: next,
-			})
-		}
+		diagnoses.Go(func() error {
+			d.diagnose(ctx, id, t, now)
+			return nil
+		})
+	}
+	_ = diagnoses.Wait() // none returns an error
+}
+
+// diagnose records the diagnosis of one application, if it is news.
+func (d *Diagnoser) diagnose(ctx context.Context, id string, t *trouble, now time.Time) {
+	t.pending = false
+	diagnosis, next := d.Diagnose(ctx, id)
+	if diagnosis == "" {
+		return
+	}
+	t.pausedUntil = now.Add(diagnosisPause)
+	if diagnosis != t.recorded || now.Sub(t.recordedAt) >= repeatAfter {
+		d.Record(fsm.Event{
+			Kind: fsm.EventDiagnosis, Subject: id, Message: "is failing", Failure: true,
+			Diagnosis: diagnosis, Next: next,
+		})
 	}
 }
 

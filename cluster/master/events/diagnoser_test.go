@@ -2,15 +2,19 @@ package events
 
 import (
 	"context"
+	"fmt"
+	"net/url"
 	"path/filepath"
 	"slices"
 	"testing"
+	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/master/admin"
 	"raftmaster/fsm"
+	"raftmaster/transport/adminapi"
 )
 
 func TestDiagnoserRecordsEachFindingOnce(t *testing.T) {
@@ -54,4 +58,38 @@ func TestDiagnoserRecordsEachFindingOnce(t *testing.T) {
 	expect("without a failure", repeatAfter)
 	fail()
 	expect("much later", time.Second, "app: disk full")
+}
+
+// A diagnosis that comes more than a minute after an executor's failure no longer explains it.
+func TestSlowLogsDoNotCostDiagnoses(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const apps, readTime = 100, 3 * time.Second
+		journal := admin.OpenJournal("", hclog.NewNullLogger())
+		for i := range apps {
+			journal.Add(fsm.Event{
+				TimeMillis: time.Now().UnixMilli(), Kind: fsm.EventExecutor, Subject: fmt.Sprint(i, "/0"), Failure: true,
+			})
+		}
+		d := &Diagnoser{
+			Journal: journal,
+			Leading: func() bool { return true },
+			Diagnose: func(context.Context, string) (string, string) {
+				time.Sleep(readTime)
+				return "out of memory", ""
+			},
+			Record: func(e fsm.Event) {
+				e.TimeMillis = time.Now().UnixMilli()
+				journal.Add(e)
+			},
+		}
+		d.round(t.Context(), time.Now())
+		page, err := adminapi.SelectEvents(journal.All(), url.Values{"kind": {fsm.EventExecutor}}, time.Now())
+		if err != nil {
+			t.Fatal(err)
+		}
+		explained := slices.DeleteFunc(page.Rows, func(e *adminapi.Event) bool { return e.Diagnosis == "" })
+		if len(explained) != apps {
+			t.Errorf("%d of %d failures have a diagnosis", len(explained), apps)
+		}
+	})
 }

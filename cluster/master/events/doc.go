@@ -6,6 +6,6 @@
 // the leader service to the Raft log, from which they reach every master's Recorder. An event that cannot be committed
 // is kept as a local one. On the leader, Diagnoser adds the reason why an application's executors fail.
 //
-// The package starts no goroutines. Recorder and Replicator are safe for concurrent use, and of their methods only
-// Replicator.Action blocks.
+// Only Diagnoser.Run starts goroutines, and it waits for them. Recorder and Replicator are safe for concurrent use, and
+// of their methods only Replicator.Action blocks.
 package events
