@@ -90,7 +90,7 @@ func newCandidates(f *forecast) *candidates {
 		}
 		c := candidate{Worker: w, workers: 1, class: class, obstacle: f.obstacleOf(w)}
 		hasExclusions := excluded[w.ID] || len(f.local.DriverExclusions[w.ID]) > 0
-		if len(w.Resources) == 0 && w.DriverCount == 0 && !hasExclusions {
+		if len(w.Resources) == 0 && w.DriverCount == 0 && w.Fault == nil && !hasExclusions {
 			key := [6]int{class, int(c.obstacle), w.Cores, w.CoresUsed, w.MemoryMB, w.MemoryUsedMB}
 			if i, ok := alike[key]; ok {
 				out.list[i].workers++
@@ -157,6 +157,8 @@ type pendingRequest struct {
 	release    string
 	compatible []bool   // indexed like candidates.classes
 	excluded   []string // sorted worker IDs
+	// needsHealthy is set if the request may not be the test of a faulty worker.
+	needsHealthy bool
 }
 
 func (c *candidates) executorRequest(a *fsm.Application, p *fsm.Profile) *pendingRequest {
@@ -165,7 +167,9 @@ func (c *candidates) executorRequest(a *fsm.Application, p *fsm.Profile) *pendin
 		compatible[i] = c.params.Compatible(a, w)
 	}
 	release := releaseName(a.Release, a.WireVersions)
-	return &pendingRequest{p.Demand(), "executor", release, compatible, a.ExcludedWorkers}
+	return &pendingRequest{
+		Demand: p.Demand(), role: "executor", release: release, compatible: compatible, excluded: a.ExcludedWorkers,
+	}
 }
 
 func (c *candidates) driverRequest(d *fsm.Driver) *pendingRequest {
@@ -213,20 +217,29 @@ func (c *candidate) obstacleTo(r *pendingRequest) obstacle {
 	if !r.compatible[c.class] {
 		return wrongRelease
 	}
+	general := c.generalObstacle(r)
 	if _, found := slices.BinarySearch(r.excluded, c.ID); found {
-		return min(excluded, c.obstacle)
+		return min(excluded, general)
 	}
 	shortage := r.short(&c.free)
 	switch {
 	case shortage == fsm.Enough:
-		return c.obstacle
+		return general
 	case r.short(&c.idle) != fsm.Enough:
-		return min(tooSmall, c.obstacle)
+		return min(tooSmall, general)
 	case r.short(&c.spare) != fsm.Enough:
-		return min(heldByDrivers, c.obstacle)
+		return min(heldByDrivers, general)
 	default:
-		return min(lacksCores+obstacle(shortage-fsm.ShortOfCores), c.obstacle)
+		return min(lacksCores+obstacle(shortage-fsm.ShortOfCores), general)
 	}
+}
+
+// generalObstacle returns the obstacle that does not depend on the size of r.
+func (c *candidate) generalObstacle(r *pendingRequest) obstacle {
+	if r.needsHealthy && c.Fault != nil {
+		return min(faulty, c.obstacle)
+	}
+	return c.obstacle
 }
 
 // closest returns the idle and the free size that come closest to r among the workers that could run it but for their
@@ -249,7 +262,7 @@ func (c *candidates) closest(r *pendingRequest) (idle, free *adminapi.Size) {
 		if idle == nil || score(&w.idle) > score(idle) {
 			idle = &w.idle
 		}
-		if w.obstacle > faulty && (free == nil || score(&w.free) > score(free)) {
+		if w.generalObstacle(r) > faulty && (free == nil || score(&w.free) > score(free)) {
 			free = &w.free
 		}
 	}

@@ -258,8 +258,13 @@ func explainDriver(d *fsm.Driver, r *pendingRequest, workers *candidates) admina
 	if workers.plan().placed[placedKey{id: d.ID}] {
 		return explainStart(r, workers)
 	}
+	r.needsHealthy = d.LastAttempt()
 	out := explainWait(r, workers)
 	workers.explainShare(&out, d.ID, r)
+	if r.needsHealthy && out.Workers[adminapi.LimitWorkerFault] > 0 {
+		out.Text += fmt.Sprintf("; faulty workers have failed to start it %d times and once more would end it, "+
+			"so it waits for a healthy one", d.Faults)
+	}
 	return out
 }
 

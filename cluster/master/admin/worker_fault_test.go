@@ -3,6 +3,7 @@ package admin
 import (
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
@@ -37,6 +38,24 @@ func TestWorkerFaultIsShownUntilItIsRepaired(t *testing.T) {
 	if got := note(); got != "" {
 		t.Errorf("note %q after the repair", got)
 	}
+}
+
+func TestDriverOnItsLastAttemptIsSaidToWaitForAHealthyWorker(t *testing.T) {
+	s := newScene(t)
+	s.worker("healthy", 1, 4096)
+	s.app(1, 1024, maxCores(1))
+	s.worker("faulty", 1, 4096)
+	id := s.driver(1, 1024)
+	for range 9 {
+		d, _ := s.n.View().CurrentDriver(id)
+		s.n.apply(t, fsm.DriverChanged{Meta: s.meta(), DriverID: d.ID, WorkerID: "faulty",
+			State: fsm.DriverStateRelaunching, WorkerFault: true, Exception: "No space left on device"})
+		s.pass(2 * time.Minute) // the worker is on trial again
+		s.schedule()
+	}
+	d, _ := s.n.View().CurrentDriver(id)
+	s.expect(d.ID, adminapi.LimitCores, adminapi.AttentionWaiting,
+		"1 unable to start processes", "9 times", "waits for a healthy")
 }
 
 func TestAlarmForDeviceThatTwoWorkersOffer(t *testing.T) {
