@@ -250,6 +250,18 @@ func TestEventsAreMergedByTime(t *testing.T) {
 	at(t, c[0].url, deadEndpoint).run("events").expect(ctl.ExitOK, "third", "are missing")
 }
 
+func TestEventsShowHostNames(t *testing.T) {
+	t.Parallel()
+	c, s := newFakeCluster(t)
+	const worker = "worker-20260102030405-192.0.2.77-7078"
+	c[0].events = []adminapi.Event{
+		{Seq: 1, Kind: "worker", Subject: worker, Message: "registered", Remote: "192.0.2.77"},
+		{Seq: 2, Kind: "executor", Subject: "app-1/0", Message: "failed", Reason: "on " + worker + ": EXITED"},
+	}
+	s.run("events").expect(ctl.ExitOK, "w77.example.com ("+worker+")", "from w77.example.com (192.0.2.77)",
+		"(on w77.example.com: EXITED)")
+}
+
 func TestEventsTellTheNight(t *testing.T) {
 	t.Parallel()
 	c, s := newFakeCluster(t)

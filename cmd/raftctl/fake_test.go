@@ -176,6 +176,10 @@ func (m *fakeMaster) Worker(string) (adminapi.WorkerDetail, bool) {
 
 func (m *fakeMaster) HostAddresses(string) []string { return nil }
 
+func (m *fakeMaster) HostName(address string) string {
+	return map[string]string{"192.0.2.77": "w77.example.com"}[address]
+}
+
 // Resolve takes every name for an ID of the first kind.
 func (m *fakeMaster) Resolve(name string, kinds ...string) (adminapi.Ref, error) {
 	return adminapi.Ref{Kind: kinds[0], ID: name}, nil

@@ -79,4 +79,6 @@ type ExecutorsResponse struct {
 type EventsResponse struct {
 	Node   string  `json:"node"`
 	Events []Event `json:"events"`
+	// HostNames holds the known names of the IP addresses in Events.
+	HostNames HostNames `json:"host_names"`
 }

@@ -142,6 +142,9 @@ func (b *Backend) HostAddresses(name string) []string {
 	return slices.Compact(found)
 }
 
+// HostName implements masterui.Details.
+func (b *Backend) HostName(address string) string { return b.names.Of(address) }
+
 func (b *Backend) knownHosts() []string {
 	view := b.view()
 	all := view.DrainedHosts()

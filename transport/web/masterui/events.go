@@ -20,8 +20,12 @@ func (h *Handler) serveEvents(r *http.Request) (any, error) {
 	if err != nil {
 		return nil, err
 	}
-	response := adminapi.EventsResponse{Node: h.opts.State.Brief().Address, Events: []adminapi.Event{}}
-	for _, e := range events[:min(len(events), maxEventsPerResponse)] {
+	events = events[:min(len(events), maxEventsPerResponse)]
+	response := adminapi.EventsResponse{
+		Node: h.opts.State.Brief().Address, Events: []adminapi.Event{},
+		HostNames: adminapi.HostNamesIn(events, h.opts.Details.HostName),
+	}
+	for _, e := range events {
 		response.Events = append(response.Events, *e)
 	}
 	return response, nil

@@ -45,3 +45,30 @@ func TestEventsOfAHostName(t *testing.T) {
 		}
 	}
 }
+
+func (f *fakeDetails) HostName(address string) string {
+	return map[string]string{"192.0.2.1": "w1.example.com"}[address]
+}
+
+func TestEventsShowHostNames(t *testing.T) {
+	const worker = "worker-20260102030405-192.0.2.1-7078"
+	f := newFixture(leaderStatus())
+	f.events.add(adminapi.Event{Kind: "worker", Subject: worker, Message: "lost", Reason: "192.0.2.1:7078 is gone"})
+	f.events.add(adminapi.Event{Kind: "executor", Subject: "app-1/0", Reason: "on " + worker + ": EXITED"})
+	f.events.add(adminapi.Event{Kind: "operator", Subject: "192.0.2.1", Message: "drain", Remote: "192.0.2.12:9"})
+	for _, path := range []string{"/events/", "/"} {
+		text := strings.Join(strings.Fields(visibleText(f.get(path).Body.String())), " ")
+		for _, want := range []string{
+			"Worker w1.example.com", "w1.example.com:7078 is gone", "on w1.example.com: EXITED",
+			"drain w1.example.com (192.0.2.1)",
+		} {
+			if !strings.Contains(text, want) {
+				t.Errorf("%s lacks %q", path, want)
+			}
+		}
+	}
+	body := strings.Join(strings.Fields(f.get("/v1/events").Body.String()), "")
+	if !strings.Contains(body, `"host_names":{"192.0.2.1":"w1.example.com"}`) {
+		t.Errorf("/v1/events: %s", body)
+	}
+}

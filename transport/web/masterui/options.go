@@ -105,6 +105,8 @@ type Details interface {
 	Resolve(name string, kinds ...string) (adminapi.Ref, error)
 	// HostAddresses returns the addresses of the hosts that have this name, and a worker or a drain.
 	HostAddresses(name string) []string
+	// HostName returns the name of the host with this IP address, if it has a worker or a drain, or else "".
+	HostName(address string) string
 	// Worker returns a live or DEAD worker.
 	Worker(id string) (adminapi.WorkerDetail, bool)
 	// App returns an active or completed application.

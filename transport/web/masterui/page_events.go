@@ -13,7 +13,13 @@ import (
 // eventRow is a single event, or the newest one of a burst.
 type eventRow struct {
 	*adminapi.Event
-	Burst adminapi.Burst
+	Burst   adminapi.Burst
+	details Details
+}
+
+// Hosts returns the names of the hosts that the event mentions.
+func (r eventRow) Hosts() adminapi.HostNames {
+	return adminapi.HostNamesIn([]*adminapi.Event{r.Event}, r.details.HostName)
 }
 
 // Folded reports whether the row stands for several events.
@@ -26,9 +32,9 @@ func (r eventRow) Range() string { return fmt.Sprintf("%d-%d", r.Burst[0].Seq, r
 func (r eventRow) ExecutorID() string { return strings.TrimPrefix(r.Subject, r.JobID()+"/") }
 
 // foldEvents returns the rows for events that are in order of Seq, newest first.
-func foldEvents(events []*adminapi.Event) (rows []eventRow) {
+func (h *Handler) foldEvents(events []*adminapi.Event) (rows []eventRow) {
 	for _, b := range slices.Backward(adminapi.Fold(events)) {
-		rows = append(rows, eventRow{b.Last(), b})
+		rows = append(rows, eventRow{b.Last(), b, h.opts.Details})
 	}
 	return rows
 }
@@ -36,14 +42,14 @@ func foldEvents(events []*adminapi.Event) (rows []eventRow) {
 // Events returns the newest n rows for the template "eventList", of the events that mention subject.
 func (f *frame) Events(n int, subject string) []eventRow {
 	events, _ := f.h.selectEvents(url.Values{"subject": {subject}}) // the query is valid
-	rows := foldEvents(events)
+	rows := f.h.foldEvents(events)
 	return rows[:min(n, len(rows))]
 }
 
 // Failures returns the rows of the failures of the last 24 hours, newest first.
 func (f *frame) Failures() []eventRow {
 	events, _ := f.h.selectEvents(url.Values{"failed": {"true"}, "since": {"24h"}}) // the query is valid
-	return foldEvents(events)
+	return f.h.foldEvents(events)
 }
 
 // eventsPage serves /events/. With ?burst=FIRST-LAST it lists, without folding them, the events in that range of
@@ -57,7 +63,7 @@ func (h *Handler) eventsPage(r *http.Request, _ *view) (page, error) {
 	if err != nil {
 		return page{}, err
 	}
-	rows, err := eventRows(events, q.Get("burst"))
+	rows, err := h.eventRows(events, q.Get("burst"))
 	if err != nil {
 		return page{}, err
 	}
@@ -67,9 +73,9 @@ func (h *Handler) eventsPage(r *http.Request, _ *view) (page, error) {
 }
 
 // eventRows returns the rows of the timeline, newest first: the events of a burst or, without one, all events folded.
-func eventRows(events []*adminapi.Event, burst string) ([]eventRow, error) {
+func (h *Handler) eventRows(events []*adminapi.Event, burst string) ([]eventRow, error) {
 	if burst == "" {
-		return foldEvents(events), nil
+		return h.foldEvents(events), nil
 	}
 	var first, last uint64
 	if _, err := fmt.Sscanf(burst, "%d-%d", &first, &last); err != nil {
@@ -81,7 +87,7 @@ func eventRows(events []*adminapi.Event, burst string) ([]eventRow, error) {
 			continue
 		}
 		if len(rows) == 0 || adminapi.Alike(e, rows[0].Event) {
-			rows = append(rows, eventRow{e, adminapi.Burst{e}})
+			rows = append(rows, eventRow{e, adminapi.Burst{e}, h.opts.Details})
 		}
 	}
 	return rows, nil

@@ -58,7 +58,7 @@ func recorded(f *fixture, active bool, now int64) {
 		MemoryPerExecutorMB: 600, StartMillis: 1796040499244, EndMillis: 1796040499244 + 48346}
 	if active {
 		worker.CoresUsed, worker.MemoryUsedMB, worker.LastHeartbeatMillis = 1, 600, 1796040510250
-		app.State, app.Active, app.EndMillis = "RUNNING", true, 0
+		app.State, app.SparkState, app.Active, app.EndMillis = "RUNNING", "RUNNING", true, 0
 	}
 	f.state.cluster = adminapi.Cluster{Workers: []adminapi.Worker{worker}, Apps: []adminapi.App{app}}
 	f.opts.Now = func() time.Time { return time.UnixMilli(now).UTC() }

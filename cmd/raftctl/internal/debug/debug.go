@@ -245,7 +245,7 @@ func fetchEvents(ctx context.Context, env *ctl.Env, endpoint string) ([]byte, er
 	if err != nil {
 		return nil, err
 	}
-	return json.MarshalIndent(events, "", "  ")
+	return json.MarshalIndent(events.Events, "", "  ")
 }
 
 // fetchPart reads a part for which the master needs the time takes, in addition to that of an ordinary request.

@@ -9,7 +9,8 @@ import (
 
 // eventPrinter writes events as text, under a heading for each day.
 type eventPrinter struct {
-	day string // the last heading
+	day   string // the last heading
+	hosts adminapi.HostNames
 }
 
 // print writes the last limit lines for events, or all if limit is 0.
@@ -30,11 +31,11 @@ func (p *eventPrinter) print(t *ctl.Table, events []adminapi.Event, limit int) {
 			t.Linef("%s", day)
 			p.day = day
 		}
-		subject := e.Subject
+		subject := p.hosts.Label(e.Subject)
 		if len(b) > 1 {
 			subject = b.Count()
 		}
-		t.Row(at.Format(time.TimeOnly), e.Kind, subject, describeBurst(b))
+		t.Row(at.Format(time.TimeOnly), e.Kind, subject, p.describeBurst(b))
 	}
 	if len(shown) < len(lines) {
 		t.Notef("the last %d of %d lines shown", len(shown), len(lines))
@@ -42,7 +43,7 @@ func (p *eventPrinter) print(t *ctl.Table, events []adminapi.Event, limit int) {
 }
 
 // describeBurst keeps everything on one line, so that grep finds the cause together with the name.
-func describeBurst(b adminapi.Burst) string {
+func (p *eventPrinter) describeBurst(b adminapi.Burst) string {
 	e := b.Last()
 	text := e.Message
 	if e.Actor != "" {
@@ -56,9 +57,9 @@ func describeBurst(b adminapi.Burst) string {
 	}
 	switch {
 	case e.Reason != "" && len(b) > 1:
-		text += " (the last: " + e.Reason + ")"
+		text += " (the last: " + p.hosts.Replace(e.Reason) + ")"
 	case e.Reason != "" && e.Reason != e.Name:
-		text += " (" + e.Reason + ")"
+		text += " (" + p.hosts.Replace(e.Reason) + ")"
 	}
 	if e.Diagnosis != "" {
 		text += ": " + e.Diagnosis
@@ -67,7 +68,7 @@ func describeBurst(b adminapi.Burst) string {
 		text += " | Next: " + e.Next
 	}
 	if e.Remote != "" && len(b) == 1 {
-		text += " from " + e.Remote
+		text += " from " + p.hosts.Label(e.Remote)
 	}
 	if e.Node != "" {
 		text += " [on " + e.Node + "]"

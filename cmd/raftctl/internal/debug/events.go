@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"context"
 	"fmt"
+	"maps"
 	"net/url"
 	"slices"
 	"time"
@@ -54,6 +55,7 @@ take one line; --output json lists each of them.`,
 		}
 		h := history{
 			env: env, filter: url.Values{}, limit: *limit, cursors: map[string]uint64{}, newest: map[string]uint64{},
+			lines: eventPrinter{hosts: adminapi.HostNames{}},
 		}
 		for _, name := range []string{"kind", "subject", "actor", "since", "until", "failed"} {
 			if f := flags.Lookup(name); f.Changed {
@@ -99,8 +101,8 @@ func (h *history) resolveSubject(ctx context.Context, m *ctl.Master) error {
 	if name == "" {
 		return nil
 	}
-	events, err := readEvents(ctx, h.env, m.Endpoint, url.Values{"subject": {name}}, 0)
-	if err != nil || len(events) > 0 {
+	found, err := readEvents(ctx, h.env, m.Endpoint, url.Values{"subject": {name}}, 0)
+	if err != nil || len(found.Events) > 0 {
 		return h.env.RequestError(m.Endpoint, err)
 	}
 	if address := h.env.HostAddress(ctx, name); address != name {
@@ -113,13 +115,14 @@ func (h *history) resolveSubject(ctx context.Context, m *ctl.Master) error {
 // next returns, in order of time, the events that no earlier call has returned.
 func (h *history) next(
 	ctx context.Context, endpoints []string,
-) ([]adminapi.Event, []adminapi.Result[[]adminapi.Event]) {
-	results := adminapi.Each(endpoints, func(endpoint string) ([]adminapi.Event, error) {
+) ([]adminapi.Event, []adminapi.Result[adminapi.EventsResponse]) {
+	results := adminapi.Each(endpoints, func(endpoint string) (adminapi.EventsResponse, error) {
 		return readEvents(ctx, h.env, endpoint, h.filter, h.cursors[endpoint])
 	})
 	events := []adminapi.Event{}
 	for _, r := range results {
-		for _, e := range r.Value {
+		maps.Copy(h.lines.hosts, r.Value.HostNames)
+		for _, e := range r.Value.Events {
 			events = append(events, e)
 			h.cursors[r.Endpoint] = e.Seq
 		}
@@ -135,7 +138,7 @@ func (h *history) next(
 }
 
 // noteFailures reports each outage of a master once.
-func (h *history) noteFailures(results []adminapi.Result[[]adminapi.Event]) {
+func (h *history) noteFailures(results []adminapi.Result[adminapi.EventsResponse]) {
 	var down []string
 	for _, r := range results {
 		if r.Err == nil {
@@ -206,22 +209,23 @@ func (h *history) printNew(events []adminapi.Event) error {
 // readEvents returns the events of one master that match the filter and have a Seq above after.
 func readEvents(
 	ctx context.Context, env *ctl.Env, endpoint string, filter url.Values, after uint64,
-) ([]adminapi.Event, error) {
-	var events []adminapi.Event
+) (adminapi.EventsResponse, error) {
+	all := adminapi.EventsResponse{HostNames: adminapi.HostNames{}}
 	for range maxHistoryPages {
 		var page adminapi.EventsResponse
 		path := fmt.Sprintf("/v1/events?after=%d&%s", after, filter.Encode())
 		if err := env.Client.Get(ctx, endpoint, path, &page); err != nil {
-			return events, err
+			return all, err
 		}
 		if page.Node == "" {
-			return events, adminapi.ErrNotMaster
+			return all, adminapi.ErrNotMaster
 		}
 		if len(page.Events) == 0 {
 			break
 		}
-		events = append(events, page.Events...)
+		all.Events = append(all.Events, page.Events...)
+		maps.Copy(all.HostNames, page.HostNames)
 		after = page.Events[len(page.Events)-1].Seq
 	}
-	return events, nil
+	return all, nil
 }
