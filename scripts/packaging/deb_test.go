@@ -35,7 +35,8 @@ func TestDeb(t *testing.T) {
 			checkProgram(t, filepath.Join(dir, "usr/bin", name), "linux", arch,
 				filepath.Join(dir, "usr/share/doc/raftmaster/copyright"))
 		}
-		if !strings.Contains(read(t, filepath.Join(dir, "usr/share/bash-completion/completions/raftctl")), "complete ") {
+		completion := read(t, filepath.Join(dir, "usr/share/bash-completion/completions/raftctl"))
+		if !strings.Contains(completion, "complete ") {
 			t.Errorf("%s has no completion script", deb)
 		}
 		if arch == runtime.GOARCH {

@@ -211,8 +211,9 @@ func checkVersion(t *testing.T, dir, version, commit string) {
 		if got := output(t, path, "--version"); !strings.HasSuffix(got, " "+version+"\n") {
 			t.Errorf("%s --version: %q, want %s", name, got, version)
 		}
-		if got := output(t, path, "version"); !strings.Contains(got, " "+version+"\n  commit      "+commit+"\n") {
-			t.Errorf("%s version, want %s and %s:\n%s", name, version, commit, got)
+		got := strings.Join(strings.Fields(output(t, path, "version")), " ")
+		if want := name + " " + version + " commit " + commit + " "; !strings.HasPrefix(got, want) {
+			t.Errorf("version: %q, want %q", got, want)
 		}
 	}
 }
@@ -255,7 +256,8 @@ func TestLocalReleaseWithChangesAndStaleFiles(t *testing.T) {
 	dir := t.TempDir()
 	copySource(t, dir)
 	commit := commitAll(t, dir)
-	out := shell(t, dir, `mkdir dist; touch dist/raftmaster-1.0.0.tgz docs/new.md; scripts/release --local `+testVersion)
+	shell(t, dir, "mkdir dist; touch dist/raftmaster-1.0.0.tgz docs/new.md")
+	out := shell(t, dir, "scripts/release --local "+testVersion)
 	if !strings.Contains(out, "uncommitted changes") {
 		t.Errorf("no warning:\n%s", out)
 	}
@@ -269,7 +271,8 @@ func TestLocalReleaseWithChangesAndStaleFiles(t *testing.T) {
 
 func TestReleaseArguments(t *testing.T) {
 	slow(t)
-	for _, version := range []string{"", "1.2", "01.2.3", "1.2.3-", "1.2.3-rc.01", "1.2.3-rc-1", "1.2.3+x", "1.2.3/.."} {
+	invalid := []string{"", "1.2", "01.2.3", "1.2.3-", "1.2.3-rc.01", "1.2.3-rc-1", "1.2.3+x", "1.2.3/.."}
+	for _, version := range invalid {
 		out, err := exec.Command("../release", version).CombinedOutput()
 		if err == nil || !strings.Contains(string(out), `invalid version "`+version+`"`) {
 			t.Errorf("%q: %v\n%s", version, err, out)
