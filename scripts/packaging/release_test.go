@@ -256,7 +256,7 @@ func TestLocalReleaseWithChangesAndStaleFiles(t *testing.T) {
 	dir := t.TempDir()
 	copySource(t, dir)
 	commit := commitAll(t, dir)
-	shell(t, dir, "mkdir dist; touch dist/raftmaster-1.0.0.tgz docs/new.md")
+	shell(t, dir, "mkdir dist; touch dist/raftmaster-1.0.0.tgz untracked")
 	out := shell(t, dir, "scripts/release --local "+testVersion)
 	if !strings.Contains(out, "uncommitted changes") {
 		t.Errorf("no warning:\n%s", out)
