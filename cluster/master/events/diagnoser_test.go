@@ -67,7 +67,8 @@ func TestSlowLogsDoNotCostDiagnoses(t *testing.T) {
 		journal := admin.OpenJournal("", hclog.NewNullLogger())
 		for i := range apps {
 			journal.Add(fsm.Event{
-				TimeMillis: time.Now().UnixMilli(), Kind: fsm.EventExecutor, Subject: fmt.Sprint(i, "/0"), Failure: true,
+				TimeMillis: time.Now().UnixMilli(), Kind: fsm.EventExecutor, Subject: fmt.Sprint(i, "/0"),
+				Failure: true,
 			})
 		}
 		d := &Diagnoser{

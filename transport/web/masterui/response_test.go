@@ -49,7 +49,9 @@ func TestStreamedListsMatchEncodingJSON(t *testing.T) {
 				Source: src, Total: n, DrainedHosts: []string{}, Workers: notNil(f.state.cluster.Workers),
 			},
 			"/v1/executors": adminapi.ExecutorsResponse{Source: src, Total: n, Executors: notNil(f.state.executors)},
-			"/v1/events":    adminapi.EventsResponse{Node: "10.0.0.1:7077", Events: notNil(events)},
+			"/v1/events": adminapi.EventsResponse{
+				HostNames: adminapi.HostNames{}, Node: "10.0.0.1:7077", Events: notNil(events),
+			},
 		} {
 			want, err := json.MarshalIndent(v, "", "  ")
 			if err != nil {
