@@ -28,9 +28,12 @@ const (
 	maxWorkerPage = 4 << 20
 	// maxPageFetches bounds the concurrent requests in each set of slots.
 	maxPageFetches = 16
-	// A driver serves its release only after it has received its application id, so the request is retried.
-	appReleaseTries = 4
-	retryInterval   = 500 * time.Millisecond
+	// A driver serves its release only once its SparkContext has started, which can be many seconds after it has
+	// registered. Until then every path has a page that says so (ui/SparkUI.scala). The lookup goes on for a minute
+	// while the driver serves pages, but gives up early on one that does not.
+	maxAppFetches    = 120
+	maxFailedFetches = 4
+	retryInterval    = 500 * time.Millisecond
 )
 
 // workerVersion matches the release on a worker's page, a span of class "version" in the navigation bar
@@ -45,6 +48,7 @@ type Reader struct {
 
 	client   *uiproxy.Client
 	timeout  time.Duration // fetchTimeout, except in tests
+	interval time.Duration // retryInterval, except in tests
 	log      hclog.Logger
 	throttle limit.Throttle
 	// Lookups of workers' releases have their own slots, because thousands of them can wait for a firewall's timeout.
@@ -59,6 +63,7 @@ func NewReader(ctx context.Context, post func(func()), client *uiproxy.Client, l
 		Public:      func() bool { return true },
 		client:      client,
 		timeout:     fetchTimeout,
+		interval:    retryInterval,
 		log:         log,
 		slots:       make(chan struct{}, maxPageFetches),
 		workerSlots: make(chan struct{}, maxPageFetches),
@@ -79,12 +84,17 @@ func (r *Reader) Worker(ui leader.WebUI, done func(string)) {
 func (r *Reader) Application(ui leader.WebUI, done func(string)) {
 	go func() {
 		var release string
-		for try := 1; ; try++ {
-			release = parseVersionJSON(r.fetch(r.slots, ui, "/api/v1/version", maxPageHead))
-			if release != "" || try == appReleaseTries {
+		failed := 0
+		for range maxAppFetches {
+			page := r.fetch(r.slots, ui, "/api/v1/version", maxPageHead)
+			if page == nil {
+				failed++
+			}
+			release = parseVersionJSON(page)
+			if release != "" || failed == maxFailedFetches {
 				break
 			}
-			if !wait.Sleep(r.ctx, retryInterval) {
+			if !wait.Sleep(r.ctx, r.interval) {
 				return
 			}
 		}

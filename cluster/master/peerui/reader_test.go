@@ -52,6 +52,7 @@ func newTestPages(t *testing.T) (*Reader, context.CancelFunc) {
 		AddPageTokens: func(http.Header, string) error { return nil },
 	}, hclog.NewNullLogger())
 	pages.timeout = time.Hour
+	pages.interval = time.Millisecond
 	return pages, cancel
 }
 
@@ -220,6 +221,24 @@ func TestApplicationReleaseIsRetried(t *testing.T) {
 	})
 	if got := fetchRelease(t, r.Application, url); got != "4.3.0" || requests.Load() != 3 {
 		t.Errorf("got %q after %d requests", got, requests.Load())
+	}
+}
+
+// On a busy machine, a driver's UI says for many seconds that it is starting.
+func TestApplicationReleaseWaitsForASlowDriver(t *testing.T) {
+	for startingFor, want := range map[int64]string{5 * maxFailedFetches: "4.3.0", maxAppFetches: ""} {
+		r, _ := newTestPages(t)
+		var requests atomic.Int64
+		url := serve(t, func(w http.ResponseWriter, _ *http.Request) {
+			if requests.Add(1) <= startingFor {
+				fmt.Fprint(w, "starting")
+				return
+			}
+			fmt.Fprint(w, `{"spark":"4.3.0"}`)
+		})
+		if got := fetchRelease(t, r.Application, url); got != want {
+			t.Errorf("got %q after %d requests, want %q", got, requests.Load(), want)
+		}
 	}
 }
 
