@@ -121,7 +121,7 @@ func (p *project) startJob(worker string) (finish func()) {
 	in := "docker compose exec -T " + worker
 	check(p.t, os.WriteFile(filepath.Join(p.dir, "job.py"), []byte(blockingJob), 0o600))
 	p.run(in + " tee /tmp/job.py < job.py")
-	wait := p.start(in + " spark-submit --total-executor-cores 1 /tmp/job.py")
+	wait := p.start(in + " timeout 600 spark-submit --total-executor-cores 1 /tmp/job.py")
 	p.await("", in+" ls /tmp/started")
 	return func() {
 		p.t.Helper()

@@ -50,14 +50,16 @@ func testPods(t *testing.T) {
 	}
 	p.await(" 0 open, 0 unchecked", "docker compose exec m0 raftctl security check")
 
-	finish := p.startJob("w")
+	// The job's result is not awaited: Spark may repeat a task that ends just as its executor exits, and no other
+	// worker could run it.
+	p.startJob("w")
 	hook := worker.Spec.Containers[0].Lifecycle.PreStop.Exec.Command
 	check(t, os.WriteFile(filepath.Join(p.dir, "hook"), []byte(strings.Join(hook, "\x00")), 0o600))
 	hookEnds := p.start("xargs -0 docker compose exec -T w < hook; touch hook-ended")
 	p.await("DECOMMISSIONED", "docker compose exec m0 raftctl workers")
 	// A JVM takes longer to start than the hook would if it did not wait.
 	p.run("docker compose exec w spark-submit --version; test ! -e hook-ended")
-	finish()
+	p.run("docker compose exec w touch /tmp/finish")
 	hookEnds()
 
 	saved := p.await(`/snapshots/\S+`, "docker compose logs m0")[0]
