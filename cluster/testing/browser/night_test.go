@@ -133,7 +133,7 @@ func TestNight(t *testing.T) {
 	tab.WaitText("main", driverError)
 
 	crash() // the logs are gone with it
-	tab.WaitText("main", "Worker "+w.ID())
+	tab.WaitText("main", " lost") // under its ID or, if the machine resolves loopback addresses, its name
 	var rack []func()
 	for range 12 {
 		_, stop := n.startWorker()

@@ -32,7 +32,7 @@ const (
 	fixtureMainClass = "org.example.Waiting"
 	fixtureGrace     = "7m"
 	// fixtureHost is outside the subnets of other tests, because a master that loads a fixture dials its peers.
-	fixtureHost = "127.29.0.1"
+	fixtureHost = "127.9.0.1"
 	// fixtureDriverCores is more than the worker in the fixtures has, so that the driver waits.
 	fixtureDriverCores = 8
 )
