@@ -5,6 +5,7 @@ import (
 	"errors"
 	"net"
 	"net/netip"
+	"os"
 	"strings"
 	"sync"
 	"time"
@@ -101,17 +102,31 @@ func (n *Names) lookUp(ctx context.Context, host string, addr netip.Addr) {
 	}
 	names, err := query(ctx, addr)
 	cause, isDNS := errors.AsType[*net.DNSError](err)
+	unnamed := isDNS && cause.IsNotFound
+	name := ""
+	if len(names) > 0 {
+		name = strings.TrimSuffix(names[0], ".")
+	} else if unnamed {
+		name = ownName(addr)
+	}
 
 	n.mu.Lock()
 	defer n.mu.Unlock()
-	switch {
-	case len(names) > 0:
-		n.known[host] = hostName{strings.TrimSuffix(names[0], "."), time.Now().Add(nameLifetime)}
-	case isDNS && cause.IsNotFound:
-		n.known[host] = hostName{"", time.Now().Add(nameLifetime)}
-	default:
+	if name == "" && !unnamed {
 		n.known[host] = hostName{n.known[host].name, time.Now().Add(nameRetry)}
+		return
 	}
+	n.known[host] = hostName{name, time.Now().Add(nameLifetime)}
+}
+
+// ownName returns this machine's name if addr is that of one of its network interfaces, or else "". Debian's hosts file
+// gives that name to 127.0.1.1 instead.
+func ownName(addr netip.Addr) string {
+	if addr.IsLoopback() || !hosts.Local(addr) {
+		return ""
+	}
+	name, _ := os.Hostname() // "" on failure
+	return name
 }
 
 // systemNames asks the system's resolver. Queries for loopback addresses stay on this machine (RFC 6303).

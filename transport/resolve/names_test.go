@@ -2,8 +2,11 @@ package resolve
 
 import (
 	"context"
+	"maps"
 	"net"
 	"net/netip"
+	"os"
+	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -44,6 +47,39 @@ func TestNamesNeverWaitForANameServer(t *testing.T) {
 		n.Update(t.Context(), nil)
 		if len(n.known) > 0 {
 			t.Errorf("still remembered: %v", n.known)
+		}
+	})
+}
+
+// Debian maps the machine's name to 127.0.1.1, so without reverse DNS its real address has no name.
+func TestOwnAddressHasTheMachinesName(t *testing.T) {
+	machine, err := os.Hostname()
+	if err != nil {
+		t.Fatal(err)
+	}
+	own, err := net.InterfaceAddrs()
+	if err != nil {
+		t.Fatal(err)
+	}
+	want := map[string]string{"203.0.113.9": ""}
+	for _, a := range own {
+		ip := a.(*net.IPNet).IP
+		if ip.IsLoopback() {
+			want[ip.String()] = ""
+		} else {
+			want[ip.String()] = machine
+		}
+	}
+	synctest.Test(t, func(t *testing.T) {
+		n := &Names{Query: func(context.Context, netip.Addr) ([]string, error) {
+			return nil, &net.DNSError{IsNotFound: true}
+		}}
+		n.Update(t.Context(), slices.Collect(maps.Keys(want)))
+		synctest.Wait()
+		for host, name := range want {
+			if got := n.Of(host); got != name {
+				t.Errorf("the name of %s is %q, want %q", host, got, name)
+			}
 		}
 	})
 }
