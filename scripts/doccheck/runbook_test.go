@@ -315,7 +315,7 @@ func TestRunbook(t *testing.T) {
 	}
 	for _, name := range []string{
 		"quorum", "restart", "upgrade", "replace", "replace-machine", "address", "stop-all", "backup", "lost-quorum",
-		"all-lost", "new-addresses", "alarm", "zookeeper",
+		"all-lost", "roll-back", "new-addresses", "alarm", "zookeeper",
 	} {
 		if _, ok := byName[name]; !ok {
 			t.Errorf("procedure %s is missing", name)
@@ -333,11 +333,11 @@ func TestRunbook(t *testing.T) {
 		t.Run(b.name, func(t *testing.T) {
 			t.Parallel()
 			steps := b.steps
-			if b.after != "" {
-				if len(byName[b.after].steps) == 0 {
-					t.Fatalf("unknown prerequisite procedure %s", b.after)
+			for name := b.after; name != ""; name = byName[name].after {
+				if len(byName[name].steps) == 0 {
+					t.Fatalf("unknown prerequisite procedure %s", name)
 				}
-				steps = slices.Concat(byName[b.after].steps, steps)
+				steps = slices.Concat(byName[name].steps, steps)
 			}
 			if out, err := exec.Command("bash", "-n", "-c",
 				runbookScript(steps, "/nowhere", "127.1.1")).CombinedOutput(); err != nil {
