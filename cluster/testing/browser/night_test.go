@@ -132,7 +132,7 @@ func TestNight(t *testing.T) {
 	tab.WaitText("main", executorError)
 	tab.WaitText("main", driverError)
 
-	crash() // the logs are gone with it
+	crash()                       // the logs are gone with it
 	tab.WaitText("main", " lost") // under its ID or, if the machine resolves loopback addresses, its name
 	var rack []func()
 	for range 12 {
