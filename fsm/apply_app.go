@@ -190,7 +190,7 @@ func (t *tx) finishApp(id string, state AppState, reason string, notifyDriver bo
 	g := t.editGlobals()
 	a.CompletedSeq = g.NextCompleted
 	g.NextCompleted++
-	t.recordApplicationEnd(a)
+	t.recordEnd(EventApp, id, state.String(), reason)
 	if notifyDriver {
 		t.emit(ApplicationRemoved{Driver: a.Ref(), State: state})
 	}

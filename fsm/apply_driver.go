@@ -191,7 +191,6 @@ func (t *tx) driverChanged(c DriverChanged) (any, error) {
 		changed.EndReason = ""
 		t.putDriver(&changed)
 		t.recordEnd(EventDriver, d.ID, c.State.String(), firstLine(c.Exception))
-		t.noteDriverFailure(&changed)
 	case !d.running():
 		return DriverChangedResult{}, nil
 	case c.WorkerFault:
@@ -245,7 +244,6 @@ func (t *tx) endDriver(d *Driver, end driverEnding) {
 		reason = firstLine(end.exception)
 	}
 	t.recordEnd(EventDriver, d.ID, end.state.String(), reason)
-	t.noteDriverFailure(&changed)
 }
 
 // freeDriver releases the resources that a running driver holds on its worker.

@@ -73,7 +73,6 @@
 //     position across a failover (G-12, S17).
 //   - Executors that crash right after RUNNING are counted and back off (G-44, crashloop.go), and workers that keep
 //     failing come last (plan_failing.go). A fault of a machine is charged to its worker (crashloop.go).
-//   - An application notes the failure of the cluster-mode driver that seems to have started it (outcome.go).
 //   - Drivers are spread in a deterministic order (G-48), reconciled with their workers (G-35), and not relaunched
 //     after a kill request.
 //

@@ -297,9 +297,6 @@ type Application struct {
 	// Submitter and NeverReclaim are those of RegisterApplication.
 	Submitter    string `codec:",omitempty"`
 	NeverReclaim bool   `codec:",omitempty"`
-	// DriverFailed is set if State is FINISHED or UNKNOWN, but the application's cluster-mode driver has failed.
-	// EndReason then says how (outcome.go).
-	DriverFailed bool `codec:",omitempty"`
 	// ExcludedWorkers holds the sorted ids of the workers that could not run this application.
 	ExcludedWorkers []string `codec:",omitempty"`
 	// Payload is the application's description, opaque to this package. It is nil once the application has finished.

@@ -18,12 +18,8 @@ type AppDetail struct {
 	DriverID string `json:"driver_id"`
 }
 
-// Outcome says where to learn whether a FINISHED application has succeeded, or why one that has failed with its
-// driver is taken to belong to it. It is empty in other cases.
+// Outcome says where to learn whether a FINISHED application has succeeded. It is empty in other states.
 func (d *AppDetail) Outcome() string {
-	if d.App.State == "FAILED" && d.App.SparkState != d.App.State && d.DriverID != "" {
-		return "It seems to belong to " + d.DriverID + ", judging by host and time, and that driver has failed."
-	}
 	if d.App.State != "FINISHED" {
 		return ""
 	}

@@ -335,14 +335,11 @@ type Worker struct {
 
 // App is an active or completed application.
 type App struct {
-	ID   string `json:"id"`
-	Name string `json:"name"`
-	User string `json:"user"`
-	// State is FAILED also if the application ended as FINISHED or UNKNOWN and its cluster-mode driver has failed.
-	// SparkState, which /json shows, is not affected by that.
-	State      string `json:"state"`
-	SparkState string `json:"spark_state"`
-	Active     bool   `json:"active"`
+	ID     string `json:"id"`
+	Name   string `json:"name"`
+	User   string `json:"user"`
+	State  string `json:"state"`
+	Active bool   `json:"active"`
 	// Cores is the number granted. As in Spark, a completed application keeps its last value.
 	Cores int `json:"cores"`
 	// MaxCores is the limit; 0 means none.

@@ -357,8 +357,7 @@ func TestTables(t *testing.T) {
 	if diff := cmp.Diff(wantWorkers, c.Workers); diff != "" {
 		t.Errorf("workers (-want +got):\n%s", diff)
 	}
-	app := adminapi.App{ID: appID, Name: "Pi", User: "spark", State: "RUNNING", SparkState: "RUNNING",
-		Active: true, Cores: 2, MaxCores: 4,
+	app := adminapi.App{ID: appID, Name: "Pi", User: "spark", State: "RUNNING", Active: true, Cores: 2, MaxCores: 4,
 		Executors: 1, MemoryPerExecutorMB: 1024,
 		CoresPerExecutor: 2, Resources: []adminapi.ResourceRequest{{Name: "gpu", Amount: 1}}, UIURL: "http://d:4040",
 		DriverAddress: "d:2", StartMillis: 600,
@@ -367,7 +366,6 @@ func TestTables(t *testing.T) {
 	done.MemoryMB = 0
 	done.ID, done.State, done.Active, done.Cores, done.Executors, done.DriverAddress = doneID, "FAILED",
 		false, 0, 0, "d:1"
-	done.SparkState = done.State
 	done.EndMillis, done.EndReason = 700, "driver gone"
 	if diff := cmp.Diff([]adminapi.App{app, done}, c.Apps); diff != "" {
 		t.Errorf("applications (-want +got):\n%s", diff)

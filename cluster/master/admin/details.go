@@ -38,8 +38,10 @@ func (b *Backend) App(id string) (adminapi.AppDetail, bool) {
 			out.Removed[i].HostName = b.names.Of(w.Host)
 		}
 	}
-	if d, ok := view.DriverOfApplication(a); ok {
-		out.DriverID = d.ID
+	for d := range concat(view.Drivers, view.CompletedDrivers) {
+		if wasStarting(d, a.StartMillis) && appOfDriver(view, d) == a.ID {
+			out.DriverID = d.ID
+		}
 	}
 	return out, true
 }
@@ -117,10 +119,39 @@ func (b *Backend) Driver(id string) (adminapi.Driver, bool) {
 		return adminapi.Driver{}, false
 	}
 	out := driverInfo(d)
-	if a, ok := view.ApplicationOfDriver(d); ok {
-		out.AppID = a.ID
-	}
+	out.AppID = appOfDriver(view, d)
 	return out, true
+}
+
+// wasStarting reports whether a driver had been launched shortly before a time, and was still running.
+func wasStarting(d *fsm.Driver, atMillis int64) bool {
+	const startupMillis = 60_000
+	end := d.LaunchedAtMillis + startupMillis
+	if d.EndedAtMillis != 0 {
+		end = min(end, d.EndedAtMillis)
+	}
+	return d.LaunchedAtMillis <= atMillis && atMillis <= end
+}
+
+// appOfDriver returns the ID of the first application that registered from a driver's host soon after its launch, or
+// "" if there is none or another driver was starting there too. Spark's protocol does not link the two.
+func appOfDriver(view fsm.View, d *fsm.Driver) string {
+	starting := func(x *fsm.Driver, at int64) bool { return x.WorkerHost == d.WorkerHost && wasStarting(x, at) }
+	w, known := view.Worker(d.WorkerID)
+	apps := slices.AppendSeq(slices.Collect(view.ActiveApplications), view.CompletedApplications)
+	apps = slices.DeleteFunc(apps, func(a *fsm.Application) bool {
+		sameHost := a.Driver.Host == d.WorkerHost || known && a.Source == w.Source
+		return !sameHost || !starting(d, a.StartMillis)
+	})
+	if len(apps) == 0 {
+		return ""
+	}
+	first := slices.MinFunc(apps, func(x, y *fsm.Application) int { return cmp.Compare(x.Number, y.Number) })
+	drivers := slices.AppendSeq(slices.Collect(view.Drivers), view.CompletedDrivers)
+	if slices.ContainsFunc(drivers, func(x *fsm.Driver) bool { return x != d && starting(x, first.StartMillis) }) {
+		return ""
+	}
+	return first.ID
 }
 
 // Exclusions implements masterui.Details. Driver exclusions are not replicated, and last for one term.

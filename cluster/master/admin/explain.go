@@ -115,13 +115,12 @@ func (b *Backend) WhyWaiting(id string) (adminapi.WhyWaiting, bool) {
 
 func (b *Backend) diagnoseApp(a *fsm.Application, workers *candidates) diagnosis {
 	now := b.cfg.Now().UnixMilli()
-	state := a.Outcome()
 	out := diagnosis{WhyWaiting: adminapi.WhyWaiting{
-		Kind: adminapi.KindApp, ID: a.ID, Name: a.Name, SubjectState: state.String(),
+		Kind: adminapi.KindApp, ID: a.ID, Name: a.Name, SubjectState: a.State.String(),
 		Waiting: a.State == fsm.AppWaiting, CoresGranted: a.CoresGranted, MaxCores: apiLimit(a.RequestedCores),
-		Profiles: []adminapi.WhyProfile{}, Limit: adminapi.LimitEnded, Text: "completed with state " + state.String(),
+		Profiles: []adminapi.WhyProfile{}, Limit: adminapi.LimitEnded, Text: "completed with state " + a.State.String(),
 	}}
-	if state == fsm.AppFinished {
+	if a.State == fsm.AppFinished {
 		out.Text = endedByDriver
 		out.Next = "Its driver's output shows whether it succeeded; see raftctl app " + a.ID + "."
 	}

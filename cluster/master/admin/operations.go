@@ -73,7 +73,7 @@ func (b *Backend) killApp(ctx context.Context, id string, out *adminapi.KillResu
 	}
 	out.ID = a.ID
 	out.Name = a.Name
-	out.State = a.Outcome().String()
+	out.State = a.State.String()
 	if a.State.Finished() {
 		out.Already = true
 		out.Message = "application " + id + " is already " + out.State

@@ -147,26 +147,3 @@ func TestLastFailedExecutorIsASuspect(t *testing.T) {
 		t.Errorf("the last failed executor is %+v", e)
 	}
 }
-
-func TestApplicationOfFailedDriverIsShownAsFailed(t *testing.T) {
-	for _, state := range []fsm.AppState{fsm.AppFinished, fsm.AppUnknown} {
-		s := newScene(t)
-		s.worker("w", 4, 8192)
-		driver := s.driver(1, 1024)
-		app := s.app(1, 1024)
-		s.n.apply(t, fsm.FinishApplication{Meta: s.meta(), AppID: app, State: state})
-		s.n.apply(t, fsm.DriverChanged{
-			Meta: s.meta(), DriverID: driver, WorkerID: "w", State: fsm.DriverStateFailed, Exception: "a.Error",
-		})
-		a := s.b.Cluster().Apps[0]
-		if a.State != "FAILED" || a.SparkState != state.String() || !strings.Contains(a.EndReason, "a.Error") {
-			t.Errorf("the %s application is listed as %s (%s): %s", state, a.State, a.SparkState, a.EndReason)
-		}
-		if d, _ := s.b.App(app); !strings.Contains(d.Outcome(), driver) {
-			t.Errorf("the outcome of the %s application does not lead to its driver: %q", state, d.Outcome())
-		}
-		if why := s.expect(app, adminapi.LimitEnded, "", "FAILED"); why.SubjectState != "FAILED" {
-			t.Errorf("why-waiting shows the %s application as %s", state, why.SubjectState)
-		}
-	}
-}

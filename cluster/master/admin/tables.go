@@ -110,9 +110,8 @@ const endedByDriver = "ended by its driver, with or without an error"
 // appInfo converts an application of view. The forecast, which supplies its share, may be that of an earlier state.
 func appInfo(view fsm.View, a *fsm.Application, f *forecast) adminapi.App {
 	out := adminapi.App{
-		ID: a.ID, Name: a.Name, User: a.User, State: a.Outcome().String(), SparkState: a.State.String(),
-		Active: !a.State.Finished(), Cores: a.CoresGranted,
-		Executors: a.ExecutorCount, UIURL: a.UIURL, DriverAddress: a.Driver.String(),
+		ID: a.ID, Name: a.Name, User: a.User, State: a.State.String(), Active: !a.State.Finished(),
+		Cores: a.CoresGranted, Executors: a.ExecutorCount, UIURL: a.UIURL, DriverAddress: a.Driver.String(),
 		StartMillis: a.StartMillis, EndMillis: a.EndMillis, EndReason: a.EndReason,
 		SparkVersion: a.Release, WireVersion: wireVersions(a.WireVersions), Resources: resourceRequests(nil),
 		SharingUser: a.SharingUser(), NeverReclaim: a.NeverReclaim, ParkedExecutors: a.ParkedCount,
@@ -121,7 +120,7 @@ func appInfo(view fsm.View, a *fsm.Application, f *forecast) adminapi.App {
 		out.MemoryMB = heldBy(view, a).MemoryMB
 		out.Share = f.shareOf(a.ID)
 	}
-	if a.Outcome() == fsm.AppFinished {
+	if a.State == fsm.AppFinished {
 		out.EndReason = endedByDriver
 	}
 	if a.MaxCores != nil {

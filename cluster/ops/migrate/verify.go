@@ -74,7 +74,7 @@ func (m *Migration) reportLosses(ctx context.Context, endpoint string) error {
 		}
 		if a.Attention == adminapi.AttentionSilent { // The takeover does not wait for a paused driver.
 			m.Report.problemf("application %s is silent: %s", a.ID, a.WhyWaiting)
-		} else if m.isLost(ctx, imported[i], a.SparkState) {
+		} else if m.isLost(ctx, imported[i], a.State) {
 			m.Report.problemf("application %s is %s: %s", a.ID, a.State, a.EndReason)
 		}
 	}

@@ -78,7 +78,7 @@ func replayed(t *testing.T, s sample) *fixture {
 }
 
 func (a sparkMasterApp) app(active bool) adminapi.App {
-	out := adminapi.App{ID: a.ID, Name: a.Name, User: a.User, SparkState: a.State, Active: active, Cores: a.Cores,
+	out := adminapi.App{ID: a.ID, Name: a.Name, User: a.User, State: a.State, Active: active, Cores: a.Cores,
 		MemoryPerExecutorMB: a.MemoryPerExecutor, StartMillis: a.StartTime}
 	if !active {
 		out.EndMillis = a.StartTime + a.Duration

@@ -162,7 +162,7 @@ func sparkApp(a adminapi.App, now time.Time) uibase.Object {
 		{"resourcesperexecutor", requests},
 		{"resourcesperslave", requests},
 		{"submitdate", time.UnixMilli(a.StartMillis).In(now.Location()).Format(javaDate)},
-		{"state", a.SparkState},
+		{"state", a.State},
 		{"duration", runtimeMillis(a, now)},
 	}
 }

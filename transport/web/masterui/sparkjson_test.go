@@ -53,12 +53,11 @@ func recorded(f *fixture, active bool, now int64) {
 	worker := adminapi.Worker{ID: "worker-20261130120657-127.0.0.1-22381", Host: "127.0.0.1", Port: 22381,
 		WebURL: "http://127.0.0.1:22382",
 		State:  adminapi.StateAlive, Cores: 2, MemoryMB: 2048, LastHeartbeatMillis: 1796040540246}
-	app := adminapi.App{ID: "app-20261130120819-0000", Name: "Sample App", User: "root", Cores: 1,
-		State: "FAILED", SparkState: "FINISHED", // its driver has failed
+	app := adminapi.App{ID: "app-20261130120819-0000", Name: "Sample App", User: "root", State: "FINISHED", Cores: 1,
 		MemoryPerExecutorMB: 600, StartMillis: 1796040499244, EndMillis: 1796040499244 + 48346}
 	if active {
 		worker.CoresUsed, worker.MemoryUsedMB, worker.LastHeartbeatMillis = 1, 600, 1796040510250
-		app.State, app.SparkState, app.Active, app.EndMillis = "RUNNING", "RUNNING", true, 0
+		app.State, app.Active, app.EndMillis = "RUNNING", true, 0
 	}
 	f.state.cluster = adminapi.Cluster{Workers: []adminapi.Worker{worker}, Apps: []adminapi.App{app}}
 	f.opts.Now = func() time.Time { return time.UnixMilli(now).UTC() }

@@ -50,7 +50,7 @@ func (h *Handler) applicationGauges(c adminapi.Cluster) []uibase.Gauge {
 		out = append(out,
 			uibase.Gauge{Name: prefix + ".cores", Number: int64(a.Cores)},
 			uibase.Gauge{Name: prefix + ".runtime_ms", Number: runtimeMillis(a, h.opts.Now())},
-			uibase.Gauge{Name: prefix + ".status", Text: a.SparkState, IsText: true})
+			uibase.Gauge{Name: prefix + ".status", Text: a.State, IsText: true})
 	}
 	// Two applications with the same name may register in the same millisecond, and a duplicate name fails a scrape.
 	slices.SortStableFunc(out, func(a, b uibase.Gauge) int { return strings.Compare(a.Name, b.Name) })
