@@ -50,17 +50,17 @@ func checkDebFiles(t *testing.T, deb string) {
 	list := output(t, "dpkg-deb", "-c", deb)
 	for path, mode := range map[string]string{
 		"usr/bin/raftmaster": "-rwxr-xr-x root/root", "usr/bin/raftctl": "-rwxr-xr-x root/root",
-		"usr/lib/systemd/system/raftmaster.service":                "-rw-r--r-- root/root",
-		"usr/lib/systemd/system/raftmaster-worker.service":         "-rw-r--r-- root/root",
-		"usr/lib/sysusers.d/raftmaster.conf":                       "-rw-r--r-- root/root",
-		"usr/lib/tmpfiles.d/raftmaster.conf":                       "-rw-r--r-- root/root",
-		"etc/raftmaster/master.env":                                "-rw-r----- root/root",
-		"etc/raftmaster/worker.env":                                "-rw-r--r-- root/root",
-		"usr/share/man/man8/raftmaster.8.gz":                       "-rw-r--r-- root/root",
-		"usr/share/doc/raftmaster/operations/install.md":           "-rw-r--r-- root/root",
-		"usr/share/doc/raftmaster/monitoring/alerts.yml":           "-rw-r--r-- root/root",
-		"usr/share/doc/raftmaster/adr/0001-raft-and-its-stores.md": "-rw-r--r-- root/root",
-		"usr/share/bash-completion/completions/raftctl":            "-rw-r--r-- root/root",
+		"usr/lib/systemd/system/raftmaster.service":           "-rw-r--r-- root/root",
+		"usr/lib/systemd/system/raftmaster-worker.service":    "-rw-r--r-- root/root",
+		"usr/lib/sysusers.d/raftmaster.conf":                  "-rw-r--r-- root/root",
+		"usr/lib/tmpfiles.d/raftmaster.conf":                  "-rw-r--r-- root/root",
+		"etc/raftmaster/master.env":                           "-rw-r----- root/root",
+		"etc/raftmaster/worker.env":                           "-rw-r--r-- root/root",
+		"usr/share/man/man8/raftmaster.8.gz":                  "-rw-r--r-- root/root",
+		"usr/share/doc/raftmaster/docs/operations/install.md": "-rw-r--r-- root/root",
+		"usr/share/doc/raftmaster/docs/monitoring/alerts.yml": "-rw-r--r-- root/root",
+		"usr/share/doc/raftmaster/README.md":                  "-rw-r--r-- root/root",
+		"usr/share/bash-completion/completions/raftctl":       "-rw-r--r-- root/root",
 	} {
 		if !slices.ContainsFunc(strings.Split(list, "\n"), func(l string) bool {
 			return strings.HasPrefix(l, mode) && strings.HasSuffix(l, " ./"+path)

@@ -6,7 +6,7 @@ version: ${VERSION}
 version_schema: none
 section: net
 priority: optional
-maintainer: Raftmaster maintainers <maintainers@raftmaster.invalid>
+maintainer: Raftmaster maintainers
 description: |
   highly available master for Apache Spark Standalone
   A master for Spark Standalone clusters, replicated by Raft over three or
@@ -32,7 +32,8 @@ contents:
   - { src: man/raftmaster.8.gz, dst: /usr/share/man/man8/raftmaster.8.gz }
   - { src: man/raftctl.8.gz, dst: /usr/share/man/man8/raftctl.8.gz }
   - { src: raftctl.bash, dst: /usr/share/bash-completion/completions/raftctl }
-  - { src: docs, dst: /usr/share/doc/raftmaster, type: tree }
+  - { src: README.md, dst: /usr/share/doc/raftmaster/README.md }
+  - { src: docs, dst: /usr/share/doc/raftmaster/docs, type: tree }
   - { src: changelog.gz, dst: /usr/share/doc/raftmaster/changelog.gz }
   - { src: LICENSES.txt, dst: /usr/share/doc/raftmaster/copyright }
 scripts:
