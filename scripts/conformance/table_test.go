@@ -31,7 +31,7 @@ func TestNumbersFile(t *testing.T) {
 		}
 		count[n[0]]++
 	}
-	if count['B'] != 151 || count['G'] != 78 || count['S'] != 27 || count['R'] != 14 || len(mustBeFixed) != 46 {
+	if count['B'] != 151 || count['G'] != 78 || count['S'] != 29 || count['R'] != 14 || len(mustBeFixed) != 46 {
 		t.Errorf("%d behaviours, %d gaps of which %d must be fixed, %d and %d cases",
 			count['B'], count['G'], len(mustBeFixed), count['S'], count['R'])
 	}

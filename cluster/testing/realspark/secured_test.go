@@ -92,7 +92,7 @@ func TestSecuredJobThroughLeaderKill(t *testing.T) {
 	needSeveralMasters(t)
 	forModes(t, map[string][]string{
 		"3.5.10": {"sasl", "engine1-ctr", "engine2-gcm"},
-		"4.3.0": {"sasl", "engine1-gcm", "engine2-ctr", "jks-sasl", "pem-engine2-gcm"},
+		"4.3.0":  {"sasl", "engine1-gcm", "engine2-ctr", "jks-sasl", "pem-engine2-gcm"},
 	}, func(t *testing.T, spark Spark, conf map[string]string) {
 		c, _ := newCluster(t, spark, conf)
 		workers := []*Worker{
@@ -128,7 +128,7 @@ func TestSecuredJobThroughLeaderKill(t *testing.T) {
 func TestGoWorkerUnderSecuredSparkMaster(t *testing.T) {
 	forModes(t, map[string][]string{
 		"3.5.10": {"engine2-gcm"},
-		"4.3.0": {"jks-engine1-ctr"},
+		"4.3.0":  {"jks-engine1-ctr"},
 	}, func(t *testing.T, spark Spark, conf map[string]string) {
 		c := NewCluster(t, Options{Kind: KindSpark, Spark: spark, Conf: conf})
 		c.StartMasters()
@@ -146,7 +146,7 @@ func TestSecuredCanary(t *testing.T) {
 	needSeveralMasters(t)
 	forModes(t, map[string][]string{
 		"3.5.10": {"engine1-ctr"},
-		"4.3.0": {"pem-engine2-gcm"},
+		"4.3.0":  {"pem-engine2-gcm"},
 	}, func(t *testing.T, spark Spark, conf map[string]string) {
 		c, leader := newCluster(t, spark, conf)
 		c.StartWorkers(1, WorkerOptions{Kind: WorkerRaft, Cores: 1, Conf: conf})

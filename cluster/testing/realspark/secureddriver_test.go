@@ -17,7 +17,7 @@ func TestSecuredClusterModeDriver(t *testing.T) {
 	const name = "token \"a\" \\n # 'b'\t@c\nd\\"
 	forModes(t, map[string][]string{
 		"3.5.10": {"engine2-gcm"},
-		"4.3.0": {"jks-engine2-gcm", "pem-sasl"},
+		"4.3.0":  {"jks-engine2-gcm", "pem-sasl"},
 	}, func(t *testing.T, spark Spark, conf map[string]string) {
 		c, _ := newCluster(t, spark, conf)
 		w := c.StartWorkers(1, WorkerOptions{Kind: WorkerRaft, Cores: 2, Conf: conf})[0]

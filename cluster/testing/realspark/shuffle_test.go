@@ -16,7 +16,7 @@ import (
 func TestShuffleServiceOfGoWorker(t *testing.T) {
 	forModes(t, map[string][]string{
 		"3.5.10": {"sasl"},
-		"4.3.0": {"jks-engine2-gcm"},
+		"4.3.0":  {"jks-engine2-gcm"},
 	}, testShuffleService)
 }
 
