@@ -197,7 +197,6 @@ func TestAwaitRestoreIgnoredByExistingCluster(t *testing.T) {
 	t.Parallel()
 	c := start(t, 1)
 	m := c.leader()
-	eventually.True(t, "the first leader's entry", func() bool { return len(m.Server().State().LeaderHistory()) > 0 })
 	m.Stop()
 	m.Config.AwaitRestore = true
 	m.Start()

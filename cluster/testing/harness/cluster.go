@@ -64,8 +64,9 @@ func Start(t testing.TB, n int, options ...Option) *Cluster {
 	return c
 }
 
-// AwaitFormed waits until every master follows the leader and is connected to all others. An election needs only a
-// majority, so a leader alone does not imply that.
+// AwaitFormed waits until every master follows the leader, is connected to all others and has the record of the first
+// election. An election needs only a majority, so a leader alone does not imply that. Without the record, the next
+// election would count as the cluster's first start.
 func (c *Cluster) AwaitFormed() {
 	c.t.Helper()
 	eventually.NoError(c.t, "the cluster to form", func() error {
@@ -77,6 +78,9 @@ func (c *Cluster) AwaitFormed() {
 			st := m.Server().Node().Status()
 			if st.Leader.Address != leader.String() {
 				return fmt.Errorf("%s follows %q", m, st.Leader.Address)
+			}
+			if len(m.Server().State().LeaderHistory()) == 0 {
+				return fmt.Errorf("%s has no record of an election", m)
 			}
 			for _, p := range st.Peers {
 				if !p.Connected || !p.Member {
