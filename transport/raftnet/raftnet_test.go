@@ -288,16 +288,14 @@ func TestRefusalReachesDialer(t *testing.T) {
 }
 
 func TestInjectedAndInspectedRPCs(t *testing.T) {
-	var attempts atomic.Int32
-	a := newEndpoint(t, "a", func(cfg *TransportConfig) {
-		cfg.Replicating = func(raft.ServerID, uint64) bool { return attempts.Load() == 0 }
+	var a *endpoint
+	a = newEndpoint(t, "a", func(cfg *TransportConfig) {
+		// The sender must have seen the refusal before it stops: Inspect can run ahead of its last read of the data.
+		cfg.Replicating = func(id raft.ServerID, _ uint64) bool { return a.trans.Replication(id).Err == nil }
 	})
 	refused := errors.New("rejected by the test")
 	b := newEndpoint(t, "b", func(cfg *TransportConfig) {
-		cfg.Inspect = func(any) error {
-			attempts.Add(1)
-			return refused
-		}
+		cfg.Inspect = func(any) error { return refused }
 	})
 	b.respond(t, func(command any) any {
 		if c, ok := command.(*raft.TimeoutNowRequest); !ok || c.ProtocolVersion != 3 || string(c.ID) != "b" ||
