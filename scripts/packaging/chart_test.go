@@ -106,6 +106,16 @@ func TestDeployChart(t *testing.T) {
 			t.Error("a new property must restart the workers, and a new master must not")
 		}
 	})
+	t.Run("scrape-token", func(t *testing.T) {
+		// Only the generated Secret is known to have the key, and a missing key would stop all scrapes.
+		for secret, want := range map[string]bool{"": true, "mine": false} {
+			services := output(t, "helm", "template", "chart", imageValues, "-s", "templates/services.yaml",
+				"--set=serviceMonitor.enabled=true,security.existingSecret="+secret)
+			if got := strings.Contains(services, "key: read-token"); got != want {
+				t.Errorf("existingSecret=%q: the ServiceMonitor sends the read token: %t, want %t", secret, got, want)
+			}
+		}
+	})
 	t.Run("defaults", testDefaults)
 	t.Run("minimal", func(t *testing.T) {
 		installChart(t, 2, "--set=master.replicas=1,master.antiAffinity=preferred",

@@ -92,7 +92,7 @@ networkPolicy:
   # The ingress controller and Prometheus, on the web ports only.
   webClients: []
 
-# Needs the Prometheus Operator.
+# Needs the Prometheus Operator. With security.existingSecret it sends no token, so it may not get the metrics per user.
 serviceMonitor:
   enabled: false
   labels: {}

@@ -43,6 +43,10 @@ spec:
   endpoints:
     - port: web
       scheme: {{ include "raftmaster.scheme" . }}
+      {{- if not .Values.security.existingSecret }}
+      authorization:
+        credentials: { name: {{ $name }}, key: read-token }
+      {{- end }}
       {{- if .Values.security.tls.enabled }}
       tlsConfig:
         serverName: {{ include "raftmaster.serviceHost" . }}
