@@ -28,9 +28,9 @@ jobs:
           GH_TOKEN: ${{ github.token }}
           GH_REPO: ${{ github.repository }}
         run: |
-          # The release exists already if the tag was made on the releases page, or if this job is run again.
+          # The release exists already if the tag was made on the releases page. Published files are never replaced.
           if gh release view "$GITHUB_REF_NAME" >/dev/null 2>&1; then
-            gh release upload "$GITHUB_REF_NAME" dist/* --clobber
+            gh release upload "$GITHUB_REF_NAME" dist/*
           else
             flags=(--verify-tag --title "raftmaster ${GITHUB_REF_NAME#v}")
             if [[ $GITHUB_REF_NAME == *-* ]]; then flags+=(--prerelease); fi
