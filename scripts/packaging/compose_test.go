@@ -228,13 +228,14 @@ func TestDeployImages(t *testing.T) {
 	p := newProject(t, "compose.yaml")
 	root, err := filepath.Abs("../..")
 	check(t, err)
-	build := documented(t, "`(docker build [^`]*)`")[0]
-	build = fmt.Sprintf("cd %q; %s --build-arg GO_IMAGE --build-arg SPARK_IMAGE --tag %s", root, build, name)
-	p.run(build + ":local")
-	p.run(build + "-worker:local --target worker")
+	image := documented(t, `\n    docker build .* -t (\S+)`)[0]
+	build := documented(t, `\n    (docker build .*)`)[0]
+	build = fmt.Sprintf("cd %q; %s --build-arg GO_IMAGE --build-arg SPARK_IMAGE", root, build)
+	p.run(strings.ReplaceAll(build, image, name+":local"))
+	p.run(strings.ReplaceAll(build, image, name+"-worker:local") + " --target worker")
 
 	steps := strings.Join(documented(t, `\n    ((COPY|RUN) .*)`), "\n")
-	steps = strings.ReplaceAll(steps, "raftmaster:1.2.3", name+":local")
+	steps = strings.ReplaceAll(steps, image, name+":local")
 	file := fmt.Sprintf("FROM %s\n%s\n", os.Getenv("SPARK_IMAGE"), steps)
 	check(t, os.WriteFile(filepath.Join(p.dir, "Dockerfile"), []byte(file), 0o600))
 	p.run("docker build --tag " + name + "-shim:local .")
