@@ -14,7 +14,7 @@ func (t *tx) leaderElected(c LeaderElected) (any, error) {
 	g := t.editGlobals()
 	g.Settings = c.Settings
 	g.HandedOver = false
-	if len(g.Leaders) == 0 {
+	if len(g.Leaders) == 0 && g.Sharing == (Sharing{}) { // a restore can precede the first election
 		g.Sharing = c.Sharing
 	}
 	g.Leaders = append(slices.Clone(g.Leaders), LeaderRecord{Term: t.term, Index: t.index, NodeID: c.NodeID,

@@ -244,7 +244,7 @@ type LeaderElected struct {
 	Settings       Settings
 	// LeaderlessMillis is how long the cluster had no leader, or 0 if that is unknown.
 	LeaderlessMillis int64
-	// Sharing applies only if this is the cluster's first election.
+	// Sharing applies only if this is the cluster's first election, and no restore has brought a setting.
 	Sharing Sharing `codec:",omitempty"`
 }
 

@@ -338,6 +338,22 @@ func TestOnlyTheFirstElectionSetsSharing(t *testing.T) {
 	}
 }
 
+// A cluster that awaits a restore records its first election after it.
+func TestRestoredSharingSurvivesTheFirstElection(t *testing.T) {
+	for _, saved := range []fsm.Sharing{{On: true, GraceMillis: fsm.GraceNever}, {On: true}, {GraceMillis: grace}} {
+		lost := machineOf(t, []fsm.Command{fsm.SetSharing{Sharing: saved}})
+		m := restoredCluster(t, snapshotOf(t, lost))
+		configured := fsm.Sharing{On: !saved.On, GraceMillis: grace}
+		elected := fsm.LeaderElected{NodeID: "a", Settings: fsm.DefaultSettings(), Sharing: configured}
+		if r := m.Apply(m.View().Index()+1, 1, elected); r.Err != nil {
+			t.Fatal(r.Err)
+		}
+		if got := m.View().Sharing(); got != saved {
+			t.Errorf("the setting is %+v, want %+v", got, saved)
+		}
+	}
+}
+
 func TestHugeWorkersAreDividedQuickly(t *testing.T) {
 	c := newSharedCluster(t, grace)
 	c.addWorkers(4, fsm.UnlimitedCores, 4*gib, 0)
