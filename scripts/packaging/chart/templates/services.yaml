@@ -45,7 +45,7 @@ spec:
       scheme: {{ include "raftmaster.scheme" . }}
       {{- if not .Values.security.existingSecret }}
       authorization:
-        credentials: { name: {{ $name }}, key: read-token }
+        credentials: { name: {{ include "raftmaster.secret" . }}, key: read-token }
       {{- end }}
       {{- if .Values.security.tls.enabled }}
       tlsConfig:
