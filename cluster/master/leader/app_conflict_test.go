@@ -115,3 +115,19 @@ func TestS19_NoDirectResponseWithoutLease(t *testing.T) {
 	wantLen(t, "pushes to the worker", fw.conn.pushes, 0)
 	w.fail(errNotLeader)
 }
+
+// MasterChanged is repeated, so further acknowledgements arrive while the new driver's registration is being committed.
+func TestRepeatedAcknowledgementDoesNotGiveNewDriverOldID(t *testing.T) {
+	w := newWorld(t)
+	old := w.joinedApp(1)
+	w.failover()
+	newcomer := w.app(1, maxCores(3))
+	w.held = true
+	newcomer.register()
+	newcomer.send(&sparkmsg.MasterChangeAcknowledged{})
+	w.held = false
+	w.settle()
+	if ids := newcomer.ids(); len(ids) != 1 || ids[0] == old.id {
+		t.Errorf("the new driver got the IDs %v, want one other than %s", ids, old.id)
+	}
+}

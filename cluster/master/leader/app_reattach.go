@@ -79,7 +79,7 @@ func (r *appRegistry) acknowledgedWithoutID(src source) {
 		return
 	}
 	gaveUp := r.clock.since(time.UnixMilli(holder.StartMillis)) > registrationTimeout+clockTolerance
-	if holder.Confirmed || gaveUp {
+	if r.knowsID(holder) || gaveUp {
 		// The holder's driver knows its ID or gave up long ago, so this is a new driver. It will register by itself.
 		r.log.InfoThrottled("unregistered driver responded at the address of an application",
 			"driver", holder.Driver, "app_id", holder.ID)
