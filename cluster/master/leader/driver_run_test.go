@@ -234,6 +234,7 @@ func TestB042_G35_DriversAreReconciledBothWays(t *testing.T) {
 	w := newWorld(t)
 	fw := w.joined(1)
 	stays, gone, again := w.submitted(), w.submitted(), w.submitted(supervised)
+	fw.schedulerDrivers(stays, gone, again)
 	fw.register()
 	fw.latestDrivers(stays, "driver-unknown")
 	w.advance(outcomeTimeout)
@@ -273,8 +274,12 @@ func TestReportAfterLaunchEndsUnlistedDriver(t *testing.T) {
 	w.pages.page = pageOf(fw.id)
 	fw.register()
 	fw.latestDrivers()
+	w.wantDriver(id, fsm.DriverStateRunning)
+	w.advance(launchTimeout)
+	fw.schedulerDrivers()
 	w.wantDriver(id, fsm.DriverStateUnknown)
 	wantLen(t, "launches", fw.driverLaunches(), 1)
+	w.wantDriver(w.submitted(), fsm.DriverStateRunning) // A worker that has registered again is not excluded.
 }
 
 // The launch may still be in flight. After the timeout the worker's page proves that it was lost.

@@ -49,13 +49,16 @@ type launch struct {
 	sentAt   time.Time
 	timeout  *timers.Timer
 
-	reported bool // the worker has reported the executor's state, which makes a receipt unnecessary
+	reported bool // the worker has listed the process or sent its state, which makes a receipt unnecessary
 	overdue  bool // the timeout has passed; the worker's next report decides
 	unlisted bool // a report lacked the driver while its launch may have been in flight on another connection
 	unsent   bool // the driver's launch was never sent; the worker's next report requeues the driver
 }
 
 func (l *launch) isDriver() bool { return l.driverID != "" }
+
+// pending reports whether the worker has not confirmed the launch and still has time to do so.
+func (l *launch) pending() bool { return !l.reported && !l.overdue }
 
 // untrack stops tracking a launch, if it is tracked.
 func untrack[K comparable](launches map[K]*launch, key K) {
@@ -177,6 +180,7 @@ func (r *launcher) executorListed(w *workerSession, e *fsm.Executor) {
 		return
 	}
 	l.timeout.Stop()
+	l.reported = true
 	if l.overdue && e.State == fsm.ExecutorLaunching { // It is just slow to start.
 		r.trackExecutor(w, e.Key(), l.seq)
 	}

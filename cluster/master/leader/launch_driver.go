@@ -38,7 +38,7 @@ func (r *launcher) launchDriver(e *fsm.LaunchDriver) {
 	r.log.Info(fmt.Sprintf("Launching driver %s on worker %s", id, w.id))
 	seq := r.net.send(w.peer,
 		&sparkmsg.LaunchDriver{DriverID: id, DriverDesc: desc, Resources: fromFSMResources(e.Resources)})
-	l := &launch{driverID: id, seq: seq}
+	l := &launch{driverID: id, seq: seq, sentAt: r.clock.now()}
 	r.trackDriver(w, l, launchTimeout)
 	r.batch[w.id] = append(r.batch[w.id], l)
 }
@@ -72,10 +72,16 @@ func (r *launcher) trackDriver(w *workerSession, l *launch, timeout time.Duratio
 	w.driverLaunches[l.driverID] = l
 	l.timeout = r.clock.after(timeout, func() {
 		tracked := !w.ended() && w.driverLaunches[l.driverID] == l
-		if tracked && r.view().RunningDriver(l.driverID, w.id) != nil {
-			l.overdue = true
-			r.announcer.awaitWorker(w)
+		if !tracked || r.view().RunningDriver(l.driverID, w.id) == nil {
+			return
 		}
+		w.syncHeartbeat()
+		if w.lastHeartbeat.After(l.sentAt) {
+			l.overdue = true
+		} else { // The worker may be blocked, with earlier requests still to answer.
+			r.trackDriver(w, l, timeout)
+		}
+		r.announcer.awaitWorker(w)
 	})
 }
 
@@ -86,6 +92,7 @@ func (r *launcher) driverListed(w *workerSession, id string) {
 		return
 	}
 	l.timeout.Stop()
+	l.reported = true
 	if l.unlisted {
 		delete(w.driverLaunches, id)
 	}

@@ -12,6 +12,9 @@ import (
 // The state machine runs slightly ahead of the Core. A placement that it has applied but the Core has not yet launched
 // would look as if the worker had lost it, so a report waits until the Core has caught up with the state at its
 // arrival.
+//
+// A report does not say which request it answers, and requests are repeated, so it may be older than a launch that
+// preceded the latest request. It therefore proves nothing about a pending launch, which is left to its timeout.
 type reconciler struct {
 	log           *logger
 	view          func() stateView
@@ -44,7 +47,17 @@ type workerReport struct {
 	afterRegistration bool
 
 	view stateView // the state when the report arrived; later placements cannot be in the report
-	seq  uint64    // outbox sequence number of the message that the report responds to
+	seq  uint64    // outbox sequence number of the latest request; the report may answer an earlier one
+	// pending holds the executor launches that were pending when the report arrived. An update that confirms one is
+	// handled at once, even while the report waits.
+	pending map[*launch]bool
+}
+
+// attachedSince reports whether the worker has kept its connection and its registration since a launch. Otherwise it
+// may have restarted or followed another master, and a missing process is no sign of a launch that it cannot decode.
+func (r *workerReport) attachedSince(l *launch) bool {
+	firstOnConn, _ := r.conn.Outbox()
+	return l.seq >= firstOnConn && l.seq > r.worker.registeredSeq
 }
 
 // schedulerState handles WorkerSchedulerStateResponse, a worker's response to MasterChanged (B-157, B-168).
@@ -105,6 +118,12 @@ func (r *reconciler) submit(report *workerReport) {
 	w := report.worker
 	report.view = r.view()
 	report.seq = w.reportSeq
+	report.pending = map[*launch]bool{}
+	for _, l := range w.executorLaunches {
+		if l.pending() {
+			report.pending[l] = true
+		}
+	}
 	w.report = report
 	if report.view.Index() <= r.appliedIndex {
 		r.reconcile(report)
@@ -172,7 +191,10 @@ func (r *reconciler) compareExecutors(report *workerReport) (missing []fsm.Execu
 		if l != nil && l.seq < firstOnConn && !e.Delivered { // It may be in flight on another connection.
 			return true
 		}
-		if l != nil && l.overdue && launching {
+		if report.pending[l] {
+			return true
+		}
+		if l != nil && l.overdue && launching && report.attachedSince(l) {
 			r.launcher.excludeWorker(w.id, key)
 		} else {
 			missing = append(missing, key)
@@ -220,17 +242,22 @@ func (r *reconciler) checkUnlistedDriver(report *workerReport, d *fsm.Driver, fi
 	l := w.driverLaunches[d.ID]
 	sentHere := l != nil && !l.unlisted
 	waiting := l != nil && l.unlisted
+	sentOnConn := sentHere && l.seq >= firstOnConn
+	delivered := sentOnConn || d.Delivered
 	switch {
 	case sentHere && l.seq >= report.seq: // It was launched after the report was requested.
 		return nil
-	case sentHere && l.seq >= firstOnConn: // The worker read the launch before that request.
-		if l.overdue && !d.KillRequested { // A killed driver may have exited before any report listed it.
+	case delivered && l != nil && l.pending():
+		return nil
+	case sentOnConn: // The worker read the launch before that request.
+		// A killed driver may have exited before any report listed it.
+		if l.overdue && !d.KillRequested && report.attachedSince(l) {
 			r.launcher.excludeForDrivers(w, d)
 		}
-		delivered := *d
-		delivered.Delivered = true // The receipt may not be committed.
-		return &delivered
-	case d.Delivered || waiting && l.overdue:
+		lost := *d
+		lost.Delivered = true // The receipt may not be committed.
+		return &lost
+	case delivered || waiting && l.overdue:
 		return d
 	case !waiting:
 		// The launch may arrive for as long as its sender's kernel retransmits it. The wait starts now, because a

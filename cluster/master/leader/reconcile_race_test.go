@@ -155,3 +155,88 @@ func TestWaitingReportIsDroppedOnStepDown(t *testing.T) {
 	wantLen(t, "executors", a.executors(), 1)
 	wantLen(t, "ReconcileWorker commands", committed[fsm.ReconcileWorker](w), 0)
 }
+
+// slowWorker returns a worker that has answered the first MasterChanged of a new leader, and not its two repetitions.
+func (w *world) slowWorker() *fakeWorker {
+	w.t.Helper()
+	fw := w.joined(1)
+	w.failover()
+	fw.online()
+	w.advance(4 * minAnnounceInterval)
+	wantLen(w.t, "requests for a report", got[*sparkmsg.MasterChanged](w.net, fw.addr), 3)
+	fw.schedulerState()
+	return fw
+}
+
+// A report does not say which request it answers. Here two answers from before a launch arrive after a later request.
+func TestLateReportsKeepNewerLaunches(t *testing.T) {
+	requests := map[string]func(*fakeWorker){
+		"MasterChanged": func(fw *fakeWorker) {
+			term := fw.w.core.term
+			term.announcer.awaitWorker(term.workers.sessions[fw.id])
+		},
+		"RegisteredWorker": (*fakeWorker).register,
+		"after a dropped message": func(fw *fakeWorker) {
+			fw.w.net.gap[fw.addr] = fw.w.net.seq[fw.addr]
+			fw.register()
+		},
+	}
+	for name, request := range requests {
+		t.Run("driver/"+name, func(t *testing.T) {
+			w := newWorld(t)
+			fw := w.slowWorker()
+			id := w.submitted()
+			request(fw)
+			fw.schedulerDrivers()
+			fw.schedulerDrivers()
+			w.advance(2 * outcomeTimeout)
+			fw.schedulerDrivers(id)
+			w.advance(2 * defaultMaxMessageDelay)
+			w.wantDriver(id, fsm.DriverStateRunning)
+			wantLen(t, "launches", fw.driverLaunches(), 1)
+			wantLen(t, "kills", fw.driverKills(), 0)
+		})
+		t.Run("executor/"+name, func(t *testing.T) {
+			w := newWorld(t)
+			fw := w.slowWorker()
+			a := w.joinedApp(1, maxCores(1))
+			request(fw)
+			fw.schedulerState()
+			fw.schedulerState()
+			fw.runAll()
+			fw.schedulerState(running(a.id, 0))
+			w.advance(2 * launchTimeout)
+			wantLen(t, "executors", a.executors(), 1)
+			wantLen(t, "launches", fw.launches(), 1)
+			wantLen(t, "kills", fw.kills(), 0)
+		})
+	}
+}
+
+// Spark's worker handles no message while it waits for killed drivers to exit, but still gives receipts.
+func TestLateReportOfBlockedWorkerKeepsOverdueDriver(t *testing.T) {
+	w := newWorld(t)
+	fw := w.slowWorker()
+	w.heartbeating = nil
+	id := w.submitted()
+	w.advance(launchTimeout + time.Second)
+	fw.schedulerDrivers()
+	fw.schedulerDrivers()
+	fw.schedulerDrivers(id)
+	w.advance(2 * outcomeTimeout)
+	w.wantDriver(id, fsm.DriverStateRunning)
+	w.wantDriver(w.submitted(), fsm.DriverStateRunning)
+}
+
+func TestUpdateOvertakingWaitingReportKeepsExecutor(t *testing.T) {
+	w := newWorld(t)
+	fw := w.slowWorker()
+	a := w.joinedApp(1, maxCores(1))
+	fw.register()
+	w.betweenPlacementAndLaunch(w.app(2, maxCores(1)), func() {
+		fw.schedulerState()
+		w.ask(&fw.addr, &sparkmsg.ExecutorStateChanged{AppID: a.id, State: sparkmsg.ExecutorRunning})
+	})
+	wantLen(t, "launches", fw.launches(), 2)
+	wantLen(t, "kills", fw.kills(), 0)
+}

@@ -89,36 +89,25 @@ func TestReportPredatingLaunchKeepsExecutors(t *testing.T) {
 	wantLen(t, "executors", a.executors(), 2)
 }
 
-// A launch without a receipt may still be in flight on the old connection, so it is left to its timeout.
-func TestReportOnOtherConnectionEndsOnlyDeliveredLaunches(t *testing.T) {
-	for _, received := range []bool{false, true} {
-		w := newWorld(t)
-		fw := w.joined(1)
-		w.net.receipts[fw.addr] = received
-		a := w.joinedApp(1, maxCores(1))
-		wantLen(t, "launches", fw.launches(), 1)
-		fw.conn = w.conn(fw.addr)
-		fw.register()
-		fw.latestState()
-		want := 0 // still the first executor
-		if received {
-			want = 1 // ended, and planned again
+// The worker may have restarted or followed another master, so it is not excluded.
+func TestLaunchMissingAfterReattachmentIsReplacedAtItsTimeout(t *testing.T) {
+	for name, reattach := range map[string]func(*fakeWorker){
+		"registration":   func(fw *fakeWorker) { fw.register(); fw.latestState() },
+		"new connection": func(fw *fakeWorker) { fw.conn = fw.w.conn(fw.addr); fw.schedulerState() },
+	} {
+		for _, received := range []bool{false, true} {
+			w := newWorld(t)
+			fw := w.joined(1)
+			w.net.receipts[fw.addr] = received
+			a := w.joinedApp(1, maxCores(1))
+			reattach(fw)
+			wantLen(t, "launches before the timeout", fw.launches(), 1)
+			w.advance(launchTimeout)
+			fw.schedulerState()
+			if ids := a.executors(); len(ids) != 1 || ids[0] != 1 {
+				t.Errorf("%s, receipt %v: executors are %v, want the replacement 1", name, received, ids)
+			}
 		}
-		if ids := a.executors(); len(ids) != 1 || ids[0] != want {
-			t.Errorf("receipt %v: executors are %v, want %d", received, ids, want)
-		}
-	}
-}
-
-func TestReportOnSameConnectionEndsUnlistedLaunch(t *testing.T) {
-	w := newWorld(t)
-	fw := w.joined(1)
-	w.net.receipts[fw.addr] = false
-	a := w.joinedApp(1, maxCores(1))
-	fw.register()
-	fw.latestState()
-	if ids := a.executors(); len(ids) != 1 || ids[0] != 1 {
-		t.Errorf("executors are %v; 0 was refused silently and is planned again as 1", ids)
 	}
 }
 

@@ -134,9 +134,9 @@ func TestFailedCommitDoesNotRestartDeliveredDriver(t *testing.T) {
 	delete(w.net.receipts, fw.addr)
 	id := w.submitted()
 	w.pages.page = pageOf(fw.id)
-	fw.register()
+	w.advance(launchTimeout)
 	w.held = true
-	fw.latestDrivers()
+	fw.schedulerDrivers()
 	w.fail(errors.New("too many commands are in flight"))
 	w.held = false
 	w.wantDriver(id, fsm.DriverStateRunning)

@@ -26,8 +26,10 @@ type workerSession struct {
 	contender *workerRegistration
 	successor string
 
-	// reportSeq is the outbox sequence number of the message that the worker's next report responds to.
+	// reportSeq is the outbox sequence number of the latest request for a report, not counting repetitions.
 	reportSeq uint64
+	// registeredSeq is the outbox sequence number of the latest RegisteredWorker.
+	registeredSeq uint64
 	// report is the latest report while it waits to be reconciled.
 	report *workerReport
 
