@@ -308,7 +308,9 @@ func (n *network) watch(sock *socket) {
 func (n *network) abortIfStalled(sock *socket, timeout time.Duration) {
 	gen := sock.healCount
 	n.s.after(timeout, func() {
-		if sock.open && sock.healCount == gen && n.unacknowledged(sock) {
+		healed := sock.healCount != gen && !sock.remote.vanished
+		if sock.open && !healed && n.unacknowledged(sock) {
+			n.s.check.cleanups.reset[sock.remote.owner] = true
 			n.abort(sock)
 		}
 	})
