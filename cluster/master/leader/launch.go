@@ -51,6 +51,7 @@ type launch struct {
 
 	reported bool // the worker has listed the process or sent its state, which makes a receipt unnecessary
 	overdue  bool // the timeout has passed; the worker's next report decides
+	excused  bool // the worker may have been away, so it is not excluded if the process is missing
 	unlisted bool // a report lacked the driver while its launch may have been in flight on another connection
 	unsent   bool // the driver's launch was never sent; the worker's next report requeues the driver
 }
@@ -59,6 +60,12 @@ func (l *launch) isDriver() bool { return l.driverID != "" }
 
 // pending reports whether the worker has not confirmed the launch and still has time to do so.
 func (l *launch) pending() bool { return !l.reported && !l.overdue }
+
+// undecodable reports whether a missing process means that the worker could not decode the launch. firstOnConn is the
+// sequence number of the first message on the worker's current connection.
+func (l *launch) undecodable(firstOnConn uint64) bool {
+	return l.overdue && !l.excused && l.seq >= firstOnConn
+}
 
 // untrack stops tracking a launch, if it is tracked.
 func untrack[K comparable](launches map[K]*launch, key K) {

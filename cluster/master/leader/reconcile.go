@@ -53,11 +53,13 @@ type workerReport struct {
 	pending map[*launch]bool
 }
 
-// attachedSince reports whether the worker has kept its connection and its registration since a launch. Otherwise it
-// may have restarted or followed another master, and a missing process is no sign of a launch that it cannot decode.
-func (r *workerReport) attachedSince(l *launch) bool {
-	firstOnConn, _ := r.conn.Outbox()
-	return l.seq >= firstOnConn && l.seq > r.worker.registeredSeq
+// noteUnlisted handles a pending launch that the report lacks. A worker that has registered again or sent no heartbeat
+// since the launch may have restarted or followed another master.
+func (r *workerReport) noteUnlisted(l *launch) {
+	r.worker.syncHeartbeat()
+	if r.afterRegistration || !r.worker.lastHeartbeat.After(l.sentAt) {
+		l.excused = true
+	}
 }
 
 // schedulerState handles WorkerSchedulerStateResponse, a worker's response to MasterChanged (B-157, B-168).
@@ -192,9 +194,10 @@ func (r *reconciler) compareExecutors(report *workerReport) (missing []fsm.Execu
 			return true
 		}
 		if report.pending[l] {
+			report.noteUnlisted(l)
 			return true
 		}
-		if l != nil && l.overdue && launching && report.attachedSince(l) {
+		if l != nil && launching && l.undecodable(firstOnConn) {
 			r.launcher.excludeWorker(w.id, key)
 		} else {
 			missing = append(missing, key)
@@ -219,6 +222,7 @@ func (r *reconciler) compareDrivers(report *workerReport) (unsent []string, diff
 			delete(listed, d.ID)
 			differ = differ || !d.Delivered || d.KillRequested
 			r.launcher.driverListed(w, d.ID)
+			delete(r.driverMonitor.resolving, d.ID)
 			return true
 		}
 		if r.driverMonitor.exiting[d.ID] {
@@ -248,10 +252,11 @@ func (r *reconciler) checkUnlistedDriver(report *workerReport, d *fsm.Driver, fi
 	case sentHere && l.seq >= report.seq: // It was launched after the report was requested.
 		return nil
 	case delivered && l != nil && l.pending():
+		report.noteUnlisted(l)
 		return nil
 	case sentOnConn: // The worker read the launch before that request.
 		// A killed driver may have exited before any report listed it.
-		if l.overdue && !d.KillRequested && report.attachedSince(l) {
+		if l.undecodable(firstOnConn) && !d.KillRequested {
 			r.launcher.excludeForDrivers(w, d)
 		}
 		lost := *d

@@ -171,10 +171,7 @@ func (w *world) slowWorker() *fakeWorker {
 // A report does not say which request it answers. Here two answers from before a launch arrive after a later request.
 func TestLateReportsKeepNewerLaunches(t *testing.T) {
 	requests := map[string]func(*fakeWorker){
-		"MasterChanged": func(fw *fakeWorker) {
-			term := fw.w.core.term
-			term.announcer.awaitWorker(term.workers.sessions[fw.id])
-		},
+		"MasterChanged":    (*fakeWorker).requestReport,
 		"RegisteredWorker": (*fakeWorker).register,
 		"after a dropped message": func(fw *fakeWorker) {
 			fw.w.net.gap[fw.addr] = fw.w.net.seq[fw.addr]
@@ -239,4 +236,35 @@ func TestUpdateOvertakingWaitingReportKeepsExecutor(t *testing.T) {
 	})
 	wantLen(t, "launches", fw.launches(), 2)
 	wantLen(t, "kills", fw.kills(), 0)
+}
+
+// requestReport makes the leader ask for a report, as it does when it repeats a kill.
+func (fw *fakeWorker) requestReport() {
+	term := fw.w.core.term
+	term.announcer.awaitWorker(term.workers.sessions[fw.id])
+}
+
+func TestDriverMissingAfterSilenceDoesNotExcludeWorker(t *testing.T) {
+	w := newWorld(t)
+	fw := w.joined(1)
+	id := w.submitted()
+	fw.requestReport()
+	fw.schedulerDrivers()
+	w.advance(launchTimeout)
+	fw.schedulerDrivers()
+	w.advance(outcomeTimeout)
+	w.wantDriver(id, fsm.DriverStateUnknown)
+	w.wantDriver(w.submitted(), fsm.DriverStateRunning)
+}
+
+func TestListedDriverEndsLookupOfItsOutcome(t *testing.T) {
+	w := newWorld(t)
+	fw := w.joined(1)
+	id := w.submitted()
+	w.failover()
+	fw.online()
+	fw.schedulerDrivers()
+	fw.schedulerDrivers(id)
+	w.advance(2 * outcomeTimeout)
+	w.wantDriver(id, fsm.DriverStateRunning)
 }

@@ -93,6 +93,7 @@ func TestReportPredatingLaunchKeepsExecutors(t *testing.T) {
 func TestLaunchMissingAfterReattachmentIsReplacedAtItsTimeout(t *testing.T) {
 	for name, reattach := range map[string]func(*fakeWorker){
 		"registration":   func(fw *fakeWorker) { fw.register(); fw.latestState() },
+		"MasterChanged":  func(fw *fakeWorker) { fw.requestReport(); fw.schedulerState() },
 		"new connection": func(fw *fakeWorker) { fw.conn = fw.w.conn(fw.addr); fw.schedulerState() },
 	} {
 		for _, received := range []bool{false, true} {

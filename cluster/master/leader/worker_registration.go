@@ -149,9 +149,9 @@ func (r *workerRegistry) accept(w *workerSession, reg *workerRegistration, dupli
 		reg.src.conn.SetTrusted()
 	}
 	w.markAccepted(route, r.clock.now())
-	w.registeredSeq = r.net.send(w.peer, response)
+	seq := r.net.send(w.peer, response)
 	if !w.owesResponse() {
-		w.reportSeq = w.registeredSeq // The worker responds with WorkerLatestState.
+		w.reportSeq = seq // The worker responds with WorkerLatestState.
 	}
 
 	r.workerMonitor.probeIfDisconnected(w) // The connection may have closed before there was a session to notice it.

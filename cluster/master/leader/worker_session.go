@@ -28,8 +28,6 @@ type workerSession struct {
 
 	// reportSeq is the outbox sequence number of the latest request for a report, not counting repetitions.
 	reportSeq uint64
-	// registeredSeq is the outbox sequence number of the latest RegisteredWorker.
-	registeredSeq uint64
 	// report is the latest report while it waits to be reconciled.
 	report *workerReport
 
