@@ -24,6 +24,16 @@ func refuseDial(context.Context, string, string) (net.Conn, error) {
 	return nil, errors.New("dialing is disabled")
 }
 
+// scriptedConn reads its script and then io.EOF, and discards what is written.
+type scriptedConn struct {
+	net.Conn
+	script io.Reader
+}
+
+func (c scriptedConn) Read(p []byte) (int, error) { return c.script.Read(p) }
+
+func (scriptedConn) Write(p []byte) (int, error) { return len(p), nil }
+
 // An arbitrary message, sent as a request and one-way, before and after an executor's registration, must not crash the
 // application or drop an executor.
 func FuzzDriverEndpoint(f *testing.F) {
@@ -84,13 +94,8 @@ func FuzzDriverEndpoint(f *testing.F) {
 			script = frame.Append(script, frame.Frame{Type: frame.OneWayMessage, Body: body})
 		}
 		ours, theirs := net.Pipe()
-		go func() {
-			_, _ = theirs.Write(script) // A malformed frame closes the connection.
-			_ = theirs.SetReadDeadline(time.Now().Add(20 * time.Millisecond))
-			_, _ = io.Copy(io.Discard, theirs)
-			_ = theirs.Close()
-		}()
-		a.rpc.ServeConn(ours)
+		defer theirs.Close()
+		a.rpc.ServeConn(scriptedConn{Conn: ours, script: bytes.NewReader(script)})
 		if list := a.Executors(); !slices.ContainsFunc(list, func(e Executor) bool { return e.ID == 0 }) {
 			t.Error("executor 0 was dropped")
 		}
