@@ -256,7 +256,7 @@ func (t *tx) setTargets(c SetTargets) (any, error) {
 	defaults := a.profile(DefaultProfileID).Profile
 	wanted := make([]ProfileTarget, len(c.Targets))
 	for i, target := range c.Targets {
-		p, err := normalProfile(target.Profile, Profile{Cores: defaults.Cores, MemoryMB: defaults.MemoryMB})
+		p, err := normalProfile(target.Profile, defaults)
 		if err != nil {
 			return nil, invalid(c, "%w", err)
 		}

@@ -8,7 +8,7 @@ func (t *tx) placeDrivers(c PlaceDrivers) (any, error) {
 	var result PlaceDriversResult
 	for i, p := range c.Placements {
 		d, w := t.driver(p.DriverID), t.worker(p.WorkerID)
-		if reason := checkDriverPlacement(d, w); reason != 0 {
+		if reason := t.checkDriverPlacement(d, w); reason != 0 {
 			result.Dropped = append(result.Dropped, DroppedDriver{Placement: p, Reason: reason})
 			continue
 		}
@@ -20,7 +20,7 @@ func (t *tx) placeDrivers(c PlaceDrivers) (any, error) {
 
 // checkDriverPlacement returns the reason to drop a placement, or 0. These rules are part of the log format.
 // NotBeforeMillis is left to the planner, because it may have been set by another leader's clock.
-func checkDriverPlacement(d *Driver, w *Worker) DropReason {
+func (t *tx) checkDriverPlacement(d *Driver, w *Worker) DropReason {
 	switch {
 	case d == nil || d.State != DriverStateSubmitted:
 		return DropDriverUnknown
@@ -30,7 +30,7 @@ func checkDriverPlacement(d *Driver, w *Worker) DropReason {
 		return DropWorkerNotAlive
 	case w.Draining:
 		return DropWorkerDraining
-	case d.Cores > w.CoresFree():
+	case d.Cores > t.bookableCores(w):
 		return DropCores
 	case d.MemoryMB > w.MemoryFreeMB():
 		return DropMemory

@@ -155,6 +155,8 @@ func adopt(snapshot, target *state, index, term uint64, nowMillis int64) *state 
 	g.HandedOver = own.HandedOver
 	if snapshot.index == 0 { // an imported state has no such setting
 		g.Sharing = own.Sharing
+	} else if g.ProtocolVersion >= OvercommitVersion && g.Sharing.Overcommit == 0 {
+		g.Sharing.Overcommit = DefaultOvercommit // or the first election could take the setting for an absent one
 	}
 	for _, e := range t.tables.actions.collect(anyKey) { // they are numbered by the log of the snapshot's cluster
 		t.deleteAction(e)

@@ -516,7 +516,7 @@ func BenchmarkCodec(b *testing.B) {
 // more, with sharing on and off.
 func BenchmarkPlanWithSharing(b *testing.B) {
 	for _, executorCores := range []int{4, 0} {
-		c := newSharedCluster(b, fsm.DefaultGraceMillis)
+		c := newSharedCluster(b, fsm.DefaultOvercommit)
 		c.addWorkers(bigWorkers, 16, 64*gib, 0)
 		for i := range bigApps {
 			c.register(job{user: fmt.Sprint("user", i%70), cores: executorCores, memoryMB: (1 + i%4) * gib})

@@ -90,7 +90,7 @@ func TestCheckDetectsCorruption(t *testing.T) {
 		"hosts unknown":  {alterApp(testApp, func(a *Application) { a.HostsUnknown = true }), "known hosts"},
 		"dead index":     {func(t *tx) { t.tables.deadByHostPort.del(pairKey("h3:1", "w3")) }, "DEAD"},
 		"free index":     {func(t *tx) { t.tables.free.del(freeKey(t.worker("w1"))) }, "free workers"},
-		"free surplus":   {func(t *tx) { t.tables.free.set("x", t.worker("w2")) }, "free cores"},
+		"free surplus":   {func(t *tx) { t.tables.free.set("x", t.worker("w2")) }, "take work"},
 		"queue surplus":  {func(t *tx) { t.tables.queue.set(numberKey(99), "x") }, "queue"},
 		"exec state":     {alterExecutor(0, func(e *Executor) { e.State = ExecutorExited }), "but EXITED"},
 		"exec decommed":  {alterExecutor(0, func(e *Executor) { e.State = ExecutorDecommissioned }), "that is ALIVE"},

@@ -29,7 +29,7 @@ func sampleCommands() []fsm.Command {
 	const driver = "driver-20260102030405-0003"
 	resources := []fsm.Resource{{Name: "gpu", Addresses: []string{"0", "1"}}}
 	profile := fsm.Profile{
-		ID: 3, Cores: ref(2), MemoryMB: 2048, Resources: []fsm.ResourceAmount{{Name: "gpu", Amount: 1}},
+		ID: 3, Cores: ref(2), MemoryMB: 2048, Resources: []fsm.ResourceAmount{{Name: "gpu", Amount: 1}}, TaskCores: 2,
 	}
 	key := fsm.ExecutorKey{AppID: app, ExecID: 5}
 	return []fsm.Command{
@@ -51,7 +51,7 @@ func sampleCommands() []fsm.Command {
 			Meta: meta, AppID: app, State: fsm.AppFailed, Reason: "driver exited", Code: fsm.ReasonDisconnected,
 		},
 		fsm.ConfirmApplication{Meta: meta, AppID: app},
-		fsm.SetSharing{Meta: meta, Sharing: fsm.Sharing{On: true, GraceMillis: 60_000}},
+		fsm.SetSharing{Meta: meta, Sharing: fsm.Sharing{On: true, GraceMillis: 60_000, Overcommit: 3}},
 		fsm.ReclaimExecutors{Meta: meta, EvictAll: true,
 			Park: []fsm.Reclaim{{Executor: key, For: driver}}, Evict: []fsm.Reclaim{{Executor: key, For: app}}},
 		fsm.PlaceExecutors{Meta: meta,
@@ -78,7 +78,7 @@ func sampleCommands() []fsm.Command {
 			Meta: meta, WorkerID: worker, AppID: app, DriverID: driver, Release: "4.3.0", WireVersions: 0x10,
 		},
 		fsm.LeaderElected{Meta: meta, NodeID: "node-1", Reason: "the leader's process died", LeaderlessMillis: 80,
-			Sharing: fsm.Sharing{On: true, GraceMillis: fsm.GraceNever},
+			Sharing: fsm.Sharing{On: true, GraceMillis: fsm.GraceNever, Overcommit: 3},
 			Settings: fsm.Settings{MaxExecutorRetries: 10, RetainedApplications: 200, RetainedDrivers: 150,
 				RetainedExecutors: 100, LeaderHistory: 64, DriverRelaunchDelayMillis: 60000, MaxStateBytes: 1 << 30}},
 		fsm.ClearCompleted{Meta: meta},

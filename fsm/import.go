@@ -60,6 +60,9 @@ type ImportedExecutor struct {
 // entity that is invalid.
 func (im *Import) Snapshot(nowMillis int64) (Snapshot, error) {
 	b := &importer{state: emptyState(), sums: NewEncoder(), nowMillis: nowMillis}
+	t := b.begin()
+	t.editGlobals().ProtocolVersion = CurrentProtocolVersion // the entities may use any field
+	b.state = t.finish()
 	if err := b.addEntities(im); err != nil {
 		return Snapshot{}, err
 	}

@@ -126,6 +126,12 @@ func normalProfile(p Profile, defaults Profile) (Profile, error) {
 	if err := checkAmount("executor memory", p.MemoryMB); err != nil {
 		return Profile{}, err
 	}
+	if err := checkAmount("task cores", p.TaskCores); err != nil {
+		return Profile{}, err
+	}
+	if p.TaskCores == 0 {
+		p.TaskCores = defaults.TaskCores
+	}
 	if p.Cores == nil {
 		p.Cores = defaults.Cores
 	}

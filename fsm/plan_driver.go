@@ -9,7 +9,7 @@ type driverPass struct {
 
 	// With sharing, drivers take precedence only while half of the cluster remains for executors. A long queue of them
 	// would otherwise leave the applications, their own included, nothing to run on.
-	sharing bool
+	//
 	// preferred is the sum of the running drivers and of the waiting ones that have taken precedence. It is empty
 	// without sharing.
 	preferred tally
@@ -18,9 +18,9 @@ type driverPass struct {
 }
 
 // planDrivers places waiting drivers in submission order. One that fits nowhere does not block the next (B-172, B-174).
-func (p *pass) planDrivers(sharing bool) *driverPass {
-	dp := &driverPass{pass: p, running: p.view.Totals().DriversRunning, sharing: sharing}
-	if sharing {
+func (p *pass) planDrivers() *driverPass {
+	dp := &driverPass{pass: p, running: p.view.Totals().DriversRunning}
+	if p.sharing.On {
 		for d := range p.view.Drivers {
 			if d.running() {
 				dp.preferred.addDriver(d)
@@ -54,11 +54,8 @@ func (p *pass) wakeAt(millis int64) {
 }
 
 func (p *driverPass) plan(d *Driver) {
-	if p.fleet == nil {
-		p.fleet = newFleet(p.view, p.params)
-	}
 	need := d.Demand()
-	if p.sharing && p.fitsIdle(&need) {
+	if p.sharing.On && p.fitsIdle(&need) {
 		if p.isSurplus(d) {
 			p.surplus = append(p.surplus, d)
 			return
@@ -86,20 +83,26 @@ func (p *driverPass) isSurplus(d *Driver) bool {
 		return false
 	}
 	t := p.view.Totals()
-	overHalf := 2*(p.preferred.cores+d.Cores) > t.Cores || 2*(p.preferred.memoryMB+d.MemoryMB) > t.MemoryMB
+	overHalf := 2*(p.preferred.cores+d.Cores) > p.booking.factor*t.Cores || 2*(p.preferred.memoryMB+d.MemoryMB) > t.MemoryMB
 	return overHalf || p.hold(d, p.running+len(p.unplaced)) == HeldByMaxDrivers
 }
 
-// placeSurplus gives the surplus drivers the room that no application needs for its share.
+// placeSurplus gives the surplus drivers the room that no application needs for its share. They do not overcommit the
+// cluster: a burst of them would fill memory that Spark, which runs out of cores first, leaves to their executors.
 func (p *driverPass) placeSurplus() {
 	p.order = nil // executors have changed the fleet since it was made
+	coresLeft := p.view.Totals().Cores - p.preferred.cores
 	for _, d := range p.surplus {
 		if p.result.More || p.hold(d, p.running) == HeldByMaxDrivers {
 			return
 		}
+		if d.Cores > coresLeft {
+			continue
+		}
 		need := d.Demand()
 		if w := p.find(d, &need); w != nil {
 			p.place(d, w)
+			coresLeft -= d.Cores
 		}
 	}
 }
@@ -109,18 +112,17 @@ func (p *driverPass) place(d *Driver, w *planWorker) {
 		p.result.More = true
 		return
 	}
-	p.fleet.markChanged(w)
+	p.fleet.book(w, d.Cores, d.MemoryMB)
 	w.take(d.ResourceReqs)
-	w.coresFree -= d.Cores
-	w.memoryFree -= d.MemoryMB
 	p.running++
 	p.result.Drivers = append(p.result.Drivers, DriverPlacement{DriverID: d.ID, WorkerID: w.worker.ID})
 }
 
-// find returns the first worker that fits, starting at the cursor when spreading out.
+// find returns the first worker that fits, starting at the cursor when spreading out. It overcommits a worker only if
+// no other has the cores free.
 func (p *driverPass) find(d *Driver, need *Demand) *planWorker {
 	class := compatClass{ownerDriver, d.WireVersions, d.Release}
-	if p.fleet.unmet.has(class, need) {
+	if p.workers().unmet.has(class, need) {
 		return nil // a full search would fail and leave the cursor unchanged
 	}
 	if p.order == nil {
@@ -132,6 +134,7 @@ func (p *driverPass) find(d *Driver, need *Demand) *planWorker {
 	}
 	fits := 0
 	var trial *planWorker // a faulty worker is the last resort, for one driver
+	chosen := -1          // position in the order
 	for at, w := range p.order.fromCursor {
 		if !w.canGive(need) {
 			continue
@@ -146,10 +149,19 @@ func (p *driverPass) find(d *Driver, need *Demand) *planWorker {
 			}
 			continue
 		}
-		if p.params.SpreadOutDrivers {
-			p.order.cursor = at + 1
+		if w.coresFree >= need.Cores {
+			chosen = at
+			break
 		}
-		return w
+		if chosen < 0 {
+			chosen = at
+		}
+	}
+	if chosen >= 0 {
+		if p.params.SpreadOutDrivers {
+			p.order.cursor = chosen + 1
+		}
+		return p.order.list[chosen]
 	}
 	if trial != nil {
 		if d.LastAttempt() && p.fitsHealthy(d, need) {
@@ -182,10 +194,10 @@ func (p *driverPass) fitsHealthy(d *Driver, need *Demand) bool {
 func (p *driverPass) fitsUntouched(need *Demand) bool {
 	found := false
 	p.view.state().tables.free.scan(anyKey, func(w *Worker) bool {
-		if w.CoresFree() < need.Cores {
+		if p.booking.factor == 1 && w.CoresFree() < need.Cores {
 			return false // the index is sorted by free cores, descending
 		}
-		idle := planWorker{worker: w, coresFree: w.CoresFree(), memoryFree: w.MemoryFreeMB()}
+		idle := planWorker{worker: w, coreRoom: p.booking.roomOn(w), memoryFree: w.MemoryFreeMB()}
 		found = idle.canGive(need) && p.fleet.offers(w)
 		return !found
 	})

@@ -8,15 +8,16 @@ import (
 
 // planWorker is a worker with the capacity that remains during a pass.
 type planWorker struct {
-	worker                *Worker
-	coresFree, memoryFree int
-	taken                 []Resource // addresses assigned in this pass
+	worker *Worker
+	coreRoom
+	memoryFree int
+	taken      []Resource // addresses assigned in this pass
 
 	// Sort keys for drivers; see driverOrder.
 	driverLoad, failedStarts int
 
-	// Progress of the current request.
-	assignedCores, assignedExecutors int
+	// What the current request can get, and its progress.
+	coresOffered, assignedCores, assignedExecutors int
 
 	moved bool // no longer valid in fleet.base
 	dirty bool // lost capacity since the fleet was last ordered
@@ -84,25 +85,28 @@ func (c *unmetCache) add(class compatClass, need *Demand) {
 	}
 }
 
-// fleet yields the usable workers in the order of the policy. Capacities only shrink during a pass, except by addCores.
-// An untouched worker stays in base; any other moves to changed, which is kept sorted. With the default policy, base is
-// filled lazily from the state's index, so replacing one executor among ten thousand workers reads only a few.
+// fleet yields the usable workers in the order of the policy. Capacities only shrink during a pass. An untouched worker
+// stays in base; any other moves to changed, which is kept sorted. With the default policy, base is filled lazily from
+// the state's index, so replacing one executor among ten thousand workers reads only a few.
 type fleet struct {
+	view    View
 	params  PlanParams
+	booking Booking
 	base    []*planWorker  // sorted; includes workers that have moved
 	more    func() *Worker // returns the next worker for base, or nil at the end
-	changed []*planWorker  // sorted; only workers with free cores
+	changed []*planWorker  // sorted; only workers with cores to offer
 	dirty   []*planWorker  // lost capacity since changed was sorted
 	unmet   unmetCache
 	scratch []*planWorker
 	chunk   []planWorker
-	moved   []*planWorker          // every worker that has left base
-	byID    map[string]*planWorker // nil until the first lookup
-	trialAt int64                  // the earliest end of a suspension among the workers that were read, or 0
+	moved   []*planWorker             // every worker that has left base
+	byID    map[string]*planWorker    // nil until the first lookup
+	held    map[string]map[string]int // see coresHeld
+	trialAt int64                     // the earliest end of a suspension among the workers that were read, or 0
 }
 
-func newFleet(v View, params PlanParams) *fleet {
-	f := &fleet{params: params, more: v.state().tables.free.cursor()}
+func newFleet(v View, params PlanParams, booking Booking) *fleet {
+	f := &fleet{view: v, params: params, booking: booking, more: v.state().tables.free.cursor()}
 	if params.Policy == CoresFreeDesc {
 		return f // the index already has this order
 	}
@@ -127,7 +131,11 @@ func (f *fleet) offers(w *Worker) bool {
 // load appends the next usable worker to base and returns false if there is none.
 func (f *fleet) load() bool {
 	for w := f.more(); w != nil; w = f.more() {
-		if f.offers(w) {
+		if f.booking.factor == 1 && w.CoresFree() <= 0 {
+			f.more = func() *Worker { return nil } // the rest of the index is full too
+			return false
+		}
+		if f.booking.Offer(w) > 0 && f.offers(w) {
 			f.base = append(f.base, f.allocate(w))
 			return true
 		}
@@ -144,7 +152,7 @@ func (f *fleet) allocate(w *Worker) *planWorker {
 	pw := &f.chunk[0]
 	f.chunk = f.chunk[1:]
 	pw.worker = w
-	pw.coresFree = w.CoresFree()
+	pw.coreRoom = f.booking.roomOn(w)
 	pw.memoryFree = w.MemoryFreeMB()
 	return pw
 }
@@ -164,8 +172,11 @@ func (f *fleet) compare(a, b *planWorker) int {
 	return strings.Compare(a.worker.ID, b.worker.ID)
 }
 
-// markChanged records that a worker has lost capacity and may need to be reordered.
-func (f *fleet) markChanged(w *planWorker) {
+// book takes cores and memory from a worker, which may then need to be reordered.
+func (f *fleet) book(w *planWorker, cores, memoryMB int) {
+	w.coresFree -= cores
+	w.coresBookable -= cores
+	w.memoryFree -= memoryMB
 	if !w.moved {
 		w.moved = true
 		f.moved = append(f.moved, w)
@@ -176,7 +187,7 @@ func (f *fleet) markChanged(w *planWorker) {
 	}
 }
 
-// lookup returns the planWorker of a usable worker, which need not have free cores.
+// lookup returns the planWorker of a usable worker, which need not have cores to offer.
 func (f *fleet) lookup(w *Worker) *planWorker {
 	if f.byID == nil {
 		for f.load() {
@@ -192,14 +203,39 @@ func (f *fleet) lookup(w *Worker) *planWorker {
 	return f.byID[w.ID]
 }
 
-// addCores returns the cores of a parked executor to its worker.
-func (f *fleet) addCores(w *planWorker, cores int) {
-	w.coresFree += cores
-	f.markChanged(w)
-	f.unmet = nil
+// hold records that an application has the cores that were just booked on a worker.
+func (f *fleet) hold(w *planWorker, a *Application, cores int) {
+	switch {
+	case f.booking.factor == 1:
+	case a.NeverReclaim:
+		w.coresShared -= cores
+		w.coresBookable -= (f.booking.factor - 1) * cores
+	default:
+		f.coresHeld(a)[w.worker.ID] += cores
+	}
 }
 
-// reorder merges the dirty workers into changed and drops those without free cores.
+// coresHeld returns the cores of an application by worker id, including those that are planned.
+func (f *fleet) coresHeld(a *Application) map[string]int {
+	if f.held == nil {
+		f.held = map[string]map[string]int{}
+	}
+	if f.held[a.ID] == nil {
+		f.held[a.ID] = map[string]int{}
+		addCoresByWorker(f.held[a.ID], f.view, a)
+	}
+	return f.held[a.ID]
+}
+
+// notHeld returns the shared cores of a worker that an application has not booked yet. It may book each only once.
+func (f *fleet) notHeld(w *planWorker, a *Application) int {
+	if f.booking.factor == 1 || a.NeverReclaim { // in the second case, those that it holds are not shared
+		return w.coresShared
+	}
+	return w.coresShared - f.coresHeld(a)[w.worker.ID]
+}
+
+// reorder merges the dirty workers into changed and drops those without cores to offer.
 func (f *fleet) reorder() {
 	if len(f.dirty) == 0 {
 		return
@@ -208,7 +244,7 @@ func (f *fleet) reorder() {
 	for _, w := range f.dirty {
 		w.dirty = false
 	}
-	f.dirty = slices.DeleteFunc(f.dirty, func(w *planWorker) bool { return w.coresFree == 0 })
+	f.dirty = slices.DeleteFunc(f.dirty, func(w *planWorker) bool { return w.offer() <= 0 })
 	slices.SortFunc(f.dirty, f.compare)
 	// Merge from the back, in place.
 	i, j := len(f.changed)-1, len(f.dirty)-1
@@ -253,10 +289,11 @@ func (f *fleet) walk(fn func(*planWorker) bool) {
 	}
 }
 
-// usable returns, in order, up to limit workers that have room for at least one executor of the profile (B-177). Each
-// of them can take one, so workers beyond the limit would get nothing. The slice is valid until the next call.
-func (f *fleet) usable(a *Application, profile Profile, limit int, among func(*Worker) bool) []*planWorker {
-	need, class := profile.Demand(), compatClass{ownerApp, a.WireVersions, a.Release}
+// usable returns, in order, the workers that have room for at least one executor of the request (B-177), and sets their
+// coresOffered. It leaves out those that would get nothing because the request is too small. The slice is valid until
+// the next call.
+func (f *fleet) usable(a *Application, r *request, among func(*Worker) bool) []*planWorker {
+	need, class := r.demand(), compatClass{ownerApp, a.WireVersions, a.Release}
 	if f.unmet.has(class, &need) {
 		return nil
 	}
@@ -264,6 +301,7 @@ func (f *fleet) usable(a *Application, profile Profile, limit int, among func(*W
 	out := f.scratch[:0]
 	fits := 0
 	compatible := 0
+	wanted := min(r.maxNew, r.toAssign/r.perStep) // each worker can take one step
 	f.walk(func(w *planWorker) bool {
 		if !w.canGive(&need) {
 			return true
@@ -276,8 +314,16 @@ func (f *fleet) usable(a *Application, profile Profile, limit int, among func(*W
 		if isExcluded(a, w.worker.ID) || w.worker.ID == avoided || !among(w.worker) {
 			return true
 		}
+		w.coresOffered = min(w.coresBookable, f.notHeld(w, a))
+		if w.coresOffered < need.Cores {
+			return true
+		}
 		out = append(out, w)
-		return len(out) < limit
+		// Under other policies, a worker that need not be overcommitted may still follow.
+		if f.params.Policy == CoresFreeDesc || w.coresFree >= need.Cores {
+			wanted--
+		}
+		return wanted > 0
 	})
 	switch {
 	case fits == 0:
@@ -290,5 +336,5 @@ func (f *fleet) usable(a *Application, profile Profile, limit int, among func(*W
 }
 
 func (w *planWorker) canGive(need *Demand) bool {
-	return need.Short(w.coresFree, w.memoryFree, w.freeCount) == Enough
+	return need.Short(w.offer(), w.memoryFree, w.freeCount) == Enough
 }

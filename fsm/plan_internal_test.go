@@ -13,7 +13,7 @@ func (r *request) assignOneByOne(usable []*planWorker, spreadOut bool) {
 	for _, w := range usable {
 		total += w.coresFree
 	}
-	r.toAssign = min(r.coresLeft, total)
+	r.toAssign = min(r.toAssign, total)
 	for free := usable; len(free) > 0; {
 		var kept []*planWorker
 		for _, w := range free {
@@ -41,7 +41,7 @@ func TestB179_BulkAssignmentEqualsStepwise(t *testing.T) {
 		}
 		var together, single []*planWorker
 		for range 1 + rnd.IntN(6) {
-			w := planWorker{worker: &Worker{}, coresFree: rnd.IntN(40), memoryFree: rnd.IntN(40)}
+			w := planWorker{worker: &Worker{}, coreRoom: coreRoom{coresFree: rnd.IntN(40)}, memoryFree: rnd.IntN(40)}
 			if len(gpus) > 0 {
 				w.worker.Resources = []Resource{{Name: "gpu", Addresses: gpus[:1+rnd.IntN(len(gpus))]}}
 			}
@@ -49,11 +49,8 @@ func TestB179_BulkAssignmentEqualsStepwise(t *testing.T) {
 			together, single = append(together, &a), append(single, &b)
 		}
 		r := request{
-			perStep: 1 + rnd.IntN(3), multi: rnd.IntN(2) == 0, memoryMB: rnd.IntN(4), coresLeft: rnd.IntN(120),
+			perStep: 1 + rnd.IntN(3), multi: rnd.IntN(2) == 0, memoryMB: rnd.IntN(4), toAssign: rnd.IntN(120),
 			maxNew: rnd.IntN(60),
-		}
-		if !r.multi {
-			r.perStep = 1
 		}
 		if rnd.IntN(3) == 0 {
 			r.resources = []ResourceAmount{{Name: "gpu", Amount: 1 + rnd.IntN(3)}}

@@ -23,9 +23,11 @@ func (t *tally) addDriver(d *Driver) {
 	}
 }
 
-// addWorker adds the size of a worker. One that is draining or faulty counts only with what is in use.
-func (t *tally) addWorker(w *Worker) {
-	t.cores += w.Cores
+// addWorker adds the size of a worker, with its cores as often as they can be booked. One that is draining or faulty
+// counts only with what is in use.
+func (t *tally) addWorker(w *Worker, booking Booking) {
+	bookable := booking.roomOn(w).coresBookable
+	t.cores += w.CoresUsed + bookable
 	t.memoryMB += w.MemoryMB
 	for _, r := range w.Resources {
 		t.addCustom(r.Name, len(r.Addresses))
@@ -33,7 +35,7 @@ func (t *tally) addWorker(w *Worker) {
 	if !w.Draining && w.Fault == nil {
 		return
 	}
-	t.cores -= w.CoresFree()
+	t.cores -= bookable
 	t.memoryMB -= w.MemoryFreeMB()
 	for _, r := range w.Resources {
 		t.addCustom(r.Name, -w.FreeAddresses(r.Name))
@@ -57,7 +59,7 @@ func (p *pass) survey() *survey {
 		if w.State != WorkerAlive {
 			continue
 		}
-		s.total.addWorker(w)
+		s.total.addWorker(w, p.booking)
 		if !slices.ContainsFunc(s.largest, func(o *Worker) bool { return o.hasAll(w) }) {
 			s.largest = append(slices.DeleteFunc(s.largest, w.hasAll), w)
 		}

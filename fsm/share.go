@@ -36,9 +36,6 @@ func (a amounts) covers(need amounts, from int) bool {
 type capacity struct {
 	names []string // the custom resources that somebody asks for, sorted
 	total amounts
-	// usualCores is the mean number of cores of a worker, and mostCores the largest. They stand in for the size of an
-	// executor without spark.executor.cores: the first in its share, and the second in its demand.
-	usualCores, mostCores int
 }
 
 func divideUp(a, b int) int { return (a + b - 1) / b }
@@ -68,9 +65,8 @@ func (c *capacity) ofDemand(d Demand) amounts {
 	})
 }
 
-// freedByEviction returns what a parked executor still holds.
-func (c *capacity) freedByEviction(e *Executor) amounts {
-	return c.amountsOf(0, e.MemoryMB, func(name string) int { return len(addressesOf(e.Resources, name)) })
+func (c *capacity) ofExecutor(e *Executor) amounts {
+	return c.amountsOf(e.BookedCores(), e.MemoryMB, func(name string) int { return len(addressesOf(e.Resources, name)) })
 }
 
 // shareNode is the cluster, a user, an application or one of its profiles in the tree along which shares are divided.
@@ -110,8 +106,7 @@ func (h shareHeap) Less(i, j int) bool {
 
 // divider computes shares by dominant resource fairness (Ghodsi et al., NSDI 2011). It starts from an empty cluster.
 // Again and again it picks the user with the smallest dominant share, that user's application with the smallest, and
-// that application's profile with the smallest, and gives the profile another executor, or another core if its
-// executors have no fixed size.
+// that application's profile with the smallest, and gives the profile another executor.
 //
 // Shares therefore depend on demands and not on where executors run. That is why reclaims settle.
 type divider struct {
@@ -203,17 +198,13 @@ func (d *divider) stepChild(n *shareNode, ways int) bool {
 
 // grow increases a tenant's share, or returns false if it wants no more or nothing more fits.
 func (d *divider) grow(t *tenant, ways int) bool {
-	// An executor without a fixed size is taken to fill a usual worker.
-	executorCores := t.need.Cores
-	if t.flexible {
-		executorCores = d.usualCores
-	}
-	wanted := min(t.demand-t.share, t.member.app.RequestedCores-t.member.share)
-	steps := min(wanted/t.need.Cores, d.certainSteps(t, executorCores, ways))
+	wanted := min(t.demand-t.share, t.member.app.RequestedCores-t.member.share, d.left[coresAt])
+	wanted -= wanted % t.need.Cores
+	steps := min(divideUp(wanted, t.usualCores), d.certainSteps(t, ways))
 	for ; steps > 0; steps /= 2 {
-		cores := steps * t.need.Cores
+		cores := min(steps*t.usualCores, wanted) // the last executor without a fixed size may be smaller
 		clear(d.given)
-		d.given.add(t.size, divideUp(t.share+cores, executorCores)-divideUp(t.share, executorCores))
+		d.given.add(t.size, steps)
 		d.given[coresAt] = cores
 		if d.left.covers(d.given, coresAt) {
 			d.left.add(d.given, -1)
@@ -226,21 +217,20 @@ func (d *divider) grow(t *tenant, ways int) bool {
 	return false
 }
 
-// certainSteps returns how many steps the tenant with the smallest share can take at once: those that it would get in
-// any case, because they are within its part of what is left. The cost thus hardly depends on the cluster's size.
-func (d *divider) certainSteps(t *tenant, executorCores, ways int) int {
+// certainSteps returns how many executors the tenant with the smallest share can take at once: those that it would get
+// in any case, because they are within its part of what is left. The cost thus hardly depends on the cluster's size.
+func (d *divider) certainSteps(t *tenant, ways int) int {
 	if t.share == 0 {
 		return 1 // so that another's first executor still fits, however large it is
 	}
 	const finest = wholeCluster / 1024 // bounds the number of calls while one resource is nearly used up
 	left := wholeCluster
-	perExecutor := max(d.fraction(executorCores, coresAt), 1)
+	perExecutor := max(d.fraction(t.usualCores, coresAt), 1)
 	for i, amount := range t.size {
 		if amount > 0 {
 			left = min(left, d.fraction(d.left[i], i))
 			perExecutor = max(perExecutor, d.fraction(amount, i))
 		}
 	}
-	cores := max(left, finest) / ways * executorCores / perExecutor
-	return max(cores/t.need.Cores, 1)
+	return max(max(left, finest)/ways/perExecutor, 1)
 }

@@ -24,11 +24,26 @@ type sharedCluster struct {
 	onPlan func(fsm.View, fsm.PlanResult)
 }
 
-func newSharedCluster(tb testing.TB, graceMillis int64) *sharedCluster {
+// newSharedCluster returns a cluster with the given factor and the default grace period.
+func newSharedCluster(tb testing.TB, overcommit int) *sharedCluster {
+	c := newFirstVersionCluster(tb)
+	c.apply(fsm.RaiseProtocolVersion{Version: fsm.CurrentProtocolVersion})
+	c.apply(fsm.SetSharing{Sharing: fsm.Sharing{On: true, GraceMillis: grace, Overcommit: overcommit}})
+	return c
+}
+
+// newFirstVersionCluster returns a cluster whose upgrade has not been finalized.
+func newFirstVersionCluster(tb testing.TB) *sharedCluster {
 	c := &sharedCluster{tb: tb, machine: fsm.NewMachine(), now: 1000,
 		params: fsm.PlanParams{SpreadOutApps: true, SpreadOutDrivers: true}}
-	c.apply(fsm.SetSharing{Sharing: fsm.Sharing{On: true, GraceMillis: graceMillis}})
+	c.apply(fsm.SetSharing{Sharing: fsm.Sharing{On: true, GraceMillis: grace}})
 	return c
+}
+
+func (c *sharedCluster) setGrace(millis int64) {
+	sharing := c.view().Sharing()
+	sharing.GraceMillis = millis
+	c.apply(fsm.SetSharing{Sharing: sharing})
 }
 
 func (c *sharedCluster) view() fsm.View { return c.machine.View() }
@@ -62,11 +77,12 @@ type job struct {
 	user                  string
 	cores, memoryMB, gpus int // of an executor
 	maxCores, target      int
+	taskCores             int
 	neverReclaim          bool
 }
 
 func (j job) profile(id int) fsm.Profile {
-	p := fsm.Profile{ID: id, MemoryMB: j.memoryMB}
+	p := fsm.Profile{ID: id, MemoryMB: j.memoryMB, TaskCores: j.taskCores}
 	if j.cores > 0 {
 		p.Cores = &j.cores
 	}
@@ -175,6 +191,20 @@ func (c *sharedCluster) wantCores(want ...int) {
 	}
 	if err := fsm.Check(c.view()); err != nil {
 		c.tb.Fatal(err)
+	}
+}
+
+// wantExecutors checks an application's executors, each as "worker:cores", in any order.
+func (c *sharedCluster) wantExecutors(id string, want ...string) {
+	c.tb.Helper()
+	var got []string
+	c.view().ExecutorsOfApp(id, func(e *fsm.Executor) bool {
+		got = append(got, fmt.Sprint(e.WorkerID, ":", e.BookedCores()))
+		return true
+	})
+	slices.Sort(got)
+	if !slices.Equal(got, want) {
+		c.tb.Fatalf("%s has the executors %v, want %v\n%s", id, got, want, c)
 	}
 }
 

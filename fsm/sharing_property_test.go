@@ -26,9 +26,14 @@ func TestSharingOnRandomClusters(t *testing.T) {
 	var parks, evictions, steps int
 	for seed := range clusters {
 		r := rand.New(rand.NewPCG(seed, 0))
-		c := newSharedCluster(seededTB{t, seed}, pick[int64](r, grace, grace, 0, fsm.GraceNever))
+		c := newSharedCluster(seededTB{t, seed}, pick(r, 1, 2, 2, fsm.DefaultOvercommit))
+		c.setGrace(pick[int64](r, grace, grace, 0, fsm.GraceNever))
 		c.params.SpreadOutApps = r.IntN(4) > 0
-		c.onPlan = func(v fsm.View, plan fsm.PlanResult) { checkOwnersKeepSomething(c, v, plan) }
+		c.onPlan = func(v fsm.View, plan fsm.PlanResult) {
+			checkLastExecutors(c, v, plan)
+			checkParksAreForced(c, v, plan)
+			checkPlacements(c, v, plan)
+		}
 		for range 1 + r.IntN(2) {
 			addRandomWorkers(r, c)
 		}
@@ -41,9 +46,15 @@ func TestSharingOnRandomClusters(t *testing.T) {
 				continue
 			}
 			checkNobodyStarves(c, c.settle())
+			if c.view().Totals().ExecutorsParked > 0 {
+				c.tb.Fatalf("an executor outlasts its grace period\n%s", c)
+			}
 		}
 		if err := fsm.Check(c.view()); err != nil {
 			c.tb.Fatalf("%v", err)
+		}
+		if c.parks > 0 && c.view().Sharing().GraceMillis == fsm.GraceNever {
+			c.tb.Fatalf("an executor was parked although the grace period is never")
 		}
 		parks += c.parks
 		evictions += c.evictions
@@ -79,11 +90,15 @@ func addRandomWorkers(r *rand.Rand, c *sharedCluster) {
 }
 
 func randomJob(r *rand.Rand) job {
-	return job{
+	j := job{
 		user: pick(r, "ann", "ann", "bob", "eve"), cores: pick(r, 0, 0, 0, 1, 2, 3, 4), memoryMB: pick(r, 1, 1, 2, 4) * gib,
 		gpus: pick(r, 0, 0, 0, 0, 0, 1), maxCores: pick(r, 0, 0, 0, 2, 8), target: pick(r, 0, 0, 0, 0, 1, 3),
 		neverReclaim: r.IntN(15) == 0,
 	}
+	if j.cores == 0 {
+		j.taskCores = pick(r, 1, 1, 1, 2, 4)
+	}
+	return j
 }
 
 func changeAtRandom(r *rand.Rand, c *sharedCluster) {
@@ -109,26 +124,131 @@ func changeAtRandom(r *rand.Rand, c *sharedCluster) {
 	}
 }
 
-// checkOwnersKeepSomething verifies that a plan leaves an application with a share an executor, or room for one.
-func checkOwnersKeepSomething(c *sharedCluster, v fsm.View, plan fsm.PlanResult) {
-	left := map[string]int{}
+// TestAmpleClustersTakeNothing runs no more applications than the factor allows, on workers that have the memory for
+// all of them. Each must get at once as many cores as it would get alone.
+func TestAmpleClustersTakeNothing(t *testing.T) {
+	for seed := range uint64(1000) {
+		r := rand.New(rand.NewPCG(seed, 1))
+		factor := 2 + r.IntN(3)
+		sizes := []int{pick(r, 1, 2, 4, 7), pick(r, 2, 4, 16), pick(r, 4, 6, 8)}[:1+r.IntN(3)]
+		params := fsm.PlanParams{SpreadOutApps: r.IntN(2) == 0, Policy: fsm.SelectionPolicy(r.IntN(5))}
+		newCluster := func() *sharedCluster {
+			c := newSharedCluster(seededTB{t, seed}, factor)
+			c.params = params
+			for _, cores := range sizes {
+				c.addWorkers(1, cores, factor*cores*4*gib, 0)
+			}
+			return c
+		}
+		c := newCluster()
+		var want []int
+		for range factor {
+			j := randomJob(r)
+			j.gpus = 0
+			j.neverReclaim = false
+			if j.cores == 0 {
+				j.target = 0 // with one, the size of an executor depends on which worker is next
+			}
+			alone := newCluster()
+			alone.start(j)
+			want = append(want, alone.view().Totals().CoresUsed)
+			c.start(j)
+			c.wantCores(want...)
+		}
+		c.settle()
+		c.wantReclaims(0, 0)
+	}
+}
+
+// checkLastExecutors verifies that an application loses its last executor only to a user who has none, and that no
+// user loses the last.
+func checkLastExecutors(c *sharedCluster, v fsm.View, plan fsm.PlanResult) {
+	userOf := func(id string) string {
+		a, _ := v.Application(id)
+		return a.SharingUser()
+	}
+	ofApp, ofUser, ofUserBefore := map[string]int{}, map[string]int{}, map[string]int{}
 	for a := range v.ActiveApplications {
-		left[a.ID] = a.ExecutorCount
+		ofApp[a.ID] = a.ExecutorCount
+		ofUser[a.SharingUser()] += a.ExecutorCount
+		ofUserBefore[a.SharingUser()] += a.ExecutorCount
 	}
 	for _, p := range plan.Placements {
-		left[p.AppID]++
-	}
-	for _, r := range slices.Concat(plan.Evict, plan.EvictLater) {
-		left[r.For]++
+		ofApp[p.AppID]++
+		ofUser[userOf(p.AppID)]++
 	}
 	for _, r := range plan.Park {
 		id := r.Executor.AppID
-		left[id]--
-		share := shareOf(plan, id)
-		if left[id] == 0 && share.Cores > 0 && share.Outlook == fsm.ShareHeld {
+		ofApp[id]--
+		ofUser[userOf(id)]--
+		_, forApp := v.Application(r.For)
+		toUserWithNone := forApp && ofUserBefore[userOf(r.For)] == 0
+		if ofUser[userOf(id)] == 0 || (ofApp[id] == 0 && !toUserWithNone) {
 			c.tb.Fatalf("%s loses its last executor\nplan: %+v\n%s", id, plan, c)
 		}
 	}
+}
+
+// checkParksAreForced verifies that nothing is parked for an application that fits on some worker as it is.
+func checkParksAreForced(c *sharedCluster, v fsm.View, plan fsm.PlanResult) {
+	if len(plan.Drivers)+len(plan.Placements) > 0 || v.Totals().ExecutorsParked > 0 || len(plan.Park) == 0 {
+		return // others have a claim on what is free
+	}
+	a, isApp := v.Application(plan.Park[0].For)
+	if !isApp || len(a.Profiles) > 1 {
+		return
+	}
+	need := v.Sharing().Demand(&a.Profiles[0].Profile)
+	for w := range v.Workers {
+		if w.State == fsm.WorkerAlive && !w.Draining && fitsWithout(v, a, w, need, nil) {
+			c.tb.Fatalf("an executor is parked for %s, which fits on %s\nplan: %+v\n%s", a.ID, w.ID, plan, c)
+		}
+	}
+}
+
+// checkPlacements verifies that each executor holds whole tasks, and that no application books a core twice.
+func checkPlacements(c *sharedCluster, v fsm.View, plan fsm.PlanResult) {
+	planned := map[[2]string]int{}
+	for _, p := range plan.Placements {
+		a, _ := v.Application(p.AppID)
+		ps, _ := a.Profile(p.ProfileID)
+		if ps.Profile.Cores == nil && p.Cores%ps.Profile.TaskCores != 0 {
+			c.tb.Fatalf("%+v does not hold whole tasks\n%s", p, c)
+		}
+		w, _ := v.Worker(p.WorkerID)
+		planned[[2]string{a.ID, w.ID}] += p.Cores
+		if planned[[2]string{a.ID, w.ID}] > coresOpenTo(v, a, w, nil) {
+			c.tb.Fatalf("%+v books cores that it holds, or that another keeps to itself\n%s", p, c)
+		}
+	}
+}
+
+// coresOpenTo returns the cores of a worker that neither the application nor one that has opted out holds, if the
+// executors in taken are gone.
+func coresOpenTo(v fsm.View, a *fsm.Application, w *fsm.Worker, taken []*fsm.Executor) int {
+	cores := w.Cores
+	v.ExecutorsOfWorker(w.ID, func(e *fsm.Executor) bool {
+		if owner, _ := v.Application(e.AppID); (owner == a || owner.NeverReclaim) && !slices.Contains(taken, e) {
+			cores -= e.BookedCores()
+		}
+		return true
+	})
+	return cores
+}
+
+// fitsWithout reports whether an executor of the application would fit on a worker if those in taken were gone.
+func fitsWithout(v fsm.View, a *fsm.Application, w *fsm.Worker, need fsm.Demand, taken []*fsm.Executor) bool {
+	shared := coresOpenTo(v, nil, w, nil)
+	cores := w.CoresFree() + (v.Sharing().Overcommit-1)*shared
+	memoryMB := w.MemoryFreeMB()
+	gpus := w.FreeAddresses("gpu")
+	for _, e := range taken {
+		cores += e.Cores
+		memoryMB += e.MemoryMB
+		gpus += len(e.Resources)
+	}
+	cores = min(cores, coresOpenTo(v, a, w, taken))
+	return need.Short(cores, memoryMB, func(string) int { return gpus }) == fsm.Enough
 }
 
 // checkNobodyStarves verifies that an application with a share has an executor, unless no reclaim could make room.
@@ -140,7 +260,7 @@ func checkNobodyStarves(c *sharedCluster, plan fsm.PlanResult) {
 			continue
 		}
 		for w := range v.Workers {
-			if w.State == fsm.WorkerAlive && !w.Draining && couldMakeRoom(v, w, a.Profiles[0].Profile.Demand()) {
+			if w.State == fsm.WorkerAlive && !w.Draining && couldMakeRoom(v, a, w) {
 				c.tb.Fatalf("%s has no executor, but could have one on %s\n%s", a.ID, w.ID, c)
 			}
 		}
@@ -148,42 +268,34 @@ func checkNobodyStarves(c *sharedCluster, plan fsm.PlanResult) {
 }
 
 // couldMakeRoom tries every set of the worker's executors. Each of their owners must keep an executor of the profile.
-func couldMakeRoom(v fsm.View, w *fsm.Worker, need fsm.Demand) bool {
-	mayEvict := v.Sharing().GraceMillis != fsm.GraceNever
+func couldMakeRoom(v fsm.View, a *fsm.Application, w *fsm.Worker) bool {
 	var executors []*fsm.Executor
 	v.ExecutorsOfWorker(w.ID, func(e *fsm.Executor) bool {
-		if a, _ := v.Application(e.AppID); !a.NeverReclaim {
+		if owner, _ := v.Application(e.AppID); !owner.NeverReclaim && v.Sharing().GraceMillis != fsm.GraceNever {
 			executors = append(executors, e)
 		}
 		return true
 	})
-	type owner struct {
+	type tenant struct {
 		app     string
 		profile int
 	}
-	for set := range 1 << len(executors) {
-		cores := w.CoresFree()
-		memoryMB := w.MemoryFreeMB()
-		gpus := w.FreeAddresses("gpu")
-		taken := map[owner]int{}
+	need := v.Sharing().Demand(&a.Profiles[0].Profile)
+	for set := range 1 << min(len(executors), 12) {
+		var taken []*fsm.Executor
+		lost := map[tenant]int{}
 		allowed := true
 		for i, e := range executors {
 			if set&(1<<i) == 0 {
 				continue
 			}
-			cores += e.BookedCores()
-			if mayEvict {
-				memoryMB += e.MemoryMB
-				gpus += len(e.Resources)
-			}
-			if e.InService() {
-				a, _ := v.Application(e.AppID)
-				ps, _ := a.Profile(e.ProfileID)
-				taken[owner{e.AppID, e.ProfileID}]++
-				allowed = allowed && taken[owner{e.AppID, e.ProfileID}] < ps.Executors
-			}
+			taken = append(taken, e)
+			owner, _ := v.Application(e.AppID)
+			ps, _ := owner.Profile(e.ProfileID)
+			lost[tenant{e.AppID, e.ProfileID}]++
+			allowed = allowed && lost[tenant{e.AppID, e.ProfileID}] < ps.Executors
 		}
-		if allowed && need.Short(cores, memoryMB, func(string) int { return gpus }) == fsm.Enough {
+		if allowed && fitsWithout(v, a, w, need, taken) {
 			return true
 		}
 	}

@@ -5,47 +5,77 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"raftmaster/fsm"
 )
 
 const grace = fsm.DefaultGraceMillis
 
-func TestSharesAtOnce(t *testing.T) {
-	type fleet struct{ workers, cores, memoryMB, gpus int }
+type fleet struct{ workers, cores, memoryMB, gpus int }
+
+func TestNothingIsTakenWhileThereIsRoom(t *testing.T) {
 	for name, tc := range map[string]struct {
 		fleet fleet
 		jobs  []job
 		want  []int
 	}{
-		"default settings on one worker":  {fleet{1, 8, 16 * gib, 0}, []job{{}, {}}, []int{4, 4}},
-		"default settings on two workers": {fleet{2, 8, 16 * gib, 0}, []job{{}, {}}, []int{8, 8}},
-		"fixed sizes":                     {fleet{4, 8, 64 * gib, 0}, []job{{cores: 4}, {cores: 2}}, []int{16, 16}},
-		"a small demand is met in full":   {fleet{2, 8, 64 * gib, 0}, []job{{cores: 1}, {maxCores: 2}}, []int{14, 2}},
-		"a target limits the demand": {
-			fleet{2, 8, 64 * gib, 0}, []job{{cores: 2}, {cores: 2, target: 1}}, []int{14, 2}},
+		"a notebook and a visitor":       {fleet{1, 2, 2 * gib, 0}, []job{{}, {}}, []int{2, 2}},
+		"as many as the factor":          {fleet{2, 8, 4 * gib, 0}, []job{{}, {}, {}, {}}, []int{16, 16, 16, 16}},
+		"fixed sizes":                    {fleet{4, 8, 64 * gib, 0}, []job{{cores: 4}, {cores: 2}}, []int{32, 32}},
+		"tasks that need a whole worker": {fleet{1, 4, 8 * gib, 0}, []job{{taskCores: 4}, {}}, []int{4, 4}},
+		"limits of the applications": {
+			fleet{2, 8, 64 * gib, 0}, []job{{}, {maxCores: 2}, {cores: 2, target: 1}}, []int{16, 2, 2}},
+		"executors that leave remainders": {fleet{10, 7, 64 * gib, 0}, []job{{cores: 4}, {cores: 4}}, []int{40, 40}},
+		"an application that fits nowhere": {
+			fleet{2, 8, 16 * gib, 0}, []job{{}, {memoryMB: 17 * gib}, {cores: 9}, {taskCores: 9}}, []int{16, 0, 0, 0}},
+		"room for only one executor": {fleet{1, 1, gib, 0}, []job{{user: "ann"}, {user: "bob"}}, []int{1, 0}},
+		"an application opts out":    {fleet{2, 8, 16 * gib, 0}, []job{{neverReclaim: true}, {}}, []int{16, 0}},
+		"the others share the cores that it has left": {
+			fleet{2, 8, 16 * gib, 0}, []job{{neverReclaim: true, cores: 4, maxCores: 12}, {}, {}}, []int{12, 4, 4}},
+		"a newcomer opts out": {
+			fleet{2, 8, 16 * gib, 0}, []job{{}, {neverReclaim: true}, {}}, []int{16, 16, 0}},
+	} {
+		t.Run(name, func(t *testing.T) {
+			c := newSharedCluster(t, fsm.DefaultOvercommit)
+			c.addWorkers(tc.fleet.workers, tc.fleet.cores, tc.fleet.memoryMB, tc.fleet.gpus)
+			for _, j := range tc.jobs {
+				c.start(j)
+			}
+			c.wantCores(tc.want...)
+			c.settle()
+			c.wantReclaims(0, 0)
+		})
+	}
+}
+
+// Memory is ample, so only the factor of 2 limits the applications. The newcomer need not wait for an eviction.
+func TestSharesAtTheLimit(t *testing.T) {
+	for name, tc := range map[string]struct {
+		fleet fleet
+		jobs  []job
+		want  []int
+	}{
+		"default settings": {fleet{3, 8, 64 * gib, 0}, []job{{}, {}, {}}, []int{16, 16, 16}},
+		"whole executors":  {fleet{2, 8, 64 * gib, 0}, []job{{}, {}, {}}, []int{16, 8, 8}},
+		"a small demand is met in full": {
+			fleet{2, 8, 64 * gib, 0}, []job{{cores: 1}, {cores: 1}, {maxCores: 2}}, []int{15, 15, 2}},
 		"users come before applications": {
 			fleet{3, 8, 64 * gib, 0},
 			[]job{{user: "ann", cores: 1}, {user: "ann", cores: 1}, {user: "ann", cores: 1}, {user: "bob", cores: 1}},
-			[]int{4, 4, 4, 12}},
-		"what one application does not want stays with its user": {
-			fleet{3, 8, 64 * gib, 0},
-			[]job{{user: "ann", cores: 1}, {user: "ann", cores: 1, maxCores: 2}, {user: "bob", cores: 1}},
-			[]int{10, 2, 12}},
-		"an executor larger than half of the cluster": {
-			fleet{1, 8, 16 * gib, 0}, []job{{}, {cores: 6}}, []int{2, 6}},
-		"an application that fits nowhere has no share": {
-			fleet{2, 8, 16 * gib, 0}, []job{{}, {memoryMB: 17 * gib}}, []int{16, 0}},
+			[]int{8, 8, 8, 24}},
 		"more applications than executors wait in turn": {
-			fleet{2, 4, 16 * gib, 0}, []job{{cores: 4}, {cores: 4}, {cores: 4}}, []int{4, 4, 0}},
-		"executors that leave remainders on their workers": {
-			fleet{10, 7, 64 * gib, 0}, []job{{cores: 4}, {cores: 4}}, []int{20, 20}},
-		"an application opts out": {
-			fleet{2, 8, 16 * gib, 0}, []job{{neverReclaim: true}, {}}, []int{16, 0}},
-		"the others share what an application that opts out has left": {
-			fleet{2, 8, 16 * gib, 0}, []job{{neverReclaim: true, cores: 4, maxCores: 12}, {}, {}}, []int{12, 2, 2}},
+			fleet{1, 4, 64 * gib, 0}, []job{{}, {}, {}}, []int{4, 4, 0}},
+		"a user who has none gets the last executor of an application": {
+			fleet{1, 4, 64 * gib, 0}, []job{{user: "ann"}, {user: "ann"}, {user: "bob"}}, []int{4, 0, 4}},
+		"no user loses the last executor": {
+			fleet{1, 4, 64 * gib, 0}, []job{{user: "ann"}, {user: "bob"}, {user: "eve"}}, []int{4, 4, 0}},
+		"a user who has one gets no application's last": {
+			fleet{2, 4, 64 * gib, 0},
+			[]job{{user: "ann"}, {user: "ann"}, {user: "ann"}, {user: "ann"}, {user: "bob"}}, []int{4, 4, 4, 0, 4}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newSharedCluster(t, grace)
+			c := newSharedCluster(t, 2)
 			c.addWorkers(tc.fleet.workers, tc.fleet.cores, tc.fleet.memoryMB, tc.fleet.gpus)
 			for _, j := range tc.jobs {
 				c.start(j)
@@ -53,14 +83,96 @@ func TestSharesAtOnce(t *testing.T) {
 			c.wantCores(tc.want...)
 			c.settle()
 			c.wantCores(tc.want...)
-			c.wantReclaims(c.parks, 0)
+			c.wantReclaims(c.parks, c.parks)
 		})
 	}
 }
 
+// The shares add up to more executors than fit.
+func TestRemaindersOfMemoryAreSharedEvenly(t *testing.T) {
+	c := newSharedCluster(t, fsm.DefaultOvercommit)
+	c.addWorkers(10, 4, 15*gib, 0)
+	c.start(job{memoryMB: 8 * gib})
+	c.start(job{memoryMB: 8 * gib})
+	c.settle()
+	c.wantCores(20, 20)
+}
+
+func TestUnbookedCoresAreUsedFirst(t *testing.T) {
+	for policy := range fsm.WorkerID + 1 {
+		for _, spreadOut := range []bool{true, false} {
+			c := newSharedCluster(t, fsm.DefaultOvercommit)
+			c.params = fsm.PlanParams{Policy: policy, SpreadOutApps: spreadOut, SpreadOutDrivers: spreadOut}
+			c.addWorkers(1, 4, 16*gib, 0)
+			c.start(job{maxCores: 4})
+			c.addWorkers(1, 8, 16*gib, 0)
+			c.submitDriver(1, gib)
+			c.wantExecutors(c.start(job{cores: 2, target: 1}), "w1:2")
+			c.wantExecutors(c.start(job{maxCores: 4}), "w1:4")
+			if got := c.view().Totals().CoresOvercommitted; got != 0 {
+				t.Errorf("%s: %d cores are overcommitted\n%s", policy, got, c)
+			}
+			c.wantExecutors(c.start(job{}), "w0:4", "w1:8") // the one free core makes no executor of its own
+		}
+	}
+}
+
+func TestExecutorsHoldWholeTasks(t *testing.T) {
+	c := newSharedCluster(t, 1)
+	c.addWorkers(2, 4, 16*gib, 0)
+	spread := job{taskCores: 4, maxCores: 4}
+	c.params.Sharing = &fsm.Sharing{}
+	underSpark := c.start(spread)
+	c.wantExecutors(underSpark, "w0:2", "w1:2")
+	c.params.Sharing = nil
+	second := c.start(job{taskCores: 2})
+	c.wantExecutors(second, "w0:2", "w1:2")
+	c.finish(second)
+	c.finish(underSpark)
+	c.wantExecutors(c.start(spread), "w1:4")
+	c.submitDriver(1, gib)
+	c.wantExecutors(c.start(job{taskCores: 2}), "w0:2")
+}
+
+func TestApplyEnforcesTheFactor(t *testing.T) {
+	c := newFirstVersionCluster(t)
+	c.addWorkers(1, 4, 16*gib, 0)
+	place := func() int {
+		p := fsm.Placement{AppID: c.register(job{}), WorkerID: "w0", Cores: 4, MemoryMB: gib}
+		return len(c.apply(fsm.PlaceExecutors{Placements: []fsm.Placement{p}}).Value.(fsm.PlaceResult).Placed)
+	}
+	got := []int{place(), place()}
+	c.apply(fsm.RaiseProtocolVersion{Version: fsm.OvercommitVersion})
+	got = append(got, place())
+	c.apply(fsm.SetSharing{})
+	got = append(got, place())
+	c.apply(fsm.SetSharing{Sharing: fsm.Sharing{On: true, Overcommit: 3}})
+	got = append(got, place(), place())
+	if diff := cmp.Diff([]int{1, 0, 1, 0, 1, 0}, got); diff != "" {
+		t.Errorf("placed executors (-want +got):\n%s", diff)
+	}
+	totals := c.view().Totals()
+	if diff := cmp.Diff([]int{4, 8}, []int{totals.CoresUsed, totals.CoresOvercommitted}); diff != "" {
+		t.Errorf("used and overcommitted cores (-want +got):\n%s", diff)
+	}
+}
+
+func TestFinalizingAnUpgradeStartsOvercommitment(t *testing.T) {
+	c := newFirstVersionCluster(t)
+	c.addWorkers(2, 4, 16*gib, 0)
+	c.start(job{})
+	c.start(job{})
+	c.settle()
+	c.wantCores(4, 4)
+	c.wantReclaims(1, 1)
+	c.apply(fsm.RaiseProtocolVersion{Version: fsm.OvercommitVersion})
+	c.planNow()
+	c.wantCores(8, 8)
+}
+
 // The example of the paper on dominant resource fairness.
 func TestSharesFollowTheDominantResource(t *testing.T) {
-	c := newSharedCluster(t, grace)
+	c := newSharedCluster(t, 1)
 	c.addWorkers(1, 9, 18*gib, 0)
 	c.register(job{user: "ann", cores: 1, memoryMB: 4 * gib})
 	c.register(job{user: "bob", cores: 3, memoryMB: 1 * gib})
@@ -69,29 +181,41 @@ func TestSharesFollowTheDominantResource(t *testing.T) {
 	c.wantReclaims(0, 0)
 }
 
-func TestCoresReturnWhenTheNewcomerEnds(t *testing.T) {
-	c := newSharedCluster(t, grace)
-	c.addWorkers(2, 8, 16*gib, 0)
-	c.start(job{})
-	c.finish(c.start(job{}))
-	c.wantCores(16)
-	c.settle()
-	c.wantReclaims(1, 0)
+// The most common workers hold one default executor each.
+func TestVisitorOnTheSmallestWorkers(t *testing.T) {
+	for name, stays := range map[string]bool{"it runs": true, "it ends within the grace period": false} {
+		t.Run(name, func(t *testing.T) {
+			c := newSharedCluster(t, fsm.DefaultOvercommit)
+			c.addWorkers(2, 1, gib, 0)
+			first := c.start(job{})
+			visitor := c.start(job{})
+			c.wantCores(1, 0)
+			if stays {
+				c.settle()
+				c.wantCores(1, 1)
+			}
+			c.finish(visitor)
+			c.settle()
+			c.wantExecutors(first, "w0:1", "w1:1")
+			c.wantReclaims(1, 1)
+		})
+	}
 }
 
 func TestEvictionWaitsForTheGracePeriod(t *testing.T) {
 	for name, j := range map[string]job{"memory": {cores: 2, memoryMB: 6 * gib}, "GPU": {cores: 2, gpus: 1}} {
 		t.Run(name, func(t *testing.T) {
-			c := newSharedCluster(t, grace)
+			c := newSharedCluster(t, fsm.DefaultOvercommit)
 			c.addWorkers(2, 4, 12*gib, 2)
 			c.start(j)
 			parkedAt := c.now
 			second := c.start(j)
 			c.wantCores(4, 0)
-			plan := c.plan()
-			share := shareOf(plan, second)
-			if share.Outlook != fsm.ShareAwaitsGrace || share.UntilMillis != parkedAt+grace || len(plan.EvictLater) != 2 {
-				t.Errorf("the plan is %+v", plan)
+			share := shareOf(c.plan(), second)
+			want := fsm.Share{ID: second, Cores: 4, MemoryMB: share.MemoryMB, Outlook: fsm.ShareAwaitsGrace,
+				UntilMillis: parkedAt + grace}
+			if diff := cmp.Diff(want, share); diff != "" {
+				t.Errorf("share (-want +got):\n%s", diff)
 			}
 			c.now = parkedAt + grace - 1
 			c.planNow()
@@ -104,17 +228,20 @@ func TestEvictionWaitsForTheGracePeriod(t *testing.T) {
 }
 
 func TestGraceNever(t *testing.T) {
-	c := newSharedCluster(t, fsm.GraceNever)
+	c := newSharedCluster(t, 2)
+	c.setGrace(fsm.GraceNever)
 	c.addWorkers(2, 4, 4*gib, 0)
 	c.start(job{memoryMB: 3 * gib})
 	needsMemory := c.start(job{memoryMB: 3 * gib})
 	if share := shareOf(c.settle(), needsMemory); share.Outlook != fsm.ShareBlocked {
 		t.Errorf("the share is %+v", share)
 	}
-	c.wantReclaims(0, 0)
 	c.finish(needsMemory)
-	c.start(job{memoryMB: 1 * gib})
-	c.wantCores(4, 4)
+	c.start(job{memoryMB: gib / 2})
+	c.start(job{memoryMB: gib / 2}) // needs only cores
+	c.settle()
+	c.wantCores(8, 8, 0)
+	c.wantReclaims(0, 0)
 }
 
 func TestLongApplicationAndThirtyShortOnes(t *testing.T) {
@@ -129,7 +256,7 @@ func TestLongApplicationAndThirtyShortOnes(t *testing.T) {
 		"fixed sizes with one to spare":    {2, 3 * gib, job{cores: 2}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := newSharedCluster(t, grace)
+			c := newSharedCluster(t, fsm.DefaultOvercommit)
 			c.addWorkers(tc.workers, 4, tc.memoryMB, 0)
 			c.start(tc.job)
 			for range 30 {
@@ -152,30 +279,41 @@ func TestLongApplicationAndThirtyShortOnes(t *testing.T) {
 }
 
 func TestWaitingDriversGetRoom(t *testing.T) {
-	c := newSharedCluster(t, grace)
-	c.addWorkers(2, 4, 32*gib, 0)
-	c.start(job{})
-	c.submitDriver(1, gib)
+	c := newSharedCluster(t, fsm.DefaultOvercommit)
+	c.addWorkers(2, 4, 4*gib, 0)
+	c.start(job{cores: 1, maxCores: 6})
+	c.submitDriver(2, gib)
+	c.submitDriver(2, gib)
 	c.planNow()
-	c.wantCores(7)
-	c.start(job{})
-	c.wantCores(4, 3)
+	c.wantReclaims(0, 0)
 
 	for range 10 {
 		c.submitDriver(1, gib)
 	}
 	plan := c.settle()
+	c.wantCores(4)
 	if got := c.view().Totals().DriversRunning; got != 4 {
-		t.Errorf("%d drivers run, want them to hold half of the 8 cores\n%s", got, c)
+		t.Errorf("%d drivers run, want them to hold half of the memory\n%s", got, c)
 	}
 	if last := plan.Shares[len(plan.Shares)-1]; last.Outlook != fsm.ShareDriverLimit {
 		t.Errorf("the last driver has %+v", last)
 	}
 }
 
+// Their applications register only once they run, and would find no memory.
+func TestBurstOfDriversLeavesRoomForExecutors(t *testing.T) {
+	c := newSharedCluster(t, fsm.DefaultOvercommit)
+	c.addWorkers(2, 4, 16*gib, 0)
+	for range 100 {
+		c.submitDriver(1, gib)
+	}
+	c.settle()
+	c.wantExecutors(c.start(job{}), "w0:4", "w1:4")
+}
+
 // The driver's application would need the whole worker too, so neither could ever finish.
 func TestDriverDoesNotTakeTheLastExecutor(t *testing.T) {
-	c := newSharedCluster(t, grace)
+	c := newSharedCluster(t, 1)
 	c.addWorkers(1, 4, 32*gib, 0)
 	c.start(job{cores: 4})
 	c.submitDriver(1, gib)
@@ -184,7 +322,7 @@ func TestDriverDoesNotTakeTheLastExecutor(t *testing.T) {
 }
 
 func TestSharingBetweenProfiles(t *testing.T) {
-	c := newSharedCluster(t, grace)
+	c := newSharedCluster(t, 1)
 	c.addWorkers(2, 8, 64*gib, 1)
 	first := c.start(job{cores: 2})
 	c.start(job{cores: 2})
@@ -206,7 +344,7 @@ func TestSharingBetweenProfiles(t *testing.T) {
 }
 
 func TestNothingIsReclaimedOnADrainedHost(t *testing.T) {
-	c := newSharedCluster(t, grace)
+	c := newSharedCluster(t, 1)
 	c.addWorkers(2, 8, 16*gib, 0)
 	first := c.start(job{})
 	c.apply(fsm.DrainHost{Meta: c.meta(), Host: "w0", On: true})
@@ -218,7 +356,7 @@ func TestNothingIsReclaimedOnADrainedHost(t *testing.T) {
 }
 
 func TestSilentDriversNeitherGiveNorLoseTheirRoom(t *testing.T) {
-	c := newSharedCluster(t, grace)
+	c := newSharedCluster(t, fsm.DefaultOvercommit)
 	c.addWorkers(2, 4, 4*gib, 0)
 	large := job{memoryMB: 3 * gib}
 	silent := c.start(large)
@@ -234,34 +372,33 @@ func TestSilentDriversNeitherGiveNorLoseTheirRoom(t *testing.T) {
 	c.now += grace
 	c.planNow()
 	c.wantCores(4, 0)
-	c.wantReclaims(1, 0)
+	c.wantReclaims(1, 1)
 	silent = ""
 	c.planNow()
 	c.wantCores(4, 4)
 }
 
-func TestParkedMemoryReturnsAfterSharingIsTurnedOff(t *testing.T) {
-	c := newSharedCluster(t, grace)
-	c.addWorkers(2, 4, 4*gib, 0)
-	c.start(job{memoryMB: 3 * gib})
-	second := c.start(job{})
+func TestTurningSharingOffKeepsRunningExecutorsAndEndsParkedOnes(t *testing.T) {
+	c := newSharedCluster(t, 2)
+	c.addWorkers(2, 4, 16*gib, 0)
+	for range 3 {
+		c.start(job{})
+	}
 	c.apply(fsm.SetSharing{Sharing: fsm.Sharing{GraceMillis: grace}})
-	c.start(job{cores: 4, memoryMB: 4 * gib})
-	c.finish(second)
-	c.wantCores(4, 0)
+	c.start(job{})
 	c.settle()
-	c.wantCores(8, 0)
+	c.wantCores(8, 4, 4, 0)
 	c.wantReclaims(1, 1)
 }
 
 func TestDryRunChangesNothing(t *testing.T) {
-	c := newSharedCluster(t, grace)
+	c := newSharedCluster(t, 1)
 	c.apply(fsm.SetSharing{})
 	c.addWorkers(2, 4, 4*gib, 0)
 	c.start(job{})
 	second := c.start(job{})
 	c.wantCores(8, 0)
-	c.params.Sharing = &fsm.Sharing{On: true}
+	c.params.Sharing = &fsm.Sharing{On: true, Overcommit: 1}
 	plan := c.plan()
 	if len(plan.Park) != 1 || plan.Park[0].For != second {
 		t.Fatalf("the plan is %+v", plan)
@@ -272,7 +409,7 @@ func TestDryRunChangesNothing(t *testing.T) {
 }
 
 func TestReclaimMessagesAndEvents(t *testing.T) {
-	c := newSharedCluster(t, grace)
+	c := newSharedCluster(t, fsm.DefaultOvercommit)
 	c.addWorkers(1, 4, 4*gib, 0)
 	first := c.start(job{})
 	second := c.register(job{user: "bob"})
@@ -314,18 +451,19 @@ func TestReclaimMessagesAndEvents(t *testing.T) {
 
 // An application with spark.decommission.enabled ends a parked executor itself.
 func TestExitOfAParkedExecutorIsNoFailure(t *testing.T) {
-	c := newSharedCluster(t, grace)
-	c.addWorkers(1, 4, 4*gib, 0)
+	c := newSharedCluster(t, 1)
+	c.addWorkers(2, 4, 4*gib, 0)
 	first := c.start(job{})
 	c.start(job{})
-	r := c.apply(fsm.ExecutorChanged{Meta: c.meta(), AppID: first, WorkerID: "w0", State: fsm.ExecutorExited,
+	c.wantExecutors(first, "w0:0", "w1:4")
+	r := c.apply(fsm.ExecutorChanged{Meta: c.meta(), AppID: first, ExecID: 1, WorkerID: "w0", State: fsm.ExecutorExited,
 		ExitStatus: new(1)})
 	a, _ := c.view().Application(first)
 	failure := slices.ContainsFunc(r.Events, func(e fsm.Event) bool { return e.Failure })
 	if a.RetryCount != 0 || a.ParkedCount != 0 || failure {
 		t.Errorf("the application is %+v, with events %+v", a, r.Events)
 	}
-	c.wantCores(2, 2)
+	c.wantCores(4, 4)
 }
 
 func TestOnlyTheFirstElectionSetsSharing(t *testing.T) {
@@ -340,7 +478,7 @@ func TestOnlyTheFirstElectionSetsSharing(t *testing.T) {
 
 // A cluster that awaits a restore records its first election after it.
 func TestRestoredSharingSurvivesTheFirstElection(t *testing.T) {
-	for _, saved := range []fsm.Sharing{{On: true, GraceMillis: fsm.GraceNever}, {On: true}, {GraceMillis: grace}} {
+	for _, saved := range []fsm.Sharing{{On: true, GraceMillis: fsm.GraceNever}, {On: true}, {GraceMillis: grace}, {}} {
 		lost := machineOf(t, []fsm.Command{fsm.SetSharing{Sharing: saved}})
 		m := restoredCluster(t, snapshotOf(t, lost))
 		configured := fsm.Sharing{On: !saved.On, GraceMillis: grace}
@@ -348,6 +486,7 @@ func TestRestoredSharingSurvivesTheFirstElection(t *testing.T) {
 		if r := m.Apply(m.View().Index()+1, 1, elected); r.Err != nil {
 			t.Fatal(r.Err)
 		}
+		saved.Overcommit = fsm.DefaultOvercommit
 		if got := m.View().Sharing(); got != saved {
 			t.Errorf("the setting is %+v, want %+v", got, saved)
 		}
@@ -355,7 +494,7 @@ func TestRestoredSharingSurvivesTheFirstElection(t *testing.T) {
 }
 
 func TestHugeWorkersAreDividedQuickly(t *testing.T) {
-	c := newSharedCluster(t, grace)
+	c := newSharedCluster(t, fsm.DefaultOvercommit)
 	c.addWorkers(4, fsm.UnlimitedCores, 4*gib, 0)
 	for range 3 {
 		c.start(job{})
@@ -368,9 +507,9 @@ func TestHugeWorkersAreDividedQuickly(t *testing.T) {
 
 // Each back-off would otherwise cost the first application another executor.
 func TestCrashLoopOfTheNewcomerParksOnlyOnce(t *testing.T) {
-	c := newSharedCluster(t, grace)
+	c := newSharedCluster(t, 1)
 	c.addWorkers(1, 4, 16*gib, 0)
-	c.start(job{})
+	c.start(job{cores: 2})
 	crashing := c.start(job{})
 	for id := range 8 {
 		report := fsm.ExecutorChanged{Meta: c.meta(), AppID: crashing, ExecID: id, WorkerID: "w0"}
@@ -382,12 +521,12 @@ func TestCrashLoopOfTheNewcomerParksOnlyOnce(t *testing.T) {
 		c.settle()
 	}
 	c.wantCores(2, 2)
-	c.wantReclaims(1, 0)
+	c.wantReclaims(1, 1)
 }
 
 // Dynamic allocation lowers the target at the end of every stage, and releases executors only when they stay idle.
 func TestFallingTargetParksNothingWithinTheShare(t *testing.T) {
-	c := newSharedCluster(t, grace)
+	c := newSharedCluster(t, 1)
 	c.addWorkers(2, 4, 16*gib, 0)
 	dynamic := job{cores: 2, target: 2}
 	notebook := c.start(dynamic)
@@ -399,7 +538,7 @@ func TestFallingTargetParksNothingWithinTheShare(t *testing.T) {
 }
 
 func TestQueuedDriversDoNotTakeTheRoomOfAnEviction(t *testing.T) {
-	c := newSharedCluster(t, grace)
+	c := newSharedCluster(t, 1)
 	c.addWorkers(4, 8, 16*gib, 0)
 	large := job{cores: 4, memoryMB: 6 * gib}
 	c.start(large)
@@ -418,7 +557,7 @@ func TestQueuedDriversDoNotTakeTheRoomOfAnEviction(t *testing.T) {
 }
 
 func TestLargeDriverDoesNotHoldUpOthers(t *testing.T) {
-	c := newSharedCluster(t, grace)
+	c := newSharedCluster(t, 1)
 	c.addWorkers(1, 8, 32*gib, 0)
 	c.start(job{cores: 1})
 	for _, cores := range []int{1, 6, 1} {
@@ -428,13 +567,14 @@ func TestLargeDriverDoesNotHoldUpOthers(t *testing.T) {
 	c.wantCores(6)
 }
 
-func TestEvictionSparesTheExecutorWithTheMostData(t *testing.T) {
-	c := newSharedCluster(t, grace)
-	c.addWorkers(1, 4, 4*gib, 0)
-	long := c.start(job{})
+func TestOldestExecutorIsTakenLast(t *testing.T) {
+	c := newSharedCluster(t, fsm.DefaultOvercommit)
+	c.addWorkers(2, 4, 2*gib, 0)
+	long := c.start(job{cores: 1})
 	for range 5 {
-		c.now += 2 * grace
-		c.finish(c.start(job{}))
+		visitor := c.start(job{})
+		c.settle()
+		c.finish(visitor)
 	}
 	if _, kept := c.view().Executor(fsm.ExecutorKey{AppID: long}); !kept || c.evictions == 0 {
 		t.Errorf("the first executor is not kept through %d evictions\n%s", c.evictions, c)
@@ -442,10 +582,11 @@ func TestEvictionSparesTheExecutorWithTheMostData(t *testing.T) {
 }
 
 func TestIdleProfilesAreDroppedBesideParkedExecutors(t *testing.T) {
-	c := newSharedCluster(t, grace)
+	c := newSharedCluster(t, 1)
 	c.addWorkers(1, 4, 16*gib, 0)
-	first := c.start(job{})
+	first := c.start(job{cores: 2})
 	c.start(job{})
+	c.wantReclaims(1, 0)
 	for id := 1; id <= 2*fsm.MaxProfiles; id++ {
 		c.apply(fsm.SetTargets{AppID: first, DropIdleProfiles: true, Targets: []fsm.ProfileTarget{
 			{Profile: job{}.profile(id + 1), Total: 1}, {Profile: job{}.profile(id)},
@@ -453,31 +594,8 @@ func TestIdleProfilesAreDroppedBesideParkedExecutors(t *testing.T) {
 	}
 }
 
-func TestIdlePassesIgnoreParkedExecutorsWhileSharingIsOff(t *testing.T) {
-	c := newSharedCluster(t, grace)
-	c.addWorkers(1, 4, 16*gib, 0)
-	first := c.start(job{cores: 2})
-	served := c.start(job{cores: 2, maxCores: 2})
-	c.apply(fsm.SetSharing{})
-	c.wantReclaims(1, 0)
-	wantUnread := func(id, when string) {
-		c.params.Ready = func(a *fsm.Application) bool {
-			if a.ID == id {
-				t.Errorf("%s, the pass reads an application that wants nothing", when)
-			}
-			return true
-		}
-		c.plan()
-	}
-	wantUnread(served, "with no free core")
-
-	c.apply(fsm.SetTargets{AppID: first, Targets: []fsm.ProfileTarget{{Profile: job{cores: 2}.profile(0)}}})
-	c.finish(served)
-	wantUnread(first, "with nobody waiting")
-}
-
 func TestDriversBeyondTheHalfFollowTheOrderOfDrivers(t *testing.T) {
-	c := newSharedCluster(t, grace)
+	c := newSharedCluster(t, 1)
 	c.params.SpreadOutDrivers = false
 	c.addWorkers(3, 4, 16*gib, 0)
 	c.register(job{cores: 1, maxCores: 3})
@@ -495,7 +613,7 @@ func TestDriversBeyondTheHalfFollowTheOrderOfDrivers(t *testing.T) {
 }
 
 func TestDriverBeyondTheHalfTriesAFaultyWorker(t *testing.T) {
-	c := newSharedCluster(t, grace)
+	c := newSharedCluster(t, 1)
 	c.addWorkers(1, 4, 16*gib, 0)
 	c.submitDriver(1, gib)
 	plan := c.plan()

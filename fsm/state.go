@@ -42,7 +42,7 @@ type tables struct {
 	workerByAddress table[string]      // live workers, by RPC address
 	workerByHost    table[string]      // all workers, by lower-case host and id
 	deadByHostPort  table[string]      // DEAD workers, by advertised host:port and id (B-014)
-	free            table[*Worker]     // workers that can take work, in CoresFreeDesc order
+	free            table[*Worker]     // workers that take work, even full ones, in CoresFreeDesc order
 	appByDriver     table[string]      // unfinished applications
 	queue           table[string]      // unfinished applications by number
 	pending         table[string]      // unfinished applications that want executors, by number

@@ -124,7 +124,8 @@ func removedKey(appID string, seq uint64) tableKey { return pairKey(appID, strin
 // freeKey sorts like the default selection policy: most free cores first, ties by descending id (B-177). All bytes are
 // inverted, and 0xff, the inverse of NUL, terminates the id.
 func freeKey(w *Worker) tableKey {
-	k := binary.BigEndian.AppendUint32(make([]byte, 0, 5+MaxIDBytes), ^uint32(w.CoresFree()))
+	const sign = 1 << 63 // flipping it sorts negative numbers before the others
+	k := binary.BigEndian.AppendUint64(make([]byte, 0, 9+MaxIDBytes), ^(uint64(w.CoresFree()) ^ sign))
 	for i := range len(w.ID) {
 		k = append(k, ^w.ID[i])
 	}

@@ -2,6 +2,7 @@ package fsm
 
 import (
 	"fmt"
+	"slices"
 
 	"github.com/hashicorp/go-msgpack/v2/codec"
 )
@@ -16,18 +17,37 @@ type ProtocolVersion uint8
 const (
 	// FirstProtocolVersion is the version of the empty state.
 	FirstProtocolVersion ProtocolVersion = 1
+	// OvercommitVersion lets fair sharing book a worker's cores several times. It adds Sharing.Overcommit,
+	// Profile.TaskCores, and evictions for which nobody waits.
+	OvercommitVersion ProtocolVersion = 2
 	// CurrentProtocolVersion is the highest version that this release supports.
-	CurrentProtocolVersion = FirstProtocolVersion
+	CurrentProtocolVersion = OvercommitVersion
 )
 
 // RequiredVersion returns the lowest protocol version that can express cmd. It depends on the value, not only on the
 // type: a command requires the version of a later field only if that field is set.
 func RequiredVersion(cmd Command) ProtocolVersion {
-	switch c := cmd.(type) {
-	case RaiseProtocolVersion:
+	if c, ok := cmd.(RaiseProtocolVersion); ok {
 		return max(c.Version, FirstProtocolVersion)
+	}
+	if needsOvercommitVersion(cmd) {
+		return OvercommitVersion
+	}
+	return FirstProtocolVersion
+}
+
+func needsOvercommitVersion(cmd Command) bool {
+	switch c := cmd.(type) {
+	case SetSharing:
+		return c.Sharing.Overcommit != 0
+	case LeaderElected:
+		return c.Sharing.Overcommit != 0
+	case RegisterApplication:
+		return c.DefaultProfile.TaskCores != 0
+	case SetTargets:
+		return slices.ContainsFunc(c.Targets, func(t ProfileTarget) bool { return t.Profile.TaskCores != 0 })
 	default:
-		return FirstProtocolVersion
+		return false
 	}
 }
 

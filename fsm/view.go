@@ -21,10 +21,11 @@ func (v View) state() *state {
 // Counts holds the numbers of workers by state.
 type Counts struct{ Alive, Dead, Decommissioned int }
 
-// Totals holds the sums shown by the UI and the metrics. Cores and memory count ALIVE workers only (B-036).
+// Totals holds the sums shown by the UI and the metrics. Cores and memory count ALIVE workers only (B-036). CoresUsed
+// counts each core once, and CoresOvercommitted its further bookings.
 type Totals struct {
 	Workers                                  Counts
-	Cores, CoresUsed                         int
+	Cores, CoresUsed, CoresOvercommitted     int
 	MemoryMB, MemoryUsedMB                   int
 	AppsWaiting, AppsRunning, AppsCompleted  int
 	ExecutorsLaunching, ExecutorsRunning     int
@@ -41,7 +42,8 @@ func (t *Totals) countWorker(w *Worker, n int) {
 	case WorkerAlive:
 		t.Workers.Alive += n
 		t.Cores += n * w.Cores
-		t.CoresUsed += n * w.CoresUsed
+		t.CoresUsed += n * min(w.CoresUsed, w.Cores)
+		t.CoresOvercommitted += n * w.CoresOvercommitted()
 		t.MemoryMB += n * w.MemoryMB
 		t.MemoryUsedMB += n * w.MemoryUsedMB
 	case WorkerDead:

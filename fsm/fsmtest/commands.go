@@ -128,7 +128,11 @@ func (g *generator) command() fsm.Command {
 func (g *generator) sharingCommand() fsm.Command {
 	if !g.view.Sharing().On || g.oneIn(8, "change the setting") {
 		grace := rapid.SampledFrom([]int64{0, 1000, fsm.GraceNever}).Draw(g.t, "grace")
-		return fsm.SetSharing{Meta: g.meta(), Sharing: fsm.Sharing{On: !g.oneIn(4, "off"), GraceMillis: grace}}
+		sharing := fsm.Sharing{On: !g.oneIn(4, "off"), GraceMillis: grace}
+		if g.view.ProtocolVersion() >= fsm.OvercommitVersion {
+			sharing.Overcommit = g.intn(0, 2, "overcommit")
+		}
+		return fsm.SetSharing{Meta: g.meta(), Sharing: sharing}
 	}
 	reclaim := func() []fsm.Reclaim {
 		e := g.executor()
@@ -205,6 +209,9 @@ func (g *generator) profile(id int) fsm.Profile {
 	if g.bool("cores set") {
 		cores := g.intn(1, 4, "cores")
 		p.Cores = &cores
+	}
+	if g.view.ProtocolVersion() >= fsm.OvercommitVersion {
+		p.TaskCores = g.intn(0, 2, "task cores")
 	}
 	if g.oneIn(4, "gpu") {
 		p.Resources = []fsm.ResourceAmount{{Name: "gpu", Amount: g.intn(0, 2, "gpus")}}

@@ -2,19 +2,23 @@ package adminapi
 
 import (
 	"fmt"
+	"strconv"
 	"strings"
 	"time"
 )
 
-// GraceNever is the grace period with which no executor is evicted.
+// GraceNever is the grace period with which no executor is parked or evicted.
 const GraceNever = -1
 
 // SharingSetting is the cluster's setting for fair sharing; see docs/operations/sharing.md.
 type SharingSetting struct {
 	On bool `json:"on"`
-	// GraceMillis is how long a parked executor is safe from eviction, or GraceNever (-1). It also applies to the
-	// executors that remain parked while sharing is off.
+	// GraceMillis is the time from parking an executor to its eviction, or GraceNever (-1). It also applies to the
+	// executors that are parked when sharing is turned off.
 	GraceMillis int64 `json:"grace_millis"`
+	// Overcommit is how many times a worker's cores may be booked while sharing is on. It is 1 until the upgrade from
+	// protocol version 1 is finalized.
+	Overcommit int `json:"overcommit"`
 }
 
 // Grace formats the grace period so that ParseGrace reads it, such as "60s" or "never".
@@ -45,6 +49,18 @@ func ParseGrace(text string) (int64, error) {
 	return grace.Milliseconds(), nil
 }
 
+// ParseOvercommit converts a positive number to a value of SharingRequest.Overcommit, and "" to 0.
+func ParseOvercommit(text string) (int, error) {
+	if text == "" {
+		return 0, nil
+	}
+	factor, err := strconv.Atoi(text)
+	if err != nil || factor < 1 {
+		return 0, Errorf(CodeBadRequest, "invalid overcommit factor %q: give a whole number, at least 1", text)
+	}
+	return factor, nil
+}
+
 // Share is the part of the cluster to which fair sharing entitles an application or a user.
 type Share struct {
 	Cores int `json:"cores"`
@@ -55,7 +71,8 @@ type Share struct {
 // Sharing is the setting, and how the cluster is divided now.
 type Sharing struct {
 	SharingSetting
-	// Note is set if the responding master's spark.raftmaster.sharing disagrees with On.
+	// Note is set if the responding master's spark.raftmaster.sharing disagrees with On, or if Overcommit awaits the end
+	// of an upgrade.
 	Note string `json:"note"`
 	// Users holds those with an active application, sorted by name.
 	Users []SharingUser `json:"users"`
@@ -87,8 +104,10 @@ type SharingResponse struct {
 type SharingRequest struct {
 	On bool `json:"on"`
 	// Grace is the grace period, such as "60s" or "never". If it is empty, the cluster keeps the one that it has.
-	Grace  string `json:"grace"`
-	DryRun bool   `json:"dry_run"`
+	Grace string `json:"grace"`
+	// Overcommit is from 1 to 100. If it is 0, the cluster keeps the value that it has.
+	Overcommit int  `json:"overcommit,omitempty"`
+	DryRun     bool `json:"dry_run"`
 }
 
 // SharingChange is the outcome of a SharingRequest.
@@ -104,7 +123,7 @@ type SharingChange struct {
 	DryRun          bool `json:"dry_run"`
 }
 
-// SharingDryRunResponse is the body of GET /v1/sharing/dry-run?grace=GRACE.
+// SharingDryRunResponse is the body of GET /v1/sharing/dry-run?grace=GRACE&overcommit=N.
 type SharingDryRunResponse struct {
 	Source
 	SharingChange
@@ -124,7 +143,7 @@ type Reclaim struct {
 	// Executor belongs to the application with the name AppName.
 	Executor Executor `json:"executor"`
 	AppName  string   `json:"app_name"`
-	// ForID and ForName are those of the application or waiting driver that needs the room.
+	// ForID and ForName are those of the application or waiting driver that needs the room, if there is one.
 	ForID   string `json:"for_id"`
 	ForName string `json:"for_name"`
 }

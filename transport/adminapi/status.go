@@ -277,10 +277,11 @@ type Counts struct {
 	Executors       int `json:"executors"`
 	ParkedExecutors int `json:"parked_executors"`
 	// Cores and memory are sums over ALIVE workers.
-	Cores        int `json:"cores"`
-	CoresUsed    int `json:"cores_used"`
-	MemoryMB     int `json:"memory_mb"`
-	MemoryUsedMB int `json:"memory_used_mb"`
+	Cores              int `json:"cores"`
+	CoresUsed          int `json:"cores_used"`
+	CoresOvercommitted int `json:"cores_overcommitted"`
+	MemoryMB           int `json:"memory_mb"`
+	MemoryUsedMB       int `json:"memory_used_mb"`
 }
 
 // Resource is a custom resource, such as "gpu", with all its addresses and those in use.
@@ -301,15 +302,17 @@ type Worker struct {
 	ID   string `json:"id"`
 	Host string `json:"host"`
 	// HostName is the name of Host if that is an IP address and the responding master has found one, or else empty.
-	HostName     string     `json:"host_name"`
-	Port         int        `json:"port"`
-	WebURL       string     `json:"web_url"`
-	State        string     `json:"state"`
-	Cores        int        `json:"cores"`
-	CoresUsed    int        `json:"cores_used"`
-	MemoryMB     int        `json:"memory_mb"`
-	MemoryUsedMB int        `json:"memory_used_mb"`
-	Resources    []Resource `json:"resources"`
+	HostName string `json:"host_name"`
+	Port     int    `json:"port"`
+	WebURL   string `json:"web_url"`
+	State    string `json:"state"`
+	Cores    int    `json:"cores"`
+	// CoresUsed is at most Cores. CoresOvercommitted counts the bookings beyond that, which fair sharing makes.
+	CoresUsed          int        `json:"cores_used"`
+	CoresOvercommitted int        `json:"cores_overcommitted"`
+	MemoryMB           int        `json:"memory_mb"`
+	MemoryUsedMB       int        `json:"memory_used_mb"`
+	Resources          []Resource `json:"resources"`
 	// Executors and Drivers count unfinished ones.
 	Executors int `json:"executors"`
 	Drivers   int `json:"drivers"`

@@ -8,6 +8,7 @@ const (
 	LimitEnded        = "ended"        // the application or driver has completed
 	LimitTarget       = "target"       // the application has all the executors it requested
 	LimitMaxCores     = "cores_max"    // spark.cores.max or spark.deploy.defaultCores is reached
+	LimitTaskCPUs     = "task_cpus"    // every executor has fewer cores than spark.task.cpus
 	LimitExiting      = "exiting"      // executors keep exiting with an error; see WhyWaiting.Exits
 	LimitUnreached    = "unreached"    // an executor runs but has not reached the driver; see WhyWaiting.Unreached
 	LimitBackOff      = "back_off"     // new executors are delayed after failures

@@ -39,25 +39,30 @@ func (d *diagnosis) advise(workers *candidates) {
 func (r *pendingRequest) settingsFor(s *adminapi.Size) string {
 	var settings []string
 	possible := true
-	lower := func(format string, need, have, least int) {
+	lower := func(setting string, need, have, least int) {
 		if have < need {
-			settings = append(settings, "spark."+r.role+"."+format)
+			settings = append(settings, setting)
 			possible = possible && have >= least
 		}
 	}
-	lower(fmt.Sprintf("cores=%d", s.Cores), r.Cores, s.Cores, 1)
-	memory := fmt.Sprintf("memory=%dm", s.MemoryMB)
-	if s.MemoryMB%1024 == 0 {
-		memory = fmt.Sprintf("memory=%dg", s.MemoryMB/1024)
-	}
-	lower(memory, r.MemoryMB, s.MemoryMB, minMemoryMB)
+	lower(fmt.Sprintf("%s=%d", r.coresKey, s.Cores), r.Cores, s.Cores, 1)
+	lower(fmt.Sprintf("spark.%s.memory=%s", r.role, memoryValue(s.MemoryMB)), r.MemoryMB, s.MemoryMB, minMemoryMB)
 	for _, x := range r.Resources {
-		lower(fmt.Sprintf("resource.%s.amount=%d", x.Name, s.Amount(x.Name)), x.Amount, s.Amount(x.Name), 1)
+		have := s.Amount(x.Name)
+		lower(fmt.Sprintf("spark.%s.resource.%s.amount=%d", r.role, x.Name, have), x.Amount, have, 1)
 	}
 	if !possible {
 		return ""
 	}
 	return strings.Join(settings, " and ")
+}
+
+// memoryValue formats MiB as Spark's settings take them.
+func memoryValue(memoryMB int) string {
+	if memoryMB%1024 == 0 {
+		return fmt.Sprint(memoryMB/1024, "g")
+	}
+	return fmt.Sprint(memoryMB, "m")
 }
 
 // holders returns the applications and drivers, other than self, that hold the most of what limit names.

@@ -50,7 +50,8 @@ var obstacles = [...]struct{ limit, phrase string }{
 // candidates are the live workers, prepared once for checking many requests against them.
 type candidates struct {
 	*forecast
-	list []candidate
+	booking fsm.Booking
+	list    []candidate
 	// classes holds one worker per combination of release and wire versions. Compatibility is checked once per class.
 	classes []*fsm.Worker
 	// explained holds the results of explain. Many waiting applications and drivers make the same request.
@@ -63,15 +64,15 @@ type candidate struct {
 	workers  int
 	class    int      // index into candidates.classes
 	obstacle obstacle // applies to every request
-	// idle is the worker's size, spare the part that its drivers leave, and free the part that is unused.
+	// idle is the worker's size, spare the part that its drivers leave, and free what a newcomer could get.
 	idle, spare, free adminapi.Size
 }
 
 func newCandidates(f *forecast) *candidates {
 	view := f.view
-	out := &candidates{forecast: f, explained: map[string]adminapi.WhyRequest{}}
+	out := &candidates{forecast: f, booking: view.Booking(view.Sharing()), explained: map[string]adminapi.WhyRequest{}}
 	excluded := map[string]bool{}
-	alike := map[[6]int]int{}
+	alike := map[[8]int]int{}
 	for a := range view.ActiveApplications {
 		for _, id := range a.ExcludedWorkers {
 			excluded[id] = true
@@ -91,14 +92,17 @@ func newCandidates(f *forecast) *candidates {
 		c := candidate{Worker: w, workers: 1, class: class, obstacle: f.obstacleOf(w)}
 		hasExclusions := excluded[w.ID] || len(f.local.DriverExclusions[w.ID]) > 0
 		if len(w.Resources) == 0 && w.DriverCount == 0 && w.Fault == nil && !hasExclusions {
-			key := [6]int{class, int(c.obstacle), w.Cores, w.CoresUsed, w.MemoryMB, w.MemoryUsedMB}
+			key := [8]int{
+				class, int(c.obstacle), w.Cores, w.CoresUsed, out.booking.Offer(w), w.MemoryMB, w.MemoryUsedMB,
+				w.ExecutorCount,
+			}
 			if i, ok := alike[key]; ok {
 				out.list[i].workers++
 				continue
 			}
 			alike[key] = len(out.list)
 		}
-		c.measure(view)
+		c.measure(view, out.booking)
 		out.list = append(out.list, c)
 	}
 	return out
@@ -120,7 +124,7 @@ func (f *forecast) obstacleOf(w *fsm.Worker) obstacle {
 }
 
 // measure sets the sizes.
-func (c *candidate) measure(view fsm.View) {
+func (c *candidate) measure(view fsm.View, booking fsm.Booking) {
 	size := func(cores, memoryMB int, addresses func(name string) int) adminapi.Size {
 		s := adminapi.Size{Cores: max(cores, 0), MemoryMB: max(memoryMB, 0), Resources: []adminapi.ResourceRequest{}}
 		for _, r := range c.Resources {
@@ -129,13 +133,15 @@ func (c *candidate) measure(view fsm.View) {
 		return s
 	}
 	c.idle = size(c.Cores, c.MemoryMB, c.AllAddresses)
-	c.free = size(c.CoresFree(), c.MemoryFreeMB(), c.FreeAddresses)
+	c.free = size(booking.Offer(c.Worker), c.MemoryFreeMB(), c.FreeAddresses)
 	c.spare = c.idle
 	if c.DriverCount > 0 {
 		view.DriversOnWorker(c.ID, func(d *fsm.Driver) bool {
 			c.spare = plus(c.spare, d.Demand(), -1)
 			return true
 		})
+		overcommit := view.Sharing().Factor(view.ProtocolVersion()) - 1
+		c.spare.Cores = min(c.spare.Cores+overcommit*c.Cores, c.Cores)
 	}
 }
 
@@ -154,6 +160,7 @@ func plus(s adminapi.Size, d fsm.Demand, n int) adminapi.Size {
 type pendingRequest struct {
 	fsm.Demand
 	role       string // "executor" or "driver", as in the names of Spark's settings
+	coresKey   string // the setting that decides Cores
 	release    string
 	compatible []bool   // indexed like candidates.classes
 	excluded   []string // sorted worker IDs
@@ -167,13 +174,20 @@ func (c *candidates) executorRequest(a *fsm.Application, p *fsm.Profile) *pendin
 		compatible[i] = c.params.Compatible(a, w)
 	}
 	release := releaseName(a.Release, a.WireVersions)
-	return &pendingRequest{
-		Demand: p.Demand(), role: "executor", release: release, compatible: compatible, excluded: a.ExcludedWorkers,
+	r := &pendingRequest{
+		Demand: c.view.Sharing().Demand(p), role: "executor", coresKey: "spark.executor.cores", release: release,
+		compatible: compatible, excluded: a.ExcludedWorkers,
 	}
+	if p.Cores == nil {
+		r.coresKey = "spark.task.cpus"
+	}
+	return r
 }
 
 func (c *candidates) driverRequest(d *fsm.Driver) *pendingRequest {
-	r := &pendingRequest{Demand: d.Demand(), role: "driver", release: releaseName(d.Release, d.WireVersions)}
+	r := &pendingRequest{
+		Demand: d.Demand(), role: "driver", coresKey: "spark.driver.cores", release: releaseName(d.Release, d.WireVersions),
+	}
 	for _, w := range c.classes {
 		r.compatible = append(r.compatible, leader.DriverCompatible(d, w))
 	}

@@ -36,6 +36,7 @@ var nextSteps = map[string]string{
 	adminapi.LimitGrace:      "Wait, or shorten the grace period with raftctl sharing on --grace.",
 	adminapi.LimitNoWorker:   "Start workers, or find out why they were lost (raftctl workers, raftctl events).",
 	adminapi.LimitMaxCores:   "If it needs more cores, raise spark.cores.max or spark.deploy.defaultCores.",
+	adminapi.LimitTaskCPUs:   "Submit it again with spark.executor.cores of at least spark.task.cpus.",
 	adminapi.LimitExiting:    "Read the log of the last executor (raftctl logs).",
 	adminapi.LimitBackOff:    "Check the logs of the failed executors, linked from the application's page.",
 	adminapi.LimitSilent:     "Resume the driver if it is paused, or check that the leader can reach its port.",
@@ -53,6 +54,28 @@ func lacksCapacity(limit string) bool {
 // application without a core limit.
 func atCapacity(p *adminapi.WhyProfile) bool {
 	return p.Executors > 0 && (lacksCapacity(p.Limit) || p.Limit == adminapi.LimitDrivers)
+}
+
+// adviseAtCapacity returns the advice for a profile of which atCapacity is true.
+func adviseAtCapacity(p *fsm.Profile) string {
+	const more = "It gets more executors when resources are freed or workers are added."
+	if p.Cores == nil && p.TaskCores == 0 { // Spark's driver checks the tasks only against a fixed size.
+		return more + " If it starts no task, its executors may have fewer cores than spark.task.cpus."
+	}
+	return "No action is needed. " + more
+}
+
+// tooSmallForTasks reports whether a profile has executors, but none with the cores for one task.
+func tooSmallForTasks(view fsm.View, a *fsm.Application, p *fsm.ProfileState) bool {
+	if p.Executors == 0 || p.Profile.TaskCores <= 1 {
+		return false
+	}
+	fits := false
+	view.ExecutorsOfApp(a.ID, func(e *fsm.Executor) bool {
+		fits = e.InService() && e.ProfileID == p.Profile.ID && e.Cores >= p.Profile.TaskCores
+		return !fits
+	})
+	return !fits
 }
 
 // diagnosis is a WhyWaiting before advise has added the comparison with the workers.
@@ -108,7 +131,7 @@ func (b *Backend) WhyWaiting(id string) (adminapi.WhyWaiting, bool) {
 		out.advise(workers)
 	}
 	if competes(out.Limit) {
-		out.Next = strings.TrimSpace(out.Next + " " + workers.adviseSharing(out.ID))
+		out.Next = strings.TrimSpace(out.Next + " " + workers.adviseSharing(&out))
 	}
 	return out.WhyWaiting, true
 }
@@ -129,13 +152,14 @@ func (b *Backend) diagnoseApp(a *fsm.Application, workers *candidates) diagnosis
 		p := explainProfile(a, &a.Profiles[i], r, workers)
 		out.Profiles = append(out.Profiles, p)
 		// The summary is that of the first profile that wants more executors, or else of the first profile.
+		// One that cannot run its tasks overrides both.
 		firstToWantMore := out.Limit == adminapi.LimitTarget && p.Limit != adminapi.LimitTarget
-		if i > 0 && !firstToWantMore {
+		if i > 0 && !firstToWantMore && p.Limit != adminapi.LimitTaskCPUs {
 			continue
 		}
 		out.summarize(r, &p.WhyRequest, now-waitingSince(workers.view, a))
 		if atCapacity(&p) {
-			out.Next = "No action is needed. It gets more executors when resources are freed or workers are added."
+			out.Next = adviseAtCapacity(&a.Profiles[i].Profile)
 			out.request = nil
 		}
 	}
@@ -194,6 +218,9 @@ func explainProfile(a *fsm.Application, p *fsm.ProfileState, r *pendingRequest,
 	out := adminapi.WhyProfile{ID: p.Profile.ID, Executors: p.Executors, Target: apiLimit(p.Target)}
 	silence, silent := workers.local.SilentApps[a.ID]
 	hold := p.Hold(a.CoresLeft())
+	if hold == fsm.NotHeld && a.CoresLeft() < r.Cores { // with sharing, for a task of several cores
+		hold = fsm.HeldByMaxCores
+	}
 	if hold == fsm.NotHeld {
 		hold = workers.params.Hold(a, workers.view.Budget(a.Source))
 	}
@@ -202,6 +229,10 @@ func explainProfile(a *fsm.Application, p *fsm.ProfileState, r *pendingRequest,
 		out.WhyRequest = r.explained(adminapi.LimitSilent, "%s", describeSilence(a, silence, now))
 	case workers.plan().placed[placedKey{a.ID, p.Profile.ID}]:
 		out.WhyRequest = explainStart(r, workers)
+	case tooSmallForTasks(workers.view, a, p):
+		out.WhyRequest = r.explained(adminapi.LimitTaskCPUs,
+			"can run no task: spark.task.cpus is %d, and none of its executors has that many cores", p.Profile.TaskCores)
+		out.Unsatisfiable = true
 	case hold == fsm.HeldByTarget && p.Target == 0:
 		out.WhyRequest = r.explained(adminapi.LimitTarget, "requests no executors")
 	case hold == fsm.HeldByTarget:
@@ -221,6 +252,10 @@ func explainProfile(a *fsm.Application, p *fsm.ProfileState, r *pendingRequest,
 		out.UntilMillis = a.NotBeforeMillis
 	default:
 		out.WhyRequest = explainWait(r, workers)
+		if out.Limit == adminapi.LimitQueue && p.Executors > 0 && workers.view.Sharing().On {
+			// The comparison with the workers does not know that it may book each core only once.
+			out.WhyRequest = r.explained(adminapi.LimitCores, "")
+		}
 		if atCapacity(&out) {
 			out.Text = fmt.Sprintf("has %s and wants more, but the cluster is full",
 				english.Plural(p.Executors, "executor", ""))

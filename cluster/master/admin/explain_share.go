@@ -3,7 +3,7 @@ package admin
 import (
 	"fmt"
 	"math"
-	"slices"
+	"strings"
 
 	"github.com/dustin/go-humanize/english"
 
@@ -17,13 +17,7 @@ const startsShortly = "it should start shortly"
 // explainStart describes a request that the planner places.
 func explainStart(r *pendingRequest, workers *candidates) adminapi.WhyRequest {
 	out := workers.explain(r)
-	if out.Limit == adminapi.LimitNone {
-		out.Text += "; " + startsShortly
-		return out
-	}
-	out.Limit = adminapi.LimitNone
-	out.Unsatisfiable = false
-	out.Text = fmt.Sprintf("fair sharing makes room for %s; %s", r, startsShortly)
+	out.Text += "; " + startsShortly
 	return out
 }
 
@@ -63,15 +57,15 @@ func (f *forecast) explainShare(out *adminapi.WhyRequest, id string, r *pendingR
 		if limit := f.params.MaxDrivers; limit > 0 && limit < math.MaxInt32 {
 			out.Text += " or exceed spark.deploy.maxDrivers"
 		}
-	case share.Outlook == fsm.ShareBlocked && isApp:
+	case isApp && a.ExecutorCount > 0 && f.hasWholeCluster(share.Cores):
+	case isApp && a.ExecutorCount > 0 && share.Outlook == fsm.ShareBlocked:
 		out.Text = fmt.Sprintf("holds %d of the %s of its share, but no executor that may be reclaimed would make "+
 			"room for %s", a.CoresGranted, english.Plural(share.Cores, "core", ""), r)
 	case share.Outlook == fsm.ShareBlocked:
 		out.Text += "; no executor that may be reclaimed would make room"
-	case isApp && share.Cores == 0:
-		out.Limit = adminapi.LimitShare
-		out.Text = "has no share, because the cluster cannot hold an executor of every application"
-	case isApp && !f.hasWholeCluster(share.Cores):
+	case isApp && a.ExecutorCount == 0 && share.Cores == 0:
+		out.Text += "; it has no share, because the cluster cannot hold an executor of every application"
+	case isApp && a.ExecutorCount > 0:
 		out.Limit = adminapi.LimitShare
 		out.Text = fmt.Sprintf("holds %s and wants more, but its share is %s and nothing is left to lend",
 			english.Plural(a.CoresGranted, "core", ""), english.Plural(share.Cores, "core", ""))
@@ -84,33 +78,102 @@ func (f *forecast) hasWholeCluster(shareCores int) bool {
 	return totals.AppsWaiting+totals.AppsRunning == 1 || shareCores >= totals.Cores
 }
 
-// adviseSharing returns the sentence about fair sharing in the advice for a subject that competes for room, or "".
-func (f *forecast) adviseSharing(id string) string {
-	setting := f.view.Sharing()
-	if setting.On {
-		if f.plan().shares[id].Outlook != fsm.ShareBlocked {
-			return ""
+// adviseSharing returns what would let a subject that competes for room run beside the others, or "". It tries each
+// setting of fair sharing on the planner before it names it.
+func (c *candidates) adviseSharing(d *diagnosis) string {
+	setting := c.view.Sharing()
+	if !setting.On {
+		setting.On = true
+		if when := c.whenServed(d.ID, setting); when != "" {
+			return "Fair sharing would make room for it " + when + ": run raftctl sharing on."
 		}
-		if setting.GraceMillis == fsm.GraceNever {
-			return "Fair sharing frees no memory or GPU while its grace period is never (raftctl sharing status)."
-		}
-		return "Fair sharing takes nothing from an application that has opted out or whose driver is silent, and " +
-			"never takes a driver (raftctl sharing status)."
 	}
-	setting.On = true
+	if !d.Waiting {
+		return ""
+	}
+	if advice := c.adviseOvercommit(d.ID, setting); advice != "" {
+		return advice
+	}
+	if setting.GraceMillis == fsm.GraceNever {
+		setting.GraceMillis = fsm.DefaultGraceMillis
+		if c.whenServed(d.ID, setting) != "" {
+			return "Fair sharing takes nothing while its grace period is never; it would make room with " +
+				"raftctl sharing on --grace " + apiSharing(c.view, setting).Grace() + "."
+		}
+	}
+	return strings.TrimSpace(c.adviseMemory(d.request) + " " + c.adviseProtected(d.Holders))
+}
+
+// whenServed says when a setting would give more to the application or driver with that ID, or returns "".
+func (f *forecast) whenServed(id string, setting fsm.Sharing) string {
 	dryRun := f.planWith(setting)
 	outlook := dryRun.shares[id].Outlook
-	evictsFor := slices.ContainsFunc(dryRun.EvictLater, func(r fsm.Reclaim) bool { return r.For == id })
-	loses := slices.ContainsFunc(slices.Concat(dryRun.Park, dryRun.ParkLater),
-		func(r fsm.Reclaim) bool { return r.Executor.AppID == id })
 	switch {
-	case loses: // what it gets is only a smaller executor in place of a larger one
-		return ""
 	case dryRun.places(id) || outlook == fsm.ShareStarting:
-		return "Fair sharing would make room for it now: run raftctl sharing on."
-	case outlook == fsm.ShareAwaitsGrace || evictsFor:
-		grace := adminapi.SharingSetting(setting).Grace()
-		return "Fair sharing would make room for it after a grace period of " + grace + ": run raftctl sharing on."
+		return "now"
+	case outlook == fsm.ShareAwaitsGrace:
+		return "after a grace period of " + apiSharing(f.view, setting).Grace()
+	}
+	return ""
+}
+
+// adviseOvercommit names a higher factor with which the subject would start, or returns "".
+func (f *forecast) adviseOvercommit(id string, setting fsm.Sharing) string {
+	if f.view.ProtocolVersion() < fsm.OvercommitVersion {
+		setting.Overcommit = fsm.DefaultOvercommit
+		if f.whenServed(id, setting) == "" {
+			return ""
+		}
+		return "Fair sharing would make room for it, but " + overcommitAwaitsUpgrade + "."
+	}
+	current := setting.Factor(f.view.ProtocolVersion())
+	for step := 1; current+step <= fsm.MaxOvercommit; step *= 2 {
+		setting.Overcommit = current + step
+		if when := f.whenServed(id, setting); when != "" {
+			return fmt.Sprintf("The overcommit factor is %d; it would start %s with raftctl sharing on --overcommit %d.",
+				current, when, setting.Overcommit)
+		}
+	}
+	return ""
+}
+
+// adviseMemory says how the worker that lacks the least memory could hold r too. It returns "" if r is nil, or if a
+// worker has that memory.
+func (c *candidates) adviseMemory(r *pendingRequest) string {
+	if r == nil {
+		return ""
+	}
+	var best *candidate
+	for i := range c.list {
+		w := &c.list[i]
+		if w.obstacleTo(r) >= lacksCores && (best == nil || w.free.MemoryMB > best.free.MemoryMB) {
+			best = w
+		}
+	}
+	if best == nil || best.free.MemoryMB >= r.MemoryMB {
+		return ""
+	}
+	advice := "To run beside the others, it needs a worker with SPARK_WORKER_MEMORY=" +
+		memoryValue(best.MemoryUsedMB+r.MemoryMB)
+	if each := best.spare.MemoryMB / (best.ExecutorCount + 1); r.role == "executor" && each >= minMemoryMB {
+		advice += ", or spark.executor.memory=" + memoryValue(each) + " in all of them"
+	}
+	if !c.view.Sharing().On {
+		advice += ", and fair sharing (raftctl sharing on)"
+	}
+	return advice + "."
+}
+
+// adviseProtected names the first of the holders from which fair sharing takes nothing, or returns "".
+func (f *forecast) adviseProtected(holders []adminapi.Holder) string {
+	for _, h := range holders {
+		if a, ok := f.view.Application(h.ID); ok && a.NeverReclaim {
+			return h.ID + " has opted out of fair sharing with spark.executorEnv.RAFTMASTER_RECLAIM=never, so it " +
+				"keeps its cores and memory to itself; spark.cores.max would limit it."
+		}
+		if _, silent := f.local.SilentApps[h.ID]; silent && f.view.Sharing().On {
+			return "Fair sharing takes nothing from " + h.ID + " while its driver is silent."
+		}
 	}
 	return ""
 }

@@ -22,7 +22,6 @@ type forecast struct {
 type outcome struct {
 	fsm.PlanResult
 	placed map[placedKey]bool
-	// shares holds Shares by ID. While sharing is off, it has only the outlook of those that wait for an eviction.
 	shares map[string]fsm.Share
 }
 
@@ -52,9 +51,6 @@ func (f *forecast) planWith(sharing fsm.Sharing) *outcome {
 	for _, s := range out.Shares {
 		out.shares[s.ID] = s
 	}
-	if !sharing.On {
-		out.noteEvictions(f.view, sharing)
-	}
 	return out
 }
 
@@ -66,18 +62,6 @@ func (o *outcome) places(id string) bool {
 		}
 	}
 	return false
-}
-
-// noteEvictions sets the outlook of those for which the executors that remain parked are evicted.
-func (o *outcome) noteEvictions(view fsm.View, sharing fsm.Sharing) {
-	for _, r := range o.Evict {
-		o.shares[r.For] = fsm.Share{Outlook: fsm.ShareStarting}
-	}
-	for _, r := range o.EvictLater {
-		e, _ := view.Executor(r.Executor)
-		at, _ := sharing.EvictableAt(e)
-		o.shares[r.For] = fsm.Share{Outlook: fsm.ShareAwaitsGrace, UntilMillis: max(at, o.shares[r.For].UntilMillis)}
-	}
 }
 
 // shareOf returns the share of an application, or nil if it has none.

@@ -190,6 +190,8 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 		ofState(float64(budget.Held)/float64(max(budget.Quota(), 1))))
 	gauge("cores", "Cores of ALIVE workers.", ofState(float64(totals.Cores)))
 	gauge("cores_used", "Cores in use on ALIVE workers.", ofState(float64(totals.CoresUsed)))
+	gauge("cores_overcommitted", "Cores that are booked on ALIVE workers beyond those that they have.",
+		ofState(float64(totals.CoresOvercommitted)))
 	gauge("memory_bytes", "Memory of ALIVE workers.", ofState(float64(totals.MemoryMB)*(1<<20)))
 	gauge("memory_used_bytes", "Memory in use on ALIVE workers.", ofState(float64(totals.MemoryUsedMB)*(1<<20)))
 	var cores, memoryMB float64

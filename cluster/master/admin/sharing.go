@@ -12,10 +12,24 @@ import (
 	"raftmaster/transport/adminapi"
 )
 
+const overcommitAwaitsUpgrade = "cores are not overcommitted until the upgrade is finalized; upgrade all masters and " +
+	"run raftctl upgrade finalize"
+
+// apiSharing returns a setting in API form, with the factor that it has in the cluster while it is on.
+func apiSharing(view fsm.View, s fsm.Sharing) adminapi.SharingSetting {
+	out := adminapi.SharingSetting{On: s.On, GraceMillis: s.GraceMillis}
+	s.On = true
+	out.Overcommit = s.Factor(view.ProtocolVersion())
+	return out
+}
+
 // Sharing implements masterui.Details.
 func (b *Backend) Sharing() adminapi.Sharing {
 	f := b.newForecast(b.local())
-	out := adminapi.Sharing{SharingSetting: adminapi.SharingSetting(f.view.Sharing()), Note: b.sharingNote(f.view)}
+	out := adminapi.Sharing{SharingSetting: apiSharing(f.view, f.view.Sharing()), Note: b.sharingNote(f.view)}
+	if out.Note == "" && f.view.ProtocolVersion() < fsm.OvercommitVersion {
+		out.Note = overcommitAwaitsUpgrade
+	}
 	out.Users = sharingUsers(f)
 	for d := range f.view.Drivers {
 		if d.State == fsm.DriverStateRunning {
@@ -56,23 +70,38 @@ func sharingUsers(f *forecast) []adminapi.SharingUser {
 
 // PreviewSharing implements masterui.Details.
 func (b *Backend) PreviewSharing(req adminapi.SharingRequest) (adminapi.SharingChange, error) {
+	change, _, err := b.previewSharing(req)
+	return change, err
+}
+
+// previewSharing also returns the setting that results from the request.
+func (b *Backend) previewSharing(req adminapi.SharingRequest) (adminapi.SharingChange, fsm.Sharing, error) {
 	f := b.newForecast(b.local())
-	setting, err := requestedSharing(f.view.Sharing(), req)
+	setting, err := requestedSharing(f.view, req)
 	if err != nil {
-		return adminapi.SharingChange{}, err
+		return adminapi.SharingChange{}, setting, err
 	}
 	return adminapi.SharingChange{
-		SharingSetting:  adminapi.SharingSetting(setting),
+		SharingSetting:  apiSharing(f.view, setting),
 		Changed:         setting != f.view.Sharing(),
 		Reclaims:        b.reclaims(f.view, f.planWith(setting)),
 		ParkedExecutors: f.view.Totals().ExecutorsParked,
 		DryRun:          true,
-	}, nil
+	}, setting, nil
 }
 
-// requestedSharing returns the setting that results from a request.
-func requestedSharing(current fsm.Sharing, req adminapi.SharingRequest) (fsm.Sharing, error) {
-	out := fsm.Sharing{On: req.On, GraceMillis: current.GraceMillis}
+func requestedSharing(view fsm.View, req adminapi.SharingRequest) (fsm.Sharing, error) {
+	out := view.Sharing()
+	out.On = req.On
+	switch {
+	case req.Overcommit == 0:
+	case req.Overcommit < 0 || req.Overcommit > fsm.MaxOvercommit:
+		return out, badRequest("invalid overcommit factor %d: give 1 to %d", req.Overcommit, fsm.MaxOvercommit)
+	case view.ProtocolVersion() < fsm.OvercommitVersion:
+		return out, badRequest("set the overcommit factor: %s", overcommitAwaitsUpgrade)
+	case req.Overcommit != apiSharing(view, out).Overcommit:
+		out.Overcommit = req.Overcommit
+	}
 	if req.Grace == "" {
 		return out, nil
 	}
@@ -104,8 +133,7 @@ func (b *Backend) reclaims(view fsm.View, plan *outcome) []adminapi.Reclaim {
 	}
 	add(plan.Park, adminapi.Reclaim{Action: adminapi.ReclaimPark})
 	add(plan.Evict, adminapi.Reclaim{Action: adminapi.ReclaimEvict})
-	add(plan.ParkLater, adminapi.Reclaim{Action: adminapi.ReclaimPark, Later: true})
-	add(plan.EvictLater, adminapi.Reclaim{Action: adminapi.ReclaimEvict, Later: true})
+	add(plan.Park, adminapi.Reclaim{Action: adminapi.ReclaimEvict, Later: true})
 	return out
 }
 
@@ -125,17 +153,17 @@ func (b *Backend) SetSharing(ctx context.Context, req adminapi.SharingRequest) (
 	if err := b.requireCommits(); err != nil {
 		return adminapi.SharingChange{}, err
 	}
-	out, err := b.PreviewSharing(req)
+	out, setting, err := b.previewSharing(req)
 	if err != nil || req.DryRun {
 		return out, err
 	}
 	out.DryRun = false
-	out.Changed, err = b.cfg.Leader.SetSharing(ctx, fsm.Sharing(out.SharingSetting))
+	out.Changed, err = b.cfg.Leader.SetSharing(ctx, setting)
 	b.discardReading() // it holds the shares
 	return out, b.operationError("set fair sharing", err)
 }
 
-// sharingNote returns the value of adminapi.Sharing.Note.
+// sharingNote says that spark.raftmaster.sharing disagrees with the cluster, or returns "".
 func (b *Backend) sharingNote(view fsm.View) string {
 	configured := b.cfg.Sharing
 	if configured == nil || *configured == view.Sharing().On || len(view.LeaderHistory()) == 0 {

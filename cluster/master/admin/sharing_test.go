@@ -292,7 +292,8 @@ func (s *scene) disagreements(local *leader.Status, limits map[string]int) (prob
 	view := s.n.View()
 	params := local.PlanParams(s.b.cfg.Scheduling, time.UnixMilli(s.now))
 	plan := fsm.Plan(view, params)
-	params.Sharing = &fsm.Sharing{On: true, GraceMillis: view.Sharing().GraceMillis}
+	params.Sharing = new(view.Sharing())
+	params.Sharing.On = true
 	dryRun := fsm.Plan(view, params)
 	var ids []string
 	view.ActiveApplications(appendTo(&ids, func(a *fsm.Application) string { return a.ID }))
@@ -307,16 +308,12 @@ func (s *scene) disagreements(local *leader.Status, limits map[string]int) (prob
 		if strings.Contains(request.Text, "should start shortly") != placesFor(plan, id) {
 			problems = append(problems, fmt.Sprintf("%s: %q, but the plan is %+v", id, request.Text, plan))
 		}
-		evictsFor := slices.ContainsFunc(slices.Concat(dryRun.Evict, dryRun.EvictLater),
-			func(r fsm.Reclaim) bool { return r.For == id })
-		getsRoom := placesFor(dryRun, id) || evictsFor || slices.ContainsFunc(dryRun.Shares, func(x fsm.Share) bool {
+		getsRoom := placesFor(dryRun, id) || slices.ContainsFunc(dryRun.Shares, func(x fsm.Share) bool {
 			return x.ID == id && (x.Outlook == fsm.ShareStarting || x.Outlook == fsm.ShareAwaitsGrace)
 		})
 		served := request.Limit == adminapi.LimitNone || request.Limit == adminapi.LimitGrace
 		held := slices.Contains([]string{adminapi.LimitSilent, adminapi.LimitBackOff, adminapi.LimitExiting}, why.Limit)
-		loses := slices.ContainsFunc(slices.Concat(dryRun.Park, dryRun.ParkLater),
-			func(r fsm.Reclaim) bool { return r.Executor.AppID == id })
-		want := !view.Sharing().On && getsRoom && !loses && !served && !held
+		want := !view.Sharing().On && getsRoom && !served && !held
 		if strings.Contains(why.Next, "run raftctl sharing on") != want {
 			problems = append(problems, fmt.Sprintf("%s: %q, %q; dry run: %+v", id, why.Text, why.Next, dryRun))
 		}

@@ -248,6 +248,7 @@ func counts(t fsm.Totals) adminapi.Counts {
 		WaitingDrivers:  t.DriversWaiting,
 		Executors:       t.ExecutorsLaunching + t.ExecutorsRunning + t.ExecutorsDecommissioned + t.ExecutorsParked,
 		ParkedExecutors: t.ExecutorsParked,
-		Cores:           t.Cores, CoresUsed: t.CoresUsed, MemoryMB: t.MemoryMB, MemoryUsedMB: t.MemoryUsedMB,
+		Cores:           t.Cores, CoresUsed: t.CoresUsed, CoresOvercommitted: t.CoresOvercommitted,
+		MemoryMB: t.MemoryMB, MemoryUsedMB: t.MemoryUsedMB,
 	}
 }

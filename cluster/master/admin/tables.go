@@ -70,7 +70,8 @@ func (b *Backend) executorInfo(view fsm.View) func(*fsm.Executor) adminapi.Execu
 func (b *Backend) workerInfo(w *fsm.Worker, local *leader.Status) adminapi.Worker {
 	out := adminapi.Worker{
 		ID: w.ID, Host: w.Host, HostName: b.names.Of(w.Host), Port: w.Port, WebURL: w.WebUIURL, State: w.State.String(),
-		Cores: w.Cores, CoresUsed: w.CoresUsed, MemoryMB: w.MemoryMB, MemoryUsedMB: w.MemoryUsedMB,
+		Cores: w.Cores, CoresUsed: min(w.CoresUsed, w.Cores), CoresOvercommitted: w.CoresOvercommitted(),
+		MemoryMB: w.MemoryMB, MemoryUsedMB: w.MemoryUsedMB,
 		Resources: resources(w.Resources, w.ResourcesUsed), Executors: w.ExecutorCount, Drivers: w.DriverCount,
 		ParkedExecutors: w.ParkedCount, Draining: w.Draining, RegisteredMillis: w.RegisteredAtMillis,
 		SparkVersion: w.Release, WireVersion: wireVersions(w.WireVersions), Note: local.WorkerNotes[w.ID],

@@ -77,7 +77,8 @@ func (h *executorHandler) setTargets(m *sparkmsg.RequestExecutors, reply replyFu
 	var targets []fsm.ProfileTarget
 	growth := 0
 	for _, requested := range m.ResourceProfileToTotalExecs {
-		target := fsm.ProfileTarget{Profile: toFSMProfile(&requested.Profile), Total: int(requested.Total)}
+		profile := toFSMProfile(&requested.Profile, h.view().ProtocolVersion())
+		target := fsm.ProfileTarget{Profile: profile, Total: int(requested.Total)}
 		existing, known := app.Profile(target.Profile.ID)
 		if a.pendingTargets == 0 && existing.Target == target.Total {
 			continue

@@ -102,7 +102,7 @@ func newAppRegistration(src source, m *encodedRegistration) (*appRegistration, e
 
 // commit proposes the registration, and responds when it has been applied.
 func (r *appRegistry) commit(reg *appRegistration, choice idChoice) {
-	cmd := reg.command(r.cfg)
+	cmd := reg.command(r.cfg, r.view().ProtocolVersion())
 	cmd.Meta = r.raft.meta()
 	cmd.Source = reg.src.conn.RemoteHost()
 	cmd.KeepID = choice == keepID
@@ -215,9 +215,9 @@ func (r *appRegistry) unregister(src source, m *sparkmsg.UnregisterApplication) 
 }
 
 // command returns the command for a registration, without a Meta.
-func (reg *appRegistration) command(cfg *Config) fsm.RegisterApplication {
+func (reg *appRegistration) command(cfg *Config, version fsm.ProtocolVersion) fsm.RegisterApplication {
 	desc := reg.desc
-	profile := toFSMProfile(&desc.DefaultProfile)
+	profile := toFSMProfile(&desc.DefaultProfile, version)
 	if profile.MemoryMB == 0 {
 		profile.MemoryMB = defaultExecutorMemoryMB
 	}

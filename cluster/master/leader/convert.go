@@ -62,9 +62,14 @@ func fromFSMResources(in []fsm.Resource) (out []sparkmsg.ResourceInformation) {
 }
 
 // toFSMProfile keeps the parts of a profile that scheduling uses: cores, memory and custom resources. Like Spark, it
-// ignores overhead, off-heap and PySpark memory (B-181).
-func toFSMProfile(p *sparkmsg.ResourceProfile) fsm.Profile {
+// ignores overhead, off-heap and PySpark memory (B-181). The version is the cluster's.
+func toFSMProfile(p *sparkmsg.ResourceProfile, version fsm.ProtocolVersion) fsm.Profile {
 	out := fsm.Profile{ID: int(p.ID)}
+	for _, r := range p.TaskResources {
+		if isTaskCPUs(r) && version >= fsm.OvercommitVersion {
+			out.TaskCores = int(math.Ceil(r.Amount))
+		}
+	}
 	for _, r := range p.ExecutorResources {
 		switch amount := int(r.Amount); r.ResourceName {
 		case "cores":
@@ -78,6 +83,11 @@ func toFSMProfile(p *sparkmsg.ResourceProfile) fsm.Profile {
 	}
 	slices.SortFunc(out.Resources, func(a, b fsm.ResourceAmount) int { return cmp.Compare(a.Name, b.Name) })
 	return out
+}
+
+// isTaskCPUs reports whether r is a valid spark.task.cpus. Another value is ignored, as Spark's master ignores all.
+func isTaskCPUs(r sparkmsg.TaskResourceRequest) bool {
+	return r.ResourceName == "cpus" && r.Amount > 0 && r.Amount <= math.MaxInt32
 }
 
 func toReportedExecutor(d sparkmsg.ExecutorDescription, resources []sparkmsg.ResourceInformation) fsm.ReportedExecutor {

@@ -43,7 +43,7 @@ func (c *Config) ImportState(state *sparkmsg.MasterStateResponse, now time.Time)
 		if encoded.err != nil {
 			return im, fmt.Errorf("application %s: %w", a.ID, encoded.err)
 		}
-		cmd := reg.command(c)
+		cmd := reg.command(c, fsm.CurrentProtocolVersion)
 		cmd.Meta = meta(time.UnixMilli(a.StartTime))
 		cmd.DefaultCores = int(a.DefaultCores)
 		im.Applications = append(im.Applications, fsm.ImportedApplication{RegisterApplication: cmd, ID: a.ID})

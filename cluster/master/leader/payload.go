@@ -1,6 +1,8 @@
 package leader
 
 import (
+	"slices"
+
 	"raftmaster/cluster/security/redact"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -63,6 +65,9 @@ func schedulingFields(d *sparkmsg.ApplicationDescription) *sparkmsg.ApplicationD
 	out.Command.Environment = sharingEnvironment(d.Command.Environment)
 	out.DefaultProfile.Graph = nil
 	out.DefaultProfile.TaskResources = nil
+	if i := slices.IndexFunc(d.DefaultProfile.TaskResources, isTaskCPUs); i >= 0 {
+		out.DefaultProfile.TaskResources = []sparkmsg.TaskResourceRequest{d.DefaultProfile.TaskResources[i]}
+	}
 	return out
 }
 

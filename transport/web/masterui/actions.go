@@ -107,7 +107,11 @@ func (h *Handler) transferLeadership(r *http.Request, a actionRequest, out *acti
 
 func (h *Handler) setSharing(r *http.Request, a actionRequest, out *actionResult) error {
 	grace := strings.TrimSpace(a.Params.Get("grace"))
-	req := adminapi.SharingRequest{On: a.Name == "sharing-on", Grace: grace, DryRun: a.DryRun}
+	overcommit, err := adminapi.ParseOvercommit(strings.TrimSpace(a.Params.Get("overcommit")))
+	if err != nil {
+		return err
+	}
+	req := adminapi.SharingRequest{On: a.Name == "sharing-on", Grace: grace, Overcommit: overcommit, DryRun: a.DryRun}
 	result, err := perform(h, r, a.Name, operationTimeout, h.opts.Operations.SetSharing, req)
 	out.Sharing = &result
 	return err

@@ -107,11 +107,16 @@ func (h *Handler) sharingRoutes() {
 	})))
 	h.get("/v1/sharing/dry-run", h.list(h.api(func(r *http.Request) (any, error) {
 		query := r.URL.Query()
-		if err := adminapi.CheckParams(query, "grace"); err != nil {
+		if err := adminapi.CheckParams(query, "grace", "overcommit"); err != nil {
+			return nil, err
+		}
+		overcommit, err := adminapi.ParseOvercommit(query.Get("overcommit"))
+		if err != nil {
 			return nil, err
 		}
 		source := h.source()
-		change, err := details.PreviewSharing(adminapi.SharingRequest{On: true, Grace: query.Get("grace")})
+		req := adminapi.SharingRequest{On: true, Grace: query.Get("grace"), Overcommit: overcommit}
+		change, err := details.PreviewSharing(req)
 		return adminapi.SharingDryRunResponse{Source: source, SharingChange: change}, err
 	})))
 }

@@ -201,7 +201,7 @@ func (a Action) withResult(result any) (_ Action, changed bool) {
 		a.Subject = r.WorkerID
 	case adminapi.SharingChange:
 		changed = r.Changed
-		a.Request = "grace period: " + r.Grace()
+		a.Request = fmt.Sprintf("grace period: %s, overcommit factor: %d", r.Grace(), r.Overcommit)
 	case adminapi.TransferResult:
 		a.Subject = r.To.Address
 		a.Request = "the leader was " + r.From.Address

@@ -23,7 +23,7 @@ func (h *Handler) sparkMetrics(contentType string, write func(io.Writer, []uibas
 
 func gauges(v View) []uibase.Gauge {
 	return []uibase.Gauge{
-		{Name: "worker.coresFree", Number: int64(v.Cores - v.CoresUsed)},
+		{Name: "worker.coresFree", Number: int64(max(v.Cores-v.CoresUsed, 0))},
 		{Name: "worker.coresUsed", Number: int64(v.CoresUsed)},
 		{Name: "worker.executors", Number: int64(len(v.Executors))},
 		{Name: "worker.memFree_MB", Number: int64(v.MemoryMB - v.MemoryUsedMB)},

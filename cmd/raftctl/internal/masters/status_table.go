@@ -101,7 +101,11 @@ func summaryTable(t *ctl.Table, st adminapi.Status, verbose bool) {
 	} else {
 		t.Row("Executors", c.Executors)
 	}
-	t.Field("Cores", "%d of %d booked", c.CoresUsed, c.Cores)
+	if c.CoresOvercommitted > 0 {
+		t.Field("Cores", "%d of %d booked, and %d overcommitted", c.CoresUsed, c.Cores, c.CoresOvercommitted)
+	} else {
+		t.Field("Cores", "%d of %d booked", c.CoresUsed, c.Cores)
+	}
 	t.Field("Memory", "%s of %s booked", ctl.Memory(c.MemoryUsedMB), ctl.Memory(c.MemoryMB))
 	if takeover := st.Takeover; takeover != nil {
 		t.Field("Takeover", "term %d, waiting for %s", takeover.Term, ctl.Count(len(takeover.Awaited), "peer"))

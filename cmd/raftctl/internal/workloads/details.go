@@ -60,6 +60,9 @@ func workerDetails(t *ctl.Table, v adminapi.WorkerResponse) {
 	t.Row("Release", release(w.SparkVersion, w.WireVersion))
 	t.Field("Booked", "%d of %d cores, %s of %s", w.CoresUsed, w.Cores, ctl.Memory(w.MemoryUsedMB),
 		ctl.Memory(w.MemoryMB))
+	if w.CoresOvercommitted > 0 {
+		t.Row("Overcommitted", ctl.Count(w.CoresOvercommitted, "core"))
+	}
 	for _, r := range w.Resources {
 		t.Field("Booked "+r.Name, "%d of %d", len(r.UsedAddresses), len(r.Addresses))
 	}

@@ -154,6 +154,9 @@ func workerList(v adminapi.WorkersResponse, now int64) list {
 	}
 	for _, w := range v.Workers {
 		cores := fmt.Sprint(w.CoresUsed, "/", w.Cores)
+		if w.CoresOvercommitted > 0 {
+			cores += fmt.Sprintf(" +%d overcommitted", w.CoresOvercommitted)
+		}
 		memory := ctl.Memory(w.MemoryUsedMB) + "/" + ctl.Memory(w.MemoryMB)
 		spark := strings.TrimPrefix(release(w.SparkVersion, w.WireVersion), "Spark ")
 		executors := withParked(w.Executors-w.ParkedExecutors, w.ParkedExecutors)

@@ -26,16 +26,17 @@ func sharingCommand(env *ctl.Env) *cobra.Command {
 
 func sharingOnCommand(env *ctl.Env) *cobra.Command {
 	req := adminapi.SharingRequest{On: true}
+	var overcommit string
 	cmd := &cobra.Command{
 		Use: "on", Short: "Divide the cluster fairly among users, and among each user's applications",
 		Long: `Divide the cluster fairly among users, and among each user's applications.
 
-An application that holds more than its share has executors parked: they finish their tasks and keep serving
-their data, and their cores go to others. A parked executor is evicted only after the grace period, and only if
-its memory or GPU is needed. An eviction can fail a job that uses localCheckpoint, or RDD repartition after a
-shuffle. --dry-run needs only the right to read.`,
+A worker's cores can be booked several times, once by each application, and the operating system divides the
+CPUs. Executors are taken only when memory, GPUs or that limit run out: they are parked, so that they start no
+task, and evicted when the grace period ends. An eviction can fail a job that uses localCheckpoint, a barrier
+stage, or RDD repartition after a shuffle. --dry-run needs only the right to read.`,
 		Example: `  raftctl sharing on --dry-run
-  raftctl sharing on --grace 10m
+  raftctl sharing on --overcommit 2 --grace 1m
   raftctl sharing on --grace never`,
 	}
 	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, _ string) error {
@@ -44,10 +45,17 @@ shuffle. --dry-run needs only the right to read.`,
 				return ctl.ExitUsage.Errorf("%v", err)
 			}
 		}
+		factor, err := adminapi.ParseOvercommit(overcommit)
+		if err != nil {
+			return ctl.ExitUsage.Errorf("%v", err)
+		}
+		req.Overcommit = factor
 		return setSharing(ctx, env, f, req)
 	})
 	cmd.Flags().StringVar(&req.Grace, "grace", "",
-		"how long a parked executor is safe from eviction, or never (default: unchanged, at first 60s)")
+		"time from parking an executor to its eviction, or never to take none (default: unchanged, at first 15s)")
+	cmd.Flags().StringVar(&overcommit, "overcommit", "",
+		"book a worker's cores at most `N` times (default: unchanged, at first 4)")
 	return cmd
 }
 
@@ -56,7 +64,7 @@ func sharingOffCommand(env *ctl.Env) *cobra.Command {
 		Use: "off", Short: "Serve applications in the order of their arrival, as Spark does",
 		Long: `Serve applications in the order of their arrival, as Spark does.
 
-Executors that are parked stay so, and the grace period still applies to them.`,
+Running executors stay, even on overcommitted cores. Parked ones still end with their grace period.`,
 	}
 	return env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, _ string) error {
 		return setSharing(ctx, env, f, adminapi.SharingRequest{})
@@ -66,7 +74,11 @@ Executors that are parked stay so, and the grace period still applies to them.`,
 // setSharing does not prompt, since on and off undo each other.
 func setSharing(ctx context.Context, env *ctl.Env, f ctl.ChangeFlags, req adminapi.SharingRequest) error {
 	if f.DryRun && req.On {
-		return ctl.Show(ctx, env, "/v1/sharing/dry-run?grace="+url.QueryEscape(req.Grace),
+		query := url.Values{"grace": {req.Grace}}
+		if req.Overcommit != 0 {
+			query.Set("overcommit", fmt.Sprint(req.Overcommit))
+		}
+		return ctl.Show(ctx, env, "/v1/sharing/dry-run?"+query.Encode(),
 			func(t *ctl.Table, c adminapi.SharingDryRunResponse) {
 				reclaimTable(t, c.Reclaims)
 				t.Linef("Dry run: would %s; nothing was changed", sharingAction(c.SharingChange))
@@ -101,13 +113,14 @@ func sharingResult(t *ctl.Table, c adminapi.SharingChange) {
 }
 
 func describeSharing(s adminapi.SharingSetting) string {
-	switch {
-	case !s.On:
+	if !s.On {
 		return "off"
-	case s.GraceMillis == adminapi.GraceNever:
-		return "on, without evictions"
 	}
-	return "on, with a grace period of " + s.Grace()
+	text := fmt.Sprint("on, with an overcommit factor of ", max(s.Overcommit, 1)) // release 0.1.0 reports none
+	if s.GraceMillis == adminapi.GraceNever {
+		return text + " and without evictions"
+	}
+	return text + " and a grace period of " + s.Grace()
 }
 
 // noteParked says what becomes of the executors that are parked while sharing is off.
