@@ -139,10 +139,11 @@ func workerUI(w *fsm.Worker) WebUI {
 	return WebUI{URL: w.WebUIURL, Address: w.Address, Source: w.Source}
 }
 
-// ReleaseFetcher reads a peer's Spark release from its web UI. done receives "" if the page cannot be read.
+// ReleaseFetcher reads a peer's Spark release from its web UI, with one request. done receives "" if the page cannot be
+// read or shows no release.
 type ReleaseFetcher interface {
 	Worker(ui WebUI, done func(release string))
-	Application(ui WebUI, done func(release string))
+	Application(ui WebUI, done func(release string, readable bool))
 }
 
 // WorkerPageFetcher reads the pages of a worker's web UI.

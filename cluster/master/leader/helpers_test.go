@@ -573,7 +573,12 @@ func (r *fakeReleases) Worker(ui WebUI, done func(string)) {
 }
 
 // Application implements Releases.
-func (r *fakeReleases) Application(ui WebUI, done func(string)) { r.Worker(ui, done) }
+func (r *fakeReleases) Application(ui WebUI, done func(string, bool)) {
+	r.Worker(ui, func(release string) {
+		_, readable := r.known[ui.URL]
+		done(release, readable)
+	})
+}
 
 func (r *fakeReleases) answerOne() bool {
 	if r.held || len(r.open) == 0 {

@@ -45,6 +45,7 @@ func (p *pacer) yielding() bool {
 func (p *pacer) runQueued() {
 	for p.tokens > 0 && len(p.queue) > 0 && !p.yielding() {
 		task := p.queue[0]
+		p.queue[0] = nil // The array would keep the task, and with it a session.
 		p.queue = p.queue[1:]
 		p.tokens--
 		task()

@@ -20,6 +20,13 @@ const (
 	minReleaseRetry     = 5 * time.Second
 	maxReleaseRetry     = time.Minute
 	releaseRetrySpacing = 500 * time.Millisecond
+	// A driver serves its release only once its SparkContext has started, which can be many seconds after it has
+	// registered. Until then every path has a page that says so (ui/SparkUI.scala). The lookup is repeated after
+	// appReleaseRetry while the application may be waiting for it, and later after minReleaseRetry. It ends after
+	// appLookupLimit, or early if the driver serves no pages.
+	appReleaseRetry    = 500 * time.Millisecond
+	appLookupLimit     = time.Minute
+	maxUnreadablePages = 4
 )
 
 // releaseFinder reads the Spark release of workers and applications from their web UIs. Releases such as 3.4 and 3.5
@@ -34,13 +41,13 @@ type releaseFinder struct {
 	leadership *leadership
 	net        *messenger
 	raft       *proposer
+	workers    *workerTable
 	apps       *appTable
 	releaseMix *releaseMix
 	replan     func()
 	appMonitor *appMonitor
 
-	pacer    *pacer
-	retrying int // workers that wait for a retry
+	pacer *pacer
 }
 
 // findWorker starts the lookup of a worker's release, once per session.
@@ -75,14 +82,18 @@ func (f *releaseFinder) settleWorker(w *workerSession) {
 
 // fetchWorker reads and commits a worker's release. It retries for as long as the session lasts.
 func (f *releaseFinder) fetchWorker(w *workerSession, ui WebUI, backoff time.Duration) {
+	if w.ended() {
+		return
+	}
 	retry := func() {
+		if w.ended() {
+			return
+		}
 		f.settleWorker(w)
-		f.retrying++
-		f.clock.after(max(backoff, time.Duration(f.retrying)*releaseRetrySpacing), func() {
-			f.retrying--
-			if !w.ended() {
-				f.pacer.do(func() { f.fetchWorker(w, ui, min(3*backoff, maxReleaseRetry)) })
-			}
+		retries := f.workers.releaseRetries
+		retries[w] = f.clock.after(max(backoff, time.Duration(len(retries)+1)*releaseRetrySpacing), func() {
+			delete(retries, w)
+			f.pacer.do(func() { f.fetchWorker(w, ui, min(3*backoff, maxReleaseRetry)) })
 		})
 	}
 	f.fetcher.Worker(ui, func(release string) {
@@ -137,19 +148,40 @@ func (f *releaseFinder) findApp(a *appSession) {
 	if entry == nil || entry.UIURL == "" || !a.beginReleaseLookup() {
 		return
 	}
-	settle := func() {
-		a.endReleaseWait()
+	f.clock.after(appReleaseTimeout, func() { f.settleApp(a) })
+	f.fetchApp(a, WebUI{URL: entry.UIURL, Address: entry.Driver, Source: entry.Source}, f.clock.now(), 0)
+}
+
+// settleApp lets an application get executors, whether or not its release is known.
+func (f *releaseFinder) settleApp(a *appSession) {
+	if a.endReleaseWait() {
 		f.replan()
 	}
-	f.clock.after(appReleaseTimeout, settle)
-	ui := WebUI{URL: entry.UIURL, Address: entry.Driver, Source: entry.Source}
-	f.fetcher.Application(ui, func(release string) {
-		if !f.leadership.hasLease() {
+}
+
+// fetchApp makes one attempt of a lookup that began at start and has failed to read that many pages.
+func (f *releaseFinder) fetchApp(a *appSession, ui WebUI, start time.Time, unreadable int) {
+	if a.ended() {
+		return
+	}
+	retry := func() {
+		if unreadable == maxUnreadablePages || f.clock.since(start) >= appLookupLimit {
+			f.settleApp(a)
 			return
 		}
+		delay := minReleaseRetry
+		if a.release == releasePending {
+			delay = appReleaseRetry
+		}
+		f.clock.after(delay, func() { f.fetchApp(a, ui, start, unreadable) })
+	}
+	f.fetcher.Application(ui, func(release string, readable bool) {
+		if !readable {
+			unreadable++
+		}
 		app := f.view().ActiveApplication(a.id)
-		if release == "" || app == nil {
-			settle()
+		if release == "" || app == nil || !f.leadership.hasLease() {
+			retry()
 			return
 		}
 		cmd := f.releaseCommand(app.WireVersions, release)
@@ -159,7 +191,10 @@ func (f *releaseFinder) findApp(a *appSession) {
 			return
 		}
 		f.warnIfNewer(fsm.EventApp, a.id, cmd.Release)
-		f.raft.propose(cmd, func(fsm.Result) { settle() }, func(error) { settle() })
+		f.raft.propose(cmd, func(fsm.Result) {
+			a.endReleaseWait()
+			f.replan()
+		}, func(error) { f.settleApp(a) })
 	})
 }
 

@@ -1,10 +1,12 @@
 package leader
 
 import (
+	"runtime"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+	"weak"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -58,6 +60,7 @@ func TestApplicationWaitsTenSecondsForRelease(t *testing.T) {
 	w, one, two, a = twoReleases(t, "3.4.4", "3.5.9")
 	delete(w.releases.known, "http://driver1:4040")
 	a.register()
+	w.advance((maxUnreadablePages - 1) * appReleaseRetry)
 	wantLen(t, "executors of an application whose page cannot be read", append(one.launches(), two.launches()...), 8)
 }
 
@@ -243,5 +246,67 @@ func TestNewerReleaseRunsWithWarning(t *testing.T) {
 	wantLen(t, "launches", worker.launches(), 4)
 	if log := w.log.String(); a.entry().Release != "5.0.0" || !strings.Contains(log, "untested Spark release") {
 		t.Errorf("release %q, log:\n%s", a.entry().Release, log)
+	}
+}
+
+func TestReleaseLookupsForgetRemovedWorkers(t *testing.T) {
+	w := newWorld(t)
+	var sessions []weak.Pointer[workerSession]
+	for n := range 600 { // their retries are spread over five minutes
+		fw := w.worker(n + 1)
+		fw.register()
+		sessions = append(sessions, weak.Make(w.core.term.workers.sessions[fw.id]))
+	}
+	w.advance(2 * w.core.cfg.WorkerTimeout)
+	wantLen(t, "removed workers", committed[fsm.RemoveWorker](w), len(sessions))
+	w.releases.open = nil // Its array still holds the last callback.
+	runtime.GC()
+	held := slices.DeleteFunc(sessions, func(s weak.Pointer[workerSession]) bool { return s.Value() == nil })
+	if len(held) > 0 {
+		t.Errorf("%d sessions of removed workers are still in memory", len(held))
+	}
+
+	w.releases.asked = nil
+	w.joined(601)
+	w.advance(minReleaseRetry)
+	wantLen(t, "lookups for a new worker", w.releases.asked, 2)
+}
+
+// startingDriver returns an application whose web UI says that it is starting, and so shows no release.
+func startingDriver(t *testing.T) (*world, *fakeApp) {
+	t.Helper()
+	w := newWorld(t)
+	w.releases.known = map[string]string{"http://driver1:4040": ""}
+	return w, w.joinedApp(1, func(d *sparkmsg.ApplicationDescription) { d.AppUIURL = "http://driver1:4040" })
+}
+
+func TestReleaseOfSlowDriverIsFound(t *testing.T) {
+	w, a := startingDriver(t)
+	w.advance(appLookupLimit - minReleaseRetry)
+	w.releases.known["http://driver1:4040"] = "4.3.0"
+	w.advance(minReleaseRetry)
+	if got := a.entry().Release; got != "4.3.0" {
+		t.Errorf("the release is %q", got)
+	}
+}
+
+func TestDriverReleaseLookupEnds(t *testing.T) {
+	for name, c := range map[string]struct {
+		event   func(*world, *fakeApp)
+		lookups int
+	}{
+		"at its limit":  {func(*world, *fakeApp) {}, 31},
+		"without pages": {func(w *world, _ *fakeApp) { clear(w.releases.known) }, 1 + maxUnreadablePages},
+		"with the term": {func(w *world, _ *fakeApp) { w.core.Deposed(w.core.term.number) }, 1},
+		"with the application": {
+			func(_ *world, a *fakeApp) { a.send(&sparkmsg.UnregisterApplication{AppID: a.id}) }, 1,
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w, a := startingDriver(t)
+			c.event(w, a)
+			w.advance(2 * appLookupLimit)
+			wantLen(t, "lookups", w.releases.asked, c.lookups)
+		})
 	}
 }

@@ -73,7 +73,10 @@ func (t *term) wireBasics(c *Core) {
 		clock: t.clock, leadership: t.leadership, budget: t.budget,
 		termNumber: t.number, requestSeq: &c.requestSeq, pending: map[string]proposal{},
 	}
-	t.workers = &workerTable{clock: t.clock, net: t.net, sessions: map[string]*workerSession{}}
+	t.workers = &workerTable{
+		clock: t.clock, net: t.net,
+		sessions: map[string]*workerSession{}, releaseRetries: map[*workerSession]*timers.Timer{},
+	}
 	t.apps = &appTable{clock: t.clock, net: t.net, sessions: map[string]*appSession{}}
 	t.releaseMix = &releaseMix{mixed: map[fsm.WireVersionSet]bool{}}
 	t.parked = &parkReminder{view: c.view, clock: t.clock, apps: t.apps, next: map[fsm.ExecutorKey]*timers.Timer{}}
@@ -132,7 +135,7 @@ func (t *term) wireMonitors(c *Core) {
 	t.releases = &releaseFinder{
 		cfg: &c.cfg, log: c.log, view: c.view, fetcher: c.deps.Releases,
 		clock: t.clock, leadership: t.leadership, net: t.net, raft: t.raft,
-		apps: t.apps, releaseMix: t.releaseMix, replan: t.planner.request, appMonitor: t.appMonitor,
+		workers: t.workers, apps: t.apps, releaseMix: t.releaseMix, replan: t.planner.request, appMonitor: t.appMonitor,
 		pacer: newPacer(t.clock, t.workers.backlog),
 	}
 	t.launcher = &launcher{

@@ -4,6 +4,7 @@ import (
 	"strings"
 	"time"
 
+	"raftmaster/cluster/internal/timers"
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -108,6 +109,8 @@ type workerTable struct {
 	net   *messenger
 
 	sessions map[string]*workerSession // by worker ID
+	// releaseRetries holds the timers of the workers that wait for another lookup of their release.
+	releaseRetries map[*workerSession]*timers.Timer
 	// registering counts the registrations that have been proposed and not yet applied.
 	registering int
 	// nextExpiry is a time before which no session is halfway to its timeout; see workerMonitor.scan.
@@ -143,6 +146,8 @@ func (t *workerTable) drop(id string) {
 	if w := t.sessions[id]; w != nil {
 		w.end()
 		w.fastPath.stop()
+		t.releaseRetries[w].Stop()
+		delete(t.releaseRetries, w)
 		delete(t.sessions, id)
 	}
 }

@@ -14,7 +14,6 @@ import (
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/transport/limit"
-	"raftmaster/transport/wait"
 	"raftmaster/transport/web/uiproxy"
 )
 
@@ -28,12 +27,6 @@ const (
 	maxWorkerPage = 4 << 20
 	// maxPageFetches bounds the concurrent requests in each set of slots.
 	maxPageFetches = 16
-	// A driver serves its release only once its SparkContext has started, which can be many seconds after it has
-	// registered. Until then every path has a page that says so (ui/SparkUI.scala). The lookup goes on for a minute
-	// while the driver serves pages, but gives up early on one that does not.
-	maxAppFetches    = 120
-	maxFailedFetches = 4
-	retryInterval    = 500 * time.Millisecond
 )
 
 // workerVersion matches the release on a worker's page, a span of class "version" in the navigation bar
@@ -48,7 +41,6 @@ type Reader struct {
 
 	client   *uiproxy.Client
 	timeout  time.Duration // fetchTimeout, except in tests
-	interval time.Duration // retryInterval, except in tests
 	log      hclog.Logger
 	throttle limit.Throttle
 	// Lookups of workers' releases have their own slots, because thousands of them can wait for a firewall's timeout.
@@ -63,7 +55,6 @@ func NewReader(ctx context.Context, post func(func()), client *uiproxy.Client, l
 		Public:      func() bool { return true },
 		client:      client,
 		timeout:     fetchTimeout,
-		interval:    retryInterval,
 		log:         log,
 		slots:       make(chan struct{}, maxPageFetches),
 		workerSlots: make(chan struct{}, maxPageFetches),
@@ -81,24 +72,14 @@ func (r *Reader) Worker(ui leader.WebUI, done func(string)) {
 }
 
 // Application implements leader.Releases using the driver's REST API.
-func (r *Reader) Application(ui leader.WebUI, done func(string)) {
+func (r *Reader) Application(ui leader.WebUI, done func(release string, readable bool)) {
 	go func() {
-		var release string
-		failed := 0
-		for range maxAppFetches {
-			page := r.fetch(r.slots, ui, "/api/v1/version", maxPageHead)
-			if page == nil {
-				failed++
-			}
-			release = parseVersionJSON(page)
-			if release != "" || failed == maxFailedFetches {
-				break
-			}
-			if !wait.Sleep(r.ctx, r.interval) {
-				return
-			}
+		page := r.fetch(r.slots, ui, "/api/v1/version", maxPageHead)
+		if r.ctx.Err() != nil {
+			return
 		}
-		r.post(func() { done(release) })
+		release := parseVersionJSON(page)
+		r.post(func() { done(release, page != nil) })
 	}()
 }
 

@@ -52,7 +52,6 @@ func newTestPages(t *testing.T) (*Reader, context.CancelFunc) {
 		AddPageTokens: func(http.Header, string) error { return nil },
 	}, hclog.NewNullLogger())
 	pages.timeout = time.Hour
-	pages.interval = time.Millisecond
 	return pages, cancel
 }
 
@@ -71,6 +70,13 @@ func fetchRelease(t *testing.T, fetch func(leader.WebUI, func(string)), url stri
 	case <-time.After(time.Minute):
 		t.Fatal("the callback was not called")
 		return ""
+	}
+}
+
+// appLookup gives r.Application the signature of r.Worker.
+func appLookup(r *Reader) func(leader.WebUI, func(string)) {
+	return func(ui leader.WebUI, done func(string)) {
+		r.Application(ui, func(release string, _ bool) { done(release) })
 	}
 }
 
@@ -170,7 +176,7 @@ func TestApplicationRelease(t *testing.T) {
 		fmt.Fprint(w, `{"spark" : "4.3.0"}`)
 	})
 	for _, address := range []string{url, url + "/", url + "/other?a=", url + "/other#"} {
-		if got := fetchRelease(t, r.Application, address); got != "4.3.0" || path.Load() != "/api/v1/version" {
+		if got := fetchRelease(t, appLookup(r), address); got != "4.3.0" || path.Load() != "/api/v1/version" {
 			t.Errorf("%s gave %q from %v", address, got, path.Load())
 		}
 	}
@@ -191,7 +197,7 @@ func TestHangingWorkerPagesDoNotDelayOtherLookups(t *testing.T) {
 	}
 	eventually.True(t, "all lookups to hang", func() bool { return hanging.Load() == maxPageFetches })
 	appURL := serve(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"spark":"4.3.0"}`) })
-	if got := fetchRelease(t, r.Application, appURL); got != "4.3.0" {
+	if got := fetchRelease(t, appLookup(r), appURL); got != "4.3.0" {
 		t.Errorf("got %q", got)
 	}
 }
@@ -208,36 +214,23 @@ func TestVersionJSON(t *testing.T) {
 	}
 }
 
-// A driver serves its release only after it has received its id, so the request is retried.
-func TestApplicationReleaseIsRetried(t *testing.T) {
-	r, _ := newTestPages(t)
-	var requests atomic.Int64
-	url := serve(t, func(w http.ResponseWriter, _ *http.Request) {
-		if requests.Add(1) < 3 {
-			w.WriteHeader(http.StatusServiceUnavailable)
-			return
-		}
-		fmt.Fprint(w, `{"spark":"4.3.0"}`)
-	})
-	if got := fetchRelease(t, r.Application, url); got != "4.3.0" || requests.Load() != 3 {
-		t.Errorf("got %q after %d requests", got, requests.Load())
-	}
-}
-
-// On a busy machine, a driver's UI says for many seconds that it is starting.
-func TestApplicationReleaseWaitsForASlowDriver(t *testing.T) {
-	for startingFor, want := range map[int64]string{5 * maxFailedFetches: "4.3.0", maxAppFetches: ""} {
+// The leader repeats a lookup, because only it knows whether its term and the application still last.
+func TestApplicationLookupIsOneRequest(t *testing.T) {
+	for status, want := range map[int]bool{http.StatusOK: true, http.StatusServiceUnavailable: false} {
 		r, _ := newTestPages(t)
 		var requests atomic.Int64
 		url := serve(t, func(w http.ResponseWriter, _ *http.Request) {
-			if requests.Add(1) <= startingFor {
-				fmt.Fprint(w, "starting")
-				return
-			}
-			fmt.Fprint(w, `{"spark":"4.3.0"}`)
+			requests.Add(1)
+			w.WriteHeader(status)
+			fmt.Fprint(w, "starting")
 		})
-		if got := fetchRelease(t, r.Application, url); got != want {
-			t.Errorf("got %q after %d requests, want %q", got, requests.Load(), want)
+		readable := make(chan bool)
+		r.Application(localUI(url), func(_ string, ok bool) { readable <- ok })
+		if got := <-readable; got != want {
+			t.Errorf("status %d: readable = %t, want %t", status, got, want)
+		}
+		if n := requests.Load(); n != 1 {
+			t.Errorf("status %d: %d requests, want 1", status, n)
 		}
 	}
 }
@@ -261,7 +254,7 @@ func TestCancelEndsAllFetches(t *testing.T) {
 	})
 	defer close(release)
 	for range 3 * maxPageFetches {
-		r.Application(localUI(url), func(string) { reported.Add(1) })
+		r.Application(localUI(url), func(string, bool) { reported.Add(1) })
 	}
 	eventually.True(t, "the requests to arrive", func() bool { return arrived.Load() >= maxPageFetches })
 	if n := arrived.Load(); n > maxPageFetches {

@@ -278,7 +278,9 @@ func (r *raft) transfer() {
 // releases implements leader.Releases with the web UIs of the simulated peers.
 type releases struct{ m *masterNode }
 
-func (r releases) Application(ui leader.WebUI, done func(string)) { r.Worker(ui, done) }
+func (r releases) Application(ui leader.WebUI, done func(string, bool)) {
+	r.Worker(ui, func(release string) { done(release, release != "") })
+}
 
 func (r releases) Worker(ui leader.WebUI, done func(string)) {
 	s := r.m.s
