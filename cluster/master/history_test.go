@@ -5,7 +5,6 @@ import (
 	"slices"
 	"strings"
 	"testing"
-	"time"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/adminapi"
@@ -41,9 +40,6 @@ func TestLostQuorumIsRecorded(t *testing.T) {
 		m.Kill()
 	}
 	eventually.True(t, "the survivor's warning", func() bool { return strings.Contains(survivor.Log(), "quorum lost") })
-	// Masters are named only if they were absent for a quarter of the time without a leader. That includes the election
-	// after their return, which can take several timeouts.
-	time.Sleep(4 * shortTimeout)
 	for _, m := range down {
 		m.Start()
 	}

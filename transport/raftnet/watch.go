@@ -87,8 +87,8 @@ type Contact struct {
 	Leading bool `json:"leading,omitempty"`
 	// Watched is how long the master has since been running without a leader.
 	Watched time.Duration `json:"watched,omitempty"`
-	// Absent holds the addresses of the voters that it did not hear for much of that time. CutOff is set unless it
-	// found all of their ports closed.
+	// Absent holds the addresses of the voters that it did not hear for much of that time, or whose closed ports
+	// left no majority. CutOff is set unless it found all of their ports closed.
 	Absent []string `json:"absent,omitempty"`
 	CutOff bool     `json:"cut_off,omitempty"`
 }

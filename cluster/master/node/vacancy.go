@@ -53,6 +53,8 @@ type leaderContact struct {
 	watched time.Duration            // without a leader, and excluding pauses of this process
 	silent  map[string]time.Duration // the part of watched in which a voter was not heard, by address
 	closed  map[string]bool          // the voters whose port was found closed
+	// quorumLoss holds the voters whose ports were closed at the same time, and without which there was no majority.
+	quorumLoss []string
 }
 
 // run keeps the last contact on disk for the next process.
@@ -126,13 +128,18 @@ func (c *leaderContact) watch(elapsed time.Duration, voters map[string]peer) {
 		c.closed = make(map[string]bool)
 	}
 	c.watched += elapsed
+	var down []string
 	for address, p := range voters {
 		if !p.reportIsRecent() {
 			c.silent[address] += elapsed
 		}
 		if !p.closedSince.IsZero() {
 			c.closed[address] = true
+			down = append(down, address)
 		}
+	}
+	if total := len(voters) + 1; total-len(down) <= total/2 {
+		c.quorumLoss = down
 	}
 }
 
@@ -147,7 +154,8 @@ func (v *vacancies) accounts() []raftnet.Contact {
 		}
 		account := raftnet.Contact{Term: c.term, Age: time.Since(c.at), Leading: c.leading, Watched: c.watched}
 		for address, silent := range c.silent {
-			if silent > c.watched/4 { // a short outage is mostly the election that follows it
+			// A short outage is mostly the election that follows it.
+			if silent > c.watched/4 || slices.Contains(c.quorumLoss, address) {
 				account.Absent = append(account.Absent, address)
 				account.CutOff = account.CutOff || !c.closed[address]
 			}

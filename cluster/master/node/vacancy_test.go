@@ -58,3 +58,28 @@ func TestCombineAccounts(t *testing.T) {
 		}
 	}
 }
+
+// The election after a short outage can take much longer than the outage.
+func TestShortAbsenceCountsIfItCostsTheQuorum(t *testing.T) {
+	up := peer{conn: &watchConn{}, report: &raftnet.Report{}, heardAt: time.Now().Add(time.Hour)}
+	down := peer{closedSince: time.Now()}
+	for name, c := range map[string]struct {
+		steps []map[string]peer
+		want  []string
+	}{
+		"two are down":          {[]map[string]peer{{"a": down, "b": down}}, []string{"a", "b"}},
+		"one after the other":   {[]map[string]peer{{"a": down, "b": up}, {"a": up, "b": down}}, nil},
+		"one is not dialed yet": {[]map[string]peer{{"a": down, "b": {}}}, nil},
+		"two of five are down":  {[]map[string]peer{{"a": down, "b": down, "c": up, "d": up}}, nil},
+		"two of four are down":  {[]map[string]peer{{"a": down, "b": down, "c": up}}, []string{"a", "b"}},
+	} {
+		v := vacancies{latest: leaderContact{term: 1, at: time.Now()}}
+		for _, voters := range c.steps {
+			v.latest.watch(assessInterval, voters)
+		}
+		v.latest.watch(3*time.Second, map[string]peer{"a": up, "b": up})
+		if diff := cmp.Diff(c.want, v.accounts()[0].Absent); diff != "" {
+			t.Errorf("%s: %s", name, diff)
+		}
+	}
+}
