@@ -292,7 +292,10 @@ func explainDriver(d *fsm.Driver, r *pendingRequest, workers *candidates) admina
 	if workers.plan().placed[placedKey{id: d.ID}] {
 		return explainStart(r, workers)
 	}
-	r.needsHealthy = d.LastAttempt()
+	// As in the planner, the driver avoids faulty workers only if a healthy one could take it once that is idle.
+	r.needsHealthy = d.LastAttempt() && slices.ContainsFunc(workers.list, func(w candidate) bool {
+		return w.Fault == nil && w.obstacleTo(r) > faulty && w.obstacle == noObstacle
+	})
 	out := explainWait(r, workers)
 	workers.explainShare(&out, d.ID, r)
 	if r.needsHealthy && out.Workers[adminapi.LimitWorkerFault] > 0 {

@@ -44,18 +44,38 @@ func TestDriverOnItsLastAttemptIsSaidToWaitForAHealthyWorker(t *testing.T) {
 	s := newScene(t)
 	s.worker("healthy", 1, 4096)
 	s.app(1, 1024, maxCores(1))
+	id := driverOnLastAttempt(t, s)
+	s.pass(2 * time.Minute)
+	s.schedule()
+	s.expect(id, adminapi.LimitCores, adminapi.AttentionWaiting,
+		"1 unable to start processes", "9 times", "waits for a healthy")
+}
+
+func TestDriverIsNotSaidToWaitForAHealthyWorkerIfNoneFits(t *testing.T) {
+	s := newScene(t)
+	s.worker("too small", 1, 512)
+	id := driverOnLastAttempt(t, s)
+	s.pass(5 * time.Second) // the driver's delay is over, but not the worker's
+	got := s.b.Explain()[id].WhyWaiting
+	if !strings.Contains(got, "1 unable to start processes") || strings.Contains(got, "healthy") {
+		t.Errorf("the explanation is %q", got)
+	}
+}
+
+// driverOnLastAttempt adds a faulty worker, and returns the ID of a driver that it has just failed for the ninth time.
+func driverOnLastAttempt(t *testing.T, s *scene) string {
+	t.Helper()
 	s.worker("faulty", 1, 4096)
 	id := s.driver(1, 1024)
 	for range 9 {
+		s.pass(2 * time.Minute) // the worker is on trial again
+		s.schedule()
 		d, _ := s.n.View().CurrentDriver(id)
 		s.n.apply(t, fsm.DriverChanged{Meta: s.meta(), DriverID: d.ID, WorkerID: "faulty",
 			State: fsm.DriverStateRelaunching, WorkerFault: true, Exception: "No space left on device"})
-		s.pass(2 * time.Minute) // the worker is on trial again
-		s.schedule()
 	}
 	d, _ := s.n.View().CurrentDriver(id)
-	s.expect(d.ID, adminapi.LimitCores, adminapi.AttentionWaiting,
-		"1 unable to start processes", "9 times", "waits for a healthy")
+	return d.ID
 }
 
 func TestAlarmForDeviceThatTwoWorkersOffer(t *testing.T) {
