@@ -8,6 +8,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"slices"
 	"strings"
 	"sync"
@@ -38,8 +39,8 @@ type Client struct {
 	// Endpoints are the base URLs of the masters' web UIs, without a trailing slash. Get and Post also accept others,
 	// such as a leader's URL reported by a standby.
 	Endpoints []string
-	// Token is sent with every POST, and with a GET only after that host has responded with status 401, with 403 like
-	// Spark's JWSFilter, or that its slots for anonymous callers are taken.
+	// Token is sent with every POST and to the routes for operators. Any other GET has it only after that host has
+	// responded with status 401, with 403 like Spark's JWSFilter, or that its slots for anonymous callers are taken.
 	Token string
 	// Timeout limits each Get and Post, but not Do. Zero means no limit.
 	Timeout time.Duration
@@ -48,6 +49,9 @@ type Client struct {
 
 	readsNeedToken sync.Map // set of hosts
 }
+
+// operatorPath matches the routes that require the role operate even for a GET, because they reveal secrets.
+var operatorPath = regexp.MustCompile(`/v1/(snapshot|debug)(/|$)`)
 
 var defaultHTTP = &http.Client{
 	Transport: &http.Transport{DialContext: resolve.Dialer{}.DialContext, DisableKeepAlives: true},
@@ -136,7 +140,8 @@ func (c *Client) sendWithToken(
 	if c.Token == "" {
 		return send(req)
 	}
-	if _, needed := c.readsNeedToken.Load(req.URL.Host); !needed && req.Method == http.MethodGet {
+	_, needed := c.readsNeedToken.Load(req.URL.Host)
+	if !needed && req.Method == http.MethodGet && !operatorPath.MatchString(req.URL.Path) {
 		resp, err := send(req)
 		if err != nil {
 			return nil, err

@@ -136,6 +136,19 @@ func TestTokenIsSentOnlyWhereNeeded(t *testing.T) {
 	}
 }
 
+// The master would log the refusal of a first attempt without it.
+func TestTokenIsSentAtOnceToRoutesForOperators(t *testing.T) {
+	for _, path := range []string{"/v1/snapshot", "/v1/debug", "/v1/debug/cpu?seconds=1", "/prefix/v1/snapshot"} {
+		c, sent := newClient(map[string]http.HandlerFunc{"a": requireToken}, "http://a")
+		if err := c.Get(t.Context(), "http://a", path, new([]byte)); err != nil {
+			t.Fatal(err)
+		}
+		if got, want := sent(), []string{"GET a Bearer t"}; !slices.Equal(got, want) {
+			t.Errorf("%s: requests = %q, want %q", path, got, want)
+		}
+	}
+}
+
 func TestTokenIsSentIfAnonymousSlotsAreTaken(t *testing.T) {
 	busy := func(w http.ResponseWriter, r *http.Request) {
 		if r.Header.Get("Authorization") == "" {
