@@ -2,6 +2,7 @@ package adminapi
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"strings"
 
@@ -17,6 +18,10 @@ const (
 	// shownJobs is the number of jobs that Burst.Jobs names.
 	shownJobs = 3
 )
+
+// masterKinds holds the kinds of the events that a master records about itself or another. Their subject is an address.
+var masterKinds = strings.Fields(`peer-lost peer-stopped peer-back non-member storage digest stalled raft-restarted
+	entries-lost`)
 
 // Burst is one line of the history: a single event, or many that are alike, oldest first.
 type Burst []*Event
@@ -110,19 +115,22 @@ func (b Burst) byJob() []Burst {
 func (b Burst) Last() *Event { return b[len(b)-1] }
 
 // Count returns the number and kind of the subjects, such as "2,000 workers", or else "7 times". A single
-// subject is named: "driver-1 (7 times)".
+// subject is named: "driver-1 (7 times)". So are masters: "a:7077, b:7077 (7 times)".
 func (b Burst) Count() string {
 	nouns := map[string]string{
 		KindWorker: "workers", KindApp: "applications", KindDriver: "drivers", "executor": "executors",
 	}
 	times := humanize.Comma(int64(len(b))) + " times"
-	noun, found := nouns[b.Last().Kind]
-	if !found {
-		return times
-	}
 	subjects := map[string]bool{}
 	for _, e := range b {
 		subjects[e.Subject] = true
+	}
+	if slices.Contains(masterKinds, b.Last().Kind) {
+		return strings.Join(slices.Sorted(maps.Keys(subjects)), ", ") + " (" + times + ")"
+	}
+	noun, found := nouns[b.Last().Kind]
+	if !found {
+		return times
 	}
 	if len(subjects) == 1 && len(b) > 1 {
 		return b.Last().Subject + " (" + times + ")"

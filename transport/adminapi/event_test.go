@@ -103,6 +103,18 @@ func TestBurstCountsSubjects(t *testing.T) {
 	}
 }
 
+func TestBurstNamesMasters(t *testing.T) {
+	for _, kind := range []string{"peer-stopped", "peer-lost", "peer-back", "storage"} {
+		var b Burst
+		for _, master := range []string{"b:7077", "a:7077", "b:7077", "a:7077"} {
+			b = append(b, &Event{Kind: kind, Subject: master})
+		}
+		if got, want := b.Count(), "a:7077, b:7077 (4 times)"; got != want {
+			t.Errorf("%s: got %q, want %q", kind, got, want)
+		}
+	}
+}
+
 func TestUntilFollowsSince(t *testing.T) {
 	now := time.Date(2026, 1, 2, 8, 30, 0, 0, time.UTC)
 	events := []Event{{TimeMillis: now.Add(-10 * time.Hour).UnixMilli()}, {TimeMillis: now.Add(-time.Hour).UnixMilli()}}
