@@ -84,7 +84,7 @@ func (n *Node) bootstrapServers() (servers []raftstore.Server, waiting []string)
 		case addr == n.cfg.Self:
 			servers = append(servers, raftstore.Server{ID: n.nodeID, Address: addr})
 		case p.conn == nil:
-			waiting = append(waiting, fmt.Sprintf("%s (%s)", addr, p.problem()))
+			waiting = append(waiting, fmt.Sprintf("%s (%s)", addr, p.absenceReason()))
 		case p.hello.ClusterID != "":
 			waiting = append(waiting, fmt.Sprintf("%s (belongs to cluster %s)", addr, p.hello.ClusterID))
 		default: // checkResponse has verified that the peer is not listed under a second address

@@ -64,6 +64,14 @@ func TestBootstrapWaitsForAllMasters(t *testing.T) {
 	}
 }
 
+func TestBootstrapNamesAReasonBeforeTheFirstDialEnds(t *testing.T) {
+	n := &Node{env: env{cfg: Config{Self: "a", Cluster: []string{"a", "b"}}}}
+	_, waiting := n.bootstrapServers()
+	if want := []string{"b (no response)"}; !slices.Equal(waiting, want) {
+		t.Errorf("waiting for %q, want %q", waiting, want)
+	}
+}
+
 func TestBootstrapRequiresEqualLists(t *testing.T) {
 	t.Parallel()
 	c := newCluster(t, 2)

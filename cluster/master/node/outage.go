@@ -61,13 +61,9 @@ func (o *outageLog) check(now time.Time, a *assessment) {
 			}
 			continue
 		}
-		reason := p.problem()
-		if reason == "" {
-			reason = "no response"
-		}
 		absent[s.ID] = true
 		down = append(down, address)
-		reasons = append(reasons, reason)
+		reasons = append(reasons, p.absenceReason())
 		if s.Suffrage == raft.Voter {
 			tolerance--
 		}

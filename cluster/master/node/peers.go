@@ -82,6 +82,9 @@ func (p *peer) problem() string {
 	return p.hello.Disk.Problem
 }
 
+// absenceReason is problem for a peer that is not heard. It is never empty, even while a dial is in progress.
+func (p *peer) absenceReason() string { return cmp.Or(p.problem(), "no response") }
+
 // peerTable holds the other masters. Lookups return copies, and the zero peer if there is no match. The zero value is
 // ready to use.
 type peerTable struct {
