@@ -67,6 +67,14 @@ func Start(t testing.TB, options ...chromedp.ExecAllocatorOption) *Tab {
 	if err := chromedp.Do(ctx); err != nil {
 		t.Fatalf("start %s: %v", path, err)
 	}
+	// A Chromium that is killed, as by the cleanup above, leaves a directory in TMPDIR.
+	t.Cleanup(func() {
+		closing, cancel := context.WithTimeout(ctx, eventually.Timeout)
+		defer cancel()
+		if err := chromedp.Cancel(closing); err != nil {
+			t.Errorf("close %s: %v", path, err)
+		}
+	})
 	tab, messages := &Tab{t: t, ctx: ctx}, chromedp.Console(ctx)
 	reader.Go(func() {
 		for m, err := range messages {
