@@ -33,13 +33,13 @@
 //
 // Plan reproduces Spark's scheduler. Tests compare it with 600 recordings of a real master and with an independent
 // model in package fsmtest. It stays fast on large clusters by using indexes of the applications that want executors
-// and of the workers with free cores, and by caching demands that no worker can meet.
+// and of the workers by their free cores, and by caching demands that no worker can meet.
 //
 // # Fair sharing
 //
-// With sharing on, Plan first divides the cluster (share.go), serves applications up to their shares (plan_share.go),
-// and makes room for those that remain short (plan_reclaim.go). ReclaimExecutors then parks or evicts executors
-// (sharing.go). With sharing off and no executor parked, none of that code runs.
+// With sharing on, each worker offers its cores several times (booking.go). Plan divides that larger cluster
+// (share.go), serves applications up to their shares (plan_share.go), and makes room for those that remain short
+// (plan_reclaim.go). ReclaimExecutors parks executors and later evicts them (sharing.go).
 //
 // # Budget
 //

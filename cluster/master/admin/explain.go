@@ -130,7 +130,7 @@ func (b *Backend) WhyWaiting(id string) (adminapi.WhyWaiting, bool) {
 	if out.request != nil {
 		out.advise(workers)
 	}
-	if competes(out.Limit) {
+	if competes(out.Limit) || out.Limit == adminapi.LimitDrivers {
 		out.Next = strings.TrimSpace(out.Next + " " + workers.adviseSharing(&out))
 	}
 	return out.WhyWaiting, true

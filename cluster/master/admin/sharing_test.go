@@ -8,6 +8,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/master/leader"
@@ -20,6 +21,22 @@ func user(name string) func(*fsm.RegisterApplication) {
 }
 
 func optOut(r *fsm.RegisterApplication) { r.NeverReclaim = true }
+
+// defaultSize leaves spark.executor.cores unset, and sets spark.task.cpus.
+func defaultSize(taskCores int) func(*fsm.RegisterApplication) {
+	return func(r *fsm.RegisterApplication) {
+		r.DefaultProfile.Cores = nil
+		r.DefaultProfile.TaskCores = taskCores
+	}
+}
+
+// newFinalizedScene returns a scene with the current protocol version. That of newScene cannot overcommit cores.
+func newFinalizedScene(t *testing.T) *scene {
+	s := newScene(t)
+	s.n.apply(t, fsm.RaiseProtocolVersion{Version: fsm.CurrentProtocolVersion})
+	s.share(false, "15s")
+	return s
+}
 
 // share changes the setting, but does not schedule.
 func (s *scene) share(on bool, grace string) adminapi.SharingChange {
@@ -64,8 +81,91 @@ func TestSharingKeepsItsGracePeriodUnlessOneIsGiven(t *testing.T) {
 	}
 }
 
-func TestSharingNotesAPropertyThatDisagrees(t *testing.T) {
+func TestOvercommitNeedsAFinalizedUpgrade(t *testing.T) {
 	s := newScene(t)
+	s.worker("w", 2, 4096)
+	s.share(true, "")
+	s.app(0, 1024, defaultSize(0))
+	second := s.app(0, 1024, defaultSize(0))
+	s.expect(second, adminapi.LimitCores, "", "run raftctl upgrade finalize")
+	set := func(factor int) string {
+		_, err := s.b.SetSharing(t.Context(), adminapi.SharingRequest{On: true, Overcommit: factor})
+		status := s.b.Sharing()
+		return fmt.Sprint(status.Overcommit, " ", status.Note == overcommitAwaitsUpgrade, " ", adminapi.ErrorCode(err))
+	}
+	got := []string{set(0), set(1)}
+	s.n.apply(t, fsm.RaiseProtocolVersion{Version: fsm.CurrentProtocolVersion})
+	got = append(got, set(0), set(2), set(0), set(-1), set(fsm.MaxOvercommit+1))
+	want := []string{
+		"1 true ", "1 true bad_request", "4 false ", "2 false ", "2 false ", "2 false bad_request", "2 false bad_request",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("factor, note and error (-want +got):\n%s", diff)
+	}
+}
+
+func TestOvercommittedCoresAreShownAsSuch(t *testing.T) {
+	s := newFinalizedScene(t)
+	s.worker("full", 2, 4096)
+	s.share(true, "")
+	first := s.app(0, 1024, defaultSize(1))
+	s.expect(first, adminapi.LimitCores, "", "the cluster is full", "No action is needed")
+	s.app(0, 1024, defaultSize(1))
+	s.worker("idle", 2, 4096)
+	w, _ := s.b.Worker("full")
+	counts := s.b.Status().Counts
+	got := []int{w.Worker.CoresUsed, w.Worker.CoresOvercommitted, counts.CoresUsed, counts.CoresOvercommitted}
+	if diff := cmp.Diff([]int{2, 2, 2, 2}, got); diff != "" {
+		t.Errorf("used and overcommitted cores of the worker and the cluster (-want +got):\n%s", diff)
+	}
+}
+
+func TestAdviceNamesTheSettingThatWouldHelp(t *testing.T) {
+	const moreMemory = "SPARK_WORKER_MEMORY=2g, or spark.executor.memory=512m in all of them"
+	for name, tc := range map[string]struct {
+		workers, memoryMB, holders int
+		on                         bool
+		grace, limit, advice       string
+	}{
+		"sharing is off":         {1, 2048, 1, false, "", adminapi.LimitCores, "now: run raftctl sharing on"},
+		"room for one executor":  {1, 1024, 1, true, "", adminapi.LimitMemory, moreMemory + "."},
+		"the same, sharing off":  {1, 1024, 1, false, "", adminapi.LimitCores, moreMemory + ", and fair sharing"},
+		"room for a smaller one": {1, 1536, 1, true, "", adminapi.LimitMemory, "spark.executor.memory=512m it would"},
+		"the factor":             {1, 8192, 4, true, "", adminapi.LimitCores, "now with raftctl sharing on --overcommit 5"},
+		"grace never":            {2, 1024, 1, true, "never", adminapi.LimitMemory, "raftctl sharing on --grace 15s"},
+	} {
+		t.Run(name, func(t *testing.T) {
+			s := newFinalizedScene(t)
+			for i := range tc.workers {
+				s.worker(fmt.Sprint("w", i), 1, tc.memoryMB)
+			}
+			s.share(tc.on, tc.grace)
+			for range tc.holders {
+				s.app(0, 1024, defaultSize(1))
+			}
+			s.expect(s.app(0, 1024, defaultSize(1)), tc.limit, "", tc.advice)
+		})
+	}
+}
+
+func TestExecutorsThatCannotRunATaskAreReported(t *testing.T) {
+	s := newFinalizedScene(t)
+	s.worker("w", 4, 16384)
+	s.app(2, 1024, maxCores(2))
+	tooSmall := s.app(0, 1024, defaultSize(4))
+	s.expect(tooSmall, adminapi.LimitTaskCPUs, adminapi.AttentionStuck, "spark.task.cpus is 4", "spark.executor.cores")
+
+	s.share(true, "")
+	s.expect(s.app(0, 1024, defaultSize(8)), adminapi.LimitTooLarge, adminapi.AttentionStuck, "spark.task.cpus=4")
+	s.expect(s.app(0, 1024, defaultSize(4), maxCores(2)), adminapi.LimitMaxCores, adminapi.AttentionStuck)
+	unknown := s.expect(s.app(0, 1024, defaultSize(0)), adminapi.LimitCores, "", "spark.task.cpus")
+	if strings.Contains(unknown.Next, "No action") {
+		t.Errorf("the size of its tasks is unknown, but the advice is %q", unknown.Next)
+	}
+}
+
+func TestSharingNotesAPropertyThatDisagrees(t *testing.T) {
+	s := newFinalizedScene(t)
 	s.share(true, "")
 	if note := s.b.Sharing().Note; note != "" {
 		t.Errorf("without the property: %s", note)
@@ -95,7 +195,7 @@ func TestSharesAndParkedExecutorsAreShown(t *testing.T) {
 
 	before := s.n.View().Digest()
 	preview, err := s.b.PreviewSharing(adminapi.SharingRequest{On: true})
-	if err != nil || len(preview.Reclaims) != 2 || s.n.View().Digest() != before {
+	if err != nil || len(preview.Reclaims) != 4 || s.n.View().Digest() != before {
 		t.Fatalf("%+v, %v", preview, err)
 	}
 	r := preview.Reclaims[0]
@@ -104,7 +204,9 @@ func TestSharesAndParkedExecutorsAreShown(t *testing.T) {
 	}
 
 	s.share(true, "60s")
-	s.expect(second, adminapi.LimitNone, "", "fair sharing makes room", startsShortly)
+	s.expect(second, adminapi.LimitNone, "", "fair sharing is making room")
+	s.schedule()
+	s.expect(second, adminapi.LimitNone, "", startsShortly)
 	s.schedule()
 	s.expect(first, adminapi.LimitShare, "", "holds 2 cores and wants more, but its share is 2 cores")
 	ann := s.b.Sharing().Users[0]
@@ -172,7 +274,7 @@ func TestSharingIsNotRecommendedIfItWouldNotHelp(t *testing.T) {
 	s.expectNoAdviceToShare(app)
 	s.expectNoAdviceToShare(driver)
 	s.share(true, "60s")
-	s.expect(app, adminapi.LimitCores, "", "holds 0 of the 1 core of its share", "has opted out")
+	s.expect(app, adminapi.LimitCores, "", "no executor that may be reclaimed", "RAFTMASTER_RECLAIM=never")
 	s.expect(driver, adminapi.LimitCores, "", "no executor that may be reclaimed")
 }
 
@@ -184,6 +286,7 @@ func TestDriversBeyondHalfOfTheClusterAreExplained(t *testing.T) {
 	s.expect(first, adminapi.LimitCores, "", "run raftctl sharing on")
 	s.expectNoAdviceToShare(second)
 	s.share(true, "60s")
+	s.schedule()
 	s.expect(first, adminapi.LimitNone, "", startsShortly)
 	s.schedule()
 	s.expect(second, adminapi.LimitCores, "", "more than half of the cluster")
@@ -264,6 +367,9 @@ func TestExplanationsAgreeWithThePlanner(t *testing.T) {
 	for seed := range uint64(150) {
 		r := rand.New(rand.NewPCG(seed, 0))
 		s := newScene(t)
+		if seed%2 == 0 {
+			s = newFinalizedScene(t)
+		}
 		s.b.cfg.Scheduling = fsm.PlanParams{SpreadOutApps: r.IntN(2) == 0, MaxDrivers: r.IntN(3)}
 		local := &s.b.cfg.Leader.(*fakeLeader).local
 		local.WorkerNotes = map[string]string{}
@@ -312,7 +418,8 @@ func (s *scene) disagreements(local *leader.Status, limits map[string]int) (prob
 			return x.ID == id && (x.Outlook == fsm.ShareStarting || x.Outlook == fsm.ShareAwaitsGrace)
 		})
 		served := request.Limit == adminapi.LimitNone || request.Limit == adminapi.LimitGrace
-		held := slices.Contains([]string{adminapi.LimitSilent, adminapi.LimitBackOff, adminapi.LimitExiting}, why.Limit)
+		held := slices.Contains([]string{adminapi.LimitSilent, adminapi.LimitBackOff, adminapi.LimitExiting,
+			adminapi.LimitReconcile}, why.Limit)
 		want := !view.Sharing().On && getsRoom && !served && !held
 		if strings.Contains(why.Next, "run raftctl sharing on") != want {
 			problems = append(problems, fmt.Sprintf("%s: %q, %q; dry run: %+v", id, why.Text, why.Next, dryRun))

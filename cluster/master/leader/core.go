@@ -117,8 +117,9 @@ func (c *Core) applied(a *fsm.Applied) {
 	}
 	if a.Term <= t.number { // Otherwise a newer leader committed the command and sends its effects.
 		ours := t.raft.complete(a)
-		if !ours && len(a.Result.Effects) > 0 {
-			t.planner.request() // The command may have freed resources.
+		_, finalized := a.Cmd.(fsm.RaiseProtocolVersion)
+		if finalized || (!ours && len(a.Result.Effects) > 0) {
+			t.planner.request() // The command may have freed resources, or allowed more to be booked.
 		}
 		t.effects.send(a.Result.Effects)
 	}

@@ -2,14 +2,18 @@ package leader
 
 import (
 	"errors"
+	"math"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
-func withSharing(c *Config) { c.Sharing = fsm.Sharing{On: true, GraceMillis: fsm.DefaultGraceMillis} }
+// withSharing turns sharing on. The tests run at the first protocol version, so cores are not overcommitted.
+func withSharing(c *Config) { c.Sharing = fsm.Sharing{On: true, GraceMillis: 60_000} }
 
 // executorSize gives an application's executors the size of a whole worker's cores, and the given memory.
 func executorSize(memoryMB int64) func(*sparkmsg.ApplicationDescription) {
@@ -66,20 +70,58 @@ func wantParkedUpdates(t *testing.T, a *fakeApp, want int) {
 	}
 }
 
-func TestSecondApplicationStartsWithoutAKill(t *testing.T) {
+func TestSecondApplicationStartsBesideTheFirst(t *testing.T) {
+	c := newFullCluster(t, executorSize(1024))
+	c.commit(fsm.RaiseProtocolVersion{Version: fsm.OvercommitVersion})
+	second := c.joinedApp(2, executorSize(1024))
+	wantLen(t, "executors of the second application", second.added(), 2)
+	wantParkedUpdates(t, c.first, 0)
+}
+
+func TestFinalizedUpgradeServesWaitingApplications(t *testing.T) {
+	c := newFullCluster(t, executorSize(1024))
+	c.joinedApp(2, executorSize(1024))
+	third := c.joinedApp(3, executorSize(1024))
+	wantLen(t, "executors before the upgrade is finalized", third.added(), 0)
+	c.operator(fsm.RaiseProtocolVersion{Version: fsm.OvercommitVersion})
+	wantLen(t, "executors afterwards", third.added(), 2)
+}
+
+func TestParkedExecutorEndsWithItsGracePeriod(t *testing.T) {
 	c := newFullCluster(t, executorSize(1024))
 	c.advance(executorStartLimit)
 	second := c.joinedApp(2, executorSize(1024))
 	wantLen(t, "executors of the second application", second.added(), 1)
-	c.advance(10 * time.Minute)
+	c.advance(59 * time.Second)
 	wantParkedUpdates(t, c.first, 1)
-	if c.kills() != 0 {
-		t.Error("an executor was killed")
+	early := c.kills()
+	c.advance(time.Second)
+	if diff := cmp.Diff([]int{0, 1}, []int{early, c.kills()}); diff != "" {
+		t.Errorf("kills before and after the grace period (-want +got):\n%s", diff)
+	}
+}
+
+func TestTaskCoresAreStoredOnceTheUpgradeIsFinalized(t *testing.T) {
+	taskCPUs := func(amount float64) func(*sparkmsg.ApplicationDescription) {
+		return func(d *sparkmsg.ApplicationDescription) {
+			d.DefaultProfile.TaskResources = []sparkmsg.TaskResourceRequest{
+				{ResourceName: "gpu", Amount: 8}, {ResourceName: "cpus", Amount: amount}}
+		}
+	}
+	w := newWorld(t)
+	got := []int{w.joinedApp(1, taskCPUs(4)).entry().Profiles[0].Profile.TaskCores}
+	w.commit(fsm.RaiseProtocolVersion{Version: fsm.OvercommitVersion})
+	for i, amount := range []float64{4, 0.5, -1, math.NaN(), math.Inf(1)} {
+		got = append(got, w.joinedApp(2+i, taskCPUs(amount)).entry().Profiles[0].Profile.TaskCores)
+	}
+	if diff := cmp.Diff([]int{0, 4, 1, 0, 0, 0}, got); diff != "" {
+		t.Errorf("task cores (-want +got):\n%s", diff)
 	}
 }
 
 func TestDriverIsRemindedWhileAParkedExecutorMayBeStarting(t *testing.T) {
 	c := newFullCluster(t, executorSize(1024))
+	c.commit(fsm.SetSharing{Sharing: fsm.Sharing{On: true, GraceMillis: fsm.MaxGraceMillis}})
 	c.joinedApp(2, executorSize(1024))
 	wantParkedUpdates(t, c.first, 1)
 	c.advance(time.Second)

@@ -12,41 +12,55 @@ import (
 func TestFairSharing(t *testing.T) {
 	skipUnlessFull(t)
 	s, tab := startActionScene(t), Start(t)
-	second, err := testpeer.NewApp(testpeer.AppConfig{
-		Common: testpeer.Common{Host: harness.NewHost(t), Masters: s.Addresses()},
-		Name:   "notebook", CoresPerExecutor: new(int32(1)),
-	})
-	if err != nil {
-		t.Fatal(err)
+	startApp := func(name string) *testpeer.App {
+		app, err := testpeer.NewApp(testpeer.AppConfig{
+			Common: testpeer.Common{Host: harness.NewHost(t), Masters: s.Addresses()},
+			Name:   name, CoresPerExecutor: new(int32(1)),
+		})
+		if err != nil {
+			t.Fatal(err)
+		}
+		t.Cleanup(app.Close)
+		eventually.True(t, name+" to register", func() bool { return app.ID() != "" })
+		return app
 	}
-	t.Cleanup(second.Close)
-	eventually.True(t, "the second application to register", func() bool { return second.ID() != "" })
+	second := startApp("notebook")
 	base := s.Standbys()[0].WebURL()
 
 	signIn(tab, base+"/sharing/", readToken)
-	tab.WaitText("#dry-run", "of nightly <b>report</b> for notebook")
+	tab.WaitText("#dry-run", "No executor would be reclaimed")
 	if status := postAction(tab, "/action/sharing-on", ""); status != http.StatusForbidden {
 		t.Errorf("a reader's attempt has status %d", status)
 	}
 	tab.Follow(".account button")
 
 	signIn(tab, base+"/sharing/", operateToken)
-	tab.WaitText("#dry-run", "Park executor")
 	tab.Check("sharing-off")
+	tab.Click("#setting form button")
+	confirm(tab, "raftctl sharing on --grace 15s", "Fair sharing is on.")
+	eventually.True(t, "the second application's executors", func() bool { return len(second.Executors()) == 4 })
+	tab.Open(base + "/workers/")
+	tab.WaitText("main", "4 cores overcommitted")
+	tab.Screenshot("sharing-workers")
+
+	// With a lower factor, a third application gets its share only from the others.
+	tab.Open(base + "/sharing/")
+	tab.Type("#overcommit", "2")
 	tab.Type("#grace", "5m")
 	tab.Click("#setting form button")
 	tab.WaitText("dialog", "localCheckpoint")
 	tab.Screenshot("sharing-dialog")
-	confirm(tab, "raftctl sharing on --grace 5m", "Fair sharing is on.")
-	eventually.True(t, "the second application's share", func() bool { return len(second.Executors()) == 2 })
+	confirm(tab, "raftctl sharing on --grace 5m --overcommit 2", "Fair sharing is on.")
+	third := startApp("visitor")
+	eventually.True(t, "the third application's share", func() bool { return len(third.Executors()) == 2 })
 
 	tab.Open(base + "/sharing/")
-	tab.WaitText("#setting", "not within 5m")
+	tab.WaitText("#setting", "evicted after 5m")
 	tab.Check("sharing-on")
 	for _, p := range [][3]string{
-		{"applications", "/apps/", "and 2 parked"},
+		{"applications", "/apps/", "and 1 parked"},
 		{"application", "/app/?appId=" + s.app.ID(), "PARKED"},
-		{"events", "/events/", "for " + second.ID()},
+		{"events", "/events/", "for " + third.ID()},
 	} {
 		tab.Open(base + p[1])
 		tab.WaitText("main", p[2])

@@ -14,12 +14,14 @@ import (
 	"raftmaster/transport/wait"
 )
 
-// Each worker has the cores for four executors and the memory for five, and some of both to spare for drivers. A
-// newcomer therefore needs executors to be parked, and soon also to be evicted.
+// Each worker has the cores for four executors and the memory for six, and some of both to spare for drivers. A
+// newcomer therefore starts on overcommitted cores, and gets the rest of its share through evictions.
 const (
 	executorCores    = workerCores * 24 / 100
-	executorMemoryMB = 190 << 10
+	executorMemoryMB = 160 << 10
 	allExecutors     = 8
+	// sharedExecutors is half of those that the memory holds.
+	sharedExecutors = 6
 	// shortLife is how long a short application stays, and how long it is until the next one starts.
 	shortLife = 2 * time.Second
 )
@@ -88,13 +90,13 @@ func (r *runner) startApp(name string) *app.App {
 	return a
 }
 
-// checkSharing checks that the faults have left the long application its executors, and that a newcomer gets half.
+// checkSharing checks that the faults have left the long application its executors, and that a newcomer gets its share.
 func (r *runner) checkSharing(t *tenants) {
 	t.stopShort()
 	r.awaitExecutors("long", t.long, allExecutors)
 	last := r.startApp("last")
-	r.awaitExecutors("last", last, allExecutors/2)
-	r.awaitExecutors("long", t.long, allExecutors/2)
+	r.awaitExecutors("last", last, sharedExecutors)
+	r.awaitExecutors("long", t.long, sharedExecutors)
 	r.must(last.Stop(r.t.Context()))
 	r.awaitExecutors("long", t.long, allExecutors)
 }

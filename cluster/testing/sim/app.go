@@ -56,6 +56,12 @@ func (s *Sim) newApp(addr *sparkmsg.Address) {
 		*desc.MaxCores = fsm.UnlimitedCores
 		desc.User, _ = pick(s, []string{"ann", "bob"})
 	}
+	if s.opt.Load.Small {
+		dynamic = false
+		a.profiles[0] = newProfile(0, 512, 1, 0)
+		desc.DefaultProfile = a.profiles[0].Profile
+		*desc.MaxCores = 1 + s.rng.Int32N(2)
+	}
 	if dynamic {
 		desc.InitialExecutorLimit = new(int32)
 		a.repeat(s.opt.Load.Target, a.changeTargets)

@@ -91,7 +91,7 @@ func (c *checker) applied(m *masterNode, index uint64, cmd fsm.Command, r fsm.Re
 	}
 	c.driversApplied(index, cmd, r, view)
 	c.cleanupsApplied(r, view)
-	c.reclaimsApplied(cmd, r)
+	c.reclaimsApplied(cmd, r, view)
 	switch result := r.Value.(type) {
 	case fsm.ExecutorChangedResult:
 		if result.AppFailed {

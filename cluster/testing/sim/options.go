@@ -32,6 +32,8 @@ type Options struct {
 	SpreadOutDrivers bool
 	UnlimitedRetries bool
 	Sharing          fsm.Sharing
+	// FinalizeAt, unless it is 0, is the time until which the cluster uses the first protocol version.
+	FinalizeAt time.Duration
 	// Snapshots is the probability that a master saves a snapshot after it applies entries. A restarted master loads
 	// its last snapshot, and a lagging follower may receive the leader's.
 	Snapshots float64
@@ -83,6 +85,9 @@ type LoadOptions struct {
 	CrashLoop float64
 	// Greedy is the fraction of applications without spark.cores.max.
 	Greedy float64
+	// Small makes all applications those of one user, each with at most two executors of one core. All peers
+	// then have the same release.
+	Small bool
 	// NewWorker and NewApp are the intervals between arrivals of new peers.
 	NewWorker, NewApp time.Duration
 }

@@ -33,7 +33,7 @@ func (s *Sim) newPeer(name, endpoint string, addr sparkmsg.Address) *peer {
 		endpoint: endpoint,
 		dialed:   map[sparkmsg.Address]*peerConn{},
 	}
-	if s.chance(0.25) {
+	if !s.opt.Load.Small && s.chance(0.25) {
 		p.version, p.release = sparkmsg.WireE, "4.3.0"
 	}
 	if s.chance(s.opt.Faults.Undialable) {

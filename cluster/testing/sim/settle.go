@@ -65,7 +65,7 @@ func (c *checker) converged() error {
 	for _, check := range []func(fsm.View) error{
 		c.workersMatch, c.runningAppsMatch, c.activeAppsMatch, c.exitedAppsMatch, c.executorsMatch,
 		c.submissionsCompleted, c.driversMatch, c.driversScheduled, c.executorsScheduled, c.exclusionsJustified,
-		c.outcomesLearned, c.workersNotified, c.parksAnnounced,
+		c.outcomesLearned, c.workersNotified, c.parksEnded,
 	} {
 		if err := check(leader.machine.View()); err != nil {
 			return err

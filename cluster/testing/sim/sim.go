@@ -90,6 +90,7 @@ func (s *Sim) start() {
 	for i := range s.opt.Masters {
 		s.masters = append(s.masters, newMaster(s, i))
 	}
+	s.startProtocolVersion()
 	s.raft.elect(s.between(0, 300*time.Millisecond))
 	for range s.opt.Workers {
 		s.after(s.between(0, 10*time.Second), func() { s.newWorker(nil) })

@@ -58,7 +58,7 @@ func (c *checker) workloadOf(w *worker, includeKilled bool) (load workload) {
 // workerCapacity checks that a worker has the resources for its processes, and that no two share a GPU.
 func (c *checker) workerCapacity(w *worker) {
 	load := c.workloadOf(w, false)
-	if load.cores > w.cores || load.memoryMB > w.memoryMB {
+	if load.cores > c.reclaims.factor*w.cores || load.memoryMB > w.memoryMB {
 		c.s.fail("%s is overcommitted: %d of %d cores, %d of %d MiB",
 			w.name, load.cores, w.cores, load.memoryMB, w.memoryMB)
 	}
