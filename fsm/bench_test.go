@@ -517,6 +517,9 @@ func BenchmarkCodec(b *testing.B) {
 func BenchmarkPlanWithSharing(b *testing.B) {
 	for _, executorCores := range []int{4, 0} {
 		c := newSharedCluster(b, fsm.DefaultOvercommit)
+		settings := fsm.DefaultSettings()
+		settings.MaxStateBytes = 4 << 30 // the default would not let the cluster fill up
+		c.apply(fsm.LeaderElected{NodeID: "node", Settings: settings})
 		c.addWorkers(bigWorkers, 16, 64*gib, 0)
 		for i := range bigApps {
 			c.register(job{user: fmt.Sprint("user", i%70), cores: executorCores, memoryMB: (1 + i%4) * gib})
@@ -526,7 +529,7 @@ func BenchmarkPlanWithSharing(b *testing.B) {
 			b.Run(fmt.Sprintf("executorCores=%d/sharing=%t", executorCores, on), func(b *testing.B) {
 				c.params.Sharing = &fsm.Sharing{On: on, GraceMillis: fsm.DefaultGraceMillis}
 				for b.Loop() {
-					if plan := c.plan(); len(plan.Park)+len(plan.Placements) > 0 {
+					if plan := c.plan(); len(plan.Park)+len(plan.Placements)+len(plan.OverBudgetApps) > 0 {
 						b.Fatal("the cluster has not settled")
 					}
 				}

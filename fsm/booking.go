@@ -15,11 +15,12 @@ func (v View) Booking(s Sharing) Booking {
 		return b
 	}
 	b.exclusive = map[string]int{}
-	for a := range v.ActiveApplications {
+	v.state().tables.apps.scan(anyKey, func(a *Application) bool {
 		if a.NeverReclaim {
 			addCoresByWorker(b.exclusive, v, a)
 		}
-	}
+		return true
+	})
 	return b
 }
 
