@@ -83,8 +83,10 @@ func (p *driverPass) isSurplus(d *Driver) bool {
 		return false
 	}
 	t := p.view.Totals()
-	overHalf := 2*(p.preferred.cores+d.Cores) > p.booking.factor*t.Cores || 2*(p.preferred.memoryMB+d.MemoryMB) > t.MemoryMB
-	return overHalf || p.hold(d, p.running+len(p.unplaced)) == HeldByMaxDrivers
+	if 2*(p.preferred.cores+d.Cores) > p.booking.factor*t.Cores || 2*(p.preferred.memoryMB+d.MemoryMB) > t.MemoryMB {
+		return true
+	}
+	return p.hold(d, p.running+len(p.unplaced)) == HeldByMaxDrivers
 }
 
 // placeSurplus gives the surplus drivers the room that no application needs for its share. They do not overcommit the
