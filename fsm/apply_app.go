@@ -265,6 +265,7 @@ func (t *tx) setTargets(c SetTargets) (any, error) {
 		}
 		wanted[i] = ProfileTarget{Profile: p, Total: target.Total}
 	}
+	wantedMore := wantsExecutors(a)
 	a = t.editApp(c.AppID)
 	if c.DropIdleProfiles {
 		t.dropIdleProfiles(a, wanted)
@@ -289,6 +290,9 @@ func (t *tx) setTargets(c SetTargets) (any, error) {
 			return cmp.Compare(p.Profile.ID, id)
 		})
 		a.Profiles = slices.Insert(a.Profiles, i, ProfileState{Profile: target.Profile, Target: target.Total})
+	}
+	if !wantedMore && wantsExecutors(a) && t.globals.ProtocolVersion >= OvercommitVersion {
+		a.RaisedAtMillis = t.meta.NowMillis
 	}
 	a.updateState()
 	return true, nil

@@ -1,11 +1,11 @@
 package fsm
 
 // Booking says how many cores the workers offer under a setting for fair sharing. Each core can be booked
-// Sharing.Factor times, but only once by the same application, and by nobody else once an application that has opted
-// out holds it.
+// Sharing.Factor times, but only once by the same application, and by nobody else if an application that has opted out
+// was the first to book it.
 type Booking struct {
 	factor    int
-	exclusive map[string]int // the cores of the applications that have opted out, by worker id
+	exclusive map[string]int // the cores that applications keep to themselves, by worker id
 }
 
 // Booking returns the offers of the workers under the given setting. With a factor above 1, it reads all applications.
@@ -17,17 +17,19 @@ func (v View) Booking(s Sharing) Booking {
 	b.exclusive = map[string]int{}
 	v.state().tables.apps.scan(anyKey, func(a *Application) bool {
 		if a.NeverReclaim {
-			addCoresByWorker(b.exclusive, v, a)
+			addCoresByWorker(b.exclusive, v, a, true)
 		}
 		return true
 	})
 	return b
 }
 
-// addCoresByWorker adds the cores that an application has booked to a map by worker id.
-func addCoresByWorker(cores map[string]int, v View, a *Application) {
+// addCoresByWorker adds to a map by worker id the cores that an application keeps to itself, or else its other cores.
+func addCoresByWorker(cores map[string]int, v View, a *Application, exclusive bool) {
 	v.ExecutorsOfApp(a.ID, func(e *Executor) bool {
-		cores[e.WorkerID] += e.BookedCores()
+		if exclusive == (a.NeverReclaim && !e.Overlaps) {
+			cores[e.WorkerID] += e.BookedCores()
+		}
 		return true
 	})
 }

@@ -207,7 +207,7 @@ func (f *fleet) lookup(w *Worker) *planWorker {
 func (f *fleet) hold(w *planWorker, a *Application, cores int) {
 	switch {
 	case f.booking.factor == 1:
-	case a.NeverReclaim:
+	case a.NeverReclaim && w.coresFree >= 0:
 		w.coresShared -= cores
 		w.coresBookable -= (f.booking.factor - 1) * cores
 	default:
@@ -215,21 +215,21 @@ func (f *fleet) hold(w *planWorker, a *Application, cores int) {
 	}
 }
 
-// coresHeld returns the cores of an application by worker id, including those that are planned.
+// coresHeld returns the shared cores of an application by worker id, including those that are planned.
 func (f *fleet) coresHeld(a *Application) map[string]int {
 	if f.held == nil {
 		f.held = map[string]map[string]int{}
 	}
 	if f.held[a.ID] == nil {
 		f.held[a.ID] = map[string]int{}
-		addCoresByWorker(f.held[a.ID], f.view, a)
+		addCoresByWorker(f.held[a.ID], f.view, a, false)
 	}
 	return f.held[a.ID]
 }
 
 // notHeld returns the shared cores of a worker that an application has not booked yet. It may book each only once.
 func (f *fleet) notHeld(w *planWorker, a *Application) int {
-	if f.booking.factor == 1 || a.NeverReclaim { // in the second case, those that it holds are not shared
+	if f.booking.factor == 1 {
 		return w.coresShared
 	}
 	return w.coresShared - f.coresHeld(a)[w.worker.ID]
@@ -302,6 +302,9 @@ func (f *fleet) usable(a *Application, r *request, among func(*Worker) bool) []*
 	fits := 0
 	compatible := 0
 	wanted := min(r.maxNew, r.toAssign/r.perStep) // each worker can take one step
+	// After a worker that would be overcommitted, another policy may have one with free cores. The default policy may
+	// have a larger one, which matters if a few executors are to be as large as possible.
+	betterMayFollow := f.params.Policy != CoresFreeDesc || (!r.multi && r.maxNew < r.toAssign/r.perStep)
 	f.walk(func(w *planWorker) bool {
 		if !w.canGive(&need) {
 			return true
@@ -319,12 +322,15 @@ func (f *fleet) usable(a *Application, r *request, among func(*Worker) bool) []*
 			return true
 		}
 		out = append(out, w)
-		// Under other policies, a worker that need not be overcommitted may still follow.
-		if f.params.Policy == CoresFreeDesc || w.coresFree >= need.Cores {
+		if w.coresFree >= need.Cores || !betterMayFollow {
 			wanted--
 		}
 		return wanted > 0
 	})
+	if f.params.Policy == CoresFreeDesc && betterMayFollow {
+		largestFirst(out, need.Cores)
+		out = out[:min(len(out), r.maxNew)]
+	}
 	switch {
 	case fits == 0:
 		f.unmet.add(compatClass{}, &need)
@@ -333,6 +339,13 @@ func (f *fleet) usable(a *Application, r *request, among func(*Worker) bool) []*
 	}
 	f.scratch = out
 	return out
+}
+
+// largestFirst sorts the workers at the end of a list, which have fewer free cores than needed, by their offers.
+func largestFirst(workers []*planWorker, needed int) {
+	if i := slices.IndexFunc(workers, func(w *planWorker) bool { return w.coresFree < needed }); i >= 0 {
+		slices.SortStableFunc(workers[i:], func(a, b *planWorker) int { return cmp.Compare(b.coresOffered, a.coresOffered) })
+	}
 }
 
 func (w *planWorker) canGive(need *Demand) bool {

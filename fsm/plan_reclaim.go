@@ -5,9 +5,9 @@ import (
 	"slices"
 )
 
-// An executor is taken only for a tenant that is below its share and has found no free room, and only if that tenant
-// then fits on the executor's worker. Each reclaim leaves the owner better off than the tenant was, or gives one more
-// user an executor, so there is no cycle.
+// An executor is taken only for a tenant of another application that is below its share and has found no free room, and
+// only if that tenant then fits on the executor's worker. Each reclaim leaves the owner its share, leaves it better off
+// than the tenant was, or gives one more user an executor, so there is no cycle.
 //
 // The planner keeps nothing between passes. It parks executors and launches nothing in their place: each later pass
 // finds the same room again and keeps others out of it, until the tenant fits there.
@@ -20,9 +20,9 @@ const (
 	takeNothing reclaimRule = iota
 	// takeSurplus leaves an owner its share, and at least one executor.
 	takeSurplus
-	// takeBelowShare leaves an owner more cores than the tenant has. It is for a tenant that is starved. Shares are
-	// computed as if the cluster were one machine, so they may not all fit: executors leave remainders on their
-	// workers, applications opt out, and releases differ.
+	// takeBelowShare leaves an owner more cores than the tenant's application has. It is for a tenant that is starved.
+	// Shares are computed as if the cluster were one machine, so they may not all fit: executors leave remainders on
+	// their workers, applications opt out, and releases differ.
 	takeBelowShare
 	// takeLast takes an owner's last executor, but not its user's. It is for a user who has none.
 	takeLast
@@ -49,16 +49,27 @@ type reclaimer struct {
 	sites      map[string]*site
 	candidates map[reclaimRule][]*Worker // results of findCandidates
 	unmet      [reclaimRules]unmetCache
+	// roomForApplication means that the drivers leave room for one executor of every application that has some, and of
+	// one more with default settings. Otherwise a waiting driver would take an executor only to wait for another.
+	roomForApplication bool
 }
 
 func newReclaimer(s *sharePass) *reclaimer {
 	s.awaitedBy = map[string]string{}
-	return &reclaimer{sharePass: s, sites: map[string]*site{}, candidates: map[reclaimRule][]*Worker{}}
+	least := s.capacity.ofDemand(Demand{Cores: 1, MemoryMB: sparkDefaultMemoryMB})
+	for _, t := range s.tenants {
+		least.add(t.size, min(t.executors, 1))
+	}
+	return &reclaimer{sharePass: s, sites: map[string]*site{}, candidates: map[reclaimRule][]*Worker{},
+		roomForApplication: s.capacity.total.covers(least, coresAt)}
 }
 
 // serve makes room for as much of the tenant's share as it can.
 func (r *reclaimer) serve(t *tenant) {
 	for rule := range reclaimRules {
+		if rule == takeSurplus && r.applies(rule, t) && r.defers(t) {
+			return
+		}
 		if !r.applies(rule, t) || r.unmet[rule].has(t.compatClass(), &t.need) {
 			continue
 		}
@@ -69,12 +80,30 @@ func (r *reclaimer) serve(t *tenant) {
 	}
 }
 
+// defers reports whether reclaims for the tenant must wait, and notes until when. Dynamic allocation raises its target
+// for every stage, and an executor that is parked for a short one ends for nothing.
+func (r *reclaimer) defers(t *tenant) bool {
+	if t.driver != nil || t.cores == 0 {
+		return false
+	}
+	until := t.member.app.RaisedAtMillis + r.sharing.GraceMillis
+	if t.member.app.RaisedAtMillis == 0 || until <= r.params.NowMillis {
+		return false
+	}
+	r.wakeAt(until)
+	if t.outlook == ShareHeld {
+		t.outlook = ShareRaisedRecently
+		t.untilMillis = until
+	}
+	return true
+}
+
 // serveBy applies one rule. It returns true if it found no room, for no reason that is particular to the tenant.
 func (r *reclaimer) serveBy(rule reclaimRule, t *tenant) (hopeless bool) {
 	if _, known := r.candidates[rule]; !known {
 		r.candidates[rule] = r.findCandidates(rule)
 	}
-	hopeless = true
+	hopeless = t.allCores() == t.cores
 	for _, w := range r.candidates[rule] {
 		s := r.site(w)
 		if s == nil || !r.suits(t, w) {
@@ -100,8 +129,10 @@ func (r *reclaimer) applies(rule reclaimRule, t *tenant) bool {
 		return false
 	case rule == takeNothing:
 		return true
-	case 2*t.missing() < min(t.usualCores, t.share):
-		return false // a small remainder is not worth a whole executor
+	case t.executors >= divideUp(t.share, t.usualCores):
+		return false // its executors are small, but have the memory of its share
+	case t.driver != nil && !r.roomForApplication:
+		return false
 	case rule == takeBelowShare && !t.starved():
 		return false
 	case rule == takeLast && (t.driver != nil || t.user.cores > 0):
@@ -242,7 +273,7 @@ func (r *reclaimer) chooseVictims(rule reclaimRule, t *tenant, s *site, have, wa
 	var victims []*Executor
 	for _, e := range s.inService {
 		owner := r.ownerOf(e)
-		if !rule.allows(t.cores, owner, e.Cores) {
+		if owner.member == t.member || !rule.allows(t.allCores(), owner, e.Cores) {
 			continue
 		}
 		if size := r.capacity.ofExecutor(e); helps(size, have, want) {

@@ -147,7 +147,7 @@ func TestAmpleClustersTakeNothing(t *testing.T) {
 			j.gpus = 0
 			j.neverReclaim = false
 			if j.cores == 0 {
-				j.target = 0 // with one, the size of an executor depends on which worker is next
+				j.target = 0 // with one, it prefers a small worker with free cores to a large one without
 			}
 			alone := newCluster()
 			alone.start(j)
@@ -228,7 +228,9 @@ func checkPlacements(c *sharedCluster, v fsm.View, plan fsm.PlanResult) {
 func coresOpenTo(v fsm.View, a *fsm.Application, w *fsm.Worker, taken []*fsm.Executor) int {
 	cores := w.Cores
 	v.ExecutorsOfWorker(w.ID, func(e *fsm.Executor) bool {
-		if owner, _ := v.Application(e.AppID); (owner == a || owner.NeverReclaim) && !slices.Contains(taken, e) {
+		owner, _ := v.Application(e.AppID)
+		exclusive := owner.NeverReclaim && !e.Overlaps
+		if (owner == a || exclusive) && !slices.Contains(taken, e) {
 			cores -= e.BookedCores()
 		}
 		return true

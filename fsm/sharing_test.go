@@ -34,7 +34,7 @@ func TestNothingIsTakenWhileThereIsRoom(t *testing.T) {
 		"the others share the cores that it has left": {
 			fleet{2, 8, 16 * gib, 0}, []job{{neverReclaim: true, cores: 4, maxCores: 12}, {}, {}}, []int{12, 4, 4}},
 		"a newcomer opts out": {
-			fleet{2, 8, 16 * gib, 0}, []job{{}, {neverReclaim: true}, {}}, []int{16, 16, 0}},
+			fleet{2, 8, 16 * gib, 0}, []job{{}, {neverReclaim: true}, {}}, []int{16, 16, 16}},
 	} {
 		t.Run(name, func(t *testing.T) {
 			c := newSharedCluster(t, fsm.DefaultOvercommit)
@@ -115,6 +115,14 @@ func TestUnbookedCoresAreUsedFirst(t *testing.T) {
 			c.wantExecutors(c.start(job{}), "w0:4", "w1:8") // the one free core makes no executor of its own
 		}
 	}
+}
+
+func TestSingleExecutorGoesToTheLargestBookedWorker(t *testing.T) {
+	c := newSharedCluster(t, fsm.DefaultOvercommit)
+	c.addWorkers(1, 16, 64*gib, 0)
+	c.addWorkers(1, 2, 64*gib, 0)
+	c.start(job{})
+	c.wantExecutors(c.start(job{target: 1}), "w0:16")
 }
 
 func TestExecutorsHoldWholeTasks(t *testing.T) {
@@ -321,26 +329,78 @@ func TestDriverDoesNotTakeTheLastExecutor(t *testing.T) {
 	c.wantReclaims(0, 0)
 }
 
-func TestSharingBetweenProfiles(t *testing.T) {
+// As under Spark, a stage with another profile waits until the executors of the previous one are released.
+func TestProfilesOfOneApplicationTakeNothingFromEachOther(t *testing.T) {
 	c := newSharedCluster(t, 1)
 	c.addWorkers(2, 8, 64*gib, 1)
-	first := c.start(job{cores: 2})
-	c.start(job{cores: 2})
-	c.apply(fsm.SetTargets{Meta: c.meta(), AppID: first, Targets: []fsm.ProfileTarget{
+	c.start(job{cores: 2, target: 4})
+	second := c.start(job{cores: 2, target: 4})
+	c.apply(fsm.SetTargets{Meta: c.meta(), AppID: second, Targets: []fsm.ProfileTarget{
 		{Profile: job{cores: 2}.profile(0), Total: 0}, {Profile: job{cores: 2, gpus: 1}.profile(1), Total: 2},
 	}})
-	wantGPUExecutors := func(want int) {
-		t.Helper()
-		c.settle()
-		a, _ := c.view().Application(first)
-		if ps, _ := a.Profile(1); ps.Executors != want {
-			t.Fatalf("the stage that needs GPUs has %d executors, want %d\n%s", ps.Executors, want, c)
-		}
-	}
-	wantGPUExecutors(1) // in place of one of the previous stage
+	c.settle()
+	c.apply(fsm.KillExecutors{AppID: second, IDs: []int{0, 1, 2, 3}})
+	c.settle()
+	c.wantExecutors(second, "w0:2", "w1:2")
+	c.wantReclaims(0, 0)
+}
+
+func TestNewcomerThatOptsOutDoesNotDisplaceTheFirst(t *testing.T) {
+	c := newSharedCluster(t, fsm.DefaultOvercommit)
+	c.addWorkers(2, 4, 64*gib, 0)
+	first := c.start(job{})
+	c.start(job{neverReclaim: true})
+	c.apply(fsm.KillExecutors{AppID: first, IDs: []int{0, 1}})
+	c.planNow()
 	c.wantCores(8, 8)
-	c.apply(fsm.KillExecutors{AppID: first, IDs: []int{0, 1, 2}}) // those have stayed idle
-	wantGPUExecutors(2)
+}
+
+func TestShortStagesTakeNothing(t *testing.T) {
+	c := newSharedCluster(t, fsm.DefaultOvercommit)
+	c.addWorkers(4, 2, gib, 0)
+	c.start(job{})
+	dynamic := c.start(job{target: 1})
+	c.settle()
+	want := func(executors int) {
+		c.apply(fsm.SetTargets{Meta: c.meta(), AppID: dynamic, Targets: []fsm.ProfileTarget{{Total: executors}}})
+		c.planNow()
+	}
+	for range 10 {
+		want(2)
+		c.now += grace - 1
+		c.planNow()
+		want(1)
+	}
+	c.wantReclaims(1, 1)
+	want(2)
+	c.settle()
+	c.wantCores(4, 4)
+}
+
+func TestNothingIsTakenForADriverWhoseApplicationCouldNotStart(t *testing.T) {
+	for workers, want := range map[int]int{2: 0, 3: 1} {
+		c := newSharedCluster(t, fsm.DefaultOvercommit)
+		c.addWorkers(workers, 1, gib, 0)
+		c.start(job{})
+		c.submitDriver(1, gib)
+		c.settle()
+		c.wantReclaims(want, want)
+	}
+}
+
+// The first application has spread its four cores over executors that hold more memory than its share.
+func TestSmallExecutorsAreNoReasonToReclaim(t *testing.T) {
+	c := newSharedCluster(t, fsm.DefaultOvercommit)
+	c.addWorkers(3, 16, 4*gib, 0)
+	c.start(job{user: "bob", memoryMB: 4 * gib, maxCores: 4})
+	c.start(job{user: "ann", cores: 4})
+	c.settle()
+	before := c.evictions
+	c.start(job{user: "ann", target: 2})
+	c.settle()
+	if taken := c.evictions - before; taken > 2 {
+		t.Errorf("%d executors are evicted to start at most two\n%s", taken, c)
+	}
 }
 
 func TestNothingIsReclaimedOnADrainedHost(t *testing.T) {

@@ -18,7 +18,7 @@ const (
 	// FirstProtocolVersion is the version of the empty state.
 	FirstProtocolVersion ProtocolVersion = 1
 	// OvercommitVersion lets fair sharing book a worker's cores several times. It adds Sharing.Overcommit,
-	// Profile.TaskCores, and evictions for which nobody waits.
+	// Profile.TaskCores, Application.RaisedAtMillis, Executor.Overlaps, and evictions for which nobody waits.
 	OvercommitVersion ProtocolVersion = 2
 	// CurrentProtocolVersion is the highest version that this release supports.
 	CurrentProtocolVersion = OvercommitVersion

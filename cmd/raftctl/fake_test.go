@@ -301,6 +301,9 @@ func (m *fakeMaster) PreviewSharing(r adminapi.SharingRequest) (c adminapi.Shari
 	if r.On {
 		c.Reclaims = m.reclaims
 	}
+	if r.Overcommit != 0 {
+		c.Overcommit = r.Overcommit
+	}
 	if r.Grace != "" {
 		c.GraceMillis, err = adminapi.ParseGrace(r.Grace)
 	}

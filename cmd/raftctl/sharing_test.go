@@ -18,7 +18,7 @@ func withSharing(m *fakeMaster, _ *masterui.Options) {
 	m.cluster.Apps = apps
 	m.cluster.Workers = []adminapi.Worker{{ID: "w1", Executors: 5, ParkedExecutors: 2}}
 	m.sharing = adminapi.Sharing{
-		SharingSetting: adminapi.SharingSetting{On: true, GraceMillis: 60_000}, Note: "the property disagrees",
+		SharingSetting: adminapi.SharingSetting{On: true, GraceMillis: 60_000, Overcommit: 4}, Note: "the property disagrees",
 		Users: []adminapi.SharingUser{{Name: "ann", Share: &adminapi.Share{Cores: 6, MemoryMB: 6144}, Cores: 6,
 			MemoryMB: 5120, Executors: 3, ParkedExecutors: 2, Apps: apps}},
 	}
@@ -31,7 +31,7 @@ func withSharing(m *fakeMaster, _ *masterui.Options) {
 func TestSharingIsShown(t *testing.T) {
 	t.Parallel()
 	_, s := newFakeCluster(t, withSharing)
-	s.run("sharing status").ok("on, with a grace period of 60s", "ann all 2 - 6 cores, 6.0 GiB 6 cores, 5.0 GiB 3 2",
+	s.run("sharing status").ok("on, with an overcommit factor of 4 and a grace period of 60s", "ann all 2 - 6 cores, 6.0 GiB 6 cores, 5.0 GiB 3 2",
 		"ann app-1 etl 3 cores, 3.0 GiB 2 cores, 4.0 GiB 2 2", "opted out", "the property disagrees")
 	s.run("apps").ok("CORES SHARE EXECUTORS", "ann 2 3 2+2 parked")
 	s.run("workers").ok("3+2 parked")
@@ -42,18 +42,20 @@ func TestSharingSwitch(t *testing.T) {
 	c, s := newFakeCluster(t, withSharing)
 	// The dry run must not use the route of the change, which a read token may not.
 	c[0].onChange = func(bool) error { return adminapi.Errorf(adminapi.CodeRefused, "read only") }
-	s.run("sharing on --dry-run --grace 5m").ok("evict after the grace period app-1 (etl) 7 1 512 MiB w7 app-2 (shell)",
-		"would turn fair sharing on, with a grace period of 5m; nothing was changed")
+	s.run("sharing on --dry-run --grace 5m --overcommit 2").ok(
+		"evict after the grace period app-1 (etl) 7 1 512 MiB w7 app-2 (shell)",
+		"would turn fair sharing on, with an overcommit factor of 2 and a grace period of 5m; nothing was changed")
 	c[0].onChange = nil
 	s.run("sharing on --grace 60").expect(ctl.ExitUsage, "such as 60s")
+	s.run("sharing on --overcommit 0").expect(ctl.ExitUsage, "at least 1")
 	s.run("sharing off --dry-run").ok("would turn fair sharing off")
 	if len(c[0].changes) > 0 {
 		t.Errorf("changes: %v", c[0].changes)
 	}
 	s.run("sharing on").ok("already on")
-	s.run("sharing on --grace never").ok("fair sharing is on, without evictions")
+	s.run("sharing on --grace never --overcommit 3").ok("on, with an overcommit factor of 3 and without evictions")
 	s.run("sharing off").ok("fair sharing is off")
-	if got := c[0].changes[2]; got != "{On:false Grace: DryRun:false}" {
+	if got := c[0].changes[2]; got != "{On:false Grace: Overcommit:0 DryRun:false}" {
 		t.Errorf("off sent %s", got)
 	}
 }

@@ -13,7 +13,7 @@ func TestVersionCommand(t *testing.T) {
 	if code != exitOK {
 		t.Errorf("exit code %d", code)
 	}
-	mustContain(t, out, "raftmaster ", "\n  commit      ", "\n  go          go1.", "\n  protocol    version 1\n",
+	mustContain(t, out, "raftmaster ", "\n  commit      ", "\n  go          go1.", "\n  protocol    version 2\n",
 		"\n  data        format 1\n", "\n  snapshots   format 1\n", "\n  handshake   version 1\n",
 		"\n  Spark       3.1, 3.2, ")
 	code, out = newFakeProgram(nil, stopAtOnce).main("version", "-o", "json")

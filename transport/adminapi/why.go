@@ -30,7 +30,7 @@ const (
 	LimitResources    = "resources"    // no single worker has enough free custom resources
 	LimitQueue        = "queue"        // a worker has room, but others get it first
 	LimitShare        = "share"        // the application holds its share, and nothing is left to lend
-	LimitGrace        = "grace"        // it needs what a parked executor holds, whose grace period has not ended
+	LimitGrace        = "grace"        // it waits for the end of a grace period
 )
 
 // Values of Wait.Attention.

@@ -51,6 +51,10 @@ func (f *forecast) explainShare(out *adminapi.WhyRequest, id string, r *pendingR
 		out.UntilMillis = share.UntilMillis
 		out.Text = fmt.Sprintf("%s needs what a parked executor still holds; its grace period ends in %.0f s",
 			r, seconds)
+	case share.Outlook == fsm.ShareRaisedRecently:
+		out.Limit = adminapi.LimitGrace
+		out.UntilMillis = share.UntilMillis
+		out.Text += "; nothing is reclaimed for it until it has wanted more for a whole grace period"
 	case share.Outlook == fsm.ShareDriverLimit:
 		out.Text += "; fair sharing reclaims nothing for it, because drivers would then hold more than " +
 			"half of the cluster"
@@ -101,7 +105,7 @@ func (c *candidates) adviseSharing(d *diagnosis) string {
 				"raftctl sharing on --grace " + apiSharing(c.view, setting).Grace() + "."
 		}
 	}
-	return strings.TrimSpace(c.adviseMemory(d.request) + " " + c.adviseProtected(d.Holders))
+	return strings.TrimSpace(c.adviseMemory(d.request, setting) + " " + c.adviseProtected(d.Holders))
 }
 
 // whenServed says when a setting would give more to the application or driver with that ID, or returns "".
@@ -124,7 +128,7 @@ func (f *forecast) adviseOvercommit(id string, setting fsm.Sharing) string {
 		if f.whenServed(id, setting) == "" {
 			return ""
 		}
-		return "Fair sharing would make room for it, but " + overcommitAwaitsUpgrade + "."
+		return "Fair sharing (raftctl sharing on) would make room for it, but " + overcommitAwaitsUpgrade + "."
 	}
 	current := setting.Factor(f.view.ProtocolVersion())
 	for step := 1; current+step <= fsm.MaxOvercommit; step *= 2 {
@@ -137,16 +141,20 @@ func (f *forecast) adviseOvercommit(id string, setting fsm.Sharing) string {
 	return ""
 }
 
-// adviseMemory says how the worker that lacks the least memory could hold r too. It returns "" if r is nil, or if a
-// worker has that memory.
-func (c *candidates) adviseMemory(r *pendingRequest) string {
+// adviseMemory says how the worker that lacks the least memory could hold r too, with sharing on. It returns "" if r
+// is nil, or if memory alone is not the cause.
+func (c *candidates) adviseMemory(r *pendingRequest, on fsm.Sharing) string {
 	if r == nil {
 		return ""
 	}
+	booking := c.view.Booking(on)
 	var best *candidate
 	for i := range c.list {
 		w := &c.list[i]
-		if w.obstacleTo(r) >= lacksCores && (best == nil || w.free.MemoryMB > best.free.MemoryMB) {
+		if w.obstacleTo(r) < heldByDrivers || w.Cores-booking.Exclusive(w.Worker) < r.Cores {
+			continue
+		}
+		if best == nil || w.free.MemoryMB > best.free.MemoryMB {
 			best = w
 		}
 	}
@@ -158,8 +166,15 @@ func (c *candidates) adviseMemory(r *pendingRequest) string {
 	if each := best.spare.MemoryMB / (best.ExecutorCount + 1); r.role == "executor" && each >= minMemoryMB {
 		advice += ", or spark.executor.memory=" + memoryValue(each) + " in all of them"
 	}
-	if !c.view.Sharing().On {
+	if !c.view.Sharing().On && best.free.Cores < r.Cores {
 		advice += ", and fair sharing (raftctl sharing on)"
+	}
+	switch {
+	case booking.Offer(best.Worker) >= r.Cores:
+	case c.view.ProtocolVersion() < fsm.OvercommitVersion:
+		advice += ", and a finalized upgrade (raftctl upgrade finalize)"
+	default:
+		advice += ", and a higher overcommit factor (raftctl sharing on --overcommit)"
 	}
 	return advice + "."
 }

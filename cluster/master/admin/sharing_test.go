@@ -132,7 +132,9 @@ func TestAdviceNamesTheSettingThatWouldHelp(t *testing.T) {
 		"the same, sharing off":  {1, 1024, 1, false, "", adminapi.LimitCores, moreMemory + ", and fair sharing"},
 		"room for a smaller one": {1, 1536, 1, true, "", adminapi.LimitMemory, "spark.executor.memory=512m it would"},
 		"the factor":             {1, 8192, 4, true, "", adminapi.LimitCores, "now with raftctl sharing on --overcommit 5"},
-		"grace never":            {2, 1024, 1, true, "never", adminapi.LimitMemory, "raftctl sharing on --grace 15s"},
+		"memory and the factor": {1, 4096, 4, true, "", adminapi.LimitCores, "=5g, or spark.executor.memory=819m in " +
+			"all of them, and a higher overcommit factor"},
+		"grace never": {2, 1024, 1, true, "never", adminapi.LimitMemory, "raftctl sharing on --grace 15s"},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newFinalizedScene(t)
