@@ -15,6 +15,8 @@ jobs:
     timeout-minutes: 320
     steps:
       - uses: actions/checkout@v4
+        with:
+          fetch-depth: 0 # the upgrade test builds an earlier release
       - uses: actions/setup-go@v5
         with:
           go-version: "1.26.x"

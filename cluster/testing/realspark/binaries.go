@@ -64,8 +64,9 @@ func buildBinaries() (Programs, error) {
 
 // Build builds raftmaster and raftctl into dir, which must be absolute, with additional flags of "go build".
 func Build(dir string, flags ...string) (Programs, error) {
-	args := append([]string{"build", "-o", dir + string(filepath.Separator)}, flags...)
-	cmd := exec.Command("go", append(args, "raftmaster/cmd/raftmaster", "raftmaster/cmd/raftctl")...)
+	args := append([]string{"build"}, flags...) // -C must come first
+	args = append(args, "-o", dir+string(filepath.Separator), "raftmaster/cmd/raftmaster", "raftmaster/cmd/raftctl")
+	cmd := exec.Command("go", args...)
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return Programs{}, fmt.Errorf("go build: %w\n%s", err, out)
 	}

@@ -260,19 +260,25 @@ func (r *ProgramRun) BeginWithProfile(count int, seconds float64, memory string)
 	r.begin(map[string]any{"cmd": "run", "first": r.next, "count": count, "seconds": seconds, "profileMemory": memory})
 }
 
-// BeginFragile is like Begin for a job that the loss of an executor would fail. It first runs count other tasks, whose
-// results it keeps in a cache, a local checkpoint and a repartition after a shuffle. It supports Python programs only.
-func (r *ProgramRun) BeginFragile(count int, seconds float64) {
+// BeginStep starts the next step of one of the JOBS of testdata/app.py; EndStep waits for it. A program has one job.
+func (r *ProgramRun) BeginStep(job string) {
 	r.cluster.tb.Helper()
-	first := r.next
-	r.next += count
-	r.begin(map[string]any{"cmd": "fragile", "first": first, "count": count, "seconds": seconds})
+	r.mustSend(map[string]any{"cmd": "step", "job": job})
 }
 
-// ReadFragile checks that all data of BeginFragile can still be read.
-func (r *ProgramRun) ReadFragile() {
+// EndStep waits for the step that BeginStep started, and fails the test unless its result is right.
+func (r *ProgramRun) EndStep() {
 	r.cluster.tb.Helper()
-	r.command(map[string]any{"cmd": "read"}, "ran", jobTimeout)
+	if _, err := r.await("ran", jobTimeout); err != nil {
+		r.cluster.tb.Fatalf("%v", err)
+	}
+}
+
+// Step is BeginStep and EndStep.
+func (r *ProgramRun) Step(job string) {
+	r.cluster.tb.Helper()
+	r.BeginStep(job)
+	r.EndStep()
 }
 
 // WaitTasksBegun waits until n different tasks have begun since the program started.

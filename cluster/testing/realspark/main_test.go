@@ -71,6 +71,8 @@ var smokeTests = []string{
 	"TestDriversThroughFailover_S07_S12_S14_S17/4.3.0",
 	"TestAllMastersRestart_R15_S03/4.3.0",
 	"TestMixedReleases",
+	"TestVisitLeavesJobAsItWas/4.3.0/notebook",
+	"TestVisitLeavesJobAsItWas/4.3.0/task-cpus",
 }
 
 // skipUnlessSelected skips a test that starts Spark if the flags do not select it.

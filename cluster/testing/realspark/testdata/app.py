@@ -4,16 +4,17 @@ Arguments: host:port of the harness, path of the task log. One JSON object per l
 SparkContext and answers {"event": "started"}; {"cmd": "run", "first": F, "count": N, "seconds": S} runs one job of N tasks with the
 ids F .. F+N-1, each S seconds long, and answers {"event": "ran", "sum": the sum of the squares of the ids};
 {"cmd": "shuffle", "count": N} answers like "run" for the ids 0 .. N-1, through a shuffle whose tasks run only the first time;
-{"cmd": "fragile", ...} first stores the results of the tasks F .. F+N-1 in ways that a lost executor would spoil, and
-then answers like "run" for the ids F+N .. F+2N-1, whose tasks read them; {"cmd": "read"} checks those results again;
+{"cmd": "step", "job": J} runs the next step of the job J of JOBS, and answers {"event": "ran"} if its result is right;
 {"cmd": "finish"} stops the context and answers {"event": "finished"}. Each task appends one line to the task log when it
 begins and one when it ends, so that a repeated task shows whatever Spark itself reports.
 """
 
+import itertools
 import json
 import os
 import socket
 import sys
+import tempfile
 import time
 
 
@@ -41,23 +42,74 @@ def task(task_log, seconds):
     return run
 
 
-def store(sc, task_log, first, count):
-    """Returns a cached RDD, a local checkpoint, and a repartition after a shuffle, all of the same numbers."""
-    cached = sc.parallelize(range(first, first + count), count).map(task(task_log, 0)).cache()
-    checkpoint = cached.map(lambda n: n)
+def notebook(sc):
+    """Keeps random numbers in a cache, a local checkpoint and shuffle files. Computing them again would change them."""
+    cached, checkpoint, mapped = (sc.range(2, numSlices=2).map(lambda _: os.urandom(8)) for _ in range(3))
     checkpoint.localCheckpoint()
-    checkpoint.count()
-    repartitioned = checkpoint.map(lambda n: (n, n)).partitionBy(4).values().repartition(count)
-    return cached, checkpoint, repartitioned
+    stored = sc.union([cached.cache(), checkpoint, mapped.repartition(2)])
+    want = sorted(stored.collect())
+    while True:
+        yield sorted(stored.collect()), want
 
 
-def reader(task_log, first, seconds):
-    def run(index, rows):
-        result = task(task_log, seconds)(first + index)
-        list(rows)
-        return [result]
+def compute(sc):
+    count = 20_000_000
+    while True:
+        yield sc.range(count, numSlices=8).map(lambda n: n * n).sum(), (count - 1) * count * (2 * count - 1) // 6
 
-    return run
+
+def dataframe(sc):
+    from pyspark.sql import SparkSession
+
+    cached = SparkSession(sc).range(0, 1000, 1, 8).selectExpr("java_method('java.lang.System', 'nanoTime') t").cache()
+    want = cached.selectExpr("sum(hash(t))").first()
+    while True:
+        yield cached.selectExpr("sum(hash(t))").first(), want
+
+
+def barrier(sc):
+    """Needs four slots at once."""
+
+    def meet(numbers):
+        from pyspark import BarrierTaskContext
+
+        BarrierTaskContext.get().barrier()
+        return numbers
+
+    while True:
+        yield sc.range(4, numSlices=4).barrier().mapPartitions(meet).collect(), [0, 1, 2, 3]
+
+
+def streams(sc):
+    """Two queries count the lines of all files so far. Each step adds a file."""
+    from pyspark.sql import SparkSession
+
+    spark, source, names = SparkSession(sc), tempfile.mkdtemp(), ["one", "two"]
+    counts = spark.readStream.text(source).groupBy("value").count()
+    queries = [counts.writeStream.outputMode("complete").format("memory").queryName(name).start() for name in names]
+    for files in itertools.count(1):
+        with tempfile.NamedTemporaryFile("w", delete=False) as file:
+            file.write("a\nb\na\n")
+        os.rename(file.name, os.path.join(source, str(files)))
+        for query in queries:
+            query.processAllAvailable()
+        yield [dict(spark.table(name).collect()) for name in names], [{"a": 2 * files, "b": files}] * 2
+
+
+def profile(sc):
+    """Runs a stage whose executors and tasks have two cores."""
+    from pyspark import TaskContext
+    from pyspark.resource import ExecutorResourceRequests, ResourceProfileBuilder, TaskResourceRequests
+
+    builder = ResourceProfileBuilder().require(ExecutorResourceRequests().cores(2).memory("600m"))
+    resources = builder.require(TaskResourceRequests().cpus(2)).build
+    cpus = sc.range(2, numSlices=2).map(lambda _: TaskContext.get().cpus()).withResources(resources)
+    while True:
+        yield cpus.collect(), [2, 2]
+
+
+# Each job is a generator that yields the result of a step and the right result.
+JOBS = {job.__name__: job for job in (notebook, compute, dataframe, barrier, streams, profile)}
 
 
 def main():
@@ -72,7 +124,7 @@ def main():
     say(event="hello", pid=os.getpid())
     from pyspark import SparkContext, StorageLevel
 
-    sc = shuffled = stored = stored_sum = None
+    sc = shuffled = job = None
     for line in lines:
         command = json.loads(line)
         if command["cmd"] == "start":
@@ -92,15 +144,10 @@ def main():
                 shuffled = numbers.map(task(task_log, 0)).map(lambda n: (n, n)).partitionBy(1)
             results = shuffled.values().collect()
             say(event="ran", sum=sum(results), count=len(results))
-        elif command["cmd"] == "fragile":
-            first, count = command["first"], command["count"]
-            stored = store(sc, task_log, first, count)
-            stored_sum = sum(n * n for n in range(first, first + count))
-            results = stored[-1].mapPartitionsWithIndex(reader(task_log, first + count, command["seconds"])).collect()
-            say(event="ran", sum=sum(results), count=len(results))
-        elif command["cmd"] == "read":
-            sums = [rdd.sum() for rdd in stored]
-            say(event="ran" if sums == [stored_sum] * len(stored) else "failed", message=str(sums))
+        elif command["cmd"] == "step":
+            job = job or JOBS[command["job"]](sc)
+            got, want = next(job)
+            say(event="ran" if got == want else "failed", message=f"got {got}, want {want}")
         elif command["cmd"] == "cache":
             cached = sc.parallelize(range(command["count"]), command["count"]).map(lambda _: os.urandom(1 << 20))
             say(event="ran", count=cached.persist(StorageLevel.DISK_ONLY).count())
