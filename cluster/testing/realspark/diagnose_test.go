@@ -62,6 +62,10 @@ func TestDiagnosis(t *testing.T) {
 			"the workers have Spark "+strings.Split(spark.Release, "-")[0])
 		a.Finish()
 
+		a = start(AppOptions{Conf: map[string]string{"spark.task.cpus": "4"}})
+		waitDiagnosis(t, c, a.ID, adminapi.LimitTaskCPUs, "spark.task.cpus is 4", "Submit it again")
+		a.Finish()
+
 		holder := start(AppOptions{})
 		a = start(AppOptions{})
 		waitDiagnosis(t, c, a.ID, adminapi.LimitCores, holder.ID, "holds the most: 2 cores", "raftctl sharing on")
