@@ -357,14 +357,13 @@ func TestMigrationBackEvictsParkedExecutors(t *testing.T) {
 		waitHolding(t, c, first, holding{Cores: 2, Parked: 1})
 
 		migrateBack(t, c, first)
-		waitReplaced(t, first, 2, 1) // Spark's master serves the applications in order
+		waitCoresUsed(t, c, 4) // Spark's recovery has no fixed order, so either application may get the free worker
 		first.Run(4, 0)
 		first.Finish()
 		second.Run(4, 0)
-		for _, reason := range checkNoWorkLost(t, first).ExecutorsRemoved {
-			if !strings.Contains(strings.ToLower(reason), "decommission") {
-				t.Errorf("the executor was removed with %q", reason)
-			}
+		reasons := slices.Collect(maps.Values(checkNoWorkLost(t, first).ExecutorsRemoved))
+		if diff := cmp.Diff([]string{"Executor decommission: " + fsm.MessageParked}, reasons); diff != "" {
+			t.Errorf("reasons for the removal of executors (-want +got):\n%s", diff)
 		}
 	})
 }
