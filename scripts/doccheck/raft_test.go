@@ -7,8 +7,10 @@ import (
 	"testing"
 )
 
-// raftPackages are the directories of the packages that docs/RAFT.md names.
-var raftPackages = map[string]string{
+// tablePackages are the directories of the packages that the tables of places and tests name.
+var tablePackages = map[string]string{
+	"admin":     "cluster/master/admin",
+	"leader":    "cluster/master/leader",
 	"node":      "cluster/master/node",
 	"raftstore": "cluster/master/raftstore",
 	"raftnet":   "transport/raftnet",
@@ -21,30 +23,39 @@ func TestRaftDocumentNamesVersionInUse(t *testing.T) {
 	}
 }
 
-func TestRaftAssumptionsNameCodeAndTests(t *testing.T) {
+func TestTablesNameCodeAndTests(t *testing.T) {
 	tests := make(map[string]string) // the source of each directory's tests
 	for _, name := range files(t, ".go") {
 		if strings.HasSuffix(name, "_test.go") {
 			tests[path.Dir(name)] += read(t, name)
 		}
 	}
-	rows := regexp.MustCompile(`(?m)^\|.*\| (.*) \| (.*) \|$`).FindAllStringSubmatch(read(t, "docs/RAFT.md"), -1)
-	const headerRows = 2
-	if len(rows) <= headerRows {
-		t.Fatal("docs/RAFT.md has no table")
+	for _, document := range []string{"docs/RAFT.md", "docs/ARCHITECTURE.md"} {
+		checkTable(t, document, tests)
 	}
-	for _, row := range rows[headerRows:] {
+}
+
+// checkTable checks that the entries of a document's table with the last columns Place and Test exist.
+func checkTable(t *testing.T, document string, tests map[string]string) {
+	t.Helper()
+	_, table, _ := strings.Cut(read(t, document), "| Place | Test |\n")
+	table, _, _ = strings.Cut(table, "\n\n")
+	rows := regexp.MustCompile(`(?m)^\|.*\| (.*) \| (.*) \|$`).FindAllStringSubmatch(table, -1)
+	if len(rows) < 2 {
+		t.Fatalf("%s has no table with the columns Place and Test", document)
+	}
+	for _, row := range rows[1:] { // the first is the line below the header
 		for place := range strings.SplitSeq(row[1], "<br>") {
 			file, name, _ := strings.Cut(strings.Trim(place, "`"), " ")
 			pkg, file, _ := strings.Cut(file, "/")
-			if !declares(read(t, path.Join(raftPackages[pkg], file)), name) {
-				t.Errorf("docs/RAFT.md: %s does not exist", place)
+			if !declares(read(t, path.Join(tablePackages[pkg], file)), name) {
+				t.Errorf("%s: %s does not exist", document, place)
 			}
 		}
 		for test := range strings.SplitSeq(row[2], "<br>") {
 			pkg, name, _ := strings.Cut(strings.Trim(test, "`"), " ")
-			if !strings.HasPrefix(name, "Test") || !declares(tests[raftPackages[pkg]], name) {
-				t.Errorf("docs/RAFT.md: %s is not a test", test)
+			if !strings.HasPrefix(name, "Test") || !declares(tests[tablePackages[pkg]], name) {
+				t.Errorf("%s: %s is not a test", document, test)
 			}
 		}
 	}
