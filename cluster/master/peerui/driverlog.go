@@ -113,9 +113,9 @@ func (r *Reader) mayQuote(ui leader.WebUI, driverID string) bool {
 	}
 	ctx, release := r.acquire(r.slots)
 	defer release()
-	anonymous := &http.Request{}
+	const authenticated = false
 	log := adminapi.Log{DriverID: driverID, Stream: "stderr"}
-	return r.client.ReadLog(ctx, anonymous, peerOf(ui), &log, 0, 1) == nil
+	return r.client.ReadLog(ctx, authenticated, peerOf(ui), &log, 0, 1) == nil
 }
 
 // readLog returns a part of a driver's log from offset, or its end if that is negative. It is empty after a failure.

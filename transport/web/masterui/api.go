@@ -178,7 +178,7 @@ func (h *Handler) objectRoutes() {
 		return adminapi.DriverResponse{Source: source, Driver: driver}, ok
 	}, adminapi.KindDriver))
 	h.get("/v1/why-waiting", h.byID(func(r *http.Request, id string, source adminapi.Source) (any, bool) {
-		why, ok := h.whyWaiting(r, id)
+		why, ok := h.whyWaiting(r.Context(), webauth.Authenticated(r), id)
 		return adminapi.WhyResponse{Source: source, WhyWaiting: why}, ok
 	}, adminapi.KindApp, adminapi.KindDriver))
 	h.get("/v1/resolve", h.list(h.api(func(r *http.Request) (any, error) {

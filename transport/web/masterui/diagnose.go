@@ -14,7 +14,6 @@ import (
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/web/logcause"
-	"raftmaster/transport/web/webauth"
 )
 
 const (
@@ -88,10 +87,6 @@ type causeKey struct {
 	authenticated bool
 }
 
-func causeKeyOf(r *http.Request, appID string) causeKey {
-	return causeKey{appID, webauth.Authenticated(r)}
-}
-
 // causeCache holds what was learned from logs for causeLifetime. The zero value is ready to use.
 type causeCache[T any] struct {
 	mu      sync.Mutex
@@ -119,16 +114,17 @@ func (c *causeCache[T]) get(key causeKey, now time.Time, read func() T) T {
 	return e.get()
 }
 
-// whyWaiting is Details.WhyWaiting with what the logs of executors add, as far as the caller may read them.
-func (h *Handler) whyWaiting(r *http.Request, id string) (adminapi.WhyWaiting, bool) {
+// whyWaiting is Details.WhyWaiting with what the logs of executors add, as far as the caller may read them. See
+// readWorkerLog for authenticated.
+func (h *Handler) whyWaiting(ctx context.Context, authenticated bool, id string) (adminapi.WhyWaiting, bool) {
 	why, ok := h.opts.Details.WhyWaiting(id)
 	if why.Exits != nil {
-		h.explainExits(&why, h.exitCause(r, id, &why.Exits.Last))
+		h.explainExits(&why, h.exitCause(ctx, authenticated, id, &why.Exits.Last))
 		return why, ok
 	}
 	suspects := h.opts.Details.Suspects(id)
 	if x := suspects.Exits; x != nil {
-		c := h.exitCause(r, id, &x.Last)
+		c := h.exitCause(ctx, authenticated, id, &x.Last)
 		if c.line != "" && c.advice != "" {
 			why.Limit = adminapi.LimitExiting
 			why.Attention = adminapi.AttentionFailing
@@ -138,7 +134,7 @@ func (h *Handler) whyWaiting(r *http.Request, id string) (adminapi.WhyWaiting, b
 			return why, ok
 		}
 	}
-	if e := h.findUnreached(r, id, suspects); e != nil {
+	if e := h.findUnreached(ctx, authenticated, id, suspects); e != nil {
 		why.Limit = adminapi.LimitUnreached
 		why.Attention = adminapi.AttentionFailing
 		why.Text = fmt.Sprintf("executor %d on %s has not reached the driver at %s in %d s", e.ID, e.Where(),
@@ -169,8 +165,9 @@ func fillAdvice(advice, driverAddress, driverSource string) string {
 }
 
 // exitCause is readCause with a cache, and with the history for a log that cannot be read.
-func (h *Handler) exitCause(r *http.Request, appID string, e *adminapi.RemovedExecutor) cause {
-	c := h.causes.get(causeKeyOf(r, appID), h.opts.Now(), func() cause { return h.readCause(r, appID, e) })
+func (h *Handler) exitCause(ctx context.Context, authenticated bool, appID string, e *adminapi.RemovedExecutor) cause {
+	key := causeKey{appID, authenticated}
+	c := h.causes.get(key, h.opts.Now(), func() cause { return h.readCause(ctx, authenticated, appID, e) })
 	if c.logError == "" {
 		return c
 	}
@@ -181,7 +178,7 @@ func (h *Handler) exitCause(r *http.Request, appID string, e *adminapi.RemovedEx
 	return c
 }
 
-func (h *Handler) readCause(r *http.Request, appID string, e *adminapi.RemovedExecutor) cause {
+func (h *Handler) readCause(ctx context.Context, authenticated bool, appID string, e *adminapi.RemovedExecutor) cause {
 	switch {
 	case e.ExitStatus == nil:
 		return cause{advice: "The worker cannot start the process. Check its log, its disk and JAVA_HOME."}
@@ -190,10 +187,10 @@ func (h *Handler) readCause(r *http.Request, appID string, e *adminapi.RemovedEx
 			"to processes outside the heap: lower SPARK_WORKER_MEMORY or spark.executor.memory."}
 	}
 	// Other callers share the result, so it must not depend on this one staying connected.
-	ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), causeTimeout)
+	ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), causeTimeout)
 	defer cancel()
 	for _, stream := range []string{"stderr", "stdout"} { // the JVM reports some failures to start on stdout
-		log, err := h.readLog(r.WithContext(ctx), adminapi.LogQuery{
+		log, err := h.readWorkerLog(ctx, authenticated, adminapi.LogQuery{
 			App: appID, Executor: strconv.Itoa(e.ID), Stream: stream, Offset: -1, Length: causeLogBytes,
 		})
 		if err != nil {

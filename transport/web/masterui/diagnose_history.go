@@ -2,32 +2,24 @@ package masterui
 
 import (
 	"context"
-	"net/http"
-	"net/url"
 	"slices"
 
 	"raftmaster/transport/adminapi"
-	"raftmaster/transport/web/webauth"
 )
 
 // Public reports whether callers without credentials may read the state and the history.
-func (h *Handler) Public() bool { return h.auth.MayRead(anonymousRequest()) }
-
-func anonymousRequest() *http.Request { return &http.Request{URL: &url.URL{}, Header: http.Header{}} }
+func (h *Handler) Public() bool { return h.auth.Public() }
 
 // Diagnose returns for the history why an application's executors fail, or "", and the advice for a known cause. Every
 // reader will see the result, so it reads only logs that every reader may.
 func (h *Handler) Diagnose(ctx context.Context, appID string) (diagnosis, next string) {
-	r := anonymousRequest().WithContext(ctx)
-	if !h.Public() {
-		r = webauth.WithCredentials(r, webauth.Credentials{Token: &webauth.Token{Name: "history"}})
-	}
-	why, _ := h.whyWaiting(r, appID)
+	authenticated := !h.Public() // every reader has then presented a credential
+	why, _ := h.whyWaiting(ctx, authenticated, appID)
 	if why.Unreached != nil {
 		return why.Text, why.Next
 	}
 	if why.Exits == nil {
-		return h.diagnoseLastFailure(r, appID)
+		return h.diagnoseLastFailure(ctx, authenticated, appID)
 	}
 	if _, found := h.recordedCause(appID, &why.Exits.Last); found && why.Exits.LogError != "" {
 		return "", "" // recording it again would keep it from ever expiring
@@ -39,12 +31,12 @@ func (h *Handler) Diagnose(ctx context.Context, appID string) (diagnosis, next s
 }
 
 // diagnoseLastFailure is Diagnose for a failure that keeps nothing waiting, such as one after hours of work.
-func (h *Handler) diagnoseLastFailure(r *http.Request, appID string) (diagnosis, next string) {
+func (h *Handler) diagnoseLastFailure(ctx context.Context, authenticated bool, appID string) (diagnosis, next string) {
 	suspects := h.opts.Details.Suspects(appID)
 	if suspects.LastFailed == nil {
 		return "", ""
 	}
-	c := h.readCause(r, appID, suspects.LastFailed)
+	c := h.readCause(ctx, authenticated, appID, suspects.LastFailed)
 	if c.line == "" && c.advice == "" {
 		return "", ""
 	}

@@ -48,3 +48,31 @@ func TestDiagnosisOfAnExecutorThatRanForLong(t *testing.T) {
 		t.Errorf("the diagnosis is %q, and the advice %q", diagnosis, next)
 	}
 }
+
+func TestDiagnosisQuotesOnlyLogsThatEveryReaderMayRead(t *testing.T) {
+	protected := func(w http.ResponseWriter, r *http.Request) {
+		if r.Header.Get("X-Page-Token") == "" {
+			w.WriteHeader(http.StatusUnauthorized)
+			return
+		}
+		serveLogText(unknownHostLog)(w, r)
+	}
+	for _, c := range []struct {
+		name   string
+		jwsKey []byte
+		quoted bool
+	}{
+		{"anyone may read the history", nil, false},
+		{"readers need a credential", []byte("key"), true},
+	} {
+		f := newExitingFixture(t, new(1), protected)
+		f.opts.Tokens = fakeTokens{byValue: twoTokens}
+		f.opts.JWSKey = c.jwsKey
+		h := NewHandler(f.opts)
+		askWhy(t, h, "look") // what this caller may read is now in the cache
+		diagnosis, _ := h.Diagnose(t.Context(), "app-1")
+		if quoted := strings.Contains(diagnosis, "UnknownHostException"); quoted != c.quoted {
+			t.Errorf("%s: the diagnosis is %q", c.name, diagnosis)
+		}
+	}
+}

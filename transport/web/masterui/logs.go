@@ -31,14 +31,20 @@ func (h *Handler) readLog(r *http.Request, q adminapi.LogQuery) (log adminapi.Lo
 		}
 		return h.opts.OwnLog(q.Offset, q.Length), nil
 	}
+	return h.readWorkerLog(r.Context(), webauth.Authenticated(r), q)
+}
+
+// readWorkerLog returns a part of the log of an executor or a driver. The master presents its credentials to the worker
+// only if authenticated is set.
+func (h *Handler) readWorkerLog(ctx context.Context, authenticated bool, q adminapi.LogQuery) (adminapi.Log, error) {
 	log, worker, err := h.opts.Details.FindLog(q)
 	log.Stream = q.Stream
 	if err != nil {
 		return log, err
 	}
-	ctx, cancel := context.WithTimeout(r.Context(), adminapi.LogTimeout)
+	ctx, cancel := context.WithTimeout(ctx, adminapi.LogTimeout)
 	defer cancel()
-	err = h.opts.Peers.ReadLog(ctx, r, worker, &log, q.Offset, q.Length)
+	err = h.opts.Peers.ReadLog(ctx, authenticated, worker, &log, q.Offset, q.Length)
 	return log, err
 }
 

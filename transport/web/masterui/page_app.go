@@ -10,6 +10,7 @@ import (
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/internal/uibase"
+	"raftmaster/transport/web/webauth"
 )
 
 // executorHistory is the table of an application's executors. Live ones have no end time and come first.
@@ -55,7 +56,7 @@ func (h *Handler) appPage(r *http.Request, _ *view) (_ page, err error) {
 			Data: &adminapi.Error{Message: "it may no longer be retained"}}, nil
 	}
 	d := &appData{AppDetail: detail, To: endOrNow(detail.App, h.opts.Now())}
-	d.Why, _ = h.whyWaiting(r, id)
+	d.Why, _ = h.whyWaiting(r.Context(), webauth.Authenticated(r), id)
 	if !d.App.Active && h.opts.HistoryServerURL != "" {
 		d.HistoryLink = strings.TrimRight(h.opts.HistoryServerURL, "/") + "/history/" + url.PathEscape(id)
 	}

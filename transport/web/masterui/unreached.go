@@ -2,7 +2,6 @@ package masterui
 
 import (
 	"context"
-	"net/http"
 	"slices"
 	"strconv"
 	"strings"
@@ -13,17 +12,18 @@ import (
 
 // findUnreached returns one of the running suspects that has not reached the driver, or nil. Neither the worker nor the
 // driver tells the master of that, so the only evidence is the executor's log. An unreadable log proves nothing.
-func (h *Handler) findUnreached(r *http.Request, appID string, suspects adminapi.Suspects) *adminapi.Executor {
+func (h *Handler) findUnreached(ctx context.Context, authenticated bool, appID string, suspects adminapi.Suspects,
+) *adminapi.Executor {
 	if len(suspects.Running) == 0 {
 		return nil
 	}
-	return h.unreached.get(causeKeyOf(r, appID), h.opts.Now(), func() *adminapi.Executor {
+	return h.unreached.get(causeKey{appID, authenticated}, h.opts.Now(), func() *adminapi.Executor {
 		// Other callers share the result, so it must not depend on this one staying connected.
-		ctx, cancel := context.WithTimeout(context.WithoutCancel(r.Context()), causeTimeout)
+		ctx, cancel := context.WithTimeout(context.WithoutCancel(ctx), causeTimeout)
 		defer cancel()
 		unreached := wait.Map(suspects.Running, func(e adminapi.Executor) bool {
-			log, err := h.readLog(r.WithContext(ctx), adminapi.LogQuery{
-				App: appID, Executor: strconv.Itoa(e.ID), Length: causeLogBytes,
+			log, err := h.readWorkerLog(ctx, authenticated, adminapi.LogQuery{
+				App: appID, Executor: strconv.Itoa(e.ID), Stream: "stderr", Length: causeLogBytes,
 			})
 			complete := err == nil && log.End == log.Size
 			return complete && stillConnecting(log.Text, suspects.DriverAddress)

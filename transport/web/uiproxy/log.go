@@ -12,17 +12,16 @@ import (
 	"unicode/utf8"
 
 	"raftmaster/transport/adminapi"
-	"raftmaster/transport/web/webauth"
 )
 
 // ReadLog reads up to length bytes of the log that log identifies from a worker's /log/ route (worker/ui/LogPage.scala)
 // and fills in the range and the masked text. A negative offset selects the end. The master presents its credentials
-// only if the caller has authenticated. The error is an *adminapi.Error.
-func (c *Client) ReadLog(ctx context.Context, caller *http.Request, worker Peer, log *adminapi.Log,
+// only if authenticated is set (see webauth.Authenticated). The error is an *adminapi.Error.
+func (c *Client) ReadLog(ctx context.Context, authenticated bool, worker Peer, log *adminapi.Log,
 	offset, length int64,
 ) error {
-	if err := c.readLog(ctx, webauth.Authenticated(caller), worker, log, offset, length); err != nil {
-		return logError(err, caller, worker, log)
+	if err := c.readLog(ctx, authenticated, worker, log, offset, length); err != nil {
+		return logError(err, authenticated, worker, log)
 	}
 	return nil
 }
@@ -55,7 +54,7 @@ func (c *Client) readLog(ctx context.Context, withCredentials bool, worker Peer,
 }
 
 // logError returns the API error for a failed ReadLog, with the next step.
-func logError(err error, caller *http.Request, worker Peer, log *adminapi.Log) error {
+func logError(err error, authenticated bool, worker Peer, log *adminapi.Log) error {
 	e := &adminapi.Error{Code: adminapi.CodeUnreachable}
 	next := "check that this master can reach the worker's web UI at " + worker.URL
 	switch {
@@ -65,7 +64,7 @@ func logError(err error, caller *http.Request, worker Peer, log *adminapi.Log) e
 	case errors.Is(err, errNoLog):
 		e.Code = adminapi.CodeRefused
 		next = "the process may not have started yet; retry shortly"
-	case errors.Is(err, errDenied) && !webauth.Authenticated(caller):
+	case errors.Is(err, errDenied) && !authenticated:
 		e.Code = adminapi.CodeUnauthorized
 		e.HTTPStatus = http.StatusUnauthorized
 		next = "present a token of the masters (--token-file), or read the log at " + worker.URL

@@ -74,13 +74,12 @@ func startSparksWorker(t *testing.T) (*Proxy, Peer) {
 
 func TestNoRangeRevealsASecret(t *testing.T) {
 	p, peer := startSparksWorker(t)
-	caller := httptest.NewRequest(http.MethodGet, "/v1/logs", nil)
 	gzipped := map[string]string{"Accept-Encoding": "gzip"}
 	for start := range len(secretLog) {
 		for _, end := range []int{start + 1, len(secretLog)} {
 			want := maskedLog(start, end)
 			var log adminapi.Log
-			err := p.opts.Client.ReadLog(t.Context(), caller, peer, &log, int64(start), int64(end-start))
+			err := p.opts.Client.ReadLog(t.Context(), false, peer, &log, int64(start), int64(end-start))
 			if err != nil || log.Text != want || log.Start != int64(start) || log.End != int64(end) {
 				t.Errorf("ReadLog %d-%d: %q, %v, want %q", start, end, log.Text, err, want)
 			}

@@ -213,10 +213,15 @@ func (a *Authenticator) Current(r *http.Request) (Token, bool) {
 	return *token, true
 }
 
+// Public reports whether callers without credentials may read at this moment.
+func (a *Authenticator) Public() bool {
+	needsCredential := len(a.JWSKey) > 0 || a.Tokens != nil && a.Tokens.ReadsNeedToken()
+	return !needsCredential
+}
+
 // MayRead reports whether the caller may read at this moment.
 func (a *Authenticator) MayRead(r *http.Request) bool {
-	needsCredential := len(a.JWSKey) > 0 || a.Tokens != nil && a.Tokens.ReadsNeedToken()
-	if !needsCredential {
+	if a.Public() {
 		return true
 	}
 	_, valid := a.Current(r)
