@@ -132,17 +132,32 @@ func adviceWithoutLeader(st Status, down []string) string {
 	otherLeads := slices.ContainsFunc(q.Peers, func(p Peer) bool {
 		return p.Role == RoleLeader && p.Reachable && !p.Self
 	})
+	unwritable := unwritableVoters(q)
+	writable := q.Reachable - len(unwritable)
 	held := alarmText(st.Alarms, AlarmAwaitingRestore, alarmText(st.Alarms, AlarmHandedOver, ""))
 	switch {
 	case !otherLeads && q.Reachable < q.Needed:
 		return fmt.Sprintf("start or reconnect %d of %s; if they are lost for good, see raftctl recover --help",
 			q.Needed-q.Reachable, strings.Join(down, ", "))
+	case !otherLeads && writable < q.Needed:
+		return fmt.Sprintf("free space or repair the disk on %d of %s; an election needs %d masters that can write",
+			q.Needed-writable, strings.Join(unwritable, ", "), q.Needed)
 	case held != "":
 		return held
 	case !otherLeads:
 		return "wait for the election; if it takes more than a few seconds, check the masters' disks and network"
 	}
 	return ""
+}
+
+// unwritableVoters returns the addresses of the reachable voters that cannot write their log.
+func unwritableVoters(q Quorum) (addresses []string) {
+	for _, p := range q.Peers {
+		if p.Voter && p.Reachable && p.Unwritable {
+			addresses = append(addresses, p.Address)
+		}
+	}
+	return addresses
 }
 
 // voterProblems returns the addresses of the unreachable voters, and a phrase for each voter that does not count toward

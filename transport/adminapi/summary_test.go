@@ -29,6 +29,18 @@ func lose(peers ...int) func(*Status) {
 	}
 }
 
+// fillDisks leaves the cluster without a leader, and the given masters unable to write.
+func fillDisks(peers ...int) func(*Status) {
+	return func(st *Status) {
+		st.Leader = nil
+		st.Quorum.Peers[0].Role = RoleFollower
+		for _, i := range peers {
+			st.Quorum.Peers[i].Unwritable = true
+			st.Quorum.Tolerance--
+		}
+	}
+}
+
 func TestSummarize(t *testing.T) {
 	alarm := func(code string) func(*Status) {
 		return func(st *Status) { st.Alarms = []Alarm{{code, "text of " + code}} }
@@ -56,6 +68,12 @@ func TestSummarize(t *testing.T) {
 			st.Quorum.Tolerance = 0
 		}, LevelWarn, "At risk: c takes 500 ms per disk sync; that is too slow for a timely failover", "disks"},
 		{"election", 3, lose(0), LevelBad, stopped, "wait for the election"},
+		{"election with one full disk", 3, fillDisks(0), LevelBad, stopped, "wait for the election"},
+		{"all disks full", 3, fillDisks(0, 1, 2), LevelBad, stopped, "repair the disk on 2 of a, b, c"},
+		{"one down and one disk full", 3, func(st *Status) {
+			fillDisks(0, 2)(st)
+			lose(0)(st)
+		}, LevelBad, stopped, "repair the disk on 1 of c"},
 		{"no majority", 3, lose(0, 2), LevelBad, stopped, "start or reconnect 1 of a, c"},
 		{"awaiting restore", 3, alarm(AlarmAwaitingRestore), LevelBad, stopped, "text of awaiting_restore"},
 		{"leader without a lease", 3, func(st *Status) { st.Quorum.Peers[0].Self = true }, LevelBad, stopped, "wait"},
