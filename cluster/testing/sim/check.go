@@ -24,6 +24,7 @@ type checker struct {
 	drivers  *driverHistory
 	cleanups cleanups
 	reclaims reclaims
+	absences absences
 	digests  []fsm.Digest // by log index - 1
 	asks     []*openAsk
 	outages  map[*process]*outage
@@ -59,6 +60,7 @@ func newChecker(s *Sim) *checker {
 		drivers:           newDriverHistory(),
 		cleanups:          cleanups{hosts: map[appOnHost]bool{}, reset: map[*process]bool{}},
 		reclaims:          reclaims{parked: map[fsm.ExecutorKey]bool{}, told: map[fsm.ExecutorKey]bool{}},
+		absences:          newAbsences(),
 		outages:           map[*process]*outage{},
 		appIDs:            map[string]bool{},
 		appFailed:         map[string]bool{},
@@ -139,6 +141,7 @@ func (c *checker) sent(m *masterNode, to sparkmsg.Address, msg sparkmsg.Message)
 			c.s.fail("%s sends the launch of executor %v again", m.name, key)
 		}
 		c.launchSent[key] = true
+		c.absences.sentIn[key] = c.s.raft.term
 	case *sparkmsg.KillExecutor:
 		c.killSent[executorKey(msg.AppID, msg.ExecID)] = true
 	case *sparkmsg.ApplicationFinished:

@@ -11,6 +11,7 @@
 //     and snapshots.
 //   - rpc.go: package sparkrpc, with ordered outboxes, receipts and the lease check before each write.
 //   - net.go: TCP, with latency, resets, half-open connections and one-way partitions.
+//   - inbox.go: the message loop of a peer, which may block and then answers late.
 //   - faults.go and operator.go: failures, and calls of the admin API.
 //
 // An "application" is the process that runs a SparkContext. A "driver" is a cluster-mode driver on a worker; the

@@ -13,6 +13,7 @@ import (
 func (w *worker) StartDriver(d *synthetic.Driver) {
 	s := w.s
 	s.check.workerCapacity(w)
+	s.check.absentStayAbsent(w)
 	fails := s.chance(s.opt.Load.FailStart) && !s.healed
 	w.after(s.between(5*time.Millisecond, 2*time.Second), func() {
 		if !d.Active() {

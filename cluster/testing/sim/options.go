@@ -59,6 +59,8 @@ type FaultOptions struct {
 	MaxPartition, MaxPause time.Duration
 	// KillAtCommit is the probability that the leader is killed right after a commit.
 	KillAtCommit float64
+	// BlockWorker is the probability that a worker blocks after it has handled a message.
+	BlockWorker float64
 	// Undialable is the fraction of peers to which masters cannot connect.
 	Undialable float64
 	// Unreadable is the fraction of workers whose web page shows no drivers until the faults are healed.
@@ -299,6 +301,19 @@ var scenarios = map[string]func(*Options){
 		o.withSharing()
 		o.Load.CrashLoop = 0 // the limits on their launches assume spark.cores.max
 	},
+}
+
+// lateReports makes workers answer late while leadership moves back and forth, and while launches are frequent.
+func lateReports(o *Options) {
+	o.withDrivers()
+	o.Faults.BlockWorker = 0.3
+	o.Faults.Transfer = []time.Duration{2 * time.Second, 10 * time.Second, time.Minute}[o.Apps%3]
+	o.Faults.Reset = 10 * time.Second
+	o.Faults.Partition = 20 * time.Second
+	o.Load.Submit = 3 * time.Second
+	o.Load.KillDriver = 10 * time.Second
+	o.Load.DriverLife = 15 * time.Second
+	o.Load.ExecutorLife = 10 * time.Second
 }
 
 // withDrivers enables driver submissions. The relaunch delay and the driver limit vary by seed.

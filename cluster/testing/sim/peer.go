@@ -19,6 +19,7 @@ type peer struct {
 	release  string // shown by its web UI; empty if that is unavailable
 	endpoint string
 	dialed   map[sparkmsg.Address]*peerConn
+	inbox    inbox
 
 	onMessage    func(synthetic.Conn, sparkmsg.Message) error // nil for a submission client
 	onDisconnect func(sparkmsg.Address)                       // may be nil
@@ -42,6 +43,7 @@ func (s *Sim) newPeer(name, endpoint string, addr sparkmsg.Address) *peer {
 			p.undialable = dialRefused
 		}
 	}
+	p.inbox.p = p.process
 	p.accept = func(sock *socket) { p.adopt(sock) }
 	s.addressUses[addr]++
 	s.net.listen(p.process)
@@ -49,6 +51,9 @@ func (s *Sim) newPeer(name, endpoint string, addr sparkmsg.Address) *peer {
 }
 
 func (p *peer) webURL() string { return "http://" + p.addr.String() + "/ui" }
+
+// after runs fn after d. In Spark a timer or an exited process sends a message to the endpoint, so fn waits its turn.
+func (p *peer) after(d time.Duration, fn func()) { p.process.after(d, func() { p.inbox.post(fn) }) }
 
 // After implements synthetic.Env.
 func (p *peer) After(d time.Duration, fn func()) { p.after(d, fn) }
@@ -202,14 +207,20 @@ func (c *peerConn) receive(in *packet) {
 			p.s.fail("%s has wire version %v but was sent %s in %v", p.name, p.version, describe(in.msg), in.version)
 		}
 	case in.endpoint == p.endpoint && p.onMessage != nil:
-		if p.s.trace != nil {
-			p.tracef("receives %s", describe(in.msg))
-		}
-		if err := p.onMessage(c, in.msg); errors.Is(err, synthetic.ErrUnexpected) {
-			p.s.fail("%s cannot handle %s", p.name, in.msg.MessageName())
-		} else if err != nil {
-			p.tracef("ignores %s: %v", in.msg.MessageName(), err)
-		}
+		p.s.check.read(in.msg)
+		p.inbox.post(func() { c.handle(in.msg) })
+	}
+}
+
+func (c *peerConn) handle(msg sparkmsg.Message) {
+	p := c.p
+	if p.s.trace != nil {
+		p.tracef("receives %s", describe(msg))
+	}
+	if err := p.onMessage(c, msg); errors.Is(err, synthetic.ErrUnexpected) {
+		p.s.fail("%s cannot handle %s", p.name, msg.MessageName())
+	} else if err != nil {
+		p.tracef("ignores %s: %v", msg.MessageName(), err)
 	}
 }
 
@@ -236,6 +247,6 @@ func (s *Sim) compatibleVersions(msg sparkmsg.Message, version sparkmsg.WireVers
 func (c *peerConn) closed() {
 	c.failAll()
 	if c.remote != nil && c.p.up && c.p.onDisconnect != nil {
-		c.p.onDisconnect(*c.remote)
+		c.p.inbox.post(func() { c.p.onDisconnect(*c.remote) })
 	}
 }

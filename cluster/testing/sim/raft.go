@@ -55,6 +55,7 @@ func (r *raft) propose(m *masterNode, cmd fsm.Command) {
 		m.post(r.s.between(0, time.Millisecond), func() { m.core.ProposeFailed(cmd, errNotLeader) })
 		return
 	}
+	r.s.check.proposed(cmd)
 	if m.isolated {
 		m.unreplicated = append(m.unreplicated, cmd)
 		return

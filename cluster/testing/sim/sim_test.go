@@ -9,6 +9,8 @@ import (
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/google/go-cmp/cmp"
 )
 
 var (
@@ -105,6 +107,29 @@ func TestRunsAreDeterministic(t *testing.T) {
 				seed, opt.Scenario, a.Events, b.Events, firstDifference(a.Trace, b.Trace))
 		}
 	}
+}
+
+// The addresses in a message differ between processes, and must not decide where its line is cut.
+func TestDescribeIgnoresAddresses(t *testing.T) {
+	for padding := range 220 {
+		text := strings.Repeat("-", padding)
+		if diff := cmp.Diff(describe(text+"0xc000123456"+text), describe(text+"0x7f0000abcdef"+text)); diff != "" {
+			t.Fatalf("descriptions differ after %d characters:\n%s", padding, diff)
+		}
+	}
+}
+
+// A leader still takes the response to a request of an earlier term for a current report.
+func TestLateReportEndsRunningProcess(t *testing.T) {
+	t.Parallel()
+	for seed := range uint64(200) {
+		opt := ScenarioOptions("no-faults", seed)
+		lateReports(&opt)
+		if err := NewSim(seed, opt, false).Run().Err; err != nil && strings.Contains(err.Error(), "prove its absence") {
+			return
+		}
+	}
+	t.Error("no seed ends a running process; make lateReports an ordinary scenario")
 }
 
 func firstDifference(a, b string) string {

@@ -46,7 +46,8 @@ func (w *logWriter) Write(p []byte) (int, error) {
 
 // describe formats a message or command on one line.
 func describe(msg any) string {
-	text := fmt.Sprintf("%T%+v", msg, msg)
+	// Addresses differ in length too, so they are masked before the line is cut.
+	text := pointers.ReplaceAllString(fmt.Sprintf("%T%+v", msg, msg), "ptr")
 	text = strings.ReplaceAll(strings.TrimPrefix(text, "*sparkmsg."), "&", " ")
 	if len(text) > 220 {
 		text = text[:220] + "..."

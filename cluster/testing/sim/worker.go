@@ -69,6 +69,7 @@ func (s *Sim) newWorker(addr *sparkmsg.Address) {
 		RetryShort: time.Duration(math.Round(10*jitter)) * time.Second,
 		RetryLong:  time.Duration(math.Round(60*jitter)) * time.Second,
 	})
+	w.inbox.blockChance = s.opt.Faults.BlockWorker
 	w.onMessage, w.onDisconnect = w.receive, w.Disconnected
 	s.workers = append(s.workers, w)
 	w.tracef("starts as %s: %d cores, %d MiB, GPUs %v, %v %q",
@@ -116,6 +117,7 @@ func (w *worker) Exit(reason string) {
 func (w *worker) StartExecutor(e *synthetic.Executor) {
 	s := w.s
 	s.check.workerCapacity(w)
+	s.check.absentStayAbsent(w)
 	delay := s.between(5*time.Millisecond, 500*time.Millisecond)
 	if s.chance(s.opt.Load.SlowStart) && !s.healed {
 		delay = s.between(time.Second, 20*time.Second)
