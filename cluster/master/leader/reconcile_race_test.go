@@ -268,3 +268,17 @@ func TestListedDriverEndsLookupOfItsOutcome(t *testing.T) {
 	w.advance(2 * outcomeTimeout)
 	w.wantDriver(id, fsm.DriverStateRunning)
 }
+
+// The timeout of every driver passes, because only a report confirms its launch.
+func TestDriverThatWasListedDoesNotExcludeWorker(t *testing.T) {
+	w := newWorld(t)
+	fw := w.joined(1)
+	id := w.submitted()
+	w.advance(launchTimeout)
+	fw.schedulerDrivers(id)
+	fw.requestReport()
+	fw.schedulerDrivers()
+	w.advance(outcomeTimeout)
+	w.wantDriver(id, fsm.DriverStateUnknown)
+	w.wantDriver(w.submitted(), fsm.DriverStateRunning)
+}
