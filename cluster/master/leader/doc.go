@@ -61,7 +61,7 @@
 //	workerMonitor       heartbeats, timeouts, decommission and removal of workers  worker_monitor.go
 //	appMonitor          pings, timeouts and the end of applications                app_monitor.go
 //	releaseFinder       finds out the Spark release of each peer                   release.go
-//	launcher            sends launches and tracks them until they are confirmed    launch.go
+//	launcher            sends launches and tracks them until their outcome         launch.go
 //
 // These turn requests and reports into commands:
 //
@@ -165,6 +165,35 @@
 //
 //	releaseUnasked ---- attached or inherited ----> releasePending ---- result, failure or timeout ----> releaseSettled
 //	releaseUnasked ---- an earlier leader has found the release ---------------------------------------> releaseSettled
+//
+// # A launch
+//
+// launch.go owns a launch from the commit of its placement to its outcome, and launch_state.go decides. A launch is
+// sent at most once. It leaves every state when its process ends.
+//
+//	placed ---- a driver cannot be sent ----> launchUnsent ---- absent ----> queued again
+//	   |
+//	   v
+//	launchSent ---- timeout ----> launchOverdue ---- absent ----> ended, and the worker is excluded
+//	   |  |    <--- starting ----      |
+//	   |  +-------- running -----------+----> launchConfirmed ---- absent ----> ended
+//	   |                               |
+//	   +-- away --> launchDoubted -- timeout --> launchOverdueDoubted ---- absent ----> ended
+//
+//	launchUntracked (of an earlier leader) ---- absent, or an undelivered executor ----> ended
+//
+//	(any sent driver) ---- undelivered ----> launchInFlight ---- timeout ----> launchExpired ---- absent ----> ended
+//	                                                +---------- running ----------+----> launchUntracked
+//
+//	running      A report lists the process, or the worker sends its state.
+//	starting     A report lists an executor that is still LAUNCHING.
+//	timeout      The leader asks for a report. If the worker had no chance to start the process, an executor is
+//	             withdrawn instead, and a driver gets more time.
+//	absent       A report lacks the process, and was written after the worker had handled the launch.
+//	away         An earlier report lacks it, and the worker may have restarted or followed another master.
+//	undelivered  A report lacks it, but the launch took another connection and has no receipt.
+//	ended        An executor is LOST. A driver gets the outcome on its worker's page, or else is UNKNOWN. It is queued
+//	             again only from launchExpired, and only if that page proves that it never started (ADR 0036).
 //
 // # Terms
 //

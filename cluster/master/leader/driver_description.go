@@ -177,3 +177,26 @@ func setAppName(desc *sparkmsg.DriverDescription, name string, version sparkmsg.
 	}
 	return err
 }
+
+// driverDescription returns a driver's description, packed, in an encoding that the worker can read. One that arrived
+// over RPC is usually readable as it is; one from the REST gateway may have to be encoded anew.
+func (r *launcher) driverDescription(e *fsm.LaunchDriver, v sparkmsg.WireVersion) (*sparkmsg.DriverDescription, error) {
+	desc, err := sparkmsg.ParseDriverDescription(e.Payload)
+	if err != nil {
+		return nil, err
+	}
+	r.cfg.Redactor.RestoreDriver(desc)
+	if r.cfg.UseDriverIDAsAppName {
+		if err := setAppName(desc, e.DriverID, v); err != nil {
+			r.log.Warn("failed to use driver ID as application name", "driver_id", e.DriverID, "error", err)
+		}
+	}
+	encoded := encodeDriver(desc)
+	if encoded.err == nil && v != sparkmsg.WireUnknown && !encoded.versions.Has(v) {
+		if err := desc.Bind(v); err != nil {
+			return nil, err
+		}
+		encoded = encodeDriver(desc)
+	}
+	return desc.Pack(encoded.payload), encoded.err
+}

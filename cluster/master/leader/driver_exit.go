@@ -118,7 +118,7 @@ func (m *driverMonitor) proposeChange(cmd fsm.DriverChanged) {
 
 func (m *driverMonitor) markExiting(workerID, id string) {
 	if w := m.workers.sessions[workerID]; w != nil && m.view().RunningDriver(id, workerID) != nil {
-		untrack(w.driverLaunches, id)
+		w.driverEnded(id)
 		delete(m.resolving, id)
 		m.exiting[id] = true
 	}

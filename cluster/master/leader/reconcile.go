@@ -53,15 +53,6 @@ type workerReport struct {
 	pending map[*launch]bool
 }
 
-// noteUnlisted handles a pending launch that the report lacks. A worker that has registered again or sent no heartbeat
-// since the launch may have restarted or followed another master.
-func (r *workerReport) noteUnlisted(l *launch) {
-	r.worker.syncHeartbeat()
-	if r.afterRegistration || !r.worker.lastHeartbeat.After(l.sentAt) {
-		l.excused = true
-	}
-}
-
 // schedulerState handles WorkerSchedulerStateResponse, a worker's response to MasterChanged (B-157, B-168).
 func (r *reconciler) schedulerState(src source, m *sparkmsg.WorkerSchedulerStateResponse) {
 	entry := r.view().Worker(m.ID)
@@ -120,12 +111,7 @@ func (r *reconciler) submit(report *workerReport) {
 	w := report.worker
 	report.view = r.view()
 	report.seq = w.reportSeq
-	report.pending = map[*launch]bool{}
-	for _, l := range w.executorLaunches {
-		if l.pending() {
-			report.pending[l] = true
-		}
-	}
+	report.pending = w.pendingExecutors()
 	w.report = report
 	if report.view.Index() <= r.appliedIndex {
 		r.reconcile(report)
@@ -176,30 +162,13 @@ func (r *reconciler) compareExecutors(report *workerReport) (missing []fsm.Execu
 	for _, e := range report.executors {
 		listed[fsm.ExecutorKey{AppID: e.AppID, ExecID: e.ExecID}] = true
 	}
-	firstOnConn, _ := report.conn.Outbox()
 	report.view.ExecutorsOfWorker(w.id, func(e *fsm.Executor) bool {
 		key := e.Key()
-		l := w.executorLaunches[key]
-		launching := e.State == fsm.ExecutorLaunching
 		if listed[key] {
 			delete(listed, key)
-			differ = differ || launching
+			differ = differ || e.State == fsm.ExecutorLaunching
 			r.launcher.executorListed(w, e)
-			return true
-		}
-		if l != nil && l.seq >= report.seq { // It was launched after the report was requested.
-			return true
-		}
-		if l != nil && l.seq < firstOnConn && !e.Delivered { // It may be in flight on another connection.
-			return true
-		}
-		if report.pending[l] {
-			report.noteUnlisted(l)
-			return true
-		}
-		if l != nil && launching && l.undecodable(firstOnConn) {
-			r.launcher.excludeWorker(w.id, key)
-		} else {
+		} else if r.launcher.executorUnlisted(report, e) {
 			missing = append(missing, key)
 		}
 		return true
@@ -215,7 +184,6 @@ func (r *reconciler) compareDrivers(report *workerReport) (unsent []string, diff
 	for _, id := range report.drivers {
 		listed[id] = true
 	}
-	firstOnConn, _ := report.conn.Outbox()
 	var missing []*fsm.Driver
 	report.view.DriversOnWorker(w.id, func(d *fsm.Driver) bool {
 		if listed[d.ID] {
@@ -228,48 +196,16 @@ func (r *reconciler) compareDrivers(report *workerReport) (unsent []string, diff
 		if r.driverMonitor.exiting[d.ID] {
 			return true
 		}
-		if l := w.driverLaunches[d.ID]; l != nil && l.unsent {
+		lost, neverSent := r.launcher.driverUnlisted(report, d)
+		if neverSent {
 			unsent = append(unsent, d.ID)
-		} else if lost := r.checkUnlistedDriver(report, d, firstOnConn); lost != nil {
+		} else if lost != nil {
 			missing = append(missing, lost)
 		}
 		return true
 	})
 	r.driverMonitor.resolveMissing(w, missing)
 	return unsent, differ || len(unsent) > 0 || len(listed) > 0
-}
-
-// checkUnlistedDriver returns a driver that a report lacks, or nil if its launch may still arrive. firstOnConn is the
-// sequence number of the first message that was written to the report's connection.
-func (r *reconciler) checkUnlistedDriver(report *workerReport, d *fsm.Driver, firstOnConn uint64) *fsm.Driver {
-	w := report.worker
-	l := w.driverLaunches[d.ID]
-	sentHere := l != nil && !l.unlisted
-	waiting := l != nil && l.unlisted
-	sentOnConn := sentHere && l.seq >= firstOnConn
-	delivered := sentOnConn || d.Delivered
-	switch {
-	case sentHere && l.seq >= report.seq: // It was launched after the report was requested.
-		return nil
-	case delivered && l != nil && l.pending():
-		report.noteUnlisted(l)
-		return nil
-	case sentOnConn: // The worker read the launch before that request.
-		// A killed driver may have exited before any report listed it.
-		if l.undecodable(firstOnConn) && !d.KillRequested {
-			r.launcher.excludeForDrivers(w, d)
-		}
-		lost := *d
-		lost.Delivered = true // The receipt may not be committed.
-		return &lost
-	case delivered || waiting && l.overdue:
-		return d
-	case !waiting:
-		// The launch may arrive for as long as its sender's kernel retransmits it. The wait starts now, because a
-		// worker that was paused until this report may not have read its other connections yet.
-		r.launcher.awaitDelayedDriver(w, d.ID)
-	}
-	return nil
 }
 
 // requeueDriver returns a driver to the queue that is proven never to have started.
@@ -284,10 +220,10 @@ func (r *reconciler) commit(w *workerSession, cmd fsm.ReconcileWorker) {
 	r.raft.propose(cmd, func(result fsm.Result) {
 		res := result.Value.(fsm.ReconcileResult)
 		for _, key := range res.Ended {
-			untrack(w.executorLaunches, key)
+			w.executorEnded(key)
 		}
 		for _, id := range res.EndedDrivers {
-			untrack(w.driverLaunches, id)
+			w.driverEnded(id)
 		}
 		r.driverMonitor.logLost(res.EndedDrivers)
 		killed := len(res.Killed) + len(res.KilledDrivers)

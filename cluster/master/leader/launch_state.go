@@ -1,0 +1,159 @@
+package leader
+
+// This file is the state machine of a launch, which the package comment shows as a diagram. launch.go finds the
+// evidence and carries out the actions.
+
+type processKind uint8
+
+const (
+	kindExecutor processKind = iota
+	kindDriver
+)
+
+// launchState is what this leader knows about the launch of an executor or driver.
+type launchState uint8
+
+const (
+	// launchUntracked is a launch of an earlier leader, or of an executor that is being killed.
+	launchUntracked launchState = iota
+	// launchUnsent is a driver that this leader has placed and could not send.
+	launchUnsent
+	// launchSent has not been confirmed by the worker, which still has time to do so.
+	launchSent
+	// launchDoubted is launchSent on a worker that may have restarted or followed another master since.
+	launchDoubted
+	// launchOverdue was not confirmed in time. The worker's next report decides.
+	launchOverdue
+	// launchOverdueDoubted is launchDoubted after the timeout. A missing process is not the worker's fault.
+	launchOverdueDoubted
+	// launchConfirmed is a process that the worker has listed, or whose state it has sent.
+	launchConfirmed
+	// launchInFlight is a driver that a report lacked while its launch could still arrive on another connection.
+	launchInFlight
+	// launchExpired is launchInFlight after Config.MaxMessageDelay, when the launch can no longer arrive.
+	launchExpired
+)
+
+// pending reports whether the launch is unconfirmed and its timeout has yet to pass.
+func (s launchState) pending() bool {
+	return s == launchSent || s == launchDoubted || s == launchInFlight
+}
+
+// evidence is something that the leader learns about a launch.
+type evidence uint8
+
+const (
+	// evidenceRunning is a report that lists the process, or an update that says that it has started.
+	evidenceRunning evidence = iota
+	// evidenceStarting is a report that lists an executor that is still LAUNCHING.
+	evidenceStarting
+	// evidenceTimeout is the end of the launch's timeout, on a worker that had a chance to start the process.
+	evidenceTimeout
+	// evidenceTimeoutAway is the same on a worker that may have been blocked, cut off or ignoring launches.
+	evidenceTimeoutAway
+
+	// The rest are reports that lack the process.
+
+	// evidenceTooEarly may have been written before the worker handled the launch.
+	evidenceTooEarly
+	// evidenceTooEarlyAway is the same from a worker that has registered again or sent no heartbeat since the launch.
+	evidenceTooEarlyAway
+	// evidenceUndelivered says nothing about a launch that took another connection and has no receipt.
+	evidenceUndelivered
+	// evidenceAbsent was written after the worker had handled the launch.
+	evidenceAbsent
+	// evidenceIgnored is the same, and neither a kill nor a lost connection can have hidden a run of the process.
+	evidenceIgnored
+)
+
+// launchAction is what the leader does about a launch.
+type launchAction uint8
+
+const (
+	actionNone         launchAction = iota
+	actionStopTimer                 // nothing is awaited any more
+	actionRestartTimer              // give the worker another launchTimeout
+	actionAsk                       // request a report
+	actionAskAndWait                // request a report, and restart the timer
+	actionAwaitArrival              // wait for Config.MaxMessageDelay
+	actionWithdraw                  // take back the placement: an executor gets a new ID, a driver is queued again
+	actionEnd                       // end an executor as LOST, or look up the outcome of a driver (driver_outcome.go)
+	actionExclude                   // end it, and keep its like off the worker, which cannot decode the launch
+)
+
+// nextLaunchState returns the state of a launch after a piece of evidence, and what to do about it.
+func nextLaunchState(kind processKind, s launchState, e evidence) (launchState, launchAction) {
+	switch e {
+	case evidenceRunning, evidenceStarting:
+		return afterPresence(s, e)
+	case evidenceTimeout, evidenceTimeoutAway:
+		return afterTimeout(kind, s, e)
+	default:
+		return afterAbsence(kind, s, e)
+	}
+}
+
+func afterPresence(s launchState, e evidence) (launchState, launchAction) {
+	overdue := s == launchOverdue || s == launchOverdueDoubted
+	switch {
+	case s == launchUntracked || s == launchUnsent:
+		return s, actionNone
+	case s == launchInFlight || s == launchExpired:
+		return launchUntracked, actionStopTimer
+	case overdue && e == evidenceStarting: // It is just slow to start.
+		return launchSent, actionRestartTimer
+	default:
+		return launchConfirmed, actionStopTimer
+	}
+}
+
+func afterTimeout(kind processKind, s launchState, e evidence) (launchState, launchAction) {
+	switch {
+	case e == evidenceTimeoutAway && kind == kindExecutor:
+		return s, actionWithdraw
+	case !s.pending():
+		return s, actionNone
+	case s == launchInFlight:
+		return launchExpired, actionAsk
+	case e == evidenceTimeoutAway: // The worker may be blocked, with earlier requests still to answer.
+		return s, actionAskAndWait
+	case s == launchDoubted:
+		return launchOverdueDoubted, actionAsk
+	default: // The process or the network may just be slow. If the worker could decode the launch, it lists it.
+		return launchOverdue, actionAsk
+	}
+}
+
+func afterAbsence(kind processKind, s launchState, e evidence) (launchState, launchAction) {
+	switch {
+	case s == launchUnsent:
+		return s, actionWithdraw
+	case e == evidenceTooEarlyAway && s == launchSent:
+		return launchDoubted, actionNone
+	case e == evidenceTooEarlyAway && s == launchOverdue:
+		return launchOverdueDoubted, actionNone
+	case e == evidenceTooEarly || e == evidenceTooEarlyAway:
+		return s, actionNone
+	case e == evidenceUndelivered:
+		return afterUndelivered(kind, s)
+	case e == evidenceIgnored && s == launchOverdue:
+		return s, actionExclude
+	default:
+		return s, actionEnd
+	}
+}
+
+func afterUndelivered(kind processKind, s launchState) (launchState, launchAction) {
+	switch {
+	case kind == kindExecutor && s == launchUntracked: // Should the launch arrive after all, the executor is killed.
+		return s, actionEnd
+	case kind == kindExecutor || s == launchInFlight: // The timer is running.
+		return s, actionNone
+	case s == launchExpired:
+		return s, actionEnd
+	default:
+		// The launch may arrive for as long as its sender's kernel retransmits it. The wait starts now, because a
+		// worker that was paused until this report may not have read its other connections yet.
+		return launchInFlight, actionAwaitArrival
+	}
+}
