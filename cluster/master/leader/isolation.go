@@ -101,7 +101,6 @@ func (m *isolationMonitor) describeSilence(view stateView, now time.Time) string
 }
 
 func (m *isolationMonitor) hearsWorker(w *workerSession, now time.Time) bool {
-	w.syncHeartbeat()
 	return !now.After(w.halfway(m.cfg.WorkerTimeout))
 }
 

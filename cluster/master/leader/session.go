@@ -74,7 +74,7 @@ type session struct {
 
 	// await is set in the states in which the peer owes a response to MasterChanged, and nil in the others.
 	await      *awaitedResponse
-	lastSeen   time.Time     // of any message
+	lastSeen   time.Time     // of any message; for a worker, read it with lastContact
 	probeDelay time.Duration // the current backoff between probes
 }
 

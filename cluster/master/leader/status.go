@@ -92,9 +92,8 @@ func (c *Core) Status() Status {
 	for _, id := range sortedKeys(t.workers.sessions) {
 		w := t.workers.sessions[id]
 		live := view.LiveWorker(id) != nil
-		w.syncHeartbeat()
 		if live || !w.silent() {
-			s.LastHeartbeats[id] = w.lastSeen
+			s.LastHeartbeats[id] = w.lastContact().message
 		}
 		if len(w.driverExclusions) > 0 {
 			s.DriverExclusions[id] = sortedKeys(w.driverExclusions)

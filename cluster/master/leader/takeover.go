@@ -106,7 +106,6 @@ func (k *takeover) recordWhenDone() {
 func (k *takeover) probeSilentPeers() {
 	for _, id := range sortedKeys(k.workers.sessions) {
 		w := k.workers.sessions[id]
-		w.syncHeartbeat()
 		if w.silent() && k.view().LiveWorker(id) != nil {
 			k.workerMonitor.probe(w)
 		}

@@ -66,17 +66,24 @@ func (f *heartbeatFastPath) stop() {
 	}
 }
 
-// syncHeartbeat copies the fast path's last heartbeat into the session. Call it before reading lastSeen or
-// lastHeartbeat.
-func (w *workerSession) syncHeartbeat() {
+// contact says when a worker was last heard from.
+type contact struct {
+	message   time.Time // of any kind
+	heartbeat time.Time
+}
+
+// lastContact is the only reader of a worker's lastSeen and lastHeartbeat, which lack the heartbeats of the fast path.
+func (w *workerSession) lastContact() contact {
+	last := contact{message: w.lastSeen, heartbeat: w.lastHeartbeat}
 	if w.fastPath == nil {
-		return
+		return last
 	}
 	at := w.fastPath.base.Add(time.Duration(w.fastPath.last.Load()))
-	if at.After(w.lastHeartbeat) {
-		w.lastHeartbeat = at
+	if at.After(last.heartbeat) {
+		last.heartbeat = at
 	}
-	if at.After(w.lastSeen) {
-		w.lastSeen = at
+	if at.After(last.message) {
+		last.message = at
 	}
+	return last
 }

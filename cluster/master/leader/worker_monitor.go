@@ -161,10 +161,10 @@ func (m *workerMonitor) scan(view stateView, now time.Time) {
 // checkTimeouts applies the recovery timeout to a worker that has been silent since the takeover, and the worker
 // timeout to any other. It returns when the worker must be checked again.
 func (m *workerMonitor) checkTimeouts(w *workerSession, now time.Time) time.Time {
-	w.syncHeartbeat()
+	last := w.lastContact()
 	timeout := m.cfg.WorkerTimeout
-	expiry := w.lastSeen.Add(timeout)
-	heartbeatOverdue := w.lastHeartbeat.Add(timeout / 2)
+	expiry := last.message.Add(timeout)
+	heartbeatOverdue := last.heartbeat.Add(timeout / 2)
 	switch {
 	case w.silent():
 		if now.After(w.await.deadline) {
@@ -179,7 +179,7 @@ func (m *workerMonitor) checkTimeouts(w *workerSession, now time.Time) time.Time
 		// signs of life do not count: a worker also returns receipts while it follows another master.
 		w.lastReconnectSent = now
 		m.log.Warn("no heartbeat from worker, asking it to re-register",
-			"worker_id", w.id, "silent", now.Sub(w.lastHeartbeat))
+			"worker_id", w.id, "silent", now.Sub(last.heartbeat))
 		m.net.send(w.peer, &sparkmsg.ReconnectWorker{MasterURL: m.cfg.masterURL()})
 	}
 	if w.owesResponse() {
@@ -192,9 +192,9 @@ func (m *workerMonitor) checkTimeouts(w *workerSession, now time.Time) time.Time
 // postpone extends all timeouts by the length of a pause of this process.
 func (m *workerMonitor) postpone(pause time.Duration, now time.Time) {
 	for _, w := range m.workers.sessions {
-		w.syncHeartbeat()
-		w.lastSeen = earlier(w.lastSeen.Add(pause), now)
-		w.lastHeartbeat = earlier(w.lastHeartbeat.Add(pause), now)
+		last := w.lastContact()
+		w.lastSeen = earlier(last.message.Add(pause), now)
+		w.lastHeartbeat = earlier(last.heartbeat.Add(pause), now)
 		w.postponeResponse(pause)
 	}
 }
@@ -229,8 +229,7 @@ func (m *workerMonitor) remove(w *workerSession, code fsm.ReasonCode, reason str
 		})
 	}
 	cmd := fsm.RemoveWorker{Meta: m.raft.meta(), ID: w.id, Code: code, Reason: reason}
-	w.syncHeartbeat()
-	silence := m.clock.now().Sub(w.lastSeen)
+	silence := m.clock.now().Sub(w.lastContact().message)
 	if heartbeatInterval := m.cfg.WorkerTimeout / 4; silence > heartbeatInterval {
 		cmd.SilentMillis = silence.Milliseconds()
 	}

@@ -16,7 +16,7 @@ type workerSession struct {
 	// stopping is set once the worker has revealed that it is shutting down, until it registers again.
 	stopping bool
 
-	lastHeartbeat     time.Time // initially the start of the session
+	lastHeartbeat     time.Time // initially the start of the session; read it with lastContact
 	lastReconnectSent time.Time
 	fastPath          *heartbeatFastPath // nil before the first heartbeat
 
@@ -56,7 +56,7 @@ func (w *workerSession) schedulable() bool {
 
 // silent reports whether the worker has sent nothing since this leader first sent it MasterChanged.
 func (w *workerSession) silent() bool {
-	return w.state == sessionAwaited && !w.lastSeen.After(w.await.since)
+	return w.state == sessionAwaited && !w.lastContact().message.After(w.await.since)
 }
 
 // halfway returns when the worker will have been silent for half of the time that it is allowed.
@@ -64,7 +64,7 @@ func (w *workerSession) halfway(workerTimeout time.Duration) time.Time {
 	if w.silent() {
 		return w.await.since.Add(min(workerTimeout, w.await.deadline.Sub(w.await.since)) / 2)
 	}
-	return w.lastSeen.Add(workerTimeout / 2)
+	return w.lastContact().message.Add(workerTimeout / 2)
 }
 
 // markAccepted records that a registration is being answered.
