@@ -26,7 +26,7 @@ const (
 func (s *Server) newEndpoint() *sparkrpc.Endpoint {
 	return sparkrpc.New(sparkrpc.Config{
 		Self:              s.cfg.Advertise().RPC(),
-		Exists:            func(name string) bool { return name == "Master" },
+		Exists:            leader.HasEndpoint,
 		Gate:              s.node.LeaseValid,
 		Confirm:           s.node.ConfirmLeadership,
 		NeedsConfirmation: leader.NeedsConfirmation,

@@ -92,8 +92,10 @@ type masterLink struct {
 	to sparkmsg.Address
 	// reconnect is the address to register with again (B-044).
 	reconnect sparkmsg.Address
-	webURL    string
-	conns     map[uint64]bool // connections that carried RegisteredWorker or MasterChanged
+	// endpoint is the name in the master's reference. A list of processes is addressed to it, which dates the list.
+	endpoint string
+	webURL   string
+	conns    map[uint64]bool // connections that carried RegisteredWorker or MasterChanged
 }
 
 // known reports whether any master has been active.

@@ -216,6 +216,7 @@ func (c *Core) changeMaster(conn Conn, ref sparkmsg.EndpointRef, webURL string) 
 	l.addr = *ref.Address
 	l.to = l.addr
 	l.reconnect = l.addr
+	l.endpoint = ref.Name
 	l.webURL = webURL
 	l.conns[conn.ID()] = true
 	conn.SetTrusted()
@@ -262,7 +263,9 @@ func (c *Core) resendReports() {
 // sendState sends a list of the running processes, followed by WorkerDecommissioning if that applies. A new master does
 // not know about the decommissioning (G-29), and the list makes a recovering Spark master mark the worker ALIVE.
 func (c *Core) sendState(list sparkmsg.Message) {
-	c.send(list)
+	if c.master.connected() {
+		c.deps.Network.Send(c.master.to, c.master.endpoint, list)
+	}
 	if c.decommissioned {
 		c.send(&sparkmsg.WorkerDecommissioning{ID: c.cfg.ID, WorkerRef: c.selfRef()})
 	}

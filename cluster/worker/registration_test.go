@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"github.com/google/go-cmp/cmp"
+
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
 )
@@ -335,5 +337,25 @@ func TestDecommission_B066(t *testing.T) {
 	b.OneWay(c, &masterA, &sparkmsg.DecommissionWorker{})
 	if b.View().Decommissioned {
 		t.Error("decommissioned although decommissioning is disabled")
+	}
+}
+
+// The leader learns from the endpoint which request a list answers. Other messages suit a master of any release.
+func TestListIsAddressedToEndpointInRequest(t *testing.T) {
+	b, c := registered(t, nil)
+	b.OneWay(c, &masterA, &sparkmsg.MasterChanged{Master: sparkmsg.EndpointRef{Name: "Master.2.7", Address: &masterA}})
+	b.advance(b.cfg.Heartbeat)
+	b.OneWay(c, &masterA, &sparkmsg.MasterChanged{Master: ref(masterA)})
+	var got []string
+	for _, s := range b.outbox {
+		if s.answer == nil {
+			got = append(got, s.msg.MessageName()+" to "+s.endpoint)
+		}
+	}
+	want := []string{
+		"WorkerSchedulerStateResponse to Master.2.7", "Heartbeat to Master", "WorkerSchedulerStateResponse to Master",
+	}
+	if diff := cmp.Diff(want, got); diff != "" {
+		t.Errorf("messages (-want +got):\n%s", diff)
 	}
 }

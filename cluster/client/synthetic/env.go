@@ -40,6 +40,8 @@ type Conn interface {
 	Send(msg sparkmsg.Message)
 	// Ask sends a request and calls done once, after Ask has returned. A timeout is reported as sparkrpc.ErrTimeout.
 	Ask(msg sparkmsg.Message, timeout time.Duration, done func(sparkmsg.Message, error))
+	// To returns a Conn for another endpoint of the same master.
+	To(endpoint string) Conn
 }
 
 // MasterRef is a peer's reference to its master. In Spark, a reference that arrived in a message is bound to the
@@ -51,7 +53,7 @@ type MasterRef struct {
 
 // newMasterRef binds the reference in a master's message to the connection on which it arrived.
 func newMasterRef(conn Conn, ref sparkmsg.EndpointRef) *MasterRef {
-	master := &MasterRef{Conn: conn}
+	master := &MasterRef{Conn: conn.To(ref.Name)}
 	if ref.Address != nil {
 		master.Addr = *ref.Address
 	}

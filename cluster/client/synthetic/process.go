@@ -112,7 +112,7 @@ func (p *Process) Lookup(addr sparkmsg.Address, done func(Conn, error)) {
 			if err == nil && !exists {
 				err = errNoMaster
 			}
-			done(outboxConn{p, addr}, err)
+			done(outboxConn{p, addr, MasterEndpoint}, err)
 		}))
 }
 
@@ -125,28 +125,34 @@ func (p *Process) locked(done func(sparkmsg.Message, error)) func(sparkmsg.Messa
 
 // outboxConn is the Conn of a lookup. It addresses the master by host and port, and dials if necessary.
 type outboxConn struct {
-	p    *Process
-	addr sparkmsg.Address
+	p        *Process
+	addr     sparkmsg.Address
+	endpoint string
 }
 
+func (c outboxConn) To(endpoint string) Conn { return outboxConn{c.p, c.addr, endpoint} }
+
 func (c outboxConn) Send(msg sparkmsg.Message) {
-	c.p.rpc.Send(c.addr, MasterEndpoint, c.p.cfg.Version, msg)
+	c.p.rpc.Send(c.addr, c.endpoint, c.p.cfg.Version, msg)
 }
 
 func (c outboxConn) Ask(msg sparkmsg.Message, timeout time.Duration, done func(sparkmsg.Message, error)) {
-	c.p.rpc.Ask(c.addr, MasterEndpoint, c.p.cfg.Version, msg, timeout, c.p.locked(done))
+	c.p.rpc.Ask(c.addr, c.endpoint, c.p.cfg.Version, msg, timeout, c.p.locked(done))
 }
 
 // boundConn is the Conn of a received message. It uses that message's connection only.
 type boundConn struct {
-	p    *Process
-	conn *sparkrpc.Conn
+	p        *Process
+	conn     *sparkrpc.Conn
+	endpoint string
 }
 
-func (c boundConn) Send(msg sparkmsg.Message) { c.conn.Push(MasterEndpoint, c.p.cfg.Version, msg) }
+func (c boundConn) To(endpoint string) Conn { return boundConn{c.p, c.conn, endpoint} }
+
+func (c boundConn) Send(msg sparkmsg.Message) { c.conn.Push(c.endpoint, c.p.cfg.Version, msg) }
 
 func (c boundConn) Ask(msg sparkmsg.Message, timeout time.Duration, done func(sparkmsg.Message, error)) {
-	c.conn.Ask(MasterEndpoint, c.p.cfg.Version, msg, timeout, c.p.locked(done))
+	c.conn.Ask(c.endpoint, c.p.cfg.Version, msg, timeout, c.p.locked(done))
 }
 
 // rpcHandler implements sparkrpc.Handler.
@@ -154,7 +160,7 @@ type rpcHandler struct{ p *Process }
 
 func (h rpcHandler) OneWay(conn *sparkrpc.Conn, in sparkrpc.Inbound) {
 	conn.SetTrusted() // Spark's peers accept large frames on any connection
-	h.p.deliver(func() { h.p.receiver.Receive(boundConn{h.p, conn}, in) })
+	h.p.deliver(func() { h.p.receiver.Receive(boundConn{h.p, conn, MasterEndpoint}, in) })
 }
 
 // Ask rejects the request. A master only asks the endpoint verifier, which sparkrpc serves.

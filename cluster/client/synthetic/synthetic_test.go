@@ -86,6 +86,8 @@ type fakeConn struct {
 	addr sparkmsg.Address
 }
 
+func (c fakeConn) To(string) Conn { return c }
+
 func (c fakeConn) Send(msg sparkmsg.Message) {
 	c.env.last = msg
 	c.env.record(c.addr.Host, msg.MessageName())

@@ -32,7 +32,7 @@ func (n *announcer) awaitWorker(w *workerSession) {
 	if w.owesResponse() {
 		return
 	}
-	w.reportSeq = n.await(&w.session, n.clock.now().Add(n.cfg.RecoveryTimeout), never)
+	n.await(&w.session, n.clock.now().Add(n.cfg.RecoveryTimeout), never)
 	n.workers.deadlinesChanged()
 }
 
@@ -51,12 +51,12 @@ func (n *announcer) recallApp(a *appSession) {
 
 func never() bool { return false }
 
-// await sends the first MasterChanged and returns its sequence number. It is not repeated while paused returns true.
-func (n *announcer) await(s *session, deadline time.Time, paused func() bool) uint64 {
+// await sends the first MasterChanged. It is not repeated while paused returns true.
+func (n *announcer) await(s *session, deadline time.Time, paused func() bool) {
 	s.ask(n.clock.now(), deadline)
 	peers := len(n.workers.sessions) + len(n.apps.sessions)
 	n.repeatAfter(s, max(minAnnounceInterval, time.Duration(peers)*responseCost), paused)
-	return n.net.announce(s.peer)
+	n.net.announce(s.peer)
 }
 
 func (n *announcer) repeatAfter(s *session, interval time.Duration, paused func() bool) {

@@ -84,7 +84,7 @@ func TestB102_UnansweredIDQueryIsRepeated(t *testing.T) {
 	m := &sparkmsg.RegisterApplication{AppDescription: newcomer.desc,
 		Driver: sparkmsg.EndpointRef{Name: "AppClient", Address: &addr}}
 	for range 2 {
-		w.core.OneWay(newcomer.conn, &addr, wireE, m)
+		w.core.OneWay(newcomer.conn, &addr, endpointMaster, wireE, m)
 		w.settle()
 	}
 	wantLen(t, "requests", pushed[*sparkmsg.MasterChanged](newcomer.conn), 2)

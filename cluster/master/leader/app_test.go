@@ -264,7 +264,7 @@ func TestB107_G02_SeveralMastersGiveDriverOneID(t *testing.T) {
 	again := &sparkmsg.RegisterApplication{AppDescription: a.desc,
 		Driver: sparkmsg.EndpointRef{Name: "AppClient", Address: &addr}}
 	before := len(oldNet.order)
-	old.OneWay(w.conn(a.addr), &addr, a.versions, again)
+	old.OneWay(w.conn(a.addr), &addr, endpointMaster, a.versions, again)
 	if len(oldNet.order) != before {
 		t.Fatalf("the old leader answered: %+v", oldNet.order[before:])
 	}
@@ -310,7 +310,7 @@ func TestB107_AcknowledgementWithoutIDFromUnknownDriverIsIgnored(t *testing.T) {
 	w := newWorld(t)
 	a := w.app(1)
 	a.acknowledge()
-	w.core.OneWay(a.conn, nil, wireE, &sparkmsg.MasterChangeAcknowledged{})
+	w.core.OneWay(a.conn, nil, endpointMaster, wireE, &sparkmsg.MasterChangeAcknowledged{})
 	w.settle()
 	wantLen(t, "messages", w.net.order, 0)
 }

@@ -72,7 +72,7 @@ func TestMessagesCountOnlyOnTheOwnersConnection(t *testing.T) {
 			if tc.ask {
 				w.core.Ask(conn, &tc.victim, tc.msg, func(sparkmsg.Message, error) {})
 			} else {
-				w.core.OneWay(conn, &tc.victim, wireE, tc.msg)
+				w.core.OneWay(conn, &tc.victim, endpointMaster, wireE, tc.msg)
 			}
 			w.settle()
 			if !events.has(EventRefused, tc.msg.MessageName(), conn) {
@@ -82,7 +82,7 @@ func TestMessagesCountOnlyOnTheOwnersConnection(t *testing.T) {
 	}
 	// These would show that another driver has taken the address.
 	for _, id := range []string{"", "app-unknown"} {
-		w.core.OneWay(w.claimant(a.addr), &a.addr, wireE, &sparkmsg.MasterChangeAcknowledged{AppID: id})
+		w.core.OneWay(w.claimant(a.addr), &a.addr, endpointMaster, wireE, &sparkmsg.MasterChangeAcknowledged{AppID: id})
 	}
 	wantLen(t, "commands", w.proposed[before:], 0)
 	if !w.core.term.workers.sessions[fw.id].lastSeen.Equal(lastSeen) {
@@ -352,7 +352,7 @@ func (relayConn) Relayed() bool { return true }
 func (fw *fakeWorker) relay() {
 	fw.w.conns++
 	conn := relayConn{&fakeConn{id: fw.w.conns, net: fw.w.net, peer: fw.addr, unattached: true}}
-	fw.w.core.OneWay(conn, &fw.addr, fw.versions, fw.registration())
+	fw.w.core.OneWay(conn, &fw.addr, endpointMaster, fw.versions, fw.registration())
 }
 
 func TestCopiesOfAWorkerRegistrationGetOneResponse(t *testing.T) {

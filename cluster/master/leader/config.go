@@ -95,10 +95,6 @@ func (c Config) selfRef() sparkmsg.EndpointRef {
 	return sparkmsg.EndpointRef{Name: endpointMaster, Address: new(c.Self)}
 }
 
-func (c Config) masterChanged() *sparkmsg.MasterChanged {
-	return &sparkmsg.MasterChanged{Master: c.selfRef(), MasterWebUIURL: c.WebUIURL}
-}
-
 // pingInterval leaves a short AppTimeout room for several pings.
 func (c Config) pingInterval() time.Duration { return min(pingInterval, c.AppTimeout/8) }
 

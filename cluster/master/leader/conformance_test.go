@@ -60,7 +60,7 @@ func TestB048_MasterURLIsIdenticalInAllMessages(t *testing.T) {
 	const want = "spark://master2:7077"
 	url := func(name string, ref sparkmsg.EndpointRef) {
 		t.Helper()
-		if got := "spark://" + ref.Address.String(); got != want || ref.Name != "Master" {
+		if got := "spark://" + ref.Address.String(); got != want || !HasEndpoint(ref.Name) {
 			t.Errorf("%s names %s at %s", name, ref.Name, got)
 		}
 	}
@@ -118,9 +118,9 @@ func TestB212_PeersAreReachedAtReferenceAddress(t *testing.T) {
 	w := newWorld(t)
 	fw, a := w.worker(1), w.app(1)
 	proxy := sparkmsg.Address{Host: "proxy", Port: 50123}
-	w.core.OneWay(fw.conn, &proxy, fw.versions, fw.registration())
+	w.core.OneWay(fw.conn, &proxy, endpointMaster, fw.versions, fw.registration())
 	driver := a.addr
-	w.core.OneWay(a.conn, nil, a.versions, &sparkmsg.RegisterApplication{AppDescription: a.desc,
+	w.core.OneWay(a.conn, nil, endpointMaster, a.versions, &sparkmsg.RegisterApplication{AppDescription: a.desc,
 		Driver: sparkmsg.EndpointRef{Name: "AppClient", Address: &driver}})
 	w.settle()
 	wantLen(t, "messages to where the connection came from", w.net.outbox[proxy], 0)

@@ -24,6 +24,8 @@ type Core struct {
 	serving atomic.Bool
 	// requestSeq keeps request IDs unique even if the Core is elected twice in one Raft term, as after a restore.
 	requestSeq uint64
+	// reportDate is the date of the latest request for a worker report; see reportDates.
+	reportDate uint64
 	// clockOffset is how far the local clock was ahead of the proposer's when the last command was applied.
 	clockOffset time.Duration
 }

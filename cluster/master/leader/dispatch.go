@@ -13,17 +13,19 @@ var (
 	errUnsupported = errors.New("raftmaster does not support this request")
 )
 
-// OneWay handles a one-way message. from is the address that the sender claims, and versions are the wire versions that
-// are consistent with the message.
-func (c *Core) OneWay(conn Conn, from *sparkmsg.Address, versions sparkmsg.WireVersionSet, msg sparkmsg.Message) {
+// OneWay handles a one-way message. from is the address that the sender claims, endpoint is the name to which it has
+// addressed the message, and versions are the wire versions that are consistent with the message.
+func (c *Core) OneWay(
+	conn Conn, from *sparkmsg.Address, endpoint string, versions sparkmsg.WireVersionSet, msg sparkmsg.Message,
+) {
 	msg = encodeDescription(msg, c.cfg.Redactor)
-	c.log.causedBy(conn.RemoteAddr(), func() { c.oneWay(source{conn, from, versions}, msg) })
+	c.log.causedBy(conn.RemoteAddr(), func() { c.oneWay(source{conn, from, versions}, endpoint, msg) })
 	c.flush()
 }
 
 // oneWay dispatches a message. Every handler but those of registrations must check the connection; see claimArbiter.
 // Messages that Spark's master sends to itself, such as DecommissionWorkers, are not supported.
-func (c *Core) oneWay(src source, msg sparkmsg.Message) {
+func (c *Core) oneWay(src source, endpoint string, msg sparkmsg.Message) {
 	t := c.term
 	if t == nil {
 		c.standbyOneWay(src, msg)
@@ -38,11 +40,11 @@ func (c *Core) oneWay(src source, msg sparkmsg.Message) {
 		t.workerMonitor.decommissioning(src, m)
 	case *sparkmsg.WorkerLatestState:
 		if !t.claims.answerChallenge(src, m) {
-			t.reconciler.latestState(src, m)
+			t.reconciler.latestState(src, endpoint, m)
 		}
 	case *sparkmsg.WorkerSchedulerStateResponse:
 		t.claims.acceptInvitation(src)
-		t.reconciler.schedulerState(src, m)
+		t.reconciler.schedulerState(src, endpoint, m)
 	case *encodedRegistration:
 		t.appRegistry.register(src, m)
 	case *sparkmsg.UnregisterApplication:

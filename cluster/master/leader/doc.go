@@ -39,6 +39,7 @@
 //	termClock           the time and the term's timers                             clock.go
 //	leadership          the lease, and confirmations by a majority                 leadership.go
 //	budgetTracker       charges waiting messages to their source address           budget.go
+//	reportDates         dates the requests for worker reports                      report_date.go
 //	messenger           messages, receipts and single probes to peers              messenger.go
 //	proposer            proposes commands, runs their callbacks, retries           propose.go
 //	workerTable         the worker sessions                                        worker_session.go
@@ -177,8 +178,7 @@
 //	launchSent ---- timeout ----> launchOverdue ---- absent ----> ended, and the worker is excluded
 //	   |  |    <--- starting ----      |
 //	   |  +-------- running -----------+----> launchConfirmed ---- absent ----> ended
-//	   |                               |
-//	   +-- away --> launchDoubted -- timeout --> launchOverdueDoubted ---- absent ----> ended
+//	   +----------- absent ---------------------------------------------------> ended
 //
 //	launchUntracked (of an earlier leader) ---- absent, or an undelivered executor ----> ended
 //
@@ -189,8 +189,8 @@
 //	starting     A report lists an executor that is still LAUNCHING.
 //	timeout      The leader asks for a report. If the worker had no chance to start the process, an executor is
 //	             withdrawn instead, and a driver gets more time.
-//	absent       A report lacks the process, and was written after the worker had handled the launch.
-//	away         An earlier report lacks it, and the worker may have restarted or followed another master.
+//	absent       A report lacks the process, and its date shows that it was requested after the launch, or after the
+//	             launch has expired. An earlier report changes nothing.
 //	undelivered  A report lacks it, but the launch took another connection and has no receipt.
 //	ended        An executor is LOST. A driver gets the outcome on its worker's page, or else is UNKNOWN. It is queued
 //	             again only from launchExpired, and only if that page proves that it never started (ADR 0036).

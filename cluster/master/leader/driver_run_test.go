@@ -45,8 +45,9 @@ func TestB137_DriverUpdateFromOtherSenderIsIgnored(t *testing.T) {
 		holder, other = two, one
 	}
 	other.driverExits(id, sparkmsg.DriverKilled)
-	w.core.OneWay(clientConn(), nil, wireE, &sparkmsg.DriverStateChanged{DriverID: id, State: sparkmsg.DriverFailed})
-	w.core.OneWay(other.conn, &holder.addr, wireE,
+	w.core.OneWay(clientConn(), nil, endpointMaster, wireE,
+		&sparkmsg.DriverStateChanged{DriverID: id, State: sparkmsg.DriverFailed})
+	w.core.OneWay(other.conn, &holder.addr, endpointMaster, wireE,
 		&sparkmsg.DriverStateChanged{DriverID: id, State: sparkmsg.DriverFailed})
 	w.settle()
 	w.wantDriver(id, fsm.DriverStateRunning)
@@ -274,9 +275,6 @@ func TestReportAfterLaunchEndsUnlistedDriver(t *testing.T) {
 	w.pages.page = pageOf(fw.id)
 	fw.register()
 	fw.latestDrivers()
-	w.wantDriver(id, fsm.DriverStateRunning)
-	w.advance(launchTimeout)
-	fw.schedulerDrivers()
 	w.wantDriver(id, fsm.DriverStateUnknown)
 	wantLen(t, "launches", fw.driverLaunches(), 1)
 	w.wantDriver(w.submitted(), fsm.DriverStateRunning) // A worker that has registered again is not excluded.
@@ -378,7 +376,8 @@ func TestS19_NoDriverIsLaunchedWithoutLease(t *testing.T) {
 	third := w.submitted(driverSize(4, 1024))
 	*w.lease = false
 	old, oldNet := w.core, w.net
-	old.OneWay(fw.conn, &fw.addr, wireE, &sparkmsg.DriverStateChanged{DriverID: waits, State: sparkmsg.DriverFinished})
+	old.OneWay(fw.conn, &fw.addr, endpointMaster, wireE,
+		&sparkmsg.DriverStateChanged{DriverID: waits, State: sparkmsg.DriverFinished})
 	w.settle()
 	if l := got[*sparkmsg.LaunchDriver](oldNet, fw.addr); len(l) != oldLaunches+1 {
 		t.Errorf("%d launches without a lease", len(l)-oldLaunches-1)

@@ -20,12 +20,8 @@ const (
 	launchUnsent
 	// launchSent has not been confirmed by the worker, which still has time to do so.
 	launchSent
-	// launchDoubted is launchSent on a worker that may have restarted or followed another master since.
-	launchDoubted
 	// launchOverdue was not confirmed in time. The worker's next report decides.
 	launchOverdue
-	// launchOverdueDoubted is launchDoubted after the timeout. A missing process is not the worker's fault.
-	launchOverdueDoubted
 	// launchConfirmed is a process that the worker has listed, or whose state it has sent.
 	launchConfirmed
 	// launchInFlight is a driver that a report lacked while its launch could still arrive on another connection.
@@ -35,9 +31,7 @@ const (
 )
 
 // pending reports whether the launch is unconfirmed and its timeout has yet to pass.
-func (s launchState) pending() bool {
-	return s == launchSent || s == launchDoubted || s == launchInFlight
-}
+func (s launchState) pending() bool { return s == launchSent || s == launchInFlight }
 
 // evidence is something that the leader learns about a launch.
 type evidence uint8
@@ -56,8 +50,6 @@ const (
 
 	// evidenceTooEarly may have been written before the worker handled the launch.
 	evidenceTooEarly
-	// evidenceTooEarlyAway is the same from a worker that has registered again or sent no heartbeat since the launch.
-	evidenceTooEarlyAway
 	// evidenceUndelivered says nothing about a launch that took another connection and has no receipt.
 	evidenceUndelivered
 	// evidenceAbsent was written after the worker had handled the launch.
@@ -74,6 +66,7 @@ const (
 	actionStopTimer                 // nothing is awaited any more
 	actionRestartTimer              // give the worker another launchTimeout
 	actionAsk                       // request a report
+	actionAskAnew                   // request a report, and disregard the answers to earlier requests
 	actionAskAndWait                // request a report, and restart the timer
 	actionAwaitArrival              // wait for Config.MaxMessageDelay
 	actionWithdraw                  // take back the placement: an executor gets a new ID, a driver is queued again
@@ -94,13 +87,12 @@ func nextLaunchState(kind processKind, s launchState, e evidence) (launchState, 
 }
 
 func afterPresence(s launchState, e evidence) (launchState, launchAction) {
-	overdue := s == launchOverdue || s == launchOverdueDoubted
 	switch {
 	case s == launchUntracked || s == launchUnsent:
 		return s, actionNone
 	case s == launchInFlight || s == launchExpired:
 		return launchUntracked, actionStopTimer
-	case overdue && e == evidenceStarting: // It is just slow to start.
+	case s == launchOverdue && e == evidenceStarting: // It is just slow to start.
 		return launchSent, actionRestartTimer
 	default:
 		return launchConfirmed, actionStopTimer
@@ -114,11 +106,9 @@ func afterTimeout(kind processKind, s launchState, e evidence) (launchState, lau
 	case !s.pending():
 		return s, actionNone
 	case s == launchInFlight:
-		return launchExpired, actionAsk
-	case e == evidenceTimeoutAway: // The worker may be blocked, with earlier requests still to answer.
+		return launchExpired, actionAskAnew
+	case e == evidenceTimeoutAway: // An undated report from a blocked worker may be older than the launch.
 		return s, actionAskAndWait
-	case s == launchDoubted:
-		return launchOverdueDoubted, actionAsk
 	default: // The process or the network may just be slow. If the worker could decode the launch, it lists it.
 		return launchOverdue, actionAsk
 	}
@@ -128,11 +118,7 @@ func afterAbsence(kind processKind, s launchState, e evidence) (launchState, lau
 	switch {
 	case s == launchUnsent:
 		return s, actionWithdraw
-	case e == evidenceTooEarlyAway && s == launchSent:
-		return launchDoubted, actionNone
-	case e == evidenceTooEarlyAway && s == launchOverdue:
-		return launchOverdueDoubted, actionNone
-	case e == evidenceTooEarly || e == evidenceTooEarlyAway:
+	case e == evidenceTooEarly:
 		return s, actionNone
 	case e == evidenceUndelivered:
 		return afterUndelivered(kind, s)

@@ -9,9 +9,9 @@ import (
 
 // The names are in the order of the constants.
 var (
-	launchStateNames = strings.Fields("untracked unsent sent doubted overdue late confirmed inFlight expired")
-	evidenceNames    = strings.Fields("running starting timeout timeoutAway early earlyAway undelivered absent ignored")
-	actionNames      = strings.Fields("none stop restart ask askAndWait await withdraw end exclude")
+	launchStateNames = strings.Fields("untracked unsent sent overdue confirmed inFlight expired")
+	evidenceNames    = strings.Fields("running starting timeout timeoutAway early undelivered absent ignored")
+	actionNames      = strings.Fields("none stop restart ask askAnew askAndWait await withdraw end exclude")
 )
 
 // launchTable has a line for each state and evidence, with the next state and the action for an executor, and then for
@@ -22,7 +22,6 @@ untracked  starting     -> untracked  none
 untracked  timeout      -> untracked  none
 untracked  timeoutAway  -> untracked  withdraw  | untracked none
 untracked  early        -> untracked  none
-untracked  earlyAway    -> untracked  none
 untracked  undelivered  -> untracked  end       | inFlight await
 untracked  absent       -> untracked  end
 untracked  ignored      -> untracked  end
@@ -32,7 +31,6 @@ unsent     starting     -> unsent     none
 unsent     timeout      -> unsent     none
 unsent     timeoutAway  -> unsent     withdraw  | unsent none
 unsent     early        -> unsent     withdraw
-unsent     earlyAway    -> unsent     withdraw
 unsent     undelivered  -> unsent     withdraw
 unsent     absent       -> unsent     withdraw
 unsent     ignored      -> unsent     withdraw
@@ -42,57 +40,33 @@ sent       starting     -> confirmed  stop
 sent       timeout      -> overdue    ask
 sent       timeoutAway  -> sent       withdraw  | sent askAndWait
 sent       early        -> sent       none
-sent       earlyAway    -> doubted    none
 sent       undelivered  -> sent       none      | inFlight await
 sent       absent       -> sent       end
 sent       ignored      -> sent       end
-
-doubted    running      -> confirmed  stop
-doubted    starting     -> confirmed  stop
-doubted    timeout      -> late       ask
-doubted    timeoutAway  -> doubted    withdraw  | doubted askAndWait
-doubted    early        -> doubted    none
-doubted    earlyAway    -> doubted    none
-doubted    undelivered  -> doubted    none      | inFlight await
-doubted    absent       -> doubted    end
-doubted    ignored      -> doubted    end
 
 overdue    running      -> confirmed  stop
 overdue    starting     -> sent       restart
 overdue    timeout      -> overdue    none
 overdue    timeoutAway  -> overdue    withdraw  | overdue none
 overdue    early        -> overdue    none
-overdue    earlyAway    -> late       none
 overdue    undelivered  -> overdue    none      | inFlight await
 overdue    absent       -> overdue    end
 overdue    ignored      -> overdue    exclude
-
-late       running      -> confirmed  stop
-late       starting     -> sent       restart
-late       timeout      -> late       none
-late       timeoutAway  -> late       withdraw  | late none
-late       early        -> late       none
-late       earlyAway    -> late       none
-late       undelivered  -> late       none      | inFlight await
-late       absent       -> late       end
-late       ignored      -> late       end
 
 confirmed  running      -> confirmed  stop
 confirmed  starting     -> confirmed  stop
 confirmed  timeout      -> confirmed  none
 confirmed  timeoutAway  -> confirmed  withdraw  | confirmed none
 confirmed  early        -> confirmed  none
-confirmed  earlyAway    -> confirmed  none
 confirmed  undelivered  -> confirmed  none      | inFlight await
 confirmed  absent       -> confirmed  end
 confirmed  ignored      -> confirmed  end
 
 inFlight   running      -> untracked  stop
 inFlight   starting     -> untracked  stop
-inFlight   timeout      -> expired    ask
-inFlight   timeoutAway  -> inFlight   withdraw  | expired ask
+inFlight   timeout      -> expired    askAnew
+inFlight   timeoutAway  -> inFlight   withdraw  | expired askAnew
 inFlight   early        -> inFlight   none
-inFlight   earlyAway    -> inFlight   none
 inFlight   undelivered  -> inFlight   none
 inFlight   absent       -> inFlight   end
 inFlight   ignored      -> inFlight   end
@@ -102,7 +76,6 @@ expired    starting     -> untracked  stop
 expired    timeout      -> expired    none
 expired    timeoutAway  -> expired    withdraw  | expired none
 expired    early        -> expired    none
-expired    earlyAway    -> expired    none
 expired    undelivered  -> expired    none      | expired end
 expired    absent       -> expired    end
 expired    ignored      -> expired    end

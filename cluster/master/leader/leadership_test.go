@@ -72,7 +72,8 @@ func TestUnconfirmedLeaderDoesNotRemoveUnknownApplication(t *testing.T) {
 	addr := sparkmsg.Address{Host: "driver", Port: 1}
 	conn := w.conn(addr)
 	for i, confirmed := range []bool{false, true} {
-		w.core.OneWay(conn, &addr, sparkmsg.AllWireVersions, &sparkmsg.MasterChangeAcknowledged{AppID: "unknown"})
+		w.core.OneWay(conn, &addr, endpointMaster, sparkmsg.AllWireVersions,
+			&sparkmsg.MasterChangeAcknowledged{AppID: "unknown"})
 		(*calls)[i](confirmed)
 		wantLen(t, "removals", pushed[*sparkmsg.ApplicationRemoved](conn), i)
 	}

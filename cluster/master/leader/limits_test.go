@@ -65,7 +65,7 @@ func TestPeersCannotFloodLog(t *testing.T) {
 	w := newWorld(t)
 	lines := func() int { return strings.Count(w.log.String(), "Got heartbeat from unregistered worker") }
 	conn := w.conn(sparkmsg.Address{Host: "h", Port: 1})
-	beat := func(id string) { w.core.OneWay(conn, nil, wireE, &sparkmsg.Heartbeat{WorkerID: id}) }
+	beat := func(id string) { w.core.OneWay(conn, nil, endpointMaster, wireE, &sparkmsg.Heartbeat{WorkerID: id}) }
 	for range 100 {
 		beat("one")
 		beat("two")
@@ -93,7 +93,7 @@ func TestNamesCannotForgeLogLines(t *testing.T) {
 	w.joinedApp(1, func(d *sparkmsg.ApplicationDescription) {
 		d.Name = "a\n[INFO] forged\x1b[2J" + strings.Repeat("x", 5000)
 	})
-	w.core.OneWay(w.conn(sparkmsg.Address{Host: "h", Port: 1}), nil, wireE,
+	w.core.OneWay(w.conn(sparkmsg.Address{Host: "h", Port: 1}), nil, endpointMaster, wireE,
 		&sparkmsg.Heartbeat{WorkerID: "w\n[INFO] forged"})
 	for _, line := range strings.Split(w.log.String(), "\n") {
 		if strings.HasPrefix(line, "[INFO] forged") || strings.Contains(line, "\x1b") || len(line) > 3000 {
@@ -121,7 +121,7 @@ func TestIDOfLiveWorkerCannotBeTaken(t *testing.T) {
 			refusals = 1
 		}
 		impostor := w.claimant(*m.Worker.Address)
-		w.core.OneWay(impostor, m.Worker.Address, wireE, m)
+		w.core.OneWay(impostor, m.Worker.Address, endpointMaster, wireE, m)
 		w.settle()
 		wantLen(t, "refusals of another "+name, pushed[*sparkmsg.RegisterWorkerFailed](impostor), refusals)
 		wantLen(t, "RegisterWorker commands", committed[fsm.RegisterWorker](w), 1)
@@ -129,7 +129,7 @@ func TestIDOfLiveWorkerCannotBeTaken(t *testing.T) {
 		w.failover()
 		fw.online()
 		impostor = w.claimant(*m.Worker.Address)
-		w.core.OneWay(impostor, m.Worker.Address, wireE, m)
+		w.core.OneWay(impostor, m.Worker.Address, endpointMaster, wireE, m)
 		w.settle()
 		wantLen(t, "refusals of another "+name+" after a takeover", pushed[*sparkmsg.RegisterWorkerFailed](impostor),
 			refusals)

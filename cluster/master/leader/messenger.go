@@ -13,6 +13,7 @@ type messenger struct {
 	log        *logger
 	network    Network
 	leadership *leadership
+	dates      *reportDates
 }
 
 // connection returns the open connection that is attached to addr, or nil.
@@ -33,8 +34,17 @@ func (m *messenger) send(to peer, msg sparkmsg.Message) uint64 {
 	return m.network.Send(to.addr, to.endpoint, to.wireVersion(), msg)
 }
 
-// announce sends MasterChanged once and returns its sequence number.
-func (m *messenger) announce(to peer) uint64 { return m.send(to, m.cfg.masterChanged()) }
+// announce sends MasterChanged once.
+func (m *messenger) announce(to peer) { m.send(to, m.masterChanged(to.endpoint)) }
+
+// masterChanged returns the message for a peer with the given endpoint. To a worker it is a request for a report.
+func (m *messenger) masterChanged(endpoint string) *sparkmsg.MasterChanged {
+	msg := &sparkmsg.MasterChanged{Master: m.cfg.selfRef(), MasterWebUIURL: m.cfg.WebUIURL}
+	if endpoint == endpointWorker {
+		msg.Master = m.dates.nextRef()
+	}
+	return msg
+}
 
 // requestReceipt requests a receipt for the messages just sent to a peer; see Network.Receipt.
 func (m *messenger) requestReceipt(to peer, timeout time.Duration, done func(exists bool, err error)) {
@@ -88,7 +98,7 @@ func (m *messenger) sendIfLeader(to source, endpoint string, msg sparkmsg.Messag
 
 // announceOn sends MasterChanged on the connection of an incoming message.
 func (m *messenger) announceOn(to source, endpoint string) {
-	m.sendIfLeader(to, endpoint, m.cfg.masterChanged())
+	m.sendIfLeader(to, endpoint, m.masterChanged(endpoint))
 }
 
 // requestReconnect asks the worker that sent a message to register again.

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"cmp"
 	"errors"
 	"fmt"
 	"testing"
@@ -28,6 +29,8 @@ type fakeWorker struct {
 	versions sparkmsg.WireVersionSet
 	conn     *fakeConn
 	beatAt   time.Time
+	// answers, if set, is the master's endpoint in the last request that the worker has handled.
+	answers string
 }
 
 // worker returns unregistered worker number n, with 4 cores and 8 GiB. It answers probes and receipts.
@@ -69,11 +72,25 @@ func (fw *fakeWorker) registration() *sparkmsg.RegisterWorker {
 		MasterAddress: sparkmsg.Address{Host: "configured-master", Port: 7077}}
 }
 
+// masterEndpoint returns the name to which the worker addresses its messages. By default it has handled all requests.
+func (fw *fakeWorker) masterEndpoint() string {
+	name := endpointMaster
+	for _, entry := range fw.w.net.outbox[fw.addr] {
+		switch m := entry.msg.(type) {
+		case *sparkmsg.MasterChanged:
+			name = m.Master.Name
+		case *sparkmsg.RegisteredWorker:
+			name = m.Master.Name
+		}
+	}
+	return cmp.Or(fw.answers, name)
+}
+
 func (fw *fakeWorker) send(msg sparkmsg.Message) {
 	if !fw.conn.unattached {
 		fw.w.net.attached[fw.addr] = true
 	}
-	fw.w.core.OneWay(fw.conn, &fw.addr, fw.versions, msg)
+	fw.w.core.OneWay(fw.conn, &fw.addr, fw.masterEndpoint(), fw.versions, msg)
 	fw.w.settle()
 }
 
@@ -204,7 +221,7 @@ func (w *world) joinedApp(n int, change ...func(*sparkmsg.ApplicationDescription
 }
 
 func (a *fakeApp) send(msg sparkmsg.Message) {
-	a.w.core.OneWay(a.conn, &a.addr, a.versions, msg)
+	a.w.core.OneWay(a.conn, &a.addr, endpointMaster, a.versions, msg)
 	a.w.settle()
 	// Like Spark's client, acknowledge MasterChanged at once with the current ID.
 	if n := len(pushed[*sparkmsg.MasterChanged](a.conn)); n > a.queries {

@@ -13,11 +13,12 @@ import (
 // would look as if the worker had lost it, so a report waits until the Core has caught up with the state at its
 // arrival.
 //
-// A report does not say which request it answers, and requests are repeated, so it may be older than a launch that
-// preceded the latest request. It therefore proves nothing about a pending launch, which is left to its timeout.
+// Requests are repeated and a worker may answer late, so a report that lacks a process proves nothing unless it is
+// known to be later than the launch; see reportDates.
 type reconciler struct {
 	log           *logger
 	view          func() stateView
+	dates         *reportDates
 	clock         *termClock
 	net           *messenger
 	raft          *proposer
@@ -47,14 +48,15 @@ type workerReport struct {
 	afterRegistration bool
 
 	view stateView // the state when the report arrived; later placements cannot be in the report
-	seq  uint64    // outbox sequence number of the latest request; the report may answer an earlier one
-	// pending holds the executor launches that were pending when the report arrived. An update that confirms one is
-	// handled at once, even while the report waits.
+	date uint64    // of the request that it answers
+	// undated is set for the report of a raftmaster worker of 0.1.0, which counts as an answer to the latest request.
+	// It may be older, so it proves nothing about the launches in pending, which were unconfirmed when it arrived.
+	undated bool
 	pending map[*launch]bool
 }
 
 // schedulerState handles WorkerSchedulerStateResponse, a worker's response to MasterChanged (B-157, B-168).
-func (r *reconciler) schedulerState(src source, m *sparkmsg.WorkerSchedulerStateResponse) {
+func (r *reconciler) schedulerState(src source, endpoint string, m *sparkmsg.WorkerSchedulerStateResponse) {
 	entry := r.view().Worker(m.ID)
 	replaced := r.identify(src, m.ID)
 	if entry == nil || replaced {
@@ -80,11 +82,11 @@ func (r *reconciler) schedulerState(src source, m *sparkmsg.WorkerSchedulerState
 	for _, d := range m.DriverResponses {
 		report.drivers = append(report.drivers, d.DriverID)
 	}
-	r.submit(report)
+	r.submit(report, endpoint)
 }
 
 // latestState handles WorkerLatestState, a worker's response to RegisteredWorker (B-042).
-func (r *reconciler) latestState(src source, m *sparkmsg.WorkerLatestState) {
+func (r *reconciler) latestState(src source, endpoint string, m *sparkmsg.WorkerLatestState) {
 	w := r.workers.sessions[m.ID]
 	entry := r.view().Worker(m.ID)
 	if w == nil || entry == nil {
@@ -103,15 +105,25 @@ func (r *reconciler) latestState(src source, m *sparkmsg.WorkerLatestState) {
 	for _, e := range m.Executors {
 		report.executors = append(report.executors, toReportedExecutor(e, nil))
 	}
-	r.submit(report)
+	r.submit(report, endpoint)
 }
 
 // submit reconciles a report now, or when the Core has caught up. It supersedes the worker's waiting report, if any.
-func (r *reconciler) submit(report *workerReport) {
+// One that was requested before the election is dropped, because it may be older than any process in the state.
+func (r *reconciler) submit(report *workerReport, endpoint string) {
 	w := report.worker
+	date, current := r.dates.parse(endpoint)
+	switch {
+	case current:
+		report.date = date
+	case endpoint == endpointMaster:
+		report.date = r.dates.now()
+		report.undated = true
+		report.pending = w.pendingLaunches()
+	default:
+		return
+	}
 	report.view = r.view()
-	report.seq = w.reportSeq
-	report.pending = w.pendingExecutors()
 	w.report = report
 	if report.view.Index() <= r.appliedIndex {
 		r.reconcile(report)

@@ -157,6 +157,7 @@ func TestWaitingReportIsDroppedOnStepDown(t *testing.T) {
 }
 
 // slowWorker returns a worker that has answered the first MasterChanged of a new leader, and not its two repetitions.
+// Its further reports answer the second repetition.
 func (w *world) slowWorker() *fakeWorker {
 	w.t.Helper()
 	fw := w.joined(1)
@@ -165,11 +166,27 @@ func (w *world) slowWorker() *fakeWorker {
 	w.advance(4 * minAnnounceInterval)
 	wantLen(w.t, "requests for a report", got[*sparkmsg.MasterChanged](w.net, fw.addr), 3)
 	fw.schedulerState()
+	fw.answers = fw.masterEndpoint()
 	return fw
 }
 
-// A report does not say which request it answers. Here two answers from before a launch arrive after a later request.
+// Two answers from before a launch arrive after a later request.
 func TestLateReportsKeepNewerLaunches(t *testing.T) {
+	testLateReports(t, (*world).slowWorker)
+}
+
+func TestLateUndatedReportsKeepNewerLaunches(t *testing.T) {
+	testLateReports(t, (*world).slowUndatedWorker)
+}
+
+func (w *world) slowUndatedWorker() *fakeWorker {
+	w.t.Helper()
+	fw := w.slowWorker()
+	fw.answers = endpointMaster
+	return fw
+}
+
+func testLateReports(t *testing.T, slowWorker func(*world) *fakeWorker) {
 	requests := map[string]func(*fakeWorker){
 		"MasterChanged":    (*fakeWorker).requestReport,
 		"RegisteredWorker": (*fakeWorker).register,
@@ -181,7 +198,7 @@ func TestLateReportsKeepNewerLaunches(t *testing.T) {
 	for name, request := range requests {
 		t.Run("driver/"+name, func(t *testing.T) {
 			w := newWorld(t)
-			fw := w.slowWorker()
+			fw := slowWorker(w)
 			id := w.submitted()
 			request(fw)
 			fw.schedulerDrivers()
@@ -195,7 +212,7 @@ func TestLateReportsKeepNewerLaunches(t *testing.T) {
 		})
 		t.Run("executor/"+name, func(t *testing.T) {
 			w := newWorld(t)
-			fw := w.slowWorker()
+			fw := slowWorker(w)
 			a := w.joinedApp(1, maxCores(1))
 			request(fw)
 			fw.schedulerState()
@@ -210,10 +227,10 @@ func TestLateReportsKeepNewerLaunches(t *testing.T) {
 	}
 }
 
-// Spark's worker handles no message while it waits for killed drivers to exit, but still gives receipts.
+// A blocked worker handles no message, but still gives receipts.
 func TestLateReportOfBlockedWorkerKeepsOverdueDriver(t *testing.T) {
 	w := newWorld(t)
-	fw := w.slowWorker()
+	fw := w.slowUndatedWorker()
 	w.heartbeating = nil
 	id := w.submitted()
 	w.advance(launchTimeout + time.Second)
@@ -227,7 +244,7 @@ func TestLateReportOfBlockedWorkerKeepsOverdueDriver(t *testing.T) {
 
 func TestUpdateOvertakingWaitingReportKeepsExecutor(t *testing.T) {
 	w := newWorld(t)
-	fw := w.slowWorker()
+	fw := w.slowUndatedWorker()
 	a := w.joinedApp(1, maxCores(1))
 	fw.register()
 	w.betweenPlacementAndLaunch(w.app(2, maxCores(1)), func() {

@@ -89,7 +89,7 @@ func TestReportPredatingLaunchKeepsExecutors(t *testing.T) {
 	wantLen(t, "executors", a.executors(), 2)
 }
 
-// The worker may have restarted or followed another master, so it is not excluded.
+// An undated report may be older than the launch. The worker is not excluded.
 func TestLaunchMissingAfterReattachmentIsReplacedAtItsTimeout(t *testing.T) {
 	for name, reattach := range map[string]func(*fakeWorker){
 		"registration":   func(fw *fakeWorker) { fw.register(); fw.latestState() },
@@ -99,6 +99,7 @@ func TestLaunchMissingAfterReattachmentIsReplacedAtItsTimeout(t *testing.T) {
 		for _, received := range []bool{false, true} {
 			w := newWorld(t)
 			fw := w.joined(1)
+			fw.answers = endpointMaster
 			w.net.receipts[fw.addr] = received
 			a := w.joinedApp(1, maxCores(1))
 			reattach(fw)

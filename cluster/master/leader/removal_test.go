@@ -137,8 +137,9 @@ func TestB102_NewDriverOutlivesApplicationAtItsAddress(t *testing.T) {
 			old.acknowledge()
 			newcomer := w.app(1)
 			addr := newcomer.addr
-			w.core.OneWay(newcomer.conn, &addr, wireE, &sparkmsg.RegisterApplication{AppDescription: newcomer.desc,
-				Driver: sparkmsg.EndpointRef{Name: "AppClient", Address: &addr}})
+			w.core.OneWay(newcomer.conn, &addr, endpointMaster, wireE,
+				&sparkmsg.RegisterApplication{AppDescription: newcomer.desc,
+					Driver: sparkmsg.EndpointRef{Name: "AppClient", Address: &addr}})
 			w.settle()
 			wantLen(t, "MasterChanged to the new driver", pushed[*sparkmsg.MasterChanged](newcomer.conn), 1)
 			end(w, old)

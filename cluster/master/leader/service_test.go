@@ -117,7 +117,7 @@ func TestServiceRegistersAndReports(t *testing.T) {
 	svc, p, _ := startService(t)
 	w := &world{clock: &fakeClock{now: time.Now()}, net: newFakeNet(new(true))}
 	fw := w.worker(1)
-	svc.OneWay(fw.conn, &fw.addr, wireE, fw.registration(), 0)
+	svc.OneWay(fw.conn, &fw.addr, endpointMaster, wireE, fw.registration(), 0)
 	eventually.True(t, "the worker", func() bool { return p.machine.View().WorkerCounts().Alive == 1 })
 	eventually.True(t, "its heartbeat in the status", func() bool {
 		st, err := svc.Status(context.Background())
@@ -157,7 +157,7 @@ func TestServiceShutdownFailsAllRequests(t *testing.T) {
 			for range 500 {
 				asked.Add(1)
 				svc.Ask(clientConn(), nil, &sparkmsg.RequestClearCompletedDriversAndApps{}, 0, reply)
-				svc.OneWay(clientConn(), nil, wireE, &sparkmsg.UnregisterApplication{AppID: "unknown"}, 0)
+				svc.OneWay(clientConn(), nil, endpointMaster, wireE, &sparkmsg.UnregisterApplication{AppID: "unknown"}, 0)
 			}
 		})
 	}
@@ -215,7 +215,7 @@ func TestDescriptionsAreEncodedBeforeQueueing(t *testing.T) {
 	<-blocked
 	w := &world{t: t, net: newFakeNet(new(true))}
 	a, driver := w.app(1), bound(t, driverDesc(), sparkmsg.WireE)
-	svc.OneWay(a.conn, &a.addr, wireE,
+	svc.OneWay(a.conn, &a.addr, endpointMaster, wireE,
 		&sparkmsg.RegisterApplication{AppDescription: a.desc, Driver: sparkmsg.EndpointRef{Address: &a.addr}}, 0)
 	svc.Ask(clientConn(), nil,
 		&sparkmsg.RequestSubmitDriver{DriverDescription: driver}, 0, func(sparkmsg.Message, error) {})

@@ -19,6 +19,7 @@ type term struct {
 	clock      *termClock
 	leadership *leadership
 	budget     *budgetTracker
+	dates      *reportDates
 	net        *messenger
 	raft       *proposer
 	workers    *workerTable
@@ -67,7 +68,8 @@ func (t *term) wireBasics(c *Core) {
 	t.clock = newTermClock(c.deps.Clock, c.clockOffset)
 	t.leadership = &leadership{log: c.log, lease: c.deps.Lease, askMajority: c.deps.Confirm, serving: &c.serving}
 	t.budget = newBudgetTracker(c.deps.View)
-	t.net = &messenger{cfg: &c.cfg, log: c.log, network: c.deps.Network, leadership: t.leadership}
+	t.dates = &reportDates{cfg: &c.cfg, term: t.number, last: &c.reportDate, elected: c.reportDate}
+	t.net = &messenger{cfg: &c.cfg, log: c.log, network: c.deps.Network, leadership: t.leadership, dates: t.dates}
 	t.raft = &proposer{
 		cfg: &c.cfg, log: c.log, observer: c.deps.Observer, raftLog: c.deps.Proposer,
 		clock: t.clock, leadership: t.leadership, budget: t.budget,
@@ -139,7 +141,7 @@ func (t *term) wireMonitors(c *Core) {
 		pacer: newPacer(t.clock, t.workers.backlog),
 	}
 	t.launcher = &launcher{
-		cfg: &c.cfg, log: c.log, view: c.view,
+		cfg: &c.cfg, log: c.log, view: c.view, dates: t.dates,
 		clock: t.clock, leadership: t.leadership, net: t.net, raft: t.raft, workers: t.workers, apps: t.apps,
 		replan: t.planner.request, replanIfOverBudget: t.planner.requestIfOverBudget,
 		announcer: t.announcer, driverMonitor: t.driverMonitor, workerMonitor: t.workerMonitor,
@@ -150,7 +152,7 @@ func (t *term) wireMonitors(c *Core) {
 // wireHandlers creates the parts that turn the requests and reports of peers into commands.
 func (t *term) wireHandlers(c *Core) {
 	t.workerRegistry = &workerRegistry{
-		cfg: &c.cfg, log: c.log, view: c.view, reach: c.reach,
+		cfg: &c.cfg, log: c.log, view: c.view, reach: c.reach, dates: t.dates,
 		clock: t.clock, budget: t.budget, net: t.net, raft: t.raft, workers: t.workers, replan: t.planner.request,
 		claims: t.claims, prober: t.prober, announcer: t.announcer,
 		driverMonitor: t.driverMonitor, workerMonitor: t.workerMonitor, releases: t.releases,
@@ -176,7 +178,7 @@ func (t *term) wireHandlers(c *Core) {
 		touch: t.appRegistry.touch,
 	}
 	t.reconciler = &reconciler{
-		log: c.log, view: c.view,
+		log: c.log, view: c.view, dates: t.dates,
 		clock: t.clock, net: t.net, raft: t.raft, workers: t.workers, replan: t.planner.request,
 		claims: t.claims, prober: t.prober, announcer: t.announcer,
 		driverMonitor: t.driverMonitor, workerMonitor: t.workerMonitor, releases: t.releases, launcher: t.launcher,

@@ -129,8 +129,7 @@ func (reg *workerRegistration) sameOffer(w *fsm.Worker) bool {
 }
 
 // acceptAgain responds to a worker that is registered already, unless a copy of this registration has just been
-// answered. The worker has sent one to each of its masters. It would start a heartbeat timer for every response, and
-// its first report would be taken for a response to the last one, so that a launch between the two would count as lost.
+// answered. The worker has sent one to each of its masters. It would start a heartbeat timer for every response.
 func (r *workerRegistry) acceptAgain(reg *workerRegistration) {
 	w := r.workers.open(reg.ID, reg.peer())
 	route := reg.src.routeFrom(reg.addr)

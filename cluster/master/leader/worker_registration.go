@@ -20,6 +20,7 @@ type workerRegistry struct {
 	log           *logger
 	view          func() stateView
 	reach         *reachability
+	dates         *reportDates
 	clock         *termClock
 	budget        *budgetTracker
 	net           *messenger
@@ -137,7 +138,7 @@ func (r *workerRegistry) committed(reg *workerRegistration, res fsm.RegisterWork
 // accept sends RegisteredWorker to a worker that is in the replicated state.
 func (r *workerRegistry) accept(w *workerSession, reg *workerRegistration, duplicate bool) {
 	response := &sparkmsg.RegisteredWorker{
-		Master:         r.cfg.selfRef(),
+		Master:         r.dates.nextRef(),
 		MasterWebUIURL: r.cfg.WebUIURL,
 		MasterAddress:  r.cfg.Self,
 		Duplicate:      duplicate,
@@ -149,10 +150,7 @@ func (r *workerRegistry) accept(w *workerSession, reg *workerRegistration, dupli
 		reg.src.conn.SetTrusted()
 	}
 	w.markAccepted(route, r.clock.now())
-	seq := r.net.send(w.peer, response)
-	if !w.owesResponse() {
-		w.reportSeq = seq // The worker responds with WorkerLatestState.
-	}
+	r.net.send(w.peer, response) // The worker responds with WorkerLatestState.
 
 	r.workerMonitor.probeIfDisconnected(w) // The connection may have closed before there was a session to notice it.
 	r.prober.checkReachability(w.peer)

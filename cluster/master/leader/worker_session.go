@@ -27,8 +27,6 @@ type workerSession struct {
 	contender *workerRegistration
 	successor string
 
-	// reportSeq is the outbox sequence number of the latest request for a report, not counting repetitions.
-	reportSeq uint64
 	// report is the latest report while it waits to be reconciled.
 	report *workerReport
 

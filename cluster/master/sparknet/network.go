@@ -69,7 +69,7 @@ type inbound struct {
 
 func (h inbound) OneWay(c *sparkrpc.Conn, in sparkrpc.Inbound) {
 	h.waiting.note(c, in.Msg)
-	h.svc.OneWay(conn{c, h.svc.Post}, in.Sender, in.WireVersions, in.Msg, in.Size)
+	h.svc.OneWay(conn{c, h.svc.Post}, in.Sender, in.Endpoint, in.WireVersions, in.Msg, in.Size)
 }
 
 func (h inbound) Ask(c *sparkrpc.Conn, in sparkrpc.Inbound, reply func(sparkmsg.Message, error)) {

@@ -78,6 +78,8 @@ type LoadOptions struct {
 	FailStart, SlowStart float64
 	// UnknownRelease is the fraction of workers that hide their Spark release and cannot decode any launch.
 	UnknownRelease float64
+	// Undated is the fraction of the other workers whose reports have no date.
+	Undated float64
 	// Submit and SubmitREST are the intervals between driver submissions. DriverStatus and KillDriver are the intervals
 	// between these requests of one client. DriverLife is the mean time until a driver exits.
 	Submit, SubmitREST, DriverStatus, KillDriver, DriverLife time.Duration
@@ -295,7 +297,16 @@ var scenarios = map[string]func(*Options){
 		o.Faults.Reset = 20 * time.Second
 		o.Faults.PauseApp = 60 * time.Second
 	},
-	"everything": everything,
+	"undated": func(o *Options) { // without late answers from earlier terms, which only a date reveals
+		o.withDrivers()
+		o.Load.Undated = 0.7
+		o.Faults.BlockWorker = 0.3
+		o.Faults.Reset = 5 * time.Second
+		o.Faults.KillMaster = 30 * time.Second
+		o.Faults.CrashWorker = 40 * time.Second
+	},
+	"late-reports": lateReports,
+	"everything":   everything,
 	"everything-shared": func(o *Options) {
 		everything(o)
 		o.withSharing()

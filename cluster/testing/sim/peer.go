@@ -20,6 +20,7 @@ type peer struct {
 	endpoint string
 	dialed   map[sparkmsg.Address]*peerConn
 	inbox    inbox
+	undated  bool // it addresses all messages to the endpoint Master, as a raftmaster worker of 0.1.0 does
 
 	onMessage    func(synthetic.Conn, sparkmsg.Message) error // nil for a submission client
 	onDisconnect func(sparkmsg.Address)                       // may be nil
@@ -71,7 +72,7 @@ func (p *peer) Lookup(addr sparkmsg.Address, done func(synthetic.Conn, error)) {
 		check := &sparkmsg.CheckExistence{Name: synthetic.MasterEndpoint}
 		// Every simulated master has the endpoint.
 		c.ask(sparkrpc.VerifierEndpoint, check, synthetic.AskTimeout, func(_ sparkmsg.Message, err error) {
-			done(c, err)
+			done(c.To(synthetic.MasterEndpoint), err)
 		})
 	}
 	connected := func() bool { return p.dialed[addr] != nil && p.dialed[addr].sock.open }
@@ -96,7 +97,7 @@ func (p *peer) Lookup(addr sparkmsg.Address, done func(synthetic.Conn, error)) {
 
 // connectedTo reports whether a model's master reference leads to m over an open connection.
 func connectedTo(ref *synthetic.MasterRef, m *masterNode) bool {
-	return ref != nil && ref.Addr == m.addr && ref.Conn.(*peerConn).sock.open
+	return ref != nil && ref.Addr == m.addr && ref.Conn.(endpointConn).sock.open
 }
 
 // pendingAsk is a request that awaits its response.
@@ -143,7 +144,7 @@ func (t *askTable) failAll() {
 	}
 }
 
-// peerConn is a peer's end of a connection. It implements synthetic.Conn.
+// peerConn is a peer's end of a connection.
 type peerConn struct {
 	askTable
 	p      *peer
@@ -157,14 +158,28 @@ func (p *peer) adopt(sock *socket) *peerConn {
 	return c
 }
 
+// endpointConn addresses one endpoint of the master. It implements synthetic.Conn.
+type endpointConn struct {
+	*peerConn
+	endpoint string
+}
+
+// To implements synthetic.Conn.
+func (c *peerConn) To(endpoint string) synthetic.Conn {
+	if c.p.undated {
+		endpoint = synthetic.MasterEndpoint
+	}
+	return endpointConn{c, endpoint}
+}
+
 // Send implements synthetic.Conn.
-func (c *peerConn) Send(msg sparkmsg.Message) {
-	c.write(&packet{kind: oneWay, endpoint: synthetic.MasterEndpoint, msg: c.p.s.plantedByPeer(msg)})
+func (c endpointConn) Send(msg sparkmsg.Message) {
+	c.write(&packet{kind: oneWay, endpoint: c.endpoint, msg: c.p.s.plantedByPeer(msg)})
 }
 
 // Ask implements synthetic.Conn.
-func (c *peerConn) Ask(msg sparkmsg.Message, timeout time.Duration, done func(sparkmsg.Message, error)) {
-	c.ask(synthetic.MasterEndpoint, msg, timeout, done)
+func (c endpointConn) Ask(msg sparkmsg.Message, timeout time.Duration, done func(sparkmsg.Message, error)) {
+	c.ask(c.endpoint, msg, timeout, done)
 }
 
 // ask sends a request. Like Spark, it closes the connection if the request times out.
@@ -217,7 +232,7 @@ func (c *peerConn) handle(msg sparkmsg.Message) {
 	if p.s.trace != nil {
 		p.tracef("receives %s", describe(msg))
 	}
-	if err := p.onMessage(c, msg); errors.Is(err, synthetic.ErrUnexpected) {
+	if err := p.onMessage(c.To(synthetic.MasterEndpoint), msg); errors.Is(err, synthetic.ErrUnexpected) {
 		p.s.fail("%s cannot handle %s", p.name, msg.MessageName())
 	} else if err != nil {
 		p.tracef("ignores %s: %v", msg.MessageName(), err)

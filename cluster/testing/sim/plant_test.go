@@ -32,6 +32,8 @@ var plantedBugs = []struct {
 	{"parking not announced", "sharing", Plant{LoseParks: true}, "has not been told", nil},
 	{"parking names a host", "sharing", Plant{ParkHosts: true}, "which it is not", nil},
 	{"targets lost", "no-faults", Plant{LoseTargets: true}, "the stored target is", nil},
+	{"report of an earlier term trusted", "late-reports", Plant{}, "prove its absence",
+		func(o *Options) { o.Load.Undated = 1 }},
 	{"driver launched twice", "drivers", Plant{RepeatLaunch: true}, "duplicate launch of driver", noApps},
 	{"finished driver started again", "submit", Plant{HideFinished: true}, "duplicate launch of driver",
 		func(o *Options) {

@@ -355,7 +355,7 @@ func (c *masterConn) receive(p *packet) {
 		c.handleRequest(p)
 	default:
 		c.versions = c.versions.Narrow(p.versions)
-		c.r.m.core.OneWay(c, p.sender, c.versions, p.msg)
+		c.r.m.core.OneWay(c, p.sender, p.endpoint, c.versions, p.msg)
 	}
 }
 

@@ -119,19 +119,6 @@ func TestDescribeIgnoresAddresses(t *testing.T) {
 	}
 }
 
-// A leader still takes the response to a request of an earlier term for a current report.
-func TestLateReportEndsRunningProcess(t *testing.T) {
-	t.Parallel()
-	for seed := range uint64(200) {
-		opt := ScenarioOptions("no-faults", seed)
-		lateReports(&opt)
-		if err := NewSim(seed, opt, false).Run().Err; err != nil && strings.Contains(err.Error(), "prove its absence") {
-			return
-		}
-	}
-	t.Error("no seed ends a running process; make lateReports an ordinary scenario")
-}
-
 func firstDifference(a, b string) string {
 	x, y := strings.Split(a, "\n"), strings.Split(b, "\n")
 	for i := range min(len(x), len(y)) {

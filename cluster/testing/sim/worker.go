@@ -49,6 +49,7 @@ func (s *Sim) newWorker(addr *sparkmsg.Address) {
 	if s.chance(s.opt.Load.UnknownRelease) {
 		w.version, w.release = sparkmsg.WireD, ""
 	}
+	w.undated = !w.isIncompatible() && s.chance(s.opt.Load.Undated)
 	var resources []sparkmsg.ResourceInformation
 	if s.chance(s.opt.Load.GPU) {
 		for i := range 1 + s.rng.IntN(4) {

@@ -197,6 +197,10 @@ type switchedConn struct {
 	switches *WorkerSwitches
 }
 
+func (c switchedConn) To(endpoint string) synthetic.Conn {
+	return switchedConn{c.Conn.To(endpoint), c.switches}
+}
+
 func (c switchedConn) Send(msg sparkmsg.Message) {
 	var drop bool
 	switch msg.(type) {
