@@ -94,6 +94,9 @@ func (p *driverPass) isSurplus(d *Driver) bool {
 func (p *driverPass) placeSurplus() {
 	p.order = nil // executors have changed the fleet since it was made
 	coresLeft := p.view.Totals().Cores - p.preferred.cores
+	for _, d := range p.unplaced {
+		coresLeft += d.Cores
+	}
 	for _, d := range p.surplus {
 		if p.result.More || p.hold(d, p.running) == HeldByMaxDrivers {
 			return

@@ -319,6 +319,19 @@ func TestBurstOfDriversLeavesRoomForExecutors(t *testing.T) {
 	c.wantExecutors(c.start(job{}), "w0:4", "w1:4")
 }
 
+func TestDriversThatFitNowhereKeepNoCoresFromLaterOnes(t *testing.T) {
+	c := newSharedCluster(t, fsm.DefaultOvercommit)
+	c.params.DriverCompatible = func(d *fsm.Driver, _ *fsm.Worker) bool { return d.Cores == 1 }
+	c.addWorkers(1, 4, 16*gib, 0)
+	for _, cores := range []int{4, 4, 1} {
+		c.submitDriver(cores, gib)
+	}
+	c.settle()
+	if got := c.view().Totals().DriversRunning; got != 1 {
+		t.Errorf("%d drivers run, want the last", got)
+	}
+}
+
 // The driver's application would need the whole worker too, so neither could ever finish.
 func TestDriverDoesNotTakeTheLastExecutor(t *testing.T) {
 	c := newSharedCluster(t, 1)
