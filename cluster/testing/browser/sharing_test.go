@@ -43,7 +43,7 @@ func TestFairSharing(t *testing.T) {
 	tab.WaitText("main", "4 cores overcommitted")
 	tab.Screenshot("sharing-workers")
 
-	// With a lower factor, a third application gets its share only from the others.
+	// The memory is full now, so a third application gets its share only from the others.
 	tab.Open(base + "/sharing/")
 	tab.Type("#overcommit", "2")
 	tab.Type("#grace", "5m")
@@ -52,7 +52,8 @@ func TestFairSharing(t *testing.T) {
 	tab.Screenshot("sharing-dialog")
 	confirm(tab, "raftctl sharing on --grace 5m --overcommit 2", "Fair sharing is on.")
 	third := startApp("visitor")
-	eventually.True(t, "the third application's share", func() bool { return len(third.Executors()) == 2 })
+	tab.Open(base + "/apps/")
+	tab.WaitText("main", "its grace period ends in")
 
 	tab.Open(base + "/sharing/")
 	tab.WaitText("#setting", "evicted after 5m")

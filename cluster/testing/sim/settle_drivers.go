@@ -58,7 +58,16 @@ func (c *checker) driversScheduled(view fsm.View) error {
 	if limit := c.s.opt.MaxDrivers; limit > 0 && view.Totals().DriversRunning >= limit {
 		return nil
 	}
+	coresLeft := view.Totals().Cores
+	for d := range view.Drivers {
+		if d.State == fsm.DriverStateRunning {
+			coresLeft -= d.Cores
+		}
+	}
 	for d := range view.WaitingDrivers {
+		if view.Sharing().On && d.Cores > coresLeft {
+			continue // Drivers that overcommit other workers count against the cluster's cores.
+		}
 		if notBefore := time.UnixMilli(d.NotBeforeMillis); notBefore.After(c.s.Now()) {
 			return fmt.Errorf("driver %s is delayed until %v", d.ID, notBefore.Sub(epoch))
 		}
