@@ -163,6 +163,10 @@ func (b *Backend) diagnoseApp(a *fsm.Application, workers *candidates) diagnosis
 			out.request = nil
 		}
 	}
+	if a.ParkedCount > 0 && lacksCapacity(out.Limit) && workers.view.Sharing().GraceMillis == fsm.GraceNever {
+		out.Next = "Its parked executors keep their memory while the grace period is never. " +
+			"End them with raftctl sharing on --grace 15s."
+	}
 	if out.Waiting && out.Limit == adminapi.LimitDrivers {
 		out.noteDeadlock(b.deadlock.Load())
 	}

@@ -161,10 +161,10 @@ func (c *candidates) adviseMemory(r *pendingRequest, on fsm.Sharing) string {
 	if best == nil || best.free.MemoryMB >= r.MemoryMB {
 		return ""
 	}
-	advice := "To run beside the others, it needs a worker with SPARK_WORKER_MEMORY=" +
-		memoryValue(best.MemoryUsedMB+r.MemoryMB)
+	total := memoryValue(best.MemoryUsedMB + r.MemoryMB)
+	advice := "To run beside the others, it needs a worker with --memory " + total + " (SPARK_WORKER_MEMORY=" + total + ")"
 	if each := best.spare.MemoryMB / (best.ExecutorCount + 1); r.role == "executor" && each >= minMemoryMB {
-		advice += ", or spark.executor.memory=" + memoryValue(each) + " in all of them"
+		advice += ", or spark.executor.memory=" + memoryValue(each) + " in every job"
 	}
 	if !c.view.Sharing().On && best.free.Cores < r.Cores {
 		advice += ", and fair sharing (raftctl sharing on)"

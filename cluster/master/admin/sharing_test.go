@@ -121,7 +121,7 @@ func TestOvercommittedCoresAreShownAsSuch(t *testing.T) {
 }
 
 func TestAdviceNamesTheSettingThatWouldHelp(t *testing.T) {
-	const moreMemory = "SPARK_WORKER_MEMORY=2g, or spark.executor.memory=512m in all of them"
+	const moreMemory = "--memory 2g (SPARK_WORKER_MEMORY=2g), or spark.executor.memory=512m in every job"
 	for name, tc := range map[string]struct {
 		workers, memoryMB, holders int
 		on                         bool
@@ -132,8 +132,8 @@ func TestAdviceNamesTheSettingThatWouldHelp(t *testing.T) {
 		"the same, sharing off":  {1, 1024, 1, false, "", adminapi.LimitCores, moreMemory + ", and fair sharing"},
 		"room for a smaller one": {1, 1536, 1, true, "", adminapi.LimitMemory, "spark.executor.memory=512m it would"},
 		"the factor":             {1, 8192, 4, true, "", adminapi.LimitCores, "now with raftctl sharing on --overcommit 5"},
-		"memory and the factor": {1, 4096, 4, true, "", adminapi.LimitCores, "=5g, or spark.executor.memory=819m in " +
-			"all of them, and a higher overcommit factor"},
+		"memory and the factor": {1, 4096, 4, true, "", adminapi.LimitCores, "=5g), or spark.executor.memory=819m in " +
+			"every job, and a higher overcommit factor"},
 		"grace never": {2, 1024, 1, true, "never", adminapi.LimitMemory, "raftctl sharing on --grace 15s"},
 	} {
 		t.Run(name, func(t *testing.T) {
@@ -148,6 +148,16 @@ func TestAdviceNamesTheSettingThatWouldHelp(t *testing.T) {
 			s.expect(s.app(0, 1024, defaultSize(1)), tc.limit, "", tc.advice)
 		})
 	}
+}
+
+func TestExecutorThatStaysParkedIsExplained(t *testing.T) {
+	s := newFinalizedScene(t)
+	s.worker("w", 2, 2048)
+	s.share(true, "")
+	first := s.app(1, 1024)
+	s.app(1, 1024)
+	s.share(false, "never")
+	s.expect(first, adminapi.LimitMemory, "", "End them with raftctl sharing on --grace")
 }
 
 func TestExecutorsThatCannotRunATaskAreReported(t *testing.T) {

@@ -283,3 +283,16 @@ func FuzzPeerPages(f *testing.F) {
 		}
 	})
 }
+
+func TestLookupAsksForNoCompression(t *testing.T) {
+	pages, _ := newTestPages(t)
+	encodings := make(chan string, 1)
+	server := httptest.NewServer(http.HandlerFunc(func(_ http.ResponseWriter, r *http.Request) {
+		encodings <- r.Header.Get("Accept-Encoding")
+	}))
+	defer server.Close()
+	fetchRelease(t, pages.Worker, server.URL)
+	if got := <-encodings; got != "identity" {
+		t.Errorf("Accept-Encoding is %q", got)
+	}
+}

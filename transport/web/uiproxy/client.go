@@ -97,6 +97,8 @@ func (c *Client) Get(ctx context.Context, peer Peer, path string) (*http.Respons
 	if err != nil {
 		return nil, err
 	}
+	// A driver of Spark 4.3 can log a NullPointerException if it compresses a response while its web UI is starting.
+	req.Header.Set("Accept-Encoding", "identity")
 	return c.send(req, peer, true)
 }
 

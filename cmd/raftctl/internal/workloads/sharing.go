@@ -107,7 +107,7 @@ func sharingResult(t *ctl.Table, c adminapi.SharingChange) {
 	if len(c.Reclaims) > 0 {
 		reclaimTable(t, c.Reclaims)
 	}
-	if !c.On {
+	if !c.On || c.GraceMillis == adminapi.GraceNever {
 		noteParked(t, c.SharingSetting, c.ParkedExecutors)
 	}
 }
@@ -123,7 +123,7 @@ func describeSharing(s adminapi.SharingSetting) string {
 	return text + " and a grace period of " + s.Grace()
 }
 
-// noteParked says what becomes of the executors that are parked while sharing is off.
+// noteParked says what becomes of the executors that were parked under an earlier setting.
 func noteParked(t *ctl.Table, s adminapi.SharingSetting, parked int) {
 	if parked > 0 {
 		t.Notef("still parked: %s (grace period: %s)", ctl.Count(parked, "executor"), s.Grace())
