@@ -77,6 +77,7 @@ type shareNode struct {
 	dominant, cores int
 	open            shareHeap // the children that may take more
 	tenant          *tenant   // set for a profile
+	equalPart       int       // the fraction of the cluster that it gets if all others want theirs
 }
 
 // shareHeap yields the node with the smallest dominant share. A tie goes to the earlier one, so that a newcomer does
@@ -162,7 +163,16 @@ func divideShares(c *capacity, tenants []*tenant) {
 		}
 		heap.Push(&app.open, profile)
 	}
+	root.splitEqually(wholeCluster)
 	for d.step(root, 1) {
+	}
+}
+
+// splitEqually sets equalPart for n and the nodes below it.
+func (n *shareNode) splitEqually(fraction int) {
+	n.equalPart = fraction
+	for _, child := range n.open {
+		child.splitEqually(fraction / len(n.open))
 	}
 }
 
@@ -173,7 +183,7 @@ func (d *divider) newNode(order int) *shareNode {
 // step increases the smallest share below n. It returns false if none of them can grow. What is left of the cluster
 // still has to be split in as many parts as ways says before it reaches n.
 func (d *divider) step(n *shareNode, ways int) bool {
-	if n.tenant != nil && !d.grow(n.tenant, ways) {
+	if n.tenant != nil && !d.grow(n, ways) {
 		return false
 	}
 	if n.tenant == nil && !d.stepChild(n, ways) {
@@ -197,10 +207,11 @@ func (d *divider) stepChild(n *shareNode, ways int) bool {
 }
 
 // grow increases a tenant's share, or returns false if it wants no more or nothing more fits.
-func (d *divider) grow(t *tenant, ways int) bool {
+func (d *divider) grow(n *shareNode, ways int) bool {
+	t := n.tenant
 	wanted := min(t.demand-t.share, t.member.app.RequestedCores-t.member.share, d.left[coresAt])
 	wanted -= wanted % t.need.Cores
-	steps := min(divideUp(wanted, t.usualCores), d.certainSteps(t, ways))
+	steps := min(divideUp(wanted, t.usualCores), d.certainSteps(n, ways))
 	for ; steps > 0; steps /= 2 {
 		cores := min(steps*t.usualCores, wanted) // the last executor without a fixed size may be smaller
 		clear(d.given)
@@ -218,8 +229,10 @@ func (d *divider) grow(t *tenant, ways int) bool {
 }
 
 // certainSteps returns how many executors the tenant with the smallest share can take at once: those that it would get
-// in any case, because they are within its part of what is left. The cost thus hardly depends on the cluster's size.
-func (d *divider) certainSteps(t *tenant, ways int) int {
+// in any case, because they are within its equal part of the cluster or of what is left. The cost thus hardly depends
+// on the cluster's size.
+func (d *divider) certainSteps(n *shareNode, ways int) int {
+	t := n.tenant
 	if t.share == 0 {
 		return 1 // so that another's first executor still fits, however large it is
 	}
@@ -232,5 +245,6 @@ func (d *divider) certainSteps(t *tenant, ways int) int {
 			perExecutor = max(perExecutor, d.fraction(amount, i))
 		}
 	}
-	return max(max(left, finest)/ways/perExecutor, 1)
+	certain := max(max(left, finest)/ways, n.equalPart-n.dominant)
+	return max(certain/perExecutor, 1)
 }
