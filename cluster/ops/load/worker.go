@@ -82,6 +82,10 @@ type measuredConn struct {
 	w *worker
 }
 
+func (c measuredConn) To(endpoint string) synthetic.Conn {
+	return measuredConn{c.Conn.To(endpoint), c.w}
+}
+
 func (c measuredConn) Ask(msg sparkmsg.Message, timeout time.Duration, done func(sparkmsg.Message, error)) {
 	change, ok := msg.(*sparkmsg.ExecutorStateChanged)
 	if !ok {
