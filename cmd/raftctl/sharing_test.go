@@ -31,7 +31,8 @@ func withSharing(m *fakeMaster, _ *masterui.Options) {
 func TestSharingIsShown(t *testing.T) {
 	t.Parallel()
 	_, s := newFakeCluster(t, withSharing)
-	s.run("sharing status").ok("on, with an overcommit factor of 4 and a grace period of 60s", "ann all 2 - 6 cores, 6.0 GiB 6 cores, 5.0 GiB 3 2",
+	s.run("sharing status").ok("on, with an overcommit factor of 4 and a grace period of 60s",
+		"ann all 2 - 6 cores, 6.0 GiB 6 cores, 5.0 GiB 3 2",
 		"ann app-1 etl 3 cores, 3.0 GiB 2 cores, 4.0 GiB 2 2", "opted out", "the property disagrees")
 	s.run("apps").ok("CORES SHARE EXECUTORS", "ann 2 3 2+2 parked")
 	s.run("workers").ok("3+2 parked")
