@@ -21,7 +21,7 @@ type Vacancy struct {
 	Duration time.Duration
 	// AllDown is set if no master was running for most of that time.
 	AllDown bool
-	// Witness is the address of the master that ran longest, and Absent holds those of the voters that it did not hear.
+	// Witness is the address of the master that saw most, and Absent holds those of the voters that it did not hear.
 	Witness string
 	Absent  []string
 	// Closed is set if the ports of all of them were closed, which shows that they were down and not just cut off.
@@ -191,7 +191,7 @@ func (n *Node) Vacancy(term uint64) Vacancy {
 	return combineAccounts(accounts, len(n.members().voters()))
 }
 
-// combineAccounts takes the duration from the most recent contact, and the cause from the master that watched longest.
+// combineAccounts takes the duration from the most recent contact, and the cause from the witness.
 func combineAccounts(accounts []masterAccount, voters int) Vacancy {
 	if len(accounts) == 0 {
 		return Vacancy{}
@@ -210,20 +210,38 @@ func combineAccounts(accounts []masterAccount, voters int) Vacancy {
 		}
 	}
 	v := Vacancy{Duration: max(0, slices.Min(ages))}
-	var witness masterAccount
-	for _, a := range accounts {
-		cutOffEarlier := a.Watched > v.Duration+syncWindow // it has watched something else than this vacancy
-		if a.Watched >= witness.Watched && !cutOffEarlier {
-			witness = a
-		}
-	}
+	witness := chooseWitness(accounts, v.Duration, voters)
 	v.Witness = witness.master
 	restarted := !slices.ContainsFunc(accounts, func(a masterAccount) bool { return a.Term != 0 })
 	v.AllDown = restarted && witness.Watched < v.Duration/2
 	if !v.AllDown {
 		v.Absent = witness.Absent
 		v.Closed = !witness.CutOff
-		v.QuorumLost = voters-len(v.Absent) <= voters/2
+		v.QuorumLost = witness.missedMajority(voters)
 	}
 	return v
 }
+
+// chooseWitness returns the account of the master that watched a vacancy longest. Reports differ in age by up to
+// pingInterval, which is much of a short vacancy, so a master that found the ports of a majority closed comes first.
+func chooseWitness(accounts []masterAccount, vacancy time.Duration, voters int) masterAccount {
+	accounts = slices.DeleteFunc(slices.Clone(accounts), func(a masterAccount) bool {
+		return a.Watched > vacancy+syncWindow // it was cut off earlier, and has watched something else
+	})
+	conclusive := slices.DeleteFunc(slices.Clone(accounts), func(a masterAccount) bool {
+		return a.CutOff || !a.missedMajority(voters)
+	})
+	if len(conclusive) > 0 {
+		accounts = conclusive
+	}
+	var witness masterAccount
+	for _, a := range accounts {
+		if a.Watched >= witness.Watched {
+			witness = a
+		}
+	}
+	return witness
+}
+
+// missedMajority reports whether the voters that the master heard were no majority.
+func (a masterAccount) missedMajority(voters int) bool { return voters-len(a.Absent) <= voters/2 }

@@ -45,6 +45,13 @@ func TestCombineAccounts(t *testing.T) {
 			},
 			Vacancy{Duration: s, Witness: "a", Absent: ab[1:], Closed: true},
 		},
+		"the survivor's report is older than the winner's start": {
+			[]masterAccount{
+				{"c", raftnet.Contact{Term: 3, Age: 3 * s, Leading: true, Watched: 3 * s / 2, Absent: ab}},
+				{"a", raftnet.Contact{Age: 4 * s, Watched: 2 * s}},
+			},
+			Vacancy{Duration: 3 * s, Witness: "c", Absent: ab, Closed: true, QuorumLost: true},
+		},
 		"power failure": {
 			[]masterAccount{
 				{"a", raftnet.Contact{Age: 90 * s, Watched: 2 * s, Absent: ab[1:]}},
