@@ -222,7 +222,11 @@ func TestSnapshotsOnASchedule(t *testing.T) {
 			if err != nil || len(files) == 0 {
 				return errors.Join(err, errors.New("no snapshot file"))
 			}
-			info, _, err := backup.Load(files[len(files)-1])
+			content, err := os.ReadFile(files[len(files)-1])
+			if err != nil {
+				return err
+			}
+			info, _, err := backup.Read(bytes.NewReader(content))
 			if err == nil && info.Totals.Workers.Alive != 1 {
 				err = fmt.Errorf("%+v", info)
 			}

@@ -153,6 +153,7 @@ func TestPeersAddRefusesUnknownMaster(t *testing.T) {
 		s.run("peers add --dry-run", peer).expect(ctl.ExitRefused, want)
 	}
 	c[0].expectChanges(t)
+	s.run("peers add e:7077 --yes --timeout 1s").expect(ctl.ExitRefused, "no master has been seen at e:7077")
 	s.run("peers add n4@e:7077 --yes --force").ok()
 	s.run("peers list").ok("d:7077 - non-member")
 }

@@ -265,6 +265,7 @@ func (c *processCluster) listening() (addresses []string) {
 func (c *processCluster) expectCheck(code ctl.ExitCode, texts ...string) {
 	c.await("security check", code, slices.Concat(texts, c.listening())...)
 	c.await("health", ctl.ExitOK)
+	c.run("status").lacks("authentication failed")
 }
 
 // expectNoChange lets the intruder try, and returns its responses.

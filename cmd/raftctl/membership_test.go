@@ -19,10 +19,11 @@ func TestReplaceMasterThatLostItsData(t *testing.T) {
 	newID := lost.Start().Node().NodeID()
 	c.await("peers list", ctl.ExitOK, newID, oldID, "non-member", "2 of 3 voters")
 
-	c.run("peers add --yes", peerName(lost)).expect(ctl.ExitRefused, "raftctl peers remove "+oldID)
+	c.await("status", ctl.ExitUnhealthy, lost.String()+" has lost its data", "raftctl peers remove "+oldID)
+	c.run("peers add --yes", lost.String()).expect(ctl.ExitRefused, "raftctl peers remove "+oldID)
 	c.run("peers remove --yes", other.String()).expect(ctl.ExitRefused, leader.WebURL())
 	c.run("peers remove --yes", oldID).ok("After: 2 of 2 voters", "undo:")
-	c.run("peers add --yes", peerName(lost)).ok(newID+" at "+lost.String()+" is a voter", "After: 3 of 3 voters")
+	c.run("peers add --yes", lost.String()).ok(newID+" at "+lost.String()+" is a voter", "After: 3 of 3 voters")
 	c.expectConsistent(3)
 	c.await("health", ctl.ExitOK)
 
@@ -59,7 +60,8 @@ func TestGrowCluster(t *testing.T) {
 	added := original.Add()
 	added.Start()
 	c := wrapCluster(t, original.Cluster)
-	c.run("peers add --yes", peerName(added)).ok("After: 4 of 4 voters")
+	original.await("health", ctl.ExitUnhealthy, "the master at "+added.String()+" is being refused")
+	c.run("peers add --yes", added.String()).ok("After: 4 of 4 voters")
 	c.expectConsistent(4)
 	for _, m := range c.Masters[:3] {
 		m.Stop()

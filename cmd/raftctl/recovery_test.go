@@ -61,7 +61,7 @@ func (c *realCluster) regrow(w *workload, empty []*harness.Master) {
 	c.expectIntact(w)
 	for _, m := range empty {
 		m.Start()
-		c.run("peers add --yes", peerName(m)).ok("is a voter")
+		c.run("peers add --yes", m.String()).ok("is a voter")
 	}
 	c.expectConsistent(3)
 	c.expectIntact(w)
@@ -200,7 +200,9 @@ func TestAllMastersLost_RestoreOnOneMaster(t *testing.T) {
 	first.Start()
 	restore := "snapshot restore --force-other-cluster " + file
 	c.await(restore+" --dry-run", ctl.ExitOK, "1 active with 2 executors", "live workers: 1", "nothing was changed")
-	c.run(restore, "--yes").ok("restored " + file)
+	piped := c.shell
+	piped.term.In = strings.NewReader(readFile(t, file))
+	piped.run("snapshot restore - --force-other-cluster --yes").ok("restored standard input")
 	c.expectIntact(w)
 
 	first.Kill()

@@ -50,7 +50,7 @@ func TestUsageErrors(t *testing.T) {
 		"status --watch 1s 2s":             "unexpected arguments",
 		"status --watch --count -1":        "--count",
 		"peers list x":                     "unexpected arguments",
-		"peers add":                        "missing argument NODE_ID@HOST:PORT",
+		"peers add":                        "missing argument HOST:PORT|NODE_ID@HOST:PORT",
 		"peers add x":                      "invalid peer",
 		"peers add @d:7077":                "invalid peer",
 		"peers add x@":                     "invalid peer",
@@ -82,7 +82,6 @@ func TestUsageErrors(t *testing.T) {
 		"snapshot inspect DIR/none":               "no such file",
 		"snapshot save DIR":                       dir,
 		"snapshot save DIR/s --from other":        "--from",
-		"snapshot restore -":                      "needs a file",
 
 		"drill melt":                       "unknown command",
 		"drill transfer --duration 1s":     "unknown flag",

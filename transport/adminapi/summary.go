@@ -86,6 +86,10 @@ func Summarize(st Status) Summary {
 		if len(down) > 0 {
 			s.Next = "start " + strings.Join(down, ", ") + ", or replace it; see raftctl peers --help"
 		}
+		if i := slices.IndexFunc(q.Peers, q.lostData); i >= 0 {
+			s.Next = fmt.Sprintf("give %s its data directory back, or replace it: raftctl peers remove %s, then "+
+				"raftctl peers add %[1]s", q.Peers[i].Address, q.Peers[i].NodeID)
+		}
 		if q.Tolerance > 0 {
 			s.Verdict = "Degraded"
 		} else if len(down) == 0 && slowestVoter(q).SlowDisk {
@@ -160,6 +164,12 @@ func unwritableVoters(q Quorum) (addresses []string) {
 	return addresses
 }
 
+// lostData reports whether p is a voter at whose address a master with another data directory runs.
+func (q Quorum) lostData(p Peer) bool {
+	successor := func(other Peer) bool { return other.Address == p.Address && other.Reachable && !other.Member }
+	return p.Voter && !p.Reachable && slices.ContainsFunc(q.Peers, successor)
+}
+
 // voterProblems returns the addresses of the unreachable voters, and a phrase for each voter that does not count toward
 // the tolerance.
 func voterProblems(q Quorum) (down, problems []string) {
@@ -168,6 +178,9 @@ func voterProblems(q Quorum) (down, problems []string) {
 			continue
 		}
 		switch {
+		case q.lostData(p):
+			down = append(down, p.Address)
+			problems = append(problems, p.Address+" has lost its data")
 		case !p.Reachable:
 			down = append(down, p.Address)
 			problems = append(problems, p.Address+" is down")

@@ -58,6 +58,10 @@ func TestSummarize(t *testing.T) {
 		{"alarm", 3, alarm(AlarmBackupFailed), LevelWarn, "Alarm: text of backup_failed", ""},
 		{"one of three", 3, lose(2), LevelWarn, "At risk: c is down; one more failure stops scheduling", "start c"},
 		{"one of five", 5, lose(2), LevelWarn, "Degraded: c is down", "start c"},
+		{"lost volume", 3, func(st *Status) {
+			lose(2)(st)
+			st.Quorum.Peers = append(st.Quorum.Peers, Peer{Address: "c", Reachable: true})
+		}, LevelWarn, "At risk: c has lost its data; one more failure stops scheduling", "then raftctl peers add c"},
 		{"full disk", 3, func(st *Status) { st.Quorum.Peers[2].Unwritable, st.Quorum.Tolerance = true, 0 },
 			LevelWarn, "At risk: c cannot write its log; one more failure stops scheduling", "disks"},
 		{"sync beyond 30 ms", 3, func(st *Status) { st.Quorum.Peers[2].SyncMillis = 200 },

@@ -130,8 +130,8 @@ func TestNewerStateIsSavedButNotRead(t *testing.T) {
 		info.Index != 1 || info.Size != int64(file.Len()) {
 		t.Fatalf("SaveFile() = %+v, %v", info, err)
 	}
-	if _, _, err := Load(path); !errors.Is(err, ErrNewer) || errors.Is(err, ErrDamaged) {
-		t.Errorf("Load() = %v, want ErrNewer", err)
+	if err := load(path); !errors.Is(err, ErrNewer) || errors.Is(err, ErrDamaged) {
+		t.Errorf("load() = %v, want ErrNewer", err)
 	}
 
 	damaged := bytes.Clone(file.Bytes())
@@ -203,7 +203,7 @@ func TestTargetIsAFile(t *testing.T) {
 		}
 	}
 	for _, path := range []string{dir, in("device"), in("pipe")} { // opening a pipe without a writer would block
-		if _, _, err := Load(path); !errors.Is(err, ErrNoFile) {
+		if err := load(path); !errors.Is(err, ErrNoFile) {
 			t.Errorf("%s: %v", path, err)
 		}
 	}
@@ -314,7 +314,7 @@ func TestScheduleRetention(t *testing.T) {
 		if st, err := os.Stat(path); err != nil || st.Mode().Perm() != 0o600 {
 			t.Errorf("%v, %v", st.Mode(), err)
 		}
-		if _, _, err := Load(path); err != nil {
+		if err := load(path); err != nil {
 			t.Error(err)
 		}
 	}
@@ -520,4 +520,13 @@ func TestPeerAddresses(t *testing.T) {
 			})
 	}
 	check("[h:2 h:3 h:4 h:5 h:6 h:7]")
+}
+
+func load(path string) error {
+	f, err := Open(path)
+	if err != nil {
+		return err
+	}
+	_, _, err = Read(f)
+	return errors.Join(err, f.Close())
 }

@@ -35,24 +35,15 @@ func ignoreMissing(err error) error {
 	return err
 }
 
-// ErrNoFile means that a path is not a regular file. A pipe could be read only once and might block forever.
+// ErrNoFile means that a path is not a regular file. A named pipe might block forever.
 var ErrNoFile = errors.New("not a regular file")
 
-// Load reads and verifies the file at path, like Read. Errors include the path.
-func Load(path string) (Info, []byte, error) {
+// Open opens the file at path for Read. It returns ErrNoFile unless that is a regular file.
+func Open(path string) (*os.File, error) {
 	if err := needRegular(path); err != nil {
-		return Info{}, nil, err
+		return nil, err
 	}
-	f, err := os.Open(path)
-	if err != nil {
-		return Info{}, nil, err
-	}
-	info, state, err := Read(f)
-	err = errors.Join(err, f.Close())
-	if err != nil {
-		return info, nil, fmt.Errorf("%s: %w", path, err)
-	}
-	return info, state, nil
+	return os.Open(path)
 }
 
 func needRegular(path string) error {

@@ -44,6 +44,7 @@ type admission struct {
 	// verified is closed once verifyClusterIdentity allows this node to lead.
 	verified chan struct{}
 	standing atomicState[standing]
+	unlisted unlistedMasters
 
 	mu   sync.Mutex
 	ages map[alarmKey]int // for how many consecutive calls of updateAlarms each condition has held
@@ -70,6 +71,7 @@ func (a *admission) clusterID() string { return a.store.Identity().ClusterID }
 // respond returns the response to the Hello of an incoming connection.
 func (a *admission) respond(remote raftnet.Hello) raftnet.Hello {
 	refusal := a.authorizePeer(remote)
+	a.unlisted.observe(remote, refusal)
 	if refusal != nil && refusal.Code == raftnet.RefusedCertificate {
 		return raftnet.Hello{Refusal: refusal} // reveal nothing about the cluster
 	}
@@ -331,7 +333,7 @@ func (a *admission) peerAlarm(local raftnet.Hello, p peer) (AlarmCode, string) {
 // node's own membership and one per setting that differs.
 func (a *admission) conditions() map[alarmKey]string {
 	local := a.hello()
-	found := make(map[alarmKey]string)
+	found := a.unlisted.conditions(slices.Concat(a.cfg.Cluster, a.cluster.members().addresses()))
 	maps.Copy(found, a.differingSettings())
 	for _, p := range a.cluster.peers.list() {
 		if code, text := a.peerAlarm(local, p); text != "" {

@@ -115,10 +115,17 @@ func TestUnknownAddressIsRefused(t *testing.T) {
 			t.Errorf("%s from a listed address: %v", kind, err)
 		}
 	}
+	eventually.True(t, "the alarm about a master that keeps dialing", func() bool {
+		refused := dial(raftnet.KindWatch, "learner", "127.0.0.1:2") != nil
+		return refused && m.alarmed(AlarmPeerRefused, "127.0.0.1:2")
+	})
 	ctx, cancel := context.WithTimeout(t.Context(), eventually.Timeout)
 	defer cancel()
 	if err := m.node.AddPeer(ctx, "learner", "127.0.0.1:2", false); err != nil {
 		t.Fatal(err)
+	}
+	if m.alarmed(AlarmPeerRefused, "127.0.0.1:2") {
+		t.Error("the alarm remains after the master was added")
 	}
 	for _, address := range []string{"127.0.0.1:2", "127.0.0.1:3"} { // a member may have moved
 		if err := dial(raftnet.KindWatch, "learner", address); err != nil {

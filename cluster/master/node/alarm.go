@@ -59,6 +59,9 @@ const (
 	AlarmPeerOtherCluster AlarmCode = "peer_other_cluster"
 	// AlarmPeerListMismatch means that the peer was started with a different --cluster list.
 	AlarmPeerListMismatch AlarmCode = "peer_list_mismatch"
+	// AlarmPeerRefused means that a master keeps dialing this one, which knows it neither from its --cluster list nor
+	// as a member.
+	AlarmPeerRefused AlarmCode = "peer_refused"
 	// AlarmPeerDuplicateID means that two running masters have the same node ID.
 	AlarmPeerDuplicateID AlarmCode = "peer_duplicate_id"
 	// AlarmPeerAuthFailed means that TLS authentication between this master and the peer keeps failing.

@@ -166,6 +166,10 @@ func (h *handshake) accept() error {
 	return h.acceptSASL(msg)
 }
 
+// CheckRequestID marks a request whose sender only wants to see it rejected for lack of the secret. It is rejected like
+// any other, but Accept then returns io.EOF, because no setting needs to change.
+const CheckRequestID = -1 // Spark's request IDs are not negative
+
 // nextRequest returns the next handshake message, which is not empty. It rejects any other frame without decoding it.
 func (h *handshake) nextRequest() ([]byte, error) {
 	f, err := h.frames.Next()
@@ -175,6 +179,9 @@ func (h *handshake) nextRequest() ([]byte, error) {
 	h.id = f.RequestID
 	if !IsHandshake(f) {
 		_ = h.fail(failureNotSASL, ErrSecretRequired) // the same mismatch as the peer sees it
+		if f.RequestID == CheckRequestID {
+			return nil, io.EOF
+		}
 		return nil, ErrPeerHasNoSecret
 	}
 	return f.Body, nil

@@ -3,6 +3,7 @@ package masters
 import (
 	"context"
 	"fmt"
+	"net"
 	"regexp"
 	"strings"
 	"time"
@@ -11,9 +12,13 @@ import (
 
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/wait"
 )
 
-const peersLookup = "raftctl peers list"
+const (
+	peersLookup      = "raftctl peers list"
+	peerPollInterval = 200 * time.Millisecond
+)
 
 var nodeIDPattern = regexp.MustCompile(`^[0-9a-f]{16}$`)
 
@@ -122,22 +127,29 @@ func peerChange(
 
 func peersAddCommand(env *ctl.Env) *cobra.Command {
 	var nonVoter, force bool
-	var wait time.Duration
+	var catchUp time.Duration
 	cmd := &cobra.Command{
-		Use:     "add NODE_ID@HOST:PORT",
+		Use:     "add HOST:PORT|NODE_ID@HOST:PORT",
 		Short:   "Add a master; it becomes a voter once it has caught up",
-		Example: "  raftctl peers add 3f9c2a7b1d4e5f60@m4:7077 --dry-run",
+		Example: "  raftctl peers add m4:7077 --dry-run",
 	}
 	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, arg string) error {
-		id, address, _ := strings.Cut(arg, "@")
-		if id == "" || address == "" {
-			return ctl.ExitUsage.Errorf("invalid peer %q: expected NODE_ID@HOST:PORT; a master logs its node "+
-				"ID at startup", arg)
+		id, address, err := parsePeer(arg)
+		if err != nil {
+			return err
 		}
-		if wait <= 0 || wait > adminapi.MaxPeerWait {
+		if catchUp <= 0 || catchUp > adminapi.MaxPeerWait {
 			return ctl.ExitUsage.Errorf("--wait must be positive and at most %v", adminapi.MaxPeerWait)
 		}
-		req := adminapi.AddPeerRequest{NodeID: id, Address: address, Voter: !nonVoter, WaitMillis: wait.Milliseconds()}
+		if id == "" {
+			id, err = awaitPeer(ctx, env, address)
+			if err != nil {
+				return err
+			}
+		}
+		req := adminapi.AddPeerRequest{
+			NodeID: id, Address: address, Voter: !nonVoter, WaitMillis: catchUp.Milliseconds(),
+		}
 		role := "voter"
 		if nonVoter {
 			role = "non-voter"
@@ -151,7 +163,7 @@ func peersAddCommand(env *ctl.Env) *cobra.Command {
 					t.Notef("next: raftctl peers promote %s", id)
 				}
 			})
-		change.Wait = wait
+		change.Wait = catchUp
 		if !force {
 			change.Check = func() error { return checkPeerExists(ctx, env, id, address) }
 		}
@@ -159,8 +171,57 @@ func peersAddCommand(env *ctl.Env) *cobra.Command {
 	})
 	cmd.Flags().BoolVar(&nonVoter, "non-voter", false, "add the master without a vote")
 	cmd.Flags().BoolVar(&force, "force", false, "add it even if no master with that ID has been seen at that address")
-	cmd.Flags().DurationVar(&wait, "wait", adminapi.DefaultPeerWait, "how long the master may take to catch up")
+	cmd.Flags().DurationVar(&catchUp, "wait", adminapi.DefaultPeerWait, "how long the master may take to catch up")
 	return cmd
+}
+
+// parsePeer splits [NODE_ID@]HOST:PORT.
+func parsePeer(arg string) (id, address string, err error) {
+	id, address, hasID := strings.Cut(arg, "@")
+	if !hasID {
+		id, address = "", arg
+	}
+	_, _, err = net.SplitHostPort(address)
+	if err != nil || hasID && id == "" {
+		return "", "", ctl.ExitUsage.Errorf("invalid peer %q: expected HOST:PORT or NODE_ID@HOST:PORT", arg)
+	}
+	return id, address, nil
+}
+
+// runningMasters returns the masters that have responded, and those that they are in contact with.
+func runningMasters(s ctl.ClusterStatus) (masters []adminapi.Peer) {
+	for _, st := range s.Statuses() {
+		masters = append(masters, adminapi.Peer{NodeID: st.NodeID, Address: st.Address})
+	}
+	for _, st := range s.Statuses() {
+		for _, p := range st.Quorum.Peers {
+			if p.Reachable {
+				masters = append(masters, p)
+			}
+		}
+	}
+	return masters
+}
+
+// awaitPeer returns the node ID of the master that runs at address. It waits for up to --timeout, because that master
+// has usually just been started.
+func awaitPeer(ctx context.Context, env *ctl.Env, address string) (string, error) {
+	deadline := time.Now().Add(env.Timeout)
+	for {
+		s, err := env.MemberStatus(ctx)
+		if err != nil {
+			return "", err
+		}
+		for _, p := range runningMasters(s) {
+			if p.Address == address {
+				return p.NodeID, nil
+			}
+		}
+		if time.Now().After(deadline) || !wait.Sleep(ctx, peerPollInterval) {
+			return "", ctl.ExitRefused.Errorf("no master has been seen at %s\nnext: start it with that address in its "+
+				"--cluster, and add its web UI to --endpoints unless the other masters list it too", address)
+		}
+	}
 }
 
 // checkPeerExists refuses a master that is neither known to a member nor among the endpoints. A voter that does not
@@ -168,7 +229,7 @@ func peersAddCommand(env *ctl.Env) *cobra.Command {
 func checkPeerExists(ctx context.Context, env *ctl.Env, id, address string) error {
 	if !nodeIDPattern.MatchString(id) {
 		return ctl.ExitRefused.Errorf("invalid node ID %q: expected 16 hexadecimal digits\n"+
-			"next: find it in the new master's log or in raftctl peers list, or pass --force", id)
+			"next: leave it out, or pass --force", id)
 	}
 	s, err := env.MemberStatus(ctx)
 	if err != nil {

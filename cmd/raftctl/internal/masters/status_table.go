@@ -49,12 +49,8 @@ func verdict(t *ctl.Table, s adminapi.Summary) {
 
 func raftTable(t *ctl.Table, s ctl.ClusterStatus) {
 	t.Row()
-	t.Row("MASTER", "STATE", "ROLE", "TERM", "COMMIT", "APPLIED", "UPTIME", "VERSION", "ENDPOINT")
-	for _, m := range s {
-		if m.Err != nil {
-			continue
-		}
-		st := m.Value
+	t.Row("MASTER", "STATE", "ROLE", "TERM", "COMMIT", "APPLIED", "UPTIME", "VERSION")
+	for _, st := range s.Statuses() {
 		state := st.State
 		if st.Replaying {
 			state = "REPLAYING"
@@ -64,7 +60,7 @@ func raftTable(t *ctl.Table, s ctl.ClusterStatus) {
 			commit = fmt.Sprint(st.CommitIndex)
 		}
 		uptime := ctl.Since(st.StartedMillis, st.NowMillis)
-		t.Row(st.Address, state, st.Role, st.Term, commit, st.AppliedIndex, uptime, st.Version, m.Endpoint)
+		t.Row(st.Address, state, st.Role, st.Term, commit, st.AppliedIndex, uptime, st.Version)
 	}
 }
 

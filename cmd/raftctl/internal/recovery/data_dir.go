@@ -52,5 +52,5 @@ func regrowSteps(t *ctl.Table, address, dataDir string) {
 	t.Notef(`next:
   1. Start the master %s on %s with its usual flags.
   2. Start each other master on an EMPTY data directory, with the full --cluster list.
-  3. For each, run raftctl peers add NODE_ID@HOST:PORT, using the node ID from its log.`, address, dataDir)
+  3. For each, run raftctl peers add HOST:PORT.`, address, dataDir)
 }

@@ -9,23 +9,48 @@ import (
 
 	"raftmaster/cluster/master/backup"
 	"raftmaster/cluster/master/raftstore"
+	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/fsm"
 )
 
-// loadSnapshot is like backup.Load, but also accepts the paths that raftstore.FindSnapshot does.
-func loadSnapshot(path string) (backup.Info, []byte, error) {
-	file, err := convertStored(path)
+// snapshotFile is a validated backup file.
+type snapshotFile struct {
+	backup.Info
+	content []byte // the whole file
+	state   []byte // in fsm's format
+}
+
+// loadSnapshot reads a backup file, standard input if path is "-", or a path that raftstore.FindSnapshot accepts.
+func loadSnapshot(env *ctl.Env, path string) (snapshotFile, error) {
+	r, err := openSnapshot(env, path)
 	if err != nil {
-		return backup.Info{}, nil, err
+		return snapshotFile{}, snapshotError(err)
 	}
-	if file != nil {
-		return backup.Read(file)
+	defer r.Close()
+	var content bytes.Buffer
+	info, state, err := backup.Read(io.TeeReader(r, &content))
+	if err != nil {
+		return snapshotFile{}, snapshotError(fmt.Errorf("%s: %w", snapshotName(path), err))
 	}
-	return backup.Load(path)
+	return snapshotFile{info, content.Bytes(), state}, nil
+}
+
+// snapshotName returns the name of a path in messages.
+func snapshotName(path string) string {
+	if path == "-" {
+		return "standard input"
+	}
+	return path
 }
 
 // openSnapshot opens the snapshot at path as a backup file.
-func openSnapshot(path string) (io.ReadCloser, error) {
+func openSnapshot(env *ctl.Env, path string) (io.ReadCloser, error) {
+	if path == "-" {
+		if env.InTTY {
+			return nil, ctl.ExitUsage.Errorf("stdin is a terminal: pass a file or a pipe")
+		}
+		return io.NopCloser(env.In), nil
+	}
 	file, err := convertStored(path)
 	if err != nil {
 		return nil, err
@@ -33,7 +58,7 @@ func openSnapshot(path string) (io.ReadCloser, error) {
 	if file != nil {
 		return io.NopCloser(file), nil
 	}
-	return os.Open(path)
+	return backup.Open(path)
 }
 
 // convertStored returns a snapshot of a data directory as a backup file, or nil if path refers to none.

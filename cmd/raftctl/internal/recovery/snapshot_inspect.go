@@ -78,21 +78,14 @@ Test backups with --verify. Restoring into a test cluster instead would take ove
 the workers and applications of the original cluster.`,
 	}
 	env.Bind(cmd, func(_ context.Context, file string) error {
-		load := loadSnapshot
-		if file == "-" {
-			if env.InTTY {
-				return ctl.ExitUsage.Errorf("stdin is a terminal: pass a file or a pipe")
-			}
-			load = func(string) (backup.Info, []byte, error) { return backup.Read(env.In) }
-		}
-		info, state, err := load(file)
+		snapshot, err := loadSnapshot(env, file)
 		if err != nil {
-			return snapshotError(err)
+			return err
 		}
-		r := newSnapshotResult(file, info)
+		r := newSnapshotResult(file, snapshot.Info)
 		r.Verified = verify
 		if verify {
-			if err := verifyState(state); err != nil {
+			if err := verifyState(snapshot.state); err != nil {
 				return ctl.ExitError.Errorf("verify %s: the checksum is valid, but the state cannot be restored: %w\n"+
 					"next: take another snapshot", file, err)
 			}

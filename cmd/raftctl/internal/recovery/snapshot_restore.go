@@ -1,6 +1,7 @@
 package recovery
 
 import (
+	"bytes"
 	"context"
 	"fmt"
 	"time"
@@ -23,7 +24,7 @@ type restoreOptions struct {
 func restoreCommand(env *ctl.Env) *cobra.Command {
 	o := restoreOptions{env: env}
 	cmd := &cobra.Command{
-		Use:   "restore FILE",
+		Use:   "restore FILE|-",
 		Short: "Restore a snapshot into a new or empty cluster",
 		Long: `Restore a snapshot into a new or empty cluster.
 
@@ -31,29 +32,27 @@ Start the new masters with --await-restore, so that workers cannot register firs
 and lose their executors. The leader then takes over the workers and applications
 in the snapshot, so restore only if the original cluster is permanently lost.
 
-FILE may also be an old data directory, as for snapshot inspect.`,
+FILE may also be an old data directory, as for snapshot inspect. With -, the
+snapshot is read from a pipe, and --yes or --dry-run is required.`,
 	}
 	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, file string) error {
-		if file == "-" {
-			return ctl.ExitUsage.Errorf("restore reads the snapshot several times and needs a file")
-		}
-		info, _, err := loadSnapshot(file)
+		snapshot, err := loadSnapshot(env, file)
 		if err != nil {
-			return snapshotError(err)
+			return err
 		}
-		return o.restore(ctx, f, file, info.Size)
+		return o.restore(ctx, f, file, snapshot.content)
 	})
 	cmd.Flags().BoolVar(&o.otherCluster, "force-other-cluster", false,
 		"take over the workers and applications of a snapshot from another cluster")
 	return cmd
 }
 
-func (o *restoreOptions) restore(ctx context.Context, f ctl.ChangeFlags, file string, size int64) error {
+func (o *restoreOptions) restore(ctx context.Context, f ctl.ChangeFlags, file string, content []byte) error {
 	endpoint, err := leaderEndpoint(ctx, o.env)
 	if err != nil {
 		return err
 	}
-	preview, err := o.upload(ctx, endpoint, file, size, true)
+	preview, err := o.upload(ctx, endpoint, content, true)
 	if err != nil {
 		return err
 	}
@@ -64,13 +63,13 @@ func (o *restoreOptions) restore(ctx context.Context, f ctl.ChangeFlags, file st
 			"snapshot inspect %s --verify", plan.Warning, file)
 	}
 	return f.Do(plan, func() error {
-		r, err := o.upload(ctx, endpoint, file, size, false)
+		r, err := o.upload(ctx, endpoint, content, false)
 		if err != nil {
 			return err
 		}
 		return o.env.Print(r, func(t *ctl.Table) {
 			countRows(t, r.Snapshot)
-			t.Linef("restored %s on all masters", file)
+			t.Linef("restored %s on all masters", snapshotName(file))
 			t.Notef("next: raftctl hash compares the masters, and raftctl status shows the takeover")
 		})
 	})
@@ -115,18 +114,15 @@ func restorePlan(r adminapi.RestoreResult) ctl.Plan {
 
 // upload sends the snapshot file to the leader.
 func (o *restoreOptions) upload(
-	ctx context.Context, endpoint, file string, size int64, dryRun bool,
-) (r adminapi.RestoreResult, err error) {
-	f, err := openSnapshot(file)
-	if err != nil {
-		return r, err
-	}
-	defer f.Close()
+	ctx context.Context, endpoint string, content []byte, dryRun bool,
+) (adminapi.RestoreResult, error) {
 	ctx, cancel := context.WithTimeout(ctx, o.env.Timeout+restoreTimeout)
 	defer cancel()
 	progress := o.env.NewProgress()
 	defer progress.Close()
 	req := adminapi.RestoreRequest{DryRun: dryRun, ForceOtherCluster: o.otherCluster}
-	r, err = o.env.Client.Restore(ctx, endpoint, req, progress.Reader(f, "uploading", size), size)
+	size := int64(len(content))
+	body := progress.Reader(bytes.NewReader(content), "uploading", size)
+	r, err := o.env.Client.Restore(ctx, endpoint, req, body, size)
 	return r, o.env.ChangeError(endpoint, err, dryRun, "raftctl events")
 }

@@ -70,7 +70,7 @@ func checkExistence(conn net.Conn, version sparkmsg.WireVersion) (frame.Frame, e
 		return frame.Frame{}, err
 	}
 	body := frame.AppendRequest(nil, frame.Request{Endpoint: sparkrpc.VerifierEndpoint, Content: content})
-	request := frame.Append(nil, frame.Frame{Type: frame.RPCRequest, RequestID: 1, Body: body})
+	request := frame.Append(nil, frame.Frame{Type: frame.RPCRequest, RequestID: sparkauth.CheckRequestID, Body: body})
 	if _, err := conn.Write(request); err != nil {
 		return frame.Frame{}, err
 	}
