@@ -56,7 +56,8 @@ func (c *checker) proposed(cmd fsm.Command) {
 func (c *checker) executorAbsent(w *worker, key fsm.ExecutorKey) {
 	term := c.s.raft.term
 	readIn, read := c.absences.readIn[key]
-	if c.absences.sentIn[key] == term || read && readIn < term {
+	sentIn, sent := c.absences.sentIn[key]
+	if !sent || sentIn == term || read && readIn < term {
 		c.absences.executors[key] = true
 		c.absentStayAbsent(w)
 	}

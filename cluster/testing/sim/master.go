@@ -156,7 +156,11 @@ func (m *masterNode) applyTo(length int) {
 		batch = append(batch, fsm.Applied{Index: index, Term: e.term, Cmd: e.cmd, Result: result})
 	}
 	m.saveSnapshot()
-	m.post(m.s.between(0, 200*time.Microsecond), func() { m.core.Applied(batch) })
+	delay := m.s.between(0, 200*time.Microsecond)
+	if !m.s.healed && m.s.chance(m.s.opt.Faults.DelayCore) {
+		delay = m.s.exponential(100 * time.Millisecond)
+	}
+	m.post(delay, func() { m.core.Applied(batch) })
 }
 
 // kill terminates a master. If it was the leader, an election follows, usually at the speed of fast failover.

@@ -61,6 +61,9 @@ type FaultOptions struct {
 	KillAtCommit float64
 	// BlockWorker is the probability that a worker blocks after it has handled a message.
 	BlockWorker float64
+	// DelayCore is the probability that the leader's core handles its peers' messages for a while before it hears of an
+	// entry that the state machine has applied.
+	DelayCore float64
 	// Undialable is the fraction of peers to which masters cannot connect.
 	Undialable float64
 	// Unreadable is the fraction of workers whose web page shows no drivers until the faults are healed.
@@ -318,6 +321,7 @@ var scenarios = map[string]func(*Options){
 func lateReports(o *Options) {
 	o.withDrivers()
 	o.Faults.BlockWorker = 0.3
+	o.Faults.DelayCore = 0.2
 	o.Faults.Transfer = []time.Duration{2 * time.Second, 10 * time.Second, time.Minute}[o.Apps%3]
 	o.Faults.Reset = 10 * time.Second
 	o.Faults.Partition = 20 * time.Second
