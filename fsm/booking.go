@@ -17,17 +17,22 @@ func (v View) Booking(s Sharing) Booking {
 	b.exclusive = map[string]int{}
 	v.state().tables.apps.scan(anyKey, func(a *Application) bool {
 		if a.NeverReclaim {
-			addCoresByWorker(b.exclusive, v, a, true)
+			addCoresByWorker(b.exclusive, v, a, a.keepsCoresOf)
 		}
 		return true
 	})
 	return b
 }
 
-// addCoresByWorker adds to a map by worker id the cores that an application keeps to itself, or else its other cores.
-func addCoresByWorker(cores map[string]int, v View, a *Application, exclusive bool) {
+// keepsCoresOf reports whether the application has the cores of one of its executors to itself.
+func (a *Application) keepsCoresOf(e *Executor) bool { return a.NeverReclaim && !e.Overlaps }
+
+func (a *Application) sharesCoresOf(e *Executor) bool { return !a.keepsCoresOf(e) }
+
+// addCoresByWorker adds the cores of an application's matching executors to a map by worker id.
+func addCoresByWorker(cores map[string]int, v View, a *Application, match func(*Executor) bool) {
 	v.ExecutorsOfApp(a.ID, func(e *Executor) bool {
-		if exclusive == (a.NeverReclaim && !e.Overlaps) {
+		if match(e) {
 			cores[e.WorkerID] += e.BookedCores()
 		}
 		return true
@@ -37,6 +42,9 @@ func addCoresByWorker(cores map[string]int, v View, a *Application, exclusive bo
 // Offer returns the cores that a worker offers to a driver, or to an application that has none of them. It can be
 // negative. With sharing off, it is Worker.CoresFree.
 func (b Booking) Offer(w *Worker) int { return b.roomOn(w).offer() }
+
+// Beside returns the cores that a worker would offer to an application if only the given cores were booked on it.
+func (b Booking) Beside(w *Worker, booked int) int { return min(b.factor*w.Cores-booked, w.Cores) }
 
 // Exclusive returns the cores of a worker that cannot be booked again because their application has opted out.
 func (b Booking) Exclusive(w *Worker) int { return b.exclusive[w.ID] }

@@ -222,7 +222,7 @@ func (f *fleet) coresHeld(a *Application) map[string]int {
 	}
 	if f.held[a.ID] == nil {
 		f.held[a.ID] = map[string]int{}
-		addCoresByWorker(f.held[a.ID], f.view, a, false)
+		addCoresByWorker(f.held[a.ID], f.view, a, a.sharesCoresOf)
 	}
 	return f.held[a.ID]
 }

@@ -222,7 +222,8 @@ func (r *reclaimer) site(w *Worker) *site {
 	r.view.ExecutorsOfWorker(w.ID, func(e *Executor) bool {
 		if e.State == ExecutorParked {
 			s.later.add(r.capacity.ofExecutor(e), 1)
-			s.laterMillis = max(s.laterMillis, e.ParkedAtMillis+r.sharing.GraceMillis)
+			at, _ := r.sharing.EvictableAt(e) // no site is needed if the grace period never ends
+			s.laterMillis = max(s.laterMillis, at)
 		} else if r.byID[e.AppID].reclaimable() {
 			s.inService = append(s.inService, e)
 		}

@@ -19,10 +19,6 @@ const (
 	shownJobs = 3
 )
 
-// masterKinds holds the kinds of the events that a master records about itself or another. Their subject is an address.
-var masterKinds = strings.Fields(`peer-lost peer-stopped peer-back non-member storage digest stalled raft-restarted
-	entries-lost`)
-
 // Burst is one line of the history: a single event, or many that are alike, oldest first.
 type Burst []*Event
 

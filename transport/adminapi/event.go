@@ -63,10 +63,15 @@ var EventTable = Table[Event]{
 	Search: []string{"subject", "reason", "name", "user"}, Time: "time_millis", Filters: []string{"kind", "actor"},
 }
 
+// masterKinds holds the kinds of the events that a master records about itself or another. Their subject is an address.
+var masterKinds = strings.Fields(`peer-lost peer-stopped peer-back non-member storage digest stalled raft-restarted
+	entries-lost`)
+
 // eventKinds holds the values of Event.Kind.
-var eventKinds = strings.Fields(`operator client worker app driver executor diagnosis outage leader takeover
-	isolated peer-lost peer-stopped peer-back non-member storage digest stalled raft-restarted entries-lost
-	refused security log-level drill`)
+var eventKinds = slices.Concat(
+	strings.Fields("operator client worker app driver executor diagnosis outage leader takeover isolated"),
+	masterKinds,
+	strings.Fields("refused security log-level drill"))
 
 // SelectEvents is Table.Select for events, with the filters "kind" and "actor". The parameter "subject" selects the
 // events whose Subject, Reason, Name or User contains the text, or one of them if it is repeated.

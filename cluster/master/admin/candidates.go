@@ -50,8 +50,7 @@ var obstacles = [...]struct{ limit, phrase string }{
 // candidates are the live workers, prepared once for checking many requests against them.
 type candidates struct {
 	*forecast
-	booking fsm.Booking
-	list    []candidate
+	list []candidate
 	// classes holds one worker per combination of release and wire versions. Compatibility is checked once per class.
 	classes []*fsm.Worker
 	// explained holds the results of explain. Many waiting applications and drivers make the same request.
@@ -70,7 +69,8 @@ type candidate struct {
 
 func newCandidates(f *forecast) *candidates {
 	view := f.view
-	out := &candidates{forecast: f, booking: view.Booking(view.Sharing()), explained: map[string]adminapi.WhyRequest{}}
+	booking := view.Booking(view.Sharing())
+	out := &candidates{forecast: f, explained: map[string]adminapi.WhyRequest{}}
 	excluded := map[string]bool{}
 	alike := map[[8]int]int{}
 	for a := range view.ActiveApplications {
@@ -93,7 +93,7 @@ func newCandidates(f *forecast) *candidates {
 		hasExclusions := excluded[w.ID] || len(f.local.DriverExclusions[w.ID]) > 0
 		if len(w.Resources) == 0 && w.DriverCount == 0 && w.Fault == nil && !hasExclusions {
 			key := [8]int{
-				class, int(c.obstacle), w.Cores, w.CoresUsed, out.booking.Offer(w), w.MemoryMB, w.MemoryUsedMB,
+				class, int(c.obstacle), w.Cores, w.CoresUsed, booking.Offer(w), w.MemoryMB, w.MemoryUsedMB,
 				w.ExecutorCount,
 			}
 			if i, ok := alike[key]; ok {
@@ -102,7 +102,7 @@ func newCandidates(f *forecast) *candidates {
 			}
 			alike[key] = len(out.list)
 		}
-		c.measure(view, out.booking)
+		c.measure(view, booking)
 		out.list = append(out.list, c)
 	}
 	return out
@@ -140,8 +140,7 @@ func (c *candidate) measure(view fsm.View, booking fsm.Booking) {
 			c.spare = plus(c.spare, d.Demand(), -1)
 			return true
 		})
-		overcommit := view.Sharing().Factor(view.ProtocolVersion()) - 1
-		c.spare.Cores = min(c.spare.Cores+overcommit*c.Cores, c.Cores)
+		c.spare.Cores = booking.Beside(c.Worker, c.Cores-c.spare.Cores)
 	}
 }
 

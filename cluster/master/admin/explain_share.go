@@ -131,6 +131,10 @@ func (f *forecast) adviseOvercommit(id string, setting fsm.Sharing) string {
 		return "Fair sharing (raftctl sharing on) would make room for it, but " + overcommitAwaitsUpgrade + "."
 	}
 	current := setting.Factor(f.view.ProtocolVersion())
+	setting.Overcommit = fsm.MaxOvercommit
+	if f.whenServed(id, setting) == "" { // usually memory is lacking, and one pass shows that no factor helps
+		return ""
+	}
 	for step := 1; current+step <= fsm.MaxOvercommit; step *= 2 {
 		setting.Overcommit = current + step
 		if when := f.whenServed(id, setting); when != "" {

@@ -131,16 +131,8 @@ func (m *Metrics) Describe(chan<- *prometheus.Desc) {}
 func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	reading := m.backend.reading()
 	st := m.backend.statusWithoutAttention(reading)
-	totals := m.backend.view().Totals()
 	gauge := gauges(ch).plain
 	labeled := gauges(ch).labeled
-	// A value that this master does not know is NaN: a zero would be wrong, and a missing series ends alerts.
-	ofState := func(value float64) float64 { return knownIf(st.StateKnown(), value) }
-	byState := func(name, help string, counts map[string]int) {
-		for state, n := range counts {
-			labeled(name, help, ofState(float64(n)), prometheus.Labels{"state": state})
-		}
-	}
 
 	labeled("info", "Identity of this master; always 1.", 1, prometheus.Labels{
 		"version": st.Version, "node_id": st.NodeID, "address": st.Address, "cluster_id": st.ClusterID,
@@ -174,6 +166,28 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	gauge("snapshot_bytes", "Size of the Raft snapshots on disk.", known(st.SnapshotBytes))
 	gauge("disk_free_bytes", "Free space on the file system of the data directory.", known(st.DiskFreeBytes))
 
+	collectState(ch, m.backend.view(), st, m.backend.cfg.Scheduling.MaxDrivers)
+	collectSharing(ch, reading.forecast(), st.StateKnown())
+	collectQuorum(ch, st)
+	awaited := 0
+	if st.Takeover != nil {
+		awaited = len(st.Takeover.Awaited)
+	}
+	gauge("takeover_awaited_peers", "Workers and applications yet to respond to the new leader.", float64(awaited))
+}
+
+// collectState sends the metrics of the replicated state.
+func collectState(ch gauges, view fsm.View, st adminapi.Status, maxDrivers int) {
+	totals := view.Totals()
+	gauge := ch.plain
+	// A value that this master does not know is NaN: a zero would be wrong, and a missing series ends alerts.
+	ofState := func(value float64) float64 { return knownIf(st.StateKnown(), value) }
+	byState := func(name, help string, counts map[string]int) {
+		for state, n := range counts {
+			ch.labeled(name, help, ofState(float64(n)), prometheus.Labels{"state": state})
+		}
+	}
+
 	byState("workers", "Registered workers.", st.Counts.WorkersByState)
 	byState("apps", "Applications.", st.Counts.AppsByState)
 	byState("drivers", "Cluster-mode drivers.", st.Counts.DriversByState)
@@ -181,7 +195,7 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 		"LAUNCHING": totals.ExecutorsLaunching, "RUNNING": totals.ExecutorsRunning,
 		"DECOMMISSIONED": totals.ExecutorsDecommissioned, adminapi.ExecutorParked: totals.ExecutorsParked,
 	})
-	budget := m.backend.view().LargestBudget()
+	budget := view.LargestBudget()
 	gauge("state_bytes", "Memory that workers, applications, executors, drivers and their history are charged.",
 		ofState(float64(budget.Used)))
 	gauge("state_limit_bytes", "The memory budget, "+fsm.BudgetSetting+" of the leader.",
@@ -195,20 +209,12 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	gauge("memory_bytes", "Memory of ALIVE workers.", ofState(float64(totals.MemoryMB)*(1<<20)))
 	gauge("memory_used_bytes", "Memory in use on ALIVE workers.", ofState(float64(totals.MemoryUsedMB)*(1<<20)))
 	var cores, memoryMB float64
-	m.backend.view().UnmetDemand(m.backend.cfg.Scheduling.MaxDrivers, st.NowMillis, func(s fsm.WaitingGroup) {
+	view.UnmetDemand(maxDrivers, st.NowMillis, func(s fsm.WaitingGroup) {
 		cores += float64(s.Cores)
 		memoryMB += float64(s.Processes) * float64(s.MemoryMB)
 	})
 	gauge("unmet_cores", "Cores that applications and drivers are waiting for.", ofState(cores))
 	gauge("unmet_memory_bytes", "Memory that applications and drivers are waiting for.", ofState(memoryMB*(1<<20)))
-
-	collectSharing(ch, reading.forecast(), st.StateKnown())
-	collectQuorum(ch, st)
-	awaited := 0
-	if st.Takeover != nil {
-		awaited = len(st.Takeover.Awaited)
-	}
-	gauge("takeover_awaited_peers", "Workers and applications yet to respond to the new leader.", float64(awaited))
 }
 
 // collectQuorum sends the metrics of the quorum and of each other master.

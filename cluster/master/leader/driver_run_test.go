@@ -432,12 +432,7 @@ func TestUnlistedDriverAfterTakeover(t *testing.T) {
 
 func TestLateLaunchAfterTakeoverIsNotRepeated(t *testing.T) {
 	w := newWorld(t)
-	fw := w.joined(1)
-	delete(w.net.receipts, fw.addr)
-	id := w.submitted()
-	w.failover()
-	fw.online()
-	fw.schedulerDrivers()
+	fw, id := w.driverInFlight()
 	w.advance(defaultMaxMessageDelay + time.Second)
 	fw.schedulerDrivers(id)
 	w.advance(5 * time.Second)

@@ -66,12 +66,7 @@ func TestSupervisedDriverMissingFromReportIsNotRelaunched(t *testing.T) {
 // The launch may have arrived between the request and its expiry.
 func TestReportRequestedBeforeExpiryKeepsDriver(t *testing.T) {
 	w := newWorld(t)
-	fw := w.joined(1)
-	delete(w.net.receipts, fw.addr)
-	id := w.submitted()
-	w.failover()
-	fw.online()
-	fw.schedulerDrivers()
+	fw, id := w.driverInFlight()
 	fw.requestReport()
 	fw.answers = fw.masterEndpoint()
 	w.advance(defaultMaxMessageDelay)
@@ -97,4 +92,16 @@ func TestReportRequestedBeforeReceiptKeepsExecutor(t *testing.T) {
 	w.settle()
 	fw.schedulerState()
 	wantLen(t, "kills", fw.kills(), 0)
+}
+
+// driverInFlight returns a driver that the previous leader sent without a receipt, and that the worker's first report
+// to the present one lacks.
+func (w *world) driverInFlight() (*fakeWorker, string) {
+	fw := w.joined(1)
+	delete(w.net.receipts, fw.addr)
+	id := w.submitted()
+	w.failover()
+	fw.online()
+	fw.schedulerDrivers()
+	return fw, id
 }
