@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"raftmaster/cluster/client/submit"
+	"raftmaster/cluster/disk"
 	"raftmaster/cluster/master/node"
 	"raftmaster/cluster/testing/netns"
 	"raftmaster/cluster/testing/realspark"
@@ -49,6 +50,7 @@ type Options struct {
 	byName bool
 	// defaultTimeouts leaves spark.worker.timeout as it is.
 	defaultTimeouts bool
+	noWorkers       bool
 }
 
 // Cluster is a running cluster of master processes and two workers that need neither Spark nor Java. After a failure,
@@ -59,6 +61,7 @@ type Cluster struct {
 	t       testing.TB
 	opts    Options
 	network *netns.Network // nil on loopback
+	volumes []*volume      // by the index of the master; nil without canMount
 	api     *adminapi.Client
 	jar     string
 	// operator submits outside the load's history.
@@ -111,12 +114,17 @@ func NewCluster(t testing.TB, opts Options) *Cluster {
 			m.HostName = hostName(m.Host)
 		}
 		if opts.capabilities.has(canMount) {
-			c.must(mountDisk(m.DataDir()))
+			v, err := newVolume(m.DataDir())
+			c.must(err)
+			c.volumes = append(c.volumes, v)
 			t.Cleanup(func() { c.unmount(m) })
 		}
 	}
 	c.startOperator()
 	c.StartMasters()
+	if opts.noWorkers {
+		return c
+	}
 	c.StartWorkers(2, realspark.WorkerOptions{
 		Cores: workerCores, Memory: "1000g", Conf: workerConf,
 	})
@@ -182,11 +190,12 @@ func (c *Cluster) unmount(m *realspark.Master) {
 		m.Kill()
 	}
 	if c.t.Failed() {
+		c.must(os.RemoveAll(filepath.Join(m.DataDir(), fillerName)))
 		if err := os.CopyFS(m.DataDir()+".copy", os.DirFS(m.DataDir())); err != nil {
 			c.t.Logf("keep the data of %s: %v", m.Name(), err)
 		}
 	}
-	c.must(syscall.Unmount(m.DataDir(), syscall.MNT_DETACH))
+	c.must(c.volumes[m.Index()].close())
 }
 
 // wipe empties the data directory of a stopped master. The directory itself may be a mount point.
@@ -194,8 +203,14 @@ func (c *Cluster) wipe(m *realspark.Master) {
 	entries, err := os.ReadDir(m.DataDir())
 	c.must(err)
 	for _, e := range entries {
-		c.must(os.RemoveAll(filepath.Join(m.DataDir(), e.Name())))
+		c.remove(m, e.Name())
 	}
+}
+
+// remove deletes a file or directory of a master, so that a power loss does not bring it back.
+func (c *Cluster) remove(m *realspark.Master, name string) {
+	c.must(os.RemoveAll(filepath.Join(m.DataDir(), name)))
+	c.must(disk.SyncDir(m.DataDir()))
 }
 
 func (c *Cluster) startsFile() string { return filepath.Join(c.Dir(), "starts") }

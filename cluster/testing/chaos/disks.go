@@ -21,10 +21,11 @@ type syncDelays struct {
 	mu      sync.Mutex
 	delays  map[string]time.Duration // by directory
 	changed chan struct{}            // closed and replaced when delays changes
+	stops   map[string]int           // by directory: the number of syncs up to the first that never returns
 }
 
 // disks is in effect once intercept has succeeded. A process can have only one such filter.
-var disks = &syncDelays{delays: map[string]time.Duration{}, changed: make(chan struct{})}
+var disks = &syncDelays{delays: map[string]time.Duration{}, changed: make(chan struct{}), stops: map[string]int{}}
 
 // seccompRequest is struct seccomp_notif, and seccompResponse is struct seccomp_notif_resp; see seccomp_unotify(2).
 type (
@@ -73,6 +74,9 @@ func (s *syncDelays) serve(listener uintptr) {
 		go func() {
 			// This fails only if the caller has been killed.
 			if path, err := os.Readlink(fmt.Sprintf("/proc/%d/fd/%d", request.thread, request.args[0])); err == nil {
+				if s.countToStop(path) {
+					return
+				}
 				s.wait(path)
 			}
 			response := seccompResponse{id: request.id, flags: unix.SECCOMP_USER_NOTIF_FLAG_CONTINUE}
@@ -120,9 +124,45 @@ func (s *syncDelays) lookUp(path string) (delay time.Duration, changed <-chan st
 	s.mu.Lock()
 	defer s.mu.Unlock()
 	for dir, delay := range s.delays {
-		if strings.HasPrefix(path+"/", dir+"/") {
+		if isWithin(path, dir) {
 			return delay, s.changed
 		}
 	}
 	return 0, s.changed
+}
+
+func isWithin(path, dir string) bool { return strings.HasPrefix(path+"/", dir+"/") }
+
+// stopAt makes the nth sync in a directory from now on, and all later ones, wait until their process is killed.
+func (s *syncDelays) stopAt(dir string, n int) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	s.stops[dir] = n
+}
+
+// stopped reports whether the sync that was given to stopAt has begun.
+func (s *syncDelays) stopped(dir string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	return s.stops[dir] <= 0
+}
+
+// forgetStop undoes stopAt for the syncs that have not begun.
+func (s *syncDelays) forgetStop(dir string) {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	delete(s.stops, dir)
+}
+
+// countToStop counts a sync of the file, and reports whether it must never return.
+func (s *syncDelays) countToStop(path string) bool {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	for dir := range s.stops {
+		if isWithin(path, dir) {
+			s.stops[dir]--
+			return s.stops[dir] <= 0
+		}
+	}
+	return false
 }

@@ -4,6 +4,8 @@
 //     A fault is not healed before that. After healing, every follower catches up.
 //   - Consistency. The responses to submissions, kills and status requests are linearizable. Each master has its own
 //     clients, so a deposed leader keeps receiving requests.
+//   - Durability. A power loss of one master or of all discards what was not synced (volume.go). No acknowledged
+//     submission is lost, and every master starts again by itself.
 //   - Honesty. If "raftctl health" exits 0 with a tolerance of at least 1, a master is stopped, and a submission
 //     must succeed within 5 s.
 //   - At most once. Workers run a stand-in for java that records every start. No worker fails and no supervised driver

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+	"syscall"
 	"time"
 
 	"raftmaster/cluster/testing/realspark"
@@ -60,6 +61,10 @@ type faultKind struct {
 var faultKinds = []faultKind{
 	{name: "SIGKILL", inject: func(r *runner) *fault { return r.kill(r.target()) }},
 	{name: "SIGKILL of all", opens: true, inject: func(r *runner) *fault { return r.kill(r.ranked()...) }},
+	{name: "power loss", needs: canLosePower, inject: func(r *runner) *fault { return r.powerLoss(r.target()) }},
+	{name: "power loss of all", needs: canLosePower, opens: true, inject: func(r *runner) *fault {
+		return r.powerLoss(r.Masters()...)
+	}},
 	{name: "SIGTERM", inject: func(r *runner) *fault { return r.terminate(r.target()) }},
 	{name: "SIGSTOP", inject: func(r *runner) *fault { return r.pause(r.target()) }},
 	{name: "dropping partition", inject: (*runner).dropPartition},
@@ -147,21 +152,37 @@ func (r *runner) terminate(m *realspark.Master) *fault {
 	return r.stopped("SIGTERM", masters{m})
 }
 
-func (r *runner) stopped(signal string, targets masters) *fault {
-	return &fault{name: signal + " " + names(targets), down: targets, heal: func() {
+func (r *runner) stopped(cause string, targets masters) *fault {
+	return &fault{name: cause + " " + names(targets), down: targets, heal: func() {
 		for _, m := range targets {
 			m.Start()
 		}
 	}}
 }
 
-// powerLoss ends a master without a packet that would tell the others.
-func (r *runner) powerLoss(m *realspark.Master) *fault {
-	r.must(r.network.Cut(m.Index()))
-	m.Kill()
-	return &fault{name: "power loss of " + m.Name(), down: masters{m}, heal: func() {
-		r.must(r.network.Restore(m.Index()))
-		m.Start()
+// powerLoss ends masters without a packet that would tell the others, and discards all that they have not synced.
+// Clients do see their connections end. Otherwise they would wait for a timeout, which would count against the masters.
+func (r *runner) powerLoss(targets ...*realspark.Master) *fault {
+	isTarget := func(m *realspark.Master) bool { return slices.Contains(targets, m) }
+	survivors := slices.DeleteFunc(slices.Clone(r.Masters()), isTarget)
+	silence := r.partition([2]masters{targets, survivors}, "", ruleDrop)
+	r.requireRunning()
+	// The signal comes first, so that no master acts on the result of a write to a file system that is shutting down.
+	for _, m := range targets {
+		r.must(m.Process().Signal(syscall.SIGKILL))
+	}
+	for _, m := range targets {
+		r.must(r.volumes[m.Index()].cutPower())
+	}
+	for _, m := range targets {
+		_, err := m.Process().Wait(settleLimit)
+		r.must(err)
+		r.must(r.volumes[m.Index()].remount())
+	}
+	stopped := r.stopped("power loss of", targets)
+	return &fault{name: stopped.name, down: targets, heal: func() {
+		silence.heal()
+		stopped.heal()
 	}}
 }
 
@@ -221,10 +242,8 @@ func (r *runner) fullDisk(m *realspark.Master) *fault {
 	if !r.opts.capabilities.has(canMount) {
 		return r.drill(m, adminapi.DrillFullDisk, adminapi.DrillFaultRequest{})
 	}
-	r.must(fillDisk(m.DataDir()))
-	return &fault{name: "full disk of " + m.Name(), down: masters{m}, heal: func() {
-		r.must(resizeDisk(m.DataDir(), diskBytes))
-	}}
+	r.must(r.volumes[m.Index()].fill())
+	return &fault{name: "full disk of " + m.Name(), down: masters{m}, heal: func() { r.remove(m, fillerName) }}
 }
 
 func (r *runner) slowDisk() *fault {
@@ -360,10 +379,10 @@ func (r *runner) largeJobsDone() error {
 	return nil
 }
 
-// snapshotTransfer makes a follower need a snapshot, and stops or cuts off one end in the middle of the transfer.
-func (r *runner) snapshotTransfer() *fault {
-	m, missed := r.follower(), uint64(0)
-	slowLink := r.fallBehind(m, func() error {
+// logIsCompacted returns a check that the leader's log has lost the entry that was next when it was first called.
+func (r *runner) logIsCompacted() func() error {
+	var missed uint64
+	return func() error {
 		_, status, err := r.leader()
 		if err != nil {
 			return err
@@ -375,7 +394,13 @@ func (r *runner) snapshotTransfer() *fault {
 			return fmt.Errorf("the leader's log still holds entry %d", missed)
 		}
 		return nil
-	})
+	}
+}
+
+// snapshotTransfer makes a follower need a snapshot, and stops or cuts off one end in the middle of the transfer.
+func (r *runner) snapshotTransfer() *fault {
+	m := r.follower()
+	slowLink := r.fallBehind(m, r.logIsCompacted())
 	if !r.opts.capabilities.has(canThrottle) {
 		r.requireCatchUp(m)
 		return slowLink

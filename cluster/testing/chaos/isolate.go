@@ -40,6 +40,7 @@ const (
 	canServeNames
 
 	allCapabilities = canServeNames<<1 - 1
+	canLosePower    = canMount | canFilter
 )
 
 func (c capabilities) has(needed capabilities) bool { return c&needed == needed }
@@ -54,7 +55,7 @@ func detectCapabilities() (found capabilities, missing []string) {
 	}{
 		{canFilter, "packet filters", netns.Check(tryFilter)},
 		{canThrottle, "slow links", netns.Check(func(n *netns.Network) error { return n.Throttle(0, slowLinkMbits) })},
-		{canMount, "real full disks", mountDisk("/run/trial")},
+		{canMount, "power losses and real full disks", tryVolume()},
 		{canDelayPackets, "delay on all links", tryDelay()},
 		{canDelaySyncs, "slow syncs", disks.intercept()},
 		{canServeNames, "name servers", serveNames()},
@@ -85,32 +86,10 @@ func tryFilter(n *netns.Network) error {
 	return nil
 }
 
-// diskBytes is the size of a master's file system. Only the used part takes memory.
-const diskBytes = 1 << 30
-
-func mountDisk(dir string) error {
-	if err := os.MkdirAll(dir, 0o700); err != nil {
+func tryVolume() error {
+	v, err := newVolume("/run/trial")
+	if err != nil {
 		return err
 	}
-	return os.NewSyscallError("mount", syscall.Mount("tmpfs", dir, "tmpfs", 0, fmt.Sprint("mode=700,size=", diskBytes)))
-}
-
-func resizeDisk(dir string, bytes int64) error {
-	return os.NewSyscallError("remount", syscall.Mount("", dir, "", syscall.MS_REMOUNT, fmt.Sprint("size=", bytes)))
-}
-
-// fillDisk shrinks a file system to its content.
-func fillDisk(dir string) (err error) {
-	for range 1000 {
-		var stat syscall.Statfs_t
-		if err := syscall.Statfs(dir, &stat); err != nil {
-			return os.NewSyscallError("statfs", err)
-		}
-		// EINVAL means that the content has grown meanwhile. A size of 0 would remove the limit.
-		err = resizeDisk(dir, max(int64(stat.Blocks-stat.Bfree), 1)*stat.Bsize)
-		if !errors.Is(err, syscall.EINVAL) {
-			break
-		}
-	}
-	return err
+	return errors.Join(v.cutPower(), v.close())
 }

@@ -104,6 +104,13 @@ func (l *Load) LongestPause(from, to time.Time) time.Duration {
 	return longestPause(l.writes, period{from, to})
 }
 
+// operations returns a copy of the history so far.
+func (l *Load) operations() []operation {
+	l.mu.Lock()
+	defer l.mu.Unlock()
+	return slices.Clone(l.history)
+}
+
 // wroteSince reports whether a submission that was sent after t has been acknowledged.
 func (l *Load) wroteSince(t time.Time) bool {
 	l.mu.Lock()

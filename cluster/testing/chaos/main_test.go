@@ -65,7 +65,7 @@ func runTests(m *testing.M) (int, error) {
 	} else if !os.IsExist(err) {
 		return 0, err
 	}
-	const isolatedFaults = "packet filters, slow links, real full disks and all hostile conditions"
+	const isolatedFaults = "packet filters, slow links, power losses, real full disks and all hostile conditions"
 	if *loopback {
 		fmt.Println(leftOut, isolatedFaults+": -loopback")
 		return m.Run(), nil

@@ -42,7 +42,7 @@ const (
 	promiseSharing     promise = "fair sharing"
 )
 
-// violation is a broken promise. The runner panics with it, and run recovers it.
+// violation is a broken promise. The runner panics with it, and catch recovers it.
 type violation struct {
 	promise promise
 	err     error
@@ -117,7 +117,10 @@ func newRunner(t testing.TB, p plan) *runner {
 }
 
 // run executes the plan and returns the first violation, or nil.
-func (r *runner) run() (found *violation) {
+func (r *runner) run() *violation { return r.catch(r.execute) }
+
+// catch calls steps and returns the violation that ends it, or nil.
+func (r *runner) catch(steps func()) (found *violation) {
 	defer func() {
 		p := recover()
 		if v, ok := p.(*violation); ok {
@@ -127,9 +130,19 @@ func (r *runner) run() (found *violation) {
 			panic(p)
 		}
 	}()
+	steps()
+	return nil
+}
+
+// addBallast makes the state a few megabytes large.
+func (r *runner) addBallast() {
 	r.load.ballast.Store(ballastJobs)
 	r.load.largeJobs.Store(ballastJobs)
 	r.await(promiseLiveness, "first submissions", settleLimit, r.largeJobsDone)
+}
+
+func (r *runner) execute() {
+	r.addBallast()
 	var apps *tenants
 	if r.plan.sharing {
 		apps = r.startTenants()
@@ -150,7 +163,6 @@ func (r *runner) run() (found *violation) {
 		r.checkSharing(apps)
 	}
 	r.t.Log(r.summary(period{r.began, ended}))
-	return nil
 }
 
 func (r *runner) complete() bool {
@@ -392,11 +404,9 @@ func (r *runner) checkHonesty(victim func() *realspark.Master) error {
 	return nil
 }
 
-// checkHistory stops the load and checks its history, extended by the leader's final list of drivers.
-func (r *runner) checkHistory() {
-	r.load.Stop()
+// listDrivers returns the leader's list of drivers, and the time in which it was read.
+func (r *runner) listDrivers() (drivers []adminapi.Driver, read period) {
 	var list adminapi.DriversResponse
-	var read period
 	r.await(promiseLiveness, "the list of drivers", settleLimit, func() error {
 		read.from = time.Now()
 		leader, _, err := r.leader()
@@ -406,18 +416,25 @@ func (r *runner) checkHistory() {
 		return r.api.Get(r.t.Context(), leader.WebURL(), "/v1/drivers", &list)
 	})
 	read.to = time.Now()
-	history := slices.Clone(r.load.history)
+	return list.Drivers, read
+}
+
+// checkHistory stops the load and checks its history, extended by the leader's final list of drivers.
+func (r *runner) checkHistory() {
+	r.load.Stop()
+	drivers, read := r.listDrivers()
+	history := r.load.operations()
 	acknowledged := map[string]bool{}
 	for _, id := range r.load.drivers {
 		acknowledged[id] = true
 	}
-	for _, d := range list.Drivers {
+	for _, d := range drivers {
 		if acknowledged[d.ID] {
 			history = append(history, operation{period: read, kind: opStatus, driver: d.ID, ok: true, state: d.State})
 		}
 	}
-	r.require(promiseAtMostOnce, checkStarts(r.starts(), list.Drivers))
-	r.require(promiseConsistency, checkFinalState(history, list.Drivers))
+	r.require(promiseAtMostOnce, checkStarts(r.starts(), drivers))
+	r.require(promiseConsistency, checkFinalState(history, drivers))
 	r.require(promiseConsistency, checkLinearizable(history))
 	if len(r.starts()) == 0 {
 		r.t.Error("no driver was started, so the run shows nothing about repeated starts")

@@ -37,7 +37,9 @@ type singleFault struct {
 var singleFaultKinds = []singleFault{
 	{name: "crash", title: "SIGKILL", inject: func(r *runner, m *realspark.Master) *fault { return r.kill(m) }},
 	{name: "sigterm", title: "SIGTERM", inject: (*runner).terminate},
-	{name: "power", title: "Power loss", inject: (*runner).powerLoss},
+	{name: "power", title: "Power loss", inject: func(r *runner, m *realspark.Master) *fault {
+		return r.powerLoss(m)
+	}},
 	{name: "pause", title: "SIGSTOP", inject: (*runner).pause},
 	{name: "drop", title: "Cut off, packets dropped", inject: cutBy(ruleDrop, ruleDrop)},
 	{name: "drop-in", title: "Only incoming packets dropped", inject: cutBy(ruleDrop, "")},
