@@ -13,6 +13,29 @@ import (
 // bootstrapLogInterval is how often a new node logs which masters it is waiting for.
 const bootstrapLogInterval = 2 * time.Second
 
+// undoPartialBootstrap resets the term if a crash came between Raft's two writes of a bootstrap: term 1, and the first
+// entry. Raft would refuse to bootstrap again, and no master would ever have a configuration. Nothing can depend on
+// that term, because no election is possible without the entry. Raft must not be running.
+func (n *Node) undoPartialBootstrap() error {
+	if len(n.store.Identity().Bootstrap) == 0 {
+		return nil
+	}
+	key := []byte(raftstore.KeyCurrentTerm)
+	term, err := n.store.Stable().GetUint64(key)
+	if err != nil || term != 1 {
+		return err
+	}
+	_, last, err := n.store.Bounds()
+	if err != nil || last > 0 {
+		return err
+	}
+	snap, err := n.store.NewestSnapshot()
+	if err != nil || snap.Index > 0 {
+		return err
+	}
+	return n.store.Stable().SetUint64(key, 0)
+}
+
 // resumeBootstrap bootstraps a cluster of one, or finishes a bootstrap that a crash interrupted.
 func (n *Node) resumeBootstrap() error {
 	id := n.store.Identity()

@@ -124,6 +124,12 @@ func TestWipedMastersDoNotBootstrap(t *testing.T) {
 
 func TestInterruptedBootstrapIsResumed(t *testing.T) {
 	t.Parallel()
+	t.Run("before the term", func(t *testing.T) { testInterruptedBootstrap(t, 0) })
+	t.Run("after the term", func(t *testing.T) { testInterruptedBootstrap(t, 1) })
+}
+
+func testInterruptedBootstrap(t *testing.T, savedTerm uint64) {
+	t.Parallel()
 	c := newCluster(t, 1)
 	m := c.members[0]
 	// Simulate a crash after the identity was saved but before Raft's first entry.
@@ -132,6 +138,9 @@ func TestInterruptedBootstrapIsResumed(t *testing.T) {
 		t.Fatal(err)
 	}
 	if err := s.JoinCluster("c0ffee", []raftstore.Server{{ID: s.Identity().NodeID, Address: m.addr}}); err != nil {
+		t.Fatal(err)
+	}
+	if err := s.Stable().SetUint64([]byte(raftstore.KeyCurrentTerm), savedTerm); err != nil {
 		t.Fatal(err)
 	}
 	if err := s.Close(); err != nil {

@@ -97,6 +97,9 @@ func Start(cfg Config, hooks Hooks) (*Node, error) {
 // start starts Raft and the goroutines of the parts.
 func (n *Node) start() error {
 	n.proposer.start()
+	if err := n.undoPartialBootstrap(); err != nil {
+		return err
+	}
 	if err := n.startRaft(); err != nil {
 		return err
 	}
