@@ -31,7 +31,7 @@ var powerScenarios = []struct {
 	{"restore", 20, []powerRound{{4, false}, {14, true}}, (*powerTest).restore},
 	{"snapshot", 5, []powerRound{{3, false}, {5, true}}, (*powerTest).snapshot},
 	{"installed snapshot", 16, []powerRound{{10, false}}, (*powerTest).installSnapshot},
-	{"first start", 36, []powerRound{{2, true}, {5, false}, {16, true}, {22, true}}, (*powerTest).firstStart},
+	{"first start", 36, []powerRound{{2, true}, {5, false}, {20, false}, {22, true}}, (*powerTest).firstStart},
 	{"append", 4, []powerRound{{1, true}, {2, true}}, (*powerTest).appendEntries},
 }
 
