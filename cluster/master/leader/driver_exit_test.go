@@ -117,6 +117,8 @@ func TestEndedDriverIsNotRelaunchedWhenItsWorkerIsReplaced(t *testing.T) {
 	successor := w.worker(1)
 	successor.id, successor.conn = fw.id+"-restarted", fw.conn
 	successor.register()
+	successor.schedulerDrivers()
+	successor.register() // on ReconnectWorker
 	successor.wantState(fsm.WorkerAlive)
 	w.wantDriver(id, fsm.DriverStateUnknown)
 }
@@ -238,4 +240,29 @@ func TestS37_FinishedDriverWithoutReceiptIsNotRerun(t *testing.T) {
 			}
 		})
 	}
+}
+
+// A restarted raftmaster worker knows exits of the previous one, and sends them before its report. The leader cannot
+// dial this one, so its registration may be the first contact.
+func TestWorkerWithDriversIsReplacedOnlyAfterAReport(t *testing.T) {
+	w := newWorld(t)
+	old := w.joined(1)
+	finished, interrupted := w.submitted(supervised), w.submitted(supervised)
+	w.failover()
+	w.heartbeating = nil
+	restarted := w.worker(1)
+	restarted.id = "worker-20260301130000-host1-7001"
+	w.net.reach[old.addr] = sparkrpc.ProbeUnreachable
+	restarted.conn = w.claimant(old.addr)
+	restarted.register()
+	w.wantDriver(finished, fsm.DriverStateRunning)
+
+	stranger := w.joined(2)
+	stranger.driverExits(interrupted, sparkmsg.DriverFinished)
+	restarted.driverExits(finished, sparkmsg.DriverFinished)
+	restarted.schedulerDrivers()
+	restarted.register() // on ReconnectWorker
+	restarted.wantState(fsm.WorkerAlive)
+	w.wantDriver(finished, fsm.DriverStateFinished)
+	w.wantDriver(interrupted, fsm.DriverStateRelaunching)
 }

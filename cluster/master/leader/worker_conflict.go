@@ -142,9 +142,10 @@ func (r *workerRegistry) acceptAgain(reg *workerRegistration) {
 }
 
 // resolveAddressConflict handles a registration from the address of a live worker with another ID. The newcomer
-// replaces that worker once it is known to be the process at the address.
+// replaces that worker once it is known to be the process at the address. If that worker has drivers, the newcomer must
+// also have sent a report: a raftmaster worker precedes it with the exits that its predecessor could not deliver.
 func (r *workerRegistry) resolveAddressConflict(reg *workerRegistration, holder *fsm.Worker, v verdict) {
-	if v == claimGranted {
+	if v == claimGranted && holder.DriverCount == 0 {
 		r.commit(reg, holder)
 		return
 	}
