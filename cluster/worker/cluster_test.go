@@ -2,10 +2,8 @@ package worker
 
 import (
 	"context"
-	"encoding/json"
 	"maps"
 	"os"
-	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
@@ -133,16 +131,8 @@ func TestWorkerRestartAfterCrash(t *testing.T) {
 	t.Parallel()
 	c := harness.Start(t, 1)
 	s := settings(t, c.Addresses(), 2)
-	home := fakeHome(t)
 	// The executors ignore the parent-death signal.
-	environ := []string{"PATH=" + os.Getenv("PATH"), "JAVA_HOME=" + fakeJava(t, `trap '' TERM; `+sleepScript)}
-	text, err := json.Marshal(childConfig{Settings: *s, Home: home.Dir, Environ: environ})
-	must(t, err)
-	_, sink := harness.NewLogger(t, "child")
-	child := exec.Command(os.Args[0])
-	child.Env = append(os.Environ(), childVariable+"="+string(text))
-	child.Stderr = sink
-	must(t, child.Start())
+	child, _ := startChild(t, s, fakeJava(t, `trap '' TERM; `+sleepScript))
 	a := startApp(t, c, 0)
 	eventually.True(t, "two executors", func() bool { return running(a) == 2 })
 	var orphans []int

@@ -115,6 +115,9 @@ func NewCore(cfg CoreConfig, deps Deps) *Core {
 		token:    sparkmsg.ChallengePrefix + rand.Text(),
 		verified: map[uint64]bool{}, held: map[uint64]*heldMessages{},
 	}
+	for _, exit := range cfg.SavedExits {
+		c.driverReports = append(c.driverReports, &driverReport{DriverExit: exit})
+	}
 	c.refusals.Now = c.now
 	c.started = c.now()
 	return c
@@ -178,12 +181,7 @@ func (c *Core) announceStop() {
 
 // Pending returns the number of unfinished processes and of reports that no master has acknowledged.
 func (c *Core) Pending() (processes, reports int) {
-	for _, r := range c.driverReports {
-		if !r.delivered {
-			reports++
-		}
-	}
-	return len(c.executors) + len(c.drivers), reports + len(c.reports)
+	return len(c.executors) + len(c.drivers), len(c.reports) + len(reportsBefore(reportDelivered, c.driverReports))
 }
 
 // without returns a copy of list without item, so that a loop over list is not disturbed.

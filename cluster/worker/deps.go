@@ -7,6 +7,7 @@ import (
 
 	"raftmaster/cluster/security/redact"
 	"raftmaster/cluster/worker/launcher"
+	"raftmaster/cluster/worker/runner"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -68,6 +69,8 @@ type Processes interface {
 	// StartExecutor fills in the paths of l.
 	StartExecutor(l launcher.ExecutorSpec, started func(pid int), ended func(ExecutorEnd)) Process
 	StartDriver(l *sparkmsg.LaunchDriver, started func(pid int), ended func(DriverEnd)) Process
+	// SaveExits replaces the exits that the next worker at this address gets as CoreConfig.SavedExits.
+	SaveExits(exits []runner.DriverExit)
 	// ForgetApplication removes the local directories of an application without executors.
 	ForgetApplication(appID string)
 	// CleanWorkDir removes old, unused directories from the work directory.
@@ -93,6 +96,8 @@ type CoreConfig struct {
 	Resources       []sparkmsg.ResourceInformation // optional
 	Masters         []sparkmsg.Address
 	WireVersion     sparkmsg.WireVersion // of the installed Spark release
+	// SavedExits are the exits that earlier workers at this address have left to report (optional).
+	SavedExits []runner.DriverExit
 	// Heartbeat is a quarter of spark.worker.timeout.
 	Heartbeat time.Duration
 	// RetryShort is the delay between the first ShortTries registration attempts, and RetryLong the delay between later

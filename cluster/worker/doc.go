@@ -45,9 +45,12 @@
 // # State reports
 //
 // An executor's state changes are requests, sent in order and retried until a master responds, across master changes. A
-// driver's final state is a one-way message, so it is resent to every new master until a receipt has arrived and five
-// minutes have passed. A supervised driver that the worker stops for lack of a leader (driver_lease.go) is reported as
-// RELAUNCHING, which only raftmaster accepts.
+// driver's final state is a one-way message, so it is kept on disk and resent to every new master until a leader's
+// response to RequestDriverStatus shows it committed. A supervised driver that the worker stops for lack of a leader
+// (driver_lease.go) is reported as RELAUNCHING, which only raftmaster accepts.
+//
+// A restarted worker returns to the address of the saved states (listen.go). The leader sends MasterChanged there
+// before it replaces the previous worker, so the states arrive while they still count as that worker's (ADR 0036).
 //
 // # Instances
 //

@@ -6,16 +6,12 @@ import (
 	"strings"
 	"time"
 
+	"raftmaster/cluster/worker/runner"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/web/workerui"
 )
 
-const (
-	// driverReportTTL is how long a delivered final state is still resent to new masters, because a leader may fail
-	// between receiving and committing it. Spark's master and raftmaster only log a duplicate.
-	driverReportTTL  = 5 * time.Minute
-	maxDriverReports = 1000
-)
+const maxDriverReports = 1000
 
 // driver is an unfinished driver in cluster mode.
 type driver struct {
@@ -38,9 +34,32 @@ const (
 
 // driverReport is the final state of a driver.
 type driverReport struct {
-	msg       *sparkmsg.DriverStateChanged
-	at        time.Time
-	delivered bool // a receipt has confirmed it
+	runner.DriverExit
+
+	progress reportProgress
+}
+
+// reportProgress is how far a driverReport has come. Until it is committed, it is kept on disk and sent to every new
+// master, because a leader may fail between receiving and committing it. Masters only log a duplicate.
+type reportProgress int
+
+const (
+	reportPending   reportProgress = iota
+	reportDelivered                // a receipt has confirmed it
+	reportCommitted                // a leader no longer has the driver as RUNNING on its worker
+)
+
+func (r *driverReport) message() *sparkmsg.DriverStateChanged {
+	msg := &sparkmsg.DriverStateChanged{DriverID: r.DriverID, State: r.State}
+	if r.Error != "" {
+		msg.Exception = &sparkmsg.Exception{Class: "java.lang.Exception", Message: r.Error}
+	}
+	return msg
+}
+
+// reportsBefore returns the reports that have not reached p.
+func reportsBefore(p reportProgress, reports []*driverReport) []*driverReport {
+	return slices.DeleteFunc(slices.Clone(reports), func(r *driverReport) bool { return r.progress >= p })
 }
 
 func (c *Core) findDriver(id string) *driver {
@@ -55,7 +74,7 @@ func (c *Core) findDriver(id string) *driver {
 // findDriverReport returns the final state of a driver that finished recently, or nil.
 func (c *Core) findDriverReport(id string) *driverReport {
 	for _, n := range c.driverReports {
-		if n.msg.DriverID == id {
+		if n.DriverID == id {
 			return n
 		}
 	}
@@ -76,7 +95,7 @@ func (c *Core) launchDriver(m *sparkmsg.LaunchDriver) {
 	if r := c.findDriverReport(m.DriverID); r != nil {
 		// Driver IDs are never reused, so the previous leader launched this driver and the new one missed its exit.
 		c.log.Warn("ignoring launch of a finished driver, resending its state",
-			"driver_id", m.DriverID, "state", r.msg.State)
+			"driver_id", m.DriverID, "state", r.State)
 		c.sendDriverReports(r)
 		return
 	}
@@ -141,24 +160,45 @@ func (c *Core) driverEnded(d *driver, end DriverEnd) {
 
 // reportDriver records and sends the final state of a driver.
 func (c *Core) reportDriver(id string, state sparkmsg.DriverState, cause string) {
-	msg := &sparkmsg.DriverStateChanged{DriverID: id, State: state}
-	if cause != "" {
-		msg.Exception = &sparkmsg.Exception{Class: "java.lang.Exception", Message: cause}
-	}
-	r := &driverReport{msg: msg, at: c.now()}
+	r := &driverReport{DriverExit: runner.DriverExit{DriverID: id, WorkerID: c.cfg.ID, State: state, Error: cause}}
 	c.driverReports = append(c.driverReports, r)
 	if len(c.driverReports) > maxDriverReports {
 		c.driverReports = c.driverReports[1:]
 	}
+	c.saveDriverReports()
 	c.sendDriverReports(r)
 }
 
-// resendDriverReports sends the reports that a new master may lack. It asks for older ones with KillDriver, but too
-// late for a relaunch, so RELAUNCHING never expires.
-func (c *Core) resendDriverReports() {
-	c.sendDriverReports(slices.DeleteFunc(slices.Clone(c.driverReports), func(r *driverReport) bool {
-		return r.delivered && c.now().Sub(r.at) >= driverReportTTL && r.msg.State != sparkmsg.DriverRelaunching
-	})...)
+func (c *Core) saveDriverReports() {
+	var exits []runner.DriverExit
+	for _, r := range reportsBefore(reportCommitted, c.driverReports) {
+		exits = append(exits, r.DriverExit)
+	}
+	c.deps.Processes.SaveExits(exits)
+}
+
+// confirmDriverReports asks the active master about the drivers whose reports are not known to be committed.
+func (c *Core) confirmDriverReports() {
+	for _, r := range reportsBefore(reportCommitted, c.driverReports) {
+		request := &sparkmsg.RequestDriverStatus{DriverID: r.DriverID}
+		c.deps.Network.Ask(c.master.to, endpointMaster, request, c.cfg.Heartbeat, func(m sparkmsg.Message, err error) {
+			if err != nil || !fromLeader(m) || runsOn(m, r.WorkerID) {
+				return // The next heartbeat asks again.
+			}
+			r.progress = reportCommitted
+			if r.WorkerID != c.cfg.ID { // The masters may have lost their state since, and use the driver's ID again.
+				c.driverReports = without(c.driverReports, r)
+			}
+			c.saveDriverReports()
+		})
+	}
+}
+
+// fromLeader reports whether a response to RequestDriverStatus describes the state. A master that is not the leader
+// responds with only an exception (B-141).
+func fromLeader(response sparkmsg.Message) bool {
+	s, ok := response.(*sparkmsg.DriverStatusResponse)
+	return ok && (s.Found || s.Exception == nil)
 }
 
 // sendDriverReports sends reports until a receipt confirms them or the master is lost.
@@ -167,16 +207,16 @@ func (c *Core) sendDriverReports(reports ...*driverReport) {
 		return
 	}
 	for _, r := range reports {
-		c.send(r.msg)
+		c.send(r.message())
 	}
 	c.deps.Network.Receipt(c.master.to, c.cfg.AskTimeout, func(delivered bool) {
-		for _, r := range reports {
-			r.delivered = r.delivered || delivered
-		}
+		pending := reportsBefore(reportDelivered, reports)
 		if !delivered {
-			c.after(minReportDelay, func() {
-				c.sendDriverReports(slices.DeleteFunc(reports, func(r *driverReport) bool { return r.delivered })...)
-			})
+			c.after(minReportDelay, func() { c.sendDriverReports(reportsBefore(reportDelivered, pending)...) })
+			return
+		}
+		for _, r := range pending {
+			r.progress = reportDelivered
 		}
 	})
 }

@@ -32,14 +32,14 @@ func (c *Core) watchDriver(d *driver) {
 	c.send(&sparkmsg.Heartbeat{WorkerID: c.cfg.ID, Worker: c.selfRef()})
 	c.deps.Network.Ask(c.master.to, endpointMaster, &sparkmsg.RequestDriverStatus{DriverID: d.ID}, timeout,
 		func(response sparkmsg.Message, err error) {
-			if err == nil && c.assignedHere(response) && now.After(d.confirmed) {
+			if err == nil && runsOn(response, c.cfg.ID) && now.After(d.confirmed) {
 				d.confirmed = now
 			}
 		})
 }
 
-// assignedHere reports whether a response to RequestDriverStatus shows the driver as RUNNING on this worker.
-func (c *Core) assignedHere(response sparkmsg.Message) bool {
+// runsOn reports whether a response to RequestDriverStatus shows the driver as RUNNING on a worker.
+func runsOn(response sparkmsg.Message, workerID string) bool {
 	s, ok := response.(*sparkmsg.DriverStatusResponse)
-	return ok && s.State != nil && *s.State == sparkmsg.DriverRunning && s.WorkerID != nil && *s.WorkerID == c.cfg.ID
+	return ok && s.State != nil && *s.State == sparkmsg.DriverRunning && s.WorkerID != nil && *s.WorkerID == workerID
 }

@@ -73,7 +73,7 @@ func TestSupervisedDriverIsStoppedWithoutLeader(t *testing.T) {
 				b.OneWay(&fakeConn{id: 2 + id, peer: masterB}, &masterB, &sparkmsg.MasterChanged{Master: ref(masterB)})
 				expect(t, "to the next leader", b.driverStates(), "driver-1 RELAUNCHING to b")
 				b.receipts(nil)
-				b.advance(driverReportTTL)
+				b.advance(time.Hour)
 			}
 		})
 	}

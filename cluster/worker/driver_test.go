@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/google/go-cmp/cmp"
+
+	"raftmaster/cluster/worker/runner"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
 )
@@ -90,7 +93,7 @@ func TestFencing_G23(t *testing.T) {
 }
 
 // A driver's final state is sent to the next master before the list of processes, and to later masters until it
-// expires.
+// is committed.
 func TestDriverExitWithoutLeader(t *testing.T) {
 	b, c := registered(t, nil)
 	p := b.launchDriver(c, "driver-1")
@@ -103,23 +106,71 @@ func TestDriverExitWithoutLeader(t *testing.T) {
 		t.Errorf("the first message to the new master is %T", b.outbox[0].msg)
 	}
 	expect(t, "to the new master", b.driverStates(), "driver-1 FINISHED to b")
-	b.receipts(nil)
+	b.receipts(nil) // from a master that has lost its quorum
+	b.advance(time.Hour)
 	b.OneWay(&fakeConn{id: 3, peer: masterC}, &masterC, &sparkmsg.MasterChanged{Master: ref(masterC)})
 	expect(t, "to the next master", b.driverStates(), "driver-1 FINISHED to c")
-	b.advance(driverReportTTL)
+	b.answerNextStatus(statusOn("worker-1", sparkmsg.DriverFinished), nil)
 	b.OneWay(&fakeConn{id: 4, peer: masterA}, &masterA, &sparkmsg.MasterChanged{Master: ref(masterA)})
-	expect(t, "after expiry", b.driverStates(), "")
+	expect(t, "after the commit", b.driverStates(), "")
 }
 
-func TestDriverReportDoesNotExpireWithoutReceipt(t *testing.T) {
-	b, c := registered(t, nil)
-	b.launchDriver(c, "driver-1").driverEnded(DriverEnd{State: sparkmsg.DriverFailed})
-	b.driverStates()
-	b.receipts(sparkrpc.ErrConnClosed)
-	b.advance(24 * time.Hour)
+// answerNextStatus completes the requests for the status of driver-1 that accompany the next heartbeat.
+func (b *fixture) answerNextStatus(response sparkmsg.Message, err error) {
 	b.outbox = nil
-	b.OneWay(&fakeConn{id: 4, peer: masterB}, &masterB, &sparkmsg.MasterChanged{Master: ref(masterB)})
-	expect(t, "a day later", b.driverStates(), "driver-1 FAILED to b")
+	b.advance(b.cfg.Heartbeat)
+	for _, s := range take[*sparkmsg.RequestDriverStatus](b) {
+		if s.msg.(*sparkmsg.RequestDriverStatus).DriverID == "driver-1" {
+			s.answer(response, err)
+		}
+	}
+}
+
+var savedExit = []runner.DriverExit{{DriverID: "driver-1", WorkerID: "worker-1", State: sparkmsg.DriverFinished}}
+
+func TestExitIsSavedUntilItIsCommitted(t *testing.T) {
+	for name, c := range map[string]struct {
+		response sparkmsg.Message
+		err      error
+		want     []runner.DriverExit
+	}{
+		"no response":          {err: sparkrpc.ErrConnClosed, want: savedExit},
+		"standby":              {&sparkmsg.DriverStatusResponse{Exception: &sparkmsg.Exception{}}, nil, savedExit},
+		"not yet committed":    {response: statusOn("worker-1", sparkmsg.DriverRunning), want: savedExit},
+		"committed":            {response: statusOn("worker-1", sparkmsg.DriverFinished)},
+		"relaunched elsewhere": {response: statusOn("worker-2", sparkmsg.DriverRunning)},
+		"forgotten":            {response: &sparkmsg.DriverStatusResponse{}},
+	} {
+		b, conn := registered(t, nil)
+		b.launchDriver(conn, "driver-1").driverEnded(DriverEnd{State: sparkmsg.DriverFinished})
+		b.receipts(nil)
+		b.answerNextStatus(c.response, c.err)
+		if diff := cmp.Diff(c.want, b.saved); diff != "" {
+			t.Errorf("%s: saved exits (-want +got):\n%s", name, diff)
+		}
+	}
+}
+
+func TestRestartedWorkerReportsSavedExit(t *testing.T) {
+	b := newFixture(t, func(cfg *CoreConfig) {
+		cfg.ID = "worker-2"
+		cfg.SavedExits = savedExit
+	})
+	b.outbox = nil
+	c := &fakeConn{id: 1, peer: masterA}
+	b.OneWay(c, &masterA, &sparkmsg.MasterChanged{Master: ref(masterA)})
+	expect(t, "first message", b.outbox[0].msg.MessageName(), "DriverStateChanged")
+	expect(t, "report", b.driverStates(), "driver-1 FINISHED to a")
+
+	b.answerNextStatus(statusOn("worker-1", sparkmsg.DriverRunning), nil)
+	if diff := cmp.Diff(savedExit, b.saved); diff != "" {
+		t.Errorf("saved exits before the commit (-want +got):\n%s", diff)
+	}
+	b.answerNextStatus(&sparkmsg.DriverStatusResponse{}, nil)
+	if len(b.saved) != 0 {
+		t.Errorf("saved exits %v, want none", b.saved)
+	}
+	b.launchDriver(c, "driver-1") // from a master that has lost its state
 }
 
 // Killing a finished driver resends its final state.
@@ -155,11 +206,10 @@ func TestFinishedDriverIsNotRunAgain(t *testing.T) {
 }
 
 // A master sends KillDriver to ask for an outcome that it has missed.
-func TestKillResendsExpiredDriverState(t *testing.T) {
+func TestKillResendsCommittedDriverState(t *testing.T) {
 	b, c := registered(t, nil)
 	b.launchDriver(c, "driver-1").driverEnded(DriverEnd{State: sparkmsg.DriverFinished})
-	b.receipts(nil) // from a master that has lost its quorum
-	b.advance(driverReportTTL)
+	b.answerNextStatus(statusOn("worker-1", sparkmsg.DriverUnknown), nil)
 	next := &fakeConn{id: 2, peer: masterB}
 	b.OneWay(next, &masterB, &sparkmsg.MasterChanged{Master: ref(masterB)})
 	b.outbox = nil

@@ -10,6 +10,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/worker/launcher"
+	"raftmaster/cluster/worker/runner"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -35,6 +36,7 @@ type fixture struct {
 	clock   time.Time
 	outbox  []sent
 	procs   []*fakeProcess
+	saved   []runner.DriverExit
 	forgot  []string
 	cleaned int
 	exitErr error
@@ -91,6 +93,9 @@ func (b *fixture) StartDriver(l *sparkmsg.LaunchDriver, started func(int), ended
 	return p
 }
 
+// SaveExits implements Processes.
+func (b *fixture) SaveExits(exits []runner.DriverExit) { b.saved = exits }
+
 // ForgetApplication implements Processes.
 func (b *fixture) ForgetApplication(id string) { b.forgot = append(b.forgot, id) }
 
@@ -133,6 +138,7 @@ func newFixture(t *testing.T, tune func(*CoreConfig)) *fixture {
 	if tune != nil {
 		tune(&cfg)
 	}
+	b.saved = cfg.SavedExits
 	b.Core = NewCore(cfg, Deps{Now: b.Now, Network: b, Processes: b, Log: hclog.NewNullLogger(),
 		Exit: func(err error) { b.exitErr = err; b.exits++ }})
 	b.Start()

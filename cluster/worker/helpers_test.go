@@ -2,8 +2,10 @@ package worker
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"sync"
 	"syscall"
@@ -119,6 +121,25 @@ func startWorker(t *testing.T, s *config.Worker, javaHome string) *testWorker {
 	return &testWorker{Worker: w, t: t, log: log, stop: stop}
 }
 
+// startChild runs a worker in a process of its own, until the end of the test at most.
+func startChild(t *testing.T, s *config.Worker, javaHome string) (*exec.Cmd, *harness.Log) {
+	t.Helper()
+	environ := []string{"PATH=" + os.Getenv("PATH"), "JAVA_HOME=" + javaHome}
+	text, err := json.Marshal(childConfig{Settings: *s, Home: fakeHome(t).Dir, Environ: environ})
+	must(t, err)
+	_, log := harness.NewLogger(t, "child")
+	child := exec.Command(os.Args[0])
+	child.Env = append(os.Environ(), childVariable+"="+string(text))
+	child.Stderr = log
+	must(t, child.Start())
+	t.Cleanup(func() {
+		// Both fail if the test has already waited for the process.
+		_ = child.Process.Kill()
+		_ = child.Wait()
+	})
+	return child, log
+}
+
 func (w *testWorker) waitRegistered() {
 	w.t.Helper()
 	eventually.True(w.t, "registration", func() bool { return w.View().Connected })
@@ -146,12 +167,17 @@ func startApp(t *testing.T, c *harness.Cluster, maxCores int32) *testpeer.App {
 // second submission from one client as a retry.
 func submitDriver(t *testing.T, c *harness.Cluster, class, jarURL string) (*testpeer.SubmitClient, string) {
 	t.Helper()
+	job := testpeer.DriverJob(class, 1, 128, false, c.Addresses()...)
+	job.JarURL = jarURL
+	return submitJob(t, c, job)
+}
+
+func submitJob(t *testing.T, c *harness.Cluster, job *sparkmsg.DriverDescription) (*testpeer.SubmitClient, string) {
+	t.Helper()
 	common := testpeer.Common{Host: harness.NewHost(t), Masters: c.Addresses(), Auth: c.Auth()}
 	client, err := testpeer.NewSubmitClient(testpeer.SubmitConfig{Common: common})
 	must(t, err)
 	t.Cleanup(client.Close)
-	job := testpeer.DriverJob(class, 1, 128, false, c.Addresses()...)
-	job.JarURL = jarURL
 	r, err := client.Submit(t.Context(), job)
 	if err != nil || !r.Success || r.DriverID == nil {
 		t.Fatalf("Submit = %+v, %v", r, err)

@@ -12,6 +12,7 @@ import (
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/security"
+	"raftmaster/cluster/worker/runner"
 	"raftmaster/transport/hosts"
 	"raftmaster/transport/web/httpserver"
 )
@@ -22,16 +23,31 @@ func Check(s *config.Worker, log hclog.Logger) error {
 	if _, err := security.NewForWorker(s, security.Options{Log: hclog.NewNullLogger()}); err != nil {
 		return err
 	}
-	ln, err := listenReachably(s, 0, log)
+	ln, err := listenReachably(s, 0, 0, log)
 	if err != nil {
 		return err
 	}
 	return ln.Close()
 }
 
-// listenReachably binds the RPC port, and checks that the masters can connect to it.
-func listenReachably(s *config.Worker, port int, log hclog.Logger) (net.Listener, error) {
-	ln, err := listen(s.BindHost, port, s.PortMaxRetries)
+// listenRPC binds the configured port. If any port will do, it prefers that of an earlier worker with unreported exits,
+// because the masters accept them from no other.
+func listenRPC(s *config.Worker, log hclog.Logger) (net.Listener, error) {
+	if s.Port == 0 {
+		for _, port := range runner.PortsWithExits(s.WorkDir, s.Host) {
+			ln, err := listenReachably(s, port, 0, log)
+			if err == nil {
+				return ln, nil
+			}
+			log.Info("cannot take the port of a worker with unreported exits, it may be running", "error", err)
+		}
+	}
+	return listenReachably(s, s.Port, s.PortMaxRetries, log)
+}
+
+// listenReachably is listen, and checks that the masters can connect to the port.
+func listenReachably(s *config.Worker, port, retries int, log hclog.Logger) (net.Listener, error) {
+	ln, err := listen(s.BindHost, port, retries)
 	if err != nil {
 		return nil, fmt.Errorf("bind RPC port: %w", err)
 	}

@@ -2,11 +2,18 @@ package worker
 
 import (
 	"fmt"
+	"os"
 	"path/filepath"
+	"strings"
+	"syscall"
 	"testing"
+	"time"
+
+	"github.com/google/go-cmp/cmp"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
+	"raftmaster/cluster/testing/testpeer"
 	"raftmaster/fsm"
 )
 
@@ -60,4 +67,74 @@ func TestExitsDuringAnOutageAreReported(t *testing.T) {
 	if end.State != fsm.ExecutorExited || end.ExitStatus == nil || *end.ExitStatus != 9 {
 		t.Errorf("the executor is %+v", end)
 	}
+}
+
+// A supervised driver exits with 0 while there is no quorum, and its worker is then restarted. That driver is not
+// started again, but one that the restart has interrupted is.
+func TestExitSurvivesRestartOfWorker(t *testing.T) {
+	t.Parallel()
+	for _, first := range []string{"worker", "quorum"} {
+		t.Run(first+" returns first", func(t *testing.T) {
+			t.Parallel()
+			testExitSurvivesRestart(t, first == "quorum")
+		})
+	}
+}
+
+func testExitSurvivesRestart(t *testing.T, quorumFirst bool) {
+	c := harness.Start(t, 3, harness.WithFailoverTimeout(time.Second))
+	dir := t.TempDir()
+	java := fakeJava(t, fmt.Sprintf(`case "$*" in
+*Short*) echo >>%[1]s/Short; while [ ! -e %[1]s/exit ]; do sleep 0.02; done;;
+*) echo >>%[1]s/Long; exec sleep 600;; esac`, dir))
+	starts := func(class string) int {
+		text, _ := os.ReadFile(filepath.Join(dir, class)) // It is missing until the first start.
+		return len(text)
+	}
+	s := settings(t, c.Addresses(), 2) // with any free port, as by default
+	child, log := startChild(t, s, java)
+	submit := func(class string) string {
+		job := testpeer.DriverJob(class, 1, 128, true, c.Addresses()...)
+		job.JarURL = ""
+		_, id := submitJob(t, c, job)
+		eventually.True(t, "the start of "+class, func() bool { return starts(class) == 1 })
+		return id
+	}
+	short := submit("Short")
+	submit("Long")
+
+	for _, m := range c.Masters {
+		m.Kill()
+	}
+	write(t, filepath.Join(dir, "exit"), "", 0o644)
+	eventually.True(t, "the exit", func() bool { return strings.Contains(log.String(), short+" exited successfully") })
+	must(t, child.Process.Signal(syscall.SIGTERM))
+	must(t, child.Wait())
+
+	s.IDPattern = "restarted-" + s.IDPattern // The time in the ID need not have changed.
+	if !quorumFirst {
+		_, log = startChild(t, s, java)
+		eventually.True(t, "the worker", func() bool { return strings.Contains(log.String(), "Connecting to master") })
+	}
+	for _, m := range c.Masters[:2] {
+		eventually.NoError(t, "a master to restart", m.TryStart)
+	}
+	leader := c.Leader().Server()
+	if quorumFirst {
+		startChild(t, s, java)
+	}
+
+	eventually.True(t, "the relaunch of the interrupted driver", func() bool { return starts("Long") == 2 })
+	type outcome struct {
+		State  fsm.DriverState
+		Starts int
+	}
+	d, _ := leader.State().Driver(short)
+	if diff := cmp.Diff(outcome{fsm.DriverStateFinished, 1}, outcome{d.State, starts("Short")}); diff != "" {
+		t.Errorf("the driver that had exited (-want +got):\n%s", diff)
+	}
+	eventually.True(t, "the removal of the saved exit", func() bool {
+		files, err := filepath.Glob(filepath.Join(s.WorkDir, ".raftmaster-worker-*", "exits-*"))
+		return err == nil && len(files) == 0
+	})
 }

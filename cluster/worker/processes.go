@@ -43,6 +43,10 @@ type processes struct {
 	cleaning sync.Mutex // held during a cleanup pass
 	wg       sync.WaitGroup
 
+	exitFile runner.ExitFile
+	unsaved  atomic.Pointer[[]runner.DriverExit] // the latest list that no goroutine has begun to write, or nil
+	saving   sync.Mutex                          // held while exitFile is written
+
 	// These belong to the checks in machine.go.
 	failedSinceCheck atomic.Bool // a process has failed since Java was last found to work
 	awaitingRepair   atomic.Bool
@@ -64,6 +68,7 @@ func (w *Worker) newProcesses() (*processes, error) {
 		cleaner: runner.NewCleaner(s.WorkDir, s.Cleanup.AppDataTTL), workDir: s.WorkDir, cleanup: s.Cleanup,
 		spark4: major >= 4, driverGrace: s.DriverTerminateTimeout, fetchTimeout: s.FetchTimeout,
 		ctx: ctx, cancel: cancel, starts: semaphore.NewWeighted(maxStarts),
+		exitFile: runner.ExitFileOf(s.WorkDir, s.Host, int(w.self.Port)),
 		repaired: func() { w.core.machineRepaired() },
 	}, nil
 }
@@ -275,6 +280,29 @@ func (p *processes) prepareDriver(ctx context.Context, l *sparkmsg.LaunchDriver)
 		return runner.Spec{}, err
 	}
 	return specOf(l.DriverID, p.builder.Protect(cmd)), nil
+}
+
+// SaveExits implements Processes. close waits for the write.
+func (p *processes) SaveExits(exits []runner.DriverExit) {
+	if p.unsaved.Swap(&exits) != nil {
+		return // A goroutine is already waiting to write the latest list.
+	}
+	p.wg.Go(func() {
+		p.saving.Lock()
+		defer p.saving.Unlock()
+		if err := p.exitFile.Save(*p.unsaved.Swap(nil)); err != nil {
+			p.log.Warn("failed to save the exits of drivers, a restart may lose them", "error", err)
+		}
+	})
+}
+
+// loadExits returns what earlier workers at this address have saved. Without it, the worker is as good as Spark's.
+func (p *processes) loadExits() []runner.DriverExit {
+	exits, err := p.exitFile.Load()
+	if err != nil {
+		p.log.Warn("failed to load the exits of drivers, a supervised one may run again", "error", err)
+	}
+	return exits
 }
 
 // ForgetApplication implements Processes.

@@ -248,6 +248,7 @@ func (c *Core) startHeartbeat() {
 		if c.master.connected() {
 			c.lastHeartbeat = c.now()
 			c.send(&sparkmsg.Heartbeat{WorkerID: c.cfg.ID, Worker: c.selfRef()})
+			c.confirmDriverReports()
 		}
 		c.after(c.cfg.Heartbeat, next)
 	}
@@ -257,7 +258,7 @@ func (c *Core) startHeartbeat() {
 // resendReports sends the unacknowledged reports. A new master must receive them before the list of processes.
 func (c *Core) resendReports() {
 	c.resumeReports()
-	c.resendDriverReports()
+	c.sendDriverReports(reportsBefore(reportCommitted, c.driverReports)...)
 }
 
 // sendState sends a list of the running processes, followed by WorkerDecommissioning if that applies. A new master does

@@ -111,7 +111,7 @@ func New(cfg Config) (_ *Worker, err error) {
 	if err != nil {
 		return nil, err
 	}
-	w.listener, err = listenReachably(s, s.Port, w.log)
+	w.listener, err = listenRPC(s, w.log)
 	if err != nil {
 		return nil, err
 	}
@@ -293,7 +293,7 @@ func (w *Worker) coreConfig(resources []sparkmsg.ResourceInformation) CoreConfig
 		AskTimeout: s.AskTimeout, ReportTries: s.ExecutorStateSyncMaxAttempts, ReconnectDelay: reconnectDelay,
 		PreferConfiguredMaster: s.PreferConfiguredMasterAddress, DecommissionEnabled: s.DecommissionEnabled,
 		RetainedExecutors: s.RetainedExecutors, RetainedDrivers: s.RetainedDrivers, Redactor: w.redactor,
-		DriverMasterTimeout: s.DriverMasterTimeout, WireVersion: w.wireVersion,
+		DriverMasterTimeout: s.DriverMasterTimeout, WireVersion: w.wireVersion, SavedExits: w.procs.loadExits(),
 	}
 	for _, m := range s.Masters {
 		c.Masters = append(c.Masters, m.RPC())

@@ -32,7 +32,8 @@
 // # Files
 //
 // [LocalDirs] manages the directories for shuffle and spill data, [Cleaner] removes the directories of finished
-// processes, and [Fetch] downloads a driver's jar. None of them follows a symbolic link out of its directory.
+// processes, and [Fetch] downloads a driver's jar. None of them follows a symbolic link out of its directory. An
+// [ExitFile], beside the ledgers, carries the exits of drivers over a restart.
 //
 // # Goroutines and locks
 //
