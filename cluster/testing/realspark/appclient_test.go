@@ -104,7 +104,7 @@ func TestEachReleaseGivesTheAppClientExecutors(t *testing.T) {
 }
 
 func holdExecutors(t *testing.T, kind MasterKind, spark Spark) {
-	c := NewCluster(t, Options{Kind: kind, Workers: WorkerKind(*workersFlag), Spark: spark})
+	c := NewCluster(t, Options{Kind: kind, Workers: defaultWorkers(t), Spark: spark})
 	c.StartMasters()
 	workers := c.StartWorkers(2, WorkerOptions{Cores: 1})
 	ctx, cancel := context.WithTimeout(t.Context(), 2*startTimeout)

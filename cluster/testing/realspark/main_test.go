@@ -18,7 +18,7 @@ var (
 	mastersFlag = flag.String("masters", string(KindRaft),
 		"masters under test: raftmaster, or spark to check the tests against Spark's own master")
 	workersFlag = flag.String("workers", string(WorkerSpark),
-		"default worker for tests that do not choose one: spark or raftmaster")
+		"default worker for tests that do not choose one: spark, raftmaster or "+firstReleaseWorkers)
 	longFlag = flag.Bool("long", false, "also run the tests that take minutes")
 	fullFlag = flag.Bool("full", false, "run every ordinary test with both releases, not only the smoke tests")
 	allFlag  = flag.Bool("all-releases", false, "run the tests with every supported line of Spark as well")
@@ -137,12 +137,24 @@ func needCompiler(t *testing.T, spark Spark) string {
 	return jar
 }
 
+// firstReleaseWorkers is the value of -workers that runs every raftmaster worker from the build of firstRelease.
+const firstReleaseWorkers = "raftmaster-0.1.0"
+
+// defaultWorkers returns the kind of worker that -workers selects.
+func defaultWorkers(t *testing.T) WorkerKind {
+	t.Helper()
+	if *workersFlag != firstReleaseWorkers {
+		return WorkerKind(*workersFlag)
+	}
+	workerProgram = buildCommit(t, firstRelease).Raftmaster
+	t.Cleanup(func() { workerProgram = "" })
+	return WorkerRaft
+}
+
 // newCluster starts the masters of the chosen kind and waits for their leader.
 func newCluster(t *testing.T, spark Spark, conf map[string]string) (*Cluster, *Master) {
 	t.Helper()
-	c := NewCluster(t, Options{
-		Kind: MasterKind(*mastersFlag), Workers: WorkerKind(*workersFlag), Spark: spark, Conf: conf,
-	})
+	c := NewCluster(t, Options{Kind: MasterKind(*mastersFlag), Workers: defaultWorkers(t), Spark: spark, Conf: conf})
 	return c, c.StartMasters()
 }
 

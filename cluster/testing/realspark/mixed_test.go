@@ -5,7 +5,7 @@ import "testing"
 // Workers and applications of two Spark releases share one cluster at the same
 // time: every application gets executors on workers of its own release only, and
 // a failover changes nothing about that.
-func TestMixedReleases(t *testing.T) { mixReleases(t, WorkerKind(*workersFlag)) }
+func TestMixedReleases(t *testing.T) { mixReleases(t, defaultWorkers(t)) }
 
 // Each raftmaster worker launches executors of its own Spark installation.
 func TestMixedReleasesWithGoWorkers(t *testing.T) { mixReleases(t, WorkerRaft) }

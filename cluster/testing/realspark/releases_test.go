@@ -230,7 +230,7 @@ func TestAllReleasesInOneCluster(t *testing.T) {
 		needCompiler(t, spark)
 		sparks = append(sparks, spark)
 	}
-	shareCluster(t, sparks, WorkerKind(*workersFlag), true)
+	shareCluster(t, sparks, defaultWorkers(t), true)
 }
 
 // shareCluster runs one worker and one application of each release, kills the leader, and then replaces each worker.

@@ -177,7 +177,7 @@ func TestRandomDrills(t *testing.T) {
 	count := rounds(ciDrills, longDrills)
 	t.Logf("%d random drills with seed %d (flag -drill-seed)", count, seed)
 	c := NewCluster(t, Options{
-		Kind: KindRaft, Workers: WorkerKind(*workersFlag), Spark: spark, MasterArgs: []string{"--enable-drills"},
+		Kind: KindRaft, Workers: defaultWorkers(t), Spark: spark, MasterArgs: []string{"--enable-drills"},
 	})
 	c.StartMasters()
 	workers := c.StartWorkers(2, WorkerOptions{})

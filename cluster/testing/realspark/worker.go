@@ -20,6 +20,9 @@ const (
 	WorkerRaft WorkerKind = "raftmaster"
 )
 
+// workerProgram, if set, is the raftmaster binary of the workers, in place of the masters'.
+var workerProgram string
+
 // WorkerOptions configure a worker.
 type WorkerOptions struct {
 	Kind   WorkerKind // default: the cluster's
@@ -122,6 +125,9 @@ func (w *Worker) command() ([]string, error) {
 		return []string{filepath.Join(w.opts.Spark.Home, "bin", "spark-class"),
 			"org.apache.spark.deploy.worker.Worker"}, nil
 	case WorkerRaft:
+		if workerProgram != "" {
+			return []string{workerProgram, "worker"}, nil
+		}
 		bin, err := w.cluster.programs()
 		return []string{bin.Raftmaster, "worker"}, err
 	}
