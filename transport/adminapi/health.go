@@ -56,7 +56,7 @@ func notReady(st Status) string {
 	case st.Serving():
 		return outOfSync(st)
 	case st.Fenced:
-		return "fenced: the cluster was recovered without this master, so it will not serve"
+		return "fenced: the cluster was recovered or restored without this master, so it will not serve"
 	case st.Role == RoleLeader:
 		return alarmText(st.Alarms, AlarmAwaitingRestore, alarmText(st.Alarms, AlarmHandedOver,
 			"elected but not serving: the lease has expired, or committed entries are still being applied"))

@@ -49,7 +49,7 @@ type Status struct {
 	Stalled bool `json:"stalled"`
 	// Replaying is true while this master restores a snapshot or applies a backlog of committed entries.
 	Replaying bool `json:"replaying"`
-	// Fenced is true if the cluster was recovered without this master, which therefore does not serve.
+	// Fenced is true if the cluster was recovered or restored without this master, which therefore does not serve.
 	Fenced bool   `json:"fenced,omitempty"`
 	Term   uint64 `json:"term"`
 	// CommitIndex is 0 until a leader has sent it to this process.

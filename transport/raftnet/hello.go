@@ -48,6 +48,10 @@ type Hello struct {
 
 	// ClusterID is empty until the node joins a cluster.
 	ClusterID string `json:"cluster_id"`
+	// RestoredFrom holds the IDs of the other clusters whose backups the sender's cluster has restored.
+	RestoredFrom []string `json:"restored_from,omitempty"`
+	// SupersededBy is the ID of a cluster that has taken the place of the sender's, while the sender itself reaches it.
+	SupersededBy string `json:"superseded_by,omitempty"`
 	// NodeID identifies the data directory and BootID the process.
 	NodeID string `json:"node_id"`
 	BootID string `json:"boot_id"`

@@ -187,7 +187,7 @@ func TestFencedMasterIsNotReady(t *testing.T) {
 	n.status.Fenced = true
 	b := newBackend(n, leader.Status{})
 	b.cfg.Alive = func() bool { return false }
-	if h := adminapi.HealthOf(b.Brief()); h.Ready || !strings.Contains(h.Reason, "recovered without this master") {
+	if h := adminapi.HealthOf(b.Brief()); h.Ready || !strings.Contains(h.Reason, "restored without this master") {
 		t.Errorf("health = %+v", h)
 	}
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"raftmaster/cluster/master/raftstore"
+	"raftmaster/fsm"
 	"raftmaster/transport/raftnet"
 )
 
@@ -20,13 +21,17 @@ const (
 	confirmTimeout = time.Second
 	// firstDialTimeout is how long a starting node waits to learn which cluster the masters in its list belong to.
 	firstDialTimeout = time.Second
-	// removalNoticeTTL is how long a notice that this node is not a member counts. Peers repeat it every second.
-	removalNoticeTTL = 5 * time.Second
+	// noticeTTL is how long a peer's message or dial counts as evidence for an alarm. Peers repeat both every second.
+	noticeTTL = 5 * time.Second
 	// alarmAge is the number of consecutive checks for which a condition must hold to raise its alarm.
 	alarmAge = 2
 )
 
-const rejoinHint = "stop it, empty its data directory, start it and run raftctl peers add"
+// No hint advises deleting a data directory: a master cannot know that its copy is not the only current one.
+const (
+	rejoinHint  = "stop it, move its data directory aside, start it and run raftctl peers add"
+	compareHint = "compare the last entries of both sides with raftctl events, or raftctl log dump on a stopped master"
+)
 
 // admission decides which peers may connect, verifies that the data directory belongs to the cluster in the list, and
 // raises alarms about peers that are misconfigured. Without TLS it has to trust the content of a Hello, so it protects
@@ -40,24 +45,32 @@ type admission struct {
 	hello    func() raftnet.Hello
 	probe    func(address string, timeout time.Duration) (raftnet.Hello, error)
 	halt     func(error)
+	view     func() fsm.View
 
 	// verified is closed once verifyClusterIdentity allows this node to lead.
 	verified chan struct{}
 	standing atomicState[standing]
-	unlisted unlistedMasters
 
 	mu   sync.Mutex
 	ages map[alarmKey]int // for how many consecutive calls of updateAlarms each condition has held
+	// notices are the conditions that only incoming connections reveal, because this node does not dial their source.
+	notices map[alarmKey]notice
 }
 
-// standing determines what follows when a peer turns out to belong to a later recovery of this cluster. A process that
-// has served carries on with only an alarm, since the recovery may have been the mistake. Any other is fenced.
+// notice is the text of an alarm, and when its condition was last seen.
+type notice struct {
+	text string
+	at   time.Time
+}
+
+// standing determines what follows when a recovered or restored cluster turns out to supersede this one. If this one
+// serves, it carries on with only an alarm, since the other may be a mistake or a test. Otherwise it is fenced.
 type standing int32
 
 const (
 	standingNew    standing = iota // this process has not been the leader
 	standingFenced                 // it must not serve, even if it is elected
-	standingServed                 // it has been the leader
+	standingServed                 // it has been the leader, or its leader served alongside the other cluster
 )
 
 // alarmKey identifies an alarm about the master at an address, or about a setting.
@@ -68,10 +81,15 @@ type alarmKey struct {
 
 func (a *admission) clusterID() string { return a.store.Identity().ClusterID }
 
+// supersedes reports whether the sender of h belongs to a cluster that has taken the place of the given one.
+func supersedes(h raftnet.Hello, clusterID string) bool {
+	return raftstore.Supersedes(h.ClusterID, h.RestoredFrom, clusterID)
+}
+
 // respond returns the response to the Hello of an incoming connection.
 func (a *admission) respond(remote raftnet.Hello) raftnet.Hello {
 	refusal := a.authorizePeer(remote)
-	a.unlisted.observe(remote, refusal)
+	a.noticeUnlisted(remote, refusal)
 	if refusal != nil && refusal.Code == raftnet.RefusedCertificate {
 		return raftnet.Hello{Refusal: refusal} // reveal nothing about the cluster
 	}
@@ -80,11 +98,32 @@ func (a *admission) respond(remote raftnet.Hello) raftnet.Hello {
 	return response
 }
 
+// noticeUnlisted notices a master that is refused because only its own list names it. This node never dials it.
+func (a *admission) noticeUnlisted(remote raftnet.Hello, refusal *raftnet.Refusal) {
+	if refusal == nil || remote.Kind != raftnet.KindWatch || slices.Contains(a.knownAddresses(), remote.Address) {
+		return
+	}
+	switch refusal.Code {
+	case raftnet.RefusedNotMember, raftnet.RefusedCertificate, raftnet.RefusedClusterList:
+		a.notice(alarmKey{AlarmPeerRefused, remote.Address}, fmt.Sprintf("the master at %s is being refused, because "+
+			"it is neither a member nor in --cluster; add it with raftctl peers add %[1]s, or stop it", remote.Address))
+	}
+}
+
+func (a *admission) knownAddresses() []string {
+	return slices.Concat(a.cfg.Cluster, a.cluster.members().addresses())
+}
+
 // authorizePeer returns the reason to refuse an incoming connection, or nil. If this node is new and the connection is
 // from a leader that has added it, the node joins that leader's cluster.
 func (a *admission) authorizePeer(remote raftnet.Hello) *raftnet.Refusal {
+	// A superseded master need not be in the list, and must get this node's Hello to be fenced.
+	if local := a.hello(); supersedes(local, remote.ClusterID) {
+		a.notice(alarmKey{AlarmPeerOtherCluster, remote.Address}, supersededPeerText(remote.Address, remote.NodeID))
+		return checkCompatible(remote.Kind, local, remote)
+	}
 	members := a.cluster.members()
-	known := slices.Concat(a.cfg.Cluster, members.addresses())
+	known := a.knownAddresses()
 	if a.cfg.TLS.VerifiesHosts() {
 		// The authority may sign certificates for other machines too, so the host must be a master's. The port is not
 		// proven and is ignored.
@@ -163,7 +202,42 @@ func checkCompatible(kind raftnet.Kind, local, remote raftnet.Hello) *raftnet.Re
 // other is refused until the first has exited, because then it may be the same master at a new address.
 func duplicateNodeID(nodeID, first, second string) *raftnet.Refusal {
 	return raftnet.Refusef(raftnet.RefusedDuplicateID, "two masters have the node ID %s: %s and %s; a data directory "+
-		"was copied, so give one of them an empty one", nodeID, first, second)
+		"was copied; stop the copy and move its data directory aside", nodeID, first, second)
+}
+
+// checkForClone is called for each message on an accepted connection. It notices a copy that advertises the address of
+// the original: this node dials only one of the two, but both dial it.
+func (a *admission) checkForClone(c *watchConn) {
+	p := a.cluster.peers.byID(c.remote.NodeID)
+	if p.conn == nil || p.hello.Address != c.remote.Address || !p.runsAlongside(c) {
+		return
+	}
+	second := "another that advertises the same address and connects from " + hostOf(c.conn.RemoteAddr().String())
+	a.notice(alarmKey{AlarmPeerDuplicateID, p.addr}, duplicateNodeID(c.remote.NodeID, p.addr, second).Reason)
+}
+
+// notice records a condition for noticeTTL.
+func (a *admission) notice(key alarmKey, text string) {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	if a.notices == nil {
+		a.notices = make(map[alarmKey]notice)
+	}
+	if _, known := a.notices[key]; known || len(a.notices) < maxPeers {
+		a.notices[key] = notice{text, time.Now()}
+	}
+}
+
+// recentNotices drops the notices that have expired, and returns the texts of the others.
+func (a *admission) recentNotices() map[alarmKey]string {
+	a.mu.Lock()
+	defer a.mu.Unlock()
+	maps.DeleteFunc(a.notices, func(_ alarmKey, n notice) bool { return time.Since(n.at) >= noticeTTL })
+	texts := make(map[alarmKey]string)
+	for key, n := range a.notices {
+		texts[key] = n.text
+	}
+	return texts
 }
 
 // isDuplicate reports whether the node with this ID is connected at another address. An empty address is accepted.
@@ -245,26 +319,54 @@ func (a *admission) verifyClusterIdentity() {
 	}
 }
 
-// observeCluster is called with the cluster ID in each response to a dial.
-func (a *admission) observeCluster(clusterID string) {
-	if raftstore.RecoveredSince(clusterID, a.clusterID()) {
-		a.standing.change(standingNew, standingFenced)
+// observeCluster is called with each response to a dial, and each update of one. Incoming connections do not count, so
+// a cluster that was restored at other addresses, as for a test, fences nobody.
+func (a *admission) observeCluster(remote raftnet.Hello) {
+	own := a.clusterID()
+	// A master whose own address now belongs to the other cluster never dials it, and learns of it from its peers.
+	if supersedes(remote, own) || remote.ClusterID == own && remote.SupersededBy != "" {
+		if a.leaderServes() {
+			a.standing.set(standingServed)
+		} else {
+			a.standing.change(standingNew, standingFenced)
+		}
 	}
 	// A sole voter may have started while the others were down. It gives way to a majority of its list, which can elect
 	// a leader of its own. A single foreign master does not stop it; that one halts itself when it starts.
-	if clusterID != "" && a.cluster.members().isSoleVoter(a.nodeID) {
+	if remote.ClusterID != "" && a.cluster.members().isSoleVoter(a.nodeID) {
 		a.haltIfForeign(len(a.cfg.Cluster)/2 + 1)
 	}
 }
 
+// leaderServes reports whether this node knows a leader that has taken over in the current term. A fenced one has not.
+func (a *admission) leaderServes() bool {
+	leader, _ := a.cluster.leader()
+	history := a.view().LeaderHistory()
+	return leader != "" && len(history) > 0 && history[len(history)-1].Term == a.cluster.raft().CurrentTerm()
+}
+
+// learnRestores saves the sources of the restores that other members have led. They are part of the identity and not
+// of the replicated state, because a master needs them before it has applied its log.
+func (a *admission) learnRestores() {
+	members := a.cluster.members()
+	for _, p := range a.cluster.peers.list() {
+		if !members.has(p.hello.NodeID) || p.hello.ClusterID != a.clusterID() {
+			continue
+		}
+		if err := a.store.MarkRestoredFrom(p.hello.RestoredFrom...); err != nil {
+			a.throttle.Logger(a.log, "restored from").Warn("failed to record the source of a restore", "error", err)
+		}
+	}
+}
+
 // haltIfForeign halts the node if at least threshold masters in its list belong to the same other cluster. Masters that
-// were left out of a recovery of this cluster do not count.
+// this cluster supersedes do not count.
 func (a *admission) haltIfForeign(threshold int) bool {
-	own := a.clusterID()
+	local := a.hello()
 	byCluster := make(map[string][]string)
 	for _, p := range a.cluster.peers.list() {
-		other := p.otherCluster(own)
-		if other == "" || !slices.Contains(a.cfg.Cluster, p.addr) || raftstore.RecoveredSince(own, other) {
+		other := p.otherCluster(local.ClusterID)
+		if other == "" || !slices.Contains(a.cfg.Cluster, p.addr) || supersedes(local, other) {
 			continue
 		}
 		byCluster[other] = append(byCluster[other], p.addr)
@@ -278,11 +380,12 @@ func (a *admission) haltIfForeign(threshold int) bool {
 
 func (a *admission) haltWrongCluster(conflict string) {
 	a.halt(fmt.Errorf("%w: %s belongs to cluster %s (node %s, masters %v), but %s; correct --cluster or "+
-		"--data-dir, or start with an empty data directory and run raftctl peers add to join the others",
-		raftstore.ErrOtherCluster, a.cfg.DataDir, a.clusterID(), a.nodeID, a.cluster.members().addresses(), conflict))
+		"--data-dir; if both are right, this directory may be the only current copy, so %s; to rejoin a master "+
+		"whose data is outdated, %s", raftstore.ErrOtherCluster, a.cfg.DataDir, a.clusterID(), a.nodeID,
+		a.cluster.members().addresses(), conflict, compareHint, rejoinHint))
 }
 
-// isFenced reports whether this node must not serve, because its cluster was recovered without it.
+// isFenced reports whether this node must not serve, because its cluster was recovered or restored without it.
 func (a *admission) isFenced() bool { return a.standing.is(standingFenced) }
 
 // isNonMember reports whether a peer has this cluster's ID but is not in the configuration: it was removed or replaced,
@@ -308,12 +411,12 @@ func (a *admission) peerAlarm(local raftnet.Hello, p peer) (AlarmCode, string) {
 		return AlarmPeerDuplicateID, p.err.Error()
 	case remote.NodeID == "" || remote.NodeID == local.NodeID:
 		return "", ""
-	case raftstore.RecoveredSince(local.ClusterID, other):
-		return AlarmPeerOtherCluster, fmt.Sprintf("%s (node %s) runs on its data from before the recovery of this "+
-			"cluster and may lead other lost masters; %s", p.addr, remote.NodeID, rejoinHint)
-	case raftstore.RecoveredSince(other, local.ClusterID):
-		return AlarmPeerOtherCluster, fmt.Sprintf("cluster %s was recovered without this master and continues as %s "+
-			"at %s; to rejoin this master, %s", local.ClusterID, other, p.addr, rejoinHint)
+	case supersedes(local, other):
+		return AlarmPeerOtherCluster, supersededPeerText(p.addr, remote.NodeID)
+	case supersedes(remote, local.ClusterID):
+		return AlarmPeerOtherCluster, supersededText(local.ClusterID, other+" at "+p.addr)
+	case other == "" && remote.SupersededBy != "" && local.SupersededBy == "":
+		return AlarmPeerOtherCluster, supersededText(local.ClusterID, remote.SupersededBy+", according to "+p.addr)
 	case other != "":
 		return AlarmPeerOtherCluster, fmt.Sprintf("%s belongs to cluster %s, but this master to cluster %s",
 			p.addr, other, local.ClusterID)
@@ -329,11 +432,23 @@ func (a *admission) peerAlarm(local raftnet.Hello, p peer) (AlarmCode, string) {
 	return AlarmNameUnresolved, p.nameAlarm()
 }
 
+// supersededPeerText is the alarm about a master of a cluster that this one supersedes.
+func supersededPeerText(address, nodeID string) string {
+	return fmt.Sprintf("%s (node %s) runs on its data from before the recovery or restore of this cluster and may "+
+		"lead other lost masters; %s; if its data is outdated, %s", address, nodeID, compareHint, rejoinHint)
+}
+
+// supersededText is the alarm of a master whose own cluster is superseded.
+func supersededText(clusterID, successor string) string {
+	return fmt.Sprintf("cluster %s was recovered or restored without this master and continues as %s; %s; if this "+
+		"master's data is outdated, %s", clusterID, successor, compareHint, rejoinHint)
+}
+
 // conditions derives the alarms from the current state of the peers: at most one per peer, plus those about this
 // node's own membership and one per setting that differs.
 func (a *admission) conditions() map[alarmKey]string {
 	local := a.hello()
-	found := a.unlisted.conditions(slices.Concat(a.cfg.Cluster, a.cluster.members().addresses()))
+	found := a.recentNotices()
 	maps.Copy(found, a.differingSettings())
 	for _, p := range a.cluster.peers.list() {
 		if code, text := a.peerAlarm(local, p); text != "" {
@@ -346,7 +461,7 @@ func (a *admission) conditions() map[alarmKey]string {
 				"belongs to cluster %s, so it will not form a new cluster; remove the node it replaces, if any, with "+
 				"raftctl peers remove, then run raftctl peers add %[1]s@%[4]s",
 				local.NodeID, p.addr, p.response.ClusterID, local.Address)
-		case local.LeaderID == "" && time.Since(p.removalNotice) < removalNoticeTTL:
+		case local.LeaderID == "" && time.Since(p.removalNotice) < noticeTTL:
 			found[alarmKey{AlarmRemoved, local.Address}] = fmt.Sprintf("this master (node %s) is no longer a member "+
 				"of cluster %s, according to %s; stop it, or add it again with raftctl peers add %[1]s@%[4]s",
 				local.NodeID, local.ClusterID, p.addr, local.Address)

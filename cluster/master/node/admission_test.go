@@ -124,9 +124,6 @@ func TestUnknownAddressIsRefused(t *testing.T) {
 	if err := m.node.AddPeer(ctx, "learner", "127.0.0.1:2", false); err != nil {
 		t.Fatal(err)
 	}
-	if m.alarmed(AlarmPeerRefused, "127.0.0.1:2") {
-		t.Error("the alarm remains after the master was added")
-	}
 	for _, address := range []string{"127.0.0.1:2", "127.0.0.1:3"} { // a member may have moved
 		if err := dial(raftnet.KindWatch, "learner", address); err != nil {
 			t.Errorf("a member at %s: %v", address, err)
@@ -407,5 +404,54 @@ func TestCopiedDataDirectoryIsRefused(t *testing.T) {
 	eventually.True(t, "the entry at the new address", func() bool { return copied.has(r) })
 	for _, m := range others {
 		eventually.True(t, "no alarm at "+m.addr, func() bool { return !m.alarmed(AlarmPeerDuplicateID) })
+	}
+}
+
+// The clone of a machine advertises the original's address. It dials the others, but is never dialed.
+func TestCloneAtTheSameAddressIsNoticed(t *testing.T) {
+	t.Parallel()
+	c := startAll(t, 3, nil)
+	original := c.followers()[0]
+	others := slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m == original })
+	clone := &member{
+		t: t, c: c, addr: newHosts(1)[0], dir: t.TempDir(), failed: make(map[string]error),
+		edit: func(cfg *Config) { cfg.Self = original.addr },
+	}
+	t.Cleanup(clone.kill)
+	original.kill()
+	if err := copyTree(original.dir, clone.dir); err != nil {
+		t.Fatal(err)
+	}
+	original.start()
+	clone.start()
+	for _, m := range others {
+		eventually.True(t, "the alarm at "+m.addr, func() bool {
+			return m.alarmed(AlarmPeerDuplicateID, original.node.NodeID(), original.addr)
+		})
+	}
+	clone.kill()
+	for _, m := range others {
+		eventually.True(t, "the alarm to clear at "+m.addr, func() bool { return !m.alarmed(AlarmPeerDuplicateID) })
+	}
+}
+
+// After a power loss, the connections of the previous process stay open for a while, and its last messages may be late.
+func TestRestartIsNotTakenForAClone(t *testing.T) {
+	at := func(seconds int) time.Time { return time.Unix(int64(seconds), 0) }
+	for name, tc := range map[string]struct {
+		connected, heard, accepted int // the first two are of the dialed connection
+		boot                       string
+		want                       bool
+	}{
+		"the same process":             {connected: 0, heard: 20, accepted: 0, boot: "dialed"},
+		"the dialed process is gone":   {connected: 0, heard: 16, accepted: 15, boot: "other"},
+		"the accepted process is gone": {connected: 19, heard: 20, accepted: 0, boot: "other"},
+		"both run":                     {connected: 0, heard: 20, accepted: 15, boot: "other", want: true},
+	} {
+		p := peer{connectedAt: at(tc.connected), heardAt: at(tc.heard), hello: raftnet.Hello{BootID: "dialed"}}
+		c := &watchConn{remote: raftnet.Hello{BootID: tc.boot}, acceptedAt: at(tc.accepted)}
+		if got := p.runsAlongside(c); got != tc.want {
+			t.Errorf("%s: runsAlongside = %t, want %t", name, got, tc.want)
+		}
 	}
 }

@@ -39,7 +39,7 @@ func (n *Node) assemble(diskChanged chan struct{}) {
 	}
 	n.admission = admission{
 		env: env, cluster: cluster, store: n.store, watcher: n.watcher, settings: &n.settings,
-		hello: n.hello, probe: n.conns.probe, halt: n.halt,
+		hello: n.hello, probe: n.conns.probe, halt: n.halt, view: n.View,
 		verified: make(chan struct{}),
 	}
 	n.progress = progress{

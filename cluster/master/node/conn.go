@@ -154,11 +154,13 @@ func (cs *connections) logFailure(peer string, err error) (refused bool) {
 
 // hello describes this node's current state to a peer.
 func (n *Node) hello() raftnet.Hello {
+	id := n.store.Identity()
 	h := raftnet.Hello{
-		ClusterID: n.ClusterID(), NodeID: n.nodeID, BootID: n.bootID, Address: n.cfg.Self, Cluster: n.cfg.Cluster,
+		ClusterID: id.ClusterID, NodeID: n.nodeID, BootID: n.bootID, Address: n.cfg.Self, Cluster: n.cfg.Cluster,
 		WebURL: n.cfg.WebURL, RESTURL: n.cfg.RESTURL, Release: n.cfg.Version, Disk: n.disk.health(),
 		MaxVersion: uint8(n.cfg.Faults.maxVersion), ClusterVersion: uint8(n.View().ProtocolVersion()),
 		FailoverTimeout: n.cfg.FailoverTimeout, SettingsHash: n.settings.hash,
+		RestoredFrom: id.RestoredFrom, SupersededBy: n.peers.successorOf(id.ClusterID),
 	}
 	h.TransferTo = n.transfers.currentTarget()
 	if n.instance.Load() != nil { // Raft can dial before startRaft has returned

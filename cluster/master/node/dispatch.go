@@ -47,7 +47,7 @@ func (n *Node) serveConn(raw *limit.Conn) {
 	case remote.Kind == raftnet.KindRaft && cs.rafts.AdmitAs(raw, remote.NodeID, member):
 		n.instance.Load().transport.Serve(c)
 	case remote.Kind == raftnet.KindWatch && cs.watches.AdmitAs(raw, remote.NodeID, member):
-		n.watcher.serve(&watchConn{conn: c, remote: remote})
+		n.watcher.serve(&watchConn{conn: c, remote: remote, acceptedAt: time.Now()})
 	case remote.Kind.Forwards() && member && cs.forwarded.AdmitAs(raw, remote.NodeID, member):
 		n.serveForwarded(c, remote)
 	default:
@@ -71,6 +71,7 @@ func (n *Node) handleDialed(addr string, from raftnet.Hello, m raftnet.WatchMess
 				p.hello = *m.Update
 			}
 		})
+		n.admission.observeCluster(*m.Update)
 	case m.Settings != nil:
 		n.peers.update(addr, func(p *peer) { p.settings = m.Settings })
 	case m.Report != nil:
@@ -101,6 +102,7 @@ func (n *Node) handleDialed(addr string, from raftnet.Hello, m raftnet.WatchMess
 // node, but everything else counts only if it comes from a member.
 func (n *Node) handleAccepted(c *watchConn, m raftnet.WatchMessage) {
 	from := c.remote
+	n.admission.checkForClone(c)
 	isMember := n.members().has(from.NodeID) && !n.admission.isDuplicate(from.NodeID, from.Address)
 	switch {
 	case m.ReportQuery:

@@ -128,7 +128,7 @@ func writeFixture(t *testing.T, name string) {
 	if err := m.node.Snapshot().Write(&empty); err != nil {
 		t.Fatal(err)
 	}
-	if err := m.node.RestoreSnapshot(t.Context(), empty.Bytes()); err != nil {
+	if err := m.node.RestoreSnapshot(t.Context(), empty.Bytes(), ""); err != nil {
 		t.Fatal(err)
 	}
 	run(fixtureRound(0)...)

@@ -10,7 +10,7 @@ import (
 	"raftmaster/transport/wait"
 )
 
-var errFenced = errors.New("the cluster was recovered without this master")
+var errFenced = errors.New("the cluster was recovered or restored without this master")
 
 // watchLeadership turns Raft's notifications into alternating calls of Hooks.Elected and Hooks.Deposed.
 func (n *Node) watchLeadership(in *instance, notify <-chan bool) {
@@ -72,9 +72,6 @@ func (n *Node) awaitBarrier(in *instance) error {
 	case <-n.admission.verified:
 	case <-in.ctx.Done():
 	}
-	if n.admission.isFenced() {
-		return errFenced
-	}
 	if err := n.haltIfAddressIsWrong(); err != nil {
 		return err
 	}
@@ -82,6 +79,9 @@ func (n *Node) awaitBarrier(in *instance) error {
 	deadline := time.Now().Add(2 * n.cfg.FailoverTimeout)
 	for in.ctx.Err() == nil {
 		err := in.wait(context.Background(), in.raft.Barrier(0))
+		if n.admission.isFenced() { // checked last, because a voter that has just started may still be dialing
+			return errFenced
+		}
 		if err == nil {
 			n.setInitialVersion(in)
 			return nil

@@ -149,6 +149,7 @@ func (n *Node) maintain() {
 		n.compactor.check()
 		n.syncMembers()
 		n.restarts.forgetRemoved()
+		n.admission.learnRestores()
 		n.admission.updateAlarms()
 		if n.haltIfAddressIsWrong() == nil {
 			n.updateAddresses()

@@ -14,6 +14,9 @@ import (
 // maxPeers limits the number of masters that are watched.
 const maxPeers = 64
 
+// cloneOverlap is how long two processes with one node ID must both be heard. It allows for late messages.
+const cloneOverlap = 2 * pingInterval
+
 // peer is the state of another master, as seen through the watch connection that this node dials.
 type peer struct {
 	addr   string
@@ -56,13 +59,21 @@ func (p *peer) checkJoin(local raftnet.Hello) error {
 		return nil
 	}
 	if other := p.otherCluster(local.ClusterID); other != "" {
-		return unsafef("%s belongs to cluster %s and would never respond; start it with an empty data directory and "+
-			"add its new node ID", p.addr, other)
+		return unsafef("%s belongs to cluster %s and would never respond; %s; if its data is outdated, %s",
+			p.addr, other, compareHint, rejoinHint)
 	}
 	if refusal := checkVersion(p.response, local.ClusterVersion); refusal != nil {
 		return fmt.Errorf("%w: %w", ErrProtocolVersion, refusal)
 	}
 	return nil
+}
+
+// runsAlongside reports whether an accepted connection, on which a message has just arrived, comes from another
+// process than the peer's connection, and both have been open and in use at the same time. After a restart they have
+// not, although the old one may still be open.
+func (p *peer) runsAlongside(c *watchConn) bool {
+	overlap := min(p.heardAt.Sub(p.connectedAt), p.heardAt.Sub(c.acceptedAt))
+	return p.hello.BootID != c.remote.BootID && overlap > cloneOverlap
 }
 
 // reportIsRecent reports whether the peer's reports arrive in time.
@@ -179,6 +190,11 @@ func (t *peerTable) get(addr string) peer {
 
 func (t *peerTable) byID(nodeID string) peer {
 	return t.find(func(p *peer) bool { return nodeID != "" && p.hello.NodeID == nodeID })
+}
+
+// successorOf returns the ID of a cluster that supersedes the given one and has responded to the last dial, or "".
+func (t *peerTable) successorOf(clusterID string) string {
+	return t.find(func(p *peer) bool { return supersedes(p.response, clusterID) }).response.ClusterID
 }
 
 // list returns all peers, sorted by address.

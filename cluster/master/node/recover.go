@@ -261,7 +261,7 @@ func (r *RecoverReport) replay(store *raftstore.Store, discardFrom uint64) (*fsm
 	case discardFrom == 0:
 		return machine, nil
 	case r.LastIndex == 0:
-		return nil, unsafef("no entry would remain; start with empty data directories instead")
+		return nil, unsafef("no entry would remain; move the data directories aside and start anew instead")
 	case r.LastIndex < discardFrom-1:
 		return nil, unsafef("the log ends at entry %d, before entry %d; check the index, or recover the other masters "+
 			"and replace this one", r.LastIndex, discardFrom)
@@ -415,12 +415,13 @@ func (r *RecoverReport) checkProbe(m Member, remote raftnet.Hello, err error) er
 	case err != nil && raftnet.CodeOf(err) == "": // the kernel accepts connections for a stopped process
 		return unsafef("%s (node %s) accepts connections but does not respond: %w; a hanging master can resume and "+
 			"lead, so kill the process or disconnect the machine permanently", m.Address, m.NodeID, err)
-	case remote.LeaderID == "" || !raftstore.SameOrigin(remote.ClusterID, r.ClusterID):
+	case remote.LeaderID == "":
 		return nil
-	case raftstore.RecoveredSince(remote.ClusterID, r.ClusterID):
-		return unsafef("%s (node %s) knows a leader, %s: the cluster was recovered without this master; "+
-			"empty this data directory, start this master and run raftctl peers add",
-			m.Address, remote.NodeID, remote.LeaderID)
+	case supersedes(remote, r.ClusterID):
+		return unsafef("%s (node %s) knows a leader, %s: %v; to rejoin this master, %s",
+			m.Address, remote.NodeID, remote.LeaderID, errFenced, rejoinHint)
+	case !raftstore.SameOrigin(remote.ClusterID, r.ClusterID):
+		return nil
 	}
 	return unsafef("%s (node %s) knows a leader, %s: the cluster is alive; start this master instead",
 		m.Address, remote.NodeID, remote.LeaderID)

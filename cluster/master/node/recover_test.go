@@ -107,7 +107,7 @@ func TestLostMastersAreFenced(t *testing.T) {
 	})
 	for _, m := range lost {
 		eventually.True(t, "the alarms about "+m.addr, func() bool {
-			return m.alarmed(AlarmPeerOtherCluster, "recovered without this master", r.ClusterAfter) &&
+			return m.alarmed(AlarmPeerOtherCluster, "restored without this master", r.ClusterAfter) &&
 				survivor.alarmed(AlarmPeerOtherCluster, m.addr, "before the recovery")
 		})
 		if !m.node.Status().Fenced || survivor.node.Status().Fenced {
@@ -120,7 +120,7 @@ func TestLostMastersAreFenced(t *testing.T) {
 		m.mu.Unlock()
 	}
 	if err := survivor.node.AddPeer(t.Context(), lost[0].node.NodeID(), lost[0].addr, true); !errors.Is(err,
-		ErrUnsafe) || !strings.Contains(err.Error(), "empty data directory") {
+		ErrUnsafe) || !strings.Contains(err.Error(), "data directory aside") {
 		t.Errorf("adding a master of the old cluster = %v, want ErrUnsafe", err)
 	}
 	survivor.kill()
@@ -134,7 +134,7 @@ func TestLostMastersAreFenced(t *testing.T) {
 	}
 	if _, err := Recover(t.Context(), RecoverOptions{
 		DataDir: lost[0].dir, DryRun: true, Logger: hclog.NewNullLogger(),
-	}); !errors.Is(err, ErrUnsafe) || !strings.Contains(err.Error(), "recovered without this master") {
+	}); !errors.Is(err, ErrUnsafe) || !strings.Contains(err.Error(), "restored without this master") {
 		t.Errorf("recovery of a fenced master = %v, want ErrUnsafe", err)
 	}
 	for _, m := range lost {

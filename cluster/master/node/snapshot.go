@@ -98,11 +98,13 @@ func (n *Node) CheckRestore(state []byte) error {
 }
 
 // RestoreSnapshot replaces the state of an empty cluster with a snapshot in fsm's format. The snapshot is replicated in
-// chunks, and a final fsm.CommitRestore entry makes all masters switch at the same index. Nothing changes before that
-// entry. Only the leader can restore, one snapshot at a time.
+// chunks, and a final fsm.CommitRestore entry makes all masters switch at the same index. The state is unchanged until
+// then. Only the leader can restore, one snapshot at a time.
+//
+// source is the ID of the snapshot's cluster, which this one then supersedes, or "" for an imported state.
 //
 // The leader service must take over again afterwards, because its sessions refer to the previous state.
-func (n *Node) RestoreSnapshot(ctx context.Context, state []byte) (err error) {
+func (n *Node) RestoreSnapshot(ctx context.Context, state []byte, source string) (err error) {
 	if !n.restoreMu.TryLock() {
 		return ErrBusy
 	}
@@ -123,6 +125,13 @@ func (n *Node) RestoreSnapshot(ctx context.Context, state []byte) (err error) {
 			return fmt.Errorf("nothing was restored: %w", err)
 		}
 		chunks++
+	}
+	// As in a recovery, the identity is saved first, so that no crash leaves the restored state without the fence.
+	if source != "" && !n.SameCluster(source) {
+		if err := n.store.MarkRestoredFrom(source); err != nil {
+			return fmt.Errorf("nothing was restored: %w", err)
+		}
+		n.watcher.announce()
 	}
 	_, err = n.commit(ctx, fsm.CommitRestore{Meta: newMeta(id), RestoreID: id, Chunks: chunks})
 	return err

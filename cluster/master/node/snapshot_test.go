@@ -71,13 +71,13 @@ func TestAbortedRestoreDiscardsChunks(t *testing.T) {
 	defer cancel()
 	countdown := &countdownContext{Context: ctx, cancel: cancel}
 	countdown.left.Store(3)
-	if err := n.RestoreSnapshot(countdown, state.Bytes()); !errors.Is(err, context.Canceled) {
+	if err := n.RestoreSnapshot(countdown, state.Bytes(), ""); !errors.Is(err, context.Canceled) {
 		t.Fatalf("aborted restore = %v, want context.Canceled", err)
 	}
 	if after := size(); after > before+1<<10 {
 		t.Errorf("the state has %d bytes after the aborted restore, and had %d before", after, before)
 	}
-	if err := n.RestoreSnapshot(context.Background(), state.Bytes()); err != nil {
+	if err := n.RestoreSnapshot(context.Background(), state.Bytes(), ""); err != nil {
 		t.Errorf("second restore: %v", err)
 	}
 	if after := size(); after > int64(state.Len())+1<<10 {

@@ -50,7 +50,7 @@ type Status struct {
 	Replaying bool
 	// Stalled is set while AlarmCommitStalled is raised.
 	Stalled bool
-	// Fenced is set if the cluster was recovered without this node. It does not serve even if it is elected.
+	// Fenced is set if the cluster was recovered or restored without this node. It does not serve even if elected.
 	Fenced bool
 
 	DataDir string

@@ -28,11 +28,12 @@ const (
 
 // watchConn is a watch connection, dialed or accepted.
 type watchConn struct {
-	conn     net.Conn
-	remote   raftnet.Hello // from the handshake
-	dialTook time.Duration // including the handshake; 0 on an accepted connection
-	writeMu  sync.Mutex
-	pingNow  chan struct{} // nil on a dialed connection
+	conn       net.Conn
+	remote     raftnet.Hello // from the handshake
+	dialTook   time.Duration // including the handshake; 0 on an accepted connection
+	acceptedAt time.Time     // zero on a dialed connection
+	writeMu    sync.Mutex
+	pingNow    chan struct{} // nil on a dialed connection
 }
 
 // send writes a message. If that fails, it closes the connection, and run returns an error.
@@ -154,7 +155,9 @@ func (w *watcher) dial(addr string, timeout time.Duration) (*watchConn, error) {
 
 // recordDial records the result of a dial. remote is the zero value if the peer did not respond.
 func (w *watcher) recordDial(addr string, remote raftnet.Hello, err error) {
-	sameCluster := remote.ClusterID != "" && remote.ClusterID == w.store.Identity().ClusterID
+	own := w.store.Identity().ClusterID
+	successor := w.cluster.peers.successorOf(own)
+	sameCluster := remote.ClusterID != "" && remote.ClusterID == own
 	removed := sameCluster && raftnet.CodeOf(err) == raftnet.RefusedNotMember
 	w.cluster.peers.update(addr, func(p *peer) {
 		p.dialed = true
@@ -169,7 +172,10 @@ func (w *watcher) recordDial(addr string, remote raftnet.Hello, err error) {
 			p.closedSince = time.Now()
 		}
 	})
-	w.admission.observeCluster(remote.ClusterID)
+	w.admission.observeCluster(remote)
+	if w.cluster.peers.successorOf(own) != successor {
+		w.spawn(w.announce)
+	}
 }
 
 // follow reads a dialed connection until it closes. If the peer was the leader, it starts the failover, which may

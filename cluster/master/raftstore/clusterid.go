@@ -44,6 +44,28 @@ func RecoveredSince(id, older string) bool {
 	return SameOrigin(id, older) && x > y
 }
 
+// Supersedes reports whether the cluster id, which has restored backups of the clusters restoredFrom, has taken the
+// place of the cluster other. A recovery of a backup's cluster after the backup was taken may be older or newer than
+// the restore, so neither of those supersedes the other.
+func Supersedes(id string, restoredFrom []string, other string) bool {
+	continues := func(source string) bool { return source == other || RecoveredSince(source, other) }
+	return RecoveredSince(id, other) || slices.ContainsFunc(restoredFrom, continues)
+}
+
+// MarkRestoredFrom adds cluster IDs to Identity.RestoredFrom. It writes nothing if all are there already.
+func (s *Store) MarkRestoredFrom(clusterIDs ...string) error {
+	s.mu.Lock()
+	defer s.mu.Unlock()
+	id := s.identity
+	id.RestoredFrom = slices.Concat(id.RestoredFrom, clusterIDs)
+	slices.Sort(id.RestoredFrom)
+	id.RestoredFrom = slices.Compact(id.RestoredFrom)
+	if slices.Equal(id.RestoredFrom, s.identity.RestoredFrom) {
+		return nil
+	}
+	return s.saveIdentity(id)
+}
+
 // Recovery records an offline recovery, so that a repetition can be recognized.
 type Recovery struct {
 	// Before is the previous cluster ID.

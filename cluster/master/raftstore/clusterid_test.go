@@ -89,3 +89,19 @@ func TestRepeatedRecoveryKeepsID(t *testing.T) {
 		}
 	}
 }
+
+func TestSupersedes(t *testing.T) {
+	for other, want := range map[string]bool{
+		"new":     true,  // before this cluster's recovery
+		"new.1-a": false, // this cluster
+		"old.1-b": true,  // the source of the backup
+		"old":     true,  // before the source's recovery
+		"old.2-c": false, // recovered after the backup, and perhaps after the restore
+		"other":   false,
+		"":        false,
+	} {
+		if got := Supersedes("new.1-a", []string{"old.1-b"}, other); got != want {
+			t.Errorf("Supersedes(%q) = %t, want %t", other, got, want)
+		}
+	}
+}

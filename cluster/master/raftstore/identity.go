@@ -31,6 +31,8 @@ type Identity struct {
 	Bootstrap []Server `json:"bootstrap,omitempty"`
 	// Recovery describes the last offline recovery, if any.
 	Recovery *Recovery `json:"recovery,omitempty"`
+	// RestoredFrom holds the IDs of the other clusters whose backups this cluster has restored.
+	RestoredFrom []string `json:"restored_from,omitempty"`
 }
 
 // NewID returns a random identifier of 16 hex digits.

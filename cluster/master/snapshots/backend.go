@@ -22,7 +22,7 @@ type Node interface {
 	ConfirmLeadership() bool
 	Snapshot() fsm.Snapshot
 	CheckRestore(state []byte) error
-	RestoreSnapshot(ctx context.Context, state []byte) error
+	RestoreSnapshot(ctx context.Context, state []byte, source string) error
 }
 
 // Backend implements masterui.Snapshots.
@@ -97,7 +97,11 @@ func (b *Backend) RestoreSnapshot(
 				"if that cluster is permanently lost, pass --force-other-cluster; "+
 				"to test a backup, use raftctl snapshot inspect --verify", info.ClusterID, peers)
 	}
-	if err := b.Node.RestoreSnapshot(ctx, state); err != nil {
+	source := info.ClusterID
+	if info.Index == 0 { // an import comes from Spark's master
+		source = ""
+	}
+	if err := b.Node.RestoreSnapshot(ctx, state, source); err != nil {
 		return result, restoreError(err)
 	}
 	return result, nil
@@ -141,7 +145,7 @@ func restoreError(err error) error {
 		return adminapi.Errorf(adminapi.CodeBadRequest, "%v", err)
 	case errors.Is(err, fsm.ErrNotEmpty):
 		return refused("%v; a snapshot can only be restored into a new or empty cluster: "+
-			"start masters with empty data directories and --await-restore, then restore there", err)
+			"start masters on new data directories with --await-restore, keep the old ones, and restore there", err)
 	case errors.Is(err, backup.ErrNewer), errors.Is(err, fsm.ErrInvalidCommand), errors.Is(err, node.ErrUnsafe),
 		errors.Is(err, node.ErrBusy):
 		return refused("%v", err)

@@ -32,10 +32,10 @@ func TestReadiness(t *testing.T) {
 		}, 503, 503, "waiting for a restore"},
 		{"fenced leader", leaderStatus, func(s *adminapi.Status) {
 			s.State, s.LeaseValid, s.Fenced = adminapi.StateStandby, false, true
-		}, 503, 503, "recovered without this master"},
+		}, 503, 503, "restored without this master"},
 		{"fenced standby", standbyStatus, func(s *adminapi.Status) {
 			s.Fenced = true
-		}, 503, 503, "recovered without this master"},
+		}, 503, 503, "restored without this master"},
 		{"leader with a peer lost", leaderStatus, func(s *adminapi.Status) {
 			s.Quorum.Peers[1].Reachable = false
 			s.Quorum.Reachable = 2

@@ -1,0 +1,148 @@
+package node
+
+import (
+	"bytes"
+	"errors"
+	"slices"
+	"strings"
+	"testing"
+
+	"github.com/hashicorp/go-hclog"
+
+	"raftmaster/cluster/testing/eventually"
+	"raftmaster/fsm"
+	"raftmaster/transport/certtest"
+	"raftmaster/transport/raftnet"
+)
+
+// restoreInto restores the state of from into the cluster to.
+func restoreInto(t *testing.T, to *cluster, from *Node) {
+	t.Helper()
+	var state bytes.Buffer
+	if err := from.Snapshot().Write(&state); err != nil {
+		t.Fatal(err)
+	}
+	to.asLeader("the restore", func(n *Node) error {
+		return n.RestoreSnapshot(t.Context(), state.Bytes(), from.ClusterID())
+	})
+}
+
+// startAlone starts a new cluster of one at addr.
+func startAlone(t *testing.T, addr string, edit func(*Config)) *cluster {
+	t.Helper()
+	c := newCluster(t, 1)
+	c.list = []string{addr}
+	c.members[0].addr = addr
+	c.members[0].edit = edit
+	c.members[0].start()
+	return c
+}
+
+func (m *member) isFenced() bool { return m.node.Status().Fenced }
+
+// The restored master has the name of a lost one and lists only itself, so its TLS rules do not know the others. All
+// lost masters return, also the one whose name was taken, which never dials the restored master.
+func TestRestoreFencesTheLostMasters(t *testing.T) {
+	t.Parallel()
+	withTLS := secure(certtest.New(t, "ca"))
+	old := startAll(t, 3, withTLS)
+	source := old.leader().node
+	for _, m := range old.members {
+		m.kill()
+	}
+	namesake := old.members[0]
+	name := namesake.addr
+	c := startAlone(t, name, withTLS)
+	restoreInto(t, c, source)
+	restored := c.leader()
+
+	_, err := Recover(t.Context(), RecoverOptions{
+		DataDir: old.members[1].dir, DryRun: true, Logger: hclog.NewNullLogger(),
+		TLSAt: func(self string) (*raftnet.Security, error) {
+			cfg := Config{Self: self}
+			withTLS(&cfg)
+			return cfg.TLS, nil
+		},
+	})
+	if !errors.Is(err, ErrUnsafe) || !strings.Contains(err.Error(), errFenced.Error()) {
+		t.Errorf("recovery of a lost master = %v, want ErrUnsafe because of the restore", err)
+	}
+
+	namesake.addr = newHosts(1)[0]
+	namesake.edit = func(cfg *Config) {
+		cfg.Self = name
+		withTLS(cfg)
+	}
+	for _, m := range old.members {
+		m.start()
+	}
+	for _, m := range old.members {
+		eventually.True(t, "the fence and the alarms of "+m.addr, func() bool {
+			return m.isFenced() && m.alarmed(AlarmPeerOtherCluster, "restored without this master")
+		})
+	}
+	eventually.True(t, "the alarm of the restored master", func() bool {
+		return restored.alarmed(AlarmPeerOtherCluster, old.members[1].addr, "before the recovery or restore")
+	})
+
+	// With the full list, a sole voter yields to a foreign cluster, but not to the one that it supersedes.
+	restored.kill()
+	c.list = old.list
+	restored.start()
+	c.propose()
+	if err := restored.fatalError(); err != nil {
+		t.Errorf("the restored master halted: %v", err)
+	}
+}
+
+func TestAllMembersLearnOfARestore(t *testing.T) {
+	t.Parallel()
+	source := startAll(t, 1, nil).leader().node
+	c := startAll(t, 3, nil)
+	restoreInto(t, c, source)
+	for _, m := range c.members {
+		eventually.True(t, "the identity of "+m.addr, func() bool {
+			return slices.Equal(m.node.store.Identity().RestoredFrom, []string{source.ClusterID()})
+		})
+	}
+}
+
+// A backup is tried out on a machine of production whose master is down. Production must still be able to fail over.
+func TestRestoreDoesNotFenceAServingCluster(t *testing.T) {
+	t.Parallel()
+	production := startAll(t, 3, nil)
+	production.asLeader("the takeover", func(n *Node) error {
+		_, err := n.commit(t.Context(), fsm.LeaderElected{Meta: newMeta("elected"), NodeID: n.NodeID()})
+		return err
+	})
+	production.converge()
+	followers := production.followers()
+	standby, down := followers[0], followers[1]
+	down.kill()
+	restoreInto(t, startAlone(t, down.addr, nil), production.leader().node)
+	eventually.True(t, "the alarm of the standby", func() bool {
+		return standby.alarmed(AlarmPeerOtherCluster, "restored without this master")
+	})
+	if standby.isFenced() {
+		t.Fatal("the standby is fenced")
+	}
+	production.transferTo(standby)
+	production.propose()
+}
+
+// A test cluster at other addresses is never dialed, and its own dials change nothing.
+func TestRestoredClusterCannotFenceByDialing(t *testing.T) {
+	t.Parallel()
+	production := startAll(t, 3, nil)
+	test := startAll(t, 1, nil)
+	restoreInto(t, test, production.leader().node)
+	for _, m := range production.members {
+		_, err := test.leader().node.conns.probe(m.addr, eventually.Timeout)
+		if raftnet.CodeOf(err) != raftnet.RefusedOtherCluster {
+			t.Errorf("probe of %s = %v, want a refusal", m.addr, err)
+		}
+		if m.isFenced() {
+			t.Errorf("%s is fenced", m.addr)
+		}
+	}
+}
