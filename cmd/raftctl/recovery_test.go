@@ -6,13 +6,16 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master/raftstore"
+	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/cmd/raftctl/internal/ctl"
+	"raftmaster/transport/adminapi"
 )
 
 // After the loss of a majority, the survivor continues with the same executors and two empty masters rejoin.
@@ -210,6 +213,22 @@ func TestAllMastersLost_RestoreOnOneMaster(t *testing.T) {
 	first.Config.AwaitRestore = false
 	first.Start()
 	c.regrow(w, c.Masters[1:])
+}
+
+// A backup is restored at another address while its cluster still runs. The masters never meet, but share the worker.
+func TestAlarmForWorkersTakenByARestoredCluster(t *testing.T) {
+	t.Parallel()
+	production := startCluster(t, 1, func(cfg *config.Config) { cfg.Deploy.WorkerTimeout = 6 * time.Second })
+	production.startWorker()
+	file := filepath.Join(t.TempDir(), "state")
+	production.run("snapshot save", file).ok()
+	other := wrapCluster(t, harness.New(t, 1, awaitRestore))
+	other.StartAll()
+	other.await("snapshot restore --force-other-cluster --yes "+file, ctl.ExitOK)
+	eventually.True(t, "the alarm", func() bool {
+		return production.run("status -o json").contains(adminapi.AlarmWorkersTaken)
+	})
+	production.run("leader").ok()
 }
 
 // Starting the master, recover and log dump all name the damaged file, and the first two explain how to proceed.

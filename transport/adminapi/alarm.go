@@ -41,6 +41,9 @@ const (
 	// AlarmPeersMissLeader means that workers or applications wait at a standby that does not forward, and have not
 	// reached the leader.
 	AlarmPeersMissLeader = "peers_miss_leader"
+	// AlarmWorkersTaken means that most workers have stopped their heartbeats to the leader but still respond, as they
+	// do when they follow another cluster.
+	AlarmWorkersTaken = "workers_taken"
 	// AlarmDeviceOfferedTwice means that two workers on one host offer the same address of a resource, such as a GPU.
 	AlarmDeviceOfferedTwice = "device_offered_twice"
 	// AlarmAwaitingRestore means that --await-restore keeps the master in STANDBY until a snapshot is restored.

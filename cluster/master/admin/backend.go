@@ -78,6 +78,7 @@ type Backend struct {
 	membershipMu sync.Mutex
 	deadlock     atomic.Pointer[deadlock]       // set by Watch
 	deviceAlarm  atomic.Pointer[adminapi.Alarm] // set by Watch
+	workersTaken atomic.Int64                   // leader.Status.WorkersTaken; set by Watch
 	names        resolve.Names                  // of the workers' hosts; updated by Watch
 
 	readingMu   sync.Mutex

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"fmt"
 	"slices"
 	"strings"
 	"time"
@@ -98,6 +99,13 @@ func (b *Backend) Brief() adminapi.Status {
 	if l := b.deadlock.Load(); l != nil {
 		st.Alarms = append(st.Alarms, adminapi.Alarm{
 			Code: adminapi.AlarmDriversHoldCluster, Text: l.text + ". " + l.next,
+		})
+	}
+	if n := b.workersTaken.Load(); n > 0 {
+		st.Alarms = append(st.Alarms, adminapi.Alarm{
+			Code: adminapi.AlarmWorkersTaken,
+			Text: fmt.Sprintf("most workers (%d) stopped sending heartbeats but still respond, so another cluster may "+
+				"have taken them; find its master in a worker's log, and stop the cluster that should not run", n),
 		})
 	}
 	if alarm := b.deviceAlarm.Load(); alarm != nil {

@@ -25,13 +25,19 @@ const (
 	terminated = 143
 )
 
+// leaderRounds is the number of rounds of Watch between two readings of the leader's state, which occupy its loop.
+const leaderRounds = 5
+
 // Watch looks for work that will not run without an operator, every second until ctx ends. It maintains the alarms
-// drivers_hold_cluster and device_offered_twice. On the leader it logs one warning for each application whose executors
-// keep exiting. It also has the names of the workers' hosts looked up.
+// drivers_hold_cluster, device_offered_twice and workers_taken. On the leader it logs one warning for each application
+// whose executors keep exiting. It also has the names of the workers' hosts looked up.
 func (b *Backend) Watch(ctx context.Context, log hclog.Logger) {
 	var warned map[string]bool
 	noted := ""
-	for wait.Sleep(ctx, time.Second) {
+	for round := 1; wait.Sleep(ctx, time.Second); round++ {
+		if round%leaderRounds == 0 {
+			b.workersTaken.Store(int64(b.local().WorkersTaken))
+		}
 		noted = b.logSharingNote(log, noted)
 		warned = b.inspect(log, warned)
 		b.updateNames(ctx)

@@ -29,6 +29,8 @@ type Status struct {
 	SilentApps map[string]Silence
 	// DriverExclusions maps worker IDs to the wire version sets of drivers that failed to start there.
 	DriverExclusions map[string][]fsm.WireVersionSet
+	// WorkersTaken counts the workers that seem to have followed another master lately. It is 0 unless most have.
+	WorkersTaken int
 	// Pending counts the commands that have been proposed and not yet applied.
 	Pending int
 }
@@ -84,6 +86,7 @@ func (c *Core) Status() Status {
 		Pending:          len(t.raft.pending),
 	}
 	view := c.view()
+	s.WorkersTaken = t.workerMonitor.workersTaken(view)
 	for entry := range view.Workers {
 		if note := workerNote(entry, t.workers.sessions[entry.ID]); note != "" {
 			s.WorkerNotes[entry.ID] = note

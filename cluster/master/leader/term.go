@@ -128,6 +128,7 @@ func (t *term) wireMonitors(c *Core) {
 		cfg: &c.cfg, log: c.log, view: c.view, reach: c.reach,
 		clock: t.clock, net: t.net, raft: t.raft, workers: t.workers, replan: t.planner.request,
 		claims: t.claims, prober: t.prober, announcer: t.announcer, driverMonitor: t.driverMonitor,
+		strayed: map[string]time.Time{},
 	}
 	t.appMonitor = &appMonitor{
 		cfg: &c.cfg, log: c.log, view: c.view, reach: c.reach, buffer: c.buffer,

@@ -272,3 +272,38 @@ func TestFastPathStopsWhenWorkerStateChanges(t *testing.T) {
 		t.Error("fast path is still active on a standby")
 	}
 }
+
+// Workers that follow another cluster stop their heartbeats, but still respond to probes.
+func TestWorkersTakenByAnotherCluster(t *testing.T) {
+	for name, tc := range map[string]struct {
+		silent int
+		probe  sparkrpc.ProbeResult
+		want   int
+	}{
+		"most respond":         {2, sparkrpc.ProbeTrue, 2},
+		"one responds":         {1, sparkrpc.ProbeTrue, 0},
+		"most are unreachable": {2, sparkrpc.ProbeUnreachable, 0},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			workers, _ := w.joinedFleet(3)
+			w.advance(time.Minute)
+			silent := workers[:tc.silent]
+			w.dropTraffic(silent...)
+			for _, fw := range silent {
+				w.net.reach[fw.addr] = tc.probe
+			}
+			w.advance(35 * time.Second)
+			if got := w.core.Status().WorkersTaken; got != tc.want {
+				t.Errorf("WorkersTaken = %d, want %d", got, tc.want)
+			}
+			for _, fw := range silent {
+				fw.online()
+			}
+			w.advance(3 * time.Minute)
+			if got := w.core.Status().WorkersTaken; got != 0 {
+				t.Errorf("WorkersTaken = %d long after their return, want 0", got)
+			}
+		})
+	}
+}

@@ -2,11 +2,13 @@ package leader
 
 import (
 	"fmt"
+	"maps"
 	"slices"
 	"time"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
+	"raftmaster/transport/spark/sparkrpc"
 )
 
 // maxReapBatch bounds the IDs in one ReapWorkers command, so that it fits into fsm.MaxCommandBytes.
@@ -30,6 +32,8 @@ type workerMonitor struct {
 	driverMonitor *driverMonitor
 
 	fleetVersion uint64 // of the state at the last full scan
+	// strayed holds, by worker ID, when a worker responded to a probe although its heartbeats had stopped.
+	strayed map[string]time.Time
 }
 
 // decommissioning handles WorkerDecommissioning, which a worker sends when it receives the decommission signal.
@@ -127,6 +131,7 @@ func (m *workerMonitor) scan(view stateView, now time.Time) {
 		return
 	}
 	m.fleetVersion = view.FleetVersion()
+	maps.DeleteFunc(m.strayed, func(_ string, at time.Time) bool { return now.Sub(at) > 2*m.cfg.WorkerTimeout })
 	m.workers.nextExpiry = now.Add(m.cfg.WorkerTimeout / 2)
 	checkAgainAt := func(at time.Time) { m.workers.nextExpiry = earlier(m.workers.nextExpiry, at) }
 
@@ -177,6 +182,9 @@ func (m *workerMonitor) checkTimeouts(w *workerSession, now time.Time) time.Time
 		// A worker starts its heartbeats on RegisteredWorker, and stops trying to register on MasterChanged. If a
 		// leader died before it could respond, the worker gets only the latter and would stay silent forever. Other
 		// signs of life do not count: a worker also returns receipts while it follows another master.
+		if w.fastPath != nil && w.lastReconnectSent.Before(last.heartbeat) {
+			m.checkStrayed(w)
+		}
 		w.lastReconnectSent = now
 		m.log.Warn("no heartbeat from worker, asking it to re-register",
 			"worker_id", w.id, "silent", now.Sub(last.heartbeat))
@@ -187,6 +195,25 @@ func (m *workerMonitor) checkTimeouts(w *workerSession, now time.Time) time.Time
 	}
 	expiry = earlier(expiry, w.halfway(timeout))
 	return earlier(expiry, heartbeatOverdue)
+}
+
+// checkStrayed probes a worker whose heartbeats have stopped. If it responds, it probably sends them to another master.
+func (m *workerMonitor) checkStrayed(w *workerSession) {
+	m.net.probe(w.peer, standbyTimeout, func(result sparkrpc.ProbeResult) {
+		if result == sparkrpc.ProbeTrue {
+			m.strayed[w.id] = m.clock.now()
+		}
+	})
+}
+
+// workersTaken returns the number of workers that have strayed within about two worker timeouts, or 0 unless that is
+// most of them. A single one may just be stuck, but another cluster announces itself to all.
+func (m *workerMonitor) workersTaken(view stateView) int {
+	workers := view.Totals().Workers
+	if len(m.strayed) <= (workers.Alive+workers.Decommissioned)/2 {
+		return 0
+	}
+	return len(m.strayed)
 }
 
 // postpone extends all timeouts by the length of a pause of this process.
