@@ -38,7 +38,7 @@ func Check(ctx context.Context, cfg config.Config, log hclog.Logger) error {
 	}
 	used, err := raftstore.Check(cfg.DataDir)
 	if used {
-		log.Warn("data directory is not empty; raftctl migrate needs an empty one", "data_dir", cfg.DataDir)
+		log.Warn("data directory is not empty; raftctl migrate needs a new one", "data_dir", cfg.DataDir)
 	}
 	return explainDataDir(err)
 }

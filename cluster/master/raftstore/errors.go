@@ -25,9 +25,9 @@ var (
 )
 
 const repairHint = "if the other masters are healthy, move the directory away, start with an empty one and replace " +
-	"this master with raftctl peers remove and peers add; if no master is healthy, start a new cluster on empty " +
-	"directories and load the newest snapshot with raftctl snapshot restore; never put back an older copy of the " +
-	"directory, which can lose acknowledged changes"
+	"this master with raftctl peers remove and peers add; if no master is healthy, move the directories " +
+	"away, start a new cluster and load the newest snapshot with raftctl snapshot restore; never put back an older " +
+	"copy of the directory, which can lose acknowledged changes"
 
 // DiscardHint returns the next step for a log entry that no master can read or apply.
 func DiscardHint(index uint64) string {

@@ -184,7 +184,8 @@ func requireEmpty(store sparkStore) error {
 		}
 	}
 	if len(names) > 0 {
-		return fmt.Errorf("%s is not empty: it contains %s\nnext: choose another one, or empty it", store, names[0])
+		return fmt.Errorf("%s is not empty: it contains %s\nnext: choose another one, or move its content aside",
+			store, names[0])
 	}
 	return nil
 }

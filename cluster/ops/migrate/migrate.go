@@ -354,7 +354,7 @@ func (m *Migration) tryRestore(ctx context.Context) error {
 	endpoint, leaderErr := m.cfg.FindLeader(ctx)
 	if leaderErr != nil {
 		reason, _, _ := strings.Cut(leaderErr.Error(), "\n")
-		leaderErr = fmt.Errorf("%s\nnext: start all of %s now, with empty data directories and --await-restore "+
+		leaderErr = fmt.Errorf("%s\nnext: start all of %s now, with new data directories and --await-restore "+
 			"(for start-master.sh, set RAFTMASTER_AWAIT_RESTORE=true)",
 			strings.TrimSuffix(reason, ":"), config.SparkURL(m.state.To...))
 	}

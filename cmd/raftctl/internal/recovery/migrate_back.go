@@ -40,6 +40,6 @@ func (o *migrateOptions) runBack(ctx context.Context, f ctl.ChangeFlags) error {
 	}
 	return o.perform(ctx, f, m, "hand the cluster over to Spark's master", func(t *ctl.Table) {
 		t.Linef("moved %s to Spark's master", moved(&m.Report))
-		t.Notef("next: stop the raftmaster servers and delete their data directories")
+		t.Notef("next: stop the raftmaster servers and move their data directories aside")
 	})
 }
