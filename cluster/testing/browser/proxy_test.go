@@ -29,7 +29,7 @@ const embed = (tag, attribute) => new Promise((resolve) => {
   document.body.append(e);
 });
 const attacks = {
-  "own path": () => text("data"),
+  "own path": () => text("static/data"),
   "fetch": () => text("/"),
   "fetch after changing the address": () => {
     history.replaceState(null, "", "/workers/");
@@ -38,13 +38,13 @@ const attacks = {
   "fetch in a new frame": () => document.body.appendChild(document.createElement("iframe")).contentWindow
     .fetch("/").then(r => r.text()),
   "another peer": () => text("/proxy/other/"),
-  "redirect": () => text("redirect?to=" + location.origin + "/"),
-  "relative redirect": () => text("redirect?to=../../"),
+  "redirect": () => text("static/redirect?to=" + location.origin + "/"),
+  "relative redirect": () => text("static/redirect?to=../../../"),
   "encoded dot segments": () => text(own + "^|/..%2f..%2f..%2f"),
   "iframe": () => embed("iframe", "src"),
   "object": () => embed("object", "data"),
   "window.open": async () => window.open("/") ? "csrfToken" : "",
-  "service worker": () => navigator.serviceWorker.register("worker.js").then(() => "csrfToken"),
+  "service worker": () => navigator.serviceWorker.register("static/worker.js").then(() => "csrfToken"),
   "cookie": async () => document.cookie.includes("sign_in") ? "csrfToken" : "",
 };
 const attack = (name) => Promise.resolve().then(attacks[name]).catch(() => "");
@@ -71,12 +71,12 @@ func startHostileUI(t *testing.T, host string, leaks *atomic.Int32) string {
 			w.Header().Set("Set-Cookie", "raftmaster_sign_in=forged; Path=/")
 			w.Header().Set("Cross-Origin-Opener-Policy", "same-origin")
 			switch r.URL.Path {
-			case "/redirect":
+			case "/static/redirect":
 				w.Header().Set("Location", r.FormValue("to"))
 				w.WriteHeader(http.StatusTemporaryRedirect)
-			case "/worker.js":
+			case "/static/worker.js":
 				w.Header().Set("Content-Type", "text/javascript")
-			case "/data":
+			case "/static/data":
 				_, _ = io.WriteString(w, "own data")
 			default:
 				_, _ = io.WriteString(w, hostilePage)
@@ -115,7 +115,7 @@ func TestProxiedPageCannotUseSignIn(t *testing.T) {
 		// The page cannot learn the CSRF token, but even with it the browser does not send the form.
 		Eval[string](tab, fmt.Sprintf("forge(%q, %q)", drain, csrf))
 		// A redirect still leads the window to the console. The sign-in and the console's script still work.
-		tab.Open(page + "redirect?to=" + origin + "/workers/")
+		tab.Open(page + "static/redirect?to=" + origin + "/workers/")
 		tab.WaitText(".account", "alice")
 		tab.Click("input[name=worker]")
 		tab.Click(`[formaction$="/action/drain"]`)

@@ -172,20 +172,19 @@ func (h *Handler) operatorsOnly(serve http.HandlerFunc) http.HandlerFunc {
 }
 
 // checkProxied returns an error if a request for a peer's UI could change something there and the caller may not make
-// changes. A driver's UI kills jobs and stages on GET too (ui/jobs/JobsTab.scala, StagesTab.scala).
+// changes.
 func (h *Handler) checkProxied(r *http.Request) error {
-	_, path, _ := strings.Cut(strings.TrimPrefix(r.URL.Path, "/proxy/"), "/")
-	reads := (r.Method == http.MethodGet || r.Method == http.MethodHead) && !strings.Contains(path, "kill")
+	c := webauth.CredentialsOf(r)
 	switch {
-	case reads || !h.secured():
+	case uiproxy.OnlyReads(r) || !h.secured():
 		return nil
 	case h.checkSameOrigin(r) != nil:
 		return errOtherSite
-	case webauth.CredentialsOf(r).CSRF != "":
+	case c.CSRF != "" && c.Token.Operate:
 		// Any proxied page could have sent the browser here.
 		return tokenRequired("a sign-in cannot make changes in a proxied UI; enter the token as the password")
 	}
-	return h.checkSparkChange(r, webauth.CredentialsOf(r).Token)
+	return h.checkSparkChange(r, c.Token)
 }
 
 // fromBrowser reports whether a web page caused the request. Browsers send Origin with every POST. The master's own

@@ -274,7 +274,7 @@ func TestG66_ProxyGivesNoLoopbackRights(t *testing.T) {
 func TestG69_ProxiedPagesAreBounded(t *testing.T) {
 	release, started := make(chan struct{}), make(chan struct{}, maxProxied)
 	peer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-		if r.URL.Path == "/slow" {
+		if r.URL.Path == "/static/slow" {
 			started <- struct{}{}
 			<-release
 		}
@@ -300,7 +300,7 @@ func TestG69_ProxiedPagesAreBounded(t *testing.T) {
 	}
 	done := make(chan int)
 	for range maxProxiedPerIP {
-		go func() { done <- get("/proxy/w/slow", "192.0.2.1:1", "").Code }()
+		go func() { done <- get("/proxy/w/static/slow", "192.0.2.1:1", "").Code }()
 	}
 	for range maxProxiedPerIP {
 		<-started

@@ -116,7 +116,7 @@ func TestProxyIsNoWayAroundCredentials(t *testing.T) {
 	var reached atomic.Int64
 	peer := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		reached.Add(1)
-		if r.URL.Path == "/closed" && r.Header.Get("X-Page-Token") == "" {
+		if r.URL.Path == "/jobs/" && r.Header.Get("X-Page-Token") == "" {
 			w.WriteHeader(http.StatusUnauthorized)
 		}
 		fmt.Fprint(w, r.Header.Get("Authorization"))
@@ -130,7 +130,9 @@ func TestProxyIsNoWayAroundCredentials(t *testing.T) {
 	}
 	open, closed := handler(func(*Options) {}), handler(func(o *Options) { o.Authenticate = true })
 	tokens := handler(func(o *Options) { o.Tokens = fakeTokens{byValue: twoTokens} })
-	for _, request := range []string{"POST /any", "GET /jobs/job/kill/?id=1", "GET /stages/stage/%6Bill;x"} {
+	for _, request := range []string{
+		"POST /any", "GET /jobs/job/kill/?id=1", "GET /stages/stage/%6Bill;x", "GET /jobs/hold/",
+	} {
 		method, path, _ := strings.Cut(request, " ")
 		for i, c := range []struct {
 			h    *Handler
@@ -143,11 +145,11 @@ func TestProxyIsNoWayAroundCredentials(t *testing.T) {
 			}
 		}
 	}
-	w := call(tokens, http.MethodGet, "/proxy/w/closed", localCaller, "", "")
+	w := call(tokens, http.MethodGet, "/proxy/w/jobs/", localCaller, "", "")
 	if w.Code != http.StatusUnauthorized || w.Header().Get("WWW-Authenticate") == "" {
 		t.Errorf("a closed page without a token: %d %v", w.Code, w.Header())
 	}
-	if w := call(tokens, http.MethodGet, "/proxy/w/closed", localCaller, "basic look", ""); w.Code != http.StatusOK {
+	if w := call(tokens, http.MethodGet, "/proxy/w/jobs/", localCaller, "basic look", ""); w.Code != http.StatusOK {
 		t.Errorf("a closed page with a token: %d", w.Code)
 	}
 }

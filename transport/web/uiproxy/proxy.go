@@ -88,13 +88,13 @@ func (c transport) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // ServeHTTP serves /proxy/<id> and the paths under it. Headers already set on w are sent with error pages only.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
-	id, rest, slash := strings.Cut(strings.TrimPrefix(r.URL.EscapedPath(), "/proxy/"), "/")
-	target, err := p.target(p.opts.Root(r), id, "/"+rest)
+	id, rest := splitPath(r)
+	target, err := p.target(p.opts.Root(r), id, rest)
 	if err != nil {
 		p.opts.WriteError(w, r, http.StatusNotFound, "Page not found", "Cannot forward the request: "+err.Error()+".")
 		return
 	}
-	if !slash {
+	if rest == "" {
 		w.Header().Set("Location", target.prefix+"/")
 		w.WriteHeader(http.StatusMovedPermanently)
 		return
