@@ -136,8 +136,7 @@ func TestProxiedSparkUIWorksWithSignIn(t *testing.T) {
 		MasterArgs: []string{"--token-file", writeTokens(t)}, ReadToken: readToken,
 	})
 	m := c.StartMasters()
-	// With spark.ui.reverseProxy of its own, a worker would link to Spark's scripts in the master's /static/.
-	w := c.StartWorkers(1, realspark.WorkerOptions{Cores: 1})[0].WaitAlive()
+	w := c.StartWorkers(1, realspark.WorkerOptions{Cores: 1, Conf: conf})[0].WaitAlive()
 	app := c.StartApp(realspark.AppOptions{Conf: conf}).WaitStarted()
 	app.Run(1, 0)
 
@@ -146,6 +145,8 @@ func TestProxiedSparkUIWorksWithSignIn(t *testing.T) {
 	tab.Screenshot("proxied-executors")
 	tab.Open(m.WebURL() + "/proxy/" + app.ID + "/")
 	tab.WaitText("body", "Completed Jobs")
+	tab.Open(m.WebURL() + "/proxy/" + w.ID + "/")
+	tab.WaitText("body", "Running Executors")
 	tab.Open(m.WebURL() + "/proxy/" + w.ID + "/logPage/?appId=" + app.ID +
 		"&executorId=0&logType=stderr&byteLength=100")
 	Eval[chromedp.Void](tab, `document.querySelector(".log-more-btn").click()`)

@@ -146,8 +146,8 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 		out.Header.Set("Cookie", kept)
 	}
 	out.Header.Del("Upgrade") // an upgraded connection would escape the limits
-	if !t.mask.Empty() {
-		// Secrets can be found only in a whole, uncompressed response.
+	if !t.mask.Empty() || t.isWorkerPage() {
+		// Secrets and links can be found only in a whole, uncompressed response.
 		out.Header.Del("Range")
 		out.Header.Del("Accept-Encoding")
 	}
@@ -173,6 +173,9 @@ func (p *Proxy) rewriteResponse(resp *http.Response) error {
 	resp.Header["Set-Cookie"] = slices.DeleteFunc(resp.Header["Set-Cookie"], namesSignInCookie)
 	if p.opts.Secured {
 		t.confine(resp)
+	}
+	if err := t.relinkAssets(resp); err != nil {
+		return err
 	}
 	return p.maskResponse(resp, t)
 }
