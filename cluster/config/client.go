@@ -14,7 +14,7 @@ type Client struct {
 	// Security holds the settings for RPC. Those of the web UI and the REST gateway are not set.
 	Security SparkSecurity
 	// DriverProperties holds the properties behind Security that a submitted driver needs too, and those of the
-	// driver's web UI. It omits the secrets, which the driver gets from its worker.
+	// driver's web UI. It omits the secrets, which the driver gets from its worker, but not Security.DriverUIKey.
 	DriverProperties map[string]string
 	// Redactor finds the cluster's credentials, as a master with the same properties does.
 	Redactor *redact.Redactor
@@ -49,6 +49,9 @@ func LoadClient(src Source, conf map[string]string) (Client, error) {
 		if needed && !IsSecretProperty(key) {
 			c.DriverProperties[key] = value
 		}
+	}
+	if key := l.properties[keyJWSKey]; key != "" && key == c.Security.encodedDriverUIKey() {
+		c.DriverProperties[keyJWSKey] = key // The masters know it, and keep it out of their log.
 	}
 	all := c.Security
 	webPassword := func(name string) Secret {

@@ -56,6 +56,9 @@ func (l *masterLoader) load() error {
 	if err := l.applySecurity(&l.cfg.Security); err != nil {
 		return err
 	}
+	if s := l.cfg.Security; s.JWSKey != "" && s.JWSKey == Secret(s.DriverUIKey()) {
+		return errDriverUIKey
+	}
 	if err := l.apply(settings); err != nil {
 		return err
 	}

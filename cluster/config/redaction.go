@@ -27,8 +27,9 @@ func newRedactor(s *SparkSecurity, names, texts string, properties map[string]st
 		opts.Strings = regexp.MustCompile(texts)
 	}
 	opts.Credentials = map[string]string{
-		keyAuthSecret: string(s.Secret),
-		keyJWSKey:     base64.RawURLEncoding.EncodeToString([]byte(s.JWSKey)),
+		keyAuthSecret:   string(s.Secret),
+		keyJWSKey:       base64.RawURLEncoding.EncodeToString([]byte(s.JWSKey)),
+		driverUIKeyName: s.encodedDriverUIKey(),
 	}
 	// A worker ignores the REST gateway's filter, and so has not decoded its key.
 	if key := properties[keyJWSKey]; s.JWSKey == "" && key != redact.Mark {

@@ -99,7 +99,11 @@ func (cr *Credentials) AddPageTokens(header http.Header, audience string) error 
 	if keys := cr.pageKeys(); len(keys) > 0 {
 		key = keys[0]
 	}
-	return webauth.AddPageTokens(header, audience, key, cr.WebAuth().JWSKey, cr.opts.Now())
+	jwsKey := cr.WebAuth().JWSKey
+	if jwsKey == nil {
+		jwsKey = cr.cfg.Security.DriverUIKey()
+	}
+	return webauth.AddPageTokens(header, audience, key, jwsKey, cr.opts.Now())
 }
 
 // PeerTLS returns a master's configuration for the HTTPS pages of the worker or application at host. It trusts the

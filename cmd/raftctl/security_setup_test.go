@@ -128,9 +128,11 @@ func TestSubmitWithGeneratedSettingsClosesTheDriversUI(t *testing.T) {
 		g := startGateway(t)
 		at(t).with("--properties-file", file).run("submit --spark-version 4.3.0", g.flags(), jar).ok()
 		sent := strings.Join(g.received(), "\n")
-		for _, key := range []string{"spark.ui.enabled", "spark.ui.killEnabled"} {
-			if !regexp.MustCompile(key + `\W+false`).MatchString(sent) {
-				t.Errorf("with %s, %s is not false in %s", file, key, sent)
+		for _, setting := range []string{
+			`spark.ui.killEnabled\W+false`, `spark.ui.filters\W+org.apache.spark.ui.JWSFilter`, `secretKey\W+\w{64}`,
+		} {
+			if !regexp.MustCompile(setting).MatchString(sent) {
+				t.Errorf("with %s, %s is missing in %s", file, setting, sent)
 			}
 		}
 	}

@@ -85,6 +85,7 @@ type Cluster struct {
 	closed   bool
 
 	zooKeeper *Process // nil until a master needs it
+	security  string   // the directory of SecurityInit, or ""
 }
 
 var clusterCount atomic.Int64

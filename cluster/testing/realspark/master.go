@@ -69,7 +69,11 @@ func (m *Master) Index() int { return m.index }
 
 // WebURL returns the base URL of the web UI, without a trailing slash.
 func (m *Master) WebURL() string {
-	return "http://" + net.JoinHostPort(m.Host, strconv.Itoa(masterWebUI))
+	scheme := "http://"
+	if m.cluster.security != "" {
+		scheme = "https://"
+	}
+	return scheme + net.JoinHostPort(m.Host, strconv.Itoa(masterWebUI))
 }
 
 // Name is master1, master2...

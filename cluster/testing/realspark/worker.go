@@ -106,6 +106,12 @@ func (w *Worker) Restart() {
 		"SPARK_WORKER_OPTS": javaOptions(w.opts.Conf),
 		"PYSPARK_PYTHON":    w.opts.Spark.Python,
 	}
+	if c.security != "" {
+		env["SPARK_CONF_DIR"] = filepath.Join(c.security, "workers", w.Host)
+		if w.opts.Kind == WorkerRaft {
+			command = append(command, "--properties-file", filepath.Join(env["SPARK_CONF_DIR"], "raftmaster.conf"))
+		}
+	}
 	for k, v := range w.opts.Env {
 		env[k] = v
 	}

@@ -116,7 +116,7 @@ func TestB113_ApplicationPage(t *testing.T) {
 	mustContain(t, body, "Application: &lt;b&gt;one&lt;/b&gt;", "3 granted, limit 8", "1 granted, 2 requested",
 		`href="/worker/?id=worker-1"`, "FAILED", "EXITED", "Command exited with code 7", `href="http://driver:4040"`,
 		"No worker has 1 core and 9000 MiB free.", `href="/logs/?app=app-1&amp;executor=1&amp;stream=stdout"`)
-	for _, no := range []string{"history:18080", "<b>one"} {
+	for _, no := range []string{"history:18080", "<b>one", "no-ui"} {
 		if strings.Contains(body, no) {
 			t.Errorf("the page contains %q", no)
 		}

@@ -9,7 +9,7 @@ import (
 	"net/http/httputil"
 	"net/url"
 	"path"
-	"slices"
+	"regexp"
 	"strings"
 	"time"
 
@@ -27,6 +27,10 @@ const (
 	maxBody = 1 << 20
 )
 
+// harmlessHeader matches the request headers that carry no credential. A proxy in front may add a token under any name.
+var harmlessHeader = regexp.MustCompile(
+	`^(Accept(-.+)?|Content-Type|If-.+|Range|Cache-Control|User-Agent|Origin|Referer|Sec-Fetch-.+|(Sec-)?Purpose)$`)
+
 // Options configure a Proxy. The functions, Client and Log are required.
 type Options struct {
 	// Lookup returns a live worker or an unfinished application.
@@ -35,8 +39,8 @@ type Options struct {
 	// Root returns the path prefix of these pages at a proxy in front, or "".
 	Root func(*http.Request) string
 	// Secured means that callers present credentials to the master. The pages of peers are then confined to their own
-	// paths, and the Authorization header is removed, valid or not: forwarding only invalid ones would reveal to a peer
-	// which guess was right.
+	// paths, and get no cookie or token, valid or not: forwarding only invalid ones would reveal to a peer which guess
+	// was right.
 	Secured bool
 	// Challenge, if set, is sent as WWW-Authenticate when a peer responds with 401 to a caller without a credential.
 	Challenge string
@@ -135,17 +139,15 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 		out.URL.Path = decoded
 		out.URL.RawPath = t.rest
 	}
+	if p.opts.Secured {
+		maps.DeleteFunc(out.Header, func(name string, _ []string) bool { return !harmlessHeader.MatchString(name) })
+	}
+	if strings.Contains(strings.Join(out.Header["Cookie"], ";"), webauth.SignInCookie) {
+		out.Header.Del("Cookie") // A secured master has set it under the same host name, such as localhost.
+	}
 	pr.SetXForwarded()
 	out.Header.Set("X-Forwarded-Context", t.prefix) // Spark's pages prefix their links with this
-	if p.opts.Secured {
-		out.Header.Del("Authorization")
-	}
-	cookies := strings.Split(strings.Join(out.Header["Cookie"], ";"), ";")
-	out.Header.Del("Cookie")
-	if kept := strings.Join(slices.DeleteFunc(cookies, namesSignInCookie), ";"); kept != "" {
-		out.Header.Set("Cookie", kept)
-	}
-	out.Header.Del("Upgrade") // an upgraded connection would escape the limits
+	out.Header.Del("Upgrade")                       // an upgraded connection would escape the limits
 	if !t.mask.Empty() || t.isWorkerPage() {
 		// Secrets and links can be found only in a whole, uncompressed response.
 		out.Header.Del("Range")
@@ -153,14 +155,13 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 	}
 }
 
-func namesSignInCookie(cookie string) bool { return strings.Contains(cookie, webauth.SignInCookie) }
-
 // rewriteResponse confines the peer to its own path. A service worker with a wider scope could intercept the master's
 // pages, Clear-Site-Data would clear the master's data, and a password prompt would send that password to the master.
 func (p *Proxy) rewriteResponse(resp *http.Response) error {
 	t := resp.Request.Context().Value(targetKey{}).(*proxyTarget)
 	if p.opts.Secured {
 		resp.Header.Del("WWW-Authenticate")
+		resp.Header.Del("Set-Cookie")
 	}
 	if resp.StatusCode == http.StatusUnauthorized && !t.authenticated && p.opts.Challenge != "" {
 		resp.Header.Set("WWW-Authenticate", p.opts.Challenge)
@@ -170,7 +171,6 @@ func (p *Proxy) rewriteResponse(resp *http.Response) error {
 	if location := resp.Header.Get("Location"); location != "" {
 		t.rewriteLocation(resp, location)
 	}
-	resp.Header["Set-Cookie"] = slices.DeleteFunc(resp.Header["Set-Cookie"], namesSignInCookie)
 	if p.opts.Secured {
 		t.confine(resp)
 	}

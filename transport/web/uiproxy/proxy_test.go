@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 	"go.uber.org/goleak"
 
@@ -199,7 +200,7 @@ func TestG69_ProxyReachesPeersOnly(t *testing.T) {
 	}
 }
 
-// startEcho starts a peer that sends its query parameters as response headers, and its cookies as the body.
+// startEcho starts a peer that sends its query parameters as response headers.
 func startEcho(t *testing.T) *Proxy {
 	t.Helper()
 	s := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
@@ -207,20 +208,39 @@ func startEcho(t *testing.T) *Proxy {
 		if r.URL.Query().Has("Location") {
 			w.WriteHeader(http.StatusFound)
 		}
-		_, _ = io.WriteString(w, r.Header.Get("Cookie"))
 	}))
 	t.Cleanup(s.Close)
 	return newProxy("127.0.0.1:8080", map[string]string{"app-1": s.URL})
 }
 
-func TestSignInCookieStaysWithTheMaster(t *testing.T) {
-	query := url.Values{"Set-Cookie": {"raftmaster_sign_in=forged; Path=/", "=raftmaster_sign_in=forged", "own=1"}}
-	w := get(startEcho(t), "/proxy/app-1/?"+query.Encode(),
-		map[string]string{"Cookie": `raftmaster_sign_in=x; a="1"; raftmaster_sign_in=y; b=2`})
-	if got := w.Body.String(); got != `a="1"; b=2` {
-		t.Errorf("the peer received the cookies %q", got)
+func TestOpenProxyPassesCookiesButNoSignIn(t *testing.T) {
+	peer, seen := startPeer(t)
+	p := newProxy("127.0.0.1:8080", map[string]string{"app-1": peer.URL})
+	for sent, want := range map[string]string{"a=1": "a=1", "a=1; raftmaster_sign_in=x": ""} {
+		get(p, "/proxy/app-1/jobs/", map[string]string{"Cookie": sent})
+		if got := seen.Header.Get("Cookie"); got != want {
+			t.Errorf("of %q, the peer received %q, want %q", sent, got, want)
+		}
 	}
-	if got := w.Header()["Set-Cookie"]; !slices.Equal(got, []string{"own=1"}) {
+}
+
+func TestSecuredProxyPassesNoCredentials(t *testing.T) {
+	peer, seen := startPeer(t)
+	p := newProxy("127.0.0.1:8080", map[string]string{"app-1": peer.URL})
+	p.opts.Secured = true
+	get(p, "/proxy/app-1/jobs/", map[string]string{
+		"Cookie": "raftmaster_sign_in=x; gateway=y", "X-Forwarded-Access-Token": "z", "Accept": "text/html",
+	})
+	want := []string{
+		"Accept", "Accept-Encoding", "Connection", "X-Forwarded-Context", "X-Forwarded-For", "X-Forwarded-Host",
+		"X-Forwarded-Proto", masterHeader,
+	}
+	if diff := cmp.Diff(want, slices.Sorted(maps.Keys(seen.Header))); diff != "" {
+		t.Errorf("headers at the peer (-want +got):\n%s", diff)
+	}
+	p = startEcho(t)
+	p.opts.Secured = true
+	if got := get(p, "/proxy/app-1/?Set-Cookie=raftmaster_sign_in%3Dforged", nil).Header()["Set-Cookie"]; got != nil {
 		t.Errorf("the peer set %q", got)
 	}
 }

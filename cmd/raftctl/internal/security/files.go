@@ -9,6 +9,10 @@ import (
 	"os"
 	"path/filepath"
 	"strings"
+
+	"github.com/magiconair/properties"
+
+	"raftmaster/cluster/config"
 )
 
 // directory holds the contents of files by name. Each directory is complete in itself and has no absolute paths, so it
@@ -49,8 +53,7 @@ spark.network.crypto.cipher ` + cipher + `
 spark.network.crypto.saslFallback false
 spark.master.rest.enabled false
 
-# A driver's web UI has no authentication: any caller could read its configuration and kill its jobs. Enable it only
-# together with spark.ssl.ui.needClientAuth, or with a filter in spark.ui.filters that authenticates.
+# A driver's web UI has no authentication of its own. The files for submitting add a filter, and enable it again.
 spark.ui.enabled false
 `}
 	web, err := newWebAuthority("raftmaster web authority")
@@ -102,6 +105,8 @@ type issuer struct {
 	// firstTokens is the token file of the masters of a new cluster, and otherwise empty. Operators add and revoke
 	// tokens on the masters, so a file from the authority could restore a revoked one.
 	firstTokens string
+	// driverSettings are not shared, because masters read the same properties.
+	driverSettings string
 }
 
 func newIssuer(authority directory) (*issuer, error) {
@@ -117,7 +122,16 @@ func newIssuer(authority directory) (*issuer, error) {
 	if err != nil {
 		return nil, err
 	}
-	return &issuer{authority: authority, masters: masters, workers: workers, cluster: cluster}, nil
+	loader := properties.Loader{Encoding: properties.UTF8, DisableExpansion: true}
+	shared, err := loader.LoadBytes([]byte(authority[sharedSettings]))
+	if err != nil {
+		return nil, fmt.Errorf("read authority %s: %w", sharedSettings, err)
+	}
+	i := &issuer{authority: authority, masters: masters, workers: workers, cluster: cluster}
+	if secret := strings.TrimSpace(shared.GetString("spark.authenticate.secret", "")); secret != "" {
+		i.driverSettings = config.SparkSecurity{Secret: config.Secret(secret)}.DriverUISettings()
+	}
+	return i, nil
 }
 
 // parsePair parses the files NAME.pem and NAME.key of an authority.
@@ -130,7 +144,9 @@ func (d directory) parsePair(name string) (tls.Certificate, error) {
 }
 
 // settings returns a properties file with the shared settings and more.
-func (i *issuer) settings(more string) string { return i.authority[sharedSettings] + "\n" + more }
+func (i *issuer) settings(more string) string {
+	return i.authority[sharedSettings] + "\nspark.ui.reverseProxy true\n\n" + more
+}
 
 const webSettings = `# Paths are relative to this file.
 spark.raftmaster.web.tls.cert web.pem
@@ -203,13 +219,8 @@ spark.ssl.standalone.trustStoreType PKCS12
 	return d, nil
 }
 
-// driverSettings are not shared, because masters read the same property.
-const driverSettings = `# If a driver's web UI is enabled, it cannot kill jobs.
-spark.ui.killEnabled false
-`
-
 func (i *issuer) client(string) (directory, error) {
-	return directory{sparkDefaults: i.settings("spark.master " + i.masterURL + "\n\n" + driverSettings)}, nil
+	return directory{sparkDefaults: i.settings("spark.master " + i.masterURL + "\n\n" + i.driverSettings)}, nil
 }
 
 func (i *issuer) raftctl(string) (directory, error) {
@@ -221,7 +232,7 @@ func (i *issuer) raftctl(string) (directory, error) {
 	d := directory{
 		"client.p12.password": password + "\n",
 		"trusted-masters.pem": certificatePEM(i.masters.forPrograms),
-		sharedSettings:        i.settings(driverSettings),
+		sharedSettings:        i.settings(i.driverSettings),
 		"config": `# raftctl reads this file if its directory is ~/.config/raftctl, or with --config.
 endpoints = ` + i.endpoints + `
 token-file = operate.token
