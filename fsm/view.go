@@ -25,6 +25,7 @@ type Counts struct{ Alive, Dead, Decommissioned int }
 // counts each core once, and CoresOvercommitted its further bookings.
 type Totals struct {
 	Workers                                  Counts
+	WorkersBusy                              int // ALIVE, with an executor or a driver
 	Cores, CoresUsed, CoresOvercommitted     int
 	MemoryMB, MemoryUsedMB                   int
 	AppsWaiting, AppsRunning, AppsCompleted  int
@@ -41,6 +42,9 @@ func (t *Totals) countWorker(w *Worker, n int) {
 	switch w.State {
 	case WorkerAlive:
 		t.Workers.Alive += n
+		if w.MemoryUsedMB > 0 { // A parked executor books only memory.
+			t.WorkersBusy += n
+		}
 		t.Cores += n * w.Cores
 		t.CoresUsed += n * min(w.CoresUsed, w.Cores)
 		t.CoresOvercommitted += n * w.CoresOvercommitted()

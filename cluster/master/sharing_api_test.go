@@ -73,3 +73,14 @@ func (m *member) shows(t *testing.T, path string, texts ...string) {
 		return nil
 	})
 }
+
+func TestBusyWorkersMetric(t *testing.T) {
+	t.Parallel()
+	c := start(t, 1)
+	for range 3 {
+		c.readyWorker(sparkmsg.WireE, 2)
+	}
+	c.leader().shows(t, "/metrics", "raftmaster_workers_busy 0")
+	c.waitRunning(c.app(sparkmsg.WireE, 2, nil), 2)
+	c.leader().shows(t, "/metrics", "raftmaster_cores_used 2", "raftmaster_workers_busy 2")
+}

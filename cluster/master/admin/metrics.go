@@ -189,6 +189,7 @@ func collectState(ch gauges, view fsm.View, st adminapi.Status, maxDrivers int) 
 	}
 
 	byState("workers", "Registered workers.", st.Counts.WorkersByState)
+	gauge("workers_busy", "ALIVE workers that have an executor or a driver.", ofState(float64(totals.WorkersBusy)))
 	byState("apps", "Applications.", st.Counts.AppsByState)
 	byState("drivers", "Cluster-mode drivers.", st.Counts.DriversByState)
 	byState("executors", "Executors that hold resources on a worker.", map[string]int{
