@@ -5,6 +5,12 @@ master:
   image: ""
   # Changing this does not change the members: use raftctl peers, and remove members before their pods.
   replicas: 3
+  # Lines of spark-defaults.conf for the masters alone. A change restarts no worker.
+  properties: {}
+  # Lets helm upgrade proceed although the restart of one master would cost the quorum. Pass it for one upgrade only.
+  allowDegraded: false
+  # The pods keep their volumes but run no master, so that raftctl can work on the data directories.
+  stopped: false
   storage:
     size: 2Gi
     className: "" # the cluster's default
@@ -31,6 +37,10 @@ worker:
   image: ""
   # null leaves the number to an autoscaler.
   replicas: 2
+  # Runs a pod that marks the busy workers, so that scaling down removes idle ones. It may patch the namespace's pods.
+  removeIdleFirst: false
+  # Lines of spark-defaults.conf for workers and applications. A change replaces the workers, but no master.
+  properties: {}
   # Offered to applications. The pod needs more memory than this, for the overhead of JVMs and for Python.
   cores: 2
   memory: 4g
@@ -50,11 +60,19 @@ worker:
   volumes: []
   volumeMounts: []
 
-# Lines of spark-defaults.conf, for masters, workers and the applications that are submitted in a worker's pod.
-# Quote large numbers.
-properties:
-  # Nodes are shared, and a stall longer than this causes an election.
-  spark.raftmaster.failover.timeout: 1s
+# A Spark Connect server, for kubectl port-forward. Its pod has the workers' image, identity, environment and volumes.
+connect:
+  enabled: false
+  # In addition to those of the workers. Without a limit, the server would keep all cores while it is idle.
+  properties:
+    spark.cores.max: 2
+  resources:
+    requests: { cpu: 500m, memory: 2Gi }
+    limits: { memory: 2Gi }
+
+# Lines of spark-defaults.conf for masters, workers and applications. A change restarts all pods, so prefer
+# master.properties and worker.properties, which take precedence. Quote large numbers.
+properties: {}
 
 security:
   # Authenticate and encrypt Spark's RPC. Without it, any pod that reaches port 7077 can run code on the workers.

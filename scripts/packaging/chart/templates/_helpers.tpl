@@ -60,14 +60,33 @@ spark://{{ include "raftmaster.masters" (list . "%s:7077") }}
 {{- contains ":" (base (last .)) | ternary (last .) (print (last .) ":" $tag) | quote -}}
 {{- end }}
 
-{{/* spark-defaults.conf after the list of masters. Of two lines with the same key, the later one applies. */}}
+{{- define "raftmaster.workerImage" -}}
+{{- $image := required "set worker.image to the image built with --target worker" .Values.worker.image -}}
+{{- include "raftmaster.image" (list . $image) -}}
+{{- end }}
+
+{{/*
+Takes the root context, further defaults, and the properties of one kind of pod. Returns a whole properties file, in
+which the later of two lines with the same key applies.
+*/}}
+{{- define "raftmaster.propertiesFile" -}}
+spark.master {{ include "raftmaster.masterURL" (first .) }}
+spark.raftmaster.cluster {{ include "raftmaster.masterURL" (first .) }}
+{{ include "raftmaster.properties" . }}
+{{- end }}
+
+{{/* The same without the list of masters. */}}
 {{- define "raftmaster.properties" -}}
+{{- $values := (first .).Values -}}
+# Nodes are shared, and a stall longer than this causes an election.
+spark.raftmaster.failover.timeout 1s
+spark.ui.reverseProxy true
 spark.decommission.enabled true
 spark.storage.decommission.enabled true
 # These two are false by default before Spark 3.4.
 spark.storage.decommission.shuffleBlocks.enabled true
 spark.storage.decommission.rddBlocks.enabled true
-{{- if .Values.security.authenticate }}
+{{- if $values.security.authenticate }}
 spark.authenticate true
 # Spark's driver requires this key, but takes the value from the environment.
 spark.authenticate.secret ${env:_SPARK_AUTH_SECRET}
@@ -75,26 +94,27 @@ spark.network.crypto.enabled true
 spark.network.crypto.authEngineVersion 2
 spark.network.crypto.cipher AES/GCM/NoPadding
 spark.network.crypto.saslFallback false
-# A driver's web UI has no authentication.
+# A driver's web UI has no authentication of its own.
 spark.ui.enabled false
 {{- end }}
-{{- range $key, $value := .Values.properties }}
+{{- range list (index . 1) $values.properties (last .) }}
+{{- range $key, $value := . }}
 {{ $key }} {{ $value }}
 {{- end }}
 {{- end }}
+{{- end }}
 
-{{/* The following templates are shared by both kinds of pod. They take the root context and the values of that kind. */}}
+{{/* The following templates are shared by all kinds of pod. They take the root context and the values of that kind. */}}
 
 {{/* A new list of masters restarts only the masters, through RAFTCTL_ENDPOINTS. Workers learn it from the leader. */}}
 {{- define "raftmaster.podAnnotations" -}}
-{{- $checksum := include "raftmaster.properties" (first .) | sha256sum -}}
+{{- $checksum := include "raftmaster.properties" (list (first .) dict (last .).properties) | sha256sum -}}
 {{- merge (dict "checksum/properties" $checksum) (last .).podAnnotations | toYaml -}}
 {{- end }}
 
 {{- define "raftmaster.pod" -}}
 # A Service named spark-master would otherwise set SPARK_MASTER_PORT to a URL.
 enableServiceLinks: false
-automountServiceAccountToken: false
 imagePullSecrets: {{ toJson (first .).Values.imagePullSecrets }}
 nodeSelector: {{ toJson (last .).nodeSelector }}
 tolerations: {{ toJson (last .).tolerations }}
@@ -122,4 +142,15 @@ securityContext:
 {{- range (last .).env }}
 - {{ toJson . }}
 {{- end }}
+{{- end }}
+
+{{/* Takes the root context and the ConfigMap's key for the daemon. Applications and raftctl read the Secret's file. */}}
+{{- define "raftmaster.confVolume" -}}
+- name: conf
+  projected:
+    sources:
+      - secret: { name: {{ include "raftmaster.name" (first .) }}-client }
+      - configMap:
+          name: {{ include "raftmaster.name" (first .) }}
+          items: [{ key: {{ last . }}, path: raftmaster.conf }]
 {{- end }}

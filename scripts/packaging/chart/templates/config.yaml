@@ -6,17 +6,19 @@ metadata:
   labels: {{- include "raftmaster.labels" . | nindent 4 }}
 data:
   spark-defaults.conf: |
-    spark.master {{ include "raftmaster.masterURL" . }}
-    spark.raftmaster.cluster {{ include "raftmaster.masterURL" . }}
-    {{- include "raftmaster.properties" . | nindent 4 }}
+    {{- include "raftmaster.propertiesFile" (list . dict .Values.worker.properties) | nindent 4 }}
+  master.conf: |
+    {{- include "raftmaster.propertiesFile" (list . dict .Values.master.properties) | nindent 4 }}
 
 {{- /* An upgrade keeps generated credentials by reading them from the cluster. */}}
+{{- $old := (lookup "v1" "Secret" .Release.Namespace (include "raftmaster.secret" .)).data | default dict }}
+{{- $sparkSecret := get $old "spark-secret" | b64dec }}
 {{- if not .Values.security.existingSecret }}
-{{- $old := (lookup "v1" "Secret" .Release.Namespace $name).data | default dict }}
 {{- $values := dict }}
 {{- range list "spark-secret" "admin-token" "read-token" "worker-token" }}
 {{- $_ := set $values . (get $old . | b64dec | default (randAlphaNum 48)) }}
 {{- end }}
+{{- $sparkSecret = get $values "spark-secret" }}
 {{- $tokens := printf "admin operate %s\nreader read %s\n" (get $values "admin-token") (get $values "read-token") }}
 ---
 apiVersion: v1
@@ -30,6 +32,26 @@ data:
   {{ $key }}: {{ b64enc $value }}
   {{- end }}
 {{- end }}
+
+{{- /* These open a driver's web UI to the masters only, as config.SparkSecurity.DriverUISettings does (ADR 0051). */}}
+{{- $ui := dict }}
+{{- $ownFilters := hasKey (merge dict .Values.properties .Values.worker.properties) "spark.ui.filters" }}
+{{- if and .Values.security.authenticate $sparkSecret (not $ownFilters) }}
+{{- $filter := "org.apache.spark.ui.JWSFilter" }}
+{{- $key := print "raftmaster driver UI " $sparkSecret | sha256sum | trunc 48 | b64enc }}
+{{- $_ := set $ui "spark.ui.enabled" "${env:spark.ui.prometheus.enabled}" }}
+{{- $_ := set $ui "spark.ui.filters" $filter }}
+{{- $_ := set $ui (print "spark." $filter ".param.secretKey") $key }}
+{{- $_ := set $ui "spark.ui.killEnabled" false }}
+{{- end }}
+---
+apiVersion: v1
+kind: Secret
+metadata:
+  name: {{ $name }}-client
+  labels: {{- include "raftmaster.labels" . | nindent 4 }}
+data:
+  spark-defaults.conf: {{ include "raftmaster.propertiesFile" (list . $ui .Values.worker.properties) | b64enc }}
 
 {{- if not .Values.security.tls.existingSecret }}
 ---

@@ -24,6 +24,7 @@ spec:
       annotations: {{- include "raftmaster.podAnnotations" $shared | nindent 8 }}
     spec:
       {{- include "raftmaster.pod" $shared | nindent 6 }}
+      automountServiceAccountToken: false
       affinity:
         podAntiAffinity:
           {{- $masters := dict "matchLabels" (include "raftmaster.masterLabels" . | fromYaml) | toJson }}
@@ -40,8 +41,13 @@ spec:
         - name: master
           image: {{ include "raftmaster.image" (list . $image) }}
           {{- include "raftmaster.container" $shared | nindent 10 }}
+          {{- if $master.stopped }}
+          # The image has no sleep.
+          command: [raftctl, status, --watch=1m]
+          {{- else }}
           args:
             - server
+            - --properties-file=/conf/raftmaster.conf
             - --host=0.0.0.0
             - --advertise-host=$(POD_NAME).{{ include "raftmaster.masterDomain" . }}
             - --data-dir=/data/raft
@@ -54,6 +60,12 @@ spec:
             - --web-tls-cert=/tls/tls.crt
             - --web-tls-key=/tls/tls.key
             {{- end }}
+          # Liveness ignores the quorum: restarting the remaining masters would not restore it.
+          livenessProbe:
+            httpGet: { path: /healthz, port: web, scheme: {{ upper $scheme }} }
+            timeoutSeconds: 5
+            failureThreshold: 6
+          {{- end }}
           env:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
@@ -69,11 +81,6 @@ spec:
             - { name: spark, containerPort: 7077 }
             - { name: rest, containerPort: 6066 }
             - { name: web, containerPort: 8080 }
-          # Liveness ignores the quorum: restarting the remaining masters would not restore it.
-          livenessProbe:
-            httpGet: { path: /healthz, port: web, scheme: {{ upper $scheme }} }
-            timeoutSeconds: 5
-            failureThreshold: 6
           readinessProbe:
             httpGet: { path: /readyz, port: web, scheme: {{ upper $scheme }} }
             periodSeconds: 2
@@ -95,7 +102,7 @@ spec:
             {{- end }}
       volumes:
         - { name: tmp, emptyDir: {} }
-        - { name: conf, configMap: { name: {{ $name }} } }
+        {{- include "raftmaster.confVolume" (list . "master.conf") | nindent 8 }}
         - name: secrets
           secret:
             secretName: {{ include "raftmaster.secret" . }}

@@ -19,6 +19,7 @@ spec:
       annotations: {{- include "raftmaster.podAnnotations" $shared | nindent 8 }}
     spec:
       {{- include "raftmaster.pod" $shared | nindent 6 }}
+      automountServiceAccountToken: false
       {{- with $worker.serviceAccountName }}
       serviceAccountName: {{ quote . }}
       {{- end }}
@@ -26,11 +27,11 @@ spec:
       terminationGracePeriodSeconds: {{ add $worker.drainSeconds 30 }}
       containers:
         - name: worker
-          {{- $image := required "set worker.image to the image built with --target worker" $worker.image }}
-          image: {{ include "raftmaster.image" (list . $image) }}
+          image: {{ include "raftmaster.workerImage" . }}
           {{- include "raftmaster.container" $shared | nindent 10 }}
           args:
             - worker
+            - --properties-file=/conf/raftmaster.conf
             - --port=7078
             - --cores={{ $worker.cores }}
             - --memory={{ $worker.memory }}
@@ -80,7 +81,7 @@ spec:
       volumes:
         - { name: work, emptyDir: {} }
         - { name: tmp, emptyDir: {} }
-        - { name: conf, configMap: { name: {{ $name }} } }
+        {{- include "raftmaster.confVolume" (list . "spark-defaults.conf") | nindent 8 }}
         - name: secrets
           secret:
             secretName: {{ include "raftmaster.secret" . }}
