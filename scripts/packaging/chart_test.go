@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
+	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
 )
 
@@ -24,24 +27,26 @@ func apply(t *testing.T, manifest string, flags ...string) {
 
 // createNamespace returns a namespace that admits only pods of the restricted security standard.
 func createNamespace(t *testing.T) string {
-	name := filepath.Base(t.Name())
+	name := strings.ToLower(strings.TrimPrefix(filepath.Base(t.Name()), "TestKubernetes"))
 	apply(t, `{apiVersion: v1, kind: Namespace, metadata: {name: `+name+`, labels: {
 		pod-security.kubernetes.io/enforce: restricted, pod-security.kubernetes.io/warn: restricted}}}`)
+	t.Cleanup(func() { output(t, "kubectl", "delete", "namespace", name, "--wait=false", "--ignore-not-found") })
 	return name
 }
 
 // installChart validates, installs and upgrades the chart under the name "spark", and waits until the controllers have
-// created the pods. It returns the release's objects.
+// created the pods, which do not run. It returns the release's objects.
 func installChart(t *testing.T, pods int, values ...string) map[string]object {
 	namespace := createNamespace(t)
-	values = append([]string{"chart", "-n", namespace, imageValues}, values...)
+	const noNode = "--set=master.nodeSelector.no=node,worker.nodeSelector.no=node"
+	values = append([]string{"chart", "-n", namespace, imageValues, noNode}, values...)
 	helm := func(args ...string) string { return output(t, "helm", append(args, values...)...) }
 	helm("lint", "--strict")
 	apply(t, helm("template", "spark"), "-n", namespace, "--dry-run=server")
 	helm("install", "spark")
 	before := objects(t, namespace, "secrets")
-	helm("upgrade", "spark")
-	// No pod becomes ready in this control plane, so ordered management would stop at the first master.
+	helm("upgrade", "spark", "--set=master.allowDegraded=true")
+	// No pod becomes ready, so ordered management would stop at the first master.
 	eventually.True(t, "the pods", func() bool { return len(objects(t, namespace, "pods")) == pods })
 	all := objects(t, namespace, "pods,secrets,configmaps,services,ingresses,networkpolicies")
 	for name, secret := range before {
@@ -75,9 +80,8 @@ func checkClusterTLS(t *testing.T, all map[string]object) {
 	}
 }
 
-func TestDeployChart(t *testing.T) {
-	needEngine(t)
-	startControlPlane(t)
+func TestKubernetesValues(t *testing.T) {
+	needKubernetes(t)
 	// This definition accepts any fields, unlike that of the Prometheus Operator.
 	apply(t, `{apiVersion: apiextensions.k8s.io/v1, kind: CustomResourceDefinition,
 		metadata: {name: servicemonitors.monitoring.coreos.com},
@@ -97,15 +101,7 @@ func TestDeployChart(t *testing.T) {
 			}
 		}
 	})
-	t.Run("resize", func(t *testing.T) {
-		workers := func(value string) string {
-			return output(t, "helm", "template", "chart", imageValues, "-s", "templates/workers.yaml", "--set", value)
-		}
-		if before := workers("master.replicas=3"); workers("master.replicas=5") != before ||
-			workers("properties.a=b") == before {
-			t.Error("a new property must restart the workers, and a new master must not")
-		}
-	})
+	t.Run("restarts", testRestarts)
 	t.Run("scrape-token", func(t *testing.T) {
 		// Only the generated Secret is known to have the key, and a missing key would stop all scrapes.
 		for secret, want := range map[string]bool{"": true, "mine": false} {
@@ -117,6 +113,7 @@ func TestDeployChart(t *testing.T) {
 		}
 	})
 	t.Run("defaults", testDefaults)
+	t.Run("driver-ui", testDriverUISettings)
 	t.Run("minimal", func(t *testing.T) {
 		installChart(t, 2, "--set=master.replicas=1,master.antiAffinity=preferred",
 			"--set=security.authenticate=false,worker.replicas=null,master.storage.className=fast",
@@ -145,7 +142,6 @@ func TestDeployChart(t *testing.T) {
 	})
 	t.Run("ingress", testIngress)
 	t.Run("network-policy", testNetworkPolicy)
-	t.Run("pods", testPods)
 }
 
 func testDefaults(t *testing.T) {
@@ -160,6 +156,46 @@ func testDefaults(t *testing.T) {
 	for name, o := range all {
 		if o.Kind == "Ingress" || o.Kind == "NetworkPolicy" {
 			t.Errorf("%s exists by default", name)
+		}
+	}
+}
+
+// The chart derives the same settings as the masters, also from a Secret that it has not generated.
+func testDriverUISettings(t *testing.T) {
+	namespace := createNamespace(t)
+	output(t, "kubectl", "-n", namespace, "create", "secret", "generic", "mine", "--from-literal=spark-secret=s3cret")
+	all := installChart(t, 5, "--set=security.existingSecret=mine")
+	got := all["Secret/spark-raftmaster-client"].Data["spark-defaults.conf"] + "\n"
+	for line := range strings.Lines(config.SparkSecurity{Secret: "s3cret"}.DriverUISettings()) {
+		if !strings.HasPrefix(line, "#") && !strings.Contains(got, line) {
+			t.Errorf("the settings of applications lack %q:\n%s", line, got)
+		}
+	}
+	for name, text := range all["ConfigMap/spark-raftmaster"].Data {
+		if strings.Contains(text, "secretKey") {
+			t.Errorf("%s of the ConfigMap has the key", name)
+		}
+	}
+}
+
+func testRestarts(t *testing.T) {
+	for value, want := range map[string][]string{
+		"properties.a=b":              {"masters", "workers"},
+		"master.properties.a=b":       {"masters"},
+		"master.replicas=5":           {"masters"},
+		"worker.properties.a=b":       {"workers"},
+		"worker.removeIdleFirst=true": nil,
+		"connect.enabled=true":        nil,
+	} {
+		var got []string
+		for _, kind := range []string{"masters", "workers"} {
+			args := []string{"template", "chart", imageValues, "-s", "templates/" + kind + ".yaml"}
+			if output(t, "helm", args...) != output(t, "helm", append(args, "--set", value)...) {
+				got = append(got, kind)
+			}
+		}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("%s changes (-want +got):\n%s", value, diff)
 		}
 	}
 }

@@ -1,68 +1,21 @@
 package packaging
 
 import (
-	"crypto/rand"
 	"encoding/base64"
 	"encoding/json"
-	"fmt"
-	"net"
 	"os"
-	"os/exec"
-	"strings"
 	"testing"
-
-	"raftmaster/cluster/testing/eventually"
-	"raftmaster/transport/certtest"
 )
 
-// startDaemon runs a program until the test ends, and shows the end of its output if the test fails.
-func startDaemon(t *testing.T, name string, args ...string) {
-	var log strings.Builder
-	cmd := exec.CommandContext(t.Context(), name, args...)
-	cmd.Stdout = &log
-	cmd.Stderr = &log
-	check(t, cmd.Start())
-	t.Cleanup(func() {
-		err := cmd.Wait()
-		if t.Failed() {
-			t.Logf("%s: %v\n%s", name, err, log.String()[max(log.Len()-2000, 0):])
-		}
-	})
-}
-
-func freeAddress(t *testing.T) string {
-	l, err := net.Listen("tcp", "127.0.0.1:0")
-	check(t, err)
-	check(t, l.Close())
-	return l.Addr().String()
-}
-
-// startControlPlane runs etcd, the API server and the controllers that create pods, and sets KUBECONFIG.
-func startControlPlane(t *testing.T) {
-	dir, token := t.TempDir(), rand.Text()
-	etcd, api := "http://"+freeAddress(t), freeAddress(t)
-	ca := certtest.New(t, "kubernetes")
-	cert, key, caFile := ca.Write(dir, ca.Issue(nil, "127.0.0.1"))
-	check(t, os.WriteFile(dir+"/tokens", []byte(token+",admin,admin,system:masters\n"), 0o600),
-		os.WriteFile(dir+"/config", fmt.Appendf(nil, `{apiVersion: v1, kind: Config, current-context: c,
-			clusters: [{name: c, cluster: {server: "https://%s", certificate-authority: %q}}],
-			users: [{name: c, user: {token: %q}}], contexts: [{name: c, context: {cluster: c, user: c}}]}`,
-			api, caFile, token), 0o600))
-	t.Setenv("KUBECONFIG", dir+"/config")
-	t.Setenv("KUBECACHEDIR", dir+"/cache")
-	startDaemon(t, "etcd", "--data-dir="+dir+"/etcd", "--listen-client-urls="+etcd,
-		"--advertise-client-urls="+etcd, "--listen-peer-urls=http://"+freeAddress(t))
-	startDaemon(t, "kube-apiserver", "--etcd-servers="+etcd, "--endpoint-reconciler-type=none",
-		"--bind-address=127.0.0.1", "--advertise-address=127.0.0.1",
-		"--secure-port="+strings.TrimPrefix(api, "127.0.0.1:"),
-		"--tls-cert-file="+cert, "--tls-private-key-file="+key, "--token-auth-file="+dir+"/tokens",
-		"--service-account-key-file="+cert, "--service-account-signing-key-file="+key,
-		"--service-account-issuer=https://"+api, "--service-cluster-ip-range=10.0.0.0/24")
-	eventually.NoError(t, "the API server", func() error {
-		return exec.Command("kubectl", "get", "--raw", "/readyz").Run()
-	})
-	startDaemon(t, "kube-controller-manager", "--kubeconfig="+dir+"/config", "--secure-port=0",
-		"--leader-elect=false", "--controllers=statefulset,deployment,replicaset,serviceaccount")
+// needKubernetes skips the test without -containers. It never lets a test use the machine's own cluster.
+func needKubernetes(t *testing.T) {
+	t.Helper()
+	if !*containers {
+		t.Skip("LEFT OUT without -containers: this test needs Kubernetes")
+	}
+	if os.Getenv("RAFTMASTER_TEST_KUBERNETES") == "" {
+		t.Fatal("this test needs go test -exec $PWD/scripts/packaging/with-kubernetes")
+	}
 }
 
 // object has the fields of Kubernetes objects that the tests read.
@@ -73,8 +26,9 @@ type object struct {
 		Labels      map[string]string
 		Annotations map[string]string
 	}
-	Data map[string]string
-	Spec struct {
+	Data   map[string]string
+	Status struct{ PodIP string }
+	Spec   struct {
 		// Service
 		Selector map[string]string
 		Ports    []struct{ Name string }
@@ -92,10 +46,10 @@ type object struct {
 			Ports []struct{ Port int }
 		}
 		// Pod
-		Hostname, Subdomain string
-		SecurityContext     struct{ RunAsUser, RunAsGroup, FSGroup *int }
-		Containers          []podContainer
-		Volumes             []podVolume
+		NodeName        string
+		SecurityContext struct{ RunAsUser, RunAsGroup, FSGroup *int }
+		Containers      []podContainer
+		Volumes         []podVolume
 	}
 }
 
@@ -120,19 +74,7 @@ func (s selector) selects(pod object) bool {
 type podContainer struct {
 	Name, Image string
 	Args        []string
-	Env         []struct {
-		Name, Value string
-		ValueFrom   struct {
-			FieldRef     struct{ FieldPath string }
-			SecretKeyRef struct{ Name, Key string }
-		}
-	}
-	Ports                         []containerPort
-	LivenessProbe, ReadinessProbe probe
-	Lifecycle                     struct {
-		PreStop struct{ Exec struct{ Command []string } }
-	}
-	VolumeMounts []struct{ Name, MountPath string }
+	Ports       []containerPort
 }
 
 type containerPort struct {
@@ -140,18 +82,9 @@ type containerPort struct {
 	ContainerPort int
 }
 
-type probe struct {
-	HTTPGet struct{ Path, Port, Scheme string }
-}
-
 type podVolume struct {
-	Name      string
-	ConfigMap struct{ Name string }
-	Secret    struct {
-		SecretName  string
-		DefaultMode os.FileMode
-		Items       []struct{ Key string }
-	}
+	Name   string
+	Secret struct{ SecretName string }
 }
 
 // objects returns the objects of a namespace by kind and name, with the data of Secrets decoded.
