@@ -190,14 +190,24 @@ func (j *Job) program() (jar, mainClass string, args []string) {
 var notRepeated = regexp.MustCompile(`^spark\.(master$|app\.(name|submitTime)$|driver\.\w+JavaOptions$|` +
 	`authenticate|ssl\.|network\.crypto\.)`)
 
+// fetched matches the properties that name what SparkSubmit fetches, which it takes only from its arguments.
+var fetched = regexp.MustCompile(`^spark\.(jars(\.packages|\.repositories)?|files|archives|submit\.pyFiles)$`)
+
 // pythonOptions returns the options of SparkSubmit. They repeat the job's properties, because SparkSubmit prefers the
-// worker's spark-defaults.conf to its Java options, and fetches only the files that it finds in its arguments.
+// worker's spark-defaults.conf to its Java options. Secrets are not repeated: Spark's worker logs the command, and
+// redacts only Java options (Utils.redactCommandLineArgs).
 func (j *Job) pythonOptions() []string {
 	var options []string
 	p := j.properties("")
+	redactor := j.redactor()
 	for _, key := range slices.Sorted(maps.Keys(p)) {
-		if !notRepeated.MatchString(key) && p[key] != "" {
-			options = append(options, "-c", key+"="+p[key])
+		if notRepeated.MatchString(key) || p[key] == "" {
+			continue
+		}
+		option := []string{"-c", key + "=" + p[key]}
+		hasSecret := !slices.Equal(redactor.Args(option), option)
+		if fetched.MatchString(key) || !hasSecret {
+			options = append(options, option...)
 		}
 	}
 	// A SparkContext insists on this property, which Spark's worker removes from the Java options.
@@ -205,6 +215,25 @@ func (j *Job) pythonOptions() []string {
 		options = append(options, "-c", redact.SecretFromWorker)
 	}
 	return options
+}
+
+// redactor returns a redactor with the job's spark.redaction.regex, unless only Java can compile that.
+func (j *Job) redactor() *redact.Redactor {
+	names, err := regexp.Compile(j.Conf["spark.redaction.regex"])
+	if err != nil || names.String() == "" {
+		return redact.Default
+	}
+	return redact.New(redact.Options{Names: names})
+}
+
+// systemProperties returns the properties that become the driver's Java options. DriverWrapper would fetch the jars and
+// packages among them before SparkSubmit does, and without the worker's spark-defaults.conf.
+func (j *Job) systemProperties(masterURL string) map[string]string {
+	p := j.properties(masterURL)
+	if j.IsPython() {
+		maps.DeleteFunc(p, func(key, _ string) bool { return fetched.MatchString(key) })
+	}
+	return p
 }
 
 // pyFiles returns the value of spark.submit.pyFiles. The driver could not resolve a relative path.
@@ -280,7 +309,7 @@ func (j *Job) Description(masterURL string) (*sparkmsg.DriverDescription, error)
 	if err := j.Validate(); err != nil {
 		return nil, err
 	}
-	p := j.properties(masterURL)
+	p := j.systemProperties(masterURL)
 	if p["spark.rpc.askTimeout"] == "" {
 		p["spark.rpc.askTimeout"] = "10s" // The driver inherits deploy.Client's default.
 	}
@@ -356,7 +385,7 @@ func (j *Job) request(masterURL, version string) *createRequest {
 		Action: "CreateSubmissionRequest", AppArgs: append([]string{}, args...), AppResource: jar, MainClass: mainClass,
 		ClientSparkVersion:   version,
 		EnvironmentVariables: map[string]string{},
-		SparkProperties:      j.properties(masterURL),
+		SparkProperties:      j.systemProperties(masterURL),
 	}
 	maps.Copy(r.EnvironmentVariables, j.Environment)
 	return r

@@ -290,3 +290,40 @@ func TestSubmitOmitsCredentials(t *testing.T) {
 		t.Errorf("the master received %s", sent)
 	}
 }
+
+func TestPythonProperties(t *testing.T) {
+	type places struct{ JavaOption, Argument bool }
+	both, option, argument := places{true, true}, places{JavaOption: true}, places{Argument: true}
+	settings := map[string]places{
+		"spark.hadoop.fs.s3a.secret.key=x":                  option,
+		"spark.hadoop.fs.azure.account.key.a=x":             option,
+		"spark.executorEnv.API_TOKEN=x":                     option,
+		"spark.executor.extraJavaOptions=-Ddb.password=x":   option,
+		"spark.db.url=postgres://etl:x@db/sales":            option,
+		"spark.db.pin=x":                                    option,
+		"spark.redaction.regex=pin$":                        both,
+		"spark.hadoop.fs.s3a.aws.credentials.provider=Role": both,
+		"spark.pyspark.python=/envs/tokenizer/bin/python":   both,
+		"spark.jars.packages=org.example:secrets:1":         argument,
+		"spark.jars=s3a://libs/a.jar":                       argument,
+		"spark.submit.pyFiles=https://etl:x@files/lib.zip":  argument,
+	}
+	job := Job{Resource: "/app.py", Conf: map[string]string{}}
+	for setting := range settings {
+		key, value, _ := strings.Cut(setting, "=")
+		job.Conf[key] = value
+	}
+	overRPC, err := job.Description("spark://m:7077")
+	if err != nil {
+		t.Fatal(err)
+	}
+	for gateway, cmd := range map[string]sparkmsg.Command{"rpc": overRPC.Command, "rest": serverSees(t, job).Command} {
+		got := map[string]places{}
+		for s := range settings {
+			got[s] = places{slices.Contains(cmd.JavaOpts, "-D"+s), slices.Contains(cmd.Arguments, s)}
+		}
+		if diff := cmp.Diff(settings, got); diff != "" {
+			t.Errorf("%s (-want +got):\n%s", gateway, diff)
+		}
+	}
+}

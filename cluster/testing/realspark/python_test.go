@@ -1,12 +1,15 @@
 package realspark
 
 import (
+	"archive/zip"
+	"bytes"
 	"fmt"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+	"testing/fstest"
 
 	"raftmaster/cluster/client/submit"
 	"raftmaster/transport/adminapi"
@@ -16,6 +19,7 @@ import (
 type pythonJobs struct {
 	t     *testing.T
 	c     *Cluster
+	dir   string // the worker's SPARK_CONF_DIR
 	flags []string
 }
 
@@ -27,10 +31,13 @@ func newPythonJobs(t *testing.T, spark Spark, kind WorkerKind, conf map[string]s
 		properties += key + "=" + value + "\n"
 	}
 	for name, text := range map[string]string{
-		"helper.py":           "NAME = 'helper'\n",
-		"python":              "#!/bin/sh\nCHOSEN_PYTHON=yes exec " + spark.Python + ` "$@"` + "\n",
-		"spark-defaults.conf": "spark.example from the worker\nspark.pyspark.python /missing\n",
-		"job.conf":            properties,
+		"helper.py": "NAME = 'helper'\n",
+		"python":    "#!/bin/sh\nCHOSEN_PYTHON=yes exec " + spark.Python + ` "$@"` + "\n",
+		"spark-defaults.conf": "spark.example from the worker\nspark.pyspark.python /missing\n" +
+			"spark.jars.ivy " + dir + "\nspark.jars.ivySettings " + dir + "/ivy.xml\n",
+		"ivy.xml": `<ivysettings><settings defaultResolver="site"/><resolvers><filesystem name="site">` +
+			`<artifact pattern="` + dir + `/[artifact]-[revision].[ext]"/></filesystem></resolvers></ivysettings>`,
+		"job.conf": properties,
 	} {
 		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700); err != nil {
 			t.Fatal(err)
@@ -44,8 +51,9 @@ func newPythonJobs(t *testing.T, spark Spark, kind WorkerKind, conf map[string]s
 		"--env", "SPARK_USER=etl", "--py-files", filepath.Join(dir, "helper.py"),
 		"--conf", "spark.pyspark.python=" + filepath.Join(dir, "python"), "--conf", "spark.example=from the job",
 		"--conf", "spark.executor.memory=512m", "--conf", "spark.cores.max=1", "--conf", "spark.ui.enabled=false",
+		"--conf", "spark.hadoop.fs.s3a.secret.key=hidden",
 	}
-	return &pythonJobs{t: t, c: c, flags: flags}
+	return &pythonJobs{t: t, c: c, dir: dir, flags: flags}
 }
 
 // submit runs raftctl submit and returns its exit code and, with --wait, the message of the last status.
@@ -137,5 +145,26 @@ func TestSecuredPythonInClusterMode(t *testing.T) {
 			p.raises()
 			checkNoSecret(t, p.c.Masters()[0].DataDir())
 		})
+	})
+}
+
+// The script's helper comes from a repository that only the worker's defaults name.
+func TestPythonUsesPackageRepositoryOfWorker(t *testing.T) {
+	var jar bytes.Buffer
+	archive := zip.NewWriter(&jar)
+	if err := archive.AddFS(fstest.MapFS{"helper.py": {Data: []byte("NAME = 'package'\n")}}); err != nil {
+		t.Fatal(err)
+	}
+	if err := archive.Close(); err != nil {
+		t.Fatal(err)
+	}
+	forReleases(t, func(t *testing.T, spark Spark) {
+		p := newPythonJobs(t, spark, defaultWorkers(t), nil)
+		if err := os.WriteFile(filepath.Join(p.dir, "helper-1.jar"), jar.Bytes(), 0o600); err != nil {
+			t.Fatal(err)
+		}
+		i := slices.Index(p.flags, "--py-files")
+		p.flags = slices.Replace(p.flags, i, i+2, "--conf", "spark.jars.packages=org.example:helper:1")
+		p.succeeds()
 	})
 }

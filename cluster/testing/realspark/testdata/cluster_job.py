@@ -21,6 +21,7 @@ if action == "fail twice" and len(os.listdir(directory)) < 2:
 sc = SparkContext()
 assert sc.applicationId.startswith("app-"), sc.applicationId
 assert sc.getConf().get("spark.example") == "from the job"
+assert sc._jsc.hadoopConfiguration().get("fs.s3a.secret.key") == "hidden"
 if action == "raise":
     sc.parallelize([0], 1).foreach(fail)
 in_task = sc.parallelize([0], 1).map(lambda _: (helper.NAME, os.environ.get("CHOSEN_PYTHON"))).first()

@@ -13,6 +13,7 @@ import (
 	"github.com/magiconair/properties"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/security/redact"
 )
 
 // directory holds the contents of files by name. Each directory is complete in itself and has no absolute paths, so it
@@ -52,6 +53,9 @@ spark.network.crypto.authEngineVersion 2
 spark.network.crypto.cipher ` + cipher + `
 spark.network.crypto.saslFallback false
 spark.master.rest.enabled false
+
+# Spark's workers and drivers show the values of all other properties in their logs and pages.
+spark.redaction.regex ` + redact.SparkNames + `
 
 # A driver's web UI has no authentication of its own. The files for submitting add a filter, and enable it again.
 spark.ui.enabled false

@@ -1,0 +1,153 @@
+package realspark
+
+import (
+	"html"
+	"io/fs"
+	"net/http"
+	"os"
+	"path/filepath"
+	"regexp"
+	"strings"
+	"testing"
+
+	"raftmaster/cluster/security/redact"
+)
+
+var (
+	plantedConf = map[string]string{
+		"spark.hadoop.fs.s3a.secret.key":          "PLANTED-s3",
+		"spark.hadoop.fs.azure.account.key.a":     "PLANTED-azure",
+		"spark.executorEnv.AWS_SECRET_ACCESS_KEY": "PLANTED-variable",
+		"spark.executor.extraJavaOptions":         "-Ddb.password=PLANTED-option",
+		"spark.example.url":                       "postgres://etl:PLANTED-url@db/sales",
+	}
+	planted = regexp.MustCompile(`PLANTED-\w+`)
+	// link matches the links of a page and the routes of the OpenAPI document.
+	link = regexp.MustCompile(`(?:href="(/[^"#]*)|"(/v1/[\w/-]+)":)`)
+)
+
+// No secret of a job reaches a log or a reader. A secured cluster has no REST port, so an open one covers that.
+func TestSecretsOfJobsStayHidden(t *testing.T) {
+	forNewest(t, func(t *testing.T, spark Spark) {
+		forWorkerKinds(t, func(t *testing.T, kind WorkerKind) {
+			for _, gateway := range []Gateway{GatewayRPC, GatewayREST} {
+				t.Run(string(gateway), func(t *testing.T) { plantSecrets(t, spark, kind, gateway) })
+			}
+		})
+	})
+}
+
+func plantSecrets(t *testing.T, spark Spark, kind WorkerKind, gateway Gateway) {
+	needCompiler(t, spark)
+	opts := Options{Kind: KindRaft, Masters: 1, Spark: spark, Workers: kind}
+	worker := WorkerOptions{Cores: 6, Memory: "4g"}
+	secured := gateway == GatewayRPC
+	if !secured {
+		opts.Conf = restConf()
+		worker.Conf = map[string]string{"spark.redaction.regex": redact.SparkNames}
+	}
+	c := NewCluster(t, opts)
+	submit := []string{
+		"submit", "--gateway", string(gateway), "--spark-version", spark.Release, "--driver-memory", "512m",
+		"--conf", "spark.cores.max=1", "--env", "API_TOKEN=PLANTED-environment",
+	}
+	for key, value := range plantedConf {
+		submit = append(submit, "--conf", key+"="+value)
+	}
+	if secured {
+		submit = append(submit, "--config", filepath.Join(c.SecurityInit(1), "raftctl", "config"))
+	}
+	m := c.StartMasters()
+	c.StartWorkers(1, worker)
+
+	script := c.NewControl("script")
+	code, err := c.Raftctl(nil, append(submit, c.script(), script.Address(), script.TaskLog())...)
+	if err != nil || code != 0 {
+		t.Fatalf("raftctl exited with %d, %v", code, err)
+	}
+	script.Next(startTimeout).StartContext()
+	job := AppOptions{Cores: 1, Conf: plantedConf}
+	jar := c.SubmitDriver(DriverOptions{Gateway: gateway, AppOptions: job}).NextRun("")
+	if !secured || kind == WorkerRaft { // Spark's worker does not give a jar the shared secret.
+		jar.StartContext()
+	}
+	if secured {
+		waitLive(t, c.StartApp(job).WaitStarted(), 1)
+	} else {
+		waitLive(t, jar, 1)
+	}
+	searchPages(t, m)
+	searchLogs(t, c)
+}
+
+// searchPages reads all routes and follows all links with the read token, also to workers and drivers.
+func searchPages(t *testing.T, m *Master) {
+	state, err := m.JSON()
+	if err != nil {
+		t.Fatal(err)
+	}
+	queue := []string{"/", "/json/", "/metrics", "/environment/", "/v1/openapi.json"}
+	for _, d := range state.ActiveDrivers {
+		queue = append(queue, "/v1/driver?id="+d.ID, "/v1/logs?offset=0&driver="+d.ID)
+	}
+	for _, a := range state.ActiveApps {
+		queue = append(queue, "/v1/app?id="+a.ID, "/v1/logs?offset=0&app="+a.ID,
+			"/proxy/"+a.ID+"/api/v1/applications/"+a.ID+"/environment")
+	}
+	for _, w := range state.Workers {
+		queue = append(queue, "/v1/worker?id="+w.ID, "/proxy/"+w.ID+"/json/")
+	}
+	// Backups and profiles are for operators, and the filters and orders of tables have too many combinations.
+	skipped := regexp.MustCompile(`snapshot|/debug/cpu|/action/|/static/|sort=|^/(events|apps|drivers|workers)/\?`)
+	seen := map[string]bool{}
+	commands := 0
+	for ; len(queue) > 0; queue = queue[1:] {
+		path := queue[0]
+		if seen[path] || skipped.MatchString(path) {
+			continue
+		}
+		seen[path] = true
+		var code int
+		var body string
+		Eventually(t, startTimeout, path, func() (err error) {
+			code, body, err = m.Get(path)
+			return err
+		})
+		if found := planted.FindAllString(body, -1); found != nil {
+			t.Errorf("%s shows %q", path, found)
+		}
+		if code != http.StatusOK {
+			continue
+		}
+		commands += strings.Count(body, "Launch Command")
+		for _, match := range link.FindAllStringSubmatch(body, -1) {
+			queue = append(queue, html.UnescapeString(match[1]+match[2]))
+		}
+	}
+	if commands == 0 {
+		t.Errorf("none of %d pages shows the command of a driver", len(seen))
+	}
+}
+
+// searchLogs reads the logs of all masters, workers, clients, drivers and executors.
+func searchLogs(t *testing.T, c *Cluster) {
+	files := c.logs()
+	err := filepath.WalkDir(c.Workers()[0].WorkDir(), func(path string, _ fs.DirEntry, err error) error {
+		if strings.HasPrefix(filepath.Base(path), "std") {
+			files = append(files, path)
+		}
+		return err
+	})
+	if err != nil {
+		t.Fatal(err)
+	}
+	for _, file := range files {
+		text, err := os.ReadFile(file)
+		if err != nil {
+			t.Fatal(err)
+		}
+		if found := planted.FindAll(text, -1); found != nil {
+			t.Errorf("%s contains %q", file, found)
+		}
+	}
+}
