@@ -97,7 +97,7 @@ func (h *Handler) result(action, operation string, f fields, err error) reply {
 }
 
 func (h *Handler) unavailable(err error) reply {
-	h.opts.Log.Warn("REST request failed", "error", err)
+	h.throttle.Logger(h.opts.Log, "unavailable").Warn("REST request failed", "error", err)
 	return h.failure(http.StatusServiceUnavailable, "This master lost leadership or timed out. Please retry.")
 }
 

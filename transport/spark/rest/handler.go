@@ -66,7 +66,8 @@ type Handler struct {
 	opts   Options
 	bodies *limit.Pool
 	// polls limits the requests that only Options.OpenStatus admits.
-	polls *uibase.ConcurrencyLimiter
+	polls    *uibase.ConcurrencyLimiter
+	throttle limit.Throttle
 }
 
 // NewHandler returns a Handler. It panics if a required option is missing.

@@ -204,8 +204,11 @@ func TestSignInsAndRefusalsAreLogged(t *testing.T) {
 			}
 		}
 		twice(2, "signed in: caller=ops", func() { f.signIn(t, "act") })
+		twice(1, "signed in: caller=grafana", func() { f.signIn(t, "look") })
 		for _, path := range []string{"/v1/kill", "/app/kill/", "/action/drain"} {
-			twice(2, "request refused: caller=grafana", func() {
+			time.Sleep(2 * time.Minute)
+			call(f.h, http.MethodPost, path, remoteCaller, "", "{}") // An outsider does not use up a reader's line.
+			twice(1, "request refused: caller=grafana", func() {
 				call(f.h, http.MethodPost, path, remoteCaller, "bearer look", "{}")
 			})
 		}

@@ -56,11 +56,12 @@ func (a *Authenticator) Refuse(r *http.Request, reason string) {
 	a.auditLog(r, "refused").Info("request refused", "reason", fmt.Sprintf("%.200s", reason))
 }
 
-// auditLog returns the logger for one line about a request. For outsiders, each kind of line is throttled by address.
+// auditLog returns the logger for one line about a request. Except for operators, each kind of line is throttled by
+// caller and address.
 func (a *Authenticator) auditLog(r *http.Request, kind string) hclog.Logger {
 	log := a.log
-	if !Authenticated(r) {
-		log = a.throttle.Logger(log, kind+" "+clientKey(uibase.RemoteIP(r)))
+	if token := CredentialsOf(r).Token; token == nil || !token.Operate {
+		log = a.throttle.Logger(log, kind+" "+clientKey(uibase.RemoteIP(r))+" "+CallerName(r))
 	}
 	request := fmt.Sprintf("%.16s %.200s", r.Method, r.URL.EscapedPath())
 	return log.With("caller", CallerName(r), "remote", r.RemoteAddr, "request", request)

@@ -69,7 +69,7 @@ type Authenticator struct {
 
 	log      hclog.Logger
 	now      func() time.Time
-	throttle limit.Throttle // of the log lines that outsiders cause
+	throttle limit.Throttle // of the log lines that outsiders and readers cause
 }
 
 // New returns an Authenticator that reads the time from now.

@@ -59,7 +59,7 @@ func (a *Authenticator) SignIn(w http.ResponseWriter, r *http.Request, secret st
 		a.Refuse(a.reportInvalid(r), reason)
 		return &adminapi.Error{Code: adminapi.CodeUnauthorized, HTTPStatus: http.StatusUnauthorized, Message: reason}
 	}
-	a.log.Info("signed in", "caller", token.Name, "remote", r.RemoteAddr)
+	a.auditLog(WithCredentials(r, Credentials{Token: &token}), "sign-in").Info("signed in")
 	expiry := strconv.FormatInt(a.now().Add(signInLifetime).Unix(), 10)
 	setCookie(w, r, token.cookie(expiry), a.CookiePath(r), int(signInLifetime.Seconds()))
 	return nil

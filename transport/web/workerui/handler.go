@@ -10,6 +10,7 @@ import (
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/internal/uibase"
+	"raftmaster/transport/limit"
 	"raftmaster/transport/web/logmask"
 	"raftmaster/transport/web/webauth"
 )
@@ -26,6 +27,7 @@ type Handler struct {
 	downloads     webauth.Limiter
 	openRoutes    webauth.Limiter
 	mount         uibase.Mount
+	throttle      limit.Throttle // of the log lines that readers cause
 	pages         *uibase.Pages
 	lengths       *lengthCache
 	metrics       *prometheus.Registry

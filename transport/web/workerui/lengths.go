@@ -120,7 +120,8 @@ func (h *Handler) uncompressedLength(ctx context.Context, l *logFiles, i int, sh
 		return 0, ctx.Err()
 	}
 	if err != nil {
-		h.opts.Log.Warn("compressed log file is corrupt", "dir", shown, "file", f.name, "error", err)
+		h.throttle.Logger(h.opts.Log, "corrupt").Warn("compressed log file is corrupt",
+			"dir", shown, "file", f.name, "error", err)
 	}
 	h.lengths.put(key, n)
 	return n, nil

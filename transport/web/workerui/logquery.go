@@ -172,7 +172,7 @@ func (h *Handler) publicError(err error, shown string) error {
 	case isChanging(err), errors.Is(err, errIrregular):
 		why = "the log is being rolled, try again"
 	default:
-		h.opts.Log.Warn("failed to read log", "log", shown, "error", err)
+		h.throttle.Logger(h.opts.Log, "read").Warn("failed to read log", "log", shown, "error", err)
 	}
 	return clientError("Error getting logs due to exception: " + why)
 }
