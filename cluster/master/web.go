@@ -98,6 +98,7 @@ func (s *Server) newConsole() *masterui.Handler {
 		Peers:       s.peers,
 		DialLeader:  s.leaderFor(raftnet.KindCall).AwaitDial,
 		OnAction:    s.recordAction,
+		OnRefusal:   s.events.Refused,
 		Environment: environment.Page,
 		OwnLog:      s.logRing.Reader(s.address(), s.redactor.Text),
 		Redact:      s.redactor.Text,
@@ -183,7 +184,7 @@ func (s *Server) newGateway() *gateway.Backend {
 
 func (s *Server) serveREST(ln net.Listener) {
 	log := s.log.Named("rest")
-	handler := gateway.NewHandler(s.cfg, s.gateway, s.registry, log)
+	handler := gateway.NewHandler(s.cfg, s.gateway, s.registry, log, s.events.Refused)
 	s.rest = httpserver.Start(ln, handler, httpserver.Config{TLS: s.creds.REST(), MaxConns: s.conns.http, Log: log})
 	s.log.Info(fmt.Sprintf("Started REST server for submitting applications on %s with port %d",
 		s.cfg.RESTHost, s.rest.Port()))

@@ -3,6 +3,8 @@ package gateway
 import (
 	"context"
 	"errors"
+	"fmt"
+	"net"
 	"net/http"
 	"os"
 	"slices"
@@ -20,8 +22,20 @@ import (
 	"raftmaster/transport/web/webauth"
 )
 
-// NewHandler returns the HTTP handler of the gateway, and registers its metrics.
-func NewHandler(cfg config.Config, backend *Backend, metrics prometheus.Registerer, log hclog.Logger) http.Handler {
+// NewHandler returns the HTTP handler of the gateway, and registers its metrics. It calls refused when the IP address
+// source may not submit or kill, because schedulers ignore the response to a kill.
+func NewHandler(
+	cfg config.Config, backend *Backend, metrics prometheus.Registerer, log hclog.Logger,
+	refused func(source, reason string),
+) http.Handler {
+	audit := webauth.New(webauth.Config{}, log, time.Now)
+	onRefusal := func(r *http.Request, reason string) {
+		audit.Refuse(r, reason)
+		if r.Method == http.MethodPost {
+			source, _, _ := net.SplitHostPort(r.RemoteAddr) // net/http has formatted it.
+			refused(source, fmt.Sprintf("%.200s: %s", r.URL.EscapedPath(), reason))
+		}
+	}
 	responses := promauto.With(metrics).NewCounterVec(prometheus.CounterOpts{
 		Name: "raftmaster_rest_requests_total",
 		Help: "Responses of the REST submission gateway, by call and HTTP status.",
@@ -42,7 +56,7 @@ func NewHandler(cfg config.Config, backend *Backend, metrics prometheus.Register
 		Closed:         cfg.RESTRefusal(),
 		Filter:         access.check,
 		OpenStatus:     cfg.REST.OpenStatus,
-		OnRefusal:      webauth.New(webauth.Config{}, log, time.Now).Refuse,
+		OnRefusal:      onRefusal,
 		PlaceholderEnv: placeholders(cfg.REST.PlaceholderEnv).lookup,
 		Redact:         cfg.Redactor().Text,
 		Observe: func(call string, status int) {

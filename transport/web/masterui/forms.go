@@ -52,6 +52,18 @@ func (h *Handler) formRoutes() {
 	form("/workers/kill", h.serveDecommissionForm)
 }
 
+// reportRefusedForm reports a refused request for one of Spark's forms, because scripts seldom check the response.
+func (h *Handler) reportRefusedForm(r *http.Request, e adminapi.Error) {
+	path := strings.TrimSuffix(r.URL.Path, "/")
+	if h.opts.OnRefusal == nil || !slices.Contains([]string{"/app/kill", "/driver/kill", "/workers/kill"}, path) {
+		return
+	}
+	switch e.HTTPStatus {
+	case http.StatusUnauthorized, http.StatusForbidden, http.StatusMethodNotAllowed:
+		h.opts.OnRefusal(remoteAddr(r).String(), path+": "+e.Message)
+	}
+}
+
 func disabled(setting string) error {
 	return &adminapi.Error{
 		Code:       adminapi.CodeRefused,
@@ -93,11 +105,21 @@ func (h *Handler) parseOwnForm(r *http.Request) error {
 	return nil
 }
 
-func (h *Handler) serveKillForm(w http.ResponseWriter, r *http.Request, kind string) error {
+// parseKillForm authorizes and parses Spark's form. A script on this machine needs no CSRF token if it needs no
+// credential, because it could as well use /v1/kill.
+func (h *Handler) parseKillForm(r *http.Request) error {
+	localScript := !fromBrowser(r) && h.checkLocal(r) == nil
+	if localScript && h.opts.KillEnabled && !h.secured() {
+		return parseForm(r)
+	}
 	if err := h.checkKill(r); err != nil {
 		return err
 	}
-	if err := h.parseOwnForm(r); err != nil {
+	return h.parseOwnForm(r)
+}
+
+func (h *Handler) serveKillForm(w http.ResponseWriter, r *http.Request, kind string) error {
+	if err := h.parseKillForm(r); err != nil {
 		return err
 	}
 	terminate, err := parseBool(strings.ToLower(r.Form.Get("terminate")))

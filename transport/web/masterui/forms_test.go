@@ -9,6 +9,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
+
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/hosts"
 	"raftmaster/transport/web/httpserver"
@@ -203,6 +205,7 @@ func TestB112_IncompleteFormChangesNothing(t *testing.T) {
 func TestG66_KillNeedsTokens(t *testing.T) {
 	withToken := func(o *Options) { o.Tokens = adminToken("secret") }
 	const right, wrong = "right", "wrong"
+	browser := map[string]string{"Origin": "http://localhost:8080"}
 	basic := func(password string) string {
 		r := httptest.NewRequest(http.MethodGet, "/", nil)
 		r.SetBasicAuth("any", password)
@@ -216,8 +219,12 @@ func TestG66_KillNeedsTokens(t *testing.T) {
 		want   int
 	}{
 		{"this machine", nil, right, nil, 302},
-		{"no CSRF token", nil, "", nil, 403},
-		{"wrong CSRF token", nil, wrong, nil, 403},
+		{"script", nil, "", nil, 302},
+		{"script, with the reverse proxy", func(o *Options) { o.ReverseProxy = true }, "", nil, 302},
+		{"script on another machine", nil, "", map[string]string{"caller": remoteCaller}, 403},
+		{"script without the admin token", withToken, "", nil, 401},
+		{"no CSRF token", nil, "", browser, 403},
+		{"wrong CSRF token", nil, wrong, browser, 403},
 		{"foreign origin", nil, right, map[string]string{"Origin": "http://evil.example"}, 403},
 		{"null origin", nil, right, map[string]string{"Origin": "null"}, 403},
 		{"foreign site", nil, right, map[string]string{"Sec-Fetch-Site": "cross-site"}, 403},
@@ -236,7 +243,7 @@ func TestG66_KillNeedsTokens(t *testing.T) {
 		{"wrong bearer", withToken, "", map[string]string{"Authorization": "Bearer other"}, 401},
 		{"bearer from a foreign page", withToken, right, map[string]string{"Authorization": "Bearer secret",
 			"Origin": "http://evil.example"}, 403},
-		{"reverse proxy and no token", func(o *Options) { o.ReverseProxy = true }, right, nil, 403},
+		{"reverse proxy and no token", func(o *Options) { o.ReverseProxy = true }, right, browser, 403},
 		{"reverse proxy and a token", func(o *Options) {
 			o.ReverseProxy, o.Tokens = true, adminToken("secret")
 		}, right, map[string]string{"Authorization": basic("secret")}, 302},
@@ -265,7 +272,7 @@ func TestG66_KillNeedsTokens(t *testing.T) {
 			}
 		})
 	}
-	w := newForms(nil).send(http.MethodPost, "/app/kill/", url.Values{"id": {"app-1"}, "terminate": {"true"}}, nil)
+	w := newForms(nil).send(http.MethodPost, "/app/kill/", url.Values{"id": {"app-1"}, "terminate": {"true"}}, browser)
 	mustContain(t, w.Body.String(), missingCSRF)
 	if one, other := newForms(nil), newForms(nil); one.h.csrfToken == other.h.csrfToken {
 		t.Error("two processes share a CSRF token")
@@ -431,5 +438,30 @@ func TestG71_OperationRoutes(t *testing.T) {
 	f.h = NewHandler(f.opts)
 	if w := send("/v1/kill", "{}", "Bearer secret"); w.Code != http.StatusNotFound {
 		t.Errorf("without operations: %d", w.Code)
+	}
+}
+
+func TestRefusedFormsAreReported(t *testing.T) {
+	for name, change := range map[string]func(*Options){
+		"no tokens":    func(*Options) {},
+		"token":        func(o *Options) { o.Tokens = adminToken("secret") },
+		"closed reads": func(o *Options) { o.Tokens = fakeTokens{byValue: twoTokens, reads: true} },
+		"disabled":     func(o *Options) { o.KillEnabled = false },
+	} {
+		var got []string
+		f := newForms(func(o *Options) {
+			change(o)
+			o.OnRefusal = func(source, reason string) {
+				path, _, _ := strings.Cut(reason, ":")
+				got = append(got, source+" "+path)
+			}
+		})
+		for _, path := range []string{"/app/kill/", "/driver/kill", "/workers/kill/", "/action/drain"} {
+			f.send(http.MethodPost, path, nil, map[string]string{"caller": remoteCaller})
+		}
+		want := []string{"192.0.2.7 /app/kill", "192.0.2.7 /driver/kill", "192.0.2.7 /workers/kill"}
+		if diff := cmp.Diff(want, got); diff != "" {
+			t.Errorf("%s: %s", name, diff)
+		}
 	}
 }

@@ -50,6 +50,9 @@ type Options struct {
 	DialLeader forward.Dialer
 	// OnAction, if not nil, is called for every change that an operator attempts, before the response is sent.
 	OnAction func(Action)
+	// OnRefusal, if not nil, is called when the IP address source may not use one of Spark's forms. Anyone can cause
+	// that at any rate.
+	OnRefusal func(source, reason string)
 	// Environment, if not nil, returns further sections of /environment/, with secrets already redacted.
 	Environment func() []EnvironmentSection
 	// OwnLog returns a part of this master's log, with secrets redacted; see adminapi.LogQuery. It is required.

@@ -70,6 +70,7 @@ func (h *Handler) failure(r *http.Request, err error) adminapi.Error {
 	if e.HTTPStatus == http.StatusUnauthorized || e.HTTPStatus == http.StatusForbidden {
 		h.auth.Refuse(r, e.Message)
 	}
+	h.reportRefusedForm(r, e)
 	return e
 }
 
