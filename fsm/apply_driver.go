@@ -121,7 +121,14 @@ func (t *tx) requestKillDriver(c RequestKillDriver) (any, error) {
 	if d == nil || d.State.Finished() {
 		return KillDriverResult{}, nil
 	}
-	return KillDriverResult{Known: true, ID: d.ID, Waiting: t.killDriver(d)}, nil
+	if c.Failure == "" {
+		return KillDriverResult{Known: true, ID: d.ID, Waiting: t.killDriver(d)}, nil
+	}
+	if d.running() {
+		return KillDriverResult{}, nil
+	}
+	t.endDriver(d, driverEnding{state: DriverStateError, exception: c.Failure})
+	return KillDriverResult{Known: true, ID: d.ID, Waiting: true}, nil
 }
 
 // currentDriver is View.CurrentDriver within a transaction.

@@ -87,7 +87,7 @@ func sampleCommands() []fsm.Command {
 			MainClass: "org.example.Main", JarURL: "file:/jars/example.jar", WireVersions: 1, Release: "4.3.0",
 			Name: "billing-export", User: "etl", Client: "10.0.0.9:40123",
 			Payload: []byte{0xac, 0xed, 0x00, 0x05}, IDPattern: "driver-%s-%06d", Source: "10.0.0.9"},
-		fsm.RequestKillDriver{Meta: meta, DriverID: driver},
+		fsm.RequestKillDriver{Meta: meta, DriverID: driver, Failure: "no worker"},
 		fsm.KillAllDrivers{Meta: meta},
 		fsm.DriverRestarted{Meta: meta, DriverID: driver, WorkerID: worker, Restarts: 5, LogOffset: 4096, Cause: "a.E"},
 		fsm.DriverChanged{Meta: meta, DriverID: driver, WorkerID: worker, State: fsm.DriverStateError,

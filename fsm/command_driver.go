@@ -28,6 +28,9 @@ type SubmitDriver struct {
 type RequestKillDriver struct {
 	Meta
 	DriverID string
+	// Failure, if set, is why the driver cannot run. A waiting driver then ends as ERROR, and the command is ignored
+	// for one that has been placed meanwhile. It requires OvercommitVersion.
+	Failure string `codec:",omitempty"`
 }
 
 // KillAllDrivers applies RequestKillDriver to every unfinished driver (B-136). Value: KillAllDriversResult.

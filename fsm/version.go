@@ -18,7 +18,8 @@ const (
 	// FirstProtocolVersion is the version of the empty state.
 	FirstProtocolVersion ProtocolVersion = 1
 	// OvercommitVersion lets fair sharing book a worker's cores several times. It adds Sharing.Overcommit,
-	// Profile.TaskCores, Application.RaisedAtMillis, Executor.Overlaps, and evictions for which nobody waits.
+	// Profile.TaskCores, Application.RaisedAtMillis, Executor.Overlaps, evictions for which nobody waits, and
+	// RequestKillDriver.Failure.
 	OvercommitVersion ProtocolVersion = 2
 	// CurrentProtocolVersion is the highest version that this release supports.
 	CurrentProtocolVersion = OvercommitVersion
@@ -44,6 +45,8 @@ func needsOvercommitVersion(cmd Command) bool {
 		return c.Sharing.Overcommit != 0
 	case RegisterApplication:
 		return c.DefaultProfile.TaskCores != 0
+	case RequestKillDriver:
+		return c.Failure != ""
 	case SetTargets:
 		return slices.ContainsFunc(c.Targets, func(t ProfileTarget) bool { return t.Profile.TaskCores != 0 })
 	default:

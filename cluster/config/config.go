@@ -112,6 +112,9 @@ type Deploy struct {
 	RecoveryTimeout time.Duration
 	// AppTimeout is how long an application may be unreachable before it is FAILED (spark.raftmaster.app.timeout).
 	AppTimeout time.Duration
+	// ReleaseTimeout is how long a job waits while all workers have other Spark releases; 0 means no limit
+	// (spark.raftmaster.release.timeout).
+	ReleaseTimeout time.Duration
 	// DeadWorkerPersistence keeps DEAD workers listed for n+1 worker timeouts (spark.dead.worker.persistence).
 	DeadWorkerPersistence int
 	// RetainedApplications and RetainedDrivers bound the number of finished ones that are kept.

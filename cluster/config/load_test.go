@@ -210,7 +210,7 @@ func TestAllDeployKeys(t *testing.T) {
 		"-Dspark.deploy.appIdPattern=a-%s-%d", "-Dspark.deploy.driverIdPattern=d-%s-%06d",
 		"-Dspark.deploy.appNumberModulo=1000",
 		"-Dspark.master.useAppNameAsAppId.enabled=true", "-Dspark.master.useDriverIdAsAppName.enabled=true",
-		"-Dspark.raftmaster.state.maxSize=1g",
+		"-Dspark.raftmaster.state.maxSize=1g", "-Dspark.raftmaster.release.timeout=0",
 		"-Dspark.raftmaster.driver.relaunchDelay=90", "-Dspark.decommission.enabled=true",
 		"-Dspark.master.rest.maxRequestBodySize=64k", "'-Dspark.master.rest.allowedAppResourcePatterns=hdfs:.*, s3:.*'",
 		"-Dspark.raftmaster.rest.placeholderEnv=ZONE,REGION", "-Dspark.raftmaster.rest.sparkVersion=3.5.9",

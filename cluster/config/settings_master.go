@@ -144,6 +144,10 @@ func (c *Config) timeoutSettings() []setting {
 		doc: "An application is FAILED if its driver's machine is unreachable for this long. " +
 			"A driver that is only paused is kept. The default rises with the recovery timeout.",
 	}, {
+		key: "spark.raftmaster.release.timeout", field: bind(&d.ReleaseTimeout, anyDuration), def: "60s",
+		doc: "A job fails if all workers have other Spark releases for this long. " +
+			"0 keeps it waiting, for clusters that start the workers of a release on demand.",
+	}, {
 		flag: "failover-timeout", key: "spark.raftmaster.failover.timeout",
 		field: bind(&c.FailoverTimeout, anyMillis), def: "500ms",
 		// Below the minimum, scheduling delays on a busy machine look like a dead leader.

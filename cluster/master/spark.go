@@ -134,6 +134,7 @@ func (s *Server) leaderConfig() leader.Config {
 		WorkerTimeout:         d.WorkerTimeout,
 		RecoveryTimeout:       d.RecoveryTimeout,
 		AppTimeout:            d.AppTimeout,
+		ReleaseTimeout:        d.ReleaseTimeout,
 		DeadWorkerPersistence: d.DeadWorkerPersistence,
 		DefaultCores:          d.DefaultCores,
 		SpreadOutApps:         d.SpreadOutApps,

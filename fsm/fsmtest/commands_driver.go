@@ -21,7 +21,11 @@ func (g *generator) driverCommand() fsm.Command {
 	case n < 14:
 		return g.driverChanged()
 	case n < 16:
-		return fsm.RequestKillDriver{Meta: g.meta(), DriverID: g.driver()}
+		c := fsm.RequestKillDriver{Meta: g.meta(), DriverID: g.driver()}
+		if g.view.ProtocolVersion() >= fsm.OvercommitVersion && g.oneIn(4, "failure") {
+			c.Failure = "no worker"
+		}
+		return c
 	case n < 17:
 		return fsm.KillAllDrivers{Meta: g.meta()}
 	case n < 19:

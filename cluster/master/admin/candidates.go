@@ -10,7 +10,6 @@ import (
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
-	"raftmaster/transport/spark/sparkmsg"
 )
 
 // obstacle is a reason why a worker cannot run an executor or driver now. Permanent reasons come first, so a higher
@@ -172,7 +171,7 @@ func (c *candidates) executorRequest(a *fsm.Application, p *fsm.Profile) *pendin
 	for i, w := range c.classes {
 		compatible[i] = c.params.Compatible(a, w)
 	}
-	release := releaseName(a.Release, a.WireVersions)
+	release := leader.ReleaseName(a.Release, a.WireVersions)
 	r := &pendingRequest{
 		Demand: c.view.Sharing().Demand(p), role: "executor", coresKey: "spark.executor.cores", release: release,
 		compatible: compatible, excluded: a.ExcludedWorkers,
@@ -185,7 +184,8 @@ func (c *candidates) executorRequest(a *fsm.Application, p *fsm.Profile) *pendin
 
 func (c *candidates) driverRequest(d *fsm.Driver) *pendingRequest {
 	r := &pendingRequest{
-		Demand: d.Demand(), role: "driver", coresKey: "spark.driver.cores", release: releaseName(d.Release, d.WireVersions),
+		Demand: d.Demand(), role: "driver", coresKey: "spark.driver.cores",
+		release: leader.ReleaseName(d.Release, d.WireVersions),
 	}
 	for _, w := range c.classes {
 		r.compatible = append(r.compatible, leader.DriverCompatible(d, w))
@@ -197,16 +197,6 @@ func (c *candidates) driverRequest(d *fsm.Driver) *pendingRequest {
 	}
 	slices.Sort(r.excluded)
 	return r
-}
-
-// releaseName returns a text such as "Spark 4.3.0", or a range if only the wire versions are known. It keeps the Scala
-// version, which may be the only difference between two installations.
-func releaseName(release string, versions fsm.WireVersionSet) string {
-	name := sparkmsg.WireVersionSet(versions).Releases()
-	if release == "" || strings.Contains(name, "Scala") {
-		return name
-	}
-	return "Spark " + release
 }
 
 func (r *pendingRequest) size() adminapi.Size { return plus(adminapi.Size{}, r.Demand, 1) }
@@ -318,7 +308,7 @@ func (c *candidates) count(r *pendingRequest) adminapi.WhyRequest {
 	case out.Limit == adminapi.LimitRelease:
 		var releases []string
 		for _, w := range c.classes {
-			releases = append(releases, releaseName(w.Release, w.WireVersions))
+			releases = append(releases, leader.ReleaseName(w.Release, w.WireVersions))
 		}
 		slices.Sort(releases)
 		out.Text = fmt.Sprintf("no worker has %s; the workers have %s",

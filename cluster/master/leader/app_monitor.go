@@ -149,6 +149,19 @@ func (m *appMonitor) finishTimedOut(a *appSession) {
 	m.finish(lostAppCommand(a, fsm.ReasonTimeout, reason), func(error) { a.cancelEnding() })
 }
 
+// fail finishes an application that cannot run. The driver shows the text of the first ApplicationRemoved that it
+// receives.
+func (m *appMonitor) fail(a *appSession, app *fsm.Application, reason string) {
+	if !a.beginEnding() {
+		return
+	}
+	m.apps.notify(app.Ref(), &sparkmsg.ApplicationRemoved{Message: reason})
+	m.finish(fsm.FinishApplication{AppID: a.id, State: fsm.AppFailed, Reason: reason}, m.raft.retryOnFailure(func() {
+		a.cancelEnding()
+		m.fail(a, app, reason)
+	}))
+}
+
 // lostAppCommand returns the command for an application that ends without having unregistered. Spark reports FINISHED
 // in this case, which looks like success (B-111, G-32).
 func lostAppCommand(a *appSession, code fsm.ReasonCode, reason string) fsm.FinishApplication {

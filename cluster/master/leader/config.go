@@ -29,6 +29,9 @@ type Config struct {
 	RecoveryTimeout time.Duration
 	// AppTimeout is spark.raftmaster.app.timeout: how long the machine of an application's driver may be unreachable.
 	AppTimeout time.Duration
+	// ReleaseTimeout is spark.raftmaster.release.timeout: how long a job waits while all workers have other Spark
+	// releases; 0 means no limit.
+	ReleaseTimeout time.Duration
 	// DeadWorkerPersistence is spark.dead.worker.persistence, in multiples of WorkerTimeout.
 	DeadWorkerPersistence int
 	// RelaunchDelay is spark.raftmaster.driver.relaunchDelay: how long a supervised driver waits for its relaunch after

@@ -62,6 +62,7 @@
 //	workerMonitor       heartbeats, timeouts, decommission and removal of workers  worker_monitor.go
 //	appMonitor          pings, timeouts and the end of applications                app_monitor.go
 //	releaseFinder       finds out the Spark release of each peer                   release.go
+//	unrunnableMonitor   fails the jobs that no worker can run                      unrunnable.go
 //	launcher            sends launches and tracks them until their outcome         launch.go
 //
 // These turn requests and reports into commands:

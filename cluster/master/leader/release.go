@@ -42,7 +42,6 @@ type releaseFinder struct {
 	net        *messenger
 	raft       *proposer
 	workers    *workerTable
-	apps       *appTable
 	releaseMix *releaseMix
 	replan     func()
 	appMonitor *appMonitor
@@ -130,18 +129,6 @@ func (f *releaseFinder) warnIfNewer(kind, id, release string) {
 	}
 }
 
-// refuseApp finishes an application with an unsupported release. The driver shows the text of the first
-// ApplicationRemoved that it receives.
-func (f *releaseFinder) refuseApp(a *appSession, app *fsm.Application, reason error) {
-	if a.ended() {
-		return
-	}
-	f.log.event(EventRefused, app.Source, "application "+a.id+": "+reason.Error(), "")
-	f.apps.notify(app.Ref(), &sparkmsg.ApplicationRemoved{Message: reason.Error()})
-	f.appMonitor.finish(fsm.FinishApplication{AppID: a.id, State: fsm.AppFailed, Reason: reason.Error()},
-		f.raft.retryOnFailure(func() { f.refuseApp(a, app, reason) }))
-}
-
 // findApp looks up and commits an application's release, once per session.
 func (f *releaseFinder) findApp(a *appSession) {
 	entry := f.view().ActiveApplication(a.id)
@@ -187,7 +174,8 @@ func (f *releaseFinder) fetchApp(a *appSession, ui WebUI, start time.Time, unrea
 		cmd := f.releaseCommand(app.WireVersions, release)
 		cmd.AppID = a.id
 		if err := sparkmsg.CheckRelease(cmd.Release); err != nil {
-			f.refuseApp(a, app, err)
+			f.log.event(EventRefused, app.Source, "application "+a.id+": "+err.Error(), "")
+			f.appMonitor.fail(a, app, err.Error())
 			return
 		}
 		f.warnIfNewer(fsm.EventApp, a.id, cmd.Release)
@@ -266,6 +254,16 @@ func DriverCompatible(d *fsm.Driver, w *fsm.Worker) bool {
 func canRunOn(versions fsm.WireVersionSet, release string, w *fsm.Worker) bool {
 	shareWireVersion := versions == 0 || w.WireVersions == 0 || versions&w.WireVersions != 0
 	return shareWireVersion && SameMinorRelease(release, w.Release)
+}
+
+// ReleaseName returns a text such as "Spark 4.3.0", or a range if only the wire versions are known. It keeps the Scala
+// version, which may be the only difference between two installations.
+func ReleaseName(release string, versions fsm.WireVersionSet) string {
+	name := sparkmsg.WireVersionSet(versions).Releases()
+	if release == "" || strings.Contains(name, "Scala") {
+		return name
+	}
+	return "Spark " + release
 }
 
 // SameMinorRelease reports whether two Spark releases have the same major and minor number. An unknown release, "",

@@ -13,6 +13,7 @@ type scanner struct {
 	workerMonitor  *workerMonitor
 	appMonitor     *appMonitor
 	driverRegistry *driverRegistry
+	unrunnable     *unrunnableMonitor
 	takeover       *takeover
 	isolation      *isolationMonitor
 
@@ -48,6 +49,7 @@ func (s *scanner) scan() {
 	}
 	s.workerMonitor.scan(view, now)
 	s.appMonitor.scan(view, now)
+	s.unrunnable.scan(view, s.interval())
 	s.driverRegistry.repeatKills(view, now)
 }
 

@@ -38,6 +38,7 @@ type term struct {
 	workerMonitor *workerMonitor
 	appMonitor    *appMonitor
 	releases      *releaseFinder
+	unrunnable    *unrunnableMonitor
 	launcher      *launcher
 
 	workerRegistry *workerRegistry
@@ -138,8 +139,12 @@ func (t *term) wireMonitors(c *Core) {
 	t.releases = &releaseFinder{
 		cfg: &c.cfg, log: c.log, view: c.view, fetcher: c.deps.Releases,
 		clock: t.clock, leadership: t.leadership, net: t.net, raft: t.raft,
-		workers: t.workers, apps: t.apps, releaseMix: t.releaseMix, replan: t.planner.request, appMonitor: t.appMonitor,
+		workers: t.workers, releaseMix: t.releaseMix, replan: t.planner.request, appMonitor: t.appMonitor,
 		pacer: newPacer(t.clock, t.workers.backlog),
+	}
+	t.unrunnable = &unrunnableMonitor{
+		cfg: &c.cfg, log: c.log, raft: t.raft, apps: t.apps, appMonitor: t.appMonitor,
+		waited: map[string]time.Duration{},
 	}
 	t.launcher = &launcher{
 		cfg: &c.cfg, log: c.log, view: c.view, dates: t.dates,
@@ -210,6 +215,6 @@ func (t *term) wireCoordinators(c *Core) {
 		cfg: &c.cfg, log: c.log, view: c.view,
 		clock: t.clock, leadership: t.leadership, claims: t.claims,
 		workerMonitor: t.workerMonitor, appMonitor: t.appMonitor, driverRegistry: t.driverRegistry,
-		takeover: t.takeover, isolation: t.isolation, termNumber: t.number,
+		unrunnable: t.unrunnable, takeover: t.takeover, isolation: t.isolation, termNumber: t.number,
 	}
 }

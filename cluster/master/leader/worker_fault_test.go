@@ -57,19 +57,19 @@ func TestFaultyWorkerIsTriedAgainAndRepaired(t *testing.T) {
 	w := newWorld(t)
 	fw := w.joined(1)
 	a := w.joinedApp(1, maxCores(1))
-	for i := range 12 {
+	for i := range 9 { // one less than spark.deploy.maxExecutorRetries
 		fw.awaitLaunch(i)
 		fw.reportFailure(a.id, i, noDirectory)
 	}
 	a.wantState(fsm.AppWaiting)
 	w.advance(time.Second)
-	wantLen(t, "launches during the back-off", fw.launches(), 12)
+	wantLen(t, "launches during the back-off", fw.launches(), 9)
 
 	fw.register()
 	if fault := fw.entry().Fault; fault != nil {
 		t.Errorf("after its registration, the worker has the fault %+v", fault)
 	}
-	wantLen(t, "launches after the repair", fw.launches(), 13)
+	wantLen(t, "launches after the repair", fw.launches(), 10)
 }
 
 func TestDriverThatAFaultyWorkerCannotStartMovesOn(t *testing.T) {

@@ -1,6 +1,9 @@
 package realspark
 
-import "testing"
+import (
+	"strings"
+	"testing"
+)
 
 // Workers and applications of two Spark releases share one cluster at the same
 // time: every application gets executors on workers of its own release only, and
@@ -23,4 +26,32 @@ func mixReleases(t *testing.T, kind WorkerKind) {
 		sparks = append(sparks, install(t, release))
 	}
 	shareCluster(t, sparks, kind, false)
+}
+
+// In both deploy modes, spark-submit exits with an error that names the two releases.
+func TestJobOfAnotherReleaseFails(t *testing.T) {
+	needSeveralMasters(t)
+	skipUnlessSelected(t)
+	other := install(t, "3.5.10")
+	needCompiler(t, other)
+	c, _ := newCluster(t, install(t, "4.3.0"), map[string]string{"spark.raftmaster.release.timeout": "20s"})
+	c.StartWorkers(1, WorkerOptions{})
+	client, err := c.submit(AppOptions{Spark: other, Name: "pi"}, c.host(firstApp), nil,
+		other.Home+"/examples/src/main/python/pi.py")
+	if err != nil {
+		t.Fatal(err)
+	}
+	wait := map[string]string{"spark.standalone.submit.waitAppCompletion": "true"}
+	d := c.SubmitDriver(DriverOptions{Gateway: GatewayRPC, AppOptions: AppOptions{Spark: other, Conf: wait}})
+	for _, p := range []*Process{client, d.Client} {
+		code, err := p.Wait(startTimeout)
+		if err != nil {
+			t.Fatal(err)
+		}
+		reasons := p.LogMatches(`.*no worker has Spark 3\..*; the workers have Spark 4\.3\.0.*`)
+		t.Logf("%s exited with %d:\n%s", p.Name, code, strings.Join(reasons, "\n"))
+		if code == 0 || len(reasons) == 0 {
+			t.Errorf("%s did not fail with the reason", p.Name)
+		}
+	}
 }

@@ -1,0 +1,134 @@
+package leader
+
+import (
+	"fmt"
+	"slices"
+	"strings"
+	"sync"
+	"time"
+
+	"raftmaster/fsm"
+)
+
+// unrunnableMonitor fails the jobs that Spark's master would let fail, and that would wait here for ever because the
+// scheduler avoids all workers: those of another release, and those that cannot start processes.
+type unrunnableMonitor struct {
+	cfg        *Config
+	log        *logger
+	raft       *proposer
+	apps       *appTable
+	appMonitor *appMonitor
+
+	// waited holds, by application or driver ID, how long no worker has had the job's release. It adds up the intervals
+	// of consecutive scans, so time in which this master was paused or had no lease does not count.
+	waited map[string]time.Duration
+}
+
+func (m *unrunnableMonitor) scan(view stateView, interval time.Duration) {
+	workers := sync.OnceValue(func() []*fsm.Worker { return m.distinctWorkers(view) })
+	before := m.waited
+	m.waited = map[string]time.Duration{}
+	// overdue returns the reason to fail a job for its release, or "".
+	overdue := func(id string, versions fsm.WireVersionSet, release string) string {
+		reason := missingRelease(workers(), versions, release)
+		if reason == "" || m.cfg.ReleaseTimeout == 0 {
+			return ""
+		}
+		if before[id] < m.cfg.ReleaseTimeout {
+			m.waited[id] = before[id] + interval
+			return ""
+		}
+		return reason
+	}
+	for app := range view.PendingApplications {
+		a := m.apps.sessions[app.ID]
+		if app.State != fsm.AppWaiting || !a.schedulable() {
+			continue
+		}
+		last, hadExecutor := view.LastRemovedExecutor(app)
+		if hadExecutor && view.LiveWorker(last.WorkerID) == nil {
+			continue // As under Spark's master, it waits for its workers to return.
+		}
+		if reason := overdue(app.ID, app.WireVersions, app.Release); reason != "" {
+			m.appMonitor.fail(a, app, reason)
+		} else if hadExecutor && last.WorkerFault && m.allKeepFailing(workers(), app) {
+			m.appMonitor.fail(a, app, "no worker can start executors; on "+last.WorkerHost+": "+last.Message)
+		}
+	}
+	if view.ProtocolVersion() < fsm.OvercommitVersion {
+		return
+	}
+	for d := range view.WaitingDrivers {
+		if d.Predecessor != "" {
+			continue // It has had a worker, which may return.
+		}
+		if reason := overdue(d.ID, d.WireVersions, d.Release); reason != "" {
+			m.failDriver(d.ID, reason)
+		}
+	}
+}
+
+// distinctWorkers returns one of each group of workers that are alike to this monitor.
+func (m *unrunnableMonitor) distinctWorkers(view stateView) (distinct []*fsm.Worker) {
+	for w := range view.Workers {
+		alike := func(o *fsm.Worker) bool {
+			sameRelease := o.WireVersions == w.WireVersions && o.Release == w.Release
+			return sameRelease && o.State == w.State && m.keepsFailing(o) == m.keepsFailing(w)
+		}
+		if !slices.ContainsFunc(distinct, alike) {
+			distinct = append(distinct, w)
+		}
+	}
+	return distinct
+}
+
+// keepsFailing reports whether a worker has failed as many starts in a row as make Spark's master fail an application.
+func (m *unrunnableMonitor) keepsFailing(w *fsm.Worker) bool {
+	limit := m.cfg.Settings.MaxExecutorRetries
+	return limit >= 0 && w.Fault != nil && w.Fault.Failures >= limit
+}
+
+// allKeepFailing reports whether there are ALIVE workers of the application's release, and all of them keep failing.
+func (m *unrunnableMonitor) allKeepFailing(workers []*fsm.Worker, app *fsm.Application) bool {
+	found := false
+	for _, w := range workers {
+		if w.State != fsm.WorkerAlive || !Compatible(app, w) {
+			continue
+		}
+		if !m.keepsFailing(w) {
+			return false
+		}
+		found = true
+	}
+	return found
+}
+
+// missingRelease describes the mismatch if workers are ALIVE but none can have a job's release, and otherwise returns
+// "". A DEAD worker counts for as long as it is listed, because it may be restarting.
+func missingRelease(workers []*fsm.Worker, versions fsm.WireVersionSet, release string) string {
+	var others []string
+	for _, w := range workers {
+		if canRunOn(versions, release, w) {
+			return ""
+		}
+		if w.State == fsm.WorkerAlive {
+			others = append(others, ReleaseName(w.Release, w.WireVersions))
+		}
+	}
+	if len(others) == 0 {
+		return ""
+	}
+	slices.Sort(others)
+	return fmt.Sprintf("no worker has %s; the workers have %s. Submit with their release, or set "+
+		"spark.raftmaster.release.timeout=0 on the masters to wait for other workers",
+		ReleaseName(release, versions), strings.Join(slices.Compact(others), ", "))
+}
+
+// failDriver ends a waiting driver. If the proposal fails, the driver's timeout starts again.
+func (m *unrunnableMonitor) failDriver(id, reason string) {
+	m.raft.propose(fsm.RequestKillDriver{Meta: m.raft.meta(), DriverID: id, Failure: reason}, func(r fsm.Result) {
+		if r.Value.(fsm.KillDriverResult).Known {
+			m.log.Info("Removing driver: "+id, "state", fsm.DriverStateError, "exception", reason)
+		}
+	}, nil)
+}
