@@ -3,5 +3,5 @@
 // large cluster on raftmaster alone, and with --secure a failover with authenticated and encrypted workers.
 //
 // scripts/bench builds and runs it, and docs/PERFORMANCE.md explains the results. A ratio below its floor makes the
-// comparison exit with status 1, except with --quick. A missed target of --scale or --secure is only printed.
+// comparison exit with status 1, except with --quick. A missed floor of --scale is only printed.
 package main

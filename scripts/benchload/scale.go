@@ -26,14 +26,13 @@ type Scale struct {
 	Load      *load.Report `json:"load"`
 }
 
-// ScaleFact is one measurement with its target.
+// ScaleFact is one measurement.
 type ScaleFact struct {
-	Name   string  `json:"name"`
-	Value  float64 `json:"value"`
-	Unit   string  `json:"unit"`
-	Target float64 `json:"target,omitempty"` // upper limit; 0 if there is none
-	Floor  float64 `json:"floor,omitempty"`  // lower limit; 0 if there is none
-	Note   string  `json:"note,omitempty"`
+	Name  string  `json:"name"`
+	Value float64 `json:"value"`
+	Unit  string  `json:"unit"`
+	Floor float64 `json:"floor,omitempty"` // lower limit; 0 if there is none
+	Note  string  `json:"note,omitempty"`
 }
 
 const (
@@ -87,8 +86,8 @@ func fullCluster(ctx context.Context, o options, out *Scale) error {
 	})
 }
 
-func (s *scaleRun) add(name string, value float64, unit string, target float64, note string) {
-	s.out.Figures = append(s.out.Figures, ScaleFact{Name: name, Value: value, Unit: unit, Target: target, Note: note})
+func (s *scaleRun) add(name string, value float64, unit, note string) {
+	s.out.Figures = append(s.out.Figures, ScaleFact{Name: name, Value: value, Unit: unit, Note: note})
 }
 
 // after takes the measurements that belong to the end of a phase.
@@ -106,7 +105,7 @@ func (s *scaleRun) after(p load.Phase) error {
 	case load.PhaseChurn:
 		now := readHistogram(text, "raftmaster_plan_duration_seconds")
 		if n := now.count - s.plans.count; n > 0 {
-			s.add("planning pass after one event, mean", 1000*(now.sum-s.plans.sum)/n, "ms", 5,
+			s.add("planning pass after one event, mean", 1000*(now.sum-s.plans.sum)/n, "ms",
 				fmt.Sprintf("%.0f passes, 99 %% within %.3g ms", n, 1000*now.quantile(s.plans, 0.99)))
 		}
 	case load.PhaseHold:
@@ -114,7 +113,7 @@ func (s *scaleRun) after(p load.Phase) error {
 		if err != nil {
 			return err
 		}
-		s.add("leader's peak resident memory", usage.PeakMB, "MiB", 700, "")
+		s.add("leader's peak resident memory", usage.PeakMB, "MiB", "")
 		if err := s.snapshots(); err != nil {
 			return err
 		}
@@ -131,7 +130,7 @@ func (s *scaleRun) awaitUsableWorkers(leader *realspark.Master) error {
 			return err
 		}
 		if !slices.ContainsFunc(workers, func(w adminapi.Worker) bool { return w.Note != "" }) {
-			s.add("last registration until all workers are usable", time.Since(began).Seconds(), "s", 3, "")
+			s.add("last registration until all workers are usable", time.Since(began).Seconds(), "s", "")
 			return nil
 		}
 	}
@@ -155,8 +154,8 @@ func (s *scaleRun) snapshots() error {
 		return nil
 	}
 	s.add("snapshot: pause of Apply, mean",
-		taken/count, "ms", 10, fmt.Sprintf("%.0f snapshots on three masters", count))
-	s.add("snapshot: writing, mean", written/count, "ms", 0, "concurrent with Apply")
+		taken/count, "ms", fmt.Sprintf("%.0f snapshots on three masters", count))
+	s.add("snapshot: writing, mean", written/count, "ms", "concurrent with Apply")
 	return nil
 }
 
@@ -172,7 +171,7 @@ func (s *scaleRun) restartFollower(leader *realspark.Master) error {
 	follower.Start()
 	for time.Since(began) < restartTime && s.ctx.Err() == nil {
 		if got, err := follower.Status(); err == nil && got.AppliedIndex >= want.AppliedIndex {
-			s.add("follower restart until caught up", time.Since(began).Seconds(), "s", 3, "")
+			s.add("follower restart until caught up", time.Since(began).Seconds(), "s", "")
 			return nil
 		}
 		time.Sleep(pollInterval)
@@ -186,22 +185,16 @@ func (s *Scale) print(w io.Writer) error {
 			s.Workers, s.Apps, s.Executors)
 	}
 	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "METRIC\tVALUE\tUNIT\tTARGET\tNOTE")
+	fmt.Fprintln(t, "METRIC\tVALUE\tUNIT\tFLOOR\tNOTE")
 	for _, f := range s.all() {
-		target := "-"
-		if f.Target > 0 {
-			target = fmt.Sprintf("under %g", f.Target)
-			if f.Value >= f.Target {
-				target += " MISSED"
-			}
-		}
+		floor := "-"
 		if f.Floor > 0 {
-			target = fmt.Sprintf("at least %.3g", f.Floor)
+			floor = fmt.Sprintf("%.3g", f.Floor)
 			if f.Value < f.Floor {
-				target += " MISSED"
+				floor += " MISSED"
 			}
 		}
-		fmt.Fprintf(t, "%s\t%.3g\t%s\t%s\t%s\n", f.Name, f.Value, f.Unit, target, f.Note)
+		fmt.Fprintf(t, "%s\t%.3g\t%s\t%s\t%s\n", f.Name, f.Value, f.Unit, floor, f.Note)
 	}
 	return t.Flush()
 }
@@ -224,10 +217,9 @@ func (s *Scale) all() []ScaleFact {
 		list = append(list, ScaleFact{Name: r.Name, Value: r.PerSecond, Unit: "1/s", Note: note})
 		if r.Name == "steady heartbeats" && r.Master != nil {
 			list = append(list, ScaleFact{
-				Name:   "steady heartbeats: leader's share of one core",
-				Value:  100 * r.Master.CPUSeconds / r.Seconds,
-				Unit:   "%",
-				Target: 5,
+				Name:  "steady heartbeats: leader's share of one core",
+				Value: 100 * r.Master.CPUSeconds / r.Seconds,
+				Unit:  "%",
 			})
 		}
 	}

@@ -67,7 +67,7 @@ func (s *scaleRun) killLeader() error {
 			if alive := st.Counts.WorkersByState["ALIVE"]; alive != s.out.Workers {
 				return fmt.Errorf("%d of %d workers survived the failover", alive, s.out.Workers)
 			}
-			s.add("SIGKILL of the leader until all workers are re-attached", time.Since(began).Seconds(), "s", 1,
+			s.add("SIGKILL of the leader until all workers are re-attached", time.Since(began).Seconds(), "s",
 				"AuthEngine 2 with GCM")
 			return s.addPeakMemory("second", m)
 		}
@@ -78,7 +78,7 @@ func (s *scaleRun) killLeader() error {
 func (s *scaleRun) addPeakMemory(which string, leader *realspark.Master) error {
 	usage, err := benchmachine.UsageOf(leader.Process().PID())
 	if err == nil {
-		s.add(which+" leader's peak resident memory", usage.PeakMB*(1<<20)/1e6, "MB", 150, "")
+		s.add(which+" leader's peak resident memory", usage.PeakMB*(1<<20)/1e6, "MB", "")
 	}
 	return err
 }

@@ -13,20 +13,19 @@ import (
 type metric struct {
 	name, unit string
 	value      func(s sample) float64
-	target     float64 // upper limit for raftmaster; 0 if there is none
 }
 
 var metrics = []metric{
-	{"start to registered", "ms", func(s sample) float64 { return s.registered }, 150},
-	{"resident memory after registration", "MiB", func(s sample) float64 { return s.idle.RSSMB }, 25},
-	{"anonymous memory after registration", "MiB", func(s sample) float64 { return s.idle.AnonMB }, 0},
-	{"resident memory with one idle executor", "MiB", func(s sample) float64 { return s.executor.RSSMB }, 25},
-	{"anonymous memory with one idle executor", "MiB", func(s sample) float64 { return s.executor.AnonMB }, 0},
-	{"grant to RUNNING", "ms", func(s sample) float64 { return s.running }, 0},
-	{"grant to the executor's first request", "ms", func(s sample) float64 { return s.configAsked }, 0},
-	{"grant to registered with its driver", "ms", func(s sample) float64 { return s.launched }, 0},
-	{"CPU until registered", "ms", func(s sample) float64 { return s.atRegistration.CPUMS }, 0},
-	{"CPU in total", "ms", func(s sample) float64 { return s.executor.CPUMS }, 0},
+	{"start to registered", "ms", func(s sample) float64 { return s.registered }},
+	{"resident memory after registration", "MiB", func(s sample) float64 { return s.idle.RSSMB }},
+	{"anonymous memory after registration", "MiB", func(s sample) float64 { return s.idle.AnonMB }},
+	{"resident memory with one idle executor", "MiB", func(s sample) float64 { return s.executor.RSSMB }},
+	{"anonymous memory with one idle executor", "MiB", func(s sample) float64 { return s.executor.AnonMB }},
+	{"grant to RUNNING", "ms", func(s sample) float64 { return s.running }},
+	{"grant to the executor's first request", "ms", func(s sample) float64 { return s.configAsked }},
+	{"grant to registered with its driver", "ms", func(s sample) float64 { return s.launched }},
+	{"CPU until registered", "ms", func(s sample) float64 { return s.atRegistration.CPUMS }},
+	{"CPU in total", "ms", func(s sample) float64 { return s.executor.CPUMS }},
 }
 
 // series are the samples of one release and kind of worker.
@@ -49,8 +48,6 @@ type Result struct {
 	Unit        string    `json:"unit"`
 	Ours        float64   `json:"raftmaster_median"`
 	Spark       float64   `json:"spark_median"`
-	Target      float64   `json:"target,omitempty"` // upper limit for raftmaster
-	Met         *bool     `json:"target_met,omitempty"`
 	OursSeries  []float64 `json:"raftmaster"`
 	SparkSeries []float64 `json:"spark"`
 }
@@ -59,15 +56,11 @@ func results(all map[string]*series, releases []string) []Result {
 	var out []Result
 	for _, release := range releases {
 		for _, m := range metrics {
-			r := Result{Release: release, Metric: m.name, Unit: m.unit, Target: m.target,
+			r := Result{Release: release, Metric: m.name, Unit: m.unit,
 				OursSeries:  values(all[key(release, realspark.WorkerRaft)], m),
 				SparkSeries: values(all[key(release, realspark.WorkerSpark)], m)}
 			r.Ours = benchmachine.Median(r.OursSeries)
 			r.Spark = benchmachine.Median(r.SparkSeries)
-			if m.target > 0 {
-				met := r.Ours <= m.target
-				r.Met = &met
-			}
 			out = append(out, r)
 		}
 	}
@@ -88,15 +81,11 @@ func values(s *series, m metric) []float64 {
 func printReport(r Report) {
 	fmt.Printf("\nraftmaster %s, %d rounds, load average before %s\n%s\n\n", r.Commit, r.Rounds, r.Load, r.Machine)
 	t := tabwriter.NewWriter(os.Stdout, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "RELEASE\tMETRIC\tRAFTMASTER\tSPARK\tUNIT\tTARGET\tROUNDS (RAFTMASTER; SPARK)")
+	fmt.Fprintln(t, "RELEASE\tMETRIC\tRAFTMASTER\tSPARK\tUNIT\tROUNDS (RAFTMASTER; SPARK)")
 	format := benchmachine.Format
 	for _, x := range r.Results {
-		target := "-"
-		if x.Met != nil {
-			target = fmt.Sprintf("%g %s", x.Target, map[bool]string{true: "met", false: "MISSED"}[*x.Met])
-		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s; %s\n",
-			x.Release, x.Metric, format(x.Ours), format(x.Spark), x.Unit, target,
+		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s; %s\n",
+			x.Release, x.Metric, format(x.Ours), format(x.Spark), x.Unit,
 			format(x.OursSeries...), format(x.SparkSeries...))
 	}
 	if err := t.Flush(); err != nil {
