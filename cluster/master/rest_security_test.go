@@ -57,8 +57,8 @@ func TestOpenStatusOpensNoOtherRoute(t *testing.T) {
 			if n := strings.Count(m.Log(), "request refused"); n != 1 {
 				t.Errorf("%d lines about the refused requests of one outsider", n)
 			}
-			send(t, overTLS(ca), http.MethodPost, m.Server().WebURL()+"/workers/kill/", "", "")
-			_, events := send(t, overTLS(ca), http.MethodGet, m.Server().WebURL()+"/v1/events", "", "")
+			send(t, overTLS(ca), http.MethodPost, m.Server().URL()+"/workers/kill/", "", "")
+			_, events := send(t, overTLS(ca), http.MethodGet, m.Server().URL()+"/v1/events", "", "")
 			for _, want := range []string{"/v1/submissions/kill/x: ", "/workers/kill: "} {
 				if !strings.Contains(events, want) {
 					t.Errorf("no event about %q: %s", want, events)

@@ -155,6 +155,7 @@ func (m *appMonitor) fail(a *appSession, app *fsm.Application, reason string) {
 	if !a.beginEnding() {
 		return
 	}
+	reason = truncate(reason, fsm.MaxTextBytes)
 	m.apps.notify(app.Ref(), &sparkmsg.ApplicationRemoved{Message: reason})
 	m.finish(fsm.FinishApplication{AppID: a.id, State: fsm.AppFailed, Reason: reason}, m.raft.retryOnFailure(func() {
 		a.cancelEnding()

@@ -162,6 +162,7 @@ func TestDriverThatWasPlacedMeanwhileDoesNotFail(t *testing.T) {
 }
 
 func TestApplicationFailsIfNoWorkerCanStartProcesses(t *testing.T) {
+	cause := strings.Repeat("x", fsm.MaxTextBytes)
 	failLaunches := func(w *world) *fakeApp {
 		fw := w.joined(1)
 		a := w.joinedApp(1)
@@ -169,7 +170,7 @@ func TestApplicationFailsIfNoWorkerCanStartProcesses(t *testing.T) {
 			for _, id := range a.executors() {
 				w.operator(fsm.ExecutorChanged{
 					Meta: w.meta(), AppID: a.id, ExecID: id, WorkerID: fw.id,
-					State: fsm.ExecutorFailed, Message: new("disk full"), WorkerFault: true,
+					State: fsm.ExecutorFailed, Message: &cause, WorkerFault: true,
 				})
 			}
 			w.core.term.planner.request()
@@ -177,7 +178,7 @@ func TestApplicationFailsIfNoWorkerCanStartProcesses(t *testing.T) {
 		}
 		return a
 	}
-	failLaunches(newWorld(t)).wantFailure("no worker can start executors; on host1: disk full")
+	failLaunches(newWorld(t)).wantFailure(truncate("no worker can start executors; on host1: "+cause, fsm.MaxTextBytes))
 
 	unlimited := newWorld(t, func(c *Config) { c.Settings.MaxExecutorRetries = -1 })
 	failLaunches(unlimited)

@@ -190,6 +190,7 @@ func TestSignInsAndRefusalsAreLogged(t *testing.T) {
 		f := newForms(func(o *Options) {
 			o.Tokens = fakeTokens{byValue: twoTokens, reads: true}
 			o.Log = hclog.New(&hclog.LoggerOptions{Output: &log})
+			o.Now = time.Now
 		})
 		// twice expects lines in the log for two equal requests.
 		twice := func(lines int, want string, send func()) {
