@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"net/http"
 	"net/url"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -49,9 +48,7 @@ func (m *member) operate(t testing.TB, path string, req any, out any) {
 	}
 }
 
-var csrfPattern = regexp.MustCompile(`name="csrfToken" value="([0-9a-f]+)"`)
-
-// The kill form on the leader's page kills an application and notifies its driver. A standby changes nothing and names
+// A local script kills an application with Spark's form, which notifies its driver. A standby changes nothing and names
 // the leader.
 func TestB112_G74_KillOverHTTP(t *testing.T) {
 	t.Parallel()
@@ -60,16 +57,11 @@ func TestB112_G74_KillOverHTTP(t *testing.T) {
 	a := c.readyApp(sparkmsg.WireE, 2)
 	c.waitRunning(a, 2)
 	l := c.leader()
-	status, page := l.get("/")
-	token := csrfPattern.FindStringSubmatch(page)
-	if status != http.StatusOK || token == nil {
-		t.Fatalf("the page of the leader has no form: %d", status)
-	}
-	kill := url.Values{"id": {a.ID()}, "terminate": {"true"}, "csrfToken": {token[1]}}
+	kill := url.Values{"id": {a.ID()}, "terminate": {"true"}}
 	for _, m := range c.standbys() {
-		if status, response, _ := m.form("/app/kill/", kill); status != http.StatusForbidden ||
-			!strings.Contains(response, "CSRF") {
-			t.Errorf("a standby accepted another master's CSRF token: %d %s", status, response)
+		if status, response, _ := m.form("/app/kill/", kill); status != http.StatusConflict ||
+			!strings.Contains(response, l.WebURL()) {
+			t.Errorf("a standby answered the form with %d %s", status, response)
 		}
 		status, response, _ := m.post("/v1/kill", "application/json", fmt.Sprintf(`{"kind":"app","id":%q}`, a.ID()))
 		if status != http.StatusConflict || !strings.Contains(response, l.WebURL()) {
