@@ -12,6 +12,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/security/redact"
 	"raftmaster/cluster/testing/eventually"
 )
 
@@ -123,6 +124,9 @@ func TestKubernetesValues(t *testing.T) {
 			`--set-json=master.volumes=[{"name":"v","persistentVolumeClaim":{"claimName":"shared"}}]`,
 			`--set-json=master.volumeMounts=[{"name":"v","mountPath":"/v"}]`)
 	})
+	t.Run("reused-values", func(t *testing.T) { // --reuse-values omits those that 0.1.0 did not have
+		installChart(t, 5, "--set=master.properties=null,worker.properties=null,connect=null")
+	})
 	t.Run("existing-secrets", func(t *testing.T) {
 		all := installChart(t, 5, "--set=master.replicas=5,worker.enabled=false,serviceMonitor.enabled=true",
 			"--set=security.existingSecret=mine,security.tls.enabled=true,security.tls.existingSecret=mine")
@@ -166,7 +170,9 @@ func testDriverUISettings(t *testing.T) {
 	output(t, "kubectl", "-n", namespace, "create", "secret", "generic", "mine", "--from-literal=spark-secret=s3cret")
 	all := installChart(t, 5, "--set=security.existingSecret=mine")
 	got := all["Secret/spark-raftmaster-client"].Data["spark-defaults.conf"] + "\n"
-	for line := range strings.Lines(config.SparkSecurity{Secret: "s3cret"}.DriverUISettings()) {
+	want := config.SparkSecurity{Secret: "s3cret"}.DriverUISettings()
+	want += "spark.redaction.regex " + redact.SparkNames + "\n"
+	for line := range strings.Lines(want) {
 		if !strings.HasPrefix(line, "#") && !strings.Contains(got, line) {
 			t.Errorf("the settings of applications lack %q:\n%s", line, got)
 		}

@@ -113,11 +113,11 @@ func (r *helmRelease) await(pattern, command string) string {
 	return r.run(fmt.Sprintf("until %s 2>&1 | grep -m 1 -Eo '%s'; do sleep 2; done", command, pattern))
 }
 
-// follow runs the script under a heading of the guide.
+// follow runs the script under a heading of the guide, as an interactive shell would.
 func (r *helmRelease) follow(heading string) string {
 	r.t.Helper()
 	began := time.Now()
-	out := r.run(guideScript(r.t, heading))
+	out := r.run("set +e\n" + guideScript(r.t, heading))
 	r.t.Logf("%s: %v", heading, time.Since(began).Round(time.Second))
 	return out
 }

@@ -1,6 +1,7 @@
 package packaging
 
 import (
+	"errors"
 	"maps"
 	"math"
 	"regexp"
@@ -10,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+
+	"raftmaster/transport/sockerr"
 )
 
 // One job runs through all faults and updates. The test is not parallel, because it takes nodes away.
@@ -29,14 +32,17 @@ func TestKubernetesFaults(t *testing.T) {
 	r.run("kubectl delete pod $(ctl 0 leader | cut -d . -f 1)")
 	recovered("the deletion of the leader's pod")
 
-	node, awaitFailover := j.giveUpLeadersNode()
+	withDriver := func(pod object) bool { return pod.Spec.NodeName == j.driver.Spec.NodeName }
+	spared := slices.IndexFunc(r.pods("master"), withDriver)
+	node, awaitFailover := j.giveUpLeadersNode((spared + 1) % 3)
 	r.run("kubectl drain --delete-emptydir-data " + node)
 	awaitFailover()
+	r.await("2/3", "kubectl get sts $M")
 	r.checkRefused("master.properties.a=b")
 	r.run("kubectl uncordon " + node)
 	recovered("a drain")
 
-	node, awaitFailover = j.giveUpLeadersNode()
+	node, awaitFailover = j.giveUpLeadersNode((spared + 2) % 3)
 	r.run("scripts/packaging/with-kubernetes --power-off " + node)
 	awaitFailover()
 	r.await("2/3", "kubectl get sts $M")
@@ -54,22 +60,16 @@ func TestKubernetesFaults(t *testing.T) {
 	j.finish()
 }
 
-// giveUpLeadersNode moves the leadership to a node that has an executor but not the driver, and lets the job lose its
-// executors there. awaitFailover waits for another leader.
-func (j *job) giveUpLeadersNode() (node string, awaitFailover func()) {
+// giveUpLeadersNode moves the leadership to the node of a master, and lets the job lose its executors there. It must
+// not be the driver's node. awaitFailover waits for another leader.
+func (j *job) giveUpLeadersNode(i int) (node string, awaitFailover func()) {
 	j.t.Helper()
-	workers := j.pods("worker")
-	i := slices.IndexFunc(workers, func(pod object) bool { return pod.Spec.NodeName != j.driver.Spec.NodeName })
-	if i < 0 {
-		j.t.Fatal("all workers are on the driver's node")
-	}
-	node = workers[i].Spec.NodeName
-	for _, pod := range workers {
+	node = j.pods("master")[i].Spec.NodeName
+	for _, pod := range j.pods("worker") {
 		if pod.Spec.NodeName == node {
 			maps.DeleteFunc(j.kept, func(_, host string) bool { return host == pod.Status.PodIP })
 		}
 	}
-	i = slices.IndexFunc(j.pods("master"), func(pod object) bool { return pod.Spec.NodeName == node })
 	leader, other := strconv.Itoa(i), strconv.Itoa((i+1)%3)
 	if address := j.run("address " + leader); j.run("ctl 0 leader") != address {
 		j.run("ctl 0 transfer-leadership --yes --to " + address)
@@ -94,8 +94,15 @@ worker: { podSecurityContext: *ids }`)
 	}
 	r.run("ctl 0 snapshot inspect --verify " + r.await(`/snapshots/[^ ]+`, "kubectl logs $M-0"))
 
+	for _, heading := range []string{"Recover a lost quorum", "Restore a backup"} { // with a leader and no backup
+		if _, err := r.try("set +e\n" + guideScript(t, heading)); err == nil {
+			t.Fatalf("%q has not stopped at its first step", heading)
+		}
+	}
+
 	r.run("kubectl delete pvc/data-$M-0 pod/$M-0")
 	r.await("has lost its data", "ctl 1 status")
+	r.await("2/3", "kubectl get sts $M")
 	r.checkRefused("master.properties.a=b")
 	r.follow("Replace a lost volume")
 	r.awaitMasters()
@@ -106,8 +113,13 @@ worker: { podSecurityContext: *ids }`)
 	j.awaitExecutors(1)
 
 	r.follow("Save a backup")
+	clusterID := func() string { return r.await(`"cluster_id": ?"[^"]+"`, "ctl 0 status -o json") }
+	before := clusterID()
 	r.follow("Restore a backup")
 	r.awaitMasters()
+	if clusterID() == before {
+		t.Error("the restore has not replaced the cluster")
+	}
 	j.finish()
 }
 
@@ -129,19 +141,22 @@ func TestKubernetesResize(t *testing.T) {
 func TestKubernetesRecipes(t *testing.T) {
 	needKubernetes(t)
 	t.Parallel()
-	r := startRelease(t, "master: { replicas: 1 }\nworker: { replicas: 6, cores: 2 }")
+	r := startRelease(t, "master: { replicas: 1 }\nworker: { cores: 2 }")
+	r.follow("Autoscaling")
+	r.run(`kubectl scale deploy/spark-raftmaster-worker --replicas 6
+		upgrade --set 'master.properties.spark\.deploy\.spreadOutApps=true'
+		kubectl rollout status deploy/spark-raftmaster-worker`)
+	r.awaitMasters()
 	if out := r.follow("Spark Connect"); !strings.Contains(out, "rows: 1000") {
 		t.Errorf("the client has printed:\n%s", out)
 	}
 	j := &job{helmRelease: r, id: r.await("app-[0-9-]+", "ctl 0 apps"), driver: r.pods("connect")[0]}
-	if _, err := r.try(": < /dev/tcp/" + j.driver.Status.PodIP + "/15002"); err == nil {
-		t.Error("the server accepts connections from the network")
+	if _, _, err := get("http://"+j.driver.Status.PodIP+":15002", ""); !errors.Is(err, sockerr.Refused) {
+		t.Errorf("connect to the server from the network: %v, want a refusal", err)
 	}
 	j.awaitExecutors(2)
 	j.checkUI()
 
-	r.follow("Autoscaling")
-	r.awaitMasters()
 	r.await("^6$", "kubectl get pods -l app.kubernetes.io/component=worker -o yaml | grep -c pod-deletion-cost")
 	wanted := strconv.Itoa(r.wantedWorkers())
 	r.run("kubectl scale deploy/spark-raftmaster-worker --replicas " + wanted)

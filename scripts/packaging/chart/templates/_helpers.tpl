@@ -94,6 +94,10 @@ spark.network.crypto.enabled true
 spark.network.crypto.authEngineVersion 2
 spark.network.crypto.cipher AES/GCM/NoPadding
 spark.network.crypto.saslFallback false
+# A driver's web UI shows the values of all other properties.
+spark.redaction.regex {{ print "(?i)secret|password|token|access[.]?key|passwd|passphrase|credentials?$|"
+  "[._-](pass|pwd|sas)([.=]|$)|(api|access|account|private|shared|storage|sas|encryption)[._-]?key|"
+  "://[^/]*:[^/]*@|[?&-]sig(nature)?=" }}
 # A driver's web UI has no authentication of its own.
 spark.ui.enabled false
 {{- end }}

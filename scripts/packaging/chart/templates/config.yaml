@@ -35,8 +35,8 @@ data:
 
 {{- /* These open a driver's web UI to the masters only, as config.SparkSecurity.DriverUISettings does (ADR 0051). */}}
 {{- $ui := dict }}
-{{- $ownFilters := hasKey (merge dict .Values.properties .Values.worker.properties) "spark.ui.filters" }}
-{{- if and .Values.security.authenticate $sparkSecret (not $ownFilters) }}
+{{- $own := merge dict (.Values.properties | default dict) (.Values.worker.properties | default dict) }}
+{{- if and .Values.security.authenticate $sparkSecret (not (hasKey $own "spark.ui.filters")) }}
 {{- $filter := "org.apache.spark.ui.JWSFilter" }}
 {{- $key := print "raftmaster driver UI " $sparkSecret | sha256sum | trunc 48 | b64enc }}
 {{- $_ := set $ui "spark.ui.enabled" "${env:spark.ui.prometheus.enabled}" }}

@@ -1,6 +1,6 @@
 {{- $policy := .Values.networkPolicy }}
 {{- if $policy.enabled }}
-{{- range $component, $webPort := dict "master" 8080 "worker" 8081 }}
+{{- range $component, $webPort := dict "master" 8080 "worker" 8081 "connect" 4040 }}
 ---
 # Outgoing connections are not restricted: masters dial drivers wherever they run, and jobs need their data.
 apiVersion: networking.k8s.io/v1

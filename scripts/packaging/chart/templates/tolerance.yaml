@@ -10,6 +10,7 @@ one more ready master than a majority, not counting those that it removes. A sin
 {{- if and (gt $masters 1) (le $remaining $majority) (not $.Values.master.allowDegraded) }}
 {{- $cause := printf "only %d of %d masters are ready and would remain" $remaining $masters }}
 {{- $next := "repair or remove the others first (see raftctl health), or pass --set master.allowDegraded=true" }}
-{{- fail (printf "upgrade %s: %s, so a restart would cost the quorum; %s" $name $cause $next) }}
+{{- $next = print $next ", which is safe if only worker.* or connect.* changes" }}
+{{- fail (printf "upgrade %s: %s, so restarting a master would cost the quorum; %s" $name $cause $next) }}
 {{- end }}
 {{- end }}
