@@ -35,7 +35,7 @@ worker:
   enabled: true
   # Required: the target "worker" of scripts/packaging/Containerfile. The tag defaults to the chart's appVersion.
   image: ""
-  # null leaves the number to an autoscaler.
+  # auto leaves the number to an autoscaler or kubectl scale. So does null, which Helm can drop from reused values.
   replicas: 2
   # Runs a pod that marks the busy workers, so that scaling down removes idle ones. It may patch the namespace's pods.
   removeIdleFirst: false

@@ -8,7 +8,7 @@ metadata:
   name: {{ $name }}-worker
   labels: {{- include "raftmaster.workerLabels" . | nindent 4 }}
 spec:
-  {{- if not (kindIs "invalid" $worker.replicas) }}
+  {{- if not (has $worker.replicas (list nil "auto")) }}
   replicas: {{ $worker.replicas }}
   {{- end }}
   selector:
