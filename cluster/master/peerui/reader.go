@@ -74,6 +74,10 @@ func (r *Reader) Worker(ui leader.WebUI, done func(string)) {
 // Application implements leader.Releases using the driver's REST API.
 func (r *Reader) Application(ui leader.WebUI, done func(release string, readable bool)) {
 	go func() {
+		if r.isStarting(ui) {
+			r.post(func() { done("", true) })
+			return
+		}
 		page := r.fetch(r.slots, ui, "/api/v1/version", maxPageHead)
 		if r.ctx.Err() != nil {
 			return
@@ -81,6 +85,14 @@ func (r *Reader) Application(ui leader.WebUI, done func(release string, readable
 		release := parseVersionJSON(page)
 		r.post(func() { done(release, page != nil) })
 	}()
+}
+
+// isStarting returns false after an error, which the request that follows reports.
+func (r *Reader) isStarting(ui leader.WebUI) bool {
+	ctx, release := r.acquire(r.slots)
+	defer release()
+	starting, err := r.client.DriverIsStarting(ctx, peerOf(ui))
+	return err == nil && starting
 }
 
 // fetch returns up to maxBytes of a page, or nil if it cannot be read.

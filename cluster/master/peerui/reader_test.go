@@ -296,3 +296,33 @@ func TestLookupAsksForNoCompression(t *testing.T) {
 		t.Errorf("Accept-Encoding is %q", got)
 	}
 }
+
+func TestStartingDriverGetsNoToken(t *testing.T) {
+	r, _ := newTestPages(t)
+	r.client.AddPageTokens = func(header http.Header, _ string) error {
+		header.Set("Authorization", "Bearer token")
+		return nil
+	}
+	var started atomic.Bool
+	url := serve(t, func(w http.ResponseWriter, req *http.Request) {
+		switch {
+		case started.Load() && req.URL.Path == "/api":
+			w.WriteHeader(http.StatusMovedPermanently)
+		case req.Header.Get("Authorization") == "":
+			w.WriteHeader(http.StatusForbidden)
+		case started.Load():
+			fmt.Fprint(w, `{"spark":"4.3.0"}`)
+		default:
+			t.Error("the starting driver has received a token")
+		}
+	})
+	readable := make(chan bool)
+	r.Application(localUI(url), func(_ string, ok bool) { readable <- ok })
+	if !<-readable {
+		t.Error("the starting driver counts as unreadable, so the leader would give up")
+	}
+	started.Store(true)
+	if got := fetchRelease(t, appLookup(r), url); got != "4.3.0" {
+		t.Errorf("release = %q, want 4.3.0", got)
+	}
+}

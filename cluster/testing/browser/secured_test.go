@@ -198,6 +198,11 @@ func TestSecuredSparkUIInClientMode(t *testing.T) {
 	c.signInAsReader(first)
 	c.openStage(first, app.ID)
 	c.checkClosed(first, app.ID)
+	c.tab.Open(first.WebURL() + "/app/?appId=" + app.ID)
+	c.tab.WaitText("main", c.spark.Release)
+	if logs := c.filesWith("FilterHolder.doFilter", filepath.Join(c.dir, "..", "log")); len(logs) > 0 {
+		t.Errorf("the lookup of the release has caused an exception in %v", logs)
+	}
 
 	first.Kill()
 	second := c.WaitLeader(first)

@@ -102,6 +102,27 @@ func (c *Client) Get(ctx context.Context, peer Peer, path string) (*http.Respons
 	return c.send(req, peer, true)
 }
 
+// DriverIsStarting reports whether a driver behind JWSFilter still serves its start-up page. Spark 4.3 logs a
+// NullPointerException if it removes that page while the filter checks a token, which takes a second the first time.
+// A request without a token is refused at once, until Jetty knows the path and redirects it ahead of the filter.
+func (c *Client) DriverIsStarting(ctx context.Context, peer Peer) (bool, error) {
+	tokens := http.Header{}
+	if err := c.AddPageTokens(tokens, peer.Host); err != nil {
+		return false, fmt.Errorf("sign page token: %w", err)
+	}
+	if tokens.Get("Authorization") == "" {
+		return false, nil
+	}
+	unsigned := *c
+	unsigned.AddPageTokens = func(http.Header, string) error { return nil }
+	resp, err := unsigned.Get(ctx, peer, "/api")
+	if err != nil {
+		return false, err
+	}
+	defer resp.Body.Close()
+	return resp.StatusCode == http.StatusForbidden, nil
+}
+
 // send directs req, which it modifies, to the peer. Every request dials, so the address is checked every time.
 func (c *Client) send(req *http.Request, peer Peer, withCredentials bool) (*http.Response, error) {
 	base, publicHost, err := peer.base()
