@@ -98,7 +98,8 @@ spark.network.crypto.saslFallback false
 spark.redaction.regex {{ print "(?i)secret|password|token|access[.]?key|passwd|passphrase|credentials?$|"
   "[._-](pass|pwd|sas)([.=]|$)|(api|access|account|private|shared|storage|sas|encryption)[._-]?key|"
   "://[^/]*:[^/]*@|[?&-]sig(nature)?=" }}
-# A driver's web UI has no authentication of its own.
+# A driver's web UI has no authentication of its own. The file for applications adds a filter below, and enables the
+# UI again with a reference that is true only in Spark 4, which has that filter.
 spark.ui.enabled false
 {{- end }}
 {{- range list (index . 1) $values.properties (last .) }}

@@ -10,7 +10,7 @@ one more ready master than a majority, not counting those that it removes. A sin
 {{- if and (gt $masters 1) (le $remaining $majority) (not $.Values.master.allowDegraded) }}
 {{- $cause := printf "only %d of %d masters are ready and would remain" $remaining $masters }}
 {{- $next := "repair or remove the others first (see raftctl health), or pass --set master.allowDegraded=true" }}
-{{- $next = print $next ", which is safe if only worker.* or connect.* changes" }}
+{{- $next = print $next ", which is right if this upgrade is the repair, or changes only worker.* or connect.*" }}
 {{- fail (printf "upgrade %s: %s, so restarting a master would cost the quorum; %s" $name $cause $next) }}
 {{- end }}
 {{- end }}
