@@ -153,6 +153,15 @@ func (c *checker) sent(m *masterNode, to sparkmsg.Address, msg sparkmsg.Message)
 	}
 }
 
+// droppedWithTerm records a message that was still queued when a core learned of the end of its term. If the master
+// leads again by then, it can commit a placement that counted on a dropped kill. The kill is repeated after the
+// worker's next report, like one that was lost with its connection.
+func (c *checker) droppedWithTerm(m *masterNode, msg sparkmsg.Message) {
+	if kill, ok := msg.(*sparkmsg.KillExecutor); ok && c.s.raft.leader == m {
+		c.killSent[executorKey(kill.AppID, kill.ExecID)] = true
+	}
+}
+
 // sentDirect checks a message that bypasses the outboxes.
 func (c *checker) sentDirect(m *masterNode, msg sparkmsg.Message) {
 	m.tracef("sends directly: %s", msg.MessageName())

@@ -243,6 +243,9 @@ func (r *rpc) drop(b *outbox) {
 // DropOutboxes implements leader.Network.
 func (r *rpc) DropOutboxes() {
 	for _, b := range r.order {
+		for _, p := range b.queue {
+			r.m.s.check.droppedWithTerm(r.m, p.msg)
+		}
 		r.drop(b)
 	}
 }
