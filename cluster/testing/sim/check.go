@@ -192,8 +192,9 @@ func (c *checker) crashLoopLaunched(appID string) {
 	const (
 		// After three failures, rounds of at most 8 executors follow pauses that double from 1 s to 60 s.
 		maxPerMinute = 3 + 8*7
-		// Ten failures remove the application, at the latest when the executors that were running have failed too.
-		maxTotal = 10 + 2*8
+		// Ten failures remove the application, or thirty if all are on one worker, at the latest when the executors
+		// that were running have failed too.
+		maxTotal = 30 + 2*8
 	)
 	launches := append(c.crashLoopLaunches[appID], c.s.now)
 	c.crashLoopLaunches[appID] = launches

@@ -75,7 +75,8 @@ func (b standbys) Transfer(standby string, done func(error)) {
 // still reach them, so the checker is not told and accepts no removal.
 func (s *Sim) cutLeaderFromPeers() {
 	m := s.raft.leader
-	if m == nil || s.now < s.cutUntil {
+	starting := len(s.workers) < s.opt.Workers || len(s.apps) < s.opt.Apps // A later peer would reach the leader.
+	if m == nil || s.now < s.cutUntil || starting {
 		return
 	}
 	d := s.clampToActive(s.between(workerTimeout, appTimeout+workerTimeout))
