@@ -234,6 +234,15 @@ var scenarios = map[string]func(*Options){
 		o.Load.DriverLife = 150 * time.Second
 		o.Load.UnknownRelease = 0.05
 		o.Faults.KillAtCommit = 0.05
+		if o.Apps <= 2 { // Removed workers return with only drivers, which do not end unless they are killed.
+			o.Apps = 0
+			o.Load.NewApp = 0
+			o.Load.DriverLife = 0
+			o.Faults.CrashWorker = 0
+			o.Faults.VanishWorker = 0
+			o.Faults.MaxPartition = 150 * time.Second
+			o.Active = 4 * time.Minute
+		}
 	},
 	"submit": func(o *Options) {
 		o.withDrivers()
