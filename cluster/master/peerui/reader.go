@@ -74,25 +74,30 @@ func (r *Reader) Worker(ui leader.WebUI, done func(string)) {
 // Application implements leader.Releases using the driver's REST API.
 func (r *Reader) Application(ui leader.WebUI, done func(release string, readable bool)) {
 	go func() {
-		if r.isStarting(ui) {
-			r.post(func() { done("", true) })
-			return
+		// Spark 4.3 logs a NullPointerException if it removes its start-up page while JWSFilter checks a token, which
+		// takes a second the first time.
+		var page []byte
+		status := r.probe(ui)
+		if status != http.StatusForbidden {
+			page = r.fetch(r.slots, ui, "/api/v1/version", maxPageHead)
 		}
-		page := r.fetch(r.slots, ui, "/api/v1/version", maxPageHead)
 		if r.ctx.Err() != nil {
 			return
 		}
 		release := parseVersionJSON(page)
-		r.post(func() { done(release, page != nil) })
+		r.post(func() { done(release, status != 0 || page != nil) })
 	}()
 }
 
-// isStarting returns false after an error, which the request that follows reports.
-func (r *Reader) isStarting(ui leader.WebUI) bool {
+// probe returns the status from uiproxy.Client.ProbeDriver, or 0 if there is none.
+func (r *Reader) probe(ui leader.WebUI) int {
 	ctx, release := r.acquire(r.slots)
 	defer release()
-	starting, err := r.client.DriverIsStarting(ctx, peerOf(ui))
-	return err == nil && starting
+	status, err := r.client.ProbeDriver(ctx, peerOf(ui))
+	if err != nil {
+		return 0 // The request that follows meets the same error.
+	}
+	return status
 }
 
 // fetch returns up to maxBytes of a page, or nil if it cannot be read.

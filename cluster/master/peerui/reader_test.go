@@ -297,19 +297,21 @@ func TestLookupAsksForNoCompression(t *testing.T) {
 	}
 }
 
-func TestStartingDriverGetsNoToken(t *testing.T) {
+func TestLookupWaitsForDriverBehindFilter(t *testing.T) {
 	r, _ := newTestPages(t)
 	r.client.AddPageTokens = func(header http.Header, _ string) error {
 		header.Set("Authorization", "Bearer token")
 		return nil
 	}
-	var started atomic.Bool
+	var started, apiLoaded atomic.Bool
 	url := serve(t, func(w http.ResponseWriter, req *http.Request) {
 		switch {
 		case started.Load() && req.URL.Path == "/api":
 			w.WriteHeader(http.StatusMovedPermanently)
 		case req.Header.Get("Authorization") == "":
 			w.WriteHeader(http.StatusForbidden)
+		case started.Load() && !apiLoaded.Load():
+			w.WriteHeader(http.StatusServiceUnavailable)
 		case started.Load():
 			fmt.Fprint(w, `{"spark":"4.3.0"}`)
 		default:
@@ -317,11 +319,13 @@ func TestStartingDriverGetsNoToken(t *testing.T) {
 		}
 	})
 	readable := make(chan bool)
-	r.Application(localUI(url), func(_ string, ok bool) { readable <- ok })
-	if !<-readable {
-		t.Error("the starting driver counts as unreadable, so the leader would give up")
+	for i, step := range []*atomic.Bool{&started, &apiLoaded} {
+		r.Application(localUI(url), func(_ string, ok bool) { readable <- ok })
+		if !<-readable {
+			t.Errorf("before step %d, the driver counts as unreadable, so the leader would give up", i)
+		}
+		step.Store(true)
 	}
-	started.Store(true)
 	if got := fetchRelease(t, appLookup(r), url); got != "4.3.0" {
 		t.Errorf("release = %q, want 4.3.0", got)
 	}

@@ -102,25 +102,25 @@ func (c *Client) Get(ctx context.Context, peer Peer, path string) (*http.Respons
 	return c.send(req, peer, true)
 }
 
-// DriverIsStarting reports whether a driver behind JWSFilter still serves its start-up page. Spark 4.3 logs a
-// NullPointerException if it removes that page while the filter checks a token, which takes a second the first time.
-// A request without a token is refused at once, until Jetty knows the path and redirects it ahead of the filter.
-func (c *Client) DriverIsStarting(ctx context.Context, peer Peer) (bool, error) {
+// ProbeDriver returns the status of a request without a token, or 0 if this master has no token for JWSFilter anyway.
+// The status is 403 while a driver behind that filter serves its start-up page. Later, Jetty redirects the path ahead
+// of the filter.
+func (c *Client) ProbeDriver(ctx context.Context, peer Peer) (int, error) {
 	tokens := http.Header{}
 	if err := c.AddPageTokens(tokens, peer.Host); err != nil {
-		return false, fmt.Errorf("sign page token: %w", err)
+		return 0, fmt.Errorf("sign page token: %w", err)
 	}
 	if tokens.Get("Authorization") == "" {
-		return false, nil
+		return 0, nil
 	}
 	unsigned := *c
 	unsigned.AddPageTokens = func(http.Header, string) error { return nil }
 	resp, err := unsigned.Get(ctx, peer, "/api")
 	if err != nil {
-		return false, err
+		return 0, err
 	}
 	defer resp.Body.Close()
-	return resp.StatusCode == http.StatusForbidden, nil
+	return resp.StatusCode, nil
 }
 
 // send directs req, which it modifies, to the peer. Every request dials, so the address is checked every time.
