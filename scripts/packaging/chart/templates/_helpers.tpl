@@ -109,7 +109,7 @@ spark.ui.enabled false
 {{- end }}
 {{- end }}
 
-{{/* The following templates are shared by all kinds of pod. They take the root context and the values of that kind. */}}
+{{/* All kinds of pod share the following templates. They take the root context and the values of that kind. */}}
 
 {{/* A new list of masters restarts only the masters, through RAFTCTL_ENDPOINTS. Workers learn it from the leader. */}}
 {{- define "raftmaster.podAnnotations" -}}
@@ -149,7 +149,7 @@ securityContext:
 {{- end }}
 {{- end }}
 
-{{/* Takes the root context and the ConfigMap's key for the daemon. Applications and raftctl read the Secret's file. */}}
+{{/* Takes the root context and the ConfigMap's key for the daemon. Applications and raftctl read the Secret. */}}
 {{- define "raftmaster.confVolume" -}}
 - name: conf
   projected:
