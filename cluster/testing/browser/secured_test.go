@@ -200,7 +200,7 @@ func TestSecuredSparkUIInClientMode(t *testing.T) {
 	c.checkClosed(first, app.ID)
 	c.tab.Open(first.WebURL() + "/app/?appId=" + app.ID)
 	c.tab.WaitText("main", c.spark.Release)
-	if logs := c.filesWith("FilterHolder.doFilter", filepath.Join(c.dir, "..", "log")); len(logs) > 0 {
+	if logs := c.filesWith("NullPointerException", filepath.Join(c.dir, "..", "log")); len(logs) > 0 {
 		t.Errorf("the lookup of the release has caused an exception in %v", logs)
 	}
 
