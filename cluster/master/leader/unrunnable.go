@@ -25,7 +25,7 @@ type unrunnableMonitor struct {
 }
 
 func (m *unrunnableMonitor) scan(view stateView, interval time.Duration) {
-	workers := sync.OnceValue(func() []*fsm.Worker { return m.distinctWorkers(view) })
+	workers := sync.OnceValue(func() []*fsm.Worker { return distinctWorkers(view) })
 	before := m.waited
 	m.waited = map[string]time.Duration{}
 	// overdue returns the reason to fail a job for its release, or "".
@@ -51,7 +51,7 @@ func (m *unrunnableMonitor) scan(view stateView, interval time.Duration) {
 		}
 		if reason := overdue(app.ID, app.WireVersions, app.Release); reason != "" {
 			m.appMonitor.fail(a, app, reason)
-		} else if hadExecutor && last.WorkerFault && m.allKeepFailing(workers(), app) {
+		} else if hadExecutor && last.WorkerFault && m.allKeepFailing(view, app) {
 			m.appMonitor.fail(a, app, "no worker can start executors; on "+last.WorkerHost+": "+last.Message)
 		}
 	}
@@ -68,12 +68,11 @@ func (m *unrunnableMonitor) scan(view stateView, interval time.Duration) {
 	}
 }
 
-// distinctWorkers returns one of each group of workers that are alike to this monitor.
-func (m *unrunnableMonitor) distinctWorkers(view stateView) (distinct []*fsm.Worker) {
+// distinctWorkers returns one worker for each combination of release and state.
+func distinctWorkers(view stateView) (distinct []*fsm.Worker) {
 	for w := range view.Workers {
 		alike := func(o *fsm.Worker) bool {
-			sameRelease := o.WireVersions == w.WireVersions && o.Release == w.Release
-			return sameRelease && o.State == w.State && m.keepsFailing(o) == m.keepsFailing(w)
+			return o.WireVersions == w.WireVersions && o.Release == w.Release && o.State == w.State
 		}
 		if !slices.ContainsFunc(distinct, alike) {
 			distinct = append(distinct, w)
@@ -88,11 +87,11 @@ func (m *unrunnableMonitor) keepsFailing(w *fsm.Worker) bool {
 	return limit >= 0 && w.Fault != nil && w.Fault.Failures >= limit
 }
 
-// allKeepFailing reports whether there are ALIVE workers of the application's release, and all of them keep failing.
-func (m *unrunnableMonitor) allKeepFailing(workers []*fsm.Worker, app *fsm.Application) bool {
+// allKeepFailing reports whether there are ALIVE workers that suit the application, and all of them keep failing.
+func (m *unrunnableMonitor) allKeepFailing(view stateView, app *fsm.Application) bool {
 	found := false
-	for _, w := range workers {
-		if w.State != fsm.WorkerAlive || !Compatible(app, w) {
+	for w := range view.Workers {
+		if w.State != fsm.WorkerAlive || !Compatible(app, w) || !largeEnough(app, w) {
 			continue
 		}
 		if !m.keepsFailing(w) {
@@ -101,6 +100,14 @@ func (m *unrunnableMonitor) allKeepFailing(workers []*fsm.Worker, app *fsm.Appli
 		found = true
 	}
 	return found
+}
+
+// largeEnough reports whether the worker, once it is idle, has room for any executor that the application wants.
+func largeEnough(app *fsm.Application, w *fsm.Worker) bool {
+	return slices.ContainsFunc(app.Profiles, func(p fsm.ProfileState) bool {
+		need := p.Profile.Demand()
+		return p.Target > 0 && need.Short(w.Cores, w.MemoryMB, w.AllAddresses) == fsm.Enough
+	})
 }
 
 // missingRelease describes the mismatch if workers are ALIVE but none can have a job's release, and otherwise returns

@@ -180,6 +180,14 @@ func TestApplicationFailsIfNoWorkerCanStartProcesses(t *testing.T) {
 	}
 	failLaunches(newWorld(t)).wantFailure(truncate("no worker can start executors; on host1: "+cause, fsm.MaxTextBytes))
 
+	mixed := newWorld(t)
+	small := mixed.worker(2)
+	small.memory = 1
+	small.register()
+	small.latestState()
+	mixed.heartbeating = append(mixed.heartbeating, small)
+	failLaunches(mixed).wantState(fsm.AppFailed)
+
 	unlimited := newWorld(t, func(c *Config) { c.Settings.MaxExecutorRetries = -1 })
 	failLaunches(unlimited)
 	wantLen(t, "finished applications without a limit", committed[fsm.FinishApplication](unlimited), 0)
