@@ -205,6 +205,7 @@ func TestClientSources(t *testing.T) {
 		env: map[string]string{envConfDir: "/conf", envAuthSecret: "hunter2-01234567"},
 		files: map[string]string{"/conf/spark-defaults.conf": "spark.network.crypto.enabled true\nother 1\n" +
 			"spark.network.crypto.authEngineVersion 1\nspark.acls.enable true\nspark.ui.filters a.Filter\n" +
+			"spark.redaction.regex pin\n" +
 			"spark.ssl.rpc.enabled true\nspark.ssl.rpc.keyStore ${env:D}/k\nspark.ssl.rpc.keyStorePassword p\n"},
 	}
 	c, err := LoadClient(w.source(), map[string]string{"spark.network.crypto.authEngineVersion": "2"})
@@ -214,7 +215,7 @@ func TestClientSources(t *testing.T) {
 	want := map[string]string{
 		keyAuthenticate: "true", keyCrypto: "true", "spark.network.crypto.authEngineVersion": "2",
 		"spark.ssl.rpc.enabled": "true", "spark.ssl.rpc.keyStore": "${env:D}/k",
-		"spark.acls.enable": "true", "spark.ui.filters": "a.Filter",
+		"spark.acls.enable": "true", "spark.ui.filters": "a.Filter", keyRedaction: "pin",
 	}
 	if diff := cmp.Diff(want, c.DriverProperties); diff != "" {
 		t.Errorf("driver properties (-want +got):\n%s", diff)

@@ -190,7 +190,7 @@ func (j *Job) program() (jar, mainClass string, args []string) {
 var notRepeated = regexp.MustCompile(`^spark\.(master$|app\.(name|submitTime)$|driver\.\w+JavaOptions$|` +
 	`authenticate|ssl\.|network\.crypto\.)`)
 
-// fetched matches the properties that name what SparkSubmit fetches, which it takes only from its arguments.
+// fetched matches the properties that list a job's dependencies. SparkSubmit reads them only from its arguments.
 var fetched = regexp.MustCompile(`^spark\.(jars(\.packages|\.repositories)?|files|archives|submit\.pyFiles)$`)
 
 // pythonOptions returns the options of SparkSubmit. They repeat the job's properties, because SparkSubmit prefers the
@@ -204,10 +204,8 @@ func (j *Job) pythonOptions() []string {
 		if notRepeated.MatchString(key) || p[key] == "" {
 			continue
 		}
-		option := []string{"-c", key + "=" + p[key]}
-		hasSecret := !slices.Equal(redactor.Args(option), option)
-		if fetched.MatchString(key) || !hasSecret {
-			options = append(options, option...)
+		if fetched.MatchString(key) || !hasSecret(redactor, key, p[key]) {
+			options = append(options, "-c", key+"="+p[key])
 		}
 	}
 	// A SparkContext insists on this property, which Spark's worker removes from the Java options.
@@ -215,6 +213,19 @@ func (j *Job) pythonOptions() []string {
 		options = append(options, "-c", redact.SecretFromWorker)
 	}
 	return options
+}
+
+// hasSecret reports whether the redactor hides any of a property. It does not count if spark.redaction.regex matches
+// only itself or a path such as /envs/tokenizer, because the job would needlessly get the worker's default instead.
+func hasSecret(redactor *redact.Redactor, key, value string) bool {
+	argument := []string{key + "=" + value}
+	switch {
+	case strings.HasPrefix(key, "spark.redaction."):
+		return false
+	case path.IsAbs(value):
+		return !slices.Equal(redactor.Args(argument), argument)
+	}
+	return redactor.Value(key, value) != value
 }
 
 // redactor returns a redactor with the job's spark.redaction.regex, unless only Java can compile that.

@@ -15,10 +15,11 @@ const Mark = "*********(redacted)"
 // DefaultNames is the default of spark.redaction.regex.
 const DefaultNames = "(?i)secret|password|token|access[.]?key"
 
-// SparkNames is a value of spark.redaction.regex with which Spark's own processes hide most of what a Redactor does.
-// Spark also applies it to values. It has no backslash, which a properties file would need escaped.
-const SparkNames = DefaultNames + `|passwd|passphrase|credentials?$|[._-](pass|pwd|sas)([.=]|$)|` +
-	`(api|access|account|private|shared|storage|sas|encryption)[._-]?key|://[^/]*:[^/]*@|[?&-]sig(nature)?=`
+// SparkNames is a wider spark.redaction.regex for Spark's own processes, which lack a Redactor's built-in rules. Spark
+// matches it against names and values. It avoids backslashes, because a properties file would need them escaped.
+const SparkNames = DefaultNames + `|passwd|passphrase|credentials?$|[._;-](pass|pwd|sas)([.=]|$)|bearer|` +
+	`(api|access|account|private|shared|storage|sas|encryption)[._-]?key|` +
+	`://[^/]*:[^/]*@|https?://[^/]*@|jdbc:oracle:.*/.*@|[?&-]sig(nature)?=`
 
 // secretName matches the words that mark a name as that of a secret, regardless of spark.redaction.regex.
 const secretName = `secret|passw(?:or)?d|passphrase|[._-]pass\b|(?:\b|_)(?:pwd|sas)\b|token|credential|signature|` +

@@ -185,3 +185,21 @@ func FuzzText(f *testing.F) {
 		r.Text(once)
 	})
 }
+
+func TestSparkNamesMatchesSecretsInValues(t *testing.T) {
+	names := regexp.MustCompile(SparkNames)
+	for value, want := range map[string]bool{
+		"postgres://etl:x@db/sales":          true,
+		"jdbc:sqlserver://db;UID=etl;PWD=x":  true,
+		"jdbc:oracle:thin:etl/x@db":          true,
+		"https://x@git.example/lib":          true,
+		"Authorization: Bearer x":            true,
+		"jdbc:oracle:thin:@//db/sales":       false,
+		"abfss://data@account.example/sales": false,
+		"spark://Worker@host:7078":           false,
+	} {
+		if got := names.MatchString(value); got != want {
+			t.Errorf("match of %q = %v, want %v", value, got, want)
+		}
+	}
+}

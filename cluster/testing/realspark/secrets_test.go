@@ -7,6 +7,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"slices"
 	"strings"
 	"testing"
 
@@ -20,6 +21,7 @@ var (
 		"spark.executorEnv.AWS_SECRET_ACCESS_KEY": "PLANTED-variable",
 		"spark.executor.extraJavaOptions":         "-Ddb.password=PLANTED-option",
 		"spark.example.url":                       "postgres://etl:PLANTED-url@db/sales",
+		"spark.example.hook":                      "https://hooks/token/PLANTED-path",
 	}
 	planted = regexp.MustCompile(`PLANTED-\w+`)
 	// link matches the links of a page and the routes of the OpenAPI document.
@@ -38,9 +40,9 @@ func TestSecretsOfJobsStayHidden(t *testing.T) {
 }
 
 func plantSecrets(t *testing.T, spark Spark, kind WorkerKind, gateway Gateway) {
-	needCompiler(t, spark)
+	jarFile := needCompiler(t, spark)
 	opts := Options{Kind: KindRaft, Masters: 1, Spark: spark, Workers: kind}
-	worker := WorkerOptions{Cores: 6, Memory: "4g"}
+	worker := WorkerOptions{Cores: 8, Memory: "5g"}
 	secured := gateway == GatewayRPC
 	if !secured {
 		opts.Conf = restConf()
@@ -60,12 +62,18 @@ func plantSecrets(t *testing.T, spark Spark, kind WorkerKind, gateway Gateway) {
 	m := c.StartMasters()
 	c.StartWorkers(1, worker)
 
-	script := c.NewControl("script")
-	code, err := c.Raftctl(nil, append(submit, c.script(), script.Address(), script.TaskLog())...)
-	if err != nil || code != 0 {
-		t.Fatalf("raftctl exited with %d, %v", code, err)
+	start := func(name string, program ...string) {
+		control := c.NewControl(name)
+		code, err := c.Raftctl(nil, slices.Concat(submit, program, []string{control.Address(), control.TaskLog()})...)
+		if err != nil || code != 0 {
+			t.Fatalf("raftctl exited with %d, %v", code, err)
+		}
+		control.Next(startTimeout).StartContext()
 	}
-	script.Next(startTimeout).StartContext()
+	start("script", c.script())
+	if secured && kind == WorkerRaft {
+		start("jar", "--class", controlClass, "--driver-java-options", moduleOptions, jarFile)
+	}
 	job := AppOptions{Cores: 1, Conf: plantedConf}
 	jar := c.SubmitDriver(DriverOptions{Gateway: gateway, AppOptions: job}).NextRun("")
 	if !secured || kind == WorkerRaft { // Spark's worker does not give a jar the shared secret.

@@ -54,9 +54,6 @@ spark.network.crypto.cipher ` + cipher + `
 spark.network.crypto.saslFallback false
 spark.master.rest.enabled false
 
-# Spark's workers and drivers show the values of all other properties in their logs and pages.
-spark.redaction.regex ` + redact.SparkNames + `
-
 # A driver's web UI has no authentication of its own. The files for submitting add a filter, and enable it again.
 spark.ui.enabled false
 `}
@@ -147,9 +144,13 @@ func (d directory) parsePair(name string) (tls.Certificate, error) {
 	return c, nil
 }
 
+// redactionSettings precede the authority's settings, which can therefore override them.
+const redactionSettings = `# Spark's workers and drivers show the values of all other properties in logs and pages.
+spark.redaction.regex ` + redact.SparkNames + "\n\n"
+
 // settings returns a properties file with the shared settings and more.
 func (i *issuer) settings(more string) string {
-	return i.authority[sharedSettings] + "\nspark.ui.reverseProxy true\n\n" + more
+	return redactionSettings + i.authority[sharedSettings] + "\nspark.ui.reverseProxy true\n\n" + more
 }
 
 const webSettings = `# Paths are relative to this file.

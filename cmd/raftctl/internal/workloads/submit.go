@@ -58,8 +58,8 @@ A Python script runs with the interpreter in --conf spark.pyspark.python, else i
 PYSPARK_PYTHON of this shell or of the worker, else with python3.
 
 Spark's security settings come from --conf and --properties-file. The driver gets
-them too, except for the secret, and the settings of its web UI (spark.ui.*), but
-no other property of that file.`,
+them too, except for the secret, and the settings of its web UI (spark.ui.* and
+spark.redaction.*), but no other property of that file.`,
 		Example: `  raftctl submit --class org.example.Main --driver-memory 2g --wait /shared/app.jar 2024-01-31
   raftctl submit --name billing-export --py-files /shared/lib.zip --wait /shared/app.py 2024-01-31`,
 	}

@@ -96,8 +96,8 @@ spark.network.crypto.cipher AES/GCM/NoPadding
 spark.network.crypto.saslFallback false
 # A driver's web UI shows the values of all other properties.
 spark.redaction.regex {{ print "(?i)secret|password|token|access[.]?key|passwd|passphrase|credentials?$|"
-  "[._-](pass|pwd|sas)([.=]|$)|(api|access|account|private|shared|storage|sas|encryption)[._-]?key|"
-  "://[^/]*:[^/]*@|[?&-]sig(nature)?=" }}
+  "[._;-](pass|pwd|sas)([.=]|$)|bearer|(api|access|account|private|shared|storage|sas|encryption)[._-]?key|"
+  "://[^/]*:[^/]*@|https?://[^/]*@|jdbc:oracle:.*/.*@|[?&-]sig(nature)?=" }}
 # A driver's web UI has no authentication of its own. The file for applications adds a filter below, and enables the
 # UI again with a reference that is true only in Spark 4, which has that filter.
 spark.ui.enabled false
