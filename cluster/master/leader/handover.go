@@ -11,13 +11,13 @@ const (
 	// handOverWindow is how long after PrepareHandOver nothing is parked. The handover ends the term well before that,
 	// unless it fails.
 	handOverWindow = 30 * time.Second
-	// evictionReceiptTimeout bounds the wait for a peer that does not confirm an eviction.
-	evictionReceiptTimeout = 5 * time.Second
+	// handOverReceiptTimeout bounds the wait for a silent peer. It is well below the default of raftctl --timeout.
+	handOverReceiptTimeout = 2 * time.Second
 )
 
 // PrepareHandOver does what must precede fsm.HandOver, after which this leader sends nothing. It sends the next masters
 // to all live workers (see sparkmsg.MigrationPrefix). It also evicts the parked executors, whose cores Spark's master
-// would count again, and waits until their workers and drivers have been told.
+// would count again. It waits until the workers and those executors' drivers have been told.
 func (c *Core) PrepareHandOver(masters string, done func(error)) {
 	if !c.leading() {
 		done(errNotLeader)
@@ -39,15 +39,15 @@ func (c *Core) PrepareHandOver(masters string, done func(error)) {
 	}, done)
 }
 
-// awaitDelivery calls done when the recipients of the evictions among effects have confirmed them or timed out.
+// awaitDelivery calls done when all live workers, and the drivers of the evictions among effects, have confirmed their
+// messages or timed out.
 func (s *effectSender) awaitDelivery(effects []fsm.Effect, done func()) {
 	recipients := map[sparkmsg.Address]peer{}
+	for _, w := range s.workers.sessions {
+		recipients[w.addr] = w.peer
+	}
 	for _, effect := range effects {
-		switch e := effect.(type) {
-		case fsm.KillExecutor:
-			to := s.workers.peerOf(e.Worker)
-			recipients[to.addr] = to
-		case fsm.ExecutorUpdated:
+		if e, ok := effect.(fsm.ExecutorUpdated); ok {
 			to := s.apps.peerOf(e.Driver)
 			recipients[to.addr] = to
 		}
@@ -57,9 +57,9 @@ func (s *effectSender) awaitDelivery(effects []fsm.Effect, done func()) {
 		done()
 	}
 	for _, to := range recipients {
-		s.apps.net.requestReceipt(to, evictionReceiptTimeout, func(_ bool, err error) {
+		s.apps.net.requestReceipt(to, handOverReceiptTimeout, func(_ bool, err error) {
 			if err != nil {
-				s.log.Warn("eviction was not confirmed before the handover", "peer", to.addr, "error", err)
+				s.log.Warn("no receipt before the handover", "peer", to.addr, "error", err)
 			}
 			left--
 			if left == 0 {

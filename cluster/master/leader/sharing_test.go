@@ -3,6 +3,7 @@ package leader
 import (
 	"errors"
 	"math"
+	"slices"
 	"testing"
 	"time"
 
@@ -217,10 +218,25 @@ func TestHandOverFailsIfTheTermEndsBeforeTheReceipts(t *testing.T) {
 			c.advance(0)
 		}
 		c.core.Deposed(c.term)
-		c.advance(2 * evictionReceiptTimeout)
+		c.advance(2 * handOverReceiptTimeout)
 		if len(results) != 1 || !errors.Is(results[0], errNotLeader) {
 			t.Errorf("receipts requested: %t; done was called with %v", receiptsRequested, results)
 		}
+	}
+}
+
+// The end of the term drops queued messages, and a raftmaster worker without the announcement rejects Spark's master.
+func TestHandOverWaitsUntilWorkersHaveTheAnnouncement(t *testing.T) {
+	w := newWorld(t)
+	delete(w.net.receipts, w.joined(1).addr)
+	var results []error
+	w.core.PrepareHandOver("spark:7077", func(err error) { results = append(results, err) })
+	w.settle()
+	w.advance(0)
+	wantLen(t, "results without the receipt", results, 0)
+	w.advance(handOverReceiptTimeout)
+	if !slices.Equal(results, []error{nil}) {
+		t.Errorf("after the timeout, done was called with %v", results)
 	}
 }
 
