@@ -13,34 +13,17 @@ import (
 	"time"
 )
 
-// executorPID finds the process of an executor by its command line.
-func executorPID(appID, executorID string) (int, error) {
-	paths, err := filepath.Glob("/proc/[0-9]*/cmdline")
-	if err != nil {
-		return 0, err
-	}
-	wants := [][]byte{[]byte("\x00--app-id\x00" + appID + "\x00"),
-		[]byte("\x00--executor-id\x00" + executorID + "\x00")}
-	for _, path := range paths {
-		line, err := os.ReadFile(path)
-		if err != nil || !bytes.Contains(line, wants[0]) || !bytes.Contains(line, wants[1]) {
-			continue // exited meanwhile, or another process
-		}
-		return strconv.Atoi(strings.Split(path, "/")[2])
-	}
-	return 0, fmt.Errorf("no process of executor %s/%s", appID, executorID)
-}
-
 // killExecutor sends SIGKILL to an executor.
-func killExecutor(t *testing.T, appID, executorID string) {
+func killExecutor(t *testing.T, c *Cluster, appID, executorID string) {
 	t.Helper()
-	pid, err := executorPID(appID, executorID)
-	if err != nil {
-		t.Fatal(err)
+	for _, pid := range c.ExecutorPIDs(appID) {
+		line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
+		if err == nil && bytes.Contains(line, []byte("\x00--executor-id\x00"+executorID+"\x00")) {
+			must(t, syscall.Kill(pid, syscall.SIGKILL))
+			return
+		}
 	}
-	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-		t.Fatalf("kill executor %s/%s: %v", appID, executorID, err)
-	}
+	t.Fatalf("no process of executor %s/%s", appID, executorID)
 }
 
 // liveExecutors lists the ids of the executors that the application has now.
@@ -85,7 +68,7 @@ func TestDynamicAllocationThroughFailover_B114_B115(t *testing.T) {
 		changeLeader(t, c)
 		waitCoresUsed(t, c, 2)
 		lost := liveExecutors(t, a)[0]
-		killExecutor(t, a.ID, lost)
+		killExecutor(t, c, a.ID, lost)
 		waitExecutors(t, a, 3, 1)
 		if live := liveExecutors(t, a); live[0] == lost || len(live) != 2 {
 			t.Errorf("executors %v after killing %s", live, lost)
@@ -156,7 +139,7 @@ func TestGPUAddresses_B061_B062(t *testing.T) {
 
 		changeLeader(t, c)
 		seen := len(a.Entries())
-		killExecutor(t, a.ID, liveExecutors(t, a)[0])
+		killExecutor(t, c, a.ID, liveExecutors(t, a)[0])
 		waitExecutors(t, a, 4, 1)
 		a.Run(12, 0.3)
 		checkAddresses(t, a, seen, want)

@@ -1,7 +1,6 @@
 package realspark
 
 import (
-	"bytes"
 	"context"
 	"fmt"
 	"net"
@@ -57,23 +56,6 @@ func newAppClient(t *testing.T, c *Cluster, spark Spark, tune func(*app.Config))
 	return a
 }
 
-// processesWith counts the processes that have the text among their arguments.
-func processesWith(t *testing.T, text string) int {
-	t.Helper()
-	files, err := filepath.Glob("/proc/[0-9]*/cmdline")
-	if err != nil {
-		t.Fatal(err)
-	}
-	n := 0
-	for _, f := range files {
-		// the process may have exited
-		if data, err := os.ReadFile(f); err == nil && bytes.Contains(data, []byte(text)) {
-			n++
-		}
-	}
-	return n
-}
-
 // allReached returns a condition that holds when exactly n executors are alive and have reached step s.
 func allReached(n int, s app.Step) func([]app.Executor) bool {
 	return func(list []app.Executor) bool {
@@ -126,7 +108,7 @@ func holdExecutors(t *testing.T, kind MasterKind, spark Spark) {
 			t.Logf("executor %d: %d threads", e.ID, dump.Threads)
 		}
 	}
-	if n := processesWith(t, a.ID()); n != 2 {
+	if n := len(c.ExecutorPIDs(a.ID())); n != 2 {
 		t.Errorf("%d executor processes", n)
 	}
 	if err := a.Stop(ctx); err != nil {
@@ -153,7 +135,7 @@ func holdExecutors(t *testing.T, kind MasterKind, spark Spark) {
 	waitCompleted(t, c, a.ID(), "FINISHED")
 	waitCoresUsed(t, c, 0)
 	Eventually(t, startTimeout, "no process is left", func() error {
-		if n := processesWith(t, a.ID()); n != 0 {
+		if n := len(c.ExecutorPIDs(a.ID())); n != 0 {
 			return fmt.Errorf("%d", n)
 		}
 		return nil

@@ -3,6 +3,7 @@ package realspark
 import (
 	"errors"
 	"fmt"
+	"math/rand/v2"
 	"net"
 	"os"
 	"path/filepath"
@@ -287,8 +288,8 @@ func TestSameAddressRefusedWhileFirstLives_B016_B020(t *testing.T) {
 // freePort returns a port below the ephemeral range that is free on all addresses.
 func freePort(t *testing.T) int {
 	t.Helper()
-	for i := range 10_000 {
-		port := 12_000 + (os.Getpid()+i)%8_000
+	for range 10_000 {
+		port := 12_000 + rand.IntN(8_000)
 		ln, err := net.Listen("tcp", fmt.Sprintf(":%d", port))
 		if err != nil {
 			continue

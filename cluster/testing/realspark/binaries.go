@@ -24,7 +24,8 @@ var RaceMasters bool
 // JVMs. Benchmarks must not set it. Set it before creating the first cluster.
 var QuickJVMs bool
 
-const quickJVMs = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC"
+// With the default MetaspaceSize, loading Spark's classes causes several full collections.
+const quickJVMs = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:MetaspaceSize=256m"
 
 var built struct {
 	once sync.Once

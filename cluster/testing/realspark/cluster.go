@@ -44,6 +44,8 @@ type Options struct {
 	Conf map[string]string
 	// MasterArgs are additional flags for "raftmaster server".
 	MasterArgs []string
+	// RaftctlEnv holds additional environment variables for Raftctl, as NAME=value.
+	RaftctlEnv []string
 	// ReadToken, if set, is presented when the pages and the API of a master are read.
 	ReadToken string
 	// MasterEnv holds additional environment variables for a KindSpark master.

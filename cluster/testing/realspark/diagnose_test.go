@@ -45,7 +45,7 @@ func TestDiagnosis(t *testing.T) {
 		}
 		needCompiler(t, spark)
 		needCompiler(t, other)
-		c, leader := newCluster(t, spark, restConf())
+		c, leader := newCluster(t, spark, merged(restConf(), map[string]string{"spark.raftmaster.release.timeout": "0"}))
 		c.StartWorkers(1, WorkerOptions{Cores: 2, Memory: "2g"})
 		start := func(opts AppOptions) *App {
 			opts.JVM = true

@@ -314,7 +314,7 @@ func TestExitsDuringOutage_S37(t *testing.T) {
 		leader.Kill()
 		other.Kill()
 		for _, id := range liveExecutors(t, a)[:2] {
-			killExecutor(t, a.ID, id)
+			killExecutor(t, c, a.ID, id)
 		}
 		run.Exit(0)
 		time.Sleep(2 * time.Second) // let the workers notice the exits before a leader is available

@@ -132,6 +132,7 @@ func (c *Cluster) RaftctlWithin(limit time.Duration, into any, args ...string) (
 	defer cancel()
 	cmd := exec.CommandContext(ctx, bin.Raftctl,
 		append([]string{"--endpoints", strings.Join(endpoints, ","), "-o", "json"}, args...)...)
+	cmd.Env = append(cmd.Environ(), c.opts.RaftctlEnv...)
 	out, err := cmd.Output()
 	if cmd.ProcessState == nil {
 		return 0, fmt.Errorf("raftctl: %w", err)

@@ -34,7 +34,7 @@ const launcherTestdata = "../../worker/launcher/testdata"
 
 // Random commands produce the same arguments, environments and log headers as Spark's CommandUtils.
 func TestLauncherAgainstSparksBuilder(t *testing.T) {
-	skipUnlessSelected(t)
+	selectTest(t)
 	for _, release := range releases() {
 		t.Run(release, func(t *testing.T) {
 			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
@@ -62,7 +62,7 @@ func TestLauncherAgainstSparksBuilder(t *testing.T) {
 
 // Child processes get the same environment as a JVM started by spark-class.
 func TestEnvironmentOfSparkClass(t *testing.T) {
-	skipUnlessSelected(t)
+	selectTest(t)
 	for _, release := range releases() {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 		defer cancel()

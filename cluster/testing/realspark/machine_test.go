@@ -41,7 +41,7 @@ func testScratchFiles(t *testing.T, spark Spark, kind WorkerKind) {
 		t.Fatalf("cached blocks: %v", files)
 	}
 
-	killExecutor(t, a.ID, liveExecutors(t, a)[0])
+	killExecutor(t, c, a.ID, liveExecutors(t, a)[0])
 	waitReplaced(t, a, 1, 1)
 	Eventually(t, startTimeout, "removal of the cached blocks", func() error {
 		if files := blocks(); len(files) > 0 {

@@ -20,6 +20,7 @@ var (
 	workersFlag = flag.String("workers", string(WorkerSpark),
 		"default worker for tests that do not choose one: spark, raftmaster or "+firstReleaseWorkers)
 	longFlag = flag.Bool("long", false, "also run the tests that take minutes")
+	slowFlag = flag.Bool("slow", false, "run the smoke tests of both releases")
 	fullFlag = flag.Bool("full", false, "run every ordinary test with both releases, not only the smoke tests")
 	allFlag  = flag.Bool("all-releases", false, "run the tests with every supported line of Spark as well")
 	raceFlag = flag.Bool("race-masters", false, "build the masters under test with the race detector")
@@ -32,6 +33,10 @@ const defaultReleases = "3.5.10 4.3.0"
 const releasesEnv = "RAFTMASTER_SPARK_RELEASES"
 
 func TestMain(m *testing.M) {
+	// A cluster takes several GiB, so the number of cores is no safe default.
+	if err := flag.Set("test.parallel", "2"); err != nil {
+		panic(err)
+	}
 	flag.Parse()
 	RaceMasters, QuickJVMs = *raceFlag, true
 	code := m.Run()
@@ -62,8 +67,14 @@ func install(t *testing.T, release string) Spark {
 	return spark
 }
 
-// smokeTests are the tests and subtests that run without -full. Together they take each release through a failover.
+// smokeTests are the tests and subtests that run by default: a failover, and a second job beside the first.
 var smokeTests = []string{
+	"TestLeaderKilledDuringJob_S06/4.3.0",
+	"TestVisitLeavesJobAsItWas/4.3.0/notebook",
+}
+
+// slowSmokeTests are those that -slow adds. Together they take each release through a failover.
+var slowSmokeTests = []string{
 	"TestMatrix_B013_B101_B121_B134/3.5.10/masters-raftmaster_worker-spark",
 	"TestMatrix_B013_B101_B121_B134/4.3.0/masters-raftmaster_worker-spark",
 	"TestMatrix_B013_B101_B121_B134/4.3.0/masters-raftmaster_worker-raftmaster",
@@ -71,32 +82,35 @@ var smokeTests = []string{
 	"TestDriversThroughFailover_S07_S12_S14_S17/4.3.0",
 	"TestAllMastersRestart_R15_S03/4.3.0",
 	"TestMixedReleases",
-	"TestVisitLeavesJobAsItWas/4.3.0/notebook",
 	"TestVisitLeavesJobAsItWas/4.3.0/task-cpus",
 }
 
-// skipUnlessSelected skips a test that starts Spark if the flags do not select it.
-func skipUnlessSelected(t *testing.T) {
+// selectTest skips a test that starts Spark if the flags do not select it, and otherwise runs it in parallel.
+func selectTest(t *testing.T) {
 	t.Helper()
 	if testing.Short() {
 		t.Skip("LEFT OUT under -short: this test starts real Spark")
 	}
-	if *fullFlag || *longFlag || *allFlag {
-		return
+	selected := smokeTests
+	if *slowFlag {
+		selected = slices.Concat(smokeTests, slowSmokeTests)
 	}
-	if !slices.ContainsFunc(smokeTests, func(name string) bool { return strings.HasPrefix(name+"/", t.Name()+"/") }) {
+	all := *fullFlag || *longFlag || *allFlag
+	if !all && !slices.ContainsFunc(selected, func(name string) bool { return strings.HasPrefix(name+"/", t.Name()+"/") }) {
 		t.Skip("LEFT OUT without -full: not a smoke test")
+	}
+	if *workersFlag != firstReleaseWorkers { // defaultWorkers sets a global variable for those
+		t.Parallel()
 	}
 }
 
-// forReleases runs the test once for each Spark release. Tests of this package do not run in parallel because each
-// starts several JVMs.
+// forReleases runs the test once for each Spark release.
 func forReleases(t *testing.T, test func(t *testing.T, spark Spark)) {
 	t.Helper()
-	skipUnlessSelected(t)
+	selectTest(t)
 	for _, release := range releases() {
 		t.Run(release, func(t *testing.T) {
-			skipUnlessSelected(t)
+			selectTest(t)
 			test(t, install(t, release))
 		})
 	}
@@ -105,7 +119,7 @@ func forReleases(t *testing.T, test func(t *testing.T, spark Spark)) {
 // forNewest is like forReleases for behaviour that hardly depends on the release. Older releases run only with -long.
 func forNewest(t *testing.T, test func(t *testing.T, spark Spark)) {
 	t.Helper()
-	skipUnlessSelected(t)
+	selectTest(t)
 	list := releases()
 	for i, release := range list {
 		t.Run(release, func(t *testing.T) {

@@ -25,7 +25,7 @@ func TestMatrix_B013_B101_B121_B134(t *testing.T) {
 			for _, worker := range []WorkerKind{WorkerRaft, WorkerSpark} {
 				name := fmt.Sprintf("masters-%s_worker-%s", masters, worker)
 				t.Run(name, func(t *testing.T) {
-					skipUnlessSelected(t)
+					selectTest(t)
 					runMatrix(t, spark, masters, worker)
 				})
 			}
@@ -193,7 +193,7 @@ func (m *matrixCell) checkEnded(t *testing.T, id string) {
 		if err != nil || !slices.Contains(v.FinishedExecutors, WorkerExecutor{ID: 0, AppID: id}) {
 			return errors.Join(fmt.Errorf("at the worker: %+v", v), err)
 		}
-		if n := processesWith(t, id); n != 0 {
+		if n := len(m.c.ExecutorPIDs(id)); n != 0 {
 			return fmt.Errorf("%d processes", n)
 		}
 		return nil

@@ -16,7 +16,7 @@ func TestMixedReleasesWithGoWorkers(t *testing.T) { mixReleases(t, WorkerRaft) }
 func mixReleases(t *testing.T, kind WorkerKind) {
 	t.Helper()
 	needSeveralMasters(t)
-	skipUnlessSelected(t)
+	selectTest(t)
 	list := releases()
 	if len(list) < 2 {
 		t.Skipf("LEFT OUT: %s names one release only", releasesEnv)
@@ -31,7 +31,7 @@ func mixReleases(t *testing.T, kind WorkerKind) {
 // In both deploy modes, spark-submit exits with an error that names the two releases.
 func TestJobOfAnotherReleaseFails(t *testing.T) {
 	needSeveralMasters(t)
-	skipUnlessSelected(t)
+	selectTest(t)
 	other := install(t, "3.5.10")
 	needCompiler(t, other)
 	c, _ := newCluster(t, install(t, "4.3.0"), map[string]string{"spark.raftmaster.release.timeout": "20s"})

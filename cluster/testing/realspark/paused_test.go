@@ -18,7 +18,7 @@ func TestExecutorsEndUnderPausedLeader_S23(t *testing.T) {
 		a.Run(6, 0.05)
 		leader.Pause()
 		for _, id := range liveExecutors(t, a)[:2] {
-			killExecutor(t, a.ID, id)
+			killExecutor(t, c, a.ID, id)
 		}
 		next := c.WaitLeader(leader)
 		waitAttached(t, next)

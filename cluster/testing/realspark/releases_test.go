@@ -18,7 +18,7 @@ func skipUnlessAll(t *testing.T) {
 		t.Fatal("scripts/test --all-releases would never run this test: begin its name with TestEachRelease or " +
 			"TestAllReleases")
 	}
-	skipUnlessSelected(t)
+	selectTest(t)
 	if !*allFlag {
 		t.Skip("LEFT OUT without -all-releases: this test runs every supported line of Spark")
 	}

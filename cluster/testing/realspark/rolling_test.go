@@ -167,7 +167,7 @@ func supervise(t *testing.T, c *Cluster) (end func()) {
 // The invariants hold after each of a series of random drills with real executors.
 func TestRandomDrills(t *testing.T) {
 	needSeveralMasters(t)
-	skipUnlessSelected(t)
+	selectTest(t)
 	list := releases()
 	spark := install(t, list[len(list)-1])
 	seed := uint32(*drillSeedFlag)

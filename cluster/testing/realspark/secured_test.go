@@ -79,7 +79,7 @@ func forModes(t *testing.T, modes map[string][]string, test func(t *testing.T, s
 		}
 		for _, mode := range list {
 			t.Run(mode, func(t *testing.T) {
-				skipUnlessSelected(t)
+				selectTest(t)
 				test(t, spark, securedConf(t, mode))
 			})
 		}

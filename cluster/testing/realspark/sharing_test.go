@@ -37,11 +37,11 @@ func newSharedCluster(t *testing.T, opts Options, workers int, worker WorkerOpti
 	needSeveralMasters(t)
 	token := filepath.Join(t.TempDir(), "token")
 	must(t, os.WriteFile(token, []byte(adminToken), 0o600))
-	t.Setenv("RAFTCTL_TOKEN_FILE", token)
 	worker.Conf = opts.Conf
 	opts.Kind = KindRaft
 	opts.Conf = merged(opts.Conf, map[string]string{"spark.raftmaster.sharing": "true"})
 	opts.MasterArgs = []string{"--token-file", token}
+	opts.RaftctlEnv = []string{"RAFTCTL_TOKEN_FILE=" + token}
 	c := NewCluster(t, opts)
 	c.StartMasters()
 	for _, kind := range []WorkerKind{WorkerRaft, WorkerSpark}[:workers] {
@@ -151,7 +151,7 @@ func TestVisitLeavesJobAsItWas(t *testing.T) {
 	forNewest(t, func(t *testing.T, spark Spark) {
 		for _, v := range visits {
 			t.Run(v.name, func(t *testing.T) {
-				skipUnlessSelected(t)
+				selectTest(t)
 				v.run(t, spark)
 			})
 		}

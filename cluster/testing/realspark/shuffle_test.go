@@ -3,7 +3,6 @@ package realspark
 import (
 	"fmt"
 	"maps"
-	"net"
 	"path/filepath"
 	"strconv"
 	"strings"
@@ -26,13 +25,9 @@ func TestShuffleServiceWithoutAuthentication(t *testing.T) {
 
 // shuffleServiceConf returns the settings that enable the shuffle service on a free port.
 func shuffleServiceConf(t *testing.T) map[string]string {
-	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil || ln.Close() != nil {
-		t.Fatal("no free port: ", err)
-	}
 	return map[string]string{
 		"spark.shuffle.service.enabled": "true",
-		"spark.shuffle.service.port":    strconv.Itoa(ln.Addr().(*net.TCPAddr).Port),
+		"spark.shuffle.service.port":    strconv.Itoa(freePort(t)),
 	}
 }
 
