@@ -1,6 +1,10 @@
 {{- $policy := .Values.networkPolicy }}
 {{- if $policy.enabled }}
-{{- range $component, $webPort := dict "master" 8080 "worker" 8081 "connect" 4040 }}
+{{- $webPorts := dict "master" 8080 "worker" 8081 }}
+{{- if (.Values.connect).enabled }}
+{{- $_ := set $webPorts "connect" 4040 }}
+{{- end }}
+{{- range $component, $webPort := $webPorts }}
 ---
 # Outgoing connections are not restricted: masters dial drivers wherever they run, and jobs need their data.
 apiVersion: networking.k8s.io/v1
