@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/cluster/testing/testpeer"
@@ -182,9 +183,7 @@ func wait(t testing.TB, l *testpeer.EventLog, kind string) {
 // slow skips a test under -short.
 func slow(t *testing.T) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("LEFT OUT: takes several seconds; run without -short")
-	}
+	capability.NeedTime(t)
 }
 
 // serveWorkerPage serves a page with a worker's ID and the drivers that it has received, and returns its URL. Without

@@ -17,6 +17,7 @@ import (
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master"
 	"raftmaster/cluster/ops/drill"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/cluster/testing/testpeer"
@@ -135,6 +136,7 @@ func (c *cluster) populate() {
 
 // After each kind of fault on a busy cluster there is a leader again, nothing is lost, and every step was timed.
 func TestEveryDrillPasses(t *testing.T) {
+	capability.NeedTime(t)
 	slow(t)
 	t.Parallel()
 	for _, kind := range drill.Kinds() {

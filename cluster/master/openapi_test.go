@@ -15,6 +15,7 @@ import (
 	"github.com/getkin/kin-openapi/routers"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/cluster/testing/testpeer"
@@ -127,6 +128,7 @@ func (a *apiChecker) readAll(m *member, want int) {
 
 // Every operation succeeds at least once, and every response of a leader and a standby matches the document.
 func TestResponsesMatchOpenAPI(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	tokens := filepath.Join(t.TempDir(), "tokens")
 	if err := os.WriteFile(tokens, []byte("ops operate "+apiOperator+"\nview read "+apiReader), 0o600); err != nil {

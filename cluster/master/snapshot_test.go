@@ -15,6 +15,7 @@ import (
 	"time"
 
 	"raftmaster/cluster/master/backup"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/transport/adminapi"
@@ -128,6 +129,7 @@ func (c *cluster) awaitRestore() *member {
 // All masters are lost and replaced by new ones started with --await-restore. They stay in STANDBY, also across a
 // failover, until the restore; then the worker and the application continue with their executors.
 func TestAwaitRestore(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c := start(t, 3, harness.WithREST)
 	w := c.readyWorker(sparkmsg.WireE, 4)

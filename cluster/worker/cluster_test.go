@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/procfs"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/fakemaster"
 	"raftmaster/cluster/testing/harness"
@@ -97,6 +98,7 @@ func TestExecutorsThatCannotStart(t *testing.T) {
 
 // No executor is lost or started twice across repeated failovers.
 func TestTwentyLeadersKilled(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c := harness.Start(t, 3, harness.WithFailoverTimeout(time.Second)) // Kill on a leader takes this long
 	w := startWorker(t, settings(t, c.Addresses(), 8), fakeJava(t, sleepScript))

@@ -7,6 +7,7 @@ import (
 	"syscall"
 	"testing"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/transport/spark/sparkmsg"
@@ -22,6 +23,7 @@ func faultOf(c *harness.Cluster, w *testWorker) string {
 
 // Directories are blocked with a file, because permissions would not stop root.
 func TestFaultOfTheMachineIsReportedAndCleared(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	for _, name := range []string{"work directory", "local directory", "missing Java", "broken Java", "jars"} {
 		t.Run(name, func(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"raftmaster/cluster/internal/eventloop"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/transport/spark/frame"
@@ -16,6 +17,7 @@ import (
 )
 
 func TestWorkerThatListsOnlyTheLeaderFollowsItsDeath(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	for name, options := range map[string][]harness.Option{"open": nil, "secured": {harness.WithSecret("hunter2")}} {
 		t.Run(name, func(t *testing.T) {

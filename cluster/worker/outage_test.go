@@ -11,6 +11,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/cluster/testing/testpeer"
@@ -20,6 +21,7 @@ import (
 // A driver and an executor that exit while there is no leader are reported to the next one as FINISHED and EXITED, not
 // as ERROR or LOST.
 func TestExitsDuringAnOutageAreReported(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c := harness.Start(t, 3)
 	dir := t.TempDir()
@@ -72,6 +74,7 @@ func TestExitsDuringAnOutageAreReported(t *testing.T) {
 // A supervised driver exits with 0 while there is no quorum, and its worker is then restarted. That driver is not
 // started again, but one that the restart has interrupted is.
 func TestExitSurvivesRestartOfWorker(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	for _, first := range []string{"worker", "quorum"} {
 		t.Run(first+" returns first", func(t *testing.T) {

@@ -6,6 +6,7 @@ import (
 	"testing"
 	"time"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/transport/adminapi"
@@ -14,6 +15,7 @@ import (
 
 // Masters and workers go through the normal life of a cluster and log nothing above INFO.
 func TestHealthyClusterLogsNoWarning(t *testing.T) {
+	capability.NeedTime(t)
 	c := harness.New(t, 3)
 	java := fakeJava(t, `case "$*" in *Short*) exit 0;; esac; exec sleep 600`)
 	jar := filepath.Join(t.TempDir(), "job.jar")
@@ -115,6 +117,7 @@ func TestHealthyClusterLogsNoWarning(t *testing.T) {
 
 // A crashed follower causes one warning on each other master, and none on a worker.
 func TestMasterDownIsLoggedOnce(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c := harness.Start(t, 3)
 	leader, down := c.Leader(), c.Standbys()[0]

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"raftmaster/cluster/master/raftstore/raftstoretest"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cmd/raftctl/internal/ctl"
 )
@@ -25,6 +26,7 @@ func firstIndexOf(t *testing.T, dir, command string, after uint64) (index uint64
 
 // The same entry is damaged on all masters. The cluster continues without it and keeps its workload.
 func TestDiscardDamagedEntryOnAllMasters(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c := startCluster(t, 3)
 	w := c.startWorkload()

@@ -23,6 +23,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/procfs"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/cluster/testing/testpeer"
@@ -40,9 +41,7 @@ const confidential = "QuarterlyFigures"
 // An intruder on the cluster's own machine tries every protocol and route on every port that a process listens on.
 func TestIntruderAchievesNothing(t *testing.T) {
 	t.Parallel()
-	if testing.Short() {
-		t.Skip("LEFT OUT under -short: the test builds raftmaster")
-	}
+	capability.NeedTime(t)
 	program := filepath.Join(t.TempDir(), "raftmaster")
 	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", program, "raftmaster/cmd/raftmaster")
 	if out, err := build.CombinedOutput(); err != nil {

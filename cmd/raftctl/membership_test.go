@@ -4,6 +4,7 @@ import (
 	"strings"
 	"testing"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
@@ -106,6 +107,7 @@ func TestRemovedMasterIsNotReady(t *testing.T) {
 
 // The alarm is visible throughout a rolling change that waits for raftctl health, and does not block it.
 func TestRollingChangeOfSetting(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c := startCluster(t, 3)
 	c.awaitVoters(3)

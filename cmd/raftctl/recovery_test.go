@@ -12,6 +12,7 @@ import (
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master/raftstore"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/cmd/raftctl/internal/ctl"
@@ -72,6 +73,7 @@ func (c *realCluster) regrow(w *workload, empty []*harness.Master) {
 
 // All masters come back at new addresses.
 func TestR08b_RecoverPeers(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c := startCluster(t, 3)
 	worker := c.startWorker()
@@ -191,6 +193,7 @@ func TestAllMastersLost_Restore(t *testing.T) {
 
 // Only one machine is available at first. It forms a cluster of its own, which the others join after the restore.
 func TestAllMastersLost_RestoreOnOneMaster(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c, w, file := savedCluster(t)
 	for _, m := range c.Masters {

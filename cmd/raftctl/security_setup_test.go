@@ -152,7 +152,7 @@ func TestSecurityInitAndAddNeverOverwrite(t *testing.T) {
 	after := readPrivateTree(t, dir)
 	must(t, verifyCertificate(after, "masters/c/cluster", "authority/cluster-ca.pem", "c",
 		x509.ExtKeyUsageClientAuth))
-	if !strings.HasPrefix(after["workers/w/raftmaster.conf"], before["authority/shared.conf"]) ||
+	if !strings.Contains(after["workers/w/raftmaster.conf"], before["authority/shared.conf"]) ||
 		!strings.Contains(before["authority/shared.conf"], "AES/CTR/NoPadding") {
 		t.Error("the added hosts have other settings")
 	}

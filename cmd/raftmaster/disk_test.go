@@ -138,6 +138,7 @@ func (c diskCluster) waitHealthy(t *testing.T) {
 
 // Master processes survive full and vanished file systems, and recover without a restart.
 func TestRealFileSystems_R04(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	for name, scenario := range map[string]func(*testing.T, diskCluster, *diskMaster){
 		"leader full": fullLeader, "followers full": fullFollowers, "leader unmounted": unmountedLeader,

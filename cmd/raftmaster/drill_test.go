@@ -16,6 +16,7 @@ import (
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master"
 	"raftmaster/cluster/ops/drill"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/transport/adminapi"
@@ -36,6 +37,7 @@ func runSupervised(t *testing.T, args ...string) {
 
 // Drills work with real SIGKILL and SIGSTOP under a supervisor, and a fault ends even if its drill is gone.
 func TestDrillsOfRealProcesses(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	args, urls := clusterArgs(t)
 	for i := range args {

@@ -13,6 +13,7 @@ import (
 	"github.com/google/go-cmp/cmp"
 
 	"raftmaster/cluster/master/node"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/testpeer"
 	"raftmaster/transport/adminapi"
@@ -23,6 +24,7 @@ import (
 // is submitted again. Then the two other machines boot: they are a majority of the old cluster, in whose state the job
 // still waits.
 func TestOldMastersReturnAfterRestore(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	for name, fullList := range map[string]bool{"full list": true, "own address only": false} {
 		t.Run(name, func(t *testing.T) {

@@ -343,9 +343,7 @@ func TestRunbook(t *testing.T) {
 				runbookScript(steps, "/nowhere", "127.1.1")).CombinedOutput(); err != nil {
 				t.Fatalf("%v\n%s", err, out)
 			}
-			if testing.Short() {
-				t.Skip("LEFT OUT under -short: running the procedure needs the binaries")
-			}
+			capability.NeedTime(t)
 			runProcedure(t, programs, i, steps)
 		})
 	}

@@ -20,6 +20,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/master/leader"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/web/masterui"
@@ -207,6 +208,7 @@ func (c *largeConsole) get(path, etag string) *httptest.ResponseRecorder {
 }
 
 func TestConsoleSizeBudgets(t *testing.T) {
+	capability.NeedTime(t)
 	const maxPageBytes, maxElements, maxAssetBytes = 40_000, 2_500, 30_000
 	c, assets := newLargeConsole(t), map[string]int{}
 	startTag, asset := regexp.MustCompile(`<[a-zA-Z]`), regexp.MustCompile(`/static/[^"]+`)

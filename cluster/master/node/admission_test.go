@@ -13,6 +13,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/certtest"
 	"raftmaster/transport/raftnet"
@@ -191,6 +192,7 @@ func TestCheckCompatible(t *testing.T) {
 // A removed master is started again on its old data. It raises an alarm itself. The leader raises one too if the
 // address is in its list, and otherwise refuses the connection and logs that.
 func TestRemovedMasterIsReported(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	for name, listed := range map[string]bool{"listed": true, "unlisted": false} {
 		t.Run(name, func(t *testing.T) {
@@ -241,6 +243,7 @@ func TestRemovedMasterIsReported(t *testing.T) {
 
 // For each way in which TLS can fail, both sides raise an alarm that names the peer and the reason.
 func TestAuthenticationFailuresRaiseAlarms(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	ca, other := certtest.New(t, "ca"), certtest.New(t, "other")
 	for name, c := range map[string]struct {

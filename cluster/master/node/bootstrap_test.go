@@ -9,10 +9,12 @@ import (
 	"time"
 
 	"raftmaster/cluster/master/raftstore"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 )
 
 func TestBootstrapInAnyOrder(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	orders := [][]int{{0, 1, 2}, {0, 2, 1}, {1, 0, 2}, {1, 2, 0}, {2, 0, 1}, {2, 1, 0}}
 	for _, order := range orders {

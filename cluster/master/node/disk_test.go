@@ -14,6 +14,7 @@ import (
 	"github.com/hashicorp/raft"
 
 	"raftmaster/cluster/master/raftstore"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 )
 
@@ -84,6 +85,7 @@ func (c *faultyCluster) awaitRecovery(m *member) {
 // R04: a failing disk costs the leader its leadership, and has no effect on the cluster if it is a follower's. The
 // master recovers by itself.
 func TestWriteFailures(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	for _, fault := range []syscall.Errno{syscall.ENOSPC, syscall.EROFS, syscall.EIO} {
 		t.Run(fault.Error(), func(t *testing.T) {

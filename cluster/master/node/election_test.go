@@ -4,12 +4,14 @@ import (
 	"testing"
 	"time"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/raftnet"
 )
 
 // A vote takes three or four writes in a row, which is several failover timeouts here.
 func TestSlowDisksElectLeader(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c := startFaulty(t, func(cfg *Config) { cfg.FailoverTimeout = 200 * time.Millisecond })
 	old := c.leader()

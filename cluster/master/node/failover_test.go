@@ -7,6 +7,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 )
 
@@ -52,6 +53,7 @@ func TestCampaignWinsWhileVotersFollowLeader(t *testing.T) {
 
 // R13: a follower that was cut off rejoins without causing an election.
 func TestIsolatedFollowerRejoinsWithoutElection(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c := startAll(t, 3, nil)
 	c.propose()

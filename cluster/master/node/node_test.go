@@ -12,6 +12,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus"
 
 	"raftmaster/cluster/master/raftstore"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/limit"
 	"raftmaster/transport/portmux"
@@ -44,6 +45,7 @@ func TestSingleMasterLeads(t *testing.T) {
 }
 
 func TestAllMastersRestart(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	for _, how := range []string{"stop", "kill"} {
 		t.Run(how, func(t *testing.T) {

@@ -10,6 +10,7 @@ import (
 
 	"github.com/hashicorp/raft"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/raftnet"
 )
@@ -58,6 +59,7 @@ func (c *cluster) anyAlarm(code AlarmCode, fragments ...string) bool {
 }
 
 func TestFollowerWithoutProgressDoesNotCount(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c := startAll(t, 3, nil)
 	c.awaitCounted(3)
@@ -73,6 +75,7 @@ func TestFollowerWithoutProgressDoesNotCount(t *testing.T) {
 
 // In an idle cluster no entry exposes a fault, so Check must.
 func TestCheckFindsFaultsOfIdleFollower(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	for name, fault := range map[string]struct{ inject, repair func(*faultyDisk) }{
 		"frozen":    {func(d *faultyDisk) { d.hang.Lock() }, func(d *faultyDisk) { d.hang.Unlock() }},
@@ -162,6 +165,7 @@ func TestPartitionsAmongFiveVoters(t *testing.T) {
 
 // Followers that cannot exchange entries cannot replace their leader.
 func TestFaultyLinkBetweenFollowersUsesUpTolerance(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c := startNarrow(t, 3)
 	c.awaitCounted(3)
@@ -206,6 +210,7 @@ func TestReplayIsReported(t *testing.T) {
 
 // The cause lies with the leader, so another leader ends it. The first transfer fails, and must be repeated.
 func TestLeaderHandsOverIfItCannotReplicateToFollower(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c := startAll(t, 3, shortStall)
 	l, followers := c.leader(), c.followers()

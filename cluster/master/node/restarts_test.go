@@ -5,6 +5,7 @@ import (
 	"path/filepath"
 	"testing"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 )
 
@@ -27,6 +28,7 @@ func (m *member) takeImage() (restore func()) {
 }
 
 func TestFollowerFromOldDiskImage(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	for name, whileDown := range map[string]func(*cluster){
 		"same leader": func(*cluster) {},

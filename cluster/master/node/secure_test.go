@@ -14,6 +14,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/certtest"
 	"raftmaster/transport/raftnet"
@@ -195,6 +196,7 @@ func TestTLSMismatchIsReported(t *testing.T) {
 
 // TLS can be enabled one master at a time by way of the optional mode.
 func TestRollingTLSMigration(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	ca := certtest.New(t, "ca")
 	c := startAll(t, 3, nil)

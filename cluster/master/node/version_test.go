@@ -9,6 +9,7 @@ import (
 	"strings"
 	"testing"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/fsm"
 	"raftmaster/transport/raftnet"
@@ -119,6 +120,7 @@ func TestR10_RollingUpgradeRaisesVersionLast(t *testing.T) {
 
 // Upgraded masters keep the cluster's version through elections and snapshots, so all of them can be rolled back.
 func TestUpgradeCanBeRolledBackUntilItIsFinalized(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c := startAll(t, 3, nil)
 	c.propose()
@@ -181,6 +183,7 @@ func TestOlderReleaseDoesNotStartOnFinalizedLog(t *testing.T) {
 
 // A member that is down may come back with any release, whichever it ran last.
 func TestR10_UnreachableMemberHoldsVersionDown(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c := newCluster(t, 3)
 	old := c.members[2]

@@ -13,6 +13,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/raftnet"
 )
@@ -102,6 +103,7 @@ func TestSnapshotReplacesConflictingTail(t *testing.T) {
 // Without the workaround, Raft 1.7.3 keeps the conflicting tail, and would vote as if it lacked the snapshot. If this
 // test fails after an upgrade of Raft, the workaround may no longer be needed.
 func TestWithoutSnapshotWorkaroundTailRemains(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c, old := divergedLeader(t, without(snapshotWorkaround), true)
 	n := old.node
@@ -130,6 +132,7 @@ func TestSnapshotClearsConflictingPrefix(t *testing.T) {
 }
 
 func TestWithoutSnapshotWorkaroundConflictsRemain(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c, old := divergedLeader(t, without(snapshotWorkaround), false)
 	c.net.isolate()
@@ -237,6 +240,7 @@ func (c *cluster) keepLeading(m *member, description string, done func() bool) {
 
 // R01: a leader whose transfer flag is stuck restarts Raft and accepts writes again (hashicorp/raft #696).
 func TestStuckTransferIsCleared(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c, old, release := stuckTransfer(t, nil)
 	c.keepLeading(old, "the restart", func() bool { return old.emitted(EventRaftRestarted) })
@@ -268,6 +272,7 @@ func TestBarrierOnStoppedInstanceReturns(t *testing.T) {
 }
 
 func TestWithoutTransferWorkaroundWritesAreRejected(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c, old, _ := stuckTransfer(t, without(transferWorkaround))
 	in := old.node.instance.Load()
@@ -364,6 +369,7 @@ func TestCandidateWithStaleLeaderIsRestarted(t *testing.T) {
 
 // If this test fails after an upgrade of Raft, the workaround may no longer be needed.
 func TestWithoutStaleLeaderWorkaroundElectionsFail(t *testing.T) {
+	capability.NeedTime(t)
 	t.Parallel()
 	c, behind := staleLeader(t, without(staleLeaderWorkaround))
 	var preVotes atomic.Int32

@@ -2,7 +2,7 @@
 //
 // Where that is missing, the test is skipped with the reason. On a machine that is meant to have everything, a skip
 // would hide that the test never runs, so there it fails instead. A test that an option leaves out, such as -short,
-// calls t.Skip itself.
+// is always skipped.
 package capability
 
 import (
@@ -42,5 +42,13 @@ func NeedProgram(t testing.TB, name string) {
 	t.Helper()
 	if _, err := exec.LookPath(name); err != nil {
 		Missing(t, "%s is not installed", name)
+	}
+}
+
+// NeedTime skips a test under -short. It is for tests that take about ten seconds or more, or much CPU time.
+func NeedTime(t testing.TB) {
+	t.Helper()
+	if testing.Short() {
+		t.Skip("LEFT OUT under -short: a slow test; use scripts/test --slow")
 	}
 }

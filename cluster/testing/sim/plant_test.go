@@ -5,6 +5,7 @@ import (
 	"testing"
 	"time"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/fsm"
 )
 
@@ -77,6 +78,7 @@ var plantedBugs = []struct {
 
 // TestPlantedBugsAreFound shows that the checks can fail.
 func TestPlantedBugsAreFound(t *testing.T) {
+	capability.NeedTime(t)
 	const seeds = 200 // most bugs are found within ten
 	for _, test := range plantedBugs {
 		t.Run(test.name, func(t *testing.T) {

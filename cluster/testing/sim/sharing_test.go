@@ -5,11 +5,13 @@ import (
 	"testing"
 	"time"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/fsm"
 )
 
 // A hundred small applications of one user arrive within seconds, and end one after another.
 func TestBurstOfSmallApplications(t *testing.T) {
+	capability.NeedTime(t)
 	const apps = 100
 	for seed := range uint64(3) {
 		opt := ScenarioOptions("no-faults", seed)

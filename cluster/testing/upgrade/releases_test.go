@@ -39,9 +39,6 @@ const (
 
 // docs/COMPATIBILITY.md promises that the data directories and backups of every release stay readable.
 func TestReadsDataOfEveryRelease(t *testing.T) {
-	if testing.Short() {
-		t.Skip("LEFT OUT with -short: this test builds the programs")
-	}
 	if *addRelease != "" {
 		writeFixtures(t, *addRelease)
 	}

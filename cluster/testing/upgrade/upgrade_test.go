@@ -11,6 +11,7 @@ import (
 	"testing"
 	"time"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/realspark"
 	"raftmaster/cluster/testing/testpeer"
@@ -66,9 +67,7 @@ const exitTimeout = time.Minute
 
 // The steps of docs/operations/upgrade.md, with a rollback before and after the upgrade is finalized.
 func TestUpgradeAndRollback(t *testing.T) {
-	if testing.Short() {
-		t.Skip("LEFT OUT with -short: this test builds two releases")
-	}
+	capability.NeedTime(t)
 	previous := build(t, nil)
 	next := build(t, nextRelease)
 	c := prepareCluster(t, previous, 3)
