@@ -258,7 +258,7 @@ func testNetworkPolicy(t *testing.T) {
 		"without-web": `[]`, "with-web": `[{"podSelector":{"matchLabels":{"role":"web"}}}]`,
 	} {
 		t.Run(name, func(t *testing.T) {
-			all := installChart(t, 5, "--set=networkPolicy.enabled=true", "--set=connect.enabled=true",
+			all := installChart(t, 6, "--set=networkPolicy.enabled=true", "--set=connect.enabled=true",
 				"--set-json=networkPolicy.webClients="+webClients,
 				"--set=networkPolicy.clients[0].podSelector.matchLabels.role=driver")
 			trusted := append(podsOf(all, ""), labelled("driver"))
