@@ -228,13 +228,15 @@ func TestHandOverFailsIfTheTermEndsBeforeTheReceipts(t *testing.T) {
 // The end of the term drops queued messages, and a raftmaster worker without the announcement rejects Spark's master.
 func TestHandOverWaitsUntilWorkersHaveTheAnnouncement(t *testing.T) {
 	w := newWorld(t)
-	delete(w.net.receipts, w.joined(1).addr)
+	fw := w.joined(1)
+	delete(w.net.receipts, fw.addr)
 	var results []error
 	w.core.PrepareHandOver("spark:7077", func(err error) { results = append(results, err) })
 	w.settle()
 	w.advance(0)
 	wantLen(t, "results without the receipt", results, 0)
-	w.advance(handOverReceiptTimeout)
+	w.net.receipts[fw.addr] = false // the request times out
+	w.settle()
 	if !slices.Equal(results, []error{nil}) {
 		t.Errorf("after the timeout, done was called with %v", results)
 	}
