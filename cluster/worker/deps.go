@@ -57,7 +57,7 @@ type DriverEnd struct {
 
 // Process is a launched executor or driver.
 type Process interface {
-	// Kill aborts the start, or sends SIGTERM and then SIGKILL to the process group. It does not block and may be
+	// Kill aborts the start, or sends SIGTERM and then SIGKILL to the process. It does not block and may be
 	// called repeatedly.
 	Kill()
 }

@@ -48,8 +48,8 @@ type Process struct {
 // Pid returns the process ID, which is also the ID of its process group and process session.
 func (p *Process) Pid() int { return p.pid }
 
-// Wait waits for the process to exit. If ctx is canceled first, it sends SIGTERM to the process group and SIGKILL after
-// grace. A process that survives SIGKILL for DefaultGrace is reported as orphaned.
+// Wait waits for the process to exit. If ctx is canceled first, it sends SIGTERM, and SIGKILL to the process group
+// after grace. A process that survives SIGKILL for DefaultGrace is reported as orphaned.
 func (p *Process) Wait(ctx context.Context, grace time.Duration) Exit {
 	select {
 	case <-p.done:
@@ -59,19 +59,20 @@ func (p *Process) Wait(ctx context.Context, grace time.Duration) Exit {
 	}
 }
 
-// kill is Spark's Utils.terminateProcess, applied to the whole process group.
+// kill is Spark's Utils.terminateProcess. SIGTERM spares the descendants, because a JVM's shutdown hooks run programs
+// such as rm; watch ends those that remain.
 func (p *Process) kill(grace time.Duration) Exit {
-	if !p.signalAndWait(unix.SIGTERM, grace) {
+	if !p.signalAndWait(p.pid, unix.SIGTERM, grace) {
 		p.runner.log.Warn("process did not exit after SIGTERM, sending SIGKILL", "name", p.name, "pid", p.pid)
-		if !p.signalAndWait(unix.SIGKILL, p.runner.killTimeout) {
+		if !p.signalAndWait(-p.pid, unix.SIGKILL, p.runner.killTimeout) {
 			p.finish(Exit{Code: -1, Orphaned: true})
 		}
 	}
 	return p.exit
 }
 
-func (p *Process) signalAndWait(sig unix.Signal, timeout time.Duration) (exited bool) {
-	p.signalGroup(sig)
+func (p *Process) signalAndWait(target int, sig unix.Signal, timeout time.Duration) (exited bool) {
+	p.signal(target, sig)
 	select {
 	case <-p.done:
 		return true
@@ -80,15 +81,16 @@ func (p *Process) signalAndWait(sig unix.Signal, timeout time.Duration) (exited 
 	}
 }
 
-func (p *Process) signalGroup(sig unix.Signal) {
+// signal takes its target as kill(2) does: the process ID, or its negative for the group.
+func (p *Process) signal(target int, sig unix.Signal) {
 	p.mu.Lock()
 	defer p.mu.Unlock()
 	if p.released {
 		return
 	}
 	p.sentKill = p.sentKill || sig == unix.SIGKILL
-	if err := unix.Kill(-p.pid, sig); err != nil && !errors.Is(err, unix.ESRCH) {
-		p.runner.log.Warn("failed to signal process group", "name", p.name, "pid", p.pid, "error", err)
+	if err := unix.Kill(target, sig); err != nil && !errors.Is(err, unix.ESRCH) {
+		p.runner.log.Warn("failed to signal process", "name", p.name, "pid", p.pid, "error", err)
 	}
 }
 
@@ -171,7 +173,7 @@ func (p *Process) flushLogs() {
 
 // reap releases the PID and all resources of an exited child.
 func (p *Process) reap() error {
-	p.signalGroup(unix.SIGKILL) // catches a descendant that forked during the last scan
+	p.signal(-p.pid, unix.SIGKILL) // catches a descendant that forked during the last scan
 	p.mu.Lock()
 	err := p.handle.reap()
 	p.released = true

@@ -205,6 +205,19 @@ func TestKillEscalates(t *testing.T) {
 	}
 }
 
+// An executor that is already exiting runs rm, and logs a stack trace if that is killed.
+func TestKillSparesTheChildrenOfAnExitingProcess(t *testing.T) {
+	r := newRunner(t)
+	s := shell(r, "app/0", `trap 'touch signaled; wait $!; exit $?' TERM
+sh -c 'echo $$ > ready; until [ -e signaled ]; do sleep 0.01; done; exit 7' &
+while :; do sleep 0.01; done`)
+	p := start(t, r, s)
+	pidIn(t, filepath.Join(s.Dir, "ready"))
+	if got, want := p.kill(time.Minute), (Exit{Code: 7}); got != want {
+		t.Errorf("exit %+v, want the child's own status, %+v", got, want)
+	}
+}
+
 func TestStoppedProcessIsKilled(t *testing.T) {
 	r := newRunner(t)
 	p := start(t, r, shell(r, "app/0", "kill -STOP $$"))
