@@ -23,7 +23,8 @@ type Client struct {
 }
 
 // driverUIProperty matches the properties that enable or protect a driver's web UI, including those of servlet filters.
-var driverUIProperty = regexp.MustCompile(`^spark\.(ui\.|ssl\.ui\.|redaction\.|(admin\.|modify\.)?acls|.+\.param(s$|\.))`)
+var driverUIProperty = regexp.MustCompile(
+	`^spark\.(ui\.|ssl\.ui\.|redaction\.|(admin\.|modify\.)?acls|.+\.param(s$|\.))`)
 
 // LoadClient reads Spark's security settings as spark-submit does: from conf, then from FlagPropertiesFile or
 // else spark-defaults.conf. A secret alone implies spark.authenticate, because a client gives up no protection by that.

@@ -56,7 +56,8 @@ func explainFixedPort(cfg config.Config, err error) error {
 		return err
 	}
 	return fmt.Errorf("%w; a secured master takes no other port, because clients would send their credentials to "+
-		"the process on this one; stop that process, or choose another port", err)
+		"the process on this one; stop that process, choose another port with --webui-port or --rest-port, "+
+		"or bind the web UI to one address with SPARK_LOCAL_IP", err)
 }
 
 func (l listeners) bound() []net.Listener {

@@ -72,7 +72,7 @@ func Summarize(st Status) Summary {
 	switch {
 	case st.ClusterID == "":
 		return Summary{LevelBad, "No leader", "the cluster has not formed yet",
-			"start every master with the same --cluster"}
+			"start every master with the same --cluster; the log of each names those that it waits for"}
 	case st.Fenced || alarmText(st.Alarms, AlarmRemoved, "") != "":
 		return Summary{LevelBad, "Not a member", notReady(st), "use another master"}
 	case st.Serving() && st.Stalled:

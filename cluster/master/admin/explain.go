@@ -19,7 +19,7 @@ const graceMillis = 10_000
 // nextSteps gives the advice for each limit.
 var nextSteps = map[string]string{
 	adminapi.LimitRelease: "Submit with the workers' Spark release (SPARK_HOME, or the version of pyspark), or " +
-		"add workers of this one.",
+		"add workers of this one. By default, a new job fails after 60 s without them (spark.raftmaster.release.timeout).",
 	adminapi.LimitDecommission: "Start new workers: a decommissioned worker never accepts work again.",
 	adminapi.LimitIncompatible: "Check the logs of the failed launches, then run raftctl compat clear WORKER.",
 	adminapi.LimitDrain:        "Run raftctl undrain HOST.",

@@ -96,7 +96,8 @@ func selectTest(t *testing.T) {
 		selected = slices.Concat(smokeTests, slowSmokeTests)
 	}
 	all := *fullFlag || *longFlag || *allFlag
-	if !all && !slices.ContainsFunc(selected, func(name string) bool { return strings.HasPrefix(name+"/", t.Name()+"/") }) {
+	within := func(name string) bool { return strings.HasPrefix(name+"/", t.Name()+"/") }
+	if !all && !slices.ContainsFunc(selected, within) {
 		t.Skip("LEFT OUT without -full: not a smoke test")
 	}
 	if *workersFlag != firstReleaseWorkers { // defaultWorkers sets a global variable for those
