@@ -67,11 +67,8 @@ func install(t *testing.T, release string) Spark {
 	return spark
 }
 
-// smokeTests are the tests and subtests that run by default: a failover, and a second job beside the first.
-var smokeTests = []string{
-	"TestLeaderKilledDuringJob_S06/4.3.0",
-	"TestVisitLeavesJobAsItWas/4.3.0/notebook",
-}
+// smokeTests are the tests and subtests that run by default: a second job beside the first, through a failover.
+var smokeTests = []string{"TestVisitLeavesJobAsItWas/4.3.0/notebook"}
 
 // slowSmokeTests are those that -slow adds. Together they take each release through a failover.
 var slowSmokeTests = []string{

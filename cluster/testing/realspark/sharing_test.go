@@ -111,15 +111,16 @@ type visit struct {
 	name           string
 	job            string // one of the JOBS of testdata/app.py
 	conf           map[string]string
-	workers, cores int // the number of workers, and the cores of each
-	executors      int // of the job; each has all cores of a worker
+	workers, cores int  // the number of workers, and the cores of each
+	executors      int  // of the job; each has all cores of a worker
+	failover       bool // the leader is killed during the visit
 }
 
 // keptExecutor is dynamic allocation of one executor for each resource profile, which is not released when idle.
 var keptExecutor = merged(dynamic(0, 1), map[string]string{"spark.dynamicAllocation.executorIdleTimeout": "1h"})
 
 var visits = []visit{
-	{name: "notebook", job: "notebook", workers: 1, cores: 2, executors: 1},
+	{name: "notebook", job: "notebook", workers: 1, cores: 2, executors: 1, failover: true},
 	{
 		name: "task-cpus", job: "notebook", workers: 1, cores: 4, executors: 1,
 		conf: map[string]string{"spark.task.cpus": "4"},
@@ -173,6 +174,9 @@ func (v visit) run(t *testing.T, spark Spark) {
 	visitor.WaitStarted()
 	visitor.Begin(2, 0)
 	waitHolding(t, c, visitor, holding{Cores: v.workers * v.cores})
+	if v.failover {
+		changeLeader(t, c)
+	}
 	first.Step(v.job)
 	visitor.End(2)
 	visitor.Finish()
