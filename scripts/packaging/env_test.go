@@ -34,7 +34,7 @@ func unitRun(t *testing.T, dir, unit, env string) string {
 func TestFlagsFromTheEnvironmentFile(t *testing.T) {
 	slow(t)
 	dir := binaries(t)
-	flagLine := regexp.MustCompile(`(?m)^ +(?:-\w, )?--([a-z-]+) `)
+	flagLine := regexp.MustCompile(`(?m)^ +(?:-\w, )?--([a-z-]+)[ []`)
 	for _, c := range []struct{ unit, env, command string }{
 		{"systemd/raftmaster.service", "config/master.env", "server"},
 		{"systemd/raftmaster-worker.service", "config/worker.env", "worker"},
