@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"raftmaster/cluster/testing/capability"
+	"raftmaster/cluster/testing/race"
 	"raftmaster/fsm"
 )
 
@@ -79,6 +80,9 @@ var plantedBugs = []struct {
 // TestPlantedBugsAreFound shows that the checks can fail.
 func TestPlantedBugsAreFound(t *testing.T) {
 	capability.NeedTime(t)
+	if race.Enabled {
+		t.Skip("LEFT OUT under -race: each simulation runs in one goroutine")
+	}
 	const seeds = 200 // most bugs are found within ten
 	for _, test := range plantedBugs {
 		t.Run(test.name, func(t *testing.T) {

@@ -11,10 +11,12 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+
+	"raftmaster/cluster/testing/race"
 )
 
 var (
-	seedsFlag    = flag.Int("seeds", 0, "number of seeds to run (default 400, or 40 with -short)")
+	seedsFlag    = flag.Int("seeds", 0, "number of seeds to run (default 400, or 40 with -short or -race)")
 	seedFlag     = flag.Uint64("seed", 0, "first seed")
 	scenarioFlag = flag.String("scenario", "", "run only this scenario instead of cycling through all")
 	allFlag      = flag.Bool("all", false, "report every failed seed instead of the first three")
@@ -35,6 +37,9 @@ func TestSimulation(t *testing.T) {
 	if n == 0 {
 		n = 400
 		if testing.Short() {
+			n = 40
+		} else if race.Enabled {
+			t.Log("LEFT OUT under -race: most seeds, because each runs in one goroutine")
 			n = 40
 		}
 	}
