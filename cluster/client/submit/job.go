@@ -215,8 +215,8 @@ func (j *Job) pythonOptions() []string {
 	return options
 }
 
-// hasSecret reports whether the redactor hides any of a property. It does not count if spark.redaction.regex matches
-// only itself or a path such as /envs/tokenizer, because the job would needlessly get the worker's default instead.
+// hasSecret reports whether the redactor would hide part of a property. Such a property loses to the worker's default,
+// so two chance matches of spark.redaction.regex are ignored: its own value, and a path such as /envs/tokenizer.
 func hasSecret(redactor *redact.Redactor, key, value string) bool {
 	argument := []string{key + "=" + value}
 	switch {

@@ -17,7 +17,7 @@ const (
 
 // PrepareHandOver does what must precede fsm.HandOver, after which this leader sends nothing. It sends the next masters
 // to all live workers (see sparkmsg.MigrationPrefix). It also evicts the parked executors, whose cores Spark's master
-// would count again. It waits until the workers and those executors' drivers have been told.
+// would count again. It calls done once every recipient has confirmed these messages or timed out.
 func (c *Core) PrepareHandOver(masters string, done func(error)) {
 	if !c.leading() {
 		done(errNotLeader)
