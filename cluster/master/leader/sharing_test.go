@@ -102,13 +102,14 @@ func TestParkedExecutorEndsWithItsGracePeriod(t *testing.T) {
 	}
 }
 
-func TestTaskCoresAreStoredOnceTheUpgradeIsFinalized(t *testing.T) {
-	taskCPUs := func(amount float64) func(*sparkmsg.ApplicationDescription) {
-		return func(d *sparkmsg.ApplicationDescription) {
-			d.DefaultProfile.TaskResources = []sparkmsg.TaskResourceRequest{
-				{ResourceName: "gpu", Amount: 8}, {ResourceName: "cpus", Amount: amount}}
-		}
+func taskCPUs(amount float64) func(*sparkmsg.ApplicationDescription) {
+	return func(d *sparkmsg.ApplicationDescription) {
+		d.DefaultProfile.TaskResources = []sparkmsg.TaskResourceRequest{
+			{ResourceName: "gpu", Amount: 8}, {ResourceName: "cpus", Amount: amount}}
 	}
+}
+
+func TestTaskCoresAreStoredOnceTheUpgradeIsFinalized(t *testing.T) {
 	w := newWorld(t)
 	got := []int{w.joinedApp(1, taskCPUs(4)).entry().Profiles[0].Profile.TaskCores}
 	w.commit(fsm.RaiseProtocolVersion{Version: fsm.OvercommitVersion})

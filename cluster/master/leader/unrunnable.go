@@ -91,7 +91,7 @@ func (m *unrunnableMonitor) keepsFailing(w *fsm.Worker) bool {
 func (m *unrunnableMonitor) allKeepFailing(view stateView, app *fsm.Application) bool {
 	found := false
 	for w := range view.Workers {
-		if w.State != fsm.WorkerAlive || !Compatible(app, w) || !largeEnough(app, w) {
+		if w.State != fsm.WorkerAlive || !Compatible(app, w) || !largeEnough(app, w, view.Sharing()) {
 			continue
 		}
 		if !m.keepsFailing(w) {
@@ -103,9 +103,9 @@ func (m *unrunnableMonitor) allKeepFailing(view stateView, app *fsm.Application)
 }
 
 // largeEnough reports whether the worker, once it is idle, has room for any executor that the application wants.
-func largeEnough(app *fsm.Application, w *fsm.Worker) bool {
+func largeEnough(app *fsm.Application, w *fsm.Worker, sharing fsm.Sharing) bool {
 	return slices.ContainsFunc(app.Profiles, func(p fsm.ProfileState) bool {
-		need := p.Profile.Demand()
+		need := sharing.Demand(&p.Profile)
 		return p.Target > 0 && need.Short(w.Cores, w.MemoryMB, w.AllAddresses) == fsm.Enough
 	})
 }

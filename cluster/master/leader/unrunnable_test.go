@@ -163,9 +163,12 @@ func TestDriverThatWasPlacedMeanwhileDoesNotFail(t *testing.T) {
 
 func TestApplicationFailsIfNoWorkerCanStartProcesses(t *testing.T) {
 	cause := strings.Repeat("x", fsm.MaxTextBytes)
+	anyExecutorCores := func(d *sparkmsg.ApplicationDescription) {
+		d.DefaultProfile.ExecutorResources = []sparkmsg.ExecutorResourceRequest{{ResourceName: "memory", Amount: 1024}}
+	}
 	failLaunches := func(w *world) *fakeApp {
 		fw := w.joined(1)
-		a := w.joinedApp(1)
+		a := w.joinedApp(1, taskCPUs(4), anyExecutorCores)
 		for range 600 {
 			for _, id := range a.executors() {
 				w.operator(fsm.ExecutorChanged{
@@ -180,13 +183,18 @@ func TestApplicationFailsIfNoWorkerCanStartProcesses(t *testing.T) {
 	}
 	failLaunches(newWorld(t)).wantFailure(truncate("no worker can start executors; on host1: "+cause, fsm.MaxTextBytes))
 
-	mixed := newWorld(t)
-	small := mixed.worker(2)
-	small.memory = 1
-	small.register()
-	small.latestState()
-	mixed.heartbeating = append(mixed.heartbeating, small)
-	failLaunches(mixed).wantState(fsm.AppFailed)
+	for name, size := range map[string]struct{ cores, memory int32 }{"an executor": {4, 1}, "a task": {2, 8192}} {
+		t.Run("healthy worker too small for "+name, func(t *testing.T) {
+			w := newWorld(t, withSharing)
+			w.commit(fsm.RaiseProtocolVersion{Version: fsm.OvercommitVersion})
+			small := w.worker(2)
+			small.cores, small.memory = size.cores, size.memory
+			small.register()
+			small.latestState()
+			w.heartbeating = append(w.heartbeating, small)
+			failLaunches(w).wantState(fsm.AppFailed)
+		})
+	}
 
 	unlimited := newWorld(t, func(c *Config) { c.Settings.MaxExecutorRetries = -1 })
 	failLaunches(unlimited)
