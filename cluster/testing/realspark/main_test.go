@@ -95,7 +95,7 @@ func selectTest(t *testing.T) {
 	all := *fullFlag || *longFlag || *allFlag
 	within := func(name string) bool { return strings.HasPrefix(name+"/", t.Name()+"/") }
 	if !all && !slices.ContainsFunc(selected, within) {
-		t.Skip("LEFT OUT without -full: not a smoke test")
+		t.Skip("LEFT OUT: -slow runs more smoke tests, and -full every ordinary test")
 	}
 	if *workersFlag != firstReleaseWorkers { // defaultWorkers sets a global variable for those
 		t.Parallel()
