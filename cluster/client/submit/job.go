@@ -216,13 +216,14 @@ func (j *Job) pythonOptions() []string {
 }
 
 // hasSecret reports whether the redactor would hide part of a property. Such a property loses to the worker's default,
-// so two chance matches of spark.redaction.regex are ignored: its own value, and a path such as /envs/tokenizer.
+// so chance matches of spark.redaction.regex are ignored: in its own value, and in a location or a class such as
+// /envs/tokenizer or WebIdentityTokenCredentialsProvider.
 func hasSecret(redactor *redact.Redactor, key, value string) bool {
 	argument := []string{key + "=" + value}
 	switch {
-	case strings.HasPrefix(key, "spark.redaction."):
+	case key == "spark.redaction.regex":
 		return false
-	case path.IsAbs(value):
+	case path.IsAbs(value), strings.HasPrefix(value, "./"), redact.IsMetadata(key):
 		return !slices.Equal(redactor.Args(argument), argument)
 	}
 	return redactor.Value(key, value) != value

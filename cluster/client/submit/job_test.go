@@ -295,19 +295,24 @@ func TestPythonProperties(t *testing.T) {
 	type places struct{ JavaOption, Argument bool }
 	both, option, argument := places{true, true}, places{JavaOption: true}, places{Argument: true}
 	settings := map[string]places{
-		"spark.hadoop.fs.s3a.secret.key=x":                  option,
-		"spark.hadoop.fs.azure.account.key.a=x":             option,
-		"spark.executorEnv.API_TOKEN=x":                     option,
-		"spark.executor.extraJavaOptions=-Ddb.password=x":   option,
-		"spark.db.url=postgres://etl:x@db/sales":            option,
-		"spark.db.pin=x":                                    option,
-		"spark.app.hook=https://h/token/x":                  option,
-		"spark.redaction.regex=token|pin$":                  both,
-		"spark.hadoop.fs.s3a.aws.credentials.provider=Role": both,
-		"spark.pyspark.python=/envs/tokenizer/bin/python":   both,
-		"spark.jars.packages=org.example:secrets:1":         argument,
-		"spark.jars=s3a://libs/a.jar":                       argument,
-		"spark.submit.pyFiles=https://etl:x@files/lib.zip":  argument,
+		"spark.hadoop.fs.s3a.secret.key=x":                   option,
+		"spark.hadoop.fs.azure.account.key.a=x":              option,
+		"spark.executorEnv.API_TOKEN=x":                      option,
+		"spark.executor.extraJavaOptions=-Ddb.password=x":    option,
+		"spark.db.url=postgres://etl:x@db/sales":             option,
+		"spark.db.pin=x":                                     option,
+		"spark.app.hook=https://h/token/x":                   option,
+		"spark.redaction.regex=token|pin$":                   both,
+		"spark.hadoop.fs.s3a.aws.credentials.provider=Role":  both,
+		"spark.pyspark.python=/envs/tokenizer/bin/python":    both,
+		"spark.pyspark.driver.python=./tokenizer/bin/python": both,
+		"spark.sql.warehouse.dir=s3a://lake/tokenized":       both,
+		"spark.app.credentials.provider=auth.token.Web":      both,
+		"spark.eventLog.dir=s3a://etl:x@logs/spark":          option,
+		"spark.redaction.string.regex=token=hunter2":         option,
+		"spark.jars.packages=org.example:secrets:1":          argument,
+		"spark.jars=s3a://libs/a.jar":                        argument,
+		"spark.submit.pyFiles=https://etl:x@files/lib.zip":   argument,
 	}
 	job := Job{Resource: "/app.py", Conf: map[string]string{}}
 	for setting := range settings {

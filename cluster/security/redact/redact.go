@@ -104,10 +104,10 @@ func distinctive(secret string) bool {
 }
 
 // Secret reports whether a name is that of a secret by the built-in list.
-func Secret(name string) bool { return named.MatchString(name) && !isMetadata(name) }
+func Secret(name string) bool { return named.MatchString(name) && !IsMetadata(name) }
 
-// isMetadata reports whether a name denotes something about a secret, such as its path or a count.
-func isMetadata(name string) bool {
+// IsMetadata reports whether a name denotes something about a secret, such as its path or a count.
+func IsMetadata(name string) bool {
 	name = strings.ToLower(name)
 	for _, end := range []string{"file", "path", "dir", "_total", "enabled", "signatures", "provider"} {
 		if strings.HasSuffix(name, end) {

@@ -91,7 +91,7 @@ func (r *Redactor) line(s string) string {
 	}
 	if hasStem(lower) {
 		for _, pattern := range namedValues {
-			s = hideValues(s, pattern, func(name string) bool { return !isMetadata(name) })
+			s = hideValues(s, pattern, func(name string) bool { return !IsMetadata(name) })
 		}
 	}
 	if r.opts.Names.String() != DefaultNames { // secretName covers the default
