@@ -13,6 +13,12 @@ const (
 	LevelBad  = "bad"  // nothing new starts
 )
 
+// The condition of a master that waits for the others of a new cluster, and the operator's next step.
+const (
+	NotFormed       = "the cluster has not formed yet"
+	NotFormedAdvice = "start every master with the same --cluster; the log of each names those that it waits for"
+)
+
 // stopped is the text of a Summary while no leader can commit.
 const stopped = "running jobs continue, nothing new starts"
 
@@ -71,8 +77,7 @@ func Summarize(st Status) Summary {
 	down, problems := voterProblems(q)
 	switch {
 	case st.ClusterID == "":
-		return Summary{LevelBad, "No leader", "the cluster has not formed yet",
-			"start every master with the same --cluster; the log of each names those that it waits for"}
+		return Summary{LevelBad, "No leader", NotFormed, NotFormedAdvice}
 	case st.Fenced || alarmText(st.Alarms, AlarmRemoved, "") != "":
 		return Summary{LevelBad, "Not a member", notReady(st), "use another master"}
 	case st.Serving() && st.Stalled:

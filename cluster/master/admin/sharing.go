@@ -27,7 +27,10 @@ func apiSharing(view fsm.View, s fsm.Sharing) adminapi.SharingSetting {
 func (b *Backend) Sharing() adminapi.Sharing {
 	f := b.newForecast(b.local())
 	out := adminapi.Sharing{SharingSetting: apiSharing(f.view, f.view.Sharing()), Note: b.sharingNote(f.view)}
-	if out.Note == "" && f.view.ProtocolVersion() < fsm.OvercommitVersion {
+	switch {
+	case len(f.view.LeaderHistory()) == 0:
+		out.Note = adminapi.NotFormed + "; " + adminapi.NotFormedAdvice
+	case out.Note == "" && f.view.ProtocolVersion() < fsm.OvercommitVersion:
 		out.Note = overcommitAwaitsUpgrade
 	}
 	out.Users = sharingUsers(f)

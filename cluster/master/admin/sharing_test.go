@@ -176,6 +176,13 @@ func TestExecutorsThatCannotRunATaskAreReported(t *testing.T) {
 	}
 }
 
+func TestSharingAdvisesNoUpgradeBeforeTheClusterHasFormed(t *testing.T) {
+	b := newBackend(newNode(), leader.Status{})
+	if note := b.Sharing().Note; !strings.HasPrefix(note, adminapi.NotFormed) {
+		t.Errorf("note %q, want %q", note, adminapi.NotFormed)
+	}
+}
+
 func TestSharingNotesAPropertyThatDisagrees(t *testing.T) {
 	s := newFinalizedScene(t)
 	s.share(true, "")

@@ -163,8 +163,7 @@ func (s ClusterStatus) noLeaderHint() string {
 	needed := voters/2 + 1
 	switch {
 	case voters == 0:
-		return "the cluster has not formed yet; start every master with the same --cluster; " +
-			"the log of each names those that it waits for"
+		return adminapi.NotFormed + "; " + adminapi.NotFormedAdvice
 	case members == 0:
 		best := s.Best().Value
 		return fmt.Sprintf("pass a voter in --endpoints; then stop %s or add it again with raftctl peers add %s@%[1]s",
