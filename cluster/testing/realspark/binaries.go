@@ -24,8 +24,10 @@ var RaceMasters bool
 // JVMs. Benchmarks must not set it. Set it before creating the first cluster.
 var QuickJVMs bool
 
-// With the default MetaspaceSize, loading Spark's classes causes several full collections.
-const quickJVMs = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:MetaspaceSize=256m"
+// With the default MetaspaceSize, loading Spark's classes causes several full collections. Verifying them takes more
+// than a tenth of a short job's CPU time.
+const quickJVMs = "-XX:TieredStopAtLevel=1 -XX:+UseSerialGC -XX:MetaspaceSize=256m " +
+	"-XX:+UnlockDiagnosticVMOptions -XX:-BytecodeVerificationRemote"
 
 var built struct {
 	once sync.Once
