@@ -46,6 +46,8 @@ type Job struct {
 	Submitted time.Time
 }
 
+const redactionRegex = "spark.redaction.regex"
+
 // localVariables describe the submitting machine and are not passed to a driver.
 var localVariables = []string{"SPARK_ENV_LOADED", "SPARK_HOME", "SPARK_CONF_DIR", "SPARK_LOCAL_IP",
 	"SPARK_LOCAL_HOSTNAME"}
@@ -78,6 +80,10 @@ func (j *Job) Validate() error {
 		return invalidf("only a .py file can have --py-files")
 	case min(j.Cores, j.MemoryMB) < 0 || max(j.Cores, j.MemoryMB) > math.MaxInt32:
 		return invalidf("driver cores %d or memory %d MiB out of range", j.Cores, j.MemoryMB)
+	}
+	if _, err := regexp.Compile(j.Conf[redactionRegex]); err != nil && j.IsPython() {
+		return invalidf("invalid %s: %v; give one in RE2 syntax, to keep the script's secrets out of the worker's log",
+			redactionRegex, err)
 	}
 	texts := slices.Concat([]string{j.Resource, j.MainClass, j.Name}, j.Args, j.PyFiles,
 		j.ClassPath, j.LibraryPath, j.JavaOptions)
@@ -221,7 +227,7 @@ func (j *Job) pythonOptions() []string {
 func hasSecret(redactor *redact.Redactor, key, value string) bool {
 	argument := []string{key + "=" + value}
 	switch {
-	case key == "spark.redaction.regex":
+	case key == redactionRegex:
 		return false
 	case path.IsAbs(value), strings.HasPrefix(value, "./"), redact.IsMetadata(key):
 		return !slices.Equal(redactor.Args(argument), argument)
@@ -229,9 +235,9 @@ func hasSecret(redactor *redact.Redactor, key, value string) bool {
 	return redactor.Value(key, value) != value
 }
 
-// redactor returns a redactor with the job's spark.redaction.regex, unless only Java can compile that.
+// redactor returns a redactor with the job's spark.redaction.regex, which Validate has checked.
 func (j *Job) redactor() *redact.Redactor {
-	names, err := regexp.Compile(j.Conf["spark.redaction.regex"])
+	names, err := regexp.Compile(j.Conf[redactionRegex])
 	if err != nil || names.String() == "" {
 		return redact.Default
 	}

@@ -166,6 +166,9 @@ func TestInvalidJobs(t *testing.T) {
 		"cores conf": {Job{
 			Resource: "x.jar", MainClass: "a", Conf: map[string]string{"spark.driver.cores": "many"},
 		}, "positive number"},
+		"Java's pattern": {Job{
+			Resource: "x.py", Conf: map[string]string{"spark.redaction.regex": "pin(?!g)"},
+		}, "invalid spark.redaction.regex"},
 		"supervise": {Job{
 			Resource: "x.jar", MainClass: "a", Conf: map[string]string{"spark.driver.supervise": "yes"},
 		}, "neither"},
@@ -309,6 +312,7 @@ func TestPythonProperties(t *testing.T) {
 		"spark.sql.warehouse.dir=s3a://lake/tokenized":       both,
 		"spark.app.credentials.provider=auth.token.Web":      both,
 		"spark.eventLog.dir=s3a://etl:x@logs/spark":          option,
+		"spark.app.credentials.path=https://h/etl?token=x":   option,
 		"spark.redaction.string.regex=token=hunter2":         option,
 		"spark.jars.packages=org.example:secrets:1":          argument,
 		"spark.jars=s3a://libs/a.jar":                        argument,

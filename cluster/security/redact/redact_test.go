@@ -132,10 +132,11 @@ func TestLiteralsAreHiddenInJSON(t *testing.T) {
 
 func TestArgs(t *testing.T) {
 	args := []string{"-Dmy.secret=a=b\nc", "-D=secret=x", "--password", "a b", "--token-file=/f", "--api-key=a b",
-		"--conf", "a.password=a b", "--no-password", "--cores", "2", "-Dshown=1", "jdbc:h2://u:p@h"}
+		"--conf", "a.password=a b", "--no-password", "--cores", "2", "-Dshown=1", "jdbc:h2://u:p@h",
+		"--credentials-path=https://h/?token=a"}
 	want := []string{"-Dmy.secret=" + Mark, "-D=secret=" + Mark, "--password", Mark, "--token-file=" + Mark,
 		"--api-key=" + Mark, "--conf", "a.password=" + Mark, "--no-password", "--cores", "2", "-Dshown=1",
-		"jdbc:h2://" + Mark + "@h"}
+		"jdbc:h2://" + Mark + "@h", "--credentials-path=https://h/?token=" + Mark}
 	if got := Default.Args(args); !slices.Equal(got, want) {
 		t.Errorf("got  %q\nwant %q", got, want)
 	}
