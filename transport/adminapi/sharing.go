@@ -71,8 +71,8 @@ type Share struct {
 // Sharing is the setting, and how the cluster is divided now.
 type Sharing struct {
 	SharingSetting
-	// Note is set if the responding master's spark.raftmaster.sharing disagrees with On, if Overcommit awaits the end
-	// of an upgrade, or if the cluster has not formed yet.
+	// Note is set if the responding master's spark.raftmaster.sharing disagrees with On, or if Overcommit awaits the end
+	// of an upgrade.
 	Note string `json:"note"`
 	// Users holds those with an active application, sorted by name.
 	Users []SharingUser `json:"users"`

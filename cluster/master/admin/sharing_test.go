@@ -176,10 +176,11 @@ func TestExecutorsThatCannotRunATaskAreReported(t *testing.T) {
 	}
 }
 
-func TestSharingAdvisesNoUpgradeBeforeTheClusterHasFormed(t *testing.T) {
+// The state is empty before a cluster forms, but also while it awaits a restore, or has restarted without a quorum.
+func TestSharingGivesNoAdviceFromAnEmptyState(t *testing.T) {
 	b := newBackend(newNode(), leader.Status{})
-	if note := b.Sharing().Note; !strings.HasPrefix(note, adminapi.NotFormed) {
-		t.Errorf("note %q, want %q", note, adminapi.NotFormed)
+	if note := b.Sharing().Note; note != "" {
+		t.Errorf("note %q, want none", note)
 	}
 }
 
