@@ -183,12 +183,19 @@ func TestApplicationFailsIfNoWorkerCanStartProcesses(t *testing.T) {
 	}
 	failLaunches(newWorld(t)).wantFailure(truncate("no worker can start executors; on host1: "+cause, fsm.MaxTextBytes))
 
-	for name, size := range map[string]struct{ cores, memory int32 }{"an executor": {4, 1}, "a task": {2, 8192}} {
+	for name, c := range map[string]struct {
+		cores, memory int32
+		configure     func(*Config)
+	}{
+		"an executor":              {4, 1, func(*Config) {}},
+		"an executor with sharing": {4, 1, withSharing},
+		"a task with sharing":      {2, 8192, withSharing},
+	} {
 		t.Run("healthy worker too small for "+name, func(t *testing.T) {
-			w := newWorld(t, withSharing)
+			w := newWorld(t, c.configure)
 			w.commit(fsm.RaiseProtocolVersion{Version: fsm.OvercommitVersion})
 			small := w.worker(2)
-			small.cores, small.memory = size.cores, size.memory
+			small.cores, small.memory = c.cores, c.memory
 			small.register()
 			small.latestState()
 			w.heartbeating = append(w.heartbeating, small)
