@@ -26,6 +26,8 @@ const (
 	adminToken   = "token-of-the-chaos-test"
 	// adminTimeout limits one request to the admin API.
 	adminTimeout = 5 * time.Second
+	// appTimeout is spark.raftmaster.app.timeout.
+	appTimeout = 120 * time.Second
 
 	keyWorkerTimeout = "spark.worker.timeout"
 )
@@ -82,7 +84,8 @@ func NewCluster(t testing.TB, opts Options) *Cluster {
 		MasterArgs: []string{"--enable-drills", "--token-file", filepath.Join(home, "token")},
 		// A driver must stay known, and a worker must outlast every fault even on an overloaded machine.
 		Conf: map[string]string{
-			"spark.deploy.retainedDrivers": "1000000", keyWorkerTimeout: "1800", "spark.raftmaster.app.timeout": "120s",
+			"spark.deploy.retainedDrivers": "1000000", keyWorkerTimeout: "1800",
+			"spark.raftmaster.app.timeout": fmt.Sprintf("%.0fs", appTimeout.Seconds()),
 		},
 	}
 	workerConf := map[string]string{"spark.worker.maxRegistrationRetries": "1000", keyWorkerTimeout: shortWorkerTimeout}

@@ -55,9 +55,10 @@ func (r *runner) startTenants() *tenants {
 				return
 			}
 			// A fault may keep it from registering or unregistering. The leader then has to notice that it is gone.
-			if short.Start(ctx) == nil {
+			// That can take appTimeout, so stopShort lets it do both.
+			if short.Start(r.t.Context()) == nil {
 				wait.Sleep(ctx, shortLife)
-				_ = short.Stop(ctx)
+				_ = short.Stop(r.t.Context())
 			}
 			short.Close()
 		}
@@ -93,12 +94,34 @@ func (r *runner) startApp(name string) *app.App {
 // checkSharing checks that the faults have left the long application its executors, and that a newcomer gets its share.
 func (r *runner) checkSharing(t *tenants) {
 	t.stopShort()
+	r.awaitAlone(t.long)
 	r.awaitExecutors("long", t.long, allExecutors)
 	last := r.startApp("last")
 	r.awaitExecutors("last", last, sharedExecutors)
 	r.awaitExecutors("long", t.long, sharedExecutors)
 	r.must(last.Stop(r.t.Context()))
 	r.awaitExecutors("long", t.long, allExecutors)
+}
+
+// awaitAlone waits until the leader has finished all other applications. One whose driver has died before this leader
+// ever reached it keeps its share until its timeout (ADR 0006), because the stand-ins for executors do not exit.
+func (r *runner) awaitAlone(a *app.App) {
+	r.await(promiseSharing, "the end of the short applications", appTimeout+settleLimit, func() error {
+		leader, _, err := r.leader()
+		if err != nil {
+			return err
+		}
+		state, err := leader.JSON()
+		if err != nil {
+			return err
+		}
+		for _, other := range state.ActiveApps {
+			if other.ID != a.ID() {
+				return fmt.Errorf("%s is still %s", other.ID, other.State)
+			}
+		}
+		return nil
+	})
 }
 
 // awaitExecutors waits until an application has n executors in service, both as the leader and as it sees them.
