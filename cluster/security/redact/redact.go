@@ -141,9 +141,6 @@ func (r *Redactor) Args(args []string) []string {
 			out[i] = Mark
 		} else if m := argument.FindStringSubmatch(arg); m != nil && r.hidesName(m[1]) {
 			out[i] = m[1] + "=" + Mark
-		} else if m != nil {
-			// Text alone would pass over the whole value of a name such as credentials.path.
-			out[i] = r.Text(m[1] + "=" + r.Text(m[2]))
 		} else {
 			out[i] = r.Text(arg)
 		}

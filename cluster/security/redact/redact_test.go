@@ -49,6 +49,11 @@ func TestSecretsAreHidden(t *testing.T) {
 		`spark.hadoop.fs.azure.account.key.a.dfs.core.windows.net=HUSH1234+/x==`,
 		`spark.io.encryption.key: HUSH1234`,
 		`[WARN] x: api-key="HUSH1234 and \"HUSH1234\" more"`,
+		// A value that is shown can contain another name.
+		`credentials.path=https://h/?token_file=a&token=HUSH1234`,
+		`token_file: "a, secret: 'HUSH1234'"`,
+		`run --use-token --password HUSH1234`,
+		`spark.driver.extraJavaOptions=-Dspark.mine.id=HUSH1234`,
 	} {
 		got := r.Text(text)
 		if strings.Contains(got, "HUSH1234") || strings.Contains(got, "SFVTSDEy") ||

@@ -13,20 +13,29 @@ const (
 	secretWord = `[\w.\-]*(?:` + secretName + `)[\w.\-]*`
 	// quoted matches a value in quotes, which are themselves escaped inside a value of a log line.
 	quoted = `\\+"[^"\\]*\\+"|"(?:[^"\\\n]|\\.)*"|'[^'\n]*'`
-	// anyValue matches a quoted value, or else the text up to the next space or double quote.
-	anyValue = `(` + quoted + `|(?:[^\s"\\]|\\[^\s"])+)`
+	// anyValue matches a quoted value, or else the text up to the next space or double quote. Of a flag or a shell
+	// substitution it matches only the start, which shows that it is harmless, so that no text is read repeatedly.
+	anyValue = `(--|\$\(|` + quoted + `|(?:[^\s"\\]|\\[^\s"])+)`
 )
 
-// The patterns of named values have three groups: name, separator and value.
+// namedValue is a way to write a name and its value. The group of each pattern is the name or the value itself. They
+// are matched apart, because a value that is not hidden can contain further names.
+type namedValue struct{ name, value *regexp.Regexp }
+
+// newNamedValue compiles the patterns of a name and of what follows it. The name may have any case.
+func newNamedValue(name, value string) namedValue {
+	return namedValue{name: regexp.MustCompile(`(?i)` + name), value: regexp.MustCompile(`^` + value)}
+}
+
 var (
-	namedValues = []*regexp.Regexp{
-		regexp.MustCompile(`(?i)(` + secretWord + `)(\s*=\s*)` + anyValue),
-		regexp.MustCompile(`(?i)((?:^|[\s"'])--?` + secretWord + `)(\s+)` + anyValue),
-		regexp.MustCompile(`(?i)(` + secretWord + `)(\\*["']?\s*:\s*)(` + quoted + `)`),
+	namedValues = []namedValue{
+		newNamedValue(`(`+secretWord+`)`, `\s*=\s*`+anyValue),
+		newNamedValue(`(?:^|[\s"'])(--?`+secretWord+`)`, `\s+`+anyValue),
+		newNamedValue(`(`+secretWord+`)`, `\\*["']?\s*:\s*(`+quoted+`)`),
 		// Error messages use colons too, so an unquoted value counts only if the line holds nothing else.
-		regexp.MustCompile(`(?i)^(\s*[\w.\-]*(?:` + secretName + `))(:[ \t]*)(\S+\s*$)`),
+		newNamedValue(`^\s*([\w.\-]*(?:`+secretName+`)):`, `[ \t]*(\S+)\s*$`),
 	}
-	property = regexp.MustCompile(`([\w\-]+\.[\w.\-]+)(=)` + anyValue)
+	property = newNamedValue(`([\w\-]+\.[\w.\-]+)`, `=`+anyValue)
 )
 
 // stems are substrings of the words in secretName. Skipping lines without one avoids nearly all the regexp work.
@@ -90,29 +99,37 @@ func (r *Redactor) line(s string) string {
 		}
 	}
 	if hasStem(lower) {
-		for _, pattern := range namedValues {
-			s = hideValues(s, pattern, func(name string) bool { return !IsMetadata(name) })
+		for _, n := range namedValues {
+			s = n.hide(s, func(name string) bool { return !IsMetadata(name) })
 		}
 	}
 	if r.opts.Names.String() != DefaultNames { // secretName covers the default
-		s = hideValues(s, property, r.opts.Names.MatchString)
+		s = property.hide(s, r.opts.Names.MatchString)
 	}
 	return s
 }
 
-// hideValues replaces the value in each match of name, separator and value for which secret(name) is true.
-func hideValues(s string, pattern *regexp.Regexp, secret func(name string) bool) string {
+// hide replaces the value of each name for which secret is true.
+func (n namedValue) hide(s string, secret func(name string) bool) string {
 	var b strings.Builder
 	done := 0
-	for _, m := range pattern.FindAllStringSubmatchIndex(s, -1) {
-		name, value := s[m[2]:m[3]], strings.TrimRight(s[m[6]:m[7]], " \t\r\n")
+	for _, name := range n.name.FindAllStringSubmatchIndex(s, -1) {
+		if name[2] < done || !secret(s[name[2]:name[3]]) {
+			continue
+		}
+		m := n.value.FindStringSubmatchIndex(s[name[1]:])
+		if m == nil {
+			continue
+		}
+		start, end := name[1]+m[2], name[1]+m[3]
+		value := s[start:end]
 		quote := ""
 		if bare := strings.TrimLeft(value, `\`); strings.IndexAny(bare, `"'`) == 0 {
 			quote = value[:len(value)-len(bare)+1]
 		}
-		if secret(name) && !harmless(strings.TrimSuffix(value[len(quote):], quote)) {
-			b.WriteString(s[done:m[6]] + quote + Mark + quote)
-			done = m[6] + len(value)
+		if !harmless(strings.TrimSuffix(value[len(quote):], quote)) {
+			b.WriteString(s[done:start] + quote + Mark + quote)
+			done = end
 		}
 	}
 	return b.String() + s[done:]
