@@ -115,6 +115,9 @@ func (v View) Settings() Settings { return v.state().globals.Settings }
 // LeaderHistory returns a copy of the recent elections, oldest first.
 func (v View) LeaderHistory() []LeaderRecord { return slices.Clone(v.state().globals.Leaders) }
 
+// HadLeader reports whether an election is recorded. Until then, the cluster's settings may be zero values.
+func (v View) HadLeader() bool { return len(v.state().globals.Leaders) > 0 }
+
 // Digest returns the hash of the state.
 func (v View) Digest() Digest { return v.state().digest.digest() }
 

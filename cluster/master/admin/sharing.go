@@ -27,7 +27,7 @@ func apiSharing(view fsm.View, s fsm.Sharing) adminapi.SharingSetting {
 func (b *Backend) Sharing() adminapi.Sharing {
 	f := b.newForecast(b.local())
 	out := adminapi.Sharing{SharingSetting: apiSharing(f.view, f.view.Sharing()), Note: b.sharingNote(f.view)}
-	if out.Note == "" && hadLeader(f.view) && f.view.ProtocolVersion() < fsm.OvercommitVersion {
+	if out.Note == "" && f.view.HadLeader() && f.view.ProtocolVersion() < fsm.OvercommitVersion {
 		out.Note = overcommitAwaitsUpgrade
 	}
 	out.Users = sharingUsers(f)
@@ -163,13 +163,10 @@ func (b *Backend) SetSharing(ctx context.Context, req adminapi.SharingRequest) (
 	return out, b.operationError("set fair sharing", err)
 }
 
-// hadLeader reports whether the view holds the cluster's settings. Before the first election it has zero values.
-func hadLeader(view fsm.View) bool { return len(view.LeaderHistory()) > 0 }
-
 // sharingNote says that spark.raftmaster.sharing disagrees with the cluster, or returns "".
 func (b *Backend) sharingNote(view fsm.View) string {
 	configured := b.cfg.Sharing
-	if configured == nil || *configured == view.Sharing().On || !hadLeader(view) {
+	if configured == nil || *configured == view.Sharing().On || !view.HadLeader() {
 		return ""
 	}
 	actual, wanted := "on", "off"

@@ -36,7 +36,7 @@ func (c *Controller) election(term uint64) leader.Election {
 	if last := c.campaign.Swap(nil); last != nil && time.Since(last.at) < campaignTTL {
 		started = *last
 	}
-	if len(c.node().View().LeaderHistory()) == 0 {
+	if !c.node().View().HadLeader() {
 		return leader.Election{Reason: started.reason}
 	}
 	return describeElection(started, c.node().Vacancy(term), c.node().RecordedLeader())

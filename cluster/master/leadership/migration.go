@@ -38,7 +38,7 @@ func (c *Controller) awaitingRestore() bool {
 	}
 	view := c.node().View()
 	nextApp, _ := view.Counters()
-	return nextApp == 0 && len(view.LeaderHistory()) == 0
+	return nextApp == 0 && !view.HadLeader()
 }
 
 // restoreApplied has the leader take over again in the same term, so that it contacts the restored workers and

@@ -79,7 +79,7 @@ func (c *Cluster) AwaitFormed() {
 			if st.Leader.Address != leader.String() {
 				return fmt.Errorf("%s follows %q", m, st.Leader.Address)
 			}
-			if len(m.Server().State().LeaderHistory()) == 0 {
+			if !m.Server().State().HadLeader() {
 				return fmt.Errorf("%s has no record of an election", m)
 			}
 			for _, p := range st.Peers {
