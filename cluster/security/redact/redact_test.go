@@ -16,6 +16,7 @@ func TestSecretsAreHidden(t *testing.T) {
 		`{"spark.authenticate.secret": "HUSH1234"}`,
 		`{"args": "{\"password\":\"HUSH1234\",\"a\":1}"}`,
 		`password: 'HUSH1234 with words'`,
+		`password: 'a''HUSH1234'`,
 		`jar="https://user:HUSH1234@host/a.jar"`,
 		`https://host/a.jar?X-Amz-Signature=HUSH1234&b=c`,
 		`https://host/a.jar?sig=HUSH1234`,
@@ -54,6 +55,11 @@ func TestSecretsAreHidden(t *testing.T) {
 		`token_file: "a, secret: 'HUSH1234'"`,
 		`run --use-token --password HUSH1234`,
 		`spark.driver.extraJavaOptions=-Dspark.mine.id=HUSH1234`,
+		// What looks like one value can end within the next.
+		`url="https://h/?token=" password="HUSH1234"`,
+		`credentials_file='https://h/?token=a',password='my HUSH1234'`,
+		// No quote and no flag: each name in it would otherwise read the rest of the line.
+		`token=\'--HUSH1234`,
 	} {
 		got := r.Text(text)
 		if strings.Contains(got, "HUSH1234") || strings.Contains(got, "SFVTSDEy") ||

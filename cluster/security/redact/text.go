@@ -14,28 +14,32 @@ const (
 	// quoted matches a value in quotes, which are themselves escaped inside a value of a log line.
 	quoted = `\\+"[^"\\]*\\+"|"(?:[^"\\\n]|\\.)*"|'[^'\n]*'`
 	// anyValue matches a quoted value, or else the text up to the next space or double quote. Of a flag or a shell
-	// substitution it matches only the start, which shows that it is harmless, so that no text is read repeatedly.
-	anyValue = `(--|\$\(|` + quoted + `|(?:[^\s"\\]|\\[^\s"])+)`
+	// substitution it matches only the start, which shows that it is harmless, so that the names within it do not each
+	// read the rest.
+	anyValue = quoted + `|--|\$\(|(?:[^\s"\\]|\\[^\s"])+`
 )
 
-// namedValue is a way to write a name and its value. The group of each pattern is the name or the value itself. They
-// are matched apart, because a value that is not hidden can contain further names.
-type namedValue struct{ name, value *regexp.Regexp }
+// namedValue is a way to write a name and its value. They are matched apart, because a value can contain further names.
+type namedValue struct{ name, separator, value *regexp.Regexp }
 
-// newNamedValue compiles the patterns of a name and of what follows it. The name may have any case.
-func newNamedValue(name, value string) namedValue {
-	return namedValue{name: regexp.MustCompile(`(?i)` + name), value: regexp.MustCompile(`^` + value)}
+// newNamedValue compiles the patterns. That of the name has a group around the name itself, and ignores case.
+func newNamedValue(name, separator, value string) namedValue {
+	return namedValue{name: regexp.MustCompile(`(?i)` + name), separator: anchored(separator), value: anchored(value)}
 }
+
+func anchored(pattern string) *regexp.Regexp { return regexp.MustCompile(`^(?:` + pattern + `)`) }
 
 var (
 	namedValues = []namedValue{
-		newNamedValue(`(`+secretWord+`)`, `\s*=\s*`+anyValue),
-		newNamedValue(`(?:^|[\s"'])(--?`+secretWord+`)`, `\s+`+anyValue),
-		newNamedValue(`(`+secretWord+`)`, `\\*["']?\s*:\s*(`+quoted+`)`),
+		newNamedValue(`(`+secretWord+`)`, `\s*=\s*`, anyValue),
+		newNamedValue(`(?:^|[\s"'])(--?`+secretWord+`)`, `\s+`, anyValue),
+		newNamedValue(`(`+secretWord+`)`, `\\*["']?\s*:\s*`, quoted),
 		// Error messages use colons too, so an unquoted value counts only if the line holds nothing else.
-		newNamedValue(`^\s*([\w.\-]*(?:`+secretName+`)):`, `[ \t]*(\S+)\s*$`),
+		newNamedValue(`^\s*([\w.\-]*(?:`+secretName+`)):`, `:[ \t]*`, `\S+\s*$`),
 	}
-	property = newNamedValue(`([\w\-]+\.[\w.\-]+)`, `=`+anyValue)
+	property     = newNamedValue(`([\w\-]+\.[\w.\-]+)`, `=`, anyValue)
+	quotedValue  = anchored(quoted)
+	openingQuote = anchored(`\\*"|'`)
 )
 
 // stems are substrings of the words in secretName. Skipping lines without one avoids nearly all the regexp work.
@@ -109,28 +113,29 @@ func (r *Redactor) line(s string) string {
 	return s
 }
 
-// hide replaces the value of each name for which secret is true.
+// hide replaces the value of each name for which secret is true. Values that overlap get one Mark.
 func (n namedValue) hide(s string, secret func(name string) bool) string {
 	var b strings.Builder
 	done := 0
-	for _, name := range n.name.FindAllStringSubmatchIndex(s, -1) {
-		if name[2] < done || !secret(s[name[2]:name[3]]) {
+	for _, m := range n.name.FindAllStringSubmatchIndex(s, -1) {
+		separator := n.separator.FindString(s[m[3]:])
+		if separator == "" || !secret(s[m[2]:m[3]]) {
 			continue
 		}
-		m := n.value.FindStringSubmatchIndex(s[name[1]:])
-		if m == nil {
+		start := m[3] + len(separator)
+		pattern := n.value
+		if start < done { // Reading hidden text again takes quadratic time, unless it stops at the next quote.
+			pattern = quotedValue
+		}
+		value := strings.TrimRight(pattern.FindString(s[start:]), " \t\r\n")
+		quote := openingQuote.FindString(value)
+		if harmless(strings.TrimSuffix(value[len(quote):], quote)) {
 			continue
 		}
-		start, end := name[1]+m[2], name[1]+m[3]
-		value := s[start:end]
-		quote := ""
-		if bare := strings.TrimLeft(value, `\`); strings.IndexAny(bare, `"'`) == 0 {
-			quote = value[:len(value)-len(bare)+1]
-		}
-		if !harmless(strings.TrimSuffix(value[len(quote):], quote)) {
+		if start >= done {
 			b.WriteString(s[done:start] + quote + Mark + quote)
-			done = end
 		}
+		done = max(done, start+len(value))
 	}
 	return b.String() + s[done:]
 }
