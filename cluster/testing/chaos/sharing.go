@@ -55,7 +55,7 @@ func (r *runner) startTenants() *tenants {
 				return
 			}
 			// A fault may keep it from registering or unregistering. The leader then has to notice that it is gone.
-			// That can take appTimeout, so stopShort lets it do both.
+			// That can take appTimeout, so stopShort interrupts neither Start nor Stop.
 			if short.Start(r.t.Context()) == nil {
 				wait.Sleep(ctx, shortLife)
 				_ = short.Stop(r.t.Context())
