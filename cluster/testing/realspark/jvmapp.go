@@ -49,17 +49,24 @@ func ControlJar(spark Spark) (string, error) {
 	return jar, err
 }
 
-func compileControlApp(spark Spark, dir string) (string, error) {
+// findCompiler returns the javac of JavaHome, or else that on the PATH.
+func findCompiler() (string, error) {
 	java, err := JavaHome()
 	if err != nil {
 		return "", err
 	}
-	javac := filepath.Join(java, "bin", "javac")
-	if _, err := os.Stat(javac); err != nil {
-		javac, err = exec.LookPath("javac")
-		if err != nil {
-			return "", ErrNoCompiler
+	for _, name := range []string{filepath.Join(java, "bin", "javac"), "javac"} {
+		if javac, err := exec.LookPath(name); err == nil {
+			return javac, nil
 		}
+	}
+	return "", ErrNoCompiler
+}
+
+func compileControlApp(spark Spark, dir string) (string, error) {
+	javac, err := findCompiler()
+	if err != nil {
+		return "", err
 	}
 	if err := os.MkdirAll(dir, 0o755); err != nil {
 		return "", err

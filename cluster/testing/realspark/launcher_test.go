@@ -5,6 +5,7 @@ import (
 	"bytes"
 	"context"
 	"encoding/json"
+	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -16,6 +17,7 @@ import (
 	"time"
 
 	"raftmaster/cluster/config/sparkenv"
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/worker/launcher"
 	"raftmaster/cluster/worker/launcher/launchertest"
 )
@@ -110,15 +112,12 @@ func TestEnvironmentOfSparkClass(t *testing.T) {
 
 func compileOracle(ctx context.Context, t *testing.T, spark Spark) (classes string) {
 	t.Helper()
-	java, err := JavaHome()
+	javac, err := findCompiler()
+	if errors.Is(err, ErrNoCompiler) {
+		capability.Missing(t, "%v", err)
+	}
 	if err != nil {
 		t.Fatal(err)
-	}
-	javac := filepath.Join(java, "bin", "javac")
-	if _, err := os.Stat(javac); err != nil {
-		if javac, err = exec.LookPath("javac"); err != nil {
-			t.Fatal(ErrNoCompiler)
-		}
 	}
 	classes = t.TempDir()
 	cmd := exec.CommandContext(ctx, javac, "-nowarn", "-proc:none", "-cp", filepath.Join(spark.Home, "jars", "*"), "-d",
