@@ -107,7 +107,7 @@ func truncate(text string, size int) string {
 	return strings.ToValidUTF8(text, "")
 }
 
-// maxRedacted bounds the text that is searched for secrets, which takes up to 2 µs per byte on the event loop.
+// maxRedacted bounds the text that is searched for secrets, which takes up to 5 µs per byte on the event loop.
 const maxRedacted = 2 * fsm.MaxTextBytes
 
 // redacted returns a peer's text as it may be stored and shown.
