@@ -361,11 +361,15 @@ func TestMigrationBackEvictsParkedExecutors(t *testing.T) {
 		waitHolding(t, c, first, holding{Cores: 2, Parked: 1})
 
 		migrateBack(t, c, first)
-		waitCoresUsed(t, c, 4) // Spark's recovery has no fixed order, so either application may get the free worker
-		first.Run(4, 0)
+		waitCoresUsed(t, c, 4)
+		second.Finish() // Spark's recovery has no fixed order, so either application may have got the free worker.
+		waitExecutors(t, first, 3, 1)
+		first.Run(4, 0) // Spark's master has given the new executor the ID of the evicted one (G-15).
 		first.Finish()
-		second.Run(4, 0)
-		reasons := slices.Collect(maps.Values(checkNoWorkLost(t, first).ExecutorsRemoved))
+		checkEachTaskOnce(t, first)
+		h, err := first.History()
+		must(t, err)
+		reasons := slices.Collect(maps.Values(h.ExecutorsRemoved))
 		if diff := cmp.Diff([]string{"Executor decommission: " + fsm.MessageParked}, reasons); diff != "" {
 			t.Errorf("reasons for the removal of executors (-want +got):\n%s", diff)
 		}
