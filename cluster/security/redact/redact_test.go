@@ -188,10 +188,11 @@ func TestURL(t *testing.T) {
 func FuzzText(f *testing.F) {
 	f.Add(`{"password": "a\"b"}`)
 	f.Add(`token='x`)
+	f.Add("{}\v") // white space to Go, but not to JSON
 	f.Fuzz(func(t *testing.T, s string) {
 		r := Default
 		once := r.Text(s)
-		if isJSON(s) && !json.Valid([]byte(once)) {
+		if isJSON(s) && json.Valid([]byte(s)) && !json.Valid([]byte(once)) {
 			t.Errorf("%q was JSON and became %q", s, once)
 		}
 		r.Text(once)
