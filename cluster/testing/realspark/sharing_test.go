@@ -100,10 +100,16 @@ func checkNoWorkLost(t *testing.T, a program) History {
 	t.Helper()
 	checkEachTaskOnce(t, a)
 	h := checkExecutorIDs(t, a)
+	checkNoRetries(t, h)
+	return h
+}
+
+// checkNoRetries fails if Spark has recorded a failed task, or a second attempt of a task or a stage.
+func checkNoRetries(t *testing.T, h History) {
+	t.Helper()
 	if h.Retries+h.RetriedStages+len(h.FailedTasks) > 0 {
 		t.Errorf("%d tasks and %d stages were retried; failed tasks: %v", h.Retries, h.RetriedStages, h.FailedTasks)
 	}
-	return h
 }
 
 // visit is a job that the loss of an executor or of a core would harm, on a cluster with memory for a second job.
@@ -369,6 +375,7 @@ func TestMigrationBackEvictsParkedExecutors(t *testing.T) {
 		checkEachTaskOnce(t, first)
 		h, err := first.History()
 		must(t, err)
+		checkNoRetries(t, h)
 		reasons := slices.Collect(maps.Values(h.ExecutorsRemoved))
 		if diff := cmp.Diff([]string{"Executor decommission: " + fsm.MessageParked}, reasons); diff != "" {
 			t.Errorf("reasons for the removal of executors (-want +got):\n%s", diff)
