@@ -55,10 +55,10 @@ func TestSecretsAreHidden(t *testing.T) {
 		`token_file: "a, secret: 'HUSH1234'"`,
 		`run --use-token --password HUSH1234`,
 		`spark.driver.extraJavaOptions=-Dspark.mine.id=HUSH1234`,
-		// What looks like one value can end within the next.
+		// The text after token= looks like a value that includes the password's name and opening quote.
 		`url="https://h/?token=" password="HUSH1234"`,
 		`credentials_file='https://h/?token=a',password='my HUSH1234'`,
-		// No quote and no flag: each name in it would otherwise read the rest of the line.
+		// \' opens no quote, so this is no harmless flag. Showing such values would take quadratic time.
 		`token=\'--HUSH1234`,
 	} {
 		got := r.Text(text)
