@@ -76,6 +76,7 @@ Results go to standard output, and notes to standard error. Exit codes: 0 succes
 	root.SetOut(env.Out)
 	root.SetErr(env.Err)
 	root.SetUsageTemplate(usageTemplate)
+	cli.PlainSwitches(root)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error {
 		if args := cmd.Flags().Args(); cmd.HasSubCommands() && cmd.Name() != "describe" && len(args) > 0 {
 			return cmd.RunE(cmd, args) // the flag is unknown because the command is

@@ -263,3 +263,10 @@ func TestCompletion(t *testing.T) {
 		at(t).run("completion", name).ok("raftctl", "__complete")
 	}
 }
+
+func TestHelpShowsSwitchesWithoutValues(t *testing.T) {
+	t.Parallel()
+	for _, line := range []string{"--help", "drill all --help", "help drain"} {
+		at(t).run(line).ok("--help help for").lacks("true|false", "default false")
+	}
+}

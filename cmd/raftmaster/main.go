@@ -107,6 +107,7 @@ func (p *program) rootCommand() *cobra.Command {
 			return &usageError{errors.New("missing command: use server, worker, install, dev or version")}
 		},
 	}
+	cli.PlainSwitches(root)
 	root.SetFlagErrorFunc(func(cmd *cobra.Command, err error) error { return &usageError{flagError(cmd, err)} })
 	root.AddCommand(p.serverCommand(), p.installCommand(), p.devCommand(), versionCommand())
 	for _, c := range root.Commands() {

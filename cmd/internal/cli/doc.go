@@ -1,2 +1,2 @@
-// Package cli holds the version reporting and flag error handling that raftmaster and raftctl share.
+// Package cli holds the version reporting and flag handling that raftmaster and raftctl share.
 package cli

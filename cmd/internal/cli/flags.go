@@ -4,6 +4,7 @@ import (
 	"errors"
 	"fmt"
 
+	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 )
 
@@ -32,3 +33,19 @@ func PlainFlagError(err error) error {
 	}
 	return fmt.Errorf("invalid argument %q for %q: must be %s", invalid.GetValue(), "--"+flag.Name, expected)
 }
+
+// PlainSwitches makes the help of root and its subcommands show a boolean flag as --yes, not as --yes[=true|false].
+func PlainSwitches(root *cobra.Command) {
+	usage := root.UsageFunc()
+	root.SetUsageFunc(func(cmd *cobra.Command) error {
+		cmd.Flags().VisitAll(func(f *pflag.Flag) {
+			if f.Value.Type() == "bool" {
+				f.Value = plainSwitch{f.Value}
+			}
+		})
+		return usage(cmd)
+	})
+}
+
+// plainSwitch hides the method IsBoolFlag, for which pflag prints the suffix.
+type plainSwitch struct{ pflag.Value }
