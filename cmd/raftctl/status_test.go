@@ -24,6 +24,24 @@ func TestHealthyCluster(t *testing.T) {
 	at(t).run("version").ok("raftctl") // the default endpoint need not respond
 }
 
+func TestStatusListsEveryMember(t *testing.T) {
+	t.Parallel()
+	c, all := newFakeCluster(t)
+	all.run("status").ok().lacks("follower - -")
+	leader := at(t, c[0].url)
+	leader.run("status").ok("a:7077 ALIVE leader 7", "b:7077 STANDBY follower -", "c:7077 STANDBY follower -")
+
+	c[1].status.Quorum.Peers[0].Role = adminapi.RoleLeader
+	standby := at(t, c[1].url)
+	standby.run("status").ok("a:7077 ALIVE leader -", "b:7077 STANDBY follower 7", "c:7077 STANDBY follower -")
+
+	c[0].status.Quorum.Peers[2].Reachable = false
+	leader.run("status").expect(ctl.ExitUnhealthy, "c:7077 UNREACHABLE")
+
+	c[0].status.LeaseValid = false
+	standby.run("status").expect(ctl.ExitNoLeader, "a:7077 - leader")
+}
+
 func TestStatusListsWorkThatNeedsAttention(t *testing.T) {
 	t.Parallel()
 	c, s := newFakeCluster(t)

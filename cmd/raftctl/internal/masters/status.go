@@ -32,8 +32,8 @@ The exit code is about the masters. The verdict also reports if no worker is
 usable or most are dead. Whatever else needs attention is listed below it.
 
 With --watch, the status is refreshed until interrupted, even while masters are
-down, and includes members that are not in --endpoints. JSON output then has one
-object per line.`,
+down, and also queries members that are not in --endpoints. JSON output then has
+one object per line.`,
 		Example: `  raftctl status --endpoints http://a:8080,http://b:8080,http://c:8080
   raftctl status --watch 1s`,
 	}

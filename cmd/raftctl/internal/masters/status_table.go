@@ -27,6 +27,7 @@ func statusTable(t *ctl.Table, s ctl.ClusterStatus, problem error, attention []s
 	}
 	timeoutWarning(t, s.Statuses())
 	raftTable(t, s)
+	otherMemberRows(t, s, problem)
 	if verbose {
 		storageTable(t, s)
 	}
@@ -62,6 +63,31 @@ func raftTable(t *ctl.Table, s ctl.ClusterStatus) {
 		uptime := ctl.Since(st.StartedMillis, st.NowMillis)
 		t.Row(st.Address, state, st.Role, st.Term, commit, st.AppliedIndex, uptime, st.Version)
 	}
+}
+
+// otherMemberRows continues raftTable with the members that were not queried or did not respond, as the most up-to-date
+// master sees them.
+func otherMemberRows(t *ctl.Table, s ctl.ClusterStatus, problem error) {
+	for _, p := range s.Best().Value.Quorum.Peers {
+		listed := func(st adminapi.Status) bool { return st.NodeID == p.NodeID || st.Address == p.Address }
+		if p.Member && !slices.ContainsFunc(s.Statuses(), listed) {
+			t.Row(p.Address, peerState(p, problem), p.Role, "", "", "", "", p.Version)
+		}
+	}
+}
+
+// peerState derives the state of a master from what another knows of it, or returns "". problem is the result of
+// CheckHealth, which has asked the leader whether it serves.
+func peerState(p adminapi.Peer, problem error) string {
+	switch {
+	case !p.Reachable:
+		return "UNREACHABLE"
+	case ctl.CodeOf(problem) == ctl.ExitNoLeader:
+		return ""
+	case p.Role == adminapi.RoleLeader:
+		return adminapi.StateAlive
+	}
+	return adminapi.StateStandby
 }
 
 func storageTable(t *ctl.Table, s ctl.ClusterStatus) {
