@@ -5,7 +5,10 @@ import (
 	"crypto/tls"
 	"net/http"
 	"path/filepath"
+	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/ops/drill"
 	"raftmaster/cmd/raftctl/internal/ctl"
@@ -58,7 +61,7 @@ func TestDrillRefusals(t *testing.T) {
 	t.Parallel()
 	const kill = "drill kill-leader --yes --no-history --no-test-app"
 	_, disabled := newFakeCluster(t)
-	disabled.run(kill).expect(ctl.ExitRefused, "drill API no", "--enable-drills", "nothing was changed")
+	disabled.run(kill).expect(ctl.ExitRefused, "--enable-drills", "nothing was changed")
 	disabled.run("drill status").expect(ctl.ExitUnhealthy, "--enable-drills")
 
 	c, s := newFakeCluster(t, withDrills, withTokens(false))
@@ -73,6 +76,21 @@ func TestDrillRefusals(t *testing.T) {
 	c.loseQuorum()
 	s.run(kill).expect(ctl.ExitNoLeader, "no leader")
 	c[0].expectChanges(t)
+}
+
+func TestDrillRefusalGivesItsReasonOnce(t *testing.T) {
+	t.Parallel()
+	for name, options := range map[string][]fakeOption{
+		"disabled":         nil,
+		"no token to lock": {withDrills, withTokens(false)},
+		"no token to read": {withDrills, withTokens(true)},
+	} {
+		_, s := newFakeCluster(t, options...)
+		r := s.run("drill all --yes --no-history --no-test-app").expect(ctl.ExitRefused)
+		line := ctl.FirstLine(r.stderr)
+		reason := line[strings.LastIndex(line, ": "):]
+		require.Equal(t, 1, strings.Count(r.stdout+r.stderr, reason), "%s: %v", name, r)
+	}
 }
 
 func TestDrillReportAndHistory(t *testing.T) {

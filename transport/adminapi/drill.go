@@ -104,6 +104,8 @@ type DrillStatus struct {
 	// ExitMethod and PauseMethod describe how this master implements those faults.
 	ExitMethod  string `json:"exit_method"`
 	PauseMethod string `json:"pause_method"`
+	// CannotPause is the reason why this master refuses every pause. It is empty if a pause is possible.
+	CannotPause string `json:"cannot_pause"`
 	// Supervisor names the service manager that is expected to restart this master, if known. StartCommand is the
 	// command to restart it by hand.
 	Supervisor   string `json:"supervisor"`

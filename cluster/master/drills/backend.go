@@ -86,6 +86,7 @@ func (b *Backend) statusLocked() adminapi.DrillStatus {
 		NowMillis:   time.Now().UnixMilli(),
 		ExitMethod:  "SIGKILL",
 		PauseMethod: "SIGSTOP",
+		CannotPause: b.cannotPause(),
 	}
 	if b.lock != nil {
 		out.Lock = new(b.lock.DrillLock)

@@ -4,7 +4,6 @@ import (
 	"context"
 	"errors"
 	"fmt"
-	"os"
 	"slices"
 	"time"
 
@@ -66,7 +65,6 @@ func (b *Backend) Inject(ctx context.Context, req adminapi.DrillFaultRequest) (a
 func (b *Backend) validateLocked(req adminapi.DrillFaultRequest) ([]adminapi.Peer, error) {
 	validDuration := req.DurationMillis >= 1 && req.DurationMillis <= adminapi.DrillMaxMillis
 	validDelay := req.DelayMillis >= 1 && req.DelayMillis <= adminapi.DrillMaxDelayMillis
-	ignoresSIGSTOP := !b.cfg.Hooks.inProcess && os.Getpid() == 1
 	q := b.cfg.Quorum()
 	switch {
 	case b.fault != nil:
@@ -77,8 +75,8 @@ func (b *Backend) validateLocked(req adminapi.DrillFaultRequest) ([]adminapi.Pee
 		return nil, badRequest("delay_millis must be from 1 to %d", adminapi.DrillMaxDelayMillis)
 	case q.Tolerance < 1:
 		return nil, refused("%s: losing another would stop the cluster", q.Text())
-	case req.Kind == adminapi.DrillPause && ignoresSIGSTOP:
-		return nil, refused("the master is process 1 of its container and cannot pause itself; pause the container")
+	case req.Kind == adminapi.DrillPause && b.cannotPause() != "":
+		return nil, refused("%s", b.cannotPause())
 	case req.Kind == adminapi.DrillPartition:
 		return selectPeers(q.Peers, req.Peers)
 	}

@@ -29,6 +29,9 @@ func findSupervisor() (supervisor, command string) {
 	if dir, err := os.Getwd(); err == nil {
 		command = "cd " + adminapi.ShellQuote(dir) + " &&" + command
 	}
+	if name := os.Getenv("RAFTMASTER_SUPERVISOR"); name != "" {
+		return name, command
+	}
 	switch {
 	case os.Getenv("INVOCATION_ID") != "": // set by systemd for every unit
 		if unit := systemdUnit(); unit != "" {
@@ -70,6 +73,15 @@ func (b *Backend) exit(graceful bool) {
 		time.Sleep(100 * time.Millisecond) // process 1 of a container ignores the signal
 		os.Exit(137)
 	}
+}
+
+// cannotPause returns the reason why this master cannot be paused, or "". Process 1 ignores a SIGSTOP from within its
+// own namespace; see pid_namespaces(7).
+func (b *Backend) cannotPause() string {
+	if !b.cfg.Hooks.inProcess && os.Getpid() == 1 {
+		return "a master that is process 1 of its container cannot pause itself"
+	}
+	return ""
 }
 
 // stopProcess pauses this process with SIGSTOP. A stopped process cannot resume itself, so two helper processes do it:

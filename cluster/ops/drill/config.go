@@ -19,7 +19,7 @@ const (
 	SlowDisk       = "slow-disk"
 	FullDisk       = "full-disk"
 	RollingRestart = "rolling-restart"
-	// All runs every kind once per round, or one random kind with Config.Random.
+	// All runs every possible kind once per round, or one random kind with Config.Random.
 	All = "all"
 )
 

@@ -28,6 +28,7 @@ type fakeCluster struct {
 	supervisor string // reported by every master
 	down       map[string]bool
 	noDrill    map[string]bool
+	noPause    map[string]string // the reason by master address
 	testApps   int
 	// editStatus modifies each status response. onFault is called when a fault or a leadership transfer begins.
 	editStatus func(address string, st *adminapi.Status)
@@ -165,7 +166,7 @@ func (f *fakeCluster) move(to string) { f.leader, f.term = to, f.term+1 }
 func (f *fakeCluster) drill(at string) adminapi.DrillStatus {
 	st := adminapi.DrillStatus{
 		Node: at, NodeID: at[:1], BootID: fmt.Sprint(at, f.boots[at]), Fault: f.faults[at], Supervisor: f.supervisor,
-		StartCommand: "start " + at,
+		StartCommand: "start " + at, CannotPause: f.noPause[at],
 	}
 	if c := f.locks[at]; c != "" {
 		st.Lock = &adminapi.DrillLock{Drill: c, By: "ops"}

@@ -23,8 +23,12 @@ const (
 // any remaining fault. release returns one problem for each master that it could not reach.
 func (d *runner) lock(ctx context.Context, members []*member) (release func() []string, err error) {
 	errs := wait.Map(members, func(m *member) error { return d.renew(ctx, m.Master) })
+	failed := causes{}
+	for i, m := range members {
+		failed.add(m.Address, errs[i])
+	}
 	ctx = context.WithoutCancel(ctx)
-	if err := errors.Join(errs...); err != nil {
+	if err := failed.err(); err != nil {
 		d.release(ctx, members)
 		return nil, err
 	}
@@ -48,10 +52,8 @@ func (d *runner) lock(ctx context.Context, members []*member) (release func() []
 
 func (d *runner) renew(ctx context.Context, m Master) error {
 	req := adminapi.DrillLockRequest{Drill: d.id, By: d.By, TTLMillis: lockTTL.Milliseconds()}
-	if _, err := post[adminapi.DrillStatus](ctx, d.Client, requestTimeout, m, "/v1/drill/lock", req); err != nil {
-		return fmt.Errorf("%s: %w", m.Address, err)
-	}
-	return nil
+	_, err := post[adminapi.DrillStatus](ctx, d.Client, requestTimeout, m, "/v1/drill/lock", req)
+	return err
 }
 
 func (d *runner) release(ctx context.Context, members []*member) []string {

@@ -4,14 +4,49 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"maps"
 	"slices"
+	"strings"
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/wait"
 )
 
 // ErrDisabled reports that a master runs without the drill API.
-var ErrDisabled = errors.New("drills are disabled: start the master with --enable-drills")
+var ErrDisabled = errors.New("drills are disabled: start each master with --enable-drills")
+
+// causes groups failed requests by the text of their errors, because masters usually refuse for the same reason.
+type causes map[string]cause
+
+type cause struct {
+	err     error
+	masters []string
+}
+
+// add records the error of a master, unless it is nil.
+func (c causes) add(master string, err error) {
+	if err != nil {
+		text := err.Error()
+		c[text] = cause{err, append(c[text].masters, master)}
+	}
+}
+
+// err returns an error with one line for each cause, or nil if there is none.
+func (c causes) err() error {
+	var errs []error
+	for _, text := range slices.Sorted(maps.Keys(c)) {
+		errs = append(errs, fmt.Errorf("%s: %w", strings.Join(c[text].masters, ", "), c[text].err))
+	}
+	return errors.Join(errs...)
+}
+
+// list returns the lines of err.
+func (c causes) list() []string {
+	if err := c.err(); err != nil {
+		return strings.Split(err.Error(), "\n")
+	}
+	return nil
+}
 
 // member is a voter and its latest responses.
 type member struct {
@@ -68,12 +103,12 @@ func findVoters(ctx context.Context, c Client, endpoints []string) ([]*member, e
 	}
 	wait.Each(seeds, func(_ int, m *member) { m.fetchStatus(ctx, c, "/v1/status") })
 
-	var errs []error
+	failed := causes{}
 	var newest *adminapi.Status
 	urls := map[string]string{} // by node ID; an endpoint that just responded is better than an advertised URL
 	for _, m := range seeds {
 		if m.err != nil {
-			errs = append(errs, fmt.Errorf("%s: %w", m.WebURL, m.err))
+			failed.add(m.WebURL, m.err)
 			continue
 		}
 		st := &m.status
@@ -86,7 +121,7 @@ func findVoters(ctx context.Context, c Client, endpoints []string) ([]*member, e
 		urls[st.NodeID] = m.WebURL
 	}
 	if newest == nil {
-		return nil, fmt.Errorf("no endpoint responded: %w", errors.Join(errs...))
+		return nil, fmt.Errorf("no endpoint responded: %w", failed.err())
 	}
 
 	var voters []*member

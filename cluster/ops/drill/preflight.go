@@ -37,11 +37,10 @@ func (d *runner) preflight(ctx context.Context) (*clusterStatus, []Check) {
 	add("masters", s.unhealthy(), "%d voters ready and caught up, no alarms", len(s.members))
 	q := s.quorum()
 	checks = append(checks, Check{"tolerance", q.Tolerance > 0, q.Votes().Text()})
-	var disabled, busy, unknown []string
+	disabled := causes{}
+	var busy, unknown []string
 	for _, m := range s.members {
-		if m.drillErr != nil {
-			disabled = append(disabled, m.Address+": "+m.drillErr.Error())
-		}
+		disabled.add(m.Address, m.drillErr)
 		if c := m.drill.Lock; c != nil && c.Drill != d.id {
 			busy = append(busy, fmt.Sprintf("%s is locked by %s from %s", m.Address, c.By, c.Caller))
 		}
@@ -49,7 +48,10 @@ func (d *runner) preflight(ctx context.Context) (*clusterStatus, []Check) {
 			busy = append(busy, fmt.Sprintf("%s has an active fault: %s by %s", m.Address, f.Kind, f.By))
 		}
 	}
-	add("drill API", disabled, "enabled on every voter")
+	add("drill API", disabled.list(), "enabled on every voter")
+	if reason := s.leader.drill.CannotPause; d.Kind == PauseLeader && reason != "" {
+		add("pause", []string{reason + "; pause the container instead"}, "")
+	}
 	for _, name := range append([]string{d.Target}, d.Peers...) {
 		if s.find(name) == nil {
 			unknown = append(unknown, fmt.Sprintf("no voter has the ID or address %q (voters: %s)",

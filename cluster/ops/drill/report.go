@@ -33,6 +33,8 @@ type Report struct {
 	DryRun        bool          `json:"dry_run"`
 	Rounds        []Round       `json:"rounds"`
 	Percentiles   []Percentiles `json:"percentiles"`
+	// Skipped lists the kinds that All leaves out because the masters cannot perform them, as "KIND: REASON".
+	Skipped []string `json:"skipped"`
 	// Problems lists the failures that belong to no round.
 	Problems []string `json:"problems"`
 	Outcome  string   `json:"outcome"`

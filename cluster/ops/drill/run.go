@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"math/rand/v2"
+	"slices"
 	"strconv"
 	"strings"
 	"time"
@@ -26,6 +27,7 @@ type runner struct {
 	id     string
 	rng    *rand.Rand
 	report *Report
+	kinds  []string // those that All runs on this cluster
 }
 
 // Preview runs the preflight checks and describes the rounds that Run would perform. It changes nothing.
@@ -80,10 +82,13 @@ func prepare(ctx context.Context, cfg Config) (*runner, *clusterStatus, error) {
 	id := time.Now().UTC().Format("20060102-150405-") + strconv.FormatUint(rand.Uint64N(1<<32)|1<<32, 36)
 	r := &Report{
 		Drill: id, Kind: cfg.Kind, By: cfg.By, StartedMillis: time.Now().UnixMilli(), Random: cfg.Random,
-		Seed: cfg.Seed, Plan: []string{}, Rounds: []Round{}, Outcome: Passed,
+		Seed: cfg.Seed, Plan: []string{}, Rounds: []Round{}, Skipped: []string{}, Outcome: Passed,
 	}
-	d := &runner{Config: cfg, id: id, rng: rand.New(rand.NewPCG(cfg.Seed, 0)), report: r}
+	d := &runner{Config: cfg, id: id, rng: rand.New(rand.NewPCG(cfg.Seed, 0)), report: r, kinds: Kinds()}
 	s, checks := d.preflight(ctx)
+	if d.Kind == All {
+		d.skipImpossible(s)
+	}
 	r.Preflight = checks
 	r.Problems = failures(checks)
 	if len(r.Problems) > 0 {
@@ -97,6 +102,17 @@ func prepare(ctx context.Context, cfg Config) (*runner, *clusterStatus, error) {
 	return d, s, nil
 }
 
+// skipImpossible leaves out the pause unless every master can perform it, since any of them may lead by then.
+func (d *runner) skipImpossible(s *clusterStatus) {
+	for _, m := range s.members {
+		if reason := m.drill.CannotPause; reason != "" {
+			d.kinds = slices.DeleteFunc(d.kinds, func(kind string) bool { return kind == PauseLeader })
+			d.report.Skipped = append(d.report.Skipped, PauseLeader+": "+reason)
+			return
+		}
+	}
+}
+
 func (d *runner) finish() *Report {
 	d.report.EndedMillis = time.Now().UnixMilli()
 	d.report.Percentiles = percentiles(d.report.Rounds)
@@ -108,9 +124,9 @@ func (d *runner) plan() (kinds []string) {
 	for range d.Rounds {
 		switch {
 		case d.Random:
-			kinds = append(kinds, Kinds()[d.rng.IntN(len(Kinds()))])
+			kinds = append(kinds, d.kinds[d.rng.IntN(len(d.kinds))])
 		case d.Kind == All:
-			kinds = append(kinds, Kinds()...)
+			kinds = append(kinds, d.kinds...)
 		default:
 			kinds = append(kinds, d.Kind)
 		}

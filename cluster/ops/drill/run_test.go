@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -88,6 +90,29 @@ func TestEveryKindPassesOnHealthyCluster(t *testing.T) {
 			})
 		})
 	}
+}
+
+func TestImpossiblePause(t *testing.T) {
+	withFake(t, func(t *testing.T, f *fakeCluster) {
+		f.noPause = map[string]string{"a:1": "process 1", "c:1": "process 1"}
+		expect(t, Preview, f.config(PauseLeader), Refused, "pause: process 1")
+		require.Empty(t, expect(t, Run, f.config(Transfer), Passed).Skipped)
+
+		cfg := f.config(All)
+		r := expect(t, Run, cfg, Passed)
+		require.Equal(t, []string{"pause-leader: process 1"}, r.Skipped)
+		var kinds []string
+		for _, round := range r.Rounds {
+			kinds = append(kinds, round.Kind)
+		}
+		require.Equal(t, []string{Transfer, KillLeader, Partition, SlowDisk, FullDisk, RollingRestart}, kinds)
+
+		cfg.Random = true
+		cfg.Rounds = 100
+		plan := expect(t, Preview, cfg, Passed).Plan
+		require.Len(t, plan, cfg.Rounds)
+		require.NotContains(t, strings.Join(plan, "\n"), PauseLeader)
+	})
 }
 
 func TestDamageStopsDrill(t *testing.T) {

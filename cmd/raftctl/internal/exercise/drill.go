@@ -33,7 +33,7 @@ func drillCommand(env *ctl.Env) *cobra.Command {
 		drillKindCommand(env, drill.SlowDisk, "Delay each log sync of a master"),
 		drillKindCommand(env, drill.FullDisk, "Fail each log write of a master"),
 		drillKindCommand(env, drill.RollingRestart, "Restart all masters one at a time, the leader last"),
-		drillKindCommand(env, drill.All, "Run every drill once, or random ones"),
+		drillKindCommand(env, drill.All, "Run every possible drill once, or random ones"),
 		drillStatusCommand(env), drillHistoryCommand(env))
 	cmd.Long = `Inject a fault, time the recovery and compare the state with that before.
 
@@ -140,16 +140,18 @@ func (o *drillOptions) run(ctx context.Context, env *ctl.Env, f ctl.ChangeFlags)
 		return ctl.ExitUsage.Wrap(err)
 	}
 	preview.DryRun = f.DryRun
-	details := func(t *ctl.Table) { preflightTable(t, preview) }
-	if preview.Outcome != drill.Passed {
-		if err := env.Print(preview, details); err != nil {
+	conclude := func(r *drill.Report) error {
+		if err := env.Print(r, func(t *ctl.Table) { reportTable(t, r) }); err != nil {
 			return err
 		}
-		return client.explain(drillError(preview))
+		return client.explain(drillError(r))
+	}
+	if preview.Outcome != drill.Passed {
+		return conclude(preview)
 	}
 	return f.Do(ctl.Plan{
 		Action:  "inject these faults into cluster " + preview.ClusterID,
-		Details: details,
+		Details: func(t *ctl.Table) { preflightTable(t, preview) },
 		JSON:    preview,
 	}, func() error {
 		r, err := drill.Run(ctx, o.Config)
@@ -161,10 +163,7 @@ func (o *drillOptions) run(ctx context.Context, env *ctl.Env, f ctl.ChangeFlags)
 				env.Notef("WARNING: save report: %v", err)
 			}
 		}
-		if err := env.Print(r, func(t *ctl.Table) { reportTable(t, r) }); err != nil {
-			return err
-		}
-		return client.explain(drillError(r))
+		return conclude(r)
 	})
 }
 

@@ -42,10 +42,9 @@ func preflightTable(t *ctl.Table, r *drill.Report) {
 	for _, c := range r.Preflight {
 		t.Row(c.Name, c.OK, c.Detail)
 	}
-	if r.Outcome == drill.Passed {
-		t.Row()
-		labeled(t, "Plan", ctl.Shorten(r.Plan))
-	}
+	t.Row()
+	labeled(t, "Plan", ctl.Shorten(r.Plan))
+	labeled(t, "Skipped", r.Skipped)
 }
 
 func labeled(t *ctl.Table, label string, lines []string) {
@@ -66,11 +65,15 @@ func listRows[T any](t *ctl.Table, items []T, row func(T)) {
 }
 
 func reportTable(t *ctl.Table, r *drill.Report) {
+	if len(r.Rounds) == 0 || r.Outcome == drill.Refused {
+		return // no fault was injected, and the command's error says why
+	}
 	seed := ""
 	if r.Random {
 		seed = fmt.Sprint(", seed ", r.Seed)
 	}
 	t.Linef("Drill %s: %s by %s, cluster %s, %s%s", r.Drill, r.Kind, r.By, r.ClusterID, ctl.Time(r.StartedMillis), seed)
+	labeled(t, "Skipped", r.Skipped)
 	labeled(t, "PROBLEM", r.Problems)
 	brief := len(r.Rounds) > maxDetailedRounds
 	if brief {
