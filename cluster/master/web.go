@@ -68,7 +68,9 @@ func (s *Server) alarms() []adminapi.Alarm {
 
 func (s *Server) newDrills() *drills.Backend {
 	log := s.log.Named("drill")
-	log.Warn("drills are enabled: operators can kill, pause and partition this master with raftctl drill")
+	if !s.cfg.DrillsInProcess { // a development cluster has them by default
+		log.Warn("drills are enabled: operators can kill, pause and partition this master with raftctl drill")
+	}
 	return drills.NewBackend(drills.Config{
 		Hooks:  s.drillHooks,
 		Node:   s.node,

@@ -36,6 +36,9 @@ const (
 	maxDevWorkers  = 64
 )
 
+// minDrillMasters is the smallest cluster that tolerates a failure.
+const minDrillMasters = 3
+
 type devOptions struct {
 	masters, workers, basePort int
 	dataDir, logLevel          string
@@ -74,8 +77,8 @@ gateways at base+1100.`,
 		"workers' properties and Spark's security settings (default: spark-defaults.conf)")
 	fs.IntVar(&o.cores, "worker-cores", 2, "cores per worker")
 	fs.StringVar(&o.memory, "worker-memory", "2g", "memory per worker")
-	fs.StringVar(&o.logLevel, "log-level", config.DefaultLogLevel, "trace, debug, info, warn or error")
-	fs.BoolVar(&o.drills, "enable-drills", false, "allow raftctl drill to inject faults")
+	fs.StringVar(&o.logLevel, "log-level", "warn", "trace, debug, info, warn or error")
+	fs.BoolVar(&o.drills, "enable-drills", true, "allow raftctl drill to inject faults")
 	fs.BoolVar(&o.logJSON, "log-json", false, "log JSON lines")
 	return cmd
 }
@@ -172,7 +175,6 @@ func (p *program) runDev(o devOptions) (err error) {
 		}
 	})
 	defer stop()
-	p.printDev(o, cfgs, dir)
 
 	err = p.runCluster(ctx, o, cfgs, dir, log)
 	if errors.Is(err, syscall.EADDRINUSE) {
@@ -192,8 +194,6 @@ func (p *program) runCluster(
 	ctx context.Context, o devOptions, cfgs []config.Config, dir string, log hclog.Logger,
 ) error {
 	group, gctx := errgroup.WithContext(ctx)
-	var workers sync.WaitGroup
-	workers.Go(func() { p.runWorkers(gctx, o, cfgs, dir, log) })
 	stops := make([]func(), 0, len(cfgs))
 	for i, cfg := range cfgs {
 		mlog := log.Named("master" + strconv.Itoa(i+1))
@@ -212,6 +212,12 @@ func (p *program) runCluster(
 		})
 	}
 	group.Go(func() error {
+		var workers sync.WaitGroup
+		// Workers start after the election, because a failed registration is retried only after several seconds.
+		if waitForMasters(gctx, cfgs, log) {
+			started := p.startWorkers(gctx, &workers, o, cfgs, dir, log)
+			p.printDev(o, cfgs, dir, started)
+		}
 		<-gctx.Done()
 		workers.Wait()
 		for _, stop := range stops {
@@ -260,7 +266,8 @@ func removeTree(dir string) error {
 	return err
 }
 
-func (p *program) printDev(o devOptions, cfgs []config.Config, dir string) {
+// printDev prints the addresses of a cluster that has started, and the commands to try next.
+func (p *program) printDev(o devOptions, cfgs []config.Config, dir string, workers int) {
 	var b strings.Builder
 	fmt.Fprintf(&b, "\nDevelopment cluster with %d masters; state in %s\n", len(cfgs), dir)
 	fmt.Fprintf(&b, "  master URL   %s\n", cfgs[0].ClusterURL())
@@ -271,10 +278,30 @@ func (p *program) printDev(o devOptions, cfgs []config.Config, dir string) {
 		gateways = append(gateways, gateway)
 		fmt.Fprintf(&b, "  master %d     %s  %s/  REST http://%s\n", i+1, c.Advertise(), url, gateway)
 	}
-	b.WriteString(o.workersHint(p, cfgs[0].ClusterURL()))
-	fmt.Fprintf(&b,
-		"  submit       %s --deploy-mode cluster --conf spark.master.rest.enabled=true --master spark://%s ...\n",
-		sparkSubmit(p), strings.Join(gateways, ","))
-	fmt.Fprintf(&b, "  administer   raftctl --endpoints %s status\n\n", strings.Join(endpoints, ","))
+	home, _ := p.lookupEnv("SPARK_HOME")
+	fmt.Fprintf(&b, "  workers      %s\n", o.describeWorkers(home, workers))
+
+	b.WriteString("\nCtrl-C stops it. Next, in another terminal:\n")
+	fmt.Fprintf(&b, "  export RAFTCTL_ENDPOINTS=%s\n", strings.Join(endpoints, ","))
+	raftctl := raftctlCommand()
+	fmt.Fprintf(&b, "  %s status\n", raftctl)
+	if o.drills && o.masters >= minDrillMasters {
+		fmt.Fprintf(&b, "  %s drill kill-leader\n", raftctl)
+	}
+	if workers > 0 {
+		submit := filepath.Join(home, "bin", "spark-submit")
+		fmt.Fprintf(&b, "  %s --master %s JOB.py\n", submit, cfgs[0].ClusterURL())
+		fmt.Fprintf(&b, "  %s --deploy-mode cluster --conf spark.master.rest.enabled=true --master spark://%s ...\n",
+			submit, strings.Join(gateways, ","))
+	}
 	fmt.Fprint(p.stderr, b.String())
+}
+
+// raftctlCommand returns bin/raftctl if this program was started as bin/raftmaster, and that file exists.
+func raftctlCommand() string {
+	dir, _ := filepath.Split(os.Args[0])
+	if _, err := os.Stat(dir + "raftctl"); err != nil {
+		return "raftctl"
+	}
+	return dir + "raftctl"
 }

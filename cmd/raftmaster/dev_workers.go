@@ -20,40 +20,35 @@ import (
 )
 
 const (
-	// Workers wait up to devLeaderWait for the first leader, because a failed registration is retried only after
-	// several seconds.
 	devLeaderWait = 10 * time.Second
 	devLeaderPoll = 20 * time.Millisecond
 )
 
-// runWorkers runs the workers of a development cluster, or logs why it cannot.
-func (p *program) runWorkers(
-	ctx context.Context, o devOptions, cfgs []config.Config, dir string, log hclog.Logger,
-) {
+// startWorkers starts the workers of a development cluster in wg, or logs why it cannot. It returns their number.
+func (p *program) startWorkers(
+	ctx context.Context, wg *sync.WaitGroup, o devOptions, cfgs []config.Config, dir string, log hclog.Logger,
+) int {
 	if o.workers == 0 {
-		return
+		return 0
 	}
 	masters := cfgs[0].ClusterURL()
 	if home, _ := p.lookupEnv("SPARK_HOME"); home == "" {
 		if o.workersSet { // otherwise the hint from printDev suffices
 			log.Warn("no workers started: SPARK_HOME is not set", "hint", "set it to a Spark installation")
 		}
-		return
+		return 0
 	}
 	environ := devEnvironment(p.environ())
 	if opts, ok := p.lookupEnv("SPARK_MASTER_OPTS"); ok { // the workers need the masters' security settings
 		environ = append(environ, "SPARK_WORKER_OPTS="+opts)
 	}
-	waitForLeader(ctx, cfgs)
-	var wg sync.WaitGroup
-	defer wg.Wait()
 	for i := 1; i <= o.workers; i++ {
 		name := "worker" + strconv.Itoa(i)
 		flags := o.workerFlags(masters, filepath.Join(dir, name), i)
 		cfg, warnings, err := workerConfig(ctx, environ, flags)
 		if err != nil {
 			log.Warn("no workers started", "error", err)
-			break
+			return i - 1
 		}
 		cfg.Settings.WebUIHost = devHost
 		cfg.Log = log.Named(name)
@@ -67,6 +62,7 @@ func (p *program) runWorkers(
 			}
 		})
 	}
+	return o.workers
 }
 
 // workerUI returns the web UI port of a worker, counting from 1. These ports follow those of the masters.
@@ -96,42 +92,38 @@ func devEnvironment(environ []string) []string {
 	})
 }
 
-// waitForLeader returns when a master is the leader, or after devLeaderWait.
-func waitForLeader(ctx context.Context, cfgs []config.Config) {
-	ctx, cancel := context.WithTimeout(ctx, devLeaderWait)
-	defer cancel()
+// waitForMasters waits until one master leads and all are ready, or for devLeaderWait. It returns false if ctx is
+// canceled first.
+func waitForMasters(ctx context.Context, cfgs []config.Config, log hclog.Logger) bool {
 	// With spark.ssl.standalone.enabled, the masters redirect to HTTPS. They run in this process and need no check.
 	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	client := &http.Client{Transport: transport, Timeout: time.Second}
-	leads := func(cfg config.Config) bool {
-		_, err := adminapi.ReadPage(ctx, client.Do, devURL(cfg.WebUIPort), "/leader", 0)
-		return err == nil
+	countOK := func(path string) (n int) {
+		for _, cfg := range cfgs {
+			if _, err := adminapi.ReadPage(ctx, client.Do, devURL(cfg.WebUIPort), path, 0); err == nil {
+				n++
+			}
+		}
+		return n
 	}
-	wait.Until(ctx, devLeaderWait, devLeaderPoll, func() bool { return slices.ContainsFunc(cfgs, leads) })
+	ready := func() bool { return countOK("/leader") > 0 && countOK("/readyz") == len(cfgs) }
+	if !wait.Until(ctx, devLeaderWait, devLeaderPoll, ready) && ctx.Err() == nil {
+		log.Warn("masters are not ready yet", "hint", "see raftctl status")
+	}
+	return ctx.Err() == nil
 }
 
-// workersHint returns the lines of printDev that describe the workers.
-func (o devOptions) workersHint(p *program, masters string) string {
-	home, _ := p.lookupEnv("SPARK_HOME")
-	switch {
-	case o.workers == 0:
-		return "  workers      none\n"
-	case home == "":
-		return "  workers      none: set SPARK_HOME to a Spark installation\n"
+// describeWorkers describes the n workers that have started with the Spark installation in home.
+func (o devOptions) describeWorkers(home string, n int) string {
+	if o.workers > 0 && home == "" {
+		return "none: set SPARK_HOME to a Spark installation"
 	}
-	first, last := o.workerUI(1), o.workerUI(o.workers)
-	pages := devURL(first) + "/"
-	if last != first {
-		pages += " to " + strconv.Itoa(last)
+	if n == 0 {
+		return "none"
 	}
-	return fmt.Sprintf("  workers      %d using %s, web UIs at %s\n  run a job    %s --master %s ...\n",
-		o.workers, home, pages, sparkSubmit(p), masters)
-}
-
-// sparkSubmit returns the path of spark-submit, or just its name if SPARK_HOME is not set.
-func sparkSubmit(p *program) string {
-	if home, _ := p.lookupEnv("SPARK_HOME"); home != "" {
-		return filepath.Join(home, "bin", "spark-submit")
+	pages := devURL(o.workerUI(1)) + "/"
+	if n > 1 {
+		pages += " to " + strconv.Itoa(o.workerUI(n))
 	}
-	return "spark-submit"
+	return fmt.Sprintf("%d using %s, web UIs at %s", n, home, pages)
 }

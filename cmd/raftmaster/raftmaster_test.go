@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"raftmaster/cluster/config"
@@ -191,6 +192,7 @@ func TestDev(t *testing.T) {
 		if c.ClusterURL() != "spark://127.0.0.1:17077,127.0.0.1:17078,127.0.0.1:17079" || c.WebUIHost != "127.0.0.1" {
 			t.Errorf("%+v", c)
 		}
+		require.True(t, c.EnableDrills)
 		seen[c.MasterURL()+" "+c.DataDir] = true
 		if _, err := os.Stat(filepath.Dir(c.DataDir)); !errors.Is(err, os.ErrNotExist) {
 			t.Errorf("%s was not removed: %v", c.DataDir, err)
@@ -199,8 +201,17 @@ func TestDev(t *testing.T) {
 	if len(seen) != 3 {
 		t.Errorf("masters share an address or a directory: %v", seen)
 	}
-	mustContain(t, b.log.String(), "no workers started", "SPARK_HOME", "REST http://127.0.0.1:18177",
-		"raftctl --endpoints http://127.0.0.1:18080,http://127.0.0.1:18081,http://127.0.0.1:18082 status",
+	require.NotContains(t, b.log.String(), "Development cluster", "no master has become the leader")
+}
+
+func TestDevSummary(t *testing.T) {
+	b := newFakeProgram(map[string]string{"SPARK_HOME": "/spark"}, nil)
+	o := devOptions{masters: 3, workers: 2, basePort: 17077, logLevel: "warn", drills: true}
+	cfgs, err := o.configs(t.TempDir(), b.lookupEnv)
+	require.NoError(t, err)
+	b.printDev(o, cfgs, "/state", o.workers)
+	mustContain(t, b.log.String(), "REST http://127.0.0.1:18177", "raftctl drill kill-leader",
+		"RAFTCTL_ENDPOINTS=http://127.0.0.1:18080,http://127.0.0.1:18081,http://127.0.0.1:18082\n",
 		"--master spark://127.0.0.1:18177,127.0.0.1:18178,127.0.0.1:18179")
 }
 
@@ -219,7 +230,7 @@ func TestDevStopsWhenAMasterFails(t *testing.T) {
 	}
 }
 
-// Ports never move, because they have already been printed. The error suggests --base-port instead.
+// Ports never move, because the summary prints the configured ones. The error suggests --base-port instead.
 func TestDevPortInUse(t *testing.T) {
 	b := newFakeProgram(nil, func(*fakeProgram, int) {})
 	inner := b.run

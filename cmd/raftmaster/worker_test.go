@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
@@ -210,12 +211,15 @@ func TestDevWorkerThatDiesIsReported(t *testing.T) {
 }
 
 func TestDevWithoutSpark(t *testing.T) {
-	b := newFakeProgram(nil, stopAtOnce)
-	code, _ := b.main("dev", "--masters", "1")
-	if log := b.log.String(); code != exitOK || strings.Contains(log, "no workers started") ||
-		!strings.Contains(log, "none: set SPARK_HOME") {
-		t.Errorf("exit code %d: %s", code, log)
-	}
+	b := newFakeProgram(nil, func(*fakeProgram, int) {})
+	printed := func() bool { return strings.Contains(b.log.String(), "none: set SPARK_HOME") }
+	runDevUntil(t, b, serveLeader(t), printed)
+	require.Regexp(t, `(?s)^\nDevelopment cluster.*raftctl status\n$`, b.log.String())
+
+	b = newFakeProgram(nil, func(*fakeProgram, int) {})
+	runDevUntil(t, b, serveLeader(t), printed, "--workers", "2")
+	require.Contains(t, b.log.String(), "no workers started")
+
 	b = newFakeProgram(map[string]string{"SPARK_HOME": t.TempDir()}, func(*fakeProgram, int) {})
 	runDevUntil(t, b, serveLeader(t), func() bool { return strings.Contains(b.log.String(), "no workers started") })
 	mustContain(t, b.log.String(), "is not a Spark installation")
