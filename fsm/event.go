@@ -1,6 +1,9 @@
 package fsm
 
-import "strings"
+import (
+	"slices"
+	"strings"
+)
 
 // Kinds of Event that the state machine produces or treats specially.
 const (
@@ -115,3 +118,14 @@ func (t *tx) deleteAction(e Event) {
 
 // Actions returns the retained events, oldest first.
 func (v View) Actions() []Event { return v.state().tables.actions.collect(anyKey) }
+
+// LastAction returns the newest retained event that has one of the messages, or the zero value.
+func (v View) LastAction(messages ...string) (last Event) {
+	v.state().tables.actions.scan(anyKey, func(e Event) bool {
+		if slices.Contains(messages, e.Message) {
+			last = e
+		}
+		return true
+	})
+	return last
+}

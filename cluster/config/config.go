@@ -87,6 +87,8 @@ type Config struct {
 	Forward bool
 	// AwaitRestore keeps a new cluster in STANDBY until a snapshot has been restored.
 	AwaitRestore bool
+	// AutoReplace lets the leader replace a voter that has returned without its data.
+	AutoReplace bool
 
 	Deploy Deploy
 	UI     UI

@@ -122,6 +122,10 @@ func (c *Config) operationSettings() []setting {
 		field: bind(&c.AwaitRestore, boolean), def: "false", local: true,
 		help: "keep a new cluster in STANDBY until raftctl migrate or snapshot restore",
 	}, {
+		flag: "auto-replace", env: "RAFTMASTER_AUTO_REPLACE", key: "spark.raftmaster.autoReplace",
+		field: bind(&c.AutoReplace, boolean), def: "true",
+		help: "let the leader replace a master that returns without its data",
+	}, {
 		flag: "snapshot-dir", env: "RAFTMASTER_SNAPSHOT_DIR", key: "spark.raftmaster.snapshot.dir",
 		field: bind(&c.Snapshots.Dir, text), defDoc: "no scheduled snapshots", local: true,
 		help: "save periodic snapshots here, ideally on another disk",

@@ -1,6 +1,7 @@
 package master
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"time"
@@ -9,13 +10,19 @@ import (
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/limit"
 	"raftmaster/transport/raftnet"
 	"raftmaster/transport/resolve"
 	"raftmaster/transport/wait"
 )
 
-// detailsInterval is how often a master updates the facts that the others show about it.
-const detailsInterval = 5 * time.Second
+const (
+	// detailsInterval is how often a master updates the facts that the others show about it.
+	detailsInterval = 5 * time.Second
+	// replaceInterval is the pause between the steps in replacing an empty master, and replaceTimeout limits each.
+	replaceInterval = 100 * time.Millisecond
+	replaceTimeout  = 10 * time.Second
+)
 
 // startNode starts the Raft node. If it fails, nothing has been started.
 func (s *Server) startNode(clusterIPs []string) error {
@@ -52,6 +59,8 @@ func (s *Server) nodeConfig() node.Config {
 		Self:             s.address(),
 		DataDir:          s.cfg.DataDir,
 		FailoverTimeout:  s.cfg.FailoverTimeout,
+		AutoReplace:      s.cfg.AutoReplace,
+		AwaitRestore:     s.cfg.AwaitRestore,
 		WebURL:           s.webURL,
 		RESTURL:          s.restURL,
 		Version:          s.version,
@@ -155,6 +164,22 @@ func (s *Server) reportDetails() {
 		s.node.SetDetails(d)
 		if !wait.Sleep(s.ctx, detailsInterval) {
 			return
+		}
+	}
+}
+
+// replaceEmptyMasters replaces the voters that return without their data, whenever this master serves.
+func (s *Server) replaceEmptyMasters() {
+	var throttle limit.Throttle
+	for wait.Sleep(s.ctx, replaceInterval) {
+		if !s.IsLeader() {
+			continue
+		}
+		ctx, cancel := context.WithTimeout(s.ctx, replaceTimeout)
+		err := s.node.AdvanceReplacement(ctx)
+		cancel()
+		if err != nil && s.IsLeader() { // otherwise the next leader continues
+			throttle.Logger(s.log, "replace").Warn("cannot replace an empty master yet", "error", err)
 		}
 	}
 }

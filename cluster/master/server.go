@@ -241,6 +241,7 @@ func (s *Server) runBackground() {
 	s.wg.Go(func() { s.creds.Run(s.ctx) })
 	s.wg.Go(func() { s.waiting.Run(s.ctx) })
 	s.wg.Go(s.reportDetails)
+	s.wg.Go(s.replaceEmptyMasters)
 	diagnoser := &events.Diagnoser{
 		Journal: s.journal, Leading: s.IsLeader, Diagnose: s.console.Diagnose, Record: s.replicator.Event,
 	}

@@ -4,15 +4,35 @@ import (
 	"strings"
 	"testing"
 
+	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
 )
 
-func TestReplaceMasterThatLostItsData(t *testing.T) {
+// Each leader in turn returns without its data. Health must not pass early even if the empty master is not asked.
+func TestHealthWaitsForTheReplacementOfAnEmptyMaster(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 3)
+	w := c.startWorkload()
+	for range 3 {
+		lost := c.Leader()
+		c.wipe(lost)
+		survivor := at(t, c.Leader().WebURL())
+		id := lost.Start().Node().NodeID()
+		survivor.await("health", ctl.ExitOK)
+		survivor.run("peers list").ok(id, "3 of 3 voters")
+		c.await("events --kind operator --subject "+id, ctl.ExitOK, "replacement finished")
+		c.await("health", ctl.ExitOK)
+	}
+	c.expectIntact(w)
+	c.expectConsistent(3)
+}
+
+func TestReplaceMasterByHand(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3, func(cfg *config.Config) { cfg.AutoReplace = false })
 	worker := c.startWorker()
 	leader, lost, other := c.Leader(), c.Standbys()[0], c.Standbys()[1]
 	oldID := lost.Server().Node().NodeID()

@@ -173,11 +173,14 @@ func savedCluster(t *testing.T) (c *realCluster, w *workload, file string) {
 func TestAllMastersLost_Restore(t *testing.T) {
 	t.Parallel()
 	c, w, file := savedCluster(t)
-	for _, m := range c.Masters {
+	for i, m := range c.Masters { // one after another, as on Kubernetes
 		c.wipe(m)
 		m.Config.AwaitRestore = true
+		m.Start()
+		if i == 0 {
+			c.await("health", ctl.ExitUnhealthy, "not replaced automatically, because it has --await-restore")
+		}
 	}
-	c.StartAll()
 	restore := "snapshot restore " + file
 	c.await(restore+" --dry-run", ctl.ExitOK, "WARNING", "live workers: 1, active applications: 1",
 		"nothing was changed")
@@ -280,7 +283,7 @@ func TestDamagedDataDirectory(t *testing.T) {
 			m.Config.DataDir = dir
 			err := m.TryStart()
 			m.Kill()
-			for _, want := range []string{named, "raftctl peers remove", "raftctl snapshot restore"} {
+			for _, want := range []string{named, "the leader replaces", "raftctl snapshot restore"} {
 				if !strings.Contains(fmt.Sprint(err), want) {
 					t.Errorf("start error %v lacks %q", err, want)
 				}

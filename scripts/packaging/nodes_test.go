@@ -100,11 +100,8 @@ worker: { podSecurityContext: *ids }`)
 		}
 	}
 
-	r.run("kubectl delete pvc/data-$M-0 pod/$M-0")
-	r.await("has lost its data", "ctl 1 status")
-	r.await("2/3", "kubectl get sts $M")
-	r.checkRefused("master.properties.a=b")
 	r.follow("Replace a lost volume")
+	r.await("replacement finished", "ctl 1 events --kind operator")
 	r.awaitMasters()
 
 	r.run("kubectl delete pvc/data-$M-0 pvc/data-$M-1 pod/$M-0 pod/$M-1")

@@ -24,6 +24,11 @@ const (
 	AlarmCommitStalled = "commit_stalled"
 	// AlarmRemoved means that the master is no longer a member of its cluster. It equals node.AlarmRemoved.
 	AlarmRemoved = "removed"
+	// AlarmPeerNoData means that another master is empty and not a member. It equals node.AlarmPeerNoData.
+	AlarmPeerNoData = "peer_no_data"
+	// AlarmReplacementPending means that a master that lost its data does not vote yet. It equals
+	// node.AlarmReplacementPending.
+	AlarmReplacementPending = "replacement_pending"
 	// AlarmSettingsDiffer means that the masters disagree on a setting. It equals node.AlarmSettingsDiffer.
 	AlarmSettingsDiffer = "settings_differ"
 	// AlarmReloadFailed means that a changed certificate or token file is invalid; the previous version is in use.

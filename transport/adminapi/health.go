@@ -80,6 +80,9 @@ func outOfSync(st Status) string {
 		if p.Self && p.OutOfSync != "" {
 			return "not in sync: " + p.OutOfSync
 		}
+		if p.Self && !p.Voter { // a rolling update must wait for the promotion
+			return alarmText(st.Alarms, AlarmReplacementPending, "")
+		}
 	}
 	return ""
 }

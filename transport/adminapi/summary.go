@@ -91,9 +91,8 @@ func Summarize(st Status) Summary {
 		if len(down) > 0 {
 			s.Next = "start " + strings.Join(down, ", ") + ", or replace it; see raftctl peers --help"
 		}
-		if i := slices.IndexFunc(q.Peers, q.lostData); i >= 0 {
-			s.Next = fmt.Sprintf("give %s its data directory back, or replace it: raftctl peers remove %s, then "+
-				"raftctl peers add %[1]s", q.Peers[i].Address, q.Peers[i].NodeID)
+		if slices.ContainsFunc(q.Peers, q.lostData) {
+			s.Next = alarmText(st.Alarms, AlarmPeerNoData, "unless the leader replaces it within seconds, follow the alarms")
 		}
 		if q.Tolerance > 0 {
 			s.Verdict = "Degraded"

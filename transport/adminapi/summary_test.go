@@ -61,7 +61,7 @@ func TestSummarize(t *testing.T) {
 		{"lost volume", 3, func(st *Status) {
 			lose(2)(st)
 			st.Quorum.Peers = append(st.Quorum.Peers, Peer{Address: "c", Reachable: true})
-		}, LevelWarn, "At risk: c has lost its data; one more failure stops scheduling", "then raftctl peers add c"},
+		}, LevelWarn, "At risk: c has lost its data; one more failure stops scheduling", "the leader replaces it"},
 		{"full disk", 3, func(st *Status) { st.Quorum.Peers[2].Unwritable, st.Quorum.Tolerance = true, 0 },
 			LevelWarn, "At risk: c cannot write its log; one more failure stops scheduling", "disks"},
 		{"sync beyond 30 ms", 3, func(st *Status) { st.Quorum.Peers[2].SyncMillis = 200 },

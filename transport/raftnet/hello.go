@@ -48,6 +48,9 @@ type Hello struct {
 
 	// ClusterID is empty until the node joins a cluster.
 	ClusterID string `json:"cluster_id"`
+	// AutoJoin is set if the sender has no data, and a leader may give it the place of the voter at its address.
+	// Releases up to 0.2.0, which do not reveal whether they await a restore, never set it.
+	AutoJoin bool `json:"auto_join,omitempty"`
 	// RestoredFrom holds the IDs of the other clusters whose backups the sender's cluster has restored.
 	RestoredFrom []string `json:"restored_from,omitempty"`
 	// SupersededBy is the ID of a cluster that has taken the place of the sender's, while the sender itself reaches it.

@@ -29,7 +29,7 @@ const (
 
 // No hint advises deleting a data directory: a master cannot know that its copy is not the only current one.
 const (
-	rejoinHint  = "stop it, move its data directory aside, start it and run raftctl peers add"
+	rejoinHint  = "stop it, move its data directory aside, start it and follow raftctl health"
 	compareHint = "compare the last entries of both sides with raftctl events, or raftctl log dump on a stopped master"
 )
 
@@ -421,8 +421,8 @@ func (a *admission) peerAlarm(local raftnet.Hello, p peer) (AlarmCode, string) {
 		return AlarmPeerOtherCluster, fmt.Sprintf("%s belongs to cluster %s, but this master to cluster %s",
 			p.addr, other, local.ClusterID)
 	case remote.ClusterID == "" && len(members) > 0 && !members.has(remote.NodeID):
-		return AlarmPeerNoData, fmt.Sprintf("%s has no data and is not a member of cluster %s; add it with raftctl "+
-			"peers add %s@%s", p.addr, local.ClusterID, remote.NodeID, p.addr)
+		return AlarmPeerNoData, fmt.Sprintf("%s has no data and is not a member of cluster %s; %s",
+			p.addr, local.ClusterID, a.emptyPeerAdvice(p))
 	case a.isNonMember(remote):
 		return AlarmPeerNonMember, fmt.Sprintf("%s (node %s) was removed from this cluster but still runs on its old "+
 			"data; stop it, or add it again with raftctl peers add %[2]s@%[1]s", p.addr, remote.NodeID)
@@ -430,6 +430,28 @@ func (a *admission) peerAlarm(local raftnet.Hello, p peer) (AlarmCode, string) {
 		return AlarmPeerListMismatch, listMismatch(local, remote)
 	}
 	return AlarmNameUnresolved, p.nameAlarm()
+}
+
+// emptyPeerAdvice returns the next step for a peer that has no data and is not a member.
+func (a *admission) emptyPeerAdvice(p peer) string {
+	add := fmt.Sprintf("raftctl peers add %s@%s", p.response.NodeID, p.addr)
+	members := a.cluster.members()
+	i := slices.Index(members.addresses(), p.addr)
+	if i < 0 {
+		return "add it with " + add
+	}
+	old := string(members[i].ID)
+	byHand := fmt.Sprintf("run raftctl peers remove %s, then %s", old, add)
+	switch {
+	case !a.cfg.AutoReplace || !members.voters().has(old):
+		return "give it its data directory back, or " + byHand
+	case !p.response.AutoJoin:
+		return "it is not replaced automatically, because it has --await-restore, --auto-replace=false or an older " +
+			"release; unless you are restoring a backup, " + byHand
+	case p.problem() != "":
+		return "it cannot be replaced yet: " + p.problem()
+	}
+	return "a serving leader replaces it once a majority of the other voters is in sync"
 }
 
 // supersededPeerText is the alarm about a master of a cluster that this one supersedes.
@@ -458,8 +480,8 @@ func (a *admission) conditions() map[alarmKey]string {
 		case local.ClusterID == "" && p.response.ClusterID != "":
 			// Bootstrapping a new cluster here would roll the existing one back (R11).
 			found[alarmKey{AlarmNotJoined, local.Address}] = fmt.Sprintf("this master (node %s) has no data, but %s "+
-				"belongs to cluster %s, so it will not form a new cluster; remove the node it replaces, if any, with "+
-				"raftctl peers remove, then run raftctl peers add %[1]s@%[4]s",
+				"belongs to cluster %s, so it will not form a new cluster; if the leader does not add it, remove "+
+				"the node it replaces, if any, with raftctl peers remove, then run raftctl peers add %[1]s@%[4]s",
 				local.NodeID, p.addr, p.response.ClusterID, local.Address)
 		case local.LeaderID == "" && time.Since(p.removalNotice) < noticeTTL:
 			found[alarmKey{AlarmRemoved, local.Address}] = fmt.Sprintf("this master (node %s) is no longer a member "+

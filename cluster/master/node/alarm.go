@@ -24,6 +24,9 @@ const (
 	AlarmNotJoined AlarmCode = "not_joined"
 	// AlarmRemoved means that this master is no longer a member of its cluster.
 	AlarmRemoved AlarmCode = "removed"
+	// AlarmReplacementPending means that the leader is replacing a voter that lost its data, and the master at that
+	// address does not vote yet.
+	AlarmReplacementPending AlarmCode = "replacement_pending"
 )
 
 // Alarms of the leader about its followers.

@@ -95,7 +95,7 @@ func TestBootstrapRequiresEqualLists(t *testing.T) {
 // R11: two masters that lost their data must not form a new cluster next to the one that still has it.
 func TestWipedMastersDoNotBootstrap(t *testing.T) {
 	t.Parallel()
-	c := startAll(t, 3, nil)
+	c := startAll(t, 3, autoReplace)
 	c.propose()
 	c.converge()
 	clusterID := c.leader().node.ClusterID()

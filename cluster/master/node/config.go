@@ -45,6 +45,10 @@ type Config struct {
 	// FailoverTimeout is Raft's heartbeat timeout and its shortest election timeout. The smallest among the voters
 	// limits the lease. The minimum is 50ms.
 	FailoverTimeout time.Duration
+	// AutoReplace allows AdvanceReplacement to change the membership. The leader and the empty master both need it.
+	AutoReplace bool
+	// AwaitRestore means that this node, if it is empty, is meant for a new cluster and replaces no member.
+	AwaitRestore bool
 	// MaxHandshakes limits incoming connections that have not completed the handshake. The default is MaxHandshakes.
 	MaxHandshakes int
 	// ClusterIPs lists the IP addresses of the masters, whose handshakes are evicted last.

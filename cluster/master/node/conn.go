@@ -162,6 +162,7 @@ func (n *Node) hello() raftnet.Hello {
 		FailoverTimeout: n.cfg.FailoverTimeout, SettingsHash: n.settings.hash,
 		RestoredFrom: id.RestoredFrom, SupersededBy: n.peers.successorOf(id.ClusterID),
 	}
+	h.AutoJoin = id.ClusterID == "" && n.cfg.AutoReplace && !n.cfg.AwaitRestore
 	h.TransferTo = n.transfers.currentTarget()
 	if n.instance.Load() != nil { // Raft can dial before startRaft has returned
 		h.LeaderID, _ = n.Leader()

@@ -10,7 +10,7 @@
 //   - ConfirmLeadership is true only if a majority has acknowledged a request that was sent after the call began.
 //   - The state machine never skips an entry. If it cannot apply one, the node halts.
 //   - A snapshot never holds an entry beyond the index that Raft records for it.
-//   - Stopping a node does not change the membership. Only RemovePeer removes a voter.
+//   - Stopping a node does not change the membership. Only RemovePeer and AdvanceReplacement remove a voter.
 //
 // # Parts
 //

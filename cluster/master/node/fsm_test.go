@@ -27,7 +27,7 @@ func TestDamagedCommandHaltsStateMachine(t *testing.T) {
 	machine.Apply(&raft.Log{Index: 7, Term: 1, Type: raft.LogCommand, Data: bad})
 	machine.Apply(&raft.Log{Index: 8, Term: 1, Type: raft.LogCommand, Data: good})
 	err = machine.err()
-	if !errors.Is(err, raftstore.ErrDamaged) || !containsAll(err.Error(), "log entry 7", "raftctl peers remove") {
+	if !errors.Is(err, raftstore.ErrDamaged) || !containsAll(err.Error(), "log entry 7", "the leader replaces") {
 		t.Errorf("halted with %v, want ErrDamaged for entry 7", err)
 	}
 	if index := machine.view.Load().Index(); index != 6 {

@@ -92,6 +92,13 @@ func (n *Node) AddPeer(ctx context.Context, nodeID, address string, voter bool) 
 	if err != nil {
 		return err
 	}
+	n.membersMu.Lock()
+	defer n.membersMu.Unlock()
+	return n.addPeer(ctx, in, nodeID, address, voter)
+}
+
+// addPeer is AddPeer for a caller that holds membersMu.
+func (n *Node) addPeer(ctx context.Context, in *instance, nodeID, address string, voter bool) error {
 	if err := n.membership().CheckAddPeer(nodeID, address, voter); err != nil {
 		return err
 	}
@@ -111,6 +118,20 @@ func (n *Node) RemovePeer(ctx context.Context, nodeID string, force bool) error 
 	if !force {
 		n.Check(ctx)
 	}
+	n.membersMu.Lock()
+	defer n.membersMu.Unlock()
+	// A removal that is refused must cancel nothing.
+	if err := n.membership().CheckRemovePeer(nodeID, force); err != nil {
+		return err
+	}
+	if err := n.cancelReplacementOf(ctx, nodeID); err != nil {
+		return err
+	}
+	return n.removePeer(ctx, in, nodeID, force)
+}
+
+// removePeer checks and commits a removal. The caller holds membersMu.
+func (n *Node) removePeer(ctx context.Context, in *instance, nodeID string, force bool) error {
 	if err := n.membership().CheckRemovePeer(nodeID, force); err != nil {
 		return err
 	}

@@ -52,6 +52,7 @@ type Node struct {
 	remoteProbes remoteProbes
 
 	lifecycleMu     sync.Mutex    // held while Raft is stopped or replaced
+	membersMu       sync.Mutex    // held from the check of a membership change until it is committed
 	restoreMu       sync.Mutex    // held during RestoreSnapshot
 	heartbeatWanted chan struct{} // signals sendHeartbeats
 	// moveChecked is set once checkAddress has accepted an address that differs from the recorded one.

@@ -159,6 +159,7 @@ func (n *Node) Status() Status {
 		}
 	}
 	n.disk.addUsage(&st)
+	n.addReplacementAlarm(&st)
 	if slices.ContainsFunc(st.Alarms, func(a Alarm) bool { return a.Code == AlarmRemoved }) {
 		st.Role = RoleRemoved
 	}

@@ -24,8 +24,10 @@ var (
 	ErrHung = errors.New("log write is hanging")
 )
 
-const repairHint = "if the other masters are healthy, move the directory away, start with an empty one and replace " +
-	"this master with raftctl peers remove and peers add; if no master is healthy, move the directories " +
+const replaceHint = "if the other masters are healthy, move the directory away and start with an empty one, so that " +
+	"the leader replaces this master"
+
+const repairHint = replaceHint + "; if no master is healthy, move the directories " +
 	"away, start a new cluster and load the newest snapshot with raftctl snapshot restore; never put back an older " +
 	"copy of the directory, which can lose acknowledged changes"
 
@@ -37,9 +39,8 @@ func DiscardHint(index uint64) string {
 
 // entryError returns an ErrDamaged that names a log entry, the problem and the remedy.
 func entryError(index uint64, format string, args ...any) error {
-	return fmt.Errorf("%w: log entry %d: %s; if the other masters are healthy, move the directory away, start with an "+
-		"empty one and replace this master with raftctl peers remove and peers add; %s",
-		ErrDamaged, index, fmt.Sprintf(format, args...), DiscardHint(index))
+	return fmt.Errorf("%w: log entry %d: %s; %s; %s",
+		ErrDamaged, index, fmt.Sprintf(format, args...), replaceHint, DiscardHint(index))
 }
 
 // damagedError returns an ErrDamaged that names the file, the problem and the remedy.
