@@ -87,6 +87,7 @@ var faultKinds = []faultKind{
 	{name: "full disk", inject: func(r *runner) *fault { return r.fullDisk(r.target()) }},
 	{name: "slow disk", inject: (*runner).slowDisk},
 	{name: "membership change", opens: true, needsSpeed: true, inject: (*runner).replaceMember},
+	{name: "lost disk", opens: true, needsSpeed: true, inject: (*runner).loseDisk},
 	{name: "backlog of large entries", opens: true, needsSpeed: true, inject: (*runner).backlog},
 	{name: "snapshot in transfer", opens: true, needsSpeed: true, inject: (*runner).snapshotTransfer},
 	{name: "mixed timeouts", opens: true, needsSpeed: true, inject: (*runner).mixedTimeouts},
@@ -306,6 +307,31 @@ func (r *runner) replaceMember() *fault {
 	return &fault{name: "remove and wipe " + m.Name(), down: masters{m}, heal: func() {
 		m.Start()
 		r.await(promiseCatchUp, "addition of "+m.Name(), settleLimit, func() error { return r.addVoter(m) })
+	}}
+}
+
+// loseDisk restarts a master without its data, so that the faults that follow meet the leader as it replaces that
+// master. Healing only waits.
+func (r *runner) loseDisk() *fault {
+	m := r.target()
+	m.Kill()
+	r.wipe(m)
+	m.Start()
+	time.Sleep(time.Duration(r.rng.Int64N(int64(maxHold))))
+	return &fault{name: "lost disk of " + m.Name(), down: masters{m}, heal: func() {
+		r.await(promiseCatchUp, "replacement of "+m.Name(), settleLimit, func() error {
+			own, err := m.Status()
+			if err != nil {
+				return err
+			}
+			if self := member(own, m); !self.Self || !self.Voter {
+				return errors.New("it is not a voter")
+			}
+			return nil
+		})
+		// Until the others know of the promotion, they do not count this voter.
+		r.requireLiveness()
+		r.requireCatchUp(r.Masters()...)
 	}}
 }
 
