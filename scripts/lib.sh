@@ -170,7 +170,7 @@ take_ports() {
 }
 
 # A run is a directory with bin/, log/, data/, conf/ and the file pids, which has one "name pid" per line. Each process
-# leads its own group and has RAFTMASTER_RUN in its environment, so that no other process is ever stopped.
+# or its supervisor leads a group, and has RAFTMASTER_RUN in its environment, so that no other process is ever stopped.
 new_run() { # DIRECTORY
   run=$1
   mkdir -p "$run"/{log,data,conf,work,tmp}
@@ -264,11 +264,23 @@ start_masters() { # sets cluster_url and endpoints
   for i in "${!masters[@]}"; do start_master "$i"; done
 }
 
+# supervise NAME COMMAND...: restarts the command after a failure, as the systemd unit does, and records each pid.
+supervise() {
+  trap exit TERM # takes effect once the command has exited
+  export RAFTMASTER_SUPERVISOR="a shell loop"
+  until (echo "$1 $BASHPID" >>"$RAFTMASTER_RUN/pids" && exec "${@:2}" &>>"$RAFTMASTER_RUN/log/$1.log"); do
+    (($? != 78)) || return # the configuration is invalid
+    sleep 2
+  done
+}
+
 start_master() { # INDEX
-  start_process "master$(($1 + 1))" env SPARK_CONF_DIR="$(conf_dir masters/127.0.0.1)" \
+  local name=master$(($1 + 1))
+  start_process "$name-supervisor" bash -c "$(declare -f supervise); supervise \"\$@\"" supervise "$name" \
+    env SPARK_CONF_DIR="$(conf_dir masters/127.0.0.1)" \
     "$run/bin/raftmaster" server --cluster "$cluster_url" --host 127.0.0.1 \
     --port "${masters[$1]}" --webui-port "${webs[$1]}" --rest-port "${rests[$1]}" \
-    --data-dir "$run/data/master$(($1 + 1))"
+    --data-dir "$run/data/$name" --enable-drills
 }
 
 start_worker() { # NUMBER PORT WEBPORT CORES MEMORY
