@@ -527,7 +527,7 @@ func BenchmarkPlanWithSharing(b *testing.B) {
 		c.settle()
 		for _, on := range []bool{true, false} {
 			b.Run(fmt.Sprintf("executorCores=%d/sharing=%t", executorCores, on), func(b *testing.B) {
-				c.params.Sharing = &fsm.Sharing{On: on, GraceMillis: fsm.DefaultGraceMillis}
+				c.params.Sharing = &fsm.Sharing{On: on, GraceMillis: 15_000}
 				for b.Loop() {
 					if plan := c.plan(); len(plan.Park)+len(plan.Placements)+len(plan.OverBudgetApps) > 0 {
 						b.Fatal("the cluster has not settled")

@@ -24,7 +24,7 @@ type sharedCluster struct {
 	onPlan func(fsm.View, fsm.PlanResult)
 }
 
-// newSharedCluster returns a cluster with the given factor and the default grace period.
+// newSharedCluster returns a cluster with the given factor, and with evictions.
 func newSharedCluster(tb testing.TB, overcommit int) *sharedCluster {
 	c := newFirstVersionCluster(tb)
 	c.apply(fsm.RaiseProtocolVersion{Version: fsm.CurrentProtocolVersion})

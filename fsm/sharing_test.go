@@ -10,7 +10,7 @@ import (
 	"raftmaster/fsm"
 )
 
-const grace = fsm.DefaultGraceMillis
+const grace = 15_000
 
 type fleet struct{ workers, cores, memoryMB, gpus int }
 

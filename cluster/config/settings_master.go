@@ -197,7 +197,7 @@ func (d *Deploy) schedulingSettings() []setting {
 	}, {
 		// It is not compared, because the replicated setting decides, whichever master leads.
 		key: KeySharing, field: bind(&d.Sharing, boolean), def: "false", local: true,
-		doc: "Start a new cluster with [fair sharing](../operations/sharing.md) on. " +
+		doc: "Start a new cluster with [fair sharing](../operations/sharing.md) on, without evictions. " +
 			"Afterwards, only `raftctl sharing` and the console change it.",
 	}, {
 		key: "spark.deploy.appIdPattern", field: bind(&d.AppIDPattern, idPattern), def: fsm.DefaultAppIDPattern,

@@ -12,8 +12,8 @@ import (
 	"raftmaster/transport/spark/sparkmsg"
 )
 
-// The property starts a new cluster with sharing on. Reclaims and the operator's changes show in the API, in the events
-// and in the metrics.
+// The property starts a new cluster with sharing on and evictions off. Reclaims and the operator's changes show in the
+// API, in the events and in the metrics.
 func TestSharingOverHTTP(t *testing.T) {
 	t.Parallel()
 	c := start(t, 1, func(cfg *config.Config) { cfg.Deploy.Sharing = true })
@@ -22,7 +22,7 @@ func TestSharingOverHTTP(t *testing.T) {
 	first := c.app(sparkmsg.WireE, 0, half)
 	c.waitRunning(first, 2)
 	l := c.leader()
-	l.shows(t, "/v1/sharing", `"on":true`, `"grace_millis":15000`, `"overcommit":4`)
+	l.shows(t, "/v1/sharing", `"on":true`, `"grace_millis":-1`, `"overcommit":4`)
 	var change adminapi.SharingChange
 	l.operate(t, "/v1/sharing/set", adminapi.SharingRequest{On: true, Grace: "1h", Overcommit: 2}, &change)
 	second := c.app(sparkmsg.WireE, 0, half)

@@ -148,7 +148,7 @@ func (s *Server) leaderConfig() leader.Config {
 		UseDriverIDAsAppName:  d.UseDriverIDAsAppName,
 		RelaunchDelay:         d.RelaunchDelay,
 		DecommissionEnabled:   d.DecommissionEnabled,
-		Sharing:               fsm.Sharing{On: d.Sharing, GraceMillis: fsm.DefaultGraceMillis},
+		Sharing:               fsm.Sharing{On: d.Sharing, GraceMillis: fsm.GraceNever},
 		AllowJar:              s.cfg.REST.AllowsResource,
 		Settings: fsm.Settings{
 			MaxExecutorRetries:   d.MaxExecutorRetries,

@@ -38,6 +38,14 @@ func TestSharingIsShown(t *testing.T) {
 	s.run("workers").ok("3+2 parked")
 }
 
+func TestOnlyEvictionsComeWithAWarning(t *testing.T) {
+	t.Parallel()
+	_, s := newFakeCluster(t, withSharing)
+	s.run("sharing on --grace 15s").ok("any job with a shuffle", "spark.stage.maxConsecutiveAttempts")
+	s.run("sharing off").ok().lacks("shuffle")
+	s.run("sharing on --grace never").ok().lacks("shuffle")
+}
+
 func TestSharingSwitch(t *testing.T) {
 	t.Parallel()
 	c, s := newFakeCluster(t, withSharing)
@@ -45,7 +53,8 @@ func TestSharingSwitch(t *testing.T) {
 	c[0].onChange = func(bool) error { return adminapi.Errorf(adminapi.CodeRefused, "read only") }
 	s.run("sharing on --dry-run --grace 5m --overcommit 2").ok(
 		"evict after the grace period app-1 (etl) 7 1 512 MiB w7 app-2 (shell)",
-		"would turn fair sharing on, with an overcommit factor of 2 and a grace period of 5m; nothing was changed")
+		"would turn fair sharing on, with an overcommit factor of 2 and a grace period of 5m; nothing was changed",
+		"any job with a shuffle")
 	c[0].onChange = nil
 	s.run("sharing on --grace 60").expect(ctl.ExitUsage, "such as 60s")
 	s.run("sharing on --overcommit 0").expect(ctl.ExitUsage, "at least 1")
@@ -53,7 +62,7 @@ func TestSharingSwitch(t *testing.T) {
 	if len(c[0].changes) > 0 {
 		t.Errorf("changes: %v", c[0].changes)
 	}
-	s.run("sharing on").ok("already on")
+	s.run("sharing on").ok("already on", "any job with a shuffle")
 	s.run("sharing on --grace never --overcommit 3").ok("on, with an overcommit factor of 3 and without evictions")
 	s.run("sharing off").ok("fair sharing is off")
 	if got := c[0].changes[2]; got != "{On:false Grace: Overcommit:0 DryRun:false}" {

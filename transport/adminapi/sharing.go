@@ -10,6 +10,12 @@ import (
 // GraceNever is the grace period with which no executor is parked or evicted.
 const GraceNever = -1
 
+// EvictionWarning names the risk of any other grace period, and the remedies. Its lines are wrapped for a terminal.
+const EvictionWarning = `Repeated evictions can fail any job with a shuffle, unless it uses the external shuffle service
+or raises spark.stage.maxConsecutiveAttempts. A single one can fail a job that uses
+localCheckpoint, a barrier stage, or RDD repartition after a shuffle. A job keeps its executors
+with spark.executorEnv.RAFTMASTER_RECLAIM=never.`
+
 // SharingSetting is the cluster's setting for fair sharing; see docs/operations/sharing.md.
 type SharingSetting struct {
 	On bool `json:"on"`
@@ -103,7 +109,8 @@ type SharingResponse struct {
 // SharingRequest is the body of POST /v1/sharing/set.
 type SharingRequest struct {
 	On bool `json:"on"`
-	// Grace is the grace period, such as "60s" or "never". If it is empty, the cluster keeps the one that it has.
+	// Grace is the grace period, such as "60s" or "never". A duration allows evictions, which can fail jobs. If it is
+	// empty, a request that turns sharing from off to on sets "never", and any other keeps the cluster's value.
 	Grace string `json:"grace"`
 	// Overcommit is from 1 to 100. If it is 0, the cluster keeps the value that it has.
 	Overcommit int  `json:"overcommit,omitempty"`

@@ -164,7 +164,7 @@ func TestRequestThatFitsNoWorkerGetsSettingsThatFit(t *testing.T) {
 }
 
 func TestHoldersAreNamedLargestFirst(t *testing.T) {
-	s := newScene(t)
+	s := newFinalizedScene(t)
 	s.worker("w", 12, 65536)
 	driver, limited := s.driver(1, 1024), s.app(1, 1024, maxCores(3))
 	greedy := s.app(2, 1024)

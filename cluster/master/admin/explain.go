@@ -165,7 +165,8 @@ func (b *Backend) diagnoseApp(a *fsm.Application, workers *candidates) diagnosis
 	}
 	if a.ParkedCount > 0 && lacksCapacity(out.Limit) && workers.view.Sharing().GraceMillis == fsm.GraceNever {
 		out.Next = "Its parked executors keep their memory while the grace period is never. " +
-			"End them with raftctl sharing on --grace 15s."
+			"End them with raftctl sharing on --grace " + suggestedGrace.String() +
+			", but evictions can fail any job with a shuffle."
 	}
 	if out.Waiting && out.Limit == adminapi.LimitDrivers {
 		out.noteDeadlock(b.deadlock.Load())

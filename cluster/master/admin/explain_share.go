@@ -1,9 +1,11 @@
 package admin
 
 import (
+	"cmp"
 	"fmt"
 	"math"
 	"strings"
+	"time"
 
 	"github.com/dustin/go-humanize/english"
 
@@ -13,6 +15,9 @@ import (
 
 // startsShortly ends the explanation of exactly those requests that the planner would place now.
 const startsShortly = "it should start shortly"
+
+// suggestedGrace is the grace period with which evictions are offered.
+const suggestedGrace = 15 * time.Second
 
 // explainStart describes a request that the planner places.
 func explainStart(r *pendingRequest, workers *candidates) adminapi.WhyRequest {
@@ -40,6 +45,10 @@ func (f *forecast) explainShare(out *adminapi.WhyRequest, id string, r *pendingR
 	if !ok || !competes(out.Limit) {
 		return
 	}
+	obstacle := "no executor that may be reclaimed would make room"
+	if f.view.Sharing().GraceMillis == fsm.GraceNever {
+		obstacle = "evictions are off, so nothing is taken to make room"
+	}
 	a, isApp := f.view.Application(id)
 	switch {
 	case share.Outlook == fsm.ShareStarting:
@@ -63,10 +72,10 @@ func (f *forecast) explainShare(out *adminapi.WhyRequest, id string, r *pendingR
 		}
 	case isApp && a.ExecutorCount > 0 && f.hasWholeCluster(share.Cores):
 	case isApp && a.ExecutorCount > 0 && share.Outlook == fsm.ShareBlocked:
-		out.Text = fmt.Sprintf("holds %d of the %s of its share, but no executor that may be reclaimed would make "+
-			"room for %s", a.CoresGranted, english.Plural(share.Cores, "core", ""), r)
+		out.Text = fmt.Sprintf("holds %d of the %s of its share, but %s for %s",
+			a.CoresGranted, english.Plural(share.Cores, "core", ""), obstacle, r)
 	case share.Outlook == fsm.ShareBlocked:
-		out.Text += "; no executor that may be reclaimed would make room"
+		out.Text += "; " + obstacle
 	case isApp && a.ExecutorCount == 0 && share.Cores == 0:
 		out.Text += "; it has no share, because the cluster cannot hold an executor of every application"
 	case isApp && a.ExecutorCount > 0:
@@ -85,27 +94,31 @@ func (f *forecast) hasWholeCluster(shareCores int) bool {
 // adviseSharing returns what would let a subject that competes for room run beside the others, or "". It tries each
 // setting of fair sharing on the planner before it names it.
 func (c *candidates) adviseSharing(d *diagnosis) string {
-	setting := c.view.Sharing()
-	if !setting.On {
-		setting.On = true
-		if when := c.whenServed(d.ID, setting); when != "" {
-			return "Fair sharing would make room for it " + when + ": run raftctl sharing on."
-		}
+	setting := switchSharing(c.view.Sharing(), true)
+	if !c.view.Sharing().On && c.whenServed(d.ID, setting) != "" {
+		return "Fair sharing would make room for it now: run raftctl sharing on."
 	}
-	if !d.Waiting {
+	eviction := c.adviseEviction(d.ID, setting)
+	if !d.Waiting && eviction == "" {
 		return ""
 	}
 	if advice := c.adviseOvercommit(d.ID, setting); advice != "" {
 		return advice
 	}
-	if setting.GraceMillis == fsm.GraceNever {
-		setting.GraceMillis = fsm.DefaultGraceMillis
-		if c.whenServed(d.ID, setting) != "" {
-			return "Fair sharing takes nothing while its grace period is never; it would make room with " +
-				"raftctl sharing on --grace " + apiSharing(c.view, setting).Grace() + "."
-		}
+	return strings.TrimSpace(c.adviseMemory(d.request, setting) + " " + cmp.Or(eviction, c.adviseProtected(d.Holders)))
+}
+
+// adviseEviction offers evictions if the setting has none and they would give the subject more, or returns "".
+func (f *forecast) adviseEviction(id string, setting fsm.Sharing) string {
+	if setting.GraceMillis != fsm.GraceNever {
+		return ""
 	}
-	return strings.TrimSpace(c.adviseMemory(d.request, setting) + " " + c.adviseProtected(d.Holders))
+	setting.GraceMillis = suggestedGrace.Milliseconds()
+	if f.whenServed(id, setting) == "" {
+		return ""
+	}
+	return fmt.Sprintf("Fair sharing would make room for it with evictions: raftctl sharing on --grace %s. %s",
+		suggestedGrace, strings.ReplaceAll(adminapi.EvictionWarning, "\n", " "))
 }
 
 // whenServed says when a setting would give more to the application or driver with that ID, or returns "".
@@ -138,7 +151,7 @@ func (f *forecast) adviseOvercommit(id string, setting fsm.Sharing) string {
 	for step := 1; current+step <= fsm.MaxOvercommit; step *= 2 {
 		setting.Overcommit = current + step
 		if when := f.whenServed(id, setting); when != "" {
-			return fmt.Sprintf("The overcommit factor is %d; it would start %s with raftctl sharing on --overcommit %d.",
+			return fmt.Sprintf("The overcommit factor is %d; it would fit %s with raftctl sharing on --overcommit %d.",
 				current, when, setting.Overcommit)
 		}
 	}

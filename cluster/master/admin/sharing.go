@@ -90,9 +90,18 @@ func (b *Backend) previewSharing(req adminapi.SharingRequest) (adminapi.SharingC
 	}, setting, nil
 }
 
+// switchSharing returns the setting after sharing is turned on or off with no further choice. Turning it on discards
+// the stored grace period, which may be the default of an earlier release and not an operator's choice.
+func switchSharing(s fsm.Sharing, on bool) fsm.Sharing {
+	if on && !s.On {
+		s.GraceMillis = fsm.GraceNever
+	}
+	s.On = on
+	return s
+}
+
 func requestedSharing(view fsm.View, req adminapi.SharingRequest) (fsm.Sharing, error) {
-	out := view.Sharing()
-	out.On = req.On
+	out := switchSharing(view.Sharing(), req.On)
 	switch {
 	case req.Overcommit == 0:
 	case req.Overcommit < 0 || req.Overcommit > fsm.MaxOvercommit:

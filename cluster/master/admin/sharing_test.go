@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
@@ -34,7 +35,6 @@ func defaultSize(taskCores int) func(*fsm.RegisterApplication) {
 func newFinalizedScene(t *testing.T) *scene {
 	s := newScene(t)
 	s.n.apply(t, fsm.RaiseProtocolVersion{Version: fsm.CurrentProtocolVersion})
-	s.share(false, "15s")
 	return s
 }
 
@@ -56,7 +56,39 @@ func (s *scene) expectNoAdviceToShare(id string) {
 	}
 }
 
-func TestSharingKeepsItsGracePeriodUnlessOneIsGiven(t *testing.T) {
+// A cluster of an earlier release has stored that release's default grace period, even if sharing was never on.
+func TestTurningSharingOnTakesNothing(t *testing.T) {
+	for _, stored := range []int64{0, 15_000, 60_000, fsm.GraceNever} {
+		t.Run(fmt.Sprint(stored), func(t *testing.T) {
+			s := newFinalizedScene(t)
+			s.n.apply(t, fsm.SetSharing{Meta: s.meta(), Sharing: fsm.Sharing{GraceMillis: stored}})
+			s.worker("w1", 1, 1024)
+			s.worker("w2", 1, 1024)
+			s.app(1, 1024)
+			visitor := s.app(1, 1024)
+			advice := []string{"--memory 2g", "raftctl sharing on --grace 15s", "any job with a shuffle",
+				"spark.stage.maxConsecutiveAttempts"}
+			s.expect(visitor, adminapi.LimitCores, "", advice...)
+			s.expectNoAdviceToShare(visitor)
+
+			require.Empty(t, s.share(true, "").Reclaims, "reclaims in the response")
+			s.schedule()
+			require.Zero(t, s.n.View().Totals().ExecutorsParked, "parked executors")
+			s.expect(visitor, adminapi.LimitMemory, "", append(advice, "evictions are off")...)
+		})
+	}
+}
+
+func TestEvictionIsOfferedToARunningApplicationBelowItsShare(t *testing.T) {
+	s := newFinalizedScene(t)
+	s.worker("w", 4, 4096)
+	s.share(true, "")
+	s.app(1, 1024, maxCores(3))
+	s.expect(s.app(1, 1024), adminapi.LimitMemory, "", "holds 1 of the 2 cores of its share", "evictions are off",
+		"raftctl sharing on --grace 15s", "any job with a shuffle")
+}
+
+func TestSharingKeepsItsGracePeriodUntilItIsTurnedOnAgain(t *testing.T) {
 	s := newScene(t)
 	for _, step := range []struct {
 		on      bool
@@ -64,8 +96,8 @@ func TestSharingKeepsItsGracePeriodUnlessOneIsGiven(t *testing.T) {
 		want    int64
 		changed bool
 	}{
-		{true, "5m", 300_000, true}, {true, "", 300_000, false}, {false, "", 300_000, true}, {true, "", 300_000, true},
-		{true, "never", fsm.GraceNever, true}, {false, "", fsm.GraceNever, true}, {true, "0s", 0, true},
+		{true, "5m", 300_000, true}, {true, "", 300_000, false}, {false, "", 300_000, true},
+		{true, "", fsm.GraceNever, true}, {true, "0s", 0, true}, {true, "never", fsm.GraceNever, true},
 	} {
 		change := s.share(step.on, step.grace)
 		got := s.n.View().Sharing()
@@ -134,7 +166,8 @@ func TestAdviceNamesTheSettingThatWouldHelp(t *testing.T) {
 		"the factor":             {1, 8192, 4, true, "", adminapi.LimitCores, "now with raftctl sharing on --overcommit 5"},
 		"memory and the factor": {1, 4096, 4, true, "", adminapi.LimitCores, "=5g), or spark.executor.memory=819m in " +
 			"every job, and a higher overcommit factor"},
-		"grace never": {2, 1024, 1, true, "never", adminapi.LimitMemory, "raftctl sharing on --grace 15s"},
+		"the factor before evictions": {2, 8192, 4, true, "", adminapi.LimitCores, "raftctl sharing on --overcommit 5"},
+		"evictions would not help":    {1, 1024, 1, true, "15s", adminapi.LimitMemory, moreMemory + "."},
 	} {
 		t.Run(name, func(t *testing.T) {
 			s := newFinalizedScene(t)
@@ -153,11 +186,11 @@ func TestAdviceNamesTheSettingThatWouldHelp(t *testing.T) {
 func TestExecutorThatStaysParkedIsExplained(t *testing.T) {
 	s := newFinalizedScene(t)
 	s.worker("w", 2, 2048)
-	s.share(true, "")
+	s.share(true, "15s")
 	first := s.app(1, 1024)
 	s.app(1, 1024)
 	s.share(false, "never")
-	s.expect(first, adminapi.LimitMemory, "", "End them with raftctl sharing on --grace")
+	s.expect(first, adminapi.LimitMemory, "", "End them with raftctl sharing on --grace", "any job with a shuffle")
 }
 
 func TestExecutorsThatCannotRunATaskAreReported(t *testing.T) {
@@ -210,11 +243,11 @@ func TestSharesAndParkedExecutorsAreShown(t *testing.T) {
 	s.worker("w", 4, 16384)
 	first := s.app(1, 1024, user("ann"))
 	second := s.app(1, 1024, user("bob"))
-	s.expect(second, adminapi.LimitCores, "", "would make room for it now: run raftctl sharing on")
+	s.expect(second, adminapi.LimitCores, "", "would make room for it")
 	s.expectNoAdviceToShare(first)
 
 	before := s.n.View().Digest()
-	preview, err := s.b.PreviewSharing(adminapi.SharingRequest{On: true})
+	preview, err := s.b.PreviewSharing(adminapi.SharingRequest{On: true, Grace: "60s"})
 	if err != nil || len(preview.Reclaims) != 4 || s.n.View().Digest() != before {
 		t.Fatalf("%+v, %v", preview, err)
 	}
@@ -260,15 +293,14 @@ func TestLoneApplicationIsToldThatTheClusterIsFull(t *testing.T) {
 func TestWaitForAnEvictionIsExplained(t *testing.T) {
 	s := newScene(t)
 	s.worker("w", 2, 2048)
-	s.share(false, "60s")
 	first, second := s.app(1, 1024), s.app(1, 1024)
-	s.expect(second, adminapi.LimitCores, "", "after a grace period of 60s: run raftctl sharing on")
-	s.share(true, "")
+	s.expect(second, adminapi.LimitCores, "", "raftctl sharing on --grace 15s")
+	s.share(true, "60s")
 	s.schedule()
 	s.pass(5 * time.Second)
 	s.share(false, "")
-	s.expect(second, adminapi.LimitMemory, "", "run raftctl sharing on") // the room would return to the first
-	s.share(true, "")
+	s.expect(second, adminapi.LimitMemory, "", "raftctl sharing on --grace 15s") // the room would return to the first
+	s.share(true, "60s")
 	why := s.expect(second, adminapi.LimitGrace, "", "its grace period ends in 55 s")
 	if until := why.Profiles[0].UntilMillis; until != s.now+55_000 {
 		t.Errorf("until %d, now %d", until, s.now)
@@ -303,7 +335,7 @@ func TestDriversBeyondHalfOfTheClusterAreExplained(t *testing.T) {
 	s.worker("w", 4, 16384)
 	s.app(1, 1024)
 	first, second := s.driver(2, 1024), s.driver(1, 1024)
-	s.expect(first, adminapi.LimitCores, "", "run raftctl sharing on")
+	s.expect(first, adminapi.LimitCores, "", "would make room for it")
 	s.expectNoAdviceToShare(second)
 	s.share(true, "60s")
 	s.schedule()
@@ -380,6 +412,12 @@ func placesFor(plan fsm.PlanResult, id string) bool {
 		slices.ContainsFunc(plan.Drivers, func(p fsm.DriverPlacement) bool { return p.DriverID == id })
 }
 
+func getsRoom(plan fsm.PlanResult, id string) bool {
+	return placesFor(plan, id) || slices.ContainsFunc(plan.Shares, func(x fsm.Share) bool {
+		return x.ID == id && (x.Outlook == fsm.ShareStarting || x.Outlook == fsm.ShareAwaitsGrace)
+	})
+}
+
 // In random clusters, an explanation promises a start exactly when the planner places something, and recommends sharing
 // exactly when a dry run would give the subject more.
 func TestExplanationsAgreeWithThePlanner(t *testing.T) {
@@ -420,7 +458,10 @@ func (s *scene) disagreements(local *leader.Status, limits map[string]int) (prob
 	plan := fsm.Plan(view, params)
 	params.Sharing = new(view.Sharing())
 	params.Sharing.On = true
+	params.Sharing.GraceMillis = fsm.GraceNever
 	dryRun := fsm.Plan(view, params)
+	params.Sharing.GraceMillis = 15_000
+	evicting := fsm.Plan(view, params)
 	var ids []string
 	view.ActiveApplications(appendTo(&ids, func(a *fsm.Application) string { return a.ID }))
 	view.WaitingDrivers(appendTo(&ids, func(d *fsm.Driver) string { return d.ID }))
@@ -434,13 +475,13 @@ func (s *scene) disagreements(local *leader.Status, limits map[string]int) (prob
 		if strings.Contains(request.Text, "should start shortly") != placesFor(plan, id) {
 			problems = append(problems, fmt.Sprintf("%s: %q, but the plan is %+v", id, request.Text, plan))
 		}
-		getsRoom := placesFor(dryRun, id) || slices.ContainsFunc(dryRun.Shares, func(x fsm.Share) bool {
-			return x.ID == id && (x.Outlook == fsm.ShareStarting || x.Outlook == fsm.ShareAwaitsGrace)
-		})
+		if strings.Contains(why.Next, "with evictions") && !getsRoom(evicting, id) {
+			problems = append(problems, fmt.Sprintf("%s: %q; dry run with evictions: %+v", id, why.Next, evicting))
+		}
 		served := request.Limit == adminapi.LimitNone || request.Limit == adminapi.LimitGrace
 		held := slices.Contains([]string{adminapi.LimitSilent, adminapi.LimitBackOff, adminapi.LimitExiting,
 			adminapi.LimitReconcile}, why.Limit)
-		want := !view.Sharing().On && getsRoom && !served && !held
+		want := !view.Sharing().On && getsRoom(dryRun, id) && !served && !held
 		if strings.Contains(why.Next, "run raftctl sharing on") != want {
 			problems = append(problems, fmt.Sprintf("%s: %q, %q; dry run: %+v", id, why.Text, why.Next, dryRun))
 		}

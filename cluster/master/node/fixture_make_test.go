@@ -90,7 +90,7 @@ func fixtureRound(round int) []fsm.Command {
 				AppID: app(0), ExecID: 0, Cores: 1, MemoryMB: 1024, State: fsm.ExecutorRunning,
 			}},
 		},
-		fsm.SetSharing{Meta: meta(), Sharing: fsm.Sharing{On: true, GraceMillis: fsm.DefaultGraceMillis}},
+		fsm.SetSharing{Meta: meta(), Sharing: fsm.Sharing{On: true, GraceMillis: 15_000}},
 		fsm.ReclaimExecutors{Meta: meta(), Park: []fsm.Reclaim{{Executor: fsm.ExecutorKey{AppID: app(1)}, For: app(0)}}},
 		submit(), fsm.KillAllDrivers{Meta: meta()},
 		submit(), fsm.RequestKillDriver{Meta: meta(), DriverID: driver(1)},

@@ -28,7 +28,7 @@ func TestFairSharing(t *testing.T) {
 	base := s.Standbys()[0].WebURL()
 
 	signIn(tab, base+"/sharing/", readToken)
-	tab.WaitText("#dry-run", "No executor would be reclaimed")
+	tab.WaitText("#setting", "in the order of their arrival")
 	if status := postAction(tab, "/action/sharing-on", ""); status != http.StatusForbidden {
 		t.Errorf("a reader's attempt has status %d", status)
 	}
@@ -37,7 +37,7 @@ func TestFairSharing(t *testing.T) {
 	signIn(tab, base+"/sharing/", operateToken)
 	tab.Check("sharing-off")
 	tab.Click("#setting form button")
-	confirm(tab, "raftctl sharing on --grace 15s", "Fair sharing is on.")
+	confirm(tab, "raftctl sharing on --grace never", "Fair sharing is on.")
 	eventually.True(t, "the second application's executors", func() bool { return len(second.Executors()) == 4 })
 	tab.Open(base + "/workers/")
 	tab.WaitText("main", "4 cores overcommitted")
@@ -48,7 +48,7 @@ func TestFairSharing(t *testing.T) {
 	tab.Type("#overcommit", "2")
 	tab.Type("#grace", "5m")
 	tab.Click("#setting form button")
-	tab.WaitText("dialog", "localCheckpoint")
+	tab.WaitText("dialog", "any job with a shuffle")
 	tab.Screenshot("sharing-dialog")
 	confirm(tab, "raftctl sharing on --grace 5m --overcommit 2", "Fair sharing is on.")
 	third := startApp("visitor")

@@ -8,6 +8,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/google/go-cmp/cmp"
 
@@ -201,6 +202,32 @@ func (v visit) run(t *testing.T, spark Spark) {
 	}
 }
 
+// The visitor finds no memory while the reduce stage runs. An eviction would lose shuffle files and fail that stage.
+func TestVisitorWaitsForBatchJobByDefault(t *testing.T) {
+	forNewest(t, func(t *testing.T, spark Spark) {
+		c := newSharedCluster(t, Options{Spark: spark}, 2, WorkerOptions{Cores: 1, Memory: "1g"})
+		waitRaftctl(t, c, "sharing", "off")
+		waitRaftctl(t, c, "sharing", "on")
+		batch := c.StartApp(AppOptions{Conf: merged(defaultMemory, intolerant)})
+		visitor := c.StartApp(AppOptions{Conf: defaultMemory})
+		waitExecutors(t, batch.WaitStarted(), 2, 0)
+		batch.Step("batch")
+		batch.BeginStep("batch")
+
+		visitor.WaitStarted()
+		visitor.Begin(2, 0)
+		waitDiagnosis(t, c, visitor.ID, adminapi.LimitMemory, "raftctl sharing on --grace 15s", "any job with a shuffle")
+		batch.EndStep()
+		waitHolding(t, c, batch, holding{Cores: 2})
+		batch.Finish()
+		checkUndisturbed(t, batch, 2)
+		checkNoWorkLost(t, batch)
+
+		visitor.End(2)
+		visitor.Finish()
+	})
+}
+
 // Each worker has room for one default executor, so the visitor needs an eviction. The leader is killed before that.
 func TestSharingWithLittleMemory(t *testing.T) {
 	forReleases(t, func(t *testing.T, spark Spark) { visitWithLittleMemory(t, spark, nil) })
@@ -212,6 +239,8 @@ func TestSharingOnSecuredCluster(t *testing.T) {
 
 func visitWithLittleMemory(t *testing.T, spark Spark, conf map[string]string) {
 	c := newSharedCluster(t, Options{Spark: spark, Conf: conf}, 2, WorkerOptions{Cores: 1, Memory: "1g"})
+	const grace = 15 * time.Second
+	waitRaftctl(t, c, "sharing", "on", "--grace", grace.String())
 	first := c.StartApp(AppOptions{Conf: merged(defaultMemory, intolerant, conf)})
 	visitor := c.StartApp(AppOptions{Conf: merged(defaultMemory, conf)})
 	waitExecutors(t, first.WaitStarted(), 2, 0)
@@ -227,7 +256,7 @@ func visitWithLittleMemory(t *testing.T, spark Spark, conf map[string]string) {
 	changeLeader(t, c)
 	visitor.Run(2, 0)
 	waited := waitHolding(t, c, visitor, holding{Cores: 1})[0].StartMillis - parkedMillis
-	if waited < fsm.DefaultGraceMillis {
+	if waited < grace.Milliseconds() {
 		t.Errorf("the visitor's executor started %d ms after the parking, within the grace period", waited)
 	}
 	first.End(tasks)
@@ -290,6 +319,7 @@ func TestSharingWithClusterModeAndDynamicAllocation(t *testing.T) {
 func TestSixApplicationsComputeThroughLeaderKill(t *testing.T) {
 	forNewest(t, func(t *testing.T, spark Spark) {
 		c := newSharedCluster(t, Options{Spark: spark}, 2, WorkerOptions{Memory: "4g"})
+		waitRaftctl(t, c, "sharing", "on", "--grace", "15s")
 		var apps []*App
 		for range 6 {
 			apps = append(apps, c.StartApp(AppOptions{Conf: intolerant}))

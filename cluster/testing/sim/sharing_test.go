@@ -15,7 +15,7 @@ func TestBurstOfSmallApplications(t *testing.T) {
 	const apps = 100
 	for seed := range uint64(3) {
 		opt := ScenarioOptions("no-faults", seed)
-		opt.Sharing = fsm.Sharing{On: true, GraceMillis: fsm.DefaultGraceMillis}
+		opt.Sharing = fsm.Sharing{On: true, GraceMillis: 15_000}
 		opt.Workers = 3
 		opt.Apps = apps
 		opt.Active = 2 * time.Minute

@@ -36,6 +36,8 @@ func (h *Handler) newPages() *uibase.Pages {
 		"shell":     adminapi.ShellQuote,
 		// sparkURL formats the REST gateway's URL as spark-submit expects it.
 		"sparkURL": func(url string) string { return "spark://" + hostOf(url) },
+
+		"evictionWarning": func() string { return adminapi.EvictionWarning },
 	}}
 }
 

@@ -25,14 +25,13 @@ func readFile(t *testing.T, name string) string {
 }
 
 type fakeDetails struct {
-	sharing  adminapi.Sharing
-	reclaims []adminapi.Reclaim
-	apps     map[string]adminapi.AppDetail
-	drivers  map[string]adminapi.Driver
-	workers  map[string]adminapi.WorkerDetail
-	why      map[string]adminapi.WhyWaiting
-	ui       map[string]string
-	pairs    []adminapi.Exclusion
+	sharing adminapi.Sharing
+	apps    map[string]adminapi.AppDetail
+	drivers map[string]adminapi.Driver
+	workers map[string]adminapi.WorkerDetail
+	why     map[string]adminapi.WhyWaiting
+	ui      map[string]string
+	pairs   []adminapi.Exclusion
 }
 
 func (f *fakeDetails) App(id string) (adminapi.AppDetail, bool) { v, ok := f.apps[id]; return v, ok }
@@ -62,7 +61,7 @@ func (f *fakeDetails) Sharing() adminapi.Sharing        { return f.sharing }
 
 func (f *fakeDetails) PreviewSharing(req adminapi.SharingRequest) (adminapi.SharingChange, error) {
 	setting := adminapi.SharingSetting{On: req.On, GraceMillis: 60_000}
-	return adminapi.SharingChange{SharingSetting: setting, Changed: true, Reclaims: f.reclaims, DryRun: true}, nil
+	return adminapi.SharingChange{SharingSetting: setting, Changed: true, DryRun: true}, nil
 }
 
 func (f *fakeDetails) Fit(cores, memoryMB int) adminapi.Fit {

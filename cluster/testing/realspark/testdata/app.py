@@ -58,6 +58,18 @@ def compute(sc):
         yield sc.range(count, numSlices=8).map(lambda n: n * n).sum(), (count - 1) * count * (2 * count - 1) // 6
 
 
+def batch(sc):
+    """The first step writes the shuffle files of a reduceByKey. The second reads them, for over 25 s on two cores."""
+
+    def slowly(number):
+        time.sleep(0.25)
+        return number
+
+    counts = sc.range(96 * 200, numSlices=96).map(lambda n: (n % 200, 1)).reduceByKey(lambda a, b: a + b, 200).values()
+    yield counts.first(), 96
+    yield counts.map(slowly).collect(), [96] * 200
+
+
 def dataframe(sc):
     from pyspark.sql import SparkSession
 
@@ -109,7 +121,7 @@ def profile(sc):
 
 
 # Each job is a generator that yields the result of a step and the right result.
-JOBS = {job.__name__: job for job in (notebook, compute, dataframe, barrier, streams, profile)}
+JOBS = {job.__name__: job for job in (notebook, compute, batch, dataframe, barrier, streams, profile)}
 
 
 def main():

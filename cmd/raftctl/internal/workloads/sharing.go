@@ -4,6 +4,7 @@ import (
 	"context"
 	"fmt"
 	"net/url"
+	"strings"
 
 	"github.com/spf13/cobra"
 
@@ -32,12 +33,14 @@ func sharingOnCommand(env *ctl.Env) *cobra.Command {
 		Long: `Divide the cluster fairly among users, and among each user's applications.
 
 A worker's cores can be booked several times, once by each application, and the operating system divides the
-CPUs. Executors are taken only when memory, GPUs or that limit run out: they are parked, so that they start no
-task, and evicted when the grace period ends. An eviction can fail a job that uses localCheckpoint, a barrier
-stage, or RDD repartition after a shuffle. --dry-run needs only the right to read.`,
-		Example: `  raftctl sharing on --dry-run
-  raftctl sharing on --overcommit 2 --grace 1m
-  raftctl sharing on --grace never`,
+CPUs. When memory, GPUs or that limit run out, a job waits, and nothing is taken from the others. With --grace,
+their executors are taken instead: they are parked, so that they start no task, and evicted when the grace
+period ends. --dry-run needs only the right to read.
+
+` + adminapi.EvictionWarning,
+		Example: `  raftctl sharing on
+  raftctl sharing on --overcommit 2
+  raftctl sharing on --grace 15s --dry-run`,
 	}
 	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, _ string) error {
 		if cmd.Flag("grace").Changed {
@@ -53,7 +56,7 @@ stage, or RDD repartition after a shuffle. --dry-run needs only the right to rea
 		return setSharing(ctx, env, f, req)
 	})
 	cmd.Flags().StringVar(&req.Grace, "grace", "",
-		"time from parking an executor to its eviction, or never to take none (default: unchanged, at first 15s)")
+		"allow evictions, this long after parking, or never (default: never; unchanged if sharing is already on)")
 	cmd.Flags().StringVar(&overcommit, "overcommit", "",
 		"book a worker's cores at most `N` times (default: unchanged, at first 4)")
 	return cmd
@@ -82,6 +85,7 @@ func setSharing(ctx context.Context, env *ctl.Env, f ctl.ChangeFlags, req admina
 			func(t *ctl.Table, c adminapi.SharingDryRunResponse) {
 				reclaimTable(t, c.Reclaims)
 				t.Linef("Dry run: would %s; nothing was changed", sharingAction(c.SharingChange))
+				warnOfEvictions(t, c.SharingSetting)
 			})
 	}
 	return ctl.Change[adminapi.SharingChange]{
@@ -99,6 +103,7 @@ func sharingAction(c adminapi.SharingChange) string {
 }
 
 func sharingResult(t *ctl.Table, c adminapi.SharingChange) {
+	warnOfEvictions(t, c.SharingSetting)
 	if !c.Changed {
 		t.Linef("fair sharing is already %s", describeSharing(c.SharingSetting))
 		return
@@ -110,6 +115,16 @@ func sharingResult(t *ctl.Table, c adminapi.SharingChange) {
 	if !c.On || c.GraceMillis == adminapi.GraceNever {
 		noteParked(t, c.SharingSetting, c.ParkedExecutors)
 	}
+}
+
+func warnOfEvictions(t *ctl.Table, s adminapi.SharingSetting) {
+	if !s.On || s.GraceMillis == adminapi.GraceNever {
+		return
+	}
+	for line := range strings.SplitSeq(adminapi.EvictionWarning, "\n") {
+		t.Notef("%s", line)
+	}
+	t.Notef("raftctl sharing on --grace never turns evictions off.")
 }
 
 func describeSharing(s adminapi.SharingSetting) string {
@@ -170,7 +185,7 @@ func sharingTable(t *ctl.Table, s adminapi.Sharing) {
 	}
 	if !s.On {
 		noteParked(t, s.SharingSetting, parked)
-		t.Notef("next: raftctl sharing on --dry-run")
+		t.Notef("next: raftctl sharing on")
 	}
 }
 
