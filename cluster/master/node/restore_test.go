@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/fsm"
@@ -107,15 +108,43 @@ func TestAllMembersLearnOfARestore(t *testing.T) {
 	}
 }
 
-// A backup is tried out on a machine of production whose master is down. Production must still be able to fail over.
-func TestRestoreDoesNotFenceAServingCluster(t *testing.T) {
-	t.Parallel()
-	production := startAll(t, 3, nil)
-	production.asLeader("the takeover", func(n *Node) error {
+// startServing starts three masters whose leader has recorded its takeover, as the leader service does.
+func startServing(t *testing.T) *cluster {
+	t.Helper()
+	c := startAll(t, 3, nil)
+	c.asLeader("the takeover", func(n *Node) error {
 		_, err := n.commit(t.Context(), fsm.LeaderElected{Meta: newMeta("elected"), NodeID: n.NodeID()})
 		return err
 	})
+	c.converge()
+	return c
+}
+
+// After a rehearsed restore, a master starts on its real data while its peers still report the restored cluster.
+func TestFollowerOfServingLeaderIsNotFenced(t *testing.T) {
+	t.Parallel()
+	production := startServing(t)
+	leader := production.leader()
+	m := production.followers()[0]
+	m.kill()
+	rehearsal := startAlone(t, m.addr, nil)
+	restoreInto(t, rehearsal, leader.node)
+	eventually.True(t, "the alarm of the leader", func() bool {
+		return leader.alarmed(AlarmPeerOtherCluster, "restored without this master")
+	})
+	rehearsal.leader().kill()
+	m.start()
 	production.converge()
+	eventually.True(t, "the end of the fence", func() bool { return !m.isFenced() })
+	production.transferTo(m)
+	production.propose()
+	require.Equal(t, m.addr, production.leader().addr, "the leader")
+}
+
+// A backup is tried out on a machine of production whose master is down. Production must still be able to fail over.
+func TestRestoreDoesNotFenceAServingCluster(t *testing.T) {
+	t.Parallel()
+	production := startServing(t)
 	followers := production.followers()
 	standby, down := followers[0], followers[1]
 	down.kill()

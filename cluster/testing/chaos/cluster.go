@@ -80,7 +80,7 @@ func NewCluster(t testing.TB, opts Options) *Cluster {
 	home := t.TempDir() // of both Spark and Java
 	cluster := realspark.Options{
 		Kind: realspark.KindRaft, Masters: opts.Masters, Workers: realspark.WorkerRaft, Programs: opts.Programs,
-		Spark: realspark.Spark{Home: home}, JavaHome: home, NoLogTails: true,
+		Spark: realspark.Spark{Home: home}, JavaHome: home, NoLogTails: true, PipedLogs: true,
 		MasterArgs: []string{"--enable-drills", "--token-file", filepath.Join(home, "token")},
 		// A driver must stay known, and a worker must outlast every fault even on an overloaded machine.
 		Conf: map[string]string{

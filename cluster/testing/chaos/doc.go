@@ -29,8 +29,8 @@
 // does not permit that, they run on loopback with signals, membership changes and the drill hooks, and print a line
 // that starts with "LEFT OUT" for each missing capability, or fail if package capability requires all.
 //
-// The programs differ from a release only in three constants that make snapshots frequent. They are patched with
-// "go build -overlay" (patch.go), as are the bugs that the tests plant.
+// The programs differ from a release only in three constants that make snapshots frequent, and in a way to block the
+// event loop. They are patched with "go build -overlay" (patch.go), as are the bugs that the tests plant.
 //
 // The load runs on its own goroutines. Everything else must be used from the test's goroutine.
 package chaos

@@ -85,6 +85,7 @@ var faultKinds = []faultKind{
 	}},
 	{name: "slow link", needs: canThrottle, inject: func(r *runner) *fault { return r.throttle(r.target()) }},
 	{name: "full disk", inject: func(r *runner) *fault { return r.fullDisk(r.target()) }},
+	{name: "blocked log", inject: func(r *runner) *fault { return r.blockLog(r.target()) }},
 	{name: "slow disk", inject: (*runner).slowDisk},
 	{name: "membership change", opens: true, needsSpeed: true, inject: (*runner).replaceMember},
 	{name: "lost disk", opens: true, needsSpeed: true, inject: (*runner).loseDisk},
@@ -190,6 +191,13 @@ func (r *runner) powerLoss(targets ...*realspark.Master) *fault {
 func (r *runner) pause(m *realspark.Master) *fault {
 	m.Pause()
 	return &fault{name: "SIGSTOP " + m.Name(), down: masters{m}, heal: m.Resume}
+}
+
+// blockLog blocks the output of a master, which must still count toward a majority.
+func (r *runner) blockLog(m *realspark.Master) *fault {
+	pipe := m.Process().LogPipe
+	r.must(pipe.Block())
+	return &fault{name: "blocked log of " + m.Name(), heal: func() { r.must(pipe.Unblock()) }}
 }
 
 // filter applies a rule to the packets that a master receives from the given hosts, and returns its removal.

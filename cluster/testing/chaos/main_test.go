@@ -80,7 +80,7 @@ func runTests(m *testing.M) (int, error) {
 }
 
 func buildPrograms(dir string) error {
-	patches := frequentSnapshots
+	patches := append([]realspark.Patch{blockableLoop}, frequentSnapshots...)
 	if *singleFaults {
 		patches = nil
 	}

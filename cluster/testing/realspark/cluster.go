@@ -68,6 +68,8 @@ type Options struct {
 	StandbysProbe bool
 	// NoLogTails omits the tails of the logs after a failure, for a cluster that starts hundreds of processes.
 	NoLogTails bool
+	// PipedLogs gives every process a LogPipe.
+	PipedLogs bool
 }
 
 // Cluster is a set of masters, workers and applications on one loopback /24.
@@ -276,7 +278,9 @@ func (c *Cluster) start(name, host string, env map[string]string, args []string)
 		}
 		log = filepath.Join(c.dir, "log", fmt.Sprintf("%s.%d.log", name, n))
 	}
-	p, err := startProcess(processSpec{name: name, log: log, dir: c.dir, env: environ, args: args})
+	p, err := startProcess(processSpec{
+		name: name, log: log, dir: c.dir, env: environ, args: args, piped: c.opts.PipedLogs,
+	})
 	if err != nil {
 		return nil, err
 	}

@@ -34,7 +34,8 @@ const markEnv = "RAFTMASTER_TEST_CLUSTER"
 // called from any goroutine.
 type Process struct {
 	Name    string
-	LogPath string // standard output and error together
+	LogPath string   // standard output and error together
+	LogPipe *LogPipe // nil without Options.PipedLogs
 
 	cmd  *exec.Cmd
 	done chan struct{} // closed when the process has been waited for
@@ -42,11 +43,12 @@ type Process struct {
 }
 
 type processSpec struct {
-	name string
-	log  string
-	dir  string
-	env  []string
-	args []string
+	name  string
+	log   string
+	dir   string
+	env   []string
+	args  []string
+	piped bool
 }
 
 func startProcess(spec processSpec) (*Process, error) {
@@ -55,17 +57,26 @@ func startProcess(spec processSpec) (*Process, error) {
 		return nil, fmt.Errorf("log of %s: %w", spec.name, err)
 	}
 	defer log.Close()
+	output := log
+	var pipe *LogPipe
+	if spec.piped {
+		pipe, output, err = startLogPipe(log, spec.env)
+		if err != nil {
+			return nil, fmt.Errorf("log of %s: %w", spec.name, err)
+		}
+		defer output.Close()
+	}
 	cmd := exec.Command(spec.args[0], spec.args[1:]...)
 	cmd.Env = spec.env
 	cmd.Dir = spec.dir
-	cmd.Stdout, cmd.Stderr = log, log
+	cmd.Stdout, cmd.Stderr = output, output
 	// Pdeathsig reaches the process itself when the test binary dies, however it
 	// dies; executors and Python workers follow their parents.
 	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGKILL}
 	if err := cmd.Start(); err != nil {
 		return nil, fmt.Errorf("start %s: %w", spec.name, err)
 	}
-	p := &Process{Name: spec.name, LogPath: spec.log, cmd: cmd, done: make(chan struct{})}
+	p := &Process{Name: spec.name, LogPath: spec.log, LogPipe: pipe, cmd: cmd, done: make(chan struct{})}
 	go func() {
 		p.err = cmd.Wait()
 		close(p.done)
