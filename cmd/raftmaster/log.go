@@ -3,11 +3,16 @@ package main
 import (
 	"bytes"
 	"io"
+	"os"
+	"os/signal"
 	"regexp"
+	"syscall"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/security/redact"
+	"raftmaster/transport/logqueue"
 )
 
 // Scripts wait for lines of Spark's daemons such as "INFO Worker: Successfully registered with master", and take fields
@@ -30,8 +35,17 @@ var otherLoggers = map[string]string{
 // lineHead matches the time, the level and the logger as hclog writes them.
 var lineHead = regexp.MustCompile(`^(\S+ \S+) \[([A-Z]+)\] +(\S+): `)
 
-// logger returns the log of a command. name is the logger of the lines that belong to no part of it.
-func (p *program) logger(name, level string, json bool, secrets *redact.Redactor) hclog.Logger {
+// flushTimeout is how long a blocked log may delay the exit.
+const flushTimeout = 2 * time.Second
+
+// logger returns the log of a daemon. name is the logger of the lines that belong to no part of it. From here on,
+// p.stderr is a queue, so that its reader can neither hold up the process nor end it.
+func (p *program) logger(name, level string, json bool, secrets *redact.Redactor) (log hclog.Logger) {
+	// Executors would inherit an ignored signal, but they get the default for a handled one.
+	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	p.stderr = logqueue.New(p.stderr, func(lines uint64) {
+		log.Warn("dropped log lines because standard error was blocked or failing", "count", lines)
+	})
 	opts := &hclog.LoggerOptions{
 		Name: name, Level: hclog.LevelFromString(level), Output: secrets.Writer(p.stderr), JSONFormat: json,
 	}
@@ -41,6 +55,13 @@ func (p *program) logger(name, level string, json bool, secrets *redact.Redactor
 	}
 	// A master intercepts the log to keep its last lines for raftctl debug.
 	return hclog.NewInterceptLogger(opts)
+}
+
+// flushLog lets the last lines of a daemon reach standard error before the process exits.
+func (p *program) flushLog() {
+	if queue, ok := p.stderr.(*logqueue.Queue); ok {
+		queue.Flush(flushTimeout)
+	}
 }
 
 // sparkLayout rewrites the entries of hclog, which writes each in one call and has no option for their layout.

@@ -65,9 +65,10 @@ func main() {
 	}
 	p := &program{
 		work: serveWorker, notifier: notifier, environ: sdnotify.ChildEnviron, lookupEnv: os.LookupEnv,
-		setenv: os.Setenv, stderr: os.Stderr, signals: signalContext,
+		setenv: os.Setenv, stderr: os.Stderr,
 	}
 	p.run = p.serveMaster
+	p.signals = p.signalContext
 	if os.Args[0] == daemonName {
 		p.adaptToDaemonScript()
 	}
@@ -76,6 +77,7 @@ func main() {
 
 // main runs the command line and returns the exit code.
 func (p *program) main(args []string, stdout io.Writer) int {
+	defer p.flushLog()
 	root := p.rootCommand()
 	root.SetArgs(args)
 	root.SetOut(stdout)

@@ -47,9 +47,13 @@ func (s *stopper) signal(sig os.Signal) {
 
 // signalContext returns a context that is canceled by SIGTERM, SIGINT or SIGHUP. beforeExit is called before a second
 // signal forces an exit. Under nohup(1), SIGHUP stays ignored (B-008).
-func signalContext(log hclog.Logger, beforeExit func()) (context.Context, context.CancelFunc) {
+func (p *program) signalContext(log hclog.Logger, beforeExit func()) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
-	s := &stopper{log: log, cancel: cancel, beforeExit: beforeExit, now: time.Now, exit: os.Exit}
+	exit := func(code int) {
+		p.flushLog()
+		os.Exit(code)
+	}
+	s := &stopper{log: log, cancel: cancel, beforeExit: beforeExit, now: time.Now, exit: exit}
 	signals := []os.Signal{syscall.SIGTERM, syscall.SIGINT}
 	if !signal.Ignored(syscall.SIGHUP) {
 		signals = append(signals, syscall.SIGHUP)

@@ -9,6 +9,7 @@ import (
 	"github.com/prometheus/client_golang/prometheus/collectors"
 
 	"raftmaster/transport/internal/uibase"
+	"raftmaster/transport/logqueue"
 )
 
 // sparkMetrics serves the gauges of Spark's WorkerSource. Unlike in Spark, the Prometheus format needs no
@@ -43,7 +44,7 @@ func (h *Handler) registerMetrics() {
 	})
 	h.metrics = prometheus.NewRegistry()
 	h.metrics.MustRegister(h.rejectedConns, h.busyResponses, viewCollector{h}, collectors.NewGoCollector(),
-		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
+		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}), logqueue.NewCollector(namespace))
 }
 
 // viewCollector exports a fresh View at each scrape.
