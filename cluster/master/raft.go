@@ -70,6 +70,7 @@ func (s *Server) nodeConfig() node.Config {
 		MaxHandshakes:    s.conns.handshakes,
 		Logger:           s.log.Named("raft"),
 		Fatal:            s.fail,
+		CheckService:     s.svc.Err,
 		OnEvent:          s.nodeEvent,
 		Probe:            s.probeForLeader,
 		Forwarded:        s.serveForwarded,

@@ -30,6 +30,7 @@ import (
 	"raftmaster/fsm"
 	"raftmaster/transport/forward"
 	"raftmaster/transport/limit"
+	"raftmaster/transport/logqueue"
 	"raftmaster/transport/portmux"
 	"raftmaster/transport/raftnet"
 	"raftmaster/transport/spark/sparkrpc"
@@ -193,7 +194,7 @@ func (s *Server) start() error {
 func (s *Server) createParts(ports listeners) {
 	s.backend = s.newAdminBackend()
 	s.metrics.Store(admin.NewMetrics(s.registry, s.backend))
-	s.registry.MustRegister(s.creds, collectors.NewGoCollector(),
+	s.registry.MustRegister(s.creds, logqueue.NewCollector("raftmaster"), collectors.NewGoCollector(),
 		collectors.NewProcessCollector(collectors.ProcessCollectorOpts{}))
 	s.usage = admin.NewUsage(s.backend)
 	s.replicator = &events.Replicator{Local: s.events, Node: s.node, Leader: s.leaderFor(raftnet.KindCall), Log: s.log}
@@ -235,6 +236,7 @@ func (s *Server) newBackupSchedule() *backup.Schedule {
 // runBackground starts the goroutines that run until the master stops.
 func (s *Server) runBackground() {
 	s.wg.Go(func() { s.svc.Run(s.ctx) })
+	s.wg.Go(func() { s.svc.Watch(s.ctx, s.stuckTimeout()) })
 	s.wg.Go(func() { s.journal.Run(s.ctx) }) // not before the node has locked the data directory
 	s.wg.Go(func() { s.backend.Watch(s.ctx, s.log) })
 	s.wg.Go(func() { s.usage.Run(s.ctx) })
@@ -250,6 +252,10 @@ func (s *Server) runBackground() {
 		s.wg.Go(func() { s.backups.Run(s.ctx) })
 	}
 }
+
+// stuckTimeout is how long one step of the event loop may take. It is far above the longest step in a large cluster,
+// and by default leaves half of the promised 10 s for the election.
+func (s *Server) stuckTimeout() time.Duration { return max(10*s.cfg.FailoverTimeout, 5*time.Second) }
 
 // address returns this master's entry in the cluster list.
 func (s *Server) address() string { return s.cfg.Advertise().String() }

@@ -36,7 +36,7 @@ func (s *Server) newEndpoint() *sparkrpc.Endpoint {
 		Log:               s.log.Named("rpc"),
 		Refused:           s.events.Refused,
 		Relay: func(c *sparkrpc.Conn, in sparkrpc.Inbound) bool {
-			return s.cfg.Forward && !s.leadership.Alive() && sparknet.MayForward(c, in)
+			return s.cfg.Forward && !s.alive() && sparknet.MayForward(c, in)
 		},
 		DialRelay: s.leaderFor(raftnet.KindRPC).AwaitDial,
 		Limits: sparkrpc.Limits{

@@ -42,7 +42,7 @@ func (s *Server) newAdminBackend() *admin.Backend {
 		Ephemeral:           s.cfg.Ephemeral,
 		Node:                s.node,
 		Leader:              s.svc,
-		Alive:               s.leadership.Alive,
+		Alive:               s.alive,
 		Alarms:              s.alarms,
 		Notes:               s.creds.Notes,
 		WeakSecret:          s.cfg.Security.WeakSecret(),
@@ -51,6 +51,9 @@ func (s *Server) newAdminBackend() *admin.Backend {
 		Now:                 time.Now,
 	})
 }
+
+// alive reports whether the leader service has taken over and is running.
+func (s *Server) alive() bool { return s.leadership.Alive() && s.svc.Err() == nil }
 
 // alarms returns the alarms that do not come from the node.
 func (s *Server) alarms() []adminapi.Alarm {
@@ -96,6 +99,7 @@ func (s *Server) newConsole() *masterui.Handler {
 		Metrics:     s.registry,
 		Snapshots:   s.snapshots,
 		LogLevels:   s.levels,
+		CheckLive:   s.svc.Err,
 		HandOver:    s.handOver,
 		Peers:       s.peers,
 		DialLeader:  s.leaderFor(raftnet.KindCall).AwaitDial,

@@ -22,6 +22,9 @@ func (a Alarm) Advisory() bool {
 const (
 	// AlarmCommitStalled means that the leader cannot commit entries. It equals node.AlarmCommitStalled.
 	AlarmCommitStalled = "commit_stalled"
+	// AlarmCannotServe means that the master is fenced, or that its event loop stands still. It equals
+	// node.AlarmCannotServe.
+	AlarmCannotServe = "cannot_serve"
 	// AlarmRemoved means that the master is no longer a member of its cluster. It equals node.AlarmRemoved.
 	AlarmRemoved = "removed"
 	// AlarmPeerNoData means that another master is empty and not a member. It equals node.AlarmPeerNoData.

@@ -55,8 +55,8 @@ func notReady(st Status) string {
 		return StalledReason(st.Alarms)
 	case st.Serving():
 		return outOfSync(st)
-	case st.Fenced:
-		return "fenced: the cluster was recovered or restored without this master, so it will not serve"
+	case st.CannotServe() != "":
+		return st.CannotServe()
 	case st.Role == RoleLeader:
 		return alarmText(st.Alarms, AlarmAwaitingRestore, alarmText(st.Alarms, AlarmHandedOver,
 			"elected but not serving: the lease has expired, or committed entries are still being applied"))
@@ -72,6 +72,15 @@ func notReady(st Status) string {
 		}
 	}
 	return outOfSync(st)
+}
+
+// CannotServe returns the reason why the master would serve nothing as the leader, with the next step, or "".
+func (s Status) CannotServe() string {
+	var fallback string
+	if s.Fenced { // a master of 0.2.0 raises no alarm for it
+		fallback = "fenced: the cluster was recovered or restored without this master; see docs/operations/backup.md"
+	}
+	return alarmText(s.Alarms, AlarmCannotServe, fallback)
 }
 
 // outOfSync returns the reason why the responding master could not commit the next entry, or "".

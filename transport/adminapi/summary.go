@@ -150,6 +150,8 @@ func adviceWithoutLeader(st Status, down []string) string {
 	case !otherLeads && writable < q.Needed:
 		return fmt.Sprintf("free space or repair the disk on %d of %s; an election needs %d masters that can write",
 			q.Needed-writable, strings.Join(unwritable, ", "), q.Needed)
+	case !otherLeads && st.CannotServe() != "":
+		return st.CannotServe()
 	case held != "":
 		return held
 	case !otherLeads:

@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"sync"
+	"sync/atomic"
 	"time"
 
 	"golang.org/x/sync/semaphore"
@@ -19,6 +20,8 @@ const (
 	QueueLength = 4096
 	// maxBatch is the number of messages after which the loop checks the timers again.
 	maxBatch = 128
+	// stuckChecks is the number of checks in a row that must find no progress before the loop counts as stuck.
+	stuckChecks = 20
 )
 
 // ErrStopped is returned by Call when the loop has stopped.
@@ -60,6 +63,12 @@ type Loop struct {
 	capacity *semaphore.Weighted
 	wake     chan struct{}
 	done     chan struct{}
+	// stopping ends with the context of Run, even if the loop is stuck.
+	stopping  context.Context
+	beginStop context.CancelFunc
+
+	progressed atomic.Bool // an event has run since Watch last checked
+	stuck      atomic.Bool
 
 	mu       sync.Mutex
 	events   []func()
@@ -69,7 +78,9 @@ type Loop struct {
 
 // New returns a loop that is ready to Run.
 func New() *Loop {
-	return &Loop{capacity: semaphore.NewWeighted(QueueBytes), wake: make(chan struct{}, 1), done: make(chan struct{})}
+	l := &Loop{capacity: semaphore.NewWeighted(QueueBytes), wake: make(chan struct{}, 1), done: make(chan struct{})}
+	l.stopping, l.beginStop = context.WithCancel(context.Background())
+	return l
 }
 
 // Post queues an internal event and never blocks. After the loop has stopped, fn is dropped.
@@ -79,8 +90,10 @@ func (l *Loop) Post(fn func()) {
 
 // Submit queues a message from a peer. It blocks while the queue is full.
 func (l *Loop) Submit(m Message) {
-	// Acquire cannot fail without a deadline. A stopping loop releases all capacity, which unblocks it.
-	_ = l.capacity.Acquire(context.Background(), m.weight())
+	if err := l.capacity.Acquire(l.stopping, m.weight()); err != nil {
+		m.reject()
+		return
+	}
 	if !l.enqueue(func() { l.messages = append(l.messages, m) }) {
 		l.capacity.Release(m.weight())
 		m.reject()
@@ -120,6 +133,7 @@ func Call[T any](ctx context.Context, l *Loop, fn func() T) (result T, err error
 // Run processes events, messages and timers until ctx is canceled. It then runs the events that are still queued and
 // rejects the remaining messages. Run must be called once. When it has returned, the caller owns the state machine.
 func (l *Loop) Run(ctx context.Context, timers Timers) {
+	context.AfterFunc(ctx, l.beginStop)
 	defer l.stop()
 	idle := time.NewTimer(0)
 	defer idle.Stop()
@@ -141,6 +155,31 @@ func (l *Loop) Run(ctx context.Context, timers Timers) {
 	}
 }
 
+// Watch keeps Stuck up to date until ctx is canceled. The loop is stuck while a single callback has been running for
+// longer than limit. A backlog does not count, however long it is. Neither does a pause of the whole process, because
+// Watch counts its own checks instead of reading the clock.
+func (l *Loop) Watch(ctx context.Context, limit time.Duration) {
+	missed := 0
+	for {
+		if missed == 0 {
+			l.Post(func() {}) // so that an idle loop makes progress too
+		}
+		select {
+		case <-ctx.Done():
+			return
+		case <-time.After(limit / stuckChecks):
+		}
+		missed++
+		if l.progressed.Swap(false) {
+			missed = 0
+		}
+		l.stuck.Store(missed >= stuckChecks)
+	}
+}
+
+// Stuck reports whether Watch has found that the loop stands still.
+func (l *Loop) Stuck() bool { return l.stuck.Load() }
+
 // Done returns a channel that is closed when Run returns.
 func (l *Loop) Done() <-chan struct{} { return l.done }
 
@@ -156,6 +195,7 @@ func (l *Loop) runEvents() {
 		}
 		for _, fn := range batch {
 			fn()
+			l.progressed.Store(true)
 		}
 	}
 }

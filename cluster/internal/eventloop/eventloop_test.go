@@ -9,6 +9,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/internal/timers"
 )
 
@@ -137,5 +139,45 @@ func TestCall(t *testing.T) {
 		if _, err := Call(t.Context(), l, answer); !errors.Is(err, ErrStopped) {
 			t.Errorf("after stop: err = %v, want ErrStopped", err)
 		}
+	})
+}
+
+func TestOnlyALoopThatStandsStillIsStuck(t *testing.T) {
+	const limit = 5 * time.Second
+	synctest.Test(t, func(t *testing.T) {
+		l := New()
+		go l.Run(t.Context(), &machine{})
+		go l.Watch(t.Context(), limit)
+		work := func() { time.Sleep(limit * 8 / 10) }
+		for range 10 {
+			l.Post(work)
+			l.Submit(Message{Handle: work})
+		}
+		for i := range 1000 { // a backlog of events, one of messages, and then nothing
+			time.Sleep(limit / 40)
+			require.False(t, l.Stuck(), "stuck at check %d", i)
+		}
+
+		release := make(chan struct{})
+		l.Submit(Message{Handle: func() { <-release }})
+		time.Sleep(limit * 12 / 10)
+		require.True(t, l.Stuck(), "stuck while a callback blocks")
+		close(release)
+		time.Sleep(limit / 10)
+		require.False(t, l.Stuck(), "stuck after the callback has returned")
+	})
+}
+
+// A shutdown waits for the readers of the connections.
+func TestStuckLoopReleasesSendersWhenCanceled(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := New()
+		ctx, cancel := context.WithTimeout(t.Context(), time.Minute)
+		defer cancel()
+		go l.Run(ctx, &machine{})
+		l.Submit(Message{Size: QueueBytes, Handle: func() { <-t.Context().Done() }})
+		rejected := false
+		l.Submit(Message{Reject: func() { rejected = true }})
+		require.True(t, rejected, "the message is rejected")
 	})
 }

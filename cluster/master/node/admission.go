@@ -69,7 +69,7 @@ type standing int32
 
 const (
 	standingNew    standing = iota // this process has not been the leader
-	standingFenced                 // it must not serve, even if it is elected
+	standingFenced                 // it must not serve, even if it is elected, until another leader does
 	standingServed                 // it has been the leader, or its leader served alongside the other cluster
 )
 
@@ -335,6 +335,15 @@ func (a *admission) observeCluster(remote raftnet.Hello) {
 	// a leader of its own. A single foreign master does not stop it; that one halts itself when it starts.
 	if remote.ClusterID != "" && a.cluster.members().isSoleVoter(a.nodeID) {
 		a.haltIfForeign(len(a.cfg.Cluster)/2 + 1)
+	}
+}
+
+// liftFence ends the fence of a master that follows a serving leader. One that has just started can learn of the other
+// cluster before it hears from that leader.
+func (a *admission) liftFence() {
+	if a.isFenced() && a.leaderServes() {
+		a.standing.change(standingFenced, standingNew)
+		a.log.Info("no longer fenced, because the leader of this cluster serves")
 	}
 }
 

@@ -14,6 +14,8 @@ const (
 	AlarmHalted AlarmCode = "halted"
 	// AlarmCommitStalled means that this node leads but cannot commit entries.
 	AlarmCommitStalled AlarmCode = "commit_stalled"
+	// AlarmCannotServe means that this master is fenced, or that Config.CheckService fails.
+	AlarmCannotServe AlarmCode = "cannot_serve"
 	// AlarmStateDiverged means that the masters computed different digests of their state.
 	AlarmStateDiverged AlarmCode = "state_diverged"
 	// AlarmSettingsDiffer means that the members have different values for one of Config.Settings.

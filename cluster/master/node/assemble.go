@@ -43,8 +43,9 @@ func (n *Node) assemble(diskChanged chan struct{}) {
 		verified: make(chan struct{}),
 	}
 	n.progress = progress{
-		env: env, cluster: cluster, store: n.store, fsm: n.fsm, watcher: n.watcher,
+		env: env, cluster: cluster, store: n.store, fsm: n.fsm, watcher: n.watcher, cannotServe: n.cannotServe,
 		onAssessment: func(a *assessment) {
+			n.admission.liftFence()
 			n.elections.adjust(a)
 			n.stalls.check(a)
 			n.vacancies.observe()

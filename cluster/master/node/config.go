@@ -68,6 +68,9 @@ type Config struct {
 	// Fatal is called at most once, from any goroutine, when the process must exit: an entry or a snapshot cannot be
 	// read, the state has diverged, or the data directory belongs to another cluster. Nothing is applied afterwards.
 	Fatal func(error)
+	// CheckService, if set, returns the reason why the leader service could not serve, with the next step, or nil. It
+	// must not block.
+	CheckService func() error
 	// OnEvent, if set, receives events for the timeline. It must not block.
 	OnEvent func(Event)
 	// Probe, if not nil, serves the leader's ProbeFrom and calls done once. Neither it nor done blocks.
@@ -185,6 +188,9 @@ func (c Config) withDefaults() (Config, error) {
 		c.Faults.trailingBytes = 1 << 20 // they would take memory, and no follower needs them
 	}
 	c.Faults.setDefaults()
+	if c.CheckService == nil {
+		c.CheckService = func() error { return nil }
+	}
 	if c.OnEvent == nil {
 		c.OnEvent = func(Event) {}
 	}

@@ -31,7 +31,7 @@
 //	progress      decides which members are in sync, and reports that to the peers
 //	restarts      resets a member's progress when it restarts, and raises an alarm if it has lost entries
 //	remoteProbes  lets the leader have a standby probe a worker or a driver
-//	stallMonitor  gives up leadership if entries are not committed, and raises the alarms about followers
+//	stallMonitor  gives up leadership if it cannot commit or serve, and raises the alarms about followers
 //	succession    finds a voter that would do better than a stalled leader, and has it take over
 //	outageLog     warns about members that are down, in place of Raft's own lines
 //	vacancies     measures how long the cluster has had no leader, and which voters were absent

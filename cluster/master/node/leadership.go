@@ -3,6 +3,7 @@ package node
 import (
 	"context"
 	"errors"
+	"fmt"
 	"time"
 
 	"github.com/hashicorp/raft"
@@ -11,6 +12,19 @@ import (
 )
 
 var errFenced = errors.New("the cluster was recovered or restored without this master")
+
+// fencedHint is the advice of "If lost masters return" in docs/operations/backup.md.
+const fencedHint = "if that was a mistake, stop the new masters and restart the fenced ones; " +
+	"otherwise, to rejoin this master, " + rejoinHint
+
+// cannotServe returns the reason why this master would serve nothing as the leader although its Raft works, or nil.
+// Such a master raises AlarmCannotServe, is not in sync, and gives way to any voter that is.
+func (n *Node) cannotServe() error {
+	if n.admission.isFenced() {
+		return fmt.Errorf("it is fenced, because %w; %s", errFenced, fencedHint)
+	}
+	return n.cfg.CheckService()
+}
 
 // watchLeadership turns Raft's notifications into alternating calls of Hooks.Elected and Hooks.Deposed.
 func (n *Node) watchLeadership(in *instance, notify <-chan bool) {

@@ -36,6 +36,7 @@ type progress struct {
 	store        *raftstore.Store
 	fsm          *fsmAdapter
 	watcher      *watcher
+	cannotServe  func() error
 	onAssessment func(*assessment)
 
 	changed chan struct{}                  // an input has changed
@@ -85,6 +86,7 @@ type verdict struct {
 // assessment is this node's view of the progress of all members at one moment.
 type assessment struct {
 	leading         bool
+	cannotServe     error // about this node; see Node.cannotServe
 	commit, applied uint64
 	writeTime       time.Duration             // see majorityWriteTime
 	reports         map[string]raftnet.Report // the recent ones by node ID, including this node's
@@ -175,22 +177,24 @@ func (p *progress) observeApplied(r *raft.Raft) (commit, applied uint64, replayi
 	return commit, p.applied, commit > 0 && !p.applying.observe(time.Now(), p.applied, commit)
 }
 
-// localProblem returns the reason, known without other masters, why this node could not commit the next entry or help
-// to elect the next leader.
-func (p *progress) localProblem(in *instance, leading, replaying bool) string {
+// localProblem returns the reason, known without other masters, why this node could not commit the next entry, help
+// to elect the next leader, or serve as that leader.
+func (p *progress) localProblem(in *instance, a *assessment, replaying bool) string {
 	diskErr := p.store.Health()
 	switch {
 	case p.fsm.err() != nil:
 		return "halted"
 	case p.left.Load():
 		return "shutting down"
+	case a.cannotServe != nil:
+		return "cannot serve; see its alarm"
 	case diskErr != nil:
 		return fmt.Sprintf("%.200s", diskErr) // the leader's report must hold one reason for each member
 	case p.store.PendingWrite() >= overdueAfter+2*p.store.WriteTime(): // it may have had to wait for another
 		return "waiting for its disk"
 	case replaying:
 		return "replaying the log"
-	case !leading && p.now() < in.votesFrom:
+	case !a.leading && p.now() < in.votesFrom:
 		return "restarted a moment ago and does not vote yet"
 	}
 	return ""
@@ -200,9 +204,10 @@ func (p *progress) localProblem(in *instance, leading, replaying bool) string {
 func (p *progress) assess() *assessment {
 	in := p.cluster.instance.Load()
 	a := &assessment{
-		leading:  in.raft.State() == raft.Leader,
-		reports:  make(map[string]raftnet.Report),
-		verdicts: make(map[string]verdict),
+		leading:     in.raft.State() == raft.Leader,
+		cannotServe: p.cannotServe(),
+		reports:     make(map[string]raftnet.Report),
+		verdicts:    make(map[string]verdict),
 	}
 	own := raftnet.Report{Term: in.raft.CurrentTerm(), WriteTime: p.store.WriteTime()}
 	own.Details, _ = p.details.Load().(raftnet.Details)
@@ -211,7 +216,7 @@ func (p *progress) assess() *assessment {
 	if p.fsm.activity.is(fsmRestoring) {
 		own.Replaying = true
 	}
-	own.Problem = p.localProblem(in, a.leading, own.Replaying)
+	own.Problem = p.localProblem(in, a, own.Replaying)
 	for _, peer := range p.cluster.peers.list() {
 		if peer.reportIsRecent() {
 			a.reports[peer.hello.NodeID] = *peer.report

@@ -20,14 +20,14 @@ const (
 	transferFactor = 3
 )
 
-var errResigned = errors.New("this master gave up leadership because it could not commit")
+var errResigned = errors.New("this master leaves leadership to the others because it could not commit or serve")
 
 // stallMonitor acts on replication that makes no progress although heartbeats pass, which Raft does not notice.
 //
 // A leader that cannot commit resigns. A transfer would fail, because its target needs the whole log. Instead the
 // leader stops sending, so that Raft steps down and the followers hold an election, and it does not campaign for one
 // stall timeout. If the others cannot elect a leader in that time, it may lead again. It resigns sooner if
-// succession finds a voter that would do better.
+// succession finds a voter that would do better. A leader that cannot serve resigns in the same way.
 type stallMonitor struct {
 	*env
 	cluster    *clusterState
@@ -99,10 +99,39 @@ func (m *stallMonitor) check(a *assessment) {
 	m.lastCheck = now
 	voters := m.cluster.members().voters()
 	m.checkCommits(now, a, voters)
+	if a.cannotServe != nil {
+		m.giveWay(a, voters)
+	}
 	m.checkFollowers(now, a)
 	m.outages.check(now, a)
 	if m.suspect {
 		m.extendHold(a, voters)
+	}
+}
+
+// giveWay keeps leadership away from this node, which cannot serve, unless no other voter could take it.
+//
+// After a stall timeout without a leader it campaigns all the same, because it may have the only log that can win. It
+// then resigns as soon as another voter has that log.
+func (m *stallMonitor) giveWay(a *assessment, voters members) {
+	m.throttle.Logger(m.log, "cannot serve").Error("this master cannot serve", "reason", a.cannotServe)
+	if !a.leading {
+		if leader, _ := m.cluster.leader(); leader != "" {
+			m.hold()
+		}
+		return
+	}
+	term := a.reports[m.nodeID].Term
+	if term == m.resignedTerm.Load() {
+		return
+	}
+	last := m.cluster.raft().LastIndex()
+	for _, s := range voters.without(m.nodeID) {
+		if f, _ := m.progress.follower(s.ID, term, last); f.match >= last && a.inSync(s.ID) {
+			m.resign(term, "this master cannot serve", a.cannotServe.Error())
+			m.succession.appoint(string(s.ID), term)
+			return
+		}
 	}
 }
 

@@ -1,12 +1,15 @@
 package node
 
 import (
+	"errors"
 	"net"
 	"slices"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/fsm"
@@ -113,4 +116,67 @@ func TestLeaderResignsForMajorityThatItCannotReach(t *testing.T) {
 		return nil
 	})
 	c.propose()
+}
+
+// startWithService starts masters of which the stored one has a leader service that fails its check.
+func startWithService(t *testing.T, count int) (*cluster, *atomic.Pointer[member]) {
+	c := newCluster(t, count)
+	var stuck atomic.Pointer[member]
+	for _, m := range c.members {
+		m.edit = func(cfg *Config) {
+			cfg.CheckService = func() error {
+				if stuck.Load() == m {
+					return errors.New("the service is stuck")
+				}
+				return nil
+			}
+		}
+		m.start()
+	}
+	c.propose()
+	c.converge()
+	return c, &stuck
+}
+
+func TestLeaderThatCannotServeGivesWay(t *testing.T) {
+	t.Parallel()
+	c, stuck := startWithService(t, 3)
+	old := c.leader()
+	c.followers()[0].kill() // the successor needs the vote of the old leader
+	stuck.Store(old)
+	eventually.True(t, "another leader", func() bool { return c.leader() != old })
+	c.propose()
+	require.True(t, old.alarmed(AlarmCannotServe, "the service is stuck"), "alarm")
+	require.Contains(t, c.leader().peer(old.addr).OutOfSync, "cannot serve")
+
+	stuck.Store(nil)
+	eventually.True(t, "the old leader to be in sync", func() bool { return c.leader().peer(old.addr).OutOfSync == "" })
+	require.False(t, old.alarmed(AlarmCannotServe), "alarm after the recovery")
+}
+
+func TestOnlyVoterKeepsLeadingAlthoughItCannotServe(t *testing.T) {
+	t.Parallel()
+	c, stuck := startWithService(t, 1)
+	m := c.leader()
+	stuck.Store(m)
+	eventually.True(t, "the log line", func() bool { return m.logged("this master cannot serve") })
+	c.propose()
+	require.False(t, m.emitted(EventStalled), "resignation")
+}
+
+// The fenced master has the only log that can win the election.
+func TestFencedLeaderPassesItsLogOnAndGivesWay(t *testing.T) {
+	t.Parallel()
+	c := startAll(t, 3, shortStall)
+	c.propose()
+	behind := c.followers()[0]
+	behind.kill()
+	id := c.propose()
+	fenced := c.followers()[0]
+	fenced.node.admission.standing.set(standingFenced)
+	require.True(t, fenced.alarmed(AlarmCannotServe, "restart the fenced ones"), "alarm")
+	c.leader().kill()
+	behind.start()
+	require.Equal(t, behind.addr, c.leader().addr, "the leader")
+	require.True(t, behind.has(id), "the new leader has the last entry")
 }

@@ -140,6 +140,9 @@ func (n *Node) Status() Status {
 		DataDir: n.cfg.DataDir, RefusedConnections: n.conns.refused.Load(), Digest: n.digests.lastStatus(),
 		Alarms: append(n.alarms.list(), n.admission.alarms()...),
 	}
+	if err := progress.cannotServe; err != nil {
+		st.Alarms = append(st.Alarms, Alarm{AlarmCannotServe, n.cfg.Self + " cannot serve: " + err.Error()})
+	}
 	st.LastLogIndex, _ = stats.lastEntry()
 	st.UncoveredBytes = n.store.BytesAfter(st.SnapshotIndex)
 	if st.Role == RoleLeader {

@@ -146,6 +146,6 @@ func (s *succession) receiveResignation(from string, term uint64) {
 		return
 	}
 	s.log.Info("leader resigned, starting election", "leader", addr, "term", term)
-	s.cluster.emit(EventFailover, addr, "the leader "+addr+" could not commit and resigned")
+	s.cluster.emit(EventFailover, addr, "the leader "+addr+" could not commit or serve, and resigned")
 	s.spawn(func() { s.cluster.campaign(term + 1) })
 }

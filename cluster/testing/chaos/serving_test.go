@@ -17,7 +17,7 @@ import (
 func underLoad(t *testing.T, steps func(r *runner)) {
 	t.Parallel()
 	r := &runner{Cluster: NewCluster(t, Options{Masters: 3, Programs: programs(t)})}
-	r.load = r.startWriters()
+	r.load = r.StartLoad(1)
 	t.Cleanup(r.explainFailure)
 	v := r.catch(func() {
 		r.await(promiseLiveness, `"raftctl health" to exit 0`, settleLimit, r.hasTolerance)

@@ -164,7 +164,7 @@ func (h *Handler) errorPage(w http.ResponseWriter, r *http.Request, title string
 // health check or scrape look successful (G-72).
 func (h *Handler) serveUnknown(w http.ResponseWriter, r *http.Request) {
 	if uibase.FromProbe(r) {
-		serveHealthz(w, r)
+		h.serveHealthz(w, r)
 		return
 	}
 	h.message(w, r, http.StatusNotFound, "Page not found", "This master has no page "+r.URL.Path+". Metrics are at "+

@@ -166,7 +166,7 @@ func (h *Handler) probeRoutes() {
 		}
 		h.writeJSON(w, r, status, body)
 	}
-	h.get("/healthz", serveHealthz)
+	h.get("/healthz", h.serveHealthz)
 	h.get("/readyz", func(w http.ResponseWriter, r *http.Request) {
 		health := adminapi.HealthOf(h.opts.State.Brief())
 		probe(w, r, health.Ready, health)
@@ -211,7 +211,14 @@ func withoutUsers(g prometheus.Gatherer) prometheus.GathererFunc {
 	}
 }
 
-func serveHealthz(w http.ResponseWriter, r *http.Request) {
+func (h *Handler) serveHealthz(w http.ResponseWriter, r *http.Request) {
+	if h.opts.CheckLive != nil {
+		if err := h.opts.CheckLive(); err != nil {
+			text := "this master cannot serve: " + err.Error() + "\n"
+			uibase.WriteBody(w, r, http.StatusServiceUnavailable, uibase.PlainText, []byte(text))
+			return
+		}
+	}
 	uibase.WriteBody(w, r, http.StatusOK, uibase.PlainText, []byte(adminapi.HealthzMaster+"\n"))
 }
 

@@ -33,6 +33,8 @@ type Options struct {
 	LogLevels  LogLevels
 	Metrics    prometheus.Gatherer
 
+	// CheckLive, if not nil, fails /healthz while only a restart would help this master. It must not block.
+	CheckLive func() error
 	// HandOver serves /v1/hand-over.
 	HandOver func(context.Context, adminapi.HandOverRequest) (adminapi.HandOverRequest, error)
 	// Debug lists the parts served under /v1/debug.

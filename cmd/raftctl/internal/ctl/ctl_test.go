@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -102,5 +104,15 @@ func TestRefusalsNameTheirCause(t *testing.T) {
 	got := UnreachableError(new(Env), []adminapi.Result[int]{{Endpoint: "a", Err: refusal}}).Error()
 	if !strings.HasPrefix(got, "the masters refused") || !strings.Contains(got, "next: start the masters with --token") {
 		t.Errorf("got %q", got)
+	}
+}
+
+func TestHintForMasterThatCannotServe(t *testing.T) {
+	alarms := []adminapi.Alarm{{Code: adminapi.AlarmCannotServe, Text: "the advice of the alarm"}}
+	for name, st := range map[string]adminapi.Status{
+		"fenced follower": {Role: adminapi.RoleFollower, Fenced: true, Alarms: alarms},
+		"stuck leader":    {Role: adminapi.RoleLeader, Alarms: alarms},
+	} {
+		require.Equal(t, alarms[0].Text, ClusterStatus{{Value: st}}.noLeaderHint(), name)
 	}
 }

@@ -151,6 +151,9 @@ func (s ClusterStatus) noLeaderHint() string {
 		if hasAlarm(st, adminapi.AlarmHandedOver) {
 			return "the cluster was handed over to Spark's master; see raftctl migrate --help"
 		}
+		if st.Fenced || st.Role == adminapi.RoleLeader && st.CannotServe() != "" {
+			return st.CannotServe()
+		}
 		if !isMember(st) {
 			continue
 		}
