@@ -1,382 +1,177 @@
 package doccheck
 
 import (
-	"bytes"
-	"context"
-	"errors"
-	"fmt"
-	"net"
-	"os"
-	"os/exec"
-	"path/filepath"
-	"regexp"
+	"maps"
 	"slices"
 	"strconv"
 	"strings"
-	"syscall"
 	"testing"
-	"time"
 
+	"github.com/stretchr/testify/require"
+
+	"raftmaster/cluster/master/raftstore/raftstoretest"
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/realspark"
 )
 
-// The procedures in docs/operations are run exactly as written. A procedure has this form:
-//
-//	<!-- runbook: NAME [after OTHER] -->
-//	```console
-//	m1,m2$ command        # runs on each machine in turn; "$ command" runs on the administrator's machine
-//	> continuation line
-//	expected output       # "..." matches anything; runs of spaces are equivalent
-//	```
-//
-// A trailing "# exit code N" sets the expected exit code. A procedure runs in one shell, after the commands of OTHER.
-// The expected lines must appear in order, but other lines may come between them.
+const (
+	masters = "m1,m2,m3"
+	dataDir = "/var/lib/raftmaster/data"
 
-// runbookHosts are the machines that a procedure may name.
-var runbookHosts = []string{"m1", "m2", "m3", "m4", "m5", "m6"}
-
-// runbookAdmin is the machine of commands that name none. Machines do not share files.
-const runbookAdmin = "admin"
-
-type runbookStep struct {
-	position string // file and line
-	hosts    []string
-	command  string
-	code     int
-	expected []string
-}
-
-type runbook struct {
-	name, after string
-	steps       []runbookStep
-}
-
-var (
-	runbookMarker = regexp.MustCompile(`^<!-- runbook: (\S+)(?: after (\S+))? -->$`)
-	runbookPrompt = regexp.MustCompile(`^((?:m[1-9],)*m[1-9])?\$ (.*)$`)
-	runbookCode   = regexp.MustCompile(`\s+# exit code (\d+)$`)
-	runbookHost   = regexp.MustCompile(`\bm[1-6]\b`)
+	oneNewMachine = "OLD=m3 NEW=m4 KEPT='m1 m2' ANY=m1 LIST=m1:7077,m2:7077,m4:7077 " +
+		"ENDPOINTS=https://m1:8080,https://m2:8080,https://m4:8080"
+	threeNewMachines = "OLD='m1 m2 m3' NEW='m4 m5 m6' ANY=m1 LIST=m4:7077,m5:7077,m6:7077 " +
+		"ENDPOINTS=https://m4:8080,https://m5:8080,https://m6:8080"
 )
 
-// readRunbooks returns the procedures in the text of the named document.
-func readRunbooks(name, text string) ([]runbook, error) {
-	var out []runbook
-	lines := strings.Split(text, "\n")
-	for i := 0; i < len(lines); i++ {
-		m := runbookMarker.FindStringSubmatch(lines[i])
-		if m == nil {
-			if strings.HasPrefix(lines[i], "<!-- runbook") {
-				return nil, fmt.Errorf("line %d: invalid marker: %s", i+1, lines[i])
-			}
-			continue
-		}
-		if i++; i >= len(lines) || lines[i] != "```console" {
-			return nil, fmt.Errorf("line %d: no console block after the marker of %s", i+1, m[1])
-		}
-		b := runbook{name: m[1], after: m[2]}
-		for i++; i < len(lines) && lines[i] != "```"; i++ {
-			if err := b.add(fmt.Sprintf("%s:%d", name, i+1), lines[i]); err != nil {
-				return nil, err
-			}
-		}
-		out = append(out, b)
-	}
-	return out, nil
+// A scenario starts a cluster and submits a driver. After its story, the cluster must be healthy and know that driver.
+type scenario struct {
+	name    string
+	cluster string // the procedure that starts the cluster
+	values  string // the operator's values, as shell assignments
+	story   string // names of procedures, and in capitals of events
 }
 
-func (b *runbook) add(position, line string) error {
-	last := len(b.steps) - 1
-	if m := runbookPrompt.FindStringSubmatch(line); m != nil {
-		s := runbookStep{position: position, command: m[2]}
-		if m[1] != "" {
-			s.hosts = strings.Split(m[1], ",")
-		}
-		if c := runbookCode.FindStringSubmatch(s.command); c != nil {
-			s.code, _ = strconv.Atoi(c[1])
-			s.command = runbookCode.ReplaceAllString(s.command, "")
-		}
-		b.steps = append(b.steps, s)
-		return nil
-	}
-	if last < 0 {
-		return fmt.Errorf("%s: output before any command: %s", position, line)
-	}
-	if more, ok := strings.CutPrefix(line, "> "); ok {
-		b.steps[last].command += "\n" + more
-		return nil
-	}
-	b.steps[last].expected = append(b.steps[last].expected, line)
-	return nil
+var scenarios = []scenario{
+	{"alarm", "secured-cluster", "LOST=m3", "RAFTCTL-ON-MASTERS CRASH AT-RISK status triage"},
+	{"stopped", "cluster", "LOST='m1 m2'", "CRASH triage check SAME-DATA"},
+	{"stop-all", "cluster", "", "STOP-ALL start-all SAME-DATA"},
+	{"replace", "secured-cluster", "LOST=m3", "CRASH LOSE-DISKS replace"},
+	{
+		"lost-quorum", "secured-cluster", "LOST='m1 m2' OTHERS='m1 m2' SURVIVOR=m3",
+		"CRASH LOSE-DISKS RETURN NO-LEADER triage recover add-others check",
+	},
+	{
+		"backup", "cluster", "LOST='m1 m2 m3' BACKUP=last.snap",
+		"BACK-UP CRASH LOSE-DISKS RETURN HEALTHY triage choose-backup await-restore restore end-restore check",
+	},
+	{
+		"all-lost", "secured-cluster", "LOST='m1 m2 m3' BACKUP=last.snap FIRST=m2 OTHERS='m1 m3'",
+		"BACK-UP CRASH LOSE-DISKS triage choose-backup await-restore-alone restore end-restore-alone add-others check",
+	},
+	{"discard", "secured-cluster", "", "DAMAGE-ENTRY discard check"},
+	{"upgrade", "secured-cluster", "BACKUP=last.snap", "restart finalize SAME-DATA"},
+	{
+		"roll-back", "secured-cluster", "BACKUP=last.snap LOST=m1",
+		"finalize await-restore restore end-restore check CRASH LOSE-DISKS RETURN", // the leader replaces m1
+	},
+	{"replace-machine", "secured-cluster", oneNewMachine, "prepare replace-machine"},
+	{"address", "secured-cluster", oneNewMachine, "prepare move"},
+	{"new-addresses", "secured-cluster", threeNewMachines, "prepare node-ids COPY-DATA new-addresses"},
+	{"secure", "cluster", "MASTERS=m1,m2,m3 WORKERS=w1,w2", "secure secret"},
+	{"zookeeper", "side-by-side", "", ""},
 }
 
-// runbookMachines defines shell functions that simulate the machines. Each machine is a directory and a loopback
-// address.
-const runbookMachines = `
-exec 2>&1
-name_of() { for n in m1 m2 m3 m4 m5 m6; do [ "$(address_of $n)" != "$1" ] || echo $n; done; }
-address_of() { echo "$SUBNET.${1#m}"; }
-hostname() { echo "$HOST"; }
-sleep() { command sleep 0.1; }
-chown() { [ "$1 $2" = "-R raftmaster:" ] && [ -d "$3" ]; }
-scp() { local to=${*: -1}; local path=${to#*:}; cp "${@:1:$#-1}" "$ROOT/$(name_of "${to%%:*}")${path#"$AT"}"; }
-ssh() { local HOST=$1 AT; AT=$ROOT/$(name_of $HOST); shift; "$@"; }
-systemctl() {
-  case $1 in
-    start)
-      (
-        set -a; . "$AT/etc/raftmaster/master.env"; set +a
-        export SPARK_LOCAL_IP=$HOST
-        exec raftmaster server --rest-port 0 $RAFTMASTER_OPTS < /dev/null >> "$AT/log" 2>&1
-      ) &
-      echo $! > "$AT/pid" ;;
-    stop)
-      local pid; pid=$(cat "$AT/pid")
-      kill -TERM $pid && wait $pid
-      rm "$AT/pid" ;;
-    restart) systemctl stop raftmaster && systemctl start raftmaster ;;
-  esac
-}
-`
+// events are what the documents do not show as commands: the disasters, steps that are given in prose, and checks.
+var events = map[string]func(*site){
+	"BACK-UP":      func(s *site) { s.run(operator, "raftctl snapshot save $BACKUP") },
+	"CRASH":        func(s *site) { s.run("lost", "stop_master KILL") },
+	"LOSE-DISKS":   func(s *site) { s.run("lost", "rm -r "+dataDir) },
+	"RETURN":       func(s *site) { s.run("lost", "start_master") },
+	"STOP-ALL":     func(s *site) { s.run(masters, "systemctl stop raftmaster") },
+	"NO-LEADER":    func(s *site) { s.run(operator, "retry sh -c '! raftctl leader'") },
+	"HEALTHY":      (*site).awaitHealth,
+	"DAMAGE-ENTRY": (*site).damageEntry,
+	"COPY-DATA":    (*site).copyData,
+	"SAME-DATA":    (*site).checkSameData,
 
-// runbookScript returns the shell script that runs steps.
-func runbookScript(steps []runbookStep, root, subnet string) string {
-	var b strings.Builder
-	fmt.Fprintf(&b, "ROOT=%s\nSUBNET=%s\n%s", root, subnet, runbookMachines)
-	at := regexp.MustCompile(`(/etc/raftmaster|/var/lib/raftmaster|/srv)\b`)
-	for i, s := range steps {
-		hosts := s.hosts
-		if hosts == nil {
-			hosts = []string{runbookAdmin}
-		}
-		fmt.Fprintf(&b, "echo '@@ %d'\n", i)
-		for _, h := range hosts {
-			command := at.ReplaceAllString(s.command, root+"/"+h+"$1")
-			number, _ := strings.CutPrefix(h, "m")
-			// This makes raftctl find the machine's /etc/raftmaster/raftctl/config.
-			fmt.Fprintf(&b, "export XDG_CONFIG_HOME=%s/%s/etc/raftmaster\n", root, h)
-			fmt.Fprintf(&b, "HOST=%s.%s AT=%s/%s\n%s\n", subnet, number, root, h, runbookNames(command, root, subnet))
-			fmt.Fprintf(&b, "code=$?; [ $code = %d ] || { echo '@@ code' $code; exit 1; }\n", s.code)
-		}
-	}
-	b.WriteString("echo '@@ end'\n")
-	return b.String()
+	"AT-RISK":            func(s *site) { s.run(operator, "retry sh -c 'raftctl status | grep At.risk.*is.down'") },
+	"RAFTCTL-ON-MASTERS": func(s *site) { s.run(masters, "raftctl snapshot save - > /dev/null") },
 }
 
-// runbookNames replaces machine names with their addresses, except in paths.
-func runbookNames(text, root, subnet string) string {
-	parts := strings.Split(text, root)
-	for i, p := range parts {
-		keep := ""
-		if i > 0 { // the rest of a path
-			end := strings.IndexAny(p, " ;\n\"")
-			if end < 0 {
-				end = len(p)
-			}
-			keep, p = p[:end], p[end:]
-		}
-		parts[i] = keep + runbookHost.ReplaceAllStringFunc(p, func(h string) string { return subnet + "." + h[1:] })
-	}
-	return strings.Join(parts, root)
+func (s *site) awaitHealth() { s.run(operator, "retry raftctl health && retry raftctl hash") }
+
+// submit returns the ID of a new driver, once all masters have it. There is no worker, so the driver waits.
+func (s *site) submit() string {
+	id := s.find(operator, "raftctl submit --spark-version 4.3.0 --class Main file:///app.jar", `(driver-[\d-]+)`)
+	s.awaitHealth()
+	return id
 }
 
-// runbookMissing returns the first expected line that is not in output, or "".
-func runbookMissing(expected []string, output, subnet string) string {
-	rest := strings.Split(output, "\n")
-next:
-	for _, want := range expected {
-		want = strings.Join(strings.Fields(runbookNames(want, "\x00", subnet)), " ")
-		pattern := regexp.MustCompile("^" + strings.ReplaceAll(regexp.QuoteMeta(want), `\.\.\.`, ".*") + "$")
-		for len(rest) > 0 {
-			line := strings.Join(strings.Fields(rest[0]), " ")
-			rest = rest[1:]
-			if pattern.MatchString(line) {
-				continue next
-			}
-		}
-		return want
+// damageEntry damages the submission of another driver on all masters, and sets INDEX from the resulting error.
+func (s *site) damageEntry() {
+	s.submit()
+	s.run(masters, "stop_master KILL")
+	entry := s.find("m1", "raftctl log dump --data-dir "+dataDir+" | grep SubmitDriver | tail -1", `^\s*(\d+)`)
+	index, err := strconv.ParseUint(entry, 10, 64)
+	require.NoError(s.t, err)
+	for _, m := range s.machinesOf(masters) {
+		require.NoError(s.t, raftstoretest.ReplaceEntry(s.path(m, dataDir), index, []byte("damaged")))
 	}
-	return ""
+	s.run(operator, "INDEX="+s.find("m1", "start_master; wait $!; tail -3 $AT/log", `--discard-from (\d+)`))
 }
 
-// runbookSubnet finds a /24 of loopback addresses for a procedure.
-func runbookSubnet(t *testing.T, number int) string {
-	t.Helper()
-	for i := range 100 {
-		subnet := fmt.Sprintf("127.%d.%d", 140+os.Getpid()%100, 1+(number*7+i*31+os.Getpid()/100)%250)
-		free := true
-		for _, port := range []string{"7077", "8080", "7177", "8180", "6166"} {
-			ln, err := net.Listen("tcp", net.JoinHostPort(subnet+".1", port))
-			if err != nil {
-				free = false
-				break
-			}
-			if err := ln.Close(); err != nil {
-				t.Fatal(err)
-			}
-		}
-		if free {
-			return subnet
-		}
+// copyData copies the data directories to the new machines, and sets PEERS.
+func (s *site) copyData() {
+	var peers []string
+	for from, to := range map[string]string{"m1": "m4", "m2": "m5", "m3": "m6"} {
+		s.run(from, "tar -C /var/lib -c raftmaster | ssh "+to+" tar -C /var/lib -x")
+		id := s.find(from, "raftctl recover --single --dry-run --data-dir "+dataDir, `Node: +(\w+)`)
+		peers = append(peers, id+"@"+to+":7077")
 	}
-	t.Fatal("no free loopback addresses")
-	return ""
+	s.run(operator, "PEERS="+strings.Join(peers, ","))
 }
 
-func runProcedure(t *testing.T, programs string, number int, steps []runbookStep) {
-	root, subnet := t.TempDir(), runbookSubnet(t, number)
-	for _, h := range append([]string{runbookAdmin}, runbookHosts...) {
-		if err := os.MkdirAll(filepath.Join(root, h, "srv"), 0o700); err != nil {
-			t.Fatal(err)
-		}
+// checkSameData checks that nothing was recovered or moved aside.
+func (s *site) checkSameData() {
+	for _, m := range s.machinesOf(masters) {
+		require.Equal(s.t, "data\n", s.run(m, "ls /var/lib/raftmaster"), "directories of %s", m)
 	}
-	t.Cleanup(func() { killMasters(t, root) })
-	ctx, cancel := context.WithTimeout(t.Context(), 4*time.Minute)
-	defer cancel()
-	cmd := exec.CommandContext(ctx, "bash", "-c", runbookScript(steps, root, subnet))
-	for _, e := range os.Environ() {
-		if !strings.HasPrefix(e, "SPARK_") && !strings.HasPrefix(e, "RAFT") {
-			cmd.Env = append(cmd.Env, e)
-		}
-	}
-	cmd.Env = append(cmd.Env, "PATH="+programs+":"+os.Getenv("PATH"), "XDG_STATE_HOME="+t.TempDir())
-	cmd.Dir = filepath.Join(root, runbookAdmin)
-	cmd.WaitDelay = time.Second
-	var out bytes.Buffer
-	cmd.Stdout = &out
-	err := cmd.Run()
-	if errors.Is(err, exec.ErrWaitDelay) {
-		err = nil // the procedure's masters still hold the output pipe
-	}
-	parts := strings.Split("\n"+out.String(), "\n@@ ")
-	for i, s := range steps {
-		if i+1 >= len(parts) {
-			break
-		}
-		_, output, _ := strings.Cut(parts[i+1], "\n")
-		if missing := runbookMissing(s.expected, output, subnet); missing != "" {
-			t.Errorf("%s: %s\noutput has no line %q:\n%s", s.position, s.command, missing, output)
-		}
-	}
-	if last := parts[len(parts)-1]; err != nil || strings.TrimSpace(last) != "end" {
-		at := steps[min(max(len(parts)-3, 0), len(steps)-1)]
-		t.Errorf("%v; stopped at or after %s (%s):\n%s", err, at.position, at.command, tailOf(out.String(), 3000))
-	}
+	require.Contains(s.t, s.run(operator, "raftctl drivers"), "SUBMITTED")
 }
 
-func tailOf(text string, n int) string { return text[max(0, len(text)-n):] }
-
-// killMasters kills the masters that a procedure left running.
-func killMasters(t *testing.T, root string) {
-	t.Helper()
-	for _, h := range runbookHosts {
-		if t.Failed() {
-			if b, err := os.ReadFile(filepath.Join(root, h, "log")); err == nil {
-				t.Logf("log of %s:\n%s", h, tailOf(string(b), 3000))
-			}
-		}
-		b, err := os.ReadFile(filepath.Join(root, h, "pid"))
-		if err != nil {
-			continue // stopped or never started
-		}
-		pid, err := strconv.Atoi(strings.TrimSpace(string(b)))
-		if err != nil {
-			t.Error(err)
-			continue
-		}
-		_ = syscall.Kill(pid, syscall.SIGKILL) // it may have exited
-		for end := time.Now().Add(10 * time.Second); isRunning(pid) && time.Now().Before(end); {
-			time.Sleep(10 * time.Millisecond) // its data directory is about to be removed
-		}
-	}
-}
-
-// isRunning reports whether a process is running. A zombie has no command line.
-func isRunning(pid int) bool {
-	b, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
-	return err == nil && len(b) > 0
-}
-
+// TestRunbook runs the procedures of the documents, as they are written, against real masters.
 func TestRunbook(t *testing.T) {
-	var books []runbook
-	for _, name := range files(t, ".md") {
-		found, err := readRunbooks(name, read(t, name))
-		if err != nil {
-			t.Fatalf("%s: %v", name, err)
-		}
-		books = append(books, found...)
-	}
-	byName := make(map[string]runbook)
-	for _, b := range books {
-		if _, twice := byName[b.name]; twice || len(b.steps) == 0 {
-			t.Errorf("procedure %s is empty or defined twice", b.name)
-		}
-		byName[b.name] = b
-	}
-	for _, name := range []string{
-		"quorum", "restart", "upgrade", "replace", "replace-machine", "address", "stop-all", "backup", "lost-quorum",
-		"all-lost", "roll-back", "new-addresses", "alarm", "zookeeper",
-	} {
-		if _, ok := byName[name]; !ok {
-			t.Errorf("procedure %s is missing", name)
-		}
-	}
 	capability.NeedProgram(t, "bash")
-	programs := ""
+	capability.NeedProgram(t, "openssl")
+	documented := readProcedures(t)
+	programs := t.TempDir()
 	if !testing.Short() {
-		programs = t.TempDir()
-		if _, err := realspark.Build(programs, "-ldflags=-s -w"); err != nil {
-			t.Fatal(err)
-		}
+		_, err := realspark.Build(programs, "-ldflags=-s -w")
+		require.NoError(t, err)
 	}
-	for i, b := range books {
-		t.Run(b.name, func(t *testing.T) {
-			t.Parallel()
-			steps := b.steps
-			for name := b.after; name != ""; name = byName[name].after {
-				if len(byName[name].steps) == 0 {
-					t.Fatalf("unknown prerequisite procedure %s", name)
-				}
-				steps = slices.Concat(byName[name].steps, steps)
-			}
-			if out, err := exec.Command("bash", "-n", "-c",
-				runbookScript(steps, "/nowhere", "127.1.1")).CombinedOutput(); err != nil {
-				t.Fatalf("%v\n%s", err, out)
-			}
+	for i, sc := range scenarios {
+		t.Run(sc.name, func(t *testing.T) {
 			capability.NeedTime(t)
-			runProcedure(t, programs, i, steps)
+			t.Parallel()
+			s := newSite(t, programs, i)
+			s.follow(documented[sc.cluster])
+			s.awaitHealth()
+			driver := s.submit()
+			if sc.values != "" {
+				s.run(operator, sc.values)
+			}
+			for name := range strings.FieldsSeq(sc.story) {
+				if event, ok := events[name]; ok {
+					event(s)
+				} else {
+					s.follow(documented[name])
+				}
+			}
+			s.awaitHealth()
+			require.Contains(t, s.run(operator, "raftctl health"), " 3/3 ", "voters")
+			require.Contains(t, s.run(operator, "raftctl drivers"), driver)
 		})
 	}
 }
 
-func TestRunbookParser(t *testing.T) {
-	for text, want := range map[string]string{
-		"<!-- runbook: x y -->":              "invalid marker",
-		"<!-- runbook: x -->\ntext":          "no console block",
-		"<!-- runbook: x -->\n```console\nz": "before any command",
-	} {
-		if _, err := readRunbooks("x.md", text); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v", text, err)
+func TestEveryProcedureHasAScenario(t *testing.T) {
+	used := map[string]bool{}
+	for _, sc := range scenarios {
+		for name := range strings.FieldsSeq(sc.cluster + " " + sc.story) {
+			if events[name] == nil {
+				used[name] = true
+			}
 		}
 	}
-	books, err := readRunbooks("x.md",
-		"<!-- runbook: x after y -->\n```console\nm1,m2$ a <<END\n> b\n> END\n$ c   # exit code 4\nm1:7077 ... "+
-			"yes\nlast\n```\n")
-	if err != nil || len(books) != 1 || books[0].after != "y" || len(books[0].steps) != 2 {
-		t.Fatalf("%+v, %v", books, err)
-	}
-	s := books[0].steps
-	if s[0].command != "a <<END\nb\nEND" || len(s[0].hosts) != 2 || s[1].command != "c" || s[1].code != 4 ||
-		len(s[1].expected) != 2 {
-		t.Errorf("%+v", s)
-	}
-	for output, want := range map[string]string{
-		"127.9.9.1:7077   a b  yes\nmore\nlast\n": "",
-		"127.9.9.1:7077 a no\nlast":               "127.9.9.1:7077 ... yes",
-		"last\n127.9.9.1:7077 a yes":              "last",
-	} {
-		if got := runbookMissing(s[1].expected, output, "127.9.9"); got != want {
-			t.Errorf("%q: missing %q, want %q", output, got, want)
-		}
-	}
+	require.Equal(t, slices.Sorted(maps.Keys(readProcedures(t))), slices.Sorted(maps.Keys(used)))
+}
+
+func TestRetryGivesUp(t *testing.T) {
+	capability.NeedProgram(t, "bash")
+	s := newSite(t, t.TempDir(), len(scenarios))
+	s.run(operator, "sleep() { SECONDS=$((SECONDS + 60)); }")
+	output, code := s.try(operator, "retry sh -c 'echo no leader; exit 3'")
+	require.Equal(t, 1, code)
+	require.Contains(t, output, "no leader\nGave up.")
 }

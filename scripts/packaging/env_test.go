@@ -86,14 +86,3 @@ func TestSecuredWorkerExampleNamesItsHost(t *testing.T) {
 		t.Errorf("the example is %q", example)
 	}
 }
-
-// Otherwise the README's cluster would start empty under systemd, and the runbooks would name the wrong directory.
-func TestSampleUsesTheDocumentedDataDirectory(t *testing.T) {
-	setting := regexp.MustCompile(`(?m)^RAFTMASTER_DATA_DIR=(.*)`).FindStringSubmatch(read(t, "config/master.env"))
-	if setting == nil {
-		t.Fatal("master.env does not set RAFTMASTER_DATA_DIR")
-	}
-	if !strings.Contains(read(t, "../../README.md"), "--data-dir "+setting[1]+" ") {
-		t.Errorf("the README does not use %s", setting[1])
-	}
-}
