@@ -113,11 +113,12 @@ func (r *helmRelease) await(pattern, command string) string {
 	return r.run(fmt.Sprintf("until %s 2>&1 | grep -m 1 -Eo '%s'; do sleep 2; done", command, pattern))
 }
 
-// follow runs the script under a heading of the guide, as an interactive shell would.
-func (r *helmRelease) follow(heading string) string {
+// follow runs the script under a heading of the guide, as an interactive shell would, and confirms its plan. The values
+// are the operator's, as shell assignments.
+func (r *helmRelease) follow(heading string, values ...string) string {
 	r.t.Helper()
 	began := time.Now()
-	out := r.run("set +e\n" + guideScript(r.t, heading))
+	out := r.run("set +e; confirm() { :; }; " + strings.Join(values, " ") + "\n" + guideScript(r.t, heading))
 	r.t.Logf("%s: %v", heading, time.Since(began).Round(time.Second))
 	return out
 }

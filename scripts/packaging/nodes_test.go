@@ -95,24 +95,24 @@ worker: { podSecurityContext: *ids }`)
 	r.run("ctl 0 snapshot inspect --verify " + r.await(`/snapshots/[^ ]+`, "kubectl logs $M-0"))
 
 	for _, heading := range []string{"Recover a lost quorum", "Restore a backup"} { // with a leader and no backup
-		if _, err := r.try("set +e\n" + guideScript(t, heading)); err == nil {
+		if _, err := r.try("set +e; SURVIVOR=2 LOST='0 1' BACKUP=none\n" + guideScript(t, heading)); err == nil {
 			t.Fatalf("%q has not stopped at its first step", heading)
 		}
 	}
 
-	r.follow("Replace a lost volume")
+	r.follow("Replace a lost volume", "SURVIVOR=1 LOST=0")
 	r.await("replacement finished", "ctl 1 events --kind operator")
 	r.awaitMasters()
 
 	r.run("kubectl delete pvc/data-$M-0 pvc/data-$M-1 pod/$M-0 pod/$M-1")
-	r.follow("Recover a lost quorum")
+	r.follow("Recover a lost quorum", "SURVIVOR=2 LOST='0 1'")
 	r.awaitMasters()
 	j.awaitExecutors(1)
 
-	r.follow("Save a backup")
+	r.follow("Save a backup", "BACKUP=state.snap")
 	clusterID := func() string { return r.await(`"cluster_id": ?"[^"]+"`, "ctl 0 status -o json") }
 	before := clusterID()
-	r.follow("Restore a backup")
+	r.follow("Restore a backup", "BACKUP=state.snap")
 	r.awaitMasters()
 	if clusterID() == before {
 		t.Error("the restore has not replaced the cluster")
