@@ -14,7 +14,8 @@ type Client struct {
 	// Security holds the settings for RPC. Those of the web UI and the REST gateway are not set.
 	Security SparkSecurity
 	// DriverProperties holds the properties behind Security that a submitted driver needs too, and those of the
-	// driver's web UI. It omits the secrets, which the driver gets from its worker, but not Security.DriverUIKey.
+	// driver's web UI. It omits the secrets, which the driver gets from its worker, but gives JWSFilter
+	// Security.DriverUIKey unless the caller's conf has a key.
 	DriverProperties map[string]string
 	// Redactor finds the cluster's credentials, as a master with the same properties does.
 	Redactor *redact.Redactor
@@ -51,8 +52,9 @@ func LoadClient(src Source, conf map[string]string) (Client, error) {
 			c.DriverProperties[key] = value
 		}
 	}
-	if key := l.properties[keyJWSKey]; key != "" && key == c.Security.encodedDriverUIKey() {
-		c.DriverProperties[keyJWSKey] = key // The masters know it, and keep it out of their log.
+	// The file's key may be stale, or that of the masters' own filter, which no job may get.
+	if lacksUIKey(l.properties[keyUIFilters], conf) && c.Security.Secret != "" {
+		c.DriverProperties[keyJWSKey] = c.Security.encodedDriverUIKey() // The masters keep it out of their log.
 	}
 	all := c.Security
 	webPassword := func(name string) Secret {

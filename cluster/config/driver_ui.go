@@ -5,6 +5,8 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"errors"
+	"slices"
+	"strings"
 )
 
 // driverUIKeyName names the result of SparkSecurity.DriverUIKey among the credentials of a redactor.
@@ -37,4 +39,21 @@ spark.ui.enabled ${env:spark.ui.prometheus.enabled}
 ` + keyUIFilters + " " + jwsFilter + "\n" + keyJWSKey + " " + s.encodedDriverUIKey() + `
 spark.ui.killEnabled false
 `
+}
+
+// lacksUIKey reports whether filters, a value of spark.ui.filters, names JWSFilter and conf has no key for it. Spark
+// takes a filter's parameters in two forms (JettyUtils.addFilters).
+func lacksUIKey(filters string, conf map[string]string) bool {
+	hasKey := conf[keyJWSKey] != "" || strings.Contains(conf["spark."+jwsFilter+".params"], "secretKey=")
+	return !hasKey && slices.Contains(splitList(filters, ","), jwsFilter)
+}
+
+// CheckDriverUI returns an error if a driver with these properties would fail because JWSFilter has no key.
+func CheckDriverUI(conf map[string]string) error {
+	if strings.EqualFold(conf["spark.ui.enabled"], "false") || !lacksUIKey(conf[keyUIFilters], conf) {
+		return nil
+	}
+	return errors.New("configure the driver's web UI: " + keyUIFilters + " names JWSFilter, but there is no " +
+		keyAuthSecret + " to derive its key from, and a key in a properties file is not passed on; add --conf " +
+		keyJWSKey + "=KEY or --conf spark.ui.enabled=false")
 }

@@ -5,7 +5,7 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 )
 
 // driverUIKey belongs to the secret in authenticated. Generated files and the Helm chart depend on its derivation.
@@ -20,17 +20,42 @@ func TestMasterRefusesTheKeyOfDrivers(t *testing.T) {
 	}
 }
 
-func TestClientPassesOnOnlyTheKeyOfDrivers(t *testing.T) {
-	for key, want := range map[string]string{driverUIKey: driverUIKey, strings.Repeat("A", 64): ""} {
-		c, err := LoadClient(world{}.source(), map[string]string{
-			keyAuthSecret: "hunter2-01234567", keyUIFilters: jwsFilter, keyJWSKey: key,
+func TestClientDerivesTheKeyOfDrivers(t *testing.T) {
+	const (
+		secret = keyAuthSecret + " hunter2-01234567\n"
+		filter = keyUIFilters + " a.Filter, " + jwsFilter + "\n"
+	)
+	other := strings.Repeat("A", 64)
+	for name, test := range map[string]struct {
+		file string
+		conf map[string]string
+		want string
+	}{
+		"current key":    {file: secret + filter + keyJWSKey + " " + driverUIKey, want: driverUIKey},
+		"stale key":      {file: secret + filter + keyJWSKey + " " + other, want: driverUIKey},
+		"no key":         {file: secret + filter, want: driverUIKey},
+		"key of the job": {file: secret + filter, conf: map[string]string{keyJWSKey: other}},
+		"no filter":      {file: secret},
+		"no secret":      {file: filter + keyJWSKey + " " + other},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := world{flags: Flags{FlagPropertiesFile: "/f"}, files: map[string]string{"/f": test.file}}
+			c, err := LoadClient(w.source(), test.conf)
+			require.NoError(t, err)
+			require.Equal(t, test.want, c.DriverProperties[keyJWSKey])
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if diff := cmp.Diff(want, c.DriverProperties[keyJWSKey]); diff != "" {
-			t.Errorf("key (-want +got):\n%s", diff)
-		}
+	}
+}
+
+func TestCheckDriverUI(t *testing.T) {
+	require.ErrorContains(t, CheckDriverUI(map[string]string{keyUIFilters: jwsFilter}), "--conf "+keyJWSKey)
+	for _, conf := range []map[string]string{
+		{keyUIFilters: "a.Filter"},
+		{keyUIFilters: jwsFilter, keyJWSKey: driverUIKey},
+		{keyUIFilters: jwsFilter, "spark." + jwsFilter + ".params": "secretKey=" + driverUIKey},
+		{keyUIFilters: jwsFilter, "spark.ui.enabled": "false"},
+	} {
+		require.NoError(t, CheckDriverUI(conf), "properties %v", conf)
 	}
 }
 

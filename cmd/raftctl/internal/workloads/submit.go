@@ -10,6 +10,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"raftmaster/cluster/client/submit"
+	"raftmaster/cluster/config"
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/spark/rest"
 	"raftmaster/transport/spark/sparkmsg"
@@ -125,6 +126,9 @@ func (o *submitOptions) buildJob() error {
 	}
 	maps.Copy(j.Conf, o.spark.DriverProperties)
 	delete(j.Conf, "spark.authenticate.secret") // the driver gets it from its worker
+	if err := config.CheckDriverUI(j.Conf); err != nil {
+		return ctl.ExitUsage.Wrap(err)
+	}
 	j.ClassPath = rest.SplitPath(o.classPath)
 	j.LibraryPath = rest.SplitPath(o.libraryPath)
 	j.JavaOptions = rest.SplitCommand(o.javaOptions)
