@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -173,5 +175,18 @@ func TestWorkersAreShownAndFoundByHostName(t *testing.T) {
 		if !strings.Contains(page, "w1.example.com") || strings.Contains(page, "worker-2") {
 			t.Errorf("%s does not show exactly the first worker", path)
 		}
+	}
+}
+
+func TestOverviewHasTheWorkerCountsThatScriptsAwait(t *testing.T) {
+	for want, alive := range map[string]int{"0": 0, "1": 1, "1200": 1200} {
+		f := newFixture(leaderStatus())
+		f.state.status.Counts.WorkersByState = map[string]int{"ALIVE": alive}
+		f.state.cluster.Workers = make([]adminapi.Worker, alive)
+		page := f.get("/").Body.String()
+		lines := regexp.MustCompile(`.*Alive Workers.*`).FindAllString(page, -1)
+		require.Len(t, lines, 1, "lines with Alive Workers")
+		require.Equal(t, []string{want}, regexp.MustCompile(`\d+`).FindAllString(lines[0], -1))
+		require.Contains(t, page, "Workers ("+want+")")
 	}
 }
