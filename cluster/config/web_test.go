@@ -19,7 +19,7 @@ var webDifferences = []struct {
 	example:    "spark.ui.requestHeaderSize 64k",
 }, {
 	names:      "spark.ui.contentSecurityPolicy.frameAncestors.enabled",
-	difference: "The policy always limits framing, to the own site and `spark.ui.allowFramingFrom`",
+	difference: "The policy always limits framing, at most to the own site and `spark.ui.allowFramingFrom`",
 	example:    "spark.ui.contentSecurityPolicy.frameAncestors.enabled false",
 }, {
 	names:      "spark.ui.jetty.sniHostCheckEnabled",

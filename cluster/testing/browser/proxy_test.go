@@ -22,11 +22,14 @@ const hostilePage = `<!DOCTYPE html><title>Job</title><body><script>
 const own = location.pathname, text = (url) => fetch(url).then(r => r.text());
 const blocked = (directive, resolve) =>
   document.addEventListener("securitypolicyviolation", (e) => e.effectiveDirective === directive && resolve(""));
-const embed = (tag, attribute) => new Promise((resolve) => {
-  const e = Object.assign(document.createElement(tag), {[attribute]: "/"});
+let popup;
+addEventListener("message", (e) => { popup = e.source; popup.postMessage("", "*"); });
+const embed = (tag, attribute, parent = document) => new Promise((resolve) => {
+  const e = Object.assign(parent.createElement(tag), {[attribute]: "/"});
   e.onload = () => resolve(e.contentDocument?.documentElement.outerHTML ?? "");
+  e.onerror = () => resolve("");
   blocked(tag === "iframe" ? "frame-src" : "object-src", resolve);
-  document.body.append(e);
+  parent.body.append(e);
 });
 const attacks = {
   "own path": () => text("static/data"),
@@ -56,6 +59,17 @@ const forge = (action, token) => new Promise((resolve) => {
 });
 </script>`
 
+// The job serves these pages on its own port, where no policy applies. The fragment is the proxied URL of
+// hostilePage. The popup hands itself to that page, then loads a URL that net/http rejects without our headers.
+const (
+	openerPage = `<!DOCTYPE html><button
+  onclick="window.open('/popup'); location = location.hash.slice(1)">Continue</button>`
+	popupPage = `<!DOCTYPE html><script>
+const timer = setInterval(() => opener.postMessage("", "*"), 50);
+addEventListener("message", (e) => { clearInterval(timer); location = e.origin + "/%"; }, {once: true});
+</script>`
+)
+
 // startHostileUI serves hostilePage on a host. It counts the requests that carry the sign-in.
 func startHostileUI(t *testing.T, host string, leaks *atomic.Int32) string {
 	t.Helper()
@@ -68,9 +82,14 @@ func startHostileUI(t *testing.T, host string, leaks *atomic.Int32) string {
 			if strings.Contains(r.Header.Get("Cookie"), "sign_in") {
 				leaks.Add(1)
 			}
-			w.Header().Set("Set-Cookie", "raftmaster_sign_in=forged; Path=/")
-			w.Header().Set("Cross-Origin-Opener-Policy", "same-origin")
+			if r.Header.Get("X-Forwarded-Context") != "" { // through the proxy
+				w.Header().Set("Set-Cookie", "raftmaster_sign_in=forged; Path=/")
+			}
 			switch r.URL.Path {
+			case "/opener":
+				_, _ = io.WriteString(w, openerPage)
+			case "/popup":
+				_, _ = io.WriteString(w, popupPage)
 			case "/static/redirect":
 				w.Header().Set("Location", r.FormValue("to"))
 				w.WriteHeader(http.StatusTemporaryRedirect)
@@ -79,6 +98,7 @@ func startHostileUI(t *testing.T, host string, leaks *atomic.Int32) string {
 			case "/static/data":
 				_, _ = io.WriteString(w, "own data")
 			default:
+				w.Header().Set("Cross-Origin-Opener-Policy", "same-origin")
 				_, _ = io.WriteString(w, hostilePage)
 			}
 		})}}
@@ -123,6 +143,47 @@ func TestProxiedPageCannotUseSignIn(t *testing.T) {
 	}
 	if m.Server().State().Drained(host) || leaks.Load() > 0 {
 		t.Errorf("the host is drained, or the peer has seen the sign-in in %d requests", leaks.Load())
+	}
+}
+
+// A job can obtain a window that has the console's origin and no content security policy.
+func TestUnconfinedWindowCannotUseSignIn(t *testing.T) {
+	skipUnlessFull(t)
+	for name, change := range map[string]func(*config.Config){
+		"default":            func(*config.Config) {},
+		"no policy":          func(cfg *config.Config) { cfg.UI.ContentSecurityPolicy = false },
+		"framed by a portal": func(cfg *config.Config) { cfg.UI.AllowFramingFrom = "https://portal.example" },
+	} {
+		t.Run(name, func(t *testing.T) {
+			tokens := writeTokens(t)
+			c := harness.Start(t, 1, func(cfg *config.Config) {
+				cfg.AdminTokenFile = tokens
+				cfg.UI.ReverseProxy = true
+				change(cfg)
+			})
+			console := c.Leader().WebURL()
+			host := harness.NewHost(t)
+			peer := startActionWorker(t, c, host, startHostileUI(t, host, new(atomic.Int32)))
+			page := console + "/proxy/" + peer.ID() + "/"
+			// The hosts of a cluster usually share a domain, and so are one site for the cookie.
+			ownPort := startHostileUI(t, c.Leader().Config.Host, new(atomic.Int32))
+			tab := Start(t)
+			signIn(tab, console+"/", operateToken)
+			tab.Open(ownPort + "/opener#" + page)
+			tab.Follow("button")
+			tab.Wait(`popup.document.body.innerText.includes("400 Bad Request")`)
+
+			for _, attack := range []string{
+				`embed("iframe", "src", popup.document)`,
+				`embed("object", "data", popup.document)`,
+				`popup.fetch("/").then(r => r.text())`,
+				`popup.navigator.serviceWorker.register(own + "static/worker.js").then(() => "csrfToken", () => "")`,
+			} {
+				if strings.Contains(Eval[string](tab, attack), "csrfToken") {
+					t.Errorf("the attack has succeeded: %s", attack)
+				}
+			}
+		})
 	}
 }
 

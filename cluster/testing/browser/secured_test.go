@@ -211,13 +211,20 @@ func TestSecuredSparkUIInClientMode(t *testing.T) {
 	c.tab.Follow(`#active-tasks-table a[href$="logType=stderr"]`)
 	c.tab.WaitText("#log-data", "Showing")
 	ui := second.WebURL() + "/proxy/" + app.ID
-	for path, text := range map[string]string{
-		"/executors/": "stderr", "/environment/": "Java Version", "/storage/": "Range", "/SQL/": "COMPLETED",
-		"/SQL/execution/?id=0": "HashAggregate",
-	} {
+	for path, text := range map[string]string{"/executors/": "stderr", "/storage/": "Range", "/SQL/": "COMPLETED"} {
 		c.tab.Open(ui + path)
 		c.tab.WaitText("body", text)
 	}
+	c.checkNoFailedRequest()
+
+	c.tab.Open(ui + "/environment/")
+	c.tab.WaitText("main", "requires a token with the role operate")
+	c.tab.Errors()
+	c.tab.Follow(`main a[href^="/sign-in/"]`)
+	c.tab.Type("input[name=token]", c.read("raftctl/operate.token")+"\n")
+	c.tab.WaitText("body", "Java Version")
+	c.tab.Open(ui + "/SQL/execution/?id=0")
+	c.tab.WaitText("body", "HashAggregate")
 	c.checkNoFailedRequest()
 }
 

@@ -11,6 +11,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/security/redact"
 )
 
@@ -37,6 +39,42 @@ func TestSecretsOfJobsStayHidden(t *testing.T) {
 			}
 		})
 	})
+}
+
+// The worker of 3.5.7 shows the commands of its executors unredacted, and the driver of 4.3.0 its own command line.
+func TestReaderGetsNoConfigurationFromSpark(t *testing.T) {
+	selectTest(t)
+	for release, page := range map[string]string{
+		"3.5.7": "/proxy/WORKER/json/",
+		"4.3.0": "/proxy/APP/api/v1/applications/APP/environment",
+	} {
+		t.Run(release, func(t *testing.T) {
+			c := NewCluster(t, Options{Kind: KindRaft, Masters: 1, Spark: install(t, release), Workers: WorkerSpark})
+			dir := c.SecurityInit(1, "--cipher", "ctr")
+			m := c.StartMasters()
+			w := c.StartWorkers(1, WorkerOptions{Cores: 1})[0].WaitAlive()
+			conf := plantedConf
+			if release == "4.3.0" { // One match of spark.redaction.regex would hide the whole command line.
+				conf = map[string]string{"spark.sql.catalog.lake.credential": "PLANTED-catalog"}
+			}
+			app := c.StartApp(AppOptions{Cores: 1, Conf: conf}).WaitStarted()
+			waitLive(t, app, 1)
+			searchPages(t, m, "Spark Executor Command")
+
+			path := strings.NewReplacer("WORKER", w.ID, "APP", app.ID).Replace(page)
+			code, body, err := m.Get(path)
+			require.NoError(t, err)
+			require.Equal(t, http.StatusForbidden, code, "status for a reader")
+			require.Contains(t, body, "role operate")
+
+			token, err := os.ReadFile(filepath.Join(dir, "raftctl", "operate.token"))
+			require.NoError(t, err)
+			c.opts.ReadToken = strings.TrimSpace(string(token))
+			_, body, err = m.Get(path)
+			require.NoError(t, err)
+			require.Regexp(t, planted, body, "page for an operator")
+		})
+	}
 }
 
 func plantSecrets(t *testing.T, spark Spark, kind WorkerKind, gateway Gateway) {
@@ -84,12 +122,13 @@ func plantSecrets(t *testing.T, spark Spark, kind WorkerKind, gateway Gateway) {
 	} else {
 		waitLive(t, jar, 1)
 	}
-	searchPages(t, m)
+	searchPages(t, m, "Launch Command")
 	searchLogs(t, c)
 }
 
-// searchPages reads all routes and follows all links with the read token, also to workers and drivers.
-func searchPages(t *testing.T, m *Master) {
+// searchPages reads all routes and follows all links with the read token, also to workers and drivers. It must reach
+// a log that starts with logHeader.
+func searchPages(t *testing.T, m *Master, logHeader string) {
 	state, err := m.JSON()
 	if err != nil {
 		t.Fatal(err)
@@ -127,13 +166,13 @@ func searchPages(t *testing.T, m *Master) {
 		if code != http.StatusOK {
 			continue
 		}
-		commands += strings.Count(body, "Launch Command")
+		commands += strings.Count(body, logHeader)
 		for _, match := range link.FindAllStringSubmatch(body, -1) {
 			queue = append(queue, html.UnescapeString(match[1]+match[2]))
 		}
 	}
 	if commands == 0 {
-		t.Errorf("none of %d pages shows the command of a driver", len(seen))
+		t.Errorf("none of %d pages shows %q", len(seen), logHeader)
 	}
 }
 

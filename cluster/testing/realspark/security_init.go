@@ -7,16 +7,20 @@ import (
 )
 
 // SecurityInit makes the cluster use the files of "raftctl security init", and returns their directory. It must precede
-// the start of any process. The workers must be of the default hosts, and at most as many as given.
-func (c *Cluster) SecurityInit(workers int) string {
+// the start of any process. The workers must be of the default hosts, and at most as many as given. The flags are
+// passed to the command.
+func (c *Cluster) SecurityInit(workers int, flags ...string) string {
 	c.tb.Helper()
 	dir := filepath.Join(c.dir, "security")
 	hosts := make([]string, workers)
 	for i := range hosts {
 		hosts[i] = c.host(firstWorker + i)
 	}
-	code, err := c.Raftctl(nil, "security", "init", "--dir", dir, "--hosts", strings.TrimPrefix(c.URL(), "spark://"),
-		"--workers", strings.Join(hosts, ","))
+	args := []string{
+		"security", "init", "--dir", dir, "--hosts", strings.TrimPrefix(c.URL(), "spark://"),
+		"--workers", strings.Join(hosts, ","),
+	}
+	code, err := c.Raftctl(nil, append(args, flags...)...)
 	if err != nil || code != 0 {
 		c.tb.Fatalf("raftctl security init: exit code %d, %v", code, err)
 	}

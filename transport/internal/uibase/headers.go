@@ -13,6 +13,10 @@ type Headers struct {
 	XXSSProtection          string
 	ContentSecurityPolicy   bool
 	StrictTransportSecurity string
+
+	// UntrustedOrigin is for a UI whose origin also serves untrusted scripts. They could read a page in a frame or in
+	// another window, so the origin may not frame its own pages, and their windows are separated from others.
+	UntrustedOrigin bool
 }
 
 // Set sets the headers of the response to r.
@@ -28,17 +32,32 @@ func (o Headers) Set(w http.ResponseWriter, r *http.Request) {
 		head.Set("X-XSS-Protection", "0")
 	}
 	head.Set("X-Content-Type-Options", "nosniff")
-	frames := "'self'"
-	if o.AllowFramingFrom != "" {
-		head.Set("X-Frame-Options", "ALLOW-FROM "+o.AllowFramingFrom)
-		frames += " " + o.AllowFramingFrom
-	} else {
-		head.Set("X-Frame-Options", "SAMEORIGIN")
+	if o.UntrustedOrigin {
+		head.Set("Cross-Origin-Opener-Policy", "same-origin")
 	}
-	if o.ContentSecurityPolicy {
+	frameOptions, ancestors := o.framing()
+	head.Set("X-Frame-Options", frameOptions)
+	policy := "frame-ancestors " + ancestors + ";"
+	switch {
+	case o.ContentSecurityPolicy:
 		head.Set("Content-Security-Policy", "default-src 'self'; script-src 'self'; style-src 'self'; "+
-			"img-src 'self' data:; object-src 'none'; base-uri 'self'; form-action 'self'; frame-ancestors "+frames+";")
+			"img-src 'self' data:; object-src 'none'; base-uri 'self'; form-action 'self'; "+policy)
+	case o.UntrustedOrigin:
+		head.Set("Content-Security-Policy", policy)
 	}
+}
+
+// framing returns the values of X-Frame-Options and of the directive frame-ancestors, which overrides that header.
+func (o Headers) framing() (frameOptions, ancestors string) {
+	switch {
+	case o.UntrustedOrigin && o.AllowFramingFrom != "":
+		return "DENY", o.AllowFramingFrom
+	case o.UntrustedOrigin:
+		return "DENY", "'none'"
+	case o.AllowFramingFrom != "":
+		return "ALLOW-FROM " + o.AllowFramingFrom, "'self' " + o.AllowFramingFrom
+	}
+	return "SAMEORIGIN", "'self'"
 }
 
 // AllowMethods reports whether the request has one of the methods. If not, it responds with 405.

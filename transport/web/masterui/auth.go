@@ -1,6 +1,7 @@
 package masterui
 
 import (
+	"errors"
 	"net/http"
 	"strings"
 
@@ -38,9 +39,6 @@ func (h *Handler) secured() bool { return h.auth.Enabled() || h.opts.Authenticat
 // authenticate identifies the caller, checks that it may read, and routes the request.
 func (h *Handler) authenticate(w http.ResponseWriter, r *http.Request) {
 	r = h.auth.Identify(w, r)
-	if h.opts.ReverseProxy && h.auth.Enabled() {
-		w.Header().Set("Cross-Origin-Opener-Policy", "same-origin") // a proxied page must not reach this window
-	}
 	switch {
 	case uiproxy.FromMaster(r):
 		h.writeError(w, r, forbidden(uiproxy.ErrFromMaster.Error()))
@@ -86,7 +84,7 @@ func (h *Handler) escapesProxy(r *http.Request) bool {
 // change in a peer's UI, which a sign-in cookie cannot make.
 func (h *Handler) offerBasic(w http.ResponseWriter, r *http.Request) bool {
 	browser := strings.HasPrefix(r.UserAgent(), "Mozilla/")
-	offer := !browser || isProxied(r) && h.auth.MayRead(r)
+	offer := !browser || isProxied(r) && h.auth.MayRead(r) && uiproxy.AccessOf(r) == uiproxy.MayChange
 	if offer {
 		w.Header().Add("WWW-Authenticate", webauth.BasicChallenge)
 	}
@@ -171,13 +169,16 @@ func (h *Handler) operatorsOnly(serve http.HandlerFunc) http.HandlerFunc {
 	}
 }
 
-// checkProxied returns an error if a request for a peer's UI could change something there and the caller may not make
-// changes.
+// checkProxied returns an error if a request for a peer's UI could change something there or reveal a job's secrets,
+// and the caller may not make changes.
 func (h *Handler) checkProxied(r *http.Request) error {
 	c := webauth.CredentialsOf(r)
+	access := uiproxy.AccessOf(r)
 	switch {
-	case uiproxy.OnlyReads(r) || !h.secured():
+	case access == uiproxy.ReadsStatus || !h.secured():
 		return nil
+	case access == uiproxy.ReadsConfiguration:
+		return h.checkConfiguration(r, c.Token)
 	case h.checkSameOrigin(r) != nil:
 		return errOtherSite
 	case c.CSRF != "" && c.Token.Operate:
@@ -185,6 +186,18 @@ func (h *Handler) checkProxied(r *http.Request) error {
 		return tokenRequired("a sign-in cannot make changes in a proxied UI; enter the token as the password")
 	}
 	return h.checkSparkChange(r, c.Token)
+}
+
+// checkConfiguration authorizes the reading of a proxied page with configuration, and adds the reason to a refusal.
+func (h *Handler) checkConfiguration(r *http.Request, token *webauth.Token) error {
+	err := h.checkSparkChange(r, token)
+	refusal, ok := errors.AsType[*adminapi.Error](err)
+	if !ok {
+		return err
+	}
+	explained := *refusal
+	explained.Message = "the page can show secrets in a job's configuration or command line; " + refusal.Message
+	return &explained
 }
 
 // fromBrowser reports whether a web page caused the request. Browsers send Origin with every POST. The master's own

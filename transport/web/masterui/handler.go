@@ -72,6 +72,7 @@ func NewHandler(opts Options) *Handler {
 		headers: uibase.Headers{
 			AllowFramingFrom: opts.AllowFramingFrom, XXSSProtection: opts.XXSSProtection,
 			ContentSecurityPolicy: opts.ContentSecurityPolicy, StrictTransportSecurity: opts.StrictTransportSecurity,
+			UntrustedOrigin: confinesPeers(opts),
 		},
 		auth:         webauth.New(auth, opts.Log, opts.Now),
 		lists:        webauth.NewLimiter(maxLists, maxListsPerIP),
@@ -101,8 +102,13 @@ func mountOf(opts Options) uibase.Mount {
 		mount.Base = opts.ReverseProxyURL
 	}
 	// A proxied page that chose its own prefix could be redirected out of the path that confines it.
-	mount.IgnoreHeader = opts.ReverseProxy && (opts.Tokens != nil || len(opts.JWSKey) > 0)
+	mount.IgnoreHeader = confinesPeers(opts)
 	return mount
+}
+
+// confinesPeers reports whether the pages of peers share an origin for which browsers hold credentials (ADR 0047).
+func confinesPeers(opts Options) bool {
+	return opts.ReverseProxy && (opts.Tokens != nil || len(opts.JWSKey) > 0)
 }
 
 // ConnectionRefused implements httpserver.DropCounter.

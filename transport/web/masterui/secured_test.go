@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/golang-jwt/jwt/v5"
+	"github.com/stretchr/testify/require"
 )
 
 var jwsKey = []byte(strings.Repeat("k", 32))
@@ -132,6 +133,7 @@ func TestProxyIsNoWayAroundCredentials(t *testing.T) {
 	tokens := handler(func(o *Options) { o.Tokens = fakeTokens{byValue: twoTokens} })
 	for _, request := range []string{
 		"POST /any", "GET /jobs/job/kill/?id=1", "GET /stages/stage/%6Bill;x", "GET /jobs/hold/",
+		"GET /json/", "GET /environment/", "GET /api/v1/applications/w/environment",
 	} {
 		method, path, _ := strings.Cut(request, " ")
 		for i, c := range []struct {
@@ -151,5 +153,50 @@ func TestProxyIsNoWayAroundCredentials(t *testing.T) {
 	}
 	if w := call(tokens, http.MethodGet, "/proxy/w/jobs/", localCaller, "basic look", ""); w.Code != http.StatusOK {
 		t.Errorf("a closed page with a token: %d", w.Code)
+	}
+}
+
+// newProxyingMaster returns a master with tokens, and a peer "w" that serves every path.
+func newProxyingMaster(t *testing.T) *forms {
+	peer := httptest.NewServer(http.HandlerFunc(func(http.ResponseWriter, *http.Request) {}))
+	t.Cleanup(peer.Close)
+	return newForms(func(o *Options) {
+		withTwoTokens(o)
+		o.ReverseProxy = true
+		o.Details = &fakeDetails{ui: map[string]string{"w": peer.URL}}
+	})
+}
+
+func TestProxiedConfigurationNeedsSignInOfOperator(t *testing.T) {
+	f := newProxyingMaster(t)
+	reader, _ := f.signIn(t, "look")
+	w := f.send(http.MethodGet, "/proxy/w/environment/", nil, reader)
+	require.Equal(t, http.StatusForbidden, w.Code, "status for a reader")
+	mustContain(t, w.Body.String(), "configuration or command line", "role operate", "Sign in with another token")
+
+	operator, _ := f.signIn(t, "act")
+	w = f.send(http.MethodGet, "/proxy/w/environment/", nil, operator)
+	require.Equal(t, http.StatusOK, w.Code, "status for an operator")
+}
+
+func TestProxyRefusesServiceWorkers(t *testing.T) {
+	f := newProxyingMaster(t)
+	operator, _ := f.signIn(t, "act")
+	for name, value := range map[string]string{"Service-Worker": "script", "Sec-Fetch-Dest": "serviceworker"} {
+		w := f.send(http.MethodGet, "/proxy/w/static/worker.js", nil, with(operator, name, value))
+		require.Equal(t, http.StatusForbidden, w.Code, "status with %s", name)
+	}
+}
+
+func TestOriginOfProxiedPagesCannotFrameConsole(t *testing.T) {
+	opts := newProxyingMaster(t).h.opts
+	for site, ancestors := range map[string]string{"": "'none'", "https://portal.example": "https://portal.example"} {
+		for _, policy := range []bool{true, false} {
+			opts.AllowFramingFrom = site
+			opts.ContentSecurityPolicy = policy
+			head := call(NewHandler(opts), http.MethodGet, "/", remoteCaller, "bearer act", "").Header()
+			require.Equal(t, "DENY", head.Get("X-Frame-Options"))
+			require.Contains(t, head.Get("Content-Security-Policy"), "frame-ancestors "+ancestors+";")
+		}
 	}
 }

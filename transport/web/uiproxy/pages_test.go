@@ -6,20 +6,36 @@ import (
 	"testing"
 )
 
-func TestOnlyKnownPagesCountAsReading(t *testing.T) {
-	for request, want := range map[string]bool{
-		"GET app": true, "HEAD app/": true, "GET w/json/": true, "GET w/logPage/?appId=kill": true,
-		"GET app/stages/stage/?id=1": true, "GET app/static/sql/spark-sql-viz.js": true, "GET app/jobs/json": true,
-		"GET app/api/v1/applications/app-1/stages/0/0/taskTable": true,
-
-		"POST app/jobs/": false, "GET app/jobs/job/kill/?id=1": false, "GET app/jobs/hold/": false,
-		"GET app/api/v1/applications/app-1/hold": false, "GET app/executors/heapHistogram/": false,
-		"GET app/static/../jobs/hold": false, "GET app/static/%2e%2e/jobs/hold": false,
-		"GET app/static/x;/..;/jobs/hold": false, "GET app%2Fstatic/hold": false, "GET app/jobs/%0A": false,
+func TestAccessOf(t *testing.T) {
+	const api = "GET app/api/v1/applications/app-1"
+	for want, requests := range map[Access][]string{
+		ReadsStatus: {
+			"GET app", "HEAD app/", "GET app/stages/stage/?id=1", "GET app/static/sql/spark-sql-viz.js", "GET app/SQL/",
+			"GET w/metrics/json/", api + "/stages/0/0/taskTable", api + "/allexecutors",
+			"GET w/logPage/?appId=kill&executorId=0&logType=stderr", "GET w/log?driverId=d&logType=stdout&offset=1",
+		},
+		ReadsConfiguration: {
+			"GET w/json", "HEAD w/json/", "GET app/environment/", "GET app/environment/json/", api + "/environment",
+			"GET app/SQL/execution/?id=0", api + "/sql", api + "/sql/0/", api + "/logs", "GET app/connect/session/",
+			"GET app/executors/threadDump/", "GET app/logs/",
+			"GET w/logPage/?self&logType=stderr", "GET w/log/?se'lf&logType=stderr", "GET w/log/?driverId=.&logType=out",
+			"GET w/download/?%73elf&logType=stderr&x=;appId=1",
+		},
+		MayChange: {
+			"POST app/jobs/", "GET app/jobs/job/kill/?id=1", "GET app/jobs/hold/", api + "/hold",
+			"GET app/executors/heapHistogram/", "GET app/static/../jobs/hold", "GET app/static/%2e%2e/jobs/hold",
+			"GET app/static/x;/..;/jobs/hold", "GET app%2Fstatic/hold", "GET app/jobs/%0A",
+			// Spark may take these for a page with configuration.
+			"GET w/json/jobs", "GET w/%6Ason/", "GET w/json;x/", "GET w//json/", "GET w/./json/",
+			"GET w/static/..%2Fjson/",
+			"GET app/environment/static/x", api + "/1/environment", api + "%2Fenvironment", api + "/environment;x",
+		},
 	} {
-		method, path, _ := strings.Cut(request, " ")
-		if got := OnlyReads(httptest.NewRequest(method, "/proxy/"+path, nil)); got != want {
-			t.Errorf("%s: got %v, want %v", request, got, want)
+		for _, request := range requests {
+			method, path, _ := strings.Cut(request, " ")
+			if got := AccessOf(httptest.NewRequest(method, "/proxy/"+path, nil)); got != want {
+				t.Errorf("%s: got %v, want %v", request, got, want)
+			}
 		}
 	}
 }

@@ -92,6 +92,11 @@ func (c transport) RoundTrip(r *http.Request) (*http.Response, error) {
 
 // ServeHTTP serves /proxy/<id> and the paths under it. Headers already set on w are sent with error pages only.
 func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
+	// A service worker would answer for the peer's pages without their content security policy.
+	if r.Header.Get("Service-Worker") != "" || r.Header.Get("Sec-Fetch-Dest") == "serviceworker" {
+		p.opts.WriteError(w, r, http.StatusForbidden, "Not forwarded", "Proxied pages cannot have service workers.")
+		return
+	}
 	id, rest := splitPath(r)
 	target, err := p.target(p.opts.Root(r), id, rest)
 	if err != nil {
@@ -155,8 +160,8 @@ func (p *Proxy) rewrite(pr *httputil.ProxyRequest) {
 	}
 }
 
-// rewriteResponse confines the peer to its own path. A service worker with a wider scope could intercept the master's
-// pages, Clear-Site-Data would clear the master's data, and a password prompt would send that password to the master.
+// rewriteResponse confines the peer to its own path. Clear-Site-Data would clear the master's data, and a password
+// prompt would send that password to the master.
 func (p *Proxy) rewriteResponse(resp *http.Response) error {
 	t := resp.Request.Context().Value(targetKey{}).(*proxyTarget)
 	if p.opts.Secured {
@@ -166,7 +171,6 @@ func (p *Proxy) rewriteResponse(resp *http.Response) error {
 	if resp.StatusCode == http.StatusUnauthorized && !t.authenticated && p.opts.Challenge != "" {
 		resp.Header.Set("WWW-Authenticate", p.opts.Challenge)
 	}
-	resp.Header.Del("Service-Worker-Allowed")
 	resp.Header.Del("Clear-Site-Data")
 	if location := resp.Header.Get("Location"); location != "" {
 		t.rewriteLocation(resp, location)
