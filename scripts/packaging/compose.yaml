@@ -17,6 +17,7 @@ x-build: &build
 x-master: &master
   image: ${COMPOSE_PROJECT_NAME}:local
   pull_policy: never # m1 builds it
+  command: server ${RAFTMASTER_OPTS:-} # more flags, such as --enable-drills
   depends_on:
     token: { condition: service_completed_successfully }
   restart: on-failure
@@ -90,6 +91,17 @@ services:
     <<: *worker
     hostname: w2
     command: [worker, --host, w2]
+  # For "docker compose run --rm raftctl drill". In a master's container, raftctl would die with the master it stops.
+  raftctl:
+    image: ${COMPOSE_PROJECT_NAME}:local
+    pull_policy: never
+    profiles: [tools] # not started by "up"
+    entrypoint: [raftctl]
+    environment: { <<: *master-environment, XDG_STATE_HOME: /tmp }
+    healthcheck: { disable: true }
+    cap_drop: [ALL]
+    security_opt: ["no-new-privileges:true"]
+    volumes: ["secrets:/secrets:ro"]
 
 volumes:
   m1: {}

@@ -11,6 +11,8 @@ master:
   allowDegraded: false
   # The pods keep their volumes but run no master, so that raftctl can work on the data directories.
   stopped: false
+  # Lets operators inject faults into the masters, and adds a pod to run raftctl drill in.
+  enableDrills: false
   storage:
     size: 2Gi
     className: "" # the cluster's default

@@ -54,6 +54,16 @@ spark://{{ include "raftmaster.masters" (list . "%s:7077") }}
 {{ .Values.security.tls.existingSecret | default (print (include "raftmaster.name" .) "-tls") }}
 {{- end }}
 
+{{/* The settings of raftctl, for a pod that mounts /secrets and /tls. */}}
+{{- define "raftmaster.raftctlEnv" -}}
+- name: RAFTCTL_ENDPOINTS
+  value: {{ include "raftmaster.masters" (list . (print (include "raftmaster.scheme" .) "://%s:8080")) }}
+- { name: RAFTCTL_TOKEN_FILE, value: /secrets/admin-token }
+{{- if .Values.security.tls.enabled }}
+- { name: RAFTCTL_CACERT, value: /tls/ca.crt }
+{{- end }}
+{{- end }}
+
 {{/* Takes the root context and an image, and adds the tag if it has neither tag nor digest. */}}
 {{- define "raftmaster.image" -}}
 {{- $tag := (first .).Chart.AppVersion | replace "+" "_" -}}

@@ -60,6 +60,9 @@ spec:
             - --web-tls-cert=/tls/tls.crt
             - --web-tls-key=/tls/tls.key
             {{- end }}
+            {{- if $master.enableDrills }}
+            - --enable-drills
+            {{- end }}
           # Liveness ignores the quorum: restarting the remaining masters would not restore it.
           livenessProbe:
             httpGet: { path: /healthz, port: web, scheme: {{ upper $scheme }} }
@@ -70,12 +73,7 @@ spec:
             - name: POD_NAME
               valueFrom: { fieldRef: { fieldPath: metadata.name } }
             - { name: RAFTMASTER_FORWARD, value: "true" }
-            - name: RAFTCTL_ENDPOINTS
-              value: {{ include "raftmaster.masters" (list . (print $scheme "://%s:8080")) }}
-            - { name: RAFTCTL_TOKEN_FILE, value: /secrets/admin-token }
-            {{- if .Values.security.tls.enabled }}
-            - { name: RAFTCTL_CACERT, value: /tls/ca.crt }
-            {{- end }}
+            {{- include "raftmaster.raftctlEnv" . | nindent 12 }}
             {{- include "raftmaster.env" $shared | nindent 12 }}
           ports:
             - { name: spark, containerPort: 7077 }
