@@ -87,8 +87,10 @@ func (n *Node) nextReplacementStep() (replacementStep, Peer) {
 		return stepRemove, member
 	case empty != "":
 		return stepAdd, Peer{NodeID: empty, Address: address}
-	case member.Voter && strings.Contains(started.Reason, member.NodeID): // the old node, which may be back
-		return stepCancel, member
+	case member.Voter && strings.Contains(started.Reason, member.NodeID): // still the old node
+		if member.Connected {
+			return stepCancel, member
+		}
 	case member.Voter:
 		return stepFinish, member
 	case member.Member && member.OutOfSync == "" && n.cfg.AutoReplace:

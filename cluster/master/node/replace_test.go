@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"slices"
 	"testing"
@@ -51,7 +52,15 @@ func (c *cluster) advanceTo(want replacementStep) {
 func (c *cluster) advanceThrough(step replacementStep) {
 	c.t.Helper()
 	c.advanceTo(step)
-	c.asLeader(fmt.Sprint("step ", step), func(n *Node) error { return n.AdvanceReplacement(c.t.Context()) })
+	// A call does nothing while a report is late, and an error may leave its outcome unknown.
+	state := func(n *Node) string { return fmt.Sprint(n.members(), n.View().Actions()) }
+	before := state(c.leader().node)
+	c.asLeader(fmt.Sprint("step ", step), func(n *Node) error {
+		if state(n) != before {
+			return nil
+		}
+		return errors.Join(errors.New("nothing has changed"), n.AdvanceReplacement(c.t.Context()))
+	})
 }
 
 func (c *cluster) requireNoStep() {
