@@ -46,3 +46,7 @@ func (s *Server) Events() []adminapi.Event {
 	events := s.journal.All()
 	return slices.Clone(events)
 }
+
+func (s *Server) HandOver(ctx context.Context, to string) error {
+	return s.leadership.HandOver(ctx, to)
+}

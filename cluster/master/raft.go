@@ -72,6 +72,7 @@ func (s *Server) nodeConfig() node.Config {
 		Fatal:            s.fail,
 		CheckService:     s.svc.Err,
 		OnEvent:          s.nodeEvent,
+		Quiesce:          s.leadership.Quiesce,
 		Probe:            s.probeForLeader,
 		Forwarded:        s.serveForwarded,
 		Faults:           s.drillHooks.NodeFaults(),

@@ -28,6 +28,8 @@ type Core struct {
 	reportDate uint64
 	// clockOffset is how far the local clock was ahead of the proposer's when the last command was applied.
 	clockOffset time.Duration
+	// quiescing counts the calls of Service.Quiesce that are in force. The planner runs only while there is none.
+	quiescing int
 }
 
 // NewCore returns a Core that is a standby until Elected is called.
@@ -171,7 +173,7 @@ func (c *Core) Tick() {
 
 // flush runs the planner once for all the events handled so far.
 func (c *Core) flush() {
-	if c.term != nil {
+	if c.term != nil && c.quiescing == 0 {
 		c.term.planner.run()
 	}
 }

@@ -18,6 +18,7 @@ type Service interface {
 	Elected(term uint64, election leader.Election)
 	Deposed(term uint64)
 	Post(fn func())
+	Quiesce(ctx context.Context) (resume func(), err error)
 	PrepareHandOver(ctx context.Context, masters string) error
 }
 
@@ -92,6 +93,15 @@ func (c *Controller) Deposed(term uint64) {
 	defer c.mu.Unlock()
 	c.term = 0
 	c.standDownLocked(term)
+}
+
+// Quiesce is the node's hook for a planned change of leader, which goes ahead even if launches remain unconfirmed.
+func (c *Controller) Quiesce(ctx context.Context) (resume func()) {
+	resume, err := c.service.Quiesce(ctx)
+	if err != nil {
+		c.log.Warn("stopped waiting for launches before the change of leader", "error", err)
+	}
+	return resume
 }
 
 // takeOverLocked starts the leader service.

@@ -67,6 +67,8 @@ func (c *Controller) HandOver(ctx context.Context, to string) error {
 	if !c.Alive() { // The leader service is about to record its own election, which would undo the handover.
 		return errNotLeader
 	}
+	resume := c.Quiesce(ctx)
+	defer resume()
 	if err := c.service.PrepareHandOver(ctx, to); err != nil {
 		return errNotLeader
 	}

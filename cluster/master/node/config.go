@@ -1,6 +1,7 @@
 package node
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"net"
@@ -73,6 +74,9 @@ type Config struct {
 	CheckService func() error
 	// OnEvent, if set, receives events for the timeline. It must not block.
 	OnEvent func(Event)
+	// Quiesce, if set, is called before this node gives up leadership on purpose, while it still has the lease. It may
+	// block for a bounded time. resume is called after the attempt, unless the node is shutting down.
+	Quiesce func(context.Context) (resume func())
 	// Probe, if not nil, serves the leader's ProbeFrom and calls done once. Neither it nor done blocks.
 	Probe func(query raftnet.ProbeQuery, done func(raftnet.ProbeReport))
 	// Forwarded, if not nil, serves a connection that a member has opened with DialLeader. It may block.
@@ -190,6 +194,9 @@ func (c Config) withDefaults() (Config, error) {
 	c.Faults.setDefaults()
 	if c.CheckService == nil {
 		c.CheckService = func() error { return nil }
+	}
+	if c.Quiesce == nil {
+		c.Quiesce = func(context.Context) func() { return func() {} }
 	}
 	if c.OnEvent == nil {
 		c.OnEvent = func(Event) {}

@@ -135,6 +135,10 @@ func (n *Node) removePeer(ctx context.Context, in *instance, nodeID string, forc
 	if err := n.membership().CheckRemovePeer(nodeID, force); err != nil {
 		return err
 	}
+	if nodeID == n.nodeID {
+		resume := n.cfg.Quiesce(ctx)
+		defer resume()
+	}
 	return n.changeMembers(ctx, in, in.raft.RemoveServer(raft.ServerID(nodeID), 0, enqueueTimeout(ctx)))
 }
 

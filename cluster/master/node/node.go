@@ -173,6 +173,7 @@ func (n *Node) Leave(ctx context.Context) error {
 	if n.left.Swap(true) {
 		return nil
 	}
+	n.cfg.Quiesce(ctx) // also without a successor, for the sake of this node's next run
 	leads := n.leaderTerm.Load() != 0
 	replaceable := len(n.members().voters().without(n.nodeID)) > 0
 	n.transfers.leaving.Store(replaceable) // also on a follower, which may still be elected
@@ -182,7 +183,7 @@ func (n *Node) Leave(ctx context.Context) error {
 		return nil
 	}
 	n.log.Info("transferring leadership before shutdown")
-	_, err := n.TransferLeadership(ctx, "")
+	_, err := n.transfers.transfer(ctx, "")
 	return err
 }
 

@@ -50,9 +50,11 @@ func (t *transfers) currentTarget() string {
 }
 
 // TransferLeadership transfers leadership to the voter with the given node ID or address, and waits until that voter is
-// known to lead. If target is empty, it picks the best voter. The lease is suspended first, so that this node does not
-// act as the leader meanwhile, and comes back if the transfer fails.
+// known to lead. If target is empty, it picks the best voter. After Config.Quiesce the lease is suspended, so that this
+// node does not act as the leader meanwhile, and comes back if the transfer fails.
 func (n *Node) TransferLeadership(ctx context.Context, target string) (Transfer, error) {
+	resume := n.cfg.Quiesce(ctx)
+	defer resume()
 	return n.transfers.transfer(ctx, target)
 }
 
@@ -250,6 +252,8 @@ func (t *transfers) askForTarget(leader, addr string) string {
 // abdicate transfers leadership because this node is unfit to lead, and reports whether that succeeded.
 func (t *transfers) abdicate(target, reason string) bool {
 	t.log.Warn("giving up leadership", "reason", reason)
+	resume := t.cfg.Quiesce(t.ctx)
+	defer resume()
 	ctx, cancel := context.WithTimeout(t.ctx, 4*t.cfg.FailoverTimeout)
 	defer cancel()
 	_, err := t.transfer(ctx, target)
