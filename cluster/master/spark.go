@@ -129,6 +129,7 @@ func (s *Server) leaderConfig() leader.Config {
 		Self:                  s.cfg.Advertise().RPC(),
 		Masters:               masters,
 		WebUIURL:              config.MasterWebURL(s.webURL, s.cfg.UI.ReverseProxy, s.cfg.UI.ReverseProxyURL),
+		Ephemeral:             s.cfg.Ephemeral,
 		Redactor:              s.redactor,
 		MaxMessageDelay:       maxMessageDelay,
 		WorkerTimeout:         d.WorkerTimeout,

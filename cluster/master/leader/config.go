@@ -18,6 +18,8 @@ type Config struct {
 	WebUIURL string
 	// Masters lists all masters in --cluster order. They are added to spark.master of submitted drivers.
 	Masters []sparkmsg.Address
+	// Ephemeral is set if this master keeps no state between runs.
+	Ephemeral bool
 	// Redactor keeps secrets out of the replicated state (ADR 0041). It may be nil.
 	Redactor *redact.Redactor
 	// MaxMessageDelay is how long a previous leader's messages may still arrive. Only tests change the default.

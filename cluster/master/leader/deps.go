@@ -126,9 +126,11 @@ type Conn interface {
 }
 
 // WebUI is the web UI that a worker or an application has registered. URL is untrusted; the other fields identify the
-// peer's machine.
+// peer.
 type WebUI struct {
 	URL string
+	// ID is that of the worker or the application, if known.
+	ID string
 	// Address is the peer's RPC address.
 	Address fsm.Address
 	// Source is the IP address from which the peer registered, if known.
@@ -136,11 +138,11 @@ type WebUI struct {
 }
 
 func workerUI(w *fsm.Worker) WebUI {
-	return WebUI{URL: w.WebUIURL, Address: w.Address, Source: w.Source}
+	return WebUI{URL: w.WebUIURL, ID: w.ID, Address: w.Address, Source: w.Source}
 }
 
-// ReleaseFetcher reads a peer's Spark release from its web UI, with one request. done receives "" if the page cannot be
-// read or shows no release.
+// ReleaseFetcher reads a peer's Spark release from its web UI, without retries. done receives "" if the page cannot be
+// read, shows no release, or is that of another worker or application.
 type ReleaseFetcher interface {
 	Worker(ui WebUI, done func(release string))
 	Application(ui WebUI, done func(release string, readable bool))

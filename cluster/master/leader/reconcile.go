@@ -2,10 +2,18 @@ package leader
 
 import (
 	"fmt"
+	"strings"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
+
+// maxNamedJobs bounds the applications and drivers that one event names.
+const maxNamedJobs = 10
+
+// forgottenAdvice is for the jobs of an earlier run of a master without state. Their drivers never reconnect (B-116).
+const forgottenAdvice = "this master keeps no state, so a job from before its restart gets no executors again: " +
+	"restart the job, and start the master with --data-dir to keep jobs across restarts"
 
 // reconciler compares worker reports with the replicated state and commits the differences.
 //
@@ -16,6 +24,7 @@ import (
 // Requests are repeated and a worker may answer late, so a report that lacks a process proves nothing unless it is
 // known to be later than the launch; see reportDates.
 type reconciler struct {
+	cfg           *Config
 	log           *logger
 	view          func() stateView
 	dates         *reportDates
@@ -238,17 +247,45 @@ func (r *reconciler) commit(w *workerSession, cmd fsm.ReconcileWorker) {
 			w.driverEnded(id)
 		}
 		r.driverMonitor.logLost(res.EndedDrivers)
-		killed := len(res.Killed) + len(res.KilledDrivers)
-		missing := len(res.Ended) + len(res.EndedDrivers)
-		if killed+missing > 0 {
-			r.log.event(fsm.EventWorker, w.id, "reconciled",
-				fmt.Sprintf("%d unknown executors or drivers killed, %d missing", killed, missing))
-		}
+		r.recordDifferences(w, res)
 		if res.Known && !cmd.NoReport {
 			r.reconciled(w)
 		}
 		r.replan()
 	}, r.requestReportOnFailure(w))
+}
+
+// recordDifferences records an event if a report has led to the end of any process.
+func (r *reconciler) recordDifferences(w *workerSession, res fsm.ReconcileResult) {
+	killed := len(res.Killed) + len(res.KilledDrivers)
+	missing := len(res.Ended) + len(res.EndedDrivers)
+	if killed+missing == 0 {
+		return
+	}
+	view := r.view()
+	jobs := map[string]bool{}
+	forgotten := false
+	for _, key := range res.Killed {
+		jobs[key.AppID] = true
+		forgotten = forgotten || view.Application(key.AppID) == nil
+	}
+	for _, id := range res.KilledDrivers {
+		jobs[id] = true
+		forgotten = forgotten || view.Driver(id) == nil
+	}
+	names := sortedKeys(jobs)
+	if len(names) > maxNamedJobs {
+		names = append(names[:maxNamedJobs], "...")
+	}
+	reason := fmt.Sprintf("%d unknown executors or drivers killed", killed)
+	if killed > 0 {
+		reason += " (of " + strings.Join(names, ", ") + ")"
+	}
+	reason += fmt.Sprintf(", %d missing", missing)
+	if forgotten && r.cfg.Ephemeral {
+		reason += "; " + forgottenAdvice
+	}
+	r.log.event(fsm.EventWorker, w.id, "reconciled", reason)
 }
 
 // requestReportOnFailure returns a failure callback for commands derived from a report. A worker sends a report only on

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -270,4 +272,30 @@ func TestListedLaunchAfterTakeoverIsKept(t *testing.T) {
 		t.Errorf("the executor is %+v", e)
 	}
 	wantLen(t, "launches", fw.launches(), 0)
+}
+
+func TestEventNamesTheJobsWhoseProcessesAreKilled(t *testing.T) {
+	const killed = "3 unknown executors or drivers killed (of app-7, driver-8), 0 missing"
+	for ephemeral, want := range map[bool]string{false: killed, true: killed + "; " + forgottenAdvice} {
+		w := newWorld(t, func(c *Config) { c.Ephemeral = ephemeral })
+		fw := w.worker(1)
+		fw.register()
+		log := w.recordEvents()
+		fw.send(&sparkmsg.WorkerLatestState{
+			ID: fw.id, DriverIDs: []string{"driver-8"},
+			Executors: []sparkmsg.ExecutorDescription{running("app-7", 0), running("app-7", 1)},
+		})
+		require.Len(t, log.events, 1)
+		require.Equal(t, want, log.events[0].Reason)
+	}
+}
+
+func TestEventDoesNotBlameARestartForAKnownApplication(t *testing.T) {
+	w := newWorld(t, func(c *Config) { c.Ephemeral = true })
+	fw := w.joined(1)
+	a := w.joinedApp(1, initialLimit(0))
+	log := w.recordEvents()
+	fw.latestState(running(a.id, 9))
+	require.Len(t, log.events, 1)
+	require.NotContains(t, log.events[0].Reason, "--data-dir")
 }

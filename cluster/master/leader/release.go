@@ -97,7 +97,7 @@ func (f *releaseFinder) fetchWorker(w *workerSession, ui WebUI, backoff time.Dur
 	}
 	f.fetcher.Worker(ui, func(release string) {
 		entry := f.view().Worker(w.id)
-		if release == "" || entry == nil || !f.leadership.hasLease() || w.ended() {
+		if entry == nil || !plausibleRelease(release, entry.WireVersions) || !f.leadership.hasLease() || w.ended() {
 			retry()
 			return
 		}
@@ -136,7 +136,7 @@ func (f *releaseFinder) findApp(a *appSession) {
 		return
 	}
 	f.clock.after(appReleaseTimeout, func() { f.settleApp(a) })
-	f.fetchApp(a, WebUI{URL: entry.UIURL, Address: entry.Driver, Source: entry.Source}, f.clock.now(), 0)
+	f.fetchApp(a, WebUI{URL: entry.UIURL, ID: a.id, Address: entry.Driver, Source: entry.Source}, f.clock.now(), 0)
 }
 
 // settleApp lets an application get executors, whether or not its release is known.
@@ -171,6 +171,12 @@ func (f *releaseFinder) fetchApp(a *appSession, ui WebUI, start time.Time, unrea
 			retry()
 			return
 		}
+		if !plausibleRelease(release, app.WireVersions) {
+			f.log.WarnThrottled("ignoring a Spark release that contradicts the driver's messages",
+				"release", release, "app_id", a.id)
+			f.settleApp(a)
+			return
+		}
 		cmd := f.releaseCommand(app.WireVersions, release)
 		cmd.AppID = a.id
 		if err := sparkmsg.CheckRelease(cmd.Release); err != nil {
@@ -186,8 +192,17 @@ func (f *releaseFinder) fetchApp(a *appSession, ui WebUI, start time.Time, unrea
 	})
 }
 
-// releaseCommand combines a release number with the wire versions that the peer's messages have shown. If the two
-// contradict each other, the messages win.
+// plausibleRelease reports whether a release number agrees with the wire versions that the peer's messages have shown.
+// If not, it may come from another process that has the port of the peer's web UI.
+func plausibleRelease(number string, shown fsm.WireVersionSet) bool {
+	versions := sparkmsg.WireVersionsForNumber(number)
+	if majorMinor(number) == "3.0" { // It is unsupported, but registers like 3.1.
+		versions = sparkmsg.SetOf(sparkmsg.WireA)
+	}
+	return !versions.Intersect(sparkmsg.WireVersionSet(shown)).IsEmpty()
+}
+
+// releaseCommand combines a plausible release number with the wire versions that the peer's messages have shown.
 func (f *releaseFinder) releaseCommand(shown fsm.WireVersionSet, number string) fsm.SetRelease {
 	versions := sparkmsg.WireVersionSet(shown)
 	if agreed := versions.Intersect(sparkmsg.WireVersionsForNumber(number)); !agreed.IsEmpty() {

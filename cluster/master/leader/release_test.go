@@ -8,6 +8,8 @@ import (
 	"time"
 	"weak"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -201,6 +203,7 @@ func TestWorkerOfUnsupportedReleaseIsRefused(t *testing.T) {
 		w := newWorld(t)
 		w.releases.known = map[string]string{"http://host1:8081": "3.0.3"}
 		old := w.worker(1)
+		old.versions = sparkmsg.SetOf(sparkmsg.WireA)
 		old.register()
 		if failover {
 			w.failover()
@@ -208,7 +211,9 @@ func TestWorkerOfUnsupportedReleaseIsRefused(t *testing.T) {
 			old.schedulerState()
 		}
 		events := w.recordEvents()
-		w.joinedApp(1)
+		a := w.app(1)
+		a.versions = old.versions
+		a.register()
 		wantLen(t, "launches", old.launches(), 0)
 		wantLen(t, "requests to register again", got[*sparkmsg.ReconnectWorker](w.net, old.addr), 1)
 		old.register()
@@ -224,6 +229,7 @@ func TestApplicationOfUnsupportedReleaseIsRefused(t *testing.T) {
 	w, _, _, a := twoReleases(t, "3.5.9", "3.5.9")
 	events := w.recordEvents()
 	w.releases.known["http://driver1:4040"] = "3.0.3"
+	a.versions = sparkmsg.SetOf(sparkmsg.WireA)
 	a.register()
 	a.wantState(fsm.AppFailed)
 	const reason = `unsupported Spark release "3.0.3"`
@@ -308,5 +314,22 @@ func TestDriverReleaseLookupEnds(t *testing.T) {
 			w.advance(2 * appLookupLimit)
 			wantLen(t, "lookups", w.releases.asked, c.lookups)
 		})
+	}
+}
+
+// Another process may have the port of a peer's web UI.
+func TestReleaseThatContradictsTheMessagesIsIgnored(t *testing.T) {
+	for _, number := range []string{"3.5.10", "4.1.0", "3.0.3", "2.4.8", "<unknown>"} {
+		for _, url := range []string{"http://host1:8081", "http://driver1:4040"} {
+			t.Run(number+" at "+url, func(t *testing.T) {
+				w := newReleaseWorld(t)
+				w.releases.known["http://driver1:4040"] = "4.3.0"
+				w.releases.known[url] = number
+				a := w.joinedApp(1, func(d *sparkmsg.ApplicationDescription) { d.AppUIURL = "http://driver1:4040" })
+				fw := w.joined(1)
+				require.Len(t, fw.launches(), 4)
+				require.ElementsMatch(t, []string{"", "4.3.0"}, []string{a.entry().Release, fw.entry().Release})
+			})
+		}
 	}
 }

@@ -143,7 +143,8 @@ func (t *term) wireMonitors(c *Core) {
 		pacer: newPacer(t.clock, t.workers.backlog),
 	}
 	t.unrunnable = &unrunnableMonitor{
-		cfg: &c.cfg, log: c.log, raft: t.raft, apps: t.apps, appMonitor: t.appMonitor,
+		cfg: &c.cfg, log: c.log,
+		clock: t.clock, raft: t.raft, apps: t.apps, replan: t.planner.request, appMonitor: t.appMonitor,
 		waited: map[string]time.Duration{},
 	}
 	t.launcher = &launcher{
@@ -184,7 +185,7 @@ func (t *term) wireHandlers(c *Core) {
 		touch: t.appRegistry.touch,
 	}
 	t.reconciler = &reconciler{
-		log: c.log, view: c.view, dates: t.dates,
+		cfg: &c.cfg, log: c.log, view: c.view, dates: t.dates,
 		clock: t.clock, net: t.net, raft: t.raft, workers: t.workers, replan: t.planner.request,
 		claims: t.claims, prober: t.prober, announcer: t.announcer,
 		driverMonitor: t.driverMonitor, workerMonitor: t.workerMonitor, releases: t.releases, launcher: t.launcher,

@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"bytes"
 	"fmt"
 	"slices"
 	"strings"
@@ -8,15 +9,19 @@ import (
 	"time"
 
 	"raftmaster/fsm"
+	"raftmaster/transport/spark/sparkmsg"
 )
 
 // unrunnableMonitor fails the jobs that Spark's master would let fail, and that would wait here for ever because the
-// scheduler avoids all workers: those of another release, and those that cannot start processes.
+// scheduler avoids all workers: those of another release, and those that cannot start processes. A driver
+// whose release is only a hint runs on another release instead.
 type unrunnableMonitor struct {
 	cfg        *Config
 	log        *logger
+	clock      *termClock
 	raft       *proposer
 	apps       *appTable
+	replan     func()
 	appMonitor *appMonitor
 
 	// waited holds, by application or driver ID, how long no worker has had the job's release. It adds up the intervals
@@ -55,10 +60,14 @@ func (m *unrunnableMonitor) scan(view stateView, interval time.Duration) {
 			m.appMonitor.fail(a, app, "no worker can start executors; on "+last.WorkerHost+": "+last.Message)
 		}
 	}
-	if view.ProtocolVersion() < fsm.OvercommitVersion {
-		return
-	}
 	for d := range view.WaitingDrivers {
+		if d.Release != "" && m.onlyOtherReleases(workers(), d) && !statesRelease(d) {
+			m.allowAnyRelease(d)
+			continue
+		}
+		if view.ProtocolVersion() < fsm.OvercommitVersion {
+			continue
+		}
 		if d.Predecessor != "" {
 			continue // It has had a worker, which may return.
 		}
@@ -68,14 +77,44 @@ func (m *unrunnableMonitor) scan(view stateView, interval time.Duration) {
 	}
 }
 
-// distinctWorkers returns one worker for each combination of release and state.
+// statesRelease reports whether a driver was submitted with sparkmsg.ReleaseProperty. Otherwise its release is the
+// version of a REST client, which is only a hint (ADR 0018). A Java stream holds ASCII text unchanged.
+func statesRelease(d *fsm.Driver) bool { return bytes.Contains(d.Payload, []byte(releaseOption)) }
+
+// onlyOtherReleases reports whether workers are ALIVE, but none of the driver's release is ALIVE or may be restarting.
+func (m *unrunnableMonitor) onlyOtherReleases(workers []*fsm.Worker, d *fsm.Driver) bool {
+	found := false
+	for _, w := range workers {
+		alive := w.State == fsm.WorkerAlive
+		justRemoved := !w.Live() && w.RemovedAtMillis > m.clock.millisAgo(m.cfg.WorkerTimeout)
+		if DriverCompatible(d, w) && (alive || justRemoved) {
+			return false
+		}
+		found = found || alive
+	}
+	return found
+}
+
+// allowAnyRelease lets any worker run a driver, as if it were submitted now. The next scan retries a failed proposal.
+func (m *unrunnableMonitor) allowAnyRelease(d *fsm.Driver) {
+	all := fsm.WireVersionSet(sparkmsg.AllWireVersions)
+	cmd := fsm.SetRelease{Meta: m.raft.meta(), DriverID: d.ID, WireVersions: all}
+	m.raft.propose(cmd, func(fsm.Result) {
+		m.log.Info("no worker has the client's release, allowing any", "driver_id", d.ID, "release", d.Release)
+		m.replan()
+	}, nil)
+}
+
+// distinctWorkers returns one worker for each combination of release and state: of DEAD ones, the last to be removed.
 func distinctWorkers(view stateView) (distinct []*fsm.Worker) {
 	for w := range view.Workers {
 		alike := func(o *fsm.Worker) bool {
 			return o.WireVersions == w.WireVersions && o.Release == w.Release && o.State == w.State
 		}
-		if !slices.ContainsFunc(distinct, alike) {
+		if i := slices.IndexFunc(distinct, alike); i < 0 {
 			distinct = append(distinct, w)
+		} else if w.RemovedAtMillis > distinct[i].RemovedAtMillis {
+			distinct[i] = w
 		}
 	}
 	return distinct

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -213,4 +214,43 @@ func TestApplicationFailsIfNoWorkerCanStartProcesses(t *testing.T) {
 	healthy.runAll()
 	failLaunches(busy)
 	wantLen(t, "finished applications beside a healthy worker", committed[fsm.FinishApplication](busy), 0)
+}
+
+// submitREST submits a driver as the gateway does if a worker has the client's release.
+func (w *world) submitREST(release string, versions sparkmsg.WireVersionSet) (id string) {
+	req := DriverRequest{Desc: driverDesc(supervised), WireVersions: versions, Release: release}
+	w.core.SubmitDriver(req, func(s DriverSubmission, err error) {
+		require.NoError(w.t, err)
+		id = s.ID
+	})
+	w.settle()
+	return id
+}
+
+func TestQueuedRESTDriverRunsAfterAChangeOfRelease(t *testing.T) {
+	for _, releases := range [][2]string{{"4.1.0", "4.2.0"}, {"3.5.9", "4.3.0"}, {"4.3.0", "3.5.9"}} {
+		before, after := releases[0], releases[1]
+		t.Run(before+" to "+after, func(t *testing.T) {
+			w := newWorld(t, releaseTimeout)
+			w.submitREST(before, sparkmsg.SetOf(sparkmsg.WireVersionsForNumber(before).Lowest()))
+			fw := w.worker(1)
+			fw.versions = sparkmsg.SetOf(sparkmsg.WireVersionsForNumber(after).Lowest())
+			w.releases.known[fw.url] = after
+			fw.register()
+			w.advance(time.Second)
+			require.Len(t, fw.driverLaunches(), 1)
+		})
+	}
+}
+
+func TestRESTDriverWaitsForARestartingWorkerOfItsRelease(t *testing.T) {
+	w := newReleaseWorld(t)
+	other := w.joined(1)
+	own := w.spark3Worker()
+	own.latestDrivers(w.submitREST("3.5.9", wireB))
+	own.remove()
+	w.advance(w.core.cfg.WorkerTimeout - time.Second)
+	require.Empty(t, other.driverLaunches())
+	w.advance(2 * time.Second)
+	require.Len(t, other.driverLaunches(), 1)
 }

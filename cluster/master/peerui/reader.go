@@ -1,6 +1,7 @@
 package peerui
 
 import (
+	"bytes"
 	"context"
 	"crypto/tls"
 	"encoding/json"
@@ -34,6 +35,9 @@ const (
 var workerVersion = regexp.MustCompile(
 	`<span class="version[^"]*"[^>]*>\s*([0-9]+\.[0-9]+\.[0-9]+[A-Za-z0-9.\-]*)\s*</span>`)
 
+// anyWorkerID matches the start of a worker's ID in the default pattern (deploy/worker/Worker.scala).
+var anyWorkerID = regexp.MustCompile(`worker-[0-9]{14}-`)
+
 // Reader implements leader.Releases and leader.WorkerPageFetcher.
 type Reader struct {
 	// Public reports whether callers without credentials can read the state, and with it the causes of failures.
@@ -66,7 +70,11 @@ func NewReader(ctx context.Context, post func(func()), client *uiproxy.Client, l
 // Worker implements leader.Releases using the worker's web page.
 func (r *Reader) Worker(ui leader.WebUI, done func(string)) {
 	go func() {
-		release := parseWorkerPage(r.fetch(r.workerSlots, ui, "/", maxPageHead))
+		page := r.fetch(r.workerSlots, ui, "/", maxPageHead)
+		release := parseWorkerPage(page)
+		if !bytes.Contains(page, []byte(ui.ID)) && anyWorkerID.Match(page) { // It is another worker's page.
+			release = ""
+		}
 		r.post(func() { done(release) })
 	}()
 }
@@ -81,12 +89,27 @@ func (r *Reader) Application(ui leader.WebUI, done func(release string, readable
 		if status != http.StatusForbidden {
 			page = r.fetch(r.slots, ui, "/api/v1/version", maxPageHead)
 		}
+		release := parseVersionJSON(page)
+		readable := status != 0 || page != nil
+		if release != "" && r.showsAnotherApp(ui) {
+			release = ""
+			readable = false
+		}
 		if r.ctx.Err() != nil {
 			return
 		}
-		release := parseVersionJSON(page)
-		r.post(func() { done(release, status != 0 || page != nil) })
+		r.post(func() { done(release, readable) })
 	}()
+}
+
+// showsAnotherApp reports whether a web UI says that it is another application's. That happens if a driver binds to
+// another address than it advertises, and a second session has the port there.
+func (r *Reader) showsAnotherApp(ui leader.WebUI) bool {
+	if ui.ID == "" {
+		return false
+	}
+	id := parseAppID(r.fetch(r.slots, ui, "/api/v1/applications", maxPageHead))
+	return id != "" && id != ui.ID
 }
 
 // probe returns the status from uiproxy.Client.ProbeDriver, or 0 if there is none.
@@ -158,4 +181,15 @@ func parseVersionJSON(body []byte) string {
 		return ""
 	}
 	return v.Spark
+}
+
+// parseAppID returns the ID of the one application that a driver lists (ui/SparkUI.scala), or "".
+func parseAppID(body []byte) string {
+	var apps []struct {
+		ID string `json:"id"`
+	}
+	if json.Unmarshal(body, &apps) != nil || len(apps) != 1 {
+		return ""
+	}
+	return apps[0].ID
 }

@@ -2,6 +2,7 @@ package peerui
 
 import (
 	"context"
+	"encoding/json"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -16,6 +17,7 @@ import (
 	"raftmaster/transport/web/uiproxy"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 )
 
@@ -265,7 +267,7 @@ func TestCancelEndsAllFetches(t *testing.T) {
 
 // Whatever a peer serves, the parsers return a plain release or a final driver state, or nothing.
 func FuzzPeerPages(f *testing.F) {
-	for _, page := range []string{page359, page430, `{"spark":"4.3.0"}`,
+	for _, page := range []string{page359, page430, `{"spark":"4.3.0"}`, `[{"id":"app-1"}]`,
 		"<tr><td>d-1</td><td>Main</td><td>FINISHED</td><td>note</td></tr>", "<tr><td>d-1</td></tr>"} {
 		f.Add([]byte(page))
 	}
@@ -275,6 +277,9 @@ func FuzzPeerPages(f *testing.F) {
 		}
 		if release := parseVersionJSON(page); len(release) > 64 {
 			t.Errorf("release of %d bytes", len(release))
+		}
+		if id := parseAppID(page); id != "" && !json.Valid(page) {
+			t.Errorf("ID %q from invalid JSON", id)
 		}
 		for _, outcome := range parseDriverTables(string(page) + "</html>").Finished {
 			if !outcome.State.Finished() {
@@ -329,4 +334,25 @@ func TestLookupWaitsForDriverBehindFilter(t *testing.T) {
 	if got := fetchRelease(t, appLookup(r), url); got != "4.3.0" {
 		t.Errorf("release = %q, want 4.3.0", got)
 	}
+}
+
+func TestReleaseOfAnotherProcessIsIgnored(t *testing.T) {
+	const workerID = "worker-20260301123045-10.0.0.1-7078"
+	r, _ := newTestPages(t)
+	pages := map[string]string{
+		"/":                    page430 + "<li><strong>ID:</strong> " + workerID + "</li>",
+		"/api/v1/version":      `{"spark": "4.3.0"}`,
+		"/api/v1/applications": `[{"id": "app-1", "name": "Pi"}]`,
+	}
+	url := serve(t, func(w http.ResponseWriter, req *http.Request) { fmt.Fprint(w, pages[req.URL.Path]) })
+	releaseOf := func(id string, lookup func(leader.WebUI, func(string))) string {
+		return fetchRelease(t, func(ui leader.WebUI, done func(string)) {
+			ui.ID = id
+			lookup(ui, done)
+		}, url)
+	}
+	require.Equal(t, "4.3.0", releaseOf("app-1", appLookup(r)))
+	require.Empty(t, releaseOf("app-2", appLookup(r)))
+	require.Equal(t, "4.3.0", releaseOf(workerID, r.Worker))
+	require.Empty(t, releaseOf("worker-20260301123045-10.0.0.2-7078", r.Worker))
 }
