@@ -371,6 +371,8 @@ type App struct {
 	WireVersion  string `json:"wire_version"`
 	// EndReason explains why a completed application finished, if known.
 	EndReason string `json:"end_reason"`
+	// Note names both Spark releases if a listed worker that runs or ran its executors has another than the driver.
+	Note string `json:"note"`
 	Wait
 }
 

@@ -115,9 +115,11 @@ func (b *Backend) WhyWaiting(id string) (adminapi.WhyWaiting, bool) {
 	workers := newCandidates(b.newForecast(b.local()))
 	view := workers.view
 	var out diagnosis
+	var note string
 	if a, ok := view.Application(id); ok {
 		out = b.diagnoseApp(a, workers)
 		out.Share = workers.shareOf(a.ID)
+		note = releaseNote(view, a)
 		out.QueuePosition = position(view.PendingApplications, func(x *fsm.Application) bool { return x.ID == a.ID })
 	} else if d, ok := view.CurrentDriver(id); ok {
 		out = b.diagnoseDriver(d, workers)
@@ -133,6 +135,9 @@ func (b *Backend) WhyWaiting(id string) (adminapi.WhyWaiting, bool) {
 	if competes(out.Limit) || out.Limit == adminapi.LimitDrivers {
 		out.Next = strings.TrimSpace(out.Next + " " + workers.adviseSharing(&out))
 	}
+	if note != "" {
+		out.Next = strings.TrimSpace(out.Next + " Note that " + note + ".")
+	}
 	return out.WhyWaiting, true
 }
 
@@ -141,7 +146,7 @@ func (b *Backend) diagnoseApp(a *fsm.Application, workers *candidates) diagnosis
 	out := diagnosis{WhyWaiting: adminapi.WhyWaiting{
 		Kind: adminapi.KindApp, ID: a.ID, Name: a.Name, SubjectState: a.State.String(),
 		Waiting: a.State == fsm.AppWaiting, CoresGranted: a.CoresGranted, MaxCores: apiLimit(a.RequestedCores),
-		Profiles: []adminapi.WhyProfile{}, Limit: adminapi.LimitEnded, Text: "completed with state " + a.State.String(),
+		Profiles: []adminapi.WhyProfile{}, Limit: adminapi.LimitEnded, Text: describeEnd(a.State, a.EndReason),
 	}}
 	if a.State == fsm.AppFinished {
 		out.Text = endedByDriver
@@ -183,6 +188,15 @@ func (b *Backend) diagnoseApp(a *fsm.Application, workers *candidates) diagnosis
 		out.request = nil
 	}
 	return out
+}
+
+// describeEnd gives the final state of an application or driver, and the first line of the reason if there is one.
+func describeEnd(state fmt.Stringer, reason string) string {
+	text := "completed with state " + state.String()
+	if line, _, _ := strings.Cut(reason, "\n"); line != "" {
+		text += ": " + line
+	}
+	return text
 }
 
 // describeSilence says what the leader knows about a driver that does not respond.
@@ -273,7 +287,7 @@ func explainProfile(a *fsm.Application, p *fsm.ProfileState, r *pendingRequest,
 func explainDriver(d *fsm.Driver, r *pendingRequest, workers *candidates) adminapi.WhyRequest {
 	switch {
 	case d.State.Finished():
-		return r.explained(adminapi.LimitEnded, "completed with state %s", d.State)
+		return r.explained(adminapi.LimitEnded, "%s", describeEnd(d.State, driverException(d)))
 	case d.State != fsm.DriverStateSubmitted && d.KillRequested:
 		return r.explained(adminapi.LimitNone, "running on %s, kill requested", d.WorkerID)
 	case d.State != fsm.DriverStateSubmitted:

@@ -108,12 +108,30 @@ func successorOf(view fsm.View, dead *fsm.Worker) (id string) {
 // endedByDriver is the reason of a FINISHED application. A driver unregisters in the same way after an exception.
 const endedByDriver = "ended by its driver, with or without an error"
 
+// releaseNote returns the value of adminapi.App.Note. Different patch releases often work together, so the scheduler
+// allows them, but Spark does not keep its serialized classes compatible.
+func releaseNote(view fsm.View, a *fsm.Application) (note string) {
+	if a.Release == "" {
+		return ""
+	}
+	check := func(workerID string) (more bool) {
+		if w, ok := view.Worker(workerID); ok && w.Release != "" && w.Release != a.Release {
+			note = "its driver has Spark " + a.Release + ", but " + w.ID + " has Spark " + w.Release +
+				"; if it fails with InvalidClassException, submit it with the workers' release"
+		}
+		return note == ""
+	}
+	view.RemovedExecutors(a.ID, func(e *fsm.RemovedExecutor) bool { return check(e.WorkerID) })
+	view.ExecutorsOfApp(a.ID, func(e *fsm.Executor) bool { return check(e.WorkerID) })
+	return note
+}
+
 // appInfo converts an application of view. The forecast, which supplies its share, may be that of an earlier state.
 func appInfo(view fsm.View, a *fsm.Application, f *forecast) adminapi.App {
 	out := adminapi.App{
 		ID: a.ID, Name: a.Name, User: a.User, State: a.State.String(), Active: !a.State.Finished(),
 		Cores: a.CoresGranted, Executors: a.ExecutorCount, UIURL: a.UIURL, DriverAddress: a.Driver.String(),
-		StartMillis: a.StartMillis, EndMillis: a.EndMillis, EndReason: a.EndReason,
+		StartMillis: a.StartMillis, EndMillis: a.EndMillis, EndReason: a.EndReason, Note: releaseNote(view, a),
 		SparkVersion: a.Release, WireVersion: wireVersions(a.WireVersions), Resources: resourceRequests(nil),
 		SharingUser: a.SharingUser(), NeverReclaim: a.NeverReclaim, ParkedExecutors: a.ParkedCount,
 	}

@@ -194,7 +194,7 @@ func TestS35_S10_ReplacedDriverIsFollowed(t *testing.T) {
 	}
 	w.n.apply(t, fsm.RequestKillDriver{Meta: fsm.Meta{NowMillis: 960}, DriverID: old.Successor})
 	if got := w.explain(old.Successor); got.Waiting || got.Limit != adminapi.LimitEnded ||
-		got.Text != "completed with state KILLED" {
+		got.Text != "completed with state KILLED: killed while waiting" {
 		t.Errorf("%+v", got)
 	}
 	if _, ok := w.backend().WhyWaiting("driver-9"); ok {

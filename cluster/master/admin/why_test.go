@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
@@ -365,4 +367,30 @@ func TestEqualWorkersAreCountedSinglyUnlessExcluded(t *testing.T) {
 	if len(c.list) != 3 || got[adminapi.LimitNone] != 3 || got[adminapi.LimitIncompatible] != 1 {
 		t.Errorf("%d candidates, workers by limit: %v", len(c.list), got)
 	}
+}
+
+func TestWhyWaitingGivesTheReasonOfAFailure(t *testing.T) {
+	w := newWhyFixture(t)
+	w.n.apply(t, fsm.FinishApplication{AppID: w.app, State: fsm.AppFailed, Reason: "no worker has Spark 3.5.1"})
+	require.Equal(t, "completed with state FAILED: no worker has Spark 3.5.1", w.why().Text)
+}
+
+func TestApplicationNotesAnotherPatchRelease(t *testing.T) {
+	w := newWhyFixture(t)
+	note := func() string {
+		a, _ := w.n.View().Application(w.app)
+		return appInfo(w.n.View(), a, newBackend(w.n, w.local).newForecast(w.local)).Note
+	}
+	w.place()
+	w.n.apply(t, fsm.SetRelease{AppID: w.app, Release: "3.5.1"})
+	require.Empty(t, note(), "on a worker of an unknown release")
+	w.n.apply(t, fsm.SetRelease{WorkerID: "worker-1", Release: "3.5.1"})
+	require.Empty(t, note(), "on a worker of the same release")
+
+	const want = "its driver has Spark 3.5.1, but worker-1 has Spark 3.5.10"
+	w.n.apply(t, fsm.SetRelease{WorkerID: "worker-1", Release: "3.5.10"})
+	require.Contains(t, note(), want, "while it runs")
+	w.n.apply(t, fsm.FinishApplication{AppID: w.app, State: fsm.AppFinished})
+	require.Contains(t, note(), want, "after its end")
+	require.Contains(t, w.why().Next, want)
 }

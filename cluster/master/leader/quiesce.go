@@ -8,8 +8,8 @@ import (
 	"raftmaster/transport/wait"
 )
 
-// quiesceTimeout bounds the wait for a silent worker, a hung disk or a blocked event loop. The usual wait is two commits
-// and two round trips.
+// quiesceTimeout bounds the wait for a silent worker, a hung disk or a blocked event loop. The usual wait is two
+// commits and two round trips.
 const quiesceTimeout = time.Second
 
 // Quiesce prepares a planned change of leader. It stops the scheduler, and waits until the workers have received what

@@ -19,6 +19,9 @@ func appDetails(t *ctl.Table, v adminapi.AppResponse) {
 	if outcome := v.Outcome(); outcome != "" {
 		t.Row("Outcome", outcome)
 	}
+	if a.Note != "" {
+		t.Row("Note", a.Note)
+	}
 	t.Row("User", a.SharingUser)
 	if a.User != a.SharingUser {
 		t.Row("Runs as", a.User)

@@ -214,7 +214,7 @@ func appList(v adminapi.AppsResponse, now int64) list {
 		name := ctl.Clip(a.Name, maxNameLength)
 		executors := withParked(a.Executors, a.ParkedExecutors)
 		age := ctl.Since(a.StartMillis, now)
-		row := []any{a.ID, name, a.State, a.SharingUser, appCores(a), executors, age, appNote(a)}
+		row := []any{a.ID, name, a.State, a.SharingUser, appCores(a), executors, age, ctl.Notes(appNote(a), a.Note)}
 		if sharing {
 			row = slices.Insert(row, shareColumn, shareCores(a))
 		}
