@@ -67,8 +67,8 @@ func TestPlannedChangeOfLeaderDeliversWhatIsPlaced(t *testing.T) {
 					continue
 				}
 				eventually.True(t, "the start of "+d.ID, func() bool { return slices.Contains(w.Drivers(), d.ID) })
-				if next := c.findLeader(); next != nil {
-					now, _ := next.Server().State().Driver(d.ID)
+				if tc.masters > 1 {
+					now, _ := c.leader().Server().State().Driver(d.ID)
 					require.Equal(t, d.LaunchedAtMillis, now.LaunchedAtMillis, "%s was placed again", d.ID)
 				}
 			}

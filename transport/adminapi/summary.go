@@ -92,7 +92,7 @@ func Summarize(st Status) Summary {
 			s.Next = "start " + strings.Join(down, ", ") + ", or replace it; see raftctl peers --help"
 		}
 		if slices.ContainsFunc(q.Peers, q.lostData) {
-			s.Next = alarmText(st.Alarms, AlarmPeerNoData, "unless the leader replaces it within seconds, follow the alarms")
+			s.Next = alarmText(st.Alarms, AlarmPeerNoData, "wait a few seconds, then follow the alarms of raftctl health")
 		}
 		if q.Tolerance > 0 {
 			s.Verdict = "Degraded"

@@ -322,9 +322,7 @@ func (a *admission) verifyClusterIdentity() {
 // observeCluster is called with each response to a dial, and each update of one. Incoming connections do not count, so
 // a cluster that was restored at other addresses, as for a test, fences nobody.
 func (a *admission) observeCluster(remote raftnet.Hello) {
-	own := a.clusterID()
-	// A master whose own address now belongs to the other cluster never dials it, and learns of it from its peers.
-	if supersedes(remote, own) || remote.ClusterID == own && remote.SupersededBy != "" {
+	if a.showsSuccessor(remote) {
 		if a.leaderServes() {
 			a.standing.set(standingServed)
 		} else {
@@ -336,6 +334,19 @@ func (a *admission) observeCluster(remote raftnet.Hello) {
 	if remote.ClusterID != "" && a.cluster.members().isSoleVoter(a.nodeID) {
 		a.haltIfForeign(len(a.cfg.Cluster)/2 + 1)
 	}
+}
+
+// showsSuccessor reports whether the response to a dial shows a cluster that supersedes this one. A master whose own
+// address now belongs to that cluster never dials it, and learns of it from its peers.
+func (a *admission) showsSuccessor(remote raftnet.Hello) bool {
+	own := a.clusterID()
+	return supersedes(remote, own) || remote.ClusterID == own && remote.SupersededBy != ""
+}
+
+// fenceHasCause reports whether this node is fenced by a cluster that is still running.
+func (a *admission) fenceHasCause() bool {
+	showsSuccessor := func(p peer) bool { return a.showsSuccessor(p.response) }
+	return a.isFenced() && slices.ContainsFunc(a.cluster.peers.list(), showsSuccessor)
 }
 
 // liftFence ends the fence of a master that follows a serving leader. One that has just started can learn of the other
@@ -432,6 +443,9 @@ func (a *admission) peerAlarm(local raftnet.Hello, p peer) (AlarmCode, string) {
 	case remote.ClusterID == "" && len(members) > 0 && !members.has(remote.NodeID):
 		return AlarmPeerNoData, fmt.Sprintf("%s has no data and is not a member of cluster %s; %s",
 			p.addr, local.ClusterID, a.emptyPeerAdvice(p))
+	case a.isNonMember(remote) && slices.Contains(members.addresses(), p.addr):
+		return AlarmPeerNonMember, fmt.Sprintf("%s (node %s) was replaced in this cluster but runs on its old data; %s",
+			p.addr, remote.NodeID, rejoinHint)
 	case a.isNonMember(remote):
 		return AlarmPeerNonMember, fmt.Sprintf("%s (node %s) was removed from this cluster but still runs on its old "+
 			"data; stop it, or add it again with raftctl peers add %[2]s@%[1]s", p.addr, remote.NodeID)
@@ -460,7 +474,8 @@ func (a *admission) emptyPeerAdvice(p peer) string {
 	case p.problem() != "":
 		return "it cannot be replaced yet: " + p.problem()
 	}
-	return "a serving leader replaces it once a majority of the other voters is in sync"
+	return "a serving leader replaces it, after any pending replacement, once a majority of the other voters is in " +
+		"sync; if too few masters have data to elect a leader, see docs/operations/backup.md"
 }
 
 // supersededPeerText is the alarm about a master of a cluster that this one supersedes.
@@ -494,7 +509,8 @@ func (a *admission) conditions() map[alarmKey]string {
 				local.NodeID, p.addr, p.response.ClusterID, local.Address)
 		case local.LeaderID == "" && time.Since(p.removalNotice) < noticeTTL:
 			found[alarmKey{AlarmRemoved, local.Address}] = fmt.Sprintf("this master (node %s) is no longer a member "+
-				"of cluster %s, according to %s; stop it, or add it again with raftctl peers add %[1]s@%[4]s",
+				"of cluster %s, according to %s; stop it, or add it again with raftctl peers add %[1]s@%[4]s; if it "+
+				"has been replaced, move its data directory aside and restart it instead",
 				local.NodeID, local.ClusterID, p.addr, local.Address)
 		}
 	}

@@ -55,7 +55,7 @@ func (n *Node) assemble(diskChanged chan struct{}) {
 	n.progress.report.Store(&raftnet.Report{Problem: "starting"})
 	n.stalls = stallMonitor{
 		env: env, cluster: cluster, store: n.store, alarms: &n.alarms, lease: n.lease, progress: &n.progress,
-		disk: &n.disk, transfers: &n.transfers, succession: &n.succession,
+		disk: &n.disk, transfers: &n.transfers, succession: &n.succession, admission: &n.admission,
 		stuck: make(map[raft.ServerID]stopwatch), outages: newOutageLog(env, cluster),
 	}
 	n.workarounds = workarounds{

@@ -20,6 +20,10 @@ const (
 	replacementCanceled = "replacement canceled"
 )
 
+// replacementReason is the format of the reason in replacementStarted. Later leaders find both IDs in it, so it must
+// not change either.
+const replacementReason = "node %s has lost its data of cluster %s"
+
 // replacementStep is what a replacement needs next.
 type replacementStep int
 
@@ -53,7 +57,7 @@ func (n *Node) AdvanceReplacement(ctx context.Context) error {
 			return fmt.Errorf("remove %s: %w", p.Address, err)
 		}
 		return n.recordReplacement(ctx, replacementStarted, p.Address,
-			fmt.Sprintf("node %s has lost its data of cluster %s", p.NodeID, n.ClusterID()))
+			fmt.Sprintf(replacementReason, p.NodeID, n.ClusterID()))
 	case stepRemove:
 		return n.removePeer(ctx, in, p.NodeID, false)
 	case stepAdd:
@@ -155,8 +159,8 @@ func (n *Node) addReplacementAlarm(st *Status) {
 		return
 	}
 	st.Alarms = append(st.Alarms, Alarm{AlarmReplacementPending, fmt.Sprintf("%s has lost its data and does not vote "+
-		"yet; stop no other master; if this lasts, check that it runs, then run raftctl peers add %[1]s",
-		started.Subject)})
+		"yet; stop no other master; if this lasts, check that it runs, then run raftctl peers add %[1]s; if it "+
+		"is gone for good, remove it from the members and from --cluster", started.Subject)})
 }
 
 // memberAt returns the member at an address, or the zero value.

@@ -6,6 +6,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/require"
@@ -134,11 +135,35 @@ func TestFollowerOfServingLeaderIsNotFenced(t *testing.T) {
 	})
 	rehearsal.leader().kill()
 	m.start()
+	m.node.admission.standing.set(standingFenced) // in case the peers have noticed the end of the rehearsal first
 	production.converge()
 	eventually.True(t, "the end of the fence", func() bool { return !m.isFenced() })
 	production.transferTo(m)
 	production.propose()
 	require.Equal(t, m.addr, production.leader().addr, "the leader")
+}
+
+// A former leader is never fenced, so two clusters would serve if it took over.
+func TestFencedLeaderGivesWayOnlyAfterTheOtherClusterHasStopped(t *testing.T) {
+	t.Parallel()
+	old := startAll(t, 3, nil)
+	old.propose()
+	fenced := old.leader()
+	followers := old.followers()
+	former, down := followers[0], followers[1]
+	former.node.admission.standing.set(standingServed)
+	down.kill()
+	restored := startAlone(t, down.addr, nil)
+	restoreInto(t, restored, fenced.node)
+	eventually.True(t, "the alarm", func() bool {
+		return fenced.alarmed(AlarmPeerOtherCluster, "restored without this master")
+	})
+	fenced.node.admission.standing.set(standingFenced)
+	time.Sleep(10 * assessInterval)
+	require.False(t, fenced.emitted(EventStalled), "resignation while the other cluster runs")
+
+	restored.leader().kill()
+	eventually.True(t, "the former leader to lead", func() bool { return old.leader() == former })
 }
 
 // A backup is tried out on a machine of production whose master is down. Production must still be able to fail over.

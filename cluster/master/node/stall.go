@@ -38,6 +38,7 @@ type stallMonitor struct {
 	disk       *diskMonitor
 	transfers  *transfers
 	succession *succession
+	admission  *admission
 
 	resignedTerm atomic.Uint64
 	holdUntil    atomic.Int64 // on the boot clock
@@ -124,6 +125,9 @@ func (m *stallMonitor) giveWay(a *assessment, voters members) {
 	term := a.reports[m.nodeID].Term
 	if term == m.resignedTerm.Load() {
 		return
+	}
+	if m.admission.fenceHasCause() {
+		return // a voter that is not fenced would compete with the other cluster for the workers
 	}
 	last := m.cluster.raft().LastIndex()
 	for _, s := range voters.without(m.nodeID) {
@@ -328,6 +332,8 @@ func (m *stallMonitor) transferFor(now time.Time, a *assessment, stuck raft.Serv
 	}
 	m.transferAt = now
 	m.spawn(func() {
+		resume := m.cfg.Quiesce(m.ctx)
+		defer resume()
 		if m.transfers.abdicate(string(to.ID), "cannot replicate to "+m.cluster.addressOf(stuck)) {
 			m.transferred.Store(stuck.ID, true)
 		}

@@ -252,8 +252,6 @@ func (t *transfers) askForTarget(leader, addr string) string {
 // abdicate transfers leadership because this node is unfit to lead, and reports whether that succeeded.
 func (t *transfers) abdicate(target, reason string) bool {
 	t.log.Warn("giving up leadership", "reason", reason)
-	resume := t.cfg.Quiesce(t.ctx)
-	defer resume()
 	ctx, cancel := context.WithTimeout(t.ctx, 4*t.cfg.FailoverTimeout)
 	defer cancel()
 	_, err := t.transfer(ctx, target)

@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"syscall"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
@@ -79,20 +80,18 @@ func TestStuckLeaderIsReplaced(t *testing.T) {
 	underLoad(t, func(r *runner) {
 		stuck := r.WaitLeader()
 		r.writeFile(stuck.DataDir()+stuckSuffix, "")
-		r.await(promiseLiveness, "another leader", writeLimit, func() error {
-			leader, _, err := r.leader()
-			if leader == stuck {
-				return errors.New("the stuck master leads")
-			}
-			return err
-		})
-		r.requireStarts()
-		r.await(promiseHonesty, "/healthz to fail", writeLimit, func() error {
+		lastAlive := time.Now()
+		r.await(promiseLiveness, "a write through another master", writeLimit, func() error {
 			if stuck.GetOK("/healthz") == nil {
-				return errors.New("it succeeds")
+				lastAlive = time.Now()
+				return errors.New("/healthz of the stuck master succeeds")
+			}
+			if !r.load.wroteSince(lastAlive) {
+				return errors.New("no submission was acknowledged")
 			}
 			return nil
 		})
+		r.requireStarts()
 		require.Error(t, stuck.GetOK("/readyz"), "/readyz")
 		require.Error(t, r.hasTolerance(), "raftctl health")
 
