@@ -81,18 +81,28 @@ func (m *unrunnableMonitor) scan(view stateView, interval time.Duration) {
 // version of a REST client, which is only a hint (ADR 0018). A Java stream holds ASCII text unchanged.
 func statesRelease(d *fsm.Driver) bool { return bytes.Contains(d.Payload, []byte(releaseOption)) }
 
-// onlyOtherReleases reports whether workers are ALIVE, but none of the driver's release is ALIVE or may be restarting.
+// onlyOtherReleases reports whether workers are ALIVE, but none of the driver's release is expected.
 func (m *unrunnableMonitor) onlyOtherReleases(workers []*fsm.Worker, d *fsm.Driver) bool {
+	if m.cfg.ReleaseTimeout == 0 {
+		return false // The operator starts workers on demand.
+	}
 	found := false
 	for _, w := range workers {
-		alive := w.State == fsm.WorkerAlive
-		justRemoved := !w.Live() && w.RemovedAtMillis > m.clock.millisAgo(m.cfg.WorkerTimeout)
-		if DriverCompatible(d, w) && (alive || justRemoved) {
+		if DriverCompatible(d, w) && m.waitsFor(d, w) {
 			return false
 		}
-		found = found || alive
+		found = found || w.State == fsm.WorkerAlive
 	}
 	return found
+}
+
+// waitsFor reports whether a driver waits for a listed worker of its release, which may be restarting. A relaunched
+// driver always does: it has run on that release, and a worker of another could restart it without end.
+func (m *unrunnableMonitor) waitsFor(d *fsm.Driver, w *fsm.Worker) bool {
+	if w.Live() || d.Predecessor != "" {
+		return true
+	}
+	return w.RemovedAtMillis > m.clock.millisAgo(m.cfg.WorkerTimeout)
 }
 
 // allowAnyRelease lets any worker run a driver, as if it were submitted now. The next scan retries a failed proposal.

@@ -246,11 +246,29 @@ func TestQueuedRESTDriverRunsAfterAChangeOfRelease(t *testing.T) {
 func TestRESTDriverWaitsForARestartingWorkerOfItsRelease(t *testing.T) {
 	w := newReleaseWorld(t)
 	other := w.joined(1)
-	own := w.spark3Worker()
-	own.latestDrivers(w.submitREST("3.5.9", wireB))
-	own.remove()
+	w.spark3Worker().remove()
+	w.submitREST("3.5.9", wireB)
 	w.advance(w.core.cfg.WorkerTimeout - time.Second)
 	require.Empty(t, other.driverLaunches())
 	w.advance(2 * time.Second)
 	require.Len(t, other.driverLaunches(), 1)
+}
+
+func TestRelaunchedRESTDriverWaitsWhileItsWorkerIsListed(t *testing.T) {
+	w := newReleaseWorld(t)
+	other := w.joined(1)
+	own := w.spark3Worker()
+	own.latestDrivers(w.submitREST("3.5.9", wireB))
+	own.remove()
+	w.advance(3 * w.core.cfg.WorkerTimeout)
+	require.Empty(t, other.driverLaunches())
+}
+
+func TestRESTDriverWaitsForItsReleaseWithoutATimeout(t *testing.T) {
+	w := newReleaseWorld(t)
+	w.core.cfg.ReleaseTimeout = 0
+	other := w.joined(1)
+	w.submitREST("3.5.9", wireB)
+	w.advance(3 * w.core.cfg.WorkerTimeout)
+	require.Empty(t, other.driverLaunches())
 }
