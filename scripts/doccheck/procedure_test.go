@@ -154,3 +154,24 @@ func TestMissingLine(t *testing.T) {
 		require.Equal(t, want, missingLine([]string{"m1 ... yes", "last"}, output), "output %q", output)
 	}
 }
+
+// A missing value must end a procedure before it has stopped or removed anything. Each prompt is another shell.
+func TestValuesAreCheckedFirst(t *testing.T) {
+	disruptive := regexp.MustCompile(`systemctl (stop|disable|restart)|\b(rm|mv|sed -i) |--yes`)
+	for _, steps := range readProcedures(t) {
+		checked := map[string]bool{}
+		begun := false
+		for _, s := range steps {
+			for _, name := range matches(`\$\{(\w+):\?\}`, s.command) {
+				key := s.prompt + "$" + name
+				if begun && !checked[key] {
+					t.Errorf("%s: %s is first checked after a disruptive step", s.position, name)
+				}
+				checked[key] = true
+			}
+			if disruptive.MatchString(s.command) {
+				begun = true
+			}
+		}
+	}
+}

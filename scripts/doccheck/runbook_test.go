@@ -47,7 +47,8 @@ var scenarios = []scenario{
 	},
 	{
 		"all-lost", "secured-cluster", "LOST='m1 m2 m3' BACKUP=last.snap FIRST=m2 OTHERS='m1 m3'",
-		"BACK-UP CRASH LOSE-DISKS triage choose-backup await-restore-alone restore end-restore-alone add-others check",
+		"BACK-UP CRASH LOSE-DISKS triage choose-backup await-restore-alone await-restore-alone " + // a second attempt
+			"restore end-restore-alone add-others check",
 	},
 	{"discard", "secured-cluster", "", "DAMAGE-ENTRY discard check"},
 	{"upgrade", "secured-cluster", "BACKUP=last.snap", "restart finalize SAME-DATA"},
