@@ -144,6 +144,8 @@ func adviceWithoutLeader(st Status, down []string) string {
 	writable := q.Reachable - len(unwritable)
 	held := alarmText(st.Alarms, AlarmAwaitingRestore, alarmText(st.Alarms, AlarmHandedOver, ""))
 	switch {
+	case !otherLeads && q.RecoveryAdvice() != "":
+		return q.RecoveryAdvice()
 	case !otherLeads && q.Reachable < q.Needed:
 		return fmt.Sprintf("start or reconnect %d of %s; if they are lost for good, see raftctl recover --help",
 			q.Needed-q.Reachable, strings.Join(down, ", "))
@@ -168,6 +170,21 @@ func unwritableVoters(q Quorum) (addresses []string) {
 		}
 	}
 	return addresses
+}
+
+// RecoveryAdvice returns the next step if so many voters run without their data that the rest are no majority, or "".
+func (q Quorum) RecoveryAdvice() string {
+	var lost []string
+	for _, p := range q.Peers {
+		if q.lostData(p) {
+			lost = append(lost, p.Address)
+		}
+	}
+	if len(lost) == 0 || q.Voters-len(lost) >= q.Needed {
+		return ""
+	}
+	return fmt.Sprintf("the data of %s is missing, so no leader can be elected; check the mounts, and if it is lost "+
+		"for good, see raftctl recover --help", strings.Join(lost, ", "))
 }
 
 // lostData reports whether p is a voter at whose address a master with another data directory runs.

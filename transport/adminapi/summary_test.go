@@ -61,7 +61,12 @@ func TestSummarize(t *testing.T) {
 		{"lost volume", 3, func(st *Status) {
 			lose(2)(st)
 			st.Quorum.Peers = append(st.Quorum.Peers, Peer{Address: "c", Reachable: true})
-		}, LevelWarn, "At risk: c has lost its data; one more failure stops scheduling", "the leader replaces it"},
+		}, LevelWarn, "At risk: c has lost its data; one more failure stops scheduling", "follow the alarms"},
+		{"two lost volumes", 3, func(st *Status) {
+			lose(0, 2)(st)
+			empty := []Peer{{Address: "a", Reachable: true}, {Address: "c", Reachable: true}}
+			st.Quorum.Peers = append(st.Quorum.Peers, empty...)
+		}, LevelBad, stopped, "the data of a, c is missing"},
 		{"full disk", 3, func(st *Status) { st.Quorum.Peers[2].Unwritable, st.Quorum.Tolerance = true, 0 },
 			LevelWarn, "At risk: c cannot write its log; one more failure stops scheduling", "disks"},
 		{"sync beyond 30 ms", 3, func(st *Status) { st.Quorum.Peers[2].SyncMillis = 200 },

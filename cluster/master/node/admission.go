@@ -504,9 +504,9 @@ func (a *admission) conditions() map[alarmKey]string {
 		case local.ClusterID == "" && p.response.ClusterID != "":
 			// Bootstrapping a new cluster here would roll the existing one back (R11).
 			found[alarmKey{AlarmNotJoined, local.Address}] = fmt.Sprintf("this master (node %s) has no data, but %s "+
-				"belongs to cluster %s, so it will not form a new cluster; if the leader does not add it, remove "+
-				"the node it replaces, if any, with raftctl peers remove, then run raftctl peers add %[1]s@%[4]s",
-				local.NodeID, p.addr, p.response.ClusterID, local.Address)
+				"belongs to cluster %s, so it will not form a new cluster; if there is a leader and it does not "+
+				"add this master, remove the node it replaces, if any, with raftctl peers remove, then run "+
+				"raftctl peers add %[1]s@%[4]s", local.NodeID, p.addr, p.response.ClusterID, local.Address)
 		case local.LeaderID == "" && time.Since(p.removalNotice) < noticeTTL:
 			found[alarmKey{AlarmRemoved, local.Address}] = fmt.Sprintf("this master (node %s) is no longer a member "+
 				"of cluster %s, according to %s; stop it, or add it again with raftctl peers add %[1]s@%[4]s; if it "+

@@ -157,6 +157,9 @@ func (s ClusterStatus) noLeaderHint() string {
 		if !isMember(st) {
 			continue
 		}
+		if advice := st.Quorum.RecoveryAdvice(); advice != "" {
+			return advice
+		}
 		members++
 		if st.Quorum.Needed > 0 && st.Quorum.Reachable >= st.Quorum.Needed {
 			hasQuorum = true
