@@ -17,7 +17,7 @@ func healthCommand(env *ctl.Env) *cobra.Command {
 	var live bool
 	cmd := &cobra.Command{
 		Use: "health", Short: "Check each master; exit with 0 only if all of them are healthy",
-		Example: "  timeout 120 sh -c 'until raftctl health > /dev/null 2>&1; do sleep 1; done' || raftctl health",
+		Example: "  timeout 120 sh -c 'until raftctl health; do sleep 2; done'",
 	}
 	env.Bind(cmd, func(ctx context.Context, _ string) error {
 		if live {
