@@ -101,6 +101,7 @@ func newFakeProgram(env map[string]string, started func(b *fakeProgram, running 
 
 func (b *fakeProgram) main(args ...string) (int, string) {
 	var out bytes.Buffer
+	b.stderr = &b.log // an earlier run has left its queue there, which this one would not flush
 	return b.program.main(args, &out), out.String()
 }
 
