@@ -40,9 +40,10 @@ const flushTimeout = 2 * time.Second
 
 // logger returns the log of a daemon. name is the logger of the lines that belong to no part of it. From here on,
 // p.stderr is a queue, so that its reader can neither hold up the process nor end it.
-func (p *program) logger(name, level string, json bool, secrets *redact.Redactor) (log hclog.Logger) {
+func (p *program) logger(name, level string, json bool, secrets *redact.Redactor) hclog.Logger {
 	// Executors would inherit an ignored signal, but they get the default for a handled one.
 	signal.Notify(make(chan os.Signal, 1), syscall.SIGPIPE)
+	var log hclog.Logger // set below, before any line can be dropped
 	p.stderr = logqueue.New(p.stderr, func(lines uint64) {
 		log.Warn("dropped log lines because standard error was blocked or failing", "count", lines)
 	})
@@ -54,7 +55,8 @@ func (p *program) logger(name, level string, json bool, secrets *redact.Redactor
 		opts.Output = sparkLayout{opts.Output}
 	}
 	// A master intercepts the log to keep its last lines for raftctl debug.
-	return hclog.NewInterceptLogger(opts)
+	log = hclog.NewInterceptLogger(opts)
+	return log
 }
 
 // flushLog lets the last lines of a daemon reach standard error before the process exits.

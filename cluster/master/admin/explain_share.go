@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"cmp"
 	"fmt"
 	"math"
 	"strings"
@@ -105,7 +104,11 @@ func (c *candidates) adviseSharing(d *diagnosis) string {
 	if advice := c.adviseOvercommit(d.ID, setting); advice != "" {
 		return advice
 	}
-	return strings.TrimSpace(c.adviseMemory(d.request, setting) + " " + cmp.Or(eviction, c.adviseProtected(d.Holders)))
+	memory := c.adviseMemory(d.request, setting)
+	if eviction != "" {
+		return strings.TrimSpace(memory + " " + eviction)
+	}
+	return strings.TrimSpace(memory + " " + c.adviseProtected(d.Holders))
 }
 
 // adviseEviction offers evictions if the setting has none and they would give the subject more, or returns "".

@@ -74,7 +74,7 @@ type Config struct {
 	CheckService func() error
 	// OnEvent, if set, receives events for the timeline. It must not block.
 	OnEvent func(Event)
-	// Quiesce, if set, is called before this node gives up leadership on purpose, while it still has the lease. It may
+	// Quiesce, if set, is called before a planned change of leader, while this node still has the lease. It may
 	// block for a bounded time. resume is called after the attempt, unless the node is shutting down.
 	Quiesce func(context.Context) (resume func())
 	// Probe, if not nil, serves the leader's ProbeFrom and calls done once. Neither it nor done blocks.

@@ -18,7 +18,7 @@ const fencedHint = "if that was a mistake, stop the new masters and restart the 
 	"otherwise, to rejoin this master, " + rejoinHint
 
 // cannotServe returns the reason why this master would serve nothing as the leader although its Raft works, or nil.
-// Such a master raises AlarmCannotServe, is not in sync, and gives way to any voter that is.
+// Such a master raises AlarmCannotServe, is not in sync, and gives way; see stallMonitor.giveWay.
 func (n *Node) cannotServe() error {
 	if n.admission.isFenced() {
 		return fmt.Errorf("it is fenced, because %w; %s", errFenced, fencedHint)

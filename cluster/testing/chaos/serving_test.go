@@ -17,9 +17,7 @@ import (
 // underLoad runs steps on a healthy cluster of three masters that receives submissions.
 func underLoad(t *testing.T, steps func(r *runner)) {
 	t.Parallel()
-	r := &runner{Cluster: NewCluster(t, Options{Masters: 3, Programs: programs(t)})}
-	r.load = r.StartLoad(1)
-	t.Cleanup(r.explainFailure)
+	r := newRunner(t, plan{Options: Options{Masters: 3, Programs: programs(t)}, seed: 1})
 	v := r.catch(func() {
 		r.await(promiseLiveness, `"raftctl health" to exit 0`, settleLimit, r.hasTolerance)
 		steps(r)

@@ -8,7 +8,7 @@ import (
 	"strings"
 )
 
-// Access is what a request below /proxy/ can do at the peer.
+// Access is what a request below /proxy/ can read or change in the web UI of a worker or driver.
 type Access int
 
 const (
