@@ -4,32 +4,25 @@ import (
 	"bytes"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 )
 
 func TestHandOverLastsUntilTheNextLeaderIsRecorded(t *testing.T) {
 	elected := fsm.LeaderElected{NodeID: "spark", Settings: fsm.DefaultSettings()}
 	m := machineOf(t, []fsm.Command{elected})
-	if m.View().HandedOver() {
-		t.Fatal("the ID of a node counts as a handover")
-	}
+	require.False(t, m.View().HandedOver(), "the ID of a node counts as a handover")
 
 	m.Apply(2, 1, fsm.HandOver{})
 	restarted, err := fsm.Restore(bytes.NewReader(snapshotOf(t, m)))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !restarted.View().HandedOver() {
-		t.Error("the handover did not survive a snapshot")
-	}
-	if history := restarted.View().LeaderHistory(); len(history) != 1 {
-		t.Errorf("the handover is listed as an election: %+v", history)
-	}
+	require.NoError(t, err)
+	assert.True(t, restarted.View().HandedOver(), "the handover did not survive a snapshot")
+	assert.Len(t, restarted.View().LeaderHistory(), 1, "the handover is listed as an election")
 
 	restarted.Apply(3, 1, elected)
-	if restarted.View().HandedOver() {
-		t.Error("the handover outlasted LeaderElected")
-	}
+	assert.False(t, restarted.View().HandedOver(), "the handover outlasted LeaderElected")
 }
 
 // The backup that a migration saves is taken after the handover. It must not hold a new cluster in STANDBY.
@@ -39,7 +32,5 @@ func TestRestoreDoesNotCopyHandOver(t *testing.T) {
 		fsm.StageRestore{RestoreID: "r", Data: backup},
 		fsm.CommitRestore{RestoreID: "r", Chunks: 1},
 	})
-	if m.View().HandedOver() {
-		t.Error("the restored cluster is handed over")
-	}
+	assert.False(t, m.View().HandedOver(), "the restored cluster is handed over")
 }

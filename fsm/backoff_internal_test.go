@@ -1,6 +1,10 @@
 package fsm
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
 
 // A back-off never exceeds its maximum, even if the leader's clock is set back after it began.
 func TestBackoffEndsWhenClockIsSetBack(t *testing.T) {
@@ -19,12 +23,8 @@ func TestBackoffEndsWhenClockIsSetBack(t *testing.T) {
 	} {
 		t.Run(c.name, func(t *testing.T) {
 			a, d := &Application{NotBeforeMillis: c.notBefore}, &Driver{NotBeforeMillis: c.notBefore}
-			if got := a.Paused(now); got != c.app {
-				t.Errorf("application paused: %t", got)
-			}
-			if got := d.Hold(0, 0, c.delay, now) == HeldByBackoff; got != c.job {
-				t.Errorf("driver held: %t", got)
-			}
+			assert.Equal(t, c.app, a.Paused(now), "application paused")
+			assert.Equal(t, c.job, d.Hold(0, 0, c.delay, now) == HeldByBackoff, "driver held")
 		})
 	}
 }

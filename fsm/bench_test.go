@@ -7,6 +7,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 )
 
@@ -72,12 +74,10 @@ func benchAppID(i int) string { return fmt.Sprintf("app-20260102030405-%04d", i)
 func benchMachine(b *testing.B) (*fsm.Machine, uint64) {
 	b.Helper()
 	m, err := fsm.Restore(bytes.NewReader(bigCluster()))
-	if err != nil {
-		b.Fatal(err)
-	}
-	if t := m.View().Totals(); t.ExecutorsRunning != bigApps*bigExecutors || t.Workers.Alive != bigWorkers {
-		b.Fatalf("the cluster has %+v", t)
-	}
+	require.NoError(b, err)
+	t := m.View().Totals()
+	require.Equal(b, bigApps*bigExecutors, t.ExecutorsRunning)
+	require.Equal(b, bigWorkers, t.Workers.Alive)
 	return m, m.View().Index()
 }
 
@@ -213,9 +213,7 @@ func BenchmarkApplyDrivers(b *testing.B) {
 		m, index := benchMachine(b)
 		apply := func(cmd fsm.Command) {
 			index++
-			if r := m.Apply(index, 1, cmd); r.Err != nil {
-				b.Fatal(r.Err)
-			}
+			require.NoError(b, m.Apply(index, 1, cmd).Err)
 		}
 		apply(submit)
 		b.ReportAllocs()
@@ -257,9 +255,7 @@ func BenchmarkApplyDrivers(b *testing.B) {
 		}
 		index++
 		m.Apply(index, 1, place)
-		if n := m.View().Totals().DriversRunning; n != 10 {
-			b.Fatalf("%d drivers running, want 10", n)
-		}
+		require.Equal(b, 10, m.View().Totals().DriversRunning, "drivers running")
 		b.ReportAllocs()
 		for b.Loop() {
 			index++

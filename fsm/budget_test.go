@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 )
 
@@ -26,9 +29,7 @@ func newBudgetMachine(t *testing.T, settings fsm.Settings) *budgetMachine {
 func (m *budgetMachine) apply(cmd fsm.Command) any {
 	m.t.Helper()
 	r := m.Apply(m.View().Index()+1, 1, cmd)
-	if r.Err != nil {
-		m.t.Fatal(r.Err)
-	}
+	require.NoError(m.t, r.Err)
 	return r.Value
 }
 
@@ -65,23 +66,21 @@ func TestLargeClusterBehindOneAddressFitsTheDefaultBudget(t *testing.T) {
 		m.addApp(n, "app", make([]byte, 8<<10))
 	}
 	m.place()
-	if b, n := m.View().LargestBudget(), m.View().Totals().ExecutorsLaunching; n != 500 || b.Crowded() {
-		t.Errorf("%d executors are placed, and the budget is %+v", n, b)
-	}
+	b, n := m.View().LargestBudget(), m.View().Totals().ExecutorsLaunching
+	assert.Equal(t, 500, n, "and the budget is %+v", b)
+	assert.False(t, b.Crowded(), "b.Crowded(): and the budget is %+v", b)
 }
 
 func TestEachSourceLeavesRoomForTheNext(t *testing.T) {
 	b := fsm.Budget{Limit: fsm.DefaultMaxStateBytes}
 	for source := range 10 {
-		if b.Held = 0; !b.Fits(4 << 10) {
-			t.Fatalf("no room for source %d: %+v", source, b)
-		}
+		b.Held = 0
+		require.True(t, b.Fits(4<<10), "no room for source %d: %+v", source, b)
 		for b.Fits(1 << 10) {
 			b = b.Add(1 << 10)
 		}
-		if b.Held > b.Limit-b.Used || !b.Crowded() {
-			t.Errorf("source %d holds more than is left, or raises no alarm: %+v", source, b)
-		}
+		assert.LessOrEqual(t, b.Held, b.Limit-b.Used, "source %d holds more than is left, or raises no alarm", source)
+		assert.True(t, b.Crowded(), "source %d holds more than is left, or raises no alarm: b.Crowded()", source)
 	}
 }
 
@@ -93,17 +92,14 @@ func TestAccountsSurviveASnapshot(t *testing.T) {
 	m.apply(fsm.SubmitDriver{Meta: m.meta, Source: m.source, Cores: 100, Payload: make([]byte, 100<<10)})
 	m.place()
 	var buf bytes.Buffer
-	if err := m.Snapshot().Write(&buf); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.Snapshot().Write(&buf))
 	restored, err := fsm.Restore(&buf)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	got, want := restored.View().LargestBudget(), m.View().Budget("192.0.2.2")
-	if got != want || got.Held < 400<<10 || got.Held >= got.Used || got.Limit != 8<<20 {
-		t.Errorf("restored budget is %+v, want %+v", got, want)
-	}
+	assert.Equal(t, want, got)
+	assert.GreaterOrEqual(t, got.Held, 400<<10)
+	assert.Less(t, got.Held, got.Used)
+	assert.Equal(t, 8<<20, got.Limit)
 }
 
 func TestHistoryCannotFillAQuotaOrEraseThatOfAnother(t *testing.T) {
@@ -128,9 +124,9 @@ func TestHistoryCannotFillAQuotaOrEraseThatOfAnother(t *testing.T) {
 	wantRetained := func(appID, driverID string) {
 		t.Helper()
 		_, app := m.View().Application(appID)
-		if _, driver := m.View().Driver(driverID); !app || !driver {
-			t.Errorf("%s is retained: %t, %s: %t", appID, app, driverID, driver)
-		}
+		_, driver := m.View().Driver(driverID)
+		require.True(t, app, "%s is retained, %s", appID, driverID)
+		assert.True(t, driver, "%s is retained, %s", appID, driverID)
 	}
 	otherApp, otherDriver := run("other")
 	m.source = "192.0.2.2"
@@ -138,10 +134,7 @@ func TestHistoryCannotFillAQuotaOrEraseThatOfAnother(t *testing.T) {
 		wantRetained(run(strings.Repeat("x", fsm.MaxTextBytes)))
 	}
 	wantRetained(otherApp, otherDriver)
-	if b := m.View().LargestBudget(); b.Crowded() {
-		t.Errorf("history holds %+v", b)
-	}
-	if err := fsm.Check(m.View()); err != nil {
-		t.Error(err)
-	}
+	b := m.View().LargestBudget()
+	assert.False(t, b.Crowded(), "history holds %+v", b)
+	assert.NoError(t, fsm.Check(m.View()))
 }

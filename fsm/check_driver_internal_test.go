@@ -1,10 +1,12 @@
 package fsm
 
 import (
-	"errors"
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func testDriver(n int) string { return fmt.Sprintf("driver-20260102030405-%04d", n) }
@@ -30,16 +32,13 @@ func driverMachine(t testing.TB) *Machine {
 		PlaceDrivers{Placements: []DriverPlacement{{DriverID: testDriver(0), WorkerID: "w4"},
 			{DriverID: testDriver(1), WorkerID: "w4"}}},
 	} {
-		if r := m.Apply(index+uint64(i)+1, 1, cmd); r.Err != nil {
-			t.Fatal(r.Err)
-		}
+		require.NoError(t, m.Apply(index+uint64(i)+1, 1, cmd).Err)
 	}
-	if err := Check(m.View()); err != nil {
-		t.Fatal(err)
-	}
-	if n := m.View().Totals(); n.DriversRunning != 2 || n.DriversWaiting != 2 || n.DriversCompleted != 2 {
-		t.Fatalf("totals %+v", n)
-	}
+	require.NoError(t, Check(m.View()))
+	n := m.View().Totals()
+	require.Equal(t, 2, n.DriversRunning)
+	require.Equal(t, 2, n.DriversWaiting)
+	require.Equal(t, 2, n.DriversCompleted)
 	return m
 }
 
@@ -108,14 +107,11 @@ func TestCheckDetectsDriverCorruption(t *testing.T) {
 			c.corrupt(broken)
 			err := Check(View{s: committed(broken)})
 			if c.want == "" {
-				if err != nil {
-					t.Errorf("Check rejects a valid state: %v", err)
-				}
+				assert.NoError(t, err, "Check rejects a valid state")
 				return
 			}
-			if !errors.Is(err, ErrInvariant) || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("Check returned %v, want an error containing %q", err, c.want)
-			}
+			assert.ErrorIs(t, err, ErrInvariant)
+			assert.ErrorContains(t, err, c.want)
 		})
 	}
 }
@@ -123,13 +119,9 @@ func TestCheckDetectsDriverCorruption(t *testing.T) {
 func TestCrashLoopDelays(t *testing.T) {
 	want := []int64{0, 0, 0, 1000, 2000, 4000, 8000, 16000, 32000, 60000, 60000, 60000}
 	for failures, millis := range want {
-		if got := crashLoopDelayMillis(failures); got != millis {
-			t.Errorf("after %d failures: %d ms, want %d", failures, got, millis)
-		}
+		assert.Equal(t, millis, crashLoopDelayMillis(failures), "after %d failures: ms", failures)
 	}
-	if got := crashLoopDelayMillis(1 << 30); got != maxLoopDelayMillis {
-		t.Errorf("after very many failures: %d ms", got)
-	}
+	assert.EqualValues(t, maxLoopDelayMillis, crashLoopDelayMillis(1<<30), "after very many failures: ms")
 }
 
 func TestIDPatternsB201(t *testing.T) {
@@ -143,9 +135,9 @@ func TestIDPatternsB201(t *testing.T) {
 		strings.Repeat("%s", 100): "",
 	} {
 		got, err := formatID(pattern, "20260102030405", 12)
-		if got != want || (err != nil) != (want == "") || (err == nil) != (CheckIDPattern(pattern) == nil) {
-			t.Errorf("%q: got %q, %v, want %q", pattern, got, err, want)
-		}
+		assert.Equal(t, want, got, "%q, %v", pattern, err)
+		assert.Equal(t, want == "", err != nil, "%q, %v", pattern, err)
+		assert.Equal(t, CheckIDPattern(pattern) == nil, err == nil, "%q, %v", pattern, err)
 	}
 }
 
@@ -155,32 +147,28 @@ func TestNamesAsIDsB202(t *testing.T) {
 		"a/b": "", `a\b`: "",
 		"a?b": "", "a#b": "", "a%b": "", "a\x00b": "", "a\xff": "", strings.Repeat("x", 240): "", "...": "...",
 	} {
-		if got := nameAsID(name); got != want {
-			t.Errorf("%q: got %q, want %q", name, got, want)
-		}
+		assert.Equal(t, want, nameAsID(name), "%q", name)
 	}
 }
 
 func TestUniqueIDsG06(t *testing.T) {
 	taken := map[string]bool{"a": true, "a-7": true, "a-7-2": true}
 	known := func(id string) bool { return taken[id] }
-	if id, err := uniqueID("b", 7, known); id != "b" || err != nil {
-		t.Errorf("free id: got %q, %v", id, err)
-	}
-	if id, err := uniqueID("a", 8, known); id != "a-8" || err != nil {
-		t.Errorf("taken id: got %q, %v", id, err)
-	}
-	if id, err := uniqueID("a", 7, known); id != "a-7-3" || err != nil {
-		t.Errorf("id taken with its number too: got %q, %v", id, err)
-	}
-	if id, err := uniqueID("a", 7, func(string) bool { return true }); err == nil {
-		t.Errorf("all ids taken: got %q, want an error", id)
-	}
-	if id, err := uniqueID(strings.Repeat("x", MaxIDBytes), 7, func(id string) bool {
+	id, err := uniqueID("b", 7, known)
+	assert.Equal(t, "b", id, "free id")
+	assert.NoError(t, err)
+	id, err = uniqueID("a", 8, known)
+	assert.Equal(t, "a-8", id, "taken id")
+	assert.NoError(t, err)
+	id, err = uniqueID("a", 7, known)
+	assert.Equal(t, "a-7-3", id, "id taken with its number too")
+	assert.NoError(t, err)
+	id, err = uniqueID("a", 7, func(string) bool { return true })
+	assert.Error(t, err, "all ids taken: got %q", id)
+	id, err = uniqueID(strings.Repeat("x", MaxIDBytes), 7, func(id string) bool {
 		return len(id) == MaxIDBytes
-	}); err == nil {
-		t.Errorf("id at the length limit: got %q, want an error", id)
-	}
+	})
+	assert.Error(t, err, "id at the length limit: got %q", id)
 }
 
 // Only time spent in RUNNING resets the failure count, also on a decommissioned worker.
@@ -196,9 +184,7 @@ func TestRanWellG44(t *testing.T) {
 		"decommissioned":       {Executor{State: ExecutorDecommissioned, RunningAtMillis: 1}, true},
 		"decommissioned early": {Executor{State: ExecutorDecommissioned}, false},
 	} {
-		if got := ranWell(&c.executor, 100_000); got != c.want {
-			t.Errorf("%s: %t", name, got)
-		}
+		assert.Equal(t, c.want, ranWell(&c.executor, 100_000), name)
 	}
 }
 

@@ -4,10 +4,11 @@ import (
 	"bytes"
 	"crypto/sha256"
 	"encoding/binary"
-	"errors"
 	"reflect"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 const (
@@ -54,9 +55,7 @@ func busyMachine(t testing.TB) *Machine {
 			t.Fatalf("%s: %v", TypeOf(cmd), r.Err)
 		}
 	}
-	if err := Check(m.View()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, Check(m.View()))
 	return m
 }
 
@@ -140,9 +139,8 @@ func TestCheckDetectsCorruption(t *testing.T) {
 			broken := newTx(base, NewEncoder(), base.index, base.term, Meta{})
 			c.corrupt(broken)
 			err := Check(View{s: committed(broken)})
-			if !errors.Is(err, ErrInvariant) || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("Check returned %v, want an error containing %q", err, c.want)
-			}
+			assert.ErrorIs(t, err, ErrInvariant)
+			assert.ErrorContains(t, err, c.want)
 		})
 	}
 }
@@ -186,20 +184,14 @@ func TestZeroFieldsAreNotEncoded(t *testing.T) {
 		&Resource{}, &ResourceAmount{},
 		&Profile{}, &Settings{}, &LeaderRecord{}, &Address{}, &appHost{}} {
 		const emptyMap = 0x80
-		if got := sums.record(entity); !bytes.Equal(got, []byte{emptyMap}) {
-			t.Errorf("%T is encoded as %x", entity, got)
-		}
+		assert.Equal(t, []byte{emptyMap}, sums.record(entity), "%T", entity)
 	}
 	zero := 0
 	for _, entity := range []any{&RemovedExecutor{ExitStatus: &zero},
 		&Application{MaxCores: &zero, InitialExecutors: &zero}} {
 		again := reflect.New(reflect.TypeOf(entity).Elem()).Interface()
-		if err := decodeMsgpack(bytes.Clone(sums.record(entity)), again); err != nil {
-			t.Fatal(err)
-		}
-		if !reflect.DeepEqual(entity, again) {
-			t.Errorf("a pointer to zero is lost: %+v became %+v", entity, again)
-		}
+		require.NoError(t, decodeMsgpack(bytes.Clone(sums.record(entity)), again))
+		assert.Equal(t, again, entity, "a pointer to zero is lost")
 	}
 }
 
@@ -228,13 +220,9 @@ func modify(t *testing.T, v reflect.Value) {
 // FuzzRestoreRecords puts arbitrary records behind a valid checksum, so that Restore has to decode them.
 func FuzzRestoreRecords(f *testing.F) {
 	var b bytes.Buffer
-	if err := busyMachine(f).Snapshot().Write(&b); err != nil {
-		f.Fatal(err)
-	}
+	require.NoError(f, busyMachine(f).Snapshot().Write(&b))
 	var withDrivers bytes.Buffer
-	if err := driverMachine(f).Snapshot().Write(&withDrivers); err != nil {
-		f.Fatal(err)
-	}
+	require.NoError(f, driverMachine(f).Snapshot().Write(&withDrivers))
 	headerBytes := len(snapshotMagic) + 3 + len(snapshotWriter) + 16
 	header := bytes.Clone(b.Bytes()[:headerBytes])
 	f.Add(b.Bytes()[headerBytes:b.Len()-5-trailerBytes], uint64(12))
@@ -249,9 +237,7 @@ func FuzzRestoreRecords(f *testing.F) {
 		if err == nil {
 			t.Fatalf("a digest of zeroes was accepted: %+v", m.View().Totals())
 		}
-		if !errors.Is(err, ErrSnapshot) {
-			t.Fatal(err)
-		}
+		require.ErrorIs(t, err, ErrSnapshot)
 	})
 }
 

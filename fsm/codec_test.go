@@ -13,6 +13,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 )
@@ -137,13 +139,9 @@ func TestGoldenCommands(t *testing.T) {
 		name := fsm.TypeOf(cmd).String()
 		seen[fsm.TypeOf(cmd)] = true
 		t.Run(name, func(t *testing.T) {
-			if zero := firstZero(reflect.ValueOf(cmd), name); zero != "" {
-				t.Fatalf("the sample does not set %s", zero)
-			}
+			require.Empty(t, firstZero(reflect.ValueOf(cmd), name), "the sample does not set")
 			entry, err := fsm.EncodeCommand(cmd)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			file := filepath.Join("testdata", "commands", fmt.Sprint("v", fsm.RequiredVersion(cmd)), name+".hex")
 			if *update {
 				writeIfMissing(t, file, hex.Dump(entry))
@@ -152,9 +150,7 @@ func TestGoldenCommands(t *testing.T) {
 				t.Errorf("the encoding differs from %s; a new field needs a case in RequiredVersion:\n%s", file, diff)
 			}
 			decoded, err := fsm.DecodeCommand(entry)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if diff := cmp.Diff(cmd, decoded); diff != "" {
 				t.Errorf("decode(encode(x)) differs from x:\n%s", diff)
 			}
@@ -172,9 +168,8 @@ func TestGoldenCommands(t *testing.T) {
 // releases can therefore read its log until the upgrade is finalized.
 func TestGoldenCommandsOfAllVersions(t *testing.T) {
 	files, err := filepath.Glob(filepath.Join("testdata", "commands", "v*", "*.hex"))
-	if err != nil || len(files) == 0 {
-		t.Fatalf("%d golden files: %v", len(files), err)
-	}
+	require.NoError(t, err)
+	require.NotEmpty(t, files)
 	for _, file := range files {
 		golden := readHexDump(t, file)
 		cmd, err := fsm.DecodeCommand(golden)
@@ -183,9 +178,7 @@ func TestGoldenCommandsOfAllVersions(t *testing.T) {
 			continue
 		}
 		entry, err := fsm.EncodeCommand(cmd)
-		if err != nil {
-			t.Fatalf("%s: %v", file, err)
-		}
+		require.NoError(t, err, file)
 		if diff := cmp.Diff(hex.Dump(golden), hex.Dump(entry)); diff != "" {
 			t.Errorf("%s is encoded differently now; a new field needs the tag omitempty:\n%s", file, diff)
 		}
@@ -197,30 +190,22 @@ func writeIfMissing(t *testing.T, file, content string) {
 	if _, err := os.Stat(file); err == nil {
 		return
 	}
-	if err := os.MkdirAll(filepath.Dir(file), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(file, []byte(content), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o755))
+	require.NoError(t, os.WriteFile(file, []byte(content), 0o644))
 }
 
 // readHexDump returns the bytes of a file in the format of hex.Dump.
 func readHexDump(t *testing.T, file string) []byte {
 	t.Helper()
 	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var digits strings.Builder
 	for line := range strings.Lines(string(text)) {
 		columns, _, _ := strings.Cut(line, "|")
 		digits.WriteString(strings.Join(strings.Fields(columns)[1:], "")) // the first column is the offset
 	}
 	data, err := hex.DecodeString(digits.String())
-	if err != nil {
-		t.Fatalf("%s: %v", file, err)
-	}
+	require.NoError(t, err, file)
 	return data
 }
 
@@ -233,9 +218,8 @@ const (
 
 func TestEncodeRejectsUnregisteredCommands(t *testing.T) {
 	for _, cmd := range []fsm.Command{fsm.Meta{}, &fsm.CheckDigest{}} {
-		if _, err := fsm.EncodeCommand(cmd); !errors.Is(err, fsm.ErrInvalidCommand) {
-			t.Errorf("%T: %v", cmd, err)
-		}
+		_, err := fsm.EncodeCommand(cmd)
+		assert.ErrorIs(t, err, fsm.ErrInvalidCommand, "%T", cmd)
 	}
 }
 
@@ -249,17 +233,15 @@ func TestUnknownCommands(t *testing.T) {
 	} {
 		cmd, err := fsm.DecodeCommand(entry)
 		got, ok := errors.AsType[*fsm.ProtocolVersionError](err)
-		if !ok || got.Needed != nextVersion || got.Known != fsm.CurrentProtocolVersion {
-			t.Errorf("%s: got %+v, %v", name, cmd, err)
-		}
+		require.True(t, ok, "%s: got %+v, %v", name, cmd, err)
+		assert.Equal(t, nextVersion, got.Needed, "%s: got %+v, %v", name, cmd, err)
+		assert.Equal(t, fsm.CurrentProtocolVersion, got.Known, "%s: got %+v, %v", name, cmd, err)
 	}
 }
 
 func TestMalformedCommands(t *testing.T) {
 	good, err := fsm.EncodeCommand(fsm.ConfirmApplication{AppID: "a"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	deep := append([]byte{typeConfirmApplication, 1, 0x81, 0xa5, 'A', 'p', 'p', 'I', 'D'},
 		bytes.Repeat([]byte{0x91}, 100)...)
 	for name, entry := range map[string][]byte{
@@ -278,9 +260,8 @@ func TestMalformedCommands(t *testing.T) {
 		"too large":       append([]byte{1, 1}, make([]byte, fsm.MaxCommandBytes)...),
 		"payload too big": append([]byte{4, 1}, make([]byte, fsm.MaxPayloadCommandBytes)...),
 	} {
-		if cmd, err := fsm.DecodeCommand(entry); !errors.Is(err, fsm.ErrMalformed) {
-			t.Errorf("%s: %+v, %v", name, cmd, err)
-		}
+		cmd, err := fsm.DecodeCommand(entry)
+		assert.ErrorIs(t, err, fsm.ErrMalformed, "%s: %+v", name, cmd)
 	}
 }
 
@@ -288,28 +269,18 @@ func TestCommandLimits(t *testing.T) {
 	fits := fsm.RegisterApplication{Meta: fsm.Meta{Stamp: "20260102030405"}, Driver: fsm.Address{Host: "d", Port: 1},
 		Payload: make([]byte, fsm.MaxPayloadBytes)}
 	entry, err := fsm.EncodeCommand(fits)
-	if err != nil {
-		t.Fatalf("the largest payload: %v", err)
-	}
+	require.NoError(t, err, "the largest payload")
 	cmd, err := fsm.DecodeCommand(entry)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r := fsm.NewMachine().Apply(1, 1, cmd); r.Err != nil {
-		t.Errorf("the largest payload: %v", r.Err)
-	}
+	require.NoError(t, err)
+	assert.NoError(t, fsm.NewMachine().Apply(1, 1, cmd).Err, "the largest payload")
 	fits.Payload = make([]byte, fsm.MaxPayloadBytes+1)
-	if r := fsm.NewMachine().Apply(1, 1, fits); !errors.Is(r.Err, fsm.ErrInvalidCommand) {
-		t.Errorf("a larger payload: %v", r.Err)
-	}
+	assert.ErrorIs(t, fsm.NewMachine().Apply(1, 1, fits).Err, fsm.ErrInvalidCommand, "a larger payload")
 	fits.Payload = make([]byte, fsm.MaxPayloadCommandBytes)
-	if _, err := fsm.EncodeCommand(fits); !errors.Is(err, fsm.ErrTooLarge) {
-		t.Errorf("a payload above the command's limit: %v", err)
-	}
+	_, err = fsm.EncodeCommand(fits)
+	assert.ErrorIs(t, err, fsm.ErrTooLarge, "a payload above the command's limit")
 	large := fsm.RemoveWorker{ID: "w", Reason: strings.Repeat("r", fsm.MaxCommandBytes)}
-	if _, err := fsm.EncodeCommand(large); !errors.Is(err, fsm.ErrTooLarge) {
-		t.Errorf("a large reason: %v", err)
-	}
+	_, err = fsm.EncodeCommand(large)
+	assert.ErrorIs(t, err, fsm.ErrTooLarge, "a large reason")
 }
 
 // Plan's size estimate must never be too low.
@@ -317,9 +288,7 @@ func TestFullPlanFitsIntoACommand(t *testing.T) {
 	m, index := fsm.NewMachine(), uint64(0)
 	apply := func(cmd fsm.Command) {
 		index++
-		if r := m.Apply(index, 1, cmd); r.Err != nil {
-			t.Fatal(r.Err)
-		}
+		require.NoError(t, m.Apply(index, 1, cmd).Err)
 	}
 	long := strings.Repeat("x", 200)
 	for i := range 40 {
@@ -338,13 +307,10 @@ func TestFullPlanFitsIntoACommand(t *testing.T) {
 		app.DefaultProfile.Resources, app.DefaultProfile.MemoryMB = resources, 1
 		apply(app)
 		plan := fsm.Plan(m.View(), fsm.PlanParams{})
-		if !plan.More || len(plan.Placements) < 500 {
-			t.Fatalf("planned %d executors, more %t", len(plan.Placements), plan.More)
-		}
+		require.True(t, plan.More, "plan.More")
+		require.GreaterOrEqual(t, len(plan.Placements), 500)
 		entry, err := fsm.EncodeCommand(fsm.PlaceExecutors{Placements: plan.Placements})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Logf("%d placements, %d bytes", len(plan.Placements), len(entry))
 		apply(fsm.FinishApplication{AppID: "app-20260102030405-0000", State: fsm.AppFinished})
 	}
@@ -354,9 +320,7 @@ func TestFullPlanFitsIntoACommand(t *testing.T) {
 func FuzzDecodeCommand(f *testing.F) {
 	for _, cmd := range sampleCommands() {
 		entry, err := fsm.EncodeCommand(cmd)
-		if err != nil {
-			f.Fatal(err)
-		}
+		require.NoError(f, err)
 		f.Add(entry)
 	}
 	f.Add([]byte{0x80, 1, 0x80})
@@ -367,20 +331,14 @@ func FuzzDecodeCommand(f *testing.F) {
 		}
 		m := fsm.NewMachine()
 		m.Apply(1, 1, cmd)
-		if err := fsm.Check(m.View()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, fsm.Check(m.View()))
 		again, err := fsm.EncodeCommand(cmd)
 		if errors.Is(err, fsm.ErrTooLarge) {
 			return // the canonical encoding can be longer than the input
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		second, err := fsm.DecodeCommand(again)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if diff := cmp.Diff(cmd, second); diff != "" {
 			t.Fatal(diff)
 		}

@@ -3,6 +3,9 @@ package fsm_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 )
 
@@ -13,9 +16,7 @@ func TestG49_CompatibilityCheckedOncePerRelease(t *testing.T) {
 	apply := func(cmd fsm.Command) {
 		t.Helper()
 		index++
-		if r := m.Apply(index, 1, cmd); r.Err != nil {
-			t.Fatal(r.Err)
-		}
+		require.NoError(t, m.Apply(index, 1, cmd).Err)
 	}
 	const workers, waiting = 100, 50
 	for i := range workers {
@@ -42,12 +43,10 @@ func TestG49_CompatibilityCheckedOncePerRelease(t *testing.T) {
 			drivers++
 			return d.WireVersions == w.WireVersions
 		}}
-	if plan := fsm.Plan(m.View(), params); len(plan.Placements)+len(plan.Drivers) > 0 {
-		t.Fatalf("planned %+v", plan)
-	}
-	if apps != 2*workers || drivers != 2*workers {
-		t.Errorf("%d compatibility checks for applications and %d for drivers, want %d each", apps, drivers, 2*workers)
-	}
+	plan := fsm.Plan(m.View(), params)
+	require.LessOrEqual(t, len(plan.Placements)+len(plan.Drivers), 0, "planned %+v", plan)
+	assert.Equal(t, 2*workers, apps)
+	assert.Equal(t, 2*workers, drivers)
 }
 
 // G-49: the cost of a pass follows the placements it makes. It skips satisfied applications and reads only as many
@@ -58,9 +57,7 @@ func TestG49_PassCostFollowsPlacements(t *testing.T) {
 		t.Helper()
 		index++
 		r := m.Apply(index, 1, cmd)
-		if r.Err != nil {
-			t.Fatal(r.Err)
-		}
+		require.NoError(t, r.Err)
 		return r
 	}
 	const workers, apps = 1000, 300
@@ -82,15 +79,12 @@ func TestG49_PassCostFollowsPlacements(t *testing.T) {
 		}
 		apply(fsm.PlaceExecutors{Placements: plan.Placements})
 	}
-	if n := m.View().Totals().ExecutorsLaunching; n != 2*apps {
-		t.Fatalf("%d executors", n)
-	}
+	require.Equal(t, 2*apps, m.View().Totals().ExecutorsLaunching, "executors")
 	clear(examined)
 	clear(asked)
-	if plan := fsm.Plan(m.View(), params); len(plan.Placements) != 0 || len(examined) != 0 || len(asked) != 0 {
-		t.Errorf("idle pass: %d placements, %d workers and %d applications examined",
-			len(plan.Placements), len(examined), len(asked))
-	}
+	assert.Empty(t, fsm.Plan(m.View(), params).Placements, "idle pass")
+	assert.Empty(t, examined)
+	assert.Empty(t, asked)
 	// One executor exits, so one application needs a replacement.
 	var gone *fsm.Executor
 	m.View().ExecutorsOfApp(benchAppID(7), func(e *fsm.Executor) bool { gone = e; return false })
@@ -99,12 +93,10 @@ func TestG49_PassCostFollowsPlacements(t *testing.T) {
 		AppID: gone.AppID, ExecID: gone.ID, WorkerID: gone.WorkerID, State: fsm.ExecutorExited, ExitStatus: &code,
 	})
 	plan := fsm.Plan(m.View(), params)
-	if len(plan.Placements) != 1 || len(asked) != 1 || !asked[benchAppID(7)] {
-		t.Errorf("%d placements, applications examined: %v", len(plan.Placements), asked)
-	}
-	if len(examined) > 8 {
-		t.Errorf("%d of %d workers examined for one executor", len(examined), workers)
-	}
+	assert.Len(t, plan.Placements, 1, "applications examined")
+	require.Len(t, asked, 1)
+	assert.True(t, asked[benchAppID(7)], "applications examined: asked[benchAppID(7)]")
+	assert.LessOrEqual(t, len(examined), 8, "%d of %d workers examined for one executor", len(examined), workers)
 }
 
 func TestG49_PassCostFollowsDrivers(t *testing.T) {
@@ -117,9 +109,8 @@ func TestG49_PassCostFollowsDrivers(t *testing.T) {
 	plan := fsm.Plan(machineOf(t, append(commands, submit, submit)).View(), fsm.PlanParams{
 		SpreadOutDrivers: true, Usable: func(*fsm.Worker) bool { examined++; return true },
 	})
-	if len(plan.Drivers) != 2 || examined > 8 {
-		t.Errorf("%d workers examined for %d drivers", examined, len(plan.Drivers))
-	}
+	assert.Len(t, plan.Drivers, 2)
+	assert.LessOrEqual(t, examined, 8)
 }
 
 // B-133: driver states have Spark's names and ordinals, and six of them are final.
@@ -128,8 +119,8 @@ func TestB133_DriverStatesMatchSpark(t *testing.T) {
 	final := map[string]bool{"FINISHED": true, "KILLED": true, "FAILED": true, "ERROR": true, "RELAUNCHING": true,
 		"UNKNOWN": true}
 	for i, name := range names {
-		if s := fsm.DriverState(i); s.String() != name || s.Finished() != final[name] {
-			t.Errorf("state %d is %s, finished %v", i, s, s.Finished())
-		}
+		s := fsm.DriverState(i)
+		assert.Equal(t, name, s.String(), "state %d", i)
+		assert.Equal(t, final[name], s.Finished(), "state %d", i)
 	}
 }

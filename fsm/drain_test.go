@@ -2,9 +2,11 @@ package fsm_test
 
 import (
 	"bytes"
-	"errors"
 	"strconv"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 )
@@ -16,15 +18,10 @@ func TestDrainsAreBoundedAndSurviveBackups(t *testing.T) {
 	}
 	m := fsm.NewMachine()
 	m.ApplyBatch(entries)
-	if r := m.Apply(1<<20, 1, fsm.DrainHost{Host: "more", On: true}); !errors.Is(r.Err, fsm.ErrTooLarge) {
-		t.Errorf("drain beyond the limit: %+v", r)
-	}
+	assert.ErrorIs(t, m.Apply(1<<20, 1, fsm.DrainHost{Host: "more", On: true}).Err, fsm.ErrTooLarge,
+		"drain beyond the limit")
 	var backup bytes.Buffer
-	if err := m.Snapshot().Write(&backup); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.Snapshot().Write(&backup))
 	restored := restoredCluster(t, backup.Bytes())
-	if n := len(restored.View().DrainedHosts()); n != fsm.MaxDrainedHosts {
-		t.Errorf("%d hosts are drained after a restore, want %d", n, fsm.MaxDrainedHosts)
-	}
+	assert.Len(t, restored.View().DrainedHosts(), fsm.MaxDrainedHosts, "hosts are drained after a restore")
 }

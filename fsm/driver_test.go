@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 )
@@ -29,9 +31,7 @@ func TestSuccessorInheritsDescriptionB138(t *testing.T) {
 		fsm.RemoveWorker{Meta: fsm.Meta{NowMillis: 1_000_000, Stamp: "20260102040506"}, ID: worker.ID, Reason: "gone"}})
 	old, _ := m.View().Driver(driverNumbered(0))
 	next, ok := m.View().Driver(old.Successor)
-	if !ok {
-		t.Fatalf("no successor: %+v", old)
-	}
+	require.True(t, ok, "no successor: %+v", old)
 	want := &fsm.Driver{ID: "driver-20260102040506-0001", Number: 1, State: fsm.DriverStateSubmitted,
 		SubmittedAtMillis: 1_000_000,
 		SubmitStamp:       "20260102040506", IDPattern: "driver-%s-%04d", Cores: 2, MemoryMB: 64, Supervise: true,
@@ -44,10 +44,10 @@ func TestSuccessorInheritsDescriptionB138(t *testing.T) {
 	if diff := cmp.Diff(want, next, ignore, cmp.Exporter(exportAll)); diff != "" {
 		t.Errorf("the successor differs (-want +got):\n%s", diff)
 	}
-	if old.State != fsm.DriverStateRelaunching || old.Payload != nil || old.WorkerID != worker.ID ||
-		len(old.Resources) != 1 {
-		t.Errorf("the predecessor is %+v", old)
-	}
+	assert.Equal(t, fsm.DriverStateRelaunching, old.State)
+	assert.Nil(t, old.Payload)
+	assert.Equal(t, worker.ID, old.WorkerID)
+	assert.Len(t, old.Resources, 1)
 }
 
 // The exception text reported by a worker is truncated.
@@ -60,9 +60,8 @@ func TestDriverTextsAreBounded(t *testing.T) {
 			Exception: strings.Repeat("é", fsm.MaxTextBytes),
 		}})
 	d, _ := m.View().Driver(driverNumbered(0))
-	if d.State != fsm.DriverStateError || d.Exception != strings.Repeat("é", fsm.MaxTextBytes/2) {
-		t.Errorf("%s with %d bytes", d.State, len(d.Exception))
-	}
+	assert.Equal(t, fsm.DriverStateError, d.State)
+	assert.Equal(t, strings.Repeat("é", fsm.MaxTextBytes/2), d.Exception)
 }
 
 // With short ids the number of placements limits a command; with long ids its size does.
@@ -76,11 +75,10 @@ func TestFullPlanOfDriversFitsIntoACommand(t *testing.T) {
 			worker.Cores = 1 << 20
 			m := machineOf(t, []fsm.Command{worker})
 			for i := range uint64(fsm.MaxPlacements + 1) {
-				if r := m.Apply(i+2, 1, fsm.SubmitDriver{
+				r := m.Apply(i+2, 1, fsm.SubmitDriver{
 					Meta: fsm.Meta{Stamp: testStamp}, Cores: 1, IDPattern: pattern,
-				}); r.Err != nil {
-					t.Fatal(r.Err)
-				}
+				})
+				require.NoError(t, r.Err)
 			}
 			placed := 0
 			for more := true; more; {
@@ -92,24 +90,17 @@ func TestFullPlanOfDriversFitsIntoACommand(t *testing.T) {
 					t.Error("the sizes of ids were not counted")
 				}
 				entry, err := fsm.EncodeCommand(fsm.PlaceDrivers{Placements: plan.Drivers})
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				cmd, err := fsm.DecodeCommand(entry)
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				placed += len(m.Apply(m.View().Index()+1, 1, cmd).Value.(fsm.PlaceDriversResult).Placed)
 			}
-			if placed != fsm.MaxPlacements+1 {
-				t.Errorf("%d drivers were placed", placed)
-			}
+			assert.Equal(t, fsm.MaxPlacements+1, placed, "drivers were placed")
 		})
 	}
-	if r := fsm.NewMachine().Apply(1, 1,
-		fsm.PlaceDrivers{Placements: make([]fsm.DriverPlacement, fsm.MaxPlacements+1)}); r.Err == nil {
-		t.Error("a command above the limit was applied")
-	}
+	r := fsm.NewMachine().Apply(1, 1,
+		fsm.PlaceDrivers{Placements: make([]fsm.DriverPlacement, fsm.MaxPlacements+1)})
+	assert.Error(t, r.Err, "a command above the limit was applied")
 }
 
 // Executors get the cores and resource addresses that drivers leave.
@@ -121,15 +112,14 @@ func TestDriversFirstB171(t *testing.T) {
 	m := machineOf(t, []fsm.Command{worker, app, fsm.SubmitDriver{Meta: fsm.Meta{Stamp: testStamp}, Cores: 1,
 		ResourceReqs: []fsm.ResourceAmount{{Name: "gpu", Amount: 2}}}})
 	plan := fsm.Plan(m.View(), fsm.PlanParams{})
-	if len(plan.Drivers) != 1 || len(plan.Placements) != 1 {
-		t.Fatalf("planned %+v", plan)
-	}
+	require.Len(t, plan.Drivers, 1)
+	require.Len(t, plan.Placements, 1)
 	launch := m.Apply(10, 1, fsm.PlaceDrivers{Placements: plan.Drivers}).Effects[0].(fsm.LaunchDriver)
 	executors := m.Apply(11, 1, fsm.PlaceExecutors{Placements: plan.Placements}).Value.(fsm.PlaceResult)
 	given := cmp.Diff([]fsm.Resource{{Name: "gpu", Addresses: []string{"0", "1"}}}, launch.Resources)
-	if given != "" || len(executors.Placed) != 1 || plan.Placements[0].Resources[0].Addresses[0] != "2" {
-		t.Errorf("the driver got %v, the executors %+v", launch.Resources, executors)
-	}
+	assert.Empty(t, given, "the driver got %v", launch.Resources)
+	assert.Len(t, executors.Placed, 1, "the driver got %v", launch.Resources)
+	assert.Equal(t, "2", plan.Placements[0].Resources[0].Addresses[0], "the driver got %v", launch.Resources)
 }
 
 // Spreading uses a fixed order in place of Spark's shuffle (B-172); without spreading, drivers go to the first worker
@@ -166,12 +156,10 @@ func TestOriginIDIsNotReusedS10(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			v := machineOf(t, slices.Concat(forgotten, c.then)).View()
-			if d, ok := v.CurrentDriver("d"); !ok || d.ID != c.current {
-				t.Errorf("the first id resolves to %+v, want %s", d, c.current)
-			}
-			if err := fsm.Check(v); err != nil {
-				t.Error(err)
-			}
+			d, ok := v.CurrentDriver("d")
+			require.True(t, ok, "ok")
+			assert.Equal(t, c.current, d.ID)
+			assert.NoError(t, fsm.Check(v))
 		})
 	}
 }
@@ -198,10 +186,9 @@ func TestRestartsAreCountedAndRarelyRecorded(t *testing.T) {
 		}
 	}
 	m.Apply(m.View().Index()+1, 1, fsm.DriverRestarted{DriverID: id, WorkerID: "another", Restarts: 9})
-	if d, _ := m.View().Driver(id); d.Restarts != 6 || d.RestartCause != "6\ntraceback" {
-		t.Errorf("%d restarts, the last after %q", d.Restarts, d.RestartCause)
-	}
-	if want := []string{"restart 1: 1", "restart 3: 3", "restart 6: 6"}; !slices.Equal(reasons, want) {
-		t.Errorf("the events give the reasons %q, want %q", reasons, want)
-	}
+	d, _ := m.View().Driver(id)
+	assert.Equal(t, 6, d.Restarts)
+	assert.Equal(t, "6\ntraceback", d.RestartCause)
+	assert.Equal(t, []string{"restart 1: 1", "restart 3: 3", "restart 6: 6"}, reasons,
+		"the events give the reasons %q", reasons)
 }

@@ -3,11 +3,12 @@ package fsm_test
 import (
 	"bytes"
 	"fmt"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 )
@@ -64,9 +65,9 @@ func TestCommandsProduceEvents(t *testing.T) {
 		for _, e := range r.Events {
 			text := fmt.Sprintln(e.Kind, e.Subject, e.Message, "("+e.Reason+")", e.Failure, e.Name, e.User)
 			got = append(got, strings.TrimSpace(text))
-			if e.Seq <= last || e.TimeMillis != 1234 || e.Term != 7 {
-				t.Errorf("after %d: %+v", last, e)
-			}
+			assert.Greater(t, e.Seq, last, "%+v", e)
+			assert.EqualValues(t, 1234, e.TimeMillis, "%+v", e)
+			assert.EqualValues(t, 7, e.Term, "%+v", e)
 			last = e.Seq
 		}
 		if diff := cmp.Diff(c.want, got); diff != "" || r.Err != nil {
@@ -83,13 +84,12 @@ func TestActionsAreBoundedAndInSnapshots(t *testing.T) {
 	}
 	m := machineOf(t, commands)
 	actions := m.View().Actions()
-	if len(actions) != fsm.MaxActions || !strings.HasPrefix(actions[0].Subject, "5 ") || len(actions[0].Subject) > 512 {
-		t.Fatalf("%d actions, the first is %+v", len(actions), actions[0])
-	}
+	require.Len(t, actions, fsm.MaxActions)
+	require.Regexp(t, `^5 `, actions[0].Subject)
+	require.LessOrEqual(t, len(actions[0].Subject), 512)
 	restored, err := fsm.Restore(bytes.NewReader(snapshotOf(t, m)))
-	if err != nil || !slices.Equal(restored.View().Actions(), actions) {
-		t.Errorf("the actions did not survive a snapshot: %v", err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, actions, restored.View().Actions(), "the actions did not survive a snapshot")
 }
 
 // A cluster that restores a snapshot keeps its own actions.
@@ -97,7 +97,8 @@ func TestActionsAfterRestore(t *testing.T) {
 	data := snapshotOf(t, machineOf(t, []fsm.Command{fsm.CheckDigest{}, action("old")}))
 	v := machineOf(t, []fsm.Command{action("own"), fsm.StageRestore{RestoreID: "r", Data: data},
 		fsm.CommitRestore{RestoreID: "r", Chunks: 1}}).View()
-	if got := v.Actions(); len(got) != 1 || got[0].Subject != "own" || fsm.RecomputeDigest(v) != v.Digest() {
-		t.Errorf("actions are %+v, want its own and a correct digest", got)
-	}
+	got := v.Actions()
+	require.Len(t, got, 1)
+	assert.Equal(t, "own", got[0].Subject)
+	assert.Equal(t, v.Digest(), fsm.RecomputeDigest(v))
 }

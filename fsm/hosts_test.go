@@ -5,6 +5,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 )
 
@@ -18,9 +21,7 @@ func (m *budgetMachine) runOn(appID, workerID string) {
 	m.t.Helper()
 	placement := fsm.Placement{AppID: appID, WorkerID: workerID, Cores: 1, MemoryMB: 1}
 	placed := m.apply(fsm.PlaceExecutors{Placements: []fsm.Placement{placement}}).(fsm.PlaceResult).Placed
-	if len(placed) != 1 {
-		m.t.Fatalf("no executor was placed on %s", workerID)
-	}
+	require.Len(m.t, placed, 1, "no executor was placed on %s", workerID)
 	m.apply(fsm.KillExecutors{AppID: appID, IDs: []int{placed[0].Key.ExecID}})
 }
 
@@ -29,9 +30,7 @@ func finishAndList(t *testing.T, m *fsm.Machine, appID string, nowMillis int64) 
 	t.Helper()
 	cmd := fsm.FinishApplication{Meta: fsm.Meta{NowMillis: nowMillis}, AppID: appID, State: fsm.AppFinished}
 	effects := m.Apply(m.View().Index()+1, 1, cmd).Effects
-	if err := fsm.Check(m.View()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, fsm.Check(m.View()))
 	var ids []string
 	for _, w := range effects[len(effects)-1].(fsm.ApplicationFinished).Workers {
 		ids = append(ids, w.ID)
@@ -60,9 +59,7 @@ func TestB113_OnlyWorkersOnTheApplicationsHostsAreNotified(t *testing.T) {
 	for id, want := range map[string][]string{
 		app: {"dead", "neighbour", "ran", "restarted"}, other: {"elsewhere"}, idle: nil,
 	} {
-		if got := finishAndList(t, m.Machine, id, 1); !slices.Equal(got, want) {
-			t.Errorf("%s: notified %v, want %v", id, got, want)
-		}
+		assert.Equal(t, want, finishAndList(t, m.Machine, id, 1), id)
 	}
 }
 
@@ -81,9 +78,7 @@ func TestB113_AllWorkersAreNotifiedAfterAnImportOrRestore(t *testing.T) {
 		"restore": {restoreSnapshot(t, m.Snapshot()), app},
 		"rewind":  {fsm.Rewind(m.View(), m.View().Index()+1, 1), app},
 	} {
-		if got := finishAndList(t, c.machine, c.app, 1); !slices.Equal(got, []string{"w1", "w2"}) {
-			t.Errorf("%s: notified %v, want all workers", name, got)
-		}
+		assert.Equal(t, []string{"w1", "w2"}, finishAndList(t, c.machine, c.app, 1), name)
 	}
 }
 
@@ -111,12 +106,8 @@ func TestB113_AllWorkersAreNotifiedIfTheHostsDoNotFit(t *testing.T) {
 				m.addWorkerAt(id, id, 1)
 				m.runOn(app, id)
 			}
-			if grown := m.View().Budget(m.source).Held > before; grown != (c.want == c.hosts) {
-				t.Errorf("the hosts are charged: %t", grown)
-			}
-			if got := finishAndList(t, m.Machine, app, 1); len(got) != c.want {
-				t.Errorf("notified %d workers, want %d", len(got), c.want)
-			}
+			assert.Equal(t, c.want == c.hosts, m.View().Budget(m.source).Held > before, "the hosts are charged")
+			assert.Len(t, finishAndList(t, m.Machine, app, 1), c.want)
 		})
 	}
 }
@@ -134,8 +125,6 @@ func TestHostsOfCompletedApplicationsExpire(t *testing.T) {
 	}
 	for n, want := range []int{2, 2, 1, 1} {
 		app, _ := m.View().Application(apps[n])
-		if got := m.View().WorkersToNotify(app); len(got) != want {
-			t.Errorf("application %d: workers to notify are %v, want %d", n, got, want)
-		}
+		assert.Len(t, m.View().WorkersToNotify(app), want, "application %d: workers to notify", n)
 	}
 }

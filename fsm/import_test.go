@@ -4,8 +4,10 @@ import (
 	"bytes"
 	"fmt"
 	"slices"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 )
@@ -38,18 +40,14 @@ func newImport() *fsm.Import {
 func restoreImport(t *testing.T, im *fsm.Import) *fsm.Machine {
 	t.Helper()
 	snapshot, err := im.Snapshot(1000)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return restoreSnapshot(t, snapshot)
 }
 
 func restoreSnapshot(t *testing.T, snapshot fsm.Snapshot) *fsm.Machine {
 	t.Helper()
 	var file bytes.Buffer
-	if err := snapshot.Write(&file); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, snapshot.Write(&file))
 	return restoredCluster(t, file.Bytes())
 }
 
@@ -58,9 +56,7 @@ func restoredCluster(t *testing.T, data []byte) *fsm.Machine {
 	t.Helper()
 	m := fsm.NewMachine()
 	apply := func(c fsm.Command) {
-		if r := m.Apply(m.View().Index()+1, 1, c); r.Err != nil {
-			t.Fatal(r.Err)
-		}
+		require.NoError(t, m.Apply(m.View().Index()+1, 1, c).Err)
 	}
 	apply(fsm.RaiseProtocolVersion{Version: fsm.CurrentProtocolVersion})
 	chunks := 0
@@ -120,9 +116,9 @@ func TestImportExecutors(t *testing.T) {
 		for _, p := range app.Profiles {
 			targets = append(targets, p.Target)
 		}
-		if got += fmt.Sprint(targets); got != c.want || app.NextExecutorID < 1_000_000 {
-			t.Errorf("%s: got %s, want %s; next executor %d", name, got, c.want, app.NextExecutorID)
-		}
+		got += fmt.Sprint(targets)
+		assert.Equal(t, c.want, got, name)
+		assert.GreaterOrEqual(t, app.NextExecutorID, 1_000_000, name)
 	}
 }
 
@@ -144,22 +140,17 @@ func TestImportDrivers(t *testing.T) {
 		return list
 	}
 	m := restoreImport(t, im)
-	if got := fmt.Sprint(states(m)); got != "[SUBMITTED RUNNING UNKNOWN FAILED]" {
-		t.Errorf("drivers are %s", got)
-	}
-	if app, driver := m.View().Counters(); app != 1042 || driver != 6004 {
-		t.Errorf("counters are %d and %d", app, driver)
-	}
+	assert.Equal(t, "[SUBMITTED RUNNING UNKNOWN FAILED]", fmt.Sprint(states(m)), "drivers")
+	app, driver := m.View().Counters()
+	assert.EqualValues(t, 1042, app)
+	assert.EqualValues(t, 6004, driver)
 	// A later backup is an ordinary one: its queued driver may have run since.
-	if got := states(restoreSnapshot(t, m.Snapshot()))[0]; got != "UNKNOWN" {
-		t.Errorf("the queued driver of a backup is %s", got)
-	}
+	assert.Equal(t, "UNKNOWN", states(restoreSnapshot(t, m.Snapshot()))[0], "the queued driver of a backup")
 }
 
 func TestImportNamesAnInvalidEntity(t *testing.T) {
 	im := newImport()
 	im.Applications[0].Driver.Port = 0
-	if _, err := im.Snapshot(0); err == nil || !strings.Contains(err.Error(), "app-0041") {
-		t.Errorf("error: %v", err)
-	}
+	_, err := im.Snapshot(0)
+	assert.ErrorContains(t, err, "app-0041")
 }

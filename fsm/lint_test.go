@@ -15,6 +15,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // allowedImports lists all packages that the state machine may import. It deliberately omits time, math/rand,
@@ -96,15 +99,12 @@ func lint(t *testing.T, files []string, lookup importer.Lookup) []string {
 	var parsed []*ast.File
 	for _, name := range files {
 		f, err := parser.ParseFile(l.fset, name, nil, parser.SkipObjectResolution)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		parsed = append(parsed, f)
 	}
 	config := types.Config{Importer: importer.ForCompiler(l.fset, "gc", lookup)}
-	if _, err := config.Check("fsm", l.fset, parsed, l.info); err != nil {
-		t.Fatal(err)
-	}
+	_, err := config.Check("fsm", l.fset, parsed, l.info)
+	require.NoError(t, err)
 	for _, f := range parsed {
 		l.file(f)
 	}
@@ -116,9 +116,7 @@ func exportData(t *testing.T, packages ...string) importer.Lookup {
 	t.Helper()
 	args := append([]string{"list", "-export", "-deps", "-f", "{{.ImportPath}} {{.Export}}"}, packages...)
 	out, err := exec.Command("go", args...).Output()
-	if err != nil {
-		t.Fatalf("go list: %v", err)
-	}
+	require.NoError(t, err, "go list")
 	exports := map[string]string{}
 	for line := range strings.Lines(string(out)) {
 		if path, file, ok := strings.Cut(strings.TrimSpace(line), " "); ok {
@@ -137,18 +135,14 @@ func exportData(t *testing.T, packages ...string) importer.Lookup {
 
 func TestDeterminismLint(t *testing.T) {
 	all, err := filepath.Glob("*.go")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var files []string
 	for _, name := range all {
 		if !strings.HasSuffix(name, "_test.go") {
 			files = append(files, name)
 		}
 	}
-	if len(files) < 10 {
-		t.Fatalf("found only %v", files)
-	}
+	require.GreaterOrEqual(t, len(files), 10, "found only %v", files)
 	for _, finding := range lint(t, files, exportData(t, ".")) {
 		t.Error(finding)
 	}
@@ -166,13 +160,9 @@ func f(m map[string]int) (sum float64) {
 }
 `
 	name := filepath.Join(t.TempDir(), "bad.go")
-	if err := os.WriteFile(name, []byte(source), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(name, []byte(source), 0o600))
 	found := strings.Join(lint(t, []string{name}, exportData(t, "time")), "\n")
 	for _, want := range []string{`import of "time"`, "range over a map", "floating point", "goroutine", "channel"} {
-		if !strings.Contains(found, want) {
-			t.Errorf("no finding contains %q:\n%s", want, found)
-		}
+		assert.Contains(t, found, want)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 )
@@ -37,27 +39,21 @@ func TestStateNamesMatchSpark(t *testing.T) {
 		fsm.CommandType(77).String(), fsm.SelectionPolicy(77).String(), fsm.DropReason(77).String(),
 		fsm.WorkerOutcome(77).String(),
 		fsm.AppOutcome(77).String()} {
-		if !strings.HasSuffix(unknown, "(77)") {
-			t.Errorf("an unknown value is formatted as %q", unknown)
-		}
+		assert.Regexp(t, `\(77\)$`, unknown, "an unknown value is formatted as %q", unknown)
 	}
 }
 
 func TestFinishedStatesB120(t *testing.T) {
 	for s := fsm.ExecutorLaunching; s.Valid(); s++ {
 		want := s == fsm.ExecutorKilled || s == fsm.ExecutorFailed || s == fsm.ExecutorLost || s == fsm.ExecutorExited
-		if s.Finished() != want {
-			t.Errorf("%s: finished is %t", s, s.Finished())
-		}
+		assert.Equal(t, want, s.Finished(), "%s: finished", s)
 	}
 }
 
 func TestFinishedDriverStatesB133(t *testing.T) {
 	for s := fsm.DriverStateSubmitted; s.Valid(); s++ {
 		want := s != fsm.DriverStateSubmitted && s != fsm.DriverStateRunning
-		if s.Finished() != want {
-			t.Errorf("%s: finished is %t", s, s.Finished())
-		}
+		assert.Equal(t, want, s.Finished(), "%s: finished", s)
 	}
 }
 
@@ -76,33 +72,30 @@ func TestViewOfDrivers(t *testing.T) {
 		"on worker":  {list(func(fn func(*fsm.Driver) bool) { v.DriversOnWorker(worker, fn) }), "0:RUNNING 1:RUNNING"},
 		"on prefix":  {list(func(fn func(*fsm.Driver) bool) { v.DriversOnWorker(worker[:len(worker)-1], fn) }), ""},
 	} {
-		if c.got != c.want {
-			t.Errorf("%s: got %q, want %q", name, c.got, c.want)
-		}
+		assert.Equal(t, c.want, c.got, name)
 	}
 	d, ok := v.Driver("driver-20260102030405-0002")
-	if !ok || d.Exception != "boom" || d.WorkerHostPort() != "10.0.0.1:7078" || d.Payload != nil ||
-		d.Release != "4.3.0" {
-		t.Errorf("the failed driver is %+v", d)
-	}
-	if waiting, _ := v.Driver("driver-20260102030405-0005"); waiting.WorkerHostPort() != "" ||
-		string(waiting.Payload) != "payload" {
-		t.Errorf("the waiting driver is %+v", waiting)
-	}
-	if w, _ := v.Worker(worker); w.DriverCount != 2 || w.CoresUsed != 2 {
-		t.Errorf("the worker is %+v", w)
-	}
+	require.True(t, ok, "ok")
+	assert.Equal(t, "boom", d.Exception)
+	assert.Equal(t, "10.0.0.1:7078", d.WorkerHostPort())
+	assert.Nil(t, d.Payload)
+	assert.Equal(t, "4.3.0", d.Release)
+	waiting, _ := v.Driver("driver-20260102030405-0005")
+	assert.Empty(t, waiting.WorkerHostPort(), "the waiting driver is %+v", waiting)
+	assert.Equal(t, "payload", string(waiting.Payload), "the waiting driver is %+v", waiting)
+	w, _ := v.Worker(worker)
+	assert.Equal(t, 2, w.DriverCount)
+	assert.Equal(t, 2, w.CoresUsed)
 }
 
 func TestSelectionPolicyNames(t *testing.T) {
 	for p := fsm.CoresFreeDesc; p <= fsm.WorkerID; p++ {
-		if got, ok := fsm.ParseSelectionPolicy(p.String()); !ok || got != p {
-			t.Errorf("%s is read as %s, %t", p, got, ok)
-		}
+		got, ok := fsm.ParseSelectionPolicy(p.String())
+		require.True(t, ok, "ok")
+		assert.Equal(t, p, got)
 	}
-	if _, ok := fsm.ParseSelectionPolicy("cores_free_desc"); ok {
-		t.Error("a policy in lower case was accepted")
-	}
+	_, ok := fsm.ParseSelectionPolicy("cores_free_desc")
+	assert.False(t, ok, "a policy in lower case was accepted")
 }
 
 func panics(fn func()) (panicked bool) {
@@ -113,24 +106,18 @@ func panics(fn func()) (panicked bool) {
 
 func TestMisusePanics(t *testing.T) {
 	m := machineOf(t, []fsm.Command{benchWorker(1)})
-	if !panics(func() { m.Apply(1, 1, benchWorker(2)) }) {
-		t.Error("an index was applied twice")
-	}
-	if !panics(func() { m.Apply(2, 1, &fsm.CheckDigest{}) }) {
-		t.Error("a pointer to a command was accepted")
-	}
+	assert.True(t, panics(func() { m.Apply(1, 1, benchWorker(2)) }), "an index was applied twice")
+	assert.True(t, panics(func() { m.Apply(2, 1, &fsm.CheckDigest{}) }), "a pointer to a command was accepted")
 }
 
 func TestCheckDigestReportsTheStateBeforeItself(t *testing.T) {
 	m := machineOf(t, []fsm.Command{benchWorker(1)})
 	before := m.View().Digest()
 	got := m.Apply(9, 3, fsm.CheckDigest{}).Value
-	if want := (fsm.DigestReport{Index: 9, Digest: before}); got != want {
-		t.Errorf("got %+v", got)
-	}
-	if m.View().Digest() != before || m.View().Index() != 9 || m.View().Term() != 3 {
-		t.Error("the command changed more than the position in the log")
-	}
+	assert.Equal(t, fsm.DigestReport{Index: 9, Digest: before}, got)
+	assert.Equal(t, before, m.View().Digest(), "the command changed more than the position in the log")
+	assert.EqualValues(t, 9, m.View().Index())
+	assert.EqualValues(t, 3, m.View().Term())
 }
 
 func TestRejectedCommandOnlyAdvancesIndex(t *testing.T) {
@@ -141,23 +128,19 @@ func TestRejectedCommandOnlyAdvancesIndex(t *testing.T) {
 		t.Errorf("got %+v", r)
 	}
 	after := m.View()
-	if after.Digest() != before.Digest() || after.Totals() != before.Totals() || after.Index() != 5 ||
-		after.Term() != 2 {
-		t.Error("the state has changed")
-	}
+	assert.Equal(t, before.Digest(), after.Digest(), "the state has changed")
+	assert.Equal(t, before.Totals(), after.Totals())
+	assert.EqualValues(t, 5, after.Index())
+	assert.EqualValues(t, 2, after.Term())
 }
 
 func TestZeroViewIsEmpty(t *testing.T) {
 	var v fsm.View
-	if v.Digest() != fsm.NewMachine().View().Digest() || v.Settings() != fsm.DefaultSettings() {
-		t.Error("it differs from a new machine's view")
-	}
-	if err := fsm.Check(v); err != nil {
-		t.Error(err)
-	}
-	if plan := fsm.Plan(v, fsm.PlanParams{}); len(plan.Placements) != 0 {
-		t.Errorf("planned %+v", plan)
-	}
+	assert.Equal(t, fsm.NewMachine().View().Digest(), v.Digest(), "it differs from a new machine's view")
+	assert.Equal(t, fsm.DefaultSettings(), v.Settings())
+	assert.NoError(t, fsm.Check(v))
+	plan := fsm.Plan(v, fsm.PlanParams{})
+	assert.Empty(t, plan.Placements, "planned %+v", plan)
 }
 
 func TestViewLookups(t *testing.T) {
@@ -183,24 +166,21 @@ func TestViewLookups(t *testing.T) {
 	if diff := cmp.Diff(want, apps); diff != "" {
 		t.Error(diff)
 	}
-	if w, ok := v.WorkerByAddress(benchWorker(1).Address); !ok || w.ID != benchWorker(1).ID {
-		t.Errorf("found %+v", w)
-	}
-	if _, ok := v.WorkerByAddress(fsm.Address{Host: "Node-A", Port: 1}); ok {
-		t.Error("found a worker at another port")
-	}
-	if a, ok := v.ApplicationByDriver(benchApp(2, 1, nil).Driver); !ok || a.ID != "app-20260102030405-0001" {
-		t.Errorf("found %+v", a)
-	}
-	if _, ok := v.ApplicationByDriver(benchApp(1, 1, nil).Driver); ok {
-		t.Error("a finished application was found by its driver")
-	}
-	if got, want := v.Totals().Workers, (fsm.Counts{Alive: 2, Decommissioned: 1}); got != want {
-		t.Errorf("counts %+v", got)
-	}
-	if got := v.Totals(); got.Cores != 32 || got.AppsWaiting != 1 || got.AppsCompleted != 2 {
-		t.Errorf("totals %+v", got)
-	}
+	w, ok := v.WorkerByAddress(benchWorker(1).Address)
+	require.True(t, ok, "ok")
+	assert.Equal(t, benchWorker(1).ID, w.ID)
+	_, ok = v.WorkerByAddress(fsm.Address{Host: "Node-A", Port: 1})
+	assert.False(t, ok, "found a worker at another port")
+	a, ok := v.ApplicationByDriver(benchApp(2, 1, nil).Driver)
+	require.True(t, ok, "ok")
+	assert.Equal(t, "app-20260102030405-0001", a.ID)
+	_, ok = v.ApplicationByDriver(benchApp(1, 1, nil).Driver)
+	assert.False(t, ok, "a finished application was found by its driver")
+	assert.Equal(t, fsm.Counts{Alive: 2, Decommissioned: 1}, v.Totals().Workers, "counts")
+	got := v.Totals()
+	assert.Equal(t, 32, got.Cores)
+	assert.Equal(t, 1, got.AppsWaiting)
+	assert.Equal(t, 2, got.AppsCompleted)
 }
 
 // This test is for the race detector: other goroutines read views and snapshots while commands are applied.

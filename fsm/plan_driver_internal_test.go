@@ -3,6 +3,9 @@ package fsm
 import (
 	"fmt"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // G-56: a few largest workers suffice to decide whether a driver fits anywhere.
@@ -19,9 +22,7 @@ func TestG56_LargestWorkers(t *testing.T) {
 		if len(gpus) > 0 {
 			cmd.Resources = []Resource{{Name: "gpu", Addresses: gpus}}
 		}
-		if r := m.Apply(index, 1, cmd); r.Err != nil {
-			t.Fatal(r.Err)
-		}
+		require.NoError(t, m.Apply(index, 1, cmd).Err)
 	}
 	for n := range 500 {
 		register(1+n%8, 8192)
@@ -30,13 +31,9 @@ func TestG56_LargestWorkers(t *testing.T) {
 	register(2, 1024, "0", "1")
 	register(2, 1024, "0")
 	p := &pass{view: m.View()}
-	if n := len(p.survey().largest); n != 3 { // 8 cores, 16 GiB, two gpus
-		t.Errorf("%d largest workers, want 3", n)
-	}
+	assert.Len(t, p.survey().largest, 3, "largest workers") // 8 cores, 16 GiB, two gpus
 	empty := &pass{view: NewMachine().View()}
-	if n := len(empty.survey().largest); n != 0 {
-		t.Errorf("%d largest workers in an empty cluster", n)
-	}
+	assert.Empty(t, empty.survey().largest, "largest workers in an empty cluster")
 	for _, c := range []struct {
 		need Demand
 		fits bool
@@ -49,8 +46,6 @@ func TestG56_LargestWorkers(t *testing.T) {
 		{Demand{Cores: 3, MemoryMB: 1024, Resources: []ResourceAmount{{Name: "gpu", Amount: 1}}}, false},
 		{Demand{Cores: 1, MemoryMB: 1, Resources: []ResourceAmount{{Name: "fpga", Amount: 1}}}, false},
 	} {
-		if got := p.fitsIdle(&c.need); got != c.fits {
-			t.Errorf("%+v fits: %t", c.need, got)
-		}
+		assert.Equal(t, c.fits, p.fitsIdle(&c.need), "%+v fits", c.need)
 	}
 }

@@ -4,6 +4,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 )
 
@@ -56,9 +59,8 @@ func TestFailingWorkersComeLastB177(t *testing.T) {
 					return w.ID == p.WorkerID
 				}))
 			}
-			if !slices.Equal(got, c.want) || len(plan.UnschedulableApps) > 0 {
-				t.Errorf("executors on workers %v, want %v; unschedulable: %v", got, c.want, plan.UnschedulableApps)
-			}
+			assert.Equal(t, c.want, got)
+			assert.Empty(t, plan.UnschedulableApps)
 		})
 	}
 }
@@ -84,9 +86,8 @@ func TestResubmittedDriverTriesAnotherWorkerB172(t *testing.T) {
 					SpreadOutDrivers: true, FailingWorkersLast: true, NowMillis: now,
 				})
 				want := fsm.DriverPlacement{DriverID: driverNumbered(i), WorkerID: benchWorker(worker).ID}
-				if len(plan.Drivers) != 1 || plan.Drivers[0] != want {
-					t.Fatalf("placed %v, want %v", plan.Drivers, want)
-				}
+				require.Len(t, plan.Drivers, 1)
+				require.Equal(t, want, plan.Drivers[0])
 				log = append(log, fsm.PlaceDrivers{Meta: fsm.Meta{NowMillis: now}, Placements: plan.Drivers},
 					fsm.DriverChanged{
 						Meta: fsm.Meta{NowMillis: now + c.ranMillis}, DriverID: want.DriverID,
@@ -113,9 +114,8 @@ func TestBadJobDoesNotDisableSpreadingB172(t *testing.T) {
 		}
 	}
 	machineOf(t, log).View().Workers(func(w *fsm.Worker) bool {
-		if w.DriverCount < 3 || w.DriverCount > 5 {
-			t.Errorf("%s has %d of %d drivers", w.ID, w.DriverCount, good)
-		}
+		assert.GreaterOrEqual(t, w.DriverCount, 3, "%s %d", w.ID, good)
+		assert.LessOrEqual(t, w.DriverCount, 5, "%s %d", w.ID, good)
 		return true
 	})
 }

@@ -5,6 +5,9 @@ import (
 	"math"
 	"math/rand/v2"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // assignOneByOne is assign with one step at a time, as in Spark (Master.scala, scheduleExecutorsOnWorkers).
@@ -59,12 +62,11 @@ func TestB179_BulkAssignmentEqualsStepwise(t *testing.T) {
 		r.assign(together, spread)
 		q.assignOneByOne(single, spread)
 		for i := range together {
-			if a, b := together[i], single[i]; a.assignedCores != b.assignedCores ||
-				a.assignedExecutors != b.assignedExecutors {
-				t.Fatalf("case %d: worker %d of %d got %d cores for %d executors, want %d for %d: %+v, spread out %t",
-					n, i, len(together),
-					a.assignedCores, a.assignedExecutors, b.assignedCores, b.assignedExecutors, q, spread)
-			}
+			a, b := together[i], single[i]
+			require.Equal(t, b.assignedCores, a.assignedCores,
+				"case %d: %d %d: %+v, spread out %t", n, i, len(together), q, spread)
+			require.Equal(t, b.assignedExecutors, a.assignedExecutors,
+				"case %d: %d %d: %+v, spread out %t", n, i, len(together), q, spread)
 		}
 	}
 }
@@ -89,14 +91,11 @@ func TestPlanIsFastWithHugeCoreCounts(t *testing.T) {
 					DefaultCores:   UnlimitedCores,
 					DefaultProfile: Profile{Cores: cores, MemoryMB: 1}},
 			} {
-				if r := m.Apply(uint64(i+1), 1, cmd); r.Err != nil {
-					t.Fatal(r.Err)
-				}
+				require.NoError(t, m.Apply(uint64(i+1), 1, cmd).Err)
 			}
 			for i := range 100 { // one step per core would take minutes
-				if r := Plan(m.View(), PlanParams{SpreadOutApps: i%2 == 0}); len(r.Placements) == 0 {
-					t.Fatal("nothing was placed")
-				}
+				require.NotEmpty(t, Plan(m.View(), PlanParams{SpreadOutApps: i%2 == 0}).Placements,
+					"nothing was placed")
 			}
 		})
 	}
@@ -110,9 +109,7 @@ func TestExecutorsOfOneWorkerAreBounded(t *testing.T) {
 	index := uint64(0)
 	apply := func(cmd Command) {
 		index++
-		if r := m.Apply(index, 1, cmd); r.Err != nil {
-			t.Fatal(r.Err)
-		}
+		require.NoError(t, m.Apply(index, 1, cmd).Err)
 	}
 	apply(RegisterWorker{
 		Meta: meta, ID: "a", Host: "a", Port: 1, Address: Address{Host: "a", Port: 1}, Cores: math.MaxInt32,
@@ -125,11 +122,10 @@ func TestExecutorsOfOneWorkerAreBounded(t *testing.T) {
 			apply(PlaceExecutors{Meta: meta, Placements: r.Placements})
 		}
 	}
-	if w, _ := m.View().Worker("a"); w.ExecutorCount < MaxExecutorsPerWorker ||
-		w.ExecutorCount >= MaxExecutorsPerWorker+MaxPlacements {
-		t.Errorf("the worker has %d executors", w.ExecutorCount)
-	}
-	if r := Plan(m.View(), PlanParams{}); len(r.Placements) > 0 || r.More {
-		t.Errorf("%d more are planned, more: %t", len(r.Placements), r.More)
-	}
+	w, _ := m.View().Worker("a")
+	assert.GreaterOrEqual(t, w.ExecutorCount, MaxExecutorsPerWorker)
+	assert.Less(t, w.ExecutorCount, MaxExecutorsPerWorker+MaxPlacements)
+	r := Plan(m.View(), PlanParams{})
+	assert.Empty(t, r.Placements, "more")
+	assert.False(t, r.More, "more: r.More")
 }

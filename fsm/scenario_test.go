@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 )
@@ -140,9 +141,7 @@ func (r *replay) settle() {
 			return
 		}
 		result := r.apply(fsm.PlaceExecutors{Placements: plan.Placements}).Value.(fsm.PlaceResult)
-		if len(result.Dropped) > 0 {
-			r.t.Fatalf("placements of a fresh plan were dropped: %+v", result.Dropped)
-		}
+		require.Empty(r.t, result.Dropped, "placements of a fresh plan were dropped")
 		for _, placed := range result.Placed {
 			r.apply(fsm.ExecutorChanged{AppID: placed.Key.AppID, ExecID: placed.Key.ExecID, WorkerID: placed.WorkerID,
 				State: fsm.ExecutorRunning})
@@ -211,9 +210,7 @@ func (r *replay) addApp(a scenarioAction, defaultCores *int) {
 
 func TestRecordedSchedulingB160toB184(t *testing.T) {
 	scenarios := readScenarios(t)
-	if len(scenarios) != 600 {
-		t.Fatalf("read %d scenarios, want 600", len(scenarios))
-	}
+	require.Len(t, scenarios, 600)
 	for _, sc := range scenarios {
 		t.Run(fmt.Sprintf("seed%d", sc.Seed), func(t *testing.T) { runScenario(t, sc) })
 	}
@@ -221,9 +218,7 @@ func TestRecordedSchedulingB160toB184(t *testing.T) {
 
 func runScenario(t *testing.T, sc scenario) {
 	policy, ok := fsm.ParseSelectionPolicy(sc.Policy)
-	if !ok {
-		t.Fatalf("unknown policy %q", sc.Policy)
-	}
+	require.True(t, ok, "unknown policy %q", sc.Policy)
 	r := &replay{t: t, machine: fsm.NewMachine(), params: fsm.PlanParams{
 		SpreadOutApps: sc.SpreadOut, Policy: policy, FailingWorkersLast: true,
 	},
@@ -245,35 +240,25 @@ func runScenario(t *testing.T, sc scenario) {
 		if diff := cmp.Diff(want, r.seen); diff != "" {
 			t.Fatalf("step %d (-Spark +ours):\n%s", i, diff)
 		}
-		if err := fsm.Check(r.machine.View()); err != nil {
-			t.Fatalf("step %d: %v", i, err)
-		}
+		require.NoError(t, fsm.Check(r.machine.View()), "step %d", i)
 	}
 }
 
 func readScenarios(t *testing.T) []scenario {
 	t.Helper()
 	file, err := os.Open("testdata/scheduling.jsonl.gz")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer file.Close()
 	unzipped, err := gzip.NewReader(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var out []scenario
 	lines := bufio.NewScanner(unzipped)
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
 		var sc scenario
-		if err := json.Unmarshal(lines.Bytes(), &sc); err != nil {
-			t.Fatalf("line %d: %v", len(out)+1, err)
-		}
+		require.NoError(t, json.Unmarshal(lines.Bytes(), &sc), "line %d", len(out)+1)
 		out = append(out, sc)
 	}
-	if err := lines.Err(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, lines.Err())
 	return out
 }

@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 )
 
@@ -53,9 +55,7 @@ func (c *sharedCluster) meta() fsm.Meta { return fsm.Meta{NowMillis: c.now, Stam
 func (c *sharedCluster) apply(cmd fsm.Command) fsm.Result {
 	c.tb.Helper()
 	r := c.machine.Apply(c.view().Index()+1, 1, cmd)
-	if r.Err != nil {
-		c.tb.Fatalf("%T: %v", cmd, r.Err)
-	}
+	require.NoError(c.tb, r.Err, "%T", cmd)
 	return r
 }
 
@@ -142,10 +142,9 @@ func (c *sharedCluster) commit(plan fsm.PlanResult) bool {
 	reclaims := c.apply(fsm.ReclaimExecutors{Meta: c.meta(), Park: plan.Park, Evict: plan.Evict}).Value.(int)
 	drivers := c.apply(fsm.PlaceDrivers{Meta: c.meta(), Placements: plan.Drivers}).Value.(fsm.PlaceDriversResult)
 	executors := c.apply(fsm.PlaceExecutors{Meta: c.meta(), Placements: plan.Placements}).Value.(fsm.PlaceResult)
-	if reclaims+len(drivers.Dropped)+len(executors.Dropped) > 0 {
-		c.tb.Fatalf("dropped: %d reclaims, drivers %v, executors %v\nplan: %+v\n%s",
-			reclaims, drivers.Dropped, executors.Dropped, plan, c)
-	}
+	require.LessOrEqual(c.tb, reclaims+len(drivers.Dropped)+len(executors.Dropped), 0,
+		"dropped: %d reclaims, drivers %v, executors %v\nplan: %+v\n%s", reclaims, drivers.Dropped, executors.Dropped,
+		plan, c)
 	c.now++
 	return true
 }
@@ -186,12 +185,8 @@ func (c *sharedCluster) wantCores(want ...int) {
 	for a := range c.view().ActiveApplications {
 		got = append(got, a.CoresGranted)
 	}
-	if !slices.Equal(got, want) {
-		c.tb.Fatalf("the applications hold %v cores, want %v\n%s", got, want, c)
-	}
-	if err := fsm.Check(c.view()); err != nil {
-		c.tb.Fatal(err)
-	}
+	require.Equal(c.tb, want, got, "%s", c)
+	require.NoError(c.tb, fsm.Check(c.view()))
 }
 
 // wantExecutors checks an application's executors, each as "worker:cores", in any order.
@@ -203,17 +198,13 @@ func (c *sharedCluster) wantExecutors(id string, want ...string) {
 		return true
 	})
 	slices.Sort(got)
-	if !slices.Equal(got, want) {
-		c.tb.Fatalf("%s has the executors %v, want %v\n%s", id, got, want, c)
-	}
+	require.Equal(c.tb, want, got, "%s\n%s", id, c)
 }
 
 func (c *sharedCluster) wantReclaims(parks, evictions int) {
 	c.tb.Helper()
-	if c.parks != parks || c.evictions != evictions {
-		c.tb.Fatalf("%d executors were parked and %d evicted, want %d and %d\n%s",
-			c.parks, c.evictions, parks, evictions, c)
-	}
+	require.Equal(c.tb, parks, c.parks)
+	require.Equal(c.tb, evictions, c.evictions)
 }
 
 func shareOf(plan fsm.PlanResult, id string) fsm.Share {

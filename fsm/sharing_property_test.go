@@ -8,6 +8,9 @@ import (
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 )
 
@@ -46,13 +49,10 @@ func TestSharingOnRandomClusters(t *testing.T) {
 				continue
 			}
 			checkNobodyStarves(c, c.settle())
-			if c.view().Totals().ExecutorsParked > 0 {
-				c.tb.Fatalf("an executor outlasts its grace period\n%s", c)
-			}
+			require.LessOrEqual(c.tb, c.view().Totals().ExecutorsParked, 0,
+				"an executor outlasts its grace period\n%s", c)
 		}
-		if err := fsm.Check(c.view()); err != nil {
-			c.tb.Fatalf("%v", err)
-		}
+		require.NoError(c.tb, fsm.Check(c.view()))
 		if c.parks > 0 && c.view().Sharing().GraceMillis == fsm.GraceNever {
 			c.tb.Fatalf("an executor was parked although the grace period is never")
 		}
@@ -60,9 +60,8 @@ func TestSharingOnRandomClusters(t *testing.T) {
 		evictions += c.evictions
 	}
 	t.Logf("%d changes caused %d parks and %d evictions", steps, parks, evictions)
-	if parks == 0 || evictions == 0 {
-		t.Error("the clusters do not exercise reclaims")
-	}
+	assert.NotZero(t, parks, "the clusters do not exercise reclaims")
+	assert.NotZero(t, evictions)
 }
 
 func underRace() bool {
@@ -217,9 +216,8 @@ func checkPlacements(c *sharedCluster, v fsm.View, plan fsm.PlanResult) {
 		}
 		w, _ := v.Worker(p.WorkerID)
 		planned[[2]string{a.ID, w.ID}] += p.Cores
-		if planned[[2]string{a.ID, w.ID}] > coresOpenTo(v, a, w, nil) {
-			c.tb.Fatalf("%+v books cores that it holds, or that another keeps to itself\n%s", p, c)
-		}
+		require.LessOrEqual(c.tb, planned[[2]string{a.ID, w.ID}], coresOpenTo(v, a, w, nil),
+			"%+v books cores that it holds, or that another keeps to itself\n%s", p, c)
 	}
 }
 

@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 )
@@ -109,9 +111,7 @@ func TestUnbookedCoresAreUsedFirst(t *testing.T) {
 			c.submitDriver(1, gib)
 			c.wantExecutors(c.start(job{cores: 2, target: 1}), "w1:2")
 			c.wantExecutors(c.start(job{maxCores: 4}), "w1:4")
-			if got := c.view().Totals().CoresOvercommitted; got != 0 {
-				t.Errorf("%s: %d cores are overcommitted\n%s", policy, got, c)
-			}
+			assert.Zero(t, c.view().Totals().CoresOvercommitted, "%s: cores are overcommitted\n%s", policy, c)
 			c.wantExecutors(c.start(job{}), "w0:4", "w1:8") // the one free core makes no executor of its own
 		}
 	}
@@ -241,9 +241,7 @@ func TestGraceNever(t *testing.T) {
 	c.addWorkers(2, 4, 4*gib, 0)
 	c.start(job{memoryMB: 3 * gib})
 	needsMemory := c.start(job{memoryMB: 3 * gib})
-	if share := shareOf(c.settle(), needsMemory); share.Outlook != fsm.ShareBlocked {
-		t.Errorf("the share is %+v", share)
-	}
+	assert.Equal(t, fsm.ShareBlocked, shareOf(c.settle(), needsMemory).Outlook, "the share")
 	c.finish(needsMemory)
 	c.start(job{memoryMB: gib / 2})
 	c.start(job{memoryMB: gib / 2}) // needs only cores
@@ -271,9 +269,7 @@ func TestLongApplicationAndThirtyShortOnes(t *testing.T) {
 				short := c.start(tc.job)
 				for a, _ := c.view().Application(short); a.ExecutorCount == 0; a, _ = c.view().Application(short) {
 					wakeAt := c.plan().WakeAtMillis
-					if wakeAt == 0 {
-						t.Fatalf("%s does not start\n%s", short, c)
-					}
+					require.NotZero(t, wakeAt, "%s does not start\n%s", short, c)
 					c.now = wakeAt
 					c.planNow()
 				}
@@ -300,12 +296,8 @@ func TestWaitingDriversGetRoom(t *testing.T) {
 	}
 	plan := c.settle()
 	c.wantCores(4)
-	if got := c.view().Totals().DriversRunning; got != 4 {
-		t.Errorf("%d drivers run, want them to hold half of the memory\n%s", got, c)
-	}
-	if last := plan.Shares[len(plan.Shares)-1]; last.Outlook != fsm.ShareDriverLimit {
-		t.Errorf("the last driver has %+v", last)
-	}
+	assert.Equal(t, 4, c.view().Totals().DriversRunning, "drivers run, want them to hold half of the memory\n%s", c)
+	assert.Equal(t, fsm.ShareDriverLimit, plan.Shares[len(plan.Shares)-1].Outlook)
 }
 
 // Their applications register only once they run, and would find no memory.
@@ -327,9 +319,7 @@ func TestDriversThatFitNowhereKeepNoCoresFromLaterOnes(t *testing.T) {
 		c.submitDriver(cores, gib)
 	}
 	c.settle()
-	if got := c.view().Totals().DriversRunning; got != 1 {
-		t.Errorf("%d drivers run, want the last", got)
-	}
+	assert.Equal(t, 1, c.view().Totals().DriversRunning, "drivers run")
 }
 
 // The driver's application would need the whole worker too, so neither could ever finish.
@@ -411,9 +401,7 @@ func TestSmallExecutorsAreNoReasonToReclaim(t *testing.T) {
 	before := c.evictions
 	c.start(job{user: "ann", target: 2})
 	c.settle()
-	if taken := c.evictions - before; taken > 2 {
-		t.Errorf("%d executors are evicted to start at most two\n%s", taken, c)
-	}
+	assert.LessOrEqual(t, c.evictions-before, 2, "executors are evicted to start at most two\n%s", c)
 }
 
 func TestNothingIsReclaimedOnADrainedHost(t *testing.T) {
@@ -423,9 +411,8 @@ func TestNothingIsReclaimedOnADrainedHost(t *testing.T) {
 	c.apply(fsm.DrainHost{Meta: c.meta(), Host: "w0", On: true})
 	c.start(job{})
 	c.wantCores(8, 8)
-	if w, _ := c.view().Worker("w0"); w.ParkedCount != 0 {
-		t.Errorf("%s lost its executor on the drained host", first)
-	}
+	w, _ := c.view().Worker("w0")
+	assert.Zero(t, w.ParkedCount, "%s lost its executor on the drained host", first)
 }
 
 func TestSilentDriversNeitherGiveNorLoseTheirRoom(t *testing.T) {
@@ -473,12 +460,10 @@ func TestDryRunChangesNothing(t *testing.T) {
 	c.wantCores(8, 0)
 	c.params.Sharing = &fsm.Sharing{On: true, Overcommit: 1}
 	plan := c.plan()
-	if len(plan.Park) != 1 || plan.Park[0].For != second {
-		t.Fatalf("the plan is %+v", plan)
-	}
-	if dropped := c.apply(fsm.ReclaimExecutors{Park: plan.Park}).Value; dropped != 1 {
-		t.Errorf("an executor was parked while sharing is off")
-	}
+	require.Len(t, plan.Park, 1)
+	require.Equal(t, second, plan.Park[0].For)
+	assert.Equal(t, 1, c.apply(fsm.ReclaimExecutors{Park: plan.Park}).Value,
+		"an executor was parked while sharing is off")
 }
 
 func TestReclaimMessagesAndEvents(t *testing.T) {
@@ -501,15 +486,12 @@ func TestReclaimMessagesAndEvents(t *testing.T) {
 		parked = `driver:1: ExecutorUpdated 0 DECOMMISSIONED message "parked for fair sharing" exit - host -`
 		reason = "for app-20260102030405-0001 (job, user bob)"
 	)
-	if got := describe(c.apply(fsm.ReclaimExecutors{Meta: c.meta(), Evict: reclaim})); got != "" {
-		t.Errorf("evicting an executor in service causes:\n%s", got)
-	}
-	if got := describe(c.apply(fsm.ReclaimExecutors{Meta: c.meta(), Park: reclaim})); got != parked+"\nparked "+reason {
-		t.Errorf("parking causes:\n%s", got)
-	}
-	if got := describe(c.apply(fsm.ReclaimExecutors{Meta: c.meta(), Park: reclaim, Evict: reclaim})); got != "" {
-		t.Errorf("parking again and evicting early cause:\n%s", got)
-	}
+	assert.Empty(t, describe(c.apply(fsm.ReclaimExecutors{Meta: c.meta(), Evict: reclaim})),
+		"evicting an executor in service causes")
+	got := describe(c.apply(fsm.ReclaimExecutors{Meta: c.meta(), Park: reclaim}))
+	assert.Equal(t, parked+"\nparked "+reason, got, "parking causes")
+	assert.Empty(t, describe(c.apply(fsm.ReclaimExecutors{Meta: c.meta(), Park: reclaim, Evict: reclaim})),
+		"parking again and evicting early cause")
 	c.now += grace
 	want := strings.Join([]string{
 		parked,
@@ -517,9 +499,7 @@ func TestReclaimMessagesAndEvents(t *testing.T) {
 		"w0:1: KillExecutor " + first + "/0",
 		"evicted " + reason,
 	}, "\n")
-	if got := describe(c.apply(fsm.ReclaimExecutors{Meta: c.meta(), Evict: reclaim})); got != want {
-		t.Errorf("evicting causes:\n%s", got)
-	}
+	assert.Equal(t, want, describe(c.apply(fsm.ReclaimExecutors{Meta: c.meta(), Evict: reclaim})), "evicting causes")
 }
 
 // An application with spark.decommission.enabled ends a parked executor itself.
@@ -533,9 +513,9 @@ func TestExitOfAParkedExecutorIsNoFailure(t *testing.T) {
 		ExitStatus: new(1)})
 	a, _ := c.view().Application(first)
 	failure := slices.ContainsFunc(r.Events, func(e fsm.Event) bool { return e.Failure })
-	if a.RetryCount != 0 || a.ParkedCount != 0 || failure {
-		t.Errorf("the application is %+v, with events %+v", a, r.Events)
-	}
+	assert.Zero(t, a.RetryCount, "with events %+v", r.Events)
+	assert.Zero(t, a.ParkedCount, "with events %+v", r.Events)
+	assert.False(t, failure, "with events %+v", r.Events)
 	c.wantCores(4, 4)
 }
 
@@ -544,9 +524,7 @@ func TestOnlyTheFirstElectionSetsSharing(t *testing.T) {
 	on := fsm.Sharing{On: true, GraceMillis: grace}
 	m.Apply(1, 1, fsm.LeaderElected{NodeID: "a", Settings: fsm.DefaultSettings(), Sharing: on})
 	m.Apply(2, 2, fsm.LeaderElected{NodeID: "b", Settings: fsm.DefaultSettings()})
-	if got := m.View().Sharing(); got != on {
-		t.Errorf("the setting is %+v", got)
-	}
+	assert.Equal(t, on, m.View().Sharing(), "the setting")
 }
 
 // A cluster that awaits a restore records its first election after it.
@@ -556,13 +534,9 @@ func TestRestoredSharingSurvivesTheFirstElection(t *testing.T) {
 		m := restoredCluster(t, snapshotOf(t, lost))
 		configured := fsm.Sharing{On: !saved.On, GraceMillis: grace}
 		elected := fsm.LeaderElected{NodeID: "a", Settings: fsm.DefaultSettings(), Sharing: configured}
-		if r := m.Apply(m.View().Index()+1, 1, elected); r.Err != nil {
-			t.Fatal(r.Err)
-		}
+		require.NoError(t, m.Apply(m.View().Index()+1, 1, elected).Err)
 		saved.Overcommit = fsm.DefaultOvercommit
-		if got := m.View().Sharing(); got != saved {
-			t.Errorf("the setting is %+v, want %+v", got, saved)
-		}
+		assert.Equal(t, saved, m.View().Sharing(), "the setting")
 	}
 }
 
@@ -573,9 +547,7 @@ func TestHugeWorkersAreDividedQuickly(t *testing.T) {
 		c.start(job{})
 	}
 	c.settle()
-	if got := c.view().Totals().AppsWaiting; got != 0 {
-		t.Errorf("%d applications wait\n%s", got, c)
-	}
+	assert.Zero(t, c.view().Totals().AppsWaiting, "applications wait\n%s", c)
 }
 
 // Each back-off would otherwise cost the first application another executor.
@@ -624,9 +596,7 @@ func TestQueuedDriversDoNotTakeTheRoomOfAnEviction(t *testing.T) {
 	for a := range c.view().ActiveApplications {
 		c.finish(a.ID)
 	}
-	if got := c.view().Totals().DriversRunning; got != 32 {
-		t.Errorf("%d drivers run on 32 cores that nobody else wants", got)
-	}
+	assert.Equal(t, 32, c.view().Totals().DriversRunning, "drivers run on 32 cores that nobody else wants")
 }
 
 func TestLargeDriverDoesNotHoldUpOthers(t *testing.T) {
@@ -649,9 +619,9 @@ func TestOldestExecutorIsTakenLast(t *testing.T) {
 		c.settle()
 		c.finish(visitor)
 	}
-	if _, kept := c.view().Executor(fsm.ExecutorKey{AppID: long}); !kept || c.evictions == 0 {
-		t.Errorf("the first executor is not kept through %d evictions\n%s", c.evictions, c)
-	}
+	_, kept := c.view().Executor(fsm.ExecutorKey{AppID: long})
+	require.True(t, kept, "kept")
+	assert.NotZero(t, c.evictions)
 }
 
 func TestIdleProfilesAreDroppedBesideParkedExecutors(t *testing.T) {
@@ -680,9 +650,7 @@ func TestDriversBeyondTheHalfFollowTheOrderOfDrivers(t *testing.T) {
 		got = append(got, d.WorkerID)
 	}
 	// The first six have filled w0 and half of w1, and the application has a core on w1 and two on w2.
-	if want := []string{"w1", "w2", "w2"}; !slices.Equal(got, want) {
-		t.Errorf("the drivers go to %v, want %v", got, want)
-	}
+	assert.Equal(t, []string{"w1", "w2", "w2"}, got)
 }
 
 func TestDriverBeyondTheHalfTriesAFaultyWorker(t *testing.T) {
@@ -698,7 +666,7 @@ func TestDriverBeyondTheHalfTriesAFaultyWorker(t *testing.T) {
 		c.submitDriver(1, gib)
 	}
 	c.settle()
-	if w, _ := c.view().Worker("w0"); w.Fault == nil || w.DriverCount == 0 {
-		t.Errorf("the worker has the fault %+v and %d drivers", w.Fault, w.DriverCount)
-	}
+	w, _ := c.view().Worker("w0")
+	assert.NotNil(t, w.Fault)
+	assert.NotZero(t, w.DriverCount)
 }

@@ -10,6 +10,8 @@ import (
 	"testing/iotest"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 )
@@ -74,9 +76,7 @@ func machineOf(t testing.TB, commands []fsm.Command) *fsm.Machine {
 func snapshotOf(t testing.TB, m *fsm.Machine) []byte {
 	t.Helper()
 	var b bytes.Buffer
-	if err := m.Snapshot().Write(&b); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.Snapshot().Write(&b))
 	return b.Bytes()
 }
 
@@ -86,22 +86,17 @@ func TestSnapshotRoundTripPerKind(t *testing.T) {
 			m := machineOf(t, c.commands)
 			data := snapshotOf(t, m)
 			restored, err := fsm.Restore(iotest.OneByteReader(bytes.NewReader(data)))
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			before, after := m.View(), restored.View()
-			if after.Index() != before.Index() || after.Term() != before.Term() || after.Totals() != before.Totals() {
-				t.Errorf("index %d, term %d, totals %+v", after.Index(), after.Term(), after.Totals())
-			}
-			if after.Digest() != before.Digest() || fsm.RecomputeDigest(after) != before.Digest() {
-				t.Error("the digest differs")
-			}
+			assert.Equal(t, before.Index(), after.Index())
+			assert.Equal(t, before.Term(), after.Term())
+			assert.Equal(t, before.Totals(), after.Totals())
+			assert.Equal(t, before.Digest(), after.Digest(), "the digest differs")
+			assert.Equal(t, before.Digest(), fsm.RecomputeDigest(after))
 			if diff := cmp.Diff(everything(before), everything(after), cmp.Exporter(exportAll)); diff != "" {
 				t.Errorf("entities differ:\n%s", diff)
 			}
-			if !bytes.Equal(snapshotOf(t, restored), data) {
-				t.Error("the second snapshot differs from the first")
-			}
+			assert.Equal(t, data, snapshotOf(t, restored), "the second snapshot differs from the first")
 		})
 	}
 }
@@ -110,13 +105,10 @@ func TestSnapshotRoundTripPerKind(t *testing.T) {
 func TestPayloadSurvivesRestore(t *testing.T) {
 	m := machineOf(t, []fsm.Command{benchApp(0, 1, []byte("the payload"))})
 	restored, err := fsm.Restore(bytes.NewReader(snapshotOf(t, m)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	a, ok := restored.View().Application("app-20260102030405-0000")
-	if !ok || string(a.Payload) != "the payload" {
-		t.Errorf("restored %+v", a)
-	}
+	require.True(t, ok, "restored %+v", a)
+	assert.Equal(t, "the payload", string(a.Payload), "restored %+v", a)
 }
 
 func TestDamagedSnapshots(t *testing.T) {
@@ -131,38 +123,32 @@ func TestDamagedSnapshots(t *testing.T) {
 		for i := range data {
 			damaged := bytes.Clone(data)
 			damaged[i] ^= 1 << (i % 8)
-			if _, err := fsm.Restore(bytes.NewReader(damaged)); !errors.Is(err, fsm.ErrSnapshot) {
-				t.Fatalf("byte %d of %d: %v", i, len(data), err)
-			}
+			_, err := fsm.Restore(bytes.NewReader(damaged))
+			require.ErrorIs(t, err, fsm.ErrSnapshot, "byte %d of %d", i, len(data))
 		}
 	})
 	t.Run("EveryLength", func(t *testing.T) {
 		for i := range data {
-			if _, err := fsm.Restore(bytes.NewReader(data[:i])); !errors.Is(err, fsm.ErrSnapshot) {
-				t.Fatalf("%d bytes of %d: %v", i, len(data), err)
-			}
+			_, err := fsm.Restore(bytes.NewReader(data[:i]))
+			require.ErrorIs(t, err, fsm.ErrSnapshot, "%d bytes of %d", i, len(data))
 		}
 	})
 	t.Run("MoreBytes", func(t *testing.T) {
-		if _, err := fsm.Restore(bytes.NewReader(append(bytes.Clone(data), 0))); !errors.Is(err, fsm.ErrSnapshot) {
-			t.Fatal(err)
-		}
+		_, err := fsm.Restore(bytes.NewReader(append(bytes.Clone(data), 0)))
+		require.ErrorIs(t, err, fsm.ErrSnapshot)
 	})
 	t.Run("ReadError", func(t *testing.T) {
 		broken := errors.New("disk on fire")
 		_, err := fsm.Restore(io.MultiReader(bytes.NewReader(data[:100]), iotest.ErrReader(broken)))
-		if !errors.Is(err, broken) || errors.Is(err, fsm.ErrSnapshot) {
-			t.Fatal(err)
-		}
+		require.ErrorIs(t, err, broken)
+		require.NotErrorIs(t, err, fsm.ErrSnapshot)
 	})
 }
 
 func TestSnapshotWriteError(t *testing.T) {
 	m := machineOf(t, []fsm.Command{benchWorker(1)})
 	full := errors.New("disk full")
-	if err := m.Snapshot().Write(failingWriter{full}); !errors.Is(err, full) {
-		t.Fatal(err)
-	}
+	require.ErrorIs(t, m.Snapshot().Write(failingWriter{full}), full)
 }
 
 type failingWriter struct{ err error }
@@ -176,21 +162,16 @@ func TestSnapshotWhileApplying(t *testing.T) {
 	written := make(chan []byte)
 	go func() {
 		var b bytes.Buffer
-		if err := taken.Write(&b); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, taken.Write(&b))
 		written <- b.Bytes()
 	}()
 	for i := range 200 {
 		m.Apply(uint64(10+i), 8, benchWorker(i))
 	}
 	restored, err := fsm.Restore(bytes.NewReader(<-written))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if restored.View().Digest() != digest || restored.View().Index() != 2 {
-		t.Error("the snapshot includes later changes")
-	}
+	require.NoError(t, err)
+	assert.Equal(t, digest, restored.View().Digest(), "the snapshot includes later changes")
+	assert.EqualValues(t, 2, restored.View().Index())
 }
 
 // FuzzRestore checks that Restore never panics, and that an accepted snapshot satisfies the invariants and round-trips.
@@ -203,20 +184,12 @@ func FuzzRestore(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if err := fsm.Check(m.View()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, fsm.Check(m.View()))
 		var b bytes.Buffer
-		if err := m.Snapshot().Write(&b); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, m.Snapshot().Write(&b))
 		again, err := fsm.Restore(&b)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if again.View().Digest() != m.View().Digest() {
-			t.Fatal("the digest differs")
-		}
+		require.NoError(t, err)
+		require.Equal(t, m.View().Digest(), again.View().Digest(), "the digest differs")
 	})
 }
 
@@ -227,19 +200,13 @@ func TestGoldenSnapshots(t *testing.T) {
 		writeIfMissing(t, file, string(snapshotOf(t, machineOf(t, everyRecordKind()))))
 	}
 	golden, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	m, err := fsm.Restore(bytes.NewReader(golden))
-	if err != nil {
-		t.Fatalf("restore %s: %v; a new field of a record needs the tag omitempty", file, err)
-	}
+	require.NoError(t, err, "restore %s; a new field of a record needs the tag omitempty", file)
 	if diff := cmp.Diff(machineOf(t, everyRecordKind()).View().Totals(), m.View().Totals()); diff != "" {
 		t.Errorf("totals (-want +got):\n%s", diff)
 	}
-	if !bytes.Equal(snapshotOf(t, m), golden) {
-		t.Error("the snapshot encoding changed; that needs a new format version")
-	}
+	assert.Equal(t, golden, snapshotOf(t, m), "the snapshot encoding changed; that needs a new format version")
 }
 
 // everyRecordKind produces a state whose snapshot has records of every kind.

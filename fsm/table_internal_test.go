@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // Committed versions of a table never change while later transactions grow and shrink a multi-level tree. The clusters
@@ -42,19 +44,17 @@ func TestCommittedTablesAreImmutable(t *testing.T) {
 		cursor := v.table.cursor()
 		for _, k := range slices.Sorted(maps.Keys(v.want)) {
 			got, _ := v.table.get(k)
-			if inOrder := cursor(); got != v.want[k] || inOrder != got {
-				t.Fatalf("version %d, key %q: %d by key, %d in order, want %d", n, k, got, inOrder, v.want[k])
-			}
+			inOrder := cursor()
+			require.Equal(t, v.want[k], got, "version %d, key %q", n, k)
+			require.Equal(t, got, inOrder, "version %d, key %q", n, k)
 			if strings.HasPrefix(string(k), "1\x00") {
 				ofOne = append(ofOne, got)
 			}
 		}
-		if end, after := cursor(), cursor(); end != 0 || after != 0 || v.table.len() != len(v.want) {
-			t.Fatalf("version %d: %d entries, want %d; cursor yields %d and %d after the end",
-				n, v.table.len(), len(v.want), end, after)
-		}
-		if got := v.table.collect(pairKey("1", "")); !slices.Equal(got, ofOne) {
-			t.Fatalf("version %d: %v under a prefix, want %v", n, got, ofOne)
-		}
+		end, after := cursor(), cursor()
+		require.Zero(t, end, "version %d", n)
+		require.Zero(t, after, "version %d", n)
+		require.Equal(t, len(v.want), v.table.len(), "version %d", n)
+		require.Equal(t, ofOne, v.table.collect(pairKey("1", "")), "version %d", n)
 	}
 }

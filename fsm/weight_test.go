@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 )
 
@@ -40,9 +43,8 @@ func hostileResources(names, addresses int) []fsm.Resource {
 func TestEntitiesAreBounded(t *testing.T) {
 	m := machineOf(t, []fsm.Command{benchApp(1, 1, nil)})
 	app := "app-20260102030405-0000"
-	if _, ok := m.View().Application(app); !ok {
-		t.Fatal("the application has an unexpected id")
-	}
+	_, ok := m.View().Application(app)
+	require.True(t, ok, "the application has an unexpected id")
 	targets := func(profiles, resources int) fsm.SetTargets {
 		c := fsm.SetTargets{AppID: app}
 		for i := range profiles {
@@ -71,9 +73,8 @@ func TestEntitiesAreBounded(t *testing.T) {
 			m := machineOf(t, []fsm.Command{benchApp(1, 1, nil)})
 			before := m.View().Digest()
 			err := m.Apply(m.View().Index()+1, 1, c.cmd).Err
-			if refused := errors.Is(err, fsm.ErrTooLarge); refused != c.refused || (err != nil) != c.refused {
-				t.Fatalf("refused is %t, want %t: %v", refused, c.refused, err)
-			}
+			require.Equal(t, c.refused, errors.Is(err, fsm.ErrTooLarge), "%v", err)
+			require.Equal(t, c.refused, err != nil, "%v", err)
 			if c.refused && m.View().Digest() != before {
 				t.Error("a refused command changed the state")
 			}
@@ -150,9 +151,8 @@ func (h *hostileCommands) plan() fsm.Command {
 	if len(plan.Drivers) > 0 {
 		cmd = fsm.PlaceDrivers{Placements: plan.Drivers}
 	}
-	if _, err := fsm.EncodeCommand(cmd); err != nil {
-		h.t.Fatal(err)
-	}
+	_, err := fsm.EncodeCommand(cmd)
+	require.NoError(h.t, err)
 	return cmd
 }
 
@@ -193,22 +193,15 @@ func TestEveryAcceptedStateHasASnapshot(t *testing.T) {
 				executors += len(placed.Placed)
 			}
 		}
-		if accepted < 100 || refused < 10 || drivers == 0 || executors == 0 {
-			t.Fatalf("too little coverage: %d commands accepted, %d rejected, %d drivers and %d executors placed",
-				accepted,
-				refused, drivers, executors)
-		}
+		require.GreaterOrEqual(t, accepted, 100, "too little coverage")
+		require.GreaterOrEqual(t, refused, 10)
+		require.NotZero(t, drivers)
+		require.NotZero(t, executors)
 		data := snapshotOf(t, m)
 		restored, err := fsm.Restore(bytes.NewReader(data))
-		if err != nil {
-			t.Fatal(err)
-		}
-		if restored.View().Digest() != m.View().Digest() {
-			t.Error("the restored state differs")
-		}
-		if err := fsm.Check(restored.View()); err != nil {
-			t.Error(err)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, m.View().Digest(), restored.View().Digest(), "the restored state differs")
+		assert.NoError(t, fsm.Check(restored.View()))
 		t.Logf("%d accepted, %d refused, %d drivers and %d executors placed, %d bytes",
 			accepted, refused, drivers, executors, len(data))
 	}
@@ -224,9 +217,9 @@ func TestExclusionsAreBounded(t *testing.T) {
 	}
 	m := machineOf(t, cmds)
 	a, _ := m.View().Application("app-20260102030405-0000")
-	if n := len(a.ExcludedWorkers); n < 1000 || n > 1100 {
-		t.Errorf("%d workers are excluded, want about 1050", n)
-	}
+	n := len(a.ExcludedWorkers)
+	assert.GreaterOrEqual(t, n, 1000)
+	assert.LessOrEqual(t, n, 1100)
 }
 
 // Values that end up in log lines and paths must not contain control characters.
@@ -245,9 +238,7 @@ func TestControlCharactersAreRefused(t *testing.T) {
 	} {
 		c := benchWorker(1)
 		change(&c)
-		if err := fsm.NewMachine().Apply(1, 1, c).Err; !errors.Is(err, fsm.ErrInvalidCommand) {
-			t.Errorf("%s: %v", name, err)
-		}
+		assert.ErrorIs(t, fsm.NewMachine().Apply(1, 1, c).Err, fsm.ErrInvalidCommand, name)
 	}
 }
 
@@ -255,18 +246,17 @@ func TestControlCharactersAreRefused(t *testing.T) {
 func TestReportFromOtherWorkerIsIgnored(t *testing.T) {
 	m := machineOf(t, []fsm.Command{benchWorker(1), benchApp(1, 1, nil)})
 	plan := fsm.Plan(m.View(), fsm.PlanParams{})
-	if len(plan.Placements) == 0 {
-		t.Fatal("nothing was planned")
-	}
+	require.NotEmpty(t, plan.Placements, "nothing was planned")
 	index := m.View().Index()
 	key := m.Apply(index+1, 1, fsm.PlaceExecutors{Placements: plan.Placements}).Value.(fsm.PlaceResult).Placed[0].Key
 	for i, sender := range []string{"", "other-worker"} {
 		r := m.Apply(index+2+uint64(i), 1, fsm.ExecutorChanged{
 			AppID: key.AppID, ExecID: key.ExecID, WorkerID: sender, State: fsm.ExecutorExited,
 		})
-		if _, alive := m.View().Executor(key); !alive || r.Value.(fsm.ExecutorChangedResult).Known ||
-			len(r.Effects) > 0 {
-			t.Errorf("the report of %q was accepted", sender)
-		}
+		_, alive := m.View().Executor(key)
+		require.True(t, alive, "the report of %q was accepted", sender)
+		assert.False(t, r.Value.(fsm.ExecutorChangedResult).Known,
+			"the report of %q was accepted: r.Value.(fsm.ExecutorChangedResult).Known", sender)
+		assert.Empty(t, r.Effects, "the report of %q was accepted", sender)
 	}
 }

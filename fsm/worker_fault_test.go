@@ -1,8 +1,10 @@
 package fsm_test
 
 import (
-	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 )
@@ -33,12 +35,8 @@ func (c *faultCluster) meta() fsm.Meta { return fsm.Meta{NowMillis: c.now, Stamp
 func (c *faultCluster) apply(cmd fsm.Command) any {
 	c.t.Helper()
 	r := c.m.Apply(c.m.View().Index()+1, 1, cmd)
-	if r.Err != nil {
-		c.t.Fatal(r.Err)
-	}
-	if err := fsm.Check(c.m.View()); err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, r.Err)
+	require.NoError(c.t, fsm.Check(c.m.View()))
 	for _, e := range r.Events {
 		if e.Kind == fsm.EventWorker {
 			c.events = append(c.events, e.Message)
@@ -99,9 +97,7 @@ func (c *faultCluster) start(report fsm.ExecutorChanged) {
 // wake advances the clock to the time that the planner asked for, and settles.
 func (c *faultCluster) wake() {
 	c.t.Helper()
-	if c.wakeAt <= c.now {
-		c.t.Fatalf("at %d, the planner asks to be woken at %d", c.now, c.wakeAt)
-	}
+	require.Greater(c.t, c.wakeAt, c.now)
 	c.now = c.wakeAt
 	c.settle()
 }
@@ -130,27 +126,22 @@ func TestWorkerFaultIsNotChargedToTheApplication(t *testing.T) {
 		delays = append(delays, (c.wakeAt-c.now)/1000)
 		c.wake()
 	}
-	if want := []int64{1, 2, 4, 8, 16, 32, 60, 60, 60, 60, 60, 60}; !slices.Equal(delays, want) {
-		t.Errorf("the worker was tried after %v s, want %v", delays, want)
-	}
-	if a := c.app(); a.State != fsm.AppWaiting || a.RetryCount != 0 || c.fault().Reason != diskFull {
-		t.Fatalf("application is %s with %d failures; fault %+v", a.State, a.RetryCount, c.fault())
-	}
+	assert.Equal(t, []int64{1, 2, 4, 8, 16, 32, 60, 60, 60, 60, 60, 60}, delays,
+		"the worker was tried after %v s", delays)
+	a := c.app()
+	require.Equal(t, fsm.AppWaiting, a.State)
+	require.Zero(t, a.RetryCount)
+	require.Equal(t, diskFull, c.fault().Reason)
 
 	c.addWorker(1, 2)
 	c.settle()
-	if n := c.app().RunningCount; n != 2 {
-		t.Errorf("%d executors started at once on the new worker, want 2", n)
-	}
+	assert.Equal(t, 2, c.app().RunningCount, "executors started at once on the new worker")
 
 	c.broken = false
 	c.wake()
-	if n := c.app().RunningCount; n != 12 || c.fault() != nil {
-		t.Errorf("after the repair: %d executors, fault %+v", n, c.fault())
-	}
-	if want := []string{"cannot start processes", "registered", "repaired"}; !slices.Equal(c.events, want) {
-		t.Errorf("events %q, want %q", c.events, want)
-	}
+	assert.Equal(t, 12, c.app().RunningCount, "after the repair")
+	assert.Nil(t, c.fault())
+	assert.Equal(t, []string{"cannot start processes", "registered", "repaired"}, c.events, "events")
 }
 
 func TestRegistrationClearsWorkerFault(t *testing.T) {
@@ -171,24 +162,21 @@ func TestDriversAvoidFaultyWorker(t *testing.T) {
 	for range 5 {
 		c.wake()
 	}
-	if d := c.driver(0); d.State != fsm.DriverStateSubmitted || d.Supervise {
-		t.Fatalf("driver is %s, supervised: %t", d.State, d.Supervise)
-	}
+	d := c.driver(0)
+	require.Equal(t, fsm.DriverStateSubmitted, d.State, "supervised")
+	require.False(t, d.Supervise, "supervised: d.Supervise")
 
 	c.now = c.wakeAt // the faulty worker may be tried, and is the first by its ID
 	c.addWorker(1, 2)
-	if n := c.settle(); n != 1 || c.driver(0).WorkerID != benchWorker(1).ID {
-		t.Fatalf("after %d launches, the driver is on %q", n, c.driver(0).WorkerID)
-	}
+	require.Equal(t, 1, c.settle())
+	require.Equal(t, benchWorker(1).ID, c.driver(0).WorkerID)
 
 	c.broken = false
 	id := c.apply(fsm.SubmitDriver{Meta: c.meta(), Cores: 8}).(fsm.SubmitDriverResult).ID
 	c.settle()
 	c.apply(fsm.DriverChanged{Meta: c.meta(), DriverID: id, WorkerID: benchWorker(0).ID,
 		State: fsm.DriverStateFinished})
-	if c.fault() != nil {
-		t.Errorf("a driver has run, but the fault remains: %+v", c.fault())
-	}
+	assert.Nil(t, c.fault(), "a driver has run, but the fault remains")
 }
 
 // A jar that is larger than any disk looks like a fault of each worker in turn.
@@ -199,9 +187,10 @@ func TestDriverThatFindsFaultsEverywhereEnds(t *testing.T) {
 		c.settle()
 		c.apply(benchWorker(0))
 	}
-	if d := c.driver(0); d.State != fsm.DriverStateError || d.Exception != diskFull || c.fault() != nil {
-		t.Errorf("driver is %s (%q), fault %+v", d.State, d.Exception, c.fault())
-	}
+	d := c.driver(0)
+	assert.Equal(t, fsm.DriverStateError, d.State)
+	assert.Equal(t, diskFull, d.Exception)
+	assert.Nil(t, c.fault())
 }
 
 func TestCrashesOnOneWorkerDoNotDelayOthers(t *testing.T) {
@@ -216,9 +205,8 @@ func TestCrashesOnOneWorkerDoNotDelayOthers(t *testing.T) {
 	}
 	c.addWorker(1, 1)
 	c.settle()
-	if a := c.app(); a.RunningCount != 1 {
-		t.Errorf("application is %s with %d executors", a.State, a.RunningCount)
-	}
+	a := c.app()
+	assert.Equal(t, 1, a.RunningCount, "application is %s with %d executors", a.State, a.RunningCount)
 }
 
 func TestBrokenApplicationFailsAndLeavesWorkersInService(t *testing.T) {
@@ -228,15 +216,12 @@ func TestBrokenApplicationFailsAndLeavesWorkersInService(t *testing.T) {
 	c.addWorker(1, 16)
 	c.apply(benchApp(0, 1, nil))
 	launches := c.settle()
-	if launches > 4 {
-		t.Errorf("%d launches before the first back-off", launches)
-	}
+	assert.LessOrEqual(t, launches, 4, "launches before the first back-off")
 	for i := 0; i < 20 && !c.app().State.Finished(); i++ {
 		c.wake()
 	}
-	if c.app().State != fsm.AppFailed || c.fault() != nil {
-		t.Errorf("application is %s, fault %+v", c.app().State, c.fault())
-	}
+	assert.Equal(t, fsm.AppFailed, c.app().State)
+	assert.Nil(t, c.fault())
 }
 
 // run follows the planner's requests to be woken, for two hours at most.
@@ -255,9 +240,8 @@ func TestCrashingApplicationThatFitsOneWorkerFails(t *testing.T) {
 	c.addWorker(1, 0)
 	c.apply(benchApp(0, 1, nil))
 	c.run()
-	if a := c.app(); a.State != fsm.AppFailed {
-		t.Errorf("application is %s after %d failures", a.State, a.RetryCount)
-	}
+	a := c.app()
+	assert.Equal(t, fsm.AppFailed, a.State, "application is %s after %d failures", a.State, a.RetryCount)
 }
 
 func TestDriverThatFitsOnlyAFaultyWorkerEnds(t *testing.T) {
@@ -265,9 +249,9 @@ func TestDriverThatFitsOnlyAFaultyWorkerEnds(t *testing.T) {
 	c.addWorker(1, 1)
 	c.apply(fsm.SubmitDriver{Meta: c.meta(), Cores: 2})
 	c.run()
-	if d := c.driver(0); d.State != fsm.DriverStateError || d.Exception != diskFull {
-		t.Errorf("driver is %s (%q) at attempt %d", d.State, d.Exception, d.Attempt)
-	}
+	d := c.driver(0)
+	assert.Equal(t, fsm.DriverStateError, d.State, "%d", d.Attempt)
+	assert.Equal(t, diskFull, d.Exception, "%d", d.Attempt)
 }
 
 func TestDriverKeepsItsLastAttemptForABusyWorker(t *testing.T) {
@@ -279,15 +263,15 @@ func TestDriverKeepsItsLastAttemptForABusyWorker(t *testing.T) {
 	running, _ := c.m.View().CurrentDriver(first)
 	second := c.apply(fsm.SubmitDriver{Meta: c.meta(), Cores: 2}).(fsm.SubmitDriverResult).ID
 	c.run()
-	if d, _ := c.m.View().CurrentDriver(second); d.State != fsm.DriverStateSubmitted || d.Attempt >= 10 {
-		t.Errorf("driver is %s at attempt %d", d.State, d.Attempt)
-	}
+	d, _ := c.m.View().CurrentDriver(second)
+	assert.Equal(t, fsm.DriverStateSubmitted, d.State)
+	assert.Less(t, d.Attempt, 10)
 
 	c.apply(fsm.DriverChanged{Meta: c.meta(), DriverID: running.ID, WorkerID: healthy, State: fsm.DriverStateFinished})
 	c.settle()
-	if d, _ := c.m.View().CurrentDriver(second); d.State != fsm.DriverStateRunning || d.WorkerID != healthy {
-		t.Errorf("driver is %s on %q", d.State, d.WorkerID)
-	}
+	d, _ = c.m.View().CurrentDriver(second)
+	assert.Equal(t, fsm.DriverStateRunning, d.State)
+	assert.Equal(t, healthy, d.WorkerID)
 }
 
 // Spark's worker fails every launch while it shuts down, which says nothing about the application.
@@ -297,7 +281,7 @@ func TestLaunchOnAStoppingWorkerIsNoFailure(t *testing.T) {
 	c.apply(fsm.PlaceExecutors{Placements: fsm.Plan(c.m.View(), fsm.PlanParams{}).Placements})
 	c.apply(fsm.ExecutorChanged{AppID: id, WorkerID: benchWorker(0).ID, State: fsm.ExecutorFailed, WorkerStopping: true})
 	a, _ := c.m.View().Application(id)
-	if e, ok := c.m.View().LastRemovedExecutor(a); !ok || e.Failed() {
-		t.Errorf("the removed executor is %+v", e)
-	}
+	e, ok := c.m.View().LastRemovedExecutor(a)
+	require.True(t, ok, "the removed executor is %+v", e)
+	assert.False(t, e.Failed(), "e.Failed(): the removed executor is %+v", e)
 }

@@ -1,10 +1,10 @@
 package config
 
 import (
-	"errors"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -14,9 +14,8 @@ const driverUIKey = "Y2E5MWI4MTg2MGJkOGVjN2RiM2YxZTBhOGU1NTJhOGFiM2RmMzIxMDdhNTZ
 func TestMasterRefusesTheKeyOfDrivers(t *testing.T) {
 	for _, filters := range []string{keyUIFilters, keyRESTFilters} {
 		w := securityWorld{properties: authenticated + filters + "=" + jwsFilter + " " + keyJWSKey + "=" + driverUIKey}
-		if _, _, err := w.loadAs("master"); !errors.Is(err, errDriverUIKey) {
-			t.Errorf("%s: got %v, want %v", filters, err, errDriverUIKey)
-		}
+		_, _, err := w.loadAs("master")
+		assert.ErrorIs(t, err, errDriverUIKey, filters)
 	}
 }
 
@@ -62,7 +61,5 @@ func TestCheckDriverUI(t *testing.T) {
 func TestKeyOfDriversIsACredential(t *testing.T) {
 	c := Config{Security: SparkSecurity{Authenticate: true, Secret: "hunter2-01234567"}}
 	c.UI.RedactionRegex = DefaultRedactionRegex
-	if !c.Redactor().HasCredential("--key=" + driverUIKey) {
-		t.Error("the key would be stored and shown")
-	}
+	assert.True(t, c.Redactor().HasCredential("--key="+driverUIKey), "the key would be stored and shown")
 }

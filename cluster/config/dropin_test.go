@@ -3,13 +3,15 @@ package config
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"net/netip"
 	"os"
 	"path/filepath"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // fakeResolve knows addresses and a few names. Loopback addresses are the ones that belong to every machine.
@@ -32,13 +34,9 @@ func opts(options string) map[string]string {
 
 func mustWarn[T ~string](t *testing.T, warnings []T, want ...string) {
 	t.Helper()
-	if len(warnings) != len(want) {
-		t.Fatalf("warnings %q, want %q", warnings, want)
-	}
+	require.Len(t, warnings, len(want), "warnings, want %q", want)
 	for i, w := range warnings {
-		if !strings.Contains(string(w), want[i]) {
-			t.Errorf("warning %q, want %q", w, want[i])
-		}
+		assert.Contains(t, string(w), want[i], "warning")
 	}
 }
 
@@ -56,19 +54,17 @@ func TestMasterFindsItsAdvertisedHost(t *testing.T) {
 		cfg := world{env: map[string]string{
 			"SPARK_MASTER_HOST": c.host, "SPARK_LOCAL_IP": c.localIP, "RAFTMASTER_CLUSTER": c.list,
 		}}.mustLoad(t)
-		if cfg.Host != c.bind || cfg.AdvertiseHost != c.advertise || cfg.PublicHost != c.advertise {
-			t.Errorf("%+v: binds %s, advertises %s and %s", c, cfg.Host, cfg.AdvertiseHost, cfg.PublicHost)
-		}
+		assert.Equal(t, c.bind, cfg.Host, "%+v", c)
+		assert.Equal(t, c.advertise, cfg.AdvertiseHost, "%+v", c)
+		assert.Equal(t, c.advertise, cfg.PublicHost, "%+v", c)
 	}
 	// Only a name that does not resolve may be a temporary problem.
 	for list, temporary := range map[string]bool{
 		"me:7077,also-me:7077": false, "other:7077,me:7078": false, "other:7077,unknown:7077": true,
 	} {
 		_, err := world{flags: Flags{"host": "0.0.0.0", "cluster": list}}.load()
-		if err == nil || !strings.Contains(err.Error(), "--advertise-host") ||
-			errors.Is(err, ErrNoAddress) != temporary {
-			t.Errorf("%s: %v", list, err)
-		}
+		require.ErrorContains(t, err, "--advertise-host", list)
+		assert.Equal(t, temporary, errors.Is(err, ErrNoAddress), list)
 	}
 }
 
@@ -76,14 +72,13 @@ func TestMachineWithoutNetwork(t *testing.T) {
 	src := world{}.source()
 	src.LocalHost = func() (string, error) { return "", ErrNoAddress }
 	for peer, want := range map[string]string{"me": loopback, "other": "", "unknown": ""} {
-		if got, err := newLoader(src).localHost([]Address{{peer, 7077}}); got != want || (err == nil) != (want != "") {
-			t.Errorf("with peer %s: %q, %v", peer, got, err)
-		}
+		got, err := newLoader(src).localHost([]Address{{peer, 7077}})
+		assert.Equal(t, want, got, "with peer %s, %v", peer, err)
+		assert.Equal(t, want != "", err == nil, "with peer %s, %v", peer, err)
 	}
 	c, err := Load(src)
-	if err != nil || c.Host != loopback {
-		t.Fatal(c.Host, err)
-	}
+	require.NoError(t, err)
+	require.Equal(t, loopback, c.Host)
 	mustWarn(t, c.Warnings, "--host")
 }
 
@@ -93,9 +88,9 @@ func TestWorkerOnAWildcard(t *testing.T) {
 	} {
 		w.flags = w.flags.with(ArgMasters, "spark://0.0.0.0:7077")
 		c, _ := w.mustLoad(t)
-		if c.BindHost != "0.0.0.0" || c.Host != "10.1.2.3" || SparkURL(c.Masters...) != "spark://127.0.0.1:7077" {
-			t.Errorf("binds %s, advertises %s, dials %s", c.BindHost, c.Host, SparkURL(c.Masters...))
-		}
+		assert.Equal(t, "0.0.0.0", c.BindHost)
+		assert.Equal(t, "10.1.2.3", c.Host)
+		assert.Equal(t, "spark://127.0.0.1:7077", SparkURL(c.Masters...))
 	}
 }
 
@@ -113,22 +108,17 @@ func TestRecoverySettingsChooseTheDataDirectory(t *testing.T) {
 		dir + " -Dspark.raftmaster.data.dir=/d": "/d",
 	} {
 		c := world{env: opts(options), flags: Flags{"host": "10.1.2.3"}}.mustLoad(t)
-		if c.DataDir != want || c.Ephemeral != (want == "") {
-			t.Errorf("%q: %q, ephemeral %v; want %q", options, c.DataDir, c.Ephemeral, want)
-		}
+		assert.Equal(t, want, c.DataDir, "%q", options)
+		assert.Equal(t, want == "", c.Ephemeral, "%q", options)
 	}
 }
 
 func TestOtherStateInTheRecoveryDirectoryIsReported(t *testing.T) {
 	dir := t.TempDir()
 	w := world{env: opts("-Dspark.deploy.recoveryDirectory=" + dir), flags: Flags{"host": "a"}}
-	if err := os.Mkdir(filepath.Join(dir, "raftmaster"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "raftmaster"), 0o700))
 	mustWarn(t, w.mustLoad(t).Warnings)
-	if err := os.WriteFile(filepath.Join(dir, "worker_1"), nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "worker_1"), nil, 0o600))
 	w.flags = w.flags.with("cluster", "a:7077,b:7077")
 	mustWarn(t, w.mustLoad(t).Warnings, "raftctl migrate", "--data-dir")
 }
@@ -145,9 +135,7 @@ applications.sink.servlet.path=/apps`, "/m": "*.sink.prometheusServlet.path=/m"}
 	env := map[string]string{"SPARK_CONF_DIR": "/c"}
 	check := func(got, want map[string]string) {
 		t.Helper()
-		if !maps.Equal(got, want) {
-			t.Errorf("got %v, want %v", got, want)
-		}
+		assert.Equal(t, want, got)
 	}
 	c := world{env: env, files: files}.mustLoad(t)
 	check(c.UI.MetricsPaths,
@@ -167,9 +155,8 @@ func TestWebPortPropertyOverridesTheScripts(t *testing.T) {
 	env := opts("-Dspark.master.ui.port=9000 -Dspark.worker.ui.port=9001")
 	c := world{env: env, flags: Flags{"webui-port": "8080"}}.mustLoad(t)
 	w, _ := workerWorld{env: env, flags: Flags{"webui-port": "8081"}}.mustLoad(t)
-	if c.WebUIPort != 9000 || w.WebUIPort != 9001 {
-		t.Error(c.WebUIPort, w.WebUIPort)
-	}
+	assert.Equal(t, 9000, c.WebUIPort)
+	assert.Equal(t, 9001, w.WebUIPort)
 	mustWarn(t, c.Warnings)
 	mustWarn(t, world{env: env, flags: Flags{"webui-port": "8000"}}.mustLoad(t).Warnings, "spark.master.ui.port")
 }
@@ -183,21 +170,18 @@ func TestLog4jConfigurationIsReported(t *testing.T) {
 
 func TestVariablesOfTheJVMAndOfImages(t *testing.T) {
 	c := world{env: map[string]string{"JAVA_TOOL_OPTIONS": "-Xss1m -Dspark.deploy.defaultCores=3"}}.mustLoad(t)
-	if mustWarn(t, c.Warnings); c.Deploy.DefaultCores != 3 {
-		t.Error(c.Deploy.DefaultCores)
-	}
+	mustWarn(t, c.Warnings)
+	assert.Equal(t, 3, c.Deploy.DefaultCores)
 	for name, key := range imageSwitches {
 		w := world{env: map[string]string{name: "yes"}}
-		if _, err := w.load(); !strings.Contains(fmt.Sprint(err), key) {
-			t.Errorf("%s: %v", name, err)
-		}
+		_, err := w.load()
+		assert.Contains(t, fmt.Sprint(err), key, "%s: %v", name, err)
 		world{env: map[string]string{name: "no"}}.mustLoad(t)
 	}
 	w, _, err := LoadWorker(Flags{"host": "w"}, []string{"SPARK_MASTER_URL=spark://m:7077"},
 		WorkerHost{SparkHome: t.TempDir()})
-	if err != nil || SparkURL(w.Masters...) != "spark://m:7077" {
-		t.Errorf("SPARK_MASTER_URL: %+v, %v", w, err)
-	}
+	require.NoError(t, err, "SPARK_MASTER_URL: %+v", w)
+	assert.Equal(t, "spark://m:7077", SparkURL(w.Masters...), "SPARK_MASTER_URL: %+v", w)
 }
 
 // Spark's start-workers.sh can pass only one master.
@@ -205,12 +189,9 @@ func TestWorkerAddsTheClusterToItsArgument(t *testing.T) {
 	environ := []string{"RAFTMASTER_CLUSTER=spark://a:7077,b:7077,c:7077"}
 	flags := Flags{ArgMasters: "spark://b:7077", "host": "h", "memory": "1g", "work-dir": "/w"}
 	w, warnings, err := LoadWorker(flags, environ, WorkerHost{})
-	if err != nil || len(warnings) > 0 {
-		t.Fatal(err, warnings)
-	}
-	if got := SparkURL(w.Masters...); got != "spark://b:7077,a:7077,c:7077" {
-		t.Errorf("masters %s", got)
-	}
+	require.NoError(t, err)
+	require.Empty(t, warnings)
+	assert.Equal(t, "spark://b:7077,a:7077,c:7077", SparkURL(w.Masters...), "masters")
 }
 
 func TestSharedSettingsDoNotGiveWorkersTheAdminToken(t *testing.T) {
@@ -222,17 +203,11 @@ func TestSharedSettingsDoNotGiveWorkersTheAdminToken(t *testing.T) {
 	} {
 		flags := Flags{ArgMasters: "m:1", "host": "h", "memory": "1g", "work-dir": "/w"}
 		w, warnings, err := LoadWorker(flags, []string{setting}, WorkerHost{})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if w.TokenFile != want {
-			t.Errorf("%s: token file %q, want %q", setting, w.TokenFile, want)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, want, w.TokenFile, "%s: token file", setting)
 		advises := slices.ContainsFunc(warnings, func(warning Warning) bool {
 			return strings.Contains(string(warning), "set spark.raftmaster.worker.tokenFile")
 		})
-		if advises != (want == "") {
-			t.Errorf("%s: warnings %q", setting, warnings)
-		}
+		assert.Equal(t, want == "", advises, "%s: warnings %q", setting, warnings)
 	}
 }

@@ -4,15 +4,16 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func effective(t *testing.T, c Config, name string) Effective {
 	t.Helper()
 	all := c.Effective()
 	i := slices.IndexFunc(all, func(e Effective) bool { return slices.Contains(strings.Split(e.Name, ", "), name) })
-	if i < 0 {
-		t.Fatalf("%s is not listed", name)
-	}
+	require.GreaterOrEqual(t, i, 0, "%s is not listed", name)
 	return all[i]
 }
 
@@ -40,17 +41,13 @@ func TestEffectiveValuesAndSources(t *testing.T) {
 		"--properties-file": "/conf/spark-defaults.conf environment", "spark.authenticate": "true file",
 		"--port": "7077 default", "spark.deploy.maxDrivers": "unlimited default",
 	} {
-		if e := effective(t, c, name); e.Value+" "+e.Source != want {
-			t.Errorf("%s: %+v, want %s", name, e, want)
-		}
+		e := effective(t, c, name)
+		assert.Equal(t, want, e.Value+" "+e.Source, name)
 	}
-	if c.SourceOf("spark.worker.timeout") != "environment" || c.SourceOf("spark.deploy.spreadOut") != "file" {
-		t.Errorf("sources of properties: %v", c.sources)
-	}
+	assert.Equal(t, "environment", c.SourceOf("spark.worker.timeout"), "sources of properties: %v", c.sources)
+	assert.Equal(t, "file", c.SourceOf("spark.deploy.spreadOut"), "sources of properties: %v", c.sources)
 	for _, e := range c.Effective() {
-		if strings.Contains(e.Value, "hush") {
-			t.Errorf("the secret is shown: %+v", e)
-		}
+		assert.NotContains(t, e.Value, "hush", "the secret is shown: %+v", e)
 	}
 }
 
@@ -62,8 +59,8 @@ func TestEffectiveTLSSettings(t *testing.T) {
 	flags["cluster-tls-mode"] = "optional"
 	c := world{flags: flags}.mustLoad(t)
 	for flag, want := range flags {
-		if e := effective(t, c, "--"+flag); e.Value != want || e.Source != "flag" {
-			t.Errorf("%s: %+v", flag, e)
-		}
+		e := effective(t, c, "--"+flag)
+		assert.Equal(t, want, e.Value, flag)
+		assert.Equal(t, "flag", e.Source, flag)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func withProperties(text string) world {
@@ -16,9 +18,8 @@ func TestGuessableSecretIsAWarning(t *testing.T) {
 		"a": true, "changeme-123": true, strings.Repeat("ab", 32): true, "4f0e6a1c9b7d2e8f4f0e6a1c9b7d2e8f": false,
 	} {
 		c := withProperties("spark.authenticate true\nspark.authenticate.secret " + secret).mustLoad(t)
-		if strings.Contains(fmt.Sprint(c.Warnings), "can be guessed") != weak {
-			t.Errorf("secret %q: warnings %v", secret, c.Warnings)
-		}
+		assert.Equal(t, weak, strings.Contains(fmt.Sprint(c.Warnings), "can be guessed"),
+			"secret %q: warnings %v", secret, c.Warnings)
 	}
 }
 
@@ -31,8 +32,7 @@ func TestMasterThatReceivesCredentialsKeepsItsPorts(t *testing.T) {
 		"spark.raftmaster.web.tls.cert a.pem\nspark.raftmaster.web.tls.key a.key":   0,
 		"spark.raftmaster.rest.tls.cert a.pem\nspark.raftmaster.rest.tls.key a.key": 0,
 	} {
-		if got := withProperties("spark.port.maxRetries 5\n" + text).mustLoad(t).PortMaxRetries; got != want {
-			t.Errorf("%q: %d retries, want %d", text, got, want)
-		}
+		assert.Equal(t, want, withProperties("spark.port.maxRetries 5\n"+text).mustLoad(t).PortMaxRetries,
+			"%q: retries", text)
 	}
 }

@@ -1,12 +1,14 @@
 package config
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // An unset shell variable in a flag must not start a single-master cluster.
@@ -20,18 +22,17 @@ func TestEmptyFlags(t *testing.T) {
 			f[name] = value
 			_, err := Load(Source{Flags: f, LookupEnv: func(string) (string, bool) { return "", false }})
 			var empty *EmptyFlagError
-			if !errors.As(err, &empty) || empty.Flag != name || !strings.Contains(err.Error(), "--"+name+" is empty") {
-				t.Errorf("--%s %q: %v", name, value, err)
-			}
+			require.ErrorAs(t, err, &empty, "%q", value)
+			assert.Equal(t, name, empty.Flag, "%q", value)
+			assert.ErrorContains(t, err, "--"+name+" is empty", "%q", value)
 		}
 	}
 }
 
 func TestMisspelledAndMalformedFlagsAreRejected(t *testing.T) {
 	for name, want := range map[string]string{"prot": "unknown flag --prot", "port": "--port: "} {
-		if _, err := (world{flags: Flags{name: "x"}}).load(); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("--%s: %v, want %q", name, err, want)
-		}
+		_, err := (world{flags: Flags{name: "x"}}).load()
+		assert.ErrorContains(t, err, want, "--%s", name)
 	}
 }
 
@@ -43,9 +44,8 @@ func TestListErrorsNameTheEntry(t *testing.T) {
 		"http://a:8080":         `entry "http://a:8080" (number 1): the scheme must be spark://`,
 		"spark://a:1,b@x:2,c:3": `entry "b@x:2" (number 2): the host`,
 	} {
-		if _, err := ParseCluster(list); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want %s", list, err, want)
-		}
+		_, err := ParseCluster(list)
+		assert.ErrorContains(t, err, want, list)
 	}
 	load := func(list, host string, port int) error {
 		dir := t.TempDir()
@@ -55,24 +55,17 @@ func TestListErrorsNameTheEntry(t *testing.T) {
 			}})
 		return err
 	}
-	if err := load("a:7178,b:7077,c:7077", "a", 7077); err == nil ||
-		!strings.Contains(err.Error(), "did you mean a:7178?") {
-		t.Errorf("%v", err)
-	}
-	if err := load("a:7077,0.0.0.0:7077", "a", 7077); err == nil ||
-		!strings.Contains(err.Error(), "0.0.0.0:7077 in cluster list") ||
-		strings.Contains(err.Error(), "--advertise-host") {
-		t.Errorf("%v", err)
-	}
+	assert.ErrorContains(t, load("a:7178,b:7077,c:7077", "a", 7077), "did you mean a:7178?")
+	err := load("a:7077,0.0.0.0:7077", "a", 7077)
+	require.ErrorContains(t, err, "0.0.0.0:7077 in cluster list")
+	assert.NotContains(t, err.Error(), "--advertise-host")
 }
 
 func TestCheckTokenFile(t *testing.T) {
 	dir := t.TempDir()
 	write := func(name, text string) string {
 		path := filepath.Join(dir, name)
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 		return path
 	}
 	for path, want := range map[string]string{
@@ -98,10 +91,8 @@ func TestCheckTokenFile(t *testing.T) {
 
 func TestReadTokenFile(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(path, []byte(" secret \r\nmore\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if token, err := ReadTokenFile(path); err != nil || token != "secret" {
-		t.Errorf("%q, %v", token, err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(" secret \r\nmore\n"), 0o600))
+	token, err := ReadTokenFile(path)
+	require.NoError(t, err)
+	assert.Equal(t, "secret", token)
 }

@@ -1,16 +1,17 @@
 package config
 
 import (
-	"errors"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
-	"reflect"
 	"regexp"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 )
@@ -51,36 +52,42 @@ func (w world) source() Source {
 func (w world) mustLoad(t *testing.T) Config {
 	t.Helper()
 	c, err := w.load()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c
 }
 
 func TestDefaults(t *testing.T) {
 	c := world{env: map[string]string{"XDG_STATE_HOME": "/state"}}.mustLoad(t)
-	if c.Host != "10.1.2.3" || c.Port != 7077 || c.AdvertiseHost != "10.1.2.3" || c.WebUIPort != 8080 ||
-		c.RESTPort != 6066 ||
-		c.WebUIHost != "0.0.0.0" || c.PublicHost != "10.1.2.3" || c.RESTHost != "10.1.2.3" || !c.RESTEnabled {
-		t.Errorf("addresses: %+v", c)
-	}
-	if c.FailoverTimeout != 500*time.Millisecond || c.LogLevel != "info" ||
-		c.DataDir != "" || !c.Ephemeral {
-		t.Errorf("%+v", c)
-	}
+	assert.Equal(t, "10.1.2.3", c.Host, "addresses")
+	assert.Equal(t, 7077, c.Port)
+	assert.Equal(t, "10.1.2.3", c.AdvertiseHost)
+	assert.Equal(t, 8080, c.WebUIPort)
+	assert.Equal(t, 6066, c.RESTPort)
+	assert.Equal(t, "0.0.0.0", c.WebUIHost)
+	assert.Equal(t, "10.1.2.3", c.PublicHost)
+	assert.Equal(t, "10.1.2.3", c.RESTHost)
+	assert.True(t, c.RESTEnabled, "addresses: c.RESTEnabled")
+	assert.Equal(t, 500*time.Millisecond, c.FailoverTimeout)
+	assert.Equal(t, "info", c.LogLevel)
+	assert.Empty(t, c.DataDir)
+	assert.True(t, c.Ephemeral, "c.Ephemeral")
 	d := c.Deploy
-	if d.WorkerTimeout != time.Minute || d.RecoveryTimeout != time.Minute || d.AppTimeout != 2*time.Minute ||
-		d.DeadWorkerPersistence != 15 ||
-		d.RetainedApplications != 200 || d.RetainedDrivers != 200 || d.MaxExecutorRetries != 10 || !d.SpreadOutApps ||
-		d.WorkerSelectionPolicy != fsm.CoresFreeDesc || d.DefaultCores != 1<<31-1 || c.PortMaxRetries != 16 {
-		t.Errorf("%+v", d)
-	}
-	if got := c.ClusterURL(); got != "spark://10.1.2.3:7077" || c.MasterURL() != got || len(c.Cluster) != 1 {
-		t.Errorf("cluster URL %s, want only this master", got)
-	}
-	if len(c.Warnings) != 0 {
-		t.Errorf("warnings: %v", c.Warnings)
-	}
+	assert.Equal(t, time.Minute, d.WorkerTimeout)
+	assert.Equal(t, time.Minute, d.RecoveryTimeout)
+	assert.Equal(t, 2*time.Minute, d.AppTimeout)
+	assert.Equal(t, 15, d.DeadWorkerPersistence)
+	assert.Equal(t, 200, d.RetainedApplications)
+	assert.Equal(t, 200, d.RetainedDrivers)
+	assert.Equal(t, 10, d.MaxExecutorRetries)
+	assert.True(t, d.SpreadOutApps, "d.SpreadOutApps")
+	assert.Equal(t, fsm.CoresFreeDesc, d.WorkerSelectionPolicy)
+	assert.Equal(t, 1<<31-1, d.DefaultCores)
+	assert.Equal(t, 16, c.PortMaxRetries)
+	got := c.ClusterURL()
+	assert.Equal(t, "spark://10.1.2.3:7077", got)
+	assert.Equal(t, got, c.MasterURL())
+	assert.Len(t, c.Cluster, 1)
+	assert.Empty(t, c.Warnings, "warnings")
 }
 
 func TestPrecedence(t *testing.T) {
@@ -103,11 +110,12 @@ func TestPrecedence(t *testing.T) {
 	check := func(name string, w world, ui, rest int, host, dir, level string, timeout time.Duration) {
 		t.Helper()
 		c := w.mustLoad(t)
-		if c.WebUIPort != ui || c.RESTPort != rest || c.Host != host || c.DataDir != dir || c.LogLevel != level ||
-			c.Deploy.WorkerTimeout != timeout {
-			t.Errorf("%s: ui %d rest %d host %s dir %s level %s timeout %v",
-				name, c.WebUIPort, c.RESTPort, c.Host, c.DataDir, c.LogLevel, c.Deploy.WorkerTimeout)
-		}
+		assert.Equal(t, ui, c.WebUIPort, name)
+		assert.Equal(t, rest, c.RESTPort, name)
+		assert.Equal(t, host, c.Host, name)
+		assert.Equal(t, dir, c.DataDir, name)
+		assert.Equal(t, level, c.LogLevel, name)
+		assert.Equal(t, timeout, c.Deploy.WorkerTimeout, name)
 	}
 	w := full()
 	check("flags", w, 1111, 1112, "flaghost", "/flag", "debug", 77*time.Second)
@@ -122,14 +130,12 @@ func TestPrecedence(t *testing.T) {
 	w = full()
 	w.flags = Flags{}
 	w.env["SPARK_MASTER_OPTS"] = "-Dspark.master.ui.port=4444"
-	if c := w.mustLoad(t); c.WebUIPort != 4444 {
-		t.Errorf("-D option and variable: port %d, want 4444", c.WebUIPort)
-	}
+	assert.Equal(t, 4444, w.mustLoad(t).WebUIPort, "-D option and variable: port")
 	// SPARK_MASTER_OPTS comes after SPARK_DAEMON_JAVA_OPTS on Spark's command line.
 	w.env["SPARK_DAEMON_JAVA_OPTS"] = "-Dspark.master.ui.port=5555 -Dspark.deploy.defaultCores=3"
-	if c := w.mustLoad(t); c.WebUIPort != 4444 || c.Deploy.DefaultCores != 3 {
-		t.Errorf("both option variables: %d %d", c.WebUIPort, c.Deploy.DefaultCores)
-	}
+	c := w.mustLoad(t)
+	assert.Equal(t, 4444, c.WebUIPort, "both option variables")
+	assert.Equal(t, 3, c.Deploy.DefaultCores)
 }
 
 func TestFileOrder(t *testing.T) {
@@ -145,16 +151,14 @@ func TestFileOrder(t *testing.T) {
 	}{
 		{env, Flags{FlagPropertiesFile: "/mine.conf"}, 1}, {env, nil, 2}, {map[string]string{"SPARK_HOME": "/spark"}, nil, 3},
 	} {
-		if got := (world{
+		got := (world{
 			env: c.env, files: files, flags: c.flags,
-		}).mustLoad(t).Deploy.DefaultCores; got != c.want {
-			t.Errorf("%v %v: %d, want %d", c.env, c.flags, got, c.want)
-		}
+		}).mustLoad(t).Deploy.DefaultCores
+		assert.Equal(t, c.want, got, "%v %v", c.env, c.flags)
 	}
-	if _, err := (world{flags: Flags{FlagPropertiesFile: "/no.conf"}}).load(); !errors.Is(err, fs.ErrNotExist) ||
-		!strings.Contains(err.Error(), "/no.conf") {
-		t.Errorf("missing --properties-file: got %v, want fs.ErrNotExist", err)
-	}
+	_, err := (world{flags: Flags{FlagPropertiesFile: "/no.conf"}}).load()
+	assert.ErrorIs(t, err, fs.ErrNotExist, "missing --properties-file")
+	assert.ErrorContains(t, err, "/no.conf")
 	(world{env: map[string]string{"SPARK_CONF_DIR": "/nowhere"}}).mustLoad(t)
 }
 
@@ -171,25 +175,22 @@ log4j.something ignored
 spark.ui.reverseProxyUrl	http\://proxy/spark
 `
 	c := world{files: map[string]string{"/f": file}, flags: Flags{FlagPropertiesFile: "/f"}}.mustLoad(t)
-	if c.UI.Title != "${HOME} and more" || c.Deploy.DefaultCores != 7 || c.Deploy.WorkerTimeout != 90*time.Second ||
-		c.Deploy.SpreadOutApps || c.UI.ReverseProxyURL != "http://proxy/spark" {
-		t.Errorf("%+v", c)
-	}
-	if len(c.Warnings) != 1 || !strings.Contains(c.Warnings[0], "log4j.something") ||
-		c.Properties["spark.ui.reverseProxyUrl"] != "http://proxy/spark" {
-		t.Errorf("warnings: %v", c.Warnings)
-	}
-	if _, err := (world{files: map[string]string{"/f": "spark.x \\uZZZZ"},
-		flags: Flags{FlagPropertiesFile: "/f"}}).load(); err == nil || !strings.Contains(err.Error(), "/f") {
-		t.Errorf("malformed file: got %v, want an error with its path", err)
-	}
+	assert.Equal(t, "${HOME} and more", c.UI.Title)
+	assert.Equal(t, 7, c.Deploy.DefaultCores)
+	assert.Equal(t, 90*time.Second, c.Deploy.WorkerTimeout)
+	assert.False(t, c.Deploy.SpreadOutApps, "c.Deploy.SpreadOutApps")
+	assert.Equal(t, "http://proxy/spark", c.UI.ReverseProxyURL)
+	require.Len(t, c.Warnings, 1, "warnings")
+	assert.Contains(t, c.Warnings[0], "log4j.something")
+	assert.Equal(t, "http://proxy/spark", c.Properties["spark.ui.reverseProxyUrl"])
+	_, err := (world{files: map[string]string{"/f": "spark.x \\uZZZZ"},
+		flags: Flags{FlagPropertiesFile: "/f"}}).load()
+	assert.ErrorContains(t, err, "/f", "malformed file, want an error with its path")
 }
 
 func TestOptionsThatCannotBeSplit(t *testing.T) {
-	if _, err := (world{env: map[string]string{"SPARK_MASTER_OPTS": `"-Da`}}).load(); err == nil ||
-		!strings.Contains(err.Error(), "SPARK_MASTER_OPTS") {
-		t.Error(err)
-	}
+	_, err := (world{env: map[string]string{"SPARK_MASTER_OPTS": `"-Da`}}).load()
+	assert.ErrorContains(t, err, "SPARK_MASTER_OPTS")
 }
 
 func TestAllDeployKeys(t *testing.T) {
@@ -231,43 +232,33 @@ func TestAllDeployKeys(t *testing.T) {
 		UseDriverIDAsAppName: true,
 		MaxStateBytes:        1 << 30,
 		RelaunchDelay:        90 * time.Second, DecommissionEnabled: true}
-	if c.Deploy != want {
-		t.Errorf("got  %+v\nwant %+v", c.Deploy, want)
-	}
-	if want := (Snapshots{Dir: "/s", Interval: 10 * time.Minute, Keep: 7, MaxAge: time.Hour}); c.Snapshots != want {
-		t.Errorf("got  %+v\nwant %+v", c.Snapshots, want)
-	}
+	assert.Equal(t, want, c.Deploy)
+	assert.Equal(t, Snapshots{Dir: "/s", Interval: 10 * time.Minute, Keep: 7, MaxAge: time.Hour}, c.Snapshots)
 	rest := REST{
 		MaxBodyBytes: 64 << 10, AllowedAppResources: []*regexp.Regexp{regexp.MustCompile("hdfs:.*"),
 			regexp.MustCompile("s3:.*")}, PlaceholderEnv: []string{"ZONE", "REGION"}, SparkVersion: "3.5.9",
 	}
-	if !reflect.DeepEqual(c.REST, rest) {
-		t.Errorf("got  %+v\nwant %+v", c.REST, rest)
-	}
+	assert.Equal(t, rest, c.REST)
 	ui := UI{
 		CommonUI: CommonUI{ReverseProxy: true, ReverseProxyURL: "/p", AllowFramingFrom: "https://x",
 			XXSSProtection: "1", RedactionRegex: "(?i)key"},
 		Title: "T", HistoryServerURL: "http://hs", DecommissionAllow: "DENY",
 		VisibleEnvVarPrefixes: []string{"SPARK_", "JAVA"},
 	}
-	if !reflect.DeepEqual(c.UI, ui) {
-		t.Errorf("got  %+v\nwant %+v", c.UI, ui)
-	}
-	if c.RESTEnabled || c.RESTHost != "resthost" || c.PortMaxRetries != 0 || c.MessageMaxBytes != 8<<20 ||
-		c.FailoverTimeout != 750*time.Millisecond ||
-		!c.LogJSON || c.AdminTokenFile != "/t" {
-		t.Errorf("%+v", c)
-	}
-	if len(c.Warnings) != 0 {
-		t.Errorf("warnings: %q", c.Warnings)
-	}
+	assert.Equal(t, ui, c.UI)
+	assert.False(t, c.RESTEnabled, "c.RESTEnabled")
+	assert.Equal(t, "resthost", c.RESTHost)
+	assert.Zero(t, c.PortMaxRetries)
+	assert.Equal(t, 8<<20, c.MessageMaxBytes)
+	assert.Equal(t, 750*time.Millisecond, c.FailoverTimeout)
+	assert.True(t, c.LogJSON, "c.LogJSON")
+	assert.Equal(t, "/t", c.AdminTokenFile)
+	assert.Empty(t, c.Warnings, "warnings")
 }
 
 func TestRecoveryTimeoutFollowsWorkerTimeout(t *testing.T) {
 	c := world{env: map[string]string{"SPARK_MASTER_OPTS": "-Dspark.worker.timeout=33"}}.mustLoad(t)
-	if c.Deploy.RecoveryTimeout != 33*time.Second {
-		t.Error(c.Deploy.RecoveryTimeout)
-	}
+	assert.Equal(t, 33*time.Second, c.Deploy.RecoveryTimeout)
 }
 
 func TestWarnings(t *testing.T) {
@@ -281,16 +272,10 @@ func TestWarnings(t *testing.T) {
 	for _, want := range []string{"-Xmx1g", "-Dfoo", "spark.deploy.nonsense", "spark.master.typo",
 		"spark.raftmaster.other",
 		"spark.deploy.zookeeper.url", "Kubernetes"} {
-		if !strings.Contains(text, want) {
-			t.Errorf("no warning contains %q:\n%s", want, text)
-		}
+		assert.Contains(t, text, want)
 	}
-	if strings.Contains(text, "executor.memory") {
-		t.Error("an application's property produced a warning")
-	}
-	if c.Port != 7077 {
-		t.Errorf("port %d", c.Port)
-	}
+	assert.NotContains(t, text, "executor.memory", "an application's property produced a warning")
+	assert.Equal(t, 7077, c.Port, "port")
 }
 
 // Masters migrated from ZooKeeper and started without a cluster list would each form their own cluster. A list, even of
@@ -309,10 +294,9 @@ func TestG27_ZooKeeperModeRequiresClusterList(t *testing.T) {
 			continue
 		}
 		_, err := w.load()
-		if err == nil || !strings.HasPrefix(err.Error(), "spark.deploy.recoveryMode=") ||
-			!strings.Contains(err.Error(), "--cluster spark://10.1.2.3:7077") {
-			t.Errorf("%s: %v", option, err)
-		}
+		require.Error(t, err, option)
+		assert.Regexp(t, `^spark\.deploy\.recoveryMode=`, err.Error(), option)
+		assert.ErrorContains(t, err, "--cluster spark://10.1.2.3:7077", option)
 	}
 }
 
@@ -337,17 +321,14 @@ func TestIgnoredAndAdjustedSettingsWarn(t *testing.T) {
 		if len(c.Warnings) != 1 || !strings.HasPrefix(c.Warnings[0], key) || !strings.Contains(c.Warnings[0], want) {
 			t.Errorf("%s: warnings %q", option, c.Warnings)
 		}
-		if c.MessageMaxBytes != MaxMessageBytes || c.REST.MaxBodyBytes != DefaultRESTBodyBytes {
-			t.Errorf("%s: %+v", option, c)
-		}
+		assert.Equal(t, MaxMessageBytes, c.MessageMaxBytes, option)
+		assert.EqualValues(t, DefaultRESTBodyBytes, c.REST.MaxBodyBytes, option)
 	}
 	for _, opts := range []string{"", "-Dspark.master.rest.enabled=false", "-Dspark.ui.killEnabled=false",
 		"-Dspark.ui.reverseProxy=true",
 		"-Dspark.rpc.message.maxSize=16", "-Dspark.deploy.maxDrivers=3", "-Dspark.master.rest.port=6067",
 		"-Dspark.metrics.namespace=x"} {
-		if c := (world{env: map[string]string{"SPARK_MASTER_OPTS": opts}}).mustLoad(t); len(c.Warnings) != 0 {
-			t.Errorf("%q: %v", opts, c.Warnings)
-		}
+		assert.Empty(t, (world{env: map[string]string{"SPARK_MASTER_OPTS": opts}}).mustLoad(t).Warnings, "%q", opts)
 	}
 }
 
@@ -356,21 +337,19 @@ func TestAddressEnvironment(t *testing.T) {
 		"SPARK_LOCAL_IP": "10.9.9.9", "SPARK_LOCAL_HOSTNAME": "box", "SPARK_PUBLIC_DNS": "public.example",
 		"SPARK_MASTER_PORT": "7177",
 	}}.mustLoad(t)
-	if c.Host != "box" || c.WebUIHost != "10.9.9.9" || c.PublicHost != "public.example" || c.Port != 7177 ||
-		c.BindAddress() != "box:7177" {
-		t.Errorf("%+v", c)
-	}
-	if c := (world{env: map[string]string{"SPARK_LOCAL_IP": "10.9.9.9"}}).mustLoad(t); c.Host != "10.9.9.9" {
-		t.Errorf("host %s", c.Host)
-	}
+	assert.Equal(t, "box", c.Host)
+	assert.Equal(t, "10.9.9.9", c.WebUIHost)
+	assert.Equal(t, "public.example", c.PublicHost)
+	assert.Equal(t, 7177, c.Port)
+	assert.Equal(t, "box:7177", c.BindAddress())
+	assert.Equal(t, "10.9.9.9", (world{env: map[string]string{"SPARK_LOCAL_IP": "10.9.9.9"}}).mustLoad(t).Host, "host")
 	old := world{env: map[string]string{"SPARK_MASTER_IP": "10.8.8.8"}}
 	if c := old.mustLoad(t); c.Host != "10.8.8.8" || len(c.Warnings) != 1 ||
 		!strings.Contains(c.Warnings[0], "SPARK_MASTER_IP is deprecated") {
 		t.Errorf("%s, %v", c.Host, c.Warnings)
 	}
-	if old.env["SPARK_MASTER_HOST"] = "new"; old.mustLoad(t).Host != "new" {
-		t.Error("SPARK_MASTER_IP overrode SPARK_MASTER_HOST")
-	}
+	old.env["SPARK_MASTER_HOST"] = "new"
+	assert.Equal(t, "new", old.mustLoad(t).Host, "SPARK_MASTER_IP overrode SPARK_MASTER_HOST")
 	// Spark's scripts export unset variables as empty.
 	if c := (world{env: map[string]string{"SPARK_MASTER_HOST": " ",
 		"SPARK_MASTER_PORT": ""}}).mustLoad(t); c.Host != "10.1.2.3" || c.Port != 7077 {
@@ -380,22 +359,17 @@ func TestAddressEnvironment(t *testing.T) {
 
 func TestDataDir(t *testing.T) {
 	systemd := world{env: map[string]string{"STATE_DIRECTORY": "/var/lib/rm:/other"}}
-	if c := systemd.mustLoad(t); c.DataDir != "/var/lib/rm/10.1.2.3-7077" {
-		t.Error(c.DataDir)
-	}
+	assert.Equal(t, "/var/lib/rm/10.1.2.3-7077", systemd.mustLoad(t).DataDir)
 	c := world{flags: Flags{"host": "::1", "cluster": "[::1]:7077"},
 		env: map[string]string{"XDG_STATE_HOME": "/s"}}.mustLoad(t)
-	if c.DataDir != "/s/raftmaster/__1-7077" || c.MasterURL() != "spark://[::1]:7077" {
-		t.Errorf("%s %s", c.DataDir, c.MasterURL())
-	}
+	assert.Equal(t, "/s/raftmaster/__1-7077", c.DataDir)
+	assert.Equal(t, "spark://[::1]:7077", c.MasterURL())
 	got := world{flags: Flags{"await-restore": "true"}}.mustLoad(t).DataDir
 	want := filepath.Join("/home/spark", ".local", "state", "raftmaster", "10.1.2.3-7077")
 	if os.Getuid() == 0 {
 		want = "/var/lib/raftmaster/10.1.2.3-7077"
 	}
-	if got != want {
-		t.Errorf("%s, want %s", got, want)
-	}
+	assert.Equal(t, want, got)
 }
 
 func TestCredentialPathsAreRelativeToThePropertiesFile(t *testing.T) {
@@ -403,23 +377,20 @@ func TestCredentialPathsAreRelativeToThePropertiesFile(t *testing.T) {
 		files: map[string]string{"/conf/spark-defaults.conf": `spark.raftmaster.admin.tokenFile tokens
 spark.raftmaster.web.tls.cert /pki/web.pem
 spark.raftmaster.web.tls.clientCa ../ca.pem`}}.mustLoad(t)
-	if c.AdminTokenFile != "/conf/tokens" || c.WebTLS.Cert != "/pki/web.pem" || c.WebTLS.Key != "web.key" ||
-		c.WebTLS.CA != "/ca.pem" {
-		t.Errorf("token file %s, TLS %+v", c.AdminTokenFile, c.WebTLS)
-	}
+	assert.Equal(t, "/conf/tokens", c.AdminTokenFile)
+	assert.Equal(t, "/pki/web.pem", c.WebTLS.Cert)
+	assert.Equal(t, "web.key", c.WebTLS.Key)
+	assert.Equal(t, "/ca.pem", c.WebTLS.CA)
 }
 
 func TestAwaitRestoreFromEnvironment(t *testing.T) {
 	w := world{env: map[string]string{"RAFTMASTER_AWAIT_RESTORE": "true"}}
-	if c := w.mustLoad(t); !c.AwaitRestore || c.DataDir == "" {
-		t.Errorf("await restore: %v, data directory %q", c.AwaitRestore, c.DataDir)
-	}
+	c := w.mustLoad(t)
+	assert.True(t, c.AwaitRestore, "await restore: c.AwaitRestore")
+	assert.NotEmpty(t, c.DataDir)
 	w.flags = w.flags.with("await-restore", "false")
-	if w.mustLoad(t).AwaitRestore {
-		t.Error("the variable overrides the flag")
-	}
+	assert.False(t, w.mustLoad(t).AwaitRestore, "the variable overrides the flag")
 	w = world{env: map[string]string{"RAFTMASTER_AWAIT_RESTORE": "soon"}}
-	if _, err := w.load(); err == nil || !strings.Contains(err.Error(), "RAFTMASTER_AWAIT_RESTORE") {
-		t.Errorf("error %v, want one that names the variable", err)
-	}
+	_, err := w.load()
+	assert.ErrorContains(t, err, "RAFTMASTER_AWAIT_RESTORE", "want one that names the variable")
 }

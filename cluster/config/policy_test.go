@@ -4,9 +4,10 @@ import (
 	"maps"
 	"reflect"
 	"regexp"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestPolicyHoldsEffectiveValues(t *testing.T) {
@@ -19,9 +20,7 @@ func TestPolicyHoldsEffectiveValues(t *testing.T) {
 		"spark.master.rest.allowedAppResourcePatterns": "none", "spark.master.ui.title": "",
 		"spark.raftmaster.forward": "true",
 	} {
-		if got := policy[key]; got != want {
-			t.Errorf("%s = %q, want %q", key, got, want)
-		}
+		assert.Equal(t, want, policy[key], key)
 	}
 }
 
@@ -59,9 +58,9 @@ func TestPolicyHidesFreeText(t *testing.T) {
 	}
 	const secret = "https://user:hunter2@host/.*"
 	got := policy(secret, "local:.*")
-	if strings.Contains(got, "hunter2") || got != policy("local:.*", secret) || got == policy("local:.*") {
-		t.Errorf("value = %q, want a hash of the set of patterns", got)
-	}
+	assert.NotContains(t, got, "hunter2", "value")
+	assert.Equal(t, policy("local:.*", secret), got)
+	assert.NotEqual(t, policy("local:.*"), got)
 }
 
 func TestSecurityPolicyCoversWhatPeersNeedToConnect(t *testing.T) {
@@ -78,8 +77,8 @@ func TestSecurityPolicyCoversWhatPeersNeedToConnect(t *testing.T) {
 	} {
 		other := base
 		edit(&other.Security)
-		if got := other.SecurityPolicy()[key]; got == base.SecurityPolicy()[key] || strings.Contains(got, "hunter") {
-			t.Errorf("%s is %q after a change", key, got)
-		}
+		got := other.SecurityPolicy()[key]
+		assert.NotEqual(t, base.SecurityPolicy()[key], got, key)
+		assert.NotContains(t, got, "hunter", key)
 	}
 }

@@ -3,6 +3,8 @@ package config
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/security/redact"
 )
 
@@ -17,8 +19,7 @@ func TestRedactorHidesConfiguredValues(t *testing.T) {
 	for text, hidden := range map[string]bool{
 		dir: false, "value-1": true, "value-2": true, "value-3": false, "value-4": true, "value-5": true, "value-6": true,
 	} {
-		if got := r.Text(text); (got == redact.Mark) != hidden {
-			t.Errorf("%s is shown as %s", text, got)
-		}
+		got := r.Text(text)
+		assert.Equal(t, hidden, got == redact.Mark, "%s is shown as %s", text, got)
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var update = flag.Bool("update", false, "rewrite "+referenceFile)
@@ -143,9 +145,7 @@ func generateReference(t *testing.T) string {
 			map[string]string{"Reason": group.reason, "Names": code(strings.Fields(group.names)...)})
 	}
 	tmpl, err := template.New("settings.md.tmpl").Option("missingkey=error").ParseFiles("testdata/settings.md.tmpl")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	warned := maps.Clone(noEffect)
 	maps.Copy(warned, workerNoEffect)
 	maps.Copy(warned, sharedNoEffect)
@@ -159,23 +159,17 @@ func generateReference(t *testing.T) string {
 		"RejectedIfTrue": warnedList(rejectedIfTrue), "RejectedIfSet": warnedList(rejectedIfSet),
 		"Warned": warnedList(warned), "Silent": silentRows, "WebDifferences": webDifferenceRows(),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return out.String()
 }
 
 func TestReference(t *testing.T) {
 	want := generateReference(t)
 	if *update {
-		if err := os.WriteFile(referenceFile, []byte(want), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(referenceFile, []byte(want), 0o644))
 	}
 	got, err := os.ReadFile(referenceFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if diff := cmp.Diff(string(got), want); diff != "" {
 		t.Errorf("%s is out of date; run go test ./cluster/config -run Reference -update\n%s", referenceFile, diff)
 	}
@@ -219,20 +213,14 @@ func TestEverySparkSettingIsDocumented(t *testing.T) {
 	documented := regexp.MustCompile("`([\\w.<>*]+)`").FindAllStringSubmatch(generateReference(t), -1)
 	for file, atLeast := range map[string]int{"spark_settings.txt": 120, "spark_worker_settings.txt": 90} {
 		data, err := os.ReadFile("testdata/" + file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		names := regexp.MustCompile(`(?m)^[^#\s]+`).FindAllString(string(data), -1)
-		if len(names) < atLeast {
-			t.Errorf("%s has only %d settings", file, len(names))
-		}
+		assert.GreaterOrEqual(t, len(names), atLeast, file)
 		for _, name := range names {
-			if !slices.ContainsFunc(documented, func(match []string) bool {
+			assert.True(t, slices.ContainsFunc(documented, func(match []string) bool {
 				prefix, isPattern := strings.CutSuffix(match[1], "*")
 				return name == match[1] || isPattern && strings.HasPrefix(name, prefix)
-			}) {
-				t.Errorf("%s of %s is not in the reference", name, file)
-			}
+			}), "%s of %s is not in the reference", name, file)
 		}
 	}
 }
@@ -242,20 +230,16 @@ func TestSilentSettingsProduceNoWarning(t *testing.T) {
 	read := slices.Concat(masterKeys(), keysOf(new(Worker).settings()))
 	for _, group := range silent {
 		for _, name := range strings.Fields(group.names) {
-			if slices.Contains(read, name) {
-				t.Errorf("%s is documented as ignored but is read", name)
-			}
+			assert.NotContains(t, read, name, "%s is documented as ignored but is read", name)
 			if strings.HasPrefix(name, "spark.") {
 				file += name + " 1\n"
 			}
 		}
 	}
 	files := map[string]string{"/f": file}
-	if c := (world{files: files, flags: Flags{FlagPropertiesFile: "/f"}}).mustLoad(t); len(c.Warnings) > 0 {
-		t.Errorf("master warnings: %q", c.Warnings)
-	}
-	if _, warnings := (workerWorld{files: files,
-		flags: Flags{FlagPropertiesFile: "/f"}}).mustLoad(t); len(warnings) > 0 {
-		t.Errorf("worker warnings: %q", warnings)
-	}
+	assert.Empty(t, (world{files: files, flags: Flags{FlagPropertiesFile: "/f"}}).mustLoad(t).Warnings,
+		"master warnings")
+	_, warnings := (workerWorld{files: files,
+		flags: Flags{FlagPropertiesFile: "/f"}}).mustLoad(t)
+	assert.Empty(t, warnings, "worker warnings")
 }

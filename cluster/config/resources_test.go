@@ -3,12 +3,12 @@ package config
 import (
 	"regexp"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestAllowedResourcesAreNormalized(t *testing.T) {
-	if !(REST{}).AllowsResource("file:/any/../a.jar") {
-		t.Error("without patterns, a resource is refused")
-	}
+	assert.True(t, (REST{}).AllowsResource("file:/any/../a.jar"), "without patterns, a resource is refused")
 	var r REST
 	for _, p := range []string{`file:/usr/share/.*`, `hdfs://nn/apps/.*\.jar`, `/opt/.*`, `s3:/a|s3:/ab`, `gs:/.*?`} {
 		r.AllowedAppResources = append(r.AllowedAppResources, regexp.MustCompile(p))
@@ -23,8 +23,6 @@ func TestAllowedResourcesAreNormalized(t *testing.T) {
 		"hdfs://nn/apps/../tmp/a.jar": false, "hdfs://nn/apps//../a.jar": false, "/opt/../etc/x": false,
 		"s3:/abc": false, "evil /opt/a.jar": false, "": false,
 	} {
-		if got := r.AllowsResource(url); got != want {
-			t.Errorf("%q: got %t", url, got)
-		}
+		assert.Equal(t, want, r.AllowsResource(url), "%q", url)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // securityWorld is a properties file, given as space-separated KEY=VALUE pairs, and an environment.
@@ -150,9 +152,8 @@ func TestSecurityIsNeverIgnored(t *testing.T) {
 	} {
 		for _, role := range []string{"master", "worker"} {
 			_, _, err := securityWorld{properties: properties}.loadAs(role)
-			if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hunter2-01234567") {
-				t.Errorf("%s with %s: error %v, want %q and no secret", role, properties, err, want)
-			}
+			require.ErrorContains(t, err, want, "%s with %s", role, properties)
+			assert.NotContains(t, err.Error(), "hunter2-01234567", "%s with %s", role, properties)
 		}
 	}
 }
@@ -172,9 +173,9 @@ func TestSecuritySettingsWithoutEffectProduceWarnings(t *testing.T) {
 	} {
 		for _, role := range []string{"master", "worker"} {
 			_, warnings, err := securityWorld{properties: properties}.loadAs(role)
-			if err != nil || !strings.Contains(warnings, want) || strings.Contains(warnings, "hunter2-01234567") {
-				t.Errorf("%s with %s: error %v, warnings %q, want %q", role, properties, err, warnings, want)
-			}
+			require.NoError(t, err, "%s with %s", role, properties)
+			assert.Contains(t, warnings, want, "%s with %s", role, properties)
+			assert.NotContains(t, warnings, "hunter2-01234567", "%s with %s", role, properties)
 		}
 	}
 }
@@ -186,18 +187,13 @@ func TestSecretsAreNotPrinted(t *testing.T) {
 	c := world{flags: Flags{FlagPropertiesFile: "/f"},
 		files: map[string]string{"/f": strings.ReplaceAll(file, " ", "\n")}}.mustLoad(t)
 	data, err := json.Marshal(c)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	out := fmt.Sprintf("%v %+[1]v %#[1]v %q %s", c, c.Policy(), data)
 	for _, secret := range []string{"hunter2-01234567", base64.URLEncoding.EncodeToString([]byte(jwsKey))[:20]} {
-		if strings.Contains(out, secret) {
-			t.Errorf("the output contains %s: %s", secret, out)
-		}
+		assert.NotContains(t, out, secret)
 	}
-	if got := c.Policy()[keyAuthenticate]; got != "true" {
-		t.Errorf("the masters compare %s as %q", keyAuthenticate, got)
-	}
+	got := c.Policy()[keyAuthenticate]
+	assert.Equal(t, "true", got, "the masters compare %s as %q", keyAuthenticate, got)
 }
 
 func TestClientSources(t *testing.T) {
@@ -209,9 +205,10 @@ func TestClientSources(t *testing.T) {
 			"spark.ssl.rpc.enabled true\nspark.ssl.rpc.keyStore ${env:D}/k\nspark.ssl.rpc.keyStorePassword p\n"},
 	}
 	c, err := LoadClient(w.source(), map[string]string{"spark.network.crypto.authEngineVersion": "2"})
-	if err != nil || c.Security.Secret != "hunter2-01234567" || c.Security.AuthEngineVersion != 2 || len(c.Warnings) > 0 {
-		t.Fatalf("%+v, %v", c, err)
-	}
+	require.NoError(t, err)
+	require.EqualValues(t, "hunter2-01234567", c.Security.Secret)
+	require.Equal(t, 2, c.Security.AuthEngineVersion)
+	require.Empty(t, c.Warnings)
 	want := map[string]string{
 		keyAuthenticate: "true", keyCrypto: "true", "spark.network.crypto.authEngineVersion": "2",
 		"spark.ssl.rpc.enabled": "true", "spark.ssl.rpc.keyStore": "${env:D}/k",

@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // After a failover, Spark's master waits for a driver for the recovery timeout. At other times it waits for ever, and
@@ -24,9 +26,8 @@ func TestAppTimeoutUndercutsNoTimeoutOfSparkSilently(t *testing.T) {
 	} {
 		cfg := world{env: opts(c.options)}.mustLoad(t)
 		warned := strings.Contains(strings.Join(cfg.Warnings, "\n"), "spark.network.timeout")
-		if cfg.Deploy.AppTimeout != c.want || warned != c.warns {
-			t.Errorf("%s: timeout %v, warnings %q", c.options, cfg.Deploy.AppTimeout, cfg.Warnings)
-		}
+		assert.Equal(t, c.want, cfg.Deploy.AppTimeout, "%s, warnings %q", c.options, cfg.Warnings)
+		assert.Equal(t, c.warns, warned, "%s, warnings %q", c.options, cfg.Warnings)
 	}
 }
 
@@ -35,7 +36,5 @@ func TestWorkerReadsFetchTimeout(t *testing.T) {
 		env:   map[string]string{"SPARK_WORKER_OPTS": "-Dspark.files.fetchTimeout=5min"},
 		flags: Flags{ArgMasters: "m1:1", "host": "127.0.0.1"},
 	}.mustLoad(t)
-	if w.FetchTimeout != 5*time.Minute {
-		t.Errorf("got %v", w.FetchTimeout)
-	}
+	assert.Equal(t, 5*time.Minute, w.FetchTimeout)
 }

@@ -1,9 +1,11 @@
 package config
 
 import (
-	"errors"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func loadSecure(t *testing.T, env map[string]string, flags map[string]string) (Config, error) {
@@ -20,20 +22,14 @@ func TestSecuritySettingsComeFromFlagsVariablesAndProperties(t *testing.T) {
 		"cluster-tls-cert": "/cert", "cluster-tls-name": "masters", "web-tls-cert": "/webcert", "rest-tls-cert": "/r",
 		"rest-tls-key": "/s",
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want := (ClusterTLS{
+	require.NoError(t, err)
+	want := (ClusterTLS{
 		TLSFiles: TLSFiles{"/cert", "/key", "/ca"}, Name: "masters", Optional: true,
-	}); c.ClusterTLS != want {
-		t.Errorf("%+v", c.ClusterTLS)
-	}
-	if c.WebTLS != (TLSFiles{"/webcert", "/webkey", "/webca"}) || c.RESTTLS != (TLSFiles{"/r", "/s", "/restca"}) {
-		t.Errorf("%+v %+v", c.WebTLS, c.RESTTLS)
-	}
-	if len(c.Warnings) > 0 {
-		t.Errorf("%q", c.Warnings)
-	}
+	})
+	assert.Equal(t, want, c.ClusterTLS)
+	assert.Equal(t, TLSFiles{"/webcert", "/webkey", "/webca"}, c.WebTLS)
+	assert.Equal(t, TLSFiles{"/r", "/s", "/restca"}, c.RESTTLS)
+	assert.Empty(t, c.Warnings)
 }
 
 func TestIncompleteTLSIsRejected(t *testing.T) {
@@ -50,22 +46,18 @@ func TestIncompleteTLSIsRejected(t *testing.T) {
 		{map[string]string{"cluster-tls-mode": "optional"}, "without --cluster-tls-cert"},
 		{map[string]string{"cluster-tls-mode": "off"}, "required or optional"},
 	} {
-		if _, err := loadSecure(t, nil, tc.flags); err == nil || !strings.Contains(err.Error(), tc.want) {
-			t.Errorf("%v: %v", tc.flags, err)
-		}
+		_, err := loadSecure(t, nil, tc.flags)
+		assert.ErrorContains(t, err, tc.want, "%v", tc.flags)
 	}
 	var empty *EmptyFlagError
-	if _, err := loadSecure(t, nil, map[string]string{"web-tls-cert": " "}); !errors.As(err, &empty) {
-		t.Errorf("%v", err)
-	}
-	if _, err := loadSecure(t, map[string]string{"SPARK_MASTER_OPTS": "-Dspark.master.rest.enabled=false"},
-		map[string]string{"rest-tls-cert": "/c", "rest-tls-key": "/k"}); err == nil {
-		t.Error("TLS for a disabled gateway was accepted")
-	}
-	if _, err := loadSecure(t, map[string]string{"SPARK_MASTER_OPTS": "-Dspark.ssl.standalone.enabled=true"},
-		nil); err == nil || !strings.Contains(err.Error(), "spark.ssl.standalone.keyStore") {
-		t.Errorf("%v", err)
-	}
+	_, err := loadSecure(t, nil, map[string]string{"web-tls-cert": " "})
+	assert.ErrorAs(t, err, &empty)
+	_, err = loadSecure(t, map[string]string{"SPARK_MASTER_OPTS": "-Dspark.master.rest.enabled=false"},
+		map[string]string{"rest-tls-cert": "/c", "rest-tls-key": "/k"})
+	assert.Error(t, err, "TLS for a disabled gateway was accepted")
+	_, err = loadSecure(t, map[string]string{"SPARK_MASTER_OPTS": "-Dspark.ssl.standalone.enabled=true"},
+		nil)
+	assert.ErrorContains(t, err, "spark.ssl.standalone.keyStore")
 }
 
 func TestExposures(t *testing.T) {
@@ -106,8 +98,7 @@ func TestExposures(t *testing.T) {
 				missing = append(missing, want)
 			}
 		}
-		if len(missing) > 0 || len(got) != len(tc.want) {
-			t.Errorf("%s: missing %q in %q", name, missing, got)
-		}
+		assert.Empty(t, missing, name)
+		assert.Len(t, got, len(tc.want), name)
 	}
 }

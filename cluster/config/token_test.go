@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 const (
@@ -30,9 +33,7 @@ func TestParseTokens(t *testing.T) {
 			continue
 		}
 		for i := range want {
-			if got[i] != want[i] {
-				t.Errorf("%q: token %d is %+v, want %+v", text, i, got[i], want[i])
-			}
+			assert.Equal(t, want[i], got[i], "%q: token %d", text, i)
 		}
 	}
 }
@@ -69,24 +70,18 @@ func TestParseTokensErrors(t *testing.T) {
 			continue
 		}
 		for _, secret := range []string{longToken, otherToken, "secret-alone"} {
-			if strings.Contains(err.Error(), secret) {
-				t.Errorf("the error contains a token: %v", err)
-			}
+			assert.NotContains(t, err.Error(), secret, "the error contains a token")
 		}
 	}
 }
 
 func TestWorldReadableTokenFileIsRejected(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens")
-	if err := os.WriteFile(path, []byte(longToken), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(longToken), 0o600))
 	for mode, good := range map[os.FileMode]bool{
 		0o600: true, 0o440: true, 0o400: true, 0o604: false, 0o644: false, 0o602: false,
 	} {
-		if err := os.Chmod(path, mode); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Chmod(path, mode))
 		_, master := ReadTokens(path)
 		_, client := ReadTokenFile(path)
 		for reader, err := range map[string]error{"master": master, "client": client} {
@@ -99,23 +94,20 @@ func TestWorldReadableTokenFileIsRejected(t *testing.T) {
 
 func TestReadTokenFileRejectsTokenList(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "tokens")
-	if err := os.WriteFile(path, []byte("ops operate "+longToken+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if token, err := ReadTokenFile(path); err == nil || token != "" ||
-		!strings.Contains(err.Error(), "several words") || strings.Contains(err.Error(), longToken) {
-		t.Errorf("%q, %v", token, err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte("ops operate "+longToken+"\n"), 0o600))
+	token, err := ReadTokenFile(path)
+	require.Error(t, err)
+	assert.Empty(t, token)
+	assert.ErrorContains(t, err, "several words")
+	assert.NotContains(t, err.Error(), longToken)
 }
 
 func TestReadTokenFileStripsByteOrderMark(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(path, []byte("\ufeffsecret\r\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if token, err := ReadTokenFile(path); err != nil || token != "secret" {
-		t.Errorf("%q, %v", token, err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte("\ufeffsecret\r\n"), 0o600))
+	token, err := ReadTokenFile(path)
+	require.NoError(t, err)
+	assert.Equal(t, "secret", token)
 }
 
 func FuzzParseTokens(f *testing.F) {
@@ -126,9 +118,7 @@ func FuzzParseTokens(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		tokens, err := ParseTokens(data)
 		if err != nil {
-			if tokens != nil {
-				t.Fatal("got both tokens and an error")
-			}
+			require.Nil(t, tokens, "got both tokens and an error")
 			return
 		}
 		operate := false
@@ -138,14 +128,11 @@ func FuzzParseTokens(f *testing.F) {
 				t.Fatalf("%+v", x)
 			}
 			for _, y := range tokens[:i] {
-				if x.Name == y.Name || x.Sum == y.Sum {
-					t.Fatal("duplicate name or token accepted")
-				}
+				require.NotEqual(t, y.Name, x.Name, "duplicate name or token accepted")
+				require.NotEqual(t, y.Sum, x.Sum)
 			}
 		}
-		if !operate {
-			t.Fatal("no token has the role operate")
-		}
+		require.True(t, operate, "no token has the role operate")
 	})
 }
 
@@ -161,18 +148,14 @@ func TestWeakTokensAreRejected(t *testing.T) {
 			}
 		}
 	}
-	if tokens, err := ParseWorkerTokens([]byte("viewer read 0123456789abcdef")); err != nil || len(tokens) != 1 {
-		t.Errorf("a worker's file with only a read token: %v", err)
-	}
+	tokens, err := ParseWorkerTokens([]byte("viewer read 0123456789abcdef"))
+	require.NoError(t, err)
+	assert.Len(t, tokens, 1, "a worker's file with only a read token")
 }
 
 func TestClosedReadsNeedACredential(t *testing.T) {
 	c := world{env: map[string]string{"RAFTMASTER_WEB_READS": "closed", "RAFTMASTER_TOKEN_FILE": "t"}}.mustLoad(t)
-	if !c.ReadsNeedToken([]Token{{Single: true}}) {
-		t.Error("reading is open")
-	}
+	assert.True(t, c.ReadsNeedToken([]Token{{Single: true}}), "reading is open")
 	c.AdminTokenFile = ""
-	if err := c.Validate(); err == nil || !strings.Contains(err.Error(), "--token-file") {
-		t.Errorf("without a token file: %v", err)
-	}
+	assert.ErrorContains(t, c.Validate(), "--token-file", "without a token file")
 }

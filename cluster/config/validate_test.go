@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // Each error shows the value and the allowed values.
@@ -56,9 +59,8 @@ func TestInvalidProperties(t *testing.T) {
 	} {
 		t.Run(c.option, func(t *testing.T) {
 			_, err := (world{env: map[string]string{"SPARK_MASTER_OPTS": "'-D" + c.option + "'"}}).load()
-			if err == nil || !strings.Contains(err.Error(), ": must be ") || !strings.Contains(err.Error(), c.allowed) {
-				t.Fatalf("got %v, want an error containing %q", err, c.allowed)
-			}
+			require.ErrorContains(t, err, ": must be ")
+			require.ErrorContains(t, err, c.allowed)
 			_, value, _ := strings.Cut(c.option, "=")
 			if !strings.Contains(err.Error(), value) && !strings.Contains(err.Error(), "2h0m0s") {
 				t.Errorf("error %q does not contain the value", err)
@@ -88,9 +90,7 @@ func TestInvalidFlagsAndEnvironment(t *testing.T) {
 		{"failover", world{flags: Flags{"failover-timeout": "1ms"}}, "failover-timeout"},
 	} {
 		_, err := c.w.load()
-		if err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v, want %q", c.name, err, c.want)
-		}
+		assert.ErrorContains(t, err, c.want, c.name)
 	}
 }
 
@@ -119,9 +119,8 @@ func TestCluster(t *testing.T) {
 	}
 	for _, c := range good {
 		cfg, err := load(c.list, c.host, c.port, c.advertise...)
-		if err != nil || cfg.MasterURL() != c.url {
-			t.Errorf("%s as %s:%d %v: %s, %v", c.list, c.host, c.port, c.advertise, cfg.MasterURL(), err)
-		}
+		require.NoError(t, err, "%s as %s:%d %v", c.list, c.host, c.port, c.advertise)
+		assert.Equal(t, c.url, cfg.MasterURL(), "%s as %s:%d %v", c.list, c.host, c.port, c.advertise)
 	}
 	bad := []struct {
 		list, host string
@@ -152,9 +151,7 @@ func TestCluster(t *testing.T) {
 			continue
 		}
 		for _, want := range c.want {
-			if !strings.Contains(err.Error(), want) {
-				t.Errorf("%s as %s:%d: got %v, want %q", c.list, c.host, c.port, err, want)
-			}
+			assert.ErrorContains(t, err, want, "%s as %s:%d", c.list, c.host, c.port)
 		}
 	}
 }
@@ -164,13 +161,12 @@ func TestParseTimeUnits(t *testing.T) {
 		"5ms": 5 * time.Millisecond, "5s": 5 * time.Second,
 		"5m": 5 * time.Minute, "5MIN": 5 * time.Minute, "5h": 5 * time.Hour, "5d": 120 * time.Hour,
 		" 1s ": time.Second} {
-		if got, ok := timeout.parse(in); !ok || got != want {
-			t.Errorf("%q: got %v, %v, want %v", in, got, ok, want)
-		}
+		got, ok := timeout.parse(in)
+		require.True(t, ok, "%q: ok", in)
+		assert.Equal(t, want, got, "%q", in)
 	}
 	for _, in := range []string{"", "s", "1.5s", "5 s", "1e3", "5w", "5ss", "-1s"} {
-		if _, ok := timeout.parse(in); ok {
-			t.Errorf("%q was accepted", in)
-		}
+		_, ok := timeout.parse(in)
+		assert.False(t, ok, "%q was accepted", in)
 	}
 }

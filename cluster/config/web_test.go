@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // webDifferences lists the web, metrics and logging settings whose effect differs from that in Spark's daemons. example
@@ -84,9 +87,8 @@ func TestWebDifferencesWarnUnlessHarmless(t *testing.T) {
 		if d.harmless {
 			want = 0
 		}
-		if len(master) != want || len(worker) != want {
-			t.Errorf("%s: the master warns %q, the worker %q", d.example, master, worker)
-		}
+		assert.Len(t, master, want, d.example)
+		assert.Len(t, worker, want, d.example)
 	}
 }
 
@@ -102,21 +104,15 @@ func TestEveryWebSettingIsAccountedFor(t *testing.T) {
 	subject := regexp.MustCompile(`(?m)^spark\.(\w+\.)?(ui|metrics|logs?)\.\S+`)
 	for _, file := range []string{"spark_settings.txt", "spark_worker_settings.txt"} {
 		data, err := os.ReadFile("testdata/" + file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		names := subject.FindAllString(string(data), -1)
-		if len(names) < 25 {
-			t.Errorf("%s has only %d such settings", file, len(names))
-		}
+		assert.GreaterOrEqual(t, len(names), 25, "%s has only %d such settings", file, len(names))
 		for _, name := range names {
 			covers := func(k string) bool {
 				prefix, isPattern := strings.CutSuffix(k, "*")
 				return name == k || isPattern && strings.HasPrefix(name, prefix)
 			}
-			if !slices.ContainsFunc(known, covers) {
-				t.Errorf("%s of %s is neither read nor listed", name, file)
-			}
+			assert.True(t, slices.ContainsFunc(known, covers), "%s of %s is neither read nor listed", name, file)
 		}
 	}
 }
@@ -127,8 +123,7 @@ func TestProxyBase(t *testing.T) {
 		files, flags := map[string]string{"/f": line}, Flags{FlagPropertiesFile: "/f"}
 		master := world{env: env, files: files, flags: flags}.mustLoad(t)
 		worker, _ := workerWorld{env: env, files: files, flags: flags}.mustLoad(t)
-		if master.UI.ProxyBase != want || worker.UI.ProxyBase != want {
-			t.Errorf("%q: master %q, worker %q", line, master.UI.ProxyBase, worker.UI.ProxyBase)
-		}
+		assert.Equal(t, want, master.UI.ProxyBase, "%q", line)
+		assert.Equal(t, want, worker.UI.ProxyBase, "%q", line)
 	}
 }

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"testing/fstest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // workerWorld is a fake environment and machine for LoadWorker.
@@ -43,9 +46,7 @@ func (w workerWorld) load() (*Worker, []Warning, error) {
 func (w workerWorld) mustLoad(t *testing.T) (*Worker, []Warning) {
 	t.Helper()
 	c, warnings, err := w.load()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return c, warnings
 }
 
@@ -76,25 +77,20 @@ func TestWorkerDefaults(t *testing.T) {
 		LogLevel: "info", MessageMaxBytes: 16 << 20, Properties: map[string]string{},
 		Security: DefaultSparkSecurity(),
 	}
-	if !reflect.DeepEqual(*w, want) || len(warnings) != 0 {
-		t.Errorf("got  %+v\nwant %+v\nwarnings %q", *w, want, warnings)
-	}
-	if SparkURL(w.Masters...) != "spark://m1:7077,m2:7078" || w.Signal() != syscall.SIGPWR {
-		t.Errorf("%s %v", SparkURL(w.Masters...), w.Signal())
-	}
+	assert.Equal(t, want, *w)
+	assert.Empty(t, warnings)
+	assert.Equal(t, "spark://m1:7077,m2:7078", SparkURL(w.Masters...))
+	assert.Equal(t, syscall.SIGPWR, w.Signal())
 	// Only Spark 4 cleans the work directory by default.
-	if w, _ := (workerWorld{release: "3.5.9"}).mustLoad(t); w.Cleanup.Enabled {
-		t.Error("3.5.9 cleans its work directory by default")
-	}
+	w, _ = (workerWorld{release: "3.5.9"}).mustLoad(t)
+	assert.False(t, w.Cleanup.Enabled, "3.5.9 cleans its work directory by default")
 }
 
 // The properties file is found through WorkerHost.SparkHome if SPARK_HOME is not set.
 func TestWorkerReadsPropertiesOfInstallation(t *testing.T) {
 	files := map[string]string{"/spark/conf/spark-defaults.conf": "spark.worker.timeout 33"}
 	w, _ := workerWorld{files: files}.mustLoad(t)
-	if w.Timeout != 33*time.Second {
-		t.Errorf("timeout %v, want 33s", w.Timeout)
-	}
+	assert.Equal(t, 33*time.Second, w.Timeout, "timeout")
 }
 
 func TestWorkerPrecedence(t *testing.T) {
@@ -214,20 +210,15 @@ spark.worker.resource.fpga.amount 0
 		LogLevel: "info", LogJSON: true, MessageMaxBytes: 8 << 20, Properties: w.Properties,
 		Security: DefaultSparkSecurity(),
 	}
-	if !reflect.DeepEqual(*w, want) {
-		t.Errorf("got  %+v\nwant %+v", *w, want)
-	}
+	assert.Equal(t, want, *w)
 	mustWarn(t, warnings, "spark.log.structuredLogging.enabled")
-	if len(w.Properties) != strings.Count(file, "\n") || w.Signal() != syscall.SIGUSR2 {
-		t.Errorf("%d properties, signal %v", len(w.Properties), w.Signal())
-	}
+	assert.Len(t, w.Properties, strings.Count(file, "\n"))
+	assert.Equal(t, syscall.SIGUSR2, w.Signal())
 	at := time.Date(2026, 11, 30, 12, 8, 16, 0, time.Local)
-	if id := w.WorkerID(at, 77); id != "w-20261130120816-10.1.2.3-00077" {
-		t.Error(id)
-	}
-	if r := w.Redactor(); r.Value("a KEY", "x") == "x" || r.Value("a", "secret") != "secret" {
-		t.Error("the redaction expression was not applied")
-	}
+	assert.Equal(t, "w-20261130120816-10.1.2.3-00077", w.WorkerID(at, 77))
+	r := w.Redactor()
+	assert.NotEqual(t, "x", r.Value("a KEY", "x"), "the redaction expression was not applied")
+	assert.Equal(t, "secret", r.Value("a", "secret"))
 }
 
 // As with Spark's --memory, a number without a unit counts bytes.
@@ -237,30 +228,25 @@ func TestWorkerMemory(t *testing.T) {
 		"1073741824b": 1024, " 2g ": 2048,
 	} {
 		w, _ := workerWorld{flags: Flags{"memory": in}}.mustLoad(t)
-		if w.MemoryMB != want {
-			t.Errorf("%q: %d, want %d", in, w.MemoryMB, want)
-		}
+		assert.Equal(t, want, w.MemoryMB, "%q", in)
 	}
 	for in, want := range map[string]string{"512": "did you mean 512m?", "1023k": "at least 1m", "1.5g": "such as 512m",
 		"0": "at least 1m", "-1g": "at least 1m", "x": "at least 1m",
 		"4000t": "below 2048t", "9999999999p": "at least 1m"} {
 		_, _, err := workerWorld{flags: Flags{"memory": in}}.load()
-		if err == nil || !strings.Contains(err.Error(), want) || !strings.Contains(err.Error(), "memory="+in) {
-			t.Errorf("%q: %v, want %q", in, err, want)
-		}
+		assert.ErrorContains(t, err, want, "%q", in)
+		assert.ErrorContains(t, err, "memory="+in, "%q", in)
 	}
-	if _, _, err := (workerWorld{env: map[string]string{"SPARK_WORKER_MEMORY": "8"}}).load(); err == nil ||
-		!strings.Contains(err.Error(), "SPARK_WORKER_MEMORY=8") {
-		t.Error(err)
-	}
+	_, _, err := (workerWorld{env: map[string]string{"SPARK_WORKER_MEMORY": "8"}}).load()
+	assert.ErrorContains(t, err, "SPARK_WORKER_MEMORY=8")
 	// As in Spark, the default is at least 1 GiB.
 	w, _, err := LoadWorker(Flags{ArgMasters: "m:1", "host": "h", "work-dir": "/w"}, nil,
 		WorkerHost{MemoryMB: func() (int, error) {
 			return 1500, nil
 		}})
-	if err != nil || w.MemoryMB != 1024 || w.Cores < 1 {
-		t.Errorf("%+v %v", w, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, 1024, w.MemoryMB)
+	assert.GreaterOrEqual(t, w.Cores, 1)
 }
 
 func TestInvalidWorkerSettings(t *testing.T) {
@@ -300,18 +286,14 @@ func TestInvalidWorkerSettings(t *testing.T) {
 		{d("-Dspark.local.dir=,"), "spark.local.dir="},
 		{d(`"-Dspark.x`), "SPARK_WORKER_OPTS: "},
 	} {
-		if _, _, err := tc.world.load(); err == nil || !strings.Contains(err.Error(), tc.want) {
-			t.Errorf("got %v, want %q", err, tc.want)
-		}
+		_, _, err := tc.world.load()
+		assert.ErrorContains(t, err, tc.want)
 	}
-	if _, _, err := LoadWorker(Flags{}, nil, WorkerHost{SparkHome: "/s"}); err == nil ||
-		!strings.Contains(err.Error(), "list of masters is missing") {
-		t.Error(err)
-	}
-	if _, _, err := LoadWorker(Flags{"host": "h"}, []string{"RAFTMASTER_CLUSTER=m:1"},
-		WorkerHost{}); err == nil || !strings.Contains(err.Error(), "--work-dir") {
-		t.Error(err)
-	}
+	_, _, err := LoadWorker(Flags{}, nil, WorkerHost{SparkHome: "/s"})
+	assert.ErrorContains(t, err, "list of masters is missing")
+	_, _, err = LoadWorker(Flags{"host": "h"}, []string{"RAFTMASTER_CLUSTER=m:1"},
+		WorkerHost{})
+	assert.ErrorContains(t, err, "--work-dir")
 }
 
 func TestWorkerShuffleService(t *testing.T) {
@@ -320,13 +302,12 @@ func TestWorkerShuffleService(t *testing.T) {
 		"SPARK_WORKER_OPTS": `-Dspark.shuffle.service.enabled="true" -Db=2`,
 	}}
 	want := WorkerShuffle{Enabled: true, Port: 7447, JavaOptions: []string{"-Da=1", "-Db=2", "-Dc=3"}}
-	if w, warnings := world.mustLoad(t); !reflect.DeepEqual(w.Shuffle, want) || len(warnings) != 0 {
-		t.Errorf("%+v, %q", w.Shuffle, warnings)
-	}
+	w, warnings := world.mustLoad(t)
+	assert.Equal(t, want, w.Shuffle)
+	assert.Empty(t, warnings)
 	world.env["SPARK_WORKER_INSTANCES"] = "2"
-	if _, _, err := world.load(); err == nil || !strings.Contains(err.Error(), "SPARK_WORKER_INSTANCES") {
-		t.Error(err)
-	}
+	_, _, err := world.load()
+	assert.ErrorContains(t, err, "SPARK_WORKER_INSTANCES")
 }
 
 // The expected results are those of java.net.URI.
@@ -344,18 +325,16 @@ func TestWorkerHostMustBeValidInSparkURL(t *testing.T) {
 
 func TestWorkerLocalDirDefaultsToJavaTempDir(t *testing.T) {
 	w, warnings := workerWorld{env: map[string]string{"SPARK_WORKER_OPTS": "-Djava.io.tmpdir=/big"}}.mustLoad(t)
-	if !reflect.DeepEqual(w.LocalDirs, []string{"/big"}) || len(warnings) != 0 {
-		t.Errorf("%q, %q", w.LocalDirs, warnings)
-	}
+	assert.Equal(t, []string{"/big"}, w.LocalDirs)
+	assert.Empty(t, warnings)
 }
 
 func TestWorkerIgnoresSettingsOfOthers(t *testing.T) {
 	// Settings of masters and applications that share the file do not affect a worker.
 	opts := "-Dspark.authenticate=false -Dspark.master.rest.filters=x -Dspark.ssl.ui.enabled=true " +
 		"-Dspark.shuffle.service.enabled=false"
-	if _, warnings := (workerWorld{env: map[string]string{"SPARK_WORKER_OPTS": opts}}).mustLoad(t); len(warnings) != 0 {
-		t.Errorf("%q", warnings)
-	}
+	_, warnings := (workerWorld{env: map[string]string{"SPARK_WORKER_OPTS": opts}}).mustLoad(t)
+	assert.Empty(t, warnings)
 }
 
 func TestWorkerWarnings(t *testing.T) {
@@ -384,17 +363,14 @@ func TestWorkerWarnings(t *testing.T) {
 		"gpu.colour", "a service named spark-worker", "m1:1 twice",
 		"loopback host 127.0.0.1",
 	} {
-		if !strings.Contains(all, want) {
-			t.Errorf("no warning contains %q:\n%s", want, all)
-		}
+		assert.Contains(t, all, want)
 	}
-	if len(warnings) != 15 {
-		t.Errorf("%d warnings:\n%s", len(warnings), all)
-	}
-	if len(w.Masters) != 1 || w.Rolling.Interval != time.Minute || w.Rolling.MaxBytes != 81920 ||
-		w.Redactor().Value("anything", "x") == "x" || w.Port != 0 {
-		t.Errorf("%+v", w)
-	}
+	assert.Len(t, warnings, 15, "warnings:\n%s", all)
+	assert.Len(t, w.Masters, 1)
+	assert.Equal(t, time.Minute, w.Rolling.Interval)
+	assert.EqualValues(t, 81920, w.Rolling.MaxBytes)
+	assert.NotEqual(t, "x", w.Redactor().Value("anything", "x"))
+	assert.Zero(t, w.Port)
 }
 
 func TestIPv6WorkerHasBrackets(t *testing.T) {
@@ -431,17 +407,17 @@ func TestControlGroups(t *testing.T) {
 	} {
 		m := machine{root: c.files}
 		memory, err := m.memoryMB()
-		if got := m.cpus(8); got != c.cpus || memory != c.memory || err != nil {
-			t.Errorf("%s: %d processors, %d MiB (%v); want %d, %d", name, got, memory, err, c.cpus, c.memory)
-		}
+		assert.Equal(t, c.cpus, m.cpus(8), name)
+		assert.Equal(t, c.memory, memory, name)
+		assert.NoError(t, err, name)
 	}
-	if _, err := (machine{root: fstest.MapFS{}}).memoryMB(); err == nil {
-		t.Error("memoryMB succeeded without /proc/meminfo")
-	}
+	_, err := (machine{root: fstest.MapFS{}}).memoryMB()
+	assert.Error(t, err, "memoryMB succeeded without /proc/meminfo")
 	h := WorkerHost{}.withDefaults()
-	if mb, err := h.MemoryMB(); err != nil || mb < 64 || h.CPUs() < 1 {
-		t.Errorf("this machine: %d MiB (%v), %d processors", mb, err, h.CPUs())
-	}
+	mb, err := h.MemoryMB()
+	require.NoError(t, err)
+	assert.GreaterOrEqual(t, mb, 64, "this machine")
+	assert.GreaterOrEqual(t, h.CPUs(), 1)
 }
 
 // The loader must never panic, and any configuration that it accepts must be within bounds.
@@ -459,10 +435,15 @@ func FuzzWorker(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if w.MemoryMB < 1 || w.Cores < 1 || w.Timeout <= 0 || len(w.Masters) == 0 || len(w.LocalDirs) == 0 ||
-			w.Signal() == 0 || w.Redactor() == nil ||
-			w.AskTimeout <= 0 || w.Rolling.Interval < time.Minute || strings.Contains(w.WorkerID(time.Now(), 1), "%!") {
-			t.Errorf("accepted: %+v", w)
-		}
+		assert.GreaterOrEqual(t, w.MemoryMB, 1, "accepted")
+		assert.GreaterOrEqual(t, w.Cores, 1)
+		assert.Positive(t, w.Timeout)
+		assert.NotEmpty(t, w.Masters)
+		assert.NotEmpty(t, w.LocalDirs)
+		assert.NotZero(t, w.Signal())
+		assert.NotNil(t, w.Redactor())
+		assert.Positive(t, w.AskTimeout)
+		assert.GreaterOrEqual(t, w.Rolling.Interval, time.Minute)
+		assert.NotContains(t, w.WorkerID(time.Now(), 1), "%!")
 	})
 }

@@ -11,10 +11,12 @@ import (
 	"os"
 	"path/filepath"
 	"runtime"
-	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -52,36 +54,30 @@ func newBystanders(t *testing.T) *bystanders {
 func (v *bystanders) checkUnaffected() {
 	t := v.c.t
 	t.Helper()
-	if !v.l.IsLeader() || v.l.Server().Node().Status().Term != v.term {
-		t.Fatal("the leader changed")
-	}
+	require.True(t, v.l.IsLeader(), "the leader changed")
+	require.Equal(t, v.term, v.l.Server().Node().Status().Term)
 	beats := func() int64 {
 		st, err := v.l.Server().Service().Status(t.(*testing.T).Context())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return st.LastHeartbeats[v.w.ID()].UnixNano()
 	}
 	before := beats()
 	eventually.True(t, "a heartbeat of the worker", func() bool { return beats() > before })
-	if ok, err := v.a.RequestExecutors(2); !ok || err != nil {
-		t.Errorf("the application's request: %v %v", ok, err)
-	}
+	ok, err := v.a.RequestExecutors(2)
+	require.True(t, ok, "the application's request")
+	assert.NoError(t, err)
 	for kind, n := range map[string]int{testpeer.DidLoseMaster: 0, "ReconnectWorker": 0, "MasterChanged": 0,
 		"RegisteredWorker": v.workerRegistrations, "KillExecutor": 0, "LaunchExecutor": 2} {
-		if got := v.w.Log().Count(kind); got != n {
-			t.Errorf("the worker saw %s %d times, want %d", kind, got, n)
-		}
+		got := v.w.Log().Count(kind)
+		assert.Equal(t, n, got, "the worker saw %s %d times", kind, got)
 	}
 	for kind, n := range map[string]int{testpeer.DidLoseMaster: 0, "MasterChanged": 0,
 		"RegisteredApplication": v.appRegistrations, "ExecutorAdded": 2, "ApplicationRemoved": 0} {
-		if got := v.a.Log().Count(kind); got != n {
-			t.Errorf("the application saw %s %d times, want %d", kind, got, n)
-		}
+		got := v.a.Log().Count(kind)
+		assert.Equal(t, n, got, "the application saw %s %d times", kind, got)
 	}
-	if len(v.c.waitRunning(v.a, 2)) != 2 || ended(v.a) != 0 {
-		t.Error("an executor has ended")
-	}
+	assert.Len(t, v.c.waitRunning(v.a, 2), 2, "an executor has ended")
+	assert.Zero(t, ended(v.a))
 }
 
 // dial connects to the leader from the given source address.
@@ -98,17 +94,13 @@ func (v *bystanders) dial(from string) (*net.TCPConn, error) {
 func (v *bystanders) send(t *testing.T, from string, b []byte) string {
 	t.Helper()
 	nc, err := v.dial(from)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer nc.Close()
 	if _, err := nc.Write(b); err != nil {
 		return ""
 	}
 	response, err := io.ReadAll(nc)
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("%.40q: the connection was not closed", b)
-	}
+	assert.NotErrorIs(t, err, os.ErrDeadlineExceeded, "%.40q: the connection was not closed", b)
 	return string(response)
 }
 
@@ -117,10 +109,9 @@ func TestNoiseOnTheClusterPort(t *testing.T) {
 	v := newBystanders(t)
 	from := harness.NewHost(t)
 	for _, verb := range []string{"GET", "HEAD", "POST", "PUT", "DELETE", "OPTIONS", "PATCH", "TRACE", "CONNECT"} {
-		if got := v.send(t, from, []byte(verb+" /json/ HTTP/1.1\r\nHost: x\r\n\r\n")); !strings.HasPrefix(got,
-			"HTTP/1.1 400 ") || !strings.Contains(got, v.l.WebURL()) {
-			t.Errorf("%s: %q", verb, got)
-		}
+		got := v.send(t, from, []byte(verb+" /json/ HTTP/1.1\r\nHost: x\r\n\r\n"))
+		assert.Regexp(t, `^HTTP/1\.1 400 `, got, verb)
+		assert.Contains(t, got, v.l.WebURL(), verb)
 	}
 	length := func(n int64, rest ...byte) []byte {
 		return append(binary.BigEndian.AppendUint64(nil, uint64(n)), rest...)
@@ -137,9 +128,7 @@ func TestNoiseOnTheClusterPort(t *testing.T) {
 		"text":            []byte("xyzzy\n"),
 	} {
 		t.Run(name, func(t *testing.T) {
-			if got := v.send(t, from, b); strings.HasPrefix(got, "HTTP") {
-				t.Errorf("answer %q", got)
-			}
+			assert.NotRegexp(t, `^HTTP`, v.send(t, from, b), "answer")
 		})
 	}
 	v.checkUnaffected()
@@ -170,17 +159,14 @@ func TestHalfOpenAndSlowConnections(t *testing.T) {
 	var open []net.Conn
 	for i := range 60 {
 		nc, err := v.dial(from)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		f := frames[i%len(frames)]
 		switch i % 3 {
 		case 0: // silent
 			open = append(open, nc)
 		case 1: // half of a frame, then nothing
-			if _, err := nc.Write(f[:len(f)/2]); err != nil {
-				t.Error(err)
-			}
+			_, err := nc.Write(f[:len(f)/2])
+			assert.NoError(t, err)
 			open = append(open, nc)
 		case 2:
 			wg.Go(func() { slow(nc, f) })
@@ -199,15 +185,12 @@ func TestHalfOpenAndSlowConnections(t *testing.T) {
 func realFrames(t *testing.T) [][]byte {
 	t.Helper()
 	names, err := filepath.Glob("../../transport/spark/sparkmsg/testdata/*/*.bin")
-	if err != nil || len(names) < 100 {
-		t.Fatalf("%d captures: %v", len(names), err)
-	}
+	require.NoError(t, err)
+	require.GreaterOrEqual(t, len(names), 100)
 	var out [][]byte
 	for _, name := range names {
 		b, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		out = append(out, bytes.ReplaceAll(b, []byte("127.0.0.1"), []byte("127.7.7.7")))
 	}
 	return out
@@ -279,9 +262,8 @@ func TestMutatedFrames(t *testing.T) {
 	}
 	wg.Wait()
 	v.checkUnaffected()
-	if _, body := v.l.get("/metrics"); !strings.Contains(body, `raftmaster_decode_errors_total{reason="frame"}`) {
-		t.Error("no decode error was counted")
-	}
+	_, body := v.l.get("/metrics")
+	assert.Contains(t, body, `raftmaster_decode_errors_total{reason="frame"}`, "no decode error was counted")
 	eventually.NoError(t, "goroutines and memory to be released", func() error {
 		g, h := runtime.NumGoroutine(), heapBytes()
 		if g > goroutines+20 || h > heap+48<<20 {
@@ -348,9 +330,7 @@ func TestRegistrationThatCannotBeDecoded(t *testing.T) {
 			t.Run(wire.String()+" "+name, func(t *testing.T) {
 				index := v.l.Server().State().Index()
 				nc, err := v.dial(host)
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				defer nc.Close()
 				request := func(typ frame.Type, id int64, endpoint string, content []byte) {
 					t.Helper()
@@ -358,17 +338,14 @@ func TestRegistrationThatCannotBeDecoded(t *testing.T) {
 					body := frame.AppendRequest(nil, frame.Request{
 						Sender: self, Receiver: &to, Endpoint: endpoint, Content: content,
 					})
-					if _, err := nc.Write(frame.Append(nil,
-						frame.Frame{Type: typ, RequestID: id, Body: body})); err != nil {
-						t.Fatal(err)
-					}
+					_, err := nc.Write(frame.Append(nil,
+						frame.Frame{Type: typ, RequestID: id, Body: body}))
+					require.NoError(t, err)
 				}
 				request(frame.OneWayMessage, 0, "Master", content)
 				request(frame.RPCRequest, 7, "Master", content)
 				check, err := sparkmsg.Encode(&sparkmsg.CheckExistence{Name: "Master"}, wire)
-				if err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, err)
 				request(frame.RPCRequest, 8, "endpoint-verifier", check)
 				in := frame.NewReader(nc)
 				for _, want := range []struct {
@@ -376,16 +353,12 @@ func TestRegistrationThatCannotBeDecoded(t *testing.T) {
 					id  int64
 				}{{frame.RPCFailure, 7}, {frame.RPCResponse, 8}} {
 					f, err := in.Next()
-					if err != nil {
-						t.Fatalf("no response to request %d: %v", want.id, err)
-					}
-					if f.Type != want.typ || f.RequestID != want.id {
-						t.Errorf("got %v for request %d, want %v for %d", f.Type, f.RequestID, want.typ, want.id)
-					}
+					require.NoError(t, err, "no response to request %d", want.id)
+					assert.Equal(t, want.typ, f.Type)
+					assert.Equal(t, want.id, f.RequestID)
 				}
-				if now := v.l.Server().State().Index(); now != index {
-					t.Errorf("the state went from %d to %d", index, now)
-				}
+				now := v.l.Server().State().Index()
+				assert.Equal(t, index, now, "the state went from %d to %d", index, now)
 			})
 		}
 	}
@@ -403,13 +376,9 @@ func registration(t *testing.T, wire sparkmsg.WireVersion, driver *frame.Address
 		},
 		Command: sparkmsg.Command{MainClass: "m"},
 	}
-	if err := desc.Bind(wire); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, desc.Bind(wire))
 	b, err := sparkmsg.Encode(&sparkmsg.RegisterApplication{AppDescription: desc,
 		Driver: sparkmsg.EndpointRef{Name: "AppClient", Address: driver}}, wire)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return b
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -108,9 +110,7 @@ func (c *cluster) worker(wire sparkmsg.WireVersion, cores int32, tune func(*test
 	cfg.WebUIURL = c.serveWorkerPage(cfg.Host, &served)
 	w, err := testpeer.NewWorker(cfg)
 	served.Store(w)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	c.workers = append(c.workers, &worker{Worker: w})
 	return c.workers[len(c.workers)-1]
 }
@@ -149,9 +149,7 @@ func (c *cluster) app(wire sparkmsg.WireVersion, maxCores int32, tune func(*test
 		tune(&cfg)
 	}
 	a, err := testpeer.NewApp(cfg)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	c.apps = append(c.apps, a)
 	return a
 }
@@ -167,17 +165,14 @@ func (c *cluster) readyApp(wire sparkmsg.WireVersion, maxCores int32) *testpeer.
 func registered(t testing.TB, a *testpeer.App) string {
 	t.Helper()
 	id, err := a.WaitRegistered(eventually.Timeout)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return id
 }
 
 func wait(t testing.TB, l *testpeer.EventLog, kind string) {
 	t.Helper()
-	if _, err := l.Wait(kind, eventually.Timeout); err != nil {
-		t.Fatal(err)
-	}
+	_, err := l.Wait(kind, eventually.Timeout)
+	require.NoError(t, err)
 }
 
 // slow skips a test under -short.
@@ -190,9 +185,7 @@ func slow(t *testing.T) {
 // one, a launch that a failover interrupts would not be repeated.
 func (c *cluster) serveWorkerPage(host string, worker *atomic.Pointer[testpeer.Worker]) string {
 	ln, err := net.Listen("tcp", net.JoinHostPort(host, "0"))
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	s := &httptest.Server{Listener: ln, Config: new(http.Server)}
 	s.Config.Handler = http.HandlerFunc(func(out http.ResponseWriter, _ *http.Request) {
 		w := worker.Load()

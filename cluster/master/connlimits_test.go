@@ -1,6 +1,10 @@
 package master
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
 
 // A flood of connections must leave file descriptors for the other masters and the log.
 func TestConnLimitsReserveDescriptors(t *testing.T) {
@@ -11,12 +15,11 @@ func TestConnLimitsReserveDescriptors(t *testing.T) {
 		256: {128, 25, 25, 16},
 	} {
 		got := connLimitsFor(files)
-		if got != want {
-			t.Errorf("%d files: %+v, want %+v", files, got, want)
-		}
-		if left := int64(min(files, 1<<20)) - int64(got.spark+2*got.http+got.silent); left < min(int64(files/5),
-			1024) || int64(got.handshakes) > left/3 {
-			t.Errorf("%d files: %d are left, %d of them for handshakes", files, left, got.handshakes)
-		}
+		assert.Equal(t, want, got, "%d files", files)
+		left := int64(min(files, 1<<20)) - int64(got.spark+2*got.http+got.silent)
+		assert.GreaterOrEqual(t, left, min(int64(files/5), 1024),
+			"%d files, %d of them for handshakes", files, got.handshakes)
+		assert.LessOrEqual(t, int64(got.handshakes), left/3,
+			"%d files, %d of them for handshakes", files, got.handshakes)
 	}
 }

@@ -2,9 +2,10 @@ package master_test
 
 import (
 	"net/http"
-	"strings"
 	"sync"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/harness"
@@ -24,33 +25,27 @@ func TestIsolatedLeaderDoesNotAnswerAsLeader(t *testing.T) {
 
 	var requests sync.WaitGroup
 	requests.Go(func() {
-		if status, body := old.get("/leader"); status == http.StatusOK {
-			t.Errorf("/leader responded with 200: %s", body)
-		}
+		status, body := old.get("/leader")
+		assert.NotEqual(t, http.StatusOK, status, "/leader responded with 200: %s", body)
 	})
 	for _, path := range []string{"/json/", "/v1/status", "/v1/leader", "/v1/drivers", "/v1/driver?id=d"} {
 		requests.Go(func() {
-			if _, body := old.get(path); !strings.Contains(body, "STANDBY") {
-				t.Errorf("%s did not respond as a standby: %s", path, body)
-			}
+			_, body := old.get(path)
+			assert.Contains(t, body, "STANDBY", "%s did not respond as a standby", path)
 		})
 	}
 	requests.Go(func() {
-		if r := old.rest(t, http.MethodGet, "readyz", ""); r.Status != http.StatusServiceUnavailable {
-			t.Errorf("REST readyz responded with %+v", r)
-		}
+		assert.Equal(t, http.StatusServiceUnavailable, old.rest(t, http.MethodGet, "readyz", "").Status)
 	})
 	for path, method := range map[string]string{"status/d": http.MethodGet, "kill/d": http.MethodPost} {
 		requests.Go(func() {
-			if r := old.rest(t, method, path, ""); !strings.Contains(r.Message, "STANDBY") {
-				t.Errorf("REST %s did not respond as a standby: %+v", path, r)
-			}
+			assert.Contains(t, old.rest(t, method, path, "").Message, "STANDBY",
+				"REST %s did not respond as a standby", path)
 		})
 	}
 	requests.Go(func() {
-		if found, err := old.Server().Service().KillApplication(t.Context(), "a"); err == nil {
-			t.Errorf("killing an application returned found=%t, want an error", found)
-		}
+		found, err := old.Server().Service().KillApplication(t.Context(), "a")
+		assert.Error(t, err, "killing an application returned found=%t", found)
 	})
 	requests.Wait()
 }

@@ -14,6 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master"
 	"raftmaster/cluster/ops/drill"
@@ -161,20 +164,20 @@ func checkReport(t *testing.T, kind string, r *drill.Report) {
 		t.Fatalf("%s: %s", kind, b)
 	}
 	x := &r.Rounds[0]
-	if !x.Compared || x.Damages() > 0 || x.ReplicasEqual == nil || !*x.ReplicasEqual {
-		t.Errorf("%s: compared %t, differences %+v", kind, x.Compared, x.Differences)
-	}
-	if x.Before.Executors != 7 || x.After.Executors != 7 || x.Before.Drivers != 2 || x.After.Workers != 3 {
-		t.Errorf("%s: before %+v, after %+v", kind, x.Before, x.After)
-	}
+	assert.True(t, x.Compared, "x.Compared: %s, differences %+v", kind, x.Differences)
+	require.LessOrEqual(t, x.Damages(), 0, "%s, differences %+v", kind, x.Differences)
+	require.NotNil(t, x.ReplicasEqual, "%s, differences %+v", kind, x.Differences)
+	assert.True(t, *x.ReplicasEqual, "*x.ReplicasEqual: %s, differences %+v", kind, x.Differences)
+	assert.Equal(t, 7, x.Before.Executors, kind)
+	assert.Equal(t, 7, x.After.Executors, kind)
+	assert.Equal(t, 2, x.Before.Drivers, kind)
+	assert.Equal(t, 3, x.After.Workers, kind)
 	wanted := []string{"first_registration", "total"}
 	switch kind {
 	case drill.Transfer, drill.KillLeader, drill.Partition, drill.FullDisk, drill.PauseLeader:
 		wanted = append(wanted, "leader_gone", "leader_elected", "leader_alive", "workers_attached",
 			"drivers_attached", "target_back")
-		if x.NewLeader.NodeID == x.Leader.NodeID {
-			t.Errorf("%s: the leader did not change", kind)
-		}
+		assert.NotEqual(t, x.Leader.NodeID, x.NewLeader.NodeID, "%s: the leader did not change", kind)
 	case drill.RollingRestart:
 		if len(x.Restarted) != 3 || slices.ContainsFunc(x.Restarted, func(m drill.Restarted) bool {
 			return m.BackMillis == nil
@@ -183,9 +186,7 @@ func checkReport(t *testing.T, kind string, r *drill.Report) {
 		}
 	}
 	for _, name := range wanted {
-		if x.Steps.Get(name) == nil {
-			t.Errorf("%s: the step %s was not measured", kind, name)
-		}
+		assert.NotNil(t, x.Steps.Get(name), "%s: the step %s was not measured", kind, name)
 	}
 }
 
@@ -208,9 +209,7 @@ func TestDrillExplainsConcurrentChanges(t *testing.T) {
 		}
 	}
 	r := c.runDrill(cfg)
-	if r.Outcome != drill.Passed {
-		t.Fatalf("%+v", r.Rounds)
-	}
+	require.Equal(t, drill.Passed, r.Outcome, "%+v", r.Rounds)
 	var kinds []string
 	for _, d := range r.Rounds[0].Differences {
 		if !d.Explained || d.Index == 0 && d.Change != "new" {
@@ -219,9 +218,7 @@ func TestDrillExplainsConcurrentChanges(t *testing.T) {
 		kinds = append(kinds, d.Kind+" "+d.Change)
 	}
 	for _, want := range []string{"worker new", "application ended", "executor ended"} {
-		if !slices.Contains(kinds, want) {
-			t.Errorf("no difference %q in %q", want, kinds)
-		}
+		assert.Contains(t, kinds, want)
 	}
 }
 
@@ -232,18 +229,17 @@ func TestDrillsAreOffUnlessEnabled(t *testing.T) {
 	m := c.masters[0]
 	for _, path := range []string{"lock", "release", adminapi.DrillExit, adminapi.DrillRestart, adminapi.DrillPause,
 		adminapi.DrillPartition, adminapi.DrillSlowDisk, adminapi.DrillFullDisk, adminapi.DrillEnd} {
-		if status, response, _ := m.post("/v1/drill/"+path, "application/json", "{}"); status != http.StatusNotFound {
-			t.Errorf("%s: %d %s", path, status, response)
-		}
+		status, response, _ := m.post("/v1/drill/"+path, "application/json", "{}")
+		assert.Equal(t, http.StatusNotFound, status, "%s: %s", path, response)
 	}
 	for _, path := range []string{"/v1/drill", "/v1/drill/state", "/v1/drill/log"} {
-		if status, response := m.get(path); status != http.StatusNotFound {
-			t.Errorf("%s: %d %s", path, status, response)
-		}
+		status, response := m.get(path)
+		assert.Equal(t, http.StatusNotFound, status, "%s: %s", path, response)
 	}
-	if f := m.Server().NodeConfig().Faults; f.Partitioner != nil || f.WriteFault != nil || f.BeforeSync != nil {
-		t.Error("hooks are set although drills are off")
-	}
+	f := m.Server().NodeConfig().Faults
+	assert.Nil(t, f.Partitioner, "hooks are set although drills are off")
+	assert.Nil(t, f.WriteFault)
+	assert.Nil(t, f.BeforeSync)
 }
 
 // lockAll waits until the masters are in contact, which a fault requires, and locks each for as long as possible.
@@ -287,15 +283,14 @@ func TestFaultEndsWhenLockExpires(t *testing.T) {
 		c.lockAll(kind)
 		m := c.leader()
 		st := m.inject(t, adminapi.DrillFaultRequest{Kind: kind, Drill: kind, DurationMillis: 60_000, DelayMillis: 10})
-		if st.Fault == nil || st.Fault.Kind != kind || st.Lock == nil {
-			t.Fatalf("%s: %+v", kind, st)
-		}
+		require.NotNil(t, st.Fault)
+		require.Equal(t, kind, st.Fault.Kind)
+		require.NotNil(t, st.Lock)
 		// Shorten the locks only now, so that they cannot expire first. A paused master does not serve HTTP.
 		for _, m := range c.masters {
 			req := adminapi.DrillLockRequest{Drill: kind, TTLMillis: 1000}
-			if _, err := m.Server().Drills().Lock(t.Context(), req); err != nil {
-				t.Fatal(err)
-			}
+			_, err := m.Server().Drills().Lock(t.Context(), req)
+			require.NoError(t, err)
 		}
 		eventually.True(t, "the "+kind+" fault to end", func() bool {
 			return m.lastFault() == kind+" "+adminapi.DrillEndedAbandoned
@@ -311,11 +306,9 @@ func TestFaultEndsWhenLockExpires(t *testing.T) {
 		})
 	}
 	events := c.masters[0].Server().Events()
-	if !slices.ContainsFunc(events, func(e adminapi.Event) bool {
+	assert.True(t, slices.ContainsFunc(events, func(e adminapi.Event) bool {
 		return e.Kind == "drill" && strings.Contains(e.Message, "by test from local (127.")
-	}) {
-		t.Errorf("no event names the drill's author: %+v", events)
-	}
+	}), "no event names the drill's author: %+v", events)
 }
 
 func TestFaultEndsByDurationOrRequest(t *testing.T) {
@@ -330,20 +323,17 @@ func TestFaultEndsByDurationOrRequest(t *testing.T) {
 	eventually.True(t, "slow-disk duration", func() bool { return m.lastFault() == "slow-disk duration" })
 	m.inject(t, adminapi.DrillFaultRequest{Kind: adminapi.DrillFullDisk, Drill: "x", DurationMillis: 60_000})
 	m.inject(t, adminapi.DrillFaultRequest{Kind: adminapi.DrillEnd, Drill: "x"})
-	if got := m.lastFault(); got != "full-disk "+adminapi.DrillEndedRequested {
-		t.Errorf("after an explicit end: %q", got)
-	}
+	assert.Equal(t, "full-disk "+adminapi.DrillEndedRequested, m.lastFault(), "after an explicit end")
 	m.inject(t, adminapi.DrillFaultRequest{Kind: adminapi.DrillPartition, Drill: "x", DurationMillis: 60_000})
 	var st adminapi.DrillStatus
 	m.operate(t, "/v1/drill/release", adminapi.DrillReleaseRequest{Drill: "x"}, &st)
-	if st.Lock != nil || st.Fault != nil || m.lastFault() != "partition "+adminapi.DrillEndedRequested {
-		t.Errorf("after the release: %+v", st)
-	}
+	assert.Nil(t, st.Lock, "after the release")
+	assert.Nil(t, st.Fault)
+	assert.Equal(t, "partition "+adminapi.DrillEndedRequested, m.lastFault())
 	// A renewal that arrives after the release is rejected.
 	status, response, _ := m.post("/v1/drill/lock", "application/json", `{"drill":"x","by":"test","ttl_millis":1000}`)
-	if status != http.StatusConflict || !strings.Contains(response, "already finished") {
-		t.Errorf("a late renewal: %d %s", status, response)
-	}
+	assert.Equal(t, http.StatusConflict, status, "a late renewal")
+	assert.Contains(t, response, "already finished")
 }
 
 // Each safety check of the drill interface rejects its case.
@@ -355,14 +345,11 @@ func TestUnsafeDrillRequestsAreRejected(t *testing.T) {
 	refused := func(why string, path string, req any, want string) {
 		t.Helper()
 		body, err := json.Marshal(req)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if status, response, _ := m.post("/v1/drill/"+path, "application/json",
-			string(body)); status == http.StatusOK ||
-			!strings.Contains(response, want) {
-			t.Errorf("%s: %d %s, want %q", why, status, response, want)
-		}
+		require.NoError(t, err)
+		status, response, _ := m.post("/v1/drill/"+path, "application/json",
+			string(body))
+		assert.NotEqual(t, http.StatusOK, status, why)
+		assert.Contains(t, response, want, why)
 	}
 	fault := func(millis, delay int64, peers ...string) adminapi.DrillFaultRequest {
 		return adminapi.DrillFaultRequest{Drill: "x", DurationMillis: millis, DelayMillis: delay, Peers: peers}

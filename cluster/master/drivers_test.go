@@ -3,10 +3,12 @@ package master_test
 import (
 	"errors"
 	"fmt"
-	"maps"
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -22,9 +24,7 @@ func (c *cluster) submitter(wire sparkmsg.WireVersion) *testpeer.SubmitClient {
 	s, err := testpeer.NewSubmitClient(testpeer.SubmitConfig{Common: testpeer.Common{
 		Host: harness.NewHost(c.t), Masters: c.Addresses(), WireVersion: wire,
 	}})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	c.t.Cleanup(s.Close)
 	return s
 }
@@ -38,9 +38,7 @@ func (c *cluster) submit(s *testpeer.SubmitClient, desc *sparkmsg.DriverDescript
 		r, err = s.Submit(c.t.Context(), desc)
 		return err
 	})
-	if !r.Success {
-		c.t.Fatalf("submission rejected: %+v", r)
-	}
+	require.True(c.t, r.Success, "submission rejected: %+v", r)
 	return *r.DriverID
 }
 
@@ -84,29 +82,26 @@ func TestB134_S12_DriversOfBothReleases(t *testing.T) {
 		standby := c.standbys()[0].Address()
 		id := c.submit(s, testpeer.DriverJob("com.example.Job", 1, 512, false, standby))
 		st := c.waitDriverState(s, id, sparkmsg.DriverRunning)
-		if *st.WorkerID != w.ID() {
-			t.Errorf("wire version %s: the driver runs on %s", wire, *st.WorkerID)
-		}
+		assert.Equal(t, w.ID(), *st.WorkerID, "wire version %s", wire)
 		wait(t, w.Log(), "LaunchDriver")
 		var names []string
 		for _, a := range c.Addresses() {
 			names = append(names, a.String())
 		}
-		if opts := launchedDriver(w, id).DriverDesc.Command.JavaOpts; opts[0] != "-Dspark.master=spark://"+
-			strings.Join(names, ",") {
-			t.Errorf("wire version %s: the driver was given %s", wire, opts[0])
-		}
+		opts := launchedDriver(w, id).DriverDesc.Command.JavaOpts
+		assert.Equal(t, "-Dspark.master=spark://"+
+			strings.Join(names, ","), opts[0], "wire version %s: the driver was given", wire)
 		ends := c.submit(s, testpeer.DriverJob("com.example.Other", 1, 512, false, standby))
 		eventually.True(t, "the driver to start", func() bool { return slices.Contains(w.Drivers(), ends) })
 		w.EndDriver(ends, sparkmsg.DriverFailed)
 		c.waitDriverState(s, ends, sparkmsg.DriverFailed)
-		if k, err := s.Kill(t.Context(), id); err != nil || !k.Success {
-			t.Errorf("wire version %s: kill: %+v, %v", wire, k, err)
-		}
+		k, err := s.Kill(t.Context(), id)
+		require.NoError(t, err, "wire version %s: kill", wire)
+		assert.True(t, k.Success, "wire version %s: kill: k.Success", wire)
 		c.waitDriverState(s, id, sparkmsg.DriverKilled)
-		if k, err := s.Kill(t.Context(), id); err != nil || k.Success {
-			t.Errorf("wire version %s: kill of a finished driver: %+v, %v", wire, k, err)
-		}
+		k, err = s.Kill(t.Context(), id)
+		require.NoError(t, err, "wire version %s: kill of a finished driver", wire)
+		assert.False(t, k.Success, "wire version %s: kill of a finished driver: k.Success", wire)
 	}
 }
 
@@ -128,9 +123,7 @@ func TestG12_S17_QueuedDriversSurviveTheLeader(t *testing.T) {
 		w.EndDriver(id, sparkmsg.DriverFinished)
 		c.waitDriverState(s, id, sparkmsg.DriverFinished)
 	}
-	if n := w.Log().Count("LaunchDriver"); n != len(ids) {
-		t.Errorf("%d launches of %d drivers", n, len(ids))
-	}
+	assert.Equal(t, len(ids), w.Log().Count("LaunchDriver"))
 }
 
 // S10, B-138: when its worker dies, a supervised driver is relaunched elsewhere under a new id and can be killed by the
@@ -146,9 +139,9 @@ func TestS10_SupervisedDriverIsRelaunched(t *testing.T) {
 	one.kill()
 	eventually.True(t, "the relaunch", func() bool { return len(two.Drivers()) == 1 })
 	next := two.Drivers()[0]
-	if k, err := s.Kill(t.Context(), id); err != nil || !k.Success {
-		t.Errorf("kill by the old id: %+v, %v", k, err)
-	}
+	k, err := s.Kill(t.Context(), id)
+	require.NoError(t, err)
+	assert.True(t, k.Success, "kill by the old id: k.Success")
 	c.waitDriverState(s, next, sparkmsg.DriverKilled)
 	c.leader().Stop()
 	c.waitDriverState(s, id, sparkmsg.DriverKilled)
@@ -181,9 +174,8 @@ func TestS19_AcceptedDriversSurviveLeaderKills(t *testing.T) {
 			}
 		}
 	}
-	if len(want) != 4 || !maps.Equal(launches, want) {
-		t.Errorf("launches by driver: %v, want four drivers with one each: %v", launches, want)
-	}
+	assert.Len(t, want, 4, "launches by driver")
+	assert.Equal(t, want, launches)
 }
 
 // S22, G-03: a driver that sent its only registration while there was no quorum is registered once that master leads.
@@ -210,11 +202,9 @@ func TestS22_G03_RegistrationDuringOutageIsKept(t *testing.T) {
 		return errors.New("leadership was only just transferred")
 	})
 	registered(t, a)
-	if n := a.Log().Count(testpeer.DidRegister); n != 1 {
-		t.Errorf("the driver sent %d registrations, want 1", n)
-	}
+	assert.Equal(t, 1, a.Log().Count(testpeer.DidRegister))
 	v := heard.Server().State()
-	if app, ok := v.Application(a.ID()); !ok || app.State != fsm.AppWaiting {
-		t.Errorf("its application is %+v", app)
-	}
+	app, ok := v.Application(a.ID())
+	require.True(t, ok, "ok")
+	assert.Equal(t, fsm.AppWaiting, app.State)
 }

@@ -10,6 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -48,18 +51,15 @@ func TestEventsOutliveRestarts(t *testing.T) {
 	t.Parallel()
 	const token = "oncall-token-0123456789"
 	tokens := filepath.Join(t.TempDir(), "tokens")
-	if err := os.WriteFile(tokens, []byte("oncall operate "+token+"\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(tokens, []byte("oncall operate "+token+"\n"), 0o600))
 	c := start(t, 3, func(cfg *config.Config) {
 		cfg.AdminTokenFile = tokens
 		cfg.WebReads = config.ReadsOpen
 	})
 	operate := func(path, body string) {
 		t.Helper()
-		if code, text := send(t, web, http.MethodPost, c.leader().WebURL()+path, token, body); code != http.StatusOK {
-			t.Fatalf("%s: %d %s", path, code, text)
-		}
+		code, text := send(t, web, http.MethodPost, c.leader().WebURL()+path, token, body)
+		require.Equal(t, http.StatusOK, code, "%s: %s", path, text)
 	}
 	w, a := c.readyWorker(sparkmsg.WireE, 2), c.readyApp(sparkmsg.WireE, 2)
 	next := c.standbys()[0]
@@ -73,9 +73,7 @@ func TestEventsOutliveRestarts(t *testing.T) {
 
 	for i, m := range c.masters {
 		if i > 0 { // these start from a snapshot and their file; the first replays its whole log
-			if err := m.Server().Node().TakeSnapshot(t.Context()); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, m.Server().Node().TakeSnapshot(t.Context()))
 		}
 		m.Kill()
 		m.Start()
@@ -87,15 +85,12 @@ func TestEventsOutliveRestarts(t *testing.T) {
 	m := c.masters[2]
 	file := filepath.Join(m.Server().Node().Status().DataDir, "events.log")
 	m.Kill()
-	if err := os.Remove(file); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(file))
 	m.Start()
 	var got adminapi.EventsResponse
 	m.getJSON(t, "/v1/events?actor=oncall&subject="+a.ID(), &got)
-	if len(got.Events) != 1 || got.Events[0].Message != "kill" {
-		t.Errorf("events from the snapshot: %+v", got.Events)
-	}
+	require.Len(t, got.Events, 1, "events from the snapshot")
+	assert.Equal(t, "kill", got.Events[0].Message)
 }
 
 func TestRESTKillOnAStandbyIsRecorded(t *testing.T) {
@@ -103,9 +98,8 @@ func TestRESTKillOnAStandbyIsRecorded(t *testing.T) {
 	c := start(t, 3, harness.WithREST, func(cfg *config.Config) { cfg.Forward = true })
 	id := c.leader().rest(t, http.MethodPost, "create", restBody("4.1.0", "spark://"+c.leader().String())).SubmissionID
 	c.standbys()[0].rest(t, http.MethodPost, "kill/"+id, "")
-	if actions := c.leader().Server().State().Actions(); len(actions) != 0 {
-		t.Errorf("an anonymous request is retained among the operators' actions: %+v", actions)
-	}
+	assert.Empty(t, c.leader().Server().State().Actions(),
+		"an anonymous request is retained among the operators' actions")
 	var got adminapi.EventsResponse
 	eventually.True(t, "the client's event", func() bool {
 		c.leader().getJSON(t, "/v1/events?kind=client", &got)
@@ -134,9 +128,8 @@ func TestRemovalOfTheLeaderIsRecordedAndShown(t *testing.T) {
 		return st.Role == adminapi.RoleRemoved && l != nil && slices.ContainsFunc(l.sharedEvents(),
 			func(e adminapi.Event) bool { return e.Actor == "local" && e.Subject == old.String() })
 	})
-	if _, page := old.get("/masters/"); !strings.Contains(page, ">removed</span>") {
-		t.Errorf("the page of the removed master:\n%s", page)
-	}
+	_, page := old.get("/masters/")
+	assert.Contains(t, page, ">removed</span>", "the page of the removed master")
 }
 
 func TestStandbyKnowsDetailsOfEveryMaster(t *testing.T) {

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master/leader"
 	"raftmaster/cluster/testing/eventually"
@@ -49,9 +52,8 @@ func TestManyLeaderKills(t *testing.T) {
 		ids = append(ids, registered(t, a))
 		old.Start()
 	}
-	if slices.Sort(ids); len(slices.Compact(ids)) != rounds+1 {
-		t.Errorf("duplicate ids: %v", ids)
-	}
+	slices.Sort(ids)
+	assert.Len(t, slices.Compact(ids), rounds+1, "duplicate ids: %v", ids)
 	c.settle()
 	// Each application registered after the previous one had its id, so that is the commit order.
 	want := make([]string, len(c.apps))
@@ -63,9 +65,8 @@ func TestManyLeaderKills(t *testing.T) {
 			t.Errorf("the queue of %s is\n%v, want\n%v", m.Config.Advertise(), got, want)
 		}
 	}
-	if got := c.waitRunning(first, 1); got[0] != executor || ended(first) != exits {
-		t.Errorf("the first application has executor %v now", got)
-	}
+	assert.Equal(t, executor, c.waitRunning(first, 1)[0])
+	assert.Equal(t, exits, ended(first))
 	for i := range 3 { // each freed core goes to the next application in the queue, across another failover
 		old := c.leader()
 		old.Kill()
@@ -123,9 +124,7 @@ func TestExecutorIDsAreNotReusedAfterFailover(t *testing.T) {
 	c.waitTakeover()
 	c.StartAll()
 	c.readyWorker(sparkmsg.WireB, 1)
-	if got := c.waitRunning(a, 3); got[2] != 3 {
-		t.Errorf("the executors are %v, the new one must be 3", got)
-	}
+	assert.EqualValues(t, 3, c.waitRunning(a, 3)[2], "the executors, the new one must be 3")
 }
 
 // G-13: an application's executor target survives failovers.
@@ -139,31 +138,28 @@ func TestTargetsAreKept(t *testing.T) {
 	idle := c.app(sparkmsg.WireB, 0, func(cfg *testpeer.AppConfig) { cfg.InitialLimit = &none })
 	registered(t, a)
 	registered(t, idle)
-	if ok, err := a.RequestExecutors(3); !ok || err != nil {
-		t.Fatal(ok, err)
-	}
+	ok, err := a.RequestExecutors(3)
+	require.True(t, ok, "ok")
+	require.NoError(t, err)
 	c.waitRunning(a, 3)
 	c.leader().Kill()
 	c.waitTakeover()
 	c.StartAll()
 	w.EndExecutor(a.ID(), 1, 1)
 	eventually.True(t, "a replacement", func() bool { return slices.Equal(c.waitRunning(a, 3), []int32{0, 2, 3}) })
-	if n := len(c.waitRunning(idle, 0)); n != 0 {
-		t.Errorf("the idle application got %d executors", n)
-	}
+	n := len(c.waitRunning(idle, 0))
+	assert.Zero(t, n, "the idle application got %d executors", n)
 	// Lowering the target kills nothing. An executor killed afterwards is not replaced, even by the next leader.
-	if ok, err := a.RequestExecutors(2); !ok || err != nil {
-		t.Fatal(ok, err)
-	}
-	if ok, err := a.KillExecutors("0"); !ok || err != nil {
-		t.Fatal(ok, err)
-	}
+	ok, err = a.RequestExecutors(2)
+	require.True(t, ok, "ok")
+	require.NoError(t, err)
+	ok, err = a.KillExecutors("0")
+	require.True(t, ok, "ok")
+	require.NoError(t, err)
 	c.leader().Kill()
 	c.waitTakeover()
 	c.StartAll()
-	if got := c.waitRunning(a, 2); !slices.Equal(got, []int32{2, 3}) {
-		t.Errorf("executors %v", got)
-	}
+	assert.Equal(t, []int32{2, 3}, c.waitRunning(a, 2), "executors")
 }
 
 // The cluster is secured, so the standbys must authenticate for their probes.
@@ -189,13 +185,10 @@ func TestLeaderThatLosesItsPeersIsReplaced(t *testing.T) {
 	}
 	c.settle()
 	events := c.leader().Server().Events()
-	if !slices.ContainsFunc(events, func(e adminapi.Event) bool { return e.Kind == leader.EventIsolated }) {
-		t.Errorf("no event gives the reason: %+v", events)
-	}
-	if slices.ContainsFunc(events, func(e adminapi.Event) bool { return e.Kind == fsm.EventWorker && e.Failure }) {
-		t.Errorf("a worker was removed: %+v", events)
-	}
-	if got := ended(app); got != exits {
-		t.Errorf("%d executors have ended, want %d", got, exits)
-	}
+	assert.True(t, slices.ContainsFunc(events, func(e adminapi.Event) bool { return e.Kind == leader.EventIsolated }),
+		"no event gives the reason: %+v", events)
+	assert.False(t,
+		slices.ContainsFunc(events, func(e adminapi.Event) bool { return e.Kind == fsm.EventWorker && e.Failure }),
+		"a worker was removed: %+v", events)
+	assert.Equal(t, exits, ended(app), "executors have ended")
 }

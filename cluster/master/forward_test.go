@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/client/app"
 	"raftmaster/cluster/client/submit"
@@ -41,9 +43,7 @@ func (c *cluster) submitterOf(masters ...*member) *testpeer.SubmitClient {
 	s, err := testpeer.NewSubmitClient(testpeer.SubmitConfig{Common: testpeer.Common{
 		Host: harness.NewHost(c.t), Masters: addressesOf(masters...), WireVersion: sparkmsg.WireE, Auth: c.Auth(),
 	}})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	c.t.Cleanup(s.Close)
 	return s
 }
@@ -81,14 +81,13 @@ func TestForwardedRegistrations(t *testing.T) {
 			}
 			for _, a := range c.apps {
 				eventually.True(t, a.ID()+" to follow", func() bool { ok, _ := a.RequestExecutors(1); return ok })
-				if ids := slices.Compact(a.IDs()); len(ids) != 1 {
-					t.Errorf("an application has the IDs %v", ids)
-				}
+				ids := slices.Compact(a.IDs())
+				assert.Len(t, ids, 1, "an application has the IDs %v", ids)
 			}
 			view := next.Server().State()
-			if apps, _ := view.Counters(); int(apps) != len(lists) || count(view.Workers) != len(lists) {
-				t.Errorf("%d applications and %d workers, want %d", apps, count(view.Workers), len(lists))
-			}
+			apps, _ := view.Counters()
+			assert.Equal(t, len(lists), int(apps), "%d", apps)
+			assert.Equal(t, len(lists), count(view.Workers), "%d", apps)
 		})
 	}
 }
@@ -136,13 +135,12 @@ func TestForwardedClientRequests(t *testing.T) {
 		s := c.submitterOf(list...)
 		id := c.submit(s, testpeer.DriverJob("a.Main", 1, 512, false, c.Addresses()...))
 		c.waitDriverState(s, id, sparkmsg.DriverSubmitted)
-		if k, err := s.Kill(t.Context(), id); err != nil || !k.Success {
-			t.Errorf("kill through %d masters: %+v, %v", len(list), k, err)
-		}
+		k, err := s.Kill(t.Context(), id)
+		require.NoError(t, err, "kill through %d masters", len(list))
+		assert.True(t, k.Success, "k.Success: kill through %d masters", len(list))
 		c.waitDriverState(s, id, sparkmsg.DriverKilled)
-		if _, n := c.leader().Server().State().Counters(); int(n) != i+1 {
-			t.Errorf("%d drivers after %d submissions", n, i+1)
-		}
+		_, n := c.leader().Server().State().Counters()
+		assert.Equal(t, i+1, int(n), "%d", n)
 	}
 }
 
@@ -156,17 +154,15 @@ func TestCopiesOfAKillSucceed(t *testing.T) {
 		s, err := testpeer.NewSubmitClient(testpeer.SubmitConfig{
 			Common: testpeer.Common{Host: host, Port: driverPort, Masters: addressesOf(m)},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if k, err := s.Kill(t.Context(), id); err != nil || !k.Success {
-			t.Errorf("kill at %s: %+v, %v", m, k, err)
-		}
+		require.NoError(t, err)
+		k, err := s.Kill(t.Context(), id)
+		require.NoError(t, err, "kill at %s", m)
+		assert.True(t, k.Success, "kill at %s: k.Success", m)
 		s.Close()
 	}
-	if k, err := c.submitterOf(c.leader()).Kill(t.Context(), id); err != nil || k.Success {
-		t.Errorf("kill by another client: %+v, %v", k, err)
-	}
+	k, err := c.submitterOf(c.leader()).Kill(t.Context(), id)
+	require.NoError(t, err)
+	assert.False(t, k.Success, "kill by another client: k.Success")
 }
 
 func TestForwardedREST(t *testing.T) {
@@ -178,17 +174,15 @@ func TestForwardedREST(t *testing.T) {
 
 	req, err := http.NewRequest("POST", standby.Server().RESTURL()+"/v1/submissions/create",
 		strings.NewReader(restBody("4.3.0", "")))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	req.Header.Set("X-Forwarded-For", "192.0.2.1")
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(client)}}
 	transport := &http.Transport{DialContext: dialer.DialContext, DisableKeepAlives: true}
 	status, text, _ := do(&http.Client{Transport: transport}, req)
 	drivers := slices.Collect(leader.Server().State().Drivers)
-	if status != 200 || len(drivers) != 1 || drivers[0].Source != client {
-		t.Fatalf("%d %s: the drivers are %+v, want one from %s", status, text, drivers, client)
-	}
+	require.Equal(t, 200, status, text)
+	require.Len(t, drivers, 1, text)
+	require.Equal(t, client, drivers[0].Source, text)
 	id := drivers[0].ID
 	if !slices.ContainsFunc(leader.Server().Events(), func(e adminapi.Event) bool {
 		return e.Subject == id && e.Remote == client
@@ -202,9 +196,8 @@ func TestForwardedREST(t *testing.T) {
 
 	huge := strings.Replace(restBody("4.3.0", ""), `"x"`, `"`+strings.Repeat("<", 3<<20)+`"`, 1)
 	a, b := standby.rest(t, "POST", "create", huge), leader.rest(t, "POST", "create", huge)
-	if a != b || a.Status != 400 {
-		t.Errorf("an oversized submission: %+v from the standby, %+v from the leader", a, b)
-	}
+	assert.Equal(t, b, a, "an oversized submission")
+	assert.Equal(t, 400, a.Status)
 	for _, call := range []string{"kill/" + id, "killall"} {
 		if a := standby.rest(t, "POST", call, ""); !a.Success {
 			t.Errorf("%s: %+v", call, a)
@@ -213,9 +206,9 @@ func TestForwardedREST(t *testing.T) {
 	eventually.True(t, "the kill", func() bool {
 		return standby.rest(t, "GET", "status/"+id, "").DriverState == "KILLED"
 	})
-	if a := standby.rest(t, "POST", "clear", ""); !a.Success || standby.rest(t, "GET", "status/"+id, "").Success {
-		t.Errorf("clear: %+v", a)
-	}
+	assert.True(t, standby.rest(t, "POST", "clear", "").Success, "clear: a.Success")
+	assert.False(t, standby.rest(t, "GET", "status/"+id, "").Success,
+		"clear: standby.rest(t, \"GET\", \"status/\"+id, \"\").Success")
 }
 
 // While the leader dies, a client of a standby gets no wrong status, and no submission is executed twice.
@@ -243,9 +236,9 @@ func TestForwardedRESTThroughFailover(t *testing.T) {
 		}
 	}
 	wg.Wait()
-	if n := count(c.leader().Server().State().Drivers); n < accepted || n > accepted+unknown {
-		t.Errorf("%d drivers after %d accepted submissions and %d with an unknown outcome", n, accepted, unknown)
-	}
+	n := count(c.leader().Server().State().Drivers)
+	assert.GreaterOrEqual(t, n, accepted, "%d", unknown)
+	assert.LessOrEqual(t, n, accepted+unknown, "%d", unknown)
 }
 
 // Airflow takes a response with submissionId and without driverState for the loss of the driver.
@@ -255,9 +248,9 @@ func TestRESTStatusWithoutALeader(t *testing.T) {
 	c := prepare(t, 3, harness.WithREST)
 	c.skipChecks = true
 	c.masters[0].Start()
-	if a := c.masters[0].rest(t, "GET", "status/driver-1", ""); a.Status != 503 || a.SubmissionID != "" {
-		t.Errorf("%+v", a)
-	}
+	a := c.masters[0].rest(t, "GET", "status/driver-1", "")
+	assert.Equal(t, 503, a.Status)
+	assert.Empty(t, a.SubmissionID)
 }
 
 // Without --forward, a standby answers status requests and refuses the others, so an answer does not reveal
@@ -266,15 +259,12 @@ func TestRESTClientFindsTheLeader(t *testing.T) {
 	t.Parallel()
 	c := start(t, 3, harness.WithREST)
 	client, err := submit.NewREST(submit.Config{Masters: c.RESTHostPorts()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer client.Close()
 	for range 10 {
 		s, err := client.Submit(t.Context(), submit.Job{Resource: "file:/a.jar", MainClass: "a.Main"})
-		if err != nil || s.Master != c.leader().RESTHostPort() {
-			t.Fatalf("%+v, %v", s, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, c.leader().RESTHostPort(), s.Master)
 	}
 }
 
@@ -298,9 +288,7 @@ func TestOutsiderCannotForward(t *testing.T) {
 			_, err = io.ReadFull(conn, make([]byte, 1))
 			_ = conn.Close()
 		}
-		if err == nil {
-			t.Errorf("%s: the leader is ready for the request", name)
-		}
+		assert.Error(t, err, "%s: the leader is ready for the request", name)
 	}
 }
 
@@ -312,35 +300,29 @@ func TestForwardingInASecuredCluster(t *testing.T) {
 		withClusterTLS(t, certtest.New(t, "ca")),
 		func(cfg *config.Config) { cfg.Security.RESTFilter, cfg.Security.JWSKey = true, config.Secret(key) })
 	standby := c.standbys()[0]
-	if a := standby.rest(t, "POST", "create", restBody("4.3.0", "")); a.Status != http.StatusForbidden {
-		t.Errorf("without a JWS: %+v", a)
-	}
+	assert.Equal(t, http.StatusForbidden, standby.rest(t, "POST", "create", restBody("4.3.0", "")).Status,
+		"without a JWS")
 	jws, err := jwt.New(jwt.SigningMethodHS256).SignedString([]byte(key))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	overREST, restErr := submit.NewREST(submit.Config{Masters: []string{standby.RESTHostPort()}, Token: jws})
 	overRPC, rpcErr := submit.NewRPC(
 		submit.Config{Masters: []string{standby.String()}, Auth: c.Auth(), SparkVersion: "4.3.0"})
 	a, appErr := app.New(
 		app.Config{Masters: []string{standby.String()}, Auth: c.Auth(), Release: "4.3.0", Host: harness.NewHost(t)})
-	if err := errors.Join(restErr, rpcErr, appErr); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(restErr, rpcErr, appErr))
 	defer a.Close()
 	for _, client := range []submit.Client{overREST, overRPC} {
 		s, err := client.Submit(t.Context(), submit.Job{Resource: "file:/a.jar", MainClass: "a.Main"})
-		if k, killErr := client.Kill(t.Context(), s.ID); err != nil || killErr != nil || !k.Accepted {
-			t.Errorf("submission: %v; kill: %+v, %v", err, k, killErr)
-		}
+		k, killErr := client.Kill(t.Context(), s.ID)
+		require.NoError(t, err)
+		require.NoError(t, killErr)
+		assert.True(t, k.Accepted, "submission; kill: k.Accepted")
 		client.Close()
 	}
-	if err := errors.Join(a.Start(t.Context()), a.Stop(t.Context())); err != nil {
-		t.Error(err)
-	}
-	if apps, drivers := c.leader().Server().State().Counters(); apps != 1 || drivers != 2 {
-		t.Errorf("%d applications and %d drivers, want 1 and 2", apps, drivers)
-	}
+	assert.NoError(t, errors.Join(a.Start(t.Context()), a.Stop(t.Context())))
+	apps, drivers := c.leader().Server().State().Counters()
+	assert.EqualValues(t, 1, apps)
+	assert.EqualValues(t, 2, drivers)
 }
 
 // streamConn is a connection with a given input.
@@ -383,8 +365,7 @@ func fuzzForwarded(f *testing.F, method string) {
 		var response bytes.Buffer
 		in := io.MultiReader(strings.NewReader(method+"\n"), bytes.NewReader(request))
 		err := s.ServeForwarded(t.Context(), streamConn{in: in, out: &response})
-		if (err == nil) != json.Valid(response.Bytes()) || len(s.Fatal()) > 0 {
-			t.Errorf("error %v, response %q, %d fatal errors", err, &response, len(s.Fatal()))
-		}
+		assert.Equal(t, json.Valid(response.Bytes()), err == nil, "error %v, response %q", err, &response)
+		assert.Empty(t, s.Fatal(), "error %v, response %q", err, &response)
 	})
 }

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/adminapi"
 )
@@ -45,11 +48,11 @@ func TestLostQuorumIsRecorded(t *testing.T) {
 	}
 	e := c.awaitFailure("outage")
 	named := strings.Contains(e.Reason, down[0].String()) && strings.Contains(e.Reason, down[1].String())
-	if !strings.HasPrefix(e.Message, "no leader for ") || !named || !strings.HasSuffix(e.Reason, " were down") {
-		t.Errorf("the event is %+v", e)
-	}
+	assert.Regexp(t, `^no leader for `, e.Message)
+	require.True(t, named, "named")
+	assert.Regexp(t, ` were down$`, e.Reason)
 	duration := strings.TrimPrefix(e.Message, "no leader for ")
-	if _, page := down[0].get("/masters/"); !strings.Contains(page, e.Reason[1:]) || !strings.Contains(page, duration) {
-		t.Errorf("the Masters page lacks %q or %q:\n%s", e.Reason, duration, page)
-	}
+	_, page := down[0].get("/masters/")
+	assert.Contains(t, page, e.Reason[1:])
+	assert.Contains(t, page, duration)
 }

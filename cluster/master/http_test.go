@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/spark/sparkmsg"
@@ -81,17 +83,14 @@ func TestHTTPOfLeaderAndStandbys(t *testing.T) {
 			status, _ := m.get("/readyz")
 			return status == http.StatusOK
 		})
-		if status, body := m.get("/healthz"); status != http.StatusOK {
-			t.Errorf("/healthz of a %s: %d %s", state, status, body)
-		}
-		if status, body := m.get("/leader"); status != want || !strings.Contains(body, l.WebURL()) {
-			t.Errorf("/leader of a %s: %d %s", state, status, body)
-		}
+		status, body := m.get("/healthz")
+		assert.Equal(t, http.StatusOK, status, "/healthz of a %s: %s", state, body)
+		status, body = m.get("/leader")
+		assert.Equal(t, want, status, "/leader of a %s", state)
+		assert.Contains(t, body, l.WebURL(), "/leader of a %s", state)
 		var s sparkState
 		m.getJSON(t, "/json/", &s)
-		if s.Status != state {
-			t.Errorf("/json/ of a %s: %+v", state, s)
-		}
+		assert.Equal(t, state, s.Status)
 		if m == l && (len(s.Workers) != 1 || len(s.ActiveApps) != 1 || s.CoresUsed != 2 ||
 			s.ActiveApps[0].ID != a.ID()) {
 			t.Errorf("/json/ of the leader: %+v", s)
@@ -99,18 +98,17 @@ func TestHTTPOfLeaderAndStandbys(t *testing.T) {
 		if m != l && len(s.Workers)+len(s.ActiveApps)+s.CoresUsed != 0 {
 			t.Errorf("/json/ of a standby: %+v", s)
 		}
-		if status, body := m.get("/metrics"); status != http.StatusOK || !strings.Contains(body, "raftmaster_term ") {
-			t.Errorf("/metrics of a %s: %d %.200s", state, status, body)
-		}
+		status, body = m.get("/metrics")
+		assert.Equal(t, http.StatusOK, status, "/metrics of a %s", state)
+		assert.Contains(t, body, "raftmaster_term ", "/metrics of a %s", state)
 	}
 	last := c.masters[2]
 	for _, name := range []string{"raftmaster_apply_duration_seconds_count",
 		`raftmaster_connections{kind="internal"}`,
 		`raftmaster_executors{state="RUNNING"} 2`, `raftmaster_workers{state="ALIVE"} 1`,
 		"raftmaster_decode_errors_total"} {
-		if _, body := last.get("/metrics"); !strings.Contains(body, name) {
-			t.Errorf("/metrics does not have %s", name)
-		}
+		_, body := last.get("/metrics")
+		assert.Contains(t, body, name)
 	}
 }
 
@@ -155,9 +153,7 @@ func TestTakeoverStatus(t *testing.T) {
 		l.getJSON(t, "/v1/status", &st)
 		return st.Takeover == nil
 	})
-	if st := w.Executors(); len(st) != 1 {
-		t.Errorf("the worker runs %v", st)
-	}
+	assert.Len(t, w.Executors(), 1)
 }
 
 // watcher polls /leader on all masters until it is stopped.
@@ -262,7 +258,6 @@ func TestOneLeaderAtAnyMoment(t *testing.T) {
 		seen()
 		old.Start()
 	}
-	if n := w.end(t); n < 2*rounds {
-		t.Errorf("only %d terms with a leader were seen", n)
-	}
+	n := w.end(t)
+	assert.GreaterOrEqual(t, n, 2*rounds, "only %d terms with a leader were seen", n)
 }

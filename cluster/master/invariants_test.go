@@ -6,6 +6,8 @@ import (
 	"slices"
 	"sync"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/testpeer"
 	"raftmaster/fsm"
@@ -57,9 +59,7 @@ func (c *cluster) checkInvariants() {
 	c.leader()
 	c.settle()
 	for _, m := range c.masters {
-		if err := fsm.Check(m.Server().State()); err != nil {
-			c.t.Errorf("%s: %v", m, err)
-		}
+		assert.NoError(c.t, fsm.Check(m.Server().State()), "%s", m)
 		select {
 		case err := <-m.Server().Fatal():
 			c.t.Errorf("%s reported a fatal error: %v", m, err)

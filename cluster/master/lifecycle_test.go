@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/testpeer"
 	"raftmaster/fsm"
@@ -140,9 +143,8 @@ func TestEachApplicationRunsOnItsOwnRelease(t *testing.T) {
 	// A worker that joins later is used at once, and only by applications of its release.
 	late := c.readyWorker(sparkmsg.WireE, 2)
 	c.waitRunning(ae, 6)
-	if n := len(late.Executors()); n != 2 || len(ab.Executors()) != 4 {
-		t.Errorf("the new worker runs %d executors, the other release's application has %d", n, len(ab.Executors()))
-	}
+	assert.Len(t, late.Executors(), 2)
+	assert.Len(t, ab.Executors(), 4)
 	c.unregister(ab)
 	eventually.True(t, "the finished application's cores to be freed", func() bool { return wb.CoresUsed() == 0 })
 }
@@ -164,9 +166,7 @@ func TestLeaderDiesInSteadyState(t *testing.T) {
 		old := c.leader()
 		old.Kill()
 		l := c.leader()
-		if l == old {
-			t.Fatal("a dead master leads")
-		}
+		require.NotSame(t, old, l, "a dead master leads")
 		c.waitAttached(l)
 		old.Start()
 		c.settle()
@@ -195,13 +195,11 @@ func TestStopTransfersLeadership(t *testing.T) {
 	old := c.leader()
 	old.Stop()
 	l := c.leader()
-	if l == old {
-		t.Fatal("a stopped master leads")
-	}
+	require.NotSame(t, old, l, "a stopped master leads")
 	c.waitAttached(l)
-	if got := c.waitRunning(a, 2); !slices.Equal(got, want) || ended(a) != 0 || len(w.Executors()) != 2 {
-		t.Errorf("executors %v, had %v", got, want)
-	}
+	assert.Equal(t, want, c.waitRunning(a, 2))
+	assert.Zero(t, ended(a))
+	assert.Len(t, w.Executors(), 2)
 	// Stop all masters, leader first. The last one stops although it has no successor.
 	old.Start()
 	c.waitTakeover()
@@ -215,9 +213,8 @@ func TestStopTransfersLeadership(t *testing.T) {
 	}
 	c.StartAll()
 	c.waitTakeover()
-	if got := c.waitRunning(a, 2); !slices.Equal(got, want) || ended(a) != 0 {
-		t.Errorf("after the stop of all: executors %v, had %v", got, want)
-	}
+	assert.Equal(t, want, c.waitRunning(a, 2), "after the stop of all")
+	assert.Zero(t, ended(a))
 }
 
 // B-102, B-107, S18: whenever the leader dies during a registration, the driver gets one id and one application.
@@ -244,9 +241,8 @@ func TestLeaderDiesDuringRegistration(t *testing.T) {
 		c.waitRunning(a, 1)
 	}
 	c.settle()
-	if n := len(c.leader().queue()); n != rounds {
-		t.Errorf("%d applications are registered by %d drivers", n, rounds)
-	}
+	n := len(c.leader().queue())
+	assert.Equal(t, rounds, n, "%d applications are registered by %d drivers", n, rounds)
 }
 
 // When the leader dies between the launches of an application, it still gets all its executors, none of them twice.
@@ -267,9 +263,7 @@ func TestLeaderDiesDuringLaunch(t *testing.T) {
 		time.Sleep(time.Duration(rng.Int64N(20_000)) * time.Microsecond) // before, between and after the launches
 		old.Kill()
 		c.waitRunning(a, 32)
-		if len(a.IDs()) == 0 {
-			t.Fatal("no id")
-		}
+		require.NotEmpty(t, a.IDs(), "no id")
 		old.Start()
 		c.settle()
 		c.unregister(a)
@@ -303,9 +297,7 @@ func TestAllMastersStoppedAndStarted(t *testing.T) {
 			c.masters[k].Start()
 		}
 		c.waitTakeover()
-		if got := c.waitRunning(a, 2); !slices.Equal(got, want) {
-			t.Errorf("order %v: executors %v, had %v", order, got, want)
-		}
+		assert.Equal(t, want, c.waitRunning(a, 2), "order %v: executors", order)
 	}
 	if ended(a) != exits || len(a.IDs()) != registrations {
 		t.Errorf("the application noticed: %v", a.Log().Kinds())
@@ -322,11 +314,7 @@ func TestDeposedWhileServiceIsBusy(t *testing.T) {
 	hooks.Elected(term)
 	hooks.Deposed(term)
 	close(busy)
-	if err := s.CheckLoop(t.Context()); err != nil { // runs after everything posted above
-		t.Fatal(err)
-	}
-	if s.IsLeader() {
-		t.Error("a deposed master reports itself as the leader")
-	}
+	require.NoError(t, s.CheckLoop(t.Context())) // runs after everything posted above
+	assert.False(t, s.IsLeader(), "a deposed master reports itself as the leader")
 	hooks.Elected(term)
 }

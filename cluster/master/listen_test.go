@@ -5,8 +5,10 @@ import (
 	"errors"
 	"net"
 	"net/netip"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 )
@@ -30,22 +32,19 @@ func TestLoopbackNameWithRemotePeersFails(t *testing.T) {
 	}
 	list("a", "c", "b")
 	_, err := checkReachable(t.Context(), cfg, bound, lookup)
-	if !errors.Is(err, ErrStranded) || !strings.Contains(err.Error(), "a resolves to 127.0.1.1 on this machine") ||
-		!strings.Contains(err.Error(), "--host 0.0.0.0 --advertise-host a") {
-		t.Errorf("%v", err)
-	}
+	assert.ErrorIs(t, err, ErrStranded)
+	assert.ErrorContains(t, err, "a resolves to 127.0.1.1 on this machine")
+	assert.ErrorContains(t, err, "--host 0.0.0.0 --advertise-host a")
 	for _, names := range [][]string{{"a"}, {"a", "c"}} { // a single master, and a peer that does not resolve yet
 		list(names...)
-		if warning, err := checkReachable(t.Context(), cfg, bound, lookup); err != nil ||
-			!strings.Contains(warning, "--advertise-host a") {
-			t.Errorf("%q: %q, %v", names, warning, err)
-		}
+		warning, err := checkReachable(t.Context(), cfg, bound, lookup)
+		require.NoError(t, err, "%q", names)
+		assert.Contains(t, warning, "--advertise-host a", "%q", names)
 	}
 	list("a", "b")
-	if warning, err := checkReachable(t.Context(), cfg, &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1)}, lookup); err != nil ||
-		warning != "" {
-		t.Errorf("%q, %v", warning, err)
-	}
+	warning, err := checkReachable(t.Context(), cfg, &net.TCPAddr{IP: net.IPv4(10, 0, 0, 1)}, lookup)
+	require.NoError(t, err)
+	assert.Empty(t, warning)
 }
 
 // An explicit loopback --host with remote peers only warns, since the port may be forwarded.
@@ -60,8 +59,8 @@ func TestExplicitLoopbackWithRemotePeersWarns(t *testing.T) {
 		"another machine", "here": ""} {
 		cfg.Cluster = []config.Address{{Host: "a", Port: 7077}, {Host: other, Port: 7077}}
 		warning, err := checkReachable(t.Context(), cfg, bound, lookup)
-		if err != nil || !strings.Contains(warning, want) || (want == "") != (warning == "") {
-			t.Errorf("with peer %s: %q, %v", other, warning, err)
-		}
+		require.NoError(t, err, "with peer %s", other)
+		assert.Contains(t, warning, want, "with peer %s", other)
+		assert.Equal(t, want == "", warning == "", "with peer %s", other)
 	}
 }

@@ -13,6 +13,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
 	"raftmaster/cluster/config"
@@ -34,9 +36,7 @@ type alertRule struct {
 func readAlerts(t *testing.T) []alertRule {
 	t.Helper()
 	data, err := os.ReadFile("../../docs/monitoring/alerts.yml")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var file struct {
 		Groups []struct {
 			Name  string      `yaml:"name"`
@@ -45,12 +45,9 @@ func readAlerts(t *testing.T) []alertRule {
 	}
 	dec := yaml.NewDecoder(strings.NewReader(string(data)))
 	dec.KnownFields(true)
-	if err := dec.Decode(&file); err != nil {
-		t.Fatal(err)
-	}
-	if len(file.Groups) != 1 || len(file.Groups[0].Rules) < 10 {
-		t.Fatalf("%d groups", len(file.Groups))
-	}
+	require.NoError(t, dec.Decode(&file))
+	require.Len(t, file.Groups, 1)
+	require.GreaterOrEqual(t, len(file.Groups[0].Rules), 10)
 	return file.Groups[0].Rules
 }
 
@@ -58,9 +55,7 @@ func readAlerts(t *testing.T) []alertRule {
 func dashboardQueries(t *testing.T) map[string]string {
 	t.Helper()
 	data, err := os.ReadFile("../../docs/monitoring/grafana-dashboard.json")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var d struct {
 		Panels []struct {
 			ID      int    `json:"id"`
@@ -81,9 +76,7 @@ func dashboardQueries(t *testing.T) map[string]string {
 			} `json:"list"`
 		} `json:"templating"`
 	}
-	if err := json.Unmarshal(data, &d); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal(data, &d))
 	out, ids := map[string]string{}, map[int]bool{}
 	for _, p := range d.Panels {
 		if ids[p.ID] || p.Title == "" || p.Type != "row" && len(p.Targets) == 0 {
@@ -224,14 +217,10 @@ func TestCheckQuery(t *testing.T) {
 	served := map[string]map[string]bool{"a": {"x": true, "le": true}, "b": {}}
 	for _, good := range []string{"a > 1e9", `max by (job, x) (rate(a{x=~"b|c", job="j"}[5m])) < 0.5 and b > 2`,
 		`up{job=~".*"} == 0`, "histogram_quantile(0.99, sum by (le) (rate(a[$__rate_interval])))"} {
-		if err := checkQuery(good, served); err != nil {
-			t.Errorf("%s: %v", good, err)
-		}
+		assert.NoError(t, checkQuery(good, served), good)
 	}
 	for _, bad := range []string{"c > 1", `a{y="1"}`, "sum by (y) (a)", "sum(a", "avg(a)", "1 > 0", `sum by (x) (b)`} {
-		if checkQuery(bad, served) == nil {
-			t.Errorf("%s was accepted", bad)
-		}
+		assert.Error(t, checkQuery(bad, served), "%s was accepted", bad)
 	}
 }
 
@@ -240,20 +229,15 @@ func TestAlertsAreComplete(t *testing.T) {
 	t.Parallel()
 	names := map[string]bool{}
 	for _, r := range readAlerts(t) {
-		if names[r.Alert] {
-			t.Errorf("%s is defined twice", r.Alert)
-		}
+		assert.False(t, names[r.Alert], "%s is defined twice", r.Alert)
 		names[r.Alert] = true
 		for _, a := range []string{"summary", "description", "action", "runbook"} {
-			if r.Annotations[a] == "" {
-				t.Errorf("%s has no %s", r.Alert, a)
-			}
+			assert.NotEmpty(t, r.Annotations[a], "%s has no %s", r.Alert, a)
 		}
 		if _, err := time.ParseDuration(r.For); err != nil && r.For != "" {
 			t.Errorf("%s: %v", r.Alert, err)
 		}
-		if !slices.Contains([]string{"critical", "warning", "info"}, r.Labels["severity"]) {
-			t.Errorf("%s has invalid severity %q", r.Alert, r.Labels["severity"])
-		}
+		assert.Contains(t, []string{"critical", "warning", "info"}, r.Labels["severity"],
+			"%s has invalid severity", r.Alert)
 	}
 }

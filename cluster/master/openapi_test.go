@@ -13,6 +13,8 @@ import (
 	"github.com/getkin/kin-openapi/openapi3"
 	"github.com/getkin/kin-openapi/openapi3filter"
 	"github.com/getkin/kin-openapi/routers"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/capability"
@@ -36,15 +38,11 @@ type apiChecker struct {
 func newAPIChecker(t *testing.T, m *member) *apiChecker {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), http.MethodGet, m.WebURL()+"/v1/openapi.json", nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	req.SetBasicAuth("", apiReader)
 	_, body, _ := do(web, req)
 	doc, err := openapi3.NewLoader().LoadFromData([]byte(body))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, schema := range doc.Components.Schemas { // Clients must tolerate new fields, but this test must not.
 		schema.Value.AdditionalProperties.Has = new(false)
 	}
@@ -60,24 +58,18 @@ func (a *apiChecker) call(m *member, want int, target string, body any) string {
 		method, mediaType, payload = http.MethodPost, adminapi.SnapshotContentType, snapshot
 	} else if body != nil {
 		data, err := json.Marshal(body)
-		if err != nil {
-			a.t.Fatal(err)
-		}
+		require.NoError(a.t, err)
 		method, mediaType, payload = http.MethodPost, "application/json", string(data)
 	}
 	req, err := http.NewRequestWithContext(a.t.Context(), method, m.WebURL()+target, strings.NewReader(payload))
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	require.NoError(a.t, err)
 	req.Header = http.Header{"Content-Type": {mediaType}, "Authorization": {"Bearer " + a.token}}
 	status, response, header := do(web, req)
 	if want != 0 && status != want {
 		a.t.Errorf("%s %s on %s: status %d, want %d: %.300s", method, target, m, status, want, response)
 	}
 	req.Body = io.NopCloser(strings.NewReader(payload))
-	if err := a.validate(req, status, header, response); err != nil {
-		a.t.Errorf("%s %s on %s: %.2000v", method, target, m, err)
-	}
+	assert.NoError(a.t, a.validate(req, status, header, response), "%s %s on %s", method, target, m)
 	return response
 }
 
@@ -131,9 +123,7 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 	capability.NeedTime(t)
 	t.Parallel()
 	tokens := filepath.Join(t.TempDir(), "tokens")
-	if err := os.WriteFile(tokens, []byte("ops operate "+apiOperator+"\nview read "+apiReader), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(tokens, []byte("ops operate "+apiOperator+"\nview read "+apiReader), 0o600))
 	options := []harness.Option{enableDrills, func(cfg *config.Config) {
 		cfg.AdminTokenFile, cfg.Deploy.DecommissionEnabled = tokens, true
 	}}
@@ -162,9 +152,7 @@ func TestResponsesMatchOpenAPI(t *testing.T) {
 
 	for path, item := range a.doc.Paths.Map() {
 		for method, op := range item.Operations() {
-			if !a.succeeded[op] {
-				t.Errorf("no successful response to %s %s was validated", method, path)
-			}
+			assert.True(t, a.succeeded[op], "no successful response to %s %s was validated", method, path)
 		}
 	}
 	survivor := c.standbys()[0]

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/testpeer"
@@ -36,16 +39,10 @@ func (m *member) form(path string, values url.Values) (status int, response stri
 func (m *member) operate(t testing.TB, path string, req any, out any) {
 	t.Helper()
 	body, err := json.Marshal(req)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	status, response, _ := m.post(path, "application/json", string(body))
-	if status != http.StatusOK {
-		t.Fatalf("%s: %d %s", path, status, response)
-	}
-	if err := json.Unmarshal([]byte(response), out); err != nil {
-		t.Fatal(err)
-	}
+	require.Equal(t, http.StatusOK, status, "%s: %s", path, response)
+	require.NoError(t, json.Unmarshal([]byte(response), out))
 }
 
 // A local script kills an application with Spark's form, which notifies its driver. A standby changes nothing and names
@@ -59,34 +56,29 @@ func TestB112_G74_KillOverHTTP(t *testing.T) {
 	l := c.leader()
 	kill := url.Values{"id": {a.ID()}, "terminate": {"true"}}
 	for _, m := range c.standbys() {
-		if status, response, _ := m.form("/app/kill/", kill); status != http.StatusConflict ||
-			!strings.Contains(response, l.WebURL()) {
-			t.Errorf("a standby answered the form with %d %s", status, response)
-		}
-		status, response, _ := m.post("/v1/kill", "application/json", fmt.Sprintf(`{"kind":"app","id":%q}`, a.ID()))
-		if status != http.StatusConflict || !strings.Contains(response, l.WebURL()) {
-			t.Errorf("a standby answered %d %s", status, response)
-		}
+		status, response, _ := m.form("/app/kill/", kill)
+		assert.Equal(t, http.StatusConflict, status)
+		assert.Contains(t, response, l.WebURL())
+		status, response, _ = m.post("/v1/kill", "application/json", fmt.Sprintf(`{"kind":"app","id":%q}`, a.ID()))
+		assert.Equal(t, http.StatusConflict, status)
+		assert.Contains(t, response, l.WebURL())
 	}
-	if app, _ := l.Server().State().Application(a.ID()); app.State != fsm.AppRunning {
-		t.Fatalf("%s", app.State)
-	}
-	if status, response, head := l.form("/app/kill/", kill); status != http.StatusFound || head.Get("Location") != "/" {
-		t.Fatalf("%d %s", status, response)
-	}
+	app, _ := l.Server().State().Application(a.ID())
+	require.Equal(t, fsm.AppRunning, app.State)
+	status, response, head := l.form("/app/kill/", kill)
+	require.Equal(t, http.StatusFound, status, response)
+	require.Equal(t, "/", head.Get("Location"), response)
 	wait(t, a.Log(), "ApplicationRemoved")
-	if app, _ := l.Server().State().Application(a.ID()); app.State != fsm.AppKilled {
-		t.Errorf("%s", app.State)
-	}
-	if status, page := l.get("/app/?appId=" + url.QueryEscape(a.ID())); status != http.StatusOK ||
-		!strings.Contains(page, "KILLED") {
-		t.Errorf("the page of the killed application: %d", status)
-	}
+	app, _ = l.Server().State().Application(a.ID())
+	assert.Equal(t, fsm.AppKilled, app.State)
+	status, page := l.get("/app/?appId=" + url.QueryEscape(a.ID()))
+	assert.Equal(t, http.StatusOK, status, "the page of the killed application")
+	assert.Contains(t, page, "KILLED")
 	var cleared adminapi.ClearResult
 	l.operate(t, "/v1/clear", adminapi.ClearRequest{}, &cleared)
-	if _, ok := l.Server().State().Application(a.ID()); ok || cleared.Apps != 1 {
-		t.Errorf("cleared: %+v", cleared)
-	}
+	_, ok := l.Server().State().Application(a.ID())
+	require.False(t, ok, "cleared")
+	assert.Equal(t, 1, cleared.Apps)
 }
 
 // A drained worker gets no executors, and why-waiting reports the drain. After an undrain the application runs.
@@ -97,18 +89,14 @@ func TestS34_S35_DrainOverHTTP(t *testing.T) {
 	l := c.leader()
 	var change adminapi.WorkerChange
 	l.operate(t, "/v1/drain", adminapi.DrainRequest{Worker: w.ID(), On: true, IdleOnly: true}, &change)
-	if change.Changed != 1 {
-		t.Fatalf("%+v", change)
-	}
+	require.Equal(t, 1, change.Changed)
 	a := c.readyApp(sparkmsg.WireE, 1)
 	var why adminapi.WhyResponse
 	eventually.True(t, "why-waiting to report the drain", func() bool {
 		l.getJSON(t, "/v1/why-waiting?id="+url.QueryEscape(a.ID()), &why)
 		return why.Limit == adminapi.LimitDrain && why.Waiting
 	})
-	if got := l.executorIDs(a.ID()); len(got) != 0 {
-		t.Errorf("the drained worker got executors: %v", got)
-	}
+	assert.Empty(t, l.executorIDs(a.ID()), "the drained worker got executors")
 	l.operate(t, "/v1/drain", adminapi.DrainRequest{Worker: w.ID()}, &change)
 	c.waitRunning(a, 1)
 }
@@ -128,35 +116,31 @@ func TestS33_DecommissionSurvivesTheLeader(t *testing.T) {
 	w := c.readyWorker(sparkmsg.WireE, 2)
 	host := w.Address().Host
 	l := c.leader()
-	if status, response, _ := l.form("/workers/kill/", url.Values{"host": {"nowhere"}}); status != http.StatusNotFound {
-		t.Errorf("no match: %d %s", status, response)
-	}
+	status, response, _ := l.form("/workers/kill/", url.Values{"host": {"nowhere"}})
+	assert.Equal(t, http.StatusNotFound, status, "no match: %s", response)
 	for _, m := range c.standbys() {
-		if status, response, _ := m.form("/workers/kill/", url.Values{"host": {host}}); status != http.StatusConflict ||
-			!strings.Contains(response, l.WebURL()) {
-			t.Errorf("a standby: %d %s", status, response)
-		}
+		status, response, _ := m.form("/workers/kill/", url.Values{"host": {host}})
+		assert.Equal(t, http.StatusConflict, status, "a standby")
+		assert.Contains(t, response, l.WebURL())
 	}
-	if status, response, _ := l.form("/workers/kill/",
-		url.Values{"host": {strings.ToUpper(host)}}); status != http.StatusOK || response != "" {
-		t.Fatalf("%d %s", status, response)
-	}
+	status, response, _ = l.form("/workers/kill/",
+		url.Values{"host": {strings.ToUpper(host)}})
+	require.Equal(t, http.StatusOK, status)
+	require.Empty(t, response)
 	wait(t, w.Log(), "DecommissionWorker")
 	l.Kill()
 	next := c.leader()
 	c.waitAttached(next)
-	if x, ok := next.Server().State().Worker(w.ID()); !ok || x.State != fsm.WorkerDecommissioned {
-		t.Fatalf("the next leader has %+v", x)
-	}
+	x, ok := next.Server().State().Worker(w.ID())
+	require.True(t, ok, "ok")
+	require.Equal(t, fsm.WorkerDecommissioned, x.State)
 	a := c.readyApp(sparkmsg.WireE, 1)
 	var why adminapi.WhyResponse
 	eventually.True(t, "the application to be reported as waiting", func() bool {
 		next.getJSON(t, "/v1/why-waiting?id="+url.QueryEscape(a.ID()), &why)
 		return why.Waiting && why.Limit == adminapi.LimitDecommission
 	})
-	if len(next.executorIDs(a.ID())) != 0 {
-		t.Errorf("%+v", why)
-	}
+	assert.Empty(t, next.executorIDs(a.ID()), "%+v", why)
 	c.unregister(a)
 }
 
@@ -170,9 +154,8 @@ func TestDrainOutlastsWorkerRestart(t *testing.T) {
 	old.kill()
 	w := c.worker(sparkmsg.WireE, 2, func(cfg *testpeer.WorkerConfig) { cfg.Host, cfg.Port = host, workerPort+1 })
 	wait(t, w.Log(), "RegisteredWorker")
-	if entry, _ := l.Server().State().Worker(w.ID()); !entry.Draining {
-		t.Fatal("the restarted worker is not drained")
-	}
+	entry, _ := l.Server().State().Worker(w.ID())
+	require.True(t, entry.Draining, "the restarted worker is not drained")
 	a := c.readyApp(sparkmsg.WireE, 1)
 	l.operate(t, "/v1/drain", adminapi.DrainRequest{Worker: host}, &change)
 	c.waitRunning(a, 1)

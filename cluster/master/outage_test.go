@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -46,15 +49,12 @@ func TestExecutorsExitWithoutLeader(t *testing.T) {
 	c.StartAll()
 	c.waitTakeover()
 	ids := c.waitRunning(a, 4)
-	if ids[2] != 4 || ids[3] != 5 {
-		t.Errorf("executors %v after %v exited, want two new ones", ids, gone)
-	}
+	assert.EqualValues(t, 4, ids[2], "%v", gone)
+	assert.EqualValues(t, 5, ids[3], "%v", gone)
 	eventually.True(t, "the driver to learn of both exits", func() bool { return ended(a) == 2 })
 	var s sparkState
 	c.leader().getJSON(t, "/json/", &s)
-	if s.CoresUsed != 4 {
-		t.Errorf("coresused %d", s.CoresUsed)
-	}
+	assert.Equal(t, 4, s.CoresUsed)
 }
 
 // S24, S43: a worker dies together with the leader. Its executor is replaced on the other worker, although the new
@@ -75,9 +75,7 @@ func TestWorkerDiesWithItsLeader(t *testing.T) {
 	w1.kill()
 	other.Start()
 	eventually.True(t, "a replacement on the other worker", func() bool { return len(w2.Executors()) == 1 })
-	if got := c.waitRunning(a, 1); got[0] != 1 {
-		t.Errorf("the replacement is executor %d", got[0])
-	}
+	assert.EqualValues(t, 1, c.waitRunning(a, 1)[0], "the replacement is executor")
 	c.StartAll()
 }
 
@@ -100,9 +98,10 @@ func TestWorkersStartFirst(t *testing.T) {
 	b := c.app(sparkmsg.WireB, 1, nil)
 	c.masters[0].Start()
 	wait(t, late.Log(), "MasterInStandby") // one master of three responds but cannot lead
-	if status, body := c.masters[0].get("/leader"); status != 503 || late.Registered() || b.ID() != "" {
-		t.Errorf("without a quorum: /leader %d %s, registered %v %q", status, body, late.Registered(), b.ID())
-	}
+	status, body := c.masters[0].get("/leader")
+	assert.Equal(t, 503, status, "without a quorum: %s", body)
+	assert.False(t, late.Registered(), "late.Registered(): without a quorum: %s", body)
+	assert.Empty(t, b.ID(), "without a quorum: %s", body)
 	c.masters[1].Start()
 	wait(t, late.Log(), "RegisteredWorker")
 	registered(t, b)
@@ -147,9 +146,7 @@ func TestStandbysFirstInTheList(t *testing.T) {
 		a := c.app(sparkmsg.WireB, 1, func(cfg *testpeer.AppConfig) { cfg.Masters = order })
 		wait(t, w.Log(), "RegisteredWorker")
 		registered(t, a)
-		if err := w.Log().WaitCount("MasterInStandby", 2, eventually.Timeout); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, w.Log().WaitCount("MasterInStandby", 2, eventually.Timeout))
 		c.waitRunning(a, 1)
 		for _, e := range a.Log().All() {
 			if e.Msg != nil && isStandby(e.From) {
@@ -161,9 +158,8 @@ func TestStandbysFirstInTheList(t *testing.T) {
 				t.Errorf("%s sent %s to a worker", e.From, e.Kind)
 			}
 		}
-		if m, _ := w.Master(); m != l.Address() {
-			t.Errorf("the worker follows %s", m)
-		}
+		m, _ := w.Master()
+		assert.Equal(t, l.Address(), m)
 	}
 }
 
@@ -203,13 +199,11 @@ func TestMovedMasterIsFollowed(t *testing.T) {
 		return err
 	})
 	c.waitAttached(moved)
-	if got := c.waitRunning(a, 1); !slices.Equal(got, want) || ended(a) != 0 {
-		t.Errorf("executors %v, had %v", got, want)
-	}
-	if ok, err := a.RequestExecutors(1); !ok || err != nil {
-		t.Errorf("the application at the moved master: %v, %v", ok, err)
-	}
-	if m, _ := w.Master(); m.Host != host {
-		t.Errorf("the worker follows %s", m)
-	}
+	assert.Equal(t, want, c.waitRunning(a, 1))
+	assert.Zero(t, ended(a))
+	ok, err := a.RequestExecutors(1)
+	require.True(t, ok, "the application at the moved master")
+	assert.NoError(t, err)
+	m, _ := w.Master()
+	assert.Equal(t, host, m.Host)
 }

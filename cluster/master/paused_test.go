@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -28,9 +30,7 @@ func TestPausedDriverIsShownAsSilentAndKept(t *testing.T) {
 	c.leader().Stop()
 	a.Close()
 	port, err := net.Listen("tcp", a.Address().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer port.Close()
 	c.StartAll()
 	l := c.leader()
@@ -43,9 +43,7 @@ func TestPausedDriverIsShownAsSilentAndKept(t *testing.T) {
 	time.Sleep(appTimeout * 3 / 2)
 	eventually.NoError(t, "the driver to be silent", func() error {
 		got := app()
-		if !got.Active {
-			t.Fatalf("the application is %s: %s", got.State, got.EndReason)
-		}
+		require.True(t, got.Active, "the application is %s: %s", got.State, got.EndReason)
 		if got.Attention != adminapi.AttentionSilent || !strings.Contains(got.WhyWaiting, "is kept") {
 			return fmt.Errorf("%+v", got.Wait)
 		}
@@ -63,8 +61,6 @@ func TestPausedDriverIsShownAsSilentAndKept(t *testing.T) {
 		})
 	}
 
-	if err := port.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, port.Close())
 	eventually.True(t, "the application to end with its driver", func() bool { return !app().Active })
 }

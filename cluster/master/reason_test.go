@@ -5,6 +5,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/fsm"
 )
@@ -26,9 +28,8 @@ func TestLeaderHistoryRecordsElectionReasons(t *testing.T) {
 			return last.Term == l.Node().Status().Term
 		})
 		cause, _, _ := strings.Cut(last.Reason, ";")
-		if seen[cause] || !strings.Contains(last.Reason, previous) {
-			t.Errorf("the %s has the reason %q", election, last.Reason)
-		}
+		assert.False(t, seen[cause], "seen[cause]: the %s has the reason", election)
+		assert.Contains(t, last.Reason, previous, "the %s has the reason", election)
 		seen[cause] = true
 	}
 	checkReason("first election", "")

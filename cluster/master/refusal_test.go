@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/transport/adminapi"
@@ -27,9 +30,7 @@ func TestRefusalsAppearInEventsAndStatus(t *testing.T) {
 	l := start(t, 1).leader()
 	encode := func(msg sparkmsg.Message) []byte {
 		b, err := sparkmsg.Encode(msg, sparkmsg.WireE)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return b
 	}
 	worker := &sparkmsg.RegisterWorker{ID: "w", Host: "h", Port: 1, Cores: -1,
@@ -45,13 +46,10 @@ func TestRefusalsAppearInEventsAndStatus(t *testing.T) {
 		host := harness.NewHost(t)
 		dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(host)}}
 		nc, err := dialer.Dial("tcp", l.String())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(func() { _ = nc.Close() })
-		if _, err := nc.Write(input); err != nil {
-			t.Errorf("%s: %v", reason, err)
-		}
+		_, err = nc.Write(input)
+		assert.NoError(t, err, reason)
 		eventually.True(t, "an event and a status entry for "+reason, func() bool {
 			var events adminapi.EventsResponse
 			var status adminapi.Status
@@ -69,22 +67,16 @@ func TestRefusalsAppearInEventsAndStatus(t *testing.T) {
 func TestUndeliveredRequestsGetTheReason(t *testing.T) {
 	t.Parallel()
 	nc, err := net.Dial("tcp", start(t, 1).leader().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer nc.Close()
 	check, err := sparkmsg.Encode(&sparkmsg.CheckExistence{Name: "Master"}, sparkmsg.WireE)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	verify := frame.Append(nil, frame.Frame{Type: frame.RPCRequest, RequestID: 1,
 		Body: frame.AppendRequest(nil, frame.Request{Endpoint: "endpoint-verifier", Content: check})})
 	large := append([]byte("org.apache.spark.deploy.DeployMessages$RegisterApplication"), make([]byte, 8<<20)...)
 	foreign, err := sparkmsg.Encode(&sparkmsg.RegisterWorker{ID: "w", Worker: sparkmsg.EndpointRef{Name: "Worker"}},
 		sparkmsg.WireE)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	const class = "DeployMessages$RegisterWorker"
 	foreign[bytes.Index(foreign, []byte(class))+len(class)]++ // another serialVersionUID
 	frames := frame.NewReader(nc)
@@ -102,8 +94,9 @@ func TestUndeliveredRequestsGetTheReason(t *testing.T) {
 		_, writeErr := nc.Write(step.send)
 		err := errors.Join(writeErr, nc.SetReadDeadline(time.Now().Add(eventually.Timeout)))
 		f, readErr := frames.Next()
-		if err != nil || readErr != nil || f.Type != step.kind || !bytes.Contains(f.Body, []byte(step.text)) {
-			t.Fatalf("got %s %q, errors %v, %v; want %s with %q", f.Type, f.Body, err, readErr, step.kind, step.text)
-		}
+		require.NoError(t, err)
+		require.NoError(t, readErr)
+		require.Equal(t, step.kind, f.Type)
+		require.Contains(t, string(f.Body), step.text)
 	}
 }

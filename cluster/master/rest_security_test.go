@@ -3,9 +3,11 @@ package master_test
 import (
 	"crypto/x509"
 	"net/http"
-	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/harness"
@@ -54,15 +56,12 @@ func TestOpenStatusOpensNoOtherRoute(t *testing.T) {
 					t.Errorf("%s: %d %s", route, status, body)
 				}
 			}
-			if n := strings.Count(m.Log(), "request refused"); n != 1 {
-				t.Errorf("%d lines about the refused requests of one outsider", n)
-			}
+			assert.Equal(t, 1, strings.Count(m.Log(), "request refused"),
+				"lines about the refused requests of one outsider")
 			send(t, overTLS(ca), http.MethodPost, m.Server().URL()+"/workers/kill/", "", "")
 			_, events := send(t, overTLS(ca), http.MethodGet, m.Server().URL()+"/v1/events", "", "")
 			for _, want := range []string{"/v1/submissions/kill/x: ", "/workers/kill: "} {
-				if !strings.Contains(events, want) {
-					t.Errorf("no event about %q: %s", want, events)
-				}
+				assert.Contains(t, events, want, "no event about")
 			}
 		})
 	}
@@ -79,9 +78,7 @@ func TestSubmissionIsLoggedWithItsCertificate(t *testing.T) {
 	submission := restBody("4.3.0", "spark://a:7077") + strings.Repeat(" ", 1<<20)
 	client := overTLS(ca, ca.Issue(func(c *x509.Certificate) { c.Subject.CommonName = "airflow" }).TLS)
 	_, body := send(t, client, http.MethodPost, m.Server().RESTURL()+"/v1/submissions/create", "", submission)
-	if !regexp.MustCompile(`caller="?cert:airflow.*driver=driver-`).MatchString(m.Log()) {
-		t.Errorf("response %s\nlog %s", body, m.Log())
-	}
+	assert.Regexp(t, `caller="?cert:airflow.*driver=driver-`, m.Log(), "response %s\nlog", body)
 }
 
 func TestStrictTransportSecurity(t *testing.T) {
@@ -92,11 +89,7 @@ func TestStrictTransportSecurity(t *testing.T) {
 		cfg.UI.StrictTransportSecurity = "max-age=60"
 	}).masters[0]
 	resp, err := overTLS(ca).Get(m.Server().URL())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer resp.Body.Close()
-	if got := resp.Header.Get("Strict-Transport-Security"); got != "max-age=60" {
-		t.Errorf("got %q", got)
-	}
+	assert.Equal(t, "max-age=60", resp.Header.Get("Strict-Transport-Security"))
 }

@@ -10,6 +10,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -31,9 +34,7 @@ type restResponse struct {
 func (m *member) rest(t testing.TB, method, path, body string) restResponse {
 	t.Helper()
 	req, err := http.NewRequest(method, "http://"+m.RESTHostPort()+"/v1/submissions/"+path, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	status, text, _ := do(web, req)
 	a := restResponse{Status: status}
 	if err := json.Unmarshal([]byte(text), &a); err != nil {
@@ -132,9 +133,8 @@ func TestRESTOfACluster(t *testing.T) {
 	}
 	for _, m := range c.masters {
 		a := m.rest(t, "POST", "clear", "")
-		if a.Status != 200 || a.Success != (m == leader) {
-			t.Errorf("G-73: clear on %s: %+v", m.Config.Host, a)
-		}
+		assert.Equal(t, 200, a.Status, "G-73: clear on %s", m.Config.Host)
+		assert.Equal(t, m == leader, a.Success, "G-73: clear on %s", m.Config.Host)
 	}
 	leader.Server().State().CompletedDrivers(func(d *fsm.Driver) bool {
 		t.Errorf("%s was not cleared", d.ID)
@@ -164,9 +164,7 @@ func (c *cluster) submitEverywhere(t *testing.T, body string) string {
 				}
 				return a.Success
 			})
-			if i < 0 {
-				t.Fatal("no master accepted the driver")
-			}
+			require.GreaterOrEqual(t, i, 0, "no master accepted the driver")
 		}
 	}
 	return id
@@ -183,9 +181,7 @@ func (c *cluster) killEverywhere(t *testing.T, id string) {
 			t.Errorf("%+v", a)
 		}
 	}
-	if done != 1 {
-		t.Errorf("%s was killed by %d masters", id, done)
-	}
+	assert.Equal(t, 1, done, "%s was killed by %d masters", id, done)
 }
 
 // statusEverywhere requests the driver's status from every master (S14).
@@ -204,11 +200,12 @@ func (c *cluster) statusEverywhere(t *testing.T, id, workerID string) {
 func checkDriver(t *testing.T, c *cluster, d *sparkmsg.DriverDescription) {
 	t.Helper()
 	cmd := d.Command
-	if d.JarURL != "file:/a.jar" || d.Mem != 512 || d.Cores != 1 ||
-		!slices.Contains(cmd.JavaOpts, "-Dspark.master="+c.masters[0].Config.ClusterURL()) ||
-		!slices.Equal(cmd.Arguments, []string{"{{WORKER_URL}}", "{{USER_JAR}}", "a.Main", "x"}) || len(cmd.Unread) > 0 {
-		t.Errorf("%+v", d)
-	}
+	assert.Equal(t, "file:/a.jar", d.JarURL)
+	assert.EqualValues(t, 512, d.Mem)
+	assert.EqualValues(t, 1, d.Cores)
+	assert.Contains(t, cmd.JavaOpts, "-Dspark.master="+c.masters[0].Config.ClusterURL())
+	assert.Equal(t, []string{"{{WORKER_URL}}", "{{USER_JAR}}", "a.Main", "x"}, cmd.Arguments)
+	assert.Empty(t, cmd.Unread)
 }
 
 // A client whose version matches no live worker may use any worker, whose wire version then determines the encoding.
@@ -260,9 +257,7 @@ func TestRESTPort(t *testing.T) {
 	})
 	m := c.masters[0]
 	taken, err := net.Listen("tcp", fmt.Sprintf("%s:%d", m.Config.Host, harness.RESTPort))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer taken.Close()
 	c.StartAll()
 	c.leader()
@@ -271,26 +266,21 @@ func TestRESTPort(t *testing.T) {
 	want := fmt.Sprintf("http://%s:%d", m.Config.Host, harness.RESTPort+1)
 	var st adminapi.Status
 	m.getJSON(t, "/v1/status", &st)
-	if m.Server().RESTURL() != want || st.RESTURL != want {
-		t.Errorf("URL %s, in the status %s", m.Server().RESTURL(), st.RESTURL)
-	}
-	if _, metrics := m.get("/metrics"); !strings.Contains(metrics,
-		`raftmaster_rest_requests_total{call="readyz",status="200"} `) {
-		t.Error("the gateway is not in /metrics")
-	}
+	assert.Equal(t, want, m.Server().RESTURL())
+	assert.Equal(t, want, st.RESTURL)
+	_, metrics := m.get("/metrics")
+	assert.Contains(t, metrics, `raftmaster_rest_requests_total{call="readyz",status="200"} `,
+		"the gateway is not in /metrics")
 	line := fmt.Sprintf("Started REST server for submitting applications on %s with port %d",
 		m.Config.Host, harness.RESTPort+1)
-	if !strings.Contains(m.Log(), line) {
-		t.Errorf("the log lacks %q", line)
-	}
+	assert.Contains(t, m.Log(), line)
 }
 
 func TestRESTOff(t *testing.T) {
 	t.Parallel()
 	c := start(t, 1)
 	m := c.masters[0]
-	if a := m.rest(t, "GET", "readyz", ""); a.Status != 0 || m.Server().RESTURL() != "" ||
-		strings.Contains(m.Log(), "REST server") {
-		t.Errorf("%+v %s", a, m.Server().RESTURL())
-	}
+	assert.Zero(t, m.rest(t, "GET", "readyz", "").Status)
+	assert.Empty(t, m.Server().RESTURL())
+	assert.NotContains(t, m.Log(), "REST server")
 }

@@ -2,11 +2,10 @@ package master_test
 
 import (
 	"context"
-	"errors"
-	"strings"
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/leader"
@@ -19,25 +18,17 @@ import (
 func TestCheckLoopDetectsHungLeaderService(t *testing.T) {
 	t.Parallel()
 	s := start(t, 1).leader().Server()
-	if line := s.StatusLine(); !strings.HasPrefix(line, "leading, term ") {
-		t.Errorf("status line %q", line)
-	}
+	assert.Regexp(t, `^leading, term `, s.StatusLine(), "status line")
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if err := s.CheckLoop(ctx); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.CheckLoop(ctx))
 	release := make(chan struct{})
 	s.Service().Post(func() { <-release })
 	short, stop := context.WithTimeout(context.Background(), 100*time.Millisecond)
 	defer stop()
-	if err := s.CheckLoop(short); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("blocked loop: got %v, want a timeout", err)
-	}
+	assert.ErrorIs(t, s.CheckLoop(short), context.DeadlineExceeded, "blocked loop")
 	close(release)
-	if err := s.CheckLoop(ctx); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, s.CheckLoop(ctx))
 }
 
 // Without another voter, a stuck master remains the Raft leader. It must not pass for ALIVE, and must still stop.

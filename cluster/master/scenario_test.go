@@ -14,6 +14,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
@@ -124,34 +125,25 @@ func sampleSize(most int) int {
 func readScenarios(t *testing.T) (out []scenario) {
 	t.Helper()
 	file, err := os.Open(scenarioFile)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer file.Close()
 	unzipped, err := gzip.NewReader(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	lines := bufio.NewScanner(unzipped)
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
 		var sc scenario
-		if err := json.Unmarshal(lines.Bytes(), &sc); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, json.Unmarshal(lines.Bytes(), &sc))
 		out = append(out, sc)
 	}
-	if err := lines.Err(); err != nil || len(out) != 600 {
-		t.Fatalf("read %d scenarios, %v", len(out), err)
-	}
+	require.NoError(t, lines.Err())
+	require.Len(t, out, 600)
 	return out
 }
 
 func playScenario(t *testing.T, sc *scenario) {
 	policy, ok := fsm.ParseSelectionPolicy(sc.Policy)
-	if !ok {
-		t.Fatalf("unknown policy %q", sc.Policy)
-	}
+	require.True(t, ok, "unknown policy %q", sc.Policy)
 	s := &scene{
 		hosts: map[string]string{}, byID: map[string]*worker{}, peers: map[int]*testpeer.App{},
 		numbers: map[string]int{}, exits: map[int]int{},
@@ -213,9 +205,8 @@ func (s *scene) do(a *scenarioStep) bool {
 	default:
 		return false // a decommission
 	}
-	if !ok || err != nil {
-		s.t.Fatalf("step %+v: got %t, %v", a, ok, err)
-	}
+	require.True(s.t, ok, "step %+v", a)
+	require.NoError(s.t, err, "step %+v", a)
 	return true
 }
 
@@ -262,9 +253,7 @@ func (s *scene) addApp(a *scenarioStep) {
 		DefaultProfile: sparkmsg.ResourceProfile{ExecutorResources: resources(q.ExecutorMemoryMB, q.ExecutorCores,
 			q.GPUsPerExecutor)},
 		Command: sparkmsg.Command{MainClass: "org.apache.spark.executor.CoarseGrainedExecutorBackend"}}
-	if err := desc.Bind(sparkmsg.WireE); err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, desc.Bind(sparkmsg.WireE))
 	app := s.app(sparkmsg.WireE, 0, func(cfg *testpeer.AppConfig) { cfg.Description = desc })
 	s.numbers[registered(s.t, app)] = q.App
 	s.peers[q.App] = app

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -33,9 +36,7 @@ func TestSecuredClusterFailsOver(t *testing.T) {
 	before := c.waitRunning(a, 2)
 	c.leader().Stop()
 	c.waitTakeover()
-	if after := c.waitRunning(a, 2); !slices.Equal(before, after) {
-		t.Errorf("executors %v became %v", before, after)
-	}
+	assert.Equal(t, before, c.waitRunning(a, 2))
 }
 
 func TestSecretClosesTheClusterPortToOutsiders(t *testing.T) {
@@ -49,9 +50,8 @@ func TestSecretClosesTheClusterPortToOutsiders(t *testing.T) {
 		for _, outsider := range []*raftnet.Security{nil, {Secret: "guess"}} {
 			eventually.NoError(t, name+": a refusal", func() error { // a handshake can time out on a loaded machine
 				remote, err := raftnet.Network{TLS: outsider}.Probe(t.Context(), m.String(), raftnet.Hello{})
-				if err == nil || remote.NodeID != "" {
-					t.Fatalf("%s: an outsider received %+v", name, remote)
-				}
+				require.Error(t, err, name)
+				require.Empty(t, remote.NodeID, name)
 				if errors.Is(err, raftnet.ErrAuthentication) {
 					return nil
 				}
@@ -73,8 +73,6 @@ func TestMasterWithAnotherSecretIsReported(t *testing.T) {
 					return a.Code == "peer_auth_failed" && strings.Contains(a.Text, "spark.authenticate.secret")
 				})
 		})
-		if strings.Contains(m.Log(), "hunter") {
-			t.Errorf("the log of %s contains a secret", m)
-		}
+		assert.NotContains(t, m.Log(), "hunter", "the log of %s contains a secret", m)
 	}
 }

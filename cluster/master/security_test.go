@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/golang-jwt/jwt/v5"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/client/synthetic"
 	"raftmaster/cluster/config"
@@ -33,17 +35,13 @@ func overTLS(ca *certtest.Authority, certs ...tls.Certificate) *http.Client {
 func send(t *testing.T, client *http.Client, method, url, token, body string) (int, string) {
 	t.Helper()
 	req, err := http.NewRequest(method, url, strings.NewReader(body))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	req.Header.Set("Content-Type", "application/json")
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	status, response, _ := do(client, req)
-	if status == 0 {
-		t.Fatal(response)
-	}
+	require.NotZero(t, status, response)
 	return status, response
 }
 
@@ -55,9 +53,7 @@ func TestTokensAndHTTPS(t *testing.T) {
 	tokens := filepath.Join(dir, "tokens")
 	write := func(path, text string) {
 		t.Helper()
-		if err := os.WriteFile(path, []byte(text), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	}
 	write(tokens, "oncall operate "+oncall+"\n")
 	c := start(t, 1, func(cfg *config.Config) {
@@ -69,37 +65,30 @@ func TestTokensAndHTTPS(t *testing.T) {
 	})
 	m := c.masters[0]
 	s := m.Server()
-	if !strings.HasPrefix(s.URL(), "https://") || !strings.HasPrefix(s.RESTURL(), "https://") {
-		t.Fatalf("%s %s", s.URL(), s.RESTURL())
-	}
+	require.Regexp(t, `^https://`, s.URL())
+	require.Regexp(t, `^https://`, s.RESTURL())
 	request := func(method, path, token, body string) (int, string) {
 		t.Helper()
 		return send(t, overTLS(ca), method, s.URL()+path, token, body)
 	}
-	if code, body := request(http.MethodGet, "/v1/status", oncall, ""); code != http.StatusOK ||
-		!strings.Contains(body, `"web_url": "https://`) {
-		t.Errorf("%d %s", code, body)
-	}
-	if code, body := request(http.MethodPost, "/v1/clear", oncall, "{}"); code != http.StatusOK {
-		t.Errorf("%d %s", code, body)
-	}
+	code, body := request(http.MethodGet, "/v1/status", oncall, "")
+	assert.Equal(t, http.StatusOK, code)
+	assert.Contains(t, body, `"web_url": "https://`)
+	code, body = request(http.MethodPost, "/v1/clear", oncall, "{}")
+	assert.Equal(t, http.StatusOK, code, body)
 	events := s.Events()
-	if !slices.ContainsFunc(events, func(e adminapi.Event) bool {
+	assert.True(t, slices.ContainsFunc(events, func(e adminapi.Event) bool {
 		return e.Kind == "operator" && e.Message == "clear" && e.Actor == "oncall"
-	}) {
-		t.Errorf("no event names the operator: %+v", events)
-	}
+	}), "no event names the operator: %+v", events)
 	write(tokens, "oncall operate "+oncall+"\ngrafana read "+grafana+"\n")
 	eventually.True(t, "the new token to be accepted", func() bool {
 		code, _ := request(http.MethodGet, "/v1/status", grafana, "")
 		return code == http.StatusOK
 	})
-	if code, body := request(http.MethodGet, "/v1/status", "", ""); code != http.StatusUnauthorized {
-		t.Errorf("%d %s", code, body)
-	}
-	if code, body := request(http.MethodPost, "/v1/clear", grafana, "{}"); code != http.StatusForbidden {
-		t.Errorf("%d %s", code, body)
-	}
+	code, body = request(http.MethodGet, "/v1/status", "", "")
+	assert.Equal(t, http.StatusUnauthorized, code, body)
+	code, body = request(http.MethodPost, "/v1/clear", grafana, "{}")
+	assert.Equal(t, http.StatusForbidden, code, body)
 	write(tokens, "oncall operate\n")
 	eventually.True(t, "an alarm about the tokens", func() bool {
 		code, body := request(http.MethodGet, "/v1/status", grafana, "")
@@ -107,20 +96,17 @@ func TestTokensAndHTTPS(t *testing.T) {
 			strings.Contains(body, "line 1")
 	})
 	for _, path := range []string{"/environment/", "/v1/events", "/v1/status", "/metrics"} {
-		if _, body := request(http.MethodGet, path, grafana, ""); strings.Contains(body, oncall) ||
-			strings.Contains(body, grafana) {
-			t.Errorf("%s shows a token", path)
-		}
+		_, body := request(http.MethodGet, path, grafana, "")
+		assert.NotContains(t, body, oncall, "%s shows a token", path)
+		assert.NotContains(t, body, grafana, "%s shows a token", path)
 	}
-	if log := m.Log(); strings.Contains(log, oncall) || strings.Contains(log, grafana) {
-		t.Error("the log shows a token")
-	}
+	log := m.Log()
+	assert.NotContains(t, log, oncall, "the log shows a token")
+	assert.NotContains(t, log, grafana)
 	for with, good := range map[*http.Client]bool{overTLS(ca): false,
 		overTLS(ca, ca.Issue(nil, "a client").TLS): true} {
 		resp, err := with.Get(s.RESTURL() + "/v1/submissions/readyz")
-		if (err == nil) != good {
-			t.Errorf("gateway with client certificate %t: %v", good, err)
-		}
+		assert.Equal(t, good, err == nil, "gateway with client certificate: %v", err)
 		if err == nil {
 			resp.Body.Close()
 		}
@@ -141,26 +127,20 @@ func TestOpenPortIsNotedButNoAlarm(t *testing.T) {
 	c := start(t, 1)
 	var st adminapi.Status
 	c.masters[0].getJSON(t, "/v1/status", &st)
-	if len(st.Notes) > 0 {
-		t.Errorf("on loopback: %q", st.Notes)
-	}
+	assert.Empty(t, st.Notes, "on loopback")
 	c = start(t, 1, func(cfg *config.Config) { cfg.WebUIHost, cfg.WebUIPort = "0.0.0.0", 0 })
 	m := c.masters[0]
 	resp, err := web.Get(m.Server().URL() + "/v1/status")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer resp.Body.Close()
-	if err := json.NewDecoder(resp.Body).Decode(&st); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.NewDecoder(resp.Body).Decode(&st))
 	// the bound port, not the configured 0
 	_, port, _ := strings.Cut(strings.TrimPrefix(m.Server().URL(), "http://"), ":")
 	want := "web UI 0.0.0.0:" + port
-	if len(st.Notes) != 1 || !strings.Contains(st.Notes[0], want) || !strings.Contains(m.Log(), want) ||
-		len(st.Alarms) > 0 {
-		t.Errorf("notes %q, alarms %q; want one note about %q, also in the log", st.Notes, st.Alarms, want)
-	}
+	require.Len(t, st.Notes, 1)
+	assert.Contains(t, st.Notes[0], want)
+	assert.Contains(t, m.Log(), want)
+	assert.Empty(t, st.Alarms)
 }
 
 // A cluster rotates its CA and certificates without a restart, while it serves a worker.
@@ -195,9 +175,7 @@ func TestClusterTLSRotation(t *testing.T) {
 	}
 	write := func(path string, data []byte) {
 		t.Helper()
-		if err := os.WriteFile(path, data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(path, data, 0o600))
 	}
 	replace("both authorities", func(m *member) { write(m.Config.ClusterTLS.CA, both) })
 	replace("new certificates", func(m *member) {
@@ -206,9 +184,9 @@ func TestClusterTLSRotation(t *testing.T) {
 		write(m.Config.ClusterTLS.Key, cert.Key)
 	})
 	replace("the new authority alone", func(m *member) { write(m.Config.ClusterTLS.CA, second.PEM) })
-	if x, ok := c.leader().Server().State().Worker(w.ID()); !ok || !x.Live() {
-		t.Errorf("the worker is %+v", x)
-	}
+	x, ok := c.leader().Server().State().Worker(w.ID())
+	require.True(t, ok, "the worker is %+v", x)
+	assert.True(t, x.Live(), "x.Live(): the worker is %+v", x)
 }
 
 func TestRESTNeedsItsOwnCredential(t *testing.T) {
@@ -217,31 +195,26 @@ func TestRESTNeedsItsOwnCredential(t *testing.T) {
 	m := start(t, 1, harness.WithREST, harness.WithSecret("secret")).masters[0]
 	for _, path := range []string{path, "/v1/submissions/readyz", "/"} {
 		code, body := send(t, web, http.MethodGet, m.Server().RESTURL()+path, "", "")
-		if code != http.StatusForbidden || !strings.Contains(body, "spark.master.rest.filters") {
-			t.Errorf("%s: %d %s", path, code, body)
-		}
+		assert.Equal(t, http.StatusForbidden, code, path)
+		assert.Contains(t, body, "spark.master.rest.filters", path)
 	}
-	if code, body := send(t, web, http.MethodPost, m.WebURL()+"/v1/clear", "", "{}"); code != http.StatusForbidden {
-		t.Errorf("a change from loopback: %d %s", code, body)
-	}
-	if log := m.Log(); !strings.Contains(log, "--rest-tls-client-ca") || !strings.Contains(log, "--token-file") {
-		t.Errorf("the log does not name the settings:\n%s", log)
-	}
+	code, body := send(t, web, http.MethodPost, m.WebURL()+"/v1/clear", "", "{}")
+	assert.Equal(t, http.StatusForbidden, code, "a change from loopback: %s", body)
+	log := m.Log()
+	assert.Contains(t, log, "--rest-tls-client-ca", "the log does not name the settings")
+	assert.Contains(t, log, "--token-file")
 
 	m = start(t, 1, harness.WithREST, harness.WithSecret("secret"), func(cfg *config.Config) {
 		cfg.Security.RESTFilter, cfg.Security.JWSKey = true, key
 	}).masters[0]
 	jws, err := jwt.New(jwt.SigningMethodHS256).SignedString([]byte(key))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for token, want := range map[string]string{
 		"": "Authorization header is missing.", jws + "x": "JWT Validate Fail", jws: "SubmissionStatusResponse",
 	} {
 		code, body := send(t, web, http.MethodGet, m.Server().RESTURL()+path, token, "")
-		if (code == http.StatusForbidden) == (token == jws) || !strings.Contains(body, want) {
-			t.Errorf("got %d %s, want %s", code, body, want)
-		}
+		assert.NotEqual(t, token == jws, code == http.StatusForbidden, "got %d", code)
+		assert.Contains(t, body, want, "got %d", code)
 	}
 }
 
@@ -255,13 +228,10 @@ func TestProxyDoesNotReachMasters(t *testing.T) {
 			cfg.Host, cfg.Port = m.Config.Host, driverPort+10+i
 			cfg.Description = synthetic.DescribeApp("app", sparkmsg.Address{Host: cfg.Host, Port: int32(cfg.Port)}, 1, 512)
 			cfg.Description.AppUIURL = url
-			if err := cfg.Description.Bind(sparkmsg.WireE); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, cfg.Description.Bind(sparkmsg.WireE))
 		}))
 		code, body := m.get("/proxy/" + id + "/v1/submissions/readyz")
-		if code != http.StatusForbidden || !strings.Contains(body, "does not forward") {
-			t.Errorf("%s: %d %.200s", url, code, body)
-		}
+		assert.Equal(t, http.StatusForbidden, code, url)
+		assert.Contains(t, body, "does not forward", url)
 	}
 }

@@ -14,6 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/master/backup"
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -26,37 +29,27 @@ import (
 func (m *member) save(t testing.TB) ([]byte, backup.Info) {
 	t.Helper()
 	resp, err := web.Get(m.WebURL() + "/v1/snapshot")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
 	if err != nil || resp.StatusCode != http.StatusOK {
 		t.Fatalf("%d, %v: %s", resp.StatusCode, err, b[:min(len(b), 200)])
 	}
 	info, _, err := backup.Read(bytes.NewReader(b))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return b, info
 }
 
 func (m *member) restore(t testing.TB, query string, b []byte) (int, adminapi.RestoreResult, string) {
 	t.Helper()
 	resp, err := web.Post(m.WebURL()+"/v1/snapshot/restore"+query, adminapi.SnapshotContentType, bytes.NewReader(b))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer resp.Body.Close()
 	body, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var out adminapi.RestoreResult
 	if resp.StatusCode == http.StatusOK {
-		if err := json.Unmarshal(body, &out); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, json.Unmarshal(body, &out))
 	}
 	return resp.StatusCode, out, string(body)
 }
@@ -71,34 +64,31 @@ func TestRestoreIntoClusterInUseIsRefused(t *testing.T) {
 	c.settle()
 	l, standby := c.leader(), c.standbys()[0]
 	saved, info := standby.save(t) // any master can save
-	if info.Index == 0 || info.ClusterID == "" || info.Release != "test" || info.Totals.AppsRunning != 1 ||
-		info.Address != standby.String() {
-		t.Fatalf("snapshot info %+v", info)
-	}
-	if status, _, body := standby.restore(t, "", saved); status != http.StatusConflict ||
-		!strings.Contains(body, l.WebURL()) {
-		t.Errorf("standby: %d %s", status, body)
-	}
+	require.NotZero(t, info.Index)
+	require.NotEmpty(t, info.ClusterID)
+	require.Equal(t, "test", info.Release)
+	require.Equal(t, 1, info.Totals.AppsRunning)
+	require.Equal(t, standby.String(), info.Address)
+	status, _, body := standby.restore(t, "", saved)
+	assert.Equal(t, http.StatusConflict, status, "standby")
+	assert.Contains(t, body, l.WebURL())
 	for name, bad := range map[string][]byte{
 		"truncated":  saved[:len(saved)-40],
 		"corrupted":  slices.Concat(saved[:len(saved)-50], saved[len(saved)-49:]),
 		"other file": []byte("hello"),
 		"empty":      nil,
 	} {
-		if status, _, body := l.restore(t, "", bad); status != http.StatusBadRequest {
-			t.Errorf("%s: %d %s", name, status, body)
-		}
+		status, _, body := l.restore(t, "", bad)
+		assert.Equal(t, http.StatusBadRequest, status, "%s: %s", name, body)
 	}
 	for _, query := range []string{"", "?dry_run=true", "?force_other_cluster=true"} {
 		status, _, body := l.restore(t, query, saved)
-		if status != http.StatusConflict || !strings.Contains(body, "live workers: 1, active applications: 1") ||
-			!strings.Contains(body, "--await-restore") {
-			t.Errorf("restore%s: %d %s", query, status, body)
-		}
+		assert.Equal(t, http.StatusConflict, status, "restore%s", query)
+		assert.Contains(t, body, "live workers: 1, active applications: 1", "restore%s", query)
+		assert.Contains(t, body, "--await-restore", "restore%s", query)
 	}
-	if now := c.waitRunning(app, 2); !slices.Equal(now, executors) {
-		t.Errorf("executors changed from %v to %v", executors, now)
-	}
+	now := c.waitRunning(app, 2)
+	assert.Equal(t, executors, now, "executors changed from %v to %v", executors, now)
 }
 
 // awaitRestore waits until one master is the Raft leader and every running master reports that it awaits a restore. It
@@ -118,10 +108,9 @@ func (c *cluster) awaitRestore() *member {
 		if m.Server() == nil {
 			continue
 		}
-		if _, body := m.get("/v1/status"); !strings.Contains(body, adminapi.AlarmAwaitingRestore) ||
-			!strings.Contains(body, `"STANDBY"`) {
-			c.t.Fatalf("status while awaiting a restore: %s", body)
-		}
+		_, body := m.get("/v1/status")
+		require.Contains(c.t, body, adminapi.AlarmAwaitingRestore, "status while awaiting a restore")
+		require.Contains(c.t, body, `"STANDBY"`)
 	}
 	return raftLeader
 }
@@ -151,48 +140,43 @@ func TestAwaitRestore(t *testing.T) {
 	l := c.awaitRestore()
 	for _, m := range c.masters {
 		a := m.rest(t, "POST", "create", restBody("4.3.0", "spark://"+m.RESTHostPort()))
-		if a.Success || !strings.Contains(a.Message, "STANDBY") {
-			t.Errorf("submission before the restore: %+v", a)
-		}
+		assert.False(t, a.Success, "submission before the restore: a.Success")
+		assert.Contains(t, a.Message, "STANDBY")
 	}
-	if n := l.Server().State().Totals().Workers; n.Alive != 0 || c.findLeader() != nil {
-		t.Fatalf("a master served before the restore: workers %+v", n)
-	}
+	require.Zero(t, l.Server().State().Totals().Workers.Alive, "a master served before the restore")
+	require.Nil(t, c.findLeader())
 
-	if status, plan, body := l.restore(t, "?dry_run=true", saved); status != http.StatusOK || !plan.DryRun ||
-		!plan.OtherCluster || plan.Snapshot.Executors != 2 {
-		t.Errorf("dry run: %d %s", status, body)
-	}
+	status, plan, body := l.restore(t, "?dry_run=true", saved)
+	assert.Equal(t, http.StatusOK, status, "dry run: %s", body)
+	assert.True(t, plan.DryRun, "plan.DryRun: dry run: %s", body)
+	assert.True(t, plan.OtherCluster, "plan.OtherCluster: dry run: %s", body)
+	assert.Equal(t, 2, plan.Snapshot.Executors, "dry run: %s", body)
 	// Without the flag this might be a test of a backup whose cluster is still running.
-	status, _, body := l.restore(t, "", saved)
-	if status != http.StatusConflict || !strings.Contains(body, w.Address().String()) ||
-		!strings.Contains(body, "inspect --verify") || !strings.Contains(body, "--force-other-cluster") {
-		t.Errorf("restore without --force-other-cluster: %d %s", status, body)
-	}
-	if status, _, body := c.awaitRestore().restore(t, "?force_other_cluster=true", saved); status != http.StatusOK {
-		t.Fatalf("restore: %d %s", status, body)
-	}
+	status, _, body = l.restore(t, "", saved)
+	assert.Equal(t, http.StatusConflict, status, "restore without --force-other-cluster")
+	assert.Contains(t, body, w.Address().String())
+	assert.Contains(t, body, "inspect --verify")
+	assert.Contains(t, body, "--force-other-cluster")
+	status, _, body = c.awaitRestore().restore(t, "?force_other_cluster=true", saved)
+	require.Equal(t, http.StatusOK, status, "restore: %s", body)
 	wait(t, newcomer.Log(), "RegisteredWorker")
 	c.settle()
-	if now := c.waitRunning(app, 2); !slices.Equal(now, executors) || w.Log().Count("KillExecutor") != 0 {
-		t.Errorf("executors changed from %v to %v", executors, now)
-	}
-	if c.leader().Server().Node().ClusterID() == info.ClusterID {
-		t.Error("the new cluster took the id of the lost one")
-	}
+	assert.Equal(t, executors, c.waitRunning(app, 2))
+	assert.Zero(t, w.Log().Count("KillExecutor"))
+	assert.NotEqual(t, info.ClusterID, c.leader().Server().Node().ClusterID(),
+		"the new cluster took the id of the lost one")
 	next := c.readyApp(sparkmsg.WireE, 1)
-	if a, _ := c.leader().Server().State().Application(next.ID()); a.Number < 1000 {
-		t.Errorf("application number %d may have been assigned by the lost cluster", a.Number)
-	}
+	a, _ := c.leader().Server().State().Application(next.ID())
+	assert.GreaterOrEqual(t, a.Number, uint64(1000),
+		"application number %d may have been assigned by the lost cluster", a.Number)
 
 	// The flag is still set, but the restored cluster serves after a restart.
 	for _, m := range c.masters {
 		m.Kill()
 	}
 	c.StartAll()
-	if _, body := c.leader().get("/v1/status"); strings.Contains(body, adminapi.AlarmAwaitingRestore) {
-		t.Errorf("status after the restore: %s", body)
-	}
+	_, body = c.leader().get("/v1/status")
+	assert.NotContains(t, body, adminapi.AlarmAwaitingRestore, "status after the restore")
 }
 
 func TestAwaitRestoreIgnoredByExistingCluster(t *testing.T) {
@@ -213,9 +197,7 @@ func TestSnapshotsOnASchedule(t *testing.T) {
 		m.Config.Snapshots.Dir, m.Config.Snapshots.Interval = filepath.Join(t.TempDir(), "saved"), 200*time.Millisecond
 	}
 	blocked := c.masters[2]
-	if err := os.WriteFile(blocked.Config.Snapshots.Dir, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(blocked.Config.Snapshots.Dir, nil, 0o600))
 	c.StartAll()
 	c.readyWorker(sparkmsg.WireE, 1)
 	for _, m := range c.masters[:2] {
@@ -234,16 +216,14 @@ func TestSnapshotsOnASchedule(t *testing.T) {
 			}
 			return err
 		})
-		if _, body := m.get("/metrics"); !strings.Contains(body, "raftmaster_saved_snapshot_age_seconds") {
-			t.Error("the snapshot metrics are missing")
-		}
+		_, body := m.get("/metrics")
+		assert.Contains(t, body, "raftmaster_saved_snapshot_age_seconds", "the snapshot metrics are missing")
 	}
 	eventually.True(t, "the backup alarm", func() bool {
 		_, body := blocked.get("/v1/status")
 		return strings.Contains(body, adminapi.AlarmBackupFailed) &&
 			strings.Contains(body, blocked.Config.Snapshots.Dir)
 	})
-	if _, body := c.masters[0].get("/v1/status"); strings.Contains(body, adminapi.AlarmBackupFailed) {
-		t.Error("a healthy master has the backup alarm")
-	}
+	_, body := c.masters[0].get("/v1/status")
+	assert.NotContains(t, body, adminapi.AlarmBackupFailed, "a healthy master has the backup alarm")
 }

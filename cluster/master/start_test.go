@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"raftmaster/cluster/config"
@@ -54,9 +56,7 @@ func TestFailedStartLeavesNothing(t *testing.T) {
 			m := harness.Start(t, 1).Masters[0]
 			m.Stop()
 			cfg := m.Config
-			if err := os.WriteFile(filepath.Join(cfg.DataDir, "raft.db"), []byte("not a log"), 0o600); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.WriteFile(filepath.Join(cfg.DataDir, "raft.db"), []byte("not a log"), 0o600))
 			return cfg
 		}, []string{"raft.db"}, nil},
 	} {
@@ -69,9 +69,7 @@ func TestFailedStartLeavesNothing(t *testing.T) {
 				t.Fatal("started")
 			}
 			for _, want := range tc.want {
-				if !strings.Contains(err.Error(), want) {
-					t.Errorf("the error lacks %q: %v", want, err)
-				}
+				assert.ErrorContains(t, err, want)
 			}
 			if tc.is != nil && !errors.Is(err, tc.is) {
 				t.Errorf("the error does not wrap %v: %v", tc.is, err)
@@ -80,9 +78,7 @@ func TestFailedStartLeavesNothing(t *testing.T) {
 			checkReleased(t, cfg, running)
 		})
 	}
-	if c.findLeader() == nil {
-		t.Error("the running master was disturbed")
-	}
+	assert.NotNil(t, c.findLeader(), "the running master was disturbed")
 }
 
 // checkReleased verifies that the ports and the lock of cfg are free, except those it shares with the running master.
@@ -107,9 +103,7 @@ func checkReleased(t *testing.T, cfg, running config.Config) {
 		return
 	}
 	store, err := raftstore.Open(raftstore.Options{Dir: cfg.DataDir, Logger: hclog.NewNullLogger()})
-	if errors.Is(err, raftstore.ErrInUse) {
-		t.Errorf("the lock is still held: %v", err)
-	}
+	assert.NotErrorIs(t, err, raftstore.ErrInUse, "the lock is still held")
 	if err == nil {
 		_ = store.Close()
 	}
@@ -146,15 +140,12 @@ func TestDataDirectoryOfAnotherCluster(t *testing.T) {
 	// It was a single voter. If it kept running, there would be two leaders.
 	select {
 	case err := <-s.Fatal():
-		if !errors.Is(err, raftstore.ErrOtherCluster) || !strings.Contains(err.Error(), dir) {
-			t.Errorf("fatal error %v", err)
-		}
+		assert.ErrorIs(t, err, raftstore.ErrOtherCluster)
+		assert.ErrorContains(t, err, dir)
 	case <-time.After(eventually.Timeout):
 		t.Error("the master keeps running")
 	}
-	if len(c.leader().Server().Fatal()) != 0 {
-		t.Error("the leader failed too")
-	}
+	assert.Empty(t, c.leader().Server().Fatal(), "the leader failed too")
 }
 
 // Masters with different cluster lists do not form a cluster, and they log the lists.
@@ -171,12 +162,10 @@ func TestDifferentClusterLists(t *testing.T) {
 		eventually.True(t, m.String()+" to log the other list", func() bool {
 			return strings.Contains(m.Log(), "differ") && strings.Contains(m.Log(), c.masters[2].String())
 		})
-		if id := m.Server().Node().ClusterID(); id != "" || m.IsLeader() {
-			t.Errorf("%s joined cluster %q", m, id)
-		}
-		if status, body := m.get("/readyz"); status != 503 {
-			t.Errorf("/readyz: %d %s", status, body)
-		}
+		assert.Empty(t, m.Server().Node().ClusterID(), "%s joined cluster", m)
+		assert.False(t, m.IsLeader(), "%s joined cluster: m.IsLeader()", m)
+		status, body := m.get("/readyz")
+		assert.Equal(t, 503, status, "/readyz: %s", body)
 	}
 	// With the same list they form a cluster.
 	c.masters[1].Stop()
@@ -196,15 +185,11 @@ func TestRunResult(t *testing.T) {
 	go func() { done <- master.Run(ctx, m.Config, m.Logger, "test") }()
 	eventually.True(t, "a leader", func() bool { status, _ := m.get("/leader"); return status == 200 })
 	cancel()
-	if err := <-done; err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, <-done)
 	diverged := errors.New("diverged")
 	err := master.RunWatched(t.Context(), m.Config, m.Logger, "test", func(_ context.Context, s *master.Server) {
 		s.Fail(diverged)
 		s.Fail(errors.New("a later error"))
 	})
-	if !errors.Is(err, diverged) {
-		t.Errorf("got %v, want %v", err, diverged)
-	}
+	assert.ErrorIs(t, err, diverged)
 }

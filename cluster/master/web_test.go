@@ -3,6 +3,8 @@ package master
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/config"
 )
 
@@ -17,8 +19,6 @@ func TestRESTHost(t *testing.T) {
 		{"a", "b", "rest.example", "rest.example"},
 	} {
 		cfg := config.Config{Host: c.host, AdvertiseHost: c.advertise, RESTHost: c.rest}
-		if got := restHost(cfg); got != c.want {
-			t.Errorf("%+v: %s", c, got)
-		}
+		assert.Equal(t, c.want, restHost(cfg), "%+v", c)
 	}
 }

@@ -17,6 +17,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"raftmaster/cluster/config"
@@ -48,9 +50,7 @@ func (s *syncBuffer) String() string {
 
 func write(t *testing.T, path string, data []byte) {
 	t.Helper()
-	if err := os.WriteFile(path, data, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, data, 0o600))
 }
 
 // startCredentials runs Credentials, and returns their log and a function that returns their events. Call it inside a
@@ -68,9 +68,7 @@ func startCredentials(
 			defer mu.Unlock()
 			events = append(events, detail)
 		}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan struct{})
 	go func() {
@@ -105,18 +103,20 @@ func testTokenReload(t *testing.T) {
 	cfg.AdminTokenFile = path
 	g, log, events := startCredentials(t, cfg, nil)
 	k := g.WebAuth().Tokens
-	if x, ok := k.Find("single-0123456789"); !ok || x.Name != "admin" || !x.Operate || k.ReadsNeedToken() {
-		t.Fatalf("%+v %v", x, ok)
-	}
+	x, ok := k.Find("single-0123456789")
+	require.True(t, ok, "ok")
+	require.Equal(t, "admin", x.Name)
+	require.True(t, x.Operate, "x.Operate")
+	require.False(t, k.ReadsNeedToken(), "k.ReadsNeedToken()")
 	write(t, path, []byte("ops operate "+opsToken+"\ngrafana read "+readToken+"\n"))
 	eventually.True(t, "the new tokens", func() bool { _, ok := k.Find(opsToken); return ok })
-	if x, ok := k.Find(readToken); !ok || x.Name != "grafana" || x.Operate {
-		t.Errorf("%+v %v", x, ok)
-	}
+	x, ok = k.Find(readToken)
+	require.True(t, ok, "ok")
+	assert.Equal(t, "grafana", x.Name)
+	assert.False(t, x.Operate, "x.Operate")
 	for _, old := range []string{"single-0123456789", "", "ops", opsToken + "x"} {
-		if x, ok := k.Find(old); ok {
-			t.Errorf("%q is %+v", old, x)
-		}
+		x, ok := k.Find(old)
+		assert.False(t, ok, "%q is %+v", old, x)
 	}
 	for name, corrupt := range map[string]func(){
 		"line 2": func() { write(t, path, []byte("ops operate "+opsToken+"\ngrafana view "+readToken+"\n")) },
@@ -131,18 +131,15 @@ func testTokenReload(t *testing.T) {
 			a := g.Alarms()
 			return len(a) == 1 && strings.Contains(a[0].Text, name) && strings.Contains(a[0].Text, path)
 		})
-		if _, ok := k.Find(opsToken); !ok {
-			t.Errorf("%s: the previous token is no longer accepted", name)
-		}
+		_, ok := k.Find(opsToken)
+		assert.True(t, ok, "%s: the previous token is no longer accepted", name)
 		must(t, os.RemoveAll(path))
 		write(t, path, []byte("ops operate "+opsToken+"\n"))
 		eventually.True(t, "the alarm to clear after: "+name, func() bool { return len(g.Alarms()) == 0 })
 	}
 	for _, text := range append(events(), log.String()) {
 		for _, secret := range []string{opsToken, readToken, "other-token", "single-0123456789"} {
-			if strings.Contains(text, secret) {
-				t.Errorf("a token was leaked: %s", text)
-			}
+			assert.NotContains(t, text, secret, "a token was leaked")
 		}
 	}
 	if !strings.Contains(log.String(), "reload failed") || len(events()) < 4 {
@@ -152,9 +149,7 @@ func testTokenReload(t *testing.T) {
 
 func must(t *testing.T, err error) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }
 
 // handshake returns the serial number of the server's certificate.
@@ -188,38 +183,31 @@ func testCertificateReload(t *testing.T) {
 		s, err := handshake(t, g.Web(), &tls.Config{
 			RootCAs: ca.Pool, ServerName: "127.0.0.1", Certificates: []tls.Certificate{second.TLS},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return s
 	}
-	if s := servedSerial(); s != first.TLS.Leaf.SerialNumber.String() {
-		t.Fatal(s)
-	}
+	s := servedSerial()
+	require.Equal(t, first.TLS.Leaf.SerialNumber.String(), s)
 	write(t, cfg.WebTLS.Cert, second.Cert) // the key is still the old one
 	eventually.True(t, "an alarm about the mismatched key", func() bool {
 		a := g.Alarms()
 		return len(a) == 1 && strings.Contains(a[0].Text, cfg.WebTLS.Key) &&
 			strings.Contains(a[0].Text, cfg.WebTLS.Cert)
 	})
-	if s := servedSerial(); s != first.TLS.Leaf.SerialNumber.String() {
-		t.Error("a certificate is in use without its key")
-	}
+	s = servedSerial()
+	assert.Equal(t, first.TLS.Leaf.SerialNumber.String(), s, "a certificate is in use without its key")
 	write(t, cfg.WebTLS.Key, second.Key)
 	eventually.True(t, "the new certificate", func() bool {
 		return servedSerial() == second.TLS.Leaf.SerialNumber.String()
 	})
-	if len(g.Alarms()) > 0 || strings.Contains(log.String(), "PRIVATE KEY") {
-		t.Errorf("%q\n%s", g.Alarms(), log)
-	}
-	if _, err := handshake(t, g.Web(), &tls.Config{RootCAs: ca.Pool, ServerName: "127.0.0.1"}); err == nil {
-		t.Error("a client without a certificate was accepted")
-	}
-	if _, err := handshake(t, g.Web(), &tls.Config{
+	assert.Empty(t, g.Alarms())
+	assert.NotContains(t, log.String(), "PRIVATE KEY")
+	_, err := handshake(t, g.Web(), &tls.Config{RootCAs: ca.Pool, ServerName: "127.0.0.1"})
+	assert.Error(t, err, "a client without a certificate was accepted")
+	_, err = handshake(t, g.Web(), &tls.Config{
 		RootCAs: ca.Pool, ServerName: "127.0.0.1", MaxVersion: tls.VersionTLS11, MinVersion: tls.VersionTLS10,
-	}); err == nil {
-		t.Error("TLS 1.1 was accepted")
-	}
+	})
+	assert.Error(t, err, "TLS 1.1 was accepted")
 }
 
 func TestCertificateExpiryAlarms(t *testing.T) { synctest.Test(t, testCertificateExpiryAlarms) }
@@ -243,9 +231,7 @@ func testCertificateExpiryAlarms(t *testing.T) {
 		defer mu.Unlock()
 		at = end.Add(-left)
 	}
-	if a := g.Alarms(); len(a) > 0 {
-		t.Errorf("alarms 90 days before expiry: %q", a)
-	}
+	assert.Empty(t, g.Alarms(), "alarms 90 days before expiry")
 	for _, tc := range []struct {
 		left time.Duration
 		code string
@@ -257,24 +243,23 @@ func testCertificateExpiryAlarms(t *testing.T) {
 	} {
 		left, want := tc.left, tc.want
 		set(left)
-		if a := g.Alarms(); len(a) != 1 || a[0].Code != tc.code || !strings.Contains(a[0].Text, want) ||
-			!strings.Contains(a[0].Text, cfg.WebTLS.Cert) {
-			t.Errorf("%v before: %q", left, a)
-		}
+		a := g.Alarms()
+		require.Len(t, a, 1, "%v before", left)
+		assert.Equal(t, tc.code, a[0].Code, "%v before", left)
+		assert.Contains(t, a[0].Text, want, "%v before", left)
+		assert.Contains(t, a[0].Text, cfg.WebTLS.Cert, "%v before", left)
 	}
 	eventually.True(t, "the expiry in the log", func() bool { return strings.Contains(log.String(), "has expired") })
 	reg := prometheus.NewPedanticRegistry()
 	must(t, reg.Register(g))
 	families, err := reg.Gather()
-	if err != nil || len(families) != 1 || families[0].GetMetric()[0].GetGauge().GetValue() >= 0 {
-		t.Errorf("%v %v", families, err)
-	}
-	if problems, err := promlint.NewWithMetricFamilies(families).Lint(); err != nil || len(problems) > 0 {
-		t.Errorf("%v %v", problems, err)
-	}
-	if err := Check(cfg); err != nil {
-		t.Errorf("Check with the real clock: %v", err)
-	}
+	require.NoError(t, err)
+	require.Len(t, families, 1)
+	assert.Less(t, families[0].GetMetric()[0].GetGauge().GetValue(), float64(0))
+	problems, err := promlint.NewWithMetricFamilies(families).Lint()
+	require.NoError(t, err)
+	assert.Empty(t, problems)
+	assert.NoError(t, Check(cfg), "Check with the real clock")
 }
 
 func TestInvalidFilesFailCheck(t *testing.T) {
@@ -323,9 +308,7 @@ func TestInvalidFilesFailCheck(t *testing.T) {
 			continue
 		}
 		for _, w := range tc.want {
-			if !strings.Contains(err.Error(), w) {
-				t.Errorf("%s: %q lacks %q", name, err, w)
-			}
+			assert.ErrorContains(t, err, w, name)
 		}
 	}
 }
@@ -363,9 +346,8 @@ func testFutureCertificateIsLoadedOnceValid(t *testing.T) {
 	eventually.True(t, "the alarm", func() bool {
 		return len(g.Alarms()) == 1 && strings.Contains(g.Alarms()[0].Text, "this machine's clock")
 	})
-	if g.web.get().cert.Leaf.SerialNumber.Cmp(first.TLS.Leaf.SerialNumber) != 0 {
-		t.Error("the certificate is in use before it is valid")
-	}
+	assert.Zero(t, g.web.get().cert.Leaf.SerialNumber.Cmp(first.TLS.Leaf.SerialNumber),
+		"the certificate is in use before it is valid")
 	late.Store(int64(3 * time.Hour))
 	eventually.True(t, "the new certificate", func() bool {
 		return g.web.get().cert.Leaf.SerialNumber.Cmp(later.TLS.Leaf.SerialNumber) == 0

@@ -4,11 +4,12 @@ import (
 	"crypto/tls"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/transport/adminapi"
@@ -80,9 +81,7 @@ func TestRPCTrustsAsSparkDoes(t *testing.T) {
 		"not in the key store that is used as both": {stores("self.p12", "self.p12"), signed, false},
 	} {
 		_, err := connect(t, rpcAuth(t, c.client).ClientTLS, rpcAuth(t, c.server).ServerTLS)
-		if (err == nil) != c.trusted {
-			t.Errorf("%s: error %v, want trusted = %t", name, err, c.trusted)
-		}
+		assert.Equal(t, c.trusted, err == nil, "%s: error %v", name, err)
 	}
 }
 
@@ -114,9 +113,8 @@ func TestProtocolAndAlgorithms(t *testing.T) {
 		func(s *config.SSL) { s.CipherSuites = []uint16{tls.TLS_AES_256_GCM_SHA384} },
 	} {
 		old := &tls.Config{InsecureSkipVerify: true, MaxVersion: tls.VersionTLS12}
-		if _, err := connect(t, old, rpcAuth(t, edited(stores("key.jks", ""), edit)).ServerTLS); err == nil {
-			t.Error("a server that is limited to TLS 1.3 accepted TLS 1.2")
-		}
+		_, err := connect(t, old, rpcAuth(t, edited(stores("key.jks", ""), edit)).ServerTLS)
+		assert.Error(t, err, "a server that is limited to TLS 1.3 accepted TLS 1.2")
 	}
 }
 
@@ -146,18 +144,15 @@ func TestKeyStoreErrorsNameTheSetting(t *testing.T) {
 		{pemFiles("ca.pem", "chain.pem"), "no PKCS #8 key"},
 	} {
 		_, err := SparkAuth(config.SparkSecurity{RPCSSL: c.ssl})
-		if err == nil || !strings.Contains(err.Error(), c.want) || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("error %v, want %q and no password", err, c.want)
-		}
+		require.ErrorContains(t, err, c.want)
+		assert.NotContains(t, err.Error(), "hunter2")
 	}
 }
 
 func fixture(t testing.TB, name string) []byte {
 	t.Helper()
 	data, err := os.ReadFile("testdata/" + name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return data
 }
 
@@ -175,14 +170,14 @@ func TestRPCKeyStoreIsReloadedAndItsExpiryReported(t *testing.T) {
 	g.reload() // a change must be seen twice
 	state, err := connect(t, auth.ClientTLS, auth.ServerTLS)
 	must(t, err)
-	if chain := state.PeerCertificates; len(chain) != 2 || chain[0].Subject.CommonName != "other.example" {
-		t.Fatalf("the server sent %d certificates for %s, want the new chain", len(chain), chain[0].Subject)
-	}
+	chain := state.PeerCertificates
+	require.Len(t, chain, 2)
+	require.Equal(t, "other.example", chain[0].Subject.CommonName)
 	now = state.PeerCertificates[0].NotAfter.Add(-7 * 24 * time.Hour)
-	if a := g.Alarms(); len(a) != 1 || a[0].Code != adminapi.AlarmCertificateExpiring ||
-		!strings.Contains(a[0].Text, path) {
-		t.Errorf("alarms = %v", a)
-	}
+	a := g.Alarms()
+	require.Len(t, a, 1, "alarms")
+	assert.Equal(t, adminapi.AlarmCertificateExpiring, a[0].Code)
+	assert.Contains(t, a[0].Text, path)
 }
 
 func FuzzKeyStores(f *testing.F) {

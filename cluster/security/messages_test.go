@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 	"raftmaster/transport/certtest"
 )
@@ -18,9 +21,7 @@ func TestMessagesNameFileAndReason(t *testing.T) {
 	put := func(name string, mode os.FileMode, data []byte) string {
 		path := filepath.Join(dir, name)
 		write(t, path, data)
-		if err := os.Chmod(path, mode); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Chmod(path, mode))
 		return path
 	}
 	good, untrusted, elsewhere := ca.Issue(nil, "127.33.1.1"), foreign.Issue(nil, "127.33.1.1"),
@@ -75,10 +76,10 @@ func TestMessagesNameFileAndReason(t *testing.T) {
 			continue
 		}
 		text := err.Error()
-		if !strings.HasPrefix(text, "load cluster certificate: ") || strings.Count(text, c.names) != 1 ||
-			!strings.Contains(text, c.why) || strings.Contains(text, "\n") {
-			t.Errorf("%s: %s", name, text)
-		}
+		assert.Regexp(t, `^load cluster certificate: `, text, name)
+		assert.Equal(t, 1, strings.Count(text, c.names), name)
+		assert.Contains(t, text, c.why, name)
+		assert.NotContains(t, text, "\n", name)
 	}
 	for name, c := range map[string]struct{ path, why string }{
 		"missing":        {missing, "no such file"},

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/capability"
 )
@@ -15,26 +18,20 @@ import (
 func TestDocumentedCertificates(t *testing.T) {
 	capability.NeedProgram(t, "openssl")
 	doc, err := os.ReadFile("../../docs/operations/security.md")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	_, rest, found := strings.Cut(string(doc), "<!-- certificates -->\n```bash\n")
 	script, _, ended := strings.Cut(rest, "\n```\n")
-	if !found || !ended {
-		t.Fatal("security.md has no certificates block")
-	}
+	require.True(t, found, "security.md has no certificates block")
+	require.True(t, ended, "security.md has no certificates block")
 	dir := t.TempDir()
 	cmd := exec.Command("bash", "-e", "-c", script)
 	cmd.Dir = dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "%s", out)
 	in := func(name string) string { return filepath.Join(dir, name) }
 	for _, m := range []string{"a", "b", "c"} {
 		cfg := config.Config{AdvertiseHost: m, Port: 7077}
 		cfg.ClusterTLS.TLSFiles = config.TLSFiles{Cert: in(m + ".pem"), Key: in(m + ".key"), CA: in("ca.pem")}
-		if err := Check(cfg); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, Check(cfg))
 	}
 }

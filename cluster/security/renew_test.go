@@ -10,6 +10,8 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/certtest"
 )
@@ -36,9 +38,7 @@ func testRenewedCAIsAccepted(t *testing.T) {
 			m := g.cluster.get()
 			return m.pool.Equal(poolOf(cas)) && m.notAfter.Equal(mine.TLS.Leaf.NotAfter)
 		})
-		if a := g.Alarms(); len(a) > 0 {
-			t.Errorf("%s: %q", name, a)
-		}
+		assert.Empty(t, g.Alarms(), name)
 	}
 }
 
@@ -62,9 +62,7 @@ func TestNamedPipeDoesNotBlock(t *testing.T) {
 		go func() { done <- edit() }()
 		select {
 		case err := <-done:
-			if err == nil || !strings.Contains(err.Error(), pipe) {
-				t.Errorf("%s: %v", name, err)
-			}
+			assert.ErrorContains(t, err, pipe, name)
 		case <-time.After(time.Minute):
 			t.Fatalf("%s: Check blocks", name)
 		}
@@ -92,7 +90,6 @@ func testNamedPipeDoesNotBlockReloads(t *testing.T) {
 	eventually.True(t, "a reload of the other file", func() bool {
 		return g.web.get().cert.Leaf.SerialNumber.Cmp(next.TLS.Leaf.SerialNumber) == 0
 	})
-	if _, ok := g.WebAuth().Tokens.Find("single-0123456789"); !ok {
-		t.Error("the previous token is no longer accepted")
-	}
+	_, ok := g.WebAuth().Tokens.Find("single-0123456789")
+	assert.True(t, ok, "the previous token is no longer accepted")
 }

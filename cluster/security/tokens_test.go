@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/config"
 	"raftmaster/transport/web/webauth"
@@ -48,12 +49,10 @@ func TestReloadNeverChangesWhoMayRead(t *testing.T) {
 			write(t, cfg.AdminTokenFile, []byte(c.after))
 			time.Sleep(time.Second)
 			restarted, _, _ := startCredentials(t, cfg, nil)
-			if outsiderMayRead(running) != c.open || outsiderMayRead(restarted) != c.openAtNextStart {
-				t.Errorf("%+v: open %t, then %t", c, outsiderMayRead(running), outsiderMayRead(restarted))
-			}
-			if warned := strings.Contains(log.String(), "--web-reads"); warned != (c.open != c.openAtNextStart) {
-				t.Errorf("%+v: log %s", c, log)
-			}
+			assert.Equal(t, c.open, outsiderMayRead(running), "%+v", c)
+			assert.Equal(t, c.openAtNextStart, outsiderMayRead(restarted), "%+v", c)
+			assert.Equal(t, c.open != c.openAtNextStart, strings.Contains(log.String(), "--web-reads"),
+				"%+v: log %s", c, log)
 		})
 	}
 }

@@ -5,11 +5,12 @@ import (
 	"crypto/x509"
 	"net/http/httptest"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/transport/certtest"
@@ -25,9 +26,9 @@ func TestPeerTLS(t *testing.T) {
 	}
 	g, err := New(cfg, Options{Log: hclog.NewNullLogger()})
 	must(t, err)
-	if g.Web() == nil || !g.WebAddress().SecondPort || len(g.PeerTLS("worker").Certificates) != 1 {
-		t.Error("the key store is not used")
-	}
+	assert.NotNil(t, g.Web(), "the key store is not used")
+	assert.True(t, g.WebAddress().SecondPort, "the key store is not used")
+	assert.Len(t, g.PeerTLS("worker").Certificates, 1)
 	for name, c := range map[string]struct {
 		cert *x509.Certificate
 		ok   bool
@@ -38,9 +39,7 @@ func TestPeerTLS(t *testing.T) {
 		"one key store on all machines": {g.web.get().cert.Leaf, true},
 	} {
 		err := g.PeerTLS("worker").VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{c.cert}})
-		if (err == nil) != c.ok {
-			t.Errorf("%s: %v", name, err)
-		}
+		assert.Equal(t, c.ok, err == nil, "%s: %v", name, err)
 	}
 }
 
@@ -61,18 +60,16 @@ func TestPageTokensWithoutSecret(t *testing.T) {
 		issued := time.Now()
 		must(t, master.AddPageTokens(r.Header, "w:8081"))
 		auth := webauth.New(cfg, opts.Log, func() time.Time { return issued })
-		if auth.MayRead(auth.Identify(httptest.NewRecorder(), r)) != want {
-			t.Errorf("%q: may read: %t", file, !want)
-		}
+		assert.Equal(t, want, auth.MayRead(auth.Identify(httptest.NewRecorder(), r)), "%q: may read: %t", file, !want)
 	}
 }
 
 func TestOpenWorkerPagesAreNoted(t *testing.T) {
 	g, err := NewForWorker(&config.Worker{WebUIHost: "0.0.0.0", WebUIPort: 8081}, Options{Log: hclog.NewNullLogger()})
 	must(t, err)
-	if notes := g.Notes(); len(notes) != 1 || !strings.Contains(notes[0], "0.0.0.0:8081: any client can read the logs") {
-		t.Errorf("notes: %q", notes)
-	}
+	notes := g.Notes()
+	require.Len(t, notes, 1, "notes")
+	assert.Contains(t, notes[0], "0.0.0.0:8081: any client can read the logs")
 }
 
 // Whoever writes a log or serves a proxied page sees what is masked. A masked fragment would confirm the first or last
@@ -91,8 +88,6 @@ func TestLogMaskConfirmsNoPartOfAToken(t *testing.T) {
 		"6aa01 guess":       "6aa01 guess",
 		"880bb cut 0d9b7":   "***** cut *****",
 	} {
-		if got := mask.Part("", text, ""); got != want {
-			t.Errorf("%q becomes %q, want %q", text, got, want)
-		}
+		assert.Equal(t, want, mask.Part("", text, ""), "%q", text)
 	}
 }

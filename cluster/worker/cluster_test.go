@@ -2,7 +2,6 @@ package worker
 
 import (
 	"context"
-	"maps"
 	"os"
 	"path/filepath"
 	"strings"
@@ -10,6 +9,8 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/capability"
@@ -27,9 +28,9 @@ func TestLaunchAndKill(t *testing.T) {
 	w.waitRegistered()
 	a := startApp(t, c, 2)
 	eventually.True(t, "two executors", func() bool { return running(a) == 2 && len(w.pids()) == 2 })
-	if s := w.View(); s.CoresUsed != 2 || s.MemoryUsedMB != 256 {
-		t.Errorf("status %+v", s)
-	}
+	s := w.View()
+	assert.Equal(t, 2, s.CoresUsed)
+	assert.Equal(t, 256, s.MemoryUsedMB)
 	id := w.View().Executors[0]
 	dir := filepath.Join(w.cfg.Settings.WorkDir, id.AppID, "0")
 	eventually.True(t, "output", func() bool {
@@ -37,9 +38,9 @@ func TestLaunchAndKill(t *testing.T) {
 		return err == nil && strings.Contains(string(out), "--worker-url spark://Worker@"+w.Address().String()) &&
 			strings.Contains(string(out), "--executor-id 0")
 	})
-	if ok, err := a.KillExecutors("0"); err != nil || !ok {
-		t.Fatal(ok, err)
-	}
+	ok, err := a.KillExecutors("0")
+	require.NoError(t, err)
+	require.True(t, ok, "ok")
 	eventually.True(t, "executor 0 to be killed", func() bool {
 		for _, e := range w.View().FinishedExecutors {
 			if e.ID == 0 && e.State == "KILLED" && e.ExitCode != nil && *e.ExitCode == 143 {
@@ -64,14 +65,10 @@ func TestManyLaunchesAtOnce(t *testing.T) {
 	a := startApp(t, c, 0)
 	eventually.True(t, "two hundred executors", func() bool { return running(a) == 200 })
 	pids := w.pids()
-	if len(pids) != 200 {
-		t.Fatalf("%d processes", len(pids))
-	}
+	require.Len(t, pids, 200, "processes")
 	w.stop()
 	for name, pid := range pids {
-		if alive(pid) {
-			t.Errorf("the process of %s is still running", name)
-		}
+		assert.False(t, alive(pid), "the process of %s is still running", name)
 	}
 	eventually.True(t, "the application to lose its executors", func() bool { return running(a) == 0 })
 }
@@ -90,9 +87,7 @@ func TestExecutorsThatCannotStart(t *testing.T) {
 		}
 		m.SendWorker(w.Address(), testExecutor(t, m, "app", 0))
 		eventually.True(t, "the executor to finish", func() bool { return len(w.View().FinishedExecutors) == 1 })
-		if message := w.View().FinishedExecutors[0].Message; !strings.Contains(message, want) {
-			t.Errorf("message %q, want %q", message, want)
-		}
+		assert.Contains(t, w.View().FinishedExecutors[0].Message, want, "message")
 	}
 }
 
@@ -115,17 +110,14 @@ func TestTwentyLeadersKilled(t *testing.T) {
 		})
 		// A process that a parallel test is forking can briefly keep the old ports open.
 		eventually.NoError(t, "the old leader to restart", old.TryStart)
-		if after := w.pids(); !maps.Equal(after, before) {
-			t.Fatalf("round %d: executors %v, want %v", round, after, before)
-		}
+		require.Equal(t, before, w.pids(), "round %d: executors", round)
 	}
 	// A wrong kill or launch would reach the worker before its next heartbeats.
 	last := w.View().LastHeartbeatMillis
 	eventually.True(t, "two heartbeats", func() bool { return w.View().LastHeartbeatMillis > last+1500 })
-	if s := w.View(); len(s.FinishedExecutors) != 0 || !maps.Equal(w.pids(), before) || running(a) != 8 {
-		t.Errorf("%d executors finished; the worker has %v and the application %d",
-			len(s.FinishedExecutors), w.pids(), running(a))
-	}
+	assert.Empty(t, w.View().FinishedExecutors)
+	assert.Equal(t, before, w.pids())
+	assert.Equal(t, 8, running(a))
 }
 
 // After a crash, the next worker kills the orphans and its cores are assigned again.
@@ -140,15 +132,11 @@ func TestWorkerRestartAfterCrash(t *testing.T) {
 	var orphans []int
 	eventually.True(t, "their processes", func() bool { orphans = processesIn(t, s.WorkDir); return len(orphans) >= 2 })
 	must(t, child.Process.Kill())
-	if err := child.Wait(); err == nil {
-		t.Fatal("the killed worker exited with status 0")
-	}
+	require.Error(t, child.Wait(), "the killed worker exited with status 0")
 	w := startWorker(t, s, fakeJava(t, "exec sleep 600"))
 	w.waitRegistered()
 	for _, pid := range orphans {
-		if alive(pid) {
-			t.Errorf("orphan %d is still running", pid)
-		}
+		assert.False(t, alive(pid), "orphan %d is still running", pid)
 	}
 	eventually.True(t, "two executors on the new worker", func() bool {
 		return running(a) == 2 && w.View().CoresUsed == 2
@@ -187,24 +175,21 @@ func TestDrivers(t *testing.T) {
 		must(t, err)
 		return r
 	}
-	if r := finalState(submitDriver(t, c, "quick", "file:"+jar)); *r.State != sparkmsg.DriverFinished {
-		t.Errorf("driver that exits with 0 is %v", r.State)
-	}
+	assert.Equal(t, sparkmsg.DriverFinished, *finalState(submitDriver(t, c, "quick", "file:"+jar)).State,
+		"driver that exits with 0")
 	client, slow := submitDriver(t, c, "slow", "file:"+jar)
 	w.waitDriverRunning(slow)
 	if r, err := client.Kill(ctx, slow); err != nil || !r.Success {
 		t.Fatal(r, err)
 	}
-	if r := finalState(client, slow); *r.State != sparkmsg.DriverKilled {
-		t.Errorf("killed driver is %v", r.State)
-	}
+	assert.Equal(t, sparkmsg.DriverKilled, *finalState(client, slow).State, "killed driver")
 	r := finalState(submitDriver(t, c, "quick", "file:/no/such/job.jar"))
-	if *r.State != sparkmsg.DriverError || r.Exception == nil || !strings.Contains(r.Exception.Message, "job.jar") {
-		t.Errorf("driver without a jar: %v %v", r.State, r.Exception)
-	}
-	if s := w.View(); s.CoresUsed != 0 || len(s.FinishedDrivers) != 3 {
-		t.Errorf("status %+v", s)
-	}
+	assert.Equal(t, sparkmsg.DriverError, *r.State, "driver without a jar")
+	require.NotNil(t, r.Exception)
+	assert.Contains(t, r.Exception.Message, "job.jar")
+	s := w.View()
+	assert.Zero(t, s.CoresUsed)
+	assert.Len(t, s.FinishedDrivers, 3)
 }
 
 // A worker that could run no executor fails before it registers.
@@ -218,9 +203,8 @@ func TestUnusableHostIsRefused(t *testing.T) {
 		"set JAVA_HOME":        func(*config.Worker) string { return "/nonexistent" },
 	} {
 		s := settings(t, nil, 1)
-		if _, err := runUntilError(t, s, change(s)); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %q", err, want)
-		}
+		_, err := runUntilError(t, s, change(s))
+		assert.ErrorContains(t, err, want)
 	}
 }
 
@@ -246,9 +230,9 @@ func TestTwoWorkersWithOneWorkDirectory(t *testing.T) {
 	second := startWorker(t, s, java)
 	eventually.True(t, "two executors", func() bool { return running(a) == 2 && len(second.pids()) == 1 })
 	second.stop()
-	if v := first.View(); len(v.FinishedExecutors) != 0 || !alive(v.Executors[0].PID) {
-		t.Errorf("first worker: %+v", v)
-	}
+	v := first.View()
+	assert.Empty(t, v.FinishedExecutors, "first worker")
+	assert.True(t, alive(v.Executors[0].PID), "first worker: alive(v.Executors[0].PID)")
 }
 
 func TestDriverWithJavaHomeOfSubmitter(t *testing.T) {
@@ -259,13 +243,11 @@ func TestDriverWithJavaHomeOfSubmitter(t *testing.T) {
 	l.DriverDesc.Command.Environment = []sparkmsg.EnvVar{{Name: "JAVA_HOME", Value: "/opt/jdk-of-laptop"}}
 	must(t, l.DriverDesc.Bind(sparkmsg.WireB))
 	m.SendWorker(w.Address(), l)
-	if end := fakemaster.Next[*sparkmsg.DriverStateChanged](m); end.State != sparkmsg.DriverFinished {
-		t.Fatalf("%v: %v", end.State, end.Exception)
-	}
+	end := fakemaster.Next[*sparkmsg.DriverStateChanged](m)
+	require.Equal(t, sparkmsg.DriverFinished, end.State, "%v", end.Exception)
 	out, err := os.ReadFile(filepath.Join(w.cfg.Settings.WorkDir, "driver-1", "stdout"))
-	if string(out) != java+"\n" || !strings.Contains(w.log.String(), "/opt/jdk-of-laptop") {
-		t.Errorf("JAVA_HOME is %q (%v); log: %s", out, err, w.log)
-	}
+	assert.Equal(t, java+"\n", string(out), "%v; log", err)
+	assert.Contains(t, w.log.String(), "/opt/jdk-of-laptop", "%v; log", err)
 }
 
 // The link to the master leads to the proxy if either side is configured for it.
@@ -280,8 +262,6 @@ func TestMasterLinkBehindReverseProxy(t *testing.T) {
 		s.UI.ReverseProxy, s.UI.ReverseProxyURL = !onMaster, proxy+"/"
 		w := startWorker(t, s, "")
 		w.waitRegistered()
-		if got := w.View().MasterWebURL; got != proxy+"/" {
-			t.Errorf("configured on the master %v: link %q", onMaster, got)
-		}
+		assert.Equal(t, proxy+"/", w.View().MasterWebURL, "configured on the master %v: link", onMaster)
 	}
 }

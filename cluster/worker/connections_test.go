@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/fakemaster"
 	"raftmaster/cluster/testing/harness"
@@ -38,9 +40,8 @@ func connect(t *testing.T, to string, request []byte, n int) (conns []net.Conn) 
 		t.Cleanup(func() { nc.Close() })
 		must(t, nc.SetDeadline(time.Now().Add(eventually.Timeout)))
 		_, _ = nc.Write(request) // fails if the connection was rejected
-		if _, err := nc.Read(make([]byte, 1)); os.IsTimeout(err) {
-			t.Fatalf("connection to %s got no response and was not closed", to)
-		}
+		_, err = nc.Read(make([]byte, 1))
+		require.False(t, os.IsTimeout(err), "connection to %s got no response and was not closed", to)
 		conns = append(conns, nc)
 	}
 	return conns

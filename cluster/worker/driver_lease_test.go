@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -14,9 +17,7 @@ func withSupervisedDriver(t *testing.T, timeout time.Duration) (b *fixture, c *f
 	b, c = registered(t, func(cfg *CoreConfig) { cfg.DriverMasterTimeout = timeout })
 	plain := b.launchDriver(c, "plain")
 	t.Cleanup(func() {
-		if plain.kills > 0 {
-			t.Error("the unsupervised driver was stopped")
-		}
+		assert.LessOrEqual(t, plain.kills, 0, "the unsupervised driver was stopped")
 	})
 	m := driverLaunch("driver-1")
 	m.DriverDesc.Supervise = true
@@ -58,13 +59,9 @@ func TestSupervisedDriverIsStoppedWithoutLeader(t *testing.T) {
 				b.Closed(conn.id, false)
 			}
 			b.answerStatusFor(testMasterTimeout-time.Second, c.response)
-			if p.kills != 0 {
-				t.Fatal("the driver was stopped before the timeout")
-			}
+			require.Zero(t, p.kills, "the driver was stopped before the timeout")
 			b.answerStatusFor(time.Second, c.response)
-			if p.kills != 1 {
-				t.Fatalf("%d kills after the timeout, want 1", p.kills)
-			}
+			require.Equal(t, 1, p.kills, "kills after the timeout")
 
 			// Exit status 0 after SIGTERM does not mean that the work is done. No later leader may miss the report.
 			p.driverEnded(DriverEnd{State: sparkmsg.DriverFinished})
@@ -88,15 +85,12 @@ func TestSlowStatusResponseCountsFromRequest(t *testing.T) {
 	b.advance(testMasterTimeout / 2)
 	request.answer(statusOn("worker-1", sparkmsg.DriverRunning), nil)
 	b.advance(testMasterTimeout / 2)
-	if p.kills != 1 {
-		t.Errorf("%d kills, want 1", p.kills)
-	}
+	assert.Equal(t, 1, p.kills, "kills")
 }
 
 func TestSupervisedDriverOutlivesMastersByDefault(t *testing.T) {
 	b, _, p := withSupervisedDriver(t, 0)
 	b.advance(time.Hour)
-	if asked := take[*sparkmsg.RequestDriverStatus](b); p.kills+len(asked) != 0 {
-		t.Errorf("%d kills and %d status requests, want none", p.kills, len(asked))
-	}
+	asked := take[*sparkmsg.RequestDriverStatus](b)
+	assert.Zero(t, p.kills+len(asked), "%d kills and %d status requests", p.kills, len(asked))
 }

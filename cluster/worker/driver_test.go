@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/worker/runner"
 	"raftmaster/transport/spark/sparkmsg"
@@ -39,22 +41,20 @@ func TestDriverLifecycle_B140(t *testing.T) {
 	p := b.launchDriver(c, "driver-1")
 	p.started(5)
 	s := b.View()
-	if s.CoresUsed != 1 || s.MemoryUsedMB != 256 || len(s.Drivers) != 1 || s.Drivers[0].PID != 5 ||
-		s.Drivers[0].Name != "my.Main" || s.Drivers[0].Attempts != 1 {
-		t.Errorf("status %+v", s)
-	}
+	assert.Equal(t, 1, s.CoresUsed)
+	assert.Equal(t, 256, s.MemoryUsedMB)
+	require.Len(t, s.Drivers, 1)
+	assert.Equal(t, 5, s.Drivers[0].PID)
+	assert.Equal(t, "my.Main", s.Drivers[0].Name)
+	assert.Equal(t, 1, s.Drivers[0].Attempts)
 	b.OneWay(c, &masterA, driverLaunch("driver-1")) // a duplicate
-	if len(b.procs) != 1 {
-		t.Fatal("a driver runs twice")
-	}
+	require.Len(t, b.procs, 1, "a driver runs twice")
 	p.driverEnded(DriverEnd{State: sparkmsg.DriverFinished})
 	expect(t, "end", b.driverStates(), "driver-1 FINISHED to a")
-	if b.receipts(nil) != 1 {
-		t.Error("no receipt was requested")
-	}
-	if s = b.View(); s.CoresUsed != 0 || len(s.FinishedDrivers) != 1 {
-		t.Errorf("status %+v", s)
-	}
+	assert.Equal(t, 1, b.receipts(nil), "no receipt was requested")
+	s = b.View()
+	assert.Zero(t, s.CoresUsed)
+	assert.Len(t, s.FinishedDrivers, 1)
 }
 
 // The ERROR state includes its cause.
@@ -62,9 +62,9 @@ func TestDriverError_B144(t *testing.T) {
 	b, c := registered(t, nil)
 	b.launchDriver(c, "driver-1").driverEnded(DriverEnd{State: sparkmsg.DriverError, Error: "no such jar"})
 	m := take[*sparkmsg.DriverStateChanged](b)[0].msg.(*sparkmsg.DriverStateChanged)
-	if m.State != sparkmsg.DriverError || m.Exception == nil || m.Exception.Message != "no such jar" {
-		t.Errorf("%+v", m)
-	}
+	assert.Equal(t, sparkmsg.DriverError, m.State)
+	require.NotNil(t, m.Exception)
+	assert.Equal(t, "no such jar", m.Exception.Message)
 	b.OneWay(c, &masterA, driverLaunch("../x"))
 	expect(t, "a driver whose id is a path", b.driverStates(), "../x ERROR to a")
 }
@@ -80,16 +80,11 @@ func TestFencing_G23(t *testing.T) {
 	b.OneWay(c, &masterB, driverLaunch("driver-2"))                                  // the deposed master's connection
 	b.OneWay(&fakeConn{id: 3}, nil, driverLaunch("driver-2"))                        // no sender
 	b.OneWay(&fakeConn{id: 4}, &masterB, &sparkmsg.KillDriver{DriverID: "driver-1"}) // an unauthorized connection
-	if len(b.procs) != 1 || p.kills != 0 {
-		t.Fatalf("%d processes, %d kills", len(b.procs), p.kills)
-	}
-	if msgs := b.driverStates(); msgs != "" {
-		t.Errorf("a rejected launch was reported: %s", msgs)
-	}
+	require.Len(t, b.procs, 1)
+	require.Zero(t, p.kills)
+	assert.Empty(t, b.driverStates(), "a rejected launch was reported")
 	b.OneWay(&fakeConn{id: 2}, &masterB, &sparkmsg.KillDriver{DriverID: "driver-1"})
-	if p.kills != 1 {
-		t.Error("the active master's kill was rejected")
-	}
+	assert.Equal(t, 1, p.kills, "the active master's kill was rejected")
 }
 
 // A driver's final state is sent to the next master before the list of processes, and to later masters until it
@@ -167,9 +162,7 @@ func TestRestartedWorkerReportsSavedExit(t *testing.T) {
 		t.Errorf("saved exits before the commit (-want +got):\n%s", diff)
 	}
 	b.answerNextStatus(&sparkmsg.DriverStatusResponse{}, nil)
-	if len(b.saved) != 0 {
-		t.Errorf("saved exits %v, want none", b.saved)
-	}
+	assert.Empty(t, b.saved, "saved exits %v", b.saved)
 	b.launchDriver(c, "driver-1") // from a master that has lost its state
 }
 
@@ -179,9 +172,7 @@ func TestKillOfFinishedDriverResendsState_G36(t *testing.T) {
 	p := b.launchDriver(c, "driver-1")
 	b.OneWay(c, &masterA, &sparkmsg.KillDriver{DriverID: "driver-1"})
 	b.OneWay(c, &masterA, &sparkmsg.KillDriver{DriverID: "driver-1"})
-	if p.kills != 2 {
-		t.Errorf("%d kills", p.kills)
-	}
+	assert.Equal(t, 2, p.kills, "kills")
 	p.driverEnded(DriverEnd{State: sparkmsg.DriverKilled})
 	expect(t, "end", b.driverStates(), "driver-1 KILLED to a")
 	b.OneWay(c, &masterA, &sparkmsg.KillDriver{DriverID: "driver-1"})
@@ -199,9 +190,7 @@ func TestFinishedDriverIsNotRunAgain(t *testing.T) {
 	b.OneWay(next, &masterB, &sparkmsg.MasterChanged{Master: ref(masterB)})
 	b.driverStates()
 	b.OneWay(next, &masterB, driverLaunch("driver-1"))
-	if len(b.procs) != 1 {
-		t.Fatal("the driver runs a second time")
-	}
+	require.Len(t, b.procs, 1, "the driver runs a second time")
 	expect(t, "the answer", b.driverStates(), "driver-1 FINISHED to b")
 }
 

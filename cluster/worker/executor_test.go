@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
 )
@@ -13,27 +16,27 @@ import (
 func TestExecutorLifecycle_B121(t *testing.T) {
 	b, c := registered(t, nil)
 	p := b.launch(c, "app", 0)
-	if s := b.View(); s.CoresUsed != 2 || s.MemoryUsedMB != 512 || s.Executors[0].State != "LAUNCHING" {
-		t.Errorf("status %+v", s)
-	}
+	s := b.View()
+	assert.Equal(t, 2, s.CoresUsed)
+	assert.Equal(t, 512, s.MemoryUsedMB)
+	assert.Equal(t, "LAUNCHING", s.Executors[0].State)
 	p.started(42)
 	expect(t, "first report", b.answerReports(nil), "app/0 RUNNING to a")
-	if s := b.View(); s.Executors[0].PID != 42 || s.Executors[0].State != "RUNNING" {
-		t.Errorf("status %+v", s)
-	}
+	s = b.View()
+	assert.Equal(t, 42, s.Executors[0].PID)
+	assert.Equal(t, "RUNNING", s.Executors[0].State)
 	p.ended(exited(0))
 	expect(t, "last report", b.answerReports(nil), "app/0 EXITED to a")
-	s := b.View()
-	if s.CoresUsed != 0 || s.MemoryUsedMB != 0 || len(s.Executors) != 0 || len(s.FinishedExecutors) != 1 ||
-		*s.FinishedExecutors[0].ExitCode != 0 {
-		t.Errorf("status %+v", s)
-	}
-	if text := s.FinishedExecutors[0].App.Command; strings.Contains(text, "hush") || !strings.Contains(text, "x.Main") {
-		t.Errorf("the command is shown as %s", text)
-	}
-	if len(b.forgot) != 0 {
-		t.Error("directories were removed before the application finished")
-	}
+	s = b.View()
+	assert.Zero(t, s.CoresUsed)
+	assert.Zero(t, s.MemoryUsedMB)
+	assert.Empty(t, s.Executors)
+	require.Len(t, s.FinishedExecutors, 1)
+	assert.Zero(t, *s.FinishedExecutors[0].ExitCode)
+	text := s.FinishedExecutors[0].App.Command
+	assert.NotContains(t, text, "hush")
+	assert.Contains(t, text, "x.Main")
+	assert.Empty(t, b.forgot, "directories were removed before the application finished")
 	b.OneWay(c, &masterA, &sparkmsg.ApplicationFinished{ID: "app"})
 	expect(t, "forgotten", strings.Join(b.forgot, " "), "app")
 }
@@ -44,9 +47,7 @@ func TestApplicationFinishedBeforeItsExecutors(t *testing.T) {
 	p, q := b.launch(c, "app", 0), b.launch(c, "app", 1)
 	b.OneWay(c, &masterA, &sparkmsg.ApplicationFinished{ID: "app"})
 	p.ended(exited(1))
-	if len(b.forgot) != 0 {
-		t.Fatal("directories were removed while an executor was running")
-	}
+	require.Empty(t, b.forgot, "directories were removed while an executor was running")
 	q.ended(exited(1))
 	expect(t, "forgotten", strings.Join(b.forgot, " "), "app")
 }
@@ -56,29 +57,22 @@ func TestInvalidMaster_B047(t *testing.T) {
 	b, c := registered(t, nil)
 	b.OneWay(c, &masterA, launch("app", 0, masterB))
 	b.OneWay(&fakeConn{id: 3}, &masterB, launch("app", 0, masterA))
-	if len(b.procs) != 0 || b.reported() != "" {
-		t.Fatalf("%d processes for an invalid master", len(b.procs))
-	}
+	require.Empty(t, b.procs)
+	require.Empty(t, b.reported())
 	p := b.launch(c, "app", 0)
 	b.OneWay(c, &masterA, &sparkmsg.KillExecutor{MasterURL: "spark://b:7077", AppID: "app", ExecID: 0})
 	b.OneWay(&fakeConn{id: 3}, &masterB, &sparkmsg.KillExecutor{MasterURL: "spark://a:7077", AppID: "app", ExecID: 0})
 	b.OneWay(&fakeConn{id: 3}, &masterA, &sparkmsg.KillExecutor{MasterURL: "spark://a:7077", AppID: "app", ExecID: 0})
-	if p.kills != 0 {
-		t.Error("an invalid master killed an executor")
-	}
+	assert.Zero(t, p.kills, "an invalid master killed an executor")
 	b.OneWay(c, &masterA, &sparkmsg.KillExecutor{MasterURL: "spark://a:7077", AppID: "app", ExecID: 0})
-	if p.kills != 1 {
-		t.Error("the active master's kill was rejected")
-	}
+	assert.Equal(t, 1, p.kills, "the active master's kill was rejected")
 }
 
 func TestLaunchBeforeRegistration(t *testing.T) {
 	b := newFixture(t, nil)
 	b.OneWay(&fakeConn{id: 1}, &masterA, launch("app", 0, masterA))
 	b.OneWay(&fakeConn{id: 1}, &masterA, driverLaunch("d"))
-	if len(b.procs) != 0 {
-		t.Errorf("%d processes were started", len(b.procs))
-	}
+	assert.Empty(t, b.procs, "processes were started")
 }
 
 // A message from the active master on an unauthorized connection triggers a registration, which authorizes it.
@@ -86,35 +80,26 @@ func TestUnknownConnectionOfTheActiveMaster(t *testing.T) {
 	b, c := registered(t, nil)
 	other := &fakeConn{id: 2, peer: masterA}
 	b.OneWay(other, &masterA, driverLaunch("d"))
-	if len(b.procs) != 0 {
-		t.Fatal("a driver was started")
-	}
+	require.Empty(t, b.procs, "a driver was started")
 	b.accept(other, masterA)
 	b.OneWay(other, &masterA, driverLaunch("d"))
-	if len(b.procs) != 1 {
-		t.Error("launch rejected after RegisteredWorker")
-	}
+	assert.Len(t, b.procs, 1, "launch rejected after RegisteredWorker")
 	b.Closed(c.id, true)
-	if s := b.View(); !s.Connected {
-		t.Error("disconnected although one connection remains")
-	}
+	assert.True(t, b.View().Connected, "disconnected although one connection remains")
 }
 
 // With two instances of one ID, a kill applies to all running ones, and only the last exit is reported.
 func TestSameExecutorTwice(t *testing.T) {
 	b, c := registered(t, nil)
 	old, newer := b.launch(c, "app", 0), b.launch(c, "app", 0)
-	if b.View().CoresUsed != 4 {
-		t.Error("the second instance's cores are not counted")
-	}
+	assert.Equal(t, 4, b.View().CoresUsed, "the second instance's cores are not counted")
 	newer.started(7)
 	expect(t, "report", b.answerReports(nil), "app/0 RUNNING to a")
 	old.ended(exited(255))
 	expect(t, "report of the old instance", b.answerReports(nil), "")
 	b.OneWay(c, &masterA, &sparkmsg.KillExecutor{MasterURL: "spark://a:7077", AppID: "app", ExecID: 0})
-	if newer.kills != 1 || old.kills != 0 {
-		t.Errorf("kills: old %d, newer %d", old.kills, newer.kills)
-	}
+	assert.Equal(t, 1, newer.kills, "kills")
+	assert.Zero(t, old.kills)
 	newer.ended(ExecutorEnd{State: sparkmsg.ExecutorKilled})
 	expect(t, "report of the newer instance", b.answerReports(nil), "app/0 KILLED to a")
 }
@@ -131,9 +116,7 @@ func TestRejectedLaunchesAreReported_G34(t *testing.T) {
 	bad = launch("app2", 0, masterA)
 	bad.AppDesc.Command.Unread = []string{"environment"}
 	b.OneWay(c, &masterA, bad)
-	if len(b.procs) != 0 {
-		t.Fatalf("%d processes were started", len(b.procs))
-	}
+	require.Empty(t, b.procs, "processes were started")
 	if msgs := take[*sparkmsg.ExecutorStateChanged](b); len(msgs) != 8 {
 		t.Errorf("%d failures reported, want 8", len(msgs))
 	} else if m := msgs[7].msg.(*sparkmsg.ExecutorStateChanged); m.State != sparkmsg.ExecutorFailed ||
@@ -152,14 +135,10 @@ func TestReportsAreKept_B128(t *testing.T) {
 	b.advance(time.Second)
 	expect(t, "again", b.answerReports(nil), "app/0 RUNNING to a")
 	for range 40 { // more than ReportTries
-		if got := b.answerReports(&sparkrpc.RemoteError{Text: "not leader"}); got != "app/0 EXITED to a" {
-			t.Fatalf("report %q", got)
-		}
+		require.Equal(t, "app/0 EXITED to a", b.answerReports(&sparkrpc.RemoteError{Text: "not leader"}), "report")
 		b.advance(maxReportDelay)
 	}
-	if b.exits != 0 {
-		t.Fatal("the worker exited")
-	}
+	require.Zero(t, b.exits, "the worker exited")
 	b.reported()
 	b.Closed(c.id, false)
 	b.advance(5 * time.Minute)
@@ -168,9 +147,8 @@ func TestReportsAreKept_B128(t *testing.T) {
 	expect(t, "to the new master", b.answerReports(nil), "app/0 EXITED to b")
 	b.advance(time.Hour)
 	expect(t, "after the answer", b.reported(), "")
-	if _, reports := b.Pending(); reports != 0 {
-		t.Errorf("%d reports are left", reports)
-	}
+	_, reports := b.Pending()
+	assert.Zero(t, reports, "reports are left")
 }
 
 // Spark's master responds to a repeated RUNNING with a failure. The worker must move on to the next report.
@@ -206,13 +184,11 @@ func TestFinishedExecutorsAreBounded(t *testing.T) {
 	for i := range int32(100) {
 		b.launch(c, "app", i).ended(exited(0))
 		b.answerReports(nil)
-		if n := len(b.View().FinishedExecutors); n > 20 {
-			t.Fatalf("%d finished executors retained", n)
-		}
+		require.LessOrEqual(t, len(b.View().FinishedExecutors), 20, "finished executors retained")
 	}
-	if list := b.View().FinishedExecutors; list[len(list)-1].ID != 99 || len(list) < 18 {
-		t.Errorf("%d are left, the last one is %d", len(list), list[len(list)-1].ID)
-	}
+	list := b.View().FinishedExecutors
+	assert.Equal(t, 99, list[len(list)-1].ID)
+	assert.GreaterOrEqual(t, len(list), 18)
 }
 
 // Stop kills all processes, reports executors as FAILED and ignores launches.
@@ -225,30 +201,25 @@ func TestStop(t *testing.T) {
 	b.answerReports(nil)
 	b.Stop()
 	b.Stop()
-	if p.kills != 1 || d.kills != 1 || s.kills != 1 {
-		t.Errorf("kills: %d %d %d", p.kills, d.kills, s.kills)
-	}
+	assert.Equal(t, 1, p.kills, "kills")
+	assert.Equal(t, 1, d.kills)
+	assert.Equal(t, 1, s.kills)
 	b.OneWay(c, &masterA, launch("app", 1, masterA))
 	b.OneWay(c, &masterA, driverLaunch("driver-3"))
-	if len(b.procs) != 3 {
-		t.Error("launched a process during shutdown")
-	}
+	assert.Len(t, b.procs, 3, "launched a process during shutdown")
 	status := int32(143)
 	p.ended(ExecutorEnd{State: sparkmsg.ExecutorKilled, ExitStatus: &status})
 	d.driverEnded(DriverEnd{State: sparkmsg.DriverKilled})
 	s.driverEnded(DriverEnd{State: sparkmsg.DriverKilled})
 	msgs := take[*sparkmsg.ExecutorStateChanged](b)
-	if len(msgs) != 1 {
-		t.Fatalf("%d reports", len(msgs))
-	}
+	require.Len(t, msgs, 1, "reports")
 	m := msgs[0].msg.(*sparkmsg.ExecutorStateChanged)
-	if m.State != sparkmsg.ExecutorFailed || *m.Message != "Worker shutting down" || *m.ExitStatus != 143 {
-		t.Errorf("report %+v", m)
-	}
+	assert.Equal(t, sparkmsg.ExecutorFailed, m.State)
+	assert.Equal(t, "Worker shutting down", *m.Message)
+	assert.EqualValues(t, 143, *m.ExitStatus)
 	reports := take[*sparkmsg.DriverStateChanged](b)
-	if len(reports) != 1 || reports[0].msg.(*sparkmsg.DriverStateChanged).DriverID != "driver-1" {
-		t.Errorf("the supervised driver was reported: %+v", reports)
-	}
+	require.Len(t, reports, 1, "the supervised driver was reported")
+	assert.Equal(t, "driver-1", reports[0].msg.(*sparkmsg.DriverStateChanged).DriverID)
 	if processes, reports := b.Pending(); processes != 0 || reports != 2 {
 		t.Errorf("%d processes and %d reports are left", processes, reports)
 	}
@@ -267,9 +238,7 @@ func TestSupervisedDriverFinishingDuringStopIsReported(t *testing.T) {
 func TestCleanup(t *testing.T) {
 	b, _ := registered(t, func(cfg *CoreConfig) { cfg.CleanupInterval = 30 * time.Minute })
 	b.advance(2 * time.Hour)
-	if b.cleaned != 4 {
-		t.Errorf("%d passes in two hours, want 4", b.cleaned)
-	}
+	assert.Equal(t, 4, b.cleaned, "passes in two hours")
 }
 
 // If ApplicationFinished is lost, the application is cleaned up after AppDataTTL without executors. A new executor

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/worker/launcher"
 	"raftmaster/cluster/worker/runner"
@@ -226,9 +228,7 @@ func (b *fixture) launch(c Conn, app string, id int32) *fakeProcess {
 	b.t.Helper()
 	n := len(b.procs)
 	b.OneWay(c, &masterA, launch(app, id, masterA))
-	if len(b.procs) != n+1 {
-		b.t.Fatalf("%d processes after the launch of %s/%d, want %d", len(b.procs), app, id, n+1)
-	}
+	require.Len(b.t, b.procs, n+1, "processes after the launch of %s/%d", app, id)
 	return b.procs[n]
 }
 
@@ -243,9 +243,7 @@ func (b *fixture) launchDriver(c Conn, id string) *fakeProcess {
 	b.t.Helper()
 	n := len(b.procs)
 	b.OneWay(c, &masterA, driverLaunch(id))
-	if len(b.procs) != n+1 {
-		b.t.Fatalf("driver %s was not started", id)
-	}
+	require.Len(b.t, b.procs, n+1, "driver %s was not started", id)
 	return b.procs[n]
 }
 
@@ -286,7 +284,5 @@ func exited(code int32) ExecutorEnd {
 
 func expect(t *testing.T, what, got, want string) {
 	t.Helper()
-	if got != want {
-		t.Errorf("%s: %q, want %q", what, got, want)
-	}
+	assert.Equal(t, want, got, what)
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/prometheus/procfs"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
@@ -25,9 +27,7 @@ import (
 
 func must(t *testing.T, err error) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }
 
 // fakeJava creates a JAVA_HOME whose java is a shell script.
@@ -43,12 +43,8 @@ func write(t *testing.T, path, text string, mode os.FileMode) {
 	// A concurrent fork would inherit the open file, and executing it would then fail with ETXTBSY.
 	syscall.ForkLock.RLock()
 	defer syscall.ForkLock.RUnlock()
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(text), mode); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+	require.NoError(t, os.WriteFile(path, []byte(text), mode))
 }
 
 // fakeHome creates a Spark 3.5 installation that consists of one empty jar.
@@ -57,9 +53,7 @@ func fakeHome(t *testing.T) *launcher.Home {
 	dir := t.TempDir()
 	write(t, filepath.Join(dir, "jars", "spark-core_2.12-3.5.9.jar"), "", 0o644)
 	home, err := launcher.OpenHome(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return home
 }
 
@@ -113,9 +107,7 @@ func startWorker(t *testing.T, s *config.Worker, javaHome string) *testWorker {
 	go func() { done <- w.Run(ctx) }()
 	stop := sync.OnceFunc(func() {
 		cancel()
-		if err := <-done; err != nil {
-			t.Errorf("Run = %v", err)
-		}
+		assert.NoError(t, <-done, "Run")
 	})
 	t.Cleanup(stop)
 	return &testWorker{Worker: w, t: t, log: log, stop: stop}
@@ -179,9 +171,9 @@ func submitJob(t *testing.T, c *harness.Cluster, job *sparkmsg.DriverDescription
 	must(t, err)
 	t.Cleanup(client.Close)
 	r, err := client.Submit(t.Context(), job)
-	if err != nil || !r.Success || r.DriverID == nil {
-		t.Fatalf("Submit = %+v, %v", r, err)
-	}
+	require.NoError(t, err)
+	require.True(t, r.Success, "Submit: r.Success")
+	require.NotNil(t, r.DriverID)
 	return client, *r.DriverID
 }
 

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/spark/frame"
@@ -52,9 +55,7 @@ func TestWorkerKeepsTheConnectionsOfAllItsChildren(t *testing.T) {
 		if _, err = nc.Write(request); err == nil {
 			_, err = nc.Read(make([]byte, 1))
 		}
-		if err != nil {
-			t.Fatalf("local connection %d: %v", i+1, err)
-		}
+		require.NoError(t, err, "local connection %d", i+1)
 	}
 }
 
@@ -70,10 +71,9 @@ func TestIDsThatArePaths(t *testing.T) {
 	}
 	m.SendWorker(w.Address(), testExecutor(t, m, strings.Repeat("é", 127), 0)) // the longest name
 	eventually.True(t, "the last executor to finish", func() bool { return len(w.View().FinishedExecutors) == 1 })
-	if v := w.View(); len(v.FinishedExecutors)+len(v.Executors) != 1 || len(v.Drivers)+len(v.FinishedDrivers) != 0 {
-		t.Errorf("%d executors and %d drivers were launched", len(v.FinishedExecutors)+len(v.Executors),
-			len(v.Drivers)+len(v.FinishedDrivers))
-	}
+	v := w.View()
+	assert.Equal(t, 1, len(v.FinishedExecutors)+len(v.Executors))
+	assert.Zero(t, len(v.Drivers)+len(v.FinishedDrivers))
 	entries, err := os.ReadDir(s.WorkDir)
 	must(t, err)
 	for _, e := range entries {
@@ -97,7 +97,6 @@ func TestFailedStartsLeaveNoDirectories(t *testing.T) {
 	}
 	eventually.True(t, "all launches to fail", func() bool { return len(w.View().FinishedExecutors) == launches })
 	entries, err := os.ReadDir(filepath.Join(s.WorkDir, "app"))
-	if err != nil || len(entries) != 0 {
-		t.Errorf("%d directories are left, %v", len(entries), err)
-	}
+	require.NoError(t, err)
+	assert.Empty(t, entries)
 }

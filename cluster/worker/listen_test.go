@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 )
 
@@ -17,12 +20,8 @@ func TestListen(t *testing.T) {
 	defer taken.Close()
 	port := taken.Addr().(*net.TCPAddr).Port
 	ln, err := listen("127.0.0.1", port, 16)
-	if err != nil {
-		t.Fatalf("listen after a port in use: %v", err)
-	}
-	if err := ln.Close(); err != nil {
-		t.Error(err)
-	}
+	require.NoError(t, err, "listen after a port in use")
+	assert.NoError(t, ln.Close())
 	for name, c := range map[string]struct {
 		host  string
 		port  int
@@ -39,15 +38,11 @@ func TestListen(t *testing.T) {
 		ln, err := listen(c.host, c.port, retries)
 		if err == nil {
 			t.Errorf("%s: listens at %v", name, ln.Addr())
-			if err := ln.Close(); err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, ln.Close())
 			continue
 		}
 		for _, want := range c.wants {
-			if !strings.Contains(err.Error(), want) {
-				t.Errorf("%s: %v lacks %q", name, err, want)
-			}
+			assert.ErrorContains(t, err, want, name)
 		}
 	}
 }
@@ -59,20 +54,18 @@ func TestUnreachableWorkerIsRejected(t *testing.T) {
 	}
 	bound := &net.TCPAddr{IP: net.IPv4(127, 0, 1, 1), Port: 7078}
 	s := &config.Worker{Host: "w", Masters: []config.Address{{Host: "m1", Port: 7077}, {Host: "m2", Port: 7077}}}
-	if _, err := checkReachable(bound, s, lookup); err == nil ||
-		!strings.Contains(err.Error(), "w resolves to 127.0.1.1") || !strings.Contains(err.Error(), "m2") {
-		t.Errorf("%v", err)
-	}
+	_, err := checkReachable(bound, s, lookup)
+	assert.ErrorContains(t, err, "w resolves to 127.0.1.1")
+	assert.ErrorContains(t, err, "m2")
 	s.Host = "127.0.1.1" // an explicit loopback address
-	if warning, err := checkReachable(bound, s, lookup); err != nil ||
-		!strings.Contains(warning, "is a loopback address, but master m2") {
-		t.Errorf("%q, %v", warning, err)
-	}
+	warning, err := checkReachable(bound, s, lookup)
+	require.NoError(t, err)
+	assert.Contains(t, warning, "is a loopback address, but master m2")
 	s.Masters = s.Masters[:1]
 	for _, s.Host = range []string{"w", "127.0.1.1"} {
-		if warning, err := checkReachable(bound, s, lookup); err != nil || warning != "" {
-			t.Errorf("%s, with the master on the same machine: %q, %v", s.Host, warning, err)
-		}
+		warning, err := checkReachable(bound, s, lookup)
+		require.NoError(t, err, "%s, with the master on the same machine", s.Host)
+		assert.Empty(t, warning, "%s, with the master on the same machine", s.Host)
 	}
 }
 
@@ -88,15 +81,10 @@ func TestMovedPortsAreLogged(t *testing.T) {
 	cfg, sink := newConfig(t, s, "")
 	w, err := New(cfg)
 	must(t, err)
-	if err := w.Close(); err != nil {
-		t.Error(err)
-	}
-	if n := strings.Count(sink.String(), "configured port is in use"); n != 2 {
-		t.Errorf("%d warnings, want 2:\n%s", n, sink.String())
-	}
+	assert.NoError(t, w.Close())
+	assert.Equal(t, 2, strings.Count(sink.String(), "configured port is in use"), "warnings:\n%s", sink.String())
 	s.WebUIHost = "192.0.2.77"
 	_, err = New(cfg)
-	if err == nil || !strings.Contains(err.Error(), "bind web UI") || !strings.Contains(err.Error(), "SPARK_LOCAL_IP") {
-		t.Errorf("web UI on a foreign address: %v", err)
-	}
+	assert.ErrorContains(t, err, "bind web UI", "web UI on a foreign address")
+	assert.ErrorContains(t, err, "SPARK_LOCAL_IP")
 }

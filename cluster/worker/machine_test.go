@@ -7,6 +7,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -66,9 +68,8 @@ func TestFailureOfAJobIsNoFaultOfTheMachine(t *testing.T) {
 		eventually.True(t, "the exit", func() bool { return len(w.View().FinishedExecutors) == int(id)+1 })
 	}
 	for _, e := range w.View().FinishedExecutors {
-		if strings.Contains(e.Message, sparkmsg.MachineFaultPrefix) || (e.ID > 0) != (e.State == "FAILED") {
-			t.Errorf("executor %d is %s: %s", e.ID, e.State, e.Message)
-		}
+		assert.NotContains(t, e.Message, sparkmsg.MachineFaultPrefix, "executor %d is %s", e.ID, e.State)
+		assert.Equal(t, e.State == "FAILED", e.ID > 0, "executor %d is %s", e.ID, e.State)
 	}
 }
 

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/internal/eventloop"
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -56,9 +59,8 @@ func (b *fixture) membersQuery(after time.Duration, master sparkmsg.Address) sen
 	b.t.Helper()
 	b.advance(after)
 	queries := take[*sparkmsg.RequestDriverStatus](b)
-	if len(queries) != 1 || queries[0].to != master {
-		b.t.Fatalf("requests %v, want one to %v", queries, master)
-	}
+	require.Len(b.t, queries, 1)
+	require.Equal(b.t, master, queries[0].to)
 	return queries[0]
 }
 
@@ -93,18 +95,15 @@ func TestMembersFollowTheActiveMaster(t *testing.T) {
 	b.Closed(next.id, false)
 	b.advance(b.cfg.RetryShort)
 	dials := take[*sparkmsg.CheckExistence](b)
-	if !slices.ContainsFunc(dials, func(s sent) bool { return s.to.Host == "d" }) {
-		t.Errorf("dialed %v, want a retry at the learned member", dials)
-	}
+	assert.True(t, slices.ContainsFunc(dials, func(s sent) bool { return s.to.Host == "d" }),
+		"dialed %v, want a retry at the learned member", dials)
 }
 
 func TestSparkMasterIsAskedForMembersOnce(t *testing.T) {
 	b := listsOnlyA(t)
 	b.membersQuery(0, masterA).answer(&sparkmsg.DriverStatusResponse{}, nil)
 	b.advance(10 * membersInterval)
-	if queries := take[*sparkmsg.RequestDriverStatus](b); len(queries) != 0 {
-		t.Errorf("%d more requests", len(queries))
-	}
+	assert.Empty(t, take[*sparkmsg.RequestDriverStatus](b), "more requests")
 }
 
 func TestMembersAreBounded(t *testing.T) {
@@ -119,7 +118,5 @@ func TestMembersAreBounded(t *testing.T) {
 	b.membersQuery(0, masterA).answer(many("x"), nil)
 	b.OneWay(&fakeConn{id: 2, inbound: true}, &masterB, &sparkmsg.MasterChanged{Master: ref(masterB)})
 	take[*sparkmsg.RequestDriverStatus](b)[1].answer(many("y"), nil)
-	if len(b.members) != maxMembers {
-		t.Errorf("%d members, want %d", len(b.members), maxMembers)
-	}
+	assert.Len(t, b.members, maxMembers, "members")
 }

@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -20,9 +23,8 @@ func (b *fixture) callAsMigration() *fakeConn {
 	conn := &fakeConn{id: 7, inbound: true}
 	b.OneWay(conn, &commandAt,
 		&sparkmsg.MasterChanged{Master: ref(commandAt), MasterWebUIURL: sparkmsg.MigrationWebURL})
-	if len(conn.pushed) != 1 || len(conn.pushed[0].(*sparkmsg.WorkerSchedulerStateResponse).ExecResponses) != 1 {
-		b.t.Fatalf("responses %v, want a list with one executor", conn.pushed)
-	}
+	require.Len(b.t, conn.pushed, 1)
+	require.Len(b.t, conn.pushed[0].(*sparkmsg.WorkerSchedulerStateResponse).ExecResponses, 1)
 	return conn
 }
 
@@ -34,9 +36,8 @@ func TestAnnouncedMigrationHoldsWorkerUntilSuccessorCalls(t *testing.T) {
 	b.callAsMigration()
 	executor.ended(exited(1))
 	b.advance(time.Hour)
-	if n := len(take[*sparkmsg.RegisterWorker](b)); n > 0 || b.exits > 0 {
-		t.Fatalf("%d registrations and %d exits while held", n, b.exits)
-	}
+	require.LessOrEqual(t, len(take[*sparkmsg.RegisterWorker](b)), 0)
+	require.LessOrEqual(t, b.exits, 0)
 
 	next := &fakeConn{id: 2, inbound: true}
 	b.OneWay(next, &successor, &sparkmsg.MasterChanged{Master: ref(successor)})
@@ -47,9 +48,7 @@ func TestAnnouncedMigrationHoldsWorkerUntilSuccessorCalls(t *testing.T) {
 
 	b.Closed(next.id, false)
 	b.answerExistence()
-	if len(take[*sparkmsg.RegisterWorker](b)) == 0 {
-		t.Error("the hold has outlasted the migration")
-	}
+	assert.NotEmpty(t, take[*sparkmsg.RegisterWorker](b), "the hold has outlasted the migration")
 }
 
 func TestWorkerRegistersWithListedMastersWhenMigrationDies(t *testing.T) {
@@ -60,9 +59,7 @@ func TestWorkerRegistersWithListedMastersWhenMigrationDies(t *testing.T) {
 	b.Closed(b.callAsMigration().id, false)
 	b.advance(time.Minute)
 	registrations := take[*sparkmsg.RegisterWorker](b)
-	if len(registrations) == 0 {
-		t.Error("no registration")
-	}
+	assert.NotEmpty(t, registrations, "no registration")
 	for _, s := range registrations {
 		expect(t, "registration at", s.to.String(), "a:7077")
 	}
@@ -77,15 +74,15 @@ func TestUnannouncedMigrationOnlyGetsTheList(t *testing.T) {
 		b.OneWay(conn, from, launch("app", 1, *from))
 		b.OneWay(conn, from, &sparkmsg.KillExecutor{MasterURL: "spark://" + from.String(), AppID: "app"})
 	}
-	if len(b.procs) != 1 || executor.kills > 0 || b.master.addr != masterA || conn.trusted || conn.peer.Host != "" {
-		t.Errorf("the worker has changed: %+v, connection %+v", b.Core, conn)
-	}
+	assert.Len(t, b.procs, 1, "the worker has changed: %+v", b.Core)
+	require.LessOrEqual(t, executor.kills, 0, "the worker has changed: %+v", b.Core)
+	assert.Equal(t, masterA, b.master.addr, "the worker has changed: %+v", b.Core)
+	assert.False(t, conn.trusted, "conn.trusted: the worker has changed: %+v", b.Core)
+	assert.Empty(t, conn.peer.Host, "the worker has changed: %+v", b.Core)
 	expect(t, "known masters", fmt.Sprint(b.knownMasters()), "[a:7077 b:7077 c:7077]")
 	b.Closed(c.id, false)
 	b.advance(time.Minute)
-	if len(take[*sparkmsg.RegisterWorker](b)) == 0 {
-		t.Error("the worker is held")
-	}
+	assert.NotEmpty(t, take[*sparkmsg.RegisterWorker](b), "the worker is held")
 }
 
 func TestHoldSuspendsDriverMasterTimeout(t *testing.T) {
@@ -94,11 +91,9 @@ func TestHoldSuspendsDriverMasterTimeout(t *testing.T) {
 	b.OneWay(c, &masterA, announcement)
 	b.Closed(c.id, false)
 	command := b.callAsMigration()
-	if b.advance(10 * testMasterTimeout); driver.kills > 0 {
-		t.Fatal("the driver was stopped during the hold")
-	}
+	b.advance(10 * testMasterTimeout)
+	require.LessOrEqual(t, driver.kills, 0, "the driver was stopped during the hold")
 	b.Closed(command.id, false)
-	if b.advance(testMasterTimeout); driver.kills != 1 {
-		t.Errorf("%d kills after the hold, want 1", driver.kills)
-	}
+	b.advance(testMasterTimeout)
+	assert.Equal(t, 1, driver.kills, "kills after the hold")
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -53,9 +55,8 @@ func TestExitsDuringAnOutageAreReported(t *testing.T) {
 		d, known := leader.State().Driver(driverID)
 		return known && d.State.Finished()
 	})
-	if d, _ := leader.State().Driver(driverID); d.State != fsm.DriverStateFinished {
-		t.Errorf("the driver is %v: %s", d.State, d.EndReason)
-	}
+	d, _ := leader.State().Driver(driverID)
+	assert.Equal(t, fsm.DriverStateFinished, d.State, "the driver: %s", d.EndReason)
 	var end *fsm.RemovedExecutor
 	eventually.True(t, "the executor's final state", func() bool {
 		leader.State().RemovedExecutors(a.ID(), func(e *fsm.RemovedExecutor) bool {
@@ -66,9 +67,9 @@ func TestExitsDuringAnOutageAreReported(t *testing.T) {
 		})
 		return end != nil
 	})
-	if end.State != fsm.ExecutorExited || end.ExitStatus == nil || *end.ExitStatus != 9 {
-		t.Errorf("the executor is %+v", end)
-	}
+	assert.Equal(t, fsm.ExecutorExited, end.State)
+	require.NotNil(t, end.ExitStatus)
+	assert.Equal(t, 9, *end.ExitStatus)
 }
 
 // A supervised driver exits with 0 while there is no quorum, and its worker is then restarted. That driver is not

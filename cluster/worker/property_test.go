@@ -6,6 +6,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"raftmaster/transport/spark/sparkmsg"
@@ -91,20 +93,17 @@ func (d *fuzzer) check() {
 			cores, memory = cores+int(p.exec.Cores), memory+int(p.exec.MemoryMB)
 			continue
 		}
-		if drivers[p.name] {
-			d.r.Fatalf("%s runs twice", p.name)
-		}
+		require.False(d.r, drivers[p.name], "%s runs twice", p.name)
 		drivers[p.name] = true
 	}
 	for _, v := range d.drivers {
 		cores, memory = cores+v.Cores, memory+v.MemoryMB
 	}
 	s := d.View()
-	if s.CoresUsed != cores || s.MemoryUsedMB != memory || len(s.Executors)+len(s.Drivers) != len(d.live) ||
-		len(s.Drivers) != len(drivers) {
-		d.r.Fatalf("%d cores and %d MiB counted for %d executors and %d drivers; want %d processes, %d cores, %d MiB",
-			s.CoresUsed, s.MemoryUsedMB, len(s.Executors), len(s.Drivers), len(d.live), cores, memory)
-	}
+	require.Equal(d.r, cores, s.CoresUsed, "%d", len(s.Executors))
+	require.Equal(d.r, memory, s.MemoryUsedMB, "%d", len(s.Executors))
+	require.Equal(d.r, len(d.live), len(s.Executors)+len(s.Drivers), "%d", len(s.Executors))
+	require.Len(d.r, s.Drivers, len(drivers), "%d", len(s.Executors))
 }
 
 // For any order of launches, exits, failovers and lost responses, the accounting matches the running processes, no
@@ -131,11 +130,11 @@ func TestAccountingMatchesRunningProcesses(t *testing.T) {
 			d.receipts(nil)
 			d.advance(time.Second)
 		}
-		if processes, reports := d.Pending(); processes != 0 || reports != 0 || len(d.apps) != 0 ||
-			len(d.reportOrder) != 0 {
-			r.Fatalf("%d processes, %d reports (%v), %d applications are left",
-				processes, reports, d.reportOrder, len(d.apps))
-		}
+		processes, reports := d.Pending()
+		require.Zero(r, processes)
+		require.Zero(r, reports)
+		require.Empty(r, d.apps)
+		require.Empty(r, d.reportOrder)
 	})
 }
 
@@ -155,12 +154,10 @@ func TestTablesDoNotGrow(t *testing.T) {
 		b.outbox, b.procs, b.forgot = nil, b.procs[:0], nil
 	}
 	b.advance(time.Minute)
-	if n := len(b.apps) + len(b.executors) + len(b.drivers) + len(b.reports) + len(b.reportOrder); n != 0 {
-		t.Errorf("%d entries are left", n)
-	}
-	if len(b.finishedExecutors) > 20 || len(b.finishedDrivers) > 20 || len(b.driverReports) > maxDriverReports ||
-		b.timers.Held() > 20 {
-		t.Errorf("%d executors, %d drivers, %d driver reports and %d timers retained",
-			len(b.finishedExecutors), len(b.finishedDrivers), len(b.driverReports), b.timers.Held())
-	}
+	assert.Zero(t, len(b.apps)+len(b.executors)+len(b.drivers)+len(b.reports)+len(b.reportOrder),
+		"entries are left")
+	require.LessOrEqual(t, len(b.finishedExecutors), 20)
+	require.LessOrEqual(t, len(b.finishedDrivers), 20)
+	require.LessOrEqual(t, len(b.driverReports), maxDriverReports)
+	assert.LessOrEqual(t, b.timers.Held(), 20)
 }

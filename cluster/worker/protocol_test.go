@@ -2,10 +2,12 @@ package worker
 
 import (
 	"context"
-	"errors"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/fakemaster"
@@ -47,9 +49,7 @@ func checkExistence(t *testing.T, m *fakemaster.Master, w *testWorker) {
 	exists := make(chan bool, 1)
 	m.Endpoint.Ask(w.Address(), endpointVerifier, sparkmsg.WireB, &sparkmsg.CheckExistence{Name: endpointWorker},
 		eventually.Timeout, func(response sparkmsg.Message, err error) { exists <- err == nil && isTrue(response) })
-	if !<-exists {
-		t.Fatal("CheckExistence failed")
-	}
+	require.True(t, <-exists, "CheckExistence failed")
 }
 
 // Once CheckExistence("Worker") is answered, the next list of executors includes all earlier launches.
@@ -60,9 +60,8 @@ func TestReceiptFollowsQueuedLaunch(t *testing.T) {
 		m.SendWorker(w.Address(), testExecutor(t, m, "app", i))
 		checkExistence(t, m, w)
 		m.SendWorker(w.Address(), &sparkmsg.MasterChanged{Master: m.Ref()})
-		if list := fakemaster.Next[*sparkmsg.WorkerSchedulerStateResponse](m); len(list.ExecResponses) != int(i)+1 {
-			t.Fatalf("%d executors listed after %d launches", len(list.ExecResponses), i+1)
-		}
+		require.Len(t, fakemaster.Next[*sparkmsg.WorkerSchedulerStateResponse](m).ExecResponses, int(i)+1,
+			"executors listed after %d launches", i+1)
 	}
 }
 
@@ -75,9 +74,7 @@ func TestDeposedMasterIsRefused_G23(t *testing.T) {
 	old.SendWorker(w.Address(), testDriver(t, "driver-1"))
 	w.waitDriverRunning("driver-1")
 	next.SendWorker(w.Address(), &sparkmsg.MasterChanged{Master: next.Ref()})
-	if list := fakemaster.Next[*sparkmsg.WorkerSchedulerStateResponse](next); len(list.DriverResponses) != 1 {
-		t.Fatalf("list %+v", list)
-	}
+	require.Len(t, fakemaster.Next[*sparkmsg.WorkerSchedulerStateResponse](next).DriverResponses, 1, "list")
 	for _, msg := range []sparkmsg.Message{
 		testDriver(t, "driver-2"), &sparkmsg.KillDriver{DriverID: "driver-1"}, testExecutor(t, old, "app", 0),
 		&sparkmsg.DecommissionWorker{}, &sparkmsg.ReconnectWorker{MasterURL: old.URL()},
@@ -88,15 +85,16 @@ func TestDeposedMasterIsRefused_G23(t *testing.T) {
 		log := w.log.String()
 		return strings.Count(log, "rejected message") == 3 && strings.Contains(log, "ignoring ReconnectWorker")
 	})
-	if s := w.View(); len(s.Drivers) != 1 || len(s.Executors) != 0 || s.Decommissioned || s.MasterURL != next.URL() {
-		t.Errorf("status %+v", s)
-	}
+	s := w.View()
+	assert.Len(t, s.Drivers, 1)
+	assert.Empty(t, s.Executors)
+	assert.False(t, s.Decommissioned, "s.Decommissioned")
+	assert.Equal(t, next.URL(), s.MasterURL)
 	next.SendWorker(w.Address(), testDriver(t, "driver-2"))
 	next.SendWorker(w.Address(), &sparkmsg.KillDriver{DriverID: "driver-1"})
-	if r := fakemaster.Next[*sparkmsg.DriverStateChanged](next); r.DriverID != "driver-1" ||
-		r.State != sparkmsg.DriverKilled {
-		t.Errorf("report %+v", r)
-	}
+	r := fakemaster.Next[*sparkmsg.DriverStateChanged](next)
+	assert.Equal(t, "driver-1", r.DriverID)
+	assert.Equal(t, sparkmsg.DriverKilled, r.State)
 	w.waitDriverRunning("driver-2")
 }
 
@@ -107,9 +105,7 @@ func TestChildConnectionStaysOpen(t *testing.T) {
 	child := startFakeMaster(t, true) // only its RPC client is used
 	checkExistence(t, child, w)
 	time.Sleep(w.cfg.Settings.Timeout / 2) // two heartbeat intervals
-	if !child.Endpoint.Attached(w.Address()) {
-		t.Fatal("the worker closed the connection")
-	}
+	require.True(t, child.Endpoint.Attached(w.Address()), "the worker closed the connection")
 	w.stop()
 	eventually.True(t, "the connection to close", func() bool { return !child.Endpoint.Attached(w.Address()) })
 }
@@ -130,9 +126,9 @@ func TestWorkerGivesUp_B020_B023(t *testing.T) {
 		}
 		w, err := New(cfg)
 		must(t, err)
-		if err := w.Run(t.Context()); !errors.Is(err, ErrRegistration) || !strings.Contains(err.Error(), want) {
-			t.Errorf("Run = %v, want %q", err, want)
-		}
+		err = w.Run(t.Context())
+		assert.ErrorIs(t, err, ErrRegistration, "Run")
+		assert.ErrorContains(t, err, want)
 	}
 }
 
@@ -141,25 +137,23 @@ func TestDecommissionedWorker(t *testing.T) {
 	t.Parallel()
 	m, w := startWithFakeMaster(t, fakeJava(t, sleepScript))
 	m.SendWorker(w.Address(), testExecutor(t, m, "app", 0))
-	if r := fakemaster.Next[*sparkmsg.ExecutorStateChanged](m); r.State != sparkmsg.ExecutorRunning {
-		t.Fatalf("first report %+v", r)
-	}
+	require.Equal(t, sparkmsg.ExecutorRunning, fakemaster.Next[*sparkmsg.ExecutorStateChanged](m).State, "first report")
 	w.Decommission()
 	fakemaster.Next[*sparkmsg.WorkerDecommissioning](m)
 	m.SendWorker(w.Address(), testExecutor(t, m, "app", 1))
 	r := fakemaster.Next[*sparkmsg.ExecutorStateChanged](m)
-	if r.ExecID != 1 || r.State != sparkmsg.ExecutorFailed || !strings.Contains(*r.Message, "decommissioned") {
-		t.Errorf("second report %+v", r)
-	}
-	if s := w.View(); len(s.Executors) != 1 || !s.Decommissioned {
-		t.Errorf("status %+v", s)
-	}
+	assert.EqualValues(t, 1, r.ExecID)
+	assert.Equal(t, sparkmsg.ExecutorFailed, r.State)
+	assert.Contains(t, *r.Message, "decommissioned")
+	s := w.View()
+	assert.Len(t, s.Executors, 1)
+	assert.True(t, s.Decommissioned, "s.Decommissioned")
 	w.stop()
 	r = fakemaster.Next[*sparkmsg.ExecutorStateChanged](m)
-	if r.ExecID != 0 || r.State != sparkmsg.ExecutorFailed || *r.Message != "Worker shutting down" ||
-		*r.ExitStatus != 143 {
-		t.Errorf("last report %+v", r)
-	}
+	assert.Zero(t, r.ExecID)
+	assert.Equal(t, sparkmsg.ExecutorFailed, r.State)
+	assert.Equal(t, "Worker shutting down", *r.Message)
+	assert.EqualValues(t, 143, *r.ExitStatus)
 }
 
 func TestCheckLoopDetectsBlockedLoop(t *testing.T) {
@@ -171,9 +165,7 @@ func TestCheckLoopDetectsBlockedLoop(t *testing.T) {
 	w.loop.Post(func() { <-release })
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
-	if err := w.CheckLoop(ctx); !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("CheckLoop on a blocked loop = %v", err)
-	}
+	assert.ErrorIs(t, w.CheckLoop(ctx), context.DeadlineExceeded, "CheckLoop on a blocked loop")
 	close(release)
 	must(t, w.CheckLoop(t.Context()))
 }

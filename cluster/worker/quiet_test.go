@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -34,9 +37,7 @@ func TestHealthyClusterLogsNoWarning(t *testing.T) {
 	w := startWorker(t, settings(t, c.Addresses(), 4), java)
 	w.waitRegistered()
 	for _, m := range c.Standbys() {
-		if strings.Contains(m.Log(), "Registering worker") {
-			t.Errorf("the standby %s says that it registers a worker", m)
-		}
+		assert.NotContains(t, m.Log(), "Registering worker", "the standby %s says that it registers a worker", m)
 	}
 	idle := func() { eventually.True(t, "an idle worker", func() bool { return w.View().CoresUsed == 0 }) }
 	awaitDriver := func(class string, state sparkmsg.DriverState, then func(id string)) {
@@ -56,9 +57,8 @@ func TestHealthyClusterLogsNoWarning(t *testing.T) {
 	eventually.True(t, "executors", func() bool { return running(killed) == 2 })
 	must(t, post("/v1/kill", adminapi.KillRequest{Kind: "app", ID: killed.ID()}))
 	idle()
-	if post("/v1/kill", adminapi.KillRequest{Kind: "app", ID: "mistyped"}) == nil {
-		t.Error("an unknown application was killed")
-	}
+	assert.Error(t, post("/v1/kill", adminapi.KillRequest{Kind: "app", ID: "mistyped"}),
+		"an unknown application was killed")
 	awaitDriver("Short", sparkmsg.DriverFinished, func(string) {})
 	awaitDriver("Long", sparkmsg.DriverKilled, func(id string) {
 		w.waitDriverRunning(id)
@@ -110,9 +110,8 @@ func TestHealthyClusterLogsNoWarning(t *testing.T) {
 		m.Stop()
 		logs += m.Log()
 	}
-	if lines := harness.Warnings(logs); lines != nil {
-		t.Errorf("a healthy cluster logged:\n%s", strings.Join(lines, "\n"))
-	}
+	lines := harness.Warnings(logs)
+	assert.Nil(t, lines, "a healthy cluster logged:\n%s", strings.Join(lines, "\n"))
 }
 
 // A crashed follower causes one warning on each other master, and none on a worker.
@@ -135,12 +134,12 @@ func TestMasterDownIsLoggedOnce(t *testing.T) {
 	for _, m := range others {
 		eventually.True(t, "the return", func() bool { return strings.Contains(m.Log(), "master is back") })
 		lines := harness.Warnings(m.Log())
-		if len(lines) != 1 || !strings.Contains(lines[0], down.String()) ||
-			!strings.Contains(lines[0], "one more failure stops scheduling") {
-			t.Errorf("%s (the leader is %s) logged:\n%s", m, leader, strings.Join(lines, "\n"))
-		}
+		require.Len(t, lines, 1, "%s (the leader is %s) logged:\n%s", m, leader, strings.Join(lines, "\n"))
+		assert.Contains(t, lines[0], down.String(),
+			"%s (the leader is %s) logged:\n%s", m, leader, strings.Join(lines, "\n"))
+		assert.Contains(t, lines[0], "one more failure stops scheduling",
+			"%s (the leader is %s) logged:\n%s", m, leader, strings.Join(lines, "\n"))
 	}
-	if lines := harness.Warnings(w.log.String() + down.Log()); lines != nil {
-		t.Errorf("the worker and the restarted master logged:\n%s", strings.Join(lines, "\n"))
-	}
+	lines := harness.Warnings(w.log.String() + down.Log())
+	assert.Nil(t, lines, "the worker and the restarted master logged:\n%s", strings.Join(lines, "\n"))
 }

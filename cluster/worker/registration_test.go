@@ -6,9 +6,10 @@ import (
 	"testing"
 	"time"
 
-	"github.com/hashicorp/go-hclog"
-
 	"github.com/google/go-cmp/cmp"
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -25,15 +26,19 @@ func TestRegistersAtAllMastersInParallel_B018(t *testing.T) {
 		}
 	}
 	msgs := take[*sparkmsg.RegisterWorker](b)
-	if len(msgs) != 2 || msgs[0].to != masterB || msgs[1].to != masterC {
-		t.Fatalf("registrations: %+v", msgs)
-	}
+	require.Len(t, msgs, 2, "registrations")
+	require.Equal(t, masterB, msgs[0].to)
+	require.Equal(t, masterC, msgs[1].to)
 	m := msgs[0].msg.(*sparkmsg.RegisterWorker)
-	if m.MasterAddress != masterB || m.ID != "worker-1" || m.Host != "w" || m.Port != 4000 || m.Cores != 8 ||
-		m.Memory != 4096 ||
-		m.WorkerWebUIURL != "http://w:8081" || m.Worker.Name != "Worker" || *m.Worker.Address != selfAt {
-		t.Errorf("registration %+v", m)
-	}
+	assert.Equal(t, masterB, m.MasterAddress)
+	assert.Equal(t, "worker-1", m.ID)
+	assert.Equal(t, "w", m.Host)
+	assert.EqualValues(t, 4000, m.Port)
+	assert.EqualValues(t, 8, m.Cores)
+	assert.EqualValues(t, 4096, m.Memory)
+	assert.Equal(t, "http://w:8081", m.WorkerWebUIURL)
+	assert.Equal(t, "Worker", m.Worker.Name)
+	assert.Equal(t, selfAt, *m.Worker.Address)
 }
 
 // The log explains a wrong address, but suggests a wrong port only before the first registration.
@@ -57,10 +62,10 @@ func TestConnectFailureHints(t *testing.T) {
 		for _, ask := range take[*sparkmsg.CheckExistence](b) {
 			ask.answer(&sparkmsg.Boolean{}, c.err)
 		}
-		if msgs := text.String(); !strings.Contains(msgs, "Failed to connect to master a:7077") ||
-			!strings.Contains(msgs, c.want) || strings.Contains(msgs, c.not) {
-			t.Errorf("%+v: %s", c, msgs)
-		}
+		msgs := text.String()
+		assert.Contains(t, msgs, "Failed to connect to master a:7077", "%+v", c)
+		assert.Contains(t, msgs, c.want, "%+v", c)
+		assert.NotContains(t, msgs, c.not, "%+v", c)
 	}
 }
 
@@ -74,26 +79,20 @@ func TestRetrySchedule_B023(t *testing.T) {
 		b.advance(time.Second)
 		if n := len(take[*sparkmsg.RegisterWorker](b)); n > 0 && b.clock != began.Add(time.Second) {
 			tries = append(tries, b.clock.Sub(began))
-			if n != 3 {
-				t.Errorf("attempt %d went to %d masters", len(tries), n)
-			}
+			assert.Equal(t, 3, n, "attempt %d went to %d masters", len(tries), n)
 		}
 	}
-	if len(tries) != 16 || !errors.Is(b.exitErr, ErrRegistration) || b.exits != 1 {
-		t.Fatalf("%d attempts, %d exits with %v: %v", len(tries), b.exits, b.exitErr, tries)
-	}
+	require.Len(t, tries, 16)
+	require.ErrorIs(t, b.exitErr, ErrRegistration)
+	require.Equal(t, 1, b.exits)
 	for i, at := range tries {
 		want := time.Duration(i+1) * 10 * time.Second
 		if i >= 6 {
 			want = time.Minute + time.Duration(i-5)*time.Minute
 		}
-		if at != want {
-			t.Errorf("attempt %d at %v, want %v", i+1, at, want)
-		}
+		assert.Equal(t, want, at, "%d", i+1)
 	}
-	if total := b.clock.Sub(began); total != time.Minute+11*time.Minute {
-		t.Errorf("gave up after %v", total)
-	}
+	assert.Equal(t, time.Minute+11*time.Minute, b.clock.Sub(began))
 }
 
 // There is only one retry loop, and one lookup per master at a time.
@@ -106,16 +105,10 @@ func TestNoSecondLoop_B022(t *testing.T) {
 		b.OneWay(c, &masterA, &sparkmsg.LaunchDriver{DriverID: "d"})
 		b.Closed(c.id, false)
 	}
-	if n := len(take[*sparkmsg.CheckExistence](b)); n != 3 {
-		t.Errorf("%d lookups, want one per master", n)
-	}
+	assert.Len(t, take[*sparkmsg.CheckExistence](b), 3, "lookups")
 	b.advance(10 * time.Second)
-	if timers := b.timers.Len(); timers != 2 { // the heartbeat and the retry
-		t.Errorf("%d timers run, want 2", timers)
-	}
-	if b.attempts != 1 {
-		t.Errorf("%d attempts in one interval", b.attempts)
-	}
+	assert.Equal(t, 2, b.timers.Len(), "timers run") // the heartbeat and the retry
+	assert.Equal(t, 1, b.attempts, "attempts in one interval")
 }
 
 // Repeated registrations share one heartbeat timer (G-39). The first heartbeat is immediate, and none is sent while
@@ -128,56 +121,40 @@ func TestHeartbeat_B019(t *testing.T) {
 		b.OneWay(c, &masterA, &sparkmsg.MasterChanged{Master: ref(masterA)})
 	}
 	b.advance(0)
-	if n := len(take[*sparkmsg.Heartbeat](b)); n != 1 {
-		t.Errorf("%d heartbeats at the start", n)
-	}
+	assert.Len(t, take[*sparkmsg.Heartbeat](b), 1, "heartbeats at the start")
 	b.advance(time.Minute)
-	if n := len(take[*sparkmsg.Heartbeat](b)); n != 4 {
-		t.Errorf("%d heartbeats in a minute, want 4", n)
-	}
+	assert.Len(t, take[*sparkmsg.Heartbeat](b), 4, "heartbeats in a minute")
 	b.Closed(c.id, false)
 	b.advance(time.Minute)
-	if n := len(take[*sparkmsg.Heartbeat](b)); n != 0 {
-		t.Errorf("%d heartbeats without a master", n)
-	}
-	if !c.trusted {
-		t.Error("the master's connection is not trusted")
-	}
+	assert.Empty(t, take[*sparkmsg.Heartbeat](b), "heartbeats without a master")
+	assert.True(t, c.trusted, "the master's connection is not trusted")
 }
 
 // RegisterWorkerFailed makes the worker exit only if it is not registered.
 func TestRegisterWorkerFailed_B020(t *testing.T) {
 	b, c := registered(t, nil)
 	b.OneWay(c, &masterB, &sparkmsg.RegisterWorkerFailed{Message: "no"})
-	if b.exits != 0 {
-		t.Fatal("a registered worker exited")
-	}
+	require.Zero(t, b.exits, "a registered worker exited")
 	b = newFixture(t, nil)
 	b.answerExistence()
 	b.OneWay(c, &masterA, &sparkmsg.RegisterWorkerFailed{Message: "no"})
-	if b.exits != 1 || !errors.Is(b.exitErr, ErrRegistration) {
-		t.Fatalf("%d exits with %v", b.exits, b.exitErr)
-	}
+	require.Equal(t, 1, b.exits)
+	require.ErrorIs(t, b.exitErr, ErrRegistration)
 	b.OneWay(c, &masterA, &sparkmsg.RegisterWorkerFailed{Message: "no"})
-	if b.exits != 1 {
-		t.Error("exited twice")
-	}
+	assert.Equal(t, 1, b.exits, "exited twice")
 }
 
 // An idle worker that loses its master immediately registers with all masters again.
 func TestMasterLost_B041(t *testing.T) {
 	b, c := registered(t, nil)
 	b.Closed(77, false) // an unrelated connection
-	if n := len(take[*sparkmsg.CheckExistence](b)); n != 0 {
-		t.Fatal("registered again after an unrelated connection closed")
-	}
+	require.Empty(t, take[*sparkmsg.CheckExistence](b), "registered again after an unrelated connection closed")
 	b.Closed(c.id, false)
-	if n := len(take[*sparkmsg.CheckExistence](b)); n != 3 {
-		t.Errorf("%d masters asked, want 3", n)
-	}
-	if s := b.View(); s.Connected || s.Registered || len(s.Problems) == 0 {
-		t.Errorf("status %+v", s)
-	}
+	assert.Len(t, take[*sparkmsg.CheckExistence](b), 3, "masters asked")
+	s := b.View()
+	assert.False(t, s.Connected, "s.Connected")
+	assert.False(t, s.Registered, "s.Registered")
+	assert.NotEmpty(t, s.Problems)
 }
 
 // A worker with executors waits for MasterChanged before it registers again.
@@ -188,29 +165,19 @@ func TestWaitsForMasterChangedWithChildren(t *testing.T) {
 	b.answerReports(nil)
 	b.Closed(c.id, false)
 	b.advance(19 * time.Second)
-	if n := len(take[*sparkmsg.CheckExistence](b)); n != 0 {
-		t.Fatalf("%d lookups before ReconnectDelay expired", n)
-	}
+	require.Empty(t, take[*sparkmsg.CheckExistence](b), "lookups before ReconnectDelay expired")
 	b.OneWay(&fakeConn{id: 2, peer: masterB}, &masterB, &sparkmsg.MasterChanged{Master: ref(masterB)})
 	b.advance(time.Hour)
-	if n := len(take[*sparkmsg.CheckExistence](b)); n != 0 {
-		t.Errorf("%d lookups after MasterChanged", n)
-	}
+	assert.Empty(t, take[*sparkmsg.CheckExistence](b), "lookups after MasterChanged")
 	b.Closed(2, false)
 	b.advance(21 * time.Second)
-	if n := len(take[*sparkmsg.CheckExistence](b)); n != 3 {
-		t.Errorf("%d lookups after ReconnectDelay, want 3", n)
-	}
+	assert.Len(t, take[*sparkmsg.CheckExistence](b), 3, "lookups after ReconnectDelay")
 	b.OneWay(&fakeConn{id: 3, peer: masterA}, &masterA, &sparkmsg.MasterChanged{Master: ref(masterA)})
 	b.advance(time.Minute)
-	if n := len(take[*sparkmsg.RegisterWorker](b)); n != 0 {
-		t.Errorf("%d registrations although the master sent MasterChanged", n)
-	}
+	assert.Empty(t, take[*sparkmsg.RegisterWorker](b), "registrations although the master sent MasterChanged")
 	b.Closed(3, false)
 	b.advance(23 * time.Second)
-	if n := len(take[*sparkmsg.RegisterWorker](b)); n != 3 {
-		t.Errorf("%d registrations without MasterChanged, want 3", n)
-	}
+	assert.Len(t, take[*sparkmsg.RegisterWorker](b), 3, "registrations without MasterChanged")
 }
 
 // The response to MasterChanged lists all processes and uses the connection that the message arrived on.
@@ -225,19 +192,19 @@ func TestMasterChanged_B168(t *testing.T) {
 	b.OneWay(&fakeConn{id: 2, peer: sparkmsg.Address{Host: "alias", Port: 1}}, &masterB,
 		&sparkmsg.MasterChanged{Master: ref(masterB), MasterWebUIURL: "http://b"})
 	lists := take[*sparkmsg.WorkerSchedulerStateResponse](b)
-	if len(lists) != 1 || lists[0].to.Host != "alias" {
-		t.Fatalf("lists: %+v", lists)
-	}
+	require.Len(t, lists, 1, "lists")
+	require.Equal(t, "alias", lists[0].to.Host)
 	m := lists[0].msg.(*sparkmsg.WorkerSchedulerStateResponse)
-	if len(m.ExecResponses) != 1 || m.ExecResponses[0].Desc.AppID != "app" ||
-		m.ExecResponses[0].Desc.State != sparkmsg.ExecutorRunning ||
-		m.ExecResponses[0].Desc.Cores != 2 || len(m.DriverResponses) != 1 ||
-		m.DriverResponses[0].DriverID != "driver-1" {
-		t.Errorf("list %+v", m)
-	}
-	if s := b.View(); !s.Connected || s.MasterURL != "spark://b:7077" || s.MasterWebURL != "http://b" {
-		t.Errorf("status %+v", s)
-	}
+	require.Len(t, m.ExecResponses, 1)
+	assert.Equal(t, "app", m.ExecResponses[0].Desc.AppID)
+	assert.Equal(t, sparkmsg.ExecutorRunning, m.ExecResponses[0].Desc.State)
+	assert.EqualValues(t, 2, m.ExecResponses[0].Desc.Cores)
+	require.Len(t, m.DriverResponses, 1)
+	assert.Equal(t, "driver-1", m.DriverResponses[0].DriverID)
+	s := b.View()
+	assert.True(t, s.Connected, "s.Connected")
+	assert.Equal(t, "spark://b:7077", s.MasterURL)
+	assert.Equal(t, "http://b", s.MasterWebURL)
 }
 
 // After registering, the worker lists its processes. After a duplicate registration the list is delayed, so that a
@@ -248,17 +215,12 @@ func TestLatestState_B042(t *testing.T) {
 	b.answerReports(nil)
 	b.OneWay(c, &masterA, &sparkmsg.RegisteredWorker{Master: ref(masterA), MasterAddress: masterA})
 	list := take[*sparkmsg.WorkerLatestState](b)
-	if len(list) != 1 || len(list[0].msg.(*sparkmsg.WorkerLatestState).Executors) != 1 {
-		t.Fatalf("lists: %+v", list)
-	}
+	require.Len(t, list, 1, "lists")
+	require.Len(t, list[0].msg.(*sparkmsg.WorkerLatestState).Executors, 1)
 	b.OneWay(c, &masterA, &sparkmsg.RegisteredWorker{Master: ref(masterA), MasterAddress: masterA, Duplicate: true})
-	if n := len(take[*sparkmsg.WorkerLatestState](b)); n != 0 {
-		t.Error("the list was not delayed after a duplicate registration")
-	}
+	assert.Empty(t, take[*sparkmsg.WorkerLatestState](b), "the list was not delayed after a duplicate registration")
 	b.advance(duplicateStateDelay)
-	if n := len(take[*sparkmsg.WorkerLatestState](b)); n != 1 {
-		t.Errorf("%d lists after the delay", n)
-	}
+	assert.Len(t, take[*sparkmsg.WorkerLatestState](b), 1, "lists after the delay")
 }
 
 // spark.worker.preferConfiguredMasterAddress decides which address the worker reconnects to.
@@ -277,9 +239,7 @@ func TestReconnectAddress_B044(t *testing.T) {
 		if prefer {
 			want = 1
 		}
-		if n := len(take[*sparkmsg.CheckExistence](b)); n != want {
-			t.Errorf("prefer %v: %d addresses tried, want %d", prefer, n, want)
-		}
+		assert.Len(t, take[*sparkmsg.CheckExistence](b), want, "prefer %v: addresses tried", prefer)
 	}
 }
 
@@ -287,13 +247,9 @@ func TestReconnectAddress_B044(t *testing.T) {
 func TestReconnectWorker_B046(t *testing.T) {
 	b, c := registered(t, nil)
 	b.OneWay(&fakeConn{id: 4}, &masterB, &sparkmsg.ReconnectWorker{MasterURL: "spark://b:7077"})
-	if n := len(take[*sparkmsg.CheckExistence](b)); n != 0 {
-		t.Error("obeyed ReconnectWorker from an inactive master")
-	}
+	assert.Empty(t, take[*sparkmsg.CheckExistence](b), "obeyed ReconnectWorker from an inactive master")
 	b.OneWay(c, &masterA, &sparkmsg.ReconnectWorker{MasterURL: "spark://a:7077"})
-	if n := len(take[*sparkmsg.CheckExistence](b)); n != 3 {
-		t.Errorf("%d masters asked", n)
-	}
+	assert.Len(t, take[*sparkmsg.CheckExistence](b), 3, "masters asked")
 }
 
 // A master reference that differs from the sender, and a late RegisteredWorker, do not change the active master.
@@ -304,40 +260,30 @@ func TestMasterReferencesAreChecked(t *testing.T) {
 	b.OneWay(&fakeConn{id: 5}, nil, &sparkmsg.MasterChanged{Master: ref(masterB)})
 	b.OneWay(&fakeConn{id: 5}, &masterB, &sparkmsg.MasterChanged{})
 	b.OneWay(&fakeConn{id: 5}, &masterB, &sparkmsg.RegisteredWorker{Master: ref(masterB)})
-	if s := b.View(); s.MasterURL != "spark://a:7077" {
-		t.Errorf("its master is %s", s.MasterURL)
-	}
+	assert.Equal(t, "spark://a:7077", b.View().MasterURL, "its master")
 }
 
 // A decommissioned worker launches no executors and notifies every new master.
 func TestDecommission_B066(t *testing.T) {
 	b, c := registered(t, nil)
 	b.OneWay(&fakeConn{id: 5}, &masterB, &sparkmsg.DecommissionWorker{})
-	if b.View().Decommissioned {
-		t.Fatal("decommissioned by an inactive master")
-	}
+	require.False(t, b.View().Decommissioned, "decommissioned by an inactive master")
 	b.DecommissionSignal()
 	b.DecommissionSignal()
-	if n := len(take[*sparkmsg.WorkerDecommissioning](b)); n != 1 {
-		t.Errorf("%d messages for two signals", n)
-	}
+	assert.Len(t, take[*sparkmsg.WorkerDecommissioning](b), 1, "messages for two signals")
 	b.OneWay(c, &masterA, launch("app", 0, masterA))
-	if len(b.procs) != 0 {
-		t.Fatal("a decommissioned worker launched an executor")
-	}
+	require.Empty(t, b.procs, "a decommissioned worker launched an executor")
 	expect(t, "report of the rejection", b.answerReports(nil), "app/0 FAILED to a")
 	b.OneWay(&fakeConn{id: 6, peer: masterB}, &masterB, &sparkmsg.MasterChanged{Master: ref(masterB)})
 	if _, last := b.outbox[len(b.outbox)-1].msg.(*sparkmsg.WorkerDecommissioning); !last {
 		t.Errorf("the last message to the new master is %T", b.outbox[len(b.outbox)-1].msg)
 	}
-	if msgs := take[*sparkmsg.WorkerDecommissioning](b); len(msgs) != 1 || msgs[0].to != masterB {
-		t.Errorf("WorkerDecommissioning messages: %+v", msgs)
-	}
+	msgs := take[*sparkmsg.WorkerDecommissioning](b)
+	require.Len(t, msgs, 1, "WorkerDecommissioning messages")
+	assert.Equal(t, masterB, msgs[0].to)
 	b, c = registered(t, func(cfg *CoreConfig) { cfg.DecommissionEnabled = false })
 	b.OneWay(c, &masterA, &sparkmsg.DecommissionWorker{})
-	if b.View().Decommissioned {
-		t.Error("decommissioned although decommissioning is disabled")
-	}
+	assert.False(t, b.View().Decommissioned, "decommissioned although decommissioning is disabled")
 }
 
 // The leader learns from the endpoint which request a list answers. Other messages suit a master of any release.

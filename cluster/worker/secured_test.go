@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 )
@@ -32,8 +34,7 @@ func TestWorkerReportsWrongOrMissingSecret(t *testing.T) {
 		"spark.authenticate=true": startWorker(t, missing, fakeJava(t, "")),
 	} {
 		eventually.True(t, "a log line with "+want, func() bool { return strings.Contains(w.log.String(), want) })
-		if w.View().Connected || strings.Contains(w.log.String(), "hunter") {
-			t.Errorf("the worker is connected, or its log has a secret:\n%s", w.log)
-		}
+		assert.False(t, w.View().Connected, "the worker is connected, or its log has a secret: w.View().Connected")
+		assert.NotContains(t, w.log.String(), "hunter")
 	}
 }

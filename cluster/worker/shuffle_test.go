@@ -13,6 +13,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/spark/frame"
@@ -69,22 +72,18 @@ echo "12:00 ERROR $*" >&2; %s=%d exec %s`, seen, listenVariable, s.Shuffle.Port,
 	must(t, syscall.Kill(started(1), syscall.SIGKILL))
 	pid := started(2)
 	w.stop()
-	if alive(pid) {
-		t.Error("the service has outlived the worker")
-	}
+	assert.False(t, alive(pid), "the service has outlived the worker")
 	log := w.log.String()
 	output := regexp.MustCompile(`\[ERROR\].* -Xmx1g -Xss2m org.apache.spark.deploy.ExternalShuffleService\n`)
-	if !output.MatchString(log) || strings.Count(log, "restarting") != 1 || strings.Contains(log, "hidden") {
-		t.Errorf("log: %s", log)
-	}
+	assert.Regexp(t, output, log, "log")
+	assert.Equal(t, 1, strings.Count(log, "restarting"))
+	assert.NotContains(t, log, "hidden")
 	text, err := os.ReadFile(seen)
-	if err != nil || !strings.Contains(string(text), "spark.hadoop.fs.key = ${hidden\n") ||
-		!strings.Contains(string(text), "spark.local.dir = "+s.LocalDirs[0]+"/spark-") {
-		t.Errorf("properties: %s, %v", text, err)
-	}
-	if left, _ := filepath.Glob(s.WorkDir + "/.raftmaster-worker*/*/*/secrets"); len(left) > 0 {
-		t.Errorf("left behind: %q", left)
-	}
+	require.NoError(t, err)
+	assert.Contains(t, string(text), "spark.hadoop.fs.key = ${hidden\n", "properties")
+	assert.Contains(t, string(text), "spark.local.dir = "+s.LocalDirs[0]+"/spark-")
+	left, _ := filepath.Glob(s.WorkDir + "/.raftmaster-worker*/*/*/secrets")
+	assert.Empty(t, left, "left behind")
 }
 
 // After stop-worker.sh, the previous worker holds the port until its executors have exited.
@@ -101,12 +100,10 @@ func TestShuffleServiceThatCannotStart(t *testing.T) {
 	shufflePortTimeout = time.Millisecond
 	s, ln := shuffleSettings(t)
 	java := fakeJava(t, "echo broken; exit 3")
-	if _, err := runUntilError(t, s, java); !strings.Contains(fmt.Sprint(err), "spark.shuffle.service.port") {
-		t.Errorf("port in use: %v", err)
-	}
+	_, err := runUntilError(t, s, java)
+	assert.Contains(t, fmt.Sprint(err), "spark.shuffle.service.port", "port in use: %v", err)
 	must(t, ln.Close())
 	log, err := runUntilError(t, s, java)
-	if !strings.Contains(fmt.Sprint(err), "exited with code 3") || !strings.Contains(log.String(), "broken") {
-		t.Errorf("%v; log: %s", err, log)
-	}
+	assert.Contains(t, fmt.Sprint(err), "exited with code 3", "%v; log", err)
+	assert.Contains(t, log.String(), "broken", "%v; log", err)
 }

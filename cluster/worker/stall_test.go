@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/config"
 	"raftmaster/transport/spark/frame"
@@ -24,9 +25,8 @@ func TestConnectionOfStalledExecutorStaysOpen(t *testing.T) {
 		executor, accepted := net.Pipe()
 		go endpoint.ServeConn(accepted)
 		time.Sleep(119 * time.Second)
-		if _, err := executor.Write([]byte{0}); err != nil {
-			t.Errorf("the worker has closed the connection: %v", err)
-		}
+		_, err := executor.Write([]byte{0})
+		assert.NoError(t, err, "the worker has closed the connection")
 	})
 }
 

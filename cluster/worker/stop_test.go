@@ -3,6 +3,8 @@ package worker
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 )
@@ -18,7 +20,6 @@ func TestIdleWorkerAnnouncesItsStop(t *testing.T) {
 		entry, _ := c.Leader().Server().State().Worker(id)
 		return !entry.Live()
 	})
-	if entry, _ := c.Leader().Server().State().Worker(id); !entry.Stopped {
-		t.Errorf("the stop looks like a failure: %s", entry.RemovalReason)
-	}
+	entry, _ := c.Leader().Server().State().Worker(id)
+	assert.True(t, entry.Stopped, "the stop looks like a failure: %s", entry.RemovalReason)
 }

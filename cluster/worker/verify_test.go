@@ -2,9 +2,11 @@ package worker
 
 import (
 	"errors"
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -37,18 +39,19 @@ func TestUnverifiedConnectionAchievesNothing(t *testing.T) {
 	}
 	b.advance(time.Second)
 	b.Closed(impostor.id, false)
-	if len(b.procs) != 2 || executor.kills+driver.kills > 0 || b.decommissioned || b.exits > 0 ||
-		b.apps["app"].finished || b.master.addr != masterA || !b.master.connected() || len(b.verifier.held) > 0 {
-		t.Errorf("the worker has changed: %+v", b.Core)
-	}
+	assert.Len(t, b.procs, 2, "the worker has changed: %+v", b.Core)
+	require.LessOrEqual(t, executor.kills+driver.kills, 0, "the worker has changed: %+v", b.Core)
+	assert.False(t, b.decommissioned, "b.decommissioned: the worker has changed: %+v", b.Core)
+	require.LessOrEqual(t, b.exits, 0, "the worker has changed: %+v", b.Core)
+	assert.False(t, b.apps["app"].finished, "b.apps[\"app\"].finished: the worker has changed: %+v", b.Core)
+	assert.Equal(t, masterA, b.master.addr, "the worker has changed: %+v", b.Core)
+	assert.True(t, b.master.connected(), "b.master.connected(): the worker has changed: %+v", b.Core)
+	assert.Empty(t, b.verifier.held, "the worker has changed: %+v", b.Core)
 	for _, s := range b.outbox {
-		if !slices.Contains(b.cfg.Masters, s.to) {
-			t.Errorf("%s was sent to %s", s.msg.MessageName(), s.to)
-		}
+		assert.Contains(t, b.cfg.Masters, s.to, s.msg.MessageName())
 	}
-	if to, _ := b.challenges(); len(to) != 2*len(b.cfg.Masters) {
-		t.Errorf("challenges went to %v, want two rounds", to)
-	}
+	to, _ := b.challenges()
+	assert.Len(t, to, 2*len(b.cfg.Masters))
 }
 
 func TestMasterIsAcceptedOnConnectionThatReturnsToken(t *testing.T) {
@@ -60,17 +63,13 @@ func TestMasterIsAcceptedOnConnectionThatReturnsToken(t *testing.T) {
 	b.OneWay(impostor, &masterB, &sparkmsg.MasterChanged{Master: ref(masterB)})
 	_, response := b.challenges()
 	b.OneWay(next, &masterB, response)
-	if n := len(take[*sparkmsg.WorkerSchedulerStateResponse](b)); n != 1 || next.peer != masterB {
-		t.Fatalf("%d reports, connection attached to %v", n, next.peer)
-	}
-	if !b.apps["app"].finished {
-		t.Error("ApplicationFinished was lost")
-	}
+	require.Len(t, take[*sparkmsg.WorkerSchedulerStateResponse](b), 1)
+	require.Equal(t, masterB, next.peer)
+	assert.True(t, b.apps["app"].finished, "ApplicationFinished was lost")
 	b.OneWay(impostor, &masterB, launch("other", 0, masterB))
 	b.OneWay(next, &masterB, launch("other", 1, masterB))
-	if len(b.procs) != 2 || b.procs[1].name != "other/1" {
-		t.Errorf("%d processes, want only the master's launch", len(b.procs))
-	}
+	require.Len(t, b.procs, 2)
+	assert.Equal(t, "other/1", b.procs[1].name)
 }
 
 func TestMasterAddedLaterIsLearnedFromStandby(t *testing.T) {
@@ -81,9 +80,8 @@ func TestMasterAddedLaterIsLearnedFromStandby(t *testing.T) {
 	queries := take[*sparkmsg.RequestDriverStatus](b)
 	queries[0].answer(nil, errors.New("unreachable"))
 	queries[1].answer(memberList("b:7077,[::1]:7077"), nil)
-	if to, _ := b.challenges(); !slices.Equal(to, []sparkmsg.Address{added}) {
-		t.Errorf("challenges went to %v, want %v", to, added)
-	}
+	to, _ := b.challenges()
+	assert.Equal(t, []sparkmsg.Address{added}, to, "want %v", added)
 }
 
 // A master copies the address from a registration, which another process may have sent.
@@ -93,7 +91,5 @@ func TestUnknownMasterAddressIsNeverDialed(t *testing.T) {
 		Master: ref(masterA), MasterAddress: sparkmsg.Address{Host: "impostor", Port: 1}, Duplicate: true,
 	})
 	b.Closed(c.id, false)
-	if dials := take[*sparkmsg.CheckExistence](b); len(dials) != len(b.cfg.Masters) {
-		t.Errorf("dialed %v, want only the configured masters", dials)
-	}
+	assert.Len(t, take[*sparkmsg.CheckExistence](b), len(b.cfg.Masters), "want only the configured masters")
 }

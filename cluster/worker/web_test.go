@@ -6,8 +6,9 @@ import (
 	"net/http"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
@@ -57,22 +58,18 @@ func TestSecuredPagesAreReadByTheMasterOnly(t *testing.T) {
 		must(t, err)
 		return resp.StatusCode, string(data)
 	}
-	if status, body := get(m.WebURL()+"/proxy/"+w.id+"/json/", "", masterToken, operator); status != http.StatusOK ||
-		!strings.Contains(body, w.id) {
-		t.Errorf("through the master: %d %.200s", status, body)
-	}
+	status, body := get(m.WebURL()+"/proxy/"+w.id+"/json/", "", masterToken, operator)
+	assert.Equal(t, http.StatusOK, status, "through the master")
+	assert.Contains(t, body, w.id)
 	direct := func(token string, certs []tls.Certificate) int {
 		status, _ := get("https://"+w.ui.Addr().String()+"/json/", s.PublicHost, token, certs)
 		return status
 	}
 	got := [...]int{direct(workerToken, nil), direct("", operator), direct(masterToken, operator),
 		direct(workerToken, operator)}
-	if want := [...]int{0, 401, 401, 200}; got != want {
-		t.Errorf("direct requests: got %v, want %v", got, want)
-	}
-	if status, _ := get("http://"+s.Host+":"+strconv.Itoa(w.ui.FirstPort())+"/", "", "", nil); status != 302 {
-		t.Errorf("the HTTP port: %d", status)
-	}
+	assert.Equal(t, [...]int{0, 401, 401, 200}, got, "direct requests")
+	status, _ = get("http://"+s.Host+":"+strconv.Itoa(w.ui.FirstPort())+"/", "", "", nil)
+	assert.Equal(t, 302, status, "the HTTP port")
 	write(t, s.TokenFile, newToken, 0o600)
 	eventually.True(t, "the token to be reloaded", func() bool { return direct(newToken, operator) == http.StatusOK })
 }

@@ -4,9 +4,10 @@ import (
 	"errors"
 	"fmt"
 	"path/filepath"
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -127,7 +128,6 @@ func (c *realCluster) awaitRunning() (ids []int) {
 // expectIntact checks that the workload still runs with the same executors.
 func (c *realCluster) expectIntact(w *workload) {
 	c.t.Helper()
-	if ids := c.awaitRunning(); !slices.Equal(ids, w.executors) || w.app.Removed() != "" {
-		c.t.Errorf("executors %v became %v; removal message %q", w.executors, ids, w.app.Removed())
-	}
+	assert.Equal(c.t, w.executors, c.awaitRunning())
+	assert.Empty(c.t, w.app.Removed())
 }

@@ -9,6 +9,9 @@ import (
 	"time"
 	"unicode/utf8"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/cluster/testing/testpeer"
@@ -25,9 +28,9 @@ func TestHelp(t *testing.T) {
 	root := newRoot(&ctl.Env{})
 	for name := range strings.SplitSeq("status,health,leader,apps,drivers,executors,workers,why-waiting,submit,"+
 		"driver-status,kill app,kill driver,drain,undrain,decommission,logs,events,snapshot save", ",") {
-		if cmd, _, err := root.Find(strings.Fields(name)); err != nil || cmd.Example == "" {
-			t.Errorf("%s has no example (%v)", name, err)
-		}
+		cmd, _, err := root.Find(strings.Fields(name))
+		require.NoError(t, err, name)
+		assert.NotEmpty(t, cmd.Example, name)
 	}
 	// Every example names a command and flags that exist.
 	for _, cmd := range append(allCommands(root), root) {
@@ -36,10 +39,10 @@ func TestHelp(t *testing.T) {
 				line, _, _ = strings.Cut(line, "#")
 				line, _, _ = strings.Cut(line, "&&")
 				sub, args, err := newRoot(&ctl.Env{}).Find(strings.Fields(line))
-				if err != nil || sub.HasSubCommands() || sub.ParseFlags(args) != nil ||
-					sub.ValidateArgs(sub.Flags().Args()) != nil {
-					t.Errorf("invalid example: %s", line)
-				}
+				require.NoError(t, err, "invalid example: %s", line)
+				assert.False(t, sub.HasSubCommands(), "sub.HasSubCommands(): invalid example: %s", line)
+				require.NoError(t, sub.ParseFlags(args), "invalid example: %s", line)
+				assert.NoError(t, sub.ValidateArgs(sub.Flags().Args()), "invalid example: %s", line)
 			}
 		}
 	}
@@ -101,9 +104,8 @@ func TestTimeoutFromConfigurationFile(t *testing.T) {
 		file := writeFile(t, "config", "endpoints "+serveNothing(t)+"\ntimeout "+value)
 		term := ctl.Terminal{Out: &log, Err: &log, Getenv: func(string) string { return "" }}
 		term.ConfigFiles = []string{file}
-		if code := run(t.Context(), term, []string{"leader"}); code != want {
-			t.Errorf("timeout %s: exit code %d, want %d\n%s", value, code, want, log.String())
-		}
+		assert.Equal(t, want, run(t.Context(), term, []string{"leader"}),
+			"timeout %s: exit code\n%s", value, log.String())
 	}
 }
 
@@ -135,9 +137,8 @@ func TestFiltersDetailsAndNames(t *testing.T) {
 		"apps --user nobody", "apps --since 2999-01-01T00:00:00Z", "workers --state dead", "workers --host other",
 		"drivers --state failed", "executors --app " + twins[0].ID(),
 	} {
-		if r := c.run(line).ok(" match"); strings.Count(r.stdout, "\n") != 1 {
-			t.Errorf("want only a header: %v", r)
-		}
+		r := c.run(line).ok(" match")
+		assert.Equal(t, 1, strings.Count(r.stdout, "\n"), "want only a header: %v", r)
 	}
 	c.run("workers --state running").expect(ctl.ExitUsage, "ALIVE, DEAD")
 	c.run("apps job --state running").expect(ctl.ExitUsage, "filters apply only to the list")
@@ -167,9 +168,8 @@ func TestFiltersDetailsAndNames(t *testing.T) {
 	c.run("kill app job --yes").ok(app)
 	c.run("app job").ok("KILLED (by an operator)", "Cores -", "events --subject "+app+" for who")
 	c.run("kill app job --yes").ok("already KILLED")
-	if r := c.run("events --subject job").ok("killed: job", "(by an operator)"); strings.Count(r.stdout, "kill by") != 1 {
-		t.Errorf("want one kill: %v", r)
-	}
+	r := c.run("events --subject job").ok("killed: job", "(by an operator)")
+	assert.Equal(t, 1, strings.Count(r.stdout, "kill by"), "want one kill: %v", r)
 	c.run("kill driver --yes", driver[:10]).ok(driver)
 	c.run("driver-status --wait --poll 20ms", driver[:10]).expect(ctl.ExitUnhealthy, driver+" is KILLED")
 	c.run("apps --state active").ok(twins[0].ID(), twins[1].ID()).lacks(app)
@@ -183,9 +183,7 @@ func TestListFitsTerminal(t *testing.T) {
 	s.run("apps").ok(reason)
 	s.term.Width = 100
 	for line := range strings.SplitSeq(s.run("apps").ok("n… FAILED", "ü…\n").stdout, "\n") {
-		if utf8.RuneCountInString(line) > s.term.Width {
-			t.Errorf("line too long: %s", line)
-		}
+		assert.LessOrEqual(t, utf8.RuneCountInString(line), s.term.Width, "line too long: %s", line)
 	}
 }
 
@@ -205,20 +203,16 @@ func TestDrainWaitSurvivesFailover(t *testing.T) {
 	}
 	_, stderr, done := start()
 	c.run("undrain", w.worker.ID()).ok()
-	if code := <-done; code != ctl.ExitError || !strings.Contains(stderr.String(), "has been undrained") {
-		t.Errorf("after undrain: exit code %d\n%s", code, stderr)
-	}
+	assert.Equal(t, ctl.ExitError, <-done, "after undrain")
+	assert.Contains(t, stderr.String(), "has been undrained")
 
 	stdout, stderr, done := start()
 	c.Leader().Kill()
 	c.Leader()
 	c.await("kill app job --yes", ctl.ExitOK)
 	eventually.True(t, "progress", func() bool { return strings.Contains(stderr.String(), "0 executors, 1 driver") })
-	if stdout.String() != "" {
-		t.Errorf("output while a driver runs: %s", stdout)
-	}
+	assert.Empty(t, stdout.String(), "output while a driver runs")
 	w.worker.EndDriver(w.worker.Drivers()[0], sparkmsg.DriverFinished)
-	if code := <-done; code != ctl.ExitOK || !strings.Contains(stdout.String(), "is drained and safe to stop") {
-		t.Errorf("exit code %d\n%s%s", code, stdout, stderr)
-	}
+	assert.Equal(t, ctl.ExitOK, <-done, "%s", stderr)
+	assert.Contains(t, stdout.String(), "is drained and safe to stop", "%s", stderr)
 }

@@ -10,13 +10,15 @@ import (
 	"net/http"
 	"os"
 	"path/filepath"
-	"regexp"
 	"runtime/pprof"
 	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master/node"
@@ -87,14 +89,14 @@ func TestDebugBundle(t *testing.T) {
 	c.setenv("RAFTCTL_TOKEN", secret+"-operate").run("debug --cpu-profile 0 -o", file).
 		ok("wrote "+file, "STANDBY", "review it")
 	files, manifest := readBundle(t, file)
-	if manifest.Format != 1 || manifest.Leader == nil || len(manifest.Masters) != 3 {
-		t.Fatalf("manifest = %+v, want a leader and three masters", manifest)
-	}
+	require.Equal(t, 1, manifest.Format, "manifest")
+	require.NotNil(t, manifest.Leader)
+	require.Len(t, manifest.Masters, 3)
 	for _, m := range manifest.Masters {
-		if len(m.Parts) != 13 || len(m.Missing) > 0 || m.StateDigest == "" ||
-			max(m.ClockOffsetMillis, -m.ClockOffsetMillis) > m.RoundTripMillis+2 {
-			t.Errorf("master = %+v, want 13 parts, a digest and no clock offset", m)
-		}
+		assert.Len(t, m.Parts, 13, "master = %+v", m)
+		assert.Empty(t, m.Missing, "master = %+v", m)
+		assert.NotEmpty(t, m.StateDigest, "master = %+v", m)
+		assert.LessOrEqual(t, max(m.ClockOffsetMillis, -m.ClockOffsetMillis), m.RoundTripMillis+2, "master = %+v", m)
 		want := map[string]string{
 			"config": `"name": "--rest-port, spark.master.rest.port"`, "log": "marker: password=*********(redacted)",
 			"goroutines": "goroutine ",
@@ -103,9 +105,10 @@ func TestDebugBundle(t *testing.T) {
 		}
 		for _, p := range m.Parts {
 			text := files[p.File]
-			if text == "" || len(text) != p.Bytes || p.Truncated || !strings.Contains(text, want[p.Name]) {
-				t.Errorf("%s has %d bytes: want %+v containing %q", p.File, len(text), p, want[p.Name])
-			}
+			assert.NotEmpty(t, text, "%s: want %+v containing", p.File, p)
+			assert.Len(t, text, p.Bytes, "%s: want %+v containing", p.File, p)
+			assert.False(t, p.Truncated, "%s: want %+v containing: p.Truncated", p.File, p)
+			assert.Contains(t, text, want[p.Name], "%s: want %+v containing", p.File, p)
 			if p.Name == "log" && (strings.Contains(text, "below the level") || !strings.Contains(text, "plain=kept")) {
 				t.Errorf("unexpected log of %s:\n%s", m.Node, text)
 			}
@@ -121,10 +124,12 @@ func TestDebugBundle(t *testing.T) {
 	reader.run("debug -o json --file", file).expect(ctl.ExitUnhealthy, `"leader": null`, "incomplete",
 		"a token with the role operate")
 	_, manifest = readBundle(t, file)
-	if m := manifest.Masters; m[0].Error == "" || m[1].Error == "" || m[2].Error != "" || len(m[2].Missing) != 8 ||
-		len(m[2].Parts) != 6 {
-		t.Errorf("masters = %+v %+v %+v, want two errors and a partial result", m[0], m[1], m[2])
-	}
+	m := manifest.Masters
+	assert.NotEmpty(t, m[0].Error, "masters")
+	assert.NotEmpty(t, m[1].Error)
+	assert.Empty(t, m[2].Error)
+	assert.Len(t, m[2].Missing, 8)
+	assert.Len(t, m[2].Parts, 6)
 }
 
 func TestDebugTakesCPUProfile(t *testing.T) {
@@ -132,16 +137,15 @@ func TestDebugTakesCPUProfile(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "cpu.tar.gz")
 	c.run("debug --cpu-profile 50ms -o", file).ok()
 	files, manifest := readBundle(t, file)
-	if p := manifest.Masters[0].Parts[0]; !strings.HasSuffix(p.File, "/cpu.pb.gz") || files[p.File] == "" {
-		t.Errorf("the first part is %+v, want a CPU profile", p)
-	}
+	p := manifest.Masters[0].Parts[0]
+	assert.Regexp(t, `/cpu\.pb\.gz$`, p.File)
+	assert.NotEmpty(t, files[p.File])
 
 	must(t, pprof.StartCPUProfile(io.Discard))
 	defer pprof.StopCPUProfile()
 	c.run("debug --file", file+".2").expect(ctl.ExitUnhealthy, "a CPU profile of this master is already running")
-	if _, manifest := readBundle(t, file+".2"); len(manifest.Masters[0].Missing) != 1 {
-		t.Errorf("missing parts are %+v, want only the CPU profile", manifest.Masters[0].Missing)
-	}
+	_, manifest = readBundle(t, file+".2")
+	assert.Len(t, manifest.Masters[0].Missing, 1, "missing parts, want only the CPU profile")
 }
 
 func TestDebugProfilesAllMastersAtOnce(t *testing.T) {
@@ -165,9 +169,8 @@ func TestDebugProfilesAllMastersAtOnce(t *testing.T) {
 	at(t, endpoints...).run("debug -o", file)
 	_, manifest := readBundle(t, file)
 	for i := range c {
-		if m := manifest.Masters[i]; m.Parts[0].Name != "cpu" {
-			t.Errorf("%s has no CPU profile: %+v", m.Node, m.Missing)
-		}
+		m := manifest.Masters[i]
+		assert.Equal(t, "cpu", m.Parts[0].Name, "%s has no CPU profile: %+v", m.Node, m.Missing)
 	}
 }
 
@@ -191,21 +194,16 @@ func TestDebugRedactsAndReportsMissingParts(t *testing.T) {
 		file).expect(ctl.ExitUnhealthy, "incomplete", "config, disk")
 	files, manifest := readBundle(t, file)
 	for _, p := range manifest.Masters[0].Parts {
-		if p.Truncated != (p.Name == "log") {
-			t.Errorf("part %+v: only the log should be truncated", p)
-		}
+		assert.Equal(t, p.Name == "log", p.Truncated, "part %+v: only the log should be truncated", p)
 	}
-	if status := files["masters/a_7077/status.json"]; !strings.Contains(status,
-		"certificate: password=*********(redacted)") {
-		t.Errorf("status lacks the redacted alarm: %s", status)
-	}
+	assert.Contains(t, files["masters/a_7077/status.json"], "certificate: password=*********(redacted)",
+		"status lacks the redacted alarm")
 
 	s.run("debug --file", file).expect(ctl.ExitUsage, "already exists")
 	s.run("debug --file", file+".d/no/dir").expect(ctl.ExitError, "write bundle")
 	at(t, deadEndpoint).run("debug --file", file+".none").expect(ctl.ExitError, "no master responded")
-	if _, err := os.Lstat(file + ".none"); err == nil {
-		t.Error("an empty bundle was written")
-	}
+	_, err := os.Lstat(file + ".none")
+	assert.Error(t, err, "an empty bundle was written")
 }
 
 func TestLogLevel(t *testing.T) {
@@ -232,18 +230,16 @@ func TestEventsAreMergedByTime(t *testing.T) {
 	c[0].events = []adminapi.Event{{Seq: 1, TimeMillis: 1000, Node: "a:7077", Message: "first"}, shared}
 	c[1].events = []adminapi.Event{{Seq: 1, TimeMillis: 2000, Message: "second", Actor: "ops"}, shared}
 	r := s.run("events").ok()
-	if !regexp.MustCompile(`(?s)first .on a:7077.*second by ops.*third \(why\)`).MatchString(r.stdout) ||
-		strings.Count(r.stdout, "third") != 1 {
-		t.Errorf("events are repeated or not in order of time: %v", r)
-	}
+	assert.Regexp(t, `(?s)first .on a:7077.*second by ops.*third \(why\)`, r.stdout,
+		"events are repeated or not in order of time")
+	assert.Equal(t, 1, strings.Count(r.stdout, "third"))
 	for flags, want := range map[string]string{
 		"--kind app,worker": "third", "--subject pp-1": "third", "--actor ops": "second",
 		"--until 1970-01-01T00:00:02Z": "first", "--since 1970-01-01T00:00:03Z": "third",
 	} {
-		if got := decode[adminapi.EventsResponse](s.run("events -o json " + flags).ok()).Events; len(got) != 1 ||
-			got[0].Message != want {
-			t.Errorf("%s: %+v, want %s", flags, got, want)
-		}
+		got := decode[adminapi.EventsResponse](s.run("events -o json " + flags).ok()).Events
+		require.Len(t, got, 1, flags)
+		assert.Equal(t, want, got[0].Message, flags)
 	}
 	s.run("events --kind bogus").expect(ctl.ExitUsage, "operator, client")
 	s.run("events --since soon").expect(ctl.ExitUsage, "invalid time")
@@ -286,9 +282,7 @@ func TestEventsTellTheNight(t *testing.T) {
 		"--since 2026-01-02T01:30": "^" + failure,
 		"--since 02:00":            "^$",
 	} {
-		if r := s.run("events " + flags).ok(); !regexp.MustCompile(want).MatchString(r.stdout) {
-			t.Errorf("%s: %v", flags, r)
-		}
+		assert.Regexp(t, want, s.run("events "+flags).ok().stdout, flags)
 	}
 	s.run("events --limit 0").expect(ctl.ExitUsage, "positive")
 }
@@ -307,16 +301,12 @@ func TestEventsFollow(t *testing.T) {
 	c[2].events = []adminapi.Event{{Seq: 1, TimeMillis: 1, Node: "c:7077", Message: "oldest\x1b"}}
 	follow := at(t, c[1].url, c[1].alias(t)).start("events --follow -o json")
 	for _, want := range slices.Concat(c[2].events, c[1].events) {
-		if got := next[adminapi.Event](follow); got != want {
-			t.Fatalf("got %+v, want %+v", got, want)
-		}
+		require.Equal(t, want, next[adminapi.Event](follow))
 	}
-	if code, rest := follow.stop(); code != ctl.ExitOK || rest != "" {
-		t.Errorf("exit code %d and extra output %q, want 0 and none", code, rest)
-	}
-	if got := decode[adminapi.EventsResponse](at(t, c[1].url).run("events -o json").ok()).Events; len(got) != count+1 {
-		t.Errorf("events printed %d events, want %d", len(got), count+1)
-	}
+	code, rest := follow.stop()
+	assert.Equal(t, ctl.ExitOK, code)
+	assert.Empty(t, rest)
+	assert.Len(t, decode[adminapi.EventsResponse](at(t, c[1].url).run("events -o json").ok()).Events, count+1)
 }
 
 func TestEventsFollowThroughFailover(t *testing.T) {
@@ -349,7 +339,6 @@ func TestEventsFollowThroughFailover(t *testing.T) {
 	await(func(e adminapi.Event) bool {
 		return e.Node == "" && e.Message == "log-level" && e.Actor == "local"
 	})
-	if code, _ := follow.stop(); code != ctl.ExitOK {
-		t.Errorf("exit code %d, stderr: %s", code, follow.stderr.String())
-	}
+	code, _ := follow.stop()
+	assert.Equal(t, ctl.ExitOK, code, "exit code, stderr: %s", follow.stderr.String())
 }

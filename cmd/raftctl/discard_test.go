@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/master/raftstore/raftstoretest"
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -46,9 +48,8 @@ func TestDiscardDamagedEntryOnAllMasters(t *testing.T) {
 	discard := fmt.Sprint("recover --discard-from ", index)
 	for _, m := range c.Masters {
 		must(t, raftstoretest.ReplaceEntry(m.Config.DataDir, index, []byte("damaged")))
-		if err := m.TryStart(); !strings.Contains(fmt.Sprint(err), "raftctl "+discard) {
-			t.Errorf("start error %v lacks %q", err, discard)
-		}
+		err := m.TryStart()
+		assert.Contains(t, fmt.Sprint(err), "raftctl "+discard, "start error %v lacks %q", err, discard)
 	}
 
 	offline := at(t)
@@ -68,9 +69,7 @@ func TestDiscardDamagedEntryOnAllMasters(t *testing.T) {
 		ids[r["cluster_after"]] = true
 		offline.run("log dump --data-dir", fmt.Sprint(r["backup"])).expect(ctl.ExitUnhealthy, "PROBLEM")
 	}
-	if len(ids) != 1 {
-		t.Errorf("new cluster IDs = %v, want one", ids)
-	}
+	assert.Len(t, ids, 1, "new cluster IDs")
 	for id := range ids {
 		offline.run(discard, "--yes --data-dir", dir).ok("already discarded", "nothing was changed", fmt.Sprint(id))
 	}
@@ -99,17 +98,13 @@ func TestDiscardedLaunchIsNotRepeated(t *testing.T) {
 	at(t).run(discard, "--yes").ok()
 	m.Start()
 	eventually.True(t, "a leader", m.IsLeader)
-	if waiting := c.Leader().Server().State().Totals().DriversWaiting; waiting != 0 {
-		t.Errorf("%d drivers wait for a second launch", waiting)
-	}
+	assert.Zero(t, c.Leader().Server().State().Totals().DriversWaiting, "drivers wait for a second launch")
 
 	// A late repetition keeps the entries of the recovered cluster.
 	m.Kill()
 	log := at(t).run("log dump --data-dir", dir).ok().stdout
 	at(t).run(discard, "--yes").ok("already discarded")
-	if after := at(t).run("log dump --data-dir", dir).ok().stdout; after != log {
-		t.Errorf("log after the repetition:\n%s\nwant:\n%s", after, log)
-	}
+	assert.Equal(t, log, at(t).run("log dump --data-dir", dir).ok().stdout, "log after the repetition")
 }
 
 func TestRestoreFromDataDirectory(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/ops/drill"
@@ -70,9 +71,10 @@ func TestDrillRefusals(t *testing.T) {
 	s.run("drill pause-leader").expect(ctl.ExitRefused, "pause a:7077 (the leader) for 5s", "--yes")
 	s.run(kill, "--dry-run").ok("round 1, kill-leader: kill a:7077 (the leader)", "nothing was changed")
 	r := decode[drill.Report](s.run("drill all --random --seed 9 --rounds 2 --dry-run -o json").ok())
-	if !r.DryRun || r.Seed != 9 || len(r.Plan) != 2 || len(r.Preflight) == 0 {
-		t.Errorf("report = %+v, want a dry run with seed 9 and two rounds", r)
-	}
+	assert.True(t, r.DryRun, "report: r.DryRun")
+	assert.EqualValues(t, 9, r.Seed)
+	assert.Len(t, r.Plan, 2)
+	assert.NotEmpty(t, r.Preflight)
 	c.loseQuorum()
 	s.run(kill).expect(ctl.ExitNoLeader, "no leader")
 	c[0].expectChanges(t)
@@ -104,17 +106,14 @@ func TestDrillReportAndHistory(t *testing.T) {
 		"new leader ALIVE", "a:7077 (term 7) -> b:7077 (term 8)", "0 differences", "all masters have equal states",
 		"did not recover within", "(supervisor: systemd): systemctl start x.service", "INCOMPLETE")
 	for _, m := range c {
-		if lock := (fakeDrills{m}).DrillStatus().Lock; lock != nil {
-			t.Errorf("lock %+v was not released", lock)
-		}
+		assert.Nil(t, (fakeDrills{m}).DrillStatus().Lock)
 	}
 	file := filepath.Join(state, "raftmaster", "drills.jsonl")
 	checkPrivate(t, file)
 	s.run("drill history").ok("kill-leader", " ms incomplete")
 	h := decode[struct{ Reports []drill.Report }](at(t).run("drill history -o json --history", file).ok(file))
-	if len(h.Reports) != 1 || h.Reports[0].Rounds[0].Steps.LeaderAlive == nil {
-		t.Errorf("history = %+v, want one report with timings", h)
-	}
+	require.Len(t, h.Reports, 1, "history")
+	assert.NotNil(t, h.Reports[0].Rounds[0].Steps.LeaderAlive)
 }
 
 func TestDrillTransferJSON(t *testing.T) {

@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/transport/adminapi"
@@ -137,9 +138,7 @@ func (m *fakeMaster) expectChanges(t *testing.T, want ...string) {
 	t.Helper()
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if !slices.Equal(m.changes, want) {
-		t.Errorf("changes = %q, want %q", m.changes, want)
-	}
+	assert.Equal(t, want, m.changes, "changes")
 	m.changes = nil
 }
 

@@ -22,6 +22,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/procfs"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -44,9 +46,8 @@ func TestIntruderAchievesNothing(t *testing.T) {
 	capability.NeedTime(t)
 	program := filepath.Join(t.TempDir(), "raftmaster")
 	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", program, "raftmaster/cmd/raftmaster")
-	if out, err := build.CombinedOutput(); err != nil {
-		t.Fatalf("%v\n%s", err, out)
-	}
+	out, err := build.CombinedOutput()
+	require.NoError(t, err, "%s", out)
 
 	t.Run("security init", func(t *testing.T) {
 		t.Parallel()
@@ -79,9 +80,7 @@ func TestIntruderAchievesNothing(t *testing.T) {
 		loot := c.expectNoChange(stolen)
 		for _, text := range append(secrets, confidential, c.driverID, c.sparkHome) {
 			for request, response := range loot {
-				if strings.Contains(response, text) {
-					t.Errorf("%s disclosed %s: %.300q", request, text, response)
-				}
+				assert.NotContains(t, response, text, request)
 			}
 		}
 	})
@@ -95,9 +94,7 @@ func TestIntruderAchievesNothing(t *testing.T) {
 		c.start(func(string) string { return file }, file)
 		c.expectCheck(ctl.ExitUnhealthy, "10 closed, 4 open, 0 unchecked") // pages can be read
 		for request, response := range c.expectNoChange(tls.Certificate{}) {
-			if strings.Contains(response, secret) {
-				t.Errorf("%s disclosed the secret", request)
-			}
+			assert.NotContains(t, response, secret, "%s disclosed the secret", request)
 		}
 	})
 
@@ -117,9 +114,7 @@ func TestIntruderAchievesNothing(t *testing.T) {
 		loot := strings.Join(slices.Collect(maps.Values(c.intrude(tls.Certificate{}))), "\n")
 		for _, text := range []string{"output of " + confidential, c.driverID, c.sparkHome, "SubmitDriverResponse",
 			"CreateSubmissionResponse", "accepted as a master"} {
-			if !strings.Contains(loot, text) {
-				t.Errorf("no response contains %q", text)
-			}
+			assert.Contains(t, loot, text)
 		}
 		eventually.True(t, "a change", func() bool { return !slices.Equal(before, c.state()) })
 	})
@@ -338,9 +333,8 @@ func httpRoutes(t *testing.T) []string {
 			routes = append(routes, m[1])
 		}
 	}
-	if !slices.Contains(routes, "/v1/kill") || !slices.Contains(routes, "/logPage") {
-		t.Fatalf("routes are missing from %q", routes)
-	}
+	require.Contains(t, routes, "/v1/kill")
+	require.Contains(t, routes, "/logPage")
 	return ctl.Distinct(routes)
 }
 
@@ -491,9 +485,8 @@ func (in intruder) handshake(conn net.Conn, mode string) net.Conn {
 		ctx, cancel := context.WithTimeout(in.t.Context(), eventually.Timeout)
 		defer cancel()
 		guess := sparkauth.Config{Secret: "guess", Engine: mode == "engine", EngineVersion: 2}
-		if _, err := sparkauth.Client(ctx, keepOpen{conn}, guess); err == nil {
-			in.t.Errorf("%s accepted a wrong secret", in.address)
-		}
+		_, err := sparkauth.Client(ctx, keepOpen{conn}, guess)
+		assert.Error(in.t, err, "%s accepted a wrong secret", in.address)
 	}
 	return conn
 }

@@ -10,6 +10,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
@@ -100,9 +102,10 @@ func TestLogs(t *testing.T) {
 				want = lines[max(0, len(lines)-n):]
 			}
 			r := s.run("logs etl --tail", strconv.Itoa(n))
-			if r.code != 0 || r.stdout != strings.Join(want, "") || strings.Count(r.stderr, "showing executor 4") != 1 {
-				t.Errorf("--tail %d of %d lines: %d, %.100q, %s", n, len(lines), r.code, r.stdout, r.stderr)
-			}
+			assert.Zero(t, r.code, "--tail %d of %d lines, %s", n, len(lines), r.stderr)
+			assert.Equal(t, strings.Join(want, ""), r.stdout, "--tail %d of %d lines, %s", n, len(lines), r.stderr)
+			assert.Equal(t, 1, strings.Count(r.stderr, "showing executor 4"),
+				"--tail %d of %d lines, %s", n, len(lines), r.stderr)
 		}
 	}
 }
@@ -110,14 +113,13 @@ func TestLogs(t *testing.T) {
 func TestLogsFlags(t *testing.T) {
 	t.Parallel()
 	l, _, s := newLogCluster(t, "a\x1b[2J\tb\n")
-	if r := s.run("logs etl --executor 7 --stdout").ok(); r.stdout != "output of 7" || r.stderr != "" {
-		t.Error(r)
-	}
+	r := s.run("logs etl --executor 7 --stdout").ok()
+	assert.Equal(t, "output of 7", r.stdout)
+	assert.Empty(t, r.stderr)
 	var part adminapi.Log
 	must(t, json.Unmarshal([]byte(s.run("logs etl -o json").ok().stdout), &part))
-	if part.Text != l.text || part.ExecutorID != "4" {
-		t.Errorf("%+v", part)
-	}
+	assert.Equal(t, l.text, part.Text)
+	assert.Equal(t, "4", part.ExecutorID)
 	s.term.OutTTY = true
 	s.run("logs etl").ok("a␛[2J\tb\n")
 	s.run("logs other").expect(ctl.ExitError, "unknown name")
@@ -134,9 +136,7 @@ func TestLogsOfAPythonDriverPointToStdout(t *testing.T) {
 		}
 	}
 	r := s.run("logs driver-py --tail 3").ok("traceback: raftctl logs driver-py --stdout")
-	if r.stdout != "at org.apache.spark\n" {
-		t.Errorf("the hint belongs on stderr: %v", r)
-	}
+	assert.Equal(t, "at org.apache.spark\n", r.stdout, "the hint belongs on stderr")
 	s.run("logs driver-py --stdout").ok().lacks("traceback")
 	s.run("logs driver-jar").ok().lacks("traceback")
 }
@@ -170,8 +170,7 @@ func TestLogsFollowOutlastsTheLeaderAndEndsWithTheProcess(t *testing.T) {
 	l.edit(func() { l.text += "o\n" })
 	await(&stdout, "two\n")
 	l.edit(func() { l.text, l.ended = l.text+"last\n", true })
-	if code := <-done; code != 0 || stdout.String() != "one\ntwo\nlast\n" ||
-		!strings.Contains(stderr.String(), "executor 4 has ended") {
-		t.Errorf("exit code %d, %q, %s", code, &stdout, &stderr)
-	}
+	assert.Zero(t, <-done, "%q, %s", &stdout, &stderr)
+	assert.Equal(t, "one\ntwo\nlast\n", stdout.String(), "%q, %s", &stdout, &stderr)
+	assert.Contains(t, stderr.String(), "executor 4 has ended", "%q, %s", &stdout, &stderr)
 }

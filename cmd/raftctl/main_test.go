@@ -17,6 +17,8 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"raftmaster/cluster/testing/eventually"
@@ -87,9 +89,7 @@ func (s shell) run(words ...string) result {
 	line := strings.Join(words, " ")
 	code := s.exec(s.t.Context(), &stdout, &stderr, line)
 	r := result{s.t, line, code, stdout.String(), stderr.String()}
-	if note.MatchString(r.stdout) {
-		s.t.Errorf("a note on standard output: %v", r)
-	}
+	assert.NotRegexp(s.t, note, r.stdout, "a note on standard output")
 	return r
 }
 
@@ -125,9 +125,7 @@ func (r result) check(code ctl.ExitCode, texts ...string) error {
 
 func (r result) expect(code ctl.ExitCode, texts ...string) result {
 	r.t.Helper()
-	if err := r.check(code, texts...); err != nil {
-		r.t.Error(err)
-	}
+	assert.NoError(r.t, r.check(code, texts...))
 	return r
 }
 
@@ -146,9 +144,7 @@ func (r result) lacks(texts ...string) {
 // decode parses standard output as a single JSON value.
 func decode[T any](r result) (v T) {
 	r.t.Helper()
-	if err := json.Unmarshal([]byte(r.stdout), &v); err != nil {
-		r.t.Fatalf("%v\n%v", err, r)
-	}
+	require.NoError(r.t, json.Unmarshal([]byte(r.stdout), &v), "%v", r)
 	return v
 }
 
@@ -185,9 +181,7 @@ func (s shell) start(line string) *background {
 // next decodes the next line of output.
 func next[T any](b *background) (v T) {
 	b.t.Helper()
-	if !b.lines.Scan() {
-		b.t.Fatalf("the command stopped: %s", b.stderr.String())
-	}
+	require.True(b.t, b.lines.Scan(), "the command stopped: %s", b.stderr.String())
 	if err := json.Unmarshal(b.lines.Bytes(), &v); err != nil {
 		b.t.Fatalf("%s: %v", b.lines.Text(), err)
 	}
@@ -211,14 +205,12 @@ func readFile(t *testing.T, path string) string {
 
 func checkPrivate(t *testing.T, path string) {
 	t.Helper()
-	if info, err := os.Stat(path); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("stat %s = %v, %v; want mode 0600", path, info, err)
-	}
+	info, err := os.Stat(path)
+	require.NoError(t, err, "stat %s = %v", path, info)
+	assert.EqualValues(t, 0o600, info.Mode().Perm(), "stat %s = %v", path, info)
 }
 
 func must(t *testing.T, err error) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }

@@ -5,12 +5,13 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
@@ -107,13 +108,13 @@ func TestMigrateBackResumesOnASecuredCluster(t *testing.T) {
 
 	b.back("--yes --wait 1ms").expect(ctl.ExitTimeout, "recoveryMode=FILESYSTEM", "start-master.sh").lacks("hunter2")
 	state := b.stored()
-	if len(state.Workers) != 1 || state.Workers[0].ID != w.worker.ID() || len(state.ActiveDrivers) != 3 ||
-		len(state.ActiveApps) != 1 || state.ActiveApps[0].ID != w.app.ID() || state.ActiveApps[0].RequestedCores != 2 {
-		t.Fatalf("stored %+v", state)
-	}
-	if args := state.ActiveDrivers[1].Desc.Command.Arguments; !slices.Contains(args, "key=hunter2") {
-		t.Errorf("the credential was not restored: %q", args)
-	}
+	require.Len(t, state.Workers, 1)
+	require.Equal(t, w.worker.ID(), state.Workers[0].ID)
+	require.Len(t, state.ActiveDrivers, 3)
+	require.Len(t, state.ActiveApps, 1)
+	require.Equal(t, w.app.ID(), state.ActiveApps[0].ID)
+	require.EqualValues(t, 2, state.ActiveApps[0].RequestedCores)
+	assert.Contains(t, state.ActiveDrivers[1].Desc.Command.Arguments, "key=hunter2", "the credential was not restored")
 	checkPrivate(t, b.stateFile)
 
 	// A driver ends while no command runs, and the masters make room for Spark's.
@@ -129,9 +130,9 @@ func TestMigrateBackResumesOnASecuredCluster(t *testing.T) {
 	})
 	b.startSpark(b.Masters[1].Address(), b.stored())
 	(<-done).ok("moved 1 workers, 1 applications, 2 executors")
-	if _, err := os.Stat(b.stateFile); err == nil || len(w.worker.Executors()) != 2 {
-		t.Errorf("state file: %v; executors: %v", err, w.worker.Executors())
-	}
+	_, err := os.Stat(b.stateFile)
+	require.Error(t, err, "state file; executors")
+	assert.Len(t, w.worker.Executors(), 2)
 }
 
 func TestHandoverSurvivesARestartUntilCanceled(t *testing.T) {
@@ -154,9 +155,7 @@ func TestHandoverSurvivesARestartUntilCanceled(t *testing.T) {
 
 	b.back("--cancel --yes").ok("canceled")
 	b.expectIntact(w)
-	if state := b.stored(); len(state.Workers) != 0 {
-		t.Errorf("still stored: %+v", state)
-	}
+	assert.Empty(t, b.stored().Workers, "still stored")
 }
 
 func TestHandoverIsCanceledWithoutTheStateFile(t *testing.T) {
@@ -170,9 +169,7 @@ func TestHandoverIsCanceledWithoutTheStateFile(t *testing.T) {
 		expect(ctl.ExitRefused, "not of this cluster")
 	b.back("--cancel --yes").ok("canceled")
 	b.expectIntact(w)
-	if state := b.stored(); len(state.Workers) != 0 {
-		t.Errorf("still stored: %+v", state)
-	}
+	assert.Empty(t, b.stored().Workers, "still stored")
 }
 
 func TestMigrateBackReportsWhatSparkLacks(t *testing.T) {
@@ -183,17 +180,14 @@ func TestMigrateBackReportsWhatSparkLacks(t *testing.T) {
 	b.back("--yes --wait 1ms --to", to.String()).expect(ctl.ExitTimeout, "master list", "--host "+to.Host)
 	event, err := w.worker.Log().Wait("KillDriver", eventually.Timeout)
 	must(t, err)
-	if id := event.Msg.(*sparkmsg.KillDriver).DriverID; id != sparkmsg.MigrationPrefix+to.String() {
-		t.Errorf("the worker received the announcement %q", id)
-	}
+	assert.Equal(t, sparkmsg.MigrationPrefix+to.String(), event.Msg.(*sparkmsg.KillDriver).DriverID,
+		"the worker received the announcement")
 	calls := w.worker.Log().Count("MasterChanged")
 	b.startSpark(to, sparkmsg.MasterStateResponse{})
 	b.back("--cancel --yes").expect(ctl.ExitRefused, "already ALIVE")
 	b.back("--yes").expect(ctl.ExitUnhealthy, w.worker.ID(), w.app.ID(), w.worker.Drivers()[0],
 		"keep the data directories").lacks("moved", "delete")
-	if w.worker.Log().Count("MasterChanged") != calls {
-		t.Error("the command took the worker from Spark's master")
-	}
+	assert.Equal(t, calls, w.worker.Log().Count("MasterChanged"), "the command took the worker from Spark's master")
 }
 
 func TestMigrateBackWarnsAboutDynamicAllocation(t *testing.T) {
@@ -248,9 +242,7 @@ func TestMigrateBackChecksSparksSettingsFirst(t *testing.T) {
 		useFile("spark-env.sh", content)
 		b.back("--yes --wait 1ms").expect(ctl.ExitRefused, "spark.deploy."+want, "spark-env.sh")
 	}
-	if !b.Masters[0].IsLeader() {
-		t.Fatal("the cluster was handed over")
-	}
+	require.True(t, b.Masters[0].IsLeader(), "the cluster was handed over")
 	useFile("spark-defaults.conf", "spark.deploy.recoveryMode ZOOKEEPER")
 	b.back("--dry-run").ok().lacks("WARNING")
 	useFile("spark-env.sh", `SPARK_MASTER_OPTS="-Dspark.deploy.recoveryMode=NONE $SPARK_MASTER_OPTS"`)

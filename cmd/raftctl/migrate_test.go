@@ -16,6 +16,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/ops/migrate"
 	"raftmaster/cluster/testing/eventually"
@@ -206,9 +209,7 @@ func (m *migration) runUntil(prefix string, action func(interrupt func())) resul
 		}
 	})), "migrate --yes")
 	r := result{m.t, "migrate", code, stdout.String(), stderr.String()}
-	if action != nil {
-		m.t.Fatalf("no line starts with %q\n%v", prefix, r)
-	}
+	require.Nil(m.t, action, "no line starts with %q\n%v", prefix, r)
 	return r
 }
 
@@ -221,21 +222,20 @@ func (m *migration) expectMoved() {
 	app, _ := view.Application(appID)
 	running, _ := view.Driver(runningDriver)
 	queued, _ := view.Driver(queuedDriver)
-	if app == nil || running == nil || queued == nil {
-		m.t.Fatalf("application %v, drivers %v and %v", app, running, queued)
-	}
-	if app.RunningCount != 2 || app.Profiles[0].Target != 2 || app.Source != m.app.Address().Host ||
-		queued.State != fsm.DriverStateSubmitted || running.State != fsm.DriverStateRunning ||
-		fmt.Sprint(running.Resources) != "[{gpu [1]}]" {
-		m.t.Errorf("application %+v, drivers %s and %s with %v", app, queued.State, running.State, running.Resources)
-	}
-	if payload := string(running.Payload); strings.Contains(payload, clusterSecret) ||
-		!strings.Contains(payload, m.Masters[0].String()) {
-		m.t.Error("the driver's description has the secret, or lacks the new master")
-	}
-	if next, _ := view.Counters(); next > 1999 {
-		m.t.Errorf("the next application is number %d, as after two restores", next)
-	}
+	require.NotNil(m.t, app)
+	require.NotNil(m.t, running)
+	require.NotNil(m.t, queued)
+	assert.Equal(m.t, 2, app.RunningCount, "%v", running.Resources)
+	assert.Equal(m.t, 2, app.Profiles[0].Target, "%v", running.Resources)
+	assert.Equal(m.t, m.app.Address().Host, app.Source, "%v", running.Resources)
+	assert.Equal(m.t, fsm.DriverStateSubmitted, queued.State, "%v", running.Resources)
+	assert.Equal(m.t, fsm.DriverStateRunning, running.State, "%v", running.Resources)
+	assert.Equal(m.t, "[{gpu [1]}]", fmt.Sprint(running.Resources), "%v", running.Resources)
+	payload := string(running.Payload)
+	assert.NotContains(m.t, payload, clusterSecret, "the driver's description has the secret, or lacks the new master")
+	assert.Contains(m.t, payload, m.Masters[0].String())
+	next, _ := view.Counters()
+	assert.LessOrEqual(m.t, next, uint64(1999), "the next application is number, as after two restores")
 	m.worker.EndExecutor(appID, 3, 1)
 	eventually.True(m.t, "a replacement", func() bool {
 		return slices.Equal(slices.Sorted(maps.Keys(m.worker.Executors())), []string{appID + "/1001006", appID + "/5"})
@@ -244,9 +244,8 @@ func (m *migration) expectMoved() {
 	if log.Count("KillExecutor") > 0 || len(m.worker.Drivers()) != 1 || m.app.Removed() != "" {
 		m.t.Errorf("drivers %v, removal %q, worker events %v", m.worker.Drivers(), m.app.Removed(), log.Kinds())
 	}
-	if files, _ := filepath.Glob(m.stateFile + "*"); len(files) > 0 {
-		m.t.Errorf("left behind: %v", files)
-	}
+	files, _ := filepath.Glob(m.stateFile + "*")
+	assert.Empty(m.t, files, "left behind")
 }
 
 func (m *migration) expectUnchanged() {
@@ -254,9 +253,9 @@ func (m *migration) expectUnchanged() {
 	files, _ := filepath.Glob(m.stateFile + "*")
 	revoked := len(fakemaster.Received[*sparkmsg.RevokedLeadership](m.standby)) +
 		len(fakemaster.Received[*sparkmsg.RevokedLeadership](m.leader))
-	if called := m.worker.Log().Count("MasterChanged"); len(files)+revoked+called > 0 {
-		m.t.Errorf("files %v, %d masters stopped, worker called %d times", files, revoked, called)
-	}
+	called := m.worker.Log().Count("MasterChanged")
+	assert.LessOrEqual(m.t, len(files)+revoked+called, 0,
+		"files %v, %d masters stopped, worker called %d times", files, revoked, called)
 }
 
 func riskCodes(r result) (codes []string) {
@@ -276,17 +275,14 @@ func TestMigrate_NewAddresses(t *testing.T) {
 	m.run("migrate --dry-run").ok("Workers: 1", "1 running, 1 queued", "WARNING", "nothing was changed").
 		lacks(clusterSecret, "a.Main")
 	want := []string{"restart", "new_addresses", "driver_masters", "dynamic_allocation"}
-	if codes := riskCodes(m.run("migrate --dry-run -o json").ok(`"dry_run": true`)); !slices.Equal(codes, want) {
-		t.Errorf("risks %v, want %v", codes, want)
-	}
+	assert.Equal(t, want, riskCodes(m.run("migrate --dry-run -o json").ok(`"dry_run": true`)), "risks")
 	m.run("migrate").expect(ctl.ExitRefused, "--yes")
 	m.expectUnchanged()
 	m.run("migrate --yes").ok("moved 1 workers, 1 applications, 2 executors, 1 running and 1 queued drivers",
 		"next: give workers and applications the list spark://").lacks("start-up scripts")
 	m.expectMoved()
-	if left, _ := filepath.Glob(store + "/worker_*"); len(left) > 0 {
-		t.Errorf("the store still has %v", left)
-	}
+	left, _ := filepath.Glob(store + "/worker_*")
+	assert.Empty(t, left, "the store still has %v", left)
 	m.run("migrate --yes").expect(ctl.ExitRefused)
 }
 
@@ -305,13 +301,11 @@ func TestMigrate_SameAddressSecuredWithoutWebUI(t *testing.T) {
 	want := []string{
 		"restart", "target_absent", "web_ui", "driver_masters", "dynamic_allocation", "worker_gone", "store",
 	}
-	if codes := riskCodes(m.run("migrate --dry-run -o json").ok()); !slices.Equal(codes, want) {
-		t.Errorf("risks %v, want %v", codes, want)
-	}
+	assert.Equal(t, want, riskCodes(m.run("migrate --dry-run -o json").ok()), "risks")
 	m.run("migrate --yes --wait=0s").expect(ctl.ExitTimeout, "--await-restore", "run the same command again")
-	if info, err := os.Stat(m.stateFile); err != nil || info.Mode().Perm() != 0o600 {
-		t.Errorf("state file: %v, %v", info, err)
-	}
+	info, err := os.Stat(m.stateFile)
+	require.NoError(t, err, "state file: %v", info)
+	assert.EqualValues(t, 0o600, info.Mode().Perm(), "state file: %v", info)
 	m.runUntil("restore: waiting for", func(func()) {
 		m.run("migrate --yes").expect(ctl.ExitRefused, "another migration")
 		m.StartAll()
@@ -328,9 +322,7 @@ func TestMigrate_PlanOfTheSimplestCluster(t *testing.T) {
 	plan := "migrate --dry-run --from " + m.leader.URL()
 	m.run(plan).ok().lacks("ZooKeeper", "zookeeper")
 	codes := riskCodes(m.run(plan, "-o json").ok())
-	if want := []string{"restart", "target_absent", "driver_masters"}; !slices.Equal(codes, want) {
-		t.Errorf("risks %v, want %v", codes, want)
-	}
+	assert.Equal(t, []string{"restart", "target_absent", "driver_masters"}, codes, "risks")
 }
 
 func TestMigrate_Refusals(t *testing.T) {
@@ -392,9 +384,9 @@ func TestMigrate_ResumesAfterEachStep(t *testing.T) {
 				state := strings.Replace(readFile(t, m.stateFile), `"Phase":"restored"`, `"Phase":"uploading"`, 1)
 				must(t, os.WriteFile(m.stateFile, []byte(state), 0o600))
 			}
-			if r := decode[migrate.Report](m.run("migrate --yes -o json").ok()); !r.Resumed || r.Executors != 2 {
-				t.Errorf("report: %+v", r)
-			}
+			r := decode[migrate.Report](m.run("migrate --yes -o json").ok())
+			assert.True(t, r.Resumed, "report: r.Resumed")
+			assert.Equal(t, 2, r.Executors)
 			m.expectMoved()
 		})
 	}
@@ -408,14 +400,13 @@ func TestMigrate_KeepsExitsDuringTheHold(t *testing.T) {
 		m.worker.EndDriver(runningDriver, sparkmsg.DriverFinished)
 		m.StartAll()
 	}).ok()
-	if d, _ := m.view().Driver(runningDriver); d.State != fsm.DriverStateFinished {
-		t.Errorf("the driver is %s", d.State)
-	}
+	d, _ := m.view().Driver(runningDriver)
+	assert.Equal(t, fsm.DriverStateFinished, d.State, "the driver")
 	event, err := m.app.Log().Wait("ExecutorUpdated", eventually.Timeout)
 	must(t, err)
-	if update := event.Msg.(*sparkmsg.ExecutorUpdated); update.ID != 5 || *update.ExitStatus != 42 {
-		t.Errorf("the application received %+v", update)
-	}
+	update := event.Msg.(*sparkmsg.ExecutorUpdated)
+	assert.EqualValues(t, 5, update.ID)
+	assert.EqualValues(t, 42, *update.ExitStatus)
 	eventually.True(t, "a replacement", func() bool { return len(m.worker.Executors()) == 2 })
 }
 
@@ -445,10 +436,9 @@ func TestMigrate_TakesTheWorkersFromARestartedMaster(t *testing.T) {
 		fakemaster.Next[*sparkmsg.DriverStateChanged](restarted)
 	}).expect(ctl.ExitUnhealthy, "was restarted")
 	want := []string{sparkmsg.MigrationPrefix + m.Masters[0].String()}
-	if !slices.ContainsFunc(fakemaster.Received[*sparkmsg.WorkerLatestState](restarted),
-		func(msg *sparkmsg.WorkerLatestState) bool { return slices.Equal(msg.DriverIDs, want) }) {
-		t.Error("the restarted master did not get the announcement")
-	}
+	assert.True(t, slices.ContainsFunc(fakemaster.Received[*sparkmsg.WorkerLatestState](restarted),
+		func(msg *sparkmsg.WorkerLatestState) bool { return slices.Equal(msg.DriverIDs, want) }),
+		"the restarted master did not get the announcement")
 	calls := 0
 	for _, event := range m.worker.Log().All() {
 		if call, ok := event.Msg.(*sparkmsg.MasterChanged); ok && call.MasterWebUIURL == sparkmsg.MigrationWebURL {
@@ -457,9 +447,8 @@ func TestMigrate_TakesTheWorkersFromARestartedMaster(t *testing.T) {
 			calls = 0
 		}
 	}
-	if calls == 0 || len(m.worker.Executors()) != 2 {
-		t.Errorf("called %d times after the restart; executors %v", calls, m.worker.Executors())
-	}
+	assert.NotZero(t, calls)
+	assert.Len(t, m.worker.Executors(), 2)
 }
 
 func TestMigrate_ReportsLosses(t *testing.T) {

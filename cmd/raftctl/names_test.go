@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/resolve"
@@ -39,9 +42,9 @@ func TestChangesTakeSeveralNames(t *testing.T) {
 	const drained = " (0 executors, 0 drivers) is drained"
 	c.run("drain --wait", w1, w2).ok(w1+drained, w2+drained)
 	undrained := decode[struct{ Results []adminapi.WorkerChange }](c.run("undrain -o json", w1, w2).ok()).Results
-	if len(undrained) != 2 || undrained[0].Changed != 1 || undrained[1].Changed != 1 {
-		t.Errorf("undrain: %+v", undrained)
-	}
+	require.Len(t, undrained, 2, "undrain")
+	assert.Equal(t, 1, undrained[0].Changed)
+	assert.Equal(t, 1, undrained[1].Changed)
 	c.run("drain --dry-run", w1, w1).ok().lacks(" and drain")
 	c.run("drain", w1, w1).ok(w1 + drained).lacks("already")
 	c.run("compat clear", w1, w2).ok(w1, w2)
@@ -56,9 +59,7 @@ func TestSeveralWorkersAreDecommissioned(t *testing.T) {
 	t.Parallel()
 	c, s := newFakeCluster(t)
 	s.run("decommission a b --yes").ok()
-	if got := len(c[0].changes); got != 2 {
-		t.Errorf("%d changes, want 2", got)
-	}
+	assert.Len(t, c[0].changes, 2, "changes")
 }
 
 func TestStatusCoversWorkersAndHealthDoesNot(t *testing.T) {

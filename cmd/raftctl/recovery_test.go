@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master/raftstore"
@@ -42,16 +44,16 @@ func TestR09_RecoverSingle(t *testing.T) {
 	c.run(recoverSingle,
 		"--dry-run --cluster-tls-cert no.pem --cluster-tls-key no.key --cluster-tls-ca no.ca").expect(ctl.ExitUsage,
 		"no.pem").lacks("--address")
-	if backups, err := filepath.Glob(dir + ".*"); err != nil || len(backups) > 0 {
-		t.Errorf("backups after dry runs = %v, %v; want none", backups, err)
-	}
+	backups, err := filepath.Glob(dir + ".*")
+	require.NoError(t, err)
+	assert.Empty(t, backups, "backups after dry runs")
 	r := decode[struct {
 		Before, After, Unreachable []string
 		Backup                     string
 	}](c.run(recoverSingle, "--yes -o json").ok(`"dry_run": false`))
-	if len(r.Before) != 3 || len(r.After) != 1 || len(r.Unreachable) != 2 {
-		t.Errorf("result = %+v, want 3 voters before, 1 after and 2 unreachable", r)
-	}
+	assert.Len(t, r.Before, 3, "result")
+	assert.Len(t, r.After, 1)
+	assert.Len(t, r.Unreachable, 2)
 	c.run("log dump --payload-sizes --data-dir", r.Backup).ok("RegisterWorker", w.worker.ID(), "RegisterApplication",
 		"LogConfiguration", "address="+survivor.String(), "payload=").lacks("j.jar", "a.Main")
 
@@ -130,9 +132,7 @@ func TestSnapshotSaveAndInspect(t *testing.T) {
 	checkPrivate(t, file)
 	good := readFile(t, file)
 	c.run("snapshot save", file).expect(ctl.ExitRefused, file+" already exists", "--force")
-	if readFile(t, file) != good {
-		t.Error("a refused save changed the file")
-	}
+	assert.Equal(t, good, readFile(t, file), "a refused save changed the file")
 
 	offline := at(t)
 	offline.run("snapshot inspect", file).ok("Release: test", "1 live, 0 dead").lacks("Verified")
@@ -284,9 +284,7 @@ func TestDamagedDataDirectory(t *testing.T) {
 			err := m.TryStart()
 			m.Kill()
 			for _, want := range []string{named, "the leader replaces", "raftctl snapshot restore"} {
-				if !strings.Contains(fmt.Sprint(err), want) {
-					t.Errorf("start error %v lacks %q", err, want)
-				}
+				assert.Contains(t, fmt.Sprint(err), want, "%v", err)
 			}
 			at(t).run("recover --single --yes --data-dir", dir).expect(ctl.ExitError, named, "nothing was changed",
 				"raftctl snapshot restore")

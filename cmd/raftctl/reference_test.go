@@ -13,6 +13,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cmd/raftctl/internal/ctl"
 )
@@ -31,12 +32,9 @@ func TestReference(t *testing.T) {
 		must(t, os.MkdirAll(filepath.Dir(referencePath), 0o755))
 		must(t, os.WriteFile(referencePath, []byte(want), 0o644))
 	}
-	if readFile(t, referencePath) != want {
-		t.Errorf("%s is out of date; run: go test ./cmd/raftctl -run TestReference -update", referencePath)
-	}
-	if n := len(strings.Fields(want)); n > maxReferenceWords {
-		t.Errorf("the reference has %d words, want at most %d", n, maxReferenceWords)
-	}
+	assert.Equal(t, want, readFile(t, referencePath),
+		"%s is out of date; run: go test ./cmd/raftctl -run TestReference -update", referencePath)
+	assert.LessOrEqual(t, len(strings.Fields(want)), maxReferenceWords)
 }
 
 // allCommands returns the descendants of cmd, depth first.

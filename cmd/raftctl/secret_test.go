@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/client/submit"
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/ops/drill"
@@ -53,9 +55,8 @@ func TestRPCCommandsUseSparkSecuritySettings(t *testing.T) {
 	at(t).run("submit", masters, jar).expect(ctl.ExitError, "spark.authenticate=true")
 
 	testApp := drill.SparkTestApp{Auth: c.Auth()}
-	if _, err := testApp.Register(t.Context(), []string{c.Masters[0].String()}, "test"); err != nil {
-		t.Errorf("register the test application of a drill: %v", err)
-	}
+	_, err := testApp.Register(t.Context(), []string{c.Masters[0].String()}, "test")
+	assert.NoError(t, err, "register the test application of a drill")
 	// The executor must not fit on w, where load would never see it.
 	right.run("load --yes --workers 2 --apps 1 --executors 1 --executor-memory 8192 --phases apps", masters).
 		ok("2 workers")
@@ -67,9 +68,8 @@ func TestSubmitForwardsSecuritySettingsWithoutTheSecret(t *testing.T) {
 	at(t).with("--properties-file", securedDefaults(t)).run("submit --spark-version 4.3.0", g.flags(),
 		"--conf spark.authenticate.secret=hunter3", jar).ok()
 	sent := strings.Join(g.received(), "\n")
-	if !strings.Contains(sent, "spark.network.crypto.cipher") || strings.Contains(sent, "hunter") {
-		t.Errorf("sent %s", sent)
-	}
+	assert.Contains(t, sent, "spark.network.crypto.cipher")
+	assert.NotContains(t, sent, "hunter")
 }
 
 func TestRecoverAuthenticatesWithTheSecret(t *testing.T) {

@@ -9,6 +9,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/testing/capability"
 )
 
@@ -29,17 +31,14 @@ func TestWorkersCertificateIsNotAcceptedForAMaster(t *testing.T) {
 		for _, authority := range []string{
 			raftctl, "raftctl/ca.pem", "raftctl/worker-ca.pem", "masters/" + host + "/cluster-ca.pem",
 		} {
-			if accepts(files, authority, certificate, host) {
-				t.Errorf("%s accepts a worker's certificate for the master %s", authority, host)
-			}
+			assert.False(t, accepts(files, authority, certificate, host),
+				"%s accepts a worker's certificate for the master %s", authority, host)
 		}
-		if !accepts(files, "masters/"+host+"/trusted-workers.pem", certificate, host) {
-			t.Errorf("the master cannot read the pages of the worker on %s", host)
-		}
+		assert.True(t, accepts(files, "masters/"+host+"/trusted-workers.pem", certificate, host),
+			"the master cannot read the pages of the worker on %s", host)
 	}
-	if !accepts(files, "raftctl/worker-ca.pem", "workers/w/web", "w") {
-		t.Error("a browser rejects a worker that has a host of its own")
-	}
+	assert.True(t, accepts(files, "raftctl/worker-ca.pem", "workers/w/web", "w"),
+		"a browser rejects a worker that has a host of its own")
 }
 
 func TestSharedHostsAreAWarning(t *testing.T) {
@@ -76,9 +75,8 @@ func TestBrowserAuthoritiesCoverOnlyTheCluster(t *testing.T) {
 			roots := x509.NewCertPool()
 			roots.AppendCertsFromPEM([]byte(files["raftctl/"+name+".pem"]))
 			for _, other := range []string{"bank.example", "10.0.0.9", "2001:db8::1"} {
-				if _, err := forge(t, files, "authority/"+name, other).Verify(x509.VerifyOptions{Roots: roots}); err == nil {
-					t.Errorf("%s: %s.pem is valid for %s", hosts, name, other)
-				}
+				_, err := forge(t, files, "authority/"+name, other).Verify(x509.VerifyOptions{Roots: roots})
+				assert.Error(t, err, "%s: %s.pem is valid for %s", hosts, name, other)
 			}
 		}
 	}
@@ -97,9 +95,8 @@ func TestOpenSSLAcceptsTheCertificates(t *testing.T) {
 		for _, name := range certificates {
 			verify := exec.Command("openssl", "verify", "-CAfile", "raftctl/"+authority+".pem", name+".pem")
 			verify.Dir = dir
-			if out, err := verify.CombinedOutput(); err != nil {
-				t.Errorf("%s: %v\n%s", name, err, out)
-			}
+			out, err := verify.CombinedOutput()
+			assert.NoError(t, err, "%s\n%s", name, out)
 		}
 	}
 }
@@ -119,8 +116,7 @@ func TestAddedHostsAreAccepted(t *testing.T) {
 		{"raftctl/ca.pem", "masters", "b"}, {"raftctl/ca.pem", "masters", "10.0.0.3"},
 		{"raftctl/worker-ca.pem", "workers", "w1"}, {"raftctl/worker-ca.pem", "workers", "w2"},
 	} {
-		if !accepts(files, c.authority, c.role+"/"+c.host+"/web", c.host) {
-			t.Errorf("%s rejects %s", c.authority, c.host)
-		}
+		assert.True(t, accepts(files, c.authority, c.role+"/"+c.host+"/web", c.host),
+			"%s rejects %s", c.authority, c.host)
 	}
 }

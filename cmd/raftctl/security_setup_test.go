@@ -9,11 +9,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
@@ -64,10 +65,9 @@ func TestSecurityInit(t *testing.T) {
 	}
 	must(t, verifyCertificate(files, "workers/_.pool.example/web", "raftctl/worker-ca.pem", "n7.pool.example", server))
 	must(t, verifyCertificate(files, "raftctl/client", "authority/ca.pem", "", client))
-	if verifyCertificate(files, "workers/w1/web", "authority/cluster-ca.pem", "w1", server) == nil ||
-		verifyCertificate(files, "workers/w1/web", "authority/worker-ca.pem", "w1", client) == nil {
-		t.Error("a worker's certificate is valid for a master or a client")
-	}
+	require.Error(t, verifyCertificate(files, "workers/w1/web", "authority/cluster-ca.pem", "w1", server),
+		"a worker's certificate is valid for a master or a client")
+	assert.Error(t, verifyCertificate(files, "workers/w1/web", "authority/worker-ca.pem", "w1", client))
 
 	for _, name := range []string{"masters/a.example/spark-defaults.conf", "workers/w1/spark-defaults.conf",
 		"workers/w1/raftmaster.conf", "client/spark-defaults.conf", "raftctl/shared.conf"} {
@@ -81,16 +81,14 @@ func TestSecurityInit(t *testing.T) {
 			}
 		}
 	}
-	if env := sourceEnv(t, dir+"/raftctl/env"); env["RAFTCTL_ENDPOINTS"] !=
-		"https://a.example:8080,https://10.0.0.2:8080,https://10.0.0.2:8081,https://[fd00::3]:8080" {
-		t.Errorf("raftctl's environment: %v", env)
-	}
+	env := sourceEnv(t, dir+"/raftctl/env")
+	assert.Equal(t, "https://a.example:8080,https://10.0.0.2:8080,https://10.0.0.2:8081,https://[fd00::3]:8080",
+		env["RAFTCTL_ENDPOINTS"], "raftctl's environment")
 
 	at(t).run("--config", dir+"/raftctl/config", "leader --endpoints 127.0.0.1:1").expect(ctl.ExitError,
 		"https://127.0.0.1:1")
-	if !strings.Contains(files["raftctl/config"], "endpoints = https://a.example:8080,https://10.0.0.2:8080,") {
-		t.Errorf("raftctl's configuration:\n%s", files["raftctl/config"])
-	}
+	assert.Contains(t, files["raftctl/config"], "endpoints = https://a.example:8080,https://10.0.0.2:8080,",
+		"raftctl's configuration")
 
 	// Each secret reaches only the machines that need it, and no file depends on its location.
 	holders := func(text string) (roles []string) {
@@ -107,14 +105,10 @@ func TestSecurityInit(t *testing.T) {
 		"worker.token":  {"authority", "raftctl", "workers"},
 		"operate.token": {"authority", "masters", "raftctl"}, "read.token": {"authority", "masters", "raftctl"},
 	} {
-		if got := holders(files["authority/"+name]); !slices.Equal(got, want) {
-			t.Errorf("%s is in %v, want %v", name, got, want)
-		}
+		assert.Equal(t, want, holders(files["authority/"+name]), name)
 	}
 	for name, content := range files {
-		if strings.Contains(content, dir) {
-			t.Errorf("%s contains an absolute path", name)
-		}
+		assert.NotContains(t, content, dir, "%s contains an absolute path", name)
 	}
 }
 
@@ -131,9 +125,7 @@ func TestSubmitWithGeneratedSettingsClosesTheDriversUI(t *testing.T) {
 		for _, setting := range []string{
 			`spark.ui.killEnabled\W+false`, `spark.ui.filters\W+org.apache.spark.ui.JWSFilter`, `secretKey\W+\w{64}`,
 		} {
-			if !regexp.MustCompile(setting).MatchString(sent) {
-				t.Errorf("with %s, %s is missing in %s", file, setting, sent)
-			}
+			assert.Regexp(t, setting, sent, "with %s", file)
 		}
 	}
 }
@@ -152,10 +144,9 @@ func TestSecurityInitAndAddNeverOverwrite(t *testing.T) {
 	after := readPrivateTree(t, dir)
 	must(t, verifyCertificate(after, "masters/c/cluster", "authority/cluster-ca.pem", "c",
 		x509.ExtKeyUsageClientAuth))
-	if !strings.Contains(after["workers/w/raftmaster.conf"], before["authority/shared.conf"]) ||
-		!strings.Contains(before["authority/shared.conf"], "AES/CTR/NoPadding") {
-		t.Error("the added hosts have other settings")
-	}
+	assert.Contains(t, after["workers/w/raftmaster.conf"], before["authority/shared.conf"],
+		"the added hosts have other settings")
+	assert.Contains(t, before["authority/shared.conf"], "AES/CTR/NoPadding")
 	maps.DeleteFunc(after, func(name, _ string) bool {
 		return strings.HasPrefix(name, "masters/c/") || strings.HasPrefix(name, "workers/w/")
 	})
@@ -178,9 +169,8 @@ func TestSecurityAddRestoresNoToken(t *testing.T) {
 	s.run("security add --hosts a,b,c").ok("copy the file tokens from a running master")
 	files := readPrivateTree(t, dir)
 	for _, name := range []string{"masters/a/tokens", "masters/c/tokens"} {
-		if _, ok := files[name]; ok {
-			t.Errorf("%s was written", name)
-		}
+		_, ok := files[name]
+		assert.False(t, ok, "%s was written", name)
 	}
 	s.run("security add --hosts a,b,c --workers w").ok().lacks("running master")
 }
@@ -195,9 +185,9 @@ func TestSecurityInitRejectsBadInput(t *testing.T) {
 	} {
 		at(t).run("security init --dir", dir, args).expect(ctl.ExitUsage)
 	}
-	if left, err := os.ReadDir(dir); err != nil || len(left) > 0 {
-		t.Errorf("left %v, %v", left, err)
-	}
+	left, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	assert.Empty(t, left)
 }
 
 func TestSecurityCheckReportsWhatItCannotReach(t *testing.T) {

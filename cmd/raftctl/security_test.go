@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
@@ -140,9 +143,8 @@ func TestTokenIsNotSentInPlaintext(t *testing.T) {
 	for _, line := range everyCommand(t) {
 		s.run(line)
 	}
-	if requests.Load() == 0 || withToken.Load() > 0 {
-		t.Fatalf("%d plain requests, %d with the token; want some, and none with it", requests.Load(), withToken.Load())
-	}
+	require.NotZero(t, requests.Load())
+	require.LessOrEqual(t, withToken.Load(), int32(0))
 	s.run("hash").expect(ctl.ExitUnhealthy, adminapi.ErrPlaintextToken.Error(), "--web-tls-cert")
 	s.run("leader --endpoints", secure+","+plain).ok() // the operator has named it
 }
@@ -204,9 +206,8 @@ func TestTLS(t *testing.T) {
 		"--cert " + garbage + " --key " + key:    garbage,
 		"--cert " + cert + " --key " + garbage:   garbage,
 	} {
-		if r := mutual.run("leader", flags).expect(ctl.ExitUsage, want); strings.Count(r.stderr, "\n") != 1 {
-			t.Errorf("want a single line: %v", r)
-		}
+		r := mutual.run("leader", flags).expect(ctl.ExitUsage, want)
+		assert.Equal(t, 1, strings.Count(r.stderr, "\n"), "want a single line: %v", r)
 	}
 }
 

@@ -3,6 +3,8 @@ package main
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/web/masterui"
@@ -59,13 +61,9 @@ func TestSharingSwitch(t *testing.T) {
 	s.run("sharing on --grace 60").expect(ctl.ExitUsage, "such as 60s")
 	s.run("sharing on --overcommit 0").expect(ctl.ExitUsage, "at least 1")
 	s.run("sharing off --dry-run").ok("would turn fair sharing off")
-	if len(c[0].changes) > 0 {
-		t.Errorf("changes: %v", c[0].changes)
-	}
+	assert.Empty(t, c[0].changes, "changes")
 	s.run("sharing on").ok("already on", "any job with a shuffle")
 	s.run("sharing on --grace never --overcommit 3").ok("on, with an overcommit factor of 3 and without evictions")
 	s.run("sharing off").ok("fair sharing is off")
-	if got := c[0].changes[2]; got != "{On:false Grace: Overcommit:0 DryRun:false}" {
-		t.Errorf("off sent %s", got)
-	}
+	assert.Equal(t, "{On:false Grace: Overcommit:0 DryRun:false}", c[0].changes[2])
 }

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
 )
@@ -15,9 +18,7 @@ func TestHealthyCluster(t *testing.T) {
 	_, s := newFakeCluster(t)
 	s.run("status").ok("a:7077 ALIVE leader 7 42 42", "c:7077 STANDBY", "Quorum 3 of 3 voters",
 		"answered by a:7077").lacks("WARNING", "Protocol")
-	if r := s.run("leader").ok(); r.stdout != "a:7077\n" {
-		t.Errorf("want a single word for scripts: %v", r)
-	}
+	assert.Equal(t, "a:7077\n", s.run("leader").ok().stdout, "want a single word for scripts")
 	s.run("health").ok("yes ALIVE leader 7 3/3 1 -")
 	s.run("peers list").ok("b:7077 follower yes yes", "answered by a:7077")
 	s.run("version").ok("raftctl", "a:7077 1.0")
@@ -162,9 +163,8 @@ func TestExitCodesOfReads(t *testing.T) {
 		at(t, deposed).run(line).expect(ctl.ExitNoLeader, "may be stale")
 	}
 	for _, line := range reads {
-		if r := s.run(line).expect(ctl.ExitNoLeader, "may be stale", "the cluster has no leader"); r.stdout == "" {
-			t.Errorf("want the stale data: %v", r)
-		}
+		assert.NotEmpty(t, s.run(line).expect(ctl.ExitNoLeader, "may be stale", "the cluster has no leader").stdout,
+			"want the stale data")
 	}
 	s.run("driver driver-9").expect(ctl.ExitNoLeader)
 	s.run("events").expect(ctl.ExitNoLeader, "no events match", "the cluster has no leader")
@@ -207,9 +207,9 @@ func TestWrongPortHint(t *testing.T) {
 	s := at(t, serveText(t, http.StatusBadRequest, "this is a cluster port"))
 	for _, line := range []string{"status", "health --live", "workers", "events", "drain w", "driver-status x --wait",
 		"submit --class a http://h/j.jar"} {
-		if r := s.run(line); r.code == ctl.ExitOK || !r.contains(ctl.PortHint) {
-			t.Errorf("want a failure with the port hint: %v", r)
-		}
+		r := s.run(line)
+		assert.NotEqual(t, ctl.ExitOK, r.code, "want a failure with the port hint")
+		assert.True(t, r.contains(ctl.PortHint), "want a failure with the port hint: r.contains(ctl.PortHint)")
 	}
 }
 
@@ -326,24 +326,25 @@ func TestStatusWatchSurvivesOutages(t *testing.T) {
 	}
 	c, _ := newFakeCluster(t)
 	watch := at(t, c[1].url).start("-o json status --watch 100ms") // the other members are discovered
-	if u := next[update](watch); u.Leader == nil || u.Leader.Address != "a:7077" || len(u.Statuses) != 3 ||
-		u.Failure != (ctl.Failure{}) {
-		t.Fatalf("first update = %+v, want a healthy cluster", u)
-	}
+	u := next[update](watch)
+	require.NotNil(t, u.Leader, "first update")
+	require.Equal(t, "a:7077", u.Leader.Address)
+	require.Len(t, u.Statuses, 3)
+	require.Zero(t, u.Failure)
 	for i, m := range c {
 		m.server.Close()
 		u := next[update](watch)
 		for len(u.Statuses) > 2-i {
 			u = next[update](watch)
 		}
-		if len(u.Statuses) != 2-i || u.Statuses == nil || len(u.Endpoints) != 3 ||
-			u.ExitCode == ctl.ExitOK || u.Error == "" {
-			t.Fatalf("update with %d masters down = %+v", i+1, u)
-		}
+		require.Len(t, u.Statuses, 2-i, "update with %d masters down", i+1)
+		require.NotNil(t, u.Statuses, "update with %d masters down", i+1)
+		require.Len(t, u.Endpoints, 3, "update with %d masters down", i+1)
+		require.NotEqual(t, ctl.ExitOK, u.ExitCode, "update with %d masters down", i+1)
+		require.NotEmpty(t, u.Error, "update with %d masters down", i+1)
 	}
-	if code, _ := watch.stop(); code != ctl.ExitOK {
-		t.Errorf("exit code %d after an interrupt, want 0", code)
-	}
+	code, _ := watch.stop()
+	assert.Equal(t, ctl.ExitOK, code, "exit code %d after an interrupt", code)
 }
 
 func TestStatusWatchTables(t *testing.T) {

@@ -9,6 +9,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/client/submit"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/testpeer"
@@ -89,9 +92,7 @@ func TestSubmit(t *testing.T) {
 		"spark.driver.cores:2", "spark.x:1=2",
 		"--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", "clientSparkVersion:4.3.0",
 	} {
-		if !strings.Contains(fmt.Sprint(body), want) {
-			t.Errorf("submission lacks %q: %v", want, body)
-		}
+		assert.Contains(t, fmt.Sprint(body), want, "%v", body)
 	}
 	// A Python program may have its own --class argument.
 	at(t).run("submit", g.flags(), "http://h/app.py --class a").ok("driver-1 was accepted")
@@ -103,17 +104,14 @@ func TestSubmitPython(t *testing.T) {
 		`java.lang.Exception: script exited with status 7: E: x\nTraceback\n  File`)
 	r := at(t).run("submit --wait --py-files http://h/a.zip,/b.py --conf spark.authenticate=true", g.flags(),
 		"--conf spark.authenticate.secret=0123456789abcdef0123456789abcdef http://h/app.py first")
-	if r.code != 7 || !strings.Contains(r.stdout, "  script exited with status 7: E: x\nTraceback\n  File\n") {
-		t.Fatalf("exit code %d:\n%s%s", r.code, r.stdout, r.stderr)
-	}
+	require.EqualValues(t, 7, r.code, r.stderr)
+	require.Contains(t, r.stdout, "  script exited with status 7: E: x\nTraceback\n  File\n", r.stderr)
 	for _, want := range []string{
 		`"-c","spark.submit.pyFiles=http://h/a.zip,file:/b.py"`, `"spark.app.name":"app.py"`, "sun.nio.ch",
 		`"spark.authenticate.secret=${env:_SPARK_AUTH_SECRET}","http://h/app.py","first"]`,
 		`"PYSPARK_PYTHON":"/env/python"`,
 	} {
-		if body := g.received()[0]; !strings.Contains(body, want) {
-			t.Errorf("submission lacks %s: %s", want, body)
-		}
+		assert.Contains(t, g.received()[0], want)
 	}
 }
 
@@ -139,9 +137,7 @@ func TestSubmitJSON(t *testing.T) {
   }
 }
 `, "HOST", strings.TrimPrefix(g.url, "http://"))
-	if r.stdout != want {
-		t.Errorf("got:\n%s\nwant:\n%s", r.stdout, want)
-	}
+	assert.Equal(t, want, r.stdout)
 }
 
 func TestLostSubmissionIsNotRetried(t *testing.T) {
@@ -149,9 +145,7 @@ func TestLostSubmissionIsNotRetried(t *testing.T) {
 	g := startGateway(t, "RUNNING")
 	g.dropResponse = true
 	at(t).run("submit", g.flags(), jar).expect(ctl.ExitTimeout, "a.Main", "before submitting again")
-	if n := len(g.received()); n != 1 {
-		t.Errorf("%d submissions, want 1", n)
-	}
+	assert.Len(t, g.received(), 1, "submissions")
 }
 
 func TestWaitExitCodes(t *testing.T) {
@@ -207,9 +201,7 @@ func TestGatewayErrors(t *testing.T) {
 	s.run(dead, "--spark-version 2.4", jar).expect(ctl.ExitUsage, "2.4")
 	cluster.run("submit --gateway rpc", jar).expect(ctl.ExitUsage, "next: pass --spark-version")
 	cluster.run("submit --gateway rest", jar).expect(ctl.ExitError, "no master has the REST gateway enabled")
-	if n := len(g.received()); n > 0 {
-		t.Errorf("%d submissions, want none", n)
-	}
+	assert.LessOrEqual(t, len(g.received()), 0, "submissions")
 }
 
 func TestWaitFollowsRelaunch(t *testing.T) {

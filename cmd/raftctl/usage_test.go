@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
@@ -105,9 +108,9 @@ func TestUsageErrors(t *testing.T) {
 	} {
 		s.run(strings.ReplaceAll(line, "DIR", dir)).expect(ctl.ExitUsage, "raftctl: ", want)
 	}
-	if files, err := os.ReadDir(dir); err != nil || len(files) > 0 {
-		t.Errorf("ReadDir = %v, %v; want no files after usage errors", files, err)
-	}
+	files, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	assert.Empty(t, files, "ReadDir")
 	// An empty argument, as from an unset variable, must not count as "no argument".
 	at(t).with("kill", "driver", "", "--all").run().expect(ctl.ExitUsage, "unexpected arguments")
 	at(t).run("--help").ok("Exit codes", "transfer-leadership")
@@ -134,9 +137,8 @@ func TestJSONFields(t *testing.T) {
 	} {
 		object := decode[map[string]any](s.run("-o json", line).ok())
 		for field := range strings.FieldsSeq(fields) {
-			if _, ok := object[field]; !ok {
-				t.Errorf("%s: no field %q in %v", line, field, object)
-			}
+			_, ok := object[field]
+			assert.True(t, ok, "%s: no field %q in %v", line, field, object)
 		}
 	}
 }
@@ -163,9 +165,10 @@ func TestJSONOnFailure(t *testing.T) {
 		{healthy, "peers add x", ctl.ExitUsage},
 	} {
 		r := test.run("-o json", test.line).expect(test.code)
-		if f := decode[ctl.Failure](r); f.Error == "" || f.ExitCode != r.code || !strings.Contains(r.stderr, f.Error) {
-			t.Errorf("failure %+v does not match %v", f, r)
-		}
+		f := decode[ctl.Failure](r)
+		assert.NotEmpty(t, f.Error)
+		assert.Equal(t, r.code, f.ExitCode)
+		assert.Contains(t, r.stderr, f.Error)
 	}
 	for _, line := range []string{"status", "health"} {
 		if v := decode[map[string]any](leaderless.run("-o json",
@@ -173,9 +176,7 @@ func TestJSONOnFailure(t *testing.T) {
 			t.Errorf("%s printed a failure instead of its result: %v", line, v)
 		}
 	}
-	if r := dead.run("leader"); r.stdout != "" {
-		t.Errorf("want no output without -o json: %v", r)
-	}
+	assert.Empty(t, dead.run("leader").stdout, "want no output without -o json")
 }
 
 func TestEveryDryRunPrintsJSON(t *testing.T) {
@@ -252,13 +253,9 @@ func TestCompletion(t *testing.T) {
 			got = strings.Join(complete(c[0].url, line), " ")
 			return time.Since(start) < completionTimeout
 		})
-		if got != want {
-			t.Errorf("completions of %q = %q, want %q", line, got, want)
-		}
+		assert.Equal(t, want, got, "completions of %q", line)
 	}
-	if got := complete(deadEndpoint+","+serveNothing(t), "drain "); got != nil {
-		t.Errorf("completions without a master = %q, want none", got)
-	}
+	assert.Nil(t, complete(deadEndpoint+","+serveNothing(t), "drain "), "completions without a master")
 	for _, name := range []string{"bash", "zsh", "fish", "powershell"} {
 		at(t).run("completion", name).ok("raftctl", "__complete")
 	}

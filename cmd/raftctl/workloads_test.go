@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/web/masterui"
@@ -104,9 +106,7 @@ func TestListsWithoutLeader(t *testing.T) {
 	c.loseQuorum()
 	c[1].status.AppliedIndex, c[1].cluster.Workers = 50, []adminapi.Worker{{ID: "worker-of-b"}}
 	r := s.run("workers").expect(ctl.ExitNoLeader, "worker-of-b", "no leader; using the state of b:7077 at index 50")
-	if strings.Contains(r.stdout, "no leader") {
-		t.Errorf("the warning belongs on stderr: %v", r)
-	}
+	assert.NotContains(t, r.stdout, "no leader", "the warning belongs on stderr")
 }
 
 func TestB141_DriverCommands(t *testing.T) {

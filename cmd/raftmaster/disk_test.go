@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/master/node"
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -37,9 +40,7 @@ func (m *diskMaster) fill(t *testing.T) {
 	for err == nil {
 		_, err = f.Write(make([]byte, 64<<10))
 	}
-	if !errors.Is(err, syscall.ENOSPC) {
-		t.Fatal(err)
-	}
+	require.ErrorIs(t, err, syscall.ENOSPC)
 }
 
 // status returns the zero Status if the master does not respond.
@@ -158,10 +159,11 @@ func TestRealFileSystems_R04(t *testing.T) {
 func fullLeader(t *testing.T, c diskCluster, leader *diskMaster) {
 	eventually.True(t, "the low-space alarm", func() bool { return leader.hasAlarm(t, node.AlarmDiskLowSpace) })
 	st := leader.status(t)
-	if st.DataDir != leader.data || st.LogEntries == 0 || st.LogBytes == 0 || st.DiskFreeBytes == 0 ||
-		st.DiskFreeBytes > 64<<20 {
-		t.Errorf("sizes in %+v", st)
-	}
+	assert.Equal(t, leader.data, st.DataDir)
+	assert.NotZero(t, st.LogEntries)
+	assert.NotZero(t, st.LogBytes)
+	assert.NotZero(t, st.DiskFreeBytes)
+	assert.LessOrEqual(t, st.DiskFreeBytes, int64(64<<20))
 	leader.fill(t)
 	eventually.NoError(t, "a commit by a new leader", func() error { return c.without(leader).commit(t) })
 	cause := syscall.ENOSPC.Error()

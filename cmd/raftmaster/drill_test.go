@@ -3,7 +3,6 @@ package main
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"strings"
 	"sync"
@@ -12,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master"
@@ -94,9 +95,9 @@ func abandonedPause(t *testing.T, client *adminapi.Client, cfg drill.Config) {
 		return err == nil && after.Fault == nil && after.Last != nil && after.Last.Kind == adminapi.DrillPause &&
 			after.Lock == nil
 	})
-	if !stopped || after.BootID != before.BootID || after.Last.Ended != adminapi.DrillEndedDuration {
-		t.Errorf("stopped %t, %+v", stopped, after)
-	}
+	require.True(t, stopped, "stopped")
+	assert.Equal(t, before.BootID, after.BootID)
+	assert.Equal(t, adminapi.DrillEndedDuration, after.Last.Ended)
 }
 
 // dev restarts a master that a drill killed, but not one that failed.
@@ -110,7 +111,6 @@ func TestDevRestartsMasterAfterDrill(t *testing.T) {
 		return syscall.EIO
 	}}
 	err := p.superviseDev(t.Context(), config.Config{}, hclog.NewNullLogger())
-	if starts != 3 || !errors.Is(err, syscall.EIO) {
-		t.Errorf("%d starts, %v", starts, err)
-	}
+	assert.Equal(t, 3, starts)
+	assert.ErrorIs(t, err, syscall.EIO)
 }

@@ -13,6 +13,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -44,20 +47,18 @@ unset SPARK_MASTER_PORT
 		env := map[string]string{"SPARK_MASTER_PORT": "7177", "SPARK_MASTER_OPTS": "-Dspark.deploy.maxDrivers=2"}
 		maps.Copy(env, c.env)
 		b := newFakeProgram(env, stopAtOnce)
-		if code, _ := b.main("server", "--host", "a", "--data-dir", t.TempDir()); code != exitOK {
-			t.Fatalf("%v: exit code %d: %s", c.env, code, b.log.String())
-		}
+		code, _ := b.main("server", "--host", "a", "--data-dir", t.TempDir())
+		require.Equal(t, exitOK, code, "%v: exit code: %s", c.env, b.log.String())
 		cfg := b.ran[0]
 		if c.dir == "" {
-			if cfg.ClusterURL() != "spark://a:7177" || strings.Contains(b.log.String(), "spark-env.sh") {
-				t.Errorf("%v: the file was run: %s", c.env, b.log.String())
-			}
+			assert.Equal(t, "spark://a:7177", cfg.ClusterURL(), "%v: the file was run", c.env)
+			assert.NotContains(t, b.log.String(), "spark-env.sh", "%v: the file was run", c.env)
 			continue
 		}
-		if cfg.ClusterURL() != "spark://a:7077,b:7077" || cfg.Deploy.DefaultCores != 3 || cfg.Deploy.MaxDrivers != 2 ||
-			!slices.Contains(b.exported, "RAFTMASTER_CLUSTER="+cfg.ClusterURL()) {
-			t.Errorf("%v: %+v, exported %q", c.env, cfg, b.exported)
-		}
+		assert.Equal(t, "spark://a:7077,b:7077", cfg.ClusterURL(), "%v", c.env)
+		assert.Equal(t, 3, cfg.Deploy.DefaultCores, "%v", c.env)
+		assert.Equal(t, 2, cfg.Deploy.MaxDrivers, "%v", c.env)
+		assert.Contains(t, b.exported, "RAFTMASTER_CLUSTER="+cfg.ClusterURL(), "%v", c.env)
 		mustContain(t, b.log.String(), c.dir+"/conf/spark-env.sh")
 	}
 }
@@ -70,9 +71,8 @@ func TestSparkEnvCanPreventTheStart(t *testing.T) {
 		dir := t.TempDir()
 		writeFile(t, filepath.Join(dir, "spark-env.sh"), script)
 		b := newFakeProgram(map[string]string{"SPARK_CONF_DIR": dir}, stopAtOnce)
-		if code, _ := b.main("server", "--host", "a"); code != exitConfig {
-			t.Errorf("%s: exit code %d", script, code)
-		}
+		code, _ := b.main("server", "--host", "a")
+		assert.Equal(t, exitConfig, code, "%s: exit code", script)
 		mustContain(t, b.log.String(), want, dir+"/spark-env.sh")
 	}
 }
@@ -125,29 +125,24 @@ func TestLoneMasterStartsEmptyAndLeavesNothing(t *testing.T) {
 	t.Parallel()
 	ports, tmp := freePorts(t, 3), t.TempDir()
 	first := startLone(t, "0.0.0.0", ports, "TMPDIR="+tmp)
-	if files, err := os.ReadDir(tmp); err != nil || len(files) > 0 {
-		t.Errorf("a cleaner of temporary files could remove %v, %v", files, err)
-	}
-	if submitDriver(t, "127.0.0.1:"+ports[2]); !hasDriver(t, ports[1]) {
-		t.Fatal("the driver was not queued")
-	}
+	files, err := os.ReadDir(tmp)
+	require.NoError(t, err)
+	assert.Empty(t, files)
+	submitDriver(t, "127.0.0.1:"+ports[2])
+	require.True(t, hasDriver(t, ports[1]), "the driver was not queued")
 	add := adminapi.AddPeerRequest{NodeID: "0123456789abcdef", Address: "127.0.0.1:1"}
-	err := testClient.Post(t.Context(), "http://127.0.0.1:"+ports[1], "/v1/peers/add", add, new([]byte))
-	if err == nil || !strings.Contains(err.Error(), "--data-dir") {
-		t.Errorf("adding a master: %v", err)
-	}
+	err = testClient.Post(t.Context(), "http://127.0.0.1:"+ports[1], "/v1/peers/add", add, new([]byte))
+	assert.ErrorContains(t, err, "--data-dir", "adding a master")
 	must(t, first.cmd.Process.Kill())
 	first.exitCode(t)
 
 	second := startLone(t, "0.0.0.0", ports, "TMPDIR="+tmp)
-	if hasDriver(t, ports[1]) {
-		t.Error("the driver of the previous run is back")
-	}
+	assert.False(t, hasDriver(t, ports[1]), "the driver of the previous run is back")
 	second.terminate(t, syscall.SIGTERM)
 	mustContain(t, second.log.String(), "starting empty")
-	if left, err := os.ReadDir(tmp); err != nil || len(left) > 0 {
-		t.Errorf("left behind: %v, %v", left, err)
-	}
+	left, err := os.ReadDir(tmp)
+	require.NoError(t, err)
+	assert.Empty(t, left, "left behind")
 }
 
 // Scripts wait for lines of Spark's with their level and logger, and take fields from them by position.
@@ -179,9 +174,7 @@ func TestLogLinesLookLikeSparks(t *testing.T) {
 		"Worker: Starting Spark worker 127.0.0.1:.*",
 		"Worker: Successfully registered with master " + url,
 	} {
-		if !regexp.MustCompile(`(?m)^\S+ \S+ INFO ` + line + `$`).MatchString(master.log.String() + log.String()) {
-			t.Errorf("no line %q", line)
-		}
+		assert.Regexp(t, `(?m)^\S+ \S+ INFO `+line+`$`, master.log.String()+log.String(), "no line %q", line)
 	}
 }
 
@@ -193,9 +186,7 @@ func TestRecoveryDirectorySurvivesANewAddress(t *testing.T) {
 	submitDriver(t, "127.0.0.1:"+ports[2])
 	first.terminate(t, syscall.SIGTERM)
 	second := startLone(t, "127.0.0.2", ports, env)
-	if !hasDriver(t, ports[1]) {
-		t.Error("the driver was lost")
-	}
+	assert.True(t, hasDriver(t, ports[1]), "the driver was lost")
 	second.terminate(t, syscall.SIGTERM)
 }
 

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master"
@@ -57,12 +59,9 @@ func TestExitCodeOfAFailedMaster(t *testing.T) {
 	} {
 		b := newFakeProgram(nil, stopAtOnce)
 		b.run = func(context.Context, config.Config, hclog.Logger, string) error { return tc.err }
-		if code, _ := b.main("server", "--host", "h", "--data-dir", t.TempDir()); code != tc.want {
-			t.Errorf("%s: exit code %d, want %d", name, code, tc.want)
-		}
-		if n := strings.Count(b.log.String(), tc.err.Error()); n != 1 {
-			t.Errorf("%s: printed %d times:\n%s", name, n, b.log.String())
-		}
+		code, _ := b.main("server", "--host", "h", "--data-dir", t.TempDir())
+		assert.Equal(t, tc.want, code, "%s: exit code", name)
+		assert.Equal(t, 1, strings.Count(b.log.String(), tc.err.Error()), "%s:\n%s", name, b.log.String())
 	}
 }
 
@@ -93,10 +92,9 @@ func TestProcessExitCodes(t *testing.T) {
 		p := startProcess(t, append(serverArgs(freePorts(t, 2), t.TempDir()), tc.args...)...)
 		code, log := p.exitCode(t), p.log.String()
 		reports := failureLine.FindAllString(log, -1)
-		if code != tc.code || len(reports) != 1 || !strings.Contains(reports[0], tc.want) {
-			t.Errorf("%q: exit code %d, want %d and one error that mentions %q:\n%s",
-				tc.args, code, tc.code, tc.want, log)
-		}
+		assert.Equal(t, tc.code, code, "%q:\n%s", tc.args, log)
+		require.Len(t, reports, 1, "%q:\n%s", tc.args, log)
+		assert.Contains(t, reports[0], tc.want, "%q:\n%s", tc.args, log)
 	}
 }
 
@@ -108,16 +106,15 @@ func TestEmptyFlagsAreRefused(t *testing.T) {
 		"properties-file", "log-level"} {
 		b := newFakeProgram(nil, stopAtOnce)
 		code, _ := b.main("server", "--"+name, "")
-		if want := (&config.EmptyFlagError{Flag: name}).Error(); code != exitConfig || len(b.ran) != 0 ||
-			!strings.Contains(b.log.String(), want) {
-			t.Errorf("--%s: exit code %d: %s", name, code, b.log.String())
-		}
+		want := (&config.EmptyFlagError{Flag: name}).Error()
+		assert.Equal(t, exitConfig, code, "--%s", name)
+		assert.Empty(t, b.ran, "--%s", name)
+		assert.Contains(t, b.log.String(), want, "--%s", name)
 	}
 	b := newFakeProgram(nil, stopAtOnce)
-	if code, _ := b.main("dev", "--workers", "0", "--data-dir="); code != exitConfig ||
-		!strings.Contains(b.log.String(), "--data-dir") {
-		t.Errorf("dev: exit code %d: %s", code, b.log.String())
-	}
+	code, _ := b.main("dev", "--workers", "0", "--data-dir=")
+	assert.Equal(t, exitConfig, code, "dev")
+	assert.Contains(t, b.log.String(), "--data-dir")
 }
 
 func TestFlagErrorsArePlain(t *testing.T) {
@@ -127,10 +124,10 @@ func TestFlagErrorsArePlain(t *testing.T) {
 		b := newFakeProgram(nil, stopAtOnce)
 		code, _ := b.main("server", arg)
 		log := b.log.String()
-		if code != exitConfig || !strings.Contains(log, "must be "+want) || strings.Contains(log, "strconv") ||
-			strings.Contains(log, "time:") {
-			t.Errorf("%s: exit code %d: %s", arg, code, log)
-		}
+		assert.Equal(t, exitConfig, code, arg)
+		assert.Contains(t, log, "must be "+want, arg)
+		assert.NotContains(t, log, "strconv", arg)
+		assert.NotContains(t, log, "time:", arg)
 	}
 }
 
@@ -147,27 +144,21 @@ func TestSignals(t *testing.T) {
 	s.signal(syscall.SIGTERM)
 	now = now.Add(signalDebounce - time.Millisecond)
 	s.signal(syscall.SIGTERM)
-	if got := strings.Join(did, ","); got != "cancel" {
-		t.Fatalf("%s", got)
-	}
+	require.Equal(t, "cancel", strings.Join(did, ","))
 	now = now.Add(time.Millisecond)
 	s.signal(syscall.SIGINT)
-	if got := strings.Join(did, ","); got != "cancel,clean,exit 130" {
-		t.Errorf("%s", got)
-	}
+	assert.Equal(t, "cancel,clean,exit 130", strings.Join(did, ","))
 }
 
 func TestDevCleansUpBeforeForcedExit(t *testing.T) {
 	var beforeExit func()
 	b := newFakeProgram(nil, func(b *fakeProgram, _ int) {
 		dir := filepath.Dir(b.ran[0].DataDir)
-		if _, err := os.Stat(dir); err != nil {
-			t.Error(err)
-		}
+		_, err := os.Stat(dir)
+		assert.NoError(t, err)
 		beforeExit()
-		if _, err := os.Stat(dir); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("%s was left behind: %v", dir, err)
-		}
+		_, err = os.Stat(dir)
+		assert.ErrorIs(t, err, os.ErrNotExist, "%s was left behind", dir)
 		b.cancel()
 	})
 	inner := b.signals
@@ -175,9 +166,8 @@ func TestDevCleansUpBeforeForcedExit(t *testing.T) {
 		beforeExit = h
 		return inner(log, h)
 	}
-	if code, _ := b.main("dev", "--masters", "1", "--workers", "0", "--base-port", "17077"); code != exitOK {
-		t.Errorf("exit code %d: %s", code, b.log.String())
-	}
+	code, _ := b.main("dev", "--masters", "1", "--workers", "0", "--base-port", "17077")
+	assert.Equal(t, exitOK, code, "exit code: %s", b.log.String())
 }
 
 // A data directory of another cluster is detected after the start, and also exits with 78.
@@ -187,8 +177,6 @@ func TestProcessOnAnotherClustersData(t *testing.T) {
 	startLeader(t, ports, dir).terminate(t, syscall.SIGTERM)
 	p := startProcess(t,
 		append(serverArgs(ports[2:], dir), "--cluster", "127.0.0.1:"+ports[2]+",127.0.0.1:"+ports[1])...)
-	if code := p.exitCode(t); code != exitConfig ||
-		!strings.Contains(p.log.String(), raftstore.ErrOtherCluster.Error()) {
-		t.Errorf("exit code %d:\n%s", code, p.log.String())
-	}
+	assert.Equal(t, exitConfig, p.exitCode(t))
+	assert.Contains(t, p.log.String(), raftstore.ErrOtherCluster.Error())
 }

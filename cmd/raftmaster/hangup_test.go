@@ -3,9 +3,10 @@ package main
 import (
 	"os"
 	"os/signal"
-	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // SIGHUP shuts a master down gracefully, like SIGTERM, except under nohup(1) (B-008).
@@ -23,7 +24,5 @@ func TestHangUp(t *testing.T) {
 	must(t, p.cmd.Process.Signal(syscall.SIGHUP))
 	waitLeader(t, ports[1])
 	p.terminate(t, syscall.SIGTERM)
-	if strings.Contains(p.log.String(), "SIGNAL HUP") {
-		t.Errorf("SIGHUP was not ignored:\n%s", p.log.String())
-	}
+	assert.NotContains(t, p.log.String(), "SIGNAL HUP", "SIGHUP was not ignored")
 }

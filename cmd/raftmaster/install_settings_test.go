@@ -10,6 +10,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/config"
 )
 
@@ -66,9 +68,10 @@ func TestInstallWritesSettings(t *testing.T) {
 		occupy(t, port, `{"url" : "spark://a:7077", "workers" : []}`)
 	}
 	mustContain(t, h.install(t, true), "spark.master "+h.list, "start-worker.sh "+h.list, "is in use")
-	if cfg := h.masterConfig(t); cfg.ClusterURL() != h.list || !cfg.Forward || cfg.AdminTokenFile != h.token {
-		t.Errorf("list %s, forward %t, token file %s", cfg.ClusterURL(), cfg.Forward, cfg.AdminTokenFile)
-	}
+	cfg := h.masterConfig(t)
+	assert.Equal(t, h.list, cfg.ClusterURL())
+	assert.True(t, cfg.Forward, "cfg.Forward")
+	assert.Equal(t, h.token, cfg.AdminTokenFile)
 	installed := tree(t, h.home)
 	h.install(t, true)
 	runInstall(t, true, h.home) // as after an upgrade of Spark
@@ -76,13 +79,12 @@ func TestInstallWritesSettings(t *testing.T) {
 
 	h.list += ",127.0.0.4:7077"
 	runInstall(t, true, h.home, "--cluster", h.list)
-	if cfg := h.masterConfig(t); cfg.ClusterURL() != h.list || cfg.AdminTokenFile != h.token {
-		t.Errorf("after a change of the list: %s, token file %s", cfg.ClusterURL(), cfg.AdminTokenFile)
-	}
+	cfg = h.masterConfig(t)
+	assert.Equal(t, h.list, cfg.ClusterURL(), "after a change of the list")
+	assert.Equal(t, h.token, cfg.AdminTokenFile)
 	runInstall(t, true, h.home, "--undo")
-	if text, err := os.ReadFile(h.envFile); string(text) != h.env {
-		t.Errorf("after --undo: %q, %v", text, err)
-	}
+	text, err := os.ReadFile(h.envFile)
+	assert.Equal(t, h.env, string(text), "after --undo, %v", err)
 }
 
 func TestInstallKeepsTheOperatorsFile(t *testing.T) {

@@ -3,7 +3,6 @@ package main
 import (
 	"fmt"
 	"io/fs"
-	"maps"
 	"net"
 	"os"
 	"os/exec"
@@ -11,6 +10,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -35,9 +37,8 @@ func runInstall(t *testing.T, succeeds bool, home string, flags ...string) strin
 	t.Helper()
 	b := newFakeProgram(map[string]string{"PATH": os.Getenv("PATH"), "HOME": t.TempDir()}, stopAtOnce)
 	code, out := b.main(append([]string{"install", "--spark-home", home}, flags...)...)
-	if out += b.log.String(); (code == exitOK) != succeeds {
-		t.Fatalf("install %v: exit code %d: %s", flags, code, out)
-	}
+	out += b.log.String()
+	require.Equal(t, succeeds, code == exitOK, "install %v: exit code %d: %s", flags, code, out)
 	return out
 }
 
@@ -60,9 +61,7 @@ func tree(t *testing.T, dir string) map[string]string {
 
 func wantTree(t *testing.T, dir string, want map[string]string) {
 	t.Helper()
-	if got := tree(t, dir); !maps.Equal(got, want) {
-		t.Errorf("files are\n%q, want\n%q", got, want)
-	}
+	assert.Equal(t, want, tree(t, dir), "files are")
 }
 
 func TestInstallIsIdempotentAndUndone(t *testing.T) {
@@ -79,9 +78,8 @@ func TestInstallIsIdempotentAndUndone(t *testing.T) {
 		wantTree(t, home, installed)
 		mustContain(t, runInstall(t, true, home, "--worker"), "as its master and worker.")
 		for _, want := range []bool{true, false} {
-			if out := runInstall(t, true, home); strings.Contains(out, "add --worker") != want {
-				t.Errorf("want a notice about the worker: %t, got:\n%s", want, out)
-			}
+			out := runInstall(t, true, home)
+			assert.Equal(t, want, strings.Contains(out, "add --worker"), "want a notice about the worker:\n%s", out)
 		}
 		for range 2 {
 			runInstall(t, true, home, "--undo")
@@ -104,10 +102,9 @@ func TestInstallKeepsFilesOfOthers(t *testing.T) {
 		writeFile(t, script, "upgraded")
 		mustContain(t, runInstall(t, true, home, flags...), "upgrade of Spark")
 		runInstall(t, true, home, "--undo")
-		if files := tree(t, home); !strings.HasSuffix(files[script], "upgraded") ||
-			!strings.Contains(fmt.Sprint(files), sparkScript) {
-			t.Errorf("%v: a script was lost: %q", flags, files)
-		}
+		files := tree(t, home)
+		assert.Regexp(t, `upgraded$`, files[script], "%v: a script was lost", flags)
+		assert.Contains(t, fmt.Sprint(files), sparkScript, "%v: a script was lost", flags)
 	}
 }
 
@@ -162,9 +159,7 @@ func TestShim(t *testing.T) {
 		cmd := exec.Command(script, args...)
 		cmd.Env = []string{"PATH=" + filepath.Join(home, "tools") + ":" + toolsOnly(t)}
 		out, err := cmd.CombinedOutput()
-		if !strings.Contains(string(out), want) {
-			t.Errorf("%q printed %q (%v), want %q", args, out, err, want)
-		}
+		assert.Contains(t, string(out), want, "%q %v", args, err)
 	}
 	install(true)
 	expect("[ours]["+workerClass+"][-c][1]", workerClass, "-c", "1")

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/eventually"
 )
 
@@ -23,9 +26,7 @@ func TestProcessNotifiesTheServiceManager(t *testing.T) {
 		t.Helper()
 		for buf := make([]byte, 4096); strings.Count(received, want) < count; {
 			n, err := conn.Read(buf)
-			if err != nil {
-				t.Fatalf("waiting for %q: %v; received %q", want, err, received)
-			}
+			require.NoError(t, err, "waiting for %q; received %q", want, received)
 			received += string(buf[:n]) + "\n"
 		}
 	}
@@ -37,20 +38,15 @@ func TestProcessNotifiesTheServiceManager(t *testing.T) {
 	must(t, testClient.Get(t.Context(), "http://127.0.0.1:"+ports[1], "/healthz", new([]byte)))
 	await(", term ", 1)
 	await("WATCHDOG=1", 3)
-	if strings.Contains(received, "STOPPING") {
-		t.Errorf("STOPPING before the signal: %q", received)
-	}
+	assert.NotContains(t, received, "STOPPING", "STOPPING before the signal")
 	must(t, p.cmd.Process.Signal(syscall.SIGTERM))
 	await("STOPPING=1", 1)
-	if code := p.exitCode(t); code != exitOK {
-		t.Errorf("exit code %d", code)
-	}
+	assert.Equal(t, exitOK, p.exitCode(t), "exit code")
 }
 
 func TestProcessRefusesABadNotifySocket(t *testing.T) {
 	t.Setenv("NOTIFY_SOCKET", "nonsense")
 	p := startProcess(t, "version")
-	if code := p.exitCode(t); code != exitConfig || !strings.Contains(p.log.String(), "NOTIFY_SOCKET") {
-		t.Errorf("exit code %d: %s", code, p.log.String())
-	}
+	assert.Equal(t, exitConfig, p.exitCode(t))
+	assert.Contains(t, p.log.String(), "NOTIFY_SOCKET")
 }

@@ -14,6 +14,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/transport/adminapi"
@@ -50,9 +53,8 @@ func startProcess(t *testing.T, args ...string) *process {
 // exitCode waits for the process. The result is -1 if a signal killed it.
 func (p *process) exitCode(t *testing.T) int {
 	t.Helper()
-	if err := p.cmd.Wait(); p.cmd.ProcessState == nil {
-		t.Fatal(err)
-	}
+	err := p.cmd.Wait()
+	require.NotNil(t, p.cmd.ProcessState, "%v", err)
 	return p.cmd.ProcessState.ExitCode()
 }
 
@@ -60,9 +62,7 @@ func (p *process) exitCode(t *testing.T) int {
 func (p *process) terminate(t *testing.T, sig os.Signal) {
 	t.Helper()
 	must(t, p.cmd.Process.Signal(sig))
-	if code := p.exitCode(t); code != exitOK {
-		t.Errorf("exit code %d after %v", code, sig)
-	}
+	assert.Equal(t, exitOK, p.exitCode(t), "%v", sig)
 }
 
 // serverArgs returns the arguments of a master with cluster port ports[0] and web UI port ports[1].
@@ -130,9 +130,7 @@ func TestProcess(t *testing.T) {
 
 	// Unlike the web UI, the cluster port never moves to the next free one.
 	second := startProcess(t, serverArgs([]string{ports[0], ports[2]}, t.TempDir())...)
-	if code := second.exitCode(t); code != exitFailed {
-		t.Errorf("second master: exit code %d", code)
-	}
+	assert.Equal(t, exitFailed, second.exitCode(t), "second master: exit code")
 	mustContain(t, second.log.String(), "cluster port", syscall.EADDRINUSE.Error())
 	waitLeader(t, ports[1])
 
@@ -149,9 +147,8 @@ func TestProcess(t *testing.T) {
 	again.terminate(t, syscall.SIGINT)
 	mustContain(t, again.log.String(), "RECEIVED SIGNAL INT")
 	// The web UI is open to all, and the open file limit is whatever this machine has.
-	if lines := harness.Warnings(first.log.String() + again.log.String()); lines != nil {
-		t.Errorf("a normal start and stop logged:\n%s", strings.Join(lines, "\n"))
-	}
+	lines := harness.Warnings(first.log.String() + again.log.String())
+	assert.Nil(t, lines, "a normal start and stop logged:\n%s", strings.Join(lines, "\n"))
 }
 
 // If the web UI port is in use, the master takes the next one and logs it.
@@ -164,9 +161,7 @@ func TestProcessSkipsWebPortInUse(t *testing.T) {
 	p := startProcess(t, serverArgs(append(freePorts(t, 1), taken), t.TempDir())...)
 	const started = "Successfully started service 'MasterUI' on port "
 	eventually.True(t, "the web UI", func() bool { return strings.Contains(p.log.String(), started) })
-	if strings.Contains(p.log.String(), started+taken+".") {
-		t.Error("the master logged the port that is in use")
-	}
+	assert.NotContains(t, p.log.String(), started+taken+".", "the master logged the port that is in use")
 	p.terminate(t, syscall.SIGTERM)
 }
 
@@ -174,12 +169,9 @@ func TestProcessSkipsWebPortInUse(t *testing.T) {
 func TestProcessRejectsInvalidConfiguration(t *testing.T) {
 	t.Parallel()
 	p := startProcess(t, "server", "--host", "0.0.0.0", "--cluster", "192.0.2.1:7077", "--data-dir", t.TempDir())
-	if code := p.exitCode(t); code != exitConfig || !strings.Contains(p.log.String(), "--advertise-host") {
-		t.Errorf("exit code %d: %s", code, p.log.String())
-	}
-	if lines := strings.Count(p.log.String(), "\n"); lines != 1 {
-		t.Errorf("%d lines: %s", lines, p.log.String())
-	}
+	assert.Equal(t, exitConfig, p.exitCode(t))
+	assert.Contains(t, p.log.String(), "--advertise-host")
+	assert.Equal(t, 1, strings.Count(p.log.String(), "\n"), "lines: %s", p.log.String())
 }
 
 // The systemd unit must not restart after a configuration error, but must after the watchdog's SIGABRT or a panic.
@@ -189,13 +181,11 @@ func TestTheUnitRestartsAMasterThatHangs(t *testing.T) {
 	must(t, err)
 	_, rest, found := strings.Cut(string(unit), "\nRestartPreventExitStatus=")
 	prevented, _, _ := strings.Cut(rest, "\n")
-	if !found || prevented != strconv.Itoa(exitConfig) {
-		t.Errorf("RestartPreventExitStatus=%s, want %d", prevented, exitConfig)
-	}
+	require.True(t, found, "want %d", exitConfig)
+	assert.Equal(t, strconv.Itoa(exitConfig), prevented, "want %d", exitConfig)
 	p := startLeader(t, freePorts(t, 2), t.TempDir())
 	must(t, p.cmd.Process.Signal(syscall.SIGABRT))
 	code := p.exitCode(t)
-	if code == exitOK || strconv.Itoa(code) == prevented {
-		t.Errorf("exit code %d after SIGABRT, with RestartPreventExitStatus=%s", code, prevented)
-	}
+	assert.NotEqual(t, exitOK, code)
+	assert.NotEqual(t, prevented, strconv.Itoa(code))
 }

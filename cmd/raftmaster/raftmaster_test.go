@@ -14,6 +14,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
@@ -32,17 +33,13 @@ func TestMain(m *testing.M) {
 
 func must(t *testing.T, err error) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }
 
 func mustContain(t *testing.T, text string, parts ...string) {
 	t.Helper()
 	for _, part := range parts {
-		if !strings.Contains(text, part) {
-			t.Errorf("missing %q in:\n%s", part, text)
-		}
+		assert.Contains(t, text, part)
 	}
 }
 
@@ -112,14 +109,15 @@ func TestServer(t *testing.T) {
 	dir := t.TempDir()
 	code, _ := b.main("server", "--cluster", "spark://a:7177,b:7177", "-h", "0.0.0.0", "--advertise-host", "b",
 		"--webui-port", "9090", "--data-dir", dir, "--failover-timeout", "1s")
-	if code != exitOK || len(b.ran) != 1 {
-		t.Fatalf("exit code %d, %d masters: %s", code, len(b.ran), b.log.String())
-	}
+	require.Equal(t, exitOK, code, b.log.String())
+	require.Len(t, b.ran, 1, b.log.String())
 	c := b.ran[0]
-	if c.Host != "0.0.0.0" || c.Port != 7177 || c.MasterURL() != "spark://b:7177" || c.WebUIPort != 9090 ||
-		c.DataDir != dir || c.FailoverTimeout != time.Second {
-		t.Errorf("%+v", c)
-	}
+	assert.Equal(t, "0.0.0.0", c.Host)
+	assert.Equal(t, 7177, c.Port)
+	assert.Equal(t, "spark://b:7177", c.MasterURL())
+	assert.Equal(t, 9090, c.WebUIPort)
+	assert.Equal(t, dir, c.DataDir)
+	assert.Equal(t, time.Second, c.FailoverTimeout)
 	mustContain(t, b.log.String(), "Starting Spark master at spark://b:7177", "Running raftmaster version",
 		"Started daemon with process name: ", "shutdown complete")
 }
@@ -129,16 +127,15 @@ func TestSparkSpellings(t *testing.T) {
 	for _, args := range [][]string{{"-h", "box", "-p", "7070"}, {"--host", "box", "--port", "7070"},
 		{"-i", "box", "-p", "7070"}, {"--ip", "box", "--port=7070"}} {
 		b := newFakeProgram(map[string]string{"RAFTMASTER_DATA_DIR": t.TempDir()}, stopAtOnce)
-		if code, _ := b.main(append([]string{"server"}, args...)...); code != exitOK ||
-			b.ran[0].MasterURL() != "spark://box:7070" {
-			t.Errorf("%q: exit code %d, %+v", args, code, b.ran)
-		}
+		code, _ := b.main(append([]string{"server"}, args...)...)
+		assert.Equal(t, exitOK, code, "%q, %+v", args, b.ran)
+		assert.Equal(t, "spark://box:7070", b.ran[0].MasterURL(), "%q, %+v", args, b.ran)
 	}
 	b := newFakeProgram(nil, stopAtOnce)
-	if code, out := b.main("server", "--help"); code != exitOK || !strings.Contains(out, "--cluster") ||
-		!strings.Contains(out, "-h, --host") {
-		t.Errorf("help: exit code %d\n%s", code, out)
-	}
+	code, out := b.main("server", "--help")
+	assert.Equal(t, exitOK, code, "help")
+	assert.Contains(t, out, "--cluster")
+	assert.Contains(t, out, "-h, --host")
 }
 
 // Usage errors exit with 78 and print the reason. A failed master exits with 1.
@@ -158,24 +155,21 @@ func TestExitCodes(t *testing.T) {
 		}
 	}
 	b := newFakeProgram(map[string]string{"SPARK_MASTER_OPTS": "-Dspark.authenticate=true"}, stopAtOnce)
-	if code, _ := b.main("server"); code != exitConfig || !strings.Contains(b.log.String(), "spark.authenticate") {
-		t.Errorf("exit code %d: %s", code, b.log.String())
-	}
+	code, _ := b.main("server")
+	assert.Equal(t, exitConfig, code)
+	assert.Contains(t, b.log.String(), "spark.authenticate")
 	b = newFakeProgram(nil, stopAtOnce)
 	b.run = func(context.Context, config.Config, hclog.Logger, string) error { return errors.New("port is busy") }
-	if code, _ := b.main("server", "--host", "h", "--data-dir", t.TempDir()); code != exitFailed ||
-		!strings.Contains(b.log.String(), "port is busy") {
-		t.Errorf("exit code %d: %s", code, b.log.String())
-	}
+	code, _ = b.main("server", "--host", "h", "--data-dir", t.TempDir())
+	assert.Equal(t, exitFailed, code)
+	assert.Contains(t, b.log.String(), "port is busy")
 	b = newFakeProgram(nil, stopAtOnce)
 	b.run = func(context.Context, config.Config, hclog.Logger, string) error { return nil }
-	if code, _ := b.main("server", "--host", "h", "--data-dir", t.TempDir()); code != exitFailed {
-		t.Errorf("master that stops without a signal: exit code %d", code)
-	}
-	if code, out := newFakeProgram(nil, stopAtOnce).main("version"); code != exitOK ||
-		!strings.HasPrefix(out, "raftmaster ") {
-		t.Errorf("version: %d %q", code, out)
-	}
+	code, _ = b.main("server", "--host", "h", "--data-dir", t.TempDir())
+	assert.Equal(t, exitFailed, code, "master that stops without a signal: exit code")
+	code, out := newFakeProgram(nil, stopAtOnce).main("version")
+	assert.Equal(t, exitOK, code, "version")
+	assert.Regexp(t, `^raftmaster `, out)
 }
 
 func TestDev(t *testing.T) {
@@ -185,23 +179,18 @@ func TestDev(t *testing.T) {
 				b.cancel()
 			}
 		})
-	if code, _ := b.main("dev", "--workers", "2", "--base-port", "17077"); code != exitOK {
-		t.Fatalf("exit code %d: %s", code, b.log.String())
-	}
+	code, _ := b.main("dev", "--workers", "2", "--base-port", "17077")
+	require.Equal(t, exitOK, code, "exit code: %s", b.log.String())
 	seen := map[string]bool{}
 	for _, c := range b.ran {
-		if c.ClusterURL() != "spark://127.0.0.1:17077,127.0.0.1:17078,127.0.0.1:17079" || c.WebUIHost != "127.0.0.1" {
-			t.Errorf("%+v", c)
-		}
+		assert.Equal(t, "spark://127.0.0.1:17077,127.0.0.1:17078,127.0.0.1:17079", c.ClusterURL(), "%+v", c)
+		assert.Equal(t, "127.0.0.1", c.WebUIHost, "%+v", c)
 		require.True(t, c.EnableDrills)
 		seen[c.MasterURL()+" "+c.DataDir] = true
-		if _, err := os.Stat(filepath.Dir(c.DataDir)); !errors.Is(err, os.ErrNotExist) {
-			t.Errorf("%s was not removed: %v", c.DataDir, err)
-		}
+		_, err := os.Stat(filepath.Dir(c.DataDir))
+		assert.ErrorIs(t, err, os.ErrNotExist, "%s was not removed", c.DataDir)
 	}
-	if len(seen) != 3 {
-		t.Errorf("masters share an address or a directory: %v", seen)
-	}
+	assert.Len(t, seen, 3, "masters share an address or a directory")
 	require.NotContains(t, b.log.String(), "Development cluster", "no master has become the leader")
 }
 
@@ -225,10 +214,9 @@ func TestDevStopsWhenAMasterFails(t *testing.T) {
 		}
 		return inner(ctx, cfg, log, v)
 	}
-	if code, _ := b.main("dev", "--workers", "0", "--base-port", "17077"); code != exitFailed ||
-		!strings.Contains(b.log.String(), "port 17078 is busy") {
-		t.Errorf("exit code %d: %s", code, b.log.String())
-	}
+	code, _ := b.main("dev", "--workers", "0", "--base-port", "17077")
+	assert.Equal(t, exitFailed, code)
+	assert.Contains(t, b.log.String(), "port 17078 is busy")
 }
 
 // Ports never move, because the summary prints the configured ones. The error suggests --base-port instead.
@@ -236,16 +224,14 @@ func TestDevPortInUse(t *testing.T) {
 	b := newFakeProgram(nil, func(*fakeProgram, int) {})
 	inner := b.run
 	b.run = func(ctx context.Context, cfg config.Config, log hclog.Logger, v string) error {
-		if cfg.PortMaxRetries != 0 {
-			t.Errorf("PortMaxRetries = %d, want 0", cfg.PortMaxRetries)
-		}
+		assert.Zero(t, cfg.PortMaxRetries, "PortMaxRetries")
 		if cfg.WebUIPort == 18081 {
 			return fmt.Errorf("MasterUI: %w", syscall.EADDRINUSE)
 		}
 		return inner(ctx, cfg, log, v)
 	}
-	if code, _ := b.main("dev", "--workers", "0", "--base-port", "17077"); code != exitFailed ||
-		!strings.Contains(b.log.String(), "18080 to 18082") || !strings.Contains(b.log.String(), "--base-port") {
-		t.Errorf("exit code %d: %s", code, b.log.String())
-	}
+	code, _ := b.main("dev", "--workers", "0", "--base-port", "17077")
+	assert.Equal(t, exitFailed, code)
+	assert.Contains(t, b.log.String(), "18080 to 18082")
+	assert.Contains(t, b.log.String(), "--base-port")
 }

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/node"
 	"raftmaster/cluster/testing/capability"
@@ -67,9 +68,7 @@ func TestOldMastersReturnAfterRestore(t *testing.T) {
 			eventually.True(t, "an election among the old masters", func() bool {
 				return logged("elected, but cannot serve") || logged(serving)
 			})
-			if logged(serving) {
-				t.Fatal("an old master serves")
-			}
+			require.False(t, logged(serving), "an old master serves")
 			eventually.True(t, "an alarm on all masters", func() bool {
 				return s.knowsOtherCluster(0) && s.knowsOtherCluster(1) && s.knowsOtherCluster(2)
 			})
@@ -168,9 +167,7 @@ func (s *restoreScene) submit(class string) (driverID string) {
 	s.t.Helper()
 	response, err := s.client.Submit(s.t.Context(), testpeer.DriverJob(class, 1, 64, false, s.masters...))
 	must(s.t, err)
-	if !response.Success {
-		s.t.Fatalf("submit: %s", response.Message)
-	}
+	require.True(s.t, response.Success, "submit: %s", response.Message)
 	return *response.DriverID
 }
 

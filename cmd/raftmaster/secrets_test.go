@@ -17,6 +17,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/client/synthetic"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -91,9 +94,7 @@ func fetch(t *testing.T, method, url, token string, body []byte, status int) str
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
 	must(t, err)
-	if resp.StatusCode != status {
-		t.Fatalf("%s: status %d: %s", url, resp.StatusCode, text)
-	}
+	require.Equal(t, status, resp.StatusCode, "%s: status: %s", url, text)
 	return string(text)
 }
 
@@ -130,9 +131,8 @@ func submitPlanted(t *testing.T, port, restURL, jar string) (appID string, drive
 	job.JarURL = jar
 	plant(&job.Command)
 	r, err := client.Submit(t.Context(), job)
-	if err != nil || r.DriverID == nil {
-		t.Fatalf("Submit = %+v, %v", r, err)
-	}
+	require.NoError(t, err)
+	require.NotNil(t, r.DriverID, "Submit")
 	drivers = []string{*r.DriverID}
 
 	for _, resource := range []string{jar, "file:/missing/" + plantedKey + "/password=" + appMarker + ".jar"} {
@@ -176,9 +176,7 @@ func readTree(t *testing.T, pattern string, forbiddenMode fs.FileMode) map[strin
 
 func mustLack(t *testing.T, texts map[string]string, markers ...string) {
 	t.Helper()
-	if len(texts) == 0 {
-		t.Error("nothing to search")
-	}
+	assert.NotEmpty(t, texts, "nothing to search")
 	for name, text := range texts {
 		for _, marker := range markers {
 			if i := strings.Index(text, marker); i >= 0 {

@@ -9,7 +9,6 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"syscall"
@@ -17,6 +16,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
@@ -57,22 +57,23 @@ func TestWorkerCommand(t *testing.T) {
 		args := strings.Fields(line)
 		b := newFakeProgram(map[string]string{"SPARK_HOME": home, "PATH": os.Getenv("PATH")}, nil)
 		b.working = signalAtOnce(b)
-		if code, _ := b.main(append([]string{"worker"}, args...)...); code != exitOK || len(b.worked) != 1 {
-			t.Fatalf("%q: exit code %d: %s", args, code, b.log.String())
-		}
+		code, _ := b.main(append([]string{"worker"}, args...)...)
+		require.Equal(t, exitOK, code, "%q: %s", args, b.log.String())
+		require.Len(t, b.worked, 1, "%q: %s", args, b.log.String())
 		s := b.worked[0].Settings
-		if s.Cores != 3 || s.MemoryMB != 5<<10 || s.WorkDir != "/tmp/w" || s.Host != "box" || s.Port != 7000 ||
-			s.WebUIPort != 9000 || fmt.Sprint(s.Masters) != "[a:7077 b:7077]" {
-			t.Errorf("%q: %+v", args, s)
-		}
-		if !strings.Contains(b.log.String(), "Started daemon with process name: ") {
-			t.Errorf("log: %s", b.log.String())
-		}
+		assert.Equal(t, 3, s.Cores, "%q", args)
+		assert.Equal(t, 5<<10, s.MemoryMB, "%q", args)
+		assert.Equal(t, "/tmp/w", s.WorkDir, "%q", args)
+		assert.Equal(t, "box", s.Host, "%q", args)
+		assert.Equal(t, 7000, s.Port, "%q", args)
+		assert.Equal(t, 9000, s.WebUIPort, "%q", args)
+		assert.Equal(t, "[a:7077 b:7077]", fmt.Sprint(s.Masters), "%q", args)
+		assert.Contains(t, b.log.String(), "Started daemon with process name: ", "log")
 	}
-	if code, out := newFakeProgram(nil, nil).main("worker", "--help"); code != exitOK ||
-		!strings.Contains(out, "-h, --host") || !strings.Contains(out, "MASTERS") {
-		t.Errorf("help: exit code %d\n%s", code, out)
-	}
+	code, out := newFakeProgram(nil, nil).main("worker", "--help")
+	assert.Equal(t, exitOK, code, "help")
+	assert.Contains(t, out, "-h, --host")
+	assert.Contains(t, out, "MASTERS")
 }
 
 // The help covers all flags of Spark's worker and all variables. A bare -h also prints it.
@@ -89,15 +90,15 @@ func TestWorkerHelp(t *testing.T) {
 		"minus 1g",
 		"default 8081", "$SPARK_HOME/work", "exit code is 0")
 	b := newFakeProgram(nil, nil)
-	if code, out := b.main("worker", "-h"); code != exitFailed || out != help ||
-		!strings.Contains(b.log.String(), "-h is --host") {
-		t.Errorf("worker -h: exit code %d, %s", code, b.log.String())
-	}
+	code, out := b.main("worker", "-h")
+	assert.Equal(t, exitFailed, code, "worker -h")
+	assert.Equal(t, help, out)
+	assert.Contains(t, b.log.String(), "-h is --host")
 	b = newFakeProgram(nil, nil)
-	if code, out := b.main("server", "-h"); code != exitConfig || !strings.Contains(out, "--cluster") ||
-		!strings.Contains(b.log.String(), "raftmaster server --help") {
-		t.Errorf("server -h: exit code %d, %s", code, b.log.String())
-	}
+	code, out = b.main("server", "-h")
+	assert.Equal(t, exitConfig, code, "server -h")
+	assert.Contains(t, out, "--cluster")
+	assert.Contains(t, b.log.String(), "raftmaster server --help")
 }
 
 // Variables from conf/spark-env.sh apply to the worker and its children.
@@ -106,14 +107,14 @@ func TestWorkerReadsSparkEnv(t *testing.T) {
 	writeFile(t, filepath.Join(home, "conf", "spark-env.sh"), "SPARK_WORKER_CORES=7\nOTHER=x\n")
 	b := newFakeProgram(map[string]string{"SPARK_HOME": home, "PATH": os.Getenv("PATH")}, nil)
 	b.working = signalAtOnce(b)
-	if code, _ := b.main("worker", "-m", "1g", "spark://a:7077"); code != exitOK || b.worked[0].Settings.Cores != 7 {
-		t.Fatalf("exit code %d, %+v: %s", code, b.worked, b.log.String())
-	}
+	code, _ := b.main("worker", "-m", "1g", "spark://a:7077")
+	require.Equal(t, exitOK, code, b.log.String())
+	require.Equal(t, 7, b.worked[0].Settings.Cores, b.log.String())
 	mustContain(t, b.log.String(), home+"/conf/spark-env.sh")
 	env, err := b.worked[0].Environ(context.Background())
-	if err != nil || !slices.Contains(env, "OTHER=x") || !slices.Contains(env, "SPARK_ENV_LOADED=1") {
-		t.Errorf("children's environment: %v %q", err, env)
-	}
+	require.NoError(t, err)
+	assert.Contains(t, env, "OTHER=x", "children's environment")
+	assert.Contains(t, env, "SPARK_ENV_LOADED=1")
 }
 
 // Like Spark's, the worker exits with 1 for every failure.
@@ -134,17 +135,16 @@ func TestWorkerExitCodes(t *testing.T) {
 		{with, []string{"-m", "512", "spark://a:7077"}, "512"}, // bytes, as in Spark
 	} {
 		b := newFakeProgram(c.env, nil)
-		if code, _ := b.main(append([]string{"worker"}, c.args...)...); code != exitFailed ||
-			!strings.Contains(b.log.String(), c.want) || len(b.worked) != 0 {
-			t.Errorf("%q: exit code %d, want an error that mentions %q: %s", c.args, code, c.want, b.log.String())
-		}
+		code, _ := b.main(append([]string{"worker"}, c.args...)...)
+		assert.Equal(t, exitFailed, code, "%q", c.args)
+		assert.Contains(t, b.log.String(), c.want, "%q", c.args)
+		assert.Empty(t, b.worked, "%q", c.args)
 	}
 	b := newFakeProgram(with, nil)
 	b.working = func(context.Context, int) error { return os.ErrPermission } // permanent for a master
-	if code, _ := b.main("worker", "-m", "1g", "spark://a:7077"); code != exitFailed ||
-		!strings.Contains(b.log.String(), "permission denied") {
-		t.Errorf("exit code %d: %s", code, b.log.String())
-	}
+	code, _ := b.main("worker", "-m", "1g", "spark://a:7077")
+	assert.Equal(t, exitFailed, code)
+	assert.Contains(t, b.log.String(), "permission denied")
 }
 
 // serveLeader answers /leader on a free port, and returns the base port for which that is the first master's web UI.
@@ -171,9 +171,7 @@ func runDevUntil(t *testing.T, b *fakeProgram, basePort int, cond func() bool, a
 	}()
 	eventually.True(t, "the development cluster", cond)
 	b.cancel()
-	if code := <-done; code != exitOK {
-		t.Errorf("exit code %d: %s", code, b.log.String())
-	}
+	assert.Equal(t, exitOK, <-done, "exit code: %s", b.log.String())
 }
 
 // The workers of a development cluster ignore SPARK_WORKER_* and get their own directories and ports.
@@ -190,14 +188,16 @@ func TestDevWorkers(t *testing.T) {
 	for _, cfg := range b.worked {
 		s := cfg.Settings
 		uiPorts[s.WorkDir] = s.WebUIPort
-		if s.Cores != 3 || s.MemoryMB != 2048 || s.Port != 0 || s.Host != devHost || s.WebUIHost != devHost ||
-			len(s.Masters) != 1 || "spark://"+s.Masters[0].String() != masterURL {
-			t.Errorf("%+v", s)
-		}
+		assert.Equal(t, 3, s.Cores)
+		assert.Equal(t, 2048, s.MemoryMB)
+		assert.Zero(t, s.Port)
+		assert.Equal(t, devHost, s.Host)
+		assert.Equal(t, devHost, s.WebUIHost)
+		require.Len(t, s.Masters, 1)
+		assert.Equal(t, masterURL, "spark://"+s.Masters[0].String())
 	}
-	if uiPorts[filepath.Join(dir, "worker1")] != masterUI+1 || uiPorts[filepath.Join(dir, "worker2")] != masterUI+2 {
-		t.Errorf("web UI ports by work directory: %v", uiPorts)
-	}
+	assert.Equal(t, masterUI+1, uiPorts[filepath.Join(dir, "worker1")], "web UI ports by work directory")
+	assert.Equal(t, masterUI+2, uiPorts[filepath.Join(dir, "worker2")])
 	sparkSubmit := filepath.Join(home, "bin", "spark-submit")
 	mustContain(t, b.log.String(), sparkSubmit+" --master "+masterURL, sparkSubmit+" --deploy-mode cluster",
 		fmt.Sprintf("web UIs at http://127.0.0.1:%d/ to %d", masterUI+1, masterUI+2))
@@ -252,8 +252,7 @@ func TestDevTakesSparkSecuritySettings(t *testing.T) {
 	runDevUntil(t, b, base, func() bool { b.mu.Lock(); defer b.mu.Unlock(); return len(b.worked)+len(b.ran) == 2 },
 		"--workers", "1", "--properties-file", file)
 	for _, s := range []config.SparkSecurity{b.ran[0].Security, b.worked[0].Settings.Security} {
-		if s.Secret != "hunter2" || !s.Crypto {
-			t.Errorf("security settings: %+v", s)
-		}
+		assert.EqualValues(t, "hunter2", s.Secret, "security settings: %+v", s)
+		assert.True(t, s.Crypto, "security settings: %+v: s.Crypto", s)
 	}
 }

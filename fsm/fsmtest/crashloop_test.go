@@ -3,6 +3,7 @@ package fsmtest_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"raftmaster/fsm"
@@ -27,9 +28,7 @@ func (l *loop) meta() fsm.Meta { return fsm.Meta{NowMillis: l.now, Stamp: "20260
 
 func (l *loop) apply(cmd fsm.Command) any {
 	r := l.m.Apply(l.m.View().Index()+1, 1, cmd)
-	if r.Err != nil {
-		l.t.Fatal(r.Err)
-	}
+	require.NoError(l.t, r.Err)
 	return r.Value
 }
 
@@ -112,19 +111,15 @@ func TestCrashLoopG44(t *testing.T) {
 			}
 			status := min(rapid.IntRange(0, 5).Draw(t, "status"), 1)
 			failed := l.end(ran, status)
-			if got := l.report(id, fsm.ExecutorExited, status); got.AppFailed != failed {
-				t.Fatalf("failed is %t, want %t, after %d failures with limit %d",
-					got.AppFailed, failed, l.retries, l.limit)
-			}
+			require.Equal(t, failed, l.report(id, fsm.ExecutorExited, status).AppFailed,
+				"failed, after %d failures with limit %d", l.retries, l.limit)
 			if failed {
 				return
 			}
 			a, _ := l.m.View().Application(l.app)
-			if a.RetryCount != l.retries || a.LoopFailures != l.quick || a.NotBeforeMillis != l.pause {
-				t.Fatalf("retries %d, quick failures %d, back-off until %d; want %d, %d, %d",
-					a.RetryCount, a.LoopFailures, a.NotBeforeMillis,
-					l.retries, l.quick, l.pause)
-			}
+			require.Equal(t, l.retries, a.RetryCount)
+			require.Equal(t, l.quick, a.LoopFailures)
+			require.Equal(t, l.pause, a.NotBeforeMillis)
 			for id = l.place(); id < 0; id = l.place() {
 				l.now += rapid.SampledFrom([]int64{500, 1000, 10_000, 100_000}).Draw(t, "wait")
 			}

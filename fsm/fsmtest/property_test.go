@@ -8,6 +8,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"raftmaster/fsm"
@@ -16,29 +17,21 @@ import (
 
 func snapshot(t *rapid.T, m *fsm.Machine) []byte {
 	var b bytes.Buffer
-	if err := m.Snapshot().Write(&b); err != nil {
-		t.Fatalf("snapshot: %v", err)
-	}
+	require.NoError(t, m.Snapshot().Write(&b), "snapshot")
 	return b.Bytes()
 }
 
 func restore(t *rapid.T, data []byte) *fsm.Machine {
 	m, err := fsm.Restore(bytes.NewReader(data))
-	if err != nil {
-		t.Fatalf("restore: %v", err)
-	}
+	require.NoError(t, err, "restore")
 	return m
 }
 
 func throughTheLog(t *rapid.T, cmd fsm.Command) fsm.Command {
 	entry, err := fsm.EncodeCommand(cmd)
-	if err != nil {
-		t.Fatalf("encode %+v: %v", cmd, err)
-	}
+	require.NoError(t, err, "encode %+v", cmd)
 	decoded, err := fsm.DecodeCommand(entry)
-	if err != nil {
-		t.Fatalf("decode %+v: %v", cmd, err)
-	}
+	require.NoError(t, err, "decode %+v", cmd)
 	if diff := cmp.Diff(cmd, decoded, cmpopts.EquateEmpty()); diff != "" {
 		t.Fatalf("decode(encode(x)) differs from x:\n%s", diff)
 	}
@@ -64,18 +57,16 @@ func (c *effectChecker) forget(t *rapid.T, before fsm.View, result fsm.Result) {
 		if r.Outcome == fsm.AppRepeated {
 			return
 		}
-		if _, known := before.Application(r.AppID); known {
-			t.Fatalf("application %s got an id that is in use (G-06, G-07)", r.AppID)
-		}
+		_, known := before.Application(r.AppID)
+		require.False(t, known, "application %s got an id that is in use (G-06, G-07)", r.AppID)
 		for key := range c.launched {
 			if key.AppID == r.AppID {
 				delete(c.launched, key)
 			}
 		}
 	case fsm.SubmitDriverResult:
-		if _, known := before.Driver(r.ID); known {
-			t.Fatalf("driver %s got an id that is in use (G-06)", r.ID)
-		}
+		_, known := before.Driver(r.ID)
+		require.False(t, known, "driver %s got an id that is in use (G-06)", r.ID)
 		delete(c.drivers, r.ID)
 	case fsm.ReconcileResult:
 		for _, id := range r.EndedDrivers {
@@ -92,18 +83,15 @@ func (c *effectChecker) check(t *rapid.T, v fsm.View, cmd fsm.Command, result fs
 		switch e := effect.(type) {
 		case fsm.LaunchExecutor:
 			key := fsm.ExecutorKey{AppID: e.AppID, ExecID: e.ExecID}
-			if c.launched[key] {
-				t.Fatalf("executor %s was launched twice (G-15)", key)
-			}
+			require.False(t, c.launched[key], "executor %s was launched twice (G-15)", key)
 			c.launched[key] = true
 		case fsm.LaunchDriver:
-			if c.drivers[e.DriverID] {
-				t.Fatalf("driver %s was launched twice (S19, G-45)", e.DriverID)
-			}
+			require.False(t, c.drivers[e.DriverID], "driver %s was launched twice (S19, G-45)", e.DriverID)
 			c.drivers[e.DriverID] = true
-			if d, ok := v.Driver(e.DriverID); !ok || d.WorkerID != e.Worker.ID {
-				t.Fatalf("driver %s was launched on a worker it is not assigned to", e.DriverID)
-			}
+			d, ok := v.Driver(e.DriverID)
+			require.True(t, ok, "driver %s was launched on a worker it is not assigned to", e.DriverID)
+			require.Equal(t, e.Worker.ID, d.WorkerID,
+				"driver %s was launched on a worker it is not assigned to", e.DriverID)
 		case fsm.KillDriver:
 			if d, ok := v.Driver(e.DriverID); ok && d.State == fsm.DriverStateRunning && d.WorkerID == e.Worker.ID &&
 				!d.KillRequested {
@@ -142,27 +130,18 @@ func TestRandomCommands(t *testing.T) {
 			v := first.View()
 			checker.forget(t, before, a)
 			checker.check(t, v, cmd, a)
-			if err := fsm.Check(v); err != nil {
-				t.Fatalf("after %T: %v", cmd, err)
-			}
-			if v.Digest() != fsm.RecomputeDigest(v) {
-				t.Fatalf("after %T: the incremental digest differs from the recomputed one", cmd)
-			}
-			if v.Digest() != second.View().Digest() {
-				t.Fatalf("after %T: the replicas' digests differ", cmd)
-			}
+			require.NoError(t, fsm.Check(v), "after %T", cmd)
+			require.Equal(t, fsm.RecomputeDigest(v), v.Digest(),
+				"after %T: the incremental digest differs from the recomputed one", cmd)
+			require.Equal(t, second.View().Digest(), v.Digest(), "after %T: the replicas' digests differ", cmd)
 			if rapid.IntRange(0, 9).Draw(t, "restart") == 9 {
 				data := snapshot(t, second)
-				if !bytes.Equal(data, snapshot(t, first)) {
-					t.Fatal("equal states gave different snapshots")
-				}
+				require.Equal(t, snapshot(t, first), data, "equal states gave different snapshots")
 				second = restore(t, data)
-				if !bytes.Equal(data, snapshot(t, second)) {
-					t.Fatal("the snapshot of a restored state differs from what was restored")
-				}
-				if second.View().Digest() != v.Digest() || second.View().Totals() != v.Totals() {
-					t.Fatal("the restored state differs")
-				}
+				require.Equal(t, snapshot(t, second), data,
+					"the snapshot of a restored state differs from what was restored")
+				require.Equal(t, v.Digest(), second.View().Digest(), "the restored state differs")
+				require.Equal(t, v.Totals(), second.View().Totals())
 			}
 		}
 	})
@@ -227,15 +206,10 @@ func TestRandomBatches(t *testing.T) {
 			if diff := cmp.Diff(want, got, cmpopts.EquateEmpty(), sameText); diff != "" {
 				t.Fatalf("results differ:\n%s", diff)
 			}
-			if before.Digest() != old || fsm.RecomputeDigest(before) != old {
-				t.Fatal("the batch changed a view that was taken before it")
-			}
-			if err := errors.Join(fsm.Check(before), fsm.Check(batched.View())); err != nil {
-				t.Fatal(err)
-			}
-			if !bytes.Equal(snapshot(t, batched), snapshot(t, single)) {
-				t.Fatal("the states differ")
-			}
+			require.Equal(t, before.Digest(), old, "the batch changed a view that was taken before it")
+			require.Equal(t, old, fsm.RecomputeDigest(before))
+			require.NoError(t, errors.Join(fsm.Check(before), fsm.Check(batched.View())))
+			require.Equal(t, snapshot(t, single), snapshot(t, batched), "the states differ")
 		}
 	})
 }
@@ -273,9 +247,7 @@ func TestBatchOrSingle(t *testing.T) {
 		if diff := cmp.Diff(effects, parts); diff != "" {
 			t.Fatalf("effects differ:\n%s", diff)
 		}
-		if batch.View().Digest() != single.View().Digest() {
-			t.Fatal("states differ")
-		}
+		require.Equal(t, single.View().Digest(), batch.View().Digest(), "states differ")
 	})
 }
 
@@ -306,18 +278,13 @@ func TestPlannerEqualsModel(t *testing.T) {
 			t.Fatalf("executors (-model +planner):\n%s", diff)
 		}
 		index++
-		if dropped := m.Apply(index, 1,
-			fsm.PlaceDrivers{Placements: got.Drivers}).Value.(fsm.PlaceDriversResult).Dropped; len(dropped) > 0 {
-			t.Fatalf("placements of a fresh plan were dropped: %+v", dropped)
-		}
+		dropped := m.Apply(index, 1,
+			fsm.PlaceDrivers{Placements: got.Drivers}).Value.(fsm.PlaceDriversResult).Dropped
+		require.Empty(t, dropped, "placements of a fresh plan were dropped")
 		checkHeldBack(t, v, params, got)
 		result := m.Apply(index+1, 1, fsm.PlaceExecutors{Placements: got.Placements}).Value.(fsm.PlaceResult)
-		if len(result.Dropped) > 0 {
-			t.Fatalf("placements of a fresh plan were dropped: %+v", result.Dropped)
-		}
-		if err := fsm.Check(m.View()); err != nil {
-			t.Fatal(err)
-		}
+		require.Empty(t, result.Dropped, "placements of a fresh plan were dropped")
+		require.NoError(t, fsm.Check(m.View()))
 	})
 }
 
@@ -356,10 +323,8 @@ func checkHeldBack(t *rapid.T, v fsm.View, params fsm.PlanParams, plan fsm.PlanR
 			earliest(w.Fault.NotBeforeMillis, fsmtest.LongestPause)
 		}
 	}
-	if plan.WakeAtMillis != wake || plan.DriversOverLimit != over {
-		t.Fatalf("wake at %d, want %d; %d over the limit, want %d",
-			plan.WakeAtMillis, wake, plan.DriversOverLimit, over)
-	}
+	require.Equal(t, wake, plan.WakeAtMillis)
+	require.Equal(t, over, plan.DriversOverLimit)
 	if diff := cmp.Diff(unschedulable, plan.UnschedulableDrivers); diff != "" {
 		t.Fatalf("unschedulable drivers (-want +got):\n%s", diff)
 	}
@@ -397,9 +362,7 @@ func TestReconcileTwiceG17(t *testing.T) {
 		m.Apply(index+1, 1, cmd)
 		before := m.View().Digest()
 		again := m.Apply(index+2, 1, cmd)
-		if m.View().Digest() != before {
-			t.Fatal("the second report changed the state")
-		}
+		require.Equal(t, before, m.View().Digest(), "the second report changed the state")
 		for _, effect := range again.Effects {
 			_, kill := effect.(fsm.KillExecutor)
 			_, killDriver := effect.(fsm.KillDriver)
@@ -419,24 +382,16 @@ func TestReplay(t *testing.T) {
 		for i := range rapid.IntRange(1, 50).Draw(t, "length") {
 			cmd := fsmtest.Command(m.View()).Draw(t, "command")
 			entry, err := fsm.EncodeCommand(cmd)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			log = append(log, entry)
 			outcomes = append(outcomes, fmt.Sprintf("%+v", m.Apply(uint64(i+1), 1, cmd).Value))
 		}
 		again := fsm.NewMachine()
 		for i, entry := range log {
 			cmd, err := fsm.DecodeCommand(entry)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if got := fmt.Sprintf("%+v", again.Apply(uint64(i+1), 1, cmd).Value); got != outcomes[i] {
-				t.Fatalf("entry %d: %s instead of %s", i, got, outcomes[i])
-			}
+			require.NoError(t, err)
+			require.Equal(t, outcomes[i], fmt.Sprintf("%+v", again.Apply(uint64(i+1), 1, cmd).Value), "entry %d", i)
 		}
-		if again.View().Digest() != m.View().Digest() {
-			t.Fatal("the replayed state differs")
-		}
+		require.Equal(t, m.View().Digest(), again.View().Digest(), "the replayed state differs")
 	})
 }

@@ -3,6 +3,8 @@ package fsmtest_test
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/fsm"
 	"raftmaster/fsm/fsmtest"
 )
@@ -75,9 +77,7 @@ func TestGeneratorsReachEverything(t *testing.T) {
 		"drained", "busy", "driver's end accepted", "driver's end ignored", "application failed", "exclusion cleared",
 		"driver launched", "executor parked", "executor evicted",
 		"driver launched with a GPU", "driver launched beside executors", "driver relaunched", "quick failure"} {
-		if seen[name] == 0 {
-			t.Errorf("never reached: %s", name)
-		}
+		assert.NotZero(t, seen[name], "never reached: %s", name)
 	}
 	t.Log(seen)
 }

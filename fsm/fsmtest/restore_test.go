@@ -2,10 +2,11 @@ package fsmtest_test
 
 import (
 	"bytes"
-	"errors"
 	"slices"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"raftmaster/fsm"
@@ -56,24 +57,19 @@ const restoreMillis = 5_000_000
 func stageAndCommit(t *rapid.T, m *fsm.Machine, data []byte) error {
 	before, chunks := m.View().Digest(), 0
 	for chunk := range slices.Chunk(data, rapid.IntRange(64, 4096).Draw(t, "chunk size")) {
-		if r := applyNext(m, fsm.StageRestore{RestoreID: "r", Seq: chunks, Data: chunk}); r.Err != nil {
-			t.Fatal(r.Err)
-		}
+		require.NoError(t, applyNext(m, fsm.StageRestore{RestoreID: "r", Seq: chunks, Data: chunk}).Err)
 		chunks++
 	}
-	if v := m.Snapshot().WithoutStaged().View(); v.Digest() != before || v.Index() != m.View().Index() {
-		t.Fatal("staging changed the rest of the state")
-	}
+	v := m.Snapshot().WithoutStaged().View()
+	require.Equal(t, before, v.Digest(), "staging changed the rest of the state")
+	require.Equal(t, m.View().Index(), v.Index())
 	replica := fork(t, m)
 	predicted := fsm.CheckRestore(m.View(), bytes.NewReader(data))
 	commit := fsm.CommitRestore{Meta: fsm.Meta{NowMillis: restoreMillis}, RestoreID: "r", Chunks: chunks}
 	err, replicaErr := applyNext(m, commit).Err, applyNext(replica, commit).Err
-	if (err == nil) != (replicaErr == nil) || m.View().Digest() != replica.View().Digest() {
-		t.Fatalf("replicas diverged: %v, %v", err, replicaErr)
-	}
-	if (err == nil) != (predicted == nil) {
-		t.Fatalf("CheckRestore returned %v, CommitRestore %v", predicted, err)
-	}
+	require.Equal(t, replicaErr == nil, err == nil, "replicas diverged: %v, %v", err, replicaErr)
+	require.Equal(t, replica.View().Digest(), m.View().Digest(), "replicas diverged: %v, %v", err, replicaErr)
+	require.Equal(t, predicted == nil, err == nil, "CheckRestore returned %v, CommitRestore %v", predicted, err)
 	return err
 }
 
@@ -89,22 +85,15 @@ func TestRestoreIntoEmptyCluster(t *testing.T) {
 			applyNext(m, cmd)
 		}
 		before := m.View()
-		if err := stageAndCommit(t, m, snapshot(t, lost)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, stageAndCommit(t, m, snapshot(t, lost)))
 		after := m.View()
-		if err := fsm.Check(after); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, fsm.Check(after))
 		got, want := after.Totals(), lost.View().Totals()
 		want.DriversWaiting, want.DriversCompleted, want.DriverPayloadBytes = 0, got.DriversCompleted, got.DriverPayloadBytes
 		want.HeapBytes = got.HeapBytes // Check has verified it
-		if got != want || fsm.RecomputeDigest(after) != after.Digest() {
-			t.Fatalf("totals %+v, want %+v, or the digest is wrong", got, want)
-		}
-		if after.Settings() != before.Settings() {
-			t.Fatalf("settings %+v, want %+v", after.Settings(), before.Settings())
-		}
+		require.Equal(t, want, got)
+		require.Equal(t, after.Digest(), fsm.RecomputeDigest(after))
+		require.Equal(t, before.Settings(), after.Settings(), "settings")
 		checkIDsSkipped(t, lost.View(), after)
 		checkIDsSkipped(t, before, after)
 		for old := range lost.View().Drivers {
@@ -119,9 +108,9 @@ func TestRestoreIntoEmptyCluster(t *testing.T) {
 func checkIDsSkipped(t *rapid.T, earlier, after fsm.View) {
 	const gap = 1000
 	oldApps, oldDrivers := earlier.Counters()
-	if apps, drivers := after.Counters(); apps < oldApps+gap || drivers < oldDrivers+gap {
-		t.Fatalf("counters %d and %d, were %d and %d", apps, drivers, oldApps, oldDrivers)
-	}
+	apps, drivers := after.Counters()
+	require.GreaterOrEqual(t, apps, oldApps+gap, "were %d and %d", oldApps, oldDrivers)
+	require.GreaterOrEqual(t, drivers, oldDrivers+gap, "were %d and %d", oldApps, oldDrivers)
 	after.ActiveApplications(func(a *fsm.Application) bool {
 		if old, ok := earlier.Application(a.ID); ok && a.NextExecutorID < old.NextExecutorID+gap {
 			t.Fatalf("%s: next executor id %d, was %d", a.ID, a.NextExecutorID, old.NextExecutorID)
@@ -140,12 +129,8 @@ func TestRestoreIntoClusterInUseIsRejected(t *testing.T) {
 			applyNext(m, fsmtest.Command(m.View()).Draw(t, "command"))
 		}
 		before := m.View().Digest()
-		if err := stageAndCommit(t, m, data); !errors.Is(err, fsm.ErrNotEmpty) {
-			t.Fatalf("got %v, want ErrNotEmpty", err)
-		}
-		if m.Snapshot().WithoutStaged().View().Digest() != before {
-			t.Fatal("the rejected restore changed the state")
-		}
+		require.ErrorIs(t, stageAndCommit(t, m, data), fsm.ErrNotEmpty)
+		require.Equal(t, before, m.Snapshot().WithoutStaged().View().Digest(), "the rejected restore changed the state")
 	})
 }
 
@@ -160,19 +145,13 @@ func TestUncommittedRestore(t *testing.T) {
 	elected := fsm.LeaderElected{NodeID: "n", Reason: "r", Settings: fsm.DefaultSettings()}
 	must := func(cmd fsm.Command) {
 		t.Helper()
-		if err := apply(cmd); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, apply(cmd))
 	}
 	rejected := func(name string, cmd fsm.Command) {
 		t.Helper()
 		before := m.View().Digest()
-		if err := apply(cmd); !errors.Is(err, fsm.ErrInvalidCommand) {
-			t.Errorf("%s: got %v, want ErrInvalidCommand", name, err)
-		}
-		if m.View().Digest() != before {
-			t.Errorf("%s: the state changed", name)
-		}
+		assert.ErrorIs(t, apply(cmd), fsm.ErrInvalidCommand, name)
+		assert.Equal(t, before, m.View().Digest(), "%s: the state changed", name)
 	}
 	must(elected)
 	rejected("second chunk first", fsm.StageRestore{RestoreID: "a", Seq: 1, Data: []byte("x")})
@@ -189,13 +168,10 @@ func TestUncommittedRestore(t *testing.T) {
 	rejected("superseded restore", fsm.CommitRestore{RestoreID: "a", Chunks: 1})
 	must(elected)
 	rejected("previous leader's restore", fsm.CommitRestore{RestoreID: "b", Chunks: 1})
-	if err := fsm.Check(m.View()); err != nil {
-		t.Error(err)
-	}
-	if v := m.View(); m.Snapshot().WithoutStaged().View().Digest() != v.Digest() ||
-		fsm.RecomputeDigest(v) != v.Digest() {
-		t.Error("staged chunks remain")
-	}
+	assert.NoError(t, fsm.Check(m.View()))
+	v := m.View()
+	assert.Equal(t, v.Digest(), m.Snapshot().WithoutStaged().View().Digest(), "staged chunks remain")
+	assert.Equal(t, v.Digest(), fsm.RecomputeDigest(v))
 }
 
 // A master that replays its log applies a restore in one batch with its neighbours. It must reach the same state as
@@ -218,9 +194,7 @@ func TestRestoreInsideBatch(t *testing.T) {
 		stage := fsm.StageRestore{RestoreID: "r", Data: snapshot(t, single)}
 		for _, cmd := range append(emptyingCommands(single.View()), stage,
 			fsm.CommitRestore{RestoreID: "r", Chunks: 1}) {
-			if err := apply(cmd); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, apply(cmd))
 		}
 		applySome("after")
 		batched := fsm.NewMachine()
@@ -229,12 +203,9 @@ func TestRestoreInsideBatch(t *testing.T) {
 			batched.ApplyBatch(rest[:n])
 			rest = rest[n:]
 		}
-		if got, want := batched.View().Digest(), single.View().Digest(); got != want {
-			t.Fatalf("digest %s, want %s", got, want)
-		}
-		if err := fsm.Check(batched.View()); err != nil {
-			t.Fatal(err)
-		}
+		got, want := batched.View().Digest(), single.View().Digest()
+		require.Equal(t, want, got, "digest")
+		require.NoError(t, fsm.Check(batched.View()))
 	})
 }
 
@@ -244,17 +215,13 @@ func TestRestoreDropsStagedChunks(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		restore := func(from *fsm.Machine) fsm.View {
 			m := newCluster()
-			if err := stageAndCommit(t, m, snapshot(t, from)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, stageAndCommit(t, m, snapshot(t, from)))
 			return m.View()
 		}
 		lost := newCluster()
 		applyRandom(t, lost, "lost")
 		without := restore(lost)
 		applyNext(lost, fsm.StageRestore{RestoreID: "left", Data: []byte("x")})
-		if restore(lost).Digest() != without.Digest() {
-			t.Fatal("the states differ")
-		}
+		require.Equal(t, without.Digest(), restore(lost).Digest(), "the states differ")
 	})
 }

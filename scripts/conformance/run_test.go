@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 const events = `{"Action":"start","Package":"raftmaster/cluster/thing"}
@@ -26,9 +29,7 @@ const events = `{"Action":"start","Package":"raftmaster/cluster/thing"}
 
 func TestCheckRun(t *testing.T) {
 	results := outcomes{}
-	if err := results.addEvents(strings.NewReader(events)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, results.addEvents(strings.NewReader(events)))
 	const pkg = "cluster/thing"
 	for name, tt := range map[string]struct {
 		ref     testRef
@@ -56,30 +57,22 @@ func TestCheckRun(t *testing.T) {
 	} {
 		problems, omitted := checkRun([]row{{number: "B-001", tests: []testRef{tt.ref, tt.ref}}}, results, tt.partial)
 		got := strings.Join(problems, "\n") + strings.Repeat("omitted", omitted)
-		if len(problems)+omitted > 1 || (got == "") != (tt.want == "") || !strings.Contains(got, tt.want) {
-			t.Errorf("%s: got %q, want %q", name, got, tt.want)
-		}
+		assert.LessOrEqual(t, len(problems)+omitted, 1, name)
+		assert.Equal(t, tt.want == "", got == "", name)
+		assert.Contains(t, got, tt.want, name)
 	}
 }
 
 func TestCheckReportsLineAndNumber(t *testing.T) {
 	dir := module(t, header+"| B-001 | order | same | `cluster/thing TestOne` |\n")
 	file := filepath.Join(dir, "events")
-	if err := os.WriteFile(file, []byte(strings.ReplaceAll(events, `"pass"`, `"fail"`)), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, []byte(strings.ReplaceAll(events, `"pass"`, `"fail"`)), 0o644))
 	var out bytes.Buffer
-	if err := check(&out, dir, []string{file}, false); err == nil {
-		t.Error("check() succeeded")
-	}
+	assert.Error(t, check(&out, dir, []string{file}, false), "check() succeeded")
 	for _, want := range []string{"line 3: B-001: cluster/thing TestOne did not pass: fail", "S43 has no row"} {
-		if !strings.Contains(out.String(), want) {
-			t.Errorf("output does not contain %q:\n%s", want, &out)
-		}
+		assert.Contains(t, out.String(), want, "%s", &out)
 	}
 	for _, file := range []string{"missing", tableFile} {
-		if err := check(&out, dir, []string{filepath.Join(dir, file)}, false); !strings.Contains(err.Error(), file) {
-			t.Errorf("check() with events from %s = %v", file, err)
-		}
+		assert.ErrorContains(t, check(&out, dir, []string{filepath.Join(dir, file)}, false), file)
 	}
 }

@@ -6,6 +6,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // root is the module's directory.
@@ -14,9 +17,7 @@ var root = filepath.Join("..", "..")
 // The table satisfies every rule that needs no test run.
 func TestTable(t *testing.T) {
 	_, problems, err := checkTable(root)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, problem := range problems {
 		t.Errorf("%s: %s", tableFile, problem)
 	}
@@ -26,15 +27,15 @@ func TestNumbersFile(t *testing.T) {
 	numbers, mustBeFixed := parseNumbers(numbersFile)
 	count := map[byte]int{}
 	for i, n := range numbers {
-		if !numberPattern.MatchString(n) || slices.Contains(numbers[:i], n) {
-			t.Errorf("%q is invalid or repeated", n)
-		}
+		assert.Regexp(t, numberPattern, n)
+		assert.NotContains(t, numbers[:i], n)
 		count[n[0]]++
 	}
-	if count['B'] != 151 || count['G'] != 78 || count['S'] != 29 || count['R'] != 14 || len(mustBeFixed) != 46 {
-		t.Errorf("%d behaviours, %d gaps of which %d must be fixed, %d and %d cases",
-			count['B'], count['G'], len(mustBeFixed), count['S'], count['R'])
-	}
+	assert.Equal(t, 151, count['B'])
+	assert.Equal(t, 78, count['G'])
+	assert.Equal(t, 29, count['S'])
+	assert.Equal(t, 14, count['R'])
+	assert.Len(t, mustBeFixed, 46)
 }
 
 // module creates a small module with a table and one package with tests.
@@ -59,12 +60,8 @@ func (fake) TestMethod(t *testing.T) {}
 `,
 	} {
 		path := filepath.Join(dir, filepath.FromSlash(name))
-		if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 	}
 	return dir
 }
@@ -93,9 +90,7 @@ func TestValidRows(t *testing.T) {
 		"| S01 | pause | shown | `cluster/thing TestOne` |",
 		"| S01 | pause | left: needs hardware | none |",
 	} {
-		if problems := checkLine(t, line); problems != "" {
-			t.Errorf("%s\n%s", line, problems)
-		}
+		assert.Empty(t, checkLine(t, line), line)
 	}
 }
 
@@ -129,16 +124,13 @@ func TestInvalidRows(t *testing.T) {
 		{row("B-001", "a", "same", test) + row("B-001", "b", "same", test), "has a row already"},
 		{row("B-001", "order", "same", test+"<br>`cluster/thing TestTwo`"), "there is no test TestTwo"},
 	} {
-		if problems := checkLine(t, tt.line); !strings.Contains(problems, tt.want) {
-			t.Errorf("%s: got %q, want %q", tt.line, problems, tt.want)
-		}
+		assert.Contains(t, checkLine(t, tt.line), tt.want, tt.line)
 	}
 }
 
 func TestMissingRow(t *testing.T) {
 	rows, _ := parseTable(header + "| B-001 | order | not applicable: x | none |\n")
 	problems := checkRows(rows, []string{"B-001", "B-002"}, nil)
-	if len(problems) != 1 || problems[0] != "B-002 has no row" {
-		t.Errorf("problems: %q", problems)
-	}
+	require.Len(t, problems, 1, "problems")
+	assert.Equal(t, "B-002 has no row", problems[0])
 }

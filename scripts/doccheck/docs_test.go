@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 )
 
 const root = "../.."
@@ -18,9 +19,7 @@ const root = "../.."
 func read(t *testing.T, name string) string {
 	t.Helper()
 	data, err := os.ReadFile(filepath.Join(root, name))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(data)
 }
 
@@ -37,9 +36,8 @@ func files(t *testing.T, extensions ...string) []string {
 		}
 		return err
 	})
-	if err != nil || len(names) == 0 {
-		t.Fatalf("found %d files with extensions %v: %v", len(names), extensions, err)
-	}
+	require.NoError(t, err, "%v", extensions)
+	require.NotEmpty(t, names, "%v", extensions)
 	return names
 }
 

@@ -5,6 +5,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // tablePackages are the directories of the packages that the tables of places and tests name.
@@ -18,9 +21,8 @@ var tablePackages = map[string]string{
 
 func TestRaftDocumentNamesVersionInUse(t *testing.T) {
 	versions := matches(`(?m)^\s*github.com/(hashicorp/raft v\S+)`, read(t, "go.mod"))
-	if len(versions) != 1 || !strings.Contains(read(t, "docs/RAFT.md"), versions[0]+",") {
-		t.Errorf("go.mod requires %v; follow docs/RAFT.md to upgrade the library", versions)
-	}
+	require.Len(t, versions, 1, "follow docs/RAFT.md to upgrade the library")
+	assert.Contains(t, read(t, "docs/RAFT.md"), versions[0]+",")
 }
 
 func TestTablesNameCodeAndTests(t *testing.T) {
@@ -41,16 +43,13 @@ func checkTable(t *testing.T, document string, tests map[string]string) {
 	_, table, _ := strings.Cut(read(t, document), "| Place | Test |\n")
 	table, _, _ = strings.Cut(table, "\n\n")
 	rows := regexp.MustCompile(`(?m)^\|.*\| (.*) \| (.*) \|$`).FindAllStringSubmatch(table, -1)
-	if len(rows) < 2 {
-		t.Fatalf("%s has no table with the columns Place and Test", document)
-	}
+	require.GreaterOrEqual(t, len(rows), 2, "%s has no table with the columns Place and Test", document)
 	for _, row := range rows[1:] { // the first is the line below the header
 		for place := range strings.SplitSeq(row[1], "<br>") {
 			file, name, _ := strings.Cut(strings.Trim(place, "`"), " ")
 			pkg, file, _ := strings.Cut(file, "/")
-			if !declares(read(t, path.Join(tablePackages[pkg], file)), name) {
-				t.Errorf("%s: %s does not exist", document, place)
-			}
+			assert.True(t, declares(read(t, path.Join(tablePackages[pkg], file)), name),
+				"%s: %s does not exist", document, place)
 		}
 		for test := range strings.SplitSeq(row[2], "<br>") {
 			pkg, name, _ := strings.Cut(strings.Trim(test, "`"), " ")

@@ -16,6 +16,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -88,9 +89,7 @@ func (s *site) startShell(programs string) {
 	s.codes = bufio.NewScanner(stdout)
 	s.t.Cleanup(func() {
 		stdin.Close()
-		if err := cmd.Wait(); err != nil {
-			s.t.Errorf("shell: %v", err)
-		}
+		assert.NoError(s.t, cmd.Wait(), "shell")
 		if s.t.Failed() {
 			s.showLogs()
 		}

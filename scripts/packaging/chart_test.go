@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/security/redact"
@@ -75,9 +77,9 @@ func checkClusterTLS(t *testing.T, all map[string]object) {
 		hasKey := slices.ContainsFunc(pod.Spec.Volumes, func(v podVolume) bool { return v.Name == "tls" })
 		c := pod.Spec.Containers[0]
 		usesKey := slices.Contains(c.Args, "--cluster-tls-key=/tls/tls.key")
-		if isMaster := c.Name == "master"; hasKey != isMaster || usesKey != isMaster {
-			t.Errorf("%s has the key: %t, uses it: %t", pod.Metadata.Name, hasKey, usesKey)
-		}
+		isMaster := c.Name == "master"
+		assert.Equal(t, isMaster, hasKey, "%s has the key, uses it", pod.Metadata.Name)
+		assert.Equal(t, isMaster, usesKey, "%s has the key, uses it", pod.Metadata.Name)
 	}
 }
 
@@ -97,9 +99,8 @@ func TestKubernetesValues(t *testing.T) {
 			"ingress.enabled=true": "ingress.host", "ingress.host=https://a": "host", "networkPolicy.enable=1": "enable",
 		} {
 			out, err := exec.Command("helm", "template", "chart", imageValues, "--set", value).CombinedOutput()
-			if err == nil || !strings.Contains(string(out), want) {
-				t.Errorf("%s: %v\n%s", value, err, out)
-			}
+			require.Error(t, err, value)
+			assert.Contains(t, string(out), want, value)
 		}
 	})
 	t.Run("restarts", testRestarts)
@@ -108,9 +109,8 @@ func TestKubernetesValues(t *testing.T) {
 		for secret, want := range map[string]bool{"": true, "mine": false} {
 			services := output(t, "helm", "template", "chart", imageValues, "-s", "templates/services.yaml",
 				"--set=serviceMonitor.enabled=true,security.existingSecret="+secret)
-			if got := strings.Contains(services, "key: read-token"); got != want {
-				t.Errorf("existingSecret=%q: the ServiceMonitor sends the read token: %t, want %t", secret, got, want)
-			}
+			assert.Equal(t, want, strings.Contains(services, "key: read-token"),
+				"existingSecret=%q: the ServiceMonitor sends the read token", secret)
 		}
 	})
 	t.Run("defaults", testDefaults)
@@ -139,9 +139,10 @@ func TestKubernetesValues(t *testing.T) {
 	t.Run("no-user-ids", func(t *testing.T) {
 		all := installChart(t, 5, "--set=master.podSecurityContext=null,worker.podSecurityContext=null")
 		for _, pod := range podsOf(all, "") {
-			if ids := pod.Spec.SecurityContext; ids.RunAsUser != nil || ids.RunAsGroup != nil || ids.FSGroup != nil {
-				t.Errorf("%s has a user or group ID", pod.Metadata.Name)
-			}
+			ids := pod.Spec.SecurityContext
+			assert.Nil(t, ids.RunAsUser, "%s has a user or group ID", pod.Metadata.Name)
+			assert.Nil(t, ids.RunAsGroup, "%s has a user or group ID", pod.Metadata.Name)
+			assert.Nil(t, ids.FSGroup, "%s has a user or group ID", pod.Metadata.Name)
 		}
 	})
 	t.Run("ingress", testIngress)
@@ -153,14 +154,12 @@ func testDefaults(t *testing.T) {
 	_, rest, _ := strings.Cut(output(t, "helm", "show", "chart", "chart"), "appVersion: ")
 	images := map[string]string{"master": "registry:5000/master:" + strings.Fields(rest)[0], "worker": "worker:mine"}
 	for _, pod := range podsOf(all, "") {
-		if c := pod.Spec.Containers[0]; c.Image != images[c.Name] {
-			t.Errorf("%s has the image %s, want %s", pod.Metadata.Name, c.Image, images[c.Name])
-		}
+		c := pod.Spec.Containers[0]
+		assert.Equal(t, images[c.Name], c.Image, "%s has the image", pod.Metadata.Name)
 	}
 	for name, o := range all {
-		if o.Kind == "Ingress" || o.Kind == "NetworkPolicy" {
-			t.Errorf("%s exists by default", name)
-		}
+		assert.NotEqual(t, "Ingress", o.Kind, "%s exists by default", name)
+		assert.NotEqual(t, "NetworkPolicy", o.Kind, "%s exists by default", name)
 	}
 }
 
@@ -178,9 +177,7 @@ func testDriverUISettings(t *testing.T) {
 		}
 	}
 	for name, text := range all["ConfigMap/spark-raftmaster"].Data {
-		if strings.Contains(text, "secretKey") {
-			t.Errorf("%s of the ConfigMap has the key", name)
-		}
+		assert.NotContains(t, text, "secretKey", "%s of the ConfigMap has the key", name)
 	}
 }
 
@@ -211,22 +208,17 @@ func testIngress(t *testing.T) {
 		"--set=ingress.tlsSecret=mine,ingress.annotations.a=b,ingress.serviceAnnotations.c=d")
 	ingress := all["Ingress/spark-raftmaster"]
 	rule := ingress.Spec.Rules[0]
-	if rule.Host != "spark.example" || ingress.Spec.TLS[0].SecretName != "mine" {
-		t.Errorf("the Ingress has the host %s and the certificates %v", rule.Host, ingress.Spec.TLS)
-	}
+	assert.Equal(t, "spark.example", rule.Host)
+	assert.Equal(t, "mine", ingress.Spec.TLS[0].SecretName)
 	target := rule.HTTP.Paths[0].Backend.Service
 	service := all["Service/"+target.Name]
-	if target.Port.Name != "web" || !slices.Contains(service.Spec.Ports, target.Port) {
-		t.Errorf("the Ingress leads to %v, which has the ports %v", target, service.Spec.Ports)
-	}
-	if ingress.Metadata.Annotations["a"] != "b" || service.Metadata.Annotations["c"] != "d" {
-		t.Errorf("annotations: %v and %v", ingress.Metadata.Annotations, service.Metadata.Annotations)
-	}
+	assert.Equal(t, "web", target.Port.Name)
+	assert.Contains(t, service.Spec.Ports, target.Port)
+	assert.Equal(t, "b", ingress.Metadata.Annotations["a"], "annotations")
+	assert.Equal(t, "d", service.Metadata.Annotations["c"])
 	for _, pod := range podsOf(all, "") {
 		selected := selector{service.Spec.Selector}.selects(pod)
-		if selected != (pod.Spec.Containers[0].Name == "master") {
-			t.Errorf("the Service selects %s: %t", pod.Metadata.Name, selected)
-		}
+		assert.Equal(t, pod.Spec.Containers[0].Name == "master", selected, "the Service selects %s", pod.Metadata.Name)
 	}
 }
 
@@ -269,18 +261,14 @@ func testNetworkPolicy(t *testing.T) {
 					t.Fatalf("the policy of %s: %+v", pod.Metadata.Name, policy.Spec)
 				}
 				for _, from := range trusted {
-					if !admits(policy, from, randomPort) {
-						t.Errorf("a %s refuses %v", c.Name, from.Metadata.Labels)
-					}
+					assert.True(t, admits(policy, from, randomPort), "a %s refuses %v", c.Name, from.Metadata.Labels)
 				}
 				for _, port := range c.Ports {
-					if admits(policy, labelled("stranger"), port.ContainerPort) {
-						t.Errorf("a %s admits a stranger at %v", c.Name, port)
-					}
+					assert.False(t, admits(policy, labelled("stranger"), port.ContainerPort),
+						"a %s admits a stranger at %v", c.Name, port)
 					want := port.Name == "web" && name == "with-web"
-					if got := admits(policy, labelled("web"), port.ContainerPort); got != want {
-						t.Errorf("a %s admits a web client at %v: %t", c.Name, port, got)
-					}
+					assert.Equal(t, want, admits(policy, labelled("web"), port.ContainerPort),
+						"a %s admits a web client at %v", c.Name, port)
 				}
 			}
 		})

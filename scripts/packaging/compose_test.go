@@ -14,6 +14,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/eventually"
 )
 
@@ -27,17 +30,13 @@ func needEngine(t *testing.T) string {
 		t.Skip("LEFT OUT without -containers: this test needs a container engine and more tools")
 	}
 	name := os.Getenv("COMPOSE_PROJECT_NAME")
-	if !strings.HasPrefix(name, "raftmaster-test-") {
-		t.Fatal("-containers needs go test -exec $PWD/scripts/packaging/with-engine")
-	}
+	require.Regexp(t, `^raftmaster-test-`, name, "-containers needs go test -exec $PWD/scripts/packaging/with-engine")
 	return name
 }
 
 func check(t *testing.T, errs ...error) {
 	t.Helper()
-	if err := errors.Join(errs...); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(errs...))
 }
 
 // project runs shell commands in a temporary directory, where "docker compose" refers to one compose file.
@@ -77,9 +76,7 @@ func (p *project) start(line string) (wait func() string) {
 	check(p.t, cmd.Start())
 	return func() string {
 		p.t.Helper()
-		if err := cmd.Wait(); err != nil {
-			p.t.Fatalf("%s: %v\n%s%s", line, err, &stdout, &stderr)
-		}
+		require.NoError(p.t, cmd.Wait(), "%s\n%s%s", line, &stdout, &stderr)
 		return stdout.String()
 	}
 }
@@ -126,9 +123,7 @@ func (p *project) startJob(worker string) (finish func()) {
 	return func() {
 		p.t.Helper()
 		p.run(in + " touch /tmp/finish")
-		if out := wait(); !strings.Contains(out, "finished in attempt 0") {
-			p.t.Errorf("the job's result:\n%s", out)
-		}
+		assert.Contains(p.t, wait(), "finished in attempt 0", "the job's result")
 	}
 }
 
@@ -139,9 +134,7 @@ func documented(t *testing.T, pattern string) (found []string) {
 	for _, m := range regexp.MustCompile(pattern).FindAllStringSubmatch(guide, -1) {
 		found = append(found, m[1])
 	}
-	if len(found) == 0 {
-		t.Fatalf("install.md has nothing like %s", pattern)
-	}
+	require.NotEmpty(t, found, "install.md has nothing like %s", pattern)
 	return found
 }
 
@@ -155,9 +148,8 @@ func TestDeployCompose(t *testing.T) {
 		out += p.run(line)
 	}
 	token := p.run(printToken)
-	if !strings.Contains(out, "Pi is roughly 3.") || !strings.Contains(out, token) {
-		t.Errorf("the commands have not printed both the job's result and the token:\n%s", out)
-	}
+	assert.Contains(t, out, "Pi is roughly 3.", "the commands have not printed both the job's result and the token")
+	assert.Contains(t, out, token)
 	p.run("docker compose exec -T m1 raftctl snapshot inspect - --verify < state.snap")
 	checkSignIn(t, strings.TrimSpace(token))
 
@@ -174,16 +166,13 @@ func TestDeployCompose(t *testing.T) {
 	p.await(`blocking +FINISHED`, "docker compose exec "+leader+" raftctl apps")
 
 	p.run("docker compose stop")
-	if codes := p.run("docker compose ps --all --format '{{.ExitCode}}'"); codes != strings.Repeat("0\n", 6) {
-		t.Errorf("exit codes after SIGTERM:\n%s", codes)
-	}
+	assert.Equal(t, strings.Repeat("0\n", 6), p.run("docker compose ps --all --format '{{.ExitCode}}'"),
+		"exit codes after SIGTERM")
 	p.run("docker compose down; docker compose up --detach")
 	p.await(`(?s)(FINISHED.*){2}`, "docker compose exec m1 raftctl apps")
 	p.await(`w1.* ALIVE`, "docker compose exec m1 raftctl workers")
 	p.await(`^(healthy\n){3}$`, "docker compose ps --format '{{.Health}}' m1 m2 m3")
-	if p.run(printToken) != token {
-		t.Error("the restart has changed the token")
-	}
+	assert.Equal(t, token, p.run(printToken), "the restart has changed the token")
 }
 
 // checkSignIn signs in at the first published port and uses all three, as a browser does through an Ingress that ends
@@ -203,22 +192,16 @@ func checkSignIn(t *testing.T, token string) {
 		check(t, err)
 		body, err := io.ReadAll(resp.Body)
 		check(t, err, resp.Body.Close())
-		if resp.StatusCode != wantStatus {
-			t.Fatalf("%s %s: %s\n%s", method, address, resp.Status, body)
-		}
+		require.Equal(t, wantStatus, resp.StatusCode, "%s %s: %s\n%s", method, address, resp.Status, body)
 		cookies = append(cookies, resp.Cookies()...)
 		return resp.Header, string(body)
 	}
 	form := url.Values{"token": {token}}.Encode()
 	header, _ := send(http.MethodPost, "http://localhost:8081/sign-in/", form, http.StatusSeeOther)
-	if header.Get("Location") != "/" {
-		t.Errorf("the sign-in leads to %s", header.Get("Location"))
-	}
+	assert.Equal(t, "/", header.Get("Location"))
 	for _, port := range []string{"8081", "8082", "8083"} {
 		_, page := send(http.MethodGet, "http://localhost:"+port, "", http.StatusOK)
-		if !strings.Contains(page, "/sign-out/") {
-			t.Errorf("the master at port %s has not accepted the sign-in", port)
-		}
+		assert.Contains(t, page, "/sign-out/", "the master at port %s has not accepted the sign-in", port)
 	}
 }
 

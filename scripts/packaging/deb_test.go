@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/capability"
 )
 
@@ -20,9 +23,7 @@ func TestDeb(t *testing.T) {
 		deb := filepath.Join(dist, "raftmaster_"+testVersion+"_"+arch+".deb")
 		info := output(t, "dpkg-deb", "--field", deb)
 		for _, want := range []string{"Package: raftmaster", "Architecture: " + arch, "Suggests: bash-completion"} {
-			if !strings.Contains(info, want) {
-				t.Errorf("%q is missing:\n%s", want, info)
-			}
+			assert.Contains(t, info, want)
 		}
 		version := strings.TrimSpace(output(t, "dpkg-deb", "--field", deb, "Version"))
 		output(t, "dpkg", "--compare-versions", version, "gt", "1.2.2")
@@ -36,9 +37,7 @@ func TestDeb(t *testing.T) {
 				filepath.Join(dir, "usr/share/doc/raftmaster/copyright"))
 		}
 		completion := read(t, filepath.Join(dir, "usr/share/bash-completion/completions/raftctl"))
-		if !strings.Contains(completion, "complete ") {
-			t.Errorf("%s has no completion script", deb)
-		}
+		assert.Contains(t, completion, "complete ", "%s has no completion script", deb)
 		if arch == runtime.GOARCH {
 			install(t, deb)
 		}
@@ -62,18 +61,15 @@ func checkDebFiles(t *testing.T, deb string) {
 		"usr/share/doc/raftmaster/README.md":                  "-rw-r--r-- root/root",
 		"usr/share/bash-completion/completions/raftctl":       "-rw-r--r-- root/root",
 	} {
-		if !slices.ContainsFunc(strings.Split(list, "\n"), func(l string) bool {
+		assert.True(t, slices.ContainsFunc(strings.Split(list, "\n"), func(l string) bool {
 			return strings.HasPrefix(l, mode) && strings.HasSuffix(l, " ./"+path)
-		}) {
-			t.Errorf("%s with %s is missing:\n%s", path, mode, list)
-		}
+		}), "%s with %s is missing:\n%s", path, mode, list)
 	}
 	control := t.TempDir()
 	output(t, "dpkg-deb", "--control", deb, control)
-	if got := read(t,
-		filepath.Join(control, "conffiles")); got != "/etc/raftmaster/master.env\n/etc/raftmaster/worker.env\n" {
-		t.Errorf("conffiles: %q", got)
-	}
+	got := read(t,
+		filepath.Join(control, "conffiles"))
+	assert.Equal(t, "/etc/raftmaster/master.env\n/etc/raftmaster/worker.env\n", got, "conffiles")
 	for _, name := range []string{"postinst", "prerm", "postrm"} {
 		output(t, "sh", "-n", filepath.Join(control, name))
 	}
@@ -85,11 +81,10 @@ func install(t *testing.T, deb string) {
 	capability.NeedProgram(t, "fakeroot")
 	dir := t.TempDir()
 	state := filepath.Join(dir, "var/lib/dpkg")
-	if err := errors.Join(os.MkdirAll(filepath.Join(state, "updates"), 0o755),
+	err := errors.Join(os.MkdirAll(filepath.Join(state, "updates"), 0o755),
 		os.MkdirAll(filepath.Join(state, "info"), 0o755),
-		os.WriteFile(filepath.Join(state, "status"), nil, 0o644)); err != nil {
-		t.Fatal(err)
-	}
+		os.WriteFile(filepath.Join(state, "status"), nil, 0o644))
+	require.NoError(t, err)
 	dpkg := func(args ...string) {
 		t.Helper()
 		output(t, "fakeroot",
@@ -102,15 +97,11 @@ func install(t *testing.T, deb string) {
 		t.Errorf("installed: %s", got)
 	}
 	config := filepath.Join(dir, "etc/raftmaster/master.env")
-	if err := os.WriteFile(config, []byte("SPARK_MASTER_HOST=mine\n"), 0o640); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(config, []byte("SPARK_MASTER_HOST=mine\n"), 0o640))
 	dpkg("--force-confold", "--install", deb)
-	if got := read(t, config); got != "SPARK_MASTER_HOST=mine\n" {
-		t.Errorf("an upgrade has changed the configuration to %q", got)
-	}
+	got := read(t, config)
+	assert.Equal(t, "SPARK_MASTER_HOST=mine\n", got, "an upgrade has changed the configuration to %q", got)
 	dpkg("--purge", "raftmaster")
-	if _, err := os.Stat(filepath.Join(dir, "usr/bin/raftmaster")); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("after a purge: %v", err)
-	}
+	_, err = os.Stat(filepath.Join(dir, "usr/bin/raftmaster"))
+	assert.ErrorIs(t, err, os.ErrNotExist, "after a purge")
 }

@@ -9,6 +9,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // unitRun runs a unit's command with an environment file and returns its output. The shell splits the variables as
@@ -16,9 +19,7 @@ import (
 func unitRun(t *testing.T, dir, unit, env string) string {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "env")
-	if err := os.WriteFile(file, []byte(env), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, []byte(env), 0o600))
 	start := strings.ReplaceAll(settings(t, unit)["ExecStart"][0], "/usr/bin/", dir+"/")
 	cmd := exec.Command("sh", "-c", "set -a; . "+file+"; set +a; exec "+start)
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir()}
@@ -50,9 +51,7 @@ func TestFlagsFromTheEnvironmentFile(t *testing.T) {
 				t.Errorf("%s: --%s: %s", c.unit, m[1], got)
 			}
 		}
-		if len(names) < 8 {
-			t.Fatalf("%s: only the flags %v were found", c.command, names)
-		}
+		require.GreaterOrEqual(t, len(names), 8, "%s: only the flags %v were found", c.command, names)
 		// The example in the file works.
 		for line := range strings.Lines(read(t, c.env)) {
 			if value, ok := strings.CutPrefix(line, "#RAFTMASTER_OPTS="); ok {
@@ -64,25 +63,20 @@ func TestFlagsFromTheEnvironmentFile(t *testing.T) {
 				names = nil
 			}
 		}
-		if names != nil {
-			t.Errorf("%s shows no RAFTMASTER_OPTS", c.env)
-		}
+		assert.Nil(t, names, "%s shows no RAFTMASTER_OPTS", c.env)
 	}
 	for want, env := range map[string]string{
 		"2h": "RAFTMASTER_OPTS=\"--failover-timeout 2h --enable-drills\"\nSPARK_MASTER_HOST=127.0.0.1\n",
 
 		"needs an argument: --host": "RAFTMASTER_OPTS=\"--enable-drills --host\"\n",
 	} {
-		if got := unitRun(t, dir, "systemd/raftmaster.service", env); !strings.Contains(got, want) {
-			t.Errorf("%s: %s", env, got)
-		}
+		assert.Contains(t, unitRun(t, dir, "systemd/raftmaster.service", env), want, env)
 	}
 }
 
 // A worker advertises its address by default, but its certificate from raftctl security init has a name.
 func TestSecuredWorkerExampleNamesItsHost(t *testing.T) {
 	example := regexp.MustCompile(`(?m)^#RAFTMASTER_OPTS=.*`).FindString(read(t, "config/worker.env"))
-	if !strings.Contains(example, "--properties-file ") || !strings.Contains(example, "--host ") {
-		t.Errorf("the example is %q", example)
-	}
+	assert.Contains(t, example, "--properties-file ")
+	assert.Contains(t, example, "--host ")
 }

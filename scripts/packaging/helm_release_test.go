@@ -17,6 +17,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 )
@@ -46,9 +47,7 @@ type helmRelease struct {
 func guideScript(t *testing.T, heading string) string {
 	t.Helper()
 	m := regexp.MustCompile("(?s)# " + heading + "\n.*?```sh\n(.*?)```").FindStringSubmatch(read(t, kubernetesGuide))
-	if m == nil {
-		t.Fatalf("the guide has no script under %q", heading)
-	}
+	require.NotNil(t, m, "the guide has no script under %q", heading)
 	return m[1]
 }
 
@@ -133,9 +132,7 @@ func (r *helmRelease) awaitMasters() {
 func (r *helmRelease) checkRefused(values string) {
 	r.t.Helper()
 	_, err := r.try("upgrade --set " + values)
-	if !strings.Contains(fmt.Sprint(err), "would cost the quorum") {
-		r.t.Fatalf("upgrade with %s: %v, want a refusal", values, err)
-	}
+	require.Contains(r.t, fmt.Sprint(err), "would cost the quorum", "upgrade with %s: %v", values, err)
 }
 
 func (r *helmRelease) pods(component string) []object {
@@ -265,9 +262,7 @@ func (j *job) awaitExecutors(n int) {
 		return nil
 	})
 	for id := range j.kept {
-		if now[id] == "" {
-			j.t.Fatalf("the job has lost executor %s: it had %v, and has %v", id, j.kept, now)
-		}
+		require.NotEmpty(j.t, now[id], "the job has lost executor %s: it had %v", id, j.kept)
 	}
 	j.kept = now
 }

@@ -5,6 +5,8 @@ import (
 	"encoding/json"
 	"os"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // needKubernetes skips the test without -containers. It never lets a test use the machine's own cluster.
@@ -13,9 +15,8 @@ func needKubernetes(t *testing.T) {
 	if !*containers {
 		t.Skip("LEFT OUT without -containers: this test needs Kubernetes")
 	}
-	if os.Getenv("RAFTMASTER_TEST_KUBERNETES") == "" {
-		t.Fatal("this test needs go test -exec $PWD/scripts/packaging/with-kubernetes")
-	}
+	require.NotEmpty(t, os.Getenv("RAFTMASTER_TEST_KUBERNETES"),
+		"this test needs go test -exec $PWD/scripts/packaging/with-kubernetes")
 }
 
 // object has the fields of Kubernetes objects that the tests read.

@@ -1,7 +1,6 @@
 package packaging
 
 import (
-	"errors"
 	"maps"
 	"math"
 	"regexp"
@@ -11,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/sockerr"
 )
@@ -89,15 +90,12 @@ master:
   properties: { spark.raftmaster.snapshot.interval: 10s }
 worker: { podSecurityContext: *ids }`)
 	j := r.startJob(clientMode, 1)
-	if out := r.run("ctl 0 security check"); !strings.Contains(out, " 0 open, 0 unchecked") {
-		t.Errorf("security check:\n%s", out)
-	}
+	assert.Contains(t, r.run("ctl 0 security check"), " 0 open, 0 unchecked", "security check")
 	r.run("ctl 0 snapshot inspect --verify " + r.await(`/snapshots/[^ ]+`, "kubectl logs $M-0"))
 
 	for _, heading := range []string{"Recover a lost quorum", "Restore a backup"} { // with a leader and no backup
-		if _, err := r.try("set +e; SURVIVOR=2 LOST='0 1' BACKUP=none\n" + guideScript(t, heading)); err == nil {
-			t.Fatalf("%q has not stopped at its first step", heading)
-		}
+		_, err := r.try("set +e; SURVIVOR=2 LOST='0 1' BACKUP=none\n" + guideScript(t, heading))
+		require.Error(t, err, "%q has not stopped at its first step", heading)
 	}
 
 	r.follow("Replace a lost volume", "SURVIVOR=1 LOST=0")
@@ -114,9 +112,7 @@ worker: { podSecurityContext: *ids }`)
 	before := clusterID()
 	r.follow("Restore a backup", "BACKUP=state.snap")
 	r.awaitMasters()
-	if clusterID() == before {
-		t.Error("the restore has not replaced the cluster")
-	}
+	assert.NotEqual(t, before, clusterID(), "the restore has not replaced the cluster")
 	j.finish()
 }
 
@@ -144,13 +140,10 @@ func TestKubernetesRecipes(t *testing.T) {
 		upgrade --set 'master.properties.spark\.deploy\.spreadOutApps=true'
 		kubectl rollout status deploy/spark-raftmaster-worker`)
 	r.awaitMasters()
-	if out := r.follow("Spark Connect"); !strings.Contains(out, "rows: 1000") {
-		t.Errorf("the client has printed:\n%s", out)
-	}
+	assert.Contains(t, r.follow("Spark Connect"), "rows: 1000", "the client has printed")
 	j := &job{helmRelease: r, id: r.await("app-[0-9-]+", "ctl 0 apps"), driver: r.pods("connect")[0]}
-	if _, _, err := get("http://"+j.driver.Status.PodIP+":15002", ""); !errors.Is(err, sockerr.Refused) {
-		t.Errorf("connect to the server from the network: %v, want a refusal", err)
-	}
+	_, _, err := get("http://"+j.driver.Status.PodIP+":15002", "")
+	assert.ErrorIs(t, err, sockerr.Refused, "connect to the server from the network")
 	j.awaitExecutors(2)
 	j.checkUI()
 

@@ -7,10 +7,11 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
 	"raftmaster/cluster/testing/capability"
@@ -21,9 +22,7 @@ var full = flag.Bool("full", false, "also run the tests that build release binar
 func output(t *testing.T, name string, args ...string) string {
 	t.Helper()
 	out, err := exec.Command(name, args...).CombinedOutput()
-	if err != nil {
-		t.Fatalf("%s %q: %v\n%s", name, args, err, out)
-	}
+	require.NoError(t, err, "%s %q\n%s", name, args, out)
 	return string(out)
 }
 
@@ -41,9 +40,7 @@ func slow(t *testing.T) {
 func settings(t *testing.T, unit string) map[string][]string {
 	t.Helper()
 	raw, err := os.ReadFile(unit)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	out, section := make(map[string][]string), ""
 	for line := range strings.Lines(string(raw)) {
 		line = strings.TrimSpace(line)
@@ -70,21 +67,16 @@ func TestUnits(t *testing.T) {
 	} {
 		got := settings(t, unit)
 		// A transient failure can last for hours.
-		if !strings.Contains(read(t, unit), "\nStartLimitIntervalSec=0\n") {
-			t.Errorf("%s: restarts are rate-limited", unit)
-		}
+		assert.Contains(t, read(t, unit), "\nStartLimitIntervalSec=0\n", "%s: restarts are rate-limited", unit)
 		for key, value := range want {
-			if !slices.Equal(got[key], []string{value}) {
-				t.Errorf("%s: %s=%q, want %q", unit, key, got[key], value)
-			}
+			assert.Equal(t, []string{value}, got[key], "%s: %s, want %q", unit, key, value)
 		}
 	}
 	// JVMs generate code, and jobs share /tmp and use devices.
 	for _, key := range []string{"MemoryDenyWriteExecute", "PrivateTmp", "PrivateDevices",
 		"SystemCallFilter", "ProtectHome"} {
-		if got := settings(t, "systemd/raftmaster-worker.service")[key]; got != nil {
-			t.Errorf("the worker's unit has %s=%q, which jobs would inherit", key, got)
-		}
+		assert.Nil(t, settings(t, "systemd/raftmaster-worker.service")[key],
+			"the worker's unit has %s=, which jobs would inherit", key)
 	}
 }
 
@@ -94,18 +86,13 @@ func TestUnitsForSystemd(t *testing.T) {
 	dir := t.TempDir()
 	for unit, exposure := range map[string]string{"raftmaster.service": "20", "raftmaster-worker.service": "80"} {
 		raw, err := os.ReadFile("systemd/" + unit)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		path := filepath.Join(dir, unit)
 		// The program is not installed here.
-		if err := os.WriteFile(path, bytes.ReplaceAll(raw, []byte("/usr/bin/raftmaster"), []byte("/bin/true")),
-			0o644); err != nil {
-			t.Fatal(err)
-		}
-		if out := output(t, "systemd-analyze", "verify", "--man=no", path); out != "" {
-			t.Errorf("systemd-analyze verify %s:\n%s", unit, out)
-		}
+		err = os.WriteFile(path, bytes.ReplaceAll(raw, []byte("/usr/bin/raftmaster"), []byte("/bin/true")),
+			0o644)
+		require.NoError(t, err)
+		assert.Empty(t, output(t, "systemd-analyze", "verify", "--man=no", path), "systemd-analyze verify %s", unit)
 		out := output(t, "systemd-analyze", "security", "--offline=true", "--threshold="+exposure, path)
 		lines := strings.Split(strings.TrimSpace(out), "\n")
 		t.Log(lines[len(lines)-1])
@@ -115,9 +102,7 @@ func TestUnitsForSystemd(t *testing.T) {
 func read(t *testing.T, path string) string {
 	t.Helper()
 	raw, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(raw)
 }
 
@@ -136,28 +121,22 @@ func TestComposeFile(t *testing.T) {
 		Services map[string]service
 		Volumes  map[string]any
 	}
-	if err := yaml.Unmarshal([]byte(read(t, "compose.yaml")), &file); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, yaml.Unmarshal([]byte(read(t, "compose.yaml")), &file))
 	ports := make(map[string]bool)
 	for _, name := range []string{"m1", "m2", "m3"} {
 		s := file.Services[name]
-		if s.Hostname != name || s.Environment["SPARK_MASTER_HOST"] != name ||
-			!slices.Contains(s.Volumes, name+":/data") || !s.ReadOnly ||
-			!slices.Equal(s.CapDrop, []string{"ALL"}) {
-			t.Errorf("%s: %+v", name, s)
-		}
-		if _, ok := file.Volumes[name]; !ok {
-			t.Errorf("no volume %s", name)
-		}
-		if !strings.Contains(s.Environment["RAFTMASTER_CLUSTER"], name+":7077") ||
-			strings.Count(s.Environment["RAFTMASTER_CLUSTER"], ":7077") != 3 {
-			t.Errorf("%s: list %q", name, s.Environment["RAFTMASTER_CLUSTER"])
-		}
+		assert.Equal(t, name, s.Hostname)
+		assert.Equal(t, name, s.Environment["SPARK_MASTER_HOST"])
+		assert.Contains(t, s.Volumes, name+":/data")
+		assert.True(t, s.ReadOnly, "s.ReadOnly")
+		assert.Equal(t, []string{"ALL"}, s.CapDrop)
+		_, ok := file.Volumes[name]
+		assert.True(t, ok, "no volume %s", name)
+		assert.Contains(t, s.Environment["RAFTMASTER_CLUSTER"], name+":7077", name)
+		assert.Equal(t, 3, strings.Count(s.Environment["RAFTMASTER_CLUSTER"], ":7077"), name)
 		for _, p := range s.Ports {
-			if ports[p] || !strings.HasPrefix(p, "127.0.0.1:") {
-				t.Errorf("%s: port %s is taken twice, or open to all", name, p)
-			}
+			assert.False(t, ports[p], "%s, or open to all: ports[p]", name)
+			assert.Regexp(t, `^127\.0\.0\.1:`, p, "%s, or open to all", name)
 			ports[p] = true
 		}
 	}
@@ -175,18 +154,13 @@ func TestContainerfile(t *testing.T) {
 	} else {
 		for _, want := range []string{"USER 65532:65532", "VOLUME /data", `"/usr/bin/raftctl", "health", "--live"`,
 			"RAFTMASTER_DATA_DIR=/data", `ENTRYPOINT ["/usr/bin/raftmaster"]`} {
-			if !strings.Contains(final, want) {
-				t.Errorf("the image lacks %s", want)
-			}
+			assert.Contains(t, final, want)
 		}
-		if strings.Contains(final, " /tmp\n") {
-			t.Error("/tmp is the target of a COPY, which leaves it writable for root alone: copy its parent")
-		}
+		assert.NotContains(t, final, " /tmp\n",
+			"/tmp is the target of a COPY, which leaves it writable for root alone: copy its parent")
 	}
 	mod := read(t, "../../go.mod")
 	_, rest, _ := strings.Cut(mod, "\ngo ")
-	if need := strings.Join(strings.Split(strings.Fields(rest)[0], ".")[:2], "."); !strings.Contains(text,
-		"golang:"+need+"\n") {
-		t.Errorf("go.mod wants Go %s", need)
-	}
+	need := strings.Join(strings.Split(strings.Fields(rest)[0], ".")[:2], ".")
+	assert.Contains(t, text, "golang:"+need+"\n", "go.mod wants Go %s", need)
 }

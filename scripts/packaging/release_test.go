@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.yaml.in/yaml/v3"
 
 	"raftmaster/cluster/testing/capability"
@@ -52,18 +54,14 @@ func sharedRelease(t *testing.T) *releaseFiles {
 	if released != nil {
 		return released
 	}
-	if releaseDir != "" {
-		t.Fatal("the release failed in an earlier test")
-	}
+	require.Empty(t, releaseDir, "the release failed in an earlier test")
 	capability.NeedProgram(t, "git")
 	capability.NeedProgram(t, "zip")
 	if out, err := exec.Command("go", "mod", "download", nfpm).CombinedOutput(); err != nil {
 		capability.Missing(t, "nfpm cannot be fetched: %s", out)
 	}
 	dir, err := os.MkdirTemp("", "release")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	releaseDir = dir
 	copySource(t, dir)
 	commit := commitAll(t, dir)
@@ -106,12 +104,8 @@ func unpack(t *testing.T, dist, name, suffix string) string {
 	}
 	data := strings.NewReader(read(t, path))
 	archive, err := zip.NewReader(data, data.Size())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.CopyFS(dir, archive); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, os.CopyFS(dir, archive))
 	return filepath.Join(dir, name)
 }
 
@@ -128,13 +122,9 @@ func binaries(t *testing.T) string {
 func checkProgram(t *testing.T, path, goos, arch, licenses string) {
 	t.Helper()
 	info, err := buildinfo.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, want := range []string{"GOOS=" + goos, "GOARCH=" + arch} {
-		if !strings.Contains(info.String(), "\t"+want+"\n") {
-			t.Errorf("%s was not built with %s:\n%s", path, want, info)
-		}
+		assert.Contains(t, info.String(), "\t"+want+"\n", "%s was not built with %s", path, want)
 	}
 	wanted := []string{"= raftmaster: LICENSE =", "= Go standard library " + info.GoVersion + ": LICENSE =",
 		"Mozilla Public License, version 2.0"}
@@ -146,9 +136,7 @@ func checkProgram(t *testing.T, path, goos, arch, licenses string) {
 	}
 	text := read(t, licenses)
 	for _, want := range wanted {
-		if !strings.Contains(text, want) {
-			t.Errorf("%s lacks %q", licenses, want)
-		}
+		assert.Contains(t, text, want, licenses)
 	}
 }
 
@@ -162,9 +150,7 @@ raftmaster-V-linux-arm64.tar.gz: OK
 raftmaster-V.tgz: OK
 raftmaster_V_amd64.deb: OK
 raftmaster_V_arm64.deb: OK`, "V", testVersion)
-	if got != want {
-		t.Errorf("got:\n%s\nwant:\n%s", got, want)
-	}
+	assert.Equal(t, want, got)
 }
 
 func TestReleaseArchives(t *testing.T) {
@@ -177,12 +163,9 @@ func TestReleaseArchives(t *testing.T) {
 			path := filepath.Join(dir, "bin", name)
 			checkProgram(t, path, "linux", arch, filepath.Join(dir, "LICENSES.txt"))
 			f, err := elf.NewFile(strings.NewReader(read(t, path)))
-			if err != nil {
-				t.Fatal(err)
-			}
-			if slices.ContainsFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_DYNAMIC }) {
-				t.Errorf("%s is not static", path)
-			}
+			require.NoError(t, err)
+			assert.False(t, slices.ContainsFunc(f.Progs, func(p *elf.Prog) bool { return p.Type == elf.PT_DYNAMIC }),
+				"%s is not static", path)
 		}
 		dir = unpack(t, dist, "raftctl-"+testVersion+"-darwin-"+arch, ".tar.gz")
 		shell(t, dir, "test -x raftctl")
@@ -195,12 +178,10 @@ func TestReleaseArchives(t *testing.T) {
 func TestReleaseChart(t *testing.T) {
 	text := shell(t, sharedRelease(t).dist, "tar -xzOf raftmaster-"+testVersion+".tgz raftmaster/Chart.yaml")
 	var chart map[string]any
-	if err := yaml.Unmarshal([]byte(text), &chart); err != nil {
-		t.Fatal(err)
-	}
-	if chart["name"] != "raftmaster" || chart["version"] != testVersion || chart["appVersion"] != testVersion {
-		t.Errorf("Chart.yaml:\n%s", text)
-	}
+	require.NoError(t, yaml.Unmarshal([]byte(text), &chart))
+	assert.Equal(t, "raftmaster", chart["name"], "Chart.yaml:\n%s", text)
+	assert.Equal(t, testVersion, chart["version"], "Chart.yaml:\n%s", text)
+	assert.Equal(t, testVersion, chart["appVersion"], "Chart.yaml:\n%s", text)
 }
 
 // checkVersion checks what both programs in the directory say about themselves.
@@ -245,9 +226,7 @@ func TestReleaseIsReproducible(t *testing.T) {
 		export TZ=XYZ-9 LC_ALL=C.UTF-8 GOFLAGS='-tags=other -gcflags=-N' CGO_ENABLED=1 GOOS=plan9 GOARCH=386 GOAMD64=v3
 		COMMIT=`+first.commit+" SOURCE_DATE_EPOCH="+commitTime+" scripts/release "+testVersion)
 	got := read(t, filepath.Join(dir, "dist/SHA256SUMS"))
-	if want := read(t, filepath.Join(first.dist, "SHA256SUMS")); got != want {
-		t.Errorf("got:\n%s\nwant:\n%s", got, want)
-	}
+	assert.Equal(t, read(t, filepath.Join(first.dist, "SHA256SUMS")), got)
 }
 
 func TestLocalReleaseWithChangesAndStaleFiles(t *testing.T) {
@@ -258,14 +237,10 @@ func TestLocalReleaseWithChangesAndStaleFiles(t *testing.T) {
 	commit := commitAll(t, dir)
 	shell(t, dir, "mkdir dist; touch dist/raftmaster-1.0.0.tgz untracked")
 	out := shell(t, dir, "scripts/release --local "+testVersion)
-	if !strings.Contains(out, "uncommitted changes") {
-		t.Errorf("no warning:\n%s", out)
-	}
+	assert.Contains(t, out, "uncommitted changes", "no warning")
 	dist := filepath.Join(dir, "dist")
 	name := linuxArchive(runtime.GOARCH)
-	if got := shell(t, dist, "LC_ALL=C sha256sum --check SHA256SUMS"); got != name+".tar.gz: OK" {
-		t.Errorf("checksums:\n%s", got)
-	}
+	assert.Equal(t, name+".tar.gz: OK", shell(t, dist, "LC_ALL=C sha256sum --check SHA256SUMS"), "checksums")
 	checkVersion(t, filepath.Join(unpack(t, dist, name, ".tar.gz"), "bin"), testVersion, commit+"+changes")
 }
 
@@ -274,24 +249,19 @@ func TestReleaseArguments(t *testing.T) {
 	invalid := []string{"", "1.2", "01.2.3", "1.2.3-", "1.2.3-rc.01", "1.2.3-rc-1", "1.2.3+x", "1.2.3/.."}
 	for _, version := range invalid {
 		out, err := exec.Command("../release", version).CombinedOutput()
-		if err == nil || !strings.Contains(string(out), `invalid version "`+version+`"`) {
-			t.Errorf("%q: %v\n%s", version, err, out)
-		}
+		require.Error(t, err, "%q", version)
+		assert.Contains(t, string(out), `invalid version "`+version+`"`, "%q", version)
 	}
-	if out, err := exec.Command("../release").CombinedOutput(); err == nil || !strings.Contains(string(out), "Usage:") {
-		t.Errorf("without a version: %v\n%s", err, out)
-	}
-	if out := output(t, "../release", "--help"); !strings.Contains(out, "--local") {
-		t.Errorf("--help:\n%s", out)
-	}
+	out, err := exec.Command("../release").CombinedOutput()
+	require.Error(t, err, "without a version")
+	assert.Contains(t, string(out), "Usage:")
+	assert.Contains(t, output(t, "../release", "--help"), "--local", "--help")
 }
 
 func TestModuleWithoutLicenseFails(t *testing.T) {
 	slow(t)
 	script, err := filepath.Abs("licenses")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir := t.TempDir()
 	shell(t, dir, `mkdir dep; touch LICENSE dep/NOTICE
 		printf 'module main\nrequire dep.test v1.0.0\nreplace dep.test => ./dep\n' >go.mod
@@ -301,7 +271,6 @@ func TestModuleWithoutLicenseFails(t *testing.T) {
 	cmd := exec.Command(script, ".")
 	cmd.Dir = dir
 	out, err := cmd.CombinedOutput()
-	if err == nil || !strings.Contains(string(out), "dep.test v1.0.0 has no licence file") {
-		t.Errorf("%v\n%s", err, out)
-	}
+	require.Error(t, err)
+	assert.Contains(t, string(out), "dep.test v1.0.0 has no licence file")
 }

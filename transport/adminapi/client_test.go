@@ -7,11 +7,13 @@ import (
 	"io"
 	"net/http"
 	"net/http/httptest"
-	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // fakeNetwork is a RoundTripper that serves requests in memory, by host, and records them.
@@ -60,9 +62,7 @@ func master(t *testing.T, id string, term uint64, leader string) http.HandlerFun
 		st.State, st.LeaseValid = StateAlive, true
 	}
 	body, err := json.Marshal(st)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return respond(http.StatusOK, string(body))
 }
 
@@ -86,19 +86,17 @@ func TestErrors(t *testing.T) {
 	} {
 		err := c.Post(t.Context(), "http://"+host, "/v1/kill", KillRequest{}, &KillResult{})
 		got, ok := errors.AsType[*Error](err)
-		if !ok || ErrorCode(err) != want.Code || got.HTTPStatus != want.HTTPStatus || got.Message == "" {
-			t.Errorf("%s: %#v, want %+v", host, err, want)
-		}
-		if requests := sent(); len(requests) != 1 {
-			t.Errorf("%s: requests = %q, want one", host, requests)
-		}
+		require.True(t, ok, "%s: %#v, want %+v", host, err, want)
+		assert.Equal(t, want.Code, ErrorCode(err), "%s: %#v, want %+v", host, err, want)
+		assert.Equal(t, want.HTTPStatus, got.HTTPStatus, "%s: %#v, want %+v", host, err, want)
+		assert.NotEmpty(t, got.Message, "%s: %#v, want %+v", host, err, want)
+		assert.Len(t, sent(), 1, "%s: requests", host)
 	}
 	for host, want := range map[string]error{
 		"tls": ErrHTTPSRequired, "spark": ErrNotMaster, "other": ErrNotMaster, "down": errUnreachable,
 	} {
-		if _, err := c.Status(t.Context(), "http://"+host); !errors.Is(err, want) {
-			t.Errorf("%s: %v, want %v", host, err, want)
-		}
+		_, err := c.Status(t.Context(), "http://"+host)
+		assert.ErrorIs(t, err, want, host)
 	}
 }
 
@@ -107,9 +105,8 @@ func TestTimeout(t *testing.T) {
 		hang := func(_ http.ResponseWriter, r *http.Request) { <-r.Context().Done() }
 		c, _ := newClient(map[string]http.HandlerFunc{"a": hang})
 		c.Timeout = time.Second
-		if _, err := c.Status(t.Context(), "http://a"); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("err = %v, want a timeout", err)
-		}
+		_, err := c.Status(t.Context(), "http://a")
+		assert.ErrorIs(t, err, context.DeadlineExceeded)
 	})
 }
 
@@ -121,31 +118,23 @@ func TestTokenIsSentOnlyWhereNeeded(t *testing.T) {
 		c.Get(t.Context(), "http://open", "/", &raw), c.Post(t.Context(), "http://open", "/", nil, &raw),
 		c.Get(t.Context(), "http://closed", "/", &raw), c.Get(t.Context(), "http://closed", "/", &raw))
 	want := []string{"GET open", "POST open Bearer t", "GET closed", "GET closed Bearer t", "GET closed Bearer t"}
-	if got := sent(); err != nil || !slices.Equal(got, want) {
-		t.Errorf("requests = %q, %v; want %q", got, err, want)
-	}
+	got := sent()
+	require.NoError(t, err)
+	assert.Equal(t, want, got, "requests")
 	for _, url := range []string{"http://worker/log", "http://closed/json/"} {
 		resp, err := (&http.Client{Transport: c}).Get(url)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		resp.Body.Close()
 	}
-	if got, want := sent(), []string{"GET worker", "GET closed Bearer t"}; !slices.Equal(got, want) {
-		t.Errorf("requests through RoundTrip = %q, want %q", got, want)
-	}
+	assert.Equal(t, []string{"GET worker", "GET closed Bearer t"}, sent(), "requests through RoundTrip")
 }
 
 // The master would log the refusal of a first attempt without it.
 func TestTokenIsSentAtOnceToRoutesForOperators(t *testing.T) {
 	for _, path := range []string{"/v1/snapshot", "/v1/debug", "/v1/debug/cpu?seconds=1", "/prefix/v1/snapshot"} {
 		c, sent := newClient(map[string]http.HandlerFunc{"a": requireToken}, "http://a")
-		if err := c.Get(t.Context(), "http://a", path, new([]byte)); err != nil {
-			t.Fatal(err)
-		}
-		if got, want := sent(), []string{"GET a Bearer t"}; !slices.Equal(got, want) {
-			t.Errorf("%s: requests = %q, want %q", path, got, want)
-		}
+		require.NoError(t, c.Get(t.Context(), "http://a", path, new([]byte)))
+		assert.Equal(t, []string{"GET a Bearer t"}, sent(), "%s: requests", path)
 	}
 }
 
@@ -157,21 +146,16 @@ func TestTokenIsSentIfAnonymousSlotsAreTaken(t *testing.T) {
 		}
 	}
 	c, _ := newClient(map[string]http.HandlerFunc{"a": busy}, "http://a")
-	if err := c.Get(t.Context(), "http://a", "/", new([]byte)); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, c.Get(t.Context(), "http://a", "/", new([]byte)))
 }
 
 func TestTokenIsNotDowngradedToHTTP(t *testing.T) {
 	c, sent := newClient(map[string]http.HandlerFunc{"b": requireToken}, "https://a")
 	_, getErr := c.Status(t.Context(), "http://b")
 	postErr := c.Post(t.Context(), "http://b", "/v1/clear", ClearRequest{}, &ClearResult{})
-	if !errors.Is(getErr, ErrPlaintextToken) || !errors.Is(postErr, ErrPlaintextToken) {
-		t.Errorf("GET: %v, POST: %v; want ErrPlaintextToken", getErr, postErr)
-	}
-	if got := sent(); !slices.Equal(got, []string{"GET b"}) {
-		t.Errorf("requests = %q, want one without the token", got)
-	}
+	assert.ErrorIs(t, getErr, ErrPlaintextToken, "GET, POST")
+	assert.ErrorIs(t, postErr, ErrPlaintextToken)
+	assert.Equal(t, []string{"GET b"}, sent(), "requests, want one without the token")
 }
 
 func TestFindLeader(t *testing.T) {
@@ -182,15 +166,15 @@ func TestFindLeader(t *testing.T) {
 	for _, endpoints := range [][]string{{"http://old", "http://down", "http://new"},
 		{"http://stale", "http://standby"}} {
 		c, _ := newClient(hosts, endpoints...)
-		if endpoint, st, err := c.FindLeader(t.Context()); err != nil || endpoint != "http://new" ||
-			st.NodeID != "new" {
-			t.Errorf("%q: found %s (%s), %v", endpoints, endpoint, st.NodeID, err)
-		}
+		endpoint, st, err := c.FindLeader(t.Context())
+		require.NoError(t, err, "%q", endpoints)
+		assert.Equal(t, "http://new", endpoint, "%q", endpoints)
+		assert.Equal(t, "new", st.NodeID, "%q", endpoints)
 	}
 	c, _ := newClient(hosts, "http://stale")
-	if _, _, err := c.FindLeader(t.Context()); !errors.Is(err, ErrNoLeader) || !errors.Is(err, errUnreachable) {
-		t.Errorf("without a leader: %v", err)
-	}
+	_, _, err := c.FindLeader(t.Context())
+	assert.ErrorIs(t, err, ErrNoLeader, "without a leader")
+	assert.ErrorIs(t, err, errUnreachable)
 }
 
 // Spark's JWSFilter responds with 403 instead of 401, and spark.ssl.standalone.enabled redirects.
@@ -204,11 +188,8 @@ func TestClientOfSecuredSparkUI(t *testing.T) {
 	}))
 	defer s.Close()
 	c := &Client{Token: "jws"}
-	if err := c.Get(t.Context(), s.URL, "/json/", new([]byte)); err != nil {
-		t.Errorf("with a JWS: %v", err)
-	}
+	assert.NoError(t, c.Get(t.Context(), s.URL, "/json/", new([]byte)), "with a JWS")
 	err := c.Get(t.Context(), s.URL, "/moved", new([]byte))
-	if !errors.Is(err, ErrHTTPSRequired) || !strings.Contains(err.Error(), "https://master:8480") {
-		t.Errorf("redirect: %v", err)
-	}
+	assert.ErrorIs(t, err, ErrHTTPSRequired, "redirect")
+	assert.ErrorContains(t, err, "https://master:8480")
 }

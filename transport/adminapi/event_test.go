@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestParseTime(t *testing.T) {
@@ -18,14 +20,13 @@ func TestParseTime(t *testing.T) {
 		"today": "02 00:00:00", "yesterday 18:00": "01 18:00:00",
 	} {
 		got, err := ParseTime(value, now)
-		if text := got.In(now.Location()).Format("02 15:04:05"); err != nil || text != want {
-			t.Errorf("%s: %s, %v; want %s", value, text, err, want)
-		}
+		text := got.In(now.Location()).Format("02 15:04:05")
+		require.NoError(t, err, value)
+		assert.Equal(t, want, text, value)
 	}
 	for _, value := range []string{"", "soon", "25:00", "-1h", "2026-13-01", "7"} {
-		if got, err := ParseTime(value, now); err == nil {
-			t.Errorf("%q: %s", value, got)
-		}
+		got, err := ParseTime(value, now)
+		assert.Error(t, err, "%q: %s", value, got)
 	}
 }
 
@@ -33,9 +34,7 @@ func TestParseTime(t *testing.T) {
 func lines(t *testing.T, events []Event) (out []string) {
 	t.Helper()
 	page, err := SelectEvents(events, url.Values{}, time.Time{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, b := range Fold(page.Rows) {
 		out = append(out, fmt.Sprintf("%s %s [%s] %s", b.Count(), b.Last().Message, b.Jobs(), b.Last().Diagnosis))
 	}
@@ -86,9 +85,7 @@ func TestFailuresCarryTheirDiagnosis(t *testing.T) {
 	}, lines(t, events)); diff != "" {
 		t.Error(diff)
 	}
-	if events[0].Diagnosis != "" {
-		t.Error("SelectEvents has changed its input")
-	}
+	assert.Empty(t, events[0].Diagnosis, "SelectEvents has changed its input")
 }
 
 func TestBurstCountsSubjects(t *testing.T) {
@@ -97,9 +94,7 @@ func TestBurstCountsSubjects(t *testing.T) {
 		for _, s := range subjects {
 			b = append(b, &Event{Kind: KindDriver, Subject: string(s)})
 		}
-		if got := b.Count(); got != want {
-			t.Errorf("%s: got %q, want %q", subjects, got, want)
-		}
+		assert.Equal(t, want, b.Count(), subjects)
 	}
 }
 
@@ -109,9 +104,7 @@ func TestBurstNamesMasters(t *testing.T) {
 		for _, master := range []string{"b:7077", "a:7077", "b:7077", "a:7077"} {
 			b = append(b, &Event{Kind: kind, Subject: master})
 		}
-		if got, want := b.Count(), "a:7077, b:7077 (4 times)"; got != want {
-			t.Errorf("%s: got %q, want %q", kind, got, want)
-		}
+		assert.Equal(t, "a:7077, b:7077 (4 times)", b.Count(), kind)
 	}
 }
 
@@ -123,12 +116,10 @@ func TestUntilFollowsSince(t *testing.T) {
 		"since=2026-01-01T22:00:00-01:00&until=07:00": 0, "since=12h&until=2h": 1,
 	} {
 		params, _ := url.ParseQuery(query)
-		if page, err := SelectEvents(events, params, now); err != nil || page.Total != want {
-			t.Errorf("%s: %d events, %v; want %d", query, page.Total, err, want)
-		}
+		page, err := SelectEvents(events, params, now)
+		require.NoError(t, err, query)
+		assert.Equal(t, want, page.Total, query)
 	}
 	_, err := SelectEvents(events, url.Values{"since": {"1h"}, "until": {"2h"}}, now)
-	if ErrorCode(err) != CodeBadRequest {
-		t.Errorf("an inverted range: %v", err)
-	}
+	assert.Equal(t, CodeBadRequest, ErrorCode(err), "an inverted range: %v", err)
 }

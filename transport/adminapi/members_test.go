@@ -3,15 +3,15 @@ package adminapi
 import (
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestPeerWaitIsBounded(t *testing.T) {
 	for millis, want := range map[int64]time.Duration{
 		0: DefaultPeerWait, -5: DefaultPeerWait, 1500: 1500 * time.Millisecond, 1 << 62: MaxPeerWait,
 	} {
-		if got := (AddPeerRequest{WaitMillis: millis}).Wait(); got != want {
-			t.Errorf("Wait() for %d ms = %v, want %v", millis, got, want)
-		}
+		assert.Equal(t, want, (AddPeerRequest{WaitMillis: millis}).Wait(), "Wait() for %d ms", millis)
 	}
 }
 
@@ -21,16 +21,12 @@ func TestVotesText(t *testing.T) {
 		NewVotes(3, 1): "1 of 3 voters in contact, 2 needed, no quorum, 1 more master needed",
 		NewVotes(5, 1): "1 of 5 voters in contact, 3 needed, no quorum, 2 more masters needed",
 	} {
-		if got := votes.Text(); got != want {
-			t.Errorf("Text() = %q, want %q", got, want)
-		}
+		assert.Equal(t, want, votes.Text())
 	}
 }
 
 func TestNewVotes(t *testing.T) {
 	for _, want := range []Votes{{1, 1, 1, 0}, {2, 2, 2, 0}, {3, 2, 3, 1}, {3, 2, 1, -1}, {4, 3, 4, 1}, {5, 3, 4, 1}} {
-		if got := NewVotes(want.Voters, want.Reachable); got != want {
-			t.Errorf("got %+v, want %+v", got, want)
-		}
+		assert.Equal(t, want, NewVotes(want.Voters, want.Reachable))
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var queryNow = time.Date(2026, 1, 10, 12, 0, 0, 0, time.UTC)
@@ -60,12 +63,11 @@ func TestSelect(t *testing.T) {
 		for _, a := range page.Rows {
 			got += a.ID
 		}
-		if err != nil || got != c.want || page.Total != c.total {
-			t.Errorf("%s: %q of %d, %v; want %q of %d", c.query, got, page.Total, err, c.want, c.total)
-		}
-		if !slices.IsSortedFunc(rows, func(x, y App) int { return strings.Compare(x.ID, y.ID) }) {
-			t.Errorf("%s: the input was reordered", c.query)
-		}
+		require.NoError(t, err, c.query)
+		assert.Equal(t, c.want, got, c.query)
+		assert.Equal(t, c.total, page.Total, c.query)
+		assert.True(t, slices.IsSortedFunc(rows, func(x, y App) int { return strings.Compare(x.ID, y.ID) }),
+			"%s: the input was reordered", c.query)
 	}
 }
 
@@ -82,9 +84,8 @@ func TestSelectListsValidValuesInErrors(t *testing.T) {
 	} {
 		params, _ := url.ParseQuery(query)
 		_, err := AppTable.Select(nil, params, queryNow)
-		if ErrorCode(err) != CodeBadRequest || !strings.Contains(err.Error(), want) {
-			t.Errorf("%s: %v, want a bad request with %q", query, err, want)
-		}
+		assert.Equal(t, CodeBadRequest, ErrorCode(err), query)
+		assert.ErrorContains(t, err, want, query)
 	}
 }
 
@@ -92,14 +93,11 @@ func checkFields[T any](t *testing.T, table Table[T]) {
 	t.Helper()
 	columns := slices.Collect(maps.Keys(table.columns()))
 	for _, name := range slices.Concat(table.Search, table.Filters, []string{table.Time}) {
-		if !slices.Contains(columns, name) {
-			t.Errorf("%T has no field %q", table, name)
-		}
+		assert.Contains(t, columns, name, "%T has no field", table)
 	}
 	for _, name := range columns {
-		if _, err := table.Select(make([]T, 2), url.Values{"sort": {name}}, queryNow); err != nil {
-			t.Errorf("%T: %v", table, err)
-		}
+		_, err := table.Select(make([]T, 2), url.Values{"sort": {name}}, queryNow)
+		assert.NoError(t, err, "%T", table)
 	}
 }
 

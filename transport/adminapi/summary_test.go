@@ -2,8 +2,9 @@ package adminapi
 
 import (
 	"fmt"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // followerStatus is the status of master b in a healthy cluster of n, whose leader is a.
@@ -95,8 +96,8 @@ func TestSummarize(t *testing.T) {
 		st := followerStatus(tt.masters)
 		tt.change(&st)
 		got := Summarize(st)
-		if got.Level != tt.level || got.String() != tt.line || !strings.Contains(got.Next, tt.next) {
-			t.Errorf("%s: got %#v, want %s, %q and %q", tt.name, got, tt.level, tt.line, tt.next)
-		}
+		assert.Equal(t, tt.level, got.Level, tt.name)
+		assert.Equal(t, tt.line, got.String(), tt.name)
+		assert.Contains(t, got.Next, tt.next, tt.name)
 	}
 }

@@ -4,6 +4,9 @@ import (
 	"net/url"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestOnHost(t *testing.T) {
@@ -11,16 +14,13 @@ func TestOnHost(t *testing.T) {
 	for name, want := range map[string]bool{
 		"192.0.2.1": true, "W1": true, "w1.example.com": true, "192": false, "w1.example": false, "w": false, "": false,
 	} {
-		if w.OnHost(name) != want {
-			t.Errorf("OnHost(%q) is not %t", name, want)
-		}
+		assert.Equal(t, want, w.OnHost(name), "%q", name)
 	}
 }
 
 func TestEventsOfAnAddressOmitLongerAddresses(t *testing.T) {
 	events := []Event{{Subject: "worker-0-192.0.2.1-7078"}, {Subject: "192.0.2.1"}, {Subject: "192.0.2.12"}}
 	page, err := SelectEvents(events, url.Values{"subject": {"192.0.2.1"}}, time.Now())
-	if err != nil || page.Total != 2 {
-		t.Errorf("%d events, %v; want 2", page.Total, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, 2, page.Total)
 }

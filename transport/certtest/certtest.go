@@ -14,6 +14,8 @@ import (
 	"path/filepath"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/require"
 )
 
 // Authority signs certificates.
@@ -52,13 +54,9 @@ func authority(t testing.TB, name string, key *ecdsa.PrivateKey, from, until tim
 		NotBefore: from, NotAfter: until,
 		IsCA: true, BasicConstraintsValid: true, KeyUsage: x509.KeyUsageCertSign}
 	der, err := x509.CreateCertificate(rand.Reader, template, template, &key.PublicKey, key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	cert, err := x509.ParseCertificate(der)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	a := &Authority{
 		t:    t,
 		cert: cert,
@@ -90,19 +88,13 @@ func (a *Authority) Issue(edit func(*x509.Certificate), names ...string) Certifi
 		edit(template)
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, a.cert, &key.PublicKey, a.key)
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	require.NoError(a.t, err)
 	keyDER, err := x509.MarshalPKCS8PrivateKey(key)
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	require.NoError(a.t, err)
 	c := Certificate{Cert: pem.EncodeToMemory(&pem.Block{Type: "CERTIFICATE", Bytes: der}),
 		Key: pem.EncodeToMemory(&pem.Block{Type: "PRIVATE KEY", Bytes: keyDER})}
 	c.TLS, err = tls.X509KeyPair(c.Cert, c.Key)
-	if err != nil {
-		a.t.Fatal(err)
-	}
+	require.NoError(a.t, err)
 	return c
 }
 
@@ -113,9 +105,7 @@ func (a *Authority) Write(dir string, c Certificate) (cert, key, ca string) {
 	key = filepath.Join(dir, "key.pem")
 	ca = filepath.Join(dir, "ca.pem")
 	for path, data := range map[string][]byte{cert: c.Cert, key: c.Key, ca: a.PEM} {
-		if err := os.WriteFile(path, data, 0o600); err != nil {
-			a.t.Fatal(err)
-		}
+		require.NoError(a.t, os.WriteFile(path, data, 0o600))
 	}
 	return cert, key, ca
 }
@@ -123,17 +113,13 @@ func (a *Authority) Write(dir string, c Certificate) (cert, key, ca string) {
 func newKey(t testing.TB) *ecdsa.PrivateKey {
 	t.Helper()
 	key, err := ecdsa.GenerateKey(elliptic.P256(), rand.Reader)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return key
 }
 
 func serial(t testing.TB) *big.Int {
 	t.Helper()
 	n, err := rand.Int(rand.Reader, new(big.Int).Lsh(big.NewInt(1), 100))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return n
 }

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // A request waits out an election, but not for ever, and not while the master stops.
@@ -35,9 +38,7 @@ func TestAwaitLeader(t *testing.T) {
 			l := Leader{Stopping: func() bool { return c.stopping }}
 			calls, began := 0, time.Now()
 			l.Await(ctx, func() bool { calls++; return calls > c.failures })
-			if time.Since(began) != c.waits {
-				t.Errorf("%s: %d calls in %v", name, calls, time.Since(began))
-			}
+			assert.Equal(t, c.waits, time.Since(began), "%s: %d", name, calls)
 		})
 	}
 }
@@ -103,9 +104,8 @@ func TestCall(t *testing.T) {
 			if err != nil {
 				got = err.Error()
 			}
-			if !strings.Contains(got, c.want) || errors.Is(err, ErrNotLeader) != c.notLeader {
-				t.Errorf("%s: got %q, want %q", name, got, c.want)
-			}
+			assert.Contains(t, got, c.want, name)
+			assert.Equal(t, c.notLeader, errors.Is(err, ErrNotLeader), name)
 		})
 	}
 }
@@ -116,8 +116,8 @@ func TestCallEndsWithItsContext(t *testing.T) {
 		defer cancel()
 		began := time.Now()
 		_, err := echo.Call(ctx, dialSilent, "192.0.2.1:7", "a")
-		if err == nil || errors.Is(err, ErrNotLeader) || time.Since(began) != time.Second {
-			t.Errorf("error %v after %v", err, time.Since(began))
-		}
+		require.Error(t, err)
+		require.NotErrorIs(t, err, ErrNotLeader)
+		assert.Equal(t, time.Second, time.Since(began))
 	})
 }

@@ -1,6 +1,10 @@
 package hosts
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
 
 func TestLoopbackAndWildcard(t *testing.T) {
 	for host, want := range map[string][2]bool{
@@ -11,8 +15,6 @@ func TestLoopbackAndWildcard(t *testing.T) {
 		"": {}, "host": {}, "localhost.example.org": {}, "notlocalhost": {}, "10.0.0.1": {}, "127.1": {},
 		"127.0.0.1:80": {},
 	} {
-		if got := [2]bool{Loopback(host), Wildcard(host)}; got != want {
-			t.Errorf("%q: %v, want %v", host, got, want)
-		}
+		assert.Equal(t, want, [2]bool{Loopback(host), Wildcard(host)}, "%q", host)
 	}
 }

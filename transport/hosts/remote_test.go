@@ -6,6 +6,8 @@ import (
 	"net"
 	"net/netip"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestOnLoopback(t *testing.T) {
@@ -17,9 +19,7 @@ func TestOnLoopback(t *testing.T) {
 		{at("127.0.1.1"), true}, {at("::1"), true}, {at("10.0.0.1"), false}, {at("0.0.0.0"), false},
 		{&net.UnixAddr{Name: "x"}, false},
 	} {
-		if got := OnLoopback(c.bound); got != c.want {
-			t.Errorf("%s: %v, want %v", c.bound, got, c.want)
-		}
+		assert.Equal(t, c.want, OnLoopback(c.bound), "%s", c.bound)
 	}
 }
 
@@ -37,8 +37,6 @@ func TestFirstRemoteHost(t *testing.T) {
 		"10.0.0.3":      {"10.0.0.3"},
 		"[2001:db8::1]": {"[::1]", "[2001:db8::1]"},
 	} {
-		if got := FirstRemoteHost(t.Context(), lookup, others); got != want {
-			t.Errorf("%q: %q, want %q", others, got, want)
-		}
+		assert.Equal(t, want, FirstRemoteHost(t.Context(), lookup, others), "%q", others)
 	}
 }

@@ -1,7 +1,6 @@
 package limit
 
 import (
-	"errors"
 	"io"
 	"math"
 	"net"
@@ -13,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 type fakeConn struct {
@@ -63,20 +64,16 @@ func TestEviction(t *testing.T) {
 			var conns []*Conn
 			for i, ip := range tc.from {
 				conn, ok := l.Admit(&fakeConn{ip: ip})
-				if ok == isClosed(conn) {
-					t.Errorf("connection %d: admitted = %v, closed = %v", i, ok, isClosed(conn))
-				}
+				assert.NotEqual(t, isClosed(conn), ok, "connection %d: admitted, closed", i)
 				conn.SetIdle(!slices.Contains(tc.active, i))
 				conns = append(conns, conn)
 			}
 			for i, conn := range conns {
-				if want := slices.Contains(tc.closed, i); isClosed(conn) != want {
-					t.Errorf("connection %d: closed = %v, want %v", i, !want, want)
-				}
+				want := slices.Contains(tc.closed, i)
+				assert.Equal(t, want, isClosed(conn), "connection %d: closed = %v", i, !want)
 			}
-			if drops != len(tc.closed) || l.Len() != len(conns)-drops {
-				t.Errorf("%d dropped and %d open, want %d dropped", drops, l.Len(), len(tc.closed))
-			}
+			assert.Equal(t, len(tc.closed), drops)
+			assert.Equal(t, len(conns)-drops, l.Len())
 		})
 	}
 }
@@ -88,9 +85,8 @@ func TestSetIdleMakesConnectionLastCandidate(t *testing.T) {
 	first.SetIdle(false)
 	first.SetIdle(true)
 	l.Admit(&fakeConn{ip: "10.0.0.3"})
-	if isClosed(first) || !isClosed(second) {
-		t.Errorf("closed: first %v, second %v; want only the second", isClosed(first), isClosed(second))
-	}
+	assert.False(t, isClosed(first), "closed: isClosed(first)")
+	assert.True(t, isClosed(second), "closed: isClosed(second)")
 }
 
 func TestPinnedConnectionsAreNeitherEvictedNorHeldAgainstTheirAddress(t *testing.T) {
@@ -102,9 +98,10 @@ func TestPinnedConnectionsAreNeitherEvictedNorHeldAgainstTheirAddress(t *testing
 		c.SetIdle(true)
 	}
 	first, second, late := admit("10.0.0.2"), admit("10.0.0.2"), admit("10.0.0.1")
-	if !isClosed(first) || isClosed(second) || isClosed(late) || l.Len() != 6 {
-		t.Errorf("closed: %t, %t, %t; want only the first", isClosed(first), isClosed(second), isClosed(late))
-	}
+	assert.True(t, isClosed(first), "closed: isClosed(first)")
+	assert.False(t, isClosed(second), "closed: isClosed(second)")
+	assert.False(t, isClosed(late), "closed: isClosed(late)")
+	assert.Equal(t, 6, l.Len())
 }
 
 func TestPoolEvictsUntilAReservationFits(t *testing.T) {
@@ -116,30 +113,28 @@ func TestPoolEvictsUntilAReservationFits(t *testing.T) {
 	if !c.Grow(25) || evicted != 3 || p.Used() != 95 {
 		t.Fatalf("%d evicted and %d used, want 3 and 95", evicted, p.Used())
 	}
-	if c.Shrink(5); p.Used() != 90 {
-		t.Errorf("%d used after Shrink, want 90", p.Used())
-	}
-	if c.Grow(60) || c.Grow(1) || evicted != 3 || p.Used() != 70 {
-		t.Errorf("the largest holder displaced another: %d evicted, %d used", evicted, p.Used())
-	}
+	c.Shrink(5)
+	assert.Equal(t, 90, p.Used(), "used after Shrink")
+	assert.False(t, c.Grow(60), "the largest holder displaced another: c.Grow(60)")
+	assert.False(t, c.Grow(1), "the largest holder displaced another: c.Grow(1)")
+	assert.Equal(t, 3, evicted)
+	assert.Equal(t, 70, p.Used())
 }
 
 func TestMoveAndRelease(t *testing.T) {
 	from, to := New(Config{Max: 1}), New(Config{Max: 1})
 	c, _ := from.Admit(&fakeConn{ip: "10.0.0.1"})
-	if !to.AdmitAs(c, "node1", false) || from.Len() != 0 || to.Len() != 1 {
-		t.Fatalf("after the move: %d and %d open, want 0 and 1", from.Len(), to.Len())
-	}
+	require.True(t, to.AdmitAs(c, "node1", false), "after the move: to.AdmitAs(c, \"node1\", false)")
+	require.Zero(t, from.Len())
+	require.Equal(t, 1, to.Len())
 	c.Release()
 	c.SetIdle(true)
 	to.Admit(&fakeConn{ip: "10.0.0.2"})
-	if isClosed(c) {
-		t.Error("a released connection was evicted")
-	}
+	assert.False(t, isClosed(c), "a released connection was evicted")
 	_ = c.Close()
-	if from.AdmitAs(c, "node1", false) || from.Len() != 0 || to.Len() != 1 {
-		t.Errorf("after Close: %d and %d open, want 0 and 1", from.Len(), to.Len())
-	}
+	assert.False(t, from.AdmitAs(c, "node1", false), "after Close: from.AdmitAs(c, \"node1\", false)")
+	assert.Zero(t, from.Len())
+	assert.Equal(t, 1, to.Len())
 }
 
 func TestConcurrentUseLeaksNoSlot(t *testing.T) {
@@ -155,31 +150,24 @@ func TestConcurrentUseLeaksNoSlot(t *testing.T) {
 	}
 	wg.Wait()
 	for _, l := range []*Limiter{from, to} {
-		if l.Len() != 0 || len(l.pool.holders) != 0 {
-			t.Errorf("left over: %d open, %d keys", l.Len(), len(l.pool.holders))
-		}
+		assert.Zero(t, l.Len(), "left over")
+		assert.Empty(t, l.pool.holders)
 	}
 }
 
 func TestListenerSkipsRejectedConnections(t *testing.T) {
 	inner, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	ln := New(Config{Max: 1}).Listener(inner)
 	dial := func() net.Conn {
 		c, err := net.Dial("tcp", ln.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(func() { _ = c.Close() })
 		return c
 	}
 	dial()
 	first, err := ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer first.Close()
 	first.(*Conn).SetIdle(false)
 
@@ -190,31 +178,24 @@ func TestListenerSkipsRejectedConnections(t *testing.T) {
 	}()
 	second := dial()
 	_ = second.SetReadDeadline(time.Now().Add(time.Minute))
-	if _, err := second.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("read on the rejected connection: %v, want EOF", err)
-	}
+	_, err = second.Read(make([]byte, 1))
+	assert.ErrorIs(t, err, io.EOF, "read on the rejected connection")
 	_ = ln.Close()
-	if err := <-accepted; !errors.Is(err, net.ErrClosed) {
-		t.Errorf("Accept: %v, want net.ErrClosed", err)
-	}
+	assert.ErrorIs(t, <-accepted, net.ErrClosed, "Accept")
 }
 
 func TestResolve(t *testing.T) {
 	got := Resolve(t.Context(), []string{"127.5.5.1", "::1", "::ffff:10.0.0.1", "localhost", "invalid..name"})
 	for _, want := range []string{"127.5.5.1", "::1", "10.0.0.1", "127.0.0.1"} {
-		if !slices.Contains(got, want) {
-			t.Errorf("Resolve = %v, want it to contain %s", got, want)
-		}
+		assert.Contains(t, got, want, "Resolve")
 	}
 }
 
 func TestOpenFiles(t *testing.T) {
 	var out strings.Builder
 	log := hclog.New(&hclog.LoggerOptions{Output: &out})
-	if got := OpenFiles(log, 8); got != 8 || out.Len() != 0 {
-		t.Errorf("OpenFiles(8) = %d, logged %q", got, out.String())
-	}
-	if got := OpenFiles(log, math.MaxInt); got == math.MaxInt || !strings.Contains(out.String(), "LimitNOFILE") {
-		t.Errorf("OpenFiles(MaxInt) = %d, logged %q", got, out.String())
-	}
+	assert.Equal(t, 8, OpenFiles(log, 8), "OpenFiles(8), logged %q", out.String())
+	assert.Zero(t, out.Len(), "OpenFiles(8), logged %q", out.String())
+	assert.NotEqual(t, math.MaxInt, OpenFiles(log, math.MaxInt), "OpenFiles(MaxInt)")
+	assert.Contains(t, out.String(), "LimitNOFILE")
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestThrottleLogsOneLinePerKeyAndInterval(t *testing.T) {
@@ -20,9 +22,7 @@ func TestThrottleLogsOneLinePerKeyAndInterval(t *testing.T) {
 	}
 	throttle.Logger(log, "b").Warn("b")
 	throttle.Logger(log, "a").Warn("a")
-	if want := "[WARN]  a\n[WARN]  b\n[WARN]  a: suppressed=3\n"; out.String() != want {
-		t.Errorf("logged %q, want %q", out.String(), want)
-	}
+	assert.Equal(t, "[WARN]  a\n[WARN]  b\n[WARN]  a: suppressed=3\n", out.String())
 }
 
 func TestThrottleBoundsKeys(t *testing.T) {
@@ -34,16 +34,15 @@ func TestThrottleBoundsKeys(t *testing.T) {
 			allowed++
 		}
 	}
-	if want := maxKeys + 1; allowed != want || len(throttle.buckets) != want {
-		t.Errorf("%d lines allowed and %d keys kept, want %d", allowed, len(throttle.buckets), want)
-	}
+	want := maxKeys + 1
+	assert.Equal(t, want, allowed)
+	assert.Len(t, throttle.buckets, want)
 
 	now = now.Add(11 * time.Second)
 	long := strings.Repeat("x", maxKeyLen)
-	if _, ok := throttle.Allow(long + "1"); !ok || len(throttle.buckets) != 1 {
-		t.Errorf("after the interval: allowed = %v with %d keys, want true with 1", ok, len(throttle.buckets))
-	}
-	if _, ok := throttle.Allow(long + "2"); ok {
-		t.Error("keys were not truncated")
-	}
+	_, ok := throttle.Allow(long + "1")
+	require.True(t, ok, "after the interval: allowed")
+	assert.Len(t, throttle.buckets, 1)
+	_, ok = throttle.Allow(long + "2")
+	assert.False(t, ok, "keys were not truncated")
 }

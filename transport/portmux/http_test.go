@@ -9,6 +9,8 @@ import (
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // Monitoring tools may poll the cluster port as if it were a web port. Their requests must leak nothing.
@@ -49,9 +51,7 @@ func TestS14_HTTPRequestsLeakNothing(t *testing.T) {
 	eventually(t, "all connections and goroutines to be released", func() bool {
 		return m.openConns() == 0 && m.unidentified.Len() == 0 && runtime.NumGoroutine() <= goroutines
 	})
-	if n := strings.Count(logs.String(), "\n"); n > 20 {
-		t.Errorf("%d log lines, want at most 20", n)
-	}
+	assert.LessOrEqual(t, strings.Count(logs.String(), "\n"), 20, "log lines")
 	if len(got) != 0 {
 		t.Errorf("unexpected handler call: %v", <-got)
 	}

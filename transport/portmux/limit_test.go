@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestIdleConnectionsDoNotLockOutClients(t *testing.T) {
@@ -21,36 +23,26 @@ func TestIdleConnectionsDoNotLockOutClients(t *testing.T) {
 		dial(t, m)
 	}
 	send(t, dial(t, m), Magic, 1)
-	if s := <-got; s.kind != "internal" {
-		t.Errorf("handled as %s, want internal", s.kind)
-	}
-	if _, err := oldest.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("read on the oldest connection: %v, want EOF", err)
-	}
-	if got, want := m.Dropped(), uint64(idle+1-limit); got != want {
-		t.Errorf("Dropped() = %d, want %d", got, want)
-	}
-	if n := strings.Count(logs.String(), "too many unidentified connections"); n != 1 {
-		t.Errorf("%d log lines about the limit, want 1", n)
-	}
+	assert.Equal(t, "internal", (<-got).kind)
+	_, err := oldest.Read(make([]byte, 1))
+	assert.ErrorIs(t, err, io.EOF, "read on the oldest connection")
+	assert.Equal(t, uint64(idle+1-limit), m.Dropped())
+	assert.Equal(t, 1, strings.Count(logs.String(), "too many unidentified connections"), "log lines about the limit")
 }
 
 func TestIdentifiedConnectionsAreNotEvicted(t *testing.T) {
 	t.Parallel()
 	m, got, _ := startWith(t, Handlers{MaxUnidentified: 2})
 	early := dial(t, m)
-	if _, err := early.Write([]byte{0}); err != nil {
-		t.Fatal(err)
-	}
+	_, err := early.Write([]byte{0})
+	require.NoError(t, err)
 	eventually(t, "identification", func() bool { return m.openConns() == 1 && m.unidentified.Len() == 0 })
 	for range 5 {
 		dial(t, m)
 	}
 	eventually(t, "three evictions", func() bool { return m.Dropped() == 3 })
 	send(t, early, []byte("more")...)
-	if s := <-got; string(s.data) != "\x00more" {
-		t.Errorf("handler read %q, want the complete stream", s.data)
-	}
+	assert.Equal(t, "\x00more", string((<-got).data))
 }
 
 func TestExemptAddressesAreEvictedLast(t *testing.T) {
@@ -59,15 +51,11 @@ func TestExemptAddressesAreEvictedLast(t *testing.T) {
 	member := dial(t, m)
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.IPv4(127, 0, 0, 2)}, Timeout: time.Minute}
 	other, err := dialer.Dial("tcp", m.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer other.Close()
 	eventually(t, "a rejection", func() bool { return m.Dropped() == 1 })
 	send(t, member, Magic)
-	if s := <-got; s.kind != "internal" {
-		t.Errorf("handled as %s, want internal", s.kind)
-	}
+	assert.Equal(t, "internal", (<-got).kind)
 }
 
 // Spark's RPC needs the raw connection to check the leader's lease before each write system call.
@@ -80,7 +68,5 @@ func TestConnectionsImplementSyscallConn(t *testing.T) {
 	}}, hclog.NewNullLogger())
 	defer m.Close()
 	send(t, dial(t, m), 0)
-	if err := <-result; err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, <-result)
 }

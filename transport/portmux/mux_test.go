@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 )
 
@@ -42,9 +44,7 @@ type handled struct {
 func listen(t *testing.T) net.Listener {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return ln
 }
 
@@ -71,9 +71,7 @@ func startWith(t *testing.T, h Handlers) (*Mux, chan handled, *syncBuffer) {
 	logs := &syncBuffer{}
 	m := Serve(listen(t), h, hclog.New(&hclog.LoggerOptions{Output: logs, Level: hclog.Debug}))
 	t.Cleanup(func() {
-		if err := m.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, m.Close())
 	})
 	return m, got, logs
 }
@@ -87,34 +85,25 @@ func (m *Mux) openConns() int {
 func eventually(t *testing.T, desc string, cond func() bool) {
 	t.Helper()
 	for deadline := time.Now().Add(time.Minute); !cond(); time.Sleep(time.Millisecond) {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for %s", desc)
-		}
+		require.False(t, time.Now().After(deadline), "timed out waiting for %s", desc)
 	}
 }
 
 func dial(t *testing.T, m *Mux) net.Conn {
 	t.Helper()
 	c, err := net.DialTimeout("tcp", m.Addr().String(), time.Minute)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { c.Close() })
-	if err := c.SetDeadline(time.Now().Add(time.Minute)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.SetDeadline(time.Now().Add(time.Minute)))
 	return c
 }
 
 // send writes data and closes the write side of the connection.
 func send(t *testing.T, c net.Conn, data ...byte) {
 	t.Helper()
-	if _, err := c.Write(data); err != nil {
-		t.Fatal(err)
-	}
-	if err := c.(*net.TCPConn).CloseWrite(); err != nil {
-		t.Fatal(err)
-	}
+	_, err := c.Write(data)
+	require.NoError(t, err)
+	require.NoError(t, c.(*net.TCPConn).CloseWrite())
 }
 
 func TestFirstByteSelectsHandlerAndIsNotConsumed(t *testing.T) {
@@ -129,9 +118,8 @@ func TestFirstByteSelectsHandlerAndIsNotConsumed(t *testing.T) {
 	} {
 		send(t, dial(t, m), tc.data...)
 		s := <-got
-		if s.kind != tc.kind || !bytes.Equal(s.data, tc.data) {
-			t.Errorf("%s % x: handled as %s % x", tc.kind, tc.data, s.kind, s.data)
-		}
+		assert.Equal(t, tc.kind, s.kind)
+		assert.Equal(t, tc.data, s.data)
 	}
 }
 
@@ -140,17 +128,12 @@ func TestHTTPResponsePointsToWebUI(t *testing.T) {
 	for _, verb := range []string{"GET", "POST", "HEAD", "PUT", "DELETE", "OPTIONS", "PATCH", "TRACE",
 		"CONNECT", "get"} {
 		c := dial(t, m)
-		if _, err := fmt.Fprintf(c, "%s / HTTP/1.1\r\nHost: x\r\n\r\n", verb); err != nil {
-			t.Fatal(err)
-		}
+		_, err := fmt.Fprintf(c, "%s / HTTP/1.1\r\nHost: x\r\n\r\n", verb)
+		require.NoError(t, err)
 		answer, err := io.ReadAll(c)
-		if err != nil {
-			t.Fatalf("%s: %v", verb, err)
-		}
-		if !strings.HasPrefix(string(answer), "HTTP/1.1 400 ") ||
-			!strings.Contains(string(answer), "http://master:8080/") {
-			t.Errorf("%s: unexpected response %q", verb, answer)
-		}
+		require.NoError(t, err, verb)
+		assert.Regexp(t, `^HTTP/1\.1 400 `, string(answer), verb)
+		assert.Contains(t, string(answer), "http://master:8080/", verb)
 		_ = c.Close()
 	}
 	if len(got) != 0 {
@@ -178,9 +161,7 @@ func TestSparkRESTClientGetsNoResponse(t *testing.T) {
 			time.Sleep(10 * time.Millisecond) // the parts usually arrive in separate reads
 		}
 		answer, _ := io.ReadAll(c) // a reset counts as no response
-		if tc.silent != (len(answer) == 0) {
-			t.Errorf("%q: unexpected response %q", tc.parts, answer)
-		}
+		assert.Equal(t, tc.silent, len(answer) == 0, "%q: unexpected response %q", tc.parts, answer)
 		_ = c.Close()
 	}
 }
@@ -188,12 +169,12 @@ func TestSparkRESTClientGetsNoResponse(t *testing.T) {
 func TestTLSIsPassedToSpark(t *testing.T) {
 	m, got, _ := start(t)
 	c, hello := dial(t, m), []byte{0x16, 3, 1}
-	if _, err := c.Write(hello); err != nil || c.Close() != nil {
-		t.Fatal(err)
-	}
-	if h := <-got; h.kind != "spark" || !bytes.Equal(h.data, hello) {
-		t.Errorf("handler call: %v", h)
-	}
+	_, err := c.Write(hello)
+	require.NoError(t, err)
+	require.NoError(t, c.Close())
+	h := <-got
+	assert.Equal(t, "spark", h.kind, "handler call")
+	assert.Equal(t, hello, h.data)
 }
 
 func TestUnknownProtocolsAreRejected(t *testing.T) {
@@ -201,19 +182,15 @@ func TestUnknownProtocolsAreRejected(t *testing.T) {
 	for range 5 {
 		for _, first := range []byte{0xFF, 'z'} {
 			c := dial(t, m)
-			if _, err := c.Write([]byte{first, 3, 1}); err != nil {
-				t.Fatal(err)
-			}
+			_, err := c.Write([]byte{first, 3, 1})
+			require.NoError(t, err)
 			n, err := c.Read(make([]byte, 1))
-			if n != 0 || err == nil {
-				t.Errorf("%#x: read %d bytes, err %v", first, n, err)
-			}
+			assert.Zero(t, n, "%#x", first)
+			assert.Error(t, err, "%#x", first)
 		}
 	}
 	text := logs.String()
-	if n := strings.Count(text, "unknown protocol"); n != 1 {
-		t.Errorf("%d log lines, want 1:\n%s", n, text)
-	}
+	assert.Equal(t, 1, strings.Count(text, "unknown protocol"), "log lines:\n%s", text)
 	if len(got) != 0 {
 		t.Errorf("unexpected handler call: %v", <-got)
 	}
@@ -229,22 +206,15 @@ func TestCloseClosesConnectionsAndWaitsForHandlers(t *testing.T) {
 	}
 	m := Serve(ln, Handlers{Spark: block, Internal: block}, hclog.NewNullLogger())
 	for _, first := range []byte{0, Magic} {
-		if _, err := dial(t, m).Write([]byte{first}); err != nil {
-			t.Fatal(err)
-		}
+		_, err := dial(t, m).Write([]byte{first})
+		require.NoError(t, err)
 		<-entered
 	}
 	silent := dial(t, m)
-	if err := m.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if len(ended) != 2 {
-		t.Errorf("Close returned while %d handlers were running", 2-len(ended))
-	}
-	if _, err := silent.Read(make([]byte, 1)); err == nil {
-		t.Error("an unidentified connection survived Close")
-	}
-	if _, err := net.DialTimeout("tcp", ln.Addr().String(), 10*time.Second); err == nil {
-		t.Error("the port still accepts after Close")
-	}
+	require.NoError(t, m.Close())
+	assert.Len(t, ended, 2, "Close returned while %d handlers were running", 2-len(ended))
+	_, err := silent.Read(make([]byte, 1))
+	assert.Error(t, err, "an unidentified connection survived Close")
+	_, err = net.DialTimeout("tcp", ln.Addr().String(), 10*time.Second)
+	assert.Error(t, err, "the port still accepts after Close")
 }

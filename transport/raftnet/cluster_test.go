@@ -15,6 +15,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // This file runs real Raft nodes on a simulated network inside a testing/synctest bubble, where times are exact.
@@ -123,16 +125,12 @@ func newSimCluster(t *testing.T) *simCluster {
 		for _, n := range c.nodes {
 			n.refusing.Store(true)
 			shutdown := n.raft.Shutdown()
-			if err := errors.Join(n.trans.Close(), shutdown.Error()); err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, errors.Join(n.trans.Close(), shutdown.Error()))
 		}
 		c.links.Wait()
 	})
 	time.Sleep(time.Millisecond) // orders the starts before the first election for the race detector
-	if err := c.nodes["a"].raft.BootstrapCluster(members).Error(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.nodes["a"].raft.BootstrapCluster(members).Error())
 	c.write(1, 1)
 	time.Sleep(time.Second)
 	return c
@@ -191,9 +189,8 @@ func (c *simCluster) start(n *simNode) {
 	conf.HeartbeatTimeout, conf.ElectionTimeout = simFailoverTimeout, simFailoverTimeout
 	conf.MaxAppendEntries, conf.BatchApplyCh, conf.TrailingLogs, conf.SnapshotThreshold = 256, true, 0, 1<<30
 	var err error
-	if n.raft, err = raft.NewRaft(conf, n, n, n, seekableSnapshots{n.snapshots}, n.trans); err != nil {
-		c.t.Fatal(err)
-	}
+	n.raft, err = raft.NewRaft(conf, n, n, n, seekableSnapshots{n.snapshots}, n.trans)
+	require.NoError(c.t, err)
 }
 
 func (c *simCluster) dial(from, to *simNode, timeout time.Duration) (net.Conn, error) {
@@ -251,9 +248,7 @@ func (c *simCluster) carry(from, to *simNode, src, dst net.Conn) {
 func (c *simCluster) within(limit time.Duration, description string, cond func() bool) {
 	c.t.Helper()
 	for end := time.Now().Add(limit); !cond(); time.Sleep(10 * time.Millisecond) {
-		if time.Now().After(end) {
-			c.t.Fatalf("%s took more than %v", description, limit)
-		}
+		require.False(c.t, time.Now().After(end), "%s took more than %v", description, limit)
 	}
 }
 
@@ -283,17 +278,13 @@ func (c *simCluster) write(count, size int) {
 	for range count {
 		last = leader.raft.Apply(make([]byte, size), 0)
 	}
-	if err := last.Error(); err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, last.Error())
 }
 
 // compact replaces the log of a node with a snapshot.
 func (c *simCluster) compact(n *simNode) {
 	c.t.Helper()
-	if err := n.raft.Snapshot().Error(); err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, n.raft.Snapshot().Error())
 }
 
 // catchesUp fails the test unless a follower has acknowledged and applied the leader's whole log within the limit.

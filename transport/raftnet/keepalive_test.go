@@ -1,13 +1,15 @@
 package raftnet
 
 import (
-	"errors"
 	"io"
 	"net"
 	"os"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // connect returns both sides of a Raft connection without buffers.
@@ -34,13 +36,12 @@ func TestOnlyReplicationWaitsForBusyReceiver(t *testing.T) {
 			}
 			dialed, served := connect(t, onProgress)
 			go func() { _, _ = served.Read(make([]byte, 1)) }()
-			if _, err := dialed.Write([]byte("q")); err != nil {
-				t.Fatal(err)
-			}
+			_, err := dialed.Write([]byte("q"))
+			require.NoError(t, err)
 			const want = "\xa0\x00\x01" // keepalive bytes within a response are data
 			defer time.AfterFunc(10*simTimeout, func() { _, _ = served.Write([]byte(want)) }).Stop()
 			got := make([]byte, len(want))
-			_, err := io.ReadFull(dialed, got)
+			_, err = io.ReadFull(dialed, got)
 			switch {
 			case !replication && !os.IsTimeout(err):
 				t.Errorf("heartbeat: got %q, %v; want a timeout", got, err)
@@ -61,8 +62,7 @@ func TestReceiverClosesStalledRequest(t *testing.T) {
 			time.Since(start) != idle+simTimeout {
 			t.Errorf("read %q, %v after %v", got, err, time.Since(start))
 		}
-		if _, err := dialed.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-			t.Errorf("the sender got %v, want EOF", err)
-		}
+		_, err := dialed.Read(make([]byte, 1))
+		assert.ErrorIs(t, err, io.EOF, "the sender")
 	})
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // failureLines receives the log lines that report a failure.
@@ -27,17 +29,12 @@ func TestBrokenConnectionIsLoggedAtDebugLevel(t *testing.T) {
 	local, remote := net.Pipe()
 	trans.Serve(local)
 	const appendEntries = 0
-	if _, err := remote.Write([]byte{appendEntries, 0x81}); err != nil {
-		t.Fatal(err)
-	}
-	if err := local.Close(); err != nil {
-		t.Fatal(err)
-	}
+	_, err := remote.Write([]byte{appendEntries, 0x81})
+	require.NoError(t, err)
+	require.NoError(t, local.Close())
 	select {
 	case line := <-lines:
-		if !strings.Contains(line, "[DEBUG]") {
-			t.Error(line)
-		}
+		assert.Contains(t, line, "[DEBUG]")
 	case <-time.After(time.Minute):
 		t.Fatal("the failure was not logged")
 	}

@@ -2,31 +2,27 @@ package raftnet
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"os"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // pair returns a connection wrapped by the Partitioner, and its other end.
 func pair(t *testing.T, p *Partitioner, names ...string) (local, remote net.Conn) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer func() { _ = ln.Close() }()
 	remote, err = net.Dial("tcp", ln.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	c, err := ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	local = p.Wrap(c, names...)
 	t.Cleanup(func() { p.Stop(); _ = local.Close(); _ = remote.Close() })
 	return local, remote
@@ -35,34 +31,26 @@ func pair(t *testing.T, p *Partitioner, names ...string) (local, remote net.Conn
 // expectSilence checks that neither data nor EOF arrives for a moment.
 func expectSilence(t *testing.T, c net.Conn) {
 	t.Helper()
-	if err := c.SetReadDeadline(time.Now().Add(50 * time.Millisecond)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
 	n, err := c.Read(make([]byte, 1))
-	if n != 0 || !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatalf("read %d bytes, %v; want silence", n, err)
-	}
-	if err := c.SetReadDeadline(time.Time{}); err != nil {
-		t.Fatal(err)
-	}
+	require.Zero(t, n)
+	require.ErrorIs(t, err, os.ErrDeadlineExceeded)
+	require.NoError(t, c.SetReadDeadline(time.Time{}))
 }
 
 func expect(t *testing.T, c net.Conn, want string) {
 	t.Helper()
-	if err := c.SetReadDeadline(time.Now().Add(20 * time.Second)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.SetReadDeadline(time.Now().Add(20*time.Second)))
 	b := make([]byte, len(want))
-	if _, err := io.ReadFull(c, b); err != nil || string(b) != want {
-		t.Fatalf("read %q, %v; want %q", b, err, want)
-	}
+	_, err := io.ReadFull(c, b)
+	require.NoError(t, err)
+	require.Equal(t, want, string(b))
 }
 
 func send(t *testing.T, c net.Conn, text string) {
 	t.Helper()
-	if _, err := c.Write([]byte(text)); err != nil {
-		t.Fatal(err)
-	}
+	_, err := c.Write([]byte(text))
+	require.NoError(t, err)
 }
 
 func TestCutDelaysBothDirections(t *testing.T) {
@@ -103,17 +91,12 @@ func TestCutHidesClose(t *testing.T) {
 	p.Cut("b")
 	woken := make(chan error, 1)
 	go func() { _, err := local.Read(make([]byte, 1)); woken <- err }()
-	if err := local.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-woken; !errors.Is(err, net.ErrClosed) {
-		t.Errorf("the reader of a closed connection got %v", err)
-	}
+	require.NoError(t, local.Close())
+	assert.ErrorIs(t, <-woken, net.ErrClosed, "the reader of a closed connection")
 	expectSilence(t, remote)
 	p.Heal()
-	if _, err := remote.Read(make([]byte, 1)); !errors.Is(err, io.EOF) {
-		t.Errorf("after Heal, the peer read %v, want EOF", err)
-	}
+	_, err := remote.Read(make([]byte, 1))
+	assert.ErrorIs(t, err, io.EOF, "after Heal")
 }
 
 func TestCutDelaysPendingRead(t *testing.T) {
@@ -125,12 +108,8 @@ func TestCutDelaysPendingRead(t *testing.T) {
 	<-reading
 	p.Cut("b")
 	send(t, remote, "late")
-	if err := local.SetReadDeadline(time.Now().Add(50 * time.Millisecond)); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-result; !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatalf("read during the cut = %v, want a timeout", err)
-	}
+	require.NoError(t, local.SetReadDeadline(time.Now().Add(50*time.Millisecond)))
+	require.ErrorIs(t, <-result, os.ErrDeadlineExceeded, "read during the cut")
 	p.Heal()
 	expect(t, local, "late")
 }
@@ -152,23 +131,18 @@ func TestCutBlocksDial(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
 	_, _, err := Network{Partitioner: p}.Dial(ctx, "127.0.0.1:9", Hello{Kind: KindWatch})
-	if !errors.Is(err, context.DeadlineExceeded) {
-		t.Errorf("got %v, want a timeout", err)
-	}
+	assert.ErrorIs(t, err, context.DeadlineExceeded)
 }
 
 func TestCutBlocksWriteBeyondBuffer(t *testing.T) {
 	p := NewPartitioner()
 	local, _ := pair(t, p, "b")
 	p.Cut("b")
-	if err := local.SetWriteDeadline(time.Now().Add(30 * time.Millisecond)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, local.SetWriteDeadline(time.Now().Add(30*time.Millisecond)))
 	block := make([]byte, maxDelayedBytes)
-	if n, err := local.Write(block); n != maxDelayedBytes || err != nil {
-		t.Fatalf("the first block: %d, %v", n, err)
-	}
-	if _, err := local.Write(block); !errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Errorf("the second block: %v", err)
-	}
+	n, err := local.Write(block)
+	require.Equal(t, maxDelayedBytes, n, "the first block")
+	require.NoError(t, err)
+	_, err = local.Write(block)
+	assert.ErrorIs(t, err, os.ErrDeadlineExceeded, "the second block")
 }

@@ -7,7 +7,6 @@ import (
 	"io"
 	"math"
 	"net"
-	"reflect"
 	"strings"
 	"sync"
 	"sync/atomic"
@@ -17,6 +16,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 )
 
@@ -38,9 +39,7 @@ var watchMessages = []WatchMessage{
 
 func encode[T any](t testing.TB, write func(io.Writer, T) error, v T) []byte {
 	var b bytes.Buffer
-	if err := write(&b, v); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, write(&b, v))
 	return b.Bytes()
 }
 
@@ -57,9 +56,7 @@ func TestHelloRoundTrip(t *testing.T) {
 		if diff := cmp.Diff(want, got); err != nil || diff != "" {
 			t.Errorf("error %v, -want +got:\n%s", err, diff)
 		}
-		if r.Len() != len("rest") {
-			t.Errorf("%d bytes are left, want the 4 after the Hello", r.Len())
-		}
+		assert.Equal(t, len("rest"), r.Len(), "bytes are left, want the 4 after the Hello")
 	}
 }
 
@@ -69,9 +66,8 @@ func TestWireFormat(t *testing.T) {
 		`"node_id":"n","boot_id":"b","address":"a:7077","cluster":["a:7077","b:7077"],"web_url":"http://a:8080",` +
 		`"rest_url":"http://a:6066","release":"1.0","max_version":3,"cluster_version":2,` +
 		`"failover_timeout_ns":0,"leader_id":"l","transfer_to":"n","disk":{"problem":"full","unwritable":true}}`
-	if got := encode(t, WriteHello, fullHello); !bytes.Equal(got, helloFrame(hello)) {
-		t.Errorf("Hello = %q", got)
-	}
+	got := encode(t, WriteHello, fullHello)
+	assert.Equal(t, helloFrame(hello), got, "Hello")
 	for i, want := range []string{
 		`{}`, `{"update":` + hello + `}`, `{"goodbye":true}`, `{"not_member":true}`,
 		`{"campaign":18446744073709551615}`,
@@ -81,9 +77,8 @@ func TestWireFormat(t *testing.T) {
 		`{"probe_query":{"seq":1,"host":"w","port":7078}}`,
 		`{"probe_report":{"seq":1,"reached":true,"isolated":false}}`,
 	} {
-		if got := encode(t, WriteWatch, watchMessages[i]); !bytes.Equal(got, frame(want)) {
-			t.Errorf("got %q, want %s", got, want)
-		}
+		got := encode(t, WriteWatch, watchMessages[i])
+		assert.Equal(t, frame(want), got, "want %s", want)
 		if got, err := ReadWatch(bytes.NewReader(frame(want))); err != nil || !cmp.Equal(got, watchMessages[i]) {
 			t.Errorf("%s was read as %+v, %v", want, got, err)
 		}
@@ -91,13 +86,13 @@ func TestWireFormat(t *testing.T) {
 }
 
 func TestUnknownFieldsAreIgnored(t *testing.T) {
-	if h, err := ReadHello(bytes.NewReader(helloFrame(`{"node_id":"n","later":[1]}`))); err != nil || h.NodeID != "n" {
-		t.Errorf("ReadHello() = %+v, %v", h, err)
-	}
+	h, err := ReadHello(bytes.NewReader(helloFrame(`{"node_id":"n","later":[1]}`)))
+	require.NoError(t, err)
+	assert.Equal(t, "n", h.NodeID)
 	later := bytes.NewReader(frame(`{"later":{}}`))
-	if m, err := ReadWatch(later); err != nil || !reflect.DeepEqual(m, WatchMessage{}) {
-		t.Errorf("ReadWatch() = %+v, %v; want a ping", m, err)
-	}
+	m, err := ReadWatch(later)
+	require.NoError(t, err)
+	assert.Equal(t, WatchMessage{}, m)
 }
 
 func TestReadHelloRejectsInvalidInput(t *testing.T) {
@@ -115,9 +110,8 @@ func TestReadHelloRejectsInvalidInput(t *testing.T) {
 		"refusal without a code": {helloFrame(`{"refusal":{}}`), ErrProtocol},
 		"truncated":              {helloFrame("{}")[:7], io.ErrUnexpectedEOF},
 	} {
-		if h, err := ReadHello(bytes.NewReader(tc.input)); !errors.Is(err, tc.want) {
-			t.Errorf("%s: got %+v, %v; want %v", name, h, err, tc.want)
-		}
+		h, err := ReadHello(bytes.NewReader(tc.input))
+		assert.ErrorIs(t, err, tc.want, "%s: got %+v", name, h)
 	}
 }
 
@@ -173,9 +167,7 @@ type endpoint struct {
 func newEndpoint(t *testing.T, id string, edits ...func(*TransportConfig)) *endpoint {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	e := &endpoint{id: raft.ServerID(id), addr: ln.Addr().String()}
 	var served sync.WaitGroup
 	cfg := testConfig(e.id, e.addr)
@@ -207,9 +199,7 @@ func newEndpoint(t *testing.T, id string, edits ...func(*TransportConfig)) *endp
 	t.Cleanup(func() {
 		ln.Close()
 		served.Wait()
-		if err := e.trans.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, e.trans.Close())
 	})
 	return e
 }
@@ -255,14 +245,11 @@ func TestAckCarriesSendTime(t *testing.T) {
 	start := BootTime()
 	for _, prev := range []uint64{10, 20, 30} {
 		req := &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: prev, Entries: []*raft.Log{{Index: prev + 1}}}
-		if err := a.trans.AppendEntries("b", raft.ServerAddress(b.addr), req,
-			&raft.AppendEntriesResponse{}); err != nil {
-			t.Fatal(err)
-		}
+		err := a.trans.AppendEntries("b", raft.ServerAddress(b.addr), req,
+			&raft.AppendEntriesResponse{})
+		require.NoError(t, err)
 	}
-	if len(acks) != 1 {
-		t.Fatalf("got %+v, want only the successful append in the same term", acks)
-	}
+	require.Len(t, acks, 1, "want only the successful append in the same term")
 	ack := acks[0]
 	if ack != (Ack{Peer: "b", Term: 5, Sent: ack.Sent, Match: 11}) || ack.Sent < start ||
 		int64(ack.Sent) > received.Load() {
@@ -273,18 +260,14 @@ func TestAckCarriesSendTime(t *testing.T) {
 // A pipeline can deadlock (hashicorp/raft #612) and would not renew the lease.
 func TestPipeliningIsOff(t *testing.T) {
 	a := newEndpoint(t, "a")
-	if _, err := a.trans.AppendEntriesPipeline("b", "b:7077"); !errors.Is(err,
-		raft.ErrPipelineReplicationNotSupported) {
-		t.Errorf("got %v, want ErrPipelineReplicationNotSupported", err)
-	}
+	_, err := a.trans.AppendEntriesPipeline("b", "b:7077")
+	assert.ErrorIs(t, err, raft.ErrPipelineReplicationNotSupported)
 }
 
 func TestRefusalReachesDialer(t *testing.T) {
 	a, b := newEndpoint(t, "a"), newEndpoint(t, "b")
 	err := a.trans.RequestVote("x", raft.ServerAddress(b.addr), &raft.RequestVoteRequest{}, &raft.RequestVoteResponse{})
-	if CodeOf(err) != RefusedWrongNode {
-		t.Errorf("got %v, want RefusedWrongNode", err)
-	}
+	assert.Equal(t, RefusedWrongNode, CodeOf(err), "got %v", err)
 }
 
 func TestInjectedAndInspectedRPCs(t *testing.T) {
@@ -304,29 +287,21 @@ func TestInjectedAndInspectedRPCs(t *testing.T) {
 		}
 		return &raft.TimeoutNowResponse{}
 	})
-	if err := b.trans.InjectTimeoutNow(0); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, b.trans.InjectTimeoutNow(0))
 	data := strings.NewReader(strings.Repeat("s", 1<<20))
 	err := a.trans.InstallSnapshot("b", raft.ServerAddress(b.addr),
 		&raft.InstallSnapshotRequest{Size: int64(data.Len())}, &raft.InstallSnapshotResponse{}, data)
-	if err == nil || !strings.Contains(err.Error(), refused.Error()) {
-		t.Errorf("InstallSnapshot() = %v, want the error from Inspect", err)
-	}
-	if err := b.trans.Close(); err != nil {
-		t.Error(err)
-	}
-	if err := b.trans.InjectTimeoutNow(0); !errors.Is(err, raft.ErrTransportShutdown) {
-		t.Errorf("after Close: %v, want ErrTransportShutdown", err)
-	}
+	assert.ErrorContains(t, err, refused.Error(), "want the error from Inspect")
+	assert.NoError(t, b.trans.Close())
+	assert.ErrorIs(t, b.trans.InjectTimeoutNow(0), raft.ErrTransportShutdown, "after Close")
 }
 
 func TestBootTimeAdvances(t *testing.T) {
 	a := BootTime()
 	time.Sleep(time.Millisecond)
-	if b := BootTime(); b <= a || b-a > time.Hour {
-		t.Errorf("%v, then %v", a, b)
-	}
+	b := BootTime()
+	assert.Greater(t, b, a)
+	assert.LessOrEqual(t, b-a, time.Hour)
 }
 
 func TestRequestVoteRetriesDeadConnection(t *testing.T) {
@@ -336,18 +311,14 @@ func TestRequestVoteRetriesDeadConnection(t *testing.T) {
 		var resp raft.RequestVoteResponse
 		return a.trans.RequestVote("b", raft.ServerAddress(b.addr), &raft.RequestVoteRequest{}, &resp)
 	}
-	if err := vote(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, vote())
 	// Simulate a restart of the peer, which leaves a dead connection in the pool.
 	b.trans.stream.mu.Lock()
 	for c := range b.trans.stream.conns {
 		c.Close()
 	}
 	b.trans.stream.mu.Unlock()
-	if err := vote(); err != nil {
-		t.Errorf("the vote request was not retried: %v", err)
-	}
+	assert.NoError(t, vote(), "the vote request was not retried")
 }
 
 // A voter with a slow disk can take longer than Timeout to save its vote, in every election.
@@ -374,13 +345,10 @@ func TestRequestVoteWaitsForSlowVoter(t *testing.T) {
 	})
 	var resp raft.RequestVoteResponse
 	err := a.trans.RequestVote("b", raft.ServerAddress(b.addr), &raft.RequestVoteRequest{Term: 6}, &resp)
-	if err == nil {
-		t.Error("the request of an election that is over did not time out")
-	}
+	assert.Error(t, err, "the request of an election that is over did not time out")
 	err = a.trans.RequestVote("b", raft.ServerAddress(b.addr), &raft.RequestVoteRequest{Term: 7}, &resp)
-	if err != nil || !resp.Granted {
-		t.Errorf("RequestVote() = %v, granted: %t", err, resp.Granted)
-	}
+	require.NoError(t, err)
+	assert.True(t, resp.Granted, "granted: resp.Granted")
 }
 
 // Raft sends heartbeats until its replication to a follower has ended, even if it no longer leads.
@@ -396,13 +364,9 @@ func TestFormerLeaderSendsNoHeartbeats(t *testing.T) {
 			&raft.AppendEntriesResponse{})
 	}
 	leading.Store(true)
-	if err := heartbeat(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, heartbeat())
 	leading.Store(false)
-	if err := heartbeat(); !errors.Is(err, errNotReplicating) {
-		t.Errorf("heartbeat after stepping down: %v, want errNotReplicating", err)
-	}
+	assert.ErrorIs(t, heartbeat(), errNotReplicating, "heartbeat after stepping down")
 }
 
 // Raft's shutdown waits for its RPCs, which raft.NetworkTransport.Close leaves running.
@@ -415,10 +379,6 @@ func TestCloseEndsPendingRPC(t *testing.T) {
 			&raft.RequestVoteResponse{})
 	}()
 	<-b.trans.Consumer() // and never respond
-	if err := a.trans.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if err := <-done; err == nil {
-		t.Error("the request succeeded without a response")
-	}
+	require.NoError(t, a.trans.Close())
+	assert.Error(t, <-done, "the request succeeded without a response")
 }

@@ -7,6 +7,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func simulate(t *testing.T, test func(c *simCluster, leader, follower *simNode)) {
@@ -84,9 +86,7 @@ func TestLargeEntriesCrossSlowLinkOnce(t *testing.T) {
 				follower.refusing.Store(false)
 				total := tc.count * tc.size * 11 / 10
 				c.catchesUp(follower, time.Second+time.Duration(total*int64(time.Second)/tc.rate))
-				if got := follower.received.Load(); got > total {
-					c.t.Errorf("the follower received %d bytes, want at most %d", got, total)
-				}
+				assert.LessOrEqual(c.t, follower.received.Load(), total)
 			})
 		})
 	}
@@ -115,9 +115,7 @@ func TestSlowSnapshotIsSentOnce(t *testing.T) {
 		follower.diskTime.Store(int64(10 * simTimeout))
 		follower.refusing.Store(false)
 		c.catchesUp(follower, 80*time.Second)
-		if got := follower.restores.Load(); got != 1 {
-			c.t.Errorf("%d snapshots were restored, want 1", got)
-		}
+		assert.EqualValues(c.t, 1, follower.restores.Load(), "snapshots were restored")
 	})
 }
 
@@ -127,9 +125,8 @@ func TestRejectedSnapshotDoesNotSaturateLink(t *testing.T) {
 		follower.noRoom.Store(true)
 		follower.refusing.Store(false)
 		time.Sleep(time.Minute)
-		if got := follower.received.Load() / leader.state.Load(); got > 20 {
-			c.t.Errorf("the snapshot was sent %d times in a minute, want at most 20", got)
-		}
+		got := follower.received.Load() / leader.state.Load()
+		assert.LessOrEqual(c.t, got, int64(20), "the snapshot was sent %d times in a minute", got)
 		follower.noRoom.Store(false)
 		c.catchesUp(follower, maxResendDelay+time.Second)
 	})
@@ -171,9 +168,7 @@ func (c *simCluster) diverge(leader *simNode, count int) {
 func (c *simCluster) reelect() {
 	c.t.Helper()
 	leader, follower := c.roles()
-	if err := leader.raft.LeadershipTransferToServer(follower.id, raft.ServerAddress(follower.id)).Error(); err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, leader.raft.LeadershipTransferToServer(follower.id, raft.ServerAddress(follower.id)).Error())
 	time.Sleep(time.Second)
 }
 
@@ -184,9 +179,7 @@ func TestLongDivergentLogTakesFewRoundTrips(t *testing.T) {
 		c.reelect()
 		old.cut.Store(false)
 		c.catchesUp(old, time.Second)
-		if got := old.rejected.Load(); got > 20 {
-			c.t.Errorf("%d appends were rejected, want about log2(2000)", got)
-		}
+		assert.LessOrEqual(c.t, old.rejected.Load(), int64(20), "appends were rejected")
 	})
 }
 
@@ -204,9 +197,7 @@ func TestDivergenceRightAfterSnapshot(t *testing.T) {
 		c.reelect()
 		old.cut.Store(false)
 		c.catchesUp(old, time.Second)
-		if got := old.restores.Load(); got > 0 {
-			c.t.Errorf("%d snapshots were restored, want none", got)
-		}
+		assert.LessOrEqual(c.t, old.restores.Load(), int64(0), "snapshots were restored")
 	})
 }
 
@@ -214,13 +205,10 @@ func TestDivergenceRightAfterSnapshot(t *testing.T) {
 func TestFollowerCommitsOnlyMatchedEntries(t *testing.T) {
 	a, b := newEndpoint(t, "a"), newEndpoint(t, "b")
 	b.respond(t, func(request any) any {
-		if got := request.(*raft.AppendEntriesRequest).LeaderCommitIndex; got != 11 {
-			t.Errorf("Raft received the commit index %d, want 11", got)
-		}
+		assert.EqualValues(t, 11, request.(*raft.AppendEntriesRequest).LeaderCommitIndex,
+			"Raft received the commit index")
 		return &raft.AppendEntriesResponse{Success: true}
 	})
 	req := &raft.AppendEntriesRequest{PrevLogEntry: 10, Entries: []*raft.Log{{Index: 11}}, LeaderCommitIndex: 50}
-	if err := a.trans.AppendEntries("b", raft.ServerAddress(b.addr), req, &raft.AppendEntriesResponse{}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, a.trans.AppendEntries("b", raft.ServerAddress(b.addr), req, &raft.AppendEntriesResponse{}))
 }

@@ -1,14 +1,14 @@
 package raftnet
 
 import (
-	"bytes"
 	"crypto/sha256"
 	"crypto/tls"
-	"errors"
 	"io"
 	"net"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/certtest"
 )
@@ -51,19 +51,18 @@ func TestHandshakesWithASecret(t *testing.T) {
 			local := Hello{Kind: KindWatch, Address: "127.0.0.1:1"}
 			c, remote, err := Network{TLS: tc.client(local.Address)}.Dial(t.Context(), s.addr, local)
 			if tc.err == "" {
-				if _, encrypted := c.(tlsConn); err != nil || !encrypted || remote.NodeID != "server" {
-					t.Fatalf("connection %T, %+v, %v", c, remote, err)
-				}
+				_, encrypted := c.(tlsConn)
+				require.NoError(t, err, "connection %T", c)
+				require.True(t, encrypted, "connection %T", c)
+				require.Equal(t, "server", remote.NodeID, "connection %T", c)
 				c.Close()
 				return
 			}
-			if !errors.Is(err, ErrAuthentication) || !strings.Contains(err.Error(), tc.err) ||
-				strings.Contains(err.Error(), "hunter") || remote.NodeID != "" {
-				t.Errorf("dialer: %+v, %v; want an error with %q", remote, err, tc.err)
-			}
-			if err := <-s.errs; !errors.Is(err, ErrAuthentication) {
-				t.Errorf("acceptor: %v", err)
-			}
+			require.ErrorIs(t, err, ErrAuthentication, "dialer")
+			assert.ErrorContains(t, err, tc.err)
+			assert.NotContains(t, err.Error(), "hunter")
+			assert.Empty(t, remote.NodeID)
+			assert.ErrorIs(t, <-s.errs, ErrAuthentication, "acceptor")
 		})
 	}
 }
@@ -72,13 +71,10 @@ func TestHandshakesWithASecret(t *testing.T) {
 func openTLS(t *testing.T, addr string) *tls.Conn {
 	t.Helper()
 	raw, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { raw.Close() })
-	if _, err := raw.Write([]byte{Magic, secretMarker}); err != nil {
-		t.Fatal(err)
-	}
+	_, err = raw.Write([]byte{Magic, secretMarker})
+	require.NoError(t, err)
 	return tls.Client(raw, &tls.Config{InsecureSkipVerify: true})
 }
 
@@ -87,33 +83,23 @@ func TestProofIsBoundToItsTLSSession(t *testing.T) {
 	s := serve(t, withSecret("hunter2"))
 	first := openTLS(t, s.addr)
 	proof, _, err := withSecret("hunter2")("").proofs(first)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	first.Close()
-	if err := <-s.errs; err == nil {
-		t.Fatal("a TLS session without a proof was accepted")
-	}
+	require.Error(t, <-s.errs, "a TLS session without a proof was accepted")
 
 	second := openTLS(t, s.addr)
-	if _, err := second.Write(proof); err != nil {
-		t.Fatal(err)
-	}
+	_, err = second.Write(proof)
+	require.NoError(t, err)
 	got, _ := io.ReadAll(second) // ends without close_notify
-	if !bytes.Equal(got, make([]byte, sha256.Size)) {
-		t.Errorf("received %x, want only zeros", got)
-	}
-	if err := <-s.errs; CodeOf(err) != RefusedSecret {
-		t.Errorf("acceptor: %v", err)
-	}
+	assert.Equal(t, make([]byte, sha256.Size), got)
+	err = <-s.errs
+	assert.Equal(t, RefusedSecret, CodeOf(err), "acceptor: %v", err)
 }
 
 // An impostor at a master's address reflects the dialer's proof. The dialer does not send its Hello.
 func TestDialerRejectsItsOwnProof(t *testing.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer ln.Close()
 	received := make(chan int64)
 	go func() {
@@ -131,7 +117,7 @@ func TestDialerRejectsItsOwnProof(t *testing.T) {
 		received <- n
 	}()
 	_, err = Network{TLS: withSecret("hunter2")("")}.Probe(t.Context(), ln.Addr().String(), Hello{NodeID: "n"})
-	if n := <-received; CodeOf(err) != RefusedSecret || n != sha256.Size {
-		t.Errorf("the dialer sent %d bytes and returned %v", n, err)
-	}
+	n := <-received
+	assert.Equal(t, RefusedSecret, CodeOf(err), "%v", err)
+	assert.EqualValues(t, sha256.Size, n, "%v", err)
 }

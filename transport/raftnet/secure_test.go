@@ -12,6 +12,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/certtest"
 )
 
@@ -24,9 +27,7 @@ type server struct {
 func serve(t *testing.T, security func(addr string) *Security) *server {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s := &server{addr: ln.Addr().String(), errs: make(chan error, 64)}
 	sec := security(s.addr)
 	done := make(chan struct{})
@@ -114,17 +115,12 @@ func TestSecureHandshakes(t *testing.T) {
 			check("client", err, tc.clientErr)
 			check("server", <-s.errs, tc.serverErr)
 			if err != nil {
-				if remote.NodeID+remote.ClusterID != "" {
-					t.Errorf("the refused client received %+v", remote)
-				}
+				assert.Empty(t, remote.NodeID+remote.ClusterID, "the refused client received %+v", remote)
 				return
 			}
-			if _, encrypted := c.(tlsConn); encrypted != tc.encrypted {
-				t.Errorf("encrypted = %t, want %t", encrypted, tc.encrypted)
-			}
-			if remote.NodeID != "server" {
-				t.Errorf("remote = %+v", remote)
-			}
+			_, encrypted := c.(tlsConn)
+			assert.Equal(t, tc.encrypted, encrypted, "encrypted")
+			assert.Equal(t, "server", remote.NodeID, "remote")
 			echo(t, c)
 		})
 	}
@@ -133,16 +129,13 @@ func TestSecureHandshakes(t *testing.T) {
 // echo checks that the connection works, and closes it.
 func echo(t *testing.T, c net.Conn) {
 	t.Helper()
-	if _, err := c.Write([]byte("echo")); err != nil {
-		t.Error(err)
-	}
+	_, err := c.Write([]byte("echo"))
+	assert.NoError(t, err)
 	back := make([]byte, 4)
-	if _, err := io.ReadFull(c, back); err != nil || string(back) != "echo" {
-		t.Errorf("%q %v", back, err)
-	}
-	if err := c.Close(); err != nil {
-		t.Error(err)
-	}
+	_, err = io.ReadFull(c, back)
+	require.NoError(t, err)
+	assert.Equal(t, "echo", string(back))
+	assert.NoError(t, c.Close())
 }
 
 // Certificates can be rotated without a restart: first the authorities, then the certificates.
@@ -167,53 +160,38 @@ func TestNewConnectionsUseTheNewAuthority(t *testing.T) {
 	for _, step := range []used{{old, both}, {next, both}, {next, second.Pool}} {
 		now.Store(&step)
 		c, err := dial(sec)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		c.Close()
 	}
-	if _, err := dial(&Security{Material: func() (tls.Certificate, *x509.CertPool) {
+	_, err := dial(&Security{Material: func() (tls.Certificate, *x509.CertPool) {
 		return old, both
-	}}); !errors.Is(err, ErrAuthentication) {
-		t.Errorf("the old certificate: %v, want ErrAuthentication", err)
-	}
+	}})
+	assert.ErrorIs(t, err, ErrAuthentication, "the old certificate")
 }
 
 func TestTLSVersionsBelow13AreRefused(t *testing.T) {
 	ca := certtest.New(t, "ca")
 	s := serve(t, func(addr string) *Security { return &Security{Material: material(ca, "127.0.0.1"), Address: addr} })
 	raw, err := net.Dial("tcp", s.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer raw.Close()
-	if _, err := raw.Write([]byte{Magic}); err != nil {
-		t.Fatal(err)
-	}
+	_, err = raw.Write([]byte{Magic})
+	require.NoError(t, err)
 	err = tls.Client(raw, &tls.Config{
 		RootCAs: ca.Pool, ServerName: "127.0.0.1", MaxVersion: tls.VersionTLS12,
 	}).Handshake()
-	if err == nil || !strings.Contains(err.Error(), "protocol version") {
-		t.Errorf("TLS 1.2: %v", err)
-	}
-	if err := <-s.errs; !errors.Is(err, ErrAuthentication) {
-		t.Errorf("server: %v, want ErrAuthentication", err)
-	}
+	assert.ErrorContains(t, err, "protocol version", "TLS 1.2")
+	assert.ErrorIs(t, <-s.errs, ErrAuthentication, "server")
 	for _, garbage := range [][]byte{{Magic, tlsHandshakeRecord, 3, 1, 0, 4, 1, 2, 3, 4},
 		bytes.Repeat([]byte{Magic, tlsHandshakeRecord}, 100), {Magic, 99, 0}, {0x16, 3}} {
 		c, err := net.Dial("tcp", s.addr)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := c.Write(garbage); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
+		_, err = c.Write(garbage)
+		require.NoError(t, err)
 		if err := c.(*net.TCPConn).CloseWrite(); err != nil && !errors.Is(err, syscall.ENOTCONN) {
 			t.Error(err)
 		}
-		if err := <-s.errs; err == nil {
-			t.Errorf("%x was accepted", garbage)
-		}
+		assert.Error(t, <-s.errs, "%x was accepted", garbage)
 		c.Close()
 	}
 }

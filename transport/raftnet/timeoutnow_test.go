@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // Votes may be requested for TimeoutNowTTL after a TimeoutNow request has arrived. An injected request does not expire.
@@ -25,26 +27,14 @@ func TestTimeoutNowExpires(t *testing.T) {
 		req := &raft.RequestVoteRequest{LeadershipTransfer: transfer}
 		return b.trans.RequestVote("a", raft.ServerAddress(a.addr), req, &raft.RequestVoteResponse{})
 	}
-	if err := errors.Join(a.timeoutNow(b), requestVote(true)); err != nil {
-		t.Errorf("right after the request: %v", err)
-	}
+	assert.NoError(t, errors.Join(a.timeoutNow(b), requestVote(true)), "right after the request")
 	elapsed.Add(int64(ttl) + 1)
-	if err := requestVote(true); !errors.Is(err, ErrStaleTimeoutNow) {
-		t.Errorf("after the TTL: %v, want ErrStaleTimeoutNow", err)
-	}
-	if err := requestVote(false); err != nil {
-		t.Errorf("ordinary election: %v", err)
-	}
-	if err := b.trans.InjectTimeoutNow(0); err != nil {
-		t.Fatal(err)
-	}
+	assert.ErrorIs(t, requestVote(true), ErrStaleTimeoutNow, "after the TTL")
+	assert.NoError(t, requestVote(false), "ordinary election")
+	require.NoError(t, b.trans.InjectTimeoutNow(0))
 	elapsed.Add(int64(ttl) + 1)
-	if err := requestVote(true); err != nil {
-		t.Errorf("after an injected request: %v", err)
-	}
-	if err := errors.Join(a.timeoutNow(b), requestVote(true)); err != nil {
-		t.Errorf("after a new request: %v", err)
-	}
+	assert.NoError(t, requestVote(true), "after an injected request")
+	assert.NoError(t, errors.Join(a.timeoutNow(b), requestVote(true)), "after a new request")
 }
 
 // Another node may win an election before Raft gets to a TimeoutNow request, which would then depose the new leader.
@@ -87,12 +77,8 @@ func TestTimeoutNowIsBoundToTerm(t *testing.T) {
 				(err != nil && !errors.Is(err, ErrStaleTimeoutNow)) {
 				t.Errorf("injected: %v", err)
 			}
-			if got, want := delivered.Load(), map[bool]uint64{true: 2}[tc.ok]; got != want {
-				t.Errorf("Raft received %d requests, want %d", got, want)
-			}
-			if err := b.trans.InjectTimeoutNow(0); err != nil {
-				t.Errorf("injected for any term: %v", err)
-			}
+			assert.Equal(t, map[bool]uint64{true: 2}[tc.ok], delivered.Load())
+			assert.NoError(t, b.trans.InjectTimeoutNow(0), "injected for any term")
 		})
 	}
 }
@@ -117,10 +103,9 @@ func TestHeartbeatFastPathRequiresSameTerm(t *testing.T) {
 	for term, want := range map[uint64]*atomic.Int32{7: &passed, 8: &queued} {
 		before := want.Load()
 		req := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ID: []byte("a"), Addr: []byte(a.addr)}, Term: term}
-		if err := a.trans.AppendEntries("b", raft.ServerAddress(b.addr), req,
-			&raft.AppendEntriesResponse{}); err != nil {
-			t.Fatal(err)
-		}
+		err := a.trans.AppendEntries("b", raft.ServerAddress(b.addr), req,
+			&raft.AppendEntriesResponse{})
+		require.NoError(t, err)
 		if want.Load() != before+1 {
 			t.Errorf("term %d: %d on the fast path, %d queued", term, passed.Load(), queued.Load())
 		}
@@ -132,7 +117,5 @@ func TestHeartbeatFastPathRequiresSameTerm(t *testing.T) {
 func TestTimeoutNowDoesNotWaitForPausedTarget(t *testing.T) {
 	a := newEndpoint(t, "a", func(cfg *TransportConfig) { cfg.TimeoutNowTTL = 20 * time.Millisecond })
 	b := newEndpoint(t, "b") // never consumes its RPCs
-	if err := a.timeoutNow(b); !errors.Is(err, errTargetTimeout) {
-		t.Errorf("got %v, want errTargetTimeout", err)
-	}
+	assert.ErrorIs(t, a.timeoutNow(b), errTargetTimeout)
 }

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestNamesNeverWaitForANameServer(t *testing.T) {
@@ -39,28 +42,22 @@ func TestNamesNeverWaitForANameServer(t *testing.T) {
 				n.Update(t.Context(), []string{"[2001:db8::1]", "[2001:db8::1]", "named"})
 				synctest.Wait()
 			}
-			if got := n.Of("[2001:db8::1]"); got != step.want || queries.Load() != 1 || time.Since(began) > 0 {
-				t.Errorf("%+v: got %q after %d queries and %v", step, got, queries.Load(), time.Since(began))
-			}
+			assert.Equal(t, step.want, n.Of("[2001:db8::1]"), "%+v", step)
+			assert.EqualValues(t, 1, queries.Load(), "%+v", step)
+			assert.LessOrEqual(t, time.Since(began), time.Duration(0), "%+v", step)
 			time.Sleep(nameLifetime)
 		}
 		n.Update(t.Context(), nil)
-		if len(n.known) > 0 {
-			t.Errorf("still remembered: %v", n.known)
-		}
+		assert.Empty(t, n.known, "still remembered")
 	})
 }
 
 // Debian maps the machine's name to 127.0.1.1, so without reverse DNS its real address has no name.
 func TestOwnAddressHasTheMachinesName(t *testing.T) {
 	machine, err := os.Hostname()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	own, err := net.InterfaceAddrs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want := map[string]string{"203.0.113.9": ""}
 	for _, a := range own {
 		ip := a.(*net.IPNet).IP
@@ -77,9 +74,7 @@ func TestOwnAddressHasTheMachinesName(t *testing.T) {
 		n.Update(t.Context(), slices.Collect(maps.Keys(want)))
 		synctest.Wait()
 		for host, name := range want {
-			if got := n.Of(host); got != name {
-				t.Errorf("the name of %s is %q, want %q", host, got, name)
-			}
+			assert.Equal(t, name, n.Of(host), "the name of %s", host)
 		}
 	})
 }

@@ -13,6 +13,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/sockerr"
 )
 
@@ -88,16 +91,13 @@ func TestLookup(t *testing.T) {
 			s.set(c.servers...)
 			began := time.Now()
 			expect(c.want)
-			if took := time.Since(began); took != c.takes {
-				t.Errorf("%s: took %v, want %v", name, took, c.takes)
-			}
+			assert.Equal(t, c.takes, time.Since(began), name)
 			time.Sleep(time.Minute)
 			expect(c.next)
 			ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 			defer cancel()
-			if err := r.Check(ctx, "a"); (err == nil) != c.healthy {
-				t.Errorf("%s: Check: %v", name, err)
-			}
+			err := r.Check(ctx, "a")
+			assert.Equal(t, c.healthy, err == nil, "%s: Check: %v", name, err)
 			time.Sleep(time.Minute)
 		})
 	}
@@ -110,9 +110,7 @@ func TestLookupOutlivesImpatientCallers(t *testing.T) {
 			ctx, cancel := context.WithTimeout(t.Context(), 2*time.Second)
 			_, err := r.Lookup(ctx, "a")
 			cancel()
-			if (err == nil) != succeeds {
-				t.Errorf("error %v, want success: %v", err, succeeds)
-			}
+			assert.Equal(t, succeeds, err == nil, "error %v", err)
 		}
 	})
 }
@@ -127,17 +125,13 @@ func TestSuggestionsAreLimitedAndReplaceNothing(t *testing.T) {
 	for i := range maxNames + 10 {
 		r.Suggest(fmt.Sprint("h", i), here.String())
 	}
-	if len(r.known) != maxNames {
-		t.Errorf("%d names are remembered", len(r.known))
-	}
+	assert.Len(t, r.known, maxNames, "names are remembered")
 }
 
 func TestDial(t *testing.T) {
 	r, s := newResolver(answers(netip.IPv6Loopback(), here))
 	ln, err := r.Listen(t.Context(), "a:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer ln.Close()
 	address := fmt.Sprint("a:", ln.Addr().(*net.TCPAddr).Port)
 	dial := func() error {
@@ -147,30 +141,21 @@ func TestDial(t *testing.T) {
 		}
 		return c.Close()
 	}
-	if err := dial(); err != nil {
-		t.Errorf("second address: %v", err)
-	}
+	assert.NoError(t, dial(), "second address")
 	s.set(answers(here))
-	if err := dial(); err != nil {
-		t.Errorf("only address: %v", err)
-	}
+	assert.NoError(t, dial(), "only address")
 	s.set(answers())
-	if err := dial(); err != nil {
-		t.Errorf("last known address: %v", err)
-	}
+	assert.NoError(t, dial(), "last known address")
 
 	ln.Close()
-	if err := dial(); err == nil || errors.Is(err, sockerr.Refused) {
-		t.Errorf("a refusal at the last known address proves nothing, but got %v", err)
-	}
+	err = dial()
+	require.Error(t, err, "a refusal at the last known address proves nothing")
+	assert.NotErrorIs(t, err, sockerr.Refused)
 	_, current, err := Dialer{Resolver: r}.DialOnce(t.Context(), "tcp", address)
-	if current || !errors.Is(err, sockerr.Refused) {
-		t.Errorf("DialOnce: %v, %v", current, err)
-	}
+	require.False(t, current, "DialOnce")
+	assert.ErrorIs(t, err, sockerr.Refused)
 	s.set(answers(here))
-	if err := dial(); !errors.Is(err, sockerr.Refused) {
-		t.Errorf("closed port at the current address: %v", err)
-	}
+	assert.ErrorIs(t, dial(), sockerr.Refused, "closed port at the current address")
 }
 
 // Kubernetes removes the name of a deleted pod, and gives its address to another that listens on the same port.
@@ -178,9 +163,7 @@ func TestMustExistAvoidsAddressOfDeletedName(t *testing.T) {
 	var failure atomic.Pointer[net.DNSError]
 	r := &Resolver{Query: func(context.Context, string, int) ([]netip.Addr, error) { return nil, failure.Load() }}
 	ln, err := r.Listen(t.Context(), "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer ln.Close()
 	r.Suggest("a", here.String())
 	for _, deleted := range []bool{false, true} {
@@ -190,9 +173,7 @@ func TestMustExistAvoidsAddressOfDeletedName(t *testing.T) {
 		if err == nil {
 			c.Close()
 		}
-		if (err != nil) != deleted {
-			t.Errorf("name deleted: %v, but the error is %v", deleted, err)
-		}
+		assert.Equal(t, deleted, err != nil, "name deleted, but the error is %v", err)
 	}
 }
 
@@ -212,14 +193,11 @@ func TestMustExistRemembersSlowAnswer(t *testing.T) {
 			return err
 		}
 		for range 2 {
-			if err := dial(); dials != 1 {
-				t.Errorf("the old address was dialed %d times: %v", dials, err)
-			}
+			err := dial()
+			assert.Equal(t, 1, dials, "the old address was dialed %d times: %v", dials, err)
 		}
 		s.set(answers(here))
-		if err := dial(); !errors.Is(err, errDialed) {
-			t.Errorf("after the name has returned: %v", err)
-		}
+		assert.ErrorIs(t, dial(), errDialed, "after the name has returned")
 		time.Sleep(time.Minute)
 	})
 }
@@ -227,8 +205,7 @@ func TestMustExistRemembersSlowAnswer(t *testing.T) {
 func TestSkipServers(t *testing.T) {
 	dial := skipServers(1, func(context.Context, string, string) (net.Conn, error) { return nil, nil })
 	for _, server := range []string{"first", "first", "second", "first", "second"} {
-		if _, err := dial(t.Context(), "udp", server); (err != nil) != (server == "first") {
-			t.Errorf("%s: %v", server, err)
-		}
+		_, err := dial(t.Context(), "udp", server)
+		assert.Equal(t, server == "first", err != nil, "%s: %v", server, err)
 	}
 }

@@ -4,17 +4,15 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestFinishesWithin(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		hung := make(chan struct{})
 		defer close(hung)
-		if FinishesWithin(time.Second, func() { <-hung }) {
-			t.Error("a blocked function is reported as finished")
-		}
-		if !FinishesWithin(time.Second, func() {}) {
-			t.Error("a quick function is reported as timed out")
-		}
+		assert.False(t, FinishesWithin(time.Second, func() { <-hung }), "a blocked function is reported as finished")
+		assert.True(t, FinishesWithin(time.Second, func() {}), "a quick function is reported as timed out")
 	})
 }

@@ -2,10 +2,11 @@ package wait
 
 import (
 	"context"
-	"slices"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestMapRunsConcurrentlyAndKeepsOrder(t *testing.T) {
@@ -16,9 +17,7 @@ func TestMapRunsConcurrentlyAndKeepsOrder(t *testing.T) {
 		started.Wait()
 		return 2 * n
 	})
-	if !slices.Equal(got, []int{6, 2, 4}) {
-		t.Errorf("Map returned %v", got)
-	}
+	assert.Equal(t, []int{6, 2, 4}, got, "Map")
 }
 
 func TestUntil(t *testing.T) {
@@ -27,12 +26,8 @@ func TestUntil(t *testing.T) {
 		t.Errorf("Until returned false or made %d calls, want true after 3", calls)
 	}
 	never := func() bool { return false }
-	if Until(t.Context(), time.Millisecond, 0, never) {
-		t.Error("Until returned true after its limit")
-	}
+	assert.False(t, Until(t.Context(), time.Millisecond, 0, never), "Until returned true after its limit")
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
-	if Until(ctx, time.Hour, time.Hour, never) {
-		t.Error("Until returned true after cancellation")
-	}
+	assert.False(t, Until(ctx, time.Hour, time.Hour, never), "Until returned true after cancellation")
 }

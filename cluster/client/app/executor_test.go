@@ -1,11 +1,13 @@
 package app
 
 import (
-	"errors"
 	"slices"
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/fakemaster"
@@ -29,14 +31,11 @@ func TestRecordedExecutorsAreServed(t *testing.T) {
 			fetcher := dialExecutor(t, a)
 			answer, err := fetcher.askStream("CoarseGrainedScheduler",
 				content("executor-to-driver-RetrieveSparkAppConfig"))
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			cfg := answer.(*sparkmsg.SparkAppConfig)
-			if p := cfg.SparkProperties; p[0] != (sparkmsg.Property{Key: "spark.driver.host", Value: "127.0.0.1"}) ||
-				p[1] != (sparkmsg.Property{Key: "spark.driver.port", Value: strconv.Itoa(int(a.self.Port))}) {
-				t.Errorf("properties %v", p)
-			}
+			p := cfg.SparkProperties
+			assert.Equal(t, sparkmsg.Property{Key: "spark.driver.host", Value: "127.0.0.1"}, p[0])
+			assert.Equal(t, sparkmsg.Property{Key: "spark.driver.port", Value: strconv.Itoa(int(a.self.Port))}, p[1])
 			fetcher.close()
 			x := dialExecutor(t, a)
 			x.dump = content("executor-to-driver-ThreadDump")
@@ -48,9 +47,8 @@ func TestRecordedExecutorsAreServed(t *testing.T) {
 				{"HeartbeatReceiver", "executor-to-driver-Heartbeat", "HeartbeatResponse"},
 			} {
 				answer, err := x.askStream(step.endpoint, content(step.frame))
-				if err != nil || answer.MessageName() != step.answer {
-					t.Fatalf("%s: %v, %v", step.frame, answer, err)
-				}
+				require.NoError(t, err, "%s: %v", step.frame, answer)
+				require.Equal(t, step.answer, answer.MessageName(), "%s: %v", step.frame, answer)
 			}
 			x.write(recorded(t, release, "executor-to-driver-LaunchedExecutor"))
 			list := waitExecutors(t, a, func(l []Executor) bool {
@@ -58,20 +56,15 @@ func TestRecordedExecutorsAreServed(t *testing.T) {
 			})
 			e := list[0]
 			for s := range StepCount {
-				if !e.Reached(s) {
-					t.Errorf("step %d has no time", s)
-				}
+				assert.True(t, e.Reached(s), "step %d has no time", s)
 			}
-			if len(e.LogURLs) != 2 || e.WorkerAddr != "127.0.0.1:7078" || !e.Ended.IsZero() {
-				t.Errorf("%+v", e)
-			}
+			assert.Len(t, e.LogURLs, 2)
+			assert.Equal(t, "127.0.0.1:7078", e.WorkerAddr)
+			assert.True(t, e.Ended.IsZero(), "e.Ended.IsZero()")
 			dump, err := a.ThreadDump(within(t), 0)
-			if err != nil || dump.Threads < 16 {
-				t.Errorf("%v", err)
-			}
-			if err := a.DecommissionExecutor(0); err != nil {
-				t.Error(err)
-			}
+			require.NoError(t, err)
+			assert.GreaterOrEqual(t, dump.Threads, 16)
+			assert.NoError(t, a.DecommissionExecutor(0))
 			x.write(recorded(t, release, "executor-to-driver-RemoveExecutor"))
 			eventually.True(t, "stop after decommission", func() bool {
 				return x.got("DecommissionExecutor") && x.got("StopExecutor")
@@ -79,9 +72,8 @@ func TestRecordedExecutorsAreServed(t *testing.T) {
 			x.close()
 			m.end(a, 0, sparkmsg.ExecutorExited, 0)
 			list = waitExecutors(t, a, func(l []Executor) bool { return !l[0].Ended.IsZero() })
-			if e := list[0]; e.Failure != nil || *e.ExitStatus != 0 {
-				t.Errorf("%+v", e)
-			}
+			assert.Nil(t, list[0].Failure)
+			assert.Zero(t, *list[0].ExitStatus)
 		})
 	}
 }
@@ -93,26 +85,18 @@ func TestExecutorsOfEveryWireVersion(t *testing.T) {
 			m := newMaster(t, version)
 			a := startApp(t, nil, m)
 			profile := slices.Contains(a.desc.Command.Arguments, "{{RESOURCE_PROFILE_ID}}")
-			if profile != version.NamesProfiles() { // Spark 3.4 introduced the placeholder.
-				t.Errorf("arguments %q", a.desc.Command.Arguments)
-			}
+			// Spark 3.4 introduced the placeholder.
+			assert.Equal(t, version.NamesProfiles(), profile, "arguments %q", a.desc.Command.Arguments)
 			m.grant(a, 7, "127.0.0.1:1")
 			waitExecutors(t, a, passed(1, StepRunning))
 			x := dialExecutor(t, a)
 			cfg, err := x.ask("CoarseGrainedScheduler", &sparkmsg.RetrieveSparkAppConfig{ResourceProfileID: 0})
-			if err != nil || cfg.(*sparkmsg.SparkAppConfig).ResourceProfile.ID != 0 {
-				t.Fatal(err)
-			}
-			if err := x.register(a, 7); err != nil {
-				t.Fatal(err)
-			}
-			if err := x.heartbeat(7); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
+			require.Zero(t, cfg.(*sparkmsg.SparkAppConfig).ResourceProfile.ID)
+			require.NoError(t, x.register(a, 7))
+			require.NoError(t, x.heartbeat(7))
 			waitExecutors(t, a, passed(1, StepHeartbeat))
-			if err := a.DecommissionExecutor(7); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, a.DecommissionExecutor(7))
 			eventually.True(t, "DecommissionExecutor", func() bool { return x.got("DecommissionExecutor") })
 		})
 	}
@@ -143,41 +127,26 @@ func TestInvalidExecutorsAreRejected(t *testing.T) {
 		"empty":           register("", nil, nil),
 		"not yet granted": register("3", pairs("OTHER", a.runID), nil),
 	} {
-		if err == nil {
-			t.Errorf("%s: accepted", name)
-		}
+		assert.Error(t, err, "%s: accepted", name)
 	}
 	// The run ID is sufficient before the master has announced the executor.
-	if err := register("5", pairs(runAttribute, a.runID), pairs("stdout", "%zz")); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, register("5", pairs(runAttribute, a.runID), pairs("stdout", "%zz")))
 	x := dialExecutor(t, a)
-	if err := x.register(a, 1); err != nil {
-		t.Fatal(err)
-	}
-	if err := register("1", nil, nil); err == nil || err.Error() != "duplicate executor ID: 1" {
-		t.Errorf("duplicate: %v", err)
-	}
+	require.NoError(t, x.register(a, 1))
+	assert.EqualError(t, register("1", nil, nil), "duplicate executor ID: 1", "duplicate")
 	for name, err := range map[string]error{
 		"twice on a connection": x.register(a, 5),
 		"other id":              x.heartbeat(5),
 		"unregistered":          dialExecutor(t, a).heartbeat(1),
 	} {
-		if err == nil {
-			t.Errorf("%s: accepted", name)
-		}
+		assert.Error(t, err, "%s: accepted", name)
 	}
-	if _, err := x.ask("MapOutputTracker", &sparkmsg.TriggerThreadDump{}); err == nil {
-		t.Error("unsupported request succeeded")
-	}
-	if err := x.heartbeat(1); err != nil {
-		t.Errorf("heartbeat of the valid executor: %v", err)
-	}
+	_, err := x.ask("MapOutputTracker", &sparkmsg.TriggerThreadDump{})
+	assert.Error(t, err, "unsupported request succeeded")
+	assert.NoError(t, x.heartbeat(1), "heartbeat of the valid executor")
 	m.end(a, 1, sparkmsg.ExecutorExited, 1)
 	waitExecutors(t, a, func(l []Executor) bool { return !l[0].Ended.IsZero() })
-	if err := register("1", pairs(runAttribute, a.runID), nil); err == nil {
-		t.Error("ended executor registered again")
-	}
+	assert.Error(t, register("1", pairs(runAttribute, a.runID), nil), "ended executor registered again")
 }
 
 // It could not decode the response and would hang.
@@ -189,16 +158,15 @@ func TestExecutorWithOtherWireVersionIsRejected(t *testing.T) {
 	waitExecutors(t, a, passed(1, StepRunning))
 	x := dialExecutor(t, a)
 	x.version = sparkmsg.WireB
-	if _, err := x.ask("CoarseGrainedScheduler", &sparkmsg.RetrieveSparkAppConfig{}); err == nil {
-		t.Fatal("answered")
-	}
+	_, err := x.ask("CoarseGrainedScheduler", &sparkmsg.RetrieveSparkAppConfig{})
+	require.Error(t, err, "answered")
 	m.end(a, 0, sparkmsg.ExecutorExited, 1)
 	list := waitExecutors(t, a, func(l []Executor) bool { return !l[0].Ended.IsZero() })
-	if f := list[0].Failure; f == nil || f.Step != StepConfigAsked ||
-		f.Reason != "EXITED: Command exited with code 1 (exit status 1); executor runs Spark 3.1 to 3.5, the "+
-			"application Spark 4.3" {
-		t.Errorf("%+v", f)
-	}
+	f := list[0].Failure
+	require.NotNil(t, f)
+	assert.Equal(t, StepConfigAsked, f.Step)
+	assert.Equal(t, "EXITED: Command exited with code 1 (exit status 1); executor runs Spark 3.1 to 3.5, the "+
+		"application Spark 4.3", f.Reason)
 }
 
 func TestFailureNamesStep(t *testing.T) {
@@ -219,36 +187,28 @@ func TestFailureNamesStep(t *testing.T) {
 	}
 	m.push(a, &sparkmsg.ExecutorAdded{ID: 0, HostPort: "h:1"})
 	m.end(a, 0, sparkmsg.ExecutorFailed, 1)
-	if f := failure(0); f.Step != StepLaunching || f.Reason != "FAILED: Command exited with code 1 (exit status 1)" {
-		t.Errorf("%+v", f)
-	}
+	f := failure(0)
+	assert.Equal(t, StepLaunching, f.Step)
+	assert.Equal(t, "FAILED: Command exited with code 1 (exit status 1)", f.Reason)
 	m.grant(a, 1, "h:1")
 	m.end(a, 1, sparkmsg.ExecutorExited, 1)
-	if f := failure(1); f.Step != StepConfigAsked {
-		t.Errorf("%+v", f)
-	}
+	assert.Equal(t, StepConfigAsked, failure(1).Step)
 	m.grant(a, 2, "127.0.0.1:1")
 	waitExecutors(t, a, passed(2, StepRunning))
 	x := dialExecutor(t, a)
-	if err := x.register(a, 2); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, x.register(a, 2))
 	x.send("CoarseGrainedScheduler",
 		&sparkmsg.RemoveExecutor{ExecutorID: "2", Reason: "Unable to create executor due to disk"})
 	eventually.True(t, "StopExecutor", func() bool { return x.got("StopExecutor") })
 	x.close()
 	m.end(a, 2, sparkmsg.ExecutorExited, 1)
-	if f := failure(2); f.Step != StepHeartbeat ||
-		f.Reason != "EXITED: Command exited with code 1 (exit status 1); executor reported: Unable to create "+
-			"executor due to disk" {
-		t.Errorf("%+v", f)
-	}
-	if _, err := a.ThreadDump(within(t), 2); !errors.Is(err, ErrNoExecutor) {
-		t.Error(err)
-	}
-	if err := a.DecommissionExecutor(99); !errors.Is(err, ErrNoExecutor) {
-		t.Error(err)
-	}
+	f = failure(2)
+	assert.Equal(t, StepHeartbeat, f.Step)
+	assert.Equal(t, "EXITED: Command exited with code 1 (exit status 1); executor reported: Unable to create "+
+		"executor due to disk", f.Reason)
+	_, err := a.ThreadDump(within(t), 2)
+	assert.ErrorIs(t, err, ErrNoExecutor)
+	assert.ErrorIs(t, a.DecommissionExecutor(99), ErrNoExecutor)
 }
 
 // Its worker is gone too, so no exit status arrives in time.
@@ -259,14 +219,10 @@ func TestLostExecutorWithoutExitStatus(t *testing.T) {
 	m.grant(a, 0, "127.0.0.1:1")
 	waitExecutors(t, a, passed(1, StepRunning))
 	x := dialExecutor(t, a)
-	if err := x.register(a, 0); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, x.register(a, 0))
 	x.close()
 	list := waitExecutors(t, a, func(l []Executor) bool { return l[0].Failure != nil })
-	if f := list[0].Failure; f.Reason != "connection lost, no exit status within 100ms" {
-		t.Errorf("%+v", f)
-	}
+	assert.Equal(t, "connection lost, no exit status within 100ms", list[0].Failure.Reason)
 	host := "h"
 	m.push(a, &sparkmsg.ExecutorUpdated{ID: 0, State: sparkmsg.ExecutorLost, WorkerHost: &host})
 	waitExecutors(t, a, func(l []Executor) bool { return l[0].Failure.Reason == "LOST" })
@@ -281,15 +237,12 @@ func TestSilentExecutorIsDisconnected(t *testing.T) {
 	m.grant(a, 0, "127.0.0.1:1")
 	waitExecutors(t, a, passed(1, StepRunning))
 	x := dialExecutor(t, a)
-	if _, err := x.ask("CoarseGrainedScheduler",
-		&sparkmsg.RegisterExecutor{ExecutorID: "0", Executor: sparkmsg.EndpointRef{Name: "Executor"}}); err != nil {
-		t.Fatal(err)
-	}
+	_, err := x.ask("CoarseGrainedScheduler",
+		&sparkmsg.RegisterExecutor{ExecutorID: "0", Executor: sparkmsg.EndpointRef{Name: "Executor"}})
+	require.NoError(t, err)
 	<-x.done
 	list := waitExecutors(t, a, func(l []Executor) bool { return l[0].Failure != nil })
-	if f := list[0].Failure; f.Reason != "connection lost, no exit status within 100ms; no heartbeat for 50ms" {
-		t.Errorf("%+v", f)
-	}
+	assert.Equal(t, "connection lost, no exit status within 100ms; no heartbeat for 50ms", list[0].Failure.Reason)
 }
 
 // Two executors start on one host, and each must be credited with one request.
@@ -303,23 +256,18 @@ func TestConfigRequestsAreAttributedToExecutors(t *testing.T) {
 	waitExecutors(t, a, passed(3, StepRunning))
 	ask := func() {
 		x := dialExecutor(t, a)
-		if _, err := x.ask("CoarseGrainedScheduler", &sparkmsg.RetrieveSparkAppConfig{}); err != nil {
-			t.Fatal(err)
-		}
+		_, err := x.ask("CoarseGrainedScheduler", &sparkmsg.RetrieveSparkAppConfig{})
+		require.NoError(t, err)
 		x.close()
 	}
 	ask()
-	if err := dialExecutor(t, a).register(a, 2); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, dialExecutor(t, a).register(a, 2))
 	list := a.Executors()
 	if list[0].Reached(StepConfigAsked) || list[1].Reached(StepConfigAsked) || !list[2].Reached(StepConfigAsked) {
 		t.Errorf("%+v", list)
 	}
 	ask()
-	if err := dialExecutor(t, a).register(a, 1); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, dialExecutor(t, a).register(a, 1))
 	if e, _ := a.Executor(1); !e.Reached(StepConfigAsked) {
 		t.Errorf("%+v", e)
 	}

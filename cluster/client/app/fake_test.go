@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkmsgtest"
@@ -33,9 +36,7 @@ type fakeExecutor struct {
 func dialExecutor(t testing.TB, a *App) *fakeExecutor {
 	t.Helper()
 	nc, err := net.Dial("tcp", a.listener.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	x := &fakeExecutor{
 		t: t, version: a.version, nc: nc, done: make(chan struct{}), waiting: map[int64]chan frame.Frame{},
 	}
@@ -133,9 +134,7 @@ func (x *fakeExecutor) askStream(endpoint string, content []byte) (sparkmsg.Mess
 func (x *fakeExecutor) encode(msg sparkmsg.Message) []byte {
 	x.t.Helper()
 	content, err := sparkmsg.Encode(msg, x.version)
-	if err != nil {
-		x.t.Fatal(err)
-	}
+	require.NoError(x.t, err)
 	return content
 }
 
@@ -156,10 +155,9 @@ func (x *fakeExecutor) register(a *App, id int32) error {
 	name := strconv.Itoa(int(id))
 	for _, endpoint := range []string{"CoarseGrainedScheduler", "MapOutputTracker", "BlockManagerMaster",
 		"AnythingAtAll"} {
-		if m, err := x.ask("endpoint-verifier", &sparkmsg.CheckExistence{Name: endpoint}); err != nil ||
-			!m.(*sparkmsg.Boolean).Value {
-			x.t.Errorf("%s does not exist: %v", endpoint, err)
-		}
+		m, err := x.ask("endpoint-verifier", &sparkmsg.CheckExistence{Name: endpoint})
+		require.NoError(x.t, err, "%s does not exist", endpoint)
+		assert.True(x.t, m.(*sparkmsg.Boolean).Value, "%s does not exist: m.(*sparkmsg.Boolean).Value", endpoint)
 	}
 	m, err := x.ask("CoarseGrainedScheduler",
 		&sparkmsg.RegisterExecutor{ExecutorID: name, Hostname: "127.0.0.1", Cores: 1,
@@ -168,16 +166,13 @@ func (x *fakeExecutor) register(a *App, id int32) error {
 	if err != nil {
 		return err
 	}
-	if !m.(*sparkmsg.Boolean).Value {
-		x.t.Error("registration answered false")
-	}
+	assert.True(x.t, m.(*sparkmsg.Boolean).Value, "registration answered false")
 	if m, err = x.ask("BlockManagerMaster", sparkmsgtest.RegisterBlockManager(name, x.version)); err != nil {
 		return err
 	}
-	if got := m.(*sparkmsg.RegisteredBlockManager).ID; got.ExecutorID != name ||
-		got.Port != sparkmsgtest.BlockManagerPort {
-		x.t.Errorf("block manager %+v", got)
-	}
+	got := m.(*sparkmsg.RegisteredBlockManager).ID
+	assert.Equal(x.t, name, got.ExecutorID)
+	assert.EqualValues(x.t, sparkmsgtest.BlockManagerPort, got.Port)
 	x.send("CoarseGrainedScheduler", &sparkmsg.LaunchedExecutor{ExecutorID: name})
 	return nil
 }
@@ -188,18 +183,14 @@ func (x *fakeExecutor) heartbeat(id int32) error {
 	if err != nil {
 		return err
 	}
-	if m.(*sparkmsg.HeartbeatResponse).ReregisterBlockManager {
-		x.t.Error("asked to register again")
-	}
+	assert.False(x.t, m.(*sparkmsg.HeartbeatResponse).ReregisterBlockManager, "asked to register again")
 	return nil
 }
 
 func waitExecutors(t testing.TB, a *App, cond func([]Executor) bool) []Executor {
 	t.Helper()
 	list, err := a.Wait(within(t), cond)
-	if err != nil {
-		t.Fatalf("%v: %+v", err, list)
-	}
+	require.NoError(t, err, "%+v", list)
 	return list
 }
 
@@ -234,9 +225,7 @@ func recorded(t testing.TB, release, name string) []byte {
 	t.Helper()
 	raw, err := os.ReadFile(filepath.Join("..", "..", "..", "transport", "spark", "sparkmsg", "testdata",
 		"executor-"+release, name+".bin"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return raw
 }
 
@@ -244,15 +233,11 @@ func recorded(t testing.TB, release, name string) []byte {
 func recordedStream(t testing.TB, release, name string) []byte {
 	t.Helper()
 	f, err := frame.NewReader(bytes.NewReader(recorded(t, release, name))).Next()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if f.Type == frame.RPCResponse {
 		return bytes.Clone(f.Body)
 	}
 	req, err := frame.ParseRequest(f.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return bytes.Clone(req.Content)
 }

@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -40,18 +43,13 @@ func FuzzDriverEndpoint(f *testing.F) {
 	for _, release := range []string{"3.5.9", "4.3.0"} {
 		files, err := filepath.Glob(filepath.Join("..", "..", "..", "transport", "spark", "sparkmsg", "testdata",
 			"executor-"+release, "*.bin"))
-		if err != nil || len(files) == 0 {
-			f.Fatal(err)
-		}
+		require.NoError(f, err)
+		require.NotEmpty(f, files)
 		for i, name := range files {
 			raw, err := os.ReadFile(name)
-			if err != nil {
-				f.Fatal(err)
-			}
+			require.NoError(f, err)
 			fr, err := frame.NewReader(bytes.NewReader(raw)).Next()
-			if err != nil {
-				f.Fatal(err)
-			}
+			require.NoError(f, err)
 			if req, err := frame.ParseRequest(fr.Body); err == nil && fr.Type != frame.RPCResponse {
 				f.Add(byte(i), req.Content)
 			} else {
@@ -65,25 +63,19 @@ func FuzzDriverEndpoint(f *testing.F) {
 		&sparkmsg.ExecutorAdded{ID: 1 << 30, HostPort: ":"}, &sparkmsg.MasterChanged{},
 	} {
 		content, err := sparkmsg.Encode(msg, sparkmsg.WireB)
-		if err != nil {
-			f.Fatal(err)
-		}
+		require.NoError(f, err)
 		f.Add(byte(3), content)
 	}
 	register, err := sparkmsg.Encode(&sparkmsg.RegisterExecutor{ExecutorID: "0",
 		Executor: sparkmsg.EndpointRef{Name: "Executor"}}, sparkmsg.WireB)
-	if err != nil {
-		f.Fatal(err)
-	}
+	require.NoError(f, err)
 	f.Fuzz(func(t *testing.T, endpoint byte, content []byte) {
 		if len(content) == 0 || len(content) > 64<<10 {
 			return
 		}
 		a, err := New(Config{Masters: []string{"127.0.0.1:1"}, Host: "127.0.0.1", Release: "3.5.9",
 			Dial: refuseDial, Timers: Timers{RegisterEvery: time.Nanosecond}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer a.Close()
 		a.update(func() { a.executorAddedLocked(&sparkmsg.ExecutorAdded{ID: 0, HostPort: "h:1"}) })
 		name := fuzzEndpoints[int(endpoint)%len(fuzzEndpoints)]
@@ -96,8 +88,7 @@ func FuzzDriverEndpoint(f *testing.F) {
 		ours, theirs := net.Pipe()
 		defer theirs.Close()
 		a.rpc.ServeConn(scriptedConn{Conn: ours, script: bytes.NewReader(script)})
-		if list := a.Executors(); !slices.ContainsFunc(list, func(e Executor) bool { return e.ID == 0 }) {
-			t.Error("executor 0 was dropped")
-		}
+		list := a.Executors()
+		assert.True(t, slices.ContainsFunc(list, func(e Executor) bool { return e.ID == 0 }), "executor 0 was dropped")
 	})
 }

@@ -4,9 +4,11 @@ import (
 	"context"
 	"errors"
 	"slices"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/fakemaster"
@@ -65,9 +67,7 @@ func newApp(t testing.TB, tune func(*Config), masters ...*fakeMaster) *App {
 		tune(&cfg)
 	}
 	a, err := New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(a.Close)
 	return a
 }
@@ -75,9 +75,7 @@ func newApp(t testing.TB, tune func(*Config), masters ...*fakeMaster) *App {
 func startApp(t testing.TB, tune func(*Config), masters ...*fakeMaster) *App {
 	t.Helper()
 	a := newApp(t, tune, masters...)
-	if err := a.Start(within(t)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, a.Start(within(t)))
 	return a
 }
 
@@ -106,31 +104,28 @@ func TestRegistersWithAllMasters(t *testing.T) {
 		eventually.True(t, "registration", func() bool { return len(m.seen("RegisterApplication")) == 1 })
 	}
 	leader.push(a, &sparkmsg.RegisteredApplication{AppID: recordedApp, Master: leader.Ref()})
-	if err := <-started; err != nil {
-		t.Fatal(err)
-	}
-	if a.ID() != recordedApp || a.Err() != nil {
-		t.Errorf("id %q, error %v", a.ID(), a.Err())
-	}
-	if m, up := a.Master(); m != leader.Addr.String() || !up {
-		t.Errorf("master %s %v", m, up)
-	}
+	require.NoError(t, <-started)
+	assert.Equal(t, recordedApp, a.ID())
+	assert.NoError(t, a.Err())
+	m, up := a.Master()
+	assert.Equal(t, leader.Addr.String(), m)
+	assert.True(t, up, "up")
 	d := leader.seen("RegisterApplication")[0].(*sparkmsg.RegisterApplication).AppDescription
-	if d.Name != "pi" || *d.MaxCores != 8 || *d.DefaultProfile.CoresPerExecutor() != 2 ||
-		d.DefaultProfile.MemoryPerExecutorMB() != 700 {
-		t.Errorf("description %+v", d)
-	}
+	assert.Equal(t, "pi", d.Name)
+	assert.EqualValues(t, 8, *d.MaxCores)
+	assert.EqualValues(t, 2, *d.DefaultProfile.CoresPerExecutor())
+	assert.EqualValues(t, 700, d.DefaultProfile.MemoryPerExecutorMB())
 	driverURL := "spark://CoarseGrainedScheduler@" + a.self.String()
-	if args := d.Command.Arguments; args[0] != "--driver-url" || args[1] != driverURL || len(args) != 14 {
-		t.Errorf("arguments %q", args)
-	}
-	if opts := d.Command.JavaOpts; len(opts) != 4 || opts[1] != "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED" ||
-		!strings.HasSuffix(opts[2], "EndpointVerificationAlgorithm=NONE") || opts[3] != "-Dx=y" {
-		t.Errorf("java options %q", opts)
-	}
-	if err := a.Start(within(t)); err == nil {
-		t.Error("started twice")
-	}
+	args := d.Command.Arguments
+	assert.Equal(t, "--driver-url", args[0])
+	assert.Equal(t, driverURL, args[1])
+	assert.Len(t, args, 14)
+	opts := d.Command.JavaOpts
+	require.Len(t, opts, 4)
+	assert.Equal(t, "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", opts[1])
+	assert.Regexp(t, `EndpointVerificationAlgorithm=NONE$`, opts[2])
+	assert.Equal(t, "-Dx=y", opts[3])
+	assert.Error(t, a.Start(within(t)), "started twice")
 }
 
 func TestGivesUpAfterAllAttempts(t *testing.T) {
@@ -139,27 +134,21 @@ func TestGivesUpAfterAllAttempts(t *testing.T) {
 	m.Standby.Store(true)
 	a := newApp(t, func(c *Config) { c.Timers.RegisterEvery, c.Timers.RegisterTries = 10*time.Millisecond, 4 }, m)
 	err := a.Start(within(t))
-	if !errors.Is(err, ErrNoMaster) || !errors.Is(err, ErrEnded) || !errors.Is(a.Err(), ErrNoMaster) {
-		t.Fatal(err)
-	}
-	if n := len(m.seen("RegisterApplication")); n > 4 {
-		t.Errorf("%d registrations", n)
-	}
-	if err := a.RequestExecutors(within(t), 1); !errors.Is(err, ErrNoMaster) {
-		t.Error(err)
-	}
-	if err := a.Stop(within(t)); err != nil {
-		t.Error(err)
-	}
+	require.ErrorIs(t, err, ErrNoMaster)
+	require.ErrorIs(t, err, ErrEnded)
+	require.ErrorIs(t, a.Err(), ErrNoMaster)
+	assert.LessOrEqual(t, len(m.seen("RegisterApplication")), 4, "registrations")
+	assert.ErrorIs(t, a.RequestExecutors(within(t), 1), ErrNoMaster)
+	assert.NoError(t, a.Stop(within(t)))
 }
 
 func TestRegistrationFailsWithWrongSecret(t *testing.T) {
 	t.Parallel()
 	m := fakemaster.Start(t, fakemaster.Config{Auth: sparkauth.Config{Secret: "secret"}})
 	a := newApp(t, func(c *Config) { c.Auth.Secret = "wrong" }, &fakeMaster{m, sparkmsg.WireB})
-	if err := a.Start(within(t)); !errors.Is(err, sparkauth.ErrWrongSecret) || errors.Is(err, ErrNoMaster) {
-		t.Error(err)
-	}
+	err := a.Start(within(t))
+	assert.ErrorIs(t, err, sparkauth.ErrWrongSecret)
+	assert.NotErrorIs(t, err, ErrNoMaster)
 }
 
 func TestRegistrationStopsWithContext(t *testing.T) {
@@ -167,14 +156,10 @@ func TestRegistrationStopsWithContext(t *testing.T) {
 	m := newMaster(t, sparkmsg.WireB)
 	m.Standby.Store(true)
 	a := newApp(t, nil, m)
-	if err := a.KillExecutors(within(t), []int32{1}); !errors.Is(err, ErrNotRegistered) {
-		t.Error(err)
-	}
+	assert.ErrorIs(t, a.KillExecutors(within(t), []int32{1}), ErrNotRegistered)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if err := a.Start(ctx); !errors.Is(err, context.Canceled) {
-		t.Error(err)
-	}
+	assert.ErrorIs(t, a.Start(ctx), context.Canceled)
 }
 
 // A master may answer two registrations with two IDs (B-102). The first one is kept.
@@ -185,17 +170,14 @@ func TestDuplicateRegistrationIsWithdrawn(t *testing.T) {
 	id := a.ID()
 	m.push(a, &sparkmsg.RegisteredApplication{AppID: "app-other", Master: m.Ref()})
 	eventually.True(t, "the withdrawal", func() bool { return len(m.seen("UnregisterApplication")) == 1 })
-	if u := m.seen("UnregisterApplication")[0].(*sparkmsg.UnregisterApplication); u.AppID != "app-other" {
-		t.Errorf("unregistered %q", u.AppID)
-	}
+	assert.Equal(t, "app-other", m.seen("UnregisterApplication")[0].(*sparkmsg.UnregisterApplication).AppID)
 	m.push(a, &sparkmsg.RegisteredApplication{AppID: id, Master: m.Ref()})
 	m.push(a, &sparkmsg.RegisteredApplication{Master: m.Ref()})
 	m.push(a, &sparkmsg.RegisteredApplication{AppID: "no master"})
 	m.push(a, &sparkmsg.ExecutorAdded{ID: 3})
 	waitExecutors(t, a, func(l []Executor) bool { return len(l) == 1 })
-	if a.ID() != id || len(m.seen("UnregisterApplication")) != 1 {
-		t.Errorf("id %q", a.ID())
-	}
+	assert.Equal(t, id, a.ID())
+	assert.Len(t, m.seen("UnregisterApplication"), 1)
 }
 
 func TestFollowsNewLeader(t *testing.T) {
@@ -205,48 +187,32 @@ func TestFollowsNewLeader(t *testing.T) {
 	a := startApp(t, nil, m1, m2)
 	m1.Stop()
 	eventually.True(t, "the disconnect", func() bool { _, up := a.Master(); return !up })
-	if a.Err() != nil {
-		t.Error("a lost master ended the application")
-	}
+	assert.NoError(t, a.Err(), "a lost master ended the application")
 	m2.push(a, &sparkmsg.MasterChanged{Master: m2.Ref(), MasterWebUIURL: "http://m2"})
 	eventually.True(t, "acknowledgement", func() bool { return len(m2.seen("MasterChangeAcknowledged")) == 1 })
-	if ack := m2.seen("MasterChangeAcknowledged")[0].(*sparkmsg.MasterChangeAcknowledged); ack.AppID != a.ID() {
-		t.Errorf("acknowledged %q", ack.AppID)
-	}
-	if m, up := a.Master(); m != m2.Addr.String() || !up {
-		t.Errorf("master %s %v", m, up)
-	}
-	if err := a.RequestExecutors(within(t), 5); err != nil {
-		t.Error(err)
-	}
+	ack := m2.seen("MasterChangeAcknowledged")[0].(*sparkmsg.MasterChangeAcknowledged)
+	assert.Equal(t, a.ID(), ack.AppID)
+	m, up := a.Master()
+	assert.Equal(t, m2.Addr.String(), m)
+	assert.True(t, up, "up")
+	assert.NoError(t, a.RequestExecutors(within(t), 5))
 	r := m2.seen("RequestExecutors")[0].(*sparkmsg.RequestExecutors)
-	if r.AppID != a.ID() || len(r.ResourceProfileToTotalExecs) != 1 || r.ResourceProfileToTotalExecs[0].Total != 5 {
-		t.Errorf("%+v", r)
-	}
-	if err := a.KillExecutors(within(t), []int32{4, 1}); err != nil {
-		t.Error(err)
-	}
-	if k := m2.seen("KillExecutors")[0].(*sparkmsg.KillExecutors); !slices.Equal(k.ExecutorIDs, []string{"4", "1"}) {
-		t.Errorf("%+v", k)
-	}
-	if err := a.KillExecutors(within(t), nil); err != nil || len(m2.seen("KillExecutors")) != 1 {
-		t.Errorf("nothing to kill: %v", err)
-	}
-	if err := a.RequestExecutors(within(t), -1); err == nil {
-		t.Error("negative total was accepted")
-	}
+	assert.Equal(t, a.ID(), r.AppID)
+	require.Len(t, r.ResourceProfileToTotalExecs, 1)
+	assert.EqualValues(t, 5, r.ResourceProfileToTotalExecs[0].Total)
+	assert.NoError(t, a.KillExecutors(within(t), []int32{4, 1}))
+	assert.Equal(t, []string{"4", "1"}, m2.seen("KillExecutors")[0].(*sparkmsg.KillExecutors).ExecutorIDs)
+	require.NoError(t, a.KillExecutors(within(t), nil))
+	assert.Len(t, m2.seen("KillExecutors"), 1, "nothing to kill")
+	assert.Error(t, a.RequestExecutors(within(t), -1), "negative total was accepted")
 	m2.push(a, &sparkmsg.WorkerRemoved{ID: "w", Host: "h", Message: "lost"})
 	m2.push(a, &sparkmsg.ApplicationRemoved{Message: "KILLED"})
 	<-a.Done()
-	if err := a.Err(); !errors.Is(err, ErrEnded) || !strings.HasSuffix(err.Error(), "KILLED") {
-		t.Error(err)
-	}
-	if err := a.RequestExecutors(within(t), 0); !errors.Is(err, ErrEnded) {
-		t.Error(err)
-	}
-	if err := a.Stop(within(t)); err != nil {
-		t.Error(err)
-	}
+	err := a.Err()
+	require.ErrorIs(t, err, ErrEnded)
+	assert.Regexp(t, `KILLED$`, err.Error())
+	assert.ErrorIs(t, a.RequestExecutors(within(t), 0), ErrEnded)
+	assert.NoError(t, a.Stop(within(t)))
 }
 
 func TestRequestMovesToNextLeader(t *testing.T) {
@@ -269,12 +235,8 @@ func TestRequestMovesToNextLeader(t *testing.T) {
 				m1.Stop()
 			}
 			m2.push(a, &sparkmsg.MasterChanged{Master: m2.Ref()})
-			if err := <-result; err != nil {
-				t.Error(err)
-			}
-			if len(m2.seen("RequestExecutors")) != 1 {
-				t.Error("new leader did not get the request")
-			}
+			assert.NoError(t, <-result)
+			assert.Len(t, m2.seen("RequestExecutors"), 1, "new leader did not get the request")
 		})
 	}
 }
@@ -284,13 +246,11 @@ func TestRequestOutcomes(t *testing.T) {
 	m := newMaster(t, sparkmsg.WireB)
 	a := startApp(t, nil, m)
 	m.respond(&sparkmsg.Boolean{}, nil)
-	if err := a.RequestExecutors(within(t), 1); !errors.Is(err, ErrRefused) {
-		t.Error(err)
-	}
+	assert.ErrorIs(t, a.RequestExecutors(within(t), 1), ErrRefused)
 	m.respond(&sparkmsg.MasterInStandby{}, nil)
-	if err := a.RequestExecutors(within(t), 1); err == nil || errors.Is(err, ErrRefused) {
-		t.Error(err)
-	}
+	err := a.RequestExecutors(within(t), 1)
+	require.Error(t, err)
+	assert.NotErrorIs(t, err, ErrRefused)
 	// RpcFailure is an error, so the request is retried until the context ends.
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
@@ -301,10 +261,10 @@ func TestRequestOutcomes(t *testing.T) {
 		}
 		r.Reply(&sparkmsg.RpcFailure{Message: "thrown"}, nil)
 	})
-	err := a.RequestExecutors(ctx, 1)
-	if remote := (*sparkrpc.RemoteError)(nil); !errors.Is(err, context.Canceled) || !errors.As(err, &remote) {
-		t.Error(err)
-	}
+	err = a.RequestExecutors(ctx, 1)
+	remote := (*sparkrpc.RemoteError)(nil)
+	assert.ErrorIs(t, err, context.Canceled)
+	assert.ErrorAs(t, err, &remote)
 }
 
 func TestIPv6DriverHasBrackets(t *testing.T) {
@@ -313,14 +273,13 @@ func TestIPv6DriverHasBrackets(t *testing.T) {
 		cfg := Config{Host: host}
 		cfg.setDefaults()
 		a := &App{cfg: cfg, self: frame.Address{Host: cfg.Host, Port: 1}}
-		if got, want := a.description().Command.Arguments[1],
-			"spark://CoarseGrainedScheduler@[fd00::5]:1"; got != want {
-			t.Errorf("%s: driver URL = %s, want %s", host, got, want)
-		}
+		got, want := a.description().Command.Arguments[1],
+			"spark://CoarseGrainedScheduler@[fd00::5]:1"
+		assert.Equal(t, want, got, "%s: driver URL", host)
 		answer := a.executorConfig(0).(*sparkmsg.ForWireVersion).Message.(*sparkmsg.SparkAppConfig)
-		if p := answer.SparkProperties[0]; p.Key != hostProperty || p.Value != "[fd00::5]" {
-			t.Errorf("%s: property = %v", host, p)
-		}
+		p := answer.SparkProperties[0]
+		assert.Equal(t, hostProperty, p.Key, "%s: property", host)
+		assert.Equal(t, "[fd00::5]", p.Value, "%s: property", host)
 	}
 }
 
@@ -348,11 +307,7 @@ func TestInvalidConfigIsRejected(t *testing.T) {
 	}
 	good.Release = "4.1.0"
 	a, err := New(good)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer a.Close()
-	if a.version != sparkmsg.WireD {
-		t.Errorf("wire version %s", a.version)
-	}
+	assert.Equal(t, sparkmsg.WireD, a.version, "wire version")
 }

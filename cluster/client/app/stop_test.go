@@ -6,10 +6,11 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/fakemaster"
@@ -21,51 +22,38 @@ func TestStopShutsDownInOrder(t *testing.T) {
 	m := newMaster(t, sparkmsg.WireE)
 	a := startApp(t, nil, m)
 	fakemaster.On(m.Master, func(r *fakemaster.Request, k *sparkmsg.KillExecutors) {
-		if !slices.Equal(k.ExecutorIDs, []string{"1"}) {
-			t.Errorf("killed %v, want only executor 1", k.ExecutorIDs)
-		}
+		assert.Equal(t, []string{"1"}, k.ExecutorIDs)
 		m.Default(r)
 	})
-	if err := a.RequestExecutors(within(t), 2); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, a.RequestExecutors(within(t), 2))
 	m.grant(a, 0, "127.0.0.1:1")
 	m.grant(a, 1, "127.0.0.1:1") // never registers
 	waitExecutors(t, a, passed(2, StepRunning))
 	x := dialExecutor(t, a)
-	if err := x.register(a, 0); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, x.register(a, 0))
 	stopped := make(chan error, 1)
 	ctx := within(t)
 	go func() { stopped <- a.Stop(ctx) }()
 	eventually.True(t, "stop", func() bool { return x.got("StopExecutor") })
-	if len(m.seen("UnregisterApplication")) > 0 {
-		t.Error("unregistered before the executor had ended")
-	}
+	assert.Empty(t, m.seen("UnregisterApplication"), "unregistered before the executor had ended")
 	x.close()
 	m.end(a, 0, sparkmsg.ExecutorExited, 0)
-	if err := <-stopped; err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, <-stopped)
 	r := m.seen("RequestExecutors")
-	if last := r[len(r)-1].(*sparkmsg.RequestExecutors).ResourceProfileToTotalExecs; len(last) != 1 ||
-		last[0].Total != 0 {
-		t.Errorf("%+v", last)
-	}
-	if len(m.seen("UnregisterApplication")) != 1 {
-		t.Error("not unregistered")
-	}
+	last := r[len(r)-1].(*sparkmsg.RequestExecutors).ResourceProfileToTotalExecs
+	require.Len(t, last, 1)
+	assert.Zero(t, last[0].Total)
+	assert.Len(t, m.seen("UnregisterApplication"), 1, "not unregistered")
 	list := a.Executors()
-	if e := list[0]; e.Failure != nil || *e.ExitStatus != 0 || e.State != sparkmsg.ExecutorExited {
-		t.Errorf("%+v", e)
-	}
-	if e := list[1]; e.Failure != nil || e.ExitStatus != nil || e.State != sparkmsg.ExecutorKilled {
-		t.Errorf("%+v", e)
-	}
-	if a.Err() != nil {
-		t.Error(a.Err())
-	}
+	e := list[0]
+	assert.Nil(t, e.Failure)
+	assert.Zero(t, *e.ExitStatus)
+	assert.Equal(t, sparkmsg.ExecutorExited, e.State)
+	e = list[1]
+	assert.Nil(t, e.Failure)
+	assert.Nil(t, e.ExitStatus)
+	assert.Equal(t, sparkmsg.ExecutorKilled, e.State)
+	assert.NoError(t, a.Err())
 }
 
 // The master does not report the exit of executors that it was asked to kill.
@@ -76,20 +64,16 @@ func TestKilledExecutorEndsOnDisconnect(t *testing.T) {
 	m.grant(a, 0, "127.0.0.1:1")
 	waitExecutors(t, a, passed(1, StepRunning))
 	x := dialExecutor(t, a)
-	if err := x.register(a, 0); err != nil {
-		t.Fatal(err)
-	}
-	if err := a.KillExecutors(within(t), []int32{0, 77}); err != nil {
-		t.Fatal(err)
-	}
-	if e := a.Executors()[0]; !e.Ended.IsZero() || !e.Stopping {
-		t.Errorf("before its connection ended: %+v", e)
-	}
+	require.NoError(t, x.register(a, 0))
+	require.NoError(t, a.KillExecutors(within(t), []int32{0, 77}))
+	e := a.Executors()[0]
+	assert.True(t, e.Ended.IsZero(), "before its connection ended: e.Ended.IsZero()")
+	assert.True(t, e.Stopping, "before its connection ended: e.Stopping")
 	x.close()
 	list := waitExecutors(t, a, func(l []Executor) bool { return !l[0].Ended.IsZero() })
-	if e := list[0]; e.State != sparkmsg.ExecutorKilled || e.Failure != nil {
-		t.Errorf("%+v", e)
-	}
+	e = list[0]
+	assert.Equal(t, sparkmsg.ExecutorKilled, e.State)
+	assert.Nil(t, e.Failure)
 }
 
 func TestStopReportsUnconfirmedSteps(t *testing.T) {
@@ -99,18 +83,12 @@ func TestStopReportsUnconfirmedSteps(t *testing.T) {
 	m.grant(a, 0, "127.0.0.1:1")
 	waitExecutors(t, a, passed(1, StepRunning))
 	x := dialExecutor(t, a)
-	if err := x.register(a, 0); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, x.register(a, 0))
 	m.Stop()
 	err := a.Stop(within(t))
-	if err == nil {
-		t.Fatal("Stop succeeded without a master")
-	}
+	require.Error(t, err, "Stop succeeded without a master")
 	for _, part := range []string{"set executor total to 0", "stop executors [0]", "unregister app-"} {
-		if !bytes.Contains([]byte(err.Error()), []byte(part)) {
-			t.Errorf("%q is not in: %v", part, err)
-		}
+		assert.Contains(t, err.Error(), part, "%v", err)
 	}
 	<-x.done // The executor is disconnected.
 }
@@ -122,15 +100,11 @@ func TestStopUnregistersDespiteStuckExecutor(t *testing.T) {
 	m.grant(a, 0, "127.0.0.1:1")
 	waitExecutors(t, a, passed(1, StepRunning))
 	x := dialExecutor(t, a)
-	if err := x.register(a, 0); err != nil {
-		t.Fatal(err)
-	}
-	if err := a.Stop(within(t)); err == nil || !strings.HasPrefix(err.Error(), "stop executors [0]") {
-		t.Error(err)
-	}
-	if len(m.seen("UnregisterApplication")) != 1 {
-		t.Error("not unregistered")
-	}
+	require.NoError(t, x.register(a, 0))
+	err := a.Stop(within(t))
+	require.Error(t, err)
+	assert.Regexp(t, `^stop executors \[0\]`, err.Error())
+	assert.Len(t, m.seen("UnregisterApplication"), 1, "not unregistered")
 }
 
 func TestWorkerDecommissionDecommissionsExecutors(t *testing.T) {
@@ -140,21 +114,16 @@ func TestWorkerDecommissionDecommissionsExecutors(t *testing.T) {
 	m.grant(a, 0, "127.0.0.1:1")
 	waitExecutors(t, a, passed(1, StepRunning))
 	x := dialExecutor(t, a)
-	if err := x.register(a, 0); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, x.register(a, 0))
 	m.push(a, &sparkmsg.ExecutorUpdated{ID: 0, State: sparkmsg.ExecutorDecommissioned})
 	eventually.True(t, "DecommissionExecutor", func() bool { return x.got("DecommissionExecutor") })
-	if answer, err := x.ask("CoarseGrainedScheduler", &sparkmsg.ExecutorDecommissioning{ExecutorID: "0"}); err != nil ||
-		!answer.(*sparkmsg.Boolean).Value {
-		t.Errorf("%v, %v", answer, err)
-	}
+	answer, err := x.ask("CoarseGrainedScheduler", &sparkmsg.ExecutorDecommissioning{ExecutorID: "0"})
+	require.NoError(t, err)
+	assert.True(t, answer.(*sparkmsg.Boolean).Value, "answer.(*sparkmsg.Boolean).Value")
 	x.close()
 	m.end(a, 0, sparkmsg.ExecutorExited, 0)
 	list := waitExecutors(t, a, func(l []Executor) bool { return !l[0].Ended.IsZero() })
-	if list[0].Failure != nil {
-		t.Errorf("%+v", list[0].Failure)
-	}
+	assert.Nil(t, list[0].Failure)
 }
 
 func TestRecordsAreBounded(t *testing.T) {
@@ -166,18 +135,16 @@ func TestRecordsAreBounded(t *testing.T) {
 			a.executorAddedLocked(&sparkmsg.ExecutorAdded{ID: id})
 		}
 	})
-	if n := len(a.Executors()); n != maxLiveExecutors {
-		t.Errorf("%d executors are tracked, want %d", n, maxLiveExecutors)
-	}
+	assert.Len(t, a.Executors(), maxLiveExecutors, "executors are tracked")
 	a.update(func() {
 		for id := range int32(maxLiveExecutors) {
 			a.executorUpdatedLocked(&sparkmsg.ExecutorUpdated{ID: id, State: sparkmsg.ExecutorExited})
 		}
 	})
 	list := a.Executors()
-	if len(list) != maxEndedExecutors || list[0].ID != maxLiveExecutors-maxEndedExecutors || ended != maxLiveExecutors {
-		t.Errorf("%d executors from ID %d are kept after %d callbacks", len(list), list[0].ID, ended)
-	}
+	require.Len(t, list, maxEndedExecutors)
+	assert.EqualValues(t, maxLiveExecutors-maxEndedExecutors, list[0].ID)
+	assert.Equal(t, maxLiveExecutors, ended)
 }
 
 // Intact and corrupted messages, in any order, must not affect a valid executor.
@@ -188,30 +155,23 @@ func TestGarbageFromExecutors(t *testing.T) {
 	m.grant(a, 0, "127.0.0.1:1")
 	waitExecutors(t, a, passed(1, StepRunning))
 	good := dialExecutor(t, a)
-	if err := good.register(a, 0); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, good.register(a, 0))
 	var frames [][]byte
 	for _, release := range []string{"3.5.9", "4.3.0"} {
 		files, err := filepath.Glob(filepath.Join("..", "..", "..", "transport", "spark", "sparkmsg", "testdata",
 			"executor-"+release, "*.bin"))
-		if err != nil || len(files) == 0 {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
+		require.NotEmpty(t, files)
 		for _, f := range files {
 			raw, err := os.ReadFile(f)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			frames = append(frames, raw)
 		}
 	}
 	rng := rand.New(rand.NewPCG(1, 2))
 	for range 60 {
 		nc, err := net.Dial("tcp", a.listener.Addr().String())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for range 20 {
 			raw := bytes.Clone(frames[rng.IntN(len(frames))])
 			if rng.IntN(3) > 0 {
@@ -225,9 +185,7 @@ func TestGarbageFromExecutors(t *testing.T) {
 		}
 		_ = nc.Close()
 	}
-	if err := good.heartbeat(0); err != nil {
-		t.Errorf("the good executor: %v", err)
-	}
+	assert.NoError(t, good.heartbeat(0), "the good executor")
 	if e := a.Executors()[0]; !e.Ended.IsZero() {
 		t.Errorf("%+v", e)
 	}
@@ -242,26 +200,23 @@ func TestOnlyLeaderCanEndExecutorsOrApplication(t *testing.T) {
 	leader.grant(a, 0, "127.0.0.1:1")
 	x := dialExecutor(t, a)
 	waitExecutors(t, a, passed(1, StepGranted))
-	if err := x.register(a, 0); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, x.register(a, 0))
 	x.send("AppClient", &sparkmsg.ApplicationRemoved{Message: "executor"})
 	old.end(a, 0, sparkmsg.ExecutorFailed, 1)
 	old.push(a, &sparkmsg.ApplicationRemoved{Message: "deposed"})
 	leader.grant(a, 1, "127.0.0.1:1")
 	waitExecutors(t, a, func(l []Executor) bool { return len(l) == 2 })
-	if err := x.heartbeat(0); err != nil { // This is handled after its earlier message.
-		t.Error(err)
-	}
+	assert.NoError(t, x.heartbeat(0)) // This is handled after its earlier message.
 	// Once this message has taken effect, the old master's earlier ones have been handled too.
 	old.push(a, &sparkmsg.MasterChanged{Master: old.Ref()})
 	eventually.True(t, "the old master to lead again", func() bool {
 		m, _ := a.Master()
 		return m != leader.Addr.String()
 	})
-	if l := a.Executors(); len(l) != 2 || !l[0].Ended.IsZero() || a.Err() != nil {
-		t.Errorf("%+v, %v", l, a.Err())
-	}
+	l := a.Executors()
+	require.Len(t, l, 2)
+	assert.True(t, l[0].Ended.IsZero(), "l[0].Ended.IsZero()")
+	assert.NoError(t, a.Err())
 	old.end(a, 1, sparkmsg.ExecutorFailed, 1)
 	waitExecutors(t, a, func(l []Executor) bool { return len(l) == 2 && !l[1].Ended.IsZero() })
 }

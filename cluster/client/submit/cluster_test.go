@@ -1,9 +1,11 @@
 package submit
 
 import (
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -32,17 +34,13 @@ func TestLeaderKilledBetweenSubmitAndStatus(t *testing.T) {
 		MemoryMB: 8192, Heartbeat: time.Second, RetryShort: 500 * time.Millisecond,
 		RetryLong: time.Second, MaxTries: 500,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(worker.Close)
 	ids := map[Gateway]string{}
 	eventually.True(t, "the worker", func() bool { return cluster.Leader().Server().State().WorkerCounts().Alive == 1 })
 	for g, c := range clients {
 		s, err := c.Submit(t.Context(), recorded())
-		if err != nil {
-			t.Fatalf("%s: %v", g, err)
-		}
+		require.NoError(t, err, "%s", g)
 		ids[g] = s.ID
 	}
 	old := cluster.Leader()
@@ -51,22 +49,21 @@ func TestLeaderKilledBetweenSubmitAndStatus(t *testing.T) {
 		// Each gateway also sees the other's driver.
 		for _, id := range ids {
 			s, err := c.Status(t.Context(), id)
-			if err != nil || !s.Found || s.Master == old.String() {
-				t.Errorf("%s: status of %s: %+v, %v", g, id, s, err)
-			}
+			require.NoError(t, err, "%s: status of %s", g, id)
+			assert.True(t, s.Found, "%s: status of %s: s.Found", g, id)
+			assert.NotEqual(t, old.String(), s.Master, "%s: status of %s", g, id)
 		}
-		if k, err := c.Kill(t.Context(), ids[g]); err != nil || !k.Accepted {
-			t.Errorf("%s: kill: %+v, %v", g, k, err)
-		}
+		k, err := c.Kill(t.Context(), ids[g])
+		require.NoError(t, err, "%s: kill", g)
+		assert.True(t, k.Accepted, "%s: kill: k.Accepted", g)
 		s, err := Wait(t.Context(), c, ids[g], WaitOptions{Poll: 50 * time.Millisecond})
-		if err != nil || s.State != StateKilled {
-			t.Errorf("%s: wait: %+v, %v", g, s, err)
-		}
+		require.NoError(t, err, "%s: wait", g)
+		assert.Equal(t, StateKilled, s.State, "%s: wait", g)
 	}
 	found, err := FindRelease(t.Context(), Sources{RPC: cluster.HostPorts()})
-	if err != nil || found.Version != "4.1.0" || !strings.Contains(found.From, "the workers known to http://") {
-		t.Errorf("FindRelease from the cluster ports = %+v, %v", found, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "4.1.0", found.Version, "FindRelease from the cluster ports")
+	assert.Contains(t, found.From, "the workers known to http://")
 }
 
 // Only Spark 4 and raftmaster have these requests (B-136, B-142).
@@ -80,12 +77,11 @@ func TestKillAllOnRealMaster(t *testing.T) {
 			t.Errorf("%s: submit: %v", g, err)
 			continue
 		}
-		if k, err := c.KillAll(t.Context()); err != nil || !k.Accepted {
-			t.Errorf("%s: kill all: %+v, %v", g, k, err)
-		}
-		if st, err := Wait(t.Context(), c, s.ID, WaitOptions{Poll: 50 * time.Millisecond}); err != nil ||
-			st.State != StateKilled {
-			t.Errorf("%s: %+v, %v", g, st, err)
-		}
+		k, err := c.KillAll(t.Context())
+		require.NoError(t, err, "%s: kill all", g)
+		assert.True(t, k.Accepted, "%s: kill all: k.Accepted", g)
+		st, err := Wait(t.Context(), c, s.ID, WaitOptions{Poll: 50 * time.Millisecond})
+		require.NoError(t, err, "%s", g)
+		assert.Equal(t, StateKilled, st.State, "%s", g)
 	}
 }

@@ -2,10 +2,8 @@ package submit
 
 import (
 	"encoding/json"
-	"errors"
 	"fmt"
 	"maps"
-	"reflect"
 	"slices"
 	"strings"
 	"testing"
@@ -13,6 +11,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/rest"
 	"raftmaster/transport/spark/sparkmsg"
@@ -53,13 +53,9 @@ func TestDescriptionAsRecorded(t *testing.T) {
 	t.Parallel()
 	job := recorded()
 	got, err := job.Description("spark://127.0.0.1:28177")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var props map[string]string
-	if err := json.Unmarshal([]byte(recordedProperties), &props); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal([]byte(recordedProperties), &props))
 	props["spark.master"], props["spark.rpc.askTimeout"] = "spark://127.0.0.1:28177", "10s"
 	var opts []string
 	for _, k := range slices.Sorted(maps.Keys(props)) {
@@ -85,9 +81,7 @@ func TestRequestAsRecorded(t *testing.T) {
 	want := &createRequest{Action: "CreateSubmissionRequest", AppArgs: []string{"arg1", "arg 2"},
 		AppResource:        "http://127.0.0.1:1/j.jar",
 		ClientSparkVersion: "4.3.0", EnvironmentVariables: map[string]string{"SPARK_SAMPLE": "1"}, MainClass: "a.Main"}
-	if err := json.Unmarshal([]byte(recordedProperties), &want.SparkProperties); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal([]byte(recordedProperties), &want.SparkProperties))
 	if diff := cmp.Diff(want, got, exportedOnly); diff != "" {
 		t.Error(diff)
 	}
@@ -106,9 +100,7 @@ func TestBothGatewaysAgree(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			rpc, err := job.Description("spark://m:7077")
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			sent := serverSees(t, job)
 			rpc.Command.JavaOpts = without(rpc.Command.JavaOpts, "-Dspark.rpc.askTimeout=", "-Dspark.app.submitTime=")
 			sent.Command.JavaOpts = without(sent.Command.JavaOpts, "-Dspark.app.submitTime=")
@@ -126,9 +118,8 @@ func serverSees(t *testing.T, job Job) *sparkmsg.DriverDescription {
 	backend := &fakeBackend{}
 	s := startREST(t, backend, "spark://m:7077")
 	c := newREST(t, Config{Masters: []string{s}, SparkVersion: "3.5.9"})
-	if _, err := c.Submit(t.Context(), job); err != nil {
-		t.Fatal(err)
-	}
+	_, err := c.Submit(t.Context(), job)
+	require.NoError(t, err)
 	return backend.submitted[0].Description
 }
 
@@ -179,9 +170,8 @@ func TestInvalidJobs(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			_, err := c.job.Description("spark://m:7077")
 			var invalid *InvalidError
-			if !errors.As(err, &invalid) || !strings.Contains(err.Error(), c.want) {
-				t.Errorf("got %v, want an InvalidError with %q", err, c.want)
-			}
+			require.ErrorAs(t, err, &invalid)
+			assert.ErrorContains(t, err, c.want)
 		})
 	}
 }
@@ -231,9 +221,7 @@ func TestSparkEnvironment(t *testing.T) {
 	t.Parallel()
 	got := SparkEnvironment([]string{"SPARK_A=1=2", "PATH=/bin", "SPARK_HOME=/x", "SPARK_CONF_DIR=/y",
 		"SPARK_ENV_LOADED=1", "SPARK_LOCAL_IP=1.2.3.4", "SPARK_B"})
-	if want := map[string]string{"SPARK_A": "1=2"}; !reflect.DeepEqual(got, want) {
-		t.Errorf("got %v", got)
-	}
+	assert.Equal(t, map[string]string{"SPARK_A": "1=2"}, got)
 }
 
 func TestParseMasters(t *testing.T) {
@@ -261,18 +249,16 @@ func TestParseMasters(t *testing.T) {
 	} {
 		scheme, masters, err := ParseMasters(c.g, c.list)
 		if c.err != "" {
-			if err == nil || !strings.Contains(err.Error(), c.err) {
-				t.Errorf("%s %q: got %v, want an error with %q", c.g, c.list, err, c.err)
-			}
+			assert.ErrorContains(t, err, c.err, "%s %q", c.g, c.list)
 			continue
 		}
-		if err != nil || scheme != c.scheme || strings.Join(masters, ",") != c.masters {
-			t.Errorf("%s %q: got %s %v %v", c.g, c.list, scheme, masters, err)
-		}
+		require.NoError(t, err, "%s %q: %v", c.g, c.list, masters)
+		assert.Equal(t, c.scheme, scheme, "%s %q: %v", c.g, c.list, masters)
+		assert.Equal(t, c.masters, strings.Join(masters, ","), "%s %q: %v", c.g, c.list, masters)
 		again, same, err := ParseMasters(c.g, FormatMasters(c.g, scheme, masters))
-		if err != nil || again != scheme || !slices.Equal(same, masters) {
-			t.Errorf("%s %q: round trip = %s %v %v", c.g, c.list, again, same, err)
-		}
+		require.NoError(t, err, "%s %q: round trip", c.g, c.list)
+		assert.Equal(t, scheme, again, "%s %q: round trip", c.g, c.list)
+		assert.Equal(t, masters, same, "%s %q: round trip", c.g, c.list)
 	}
 }
 
@@ -289,9 +275,8 @@ func TestSubmitOmitsCredentials(t *testing.T) {
 		},
 	}
 	sent := fmt.Sprint(serverSees(t, job).Command)
-	if strings.Contains(sent, "HUSH") || !strings.Contains(sent, "-Dspark.ssl.ui.keyPassword=own") {
-		t.Errorf("the master received %s", sent)
-	}
+	assert.NotContains(t, sent, "HUSH")
+	assert.Contains(t, sent, "-Dspark.ssl.ui.keyPassword=own")
 }
 
 func TestPythonProperties(t *testing.T) {
@@ -324,9 +309,7 @@ func TestPythonProperties(t *testing.T) {
 		job.Conf[key] = value
 	}
 	overRPC, err := job.Description("spark://m:7077")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for gateway, cmd := range map[string]sparkmsg.Command{"rpc": overRPC.Command, "rest": serverSees(t, job).Command} {
 		got := map[string]places{}
 		for s := range settings {

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -101,9 +103,7 @@ func deadAddress(t *testing.T) string {
 func newREST(t *testing.T, cfg Config) Client {
 	t.Helper()
 	c, err := NewREST(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	return c
 }
@@ -120,31 +120,30 @@ func TestRESTFindsLeader(t *testing.T) {
 	for i, list := range [][]string{{leader, standby, dead}, {dead, standby, leader}, {standby, leader}} {
 		c := newREST(t, Config{Masters: list})
 		s, err := c.Submit(t.Context(), plainJob)
-		if err != nil || s.ID != "driver-1" || s.Master != leader {
-			t.Fatalf("submit: %+v, %v", s, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, "driver-1", s.ID, "submit")
+		require.Equal(t, leader, s.Master)
 		st, err := c.Status(t.Context(), "driver-1")
-		if want := (Status{
+		want := (Status{
 			ID: "driver-1", Found: true, State: "RUNNING", WorkerID: "w", WorkerAddress: "h:1", Master: leader,
-		}); err != nil || st != want {
-			t.Errorf("status: %+v, %v", st, err)
-		}
-		if st, err = c.Status(t.Context(), "driver-2"); err != nil || st.Found {
-			t.Errorf("status of an unknown driver: %+v, %v", st, err)
-		}
-		if k, err := c.Kill(t.Context(), "driver-2"); err != nil || k.Accepted || k.Message != "kill driver-2" {
-			t.Errorf("kill of an unknown driver: %+v, %v", k, err)
-		}
-		if k, err := c.KillAll(t.Context()); err != nil || !k.Accepted {
-			t.Errorf("kill all: %+v, %v", k, err)
-		}
-		if len(lead.submitted) != i+1 || len(follower.submitted) != 0 {
-			t.Errorf("%d and %d submissions after %d", len(lead.submitted), len(follower.submitted), i+1)
-		}
+		})
+		require.NoError(t, err)
+		assert.Equal(t, want, st, "status")
+		st, err = c.Status(t.Context(), "driver-2")
+		require.NoError(t, err)
+		assert.False(t, st.Found, "status of an unknown driver: st.Found")
+		k, err := c.Kill(t.Context(), "driver-2")
+		require.NoError(t, err)
+		assert.False(t, k.Accepted, "kill of an unknown driver: k.Accepted")
+		assert.Equal(t, "kill driver-2", k.Message)
+		k, err = c.KillAll(t.Context())
+		require.NoError(t, err)
+		assert.True(t, k.Accepted, "kill all: k.Accepted")
+		assert.Len(t, lead.submitted, i+1)
+		assert.Empty(t, follower.submitted)
 	}
-	if got := lead.submitted[0].ClientSparkVersion; got != "4.3.0" {
-		t.Errorf("clientSparkVersion %q is not the server's", got)
-	}
+	got := lead.submitted[0].ClientSparkVersion
+	assert.Equal(t, "4.3.0", got, "clientSparkVersion %q is not the server's", got)
 }
 
 func TestRESTWithoutLeader(t *testing.T) {
@@ -155,10 +154,9 @@ func TestRESTWithoutLeader(t *testing.T) {
 		Config{Masters: []string{dead, startREST(t, follower, "spark://m:7077")}, LeaderTimeout: time.Nanosecond})
 	_, err := c.Submit(t.Context(), plainJob)
 	var none *NoLeaderError
-	if !errors.As(err, &none) || !strings.Contains(err.Error(), "http://b:6066") ||
-		!strings.Contains(err.Error(), dead) {
-		t.Errorf("got %v, want both answers", err)
-	}
+	require.ErrorAs(t, err, &none)
+	assert.ErrorContains(t, err, "http://b:6066")
+	assert.ErrorContains(t, err, dead)
 }
 
 func TestRESTWaitsForLeader(t *testing.T) {
@@ -172,9 +170,8 @@ func TestRESTWaitsForLeader(t *testing.T) {
 	}()
 	eventually.True(t, "two refusals", func() bool { return b.refusals.Load() >= 2 })
 	b.set(func() { b.standby = false })
-	if err := <-done; err != nil || len(b.submitted) != 1 {
-		t.Errorf("%v, %d submissions", err, len(b.submitted))
-	}
+	require.NoError(t, <-done)
+	assert.Len(t, b.submitted, 1)
 }
 
 // A submission whose response is lost is never repeated.
@@ -207,18 +204,17 @@ func TestRESTUnknownOutcome(t *testing.T) {
 			c := newREST(t, Config{Masters: []string{m, m}, AskTimeout: 2 * time.Second})
 			_, err := c.Submit(t.Context(), plainJob)
 			var unknown *UnknownError
-			if !errors.As(err, &unknown) || unknown.Name != "a.Main" || creates.Load() != 1 {
-				t.Errorf("%d requests, %v", creates.Load(), err)
-			}
+			require.ErrorAs(t, err, &unknown)
+			assert.Equal(t, "a.Main", unknown.Name)
+			assert.EqualValues(t, 1, creates.Load())
 		})
 	}
 	b := &fakeBackend{err: errors.New("lost leadership")}
 	c := newREST(t, Config{Masters: []string{startREST(t, b, "spark://m:7077")}, LeaderTimeout: time.Second})
 	_, err := c.Submit(t.Context(), plainJob)
 	var unknown *UnknownError
-	if !errors.As(err, &unknown) || len(b.submitted) != 1 {
-		t.Errorf("lost leadership: %d requests, %v", len(b.submitted), err)
-	}
+	require.ErrorAs(t, err, &unknown, "lost leadership")
+	assert.Len(t, b.submitted, 1)
 }
 
 func TestRESTRefusals(t *testing.T) {
@@ -242,13 +238,11 @@ func TestRESTRefusals(t *testing.T) {
 	}))
 	c := newREST(t, Config{Masters: []string{m}})
 	var refused *RefusedError
-	if _, err := c.Submit(t.Context(), plainJob); !errors.As(err, &refused) ||
-		!strings.Contains(err.Error(), "because") {
-		t.Errorf("submit: %v", err)
-	}
-	if _, err := c.KillAll(t.Context()); !errors.Is(err, ErrUnsupported) {
-		t.Errorf("kill all: %v", err)
-	}
+	_, err := c.Submit(t.Context(), plainJob)
+	require.ErrorAs(t, err, &refused, "submit")
+	assert.ErrorContains(t, err, "because")
+	_, err = c.KillAll(t.Context())
+	assert.ErrorIs(t, err, ErrUnsupported, "kill all")
 }
 
 func TestRESTWrongPort(t *testing.T) {
@@ -266,9 +260,7 @@ func TestRESTWrongPort(t *testing.T) {
 		c := newREST(t, Config{Masters: []string{serve(t, h)}})
 		_, err := c.Submit(t.Context(), plainJob)
 		var wrong *GatewayError
-		if !errors.As(err, &wrong) {
-			t.Errorf("%s: %v", name, err)
-		}
+		assert.ErrorAs(t, err, &wrong, name)
 	}
 }
 
@@ -277,9 +269,7 @@ func TestRESTPlainHTTPOnHTTPSPort(t *testing.T) {
 	s := httptest.NewTLSServer(http.NotFoundHandler())
 	defer s.Close()
 	_, err := newREST(t, Config{Masters: []string{s.Listener.Addr().String()}}).Status(t.Context(), "driver-1")
-	if !errors.Is(err, adminapi.ErrHTTPSRequired) {
-		t.Errorf("err = %v, want ErrHTTPSRequired", err)
-	}
+	assert.ErrorIs(t, err, adminapi.ErrHTTPSRequired)
 }
 
 func TestBadIDs(t *testing.T) {
@@ -287,12 +277,10 @@ func TestBadIDs(t *testing.T) {
 	c := newREST(t, Config{Masters: []string{deadAddress(t)}})
 	for _, id := range []string{"", "../x", "a b", strings.Repeat("x", 300)} {
 		var invalid *InvalidError
-		if _, err := c.Status(t.Context(), id); !errors.As(err, &invalid) {
-			t.Errorf("%q: %v", id, err)
-		}
-		if _, err := c.Kill(t.Context(), id); !errors.As(err, &invalid) {
-			t.Errorf("%q: %v", id, err)
-		}
+		_, err := c.Status(t.Context(), id)
+		assert.ErrorAs(t, err, &invalid, "%q", id)
+		_, err = c.Kill(t.Context(), id)
+		assert.ErrorAs(t, err, &invalid, "%q", id)
 	}
 }
 
@@ -308,8 +296,6 @@ func TestRESTPresentsJWS(t *testing.T) {
 	}))
 	for token, want := range map[string]error{"good": nil, "bad": ErrJWSRequired, "": ErrJWSRequired} {
 		_, err := newREST(t, Config{Masters: []string{gateway}, Token: token}).Status(t.Context(), "driver-1")
-		if !errors.Is(err, want) {
-			t.Errorf("token %q: got %v, want %v", token, err, want)
-		}
+		assert.ErrorIs(t, err, want, "token %q", token)
 	}
 }

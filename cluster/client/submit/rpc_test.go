@@ -11,6 +11,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/fakemaster"
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkauth"
@@ -38,9 +41,7 @@ func submissions(m *fakemaster.Master) []*sparkmsg.RequestSubmitDriver {
 func newRPC(t *testing.T, cfg Config) Client {
 	t.Helper()
 	c, err := NewRPC(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(c.Close)
 	return c
 }
@@ -63,33 +64,31 @@ func TestRPCFindsLeader(t *testing.T) {
 		{dead, follower.Addr.String(), lead.Addr.String()}} {
 		c := newRPC(t, Config{Masters: list, SparkVersion: "4.3.0"})
 		s, err := c.Submit(t.Context(), plainJob)
-		if err != nil || s.ID != "driver-1" || s.Master != lead.Addr.String() {
-			t.Fatalf("submit: %+v, %v", s, err)
-		}
-		if len(submissions(lead)) != i+1 || len(submissions(follower)) != 0 {
-			t.Errorf("%d and %d submissions", len(submissions(lead)), len(submissions(follower)))
-		}
+		require.NoError(t, err)
+		require.Equal(t, "driver-1", s.ID, "submit")
+		require.Equal(t, lead.Addr.String(), s.Master)
+		assert.Len(t, submissions(lead), i+1)
+		assert.Empty(t, submissions(follower))
 		st, err := c.Status(t.Context(), "driver-1")
-		if want := (Status{
+		want := (Status{
 			ID: "driver-1", Found: true, State: "RUNNING", WorkerID: "w", WorkerAddress: "h:1",
 			Master: lead.Addr.String(),
-		}); err != nil || st != want {
-			t.Errorf("status: %+v, %v", st, err)
-		}
-		if st, err = c.Status(t.Context(), "driver-2"); err != nil || st.Found {
-			t.Errorf("status of an unknown driver: %+v, %v", st, err)
-		}
-		if k, err := c.Kill(t.Context(), "driver-2"); err != nil || k.Accepted {
-			t.Errorf("kill of an unknown driver: %+v, %v", k, err)
-		}
-		if k, err := c.KillAll(t.Context()); err != nil || !k.Accepted {
-			t.Errorf("kill all: %+v, %v", k, err)
-		}
+		})
+		require.NoError(t, err)
+		assert.Equal(t, want, st, "status")
+		st, err = c.Status(t.Context(), "driver-2")
+		require.NoError(t, err)
+		assert.False(t, st.Found, "status of an unknown driver: st.Found")
+		k, err := c.Kill(t.Context(), "driver-2")
+		require.NoError(t, err)
+		assert.False(t, k.Accepted, "kill of an unknown driver: k.Accepted")
+		k, err = c.KillAll(t.Context())
+		require.NoError(t, err)
+		assert.True(t, k.Accepted, "kill all: k.Accepted")
 	}
-	if got := submissions(lead)[1].DriverDescription.Command.JavaOpts; !strings.Contains(strings.Join(got, " "),
-		"-Dspark.master=spark://"+dead+",") {
-		t.Errorf("spark.master is not the whole list: %v", got)
-	}
+	got := submissions(lead)[1].DriverDescription.Command.JavaOpts
+	assert.Contains(t, strings.Join(got, " "), "-Dspark.master=spark://"+dead+",",
+		"spark.master is not the whole list: %v", got)
 }
 
 // raftmaster treats submissions from one address as repetitions.
@@ -102,14 +101,11 @@ func TestRPCSubmissionsUseSeparateAddresses(t *testing.T) {
 	})
 	c := newRPC(t, Config{Masters: []string{m.Addr.String()}, SparkVersion: "4.3.0"})
 	for range 3 {
-		if _, err := c.Submit(t.Context(), plainJob); err != nil {
-			t.Fatal(err)
-		}
+		_, err := c.Submit(t.Context(), plainJob)
+		require.NoError(t, err)
 	}
 	m.Do(func() {
-		if len(senders) != 3 {
-			t.Errorf("three submissions came from %v", senders)
-		}
+		assert.Len(t, senders, 3)
 	})
 }
 
@@ -149,9 +145,8 @@ func TestRPCUnknownOutcome(t *testing.T) {
 			})
 			_, err := c.Submit(t.Context(), plainJob)
 			var unknown *UnknownError
-			if !errors.As(err, &unknown) || len(submissions(m)) != 1 {
-				t.Errorf("%d submissions, %v", len(submissions(m)), err)
-			}
+			require.ErrorAs(t, err, &unknown)
+			assert.Len(t, submissions(m), 1)
 		})
 	}
 }
@@ -169,9 +164,10 @@ func TestRPCFollowsLeadershipChange(t *testing.T) {
 	})
 	c := newRPC(t, Config{Masters: []string{a.Addr.String(), b.Addr.String()}, SparkVersion: "4.0.1"})
 	s, err := c.Submit(t.Context(), plainJob)
-	if err != nil || s.Master != b.Addr.String() || len(submissions(a)) != 1 || len(submissions(b)) != 1 {
-		t.Errorf("%+v, %v", s, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, b.Addr.String(), s.Master)
+	assert.Len(t, submissions(a), 1)
+	assert.Len(t, submissions(b), 1)
 }
 
 func TestRPCWithOtherRelease(t *testing.T) {
@@ -180,18 +176,15 @@ func TestRPCWithOtherRelease(t *testing.T) {
 	c := newRPC(t, Config{Masters: []string{m.Addr.String()}, SparkVersion: "4.3.0"})
 	_, err := c.Submit(t.Context(), plainJob)
 	var wrong *GatewayError
-	if !errors.As(err, &wrong) || !strings.Contains(err.Error(), "another Spark release") {
-		t.Errorf("got %v", err)
-	}
-	if _, err := newRPC(t, Config{Masters: []string{m.Addr.String()},
-		SparkVersion: "3.5.9"}).KillAll(t.Context()); !errors.Is(err, ErrUnsupported) {
-		t.Errorf("kill all with Spark 3: %v", err)
-	}
+	require.ErrorAs(t, err, &wrong)
+	assert.ErrorContains(t, err, "another Spark release")
+	_, err = newRPC(t, Config{Masters: []string{m.Addr.String()},
+		SparkVersion: "3.5.9"}).KillAll(t.Context())
+	assert.ErrorIs(t, err, ErrUnsupported, "kill all with Spark 3")
 	var invalid *InvalidError
 	for _, v := range []string{"", "2.4.0", "latest"} {
-		if _, err := NewRPC(Config{Masters: []string{"h:1"}, SparkVersion: v}); !errors.As(err, &invalid) {
-			t.Errorf("release %q: %v", v, err)
-		}
+		_, err := NewRPC(Config{Masters: []string{"h:1"}, SparkVersion: v})
+		assert.ErrorAs(t, err, &invalid, "release %q", v)
 	}
 }
 
@@ -201,9 +194,8 @@ func TestRPCWrongPort(t *testing.T) {
 	c := newRPC(t, Config{Masters: []string{web}, SparkVersion: "4.3.0", LeaderTimeout: time.Second})
 	_, err := c.Submit(t.Context(), plainJob)
 	var wrong *GatewayError
-	if !errors.As(err, &wrong) || !strings.Contains(err.Error(), "speaks HTTP") {
-		t.Errorf("got %v", err)
-	}
+	require.ErrorAs(t, err, &wrong)
+	assert.ErrorContains(t, err, "speaks HTTP")
 }
 
 func TestRPCHugeJob(t *testing.T) {
@@ -213,12 +205,10 @@ func TestRPCHugeJob(t *testing.T) {
 	job := plainJob
 	job.Args = []string{strings.Repeat("x", sparkmsg.MaxPayload)}
 	var invalid *InvalidError
-	if _, err := c.Submit(t.Context(), job); !errors.As(err, &invalid) || !strings.Contains(err.Error(), "shorten") {
-		t.Errorf("got %v", err)
-	}
-	if len(submissions(m)) != 0 {
-		t.Error("oversized job was sent")
-	}
+	_, err := c.Submit(t.Context(), job)
+	require.ErrorAs(t, err, &invalid)
+	assert.ErrorContains(t, err, "shorten")
+	assert.Empty(t, submissions(m), "oversized job was sent")
 }
 
 func TestFindRelease(t *testing.T) {
@@ -310,9 +300,9 @@ func testWait(t *testing.T) {
 			WaitOptions{Poll: time.Millisecond, NotFoundTimeout: 3 * time.Millisecond, OnChange: func(s Status) {
 				changes = append(changes, s.State)
 			}})
-		if s.State != c.last || !errors.Is(err, c.err) || strings.Join(changes, " ") != c.changes {
-			t.Errorf("%s: %+v, %v, %v", name, s, err, changes)
-		}
+		assert.Equal(t, c.last, s.State, "%s, %v", name, changes)
+		assert.ErrorIs(t, err, c.err, "%s, %v", name, changes)
+		assert.Equal(t, c.changes, strings.Join(changes, " "), "%s, %v", name, changes)
 	}
 }
 
@@ -338,9 +328,10 @@ func TestWaitFollowsRelaunchedDriver(t *testing.T) {
 				}
 				return map[string]string{"driver-1": "driver-2"}[id], nil
 			}})
-	if err != nil || s.ID != "driver-2" || s.State != StateFinished || asked != 3 {
-		t.Errorf("%+v, %v after %d lookups", s, err, asked)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "driver-2", s.ID)
+	assert.Equal(t, StateFinished, s.State)
+	assert.Equal(t, 3, asked)
 	for name, c := range map[string]struct {
 		next    string
 		err     error
@@ -357,15 +348,14 @@ func TestWaitFollowsRelaunchedDriver(t *testing.T) {
 			WaitOptions{Poll: time.Millisecond, NotFoundTimeout: c.missing,
 				Successor: func(context.Context, string) (string, error) { return c.next, c.err }})
 		var relaunched *RelaunchedError
-		if !errors.As(err, &relaunched) || relaunched.ID != "driver-1" || !strings.Contains(err.Error(), c.want) ||
-			s.State != StateRelaunching {
-			t.Errorf("%s: %+v, %v", name, s, err)
-		}
+		require.ErrorAs(t, err, &relaunched, name)
+		assert.Equal(t, "driver-1", relaunched.ID, name)
+		assert.ErrorContains(t, err, c.want, name)
+		assert.Equal(t, StateRelaunching, s.State, name)
 	}
-	if s, err := Wait(t.Context(), &script{steps: steps()[:1]}, "driver-1", WaitOptions{}); err != nil ||
-		s.State != StateRelaunching {
-		t.Errorf("without Successor: %+v, %v", s, err)
-	}
+	s, err = Wait(t.Context(), &script{steps: steps()[:1]}, "driver-1", WaitOptions{})
+	require.NoError(t, err)
+	assert.Equal(t, StateRelaunching, s.State, "without Successor")
 }
 
 // The texts are those of transport/portmux.
@@ -383,9 +373,9 @@ func TestParseClusterPortHint(t *testing.T) {
 		"This is the cluster port of a Spark master (RPC); the web UI is at file:///etc/passwd\n":  {"", true},
 		"<html>This is a page</html>": {"", false},
 	} {
-		if web, is := parseClusterPortHint([]byte(text)); web != want.web || is != want.is {
-			t.Errorf("%q: %q, %v", text, web, is)
-		}
+		web, is := parseClusterPortHint([]byte(text))
+		assert.Equal(t, want.web, web, "%q", text)
+		assert.Equal(t, want.is, is, "%q", text)
 	}
 }
 
@@ -421,7 +411,7 @@ func TestWaitDoesNotSpin(t *testing.T) {
 	ctx, cancel := context.WithTimeout(t.Context(), 200*time.Millisecond)
 	defer cancel()
 	l := &loop{stop: cancel}
-	if _, err := Wait(ctx, l, "driver-1", WaitOptions{Poll: time.Hour}); err == nil || l.asked > maxHops {
-		t.Errorf("%v after %d requests", err, l.asked)
-	}
+	_, err := Wait(ctx, l, "driver-1", WaitOptions{Poll: time.Hour})
+	require.Error(t, err)
+	assert.LessOrEqual(t, l.asked, maxHops)
 }

@@ -3,9 +3,11 @@ package synthetic
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -65,9 +67,7 @@ func (e *fakeEnv) respond(response sparkmsg.Message, err error) {
 // expect checks the output since the previous call.
 func (e *fakeEnv) expect(want ...string) {
 	e.t.Helper()
-	if !slices.Equal(e.output, want) {
-		e.t.Errorf("output = %q, want %q", e.output, want)
-	}
+	assert.Equal(e.t, want, e.output, "output")
 	e.output = nil
 }
 
@@ -76,9 +76,7 @@ func (e *fakeEnv) deliver(
 	handle func(Conn, sparkmsg.Message) error, from sparkmsg.Address, msg sparkmsg.Message, want error,
 ) {
 	e.t.Helper()
-	if err := handle(fakeConn{e, from}, msg); !errors.Is(err, want) {
-		e.t.Errorf("Handle(%s) = %v, want %v", msg.MessageName(), err, want)
-	}
+	assert.ErrorIs(e.t, handle(fakeConn{e, from}, msg), want, "Handle(%s)", msg.MessageName())
 }
 
 type fakeConn struct {
@@ -158,9 +156,9 @@ func TestB047_B068_WorkerIgnoresInvalidLaunches(t *testing.T) {
 	env.deliver(w.Handle, masterB, &sparkmsg.LaunchDriver{DriverID: "driver"}, nil)
 	env.deliver(w.Handle, masterA, &sparkmsg.RegisteredApplication{}, ErrUnexpected)
 	env.expect()
-	if len(w.Executors) != 1 || !w.Executors[0].Active() || len(w.Drivers) != 1 {
-		t.Errorf("executors = %v, drivers = %v; want one active of each", w.Executors, w.Drivers)
-	}
+	require.Len(t, w.Executors, 1, "executors, drivers")
+	assert.True(t, w.Executors[0].Active(), "executors, drivers: w.Executors[0].Active()")
+	assert.Len(t, w.Drivers, 1)
 }
 
 func TestB128_WorkerRetriesStateReports(t *testing.T) {
@@ -170,10 +168,9 @@ func TestB128_WorkerRetriesStateReports(t *testing.T) {
 	w.EndExecutor(e, sparkmsg.ExecutorExited, 5)
 	w.EndExecutor(e, sparkmsg.ExecutorKilled, KilledStatus) // ignored
 	w.ExecutorRunning(e)                                    // ignored
-	if m := env.last.(*sparkmsg.ExecutorStateChanged); *m.ExitStatus != 5 ||
-		*m.Message != "Command exited with code 5" {
-		t.Errorf("report has status %d and message %q", *m.ExitStatus, *m.Message)
-	}
+	m := env.last.(*sparkmsg.ExecutorStateChanged)
+	assert.EqualValues(t, 5, *m.ExitStatus)
+	assert.Equal(t, "Command exited with code 5", *m.Message)
 	env.respond(nil, sparkrpc.ErrTimeout)
 	env.respond(nil, sparkrpc.ErrConnClosed)
 	env.deliver(w.Handle, masterB, &sparkmsg.MasterChanged{Master: ref(masterB)}, nil)
@@ -192,7 +189,5 @@ func TestB106_AppGivesUpAfterThreeAttempts(t *testing.T) {
 		"60s exit "+unresponsive)
 	var got error
 	a.RequestExecutors(nil, func(_ bool, err error) { got = err })
-	if !errors.Is(got, ErrNotRegistered) {
-		t.Errorf("RequestExecutors returned %v, want ErrNotRegistered", got)
-	}
+	assert.ErrorIs(t, got, ErrNotRegistered, "RequestExecutors")
 }

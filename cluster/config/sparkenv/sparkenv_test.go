@@ -11,6 +11,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 )
 
@@ -20,10 +22,8 @@ func TestMain(m *testing.M) { goleak.VerifyTestMain(m) }
 func TestLoad(t *testing.T) {
 	home := t.TempDir()
 	base := []string{"PATH=" + os.Getenv("PATH"), "SPARK_HOME=/another", "KEPT=a\nb", "not a variable"}
-	if _, _, err := Load(context.Background(), home, base); err == nil ||
-		!strings.Contains(err.Error(), "load-spark-env.sh") {
-		t.Errorf("without the script: %v", err)
-	}
+	_, _, err := Load(context.Background(), home, base)
+	assert.ErrorContains(t, err, "load-spark-env.sh", "without the script")
 	loader := `export SPARK_ENV_LOADED=1
 export SPARK_CONF_DIR="${SPARK_CONF_DIR:-"${SPARK_HOME}"/conf}"
 set -a
@@ -34,24 +34,19 @@ export SPARK_SCALA_VERSION=2.13
 	write := func(name, text string) {
 		t.Helper()
 		path := filepath.Join(home, name)
-		if err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755),
-			os.WriteFile(path, []byte(text), 0o644)); err != nil {
-			t.Fatal(err)
-		}
+		err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755),
+			os.WriteFile(path, []byte(text), 0o644))
+		require.NoError(t, err)
 	}
 	write("bin/load-spark-env.sh", loader)
 	write("conf/spark-env.sh",
 		"echo out\necho err >&2\nSPARK_WORKER_CORES=7\nMULTI='x\ny=z'\n(sleep 3 >/dev/null 2>&1 &)\n")
 	env, _, err := Load(context.Background(), home, base)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for name, want := range map[string]string{"SPARK_HOME": home, "SPARK_WORKER_CORES": "7",
 		"SPARK_SCALA_VERSION": "2.13", "SPARK_CONF_DIR": home + "/conf",
 		"SPARK_ENV_LOADED": "1", "KEPT": "a\nb", "MULTI": "x\ny=z"} {
-		if got := getenv(env, name); got != want {
-			t.Errorf("%s=%q, want %q", name, got, want)
-		}
+		assert.Equal(t, want, getenv(env, name), name)
 	}
 	for text, want := range map[string]string{
 		"echo that went wrong >&2; exit 3":       "exit status 3; stderr: that went wrong",
@@ -62,21 +57,16 @@ export SPARK_SCALA_VERSION=2.13
 	} {
 		write("conf/spark-env.sh", text)
 		_, _, err := Load(context.Background(), home, base)
-		if err == nil || !strings.Contains(err.Error(), want) ||
-			!strings.Contains(err.Error(), home+"/conf/spark-env.sh") {
-			t.Errorf("%q: %v, want %q", text, err, want)
-		}
+		assert.ErrorContains(t, err, want, "%q", text)
+		assert.ErrorContains(t, err, home+"/conf/spark-env.sh", "%q", text)
 	}
 	write("conf/spark-env.sh", "sleep 600")
 	ctx, cancel := context.WithCancelCause(context.Background())
 	cancel(io.ErrClosedPipe)
-	if _, _, err := Load(ctx, home, base); !errors.Is(err, io.ErrClosedPipe) {
-		t.Error(err)
-	}
-	if _, _, err := Load(context.Background(), home, []string{"PATH=/nowhere"}); err == nil ||
-		!strings.Contains(err.Error(), "needs bash") {
-		t.Error(err)
-	}
+	_, _, err = Load(ctx, home, base)
+	assert.ErrorIs(t, err, io.ErrClosedPipe)
+	_, _, err = Load(context.Background(), home, []string{"PATH=/nowhere"})
+	assert.ErrorContains(t, err, "needs bash")
 }
 
 // The environment is larger than a pipe's buffer, and a background process keeps the pipe open.
@@ -84,21 +74,11 @@ func TestLoadDoesNotWaitForBackgroundProcesses(t *testing.T) {
 	dir := t.TempDir()
 	large := strings.Repeat("x", 100<<10)
 	text := "sleep 3600 >/dev/null 2>&1 &\nBACKGROUND=$!\nLARGE=" + large
-	if err := os.WriteFile(filepath.Join(dir, "spark-env.sh"), []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "spark-env.sh"), []byte(text), 0o644))
 	env, _, err := Load(t.Context(), "", []string{"SPARK_CONF_DIR=" + dir})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	pid, err := strconv.Atoi(getenv(env, "BACKGROUND"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-		t.Errorf("the background process is gone: %v", err)
-	}
-	if got := getenv(env, "LARGE"); got != large {
-		t.Errorf("LARGE has %d bytes, want %d", len(got), len(large))
-	}
+	require.NoError(t, err)
+	assert.NoError(t, syscall.Kill(pid, syscall.SIGKILL), "the background process is gone")
+	assert.Equal(t, large, getenv(env, "LARGE"))
 }

@@ -2,13 +2,12 @@ package eventloop
 
 import (
 	"context"
-	"errors"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/internal/timers"
@@ -30,9 +29,7 @@ func TestEventsRunBeforeMessages(t *testing.T) {
 		l.Post(func() { record("event 1")(); l.Post(record("event 2")) })
 		go l.Run(t.Context(), &machine{})
 		synctest.Wait()
-		if want := []string{"event 1", "event 2", "message 1", "event 3", "message 2"}; !slices.Equal(order, want) {
-			t.Errorf("order = %q, want %q", order, want)
-		}
+		assert.Equal(t, []string{"event 1", "event 2", "message 1", "event 3", "message 2"}, order, "order")
 	})
 }
 
@@ -42,9 +39,7 @@ func TestTimerFiresAtDeadline(t *testing.T) {
 		go l.Run(t.Context(), m)
 		fired := make(chan time.Duration)
 		l.Submit(Message{Handle: func() { m.Add(start.Add(time.Minute), func() { fired <- time.Since(start) }) }})
-		if got := <-fired; got != time.Minute {
-			t.Errorf("timer fired after %v, want 1m", got)
-		}
+		assert.Equal(t, time.Minute, <-fired)
 	})
 }
 
@@ -58,9 +53,9 @@ func TestMessagesDoNotStarveTimers(t *testing.T) {
 		}
 		go l.Run(t.Context(), m)
 		synctest.Wait()
-		if handled != 3*maxBatch || firedAfter == 0 || firedAfter > maxBatch {
-			t.Errorf("timer fired after %d of %d messages, want at most %d", firedAfter, handled, maxBatch)
-		}
+		assert.Equal(t, 3*maxBatch, handled)
+		assert.NotZero(t, firedAfter)
+		assert.LessOrEqual(t, firedAfter, maxBatch)
 	})
 }
 
@@ -81,14 +76,10 @@ func TestSubmitBlocksWhileQueueIsFull(t *testing.T) {
 					}
 				}()
 				synctest.Wait()
-				if queued != tc.fit {
-					t.Errorf("queued %d messages, want %d", queued, tc.fit)
-				}
+				assert.Equal(t, tc.fit, queued)
 				go l.Run(t.Context(), &machine{})
 				synctest.Wait()
-				if handled != 3*tc.fit {
-					t.Errorf("handled %d messages, want %d", handled, 3*tc.fit)
-				}
+				assert.Equal(t, 3*tc.fit, handled)
 			})
 		})
 	}
@@ -114,9 +105,8 @@ func TestStopRejectsMessagesAndRunsEvents(t *testing.T) {
 		l.Submit(Message{}) // Reject is optional.
 		l.Post(func() { t.Error("event ran after stop") })
 		synctest.Wait()
-		if !ran || rejected.Load() != 6 {
-			t.Errorf("queued event ran = %t, rejected = %d; want true, 6", ran, rejected.Load())
-		}
+		require.True(t, ran, "queued event ran, rejected")
+		assert.EqualValues(t, 6, rejected.Load())
 	})
 }
 
@@ -126,19 +116,17 @@ func TestCall(t *testing.T) {
 		answer := func() int { return 42 }
 		short, cancel := context.WithTimeout(t.Context(), time.Second)
 		defer cancel()
-		if _, err := Call(short, l, answer); !errors.Is(err, context.DeadlineExceeded) {
-			t.Errorf("before Run: err = %v, want DeadlineExceeded", err)
-		}
+		_, err := Call(short, l, answer)
+		assert.ErrorIs(t, err, context.DeadlineExceeded, "before Run")
 		ctx, stop := context.WithCancel(t.Context())
 		go l.Run(ctx, &machine{})
-		if got, err := Call(t.Context(), l, answer); got != 42 || err != nil {
-			t.Errorf("Call = %d, %v; want 42", got, err)
-		}
+		got, err := Call(t.Context(), l, answer)
+		assert.Equal(t, 42, got, "Call")
+		assert.NoError(t, err)
 		stop()
 		<-l.Done()
-		if _, err := Call(t.Context(), l, answer); !errors.Is(err, ErrStopped) {
-			t.Errorf("after stop: err = %v, want ErrStopped", err)
-		}
+		_, err = Call(t.Context(), l, answer)
+		assert.ErrorIs(t, err, ErrStopped, "after stop")
 	})
 }
 

@@ -1,9 +1,11 @@
 package timers
 
 import (
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestTimersRunByDeadlineThenCreationOrder(t *testing.T) {
@@ -18,13 +20,9 @@ func TestTimersRunByDeadlineThenCreationOrder(t *testing.T) {
 	q.Add(base.Add(3*time.Second), note("later"))
 	q.Add(base.Add(time.Second), func() { q.Add(base.Add(time.Second), note("added meanwhile")) })
 	q.Run(base)
-	if len(ran) > 0 {
-		t.Fatalf("ran too early: %v", ran)
-	}
+	require.Empty(t, ran, "ran too early")
 	q.Run(base.Add(2 * time.Second))
-	if want := []string{"a", "b", "added meanwhile", "c"}; !slices.Equal(ran, want) {
-		t.Errorf("ran %v, want %v", ran, want)
-	}
+	assert.Equal(t, []string{"a", "b", "added meanwhile", "c"}, ran, "ran")
 	if at, ok := q.Next(); !ok || !at.Equal(base.Add(3*time.Second)) {
 		t.Errorf("Next() = %v, %t", at, ok)
 	}
@@ -37,13 +35,9 @@ func TestShiftPostponesTimers(t *testing.T) {
 	q.Add(base, func() { ran++ })
 	q.Shift(time.Minute)
 	q.Run(base.Add(59 * time.Second))
-	if ran != 0 {
-		t.Error("timer ran before its shifted deadline")
-	}
+	assert.Zero(t, ran, "timer ran before its shifted deadline")
 	q.Run(base.Add(time.Minute))
-	if ran != 1 {
-		t.Error("timer did not run at its shifted deadline")
-	}
+	assert.Equal(t, 1, ran, "timer did not run at its shifted deadline")
 }
 
 func TestStoppedAndClearedTimersNeverRun(t *testing.T) {
@@ -54,12 +48,11 @@ func TestStoppedAndClearedTimersNeverRun(t *testing.T) {
 	stopped := q.Add(base, func() { t.Error("a stopped timer ran") })
 	stopped.Stop()
 	stopped.Stop()
-	if q.Len() != 0 || q.Held() != 1 {
-		t.Errorf("Len() = %d, Held() = %d; want 0, 1", q.Len(), q.Held())
-	}
-	if at, ok := q.Next(); ok || q.Held() != 0 {
-		t.Errorf("a stopped timer is next, at %v", at)
-	}
+	assert.Zero(t, q.Len())
+	assert.Equal(t, 1, q.Held())
+	at, ok := q.Next()
+	require.False(t, ok, "a stopped timer is next, at %v", at)
+	assert.Zero(t, q.Held(), "a stopped timer is next, at %v", at)
 	q.Add(base, func() { t.Error("a cleared timer ran") })
 	q.Clear()
 	q.Run(base.Add(time.Hour))

@@ -1,10 +1,11 @@
 package words
 
 import (
-	"errors"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestSplit(t *testing.T) {
@@ -14,14 +15,12 @@ func TestSplit(t *testing.T) {
 		`'a\b'`: `a\b`, "-Da=1\n\t-Db=2": "-Da=1|-Db=2", "a\vb\u2003c\u00a0d": "a|b|c\u00a0d",
 	} {
 		got, err := Split(in)
-		if err != nil || strings.Join(got, "|") != want {
-			t.Errorf("%q: %q, %v; want %q", in, got, err, want)
-		}
+		require.NoError(t, err, "%q: %q", in, got)
+		assert.Equal(t, want, strings.Join(got, "|"), "%q: %q", in, got)
 	}
 	for _, in := range []string{`"-Da`, `'x`, `x\`} {
-		if _, err := Split(in); !errors.Is(err, ErrOpen) {
-			t.Errorf("%q was accepted", in)
-		}
+		_, err := Split(in)
+		assert.ErrorIs(t, err, ErrOpen, "%q was accepted", in)
 	}
 }
 
@@ -49,8 +48,7 @@ func FuzzSplit(f *testing.F) {
 			return
 		}
 		again, err := Split(quote(line) + " " + quote(line))
-		if err != nil || !slices.Equal(again, []string{line, line}) {
-			t.Errorf("%q became %q, %v", line, again, err)
-		}
+		require.NoError(t, err, "%q became", line)
+		assert.Equal(t, []string{line, line}, again, "%q became", line)
 	})
 }

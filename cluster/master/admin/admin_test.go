@@ -13,6 +13,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"raftmaster/cluster/master/leader"
@@ -102,9 +104,7 @@ func (n *fakeNode) apply(t testing.TB, cmd fsm.Command) any {
 	t.Helper()
 	n.index++
 	res := n.machine.Apply(n.index, 7, cmd)
-	if res.Err != nil {
-		t.Fatalf("%T: %v", cmd, res.Err)
-	}
+	require.NoError(t, res.Err, "%T", cmd)
 	return res.Value
 }
 
@@ -145,17 +145,16 @@ func TestFullQuotaRaisesAnAlarmAndExplainsWaitingApplications(t *testing.T) {
 	meta := fsm.Meta{Stamp: "20260102030405"}
 	n.apply(t, fsm.RegisterApplication{Meta: meta, Source: "192.0.2.1", Driver: fsm.Address{Host: "d", Port: 1},
 		Payload: make([]byte, fsm.MaxPayloadBytes)})
-	if alarms := b.Brief().Alarms; len(alarms) != 0 {
-		t.Errorf("alarms within the default budget: %v", alarms)
-	}
+	assert.Empty(t, b.Brief().Alarms, "alarms within the default budget")
 	n.apply(t, fsm.LeaderElected{NodeID: "n1", Settings: fsm.Settings{MaxStateBytes: 1 << 20}})
-	if a := b.Brief().Alarms; len(a) != 1 || a[0].Code != "state_budget" || !strings.Contains(a[0].Text, "192.0.2.1") ||
-		!strings.Contains(a[0].Text, "spark.raftmaster.state.maxSize") {
-		t.Errorf("alarms = %v, want one with the address and the setting", a)
-	}
-	if why, _ := b.WhyWaiting("app-20260102030405-0000"); why.Limit != adminapi.LimitBudget || why.Next == "" {
-		t.Errorf("explanation = %+v", why)
-	}
+	a := b.Brief().Alarms
+	require.Len(t, a, 1, "alarms")
+	assert.Equal(t, "state_budget", a[0].Code)
+	assert.Contains(t, a[0].Text, "192.0.2.1")
+	assert.Contains(t, a[0].Text, "spark.raftmaster.state.maxSize")
+	why, _ := b.WhyWaiting("app-20260102030405-0000")
+	assert.Equal(t, adminapi.LimitBudget, why.Limit, "explanation")
+	assert.NotEmpty(t, why.Next)
 }
 
 func TestAlarmsAndStallAffectHealth(t *testing.T) {
@@ -171,14 +170,15 @@ func TestAlarmsAndStallAffectHealth(t *testing.T) {
 		{Code: adminapi.AlarmCommitStalled, Text: "stall"},
 		{Code: adminapi.AlarmBackupFailed, Text: "backup"},
 	}
-	if h := adminapi.HealthOf(b.Brief()); !h.Ready || !slices.Equal(h.Alarms, want) {
-		t.Errorf("with alarms only: %+v", h)
-	}
+	h := adminapi.HealthOf(b.Brief())
+	assert.True(t, h.Ready, "with alarms only: h.Ready")
+	assert.Equal(t, want, h.Alarms)
 	n.status.Stalled = true
 	for name, st := range map[string]adminapi.Status{"Brief": b.Brief(), "Status": b.Status()} {
-		if h := adminapi.HealthOf(st); h.Ready || h.Reason != "stall" || !slices.Equal(h.Alarms, want) {
-			t.Errorf("%s while stalled: %+v", name, h)
-		}
+		h := adminapi.HealthOf(st)
+		assert.False(t, h.Ready, "%s while stalled: h.Ready", name)
+		assert.Equal(t, "stall", h.Reason, "%s while stalled", name)
+		assert.Equal(t, want, h.Alarms, "%s while stalled", name)
 	}
 }
 
@@ -187,9 +187,9 @@ func TestFencedMasterIsNotReady(t *testing.T) {
 	n.status.Fenced = true
 	b := newBackend(n, leader.Status{})
 	b.cfg.Alive = func() bool { return false }
-	if h := adminapi.HealthOf(b.Brief()); h.Ready || !strings.Contains(h.Reason, "restored without this master") {
-		t.Errorf("health = %+v", h)
-	}
+	h := adminapi.HealthOf(b.Brief())
+	assert.False(t, h.Ready, "health: h.Ready")
+	assert.Contains(t, h.Reason, "restored without this master")
 }
 
 func TestRolesMatchNode(t *testing.T) {
@@ -200,9 +200,8 @@ func TestRolesMatchNode(t *testing.T) {
 	} {
 		n := newNode()
 		n.status.Role = role
-		if got := newBackend(n, leader.Status{}).Brief().Role; got != want {
-			t.Errorf("role %s is shown as %q, want %q", role, got, want)
-		}
+		got := newBackend(n, leader.Status{}).Brief().Role
+		assert.Equal(t, want, got, "role %s is shown as %q", role, got)
 	}
 }
 
@@ -216,10 +215,13 @@ func TestLeaderStatus(t *testing.T) {
 		{Kind: "app", ID: "x", Deadline: time.UnixMilli(1500)},
 		{Kind: "worker", ID: "dead", Dead: true, Deadline: time.UnixMilli(9000)},
 	}}).Status()
-	if st.State != adminapi.StateAlive || !st.LeaseValid || st.Term != 7 || st.CommitIndex != 100 ||
-		st.AppliedIndex != 99 || st.NowMillis != 1000 || st.URL != "spark://a:7077" {
-		t.Errorf("%+v", st)
-	}
+	assert.Equal(t, adminapi.StateAlive, st.State)
+	assert.True(t, st.LeaseValid, "st.LeaseValid")
+	assert.EqualValues(t, 7, st.Term)
+	assert.EqualValues(t, 100, st.CommitIndex)
+	assert.EqualValues(t, 99, st.AppliedIndex)
+	assert.EqualValues(t, 1000, st.NowMillis)
+	assert.Equal(t, "spark://a:7077", st.URL)
 	if diff := cmp.Diff(&adminapi.Leader{NodeID: "n1", Address: "a:7077", WebURL: "http://a:8080"},
 		st.Leader); diff != "" {
 		t.Error(diff)
@@ -242,10 +244,11 @@ func TestLeaderStatus(t *testing.T) {
 	if diff := cmp.Diff(want, st.Quorum); diff != "" {
 		t.Errorf("quorum (-want +got):\n%s", diff)
 	}
-	if st.Takeover == nil || st.Takeover.DeadlineMillis != 2000 || len(st.Takeover.Awaited) != 2 ||
-		st.Takeover.StartedMillis != 910 || st.Takeover.Term != 7 {
-		t.Errorf("%+v", st.Takeover)
-	}
+	require.NotNil(t, st.Takeover)
+	assert.EqualValues(t, 2000, st.Takeover.DeadlineMillis)
+	assert.Len(t, st.Takeover.Awaited, 2)
+	assert.EqualValues(t, 910, st.Takeover.StartedMillis)
+	assert.EqualValues(t, 7, st.Takeover.Term)
 	if diff := cmp.Diff([]adminapi.LeaderChange{{
 		Term: 7, Index: 1, NodeID: "n2", Address: "b:7077", TimeMillis: 900, Reason: "first",
 	}}, st.LeaderChanges); diff != "" {
@@ -264,51 +267,49 @@ func TestUnwritableVoterReducesTolerance(t *testing.T) {
 	})
 	b := newBackend(n, leader.Status{})
 	q := b.Status().Quorum
-	if q.Voters != 3 || q.Reachable != 3 || q.Writable != 2 || q.Tolerance != 0 ||
-		!strings.Contains(q.Text(), "tolerance left 0; cannot write: b:7077") {
-		t.Errorf("%+v, %s", q, q.Text())
-	}
-	if _, err := b.RemovePeer(t.Context(),
-		adminapi.RemovePeerRequest{Peer: "n3"}); adminapi.ErrorCode(err) != adminapi.CodeRefused {
-		t.Errorf("removing a voter that the quorum needs: %v", err)
-	}
+	assert.Equal(t, 3, q.Voters)
+	assert.Equal(t, 3, q.Reachable)
+	assert.Equal(t, 2, q.Writable)
+	assert.Zero(t, q.Tolerance)
+	assert.Contains(t, q.Text(), "tolerance left 0; cannot write: b:7077")
+	_, err := b.RemovePeer(t.Context(),
+		adminapi.RemovePeerRequest{Peer: "n3"})
+	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "removing a voter that the quorum needs: %v", err)
 	n.set(func(s *node.Status) {
 		for i := range s.Peers {
 			s.Peers[i].Unwritable = s.Peers[i].NodeID == s.NodeID
 		}
 	})
-	if q := b.Status().Quorum; q.Writable != 2 || q.Tolerance != 0 {
-		t.Errorf("with the leader's own disk unwritable: %+v", q)
-	}
+	q = b.Status().Quorum
+	assert.Equal(t, 2, q.Writable, "with the leader's own disk unwritable")
+	assert.Zero(t, q.Tolerance)
 }
 
 func TestStandbyStatus(t *testing.T) {
 	n := newNode()
 	n.lease = false
-	if st := newBackend(n, leader.Status{}).Status(); st.LeaseValid || st.State != adminapi.StateStandby ||
-		st.Role != adminapi.RoleLeader || st.Takeover != nil {
-		t.Errorf("a leader without a lease is ALIVE: %+v", st)
-	}
+	st := newBackend(n, leader.Status{}).Status()
+	assert.False(t, st.LeaseValid, "a leader without a lease is ALIVE: st.LeaseValid")
+	assert.Equal(t, adminapi.StateStandby, st.State)
+	assert.Equal(t, adminapi.RoleLeader, st.Role)
+	assert.Nil(t, st.Takeover)
 	n.set(func(s *node.Status) {
 		s.NodeID, s.Address, s.Role = "n2", "b:7077", node.RoleFollower
 	})
 	n.lease = true // must not matter on a follower
-	st := newBackend(n, leader.Status{Awaited: []leader.Awaited{{Kind: "worker"}}}).Status()
-	if st.State != adminapi.StateStandby || st.LeaseValid || st.Takeover != nil || st.Leader.Address != "a:7077" {
-		t.Errorf("a follower: %+v", st)
-	}
+	st = newBackend(n, leader.Status{Awaited: []leader.Awaited{{Kind: "worker"}}}).Status()
+	assert.Equal(t, adminapi.StateStandby, st.State, "a follower")
+	assert.False(t, st.LeaseValid, "a follower: st.LeaseValid")
+	assert.Nil(t, st.Takeover)
+	assert.Equal(t, "a:7077", st.Leader.Address)
 	for _, p := range st.Quorum.Peers {
-		if p.Lag != adminapi.Unknown {
-			t.Errorf("follower reports a lag for %s: %d", p.Address, p.Lag)
-		}
+		assert.EqualValues(t, adminapi.Unknown, p.Lag, "follower reports a lag for %s", p.Address)
 		if p.Address == "a:7077" && (p.Role != adminapi.RoleLeader || p.LastContactMillis != adminapi.Unknown) {
 			t.Errorf("the leader as seen by a follower: %+v", p)
 		}
 	}
 	n.set(following(""))
-	if st := newBackend(n, leader.Status{}).Status(); st.Leader != nil {
-		t.Errorf("Leader = %+v, want nil", st.Leader)
-	}
+	assert.Nil(t, newBackend(n, leader.Status{}).Status().Leader, "Leader")
 }
 
 // populate registers a worker, a running application with one executor, and a failed application.
@@ -379,14 +380,13 @@ func TestTables(t *testing.T) {
 			t.Errorf("executors of %q (-want +got):\n%s", id, diff)
 		}
 	}
-	if got := b.Executors("app-no"); len(got) != 0 {
-		t.Errorf("executors of an unknown application: %+v", got)
-	}
+	assert.Empty(t, b.Executors("app-no"), "executors of an unknown application")
 	n.apply(t, fsm.RemoveWorker{Meta: fsm.Meta{NowMillis: 800}, ID: "worker-1", Reason: "no heartbeat"})
 	c = newBackend(n, leader.Status{}).Cluster()
-	if w := c.Workers[0]; w.State != "DEAD" || w.Note != "no heartbeat" || w.LastHeartbeatMillis != 0 {
-		t.Errorf("a dead worker: %+v", w)
-	}
+	w := c.Workers[0]
+	assert.Equal(t, "DEAD", w.State, "a dead worker")
+	assert.Equal(t, "no heartbeat", w.Note)
+	assert.Zero(t, w.LastHeartbeatMillis)
 }
 
 func TestTransfer(t *testing.T) {
@@ -402,10 +402,10 @@ func TestTransfer(t *testing.T) {
 		n := newNode()
 		n.onTransfer = moved
 		got, err := newBackend(n, leader.Status{}).TransferLeadership(t.Context(), adminapi.TransferRequest{To: to})
-		if err != nil || got.To != (adminapi.Leader{NodeID: "n2", Address: "b:7077", WebURL: "http://b:8080"}) ||
-			got.Term != 8 || got.From.Address != "a:7077" {
-			t.Errorf("to %q: %+v, %v", to, got, err)
-		}
+		require.NoError(t, err, "to %q", to)
+		assert.Equal(t, adminapi.Leader{NodeID: "n2", Address: "b:7077", WebURL: "http://b:8080"}, got.To, "to %q", to)
+		assert.EqualValues(t, 8, got.Term, "to %q", to)
+		assert.Equal(t, "a:7077", got.From.Address, "to %q", to)
 	}
 	never := func(*fakeNode, string) error { t.Error("unexpected transfer"); return nil }
 	for _, c := range []struct {
@@ -427,30 +427,29 @@ func TestTransfer(t *testing.T) {
 		if c.change != nil {
 			n.set(c.change)
 		}
-		if _, err := newBackend(n, leader.Status{}).TransferLeadership(t.Context(),
-			adminapi.TransferRequest{To: c.to}); adminapi.ErrorCode(err) != c.want {
-			t.Errorf("to %q: %v, want %s", c.to, err, c.want)
-		}
+		_, err := newBackend(n, leader.Status{}).TransferLeadership(t.Context(),
+			adminapi.TransferRequest{To: c.to})
+		assert.Equal(t, c.want, adminapi.ErrorCode(err), "to %q: %v", c.to, err)
 	}
 	n := newNode()
 	n.onTransfer = never
-	if got, err := newBackend(n, leader.Status{}).TransferLeadership(t.Context(), adminapi.TransferRequest{To: "n2",
-		DryRun: true}); err != nil || !got.DryRun || got.To.NodeID != "n2" || got.Term != 7 {
-		t.Errorf("dry run: %+v, %v", got, err)
-	}
+	got, err := newBackend(n, leader.Status{}).TransferLeadership(t.Context(), adminapi.TransferRequest{To: "n2",
+		DryRun: true})
+	require.NoError(t, err)
+	assert.True(t, got.DryRun, "dry run: got.DryRun")
+	assert.Equal(t, "n2", got.To.NodeID)
+	assert.EqualValues(t, 7, got.Term)
 	n.onTransfer = func(*fakeNode, string) error { return errors.New("the target is behind") }
-	if _, err := newBackend(n, leader.Status{}).TransferLeadership(t.Context(),
-		adminapi.TransferRequest{}); adminapi.ErrorCode(err) != adminapi.CodeRefused ||
-		!strings.Contains(err.Error(), "behind") {
-		t.Error(err)
-	}
+	_, err = newBackend(n, leader.Status{}).TransferLeadership(t.Context(),
+		adminapi.TransferRequest{})
+	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err))
+	assert.ErrorContains(t, err, "behind")
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	n.onTransfer = func(*fakeNode, string) error { return nil } // steps down, but no new leader appears
-	if _, err := newBackend(n, leader.Status{}).TransferLeadership(ctx,
-		adminapi.TransferRequest{}); adminapi.ErrorCode(err) != adminapi.CodeTimeout {
-		t.Error(err)
-	}
+	_, err = newBackend(n, leader.Status{}).TransferLeadership(ctx,
+		adminapi.TransferRequest{})
+	assert.Equal(t, adminapi.CodeTimeout, adminapi.ErrorCode(err), "%v", err)
 }
 
 func TestMetrics(t *testing.T) {
@@ -498,13 +497,11 @@ raftmaster_info{address="a:7077",cluster_id="c1",node_id="n1",version="1.0"} 1
 `
 	got := gather(t, reg)
 	for _, line := range strings.Split(strings.TrimSpace(want), "\n") {
-		if !strings.Contains(got, "\n"+line+"\n") {
-			t.Errorf("missing: %s", line)
-		}
+		assert.Contains(t, got, "\n"+line+"\n", line)
 	}
-	if problems, err := promlint.New(strings.NewReader(got)).Lint(); err != nil || len(problems) > 0 {
-		t.Errorf("%v %v", problems, err)
-	}
+	problems, err := promlint.New(strings.NewReader(got)).Lint()
+	require.NoError(t, err)
+	assert.Empty(t, problems)
 }
 
 // Peers choose the class names, and must not be able to flood or break the metrics with them.
@@ -518,11 +515,9 @@ func TestDecodeErrorLabelsAreBounded(t *testing.T) {
 		m.DecodeError(fmt.Sprintf("org.evil.Class%d", i))
 	}
 	got := gather(t, reg)
-	if n := strings.Count(got, "raftmaster_decode_errors_total{"); n != maxReasons+1 {
-		t.Errorf("%d label values, want %d and %q", n, maxReasons, otherReason)
-	}
-	if want := fmt.Sprintf("raftmaster_decode_errors_total{reason=\"other\"} %d\n",
-		1000-(maxReasons-2)+6); !strings.Contains(got, want) {
-		t.Errorf("missing: %s", want)
-	}
+	assert.Equal(t, maxReasons+1, strings.Count(got, "raftmaster_decode_errors_total{"),
+		"label values, want %d and %q", maxReasons, otherReason)
+	want := fmt.Sprintf("raftmaster_decode_errors_total{reason=\"other\"} %d\n",
+		1000-(maxReasons-2)+6)
+	assert.Contains(t, got, want)
 }

@@ -5,6 +5,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/node"
 	"raftmaster/fsm"
@@ -36,9 +38,8 @@ func TestAttentionToWorkers(t *testing.T) {
 	}
 	s.expectAttention(dead)
 	s.b.cfg.Leader.(*fakeLeader).t = t
-	if _, err := s.b.Drain(t.Context(), adminapi.DrainRequest{Worker: "d", On: true}); err != nil {
-		t.Fatal(err)
-	}
+	_, err := s.b.Drain(t.Context(), adminapi.DrainRequest{Worker: "d", On: true})
+	require.NoError(t, err)
 	s.expectAttention(unusable, dead)
 
 	s.n.set(func(st *node.Status) { st.Replaying = true })
@@ -62,9 +63,8 @@ func TestStoppedAndReplacedWorkersNeedNoAttention(t *testing.T) {
 	s.expectAttention(adminapi.Problem{Kind: adminapi.ProblemDeadWorkers, Count: 1, ID: "crashed", EndMillis: s.now})
 	register("next", "b", 3)
 	s.expectAttention()
-	if d, _ := s.b.Worker("crashed"); d.Worker.Successor != "next" {
-		t.Errorf("the successor is %q", d.Worker.Successor)
-	}
+	d, _ := s.b.Worker("crashed")
+	assert.Equal(t, "next", d.Worker.Successor, "the successor")
 
 	register("rebooted", "c", 1)
 	s.pass(30 * time.Second)

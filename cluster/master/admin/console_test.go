@@ -18,6 +18,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/cluster/testing/capability"
@@ -69,9 +71,7 @@ func newLargeConsole(tb testing.TB) *largeConsole {
 			Message: fmt.Sprint("worker lost after missing ", i%7, " heartbeats"),
 		})
 	}
-	if totals := c.node.View().Totals(); totals.ExecutorsLaunching < largeExecutors {
-		tb.Fatalf("the cluster is too small: %+v", totals)
-	}
+	require.GreaterOrEqual(tb, c.node.View().Totals().ExecutorsLaunching, largeExecutors, "the cluster is too small")
 	b := newBackend(c.node, leader.Status{})
 	b.cfg.Leader, b.cfg.Now = c, func() time.Time { return time.Now().Add(c.skew) }
 	usage := NewUsage(b)
@@ -217,17 +217,13 @@ func TestConsoleSizeBudgets(t *testing.T) {
 		body := c.get(p.path, "").Body
 		size := body.Len()
 		unzipped, err := gzip.NewReader(body)
-		if err != nil {
-			t.Fatalf("%s: %v", p.name, err)
-		}
+		require.NoError(t, err, p.name)
 		page, err := io.ReadAll(unzipped)
 		elements := len(startTag.FindAll(page, -1))
-		if t.Logf("%s: %d bytes, %d elements", p.name, size, elements); err != nil {
-			t.Fatalf("%s: %v", p.name, err)
-		}
-		if size > maxPageBytes || elements > maxElements {
-			t.Errorf("%s exceeds %d bytes or %d elements", p.name, maxPageBytes, maxElements)
-		}
+		t.Logf("%s: %d bytes, %d elements", p.name, size, elements)
+		require.NoError(t, err, p.name)
+		assert.LessOrEqual(t, size, maxPageBytes, p.name)
+		assert.LessOrEqual(t, elements, maxElements, p.name)
 		for _, path := range asset.FindAllString(string(page), -1) {
 			assets[path] = c.get(path, "").Body.Len()
 		}
@@ -236,16 +232,14 @@ func TestConsoleSizeBudgets(t *testing.T) {
 	for _, size := range assets {
 		total += size
 	}
-	if t.Logf("scripts and styles: %d bytes", total); len(assets) == 0 || total > maxAssetBytes {
-		t.Errorf("scripts and styles exceed %d bytes: %v", maxAssetBytes, assets)
-	}
+	t.Logf("scripts and styles: %d bytes", total)
+	assert.NotEmpty(t, assets)
+	assert.LessOrEqual(t, total, maxAssetBytes)
 }
 
 func cpuTime(b *testing.B) time.Duration {
 	var usage syscall.Rusage
-	if err := syscall.Getrusage(syscall.RUSAGE_SELF, &usage); err != nil {
-		b.Fatal(err)
-	}
+	require.NoError(b, syscall.Getrusage(syscall.RUSAGE_SELF, &usage))
 	return time.Duration(usage.Utime.Nano() + usage.Stime.Nano())
 }
 

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/fsm"
 )
@@ -21,9 +22,7 @@ func expectDemand(t *testing.T, b *Backend, cores, memoryGiB float64) {
 			got += line
 		}
 	}
-	if got != want {
-		t.Errorf("got\n%swant\n%s", got, want)
-	}
+	assert.Equal(t, want, got)
 }
 
 func TestUnmetDemandOfApplications(t *testing.T) {

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
@@ -115,13 +116,10 @@ func (s *scene) exit(app string, after time.Duration, status int) {
 func (s *scene) expect(id, limit, attention string, phrases ...string) adminapi.WhyWaiting {
 	s.t.Helper()
 	why, _ := s.b.WhyWaiting(id)
-	if why.Limit != limit || why.Attention != attention {
-		s.t.Errorf("got %q, %q, want %q, %q: %s", why.Limit, why.Attention, limit, attention, why.Text)
-	}
+	assert.Equal(s.t, limit, why.Limit, why.Text)
+	assert.Equal(s.t, attention, why.Attention, why.Text)
 	for _, phrase := range phrases {
-		if !strings.Contains(why.Text+" "+why.Next, phrase) {
-			s.t.Errorf("%q is missing in: %s. %s", phrase, why.Text, why.Next)
-		}
+		assert.Contains(s.t, why.Text+" "+why.Next, phrase, "%s. %s", why.Text, why.Next)
 	}
 	want := adminapi.Wait{WhyWaiting: why.Text, QueuePosition: why.QueuePosition, Attention: why.Attention}
 	if got, listed := s.b.Explain()[id]; (listed || why.Waiting) && got != want {
@@ -133,9 +131,8 @@ func (s *scene) expect(id, limit, attention string, phrases ...string) adminapi.
 func (s *scene) expectAlarm(want bool) {
 	s.t.Helper()
 	alarms := s.b.Brief().Alarms
-	if got := len(alarms) == 1 && alarms[0].Code == adminapi.AlarmDriversHoldCluster; got != want {
-		s.t.Errorf("alarms = %v, want the alarm: %t", alarms, want)
-	}
+	assert.Equal(s.t, want, len(alarms) == 1 && alarms[0].Code == adminapi.AlarmDriversHoldCluster,
+		"alarms = %v", alarms)
 }
 
 func TestRequestThatFitsNoWorkerGetsSettingsThatFit(t *testing.T) {
@@ -177,9 +174,8 @@ func TestHoldersAreNamedLargestFirst(t *testing.T) {
 	for _, h := range why.Holders {
 		ids = append(ids, h.ID)
 	}
-	if fmt.Sprint(ids) != fmt.Sprint([]string{greedy, limited, driver}) || why.QueuePosition != 2 {
-		t.Errorf("holders %v, position %d", ids, why.QueuePosition)
-	}
+	assert.Equal(t, fmt.Sprint([]string{greedy, limited, driver}), fmt.Sprint(ids), "holders %v", ids)
+	assert.Equal(t, 2, why.QueuePosition, "holders %v", ids)
 	s.expect(greedy, adminapi.LimitCores, "", "No action is needed")
 	s.expectAlarm(false)
 }
@@ -192,9 +188,8 @@ func TestHoldersOfMemoryAndResources(t *testing.T) {
 	s.expect(s.app(1, 2048), adminapi.LimitMemory, "", memory+" (job2) holds the most: 1 core, 6 GiB",
 		"With spark.executor.memory=1g it would start now")
 	why := s.expect(s.app(1, 512, gpus(1)), adminapi.LimitResources, "", gpu+" (job3) holds the most")
-	if len(why.Holders) != 1 || strings.Contains(why.Next, "would start") {
-		t.Errorf("%+v: %s", why.Holders, why.Next)
-	}
+	assert.Len(t, why.Holders, 1)
+	assert.NotContains(t, why.Next, "would start")
 }
 
 func TestDriversThatLeaveNoRoomAreADeadlock(t *testing.T) {
@@ -275,13 +270,12 @@ func TestExitingExecutorsAreDiagnosedAndLoggedOnce(t *testing.T) {
 			want := fmt.Sprintf("6 executors exited within %.0f s of starting, the last with exit code 52",
 				life.Seconds()+1)
 			why := s.expect(app, adminapi.LimitExiting, adminapi.AttentionFailing, want)
-			if why.SubjectState != "RUNNING" || why.Exits.Last.ID != 5 || s.b.Explain()[app].Attention == "" {
-				t.Errorf("%+v", why)
-			}
+			assert.Equal(t, "RUNNING", why.SubjectState)
+			assert.Equal(t, 5, why.Exits.Last.ID)
+			assert.NotEmpty(t, s.b.Explain()[app].Attention)
 			s.pass(time.Second)
-			if n := strings.Count(s.log.String(), "[WARN]"); n != 1 || !strings.Contains(s.log.String(), app) {
-				t.Errorf("%d warnings: %s", n, &s.log)
-			}
+			assert.Equal(t, 1, strings.Count(s.log.String(), "[WARN]"), "%s", &s.log)
+			assert.Contains(t, s.log.String(), app, "%s", &s.log)
 			s.pass(life + 2*time.Minute)
 			s.expect(app, adminapi.LimitMaxCores, "") // the replacements have survived
 		})
@@ -297,9 +291,7 @@ func TestExitsExplainAnApplicationThatHasEnded(t *testing.T) {
 	}
 	s.pass(24 * time.Hour)
 	why := s.expect(app, adminapi.LimitExiting, adminapi.AttentionFailing, "10 executors")
-	if why.SubjectState != "FAILED" {
-		t.Errorf("state %s", why.SubjectState)
-	}
+	assert.Equal(t, "FAILED", why.SubjectState, "state")
 }
 
 func TestOrdinaryExitsAreNotASeries(t *testing.T) {
@@ -310,9 +302,8 @@ func TestOrdinaryExitsAreNotASeries(t *testing.T) {
 		for range 4 {
 			s.exit(app, life, status)
 		}
-		if s.expect(app, adminapi.LimitMaxCores, ""); s.log.Len() > 0 {
-			t.Errorf("exit status %d: %s", status, &s.log)
-		}
+		s.expect(app, adminapi.LimitMaxCores, "")
+		assert.LessOrEqual(t, s.log.Len(), 0, "exit status %d: %s", status, &s.log)
 	}
 }
 
@@ -323,15 +314,11 @@ func TestFitAgreesWithThePlanner(t *testing.T) {
 	s.worker("drained", 16, 65536)
 	s.n.apply(t, fsm.DrainHost{Meta: s.meta(), Host: "drained", On: true})
 	fit := s.b.Fit(2, 2048)
-	if fit != (adminapi.Fit{Executors: 5, Workers: 2, Text: "5 executors would start now, on 2 workers."}) {
-		t.Errorf("%+v", fit)
-	}
-	if started := s.b.Executors(s.app(2, 2048)); len(started) != fit.Executors {
-		t.Errorf("the planner started %d executors", len(started))
-	}
-	if fit := s.b.Fit(64, 1024); fit.Executors != 0 || !strings.Contains(fit.Text, "fits no worker") {
-		t.Errorf("%+v", fit)
-	}
+	assert.Equal(t, adminapi.Fit{Executors: 5, Workers: 2, Text: "5 executors would start now, on 2 workers."}, fit)
+	assert.Len(t, s.b.Executors(s.app(2, 2048)), fit.Executors)
+	fit = s.b.Fit(64, 1024)
+	assert.Zero(t, fit.Executors)
+	assert.Contains(t, fit.Text, "fits no worker")
 }
 
 func TestApplicationOfDriverIsNamedOnlyIfUnambiguous(t *testing.T) {
@@ -339,9 +326,8 @@ func TestApplicationOfDriverIsNamedOnlyIfUnambiguous(t *testing.T) {
 	s.worker("w", 16, 65536)
 	expect := func(driver, app string) {
 		t.Helper()
-		if d, _ := s.b.Driver(driver); d.AppID != app {
-			t.Errorf("the application of %s is %q, want %q", driver, d.AppID, app)
-		}
+		d, _ := s.b.Driver(driver)
+		assert.Equal(t, app, d.AppID, "the application of %s", driver)
 	}
 	first := s.driver(1, 1024)
 	s.app(1, 1024, maxCores(1), func(r *fsm.RegisterApplication) { r.Source = "192.0.2.99" })

@@ -12,6 +12,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/fsm"
@@ -44,9 +46,7 @@ func (j *Journal) seqs() (out []uint64) {
 
 func wantSeqs(t *testing.T, j *Journal, want ...uint64) {
 	t.Helper()
-	if got := j.seqs(); !slices.Equal(got, want) {
-		t.Errorf("events %v, want %v", got, want)
-	}
+	assert.Equal(t, want, j.seqs(), "events")
 }
 
 func TestJournalIgnoresReplay(t *testing.T) {
@@ -59,9 +59,9 @@ func TestJournalIgnoresReplay(t *testing.T) {
 	j.addSeqs(0, 100, 200, 300)
 	j.flush()
 	wantSeqs(t, openJournal(dir), 100, 101, 200, 201, 300)
-	if events := j.After(101); len(events) != 3 || events[0].Seq != 200 {
-		t.Errorf("events after 101: %+v", events)
-	}
+	events := j.After(101)
+	require.Len(t, events, 3, "events after 101")
+	assert.EqualValues(t, 200, events[0].Seq)
 }
 
 func TestJournalFollowsALogThatWasCut(t *testing.T) {
@@ -76,9 +76,8 @@ func TestJournalFollowsALogThatWasCut(t *testing.T) {
 	j.Add(event(200, 3), event(300, 3))
 	j.flush()
 	for _, j := range []*Journal{j, openJournal(dir)} {
-		if wantSeqs(t, j, 100, 200, 300); j.events[1].Term != 3 {
-			t.Errorf("the event of a discarded entry remains: %+v", j.events[1])
-		}
+		wantSeqs(t, j, 100, 200, 300)
+		assert.EqualValues(t, 3, j.events[1].Term, "the event of a discarded entry remains")
 	}
 }
 
@@ -89,9 +88,7 @@ func TestJournalSkipsDamagedLines(t *testing.T) {
 	j.flush()
 	data, err := os.ReadFile(j.path)
 	data = bytes.Replace(data[:len(data)-9], []byte(`"seq":200`), []byte("\x00\x00"), 1)
-	if err := errors.Join(err, os.WriteFile(j.path, data, 0o600)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(err, os.WriteFile(j.path, data, 0o600)))
 	j = openJournal(dir)
 	wantSeqs(t, j, 100, 300)
 	j.addSeqs(100, 200, 300, 400) // the replay of the log
@@ -112,18 +109,17 @@ func TestFloodKeepsActionsAndSize(t *testing.T) {
 			j.flush()
 		}
 	}
-	if events := j.All(); events[0].Actor != "ops" || len(events) < maxEvents ||
-		len(events) > maxEvents+maxOldEvents {
-		t.Errorf("%d events, the first is %+v", len(events), events[0])
-	}
+	events := j.All()
+	assert.Equal(t, "ops", events[0].Actor)
+	require.GreaterOrEqual(t, len(events), maxEvents)
+	assert.LessOrEqual(t, len(events), maxEvents+maxOldEvents)
 	files, err := os.ReadDir(dir)
-	if err != nil || len(files) != 2 {
-		t.Fatal(files, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, files, 2)
 	for _, f := range files {
-		if info, err := f.Info(); err != nil || info.Size() > maxJournalBytes*11/10 {
-			t.Errorf("%s: %+v, %v", f.Name(), info, err)
-		}
+		info, err := f.Info()
+		require.NoError(t, err, "%s: %+v", f.Name(), info)
+		assert.LessOrEqual(t, info.Size(), int64(maxJournalBytes*11/10), "%s: %+v", f.Name(), info)
 	}
 }
 
@@ -132,18 +128,14 @@ func TestJournalOutlastsFailingDisk(t *testing.T) {
 	j := openJournal(dir)
 	j.addSeqs(100)
 	j.flush()
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(dir, 0o700))
 	j.flush()
 	wantSeqs(t, openJournal(dir), 100)
 }
 
 func TestAddDoesNotWaitForDisk(t *testing.T) {
 	j := openJournal(t.TempDir())
-	if err := syscall.Mkfifo(j.path, 0o600); err != nil { // opening it blocks until there is a reader
-		t.Fatal(err)
-	}
+	require.NoError(t, syscall.Mkfifo(j.path, 0o600)) // opening it blocks until there is a reader
 	j.addSeqs(1)
 	done := make(chan struct{})
 	go func() { j.flush(); close(done) }()
@@ -152,9 +144,7 @@ func TestAddDoesNotWaitForDisk(t *testing.T) {
 		return len(j.seqs()) > 100
 	})
 	reader, err := os.OpenFile(j.path, os.O_RDWR, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer reader.Close()
 	<-done
 }
@@ -163,12 +153,9 @@ func FuzzJournal(f *testing.F) {
 	f.Add([]byte(`{"seq":5,"kind":"worker"}`))
 	f.Fuzz(func(t *testing.T, body []byte) {
 		dir := t.TempDir()
-		if err := os.WriteFile(filepath.Join(dir, "events.log"), body, 0o600); err != nil {
-			t.Fatal(err)
-		}
-		if seqs := openJournal(dir).seqs(); !slices.IsSorted(seqs) {
-			t.Errorf("events %v are out of order", seqs)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, "events.log"), body, 0o600))
+		seqs := openJournal(dir).seqs()
+		assert.True(t, slices.IsSorted(seqs), "events %v are out of order", seqs)
 	})
 }
 

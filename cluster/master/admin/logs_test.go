@@ -1,9 +1,11 @@
 package admin
 
 import (
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
@@ -17,16 +19,16 @@ func TestFindLog(t *testing.T) {
 	finds := func(executor, want string, ended bool, host string) {
 		t.Helper()
 		log, worker, err := b.FindLog(adminapi.LogQuery{App: app, Executor: executor})
-		if err != nil || log.ExecutorID != want || log.Ended != ended || worker.Host != host {
-			t.Errorf("executor %q: %+v, %+v, %v", executor, log, worker, err)
-		}
+		require.NoError(t, err, "executor %q", executor)
+		assert.Equal(t, want, log.ExecutorID, "executor %q", executor)
+		assert.Equal(t, ended, log.Ended, "executor %q", executor)
+		assert.Equal(t, host, worker.Host, "executor %q", executor)
 	}
 	fails := func(q adminapi.LogQuery, want string) {
 		t.Helper()
 		_, _, err := b.FindLog(q)
-		if adminapi.ErrorCode(err) != adminapi.CodeNotFound || !strings.Contains(err.Error(), want) {
-			t.Errorf("%+v: %v", q, err)
-		}
+		assert.Equal(t, adminapi.CodeNotFound, adminapi.ErrorCode(err), "%+v", q)
+		assert.ErrorContains(t, err, want, "%+v", q)
 	}
 	fails(adminapi.LogQuery{App: "other"}, "no application")
 	fails(adminapi.LogQuery{Driver: "other"}, "no driver")
@@ -59,16 +61,15 @@ func TestCrashLoopSelectsFailedExecutorAndKillEndsWarnings(t *testing.T) {
 	expect := func() {
 		t.Helper()
 		// The worker has no web UI, so only the choice is of interest.
-		if log, _, _ := s.b.FindLog(adminapi.LogQuery{App: app}); log.ExecutorID != "1" || !log.Ended {
-			t.Errorf("selected %+v", log)
-		}
+		log, _, _ := s.b.FindLog(adminapi.LogQuery{App: app})
+		assert.Equal(t, "1", log.ExecutorID)
+		assert.True(t, log.Ended, "log.Ended")
 	}
 	expect()
 	s.n.apply(t, fsm.FinishApplication{Meta: s.meta(), AppID: app, State: fsm.AppKilled})
 	expect()
 	s.log.Reset()
 	s.warned = nil
-	if s.pass(time.Second); s.log.Len() > 0 {
-		t.Errorf("warning about a killed application: %s", s.log.String())
-	}
+	s.pass(time.Second)
+	assert.LessOrEqual(t, s.log.Len(), 0, "warning about a killed application: %s", s.log.String())
 }

@@ -11,6 +11,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/cluster/master/node"
@@ -73,9 +75,7 @@ func testAddPeerPromotesAfterCatchUp(t *testing.T) {
 			n.set(func(s *node.Status) {
 				for i := range s.Peers {
 					if p := &s.Peers[i]; p.NodeID == "n4" {
-						if p.Voter {
-							t.Error("promoted before it caught up")
-						}
+						assert.False(t, p.Voter, "promoted before it caught up")
 						p.Connected, p.LastContact, p.MatchIndex = true, 0, lastIndex
 						if p.OutOfSync = "behind"; lastIndex == s.LastLogIndex {
 							p.OutOfSync = ""
@@ -99,17 +99,15 @@ func TestAddPeerTimeoutLeavesNonVoter(t *testing.T) {
 	_, b, calls := newMembershipFixture(t, nil)
 	_, err := b.AddPeer(t.Context(),
 		adminapi.AddPeerRequest{NodeID: "n4", Address: "d:7077", Voter: true, WaitMillis: 30})
-	if adminapi.ErrorCode(err) != adminapi.CodeTimeout || !strings.Contains(err.Error(), "raftctl peers promote n4") ||
-		!strings.Contains(err.Error(), "unreachable") {
-		t.Error(err)
-	}
+	assert.Equal(t, adminapi.CodeTimeout, adminapi.ErrorCode(err))
+	assert.ErrorContains(t, err, "raftctl peers promote n4")
+	assert.ErrorContains(t, err, "unreachable")
 	if diff := cmp.Diff([]string{"add n4 d:7077 false"}, *calls); diff != "" {
 		t.Error(diff)
 	}
-	if _, err := b.PromotePeer(t.Context(),
-		adminapi.PromotePeerRequest{Peer: "n4"}); adminapi.ErrorCode(err) != adminapi.CodeRefused {
-		t.Errorf("promoting an unreachable member: %v", err)
-	}
+	_, err = b.PromotePeer(t.Context(),
+		adminapi.PromotePeerRequest{Peer: "n4"})
+	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "promoting an unreachable member: %v", err)
 }
 
 func TestAddPeerRefusals(t *testing.T) {
@@ -145,9 +143,9 @@ func TestAddPeerRefusals(t *testing.T) {
 	} {
 		_, b, calls := newMembershipFixture(t, c.change)
 		_, err := b.AddPeer(t.Context(), adminapi.AddPeerRequest{NodeID: c.id, Address: c.address, Voter: c.voter})
-		if adminapi.ErrorCode(err) != c.code || !strings.Contains(err.Error(), c.text) || len(*calls) != 0 {
-			t.Errorf("%s@%s: %v, calls %v; want %s %q", c.id, c.address, err, *calls, c.code, c.text)
-		}
+		assert.Equal(t, c.code, adminapi.ErrorCode(err), "%s@%s", c.id, c.address)
+		assert.ErrorContains(t, err, c.text, "%s@%s", c.id, c.address)
+		assert.Empty(t, *calls, "%s@%s", c.id, c.address)
 	}
 }
 
@@ -158,10 +156,9 @@ func TestReplaceLostPeer(t *testing.T) {
 		s.Peers = append(s.Peers, node.Peer{NodeID: "n9", Address: "c:7077", Connected: true, LastContact: -1})
 	}
 	_, b, _ := newMembershipFixture(t, lost)
-	if _, err := b.AddPeer(t.Context(), adminapi.AddPeerRequest{NodeID: "n9", Address: "c:7077",
-		Voter: true}); adminapi.ErrorCode(err) != adminapi.CodeRefused {
-		t.Errorf("adding before the old member is removed: %v", err)
-	}
+	_, err := b.AddPeer(t.Context(), adminapi.AddPeerRequest{NodeID: "n9", Address: "c:7077",
+		Voter: true})
+	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "adding before the old member is removed: %v", err)
 	// The address selects the member, not the new master.
 	got, err := b.RemovePeer(t.Context(), adminapi.RemovePeerRequest{Peer: "c:7077"})
 	want := adminapi.PeerChange{
@@ -172,9 +169,11 @@ func TestReplaceLostPeer(t *testing.T) {
 	}
 	_, b, calls := newMembershipFixture(t, func(s *node.Status) { lost(s); s.Peers = s.Peers[1:] })
 	got, err = b.AddPeer(t.Context(), adminapi.AddPeerRequest{NodeID: "n9", Address: "c:7077"})
-	if err != nil || got.Voter || !got.Reachable || got.After != adminapi.NewVotes(2, 2) || len(*calls) != 1 {
-		t.Errorf("%+v, %v, calls %v", got, err, *calls)
-	}
+	require.NoError(t, err)
+	assert.False(t, got.Voter, "got.Voter")
+	assert.True(t, got.Reachable, "got.Reachable")
+	assert.Equal(t, adminapi.NewVotes(2, 2), got.After)
+	assert.Len(t, *calls, 1)
 }
 
 func TestRemovePeer(t *testing.T) {
@@ -218,9 +217,7 @@ func TestRemovePeer(t *testing.T) {
 				t.Errorf("%s: dry run made calls %v", c.name, *calls)
 			}
 		}
-		if got := strings.Join(*calls, ";"); got != c.did {
-			t.Errorf("%s: calls %q, want %q", c.name, got, c.did)
-		}
+		assert.Equal(t, c.did, strings.Join(*calls, ";"), "%s: calls", c.name)
 	}
 }
 
@@ -234,9 +231,7 @@ func TestDryRunAgreesWithChange(t *testing.T) {
 		Applied: func([]fsm.Applied) {}, ProposeFailed: func(fsm.Command, error) {}, Restored: func(fsm.View) {},
 		Elected: func(uint64) {}, Deposed: func(uint64) {},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer n.Kill()
 	eventually.True(t, "leadership", n.LeaseValid)
 	b := newBackend(newNode(), leader.Status{})
@@ -274,12 +269,9 @@ func TestDryRunAgreesWithChange(t *testing.T) {
 		}
 		done, err := step.change(false)
 		planned.DryRun = false
-		if planned != done || adminapi.ErrorCode(dryErr) != adminapi.ErrorCode(err) {
-			t.Errorf("%s: dry run %+v, %v; change %+v, %v", step.name, planned, dryErr, done, err)
-		}
-		if adminapi.ErrorCode(err) != step.code {
-			t.Errorf("%s: %v, want code %q", step.name, err, step.code)
-		}
+		assert.Equal(t, done, planned, "%s, %v, %v", step.name, dryErr, err)
+		assert.Equal(t, adminapi.ErrorCode(err), adminapi.ErrorCode(dryErr), "%s, %v, %v", step.name, dryErr, err)
+		assert.Equal(t, step.code, adminapi.ErrorCode(err), "%s: %v", step.name, err)
 	}
 }
 
@@ -314,14 +306,13 @@ func TestPromotePeer(t *testing.T) {
 		})
 		got, err := b.PromotePeer(t.Context(), adminapi.PromotePeerRequest{Peer: "n4", DryRun: true})
 		if c.code != "" {
-			if adminapi.ErrorCode(err) != c.code || !strings.Contains(err.Error(), c.text) {
-				t.Errorf("%s: %v, want %s %q", c.name, err, c.code, c.text)
-			}
+			assert.Equal(t, c.code, adminapi.ErrorCode(err), c.name)
+			assert.ErrorContains(t, err, c.text, c.name)
 			continue
 		}
-		if err != nil || len(*calls) != 0 || got.After != adminapi.NewVotes(4, 4) {
-			t.Errorf("%s: %+v, %v, calls %v", c.name, got, err, *calls)
-		}
+		require.NoError(t, err, c.name)
+		assert.Empty(t, *calls, c.name)
+		assert.Equal(t, adminapi.NewVotes(4, 4), got.After, c.name)
 		if _, err := b.PromotePeer(t.Context(), adminapi.PromotePeerRequest{Peer: "d:7077"}); err != nil ||
 			strings.Join(*calls, ";") != "add n4 d:7077 true" {
 			t.Errorf("%v, calls %v", err, *calls)
@@ -337,23 +328,18 @@ func TestOneChangeAtATime(t *testing.T) {
 		_, add := b.AddPeer(t.Context(), adminapi.AddPeerRequest{NodeID: "n4", Address: "d:7077"})
 		_, promote := b.PromotePeer(t.Context(), adminapi.PromotePeerRequest{Peer: "n2"})
 		for _, err := range []error{remove, add, promote} {
-			if adminapi.ErrorCode(err) != adminapi.CodeRefused || !strings.Contains(err.Error(), "in progress") {
-				t.Errorf("during another change: %v", err)
-			}
+			assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "during another change")
+			assert.ErrorContains(t, err, "in progress")
 		}
-		if _, err := b.RemovePeer(t.Context(), adminapi.RemovePeerRequest{Peer: "n2", DryRun: true}); err != nil {
-			t.Errorf("dry run during a change: %v", err)
-		}
+		_, err := b.RemovePeer(t.Context(), adminapi.RemovePeerRequest{Peer: "n2", DryRun: true})
+		assert.NoError(t, err, "dry run during a change")
 		return nil
 	}
 	for _, id := range []string{"n3", "n2"} {
-		if _, err := b.RemovePeer(t.Context(), adminapi.RemovePeerRequest{Peer: id}); err != nil {
-			t.Errorf("%s: %v", id, err)
-		}
+		_, err := b.RemovePeer(t.Context(), adminapi.RemovePeerRequest{Peer: id})
+		assert.NoError(t, err, id)
 	}
-	if got := strings.Join(*calls, " "); got != "n3 n2" {
-		t.Errorf("removed %s", got)
-	}
+	assert.Equal(t, "n3 n2", strings.Join(*calls, " "))
 }
 
 func TestNodeErrorsHaveCodes(t *testing.T) {
@@ -365,11 +351,10 @@ func TestNodeErrorsHaveCodes(t *testing.T) {
 	} {
 		n, b, _ := newMembershipFixture(t, nil)
 		n.onRemove = func(*fakeNode, string, bool) error { return fmt.Errorf("deep: %w", err) }
-		if _, got := b.RemovePeer(t.Context(),
-			adminapi.RemovePeerRequest{Peer: "n3"}); adminapi.ErrorCode(got) != want ||
-			!strings.Contains(got.Error(), err.Error()) {
-			t.Errorf("%v: %v", err, got)
-		}
+		_, got := b.RemovePeer(t.Context(),
+			adminapi.RemovePeerRequest{Peer: "n3"})
+		assert.Equal(t, want, adminapi.ErrorCode(got), "%v", err)
+		assert.ErrorContains(t, got, err.Error(), "%v", err)
 	}
 }
 
@@ -385,9 +370,8 @@ func TestPeerReachability(t *testing.T) {
 	want := map[string]bool{"n2": true, "n3": true, "old": false, "new": true, "n5": true}
 	for _, p := range st.Peers {
 		got := peerStatus(p, st)
-		if got.Reachable != want[p.NodeID] || got.Member != p.Member {
-			t.Errorf("%s: %+v", p.NodeID, got)
-		}
+		assert.Equal(t, want[p.NodeID], got.Reachable, p.NodeID)
+		assert.Equal(t, p.Member, got.Member, p.NodeID)
 	}
 }
 
@@ -404,9 +388,8 @@ func TestPeerWithClosedPortIsUnreachable(t *testing.T) {
 		"only the watch connection broke": {0, time.Second, true},
 	} {
 		p := node.Peer{Address: "b:1", Member: true, Voter: true, ClosedFor: c.closedFor, LastContact: c.lastContact}
-		if got := peerStatus(p, node.Status{NodeID: "n1", Role: node.RoleLeader}).Reachable; got != c.reachable {
-			t.Errorf("%s: reachable %v", name, got)
-		}
+		assert.Equal(t, c.reachable, peerStatus(p, node.Status{NodeID: "n1", Role: node.RoleLeader}).Reachable,
+			"%s: reachable", name)
 	}
 }
 
@@ -414,12 +397,10 @@ func TestStateDigest(t *testing.T) {
 	n := newNode()
 	n.apply(t, fsm.LeaderElected{Meta: fsm.Meta{NowMillis: 900}, NodeID: "n2", Settings: fsm.DefaultSettings()})
 	b := newBackend(n, leader.Status{})
-	if st := b.Status(); st.StateIndex != 1 || st.StateDigest != n.View().Digest().String() {
-		t.Errorf("%d %s", st.StateIndex, st.StateDigest)
-	}
-	if st := b.Brief(); st.StateDigest != "" {
-		t.Error("Brief computes the digest")
-	}
+	st := b.Status()
+	assert.EqualValues(t, 1, st.StateIndex)
+	assert.Equal(t, n.View().Digest().String(), st.StateDigest)
+	assert.Empty(t, b.Brief().StateDigest, "Brief computes the digest")
 }
 
 // Each election counts once, whichever master won it, unless it happened before this process started.
@@ -434,14 +415,11 @@ func TestLeaderChanges(t *testing.T) {
 		{[]uint64{7, 9}, 900, 3}, {nil, 0, 3}} {
 		for _, term := range step.terms {
 			n.index++
-			if res := n.machine.Apply(n.index, term, fsm.LeaderElected{
+			res := n.machine.Apply(n.index, term, fsm.LeaderElected{
 				Meta: fsm.Meta{NowMillis: step.atMillis}, NodeID: "n2", Settings: fsm.DefaultSettings(),
-			}); res.Err != nil {
-				t.Fatal(res.Err)
-			}
+			})
+			require.NoError(t, res.Err)
 		}
-		if got := m.LeaderChanged(); got != step.want {
-			t.Errorf("%+v: %d", step, got)
-		}
+		assert.Equal(t, step.want, m.LeaderChanged(), "%+v", step)
 	}
 }

@@ -3,9 +3,10 @@ package admin
 import (
 	"context"
 	"errors"
-	"slices"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
@@ -124,28 +125,31 @@ func TestG58_KillsAreCommitted(t *testing.T) {
 	n, op, o, appID, doneID := newOperationsFixture(t)
 	ctx := t.Context()
 	dry, err := o.Kill(ctx, adminapi.KillRequest{Kind: adminapi.KindApp, ID: appID, DryRun: true})
-	if err != nil || dry.Done || dry.Executors != 1 || dry.Cores != 2 || dry.State != "RUNNING" || op.calls != 0 {
-		t.Errorf("dry run: %+v, %v, %d calls", dry, err, op.calls)
-	}
+	require.NoError(t, err)
+	assert.False(t, dry.Done, "dry run: dry.Done")
+	assert.Equal(t, 1, dry.Executors)
+	assert.Equal(t, 2, dry.Cores)
+	assert.Equal(t, "RUNNING", dry.State)
+	assert.Zero(t, op.calls)
 	k, err := o.Kill(ctx, adminapi.KillRequest{Kind: adminapi.KindApp, ID: appID})
-	if a, _ := n.View().Application(appID); err != nil || !k.Done || a.State != fsm.AppKilled {
-		t.Errorf("%+v, %v, %v", k, err, a.State)
-	}
+	a, _ := n.View().Application(appID)
+	require.NoError(t, err)
+	assert.True(t, k.Done, "k.Done")
+	assert.Equal(t, fsm.AppKilled, a.State)
 	calls := op.calls
-	if k, err := o.Kill(ctx, adminapi.KillRequest{Kind: adminapi.KindApp, ID: doneID}); err != nil || !k.Already ||
-		k.Done || op.calls != calls {
-		t.Errorf("completed application: %+v, %v", k, err)
-	}
+	k, err = o.Kill(ctx, adminapi.KillRequest{Kind: adminapi.KindApp, ID: doneID})
+	require.NoError(t, err)
+	assert.True(t, k.Already, "completed application: k.Already")
+	assert.False(t, k.Done, "completed application: k.Done")
+	assert.Equal(t, calls, op.calls)
 	for _, req := range []adminapi.KillRequest{{Kind: adminapi.KindApp, ID: "app-9"},
 		{Kind: adminapi.KindDriver, ID: "driver-9"}} {
-		if _, err := o.Kill(ctx, req); adminapi.ErrorCode(err) != adminapi.CodeNotFound {
-			t.Errorf("%+v: %v", req, err)
-		}
+		_, err := o.Kill(ctx, req)
+		assert.Equal(t, adminapi.CodeNotFound, adminapi.ErrorCode(err), "%+v: %v", req, err)
 	}
 	for _, req := range []adminapi.KillRequest{{}, {Kind: adminapi.KindApp}, {Kind: "worker", ID: "worker-1"}} {
-		if _, err := o.Kill(ctx, req); adminapi.ErrorCode(err) != adminapi.CodeBadRequest {
-			t.Errorf("%+v: %v", req, err)
-		}
+		_, err := o.Kill(ctx, req)
+		assert.Equal(t, adminapi.CodeBadRequest, adminapi.ErrorCode(err), "%+v: %v", req, err)
 	}
 }
 
@@ -157,18 +161,21 @@ func TestB135_KillDriver(t *testing.T) {
 	n.apply(t, fsm.PlaceDrivers{Meta: fsm.Meta{NowMillis: 700},
 		Placements: []fsm.DriverPlacement{{DriverID: running, WorkerID: "worker-1"}}})
 	k, err := o.Kill(ctx, adminapi.KillRequest{Kind: adminapi.KindDriver, ID: waiting})
-	if err != nil || !k.Done || k.State != "SUBMITTED" || k.Name != "org.example.Main" {
-		t.Errorf("waiting: %+v, %v", k, err)
-	}
+	require.NoError(t, err)
+	assert.True(t, k.Done, "waiting: k.Done")
+	assert.Equal(t, "SUBMITTED", k.State)
+	assert.Equal(t, "org.example.Main", k.Name)
 	k, err = o.Kill(ctx, adminapi.KillRequest{Kind: adminapi.KindDriver, ID: running})
-	if d, _ := n.View().Driver(running); err != nil || k.Done || !d.KillRequested {
-		t.Errorf("running: %+v, %v, %+v", k, err, d)
-	}
+	d, _ := n.View().Driver(running)
+	require.NoError(t, err)
+	assert.False(t, k.Done, "running: k.Done")
+	assert.True(t, d.KillRequested, "running: d.KillRequested")
 	calls := op.calls
-	if k, err := o.Kill(ctx, adminapi.KillRequest{Kind: adminapi.KindDriver, ID: waiting}); err != nil || !k.Already ||
-		k.State != "KILLED" || op.calls != calls {
-		t.Errorf("completed: %+v, %v, %d calls", k, err, op.calls-calls)
-	}
+	k, err = o.Kill(ctx, adminapi.KillRequest{Kind: adminapi.KindDriver, ID: waiting})
+	require.NoError(t, err, "completed, %d calls", op.calls-calls)
+	assert.True(t, k.Already, "k.Already: completed, %d calls", op.calls-calls)
+	assert.Equal(t, "KILLED", k.State, "completed, %d calls", op.calls-calls)
+	assert.Equal(t, calls, op.calls, "completed, %d calls", op.calls-calls)
 }
 
 // A host, in any letter case, selects all its workers; an ID or address selects one.
@@ -176,25 +183,27 @@ func TestB065_DecommissionByHostAndID(t *testing.T) {
 	n, op, o, _, _ := newOperationsFixture(t)
 	ctx := t.Context()
 	state := func(id string) fsm.WorkerState { w, _ := n.View().Worker(id); return w.State }
-	if _, err := o.Decommission(ctx,
-		adminapi.DecommissionRequest{Worker: "h"}); adminapi.ErrorCode(err) != adminapi.CodeBadRequest ||
-		!strings.Contains(err.Error(), "worker-2, worker-1") {
-		t.Errorf("ambiguous host: %v", err)
-	}
+	_, err := o.Decommission(ctx,
+		adminapi.DecommissionRequest{Worker: "h"})
+	assert.Equal(t, adminapi.CodeBadRequest, adminapi.ErrorCode(err), "ambiguous host")
+	assert.ErrorContains(t, err, "worker-2, worker-1")
 	dry, err := o.Decommission(ctx, adminapi.DecommissionRequest{Hosts: []string{"H", "h"}, DryRun: true})
-	if err != nil || len(dry.Workers) != 2 || dry.Changed != 2 || op.calls != 0 {
-		t.Errorf("dry run: %+v, %v", dry, err)
-	}
+	require.NoError(t, err)
+	assert.Len(t, dry.Workers, 2, "dry run")
+	assert.Equal(t, 2, dry.Changed)
+	assert.Zero(t, op.calls)
 	one, err := o.Decommission(ctx, adminapi.DecommissionRequest{Worker: "h:10"})
-	if err != nil || one.Changed != 1 || one.Workers[0].State != "DECOMMISSIONED" ||
-		state("worker-2") != fsm.WorkerDecommissioned || state("worker-1") != fsm.WorkerAlive {
-		t.Errorf("by address: %+v, %v", one, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, 1, one.Changed, "by address")
+	assert.Equal(t, "DECOMMISSIONED", one.Workers[0].State)
+	assert.Equal(t, fsm.WorkerDecommissioned, state("worker-2"))
+	assert.Equal(t, fsm.WorkerAlive, state("worker-1"))
 	both, err := o.Decommission(ctx, adminapi.DecommissionRequest{Hosts: []string{"H"}})
-	if err != nil || len(both.Workers) != 2 || both.Changed != 1 || both.Workers[0].State != "DECOMMISSIONED" ||
-		state("worker-1") != fsm.WorkerDecommissioned {
-		t.Errorf("by host: %+v, %v", both, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, both.Workers, 2, "by host")
+	assert.Equal(t, 1, both.Changed)
+	assert.Equal(t, "DECOMMISSIONED", both.Workers[0].State)
+	assert.Equal(t, fsm.WorkerDecommissioned, state("worker-1"))
 	for name, c := range map[string]struct {
 		req  adminapi.DecommissionRequest
 		want string
@@ -205,15 +214,13 @@ func TestB065_DecommissionByHostAndID(t *testing.T) {
 		"both": {adminapi.DecommissionRequest{Worker: "worker-1", Hosts: []string{"h"}},
 			adminapi.CodeBadRequest},
 	} {
-		if _, err := o.Decommission(ctx, c.req); adminapi.ErrorCode(err) != c.want {
-			t.Errorf("%s: %v", name, err)
-		}
+		_, err := o.Decommission(ctx, c.req)
+		assert.Equal(t, c.want, adminapi.ErrorCode(err), "%s: %v", name, err)
 	}
 	n.apply(t, fsm.RemoveWorker{Meta: fsm.Meta{NowMillis: 900}, ID: "worker-1", Reason: "gone"})
-	if _, err := o.Decommission(ctx,
-		adminapi.DecommissionRequest{Worker: "worker-1"}); adminapi.ErrorCode(err) != adminapi.CodeRefused {
-		t.Errorf("DEAD worker: %v", err)
-	}
+	_, err = o.Decommission(ctx,
+		adminapi.DecommissionRequest{Worker: "worker-1"})
+	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "DEAD worker: %v", err)
 }
 
 // With spark.decommission.enabled off, even a dry run is rejected.
@@ -222,10 +229,9 @@ func TestS33_DecommissionOffByAPI(t *testing.T) {
 	o.cfg.DecommissionEnabled = false
 	for _, dry := range []bool{true, false} {
 		_, err := o.Decommission(t.Context(), adminapi.DecommissionRequest{Worker: "worker-1", DryRun: dry})
-		if adminapi.ErrorCode(err) != adminapi.CodeRefused ||
-			!strings.Contains(err.Error(), "spark.decommission.enabled") || op.calls != 0 {
-			t.Errorf("dry run %v: %v", dry, err)
-		}
+		assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "dry run %v", dry)
+		assert.ErrorContains(t, err, "spark.decommission.enabled", "dry run %v", dry)
+		assert.Zero(t, op.calls, "dry run %v", dry)
 	}
 }
 
@@ -234,34 +240,34 @@ func TestS34_Drain(t *testing.T) {
 	n, op, o, _, _ := newOperationsFixture(t)
 	ctx := t.Context()
 	draining := func(id string) bool { w, _ := n.View().Worker(id); return w.Draining }
-	if _, err := o.Drain(ctx,
+	_, err := o.Drain(ctx,
 		adminapi.DrainRequest{Worker: "worker-1", On: true, DryRun: true,
-			IdleOnly: true}); adminapi.ErrorCode(err) != adminapi.CodeRefused ||
-		!strings.Contains(err.Error(), "1 executor and 0 drivers") {
-		t.Errorf("busy: %v", err)
-	}
+			IdleOnly: true})
+	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "busy")
+	assert.ErrorContains(t, err, "1 executor and 0 drivers")
 	dry, err := o.Drain(ctx, adminapi.DrainRequest{Worker: "worker-1", On: true, DryRun: true})
-	if err != nil || dry.Changed != 1 || op.calls != 0 || draining("worker-1") || dry.Workers[0].Draining {
-		t.Errorf("dry run: %+v, %v", dry, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, 1, dry.Changed, "dry run")
+	assert.Zero(t, op.calls)
+	assert.False(t, draining("worker-1"), "dry run: draining(\"worker-1\")")
+	assert.False(t, dry.Workers[0].Draining, "dry run: dry.Workers[0].Draining")
 	if c, err := o.Drain(ctx, adminapi.DrainRequest{Worker: "worker-1", On: true}); err != nil || c.Changed != 1 ||
 		!draining("worker-1") || !c.Workers[0].Draining {
 		t.Errorf("%+v, %v", c, err)
 	}
-	if _, err := o.Drain(ctx, adminapi.DrainRequest{Worker: "worker-1", On: true,
-		IdleOnly: true}); adminapi.ErrorCode(err) != adminapi.CodeRefused {
-		t.Errorf("idle only, drained and busy: %v", err)
-	}
-	if c, err := o.Drain(ctx, adminapi.DrainRequest{Worker: "worker-1", On: true}); err != nil || c.Changed != 0 {
-		t.Errorf("again: %+v, %v", c, err)
-	}
-	if w := newBackend(n, leader.Status{}).Cluster().Workers[0]; !w.Draining {
-		t.Errorf("worker list does not show the drain: %+v", w)
-	}
-	if c, err := o.Drain(ctx, adminapi.DrainRequest{Worker: "h:9", On: false}); err != nil || c.Changed != 1 ||
-		draining("worker-1") || c.Workers[0].Draining {
-		t.Errorf("undrain: %+v, %v", c, err)
-	}
+	_, err = o.Drain(ctx, adminapi.DrainRequest{Worker: "worker-1", On: true,
+		IdleOnly: true})
+	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "idle only, drained and busy: %v", err)
+	c, err := o.Drain(ctx, adminapi.DrainRequest{Worker: "worker-1", On: true})
+	require.NoError(t, err)
+	assert.Zero(t, c.Changed, "again")
+	w := newBackend(n, leader.Status{}).Cluster().Workers[0]
+	assert.True(t, w.Draining, "worker list does not show the drain: %+v", w)
+	c, err = o.Drain(ctx, adminapi.DrainRequest{Worker: "h:9", On: false})
+	require.NoError(t, err)
+	assert.Equal(t, 1, c.Changed, "undrain")
+	assert.False(t, draining("worker-1"), "undrain: draining(\"worker-1\")")
+	assert.False(t, c.Workers[0].Draining, "undrain: c.Workers[0].Draining")
 	id := submit(t, n, false)
 	n.apply(t, fsm.RemoveWorker{Meta: fsm.Meta{NowMillis: 900}, ID: "worker-1", Reason: "gone"})
 	op.before = func() {
@@ -269,16 +275,15 @@ func TestS34_Drain(t *testing.T) {
 		n.apply(t, fsm.PlaceDrivers{Meta: fsm.Meta{NowMillis: 700},
 			Placements: []fsm.DriverPlacement{{DriverID: id, WorkerID: "worker-2"}}})
 	}
-	if _, err := o.Drain(ctx,
+	_, err = o.Drain(ctx,
 		adminapi.DrainRequest{Worker: "worker-2", On: true,
-			IdleOnly: true}); adminapi.ErrorCode(err) != adminapi.CodeRefused ||
-		!strings.Contains(err.Error(), "1 driver") || draining("worker-2") {
-		t.Errorf("busy meanwhile: %v", err)
-	}
+			IdleOnly: true})
+	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "busy meanwhile")
+	assert.ErrorContains(t, err, "1 driver")
+	assert.False(t, draining("worker-2"), "busy meanwhile: draining(\"worker-2\")")
 	for _, req := range []adminapi.DrainRequest{{On: true}, {Worker: "worker-1", IdleOnly: true}} {
-		if _, err := o.Drain(ctx, req); adminapi.ErrorCode(err) != adminapi.CodeBadRequest {
-			t.Errorf("%+v: %v", req, err)
-		}
+		_, err := o.Drain(ctx, req)
+		assert.Equal(t, adminapi.CodeBadRequest, adminapi.ErrorCode(err), "%+v: %v", req, err)
 	}
 }
 
@@ -288,15 +293,16 @@ func TestB142_Clear(t *testing.T) {
 	id := submit(t, n, false)
 	n.apply(t, fsm.RequestKillDriver{Meta: fsm.Meta{NowMillis: 900}, DriverID: id})
 	dry, err := o.ClearCompleted(ctx, adminapi.ClearRequest{DryRun: true})
-	if err != nil || dry.Apps != 1 || dry.Drivers != 1 || op.calls != 0 {
-		t.Errorf("dry run: %+v, %v", dry, err)
-	}
-	if done, err := o.ClearCompleted(ctx, adminapi.ClearRequest{}); err != nil || done.Apps != 1 || done.Drivers != 1 {
-		t.Errorf("%+v, %v", done, err)
-	}
-	if _, ok := n.View().Application(doneID); ok {
-		t.Error("a completed application is still there")
-	}
+	require.NoError(t, err)
+	assert.Equal(t, 1, dry.Apps, "dry run")
+	assert.Equal(t, 1, dry.Drivers)
+	assert.Zero(t, op.calls)
+	done, err := o.ClearCompleted(ctx, adminapi.ClearRequest{})
+	require.NoError(t, err)
+	assert.Equal(t, 1, done.Apps)
+	assert.Equal(t, 1, done.Drivers)
+	_, ok := n.View().Application(doneID)
+	assert.False(t, ok, "a completed application is still there")
 }
 
 // A standby changes nothing and names the leader. A leader that is deposed during a call reports an unknown outcome.
@@ -337,9 +343,8 @@ func TestG74_OperationsNameTheLeader(t *testing.T) {
 			"broken":          {errors.New("disk"), adminapi.CodeInternal},
 		} {
 			op.err = c.err
-			if err := do(); adminapi.ErrorCode(err) != c.want {
-				t.Errorf("%s, %s: %v", name, failure, err)
-			}
+			err := do()
+			assert.Equal(t, c.want, adminapi.ErrorCode(err), "%s, %s: %v", name, failure, err)
 		}
 	}
 	calls := op.calls
@@ -347,20 +352,17 @@ func TestG74_OperationsNameTheLeader(t *testing.T) {
 	for name, do := range all {
 		err := do()
 		var e *adminapi.Error
-		if !errors.As(err, &e) || e.Code != adminapi.CodeNotLeader || e.Leader == nil ||
-			e.Leader.WebURL != "http://b:8080" {
-			t.Errorf("%s on a standby: %v", name, err)
-		}
+		require.ErrorAs(t, err, &e, "%s on a standby", name)
+		assert.Equal(t, adminapi.CodeNotLeader, e.Code, "%s on a standby", name)
+		require.NotNil(t, e.Leader, "%s on a standby", name)
+		assert.Equal(t, "http://b:8080", e.Leader.WebURL, "%s on a standby", name)
 	}
 	n.set(following(""))
 	for name, do := range all {
-		if err := do(); adminapi.ErrorCode(err) != adminapi.CodeNoLeader {
-			t.Errorf("%s without a leader: %v", name, err)
-		}
+		err := do()
+		assert.Equal(t, adminapi.CodeNoLeader, adminapi.ErrorCode(err), "%s without a leader: %v", name, err)
 	}
-	if op.calls != calls {
-		t.Error("a standby called the leader service")
-	}
+	assert.Equal(t, calls, op.calls, "a standby called the leader service")
 }
 
 // Exclusions are listed, and cleared by worker and application. Clearing none is not an error.
@@ -372,11 +374,13 @@ func TestS35_ClearExclusions(t *testing.T) {
 	op.local.DriverExclusions = map[string][]fsm.WireVersionSet{"worker-2": {0b11000}}
 	ctx := t.Context()
 	pairs := o.Exclusions()
-	if len(pairs) != 2 || pairs[0].Kind != adminapi.KindApp || pairs[0].AppID != appID ||
-		pairs[0].WorkerID != "worker-2" || pairs[0].Worker != "h:10" ||
-		pairs[1].Kind != adminapi.KindDriver || pairs[1].DriverWireVersion != "DE" {
-		t.Fatalf("%+v", pairs)
-	}
+	require.Len(t, pairs, 2)
+	require.Equal(t, adminapi.KindApp, pairs[0].Kind)
+	require.Equal(t, appID, pairs[0].AppID)
+	require.Equal(t, "worker-2", pairs[0].WorkerID)
+	require.Equal(t, "h:10", pairs[0].Worker)
+	require.Equal(t, adminapi.KindDriver, pairs[1].Kind)
+	require.Equal(t, "DE", pairs[1].DriverWireVersion)
 	excluded := func() bool { a, _ := n.View().Application(appID); return len(a.ExcludedWorkers) > 0 }
 	for name, c := range map[string]struct {
 		req  adminapi.ClearExclusionsRequest
@@ -392,14 +396,16 @@ func TestS35_ClearExclusions(t *testing.T) {
 		"no worker":    {adminapi.ClearExclusionsRequest{}, 0, adminapi.CodeBadRequest},
 	} {
 		out, err := o.ClearExclusions(ctx, c.req)
-		if adminapi.ErrorCode(err) != c.code || len(out.Pairs) != c.want || op.calls != 0 || !excluded() {
-			t.Errorf("%s: %+v, %v, %d calls", name, out, err, op.calls)
-		}
+		assert.Equal(t, c.code, adminapi.ErrorCode(err), "%s, %v", name, err)
+		assert.Len(t, out.Pairs, c.want, "%s, %v", name, err)
+		assert.Zero(t, op.calls, "%s, %v", name, err)
+		assert.True(t, excluded(), "%s, %v: excluded()", name, err)
 	}
-	if out, err := o.ClearExclusions(ctx, adminapi.ClearExclusionsRequest{Worker: "h:10", AppID: appID}); err != nil ||
-		out.WorkerID != "worker-2" || len(out.Pairs) != 1 || excluded() {
-		t.Errorf("%+v, %v", out, err)
-	}
+	out, err := o.ClearExclusions(ctx, adminapi.ClearExclusionsRequest{Worker: "h:10", AppID: appID})
+	require.NoError(t, err)
+	assert.Equal(t, "worker-2", out.WorkerID)
+	assert.Len(t, out.Pairs, 1)
+	assert.False(t, excluded(), "excluded()")
 }
 
 func TestDrainedHostWithoutWorkerIsListedAndCanBeUndrained(t *testing.T) {
@@ -411,17 +417,16 @@ func TestDrainedHostWithoutWorkerIsListedAndCanBeUndrained(t *testing.T) {
 	for _, id := range ids {
 		n.apply(t, fsm.RemoveWorker{ID: id})
 	}
-	if c, err := drain("worker-1", true); err != nil || c.Changed != 1 || c.Host != "h" {
-		t.Fatalf("drain by the ID of a DEAD worker: %+v, %v", c, err)
-	}
+	c, err := drain("worker-1", true)
+	require.NoError(t, err)
+	require.Equal(t, 1, c.Changed, "drain by the ID of a DEAD worker")
+	require.Equal(t, "h", c.Host)
 	n.apply(t, fsm.ReapWorkers{IDs: ids})
-	if hosts := b.Cluster().DrainedHosts; !slices.Equal(hosts, []string{"h"}) {
-		t.Errorf("drained hosts: %v", hosts)
-	}
-	if c, err := drain("H", false); err != nil || c.Changed != 1 || len(b.Cluster().DrainedHosts) != 0 {
-		t.Errorf("undrain: %+v, %v", c, err)
-	}
-	if _, err := drain("h", true); adminapi.ErrorCode(err) != adminapi.CodeNotFound {
-		t.Errorf("unknown host: %v", err)
-	}
+	assert.Equal(t, []string{"h"}, b.Cluster().DrainedHosts, "drained hosts")
+	c, err = drain("H", false)
+	require.NoError(t, err)
+	assert.Equal(t, 1, c.Changed, "undrain")
+	assert.Empty(t, b.Cluster().DrainedHosts)
+	_, err = drain("h", true)
+	assert.Equal(t, adminapi.CodeNotFound, adminapi.ErrorCode(err), "unknown host: %v", err)
 }

@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/cluster/master/node"
@@ -43,9 +45,7 @@ func TestUnknownValuesAreNeitherAbsentNorZero(t *testing.T) {
 	reg := prometheus.NewRegistry()
 	NewMetrics(reg, newBackend(n, leader.Status{}))
 	families, err := reg.Gather()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	got := map[string][]float64{}
 	for _, f := range families {
 		for _, m := range f.GetMetric() {
@@ -53,9 +53,10 @@ func TestUnknownValuesAreNeitherAbsentNorZero(t *testing.T) {
 		}
 	}
 	// The second peer has not responded since the start, 500 ms ago.
-	if v := got["raftmaster_peer_last_contact_seconds"]; len(v) != 2 || v[0] != 0.012 || v[1] != 0.5 {
-		t.Errorf("last contact: %v", v)
-	}
+	v := got["raftmaster_peer_last_contact_seconds"]
+	require.Len(t, v, 2, "last contact")
+	assert.Equal(t, 0.012, v[0])
+	assert.Equal(t, 0.5, v[1])
 	for _, name := range []string{
 		"peer_lag_entries", "commit_index", "workers", "apps", "drivers", "executors", "cores", "memory_used_bytes",
 		"disk_free_bytes", "log_bytes", "log_entries", "snapshot_bytes",

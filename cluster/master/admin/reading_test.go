@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/master/leader"
 	"raftmaster/cluster/master/node"
 	"raftmaster/fsm"
@@ -57,9 +60,8 @@ func TestSmallClusterIsReadAfresh(t *testing.T) {
 	b, n, _ := newClusterOf(t, largeCluster-1)
 	b.Recent()
 	addWorker(t, n, largeCluster)
-	if _, c := b.Recent(); len(c.Workers) != largeCluster {
-		t.Errorf("%d workers", len(c.Workers))
-	}
+	_, c := b.Recent()
+	assert.Len(t, c.Workers, largeCluster, "workers")
 }
 
 func TestReadingOfLargeClusterIsShared(t *testing.T) {
@@ -67,22 +69,18 @@ func TestReadingOfLargeClusterIsShared(t *testing.T) {
 	b, n, l := newClusterOf(t, workers)
 	b.Recent()
 	addWorker(t, n, workers)
-	if _, c := b.Recent(); len(c.Workers) != workers {
-		t.Error("the state was copied twice")
-	}
-	if len(b.Cluster().Workers) != workers+1 || b.Status().Counts.WorkersByState["ALIVE"] != workers+1 {
-		t.Error("the API misses an applied change")
-	}
+	_, c := b.Recent()
+	assert.Len(t, c.Workers, workers, "the state was copied twice")
+	assert.Len(t, b.Cluster().Workers, workers+1, "the API misses an applied change")
+	assert.Equal(t, workers+1, b.Status().Counts.WorkersByState["ALIVE"])
 	b.Explain()
-	if l.calls != 1 {
-		t.Errorf("the leader service was asked %d times", l.calls)
-	}
+	assert.Equal(t, 1, l.calls, "the leader service was asked %d times", l.calls)
 
 	later := b.cfg.Now().Add(readingLifetime)
 	b.cfg.Now = func() time.Time { return later }
-	if _, c := b.Recent(); len(c.Workers) != workers+1 || l.calls != 2 {
-		t.Error("the reading did not expire")
-	}
+	_, c = b.Recent()
+	assert.Len(t, c.Workers, workers+1, "the reading did not expire")
+	assert.Equal(t, 2, l.calls)
 }
 
 func TestReadingIsNotKeptTooLong(t *testing.T) {
@@ -90,24 +88,18 @@ func TestReadingIsNotKeptTooLong(t *testing.T) {
 	l.err = errors.New("busy")
 	b.local()
 	l.err = nil
-	if !b.local().Leading {
-		t.Error("a failed read was reused")
-	}
+	assert.True(t, b.local().Leading, "a failed read was reused")
 
 	n.set(func(s *node.Status) { s.Term++ })
 	l.local.Term++
 	l.local.Awaited = []leader.Awaited{{Kind: "worker", ID: "worker-0"}}
 	l.local.DriverExclusions = map[string][]fsm.WireVersionSet{"worker-0": {0b10000}}
-	if b.Status().Takeover == nil {
-		t.Error("the reading of the previous term hides the takeover")
-	}
+	assert.NotNil(t, b.Status().Takeover, "the reading of the previous term hides the takeover")
 	l.local.Awaited = nil
-	if b.Status().Takeover != nil {
-		t.Error("the reading hides the end of the takeover")
-	}
+	assert.Nil(t, b.Status().Takeover, "the reading hides the end of the takeover")
 
 	result, err := b.ClearExclusions(t.Context(), adminapi.ClearExclusionsRequest{Worker: "worker-0"})
-	if err != nil || len(result.Pairs) != 1 || len(b.Exclusions()) != 0 {
-		t.Errorf("cleared %v, %v; %v remain", result.Pairs, err, b.Exclusions())
-	}
+	require.NoError(t, err)
+	assert.Len(t, result.Pairs, 1)
+	assert.Empty(t, b.Exclusions())
 }

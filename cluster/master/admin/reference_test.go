@@ -17,6 +17,8 @@ import (
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus/testutil/promlint"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
@@ -97,9 +99,8 @@ func (workerWithGPU) View() workerui.View {
 func scrapeWorker(t *testing.T) []byte {
 	w := httptest.NewRecorder()
 	h := workerui.NewHandler(workerui.Options{WorkDir: t.TempDir(), Log: hclog.NewNullLogger()}, workerWithGPU{})
-	if h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil)); w.Code != http.StatusOK {
-		t.Fatalf("worker /metrics: %d %s", w.Code, w.Body)
-	}
+	h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, "/metrics", nil))
+	require.Equal(t, http.StatusOK, w.Code, "worker /metrics: %s", w.Body)
 	return w.Body.Bytes()
 }
 
@@ -113,32 +114,26 @@ func TestMetricNamesFollowConventions(t *testing.T) {
 		return err == nil && bytes.Contains(withRaft, []byte("raftmaster_raft_commit"))
 	})
 	for _, scrape := range [][]byte{withRaft, scrapeMaster(t), scrapeWorker(t)} {
-		if problems, err := promlint.New(bytes.NewReader(scrape)).Lint(); err != nil || len(problems) > 0 {
-			t.Errorf("problems %v, error %v", problems, err)
-		}
+		problems, err := promlint.New(bytes.NewReader(scrape)).Lint()
+		require.NoError(t, err)
+		assert.Empty(t, problems)
 	}
 }
 
 // The tables of docs/reference/metrics.md list exactly the metrics that masters and workers serve.
 func TestG76_MetricsAreDocumented(t *testing.T) {
 	data, err := os.ReadFile(referencePath)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want := string(data)
 	for section, scrape := range map[string][]byte{"master": scrapeMaster(t), "worker": scrapeWorker(t)} {
 		begin, end := "<!-- begin "+section+" -->\n", "<!-- end "+section+" -->\n"
 		before, rest, _ := strings.Cut(want, begin)
 		_, after, found := strings.Cut(rest, end)
-		if !found {
-			t.Fatalf("%s has no markers for the %s table", referencePath, section)
-		}
+		require.True(t, found, "%s has no markers for the %s table", referencePath, section)
 		want = before + begin + metricsTable(scrape) + end + after
 	}
 	if *update {
-		if err := os.WriteFile(referencePath, []byte(want), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(referencePath, []byte(want), 0o644))
 	} else if diff := cmp.Diff(string(data), want); diff != "" {
 		t.Errorf("%s is out of date; run this test with -update (-file +served):\n%s", referencePath, diff)
 	}

@@ -4,6 +4,8 @@ import (
 	"strconv"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestRefusalsAreBoundedAndRateLimited(t *testing.T) {
@@ -21,17 +23,13 @@ func TestRefusalsAreBoundedAndRateLimited(t *testing.T) {
 	if n := events(1000, same); n != 1 || r.Recent(now)[0].Count != 1000 {
 		t.Errorf("repetitions: %d events, entries %+v", n, r.Recent(now))
 	}
-	if n := events(1000, func(i int) (string, string) { return "10.0.0.2", strconv.Itoa(i) }); n != 8 {
-		t.Errorf("one source with many reasons: %d events, want 8", n)
-	}
-	if n := events(1000, func(i int) (string, string) { return strconv.Itoa(i), "x" }); n != maxRefusals-9 {
-		t.Errorf("many sources: %d events, want %d", n, maxRefusals-9)
-	}
+	assert.Equal(t, 8, events(1000, func(i int) (string, string) { return "10.0.0.2", strconv.Itoa(i) }),
+		"one source with many reasons: events")
+	assert.Equal(t, maxRefusals-9, events(1000, func(i int) (string, string) { return strconv.Itoa(i), "x" }),
+		"many sources: events")
 	now = now.Add(refusalInterval)
-	if events(2, same) != 1 || !r.Add("10.0.0.3", "new", now) || len(r.Recent(now)) != maxRefusals {
-		t.Errorf("after a minute: %+v", r.Recent(now))
-	}
-	if left := r.Recent(now.Add(refusalRetention)); len(left) != 0 {
-		t.Errorf("after an hour: %+v", left)
-	}
+	assert.Equal(t, 1, events(2, same), "after a minute")
+	assert.True(t, r.Add("10.0.0.3", "new", now), "after a minute: r.Add(\"10.0.0.3\", \"new\", now)")
+	assert.Len(t, r.Recent(now), maxRefusals)
+	assert.Empty(t, r.Recent(now.Add(refusalRetention)), "after an hour")
 }

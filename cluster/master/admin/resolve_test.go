@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
@@ -66,9 +69,8 @@ func TestResolveDriverByName(t *testing.T) {
 	for want, kinds := range map[string][]string{
 		driverID: {adminapi.KindDriver, adminapi.KindApp}, appID: {adminapi.KindApp, adminapi.KindDriver},
 	} {
-		if ref, err := b.Resolve("Pi", kinds...); ref.ID != want {
-			t.Errorf("%v: got %+v, %v, want %s", kinds, ref, err, want)
-		}
+		ref, err := b.Resolve("Pi", kinds...)
+		assert.Equal(t, want, ref.ID, "%v, %v", kinds, err)
 	}
 }
 
@@ -86,18 +88,20 @@ func TestWorkerDetail(t *testing.T) {
 	b := newBackend(n, leader.Status{DriverExclusions: map[string][]fsm.WireVersionSet{"worker-1": {1}}})
 
 	d, _ := b.Worker("worker-1")
-	if d.Worker.CoresUsed != 2 || len(d.Executors) != 1 || d.Executors[0].ID != 3 || len(d.Exclusions) != 1 {
-		t.Errorf("%+v", d)
-	}
-	if f := d.Failures; len(f) != 2 || f[0].ID != 2 || f[1].ID != 0 || f[0].AppID != appID {
-		t.Errorf("failures = %+v, want executors 2 and 0", f)
-	}
-	if d, ok := b.Worker("idle"); !ok || len(d.Executors)+len(d.Failures)+len(d.Exclusions) > 0 {
-		t.Errorf("idle worker: %+v, %v", d, ok)
-	}
-	if _, ok := b.Worker("worker-9"); ok {
-		t.Error("found an unknown worker")
-	}
+	assert.Equal(t, 2, d.Worker.CoresUsed)
+	require.Len(t, d.Executors, 1)
+	assert.Equal(t, 3, d.Executors[0].ID)
+	assert.Len(t, d.Exclusions, 1)
+	f := d.Failures
+	require.Len(t, f, 2, "failures")
+	assert.Equal(t, 2, f[0].ID)
+	assert.Zero(t, f[1].ID)
+	assert.Equal(t, appID, f[0].AppID)
+	d, ok := b.Worker("idle")
+	require.True(t, ok, "idle worker: %+v", d)
+	assert.LessOrEqual(t, len(d.Executors)+len(d.Failures)+len(d.Exclusions), 0, "idle worker: %+v", d)
+	_, ok = b.Worker("worker-9")
+	assert.False(t, ok, "found an unknown worker")
 }
 
 func TestWorkerDetailListsFailedAndLostExecutors(t *testing.T) {
@@ -107,8 +111,7 @@ func TestWorkerDetailListsFailedAndLostExecutors(t *testing.T) {
 		n := newNode()
 		appID, _ := populate(t, n)
 		n.apply(t, fsm.ExecutorChanged{AppID: appID, WorkerID: "worker-1", State: state})
-		if d, _ := newBackend(n, leader.Status{}).Worker("worker-1"); len(d.Failures) != want {
-			t.Errorf("%s without an exit status: failures %+v, want %d", state, d.Failures, want)
-		}
+		d, _ := newBackend(n, leader.Status{}).Worker("worker-1")
+		assert.Len(t, d.Failures, want, "%s without an exit status: failures", state)
 	}
 }

@@ -10,6 +10,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/leader"
@@ -43,17 +44,14 @@ func (s *scene) share(on bool, grace string) adminapi.SharingChange {
 	s.t.Helper()
 	s.b.cfg.Leader.(*fakeLeader).t = s.t
 	change, err := s.b.SetSharing(s.t.Context(), adminapi.SharingRequest{On: on, Grace: grace})
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	return change
 }
 
 func (s *scene) expectNoAdviceToShare(id string) {
 	s.t.Helper()
-	if why, _ := s.b.WhyWaiting(id); strings.Contains(why.Next, "run raftctl sharing on") {
-		s.t.Errorf("%s: %s", why.Text, why.Next)
-	}
+	why, _ := s.b.WhyWaiting(id)
+	assert.NotContains(s.t, why.Next, "run raftctl sharing on", why.Text)
 }
 
 // A cluster of an earlier release has stored that release's default grace period, even if sharing was never on.
@@ -101,15 +99,13 @@ func TestSharingKeepsItsGracePeriodUntilItIsTurnedOnAgain(t *testing.T) {
 	} {
 		change := s.share(step.on, step.grace)
 		got := s.n.View().Sharing()
-		if got.On != step.on || got.GraceMillis != step.want || change.Changed != step.changed {
-			t.Errorf("%+v: setting %+v, response %+v", step, got, change)
-		}
+		assert.Equal(t, step.on, got.On, "%+v", step)
+		assert.Equal(t, step.want, got.GraceMillis, "%+v", step)
+		assert.Equal(t, step.changed, change.Changed, "%+v", step)
 	}
 	for _, grace := range []string{"60", "-1s", "soon", "721h"} {
 		_, err := s.b.SetSharing(t.Context(), adminapi.SharingRequest{On: true, Grace: grace})
-		if adminapi.ErrorCode(err) != adminapi.CodeBadRequest {
-			t.Errorf("grace %q: %v", grace, err)
-		}
+		assert.Equal(t, adminapi.CodeBadRequest, adminapi.ErrorCode(err), "grace %q: %v", grace, err)
 	}
 }
 
@@ -204,38 +200,26 @@ func TestExecutorsThatCannotRunATaskAreReported(t *testing.T) {
 	s.expect(s.app(0, 1024, defaultSize(8)), adminapi.LimitTooLarge, adminapi.AttentionStuck, "spark.task.cpus=4")
 	s.expect(s.app(0, 1024, defaultSize(4), maxCores(2)), adminapi.LimitMaxCores, adminapi.AttentionStuck)
 	unknown := s.expect(s.app(0, 1024, defaultSize(0)), adminapi.LimitCores, "", "spark.task.cpus")
-	if strings.Contains(unknown.Next, "No action") {
-		t.Errorf("the size of its tasks is unknown, but the advice is %q", unknown.Next)
-	}
+	assert.NotContains(t, unknown.Next, "No action", "the size of its tasks is unknown, but the advice")
 }
 
 // The state is empty before a cluster forms, but also while it awaits a restore, or has restarted without a quorum.
 func TestSharingGivesNoAdviceFromAnEmptyState(t *testing.T) {
 	b := newBackend(newNode(), leader.Status{})
-	if note := b.Sharing().Note; note != "" {
-		t.Errorf("note %q, want none", note)
-	}
+	assert.Empty(t, b.Sharing().Note, "note")
 }
 
 func TestSharingNotesAPropertyThatDisagrees(t *testing.T) {
 	s := newFinalizedScene(t)
 	s.share(true, "")
-	if note := s.b.Sharing().Note; note != "" {
-		t.Errorf("without the property: %s", note)
-	}
+	assert.Empty(t, s.b.Sharing().Note, "without the property")
 	s.b.cfg.Sharing = new(true)
-	if note := s.b.Sharing().Note; note != "" {
-		t.Errorf("with a property that agrees: %s", note)
-	}
+	assert.Empty(t, s.b.Sharing().Note, "with a property that agrees")
 	s.share(false, "")
-	if note := s.b.Sharing().Note; !strings.Contains(note, "is off, because spark.raftmaster.sharing=true") {
-		t.Errorf("note %q", note)
-	}
+	assert.Contains(t, s.b.Sharing().Note, "is off, because spark.raftmaster.sharing=true", "note")
 	log := hclog.New(&hclog.LoggerOptions{Output: &s.log})
 	s.b.logSharingNote(log, s.b.logSharingNote(log, ""))
-	if n := strings.Count(s.log.String(), "has no effect"); n != 1 {
-		t.Errorf("%d warnings: %s", n, &s.log)
-	}
+	assert.Equal(t, 1, strings.Count(s.log.String(), "has no effect"), "warnings: %s", &s.log)
 }
 
 func TestSharesAndParkedExecutorsAreShown(t *testing.T) {
@@ -248,13 +232,14 @@ func TestSharesAndParkedExecutorsAreShown(t *testing.T) {
 
 	before := s.n.View().Digest()
 	preview, err := s.b.PreviewSharing(adminapi.SharingRequest{On: true, Grace: "60s"})
-	if err != nil || len(preview.Reclaims) != 4 || s.n.View().Digest() != before {
-		t.Fatalf("%+v, %v", preview, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, preview.Reclaims, 4)
+	require.Equal(t, before, s.n.View().Digest())
 	r := preview.Reclaims[0]
-	if r.Step() != "park now" || r.AppName != "job1" || r.ForID != second || r.Executor.Cores != 1 {
-		t.Errorf("%+v", r)
-	}
+	assert.Equal(t, "park now", r.Step())
+	assert.Equal(t, "job1", r.AppName)
+	assert.Equal(t, second, r.ForID)
+	assert.Equal(t, 1, r.Executor.Cores)
 
 	s.share(true, "60s")
 	s.expect(second, adminapi.LimitNone, "", "fair sharing is making room")
@@ -263,10 +248,11 @@ func TestSharesAndParkedExecutorsAreShown(t *testing.T) {
 	s.schedule()
 	s.expect(first, adminapi.LimitShare, "", "holds 2 cores and wants more, but its share is 2 cores")
 	ann := s.b.Sharing().Users[0]
-	if *ann.Share != (adminapi.Share{Cores: 2, MemoryMB: 2048}) || ann.Cores != 2 || ann.MemoryMB != 4096 ||
-		ann.ParkedExecutors != 2 || ann.Apps[0].ID != first {
-		t.Errorf("%+v with share %+v", ann, ann.Share)
-	}
+	assert.Equal(t, adminapi.Share{Cores: 2, MemoryMB: 2048}, *ann.Share)
+	assert.Equal(t, 2, ann.Cores)
+	assert.Equal(t, 4096, ann.MemoryMB)
+	assert.Equal(t, 2, ann.ParkedExecutors)
+	assert.Equal(t, first, ann.Apps[0].ID)
 
 	w, _ := s.b.Worker("w")
 	var sum adminapi.Share
@@ -274,13 +260,11 @@ func TestSharesAndParkedExecutorsAreShown(t *testing.T) {
 		sum.Cores += e.Cores
 		sum.MemoryMB += e.MemoryMB
 	}
-	if sum.Cores != w.Worker.CoresUsed || sum.MemoryMB != w.Worker.MemoryUsedMB || w.Worker.ParkedExecutors != 2 {
-		t.Errorf("the executors add up to %+v on %+v", sum, w.Worker)
-	}
+	assert.Equal(t, w.Worker.CoresUsed, sum.Cores)
+	assert.Equal(t, w.Worker.MemoryUsedMB, sum.MemoryMB)
+	assert.Equal(t, 2, w.Worker.ParkedExecutors)
 	_, err = s.b.Drain(t.Context(), adminapi.DrainRequest{Worker: "w", On: true, IdleOnly: true})
-	if err == nil || !strings.Contains(err.Error(), "6 executors (2 parked)") {
-		t.Errorf("drain: %v", err)
-	}
+	assert.ErrorContains(t, err, "6 executors (2 parked)", "drain")
 }
 
 func TestLoneApplicationIsToldThatTheClusterIsFull(t *testing.T) {
@@ -302,20 +286,18 @@ func TestWaitForAnEvictionIsExplained(t *testing.T) {
 	s.expect(second, adminapi.LimitMemory, "", "raftctl sharing on --grace 15s") // the room would return to the first
 	s.share(true, "60s")
 	why := s.expect(second, adminapi.LimitGrace, "", "its grace period ends in 55 s")
-	if until := why.Profiles[0].UntilMillis; until != s.now+55_000 {
-		t.Errorf("until %d, now %d", until, s.now)
-	}
+	assert.Equal(t, s.now+55_000, why.Profiles[0].UntilMillis, "until, now %d", s.now)
 
 	s.pass(55 * time.Second)
 	s.expect(second, adminapi.LimitNone, adminapi.AttentionWaiting, "is making room")
 	s.schedule()
 	app, _ := s.b.App(first)
-	if len(app.Removed) != 1 || app.Removed[0].Status() != "EVICTED" || app.Removed[0].Crashed() {
-		t.Errorf("removed: %+v", app.Removed)
-	}
-	if w, _ := s.b.Worker("w"); len(w.Failures) > 0 || s.b.Suspects(first).Exits != nil {
-		t.Errorf("the eviction counts as a failure: %+v", w.Failures)
-	}
+	require.Len(t, app.Removed, 1, "removed")
+	assert.Equal(t, "EVICTED", app.Removed[0].Status())
+	assert.False(t, app.Removed[0].Crashed(), "removed: app.Removed[0].Crashed()")
+	w, _ := s.b.Worker("w")
+	assert.Empty(t, w.Failures, "the eviction counts as a failure")
+	assert.Nil(t, s.b.Suspects(first).Exits)
 }
 
 func TestSharingIsNotRecommendedIfItWouldNotHelp(t *testing.T) {
@@ -355,9 +337,10 @@ func TestUserLabelsAreBounded(t *testing.T) {
 	for _, u := range totals {
 		total -= u.held.Cores
 	}
-	if len(totals) > maxUsers+1 || total != 0 || totals["user99"].held.Cores != 99 || totals["?"].held.Cores != 1000 {
-		t.Errorf("%d cores are missing in %v", total, totals)
-	}
+	require.LessOrEqual(t, len(totals), maxUsers+1)
+	assert.Zero(t, total)
+	assert.Equal(t, 99, totals["user99"].held.Cores)
+	assert.Equal(t, 1000, totals["?"].held.Cores)
 }
 
 // disturb makes one random change to the scene, which may or may not be followed by a pass.
@@ -445,9 +428,7 @@ func TestExplanationsAgreeWithThePlanner(t *testing.T) {
 	}
 	for _, limit := range []string{adminapi.LimitNone, adminapi.LimitQueue, adminapi.LimitShare, adminapi.LimitGrace,
 		adminapi.LimitCores, adminapi.LimitSilent, adminapi.LimitMaxCores, adminapi.LimitWorkerFault} {
-		if limits[limit] == 0 {
-			t.Errorf("no cluster had the limit %s: %v", limit, limits)
-		}
+		assert.NotZero(t, limits[limit], "no cluster had the limit %s", limit)
 	}
 }
 

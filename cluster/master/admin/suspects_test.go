@@ -3,12 +3,13 @@ package admin
 import (
 	"context"
 	"net/netip"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
@@ -31,9 +32,9 @@ func TestSuspects(t *testing.T) {
 		if got.Exits != nil {
 			count = got.Exits.Count
 		}
-		if len(got.Running) != running || len(workers) != running || count != exits {
-			t.Errorf("%s: %+v, want %d running on different workers and %d exits", when, got, running, exits)
-		}
+		assert.Len(t, got.Running, running, when)
+		assert.Len(t, workers, running, when)
+		assert.Equal(t, exits, count, when)
 	}
 	executors := s.b.Executors(app)
 	for _, e := range executors {
@@ -95,9 +96,9 @@ func TestFinishedApplicationLeadsToItsDriver(t *testing.T) {
 	app := s.app(1, 1024)
 	s.n.apply(t, fsm.FinishApplication{Meta: s.meta(), AppID: app, State: fsm.AppFinished})
 	s.expect(app, adminapi.LimitEnded, "", "with or without an error", "driver's output")
-	if d, _ := s.b.App(app); d.App.EndReason != endedByDriver || !strings.Contains(d.Outcome(), driver) {
-		t.Errorf("%s. %s", d.App.EndReason, d.Outcome())
-	}
+	d, _ := s.b.App(app)
+	assert.Equal(t, endedByDriver, d.App.EndReason)
+	assert.Contains(t, d.Outcome(), driver)
 }
 
 func TestWorkersHaveHostNames(t *testing.T) {
@@ -123,16 +124,13 @@ func TestWorkersHaveHostNames(t *testing.T) {
 			"w2": adminapi.CodeBadRequest, "w1.example": adminapi.CodeNotFound,
 		} {
 			change, err := s.b.Drain(t.Context(), adminapi.DrainRequest{Worker: name, DryRun: true})
-			if got := change.Host + adminapi.ErrorCode(err); got != want {
-				t.Errorf("undrain %s: got %s, want %s", name, got, want)
-			}
+			assert.Equal(t, want, change.Host+adminapi.ErrorCode(err), "undrain %s", name)
 		}
 		for _, req := range []adminapi.DecommissionRequest{{Worker: "w1"}, {Hosts: []string{"w1"}}} {
 			req.DryRun = true
 			change, err := s.b.Decommission(t.Context(), req)
-			if err != nil || change.Workers[0].HostName != "w1.example.com" {
-				t.Errorf("%+v: %+v, %v", req, change, err)
-			}
+			require.NoError(t, err, "%+v", req)
+			assert.Equal(t, "w1.example.com", change.Workers[0].HostName, "%+v", req)
 		}
 	})
 }
@@ -143,7 +141,7 @@ func TestLastFailedExecutorIsASuspect(t *testing.T) {
 	app := s.app(1, 1024)
 	s.exit(app, time.Hour, 52)
 	s.n.apply(t, fsm.FinishApplication{Meta: s.meta(), AppID: app, State: fsm.AppFinished})
-	if e := s.b.Suspects(app).LastFailed; e == nil || *e.ExitStatus != 52 {
-		t.Errorf("the last failed executor is %+v", e)
-	}
+	e := s.b.Suspects(app).LastFailed
+	require.NotNil(t, e)
+	assert.Equal(t, 52, *e.ExitStatus)
 }

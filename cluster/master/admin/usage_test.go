@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/transport/web/masterui"
 )
 
@@ -16,9 +18,7 @@ func TestUsageCountsBookedResources(t *testing.T) {
 		TimeMillis: s.now, Cores: masterui.Amount{Booked: 2, Total: 12},
 		MemoryMB: masterui.Amount{Booked: 1024, Total: 6144}, GPUs: masterui.Amount{Booked: 1, Total: 2},
 	}
-	if got := NewUsage(s.b).Current(); got != want {
-		t.Errorf("got %+v, want %+v", got, want)
-	}
+	assert.Equal(t, want, NewUsage(s.b).Current())
 }
 
 func TestUsageIsBounded(t *testing.T) {
@@ -30,9 +30,11 @@ func TestUsageIsBounded(t *testing.T) {
 	}
 	for span, want := range map[time.Duration]int{time.Hour: 360, 24 * time.Hour: 1440} {
 		samples, interval := u.Samples(span)
-		if n := len(samples); n < want || n > want+1 || int(span/interval) != want || samples[n-1].TimeMillis != s.now {
-			t.Errorf("%v: %d samples every %v, want %d that end now", span, n, interval, want)
-		}
+		n := len(samples)
+		assert.GreaterOrEqual(t, n, want, "%v: samples every %v", span, interval)
+		assert.LessOrEqual(t, n, want+1, "%v: samples every %v", span, interval)
+		assert.Equal(t, want, int(span/interval), "%v: samples every %v", span, interval)
+		assert.Equal(t, s.now, samples[n-1].TimeMillis, "%v: samples every %v", span, interval)
 	}
 }
 
@@ -41,7 +43,6 @@ func TestUsageHasGapWithoutLeader(t *testing.T) {
 	s.n.set(following(""))
 	u := NewUsage(s.b)
 	u.record()
-	if samples, _ := u.Samples(time.Hour); len(samples) != 0 {
-		t.Errorf("samples without a leader: %v", samples)
-	}
+	samples, _ := u.Samples(time.Hour)
+	assert.Empty(t, samples, "samples without a leader")
 }

@@ -4,6 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
 )
@@ -34,9 +37,8 @@ func (w *driverFixture) placeDriver(id string) {
 	w.t.Helper()
 	w.n.apply(w.t, fsm.PlaceDrivers{Meta: fsm.Meta{NowMillis: 700},
 		Placements: []fsm.DriverPlacement{{DriverID: id, WorkerID: "worker-1"}}})
-	if d, _ := w.n.View().Driver(id); d.State != fsm.DriverStateRunning {
-		w.t.Fatalf("driver %s is %s", id, d.State)
-	}
+	d, _ := w.n.View().Driver(id)
+	require.Equal(w.t, fsm.DriverStateRunning, d.State, "driver %s", id)
 }
 
 func (w *driverFixture) backend() *Backend {
@@ -48,9 +50,7 @@ func (w *driverFixture) backend() *Backend {
 func (w *driverFixture) explain(id string) adminapi.WhyWaiting {
 	w.t.Helper()
 	out, ok := w.backend().WhyWaiting(id)
-	if !ok {
-		w.t.Fatal("unknown driver")
-	}
+	require.True(w.t, ok, "unknown driver")
 	return out
 }
 
@@ -66,9 +66,8 @@ func (w *driverFixture) checkAgainstPlanner(got adminapi.WhyWaiting) {
 	for _, p := range plan.Drivers {
 		placed = placed || p.DriverID == got.ID
 	}
-	if placed != (got.Waiting && got.Limit == adminapi.LimitNone) {
-		w.t.Errorf("the planner places %+v, the explanation is %s: %s", plan.Drivers, got.Limit, got.Text)
-	}
+	assert.Equal(w.t, got.Waiting && got.Limit == adminapi.LimitNone, placed,
+		"the planner places %+v, the explanation is %s: %s", plan.Drivers, got.Limit, got.Text)
 	for _, id := range plan.UnschedulableDrivers {
 		if id == got.ID && !got.Driver.Unsatisfiable && got.Limit != adminapi.LimitNoWorker {
 			w.t.Errorf("the planner finds it unschedulable, the explanation is %s: %s", got.Limit, got.Text)
@@ -144,18 +143,15 @@ func TestS35_DriverLimits(t *testing.T) {
 			w := newDriverFixture(t)
 			c.setup(w)
 			got := w.explain(w.id)
-			if got.Limit != c.limit || !strings.Contains(got.Text, c.text) || got.Driver.Unsatisfiable != c.hopeless {
-				t.Errorf("%s, unsatisfiable %t: %q (want %s: %q)",
-					got.Limit, got.Driver.Unsatisfiable, got.Text, c.limit, c.text)
-			}
+			assert.Equal(t, c.limit, got.Limit)
+			assert.Contains(t, got.Text, c.text)
+			assert.Equal(t, c.hopeless, got.Driver.Unsatisfiable)
 			if !got.Waiting || got.QueuePosition != 1 || got.Kind != adminapi.KindDriver || got.ID != w.id ||
 				got.RequestedID != w.id || got.Next == "" && got.Limit != adminapi.LimitNone ||
 				strings.Contains(got.Next, "Waiting will not help") != (c.limit == adminapi.LimitTooLarge) {
 				t.Errorf("%+v", got)
 			}
-			if all := w.backend().Explain(); all[w.id].WhyWaiting != got.Text {
-				t.Errorf("Explain gives %+v, WhyWaiting %q", all[w.id], got.Text)
-			}
+			assert.Equal(t, got.Text, w.backend().Explain()[w.id].WhyWaiting, "Explain")
 			w.checkAgainstPlanner(got)
 		})
 	}
@@ -168,36 +164,36 @@ func TestS35_S10_ReplacedDriverIsFollowed(t *testing.T) {
 	settings.DriverRelaunchDelayMillis = 2000
 	w.n.apply(t, fsm.LeaderElected{Meta: fsm.Meta{NowMillis: 600}, NodeID: "n1", Settings: settings})
 	w.placeDriver(w.id)
-	if got := w.explain(w.id); got.Waiting || got.Limit != adminapi.LimitNone || got.Text != "running on worker-1" {
-		t.Errorf("%s: %s", got.Limit, got.Text)
-	}
+	got := w.explain(w.id)
+	assert.False(t, got.Waiting, "got.Waiting")
+	assert.Equal(t, adminapi.LimitNone, got.Limit)
+	assert.Equal(t, "running on worker-1", got.Text)
 	w.n.apply(t, fsm.RemoveWorker{Meta: fsm.Meta{NowMillis: 900}, ID: "worker-1", Reason: "gone"})
 	old, _ := w.n.View().Driver(w.id)
 	check := func() {
 		t.Helper()
 		got := w.explain(w.id)
-		if got.ID != old.Successor || got.RequestedID != w.id || !got.Waiting || got.Limit != adminapi.LimitPause ||
-			got.Driver.UntilMillis <= 1000 ||
-			!strings.Contains(got.Text, "(relaunch 1, after "+w.id+")") {
-			t.Errorf("%+v", got)
-		}
+		assert.Equal(t, old.Successor, got.ID)
+		assert.Equal(t, w.id, got.RequestedID)
+		assert.True(t, got.Waiting, "got.Waiting")
+		assert.Equal(t, adminapi.LimitPause, got.Limit)
+		assert.Greater(t, got.Driver.UntilMillis, int64(1000))
+		assert.Contains(t, got.Text, "(relaunch 1, after "+w.id+")")
 		w.checkAgainstPlanner(got)
 	}
 	check()
 	w.n.apply(t, fsm.ClearCompleted{Meta: fsm.Meta{NowMillis: 950}})
-	if _, ok := w.n.View().Driver(w.id); ok {
-		t.Fatal("the old entry is still there")
-	}
+	_, ok := w.n.View().Driver(w.id)
+	require.False(t, ok, "the old entry is still there")
 	check()
-	if d, ok := w.backend().Driver(w.id); !ok || d.ID != old.Successor {
-		t.Errorf("lookup by the first ID: %+v", d)
-	}
+	d, ok := w.backend().Driver(w.id)
+	require.True(t, ok, "lookup by the first ID")
+	assert.Equal(t, old.Successor, d.ID)
 	w.n.apply(t, fsm.RequestKillDriver{Meta: fsm.Meta{NowMillis: 960}, DriverID: old.Successor})
-	if got := w.explain(old.Successor); got.Waiting || got.Limit != adminapi.LimitEnded ||
-		got.Text != "completed with state KILLED: killed while waiting" {
-		t.Errorf("%+v", got)
-	}
-	if _, ok := w.backend().WhyWaiting("driver-9"); ok {
-		t.Error("found an unknown driver")
-	}
+	got = w.explain(old.Successor)
+	assert.False(t, got.Waiting, "got.Waiting")
+	assert.Equal(t, adminapi.LimitEnded, got.Limit)
+	assert.Equal(t, "completed with state KILLED: killed while waiting", got.Text)
+	_, ok = w.backend().WhyWaiting("driver-9")
+	assert.False(t, ok, "found an unknown driver")
 }

@@ -2,10 +2,10 @@ package admin
 
 import (
 	"fmt"
-	"maps"
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/leader"
@@ -48,9 +48,7 @@ func (w *whyFixture) worker(id string, change func(*fsm.RegisterWorker)) {
 func (w *whyFixture) why() adminapi.WhyWaiting {
 	w.t.Helper()
 	out, ok := newBackend(w.n, w.local).WhyWaiting(w.app)
-	if !ok {
-		w.t.Fatal("unknown application")
-	}
+	require.True(w.t, ok, "unknown application")
 	return out
 }
 
@@ -80,18 +78,14 @@ func TestRunningApplicationAtCapacityIsNormal(t *testing.T) {
 	w := newWhyFixture(t)
 	w.place()
 	got := w.why()
-	if got.Limit != adminapi.LimitResources || got.Text != "has 1 executor and wants more, but the cluster is full" ||
-		!strings.HasPrefix(got.Next, "No action is needed.") {
-		t.Errorf("%s: %s %s", got.Limit, got.Text, got.Next)
-	}
-	if all := newBackend(w.n, w.local).Explain(); all[w.app].WhyWaiting != got.Text {
-		t.Errorf("Explain gives %+v", all[w.app])
-	}
+	assert.Equal(t, adminapi.LimitResources, got.Limit)
+	assert.Equal(t, "has 1 executor and wants more, but the cluster is full", got.Text)
+	assert.Regexp(t, `^No action is needed\.`, got.Next)
+	assert.Equal(t, got.Text, newBackend(w.n, w.local).Explain()[w.app].WhyWaiting, "Explain")
 	w.n.apply(t, fsm.DrainHost{Meta: fsm.Meta{NowMillis: 700}, Host: "worker-1", On: true})
-	if got := w.why(); !strings.Contains(got.Text, "1 drained by an operator") ||
-		!strings.Contains(got.Next, "undrain") {
-		t.Errorf("on a drained worker: %s %s", got.Text, got.Next)
-	}
+	got = w.why()
+	assert.Contains(t, got.Text, "1 drained by an operator", "on a drained worker")
+	assert.Contains(t, got.Next, "undrain")
 }
 
 // Each reason why an application waits has a code and a text.
@@ -164,13 +158,12 @@ func TestS35_ApplicationLimits(t *testing.T) {
 			w.t = t
 			c.setup(w)
 			got := w.why()
-			if got.Limit != c.limit || !strings.Contains(got.Text, c.text) {
-				t.Errorf("%s: %q (want %s: %q)", got.Limit, got.Text, c.limit, c.text)
-			}
-			if wants := c.limit != adminapi.LimitTarget && c.limit != adminapi.LimitMaxCores &&
-				c.limit != adminapi.LimitEnded; got.Waiting != wants || (got.QueuePosition == 1) != wants {
-				t.Errorf("waiting %v at %d", got.Waiting, got.QueuePosition)
-			}
+			assert.Equal(t, c.limit, got.Limit)
+			assert.Contains(t, got.Text, c.text)
+			wants := c.limit != adminapi.LimitTarget && c.limit != adminapi.LimitMaxCores &&
+				c.limit != adminapi.LimitEnded
+			assert.Equal(t, wants, got.Waiting, "%d", got.QueuePosition)
+			assert.Equal(t, wants, got.QueuePosition == 1, "%d", got.QueuePosition)
 		})
 	}
 }
@@ -184,18 +177,14 @@ func TestS35_ClosestWorkerDeterminesLimit(t *testing.T) {
 	w.worker("worker-3", func(r *fsm.RegisterWorker) { r.MemoryMB = 512 })
 	w.worker("worker-4", func(r *fsm.RegisterWorker) { r.WireVersions = 0b1 })
 	got := w.why()
-	if got.Limit != adminapi.LimitResources || !strings.HasSuffix(got.Text,
-		": 1 without enough free custom resources, 2 too small, 1 on another Spark release") {
-		t.Errorf("%s: %s", got.Limit, got.Text)
-	}
+	assert.Equal(t, adminapi.LimitResources, got.Limit)
+	assert.Regexp(t, `: 1 without enough free custom resources, 2 too small, 1 on another Spark release$`, got.Text)
 	want := map[string]int{adminapi.LimitResources: 1, adminapi.LimitTooLarge: 2, adminapi.LimitRelease: 1}
-	if counts := got.Profiles[0].Workers; !maps.Equal(counts, want) {
-		t.Errorf("workers by limit: %v", counts)
-	}
+	assert.Equal(t, want, got.Profiles[0].Workers, "workers by limit")
 	w.n.apply(t, fsm.RemoveWorker{Meta: fsm.Meta{NowMillis: 700}, ID: "worker-1", Reason: "gone"})
-	if got := w.why(); got.Limit != adminapi.LimitTooLarge || !got.Profiles[0].Unsatisfiable {
-		t.Errorf("%s: %s", got.Limit, got.Text)
-	}
+	got = w.why()
+	assert.Equal(t, adminapi.LimitTooLarge, got.Limit, got.Text)
+	assert.True(t, got.Profiles[0].Unsatisfiable, "got.Profiles[0].Unsatisfiable: %s", got.Text)
 }
 
 // An application whose executors fail early waits for its backoff.
@@ -213,14 +202,11 @@ func TestG44_BackoffIsExplained(t *testing.T) {
 		})
 	}
 	got := w.why()
-	if got.Limit != adminapi.LimitExiting || got.Profiles[0].Limit != adminapi.LimitBackOff ||
-		!strings.Contains(got.Profiles[0].Text, "3 executors in a row failed early; the next starts in 0.7 s") ||
-		got.Profiles[0].UntilMillis != 1720 {
-		t.Errorf("%s: %s, until %d", got.Limit, got.Text, got.Profiles[0].UntilMillis)
-	}
-	if all := newBackend(w.n, w.local).Explain(); all[w.app].WhyWaiting != got.Text {
-		t.Errorf("Explain gives %+v", all[w.app])
-	}
+	assert.Equal(t, adminapi.LimitExiting, got.Limit, got.Text)
+	assert.Equal(t, adminapi.LimitBackOff, got.Profiles[0].Limit, got.Text)
+	assert.Contains(t, got.Profiles[0].Text, "3 executors in a row failed early; the next starts in 0.7 s", got.Text)
+	assert.EqualValues(t, 1720, got.Profiles[0].UntilMillis, got.Text)
+	assert.Equal(t, got.Text, newBackend(w.n, w.local).Explain()[w.app].WhyWaiting, "Explain")
 	expectDemand(t, newBackend(w.n, w.local), 0, 0) // more workers would not help
 }
 
@@ -235,33 +221,36 @@ func TestB141_DriverViews(t *testing.T) {
 	for _, d := range b.Cluster().Drivers {
 		ids, states = append(ids, d.ID), append(states, d.State)
 	}
-	if strings.Join(ids, " ") != strings.Join([]string{waiting, running, killed}, " ") ||
-		strings.Join(states, " ") != "SUBMITTED RUNNING KILLED" {
-		t.Errorf("%v %v", ids, states)
-	}
+	assert.Equal(t, strings.Join([]string{waiting, running, killed}, " "), strings.Join(ids, " "), "%v %v", ids, states)
+	assert.Equal(t, "SUBMITTED RUNNING KILLED", strings.Join(states, " "), "%v %v", ids, states)
 	d, ok := b.Driver(running)
-	if !ok || d.Worker != "h:9" || d.WorkerWebURL != "http://h:8081" || d.MainClass != "org.example.Main" ||
-		!d.Active || d.Waiting || d.LaunchedMillis != 700 || !d.LaunchUnconfirmed {
-		t.Errorf("%+v", d)
-	}
+	require.True(t, ok, "ok")
+	assert.Equal(t, "h:9", d.Worker)
+	assert.Equal(t, "http://h:8081", d.WorkerWebURL)
+	assert.Equal(t, "org.example.Main", d.MainClass)
+	assert.True(t, d.Active, "d.Active")
+	assert.False(t, d.Waiting, "d.Waiting")
+	assert.EqualValues(t, 700, d.LaunchedMillis)
+	assert.True(t, d.LaunchUnconfirmed, "d.LaunchUnconfirmed")
 	n.apply(t, fsm.LaunchReceipts{Meta: fsm.Meta{NowMillis: 800}, WorkerID: "worker-1", Drivers: []string{running}})
 	if d, _ := b.Driver(running); d.LaunchUnconfirmed {
 		t.Errorf("%+v", d)
 	}
-	if d, _ := b.Driver(waiting); d.LaunchUnconfirmed || !d.Waiting || !d.Supervise || d.WorkerID != "" {
-		t.Errorf("%+v", d)
-	}
+	d, _ = b.Driver(waiting)
+	assert.False(t, d.LaunchUnconfirmed, "d.LaunchUnconfirmed")
+	assert.True(t, d.Waiting, "d.Waiting")
+	assert.True(t, d.Supervise, "d.Supervise")
+	assert.Empty(t, d.WorkerID)
 	c := b.Status().Counts
-	if c.WaitingDrivers != 1 || c.DriversByState["SUBMITTED"] != 1 || c.DriversByState["RUNNING"] != 1 ||
-		c.DriversByState["COMPLETED"] != 1 {
-		t.Errorf("%+v", c)
-	}
-	if w := b.Cluster().Workers[0]; w.Drivers != 1 || w.Executors != 1 {
-		t.Errorf("%+v", w)
-	}
-	if _, ok := b.Driver("driver-9"); ok {
-		t.Error("found an unknown driver")
-	}
+	assert.Equal(t, 1, c.WaitingDrivers)
+	assert.Equal(t, 1, c.DriversByState["SUBMITTED"])
+	assert.Equal(t, 1, c.DriversByState["RUNNING"])
+	assert.Equal(t, 1, c.DriversByState["COMPLETED"])
+	w := b.Cluster().Workers[0]
+	assert.Equal(t, 1, w.Drivers)
+	assert.Equal(t, 1, w.Executors)
+	_, ok = b.Driver("driver-9")
+	assert.False(t, ok, "found an unknown driver")
 }
 
 func TestDriverJarURLIsRedacted(t *testing.T) {
@@ -269,9 +258,8 @@ func TestDriverJarURLIsRedacted(t *testing.T) {
 	id := n.apply(t, fsm.SubmitDriver{Meta: fsm.Meta{NowMillis: 600, Stamp: "20261130120000"}, Cores: 1, MemoryMB: 1024,
 		MainClass: "Main",
 		JarURL:    "https://me:s3cret@host/a.jar?sig=s3cret"}).(fsm.SubmitDriverResult).ID
-	if d, _ := newBackend(n, leader.Status{}).Driver(id); d.JarURL != "https://...@host/a.jar?..." {
-		t.Errorf("JarURL = %s", d.JarURL)
-	}
+	d, _ := newBackend(n, leader.Status{}).Driver(id)
+	assert.Equal(t, "https://...@host/a.jar?...", d.JarURL, "JarURL")
 }
 
 func TestB113_ApplicationDetail(t *testing.T) {
@@ -284,11 +272,15 @@ func TestB113_ApplicationDetail(t *testing.T) {
 	})
 	w.place()
 	d, ok := newBackend(w.n, w.local).App(w.app)
-	if !ok || d.CoreLimit != 4 || d.CoresLeft != 2 || d.ExecutorLimit != adminapi.Unlimited || len(d.Executors) != 1 ||
-		len(d.Removed) != 1 || d.RemovedTotal != 1 ||
-		d.Removed[0].State != "FAILED" || *d.Removed[0].ExitStatus != 3 {
-		t.Errorf("%+v", d)
-	}
+	require.True(t, ok, "ok")
+	assert.EqualValues(t, 4, d.CoreLimit)
+	assert.EqualValues(t, 2, d.CoresLeft)
+	assert.Equal(t, adminapi.Unlimited, d.ExecutorLimit)
+	assert.Len(t, d.Executors, 1)
+	require.Len(t, d.Removed, 1)
+	assert.EqualValues(t, 1, d.RemovedTotal)
+	assert.Equal(t, "FAILED", d.Removed[0].State)
+	assert.Equal(t, 3, *d.Removed[0].ExitStatus)
 	w.n.apply(t, fsm.SetTargets{
 		Meta: fsm.Meta{NowMillis: 730}, AppID: w.app,
 		Targets: []fsm.ProfileTarget{{Profile: fsm.Profile{ID: 0}, Total: 3}},
@@ -296,21 +288,20 @@ func TestB113_ApplicationDetail(t *testing.T) {
 	if d, _ := newBackend(w.n, w.local).App(w.app); d.ExecutorLimit != 3 {
 		t.Errorf("limit %d", d.ExecutorLimit)
 	}
-	if _, ok := newBackend(w.n, w.local).App("app-9"); ok {
-		t.Error("found an unknown application")
-	}
+	_, ok = newBackend(w.n, w.local).App("app-9")
+	assert.False(t, ok, "found an unknown application")
 }
 
 // Only live workers and unfinished applications can be proxied.
 func TestG69_PeerUI(t *testing.T) {
 	n, _, _, appID, doneID := newOperationsFixture(t)
 	b := newBackend(n, leader.Status{})
-	if ui, ok := b.PeerUI("worker-1"); !ok || ui.URL != "http://h:8081" {
-		t.Errorf("%v %v", ui, ok)
-	}
-	if ui, ok := b.PeerUI(appID); !ok || ui.URL != "http://d:4040" {
-		t.Errorf("%v %v", ui, ok)
-	}
+	ui, ok := b.PeerUI("worker-1")
+	require.True(t, ok, "ok")
+	assert.Equal(t, "http://h:8081", ui.URL)
+	ui, ok = b.PeerUI(appID)
+	require.True(t, ok, "ok")
+	assert.Equal(t, "http://d:4040", ui.URL)
 	n.apply(t, fsm.RemoveWorker{Meta: fsm.Meta{NowMillis: 900}, ID: "worker-1", Reason: "gone"})
 	for _, id := range []string{"worker-1", doneID, "", "http://evil.example"} {
 		if ui, ok := b.PeerUI(id); ok {
@@ -364,9 +355,9 @@ func TestEqualWorkersAreCountedSinglyUnlessExcluded(t *testing.T) {
 	local := leader.Status{DriverExclusions: map[string][]fsm.WireVersionSet{"plain-2": {0}}}
 	c := newCandidates(newBackend(w.n, local).newForecast(local))
 	got := c.explain(c.driverRequest(&fsm.Driver{Cores: 16, MemoryMB: 1})).Workers
-	if len(c.list) != 3 || got[adminapi.LimitNone] != 3 || got[adminapi.LimitIncompatible] != 1 {
-		t.Errorf("%d candidates, workers by limit: %v", len(c.list), got)
-	}
+	assert.Len(t, c.list, 3, "workers by limit")
+	assert.Equal(t, 3, got[adminapi.LimitNone])
+	assert.Equal(t, 1, got[adminapi.LimitIncompatible])
 }
 
 func TestWhyWaitingGivesTheReasonOfAFailure(t *testing.T) {

@@ -1,11 +1,12 @@
 package admin
 
 import (
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
@@ -24,20 +25,17 @@ func TestWorkerFaultIsShownUntilItIsRepaired(t *testing.T) {
 		return s.b.workerInfo(w, &leader.Status{}).Note
 	}
 
-	if got := note(); got != "cannot start processes: "+reason {
-		t.Errorf("note %q", got)
-	}
+	assert.Equal(t, "cannot start processes: "+reason, note(), "note")
 	s.expect(app, adminapi.LimitWorkerFault, "", "1 unable to start processes", "raftctl workers")
 	s.expectAttention(adminapi.Problem{Kind: adminapi.ProblemFaultyWorkers, Count: 1, ID: "w", Reason: reason})
-	if outage := s.b.Brief().WorkerOutage; outage == nil || outage.Usable != 0 {
-		t.Errorf("outage %+v", outage)
-	}
+	outage := s.b.Brief().WorkerOutage
+	require.NotNil(t, outage)
+	assert.Zero(t, outage.Usable)
 
 	s.worker("w", 1, 4096)
 	s.expectAttention()
-	if got := note(); got != "" {
-		t.Errorf("note %q after the repair", got)
-	}
+	got := note()
+	assert.Empty(t, got, "note %q after the repair", got)
 }
 
 func TestDriverOnItsLastAttemptIsSaidToWaitForAHealthyWorker(t *testing.T) {
@@ -57,9 +55,8 @@ func TestDriverIsNotSaidToWaitForAHealthyWorkerIfNoneFits(t *testing.T) {
 	id := driverOnLastAttempt(t, s)
 	s.pass(5 * time.Second) // the driver's delay is over, but not the worker's
 	got := s.b.Explain()[id].WhyWaiting
-	if !strings.Contains(got, "1 unable to start processes") || strings.Contains(got, "healthy") {
-		t.Errorf("the explanation is %q", got)
-	}
+	assert.Contains(t, got, "1 unable to start processes")
+	assert.NotContains(t, got, "healthy")
 }
 
 // driverOnLastAttempt adds a faulty worker, and returns the ID of a driver that it has just failed for the ninth time.
@@ -93,19 +90,16 @@ func TestAlarmForDeviceThatTwoWorkersOffer(t *testing.T) {
 	register("other-devices", "node1", 2, "gpu", "2")
 	register("other-resource", "node1", 3, "fpga", "0")
 	register("other-host", "node2", 1, "gpu", "0", "1")
-	if got := alarms(); len(got) != 0 {
-		t.Fatalf("alarms %v", got)
-	}
+	require.Empty(t, alarms(), "alarms")
 
 	register("b", "NODE1", 4, "gpu", "1", "3")
 	got := alarms()
-	if len(got) != 1 || got[0].Code != adminapi.AlarmDeviceOfferedTwice || !got[0].Advisory() ||
-		!strings.Contains(got[0].Text, "workers a and b both offer gpu 1") {
-		t.Errorf("alarms %v", got)
-	}
+	require.Len(t, got, 1)
+	assert.Equal(t, adminapi.AlarmDeviceOfferedTwice, got[0].Code)
+	assert.True(t, got[0].Advisory(), "got[0].Advisory()")
+	assert.Contains(t, got[0].Text, "workers a and b both offer gpu 1")
 
 	s.n.apply(t, fsm.RemoveWorker{Meta: s.meta(), ID: "a", Reason: "stopped"})
-	if got := alarms(); len(got) != 0 {
-		t.Errorf("alarms %v after one worker has stopped", got)
-	}
+	got = alarms()
+	assert.Empty(t, got, "alarms %v after one worker has stopped", got)
 }

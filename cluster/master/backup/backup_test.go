@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"raftmaster/cluster/disk"
@@ -35,9 +37,7 @@ func machine(t testing.TB) *fsm.Machine {
 			Driver:         fsm.Address{Host: "d", Port: 1},
 			DefaultProfile: fsm.Profile{MemoryMB: 64}, Payload: bytes.Repeat([]byte("secret "), 50_000)},
 	} {
-		if r := m.Apply(uint64(i+1), 3, c); r.Err != nil {
-			t.Fatal(r.Err)
-		}
+		require.NoError(t, m.Apply(uint64(i+1), 3, c).Err)
 	}
 	return m
 }
@@ -62,23 +62,19 @@ func TestRoundTrip(t *testing.T) {
 	t.Parallel()
 	m, b := machine(t), file(t)
 	info, state, err := Read(bytes.NewReader(b))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want := header()
 	want.Index, want.Term, want.StateFormat = 2, 3, fsm.SnapshotFormat
-	if info.Header != want || info.Format != Format || info.Size != int64(len(b)) ||
-		info.StateSize != int64(len(state)) ||
-		info.Digest != m.View().Digest().String() || info.Totals != m.View().Totals() {
-		t.Errorf("%+v", info)
-	}
+	assert.Equal(t, want, info.Header)
+	assert.Equal(t, Format, info.Format)
+	assert.Equal(t, int64(len(b)), info.Size)
+	assert.Equal(t, int64(len(state)), info.StateSize)
+	assert.Equal(t, m.View().Digest().String(), info.Digest)
+	assert.Equal(t, m.View().Totals(), info.Totals)
 	again, err := fsm.Restore(bytes.NewReader(state))
-	if err != nil || again.View().Digest() != m.View().Digest() {
-		t.Errorf("%v", err)
-	}
-	if !bytes.Equal(b, file(t)) {
-		t.Error("the same state was written as different bytes")
-	}
+	require.NoError(t, err)
+	assert.Equal(t, m.View().Digest(), again.View().Digest())
+	assert.Equal(t, file(t), b, "the same state was written as different bytes")
 }
 
 // Every truncation and every changed byte is detected.
@@ -95,18 +91,15 @@ func TestTruncationAndCorruptionAreDetected(t *testing.T) {
 		}
 		changed := bytes.Clone(b)
 		changed[i] ^= 0x10
-		if _, _, err := Read(bytes.NewReader(changed)); err == nil {
-			t.Fatalf("a change of byte %d was not detected", i)
-		}
+		_, _, err = Read(bytes.NewReader(changed))
+		require.Error(t, err, "a change of byte %d was not detected", i)
 	}
-	if _, _, err := Read(bytes.NewReader(append(bytes.Clone(b), 0))); !errors.Is(err, ErrDamaged) ||
-		!strings.Contains(err.Error(), "trailing bytes") {
-		t.Errorf("%v", err)
-	}
+	_, _, err := Read(bytes.NewReader(append(bytes.Clone(b), 0)))
+	assert.ErrorIs(t, err, ErrDamaged)
+	assert.ErrorContains(t, err, "trailing bytes")
 	b[len(fileMagic)+1] = Format + 1
-	if _, _, err := Read(bytes.NewReader(b)); !errors.Is(err, ErrNewer) {
-		t.Errorf("%v", err)
-	}
+	_, _, err = Read(bytes.NewReader(b))
+	assert.ErrorIs(t, err, ErrNewer)
 }
 
 // A backup job keeps working after the masters were upgraded, although it cannot read their state.
@@ -114,9 +107,8 @@ func TestNewerStateIsSavedButNotRead(t *testing.T) {
 	upgraded := fsm.NewMachine()
 	upgraded.Apply(1, 1, fsm.RaiseProtocolVersion{Version: fsm.CurrentProtocolVersion + 1})
 	var file bytes.Buffer
-	if _, err := Write(&file, Header{ClusterID: "c1"}, upgraded.Snapshot()); err != nil {
-		t.Fatal(err)
-	}
+	_, err := Write(&file, Header{ClusterID: "c1"}, upgraded.Snapshot())
+	require.NoError(t, err)
 	path := filepath.Join(t.TempDir(), "state.snap")
 	save := func(data []byte) (Info, error) {
 		return SaveFile(path, func(w io.Writer) error {
@@ -126,28 +118,27 @@ func TestNewerStateIsSavedButNotRead(t *testing.T) {
 	}
 
 	info, err := save(file.Bytes())
-	if err != nil || !info.Newer || info.ProtocolVersion != int(upgraded.View().ProtocolVersion()) ||
-		info.Index != 1 || info.Size != int64(file.Len()) {
-		t.Fatalf("SaveFile() = %+v, %v", info, err)
-	}
-	if err := load(path); !errors.Is(err, ErrNewer) || errors.Is(err, ErrDamaged) {
-		t.Errorf("load() = %v, want ErrNewer", err)
-	}
+	require.NoError(t, err)
+	require.True(t, info.Newer, "info.Newer")
+	require.Equal(t, int(upgraded.View().ProtocolVersion()), info.ProtocolVersion)
+	require.EqualValues(t, 1, info.Index)
+	require.Equal(t, int64(file.Len()), info.Size)
+	err = load(path)
+	assert.ErrorIs(t, err, ErrNewer)
+	assert.NotErrorIs(t, err, ErrDamaged)
 
 	damaged := bytes.Clone(file.Bytes())
 	damaged[len(damaged)-60] ^= 1
-	if _, err := save(damaged); !errors.Is(err, ErrDamaged) {
-		t.Errorf("SaveFile() of a damaged file = %v, want ErrDamaged", err)
-	}
+	_, err = save(damaged)
+	assert.ErrorIs(t, err, ErrDamaged, "SaveFile() of a damaged file")
 }
 
 // FuzzRead checks that Read never panics and that an accepted file is consistent.
 func FuzzRead(f *testing.F) {
 	small := fsm.NewMachine()
 	var b bytes.Buffer
-	if _, err := Write(&b, header(), small.Snapshot()); err != nil {
-		f.Fatal(err)
-	}
+	_, err := Write(&b, header(), small.Snapshot())
+	require.NoError(f, err)
 	f.Add(b.Bytes())
 	f.Add(b.Bytes()[:30])
 	f.Add([]byte(fileMagic + "\x00\x01\xff\xff\xff\xff"))
@@ -158,9 +149,9 @@ func FuzzRead(f *testing.F) {
 			return
 		}
 		m, err := fsm.Restore(bytes.NewReader(state))
-		if err != nil || m.View().Digest().String() != info.Digest || info.Size != int64(len(data)) {
-			t.Fatalf("%+v, %v", info, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, info.Digest, m.View().Digest().String())
+		require.Equal(t, int64(len(data)), info.Size)
 	})
 }
 
@@ -169,17 +160,15 @@ func TestStagedChunksAreOmitted(t *testing.T) {
 	t.Parallel()
 	m := machine(t)
 	want := m.View().Digest().String()
-	if r := m.Apply(3, 3, fsm.StageRestore{RestoreID: "r", Data: bytes.Repeat([]byte("staged"), 1<<10)}); r.Err != nil {
-		t.Fatal(r.Err)
-	}
+	require.NoError(t, m.Apply(3, 3, fsm.StageRestore{RestoreID: "r", Data: bytes.Repeat([]byte("staged"), 1<<10)}).Err)
 	var b bytes.Buffer
-	if _, err := Write(&b, header(), m.Snapshot()); err != nil {
-		t.Fatal(err)
-	}
+	_, err := Write(&b, header(), m.Snapshot())
+	require.NoError(t, err)
 	info, state, err := Read(&b)
-	if err != nil || info.Digest != want || info.Index != 3 || bytes.Contains(state, []byte("staged")) {
-		t.Errorf("%+v, %v", info, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, want, info.Digest)
+	assert.EqualValues(t, 3, info.Index)
+	assert.NotContains(t, string(state), "staged")
 }
 
 // Target follows links and rejects anything that SaveFile must not replace.
@@ -187,25 +176,21 @@ func TestTargetIsAFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
-	if err := errors.Join(os.WriteFile(in("old"), nil, 0o600), os.Symlink("old", in("link")),
+	err := errors.Join(os.WriteFile(in("old"), nil, 0o600), os.Symlink("old", in("link")),
 		os.Symlink("nowhere", in("dangling")),
-		os.Symlink("/dev/null", in("device")), syscall.Mkfifo(in("pipe"), 0o600)); err != nil {
-		t.Fatal(err)
-	}
+		os.Symlink("/dev/null", in("device")), syscall.Mkfifo(in("pipe"), 0o600))
+	require.NoError(t, err)
 	for path, want := range map[string]string{in("new"): in("new"), in("old"): in("old"), in("link"): in("old")} {
-		if got, err := Target(path); err != nil || got != want {
-			t.Errorf("%s: %s, %v", path, got, err)
-		}
+		got, err := Target(path)
+		require.NoError(t, err, path)
+		assert.Equal(t, want, got, path)
 	}
 	for _, path := range []string{"", dir, in("dangling"), in("device"), in("pipe"), "/dev/null"} {
-		if got, err := Target(path); err == nil {
-			t.Errorf("%q: %s", path, got)
-		}
+		got, err := Target(path)
+		assert.Error(t, err, "%q: %s", path, got)
 	}
 	for _, path := range []string{dir, in("device"), in("pipe")} { // opening a pipe without a writer would block
-		if err := load(path); !errors.Is(err, ErrNoFile) {
-			t.Errorf("%s: %v", path, err)
-		}
+		assert.ErrorIs(t, load(path), ErrNoFile, path)
 	}
 }
 
@@ -213,31 +198,26 @@ func TestSaveFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	path := filepath.Join(dir, "f")
-	if err := os.WriteFile(path, []byte("old"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte("old"), 0o644))
 	b := file(t)
 	for name, data := range map[string][]byte{"truncated file": b[:len(b)-1], "empty file": nil} {
-		if _, err := SaveFile(path, writeOf(data)); err == nil {
-			t.Errorf("%s was saved", name)
-		}
+		_, err := SaveFile(path, writeOf(data))
+		assert.Error(t, err, "%s was saved", name)
 	}
-	if _, err := SaveFile(path, func(io.Writer) error { return errors.New("the network is gone") }); err == nil {
-		t.Error("a failed download was saved")
-	}
-	if got, err := os.ReadFile(path); err != nil || string(got) != "old" {
-		t.Errorf("the existing file changed to %.20q, %v", got, err)
-	}
-	if _, err := SaveFile(path, writeOf(b)); err != nil {
-		t.Fatal(err)
-	}
+	_, err := SaveFile(path, func(io.Writer) error { return errors.New("the network is gone") })
+	assert.Error(t, err, "a failed download was saved")
+	got, err := os.ReadFile(path)
+	require.NoError(t, err)
+	assert.Equal(t, "old", string(got))
+	_, err = SaveFile(path, writeOf(b))
+	require.NoError(t, err)
 	list, err := os.ReadDir(dir)
-	if err != nil || len(list) != 1 {
-		t.Errorf("%v, %v", list, err)
-	}
-	if st, err := os.Stat(path); err != nil || st.Mode().Perm() != 0o600 || st.Size() != int64(len(b)) {
-		t.Errorf("%v, %v", st, err)
-	}
+	require.NoError(t, err)
+	assert.Len(t, list, 1)
+	st, err := os.Stat(path)
+	require.NoError(t, err, "%v", st)
+	assert.EqualValues(t, 0o600, st.Mode().Perm(), "%v", st)
+	assert.Equal(t, int64(len(b)), st.Size(), "%v", st)
 }
 
 // schedule is a Schedule with a fake clock and fake free space.
@@ -271,18 +251,14 @@ func (s *schedule) restart(o Options) {
 func (s *schedule) change(t *testing.T) {
 	t.Helper()
 	v := s.m.View()
-	if r := s.m.Apply(v.Index()+1, v.Term(), fsm.CheckDigest{}); r.Err != nil {
-		t.Fatal(r.Err)
-	}
+	require.NoError(t, s.m.Apply(v.Index()+1, v.Term(), fsm.CheckDigest{}).Err)
 	s.now = s.now.Add(time.Hour)
 }
 
 func (s *schedule) files(t *testing.T) []string {
 	t.Helper()
 	list, err := os.ReadDir(s.o.Dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var out []string
 	for _, e := range list {
 		out = append(out, e.Name())
@@ -295,32 +271,26 @@ func TestScheduleRetention(t *testing.T) {
 	s := newSchedule(t, 3, 0)
 	for range 5 {
 		s.change(t)
-		if _, err := s.Save(); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := s.Save(); err != nil { // nothing has changed
-			t.Fatal(err)
-		}
+		_, err := s.Save()
+		require.NoError(t, err)
+		_, err = s.Save() // nothing has changed
+		require.NoError(t, err)
 	}
 	got := s.files(t)
 	want := []string{"raftmaster-20260102T060405Z-000000000005-01234567.snapshot",
 		"raftmaster-20260102T070405Z-000000000006-01234567.snapshot",
 		"raftmaster-20260102T080405Z-000000000007-01234567.snapshot"}
-	if fmt.Sprint(got) != fmt.Sprint(want) {
-		t.Errorf("got  %v\nwant %v", got, want)
-	}
+	assert.Equal(t, fmt.Sprint(want), fmt.Sprint(got), "got  %v\nwant %v", got, want)
 	for _, name := range got {
 		path := filepath.Join(s.o.Dir, name)
-		if st, err := os.Stat(path); err != nil || st.Mode().Perm() != 0o600 {
-			t.Errorf("%v, %v", st.Mode(), err)
-		}
-		if err := load(path); err != nil {
-			t.Error(err)
-		}
+		st, err := os.Stat(path)
+		require.NoError(t, err)
+		assert.EqualValues(t, 0o600, st.Mode().Perm())
+		assert.NoError(t, load(path))
 	}
-	if st, err := os.Stat(s.o.Dir); err != nil || st.Mode().Perm() != 0o700 {
-		t.Errorf("%v, %v", st.Mode(), err)
-	}
+	st, err := os.Stat(s.o.Dir)
+	require.NoError(t, err)
+	assert.EqualValues(t, 0o700, st.Mode().Perm())
 	if st := s.Stats(); st.Files != 3 || st.Failures != 0 || st.Age != 0 || st.Bytes == 0 {
 		t.Errorf("%+v", st)
 	}
@@ -333,9 +303,8 @@ func TestScheduleAfterClockWasAhead(t *testing.T) {
 	s := newSchedule(t, 2, 0)
 	save := func() {
 		t.Helper()
-		if _, err := s.Save(); err != nil {
-			t.Fatal(err)
-		}
+		_, err := s.Save()
+		require.NoError(t, err)
 	}
 	for _, ahead := range []time.Duration{1e4 * time.Hour, 0, -1e4 * time.Hour} {
 		s.now = s.now.Add(ahead)
@@ -347,9 +316,8 @@ func TestScheduleAfterClockWasAhead(t *testing.T) {
 	last := func() {
 		t.Helper()
 		got, index := s.files(t), s.m.View().Index()
-		if len(got) != 2 || !strings.Contains(fmt.Sprint(got), fmt.Sprintf("-%012d-", index)) {
-			t.Errorf("at index %d: %v", index, got)
-		}
+		require.Len(t, got, 2, "at index %d", index)
+		assert.Contains(t, fmt.Sprint(got), fmt.Sprintf("-%012d-", index), "at index %d", index)
 	}
 	last()
 	s.m, s.now = machine(t), s.now.Add(-1e4*time.Hour)
@@ -371,20 +339,14 @@ func TestScheduleReplacesDeletedFile(t *testing.T) {
 		func() error { return os.RemoveAll(s.o.Dir) },
 	} {
 		s.change(t)
-		if _, err := s.Save(); err != nil {
-			t.Fatal(err)
-		}
-		if err := remove(); err != nil {
-			t.Fatal(err)
-		}
+		_, err := s.Save()
+		require.NoError(t, err)
+		require.NoError(t, remove())
 		s.now = s.now.Add(time.Hour)
-		if _, err := s.Save(); err != nil {
-			t.Fatal(err)
-		}
+		_, err = s.Save()
+		require.NoError(t, err)
 		got, index := s.files(t), fmt.Sprintf("-%012d-", s.m.View().Index())
-		if n := strings.Count(fmt.Sprint(got), index); n != 1 {
-			t.Errorf("%d files hold the current state, want 1: %v", n, got)
-		}
+		assert.Equal(t, 1, strings.Count(fmt.Sprint(got), index), "files hold the current state: %v", got)
 	}
 }
 
@@ -393,9 +355,10 @@ func TestScheduleOnAFileSystemWithoutASize(t *testing.T) {
 	t.Parallel()
 	s := newSchedule(t, 3, 0)
 	s.diskSpace = func(string) (disk.Space, error) { return disk.Space{}, nil }
-	if saved, err := s.Save(); err != nil || !saved || len(s.files(t)) != 1 {
-		t.Errorf("%t, %v, %v", saved, err, s.files(t))
-	}
+	saved, err := s.Save()
+	require.NoError(t, err)
+	require.True(t, saved, "saved")
+	assert.Len(t, s.files(t), 1)
 }
 
 // Pruning leaves other nodes' and operators' files alone, removes the node's own incomplete files, and always keeps the
@@ -403,51 +366,44 @@ func TestScheduleOnAFileSystemWithoutASize(t *testing.T) {
 func TestSchedulePrunesOnlyOwnFiles(t *testing.T) {
 	t.Parallel()
 	s := newSchedule(t, 1, 90*time.Minute)
-	if _, err := s.Save(); err != nil {
-		t.Fatal(err)
-	}
+	_, err := s.Save()
+	require.NoError(t, err)
 	others := []string{"raftmaster-20200102T060405Z-000000000005-99999999.snapshot", "before-upgrade.snapshot",
 		".raftmaster-20200102T060405Z-000000000005-99999999.snapshot1"}
 	left := ".raftmaster-20200102T060405Z-000000000005-01234567.snapshot1"
 	for _, name := range append(others, left) {
-		if err := os.WriteFile(filepath.Join(s.o.Dir, name), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(s.o.Dir, name), nil, 0o600))
 	}
 	s.now = s.now.Add(100 * time.Hour)
-	if _, err := s.Save(); err != nil { // nothing has changed: the old file stays
-		t.Fatal(err)
-	}
-	if got := s.files(t); len(got) != 4 || strings.Contains(fmt.Sprint(got), left) {
-		t.Errorf("%v", got)
-	}
+	_, err = s.Save() // nothing has changed: the old file stays
+	require.NoError(t, err)
+	got := s.files(t)
+	require.Len(t, got, 4)
+	assert.NotContains(t, fmt.Sprint(got), left)
 	s.change(t)
-	if _, err := s.Save(); err != nil {
-		t.Fatal(err)
-	}
-	if got := s.files(t); len(got) != 4 || !strings.Contains(fmt.Sprint(got), "000000000003-01234567") {
-		t.Errorf("%v", got)
-	}
+	_, err = s.Save()
+	require.NoError(t, err)
+	got = s.files(t)
+	require.Len(t, got, 4)
+	assert.Contains(t, fmt.Sprint(got), "000000000003-01234567")
 }
 
 func TestScheduleLeavesTheReserve(t *testing.T) {
 	t.Parallel()
 	s := newSchedule(t, 3, 0)
 	s.free = reserveBytes
-	if _, err := s.Save(); err == nil || !strings.Contains(err.Error(), "reserve") {
-		t.Fatalf("%v", err)
-	}
-	if s.Alarm() == "" || s.Stats().Failures != 1 || len(s.files(t)) != 0 {
-		t.Errorf("%q, %+v, %v", s.Alarm(), s.Stats(), s.files(t))
-	}
+	_, err := s.Save()
+	require.ErrorContains(t, err, "reserve")
+	assert.NotEmpty(t, s.Alarm())
+	assert.Equal(t, 1, s.Stats().Failures)
+	assert.Empty(t, s.files(t))
 	s.now = s.now.Add(time.Minute)
-	if age := s.Stats().Age; age != time.Minute {
-		t.Errorf("age %v without a success", age)
-	}
+	assert.Equal(t, time.Minute, s.Stats().Age)
 	s.free = 2 * reserveBytes
-	if _, err := s.Save(); err != nil || s.Alarm() != "" || len(s.files(t)) != 1 {
-		t.Errorf("%v, %q", err, s.Alarm())
-	}
+	_, err = s.Save()
+	require.NoError(t, err)
+	assert.Empty(t, s.Alarm())
+	assert.Len(t, s.files(t), 1)
 }
 
 func TestScheduleRun(t *testing.T) {
@@ -461,9 +417,7 @@ func TestScheduleRun(t *testing.T) {
 		}{{retryPause - time.Second, 0}, {time.Second, 1}, {s.o.Interval, 2}} {
 			time.Sleep(step.wait)
 			synctest.Wait()
-			if got := s.Stats().Files; got != step.files {
-				t.Fatalf("%d files after a further %v, want %d", got, step.wait, step.files)
-			}
+			require.Equal(t, step.files, s.Stats().Files, "files after a further %v", step.wait)
 			s.change(t)
 		}
 	})
@@ -480,24 +434,17 @@ func TestUnusableDirectoryRaisesAlarmAtStart(t *testing.T) {
 	s.o.Take = func() (Header, fsm.Snapshot, bool) { return Header{}, fsm.Snapshot{}, false }
 	blocker := s.o.Dir
 	s.o.Dir = filepath.Join(blocker, "below")
-	if err := os.WriteFile(blocker, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(blocker, nil, 0o600))
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
 	s.Run(ctx)
-	if alarm := s.Alarm(); !strings.Contains(alarm, blocker) {
-		t.Errorf("alarm before the first backup: %q", alarm)
-	}
-	if err := os.Remove(blocker); err != nil {
-		t.Fatal(err)
-	}
-	if saved, err := s.Save(); saved || err != nil || s.Alarm() != "" {
-		t.Errorf("with a usable directory: %t, %v, %q", saved, err, s.Alarm())
-	}
-	if left := s.files(t); len(left) != 0 {
-		t.Errorf("files of the write test remain: %v", left)
-	}
+	assert.Contains(t, s.Alarm(), blocker, "alarm before the first backup")
+	require.NoError(t, os.Remove(blocker))
+	saved, err := s.Save()
+	require.False(t, saved, "with a usable directory")
+	require.NoError(t, err)
+	assert.Empty(t, s.Alarm())
+	assert.Empty(t, s.files(t), "files of the write test remain")
 }
 
 // Peers lists live workers first, then the drivers of applications, up to the limit.
@@ -506,9 +453,7 @@ func TestPeerAddresses(t *testing.T) {
 	m := machine(t)
 	check := func(want string) {
 		t.Helper()
-		if got := fmt.Sprint(peerAddresses(m.View())); got != want {
-			t.Errorf("got %s, want %s", got, want)
-		}
+		assert.Equal(t, want, fmt.Sprint(peerAddresses(m.View())))
 	}
 	check("[h:1 d:1]")
 	m.Apply(3, 3, fsm.RemoveWorker{ID: "w", Reason: "gone"})

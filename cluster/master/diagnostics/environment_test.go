@@ -2,10 +2,10 @@ package diagnostics
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/config"
 )
@@ -25,9 +25,9 @@ func TestEnvironmentIsRedacted(t *testing.T) {
 	}
 	e := Environment{Config: cfg, Redactor: cfg.Redactor(), Levels: NewLogLevels(hclog.NewNullLogger(), "a:7077", nil)}
 	text := fmt.Sprint(e.Page())
-	if strings.Contains(text, "hunter2") || strings.Contains(text, "PATH") ||
-		!strings.Contains(text, config.DefaultRedactionRegex) ||
-		!strings.Contains(text, "{REST_TEST_ZONE z ") || !strings.Contains(text, "{spark.x y ") {
-		t.Error(text)
-	}
+	assert.NotContains(t, text, "hunter2")
+	assert.NotContains(t, text, "PATH")
+	assert.Contains(t, text, config.DefaultRedactionRegex)
+	assert.Contains(t, text, "{REST_TEST_ZONE z ")
+	assert.Contains(t, text, "{spark.x y ")
 }

@@ -8,9 +8,11 @@ import (
 	"testing/synctest"
 	"time"
 
-	"raftmaster/transport/adminapi"
-
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"raftmaster/transport/adminapi"
 )
 
 // A temporary level expires, a later one replaces it, and the last permanent level stays.
@@ -23,48 +25,45 @@ func TestTemporaryLogLevel(t *testing.T) {
 			t.Helper()
 			v, err := l.SetLogLevel(t.Context(),
 				adminapi.LogLevelRequest{Level: level, ForMillis: duration.Milliseconds()})
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			return v
 		}
 		child := log.Named("child")
 		v := set("debug", 10*time.Minute)
-		if v.Before != "info" || v.RevertsTo != "info" || v.UntilMillis != time.Now().Add(10*time.Minute).UnixMilli() ||
-			!child.IsDebug() {
-			t.Errorf("after setting debug: %+v", v)
-		}
+		assert.Equal(t, "info", v.Before, "after setting debug")
+		assert.Equal(t, "info", v.RevertsTo)
+		assert.Equal(t, time.Now().Add(10*time.Minute).UnixMilli(), v.UntilMillis)
+		assert.True(t, child.IsDebug(), "after setting debug: child.IsDebug()")
 		time.Sleep(9 * time.Minute)
 		set("trace", 10*time.Minute) // counts from now and still returns to info
 		time.Sleep(9 * time.Minute)
-		if v := l.LogLevel(); v.Level != "trace" {
-			t.Errorf("after 9 minutes: %+v", v)
-		}
+		assert.Equal(t, "trace", l.LogLevel().Level, "after 9 minutes")
 		time.Sleep(2 * time.Minute)
-		if v := l.LogLevel(); v.Level != "info" || v.UntilMillis != 0 || v.RevertsTo != "" || len(events) != 1 ||
-			(<-events).Kind != "log-level" {
-			t.Errorf("after expiry: %+v", v)
-		}
+		v = l.LogLevel()
+		assert.Equal(t, "info", v.Level, "after expiry")
+		assert.Zero(t, v.UntilMillis)
+		assert.Empty(t, v.RevertsTo)
+		require.Len(t, events, 1)
+		assert.Equal(t, "log-level", (<-events).Kind)
 		set("debug", time.Minute)
 		set("warn", 0)
 		time.Sleep(time.Hour)
-		if v := l.LogLevel(); v.Level != "warn" || v.Configured != "info" || len(events) != 0 {
-			t.Errorf("after a permanent change: %+v, %d events", v, len(events))
-		}
+		v = l.LogLevel()
+		assert.Equal(t, "warn", v.Level, "after a permanent change")
+		assert.Equal(t, "info", v.Configured)
+		assert.Empty(t, events)
 		for _, bad := range []adminapi.LogLevelRequest{
 			{}, {Level: "off"}, {Level: "info", ForMillis: -1},
 			{Level: "info", ForMillis: adminapi.MaxLogLevelMillis + 1},
 		} {
-			if _, err := l.SetLogLevel(t.Context(), bad); err == nil {
-				t.Errorf("%+v was accepted", bad)
-			}
+			_, err := l.SetLogLevel(t.Context(), bad)
+			assert.Error(t, err, "%+v was accepted", bad)
 		}
 		set("trace", time.Hour)
 		l.Close()
-		if _, err := l.SetLogLevel(t.Context(), adminapi.LogLevelRequest{Level: "info"}); err == nil ||
-			log.GetLevel() != hclog.Warn {
-			t.Errorf("after close: level %v, error %v", log.GetLevel(), err)
-		}
+		_, err := l.SetLogLevel(t.Context(), adminapi.LogLevelRequest{Level: "info"})
+		require.Error(t, err, "after close")
+		assert.Equal(t, hclog.Warn, log.GetLevel())
 	})
 }
 
@@ -78,13 +77,12 @@ func TestLogRing(t *testing.T) {
 	root.Named("master1").Debug("below the level")
 	root.Named("master1").Info(strings.Repeat("x", 10*maxRingLine))
 	text, ok := ring.text()
-	if !ok || !strings.Contains(text, "dev.master1.raft: own line: k=v") || strings.Count(text, "\n") != 2 ||
-		len(text) > 2*maxRingLine {
-		t.Errorf("retained %d bytes: %.300q", len(text), text)
-	}
-	if _, ok := NewLogRing(hclog.NewNullLogger()).text(); ok {
-		t.Error("a logger without sinks is reported as retained")
-	}
+	require.True(t, ok, "ok")
+	assert.Contains(t, text, "dev.master1.raft: own line: k=v")
+	assert.Equal(t, 2, strings.Count(text, "\n"))
+	assert.LessOrEqual(t, len(text), 2*maxRingLine)
+	_, ok = NewLogRing(hclog.NewNullLogger()).text()
+	assert.False(t, ok, "a logger without sinks is reported as retained")
 }
 
 func TestLogRingOffsetsOutliveDroppedLines(t *testing.T) {
@@ -98,10 +96,11 @@ func TestLogRingOffsetsOutliveDroppedLines(t *testing.T) {
 		{-1, 1 << 20, first, size}, {size, 10, size, size}, {1<<63 - 1, 10, size, size},
 	} {
 		got := r.read(c.offset, c.length)
-		if got.First != first || got.Start != c.start || got.End != c.end || got.Size != size ||
-			int64(len(got.Text)) != c.end-c.start {
-			t.Errorf("%+v: %d-%d of %d-%d", c, got.Start, got.End, got.First, got.Size)
-		}
+		assert.EqualValues(t, first, got.First, "%+v", c)
+		assert.Equal(t, c.start, got.Start, "%+v", c)
+		assert.Equal(t, c.end, got.End, "%+v", c)
+		assert.EqualValues(t, size, got.Size, "%+v", c)
+		assert.Equal(t, c.end-c.start, int64(len(got.Text)), "%+v", c)
 	}
 }
 
@@ -117,16 +116,12 @@ func TestLogRingIsBoundedAndCheap(t *testing.T) {
 		}
 	}
 	text := strings.Join(r.lines, "")
-	if len(text) > logRingBytes || len(text) < logRingBytes-maxRingLine || r.bytes != len(text) {
-		t.Errorf("%d bytes retained, %d counted", len(text), r.bytes)
-	}
+	require.LessOrEqual(t, len(text), logRingBytes)
+	require.GreaterOrEqual(t, len(text), logRingBytes-maxRingLine)
+	assert.Equal(t, len(text), r.bytes)
 	if lines := strings.Split(text, "\n"); !strings.HasPrefix(lines[len(lines)-2], fmt.Sprintf("line %d ", n-1)) {
 		t.Errorf("the last line is %q", lines[len(lines)-2])
 	}
-	if moves > n/500 {
-		t.Errorf("the lines were copied %d times for %d lines", moves, n)
-	}
-	if cap(r.lines) > 8*len(r.lines) {
-		t.Errorf("capacity for %d lines, %d retained", cap(r.lines), len(r.lines))
-	}
+	assert.LessOrEqual(t, moves, n/500, "the lines were copied %d times for %d lines", moves, n)
+	assert.LessOrEqual(t, cap(r.lines), 8*len(r.lines), "%d retained", len(r.lines))
 }

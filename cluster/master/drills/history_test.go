@@ -3,6 +3,8 @@ package drills
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/fsm"
 )
 
@@ -13,9 +15,10 @@ func TestHistoryCoversEntriesBeforeFirstCommand(t *testing.T) {
 	check := func(from uint64) {
 		t.Helper()
 		hooks.Applied([]fsm.Applied{{Index: from + 4, Cmd: fsm.LeaderElected{}}})
-		if log := d.DrillLog(0, 10); log.From != from || log.To != from+4 || len(log.Entries) != 1 {
-			t.Errorf("log = %+v, want one entry in (%d, %d]", log, from, from+4)
-		}
+		log := d.DrillLog(0, 10)
+		assert.Equal(t, from, log.From, "log")
+		assert.Equal(t, from+4, log.To)
+		assert.Len(t, log.Entries, 1)
 	}
 	check(0)
 	hooks.Restored(50)

@@ -7,12 +7,13 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 )
@@ -30,9 +31,7 @@ func TestPauseHelperSignalsOnlyItsParent(t *testing.T) {
 		"invalid pid":   {[]string{"stop", "x", "0", "0"}, "invalid syntax"},
 		"invalid delay": {[]string{"stop", parent, "x", "0"}, "invalid duration"},
 	} {
-		if err := runPauseHelper(c.args); err == nil || !strings.Contains(err.Error(), c.want) {
-			t.Errorf("%s: %v, want %q", name, err, c.want)
-		}
+		assert.ErrorContains(t, runPauseHelper(c.args), c.want, name)
 	}
 }
 
@@ -40,14 +39,10 @@ func TestPauseHelperSignalsOnlyItsParent(t *testing.T) {
 func TestCancelledPauseHelperHasExited(t *testing.T) {
 	dir := t.TempDir()
 	program, pidFile := filepath.Join(dir, "helper"), filepath.Join(dir, "pid")
-	if err := os.WriteFile(program, []byte("#!/bin/sh\necho $$ > "+pidFile+"\nexec sleep 300\n"), 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(program, []byte("#!/bin/sh\necho $$ > "+pidFile+"\nexec sleep 300\n"), 0o700))
 	d := NewBackend(Config{Log: hclog.NewNullLogger()})
 	end, err := d.startHelper(program, "stop", 0, time.Minute)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var pid int
 	eventually.NoError(t, "the helper to start", func() error {
 		b, err := os.ReadFile(pidFile)
@@ -57,9 +52,7 @@ func TestCancelledPauseHelperHasExited(t *testing.T) {
 		return err
 	})
 	end()
-	if err := syscall.Kill(pid, 0); !errors.Is(err, syscall.ESRCH) {
-		t.Errorf("process %d still exists: %v", pid, err)
-	}
+	assert.ErrorIs(t, syscall.Kill(pid, 0), syscall.ESRCH, "process %d still exists", pid)
 	end() // safe to repeat
 	d.helpers.Wait()
 }
@@ -71,17 +64,14 @@ func TestCancelledPauseDoesNotBegin(t *testing.T) {
 	for range 300 {
 		d.mu.Lock()
 		undo, err := d.pauseLocked(time.Microsecond, time.Minute)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		undo()
 		d.mu.Unlock()
 	}
 	time.Sleep(10 * time.Millisecond) // let fired timers take the lock
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	if err := errors.Join(hooks.peerTraffic.WaitDial(ctx, "127.0.0.1:1"),
-		hooks.allTraffic.WaitDial(ctx, "127.0.0.1:1")); err != nil {
-		t.Errorf("traffic is blocked after the cancellation: %v", err)
-	}
+	err := errors.Join(hooks.peerTraffic.WaitDial(ctx, "127.0.0.1:1"),
+		hooks.allTraffic.WaitDial(ctx, "127.0.0.1:1"))
+	assert.NoError(t, err, "traffic is blocked after the cancellation")
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/admin"
 	"raftmaster/fsm"
@@ -41,9 +43,7 @@ func TestDiagnoserRecordsEachFindingOnce(t *testing.T) {
 		recorded = nil
 		now = now.Add(after)
 		d.round(t.Context(), now)
-		if !slices.Equal(recorded, want) {
-			t.Errorf("%s: recorded %q, want %q", when, recorded, want)
-		}
+		assert.Equal(t, want, recorded, when)
 	}
 	fail()
 	expect("on a standby", time.Second)
@@ -85,12 +85,8 @@ func TestSlowLogsDoNotCostDiagnoses(t *testing.T) {
 		}
 		d.round(t.Context(), time.Now())
 		page, err := adminapi.SelectEvents(journal.All(), url.Values{"kind": {fsm.EventExecutor}}, time.Now())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		explained := slices.DeleteFunc(page.Rows, func(e *adminapi.Event) bool { return e.Diagnosis == "" })
-		if len(explained) != apps {
-			t.Errorf("%d of %d failures have a diagnosis", len(explained), apps)
-		}
+		assert.Len(t, explained, apps, "%d of %d failures have a diagnosis", len(explained), apps)
 	})
 }

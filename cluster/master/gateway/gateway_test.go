@@ -3,19 +3,21 @@ package gateway
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/master/leader"
 )
 
 // A full queue is reported as a failed submission, not as a malformed request.
 func TestRESTOfAFullQueue(t *testing.T) {
 	got := submissionResponse(leader.DriverSubmission{Message: "too many", Full: true})
-	if got.Invalid != nil || got.Submitted.Success || got.Submitted.Message != "too many" {
-		t.Errorf("full queue: %+v", got)
-	}
+	assert.Nil(t, got.Invalid, "full queue")
+	assert.False(t, got.Submitted.Success, "full queue: got.Submitted.Success")
+	assert.Equal(t, "too many", got.Submitted.Message)
 	got = submissionResponse(leader.DriverSubmission{Message: "no"})
-	if got.Invalid == nil || got.Invalid.Reason != "no" {
-		t.Errorf("invalid submission: %+v", got)
-	}
+	require.NotNil(t, got.Invalid, "invalid submission")
+	assert.Equal(t, "no", got.Invalid.Reason)
 }
 
 // G-65: only the variables that the operator has listed are exposed.
@@ -24,8 +26,8 @@ func TestRESTPlaceholders(t *testing.T) {
 	t.Setenv("REST_TEST_SECRET", "hunter2")
 	listed := placeholders{"REST_TEST_ZONE", "REST_TEST_UNSET"}
 	for name, want := range map[string]string{"REST_TEST_ZONE": "z", "REST_TEST_SECRET": "", "REST_TEST_UNSET": ""} {
-		if v, ok := listed.lookup(name); v != want || ok != (want != "") {
-			t.Errorf("%s: %q, %v", name, v, ok)
-		}
+		v, ok := listed.lookup(name)
+		assert.Equal(t, want, v, name)
+		assert.Equal(t, want != "", ok, name)
 	}
 }

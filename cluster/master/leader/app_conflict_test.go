@@ -3,6 +3,9 @@ package leader
 import (
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -18,12 +21,8 @@ func TestB102_SameDriverOnNewConnectionKeepsID(t *testing.T) {
 	id := a.id
 	a.conn, a.queries = w.conn(a.addr), 0
 	a.register()
-	if a.queries != 1 {
-		t.Errorf("driver was queried %d times, want 1", a.queries)
-	}
-	if a.id != id {
-		t.Errorf("the driver has ID %s, then %s", id, a.id)
-	}
+	assert.Equal(t, 1, a.queries)
+	assert.Equal(t, id, a.id, "the driver has ID")
 	a.wantState(fsm.AppRunning)
 	wantLen(t, "kills", fw.kills(), 0)
 }
@@ -32,20 +31,14 @@ func TestB102_SameDriverOnNewConnectionKeepsID(t *testing.T) {
 func TestB102_ReceiptConfirmsID(t *testing.T) {
 	w := newWorld(t)
 	a := w.joinedApp(1)
-	if a.entry().Confirmed {
-		t.Fatal("confirmed before the receipt")
-	}
+	require.False(t, a.entry().Confirmed, "confirmed before the receipt")
 	q := w.net.receiptFor(t, a.addr)
 	q.receipt(true, nil)
 	w.settle()
-	if !a.entry().Confirmed {
-		t.Error("not confirmed after the receipt")
-	}
+	assert.True(t, a.entry().Confirmed, "not confirmed after the receipt")
 	newcomer := w.app(1)
 	newcomer.register()
-	if newcomer.id == a.id {
-		t.Error("a new driver on the old port got the old id")
-	}
+	assert.NotEqual(t, a.id, newcomer.id, "a new driver on the old port got the old id")
 	a.wantState(fsm.AppFailed)
 }
 
@@ -55,9 +48,7 @@ func TestB102_InvalidReceiptDoesNotConfirmID(t *testing.T) {
 	q := w.net.receiptFor(t, a.addr)
 	q.receipt(true, sparkrpc.ErrMoved)
 	w.settle()
-	if a.entry().Confirmed {
-		t.Error("confirmed by a receipt from another connection")
-	}
+	assert.False(t, a.entry().Confirmed, "confirmed by a receipt from another connection")
 }
 
 func TestB102_DifferentDescriptionBeforeConfirmationIsNewDriver(t *testing.T) {
@@ -65,9 +56,7 @@ func TestB102_DifferentDescriptionBeforeConfirmationIsNewDriver(t *testing.T) {
 	old := w.joinedApp(1)
 	newcomer := w.app(1, func(d *sparkmsg.ApplicationDescription) { d.Name = "something else" })
 	newcomer.register()
-	if newcomer.id == old.id {
-		t.Fatalf("both drivers have ID %s", old.id)
-	}
+	require.NotEqual(t, old.id, newcomer.id, "both drivers have ID")
 	old.wantState(fsm.AppFailed)
 	if newcomer.entry().Name != "something else" {
 		t.Errorf("the new application is called %q", newcomer.entry().Name)
@@ -127,7 +116,7 @@ func TestRepeatedAcknowledgementDoesNotGiveNewDriverOldID(t *testing.T) {
 	newcomer.send(&sparkmsg.MasterChangeAcknowledged{})
 	w.held = false
 	w.settle()
-	if ids := newcomer.ids(); len(ids) != 1 || ids[0] == old.id {
-		t.Errorf("the new driver got the IDs %v, want one other than %s", ids, old.id)
-	}
+	ids := newcomer.ids()
+	require.Len(t, ids, 1)
+	assert.NotEqual(t, old.id, ids[0])
 }

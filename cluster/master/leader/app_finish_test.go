@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -57,9 +59,8 @@ func TestG31_ClosedConnectionOfLiveDriverKeepsApplication(t *testing.T) {
 	// A driver whose connection has closed waits for MasterChanged and does not reconnect (B-116).
 	wantLen(t, "MasterChanged", got[*sparkmsg.MasterChanged](w.net, a.addr), 1)
 	w.advance(300 * time.Millisecond)
-	if n := len(got[*sparkmsg.MasterChanged](w.net, a.addr)); n < 2 {
-		t.Errorf("MasterChanged was sent %d times; it is repeated until it is acknowledged", n)
-	}
+	assert.GreaterOrEqual(t, len(got[*sparkmsg.MasterChanged](w.net, a.addr)), 2,
+		"it is repeated until it is acknowledged")
 	wantLen(t, "awaited", w.core.Status().Awaited, 1)
 	a.online()
 	a.acknowledge()
@@ -76,9 +77,7 @@ func TestG31_DriverWithAnotherConnectionIsNotProbed(t *testing.T) {
 	probes := w.net.probed[a.addr]
 	w.core.ConnClosed(a.addr, false)
 	w.settle()
-	if w.net.probed[a.addr] != probes {
-		t.Error("driver was probed despite an open connection")
-	}
+	assert.Equal(t, probes, w.net.probed[a.addr], "driver was probed despite an open connection")
 }
 
 // If a driver with another ID responds at the address, the original driver is gone.
@@ -90,9 +89,7 @@ func TestG31_AnotherIDAtAddressFailsApplication(t *testing.T) {
 	a.online()
 	a.id = "app-20200101000000-0007"
 	a.acknowledge()
-	if e := w.view().Application(id); e.State != fsm.AppFailed {
-		t.Errorf("original application is %s, want FAILED", e.State)
-	}
+	assert.Equal(t, fsm.AppFailed, w.view().Application(id).State, "original application")
 	// The other driver is notified that its application has been removed (B-115).
 	wantLen(t, "ApplicationRemoved to the other driver", pushed[*sparkmsg.ApplicationRemoved](a.conn), 1)
 }
@@ -108,9 +105,7 @@ func TestRefusalByNeverReachedDriverProvesNothing(t *testing.T) {
 	a.close()
 	a.wantState(fsm.AppWaiting)
 	w.advance(26 * time.Second)
-	if n := w.net.probed[a.addr] - probes; n != 10 {
-		t.Errorf("%d probes in 26 s, want 10 (backoff from 0.1 s to 5 s)", n)
-	}
+	assert.Equal(t, 10, w.net.probed[a.addr]-probes, "probes in 26 s, want 10 (backoff from 0.1 s to 5 s)")
 	a.wantState(fsm.AppWaiting)
 	w.advance(95 * time.Second)
 	a.wantState(fsm.AppFailed)
@@ -126,9 +121,7 @@ func TestProbeTimeoutDoesNotFailApplication(t *testing.T) {
 	a.wantState(fsm.AppWaiting)
 	w.net.reach[a.addr] = sparkrpc.ProbeTrue
 	w.advance(6 * time.Second)
-	if n := len(got[*sparkmsg.MasterChanged](w.net, a.addr)); n == 0 {
-		t.Error("reachable driver was not sent MasterChanged")
-	}
+	assert.NotEmpty(t, got[*sparkmsg.MasterChanged](w.net, a.addr), "reachable driver was not sent MasterChanged")
 	a.online()
 	a.acknowledge()
 	w.advance(3 * time.Minute)
@@ -139,9 +132,9 @@ func TestIdleDriverIsPingedEvery15Seconds(t *testing.T) {
 	w := newWorld(t)
 	a := w.joinedApp(1)
 	w.advance(5 * time.Minute)
-	if n := w.net.asked[a.addr]; n < 17 || n > 20 {
-		t.Errorf("%d pings in 300 s, want one every 15 to 17 s", n)
-	}
+	n := w.net.asked[a.addr]
+	assert.GreaterOrEqual(t, n, 17)
+	assert.LessOrEqual(t, n, 20)
 	a.wantState(fsm.AppWaiting)
 }
 
@@ -152,9 +145,8 @@ func TestActiveDriverIsNotPinged(t *testing.T) {
 		w.advance(10 * time.Second)
 		a.target(int32(i))
 	}
-	if n := w.net.asked[a.addr]; n != 0 {
-		t.Errorf("active driver was pinged %d times", n)
-	}
+	n := w.net.asked[a.addr]
+	assert.Zero(t, n, "active driver was pinged %d times", n)
 }
 
 func TestIdleDriverWithoutAppClientFailsAtOnce(t *testing.T) {
@@ -197,9 +189,7 @@ func TestSilentDriverFailsAfterAppTimeout(t *testing.T) {
 	wantReasonCodes(w, fsm.ReasonTimeout)
 	removed := got[*sparkmsg.ApplicationRemoved](w.net, a.addr)
 	wantLen(t, "ApplicationRemoved", removed, 1)
-	if removed[0].Message != "FAILED" {
-		t.Errorf("B-114: ApplicationRemoved = %q", removed[0].Message)
-	}
+	assert.Equal(t, "FAILED", removed[0].Message, "B-114: ApplicationRemoved")
 }
 
 // Pings to a driver whose machine has vanished fail, and only the timeout ends it.
@@ -211,9 +201,8 @@ func TestSilentDriverIsProbedWithBackoff(t *testing.T) {
 	w.advance(46 * time.Second) // The backoff has reached its maximum.
 	probes := w.net.probed[a.addr]
 	w.advance(30 * time.Second)
-	if n := w.net.probed[a.addr] - probes; n > 7 {
-		t.Errorf("a silent driver was probed %d times in 30 s", n)
-	}
+	n := w.net.probed[a.addr] - probes
+	assert.LessOrEqual(t, n, 7, "a silent driver was probed %d times in 30 s", n)
 	a.wantState(fsm.AppWaiting)
 }
 
@@ -240,14 +229,11 @@ func TestB112_KilledApplicationIsNotifiedAndFreesCores(t *testing.T) {
 	a.wantState(fsm.AppKilled)
 	removed := got[*sparkmsg.ApplicationRemoved](w.net, a.addr)
 	wantLen(t, "ApplicationRemoved", removed, 1)
-	if removed[0].Message != "KILLED" {
-		t.Errorf("ApplicationRemoved = %q", removed[0].Message)
-	}
+	assert.Equal(t, "KILLED", removed[0].Message, "ApplicationRemoved")
 	wantLen(t, "executors of the next application", b.executors(), 4)
 	w.advance(3 * time.Second)
-	if _, ok := w.core.term.apps.sessions[a.id]; ok {
-		t.Error("killed application still has a session")
-	}
+	_, ok := w.core.term.apps.sessions[a.id]
+	assert.False(t, ok, "killed application still has a session")
 	fw.wantState(fsm.WorkerAlive)
 }
 
@@ -271,29 +257,23 @@ func TestB113_FinishedApplicationNotifiesItsHosts(t *testing.T) {
 	for _, x := range []*fakeWorker{fw, dead} {
 		finished := got[*sparkmsg.ApplicationFinished](w.net, x.addr)
 		wantLen(t, "ApplicationFinished at "+x.id, finished, 1)
-		if finished[0].ID != a.id {
-			t.Errorf("ApplicationFinished names %s", finished[0].ID)
-		}
+		assert.Equal(t, a.id, finished[0].ID)
 	}
-	if e := a.entry(); e.EndMillis != w.clock.now.UnixMilli() || e.CoresGranted != 4 {
-		t.Errorf("end time = %d, cores = %d; want the current time and 4", e.EndMillis, e.CoresGranted)
-	}
+	e := a.entry()
+	assert.Equal(t, w.clock.now.UnixMilli(), e.EndMillis, "end time, cores")
+	assert.Equal(t, 4, e.CoresGranted)
 	wantLen(t, "executors of the next application", b.executors(), 4)
 	var killed, finished bool
 	for _, m := range w.net.outbox[fw.addr] { // The kills must come first.
 		switch m.msg.(type) {
 		case *sparkmsg.KillExecutor:
 			killed = true
-			if finished {
-				t.Error("KillExecutor was sent after ApplicationFinished")
-			}
+			assert.False(t, finished, "KillExecutor was sent after ApplicationFinished")
 		case *sparkmsg.ApplicationFinished:
 			finished = true
 		}
 	}
-	if !killed {
-		t.Error("no executor was killed")
-	}
+	assert.True(t, killed, "no executor was killed")
 }
 
 func TestB115_AcknowledgementOfKilledApplicationGetsRemoval(t *testing.T) {
@@ -303,9 +283,7 @@ func TestB115_AcknowledgementOfKilledApplicationGetsRemoval(t *testing.T) {
 	a.acknowledge()
 	removed := pushed[*sparkmsg.ApplicationRemoved](a.conn)
 	wantLen(t, "ApplicationRemoved", removed, 1)
-	if removed[0].Message != "KILLED" {
-		t.Errorf("ApplicationRemoved = %q", removed[0].Message)
-	}
+	assert.Equal(t, "KILLED", removed[0].Message, "ApplicationRemoved")
 }
 
 // A driver that has unregistered is stopping by itself. ApplicationRemoved would turn its clean exit into an error.

@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -33,13 +36,11 @@ func (a *fakeApp) wantKept() {
 	if state := a.entry().State; state.Finished() {
 		w.t.Fatalf("the application of a paused driver is %s: %s", state, a.entry().EndReason)
 	}
-	if n := traffic() - before; n > 0 {
-		w.t.Errorf("%d probes and messages went to a paused driver", n)
-	}
+	assert.LessOrEqual(w.t, traffic()-before, 0, "probes and messages went to a paused driver")
 	status := w.core.Status()
-	if silence := status.SilentApps[a.id]; !silence.Paused || w.clock.now.Sub(silence.Since) < longPause {
-		w.t.Errorf("the driver is reported as %+v", silence)
-	}
+	silence := status.SilentApps[a.id]
+	assert.True(w.t, silence.Paused, "silence.Paused")
+	assert.GreaterOrEqual(w.t, w.clock.now.Sub(silence.Since), longPause)
 	wantLen(w.t, "awaited", status.Awaited, 0)
 }
 
@@ -50,14 +51,13 @@ func (a *fakeApp) resume() {
 	before := len(got[*sparkmsg.MasterChanged](w.net, a.addr))
 	a.online()
 	w.advance(maxAnnounceInterval + time.Second)
-	if len(got[*sparkmsg.MasterChanged](w.net, a.addr)) == before {
-		w.t.Fatal("the driver was not sent MasterChanged")
-	}
+	require.NotEqual(w.t, before, len(got[*sparkmsg.MasterChanged](w.net, a.addr)),
+		"the driver was not sent MasterChanged")
 	a.acknowledge()
 	w.advance(5 * time.Minute)
-	if _, silent := w.core.Status().SilentApps[a.id]; silent || a.entry().State.Finished() {
-		w.t.Errorf("after the pause the application is %s, silent: %v", a.entry().State, silent)
-	}
+	_, silent := w.core.Status().SilentApps[a.id]
+	require.False(w.t, silent, "silent")
+	assert.False(w.t, a.entry().State.Finished(), "silent: a.entry().State.Finished()")
 }
 
 func TestPausedDriverIsKept(t *testing.T) {
@@ -107,9 +107,8 @@ func TestPausedDriverThatCannotBeDialedSurvivesFailover(t *testing.T) {
 	a.conn = w.claimant(a.addr)
 	a.wantKept()
 	a.acknowledge()
-	if _, silent := w.core.Status().SilentApps[a.id]; silent {
-		t.Error("the driver is silent after its acknowledgement")
-	}
+	_, silent := w.core.Status().SilentApps[a.id]
+	assert.False(t, silent, "the driver is silent after its acknowledgement")
 }
 
 func TestOtherHostCannotKeepApplicationAlive(t *testing.T) {
@@ -159,9 +158,7 @@ func TestResumedDriverLearnsWhatItMissed(t *testing.T) {
 		exits := countFunc(a.updates(), func(u *sparkmsg.ExecutorUpdated) bool {
 			return u.ID == 0 && u.State == sparkmsg.ExecutorExited
 		})
-		if exits != 1 {
-			t.Errorf("failover %v: the driver was told %d times of the exit", failover, exits)
-		}
+		assert.Equal(t, 1, exits, "failover %v: the driver was told %d times of the exit", failover, exits)
 	}
 }
 

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -24,9 +26,7 @@ func TestRestartedLeaderEndsApplicationThatExitedDuringOutage(t *testing.T) {
 			fw.schedulerState() // The executors have exited with their driver.
 			w.advance(2 * time.Second)
 			wantLen(t, "launches for the silent application", fw.launches(), 0)
-			if used := fw.entry().CoresUsed; used != 0 {
-				t.Fatalf("%d cores are in use", used)
-			}
+			require.Zero(t, fw.entry().CoresUsed, "cores are in use")
 		}
 		w.advance(4 * time.Second)
 		a.wantState(fsm.AppUnknown)

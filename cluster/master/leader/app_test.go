@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -41,24 +44,22 @@ func TestB101_RegisterApplicationIsStoredAnsweredAndScheduled(t *testing.T) {
 	w.settle()
 	msgs := w.net.outbox[a.addr]
 	first, ok := msgs[0].msg.(*sparkmsg.RegisteredApplication)
-	if !ok || msgs[0].endpoint != "AppClient" || first.Master.Address.String() != "master1:7077" {
-		t.Fatalf("the first message is %+v", msgs[0])
-	}
+	require.True(t, ok, "ok")
+	require.Equal(t, "AppClient", msgs[0].endpoint)
+	require.Equal(t, "master1:7077", first.Master.Address.String())
 	a.id = first.AppID
 	e := a.entry()
-	if e == nil || e.Name != "app 1" || e.User != "etl" || e.Driver != toFSMAddress(a.addr) ||
-		e.WireVersions != fsm.WireVersionSet(wireE) {
-		t.Fatalf("the entry is %+v", e)
-	}
+	require.NotNil(t, e)
+	require.Equal(t, "app 1", e.Name)
+	require.Equal(t, "etl", e.User)
+	require.Equal(t, toFSMAddress(a.addr), e.Driver)
+	require.Equal(t, fsm.WireVersionSet(wireE), e.WireVersions)
 	wantLen(t, "launches", fw.launches(), 4)
 	l := asReceived(t, fw.launches()[0], sparkmsg.WireE)
-	if l.AppDesc.Command.MainClass != a.desc.Command.MainClass ||
-		l.Memory != 1024 || l.Cores != 1 {
-		t.Errorf("the launch = %+v", l)
-	}
-	if !a.conn.trusted {
-		t.Error("frame limit was not lifted for a registered driver")
-	}
+	assert.Equal(t, a.desc.Command.MainClass, l.AppDesc.Command.MainClass, "the launch")
+	assert.EqualValues(t, 1024, l.Memory)
+	assert.EqualValues(t, 1, l.Cores)
+	assert.True(t, a.conn.trusted, "frame limit was not lifted for a registered driver")
 }
 
 func TestB101_InvalidApplicationIsRejected(t *testing.T) {
@@ -96,23 +97,16 @@ func TestB102_G01_RepeatedRegistrationOnSameConnectionKeepsID(t *testing.T) {
 	fw := w.joined(1)
 	a := w.joinedApp(1)
 	id := a.id
-	if !a.target(2) {
-		t.Fatal("RequestExecutors was answered with false")
-	}
-	if !a.entry().Confirmed {
-		t.Fatal("application is not confirmed after its driver used the ID")
-	}
+	require.True(t, a.target(2), "RequestExecutors was answered with false")
+	require.True(t, a.entry().Confirmed, "application is not confirmed after its driver used the ID")
 	a.register()
 	wantLen(t, "responses", a.ids(), 2)
-	if a.id != id {
-		t.Fatalf("the driver has ID %s, then %s", id, a.id)
-	}
+	require.Equal(t, id, a.id, "the driver has ID")
 	a.wantState(fsm.AppRunning)
 	wantLen(t, "executors", a.executors(), 4)
 	wantLen(t, "kills", fw.kills(), 0)
-	if n := w.machine.View().Totals().AppsWaiting + w.machine.View().Totals().AppsRunning; n != 1 {
-		t.Errorf("%d applications are active", n)
-	}
+	assert.Equal(t, 1, w.machine.View().Totals().AppsWaiting+w.machine.View().Totals().AppsRunning,
+		"applications are active")
 }
 
 func TestB102_ConcurrentRegistrationsGetOneID(t *testing.T) {
@@ -125,9 +119,7 @@ func TestB102_ConcurrentRegistrationsGetOneID(t *testing.T) {
 	w.settle()
 	ids := a.ids()
 	wantLen(t, "responses", ids, 2)
-	if ids[0] != ids[1] {
-		t.Errorf("the driver was given %v", ids)
-	}
+	assert.Equal(t, ids[1], ids[0], "the driver was given")
 }
 
 // The first response was lost, and the driver registers again on another connection.
@@ -137,15 +129,11 @@ func TestB102_RepeatedRegistrationBeforeConfirmationKeepsID(t *testing.T) {
 	id := a.id
 	a.conn = w.conn(a.addr)
 	a.register()
-	if a.id != id {
-		t.Fatalf("the driver has ID %s, then %s", id, a.id)
-	}
+	require.Equal(t, id, a.id, "the driver has ID")
 	w.failover() // The same holds on a leader that has not seen the first registration.
 	a.online()
 	a.register()
-	if a.id != id {
-		t.Fatalf("after a takeover the driver has ID %s, then %s", id, a.id)
-	}
+	require.Equal(t, id, a.id, "after a takeover the driver has ID")
 }
 
 // The old application fails, and its removal is not sent to the new driver.
@@ -158,17 +146,14 @@ func TestB102_NewDriverOnReusedPortGetsNewID(t *testing.T) {
 	newcomer := w.app(1)
 	newcomer.register()
 	newcomer.send(&sparkmsg.MasterChangeAcknowledged{}) // The new driver has no ID.
-	if newcomer.id == old.id {
-		t.Fatalf("both drivers have ID %s", old.id)
-	}
+	require.NotEqual(t, old.id, newcomer.id, "both drivers have ID")
 	old.wantState(fsm.AppFailed)
 	newcomer.wantState(fsm.AppRunning)
 	wantLen(t, "executors of the old driver", old.executors(), 0)
 	wantLen(t, "kills", fw.kills(), 4)
 	wantLen(t, "ApplicationRemoved", got[*sparkmsg.ApplicationRemoved](w.net, newcomer.addr), 0)
-	if _, ok := w.core.term.apps.sessions[old.id]; ok {
-		t.Error("old application still has a session")
-	}
+	_, ok := w.core.term.apps.sessions[old.id]
+	assert.False(t, ok, "old application still has a session")
 }
 
 func TestB103_InitialApplicationState(t *testing.T) {
@@ -176,19 +161,16 @@ func TestB103_InitialApplicationState(t *testing.T) {
 	a := w.joinedApp(1)
 	e := a.entry()
 	p, _ := e.Profile(fsm.DefaultProfileID)
-	if e.State != fsm.AppWaiting || e.CoresGranted != 0 || e.EndMillis != 0 || e.NextExecutorID != 0 ||
-		p.Target != fsm.UnlimitedExecutors {
-		t.Errorf("new application is %s with %d cores, next executor %d, target %d",
-			e.State, e.CoresGranted, e.NextExecutorID, p.Target)
-	}
-	if e.RequestedCores != 3 {
-		t.Errorf("without spark.cores.max it may have %d cores, want spark.deploy.defaultCores", e.RequestedCores)
-	}
+	assert.Equal(t, fsm.AppWaiting, e.State)
+	assert.Zero(t, e.CoresGranted)
+	assert.Zero(t, e.EndMillis)
+	assert.Zero(t, e.NextExecutorID)
+	assert.Equal(t, fsm.UnlimitedExecutors, p.Target)
+	assert.Equal(t, 3, e.RequestedCores, "without spark.cores.max it may have %d cores", e.RequestedCores)
 	b := w.joinedApp(2, maxCores(7), initialLimit(2))
 	p, _ = b.entry().Profile(fsm.DefaultProfileID)
-	if b.entry().RequestedCores != 7 || p.Target != 2 {
-		t.Errorf("cores.max 7 and limit 2 returned %d cores and target %d", b.entry().RequestedCores, p.Target)
-	}
+	assert.Equal(t, 7, b.entry().RequestedCores)
+	assert.Equal(t, 2, p.Target)
 	if c := newWorld(t).joinedApp(1); c.entry().RequestedCores != fsm.UnlimitedCores {
 		t.Errorf("without any limit it may have %d cores", c.entry().RequestedCores)
 	}
@@ -197,9 +179,9 @@ func TestB103_InitialApplicationState(t *testing.T) {
 func TestB103_DefaultProfileUsesSparksDefaultMemory(t *testing.T) {
 	w := newWorld(t)
 	a := w.joinedApp(1, func(d *sparkmsg.ApplicationDescription) { d.DefaultProfile.ExecutorResources = nil })
-	if p, _ := a.entry().Profile(fsm.DefaultProfileID); p.Profile.MemoryMB != 1024 || p.Profile.Cores != nil {
-		t.Errorf("the profile is %+v", p.Profile)
-	}
+	p, _ := a.entry().Profile(fsm.DefaultProfileID)
+	assert.Equal(t, 1024, p.Profile.MemoryMB)
+	assert.Nil(t, p.Profile.Cores)
 }
 
 // An application is RUNNING from its first allocation.
@@ -215,9 +197,8 @@ func TestB104_StateFollowsExecutors(t *testing.T) {
 func TestB105_ApplicationIDsAreStampedAndNumbered(t *testing.T) {
 	w := newWorld(t, func(c *Config) { c.Location = time.FixedZone("east", 2*3600) })
 	a, b := w.joinedApp(1), w.joinedApp(2)
-	if a.id != "app-20260301143045-0000" || b.id != "app-20260301143045-0001" {
-		t.Errorf("IDs are %s and %s, want the master's local time and consecutive numbers", a.id, b.id)
-	}
+	assert.Equal(t, "app-20260301143045-0000", a.id)
+	assert.Equal(t, "app-20260301143045-0001", b.id)
 }
 
 // A driver registers three times, 20 s apart.
@@ -230,9 +211,8 @@ func TestB106_ThreeAttemptsGetOneID(t *testing.T) {
 	}
 	ids := a.ids()
 	wantLen(t, "responses", ids, 3)
-	if ids[0] != ids[1] || ids[1] != ids[2] {
-		t.Errorf("IDs are %v", ids)
-	}
+	assert.Equal(t, ids[1], ids[0])
+	assert.Equal(t, ids[2], ids[1])
 	wantLen(t, "executors", a.executors(), 0)
 }
 
@@ -246,9 +226,7 @@ func TestB106_AttemptsWithoutLeaderCommitNothing(t *testing.T) {
 	wantLen(t, "responses before the second attempt", a.ids(), 0)
 	a.register()
 	wantLen(t, "responses", a.ids(), 1)
-	if want := "app-20260301123105-0000"; a.id != want {
-		t.Errorf("ID = %s, want %s", a.id, want)
-	}
+	assert.Equal(t, "app-20260301123105-0000", a.id, "ID")
 }
 
 // Standbys are silent, the old leader is stopped by its lease, and the new leader confirms the ID.
@@ -273,9 +251,7 @@ func TestB107_G02_SeveralMastersGiveDriverOneID(t *testing.T) {
 	a.acknowledge()
 	a.register()
 	for _, id := range a.ids() {
-		if id != first {
-			t.Errorf("the new leader named %s, the old one %s", id, first)
-		}
+		assert.Equal(t, first, id)
 	}
 	wantLen(t, "responses of the new leader", a.ids(), 2)
 }
@@ -292,18 +268,12 @@ func TestB107_AcknowledgementWithoutIDGetsSameID(t *testing.T) {
 	a.acknowledge()
 	ids := a.ids()
 	wantLen(t, "RegisteredApplication", ids, 1)
-	if ids[0] != first {
-		t.Errorf("driver received ID %s, want %s", ids[0], first)
-	}
+	assert.Equal(t, first, ids[0], "driver received ID")
 	wantLen(t, "awaited", w.core.Status().Awaited, 0)
-	if a.w.view().Application(first).Confirmed {
-		t.Error("acknowledgement without an ID confirmed the application")
-	}
+	assert.False(t, a.w.view().Application(first).Confirmed, "acknowledgement without an ID confirmed the application")
 	a.id = first
 	a.acknowledge()
-	if !a.entry().Confirmed {
-		t.Error("acknowledgement with the ID did not confirm the application")
-	}
+	assert.True(t, a.entry().Confirmed, "acknowledgement with the ID did not confirm the application")
 }
 
 func TestB107_AcknowledgementWithoutIDFromUnknownDriverIsIgnored(t *testing.T) {
@@ -321,9 +291,7 @@ func TestG06_S18_IdentifiersAreNeverReused(t *testing.T) {
 	seen := map[string]bool{}
 	for i := range 40 {
 		a := w.joinedApp(i)
-		if seen[a.id] {
-			t.Fatalf("the ID %s was given twice", a.id)
-		}
+		require.False(t, seen[a.id], "the ID %s was given twice", a.id)
 		seen[a.id] = true
 		w.failover()
 		if i == 20 {
@@ -350,9 +318,7 @@ func TestB201_NumbersBeyondFourDigits(t *testing.T) {
 		w.index++
 		w.machine.Apply(w.index, w.term, fsm.ConfirmApplication{Meta: w.meta(), AppID: id.ID})
 	}
-	if a := w.joinedApp(1); a.id != "app-20260301123045-10001" {
-		t.Errorf("the ID is %s", a.id)
-	}
+	assert.Equal(t, "app-20260301123045-10001", w.joinedApp(1).id, "the ID")
 }
 
 // By default an application's name does not become its ID.
@@ -360,7 +326,6 @@ func TestB202_NameIsNotUsedAsID(t *testing.T) {
 	w := newWorld(t)
 	named := func(d *sparkmsg.ApplicationDescription) { d.Name = "same name" }
 	a, b := w.joinedApp(1, named), w.joinedApp(2, named)
-	if a.id == b.id || !strings.HasPrefix(a.id, "app-") {
-		t.Errorf("IDs are %s and %s", a.id, b.id)
-	}
+	assert.NotEqual(t, b.id, a.id)
+	assert.Regexp(t, `^app-`, a.id)
 }

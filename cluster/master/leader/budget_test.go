@@ -1,11 +1,13 @@
 package leader
 
 import (
-	"errors"
 	"fmt"
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -50,9 +52,8 @@ func (w *world) wantHeapNearAccount() {
 	w.core, w.machine, w.net.order = nil, fsm.NewMachine(), nil
 	ratio := (before - heap()) / accounted
 	w.t.Logf("%.0f KiB are accounted, and the heap is %.2f times that", accounted/1024, ratio)
-	if ratio < 0.4 || ratio > 1.25 {
-		w.t.Errorf("heap is %.2f times the accounted bytes, want 0.4 to 1.25", ratio)
-	}
+	assert.GreaterOrEqual(w.t, ratio, 0.4)
+	assert.LessOrEqual(w.t, ratio, 1.25)
 	w.log.Reset()
 }
 
@@ -69,9 +70,7 @@ func (w *world) submitFrom(host string, change ...func(*sparkmsg.DriverDescripti
 	result := &sparkmsg.SubmitDriverResponse{}
 	msg := &sparkmsg.RequestSubmitDriver{DriverDescription: bound(w.t, driverDesc(change...), sparkmsg.WireE)}
 	w.core.Ask(w.conn(sparkmsg.Address{Host: host}), nil, msg, func(m sparkmsg.Message, err error) {
-		if err != nil {
-			w.t.Fatal(err)
-		}
+		require.NoError(w.t, err)
 		*result = *m.(*sparkmsg.SubmitDriverResponse)
 	})
 	w.settle()
@@ -94,9 +93,8 @@ func (w *world) fillQuota() (last *sparkmsg.SubmitDriverResponse) {
 
 func wantRefusal(t *testing.T, text string) {
 	t.Helper()
-	if !strings.Contains(text, floodHost) || !strings.Contains(text, "spark.raftmaster.state.maxSize") {
-		t.Errorf("refusal %q does not name the address and the setting", text)
-	}
+	assert.Contains(t, text, floodHost)
+	assert.Contains(t, text, "spark.raftmaster.state.maxSize")
 }
 
 // wantOthersServed checks that a worker, an application and a driver from other addresses all get to run.
@@ -104,9 +102,9 @@ func (w *world) wantOthersServed() {
 	w.t.Helper()
 	fw := w.joined(1)
 	w.advance(workerReleaseTimeout)
-	if r := w.submitFrom("192.0.2.2"); !r.Success || len(fw.driverLaunches()) != 1 {
-		w.t.Errorf("submission from another address: %s; %d launches", r.Message, len(fw.driverLaunches()))
-	}
+	r := w.submitFrom("192.0.2.2")
+	assert.True(w.t, r.Success, "r.Success: submission from another address: %s", r.Message)
+	assert.Len(w.t, fw.driverLaunches(), 1, "submission from another address: %s", r.Message)
 	if a := w.joinedApp(1, maxCores(1)); len(a.executors()) != 1 {
 		w.t.Errorf("application of another address has %d executors, want 1", len(a.executors()))
 	}
@@ -115,22 +113,23 @@ func (w *world) wantOthersServed() {
 func TestG60_UnplaceableDriversFillOnlyTheirOwnQuota(t *testing.T) {
 	w := newBudgetWorld(t, testBudget)
 	wantRefusal(t, w.fillQuota().Message)
-	if b := w.view().LargestBudget(); b.Source != floodHost || !b.Crowded() || b.Held > testBudget/2 {
-		t.Errorf("largest budget is %+v, want that of the flood, nearly half of the limit", b)
-	}
-	if n := len(committed[fsm.SubmitDriver](w)); n != w.view().Totals().DriversWaiting || w.core.term.budget.total != 0 {
-		t.Errorf("%d submissions reached the log, and %d bytes are reserved", n, w.core.term.budget.total)
-	}
+	b := w.view().LargestBudget()
+	assert.Equal(t, floodHost, b.Source)
+	assert.True(t, b.Crowded(), "b.Crowded()")
+	assert.LessOrEqual(t, b.Held, testBudget/2)
+	n := len(committed[fsm.SubmitDriver](w))
+	assert.Equal(t, w.view().Totals().DriversWaiting, n)
+	assert.Zero(t, w.core.term.budget.total)
 	w.failover(budgetOf(testBudget))
 	wantRefusal(t, w.submitFrom(floodHost, hugeDriver).Message)
 	w.wantOthersServed()
-	if r := w.submitFrom(floodHost); !r.Success {
-		t.Errorf("ordinary submission from the same address: %s", r.Message)
-	}
+	r := w.submitFrom(floodHost)
+	assert.True(t, r.Success, "ordinary submission from the same address: %s", r.Message)
 	w.failover(budgetOf(2 * testBudget))
-	if r := w.submitFrom(floodHost, hugeDriver); !r.Success || w.view().LargestBudget().Crowded() {
-		t.Errorf("after the setting was raised: %s", r.Message)
-	}
+	r = w.submitFrom(floodHost, hugeDriver)
+	assert.True(t, r.Success, "r.Success: after the setting was raised: %s", r.Message)
+	assert.False(t, w.view().LargestBudget().Crowded(),
+		"w.view().LargestBudget().Crowded(): after the setting was raised: %s", r.Message)
 	w.wantHeapNearAccount()
 }
 
@@ -154,13 +153,9 @@ func TestG60_DescriptionsOfManyStringsAreKeptEncoded(t *testing.T) {
 	fw.cores, fw.memory = 100, 1<<20
 	fw.register()
 	wantLen(t, "launches", fw.launches(), w.view().Totals().AppsRunning)
-	if w.view().Totals().AppsWaiting != 0 {
-		t.Error("an accepted application got no executor")
-	}
+	assert.Zero(t, w.view().Totals().AppsWaiting, "an accepted application got no executor")
 	for _, launch := range fw.launches()[:5] {
-		if n := len(asReceived(t, launch, sparkmsg.WireE).AppDesc.Command.JavaOpts); n != len(opts) {
-			t.Fatalf("launch has %d options, want %d", n, len(opts))
-		}
+		require.Len(t, asReceived(t, launch, sparkmsg.WireE).AppDesc.Command.JavaOpts, len(opts))
 	}
 	w.wantHeapNearAccount()
 }
@@ -245,12 +240,9 @@ func TestG60_ExecutorsFillOnlyTheQuotaOfTheirApplication(t *testing.T) {
 		profile.ExecutorResources = append(profile.ExecutorResources,
 			sparkmsg.ExecutorResourceRequest{ResourceName: fmt.Sprint("r", i), Amount: 1})
 	}
-	if _, err := w.ask(&a.addr, m)(); !errors.Is(err, fsm.ErrOverBudget) {
-		t.Errorf("request for a new profile: %v", err)
-	}
-	if !a.target(1) {
-		t.Error("request for a known profile failed")
-	}
+	_, err := w.ask(&a.addr, m)()
+	assert.ErrorIs(t, err, fsm.ErrOverBudget, "request for a new profile")
+	assert.True(t, a.target(1), "request for a known profile failed")
 }
 
 func TestLargeLaunchesAreChargedUntilTheyAreDelivered(t *testing.T) {
@@ -262,9 +254,9 @@ func TestLargeLaunchesAreChargedUntilTheyAreDelivered(t *testing.T) {
 	w.joinedApp(1, func(d *sparkmsg.ApplicationDescription) {
 		d.Command.JavaOpts = []string{strings.Repeat("x", 200_000)}
 	})
-	if n := len(fw.launches()); n == 0 || n*200_000 > testBudget/2 {
-		t.Errorf("%d launches of 200 kB are undelivered", n)
-	}
+	n := len(fw.launches())
+	assert.NotZero(t, n)
+	assert.LessOrEqual(t, n*200_000, testBudget/2)
 	w.net.receipts[fw.addr] = true
 	w.settle()
 	wantLen(t, "launches once the worker reads them", fw.launches(), 100)
@@ -308,14 +300,12 @@ func TestWaitingMessagesAreChargedToTheirSource(t *testing.T) {
 				a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
 			})
 		}
-		if err := ask(flood); handled != 4 || !errors.Is(err, fsm.ErrOverBudget) {
-			t.Errorf("%d messages of 1 MiB are waiting, want 4; next request: %v", handled, err)
-		}
-		if err := ask(a.conn); err != nil {
-			t.Errorf("request from another address: %v", err)
-		}
+		err := ask(flood)
+		assert.Equal(t, 4, handled)
+		assert.ErrorIs(t, err, fsm.ErrOverBudget)
+		assert.NoError(t, ask(a.conn), "request from another address")
 	})
-	if l := w.core.term.budget; l.total != 0 || len(l.held) != 0 {
-		t.Errorf("after the commits, %d bytes are reserved: %v", l.total, l.held)
-	}
+	l := w.core.term.budget
+	assert.Zero(t, l.total, "after the commits")
+	assert.Empty(t, l.held)
 }

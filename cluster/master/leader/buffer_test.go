@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -28,9 +31,8 @@ func TestS22_G03_RegistrationDuringOutageIsResumed(t *testing.T) {
 	a.wantState(fsm.AppWaiting)
 	a.acknowledge()
 	wantLen(t, "registrations", committed[fsm.RegisterApplication](w), 1)
-	if len(w.core.buffer.entries) != 0 || w.core.buffer.budget.total != 0 {
-		t.Errorf("%d registrations, %d bytes are still buffered", len(w.core.buffer.entries), w.core.buffer.budget.total)
-	}
+	assert.Empty(t, w.core.buffer.entries)
+	assert.Zero(t, w.core.buffer.budget.total)
 }
 
 // An earlier leader may have queried the same driver, and its delayed MasterChanged would lead the driver away.
@@ -49,9 +51,7 @@ func TestBufferedDriverIsRemindedOfLeader(t *testing.T) {
 func commitRegistration(w *world, a *fakeApp) {
 	w.t.Helper()
 	payload, err := a.desc.MarshalPayload()
-	if err != nil {
-		w.t.Fatal(err)
-	}
+	require.NoError(w.t, err)
 	w.commit(fsm.RegisterApplication{Meta: w.meta(), Name: a.desc.Name, Driver: toFSMAddress(a.addr),
 		DefaultCores:   fsm.UnlimitedCores,
 		DefaultProfile: fsm.Profile{MemoryMB: 1}, Payload: payload})
@@ -67,21 +67,16 @@ func TestS22_NewDriverDoesNotInheritID(t *testing.T) {
 	second.register()
 	w.elect()
 	old := w.view().ApplicationAt(first.addr)
-	if old == nil || old.Confirmed {
-		t.Fatalf("state has %+v", old)
-	}
+	require.NotNil(t, old)
+	require.False(t, old.Confirmed, "old.Confirmed")
 	second.acknowledge()
-	if now := w.view().Application(old.ID); now == nil || now.State != fsm.AppUnknown {
-		t.Errorf("the first application is %+v", now)
-	}
+	now := w.view().Application(old.ID)
+	require.NotNil(t, now)
+	assert.Equal(t, fsm.AppUnknown, now.State)
 	ids := second.ids()
 	wantLen(t, "responses", ids, 1)
-	if ids[0] == old.ID {
-		t.Error("the new driver was given the id of the old one")
-	}
-	if len(w.core.buffer.entries) != 0 {
-		t.Errorf("%d registrations are still buffered", len(w.core.buffer.entries))
-	}
+	assert.NotEqual(t, old.ID, ids[0], "the new driver was given the id of the old one")
+	assert.Empty(t, w.core.buffer.entries, "registrations are still buffered")
 }
 
 // A driver gives up after 60 s, so a later acknowledgement without an ID must come from another one.
@@ -175,9 +170,7 @@ func TestS22_LeaderBuffersNothing(t *testing.T) {
 	w.held = true
 	b.register()
 	w.fail(errors.New("overloaded"))
-	if len(w.core.buffer.entries) != 0 {
-		t.Errorf("%d registrations are buffered", len(w.core.buffer.entries))
-	}
+	assert.Empty(t, w.core.buffer.entries, "registrations are buffered")
 }
 
 func TestS22_BufferIsBounded(t *testing.T) {
@@ -195,20 +188,14 @@ func TestS22_BufferIsBounded(t *testing.T) {
 	for n := range 2 * fit {
 		add(floodHost, n)
 	}
-	if n := len(w.core.buffer.entries); n > fit || n < fit*3/4 {
-		t.Errorf("%d registrations are buffered, want nearly %d", n, fit)
-	}
-	if !add("192.0.2.2", 2*fit) {
-		t.Error("registration from another address was not buffered")
-	}
+	n := len(w.core.buffer.entries)
+	assert.LessOrEqual(t, n, fit)
+	assert.GreaterOrEqual(t, n, fit*3/4)
+	assert.True(t, add("192.0.2.2", 2*fit), "registration from another address was not buffered")
 	for addr, k := range w.core.buffer.entries {
-		if k.desc != nil {
-			t.Fatalf("registration of %s keeps its decoded description", addr)
-		}
+		require.Nil(t, k.desc, "registration of %s keeps its decoded description", addr)
 	}
 	w.advance(registrationTimeout)
-	if len(w.core.buffer.entries) != 0 || w.core.buffer.budget.total != 0 {
-		t.Errorf("%d registrations, %d bytes are buffered after their time",
-			len(w.core.buffer.entries), w.core.buffer.budget.total)
-	}
+	assert.Empty(t, w.core.buffer.entries)
+	assert.Zero(t, w.core.buffer.budget.total)
 }

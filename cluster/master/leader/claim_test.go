@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -85,9 +88,8 @@ func TestMessagesCountOnlyOnTheOwnersConnection(t *testing.T) {
 		w.core.OneWay(w.claimant(a.addr), &a.addr, endpointMaster, wireE, &sparkmsg.MasterChangeAcknowledged{AppID: id})
 	}
 	wantLen(t, "commands", w.proposed[before:], 0)
-	if !w.core.term.workers.sessions[fw.id].lastSeen.Equal(lastSeen) {
-		t.Error("a forged message counted as a sign of life")
-	}
+	assert.True(t, w.core.term.workers.sessions[fw.id].lastSeen.Equal(lastSeen),
+		"a forged message counted as a sign of life")
 }
 
 func TestEventsAndLogNameTheConnection(t *testing.T) {
@@ -104,15 +106,14 @@ func TestEventsAndLogNameTheConnection(t *testing.T) {
 	if !events.has(fsm.EventClient, "kill", client) || len(events.events) != 1 || events.events[0].Subject != id {
 		t.Errorf("events are %+v", events.events)
 	}
-	if want := `reason=FINISHED remote=` + a.conn.RemoteAddr(); !strings.Contains(w.log.String(), want) {
-		t.Errorf("the log lacks %q", want)
-	}
+	want := `reason=FINISHED remote=` + a.conn.RemoteAddr()
+	assert.Contains(t, w.log.String(), want)
 	w.heartbeating = nil
 	w.log.Reset()
 	w.advance(2 * time.Minute)
-	if log := w.log.String(); !strings.Contains(log, "Removing worker") || strings.Contains(log, "remote=") {
-		t.Errorf("a timeout is not logged, or attributed to a peer:\n%s", log)
-	}
+	log := w.log.String()
+	assert.Contains(t, log, "Removing worker", "a timeout is not logged, or attributed to a peer")
+	assert.NotContains(t, log, "remote=")
 }
 
 // Each registration names the address of a worker that runs an executor.
@@ -147,14 +148,14 @@ func TestForgedRegistrationLeavesWorkerInPlace(t *testing.T) {
 				setUp(w, fw)
 				impostor := fw.double()
 				forge(impostor)
-				if e := fw.entry(); !e.Live() || e.Cores != 4 || e.Address != toFSMAddress(fw.addr) {
-					t.Errorf("the worker is %+v", e)
-				}
+				e := fw.entry()
+				assert.True(t, e.Live(), "e.Live()")
+				assert.Equal(t, 4, e.Cores)
+				assert.Equal(t, toFSMAddress(fw.addr), e.Address)
 				wantLen(t, "registrations", committed[fsm.RegisterWorker](w), 1)
 				wantLen(t, "failures", got[*sparkmsg.RegisterWorkerFailed](w.net, fw.addr), 0)
-				if !impostor.conn.unattached || w.core.term.workers.sessions[fw.id].versions != wireE {
-					t.Error("the impostor's connection or wire version is in use")
-				}
+				assert.True(t, impostor.conn.unattached, "the impostor's connection or wire version is in use")
+				assert.Equal(t, wireE, w.core.term.workers.sessions[fw.id].versions)
 			})
 		}
 	}
@@ -170,9 +171,9 @@ func TestForgedRegistrationLeavesApplicationInPlace(t *testing.T) {
 	impostor.send(&sparkmsg.MasterChangeAcknowledged{})
 	a.acknowledge()
 	wantLen(t, "registrations", committed[fsm.RegisterApplication](w), 1)
-	if s := w.core.term.apps.sessions[a.id]; !s.schedulable() || !impostor.conn.unattached {
-		t.Errorf("the session is %+v", s)
-	}
+	s := w.core.term.apps.sessions[a.id]
+	assert.True(t, s.schedulable(), "s.schedulable(): the session is %+v", s)
+	assert.True(t, impostor.conn.unattached, "impostor.conn.unattached: the session is %+v", s)
 }
 
 func TestApplicationCannotTakeWorkersAddress(t *testing.T) {
@@ -183,9 +184,8 @@ func TestApplicationCannotTakeWorkersAddress(t *testing.T) {
 	a := w.app(1)
 	a.addr, a.conn = fw.addr, w.claimant(fw.addr)
 	a.register()
-	if a.id != "" || !a.conn.unattached {
-		t.Errorf("the application has ID %q and the worker's messages", a.id)
-	}
+	assert.Empty(t, a.id)
+	assert.True(t, a.conn.unattached, "a.conn.unattached")
 }
 
 func TestWorkerDisplacesImpostorThatRegisteredFirst(t *testing.T) {
@@ -205,9 +205,9 @@ func TestWorkerDisplacesImpostorThatRegisteredFirst(t *testing.T) {
 	wantLen(t, "requests to register", pushed[*sparkmsg.ReconnectWorker](fw.conn), 1)
 	own.register()
 	wantLen(t, "failures", pushed[*sparkmsg.RegisterWorkerFailed](own.conn), 0)
-	if e := w.view().WorkerAt(&fw.addr); e == nil || e.ID != fw.id {
-		t.Errorf("the address belongs to %+v", e)
-	}
+	e := w.view().WorkerAt(&fw.addr)
+	require.NotNil(t, e)
+	assert.Equal(t, fw.id, e.ID)
 }
 
 func TestDefaultWorkerIDBelongsToItsAddress(t *testing.T) {
@@ -216,9 +216,8 @@ func TestDefaultWorkerIDBelongsToItsAddress(t *testing.T) {
 	impostor.id, impostor.conn.answer = fw.id, respondTrue
 	impostor.register()
 	fw.register()
-	if e := fw.entry(); e.Address != toFSMAddress(fw.addr) {
-		t.Errorf("the ID belongs to %s", e.Address)
-	}
+	e := fw.entry()
+	assert.Equal(t, toFSMAddress(fw.addr), e.Address)
 }
 
 func TestWorkerBehindNATReplacesHalfOpenConnection(t *testing.T) {
@@ -230,9 +229,7 @@ func TestWorkerBehindNATReplacesHalfOpenConnection(t *testing.T) {
 		again := fw.double()
 		again.conn.host = host
 		again.register()
-		if attached := !again.conn.unattached; attached != want {
-			t.Errorf("connection from %s: attached is %v, want %v", host, attached, want)
-		}
+		assert.Equal(t, want, !again.conn.unattached, "connection from %s: attached", host)
 	}
 }
 
@@ -245,9 +242,9 @@ func TestOnlyUndialablePeerIsInvitedOnItsOwnConnection(t *testing.T) {
 		w.advance(minAnnounceInterval)
 		invited := len(pushed[*sparkmsg.MasterChanged](a.conn)) > 0
 		a.acknowledge()
-		if attached := w.core.term.apps.sessions[a.id].attached(); invited != want || attached != want {
-			t.Errorf("probe %v: invited %v, attached %v, want %v", result, invited, attached, want)
-		}
+		attached := w.core.term.apps.sessions[a.id].attached()
+		assert.Equal(t, want, invited, "probe %v", result)
+		assert.Equal(t, want, attached, "probe %v", result)
 	}
 }
 
@@ -262,9 +259,8 @@ func TestUndialablePeerIsPreferredFromItsOriginalSource(t *testing.T) {
 	w.advance(minAnnounceInterval)
 	impostor.schedulerState()
 	own.schedulerState()
-	if !impostor.conn.unattached || own.conn.unattached {
-		t.Error("the impostor's connection is attached in place of the worker's")
-	}
+	assert.True(t, impostor.conn.unattached, "the impostor's connection is attached in place of the worker's")
+	assert.False(t, own.conn.unattached, "the impostor's connection is attached in place of the worker's")
 }
 
 func TestClaimsDoNotOutliveTheTerm(t *testing.T) {
@@ -273,9 +269,7 @@ func TestClaimsDoNotOutliveTheTerm(t *testing.T) {
 	fw.register()
 	w.term++
 	w.elect()
-	if !fw.conn.unattached {
-		t.Error("the connection is still attached")
-	}
+	assert.True(t, fw.conn.unattached, "the connection is still attached")
 }
 
 func TestChallengeIsReturnedOnlyOnDialedConnection(t *testing.T) {
@@ -338,9 +332,9 @@ func TestForgedMasterAddressDoesNotReachWorker(t *testing.T) {
 	forged.MasterAddress.Host = "impostor"
 	fw.double().send(forged)
 	responses := got[*sparkmsg.RegisteredWorker](w.net, fw.addr)
-	if last := responses[len(responses)-1]; !last.Duplicate || last.MasterAddress != w.core.cfg.Self {
-		t.Errorf("the worker received %+v", last)
-	}
+	last := responses[len(responses)-1]
+	assert.True(t, last.Duplicate, "last.Duplicate")
+	assert.Equal(t, w.core.cfg.Self, last.MasterAddress)
 }
 
 // relayConn carries a message that a standby has passed on.

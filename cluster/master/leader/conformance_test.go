@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -18,20 +21,23 @@ func TestB036_DeadWorkerHoldsNothingAndIsNotCounted(t *testing.T) {
 	w.joinedApp(1, maxCores(3))
 	fw.runAll()
 	w.joined(2)
-	if n := w.machine.View().Totals(); n.Cores != 8 || n.CoresUsed != 3 || n.MemoryMB != 2*8192 ||
-		n.MemoryUsedMB != 3*1024 {
-		t.Fatalf("totals before: %+v", n)
-	}
+	n := w.machine.View().Totals()
+	require.Equal(t, 8, n.Cores, "totals before")
+	require.Equal(t, 3, n.CoresUsed)
+	require.Equal(t, 2*8192, n.MemoryMB)
+	require.Equal(t, 3*1024, n.MemoryUsedMB)
 	w.net.reach[fw.addr] = sparkrpc.ProbeRefused
 	fw.close()
 	fw.wantState(fsm.WorkerDead)
-	if e := fw.entry(); e.CoresUsed != 0 || e.MemoryUsedMB != 0 || e.Cores != 4 {
-		t.Errorf("the DEAD entry has %d of %d cores and %d MB in use", e.CoresUsed, e.Cores, e.MemoryUsedMB)
-	}
-	if n := w.machine.View().Totals(); n.Cores != 4 || n.CoresUsed != 3 || n.MemoryMB != 8192 ||
-		n.MemoryUsedMB != 3*1024 {
-		t.Errorf("totals: %+v, want those of the ALIVE worker, which has the replacements", n)
-	}
+	e := fw.entry()
+	assert.Zero(t, e.CoresUsed)
+	assert.Zero(t, e.MemoryUsedMB)
+	assert.Equal(t, 4, e.Cores)
+	n = w.machine.View().Totals()
+	assert.Equal(t, 4, n.Cores, "totals")
+	assert.Equal(t, 3, n.CoresUsed)
+	assert.Equal(t, 8192, n.MemoryMB)
+	assert.Equal(t, 3*1024, n.MemoryUsedMB)
 }
 
 // The worker sends a heartbeat every 15 s, whatever the master's spark.worker.timeout is.
@@ -76,9 +82,8 @@ func TestB048_MasterURLIsIdenticalInAllMessages(t *testing.T) {
 	launches, kills := fw.launches(), fw.kills()
 	wantLen(t, "launches", launches, 1)
 	wantLen(t, "kills", kills, 1)
-	if launches[0].MasterURL != want || kills[0].MasterURL != want {
-		t.Errorf("the launch names %s, the kill %s", launches[0].MasterURL, kills[0].MasterURL)
-	}
+	assert.Equal(t, want, launches[0].MasterURL)
+	assert.Equal(t, want, kills[0].MasterURL)
 }
 
 // Resource addresses are replicated. After a takeover none is assigned twice or lost, however often the worker reports.
@@ -104,13 +109,14 @@ func TestB063_ResourcesSurviveTakeover(t *testing.T) {
 	w.joinedApp(2, gpu)
 	launches := fw.launches()
 	wantLen(t, "launches: one address is free", launches, 1)
-	if g := launches[0].Resources; len(g) != 1 || len(g[0].Addresses) != 1 || g[0].Addresses[0] != "2" {
-		t.Errorf("the third executor has %+v, want the free address 2", g)
-	}
+	g := launches[0].Resources
+	require.Len(t, g, 1)
+	require.Len(t, g[0].Addresses, 1)
+	assert.Equal(t, "2", g[0].Addresses[0])
 	fw.report(a.id, 1, sparkmsg.ExecutorExited, new(int32(0)))
-	if launches = fw.launches(); len(launches) != 2 || launches[1].Resources[0].Addresses[0] != "1" {
-		t.Errorf("the address that was freed is not given again: %+v", launches)
-	}
+	launches = fw.launches()
+	require.Len(t, launches, 2, "the address that was freed is not given again")
+	assert.Equal(t, "1", launches[1].Resources[0].Addresses[0])
 }
 
 // The address in the endpoint reference counts, not the one that the connection comes from.
@@ -126,9 +132,9 @@ func TestB212_PeersAreReachedAtReferenceAddress(t *testing.T) {
 	wantLen(t, "messages to where the connection came from", w.net.outbox[proxy], 0)
 	wantLen(t, "RegisteredWorker", got[*sparkmsg.RegisteredWorker](w.net, fw.addr), 1)
 	wantLen(t, "RegisteredApplication", a.ids(), 1)
-	if e := fw.entry(); e == nil || e.Address != toFSMAddress(fw.addr) {
-		t.Errorf("the entry is %+v", e)
-	}
+	e := fw.entry()
+	require.NotNil(t, e)
+	assert.Equal(t, toFSMAddress(fw.addr), e.Address)
 }
 
 // Peers that have responded get work at once, and silent ones are removed by their own timeouts.
@@ -178,18 +184,14 @@ func TestG28_HistorySurvivesTakeover(t *testing.T) {
 	w.net.reach[dying.addr] = sparkrpc.ProbeRefused
 	dying.close()
 	failures := a.entry().RetryCount
-	if failures != 1 {
-		t.Fatalf("%d failures are counted before the takeover", failures)
-	}
+	require.Equal(t, 1, failures, "failures are counted before the takeover")
 	w.failover()
 	w.failover()
 	done.wantState(fsm.AppFinished)
-	if e := done.entry(); e.EndMillis == 0 || e.Name != "app 3" {
-		t.Errorf("the finished application is %+v", e)
-	}
-	if n := a.entry().RetryCount; n != failures {
-		t.Errorf("%d failures are counted, were %d", n, failures)
-	}
+	e := done.entry()
+	assert.NotZero(t, e.EndMillis)
+	assert.Equal(t, "app 3", e.Name)
+	assert.Equal(t, failures, a.entry().RetryCount, "failures are counted")
 	dying.wantState(fsm.WorkerDead)
 	leaving.wantState(fsm.WorkerDecommissioned)
 }
@@ -201,25 +203,22 @@ func TestG36_LostExecutorKillIsRepeated(t *testing.T) {
 	a := w.joinedApp(1, maxCores(2))
 	fw.runAll()
 	a.target(1)
-	if !w.askBool(&a.addr, &sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"0"}}) {
-		t.Fatal("KillExecutors was answered with false")
-	}
+	require.True(t, w.askBool(&a.addr, &sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"0"}}),
+		"KillExecutors was answered with false")
 	wantLen(t, "kills", fw.kills(), 1)
 	fw.close() // before it has read the kill
 	fw.online()
 	fw.schedulerState(running(a.id, 0), running(a.id, 1))
 	kills := fw.kills()
 	wantLen(t, "kills after the connection was lost", kills, 2)
-	if kills[1].ExecID != 0 {
-		t.Errorf("executor %d was killed", kills[1].ExecID)
-	}
+	assert.Zero(t, kills[1].ExecID)
 	w.failover()
 	fw.online()
 	fw.schedulerState(running(a.id, 0), running(a.id, 1))
 	wantLen(t, "kills of the next leader", fw.kills(), 1)
-	if ids := a.executors(); len(ids) != 1 || ids[0] != 1 {
-		t.Errorf("executors are %v, want 1 alone", ids)
-	}
+	ids := a.executors()
+	require.Len(t, ids, 1)
+	assert.Equal(t, 1, ids[0])
 }
 
 // A command is applied completely or not at all.
@@ -236,15 +235,10 @@ func TestG61_RejectedRequestChangesNothing(t *testing.T) {
 		&sparkmsg.RequestExecutors{AppID: a.id, ResourceProfileToTotalExecs: []sparkmsg.ProfileTotal{
 			{Profile: profile, Total: 9},
 			{Profile: sparkmsg.ResourceProfile{ID: 7, ExecutorResources: profile.ExecutorResources}, Total: -1}}})()
-	if err == nil {
-		t.Error("a target of -1 was accepted")
-	}
-	if w.machine.View().Digest() != digest || len(w.net.order) != sent {
-		t.Error("the refused request left something after")
-	}
-	if !a.target(1) {
-		t.Error("the next request was answered with false")
-	}
+	assert.Error(t, err, "a target of -1 was accepted")
+	assert.Equal(t, digest, w.machine.View().Digest(), "the refused request left something after")
+	assert.Len(t, w.net.order, sent)
+	assert.True(t, a.target(1), "the next request was answered with false")
 }
 
 // The driver is accepted at once and placed as soon as a worker is available.
@@ -255,9 +249,8 @@ func TestB170_SubmissionsAreServedDuringTakeover(t *testing.T) {
 	wantLen(t, "awaited", w.core.Status().Awaited, 1)
 	id := w.submitted()
 	w.wantDriver(id, fsm.DriverStateSubmitted) // The worker has not reported yet.
-	if r := w.status(id, nil); !r.Found {
-		t.Errorf("the status is %+v", r)
-	}
+	r := w.status(id, nil)
+	assert.True(t, r.Found, "the status is %+v", r)
 	spare := w.joined(2)
 	w.wantDriver(id, fsm.DriverStateRunning)
 	wantLen(t, "launches", spare.driverLaunches(), 1)
@@ -277,13 +270,9 @@ func TestG36_NextLeaderRepeatsKills(t *testing.T) {
 	fw.online()
 	fw.schedulerDrivers(id)
 	before := len(fw.driverKills())
-	if before == 0 {
-		t.Fatal("no kill was sent for a listed driver with a pending kill")
-	}
+	require.NotZero(t, before, "no kill was sent for a listed driver with a pending kill")
 	w.advance(3 * killInterval)
-	if n := len(fw.driverKills()) - before; n < 2 {
-		t.Errorf("%d more kills in 3 repetitions", n)
-	}
+	assert.GreaterOrEqual(t, len(fw.driverKills())-before, 2, "more kills in 3 repetitions")
 	fw.driverExits(id, sparkmsg.DriverKilled)
 	w.wantDriver(id, fsm.DriverStateKilled)
 }

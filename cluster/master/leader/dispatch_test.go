@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -26,9 +29,7 @@ func TestStandbyAnswersEveryRequest(t *testing.T) {
 	w := newStandby(t)
 	for _, m := range standbyAsks() {
 		answer, err := w.ask(nil, m)()
-		if (answer == nil) == (err == nil) {
-			t.Errorf("%s: answer %+v, error %v; want one of them", m.MessageName(), answer, err)
-		}
+		assert.NotEqual(t, err == nil, answer == nil, "%s: answer %+v, error %v", m.MessageName(), answer, err)
 	}
 	wantLen(t, "commands", w.proposed, 0)
 }
@@ -39,9 +40,7 @@ func TestB134_StandbyRefusalHasSparksPrefix(t *testing.T) {
 	w := newStandby(t)
 	text := func(m sparkmsg.Message) string {
 		answer, err := w.ask(nil, m)()
-		if err != nil {
-			t.Fatalf("%s failed: %v", m.MessageName(), err)
-		}
+		require.NoError(t, err, "%s failed", m.MessageName())
 		switch r := answer.(type) {
 		case *sparkmsg.SubmitDriverResponse:
 			if !r.Success && r.DriverID == nil {
@@ -71,9 +70,7 @@ func TestB134_StandbyRefusalHasSparksPrefix(t *testing.T) {
 	}
 	for _, m := range standbyAsks() {
 		if expected, ok := want[m.MessageName()]; ok {
-			if s := text(m); s != expected {
-				t.Errorf("%s: %q, want %q", m.MessageName(), s, expected)
-			}
+			assert.Equal(t, expected, text(m), m.MessageName())
 		}
 	}
 }
@@ -95,9 +92,7 @@ func TestLeaderWithoutLeaseAnswersAsStandby(t *testing.T) {
 			t.Errorf("%s was not answered", m.MessageName())
 		}
 	}
-	if w.core.Status().Leading {
-		t.Error("Status.Leading is true without a lease")
-	}
+	assert.False(t, w.core.Status().Leading, "Status.Leading is true without a lease")
 }
 
 // During a brief lease lapse a request that needs a commit is accepted, because the commit proves leadership.
@@ -115,19 +110,17 @@ func TestLeaderWithoutLeaseAnswersByCommit(t *testing.T) {
 	wantLen(t, "responses while leadership is unclear", errs, 0)
 	w.held, *w.lease = false, true
 	w.advance(retryDelay)
-	if len(errs) != 1 || errs[0] != nil {
-		t.Errorf("responses = %v, want one without a failure", errs)
-	}
+	require.Len(t, errs, 1, "responses")
+	assert.NoError(t, errs[0])
 	fw.report(a.id, 0, sparkmsg.ExecutorRunning, nil)
 }
 
 // An error makes the worker retry, so the update is not lost.
 func TestS37_StandbyFailsExecutorUpdates(t *testing.T) {
 	w := newStandby(t)
-	if _, err := w.ask(nil, &sparkmsg.ExecutorStateChanged{AppID: "app-1",
-		State: sparkmsg.ExecutorExited})(); !errors.Is(err, errNotLeader) {
-		t.Errorf("the failure is %v", err)
-	}
+	_, err := w.ask(nil, &sparkmsg.ExecutorStateChanged{AppID: "app-1",
+		State: sparkmsg.ExecutorExited})()
+	assert.ErrorIs(t, err, errNotLeader, "the failure")
 }
 
 func TestB142_ClearCompletedRemovesFinishedApplications(t *testing.T) {
@@ -135,22 +128,15 @@ func TestB142_ClearCompletedRemovesFinishedApplications(t *testing.T) {
 	a := w.joinedApp(1)
 	b := w.joinedApp(2)
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
-	if !w.askBool(nil, &sparkmsg.RequestClearCompletedDriversAndApps{}) {
-		t.Error("response is false")
-	}
-	if a.entry() != nil || b.entry() == nil {
-		t.Errorf("left: %+v and %+v", a.entry(), b.entry())
-	}
+	assert.True(t, w.askBool(nil, &sparkmsg.RequestClearCompletedDriversAndApps{}), "response is false")
+	assert.Nil(t, a.entry(), "left")
+	assert.NotNil(t, b.entry())
 }
 
 // Unlike in Spark, ready means that requests are served (G-73).
 func TestB143_OnlyLeaderIsReady(t *testing.T) {
-	if newStandby(t).readyz() {
-		t.Error("a standby is ready")
-	}
-	if !newWorld(t).readyz() {
-		t.Error("a leader is not ready")
-	}
+	assert.False(t, newStandby(t).readyz(), "a standby is ready")
+	assert.True(t, newWorld(t).readyz(), "a leader is not ready")
 }
 
 func (w *world) readyz() bool { return w.askBool(nil, &sparkmsg.RequestReadyz{}) }
@@ -175,12 +161,9 @@ func TestRejectedCommandFailsRequest(t *testing.T) {
 	a := w.joinedApp(1, initialLimit(0))
 	_, err := w.ask(&a.addr, &sparkmsg.RequestExecutors{AppID: a.id,
 		ResourceProfileToTotalExecs: []sparkmsg.ProfileTotal{{Profile: a.desc.DefaultProfile, Total: -1}}})()
-	if !errors.Is(err, fsm.ErrInvalidCommand) {
-		t.Errorf("a target of -1 returned %v", err)
-	}
-	if p, _ := a.entry().Profile(0); p.Target != 0 {
-		t.Errorf("the target is %d", p.Target)
-	}
+	assert.ErrorIs(t, err, fsm.ErrInvalidCommand, "a target of -1")
+	p, _ := a.entry().Profile(0)
+	assert.Zero(t, p.Target, "the target")
 }
 
 func TestObserverReceivesCommits(t *testing.T) {
@@ -191,8 +174,6 @@ func TestObserverReceivesCommits(t *testing.T) {
 	w.joinedApp(1)
 	for _, want := range []string{"committed RegisterWorker", "committed RegisterApplication",
 		"committed PlaceExecutors"} {
-		if !strings.Contains(o.text.String(), want+"\n") {
-			t.Errorf("%q is missing in:\n%s", want, o.text.String())
-		}
+		assert.Contains(t, o.text.String(), want+"\n", "%q is missing in", want)
 	}
 }

@@ -1,9 +1,11 @@
 package leader
 
 import (
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -28,13 +30,11 @@ func TestS12_CompleteMasters(t *testing.T) {
 		"spark://a:7077,b:7077,c:7078,d:99": "",
 	} {
 		got, changed := completeMasters(url, threeMasters)
-		if got != want || changed != (want != "") {
-			t.Errorf("%s becomes %q (%t), want %q", url, got, changed, want)
-		}
+		assert.Equal(t, want, got, url)
+		assert.Equal(t, want != "", changed, url)
 	}
-	if _, changed := completeMasters("spark://a:7077", threeMasters[:1]); changed {
-		t.Error("URL of a single-master cluster was changed")
-	}
+	_, changed := completeMasters("spark://a:7077", threeMasters[:1])
+	assert.False(t, changed, "URL of a single-master cluster was changed")
 }
 
 // Both RPC and REST submissions get all masters, and nothing else changes.
@@ -58,21 +58,14 @@ func TestS12_DriverIsLaunchedWithAllMasters(t *testing.T) {
 			launches := fw.driverLaunches()
 			wantLen(t, "launches", launches, 1)
 			raw, err := launches[0].DriverDesc.MarshalPayload() // as on the wire
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			sent, err := sparkmsg.ParseDriverDescription(raw)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			want := []string{"-Dspark.app.name=job", "-Dspark.master=spark://a:7077,b:7077,c:7078", "-Xmx1g"}
-			if !slices.Equal(sent.Command.JavaOpts, want) {
-				t.Errorf("the options are %q", sent.Command.JavaOpts)
-			}
-			if sent.Command.Arguments[2] != "com.example.Job" || len(sent.Command.Environment) != 1 ||
-				sent.Mem != 1024 {
-				t.Errorf("something else has changed: %+v", sent)
-			}
+			assert.Equal(t, want, sent.Command.JavaOpts, "the options")
+			assert.Equal(t, "com.example.Job", sent.Command.Arguments[2], "something else has changed")
+			assert.Len(t, sent.Command.Environment, 1)
+			assert.EqualValues(t, 1024, sent.Mem)
 		})
 	}
 }
@@ -83,13 +76,9 @@ func TestS12_CompleteDescriptionIsStoredUnchanged(t *testing.T) {
 		d.Command.JavaOpts = []string{"-Dspark.master=spark://c:7078,a:7077,b:7077"}
 	}), sparkmsg.WireE)
 	before, err := desc.MarshalPayload()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	id := w.submitDesc(desc)
-	if d := w.driver(id); !slices.Equal(d.Payload, before) {
-		t.Error("stored description differs from the submitted one")
-	}
+	assert.Equal(t, before, w.driver(id).Payload, "stored description differs from the submitted one")
 }
 
 func TestS12_UnreadableCommandIsStoredUnchanged(t *testing.T) {
@@ -99,12 +88,8 @@ func TestS12_UnreadableCommandIsStoredUnchanged(t *testing.T) {
 	}), sparkmsg.WireE)
 	desc.Command.Unread = []string{"environment"}
 	id := w.submitDesc(desc)
-	if d := w.driver(id); len(d.Payload) == 0 {
-		t.Error("nothing is stored")
-	}
-	if !strings.Contains(w.log.String(), "failed to add all masters") {
-		t.Error("no warning was logged")
-	}
+	assert.NotEmpty(t, w.driver(id).Payload, "nothing is stored")
+	assert.Contains(t, w.log.String(), "failed to add all masters", "no warning was logged")
 }
 
 // As in Spark 4, the name is set in the Java options and in SparkSubmit's arguments.
@@ -123,14 +108,8 @@ func TestB206_ApplicationIsNamedAfterDriver(t *testing.T) {
 		sparkmsg.SparkSubmitClass + " -c spark.app.name=" + second + " x.py",
 		sparkmsg.SparkSubmitClass + " -c spark.app.name=" + third + " x.py"} {
 		l := fw.driverLaunches()[i]
-		if got := strings.Join(l.DriverDesc.Command.Arguments[2:], " "); got != want {
-			t.Errorf("the arguments are %q, want %q", got, want)
-		}
-		if opts := l.DriverDesc.Command.JavaOpts; !slices.Equal(opts, []string{"-Dspark.app.name=" + l.DriverID}) {
-			t.Errorf("the options are %q", opts)
-		}
+		assert.Equal(t, want, strings.Join(l.DriverDesc.Command.Arguments[2:], " "), "the arguments")
+		assert.Equal(t, []string{"-Dspark.app.name=" + l.DriverID}, l.DriverDesc.Command.JavaOpts, "the options")
 	}
-	if fw.driverLaunches()[0].DriverID != first {
-		t.Error("drivers were launched out of order")
-	}
+	assert.Equal(t, first, fw.driverLaunches()[0].DriverID, "drivers were launched out of order")
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -79,14 +81,11 @@ func TestS37_B215_LostDriverOutcomeIsReadFromWorkerUI(t *testing.T) {
 	fw.schedulerDrivers()
 	w.wantDriver(ok, fsm.DriverStateFinished)
 	w.wantDriver(again, fsm.DriverStateFinished)
-	if d := w.wantDriver(failed, fsm.DriverStateError); d.Exception != "java.io.FileNotFoundException: job.jar" {
-		t.Errorf("the exception is %q", d.Exception)
-	}
+	assert.Equal(t, "java.io.FileNotFoundException: job.jar", w.wantDriver(failed, fsm.DriverStateError).Exception,
+		"the exception")
 	w.wantDriver(lost, fsm.DriverStateUnknown)
 	wantLen(t, "launches", fw.driverLaunches(), 0)
-	if used := fw.entry().CoresUsed; used != 0 {
-		t.Errorf("%d cores are allocated, want 0", used)
-	}
+	assert.Zero(t, fw.entry().CoresUsed, "cores are allocated")
 }
 
 func TestS37_OutcomeLookupTimesOut(t *testing.T) {
@@ -147,14 +146,11 @@ func TestLaterLeadersKeepAskingForUnknownOutcome(t *testing.T) {
 	}
 	w.pages.page = pageOf(fw.id, id)
 	w.advance(reviewInterval)
-	if d := w.wantDriver(id, fsm.DriverStateFinished); d.EndReason != "" {
-		t.Errorf("the corrected driver has the reason %q", d.EndReason)
-	}
+	assert.Empty(t, w.wantDriver(id, fsm.DriverStateFinished).EndReason, "the corrected driver has the reason")
 	asked := w.pages.asked
 	w.advance(3 * reviewInterval)
-	if w.pages.asked != asked || w.core.term.driverMonitor.reviewing {
-		t.Error("the leader keeps asking after the outcome is known")
-	}
+	assert.Equal(t, asked, w.pages.asked, "the leader keeps asking after the outcome is known")
+	assert.False(t, w.core.term.driverMonitor.reviewing, "the leader keeps asking after the outcome is known")
 }
 
 // Behind a firewall every request waits for its timeout, and a backlog would delay all other page reads.
@@ -235,9 +231,7 @@ func TestS37_FinishedDriverWithoutReceiptIsNotRerun(t *testing.T) {
 			w.rejoin(fw)
 			w.advance(10 * time.Second)
 			w.wantDriver(id, c.want)
-			if launched := len(fw.driverLaunches()) > 0; launched != (c.want == requeued) {
-				t.Errorf("launched again: %t", launched)
-			}
+			assert.Equal(t, c.want == requeued, len(fw.driverLaunches()) > 0, "launched again")
 		})
 	}
 }

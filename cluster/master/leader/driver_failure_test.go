@@ -4,6 +4,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -31,9 +33,8 @@ func TestFailedDriverEndsWithItsCause(t *testing.T) {
 			c.then(w, fw)
 			w.settle()
 			d := w.wantDriver(id, fsm.DriverStateFailed)
-			if strings.HasPrefix(d.Exception, "a.E") != c.explained || strings.Contains(d.Exception, "s3cret") {
-				t.Errorf("the cause is %q", d.Exception)
-			}
+			assert.Equal(t, c.explained, strings.HasPrefix(d.Exception, "a.E"))
+			assert.NotContains(t, d.Exception, "s3cret")
 		})
 	}
 }
@@ -44,19 +45,16 @@ func TestRestartsSurviveAFailover(t *testing.T) {
 	id := w.submitted(supervised)
 	w.pages.restarts = Restarts{Count: 5, Cause: "a.E", LogOffset: 700}
 	w.advance(restartInterval)
-	if d := w.driver(id); d.Restarts != 5 || d.RestartCause != "a.E" {
-		t.Errorf("%d restarts, the last after %q", d.Restarts, d.RestartCause)
-	}
+	d := w.driver(id)
+	assert.Equal(t, 5, d.Restarts)
+	assert.Equal(t, "a.E", d.RestartCause)
 	w.pages.restarts = Restarts{Count: 5, LogOffset: 900}
 	w.advance(restartInterval)
 	w.advance(restartInterval)
-	if want := (Restarts{Count: 5, LogOffset: 900}); w.pages.known != want {
-		t.Errorf("the leader continues from %+v, want %+v", w.pages.known, want)
-	}
+	assert.Equal(t, Restarts{Count: 5, LogOffset: 900}, w.pages.known)
 	w.failover()
-	if want := (Restarts{Count: 5, LogOffset: 700}); w.pages.known != want {
-		t.Errorf("the new leader continues from %+v, want %+v", w.pages.known, want)
-	}
+	assert.Equal(t, Restarts{Count: 5, LogOffset: 700}, w.pages.known,
+		"the new leader continues from %+v", w.pages.known)
 }
 
 // deploy.Client fails if and only if the status has an exception. It asks after a submission and after a kill.
@@ -90,9 +88,8 @@ func TestSubmitterGetsAnExceptionUnlessItsDriverSucceeded(t *testing.T) {
 			fw.driverExits(id, c.state)
 			for from, want := range map[*sparkmsg.Address]bool{submitter: c.submitterFails, other: c.others} {
 				s := ask(from, &sparkmsg.RequestDriverStatus{DriverID: id}).(*sparkmsg.DriverStatusResponse)
-				if *s.State != c.state || (s.Exception != nil) != want {
-					t.Errorf("%s gets %s with the exception %v", from, s.State, s.Exception)
-				}
+				assert.Equal(t, c.state, *s.State, "%s %v", from, s.Exception)
+				assert.Equal(t, want, s.Exception != nil, "%s %v", from, s.Exception)
 			}
 		})
 	}

@@ -4,6 +4,8 @@ import (
 	"cmp"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -28,9 +30,7 @@ func driverSize(cores, memory int32) func(*sparkmsg.DriverDescription) {
 
 func bound(t *testing.T, d *sparkmsg.DriverDescription, version sparkmsg.WireVersion) *sparkmsg.DriverDescription {
 	t.Helper()
-	if err := d.Bind(version); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.Bind(version))
 	return d
 }
 
@@ -44,18 +44,17 @@ func (w *world) submitDesc(d *sparkmsg.DriverDescription) string {
 	w.t.Helper()
 	answer, err := w.ask(nil, &sparkmsg.RequestSubmitDriver{DriverDescription: d})()
 	r, ok := answer.(*sparkmsg.SubmitDriverResponse)
-	if err != nil || !ok || !r.Success || r.DriverID == nil {
-		w.t.Fatalf("the submission was answered with %+v, %v", answer, err)
-	}
+	require.NoError(w.t, err, "the submission was answered with %+v", answer)
+	require.True(w.t, ok, "the submission was answered with %+v", answer)
+	require.True(w.t, r.Success, "r.Success: the submission was answered with %+v", answer)
+	require.NotNil(w.t, r.DriverID, "the submission was answered with %+v", answer)
 	return *r.DriverID
 }
 
 func (w *world) driver(id string) *fsm.Driver {
 	w.t.Helper()
 	d := w.view().Driver(id)
-	if d == nil {
-		w.t.Fatalf("there is no driver %s", id)
-	}
+	require.NotNil(w.t, d, "there is no driver %s", id)
 	return d
 }
 
@@ -63,9 +62,7 @@ func (w *world) driver(id string) *fsm.Driver {
 func (w *world) wantDriver(id string, want fsm.DriverState) *fsm.Driver {
 	w.t.Helper()
 	d := w.driver(id)
-	if d.State != want {
-		w.t.Fatalf("driver %s is %s (%s %s), want %s", id, d.State, d.Exception, d.EndReason, want)
-	}
+	require.Equal(w.t, want, d.State, "driver %s is %s (%s %s)", id, d.State, d.Exception, d.EndReason)
 	return d
 }
 
@@ -79,9 +76,8 @@ func (w *world) status(id string, conn Conn) *sparkmsg.DriverStatusResponse {
 		})
 	w.settle()
 	r, ok := answer.(*sparkmsg.DriverStatusResponse)
-	if failure != nil || !ok {
-		w.t.Fatalf("the status of %s was answered with %+v, %v", id, answer, failure)
-	}
+	require.NoError(w.t, failure, "the status of %s was answered with %+v", id, answer)
+	require.True(w.t, ok, "the status of %s was answered with %+v", id, answer)
 	return r
 }
 
@@ -89,9 +85,9 @@ func (w *world) killDriver(id string) *sparkmsg.KillDriverResponse {
 	w.t.Helper()
 	answer, err := w.ask(nil, &sparkmsg.RequestKillDriver{DriverID: id})()
 	r, ok := answer.(*sparkmsg.KillDriverResponse)
-	if err != nil || !ok || r.DriverID != id {
-		w.t.Fatalf("the kill of %s was answered with %+v, %v", id, answer, err)
-	}
+	require.NoError(w.t, err, "%+v", answer)
+	require.True(w.t, ok, "ok: %+v", answer)
+	require.Equal(w.t, id, r.DriverID, "%+v", answer)
 	return r
 }
 

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -22,9 +24,7 @@ func TestG36_WorkerReportEndsRepeatedKills(t *testing.T) {
 			w.killDriver(id)
 			asked := len(got[*sparkmsg.MasterChanged](w.net, fw.addr))
 			w.advance(killInterval + 2*time.Second)
-			if len(got[*sparkmsg.MasterChanged](w.net, fw.addr)) == asked {
-				t.Fatal("no report was requested")
-			}
+			require.NotEqual(t, asked, len(got[*sparkmsg.MasterChanged](w.net, fw.addr)), "no report was requested")
 			fw.schedulerDrivers(stays)
 			w.advance(outcomeTimeout)
 			w.wantDriver(id, fsm.DriverStateUnknown) // It may have finished before the kill arrived.

@@ -2,9 +2,11 @@ package leader
 
 import (
 	"errors"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -36,20 +38,16 @@ func TestDriverThatLeftLiveWorkerIsUnknownAndNotStartedAgain(t *testing.T) {
 				for _, id := range ids {
 					w.wantDriver(id, fsm.DriverStateUnknown)
 					// spark-submit polls forever unless the response has an exception.
-					if s := w.status(id, nil); *s.State != sparkmsg.DriverUnknown || s.Exception == nil ||
-						!strings.Contains(s.Exception.Message, fw.entry().WebUIURL) {
-						t.Errorf("status = %+v, want UNKNOWN with the reason", s)
-					}
+					s := w.status(id, nil)
+					assert.Equal(t, sparkmsg.DriverUnknown, *s.State, "status")
+					require.NotNil(t, s.Exception)
+					assert.Contains(t, s.Exception.Message, fw.entry().WebUIURL)
 				}
 			}
-			if used := fw.entry().CoresUsed; used != 0 {
-				t.Errorf("%d cores are allocated, want 0", used)
-			}
+			assert.Zero(t, fw.entry().CoresUsed, "cores are allocated")
 			fw.driverExits(ids[0], sparkmsg.DriverFinished)
 			w.wantDriver(ids[0], fsm.DriverStateFinished)
-			if s := w.status(ids[0], nil); s.Exception != nil {
-				t.Errorf("the corrected status has the exception %v", s.Exception)
-			}
+			assert.Nil(t, w.status(ids[0], nil).Exception, "the corrected status has the exception")
 		})
 	}
 }
@@ -64,9 +62,7 @@ func TestFailedReceiptIsReplacedByReport(t *testing.T) {
 		w.settle()
 		wantLen(t, "requests for a report", got[*sparkmsg.MasterChanged](w.net, fw.addr), 1)
 		fw.schedulerDrivers(id)
-		if !w.driver(id).Delivered {
-			t.Errorf("after %v the launch is still unconfirmed", err)
-		}
+		assert.True(t, w.driver(id).Delivered, "after %v the launch is still unconfirmed", err)
 	}
 }
 
@@ -77,9 +73,7 @@ func TestApplicationIDIsSentAgainAfterMovedConnection(t *testing.T) {
 	wantLen(t, "RegisteredApplication", got[*sparkmsg.RegisteredApplication](w.net, a.addr), 2)
 	w.net.receiptFor(t, a.addr).receipt(true, nil)
 	w.settle()
-	if !a.entry().Confirmed {
-		t.Error("the ID is not confirmed")
-	}
+	assert.True(t, a.entry().Confirmed, "the ID is not confirmed")
 }
 
 // The worker stopped the driver because it had lost all masters, and returns before it is declared dead. The report

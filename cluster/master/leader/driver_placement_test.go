@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -18,9 +21,8 @@ func TestB171_DriversBeforeExecutors(t *testing.T) {
 	w.wantDriver(id, fsm.DriverStateRunning)
 	wantLen(t, "executors", a.executors(), 1)
 	for _, m := range w.net.outbox[fw.addr] {
-		if _, ok := m.msg.(*sparkmsg.LaunchExecutor); ok {
-			t.Fatal("an executor was launched before the driver")
-		}
+		_, ok := m.msg.(*sparkmsg.LaunchExecutor)
+		require.False(t, ok, "an executor was launched before the driver")
 		if _, ok := m.msg.(*sparkmsg.LaunchDriver); ok {
 			break
 		}
@@ -37,9 +39,8 @@ func TestB173_G56_MaxDriversIsEnforcedAndLoggedOnce(t *testing.T) {
 	w.submitted()
 	w.wantDriver(first, fsm.DriverStateRunning)
 	w.wantDriver(second, fsm.DriverStateSubmitted)
-	if n := strings.Count(events.text.String(), "maxDrivers"); n != 1 {
-		t.Errorf("the limit was mentioned %d times in %s", n, events.text.String())
-	}
+	n := strings.Count(events.text.String(), "maxDrivers")
+	assert.Equal(t, 1, n, "the limit was mentioned %d times in %s", n, events.text.String())
 }
 
 func TestG54_UnschedulableDriverIsLoggedOnce(t *testing.T) {
@@ -50,9 +51,7 @@ func TestG54_UnschedulableDriverIsLoggedOnce(t *testing.T) {
 	w.submitted()
 	w.wantDriver(id, fsm.DriverStateSubmitted)
 	text := "Driver " + id + " requires more resource than any of Workers could have."
-	if n := strings.Count(w.log.String(), text); n != 1 {
-		t.Errorf("logged %d times, want 1", n)
-	}
+	assert.Equal(t, 1, strings.Count(w.log.String(), text))
 	big := w.worker(3)
 	big.cores = 64
 	big.register()
@@ -69,9 +68,9 @@ func TestDriversGoToWorkersOfTheirRelease(t *testing.T) {
 	w.wantDriver(id, fsm.DriverStateSubmitted)
 	three := w.submitDesc(bound(t, driverDesc(), sparkmsg.WireB))
 	w.wantDriver(three, fsm.DriverStateRunning)
-	if l := old.driverLaunches(); len(l) != 1 || l[0].DriverID != three {
-		t.Errorf("the launches are %+v", l)
-	}
+	l := old.driverLaunches()
+	require.Len(t, l, 1)
+	assert.Equal(t, three, l[0].DriverID)
 	w.releases.known["http://host2:8081"] = "4.3.0"
 	w.joined(2)
 	w.wantDriver(id, fsm.DriverStateRunning)
@@ -107,15 +106,14 @@ func TestRPCSubmissionCanNameRelease(t *testing.T) {
 	w.wantDriver(four, fsm.DriverStateSubmitted)
 	w.releases.known["http://host3:8081"] = "4.3.0"
 	w.joined(3)
-	if d := w.wantDriver(four, fsm.DriverStateRunning); d.Release != "4.3.0" {
-		t.Errorf("its release is %q", d.Release)
-	}
+	assert.Equal(t, "4.3.0", w.wantDriver(four, fsm.DriverStateRunning).Release, "its release")
 	for _, release := range []string{"", "newest", "2.4.8"} {
 		answer, err := w.ask(nil, &sparkmsg.RequestSubmitDriver{DriverDescription: named(release)})()
-		if r, ok := answer.(*sparkmsg.SubmitDriverResponse); err != nil || !ok || r.Success ||
-			!strings.Contains(r.Message, "such as 4.3.0") {
-			t.Errorf("release %q is answered with %+v, %v", release, answer, err)
-		}
+		r, ok := answer.(*sparkmsg.SubmitDriverResponse)
+		require.NoError(t, err, "release %q is answered with %+v", release, answer)
+		require.True(t, ok, "release %q is answered with %+v", release, answer)
+		assert.False(t, r.Success, "release %q is answered with %+v: r.Success", release, answer)
+		assert.Contains(t, r.Message, "such as 4.3.0", "release %q is answered with %+v", release, answer)
 	}
 }
 
@@ -134,9 +132,7 @@ func TestRESTSubmissionIsEncodedForItsWorker(t *testing.T) {
 	l := old.driverLaunches()
 	wantLen(t, "launches", l, 1)
 	raw, err := l[0].DriverDesc.MarshalPayload()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if versions, err := sparkmsg.PayloadWireVersions(raw); err != nil || !versions.Has(sparkmsg.WireB) {
 		t.Errorf("the description is for %s, %v", versions, err)
 	}
@@ -156,17 +152,13 @@ func TestB062_DriverGetsResourceAddresses(t *testing.T) {
 	}
 	two, one, waits := w.submitted(gpus(2)), w.submitted(gpus(1)), w.submitted(gpus(1))
 	for i, want := range []string{"[{gpu [1 10]}]", "[{gpu [2]}]"} {
-		if got := fmt.Sprint(fw.driverLaunches()[i].Resources); got != want {
-			t.Errorf("launch %d has %s, want %s", i, got, want)
-		}
+		assert.Equal(t, want, fmt.Sprint(fw.driverLaunches()[i].Resources), "%d", i)
 	}
 	w.wantDriver(waits, fsm.DriverStateSubmitted)
 	fw.driverExits(two, sparkmsg.DriverFinished)
 	w.wantDriver(waits, fsm.DriverStateRunning)
 	w.wantDriver(one, fsm.DriverStateRunning)
-	if got := fmt.Sprint(fw.driverLaunches()[2].Resources); got != "[{gpu [1]}]" {
-		t.Errorf("the third launch has %s", got)
-	}
+	assert.Equal(t, "[{gpu [1]}]", fmt.Sprint(fw.driverLaunches()[2].Resources))
 }
 
 // The state machine runs ahead of the Core, and a report in that gap cannot list the driver yet. Treating it as missing
@@ -209,14 +201,10 @@ func TestManyUnschedulableDriversAreSummarized(t *testing.T) {
 		logged = w.core.term.planner.logUnschedulable(fsm.EventDriver, "Driver", ids, logged)
 	}
 	const text = "require more resource than any of Workers could have."
-	if n := strings.Count(w.log.String(), "requires more resource"); n != maxUnschedulableLogged {
-		t.Errorf("%d drivers are logged by ID", n)
-	}
-	if n := strings.Count(w.log.String(), fmt.Sprintf("%d more drivers %s", 2*maxUnschedulableLogged, text)); n != 1 {
-		t.Errorf("the summary is logged %d times:\n%s", n, w.log)
-	}
+	assert.Equal(t, maxUnschedulableLogged, strings.Count(w.log.String(), "requires more resource"),
+		"drivers are logged by ID")
+	n := strings.Count(w.log.String(), fmt.Sprintf("%d more drivers %s", 2*maxUnschedulableLogged, text))
+	assert.Equal(t, 1, n, "the summary is logged %d times:\n%s", n, w.log)
 	w.core.term.planner.logUnschedulable(fsm.EventDriver, "Driver", append(ids, "driver-new"), logged)
-	if !strings.Contains(w.log.String(), "Driver driver-new requires") {
-		t.Error("a newly unschedulable driver is not logged")
-	}
+	assert.Contains(t, w.log.String(), "Driver driver-new requires", "a newly unschedulable driver is not logged")
 }

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -19,9 +22,7 @@ func TestB134_SubmissionIsStoredAnsweredAndScheduled(t *testing.T) {
 	desc := bound(t, driverDesc(), sparkmsg.WireE)
 	w.core.Ask(clientConn(), nil,
 		&sparkmsg.RequestSubmitDriver{DriverDescription: desc}, func(m sparkmsg.Message, err error) {
-			if err != nil {
-				t.Errorf("the submission failed: %v", err)
-			}
+			assert.NoError(t, err, "the submission failed")
 			answer = m
 		})
 	w.settle()
@@ -32,31 +33,29 @@ func TestB134_SubmissionIsStoredAnsweredAndScheduled(t *testing.T) {
 	w.settle()
 	const id = "driver-20260301123045-0000" // B-203
 	r := answer.(*sparkmsg.SubmitDriverResponse)
-	if !r.Success || r.DriverID == nil || *r.DriverID != id || r.Message != "Driver successfully submitted as "+id {
-		t.Errorf("response is %+v", r)
-	}
-	if r.Master != nil {
-		t.Error("response contains a master reference, which clients of other releases cannot decode")
-	}
+	assert.True(t, r.Success, "r.Success")
+	require.NotNil(t, r.DriverID)
+	assert.Equal(t, id, *r.DriverID)
+	assert.Equal(t, "Driver successfully submitted as "+id, r.Message)
+	assert.Nil(t, r.Master, "response contains a master reference, which clients of other releases cannot decode")
 	d := w.wantDriver(id, fsm.DriverStateRunning) // RUNNING from its placement on (B-140)
-	if d.MainClass != "com.example.Job" || d.JarURL != "file:/jobs/job.jar" || d.Cores != 1 || d.MemoryMB != 1024 {
-		t.Errorf("the driver is %+v", d)
-	}
-	if d.Name != "job" || d.User != "etl" {
-		t.Errorf("the driver is named %q and belongs to %q", d.Name, d.User)
-	}
+	assert.Equal(t, "com.example.Job", d.MainClass)
+	assert.Equal(t, "file:/jobs/job.jar", d.JarURL)
+	assert.Equal(t, 1, d.Cores)
+	assert.Equal(t, 1024, d.MemoryMB)
+	assert.Equal(t, "job", d.Name)
+	assert.Equal(t, "etl", d.User)
 	launches := fw.driverLaunches()
 	wantLen(t, "B-140: launches", launches, 1)
-	if l := launches[0]; l.DriverID != id || l.DriverDesc.JarURL != desc.JarURL ||
-		l.DriverDesc.Command.Arguments[3] != "7" {
-		t.Errorf("the launch is %+v", l)
-	}
-	if !d.Delivered {
-		t.Error("receipt was not committed")
-	}
-	if e := fw.entry(); e.CoresUsed != 1 || e.MemoryUsedMB != 1024 || e.DriverCount != 1 {
-		t.Errorf("worker is %+v", e)
-	}
+	l := launches[0]
+	assert.Equal(t, id, l.DriverID)
+	assert.Equal(t, desc.JarURL, l.DriverDesc.JarURL)
+	assert.Equal(t, "7", l.DriverDesc.Command.Arguments[3])
+	assert.True(t, d.Delivered, "receipt was not committed")
+	e := fw.entry()
+	assert.Equal(t, 1, e.CoresUsed)
+	assert.Equal(t, 1024, e.MemoryUsedMB)
+	assert.Equal(t, 1, e.DriverCount)
 }
 
 // The refusal gives a reason and must not look like a standby's.
@@ -72,10 +71,12 @@ func TestB134_InvalidSubmissionsAreRefused(t *testing.T) {
 	} {
 		answer, err := w.ask(nil, &sparkmsg.RequestSubmitDriver{DriverDescription: desc})()
 		r, ok := answer.(*sparkmsg.SubmitDriverResponse)
-		if err != nil || !ok || r.Success || r.DriverID != nil || r.Message == "" ||
-			strings.HasPrefix(r.Message, "Current state is not alive") {
-			t.Errorf("%s: the answer is %+v, %v", name, answer, err)
-		}
+		require.NoError(t, err, "%s: the answer is %+v", name, answer)
+		require.True(t, ok, "%s: the answer is %+v", name, answer)
+		assert.False(t, r.Success, "%s: the answer is %+v: r.Success", name, answer)
+		assert.Nil(t, r.DriverID, "%s: the answer is %+v", name, answer)
+		assert.NotEmpty(t, r.Message, "%s: the answer is %+v", name, answer)
+		assert.NotRegexp(t, `^Current state is not alive`, r.Message, "%s: the answer is %+v", name, answer)
 	}
 }
 
@@ -86,13 +87,10 @@ func TestG74_StandbyNamesLeader(t *testing.T) {
 	answer, _ := w.ask(nil, &sparkmsg.RequestKillDriver{DriverID: "d"})()
 	const want = "Current state is not alive: STANDBY. Can only kill drivers in ALIVE state. The leader is " +
 		"spark://other:7077."
-	if r := answer.(*sparkmsg.KillDriverResponse); r.Message != want {
-		t.Errorf("message = %q, want %q", r.Message, want)
-	}
+	assert.Equal(t, want, answer.(*sparkmsg.KillDriverResponse).Message, "message")
 	w.core.deps.Leader = func() (sparkmsg.Address, bool) { return w.core.cfg.Self, true } // deposed a moment ago
-	if e := w.core.notLeaderError(); strings.Contains(e.Error(), "leader is") {
-		t.Errorf("a standby names itself: %q", e.Error())
-	}
+	e := w.core.notLeaderError()
+	assert.NotContains(t, e.Error(), "leader is", "a standby names itself")
 }
 
 // A client sends its request to all masters, and one that reads it late may be the leader by then.
@@ -116,31 +114,26 @@ func TestB134_RepeatedSubmissionRunsOnce(t *testing.T) {
 	w.settle()
 	ask(client)
 	w.settle()
-	if len(ids) != 3 || ids[0] != ids[1] || ids[1] != ids[2] {
-		t.Fatalf("the IDs are %v, want the same three times", ids)
-	}
+	require.Len(t, ids, 3)
+	require.Equal(t, ids[1], ids[0])
+	require.Equal(t, ids[2], ids[1])
 	w.failover()
 	ask(client) // A slow master reads the request after its election.
 	w.settle()
-	if ids[3] != ids[0] {
-		t.Errorf("the next leader returned %s, want %s", ids[3], ids[0])
-	}
+	assert.Equal(t, ids[0], ids[3], "the next leader")
 	other := bound(t, driverDesc(driverSize(2, 512)), sparkmsg.WireE)
-	if answer, err := w.ask(&client, &sparkmsg.RequestSubmitDriver{DriverDescription: other})(); err != nil ||
-		*answer.(*sparkmsg.SubmitDriverResponse).DriverID == ids[0] {
-		t.Errorf("another driver of that client was answered with %+v, %v", answer, err)
-	}
+	answer, err := w.ask(&client, &sparkmsg.RequestSubmitDriver{DriverDescription: other})()
+	require.NoError(t, err, "another driver of that client was answered with %+v", answer)
+	assert.NotEqual(t, ids[0], *answer.(*sparkmsg.SubmitDriverResponse).DriverID,
+		"another driver of that client was answered with %+v", answer)
 	ask(sparkmsg.Address{Host: "client", Port: 50002})
 	w.settle()
-	if len(ids) != 5 || ids[4] == ids[0] {
-		t.Errorf("another client was given %v", ids)
-	}
+	require.Len(t, ids, 5)
+	assert.NotEqual(t, ids[0], ids[4])
 	w.advance(DuplicateWindow + time.Second)
 	ask(client)
 	w.settle()
-	if ids[5] == ids[0] {
-		t.Error("a submission after the duplicate window was treated as a duplicate")
-	}
+	assert.NotEqual(t, ids[0], ids[5], "a submission after the duplicate window was treated as a duplicate")
 }
 
 func TestB134_FailedSubmissionCanBeRepeated(t *testing.T) {
@@ -156,14 +149,15 @@ func TestB134_FailedSubmissionCanBeRepeated(t *testing.T) {
 			func(_ sparkmsg.Message, err error) { failures = append(failures, err) })
 	}
 	w.fail(errors.New("no quorum"))
-	if len(failures) != 2 || failures[0] == nil || failures[1] == nil {
-		t.Fatalf("responses = %v, want two failures", failures)
-	}
+	require.Len(t, failures, 2, "responses")
+	require.Error(t, failures[0])
+	require.Error(t, failures[1])
 	w.held = false
 	answer, err := w.ask(&client, req())()
-	if r, ok := answer.(*sparkmsg.SubmitDriverResponse); err != nil || !ok || !r.Success {
-		t.Errorf("the repetition was answered with %+v, %v", answer, err)
-	}
+	r, ok := answer.(*sparkmsg.SubmitDriverResponse)
+	require.NoError(t, err, "the repetition was answered with %+v", answer)
+	require.True(t, ok, "the repetition was answered with %+v", answer)
+	assert.True(t, r.Success, "r.Success: the repetition was answered with %+v", answer)
 }
 
 func TestG60_FullQueueIsDistinguishedFromInvalidDriver(t *testing.T) {
@@ -175,42 +169,39 @@ func TestG60_FullQueueIsDistinguishedFromInvalidDriver(t *testing.T) {
 			got = &s
 		})
 		w.settle()
-		if got == nil || got.Success || got.Full != full || got.Message == "" {
-			t.Errorf("response is %+v, want a refusal with Full = %t", got, full)
-		}
+		require.NotNil(t, got)
+		assert.False(t, got.Success, "got.Success")
+		assert.Equal(t, full, got.Full)
+		assert.NotEmpty(t, got.Message)
 	}
 }
 
 func TestB135_KillOfWaitingRunningEndedAndUnknownDrivers(t *testing.T) {
 	w := newWorld(t)
 	waiting := w.submitted()
-	if r := w.killDriver(waiting); !r.Success || r.Message != "Kill request for "+waiting+" submitted" {
-		t.Errorf("response is %+v", r)
-	}
+	r := w.killDriver(waiting)
+	assert.True(t, r.Success, "r.Success")
+	assert.Equal(t, "Kill request for "+waiting+" submitted", r.Message)
 	w.wantDriver(waiting, fsm.DriverStateKilled)
 	fw := w.joined(1)
 	wantLen(t, "launches of a killed driver", fw.driverLaunches(), 0)
 	runs := w.submitted()
-	if r := w.killDriver(runs); !r.Success || r.Message != "Kill request for "+runs+" submitted" {
-		t.Errorf("response is %+v", r)
-	}
+	r = w.killDriver(runs)
+	assert.True(t, r.Success, "r.Success")
+	assert.Equal(t, "Kill request for "+runs+" submitted", r.Message)
 	kills := fw.driverKills()
 	wantLen(t, "KillDriver", kills, 1)
-	if kills[0].DriverID != runs {
-		t.Errorf("the kill is of %s", kills[0].DriverID)
-	}
+	assert.Equal(t, runs, kills[0].DriverID)
 	w.wantDriver(runs, fsm.DriverStateRunning) // until the worker reports the exit
 	fw.driverExits(runs, sparkmsg.DriverKilled)
 	w.wantDriver(runs, fsm.DriverStateKilled)
 	commands := len(w.proposed)
 	for _, id := range []string{runs, "driver-unknown", ""} {
-		if r := w.killDriver(id); r.Success || r.Message != "Driver "+id+" has already finished or does not exist" {
-			t.Errorf("response is %+v", r)
-		}
+		r := w.killDriver(id)
+		assert.False(t, r.Success, "r.Success")
+		assert.Equal(t, "Driver "+id+" has already finished or does not exist", r.Message)
 	}
-	if len(w.proposed) != commands {
-		t.Error("a kill without effect was proposed")
-	}
+	assert.Len(t, w.proposed, commands, "a kill without effect was proposed")
 }
 
 func TestB136_KillAllDrivers(t *testing.T) {
@@ -218,41 +209,45 @@ func TestB136_KillAllDrivers(t *testing.T) {
 	fw := w.joined(1)
 	runs, waits := w.submitted(), w.submitted(driverSize(64, 1024))
 	answer, err := w.ask(nil, &sparkmsg.RequestKillAllDrivers{})()
-	if r, ok := answer.(*sparkmsg.KillAllDriversResponse); err != nil || !ok || !r.Success ||
-		r.Message != "Kill request for all drivers submitted" {
-		t.Errorf("response is %+v, %v", answer, err)
-	}
+	r, ok := answer.(*sparkmsg.KillAllDriversResponse)
+	require.NoError(t, err, "response is %+v", answer)
+	require.True(t, ok, "response is %+v", answer)
+	assert.True(t, r.Success, "r.Success: response is %+v", answer)
+	assert.Equal(t, "Kill request for all drivers submitted", r.Message, "response is %+v", answer)
 	w.wantDriver(waits, fsm.DriverStateKilled)
 	wantLen(t, "KillDriver", fw.driverKills(), 1)
-	if fw.driverKills()[0].DriverID != runs {
-		t.Error("another driver was killed")
-	}
+	assert.Equal(t, runs, fw.driverKills()[0].DriverID, "another driver was killed")
 }
 
 func TestB141_DriverStatus(t *testing.T) {
 	w := newWorld(t)
-	if r := w.status("driver-unknown", nil); r.Found || r.State != nil || r.Exception != nil || r.WorkerID != nil {
-		t.Errorf("an unknown driver is %+v", r)
-	}
+	r := w.status("driver-unknown", nil)
+	assert.False(t, r.Found, "r.Found")
+	assert.Nil(t, r.State)
+	assert.Nil(t, r.Exception)
+	assert.Nil(t, r.WorkerID)
 	id := w.submitted()
-	if r := w.status(id, nil); !r.Found || *r.State != sparkmsg.DriverSubmitted || r.WorkerID != nil ||
-		r.WorkerHostPort != nil {
-		t.Errorf("a waiting driver is %+v", r)
-	}
+	r = w.status(id, nil)
+	assert.True(t, r.Found, "r.Found")
+	assert.Equal(t, sparkmsg.DriverSubmitted, *r.State)
+	assert.Nil(t, r.WorkerID)
+	assert.Nil(t, r.WorkerHostPort)
 	fw := w.joined(1)
-	if r := w.status(id, nil); *r.State != sparkmsg.DriverRunning || *r.WorkerID != fw.id ||
-		*r.WorkerHostPort != "host1:7001" {
-		t.Errorf("a running driver is %+v", r)
-	}
+	r = w.status(id, nil)
+	assert.Equal(t, sparkmsg.DriverRunning, *r.State, "a running driver is %+v", r)
+	assert.Equal(t, fw.id, *r.WorkerID, "a running driver is %+v", r)
+	assert.Equal(t, "host1:7001", *r.WorkerHostPort, "a running driver is %+v", r)
 	fw.driverExits(id, sparkmsg.DriverFinished)
-	if r := w.status(id, nil); *r.State != sparkmsg.DriverFinished || *r.WorkerID != fw.id ||
-		*r.WorkerHostPort != "host1:7001" || r.Exception != nil {
-		t.Errorf("a finished driver is %+v", r)
-	}
+	r = w.status(id, nil)
+	assert.Equal(t, sparkmsg.DriverFinished, *r.State)
+	assert.Equal(t, fw.id, *r.WorkerID)
+	assert.Equal(t, "host1:7001", *r.WorkerHostPort)
+	assert.Nil(t, r.Exception)
 	w.failover()
-	if r := w.status(id, nil); !r.Found || *r.State != sparkmsg.DriverFinished || *r.WorkerID != fw.id {
-		t.Errorf("G-28: after a failover it is %+v", r)
-	}
+	r = w.status(id, nil)
+	assert.True(t, r.Found, "G-28: r.Found")
+	assert.Equal(t, sparkmsg.DriverFinished, *r.State)
+	assert.Equal(t, fw.id, *r.WorkerID)
 }
 
 // A client that has the exception's classes gets the original, and any other gets its text.
@@ -262,29 +257,26 @@ func TestB141_ExceptionIsPassedThrough(t *testing.T) {
 	id := w.submitted()
 	raw, err := sparkmsg.Encode(&sparkmsg.DriverStateChanged{DriverID: id, State: sparkmsg.DriverError,
 		Exception: &sparkmsg.Exception{Class: "java.lang.Exception", Message: "no such jar"}}, sparkmsg.WireE)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	m, err := sparkmsg.Decode(raw)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	fw.send(m.Msg)
-	if d := w.wantDriver(id, fsm.DriverStateError); d.Exception != "java.lang.Exception: no such jar" {
-		t.Errorf("the text is %q", d.Exception)
-	}
+	assert.Equal(t, "java.lang.Exception: no such jar", w.wantDriver(id, fsm.DriverStateError).Exception, "the text")
 	client := w.conn(sparkmsg.Address{Host: "client", Port: 1})
 	client.versions = wireE
-	if e := w.status(id, client).Exception; e == nil || e.Graph == nil || e.Message != "no such jar" {
-		t.Errorf("a client of the same release is given %+v", e)
-	}
-	if e := w.status(id, nil).Exception; e == nil || e.Graph != nil || !strings.Contains(e.Message, "no such jar") {
-		t.Errorf("an unknown client is given %+v", e)
-	}
+	e := w.status(id, client).Exception
+	require.NotNil(t, e)
+	assert.NotNil(t, e.Graph)
+	assert.Equal(t, "no such jar", e.Message)
+	e = w.status(id, nil).Exception
+	require.NotNil(t, e)
+	assert.Nil(t, e.Graph)
+	assert.Contains(t, e.Message, "no such jar")
 	w.failover()
-	if e := w.status(id, client).Exception; e == nil || e.Graph != nil || !strings.Contains(e.Message, "no such jar") {
-		t.Errorf("the next leader gives %+v", e)
-	}
+	e = w.status(id, client).Exception
+	require.NotNil(t, e)
+	assert.Nil(t, e.Graph)
+	assert.Contains(t, e.Message, "no such jar")
 }
 
 // Unlike Spark's, a standby does not report success.
@@ -293,52 +285,37 @@ func TestB142_G73_OnlyLeaderClearsCompletedDrivers(t *testing.T) {
 	fw := w.joined(1)
 	ended, runs := w.submitted(), w.submitted()
 	fw.driverExits(ended, sparkmsg.DriverFailed)
-	if !w.askBool(nil, &sparkmsg.RequestClearCompletedDriversAndApps{}) {
-		t.Error("response is false")
-	}
-	if w.view().Driver(ended) != nil || w.view().Driver(runs) == nil {
-		t.Error("the wrong drivers are left")
-	}
-	if _, err := newStandby(t).ask(nil, &sparkmsg.RequestClearCompletedDriversAndApps{})(); !isNotLeader(err) {
-		t.Errorf("standby returned %v, want NotLeaderError", err)
-	}
+	assert.True(t, w.askBool(nil, &sparkmsg.RequestClearCompletedDriversAndApps{}), "response is false")
+	assert.Nil(t, w.view().Driver(ended), "the wrong drivers are left")
+	assert.NotNil(t, w.view().Driver(runs))
+	_, err := newStandby(t).ask(nil, &sparkmsg.RequestClearCompletedDriversAndApps{})()
+	assert.True(t, isNotLeader(err), "standby returned %v, want NotLeaderError", err)
 }
 
 func TestB143_G73_ReadyRequiresLease(t *testing.T) {
 	w := newWorld(t)
 	ready := w.core.ready
-	if !ready() {
-		t.Error("a leader is not ready")
-	}
+	assert.True(t, ready(), "a leader is not ready")
 	*w.lease = false
-	if ready() || w.readyz() {
-		t.Error("a leader without a lease is ready")
-	}
+	assert.False(t, ready(), "a leader without a lease is ready")
+	assert.False(t, w.readyz(), "a leader without a lease is ready")
 	*w.lease = true
 	w.core.PushesDropped()
-	if ready() || w.readyz() {
-		t.Error("ready before the resynchronization")
-	}
+	assert.False(t, ready(), "ready before the resynchronization")
+	assert.False(t, w.readyz(), "ready before the resynchronization")
 	w.advance(2 * time.Second)
-	if !ready() || !w.readyz() {
-		t.Error("not ready after the resynchronization")
-	}
+	assert.True(t, ready(), "not ready after the resynchronization")
+	assert.True(t, w.readyz(), "not ready after the resynchronization")
 	w.core.Deposed(1)
-	if ready() {
-		t.Error("a deposed leader is ready")
-	}
+	assert.False(t, ready(), "a deposed leader is ready")
 }
 
 func TestB201_B203_IDPatterns(t *testing.T) {
 	w := newWorld(t, func(c *Config) {
 		c.DriverIDPattern, c.AppIDPattern, c.AppNumberModulo = "job-%s-%05d", "run-%s-%06d", 1000
 	})
-	if id := w.submitted(); id != "job-20260301123045-00000" {
-		t.Errorf("the driver is %s", id)
-	}
-	if a := w.joinedApp(1); a.id != "run-20260301123045-000000" {
-		t.Errorf("the application is %s", a.id)
-	}
+	assert.Equal(t, "job-20260301123045-00000", w.submitted(), "the driver")
+	assert.Equal(t, "run-20260301123045-000000", w.joinedApp(1).id, "the application")
 }
 
 func TestAllowedJarsApplyToRPCSubmissions(t *testing.T) {
@@ -350,8 +327,9 @@ func TestAllowedJarsApplyToRPCSubmissions(t *testing.T) {
 		answer, err := w.ask(&sparkmsg.Address{Host: "client", Port: 50001},
 			&sparkmsg.RequestSubmitDriver{DriverDescription: bound(t, desc, sparkmsg.WireE)})()
 		r, ok := answer.(*sparkmsg.SubmitDriverResponse)
-		if err != nil || !ok || r.Success != want || strings.Contains(r.Message, "allowedAppResourcePatterns") == want {
-			t.Errorf("%s: %+v, %v", jar, answer, err)
-		}
+		require.NoError(t, err, "%s: %+v", jar, answer)
+		require.True(t, ok, "%s: %+v: ok", jar, answer)
+		assert.Equal(t, want, r.Success, "%s: %+v", jar, answer)
+		assert.NotEqual(t, want, strings.Contains(r.Message, "allowedAppResourcePatterns"), "%s: %+v", jar, answer)
 	}
 }

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -25,14 +28,14 @@ func TestB137_B139_DriverExitFreesWorker(t *testing.T) {
 		w.wantDriver(id, fsm.DriverStateRunning)
 		fw.driverExits(id, state)
 		w.wantDriver(id, fsm.DriverState(state))
-		if e := fw.entry(); e.CoresUsed != 0 || e.DriverCount != 0 || e.MemoryUsedMB != 0 {
-			t.Errorf("after %s the worker is %+v", state, e)
-		}
+		e := fw.entry()
+		assert.Zero(t, e.CoresUsed, "after %s the worker", state)
+		assert.Zero(t, e.DriverCount, "after %s the worker", state)
+		assert.Zero(t, e.MemoryUsedMB, "after %s the worker", state)
 		fw.driverExits(id, sparkmsg.DriverKilled) // late, and ignored
 		w.wantDriver(id, fsm.DriverState(state))
-		if len(w.core.term.workers.sessions[fw.id].driverLaunches) != 0 {
-			t.Error("launch of a finished driver is still tracked")
-		}
+		assert.Empty(t, w.core.term.workers.sessions[fw.id].driverLaunches,
+			"launch of a finished driver is still tracked")
 	}
 }
 
@@ -77,24 +80,21 @@ func TestB138_S10_SupervisedDriverIsRelaunchedUnderNewID(t *testing.T) {
 	fw.wantState(fsm.WorkerDead)
 	w.wantDriver(lost, fsm.DriverStateError)
 	old := w.wantDriver(kept, fsm.DriverStateRelaunching)
-	if old.Successor == "" || old.Successor == kept {
-		t.Fatalf("the successor is %q", old.Successor)
-	}
+	require.NotEmpty(t, old.Successor)
+	require.NotEqual(t, kept, old.Successor)
 	w.wantDriver(old.Successor, fsm.DriverStateSubmitted)
 	next := w.joined(2)
 	w.wantDriver(old.Successor, fsm.DriverStateRunning)
 	wantLen(t, "launches", next.driverLaunches(), 1)
-	if s, err := w.driverStatus(kept); err != nil || s.Successor != old.Successor ||
-		s.State != sparkmsg.DriverRunning || s.ID != kept {
-		t.Errorf("the old id's status is %+v, %v", s, err)
-	}
-	if r := w.killDriver(kept); !r.Success { // Either ID works.
-		t.Errorf("the kill by the old ID was answered with %+v", r)
-	}
+	s, err := w.driverStatus(kept)
+	require.NoError(t, err)
+	assert.Equal(t, old.Successor, s.Successor)
+	assert.Equal(t, sparkmsg.DriverRunning, s.State)
+	assert.Equal(t, kept, s.ID)
+	r := w.killDriver(kept) // Either ID works.
+	assert.True(t, r.Success, "the kill by the old ID was answered with %+v", r)
 	wantLen(t, "KillDriver", next.driverKills(), 1)
-	if next.driverKills()[0].DriverID != old.Successor {
-		t.Errorf("the kill is of %s", next.driverKills()[0].DriverID)
-	}
+	assert.Equal(t, old.Successor, next.driverKills()[0].DriverID)
 }
 
 // The submitter knows only the first ID, so status and kill must accept it after its entry is cleared.
@@ -108,30 +108,26 @@ func TestB142_S10_ClearedIDOfRelaunchedDriverStillWorks(t *testing.T) {
 	next := w.joined(2)
 	w.wantDriver(successor, fsm.DriverStateRunning)
 	w.core.ClearCompleted(func(err error) {
-		if err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, err)
 	})
 	w.settle()
-	if d := w.view().Driver(id); d != nil {
-		t.Fatalf("the old entry is still there: %+v", d)
-	}
-	if s, err := w.driverStatus(id); err != nil || !s.Found || s.State != sparkmsg.DriverRunning ||
-		s.Successor != successor {
-		t.Errorf("the cleared id's status is %+v, %v", s, err)
-	}
-	if s, err := w.driverStatus("driver-0-0000"); err != nil || s.Found {
-		t.Errorf("status of an unknown driver is %+v, %v", s, err)
-	}
+	require.Nil(t, w.view().Driver(id), "the old entry is still there")
+	s, err := w.driverStatus(id)
+	require.NoError(t, err)
+	assert.True(t, s.Found, "s.Found")
+	assert.Equal(t, sparkmsg.DriverRunning, s.State)
+	assert.Equal(t, successor, s.Successor)
+	s, err = w.driverStatus("driver-0-0000")
+	require.NoError(t, err)
+	assert.False(t, s.Found, "s.Found")
 	defer func() {
 		next.driverExits(successor, sparkmsg.DriverKilled)
 		if s, err := w.driverStatus(id); err != nil || !s.Found || s.State != sparkmsg.DriverKilled {
 			t.Errorf("after the end of the successor, the cleared id's status is %+v, %v", s, err)
 		}
 	}()
-	if r := w.killDriver(id); !r.Success {
-		t.Errorf("the kill by the cleared ID was answered with %+v", r)
-	}
+	r := w.killDriver(id)
+	assert.True(t, r.Success, "the kill by the cleared ID was answered with %+v", r)
 	wantLen(t, "KillDriver", next.driverKills(), 1)
 }
 
@@ -162,9 +158,8 @@ func TestS10_G45_OldCopyIsKilledWhenWorkerReturns(t *testing.T) {
 			heard(old, id)
 			old.wantState(fsm.WorkerAlive)
 			kills := old.driverKills()
-			if len(kills) == 0 || kills[0].DriverID != id {
-				t.Fatalf("the kills are %+v", kills)
-			}
+			require.NotEmpty(t, kills)
+			require.Equal(t, id, kills[0].DriverID)
 			old.driverExits(id, sparkmsg.DriverKilled)
 			w.wantDriver(id, fsm.DriverStateRelaunching)
 			w.wantDriver(successor, fsm.DriverStateRunning)
@@ -220,9 +215,7 @@ func TestG36_DriverKillIsRepeatedUntilExit(t *testing.T) {
 	before := len(fw.driverKills())
 	fw.schedulerDrivers(id)
 	w.advance(2 * time.Second)
-	if len(fw.driverKills()) == before {
-		t.Error("next leader does not repeat the kill")
-	}
+	assert.NotEqual(t, before, len(fw.driverKills()), "next leader does not repeat the kill")
 	fw.driverExits(id, sparkmsg.DriverKilled)
 	before = len(fw.driverKills())
 	w.advance(2 * killInterval)
@@ -247,13 +240,9 @@ func TestB042_G35_DriversAreReconciledBothWays(t *testing.T) {
 		if k.DriverID == "driver-unknown" {
 			unknown++
 		}
-		if k.DriverID == stays {
-			t.Error("a known driver was killed")
-		}
+		assert.NotEqual(t, stays, k.DriverID, "a known driver was killed")
 	}
-	if unknown != 1 {
-		t.Errorf("unknown driver was killed %d times, want 1", unknown)
-	}
+	assert.Equal(t, 1, unknown, "unknown driver was killed %d times", unknown)
 }
 
 func TestReportPredatingLaunchKeepsDriver(t *testing.T) {
@@ -305,9 +294,7 @@ func TestUnconfirmedDriverLaunchRequestsReport(t *testing.T) {
 	listed, unread := w.submitted(), w.submitted()
 	before := len(got[*sparkmsg.MasterChanged](w.net, fw.addr))
 	w.advance(launchTimeout + time.Second)
-	if len(got[*sparkmsg.MasterChanged](w.net, fw.addr)) == before {
-		t.Fatal("no report was requested")
-	}
+	require.NotEqual(t, before, len(got[*sparkmsg.MasterChanged](w.net, fw.addr)), "no report was requested")
 	fw.schedulerDrivers(listed)
 	w.advance(outcomeTimeout)
 	w.wantDriver(listed, fsm.DriverStateRunning)
@@ -370,18 +357,15 @@ func TestS19_NoDriverIsLaunchedWithoutLease(t *testing.T) {
 	oldLaunches := len(fw.driverLaunches())
 	waits := w.submitted(driverSize(4, 1024))
 	fw.driverExits(id, sparkmsg.DriverFinished) // frees the worker for the second one
-	if len(fw.driverLaunches()) != oldLaunches+1 {
-		t.Fatal("the second driver was not launched")
-	}
+	require.Len(t, fw.driverLaunches(), oldLaunches+1, "the second driver was not launched")
 	third := w.submitted(driverSize(4, 1024))
 	*w.lease = false
 	old, oldNet := w.core, w.net
 	old.OneWay(fw.conn, &fw.addr, endpointMaster, wireE,
 		&sparkmsg.DriverStateChanged{DriverID: waits, State: sparkmsg.DriverFinished})
 	w.settle()
-	if l := got[*sparkmsg.LaunchDriver](oldNet, fw.addr); len(l) != oldLaunches+1 {
-		t.Errorf("%d launches without a lease", len(l)-oldLaunches-1)
-	}
+	l := got[*sparkmsg.LaunchDriver](oldNet, fw.addr)
+	assert.Len(t, l, oldLaunches+1, "%d launches without a lease", len(l)-oldLaunches-1)
 	w.failover()
 	fw.online()
 	fw.schedulerDrivers()
@@ -400,9 +384,7 @@ func TestG12_S17_QueuedDriversSurviveTakeoverInOrder(t *testing.T) {
 	for i, id := range ids {
 		launches := fw.driverLaunches()
 		wantLen(t, fmt.Sprintf("launches before the end of driver %d", i), launches, i+1)
-		if launches[i].DriverID != id {
-			t.Errorf("launch %d is %s, want %s", i, launches[i].DriverID, id)
-		}
+		assert.Equal(t, id, launches[i].DriverID, "launch %d", i)
 		fw.driverExits(id, sparkmsg.DriverFinished)
 	}
 }
@@ -469,9 +451,7 @@ func TestS37_DriverExitDuringOutageIsReconciled(t *testing.T) {
 	w.wantDriver(plain, fsm.DriverStateUnknown)
 	w.wantDriver(kept, fsm.DriverStateUnknown)
 	w.wantDriver(runs, fsm.DriverStateRunning)
-	if used := fw.entry().CoresUsed; used != 1 {
-		t.Errorf("%d cores are allocated, want 1", used)
-	}
+	assert.Equal(t, 1, fw.entry().CoresUsed, "cores are allocated")
 }
 
 // The command that requeues an unsent launch is not a worker report.

@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -17,16 +20,20 @@ func TestB121_LaunchNotifiesWorkerAndDriver(t *testing.T) {
 	l, added := fw.launches(), a.added()
 	wantLen(t, "launches", l, 1)
 	wantLen(t, "ExecutorAdded", added, 1)
-	if l[0].AppID != a.id || l[0].ExecID != 0 || l[0].RPID != 0 || l[0].Cores != 1 || l[0].Memory != 1024 {
-		t.Errorf("the launch is %+v", l[0])
-	}
-	if x := added[0]; x.ID != 0 || x.WorkerID != fw.id || x.HostPort != "host1:7001" || x.Cores != 1 ||
-		x.Memory != 1024 {
-		t.Errorf("ExecutorAdded is %+v", x)
-	}
-	if e := w.view().Executor(fsm.ExecutorKey{AppID: a.id}); e.State != fsm.ExecutorLaunching || !e.Delivered {
-		t.Errorf("executor is %+v, want LAUNCHING and delivered", e)
-	}
+	assert.Equal(t, a.id, l[0].AppID)
+	assert.Zero(t, l[0].ExecID)
+	assert.Zero(t, l[0].RPID)
+	assert.EqualValues(t, 1, l[0].Cores)
+	assert.EqualValues(t, 1024, l[0].Memory)
+	x := added[0]
+	assert.Zero(t, x.ID)
+	assert.Equal(t, fw.id, x.WorkerID)
+	assert.Equal(t, "host1:7001", x.HostPort)
+	assert.EqualValues(t, 1, x.Cores)
+	assert.EqualValues(t, 1024, x.Memory)
+	e := w.view().Executor(fsm.ExecutorKey{AppID: a.id})
+	assert.Equal(t, fsm.ExecutorLaunching, e.State)
+	assert.True(t, e.Delivered, "e.Delivered")
 	wantLen(t, "LaunchReceipts commands", committed[fsm.LaunchReceipts](w), 1)
 }
 
@@ -41,9 +48,8 @@ func TestReceiptAfterRunningUpdateIsNotCommitted(t *testing.T) {
 	q.receipt(true, nil)
 	w.settle()
 	wantLen(t, "LaunchReceipts commands", committed[fsm.LaunchReceipts](w), 0)
-	if e := w.view().Executor(fsm.ExecutorKey{AppID: a.id}); !e.Delivered {
-		t.Errorf("executor is %+v, want delivered", e)
-	}
+	e := w.view().Executor(fsm.ExecutorKey{AppID: a.id})
+	assert.True(t, e.Delivered, "executor is %+v, want delivered", e)
 }
 
 func TestB121_UncommittedPlanLaunchesNothingAndIsRetried(t *testing.T) {
@@ -76,27 +82,26 @@ func TestB122_StateChangesAreForwardedAndFreeWorker(t *testing.T) {
 	fw.report(a.id, 0, sparkmsg.ExecutorRunning, nil)
 	u := a.updates()
 	wantLen(t, "updates", u, 1)
-	if u[0].State != sparkmsg.ExecutorRunning || u[0].WorkerHost != nil {
-		t.Errorf("the update is %+v", u[0])
-	}
+	assert.Equal(t, sparkmsg.ExecutorRunning, u[0].State)
+	assert.Nil(t, u[0].WorkerHost)
 	msg := "Command exited with code 1"
-	if !w.askBool(&fw.addr, &sparkmsg.ExecutorStateChanged{
+	assert.True(t, w.askBool(&fw.addr, &sparkmsg.ExecutorStateChanged{
 		AppID: a.id, State: sparkmsg.ExecutorExited, Message: &msg, ExitStatus: new(int32(1)),
-	}) {
-		t.Error("the report was answered with false")
-	}
+	}), "the report was answered with false")
 	u = a.updates()
 	wantLen(t, "updates", u, 2)
-	if x := u[1]; x.State != sparkmsg.ExecutorExited || x.Message == nil || *x.Message != msg || x.ExitStatus == nil ||
-		*x.ExitStatus != 1 || x.WorkerHost != nil {
-		t.Errorf("the update is %+v", x)
-	}
-	if ids := a.executors(); len(ids) != 1 || ids[0] != 1 {
-		t.Errorf("executors are %v, want the replacement 1", ids)
-	}
-	if e := fw.entry(); e.CoresUsed != 1 {
-		t.Errorf("the worker has %d cores in use", e.CoresUsed)
-	}
+	x := u[1]
+	assert.Equal(t, sparkmsg.ExecutorExited, x.State)
+	require.NotNil(t, x.Message)
+	assert.Equal(t, msg, *x.Message)
+	require.NotNil(t, x.ExitStatus)
+	assert.EqualValues(t, 1, *x.ExitStatus)
+	assert.Nil(t, x.WorkerHost)
+	ids := a.executors()
+	require.Len(t, ids, 1)
+	assert.Equal(t, 1, ids[0])
+	e := fw.entry()
+	assert.Equal(t, 1, e.CoresUsed, "the worker has %d cores in use", e.CoresUsed)
 }
 
 // The leader retries instead of returning an error, because Spark's worker waits two minutes after one. Only a deposed
@@ -116,9 +121,8 @@ func TestB128_ExecutorUpdateIsAnsweredAfterCommit(t *testing.T) {
 	wantLen(t, "responses before the commit", errs, 0)
 	w.held = false
 	w.advance(retryDelay)
-	if len(errs) != 1 || errs[0] != nil {
-		t.Fatalf("responses = %v, want one without a failure", errs)
-	}
+	require.Len(t, errs, 1, "responses")
+	require.NoError(t, errs[0])
 	wantLen(t, "executors", a.executors(), 1)
 	report = &sparkmsg.ExecutorStateChanged{
 		AppID: a.id, ExecID: 1, State: sparkmsg.ExecutorExited, ExitStatus: new(int32(0)),
@@ -128,9 +132,8 @@ func TestB128_ExecutorUpdateIsAnsweredAfterCommit(t *testing.T) {
 	w.fail(errors.New("leadership is being transferred"))
 	wantLen(t, "responses while it leads", errs, 1)
 	w.core.Deposed(w.term)
-	if len(errs) != 2 || errs[1] == nil {
-		t.Fatalf("responses = %v, want a failure at last", errs)
-	}
+	require.Len(t, errs, 2, "responses")
+	require.Error(t, errs[1])
 	w.held = false
 	w.term++
 	w.elect()
@@ -158,9 +161,7 @@ func TestB123_ExecutorFailureCounting(t *testing.T) {
 			fw := w.joined(1)
 			a := w.joinedApp(1, maxCores(1))
 			fw.report(a.id, 0, c.state, c.exit)
-			if n := a.entry().RetryCount; n != c.want {
-				t.Errorf("%d failures are counted, want %d", n, c.want)
-			}
+			assert.Equal(t, c.want, a.entry().RetryCount, "failures are counted")
 		})
 	}
 }
@@ -177,12 +178,9 @@ func TestB124_TenFailuresWithoutRunningFailApplication(t *testing.T) {
 	a.wantState(fsm.AppFailed)
 	removed := got[*sparkmsg.ApplicationRemoved](w.net, a.addr)
 	wantLen(t, "B-114: ApplicationRemoved", removed, 1)
-	if removed[0].Message != "FAILED" {
-		t.Errorf("ApplicationRemoved = %q", removed[0].Message)
-	}
-	if _, ok := w.core.term.apps.sessions[a.id]; ok {
-		t.Error("failed application still has a session")
-	}
+	assert.Equal(t, "FAILED", removed[0].Message, "ApplicationRemoved")
+	_, ok := w.core.term.apps.sessions[a.id]
+	assert.False(t, ok, "failed application still has a session")
 }
 
 func TestB124_B177_OneBrokenWorkerDoesNotFailApplication(t *testing.T) {
@@ -240,14 +238,10 @@ func TestB125_G44_SustainedRunningResetsFailureCount(t *testing.T) {
 		fw.report(a.id, i, sparkmsg.ExecutorFailed, nil)
 	}
 	fw.report(a.id, 5, sparkmsg.ExecutorRunning, nil)
-	if n := a.entry().RetryCount; n != 5 {
-		t.Errorf("%d failures are counted at the moment of RUNNING, want 5", n)
-	}
+	assert.Equal(t, 5, a.entry().RetryCount, "failures are counted at the moment of RUNNING")
 	w.advance(31 * time.Second)
 	fw.report(a.id, 5, sparkmsg.ExecutorFailed, nil)
-	if n := a.entry().RetryCount; n != 1 {
-		t.Errorf("%d failures are counted, want the last one only", n)
-	}
+	assert.Equal(t, 1, a.entry().RetryCount, "failures are counted, want the last one only")
 }
 
 func TestB126_KilledExecutorIsFreedAtOnceWithoutUpdate(t *testing.T) {
@@ -257,17 +251,13 @@ func TestB126_KilledExecutorIsFreedAtOnceWithoutUpdate(t *testing.T) {
 	fw.runAll()
 	a.target(1)
 	updates := len(a.updates())
-	if !w.askBool(&a.addr, &sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"0"}}) {
-		t.Error("KillExecutors was answered with false")
-	}
+	assert.True(t, w.askBool(&a.addr, &sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"0"}}),
+		"KillExecutors was answered with false")
 	kills := fw.kills()
 	wantLen(t, "kills", kills, 1)
-	if kills[0].ExecID != 0 || kills[0].MasterURL != "spark://master1:7077" {
-		t.Errorf("the kill is %+v", kills[0])
-	}
-	if e := fw.entry(); e.CoresUsed != 1 {
-		t.Errorf("%d cores are in use", e.CoresUsed)
-	}
+	assert.Zero(t, kills[0].ExecID)
+	assert.Equal(t, "spark://master1:7077", kills[0].MasterURL)
+	assert.Equal(t, 1, fw.entry().CoresUsed, "cores are in use")
 	// The worker's own update comes later and is answered with true (B-127).
 	fw.report(a.id, 0, sparkmsg.ExecutorKilled, new(int32(143)))
 	wantLen(t, "updates", a.updates(), updates)
@@ -303,9 +293,7 @@ func TestB127_UpdateFromOtherWorkerIsIgnored(t *testing.T) {
 	other := w.joined(2)
 	other.report(a.id, 0, sparkmsg.ExecutorExited, new(int32(1)))
 	wantLen(t, "executors", a.executors(), 1)
-	if a.entry().RunningCount != 1 {
-		t.Error("another worker ended the executor")
-	}
+	assert.Equal(t, 1, a.entry().RunningCount, "another worker ended the executor")
 }
 
 func TestG15_S16_ExecutorIDsAreNeverReused(t *testing.T) {
@@ -333,9 +321,7 @@ func TestG15_S16_ExecutorIDsAreNeverReused(t *testing.T) {
 	three.register()
 	launches := three.launches()
 	wantLen(t, "launches", launches, 1)
-	if launches[0].ExecID != 3 {
-		t.Errorf("the new executor has ID %d, want 3: 0, 1 and 2 are used up", launches[0].ExecID)
-	}
+	assert.EqualValues(t, 3, launches[0].ExecID, "the new executor has ID, 1 and 2 are used up")
 }
 
 // RUNNING may be repeated after a takeover or a lost response.
@@ -348,9 +334,9 @@ func TestG16_RepeatedRunningIsIdempotent(t *testing.T) {
 	w.failover()
 	fw.online()
 	fw.report(a.id, 0, sparkmsg.ExecutorRunning, nil)
-	if e := a.entry(); e.RunningCount != 1 || e.CoresGranted != 1 {
-		t.Errorf("%d executors run on %d cores", e.RunningCount, e.CoresGranted)
-	}
+	e := a.entry()
+	assert.Equal(t, 1, e.RunningCount)
+	assert.Equal(t, 1, e.CoresGranted)
 	wantLen(t, "updates of the new leader", a.updates(), 0)
 }
 
@@ -361,8 +347,8 @@ func TestG38_ExecutorExitDuringTakeoverIsCommitted(t *testing.T) {
 	fw.runAll()
 	w.failover()
 	fw.report(a.id, 0, sparkmsg.ExecutorExited, new(int32(0)))
-	if e := a.entry(); e.CoresGranted != 1 || e.ExecutorCount != 1 {
-		t.Errorf("the application still has %d cores in %d executors", e.CoresGranted, e.ExecutorCount)
-	}
+	e := a.entry()
+	assert.Equal(t, 1, e.CoresGranted)
+	assert.Equal(t, 1, e.ExecutorCount)
 	wantLen(t, "updates before the driver's acknowledgement", a.updates(), 1)
 }

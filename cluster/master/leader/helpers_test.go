@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -77,9 +79,7 @@ func newStandby(t *testing.T, change ...func(*Config)) *world {
 	}
 	w.newCore(cfg)
 	t.Cleanup(func() {
-		if err := fsm.Check(w.machine.View()); err != nil {
-			t.Errorf("invariants: %v", err)
-		}
+		assert.NoError(t, fsm.Check(w.machine.View()), "invariants")
 		if t.Failed() {
 			t.Logf("log of the masters:\n%s", w.log)
 		}
@@ -164,9 +164,7 @@ func (w *world) commit(cmds ...fsm.Command) []fsm.Applied {
 			if err == nil {
 				cmd, err = fsm.DecodeCommand(entry)
 			}
-			if err != nil {
-				w.t.Fatal(err)
-			}
+			require.NoError(w.t, err)
 		}
 		out = append(out, fsm.Applied{
 			Index: w.index, Term: w.term, Cmd: cmd, Result: w.machine.Apply(w.index, w.term, cmd),
@@ -256,9 +254,7 @@ func wantReasonCodes(w *world, want ...fsm.ReasonCode) {
 	for _, cmd := range committed[fsm.FinishApplication](w) {
 		codes = append(codes, cmd.Code)
 	}
-	if !slices.Equal(codes, want) {
-		w.t.Errorf("reason codes = %v, want %v", codes, want)
-	}
+	assert.Equal(w.t, want, codes, "reason codes")
 }
 
 // ask sends a request. The returned function yields the response, and fails the test unless there is exactly one.
@@ -272,9 +268,7 @@ func (w *world) ask(from *sparkmsg.Address, msg sparkmsg.Message) func() (sparkm
 	w.settle()
 	return func() (sparkmsg.Message, error) {
 		w.t.Helper()
-		if len(answers) != 1 {
-			w.t.Fatalf("%s was answered %d times", msg.MessageName(), len(answers))
-		}
+		require.Len(w.t, answers, 1, msg.MessageName())
 		return answers[0], errs[0]
 	}
 }
@@ -283,13 +277,9 @@ func (w *world) ask(from *sparkmsg.Address, msg sparkmsg.Message) func() (sparkm
 func (w *world) askBool(from *sparkmsg.Address, msg sparkmsg.Message) bool {
 	w.t.Helper()
 	answer, err := w.ask(from, msg)()
-	if err != nil {
-		w.t.Fatalf("%s failed: %v", msg.MessageName(), err)
-	}
+	require.NoError(w.t, err, "%s failed", msg.MessageName())
 	yes, ok := answer.(*sparkmsg.Boolean)
-	if !ok {
-		w.t.Fatalf("%s was answered with %T", msg.MessageName(), answer)
-	}
+	require.True(w.t, ok, "%s was answered with %T", msg.MessageName(), answer)
 	return yes.Value
 }
 
@@ -594,12 +584,8 @@ func (r *fakeReleases) answerOne() bool {
 func asReceived[M sparkmsg.Message](t *testing.T, msg M, version sparkmsg.WireVersion) M {
 	t.Helper()
 	stream, err := sparkmsg.Encode(msg, version)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	decoded, err := sparkmsg.Decode(stream)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return decoded.Msg.(M)
 }

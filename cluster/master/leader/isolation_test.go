@@ -4,9 +4,11 @@ import (
 	"errors"
 	"maps"
 	"slices"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -44,9 +46,7 @@ func (s *fakeStandbys) Transfer(standby string, done func(error)) {
 
 func (s *fakeStandbys) wantTransfers(want ...string) {
 	s.w.t.Helper()
-	if !slices.Equal(s.transfers, want) {
-		s.w.t.Errorf("transfers to %v, want %v", s.transfers, want)
-	}
+	assert.Equal(s.w.t, want, s.transfers)
 }
 
 // joinedFleet registers n workers, and returns them and their addresses.
@@ -81,9 +81,8 @@ func (w *world) rejectTraffic(workers ...*fakeWorker) {
 
 func wantRemovals(w *world, want int) {
 	w.t.Helper()
-	if got := len(committed[fsm.RemoveWorker](w)) + len(committed[fsm.FinishApplication](w)); got != want {
-		w.t.Errorf("%d workers and applications were removed, want %d", got, want)
-	}
+	assert.Equal(w.t, want, len(committed[fsm.RemoveWorker](w))+len(committed[fsm.FinishApplication](w)),
+		"workers and applications were removed")
 }
 
 func TestIsolatedLeaderMovesLeadership(t *testing.T) {
@@ -107,9 +106,8 @@ func TestIsolatedLeaderMovesLeadership(t *testing.T) {
 			wantRemovals(w, 0)
 			w.standbys.wantTransfers("b")
 			events := committed[fsm.RecordEvent](w)
-			if len(events) != 1 || !strings.Contains(events[0].Event.Reason, "workers are silent") {
-				t.Errorf("events = %+v, want one with the reason", events)
-			}
+			require.Len(t, events, 1, "events")
+			assert.Contains(t, events[0].Event.Reason, "workers are silent")
 		})
 	}
 }
@@ -200,9 +198,7 @@ func TestExitedWorkersAreRemovedAfterFewProbes(t *testing.T) {
 	w.rejectTraffic(workers...)
 	w.advance(10 * time.Millisecond)
 	wantRemovals(w, len(workers))
-	if w.standbys.probes > 2*sampleSize {
-		t.Errorf("the standby was asked for %d probes", w.standbys.probes)
-	}
+	assert.LessOrEqual(t, w.standbys.probes, 2*sampleSize, "the standby was asked for %d probes", w.standbys.probes)
 }
 
 func TestRefusalCountsIfStandbyDoesNotRespond(t *testing.T) {
@@ -270,23 +266,20 @@ func TestStandbyProbesOnlyAddressesOfTheState(t *testing.T) {
 		w.settle()
 		return result
 	}
-	if got := probe(fw.addr); !got.Reached || !got.Isolated {
-		t.Errorf("result for the worker = %+v, want reached and isolated", got)
-	}
+	got := probe(fw.addr)
+	assert.True(t, got.Reached, "result for the worker: got.Reached")
+	assert.True(t, got.Isolated, "result for the worker: got.Isolated")
 	w.advance(time.Hour)
-	if got := probe(app.addr); !got.Reached || got.Isolated {
-		t.Errorf("result for the driver, an hour later = %+v, want only reached", got)
-	}
-	if probe(stranger.addr).Reached || w.net.probed[stranger.addr] > 0 {
-		t.Error("an address outside the state was probed")
-	}
+	got = probe(app.addr)
+	assert.True(t, got.Reached, "result for the driver, an hour later: got.Reached")
+	assert.False(t, got.Isolated, "result for the driver, an hour later: got.Isolated")
+	assert.False(t, probe(stranger.addr).Reached, "an address outside the state was probed")
+	assert.LessOrEqual(t, w.net.probed[stranger.addr], 0)
 
 	delete(w.net.reach, fw.addr)
 	clear(w.net.probed)
 	for range 2 * maxStandbyProbes {
 		probe(fw.addr)
 	}
-	if n := w.net.probed[fw.addr]; n != maxStandbyProbes {
-		t.Errorf("%d probes are in flight, want %d", n, maxStandbyProbes)
-	}
+	assert.Equal(t, maxStandbyProbes, w.net.probed[fw.addr], "probes are in flight")
 }

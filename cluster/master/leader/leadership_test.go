@@ -1,9 +1,10 @@
 package leader
 
 import (
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -43,9 +44,7 @@ func TestUnconfirmedLeaderRespondsAsStandby(t *testing.T) {
 			}
 			want := func(when string, responses ...bool) {
 				t.Helper()
-				if !slices.Equal(standby, responses) {
-					t.Fatalf("%s, the responses as a standby are %v, want %v", when, standby, responses)
-				}
+				require.Equal(t, responses, standby, "%s, the responses as a standby", when)
 			}
 			ask()
 			ask()

@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -22,33 +25,26 @@ func TestLeaseLapseResynchronizesPeers(t *testing.T) {
 	},
 		func(sparkmsg.Message, error) {})
 	w.settle()
-	if w.net.dropped == 0 {
-		t.Fatal("nothing was dropped")
-	}
+	require.NotZero(t, w.net.dropped, "nothing was dropped")
 	updates := len(a.updates())
 	*w.lease = true
 	w.core.PushesDropped()
 	w.advance(2 * time.Second)
 	for _, peer := range []sparkmsg.Address{fw.addr, a.addr} {
-		if len(got[*sparkmsg.MasterChanged](w.net, peer)) == 0 {
-			t.Errorf("%s was not sent MasterChanged", peer.String())
-		}
+		assert.NotEmpty(t, got[*sparkmsg.MasterChanged](w.net, peer), "%s was not sent MasterChanged", peer.String())
 	}
-	if len(a.updates()) == updates {
-		t.Error("the end of the executor was not repeated to the driver")
-	}
+	assert.NotEqual(t, updates, len(a.updates()), "the end of the executor was not repeated to the driver")
 	fw.schedulerState(running(a.id, 1))
 	a.acknowledge()
-	if ids := a.executors(); len(ids) != 2 || ids[0] != 1 {
-		t.Errorf("executors are %v, want 1 and a replacement", ids)
-	}
+	ids := a.executors()
+	require.Len(t, ids, 2)
+	assert.Equal(t, 1, ids[0])
 	fw.wantState(fsm.WorkerAlive)
 	for _, aw := range w.core.Status().Awaited {
 		t.Errorf("still awaited: %+v", aw)
 	}
-	if launches := fw.launches(); launches[len(launches)-1].ExecID < 2 {
-		t.Errorf("the replacement was not launched: %+v", launches[len(launches)-1])
-	}
+	launches := fw.launches()
+	assert.GreaterOrEqual(t, launches[len(launches)-1].ExecID, int32(2), "the replacement was not launched")
 }
 
 func TestDroppedMessagesOnStandbyAreIgnored(t *testing.T) {
@@ -81,9 +77,9 @@ func TestNoLaunchUntilResynchronization(t *testing.T) {
 	w.advance(2 * time.Second)
 	fw.schedulerState()
 	w.advance(2 * time.Second)
-	if l := fw.launches(); len(l) != 1 || l[0].ExecID != 1 {
-		t.Errorf("executor launches after the report are %+v, want number 1", l)
-	}
+	l := fw.launches()
+	require.Len(t, l, 1)
+	assert.EqualValues(t, 1, l[0].ExecID)
 	if l := fw.driverLaunches(); len(l) != 1 || l[0].DriverID != driver {
 		t.Errorf("driver launches after the report are %+v", l)
 	}

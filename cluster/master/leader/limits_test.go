@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -17,9 +20,7 @@ func TestRepeatedTargetsAreNotProposed(t *testing.T) {
 	w.joined(1)
 	a := w.joinedApp(1, initialLimit(0))
 	for range 5 {
-		if !a.target(2) {
-			t.Fatal("response is false")
-		}
+		require.True(t, a.target(2), "response is false")
 	}
 	wantLen(t, "SetTargets", committed[fsm.SetTargets](w), 1)
 	w.held = true
@@ -30,13 +31,11 @@ func TestRepeatedTargetsAreNotProposed(t *testing.T) {
 	}
 	w.held = false
 	w.settle()
-	if p, _ := a.entry().Profile(0); p.Target != 2 {
-		t.Errorf("the target is %d, want the last one, 2", p.Target)
-	}
+	p, _ := a.entry().Profile(0)
+	assert.Equal(t, 2, p.Target, "the target")
 	*w.lease = false
-	if _, err := w.ask(&a.addr, &sparkmsg.RequestExecutors{AppID: a.id})(); err == nil {
-		t.Error("it was answered from the state without a lease")
-	}
+	_, err := w.ask(&a.addr, &sparkmsg.RequestExecutors{AppID: a.id})()
+	assert.Error(t, err, "it was answered from the state without a lease")
 }
 
 func TestExecutorUpdateFromNonWorkerIsIgnored(t *testing.T) {
@@ -47,17 +46,14 @@ func TestExecutorUpdateFromNonWorkerIsIgnored(t *testing.T) {
 	commands := len(w.proposed)
 	exited := &sparkmsg.ExecutorStateChanged{AppID: a.id, ExecID: 0, State: sparkmsg.ExecutorExited}
 	for _, from := range []*sparkmsg.Address{nil, {Host: "nowhere", Port: 9}, &a.addr} {
-		if !w.askBool(from, exited) {
-			t.Errorf("a report from %v was answered with false", from)
-		}
+		assert.True(t, w.askBool(from, exited), "a report from %v was answered with false", from)
 	}
-	if len(a.executors()) != 1 || len(w.proposed) != commands {
-		t.Error("update from a non-worker was accepted")
-	}
+	assert.Len(t, a.executors(), 1, "update from a non-worker was accepted")
+	assert.Len(t, w.proposed, commands)
 	fw.report(a.id, 0, sparkmsg.ExecutorExited, nil)
-	if ids := a.executors(); len(ids) != 1 || ids[0] != 1 {
-		t.Errorf("executors are %v, want the replacement 1", ids)
-	}
+	ids := a.executors()
+	require.Len(t, ids, 1)
+	assert.Equal(t, 1, ids[0])
 }
 
 // Each unknown worker causes one line per minute, and the total is bounded too.
@@ -70,21 +66,16 @@ func TestPeersCannotFloodLog(t *testing.T) {
 		beat("one")
 		beat("two")
 	}
-	if n := lines(); n != 2 {
-		t.Fatalf("%d lines, want 2", n)
-	}
+	require.Equal(t, 2, lines(), "lines")
 	w.advance(time.Minute)
 	beat("one")
-	if n := lines(); n != 3 || !strings.Contains(w.log.String(), "suppressed=99") {
-		t.Errorf("%d lines, want 3 with a count of suppressed lines", n)
-	}
+	assert.Equal(t, 3, lines())
+	assert.Contains(t, w.log.String(), "suppressed=99")
 	const flood = 5000
 	for i := range flood {
 		beat(fmt.Sprintf("worker-%d", i))
 	}
-	if n := lines(); n > flood/4 {
-		t.Errorf("%d lines for %d unknown workers", n, flood)
-	}
+	assert.LessOrEqual(t, lines(), flood/4, "lines for %d unknown workers", flood)
 	wantLen(t, "ReconnectWorker", pushed[*sparkmsg.ReconnectWorker](conn), 201+flood)
 }
 
@@ -96,13 +87,11 @@ func TestNamesCannotForgeLogLines(t *testing.T) {
 	w.core.OneWay(w.conn(sparkmsg.Address{Host: "h", Port: 1}), nil, endpointMaster, wireE,
 		&sparkmsg.Heartbeat{WorkerID: "w\n[INFO] forged"})
 	for _, line := range strings.Split(w.log.String(), "\n") {
-		if strings.HasPrefix(line, "[INFO] forged") || strings.Contains(line, "\x1b") || len(line) > 3000 {
-			t.Errorf("a line is %q", line)
-		}
+		assert.NotRegexp(t, `^\[INFO\] forged`, line)
+		assert.NotContains(t, line, "\x1b")
+		assert.LessOrEqual(t, len(line), 3000)
 	}
-	if !strings.Contains(w.log.String(), `a\n[INFO] forged\x1b`) {
-		t.Error("the name is not shown")
-	}
+	assert.Contains(t, w.log.String(), `a\n[INFO] forged\x1b`, "the name is not shown")
 }
 
 func TestIDOfLiveWorkerCannotBeTaken(t *testing.T) {
@@ -133,9 +122,9 @@ func TestIDOfLiveWorkerCannotBeTaken(t *testing.T) {
 		w.settle()
 		wantLen(t, "refusals of another "+name+" after a takeover", pushed[*sparkmsg.RegisterWorkerFailed](impostor),
 			refusals)
-		if e := fw.entry(); e.Address != toFSMAddress(fw.addr) || e.Host != fw.host {
-			t.Errorf("the worker is at %+v now", e.Address)
-		}
+		e := fw.entry()
+		assert.Equal(t, toFSMAddress(fw.addr), e.Address)
+		assert.Equal(t, fw.host, e.Host)
 	}
 }
 
@@ -149,9 +138,8 @@ func TestIDOfUnreachableWorkerCanMove(t *testing.T) {
 	fw.online()
 	fw.register()
 	wantLen(t, "refusals", pushed[*sparkmsg.RegisterWorkerFailed](fw.conn), 0)
-	if e := fw.entry(); e.Address != toFSMAddress(fw.addr) {
-		t.Errorf("the worker is at %+v", e.Address)
-	}
+	e := fw.entry()
+	assert.Equal(t, toFSMAddress(fw.addr), e.Address)
 }
 
 // This requires that the new leader has reached them before.
@@ -222,9 +210,7 @@ func TestStandbyProbesAreBounded(t *testing.T) {
 		fw.register()
 	}
 	wantLen(t, "probes in flight", w.net.open, maxStandbyProbes)
-	if n := len(w.core.reach.reached); n > maxStandbyProbes {
-		t.Errorf("%d addresses are remembered", n)
-	}
+	assert.LessOrEqual(t, len(w.core.reach.reached), maxStandbyProbes, "addresses are remembered")
 }
 
 func TestStandbyPrunesAddressesOfGonePeers(t *testing.T) {
@@ -236,8 +222,7 @@ func TestStandbyPrunesAddressesOfGonePeers(t *testing.T) {
 	}
 	late := w.worker(2)
 	late.register()
-	if !w.core.reach.reached[late.addr] || !w.core.reach.reached[here.addr] || len(w.core.reach.reached) > 2 {
-		t.Errorf("%d addresses are kept; new peer: %t, registered peer: %t",
-			len(w.core.reach.reached), w.core.reach.reached[late.addr], w.core.reach.reached[here.addr])
-	}
+	assert.True(t, w.core.reach.reached[late.addr], "new peer, registered peer: w.core.reach.reached[late.addr]")
+	assert.True(t, w.core.reach.reached[here.addr], "new peer, registered peer: w.core.reach.reached[here.addr]")
+	assert.LessOrEqual(t, len(w.core.reach.reached), 2)
 }

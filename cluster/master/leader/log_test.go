@@ -1,8 +1,10 @@
 package leader
 
 import (
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -14,13 +16,12 @@ func TestLogRedactsJarURL(t *testing.T) {
 	fw := w.joined(1)
 	const jar = "https://me:s3cret@host/a.jar?sig=s3cret"
 	w.submitted(func(d *sparkmsg.DriverDescription) { d.JarURL = jar })
-	if log := w.log.String(); strings.Contains(log, "s3cret") ||
-		!strings.Contains(log, "jar=https://...@host/a.jar?...") {
-		t.Errorf("log: %s", log)
-	}
-	if l := fw.driverLaunches(); len(l) != 1 || l[0].DriverDesc.JarURL != jar {
-		t.Errorf("launches = %+v", l)
-	}
+	log := w.log.String()
+	assert.NotContains(t, log, "s3cret", "log")
+	assert.Contains(t, log, "jar=https://...@host/a.jar?...")
+	l := fw.driverLaunches()
+	require.Len(t, l, 1, "launches")
+	assert.Equal(t, jar, l[0].DriverDesc.JarURL)
 }
 
 // Spark's worker quotes the jar's URL in the exception that it reports.
@@ -30,23 +31,16 @@ func TestReportedExceptionIsRedacted(t *testing.T) {
 	id := w.submitted()
 	raw, err := sparkmsg.Encode(&sparkmsg.DriverStateChanged{DriverID: id, State: sparkmsg.DriverError,
 		Exception: &sparkmsg.Exception{Message: "401 for URL: https://me:s3cret@host/a.jar"}}, sparkmsg.WireE)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	m, err := sparkmsg.Decode(raw)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	fw.send(m.Msg)
 	client := w.conn(sparkmsg.Address{Host: "client", Port: 1})
 	client.versions = wireE
 	sent, err := w.status(id, client).Exception.MarshalPayload()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, text := range []string{w.wantDriver(id, fsm.DriverStateError).Exception, string(sent)} {
-		if strings.Contains(text, "s3cret") || !strings.Contains(text, "@host/a.jar") {
-			t.Errorf("the exception is %q", text)
-		}
+		assert.NotContains(t, text, "s3cret")
+		assert.Contains(t, text, "@host/a.jar")
 	}
 }

@@ -2,9 +2,11 @@ package leader
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/fsm"
@@ -21,24 +23,21 @@ func TestB112_KillApplication(t *testing.T) {
 		w.settle()
 		return found, err
 	}
-	if found, err := kill(a.id); !found || err != nil {
-		t.Fatalf("the kill returned %t, %v", found, err)
-	}
+	found, err := kill(a.id)
+	require.True(t, found, "found")
+	require.NoError(t, err)
 	a.wantState(fsm.AppKilled)
 	removed := got[*sparkmsg.ApplicationRemoved](w.net, a.addr)
 	wantLen(t, "ApplicationRemoved", removed, 1)
-	if removed[0].Message != "KILLED" {
-		t.Errorf("ApplicationRemoved = %q", removed[0].Message)
-	}
+	assert.Equal(t, "KILLED", removed[0].Message, "ApplicationRemoved")
 	wantLen(t, "KillExecutor", fw.kills(), 1)
 	for _, id := range []string{a.id, "app-unknown"} {
-		if found, err := kill(id); found || err != nil {
-			t.Errorf("the kill of %s returned %t, %v", id, found, err)
-		}
+		found, err := kill(id)
+		require.False(t, found, "the kill of %s", id)
+		assert.NoError(t, err, "the kill of %s", id)
 	}
-	if _, err := newStandby(t).killApplication("x"); !isNotLeader(err) {
-		t.Errorf("standby returned %v, want NotLeaderError", err)
-	}
+	_, err = newStandby(t).killApplication("x")
+	assert.True(t, isNotLeader(err), "standby returned %v, want NotLeaderError", err)
 }
 
 func (w *world) killApplication(id string) (found bool, err error) {
@@ -57,23 +56,15 @@ func TestB065_DecommissionWorkers(t *testing.T) {
 		n, failure := -1, error(nil)
 		w.core.DecommissionWorkers(ids, func(got fsm.DecommissionResult, err error) { n, failure = got.Matched, err })
 		w.settle()
-		if failure != nil {
-			t.Errorf("%v: %v", ids, failure)
-		}
+		assert.NoError(t, failure, "%v", ids)
 		return n
 	}
-	if n := ask(one.id, "nowhere", one.id); n != 1 {
-		t.Errorf("%d workers match, want 1", n)
-	}
+	assert.Equal(t, 1, ask(one.id, "nowhere", one.id), "workers match")
 	one.wantState(fsm.WorkerDecommissioned)
 	two.wantState(fsm.WorkerAlive)
 	wantLen(t, "DecommissionWorker", got[*sparkmsg.DecommissionWorker](w.net, one.addr), 1)
-	if n := ask(one.id, two.id); n != 2 {
-		t.Errorf("%d workers match, want 2: one of them again", n)
-	}
-	if n := ask("nowhere"); n != 0 {
-		t.Errorf("%d workers match nowhere", n)
-	}
+	assert.Equal(t, 2, ask(one.id, two.id), "workers match")
+	assert.Zero(t, ask("nowhere"), "workers match nowhere")
 }
 
 func TestG42_DecommissionReplacesExecutorsAtOnce(t *testing.T) {
@@ -87,9 +78,7 @@ func TestG42_DecommissionReplacesExecutorsAtOnce(t *testing.T) {
 		n = got.Matched
 	})
 	w.settle()
-	if n != 1 {
-		t.Errorf("%d workers match, want 1", n)
-	}
+	assert.Equal(t, 1, n, "workers match")
 	wantLen(t, "launches elsewhere", two.launches(), 1)
 	wantLen(t, "executors", a.executors(), 2) // The old one keeps running.
 }
@@ -101,9 +90,7 @@ func TestS33_DecommissionIsRefusedWhileDisabled(t *testing.T) {
 	var failure error
 	w.core.DecommissionWorkers([]string{fw.id}, func(_ fsm.DecommissionResult, err error) { failure = err })
 	w.settle()
-	if !errors.Is(failure, ErrDecommissionDisabled) {
-		t.Errorf("error = %v", failure)
-	}
+	assert.ErrorIs(t, failure, ErrDecommissionDisabled)
 	fw.wantState(fsm.WorkerAlive)
 }
 
@@ -119,12 +106,8 @@ func TestDrainedWorkerGetsNoNewWork(t *testing.T) {
 		w.settle()
 		return n
 	}
-	if n := drain(true, true); n != 0 {
-		t.Errorf("idleOnly drained %d busy workers", n)
-	}
-	if n := drain(true, false); n != 1 {
-		t.Errorf("%d workers are drained, want 1", n)
-	}
+	assert.Zero(t, drain(true, true))
+	assert.Equal(t, 1, drain(true, false), "workers are drained")
 	w.wantDriver(runs, fsm.DriverStateRunning)
 	waits := w.submitted()
 	w.wantDriver(waits, fsm.DriverStateSubmitted)
@@ -154,30 +137,27 @@ func TestS35_OperatorClearsApplicationExclusion(t *testing.T) {
 	w.advance(31 * time.Second)
 	fw.schedulerState() // lists neither executor
 	for _, a := range []*fakeApp{one, two} {
-		if got := a.entry().ExcludedWorkers; len(got) != 1 {
-			t.Fatalf("excluded workers of %s are %v", a.id, got)
-		}
+		require.Len(t, a.entry().ExcludedWorkers, 1, "excluded workers of %s", a.id)
 		wantLen(t, "executors", a.executors(), 0)
 	}
 	for _, ids := range [][2]string{{"worker-unknown", ""}, {fw.id, "app-unknown"}} {
-		if n, err := w.clearExclusions(ids[0], ids[1]); n != 0 || err != nil {
-			t.Errorf("clearing %v = %d, %v; want 0", ids, n, err)
-		}
+		n, err := w.clearExclusions(ids[0], ids[1])
+		assert.Zero(t, n, "clearing %v", ids)
+		assert.NoError(t, err, "clearing %v", ids)
 	}
-	if n, err := w.clearExclusions(fw.id, one.id); n != 1 || err != nil {
-		t.Fatalf("clearing one exclusion = %d, %v; want 1", n, err)
-	}
+	n, err := w.clearExclusions(fw.id, one.id)
+	require.Equal(t, 1, n, "clearing one exclusion")
+	require.NoError(t, err)
 	wantLen(t, "exclusions", one.entry().ExcludedWorkers, 0)
 	wantLen(t, "exclusions of the other application", two.entry().ExcludedWorkers, 1)
 	wantLen(t, "executors, at once", one.executors(), 1)
-	if n, err := w.clearExclusions(fw.id, ""); n != 1 || err != nil {
-		t.Errorf("clearing all exclusions = %d, %v; want 1", n, err)
-	}
+	n, err = w.clearExclusions(fw.id, "")
+	assert.Equal(t, 1, n, "clearing all exclusions")
+	assert.NoError(t, err)
 	wantLen(t, "executors, at once", two.executors(), 1)
 	standby := newStandby(t)
-	if _, err := standby.clearExclusions("x", ""); !isNotLeader(err) {
-		t.Errorf("standby returned %v, want NotLeaderError", err)
-	}
+	_, err = standby.clearExclusions("x", "")
+	assert.True(t, isNotLeader(err), "standby returned %v, want NotLeaderError", err)
 }
 
 // Driver exclusions are not replicated.
@@ -190,16 +170,16 @@ func TestS35_OperatorClearsDriverExclusion(t *testing.T) {
 	d := w.driver(w.submitted())
 	w.advance(2 * time.Minute)
 	w.wantDriver(d.ID, fsm.DriverStateSubmitted)
-	if got := w.core.Status().DriverExclusions[fw.id]; len(got) != 1 || got[0] != d.WireVersions {
-		t.Fatalf("the status has %v", got)
-	}
-	if n, err := w.clearExclusions(fw.id, "app-unknown"); n != 0 || err != nil {
-		t.Errorf("clearing for an unknown application = %d, %v; want 0", n, err)
-	}
+	got := w.core.Status().DriverExclusions[fw.id]
+	require.Len(t, got, 1)
+	require.Equal(t, d.WireVersions, got[0])
+	n, err := w.clearExclusions(fw.id, "app-unknown")
+	assert.Zero(t, n, "clearing for an unknown application")
+	assert.NoError(t, err)
 	w.wantDriver(d.ID, fsm.DriverStateSubmitted)
-	if n, err := w.clearExclusions(fw.id, ""); n != 1 || err != nil {
-		t.Errorf("clearing all exclusions = %d, %v; want 1", n, err)
-	}
+	n, err = w.clearExclusions(fw.id, "")
+	assert.Equal(t, 1, n, "clearing all exclusions")
+	assert.NoError(t, err)
 	w.wantDriver(d.ID, fsm.DriverStateRunning)
 	wantLen(t, "driver exclusions", w.core.Status().DriverExclusions[fw.id], 0)
 }
@@ -209,42 +189,36 @@ func TestServiceOperatorCalls(t *testing.T) {
 	ctx, cancel := context.WithTimeout(context.Background(), 20*time.Second)
 	defer cancel()
 	svc.Deposed(1)
-	if _, err := svc.KillDriver(ctx, "d"); !isNotLeader(err) {
-		t.Errorf("standby returned %v, want NotLeaderError", err)
-	}
-	if svc.Ready() {
-		t.Error("a standby is ready")
-	}
+	_, err := svc.KillDriver(ctx, "d")
+	assert.True(t, isNotLeader(err), "standby returned %v, want NotLeaderError", err)
+	assert.False(t, svc.Ready(), "a standby is ready")
 	svc.Elected(1, Election{Reason: "test"})
 	eventually.True(t, "ready", svc.Ready)
 	s, err := svc.SubmitDriver(ctx, DriverRequest{Desc: driverDesc(), WireVersions: wireE, Release: "4.3.0"})
-	if err != nil || !s.Success {
-		t.Fatalf("the submission returned %+v, %v", s, err)
-	}
-	if st, err := svc.DriverStatus(ctx, s.ID); err != nil || !st.Found || st.State != sparkmsg.DriverSubmitted {
-		t.Errorf("the status is %+v, %v", st, err)
-	}
-	if k, err := svc.KillDriver(ctx, s.ID); err != nil || !k.Success {
-		t.Errorf("the kill returned %+v, %v", k, err)
-	}
-	if k, err := svc.KillAllDrivers(ctx); err != nil || !k.Success {
-		t.Errorf("the kill of all returned %+v, %v", k, err)
-	}
-	if found, err := svc.KillApplication(ctx, "x"); err != nil || found {
-		t.Errorf("the kill of an application returned %t, %v", found, err)
-	}
-	if _, err := svc.DecommissionWorkers(ctx, []string{"x"}); err == nil {
-		t.Error("decommissioning succeeded although it is disabled")
-	}
-	if n, err := svc.ClearExclusions(ctx, "x", ""); err != nil || n != 0 {
-		t.Errorf("ClearExclusions for an unknown worker = %d, %v", n, err)
-	}
+	require.NoError(t, err)
+	require.True(t, s.Success, "s.Success")
+	st, err := svc.DriverStatus(ctx, s.ID)
+	require.NoError(t, err)
+	assert.True(t, st.Found, "st.Found")
+	assert.Equal(t, sparkmsg.DriverSubmitted, st.State)
+	k, err := svc.KillDriver(ctx, s.ID)
+	require.NoError(t, err)
+	assert.True(t, k.Success, "k.Success")
+	k, err = svc.KillAllDrivers(ctx)
+	require.NoError(t, err)
+	assert.True(t, k.Success, "k.Success")
+	found, err := svc.KillApplication(ctx, "x")
+	require.NoError(t, err)
+	assert.False(t, found, "found")
+	_, err = svc.DecommissionWorkers(ctx, []string{"x"})
+	assert.Error(t, err, "decommissioning succeeded although it is disabled")
+	n, err := svc.ClearExclusions(ctx, "x", "")
+	require.NoError(t, err)
+	assert.Zero(t, n, "ClearExclusions for an unknown worker")
 	if n, err := svc.DrainHost(ctx, "x", true, false); err != nil || !n.Changed {
 		t.Errorf("DrainHost for a host without workers = %v, %v", n, err)
 	}
-	if err := svc.ClearCompleted(ctx); err != nil {
-		t.Errorf("clearing failed: %v", err)
-	}
+	assert.NoError(t, svc.ClearCompleted(ctx), "clearing failed")
 	p.hold()
 	done := make(chan error, 1)
 	go func() {
@@ -253,10 +227,9 @@ func TestServiceOperatorCalls(t *testing.T) {
 	}()
 	eventually.True(t, "the command", func() bool { st, err := svc.Status(ctx); return err == nil && st.Pending > 0 })
 	stop()
-	if err := <-done; !errors.Is(err, ErrUnknownOutcome) {
-		t.Errorf("request in flight failed with %v, want ErrUnknownOutcome", err)
-	}
-	if _, err := svc.KillDriver(ctx, s.ID); err == nil || svc.Ready() {
-		t.Errorf("stopped service returned %v", err)
-	}
+	err = <-done
+	assert.ErrorIs(t, err, ErrUnknownOutcome, "request in flight failed with %v", err)
+	_, err = svc.KillDriver(ctx, s.ID)
+	require.Error(t, err)
+	assert.False(t, svc.Ready(), "svc.Ready()")
 }

@@ -4,6 +4,9 @@ import (
 	"errors"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestPacerLimitsRate(t *testing.T) {
@@ -14,24 +17,16 @@ func TestPacerLimitsRate(t *testing.T) {
 	for range 3 * paceBurst {
 		p.do(item)
 	}
-	if started != paceBurst {
-		t.Fatalf("%d tasks started at once, want %d", started, paceBurst)
-	}
+	require.Equal(t, paceBurst, started, "tasks started at once")
 	w.advance(paceInterval)
-	if want := paceBurst + paceStep; started != want {
-		t.Fatalf("%d tasks started after one interval, want %d", started, want)
-	}
+	require.Equal(t, paceBurst+paceStep, started, "tasks started after one interval")
 	w.advance(time.Minute)
-	if started != 3*paceBurst {
-		t.Fatalf("%d tasks started in total, want %d", started, 3*paceBurst)
-	}
+	require.Equal(t, 3*paceBurst, started, "tasks started in total")
 	started = 0
 	for range paceBurst {
 		p.do(item)
 	}
-	if started != paceBurst {
-		t.Fatalf("%d tasks started at once after a refill, want %d", started, paceBurst)
-	}
+	require.Equal(t, paceBurst, started, "tasks started at once after a refill")
 }
 
 func TestQueuedReachabilityCheckIsRepeatedAfterStepDown(t *testing.T) {
@@ -42,13 +37,11 @@ func TestQueuedReachabilityCheckIsRepeatedAfterStepDown(t *testing.T) {
 		last.register()
 	}
 	w.core.Deposed(w.term)
-	if n := w.net.probed[last.addr]; n != 0 {
-		t.Fatalf("worker beyond the burst was probed %d times", n)
-	}
+	n := w.net.probed[last.addr]
+	require.Zero(t, n, "worker beyond the burst was probed %d times", n)
 	last.register()
-	if n := w.net.probed[last.addr]; n != 1 {
-		t.Errorf("worker was probed %d times after the step-down, want 1", n)
-	}
+	n = w.net.probed[last.addr]
+	assert.Equal(t, 1, n, "worker was probed %d times after the step-down", n)
 }
 
 // Tasks resume when the registrations are committed or have failed, and after a while in any case.
@@ -67,13 +60,11 @@ func TestPacerYieldsToRegistrations(t *testing.T) {
 				}
 				started := false
 				w.core.term.prober.pacer.do(func() { started = true })
-				if w.advance(2 * paceInterval); started {
-					t.Fatalf("round %d: task started while registrations were pending", round)
-				}
+				w.advance(2 * paceInterval)
+				require.False(t, started, "round %d: task started while registrations were pending", round)
 				end(w)
-				if w.advance(paceInterval); !started {
-					t.Fatalf("round %d: task has not started", round)
-				}
+				w.advance(paceInterval)
+				require.True(t, started, "round %d: task has not started", round)
 				w.held = false
 				w.advance(5 * time.Second)
 			}

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -127,10 +129,9 @@ func (fw *fakeWorker) schedulerState(list ...sparkmsg.ExecutorDescription) {
 // report sends ExecutorStateChanged, which must be answered with true.
 func (fw *fakeWorker) report(app string, exec int32, state sparkmsg.ExecutorState, exit *int32) {
 	fw.w.t.Helper()
-	if !fw.w.askBool(&fw.addr,
-		&sparkmsg.ExecutorStateChanged{AppID: app, ExecID: exec, State: state, ExitStatus: exit}) {
-		fw.w.t.Fatalf("the report %s of %s/%d was answered with false", state, app, exec)
-	}
+	require.True(fw.w.t, fw.w.askBool(&fw.addr,
+		&sparkmsg.ExecutorStateChanged{AppID: app, ExecID: exec, State: state, ExitStatus: exit}),
+		"the report %s of %s/%d was answered with false", state, app, exec)
 }
 
 // close breaks the worker's only connection.
@@ -178,9 +179,7 @@ func (w *world) app(n int, change ...func(*sparkmsg.ApplicationDescription)) *fa
 	for _, c := range change {
 		c(a.desc)
 	}
-	if err := a.desc.Bind(sparkmsg.WireE); err != nil {
-		w.t.Fatal(err)
-	}
+	require.NoError(w.t, a.desc.Bind(sparkmsg.WireE))
 	a.online()
 	return a
 }
@@ -214,9 +213,7 @@ func (w *world) joinedApp(n int, change ...func(*sparkmsg.ApplicationDescription
 	w.t.Helper()
 	a := w.app(n, change...)
 	a.register()
-	if a.id == "" {
-		w.t.Fatalf("application %d got no id", n)
-	}
+	require.NotEmpty(w.t, a.id, "application %d got no id", n)
 	return a
 }
 
@@ -329,7 +326,5 @@ func isNotLeader(err error) bool {
 // wantLen fails the test unless the list has the given length.
 func wantLen[T any](t *testing.T, name string, list []T, want int) {
 	t.Helper()
-	if len(list) != want {
-		t.Fatalf("%s: got %d, want %d: %+v", name, len(list), want, list)
-	}
+	require.Len(t, list, want, name)
 }

@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -104,14 +107,12 @@ func TestB178_UnschedulableApplicationIsLoggedOnce(t *testing.T) {
 	a := w.joinedApp(1, func(d *sparkmsg.ApplicationDescription) { d.DefaultProfile.ExecutorResources[0].Amount = 64 })
 	a.target(1)
 	a.target(2)
-	if n := strings.Count(w.log.String(),
-		"App "+a.id+" requires more resource than any of Workers could have."); n != 1 {
-		t.Errorf("warned %d times", n)
-	}
+	n := strings.Count(w.log.String(),
+		"App "+a.id+" requires more resource than any of Workers could have.")
+	assert.Equal(t, 1, n)
 	// The planner does not know the cause, so the event must not name one.
-	if len(events.events) != 1 || events.events[0].Message != "found no usable worker" {
-		t.Errorf("events are %+v", events.events)
-	}
+	require.Len(t, events.events, 1)
+	assert.Equal(t, "found no usable worker", events.events[0].Message)
 }
 
 func TestWireVersionsOfApplicationAndWorkerMustOverlap(t *testing.T) {
@@ -127,9 +128,7 @@ func TestWireVersionsOfApplicationAndWorkerMustOverlap(t *testing.T) {
 	wantLen(t, "launches on a worker of 4.1 to 4.3", newcomer.launches(), 4)
 	wantLen(t, "launches on the 3.5 worker", old.launches(), 0)
 	for _, m := range w.net.outbox[old.addr] {
-		if m.version != sparkmsg.WireB {
-			t.Errorf("%s was encoded for wire version %s", m.msg.MessageName(), m.version)
-		}
+		assert.Equal(t, sparkmsg.WireB, m.version, "%s was encoded for wire version", m.msg.MessageName())
 	}
 }
 
@@ -145,11 +144,8 @@ func TestReleasesOfApplicationAndWorkerMustMatch(t *testing.T) {
 		x.versions = wireDE
 		x.register()
 	}
-	if one.entry().Release != "4.1.2" ||
-		sparkmsg.WireVersionSet(one.entry().WireVersions) != sparkmsg.SetOf(sparkmsg.WireD) {
-		t.Errorf("the first worker is %s, wire versions %s",
-			one.entry().Release, sparkmsg.WireVersionSet(one.entry().WireVersions))
-	}
+	assert.Equal(t, "4.1.2", one.entry().Release)
+	assert.Equal(t, sparkmsg.SetOf(sparkmsg.WireD), sparkmsg.WireVersionSet(one.entry().WireVersions))
 	a := w.app(1, ui)
 	a.versions = wireDE
 	w.releases.held = true
@@ -159,18 +155,14 @@ func TestReleasesOfApplicationAndWorkerMustMatch(t *testing.T) {
 	a.target(0)
 	w.releases.held = false
 	w.settle()
-	if a.entry().Release != "4.2.1" {
-		t.Fatalf("the application's release is %q", a.entry().Release)
-	}
+	require.Equal(t, "4.2.1", a.entry().Release, "the application's release")
 	b := w.app(2, func(d *sparkmsg.ApplicationDescription) { d.AppUIURL = "http://driver1:4040" }, initialLimit(0))
 	b.versions = wireDE
 	b.register()
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
 	before := len(one.launches())
 	b.target(8)
-	if n := len(one.launches()) - before; n != 0 {
-		t.Errorf("%d executors of 4.2 were launched on a worker of 4.1", n)
-	}
+	assert.Zero(t, len(one.launches())-before, "executors of 4.2 were launched on a worker of 4.1")
 	wantLen(t, "executors on the worker of 4.2", b.executors(), 4)
 }
 
@@ -179,9 +171,7 @@ func TestContradictoryReleaseKeepsWireVersions(t *testing.T) {
 	w.releases.known = map[string]string{"http://host1:8081": "3.5.9"}
 	fw := w.worker(1)
 	fw.register()
-	if f := sparkmsg.WireVersionSet(fw.entry().WireVersions); f != wireE {
-		t.Errorf("wire versions = %s, want E", f)
-	}
+	assert.Equal(t, wireE, sparkmsg.WireVersionSet(fw.entry().WireVersions), "wire versions")
 }
 
 func TestWorkerWaitsTwoSecondsForRelease(t *testing.T) {
@@ -211,17 +201,13 @@ func TestReleaseIsFetchedOnlyIfUnknown(t *testing.T) {
 	wantLen(t, "lookups after the takeover", w.releases.asked, 1)
 	fw.online()
 	fw.schedulerState()
-	if fw.entry().Release != "4.3.0" {
-		t.Errorf("the release is %q", fw.entry().Release)
-	}
+	assert.Equal(t, "4.3.0", fw.entry().Release, "the release")
 }
 
 func TestMajorMinor(t *testing.T) {
 	for in, want := range map[string]string{
 		"4.3.0": "4.3", "4.3.1-SNAPSHOT": "4.3", "4.3": "4.3", "4": "4", "": "", "3.5.9": "3.5",
 	} {
-		if got := majorMinor(in); got != want {
-			t.Errorf("majorMinor(%q) = %q, want %q", in, got, want)
-		}
+		assert.Equal(t, want, majorMinor(in), "majorMinor(%q)", in)
 	}
 }

@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -29,9 +32,7 @@ func (w *world) betweenPlacementAndLaunch(a *fakeApp, fn func()) {
 	}
 	w.held = false
 	w.settle()
-	if !called {
-		w.t.Fatal("nothing was placed")
-	}
+	require.True(w.t, called, "nothing was placed")
 	a.id = a.ids()[0]
 }
 
@@ -59,14 +60,16 @@ func TestReportBetweenPlacementAndLaunchKeepsExecutors(t *testing.T) {
 			w.heartbeating = append(w.heartbeating, fw)
 			w.advance(40 * time.Second)
 			wantLen(t, "launches", fw.launches(), 2)
-			if ids := a.executors(); len(ids) != 2 || ids[0] != 0 || ids[1] != 1 {
-				t.Errorf("executors are %v, want 0 and 1", ids)
-			}
+			ids := a.executors()
+			require.Len(t, ids, 2)
+			assert.Zero(t, ids[0])
+			assert.Equal(t, 1, ids[1])
 			fw.register()
 			fw.latestState(running(a.id, 1)) // A later report is authoritative.
-			if ids := a.executors(); len(ids) != 2 || ids[0] != 1 || ids[1] != 2 {
-				t.Errorf("executors are %v, want 1 and the replacement 2", ids)
-			}
+			ids = a.executors()
+			require.Len(t, ids, 2)
+			assert.Equal(t, 1, ids[0])
+			assert.Equal(t, 2, ids[1])
 		})
 	}
 }
@@ -85,9 +88,9 @@ func TestDelayedReportEndsPreviousLeadersPlacement(t *testing.T) {
 	wantLen(t, "launches while the list waits", fw.launches(), 0)
 	w.core.Applied(applied)
 	w.settle()
-	if ids := a.executors(); len(ids) != 1 || ids[0] != 1 {
-		t.Errorf("executors are %v, want the replacement 1", ids)
-	}
+	ids := a.executors()
+	require.Len(t, ids, 1)
+	assert.Equal(t, 1, ids[0])
 	wantLen(t, "launches", fw.launches(), 1)
 }
 
@@ -116,12 +119,12 @@ func TestReportEndsUnsentExecutor(t *testing.T) {
 	fw.register()
 	fw.schedulerState()
 	a.id = a.ids()[0]
-	if ids := a.executors(); len(ids) != 1 || ids[0] != 1 {
-		t.Errorf("executors are %v, want 1", ids)
-	}
-	if l := fw.launches(); len(l) != 1 || l[0].ExecID != 1 {
-		t.Errorf("launches are %+v, want number 1", l)
-	}
+	ids := a.executors()
+	require.Len(t, ids, 1)
+	assert.Equal(t, 1, ids[0])
+	l := fw.launches()
+	require.Len(t, l, 1)
+	assert.EqualValues(t, 1, l[0].ExecID)
 }
 
 func TestConnectionClosingWhileReportWaitsBlocksWork(t *testing.T) {
@@ -134,9 +137,7 @@ func TestConnectionClosingWhileReportWaitsBlocksWork(t *testing.T) {
 	fw.close()
 	w.core.Applied(applied)
 	w.settle()
-	if w.core.term.workers.sessions[fw.id].link != linkDown {
-		t.Error("worker is not marked as disconnected")
-	}
+	assert.Equal(t, linkDown, w.core.term.workers.sessions[fw.id].link, "worker is not marked as disconnected")
 	w.joinedApp(1)
 	wantLen(t, "launches", got[*sparkmsg.LaunchExecutor](w.net, fw.addr), 0)
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
@@ -18,10 +19,10 @@ func TestB042_LatestStateKillsUnknownExecutors(t *testing.T) {
 	fw.latestState(running(a.id, 0), running(a.id, 7), running("app-unknown", 3))
 	kills := fw.kills()
 	wantLen(t, "kills", kills, 2)
-	if kills[0].AppID != a.id || kills[0].ExecID != 7 || kills[1].AppID != "app-unknown" ||
-		kills[0].MasterURL != "spark://master1:7077" {
-		t.Errorf("kills are %+v, %+v", kills[0], kills[1])
-	}
+	assert.Equal(t, a.id, kills[0].AppID)
+	assert.EqualValues(t, 7, kills[0].ExecID)
+	assert.Equal(t, "app-unknown", kills[1].AppID)
+	assert.Equal(t, "spark://master1:7077", kills[0].MasterURL)
 	wantLen(t, "executors", a.executors(), 1)
 }
 
@@ -65,16 +66,14 @@ func TestG35_LatestStateEndsMissingExecutors(t *testing.T) {
 	fw.runAll()
 	fw.register()
 	fw.latestState(running(a.id, 1))
-	if ids := a.executors(); len(ids) != 2 || ids[0] != 1 || ids[1] != 2 {
-		t.Errorf("executors are %v, want 1 and the replacement 2", ids)
-	}
+	ids := a.executors()
+	require.Len(t, ids, 2)
+	assert.Equal(t, 1, ids[0])
+	assert.Equal(t, 2, ids[1])
 	last := a.updates()[len(a.updates())-1]
-	if last.ID != 0 || last.State != sparkmsg.ExecutorLost {
-		t.Errorf("last update = %+v", last)
-	}
-	if a.entry().RetryCount != 0 {
-		t.Error("an executor that the worker lost counts as a failure")
-	}
+	assert.Zero(t, last.ID, "last update")
+	assert.Equal(t, sparkmsg.ExecutorLost, last.State)
+	assert.Zero(t, a.entry().RetryCount, "an executor that the worker lost counts as a failure")
 }
 
 func TestReportPredatingLaunchKeepsExecutors(t *testing.T) {
@@ -108,9 +107,9 @@ func TestLaunchMissingAfterReattachmentIsReplacedAtItsTimeout(t *testing.T) {
 			wantLen(t, "launches before the timeout", fw.launches(), 1)
 			w.advance(launchTimeout)
 			fw.schedulerState()
-			if ids := a.executors(); len(ids) != 1 || ids[0] != 1 {
-				t.Errorf("%s, receipt %v: executors are %v, want the replacement 1", name, received, ids)
-			}
+			ids := a.executors()
+			require.Len(t, ids, 1, "%s, receipt %v", name, received)
+			assert.Equal(t, 1, ids[0], "%s, receipt %v", name, received)
 		}
 	}
 }
@@ -127,9 +126,9 @@ func TestB157_G17_SchedulerStateIsIdempotent(t *testing.T) {
 	for range 3 {
 		fw.schedulerState(list...)
 	}
-	if e := fw.entry(); e.CoresUsed != 3 || e.MemoryUsedMB != 3*1024 {
-		t.Errorf("the worker has %d cores and %d MB in use", e.CoresUsed, e.MemoryUsedMB)
-	}
+	e := fw.entry()
+	assert.Equal(t, 3, e.CoresUsed)
+	assert.Equal(t, 3*1024, e.MemoryUsedMB)
 	if e := a.entry(); e.CoresGranted != 3 || e.ExecutorCount != 3 {
 		t.Errorf("the application has %d cores in %d executors", e.CoresGranted, e.ExecutorCount)
 	}
@@ -191,9 +190,10 @@ func TestDeadWorkerIsRevivedByReport(t *testing.T) {
 	fw.schedulerState(running(a.id, 0), running(a.id, 1))
 	fw.wantState(fsm.WorkerAlive)
 	wantLen(t, "kills", fw.kills(), 2)
-	if ids := a.executors(); len(ids) != 2 || ids[0] != 2 || ids[1] != 3 {
-		t.Errorf("executors are %v, want 2 and 3", ids)
-	}
+	ids := a.executors()
+	require.Len(t, ids, 2)
+	assert.Equal(t, 2, ids[0])
+	assert.Equal(t, 3, ids[1])
 }
 
 // The executors that were written off are killed.
@@ -206,14 +206,12 @@ func TestDeadWorkerIsRevivedByRegistration(t *testing.T) {
 	w.advance(62 * time.Second)
 	fw.register()
 	answers := got[*sparkmsg.RegisteredWorker](w.net, fw.addr)
-	if last := answers[len(answers)-1]; last.Duplicate {
-		t.Error("revived worker is answered as a duplicate")
-	}
+	assert.False(t, answers[len(answers)-1].Duplicate, "revived worker is answered as a duplicate")
 	fw.latestState(running(a.id, 0), running(a.id, 1))
 	wantLen(t, "kills", fw.kills(), 2)
-	if ids := a.executors(); len(ids) != 2 || ids[0] != 2 {
-		t.Errorf("executors are %v, want 2 and 3", ids)
-	}
+	ids := a.executors()
+	require.Len(t, ids, 2)
+	assert.Equal(t, 2, ids[0])
 }
 
 func TestS37_ExecutorsThatExitedDuringOutageAreReplaced(t *testing.T) {
@@ -226,21 +224,21 @@ func TestS37_ExecutorsThatExitedDuringOutageAreReplaced(t *testing.T) {
 	a.online()
 	a.acknowledge()
 	fw.schedulerState(running(a.id, 1), running(a.id, 3))
-	if ids := a.executors(); len(ids) != 4 || ids[0] != 1 || ids[1] != 3 || ids[2] != 4 || ids[3] != 5 {
-		t.Errorf("executors are %v, want 1, 3 and the replacements 4, 5", ids)
-	}
+	ids := a.executors()
+	require.Len(t, ids, 4)
+	assert.Equal(t, 1, ids[0])
+	assert.Equal(t, 3, ids[1])
+	assert.Equal(t, 4, ids[2])
+	assert.Equal(t, 5, ids[3])
 	lost := 0
 	for _, u := range a.updates() {
 		if u.State == sparkmsg.ExecutorLost && (u.ID == 0 || u.ID == 2) {
 			lost++
 		}
 	}
-	if lost != 2 {
-		t.Errorf("driver got %d LOST updates, want 2", lost)
-	}
-	if e := fw.entry(); e.CoresUsed != 4 {
-		t.Errorf("the worker has %d cores in use", e.CoresUsed)
-	}
+	assert.Equal(t, 2, lost)
+	e := fw.entry()
+	assert.Equal(t, 4, e.CoresUsed, "the worker has %d cores in use", e.CoresUsed)
 }
 
 // A launch is never repeated, and its loss does not count as a failure.
@@ -256,9 +254,8 @@ func TestUnlistedLaunchAfterTakeoverGetsNewID(t *testing.T) {
 	fw.schedulerState()
 	launches := fw.launches()
 	wantLen(t, "launches", launches, 1)
-	if launches[0].ExecID != 1 || a.entry().RetryCount != 0 {
-		t.Errorf("executor %d was launched, %d failures are counted", launches[0].ExecID, a.entry().RetryCount)
-	}
+	assert.EqualValues(t, 1, launches[0].ExecID)
+	assert.Zero(t, a.entry().RetryCount)
 }
 
 func TestListedLaunchAfterTakeoverIsKept(t *testing.T) {
@@ -268,9 +265,9 @@ func TestListedLaunchAfterTakeoverIsKept(t *testing.T) {
 	w.failover()
 	fw.online()
 	fw.schedulerState(running(a.id, 0))
-	if e := w.view().Executor(fsm.ExecutorKey{AppID: a.id, ExecID: 0}); e == nil || e.State != fsm.ExecutorRunning {
-		t.Errorf("the executor is %+v", e)
-	}
+	e := w.view().Executor(fsm.ExecutorKey{AppID: a.id, ExecID: 0})
+	require.NotNil(t, e)
+	assert.Equal(t, fsm.ExecutorRunning, e.State)
 	wantLen(t, "launches", fw.launches(), 0)
 }
 

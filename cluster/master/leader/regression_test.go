@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -33,9 +36,8 @@ func TestB023_TimedOutWorkerStillGetsMasterChanged(t *testing.T) {
 	fw.wantState(fsm.WorkerDead)
 	before := len(got[*sparkmsg.MasterChanged](w.net, fw.addr))
 	w.advance(20 * time.Second)
-	if after := len(got[*sparkmsg.MasterChanged](w.net, fw.addr)); after < before+3 {
-		t.Errorf("%d MasterChanged in 20 s, want one every 5 s", after-before)
-	}
+	after := len(got[*sparkmsg.MasterChanged](w.net, fw.addr))
+	assert.GreaterOrEqual(t, after, before+3, "%d MasterChanged in 20 s, want one every 5 s", after-before)
 	fw.schedulerState()
 	fw.wantState(fsm.WorkerAlive)
 }
@@ -51,9 +53,8 @@ func TestB116_DriverLosingOneOfTwoConnectionsGetsMasterChanged(t *testing.T) {
 	a.acknowledge()
 	before = len(got[*sparkmsg.MasterChanged](w.net, a.addr))
 	w.advance(2 * time.Minute)
-	if after := len(got[*sparkmsg.MasterChanged](w.net, a.addr)) - before; after > 2 {
-		t.Errorf("%d MasterChanged after the answer, want its two reminders at most", after)
-	}
+	assert.LessOrEqual(t, len(got[*sparkmsg.MasterChanged](w.net, a.addr))-before, 2,
+		"MasterChanged after the answer, want its two reminders at most")
 }
 
 // A queued ApplicationRemoved could reach a new driver at the address.
@@ -98,9 +99,7 @@ func TestB068_LaunchIgnoredByDecommissionedWorkerIsWithdrawn(t *testing.T) {
 	fw.send(&sparkmsg.WorkerDecommissioning{ID: fw.id, WorkerRef: fw.ref()})
 	w.advance(launchTimeout + time.Second)
 	wantLen(t, "executors", a.executors(), 0)
-	if used := fw.entry().CoresUsed; used != 0 {
-		t.Errorf("%d cores are still allocated", used)
-	}
+	assert.Zero(t, fw.entry().CoresUsed, "cores are still allocated")
 }
 
 // It may still run executors that were written off.
@@ -116,9 +115,7 @@ func TestRevivedWorkerGetsNoWorkBeforeReport(t *testing.T) {
 	w.advance(3 * time.Second)
 	wantLen(t, "launches before the report", fw.launches(), 0)
 	fw.latestState()
-	if len(fw.launches()) == 0 {
-		t.Error("no launches after the report")
-	}
+	assert.NotEmpty(t, fw.launches(), "no launches after the report")
 }
 
 // A delayed message from the previous leader could lead the driver back there.
@@ -142,9 +139,7 @@ func TestSlowListedLaunchCausesNoExclusion(t *testing.T) {
 	w.advance(launchTimeout + time.Second)
 	d := running(a.id, 0)
 	fw.schedulerState(d)
-	if marked := a.entry().ExcludedWorkers; len(marked) != 0 {
-		t.Errorf("excluded workers: %v", marked)
-	}
+	assert.Empty(t, a.entry().ExcludedWorkers, "excluded workers")
 	wantLen(t, "executors", a.executors(), 1)
 }
 
@@ -164,9 +159,7 @@ func TestB102_RegistrationDuringConfirmationKeepsID(t *testing.T) {
 	w.held = false
 	w.settle()
 	for _, got := range a.ids() {
-		if got != id {
-			t.Errorf("driver has ID %s and was sent %s", id, got)
-		}
+		assert.Equal(t, id, got, "driver has ID %s and was sent %s", id, got)
 	}
 }
 
@@ -224,15 +217,13 @@ func TestG34_LaunchWithoutLaterHeartbeatCausesNoExclusion(t *testing.T) {
 	w.heartbeating = nil
 	a := w.joinedApp(1, maxCores(1))
 	wantLen(t, "launches", fw.launches(), 1)
-	if e := w.view().Executor(fsm.ExecutorKey{AppID: a.id, ExecID: 0}); e == nil || !e.Delivered {
-		t.Fatal("the launch was not received")
-	}
+	e := w.view().Executor(fsm.ExecutorKey{AppID: a.id, ExecID: 0})
+	require.NotNil(t, e, "the launch was not received")
+	require.True(t, e.Delivered, "the launch was not received")
 	w.advance(launchTimeout + time.Second)
-	if ids := a.executors(); len(ids) != 1 || ids[0] != 1 {
-		t.Errorf("executors are %v, want the replacement 1 without another list", ids)
-	}
+	ids := a.executors()
+	require.Len(t, ids, 1)
+	assert.Equal(t, 1, ids[0])
 	fw.schedulerState()
-	if bad := a.entry().ExcludedWorkers; len(bad) != 0 {
-		t.Errorf("excluded workers: %v", bad)
-	}
+	assert.Empty(t, a.entry().ExcludedWorkers, "excluded workers")
 }

@@ -8,6 +8,7 @@ import (
 	"time"
 	"weak"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
@@ -82,9 +83,7 @@ func TestNewLeaderFetchesUnknownRelease(t *testing.T) {
 	wantLen(t, "executors at the new leader", a.executors(), 0)
 	w.releases.held = false
 	w.settle()
-	if got := a.entry().Release; got != "3.4.4" {
-		t.Errorf("the application's release is %q", got)
-	}
+	assert.Equal(t, "3.4.4", a.entry().Release, "the application's release")
 	wantLen(t, "executors on the other release's worker", other.launches(), 0)
 	wantLen(t, "executors on its own", own.launches(), 4)
 }
@@ -103,9 +102,7 @@ func TestWorkerAtEndOfLookupQueue(t *testing.T) {
 		a.versions = wireB
 		a.register()
 		w.advance(workerReleaseTimeout)
-		if release := last.entry().Release; release != "" {
-			t.Fatalf("the last worker's release is already known: %s", release)
-		}
+		require.Empty(t, last.entry().Release, "the last worker's release is already known")
 		wantLen(t, "executors on the last worker beside a worker of "+first, last.launches(), want)
 		w.advance(20 * time.Second)
 		wantLen(t, "executors on the last worker in the end", last.launches(), 4)
@@ -131,10 +128,9 @@ func TestExecutorsRunOnWorkersWithSameScala(t *testing.T) {
 		a.register()
 		wantLen(t, "executors of the application", a.executors(), 4)
 		wantLen(t, "executors on the worker of its Scala", worker.launches(), 4)
-		if want := []string{"3.5.9", "3.5.9-scala2.13"}[n]; worker.entry().Release != want ||
-			a.entry().Release != want {
-			t.Errorf("the releases are %q and %q, want %q", worker.entry().Release, a.entry().Release, want)
-		}
+		want := []string{"3.5.9", "3.5.9-scala2.13"}[n]
+		assert.Equal(t, want, worker.entry().Release)
+		assert.Equal(t, want, a.entry().Release)
 	}
 }
 
@@ -154,9 +150,7 @@ func TestWorkerReleaseLookupRetriesWithBackoff(t *testing.T) {
 	}
 	w.releases.known["http://host1:8081"] = "4.3.0"
 	w.advance(time.Minute)
-	if got := slow.entry().Release; got != "4.3.0" {
-		t.Fatalf("the release is %q", got)
-	}
+	require.Equal(t, "4.3.0", slow.entry().Release, "the release")
 	w.advance(10 * time.Minute)
 	wantLen(t, "lookups once the release is known", w.releases.asked, 7)
 }
@@ -173,14 +167,12 @@ func TestFailingReleaseLookupsAreRateLimited(t *testing.T) {
 	w.advance(5 * time.Minute)
 	before := len(w.releases.asked)
 	w.advance(5 * time.Minute)
-	if n := len(w.releases.asked) - before; n < workers || n > 3*workers {
-		t.Errorf("%d workers caused %d lookups in five minutes, want about two per second", workers, n)
-	}
+	n := len(w.releases.asked) - before
+	assert.GreaterOrEqual(t, n, workers)
+	assert.LessOrEqual(t, n, 3*workers)
 	w.heartbeating = nil
 	w.advance(5 * time.Minute)
-	if n := len(committed[fsm.RemoveWorker](w)); n != workers {
-		t.Fatalf("%d workers are gone", n)
-	}
+	require.Len(t, committed[fsm.RemoveWorker](w), workers, "workers are gone")
 	before = len(w.releases.asked)
 	w.advance(10 * time.Minute)
 	wantLen(t, "lookups for removed workers", w.releases.asked[before:], 0)
@@ -233,15 +225,12 @@ func TestApplicationOfUnsupportedReleaseIsRefused(t *testing.T) {
 	a.register()
 	a.wantState(fsm.AppFailed)
 	const reason = `unsupported Spark release "3.0.3"`
-	if removed := got[*sparkmsg.ApplicationRemoved](w.net, a.addr); len(removed) == 0 ||
-		!strings.Contains(removed[0].Message, reason) {
-		t.Errorf("the driver received %+v", removed)
-	}
-	if !slices.ContainsFunc(events.events, func(e fsm.Event) bool {
+	removed := got[*sparkmsg.ApplicationRemoved](w.net, a.addr)
+	require.NotEmpty(t, removed)
+	assert.Contains(t, removed[0].Message, reason)
+	assert.True(t, slices.ContainsFunc(events.events, func(e fsm.Event) bool {
 		return e.Kind == EventRefused && strings.Contains(e.Message, reason)
-	}) {
-		t.Errorf("events %+v", events.events)
-	}
+	}), "events %+v", events.events)
 }
 
 func TestNewerReleaseRunsWithWarning(t *testing.T) {
@@ -250,9 +239,9 @@ func TestNewerReleaseRunsWithWarning(t *testing.T) {
 	worker := w.joined(1)
 	a := w.joinedApp(1, func(d *sparkmsg.ApplicationDescription) { d.AppUIURL = "http://driver1:4040" })
 	wantLen(t, "launches", worker.launches(), 4)
-	if log := w.log.String(); a.entry().Release != "5.0.0" || !strings.Contains(log, "untested Spark release") {
-		t.Errorf("release %q, log:\n%s", a.entry().Release, log)
-	}
+	log := w.log.String()
+	assert.Equal(t, "5.0.0", a.entry().Release, "log")
+	assert.Contains(t, log, "untested Spark release")
 }
 
 func TestReleaseLookupsForgetRemovedWorkers(t *testing.T) {
@@ -268,9 +257,7 @@ func TestReleaseLookupsForgetRemovedWorkers(t *testing.T) {
 	w.releases.open = nil // Its array still holds the last callback.
 	runtime.GC()
 	held := slices.DeleteFunc(sessions, func(s weak.Pointer[workerSession]) bool { return s.Value() == nil })
-	if len(held) > 0 {
-		t.Errorf("%d sessions of removed workers are still in memory", len(held))
-	}
+	assert.Empty(t, held, "sessions of removed workers are still in memory")
 
 	w.releases.asked = nil
 	w.joined(601)
@@ -291,9 +278,7 @@ func TestReleaseOfSlowDriverIsFound(t *testing.T) {
 	w.advance(appLookupLimit - minReleaseRetry)
 	w.releases.known["http://driver1:4040"] = "4.3.0"
 	w.advance(minReleaseRetry)
-	if got := a.entry().Release; got != "4.3.0" {
-		t.Errorf("the release is %q", got)
-	}
+	assert.Equal(t, "4.3.0", a.entry().Release, "the release")
 }
 
 func TestDriverReleaseLookupEnds(t *testing.T) {

@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -25,21 +28,16 @@ func (a *fakeApp) wantRemovalOnReturn(want string) {
 	a.online()
 	before := len(got[*sparkmsg.MasterChanged](a.w.net, a.addr))
 	a.w.advance(maxProbeDelay + time.Second)
-	if len(got[*sparkmsg.MasterChanged](a.w.net, a.addr)) == before {
-		a.w.t.Fatal("reachable driver was not sent MasterChanged")
-	}
+	require.NotEqual(a.w.t, before, len(got[*sparkmsg.MasterChanged](a.w.net, a.addr)),
+		"reachable driver was not sent MasterChanged")
 	a.acknowledge()
 	removed := pushed[*sparkmsg.ApplicationRemoved](a.conn)
 	wantLen(a.w.t, "ApplicationRemoved", removed, 1)
-	if removed[0].Message != want {
-		a.w.t.Errorf("ApplicationRemoved = %q, want %s", removed[0].Message, want)
-	}
+	assert.Equal(a.w.t, want, removed[0].Message, "ApplicationRemoved")
 	calls := len(got[*sparkmsg.MasterChanged](a.w.net, a.addr))
 	a.w.advance(time.Minute)
 	wantLen(a.w.t, "MasterChanged after the notification", got[*sparkmsg.MasterChanged](a.w.net, a.addr), calls)
-	if len(a.w.core.term.removals.pending) != 0 {
-		a.w.t.Errorf("pending removal notices: %v", a.w.core.term.removals.pending)
-	}
+	assert.Empty(a.w.t, a.w.core.term.removals.pending, "pending removal notices")
 }
 
 // A driver never reconnects by itself, and would wait for executors forever.
@@ -73,9 +71,8 @@ func TestB116_PartitionedDriverIsNotifiedOfRemoval(t *testing.T) {
 			a := w.joinedApp(1)
 			a.acknowledge()
 			c.end(w, a)
-			if e := a.entry(); !e.State.Finished() {
-				t.Fatalf("the application is %s", e.State)
-			}
+			e := a.entry()
+			require.True(t, e.State.Finished(), "the application is %s", e.State)
 			a.wantRemovalOnReturn(c.want)
 		})
 	}
@@ -96,17 +93,14 @@ func TestB116_RemovalNoticeExpires(t *testing.T) {
 			a.partition()
 			w.advance(3 * time.Minute)
 			a.wantState(fsm.AppFailed)
-			if len(w.core.term.removals.pending) != 1 {
-				t.Fatalf("pending removal notices: %v", w.core.term.removals.pending)
-			}
+			require.Len(t, w.core.term.removals.pending, 1, "pending removal notices")
 			w.net.reach[a.addr] = c.result
 			w.advance(c.after)
 			probes := w.net.probed[a.addr]
 			w.advance(time.Minute)
-			if n := w.net.probed[a.addr] - probes; n != 0 || len(w.core.term.removals.pending) != 0 ||
-				w.core.reach.reached[a.addr] {
-				t.Errorf("%d more probes; pending removal notices: %v", n, w.core.term.removals.pending)
-			}
+			assert.Zero(t, w.net.probed[a.addr]-probes, "pending removal notices")
+			assert.Empty(t, w.core.term.removals.pending)
+			assert.False(t, w.core.reach.reached[a.addr], "pending removal notices: w.core.reach.reached[a.addr]")
 		})
 	}
 }
@@ -116,9 +110,7 @@ func TestB131_RequestForFinishedApplicationTriggersRemovalNotice(t *testing.T) {
 	a := w.joinedApp(1)
 	w.operator(fsm.FinishApplication{Meta: w.meta(), AppID: a.id, State: fsm.AppKilled})
 	w.advance(20 * time.Minute)
-	if a.target(1) {
-		t.Error("the request was answered with true")
-	}
+	assert.False(t, a.target(1), "the request was answered with true")
 	a.wantRemovalOnReturn("KILLED")
 }
 
@@ -148,9 +140,9 @@ func TestB102_NewDriverOutlivesApplicationAtItsAddress(t *testing.T) {
 			wantLen(t, "ApplicationRemoved", got[*sparkmsg.ApplicationRemoved](w.net, addr), 0)
 			newcomer.queries = 1
 			newcomer.acknowledge()
-			if ids := newcomer.ids(); len(ids) != 2 || ids[1] == old.id {
-				t.Errorf("the ids given at the address are %v, the old one's first", ids)
-			}
+			ids := newcomer.ids()
+			require.Len(t, ids, 2, "the old one's first")
+			assert.NotEqual(t, old.id, ids[1])
 			wantLen(t, "ApplicationRemoved", pushed[*sparkmsg.ApplicationRemoved](newcomer.conn), 0)
 		})
 	}

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -42,11 +45,12 @@ func TestB065_B066_NextLeaderResendsDecommission(t *testing.T) {
 	fw.online()
 	other.online()
 	wantLen(t, "DECOMMISSIONED updates", decommissionUpdates(a), 1)
-	if u := decommissionUpdates(a)[0]; u.ID != mine[0].ExecID || u.Message == nil ||
-		*u.Message != "worker decommissioned" ||
-		u.WorkerHost == nil || *u.WorkerHost != fw.host {
-		t.Errorf("the update is %+v", u)
-	}
+	u := decommissionUpdates(a)[0]
+	assert.Equal(t, mine[0].ExecID, u.ID)
+	require.NotNil(t, u.Message)
+	assert.Equal(t, "worker decommissioned", *u.Message)
+	require.NotNil(t, u.WorkerHost)
+	assert.Equal(t, fw.host, *u.WorkerHost)
 	// Only the report shows which process is at the worker's address.
 	wantLen(t, "DecommissionWorker before its report", pushed[*sparkmsg.DecommissionWorker](fw.conn), 0)
 	wantLen(t, "DecommissionWorker in its outbox", got[*sparkmsg.DecommissionWorker](w.net, fw.addr), 0)
@@ -152,9 +156,8 @@ func TestB035_ManyDeadEntriesAreDropped(t *testing.T) {
 		return left
 	}(), 0)
 	for _, cmd := range committed[fsm.ReapWorkers](w) {
-		if _, err := fsm.EncodeCommand(cmd); err != nil {
-			t.Errorf("a command for %d entries: %v", len(cmd.IDs), err)
-		}
+		_, err := fsm.EncodeCommand(cmd)
+		assert.NoError(t, err, "a command for %d entries", len(cmd.IDs))
 	}
 }
 
@@ -164,13 +167,10 @@ func TestS22_RepeatedRegistrationsAreBufferedOnce(t *testing.T) {
 	for range 1000 {
 		a.register()
 	}
-	if n := len(w.core.buffer.entries); n != 1 {
-		t.Errorf("%d registrations are buffered, want 1", n)
-	}
+	assert.Len(t, w.core.buffer.entries, 1, "registrations are buffered")
 	w.advance(registrationTimeout + time.Minute)
-	if len(w.core.buffer.entries) != 0 || w.core.buffer.budget.total != 0 {
-		t.Errorf("%d registrations, %d bytes are still buffered", len(w.core.buffer.entries), w.core.buffer.budget.total)
-	}
+	assert.Empty(t, w.core.buffer.entries)
+	assert.Zero(t, w.core.buffer.budget.total)
 }
 
 func TestS22_BufferExpiresAfterStepDown(t *testing.T) {
@@ -203,12 +203,10 @@ func TestApplicationFinishedTwiceIsLoggedOnce(t *testing.T) {
 	w.held = false
 	w.settle()
 	a.wantState(fsm.AppFinished)
-	if text := w.log.String(); strings.Contains(text, "FAILED") || strings.Count(text, "FINISHED") != 1 {
-		t.Errorf("the log is:\n%s", text)
-	}
-	if len(w.core.term.removals.driverGone) != 0 {
-		t.Errorf("driverGone = %v, want empty", w.core.term.removals.driverGone)
-	}
+	text := w.log.String()
+	assert.NotContains(t, text, "FAILED", "the log is")
+	assert.Equal(t, 1, strings.Count(text, "FINISHED"))
+	assert.Empty(t, w.core.term.removals.driverGone, "driverGone")
 }
 
 func TestB060_ResendToleratesClockSkew(t *testing.T) {
@@ -238,21 +236,16 @@ func TestFinishedDriverMatchesOnlyItsOwnSubmission(t *testing.T) {
 	client := sparkmsg.Address{Host: "client", Port: 4000}
 	submit := func(d *sparkmsg.DriverDescription) string {
 		answer, err := w.ask(&client, &sparkmsg.RequestSubmitDriver{DriverDescription: bound(t, d, sparkmsg.WireE)})()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return *answer.(*sparkmsg.SubmitDriverResponse).DriverID
 	}
 	first := submit(driverDesc())
 	fw.driverExits(first, sparkmsg.DriverFinished)
 	w.wantDriver(first, fsm.DriverStateFinished)
 	w.failover()
-	if again := submit(driverDesc()); again != first {
-		t.Errorf("the repeated submission got %s, want %s", again, first)
-	}
-	if other := submit(driverDesc(driverSize(2, 512))); other == first {
-		t.Errorf("another submission got the ID of the finished driver %s", first)
-	}
+	assert.Equal(t, first, submit(driverDesc()), "the repeated submission")
+	assert.NotEqual(t, first, submit(driverDesc(driverSize(2, 512))),
+		"another submission got the ID of the finished driver")
 }
 
 func TestDuplicateSubmissionIsDetectedDespiteClockSkew(t *testing.T) {
@@ -261,9 +254,7 @@ func TestDuplicateSubmissionIsDetectedDespiteClockSkew(t *testing.T) {
 	desc := bound(t, driverDesc(), sparkmsg.WireE)
 	submit := func() string {
 		answer, err := w.ask(&client, &sparkmsg.RequestSubmitDriver{DriverDescription: desc})()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return *answer.(*sparkmsg.SubmitDriverResponse).DriverID
 	}
 	first := submit()
@@ -275,7 +266,5 @@ func TestDuplicateSubmissionIsDetectedDespiteClockSkew(t *testing.T) {
 	w.newCore(testConfig())
 	w.core.Applied(last)
 	w.elect()
-	if again := submit(); again != first {
-		t.Errorf("the next leader returned %s, want %s", again, first)
-	}
+	assert.Equal(t, first, submit(), "the next leader")
 }

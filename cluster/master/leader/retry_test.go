@@ -2,9 +2,11 @@ package leader
 
 import (
 	"errors"
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -16,9 +18,7 @@ func (w *world) uncommitted(event func()) {
 	w.t.Helper()
 	w.held = true
 	event()
-	if len(w.queue) == 0 {
-		w.t.Fatal("nothing was proposed")
-	}
+	require.NotEmpty(w.t, w.queue, "nothing was proposed")
 	w.fail(errors.New("too many commands are in flight"))
 	w.held = false
 	w.advance(retryDelay + time.Second)
@@ -58,14 +58,10 @@ func TestFailingAppWithGoneDriverIsRetried(t *testing.T) {
 			w.net.reach[a.addr] = sparkrpc.ProbeFalse
 			w.uncommitted(func() {
 				gone(w, a)
-				if !w.core.term.removals.driverGone[a.id] {
-					t.Fatal("driver is not marked as gone")
-				}
+				require.True(t, w.core.term.removals.driverGone[a.id], "driver is not marked as gone")
 			})
 			a.wantState(fsm.AppFailed)
-			if len(w.core.term.removals.driverGone) > 0 {
-				t.Errorf("driverGone = %v, want empty", w.core.term.removals.driverGone)
-			}
+			assert.Empty(t, w.core.term.removals.driverGone, "driverGone")
 		})
 	}
 }
@@ -82,9 +78,7 @@ func TestFailingAppIsNotRetriedAfterDriverReturns(t *testing.T) {
 	a.acknowledge()
 	w.advance(retryDelay + time.Second)
 	a.wantState(fsm.AppWaiting)
-	if len(w.core.term.removals.driverGone) > 0 {
-		t.Errorf("driverGone = %v, want empty", w.core.term.removals.driverGone)
-	}
+	assert.Empty(t, w.core.term.removals.driverGone, "driverGone")
 }
 
 // The retry does not wait for the worker's timeout.
@@ -106,13 +100,9 @@ func TestFailedReconciliationRequestsAnotherReport(t *testing.T) {
 	fw.register()
 	asked := len(got[*sparkmsg.MasterChanged](w.net, fw.addr))
 	w.uncommitted(func() { fw.latestState() })
-	if len(got[*sparkmsg.MasterChanged](w.net, fw.addr)) == asked {
-		t.Fatal("no new report was requested")
-	}
+	require.NotEqual(t, asked, len(got[*sparkmsg.MasterChanged](w.net, fw.addr)), "no new report was requested")
 	fw.schedulerState()
-	if slices.Contains(a.executors(), 0) {
-		t.Error("unlisted executor is still in the state")
-	}
+	assert.NotContains(t, a.executors(), 0, "unlisted executor is still in the state")
 }
 
 func TestWithdrawalOfOverdueLaunchIsRetried(t *testing.T) {
@@ -122,9 +112,7 @@ func TestWithdrawalOfOverdueLaunchIsRetried(t *testing.T) {
 	a := w.joinedApp(1, maxCores(1))
 	wantLen(t, "launches", fw.launches(), 1)
 	w.uncommitted(func() { w.advance(launchTimeout + time.Second) })
-	if slices.Contains(a.executors(), 0) {
-		t.Error("undelivered executor is still in the state")
-	}
+	assert.NotContains(t, a.executors(), 0, "undelivered executor is still in the state")
 }
 
 // A driver that the worker received and no longer lists must not start again under its ID if a commit fails.
@@ -163,12 +151,8 @@ func TestDriverRequestsAreRetried(t *testing.T) {
 	w.uncommitted(func() {
 		w.core.Ask(a.conn, &a.addr, &sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"0"}}, answered)
 	})
-	if slices.Contains(a.executors(), 0) {
-		t.Error("killed executor is still in the state")
-	}
-	if answers != 2 {
-		t.Errorf("%d answers", answers)
-	}
+	assert.NotContains(t, a.executors(), 0, "killed executor is still in the state")
+	assert.Equal(t, 2, answers, "answers")
 }
 
 func TestRetriedTargetYieldsToLaterRequest(t *testing.T) {
@@ -182,13 +166,9 @@ func TestRetriedTargetYieldsToLaterRequest(t *testing.T) {
 	w.held = false
 	a.target(1)
 	w.advance(retryDelay + time.Second)
-	if p, _ := a.entry().Profile(0); p.Target != 1 {
-		t.Errorf("the target is %d, want that of the later request", p.Target)
-	}
-	if first == nil {
-		t.Error("superseded request succeeded")
-	}
-	if session := w.core.term.apps.sessions[a.id]; session.pendingTargets != 0 || w.core.Status().Pending != 0 {
-		t.Errorf("%d requests are open", session.pendingTargets)
-	}
+	p, _ := a.entry().Profile(0)
+	assert.Equal(t, 1, p.Target, "the target, want that of the later request")
+	assert.Error(t, first, "superseded request succeeded")
+	assert.Zero(t, w.core.term.apps.sessions[a.id].pendingTargets)
+	assert.Zero(t, w.core.Status().Pending)
 }

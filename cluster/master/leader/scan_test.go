@@ -6,6 +6,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"raftmaster/fsm"
@@ -20,9 +22,8 @@ func TestHealthyWorkersAreRarelyScanned(t *testing.T) {
 		w.advance(time.Second)
 		scans[w.core.term.workers.nextExpiry] = true
 	}
-	if len(scans) < 10 || len(scans) > 21 {
-		t.Errorf("%d full scans in 300 s, want one every 15 to 30 s", len(scans))
-	}
+	require.GreaterOrEqual(t, len(scans), 10)
+	assert.LessOrEqual(t, len(scans), 21)
 }
 
 // workerSteps lists the events that affect a worker's timeouts.

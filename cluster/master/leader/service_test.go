@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"raftmaster/cluster/internal/eventloop"
@@ -126,9 +128,9 @@ func TestServiceRegistersAndReports(t *testing.T) {
 	svc.ConnClosed(fw.addr, true)
 	svc.Deposed(1)
 	st, err := svc.Status(context.Background())
-	if err != nil || st.Leading || st.LastHeartbeats != nil {
-		t.Errorf("after the step-down the status is %+v, %v", st, err)
-	}
+	require.NoError(t, err)
+	assert.False(t, st.Leading, "st.Leading")
+	assert.Nil(t, st.LastHeartbeats)
 }
 
 // Requests that await a commit, are queued, or arrive after the shutdown are each answered exactly once.
@@ -163,22 +165,20 @@ func TestServiceShutdownFailsAllRequests(t *testing.T) {
 	}
 	stop()
 	late.Wait()
-	if want := before + asked.Load(); answered.Load() != want || failed.Load() != want {
-		t.Errorf("%d asks got %d answers, %d of them failures", want, answered.Load(), failed.Load())
-	}
+	want := before + asked.Load()
+	assert.Equal(t, want, answered.Load())
+	assert.Equal(t, want, failed.Load())
 }
 
 func TestServiceStatusAfterShutdown(t *testing.T) {
 	svc, _, stop := startService(t)
 	stop()
-	if _, err := svc.Status(context.Background()); !errors.Is(err, eventloop.ErrStopped) {
-		t.Errorf("the error is %v", err)
-	}
+	_, err := svc.Status(context.Background())
+	assert.ErrorIs(t, err, eventloop.ErrStopped)
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
-	if _, err := svc.Status(ctx); err == nil {
-		t.Error("Status succeeded with a canceled context")
-	}
+	_, err = svc.Status(ctx)
+	assert.Error(t, err, "Status succeeded with a canceled context")
 	// Late events from Raft must not block.
 	svc.Elected(2, Election{Reason: "late"})
 	svc.Deposed(2)
@@ -202,9 +202,7 @@ func TestServiceProposeFailedFailsRequest(t *testing.T) {
 	})
 	errNoQuorum := errors.New("no quorum")
 	svc.ProposeFailed(fsm.ClearCompleted{Meta: fsm.Meta{RequestID: id}}, errNoQuorum)
-	if err := <-caught; !errors.Is(err, errNoQuorum) {
-		t.Errorf("request failed with %v, want %v", err, errNoQuorum)
-	}
+	assert.ErrorIs(t, <-caught, errNoQuorum)
 }
 
 // Encoding can be slow, so it happens before the message is queued for the Core.

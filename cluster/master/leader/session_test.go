@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/spark/sparkrpc"
 )
 
@@ -14,13 +17,10 @@ func TestWorkerSessionStates(t *testing.T) {
 	want := func(step string, state sessionState, link linkState) *workerSession {
 		t.Helper()
 		s := w.core.term.workers.sessions[fw.id]
-		if s.state != state || s.link != link || s.life != lifeOpen {
-			t.Fatalf("%s: state %d, link %d, life %d; want %d, %d, %d",
-				step, s.state, s.link, s.life, state, link, lifeOpen)
-		}
-		if s.owesResponse() != (s.await != nil) {
-			t.Fatalf("%s: await is %v in state %d", step, s.await, s.state)
-		}
+		require.Equal(t, state, s.state, step)
+		require.Equal(t, link, s.link, step)
+		require.Equal(t, lifeOpen, s.life, step)
+		require.Equal(t, s.await != nil, s.owesResponse(), "%s: await is %v in state %d", step, s.await, s.state)
 		return s
 	}
 	want("registered", sessionActive, linkUp)
@@ -40,9 +40,7 @@ func TestWorkerSessionStates(t *testing.T) {
 
 	w.heartbeating = nil
 	w.advance(w.core.cfg.WorkerTimeout + 2*time.Second)
-	if !old.ended() {
-		t.Errorf("life = %d after the timeout, want %d", old.life, lifeEnded)
-	}
+	assert.True(t, old.ended(), "life = %d after the timeout, want %d", old.life, lifeEnded)
 	want("timed out", sessionAwaited, linkUp)
 	fw.register()
 	want("registered after it was DEAD", sessionUnreconciled, linkUp)

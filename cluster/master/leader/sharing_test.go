@@ -1,13 +1,14 @@
 package leader
 
 import (
-	"errors"
 	"math"
 	"slices"
 	"testing"
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -130,9 +131,8 @@ func TestDriverIsRemindedWhileAParkedExecutorMayBeStarting(t *testing.T) {
 	wantParkedUpdates(t, c.first, 2)
 	c.advance(2 * executorStartLimit)
 	all := len(decommissionUpdates(c.first))
-	if all < 10 || all > 20 {
-		t.Errorf("the driver was told %d times", all)
-	}
+	assert.GreaterOrEqual(t, all, 10)
+	assert.LessOrEqual(t, all, 20)
 	c.advance(2 * executorStartLimit)
 	wantParkedUpdates(t, c.first, all)
 }
@@ -153,13 +153,12 @@ func TestEvictionFollowsTheGracePeriodAcrossAFailover(t *testing.T) {
 	second.acknowledge()
 
 	c.advance(27 * time.Second)
-	if got := c.view().Totals(); c.kills() != 0 || got.ExecutorsParked != 1 || len(c.first.added()) != 0 {
-		t.Fatalf("within the grace period: %d kills, %+v", c.kills(), got)
-	}
+	got := c.view().Totals()
+	require.Zero(t, c.kills(), "within the grace period")
+	require.Equal(t, 1, got.ExecutorsParked)
+	require.Empty(t, c.first.added())
 	c.advance(time.Second)
-	if c.kills() != 1 {
-		t.Errorf("%d kills after the grace period", c.kills())
-	}
+	assert.Equal(t, 1, c.kills(), "kills after the grace period")
 	wantLen(t, "executors of the second application", second.added(), 1)
 }
 
@@ -176,9 +175,9 @@ func TestNextLeaderRepeatsAnEviction(t *testing.T) {
 	wantParkedUpdates(t, c.first, 1)
 	last := updates[len(updates)-1]
 	blameless := last.ExitStatus != nil && *last.ExitStatus == 56
-	if last.State != sparkmsg.ExecutorKilled || !blameless || last.WorkerHost != nil {
-		t.Errorf("the last update is %+v", last)
-	}
+	assert.Equal(t, sparkmsg.ExecutorKilled, last.State)
+	require.True(t, blameless, "blameless")
+	assert.Nil(t, last.WorkerHost)
 }
 
 func TestNothingIsParkedWhileAWorkerMayStillBringRoom(t *testing.T) {
@@ -197,13 +196,9 @@ func TestNothingIsParkedWhileAWorkerMayStillBringRoom(t *testing.T) {
 
 func TestExecutorEnvironmentNamesTheUserAndOptsOut(t *testing.T) {
 	c := newFullCluster(t, executorEnv("SPARK_USER", "ann"), executorEnv("RAFTMASTER_RECLAIM", "never"))
-	if got := c.first.entry().SharingUser(); got != "ann" {
-		t.Errorf("the user is %q", got)
-	}
+	assert.Equal(t, "ann", c.first.entry().SharingUser(), "the user")
 	second := c.joinedApp(2)
-	if got := second.entry().SharingUser(); got != "etl" {
-		t.Errorf("without SPARK_USER, the user is %q", got)
-	}
+	assert.Equal(t, "etl", second.entry().SharingUser(), "without SPARK_USER, the user")
 	wantParkedUpdates(t, c.first, 0)
 }
 
@@ -220,9 +215,8 @@ func TestHandOverFailsIfTheTermEndsBeforeTheReceipts(t *testing.T) {
 		}
 		c.core.Deposed(c.term)
 		c.advance(2 * handOverReceiptTimeout)
-		if len(results) != 1 || !errors.Is(results[0], errNotLeader) {
-			t.Errorf("receipts requested: %t; done was called with %v", receiptsRequested, results)
-		}
+		require.Len(t, results, 1, "receipts requested: %t", receiptsRequested)
+		assert.ErrorIs(t, results[0], errNotLeader, "receipts requested: %t", receiptsRequested)
 	}
 }
 
@@ -252,11 +246,9 @@ func TestParkedExecutorsAreEvictedBeforeAHandOver(t *testing.T) {
 	c.settle()
 	c.advance(0)
 	c.joinedApp(3)
-	if got := c.view().Totals().ExecutorsParked; !prepared || got != 0 {
-		t.Errorf("prepared after the kills: %t; %d executors are parked", prepared, got)
-	}
+	got := c.view().Totals().ExecutorsParked
+	require.True(t, prepared, "prepared after the kills")
+	assert.Zero(t, got)
 	c.advance(handOverWindow) // the handover has failed
-	if c.view().Totals().ExecutorsParked == 0 {
-		t.Error("sharing has not resumed")
-	}
+	assert.NotZero(t, c.view().Totals().ExecutorsParked, "sharing has not resumed")
 }

@@ -1,10 +1,11 @@
 package leader
 
 import (
-	"errors"
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -31,13 +32,9 @@ func TestB117_ResponseDoesNotWidenWireVersions(t *testing.T) {
 				continue
 			}
 			calls++
-			if s.version != sparkmsg.WireE {
-				t.Errorf("%v uses wire version E but was sent %v", to, s.version)
-			}
+			assert.Equal(t, sparkmsg.WireE, s.version, "%v uses wire version E but was sent %v", to, s.version)
 		}
-		if calls < 2 {
-			t.Errorf("%v was sent MasterChanged %d times, want at least 2", to, calls)
-		}
+		assert.GreaterOrEqual(t, calls, 2, "%v was sent MasterChanged %d times", to, calls)
 	}
 }
 
@@ -48,30 +45,28 @@ func TestB117_NewLeaderAwaitsEveryDriver(t *testing.T) {
 	a.online()
 	calls := got[*sparkmsg.MasterChanged](w.net, a.addr)
 	wantLen(t, "MasterChanged", calls, 1)
-	if calls[0].Master.Name != "Master" || calls[0].Master.Address.String() != "master2:7077" ||
-		calls[0].MasterWebUIURL != "http://master2:8080" {
-		t.Errorf("MasterChanged = %+v", calls[0])
-	}
+	assert.Equal(t, "Master", calls[0].Master.Name, "MasterChanged")
+	assert.Equal(t, "master2:7077", calls[0].Master.Address.String())
+	assert.Equal(t, "http://master2:8080", calls[0].MasterWebUIURL)
 	st := w.core.Status()
-	if len(st.Awaited) != 1 || st.Awaited[0].Kind != "app" || st.Awaited[0].ID != a.id ||
-		!st.Awaited[0].Deadline.Equal(w.clock.now.Add(120*time.Second)) {
-		t.Errorf("awaited: %+v", st.Awaited)
-	}
+	require.Len(t, st.Awaited, 1, "awaited")
+	assert.Equal(t, "app", st.Awaited[0].Kind)
+	assert.Equal(t, a.id, st.Awaited[0].ID)
+	assert.True(t, st.Awaited[0].Deadline.Equal(w.clock.now.Add(120*time.Second)),
+		"awaited: st.Awaited[0].Deadline.Equal(w.clock.now.Add(120*time.Second))")
 	a.acknowledge()
-	if !a.entry().Confirmed {
-		t.Error("B-156: the acknowledged application is not confirmed")
-	}
+	assert.True(t, a.entry().Confirmed, "B-156: the acknowledged application is not confirmed")
 	st = w.core.Status()
-	if len(st.Awaited) != 0 || st.AttachedApps != 1 || !st.LastAttach.Equal(w.clock.now) {
-		t.Errorf("status: %+v", st)
-	}
+	assert.Empty(t, st.Awaited, "status")
+	assert.Equal(t, 1, st.AttachedApps)
+	assert.True(t, st.LastAttach.Equal(w.clock.now), "status: st.LastAttach.Equal(w.clock.now)")
 	// The driver gets two reminders, in case a message from the old leader is still in flight.
 	w.advance(time.Minute)
 	n := len(got[*sparkmsg.MasterChanged](w.net, a.addr))
 	w.advance(10 * time.Minute)
-	if more := len(got[*sparkmsg.MasterChanged](w.net, a.addr)); n > 3 || more != n {
-		t.Errorf("MasterChanged after the answer: %d within a minute, %d later", n-1, more-n)
-	}
+	more := len(got[*sparkmsg.MasterChanged](w.net, a.addr))
+	assert.LessOrEqual(t, n, 3, "MasterChanged after the answer: %d within a minute, %d later", n-1, more-n)
+	assert.Equal(t, n, more, "MasterChanged after the answer: %d within a minute, %d later", n-1, more-n)
 }
 
 // The interval doubles from 0.1 s to 5 s.
@@ -91,17 +86,13 @@ func TestG11_MasterChangedIsRepeatedWithBackoff(t *testing.T) {
 		}
 	}
 	want := []time.Duration{100, 300, 700, 1500, 3100, 6300, 11300, 16300, 21300}
-	if len(at) != len(want) {
-		t.Fatalf("repeated at %v, want %v ms", at, want)
-	}
+	require.Len(t, at, len(want), "want %v ms", want)
 	for i := range want {
 		if at[i] != want[i]*time.Millisecond {
 			t.Errorf("repetition %d came after %s, want %d ms", i+1, at[i], want[i])
 		}
 	}
-	if n := len(got[*sparkmsg.MasterChanged](w.net, a.addr)); n != seen {
-		t.Errorf("MasterChanged: %d to the driver, %d to the worker", n, seen)
-	}
+	assert.Len(t, got[*sparkmsg.MasterChanged](w.net, a.addr), seen, "MasterChanged: to the driver")
 }
 
 func TestG18_LateAcknowledgementKeepsApplicationRunning(t *testing.T) {
@@ -126,9 +117,8 @@ func TestB168_ReportAloneMakesWorkerSchedulable(t *testing.T) {
 	fw.online()
 	fw.schedulerState()
 	st := w.core.Status()
-	if st.AttachedWorkers != 1 || len(st.Awaited) != 0 {
-		t.Errorf("status: %+v", st)
-	}
+	assert.Equal(t, 1, st.AttachedWorkers, "status")
+	assert.Empty(t, st.Awaited)
 	wantLen(t, "RegisteredWorker", got[*sparkmsg.RegisteredWorker](w.net, fw.addr), 0)
 	a := w.joinedApp(1)
 	wantLen(t, "executors", a.executors(), 4)
@@ -165,9 +155,7 @@ func TestG08_S02_WorkerRegisteringDuringTakeoverStaysAlive(t *testing.T) {
 	fw.wantState(fsm.WorkerAlive)
 	n := len(got[*sparkmsg.MasterChanged](w.net, fw.addr))
 	w.advance(5 * time.Second)
-	if more := len(got[*sparkmsg.MasterChanged](w.net, fw.addr)); more != n+1 {
-		t.Errorf("the next MasterChanged did not come within 5 s")
-	}
+	assert.Len(t, got[*sparkmsg.MasterChanged](w.net, fw.addr), n+1, "the next MasterChanged did not come within 5 s")
 	fw.schedulerState(running(a.id, 0), running(a.id, 1))
 	w.advance(2 * time.Minute)
 	fw.wantState(fsm.WorkerAlive)
@@ -195,20 +183,16 @@ func TestS03_RecoveryTimeoutAppliesToSilentWorkers(t *testing.T) {
 		fw.wantState(fsm.WorkerAlive)
 		w.advance(3 * time.Second)
 		fw.wantState(fsm.WorkerDead)
-		if r := fw.entry().RemovalReason; r != "Not responding for recovery" {
-			t.Errorf("limit %s: the reason is %q", limit, r)
-		}
+		assert.Equal(t, "Not responding for recovery", fw.entry().RemovalReason, "limit %s: the reason", limit)
 	}
 }
 
 func TestS03_EmptyClusterIsReadyAtOnce(t *testing.T) {
 	w := newWorld(t)
-	if st := w.core.Status(); !st.Leading || len(st.Awaited) != 0 {
-		t.Errorf("status: %+v", st)
-	}
-	if !w.askBool(nil, &sparkmsg.RequestReadyz{}) {
-		t.Error("not ready")
-	}
+	st := w.core.Status()
+	assert.True(t, st.Leading, "status: st.Leading")
+	assert.Empty(t, st.Awaited)
+	assert.True(t, w.askBool(nil, &sparkmsg.RequestReadyz{}), "not ready")
 }
 
 func TestS03_HeartbeatingWorkerOutlivesRecoveryTimeout(t *testing.T) {
@@ -261,9 +245,8 @@ func TestS17_QueueOrderSurvivesTakeovers(t *testing.T) {
 	for _, next := range queue {
 		current.send(&sparkmsg.UnregisterApplication{AppID: current.id})
 		for _, other := range queue {
-			if n := len(other.executors()); (other == next) != (n == 1) {
-				t.Fatalf("after %s ended, %s has %d executors", current.id, other.id, n)
-			}
+			n := len(other.executors())
+			require.Equal(t, n == 1, other == next, "after %s ended, %s has %d executors", current.id, other.id, n)
 		}
 		current = next
 	}
@@ -293,15 +276,12 @@ func TestB170_RequestsAreServedDuringTakeover(t *testing.T) {
 	w.failover()
 	spare := w.joined(2)
 	wantLen(t, "awaited", w.core.Status().Awaited, 2)
-	if !a.target(1) {
-		t.Error("RequestExecutors was answered with false")
-	}
+	assert.True(t, a.target(1), "RequestExecutors was answered with false")
 	b := w.joinedApp(2, maxCores(1))
 	wantLen(t, "launches for a new application", spare.launches(), 1)
 	spare.report(b.id, 0, sparkmsg.ExecutorRunning, nil)
-	if !w.askBool(&a.addr, &sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"0"}}) {
-		t.Error("KillExecutors was answered with false")
-	}
+	assert.True(t, w.askBool(&a.addr, &sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"0"}}),
+		"KillExecutors was answered with false")
 	spare.send(&sparkmsg.WorkerDecommissioning{ID: spare.id, WorkerRef: spare.ref()})
 	spare.wantState(fsm.WorkerDecommissioned)
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
@@ -319,14 +299,12 @@ func TestTakeoverResendsRecentNotifications(t *testing.T) {
 	w.failover()
 	finished := got[*sparkmsg.ApplicationFinished](w.net, fw.addr)
 	wantLen(t, "ApplicationFinished", finished, 1)
-	if finished[0].ID != b.id {
-		t.Errorf("ApplicationFinished names %s", finished[0].ID)
-	}
+	assert.Equal(t, b.id, finished[0].ID)
 	u := a.updates()
 	wantLen(t, "updates", u, 1)
-	if u[0].ID != 0 || u[0].State != sparkmsg.ExecutorExited || *u[0].ExitStatus != 1 {
-		t.Errorf("the update is %+v", u[0])
-	}
+	assert.Zero(t, u[0].ID)
+	assert.Equal(t, sparkmsg.ExecutorExited, u[0].State)
+	assert.EqualValues(t, 1, *u[0].ExitStatus)
 	w.advance(2 * time.Minute)
 	w.failover()
 	wantLen(t, "notifications older than the resend window", got[*sparkmsg.ApplicationFinished](w.net, fw.addr), 0)
@@ -337,12 +315,11 @@ func TestR20_DeposedLeaderCanLeadAgain(t *testing.T) {
 	w := newWorld(t)
 	a := w.joinedApp(1)
 	old, oldNet := w.failover()
-	if st := old.Status(); st.Leading || st.Awaited != nil {
-		t.Errorf("the old leader's status is %+v", st)
-	}
-	if _, ok := old.NextDeadline(); ok {
-		t.Error("the old leader still has timers")
-	}
+	st := old.Status()
+	assert.False(t, st.Leading, "st.Leading")
+	assert.Nil(t, st.Awaited)
+	_, ok := old.NextDeadline()
+	assert.False(t, ok, "the old leader still has timers")
 	// When it is elected again, it relies only on the replicated state.
 	w.core.Deposed(w.term)
 	w.term++
@@ -350,9 +327,8 @@ func TestR20_DeposedLeaderCanLeadAgain(t *testing.T) {
 	w.core, w.net = old, oldNet
 	w.elect()
 	b := w.joinedApp(2)
-	if b.id == a.id || b.id == "" {
-		t.Errorf("IDs are %s and %s", a.id, b.id)
-	}
+	assert.NotEqual(t, a.id, b.id)
+	assert.NotEmpty(t, b.id)
 }
 
 func TestStepDownDropsOutboxesAndFailsRequests(t *testing.T) {
@@ -377,26 +353,18 @@ func TestStepDownDropsOutboxesAndFailsRequests(t *testing.T) {
 	wantLen(t, "responses before the step-down", sortedKeys(errs), 0)
 	*w.lease = false
 	w.core.Deposed(w.term)
-	if len(errs) != 4 {
-		t.Errorf("answered: %v, want all four", errs)
-	}
+	assert.Len(t, errs, 4, "answered")
 	for name, err := range errs {
-		if !errors.Is(err, errNotLeader) {
-			t.Errorf("%s failed with %v", name, err)
-		}
+		assert.ErrorIs(t, err, errNotLeader, name)
 	}
-	if w.net.drops != 1 {
-		t.Errorf("the outboxes were dropped %d times", w.net.drops)
-	}
+	assert.Equal(t, 1, w.net.drops, "the outboxes were dropped %d times", w.net.drops)
 	// Effects of later commits are the next leader's to send.
 	sent := len(w.net.order)
 	w.core.Applied(w.commit(w.take()...))
-	if len(w.net.order) != sent || w.net.dropped != 0 {
-		t.Error("a deposed leader sends effects")
-	}
-	if _, ok := w.core.NextDeadline(); ok {
-		t.Error("a deposed leader has timers")
-	}
+	assert.Len(t, w.net.order, sent, "a deposed leader sends effects")
+	assert.Zero(t, w.net.dropped)
+	_, ok := w.core.NextDeadline()
+	assert.False(t, ok, "a deposed leader has timers")
 }
 
 func TestS19_NoEffectIsSentWithoutLease(t *testing.T) {
@@ -425,9 +393,8 @@ func TestRepeatedElectionFailsOpenRequests(t *testing.T) {
 		})
 	w.term++
 	w.core.Elected(w.term, Election{Reason: "again"})
-	if len(errs) != 1 || errs[0] == nil {
-		t.Errorf("responses = %v", errs)
-	}
+	require.Len(t, errs, 1, "responses")
+	assert.Error(t, errs[0])
 }
 
 // The Core may see another leader's command before Raft reports the step-down.
@@ -447,13 +414,11 @@ func TestEffectsOfLaterTermAreNotSent(t *testing.T) {
 func TestElectionIsRecorded(t *testing.T) {
 	w := newWorld(t, func(c *Config) { c.Settings.RetainedApplications = 3 })
 	h := w.machine.View().LeaderHistory()
-	if len(h) != 1 || h[0].NodeID != "m1" || h[0].Term != 1 || h[0].Reason != "test" {
-		t.Errorf("history: %+v", h)
-	}
-	if w.machine.View().Settings().RetainedApplications != 3 {
-		t.Error("the settings were not replicated")
-	}
-	if !strings.Contains(w.log.String(), "I have been elected leader! New state: ALIVE") {
-		t.Error("the election is not logged as Spark does")
-	}
+	require.Len(t, h, 1, "history")
+	assert.Equal(t, "m1", h[0].NodeID)
+	assert.EqualValues(t, 1, h[0].Term)
+	assert.Equal(t, "test", h[0].Reason)
+	assert.Equal(t, 3, w.machine.View().Settings().RetainedApplications, "the settings were not replicated")
+	assert.Contains(t, w.log.String(), "I have been elected leader! New state: ALIVE",
+		"the election is not logged as Spark does")
 }

@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -15,22 +18,18 @@ func TestB130_KillExecutors(t *testing.T) {
 	fw := w.joined(1)
 	a := w.joinedApp(1, maxCores(3))
 	fw.runAll()
-	if !w.askBool(&a.addr,
-		&sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"1", "x", "99", "-1", "2147483648"}}) {
-		t.Error("response is false")
-	}
+	assert.True(t, w.askBool(&a.addr,
+		&sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"1", "x", "99", "-1", "2147483648"}}),
+		"response is false")
 	kills := fw.kills()
 	wantLen(t, "kills", kills, 1)
-	if kills[0].ExecID != 1 {
-		t.Errorf("executor %d was killed", kills[0].ExecID)
-	}
+	assert.EqualValues(t, 1, kills[0].ExecID)
 	// The target is unchanged, so the killed executor is replaced under a new ID.
-	if ids := a.executors(); len(ids) != 3 || ids[2] != 3 {
-		t.Errorf("executors are %v", ids)
-	}
-	if w.askBool(&a.addr, &sparkmsg.KillExecutors{AppID: "app-unknown", ExecutorIDs: []string{"0"}}) {
-		t.Error("an unknown application was answered with true")
-	}
+	ids := a.executors()
+	require.Len(t, ids, 3)
+	assert.Equal(t, 3, ids[2])
+	assert.False(t, w.askBool(&a.addr, &sparkmsg.KillExecutors{AppID: "app-unknown", ExecutorIDs: []string{"0"}}),
+		"an unknown application was answered with true")
 }
 
 func TestB131_RequestExecutorsSetsTarget(t *testing.T) {
@@ -38,21 +37,16 @@ func TestB131_RequestExecutorsSetsTarget(t *testing.T) {
 	fw := w.joined(1)
 	a := w.joinedApp(1, initialLimit(0))
 	wantLen(t, "executors at first", a.executors(), 0)
-	if !a.target(3) {
-		t.Error("response is false")
-	}
+	assert.True(t, a.target(3), "response is false")
 	wantLen(t, "executors", a.executors(), 3)
 	fw.runAll()
 	a.target(1) // Lowering the target kills nothing.
 	wantLen(t, "executors", a.executors(), 3)
 	wantLen(t, "kills", fw.kills(), 0)
-	if w.askBool(&a.addr, &sparkmsg.RequestExecutors{AppID: "app-unknown"}) {
-		t.Error("an unknown application was answered with true")
-	}
+	assert.False(t, w.askBool(&a.addr, &sparkmsg.RequestExecutors{AppID: "app-unknown"}),
+		"an unknown application was answered with true")
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
-	if a.target(1) {
-		t.Error("a finished application was answered with true")
-	}
+	assert.False(t, a.target(1), "a finished application was answered with true")
 }
 
 // The first definition of a profile is final.
@@ -67,24 +61,24 @@ func TestB132_OmittedProfilesKeepTheirTarget(t *testing.T) {
 			{ResourceName: "offHeap", Amount: 5}, {ResourceName: "pyspark.memory", Amount: 5}}}
 	}
 	request := func(p sparkmsg.ResourceProfile, total int32) {
-		if !w.askBool(&a.addr, &sparkmsg.RequestExecutors{AppID: a.id,
-			ResourceProfileToTotalExecs: []sparkmsg.ProfileTotal{{Profile: p, Total: total}}}) {
-			t.Fatal("response is false")
-		}
+		require.True(t, w.askBool(&a.addr, &sparkmsg.RequestExecutors{AppID: a.id,
+			ResourceProfileToTotalExecs: []sparkmsg.ProfileTotal{{Profile: p, Total: total}}}),
+			"response is false")
 	}
 	request(profile(2), 1)
 	request(profile(3), 2)
 	zero, _ := a.entry().Profile(0)
 	seven, ok := a.entry().Profile(7)
-	if zero.Target != 1 || !ok || seven.Target != 2 || *seven.Profile.Cores != 2 || seven.Profile.MemoryMB != 2048 ||
-		len(seven.Profile.Resources) != 0 {
-		t.Errorf("profiles are %+v and %+v", zero, seven)
-	}
+	assert.Equal(t, 1, zero.Target)
+	require.True(t, ok, "ok")
+	assert.Equal(t, 2, seven.Target)
+	assert.Equal(t, 2, *seven.Profile.Cores)
+	assert.Equal(t, 2048, seven.Profile.MemoryMB)
+	assert.Empty(t, seven.Profile.Resources)
 	// Executors get the profile's cores and memory. Overheads are ignored (B-181).
 	last := a.added()[len(a.added())-1]
-	if last.Cores != 2 || last.Memory != 2048 {
-		t.Errorf("the executor of profile 7 is %+v", last)
-	}
+	assert.EqualValues(t, 2, last.Cores)
+	assert.EqualValues(t, 2048, last.Memory)
 }
 
 // A driver lists every profile that it has ever created, and a long-lived one creates many.
@@ -100,13 +94,9 @@ func TestB131_UnusedProfilesAreDropped(t *testing.T) {
 		m.ResourceProfileToTotalExecs = append(m.ResourceProfileToTotalExecs,
 			sparkmsg.ProfileTotal{Total: 1, Profile: sparkmsg.ResourceProfile{
 				ID: id, ExecutorResources: []sparkmsg.ExecutorResourceRequest{{ResourceName: "cores", Amount: 99}}}})
-		if !w.askBool(&a.addr, m) {
-			t.Fatalf("the request with profile %d was answered with false", id)
-		}
+		require.True(t, w.askBool(&a.addr, m), "the request with profile %d was answered with false", id)
 	}
-	if n := len(a.entry().Profiles); n != 2 {
-		t.Errorf("%d profiles are known, want the default one and the last", n)
-	}
+	assert.Len(t, a.entry().Profiles, 2, "profiles are known, want the default one and the last")
 	commands := len(w.proposed)
 	if !w.askBool(&a.addr, m) || len(w.proposed) != commands {
 		t.Errorf("the same request again was proposed: %+v", w.proposed[commands:])
@@ -127,9 +117,9 @@ func TestG13_TargetsSurviveTakeover(t *testing.T) {
 	a.acknowledge()
 	fw.schedulerState(running(a.id, 0), running(a.id, 1))
 	fw.report(a.id, 0, sparkmsg.ExecutorExited, new(int32(1)))
-	if ids := a.executors(); len(ids) != 2 || ids[1] != 2 {
-		t.Errorf("executors are %v, want 1 and the replacement 2", ids)
-	}
+	ids := a.executors()
+	require.Len(t, ids, 2)
+	assert.Equal(t, 2, ids[1])
 }
 
 // After 30 s the leader requests a report. An unlisted executor fails, and the worker is excluded for the application.
@@ -140,19 +130,16 @@ func TestDeliveredLaunchThatNeverRunsExcludesWorker(t *testing.T) {
 	w.advance(29 * time.Second)
 	wantLen(t, "excluded workers", a.entry().ExcludedWorkers, 0)
 	w.advance(2 * time.Second)
-	if n := len(got[*sparkmsg.MasterChanged](w.net, fw.addr)); n == 0 {
-		t.Fatal("no report was requested")
-	}
+	require.NotEmpty(t, got[*sparkmsg.MasterChanged](w.net, fw.addr), "no report was requested")
 	fw.schedulerState()
-	if got := a.entry().ExcludedWorkers; len(got) != 1 || got[0] != fw.id {
-		t.Errorf("excluded workers are %v", got)
-	}
+	got := a.entry().ExcludedWorkers
+	require.Len(t, got, 1)
+	assert.Equal(t, fw.id, got[0])
 	wantLen(t, "kills", fw.kills(), 1)
 	u := a.updates()
 	wantLen(t, "updates", u, 1)
-	if u[0].State != sparkmsg.ExecutorFailed || u[0].Message == nil {
-		t.Errorf("the update is %+v", u[0])
-	}
+	assert.Equal(t, sparkmsg.ExecutorFailed, u[0].State)
+	assert.NotNil(t, u[0].Message)
 	wantLen(t, "executors", a.executors(), 0)
 	other := w.joined(2)
 	wantLen(t, "launches on another worker", other.launches(), 1)
@@ -167,18 +154,15 @@ func TestG34_UndeliveredLaunchIsPlannedAgain(t *testing.T) {
 	w.net.receipts[fw.addr] = false
 	a := w.joinedApp(1, maxCores(1))
 	w.advance(31 * time.Second)
-	if ids := a.executors(); len(ids) != 1 || ids[0] != 1 {
-		t.Errorf("executors are %v, want 1", ids)
-	}
+	ids := a.executors()
+	require.Len(t, ids, 1)
+	assert.Equal(t, 1, ids[0])
 	wantLen(t, "excluded workers", a.entry().ExcludedWorkers, 0)
 	kills := fw.kills()
 	wantLen(t, "kills in case the launch still arrives", kills, 1)
-	if kills[0].ExecID != 0 || a.entry().RetryCount != 0 {
-		t.Errorf("executor %d was killed, %d failures are counted", kills[0].ExecID, a.entry().RetryCount)
-	}
-	if e := fw.entry(); e.CoresUsed != 1 {
-		t.Errorf("%d cores are in use, want 1", e.CoresUsed)
-	}
+	assert.Zero(t, kills[0].ExecID)
+	assert.Zero(t, a.entry().RetryCount)
+	assert.Equal(t, 1, fw.entry().CoresUsed, "cores are in use")
 }
 
 func TestRunningLaunchDoesNotTimeOut(t *testing.T) {
@@ -226,9 +210,8 @@ func TestOnlyValidReceiptMarksLaunchDelivered(t *testing.T) {
 	}{{true, sparkrpc.ErrMoved, false}, {false, nil, false}, {true, nil, true}} {
 		q.receipt(tc.exists, tc.err)
 		w.settle()
-		if got := w.view().Executor(fsm.ExecutorKey{AppID: a.id}).Delivered; got != tc.delivered {
-			t.Errorf("after receipt (%t, %v): Delivered = %t, want %t", tc.exists, tc.err, got, tc.delivered)
-		}
+		assert.Equal(t, tc.delivered, w.view().Executor(fsm.ExecutorKey{AppID: a.id}).Delivered,
+			"after receipt (%t, %v): Delivered", tc.exists, tc.err)
 	}
 }
 
@@ -257,9 +240,7 @@ func TestOneReceiptPerBatchAndWorker(t *testing.T) {
 			receipts++
 		}
 	}
-	if receipts != 2 {
-		t.Errorf("%d receipts for 8 launches on 2 workers, want 2", receipts)
-	}
+	assert.Equal(t, 2, receipts, "receipts for 8 launches on 2 workers")
 }
 
 func TestApplicationWaitsOnlyWhileItWantsAnExecutorAndHasNone(t *testing.T) {
@@ -273,7 +254,5 @@ func TestApplicationWaitsOnlyWhileItWantsAnExecutorAndHasNone(t *testing.T) {
 	a.target(0)
 	w.askBool(&a.addr, &sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"0"}})
 	a.wantState(fsm.AppRunning)
-	if n := w.view().Totals().AppsWaiting; n != 0 {
-		t.Errorf("%d applications count as waiting", n)
-	}
+	assert.Zero(t, w.view().Totals().AppsWaiting, "applications count as waiting")
 }

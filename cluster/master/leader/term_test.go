@@ -5,8 +5,10 @@ import (
 	"reflect"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // parts returns the structs that make up a new leader.
@@ -60,9 +62,7 @@ func TestPartsNameWhatTheyUse(t *testing.T) {
 func TestPackageCommentNamesAllPartsAndStates(t *testing.T) {
 	read := func(name string) string {
 		text, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return string(text)
 	}
 	var names []string
@@ -75,8 +75,6 @@ func TestPackageCommentNamesAllPartsAndStates(t *testing.T) {
 	}
 	doc := read("doc.go")
 	for _, name := range names {
-		if !strings.Contains(doc, name) {
-			t.Errorf("doc.go does not mention %s", name)
-		}
+		assert.Contains(t, doc, name, "doc.go does not mention")
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -46,10 +48,11 @@ func TestWhoIsChargedForAFailedStart(t *testing.T) {
 		}
 		a := w.joinedApp(1, changes...)
 		fw.reportFailure(a.id, 0, c.message)
-		if fault, failures := fw.entry().Fault, a.entry().RetryCount; (fault != nil) != c.machine ||
-			(failures == 0) != c.machine {
-			t.Errorf("%+v: the worker has the fault %+v and the application %d failures", c, fault, failures)
-		}
+		fault, failures := fw.entry().Fault, a.entry().RetryCount
+		assert.Equal(t, c.machine, fault != nil,
+			"%+v: the worker has the fault %+v and the application %d failures", c, fault, failures)
+		assert.Equal(t, c.machine, failures == 0,
+			"%+v: the worker has the fault %+v and the application %d failures", c, fault, failures)
 	}
 }
 
@@ -66,9 +69,7 @@ func TestFaultyWorkerIsTriedAgainAndRepaired(t *testing.T) {
 	wantLen(t, "launches during the back-off", fw.launches(), 9)
 
 	fw.register()
-	if fault := fw.entry().Fault; fault != nil {
-		t.Errorf("after its registration, the worker has the fault %+v", fault)
-	}
+	assert.Nil(t, fw.entry().Fault, "after its registration, the worker has the fault")
 	wantLen(t, "launches after the repair", fw.launches(), 10)
 }
 
@@ -91,11 +92,9 @@ func TestDriverThatAFaultyWorkerCannotStartMovesOn(t *testing.T) {
 		faulty.send(&sparkmsg.DriverStateChanged{DriverID: id, State: sparkmsg.DriverError,
 			Exception: &sparkmsg.Exception{Class: c.class, Message: c.message}})
 		moved := len(healthy.driverLaunches()) == 1
-		if state := *w.status(id, nil).State; state != c.want || moved != (c.want == sparkmsg.DriverRunning) {
-			t.Errorf("%s: the driver is %s, moved: %t", c.message, state, moved)
-		}
-		if fault := faulty.entry().Fault; (fault != nil) != c.fault {
-			t.Errorf("%s: the worker has the fault %+v", c.message, fault)
-		}
+		assert.Equal(t, c.want, *w.status(id, nil).State, "%s, moved", c.message)
+		assert.Equal(t, c.want == sparkmsg.DriverRunning, moved, "%s, moved", c.message)
+		fault := faulty.entry().Fault
+		assert.Equal(t, c.fault, fault != nil, "%s: the worker has the fault %+v", c.message, fault)
 	}
 }

@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -21,9 +24,7 @@ func TestB030_HeartbeatKeepsWorkerAliveWithoutResponse(t *testing.T) {
 	if at := w.core.Status().LastHeartbeats[fw.id]; w.clock.now.Sub(at) > 15*time.Second {
 		t.Errorf("the last heartbeat is %s old", w.clock.now.Sub(at))
 	}
-	if w.fastPathHits < 30 {
-		t.Errorf("only %d heartbeats took the fast path", w.fastPathHits)
-	}
+	assert.GreaterOrEqual(t, w.fastPathHits, 30, "only %d heartbeats took the fast path", w.fastPathHits)
 }
 
 // A timestamp would look like a sign of life.
@@ -42,9 +43,7 @@ func TestStatusHasNoHeartbeatForPreviouslyDeadWorker(t *testing.T) {
 	}
 	dead.online()
 	dead.register()
-	if heard := w.core.Status().LastHeartbeats; len(heard) != 2 {
-		t.Errorf("heartbeats = %v, want both workers", heard)
-	}
+	assert.Len(t, w.core.Status().LastHeartbeats, 2, "heartbeats")
 }
 
 func TestB030_HeartbeatKeepsDecommissionedState(t *testing.T) {
@@ -64,9 +63,7 @@ func TestB031_DeadWorkerHeartbeatGetsReconnect(t *testing.T) {
 	fw.heartbeat()
 	asked := pushed[*sparkmsg.ReconnectWorker](fw.conn)
 	wantLen(t, "ReconnectWorker", asked, 1)
-	if asked[0].MasterURL != "spark://master1:7077" {
-		t.Errorf("ReconnectWorker names %s", asked[0].MasterURL)
-	}
+	assert.Equal(t, "spark://master1:7077", asked[0].MasterURL)
 	fw.wantState(fsm.WorkerDead)
 	fw.register()
 	fw.wantState(fsm.WorkerAlive)
@@ -86,9 +83,7 @@ func TestG33_WorkerReturnsAfterEntryWasDropped(t *testing.T) {
 	fw := w.worker(1)
 	fw.register()
 	w.advance(20 * time.Minute)
-	if fw.entry() != nil {
-		t.Fatalf("the entry is still there: %+v", fw.entry())
-	}
+	require.Nil(t, fw.entry(), "the entry is still there")
 	fw.heartbeat()
 	wantLen(t, "ReconnectWorker", pushed[*sparkmsg.ReconnectWorker](fw.conn), 1)
 	fw.register()
@@ -119,14 +114,12 @@ func TestB034_SilentWorkerIsRemovedAfterTimeout(t *testing.T) {
 	w.advance(3 * time.Second)
 	fw.wantState(fsm.WorkerDead)
 	wantReasonCodes(w, fsm.ReasonTimeout)
-	if dead := w.view().Worker(fw.id); dead.SilentMillis < 60_000 || dead.SilentMillis > 62_000 {
-		t.Errorf("the worker was silent for %d ms", dead.SilentMillis)
-	}
+	dead := w.view().Worker(fw.id)
+	assert.GreaterOrEqual(t, dead.SilentMillis, int64(60_000))
+	assert.LessOrEqual(t, dead.SilentMillis, int64(62_000))
 	removed := got[*sparkmsg.WorkerRemoved](w.net, a.addr)
 	wantLen(t, "WorkerRemoved", removed, 1)
-	if removed[0].Message != "Not receiving heartbeat for 60 seconds" {
-		t.Errorf("WorkerRemoved = %q", removed[0].Message)
-	}
+	assert.Equal(t, "Not receiving heartbeat for 60 seconds", removed[0].Message, "WorkerRemoved")
 }
 
 func TestB034_TimeoutAppliesToDecommissionedWorkers(t *testing.T) {
@@ -160,9 +153,7 @@ func TestB035_DeadEntryIsDroppedAfterSixteenTimeouts(t *testing.T) {
 	w.advance(15*time.Minute + 50*time.Second)
 	fw.wantState(fsm.WorkerDead)
 	w.advance(15 * time.Second)
-	if fw.entry() != nil {
-		t.Errorf("the DEAD entry is older than 960 s: %+v", fw.entry())
-	}
+	assert.Nil(t, fw.entry(), "the DEAD entry is older than 960 s")
 	wantLen(t, "worker sessions", sortedKeys(w.core.term.workers.sessions), 0)
 }
 
@@ -252,25 +243,17 @@ func TestFastPathStopsWhenWorkerStateChanges(t *testing.T) {
 	fw := w.joined(1)
 	fw.heartbeat()
 	fw.heartbeat()
-	if w.fastPathHits == 0 {
-		t.Fatal("no heartbeat took the fast path")
-	}
+	require.NotZero(t, w.fastPathHits, "no heartbeat took the fast path")
 	w.net.reach[fw.addr] = sparkrpc.ProbeUnreachable
 	w.core.ConnClosed(fw.addr, true)
 	w.settle()
-	if w.core.term.workers.sessions[fw.id].link != linkDown {
-		t.Fatal("worker is not marked as disconnected")
-	}
+	require.Equal(t, linkDown, w.core.term.workers.sessions[fw.id].link, "worker is not marked as disconnected")
 	fw.heartbeat()
-	if w.core.term.workers.sessions[fw.id].link != linkUp {
-		t.Error("worker is still disconnected after a heartbeat")
-	}
+	assert.Equal(t, linkUp, w.core.term.workers.sessions[fw.id].link, "worker is still disconnected after a heartbeat")
 	fw.heartbeat()
 	take := fw.conn.take
 	w.core.Deposed(w.term)
-	if take(w.clock.now) {
-		t.Error("fast path is still active on a standby")
-	}
+	assert.False(t, take(w.clock.now), "fast path is still active on a standby")
 }
 
 // Workers that follow another cluster stop their heartbeats, but still respond to probes.
@@ -294,16 +277,12 @@ func TestWorkersTakenByAnotherCluster(t *testing.T) {
 				w.net.reach[fw.addr] = tc.probe
 			}
 			w.advance(35 * time.Second)
-			if got := w.core.Status().WorkersTaken; got != tc.want {
-				t.Errorf("WorkersTaken = %d, want %d", got, tc.want)
-			}
+			assert.Equal(t, tc.want, w.core.Status().WorkersTaken, "WorkersTaken")
 			for _, fw := range silent {
 				fw.online()
 			}
 			w.advance(3 * time.Minute)
-			if got := w.core.Status().WorkersTaken; got != 0 {
-				t.Errorf("WorkersTaken = %d long after their return, want 0", got)
-			}
+			assert.Zero(t, w.core.Status().WorkersTaken, "WorkersTaken: long after their return")
 		})
 	}
 }

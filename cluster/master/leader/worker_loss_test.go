@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -42,9 +45,7 @@ func TestB040_GoneWorkerIsRemovedAtOnce(t *testing.T) {
 			fw.close()
 			fw.wantState(fsm.WorkerDead)
 			wantReasonCodes(w, fsm.ReasonDisconnected)
-			if e := fw.entry(); e.RemovalReason != "host1:7001 got disassociated" {
-				t.Errorf("the reason is %q", e.RemovalReason)
-			}
+			assert.Equal(t, "host1:7001 got disassociated", fw.entry().RemovalReason, "the reason")
 		})
 	}
 }
@@ -56,9 +57,7 @@ func TestB040_WorkerWithAnotherConnectionIsNotProbed(t *testing.T) {
 	w.core.ConnClosed(fw.addr, false)
 	w.core.ConnClosed(sparkmsg.Address{Host: "unknown", Port: 1}, true)
 	w.settle()
-	if w.net.probed[fw.addr] != probes {
-		t.Error("worker was probed despite an open connection")
-	}
+	assert.Equal(t, probes, w.net.probed[fw.addr], "worker was probed despite an open connection")
 }
 
 func TestB040_StandbyIgnoresClosedConnection(t *testing.T) {
@@ -67,9 +66,7 @@ func TestB040_StandbyIgnoresClosedConnection(t *testing.T) {
 	probes := w.net.probed[fw.addr]
 	w.core.Deposed(2)
 	fw.close()
-	if w.net.probed[fw.addr] != probes {
-		t.Error("standby probed the worker")
-	}
+	assert.Equal(t, probes, w.net.probed[fw.addr], "standby probed the worker")
 }
 
 func TestRefusalByNeverReachedWorkerProvesNothing(t *testing.T) {
@@ -82,9 +79,7 @@ func TestRefusalByNeverReachedWorkerProvesNothing(t *testing.T) {
 	fw.close()
 	fw.wantState(fsm.WorkerAlive)
 	w.advance(26 * time.Second)
-	if n := w.net.probed[fw.addr] - probes; n != 10 {
-		t.Errorf("%d probes in 26 s, want 10 (backoff from 0.1 s to 5 s)", n)
-	}
+	assert.Equal(t, 10, w.net.probed[fw.addr]-probes, "probes in 26 s, want 10 (backoff from 0.1 s to 5 s)")
 	fw.wantState(fsm.WorkerAlive)
 	w.advance(36 * time.Second)
 	fw.wantState(fsm.WorkerDead)
@@ -150,19 +145,17 @@ func TestB060_LostWorkerIsAnnouncedAndReplaced(t *testing.T) {
 		}
 	}
 	wantLen(t, "LOST updates", lost, 2)
-	if u := lost[0]; u.ExitStatus != nil || u.Message == nil ||
-		*u.Message != "worker lost: host1:7001 got disassociated" || u.WorkerHost == nil || *u.WorkerHost != "host1" {
-		t.Errorf("the update is %+v", u)
-	}
-	if !afterRemoved {
-		t.Error("WorkerRemoved did not follow the lost executors")
-	}
+	u := lost[0]
+	assert.Nil(t, u.ExitStatus)
+	require.NotNil(t, u.Message)
+	assert.Equal(t, "worker lost: host1:7001 got disassociated", *u.Message)
+	require.NotNil(t, u.WorkerHost)
+	assert.Equal(t, "host1", *u.WorkerHost)
+	assert.True(t, afterRemoved, "WorkerRemoved did not follow the lost executors")
 	wantLen(t, "WorkerRemoved at the other application", got[*sparkmsg.WorkerRemoved](w.net, b.addr), 1)
 	wantLen(t, "launches on the other worker", spare.launches(), 3)
 	wantLen(t, "executors", a.executors(), 2)
-	if a.entry().RetryCount != 0 {
-		t.Error("lost executors count as failures of the application")
-	}
+	assert.Zero(t, a.entry().RetryCount, "lost executors count as failures of the application")
 }
 
 func TestB061_ResourcesAreAssignedInTextOrderAndReleased(t *testing.T) {
@@ -177,14 +170,15 @@ func TestB061_ResourcesAreAssignedInTextOrderAndReleased(t *testing.T) {
 	})
 	launches := fw.launches()
 	wantLen(t, "launches", launches, 2)
-	if g := launches[0].Resources; len(g) != 1 || g[0].Name != "gpu" || g[0].Addresses[0] != "0" ||
-		launches[1].Resources[0].Addresses[0] != "10" {
-		t.Errorf("resources are %+v and %+v", g, launches[1].Resources)
-	}
+	g := launches[0].Resources
+	require.Len(t, g, 1)
+	assert.Equal(t, "gpu", g[0].Name)
+	assert.Equal(t, "0", g[0].Addresses[0])
+	assert.Equal(t, "10", launches[1].Resources[0].Addresses[0])
 	fw.report(a.id, 0, sparkmsg.ExecutorExited, new(int32(1)))
-	if launches = fw.launches(); len(launches) != 3 || launches[2].Resources[0].Addresses[0] != "0" {
-		t.Errorf("the freed address was not given again: %+v", launches)
-	}
+	launches = fw.launches()
+	require.Len(t, launches, 3, "the freed address was not given again")
+	assert.Equal(t, "0", launches[2].Resources[0].Addresses[0])
 }
 
 // The drivers are notified and the executors are replaced elsewhere at once. Nothing is killed.
@@ -203,16 +197,16 @@ func TestB064_B066_G42_DecommissionSignal(t *testing.T) {
 		}
 	}
 	wantLen(t, "DECOMMISSIONED updates", notices, 2)
-	if u := notices[0]; u.Message == nil || *u.Message != "worker decommissioned" || u.WorkerHost == nil ||
-		*u.WorkerHost != "host1" || u.ExitStatus != nil {
-		t.Errorf("B-066: the update is %+v", u)
-	}
+	u := notices[0]
+	require.NotNil(t, u.Message, "B-066")
+	assert.Equal(t, "worker decommissioned", *u.Message)
+	require.NotNil(t, u.WorkerHost)
+	assert.Equal(t, "host1", *u.WorkerHost)
+	assert.Nil(t, u.ExitStatus)
 	wantLen(t, "kills", fw.kills(), 0)
 	wantLen(t, "DecommissionWorker for its own signal", got[*sparkmsg.DecommissionWorker](w.net, fw.addr), 0)
 	wantLen(t, "G-42: replacements", spare.launches(), 2)
-	if e := fw.entry(); e.CoresUsed != 2 {
-		t.Errorf("worker uses %d cores, want 2 for its running executors", e.CoresUsed)
-	}
+	assert.Equal(t, 2, fw.entry().CoresUsed, "want 2 for its running executors")
 }
 
 func TestB064_DecommissionSignalOnStandbyOrFromUnknownWorker(t *testing.T) {
@@ -235,16 +229,14 @@ func TestB065_DecommissionByOperator(t *testing.T) {
 	fw.runAll()
 	spare := w.joined(2)
 	r := w.operator(fsm.DecommissionWorkers{Meta: w.meta(), IDs: []string{fw.id, "unknown"}, Notify: true})
-	if res := r.Value.(fsm.DecommissionResult); res.Matched != 1 || len(res.Changed) != 1 {
-		t.Errorf("the result is %+v", res)
-	}
+	res := r.Value.(fsm.DecommissionResult)
+	assert.Equal(t, 1, res.Matched)
+	assert.Len(t, res.Changed, 1)
 	wantLen(t, "DecommissionWorker", got[*sparkmsg.DecommissionWorker](w.net, fw.addr), 1)
 	wantLen(t, "G-42: replacements", spare.launches(), 2)
 	wantLen(t, "executors, those that still run on the worker included", a.executors(), 4)
 	w.operator(fsm.DecommissionWorkers{Meta: w.meta(), IDs: []string{fw.id}})
-	if n := len(a.updates()); n != 2+2 {
-		t.Errorf("repeated decommission notified the driver: %d updates", n)
-	}
+	assert.Len(t, a.updates(), 2+2, "repeated decommission notified the driver: updates")
 }
 
 func TestB067_DecommissionedWorkerGetsNoWork(t *testing.T) {
@@ -288,12 +280,10 @@ func TestG41_DecommissionedExecutorsFreeWorkerWithoutFailure(t *testing.T) {
 	fw.send(&sparkmsg.WorkerDecommissioning{ID: fw.id, WorkerRef: fw.ref()})
 	fw.report(a.id, 0, sparkmsg.ExecutorExited, new(int32(1)))
 	fw.report(a.id, 1, sparkmsg.ExecutorKilled, nil)
-	if e := fw.entry(); e.CoresUsed != 0 || e.MemoryUsedMB != 0 {
-		t.Errorf("the worker still has %d cores and %d MB in use", e.CoresUsed, e.MemoryUsedMB)
-	}
-	if n := a.entry().RetryCount; n != 0 {
-		t.Errorf("%d failures were counted", n)
-	}
+	e := fw.entry()
+	assert.Zero(t, e.CoresUsed)
+	assert.Zero(t, e.MemoryUsedMB)
+	assert.Zero(t, a.entry().RetryCount, "failures were counted")
 }
 
 // An exiting process may reset the first probe or still answer it. The refusal of the next one is the proof.

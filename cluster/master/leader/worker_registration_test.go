@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -29,9 +32,7 @@ func TestB011_RegisterWorkerAtStandbyAnswersMasterInStandby(t *testing.T) {
 	fw.register()
 	wantLen(t, "MasterInStandby", pushed[*sparkmsg.MasterInStandby](fw.conn), 1)
 	wantLen(t, "commands", w.proposed, 0)
-	if fw.conn.trusted {
-		t.Error("standby lifted the frame limit")
-	}
+	assert.False(t, fw.conn.trusted, "standby lifted the frame limit")
 }
 
 // Such a leader does not know whether it still leads, so it waits for Raft's verdict.
@@ -58,9 +59,8 @@ func TestB012_RegisterWorkerKnownIDAnswersDuplicate(t *testing.T) {
 	fw.register()
 	answers := got[*sparkmsg.RegisteredWorker](w.net, fw.addr)
 	wantLen(t, "RegisteredWorker", answers, 2)
-	if answers[0].Duplicate || !answers[1].Duplicate {
-		t.Errorf("duplicate flags are %v, %v; want false, true", answers[0].Duplicate, answers[1].Duplicate)
-	}
+	assert.False(t, answers[0].Duplicate, "answers[0].Duplicate")
+	assert.True(t, answers[1].Duplicate, "answers[1].Duplicate")
 	wantLen(t, "RegisterWorkerFailed", pushed[*sparkmsg.RegisterWorkerFailed](fw.conn), 0)
 	if len(w.proposed) != commands {
 		t.Errorf("unchanged registration was committed: %+v", w.proposed[commands:])
@@ -80,27 +80,25 @@ func TestB013_RegisterWorkerNewIDIsStoredAnsweredAndScheduled(t *testing.T) {
 	w.held = false
 	w.settle()
 	e := fw.entry()
-	if e == nil || e.State != fsm.WorkerAlive || e.Cores != 4 || e.MemoryMB != 8192 || e.CoresUsed != 4 ||
-		e.Address != toFSMAddress(fw.addr) || e.WebUIURL != fw.url {
-		t.Fatalf("the entry is %+v", e)
-	}
+	require.NotNil(t, e)
+	require.Equal(t, fsm.WorkerAlive, e.State)
+	require.Equal(t, 4, e.Cores)
+	require.Equal(t, 8192, e.MemoryMB)
+	require.Equal(t, 4, e.CoresUsed)
+	require.Equal(t, toFSMAddress(fw.addr), e.Address)
+	require.Equal(t, fw.url, e.WebUIURL)
 	msgs := w.net.outbox[fw.addr]
 	first, ok := msgs[0].msg.(*sparkmsg.RegisteredWorker)
-	if !ok || msgs[0].endpoint != "Worker" || first.Duplicate {
-		t.Fatalf("the first message is %+v", msgs[0])
-	}
-	if first.MasterAddress != fw.registration().MasterAddress || first.MasterWebUIURL != "http://master1:8080" {
-		t.Errorf("RegisteredWorker = %+v", first)
-	}
+	require.True(t, ok, "ok")
+	require.Equal(t, "Worker", msgs[0].endpoint)
+	require.False(t, first.Duplicate, "first.Duplicate")
+	assert.Equal(t, fw.registration().MasterAddress, first.MasterAddress, "RegisteredWorker")
+	assert.Equal(t, "http://master1:8080", first.MasterWebUIURL)
 	wantLen(t, "executors", a.executors(), 4)
 	for _, l := range fw.launches() {
-		if want := "spark://" + first.Master.Address.String(); l.MasterURL != want {
-			t.Errorf("launch has master URL %s, want %s", l.MasterURL, want)
-		}
+		assert.Equal(t, "spark://"+first.Master.Address.String(), l.MasterURL, "launch has master URL")
 	}
-	if !fw.conn.trusted {
-		t.Error("frame limit was not lifted for a registered worker")
-	}
+	assert.True(t, fw.conn.trusted, "frame limit was not lifted for a registered worker")
 }
 
 func TestB013_WorkerResourcesAreKept(t *testing.T) {
@@ -110,9 +108,8 @@ func TestB013_WorkerResourcesAreKept(t *testing.T) {
 	m.Resources = []sparkmsg.ResourceInformation{{Name: "gpu", Addresses: []string{"2", "10", "0"}}}
 	fw.send(m)
 	e := fw.entry()
-	if len(e.Resources) != 1 || strings.Join(e.Resources[0].Addresses, ",") != "0,10,2" {
-		t.Fatalf("resources are %+v; want gpu with 0,10,2", e.Resources)
-	}
+	require.Len(t, e.Resources, 1)
+	require.Equal(t, "0,10,2", strings.Join(e.Resources[0].Addresses, ","))
 	fw.send(m)
 	wantLen(t, "RegisterWorker commands after a repetition", committed[fsm.RegisterWorker](w), 1)
 }
@@ -126,9 +123,7 @@ func TestB014_DeadWorkerAtSameAddressIsDropped(t *testing.T) {
 	newcomer := w.worker(1)
 	newcomer.id = "worker-20260301130000-host1-7001"
 	newcomer.register()
-	if old.entry() != nil {
-		t.Errorf("the DEAD entry is still there: %+v", old.entry())
-	}
+	assert.Nil(t, old.entry(), "the DEAD entry is still there")
 	newcomer.wantState(fsm.WorkerAlive)
 }
 
@@ -146,9 +141,8 @@ func TestB014_DroppedDeadWorkerIsNoLongerAwaited(t *testing.T) {
 	w.advance(10 * time.Second)
 	n := len(got[*sparkmsg.MasterChanged](w.net, newcomer.addr))
 	w.advance(30 * time.Second)
-	if more := len(got[*sparkmsg.MasterChanged](w.net, newcomer.addr)); more != n {
-		t.Errorf("MasterChanged went on to the address of the dropped entry: %d, then %d", n, more)
-	}
+	assert.Len(t, got[*sparkmsg.MasterChanged](w.net, newcomer.addr), n,
+		"MasterChanged went on to the address of the dropped entry, then")
 	wantLen(t, "awaited peers", w.core.Status().Awaited, 0)
 }
 
@@ -169,18 +163,15 @@ func TestB015_SameAddressAfterTakeoverReplacesSilentWorker(t *testing.T) {
 	newcomer.wantState(fsm.WorkerAlive)
 	removed := got[*sparkmsg.WorkerRemoved](w.net, a.addr)
 	wantLen(t, "WorkerRemoved", removed, 1)
-	if removed[0].ID != old.id || removed[0].Message != "Worker replaced by a new worker with same address" {
-		t.Errorf("WorkerRemoved = %+v", removed[0])
-	}
+	assert.Equal(t, old.id, removed[0].ID, "WorkerRemoved")
+	assert.Equal(t, "Worker replaced by a new worker with same address", removed[0].Message)
 	lost := 0
 	for _, u := range a.updates() {
 		if u.State == sparkmsg.ExecutorLost && u.WorkerHost != nil && *u.WorkerHost == "host1" {
 			lost++
 		}
 	}
-	if lost != 2 {
-		t.Errorf("%d executors were reported LOST, want 2", lost)
-	}
+	assert.Equal(t, 2, lost, "executors were reported LOST")
 	wantLen(t, "launches on the new worker", newcomer.launches(), 2)
 	w.advance(20 * time.Second)
 	for _, aw := range w.core.Status().Awaited {
@@ -235,13 +226,10 @@ func TestB016_SameAddressIsRejectedWhileFirstWorkerResponds(t *testing.T) {
 	old.schedulerState()
 	refused := pushed[*sparkmsg.RegisterWorkerFailed](newcomer.conn)
 	wantLen(t, "RegisterWorkerFailed", refused, 1)
-	if want := "Attempted to re-register worker at same address: host1:7001"; refused[0].Message != want {
-		t.Errorf("RegisterWorkerFailed = %q, want %q", refused[0].Message, want)
-	}
+	assert.Equal(t, "Attempted to re-register worker at same address: host1:7001", refused[0].Message,
+		"RegisterWorkerFailed")
 	old.wantState(fsm.WorkerAlive)
-	if newcomer.entry() != nil {
-		t.Error("the refused worker has an entry")
-	}
+	assert.Nil(t, newcomer.entry(), "the refused worker has an entry")
 }
 
 func TestB017_RegistrationIsAcceptedDuringTakeover(t *testing.T) {
@@ -290,9 +278,7 @@ func TestB020_InvalidWorkerRegistrationIsRejected(t *testing.T) {
 			corrupt(m)
 			fw.send(m)
 			wantLen(t, "RegisterWorkerFailed", pushed[*sparkmsg.RegisterWorkerFailed](fw.conn), 1)
-			if n := w.machine.View().WorkerCounts().Alive; n != 0 {
-				t.Errorf("%d workers are registered", n)
-			}
+			assert.Zero(t, w.machine.View().WorkerCounts().Alive, "workers are registered")
 		})
 	}
 }
@@ -332,9 +318,7 @@ func TestB023_EveryRegistrationRetryIsAnswered(t *testing.T) {
 	wantLen(t, "responses", answers, 17)
 	wantLen(t, "kills", fw.kills(), 0)
 	wantLen(t, "executors", a.executors(), 4)
-	if n := w.machine.View().WorkerCounts(); n != (fsm.Counts{Alive: 1}) {
-		t.Errorf("workers: %+v", n)
-	}
+	assert.Equal(t, fsm.Counts{Alive: 1}, w.machine.View().WorkerCounts(), "workers")
 }
 
 // Changed fields are committed, and the worker keeps its executors.
@@ -350,15 +334,14 @@ func TestG05_DuplicateRegistrationUpdatesWorker(t *testing.T) {
 	fw.online()
 	fw.register()
 	e := fw.entry()
-	if e.Cores != 8 || e.MemoryMB != 16384 || e.WebUIURL != fw.url || e.Address != toFSMAddress(fw.addr) ||
-		e.CoresUsed != 2 {
-		t.Errorf("the entry is %+v", e)
-	}
+	assert.Equal(t, 8, e.Cores)
+	assert.Equal(t, 16384, e.MemoryMB)
+	assert.Equal(t, fw.url, e.WebUIURL)
+	assert.Equal(t, toFSMAddress(fw.addr), e.Address)
+	assert.Equal(t, 2, e.CoresUsed)
 	answers := got[*sparkmsg.RegisteredWorker](w.net, fw.addr)
 	wantLen(t, "RegisteredWorker at the new address", answers, 1)
-	if !answers[0].Duplicate {
-		t.Error("response is not marked as a duplicate")
-	}
+	assert.True(t, answers[0].Duplicate, "response is not marked as a duplicate")
 	wantLen(t, "executors", a.executors(), 2)
 }
 

@@ -4,6 +4,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -53,9 +56,9 @@ func TestWorkerShutdownIsNotChargedToApplication(t *testing.T) {
 				w.net.reach[fw.addr] = sparkrpc.ProbeRefused
 				fw.close()
 				wantLen(t, "replacements", next.launches(), 12)
-				if e := a.entry(); e.RetryCount != 0 || e.NotBeforeMillis != 0 {
-					t.Fatalf("%d retries, back-off until %d", e.RetryCount, e.NotBeforeMillis)
-				}
+				e := a.entry()
+				require.Zero(t, e.RetryCount)
+				require.Zero(t, e.NotBeforeMillis)
 				w.heartbeating, fw = nil, next
 				w.failover()
 				a.online()
@@ -77,9 +80,7 @@ func TestStoppingWorkerGetsNoReplacements(t *testing.T) {
 	a := w.joinedApp(1)
 	fw.reportFailure(a.id, 0, "java.lang.IllegalStateException: Shutdown hooks cannot be modified during shutdown.")
 	wantLen(t, "launches", fw.launches(), 4)
-	if note := w.core.Status().WorkerNotes[fw.id]; note != "shutting down" {
-		t.Errorf("note = %q", note)
-	}
+	assert.Equal(t, "shutting down", w.core.Status().WorkerNotes[fw.id], "note")
 }
 
 func TestSimultaneousFailuresCountOnceButCrashLoopEnds(t *testing.T) {
@@ -100,9 +101,8 @@ func TestSimultaneousFailuresCountOnceButCrashLoopEnds(t *testing.T) {
 			crashAll()
 		}
 		a.wantState(fsm.AppFailed)
-		if n, limit := len(fw.launches()), map[int32]int{1: 36, 143: 90}[status]; n > limit {
-			t.Errorf("exit status %d: %d launches, want at most %d", status, n, limit)
-		}
+		assert.LessOrEqual(t, len(fw.launches()), map[int32]int{1: 36, 143: 90}[status],
+			"exit status %d: launches", status)
 	}
 }
 
@@ -124,8 +124,8 @@ func TestOrderlyStopOfWorkerIsNoFailure(t *testing.T) {
 		c.announce(w, fw)
 		w.net.reach[fw.addr] = sparkrpc.ProbeRefused
 		fw.close()
-		if e := fw.entry(); e.Live() || e.Stopped != c.stopped {
-			t.Errorf("%s: the worker is %s, and Stopped is %t", name, e.State, e.Stopped)
-		}
+		e := fw.entry()
+		assert.False(t, e.Live(), "%s: the worker is %s: e.Live()", name, e.State)
+		assert.Equal(t, c.stopped, e.Stopped, "%s: the worker is %s", name, e.State)
 	}
 }

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/master/leader"
 	"raftmaster/cluster/master/node"
 )
@@ -27,8 +29,6 @@ func TestDescribeElection(t *testing.T) {
 			leader.CauseOutage, "quorum lost: a was unreachable from b"},
 	} {
 		want := leader.Election{Reason: c.reason, Cause: c.cause, Leaderless: c.vacancy.Duration}
-		if got := describeElection(c.started, c.vacancy, "a"); got != want {
-			t.Errorf("%+v: got %+v, want %+v", c.vacancy, got, want)
-		}
+		assert.Equal(t, want, describeElection(c.started, c.vacancy, "a"), "%+v", c.vacancy)
 	}
 }

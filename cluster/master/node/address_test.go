@@ -6,6 +6,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/eventually"
 )
 
@@ -30,10 +33,10 @@ func TestAddressOfOtherMemberIsRefused(t *testing.T) {
 	m, owner := c.members[2], c.members[1]
 	m.kill()
 	m.edit = advertising(owner.addr, c.list)
-	if err := m.tryStart(); !errors.Is(err, ErrWrongAddress) ||
-		!containsAll(err.Error(), owner.addr, owner.node.NodeID(), m.addr) {
-		t.Errorf("start = %v, want ErrWrongAddress with both addresses and the owner's ID", err)
-	}
+	err := m.tryStart()
+	require.ErrorIs(t, err, ErrWrongAddress, "start")
+	assert.True(t, containsAll(err.Error(), owner.addr, owner.node.NodeID(), m.addr),
+		"start: containsAll(err.Error(), owner.addr, owner.node.NodeID(), m.addr)")
 	m.kill()
 	m.edit = nil
 	m.start()
@@ -83,7 +86,5 @@ func TestAdvertisedAddressMustReachMember(t *testing.T) {
 	m.awaitAddressHalt(t, typo, m.addr)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	if len(m.elected) > 0 {
-		t.Errorf("the master served in terms %v", m.elected)
-	}
+	assert.Empty(t, m.elected, "the master served in terms %v", m.elected)
 }

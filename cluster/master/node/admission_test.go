@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -28,29 +30,22 @@ func TestImplausibleTermIsRejected(t *testing.T) {
 	for _, ahead := range []uint64{maxTermLead + 1, 1 << 40, ^uint64(0) - before} {
 		term := before + ahead
 		for kind, err := range forgeRaftRequests(t, nil, m, m.hello(raftnet.KindRaft, "forger", m.addr), term) {
-			if err == nil || !strings.Contains(err.Error(), errTermTooFar.Error()) { // Raft's RPCs carry errors as text
-				t.Errorf("%s with term %d: %v", kind, term, err)
-			}
+			// Raft's RPCs carry errors as text
+			assert.ErrorContains(t, err, errTermTooFar.Error(), "%s with term %d", kind, term)
 		}
 	}
-	if after := in.raft.CurrentTerm(); after != before || !m.node.LeaseValid() {
-		t.Errorf("term %d became %d; lease valid: %t", before, after, m.node.LeaseValid())
-	}
-	if k := strings.Count(m.logs.String(), "rejected Raft request"); k != 1 {
-		t.Errorf("%d log lines, want 1", k)
-	}
-	if err := m.node.workarounds.checkTerm(in, &raft.RequestVoteRequest{Term: before + maxTermLead}); err != nil {
-		t.Errorf("a term at the limit: %v", err)
-	}
+	assert.Equal(t, before, in.raft.CurrentTerm(), "lease valid")
+	assert.True(t, m.node.LeaseValid(), "lease valid: m.node.LeaseValid()")
+	assert.Equal(t, 1, strings.Count(m.logs.String(), "rejected Raft request"), "log lines")
+	assert.NoError(t, m.node.workarounds.checkTerm(in, &raft.RequestVoteRequest{Term: before + maxTermLead}),
+		"a term at the limit")
 }
 
 // serveHello responds to every handshake at addr with hello.
 func serveHello(t *testing.T, addr string, hello raftnet.Hello) {
 	t.Helper()
 	ln, err := net.Listen("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var served sync.WaitGroup
 	served.Go(func() {
 		for {
@@ -90,14 +85,13 @@ func TestNewNodeJoinsOnlyConfirmedLeader(t *testing.T) {
 	} {
 		h := leader
 		edit(&h)
-		if _, err := handshake(t, nil, m.addr, h); raftnet.CodeOf(err) != raftnet.RefusedNotJoined ||
-			m.node.ClusterID() != "" {
-			t.Fatalf("%s: %v; joined %q", name, err, m.node.ClusterID())
-		}
+		_, err := handshake(t, nil, m.addr, h)
+		require.Equal(t, raftnet.RefusedNotJoined, raftnet.CodeOf(err), "%s: %v", name, err)
+		require.Empty(t, m.node.ClusterID(), "%s: %v", name, err)
 	}
-	if _, err := handshake(t, nil, m.addr, leader); err != nil || m.node.ClusterID() != "cluster" {
-		t.Errorf("the real leader: %v; joined %q", err, m.node.ClusterID())
-	}
+	_, err := handshake(t, nil, m.addr, leader)
+	require.NoError(t, err)
+	assert.Equal(t, "cluster", m.node.ClusterID(), "the real leader")
 }
 
 func TestUnknownAddressIsRefused(t *testing.T) {
@@ -109,12 +103,9 @@ func TestUnknownAddressIsRefused(t *testing.T) {
 		return err
 	}
 	for _, kind := range []raftnet.Kind{raftnet.KindRaft, raftnet.KindWatch, raftnet.KindProbe} {
-		if err := dial(kind, "unknown", "127.0.0.1:1"); raftnet.CodeOf(err) != raftnet.RefusedNotMember {
-			t.Errorf("%s: %v", kind, err)
-		}
-		if err := dial(kind, "other", m.addr); err != nil {
-			t.Errorf("%s from a listed address: %v", kind, err)
-		}
+		err := dial(kind, "unknown", "127.0.0.1:1")
+		assert.Equal(t, raftnet.RefusedNotMember, raftnet.CodeOf(err), "%s: %v", kind, err)
+		assert.NoError(t, dial(kind, "other", m.addr), "%s from a listed address", kind)
 	}
 	eventually.True(t, "the alarm about a master that keeps dialing", func() bool {
 		refused := dial(raftnet.KindWatch, "learner", "127.0.0.1:2") != nil
@@ -122,13 +113,9 @@ func TestUnknownAddressIsRefused(t *testing.T) {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), eventually.Timeout)
 	defer cancel()
-	if err := m.node.AddPeer(ctx, "learner", "127.0.0.1:2", false); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.node.AddPeer(ctx, "learner", "127.0.0.1:2", false))
 	for _, address := range []string{"127.0.0.1:2", "127.0.0.1:3"} { // a member may have moved
-		if err := dial(raftnet.KindWatch, "learner", address); err != nil {
-			t.Errorf("a member at %s: %v", address, err)
-		}
+		assert.NoError(t, dial(raftnet.KindWatch, "learner", address), "a member at %s", address)
 	}
 }
 
@@ -149,9 +136,8 @@ func TestCheckResponse(t *testing.T) {
 		local := raftnet.Hello{Kind: raftnet.KindRaft, ClusterID: "c", NodeID: "a", Target: "b"}
 		remote := raftnet.Hello{ClusterID: "c", NodeID: "b", Address: "b:1"}
 		tc.edit(&local, &remote)
-		if got := cmp.Or(checkResponse(local, remote, "b:1"), &raftnet.Refusal{}); got.Code != tc.want {
-			t.Errorf("%s: got %q (%s), want %q", name, got.Code, got.Reason, tc.want)
-		}
+		got := cmp.Or(checkResponse(local, remote, "b:1"), &raftnet.Refusal{})
+		assert.Equal(t, tc.want, got.Code, "%s: %s", name, got.Reason)
 	}
 }
 
@@ -183,9 +169,8 @@ func TestCheckCompatible(t *testing.T) {
 		remote := local
 		remote.NodeID, remote.BootID = "b", "2"
 		tc.edit(&remote)
-		if got := cmp.Or(checkCompatible(tc.kind, local, remote), &raftnet.Refusal{}); got.Code != tc.want {
-			t.Errorf("%s: got %q (%s), want %q", name, got.Code, got.Reason, tc.want)
-		}
+		got := cmp.Or(checkCompatible(tc.kind, local, remote), &raftnet.Refusal{})
+		assert.Equal(t, tc.want, got.Code, "%s: %s", name, got.Reason)
 	}
 }
 
@@ -298,15 +283,11 @@ func TestPeerAlarmIsDebounced(t *testing.T) {
 	m.node.peers.add("x:1")
 	m.node.peers.update("x:1", func(p *peer) { p.err = raftnet.ErrAuthentication })
 	for checks, want := range []int{0, 0, 1} {
-		if got := a.alarms(); len(got) != want {
-			t.Errorf("after %d checks: %v, want %d alarms", checks, got, want)
-		}
+		assert.Len(t, a.alarms(), want, "after %d checks", checks)
 		a.updateAlarms()
 	}
 	m.node.peers.update("x:1", func(p *peer) { p.err = nil })
-	if got := a.alarms(); len(got) != 0 {
-		t.Errorf("after the condition ended: %v", got)
-	}
+	assert.Empty(t, a.alarms(), "after the condition ended")
 }
 
 // A node ID moves to a new address only if the process at the old address is gone.
@@ -353,9 +334,7 @@ func TestCopiedDataDirectoryIsRefused(t *testing.T) {
 	original := c.followers()[0]
 	dir := t.TempDir()
 	original.kill()
-	if err := copyTree(original.dir, dir); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, copyTree(original.dir, dir))
 	original.start()
 	id := original.node.NodeID()
 	others := slices.DeleteFunc(slices.Clone(c.members), func(m *member) bool { return m == original })
@@ -385,14 +364,12 @@ func TestCopiedDataDirectoryIsRefused(t *testing.T) {
 	}
 	for range 3 {
 		r := c.propose()
-		if !knownAt(original.addr) {
-			t.Fatal("the copy has displaced the original")
-		}
+		require.True(t, knownAt(original.addr), "the copy has displaced the original")
 		eventually.True(t, "the entry at the original", func() bool { return original.has(r) })
 	}
-	if a := &others[0].node.admission; !a.isDuplicate(id, addr) || a.isDuplicate(id, original.addr) {
-		t.Error("the copy's votes would count, or the original's would not")
-	}
+	a := &others[0].node.admission
+	assert.True(t, a.isDuplicate(id, addr), "the copy's votes would count, or the original's would not")
+	assert.False(t, a.isDuplicate(id, original.addr), "the copy's votes would count, or the original's would not")
 
 	copied.kill()
 	for _, m := range c.running() {
@@ -422,9 +399,7 @@ func TestCloneAtTheSameAddressIsNoticed(t *testing.T) {
 	}
 	t.Cleanup(clone.kill)
 	original.kill()
-	if err := copyTree(original.dir, clone.dir); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, copyTree(original.dir, clone.dir))
 	original.start()
 	clone.start()
 	for _, m := range others {
@@ -453,8 +428,6 @@ func TestRestartIsNotTakenForAClone(t *testing.T) {
 	} {
 		p := peer{connectedAt: at(tc.connected), heardAt: at(tc.heard), hello: raftnet.Hello{BootID: "dialed"}}
 		c := &watchConn{remote: raftnet.Hello{BootID: tc.boot}, acceptedAt: at(tc.accepted)}
-		if got := p.runsAlongside(c); got != tc.want {
-			t.Errorf("%s: runsAlongside = %t, want %t", name, got, tc.want)
-		}
+		assert.Equal(t, tc.want, p.runsAlongside(c), "%s: runsAlongside", name)
 	}
 }

@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -32,20 +35,20 @@ func TestBootstrapInAnyOrder(t *testing.T) {
 			c.propose()
 			c.converge()
 			for _, m := range c.members {
-				if m.node.ClusterID() != l.node.ClusterID() || m.node.ClusterID() == "" {
-					t.Errorf("%s is in cluster %q, the leader in %q", m.addr, m.node.ClusterID(), l.node.ClusterID())
-				}
+				assert.Equal(t, l.node.ClusterID(), m.node.ClusterID(), "%s is in cluster", m.addr)
+				assert.NotEmpty(t, m.node.ClusterID(), "%s is in cluster", m.addr)
 			}
 			st := l.node.Status()
 			for _, p := range st.Peers {
-				if !p.Voter || !p.Member || p.WebURL != "http://"+p.Address+"/web" || p.RESTURL == "" ||
-					p.Version != "test" {
-					t.Errorf("peer in status: %+v", p)
-				}
+				assert.True(t, p.Voter, "peer in status: %+v: p.Voter", p)
+				assert.True(t, p.Member, "peer in status: %+v: p.Member", p)
+				assert.Equal(t, "http://"+p.Address+"/web", p.WebURL, "peer in status: %+v", p)
+				assert.NotEmpty(t, p.RESTURL, "peer in status: %+v", p)
+				assert.Equal(t, "test", p.Version, "peer in status: %+v", p)
 			}
-			if len(st.Peers) != 3 || st.Leader.Address != l.addr || st.Role != RoleLeader {
-				t.Errorf("status: %+v", st)
-			}
+			assert.Len(t, st.Peers, 3, "status")
+			assert.Equal(t, l.addr, st.Leader.Address)
+			assert.Equal(t, RoleLeader, st.Role)
 		})
 	}
 }
@@ -60,18 +63,17 @@ func TestBootstrapWaitsForAllMasters(t *testing.T) {
 	})
 	time.Sleep(time.Second) // a bootstrap waits for no timer
 	for _, m := range c.running() {
-		if st := m.node.Status(); st.ClusterID != "" || st.Role != RoleFresh || m.node.LeaseValid() {
-			t.Errorf("%s: cluster %q, role %s", m.addr, st.ClusterID, st.Role)
-		}
+		st := m.node.Status()
+		assert.Empty(t, st.ClusterID, m.addr)
+		assert.Equal(t, RoleFresh, st.Role, m.addr)
+		assert.False(t, m.node.LeaseValid(), "%s: m.node.LeaseValid()", m.addr)
 	}
 }
 
 func TestBootstrapNamesAReasonBeforeTheFirstDialEnds(t *testing.T) {
 	n := &Node{env: env{cfg: Config{Self: "a", Cluster: []string{"a", "b"}}}}
 	_, waiting := n.bootstrapServers()
-	if want := []string{"b (no response)"}; !slices.Equal(waiting, want) {
-		t.Errorf("waiting for %q, want %q", waiting, want)
-	}
+	assert.Equal(t, []string{"b (no response)"}, waiting)
 }
 
 func TestBootstrapRequiresEqualLists(t *testing.T) {
@@ -86,9 +88,7 @@ func TestBootstrapRequiresEqualLists(t *testing.T) {
 		eventually.True(t, "a refusal in the log of "+m.addr, func() bool {
 			return m.logged("the cluster lists differ", other)
 		})
-		if m.node.ClusterID() != "" {
-			t.Errorf("%s joined cluster %s", m.addr, m.node.ClusterID())
-		}
+		assert.Empty(t, m.node.ClusterID(), "%s joined cluster", m.addr)
 	}
 }
 
@@ -119,9 +119,9 @@ func TestWipedMastersDoNotBootstrap(t *testing.T) {
 			t.Errorf("%s leads, or has joined cluster %q", m.addr, m.node.ClusterID())
 		}
 	}
-	if st := survivor.node.Status(); st.LastLogIndex == 0 || st.ClusterID != clusterID {
-		t.Errorf("status of the survivor: %+v", st)
-	}
+	st := survivor.node.Status()
+	assert.NotZero(t, st.LastLogIndex, "status of the survivor")
+	assert.Equal(t, clusterID, st.ClusterID)
 }
 
 func TestInterruptedBootstrapIsResumed(t *testing.T) {
@@ -136,24 +136,13 @@ func testInterruptedBootstrap(t *testing.T, savedTerm uint64) {
 	m := c.members[0]
 	// Simulate a crash after the identity was saved but before Raft's first entry.
 	s, err := raftstore.Open(raftstore.Options{Dir: m.dir, Logger: m.config().Logger})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := s.JoinCluster("c0ffee", []raftstore.Server{{ID: s.Identity().NodeID, Address: m.addr}}); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Stable().SetUint64([]byte(raftstore.KeyCurrentTerm), savedTerm); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, s.JoinCluster("c0ffee", []raftstore.Server{{ID: s.Identity().NodeID, Address: m.addr}}))
+	require.NoError(t, s.Stable().SetUint64([]byte(raftstore.KeyCurrentTerm), savedTerm))
+	require.NoError(t, s.Close())
 	m.start()
 	c.propose()
-	if id := m.node.ClusterID(); id != "c0ffee" {
-		t.Errorf("cluster ID = %q, want c0ffee", id)
-	}
-	if _, err := os.Stat(filepath.Join(m.dir, "raft.db")); err != nil {
-		t.Error(err)
-	}
+	assert.Equal(t, "c0ffee", m.node.ClusterID(), "cluster ID")
+	_, err = os.Stat(filepath.Join(m.dir, "raft.db"))
+	assert.NoError(t, err)
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/limit"
@@ -17,9 +19,7 @@ import (
 func holdConn(t *testing.T, addr string, h raftnet.Hello) {
 	t.Helper()
 	conn, _, err := raftnet.Network{}.Dial(t.Context(), addr, h)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { conn.Close() })
 	if h.Kind == raftnet.KindWatch { // needs pings; it ends with an error either way
 		go func() {
@@ -64,9 +64,7 @@ func TestMemberConnectionSurvivesFlood(t *testing.T) {
 		holdConn(t, l.addr, l.hello(raftnet.KindWatch, fmt.Sprint("flood", i), l.addr))
 	}
 	eventually.True(t, "an eviction", func() bool { return l.logged("peer connection limit reached") })
-	if f.node.peers.get(l.addr).conn != before {
-		t.Error("a member's connection was evicted for a non-member's")
-	}
+	assert.Same(t, before, f.node.peers.get(l.addr).conn, "a member's connection was evicted for a non-member's")
 }
 
 func TestHandshakeSurvivesFloodFromOtherAddresses(t *testing.T) {
@@ -83,9 +81,8 @@ func TestHandshakeSurvivesFloodFromOtherAddresses(t *testing.T) {
 		for i := range 140 {
 			cs.handshakes.Admit(&connFrom{ip: flooder(i)})
 		}
-		if first.closed || cs.handshakes.Len() != MaxHandshakes {
-			t.Errorf("%s: member evicted: %t, %d handshakes", name, first.closed, cs.handshakes.Len())
-		}
+		assert.False(t, first.closed, "%s: member evicted: first.closed", name)
+		assert.Equal(t, MaxHandshakes, cs.handshakes.Len(), "%s: member evicted", name)
 	}
 }
 
@@ -108,13 +105,10 @@ func TestStalledHandshakesDoNotLockOutMembers(t *testing.T) {
 	l := c.leader()
 	for range 2 * MaxHandshakes {
 		conn, err := net.Dial("tcp", l.addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(func() { conn.Close() })
-		if _, err := conn.Write([]byte{raftnet.Magic}); err != nil {
-			t.Fatal(err)
-		}
+		_, err = conn.Write([]byte{raftnet.Magic})
+		require.NoError(t, err)
 	}
 	f := c.followers()[0]
 	f.kill()
@@ -131,12 +125,10 @@ func TestRefusalsAreThrottledAndCounted(t *testing.T) {
 	foreign := m.hello(raftnet.KindWatch, "n", "far:7077")
 	foreign.ClusterID = "another"
 	for range 20 {
-		if _, err := handshake(t, nil, m.addr, foreign); raftnet.CodeOf(err) != raftnet.RefusedOtherCluster {
-			t.Fatalf("got %v, want a refusal because of the cluster ID", err)
-		}
+		_, err := handshake(t, nil, m.addr, foreign)
+		require.Equal(t, raftnet.RefusedOtherCluster, raftnet.CodeOf(err),
+			"got %v, want a refusal because of the cluster ID", err)
 	}
 	eventually.True(t, "the counter", func() bool { return m.node.Status().RefusedConnections == 20 })
-	if got := strings.Count(m.logs.String(), "connection between masters refused"); got != 1 {
-		t.Errorf("%d log lines, want 1", got)
-	}
+	assert.Equal(t, 1, strings.Count(m.logs.String(), "connection between masters refused"), "log lines")
 }

@@ -5,6 +5,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/eventually"
 )
 
@@ -30,10 +33,10 @@ func TestDivergedMinorityHalts(t *testing.T) {
 			l := c.leader()
 			eventually.True(t, "watch connections", c.connected)
 			c.converge()
-			if err, st := l.node.digests.compare(), l.node.Status().Digest; err != nil || st.Agreed != 3 ||
-				st.Digest == "" {
-				t.Fatalf("healthy: %+v, %v", st, err)
-			}
+			err, st := l.node.digests.compare(), l.node.Status().Digest
+			require.NoError(t, err)
+			require.Equal(t, 3, st.Agreed, "healthy")
+			require.NotEmpty(t, st.Digest)
 			var victim *member
 			for i, m := range c.members {
 				if (m == l) == (role == "leader") && victim == nil {
@@ -41,9 +44,9 @@ func TestDivergedMinorityHalts(t *testing.T) {
 					corrupt[i].Store(true)
 				}
 			}
-			if err, st := l.node.digests.compare(), l.node.Status().Digest; err != nil || st.Agreed != 2 {
-				t.Fatalf("diverged: %+v, %v", st, err)
-			}
+			err, st = l.node.digests.compare(), l.node.Status().Digest
+			require.NoError(t, err)
+			require.Equal(t, 2, st.Agreed, "diverged")
 			eventually.True(t, "the minority to halt", func() bool {
 				return errors.Is(victim.fatalError(), ErrDiverged)
 			})
@@ -54,9 +57,7 @@ func TestDivergedMinorityHalts(t *testing.T) {
 			victim.kill()
 			c.propose()
 			for _, m := range c.running() {
-				if err := m.fatalError(); err != nil {
-					t.Errorf("%s halted too: %v", m.addr, err)
-				}
+				assert.NoError(t, m.fatalError(), "%s halted too", m.addr)
 			}
 		})
 	}

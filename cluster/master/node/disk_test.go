@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"os"
 	"strings"
 	"sync"
@@ -12,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/testing/capability"
@@ -96,9 +97,9 @@ func TestWriteFailures(t *testing.T) {
 			cmd := command()
 			l.node.Propose(cmd)
 			eventually.True(t, "the proposal to fail", func() bool { return l.failure(cmd.Header().RequestID) != nil })
-			if err := l.failure(cmd.Header().RequestID); !errors.Is(err, ErrStorage) || !errors.Is(err, fault) {
-				t.Errorf("proposal failed with %v, want ErrStorage and %v", err, fault)
-			}
+			err := l.failure(cmd.Header().RequestID)
+			assert.ErrorIs(t, err, ErrStorage)
+			assert.ErrorIs(t, err, fault)
 			eventually.True(t, "another leader", func() bool { return c.leader() != l })
 			c.propose()
 			eventually.True(t, "the alarm and the event", func() bool {
@@ -108,9 +109,8 @@ func TestWriteFailures(t *testing.T) {
 			eventually.True(t, "the problem at the new leader", func() bool {
 				return strings.Contains(next.peer(l.addr).Problem, fault.Error())
 			})
-			if !next.emitted(EventFailover, l.addr, fault.Error()) {
-				t.Error("the new leader has no event with the reason for the election")
-			}
+			assert.True(t, next.emitted(EventFailover, l.addr, fault.Error()),
+				"the new leader has no event with the reason for the election")
 			c.disks[l].repair()
 			c.awaitRecovery(l)
 
@@ -121,9 +121,8 @@ func TestWriteFailures(t *testing.T) {
 				return f.alarmed(AlarmDiskUnwritable, fault.Error())
 			})
 			c.propose()
-			if now := c.leader().node.Status().Term; now != term {
-				t.Errorf("a follower's disk changed the term from %d to %d", term, now)
-			}
+			now := c.leader().node.Status().Term
+			assert.Equal(t, term, now, "a follower's disk changed the term from %d to %d", term, now)
 			c.disks[f].repair()
 			c.awaitRecovery(f)
 		})
@@ -170,16 +169,12 @@ func TestUnstoredConfigurationIsDiscarded(t *testing.T) {
 	c := startFaulty(t)
 	l := c.leader()
 	c.disks[l].fail(syscall.EIO)
-	if err := l.node.AddPeer(t.Context(), "unstored", "127.0.0.1:1", false); !errors.Is(err, ErrStorage) {
-		t.Fatalf("AddPeer() = %v, want ErrStorage", err)
-	}
+	require.ErrorIs(t, l.node.AddPeer(t.Context(), "unstored", "127.0.0.1:1", false), ErrStorage)
 	eventually.True(t, "another leader", func() bool { return c.leader() != l })
 	c.disks[l].repair()
 	c.awaitRecovery(l)
 	for _, m := range c.members {
-		if m.node.members().has("unstored") {
-			t.Errorf("%s still has the member that was never stored", m.addr)
-		}
+		assert.False(t, m.node.members().has("unstored"), "%s still has the member that was never stored", m.addr)
 	}
 }
 
@@ -191,9 +186,8 @@ func TestUnsavedTermBlocksWithoutPanic(t *testing.T) {
 	c.disks[f].fail(syscall.EROFS)
 	l.kill()
 	eventually.True(t, "the follower to block", func() bool { return f.node.store.TermError() != nil })
-	if f.kill(); f.logged("shutdown failed") {
-		t.Fatal("the shutdown waited for the disk")
-	}
+	f.kill()
+	require.False(t, f.logged("shutdown failed"), "the shutdown waited for the disk")
 	c.disks[f].repair()
 	f.start()
 	l.start()
@@ -211,17 +205,13 @@ func TestMissingDataDirectory(t *testing.T) {
 			m = c.followers()[0]
 		}
 		aside := m.dir + "-aside"
-		if err := os.Rename(m.dir, aside); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Rename(m.dir, aside))
 		eventually.True(t, "the alarm of the "+label, func() bool {
 			return m.alarmed(AlarmDiskUnwritable, raftstore.ErrGone.Error(), m.dir)
 		})
 		eventually.True(t, "another leader", func() bool { return c.leader() != m })
 		c.propose()
-		if err := os.Rename(aside, m.dir); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Rename(aside, m.dir))
 		c.awaitRecovery(m)
 	}
 }
@@ -250,14 +240,12 @@ func TestShutdownWithHangingDisk(t *testing.T) {
 	n.Propose(command())
 	eventually.True(t, "the write to hang", func() bool { return n.store.Hung() != nil })
 	stopped := l.killAsync()
-	if err := n.stop(); !errors.Is(err, errStopTimeout) || !errors.Is(err, ErrStorage) {
-		t.Errorf("stop() = %v, want errStopTimeout", err)
-	}
+	err := n.stop()
+	assert.ErrorIs(t, err, errStopTimeout)
+	assert.ErrorIs(t, err, ErrStorage)
 	<-stopped
 	c.disks[l].hang.Unlock()
-	if err := n.stopOnce(); err != nil {
-		t.Errorf("after the write returned: %v", err)
-	}
+	assert.NoError(t, n.stopOnce(), "after the write returned")
 	l.start()
 	c.propose()
 	c.converge()
@@ -272,14 +260,10 @@ func TestLeaderWithSlowDiskIsReplaced(t *testing.T) {
 		c.propose()
 		return c.leader() != l && l.alarmed(AlarmDiskSlow)
 	})
-	if !l.emitted(EventStorage, l.addr, "slow") {
-		t.Error("no event about the slow disk")
-	}
+	assert.True(t, l.emitted(EventStorage, l.addr, "slow"), "no event about the slow disk")
 	c.disks[l].delay.Store(0)
 	c.awaitRecovery(l)
-	if l.alarmed(AlarmDiskSlow) {
-		t.Error("the alarm is still raised")
-	}
+	assert.False(t, l.alarmed(AlarmDiskSlow), "the alarm is still raised")
 }
 
 // R04: with two of three disks full, the leader keeps its lease, reports why nothing is committed, and resumes when the
@@ -298,9 +282,8 @@ func TestTwoFullDisksStallCommits(t *testing.T) {
 			l.node.Status().Stalled && l.node.LeaseValid()
 	})
 	for _, p := range l.node.Status().Peers {
-		if want := p.Address != l.addr; p.Unwritable != want || !p.Connected {
-			t.Errorf("%s: Unwritable = %t, want %t; Connected = %t", p.Address, p.Unwritable, want, p.Connected)
-		}
+		assert.Equal(t, p.Address != l.addr, p.Unwritable, "%s: Unwritable", p.Address)
+		assert.True(t, p.Connected, "%s: Unwritable: p.Connected", p.Address)
 	}
 	for _, f := range followers {
 		c.disks[f].repair()
@@ -333,9 +316,9 @@ func TestUsageGaugeDoesNotBlock(t *testing.T) {
 		hang := make(chan struct{})
 		check := func(measure func() diskUsage, wantBytes int64, wantOverdue time.Duration) {
 			t.Helper()
-			if u, overdue := g.read(measure); u.logBytes != wantBytes || overdue != wantOverdue {
-				t.Errorf("read() = %d bytes, %v; want %d, %v", u.logBytes, overdue, wantBytes, wantOverdue)
-			}
+			u, overdue := g.read(measure)
+			assert.Equal(t, wantBytes, u.logBytes)
+			assert.Equal(t, wantOverdue, overdue)
 		}
 		check(func() diskUsage { return diskUsage{logBytes: 1} }, 1, 0)
 		check(func() diskUsage { <-hang; return diskUsage{logBytes: 2} }, 1, usageTimeout)

@@ -1,13 +1,15 @@
 package node
 
 import (
-	"errors"
 	"io"
 	"net"
 	"sync"
 	"sync/atomic"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/raftnet"
@@ -37,9 +39,8 @@ func TestTransferNeedsNoNewConnection(t *testing.T) {
 	l, f := c.leader(), c.followers()[0]
 	c.awaitSpares()
 	dialsFail.Store(true)
-	if _, err := l.node.TransferLeadership(t.Context(), f.addr); err != nil {
-		t.Fatal(err)
-	}
+	_, err := l.node.TransferLeadership(t.Context(), f.addr)
+	require.NoError(t, err)
 	c.propose()
 }
 
@@ -98,9 +99,8 @@ func TestDistantFollowersDoNotSplitTheVote(t *testing.T) {
 	term := old.node.Status().Term
 	delay.Store(int64(testTimeout / 6))
 	old.kill()
-	if now := c.leader().node.Status().Term; now != term+1 {
-		t.Errorf("the election went from term %d to %d", term, now)
-	}
+	now := c.leader().node.Status().Term
+	assert.Equal(t, term+1, now, "the election went from term %d to %d", term, now)
 }
 
 // A stop whose transfer fails must cost no more than a crash.
@@ -115,13 +115,10 @@ func TestFailedTransferAtShutdownEndsInFastFailover(t *testing.T) {
 		}
 		return nil
 	})
-	if err := old.node.Leave(t.Context()); err == nil {
-		t.Fatal("the transfer succeeded")
-	}
+	require.Error(t, old.node.Leave(t.Context()), "the transfer succeeded")
 	old.kill()
-	if l := c.leader(); !l.logged("starting fast failover", old.addr) {
-		t.Error("the followers waited for the failover timeout")
-	}
+	l := c.leader()
+	assert.True(t, l.logged("starting fast failover", old.addr), "the followers waited for the failover timeout")
 }
 
 // A forwarded request ends when its leader is replaced, whether it has been accepted or not.
@@ -147,12 +144,9 @@ func TestForwardingEndsWhenSilentLeaderIsReplaced(t *testing.T) {
 	defer conn.Close()
 	old.node.cfg.Faults.Partitioner.Cut()
 	defer old.node.cfg.Faults.Partitioner.Stop()
-	if err := conn.SetDeadline(time.Now().Add(eventually.Timeout)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := conn.Read(make([]byte, 1)); !errors.Is(err, errLeaderReplaced) {
-		t.Errorf("read: %v, want %v", err, errLeaderReplaced)
-	}
+	require.NoError(t, conn.SetDeadline(time.Now().Add(eventually.Timeout)))
+	_, err := conn.Read(make([]byte, 1))
+	assert.ErrorIs(t, err, errLeaderReplaced, "read")
 }
 
 // A leader that has handed over still responds, not least to the request for that transfer.
@@ -175,7 +169,6 @@ func TestForwardingOutlastsTransfer(t *testing.T) {
 	defer conn.Close()
 	c.transferTo(f)
 	time.AfterFunc(testTimeout*2/3, func() { close(respond) })
-	if _, err := conn.Read(make([]byte, 1)); err != nil {
-		t.Error(err)
-	}
+	_, err := conn.Read(make([]byte, 1))
+	assert.NoError(t, err)
 }

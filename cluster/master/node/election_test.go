@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/raftnet"
@@ -58,9 +60,7 @@ func TestMajorityWriteTime(t *testing.T) {
 		for id, took := range tc.times {
 			a.reports[id] = raftnet.Report{WriteTime: took}
 		}
-		if got := a.majorityWriteTime("a", configuration("a", "b", "c")); got != tc.want {
-			t.Errorf("%s: %d, want %d", name, got, tc.want)
-		}
+		assert.Equal(t, tc.want, a.majorityWriteTime("a", configuration("a", "b", "c")), name)
 	}
 }
 

@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -25,12 +26,9 @@ func TestFastFailover(t *testing.T) {
 		l := c.leader()
 		t.Logf("kill to lease: %v", time.Since(start))
 		<-killed
-		if !l.logged("starting fast failover", old.addr, fmt.Sprint("term=", term)) {
-			t.Error("the new leader was not elected by fast failover")
-		}
-		if !l.has(id) {
-			t.Error("the new leader has not applied a committed entry")
-		}
+		assert.True(t, l.logged("starting fast failover", old.addr, fmt.Sprint("term=", term)),
+			"the new leader was not elected by fast failover")
+		assert.True(t, l.has(id), "the new leader has not applied a committed entry")
 		old.start()
 		id = c.propose()
 	}
@@ -68,9 +66,9 @@ func TestIsolatedFollowerRejoinsWithoutElection(t *testing.T) {
 	c.net.isolate()
 	c.propose()
 	c.converge()
-	if now := c.leader(); now != l || now.node.Status().Term != term {
-		t.Errorf("leader %s in term %d before, %s in term %d after", l.addr, term, now.addr, now.node.Status().Term)
-	}
+	now := c.leader()
+	assert.Same(t, l, now, "%s, %s", l.addr, now.addr)
+	assert.Equal(t, term, now.node.Status().Term, "%s, %s", l.addr, now.addr)
 	// The same, but the leader dies just as the follower returns.
 	c.net.isolate(f.addr)
 	eventually.True(t, "the follower to become a candidate", func() bool {

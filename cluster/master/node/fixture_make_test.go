@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/fsm"
 )
@@ -118,24 +120,17 @@ func writeFixture(t *testing.T, name string) {
 	run := func(cmds ...fsm.Command) {
 		t.Helper()
 		for _, cmd := range cmds {
-			if _, err := m.node.commit(t.Context(), cmd); err != nil {
-				t.Fatalf("%T: %v", cmd, err)
-			}
+			_, err := m.node.commit(t.Context(), cmd)
+			require.NoError(t, err, "%T", cmd)
 		}
 	}
 	run(fsm.RaiseProtocolVersion{Version: fsm.CurrentProtocolVersion})
 	var empty bytes.Buffer
-	if err := m.node.Snapshot().Write(&empty); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.node.RestoreSnapshot(t.Context(), empty.Bytes(), ""); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.node.Snapshot().Write(&empty))
+	require.NoError(t, m.node.RestoreSnapshot(t.Context(), empty.Bytes(), ""))
 	run(fixtureRound(0)...)
 	run(fsm.StageRestore{RestoreID: "unfinished", Data: []byte("RAFTMSTR")})
-	if err := m.node.TakeSnapshot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.node.TakeSnapshot(t.Context()))
 	run(fixtureRound(1)...)
 	view := m.node.View()
 	m.kill()
@@ -144,17 +139,13 @@ func writeFixture(t *testing.T, name string) {
 		Format: raftstore.DataFormat, ProtocolVersion: view.ProtocolVersion(),
 		Digest: view.Digest().String(), Totals: view.Totals(), Commands: countCommands(t, m.dir),
 	}, "", "  ")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var archive bytes.Buffer
 	zipped := gzip.NewWriter(&archive)
 	files := tar.NewWriter(zipped)
 	err = errors.Join(os.Remove(filepath.Join(m.dir, "lock")), files.AddFS(os.DirFS(m.dir)),
 		files.Close(), zipped.Close())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	writeNew(t, filepath.Join(fixtureDir, name+".json"), append(description, '\n'))
 	writeNew(t, filepath.Join(fixtureDir, name+".tar.gz"), archive.Bytes())
 }
@@ -162,11 +153,7 @@ func writeFixture(t *testing.T, name string) {
 func writeNew(t *testing.T, path string, data []byte) {
 	t.Helper()
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	_, err = f.Write(data)
-	if err := errors.Join(err, f.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(err, f.Close()))
 }

@@ -14,6 +14,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/fsm"
@@ -40,19 +42,13 @@ func TestDataDirectoryFixtures(t *testing.T) {
 	}
 	t.Parallel()
 	files, err := filepath.Glob(fixtureDir + "/*.json")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	commands, hasCurrentFormat := make(map[string]int), false
 	for _, file := range files {
 		var want fixture
 		raw, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := json.Unmarshal(raw, &want); err != nil {
-			t.Fatalf("decode %s: %v", file, err)
-		}
+		require.NoError(t, err)
+		require.NoError(t, json.Unmarshal(raw, &want), "decode %s", file)
 		maps.Copy(commands, want.Commands)
 		hasCurrentFormat = hasCurrentFormat || want.Format == raftstore.DataFormat
 		t.Run(filepath.Base(file), func(t *testing.T) {
@@ -61,9 +57,7 @@ func TestDataDirectoryFixtures(t *testing.T) {
 			loadOnline(t, dir, want)
 		})
 	}
-	if !hasCurrentFormat {
-		t.Errorf("no fixture has format %d", raftstore.DataFormat)
-	}
+	assert.True(t, hasCurrentFormat, "no fixture has format %d", raftstore.DataFormat)
 	for n := range 256 {
 		// The name of an unassigned type contains its number in parentheses.
 		if name := fsm.CommandType(n).String(); !strings.Contains(name, "(") && commands[name] == 0 {
@@ -74,16 +68,10 @@ func TestDataDirectoryFixtures(t *testing.T) {
 
 func loadOffline(t *testing.T, dir string, want fixture) {
 	t.Helper()
-	if got := countCommands(t, dir); !maps.Equal(got, want.Commands) {
-		t.Errorf("commands in the log = %v, want %v", got, want.Commands)
-	}
+	assert.Equal(t, want.Commands, countCommands(t, dir), "commands in the log")
 	report, err := Recover(t.Context(), RecoverOptions{DataDir: dir, DryRun: true, Logger: hclog.NewNullLogger()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if report.Digest != want.Digest {
-		t.Errorf("offline: digest %s, want %s", report.Digest, want.Digest)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, want.Digest, report.Digest, "offline: digest")
 }
 
 func loadOnline(t *testing.T, dir string, want fixture) {
@@ -92,9 +80,9 @@ func loadOnline(t *testing.T, dir string, want fixture) {
 	m := c.members[0]
 	m.dir = dir
 	m.start()
-	if v := c.leader().node.View(); v.Digest().String() != want.Digest || v.Totals() != want.Totals {
-		t.Errorf("online: digest %s and %+v, want %s and %+v", v.Digest(), v.Totals(), want.Digest, want.Totals)
-	}
+	v := c.leader().node.View()
+	assert.Equal(t, want.Digest, v.Digest().String(), "online")
+	assert.Equal(t, want.Totals, v.Totals())
 	c.propose()
 	c.finalize()
 	c.awaitVersion(fsm.CurrentProtocolVersion)
@@ -113,9 +101,7 @@ func countCommands(t *testing.T, dir string) map[string]int {
 		}
 		return nil
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return out
 }
 
@@ -123,13 +109,9 @@ func countCommands(t *testing.T, dir string) map[string]int {
 func unpack(t *testing.T, path string) string {
 	t.Helper()
 	raw, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	z, err := gzip.NewReader(bytes.NewReader(raw))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir, r := t.TempDir(), tar.NewReader(z)
 	for {
 		h, err := r.Next()
@@ -143,15 +125,9 @@ func unpack(t *testing.T, path string) string {
 			continue
 		}
 		data, err := io.ReadAll(r)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		file := filepath.Join(dir, h.Name)
-		if err := os.MkdirAll(filepath.Dir(file), 0o700); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(file, data, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o700))
+		require.NoError(t, os.WriteFile(file, data, 0o600))
 	}
 }

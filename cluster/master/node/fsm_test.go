@@ -3,10 +3,11 @@ package node
 import (
 	"bytes"
 	"errors"
-	"strings"
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/fsm"
@@ -16,9 +17,7 @@ import (
 func TestDamagedCommandHaltsStateMachine(t *testing.T) {
 	t.Parallel()
 	data, err := fsm.EncodeCommand(command())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	good := raftstore.AddChecksum(data)
 	machine := newOfflineFSM()
 	machine.Apply(&raft.Log{Index: 6, Term: 1, Type: raft.LogCommand, Data: good})
@@ -30,9 +29,7 @@ func TestDamagedCommandHaltsStateMachine(t *testing.T) {
 	if !errors.Is(err, raftstore.ErrDamaged) || !containsAll(err.Error(), "log entry 7", "the leader replaces") {
 		t.Errorf("halted with %v, want ErrDamaged for entry 7", err)
 	}
-	if index := machine.view.Load().Index(); index != 6 {
-		t.Errorf("applied index = %d, want 6", index)
-	}
+	assert.EqualValues(t, 6, machine.view.Load().Index(), "applied index")
 }
 
 func TestUnknownEntryHalts(t *testing.T) {
@@ -40,18 +37,15 @@ func TestUnknownEntryHalts(t *testing.T) {
 	c := startAll(t, 1, nil)
 	m := c.members[0]
 	before := m.node.View().Index()
-	if err := m.node.raft().Apply(raftstore.AddChecksum([]byte{0x7F, 1, 0x80}), 0).Error(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.node.raft().Apply(raftstore.AddChecksum([]byte{0x7F, 1, 0x80}), 0).Error())
 	if err := m.fatalError(); err == nil || !containsAll(err.Error(), "install a release", "--discard-from") {
 		t.Errorf("halted with %v", err)
 	}
-	if _, err := m.node.commit(t.Context(), command()); !errors.Is(err, ErrUnknownOutcome) || m.node.LeaseValid() {
-		t.Errorf("commit after the halt = %v, lease valid: %t", err, m.node.LeaseValid())
-	}
-	if got := m.node.View().Index(); got != before {
-		t.Errorf("the state machine advanced to entry %d after it halted at %d", got, before)
-	}
+	_, err := m.node.commit(t.Context(), command())
+	assert.ErrorIs(t, err, ErrUnknownOutcome, "commit after the halt, lease valid")
+	assert.False(t, m.node.LeaseValid(), "commit after the halt, lease valid: m.node.LeaseValid()")
+	got := m.node.View().Index()
+	assert.Equal(t, before, got, "the state machine advanced to entry %d after it halted at %d", got, before)
 }
 
 // commandLogs returns log entries of term 1 with the indexes 1 to count.
@@ -59,9 +53,7 @@ func commandLogs(t *testing.T, count uint64) (logs []*raft.Log) {
 	t.Helper()
 	for i := range count {
 		data, err := fsm.EncodeCommand(command())
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		logs = append(logs, &raft.Log{Index: i + 1, Term: 1, Type: raft.LogCommand, Data: raftstore.AddChecksum(data)})
 	}
 	return logs
@@ -74,13 +66,12 @@ func TestNoSnapshotWhileReplayIsBehindState(t *testing.T) {
 	logs, machine := commandLogs(t, 1307), newOfflineFSM()
 	machine.ApplyBatch(logs)
 	machine.ApplyBatch(logs[:257])
-	if _, err := machine.Snapshot(); !errors.Is(err, raft.ErrNothingNewToSnapshot) {
-		t.Errorf("Snapshot() at entry 257 with the state of 1307 = %v, want ErrNothingNewToSnapshot", err)
-	}
+	_, err := machine.Snapshot()
+	assert.ErrorIs(t, err, raft.ErrNothingNewToSnapshot, "Snapshot() at entry 257 with the state of 1307")
 	machine.ApplyBatch(logs[257:])
-	if s, err := machine.Snapshot(); err != nil || s.(fsmSnapshot).state.View().Index() != 1307 {
-		t.Errorf("Snapshot() after the replay = %v, want the state of 1307", err)
-	}
+	s, err := machine.Snapshot()
+	require.NoError(t, err)
+	assert.EqualValues(t, 1307, s.(fsmSnapshot).state.View().Index(), "Snapshot() after the replay")
 }
 
 func TestPanicInStateMachineNamesEntry(t *testing.T) {
@@ -89,10 +80,7 @@ func TestPanicInStateMachineNamesEntry(t *testing.T) {
 	_, err := applyEntries(machine, []fsm.Entry{
 		{Index: 6, Term: 1, Cmd: command()}, {Index: 7, Term: 1}, {Index: 8, Term: 1, Cmd: command()},
 	})
-	if !errors.Is(err, ErrBadEntry) || !strings.Contains(err.Error(), "raftctl recover --discard-from 7") {
-		t.Errorf("applyEntries() = %v, want ErrBadEntry with the command that discards entry 7", err)
-	}
-	if index := machine.View().Index(); index != 6 {
-		t.Errorf("applied index = %d, want 6", index)
-	}
+	assert.ErrorIs(t, err, ErrBadEntry)
+	assert.ErrorContains(t, err, "raftctl recover --discard-from 7")
+	assert.EqualValues(t, 6, machine.View().Index(), "applied index")
 }

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"raftmaster/cluster/testing/eventually"
@@ -266,9 +268,7 @@ func (m *member) tryStart() error {
 
 func (m *member) start() {
 	m.t.Helper()
-	if err := m.tryStart(); err != nil {
-		m.t.Fatalf("start %s: %v", m.addr, err)
-	}
+	require.NoError(m.t, m.tryStart(), "start %s", m.addr)
 }
 
 // kill simulates a crash: the port closes, and then all connections.
@@ -283,15 +283,11 @@ func (m *member) killAsync() <-chan struct{} {
 		return gone
 	}
 	m.node = nil
-	if err := mux.CloseListener(); err != nil {
-		m.t.Error(err)
-	}
+	assert.NoError(m.t, mux.CloseListener())
 	go func() {
 		defer close(gone)
 		n.Kill()
-		if err := mux.Close(); err != nil {
-			m.t.Error(err)
-		}
+		assert.NoError(m.t, mux.Close())
 	}()
 	return gone
 }
@@ -301,18 +297,10 @@ func (m *member) stop() {
 	m.t.Helper()
 	ctx, cancel := context.WithTimeout(m.t.Context(), eventually.Timeout)
 	defer cancel()
-	if err := m.node.Leave(ctx); err != nil {
-		m.t.Errorf("leave %s: %v", m.addr, err)
-	}
-	if err := m.mux.CloseListener(); err != nil {
-		m.t.Error(err)
-	}
-	if err := m.node.Shutdown(ctx); err != nil {
-		m.t.Errorf("shut down %s: %v", m.addr, err)
-	}
-	if err := m.mux.Close(); err != nil {
-		m.t.Error(err)
-	}
+	assert.NoError(m.t, m.node.Leave(ctx), "leave %s", m.addr)
+	assert.NoError(m.t, m.mux.CloseListener())
+	assert.NoError(m.t, m.node.Shutdown(ctx), "shut down %s", m.addr)
+	assert.NoError(m.t, m.mux.Close())
 	m.node = nil
 }
 
@@ -528,9 +516,7 @@ func (c *cluster) converge() {
 		m.mu.Lock()
 		last := uint64(0)
 		for _, a := range m.applied {
-			if a.Index <= last {
-				c.t.Errorf("%s applied entry %d after %d", m.addr, a.Index, last)
-			}
+			assert.Greater(c.t, a.Index, last, "%s applied entry %d after %d", m.addr, a.Index, last)
 			last = a.Index
 			id := fmt.Sprintf("%d/%s", a.Term, a.Cmd.Header().RequestID)
 			if other, ok := byIndex[a.Index]; ok && other != id {

@@ -1,9 +1,10 @@
 package node
 
 import (
-	"errors"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/testing/eventually"
@@ -28,17 +29,11 @@ func (m *member) awaitWrongClusterHalt(t *testing.T, texts ...string) {
 	t.Helper()
 	eventually.True(t, m.addr+" to halt", func() bool { return m.fatalError() != nil })
 	err := m.fatalError()
-	if !errors.Is(err, raftstore.ErrOtherCluster) {
-		t.Errorf("halted with %v, want ErrOtherCluster", err)
-	}
+	assert.ErrorIs(t, err, raftstore.ErrOtherCluster)
 	for _, text := range append(texts, m.dir) {
-		if !strings.Contains(err.Error(), text) {
-			t.Errorf("%q does not contain %q", err, text)
-		}
+		assert.ErrorContains(t, err, text)
 	}
-	if m.node.LeaseValid() {
-		t.Error("the halted master has a lease")
-	}
+	assert.False(t, m.node.LeaseValid(), "the halted master has a lease")
 }
 
 // R11: the data directory of another single-voter cluster must not lead at an address of this cluster.
@@ -60,9 +55,7 @@ func TestSoleVoterHaltsInForeignList(t *testing.T) {
 	lost.start()
 	lost.awaitWrongClusterHalt(t, foreignID2, ownID)
 	lost.mu.Lock()
-	if len(lost.elected) > 0 {
-		t.Errorf("the foreign master was elected in terms %v", lost.elected)
-	}
+	assert.Empty(t, lost.elected, "the foreign master was elected in terms %v", lost.elected)
 	lost.mu.Unlock()
 	l := c.leader()
 	eventually.True(t, "the alarm at the leader", func() bool {
@@ -77,9 +70,7 @@ func TestSoleVoterHaltsInForeignList(t *testing.T) {
 	})
 	c.propose()
 	for _, m := range c.running() {
-		if m.fatalError() != nil {
-			t.Errorf("%s halted: %v", m.addr, m.fatalError())
-		}
+		assert.NoError(t, m.fatalError(), "%s halted", m.addr)
 	}
 }
 
@@ -99,9 +90,9 @@ func TestSoleVoterYieldsToForeignMajority(t *testing.T) {
 	eventually.True(t, "the sole voter to lead", single.node.LeaseValid)
 	c.members[1].start()
 	eventually.True(t, "the alarm", func() bool { return single.alarmed(AlarmPeerOtherCluster, ownID) })
-	if single.fatalError() != nil || !single.node.LeaseValid() {
-		t.Errorf("one foreign master of three stopped the sole voter: %v", single.fatalError())
-	}
+	require.NoError(t, single.fatalError())
+	assert.True(t, single.node.LeaseValid(),
+		"one foreign master of three stopped the sole voter: single.node.LeaseValid()")
 	c.members[2].start()
 	single.awaitWrongClusterHalt(t, foreignID, ownID)
 	single.kill()
@@ -118,9 +109,7 @@ func TestTwoSoleVotersDoNotBothLead(t *testing.T) {
 	eventually.True(t, "the first to lead", c.members[0].node.LeaseValid)
 	c.members[1].start()
 	c.members[1].awaitWrongClusterHalt(t, c.members[0].addr)
-	if !c.members[0].node.LeaseValid() {
-		t.Error("the second master stopped the first")
-	}
+	assert.True(t, c.members[0].node.LeaseValid(), "the second master stopped the first")
 }
 
 func TestMasterOfOtherClusterIsRefused(t *testing.T) {
@@ -138,7 +127,5 @@ func TestMasterOfOtherClusterIsRefused(t *testing.T) {
 			return m.logged("connection between masters refused", "cluster "+foreign, "cluster "+home)
 		})
 	}
-	if foreigner.node.ClusterID() != foreign {
-		t.Errorf("the foreign master switched to cluster %s", foreigner.node.ClusterID())
-	}
+	assert.Equal(t, foreign, foreigner.node.ClusterID(), "the foreign master switched to cluster")
 }

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/raftnet"
@@ -42,30 +44,20 @@ func TestLeaseExpiry(t *testing.T) {
 	}
 	for i, s := range steps {
 		l.acked(s.ack, s.ack.Sent+ms)
-		if got := l.expiry.Load().at; got != s.want {
-			t.Fatalf("step %d: lease expires at %v, want %v", i, got, s.want)
-		}
+		require.Equal(t, s.want, l.expiry.Load().at, "step %d", i)
 	}
-	if l.remaining(7, 0) != 0 {
-		t.Error("the lease of term 7 is still valid in term 8")
-	}
+	assert.Zero(t, l.remaining(7, 0), "the lease of term 7 is still valid in term 8")
 }
 
 func TestLeaseOfSoleVoter(t *testing.T) {
 	l := newLease(100 * time.Millisecond)
 	l.setVoters("a", configuration("a"))
 	l.beginTerm(3)
-	if l.remaining(3, time.Hour) == 0 {
-		t.Error("a sole voter has no lease")
-	}
+	assert.NotZero(t, l.remaining(3, time.Hour), "a sole voter has no lease")
 	l.setVoters("a", configuration("b", "c"))
-	if l.remaining(3, 0) != 0 {
-		t.Error("a non-voter has a lease")
-	}
+	assert.Zero(t, l.remaining(3, 0), "a non-voter has a lease")
 	l.setVoters("a", configuration("a", "b"))
-	if l.remaining(3, 0) != 0 {
-		t.Error("one of two voters has a lease without the other")
-	}
+	assert.Zero(t, l.remaining(3, 0), "one of two voters has a lease without the other")
 }
 
 // A leader that is cut off loses its lease before another master gets one.
@@ -117,9 +109,7 @@ func TestLeasesNeverOverlap(t *testing.T) {
 	}
 	close(stop)
 	<-stopped
-	if both.Load() > 0 {
-		t.Errorf("two masters had a lease at once, %d times", both.Load())
-	}
+	assert.LessOrEqual(t, both.Load(), int32(0), "two masters had a lease at once")
 }
 
 // R20: the boot clock keeps running while a process is paused, so a leader that resumes has no lease.
@@ -131,13 +121,9 @@ func TestLeaseExpiresDuringPause(t *testing.T) {
 	})
 	l := c.leader()
 	c.net.isolate(l.addr) // a paused process sends nothing
-	if !l.node.LeaseValid() {
-		t.Fatal("the lease expired before the pause")
-	}
+	require.True(t, l.node.LeaseValid(), "the lease expired before the pause")
 	pause.Add(int64(20 * time.Second))
-	if l.node.LeaseValid() {
-		t.Error("the lease is valid after a pause of 20s")
-	}
+	assert.False(t, l.node.LeaseValid(), "the lease is valid after a pause of 20s")
 	c.net.isolate()
 	c.propose()
 }
@@ -157,9 +143,7 @@ func TestLeaseFollowsSmallestTimeoutOfVoters(t *testing.T) {
 		{"c", 2 * time.Second, 1900 * time.Millisecond},
 	} {
 		l.setTimeout(step.id, step.timeout)
-		if got := l.remaining(1, time.Hour); got != step.want {
-			t.Errorf("after %s stated %v, the lease is %v, want %v", step.id, step.timeout, got, step.want)
-		}
+		assert.Equal(t, step.want, l.remaining(1, time.Hour), "after %s stated %v, the lease", step.id, step.timeout)
 	}
 }
 
@@ -182,9 +166,7 @@ func TestLeaseWithMixedTimeouts(t *testing.T) {
 		remaining = slow.node.leaseRemaining()
 		return remaining > 0
 	})
-	if remaining >= short {
-		t.Errorf("the lease lasts %v, but the followers elect another leader after %v", remaining, short)
-	}
+	assert.Less(t, remaining, short)
 }
 
 // A firewall that rejects connections makes a live leader look dead, so its successor does not wait for its lease.
@@ -217,9 +199,7 @@ func TestLeaderBehindRejectingFirewallIsNotConfirmed(t *testing.T) {
 	eventually.True(t, "a confirmed successor", func() bool {
 		return slices.ContainsFunc(others, func(m *member) bool { return m.node.ConfirmLeadership() })
 	})
-	if old.node.ConfirmLeadership() {
-		t.Error("the old leader was confirmed after its successor")
-	}
+	assert.False(t, old.node.ConfirmLeadership(), "the old leader was confirmed after its successor")
 }
 
 // A response that arrives after the call proves nothing if its request was sent before.
@@ -235,9 +215,7 @@ func TestConfirmationIgnoresEarlierRequests(t *testing.T) {
 	for {
 		select {
 		case ok := <-confirmed:
-			if ok {
-				t.Error("leadership was confirmed by requests that preceded the call")
-			}
+			assert.False(t, ok, "leadership was confirmed by requests that preceded the call")
 			return
 		case <-time.After(time.Millisecond):
 			for _, s := range n.members().without(n.nodeID) {

@@ -2,12 +2,14 @@ package node
 
 import (
 	"context"
-	"errors"
 	"net"
 	"net/netip"
 	"strings"
 	"sync/atomic"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/raftnet"
@@ -49,9 +51,7 @@ func TestFailoverWithoutNameServer(t *testing.T) {
 	old.kill()
 	c.propose()
 	l := c.leader()
-	if !l.logged("starting fast failover") {
-		t.Error("the new leader was not elected by fast failover")
-	}
+	assert.True(t, l.logged("starting fast failover"), "the new leader was not elected by fast failover")
 
 	old.start()
 	eventually.NoError(t, "the restarted master to learn the leader's address", func() error {
@@ -73,19 +73,14 @@ func TestLastKnownAddressOfAnotherMasterIsRejected(t *testing.T) {
 	network := raftnet.Network{Resolver: &resolve.Resolver{Query: names.query}}
 	network.Resolver.Suggest("gone.test", hostOf(m.addr))
 	remote, err := network.Probe(t.Context(), "gone.test:"+testPort, m.hello(raftnet.KindProbe, "x", byName(m.addr)))
-	if err == nil || remote.NodeID != "" {
-		t.Errorf("reached node %q, error %v", remote.NodeID, err)
-	}
+	require.Error(t, err)
+	assert.Empty(t, remote.NodeID)
 }
 
 func TestRecoveryDoesNotTakeFailedLookupForLostMaster(t *testing.T) {
 	check := func(cause *net.DNSError) error {
 		return new(RecoverReport).checkProbe(Member{}, raftnet.Hello{}, &net.OpError{Op: "dial", Err: cause})
 	}
-	if err := check(&net.DNSError{IsTimeout: true}); !errors.Is(err, ErrUnsafe) {
-		t.Errorf("dead name server: %v, want ErrUnsafe", err)
-	}
-	if err := check(&net.DNSError{IsNotFound: true}); err != nil {
-		t.Errorf("deleted name: %v", err)
-	}
+	assert.ErrorIs(t, check(&net.DNSError{IsTimeout: true}), ErrUnsafe, "dead name server")
+	assert.NoError(t, check(&net.DNSError{IsNotFound: true}), "deleted name")
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/race"
@@ -24,32 +26,18 @@ func TestPeersAreAddedAndRemoved(t *testing.T) {
 	lost.start()
 	newID := lost.node.NodeID()
 	l := c.leader()
-	if err := l.node.AddPeer(ctx, newID, lost.addr, true); !errors.Is(err, ErrUnsafe) {
-		t.Errorf("a second member at one address: %v", err)
-	}
-	if err := l.node.RemovePeer(ctx, l.node.NodeID(), false); !errors.Is(err, ErrUnsafe) {
-		t.Errorf("the leader removing itself = %v, want ErrUnsafe", err)
-	}
-	if err := l.node.RemovePeer(ctx, "unknown", false); !errors.Is(err, ErrUnknownPeer) {
-		t.Errorf("removing an unknown node = %v, want ErrUnknownPeer", err)
-	}
+	assert.ErrorIs(t, l.node.AddPeer(ctx, newID, lost.addr, true), ErrUnsafe, "a second member at one address")
+	assert.ErrorIs(t, l.node.RemovePeer(ctx, l.node.NodeID(), false), ErrUnsafe, "the leader removing itself")
+	assert.ErrorIs(t, l.node.RemovePeer(ctx, "unknown", false), ErrUnknownPeer, "removing an unknown node")
 	eventually.True(t, "watch connections", c.connected)
 	c.propose()
-	if err := l.node.RemovePeer(ctx, oldID, false); err != nil {
-		t.Fatal(err)
-	}
-	if err := l.node.AddPeer(ctx, newID, lost.addr, false); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.node.RemovePeer(ctx, oldID, false))
+	require.NoError(t, l.node.AddPeer(ctx, newID, lost.addr, false))
 	c.propose()
 	c.converge()
-	if err := l.node.AddPeer(ctx, newID, lost.addr, true); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.node.AddPeer(ctx, newID, lost.addr, true))
 	c.converge()
-	if lost.node.ClusterID() != l.node.ClusterID() {
-		t.Errorf("the new member is in cluster %q", lost.node.ClusterID())
-	}
+	assert.Equal(t, l.node.ClusterID(), lost.node.ClusterID(), "the new member is in cluster")
 	voters := 0
 	for _, p := range l.node.Status().Peers {
 		if p.Voter {
@@ -76,9 +64,10 @@ func TestR09_AwaitPeerFindsMasterThatJustStarted(t *testing.T) {
 	second.edit = func(cfg *Config) { cfg.Faults.network = func(any, string) error { return errCut } }
 	second.start()
 	first.node.AwaitPeer(t.Context(), second.node.NodeID(), second.addr)
-	if p := first.peer(second.addr); !p.Connected || p.ClosedFor != 0 || p.NodeID != second.node.NodeID() {
-		t.Errorf("after AwaitPeer: %+v", p)
-	}
+	p := first.peer(second.addr)
+	assert.True(t, p.Connected, "after AwaitPeer: p.Connected")
+	assert.Zero(t, p.ClosedFor)
+	assert.Equal(t, second.node.NodeID(), p.NodeID)
 
 	ctx, cancel := context.WithCancel(t.Context())
 	cancel()
@@ -105,9 +94,7 @@ func TestMastersMoveToOtherAddresses(t *testing.T) {
 	}
 	c.propose()
 	c.converge()
-	if !c.leader().has(id) {
-		t.Error("an entry was lost")
-	}
+	assert.True(t, c.leader().has(id), "an entry was lost")
 	eventually.True(t, "the new addresses in the configuration", func() bool {
 		return slices.Equal(slices.Sorted(slices.Values(c.leader().node.members().addresses())),
 			slices.Sorted(slices.Values(c.list)))
@@ -130,12 +117,8 @@ func TestRemovePeerIgnoresKilledVoter(t *testing.T) {
 	eventually.True(t, "the watch connection to close", func() bool { return l.node.peers.get(dead.addr).conn == nil })
 	ctx, cancel := context.WithTimeout(t.Context(), eventually.Timeout)
 	defer cancel()
-	if err := l.node.RemovePeer(ctx, otherID, false); !errors.Is(err, ErrUnsafe) {
-		t.Errorf("removing the last live follower = %v, want ErrUnsafe", err)
-	}
-	if err := l.node.RemovePeer(ctx, id, false); err != nil {
-		t.Errorf("removing the dead follower: %v", err)
-	}
+	assert.ErrorIs(t, l.node.RemovePeer(ctx, otherID, false), ErrUnsafe, "removing the last live follower")
+	assert.NoError(t, l.node.RemovePeer(ctx, id, false), "removing the dead follower")
 }
 
 // A cluster of one grows to three, before or after the first master is restarted with the longer list.
@@ -200,9 +183,7 @@ func TestSingleMasterMoves(t *testing.T) {
 	m.dir, m.addr, c.list = dir, hosts[1], []string{hosts[1]}
 	m.start()
 	c.leader()
-	if m.node.ClusterID() != clusterID {
-		t.Errorf("cluster ID changed to %s", m.node.ClusterID())
-	}
+	assert.Equal(t, clusterID, m.node.ClusterID())
 	eventually.True(t, "the new address in the configuration", func() bool {
 		return slices.Equal(m.node.members().addresses(), c.list)
 	})
@@ -258,9 +239,7 @@ func TestIsSoleVoter(t *testing.T) {
 		{[]raft.Server{learner}, false},
 		{[]raft.Server{voter, {ID: "b", Suffrage: raft.Voter}}, false},
 	} {
-		if got := c.servers.isSoleVoter("a"); got != c.want {
-			t.Errorf("%v: %v", c.servers, got)
-		}
+		assert.Equal(t, c.want, c.servers.isSoleVoter("a"), "%v", c.servers)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/testing/capability"
@@ -34,13 +36,10 @@ func TestSingleMasterLeads(t *testing.T) {
 	m.start()
 	c.leader()
 	t.Logf("restart to lease: %v", time.Since(began))
-	if m.node.ClusterID() != clusterID || m.node.NodeID() != nodeID || clusterID == "" {
-		t.Errorf("after the restart: node %s of cluster %s, before: node %s of cluster %s",
-			m.node.NodeID(), m.node.ClusterID(), nodeID, clusterID)
-	}
-	if !m.has(id) {
-		t.Error("Elected was called before all committed entries were applied")
-	}
+	assert.Equal(t, clusterID, m.node.ClusterID(), "after the restart, before")
+	assert.Equal(t, nodeID, m.node.NodeID())
+	assert.NotEmpty(t, clusterID)
+	assert.True(t, m.has(id), "Elected was called before all committed entries were applied")
 	m.stop()
 }
 
@@ -63,10 +62,8 @@ func TestAllMastersRestart(t *testing.T) {
 			c.members[2].start()
 			c.members[0].start()
 			l := c.leader() // two of three are enough
-			if !l.has(id) || l.node.ClusterID() != clusterID {
-				t.Errorf("after the restart: cluster %s, was %s; committed entry there: %v",
-					l.node.ClusterID(), clusterID, l.has(id))
-			}
+			assert.True(t, l.has(id), "after the restart; committed entry there: l.has(id)")
+			assert.Equal(t, clusterID, l.node.ClusterID())
 			c.members[1].start()
 			c.propose()
 			c.converge()
@@ -75,9 +72,7 @@ func TestAllMastersRestart(t *testing.T) {
 }
 
 func TestMagicMatchesPortmux(t *testing.T) {
-	if portmux.Magic != raftnet.Magic {
-		t.Errorf("portmux routes by %#x, raftnet sends %#x", portmux.Magic, raftnet.Magic)
-	}
+	assert.Equal(t, raftnet.Magic, portmux.Magic)
 }
 
 func TestRaftLoggerShowsOnlyLocalFailures(t *testing.T) {
@@ -91,9 +86,9 @@ func TestRaftLoggerShowsOnlyLocalFailures(t *testing.T) {
 		log.Error("failed to get log", "index", 7, "error", fmt.Errorf("read: %w", raft.ErrLogNotFound))
 		log.Error("failed to append to logs", "error", errors.New("no space left"))
 	}
-	if text := sink.String(); strings.Count(text, "\n") != 1 || !strings.Contains(text, "[ERROR] failed to append") {
-		t.Errorf("logged:\n%s", text)
-	}
+	text := sink.String()
+	assert.Equal(t, 1, strings.Count(text, "\n"), "logged")
+	assert.Contains(t, text, "[ERROR] failed to append")
 }
 
 func TestStartRejectsLockedDirectory(t *testing.T) {
@@ -104,9 +99,8 @@ func TestStartRejectsLockedDirectory(t *testing.T) {
 		Cluster: []string{"x:1"}, Self: "x:1", DataDir: m.dir, Logger: m.config().Logger, Fatal: func(error) {},
 		FailoverTimeout: testTimeout,
 	}, m.hooks())
-	if !errors.Is(err, raftstore.ErrInUse) || !strings.Contains(err.Error(), m.dir) {
-		t.Errorf("second start on %s: %v", m.dir, err)
-	}
+	assert.ErrorIs(t, err, raftstore.ErrInUse)
+	assert.ErrorContains(t, err, m.dir)
 }
 
 func TestConfigValidation(t *testing.T) {
@@ -120,25 +114,20 @@ func TestConfigValidation(t *testing.T) {
 	} {
 		cfg := good
 		edit(&cfg)
-		if _, err := cfg.withDefaults(); err == nil {
-			t.Errorf("%s: accepted", name)
-		}
+		_, err := cfg.withDefaults()
+		assert.Error(t, err, "%s: accepted", name)
 	}
 }
 
 func TestRaftMetricsReachPrometheus(t *testing.T) {
 	reg := prometheus.NewRegistry()
-	if err := RegisterMetrics(reg); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, RegisterMetrics(reg))
 	c := startAll(t, 1, nil)
 	c.propose()
 	found := make(map[string]bool)
 	eventually.True(t, "raft's metrics", func() bool {
 		families, err := reg.Gather()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, f := range families {
 			found[f.GetName()] = true
 		}
@@ -155,9 +144,7 @@ func TestSnakeCase(t *testing.T) {
 		"raftmaster.raft.transition.heartbeat_timeout":  "raftmaster_raft_transition_heartbeat_timeout",
 		"raftmaster.raft.net.getRPCType":                "raftmaster_raft_net_get_rpctype",
 	} {
-		if got := snakeCase(strings.Split(key, ".")); got != want {
-			t.Errorf("snakeCase(%s) = %s, want %s", key, got, want)
-		}
+		assert.Equal(t, want, snakeCase(strings.Split(key, ".")), "snakeCase(%s)", key)
 	}
 }
 

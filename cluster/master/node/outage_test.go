@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/raftnet"
@@ -35,13 +36,9 @@ func TestOutageLog(t *testing.T) {
 		}
 		text := sink.String()[seen:]
 		seen += len(text)
-		if strings.Count(text, "\n") != min(len(want), 1) {
-			t.Fatalf("want %q, logged:\n%s", want, text)
-		}
+		require.Equal(t, min(len(want), 1), strings.Count(text, "\n"), "want %q, logged:\n%s", want, text)
 		for _, fragment := range want {
-			if !strings.Contains(text, fragment) {
-				t.Fatalf("want %q, logged:\n%s", fragment, text)
-			}
+			require.Contains(t, text, fragment, "want, logged")
 		}
 	}
 	both, onlyB := []*member{b, d}, []*member{b}

@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -106,9 +107,8 @@ func TestCheckFindsFaultsOfIdleFollower(t *testing.T) {
 		f := c.followers()[0]
 		c.dropLarge(f, nil)
 		eventually.True(t, "the alarm", func() bool { return c.anyAlarm(AlarmFollowerStuck) })
-		if f.node.Check(t.Context()); f.counted() == 3 {
-			t.Error("all voters count")
-		}
+		f.node.Check(t.Context())
+		assert.NotEqual(t, 3, f.counted(), "all voters count")
 	})
 }
 
@@ -131,9 +131,7 @@ func TestCatchUp(t *testing.T) {
 		{time.Second, 9000, 9001, false}, // stuck on one entry
 	} {
 		now = now.Add(step.after)
-		if got := c.observe(now, step.have, step.want); got != step.keepsUp {
-			t.Errorf("step %d: keeps up = %t", i, got)
-		}
+		assert.Equal(t, step.keepsUp, c.observe(now, step.have, step.want), "step %d: keeps up", i)
 	}
 }
 
@@ -157,9 +155,8 @@ func TestPartitionsAmongFiveVoters(t *testing.T) {
 			a.reports[id], a.verdicts[id] = raftnet.Report{Hears: hears}, verdict{}
 			voters = append(voters, raft.Server{ID: raft.ServerID(id)})
 		}
-		if a.findPartitions(voters); len(a.partitioned) != tc.want {
-			t.Errorf("%s: set aside %v, want %d voters", name, a.partitioned, tc.want)
-		}
+		a.findPartitions(voters)
+		assert.Len(t, a.partitioned, tc.want, "%s: set aside", name)
 	}
 }
 
@@ -199,9 +196,9 @@ func TestReplayIsReported(t *testing.T) {
 		defer close(resume)
 		eventually.True(t, "the first batch", blocked.Load)
 		eventually.True(t, "the log line", func() bool { return f.logged("replaying the log") })
-		if st := f.node.Status(); !st.Replaying || st.AppliedIndex >= st.CommitIndex {
-			t.Errorf("applied %d of %d entries while the first batch is blocked", st.AppliedIndex, st.CommitIndex)
-		}
+		st := f.node.Status()
+		assert.True(t, st.Replaying, "st.Replaying")
+		assert.Less(t, st.AppliedIndex, st.CommitIndex)
 		c.awaitCounted(2)
 	}()
 	c.awaitCounted(3)

@@ -8,6 +8,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/fsm"
@@ -91,9 +93,7 @@ func TestEveryProposalGetsResultOnKill(t *testing.T) {
 			}
 		}
 		m.mu.Unlock()
-		if lost > 0 {
-			t.Fatalf("%d proposals have no result", lost)
-		}
+		require.LessOrEqual(t, lost, 0, "proposals have no result")
 	}
 }
 
@@ -104,9 +104,8 @@ func TestProposeFailsOnFollower(t *testing.T) {
 	cmd := command()
 	f.node.Propose(cmd)
 	eventually.True(t, "the proposal to fail", func() bool { return f.failure(cmd.Header().RequestID) != nil })
-	if err := f.failure(cmd.Header().RequestID); !errors.Is(err, ErrNotLeader) {
-		t.Errorf("a follower's proposal failed with %v", err)
-	}
+	err := f.failure(cmd.Header().RequestID)
+	assert.ErrorIs(t, err, ErrNotLeader, "a follower's proposal failed with %v", err)
 }
 
 func TestFloodOfProposalsOverloadsOnlyItsOwnAccount(t *testing.T) {
@@ -120,8 +119,7 @@ func TestFloodOfProposalsOverloadsOnlyItsOwnAccount(t *testing.T) {
 	n.Propose(fsm.SubmitDriver{Source: "192.0.2.2"})
 	n.Propose(fsm.RegisterWorker{Source: "192.0.2.2"})
 	n.Propose(fsm.PlaceExecutors{})
-	if len(p.submitted) != 2 || !errors.Is(p.submitted[0].err, ErrOverloaded) || len(p.queued) != 2*maxInflight+3 {
-		t.Errorf("%d proposals failed and %d are queued, want only the last of each flood to fail",
-			len(p.submitted), len(p.queued))
-	}
+	require.Len(t, p.submitted, 2)
+	assert.ErrorIs(t, p.submitted[0].err, ErrOverloaded)
+	assert.Len(t, p.queued, 2*maxInflight+3)
 }

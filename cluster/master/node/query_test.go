@@ -1,6 +1,10 @@
 package node
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/assert"
+)
 
 func TestQueryGetsOnlyItsOwnResponses(t *testing.T) {
 	var qs queries[string]
@@ -12,7 +16,8 @@ func TestQueryGetsOnlyItsOwnResponses(t *testing.T) {
 	for range 2 * maxPeers { // must not block
 		qs.receive("b", q.seq, "wanted")
 	}
-	if got := <-q.responses; got.from != "b" || got.value != "wanted" || len(ended.responses) > 0 {
-		t.Errorf("got %+v, and %d responses to the ended query", got, len(ended.responses))
-	}
+	got := <-q.responses
+	assert.Equal(t, "b", got.from)
+	assert.Equal(t, "wanted", got.value)
+	assert.Empty(t, ended.responses)
 }

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/raftstore"
 )
@@ -18,7 +20,7 @@ import (
 func readTree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	out := make(map[string]string)
-	if err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
+	err := filepath.WalkDir(dir, func(path string, e fs.DirEntry, err error) error {
 		if err != nil {
 			return err
 		}
@@ -30,9 +32,8 @@ func readTree(t *testing.T, dir string) map[string]string {
 		b, err := os.ReadFile(path)
 		out[name] = string(b)
 		return err
-	}); err != nil {
-		t.Fatal(err)
-	}
+	})
+	require.NoError(t, err)
 	return out
 }
 
@@ -43,14 +44,13 @@ func checkSameTree(t *testing.T, label string, before, after map[string]string) 
 		return
 	}
 	for name := range before {
-		if now, ok := after[name]; !ok || now != before[name] {
-			t.Errorf("%s: %s was changed or removed", label, name)
-		}
+		now, ok := after[name]
+		require.True(t, ok, "%s: %s was changed or removed", label, name)
+		assert.Equal(t, before[name], now, "%s: %s was changed or removed", label, name)
 	}
 	for name := range after {
-		if _, ok := before[name]; !ok {
-			t.Errorf("%s: %s is new", label, name)
-		}
+		_, ok := before[name]
+		assert.True(t, ok, "%s: %s is new", label, name)
 	}
 }
 
@@ -59,43 +59,35 @@ func checkSameTree(t *testing.T, label string, before, after map[string]string) 
 func TestOfflineReadsChangeNothing(t *testing.T) {
 	t.Parallel()
 	files, err := filepath.Glob(fixtureDir + "/*.tar.gz")
-	if err != nil || len(files) == 0 {
-		t.Fatalf("%d fixtures, %v", len(files), err)
-	}
+	require.NoError(t, err)
+	require.NotEmpty(t, files)
 	log := hclog.NewNullLogger()
 	for _, file := range files {
 		t.Run(filepath.Base(file), func(t *testing.T) {
 			t.Parallel()
 			dir := filepath.Join(t.TempDir(), "data")
-			if err := os.CopyFS(dir, os.DirFS(unpack(t, file))); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.CopyFS(dir, os.DirFS(unpack(t, file))))
 			half := filepath.Join(dir, "snapshots", "9-99999-1.tmp") // an unfinished snapshot
-			if err := errors.Join(os.MkdirAll(half, 0o700),
-				os.WriteFile(filepath.Join(half, "state.bin"), []byte("half"), 0o600)); err != nil {
-				t.Fatal(err)
-			}
+			err := errors.Join(os.MkdirAll(half, 0o700),
+				os.WriteFile(filepath.Join(half, "state.bin"), []byte("half"), 0o600))
+			require.NoError(t, err)
 			before := readTree(t, dir)
-			if err := DumpLog(dir, 0, 0, log, func(LogEntry) error { return nil }); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, DumpLog(dir, 0, 0, log, func(LogEntry) error { return nil }))
 			checkSameTree(t, "log dump", before, readTree(t, dir))
 			opts := RecoverOptions{DataDir: dir, Address: "127.31.0.9:7077", DryRun: true, Force: true, Logger: log}
 			dry, err := Recover(context.Background(), opts)
-			if err != nil || dry.LastIndex == 0 {
-				t.Fatalf("%+v, %v", dry, err)
-			}
+			require.NoError(t, err)
+			require.NotZero(t, dry.LastIndex)
 			checkSameTree(t, "a dry run", before, readTree(t, dir))
 			opts.DryRun, opts.BackupDir = false, filepath.Join(t.TempDir(), "nowhere")
-			if _, err := Recover(context.Background(), opts); !errors.Is(err, ErrBackupFailed) {
-				t.Errorf("with a missing backup directory: %v, want ErrBackupFailed", err)
-			}
+			_, err = Recover(context.Background(), opts)
+			assert.ErrorIs(t, err, ErrBackupFailed, "with a missing backup directory")
 			checkSameTree(t, "a recovery whose copy fails", before, readTree(t, dir))
 			opts.BackupDir = t.TempDir()
 			done, err := Recover(context.Background(), opts)
-			if err != nil || done.Digest != dry.Digest || done.LastIndex != dry.LastIndex {
-				t.Fatalf("%+v, %v", done, err)
-			}
+			require.NoError(t, err)
+			require.Equal(t, dry.Digest, done.Digest)
+			require.Equal(t, dry.LastIndex, done.LastIndex)
 			checkSameTree(t, "the copy", before, readTree(t, done.Backup))
 			if maps.Equal(before, readTree(t, dir)) {
 				t.Error("the recovery did not change the directory")
@@ -111,29 +103,21 @@ func TestDryRunLeavesDamagedSnapshot(t *testing.T) {
 	m := c.members[0]
 	for range 2 {
 		c.propose()
-		if err := m.node.TakeSnapshot(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, m.node.TakeSnapshot(t.Context()))
 	}
 	m.kill()
 	states, err := filepath.Glob(filepath.Join(m.dir, "snapshots", "*", "state.bin"))
-	if err != nil || len(states) == 0 {
-		t.Fatalf("%v, %v", states, err)
-	}
+	require.NoError(t, err)
+	require.NotEmpty(t, states)
 	newest := states[len(states)-1]
 	b, err := os.ReadFile(newest)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	b[len(b)-1] ^= 1
-	if err := os.WriteFile(newest, b, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(newest, b, 0o600))
 	before := readTree(t, m.dir)
 	r, err := Recover(context.Background(), RecoverOptions{DataDir: m.dir, DryRun: true, Logger: hclog.NewNullLogger()})
-	if err != nil || r.Workers == 0 {
-		t.Errorf("%+v, %v", r, err)
-	}
+	require.NoError(t, err)
+	assert.NotZero(t, r.Workers)
 	checkSameTree(t, "a dry run", before, readTree(t, m.dir))
 }
 
@@ -142,26 +126,15 @@ func TestOfflineToolsTakeTheLock(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s, err := raftstore.Open(raftstore.Options{Dir: dir, Logger: hclog.NewNullLogger()})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := DumpLog(dir, 0, 0, hclog.NewNullLogger(), func(LogEntry) error {
+	require.NoError(t, err)
+	err = DumpLog(dir, 0, 0, hclog.NewNullLogger(), func(LogEntry) error {
 		return nil
-	}); !errors.Is(err, raftstore.ErrInUse) {
-		t.Errorf("DumpLog while a master runs = %v, want ErrInUse", err)
-	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	})
+	assert.ErrorIs(t, err, raftstore.ErrInUse, "DumpLog while a master runs")
+	require.NoError(t, s.Close())
 	reader, err := raftstore.Open(raftstore.Options{Dir: dir, Logger: hclog.NewNullLogger(), ReadOnly: true})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := raftstore.Open(raftstore.Options{Dir: dir, Logger: hclog.NewNullLogger()}); !errors.Is(err,
-		raftstore.ErrInUse) {
-		t.Errorf("Open while a tool reads = %v, want ErrInUse", err)
-	}
-	if err := reader.Close(); err != nil {
-		t.Error(err)
-	}
+	require.NoError(t, err)
+	_, err = raftstore.Open(raftstore.Options{Dir: dir, Logger: hclog.NewNullLogger()})
+	assert.ErrorIs(t, err, raftstore.ErrInUse, "Open while a tool reads")
+	assert.NoError(t, reader.Close())
 }

@@ -11,6 +11,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/testing/eventually"
@@ -28,49 +30,47 @@ func TestRecoverSingleSurvivor(t *testing.T) {
 	log := hclog.NewNullLogger()
 	last := c.members[2]
 	opts := RecoverOptions{DataDir: last.dir, Logger: log}
-	if _, err := Recover(ctx, opts); !errors.Is(err, raftstore.ErrInUse) {
-		t.Errorf("recovery of a running master: %v", err)
-	}
+	_, err := Recover(ctx, opts)
+	assert.ErrorIs(t, err, raftstore.ErrInUse, "recovery of a running master")
 	last.kill()
 	c.propose()
-	if _, err := Recover(ctx, opts); !errors.Is(err, ErrUnsafe) {
-		t.Errorf("recovery while a majority runs = %v, want ErrUnsafe", err)
-	}
+	_, err = Recover(ctx, opts)
+	assert.ErrorIs(t, err, ErrUnsafe, "recovery while a majority runs")
 	for _, m := range c.members[:2] {
 		m.kill()
 		m.dir = t.TempDir()
 	}
 	opts.DryRun = true
 	dry, err := Recover(ctx, opts)
-	if err != nil || len(dry.Before) != 3 || len(dry.After) != 1 || dry.Backup != "" || dry.Workers == 0 {
-		t.Fatalf("dry run: %+v, %v", dry, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, dry.Before, 3, "dry run")
+	require.Len(t, dry.After, 1)
+	require.Empty(t, dry.Backup)
+	require.NotZero(t, dry.Workers)
 	opts.DryRun = false
 	r, err := Recover(ctx, opts)
-	if err != nil || r.Digest != dry.Digest {
-		t.Fatalf("recovery: %+v, %v", r, err)
-	}
+	require.NoError(t, err)
+	require.Equal(t, dry.Digest, r.Digest, "recovery")
 	t.Cleanup(func() {
-		if err := os.RemoveAll(r.Backup); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, os.RemoveAll(r.Backup))
 	})
 	var entries int
-	if err := DumpLog(r.Backup, 0, 0, log, func(e LogEntry) error {
+	err = DumpLog(r.Backup, 0, 0, log, func(e LogEntry) error {
 		if e.RequestID == id && e.Command != "" {
 			entries++
 		}
 		return nil
-	}); err != nil || entries != 1 {
-		t.Errorf("the copy holds the entry %d times, %v", entries, err)
-	}
+	})
+	require.NoError(t, err)
+	assert.Equal(t, 1, entries)
 	last.start()
-	if got := c.leader().node.View().Digest().String(); got != r.Digest {
-		t.Errorf("state %s after the recovery, want %s", got, r.Digest)
-	}
-	if !last.node.SameCluster(r.ClusterID) || !last.node.SameCluster(r.ClusterAfter) || last.node.SameCluster("other") {
-		t.Error("SameCluster must be true for the IDs before and after the recovery, and false for another")
-	}
+	assert.Equal(t, r.Digest, c.leader().node.View().Digest().String())
+	assert.True(t, last.node.SameCluster(r.ClusterID),
+		"SameCluster must be true for the IDs before and after the recovery, and false for another")
+	assert.True(t, last.node.SameCluster(r.ClusterAfter),
+		"SameCluster must be true for the IDs before and after the recovery, and false for another")
+	assert.False(t, last.node.SameCluster("other"),
+		"SameCluster must be true for the IDs before and after the recovery, and false for another")
 	c.propose()
 	for _, m := range c.members[:2] {
 		m.start()
@@ -110,19 +110,15 @@ func TestLostMastersAreFenced(t *testing.T) {
 			return m.alarmed(AlarmPeerOtherCluster, "restored without this master", r.ClusterAfter) &&
 				survivor.alarmed(AlarmPeerOtherCluster, m.addr, "before the recovery")
 		})
-		if !m.node.Status().Fenced || survivor.node.Status().Fenced {
-			t.Errorf("fenced: %s %t, the survivor %t", m.addr, m.node.Status().Fenced, survivor.node.Status().Fenced)
-		}
+		assert.True(t, m.node.Status().Fenced, "fenced: %s: m.node.Status().Fenced", m.addr)
+		assert.False(t, survivor.node.Status().Fenced, "fenced: %s: survivor.node.Status().Fenced", m.addr)
 		m.mu.Lock()
-		if len(m.elected) > 0 {
-			t.Errorf("%s served in terms %d", m.addr, m.elected)
-		}
+		assert.Empty(t, m.elected, "%s served in terms %d", m.addr, m.elected)
 		m.mu.Unlock()
 	}
-	if err := survivor.node.AddPeer(t.Context(), lost[0].node.NodeID(), lost[0].addr, true); !errors.Is(err,
-		ErrUnsafe) || !strings.Contains(err.Error(), "data directory aside") {
-		t.Errorf("adding a master of the old cluster = %v, want ErrUnsafe", err)
-	}
+	err = survivor.node.AddPeer(t.Context(), lost[0].node.NodeID(), lost[0].addr, true)
+	assert.ErrorIs(t, err, ErrUnsafe, "adding a master of the old cluster")
+	assert.ErrorContains(t, err, "data directory aside")
 	survivor.kill()
 	survivor.start() // a sole voter yields to a foreign cluster, but not to the one it was recovered from
 	if l := c.leader(); l != survivor || survivor.fatalError() != nil || !survivor.has(id) {
@@ -132,11 +128,11 @@ func TestLostMastersAreFenced(t *testing.T) {
 	for _, m := range lost {
 		m.kill()
 	}
-	if _, err := Recover(t.Context(), RecoverOptions{
+	_, err = Recover(t.Context(), RecoverOptions{
 		DataDir: lost[0].dir, DryRun: true, Logger: hclog.NewNullLogger(),
-	}); !errors.Is(err, ErrUnsafe) || !strings.Contains(err.Error(), "restored without this master") {
-		t.Errorf("recovery of a fenced master = %v, want ErrUnsafe", err)
-	}
+	})
+	assert.ErrorIs(t, err, ErrUnsafe, "recovery of a fenced master")
+	assert.ErrorContains(t, err, "restored without this master")
 	for _, m := range lost {
 		m.dir = t.TempDir()
 		m.start()
@@ -153,9 +149,7 @@ func recoverAll(t *testing.T, list []Member, masters ...*member) (clusterID stri
 		r, err := Recover(t.Context(), RecoverOptions{
 			DataDir: m.dir, Members: list, BackupDir: t.TempDir(), Logger: hclog.NewNullLogger(),
 		})
-		if err != nil {
-			t.Fatalf("recovery of %s: %v", m.addr, err)
-		}
+		require.NoError(t, err, "recovery of %s", m.addr)
 		if clusterID == "" {
 			clusterID = r.ClusterAfter
 		}
@@ -197,9 +191,9 @@ func TestRecoverWithDifferingConfigurations(t *testing.T) {
 	for _, m := range survivors {
 		m.kill()
 	}
-	if second := recoverAll(t, list, survivors...); !raftstore.RecoveredSince(second, first) {
-		t.Errorf("a second recovery after an election gave %s, want a later generation than %s", second, first)
-	}
+	second := recoverAll(t, list, survivors...)
+	assert.True(t, raftstore.RecoveredSince(second, first),
+		"a second recovery after an election gave %s, want a later generation than %s", second, first)
 }
 
 // One master repeats an interrupted recovery, one repeats a completed recovery, and one runs it once.
@@ -219,17 +213,11 @@ func TestRecoverIsRepeatable(t *testing.T) {
 	r, err := Recover(t.Context(), RecoverOptions{
 		DataDir: interrupted.dir, Members: list, DryRun: true, Logger: hclog.NewNullLogger(),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	store, err := raftstore.Open(raftstore.Options{Dir: interrupted.dir, Logger: hclog.NewNullLogger()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	// and then a crash
-	if err := errors.Join(store.MarkRecovered(nodeIDs(list), r.LastIndex, ""), store.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(store.MarkRecovered(nodeIDs(list), r.LastIndex, ""), store.Close()))
 	recoverAll(t, list, interrupted, done, done, once)
 	for _, m := range c.members {
 		m.start()
@@ -256,9 +244,8 @@ func TestRecoverRefusesRemovedMember(t *testing.T) {
 		return errors.Is(err, ErrUnsafe) && strings.Contains(err.Error(), "knows a leader")
 	})
 	opts.Force = true
-	if _, err := Recover(ctx, opts); err != nil {
-		t.Errorf("with Force: %v", err)
-	}
+	_, err := Recover(ctx, opts)
+	assert.NoError(t, err, "with Force")
 }
 
 // Three or more survivors can outvote the one that has the last acknowledged writes. Two cannot, and neither can the
@@ -273,9 +260,7 @@ func TestMayLoseWrites(t *testing.T) {
 		for _, id := range strings.Split(tc.after, "") {
 			r.After = append(r.After, Member{NodeID: id})
 		}
-		if r.MayLoseWrites() != tc.want {
-			t.Errorf("%s of %s: %t", tc.after, tc.before, r.MayLoseWrites())
-		}
+		assert.Equal(t, tc.want, r.MayLoseWrites(), "%s of %s", tc.after, tc.before)
 	}
 }
 
@@ -331,9 +316,8 @@ func TestRecoverRefusesWhileMajorityResponds(t *testing.T) {
 		_, err = Recover(t.Context(), opts)
 		return err == nil || !strings.Contains(err.Error(), "knows a leader")
 	})
-	if !errors.Is(err, ErrUnsafe) || !strings.Contains(err.Error(), "2 of 3 voters") {
-		t.Errorf("Recover() = %v, want ErrUnsafe because of the majority", err)
-	}
+	assert.ErrorIs(t, err, ErrUnsafe)
+	assert.ErrorContains(t, err, "2 of 3 voters")
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
 	if _, err := Recover(canceled, opts); !errors.Is(err, context.Canceled) {
@@ -356,25 +340,21 @@ func TestRecoverRefusesWhileMemberHangs(t *testing.T) {
 	}
 	hung := c.members[0].addr
 	ln, err := net.Listen("tcp", hung)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	opts := RecoverOptions{DataDir: c.members[2].dir, DryRun: true, Logger: hclog.NewNullLogger()}
-	if _, err := Recover(t.Context(), opts); !errors.Is(err, ErrUnsafe) ||
-		!containsAll(err.Error(), hung, "does not respond") {
-		t.Errorf("with a hanging member: %v, want ErrUnsafe", err)
-	}
+	_, err = Recover(t.Context(), opts)
+	require.ErrorIs(t, err, ErrUnsafe, "with a hanging member")
+	assert.True(t, containsAll(err.Error(), hung, "does not respond"),
+		"with a hanging member: containsAll(err.Error(), hung, \"does not respond\")")
 	opts.Force = true
-	if r, err := Recover(context.Background(), opts); err != nil || len(r.Unreachable) != 2 {
-		t.Errorf("with Force: %+v, %v", r, err)
-	}
-	if err := ln.Close(); err != nil {
-		t.Fatal(err)
-	}
+	r, err := Recover(context.Background(), opts)
+	require.NoError(t, err)
+	assert.Len(t, r.Unreachable, 2, "with Force")
+	require.NoError(t, ln.Close())
 	opts.Force = false
-	if r, err := Recover(context.Background(), opts); err != nil || len(r.Unreachable) != 2 {
-		t.Errorf("after the member has exited: %+v, %v", r, err)
-	}
+	r, err = Recover(context.Background(), opts)
+	require.NoError(t, err)
+	assert.Len(t, r.Unreachable, 2, "after the member has exited")
 }
 
 // A master that responds at its old address is running, even if the probe of its new one is refused.
@@ -395,9 +375,8 @@ func TestRecoverCountsMasterThatRespondsAtOneAddress(t *testing.T) {
 	_, err := Recover(t.Context(), RecoverOptions{
 		DataDir: self.dir, Members: list, DryRun: true, Logger: hclog.NewNullLogger(),
 	})
-	if !errors.Is(err, ErrUnsafe) || !strings.Contains(err.Error(), "2 of 3 voters") {
-		t.Errorf("Recover() = %v, want ErrUnsafe because of the majority", err)
-	}
+	assert.ErrorIs(t, err, ErrUnsafe)
+	assert.ErrorContains(t, err, "2 of 3 voters")
 }
 
 // The masters halt on an entry that they cannot decode, and hold different numbers of entries after it.
@@ -415,9 +394,7 @@ func TestRecoverDiscardsUndecodableEntry(t *testing.T) {
 	var logs []*raft.Log
 	for i, m := range c.members {
 		store, err := raftstore.Open(raftstore.Options{Dir: m.dir, Logger: logger})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if i == 0 {
 			err = readLog(store, 0, 0, func(l *raft.Log, damage error) error {
 				logs, index, term = append(logs, l), l.Index+1, l.Term
@@ -426,42 +403,33 @@ func TestRecoverDiscardsUndecodableEntry(t *testing.T) {
 		}
 		bad := &raft.Log{Index: index + uint64(i), Term: term, Data: raftstore.AddChecksum([]byte{0x7F, 1, 0x80})}
 		logs = append(logs, bad)
-		if err := errors.Join(err, store.TruncateFrom(1), store.Logs().StoreLogs(logs), store.Close()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(err, store.TruncateFrom(1), store.Logs().StoreLogs(logs), store.Close()))
 	}
 	ids := make(map[string]bool)
 	for _, m := range c.members {
 		opts := RecoverOptions{DataDir: m.dir, KeepVoters: true, BackupDir: t.TempDir(), Logger: logger}
-		if _, err := Recover(t.Context(), opts); !errors.Is(err, ErrBadEntry) {
-			t.Errorf("Recover() = %v, want ErrBadEntry", err)
-		}
+		_, err := Recover(t.Context(), opts)
+		assert.ErrorIs(t, err, ErrBadEntry)
 		opts.DiscardFrom = index
 		r, err := Recover(t.Context(), opts)
-		if err != nil || len(r.After) != 3 {
-			t.Fatalf("Recover() = %+v, %v", r, err)
-		}
+		require.NoError(t, err)
+		require.Len(t, r.After, 3)
 		ids[r.ClusterAfter], workers = true, r.Workers
 
 		// A run that was interrupted after it wrote the snapshot is completed once, with the same result.
 		store, err := raftstore.Open(raftstore.Options{Dir: m.dir, Logger: logger})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := errors.Join(store.Logs().StoreLogs(logs[:len(logs)-len(c.members)]), store.Close()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
+		require.NoError(t, errors.Join(store.Logs().StoreLogs(logs[:len(logs)-len(c.members)]), store.Close()))
 		for _, done := range []bool{false, true} {
 			opts.BackupDir = t.TempDir()
 			again, err := Recover(t.Context(), opts)
-			if err != nil || again.AlreadyDiscarded != done || again.ClusterAfter != r.ClusterAfter {
-				t.Fatalf("Recover() = %+v, %v; want ID %s, AlreadyDiscarded %t", again, err, r.ClusterAfter, done)
-			}
+			require.NoError(t, err)
+			require.Equal(t, done, again.AlreadyDiscarded)
+			require.Equal(t, r.ClusterAfter, again.ClusterAfter)
 		}
 	}
-	if len(ids) != 1 || workers == 0 {
-		t.Fatalf("cluster IDs = %v with %d workers, want one ID and the worker", ids, workers)
-	}
+	require.Len(t, ids, 1, "cluster IDs")
+	require.NotZero(t, workers)
 	for _, m := range c.members {
 		m.start()
 	}
@@ -487,12 +455,10 @@ func TestRecoveryDoesNotStartWaitingDriver(t *testing.T) {
 	recoverAll(t, nil, survivor)
 	survivor.start()
 	view := c.leader().node.View()
-	if n := view.Totals(); n.DriversWaiting > 0 || n.DriversCompleted == 0 {
-		t.Fatalf("totals = %+v, want only completed drivers", n)
-	}
+	n := view.Totals()
+	require.LessOrEqual(t, n.DriversWaiting, 0, "totals")
+	require.NotZero(t, n.DriversCompleted)
 	for d := range view.CompletedDrivers {
-		if d.State != fsm.DriverStateUnknown {
-			t.Errorf("driver %s is %s, want UNKNOWN", d.ID, d.State)
-		}
+		assert.Equal(t, fsm.DriverStateUnknown, d.State, "driver %s", d.ID)
 	}
 }

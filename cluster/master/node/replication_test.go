@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/fsm"
@@ -58,9 +59,7 @@ func snapshotInTransfer(t *testing.T) (c *cluster, follower *member, release fun
 	c.propose()
 	c.converge()
 	for _, m := range c.running() {
-		if err := m.node.TakeSnapshot(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, m.node.TakeSnapshot(t.Context()))
 	}
 	var offered, released atomic.Bool
 	var first atomic.Pointer[tricklingConn]
@@ -97,9 +96,7 @@ func TestLogIsKeptForFollowerThatReceivesSnapshot(t *testing.T) {
 	l := c.leader()
 	term, snapshot := l.node.raft().CurrentTerm(), l.node.Status().SnapshotIndex
 	c.proposeMany(20)
-	if err := l.node.TakeSnapshot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, l.node.TakeSnapshot(t.Context()))
 	first := l.node.Status().FirstLogIndex
 	if first > snapshot && l.node.instance.Load().leadsIn(term) && !l.logged("replication failed", "InstallSnapshot") {
 		t.Errorf("the log starts at %d while the snapshot of %d is in transfer", first, snapshot)

@@ -5,6 +5,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 )
@@ -13,17 +16,11 @@ import (
 func (m *member) takeImage() (restore func()) {
 	m.t.Helper()
 	image := filepath.Join(m.t.TempDir(), "image")
-	if err := os.CopyFS(image, os.DirFS(m.dir)); err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, os.CopyFS(image, os.DirFS(m.dir)))
 	return func() {
 		m.t.Helper()
-		if err := os.RemoveAll(m.dir); err != nil {
-			m.t.Fatal(err)
-		}
-		if err := os.Rename(image, m.dir); err != nil {
-			m.t.Fatal(err)
-		}
+		require.NoError(m.t, os.RemoveAll(m.dir))
+		require.NoError(m.t, os.Rename(image, m.dir))
 	}
 }
 
@@ -47,9 +44,8 @@ func TestFollowerFromOldDiskImage(t *testing.T) {
 			c.converge()
 			for _, m := range c.running() {
 				m.node.Check(t.Context()) // fetches the reports
-				if m.emitted(EventEntriesLost) {
-					t.Errorf("%s took an ordinary restart for a loss of entries", m.addr)
-				}
+				assert.False(t, m.emitted(EventEntriesLost),
+					"%s took an ordinary restart for a loss of entries", m.addr)
 			}
 
 			f.kill()
@@ -61,9 +57,7 @@ func TestFollowerFromOldDiskImage(t *testing.T) {
 			eventually.True(t, "the lag", func() bool { return l.peer(f.addr).Lag >= 20 })
 			eventually.True(t, "the alarm", func() bool { return l.alarmed(AlarmEntriesLost, f.addr) })
 			eventually.True(t, "the event", func() bool { return l.emitted(EventEntriesLost) })
-			if l.peer(f.addr).OutOfSync == "" {
-				t.Error("the follower counts as in sync")
-			}
+			assert.NotEmpty(t, l.peer(f.addr).OutOfSync, "the follower counts as in sync")
 
 			c.net.onDeliver(f.addr, nil)
 			eventually.True(t, "the follower to catch up without a new entry", func() bool { return f.has(id) })

@@ -2,13 +2,12 @@ package node
 
 import (
 	"bytes"
-	"errors"
 	"slices"
-	"strings"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
@@ -21,9 +20,7 @@ import (
 func restoreInto(t *testing.T, to *cluster, from *Node) {
 	t.Helper()
 	var state bytes.Buffer
-	if err := from.Snapshot().Write(&state); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, from.Snapshot().Write(&state))
 	to.asLeader("the restore", func(n *Node) error {
 		return n.RestoreSnapshot(t.Context(), state.Bytes(), from.ClusterID())
 	})
@@ -66,9 +63,8 @@ func TestRestoreFencesTheLostMasters(t *testing.T) {
 			return cfg.TLS, nil
 		},
 	})
-	if !errors.Is(err, ErrUnsafe) || !strings.Contains(err.Error(), errFenced.Error()) {
-		t.Errorf("recovery of a lost master = %v, want ErrUnsafe because of the restore", err)
-	}
+	assert.ErrorIs(t, err, ErrUnsafe, "recovery of a lost master")
+	assert.ErrorContains(t, err, errFenced.Error())
 
 	namesake.addr = newHosts(1)[0]
 	namesake.edit = func(cfg *Config) {
@@ -92,9 +88,7 @@ func TestRestoreFencesTheLostMasters(t *testing.T) {
 	c.list = old.list
 	restored.start()
 	c.propose()
-	if err := restored.fatalError(); err != nil {
-		t.Errorf("the restored master halted: %v", err)
-	}
+	assert.NoError(t, restored.fatalError(), "the restored master halted")
 }
 
 func TestAllMembersLearnOfARestore(t *testing.T) {
@@ -177,9 +171,7 @@ func TestRestoreDoesNotFenceAServingCluster(t *testing.T) {
 	eventually.True(t, "the alarm of the standby", func() bool {
 		return standby.alarmed(AlarmPeerOtherCluster, "restored without this master")
 	})
-	if standby.isFenced() {
-		t.Fatal("the standby is fenced")
-	}
+	require.False(t, standby.isFenced(), "the standby is fenced")
 	production.transferTo(standby)
 	production.propose()
 }
@@ -192,11 +184,7 @@ func TestRestoredClusterCannotFenceByDialing(t *testing.T) {
 	restoreInto(t, test, production.leader().node)
 	for _, m := range production.members {
 		_, err := test.leader().node.conns.probe(m.addr, eventually.Timeout)
-		if raftnet.CodeOf(err) != raftnet.RefusedOtherCluster {
-			t.Errorf("probe of %s = %v, want a refusal", m.addr, err)
-		}
-		if m.isFenced() {
-			t.Errorf("%s is fenced", m.addr)
-		}
+		assert.Equal(t, raftnet.RefusedOtherCluster, raftnet.CodeOf(err), "probe of %s = %v", m.addr, err)
+		assert.False(t, m.isFenced(), "%s is fenced", m.addr)
 	}
 }

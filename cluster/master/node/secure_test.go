@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -54,9 +56,8 @@ func TestClusterWithTLS(t *testing.T) {
 	for _, m := range c.members {
 		// On a loaded machine, a new master can time out confirming the leader that invites it.
 		log := m.logs.String()
-		if strings.Count(log, "connection between masters refused") > strings.Count(log, "confirm the leader") {
-			t.Errorf("%s logged a refusal", m.addr)
-		}
+		assert.LessOrEqual(t, strings.Count(log, "connection between masters refused"),
+			strings.Count(log, "confirm the leader"), "%s logged a refusal", m.addr)
 	}
 }
 
@@ -93,16 +94,11 @@ func TestUnauthenticatedDialerHasNoEffect(t *testing.T) {
 			l.hello(raftnet.KindRaft, l.node.NodeID(), "elsewhere:1"),
 		} {
 			remote, err := handshake(t, security, victim.addr, hello)
-			if !errors.Is(err, raftnet.ErrAuthentication) {
-				t.Errorf("%s, as %s at %s: %v, want ErrAuthentication", name, hello.NodeID, hello.Address, err)
-			}
-			if remote.ClusterID+remote.NodeID+remote.LeaderID != "" || len(remote.Cluster) > 0 {
-				t.Errorf("%s received %+v", name, remote)
-			}
+			assert.ErrorIs(t, err, raftnet.ErrAuthentication, "%s, as %s at %s", name, hello.NodeID, hello.Address)
+			assert.Empty(t, remote.ClusterID+remote.NodeID+remote.LeaderID, name)
+			assert.Empty(t, remote.Cluster, name)
 			for kind, err := range forgeRaftRequests(t, security, victim, hello, term+50) {
-				if err == nil {
-					t.Errorf("%s: %s request was served", name, kind)
-				}
+				assert.Error(t, err, "%s: %s request was served", name, kind)
 			}
 		}
 	}
@@ -112,12 +108,9 @@ func TestUnauthenticatedDialerHasNoEffect(t *testing.T) {
 	if st := victim.node.Status(); st.Term != term || c.leader() != l || victim.node.View().Digest() == digest {
 		t.Errorf("term %d became %d, and leader %s became %s", term, st.Term, l.addr, c.leader().addr)
 	}
-	if !victim.logged("[WARN]", "unauthenticated connection") || victim.node.Status().RefusedConnections == 0 {
-		t.Error("the refusals were not logged and counted")
-	}
-	if victim.logged("on all masters or on none") {
-		t.Error("a stranger was reported as a misconfigured master")
-	}
+	assert.True(t, victim.logged("[WARN]", "unauthenticated connection"), "the refusals were not logged and counted")
+	assert.NotZero(t, victim.node.Status().RefusedConnections)
+	assert.False(t, victim.logged("on all masters or on none"), "a stranger was reported as a misconfigured master")
 }
 
 // sendPlaintextBurst sends a handshake and watch messages without waiting for the response, which must be a refusal.
@@ -126,20 +119,13 @@ func sendPlaintextBurst(t *testing.T, addr string, h raftnet.Hello) {
 	var burst bytes.Buffer
 	err := errors.Join(raftnet.WriteHello(&burst, h),
 		raftnet.WriteWatch(&burst, raftnet.WatchMessage{Campaign: 1 << 40}))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	c, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer c.Close()
-	if err := c.SetDeadline(time.Now().Add(eventually.Timeout)); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := burst.WriteTo(c); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.SetDeadline(time.Now().Add(eventually.Timeout)))
+	_, err = burst.WriteTo(c)
+	require.NoError(t, err)
 	if remote, err := raftnet.ReadHello(c); err == nil && remote.Refusal == nil {
 		t.Errorf("accepted: %+v", remote)
 	}
@@ -160,18 +146,15 @@ func TestUnauthenticatedDialerCannotInvite(t *testing.T) {
 		// On a busy machine, a handshake can time out before it is refused.
 		eventually.NoError(t, name+" to be refused", func() error {
 			_, err := handshake(t, security, m.addr, h)
-			if err == nil {
-				t.Fatalf("%s was accepted", name)
-			}
+			require.Error(t, err, "%s was accepted", name)
 			if errors.Is(err, raftnet.ErrAuthentication) {
 				return nil
 			}
 			return err
 		})
 	}
-	if id := m.node.ClusterID(); id != "" {
-		t.Errorf("joined %q", id)
-	}
+	id := m.node.ClusterID()
+	assert.Empty(t, id, "joined %q", id)
 }
 
 // If only one of two masters uses TLS, both report the problem and the peer.
@@ -189,9 +172,7 @@ func TestTLSMismatchIsReported(t *testing.T) {
 				m.logged("connection between masters refused", other.addr, "--cluster-tls-cert")
 		})
 	}
-	if encrypted.node.ClusterID()+plain.node.ClusterID() != "" {
-		t.Error("the masters formed a cluster")
-	}
+	assert.Empty(t, encrypted.node.ClusterID()+plain.node.ClusterID(), "the masters formed a cluster")
 }
 
 // TLS can be enabled one master at a time by way of the optional mode.
@@ -225,16 +206,13 @@ func TestSharedCertificateName(t *testing.T) {
 	m := c.members[0]
 	ctx, cancel := context.WithTimeout(t.Context(), eventually.Timeout)
 	defer cancel()
-	if err := m.node.AddPeer(ctx, "learner", "127.0.0.1:2", false); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.node.AddPeer(ctx, "learner", "127.0.0.1:2", false))
 	for name, good := range map[string]bool{"masters": true, "127.0.0.1": false} {
 		s := staticTLS(ca, ca.Issue(nil, name), "")
 		s.Name = "masters"
-		if _, err := handshake(t, s, m.addr,
-			m.hello(raftnet.KindWatch, "learner", "127.0.0.1:3")); (err == nil) != good {
-			t.Errorf("a certificate for %s: %v", name, err)
-		}
+		_, err := handshake(t, s, m.addr,
+			m.hello(raftnet.KindWatch, "learner", "127.0.0.1:3"))
+		assert.Equal(t, good, err == nil, "a certificate for %s: %v", name, err)
 	}
 }
 
@@ -249,14 +227,11 @@ func TestRecoverWithTLS(t *testing.T) {
 	last.kill()
 	c.propose()
 	opts := RecoverOptions{DataDir: last.dir, Logger: hclog.NewNullLogger(), DryRun: true}
-	if _, err := Recover(context.Background(), opts); !errors.Is(err, ErrUnsafe) ||
-		!strings.Contains(err.Error(), "TLS between masters") {
-		t.Errorf("without TLS: %v", err)
-	}
+	_, err := Recover(context.Background(), opts)
+	assert.ErrorIs(t, err, ErrUnsafe, "without TLS")
+	assert.ErrorContains(t, err, "TLS between masters")
 	opts.TLSAt = func(self string) (*raftnet.Security, error) {
-		if self != last.addr {
-			t.Errorf("want the address %s, got %s", last.addr, self)
-		}
+		assert.Equal(t, last.addr, self)
 		return staticTLS(ca, ca.Issue(nil, hostOf(self)), self), nil
 	}
 	eventually.True(t, "a refusal because of the leader", func() bool {
@@ -269,9 +244,8 @@ func TestRecoverWithTLS(t *testing.T) {
 		"untrusted certificate": staticTLS(ca, other.Issue(nil, host), last.addr),
 	} {
 		opts.TLSAt = func(string) (*raftnet.Security, error) { return security, nil }
-		if _, err := Recover(t.Context(), opts); !errors.Is(err, ErrUnsafe) ||
-			!errors.Is(err, raftnet.ErrAuthentication) {
-			t.Errorf("%s: %v, want ErrUnsafe and ErrAuthentication", name, err)
-		}
+		_, err := Recover(t.Context(), opts)
+		assert.ErrorIs(t, err, ErrUnsafe, name)
+		assert.ErrorIs(t, err, raftnet.ErrAuthentication, name)
 	}
 }

@@ -2,8 +2,9 @@ package node
 
 import (
 	"fmt"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/testing/eventually"
 )
@@ -29,10 +30,9 @@ func TestDifferingSettingRaisesAlarm(t *testing.T) {
 		eventually.True(t, "the security alarm at "+m.addr, func() bool {
 			return m.alarmed(AlarmSecurityDiffers, "key has one value on") && m.logged("different security settings")
 		})
-		if shown := fmt.Sprintf("%+v %s", m.node.Status(), m.logs.String()); strings.Contains(shown, "hush") ||
-			strings.Contains(shown, m.node.settings.hash) {
-			t.Errorf("%s reveals a security setting: %s", m.addr, shown)
-		}
+		shown := fmt.Sprintf("%+v %s", m.node.Status(), m.logs.String())
+		assert.NotContains(t, shown, "hush", "%s reveals a security setting", m.addr)
+		assert.NotContains(t, shown, m.node.settings.hash, "%s reveals a security setting", m.addr)
 		if m.alarmed(AlarmSettingsDiffer, "equal") || m.alarmed(AlarmSettingsDiffer, "newer") {
 			t.Errorf("alarms at %s: %v", m.addr, m.node.Status().Alarms)
 		}

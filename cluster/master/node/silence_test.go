@@ -9,6 +9,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 )
@@ -44,22 +46,15 @@ func TestContactCheckDoesNotWaitForRaftsTimer(t *testing.T) {
 	store, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 	_, transport := raft.NewInmemTransport("a")
 	voters := raft.Configuration{Servers: configuration("a", "b", "c")}
-	if err := raft.BootstrapCluster(config, store, store, snapshots, transport, voters); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, raft.BootstrapCluster(config, store, store, snapshots, transport, voters))
 	r, err := raft.NewRaft(config, &raft.MockFSM{}, store, store, snapshots, transport)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer func() { _ = r.Shutdown().Error() }()
 	before := r.ReloadableConfig()
-	if err := checkContactNow(r); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, checkContactNow(r))
 	eventually.True(t, "Raft to become a candidate", func() bool { return r.State() == raft.Candidate })
-	if after := r.ReloadableConfig(); after != before {
-		t.Errorf("the configuration changed from %+v to %+v", before, after)
-	}
+	after := r.ReloadableConfig()
+	assert.Equal(t, before, after, "the configuration changed from %+v to %+v", before, after)
 }
 
 // A campaign whose pre-vote failed leaves the term unchanged, and must not block fast failover for the rest of it.
@@ -68,12 +63,9 @@ func TestCampaignAnnouncementExpires(t *testing.T) {
 		e := &env{cfg: Config{FailoverTimeout: time.Second}}
 		f := &failover{env: e, elections: &electionTimer{env: e}}
 		f.sawCampaign(8)
-		if !f.contested(7) || f.contested(8) {
-			t.Error("a campaign for term 8 must contest term 7 only")
-		}
+		assert.True(t, f.contested(7), "a campaign for term 8 must contest term 7 only")
+		assert.False(t, f.contested(8), "a campaign for term 8 must contest term 7 only")
 		time.Sleep(time.Second)
-		if f.contested(7) {
-			t.Error("the announcement has not expired after the failover timeout")
-		}
+		assert.False(t, f.contested(7), "the announcement has not expired after the failover timeout")
 	})
 }

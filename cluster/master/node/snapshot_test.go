@@ -13,6 +13,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/testing/eventually"
@@ -46,22 +48,17 @@ func TestAbortedRestoreDiscardsChunks(t *testing.T) {
 			Driver:       fsm.Address{Host: name, Port: 1},
 			DefaultCores: 1, DefaultProfile: fsm.Profile{MemoryMB: 512},
 			Payload: bytes.Repeat([]byte{byte(i)}, 400<<10)}
-		if _, err := n.commit(context.Background(), app); err != nil {
-			t.Fatal(err)
-		}
+		_, err := n.commit(context.Background(), app)
+		require.NoError(t, err)
 	}
 	size := func() int64 {
 		t.Helper()
 		var b bytes.Buffer
-		if err := n.Snapshot().Write(&b); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.Snapshot().Write(&b))
 		return int64(b.Len())
 	}
 	var state bytes.Buffer
-	if err := n.Snapshot().Write(&state); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Snapshot().Write(&state))
 	if state.Len() < 2*fsm.MaxStageBytes {
 		t.Fatalf("the state has only %d bytes, want at least two chunks", state.Len())
 	}
@@ -71,18 +68,14 @@ func TestAbortedRestoreDiscardsChunks(t *testing.T) {
 	defer cancel()
 	countdown := &countdownContext{Context: ctx, cancel: cancel}
 	countdown.left.Store(3)
-	if err := n.RestoreSnapshot(countdown, state.Bytes(), ""); !errors.Is(err, context.Canceled) {
-		t.Fatalf("aborted restore = %v, want context.Canceled", err)
-	}
-	if after := size(); after > before+1<<10 {
-		t.Errorf("the state has %d bytes after the aborted restore, and had %d before", after, before)
-	}
-	if err := n.RestoreSnapshot(context.Background(), state.Bytes(), ""); err != nil {
-		t.Errorf("second restore: %v", err)
-	}
-	if after := size(); after > int64(state.Len())+1<<10 {
-		t.Errorf("the state has %d bytes after the restore, and had %d", after, before)
-	}
+	require.ErrorIs(t, n.RestoreSnapshot(countdown, state.Bytes(), ""), context.Canceled, "aborted restore")
+	after := size()
+	assert.LessOrEqual(t, after, before+1<<10,
+		"the state has %d bytes after the aborted restore, and had %d before", after, before)
+	assert.NoError(t, n.RestoreSnapshot(context.Background(), state.Bytes(), ""), "second restore")
+	after = size()
+	assert.LessOrEqual(t, after, int64(state.Len())+1<<10,
+		"the state has %d bytes after the restore, and had %d", after, before)
 }
 
 func TestLaggingFollowerReceivesSnapshot(t *testing.T) {
@@ -92,9 +85,8 @@ func TestLaggingFollowerReceivesSnapshot(t *testing.T) {
 	c.killFollower(f)
 	c.proposeMany(50)
 	leader := c.leader()
-	if err := leader.node.TakeSnapshot(t.Context()); err != nil || leader.node.Status().SnapshotIndex == 0 {
-		t.Fatalf("TakeSnapshot() = %v, or no snapshot was written", err)
-	}
+	require.NoError(t, leader.node.TakeSnapshot(t.Context()))
+	require.NotZero(t, leader.node.Status().SnapshotIndex, "or no snapshot was written")
 	f.start()
 	c.propose()
 	c.converge()
@@ -141,22 +133,12 @@ func TestFailedSnapshotRaisesAlarm(t *testing.T) {
 	m := c.members[0]
 	c.propose()
 	dir := filepath.Join(m.dir, "snapshots")
-	if err := os.Rename(dir, dir+"-aside"); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(dir, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.node.TakeSnapshot(t.Context()); err == nil {
-		t.Fatal("TakeSnapshot succeeded without a snapshot directory")
-	}
+	require.NoError(t, os.Rename(dir, dir+"-aside"))
+	require.NoError(t, os.WriteFile(dir, nil, 0o600))
+	require.Error(t, m.node.TakeSnapshot(t.Context()), "TakeSnapshot succeeded without a snapshot directory")
 	eventually.True(t, "the alarm", func() bool { return m.alarmed(AlarmSnapshotFailed) })
-	if err := errors.Join(os.Remove(dir), os.Rename(dir+"-aside", dir)); err != nil {
-		t.Fatal(err)
-	}
-	if err := m.node.TakeSnapshot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(os.Remove(dir), os.Rename(dir+"-aside", dir)))
+	require.NoError(t, m.node.TakeSnapshot(t.Context()))
 	eventually.True(t, "the alarm to clear", func() bool { return !m.alarmed(AlarmSnapshotFailed) })
 }
 
@@ -169,20 +151,13 @@ func TestStartFromSnapshotWithOlderLabel(t *testing.T) {
 	state, servers := m.node.Snapshot(), m.node.members()
 	m.kill()
 	store, err := raftstore.Open(raftstore.Options{Dir: m.dir, Logger: hclog.NewNullLogger()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	sink, err := store.Snapshots().Create(raft.SnapshotVersionMax, state.View().Index()-5, state.View().Term(),
 		raft.Configuration{Servers: servers}, 1, offlineTransport())
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(fsmSnapshot{state}.Persist(sink), store.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, errors.Join(fsmSnapshot{state}.Persist(sink), store.Close()))
 	m.start()
-	if got, want := c.leader().node.View().Digest(), state.View().Digest(); got != want {
-		t.Errorf("digest after the start = %s, want %s", got, want)
-	}
+	got, want := c.leader().node.View().Digest(), state.View().Digest()
+	assert.Equal(t, want, got, "digest after the start")
 	c.propose()
 }

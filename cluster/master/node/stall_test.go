@@ -9,6 +9,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
@@ -59,9 +60,7 @@ func TestLeaderWaitsForSlowLinks(t *testing.T) {
 	id := cmd.Header().RequestID
 	l.node.Propose(cmd)
 	eventually.True(t, "the outcome", func() bool { return l.has(id) || l.failure(id) != nil })
-	if l.emitted(EventStalled) {
-		t.Error("the leader resigned although the entry was on its way")
-	}
+	assert.False(t, l.emitted(EventStalled), "the leader resigned although the entry was on its way")
 }
 
 // With one master down, only the former leader's log can win an election.

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/testing/eventually"
 )
 
@@ -48,7 +50,5 @@ func TestLeaderStaysIfAllDisksStall(t *testing.T) {
 	}
 	l.node.Propose(command())
 	eventually.True(t, "a long stall", func() bool { return l.node.store.PendingWrite() > 4*l.node.cfg.FailoverTimeout })
-	if l.emitted(EventStalled) {
-		t.Error("the leader resigned although no other disk works")
-	}
+	assert.False(t, l.emitted(EventStalled), "the leader resigned although no other disk works")
 }

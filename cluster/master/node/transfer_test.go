@@ -2,11 +2,12 @@ package node
 
 import (
 	"context"
-	"errors"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 )
@@ -27,9 +28,10 @@ func TestElectedAndDeposedAlternate(t *testing.T) {
 			}
 			return err == nil
 		})
-		if now := c.leader(); now.node.NodeID() != tr.LeaderID || now.addr != tr.LeaderAddress || now == l {
-			t.Fatalf("transferred to %s, but %s leads", tr.LeaderAddress, now.addr)
-		}
+		now := c.leader()
+		require.Equal(t, tr.LeaderID, now.node.NodeID())
+		require.Equal(t, tr.LeaderAddress, now.addr)
+		require.NotSame(t, l, now)
 	}
 	for _, m := range c.members {
 		m.mu.Lock()
@@ -38,9 +40,8 @@ func TestElectedAndDeposedAlternate(t *testing.T) {
 				t.Errorf("%s: elected %v, deposed %v", m.addr, m.elected, m.deposed)
 			}
 		}
-		if len(m.elected)-len(m.deposed) > 1 {
-			t.Errorf("%s: elected %v, deposed %v", m.addr, m.elected, m.deposed)
-		}
+		assert.LessOrEqual(t, len(m.elected)-len(m.deposed), 1,
+			"%s: elected %v, deposed %v", m.addr, m.elected, m.deposed)
 		m.mu.Unlock()
 	}
 }
@@ -54,9 +55,7 @@ func TestShutdownTransfersLeadership(t *testing.T) {
 	c.leader()
 	for _, m := range c.running() {
 		eventually.True(t, "the announcement at "+m.addr, func() bool { return m.logged("peer is shutting down") })
-		if m.emitted(EventFailover) {
-			t.Errorf("%s took the shutdown for a crash", m.addr)
-		}
+		assert.False(t, m.emitted(EventFailover), "%s took the shutdown for a crash", m.addr)
 	}
 }
 
@@ -81,15 +80,12 @@ func TestTimeoutNowMustBeConfirmed(t *testing.T) {
 	} {
 		l.node.transfers.target.Store(tc.target)
 		request := &raft.TimeoutNowRequest{RPCHeader: raft.RPCHeader{ID: []byte(tc.from)}}
-		if err := f.node.workarounds.inspect(f.node.instance.Load(), request); !errors.Is(err, tc.want) {
-			t.Errorf("%s: got %v, want %v", name, err, tc.want)
-		}
+		assert.ErrorIs(t, f.node.workarounds.inspect(f.node.instance.Load(), request), tc.want, name)
 	}
 	l.node.transfers.target.Store("")
 	c.propose()
-	if now := c.leader().node.Status().Term; now != term {
-		t.Errorf("the term changed from %d to %d", term, now)
-	}
+	now := c.leader().node.Status().Term
+	assert.Equal(t, term, now, "the term changed from %d to %d", term, now)
 }
 
 // A TimeoutNow request that a paused process finds when it resumes, along with old heartbeats, must not depose the
@@ -109,17 +105,15 @@ func TestDelayedTimeoutNowIsHarmless(t *testing.T) {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), eventually.Timeout)
 	defer cancel()
-	if tr, err := l.node.TransferLeadership(ctx, f.node.NodeID()); err == nil {
-		t.Fatalf("the transfer to a paused target succeeded: %+v", tr)
-	}
+	tr, err := l.node.TransferLeadership(ctx, f.node.NodeID())
+	require.Error(t, err, "the transfer to a paused target succeeded: %+v", tr)
 	<-held
 	eventually.True(t, "the lease to resume", l.node.LeaseValid)
 	term := l.node.Status().Term
 	close(hold)
 	time.Sleep(time.Second) // the request would start an election at once
-	if now := l.node.Status().Term; now != term || !l.node.LeaseValid() {
-		t.Errorf("term %d became %d, lease: %v", term, now, l.node.LeaseValid())
-	}
+	assert.Equal(t, term, l.node.Status().Term, "lease")
+	assert.True(t, l.node.LeaseValid(), "lease: l.node.LeaseValid()")
 	c.net.onDeliver(f.addr, nil)
 	c.propose()
 	c.transferTo(f)
@@ -143,9 +137,8 @@ func TestTransferIsNotConfirmedDuringCatchUp(t *testing.T) {
 	done := make(chan struct{})
 	go func() {
 		defer close(done)
-		if _, err := l.node.TransferLeadership(ctx, f.addr); err == nil {
-			t.Error("the transfer to a target that lacks entries succeeded")
-		}
+		_, err := l.node.TransferLeadership(ctx, f.addr)
+		assert.Error(t, err, "the transfer to a target that lacks entries succeeded")
 	}()
 	for {
 		select {
@@ -154,9 +147,8 @@ func TestTransferIsNotConfirmedDuringCatchUp(t *testing.T) {
 		case <-time.After(10 * time.Millisecond):
 		}
 		active := l.node.transfers.active.Load()
-		if to := l.node.hello().TransferTo; to != "" {
-			t.Errorf("the leader confirms a transfer to %s", to)
-		}
+		to := l.node.hello().TransferTo
+		assert.Empty(t, to, "the leader confirms a transfer to %s", to)
 		if active {
 			cancel()
 		}
@@ -169,12 +161,8 @@ func TestFollowerThatHasLeftGetsNoLease(t *testing.T) {
 	c := startAll(t, 3, nil)
 	c.leader()
 	f := c.followers()[0]
-	if err := f.node.Leave(t.Context()); err != nil {
-		t.Fatal(err)
-	}
-	if !f.node.transfers.suspendsLease() {
-		t.Error("the follower would hold a lease if it were elected")
-	}
+	require.NoError(t, f.node.Leave(t.Context()))
+	assert.True(t, f.node.transfers.suspendsLease(), "the follower would hold a lease if it were elected")
 }
 
 func TestTransferPrefersHealthyDisk(t *testing.T) {

@@ -10,6 +10,8 @@ import (
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/go-msgpack/v2/codec"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/transport/raftnet"
@@ -31,14 +33,10 @@ func TestInvalidRequestsAreRejected(t *testing.T) {
 	header := raft.RPCHeader{ProtocolVersion: raft.ProtocolVersionMax, ID: []byte("forger"), Addr: []byte("f:1")}
 	term, last := n.raft().CurrentTerm(), n.raft().LastIndex()
 	var state bytes.Buffer
-	if err := n.Snapshot().Write(&state); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, n.Snapshot().Write(&state))
 	check := func(name string, err error) {
 		t.Helper()
-		if err == nil || !strings.Contains(err.Error(), "invalid Raft request") {
-			t.Errorf("%s: got %v, want a rejection as invalid", name, err)
-		}
+		assert.ErrorContains(t, err, "invalid Raft request", "%s, want a rejection as invalid", name)
 	}
 
 	type snapshot = raft.InstallSnapshotRequest
@@ -99,9 +97,7 @@ func TestInvalidRequestsAreRejected(t *testing.T) {
 	check("TimeoutNow",
 		transport.TimeoutNow("", "", &raft.TimeoutNowRequest{RPCHeader: anonymous}, &raft.TimeoutNowResponse{}))
 
-	if !n.instance.Load().leadsIn(term) {
-		t.Error("a rejected request deposed the leader")
-	}
+	assert.True(t, n.instance.Load().leadsIn(term), "a rejected request deposed the leader")
 	m.kill()
 	m.start()
 	c.propose()
@@ -129,9 +125,7 @@ func FuzzValidateRequest(f *testing.F) {
 		},
 	} {
 		var encoded []byte
-		if err := codec.NewEncoderBytes(&encoded, &codec.MsgpackHandle{}).Encode(seed); err != nil {
-			f.Fatal(err)
-		}
+		require.NoError(f, codec.NewEncoderBytes(&encoded, &codec.MsgpackHandle{}).Encode(seed))
 		f.Add(encoded)
 	}
 	f.Add([]byte("\x81\xa7Entries\xdd\x7f\xff\xff\xff\xc0"))  // announces 2^31 entries
@@ -160,13 +154,9 @@ func passToRaft(t *testing.T, request any) {
 	conf.LocalID, conf.Logger = "b", hclog.NewNullLogger()
 	store, transport := raft.NewInmemStore(), scriptedTransport{offlineTransport(), make(chan raft.RPC)}
 	r, err := raft.NewRaft(conf, discardFSM{}, store, store, raft.NewInmemSnapshotStore(), transport)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	response := make(chan raft.RPCResponse, 1)
 	transport.rpcs <- raft.RPC{Command: request, Reader: strings.NewReader("s"), RespChan: response}
 	<-response
-	if err := r.Shutdown().Error(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, r.Shutdown().Error())
 }

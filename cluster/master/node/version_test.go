@@ -6,8 +6,10 @@ import (
 	"fmt"
 	"io"
 	"os"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -61,13 +63,10 @@ func (c *cluster) checkNothingNewer() {
 				c.t.Errorf("%s has applied %s at entry %d", m.addr, fsm.TypeOf(a.Cmd), a.Index)
 			}
 		}
-		if m.fatal != nil {
-			c.t.Errorf("%s: %v", m.addr, m.fatal)
-		}
+		assert.NoError(c.t, m.fatal, m.addr)
 		m.mu.Unlock()
-		if got := m.node.View().ProtocolVersion(); got > fsm.CurrentProtocolVersion {
-			c.t.Errorf("%s uses protocol version %d", m.addr, got)
-		}
+		assert.LessOrEqual(c.t, m.node.View().ProtocolVersion(), fsm.CurrentProtocolVersion,
+			"%s uses protocol version", m.addr)
 	}
 }
 
@@ -99,22 +98,17 @@ func TestR10_RollingUpgradeRaisesVersionLast(t *testing.T) {
 			break
 		}
 		c.transferTo(m)
-		if err := c.tryFinalize(); !errors.Is(err, ErrProtocolVersion) {
-			t.Errorf("finalizing before the last upgrade = %v, want ErrProtocolVersion", err)
-		}
+		assert.ErrorIs(t, c.tryFinalize(), ErrProtocolVersion, "finalizing before the last upgrade")
 		c.propose()
 	}
 	c.checkNothingNewer()
 	c.finalize()
 	c.awaitVersion(nextVersion)
-	if err := c.tryFinalize(); err != nil {
-		t.Errorf("finalizing again: %v", err)
-	}
+	assert.NoError(t, c.tryFinalize(), "finalizing again")
 	c.converge()
 	for _, p := range c.leader().node.Status().Peers {
-		if p.ProtocolVersion != nextVersion {
-			t.Errorf("protocol version %d in the status of %s", p.ProtocolVersion, p.Address)
-		}
+		assert.Equal(t, nextVersion, p.ProtocolVersion,
+			"protocol version %d in the status of %s", p.ProtocolVersion, p.Address)
 	}
 }
 
@@ -131,9 +125,7 @@ func TestUpgradeCanBeRolledBackUntilItIsFinalized(t *testing.T) {
 	eventually.True(t, "watch connections", c.connected)
 	c.transferTo(c.followers()[0])
 	c.propose()
-	if err := c.leader().node.TakeSnapshot(t.Context()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.leader().node.TakeSnapshot(t.Context()))
 	c.checkNothingNewer()
 
 	for _, m := range c.members {
@@ -152,9 +144,7 @@ func TestNewClusterHasTheVersionOfItsMasters(t *testing.T) {
 	t.Parallel()
 	c := startAll(t, 1, nextRelease)
 	c.propose()
-	if got := c.leader().node.View().ProtocolVersion(); got != nextVersion {
-		t.Errorf("protocol version %d, want %d", got, nextVersion)
-	}
+	assert.Equal(t, nextVersion, c.leader().node.View().ProtocolVersion(), "protocol version")
 }
 
 // The finalization is in the log only. The older release must not wait for a leader to tell it so, and must not advise
@@ -170,9 +160,9 @@ func TestOlderReleaseDoesNotStartOnFinalizedLog(t *testing.T) {
 	for _, m := range c.members {
 		m.supportVersion(fsm.CurrentProtocolVersion)
 		err := m.tryStart()
-		if _, ok := errors.AsType[*fsm.ProtocolVersionError](err); !ok || strings.Contains(err.Error(), "discard") {
-			t.Fatalf("Start() = %v, want a ProtocolVersionError without the advice to discard", err)
-		}
+		_, ok := errors.AsType[*fsm.ProtocolVersionError](err)
+		require.True(t, ok, "ok")
+		require.NotContains(t, err.Error(), "discard")
 	}
 	for _, m := range c.members {
 		m.supportVersion(nextVersion)
@@ -198,19 +188,17 @@ func TestR10_UnreachableMemberHoldsVersionDown(t *testing.T) {
 	eventually.True(t, "watch connections", c.connected)
 	old.kill()
 	eventually.True(t, "the lost connection", func() bool { return c.leader().node.peers.get(old.addr).conn == nil })
-	if err := c.tryFinalize(); !errors.Is(err, ErrProtocolVersion) ||
-		!strings.Contains(err.Error(), old.addr) {
-		t.Errorf("while a member is down: %v", err)
-	}
+	err := c.tryFinalize()
+	assert.ErrorIs(t, err, ErrProtocolVersion, "while a member is down")
+	assert.ErrorContains(t, err, old.addr)
 	for _, m := range c.members[:2] {
 		m.kill()
 		m.start()
 	}
 	c.propose()
-	if err := c.tryFinalize(); !errors.Is(err, ErrProtocolVersion) ||
-		!strings.Contains(err.Error(), old.addr) {
-		t.Errorf("after a restart of the others: %v", err)
-	}
+	err = c.tryFinalize()
+	assert.ErrorIs(t, err, ErrProtocolVersion, "after a restart of the others")
+	assert.ErrorContains(t, err, old.addr)
 	c.checkNothingNewer()
 	old.start()
 	c.finalize()
@@ -230,9 +218,7 @@ func TestR10_DowngradeIsRefused(t *testing.T) {
 	victim := c.followers()[0]
 	victim.kill()
 	outdated := t.TempDir()
-	if err := os.CopyFS(outdated, os.DirFS(victim.dir)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.CopyFS(outdated, os.DirFS(victim.dir)))
 	victim.start()
 	c.finalize()
 	c.awaitVersion(nextVersion)
@@ -267,9 +253,7 @@ func TestR10_OlderReleaseRefusesTheSnapshot(t *testing.T) {
 	m := fsm.NewMachine()
 	m.Apply(1, 1, fsm.RaiseProtocolVersion{Version: nextVersion})
 	var b bytes.Buffer
-	if err := m.Snapshot().Write(&b); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.Snapshot().Write(&b))
 	for _, known := range []fsm.ProtocolVersion{fsm.FirstProtocolVersion, nextVersion} {
 		a := newOfflineFSM()
 		a.maxVersion = known
@@ -287,16 +271,11 @@ func TestR10_RestoreRequiresVersionOfSnapshot(t *testing.T) {
 	m := fsm.NewMachine()
 	m.Apply(1, 1, fsm.RaiseProtocolVersion{Version: nextVersion})
 	var b bytes.Buffer
-	if err := m.Snapshot().Write(&b); err != nil {
-		t.Fatal(err)
-	}
-	if err := startAll(t, 1, nextRelease).leader().node.CheckRestore(b.Bytes()); err != nil {
-		t.Errorf("right after the election: %v", err)
-	}
+	require.NoError(t, m.Snapshot().Write(&b))
+	assert.NoError(t, startAll(t, 1, nextRelease).leader().node.CheckRestore(b.Bytes()), "right after the election")
 	err := startAll(t, 1, nil).leader().node.CheckRestore(b.Bytes())
-	if _, ok := errors.AsType[*fsm.ProtocolVersionError](err); !ok {
-		t.Errorf("on an older release: %v, want a ProtocolVersionError", err)
-	}
+	_, ok := errors.AsType[*fsm.ProtocolVersionError](err)
+	assert.True(t, ok, "on an older release: %v, want a ProtocolVersionError", err)
 }
 
 // An older release that starts on newer data fails with the reason, instead of falling back to an older snapshot.
@@ -307,15 +286,12 @@ func TestR10_OlderReleaseDoesNotStartOnNewerData(t *testing.T) {
 	m := c.leader()
 	for range 2 {
 		c.propose()
-		if err := m.node.TakeSnapshot(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, m.node.TakeSnapshot(t.Context()))
 	}
 	m.stop()
 	m.supportVersion(fsm.CurrentProtocolVersion)
-	if err, tooNew := m.tryStart(), new(*fsm.ProtocolVersionError); !errors.As(err, tooNew) {
-		t.Errorf("Start() = %v, want a ProtocolVersionError", err)
-	}
+	err, tooNew := m.tryStart(), new(*fsm.ProtocolVersionError)
+	assert.ErrorAs(t, err, tooNew)
 	m.supportVersion(nextVersion)
 	m.start()
 	c.propose()

@@ -12,6 +12,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -60,9 +62,7 @@ func divergedLeader(t *testing.T, edit func(*Config), longTail bool) (c *cluster
 		}
 		want := c.leader().node.View().Index()
 		eventually.True(t, m.addr+" to catch up", func() bool { return m.node.View().Index() >= want })
-		if err := m.node.TakeSnapshot(t.Context()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, m.node.TakeSnapshot(t.Context()))
 	}
 	// The leader is still retrying its first entry, which would replace the tail. Its successor starts at the snapshot.
 	l := c.leader()
@@ -87,12 +87,10 @@ func TestSnapshotReplacesConflictingTail(t *testing.T) {
 	c.converge()
 	c.propose()
 	c.converge()
-	if !old.logged("conflicts with the leader's snapshot") {
-		t.Error("the test did not reach the workaround")
-	}
-	if k := installs.Load(); k < 1 || k > 10 {
-		t.Errorf("%d snapshots were sent; after the repair, one must be enough", k)
-	}
+	assert.True(t, old.logged("conflicts with the leader's snapshot"), "the test did not reach the workaround")
+	k := installs.Load()
+	assert.GreaterOrEqual(t, k, int32(1), "after the repair, one must be enough")
+	assert.LessOrEqual(t, k, int32(10))
 	checkNoStaleEntries(t, old)
 	old.kill()
 	old.start() // the repaired data directory must pass verification
@@ -116,9 +114,8 @@ func TestWithoutSnapshotWorkaroundTailRemains(t *testing.T) {
 	c.net.isolate()
 	eventually.True(t, "the snapshot", func() bool { return old.node.Status().SnapshotIndex > 0 })
 	_, snapshotTerm := old.node.instance.Load().lastSnapshot()
-	if _, term := raftStats(old.node.raft().Stats()).lastEntry(); term >= snapshotTerm {
-		t.Error("Raft removed the tail by itself, so the workaround is no longer needed")
-	}
+	_, term := raftStats(old.node.raft().Stats()).lastEntry()
+	assert.Less(t, term, snapshotTerm, "Raft removed the tail by itself, so the workaround is no longer needed")
 }
 
 func TestSnapshotClearsConflictingPrefix(t *testing.T) {
@@ -137,16 +134,13 @@ func TestWithoutSnapshotWorkaroundConflictsRemain(t *testing.T) {
 	c, old := divergedLeader(t, without(snapshotWorkaround), false)
 	c.net.isolate()
 	c.converge()
-	if staleEntries(t, old) == 0 {
-		t.Error("Raft cleared the log by itself, so the workaround is no longer needed")
-	}
+	assert.NotZero(t, staleEntries(t, old), "Raft cleared the log by itself, so the workaround is no longer needed")
 }
 
 func checkNoStaleEntries(t *testing.T, m *member) {
 	t.Helper()
-	if k := staleEntries(t, m); k > 0 {
-		t.Errorf("the log of %s holds %d entries that were never committed", m.addr, k)
-	}
+	k := staleEntries(t, m)
+	assert.LessOrEqual(t, k, 0, "the log of %s holds %d entries that were never committed", m.addr, k)
 }
 
 // staleEntries counts the uncommitted entries of divergedLeader's tail that remain below the snapshot. They have an
@@ -154,19 +148,14 @@ func checkNoStaleEntries(t *testing.T, m *member) {
 func staleEntries(t *testing.T, m *member) int {
 	t.Helper()
 	first, last, err := m.node.store.Bounds()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	snap, err := m.node.store.NewestSnapshot()
-	if err != nil || snap.Index == 0 {
-		t.Fatalf("no snapshot: %v", err)
-	}
+	require.NoError(t, err)
+	require.NotZero(t, snap.Index, "no snapshot")
 	count := 0
 	for i := max(first, 1); i <= last; i++ {
 		term, err := m.node.store.Term(i)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if term > 0 && i > 10 && i <= snap.Index && term < snap.Term {
 			count++ // the common prefix is shorter than ten entries
 		}
@@ -204,9 +193,7 @@ func stuckTransfer(t *testing.T, edit func(*Config)) (c *cluster, old *member, r
 	transfer := func() raft.Future {
 		return old.node.raft().LeadershipTransferToServer(raft.ServerID(targetID), raft.ServerAddress(target.addr))
 	}
-	if transfer().Error() == nil {
-		t.Fatal("the transfer to a target that does not answer succeeded")
-	}
+	require.Error(t, transfer().Error(), "the transfer to a target that does not answer succeeded")
 	c.propose()
 	second := transfer()
 	c.net.isolate(old.addr)
@@ -260,13 +247,9 @@ func TestBarrierOnStoppedInstanceReturns(t *testing.T) {
 	in := n.instance.Load()
 	n.restartRaft(in, "test", nil)
 	<-in.stopped
-	if err := n.awaitBarrier(in); !errors.Is(err, ErrStopped) {
-		t.Errorf("awaitBarrier() = %v, want ErrStopped", err)
-	}
+	assert.ErrorIs(t, n.awaitBarrier(in), ErrStopped)
 	for range 50 { // Raft picks at random between queuing and rejecting the barrier
-		if err := in.wait(t.Context(), in.raft.Barrier(0)); err == nil {
-			t.Fatal("a barrier passed on a stopped instance")
-		}
+		require.Error(t, in.wait(t.Context(), in.raft.Barrier(0)), "a barrier passed on a stopped instance")
 	}
 	c.propose()
 }
@@ -279,9 +262,7 @@ func TestWithoutTransferWorkaroundWritesAreRejected(t *testing.T) {
 	var stuck stopwatch
 	c.keepLeading(old, "writes to be rejected for longer than a transfer can take", func() bool {
 		err := in.raft.Barrier(0).Error()
-		if err == nil {
-			t.Fatal("Raft accepts writes, so the workaround is no longer needed")
-		}
+		require.Error(t, err, "Raft accepts writes, so the workaround is no longer needed")
 		return stuck.observe(time.Now(), errors.Is(err, raft.ErrLeadershipTransferInProgress)) > 2*testTimeout
 	})
 }
@@ -357,12 +338,8 @@ func staleLeader(t *testing.T, edit func(*Config)) (c *cluster, behind *member) 
 func TestCandidateWithStaleLeaderIsRestarted(t *testing.T) {
 	t.Parallel()
 	c, behind := staleLeader(t, nil)
-	if l := c.leader(); l == behind {
-		t.Error("a master without the last entries was elected")
-	}
-	if !behind.emitted(EventRaftRestarted) {
-		t.Error("the test did not reach the workaround")
-	}
+	assert.NotSame(t, behind, c.leader(), "a master without the last entries was elected")
+	assert.True(t, behind.emitted(EventRaftRestarted), "the test did not reach the workaround")
 	c.propose()
 	c.converge()
 }
@@ -381,9 +358,7 @@ func TestWithoutStaleLeaderWorkaroundElectionsFail(t *testing.T) {
 	})
 	eventually.True(t, "an election to fail and the next to begin", func() bool {
 		for _, m := range c.running() {
-			if m.node.raft().State() == raft.Leader {
-				t.Fatalf("%s leads", m.addr)
-			}
+			require.NotEqual(t, raft.Leader, m.node.raft().State(), "%s leads", m.addr)
 		}
 		return preVotes.Load() >= 2
 	})
@@ -400,18 +375,13 @@ func TestRestartedVoterDoesNotVoteAtOnce(t *testing.T) {
 	inspect := func(request any) error { return m.node.workarounds.inspect(m.node.instance.Load(), request) }
 	requests := []any{&raft.RequestVoteRequest{}, &raft.RequestPreVoteRequest{}}
 	for _, request := range requests {
-		if err := inspect(request); !errors.Is(err, errJustStarted) {
-			t.Errorf("%T right after the start: %v, want errJustStarted", request, err)
-		}
+		assert.ErrorIs(t, inspect(request), errJustStarted, "%T right after the start", request)
 	}
-	if err := inspect(&raft.RequestVoteRequest{LeadershipTransfer: true}); err != nil {
-		t.Errorf("a vote for the target of a transfer: %v", err)
-	}
+	assert.NoError(t, inspect(&raft.RequestVoteRequest{LeadershipTransfer: true}),
+		"a vote for the target of a transfer")
 	clock.Add(int64(m.node.cfg.FailoverTimeout))
 	for _, request := range requests {
-		if err := inspect(request); err != nil {
-			t.Errorf("%T after one failover timeout: %v", request, err)
-		}
+		assert.NoError(t, inspect(request), "%T after one failover timeout", request)
 	}
 }
 
@@ -423,9 +393,8 @@ func TestRaftStatsHaveTheFiguresInUse(t *testing.T) {
 		"commit_index", "applied_index", "fsm_pending",
 		"last_log_index", "last_log_term", "last_snapshot_index", "last_snapshot_term",
 	} {
-		if _, err := strconv.ParseUint(stats[key], 10, 64); err != nil {
-			t.Errorf("%s: %v", key, err)
-		}
+		_, err := strconv.ParseUint(stats[key], 10, 64)
+		assert.NoError(t, err, key)
 	}
 }
 
@@ -452,21 +421,13 @@ func TestRaftWritesVoteInKnownOrder(t *testing.T) {
 	store, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 	_, transport := raft.NewInmemTransport("a")
 	voters := raft.Configuration{Servers: configuration("a")}
-	if err := raft.BootstrapCluster(config, store, store, snapshots, transport, voters); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, raft.BootstrapCluster(config, store, store, snapshots, transport, voters))
 	stable := &recordingStableStore{StableStore: store}
 	r, err := raft.NewRaft(config, &raft.MockFSM{}, store, stable, snapshots, transport)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	eventually.True(t, "the election", func() bool { return r.State() == raft.Leader })
-	if err := r.Shutdown().Error(); err != nil {
-		t.Fatal(err)
-	}
-	if got := strings.Join(stable.keys, " "); !strings.HasSuffix(got, "CurrentTerm LastVoteTerm LastVoteCand") {
-		t.Errorf("Raft wrote %s", got)
-	}
+	require.NoError(t, r.Shutdown().Error())
+	assert.Regexp(t, `CurrentTerm LastVoteTerm LastVoteCand$`, strings.Join(stable.keys, " "))
 }
 
 // raftLogger recognizes the errors about other masters by their keys.
@@ -477,25 +438,18 @@ func TestUnreachablePeerCausesNoRaftErrors(t *testing.T) {
 	config := (&Config{FailoverTimeout: minFailoverTimeout, Logger: log}).raftConfig("a")
 	store, snapshots := raft.NewInmemStore(), raft.NewInmemSnapshotStore()
 	_, transport := raft.NewInmemTransport("a")
-	if err := raft.BootstrapCluster(config, store, store, snapshots, transport,
-		raft.Configuration{Servers: configuration("a")}); err != nil {
-		t.Fatal(err)
-	}
+	err := raft.BootstrapCluster(config, store, store, snapshots, transport,
+		raft.Configuration{Servers: configuration("a")})
+	require.NoError(t, err)
 	r, err := raft.NewRaft(config, &raft.MockFSM{}, store, store, snapshots, transport)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer func() { _ = r.Shutdown().Error() }()
 	eventually.True(t, "the election", func() bool { return r.State() == raft.Leader })
-	if err := r.AddNonvoter("b", "b", 0, 0).Error(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, r.AddNonvoter("b", "b", 0, 0).Error())
 	eventually.True(t, "replication to fail", func() bool {
 		return containsAll(sink.String(), "failed to heartbeat", "failed to appendEntries")
 	})
 	r.AddVoter("b", "b", 0, 0) // never commits, and costs the leader its majority
 	eventually.True(t, "an election to fail", func() bool { return containsAll(sink.String(), "requestVote RPC") })
-	if text := sink.String(); strings.Contains(text, "[ERROR]") {
-		t.Errorf("logged:\n%s", text)
-	}
+	assert.NotContains(t, sink.String(), "[ERROR]", "logged")
 }

@@ -8,6 +8,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/master/leader"
 	"raftmaster/transport/adminapi"
 )
@@ -51,9 +53,7 @@ func TestDriverFailure(t *testing.T) {
 		{launch, "rows\n", ""},
 	} {
 		fetch := func(ui leader.WebUI, done func(string)) { pages.DriverFailure(ui, "d", done) }
-		if got := fetchRelease(t, fetch, serveLogs(t, c.stderr, c.stdout, "")); got != c.want {
-			t.Errorf("got %q, want %q", got, c.want)
-		}
+		assert.Equal(t, c.want, fetchRelease(t, fetch, serveLogs(t, c.stderr, c.stdout, "")))
 	}
 }
 
@@ -80,18 +80,16 @@ func TestDriverRestarts(t *testing.T) {
 				cause = known.Cause
 			}
 		}
-		if known.Count != c.count || cause != c.cause {
-			t.Errorf("%s: %d restarts, the last after %q", name, known.Count, cause)
-		}
+		assert.Equal(t, c.count, known.Count, name)
+		assert.Equal(t, c.cause, cause, name)
 	}
 }
 
 func TestKnownRestartsAreNotCountedAgain(t *testing.T) {
 	pages, _ := newTestPages(t)
 	ui := localUI(serveLogs(t, strings.Repeat(javaFails, 3)+launch, "", ""))
-	if got := pages.countRestarts(ui, "d", leader.Restarts{Count: 3}); got.Count != 3 {
-		t.Errorf("%d restarts after reading the log from its start, want 3", got.Count)
-	}
+	assert.Equal(t, 3, pages.countRestarts(ui, "d", leader.Restarts{Count: 3}).Count,
+		"restarts after reading the log from its start")
 
 	flaky := httptest.NewServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 		if r.URL.Query().Get("byteLength") == "1" {
@@ -102,9 +100,8 @@ func TestKnownRestartsAreNotCountedAgain(t *testing.T) {
 	}))
 	defer flaky.Close()
 	known := leader.Restarts{Count: 3}
-	if got := pages.countRestarts(localUI(flaky.URL), "d", known); got != known {
-		t.Errorf("got %+v after a failed request, want %+v", got, known)
-	}
+	got := pages.countRestarts(localUI(flaky.URL), "d", known)
+	assert.Equal(t, known, got, "got %+v after a failed request", got)
 }
 
 func TestProtectedLogIsNotQuotedInPublic(t *testing.T) {
@@ -132,8 +129,6 @@ func TestProtectedLogIsNotQuotedInPublic(t *testing.T) {
 		t.Cleanup(server.Close)
 		pages.Public = func() bool { return c.public }
 		fetch := func(ui leader.WebUI, done func(string)) { pages.DriverFailure(ui, "d", done) }
-		if got := fetchRelease(t, fetch, server.URL); got != c.want {
-			t.Errorf("public=%t: got %q, want %q", c.public, got, c.want)
-		}
+		assert.Equal(t, c.want, fetchRelease(t, fetch, server.URL), "public=%t", c.public)
 	}
 }

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
 )
@@ -87,9 +89,9 @@ func TestB215_DriverOutcomeFromWorkerPage(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r, _ := newTestPages(t)
 			url := serve(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, c.page, "</html>") })
-			if end, found := fetchOutcome(t, r, url, c.id); end != c.want || found != c.found {
-				t.Errorf("got %+v, %t", end, found)
-			}
+			end, found := fetchOutcome(t, r, url, c.id)
+			assert.Equal(t, c.want, end)
+			assert.Equal(t, c.found, found)
 		})
 	}
 }
@@ -101,9 +103,8 @@ func TestUnreadableWorkerPageGivesNoOutcome(t *testing.T) {
 	})
 	cut := serve(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, endedDrivers) })
 	for _, url := range []string{broken, cut, "", "ftp://host/"} {
-		if end, found := fetchOutcome(t, r, url, "driver-20261201010548-0000"); found {
-			t.Errorf("%q gave %+v", url, end)
-		}
+		end, found := fetchOutcome(t, r, url, "driver-20261201010548-0000")
+		assert.False(t, found, "%q gave %+v", url, end)
 	}
 }
 

@@ -11,14 +11,15 @@ import (
 	"testing"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+	"go.uber.org/goleak"
+
 	"raftmaster/cluster/master/leader"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/fsm"
 	"raftmaster/transport/web/uiproxy"
-
-	"github.com/hashicorp/go-hclog"
-	"github.com/stretchr/testify/require"
-	"go.uber.org/goleak"
 )
 
 // The headers of worker pages as served by Spark 3.5.9 and 4.3.0 (ui/UIUtils.scala).
@@ -106,9 +107,7 @@ func TestWorkerRelease(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r, _ := newTestPages(t)
 			url := serve(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, c.page) })
-			if got := fetchRelease(t, r.Worker, url); got != c.want {
-				t.Errorf("got %q, want %q", got, c.want)
-			}
+			assert.Equal(t, c.want, fetchRelease(t, r.Worker, url))
 		})
 	}
 }
@@ -127,12 +126,9 @@ func TestOversizedPageIsTruncated(t *testing.T) {
 			}
 		}
 	})
-	if got := fetchRelease(t, r.Worker, url); got != "" {
-		t.Errorf("got %q", got)
-	}
-	if n := written.Load(); n >= 1<<30 {
-		t.Errorf("read %d bytes of an endless page", n)
-	}
+	assert.Empty(t, fetchRelease(t, r.Worker, url))
+	n := written.Load()
+	assert.Less(t, n, int64(1<<30), "read %d bytes of an endless page", n)
 }
 
 // The URL is untrusted, so a redirect must not be followed.
@@ -144,9 +140,8 @@ func TestRedirectIsNotFollowed(t *testing.T) {
 		fmt.Fprint(w, page430)
 	})
 	url := serve(t, func(w http.ResponseWriter, req *http.Request) { http.Redirect(w, req, target, http.StatusFound) })
-	if got := fetchRelease(t, r.Worker, url); got != "" || elsewhere.Load() != 0 {
-		t.Errorf("got %q; the redirect target was requested %d times", got, elsewhere.Load())
-	}
+	assert.Empty(t, fetchRelease(t, r.Worker, url))
+	assert.Zero(t, elsewhere.Load())
 }
 
 func TestErrorPageIsNotRead(t *testing.T) {
@@ -155,18 +150,14 @@ func TestErrorPageIsNotRead(t *testing.T) {
 		w.WriteHeader(http.StatusInternalServerError)
 		fmt.Fprint(w, page430)
 	})
-	if got := fetchRelease(t, r.Worker, url); got != "" {
-		t.Errorf("got %q", got)
-	}
+	assert.Empty(t, fetchRelease(t, r.Worker, url))
 }
 
 func TestInvalidURLsAreNotFetched(t *testing.T) {
 	r, _ := newTestPages(t)
 	for _, url := range []string{"", "not a url", "file:///etc/hostname", "ftp://host/", "http://", "://",
 		"http://%zz/", "gopher://host:70/"} {
-		if got := fetchRelease(t, r.Worker, url); got != "" {
-			t.Errorf("%q gave %q", url, got)
-		}
+		assert.Empty(t, fetchRelease(t, r.Worker, url), "%q", url)
 	}
 }
 
@@ -178,9 +169,8 @@ func TestApplicationRelease(t *testing.T) {
 		fmt.Fprint(w, `{"spark" : "4.3.0"}`)
 	})
 	for _, address := range []string{url, url + "/", url + "/other?a=", url + "/other#"} {
-		if got := fetchRelease(t, appLookup(r), address); got != "4.3.0" || path.Load() != "/api/v1/version" {
-			t.Errorf("%s gave %q from %v", address, got, path.Load())
-		}
+		assert.Equal(t, "4.3.0", fetchRelease(t, appLookup(r), address), address)
+		assert.Equal(t, "/api/v1/version", path.Load(), address)
 	}
 }
 
@@ -199,21 +189,15 @@ func TestHangingWorkerPagesDoNotDelayOtherLookups(t *testing.T) {
 	}
 	eventually.True(t, "all lookups to hang", func() bool { return hanging.Load() == maxPageFetches })
 	appURL := serve(t, func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, `{"spark":"4.3.0"}`) })
-	if got := fetchRelease(t, appLookup(r), appURL); got != "4.3.0" {
-		t.Errorf("got %q", got)
-	}
+	assert.Equal(t, "4.3.0", fetchRelease(t, appLookup(r), appURL))
 }
 
 func TestVersionJSON(t *testing.T) {
 	for _, body := range []string{"", "{", `[]`, `{}`, `{"spark":4}`, `{"spark":""}`, `{"other":"4.3.0"}`,
 		`{"spark":"` + strings.Repeat("4", 65) + `"}`, "<html>"} {
-		if got := parseVersionJSON([]byte(body)); got != "" {
-			t.Errorf("%.20q: got %q", body, got)
-		}
+		assert.Empty(t, parseVersionJSON([]byte(body)), "%.20q", body)
 	}
-	if got := parseVersionJSON([]byte(`{"spark":"3.5.9"}`)); got != "3.5.9" {
-		t.Errorf("got %q, want 3.5.9", got)
-	}
+	assert.Equal(t, "3.5.9", parseVersionJSON([]byte(`{"spark":"3.5.9"}`)))
 }
 
 // The leader repeats a lookup, because only it knows whether its term and the application still last.
@@ -228,12 +212,8 @@ func TestApplicationLookupIsOneRequest(t *testing.T) {
 		})
 		readable := make(chan bool)
 		r.Application(localUI(url), func(_ string, ok bool) { readable <- ok })
-		if got := <-readable; got != want {
-			t.Errorf("status %d: readable = %t, want %t", status, got, want)
-		}
-		if n := requests.Load(); n != 1 {
-			t.Errorf("status %d: %d requests, want 1", status, n)
-		}
+		assert.Equal(t, want, <-readable, "status %d: readable", status)
+		assert.EqualValues(t, 1, requests.Load(), "status %d: requests", status)
 	}
 }
 
@@ -241,9 +221,7 @@ func TestApplicationLookupIsOneRequest(t *testing.T) {
 func TestCancelEndsAllFetches(t *testing.T) {
 	var arrived, reported atomic.Int64
 	t.Cleanup(func() { // runs last, after the leak check
-		if reported.Load() != 0 {
-			t.Errorf("%d callbacks were called", reported.Load())
-		}
+		assert.Zero(t, reported.Load(), "callbacks were called")
 	})
 	r, cancel := newTestPages(t)
 	release := make(chan struct{})
@@ -259,9 +237,7 @@ func TestCancelEndsAllFetches(t *testing.T) {
 		r.Application(localUI(url), func(string, bool) { reported.Add(1) })
 	}
 	eventually.True(t, "the requests to arrive", func() bool { return arrived.Load() >= maxPageFetches })
-	if n := arrived.Load(); n > maxPageFetches {
-		t.Errorf("%d concurrent requests, the limit is %d", n, maxPageFetches)
-	}
+	assert.LessOrEqual(t, arrived.Load(), int64(maxPageFetches), "concurrent requests")
 	cancel()
 }
 
@@ -272,19 +248,14 @@ func FuzzPeerPages(f *testing.F) {
 		f.Add([]byte(page))
 	}
 	f.Fuzz(func(t *testing.T, page []byte) {
-		if release := parseWorkerPage(page); strings.ContainsAny(release, "<>\n") {
-			t.Errorf("release %q contains markup", release)
-		}
-		if release := parseVersionJSON(page); len(release) > 64 {
-			t.Errorf("release of %d bytes", len(release))
-		}
+		release := parseWorkerPage(page)
+		assert.False(t, strings.ContainsAny(release, "<>\n"), "release %q contains markup", release)
+		assert.LessOrEqual(t, len(parseVersionJSON(page)), 64)
 		if id := parseAppID(page); id != "" && !json.Valid(page) {
 			t.Errorf("ID %q from invalid JSON", id)
 		}
 		for _, outcome := range parseDriverTables(string(page) + "</html>").Finished {
-			if !outcome.State.Finished() {
-				t.Errorf("outcome %+v is not final", outcome)
-			}
+			assert.True(t, outcome.State.Finished(), "outcome %+v is not final", outcome)
 		}
 	})
 }
@@ -297,9 +268,7 @@ func TestLookupAsksForNoCompression(t *testing.T) {
 	}))
 	defer server.Close()
 	fetchRelease(t, pages.Worker, server.URL)
-	if got := <-encodings; got != "identity" {
-		t.Errorf("Accept-Encoding is %q", got)
-	}
+	assert.Equal(t, "identity", <-encodings, "Accept-Encoding")
 }
 
 func TestLookupWaitsForDriverBehindFilter(t *testing.T) {
@@ -326,14 +295,10 @@ func TestLookupWaitsForDriverBehindFilter(t *testing.T) {
 	readable := make(chan bool)
 	for i, step := range []*atomic.Bool{&started, &apiLoaded} {
 		r.Application(localUI(url), func(_ string, ok bool) { readable <- ok })
-		if !<-readable {
-			t.Errorf("before step %d, the driver counts as unreadable, so the leader would give up", i)
-		}
+		assert.True(t, <-readable, "before step %d, the driver counts as unreadable, so the leader would give up", i)
 		step.Store(true)
 	}
-	if got := fetchRelease(t, appLookup(r), url); got != "4.3.0" {
-		t.Errorf("release = %q, want 4.3.0", got)
-	}
+	assert.Equal(t, "4.3.0", fetchRelease(t, appLookup(r), url), "release")
 }
 
 func TestReleaseOfAnotherProcessIsIgnored(t *testing.T) {

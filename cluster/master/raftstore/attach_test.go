@@ -2,13 +2,14 @@ package raftstore
 
 import (
 	"errors"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
 	"testing/synctest"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // openFaultyStore opens and attaches a store whose writes fail with the errno that the returned pointer holds.
@@ -38,67 +39,47 @@ func TestSaveTermRetriesUntilDiskRecovers(t *testing.T) { synctest.Test(t, testS
 
 func testSaveTermRetries(t *testing.T) {
 	s, fault := openFaultyStore(t, t.TempDir())
-	if err := <-setTerm(s, 4); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, <-setTerm(s, 4))
 	readOnly, full := syscall.EROFS, syscall.ENOSPC
 	fault.Store(&full)
-	if err := <-setTerm(s, 5); err != nil {
-		t.Errorf("save term on a full disk: %v", err)
-	}
+	assert.NoError(t, <-setTerm(s, 5), "save term on a full disk")
 	fault.Store(&readOnly)
 	outcome := setTerm(s, 6)
 	synctest.Wait()
-	if err := s.TermError(); !errors.Is(err, syscall.EROFS) {
-		t.Errorf("TermError() = %v, want EROFS", err)
-	}
-	if err := s.Health(); !errors.Is(err, ErrStorage) || !strings.Contains(err.Error(), "stable.db") {
-		t.Errorf("Health() = %v, want a storage error that names stable.db", err)
-	}
-	if term, err := s.Stable().GetUint64([]byte("CurrentTerm")); term != 5 || err != nil {
-		t.Errorf("term while blocked = %d, %v; want 5", term, err)
-	}
+	assert.ErrorIs(t, s.TermError(), syscall.EROFS)
+	err := s.Health()
+	assert.ErrorIs(t, err, ErrStorage)
+	assert.ErrorContains(t, err, "stable.db")
+	term, err := s.Stable().GetUint64([]byte("CurrentTerm"))
+	assert.EqualValues(t, 5, term, "term while blocked")
+	assert.NoError(t, err)
 	fault.Store(nil)
-	if err := errors.Join(<-outcome, s.TermError(), s.Health()); err != nil {
-		t.Errorf("after the disk recovered: %v", err)
-	}
-	if term, err := s.Stable().GetUint64([]byte("CurrentTerm")); term != 6 || err != nil {
-		t.Errorf("term = %d, %v; want 6", term, err)
-	}
+	assert.NoError(t, errors.Join(<-outcome, s.TermError(), s.Health()), "after the disk recovered")
+	term, err = s.Stable().GetUint64([]byte("CurrentTerm"))
+	assert.EqualValues(t, 6, term, "term")
+	assert.NoError(t, err)
 }
 
 func TestSaveTermStopsOnDetach(t *testing.T) { synctest.Test(t, testSaveTermStopsOnDetach) }
 
 func testSaveTermStopsOnDetach(t *testing.T) {
 	s, fault := openFaultyStore(t, t.TempDir())
-	if err := <-setTerm(s, 4); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, <-setTerm(s, 4))
 	broken := syscall.EIO
 	fault.Store(&broken)
 	outcome := setTerm(s, 5)
 	synctest.Wait()
-	if s.TermError() == nil {
-		t.Error("TermError() = nil while the term is not saved")
-	}
+	assert.Error(t, s.TermError(), "TermError() = nil while the term is not saved")
 	s.Detach()
-	if err := <-outcome; err != nil {
-		t.Errorf("SetUint64() = %v, which would make Raft panic", err)
-	}
+	assert.NoError(t, <-outcome, "which would make Raft panic")
 	fault.Store(nil) // writes that depend on the unsaved term must still fail
-	if err := s.Stable().Set([]byte("LastVoteCand"), []byte("a:1")); !errors.Is(err, ErrStorage) {
-		t.Errorf("save vote = %v, want ErrStorage", err)
-	}
-	if err := storeOne(s, 1); !errors.Is(err, ErrStorage) {
-		t.Errorf("append = %v, want ErrStorage", err)
-	}
+	assert.ErrorIs(t, s.Stable().Set([]byte("LastVoteCand"), []byte("a:1")), ErrStorage, "save vote")
+	assert.ErrorIs(t, storeOne(s, 1), ErrStorage, "append")
 	s.Attach()
-	if term, err := s.Stable().GetUint64([]byte("CurrentTerm")); term != 4 || err != nil {
-		t.Errorf("term after Attach = %d, %v; want 4", term, err)
-	}
-	if err := errors.Join(<-setTerm(s, 5), storeOne(s, 1), s.Health()); err != nil {
-		t.Error(err)
-	}
+	term, err := s.Stable().GetUint64([]byte("CurrentTerm"))
+	assert.EqualValues(t, 4, term, "term after Attach")
+	assert.NoError(t, err)
+	assert.NoError(t, errors.Join(<-setTerm(s, 5), storeOne(s, 1), s.Health()))
 }
 
 func TestSaveTermFailsWhenNotAttached(t *testing.T) {
@@ -108,9 +89,9 @@ func TestSaveTermFailsWhenNotAttached(t *testing.T) {
 	o.WriteFault = func() error { return fault }
 	s := openWith(t, o)
 	fault = syscall.EROFS
-	if err := <-setTerm(s, 1); !errors.Is(err, syscall.EROFS) || !errors.Is(err, ErrStorage) {
-		t.Errorf("got %v, want ErrStorage and EROFS", err)
-	}
+	err := <-setTerm(s, 1)
+	assert.ErrorIs(t, err, syscall.EROFS)
+	assert.ErrorIs(t, err, ErrStorage)
 }
 
 // Raft grants a repeated request from the candidate that it finds in the store without writing the vote again.
@@ -119,31 +100,23 @@ func TestUnsavedVoteIsNotReported(t *testing.T) {
 	s, fault := openFaultyStore(t, t.TempDir())
 	vote := func(term uint64, candidate string) error {
 		t.Helper()
-		if err := s.Stable().SetUint64([]byte("LastVoteTerm"), term); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Stable().SetUint64([]byte("LastVoteTerm"), term))
 		return s.Stable().Set([]byte("LastVoteCand"), []byte(candidate))
 	}
-	if err := vote(4, "a:1"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, vote(4, "a:1"))
 	broken := syscall.EIO
 	fault.Store(&broken)
-	if err := vote(5, "b:1"); !errors.Is(err, syscall.EIO) {
-		t.Fatalf("vote = %v, want EIO", err)
-	}
-	if got, err := s.Stable().Get([]byte("LastVoteCand")); err == nil || err.Error() != "not found" {
-		t.Errorf("candidate = %q, %v; want not found", got, err)
-	}
+	require.ErrorIs(t, vote(5, "b:1"), syscall.EIO, "vote")
+	got, err := s.Stable().Get([]byte("LastVoteCand"))
+	assert.EqualError(t, err, "not found", "candidate = %q", got)
 	fault.Store(nil)
-	if err := vote(5, "a:1"); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, vote(5, "a:1"))
 	term, err := s.Stable().GetUint64([]byte("LastVoteTerm"))
 	got, err2 := s.Stable().Get([]byte("LastVoteCand"))
-	if term != 5 || string(got) != "a:1" || err != nil || err2 != nil {
-		t.Errorf("vote = term %d for %q (%v, %v), want term 5 for a:1", term, got, err, err2)
-	}
+	assert.EqualValues(t, 5, term, "vote")
+	assert.Equal(t, "a:1", string(got))
+	require.NoError(t, err)
+	assert.NoError(t, err2)
 }
 
 // Raft caches the end of the log from before a failed write, and would append after a gap.
@@ -166,19 +139,13 @@ func TestFailedWriteBlocksLogUntilRestart(t *testing.T) {
 			s, fault := openFaultyStore(t, t.TempDir())
 			fill(t, s, 1, 20, 1)
 			if tc.before != nil {
-				if err := tc.before(s); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, tc.before(s))
 			}
 			broken := syscall.EIO
 			fault.Store(&broken)
-			if err := tc.failing(s); !errors.Is(err, syscall.EIO) {
-				t.Fatalf("failing write = %v, want EIO", err)
-			}
+			require.ErrorIs(t, tc.failing(s), syscall.EIO, "failing write")
 			fault.Store(nil)
-			if err := s.CheckDisk(); err != nil {
-				t.Errorf("CheckDisk() = %v after the disk recovered", err)
-			}
+			assert.NoError(t, s.CheckDisk())
 			err := s.Logs().StoreLogs(entries(21, 21, 2, 10))
 			if (err != nil) != tc.broken || (s.RestartReason() != nil) != tc.broken ||
 				(s.Health() != nil) != tc.broken {
@@ -187,24 +154,23 @@ func TestFailedWriteBlocksLogUntilRestart(t *testing.T) {
 			if !tc.broken {
 				return
 			}
-			if !errors.Is(err, ErrStorage) || !errors.Is(err, syscall.EIO) {
-				t.Errorf("next append = %v, want ErrStorage and EIO", err)
-			}
+			assert.ErrorIs(t, err, ErrStorage, "next append")
+			assert.ErrorIs(t, err, syscall.EIO)
 			fault.Store(&broken)
 			s.Detach()
 			s.Attach() // the repair fails too
-			if last, err := s.Logs().LastIndex(); last != tc.last || err != nil || s.RestartReason() == nil {
-				t.Errorf("LastIndex() = %d, want %d (%v); RestartReason() = %v", last, tc.last, err, s.RestartReason())
-			}
+			last, err := s.Logs().LastIndex()
+			assert.Equal(t, tc.last, last)
+			require.NoError(t, err)
+			assert.Error(t, s.RestartReason())
 			fault.Store(nil)
 			s.Detach()
 			s.Attach()
-			if _, last, err := s.Bounds(); last != tc.last || err != nil || s.RestartReason() != nil {
-				t.Errorf("last index after repair = %d, want %d (%v, %v)", last, tc.last, err, s.RestartReason())
-			}
-			if err := s.Logs().StoreLogs(entries(tc.last+1, tc.last+3, 2, 10)); err != nil {
-				t.Error(err)
-			}
+			_, last, err = s.Bounds()
+			assert.Equal(t, tc.last, last, "last index after repair")
+			require.NoError(t, err)
+			assert.NoError(t, s.RestartReason())
+			assert.NoError(t, s.Logs().StoreLogs(entries(tc.last+1, tc.last+3, 2, 10)))
 		})
 	}
 }
@@ -214,15 +180,13 @@ func TestAttachRemovesEntriesOfFailedWrite(t *testing.T) {
 	t.Parallel()
 	s, _ := openFaultyStore(t, t.TempDir())
 	fill(t, s, 1, 20, 1)
-	if err := s.log.StoreLogs(entries(21, 25, 1, 10)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.log.StoreLogs(entries(21, 25, 1, 10)))
 	s.requireRestart(21, syscall.EIO)
 	s.Detach()
 	s.Attach()
-	if _, last, err := s.Bounds(); last != 20 || err != nil {
-		t.Errorf("last index = %d, %v; want 20", last, err)
-	}
+	_, last, err := s.Bounds()
+	assert.EqualValues(t, 20, last, "last index")
+	assert.NoError(t, err)
 }
 
 // Simulates a crash between installing a snapshot and clearing the log.
@@ -239,17 +203,15 @@ func TestAttachDropsLogBehindSnapshot(t *testing.T) {
 			s, _ := openFaultyStore(t, dir)
 			fill(t, s, 1, 50, 2)
 			snapshot(t, s, tc.index, 3)
-			if err := s.Close(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, s.Close())
 			s, _ = openFaultyStore(t, dir)
-			if _, last, err := s.Bounds(); last != tc.last || err != nil || s.RestartReason() != nil {
-				t.Errorf("last index = %d, want %d (%v, %v)", last, tc.last, err, s.RestartReason())
-			}
+			_, last, err := s.Bounds()
+			assert.Equal(t, tc.last, last, "last index")
+			require.NoError(t, err)
+			assert.NoError(t, s.RestartReason())
 			var l raft.Log
-			if err := s.Logs().GetLog(10, &l); (err == nil) != (tc.last > 0) {
-				t.Errorf("entry 10: %v", err)
-			}
+			err = s.Logs().GetLog(10, &l)
+			assert.Equal(t, tc.last > 0, err == nil, "entry 10: %v", err)
 		})
 	}
 }
@@ -259,30 +221,20 @@ func TestAttachRepairsFailedSnapshotInstall(t *testing.T) {
 	t.Parallel()
 	s, fault := openFaultyStore(t, t.TempDir())
 	fill(t, s, 1, 50, 2)
-	if err := s.ExpectInstall(60, 3); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.ExpectInstall(60, 3))
 	_, trans := raft.NewInmemTransport("here")
 	sink, err := s.Snapshots().Create(1, 60, 3, raft.Configuration{}, 1, trans)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	broken := syscall.EIO
 	fault.Store(&broken)
-	if err := sink.Close(); !errors.Is(err, syscall.EIO) {
-		t.Fatalf("Close() = %v, want EIO", err)
-	}
+	require.ErrorIs(t, sink.Close(), syscall.EIO)
 	fault.Store(nil)
-	if err := s.ExpectInstall(60, 3); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.ExpectInstall(60, 3))
 	snapshot(t, s, 60, 3)
-	if s.RestartReason() == nil {
-		t.Fatal("RestartReason() = nil, so Raft would keep the old log")
-	}
+	require.Error(t, s.RestartReason(), "RestartReason() = nil, so Raft would keep the old log")
 	s.Detach()
 	s.Attach()
-	if _, last, err := s.Bounds(); last != 0 || err != nil {
-		t.Errorf("last index = %d, %v; want an empty log", last, err)
-	}
+	_, last, err := s.Bounds()
+	assert.Zero(t, last, "last index")
+	assert.NoError(t, err)
 }

@@ -5,20 +5,19 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // flipInCommand changes one byte in the command of entry 450, which neither bbolt nor Raft's decoder detects.
 func flipInCommand(t *testing.T, dir string) {
 	path := filepath.Join(dir, "raft.db")
 	raw, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	data := AddChecksum(bytes.Repeat([]byte{450 & 0xFF}, 100))
 	count := 0
 	for at := 0; ; count++ { // freed pages may contain copies
@@ -29,32 +28,26 @@ func flipInCommand(t *testing.T, dir string) {
 		at += i + len(data)
 		raw[at-50] ^= 0x10
 	}
-	if count == 0 {
-		t.Fatal("entry 450 was not found in the file")
-	}
-	if err := os.WriteFile(path, raw, 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NotZero(t, count, "entry 450 was not found in the file")
+	require.NoError(t, os.WriteFile(path, raw, 0o600))
 }
 
 func TestChecksumDetectsChanges(t *testing.T) {
 	t.Parallel()
 	command := []byte("a command")
 	data := AddChecksum(command)
-	if got, err := VerifyChecksum(1, data); err != nil || !bytes.Equal(got, command) {
-		t.Errorf("VerifyChecksum() = %q, %v", got, err)
-	}
+	got, err := VerifyChecksum(1, data)
+	require.NoError(t, err)
+	assert.Equal(t, command, got)
 	for i := range data {
 		bad := bytes.Clone(data)
 		bad[i] ^= 1
-		if _, err := VerifyChecksum(1, bad); !errors.Is(err, ErrDamaged) {
-			t.Errorf("byte %d changed: %v", i, err)
-		}
+		_, err := VerifyChecksum(1, bad)
+		assert.ErrorIs(t, err, ErrDamaged, "byte %d changed", i)
 	}
 	for n := range 4 {
-		if _, err := VerifyChecksum(1, data[:n]); !errors.Is(err, ErrDamaged) {
-			t.Errorf("only %d bytes: %v", n, err)
-		}
+		_, err := VerifyChecksum(1, data[:n])
+		assert.ErrorIs(t, err, ErrDamaged, "only %d bytes", n)
 	}
 }
 
@@ -64,16 +57,12 @@ func TestGetLogRejectsDamagedCommand(t *testing.T) {
 	fill(t, s, 1, 3, 1)
 	bad := AddChecksum([]byte("a command"))
 	bad[7] ^= 1
-	if err := s.Logs().StoreLog(&raft.Log{Index: 4, Term: 1, Type: raft.LogCommand, Data: bad}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Logs().StoreLog(&raft.Log{Index: 4, Term: 1, Type: raft.LogCommand, Data: bad}))
 	var entry raft.Log
-	if err := s.Logs().GetLog(3, &entry); err != nil {
-		t.Errorf("intact entry: %v", err)
-	}
-	if err := s.Logs().GetLog(4, &entry); !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "log entry 4") {
-		t.Errorf("damaged entry: %v", err)
-	}
+	assert.NoError(t, s.Logs().GetLog(3, &entry), "intact entry")
+	err := s.Logs().GetLog(4, &entry)
+	assert.ErrorIs(t, err, ErrDamaged, "damaged entry")
+	assert.ErrorContains(t, err, "log entry 4")
 }
 
 func TestSnapshotError(t *testing.T) {
@@ -87,37 +76,22 @@ func TestSnapshotError(t *testing.T) {
 	}
 	health := func(want error) {
 		t.Helper()
-		if err := s.SnapshotError(); !errors.Is(err, want) {
-			t.Errorf("SnapshotError() = %v, want %v", err, want)
-		}
+		assert.ErrorIs(t, s.SnapshotError(), want)
 	}
 	health(nil)
 	snaps := filepath.Join(dir, "snapshots")
-	if err := os.RemoveAll(snaps); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.WriteFile(snaps, nil, 0o600); err != nil {
-		t.Fatal(err)
-	}
-	if _, err := create(); !errors.Is(err, ErrStorage) {
-		t.Errorf("create: %v", err)
-	}
+	require.NoError(t, os.RemoveAll(snaps))
+	require.NoError(t, os.WriteFile(snaps, nil, 0o600))
+	_, err := create()
+	assert.ErrorIs(t, err, ErrStorage, "create")
 	health(syscall.ENOTDIR)
-	if err := os.Remove(snaps); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(snaps))
 	snapshot(t, s, 40, 2)
 	health(nil)
 	sink, err := create()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := sink.Cancel(); err != nil {
-		t.Fatal(err)
-	}
-	if s.SnapshotError() == nil {
-		t.Error("SnapshotError() = nil after a canceled snapshot")
-	}
+	require.NoError(t, err)
+	require.NoError(t, sink.Cancel())
+	assert.Error(t, s.SnapshotError(), "SnapshotError() = nil after a canceled snapshot")
 	snapshot(t, s, 41, 2)
 	health(nil)
 }
@@ -129,18 +103,12 @@ func TestSnapshotErrorKeepsCauseOfFailedClose(t *testing.T) {
 	s := open(t, dir)
 	_, trans := raft.NewInmemTransport("here")
 	sink, err := s.Snapshots().Create(1, 40, 2, raft.Configuration{}, 1, trans)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := os.RemoveAll(filepath.Join(dir, snapshotDir)); err != nil {
-		t.Fatal(err)
-	}
-	if closeErr, cancelErr := sink.Close(), sink.Cancel(); closeErr == nil || cancelErr != nil {
-		t.Fatalf("Close() = %v and Cancel() = %v, want only Close to fail", closeErr, cancelErr)
-	}
-	if err := s.SnapshotError(); !errors.Is(err, syscall.ENOENT) {
-		t.Errorf("SnapshotError() = %v, want ENOENT", err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, os.RemoveAll(filepath.Join(dir, snapshotDir)))
+	closeErr, cancelErr := sink.Close(), sink.Cancel()
+	require.Error(t, closeErr)
+	require.NoError(t, cancelErr)
+	assert.ErrorIs(t, s.SnapshotError(), syscall.ENOENT)
 }
 
 func TestOpenNamesDamagedEntry(t *testing.T) {
@@ -155,16 +123,13 @@ func TestOpenNamesDamagedEntry(t *testing.T) {
 		s := open(t, dir)
 		fill(t, s, 1, 6, 2)
 		entry.Index = 7
-		if err := errors.Join(s.Logs().StoreLog(&entry), s.Close()); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, errors.Join(s.Logs().StoreLog(&entry), s.Close()))
 		s, err := Open(options(dir))
 		if err == nil {
 			s.Close()
 		}
-		if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), "raftctl recover --discard-from 7") {
-			t.Errorf("%s: Open() = %v, want ErrDamaged with the command that discards entry 7", name, err)
-		}
+		assert.ErrorIs(t, err, ErrDamaged, name)
+		assert.ErrorContains(t, err, "raftctl recover --discard-from 7", name)
 	}
 }
 
@@ -175,13 +140,12 @@ func TestOpenDropsDamagedEntryBehindSnapshot(t *testing.T) {
 	s := open(t, dir)
 	fill(t, s, 1, 500, 2)
 	snapshot(t, s, 460, 2) // covers entry 450, and entry 194, which has the same data
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Close())
 	flipInCommand(t, dir)
-	if first, last, err := open(t, dir).Bounds(); first != 451 || last != 500 || err != nil {
-		t.Errorf("Bounds() = %d, %d, %v; want 451 to 500", first, last, err)
-	}
+	first, last, err := open(t, dir).Bounds()
+	assert.EqualValues(t, 451, first)
+	assert.EqualValues(t, 500, last)
+	assert.NoError(t, err)
 }
 
 // The metadata has no checksum. With too high an index, Raft would skip entries that the state lacks.
@@ -193,10 +157,8 @@ func TestSnapshotWithChangedIndexIsSetAside(t *testing.T) {
 	path := filepath.Join(dir, snapshotDir, snapshot(t, s, 40, 2), snapshotMeta)
 	meta, err := os.ReadFile(path)
 	meta = bytes.Replace(meta, []byte(`"Index":40`), []byte(`"Index":48`), 1)
-	if err := errors.Join(err, s.Close(), os.WriteFile(path, meta, 0o600)); err != nil {
-		t.Fatal(err)
-	}
-	if snap, err := open(t, dir).NewestSnapshot(); snap.Index != 0 || err != nil {
-		t.Errorf("NewestSnapshot() = index %d, %v; want none", snap.Index, err)
-	}
+	require.NoError(t, errors.Join(err, s.Close(), os.WriteFile(path, meta, 0o600)))
+	snap, err := open(t, dir).NewestSnapshot()
+	assert.Zero(t, snap.Index)
+	assert.NoError(t, err)
 }

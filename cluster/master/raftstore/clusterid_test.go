@@ -3,6 +3,9 @@ package raftstore
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestRecoveredID(t *testing.T) {
@@ -12,9 +15,8 @@ func TestRecoveredID(t *testing.T) {
 	if other := recoveredID(formed, []string{"b", "a"}, ""); other != first || !strings.HasPrefix(first, formed+".1-") {
 		t.Errorf("the order of the voters changes the ID: %s and %s", first, other)
 	}
-	if recoveredID(formed, []string{"a", "b"}, "cut") == first {
-		t.Error("masters that kept different states get the same ID")
-	}
+	assert.NotEqual(t, first, recoveredID(formed, []string{"a", "b"}, "cut"),
+		"masters that kept different states get the same ID")
 	fork := recoveredID(formed, []string{"c"}, "")
 	second := recoveredID(first, []string{"a", "b"}, "")
 	for _, tc := range []struct {
@@ -31,34 +33,26 @@ func TestRecoveredID(t *testing.T) {
 		{"", "", false, false},
 		{formed, "", false, false},
 	} {
-		if same, since := SameOrigin(tc.id, tc.before), RecoveredSince(tc.id, tc.before); same != tc.same ||
-			since != tc.since {
-			t.Errorf("%q after %q: SameOrigin = %t, RecoveredSince = %t", tc.id, tc.before, same, since)
-		}
+		same, since := SameOrigin(tc.id, tc.before), RecoveredSince(tc.id, tc.before)
+		assert.Equal(t, tc.same, same, "%q after %q: SameOrigin, RecoveredSince", tc.id, tc.before)
+		assert.Equal(t, tc.since, since, "%q after %q: SameOrigin, RecoveredSince", tc.id, tc.before)
 	}
-	if fork == first || second == first {
-		t.Errorf("IDs of different clusters are equal: %s, %s, %s", first, fork, second)
-	}
+	assert.NotEqual(t, first, fork, "IDs of different clusters are equal")
+	assert.NotEqual(t, first, second)
 }
 
 func TestRecoveredIDIsPersisted(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s := open(t, dir)
-	if err := s.JoinCluster("c1", []Server{{"n", "a:1"}}); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.JoinCluster("c1", []Server{{"n", "a:1"}}))
 	id := recoveredID("c1", []string{"n"}, "")
-	if err := s.MarkRecovered([]string{"n"}, 7, ""); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
-	if got := open(t, dir).Identity(); got.ClusterID != id || got.Bootstrap != nil ||
-		got.AfterRecovery([]string{"n"}, 7, "").ClusterID != id {
-		t.Errorf("identity %+v", got)
-	}
+	require.NoError(t, s.MarkRecovered([]string{"n"}, 7, ""))
+	require.NoError(t, s.Close())
+	got := open(t, dir).Identity()
+	assert.Equal(t, id, got.ClusterID)
+	assert.Nil(t, got.Bootstrap)
+	assert.Equal(t, id, got.AfterRecovery([]string{"n"}, 7, "").ClusterID)
 }
 
 // One survivor may repeat a recovery that the others run once. A recovery that drops a voter, or that follows an
@@ -84,9 +78,7 @@ func TestRepeatedRecoveryKeepsID(t *testing.T) {
 			Identity{ClusterID: recoveredID(formed.ClusterID, all, "x")}},
 		"shorter log": {formed.AfterRecovery(all, 4, ""), once},
 	} {
-		if tc.got.ClusterID != tc.want.ClusterID {
-			t.Errorf("%s: %s, want %s", name, tc.got.ClusterID, tc.want.ClusterID)
-		}
+		assert.Equal(t, tc.want.ClusterID, tc.got.ClusterID, name)
 	}
 }
 
@@ -100,8 +92,6 @@ func TestSupersedes(t *testing.T) {
 		"other":   false,
 		"":        false,
 	} {
-		if got := Supersedes("new.1-a", []string{"old.1-b"}, other); got != want {
-			t.Errorf("Supersedes(%q) = %t, want %t", other, got, want)
-		}
+		assert.Equal(t, want, Supersedes("new.1-a", []string{"old.1-b"}, other), "Supersedes(%q)", other)
 	}
 }

@@ -4,7 +4,6 @@ import (
 	"errors"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -13,6 +12,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/disk"
 )
@@ -21,13 +22,9 @@ func openWith(t *testing.T, o Options) *Store {
 	t.Helper()
 	o.Logger = hclog.NewNullLogger()
 	s, err := Open(o)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() {
-		if err := s.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, s.Close())
 	})
 	return s
 }
@@ -43,40 +40,24 @@ func TestCheckDiskDetectsMissingDirectory(t *testing.T) {
 	dir, aside := filepath.Join(root, "data"), filepath.Join(root, "aside")
 	changes := 0
 	s := openWith(t, Options{Dir: dir, OnHealthChange: func() { changes++ }})
-	if err := errors.Join(storeOne(s, 1), s.CheckDisk()); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Rename(dir, aside); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.CheckDisk(); !errors.Is(err, ErrGone) || !errors.Is(err, ErrStorage) ||
-		!strings.Contains(err.Error(), dir) {
-		t.Errorf("CheckDisk: %v", err)
-	}
-	if err := storeOne(s, 2); !errors.Is(err, ErrGone) {
-		t.Errorf("append = %v, want ErrGone", err)
-	}
+	require.NoError(t, errors.Join(storeOne(s, 1), s.CheckDisk()))
+	require.NoError(t, os.Rename(dir, aside))
+	err := s.CheckDisk()
+	assert.ErrorIs(t, err, ErrGone, "CheckDisk")
+	assert.ErrorIs(t, err, ErrStorage)
+	assert.ErrorContains(t, err, dir)
+	assert.ErrorIs(t, storeOne(s, 2), ErrGone, "append")
 	// A different directory at the same path does not count.
-	if err := os.Mkdir(dir, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(dir, 0o700))
 	for _, name := range []string{lockFile, logFile, stableFile} {
-		if err := os.WriteFile(filepath.Join(dir, name), nil, 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
-	if err := s.CheckDisk(); !errors.Is(err, ErrGone) || !strings.Contains(err.Error(), "another file") {
-		t.Errorf("CheckDisk() with replaced files = %v, want ErrGone", err)
-	}
-	if err := errors.Join(os.RemoveAll(dir), os.Rename(aside, dir)); err != nil {
-		t.Fatal(err)
-	}
-	if err := errors.Join(s.CheckDisk(), s.Health(), storeOne(s, 2)); err != nil {
-		t.Errorf("after the directory is back: %v", err)
-	}
-	if changes != 2 {
-		t.Errorf("OnHealthChange was called %d times, want 2", changes)
-	}
+	err = s.CheckDisk()
+	assert.ErrorIs(t, err, ErrGone, "CheckDisk() with replaced files")
+	assert.ErrorContains(t, err, "another file")
+	require.NoError(t, errors.Join(os.RemoveAll(dir), os.Rename(aside, dir)))
+	assert.NoError(t, errors.Join(s.CheckDisk(), s.Health(), storeOne(s, 2)), "after the directory is back")
+	assert.Equal(t, 2, changes)
 }
 
 // A machine boots without its data disk, the master creates a directory in the empty mount point, and then the disk is
@@ -86,31 +67,20 @@ func TestDirectoryMountedOverIsNotModified(t *testing.T) {
 	base := t.TempDir()
 	dir, disk, hidden := filepath.Join(base, "data"), filepath.Join(base, "disk"), filepath.Join(base, "hidden")
 	member := openWith(t, Options{Dir: disk})
-	if err := errors.Join(member.JoinCluster("c1", nil), member.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(member.JoinCluster("c1", nil), member.Close()))
 	want := member.Identity()
 	s := openWith(t, Options{Dir: dir})
-	if err := errors.Join(os.Rename(dir, hidden), os.Rename(disk, dir)); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.JoinCluster("c2", nil); !errors.Is(err, ErrGone) {
-		t.Errorf("JoinCluster() = %v, want ErrGone", err)
-	}
-	if err := s.MarkRecovered([]string{"a"}, 1, ""); !errors.Is(err, ErrGone) {
-		t.Errorf("MarkRecovered() = %v, want ErrGone", err)
-	}
+	require.NoError(t, errors.Join(os.Rename(dir, hidden), os.Rename(disk, dir)))
+	assert.ErrorIs(t, s.JoinCluster("c2", nil), ErrGone)
+	assert.ErrorIs(t, s.MarkRecovered([]string{"a"}, 1, ""), ErrGone)
 	_, trans := raft.NewInmemTransport("")
-	if _, err := s.Snapshots().Create(raft.SnapshotVersionMax, 9, 1, raft.Configuration{}, 1,
-		trans); !errors.Is(err, ErrGone) {
-		t.Errorf("create snapshot = %v, want ErrGone", err)
-	}
-	if err := s.Close(); err != nil {
-		t.Error(err)
-	}
-	if got := openWith(t, Options{Dir: dir}).Identity(); got.NodeID != want.NodeID || got.ClusterID != "c1" {
-		t.Errorf("identity on the mounted disk = %+v, want %+v", got, want)
-	}
+	_, err := s.Snapshots().Create(raft.SnapshotVersionMax, 9, 1, raft.Configuration{}, 1,
+		trans)
+	assert.ErrorIs(t, err, ErrGone, "create snapshot")
+	assert.NoError(t, s.Close())
+	got := openWith(t, Options{Dir: dir}).Identity()
+	assert.Equal(t, want.NodeID, got.NodeID, "identity on the mounted disk")
+	assert.Equal(t, "c1", got.ClusterID)
 }
 
 func TestHungWriteIsDetected(t *testing.T) { synctest.Test(t, testHungWrite) }
@@ -124,49 +94,34 @@ func testHungWrite(t *testing.T) {
 			<-release
 		}
 	}})
-	if err := storeOne(s, 1); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, storeOne(s, 1))
 	hang.Store(true)
 	outcome := make(chan error, 1)
 	go func() { outcome <- storeOne(s, 2) }()
 	<-held
 	time.Sleep(defaultHangAfter)
-	if err := s.Hung(); err != nil {
-		t.Errorf("Hung() = %v before the limit", err)
-	}
+	assert.NoError(t, s.Hung())
 	time.Sleep(time.Millisecond)
-	if err := s.CheckDisk(); !errors.Is(err, ErrHung) || !errors.Is(s.Health(), ErrHung) {
-		t.Errorf("CheckDisk: %v, Health: %v", err, s.Health())
-	}
+	assert.ErrorIs(t, s.CheckDisk(), ErrHung, "CheckDisk, Health")
+	assert.ErrorIs(t, s.Health(), ErrHung)
 	hang.Store(false)
 	close(release)
-	if err := <-outcome; err != nil {
-		t.Error(err)
-	}
-	if err := errors.Join(s.Hung(), s.Health(), s.CheckDisk()); err != nil {
-		t.Errorf("after the write returned: %v", err)
-	}
+	assert.NoError(t, <-outcome)
+	assert.NoError(t, errors.Join(s.Hung(), s.Health(), s.CheckDisk()), "after the write returned")
 }
 
 func TestCheckDiskDetectsFrozenDiskWithoutAppends(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		var delay time.Duration
 		s := openWith(t, Options{Dir: t.TempDir(), BeforeSync: func() { time.Sleep(delay) }})
-		if err := storeOne(s, 1); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, storeOne(s, 1))
 		delay = time.Hour
 		time.Sleep(writeTestAfter)
 		checked := make(chan error)
 		go func() { checked <- s.CheckDisk() }()
 		time.Sleep(time.Minute)
-		if err := s.Health(); !errors.Is(err, ErrHung) {
-			t.Errorf("Health() = %v, want ErrHung", err)
-		}
-		if err := errors.Join(<-checked, s.Health()); err != nil {
-			t.Errorf("after the write returned: %v", err)
-		}
+		assert.ErrorIs(t, s.Health(), ErrHung)
+		assert.NoError(t, errors.Join(<-checked, s.Health()), "after the write returned")
 	})
 }
 
@@ -180,9 +135,9 @@ func testSlowDisk(t *testing.T) {
 	s := openWith(t, Options{Dir: t.TempDir(), BeforeSync: func() { time.Sleep(delay) }})
 	check := func(when string, err error, want time.Duration) {
 		t.Helper()
-		if got := s.SlowWrite(); err != nil || got != want {
-			t.Errorf("%s: SlowWrite() = %v, want %v (%v)", when, got, want, err)
-		}
+		got := s.SlowWrite()
+		require.NoError(t, err, when)
+		assert.Equal(t, want, got, when)
 	}
 	check("one slow append", storeOne(s, 1), 0)
 	check("two slow appends", storeOne(s, 2), 0)
@@ -206,9 +161,9 @@ func TestHangLimitFollowsWriteTime(t *testing.T) {
 		s := openWith(t, Options{Dir: t.TempDir(), BeforeSync: func() { time.Sleep(delay) }})
 		check := func(when string, err error, want time.Duration) {
 			t.Helper()
-			if got := s.WriteTime(); err != nil || got != want {
-				t.Errorf("%s: WriteTime() = %v, want %v (%v)", when, got, want, err)
-			}
+			got := s.WriteTime()
+			require.NoError(t, err, when)
+			assert.Equal(t, want, got, when)
 		}
 		check("one stall", storeOne(s, 1), 0)
 		check("a term", s.Stable().SetUint64([]byte(KeyCurrentTerm), 2), 0)
@@ -218,13 +173,10 @@ func TestHangLimitFollowsWriteTime(t *testing.T) {
 		outcome := make(chan error)
 		go func() { outcome <- storeOne(s, 3) }()
 		time.Sleep(2 * slow)
-		if err := s.Hung(); err != nil {
-			t.Errorf("Hung() = %v after twice the usual time", err)
-		}
+		err := s.Hung()
+		assert.NoError(t, err, "%v after twice the usual time", err)
 		time.Sleep(StallWrites * slow)
-		if err := s.Hung(); !errors.Is(err, ErrHung) {
-			t.Errorf("Hung() = %v, want ErrHung", err)
-		}
+		assert.ErrorIs(t, s.Hung(), ErrHung)
 		check("a hang", <-outcome, slow)
 
 		delay = 0
@@ -239,24 +191,16 @@ func TestCheckDiskDetectsLowFreeSpace(t *testing.T) {
 	var free atomic.Int64
 	free.Store(1 << 30)
 	s := openWith(t, Options{Dir: t.TempDir(), freeBytes: func(string) (int64, error) { return free.Load(), nil }})
-	if err := errors.Join(s.CheckDisk(), storeOne(s, 1)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(s.CheckDisk(), storeOne(s, 1)))
 	free.Store(minFreeBytes - 1)
-	if err := s.CheckDisk(); !errors.Is(err, ErrStorage) || !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("CheckDisk: %v", err)
-	}
-	if err := storeOne(s, 2); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("append = %v, want ENOSPC", err)
-	}
+	err := s.CheckDisk()
+	assert.ErrorIs(t, err, ErrStorage, "CheckDisk")
+	assert.ErrorIs(t, err, syscall.ENOSPC)
+	assert.ErrorIs(t, storeOne(s, 2), syscall.ENOSPC, "append")
 	free.Store(2*minFreeBytes - 1)
-	if err := s.CheckDisk(); !errors.Is(err, syscall.ENOSPC) {
-		t.Errorf("CheckDisk() just below the resume threshold = %v, want ENOSPC", err)
-	}
+	assert.ErrorIs(t, s.CheckDisk(), syscall.ENOSPC, "CheckDisk() just below the resume threshold")
 	free.Store(2 * minFreeBytes)
-	if err := errors.Join(s.CheckDisk(), s.Health(), storeOne(s, 2)); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, errors.Join(s.CheckDisk(), s.Health(), storeOne(s, 2)))
 }
 
 // A file system without a size reports zero blocks, while a full one has blocks but none free.
@@ -273,8 +217,6 @@ func TestAvailableBytes(t *testing.T) {
 		"reserve":       {disk.Space{Total: 100 * 4096, Free: 5 * 4096}, true, 5 * 4096},
 		"some":          {disk.Space{Total: 100 * 4096, Free: 5 * 4096, Available: 3 * 4096}, false, 3 * 4096},
 	} {
-		if got := availableBytes(tc.space, tc.root); got != tc.want {
-			t.Errorf("%s: %d, want %d", name, got, tc.want)
-		}
+		assert.Equal(t, tc.want, availableBytes(tc.space, tc.root), name)
 	}
 }

@@ -8,6 +8,8 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestInMemory(t *testing.T) {
@@ -24,25 +26,26 @@ func TestInMemory(t *testing.T) {
 	must(t, s.TestWrite())
 	must(t, s.SetLastLeader(time.Now()))
 
-	if first, last, err := s.Bounds(); first != 11 || last != 17 || err != nil {
-		t.Errorf("the log is %d to %d, %v", first, last, err)
-	}
+	first, last, err := s.Bounds()
+	assert.EqualValues(t, 11, first)
+	assert.EqualValues(t, 17, last)
+	assert.NoError(t, err)
 	meta, state, err := s.Snapshots().Open(id)
 	must(t, err)
-	if data, err := io.ReadAll(state); err != nil || len(data) == 0 || meta.Size != int64(len(data)) {
-		t.Errorf("snapshot %+v has %d bytes, %v", meta, len(data), err)
-	}
-	if log, snapshots, err := s.Sizes(); log == 0 || snapshots != meta.Size || err != nil {
-		t.Errorf("sizes %d and %d, %v", log, snapshots, err)
-	}
-	if files, err := os.ReadDir("."); len(files) > 0 || err != nil {
-		t.Errorf("files %v, %v", files, err)
-	}
+	data, err := io.ReadAll(state)
+	require.NoError(t, err)
+	require.NotEmpty(t, data)
+	assert.Equal(t, int64(len(data)), meta.Size)
+	log, snapshots, err := s.Sizes()
+	assert.NotZero(t, log)
+	assert.Equal(t, meta.Size, snapshots)
+	assert.NoError(t, err)
+	files, err := os.ReadDir(".")
+	assert.Empty(t, files)
+	assert.NoError(t, err)
 }
 
 func must(t *testing.T, err error) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }

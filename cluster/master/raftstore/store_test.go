@@ -8,13 +8,14 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"strings"
 	"syscall"
 	"testing"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.etcd.io/bbolt"
 	"go.uber.org/goleak"
 )
@@ -42,15 +43,9 @@ func entries(first, last, term uint64, size int) (logs []*raft.Log) {
 // fill joins a cluster and appends the entries first to last.
 func fill(t *testing.T, s *Store, first, last, term uint64) {
 	t.Helper()
-	if err := s.JoinCluster("c1", nil); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Logs().StoreLogs(entries(first, last, term, 100)); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.Stable().SetUint64([]byte("CurrentTerm"), term); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.JoinCluster("c1", nil))
+	require.NoError(t, s.Logs().StoreLogs(entries(first, last, term, 100)))
+	require.NoError(t, s.Stable().SetUint64([]byte("CurrentTerm"), term))
 }
 
 func snapshot(t *testing.T, s *Store, index, term uint64) string {
@@ -58,15 +53,10 @@ func snapshot(t *testing.T, s *Store, index, term uint64) string {
 	time.Sleep(time.Millisecond) // A snapshot is named by its term, its index and the time in milliseconds.
 	_, trans := raft.NewInmemTransport("here")
 	sink, err := s.Snapshots().Create(1, index, term, raft.Configuration{}, 1, trans)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := fmt.Fprintf(sink, "state at %d", index); err != nil {
-		t.Fatal(err)
-	}
-	if err := sink.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	_, err = fmt.Fprintf(sink, "state at %d", index)
+	require.NoError(t, err)
+	require.NoError(t, sink.Close())
 	return sink.ID()
 }
 
@@ -77,43 +67,38 @@ func TestReopen(t *testing.T) {
 	fill(t, s, 1, 20, 3)
 	snapshot(t, s, 10, 3)
 	id := s.Identity()
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Close())
 	s = open(t, dir)
-	if got := s.Identity(); got.NodeID != id.NodeID || got.ClusterID != "c1" {
-		t.Errorf("identity %+v, was %+v", got, id)
-	}
+	got := s.Identity()
+	assert.Equal(t, id.NodeID, got.NodeID)
+	assert.Equal(t, "c1", got.ClusterID)
 	first, last, err := s.Bounds()
-	if err != nil || first != 1 || last != 20 {
-		t.Errorf("log %d to %d, %v", first, last, err)
-	}
+	require.NoError(t, err)
+	assert.EqualValues(t, 1, first)
+	assert.EqualValues(t, 20, last)
 	for index, want := range map[uint64]uint64{20: 3, 21: 0} {
-		if term, err := s.Term(index); term != want || err != nil {
-			t.Errorf("Term(%d) = %d, %v; want %d", index, term, err, want)
-		}
+		term, err := s.Term(index)
+		assert.Equal(t, want, term, "Term(%d)", index)
+		assert.NoError(t, err, "Term(%d)", index)
 	}
-	if term, err := s.Stable().GetUint64([]byte("CurrentTerm")); term != 3 || err != nil {
-		t.Errorf("stable term %d, %v", term, err)
-	}
-	if _, err := s.Stable().Get([]byte("nothing")); err == nil || err.Error() != "not found" {
-		t.Errorf("Raft recognizes a missing key by the text %q, got %v", "not found", err)
-	}
+	term, err := s.Stable().GetUint64([]byte("CurrentTerm"))
+	assert.EqualValues(t, 3, term)
+	assert.NoError(t, err)
+	_, err = s.Stable().Get([]byte("nothing"))
+	assert.EqualError(t, err, "not found", "Raft recognizes a missing key by the text")
 	meta, err := s.NewestSnapshot()
-	if err != nil || meta.Index != 10 {
-		t.Fatalf("snapshot %+v, %v", meta, err)
-	}
+	require.NoError(t, err)
+	require.EqualValues(t, 10, meta.Index)
 	_, r, err := s.Snapshots().Open(meta.ID)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer r.Close()
-	if b, err := io.ReadAll(r); err != nil || string(b) != "state at 10" {
-		t.Errorf("snapshot holds %q, %v", b, err)
-	}
-	if log, snaps, err := s.Sizes(); err != nil || log == 0 || snaps == 0 {
-		t.Errorf("sizes %d %d %v", log, snaps, err)
-	}
+	b, err := io.ReadAll(r)
+	require.NoError(t, err)
+	assert.Equal(t, "state at 10", string(b))
+	log, snaps, err := s.Sizes()
+	require.NoError(t, err)
+	assert.NotZero(t, log)
+	assert.NotZero(t, snaps)
 }
 
 func TestOpenRejectsLockedDirectory(t *testing.T) {
@@ -121,29 +106,23 @@ func TestOpenRejectsLockedDirectory(t *testing.T) {
 	dir := t.TempDir()
 	open(t, dir)
 	_, err := Open(options(dir))
-	if !errors.Is(err, ErrInUse) || !strings.Contains(err.Error(), dir) ||
-		!strings.Contains(err.Error(), fmt.Sprint(os.Getpid())) {
-		t.Errorf("second open: %v", err)
-	}
+	assert.ErrorIs(t, err, ErrInUse, "second open")
+	assert.ErrorContains(t, err, dir)
+	assert.ErrorContains(t, err, fmt.Sprint(os.Getpid()))
 }
 
 func TestJoinClusterRejectsOtherCluster(t *testing.T) {
 	t.Parallel()
 	s := open(t, t.TempDir())
-	if err := s.JoinCluster("one", []Server{{"n", "a:1"}}); err != nil {
-		t.Fatal(err)
-	}
-	if err := s.JoinCluster("one", nil); err != nil {
-		t.Errorf("joining again: %v", err)
-	}
+	require.NoError(t, s.JoinCluster("one", []Server{{"n", "a:1"}}))
+	assert.NoError(t, s.JoinCluster("one", nil), "joining again")
 	err := s.JoinCluster("two", nil)
-	if !errors.Is(err, ErrOtherCluster) || !strings.Contains(err.Error(), "cluster one") ||
-		!strings.Contains(err.Error(), "cluster two") {
-		t.Errorf("joining another: %v", err)
-	}
-	if id := s.Identity(); id.ClusterID != "one" || len(id.Bootstrap) != 1 {
-		t.Errorf("identity %+v", id)
-	}
+	assert.ErrorIs(t, err, ErrOtherCluster, "joining another")
+	assert.ErrorContains(t, err, "cluster one")
+	assert.ErrorContains(t, err, "cluster two")
+	id := s.Identity()
+	assert.Equal(t, "one", id.ClusterID)
+	assert.Len(t, id.Bootstrap, 1)
 }
 
 // Each case damages an intact directory in one way. The error must name the file.
@@ -152,27 +131,20 @@ func TestOpenRejectsDamagedFiles(t *testing.T) {
 	overwrite := func(name string, offset int64, b []byte) func(*testing.T, string) {
 		return func(t *testing.T, dir string) {
 			f, err := os.OpenFile(filepath.Join(dir, name), os.O_RDWR, 0)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			defer f.Close()
-			if _, err := f.WriteAt(b, offset); err != nil {
-				t.Fatal(err)
-			}
+			_, err = f.WriteAt(b, offset)
+			require.NoError(t, err)
 		}
 	}
 	truncate := func(name string, size int64) func(*testing.T, string) {
 		return func(t *testing.T, dir string) {
-			if err := os.Truncate(filepath.Join(dir, name), size); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.Truncate(filepath.Join(dir, name), size))
 		}
 	}
 	remove := func(name string) func(*testing.T, string) {
 		return func(t *testing.T, dir string) {
-			if err := os.RemoveAll(filepath.Join(dir, name)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.RemoveAll(filepath.Join(dir, name)))
 		}
 	}
 	garbage := bytes.Repeat([]byte{0xDB}, 64<<10)
@@ -203,61 +175,45 @@ func TestOpenRejectsDamagedFiles(t *testing.T) {
 			s := open(t, dir)
 			fill(t, s, 1, 500, 2)
 			snapshot(t, s, 400, 2)
-			if err := s.Logs().DeleteRange(1, 390); err != nil {
-				t.Fatal(err)
-			}
-			if err := s.Close(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, s.Logs().DeleteRange(1, 390))
+			require.NoError(t, s.Close())
 			tc.damage(t, dir)
 			s, err := Open(options(dir))
 			if err == nil {
 				t.Error(s.Close())
 			}
-			if !errors.Is(err, tc.want) || !strings.Contains(err.Error(), tc.file) {
-				t.Fatalf("got: %v", err)
-			}
+			require.ErrorIs(t, err, tc.want)
+			require.ErrorContains(t, err, tc.file)
 		})
 	}
 }
 
 func appendOlderTerm(t *testing.T, dir string) {
 	s := open(t, dir)
-	if err := errors.Join(s.Logs().StoreLogs(entries(501, 501, 1, 10)), s.Close()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, errors.Join(s.Logs().StoreLogs(entries(501, 501, 1, 10)), s.Close()))
 }
 
 func writeNewerFormat(t *testing.T, dir string) {
 	text := fmt.Sprintf(`{"format":%d,"node_id":"x"}`, DataFormat+1)
-	if err := os.WriteFile(filepath.Join(dir, "identity.json"), []byte(text), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "identity.json"), []byte(text), 0o600))
 }
 
 func foreignBolt(t *testing.T, dir string) {
 	path := filepath.Join(dir, "raft.db")
-	if err := os.Remove(path); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Remove(path))
 	db, err := bbolt.Open(path, 0o600, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer db.Close()
-	if err := db.Update(func(tx *bbolt.Tx) error {
+	err = db.Update(func(tx *bbolt.Tx) error {
 		_, err := tx.CreateBucket([]byte("users"))
 		return err
-	}); err != nil {
-		t.Fatal(err)
-	}
+	})
+	require.NoError(t, err)
 }
 
 func damageSnapshot(t *testing.T, dir, id string) {
 	t.Helper()
-	if err := os.WriteFile(filepath.Join(dir, "snapshots", id, "state.bin"), []byte("garbage"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "snapshots", id, "state.bin"), []byte("garbage"), 0o600))
 }
 
 func TestDamagedSnapshotFallback(t *testing.T) {
@@ -279,35 +235,26 @@ func TestDamagedSnapshotFallback(t *testing.T) {
 			old := snapshot(t, s, 20, 2)
 			newest := snapshot(t, s, 40, 2)
 			if tc.firstKept > 1 {
-				if err := s.Logs().DeleteRange(1, tc.firstKept-1); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, s.Logs().DeleteRange(1, tc.firstKept-1))
 			}
-			if err := s.Close(); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, s.Close())
 			damageSnapshot(t, dir, newest)
 			if tc.both {
 				damageSnapshot(t, dir, old)
 			}
 			s, err := Open(options(dir))
 			if !tc.ok {
-				if !errors.Is(err, ErrDamaged) || !strings.Contains(err.Error(), newest) {
-					t.Fatalf("got: %v", err)
-				}
+				require.ErrorIs(t, err, ErrDamaged)
+				require.ErrorContains(t, err, newest)
 				return
 			}
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			defer s.Close()
 			meta, err := s.NewestSnapshot()
-			if err != nil || meta.Index != 20 {
-				t.Errorf("newest snapshot %+v, %v", meta, err)
-			}
-			if _, err := os.Stat(filepath.Join(dir, "damaged", newest)); err != nil {
-				t.Errorf("the damaged snapshot was not kept: %v", err)
-			}
+			require.NoError(t, err)
+			assert.EqualValues(t, 20, meta.Index)
+			_, err = os.Stat(filepath.Join(dir, "damaged", newest))
+			assert.NoError(t, err, "the damaged snapshot was not kept")
 		})
 	}
 }
@@ -316,17 +263,12 @@ func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	s := open(t, dir)
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Close())
 	left := filepath.Join(dir, "snapshots", "2-9-1.tmp")
-	if err := os.MkdirAll(left, 0o700); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.MkdirAll(left, 0o700))
 	open(t, dir)
-	if _, err := os.Stat(left); !os.IsNotExist(err) {
-		t.Errorf("the unfinished snapshot was not removed: %v", err)
-	}
+	_, err := os.Stat(left)
+	assert.True(t, os.IsNotExist(err), "the unfinished snapshot was not removed: %v", err)
 }
 
 func TestInstalledSnapshotClearsConflictingLog(t *testing.T) {
@@ -348,15 +290,12 @@ func TestInstalledSnapshotClearsConflictingLog(t *testing.T) {
 			fill(t, s, 1, 50, 2)
 			snapshot(t, s, 10, 2)
 			if tc.expected {
-				if err := s.ExpectInstall(tc.index, tc.term); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, s.ExpectInstall(tc.index, tc.term))
 			}
 			snapshot(t, s, tc.index, tc.term)
 			_, last, err := s.Bounds()
-			if err != nil || (last == 50) != tc.kept {
-				t.Errorf("last index = %d, %v", last, err)
-			}
+			require.NoError(t, err, "last index = %d", last)
+			assert.Equal(t, tc.kept, last == 50, "last index = %d", last)
 		})
 	}
 }
@@ -366,34 +305,28 @@ func TestTruncateFrom(t *testing.T) {
 	s := open(t, t.TempDir())
 	fill(t, s, 1, 50, 2)
 	for _, step := range []struct{ from, last uint64 }{{60, 50}, {50, 49}, {10, 9}} {
-		if err := s.TruncateFrom(step.from); err != nil {
-			t.Fatal(err)
-		}
-		if _, last, err := s.Bounds(); last != step.last || err != nil {
-			t.Errorf("last index after TruncateFrom(%d) = %d, %v", step.from, last, err)
-		}
+		require.NoError(t, s.TruncateFrom(step.from))
+		_, last, err := s.Bounds()
+		assert.Equal(t, step.last, last, "last index after TruncateFrom(%d)", step.from)
+		assert.NoError(t, err, "last index after TruncateFrom(%d)", step.from)
 	}
 }
 func TestTrimToBoundsLogSize(t *testing.T) {
 	t.Parallel()
 	s := open(t, t.TempDir())
 	const size = spanBytes + crc32.Size + entryOverhead // one entry per span
-	if err := s.Logs().StoreLogs(entries(1, 6, 1, spanBytes)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Logs().StoreLogs(entries(1, 6, 1, spanBytes)))
 	for _, step := range []struct{ snapshotIndex, first uint64 }{{0, 1}, {2, 3}, {6, 5}} {
-		if err := s.TrimTo(2*size, step.snapshotIndex); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.TrimTo(2*size, step.snapshotIndex))
 		first, _, err := s.Bounds()
-		if bytes := s.BytesAfter(0); err != nil || first != step.first || bytes != int64(7-first)*size {
-			t.Errorf("snapshot at %d: %d bytes from entry %d, want from %d (%v)",
-				step.snapshotIndex, bytes, first, step.first, err)
-		}
+		bytes := s.BytesAfter(0)
+		require.NoError(t, err, "snapshot at %d", step.snapshotIndex)
+		assert.Equal(t, step.first, first, "snapshot at %d", step.snapshotIndex)
+		assert.Equal(t, int64(7-first)*size, bytes, "snapshot at %d", step.snapshotIndex)
 	}
-	if err := s.TruncateFrom(6); err != nil || s.BytesAfter(0) != size || s.BytesAfter(5) != 0 {
-		t.Errorf("after truncation: %d bytes, want %d (%v)", s.BytesAfter(0), size, err)
-	}
+	require.NoError(t, s.TruncateFrom(6))
+	assert.EqualValues(t, size, s.BytesAfter(0), "after truncation")
+	assert.Zero(t, s.BytesAfter(5))
 }
 
 func TestFullDiskRecovers(t *testing.T) {
@@ -404,16 +337,14 @@ func TestFullDiskRecovers(t *testing.T) {
 	s := openWith(t, o)
 	fault = syscall.ENOSPC
 	err := s.Logs().StoreLog(&raft.Log{Index: 1, Term: 1})
-	if !errors.Is(err, ErrStorage) || !errors.Is(err, syscall.ENOSPC) || !strings.Contains(err.Error(), "raft.db") {
-		t.Errorf("write: %v", err)
-	}
-	if err := s.CheckDisk(); !errors.Is(err, syscall.ENOSPC) || s.Health() == nil {
-		t.Errorf("disk check: %v, health: %v", err, s.Health())
-	}
+	assert.ErrorIs(t, err, ErrStorage, "write")
+	assert.ErrorIs(t, err, syscall.ENOSPC)
+	assert.ErrorContains(t, err, "raft.db")
+	assert.ErrorIs(t, s.CheckDisk(), syscall.ENOSPC, "disk check, health")
+	assert.Error(t, s.Health())
 	fault = nil
-	if err := s.CheckDisk(); err != nil || s.Health() != nil {
-		t.Errorf("after the disk has space: disk check %v, health %v", err, s.Health())
-	}
+	require.NoError(t, s.CheckDisk())
+	assert.NoError(t, s.Health(), "after the disk has space")
 }
 
 func TestVoteIsSavedAtomically(t *testing.T) {
@@ -422,37 +353,30 @@ func TestVoteIsSavedAtomically(t *testing.T) {
 	s := open(t, dir)
 	vote := func(term uint64, candidate string) {
 		t.Helper()
-		if err := s.Stable().SetUint64([]byte("LastVoteTerm"), term); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Stable().SetUint64([]byte("LastVoteTerm"), term))
 		if candidate == "" {
 			return
 		}
-		if err := s.Stable().Set([]byte("LastVoteCand"), []byte(candidate)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, s.Stable().Set([]byte("LastVoteCand"), []byte(candidate)))
 	}
 	check := func(term uint64, candidate string) {
 		t.Helper()
 		gotTerm, err := s.Stable().GetUint64([]byte("LastVoteTerm"))
 		got, err2 := s.Stable().Get([]byte("LastVoteCand"))
-		if gotTerm != term || string(got) != candidate || err != nil || err2 != nil {
-			t.Errorf("vote of term %d for %q, want %d for %q (%v, %v)", gotTerm, got, term, candidate, err, err2)
-		}
+		assert.Equal(t, term, gotTerm)
+		assert.Equal(t, candidate, string(got))
+		require.NoError(t, err)
+		assert.NoError(t, err2)
 	}
 	vote(4, "a:1")
 	check(4, "a:1")
 	vote(5, "") // crash between the two halves
 	check(5, "a:1")
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Close())
 	s = open(t, dir)
 	check(4, "a:1")
 	vote(6, "b:1")
-	if err := s.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, s.Close())
 	s = open(t, dir)
 	check(6, "b:1")
 }

@@ -2,11 +2,13 @@ package canary
 
 import (
 	"context"
-	"errors"
 	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/adminapi"
@@ -27,9 +29,9 @@ func (c *fakeCluster) check(ctx context.Context, tune func(*Config)) (*Report, e
 	report, err := Run(ctx, cfg)
 	c.Do(func() {
 		for _, app := range c.apps {
-			if !app.unregistered || len(app.executors) != 0 || app.target != 0 {
-				c.t.Errorf("%s was not cleaned up: %+v", app.id, app)
-			}
+			assert.True(c.t, app.unregistered, "%s was not cleaned up: %+v: app.unregistered", app.id, app)
+			assert.Empty(c.t, app.executors, "%s was not cleaned up: %+v", app.id, app)
+			assert.Zero(c.t, app.target, "%s was not cleaned up: %+v", app.id, app)
 		}
 	})
 	return report, err
@@ -39,9 +41,9 @@ func (c *fakeCluster) check(ctx context.Context, tune func(*Config)) (*Report, e
 func (c *fakeCluster) mustCheck(want string, tune func(*Config)) *Report {
 	c.t.Helper()
 	report, err := c.check(c.t.Context(), tune)
-	if err != nil || outcomes(report) != want || !report.Clean {
-		c.t.Fatalf("Run() = %+v, %v; want a clean report with %s", report, err, want)
-	}
+	require.NoError(c.t, err)
+	require.Equal(c.t, want, outcomes(report))
+	require.True(c.t, report.Clean, "report.Clean")
 	return report
 }
 
@@ -60,9 +62,7 @@ func outcomes(report *Report) string {
 
 func wantReason(t *testing.T, w Worker, want string) {
 	t.Helper()
-	if !strings.Contains(w.Reason, want) {
-		t.Errorf("%s: reason = %q, want it to contain %q", w.ID, w.Reason, want)
-	}
+	assert.Contains(t, w.Reason, want, "%s: reason", w.ID)
 }
 
 func shortSettle(cfg *Config) { cfg.Settle = 2 * time.Second }
@@ -72,9 +72,8 @@ func TestOneAppPerReleaseAndOneExecutorPerWorker(t *testing.T) {
 	c := newCluster(t, newWorker("a", "4.3.0"), newWorker("b", "3.5.9"), newWorker("c", "4.3.1"),
 		newWorker("d", "3.5.9"), newWorker("e", "3.5.9-scala2.13"))
 	report := c.mustCheck("a=ok b=ok c=ok d=ok e=ok", nil)
-	if len(report.Apps) != 3 || report.OK != 5 {
-		t.Errorf("report = %+v, want 3 applications and 5 good workers", report)
-	}
+	assert.Len(t, report.Apps, 3, "report")
+	assert.Equal(t, 5, report.OK)
 	for i, w := range report.Workers {
 		var names []string
 		var sum int64
@@ -84,12 +83,11 @@ func TestOneAppPerReleaseAndOneExecutorPerWorker(t *testing.T) {
 		}
 		// The request for the configuration names no executor, so it cannot be attributed when several start at once.
 		names = slices.DeleteFunc(names, func(name string) bool { return name == StepConfig })
-		if len(names) != 7 || names[0] != StepRegistered || names[6] != StepThreadDump || sum != w.TotalMillis {
-			t.Errorf("%s: steps %q take %d ms, total is %d ms", w.ID, names, sum, w.TotalMillis)
-		}
-		if got := c.launches(c.workers[i]); got != 1 {
-			t.Errorf("%s ran %d executors, want 1", w.ID, got)
-		}
+		require.Len(t, names, 7, w.ID)
+		assert.Equal(t, StepRegistered, names[0], w.ID)
+		assert.Equal(t, StepThreadDump, names[6], w.ID)
+		assert.Equal(t, w.TotalMillis, sum, w.ID)
+		assert.Equal(t, 1, c.launches(c.workers[i]), w.ID)
 	}
 }
 
@@ -127,9 +125,7 @@ func TestGrantsAreLimitedWithoutSpreadOut(t *testing.T) {
 	c := newCluster(t, big, newWorker("b", "4.3.0"))
 	c.Do(func() { c.pack = true })
 	wantReason(t, c.mustCheck("a=ok b=not_reached", nil).Workers[1], "spreadOut")
-	if got, limit := c.launches(big), 4*2+16; got > limit {
-		t.Errorf("%d executors were launched, want at most %d", got, limit)
-	}
+	assert.LessOrEqual(t, c.launches(big), 4*2+16, "executors were launched")
 }
 
 func TestCrashedExecutorIsReportedWithStderr(t *testing.T) {
@@ -139,12 +135,10 @@ func TestCrashedExecutorIsReportedWithStderr(t *testing.T) {
 	c := newCluster(t, newWorker("a", "4.3.0"), broken)
 	got := c.mustCheck("a=ok b=failed", nil).Workers[1]
 	wantReason(t, got, "code 1")
-	if got.Failed != StepConfig || got.Stderr != "java: command not found" {
-		t.Errorf("result = %+v, want failed step %s and the standard error", got, StepConfig)
-	}
-	if n := c.launches(broken); n >= c.maxCrashes {
-		t.Errorf("the master was left to launch %d executors on the broken worker", n)
-	}
+	assert.Equal(t, StepConfig, got.Failed, "result")
+	assert.Equal(t, "java: command not found", got.Stderr)
+	n := c.launches(broken)
+	assert.Less(t, n, c.maxCrashes, "the master was left to launch %d executors on the broken worker", n)
 }
 
 func TestStepTimeout(t *testing.T) {
@@ -153,9 +147,7 @@ func TestStepTimeout(t *testing.T) {
 	hanging.hangs = true
 	got := newCluster(t, hanging).mustCheck("a=failed", func(cfg *Config) { cfg.StepTimeout = time.Second }).Workers[0]
 	wantReason(t, got, "timed out after 1s")
-	if got.Failed != StepConfig {
-		t.Errorf("failed step = %s, want %s", got.Failed, StepConfig)
-	}
+	assert.Equal(t, StepConfig, got.Failed, "failed step")
 }
 
 // A worker on which executors crash has free cores again at once, so a packing master keeps choosing it.
@@ -187,9 +179,10 @@ func TestCanceledRunCleansUp(t *testing.T) {
 			}
 		}
 	})
-	if !errors.Is(err, context.Canceled) || report == nil || outcomes(report) != "a=not_reached" || !report.Clean {
-		t.Fatalf("Run() = %+v, %v; want a clean report and context.Canceled", report, err)
-	}
+	require.ErrorIs(t, err, context.Canceled)
+	require.NotNil(t, report)
+	require.Equal(t, "a=not_reached", outcomes(report))
+	require.True(t, report.Clean, "report.Clean")
 	wantReason(t, report.Workers[0], "interrupted after step")
 }
 
@@ -210,9 +203,9 @@ func TestLeftoverExecutorIsReported(t *testing.T) {
 		WebURLs: []string{c.web.URL}, Host: "127.0.0.1", AskTimeout: eventually.Timeout, leftoverWait: time.Millisecond,
 	})
 	const want = "executor 99 of app-0 on worker-a"
-	if err != nil || report.Clean || !strings.Contains(report.Leftovers, want) {
-		t.Errorf("Run() = %+v, %v; want leftover %s", report, err, want)
-	}
+	require.NoError(t, err)
+	assert.False(t, report.Clean, "report.Clean")
+	assert.Contains(t, report.Leftovers, want)
 }
 
 func TestRunFailsToStart(t *testing.T) {
@@ -229,18 +222,16 @@ func TestRunFailsToStart(t *testing.T) {
 		"no web UI":           func(cfg *Config) { cfg.WebURLs = nil },
 	} {
 		var invalid *InvalidError
-		if report, err := c.check(t.Context(), tune); report != nil || !errors.As(err, &invalid) {
-			t.Errorf("%s: Run() = %+v, %v; want an InvalidError", name, report, err)
-		}
+		report, err := c.check(t.Context(), tune)
+		assert.Nil(t, report, name)
+		assert.ErrorAs(t, err, &invalid, name)
 	}
 	_, err := c.check(t.Context(), func(cfg *Config) { cfg.WebURLs = []string{"http://127.0.0.1:1"} })
-	if !errors.Is(err, adminapi.ErrNoLeader) {
-		t.Errorf("unreachable master: Run() = %v, want ErrNoLeader", err)
-	}
+	assert.ErrorIs(t, err, adminapi.ErrNoLeader, "unreachable master")
 	report, err := c.check(t.Context(), func(cfg *Config) { cfg.Host = "192.0.2.1" })
-	if err == nil || report == nil || report.Failed != 2 {
-		t.Fatalf("foreign host address: Run() = %+v, %v; want two failures and an error", report, err)
-	}
+	require.Error(t, err, "foreign host address")
+	require.NotNil(t, report)
+	require.Equal(t, 2, report.Failed)
 	wantReason(t, report.Workers[0], "--host")
 }
 
@@ -278,17 +269,15 @@ func TestSelectWorkers(t *testing.T) {
 		for _, w := range workers {
 			got = append(got, address(w)+"="+w.State)
 		}
-		if err != nil || strings.Join(got, " ") != test.want {
-			t.Errorf("%s: selected %v, %v; want %s", name, got, err, test.want)
-		}
+		require.NoError(t, err, "%s: selected %v", name, got)
+		assert.Equal(t, test.want, strings.Join(got, " "), "%s: selected %v", name, got)
 	}
 }
 
 func TestReasonForDeadWorkerSuggestsSkip(t *testing.T) {
 	got := whyUnavailable(&adminapi.Worker{ID: "worker-1", State: workerDead, Note: "got disassociated"}, 512)
-	if !strings.Contains(got, "DEAD: got disassociated") || !strings.Contains(got, "--skip worker-1") {
-		t.Errorf("reason = %q, want the note and --skip", got)
-	}
+	assert.Contains(t, got, "DEAD: got disassociated", "reason")
+	assert.Contains(t, got, "--skip worker-1")
 }
 
 func TestSecuredCluster(t *testing.T) {
@@ -298,12 +287,10 @@ func TestSecuredCluster(t *testing.T) {
 	const option = "-Dspark.authenticate=true"
 	c.mustCheck("a=ok", func(cfg *Config) { cfg.Auth, cfg.JavaOpts = auth, []string{option} })
 	c.Do(func() {
-		if got := c.apps["app-0"].javaOpts; !slices.Contains(got, option) {
-			t.Errorf("the executors' options %q lack %s", got, option)
-		}
+		got := c.apps["app-0"].javaOpts
+		assert.Contains(t, got, option, "the executors' options %q lack %s", got, option)
 	})
 	auth.Secret = "wrong"
-	if _, err := c.check(t.Context(), func(cfg *Config) { cfg.Auth = auth }); !errors.Is(err, sparkauth.ErrWrongSecret) {
-		t.Errorf("with a wrong secret: %v", err)
-	}
+	_, err := c.check(t.Context(), func(cfg *Config) { cfg.Auth = auth })
+	assert.ErrorIs(t, err, sparkauth.ErrWrongSecret, "with a wrong secret")
 }

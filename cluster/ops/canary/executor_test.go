@@ -9,6 +9,8 @@ import (
 	"strings"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkauth"
 	"raftmaster/transport/spark/sparkmsg"
@@ -94,9 +96,7 @@ func (e *fakeExecutor) run() {
 func (e *fakeExecutor) startupFrames() (frames [][]byte) {
 	add := func(kind frame.Type, endpoint string, msg sparkmsg.Message) {
 		content, err := sparkmsg.Encode(msg, e.app.version)
-		if err != nil {
-			e.cluster.t.Error(err)
-		}
+		assert.NoError(e.cluster.t, err)
 		body := frame.AppendRequest(nil, frame.Request{Endpoint: endpoint, Content: content})
 		frames = append(frames,
 			frame.Append(nil, frame.Frame{Type: kind, RequestID: int64(len(frames) + 1), Body: body}))
@@ -122,8 +122,6 @@ func (e *fakeExecutor) threadDump() []byte {
 		return nil
 	}
 	f, err := frame.NewReader(bytes.NewReader(raw)).Next()
-	if err != nil {
-		e.cluster.t.Error(err)
-	}
+	assert.NoError(e.cluster.t, err)
 	return f.Body
 }

@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -204,16 +207,10 @@ func TestCompare(t *testing.T) {
 				} else {
 					damage = append(damage, text)
 				}
-				if d.Why == "" {
-					t.Errorf("%s has no reason", text)
-				}
+				assert.NotEmpty(t, d.Why, "%s has no reason", text)
 			}
-			if !slices.Equal(damage, c.damage) {
-				t.Errorf("damage %q, want %q", damage, c.damage)
-			}
-			if !slices.Equal(explained, c.explained) {
-				t.Errorf("explained %q, want %q", explained, c.explained)
-			}
+			assert.Equal(t, c.damage, damage, "damage")
+			assert.Equal(t, c.explained, explained)
 		})
 	}
 }
@@ -227,9 +224,7 @@ func TestCovers(t *testing.T) {
 		{nil, 5, 5, true}, {nil, 5, 6, false}, {[]span{{0, 6}}, 5, 6, true}, {[]span{{0, 7}, {9, 12}}, 5, 10, false},
 		{[]span{{7, 12}, {0, 7}}, 5, 12, true}, {[]span{{6, 12}}, 5, 12, false},
 	} {
-		if got := covers(c.spans, c.from, c.to); got != c.want {
-			t.Errorf("covers(%v, %d, %d) = %t, want %t", c.spans, c.from, c.to, got, c.want)
-		}
+		assert.Equal(t, c.want, covers(c.spans, c.from, c.to), "covers(%v, %d, %d)", c.spans, c.from, c.to)
 	}
 }
 
@@ -242,7 +237,6 @@ func TestPercentilesAreNearestRank(t *testing.T) {
 	rounds = append(rounds, Round{Kind: Transfer})
 	got := percentiles(rounds)
 	want := Percentiles{Kind: KillLeader, Step: "leader_alive", Count: 20, Min: 1, Median: 10, P95: 19, Max: 20}
-	if len(got) != 1 || got[0] != want {
-		t.Errorf("got %+v, want %+v", got, want)
-	}
+	require.Len(t, got, 1)
+	assert.Equal(t, want, got[0])
 }

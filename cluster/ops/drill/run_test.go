@@ -3,13 +3,13 @@ package drill
 import (
 	"context"
 	"encoding/json"
-	"errors"
 	"slices"
 	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/adminapi"
@@ -27,20 +27,12 @@ func expect(
 ) *Report {
 	t.Helper()
 	r, err := call(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	data, err := json.MarshalIndent(r, "", " ")
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r.Outcome != outcome {
-		t.Fatalf("outcome %s, want %s:\n%s", r.Outcome, outcome, data)
-	}
+	require.NoError(t, err)
+	require.Equal(t, outcome, r.Outcome, "outcome:\n%s", data)
 	for _, text := range texts {
-		if !strings.Contains(string(data), text) {
-			t.Errorf("report lacks %q:\n%s", text, data)
-		}
+		assert.Contains(t, string(data), text)
 	}
 	return r
 }
@@ -83,9 +75,8 @@ func TestEveryKindPassesOnHealthyCluster(t *testing.T) {
 					want = len(Kinds())
 				}
 				r := expect(t, Run, f.config(kind), Passed)
-				if len(r.Rounds) != want || r.Rounds[0].Steps.Total == nil {
-					t.Errorf("rounds = %+v, want %d with a total time", r.Rounds, want)
-				}
+				require.Len(t, r.Rounds, want, "rounds")
+				assert.NotNil(t, r.Rounds[0].Steps.Total)
 				f.checkIdle(t)
 			})
 		})
@@ -201,10 +192,8 @@ func TestPreflightRefusals(t *testing.T) {
 				f.onFault = func(kind, _ string) { t.Errorf("fault %s was injected", kind) }
 				locks := len(f.locks)
 				expect(t, Preview, f.config(KillLeader), c.outcome, c.want)
-				if r := expect(t, Run, f.config(KillLeader), c.outcome, c.want); len(r.Rounds) > 0 ||
-					len(f.locks) != locks {
-					t.Errorf("rounds %+v and locks %v after a refusal", r.Rounds, f.locks)
-				}
+				assert.Empty(t, expect(t, Run, f.config(KillLeader), c.outcome, c.want).Rounds)
+				assert.Len(t, f.locks, locks)
 			})
 		})
 	}
@@ -214,17 +203,16 @@ func TestUnreachableUnwritableVoterCountsOnce(t *testing.T) {
 	leader := &member{status: newFake().status("a:1")}
 	leader.status.Quorum.Peers[2].Unwritable, leader.status.Quorum.Tolerance = true, 0
 	s := clusterStatus{[]*member{leader, {Master: Master{NodeID: "c"}, err: context.DeadlineExceeded}}, leader}
-	if q := s.quorum(); q.Reachable != 2 || q.Tolerance != 0 {
-		t.Errorf("reachable %d, tolerance %d; want 2 and 0", q.Reachable, q.Tolerance)
-	}
+	q := s.quorum()
+	assert.Equal(t, 2, q.Reachable)
+	assert.Zero(t, q.Tolerance)
 }
 
 func TestPreviewChangesNothing(t *testing.T) {
 	withFake(t, func(t *testing.T, f *fakeCluster) {
 		f.onFault = func(kind, _ string) { t.Errorf("fault %s was injected", kind) }
-		if r := expect(t, Preview, f.config(All), Passed); len(r.Plan) != len(Kinds()) {
-			t.Errorf("plan = %q, want one round per kind", r.Plan)
-		}
+		r := expect(t, Preview, f.config(All), Passed)
+		assert.Len(t, r.Plan, len(Kinds()), "plan, want one round per kind")
 		f.checkIdle(t)
 	})
 }
@@ -243,9 +231,9 @@ func TestLateRefusalIsIncomplete(t *testing.T) {
 		cfg := f.config(Transfer)
 		cfg.Rounds = 3
 		r := expect(t, Run, cfg, Incomplete)
-		if len(r.Rounds) != 2 || r.Rounds[0].Outcome != Passed || r.Rounds[1].Outcome != Refused {
-			t.Errorf("rounds = %+v, want one passed and one refused", r.Rounds)
-		}
+		require.Len(t, r.Rounds, 2, "rounds")
+		assert.Equal(t, Passed, r.Rounds[0].Outcome)
+		assert.Equal(t, Refused, r.Rounds[1].Outcome)
 	})
 }
 
@@ -260,10 +248,9 @@ func TestRecoveryWaitsForAlarmsToClear(t *testing.T) {
 				}
 			})(f)
 		}
-		if back := *expect(t, Run, f.config(FullDisk),
-			Passed).Rounds[0].Steps.TargetBack; back < alarmTime.Milliseconds() {
-			t.Errorf("target back after %d ms, before the alarm cleared", back)
-		}
+		back := *expect(t, Run, f.config(FullDisk),
+			Passed).Rounds[0].Steps.TargetBack
+		assert.GreaterOrEqual(t, back, alarmTime.Milliseconds(), "before the alarm cleared")
 	})
 }
 
@@ -283,9 +270,8 @@ func TestInterruptRemovesFault(t *testing.T) {
 		start := time.Now()
 		run := func(context.Context, Config) (*Report, error) { return Run(ctx, cfg) }
 		expect(t, run, cfg, Interrupted, `"compared": true`)
-		if elapsed := time.Since(start); elapsed > 2*time.Second {
-			t.Errorf("Run returned after %v of virtual time, want about 1s", elapsed)
-		}
+		elapsed := time.Since(start)
+		assert.LessOrEqual(t, elapsed, 2*time.Second, "Run returned after %v of virtual time", elapsed)
 		f.checkIdle(t)
 	})
 }
@@ -300,9 +286,9 @@ func TestSeedDeterminesRandomChoices(t *testing.T) {
 			}
 			return out
 		}
-		if a, b := choices(), choices(); len(a) != 4 || !slices.Equal(a, b) {
-			t.Errorf("the same seed gave %q and %q", a, b)
-		}
+		a, b := choices(), choices()
+		assert.Len(t, a, 4)
+		assert.Equal(t, b, a)
 	})
 }
 
@@ -318,9 +304,8 @@ func TestInvalidConfig(t *testing.T) {
 	} {
 		cfg := newFake().config(Transfer)
 		change(&cfg)
-		if _, err := Run(t.Context(), cfg); !errors.Is(err, ErrUsage) {
-			t.Errorf("invalid %s: got %v, want ErrUsage", name, err)
-		}
+		_, err := Run(t.Context(), cfg)
+		assert.ErrorIs(t, err, ErrUsage, "invalid %s", name)
 	}
 }
 
@@ -339,20 +324,16 @@ func TestMissingSupervisorWarning(t *testing.T) {
 		const warning = "no supervisor detected"
 		for _, kind := range []string{KillLeader, RollingRestart} {
 			r := expect(t, Preview, f.config(kind), Passed, `"detail": "WARNING: `+warning)
-			if !strings.Contains(r.Plan[0], warning) {
-				t.Errorf("plan %q lacks the warning", r.Plan)
-			}
+			assert.Contains(t, r.Plan[0], warning)
 		}
 		var progress []string
 		cfg := f.config(KillLeader)
 		cfg.Progress = func(text string) { progress = append(progress, text) }
-		if expect(t, Run, cfg, Passed); !strings.Contains(progress[0], warning) {
-			t.Errorf("progress %q does not start with the warning", progress)
-		}
+		expect(t, Run, cfg, Passed)
+		assert.Contains(t, progress[0], warning, "progress %q does not start with the warning", progress)
 		f.supervisor = "systemd"
-		if r := expect(t, Preview, cfg, Passed); strings.Contains(r.Plan[0], warning) {
-			t.Errorf("plan %q warns despite a supervisor", r.Plan)
-		}
+		r := expect(t, Preview, cfg, Passed)
+		assert.NotContains(t, r.Plan[0], warning, "plan %q warns despite a supervisor", r.Plan)
 	})
 }
 

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 )
@@ -19,8 +21,6 @@ func TestRunAgainstOurMaster(t *testing.T) {
 	for name, want := range map[string]int{
 		"worker registrations": 20, "executors of applications": 12, "executor launches, at once": 20, "driver kills": 5,
 	} {
-		if got := count(t, report, name); got != want {
-			t.Errorf("%s: count = %d, want %d", name, got, want)
-		}
+		assert.Equal(t, want, count(t, report, name), "%s: count", name)
 	}
 }

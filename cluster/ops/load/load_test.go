@@ -8,12 +8,14 @@ import (
 	"math"
 	"net/http"
 	"os"
-	"slices"
 	"strings"
 	"sync"
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/client/synthetic"
 	"raftmaster/cluster/testing/eventually"
@@ -34,21 +36,15 @@ func testConfig(m *fakemaster.Master, phases ...Phase) Config {
 func mustRun(t *testing.T, cfg Config) *Report {
 	t.Helper()
 	report, err := Run(t.Context(), cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(report.Errors) > 0 {
-		t.Fatalf("Report.Errors = %v, want none", report.Errors)
-	}
+	require.NoError(t, err)
+	require.Empty(t, report.Errors, "Report.Errors")
 	return report
 }
 
 func count(t *testing.T, report *Report, name string) int {
 	t.Helper()
 	result := report.Find(name)
-	if result == nil {
-		t.Fatalf("the report has no result %q", name)
-	}
+	require.NotNil(t, result, "the report has no result %q", name)
 	if result.Count > 0 && result.PerSecond <= 0 {
 		t.Errorf("%s has no rate: %+v", name, result)
 	}
@@ -96,23 +92,19 @@ func TestRunMeasuresEveryPhase(t *testing.T) {
 				"executors of applications": 20, "executor launches, at once": 40,
 				"driver submissions": 6, "driver kills": 6,
 			} {
-				if got := count(t, report, name); got != want || progress[name].Part != 1 {
-					t.Errorf("%s: count = %d, last progress = %+v; want %d, complete", name, got, progress[name], want)
-				}
+				assert.Equal(t, want, count(t, report, name), "%s: count, last progress", name)
+				assert.EqualValues(t, 1, progress[name].Part, "%s: count, last progress", name)
 			}
 			for _, name := range []string{
 				"heartbeats", "executor launches, replacing", "executor state changes", "steady heartbeats", FinishedApps,
 			} {
-				if count(t, report, name) == 0 {
-					t.Errorf("%s: count = 0", name)
-				}
+				assert.NotZero(t, count(t, report, name), "%s: count: 0", name)
 			}
-			if usage := report.Find("heartbeats").Master; usage == nil || usage.RSSMB <= 0 || usage.CPUSeconds <= 0 {
-				t.Errorf("usage of the master = %+v, want memory and CPU time", usage)
-			}
-			if !slices.Equal(finished, Phases) {
-				t.Errorf("After was called for %v, want %v", finished, Phases)
-			}
+			usage := report.Find("heartbeats").Master
+			require.NotNil(t, usage, "usage of the master")
+			assert.Positive(t, usage.RSSMB)
+			assert.Positive(t, usage.CPUSeconds)
+			assert.Equal(t, Phases, finished)
 			eventually.True(t, "the short applications and 5 more to unregister, including that of the burst", func() bool {
 				return len(fakemaster.Received[*sparkmsg.UnregisterApplication](m)) == 5+count(t, report, FinishedApps)
 			})
@@ -120,9 +112,7 @@ func TestRunMeasuresEveryPhase(t *testing.T) {
 			for _, heartbeat := range fakemaster.Received[*sparkmsg.Heartbeat](m) {
 				hosts[heartbeat.Worker.Address.Host] = true
 			}
-			if len(hosts) != 30 {
-				t.Errorf("heartbeats came from %d hosts, want 30", len(hosts))
-			}
+			assert.Len(t, hosts, 30)
 		})
 	}
 }
@@ -131,9 +121,9 @@ func TestHeartbeatRateIsNotExceeded(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(fakemaster.Start(t, fakemaster.Config{}), PhaseHeartbeats)
 	cfg.HeartbeatRate, cfg.Duration = 400, time.Second
-	if result := mustRun(t, cfg).Find("heartbeats"); result.Count == 0 || result.PerSecond > cfg.HeartbeatRate {
-		t.Errorf("result = %+v, want at most %v per second", result, cfg.HeartbeatRate)
-	}
+	result := mustRun(t, cfg).Find("heartbeats")
+	assert.NotZero(t, result.Count, "result")
+	assert.LessOrEqual(t, result.PerSecond, cfg.HeartbeatRate)
 }
 
 func TestLeaderIsFoundAmongStandbys(t *testing.T) {
@@ -142,21 +132,18 @@ func TestLeaderIsFoundAmongStandbys(t *testing.T) {
 	cfg := testConfig(leader, PhaseWorkers)
 	cfg.Masters = []sparkmsg.Address{standby.Addr, leader.Addr}
 	want := leader.Addr.String()
-	if got, err := FindLeader(t.Context(), cfg); err != nil || got != want {
-		t.Fatalf("FindLeader() = %s, %v; want %s", got, err, want)
-	}
-	if got := mustRun(t, cfg).Leader; got != want {
-		t.Errorf("Report.Leader = %s, want %s", got, want)
-	}
+	got, err := FindLeader(t.Context(), cfg)
+	require.NoError(t, err)
+	require.Equal(t, want, got)
+	assert.Equal(t, want, mustRun(t, cfg).Leader, "Report.Leader")
 }
 
 func TestRunWithoutLeader(t *testing.T) {
 	t.Parallel()
 	cfg := testConfig(fakemaster.Start(t, fakemaster.Config{Standby: true}), PhaseWorkers)
 	cfg.Timeout = 300 * time.Millisecond
-	if _, err := Run(t.Context(), cfg); !errors.Is(err, ErrNoLeader) {
-		t.Fatalf("Run() = %v, want ErrNoLeader", err)
-	}
+	_, err := Run(t.Context(), cfg)
+	require.ErrorIs(t, err, ErrNoLeader)
 }
 
 func TestTimeoutKeepsEarlierResults(t *testing.T) {
@@ -164,9 +151,7 @@ func TestTimeoutKeepsEarlierResults(t *testing.T) {
 	report := runUntilTimeout(t, func() Config {
 		return testConfig(fakemaster.Start(t, fakemaster.Config{}), PhaseApps) // launches nothing
 	})
-	if got := count(t, report, "worker registrations"); got != 30 {
-		t.Errorf("worker registrations = %d, want 30", got)
-	}
+	assert.Equal(t, 30, count(t, report, "worker registrations"), "worker registrations")
 }
 
 // A worker ignores a launch that names another master (B-047).
@@ -177,9 +162,8 @@ func TestLaunchFromWrongMasterIsCounted(t *testing.T) {
 		s.Do(func() { s.masterURL = "spark://other:1" })
 		return testConfig(s.Master, PhaseApps)
 	})
-	if report.Errors["LaunchExecutor: "+synthetic.ErrWrongMaster.Error()] == 0 {
-		t.Errorf("Report.Errors = %v, want ignored launches", report.Errors)
-	}
+	assert.NotZero(t, report.Errors["LaunchExecutor: "+synthetic.ErrWrongMaster.Error()],
+		"Report.Errors = %v", report.Errors)
 }
 
 func TestCanceledRunUnregistersApplications(t *testing.T) {
@@ -194,12 +178,9 @@ func TestCanceledRunUnregistersApplications(t *testing.T) {
 			cancel()
 		}
 	}
-	if _, err := Run(ctx, cfg); !errors.Is(err, context.Canceled) {
-		t.Fatalf("Run() = %v, want context.Canceled", err)
-	}
-	if got := len(fakemaster.Received[*sparkmsg.UnregisterApplication](m)); got != 4 {
-		t.Errorf("%d applications unregistered, want 4", got)
-	}
+	_, err := Run(ctx, cfg)
+	require.ErrorIs(t, err, context.Canceled)
+	assert.Len(t, fakemaster.Received[*sparkmsg.UnregisterApplication](m), 4, "applications unregistered")
 }
 
 // Closing a peer must not deadlock with the handling of inbound messages.
@@ -226,9 +207,8 @@ func TestRunStopsWhileMasterFloodsPeers(t *testing.T) {
 		return nil
 	}
 	report, err := Run(t.Context(), cfg)
-	if err != nil || report.Errors["leader changed"] == 0 {
-		t.Errorf("Run() = %v with errors %v, want success with counted leader changes", err, report.Errors)
-	}
+	require.NoError(t, err)
+	assert.NotZero(t, report.Errors["leader changed"])
 }
 
 func TestPeersServeTheirRelease(t *testing.T) {
@@ -278,42 +258,33 @@ func TestInvalidConfig(t *testing.T) {
 		_, findErr := FindLeader(t.Context(), cfg)
 		_, runErr := Run(t.Context(), cfg)
 		for _, err := range []error{findErr, runErr} {
-			if !errors.Is(err, ErrConfig) || !strings.Contains(err.Error(), want) {
-				t.Errorf("error = %v, want ErrConfig containing %q", err, want)
-			}
+			assert.ErrorIs(t, err, ErrConfig)
+			assert.ErrorContains(t, err, want)
 		}
 	}
 }
 
 func TestPercentiles(t *testing.T) {
-	if got := percentiles(nil); got != nil {
-		t.Errorf("percentiles(nil) = %+v, want nil", got)
-	}
+	assert.Nil(t, percentiles(nil), "percentiles(nil)")
 	var samples []time.Duration
 	for ms := 200; ms > 0; ms-- {
 		samples = append(samples, time.Duration(ms)*time.Millisecond)
 	}
-	if got, want := *percentiles(samples), (Percentiles{P50: 100, P90: 180, P99: 198, Max: 200}); got != want {
-		t.Errorf("percentiles(1..200 ms) = %+v, want %+v", got, want)
-	}
-	if got, want := *percentiles(samples[:1]), (Percentiles{P50: 1, P90: 1, P99: 1, Max: 1}); got != want {
-		t.Errorf("percentiles(1 ms) = %+v, want %+v", got, want)
-	}
+	assert.Equal(t, Percentiles{P50: 100, P90: 180, P99: 198, Max: 200}, *percentiles(samples),
+		"percentiles(1..200 ms)")
+	assert.Equal(t, Percentiles{P50: 1, P90: 1, P99: 1, Max: 1}, *percentiles(samples[:1]), "percentiles(1 ms)")
 }
 
 func TestReadUsageOfUnknownProcess(t *testing.T) {
-	if usage, err := ReadUsage(math.MaxInt32); err == nil {
-		t.Errorf("ReadUsage() = %+v, want an error", usage)
-	}
+	usage, err := ReadUsage(math.MaxInt32)
+	assert.Error(t, err, "%+v", usage)
 }
 
 // CPU time must be finer than the 10 ms ticks of /proc. getrusage(2) counts the same time in microseconds.
 func TestReadUsageMatchesGetrusage(t *testing.T) {
 	rusage := func() float64 {
 		var r syscall.Rusage
-		if err := syscall.Getrusage(syscall.RUSAGE_SELF, &r); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, syscall.Getrusage(syscall.RUSAGE_SELF, &r))
 		return time.Duration(r.Utime.Nano() + r.Stime.Nano()).Seconds()
 	}
 	const tolerance = 1e-3
@@ -321,8 +292,8 @@ func TestReadUsageMatchesGetrusage(t *testing.T) {
 		before := rusage()
 		usage, err := ReadUsage(os.Getpid())
 		after := rusage()
-		if err != nil || usage.CPUSeconds < before-tolerance || usage.CPUSeconds > after+tolerance {
-			t.Fatalf("ReadUsage() = %+v, %v; want CPU time between %f and %f", usage, err, before, after)
-		}
+		require.NoError(t, err, "want CPU time between %f and %f", before, after)
+		require.GreaterOrEqual(t, usage.CPUSeconds, before-tolerance, "want CPU time between %f and %f", before, after)
+		require.LessOrEqual(t, usage.CPUSeconds, after+tolerance, "want CPU time between %f and %f", before, after)
 	}
 }

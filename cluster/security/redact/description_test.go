@@ -2,10 +2,11 @@ package redact
 
 import (
 	"bytes"
-	"reflect"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -25,21 +26,13 @@ var secured = New(Options{Authenticate: true, Credentials: map[string]string{
 func throughLog(t *testing.T, r *Redactor, version sparkmsg.WireVersion, c sparkmsg.Command) sparkmsg.Command {
 	t.Helper()
 	d := &sparkmsg.DriverDescription{Command: c}
-	if err := d.Bind(version); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, d.Bind(version))
 	reparse := func(d *sparkmsg.DriverDescription) (*sparkmsg.DriverDescription, []byte) {
 		payload, err := d.MarshalPayload()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		parsed, err := sparkmsg.ParseDriverDescription(payload)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !reflect.DeepEqual(parsed.Command, d.Command) {
-			t.Errorf("the graph has %q, the fields have %q", parsed.Command, d.Command)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, d.Command, parsed.Command)
 		return parsed, payload
 	}
 	d, _ = reparse(d)
@@ -85,9 +78,8 @@ func TestDriverOptions(t *testing.T) {
 			got := throughLog(t, c.r, version, sparkmsg.Command{
 				MainClass: "Main", JavaOpts: []string{c.option}, Arguments: []string{c.option},
 			})
-			if !slices.Equal(got.JavaOpts, want) || !slices.Equal(got.Arguments, want) {
-				t.Errorf("%q became %q and %q, want %q", c.option, got.JavaOpts, got.Arguments, want)
-			}
+			assert.Equal(t, want, got.JavaOpts, "%q", c.option)
+			assert.Equal(t, want, got.Arguments, "%q", c.option)
 		}
 	}
 }
@@ -108,9 +100,8 @@ func TestDriverEnvironment(t *testing.T) {
 		got := throughLog(t, c.r, sparkmsg.WireE, sparkmsg.Command{
 			MainClass: "Main", Environment: []sparkmsg.EnvVar{{Name: c.v[0], Value: c.v[1]}},
 		}).Environment[0]
-		if got.Name != c.want[0] || got.Value != c.want[1] {
-			t.Errorf("%q became %q, want %q", c.v, got, c.want)
-		}
+		assert.Equal(t, c.want[0], got.Name, "%q became, want %q", c.v, c.want)
+		assert.Equal(t, c.want[1], got.Value, "%q became, want %q", c.v, c.want)
 	}
 }
 
@@ -120,9 +111,9 @@ func TestRemovingAVariableKeepsEqualStrings(t *testing.T) {
 			{Name: "USER", Value: "spark"}, {Name: "_SPARK_SSL_RPC_KEY_PASSWORD", Value: "spark"},
 		},
 	})
-	if got.Arguments[0] != "spark" || got.Environment[0].Value != "spark" || got.Environment[1].Name != removedVariable {
-		t.Errorf("got %q", got)
-	}
+	assert.Equal(t, "spark", got.Arguments[0])
+	assert.Equal(t, "spark", got.Environment[0].Value)
+	assert.Equal(t, removedVariable, got.Environment[1].Name)
 }
 
 // A Spark 3 driver passes all of spark.ssl.* to its executors, which use none of the passwords.
@@ -132,9 +123,7 @@ func TestApplicationLosesAllPasswords(t *testing.T) {
 	}}}
 	Default.StripApplication(d)
 	want := []string{removed, removed, "-Dspark.ssl.keyStore=/k", "-Dmy.secret=own"}
-	if !slices.Equal(d.Command.JavaOpts, want) {
-		t.Errorf("got %q, want %q", d.Command.JavaOpts, want)
-	}
+	assert.Equal(t, want, d.Command.JavaOpts)
 }
 
 // No text makes the master insert a credential that the submitter did not send.

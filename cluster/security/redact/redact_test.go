@@ -3,9 +3,11 @@ package redact
 import (
 	"encoding/json"
 	"regexp"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestSecretsAreHidden(t *testing.T) {
@@ -62,14 +64,12 @@ func TestSecretsAreHidden(t *testing.T) {
 		`token=\'--HUSH1234`,
 	} {
 		got := r.Text(text)
-		if strings.Contains(got, "HUSH1234") || strings.Contains(got, "SFVTSDEy") ||
-			strings.Contains(got, "literal-secret") || !strings.Contains(got, Mark) {
-			t.Errorf("%s\nbecame\n%s", text, got)
-		}
+		assert.NotContains(t, got, "HUSH1234", "%s\nbecame", text)
+		assert.NotContains(t, got, "SFVTSDEy", "%s\nbecame", text)
+		assert.NotContains(t, got, "literal-secret", "%s\nbecame", text)
+		assert.Contains(t, got, Mark, "%s\nbecame", text)
 	}
-	if got := r.Text("AKIAABCDEFGHIJKLMNOP"); got != Mark {
-		t.Errorf("an access key ID became %s", got)
-	}
+	assert.Equal(t, Mark, r.Text("AKIAABCDEFGHIJKLMNOP"), "an access key ID became")
 }
 
 func TestNonSecretsAreKept(t *testing.T) {
@@ -82,9 +82,7 @@ func TestNonSecretsAreKept(t *testing.T) {
 		`wrong secret: check spark.authenticate.secret`, `wrong password`, `export RAFTCTL_TOKEN=$(cat token)`,
 		`use --token --verbose`, `Kansas=state`, `["password=", "x"]`,
 	} {
-		if got := r.Text(text); got != text {
-			t.Errorf("%s became %s", text, got)
-		}
+		assert.Equal(t, text, r.Text(text))
 	}
 }
 
@@ -94,20 +92,13 @@ func TestJSONStaysJSON(t *testing.T) {
 		"nested": `{"secret":"HUSH1234"}`, "u": "https://u:HUSH1234@h/", "secret_given": true}
 	for _, indent := range []string{"", "  "} {
 		data, err := json.MarshalIndent(in, "", indent)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		text := Default.Text(string(data))
 		var out map[string]any
-		if err := json.Unmarshal([]byte(text), &out); err != nil {
-			t.Fatalf("%v: %s", err, text)
-		}
-		if strings.Contains(text, "HUSH") {
-			t.Error(text)
-		}
-		if len(out) != len(in) || out["secret_given"] != true {
-			t.Errorf("other fields changed: %s", text)
-		}
+		require.NoError(t, json.Unmarshal([]byte(text), &out), text)
+		assert.NotContains(t, text, "HUSH")
+		require.Len(t, out, len(in), "other fields changed: %s", text)
+		assert.Equal(t, true, out["secret_given"], "other fields changed: %s", text)
 	}
 }
 
@@ -129,16 +120,11 @@ func TestLiteralsAreHiddenInJSON(t *testing.T) {
 		var b strings.Builder
 		enc := json.NewEncoder(&b)
 		enc.SetEscapeHTML(escapeHTML)
-		if err := enc.Encode(map[string]string{"command": "run " + secret + " now"}); err != nil {
-			t.Fatal(err)
-		}
-		if got := New(Options{Literals: []string{secret}}).Text(b.String()); got != `{"command":"run `+Mark+` now"}`+"\n" {
-			t.Errorf("%s became %s", b.String(), got)
-		}
+		require.NoError(t, enc.Encode(map[string]string{"command": "run " + secret + " now"}))
+		got := New(Options{Literals: []string{secret}}).Text(b.String())
+		assert.Equal(t, `{"command":"run `+Mark+` now"}`+"\n", got, "%s became", b.String())
 	}
-	if got := New(Options{Literals: []string{secret}}).Text("run " + secret); got != "run "+Mark {
-		t.Errorf("unescaped literal: %s", got)
-	}
+	assert.Equal(t, "run "+Mark, New(Options{Literals: []string{secret}}).Text("run "+secret), "unescaped literal")
 }
 
 func TestArgs(t *testing.T) {
@@ -148,17 +134,13 @@ func TestArgs(t *testing.T) {
 	want := []string{"-Dmy.secret=" + Mark, "-D=secret=" + Mark, "--password", Mark, "--token-file=" + Mark,
 		"--api-key=" + Mark, "--conf", "a.password=" + Mark, "--no-password", "--cores", "2", "-Dshown=1",
 		"jdbc:h2://" + Mark + "@h", "--credentials-path=https://h/?token=" + Mark}
-	if got := Default.Args(args); !slices.Equal(got, want) {
-		t.Errorf("got  %q\nwant %q", got, want)
-	}
+	assert.Equal(t, want, Default.Args(args))
 }
 
 // Output passes through several redactors, such as those of a worker, a master and raftctl.
 func TestRedactingTwiceChangesNothing(t *testing.T) {
 	once := Default.Text(`password=a --token b https://u:p@h/?sig=c secret="d"`)
-	if twice := Default.Text(once); twice != once {
-		t.Errorf("%s became %s", once, twice)
-	}
+	assert.Equal(t, once, Default.Text(once))
 }
 
 func TestURL(t *testing.T) {
@@ -178,9 +160,7 @@ func TestURL(t *testing.T) {
 		"https://host/a.jar#s3cret":         "https://host/a.jar#...",
 		"a.jar?s3cret":                      "a.jar?...",
 	} {
-		if got := URL(raw); got != want {
-			t.Errorf("URL(%q) = %q, want %q", raw, got, want)
-		}
+		assert.Equal(t, want, URL(raw), "URL(%q)", raw)
 	}
 }
 
@@ -211,8 +191,6 @@ func TestSparkNamesMatchesSecretsInValues(t *testing.T) {
 		"abfss://data@account.example/sales": false,
 		"spark://Worker@host:7078":           false,
 	} {
-		if got := names.MatchString(value); got != want {
-			t.Errorf("match of %q = %v, want %v", value, got, want)
-		}
+		assert.Equal(t, want, names.MatchString(value), "match of %q", value)
 	}
 }

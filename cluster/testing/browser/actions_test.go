@@ -13,6 +13,8 @@ import (
 
 	cdp "github.com/chromedp/cdproto/browser"
 	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master/backup"
@@ -28,22 +30,17 @@ func writeTokens(t *testing.T) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "tokens")
 	lines := "alice operate " + operateToken + "\nbob read " + readToken + "\n"
-	if err := os.WriteFile(path, []byte(lines), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(lines), 0o600))
 	return path
 }
 
 // signIn opens a page, which must ask for a token, and signs in.
 func signIn(tab *Tab, url, token string) {
 	tab.t.Helper()
-	if status := tab.Open(url); status != http.StatusUnauthorized {
-		tab.t.Fatalf("%s without a sign-in: status %d", url, status)
-	}
+	require.Equal(tab.t, http.StatusUnauthorized, tab.Open(url), "%s without a sign-in: status", url)
 	tab.Type("input[name=token]", token)
-	if status := tab.Follow(".sign-in button"); status != http.StatusOK || tab.URL() != url {
-		tab.t.Fatalf("signing in for %s led to %s with status %d", url, tab.URL(), status)
-	}
+	require.Equal(tab.t, http.StatusOK, tab.Follow(".sign-in button"))
+	require.Equal(tab.t, url, tab.URL())
 	tab.Errors()
 }
 
@@ -52,9 +49,7 @@ func startActionWorker(t *testing.T, c *harness.Cluster, host, webUI string) *te
 	w, err := testpeer.NewWorker(testpeer.WorkerConfig{
 		Common: testpeer.Common{Host: host, Masters: c.Addresses()}, WebUIURL: webUI, Cores: 2, Heartbeat: time.Second,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(w.Close)
 	eventually.True(t, "the worker to register", w.Registered)
 	return w
@@ -81,9 +76,7 @@ func startActionScene(t *testing.T) *actionScene {
 		Common: testpeer.Common{Host: harness.NewHost(t), Masters: s.Addresses()},
 		Name:   "nightly <b>report</b>", CoresPerExecutor: new(int32(1)),
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(s.app.Close)
 	eventually.True(t, "four executors", func() bool { return len(s.app.Executors()) == 4 })
 	return s
@@ -125,9 +118,7 @@ func TestActionsAreRefused(t *testing.T) {
 	refuseAll := func(caller, csrf string, want int) {
 		t.Helper()
 		for _, name := range names {
-			if status := postAction(tab, "/action/"+name+params, csrf); status != want {
-				t.Errorf("%s: %s has status %d, want %d", caller, name, status, want)
-			}
+			assert.Equal(t, want, postAction(tab, "/action/"+name+params, csrf), "%s: %s", caller, name)
 		}
 	}
 	leader := s.Leader()
@@ -156,14 +147,12 @@ func TestActionsAreRefused(t *testing.T) {
 		csrf := Eval[string](tab, `document.querySelector("input[name=csrfToken]").value`)
 		tab.Open(fmt.Sprintf(`data:text/html,<form method=post action="%s/action/kill%s">`+
 			`<input name=csrfToken value=%s><button>Go</button></form>`, m.WebURL(), params, csrf))
-		if status := tab.Follow("button"); status != http.StatusUnauthorized {
-			t.Errorf("a form on another site: status %d", status)
-		}
+		assert.Equal(t, http.StatusUnauthorized, tab.Follow("button"), "a form on another site: status")
 		tab.Errors()
 	}
-	if s.app.Removed() != "" || len(s.app.Executors()) != 4 || s.Leader() != leader {
-		t.Errorf("a refused action had an effect: %q, %v", s.app.Removed(), s.app.Executors())
-	}
+	assert.Empty(t, s.app.Removed(), "a refused action had an effect")
+	assert.Len(t, s.app.Executors(), 4)
+	assert.Same(t, leader, s.Leader())
 }
 
 func TestActionsAsOperator(t *testing.T) {
@@ -208,9 +197,7 @@ func TestActionsAsOperator(t *testing.T) {
 			before := s.Leader()
 			open("transfer-leadership")
 			confirm(tab, "raftctl transfer-leadership", "is the leader")
-			if s.Leader() == before {
-				t.Error("the leader has not changed")
-			}
+			assert.NotSame(t, before, s.Leader(), "the leader has not changed")
 			tab.Click(`dialog a[href*="/action/transfer-leadership"]`)
 			confirm(tab, "--to "+before.String(), before.String()+" is the leader")
 
@@ -232,9 +219,8 @@ func testDownloads(t *testing.T, tab *Tab, open func(action string)) {
 	t.Helper()
 	dir := t.TempDir()
 	behavior := cdp.SetDownloadBehaviorParams{Behavior: "allow", DownloadPath: dir}
-	if _, err := chromedp.Call(tab.ctx, cdp.SetDownloadBehavior, behavior); err != nil {
-		t.Fatal(err)
-	}
+	_, err := chromedp.Call(tab.ctx, cdp.SetDownloadBehavior, behavior)
+	require.NoError(t, err)
 	download := func(action, file string, verify func(path string) error) {
 		open(action)
 		tab.WaitText("dialog", "raftctl "+action)

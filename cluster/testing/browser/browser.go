@@ -20,6 +20,8 @@ import (
 
 	"github.com/chromedp/cdproto/emulation"
 	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -64,16 +66,12 @@ func Start(t testing.TB, options ...chromedp.ExecAllocatorOption) *Tab {
 		stopBrowser()
 		reader.Wait()
 	})
-	if err := chromedp.Do(ctx); err != nil {
-		t.Fatalf("start %s: %v", path, err)
-	}
+	require.NoError(t, chromedp.Do(ctx), "start %s", path)
 	// A Chromium that is killed, as by the cleanup above, leaves a directory in TMPDIR.
 	t.Cleanup(func() {
 		closing, cancel := context.WithTimeout(ctx, eventually.Timeout)
 		defer cancel()
-		if err := chromedp.Cancel(closing); err != nil {
-			t.Errorf("close %s: %v", path, err)
-		}
+		assert.NoError(t, chromedp.Cancel(closing), "close %s", path)
 	})
 	tab, messages := &Tab{t: t, ctx: ctx}, chromedp.Console(ctx)
 	reader.Go(func() {
@@ -96,9 +94,7 @@ func Start(t testing.TB, options ...chromedp.ExecAllocatorOption) *Tab {
 func Run[T any](tab *Tab, action chromedp.Action[T]) T {
 	tab.t.Helper()
 	result, err := try(tab, action)
-	if err != nil {
-		tab.t.Fatalf("browser: %v", err)
-	}
+	require.NoError(tab.t, err, "browser")
 	return result
 }
 
@@ -121,9 +117,8 @@ func (tab *Tab) Emulate(width int64, scheme string) {
 	media := emulation.SetEmulatedMediaParams{
 		Features: []*emulation.MediaFeature{{Name: "prefers-color-scheme", Value: scheme}},
 	}
-	if _, err := chromedp.Call(tab.ctx, emulation.SetEmulatedMedia, media); err != nil {
-		tab.t.Fatalf("emulate the color scheme: %v", err)
-	}
+	_, err := chromedp.Call(tab.ctx, emulation.SetEmulatedMedia, media)
+	require.NoError(tab.t, err, "emulate the color scheme")
 }
 
 // Open loads a page and returns its HTTP status.

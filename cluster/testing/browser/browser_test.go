@@ -3,6 +3,9 @@ package browser
 import (
 	"os"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // The name is short because Chromium puts a Unix socket in the directory, and that path has a limit of 107 bytes.
@@ -11,12 +14,8 @@ func TestCleanup(t *testing.T) {
 	t.Setenv("TMPDIR", dir)
 	t.Cleanup(func() { // runs after the cleanup of Start
 		left, err := os.ReadDir(dir)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if len(left) > 0 {
-			t.Errorf("Chromium has left %v", left)
-		}
+		require.NoError(t, err)
+		assert.Empty(t, left, "Chromium has left %v", left)
 	})
 	Start(t)
 }

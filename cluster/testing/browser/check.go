@@ -7,6 +7,8 @@ import (
 	"path/filepath"
 
 	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // The widths at which Check tests a page.
@@ -55,9 +57,9 @@ func (tab *Tab) Check(name string) {
 			for _, violation := range Eval[[]string](tab, axeViolations) {
 				tab.t.Errorf("%s: %s", variant, violation)
 			}
-			if content := Eval[int64](tab, "document.documentElement.scrollWidth"); content > width {
-				tab.t.Errorf("%s: the page is %d pixels wide and scrolls sideways", variant, content)
-			}
+			content := Eval[int64](tab, "document.documentElement.scrollWidth")
+			assert.LessOrEqual(tab.t, content, width,
+				"%s: the page is %d pixels wide and scrolls sideways", variant, content)
 		}
 	}
 	for _, link := range Eval[[]string](tab, deadLinks) {
@@ -74,10 +76,6 @@ func (tab *Tab) Screenshot(name string) {
 	const png = 100 // lower qualities select JPEG
 	image := Run(tab, chromedp.FullScreenshot(png))
 	dir := ScreenshotDir()
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		tab.t.Fatalf("save a screenshot: %v", err)
-	}
-	if err := os.WriteFile(filepath.Join(dir, name+".png"), image, 0o644); err != nil {
-		tab.t.Fatalf("save a screenshot: %v", err)
-	}
+	require.NoError(tab.t, os.MkdirAll(dir, 0o755), "save a screenshot")
+	require.NoError(tab.t, os.WriteFile(filepath.Join(dir, name+".png"), image, 0o644), "save a screenshot")
 }

@@ -4,10 +4,11 @@ import (
 	"fmt"
 	"net/url"
 	"slices"
-	"strings"
 	"testing"
 
 	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -31,9 +32,7 @@ func startSmallCluster(t *testing.T) smallCluster {
 	peer := func() testpeer.Common { return testpeer.Common{Host: harness.NewHost(t), Masters: c.Addresses()} }
 	startWorker := func() *testpeer.Worker {
 		w, err := testpeer.NewWorker(testpeer.WorkerConfig{Common: peer(), Cores: 8, MemoryMB: 16384})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(w.Close)
 		eventually.True(t, "the worker to register", w.Registered)
 		return w
@@ -42,9 +41,7 @@ func startSmallCluster(t *testing.T) smallCluster {
 		a, err := testpeer.NewApp(testpeer.AppConfig{
 			Common: peer(), Name: name, MemoryMB: memoryMB, MaxCores: new(int32(4)), CoresPerExecutor: new(int32(2)),
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(a.Close)
 		eventually.True(t, "the application to register", func() bool { return a.ID() != "" })
 		return a.ID()
@@ -54,14 +51,10 @@ func startSmallCluster(t *testing.T) smallCluster {
 	c.running, c.waiting = startApp(markup, 1024), startApp("too-large", 65536)
 
 	client, err := testpeer.NewSubmitClient(testpeer.SubmitConfig{Common: peer()})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer client.Close()
 	submitted, err := client.Submit(t.Context(), testpeer.DriverJob(markup, 1, 1024, false, c.Addresses()...))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	c.driver = *submitted.DriverID
 	return c
 }
@@ -74,9 +67,8 @@ func TestSmoke(t *testing.T) {
 	tab.WaitText("#attention", "too-large cannot start")
 	tab.WaitText("#largest", markup)
 	tab.Check("overview")
-	if height := Eval[int](tab, "document.documentElement.scrollHeight"); height > 900 {
-		t.Errorf("the overview is %d pixels high, more than one screen", height)
-	}
+	height := Eval[int](tab, "document.documentElement.scrollHeight")
+	assert.LessOrEqual(t, height, 900, "the overview is %d pixels high, more than one screen", height)
 
 	tab.Follow(`#attention a[href*="appId"]`)
 	tab.WaitText("main", "spark.executor.memory")
@@ -121,9 +113,7 @@ func TestThemeSearchKeyAndPause(t *testing.T) {
 	light := Eval[string](tab, background)
 	tab.Type("#theme", "D")
 	tab.Load(chromedp.Reload())
-	if Eval[string](tab, background) == light {
-		t.Error("the dark theme did not survive a reload")
-	}
+	assert.NotEqual(t, light, Eval[string](tab, background), "the dark theme did not survive a reload")
 
 	Run(tab, chromedp.KeyEvent("/"))
 	tab.Wait(`document.activeElement.id === "search"`)
@@ -133,9 +123,8 @@ func TestThemeSearchKeyAndPause(t *testing.T) {
 	c.Standbys()[0].Kill()
 	tab.Wait(`Date.now() - lastResponse > offlineMillis + pollMillis`)
 	health := tab.Text("#health, #offline")
-	if !strings.HasPrefix(health, "Healthy") || strings.Contains(health, "respond") {
-		t.Errorf("a paused page shows %q", health)
-	}
+	assert.Regexp(t, `^Healthy`, health)
+	assert.NotContains(t, health, "respond")
 	tab.Click("#pause")
 	tab.WaitText("#health", "At risk")
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -18,13 +19,10 @@ func addWorker(t *testing.T, c *harness.Cluster, id, host string) *testpeer.Work
 	w, err := testpeer.NewWorker(testpeer.WorkerConfig{
 		Common: testpeer.Common{Host: host, Masters: c.Addresses()}, ID: id,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(w.Close)
-	if _, err := w.Log().Wait("RegisteredWorker", eventually.Timeout); err != nil {
-		t.Fatal(err)
-	}
+	_, err = w.Log().Wait("RegisteredWorker", eventually.Timeout)
+	require.NoError(t, err)
 	return w
 }
 
@@ -73,9 +71,7 @@ func TestSortFilterAndPageSurvive(t *testing.T) {
 		got := Eval[string](tab, `[document.querySelector("tbody tr").id, document.querySelector("#filter").value,
 			document.querySelector("[name=state]").value, document.querySelector("[aria-sort=descending]").innerText
 		].join(" ")`)
-		if want := firstRow + " odd ALIVE Worker"; strings.TrimSpace(got) != want {
-			t.Fatalf("%s: %q, want %q", when, got, want)
-		}
+		require.Equal(t, firstRow+" odd ALIVE Worker", strings.TrimSpace(got), "%s: %q", when, got)
 	}
 	tab.Open(c.Leader().WebURL() + "/workers/?state=ALIVE")
 	tab.Follow(`th a[href*="sort=id"]`)

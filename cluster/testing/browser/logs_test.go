@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/realspark"
@@ -33,9 +35,8 @@ func TestExecutorLogsThroughTheMaster(t *testing.T) {
 		"spark.scheduler.minRegisteredResourcesRatio": "1", "spark.cores.max": "2",
 	}}).WaitStarted()
 	executors, err := leader.Executors()
-	if err != nil || len(executors) != 2 {
-		t.Fatal(executors, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, executors, 2)
 	standby := c.Standbys(leader)[0]
 	for stage, e := range executors {
 		worker := workers[0]
@@ -72,14 +73,11 @@ func TestExecutorLogsThroughTheMaster(t *testing.T) {
 			return err
 		})
 	}
-	if err := os.RemoveAll(filepath.Join(workers[0].WorkDir(), executors[0].AppID)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.RemoveAll(filepath.Join(workers[0].WorkDir(), executors[0].AppID)))
 	for _, e := range executors {
 		status, body, err := standby.Get(fmt.Sprintf("/v1/logs?app=%s&executor=%d", e.AppID, e.ID))
-		if cleaned := status == 404 && strings.Contains(body, "cleaned"); cleaned != (e.WorkerID == workerIDs[0]) {
-			t.Errorf("after the cleanup of Spark's worker: %d %.300s, %v", status, body, err)
-		}
+		assert.Equal(t, e.WorkerID == workerIDs[0], status == 404 && strings.Contains(body, "cleaned"),
+			"after the cleanup of Spark's worker: %d %.300s, %v", status, body, err)
 	}
 }
 
@@ -91,9 +89,7 @@ func checkLogViewer(t *testing.T, tab *Tab, path string) {
 			_, err = f.WriteString(text)
 			defer f.Close()
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	const markup = `<img src=x onerror="window.injected=1"></span></pre><script>window.injected=1</script>`
 	write(strings.Repeat("26/12/01 10:00:00 INFO Filler: a line\n", 100) + "26/12/01 10:00:00 WARN Job: slow\n" +
@@ -106,10 +102,8 @@ func checkLogViewer(t *testing.T, tab *Tab, path string) {
 	write("26/12/01 10:00:02 INFO Job: while scrolled up\n")
 	Eval[int64](tab, "window.written = Date.now()")
 	tab.Wait(`lastResponse > written + pollMillis`)
-	if strings.Contains(tab.Text("#log"), "while scrolled up") ||
-		Eval[int](tab, `document.getElementById("log").scrollTop`) != 100 {
-		t.Error("the log has moved while it was scrolled up")
-	}
+	assert.NotContains(t, tab.Text("#log"), "while scrolled up", "the log has moved while it was scrolled up")
+	assert.Equal(t, 100, Eval[int](tab, `document.getElementById("log").scrollTop`))
 	Eval[int](tab, `document.getElementById("log").scrollTop = 1e9`)
 	tab.WaitText("#log", "while scrolled up")
 	tab.Wait(logIsAtEnd)
@@ -119,7 +113,7 @@ func checkLogViewer(t *testing.T, tab *Tab, path string) {
 	tab.Emulate(Wide, "light")
 
 	tab.Load(chromedp.SendKeys(chromedp.CSS("#log-search"), "job.java\n"))
-	if text := tab.Text("#log"); !strings.Contains(text, "ERROR Job") || strings.Contains(text, "Filler") {
-		t.Errorf("the result of the search: %.500s", text)
-	}
+	text := tab.Text("#log")
+	assert.Contains(t, text, "ERROR Job", "the result of the search")
+	assert.NotContains(t, text, "Filler")
 }

@@ -6,6 +6,8 @@ import (
 	"os"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/realspark"
 )
 
@@ -33,8 +35,6 @@ func skipUnlessFull(t *testing.T) {
 func newestSpark(t *testing.T) realspark.Spark {
 	t.Helper()
 	spark, err := realspark.Install(t.Context(), "4.3.0", t.Logf)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return spark
 }

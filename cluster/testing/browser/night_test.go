@@ -9,6 +9,7 @@ import (
 	"time"
 
 	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
@@ -38,17 +39,13 @@ func (n night) peer() testpeer.Common {
 func (n night) startWorker() (w *testpeer.Worker, stop func()) {
 	peer := n.peer()
 	listener, err := net.Listen("tcp", net.JoinHostPort(peer.Host, "0"))
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	require.NoError(n.t, err)
 	ui := &http.Server{Handler: http.HandlerFunc(serveFailedLog), ReadHeaderTimeout: eventually.Timeout}
 	go func() { _ = ui.Serve(listener) }() // until Close
 	w, err = testpeer.NewWorker(testpeer.WorkerConfig{
 		Common: peer, Cores: 8, MemoryMB: 16384, WebUIURL: "http://" + listener.Addr().String(),
 	})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	require.NoError(n.t, err)
 	stop = func() {
 		w.Close()
 		_ = ui.Close() // it may be closed already
@@ -68,9 +65,7 @@ func serveFailedLog(w http.ResponseWriter, r *http.Request) {
 
 func (n night) startApp(name string) *testpeer.App {
 	a, err := testpeer.NewApp(testpeer.AppConfig{Common: n.peer(), Name: name, MaxCores: new(int32(4))})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	require.NoError(n.t, err)
 	n.t.Cleanup(a.Close)
 	eventually.True(n.t, "the application to register", func() bool { return a.ID() != "" })
 	return a
@@ -79,17 +74,13 @@ func (n night) startApp(name string) *testpeer.App {
 // failDriver runs a driver on the only worker, and has it fail.
 func (n night) failDriver(w *testpeer.Worker, name, user string) string {
 	client, err := testpeer.NewSubmitClient(testpeer.SubmitConfig{Common: n.peer()})
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	require.NoError(n.t, err)
 	defer client.Close()
 	job := testpeer.DriverJob("com.example.Billing", 1, 1024, false, n.Addresses()...)
 	job.Command.JavaOpts = append(job.Command.JavaOpts, "-Dspark.app.name="+name)
 	job.Command.Environment[0].Value = user
 	submitted, err := client.Submit(n.t.Context(), job)
-	if err != nil {
-		n.t.Fatal(err)
-	}
+	require.NoError(n.t, err)
 	eventually.True(n.t, "the driver to start", func() bool { return len(w.Drivers()) == 1 })
 	w.EndDriver(*submitted.DriverID, sparkmsg.DriverFailed)
 	return *submitted.DriverID

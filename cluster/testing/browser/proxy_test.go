@@ -11,6 +11,8 @@ import (
 	"testing"
 
 	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/harness"
@@ -74,9 +76,7 @@ addEventListener("message", (e) => { clearInterval(timer); location = e.origin +
 func startHostileUI(t *testing.T, host string, leaks *atomic.Int32) string {
 	t.Helper()
 	ln, err := net.Listen("tcp", host+":0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s := &httptest.Server{Listener: ln, Config: &http.Server{Handler: http.HandlerFunc(
 		func(w http.ResponseWriter, r *http.Request) {
 			if strings.Contains(r.Header.Get("Cookie"), "sign_in") {
@@ -127,10 +127,9 @@ func TestProxiedPageCannotUseSignIn(t *testing.T) {
 		tab.Open(page)
 		for _, name := range Eval[[]string](tab, "Object.keys(attacks)") {
 			got := Eval[string](tab, fmt.Sprintf("attack(%q)", name))
-			if strings.Contains(got, "csrfToken") || strings.Contains(got, "raftmaster") ||
-				(name == "own path") != (got == "own data") {
-				t.Errorf("%s: %s has read %.200q", origin, name, got)
-			}
+			assert.NotContains(t, got, "csrfToken", "%s: %s", origin, name)
+			assert.NotContains(t, got, "raftmaster", "%s: %s", origin, name)
+			assert.Equal(t, got == "own data", name == "own path", "%s: %s", origin, name)
 		}
 		// The page cannot learn the CSRF token, but even with it the browser does not send the form.
 		Eval[string](tab, fmt.Sprintf("forge(%q, %q)", drain, csrf))
@@ -141,9 +140,8 @@ func TestProxiedPageCannotUseSignIn(t *testing.T) {
 		tab.Click(`[formaction$="/action/drain"]`)
 		tab.WaitText("dialog", "Stops placing new work")
 	}
-	if m.Server().State().Drained(host) || leaks.Load() > 0 {
-		t.Errorf("the host is drained, or the peer has seen the sign-in in %d requests", leaks.Load())
-	}
+	assert.False(t, m.Server().State().Drained(host), "the host is drained: m.Server().State().Drained(host)")
+	assert.LessOrEqual(t, leaks.Load(), int32(0))
 }
 
 // A job can obtain a window that has the console's origin and no content security policy.
@@ -179,9 +177,7 @@ func TestUnconfinedWindowCannotUseSignIn(t *testing.T) {
 				`popup.fetch("/").then(r => r.text())`,
 				`popup.navigator.serviceWorker.register(own + "static/worker.js").then(() => "csrfToken", () => "")`,
 			} {
-				if strings.Contains(Eval[string](tab, attack), "csrfToken") {
-					t.Errorf("the attack has succeeded: %s", attack)
-				}
+				assert.NotContains(t, Eval[string](tab, attack), "csrfToken", "the attack has succeeded: %s", attack)
 			}
 		})
 	}
@@ -213,8 +209,6 @@ func TestProxiedSparkUIWorksWithSignIn(t *testing.T) {
 	Eval[chromedp.Void](tab, `document.querySelector(".log-more-btn").click()`)
 	tab.WaitText("#log-data", "Showing 200 Bytes")
 	for _, message := range tab.Errors() {
-		if !strings.Contains(message, "favicon") {
-			t.Errorf("console error: %s", message)
-		}
+		assert.Contains(t, message, "favicon", "console error")
 	}
 }

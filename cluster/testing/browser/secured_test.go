@@ -13,6 +13,8 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/realspark"
@@ -42,18 +44,15 @@ func startSecuredCluster(t *testing.T, spark realspark.Spark, masters int, kind 
 func (c *securedCluster) read(name string) string {
 	c.t.Helper()
 	data, err := os.ReadFile(filepath.Join(c.dir, name))
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	return strings.TrimSpace(string(data))
 }
 
 func (c *securedCluster) raftctl(into any, args ...string) {
 	c.t.Helper()
 	code, err := c.Raftctl(into, append([]string{"--config", filepath.Join(c.dir, "raftctl", "config")}, args...)...)
-	if err != nil || code != 0 {
-		c.t.Fatalf("raftctl %v: exit code %d, %v", args, code, err)
-	}
+	require.NoError(c.t, err, "raftctl %v", args)
+	require.Zero(c.t, code, "raftctl %v", args)
 }
 
 func (c *securedCluster) signInAsReader(m *realspark.Master) {
@@ -117,13 +116,9 @@ func (c *securedCluster) checkClosed(m *realspark.Master, id string) {
 	}
 	encoded := regexp.MustCompile(`secretKey (\S+)`).FindStringSubmatch(c.read("client/spark-defaults.conf"))[1]
 	key, err := base64.RawURLEncoding.DecodeString(encoded)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	jws, err := jwt.New(jwt.SigningMethodHS256).SignedString(key)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	got := map[string]int{
 		"reader's kill":      c.tab.Open(m.WebURL() + "/proxy/" + id + "/jobs/job/kill/?id=0"),
 		"outsider at driver": c.status(driver+"/jobs/", ""),
@@ -141,32 +136,27 @@ func (c *securedCluster) checkClosed(m *realspark.Master, id string) {
 	}
 	c.tab.WaitText("main", "has the role read")
 	c.tab.Errors()
-	if out := c.filesWith(encoded, m.DataDir()); len(out) > 0 {
-		c.t.Errorf("the key of the jobs is stored in %v", out)
-	}
+	out := c.filesWith(encoded, m.DataDir())
+	assert.Empty(c.t, out, "the key of the jobs is stored in %v", out)
 }
 
 func (c *securedCluster) status(url, token string) int {
 	c.t.Helper()
 	r, err := http.NewRequestWithContext(c.t.Context(), http.MethodGet, url, nil)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	if token != "" {
 		r.Header.Set("Authorization", "Bearer "+token)
 	}
 	transport := &http.Transport{DisableKeepAlives: true, TLSClientConfig: &tls.Config{InsecureSkipVerify: true}}
 	resp, err := transport.RoundTrip(r)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	defer resp.Body.Close()
 	return resp.StatusCode
 }
 
 func (c *securedCluster) filesWith(text, dir string) (names []string) {
 	c.t.Helper()
-	if err := filepath.WalkDir(dir, func(path string, entry os.DirEntry, err error) error {
+	err := filepath.WalkDir(dir, func(path string, entry os.DirEntry, err error) error {
 		if err != nil || !entry.Type().IsRegular() {
 			return err
 		}
@@ -175,9 +165,8 @@ func (c *securedCluster) filesWith(text, dir string) (names []string) {
 			names = append(names, path)
 		}
 		return err
-	}); err != nil {
-		c.t.Fatal(err)
-	}
+	})
+	require.NoError(c.t, err)
 	return names
 }
 
@@ -200,9 +189,8 @@ func TestSecuredSparkUIInClientMode(t *testing.T) {
 	c.checkClosed(first, app.ID)
 	c.tab.Open(first.WebURL() + "/app/?appId=" + app.ID)
 	c.tab.WaitText("main", c.spark.Release)
-	if logs := c.filesWith("NullPointerException", filepath.Join(c.dir, "..", "log")); len(logs) > 0 {
-		t.Errorf("the lookup of the release has caused an exception in %v", logs)
-	}
+	logs := c.filesWith("NullPointerException", filepath.Join(c.dir, "..", "log"))
+	assert.Empty(t, logs, "the lookup of the release has caused an exception in %v", logs)
 
 	first.Kill()
 	second := c.WaitLeader(first)
@@ -253,9 +241,7 @@ func TestSecuredSparkUIInClusterMode(t *testing.T) {
 func TestSecuredSpark3RunsWithoutUI(t *testing.T) {
 	skipUnlessFull(t)
 	spark, err := realspark.Install(t.Context(), "3.5.10", t.Logf)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	c := startSecuredCluster(t, spark, 1, realspark.WorkerRaft)
 	m := c.WaitLeader()
 	c.signInAsReader(m)

@@ -4,6 +4,9 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/cluster/testing/testpeer"
@@ -17,9 +20,7 @@ func TestFairSharing(t *testing.T) {
 			Common: testpeer.Common{Host: harness.NewHost(t), Masters: s.Addresses()},
 			Name:   name, CoresPerExecutor: new(int32(1)),
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(app.Close)
 		eventually.True(t, name+" to register", func() bool { return app.ID() != "" })
 		return app
@@ -29,9 +30,8 @@ func TestFairSharing(t *testing.T) {
 
 	signIn(tab, base+"/sharing/", readToken)
 	tab.WaitText("#setting", "in the order of their arrival")
-	if status := postAction(tab, "/action/sharing-on", ""); status != http.StatusForbidden {
-		t.Errorf("a reader's attempt has status %d", status)
-	}
+	status := postAction(tab, "/action/sharing-on", "")
+	assert.Equal(t, http.StatusForbidden, status, "a reader's attempt has status %d", status)
 	tab.Follow(".account button")
 
 	signIn(tab, base+"/sharing/", operateToken)

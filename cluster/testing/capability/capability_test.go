@@ -7,6 +7,8 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // recorder records how a test ends.
@@ -35,9 +37,7 @@ func outcomeOf(t *testing.T, test func(testing.TB)) string {
 
 func TestMissingCapabilitySkipsUnlessRequired(t *testing.T) {
 	self, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	noRoot := "root is needed to mount"
 	if os.Geteuid() == 0 {
 		noRoot = ""

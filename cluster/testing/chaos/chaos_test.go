@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/realspark"
 )
 
@@ -109,17 +112,12 @@ func TestPlantedBugsAreFound(t *testing.T) {
 		t.Run(bug.name, func(t *testing.T) {
 			t.Parallel()
 			bin, err := build(t.TempDir(), bug.patch)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			options := Options{Masters: 3, Programs: bin, capabilities: available}
 			v := newRunner(t, plan{Options: options, seed: 1, faults: 30, kinds: bug.kinds}).run()
-			if v == nil {
-				t.Fatalf("no violation, want one of %s", bug.promise)
-			}
-			if t.Logf("violation of %s: %v", v.promise, v.err); v.promise != bug.promise {
-				t.Errorf("want a violation of %s", bug.promise)
-			}
+			require.NotNil(t, v, "no violation, want one of %s", bug.promise)
+			t.Logf("violation of %s: %v", v.promise, v.err)
+			assert.Equal(t, bug.promise, v.promise)
 		})
 	}
 }
@@ -130,10 +128,8 @@ func TestPatchesApply(t *testing.T) {
 	for _, bug := range plantedBugs {
 		all = append(all, bug.patch)
 	}
-	if _, err := realspark.ApplyPatches(all); err != nil {
-		t.Error(err)
-	}
-	if _, err := realspark.ApplyPatches([]realspark.Patch{patch("fsm", "no such text", "")}); err == nil {
-		t.Error("a patch without a match was applied")
-	}
+	_, err := realspark.ApplyPatches(all)
+	assert.NoError(t, err)
+	_, err = realspark.ApplyPatches([]realspark.Patch{patch("fsm", "no such text", "")})
+	assert.Error(t, err, "a patch without a match was applied")
 }

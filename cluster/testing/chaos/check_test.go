@@ -1,9 +1,10 @@
 package chaos
 
 import (
-	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/testing/realspark"
 	"raftmaster/transport/adminapi"
@@ -44,9 +45,7 @@ func TestLinearizabilityCheck(t *testing.T) {
 		"late outcome":               {placed, read(2, 3, "UNKNOWN"), read(4, 5, "FINISHED")},
 		"concurrent submissions":     {submitted(0, 2, "d-2", true), submitted(1, 3, "d-1", true)},
 	} {
-		if err := checkLinearizable(h); err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
+		assert.NoError(t, checkLinearizable(h), name)
 	}
 	for name, h := range map[string]history{
 		"acknowledged driver not found": {queued, read(2, 3, "")},
@@ -62,9 +61,7 @@ func TestLinearizabilityCheck(t *testing.T) {
 		"ID assigned twice":             {queued, submitted(2, 3, "d-1", true)},
 		"counter went back":             {submitted(0, 1, "d-2", true), submitted(2, 3, "d-1", true)},
 	} {
-		if err := checkLinearizable(h); err == nil || !strings.Contains(err.Error(), "not linearizable") {
-			t.Errorf("%s: got %v, want a violation", name, err)
-		}
+		assert.ErrorContains(t, checkLinearizable(h), "not linearizable", name)
 	}
 }
 
@@ -82,30 +79,25 @@ func TestFinalStateCheck(t *testing.T) {
 		{rejected, nil, true}, {rejected, drivers[:1], false},
 		{unknown, nil, true}, {unknown, drivers[:1], true}, {unknown, drivers, false},
 	} {
-		if err := checkFinalState([]operation{tt.op}, tt.listed); (err == nil) != tt.valid {
-			t.Errorf("%v with %d drivers: got %v, want valid = %v", tt.op, len(tt.listed), err, tt.valid)
-		}
+		err := checkFinalState([]operation{tt.op}, tt.listed)
+		assert.Equal(t, tt.valid, err == nil, "%v with %d drivers: got %v", tt.op, len(tt.listed), err)
 	}
 }
 
 func TestStartsCheck(t *testing.T) {
 	finished := []adminapi.Driver{{ID: "d-1", MainClass: "Job", State: "FINISHED"}}
 	for starts, valid := range []bool{false, true, false} {
-		if err := checkStarts(map[string][]string{"Job": make([]string, starts)}, finished); (err == nil) != valid {
-			t.Errorf("%d starts: got %v, want valid = %v", starts, err, valid)
-		}
+		err := checkStarts(map[string][]string{"Job": make([]string, starts)}, finished)
+		assert.Equal(t, valid, err == nil, "%d starts: got %v", starts, err)
 	}
 }
 
 func TestWritesAreJudgedByTheirStart(t *testing.T) {
 	l := &Load{writes: []period{{at(0), at(1)}, {at(5), at(6)}, {at(2), at(8)}}}
-	if !l.wroteSince(at(4)) || l.wroteSince(at(7)) {
-		t.Errorf("wrote since 4: %v, since 7: %v; want only the first", l.wroteSince(at(4)), l.wroteSince(at(7)))
-	}
+	assert.True(t, l.wroteSince(at(4)), "wrote since 4, since 7: l.wroteSince(at(4))")
+	assert.False(t, l.wroteSince(at(7)), "wrote since 4, since 7: l.wroteSince(at(7))")
 	for window, want := range map[[2]int]time.Duration{{0, 9}: 5, {3, 9}: 3, {7, 20}: 12, {2, 4}: 2} {
-		if got := l.LongestPause(at(window[0]), at(window[1])); got != want*time.Second {
-			t.Errorf("longest pause in %v is %v, want %v", window, got, want*time.Second)
-		}
+		assert.Equal(t, want*time.Second, l.LongestPause(at(window[0]), at(window[1])), "longest pause in %v", window)
 	}
 }
 
@@ -126,20 +118,14 @@ func TestHasMajority(t *testing.T) {
 		"one master joins the sides": {[]*fault{split(m[:2], m[3:]), down(m[4:])}, true},
 		"two partitions":             {[]*fault{split(m[:2], m[2:]), split(m[:3], m[3:])}, false},
 	} {
-		if got := hasMajority(m, tt.active); got != tt.want {
-			t.Errorf("%s: got %v, want %v", name, got, tt.want)
-		}
+		assert.Equal(t, tt.want, hasMajority(m, tt.active), name)
 	}
 }
 
 func TestOverloadIsDiscounted(t *testing.T) {
 	const step = 80 * time.Millisecond
 	for runnable, want := range map[int]time.Duration{0: step, 2: step, 8: step / 4, 1000: step / maxSlowdown} {
-		if got := discount(step, runnable, 2); got != want {
-			t.Errorf("%d runnable threads: got %v, want %v", runnable, got, want)
-		}
+		assert.Equal(t, want, discount(step, runnable, 2), "%d runnable threads", runnable)
 	}
-	if got := discount(time.Minute, 1, 2); got != maxStep {
-		t.Errorf("a stall counts as %v, want %v", got, maxStep)
-	}
+	assert.Equal(t, maxStep, discount(time.Minute, 1, 2))
 }

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/client/submit"
 	"raftmaster/cluster/disk"
 	"raftmaster/cluster/master/node"
@@ -173,9 +175,7 @@ func (c *Cluster) startNameServers() string {
 
 func (c *Cluster) must(err error) {
 	c.t.Helper()
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 }
 
 func (c *Cluster) writeFile(path, text string) {

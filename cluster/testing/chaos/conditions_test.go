@@ -10,20 +10,22 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/netns"
 	"raftmaster/transport/adminapi"
 )
 
 func TestConditionsAreParsedAsPrinted(t *testing.T) {
 	for _, want := range append(drawConditions(1, 3), conditions{}) {
-		if got, err := parseConditions(want.String()); got != want || err != nil {
-			t.Errorf("%v is parsed as %v, %v", want, got, err)
-		}
+		got, err := parseConditions(want.String())
+		assert.Equal(t, want, got)
+		assert.NoError(t, err)
 	}
 	for _, text := range []string{"", "sync", "rtt=5", "dns=slow", "workers=kept"} {
-		if c, err := parseConditions(text); err == nil {
-			t.Errorf("%q is parsed as %v, want an error", text, c)
-		}
+		c, err := parseConditions(text)
+		assert.Error(t, err, "%q is parsed as %v", text, c)
 	}
 }
 
@@ -39,17 +41,13 @@ func TestLongRunCoversAllConditions(t *testing.T) {
 	for seed := range uint64(100) {
 		list := drawConditions(seed, 3)
 		for name, match := range required {
-			if !slices.ContainsFunc(list, match) {
-				t.Errorf("seed %d lacks %s: %v", seed, name, list)
-			}
+			assert.True(t, slices.ContainsFunc(list, match), "seed %d lacks %s: %v", seed, name, list)
 		}
 		faults := 0
 		for _, c := range list {
 			faults += faultsOfPhase(c) + maxOverlap
 		}
-		if faults > longFaults {
-			t.Fatalf("seed %d needs up to %d faults, but a long run has %d", seed, faults, longFaults)
-		}
+		require.LessOrEqual(t, faults, longFaults, "seed %d needs up to %d faults", seed, faults)
 	}
 }
 
@@ -58,9 +56,16 @@ func TestDefaultRunIsHostile(t *testing.T) {
 	a, b := drawConditions(defaultSeed, 3)[0], drawConditions(defaultSeed, 5)[0]
 	slow := max(a.sync, b.sync) == promisedSync && max(a.roundTrip, b.roundTrip) == promisedRoundTrip
 	broken := (a.dns == dnsDead || b.dns == dnsDead) && (a.lostWorkers || b.lostWorkers)
-	if !slow || !broken || !a.promised() || !b.promised() {
-		t.Errorf("the default seed gives %v and %v; choose one with every condition, within the promised range", a, b)
-	}
+	require.True(t, slow,
+		"the default seed gives %v and %v; choose one with every condition, within the promised range", a, b)
+	require.True(t, broken,
+		"the default seed gives %v and %v; choose one with every condition, within the promised range", a, b)
+	assert.True(t, a.promised(),
+		"a.promised(): the default seed gives %v and %v; choose one with every condition, within the promised range", a,
+		b)
+	assert.True(t, b.promised(),
+		"b.promised(): the default seed gives %v and %v; choose one with every condition, within the promised range", a,
+		b)
 }
 
 func TestSyncsAreDelayed(t *testing.T) {
@@ -71,17 +76,11 @@ func TestSyncsAreDelayed(t *testing.T) {
 	dir := t.TempDir()
 	disks.set(dir, delay)
 	file, err := os.Create(filepath.Join(dir, "file"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer file.Close()
 	began := time.Now()
-	if err := errors.Join(file.Sync(), syscall.Fdatasync(int(file.Fd()))); err != nil {
-		t.Fatal(err)
-	}
-	if took := time.Since(began); took < 2*delay {
-		t.Errorf("two syncs took %v, want at least %v", took, 2*delay)
-	}
+	require.NoError(t, errors.Join(file.Sync(), syscall.Fdatasync(int(file.Fd()))))
+	assert.GreaterOrEqual(t, time.Since(began), 2*delay)
 }
 
 func TestPacketsAreDelayed(t *testing.T) {
@@ -90,36 +89,25 @@ func TestPacketsAreDelayed(t *testing.T) {
 	}
 	const roundTrip = 100 * time.Millisecond
 	network, err := netns.NewDelayed(1)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	network.Delay(roundTrip)
 	for range 2 { // the first attempt also waits for ARP
 		began := time.Now()
-		if _, err := net.Dial("tcp", network.Subnet+"1:1"); !errors.Is(err, syscall.ECONNREFUSED) {
-			t.Errorf("dial: %v, want a refusal", err)
-		}
-		if took := time.Since(began); took < roundTrip/2 {
-			t.Errorf("the refusal took %v, want at least %v", took, roundTrip/2)
-		}
+		_, err := net.Dial("tcp", network.Subnet+"1:1")
+		assert.ErrorIs(t, err, syscall.ECONNREFUSED, "dial")
+		assert.GreaterOrEqual(t, time.Since(began), roundTrip/2)
 	}
-	if err := network.Remove(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, network.Remove())
 }
 
 func TestWorkersCheck(t *testing.T) {
 	before := []adminapi.Worker{{ID: "w", RegisteredMillis: 1}}
-	if err := checkWorkersKept(before, before); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, checkWorkersKept(before, before))
 	for name, after := range map[string][]adminapi.Worker{
 		"missing":         nil,
 		"dead":            {{ID: "w", RegisteredMillis: 1, DiedMillis: 2}},
 		"registered anew": {{ID: "w", RegisteredMillis: 3}},
 	} {
-		if checkWorkersKept(before, after) == nil {
-			t.Errorf("a worker that is %s counts as kept", name)
-		}
+		assert.Error(t, checkWorkersKept(before, after), "a worker that is %s counts as kept", name)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/disk"
 	"raftmaster/cluster/testing/capability"
@@ -74,9 +75,7 @@ func TestPowerLoss(t *testing.T) {
 					scenario.run(p, round)
 					p.requireRecovery()
 				})
-				if v != nil {
-					t.Fatalf("round %+v: %v", round, v)
-				}
+				require.Nil(t, v, "round %+v", round)
 			}
 			if *timeline {
 				t.Logf("timeline:\n%s", strings.Join(p.timeline, "\n"))

@@ -4,6 +4,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/eventually"
 )
 
@@ -37,9 +39,7 @@ func TestRollingRestart(t *testing.T) {
 	for range rounds {
 		for _, m := range c.Masters() {
 			awaitHealth()
-			if code := m.Stop(); code != 0 {
-				t.Fatalf("%s exited with code %d", m.Name(), code)
-			}
+			require.Zero(t, m.Stop(), "%s exited with code", m.Name())
 			awaitWrite("without " + m.Name())
 			m.Start()
 		}

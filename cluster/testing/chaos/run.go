@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/realspark"
 	"raftmaster/transport/adminapi"
 )
@@ -108,9 +111,7 @@ func newRunner(t testing.TB, p plan) *runner {
 			r.kinds = append(r.kinds, kind)
 		}
 	}
-	if len(r.kinds) == 0 {
-		t.Fatalf("none of the faults %q exists and is possible on this machine", p.kinds)
-	}
+	require.NotEmpty(t, r.kinds, "none of the faults %q exists and is possible on this machine", p.kinds)
 	r.load = r.StartLoad(p.seed)
 	t.Cleanup(r.explainFailure)
 	return r
@@ -182,9 +183,8 @@ func (r *runner) nextKind() faultKind {
 		r.deck = append(r.deck, fresh...)
 	}
 	i := slices.IndexFunc(r.deck, suits)
-	if i < 0 {
-		r.t.Fatalf("none of the faults %q is possible with %v; choose others with -conditions", r.plan.kinds, r.conditions)
-	}
+	require.GreaterOrEqual(r.t, i, 0,
+		"none of the faults %q is possible with %v; choose others with -conditions", r.plan.kinds, r.conditions)
 	kind := r.deck[i]
 	r.deck = slices.Delete(r.deck, i, i+1)
 	return kind
@@ -436,9 +436,7 @@ func (r *runner) checkHistory() {
 	r.require(promiseAtMostOnce, checkStarts(r.starts(), drivers))
 	r.require(promiseConsistency, checkFinalState(history, drivers))
 	r.require(promiseConsistency, checkLinearizable(history))
-	if len(r.starts()) == 0 {
-		r.t.Error("no driver was started, so the run shows nothing about repeated starts")
-	}
+	assert.NotEmpty(r.t, r.starts(), "no driver was started, so the run shows nothing about repeated starts")
 }
 
 func (r *runner) summary(whole period) string {

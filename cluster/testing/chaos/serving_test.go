@@ -22,9 +22,7 @@ func underLoad(t *testing.T, steps func(r *runner)) {
 		r.await(promiseLiveness, `"raftctl health" to exit 0`, settleLimit, r.hasTolerance)
 		steps(r)
 	})
-	if v != nil {
-		t.Fatal(v)
-	}
+	require.Nil(t, v)
 }
 
 // requireStarts requires that submissions are acknowledged, and that the workers start more drivers.

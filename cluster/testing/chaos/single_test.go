@@ -8,6 +8,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/realspark"
 )
 
@@ -86,9 +88,8 @@ func TestSingleFaults(t *testing.T) {
 	if !*singleFaults {
 		t.Skip("LEFT OUT: a measurement that needs an idle machine; use -single-faults")
 	}
-	if !available.has(allCapabilities) {
-		t.Fatal("this machine cannot inject all faults; see the lines that start with LEFT OUT")
-	}
+	require.True(t, available.has(allCapabilities),
+		"this machine cannot inject all faults; see the lines that start with LEFT OUT")
 	environments := []conditions{{}, {sync: promisedSync, roundTrip: promisedRoundTrip}}
 	if forced != nil {
 		environments = forced

@@ -17,6 +17,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/spark/frame"
@@ -65,9 +66,7 @@ func Start(t testing.TB, cfg Config) *Master {
 		cfg.Version = sparkmsg.WireB
 	}
 	listener, err := net.Listen("tcp", cfg.Listen)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	addr := listener.Addr().(*net.TCPAddr)
 	m := &Master{
 		Addr:     frame.Address{Host: addr.IP.String(), Port: int32(addr.Port)},

@@ -7,6 +7,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/security"
 	"raftmaster/cluster/testing/eventually"
@@ -42,9 +44,7 @@ func WithSecret(secret string) Option {
 func (c *Cluster) Auth() sparkauth.Config {
 	c.t.Helper()
 	auth, err := security.SparkAuth(c.Masters[0].Config.Security)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	return auth
 }
 
@@ -139,9 +139,7 @@ func (c *Cluster) add(host string, list []config.Address, options []Option) *Mas
 	for _, option := range options {
 		option(&cfg)
 	}
-	if err := cfg.Validate(); err != nil {
-		c.t.Fatalf("invalid master configuration: %v", err)
-	}
+	require.NoError(c.t, cfg.Validate(), "invalid master configuration")
 	m := &Master{Config: cfg, t: c.t}
 	m.Logger, m.log = NewLogger(c.t, cfg.Advertise().String())
 	c.t.Cleanup(m.Kill)

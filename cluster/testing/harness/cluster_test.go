@@ -4,6 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/harness"
 )
 
@@ -11,25 +14,18 @@ func TestKillAndRestart(t *testing.T) {
 	c := harness.Start(t, 3)
 	first := c.Leader()
 	first.Kill()
-	if next := c.Leader(); next == first || len(c.Standbys()) != 1 {
-		t.Fatalf("leader %s and standbys %v after killing %s", next, c.Standbys(), first)
-	}
+	require.NotSame(t, first, c.Leader())
+	require.Len(t, c.Standbys(), 1)
 	c.StartAll()
-	if got := len(c.Running()); got != 3 {
-		t.Errorf("%d masters running, want 3", got)
-	}
-	if got := strings.Count(c.At(first.String()).Log(), "Bound MasterWebUI"); got != 2 {
-		t.Errorf("log shows %d starts, want 2", got)
-	}
+	assert.Len(t, c.Running(), 3, "masters running")
+	assert.Equal(t, 2, strings.Count(c.At(first.String()).Log(), "Bound MasterWebUI"))
 }
 
 func TestNewHostIsUnique(t *testing.T) {
 	seen := map[string]bool{}
 	for range 600 {
 		host := harness.NewHost(t)
-		if seen[host] {
-			t.Fatalf("host %s returned twice", host)
-		}
+		require.False(t, seen[host], "host %s returned twice", host)
 		seen[host] = true
 	}
 }

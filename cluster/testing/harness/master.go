@@ -5,6 +5,8 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master"
@@ -25,9 +27,7 @@ type Master struct {
 // Start starts the master and fails the test if it cannot.
 func (m *Master) Start() *master.Server {
 	m.t.Helper()
-	if err := m.TryStart(); err != nil {
-		m.t.Fatalf("start master %s: %v", m, err)
-	}
+	require.NoError(m.t, m.TryStart(), "start master %s", m)
 	return m.Server()
 }
 
@@ -44,9 +44,7 @@ func (m *Master) TryStart() error {
 func (m *Master) Stop() {
 	m.t.Helper()
 	if s := m.server.Swap(nil); s != nil {
-		if err := s.Stop(); err != nil {
-			m.t.Errorf("stop master %s: %v", m, err)
-		}
+		assert.NoError(m.t, s.Stop(), "stop master %s", m)
 	}
 }
 

@@ -11,6 +11,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // killExecutor sends SIGKILL to an executor.
@@ -30,9 +33,7 @@ func killExecutor(t *testing.T, c *Cluster, appID, executorID string) {
 func liveExecutors(t *testing.T, p program) []string {
 	t.Helper()
 	h, err := p.programRun().History()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var live []string
 	for _, id := range h.ExecutorsAdded {
 		if _, gone := h.ExecutorsRemoved[id]; !gone {
@@ -70,9 +71,9 @@ func TestDynamicAllocationThroughFailover_B114_B115(t *testing.T) {
 		lost := liveExecutors(t, a)[0]
 		killExecutor(t, c, a.ID, lost)
 		waitExecutors(t, a, 3, 1)
-		if live := liveExecutors(t, a); live[0] == lost || len(live) != 2 {
-			t.Errorf("executors %v after killing %s", live, lost)
-		}
+		live := liveExecutors(t, a)
+		assert.NotEqual(t, lost, live[0])
+		assert.Len(t, live, 2)
 
 		// A job with another profile gets additional executors.
 		before := liveExecutors(t, a)
@@ -98,18 +99,16 @@ func checkProfile(t *testing.T, c *Cluster, a *App, before []string, heap string
 	t.Helper()
 	for _, entry := range a.Entries() {
 		for _, id := range before {
-			if entry.Executor == id {
-				t.Errorf("task %d ran on executor %s of the other profile", entry.Task, id)
-			}
+			assert.NotEqual(t, id, entry.Executor, "task %d ran on executor %s of the other profile", entry.Task, id)
 		}
 		logs, err := filepath.Glob(filepath.Join(c.Dir(), "work", "*", a.ID, entry.Executor, "stderr"))
 		if err != nil || len(logs) != 1 {
 			t.Errorf("log of executor %s: %v (%v)", entry.Executor, logs, err)
 			continue
 		}
-		if data, err := os.ReadFile(logs[0]); err != nil || !bytes.Contains(data, []byte(`"`+heap+`"`)) {
-			t.Errorf("executor %s was not started with %s (%v)", entry.Executor, heap, err)
-		}
+		data, err := os.ReadFile(logs[0])
+		require.NoError(t, err, "%s %s", entry.Executor, heap)
+		assert.Contains(t, string(data), `"`+heap+`"`, "%s %s", entry.Executor, heap)
 	}
 }
 
@@ -161,9 +160,7 @@ func checkAddresses(t *testing.T, a *App, from int, want []string) {
 	t.Helper()
 	holders := map[string]string{}
 	for _, entry := range a.Entries()[from:] {
-		if len(entry.GPU) != 1 {
-			t.Fatalf("task %d has the addresses %v", entry.Task, entry.GPU)
-		}
+		require.Len(t, entry.GPU, 1, "task %d has the addresses %v", entry.Task, entry.GPU)
 		address := entry.GPU[0]
 		if other, held := holders[address]; held && other != entry.Executor {
 			t.Errorf("%s is given to executors %s and %s", address, other, entry.Executor)
@@ -175,9 +172,8 @@ func checkAddresses(t *testing.T, a *App, from int, want []string) {
 		got = append(got, address)
 	}
 	sort.Strings(got)
-	if strings.Join(got, " ") != strings.Join(want, " ") {
-		t.Errorf("the executors have the addresses %v, want %v", got, want)
-	}
+	assert.Equal(t, strings.Join(want, " "), strings.Join(got, " "),
+		"the executors have the addresses %v, want %v", got, want)
 }
 
 // resourcesFile configures a worker by spark.worker.resourcesFile.
@@ -186,9 +182,7 @@ func resourcesFile(t *testing.T, c *Cluster, name string, addresses ...string) m
 	path := filepath.Join(c.Dir(), "conf", "resources.json")
 	text := fmt.Sprintf(`[{"id": {"componentName": "spark.worker", "resourceName": %q}, "addresses": ["%s"]}]`, name,
 		strings.Join(addresses, `", "`))
-	if err := os.WriteFile(path, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 	return map[string]string{"spark.worker.resource." + name + ".amount": strconv.Itoa(len(addresses)),
 		"spark.worker.resourcesFile": path}
 }
@@ -199,9 +193,7 @@ func discoveryScript(t *testing.T, c *Cluster, name string, addresses ...string)
 	path := filepath.Join(c.Dir(), "conf", "discover")
 	text := fmt.Sprintf("#!/bin/sh\necho '{\"name\": \"%s\", \"addresses\": [\"%s\"]}'\n",
 		name, strings.Join(addresses, `", "`))
-	if err := os.WriteFile(path, []byte(text), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o755))
 	return map[string]string{"spark.worker.resource." + name + ".amount": strconv.Itoa(len(addresses)),
 		"spark.worker.resource." + name + ".discoveryScript": path}
 }
@@ -235,12 +227,8 @@ func TestCrashLoopEnds_B124_B125(t *testing.T) {
 		waitCompleted(t, c, a.ID, "FAILED")
 		waitLog(t, a.Process, `Application has been killed|Master removed our application`)
 		time.Sleep(time.Second) // allow time for an unwanted launch
-		if n := w.Executors(); n != limit {
-			t.Errorf("%d executors were launched, want %d", n, limit)
-		}
+		assert.Equal(t, limit, w.Executors(), "executors were launched")
 		checkSums(t, c, 0)
-		if !w.Running() {
-			t.Error("the worker has exited")
-		}
+		assert.True(t, w.Running(), "the worker has exited")
 	})
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/client/app"
 	"raftmaster/transport/spark/sparkmsg"
@@ -28,9 +30,7 @@ func newAppClient(t *testing.T, c *Cluster, spark Spark, tune func(*app.Config))
 	t.Helper()
 	host := c.host(firstApp + len(c.apps))
 	log, err := os.Create(filepath.Join(c.dir, "log", "appclient.log"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(host)}}
 	cfg := app.Config{
 		Masters: []string{c.URL()}, Release: spark.Release, Host: host, Name: "appclient",
@@ -44,14 +44,10 @@ func newAppClient(t *testing.T, c *Cluster, spark Spark, tune func(*app.Config))
 		tune(&cfg)
 	}
 	a, err := app.New(cfg)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() {
 		a.Close()
-		if err := log.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, log.Close())
 	})
 	return a
 }
@@ -92,13 +88,9 @@ func holdExecutors(t *testing.T, kind MasterKind, spark Spark) {
 	ctx, cancel := context.WithTimeout(t.Context(), 2*startTimeout)
 	defer cancel()
 	a := newAppClient(t, c, spark, func(cfg *app.Config) { cfg.MaxCores = 2 })
-	if err := a.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, a.Start(ctx))
 	list, err := a.Wait(ctx, allReached(2, app.StepHeartbeat))
-	if err != nil {
-		t.Fatalf("%v: %+v", err, list)
-	}
+	require.NoError(t, err, "%+v", list)
 	for _, e := range list {
 		checkSteps(t, e)
 		dump, err := a.ThreadDump(ctx, e.ID)
@@ -108,16 +100,13 @@ func holdExecutors(t *testing.T, kind MasterKind, spark Spark) {
 			t.Logf("executor %d: %d threads", e.ID, dump.Threads)
 		}
 	}
-	if n := len(c.ExecutorPIDs(a.ID())); n != 2 {
-		t.Errorf("%d executor processes", n)
-	}
-	if err := a.Stop(ctx); err != nil {
-		t.Fatal(err)
-	}
+	assert.Len(t, c.ExecutorPIDs(a.ID()), 2, "executor processes")
+	require.NoError(t, a.Stop(ctx))
 	for _, e := range a.Executors() {
-		if e.State != sparkmsg.ExecutorExited || e.ExitStatus == nil || *e.ExitStatus != 0 || e.Failure != nil {
-			t.Errorf("executor %d ended as %+v", e.ID, e)
-		}
+		assert.Equal(t, sparkmsg.ExecutorExited, e.State, "executor %d ended as %+v", e.ID, e)
+		require.NotNil(t, e.ExitStatus, "executor %d ended as %+v", e.ID, e)
+		assert.Zero(t, *e.ExitStatus, "executor %d ended as %+v", e.ID, e)
+		assert.Nil(t, e.Failure, "executor %d ended as %+v", e.ID, e)
 	}
 	for _, w := range workers {
 		Eventually(t, startTimeout, "EXITED 0 in the log of "+w.Name, func() error {
@@ -128,9 +117,7 @@ func holdExecutors(t *testing.T, kind MasterKind, spark Spark) {
 			}
 			return nil
 		})
-		if w.Executors() != 1 {
-			t.Errorf("%s launched %d executors", w.Name, w.Executors())
-		}
+		assert.Equal(t, 1, w.Executors(), w.Name)
 	}
 	waitCompleted(t, c, a.ID(), "FINISHED")
 	waitCoresUsed(t, c, 0)
@@ -148,9 +135,7 @@ func checkSteps(t *testing.T, e app.Executor) {
 	text, last := "", e.Times[app.StepGranted]
 	for s := range app.StepCount {
 		if !e.Reached(s) {
-			if s != app.StepLaunching {
-				t.Errorf("executor %d: no time of step %d", e.ID, s)
-			}
+			assert.Equal(t, app.StepLaunching, s, "executor %d: no time of step", e.ID)
 			continue
 		}
 		// Messages from the master and from the executor arrive on different connections.
@@ -173,56 +158,37 @@ func TestAppClientKeepsItsExecutorsThroughAFailover(t *testing.T) {
 		defer cancel()
 		zero := int32(0)
 		a := newAppClient(t, c, spark, func(cfg *app.Config) { cfg.InitialExecutors = &zero })
-		if err := a.Start(ctx); err != nil {
-			t.Fatal(err)
-		}
-		if err := a.RequestExecutors(ctx, 1); err != nil {
-			t.Fatal(err)
-		}
-		if list, err := a.Wait(ctx, allReached(1, app.StepLaunched)); err != nil {
-			t.Fatalf("%v: %+v", err, list)
-		}
+		require.NoError(t, a.Start(ctx))
+		require.NoError(t, a.RequestExecutors(ctx, 1))
+		list, err := a.Wait(ctx, allReached(1, app.StepLaunched))
+		require.NoError(t, err, "%+v", list)
 		leader.Kill()
 		// The request is sent during the election and answered by the next leader.
-		if err := a.RequestExecutors(ctx, 2); err != nil {
-			t.Fatal(err)
-		}
-		list, err := a.Wait(ctx, allReached(2, app.StepLaunched))
-		if err != nil {
-			t.Fatalf("%v: %+v", err, list)
-		}
-		if list[0].ID != 0 || list[1].ID != 1 {
-			t.Errorf("executors %d and %d", list[0].ID, list[1].ID)
-		}
-		if addr, up := a.Master(); addr == leader.Address() || !up {
-			t.Errorf("master %s, connected %v", addr, up)
-		}
+		require.NoError(t, a.RequestExecutors(ctx, 2))
+		list, err = a.Wait(ctx, allReached(2, app.StepLaunched))
+		require.NoError(t, err, "%+v", list)
+		assert.Zero(t, list[0].ID)
+		assert.EqualValues(t, 1, list[1].ID)
+		addr, up := a.Master()
+		assert.NotEqual(t, leader.Address(), addr)
+		assert.True(t, up, "up")
 		// One is decommissioned, the other is killed by the master; neither is replaced.
-		if err := a.RequestExecutors(ctx, 0); err != nil {
-			t.Fatal(err)
-		}
-		if err := a.DecommissionExecutor(0); err != nil {
-			t.Fatal(err)
-		}
-		if err := a.KillExecutors(ctx, []int32{1}); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, a.RequestExecutors(ctx, 0))
+		require.NoError(t, a.DecommissionExecutor(0))
+		require.NoError(t, a.KillExecutors(ctx, []int32{1}))
 		list, err = a.Wait(ctx, func(list []app.Executor) bool {
 			return len(list) == 2 && !list[0].Ended.IsZero() && !list[1].Ended.IsZero()
 		})
-		if err != nil {
-			t.Fatalf("%v: %+v", err, list)
-		}
-		if e := list[0]; e.State != sparkmsg.ExecutorExited || e.ExitStatus == nil || *e.ExitStatus != 0 ||
-			e.Failure != nil {
-			t.Errorf("decommissioned executor: %+v", e)
-		}
-		if e := list[1]; e.State != sparkmsg.ExecutorKilled || e.Failure != nil {
-			t.Errorf("killed executor: %+v", e)
-		}
-		if err := a.Stop(ctx); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err, "%+v", list)
+		e := list[0]
+		assert.Equal(t, sparkmsg.ExecutorExited, e.State, "decommissioned executor")
+		require.NotNil(t, e.ExitStatus)
+		assert.Zero(t, *e.ExitStatus)
+		assert.Nil(t, e.Failure)
+		e = list[1]
+		assert.Equal(t, sparkmsg.ExecutorKilled, e.State, "killed executor")
+		assert.Nil(t, e.Failure)
+		require.NoError(t, a.Stop(ctx))
 		waitCompleted(t, c, a.ID(), "FINISHED")
 		waitCoresUsed(t, c, 0)
 	})
@@ -239,24 +205,17 @@ func TestAppClientNamesTheStepThatFailed(t *testing.T) {
 			cfg.MaxCores = 1
 			cfg.JavaOpts = []string{"-XX:NoSuchCollector", "-XX:-IgnoreUnrecognizedVMOptions"}
 		})
-		if err := a.Start(ctx); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, a.Start(ctx))
 		start := time.Now()
 		list, err := a.Wait(ctx, func(list []app.Executor) bool {
 			return len(list) > 0 && list[0].Failure != nil
 		})
-		if err != nil {
-			t.Fatalf("%v: %+v", err, list)
-		}
-		if f := list[0].Failure; f.Step != app.StepConfigAsked || list[0].ExitStatus == nil ||
-			*list[0].ExitStatus != 1 {
-			t.Errorf("failure %+v of %+v", f, list[0])
-		}
+		require.NoError(t, err, "%+v", list)
+		assert.Equal(t, app.StepConfigAsked, list[0].Failure.Step)
+		require.NotNil(t, list[0].ExitStatus)
+		assert.EqualValues(t, 1, *list[0].ExitStatus)
 		t.Logf("after %s: %+v", time.Since(start), *list[0].Failure)
-		if err := a.Stop(ctx); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, a.Stop(ctx))
 		waitCoresUsed(t, c, 0)
 	})
 }

@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/harness"
 )
 
@@ -22,16 +25,13 @@ func TestRegistrationAndHeartbeats_B013_B019_B030_B033(t *testing.T) {
 		c, leader := newCluster(t, spark, conf)
 		w := c.StartWorker(WorkerOptions{Cores: 3, Memory: "1500m", Conf: conf})
 		entry := w.WaitAlive()
-		if !regexp.MustCompile(`^worker-[0-9]{14}-` + regexp.QuoteMeta(w.Host) + `-7078$`).MatchString(entry.ID) {
-			t.Errorf("worker id %q", entry.ID)
-		}
-		if entry.Cores != 3 || entry.Memory != 1500 || entry.CoresUsed != 0 || entry.MemoryUsed != 0 ||
-			entry.Port != w.Port {
-			t.Errorf("worker entry %+v", entry)
-		}
-		if want := "http://" + w.Host + ":8081"; entry.WebUIAddress != want {
-			t.Errorf("web address %q, want %q", entry.WebUIAddress, want)
-		}
+		assert.Regexp(t, `^worker-[0-9]{14}-`+regexp.QuoteMeta(w.Host)+`-7078$`, entry.ID, "worker id")
+		assert.Equal(t, 3, entry.Cores)
+		assert.Equal(t, 1500, entry.Memory)
+		assert.Zero(t, entry.CoresUsed)
+		assert.Zero(t, entry.MemoryUsed)
+		assert.Equal(t, w.Port, entry.Port)
+		assert.Equal(t, "http://"+w.Host+":8081", entry.WebUIAddress)
 		Eventually(t, startTimeout, "registration in the worker's log", func() error {
 			if n := w.Registrations(); n != 1 {
 				return fmt.Errorf("%d registrations in its log", n)
@@ -55,9 +55,7 @@ func TestRegistrationAndHeartbeats_B013_B019_B030_B033(t *testing.T) {
 				return nil
 			})
 		}
-		if n := w.Registrations(); n != 1 {
-			t.Errorf("the worker registered %d times", n)
-		}
+		assert.Equal(t, 1, w.Registrations())
 	})
 }
 
@@ -76,9 +74,8 @@ func TestWorkerJoinsRunningCluster_B010_B101_B113(t *testing.T) {
 		a.Run(20, 0.2)
 		h := checkExecutorIDs(t, a)
 		for _, w := range []*Worker{first, second} {
-			if n := w.Executors(); n != 1 {
-				t.Errorf("%s was asked to launch %d executors, want 1 (%v)", w.Name, n, h.AddedHosts)
-			}
+			n := w.Executors()
+			assert.Equal(t, 1, n, "%s was asked to launch %d executors, want 1 (%v)", w.Name, n, h.AddedHosts)
 		}
 		a.Finish()
 		waitCompleted(t, c, a.ID, "FINISHED")
@@ -92,9 +89,8 @@ func TestWorkerJoinsRunningCluster_B010_B101_B113(t *testing.T) {
 func checkNoWarnings(t *testing.T, c *Cluster) {
 	t.Helper()
 	for _, p := range c.Daemons() {
-		if lines := harness.Warnings(p.Log()); lines != nil {
-			t.Errorf("%s logged:\n%s", p.Name, strings.Join(lines, "\n"))
-		}
+		lines := harness.Warnings(p.Log())
+		assert.Nil(t, lines, "%s logged:\n%s", p.Name, strings.Join(lines, "\n"))
 	}
 }
 
@@ -139,14 +135,12 @@ func TestWorkerKilled_B040_B060_S24(t *testing.T) {
 		}
 		waitExecutors(t, a, 3, 1)
 		waitCoresUsed(t, c, 2)
-		if n := workers[1].Executors(); n != 2 {
-			t.Errorf("the surviving worker was asked to launch %d executors, want 2", n)
-		}
+		n := workers[1].Executors()
+		assert.Equal(t, 2, n, "the surviving worker was asked to launch %d executors", n)
 		a.Run(8, 0.05)
 		h := checkExecutorIDs(t, a)
-		if len(h.ExecutorsAdded) != 3 || len(h.ExecutorsRemoved) != 1 {
-			t.Errorf("executors added %v, removed %v", h.ExecutorsAdded, h.ExecutorsRemoved)
-		}
+		assert.Len(t, h.ExecutorsAdded, 3)
+		assert.Len(t, h.ExecutorsRemoved, 1)
 		a.Finish()
 		waitCompleted(t, c, a.ID, "FINISHED")
 	})
@@ -173,9 +167,8 @@ func TestWorkerPausedThenBack_B031_B034_B042(t *testing.T) {
 		})
 		a.Run(4, 0.05)
 		workers[0].Resume()
-		if back := workers[0].WaitAlive(); back.ID != id {
-			t.Errorf("the worker came back as %s, was %s", back.ID, id)
-		}
+		back := workers[0].WaitAlive()
+		assert.Equal(t, id, back.ID, "the worker came back as %s", back.ID)
 		Eventually(t, startTimeout, "the old executor is killed", func() error {
 			if len(workers[0].LogMatches(`Asked to kill executor \S+`)) == 0 &&
 				len(workers[0].LogMatches(`Executor \S+ finished with state`)) == 0 {
@@ -223,9 +216,7 @@ func TestWorkerReplacedAtSameAddress_B014_B015(t *testing.T) {
 			}
 			return nil
 		})
-		if !fresh.Running() {
-			t.Error("the new worker has exited")
-		}
+		assert.True(t, fresh.Running(), "the new worker has exited")
 	})
 }
 
@@ -243,20 +234,16 @@ func TestSameAddressRefusedWhileFirstLives_B016_B020(t *testing.T) {
 
 		hosts := filepath.Join(c.Dir(), "hosts")
 		at.IP = c.host(firstWorker + 50)
-		if err := os.WriteFile(hosts, []byte(at.IP+" localhost\n"), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(hosts, []byte(at.IP+" localhost\n"), 0o644))
 		at.Conf = map[string]string{"jdk.net.hosts.file": hosts}
 		time.Sleep(1100 * time.Millisecond) // ids have a resolution of one second
 		second := c.StartWorker(at)
 		code, err := second.Wait(startTimeout)
-		if err != nil || code != 1 {
-			t.Fatalf("the second worker exited with code %d (%v), want 1", code, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, 1, code)
 		refusal := fmt.Sprintf("Attempted to re-register worker at same address: localhost:%d", at.Port)
-		if len(second.LogMatches("Worker registration failed: "+refusal)) == 0 {
-			t.Errorf("worker log does not contain %q", refusal)
-		}
+		assert.NotEmpty(t, second.LogMatches("Worker registration failed: "+refusal),
+			"worker log does not contain %q", refusal)
 		c.WaitState(startTimeout, "only the first worker", func(s State) error {
 			if len(s.Workers) != 1 || s.Workers[0].ID != id || s.Workers[0].State != "ALIVE" {
 				return fmt.Errorf("%+v", s.Workers)
@@ -279,9 +266,7 @@ func TestSameAddressRefusedWhileFirstLives_B016_B020(t *testing.T) {
 			}
 			return nil
 		})
-		if !third.Running() {
-			t.Error("the new worker has exited")
-		}
+		assert.True(t, third.Running(), "the new worker has exited")
 	})
 }
 
@@ -294,9 +279,7 @@ func freePort(t *testing.T) int {
 		if err != nil {
 			continue
 		}
-		if err := ln.Close(); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, ln.Close())
 		return port
 	}
 	t.Fatal("no free port between 12000 and 20000")

@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/ops/canary"
 )
 
@@ -22,15 +25,15 @@ func TestCanary(t *testing.T) {
 		report, err := canary.Run(t.Context(), canary.Config{WebURLs: web, Host: c.host(firstClient),
 			Timeout: 2 * startTimeout, StepTimeout: 2 * startTimeout, AskTimeout: startTimeout,
 			Progress: func(p canary.Progress) { t.Logf("%d/%d %s %s", p.Done, p.Total, p.WorkerID, p.Text) }})
-		if err != nil || report.OK != 2 || report.Skipped != 1 || !report.Clean || len(report.Apps) != 1 ||
-			report.Apps[0].Release != spark.Release {
-			t.Fatalf("%+v, %v", report, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, 2, report.OK)
+		require.Equal(t, 1, report.Skipped)
+		require.True(t, report.Clean, "report.Clean")
+		require.Len(t, report.Apps, 1)
+		require.Equal(t, spark.Release, report.Apps[0].Release)
 		for _, w := range report.Workers {
 			if strings.HasPrefix(w.Address, small.Host+":") {
-				if !strings.Contains(w.Reason, "is full: 300 of 300 MiB") {
-					t.Errorf("the small worker: %+v", w)
-				}
+				assert.Contains(t, w.Reason, "is full: 300 of 300 MiB", "the small worker: %+v", w)
 				continue
 			}
 			seen := map[string]bool{}
@@ -40,15 +43,11 @@ func TestCanary(t *testing.T) {
 			for _, step := range []string{canary.StepRegistered, canary.StepGranted, canary.StepRunning,
 				canary.StepConfig, canary.StepDriver, canary.StepBlockManager,
 				canary.StepLaunched, canary.StepThreadDump} {
-				if !seen[step] {
-					t.Errorf("%s did not show the step %s: %+v", w.Address, step, w.Steps)
-				}
+				assert.True(t, seen[step], "%s did not show the step %s: %+v", w.Address, step, w.Steps)
 			}
 		}
 		for _, w := range good {
-			if n := w.Executors(); n != 1 {
-				t.Errorf("%s launched %d executors", w.Name, n)
-			}
+			assert.Equal(t, 1, w.Executors(), w.Name)
 		}
 		waitCompleted(t, c, report.Apps[0].ID, "FINISHED")
 		waitCoresUsed(t, c, 0)
@@ -56,9 +55,10 @@ func TestCanary(t *testing.T) {
 		report, err = canary.Run(t.Context(), canary.Config{WebURLs: web, Host: c.host(firstClient),
 			Workers: []string{good[1].Host}, Timeout: 2 * startTimeout, StepTimeout: 2 * startTimeout,
 			AskTimeout: startTimeout, Settle: time.Second})
-		if err != nil || report.OK != 1 || len(report.Workers) != 1 || !report.Clean {
-			t.Errorf("one worker: %+v, %v", report, err)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, 1, report.OK, "one worker")
+		assert.Len(t, report.Workers, 1)
+		assert.True(t, report.Clean, "one worker: report.Clean")
 		waitCoresUsed(t, c, 0)
 	})
 }

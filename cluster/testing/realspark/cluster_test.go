@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/capability"
 )
 
@@ -15,26 +18,16 @@ import (
 func TestSubnetsAreExclusive(t *testing.T) {
 	t.Setenv(CacheEnv, t.TempDir())
 	first, release, err := takeSubnet()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	second, releaseSecond, err := takeSubnet()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer releaseSecond()
-	if first == second {
-		t.Errorf("both got %s", first)
-	}
+	assert.NotEqual(t, second, first, "both")
 	release()
 	third, releaseThird, err := takeSubnet()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer releaseThird()
-	if third != first {
-		t.Errorf("got %s, want %s again", third, first)
-	}
+	assert.Equal(t, first, third)
 }
 
 // Close kills a cluster process and its children, including one that left the process group.
@@ -48,9 +41,7 @@ func TestCloseReapsDescendants(t *testing.T) {
 	p, err := c.start("parent", "127.0.0.1", nil,
 		[]string{"/bin/sh", "-c", fmt.Sprintf("sleep 600 & echo $! >>%s; setsid sleep 600 & echo $! >>%s; wait",
 			pids, pids)})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var children [2]int
 	Eventually(t, 10*time.Second, "two children", func() error {
 		data, err := os.ReadFile(pids)
@@ -61,9 +52,7 @@ func TestCloseReapsDescendants(t *testing.T) {
 		return err
 	})
 	c.Close()
-	if p.Running() {
-		t.Error("the process still runs")
-	}
+	assert.False(t, p.Running(), "the process still runs")
 	for _, pid := range children {
 		Eventually(t, 10*time.Second, "end of the children", func() error {
 			if syscall.Kill(pid, 0) == nil && !isZombie(pid) {
@@ -72,9 +61,8 @@ func TestCloseReapsDescendants(t *testing.T) {
 			return nil
 		})
 	}
-	if _, err := os.Stat(c.Dir()); !isMissing(err) {
-		t.Errorf("the directory of a passed test is still there: %v", err)
-	}
+	_, err = os.Stat(c.Dir())
+	assert.True(t, isMissing(err), "the directory of a passed test is still there: %v", err)
 }
 
 func isZombie(pid int) bool {

@@ -7,6 +7,8 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/require"
 )
 
 // scriptCopy returns a Spark with scripts of its own, which is reached through a symbolic link.
@@ -21,9 +23,7 @@ func scriptCopy(t *testing.T, spark Spark) Spark {
 		os.Symlink(filepath.Join(spark.Home, "python"), filepath.Join(dir, "python")),
 		os.Symlink(dir, link),
 	} {
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	spark.Home = link
 	return spark
@@ -40,13 +40,12 @@ type daemonScript struct {
 func (s daemonScript) run(code int, want string, args ...string) {
 	s.t.Helper()
 	p, err := s.c.start("script", s.c.host(1), map[string]string{"SPARK_HOME": s.home}, args)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	got, err := p.Wait(startTimeout)
-	if out := p.Log(); err != nil || got != code || !strings.Contains(out, want) {
-		s.t.Fatalf("%q: exit code %d (%v), want %d and %q:\n%s", args, got, err, code, want, out)
-	}
+	out := p.Log()
+	require.NoError(s.t, err, "%q", args)
+	require.Equal(s.t, code, got, "%q", args)
+	require.Contains(s.t, out, want, "%q", args)
 }
 
 func (s daemonScript) daemon(code int, want, action, class string, args ...string) {
@@ -59,13 +58,9 @@ func (s daemonScript) start(program, class string, args ...string) int {
 	s.t.Helper()
 	s.daemon(0, "starting", "start", class, args...)
 	text, err := os.ReadFile(filepath.Join(s.c.dir, "tmp", "spark-test-"+class+"-1.pid"))
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	pid, err := strconv.Atoi(strings.TrimSpace(string(text)))
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	// On a slow machine, the script gives up waiting while the process is still a shell.
 	Eventually(s.t, startTimeout, class+" runs as "+program, func() error {
 		exe, err := os.Readlink(fmt.Sprintf("/proc/%d/exe", pid))
@@ -83,9 +78,8 @@ func (s daemonScript) recognize(class string, pid int, line string) {
 	s.t.Helper()
 	s.run(0, class, "ps", "-ww", "-o", "args=", "-p", strconv.Itoa(pid))
 	logs, err := filepath.Glob(filepath.Join(s.c.dir, "log", "spark-test-"+class+"-1-*.out"))
-	if err != nil || len(logs) != 1 {
-		s.t.Fatalf("logs of %s: %v, %v", class, logs, err)
-	}
+	require.NoError(s.t, err, "logs of %s", class)
+	require.Len(s.t, logs, 1, "logs of %s", class)
 	Eventually(s.t, startTimeout, "the line "+line, func() error {
 		log, err := os.ReadFile(logs[0])
 		if err != nil {
@@ -118,16 +112,12 @@ func TestSparkScriptsAfterInstall(t *testing.T) {
 		spark = scriptCopy(t, spark)
 		c := NewCluster(t, Options{Kind: KindRaft, Masters: 1, Spark: spark})
 		bin, err := c.programs()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		s, m := daemonScript{t, c, spark.Home}, c.Masters()[0]
 		env := fmt.Sprintf("SPARK_IDENT_STRING=test SPARK_PID_DIR=%[1]s/tmp SPARK_LOG_DIR=%[1]s/log\n"+
 			"SPARK_MASTER_HOST=%[2]s RAFTMASTER_CLUSTER=%[3]s RAFTMASTER_DATA_DIR=%[4]s\n"+
 			"SPARK_WORKER_OPTS=-Dspark.decommission.enabled=true\n", c.dir, m.Host, c.URL(), m.DataDir())
-		if err := os.WriteFile(filepath.Join(c.dir, "conf", "spark-env.sh"), []byte(env), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(c.dir, "conf", "spark-env.sh"), []byte(env), 0o644))
 		waitWorker := func(state string) {
 			Eventually(t, startTimeout, "a worker that is "+state, func() error {
 				now, err := m.JSON()

@@ -10,6 +10,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -120,26 +122,18 @@ func checkDriverDeadlock(t *testing.T, c *Cluster) {
 func dropConnections(t *testing.T, address netip.AddrPort) {
 	t.Helper()
 	fd, err := syscall.Socket(syscall.AF_INET, syscall.SOCK_STREAM, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	syscall.CloseOnExec(fd)
 	t.Cleanup(func() { _ = syscall.Close(fd) })
 	local := &syscall.SockaddrInet4{Addr: address.Addr().As4(), Port: int(address.Port())}
-	if err := syscall.Bind(fd, local); err != nil {
-		t.Fatal(err)
-	}
-	if err := syscall.Listen(fd, 0); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, syscall.Bind(fd, local))
+	require.NoError(t, syscall.Listen(fd, 0))
 	for {
 		conn, err := net.DialTimeout("tcp", address.String(), time.Second)
 		if cause, ok := errors.AsType[net.Error](err); ok && cause.Timeout() {
 			return
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(func() { conn.Close() })
 	}
 }

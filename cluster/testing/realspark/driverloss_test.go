@@ -10,6 +10,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // changeLeader kills the leader and returns the next one once all peers have re-attached. Spark's single master is
@@ -92,9 +95,7 @@ func TestWorkerOfDriversLost_B060_B138_S10(t *testing.T) {
 		w2.WaitState("DEAD")
 		third := successor(t, c, &Driver{Control: supervised.Control, ID: second})
 		runs := supervised.NextRun(third)
-		if !run.Connected() {
-			t.Error("test setup: the driver on the paused worker has exited")
-		}
+		assert.True(t, run.Connected(), "test setup: the driver on the paused worker has exited")
 		w2.Resume()
 		w2.WaitAlive()
 		run.WaitGone()
@@ -225,9 +226,9 @@ func TestDriversThroughFailover_S07_S12_S14_S17(t *testing.T) {
 			app.End(8)
 		}
 		poll.end(t)
-		if s, err := c.DriverStatus(finished.ID); err != nil || s.WorkerID == "" {
-			t.Errorf("the finished driver has lost its worker: %+v (%v)", s, err)
-		}
+		s, err := c.DriverStatus(finished.ID)
+		require.NoError(t, err)
+		assert.NotEmpty(t, s.WorkerID, "the finished driver has lost its worker")
 		app.FinishProgram()
 		waitCompleted(t, c, app.ID, "FINISHED")
 		checkUndisturbed(t, app, 2, workers...)
@@ -241,9 +242,7 @@ func TestDriversThroughFailover_S07_S12_S14_S17(t *testing.T) {
 		c.KillDriver(waiting.ID)
 		c.WaitDriver(waiting.ID, "KILLED")
 		run.WaitGone()
-		if !idleRun.Connected() {
-			t.Error("the idle driver has exited")
-		}
+		assert.True(t, idleRun.Connected(), "the idle driver has exited")
 		idleRun.FinishProgram()
 		c.WaitDriver(idle.ID, "FINISHED")
 		checkSums(t, c, 0)
@@ -287,9 +286,7 @@ func TestLeaderKilledAfterSubmit_S19(t *testing.T) {
 			for _, w := range workers {
 				launches += len(w.LogMatches("Asked to launch driver " + d.ID))
 			}
-			if launches != 1 {
-				t.Errorf("%s was launched %d times", d.ID, launches)
-			}
+			assert.Equal(t, 1, launches, d.ID)
 		}
 		checkSums(t, c, 0)
 	})

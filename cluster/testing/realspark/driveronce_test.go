@@ -6,17 +6,17 @@ import (
 	"net"
 	"net/http"
 	"strconv"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // serveWorkerPage makes the page of a worker whose web UI is bound to another address readable at the worker's host.
 func serveWorkerPage(t *testing.T, w *Worker) {
 	t.Helper()
 	listener, err := net.Listen("tcp", net.JoinHostPort(w.Host, strconv.Itoa(workerWebUI)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	server := &http.Server{Handler: http.HandlerFunc(func(out http.ResponseWriter, _ *http.Request) {
 		page, err := fetch(w.WebURL() + "/")
 		if err != nil {
@@ -42,9 +42,8 @@ func TestDriversThatExitUnobservedStartOnce(t *testing.T) {
 		checkUnknown := func() {
 			t.Helper()
 			for _, d := range drivers {
-				if s := c.WaitDriver(d.ID, "UNKNOWN"); !strings.Contains(s.Message, "cannot be read") {
-					t.Errorf("the status of %s gives no reason: %+v", d.ID, s)
-				}
+				assert.Contains(t, c.WaitDriver(d.ID, "UNKNOWN").Message, "cannot be read",
+					"the status of %s gives no reason", d.ID)
 			}
 			checkSums(t, c, 0)
 		}
@@ -82,9 +81,7 @@ func TestDriversThatExitUnobservedStartOnce(t *testing.T) {
 			c.WaitDriver(d.ID, "FINISHED")
 			d.ExpectNoRun()
 		}
-		if launches := w.LogMatches(`Asked to launch driver \S+`); len(launches) != len(drivers) {
-			t.Errorf("launches = %q, want one for each of %d drivers", launches, len(drivers))
-		}
+		assert.Len(t, w.LogMatches(`Asked to launch driver \S+`), len(drivers), "launches")
 		checkDigests(t, c)
 	})
 }

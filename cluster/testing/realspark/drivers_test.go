@@ -7,6 +7,9 @@ import (
 	"sort"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // light reduces the memory of a driver that creates no SparkContext.
@@ -94,14 +97,12 @@ func TestDriverGateways_B134_B135_B141_S13(t *testing.T) {
 			}
 			d := c.SubmitDriver(light(DriverOptions{AppOptions: AppOptions{Name: string(g), Master: urlFor(g, list...)},
 				Gateway: g}))
-			if d.Exit != 0 {
-				t.Errorf("%s: the submitting client exited with %d:\n%s", g, d.Exit, lastLines(d.Client.Log(), 20))
-			}
+			assert.Zero(t, d.Exit,
+				"%s: the submitting client exited with %d:\n%s", g, d.Exit, lastLines(d.Client.Log(), 20))
 			run := d.NextRun("")
 			s := c.WaitDriver(d.ID, "RUNNING")
-			if s.WorkerID == "" || s.WorkerHostPort == "" {
-				t.Errorf("%s: a running driver has no worker: %+v", g, s)
-			}
+			assert.NotEmpty(t, s.WorkerID, "%s: a running driver has no worker", g)
+			assert.NotEmpty(t, s.WorkerHostPort, "%s: a running driver has no worker", g)
 			if g != GatewayClient { // deploy.Client does not set spark.master
 				checkMasterList(t, c, run)
 			}
@@ -120,9 +121,8 @@ func endDriver(t *testing.T, c *Cluster, g Gateway, d *Driver, run *ProgramRun, 
 	spark := c.opts.Spark
 	switch g {
 	case GatewayClient:
-		if p, code := c.ClientKill(spark, URLOf(list...), d.ID); code != 0 {
-			t.Errorf("deploy.Client kill exited with %d:\n%s", code, lastLines(p.Log(), 20))
-		}
+		p, code := c.ClientKill(spark, URLOf(list...), d.ID)
+		assert.Zero(t, code, lastLines(p.Log(), 20))
 	case GatewayRPC:
 		checkSubmitRequest(t, c, list, "--status", d.ID)
 		c.KillDriver(d.ID)
@@ -142,10 +142,8 @@ func checkSubmitRequest(t *testing.T, c *Cluster, list []*Master, flag, id strin
 	t.Helper()
 	p, code := c.SparkSubmitRequest(c.opts.Spark, RESTURLOf(list...), flag, id)
 	logged := p.LogMatches(`(?m)^.*(ERROR|Exception).*$`)
-	if code != 0 || len(logged) != 0 {
-		t.Errorf("spark-submit %s: exit code %d, %d logged errors:\n%s",
-			flag, code, len(logged), lastLines(p.Log(), 20))
-	}
+	assert.Zero(t, code, "spark-submit %s:\n%s", flag, lastLines(p.Log(), 20))
+	assert.Empty(t, logged, "spark-submit %s:\n%s", flag, lastLines(p.Log(), 20))
 }
 
 // Submission, status and kill succeed through both gateways for every order of the master list, with all masters up and
@@ -179,9 +177,8 @@ func checkOrder(t *testing.T, c *Cluster, spark Spark, order []*Master) {
 			order = slices.DeleteFunc(slices.Clone(order), func(m *Master) bool { return !m.Running() })
 		}
 		d := c.SubmitDriver(light(DriverOptions{AppOptions: AppOptions{Master: urlFor(g, order...)}, Gateway: g}))
-		if d.Exit != 0 {
-			t.Errorf("%s: the submitting client exited with %d:\n%s", g, d.Exit, lastLines(d.Client.Log(), 20))
-		}
+		assert.Zero(t, d.Exit,
+			"%s: the submitting client exited with %d:\n%s", g, d.Exit, lastLines(d.Client.Log(), 20))
 		run := d.NextRun("")
 		if g == GatewayREST {
 			checkSubmitRequest(t, c, order, "--status", d.ID)
@@ -214,24 +211,19 @@ func TestDriverFinalStates_B135_B137_B144(t *testing.T) {
 		first := supervised.NextRun("")
 		first.Exit(1)
 		again := supervised.NextRun("") // by its worker, after a second
-		if again.PID == first.PID {
-			t.Errorf("the supervised driver is still process %d", first.PID)
-		}
+		assert.NotEqual(t, first.PID, again.PID, "the supervised driver is still process %d", first.PID)
 		c.WaitDriver(code.ID, "FAILED")
 		c.WaitDriver(exception.ID, "FAILED")
 		c.WaitDriver(supervised.ID, "RUNNING")
 
 		missing := c.SubmitDriver(light(DriverOptions{Jar: "file:///nowhere/missing.jar"}))
 		s := c.WaitDriver(missing.ID, "ERROR")
-		if !strings.Contains(s.Message, "missing.jar") {
-			t.Errorf("status message %q does not name the missing jar", s.Message)
-		}
+		assert.Contains(t, s.Message, "missing.jar", "status message %q does not name the missing jar", s.Message)
 
 		c.KillDriver(waiting.ID)
 		s = c.WaitDriver(waiting.ID, "KILLED")
-		if s.WorkerID != "" || s.WorkerHostPort != "" {
-			t.Errorf("a driver that never ran has a worker: %+v", s)
-		}
+		assert.Empty(t, s.WorkerID, "a driver that never ran has a worker")
+		assert.Empty(t, s.WorkerHostPort)
 		c.KillDriver(supervised.ID)
 		c.WaitDriver(supervised.ID, "KILLED")
 		again.WaitGone()
@@ -239,14 +231,15 @@ func TestDriverFinalStates_B135_B137_B144(t *testing.T) {
 		for _, d := range []*Driver{waiting, code, exception, supervised, missing} {
 			d.ExpectNoRun()
 		}
-		if status, s, err := leader.REST(http.MethodPost, "/kill/"+code.ID, nil); err != nil ||
-			status != http.StatusOK || s.Success {
-			t.Errorf("kill of a finished driver: %d %+v (%v)", status, s, err)
-		}
-		if status, s, err := leader.REST(http.MethodGet, "/status/driver-20200101000000-0001", nil); err != nil ||
-			status != http.StatusOK || s.Success || s.DriverState != "" {
-			t.Errorf("status of an unknown driver: %d %+v (%v)", status, s, err)
-		}
+		status, s, err := leader.REST(http.MethodPost, "/kill/"+code.ID, nil)
+		require.NoError(t, err)
+		assert.Equal(t, http.StatusOK, status, "kill of a finished driver")
+		assert.False(t, s.Success, "kill of a finished driver: s.Success")
+		status, s, err = leader.REST(http.MethodGet, "/status/driver-20200101000000-0001", nil)
+		require.NoError(t, err)
+		assert.Equal(t, http.StatusOK, status, "status of an unknown driver")
+		assert.False(t, s.Success, "status of an unknown driver: s.Success")
+		assert.Empty(t, s.DriverState)
 	})
 }
 
@@ -258,25 +251,20 @@ func TestDriverClientExitCodes_B135_B141(t *testing.T) {
 		c, leader := newCluster(t, spark, restConf())
 		c.StartWorkers(1, WorkerOptions{})
 		// Not a jar: refused by the client itself.
-		if _, err := c.TrySubmitDriver(DriverOptions{Gateway: GatewayClient,
-			Jar: "file:///nowhere/missing.zip"}); err == nil {
-			t.Error("a driver without a jar was submitted")
-		}
+		_, err := c.TrySubmitDriver(DriverOptions{Gateway: GatewayClient,
+			Jar: "file:///nowhere/missing.zip"})
+		assert.Error(t, err, "a driver without a jar was submitted")
 		p, code := c.ClientKill(spark, URLOf(leader), "driver-20200101000000-0001")
-		if code != 255 {
-			t.Errorf("kill of an unknown driver exited with %d, want 255:\n%s", code, lastLines(p.Log(), 20))
-		}
+		assert.Equal(t, 255, code, "kill of an unknown driver exited with %d:\n%s", code, lastLines(p.Log(), 20))
 		// The driver cannot start: the client asks after 5 s and finds the exception.
 		d := c.SubmitDriver(DriverOptions{Gateway: GatewayClient, Jar: "file:///nowhere/missing.jar"})
-		if d.Exit != 255 {
-			t.Errorf("the client of a driver in ERROR exited with %d:\n%s", d.Exit, lastLines(d.Client.Log(), 20))
-		}
+		assert.Equal(t, 255, d.Exit,
+			"the client of a driver in ERROR exited with %d:\n%s", d.Exit, lastLines(d.Client.Log(), 20))
 		for _, m := range c.Masters() {
 			m.Kill()
 		}
 		// The client fails with an exception before it sends a request.
-		if p, code := c.ClientKill(spark, c.URL(), d.ID); code != 1 {
-			t.Errorf("with no master at all the client exited with %d, want 1:\n%s", code, lastLines(p.Log(), 20))
-		}
+		p, code = c.ClientKill(spark, c.URL(), d.ID)
+		assert.Equal(t, 1, code, "with no master at all the client exited with %d:\n%s", code, lastLines(p.Log(), 20))
 	})
 }

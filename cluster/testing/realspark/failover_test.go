@@ -3,9 +3,11 @@ package realspark
 import (
 	"errors"
 	"fmt"
-	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/adminapi"
 )
@@ -83,9 +85,7 @@ func TestLeaderKilledDuringLaunch_S16(t *testing.T) {
 			if err == nil && len(list) > 0 {
 				break
 			}
-			if time.Now().After(deadline) {
-				t.Fatalf("no executor is being launched: %v", err)
-			}
+			require.False(t, time.Now().After(deadline), "no executor is being launched: %v", err)
 			time.Sleep(2 * time.Millisecond)
 		}
 		leader.Kill()
@@ -118,9 +118,7 @@ func TestLeaderKilledDuringLaunch_S16(t *testing.T) {
 		waitCoresUsed(t, c, 0)
 		checkEachTaskOnce(t, a)
 		for _, w := range workers {
-			if !w.Running() {
-				t.Errorf("%s has exited", w.Name)
-			}
+			assert.True(t, w.Running(), "%s has exited", w.Name)
 		}
 	})
 }
@@ -156,9 +154,7 @@ func TestLeaderStopsGracefully_SIGTERM(t *testing.T) {
 		a := c.StartApp(AppOptions{Cores: 2, ExecutorCores: 1}).WaitStarted()
 		waitExecutors(t, a, 2, 0)
 		a.Begin(6, 0.5)
-		if code := leader.Stop(); code != 0 {
-			t.Errorf("the leader exited with exit code %d", code)
-		}
+		assert.Zero(t, leader.Stop(), "the leader exited with exit code")
 		next := c.WaitLeader(leader)
 		waitAttached(t, next)
 		a.End(6)
@@ -196,13 +192,9 @@ func killLeaders(t *testing.T, spark Spark, kills int, options WorkerOptions, nW
 		a.Begin(2*nWorkers, 0.5)
 		time.Sleep(200 * time.Millisecond) // so that tasks are running
 		before, err := leader.Status()
-		if err != nil {
-			t.Fatalf("kill %d: status of %s: %v", kill+1, leader.Name(), err)
-		}
-		if before.Term != settled.Term || before.State != "ALIVE" {
-			t.Errorf("before kill %d: unexpected election, term %d to %d (%s)",
-				kill+1, settled.Term, before.Term, before.State)
-		}
+		require.NoError(t, err, "kill %d: status of %s", kill+1, leader.Name())
+		assert.Equal(t, before.Term, settled.Term, "before kill %d: unexpected election", kill+1)
+		assert.Equal(t, "ALIVE", before.State, "before kill %d: unexpected election", kill+1)
 		dead := leader
 		dead.Kill()
 		leader = c.WaitLeader(dead)
@@ -212,13 +204,12 @@ func killLeaders(t *testing.T, spark Spark, kills int, options WorkerOptions, nW
 		a.End(2 * nWorkers)
 	}
 	list, err := leader.Executors()
-	if err != nil || len(list) != nWorkers {
-		t.Errorf("executors at the last leader: %+v (%v)", list, err)
-	}
+	require.NoError(t, err)
+	assert.Len(t, list, nWorkers, "executors at the last leader")
 	checkDigests(t, c)
-	if now := c.ExecutorPIDs(a.ID); !slices.Equal(now, processes) || len(now) != nWorkers {
-		t.Errorf("executors are the processes %v, and were %v", now, processes)
-	}
+	now := c.ExecutorPIDs(a.ID)
+	assert.Equal(t, processes, now)
+	assert.Len(t, now, nWorkers)
 	a.Finish()
 	waitCompleted(t, c, a.ID, "FINISHED")
 	checkUndisturbed(t, a, nWorkers, workers...)
@@ -277,9 +268,7 @@ func TestQuorumLostFor45Seconds_S22_R21(t *testing.T) {
 				late.WaitScript()
 			}
 			a.Run(2, 3)
-			if n := len(c.Leaders()); n != 0 {
-				t.Fatalf("%d masters report themselves as leader without a quorum", n)
-			}
+			require.Empty(t, c.Leaders(), "masters report themselves as leader without a quorum")
 		}
 		leader.Start()
 		other.Start()
@@ -289,9 +278,7 @@ func TestQuorumLostFor45Seconds_S22_R21(t *testing.T) {
 		a.Finish()
 		checkUndisturbed(t, a, 2) // the workers launch executors of the other application as well
 		for _, w := range workers {
-			if !w.Running() {
-				t.Errorf("%s has exited", w.Name)
-			}
+			assert.True(t, w.Running(), "%s has exited", w.Name)
 		}
 		late.Run(4, 0.1)
 		late.Finish()
@@ -312,9 +299,7 @@ func TestLeaderPausedThenBack_R19_R20(t *testing.T) {
 		waitAttached(t, next)
 		leader.Resume()
 		for range 100 {
-			if leaders := c.Leaders(); len(leaders) > 1 {
-				t.Fatalf("%d masters lead at once", len(leaders))
-			}
+			require.LessOrEqual(t, len(c.Leaders()), 1, "masters lead at once")
 			time.Sleep(10 * time.Millisecond)
 		}
 		waitFollowing(t, c, leader)

@@ -10,6 +10,9 @@ import (
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 const airflowVersion, airflowProviderVersion = "3.3.2", "6.3.4"
@@ -36,12 +39,12 @@ func TestForwardWithOneAddress(t *testing.T) {
 			d := c.SubmitDriver(
 				DriverOptions{AppOptions: AppOptions{Master: list}, Gateway: GatewayRPC, DriverCores: 9})
 			s, err := c.State()
-			if d.Exit != 0 || err != nil || len(s.ActiveDrivers) != 1 || len(s.CompletedDrivers) != i {
-				t.Fatalf("submission to %s: exit code %d, %+v, %v", list, d.Exit, s, err)
-			}
-			if p, code := c.ClientKill(spark, list, d.ID); code != 0 {
-				t.Errorf("kill at %s exited with %d:\n%s", list, code, lastLines(p.Log(), 20))
-			}
+			require.Zero(t, d.Exit, "submission to %s", list)
+			require.NoError(t, err, "submission to %s", list)
+			require.Len(t, s.ActiveDrivers, 1, "submission to %s", list)
+			require.Len(t, s.CompletedDrivers, i, "submission to %s", list)
+			p, code := c.ClientKill(spark, list, d.ID)
+			assert.Zero(t, code, "kill at %s exited with %d:\n%s", list, code, lastLines(p.Log(), 20))
 			c.WaitDriver(d.ID, "KILLED")
 		}
 
@@ -51,9 +54,10 @@ func TestForwardWithOneAddress(t *testing.T) {
 		a.Finish()
 		waitCompleted(t, c, a.ID, "FINISHED")
 		s, err := c.State()
-		if err != nil || len(s.CompletedApps) != 1 || len(s.ActiveApps) != 0 || len(s.Workers) != 2 {
-			t.Errorf("%+v, %v", s, err)
-		}
+		require.NoError(t, err)
+		assert.Len(t, s.CompletedApps, 1)
+		assert.Empty(t, s.ActiveApps)
+		assert.Len(t, s.Workers, 2)
 	})
 }
 
@@ -61,14 +65,10 @@ func TestForwardWithOneAddress(t *testing.T) {
 func installAirflow(t *testing.T) string {
 	t.Helper()
 	cache, err := CacheDir()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir := filepath.Join(cache, "airflow-"+airflowVersion+"-"+airflowProviderVersion)
 	unlock, err := lockFile(t.Context(), dir+".lock")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer unlock()
 	if _, err := os.Stat(dir); isMissing(err) {
 		temp := dir + ".tmp"
@@ -80,9 +80,7 @@ func installAirflow(t *testing.T) string {
 		if err == nil {
 			err = os.Rename(temp, dir)
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 	return filepath.Join(dir, "bin", "python")
 }
@@ -92,9 +90,7 @@ func airflowGuide(t *testing.T, language string, replacements ...string) string 
 	t.Helper()
 	guide, err := os.ReadFile("../../../docs/operations/airflow.md")
 	block := regexp.MustCompile("(?s)```" + language + "\n(.*?)```").FindSubmatch(guide)
-	if block == nil {
-		t.Fatalf("the guide has no %s block: %v", language, err)
-	}
+	require.NotNil(t, block, "the guide has no %s block: %v", language, err)
 	return strings.NewReplacer(replacements...).Replace(string(block[1]))
 }
 
@@ -103,9 +99,8 @@ func TestAirflowFollowsDriverThroughFailover(t *testing.T) {
 	needSeveralMasters(t)
 	forReleases(t, func(t *testing.T, spark Spark) {
 		needCompiler(t, spark)
-		if _, err := exec.LookPath("/usr/bin/curl"); err != nil {
-			t.Fatalf("Airflow polls with curl: %v", err)
-		}
+		_, err := exec.LookPath("/usr/bin/curl")
+		require.NoError(t, err, "Airflow polls with curl")
 		python, home := installAirflow(t), t.TempDir()
 		c, leader := newCluster(t, spark, forwardConf())
 		c.StartWorkers(1, WorkerOptions{})
@@ -113,9 +108,8 @@ func TestAirflowFollowsDriverThroughFailover(t *testing.T) {
 		jar, err := ControlJar(spark)
 		dag := airflowGuide(t, "python", "/srv/jobs/etl.jar", jar, "com.example.Etl", controlClass,
 			`"{{ ds }}"`, fmt.Sprintf("%q, %q", control.Address(), control.TaskLog()))
-		if err = errors.Join(err, os.WriteFile(filepath.Join(home, "etl.py"), []byte(dag), 0o644)); err != nil {
-			t.Fatal(err)
-		}
+		err = errors.Join(err, os.WriteFile(filepath.Join(home, "etl.py"), []byte(dag), 0o644))
+		require.NoError(t, err)
 		airflow := func(args ...string) *Process {
 			p, err := c.start("airflow-"+args[0], c.ClientHost(0), map[string]string{
 				"AIRFLOW_HOME": home, "AIRFLOW__CORE__DAGS_FOLDER": home, "AIRFLOW__CORE__LOAD_EXAMPLES": "false",
@@ -123,16 +117,14 @@ func TestAirflowFollowsDriverThroughFailover(t *testing.T) {
 				"SPARK_HOME":                 spark.Home, "PYTHONDONTWRITEBYTECODE": "",
 				"PATH": filepath.Join(spark.Home, "bin") + ":" + os.Getenv("PATH"),
 			}, append([]string{python, "-m", "airflow"}, args...))
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			return p
 		}
 		succeeds := func(p *Process) {
 			t.Helper()
-			if code, err := p.Wait(5 * time.Minute); code != 0 || err != nil {
-				t.Fatalf("%s: exit code %d, %v:\n%s", p.Name, code, err, lastLines(p.Log(), 40))
-			}
+			code, err := p.Wait(5 * time.Minute)
+			require.Zero(t, code, "%s:\n%s", p.Name, lastLines(p.Log(), 40))
+			require.NoError(t, err, "%s:\n%s", p.Name, lastLines(p.Log(), 40))
 		}
 		polls := func() (n int) {
 			_, metrics, _ := standby.Get("/metrics")
@@ -146,9 +138,7 @@ func TestAirflowFollowsDriverThroughFailover(t *testing.T) {
 			t.Helper()
 			want := polls() + 3
 			Eventually(t, startTimeout, "Airflow to poll", func() error {
-				if !task.Running() {
-					t.Fatalf("the task has ended before the driver:\n%s", lastLines(task.Log(), 40))
-				}
+				require.True(t, task.Running(), "the task has ended before the driver:\n%s", lastLines(task.Log(), 40))
 				if n := polls(); n < want {
 					return fmt.Errorf("%d of %d polls", n, want)
 				}
@@ -164,8 +154,8 @@ func TestAirflowFollowsDriverThroughFailover(t *testing.T) {
 		succeeds(task)
 		control.ExpectNoRun()
 		s, err := c.State()
-		if err != nil || len(s.CompletedDrivers) != 1 || s.CompletedDrivers[0].State != "FINISHED" {
-			t.Errorf("%+v, %v", s, err)
-		}
+		require.NoError(t, err)
+		require.Len(t, s.CompletedDrivers, 1)
+		assert.Equal(t, "FINISHED", s.CompletedDrivers[0].State)
 	})
 }

@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/client/app"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -32,15 +35,11 @@ func TestGoWorkerRestartAfterKill(t *testing.T) {
 		waitExecutors(t, a, 2, 0)
 		a.Run(4, 0.05)
 		before := c.ExecutorPIDs(a.ID)
-		if len(before) != 2 {
-			t.Fatalf("executors are the processes %v", before)
-		}
+		require.Len(t, before, 2)
 		locals := localDirsOf(t, c)
 		a.Begin(8, 0.5)
 		time.Sleep(300 * time.Millisecond) // tasks are running
-		if err := syscall.Kill(before[0], syscall.SIGSTOP); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, syscall.Kill(before[0], syscall.SIGSTOP))
 		w.Kill()
 		w.Restart()
 		// The worker may register twice, because the master probes the address of the lost process.
@@ -52,9 +51,7 @@ func TestGoWorkerRestartAfterKill(t *testing.T) {
 		})
 		// Orphans are killed before the worker offers their cores.
 		for _, pid := range before {
-			if command := commandLine(pid); command != "" {
-				t.Errorf("an executor of the killed worker is left: %d %s", pid, command)
-			}
+			assert.Empty(t, commandLine(pid), "an executor of the killed worker is left: %d", pid)
 		}
 		waitReplaced(t, a, 2, 2)
 		a.End(8)
@@ -66,14 +63,12 @@ func TestGoWorkerRestartAfterKill(t *testing.T) {
 			}
 			return nil
 		})
-		if h := checkExecutorIDs(t, a); len(h.ExecutorsAdded) < 4 || h.ExecutorsRemoved["0"] == "" ||
-			h.ExecutorsRemoved["1"] == "" {
-			t.Errorf("executors added %v, removed %v", h.ExecutorsAdded, h.ExecutorsRemoved)
-		}
+		h := checkExecutorIDs(t, a)
+		require.GreaterOrEqual(t, len(h.ExecutorsAdded), 4, "executors added %v", h.ExecutorsAdded)
+		assert.NotEmpty(t, h.ExecutorsRemoved["0"], "executors added %v", h.ExecutorsAdded)
+		assert.NotEmpty(t, h.ExecutorsRemoved["1"], "executors added %v", h.ExecutorsAdded)
 		for dir := range localDirsOf(t, c) {
-			if locals[dir] {
-				t.Errorf("local directory of the killed worker is left: %s", dir)
-			}
+			assert.False(t, locals[dir], "local directory of the killed worker is left: %s", dir)
 		}
 		a.Finish()
 		waitCompleted(t, c, a.ID, "FINISHED")
@@ -86,9 +81,7 @@ func TestGoWorkerRestartAfterKill(t *testing.T) {
 func localDirsOf(t *testing.T, c *Cluster) map[string]bool {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(c.Dir(), "tmp", "spark-*", "executor-*"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	out := map[string]bool{}
 	for _, dir := range found {
 		out[dir] = true
@@ -133,9 +126,7 @@ func TestGoWorkerBadInput(t *testing.T) {
 func missingJar(t *testing.T, c *Cluster, _ *Worker) {
 	server := http.Server{Handler: http.NotFoundHandler()}
 	listener, err := net.Listen("tcp", net.JoinHostPort(c.host(harnessHost), "0"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	go func() { _ = server.Serve(listener) }() // returns when the server closes
 	defer func() { _ = server.Close() }()
 	closed := net.JoinHostPort(c.host(harnessHost), "9") // a closed port
@@ -162,13 +153,9 @@ func missingJava(t *testing.T, c *Cluster, w *Worker) {
 	})
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
-	if err := a.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, a.Start(ctx))
 	list, err := a.Wait(ctx, func(list []app.Executor) bool { return len(list) > 0 && list[0].Failure != nil })
-	if err != nil {
-		t.Fatalf("%v: %+v", err, list)
-	}
+	require.NoError(t, err, "%+v", list)
 	if e := list[0]; e.State != sparkmsg.ExecutorFailed || !strings.Contains(e.Failure.Reason, "/no/such/java") {
 		t.Errorf("executor %+v failed as %+v", e, *e.Failure)
 	}
@@ -182,25 +169,14 @@ func unresponsiveExecutor(t *testing.T, c *Cluster, w *Worker) {
 	a := newAppClient(t, c, w.opts.Spark, func(cfg *app.Config) { cfg.MaxCores = 1 })
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
-	if err := a.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
-	if list, err := a.Wait(ctx, allReached(1, app.StepLaunched)); err != nil {
-		t.Fatalf("%v: %+v", err, list)
-	}
+	require.NoError(t, a.Start(ctx))
+	list, err := a.Wait(ctx, allReached(1, app.StepLaunched))
+	require.NoError(t, err, "%+v", list)
 	pids := c.ExecutorPIDs(a.ID())
-	if len(pids) != 1 {
-		t.Fatalf("executors are the processes %v", pids)
-	}
-	if err := syscall.Kill(pids[0], syscall.SIGSTOP); err != nil {
-		t.Fatal(err)
-	}
-	if err := a.RequestExecutors(ctx, 0); err != nil { // prevent a replacement
-		t.Fatal(err)
-	}
-	if err := a.KillExecutors(ctx, []int32{0}); err != nil {
-		t.Fatal(err)
-	}
+	require.Len(t, pids, 1)
+	require.NoError(t, syscall.Kill(pids[0], syscall.SIGSTOP))
+	require.NoError(t, a.RequestExecutors(ctx, 0)) // prevent a replacement
+	require.NoError(t, a.KillExecutors(ctx, []int32{0}))
 	pattern := `Executor ` + a.ID() + `/0 finished with state KILLED .*exitStatus 137`
 	Eventually(t, startTimeout, "its end by SIGKILL", func() error {
 		if n := len(w.LogMatches(pattern)); n != 1 {
@@ -208,7 +184,5 @@ func unresponsiveExecutor(t *testing.T, c *Cluster, w *Worker) {
 		}
 		return nil
 	})
-	if err := a.Stop(ctx); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, a.Stop(ctx))
 }

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"sync"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // fakePython replaces python3 and the interpreters of its virtual environments. It supports "-m venv DIR", "-m pip
@@ -37,9 +40,7 @@ func fakeCache(t *testing.T) (cache string, pipRuns func() int) {
 	t.Helper()
 	cache, bin := t.TempDir(), t.TempDir()
 	log := filepath.Join(bin, "pip.log")
-	if err := os.WriteFile(filepath.Join(bin, "python3"), []byte(fakePython), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(bin, "python3"), []byte(fakePython), 0o755))
 	t.Setenv(CacheEnv, cache)
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 	t.Setenv("FAKE_PIP_LOG", log)
@@ -62,15 +63,12 @@ func TestConcurrentInstallRunsOnce(t *testing.T) {
 				t.Error(err)
 				return
 			}
-			if spark.Release != "3.5.9" || spark.Python != filepath.Join(cache, "spark-3.5.9", "bin", "python") {
-				t.Errorf("%+v", spark)
-			}
+			assert.Equal(t, "3.5.9", spark.Release)
+			assert.Equal(t, filepath.Join(cache, "spark-3.5.9", "bin", "python"), spark.Python)
 		})
 	}
 	all.Wait()
-	if n := pipRuns(); n != 1 {
-		t.Errorf("pip ran %d times, want once", n)
-	}
+	assert.Equal(t, 1, pipRuns())
 }
 
 func TestInstallReplacesBrokenInstallation(t *testing.T) {
@@ -87,15 +85,10 @@ func TestInstallReplacesBrokenInstallation(t *testing.T) {
 		"no interpreter": func() error { return os.Remove(filepath.Join(dir, "bin", "python")) },
 	}
 	for n, name := range []string{"an empty directory", "a jar is missing", "another release", "no interpreter"} {
-		if err := breakIt[name](); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := Install(t.Context(), "3.5.9", t.Logf); err != nil {
-			t.Errorf("%s: %v", name, err)
-		}
-		if got := pipRuns(); got != n+1 {
-			t.Errorf("%s: pip has run %d times, want %d", name, got, n+1)
-		}
+		require.NoError(t, breakIt[name]())
+		_, err := Install(t.Context(), "3.5.9", t.Logf)
+		assert.NoError(t, err, name)
+		assert.Equal(t, n+1, pipRuns(), name)
 	}
 }
 
@@ -112,55 +105,41 @@ for jar in spark-core_2.13-3.5.9 scala-library-2.13.8 guava-16.0; do echo maven 
 func TestInstallScala213(t *testing.T) {
 	_, pipRuns := fakeCache(t)
 	bin, _, _ := strings.Cut(os.Getenv("PATH"), ":")
-	if err := os.WriteFile(filepath.Join(bin, "mvn"), []byte(fakeMaven), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(bin, "mvn"), []byte(fakeMaven), 0o755))
 	const release = "3.5.9-scala2.13"
 	t.Setenv("FAKE_MAVEN_FAILS", "1")
-	if _, err := Install(t.Context(), release, t.Logf); err == nil ||
-		!strings.Contains(err.Error(), "no such artifact") {
-		t.Errorf("error %v does not include Maven's output", err)
-	}
+	_, err := Install(t.Context(), release, t.Logf)
+	assert.ErrorContains(t, err, "no such artifact", "error %v does not include Maven's output", err)
 	t.Setenv("FAKE_MAVEN_FAILS", "")
 	for range 2 { // the second time it is there
 		spark, err := Install(t.Context(), release, t.Logf)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		jars, err := os.ReadDir(filepath.Join(spark.Home, "jars"))
-		if err != nil || len(jars) != 2 || jars[0].Name() != "scala-library-2.13.8.jar" ||
-			jars[1].Name() != "spark-core_2.13-3.5.9.jar" ||
-			spark.Release != release {
-			t.Errorf("%+v with %v, %v", spark, jars, err)
-		}
+		require.NoError(t, err)
+		require.Len(t, jars, 2)
+		assert.Equal(t, "scala-library-2.13.8.jar", jars[0].Name())
+		assert.Equal(t, "spark-core_2.13-3.5.9.jar", jars[1].Name())
+		assert.Equal(t, release, spark.Release)
 	}
-	if n := pipRuns(); n != 2 {
-		t.Errorf("pip ran %d times, want once for each try", n)
-	}
+	assert.Equal(t, 2, pipRuns(), "want once for each try")
 }
 
 func TestFailedInstallCleansUp(t *testing.T) {
 	cache, _ := fakeCache(t)
 	t.Setenv("FAKE_PIP_FAILS", "1")
 	_, err := Install(t.Context(), "3.5.9", t.Logf)
-	if err == nil || !strings.Contains(err.Error(), "no such release") {
-		t.Fatalf("error %v does not include pip's output", err)
-	}
+	require.ErrorContains(t, err, "no such release", "error %v does not include pip's output", err)
 	left, err := filepath.Glob(filepath.Join(cache, "spark-3.5.9*"))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if len(left) != 1 || filepath.Base(left[0]) != "spark-3.5.9.lock" {
-		t.Errorf("left behind: %v", left)
-	}
+	require.NoError(t, err)
+	require.Len(t, left, 1, "left behind")
+	assert.Equal(t, "spark-3.5.9.lock", filepath.Base(left[0]))
 }
 
 func TestInstallRejectsInvalidReleases(t *testing.T) {
 	fakeCache(t)
 	for _, release := range []string{"", "3.5", "../x", "3.5.9; rm -rf /",
 		"3.5.9.dev1", "4.3.0-scala2.13", "3.5.9-scala2.12"} {
-		if _, err := Install(t.Context(), release, t.Logf); err == nil {
-			t.Errorf("release %q was accepted", release)
-		}
+		_, err := Install(t.Context(), release, t.Logf)
+		assert.Error(t, err, "release %q was accepted", release)
 	}
 }

@@ -16,6 +16,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/config/sparkenv"
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/worker/launcher"
@@ -42,13 +45,9 @@ func TestLauncherAgainstSparksBuilder(t *testing.T) {
 			ctx, cancel := context.WithTimeout(context.Background(), 10*time.Minute)
 			defer cancel()
 			spark, err := Install(ctx, release, t.Logf)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			home, err := launcher.OpenHome(spark.Home)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			classes := compileOracle(ctx, t, spark)
 			var recordings []launchertest.Recording
 			for i, env := range launchertest.Environments() {
@@ -69,44 +68,29 @@ func TestEnvironmentOfSparkClass(t *testing.T) {
 		ctx, cancel := context.WithTimeout(context.Background(), 5*time.Minute)
 		defer cancel()
 		spark, err := Install(ctx, release, t.Logf)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		home, err := launcher.FindHome(spark.Home, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		conf, out := t.TempDir(), filepath.Join(t.TempDir(), "answers")
 		script := "SPARK_WORKER_CORES=3\nMULTI='a\nb=c'\nunset GONE\nPATH=$PATH:/more\n"
-		if err := os.WriteFile(filepath.Join(conf, "spark-env.sh"), []byte(script), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(conf, "spark-env.sh"), []byte(script), 0o644))
 		base := []string{"PATH=" + os.Getenv("PATH"), "HOME=" + conf, "SPARK_CONF_DIR=" + conf, "GONE=1", "KEPT= x ",
 			"LC_ALL=C.UTF-8",
 			"SPARK_DIST_CLASSPATH=" + compileOracle(ctx, t, spark)}
 		ours, _, err := sparkenv.Load(ctx, home.Dir, base)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		cmd := exec.CommandContext(ctx, filepath.Join(spark.Home, "bin", "spark-class"), "LauncherOracle",
 			"environment", os.DevNull, out)
 		cmd.Env, cmd.Dir = append(base, "SPARK_HOME="+home.Dir), "."
-		if output, err := cmd.CombinedOutput(); err != nil {
-			t.Fatalf("spark-class: %v\n%s", err, lastLines(string(output), 30))
-		}
+		output, err := cmd.CombinedOutput()
+		require.NoError(t, err, "spark-class\n%s", lastLines(string(output), 30))
 		text, err := os.ReadFile(out)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		var got launchertest.Answer
-		if err := json.Unmarshal(text, &got); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, json.Unmarshal(text, &got))
 		want := launchertest.Entries(got.Env)
 		slices.Sort(ours)
-		if !slices.Equal(ours, want) {
-			t.Errorf("%s:\nspark-class %q\nraftmaster  %q", release, want, ours)
-		}
+		assert.Equal(t, want, ours, "%s:\nspark-class", release)
 	}
 }
 
@@ -116,16 +100,13 @@ func compileOracle(ctx context.Context, t *testing.T, spark Spark) (classes stri
 	if errors.Is(err, ErrNoCompiler) {
 		capability.Missing(t, "%v", err)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	classes = t.TempDir()
 	cmd := exec.CommandContext(ctx, javac, "-nowarn", "-proc:none", "-cp", filepath.Join(spark.Home, "jars", "*"), "-d",
 		classes,
 		filepath.Join(launcherTestdata, "LauncherOracle.java"))
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("javac: %v\n%s", err, out)
-	}
+	out, err := cmd.CombinedOutput()
+	require.NoError(t, err, "javac\n%s", out)
 	return classes
 }
 
@@ -135,22 +116,14 @@ func compareLauncher(
 ) launchertest.Recording {
 	t.Helper()
 	java, err := JavaHome()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	root := t.TempDir()
-	if err := launchertest.MakeRoot(root, filepath.Join(java, "bin", "java")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, launchertest.MakeRoot(root, filepath.Join(java, "bin", "java")))
 	cases, err := launchertest.Place(launchertest.Generate(seed, *launcherCases), root, home.Dir, java)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	env["SPARK_SCALA_VERSION"] = home.Scala // spark-class exports it, and Spark's builder needs it
 	placed, err := launchertest.Place(env, root, home.Dir, java)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	answers := askSpark(ctx, t, home, classes, launchertest.Entries(placed), cases)
 	rec := launchertest.Recording{Release: home.Release, Scala: home.Scala, Env: env}
 	failed := 0
@@ -168,13 +141,10 @@ func compareLauncher(
 			t.Errorf("seed %d, case %d: %s\n%s (%v)", seed, i, d, text, err)
 		}
 	}
-	if rec.Pairs, err = launchertest.Unplace(rec.Pairs, root, home.Dir, java); err != nil {
-		t.Fatal(err)
-	}
+	rec.Pairs, err = launchertest.Unplace(rec.Pairs, root, home.Dir, java)
+	require.NoError(t, err)
 	jars, err := filepath.Glob(filepath.Join(home.Dir, "jars", "slf4j-api-*"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, jar := range jars {
 		rec.SLF4J = append(rec.SLF4J, filepath.Base(jar))
 	}
@@ -187,22 +157,16 @@ func askSpark(
 ) []launchertest.Answer {
 	t.Helper()
 	java, err := JavaHome()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	dir := t.TempDir()
 	var requests bytes.Buffer
 	encoder := json.NewEncoder(&requests)
 	encoder.SetEscapeHTML(false)
 	for _, c := range cases {
-		if err := encoder.Encode(c); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, encoder.Encode(c))
 	}
 	in, out := filepath.Join(dir, "requests"), filepath.Join(dir, "answers")
-	if err := os.WriteFile(in, requests.Bytes(), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(in, requests.Bytes(), 0o644))
 	opens := []string{"java.base/java.lang=ALL-UNNAMED", "java.base/sun.nio.ch=ALL-UNNAMED",
 		"java.base/java.nio=ALL-UNNAMED"}
 	args := []string{"-Xmx512m", "-cp", classes + ":" + filepath.Join(home.Dir, "jars", "*")}
@@ -212,38 +176,28 @@ func askSpark(
 	cmd := exec.CommandContext(ctx, filepath.Join(java, "bin", "java"),
 		append(args, "LauncherOracle", home.Dir, in, out)...)
 	cmd.Env = env
-	if output, err := cmd.CombinedOutput(); err != nil {
-		t.Fatalf("LauncherOracle: %v\n%s", err, lastLines(string(output), 30))
-	}
+	output, err := cmd.CombinedOutput()
+	require.NoError(t, err, "LauncherOracle\n%s", lastLines(string(output), 30))
 	f, err := os.Open(out)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer func() { _ = f.Close() }() // only read
 	var answers []launchertest.Answer
 	lines := bufio.NewScanner(f)
 	lines.Buffer(nil, 1<<20)
 	for lines.Scan() {
 		var a launchertest.Answer
-		if err := json.Unmarshal(lines.Bytes(), &a); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, json.Unmarshal(lines.Bytes(), &a))
 		answers = append(answers, a)
 	}
-	if err := lines.Err(); err != nil || len(answers) != len(cases) {
-		t.Fatalf("got %d results for %d cases (%v)", len(answers), len(cases), err)
-	}
+	require.NoError(t, lines.Err())
+	require.Len(t, answers, len(cases))
 	return answers
 }
 
 func writeRecordings(t *testing.T, release string, recordings []launchertest.Recording) {
 	t.Helper()
 	text, err := json.MarshalIndent(recordings, "", " ")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	path := filepath.Join(launcherTestdata, fmt.Sprintf("spark-%s.json", strings.TrimSpace(release)))
-	if err := os.WriteFile(path, append(text, '\n'), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, append(text, '\n'), 0o644))
 }

@@ -8,6 +8,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var csrfPattern = regexp.MustCompile(`name="csrfToken"\s+value="([^"]+)"`)
@@ -89,13 +92,11 @@ func TestDecommission_B064_B065_S33(t *testing.T) {
 		a.Run(6, 0.05)
 
 		code, err := leader.PostForm("/workers/kill/", url.Values{"host": {workers[0].Host}})
-		if err != nil || code != http.StatusOK {
-			t.Fatalf("POST /workers/kill/: %d (%v)", code, err)
-		}
-		if code, err = leader.PostForm("/workers/kill/", url.Values{"host": {"unknown.example"}}); err != nil ||
-			code != http.StatusNotFound {
-			t.Errorf("POST /workers/kill/ for an unknown host: %d (%v)", code, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, http.StatusOK, code, "POST /workers/kill/")
+		code, err = leader.PostForm("/workers/kill/", url.Values{"host": {"unknown.example"}})
+		require.NoError(t, err)
+		assert.Equal(t, http.StatusNotFound, code, "POST /workers/kill/ for an unknown host")
 		waitDecommissioned(t, c, workers[0])
 		waitLog(t, workers[0].Process, `Decommission worker `)
 		waitReplaced(t, a, 3, 1)
@@ -120,9 +121,8 @@ func TestDecommission_B064_B065_S33(t *testing.T) {
 		a.Run(6, 0.05)
 		checkExecutorIDs(t, a)
 		for _, w := range workers {
-			if n := len(w.LogMatches(`Asked to launch an executor while decommissioned`)); n != 0 {
-				t.Errorf("%s was asked to launch %d executors while decommissioned", w.Name, n)
-			}
+			n := len(w.LogMatches(`Asked to launch an executor while decommissioned`))
+			assert.Zero(t, n, "%s was asked to launch %d executors while decommissioned", w.Name, n)
 		}
 		a.Finish()
 		waitCompleted(t, c, a.ID, "FINISHED")
@@ -163,27 +163,23 @@ func TestKillForms_B065_B069_B112_B135(t *testing.T) {
 		waitExecutors(t, a, 2, 0)
 		c.WaitDriver(running.ID, "RUNNING")
 		for path, id := range map[string]string{"/app/kill/": a.ID, "/driver/kill/": running.ID} {
-			if code, err := leader.PostForm(path, url.Values{"id": {id}, "terminate": {"true"}}); err != nil ||
-				code != http.StatusFound {
-				t.Errorf("POST %s: %d (%v)", path, code, err)
-			}
+			code, err := leader.PostForm(path, url.Values{"id": {id}, "terminate": {"true"}})
+			require.NoError(t, err, "POST %s", path)
+			assert.Equal(t, http.StatusFound, code, "POST %s", path)
 		}
-		if code, err := leader.PostForm("/driver/kill/",
-			url.Values{"id": {waiting.ID}, "terminate": {"true"}}); err != nil || code != http.StatusFound {
-			t.Errorf("POST /driver/kill/ for a waiting driver: %d (%v)", code, err)
-		}
+		code, err = leader.PostForm("/driver/kill/",
+			url.Values{"id": {waiting.ID}, "terminate": {"true"}})
+		require.NoError(t, err)
+		assert.Equal(t, http.StatusFound, code, "POST /driver/kill/ for a waiting driver")
 		waitCompleted(t, c, a.ID, "KILLED")
 		c.WaitDriver(running.ID, "KILLED")
 		c.WaitDriver(waiting.ID, "KILLED")
 		run.WaitGone()
 		waitLog(t, a.Process, `Application has been killed`)
 		checkSums(t, c, 0)
-		if entry := w.WaitAlive(); entry.State != "ALIVE" {
-			t.Errorf("the worker is %+v", entry)
-		}
+		assert.Equal(t, "ALIVE", w.WaitAlive().State, "the worker")
 		time.Sleep(200 * time.Millisecond)
-		if n := w.Executors(); n != 2 {
-			t.Errorf("the worker was asked to launch %d executors, want 2", n)
-		}
+		n := w.Executors()
+		assert.Equal(t, 2, n, "the worker was asked to launch %d executors", n)
 	})
 }

@@ -2,19 +2,19 @@ package realspark
 
 import (
 	"fmt"
-	"maps"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func must(t *testing.T, err error) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }
 
 // The cached blocks of a killed executor are removed while its application runs, and its shuffle files are still
@@ -37,9 +37,7 @@ func testScratchFiles(t *testing.T, spark Spark, kind WorkerKind) {
 	}
 	a.command(map[string]any{"cmd": "shuffle", "count": 3}, "ran", jobTimeout)
 	a.command(map[string]any{"cmd": "cache", "count": 3}, "ran", jobTimeout)
-	if files := blocks(); len(files) != 3 {
-		t.Fatalf("cached blocks: %v", files)
-	}
+	require.Len(t, blocks(), 3, "cached blocks")
 
 	killExecutor(t, c, a.ID, liveExecutors(t, a)[0])
 	waitReplaced(t, a, 1, 1)
@@ -51,9 +49,8 @@ func testScratchFiles(t *testing.T, spark Spark, kind WorkerKind) {
 	})
 	a.command(map[string]any{"cmd": "shuffle", "count": 3}, "ran", jobTimeout)
 	a.Finish()
-	if begun, _, _ := a.TaskRuns(); !maps.Equal(begun, map[int]int{0: 1, 1: 1, 2: 1}) {
-		t.Errorf("runs of the map tasks: %v", begun)
-	}
+	begun, _, _ := a.TaskRuns()
+	assert.Equal(t, map[int]int{0: 1, 1: 1, 2: 1}, begun, "runs of the map tasks")
 	waitNoLocalDirs(t, c)
 }
 

@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/capability"
 )
 
@@ -61,9 +64,7 @@ func install(t *testing.T, release string) Spark {
 	ctx, cancel := context.WithTimeout(t.Context(), 15*time.Minute)
 	defer cancel()
 	spark, err := Install(ctx, release, t.Logf)
-	if err != nil {
-		t.Fatalf("Spark %s: %v", release, err)
-	}
+	require.NoError(t, err, "Spark %s", release)
 	return spark
 }
 
@@ -143,9 +144,7 @@ func needCompiler(t *testing.T, spark Spark) string {
 	if errors.Is(err, ErrNoCompiler) {
 		capability.Missing(t, "%v", err)
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return jar
 }
 
@@ -186,9 +185,7 @@ func checkEachTaskOnce(t *testing.T, a program) {
 	t.Helper()
 	s := a.programRun()
 	begun, ended, executors := s.TaskRuns()
-	if len(begun) != s.next {
-		t.Errorf("%s ran %d different tasks, want %d", s.label, len(begun), s.next)
-	}
+	assert.Len(t, begun, s.next, s.label)
 	for task := range s.next {
 		if begun[task] != 1 || ended[task] != 1 {
 			t.Errorf("%s: task %d began %d times and ended %d times, on %v",
@@ -201,9 +198,7 @@ func checkEachTaskOnce(t *testing.T, a program) {
 func checkExecutorIDs(t *testing.T, a program) History {
 	t.Helper()
 	h, err := a.programRun().History()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	seen := map[string]bool{}
 	for _, id := range h.ExecutorsAdded {
 		if seen[id] {
@@ -230,9 +225,7 @@ func checkUndisturbed(t *testing.T, a program, wantExecutors int, workers ...*Wo
 	launched := 0
 	for _, w := range workers {
 		launched += w.Executors()
-		if !w.Running() {
-			t.Errorf("%s has exited", w.Name)
-		}
+		assert.True(t, w.Running(), "%s has exited", w.Name)
 	}
 	if len(workers) > 0 && launched != wantExecutors {
 		t.Errorf("the workers were asked to launch %d executors, want %d", launched, wantExecutors)

@@ -12,6 +12,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/client/app"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -62,9 +65,9 @@ func runMatrix(t *testing.T, spark Spark, masters MasterKind, worker WorkerKind)
 		{"worker stops", m.workerStops},
 	}
 	var err error
-	if m.ports, err = m.c.Listeners(); err != nil || len(m.ports) == 0 {
-		t.Fatalf("listeners %q: %v", m.ports, err)
-	}
+	m.ports, err = m.c.Listeners()
+	require.NoError(t, err)
+	require.NotEmpty(t, m.ports)
 	m.startJobs(t, spark)
 	for _, s := range steps {
 		ok := t.Run(s.name, func(t *testing.T) {
@@ -83,28 +86,24 @@ func (m *matrixCell) startJobs(t *testing.T, spark Spark) {
 	m.client = newAppClient(t, m.c, spark, func(cfg *app.Config) { cfg.MaxCores = 1 })
 	ctx, cancel := context.WithTimeout(t.Context(), startTimeout)
 	defer cancel()
-	if err := m.client.Start(ctx); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, m.client.Start(ctx))
 }
 
 // registered checks that the master and the worker agree on the registration.
 func (m *matrixCell) registered(t *testing.T) {
 	entry := m.w.WaitAlive()
-	if entry.Cores != 4 || entry.Memory != 4096 || entry.Port != m.w.Port || entry.WebUIAddress != m.w.WebURL() {
-		t.Errorf("worker at the master: %+v", entry)
-	}
+	assert.Equal(t, 4, entry.Cores, "worker at the master")
+	assert.Equal(t, 4096, entry.Memory)
+	assert.Equal(t, m.w.Port, entry.Port)
+	assert.Equal(t, m.w.WebURL(), entry.WebUIAddress)
 	waitLog(t, m.w.Process, registeredPattern)
-	if n := m.w.Registrations(); n != 1 {
-		t.Errorf("the worker was registered %d times", n)
-	}
+	n := m.w.Registrations()
+	assert.Equal(t, 1, n, "the worker was registered %d times", n)
 	v, err := m.w.View()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if v.ID != entry.ID || v.MasterURL != "spark://"+m.c.WaitLeader().Address() || v.Cores != 4 {
-		t.Errorf("worker's own view: %+v", v)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, entry.ID, v.ID, "worker's own view")
+	assert.Equal(t, "spark://"+m.c.WaitLeader().Address(), v.MasterURL)
+	assert.Equal(t, 4, v.Cores)
 }
 
 func (m *matrixCell) pyspark(t *testing.T) {
@@ -145,22 +144,19 @@ func (m *matrixCell) applicationClient(t *testing.T) {
 	defer cancel()
 	a := m.client
 	list, err := a.Wait(ctx, allReached(1, app.StepHeartbeat))
-	if err != nil {
-		t.Fatalf("%v: %+v", err, list)
-	}
+	require.NoError(t, err, "%+v", list)
 	checkSteps(t, list[0])
-	if dump, err := a.ThreadDump(ctx, list[0].ID); err != nil || dump.Threads == 0 {
-		t.Errorf("thread dump %+v, %v", dump, err)
-	}
+	dump, err := a.ThreadDump(ctx, list[0].ID)
+	require.NoError(t, err)
+	assert.NotZero(t, dump.Threads)
 	m.checkRunning(t, a.ID())
 	m.checkExecutorLogs(t, a.ID(), list[0].LogURLs)
-	if err := a.Stop(ctx); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, a.Stop(ctx))
 	e := a.Executors()[0]
-	if e.State != sparkmsg.ExecutorExited || e.ExitStatus == nil || *e.ExitStatus != 0 || e.Failure != nil {
-		t.Errorf("the executor ended as %+v", e)
-	}
+	assert.Equal(t, sparkmsg.ExecutorExited, e.State)
+	require.NotNil(t, e.ExitStatus)
+	assert.Zero(t, *e.ExitStatus)
+	assert.Nil(t, e.Failure)
 	a.Close()
 	waitCompleted(t, m.c, a.ID(), "FINISHED")
 	m.checkEnded(t, a.ID())
@@ -198,9 +194,8 @@ func (m *matrixCell) checkEnded(t *testing.T, id string) {
 		}
 		return nil
 	})
-	if n := len(m.w.LogMatches(`Executor ` + id + `/0 finished with state (EXITED|KILLED)`)); n != 1 {
-		t.Errorf("exit of executor %s/0 logged %d times, want once", id, n)
-	}
+	n := len(m.w.LogMatches(`Executor ` + id + `/0 finished with state (EXITED|KILLED)`))
+	assert.Equal(t, 1, n, "exit of executor %s/0 logged %d times", id, n)
 	m.dirs = append(m.dirs, filepath.Join(id, "0"))
 }
 
@@ -217,9 +212,7 @@ func (m *matrixCell) checkDriverLogs(t *testing.T) {
 	urls := map[string]string{}
 	for _, logType := range []string{"stdout", "stderr"} {
 		url, err := environmentOf(m.run.PID, "SPARK_DRIVER_LOG_URL_"+strings.ToUpper(logType))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		urls[logType] = url
 	}
 	m.checkLogs(t, "driverId="+m.driver.ID, m.driver.ID, `Launch Command: "`, urls)
@@ -227,14 +220,10 @@ func (m *matrixCell) checkDriverLogs(t *testing.T) {
 
 func (m *matrixCell) checkLogs(t *testing.T, query, dir, header string, urls map[string]string) {
 	t.Helper()
-	if len(urls) != 2 {
-		t.Errorf("URLs of the logs of %s: %v", query, urls)
-	}
+	assert.Len(t, urls, 2, "URLs of the logs of %s", query)
 	for _, logType := range []string{"stdout", "stderr"} {
 		text, err := m.w.ReadLog(query, dir, logType)
-		if err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, err)
 		if logType == "stderr" && (!strings.HasPrefix(text, header) || len(strings.Split(text, "\n")) < 4) {
 			t.Errorf("%s of %s: %.500q", logType, query, text)
 		}
@@ -245,9 +234,7 @@ func (m *matrixCell) checkLogs(t *testing.T, query, dir, header string, urls map
 		}
 		for _, u := range []string{page, urls[logType]} {
 			body, err := fetch(u)
-			if err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, err)
 			if logType == "stderr" && !strings.Contains(html.UnescapeString(body), lastLines(text, 1)) &&
 				!strings.Contains(html.UnescapeString(body), header) {
 				t.Errorf("%s shows neither the beginning nor the end of the log", u)
@@ -261,10 +248,12 @@ func (m *matrixCell) nothingLeft(t *testing.T) {
 	checkSums(t, m.c, 0)
 	v, err := m.w.View()
 	launched := m.launched()
-	if err != nil || v.CoresUsed != 0 || v.MemoryUsed != 0 || len(v.Executors) != 0 ||
-		len(v.FinishedExecutors) != len(launched) || len(launched) < 3 {
-		t.Errorf("worker %+v, %v", v, err)
-	}
+	require.NoError(t, err)
+	assert.Zero(t, v.CoresUsed)
+	assert.Zero(t, v.MemoryUsed)
+	assert.Empty(t, v.Executors)
+	assert.Len(t, v.FinishedExecutors, len(launched))
+	assert.GreaterOrEqual(t, len(launched), 3)
 	Eventually(t, startTimeout, "no process and no port left", func() error {
 		if strays := m.c.OtherProcesses(m.c.Daemons()...); len(strays) > 0 {
 			return fmt.Errorf("processes:\n%s", strings.Join(strays, "\n"))
@@ -279,14 +268,11 @@ func (m *matrixCell) nothingLeft(t *testing.T) {
 		return nil
 	})
 	for _, u := range m.logURLs {
-		if _, err := fetch(u); err != nil {
-			t.Errorf("after the end: %v", err)
-		}
+		_, err := fetch(u)
+		assert.NoError(t, err, "after the end")
 	}
 	checkWorkDir(t, m.w, m.dirs, launched)
-	if left := m.localDirs(t, "executor-*"); len(left) > 0 {
-		t.Errorf("local directories of ended applications: %v", left)
-	}
+	assert.Empty(t, m.localDirs(t, "executor-*"), "local directories of ended applications")
 }
 
 // launched returns the executors that the worker was asked to launch. A stopping application stops its executors before
@@ -305,42 +291,31 @@ func checkWorkDir(t *testing.T, w *Worker, want, may []string) {
 	var have []string
 	for _, pattern := range []string{"app-*/*", "driver-*"} {
 		found, err := filepath.Glob(filepath.Join(w.WorkDir(), pattern))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, dir := range found {
 			name, err := filepath.Rel(w.WorkDir(), dir)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			if !slices.Contains(want, name) {
-				if !slices.Contains(may, name) {
-					t.Errorf("%s is in the work directory", dir)
-				}
+				assert.Contains(t, may, name, "%s is in the work directory", dir)
 				continue // it may have been killed before it started
 			}
 			have = append(have, name)
 			for _, log := range []string{"stdout", "stderr"} {
-				if _, err := os.Stat(filepath.Join(dir, log)); err != nil {
-					t.Error(err)
-				}
+				_, err := os.Stat(filepath.Join(dir, log))
+				assert.NoError(t, err)
 			}
 		}
 	}
 	slices.Sort(have)
 	want = slices.Sorted(slices.Values(want))
-	if !slices.Equal(have, want) {
-		t.Errorf("work directory has %v, want %v", have, want)
-	}
+	assert.Equal(t, want, have)
 }
 
 // localDirs returns the matches of pattern in the workers' local directories.
 func (m *matrixCell) localDirs(t *testing.T, pattern string) []string {
 	t.Helper()
 	found, err := filepath.Glob(filepath.Join(m.c.Dir(), "tmp", "spark-*", pattern))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return found
 }
 
@@ -352,9 +327,9 @@ func (m *matrixCell) workerStops(t *testing.T) {
 	if m.w.opts.Kind == WorkerSpark {
 		want = 128 + int(syscall.SIGTERM) // the JVM's exit code
 	}
-	if code, err := m.w.Wait(startTimeout); err != nil || code != want {
-		t.Errorf("the worker exited with %d, want %d (%v)", code, want, err)
-	}
+	code, err := m.w.Wait(startTimeout)
+	require.NoError(t, err)
+	assert.Equal(t, want, code)
 	m.w.WaitState("DEAD")
 	Eventually(t, startTimeout, "the worker's ports are closed", func() error {
 		now, err := m.c.Listeners()
@@ -363,7 +338,5 @@ func (m *matrixCell) workerStops(t *testing.T) {
 		}
 		return err
 	})
-	if left := m.localDirs(t, ""); len(left) > 0 {
-		t.Errorf("local directories of the worker: %v", left)
-	}
+	assert.Empty(t, m.localDirs(t, ""), "local directories of the worker")
 }

@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/go-zookeeper/zk"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 const (
@@ -106,9 +108,7 @@ func newMigration(t *testing.T, opts Options, firstRaft int) *migration {
 	needCompiler(t, opts.Spark)
 	opts.Kind = KindSpark
 	token := filepath.Join(t.TempDir(), "token")
-	if err := os.WriteFile(token, []byte(adminToken), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(token, []byte(adminToken), 0o600))
 	opts.MasterArgs = []string{"--token-file", token}
 	c := NewCluster(t, opts)
 	m := &migration{
@@ -162,13 +162,9 @@ func (m *migration) stateFile() string { return filepath.Join(m.Dir(), "migrate.
 func (m *migration) start(target []*Master, args ...string) *Process {
 	m.t.Helper()
 	bin, err := m.programs()
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, err)
 	conf := filepath.Join(m.Dir(), "conf", "raftctl.conf")
-	if err := os.WriteFile(conf, []byte(properties(m.opts.Conf)), 0o600); err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, os.WriteFile(conf, []byte(properties(m.opts.Conf)), 0o600))
 	var endpoints []string
 	for _, r := range target {
 		endpoints = append(endpoints, r.WebURL())
@@ -179,9 +175,7 @@ func (m *migration) start(target []*Master, args ...string) *Process {
 	p, err := m.Cluster.start("migrate", m.ClientHost(0), map[string]string{"RAFTCTL_TOKEN": adminToken},
 		append([]string{bin.Raftctl, "--endpoints", strings.Join(endpoints, ","), "--properties-file", conf,
 			"migrate", "--yes", "--state-file", m.stateFile()}, args...))
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, err)
 	return p
 }
 
@@ -203,9 +197,9 @@ func (m *migration) waitLine(p *Process, pattern string) {
 
 func (m *migration) waitExit(p *Process, want int) {
 	m.t.Helper()
-	if code, err := p.Wait(2 * startTimeout); err != nil || code != want {
-		m.t.Fatalf("raftctl migrate: exit code %d (%v), want %d:\n%s", code, err, want, p.Log())
-	}
+	code, err := p.Wait(2 * startTimeout)
+	require.NoError(m.t, err, "raftctl migrate:\n%s", p.Log())
+	require.Equal(m.t, want, code, "raftctl migrate:\n%s", p.Log())
 	m.t.Logf("raftctl migrate:\n%s", p.Log())
 }
 
@@ -244,15 +238,14 @@ func (m *migration) forward(killAt ...string) {
 	m.t.Helper()
 	plan := m.start(m.raft, "--from", URLOf(m.spark...), "--dry-run", "-o", "json")
 	m.waitExit(plan, 0)
-	if log := plan.Log(); !strings.Contains(log, `"restart"`) || strings.Contains(log, `"web_ui"`) ||
-		strings.Contains(log, `"store"`) {
-		m.t.Error("the plan has the wrong risks")
-	}
+	log := plan.Log()
+	assert.Contains(m.t, log, `"restart"`, "the plan has the wrong risks")
+	assert.NotContains(m.t, log, `"web_ui"`)
+	assert.NotContains(m.t, log, `"store"`)
 	m.move([]string{"--from", URLOf(m.spark...), "--watch", "2s"}, killAt, "restore", func() {
 		for _, s := range m.spark {
-			if _, err := s.Process().Wait(startTimeout); err != nil {
-				m.t.Fatal(err)
-			}
+			_, err := s.Process().Wait(startTimeout)
+			require.NoError(m.t, err)
 		}
 		startStopped(m.raft)
 	})
@@ -281,9 +274,8 @@ func (m *migration) back(killAt ...string) {
 		}
 		startStopped([]*Master{master})
 	})
-	if len(m.workers[1].LogMatches(released)) > before {
-		m.t.Error("Spark's worker began to register, which races with the recovery of Spark's master")
-	}
+	assert.LessOrEqual(m.t, len(m.workers[1].LogMatches(released)), before,
+		"Spark's worker began to register, which races with the recovery of Spark's master")
 	m.UseMasters(m.spark)
 }
 
@@ -291,9 +283,7 @@ func (m *migration) back(killAt ...string) {
 func (m *migration) checkFenced(master *Master) {
 	m.t.Helper()
 	conn, _, err := zk.Connect([]string{m.ZooKeeperAddress()}, startTimeout, zk.WithLogInfo(false))
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, err)
 	defer conn.Close()
 	// The ZooKeeper sessions of the stopped masters expire first.
 	Eventually(m.t, startTimeout, "only the fence and "+master.Name()+" in the election", func() error {
@@ -308,33 +298,28 @@ func (m *migration) checkFenced(master *Master) {
 		return err
 	})
 	m.job.Run(4, 0.5)
-	if s, err := master.JSON(); err != nil || s.Status != "STANDBY" {
-		m.t.Fatalf("%s is %q (%v), want STANDBY", master.Name(), s.Status, err)
-	}
-	if keys, _, err := conn.Children("/spark/master_status"); err != nil || len(keys) > 0 {
-		m.t.Errorf("ZooKeeper still has the state %v (%v)", keys, err)
-	}
+	s, err := master.JSON()
+	require.NoError(m.t, err, master.Name())
+	require.Equal(m.t, "STANDBY", s.Status, master.Name())
+	keys, _, err := conn.Children("/spark/master_status")
+	require.NoError(m.t, err)
+	assert.Empty(m.t, keys)
 	m.checkUnchanged("with " + master.Name() + " back")
 }
 
 func (m *migration) checkNoStateFile() {
 	m.t.Helper()
-	if _, err := os.Stat(m.stateFile()); !isMissing(err) {
-		m.t.Fatalf("the state file exists (%v)", err)
-	}
+	_, err := os.Stat(m.stateFile())
+	require.True(m.t, isMissing(err), "the state file exists (%v)", err)
 }
 
 // refused checks that the command is refused for the reason, and that it has changed nothing.
 func (m *migration) refused(p *Process, reason string) {
 	m.t.Helper()
 	m.waitExit(p, exitRefused)
-	if !strings.Contains(p.Log(), reason) {
-		m.t.Errorf("the refusal does not mention %q", reason)
-	}
+	assert.Contains(m.t, p.Log(), reason, "the refusal does not mention")
 	for _, s := range m.spark {
-		if !s.Running() {
-			m.t.Fatalf("%s has exited", s.Name())
-		}
+		require.True(m.t, s.Running(), "%s has exited", s.Name())
 	}
 	m.checkNoStateFile()
 	m.checkUnchanged("after a refusal")
@@ -379,21 +364,16 @@ func (m *migration) refuseWrongSources() {
 func (m *migration) checkUnchanged(when string) {
 	m.t.Helper()
 	m.WaitState(startTimeout, "the same work "+when, m.listed)
-	if now := m.ExecutorPIDs(m.job.ID); !slices.Equal(now, m.executors) {
-		m.t.Fatalf("%s: executor processes %v, want %v", when, now, m.executors)
-	}
+	require.Equal(m.t, m.executors, m.ExecutorPIDs(m.job.ID), when)
 	for d, run := range m.drivers {
-		if d.ExpectNoRun(); !run.Connected() {
-			m.t.Fatalf("%s: %s (pid %d) has exited", when, d.ID, run.PID)
-		}
+		d.ExpectNoRun()
+		require.True(m.t, run.Connected(), "%s: %s (pid %d) has exited", when, d.ID, run.PID)
 	}
 	if m.queued != nil {
 		m.queued.ExpectNoRun()
 	}
 	for _, w := range m.workers {
-		if !w.Running() {
-			m.t.Fatalf("%s: %s has exited", when, w.Name)
-		}
+		require.True(m.t, w.Running(), "%s: %s has exited", when, w.Name)
 	}
 }
 
@@ -436,9 +416,7 @@ func (m *migration) checkServing(when string) {
 	checkEachTaskOnce(m.t, m.job)
 	waitExecutors(m.t, m.job, 2+m.lost, m.lost)
 	for _, pid := range m.executors {
-		if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-			m.t.Fatal(err)
-		}
+		require.NoError(m.t, syscall.Kill(pid, syscall.SIGKILL))
 		m.lost++
 	}
 	waitExecutors(m.t, m.job, 2+m.lost, m.lost)

@@ -3,6 +3,9 @@ package realspark
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // Workers and applications of two Spark releases share one cluster at the same
@@ -38,20 +41,15 @@ func TestJobOfAnotherReleaseFails(t *testing.T) {
 	c.StartWorkers(1, WorkerOptions{})
 	client, err := c.submit(AppOptions{Spark: other, Name: "pi"}, c.host(firstApp), nil,
 		other.Home+"/examples/src/main/python/pi.py")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	wait := map[string]string{"spark.standalone.submit.waitAppCompletion": "true"}
 	d := c.SubmitDriver(DriverOptions{Gateway: GatewayRPC, AppOptions: AppOptions{Spark: other, Conf: wait}})
 	for _, p := range []*Process{client, d.Client} {
 		code, err := p.Wait(startTimeout)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		reasons := p.LogMatches(`.*no worker has Spark 3\..*; the workers have Spark 4\.3\.0.*`)
 		t.Logf("%s exited with %d:\n%s", p.Name, code, strings.Join(reasons, "\n"))
-		if code == 0 || len(reasons) == 0 {
-			t.Errorf("%s did not fail with the reason", p.Name)
-		}
+		assert.NotZero(t, code, "%s did not fail with the reason", p.Name)
+		assert.NotEmpty(t, reasons, "%s did not fail with the reason", p.Name)
 	}
 }

@@ -8,6 +8,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -37,9 +39,7 @@ func TestApplicationsThatEndDuringOutages(t *testing.T) {
 			c.StartMasters()
 			waitCompleted(t, c, a.ID, "UNKNOWN")
 			waitCoresUsed(t, c, len(apps)-i-1)
-			if n := w.Executors(); n != len(apps) {
-				t.Fatalf("outage %d: %d executors were launched, want the first %d", i+1, n, len(apps))
-			}
+			require.Equal(t, len(apps), w.Executors(), "outage %d: executors were launched", i+1)
 		}
 	})
 }
@@ -61,9 +61,9 @@ func TestStoppedWorkerCausesNoBackoff(t *testing.T) {
 				if err := leader.getJSON("/v1/why-waiting?id="+a.ID, &why); err != nil {
 					return err
 				}
-				if why.Limit == adminapi.LimitBackOff || why.Exits != nil || why.Limit == adminapi.LimitEnded {
-					t.Fatalf("the application was charged: %s", why.Text)
-				}
+				require.NotEqual(t, adminapi.LimitBackOff, why.Limit, "the application was charged: %s", why.Text)
+				require.Nil(t, why.Exits, "the application was charged: %s", why.Text)
+				require.NotEqual(t, adminapi.LimitEnded, why.Limit, "the application was charged: %s", why.Text)
 				list, err := leader.Executors()
 				if err != nil || len(list) != executors || slices.ContainsFunc(list, func(e adminapi.Executor) bool {
 					return e.State != "RUNNING" || !strings.HasPrefix(e.Worker, w.Host+":")

@@ -3,6 +3,9 @@ package realspark
 import (
 	"fmt"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // Executors exit while the leader is paused: it accepts connections but does not respond. The next leader learns of the
@@ -30,17 +33,12 @@ func TestExecutorsEndUnderPausedLeader_S23(t *testing.T) {
 		a.Run(6, 0.05)
 		waitCoresUsed(t, c, 3)
 		list, err := next.Executors()
-		if err != nil || len(list) != 3 {
-			t.Errorf("executors at the leader: %+v (%v)", list, err)
-		}
+		require.NoError(t, err)
+		assert.Len(t, list, 3, "executors at the leader")
 		h := checkExecutorIDs(t, a)
-		if len(h.ExecutorsAdded) != 5 {
-			t.Errorf("executors added: %v", h.ExecutorsAdded)
-		}
+		assert.Len(t, h.ExecutorsAdded, 5, "executors added")
 		for _, w := range workers {
-			if !w.Running() {
-				t.Errorf("%s has exited", w.Name)
-			}
+			assert.True(t, w.Running(), "%s has exited", w.Name)
 		}
 		a.Finish()
 		waitCompleted(t, c, a.ID, "FINISHED")

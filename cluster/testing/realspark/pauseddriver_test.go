@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/netns"
 	"raftmaster/cluster/testing/testpeer"
@@ -67,9 +70,7 @@ func startDriverBehindStandby(t *testing.T, spark Spark, shared map[string]strin
 		capability.Missing(t, "network namespaces: %v", err)
 	}
 	t.Cleanup(func() {
-		if err := network.Remove(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, network.Remove())
 	})
 	masterConf := maps.Clone(shared)
 	masterConf["spark.raftmaster.forward"] = "true"
@@ -96,9 +97,7 @@ func startIdleWorkers(t *testing.T, c *Cluster, count int) (stop func()) {
 	var workers []*testpeer.Worker
 	for range count {
 		w, err := testpeer.NewWorker(testpeer.WorkerConfig{Common: common, Cores: 1, MemoryMB: 1})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(w.Close)
 		workers = append(workers, w)
 	}
@@ -123,17 +122,13 @@ func hideDriver(t *testing.T, c *Cluster, network *netns.Network) {
 		err := errors.Join(
 			network.Filter(i, "listening", []string{c.host(firstApp)}, "drop"),
 			network.Filter(i, "dialing", []string{c.host(harnessHost)}, fmt.Sprintf("tcp dport %d drop", masterPort)))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
 }
 
 func signalDriver(t *testing.T, a *App, signal syscall.Signal) {
 	t.Helper()
-	if err := a.Signal(signal); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, a.Signal(signal))
 }
 
 // waitKept lets the timeout pass twice, and checks that raftctl shows the application as silent.
@@ -162,9 +157,7 @@ func waitListed(t *testing.T, c *Cluster, a *App, description string, match func
 			return fmt.Errorf("raftctl apps: exit code %d, %+v: %w", code, list.Apps, err)
 		}
 		app := list.Apps[0]
-		if app.State != "RUNNING" {
-			t.Fatalf("%s is %s: %s", a.ID, app.State, app.EndReason)
-		}
+		require.Equal(t, "RUNNING", app.State, "%s: %s", a.ID, app.EndReason)
 		if !match(app) {
 			return fmt.Errorf("%+v", app.Wait)
 		}

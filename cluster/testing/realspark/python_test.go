@@ -11,6 +11,9 @@ import (
 	"testing"
 	"testing/fstest"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/client/submit"
 	"raftmaster/transport/adminapi"
 )
@@ -39,9 +42,7 @@ func newPythonJobs(t *testing.T, spark Spark, kind WorkerKind, conf map[string]s
 			`<artifact pattern="` + dir + `/[artifact]-[revision].[ext]"/></filesystem></resolvers></ivysettings>`,
 		"job.conf": properties,
 	} {
-		if err := os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(dir, name), []byte(text), 0o700))
 	}
 	c := NewCluster(t, Options{Kind: KindRaft, Masters: 1, Spark: spark, Conf: conf})
 	c.StartMasters()
@@ -62,41 +63,34 @@ func (p *pythonJobs) submit(flag, name, action, dir string) (code int, message s
 	var result struct{ Status submit.Status }
 	args := slices.Concat(p.flags, []string{flag, "--name", name, "testdata/cluster_job.py", action, dir})
 	code, err := p.c.RaftctlWithin(3*startTimeout, &result, args...)
-	if err != nil {
-		p.t.Fatal(err)
-	}
+	require.NoError(p.t, err)
 	return code, result.Status.Message
 }
 
 func (p *pythonJobs) succeeds() {
-	if code, message := p.submit("--wait", "billing-export", "succeed", ""); code != 0 {
-		p.t.Fatalf("raftctl exited with %d: %s", code, message)
-	}
+	code, message := p.submit("--wait", "billing-export", "succeed", "")
+	require.Zero(p.t, code, message)
 	var log adminapi.Log
-	if _, err := p.c.Raftctl(&log, "logs", "billing-export", "--stdout"); err != nil ||
-		!strings.Contains(log.Text, "done as billing-export") {
-		p.t.Errorf("the log is %+v, %v", log, err)
-	}
+	_, err := p.c.Raftctl(&log, "logs", "billing-export", "--stdout")
+	require.NoError(p.t, err)
+	assert.Contains(p.t, log.Text, "done as billing-export")
 }
 
 func (p *pythonJobs) raises() {
 	code, message := p.submit("--wait", "raises", "raise", "")
-	if code != 1 || !strings.Contains(message, "status 1: ValueError: no rows for helper\nTraceback") {
-		p.t.Errorf("raftctl exited with %d: %s", code, message)
-	}
+	assert.Equal(p.t, 1, code)
+	assert.Contains(p.t, message, "status 1: ValueError: no rows for helper\nTraceback")
 }
 
 func (p *pythonJobs) exits() {
-	if code, message := p.submit("--wait", "exits", "exit", ""); code != 7 {
-		p.t.Errorf("raftctl exited with %d: %s", code, message)
-	}
+	code, message := p.submit("--wait", "exits", "exit", "")
+	assert.Equal(p.t, 7, code, message)
 }
 
 func (p *pythonJobs) isRestarted() {
 	dir := p.t.TempDir()
-	if code, _ := p.submit("--supervise", "stream", "fail twice", dir); code != 0 {
-		p.t.Fatalf("raftctl exited with %d", code)
-	}
+	code, _ := p.submit("--supervise", "stream", "fail twice", dir)
+	require.Zero(p.t, code)
 	Eventually(p.t, 3*startTimeout, "two restarts", func() error {
 		var v adminapi.DriverResponse
 		if _, err := p.c.Raftctl(&v, "driver-status", "stream"); err != nil {
@@ -107,13 +101,10 @@ func (p *pythonJobs) isRestarted() {
 		}
 		return nil
 	})
-	if err := os.WriteFile(filepath.Join(dir, "end"), nil, 0o600); err != nil {
-		p.t.Fatal(err)
-	}
+	require.NoError(p.t, os.WriteFile(filepath.Join(dir, "end"), nil, 0o600))
 	code, err := p.c.RaftctlWithin(3*startTimeout, nil, "driver-status", "stream", "--wait")
-	if code != 0 || err != nil {
-		p.t.Errorf("raftctl exited with %d, %v", code, err)
-	}
+	assert.Zero(p.t, code)
+	assert.NoError(p.t, err)
 }
 
 func forWorkerKinds(t *testing.T, test func(t *testing.T, kind WorkerKind)) {
@@ -152,17 +143,11 @@ func TestSecuredPythonInClusterMode(t *testing.T) {
 func TestPythonUsesPackageRepositoryOfWorker(t *testing.T) {
 	var jar bytes.Buffer
 	archive := zip.NewWriter(&jar)
-	if err := archive.AddFS(fstest.MapFS{"helper.py": {Data: []byte("NAME = 'package'\n")}}); err != nil {
-		t.Fatal(err)
-	}
-	if err := archive.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, archive.AddFS(fstest.MapFS{"helper.py": {Data: []byte("NAME = 'package'\n")}}))
+	require.NoError(t, archive.Close())
 	forReleases(t, func(t *testing.T, spark Spark) {
 		p := newPythonJobs(t, spark, defaultWorkers(t), nil)
-		if err := os.WriteFile(filepath.Join(p.dir, "helper-1.jar"), jar.Bytes(), 0o600); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(filepath.Join(p.dir, "helper-1.jar"), jar.Bytes(), 0o600))
 		i := slices.Index(p.flags, "--py-files")
 		p.flags = slices.Replace(p.flags, i, i+2, "--conf", "spark.jars.packages=org.example:helper:1")
 		p.succeeds()

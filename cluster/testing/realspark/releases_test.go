@@ -7,6 +7,9 @@ import (
 	"syscall"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // allReleases are the newest release of each supported Spark line, and the Scala 2.13 builds of Spark 3.
@@ -78,13 +81,9 @@ func TestEachRelease_B013_B101_B134_S06(t *testing.T) {
 			launched := 0
 			for _, w := range workers {
 				launched += w.Executors()
-				if !w.Running() {
-					t.Errorf("%s has exited", w.Name)
-				}
+				assert.True(t, w.Running(), "%s has exited", w.Name)
 			}
-			if launched != 2*len(apps) {
-				t.Errorf("the workers were asked to launch %d executors, want %d", launched, 2*len(apps))
-			}
+			assert.Equal(t, 2*len(apps), launched, "the workers were asked to launch %d executors", launched)
 			// A worker may have registered with the new leader before the leader contacted it.
 			c.WaitState(startTimeout, "each worker once, nothing in use", func(s State) error {
 				if len(s.Workers) != 2 || s.AliveWorkers != 2 || s.CoresUsed != 0 || s.MemoryUsed != 0 {
@@ -112,9 +111,7 @@ func TestEachReleaseReplacesALostExecutor(t *testing.T) {
 				a := c.StartApp(AppOptions{JVM: true, Conf: map[string]string{"spark.executor.extraClassPath": "/a:/b"}})
 				waitExecutors(t, a.WaitStarted(), 1, 0)
 				for _, pid := range c.ExecutorPIDs(a.ID) {
-					if err := syscall.Kill(pid, syscall.SIGKILL); err != nil {
-						t.Fatal(err)
-					}
+					require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
 				}
 				waitExecutors(t, a, 2, 1)
 				a.Run(2, 0.05)
@@ -151,9 +148,8 @@ func checkClusterMode(t *testing.T, c *Cluster, spark Spark, leader *Master) {
 		d := c.SubmitDriver(DriverOptions{AppOptions: AppOptions{
 			Spark: spark, Name: string(g), Master: urlFor(g, list...), Cores: 2, ExecutorCores: 1,
 		}, Gateway: g})
-		if d.Exit != 0 {
-			t.Errorf("%s: the submitting client exited with %d:\n%s", g, d.Exit, lastLines(d.Client.Log(), 20))
-		}
+		assert.Zero(t, d.Exit,
+			"%s: the submitting client exited with %d:\n%s", g, d.Exit, lastLines(d.Client.Log(), 20))
 		run := d.NextRun("")
 		c.WaitDriver(d.ID, "RUNNING")
 		if g == GatewayREST {
@@ -166,9 +162,8 @@ func checkClusterMode(t *testing.T, c *Cluster, spark Spark, leader *Master) {
 			c.WaitDriver(d.ID, "FINISHED")
 			continue
 		}
-		if p, code := c.ClientKill(spark, URLOf(list...), d.ID); code != 0 {
-			t.Errorf("deploy.Client kill exited with %d:\n%s", code, lastLines(p.Log(), 20))
-		}
+		p, code := c.ClientKill(spark, URLOf(list...), d.ID)
+		assert.Zero(t, code, lastLines(p.Log(), 20))
 		c.WaitDriver(d.ID, "KILLED")
 		run.WaitGone()
 	}
@@ -179,10 +174,10 @@ func checkClusterMode(t *testing.T, c *Cluster, spark Spark, leader *Master) {
 func checkRegistered(t *testing.T, c *Cluster, w *Worker) {
 	t.Helper()
 	entry := w.WaitAlive()
-	if entry.Cores != w.opts.Cores || entry.Memory != 2048 || entry.Port != w.Port ||
-		entry.WebUIAddress != "http://"+w.Host+":8081" {
-		t.Errorf("worker entry %+v", entry)
-	}
+	assert.Equal(t, w.opts.Cores, entry.Cores)
+	assert.Equal(t, 2048, entry.Memory)
+	assert.Equal(t, w.Port, entry.Port)
+	assert.Equal(t, "http://"+w.Host+":8081", entry.WebUIAddress)
 	last := entry.LastHeartbeat
 	for beat := range 2 {
 		c.WaitState(startTimeout, fmt.Sprintf("heartbeat %d of %s", beat+1, w.Name), func(s State) error {
@@ -254,9 +249,8 @@ func shareCluster(t *testing.T, sparks []Spark, kind WorkerKind, jvm bool) {
 	for i, a := range apps {
 		own := workers[sparks[i].Release]
 		checkOwnRelease(t, a, own)
-		if n := own.Executors(); n != 2 {
-			t.Errorf("%s was asked to launch %d executors, want 2", own.Name, n)
-		}
+		n := own.Executors()
+		assert.Equal(t, 2, n, "%s was asked to launch %d executors", own.Name, n)
 	}
 	// The new leader must match releases for new launches too.
 	for i, a := range apps {
@@ -267,13 +261,11 @@ func shareCluster(t *testing.T, sparks []Spark, kind WorkerKind, jvm bool) {
 		waitExecutors(t, a, 4, 2)
 		a.Run(4, 0.05)
 		checkOwnRelease(t, a, own, again)
-		if n := again.Executors(); n != 2 {
-			t.Errorf("%s was asked to launch %d executors, want 2", again.Name, n)
-		}
+		n := again.Executors()
+		assert.Equal(t, 2, n, "%s was asked to launch %d executors", again.Name, n)
 	}
-	if now := c.WaitLeader(); now != next {
-		t.Errorf("%s leads in place of %s", now.Name(), next.Name())
-	}
+	now := c.WaitLeader()
+	assert.Same(t, next, now, "%s leads in place of %s", now.Name(), next.Name())
 	for _, a := range apps {
 		a.Finish()
 		waitCompleted(t, c, a.ID, "FINISHED")
@@ -290,8 +282,6 @@ func checkOwnRelease(t *testing.T, a *App, own ...*Worker) {
 		for _, w := range own {
 			known = known || w.Host == host
 		}
-		if !known {
-			t.Errorf("%s has executor %s on %s, a worker of another release", a.Name, id, host)
-		}
+		assert.True(t, known, "%s has executor %s on %s, a worker of another release", a.Name, id, host)
 	}
 }

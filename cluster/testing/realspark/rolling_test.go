@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/ops/drill"
 )
 
@@ -101,9 +104,7 @@ func (s *quorumSampler) end(t *testing.T) {
 	for _, text := range s.problems {
 		t.Error(text)
 	}
-	if s.samples.Load() == 0 {
-		t.Error("no master was sampled")
-	}
+	assert.NotZero(t, s.samples.Load(), "no master was sampled")
 }
 
 // Repeated rolling restarts under a running job lose no executor and never change the number of voters (R06).
@@ -119,9 +120,7 @@ func TestRollingRestartTwentyRounds_R06(t *testing.T) {
 		for round := range count {
 			a.Begin(6, 0.5)
 			for _, m := range c.masters {
-				if code := m.Stop(); code != 0 {
-					t.Errorf("round %d: %s exited with %d", round+1, m.Name(), code)
-				}
+				assert.Zero(t, m.Stop(), "round %d: %s", round+1, m.Name())
 				m.Start()
 				waitFollowing(t, c, m)
 			}
@@ -190,9 +189,7 @@ func TestRandomDrills(t *testing.T) {
 	code, err := c.RaftctlWithin(time.Duration(count)*2*time.Minute, &r, "drill", "all", "--random", "--seed",
 		fmt.Sprint(seed), "--repeat", fmt.Sprint(count), "--duration", "2s",
 		"--between", "200ms", "--no-history", "--test-app-host", c.ClientHost(0), "--yes")
-	if err != nil {
-		t.Fatalf("raftctl exited with %d: %v", code, err)
-	}
+	require.NoError(t, err, "raftctl exited with %d", code)
 	if *drillResultFlag != "" {
 		writeDrills(t, r)
 	}
@@ -206,10 +203,10 @@ func TestRandomDrills(t *testing.T) {
 			t.Errorf("round %d of seed %d: %s", d.Number, seed, b)
 		}
 	}
-	if code != 0 || r.Outcome != drill.Passed || len(r.Rounds) != count || r.Seed != uint64(seed) {
-		t.Errorf("exit code %d, outcome %s, %d rounds, seed %d, problems %q, preflight %+v",
-			code, r.Outcome, len(r.Rounds), r.Seed, r.Problems, r.Preflight)
-	}
+	assert.Zero(t, code, "problems %q, preflight %+v", r.Problems, r.Preflight)
+	assert.Equal(t, drill.Passed, r.Outcome, "problems %q, preflight %+v", r.Problems, r.Preflight)
+	assert.Len(t, r.Rounds, count, "problems %q, preflight %+v", r.Problems, r.Preflight)
+	assert.Equal(t, uint64(seed), r.Seed, "problems %q, preflight %+v", r.Problems, r.Preflight)
 	a.Run(4, 0.1)
 	a.Finish()
 	waitCompleted(t, c, a.ID, "FINISHED")
@@ -223,11 +220,7 @@ func writeDrills(t *testing.T, r drill.Report) {
 		r.Rounds[i].Timeline, r.Rounds[i].TestApps = nil, nil
 	}
 	b, err := json.Marshal(r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	name := fmt.Sprintf("%s-drills-%d.json", time.UnixMilli(r.StartedMillis).UTC().Format("2006-01-02T150405Z"), r.Seed)
-	if err := os.WriteFile(filepath.Join(*drillResultFlag, name), append(b, '\n'), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(filepath.Join(*drillResultFlag, name), append(b, '\n'), 0o644))
 }

@@ -11,6 +11,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/security/redact"
@@ -103,9 +104,8 @@ func plantSecrets(t *testing.T, spark Spark, kind WorkerKind, gateway Gateway) {
 	start := func(name string, program ...string) {
 		control := c.NewControl(name)
 		code, err := c.Raftctl(nil, slices.Concat(submit, program, []string{control.Address(), control.TaskLog()})...)
-		if err != nil || code != 0 {
-			t.Fatalf("raftctl exited with %d, %v", code, err)
-		}
+		require.NoError(t, err)
+		require.Zero(t, code)
 		control.Next(startTimeout).StartContext()
 	}
 	start("script", c.script())
@@ -130,9 +130,7 @@ func plantSecrets(t *testing.T, spark Spark, kind WorkerKind, gateway Gateway) {
 // a log that starts with logHeader.
 func searchPages(t *testing.T, m *Master, logHeader string) {
 	state, err := m.JSON()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	queue := []string{"/", "/json/", "/metrics", "/environment/", "/v1/openapi.json"}
 	for _, d := range state.ActiveDrivers {
 		queue = append(queue, "/v1/driver?id="+d.ID, "/v1/logs?offset=0&driver="+d.ID)
@@ -160,9 +158,7 @@ func searchPages(t *testing.T, m *Master, logHeader string) {
 			code, body, err = m.Get(path)
 			return err
 		})
-		if found := planted.FindAllString(body, -1); found != nil {
-			t.Errorf("%s shows %q", path, found)
-		}
+		assert.Nil(t, planted.FindAllString(body, -1), path)
 		if code != http.StatusOK {
 			continue
 		}
@@ -171,9 +167,7 @@ func searchPages(t *testing.T, m *Master, logHeader string) {
 			queue = append(queue, html.UnescapeString(match[1]+match[2]))
 		}
 	}
-	if commands == 0 {
-		t.Errorf("none of %d pages shows %q", len(seen), logHeader)
-	}
+	assert.NotZero(t, commands, "none of %d pages shows %q", len(seen), logHeader)
 }
 
 // searchLogs reads the logs of all masters, workers, clients, drivers and executors.
@@ -185,16 +179,10 @@ func searchLogs(t *testing.T, c *Cluster) {
 		}
 		return err
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, file := range files {
 		text, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if found := planted.FindAll(text, -1); found != nil {
-			t.Errorf("%s contains %q", file, found)
-		}
+		require.NoError(t, err)
+		assert.Nil(t, planted.FindAll(text, -1), file)
 	}
 }

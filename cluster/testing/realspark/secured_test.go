@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/client/submit"
 	"raftmaster/cluster/ops/canary"
 	"raftmaster/transport/certtest"
@@ -54,16 +57,13 @@ func tlsFiles(t *testing.T, format string) map[string]string {
 		return map[string]string{"openSslEnabled": "true", "certChain": chain, "privateKey": key}
 	}
 	java, err := JavaHome()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	const password = "changeit"
 	store := filepath.Join(t.TempDir(), "spark.jks")
-	if out, err := exec.Command(filepath.Join(java, "bin", "keytool"), "-genkeypair", "-keyalg", "RSA",
+	out, err := exec.Command(filepath.Join(java, "bin", "keytool"), "-genkeypair", "-keyalg", "RSA",
 		"-dname", "CN=spark.example", "-storetype", "JKS", "-keystore", store,
-		"-storepass", password, "-keypass", password).CombinedOutput(); err != nil {
-		t.Fatalf("keytool: %v\n%s", err, out)
-	}
+		"-storepass", password, "-keypass", password).CombinedOutput()
+	require.NoError(t, err, "keytool\n%s", out)
 	return map[string]string{
 		"keyStore": store, "keyStorePassword": password, "trustStore": store, "trustStorePassword": password,
 	}
@@ -153,9 +153,10 @@ func TestSecuredCanary(t *testing.T) {
 		var report canary.Report
 		code, err := c.Raftctl(&report, "--properties-file", filepath.Join(c.Dir(), "conf", leader.Name()+".conf"),
 			"canary", "--host", c.ClientHost(0))
-		if err != nil || code != 0 || report.OK != 1 || !report.Clean {
-			t.Errorf("exit code %d, %v: %+v", code, err, report)
-		}
+		require.NoError(t, err)
+		assert.Zero(t, code)
+		assert.Equal(t, 1, report.OK)
+		assert.True(t, report.Clean, "report.Clean")
 	})
 }
 
@@ -190,9 +191,7 @@ func TestMismatchWithSparkMasterIsNamed(t *testing.T) {
 				}
 				master := NewCluster(t, opts).StartMasters()
 				for auth, want := range modes[mode] {
-					if err := requestStatus(t, master, spark, auth); !errors.Is(err, want) {
-						t.Errorf("%v: %v, want %v", auth, err, want)
-					}
+					assert.ErrorIs(t, requestStatus(t, master, spark, auth), want, "%v", auth)
 				}
 			})
 		}
@@ -205,9 +204,7 @@ func requestStatus(t *testing.T, master *Master, spark Spark, auth sparkauth.Con
 		Masters: []string{master.Address()}, SparkVersion: spark.Release, Auth: auth,
 		AskTimeout: startTimeout, LeaderTimeout: 1,
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer client.Close()
 	_, err = client.Status(t.Context(), "driver-1")
 	if none, ok := errors.AsType[*submit.NoLeaderError](err); ok {

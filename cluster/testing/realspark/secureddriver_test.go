@@ -8,6 +8,8 @@ import (
 	"os"
 	"path/filepath"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 // A cluster-mode driver runs with authentication under our worker, which Spark's worker cannot do. It is supervised and
@@ -50,7 +52,7 @@ func TestSecuredClusterModeDriver(t *testing.T) {
 // checkNoSecret searches a file or a directory tree for testSecret.
 func checkNoSecret(t *testing.T, root string) {
 	t.Helper()
-	if err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
+	err := filepath.WalkDir(root, func(path string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.Type().IsRegular() {
 			var text []byte
 			if text, err = os.ReadFile(path); bytes.Contains(text, []byte(testSecret)) {
@@ -61,7 +63,6 @@ func checkNoSecret(t *testing.T, root string) {
 			return nil
 		}
 		return err
-	}); err != nil {
-		t.Error(err)
-	}
+	})
+	assert.NoError(t, err)
 }

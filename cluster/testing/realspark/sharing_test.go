@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
@@ -108,9 +109,8 @@ func checkNoWorkLost(t *testing.T, a program) History {
 // checkNoRetries fails if Spark has recorded a failed task, or a second attempt of a task or a stage.
 func checkNoRetries(t *testing.T, h History) {
 	t.Helper()
-	if h.Retries+h.RetriedStages+len(h.FailedTasks) > 0 {
-		t.Errorf("%d tasks and %d stages were retried; failed tasks: %v", h.Retries, h.RetriedStages, h.FailedTasks)
-	}
+	assert.LessOrEqual(t, h.Retries+h.RetriedStages+len(h.FailedTasks), 0,
+		"%d tasks and %d stages were retried; failed tasks: %v", h.Retries, h.RetriedStages, h.FailedTasks)
 }
 
 // visit is a job that the loss of an executor or of a core would harm, on a cluster with memory for a second job.
@@ -197,9 +197,7 @@ func (v visit) run(t *testing.T, spark Spark) {
 	checkUndisturbed(t, first, v.executors)
 	launches, err := filepath.Glob(filepath.Join(c.Dir(), "work", "*", first.ID, "*"))
 	must(t, err)
-	if len(launches) != v.executors {
-		t.Errorf("the workers launched %v, want %d executors", launches, v.executors)
-	}
+	assert.Len(t, launches, v.executors)
 }
 
 // The visitor finds no memory while the reduce stage runs. An eviction would lose shuffle files and fail that stage.
@@ -256,9 +254,8 @@ func visitWithLittleMemory(t *testing.T, spark Spark, conf map[string]string) {
 	changeLeader(t, c)
 	visitor.Run(2, 0)
 	waited := waitHolding(t, c, visitor, holding{Cores: 1})[0].StartMillis - parkedMillis
-	if waited < grace.Milliseconds() {
-		t.Errorf("the visitor's executor started %d ms after the parking, within the grace period", waited)
-	}
+	assert.GreaterOrEqual(t, waited, grace.Milliseconds(),
+		"the visitor's executor started %d ms after the parking, within the grace period", waited)
 	first.End(tasks)
 	first.Run(2, 0)
 	visitor.Finish()
@@ -286,9 +283,8 @@ func TestEvictionIsNoTaskFailure(t *testing.T) {
 		first.End(4)
 		first.Finish()
 		h := checkExecutorIDs(t, first)
-		if len(h.ExecutorsRemoved) != 1 || h.Retries != 2 {
-			t.Errorf("removed executors %v and %d repeated tasks, want one executor and its two", h.ExecutorsRemoved, h.Retries)
-		}
+		assert.Len(t, h.ExecutorsRemoved, 1)
+		assert.Equal(t, 2, h.Retries)
 	})
 }
 

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"syscall"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // Dynamic allocation removes the executor that wrote shuffle output. The next one reads it from the shuffle service,
@@ -55,25 +58,20 @@ func testShuffleService(t *testing.T, spark Spark, conf map[string]string) {
 	appConf["spark.shuffle.readHostLocalDisk"] = "false" // otherwise the next executor opens the files itself
 	a := c.StartApp(AppOptions{ExecutorCores: 1, Conf: appConf}).WaitStarted()
 	shuffle := func() {
-		if e := a.command(map[string]any{"cmd": "shuffle", "count": 3}, "ran", jobTimeout); e.Sum != 0+1+4 {
-			t.Fatalf("result %+v", e)
-		}
+		require.EqualValues(t, 0+1+4, a.command(map[string]any{"cmd": "shuffle", "count": 3}, "ran", jobTimeout).Sum,
+			"result")
 	}
 	shuffle()
 	waitReplaced(t, a, 0, 1)
 	waitCoresUsed(t, c, 0)
-	if err := syscall.Kill(service(1), syscall.SIGKILL); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, syscall.Kill(service(1), syscall.SIGKILL))
 	pid := service(2)
-	if strings.Contains(commandLine(pid), testSecret) || len(w.LogMatches(testSecret)) > 0 {
-		t.Error("the secret is on the command line or in the log")
-	}
+	assert.NotContains(t, commandLine(pid), testSecret, "the secret is on the command line or in the log")
+	assert.Empty(t, w.LogMatches(testSecret))
 	shuffle()
 	a.Finish()
-	if begun, _, _ := a.TaskRuns(); !maps.Equal(begun, map[int]int{0: 1, 1: 1, 2: 1}) {
-		t.Errorf("runs of the map tasks: %v", begun)
-	}
+	begun, _, _ := a.TaskRuns()
+	assert.Equal(t, map[int]int{0: 1, 1: 1, 2: 1}, begun, "runs of the map tasks")
 	waitNoLocalDirs(t, c)
 	w.Kill()
 	waitOnlyDaemons(t, c)
@@ -143,9 +141,7 @@ func testCleanUp(t *testing.T, spark Spark, kind WorkerKind) {
 			c.WaitLeader(leader)
 		}
 		files, err := filepath.Glob(filepath.Join(c.Dir(), "tmp/spark-*/executor-*/blockmgr-*/*/shuffle_*.data"))
-		if len(files) == 0 {
-			t.Fatalf("%s: there are no shuffle files before the application ends (%v)", run.name, err)
-		}
+		require.NotEmpty(t, files, "%s: there are no shuffle files before the application ends (%v)", run.name, err)
 		a.Finish()
 		waitNoLocalDirs(t, c)
 		waitServiceLog("Application " + a.ID + " removed, cleanupLocalDirs = true")

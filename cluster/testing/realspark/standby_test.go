@@ -6,6 +6,9 @@ import (
 	"net/http"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // A standby reports its state on every route and does not register a worker. The worker keeps retrying and is accepted
@@ -25,25 +28,20 @@ func TestStandbyAnswers_B011_B021_S31(t *testing.T) {
 			}
 			return nil
 		})
-		if n := w.Registrations(); n != 0 {
-			t.Fatalf("a standby registered the worker (%d times)", n)
-		}
+		n := w.Registrations()
+		require.Zero(t, n, "a standby registered the worker (%d times)", n)
 		for _, m := range c.Masters() {
-			if s, err := m.JSON(); err != nil || len(s.Workers) != 0 {
-				t.Errorf("%s lists workers %+v (%v)", m.Name(), s.Workers, err)
-			}
+			s, err := m.JSON()
+			require.NoError(t, err, m.Name())
+			assert.Empty(t, s.Workers, m.Name())
 		}
-		if code, err := c.Raftctl(nil, "transfer-leadership", "--to", standby.Address(), "--yes"); err != nil ||
-			code != 0 {
-			t.Fatalf("transfer-leadership: exit code %d, %v", code, err)
-		}
-		if now := c.WaitLeader(); now != standby {
-			t.Fatalf("%s leads, want %s", now.Name(), standby.Name())
-		}
+		code, err := c.Raftctl(nil, "transfer-leadership", "--to", standby.Address(), "--yes")
+		require.NoError(t, err)
+		require.Zero(t, code, "transfer-leadership")
+		now := c.WaitLeader()
+		require.Same(t, standby, now, "%s leads, want %s", now.Name(), standby.Name())
 		w.WaitAlive()
-		if !w.Running() {
-			t.Error("the worker has exited")
-		}
+		assert.True(t, w.Running(), "the worker has exited")
 	})
 }
 
@@ -76,9 +74,8 @@ func TestTwoStandbysFirst_B018_B106_R23(t *testing.T) {
 		url := URLOf(append(c.Standbys(leader), leader)...)
 		w := c.StartWorker(WorkerOptions{Master: url})
 		w.WaitAlive()
-		if tries := w.LogMatches(`Retrying connection to master`); len(tries) != 0 {
-			t.Errorf("the worker needed %d more tries", len(tries))
-		}
+		tries := w.LogMatches(`Retrying connection to master`)
+		assert.Empty(t, tries, "the worker needed %d more tries", len(tries))
 		a := c.StartApp(AppOptions{Master: url, Cores: 2}).WaitStarted()
 		a.Run(4, 0.05)
 		checkExecutorIDs(t, a)
@@ -128,9 +125,7 @@ func TestLeaderKilledDuringRegistration_B102_B107_S08(t *testing.T) {
 		waitCompleted(t, c, a.ID, "FINISHED")
 		checkEachTaskOnce(t, a)
 		for _, w := range workers {
-			if !w.Running() {
-				t.Errorf("%s has exited", w.Name)
-			}
+			assert.True(t, w.Running(), "%s has exited", w.Name)
 		}
 	})
 }
@@ -139,9 +134,7 @@ func waitLog(t *testing.T, p *Process, pattern string) {
 	t.Helper()
 	deadline := time.Now().Add(startTimeout)
 	for len(p.LogMatches(pattern)) == 0 { // poll quickly: the caller injects a fault right after the line appears
-		if time.Now().After(deadline) {
-			t.Fatalf("%s did not log %q within %v", p.Name, pattern, startTimeout)
-		}
+		require.False(t, time.Now().After(deadline), "%s did not log %q within %v", p.Name, pattern, startTimeout)
 		time.Sleep(2 * time.Millisecond)
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/client/submit"
 )
 
@@ -32,9 +35,8 @@ func gatewayClients(t *testing.T, c *Cluster, spark Spark) map[submit.Gateway]su
 	found, err := submit.FindRelease(t.Context(), submit.Sources{
 		Web: []string{c.WaitLeader().WebURL()}, RPC: rpc, Timeout: startTimeout,
 	})
-	if err != nil || found.Version != spark.Release {
-		t.Errorf("FindRelease() = %+v, %v", found, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, spark.Release, found.Version)
 	clients := map[submit.Gateway]submit.Client{}
 	for g, open := range map[submit.Gateway]func() (submit.Client, error){
 		submit.GatewayRPC: func() (submit.Client, error) {
@@ -47,9 +49,7 @@ func gatewayClients(t *testing.T, c *Cluster, spark Spark) map[submit.Gateway]su
 		},
 	} {
 		client, err := open()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(client.Close)
 		clients[g] = client
 	}
@@ -83,30 +83,26 @@ func TestSubmissionClients_B134_B135_B141(t *testing.T) {
 				s, err := client.Submit(t.Context(), submit.Job{Resource: "file://" + jar, MainClass: controlClass,
 					Args: []string{control.Address(), control.TaskLog()},
 					Name: e.state, MemoryMB: 256, Environment: map[string]string{}})
-				if err != nil {
-					t.Fatalf("%s: submit: %v", g, err)
-				}
+				require.NoError(t, err, "%s: submit", g)
 				run := control.Next(startTimeout)
-				if run.Dir != s.ID {
-					t.Errorf("%s: %s runs as %s", g, s.ID, run.Dir)
-				}
+				assert.Equal(t, s.ID, run.Dir, "%s", g)
 				for other, asked := range clients {
 					st, err := asked.Status(t.Context(), s.ID)
-					if err != nil || !st.Found || st.State != submit.StateRunning || st.WorkerID == "" {
-						t.Errorf("submitted through %s, status through %s: %+v, %v", g, other, st, err)
-					}
+					require.NoError(t, err, "submitted through %s, status through %s", g, other)
+					assert.True(t, st.Found, "submitted through %s, status through %s: st.Found", g, other)
+					assert.Equal(t, submit.StateRunning, st.State, "submitted through %s, status through %s", g, other)
+					assert.NotEmpty(t, st.WorkerID, "submitted through %s, status through %s", g, other)
 				}
 				e.end(s.ID, run)
 				st, err := submit.Wait(t.Context(), client, s.ID,
 					submit.WaitOptions{Poll: 100 * time.Millisecond, NotFoundTimeout: startTimeout})
-				if err != nil || st.State != e.state {
-					t.Errorf("%s: ended as %+v, %v, want %s", g, st, err, e.state)
-				}
+				require.NoError(t, err, "%s", g)
+				assert.Equal(t, e.state, st.State, "%s", g)
 				run.WaitGone()
 			}
-			if st, err := client.Status(t.Context(), "driver-20000101000000-0000"); err != nil || st.Found {
-				t.Errorf("%s: a driver that does not exist: %+v, %v", g, st, err)
-			}
+			st, err := client.Status(t.Context(), "driver-20000101000000-0000")
+			require.NoError(t, err, "%s: a driver that does not exist", g)
+			assert.False(t, st.Found, "%s: a driver that does not exist: st.Found", g)
 		}
 		checkSums(t, c, 0)
 	})
@@ -125,14 +121,10 @@ func TestPythonDriversRunOnTheCluster_S12(t *testing.T) {
 					Conf:        c.appConf(AppOptions{Name: string(g), Cores: 1}),
 					Environment: map[string]string{"PYSPARK_PYTHON": spark.Python},
 					JavaOptions: strings.Fields(moduleOptions)})
-			if err != nil {
-				t.Fatalf("%s: %v", g, err)
-			}
+			require.NoError(t, err, "%s", g)
 			run := control.Next(startTimeout)
 			run.StartContext()
-			if !strings.HasPrefix(run.ID, "app-") {
-				t.Errorf("%s: application ID %s was not assigned by a master", g, run.ID)
-			}
+			assert.Regexp(t, `^app-`, run.ID, "%s: application ID %s was not assigned by a master", g, run.ID)
 			run.Run(2, 0)
 			run.FinishProgram()
 			run.WaitGone()

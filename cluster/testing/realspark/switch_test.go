@@ -10,6 +10,9 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/capability"
 )
 
@@ -21,9 +24,7 @@ func readmeSwitch(t *testing.T) []string {
 	t.Helper()
 	readme, err := os.ReadFile("../../../README.md")
 	block := regexp.MustCompile(`(?s)## Switch from Spark's master\n.*?\n\n    (.*?)\n\n`).FindSubmatch(readme)
-	if block == nil {
-		t.Fatalf("the README has no commands for the switch: %v", err)
-	}
+	require.NotNil(t, block, "the README has no commands for the switch: %v", err)
 	return strings.Split(string(block[1]), "\n    ")
 }
 
@@ -39,9 +40,7 @@ func useHosts(t *testing.T, content string) {
 		func() error { return syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, "") },
 		func() error { return syscall.Mount(path, "/etc/hosts", "", syscall.MS_BIND, "") },
 	} {
-		if err := step(); err != nil {
-			t.Fatalf("replace /etc/hosts: %v", err)
-		}
+		require.NoError(t, step(), "replace /etc/hosts")
 	}
 }
 
@@ -56,13 +55,9 @@ type machine struct {
 func newMachine(t *testing.T, c *Cluster, name, ip string) machine {
 	t.Helper()
 	bin, err := c.programs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	spark := scriptCopy(t, c.opts.Spark)
-	if err := os.CopyFS(filepath.Join(spark.Home, "sbin"), os.DirFS("testdata/sbin")); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.CopyFS(filepath.Join(spark.Home, "sbin"), os.DirFS("testdata/sbin")))
 	m := machine{t, c, name, ip, map[string]string{
 		"HOME": t.TempDir(), "PATH": bin.dir + ":" + os.Getenv("PATH"), "SHELL": "/bin/bash",
 		"SPARK_HOME": spark.Home, "SPARK_CONF_DIR": filepath.Join(spark.Home, "conf"),
@@ -82,9 +77,7 @@ func (m machine) start(line string) *Process {
 	line = "trap '' HUP; " + line
 	p, err := m.c.start("shell-"+m.name, m.ip, m.env,
 		[]string{"unshare", "--uts", "bash", "-c", session, "bash", m.name, line})
-	if err != nil {
-		m.t.Fatal(err)
-	}
+	require.NoError(m.t, err)
 	return p
 }
 
@@ -95,9 +88,9 @@ func (m machine) run(line string) {
 
 func (m machine) succeeds(p *Process) {
 	m.t.Helper()
-	if code, err := p.Wait(startTimeout); code != 0 || err != nil {
-		m.t.Fatalf("%s: exit code %d, %v:\n%s", p.Name, code, err, p.Log())
-	}
+	code, err := p.Wait(startTimeout)
+	require.Zero(m.t, code, "%s:\n%s", p.Name, p.Log())
+	require.NoError(m.t, err, "%s:\n%s", p.Name, p.Log())
 	m.t.Logf("%s:\n%s", p.Name, p.Log())
 }
 
@@ -218,9 +211,8 @@ func TestReadmeSwitchKeepsTheOldAddress(t *testing.T) {
 		after.Run(2, 0.05)
 		after.Finish()
 		runDriverAtOldAddress(t, c)
-		if now := waitLeading(t, c.Masters()); now == 0 {
-			t.Error("the master at the old address has become the leader, so the test proves nothing")
-		}
+		assert.NotZero(t, waitLeading(t, c.Masters()),
+			"the master at the old address has become the leader, so the test proves nothing")
 	})
 }
 
@@ -231,9 +223,8 @@ func runDriverAtOldAddress(t *testing.T, c *Cluster) {
 	control := c.NewControl(opts.Name)
 	args := c.submitArguments(opts, "file://"+needCompiler(t, opts.Spark), control)
 	p, code, err := c.Tool("submit", opts.Spark, opts.SubmissionHost, args...)
-	if code != 0 || err != nil {
-		t.Fatalf("spark-submit: exit code %d, %v:\n%s", code, err, p.Log())
-	}
+	require.Zero(t, code, "spark-submit:\n%s", p.Log())
+	require.NoError(t, err, "spark-submit:\n%s", p.Log())
 	run := control.Next(startTimeout)
 	run.StartContext()
 	run.Run(2, 0.05)
@@ -248,8 +239,8 @@ func TestInstallRefusesANameOnLoopback(t *testing.T) {
 		useHosts(t, "127.0.1.1 a\n203.0.113.2 b\n203.0.113.3 c\n")
 		p := newMachine(t, c, "a", c.host(1)).start("raftmaster install --cluster spark://a:7077,b:7077,c:7077")
 		code, err := p.Wait(startTimeout)
-		if code == 0 || err != nil || !strings.Contains(p.Log(), "a resolves to 127.0.1.1") {
-			t.Errorf("exit code %d, %v:\n%s", code, err, p.Log())
-		}
+		assert.NotZero(t, code)
+		require.NoError(t, err)
+		assert.Contains(t, p.Log(), "a resolves to 127.0.1.1")
 	})
 }

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/transport/adminapi"
 )
@@ -28,9 +31,8 @@ func buildCommit(t *testing.T, commit string) Programs {
 		{"git", "-C", root, "archive", "-o", archive, commit},
 		{"tar", "-C", source, "-xf", archive},
 	} {
-		if out, err := exec.Command(args[0], args[1:]...).CombinedOutput(); err != nil {
-			t.Fatalf("%v: %v\n%s", args, err, out)
-		}
+		out, err := exec.Command(args[0], args[1:]...).CombinedOutput()
+		require.NoError(t, err, "%v\n%s", args, out)
 	}
 	// With -trimpath, the build cache serves later runs, whose source is in another directory.
 	programs, err := Build(t.TempDir(), "-C", source, "-trimpath")
@@ -115,7 +117,5 @@ func checkUpgradedSharing(t *testing.T, c *Cluster, want upgradedSharing) {
 	_, err := c.Raftctl(&s, "sharing", "status")
 	must(t, err)
 	got := upgradedSharing{s.Grace(), s.Overcommit, strings.Contains(s.Note, "raftctl upgrade finalize")}
-	if got != want {
-		t.Errorf("sharing status: %+v, want %+v", got, want)
-	}
+	assert.Equal(t, want, got, "sharing status")
 }

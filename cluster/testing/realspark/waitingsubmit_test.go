@@ -2,6 +2,9 @@ package realspark
 
 import (
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // Schedulers judge a job by the exit code of a waiting spark-submit, which is 0 unless the status has an exception.
@@ -15,9 +18,8 @@ func TestWaitingSparkSubmitFailsWithItsDriver(t *testing.T) {
 			"FINISHED": func(run *ProgramRun) { run.Exit(0) },
 			"FAILED":   func(run *ProgramRun) { run.Exit(3) },
 			"KILLED": func(run *ProgramRun) {
-				if client, code := c.ClientKill(spark, c.URL(), run.Dir); code != 0 {
-					t.Errorf("the kill exited with %d:\n%s", code, client.Log())
-				}
+				client, code := c.ClientKill(spark, c.URL(), run.Dir)
+				assert.Zero(t, code, client.Log())
 			},
 		} {
 			opts := c.driverDefaults(DriverOptions{Gateway: GatewayRPC, AppOptions: AppOptions{
@@ -27,14 +29,12 @@ func TestWaitingSparkSubmitFailsWithItsDriver(t *testing.T) {
 			env := map[string]string{"SPARK_HOME": spark.Home}
 			client, err := c.start("submit-"+state, opts.SubmissionHost, env,
 				c.submitArguments(opts, "file://"+jar, control))
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			end(control.Next(startTimeout))
 			code, err := client.Wait(startTimeout)
-			if err != nil || (code == 0) != (state == "FINISHED") {
-				t.Errorf("%s: spark-submit exited with %d, %v:\n%s", state, code, err, lastLines(client.Log(), 5))
-			}
+			require.NoError(t, err, "%s: spark-submit exited with %d:\n%s", state, code, lastLines(client.Log(), 5))
+			assert.Equal(t, state == "FINISHED", code == 0,
+				"%s: spark-submit exited with %d:\n%s", state, code, lastLines(client.Log(), 5))
 		}
 	})
 }

@@ -5,6 +5,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/race"
 	"raftmaster/fsm"
@@ -128,8 +130,7 @@ func TestCheckTransition(t *testing.T) {
 		{fsm.DriverStateRunning, fsm.DriverStateSubmitted, reconcile, true},
 		{fsm.DriverStateRunning, fsm.DriverStateRelaunching, fsm.RemoveWorker{}, true},
 	} {
-		if err := checkTransition(test.from, test.to, test.cmd); (err == nil) != test.valid {
-			t.Errorf("checkTransition(%v, %v, %T) = %v, want valid = %v", test.from, test.to, test.cmd, err, test.valid)
-		}
+		err := checkTransition(test.from, test.to, test.cmd)
+		assert.Equal(t, test.valid, err == nil, "checkTransition(%v, %v, %T) = %v", test.from, test.to, test.cmd, err)
 	}
 }

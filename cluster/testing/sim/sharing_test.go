@@ -5,6 +5,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/fsm"
 )
@@ -21,24 +24,18 @@ func TestBurstOfSmallApplications(t *testing.T) {
 		opt.Active = 2 * time.Minute
 		opt.Load = LoadOptions{Small: true, Unregister: time.Minute}
 		s := NewSim(seed, opt, false)
-		if err := s.Run().Err; err != nil {
-			t.Fatalf("seed %d: %v", seed, err)
-		}
+		require.NoError(t, s.Run().Err, "seed %d", seed)
 		m := fsm.NewMachine()
 		mostWaiting, mostOvercommitted := 0, 0
 		for i, e := range s.raft.log {
 			before := m.View()
 			m.Apply(uint64(i+1), e.term, e.cmd)
-			if err := checkBurstStep(before, m.View(), e.cmd); err != nil {
-				t.Fatalf("seed %d, entry %d: %v", seed, i+1, err)
-			}
+			require.NoError(t, checkBurstStep(before, m.View(), e.cmd), "seed %d, entry %d", seed, i+1)
 			mostWaiting = max(mostWaiting, m.View().Totals().AppsWaiting)
 			mostOvercommitted = max(mostOvercommitted, m.View().Totals().CoresOvercommitted)
 		}
-		if mostWaiting < apps/4 || mostOvercommitted == 0 {
-			t.Errorf("seed %d: at most %d applications waited, and %d cores were overcommitted",
-				seed, mostWaiting, mostOvercommitted)
-		}
+		assert.GreaterOrEqual(t, mostWaiting, apps/4, "seed %d", seed)
+		assert.NotZero(t, mostOvercommitted, "seed %d", seed)
 	}
 }
 

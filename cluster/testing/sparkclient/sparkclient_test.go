@@ -1,9 +1,11 @@
 package sparkclient
 
 import (
-	"errors"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/client/synthetic"
 	"raftmaster/transport/spark/sparkmsg"
@@ -51,8 +53,7 @@ func TestAskMastersReportsOneOutcome(t *testing.T) {
 			env.asks[i](response, nil)
 		}
 		env.timeout()
-		if len(outcomes) != 1 || !errors.Is(outcomes[0], test.want) {
-			t.Errorf("%s: outcomes = %v, want only %v", name, outcomes, test.want)
-		}
+		require.Len(t, outcomes, 1, "%s: outcomes", name)
+		assert.ErrorIs(t, outcomes[0], test.want, "%s: outcomes", name)
 	}
 }

@@ -1,9 +1,11 @@
 package testpeer
 
 import (
-	"errors"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/fakemaster"
@@ -23,9 +25,7 @@ func common(masters ...*fakemaster.Master) Common {
 func start[P interface{ Close() }](p P, err error) func(*testing.T) P {
 	return func(t *testing.T) P {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		t.Cleanup(p.Close)
 		return p
 	}
@@ -34,9 +34,7 @@ func start[P interface{ Close() }](p P, err error) func(*testing.T) P {
 func waitFor(t *testing.T, log *EventLog, kind string) Event {
 	t.Helper()
 	event, err := log.Wait(kind, eventually.Timeout)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return event
 }
 
@@ -55,21 +53,15 @@ func TestExecutorLifecycleInEveryWireVersion(t *testing.T) {
 
 			launch := &sparkmsg.LaunchExecutor{MasterURL: m.URL(), AppID: "app", ExecID: 3, AppDesc: desc, Cores: 2}
 			m.SendWorker(w.Address(), launch)
-			if got := fakemaster.Next[*sparkmsg.ExecutorStateChanged](m).State; got != sparkmsg.ExecutorRunning {
-				t.Errorf("first report = %v, want RUNNING", got)
-			}
+			assert.Equal(t, sparkmsg.ExecutorRunning, fakemaster.Next[*sparkmsg.ExecutorStateChanged](m).State,
+				"first report")
 			m.SendWorker(w.Address(), launch)
 			waitFor(t, w.Log(), DidDuplicate)
-			if got := w.CoresUsed(); got != 2 {
-				t.Errorf("CoresUsed() = %d, want 2", got)
-			}
+			assert.EqualValues(t, 2, w.CoresUsed())
 			m.SendWorker(w.Address(), &sparkmsg.KillExecutor{MasterURL: m.URL(), AppID: "app", ExecID: 3})
-			if got := fakemaster.Next[*sparkmsg.ExecutorStateChanged](m).State; got != sparkmsg.ExecutorKilled {
-				t.Errorf("second report = %v, want KILLED", got)
-			}
-			if got := w.Executors(); len(got) != 0 {
-				t.Errorf("Executors() = %v, want none", got)
-			}
+			assert.Equal(t, sparkmsg.ExecutorKilled, fakemaster.Next[*sparkmsg.ExecutorStateChanged](m).State,
+				"second report")
+			assert.Empty(t, w.Executors())
 		})
 	}
 }
@@ -87,9 +79,8 @@ func TestWorkerFollowsNewLeader(t *testing.T) {
 	second.SendWorker(w.Address(), &sparkmsg.MasterChanged{Master: second.Ref()})
 	fakemaster.Next[*sparkmsg.WorkerSchedulerStateResponse](second)
 	fakemaster.Next[*sparkmsg.Heartbeat](second)
-	if got, _ := w.Master(); got != second.Addr {
-		t.Errorf("Master() = %v, want %v", got, second.Addr)
-	}
+	got, _ := w.Master()
+	assert.Equal(t, second.Addr, got)
 }
 
 func TestWorkerClosesConnectionsOnExit(t *testing.T) {
@@ -99,9 +90,7 @@ func TestWorkerClosesConnectionsOnExit(t *testing.T) {
 		m.SendWorker(*msg.Worker.Address, &sparkmsg.RegisterWorkerFailed{Message: "duplicate ID"})
 	})
 	w := start(NewWorker(WorkerConfig{Common: common(m)}))(t)
-	if got, want := waitFor(t, w.Log(), DidExit).Note, "Worker registration failed: duplicate ID"; got != want {
-		t.Errorf("exit reason = %q, want %q", got, want)
-	}
+	assert.Equal(t, "Worker registration failed: duplicate ID", waitFor(t, w.Log(), DidExit).Note, "exit reason")
 	eventually.True(t, "the connection to close", func() bool { return !m.Endpoint.Attached(w.Address()) })
 }
 
@@ -112,41 +101,35 @@ func TestAppTracksExecutorsAndFollowsNewLeader(t *testing.T) {
 		Common: common(first, second), Name: "pi", MaxCores: new(int32(8)), CoresPerExecutor: new(int32(1)),
 	}))(t)
 	id, err := a.WaitRegistered(eventually.Timeout)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	desc := fakemaster.Next[*sparkmsg.RegisterApplication](first).AppDescription
-	if desc.Name != "pi" || *desc.MaxCores != 8 || *desc.DefaultProfile.CoresPerExecutor() != 1 {
-		t.Errorf("description = %+v, want pi with 8 cores, 1 per executor", desc)
-	}
+	assert.Equal(t, "pi", desc.Name, "description")
+	assert.EqualValues(t, 8, *desc.MaxCores)
+	assert.EqualValues(t, 1, *desc.DefaultProfile.CoresPerExecutor())
 
 	for i, state := range []sparkmsg.ExecutorState{sparkmsg.ExecutorExited, sparkmsg.ExecutorRunning} {
 		first.SendApp(a.Address(), &sparkmsg.ExecutorAdded{ID: int32(i), WorkerID: "w", HostPort: "h:1", Cores: 1})
 		first.SendApp(a.Address(), &sparkmsg.ExecutorUpdated{ID: int32(i), State: state})
 	}
-	if err := a.Log().WaitCount("ExecutorUpdated", 2, eventually.Timeout); err != nil {
-		t.Fatal(err)
-	}
-	if got := a.Executors(); len(got) != 1 || got[1].State != sparkmsg.ExecutorRunning {
-		t.Errorf("Executors() = %v, want only executor 1, RUNNING", got)
-	}
-	if ok, err := a.RequestExecutors(5); !ok || err != nil {
-		t.Errorf("RequestExecutors() = %v, %v", ok, err)
-	}
+	require.NoError(t, a.Log().WaitCount("ExecutorUpdated", 2, eventually.Timeout))
+	got := a.Executors()
+	require.Len(t, got, 1)
+	assert.Equal(t, sparkmsg.ExecutorRunning, got[1].State)
+	ok, err := a.RequestExecutors(5)
+	require.True(t, ok, "ok")
+	assert.NoError(t, err)
 	if got := fakemaster.Next[*sparkmsg.RequestExecutors](first); got.AppID != id ||
 		got.ResourceProfileToTotalExecs[0].Total != 5 {
 		t.Errorf("request = %+v, want 5 executors for %s", got, id)
 	}
-	if ok, err := a.KillExecutors("0", "1"); !ok || err != nil {
-		t.Errorf("KillExecutors() = %v, %v", ok, err)
-	}
+	ok, err = a.KillExecutors("0", "1")
+	require.True(t, ok, "ok")
+	assert.NoError(t, err)
 
 	first.Stop()
 	waitFor(t, a.Log(), DidLoseMaster)
 	second.SendApp(a.Address(), &sparkmsg.MasterChanged{Master: second.Ref()})
-	if got := fakemaster.Next[*sparkmsg.MasterChangeAcknowledged](second).AppID; got != id {
-		t.Errorf("acknowledged ID = %q, want %q", got, id)
-	}
+	assert.Equal(t, id, fakemaster.Next[*sparkmsg.MasterChangeAcknowledged](second).AppID, "acknowledged ID")
 	a.Unregister()
 	fakemaster.Next[*sparkmsg.UnregisterApplication](second)
 	second.SendApp(a.Address(), &sparkmsg.ApplicationRemoved{Message: "FAILED"})
@@ -161,25 +144,24 @@ func TestSubmitClientUsesLeaderResponse(t *testing.T) {
 	c := start(NewSubmitClient(SubmitConfig{cfg}))(t)
 
 	submitted, err := c.Submit(t.Context(), DriverJob("com.example.Job", 1, 512, true, leader.Addr))
-	if err != nil || !submitted.Success || *submitted.DriverID != fakemaster.DriverID {
-		t.Fatalf("Submit() = %+v, %v", submitted, err)
-	}
+	require.NoError(t, err)
+	require.True(t, submitted.Success, "submitted.Success")
+	require.Equal(t, fakemaster.DriverID, *submitted.DriverID)
 	desc := fakemaster.Next[*sparkmsg.RequestSubmitDriver](leader).DriverDescription
-	if desc.Command.Arguments[2] != "com.example.Job" || !desc.Supervise || desc.Cores != 1 || desc.Mem != 512 {
-		t.Errorf("the leader received %+v", desc)
-	}
-	if killed, err := c.Kill(t.Context(), "unknown"); err != nil || killed.Success {
-		t.Errorf("Kill(unknown) = %+v, %v; want a refusal", killed, err)
-	}
+	assert.Equal(t, "com.example.Job", desc.Command.Arguments[2])
+	assert.True(t, desc.Supervise, "desc.Supervise")
+	assert.EqualValues(t, 1, desc.Cores)
+	assert.EqualValues(t, 512, desc.Mem)
+	killed, err := c.Kill(t.Context(), "unknown")
+	require.NoError(t, err)
+	assert.False(t, killed.Success, "Kill(unknown): killed.Success")
 	found := func(s *sparkmsg.DriverStatusResponse) bool { return s.Found }
-	if status, err := c.WaitDriver(t.Context(), fakemaster.DriverID, found); err != nil ||
-		*status.State != sparkmsg.DriverRunning {
-		t.Errorf("WaitDriver() = %+v, %v; want RUNNING", status, err)
-	}
+	status, err := c.WaitDriver(t.Context(), fakemaster.DriverID, found)
+	require.NoError(t, err, "%+v", status)
+	assert.Equal(t, sparkmsg.DriverRunning, *status.State, "%+v", status)
 	leader.Standby.Store(true)
-	if _, err := c.Status(t.Context(), fakemaster.DriverID); !errors.Is(err, sparkclient.ErrNoLeader) {
-		t.Errorf("Status() without a leader returned %v, want ErrNoLeader", err)
-	}
+	_, err = c.Status(t.Context(), fakemaster.DriverID)
+	assert.ErrorIs(t, err, sparkclient.ErrNoLeader, "Status() without a leader")
 }
 
 func TestFleetWorkersHaveDistinctHosts(t *testing.T) {
@@ -187,14 +169,10 @@ func TestFleetWorkersHaveDistinctHosts(t *testing.T) {
 	const n = 20
 	m := fakemaster.Start(t, fakemaster.Config{})
 	fleet := start(NewFleet(FleetConfig{N: n, Net: 77, Worker: WorkerConfig{Common: common(m)}}))(t)
-	if err := fleet.WaitRegistered(eventually.Timeout); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, fleet.WaitRegistered(eventually.Timeout))
 	hosts := map[string]bool{}
 	for _, msg := range fakemaster.Received[*sparkmsg.RegisterWorker](m) {
 		hosts[msg.Host] = true
 	}
-	if len(hosts) != n {
-		t.Errorf("%d workers registered from %d hosts", n, len(hosts))
-	}
+	assert.Len(t, hosts, n, "%d workers registered from %d hosts", n, len(hosts))
 }

@@ -6,10 +6,12 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/realspark"
@@ -43,17 +45,14 @@ func TestReadsDataOfEveryRelease(t *testing.T) {
 		writeFixtures(t, *addRelease)
 	}
 	releases, err := filepath.Glob("testdata/raftmaster-*")
-	if err != nil || len(releases) == 0 {
-		t.Fatalf("found %d releases in testdata: %v", len(releases), err)
-	}
+	require.NoError(t, err)
+	require.NotEmpty(t, releases)
 	programs := build(t, nil)
 	for _, release := range releases {
 		t.Run(filepath.Base(release)+"/data directory", func(t *testing.T) {
 			c := prepareCluster(t, programs, 1)
 			dir := c.Masters()[0].DataDir()
-			if err := os.Mkdir(dir, 0o700); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.Mkdir(dir, 0o700))
 			runTar(t, "--no-same-owner", "-C", dir, "-xzf", filepath.Join(release, dataArchive))
 			c.StartMasters()
 			c.checkFixtureState()
@@ -61,13 +60,9 @@ func TestReadsDataOfEveryRelease(t *testing.T) {
 
 			w := c.startWorker(c.ClientHost(0), fixtureDriverCores)
 			launch, err := w.Log().Wait("LaunchDriver", time.Minute)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			args := launch.Msg.(*sparkmsg.LaunchDriver).DriverDesc.Command.Arguments
-			if !slices.Contains(args, fixtureMainClass) {
-				t.Errorf("the waiting driver was launched with %q, which lacks %s", args, fixtureMainClass)
-			}
+			assert.Contains(t, args, fixtureMainClass, "the waiting driver was launched with %q", args)
 		})
 		t.Run(filepath.Base(release)+"/backup", func(t *testing.T) {
 			c := prepareCluster(t, programs, 1)
@@ -91,18 +86,14 @@ func (c *cluster) checkFixtureState() {
 func writeFixtures(t *testing.T, unpacked string) {
 	name := filepath.Base(unpacked)
 	dir := filepath.Join("testdata", strings.TrimSuffix(name, "-linux-"+runtime.GOARCH))
-	if err := os.Mkdir(dir, 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Mkdir(dir, 0o755))
 	c := prepareCluster(t, realspark.ProgramsIn(filepath.Join(unpacked, "bin")), 1)
 	c.StartMasters()
 	common := testpeer.Common{Host: fixtureHost, Masters: c.addresses()}
 	w := c.startWorker(fixtureHost, fixtureDriverCores/2)
 
 	app, err := testpeer.NewApp(testpeer.AppConfig{Common: common, Name: fixtureApp})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer app.Close()
 	eventually.True(t, "an executor", func() bool { return w.CoresUsed() > 0 })
 	c.expect(0, "", "sharing", "on", "--grace", fixtureGrace)
@@ -110,14 +101,11 @@ func writeFixtures(t *testing.T, unpacked string) {
 	c.expect(0, fixtureApp, "apps", "--state", "finished")
 
 	client, err := testpeer.NewSubmitClient(testpeer.SubmitConfig{Common: common})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer client.Close()
 	job := testpeer.DriverJob(fixtureMainClass, fixtureDriverCores, 1024, false, common.Masters...)
-	if _, err := client.Submit(t.Context(), job); err != nil {
-		t.Fatal(err)
-	}
+	_, err = client.Submit(t.Context(), job)
+	require.NoError(t, err)
 	c.checkFixtureState()
 
 	c.expect(0, "checksum ok", "snapshot", "save", filepath.Join(dir, backupFile))
@@ -128,7 +116,6 @@ func writeFixtures(t *testing.T, unpacked string) {
 
 func runTar(t *testing.T, args ...string) {
 	t.Helper()
-	if out, err := exec.Command("tar", args...).CombinedOutput(); err != nil {
-		t.Fatalf("tar %v: %v\n%s", args, err, out)
-	}
+	out, err := exec.Command("tar", args...).CombinedOutput()
+	require.NoError(t, err, "tar %v\n%s", args, out)
 }

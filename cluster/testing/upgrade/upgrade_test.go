@@ -11,6 +11,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/realspark"
@@ -85,9 +88,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 		}
 	}
 	c.expect(0, "raftctl upgrade finalize", "status")
-	if bytes.Contains(c.saveSnapshot(), []byte(zone)) {
-		t.Fatal("the new field is in use before the upgrade is finalized")
-	}
+	require.NotContains(t, string(c.saveSnapshot()), zone, "the new field is in use before the upgrade is finalized")
 
 	// All masters go back at once, as with helm rollback.
 	c.restartAll(previous)
@@ -96,9 +97,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 	c.restartAll(next)
 	c.expect(0, fmt.Sprint("protocol version ", fsm.CurrentProtocolVersion+1), "upgrade", "finalize", "--yes")
 	c.addWorker()
-	if !bytes.Contains(c.saveSnapshot(), []byte(zone)) {
-		t.Fatal("the new field is not in use after the upgrade was finalized")
-	}
+	require.Contains(t, string(c.saveSnapshot()), zone, "the new field is not in use after the upgrade was finalized")
 
 	// Now the previous release refuses to start, beside running masters or alone, and leaves the data as it is.
 	for _, m := range c.Masters() {
@@ -106,13 +105,11 @@ func TestUpgradeAndRollback(t *testing.T) {
 		m.Programs = previous
 		m.Start()
 		code, err := m.Process().Wait(exitTimeout)
-		if err != nil || code != exitConfig {
-			t.Fatalf("%s of the previous release: exit code %d, %v", m.Name(), code, err)
-		}
+		require.NoError(t, err, "%s of the previous release", m.Name())
+		require.Equal(t, exitConfig, code, "%s of the previous release", m.Name())
 		log := m.Process().Log()
-		if !strings.Contains(log, "cannot be rolled back") || strings.Contains(log, "--discard-from") {
-			t.Errorf("%s gives the wrong advice", m.Name())
-		}
+		assert.Contains(t, log, "cannot be rolled back", "%s gives the wrong advice", m.Name())
+		assert.NotContains(t, log, "--discard-from", "%s gives the wrong advice", m.Name())
 	}
 	c.restartAll(next)
 	c.addWorker()
@@ -121,9 +118,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 func build(t *testing.T, patches []realspark.Patch) realspark.Programs {
 	t.Helper()
 	programs, err := realspark.BuildPatched(t.TempDir(), patches)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return programs
 }
 
@@ -216,9 +211,7 @@ func (c *cluster) startWorker(host string, cores int32) *testpeer.Worker {
 		Common: testpeer.Common{Host: host, Masters: c.addresses()},
 		Cores:  cores,
 	})
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	c.t.Cleanup(w.Close)
 	eventually.True(c.t, "the registration", w.Registered)
 	return w
@@ -250,8 +243,6 @@ func (c *cluster) saveSnapshot() []byte {
 	file := filepath.Join(c.t.TempDir(), "state.snap")
 	c.expect(0, "checksum ok", "snapshot", "save", file)
 	data, err := os.ReadFile(file)
-	if err != nil {
-		c.t.Fatal(err)
-	}
+	require.NoError(c.t, err)
 	return data
 }

@@ -6,6 +6,8 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/worker/launcher"
 	"raftmaster/cluster/worker/launcher/launchertest"
 	"raftmaster/transport/spark/sparkmsg"
@@ -15,12 +17,8 @@ import (
 func BenchmarkExecutor(b *testing.B) {
 	dir, jdk := b.TempDir(), b.TempDir()
 	r := launchertest.Recording{Release: "4.3.0", Scala: "2.13", SLF4J: []string{"slf4j-api-2.0.17.jar"}}
-	if err := r.MakeHome(dir); err != nil {
-		b.Fatal(err)
-	}
-	if err := launchertest.MakeJava(jdk); err != nil {
-		b.Fatal(err)
-	}
+	require.NoError(b, r.MakeHome(dir))
+	require.NoError(b, launchertest.MakeJava(jdk))
 	for i := range 250 {
 		if err := os.WriteFile(filepath.Join(dir, "jars", fmt.Sprintf("some-library-%d.jar", i)), nil,
 			0o644); err != nil {
@@ -28,9 +26,7 @@ func BenchmarkExecutor(b *testing.B) {
 		}
 	}
 	home, err := launcher.OpenHome(dir)
-	if err != nil {
-		b.Fatal(err)
-	}
+	require.NoError(b, err)
 	w := &launcher.Worker{
 		Home: home, Env: append(os.Environ(), "JAVA_HOME="+jdk), ID: "worker-1", Host: "127.0.0.1", Port: 1,
 	}

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/worker/launcher"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -34,15 +37,12 @@ func TestCheck(t *testing.T) {
 			jdk + "/bin/java": c.java, jdk + "/bin/getent": c.getent,
 			filepath.Join(home.Dir, "jars", "hadoop-client-api-"+c.hadoop+".jar"): "",
 		} {
-			if err := os.WriteFile(path, []byte("#!/bin/sh\n"+text+"\n"), 0o755); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.WriteFile(path, []byte("#!/bin/sh\n"+text+"\n"), 0o755))
 		}
 		w := &launcher.Worker{Home: home, Env: []string{"PATH=" + jdk + "/bin", "NSS_WRAPPER_PASSWD=/p"}}
 		err := w.Check(t.Context(), func(string, ...any) {})
-		if (err == nil) != (c.want == "") || !strings.Contains(fmt.Sprint(err), c.want) {
-			t.Errorf("%+v: %v", c, err)
-		}
+		assert.Equal(t, c.want == "", err == nil, "%+v: %v", c, err)
+		assert.Contains(t, fmt.Sprint(err), c.want, "%+v: %v", c, err)
 	}
 }
 
@@ -59,28 +59,22 @@ func TestCheckWarnings(t *testing.T) {
 	} {
 		home, jdk := install(t, c.release)
 		for name, text := range map[string]string{"java": `echo 'version "` + c.java + `"' >&2`, "getent": c.getent} {
-			if err := os.WriteFile(jdk+"/bin/"+name, []byte("#!/bin/sh\n"+text+"\n"), 0o755); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, os.WriteFile(jdk+"/bin/"+name, []byte("#!/bin/sh\n"+text+"\n"), 0o755))
 		}
 		w := &launcher.Worker{Home: home, Host: "10.0.0.1", Env: []string{"PATH=" + jdk + "/bin", c.env}}
 		var warning, localIP string
 		err := w.Check(t.Context(), func(msg string, args ...any) { warning += fmt.Sprint(msg, args) })
-		if err != nil || (warning == "") != (c.warning == "") || !strings.Contains(warning, c.warning) {
-			t.Errorf("%+v: %v, warning %q", c, err, warning)
-		}
+		require.NoError(t, err, "%+v", c)
+		assert.Equal(t, c.warning == "", warning == "", "%+v", c)
+		assert.Contains(t, warning, c.warning, "%+v", c)
 		cmd, err := w.Executor(launcher.ExecutorSpec{Command: sparkmsg.Command{MainClass: "Main"}})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, entry := range cmd.Env {
 			if value, ok := strings.CutPrefix(entry, "SPARK_LOCAL_IP="); ok {
 				localIP = value
 			}
 		}
-		if localIP != c.localIP {
-			t.Errorf("%+v: SPARK_LOCAL_IP=%s", c, localIP)
-		}
+		assert.Equal(t, c.localIP, localIP, "%+v: SPARK_LOCAL_IP=", c)
 	}
 }
 
@@ -98,7 +92,6 @@ func TestDropMissingPaths(t *testing.T) {
 	missing := env("JAVA_HOME=/laptop", "JAVA_HOME="+home.Dir, "SPARK_CONF_DIR=/laptop/conf", "HOME=/Users/me",
 		"PYSPARK_PYTHON=/laptop/python", "SPARK_DIST_CLASSPATH=/laptop/*:/laptop/b")
 	kept, dropped := launcher.DropMissingPaths(slices.Concat(missing, usable))
-	if !slices.Equal(kept, usable) || !slices.Equal(dropped, missing) {
-		t.Errorf("kept %v, dropped %v", kept, dropped)
-	}
+	assert.Equal(t, usable, kept)
+	assert.Equal(t, missing, dropped)
 }

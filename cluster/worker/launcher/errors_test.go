@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/security/redact"
 	"raftmaster/cluster/worker/launcher"
 	"raftmaster/cluster/worker/launcher/launchertest"
@@ -48,14 +51,11 @@ func TestInvalidStringsAreRejected(t *testing.T) {
 			s.Command.MainClass = ""
 		}
 		_, err := w.Executor(s)
-		if err == nil || !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "hidden") {
-			t.Errorf("%v, want %q", err, want)
-		}
+		require.ErrorContains(t, err, want)
+		assert.NotContains(t, err.Error(), "hidden")
 	}
 	_, err := w.Driver(launcher.DriverSpec{Command: sparkmsg.Command{MainClass: bad}})
-	if err == nil || err.Error() != "the main class has a NUL byte" {
-		t.Error(err)
-	}
+	assert.EqualError(t, err, "the main class has a NUL byte")
 }
 
 // Commands that execve would reject with E2BIG fail early, with an explanation.
@@ -73,34 +73,24 @@ func TestTooLargeCommands(t *testing.T) {
 		many = append(many, one[:len(one)-1])
 	}
 	_, err = w.Driver(launcher.DriverSpec{Command: sparkmsg.Command{MainClass: "Main", Arguments: many}})
-	if !errors.Is(err, launcher.ErrTooLarge) || !strings.Contains(err.Error(), "ulimit -s") {
-		t.Error(err)
-	}
+	assert.ErrorIs(t, err, launcher.ErrTooLarge)
+	assert.ErrorContains(t, err, "ulimit -s")
 	// The largest allowed argument works.
 	c, err := w.Driver(launcher.DriverSpec{Command: sparkmsg.Command{MainClass: "Main", Arguments: many[:1]}, Dir: "/"})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	cmd := exec.Command(c.Argv[0], c.Argv[1:]...)
 	cmd.Env, cmd.Dir = c.Env, c.Dir
-	if out, err := cmd.CombinedOutput(); err != nil {
-		t.Errorf("%v\n%s", err, out)
-	}
+	out, err := cmd.CombinedOutput()
+	assert.NoError(t, err, "%s", out)
 }
 
 func TestMissingJavaErrorNamesItsSource(t *testing.T) {
 	home, jdk := install(t, "3.5.9")
 	empty, plain := t.TempDir(), t.TempDir()
-	if err := os.MkdirAll(filepath.Join(plain, "bin", "java"), 0o755); err != nil { // a directory
-		t.Fatal(err)
-	}
+	require.NoError(t, os.MkdirAll(filepath.Join(plain, "bin", "java"), 0o755)) // a directory
 	locked := t.TempDir()
-	if err := launchertest.MakeJava(locked); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Chmod(filepath.Join(locked, "bin", "java"), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, launchertest.MakeJava(locked))
+	require.NoError(t, os.Chmod(filepath.Join(locked, "bin", "java"), 0o644))
 	for _, c := range []struct {
 		env, command []string
 		want         string
@@ -142,13 +132,9 @@ func TestOptionsFileErrors(t *testing.T) {
 		`-Da=1\`:                         "trailing backslash",
 		strings.Repeat("x", 1<<20) + "y": "more than 1048576 bytes",
 	} {
-		if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
-		if _, err := w.Executor(launcher.ExecutorSpec{Command: sparkmsg.Command{MainClass: "Main"}}); err == nil ||
-			!strings.Contains(err.Error(), want) {
-			t.Errorf("%v, want %q", err, want)
-		}
+		require.NoError(t, os.WriteFile(file, []byte(text), 0o644))
+		_, err := w.Executor(launcher.ExecutorSpec{Command: sparkmsg.Command{MainClass: "Main"}})
+		assert.ErrorContains(t, err, want)
 	}
 }
 
@@ -158,19 +144,16 @@ func TestHeaderHidesSecrets(t *testing.T) {
 	w := &launcher.Worker{Home: home, Env: []string{"JAVA_HOME=" + jdk}}
 	options := []string{"-Dmy.password=hunter2", "-Dx=line\nhunter2 token", "-Dmy.secret=hunter2\nhunter2", "-Dshown=1"}
 	c, err := w.Driver(launcher.DriverSpec{Command: sparkmsg.Command{MainClass: "Main", JavaOpts: options}})
-	if err != nil || strings.Contains(c.LogHeader, "hunter2") ||
-		!strings.Contains(c.LogHeader, `"-Dmy.password=*********(redacted)"`) ||
-		!strings.Contains(c.LogHeader, `"-Dshown=1"`) {
-		t.Errorf("%v\n%s", err, c.LogHeader)
-	}
-	if !strings.Contains(strings.Join(c.Argv, " "), "-Dmy.password=hunter2") {
-		t.Error("the password is missing from the arguments")
-	}
+	require.NoError(t, err)
+	assert.NotContains(t, c.LogHeader, "hunter2")
+	assert.Contains(t, c.LogHeader, `"-Dmy.password=*********(redacted)"`)
+	assert.Contains(t, c.LogHeader, `"-Dshown=1"`)
+	assert.Contains(t, strings.Join(c.Argv, " "), "-Dmy.password=hunter2", "the password is missing from the arguments")
 	w.Redactor = redact.New(redact.Options{Names: regexp.MustCompile("")}) // everything
-	if c, err = w.Driver(launcher.DriverSpec{Command: sparkmsg.Command{MainClass: "Main",
-		JavaOpts: options}}); err != nil || strings.Contains(c.LogHeader, "shown=1") {
-		t.Errorf("%v\n%s", err, c.LogHeader)
-	}
+	c, err = w.Driver(launcher.DriverSpec{Command: sparkmsg.Command{MainClass: "Main",
+		JavaOpts: options}})
+	require.NoError(t, err)
+	assert.NotContains(t, c.LogHeader, "shown=1")
 }
 
 func TestDriverDoesNotInheritTheClientsAddress(t *testing.T) {
@@ -180,10 +163,11 @@ func TestDriverDoesNotInheritTheClientsAddress(t *testing.T) {
 		{Name: "SPARK_LOCAL_HOSTNAME", Value: "client"}, {Name: "SPARK_LOCAL_IP", Value: "client"},
 		{Name: "KEPT", Value: "1"},
 	}}})
-	if env := strings.Join(c.Env, " "); err != nil || strings.Contains(env, "=client") ||
-		!strings.Contains(env, "SPARK_LOCAL_HOSTNAME=worker") || !strings.Contains(env, "KEPT=1") {
-		t.Errorf("%v: %s", err, env)
-	}
+	env := strings.Join(c.Env, " ")
+	require.NoError(t, err)
+	assert.NotContains(t, env, "=client")
+	assert.Contains(t, env, "SPARK_LOCAL_HOSTNAME=worker")
+	assert.Contains(t, env, "KEPT=1")
 }
 
 func TestAuthenticationWithoutSecret(t *testing.T) {
@@ -191,32 +175,26 @@ func TestAuthenticationWithoutSecret(t *testing.T) {
 	w := &launcher.Worker{
 		Home: home, Env: []string{"JAVA_HOME=" + jdk}, Properties: map[string]string{"spark.authenticate": "true"},
 	}
-	if _, err := w.Driver(launcher.DriverSpec{Command: sparkmsg.Command{MainClass: "Main"}}); err == nil ||
-		!strings.Contains(err.Error(), "spark.authenticate.secret") {
-		t.Error(err)
-	}
+	_, err := w.Driver(launcher.DriverSpec{Command: sparkmsg.Command{MainClass: "Main"}})
+	assert.ErrorContains(t, err, "spark.authenticate.secret")
 }
 
 func TestHomes(t *testing.T) {
 	home, _ := install(t, "4.3.0")
-	if home.Release != "4.3.0" || home.Scala != "2.13" {
-		t.Errorf("%+v", home)
-	}
-	if f, err := home.WireVersion(); err != nil || f != sparkmsg.WireE {
-		t.Errorf("%v %v", f, err)
-	}
-	if _, err := (&launcher.Home{Release: "2.4.8"}).WireVersion(); err == nil ||
-		!strings.Contains(err.Error(), "2.4.8") {
-		t.Error(err)
-	}
+	assert.Equal(t, "4.3.0", home.Release)
+	assert.Equal(t, "2.13", home.Scala)
+	f, err := home.WireVersion()
+	require.NoError(t, err)
+	assert.Equal(t, sparkmsg.WireE, f)
+	_, err = (&launcher.Home{Release: "2.4.8"}).WireVersion()
+	assert.ErrorContains(t, err, "2.4.8")
 	empty, several, strange := t.TempDir(), t.TempDir(), t.TempDir()
 	for dir, jars := range map[string][]string{several: {"spark-core_2.12-3.5.9.jar", "spark-core_2.13-4.3.0.jar"},
 		strange: {"spark-core_x.jar"}} {
 		for _, jar := range jars {
-			if err := errors.Join(os.MkdirAll(dir+"/jars", 0o755),
-				os.WriteFile(dir+"/jars/"+jar, nil, 0o644)); err != nil {
-				t.Fatal(err)
-			}
+			err := errors.Join(os.MkdirAll(dir+"/jars", 0o755),
+				os.WriteFile(dir+"/jars/"+jar, nil, 0o644))
+			require.NoError(t, err)
 		}
 	}
 	for dir, want := range map[string]string{
@@ -227,23 +205,20 @@ func TestHomes(t *testing.T) {
 		strange + "/jars/spark-core_x.jar": "is not a Spark installation",
 		strings.Repeat("x", 300):           "read Spark installation",
 	} {
-		if _, err := launcher.OpenHome(dir); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, want %q", dir, err, want)
-		}
+		_, err := launcher.OpenHome(dir)
+		assert.ErrorContains(t, err, want, "%q", dir)
 	}
 	// A link to the spark-class of an unpacked release, as packages install it, and the layout that pip creates.
 	bin, venv := t.TempDir(), t.TempDir()
 	packaged := filepath.Join(venv, "lib", "python3.11", "site-packages", "pyspark", "jars")
 	script := []byte("#!/bin/sh\n")
-	err := errors.Join(os.MkdirAll(filepath.Join(home.Dir, "bin"), 0o755),
+	err = errors.Join(os.MkdirAll(filepath.Join(home.Dir, "bin"), 0o755),
 		os.WriteFile(filepath.Join(home.Dir, "bin", "spark-class"), script, 0o755),
 		os.Symlink(filepath.Join(home.Dir, "bin", "spark-class"), filepath.Join(bin, "spark-class")),
 		os.MkdirAll(filepath.Join(venv, "bin"), 0o755),
 		os.WriteFile(filepath.Join(venv, "bin", "spark-submit"), script, 0o755),
 		os.MkdirAll(packaged, 0o755), os.WriteFile(filepath.Join(packaged, "spark-core_2.12-3.5.9.jar"), nil, 0o644))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, c := range []struct {
 		dir, env, want string
 	}{

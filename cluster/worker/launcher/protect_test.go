@@ -5,6 +5,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/security/redact"
 	"raftmaster/cluster/worker/launcher"
 	"raftmaster/transport/spark/sparkmsg"
@@ -57,22 +60,15 @@ func TestProtect(t *testing.T) {
 		if c.executor {
 			cmd, err = w.Executor(launcher.ExecutorSpec{Command: command})
 		}
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		cmd = w.Protect(cmd)
 		if len(cmd.ArgFile) > 0 {
 			cmd.Argv = slices.Insert(cmd.Argv, cmd.ArgFileIndex, "@")
 		}
-		if got := cmd.Argv[slices.Index(cmd.Argv, "-Xmx0M")+1:]; !slices.Equal(got, c.visible) {
-			t.Errorf("%s: command line %q, want %q", c.name, got, c.visible)
-		}
-		if got, want := strings.TrimSuffix(string(cmd.ArgFile), "\n"), strings.Join(c.file, "\n"); got != want {
-			t.Errorf("%s: argument file:\n%s\nwant:\n%s", c.name, got, want)
-		}
-		if strings.Contains(cmd.LogHeader, "#1") {
-			t.Errorf("%s: the header shows the secret: %s", c.name, cmd.LogHeader)
-		}
+		assert.Equal(t, c.visible, cmd.Argv[slices.Index(cmd.Argv, "-Xmx0M")+1:], "%s: command line", c.name)
+		assert.Equal(t, strings.Join(c.file, "\n"), strings.TrimSuffix(string(cmd.ArgFile), "\n"),
+			"%s: argument file", c.name)
+		assert.NotContains(t, cmd.LogHeader, "#1", "%s: the header shows the secret", c.name)
 	}
 }
 
@@ -83,13 +79,9 @@ func TestEnvironmentOfASecuredProcess(t *testing.T) {
 		"spark.ssl.rpc.enabled": "true", "spark.ssl.rpc.keyPassword": "${env:PW}",
 	}}
 	cmd, err := w.Executor(launcher.ExecutorSpec{Command: sparkmsg.Command{MainClass: "Main"}})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for _, want := range []string{"_SPARK_AUTH_SECRET=größe", "LC_ALL=C.UTF-8", "_SPARK_SSL_RPC_KEY_PASSWORD=x"} {
-		if env := w.Protect(cmd).Env; !slices.Contains(env, want) {
-			t.Errorf("no %s in %q", want, env)
-		}
+		assert.Contains(t, w.Protect(cmd).Env, want)
 	}
 }
 
@@ -97,10 +89,8 @@ func TestJobsDoNotInheritTheOperatorsToken(t *testing.T) {
 	home, jdk := install(t, "4.3.0")
 	w := &launcher.Worker{Home: home, Env: []string{"JAVA_HOME=" + jdk, "RAFTCTL_TOKEN=x", "OTHER_TOKEN=y"}}
 	cmd, err := w.Executor(launcher.ExecutorSpec{Command: sparkmsg.Command{MainClass: "Main"}})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if env := w.Protect(cmd).Env; slices.Contains(env, "RAFTCTL_TOKEN=x") || !slices.Contains(env, "OTHER_TOKEN=y") {
-		t.Errorf("the environment is %q", env)
-	}
+	require.NoError(t, err)
+	env := w.Protect(cmd).Env
+	assert.NotContains(t, env, "RAFTCTL_TOKEN=x")
+	assert.Contains(t, env, "OTHER_TOKEN=y")
 }

@@ -2,13 +2,14 @@ package launcher_test
 
 import (
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/worker/launcher"
@@ -18,9 +19,7 @@ import (
 func scriptFile(t *testing.T, body string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), "discover.sh")
-	if err := os.WriteFile(path, []byte("#!/bin/sh\n"+body+"\n"), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(path, []byte("#!/bin/sh\n"+body+"\n"), 0o755))
 	return path
 }
 
@@ -31,9 +30,7 @@ func TestResourceDiscovery(t *testing.T) {
 	text := `[{"id":{"componentName":"spark.worker","resourceName":"gpu"},"addresses":["0","1"]},
 		{"id":{"componentName":"spark.driver","resourceName":"gpu"},"addresses":["9"]},
 		{"id":{"componentName":"spark.worker","resourceName":"extra"},"addresses":["e"]}]`
-	if err := os.WriteFile(file, []byte(text), 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(file, []byte(text), 0o644))
 	script := scriptFile(t,
 		`echo noise >&2; echo '{"name":"fpga","addresses":["a","b","a","'"$WHERE"'","'"$(pwd)"'"]}'`)
 	got, err := launcher.Resources(context.Background(),
@@ -43,25 +40,21 @@ func TestResourceDiscovery(t *testing.T) {
 	want := []sparkmsg.ResourceInformation{{Name: "extra", Addresses: []string{"e"}},
 		{Name: "fpga", Addresses: []string{"a", "b", "here", dir}},
 		{Name: "gpu", Addresses: []string{"0", "1"}}}
-	if err != nil || !reflect.DeepEqual(got, want) {
-		t.Errorf("%+v, %v; want %+v", got, err, want)
-	}
-	if got, err := launcher.Resources(context.Background(), launcher.ResourceRequest{}); err != nil || len(got) != 0 {
-		t.Errorf("empty request: %v %v", got, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, want, got)
+	got, err = launcher.Resources(context.Background(), launcher.ResourceRequest{})
+	require.NoError(t, err)
+	assert.Empty(t, got, "empty request")
 }
 
 // The JVM runs a script without #! with /bin/sh, and finds a relative one in its working directory.
 func TestDiscoveryScriptWithoutInterpreterLine(t *testing.T) {
 	t.Chdir(t.TempDir())
-	if err := os.WriteFile("gpus", []byte(`echo '{"name":"gpu","addresses":["0"]}'`), 0o755); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile("gpus", []byte(`echo '{"name":"gpu","addresses":["0"]}'`), 0o755))
 	got, err := launcher.Resources(t.Context(),
 		launcher.ResourceRequest{Wanted: []config.WorkerResource{{Name: "gpu", Amount: 1, Script: "gpus"}}})
-	if err != nil || len(got) != 1 {
-		t.Errorf("%+v, %v", got, err)
-	}
+	require.NoError(t, err)
+	assert.Len(t, got, 1)
 }
 
 // Errors name the setting and the script.
@@ -73,9 +66,7 @@ func TestResourceErrors(t *testing.T) {
 		}
 	}
 	plain := filepath.Join(t.TempDir(), "plain")
-	if err := os.WriteFile(plain, nil, 0o644); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(plain, nil, 0o644))
 	const key = "spark.worker.resource.gpu.discoveryScript: "
 	for body, want := range map[string]string{
 		`echo '{"name":"gpu","addresses":["0"]}'`: "spark.worker.resource.gpu.amount is 2, but SCRIPT " +
@@ -92,23 +83,18 @@ func TestResourceErrors(t *testing.T) {
 	} {
 		script := scriptFile(t, body)
 		_, err := launcher.Resources(context.Background(), wanted(script))
-		if err == nil || !strings.Contains(err.Error(), strings.ReplaceAll(want, "SCRIPT", script)) {
-			t.Errorf("%q: %v, want %q", body, err, want)
-		}
+		assert.ErrorContains(t, err, strings.ReplaceAll(want, "SCRIPT", script), "%q, want %q", body, want)
 	}
 	slow := wanted(scriptFile(t, "sleep 600 & wait"))
 	slow.Timeout = 50 * time.Millisecond
-	if _, err := launcher.Resources(context.Background(), slow); err == nil ||
-		!strings.Contains(err.Error(), "timed out after 50ms") {
-		t.Error(err)
-	}
+	_, err := launcher.Resources(context.Background(), slow)
+	assert.ErrorContains(t, err, "timed out after 50ms")
 	for script, want := range map[string]string{
 		"": "not set", "/no/script": "no such file", plain: "not an executable",
 	} {
-		if _, err := launcher.Resources(context.Background(), wanted(script)); err == nil ||
-			!strings.Contains(err.Error(), key) || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, want %q", script, err, want)
-		}
+		_, err := launcher.Resources(context.Background(), wanted(script))
+		assert.ErrorContains(t, err, key, "%q", script)
+		assert.ErrorContains(t, err, want, "%q", script)
 	}
 	const gpu = `{"id":{"componentName":"spark.worker","resourceName":"gpu"},"addresses":["0"]}`
 	for text, want := range map[string]string{
@@ -119,49 +105,39 @@ func TestResourceErrors(t *testing.T) {
 
 		`[{"id":{"componentName":"spark.worker"},"addresses":[]}]`: "entry 1 has no resourceName",
 	} {
-		if err := os.WriteFile(plain, []byte(text), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile(plain, []byte(text), 0o644))
 		r := wanted("/no/script")
 		r.File = plain
-		if _, err := launcher.Resources(context.Background(), r); err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%q: %v, want %q", text, err, want)
-		}
+		_, err := launcher.Resources(context.Background(), r)
+		assert.ErrorContains(t, err, want, "%q", text)
 	}
-	if _, err := launcher.Resources(context.Background(), launcher.ResourceRequest{File: "/no/file"}); err == nil ||
-		!strings.Contains(err.Error(), "spark.worker.resourcesFile: open /no/file") {
-		t.Error(err)
-	}
+	_, err = launcher.Resources(context.Background(), launcher.ResourceRequest{File: "/no/file"})
+	assert.ErrorContains(t, err, "spark.worker.resourcesFile: open /no/file")
 }
 
 func TestWriteResourcesFile(t *testing.T) {
 	dir := t.TempDir()
 	resources := []sparkmsg.ResourceInformation{{Name: "gpu", Addresses: []string{"0", `"1`}}, {Name: "fpga"}}
 	path, err := launcher.WriteResourcesFile(dir, launcher.ComponentExecutor, resources)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	text, err := os.ReadFile(path)
 	const want = `[{"id":{"componentName":"spark.executor","resourceName":"fpga"},"addresses":[]},` +
 		`{"id":{"componentName":"spark.executor","resourceName":"gpu"},"addresses":["0","\"1"]}]`
-	if err != nil || string(text) != want+"\n" {
-		t.Errorf("%s, %v", text, err)
-	}
-	if ok, err := filepath.Match(filepath.Join(dir, "resource-executor-*.json"), path); !ok || err != nil {
-		t.Error(path)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, want+"\n", string(text))
+	ok, err := filepath.Match(filepath.Join(dir, "resource-executor-*.json"), path)
+	require.True(t, ok, path)
+	assert.NoError(t, err, path)
 	if path, err = launcher.WriteResourcesFile(dir, launcher.ComponentDriver, resources); err != nil ||
 		!strings.HasPrefix(path, dir+"/resource-driver-") {
 		t.Errorf("%s %v", path, err)
 	}
-	if entries, err := os.ReadDir(dir); err != nil || len(entries) != 2 {
-		t.Errorf("%v %v", entries, err)
-	}
-	if path, err := launcher.WriteResourcesFile("/no/dir", launcher.ComponentDriver, nil); path != "" || err != nil {
-		t.Errorf("no resources: %q %v", path, err)
-	}
-	if _, err := launcher.WriteResourcesFile("/no/dir", launcher.ComponentDriver, resources); !errors.Is(err,
-		os.ErrNotExist) {
-		t.Error(err)
-	}
+	entries, err := os.ReadDir(dir)
+	require.NoError(t, err)
+	assert.Len(t, entries, 2)
+	path, err = launcher.WriteResourcesFile("/no/dir", launcher.ComponentDriver, nil)
+	assert.Empty(t, path, "no resources")
+	assert.NoError(t, err)
+	_, err = launcher.WriteResourcesFile("/no/dir", launcher.ComponentDriver, resources)
+	assert.ErrorIs(t, err, os.ErrNotExist)
 }

@@ -8,6 +8,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/worker/launcher"
 	"raftmaster/cluster/worker/launcher/launchertest"
 	"raftmaster/transport/spark/sparkmsg"
@@ -21,19 +24,11 @@ func install(t *testing.T, release string) (home *launcher.Home, jdk string) {
 		r.Scala, r.SLF4J = "2.13", []string{"slf4j-api-2.0.17.jar"}
 	}
 	dir, jdk := t.TempDir(), t.TempDir()
-	if err := r.MakeHome(dir); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Mkdir(filepath.Join(dir, "conf"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if err := launchertest.MakeJava(jdk); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, r.MakeHome(dir))
+	require.NoError(t, os.Mkdir(filepath.Join(dir, "conf"), 0o755))
+	require.NoError(t, launchertest.MakeJava(jdk))
 	home, err := launcher.OpenHome(dir)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return home, jdk
 }
 
@@ -41,9 +36,7 @@ func install(t *testing.T, release string) (home *launcher.Home, jdk string) {
 func sample(t *testing.T, name string, r *strings.Replacer) []string {
 	t.Helper()
 	text, err := os.ReadFile(filepath.Join("testdata", "samples", name))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return strings.Split(strings.TrimSuffix(r.Replace(string(text)), "\n"), "\n")
 }
 
@@ -66,9 +59,7 @@ func TestSamplesOfExecutors(t *testing.T) {
 	for release, port := range map[string]int{"3.5.9": 22181, "4.3.0": 22381} {
 		home, jdk := install(t, release)
 		// An existing conf directory would get a trailing slash. There was none when the samples were taken.
-		if err := os.Remove(filepath.Join(home.Dir, "conf")); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Remove(filepath.Join(home.Dir, "conf")))
 		paths := strings.NewReplacer("/opt/spark", home.Dir, "/usr/lib/jvm/java-17-openjdk-amd64", jdk)
 		want, wantEnv := sample(t, release+"-executor_cmdline.txt", paths),
 			sample(t, release+"-executor_environ.txt", paths)
@@ -104,36 +95,27 @@ func TestSamplesOfExecutors(t *testing.T) {
 		got, err := w.Executor(launcher.ExecutorSpec{AppID: app, ExecutorID: 0, Cores: 1, MemoryMB: 600,
 			Command: command, Dir: "/work/app/0",
 			LocalDirs: []string{value(wantEnv, "SPARK_EXECUTOR_DIRS")}})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !slices.Equal(got.Argv, want) || got.Dir != "/work/app/0" {
-			t.Errorf("%s:\ngot  %q\nwant %q", release, got.Argv, want)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, want, got.Argv, release)
+		assert.Equal(t, "/work/app/0", got.Dir, release)
 		sameEnvironment(t, release, got.Env, append(wantEnv, "JAVA_HOME="+jdk))
 		header := "Spark Executor Command: \"" + strings.Join(want, "\" \"") +
 			"\"\n========================================\n\n"
-		if got.LogHeader != header {
-			t.Errorf("%s:\ngot  %q\nwant %q", release, got.LogHeader, header)
-		}
+		assert.Equal(t, header, got.LogHeader, release)
 	}
 }
 
 func sameEnvironment(t *testing.T, release string, got, want []string) {
 	t.Helper()
 	got, want = slices.Sorted(slices.Values(got)), slices.Sorted(slices.Values(want))
-	if !slices.Equal(got, want) {
-		t.Errorf("%s:\ngot  %q\nwant %q", release, got, want)
-	}
+	assert.Equal(t, want, got, release)
 }
 
 // TestSamplesOfDrivers compares with drivers that were submitted over REST.
 func TestSamplesOfDrivers(t *testing.T) {
 	for release, port := range map[string]int{"3.5.9": 22181, "4.3.0": 22381} {
 		home, jdk := install(t, release)
-		if err := os.Remove(filepath.Join(home.Dir, "conf")); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Remove(filepath.Join(home.Dir, "conf")))
 		paths := strings.NewReplacer("/opt/spark", home.Dir, "/usr/lib/jvm/java-17-openjdk-amd64", jdk)
 		want := sample(t, release+"-driver_cmdline.txt", paths)
 		const main = "org.apache.spark.deploy.worker.DriverWrapper"
@@ -160,12 +142,8 @@ func TestSamplesOfDrivers(t *testing.T) {
 		got, err := w.Driver(launcher.DriverSpec{
 			DriverID: id, MemoryMB: 500, Command: command, UserJar: behind[1], Dir: behind[1],
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if !slices.Equal(got.Argv, want) {
-			t.Errorf("%s:\ngot  %q\nwant %q", release, got.Argv, want)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, want, got.Argv, release)
 		sameEnvironment(t, release, got.Env, append(wantEnv, "JAVA_HOME="+jdk))
 		if !strings.HasPrefix(got.LogHeader, "Launch Command: \""+jdk+"/bin/java\" \"-cp\" ") {
 			t.Error(got.LogHeader)
@@ -186,24 +164,16 @@ func TestReverseProxyURLs(t *testing.T) {
 		e, err := w.Executor(launcher.ExecutorSpec{
 			AppID: "app-1", ExecutorID: 3, Command: command, LocalDirs: []string{"/a", "/b"},
 		})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		d, err := w.Driver(launcher.DriverSpec{DriverID: "driver-1", Command: command})
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := value(e.Env, "SPARK_LOG_URL_STDERR"); got != want+
-			"/proxy/worker-1/logPage/?appId=app-1&executorId=3&logType=stderr" {
-			t.Error(got)
-		}
-		if got := value(d.Env, "SPARK_DRIVER_LOG_URL_STDOUT"); got != want+
-			"/proxy/worker-1/logPage/?driverId=driver-1&logType=stdout" {
-			t.Error(got)
-		}
-		if got := value(e.Env, "SPARK_EXECUTOR_DIRS"); got != "/a:/b" {
-			t.Error(got)
-		}
+		require.NoError(t, err)
+		got := value(e.Env, "SPARK_LOG_URL_STDERR")
+		assert.Equal(t, want+
+			"/proxy/worker-1/logPage/?appId=app-1&executorId=3&logType=stderr", got)
+		got = value(d.Env, "SPARK_DRIVER_LOG_URL_STDOUT")
+		assert.Equal(t, want+
+			"/proxy/worker-1/logPage/?driverId=driver-1&logType=stdout", got)
+		assert.Equal(t, "/a:/b", value(e.Env, "SPARK_EXECUTOR_DIRS"))
 	}
 }
 
@@ -213,16 +183,11 @@ func TestResourcesFiles(t *testing.T) {
 	w := &launcher.Worker{Home: home, Env: []string{"JAVA_HOME=" + jdk}}
 	command := sparkmsg.Command{MainClass: "Main", Arguments: []string{"a"}, JavaOpts: []string{"-Dx=1"}}
 	e, err := w.Executor(launcher.ExecutorSpec{Command: command, ResourcesFile: "/r.json"})
-	if err != nil ||
-		!slices.Equal(e.Argv[len(e.Argv)-5:], []string{"-Dx=1", "Main", "a", "--resourcesFile", "/r.json"}) {
-		t.Errorf("%q %v", e.Argv, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, []string{"-Dx=1", "Main", "a", "--resourcesFile", "/r.json"}, e.Argv[len(e.Argv)-5:])
 	d, err := w.Driver(launcher.DriverSpec{Command: command, ResourcesFile: "/r.json"})
-	if err != nil ||
-		!slices.Equal(d.Argv[len(d.Argv)-4:], []string{"-Dx=1", "-Dspark.driver.resourcesFile=/r.json", "Main", "a"}) {
-		t.Errorf("%q %v", d.Argv, err)
-	}
-	if len(command.Arguments) != 1 || len(command.JavaOpts) != 1 {
-		t.Error("the caller's command was changed")
-	}
+	require.NoError(t, err)
+	assert.Equal(t, []string{"-Dx=1", "-Dspark.driver.resourcesFile=/r.json", "Main", "a"}, d.Argv[len(d.Argv)-4:])
+	assert.Len(t, command.Arguments, 1, "the caller's command was changed")
+	assert.Len(t, command.JavaOpts, 1)
 }

@@ -12,6 +12,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 	"pgregory.net/rapid"
 )
@@ -91,10 +93,9 @@ func TestCleanerAgreesWithModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		work, err := os.MkdirTemp(base, "work")
 		outside := filepath.Join(base, "outside", "deep")
-		if err = errors.Join(err, os.MkdirAll(outside, 0o755),
-			os.WriteFile(filepath.Join(outside, "precious"), nil, 0o644)); err != nil {
-			t.Fatal(err)
-		}
+		err = errors.Join(err, os.MkdirAll(outside, 0o755),
+			os.WriteFile(filepath.Join(outside, "precious"), nil, 0o644))
+		require.NoError(t, err)
 		c := NewCleaner(work, 2*time.Hour)
 		now := time.Now()
 		var want, kept []string
@@ -103,9 +104,7 @@ func TestCleanerAgreesWithModel(t *testing.T) {
 				"app-20260101000000-000%d", "driver-20260101000000-000%d", ".hidden-%d", "x%d",
 			}).Draw(t, "name")
 			n := genNode(0, fmt.Sprintf(name, i)).Draw(t, "tree")
-			if err := n.build(work, outside, now); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, n.build(work, outside, now))
 			held := rapid.IntRange(0, 3).Draw(t, "held") == 0
 			if held {
 				c.Hold(n.name)
@@ -117,34 +116,24 @@ func TestCleanerAgreesWithModel(t *testing.T) {
 			}
 		}
 		before, err := list(work)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		cleaned, err := c.Clean(context.Background())
 		sort.Strings(cleaned)
 		sort.Strings(want)
-		if err != nil || !slices.Equal(cleaned, want) {
-			t.Fatalf("cleaned %q, want %q, %v", cleaned, want, err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, want, cleaned)
 		after, err := list(work)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		left := slices.DeleteFunc(before, func(path string) bool {
 			rest, _, _ := strings.Cut(strings.TrimPrefix(path, work+"/"), "/")
 			return !slices.ContainsFunc(kept, func(k string) bool {
 				return rest == k || strings.HasPrefix(rest, k) && !strings.Contains(path[len(work)+1:], "/")
 			})
 		})
-		if !slices.Equal(after, left) {
-			t.Fatalf("left %q, want %q", after, left)
-		}
-		if !exists(filepath.Join(outside, "precious")) {
-			t.Fatal("the cleaner followed a link out of the work directory")
-		}
-		if err := os.RemoveAll(work); err != nil {
-			t.Fatal(err)
-		}
+		require.Equal(t, left, after)
+		require.True(t, exists(filepath.Join(outside, "precious")),
+			"the cleaner followed a link out of the work directory")
+		require.NoError(t, os.RemoveAll(work))
 	})
 }
 
@@ -152,11 +141,10 @@ func TestCleanerAgreesWithModel(t *testing.T) {
 func old(t *testing.T, work, name string) string {
 	t.Helper()
 	dir := filepath.Join(work, name)
-	if err := (&node{
+	err := (&node{
 		name: name, kind: "dir", age: time.Hour, children: []*node{{name: "stdout", kind: "file", age: time.Hour}},
-	}).build(work, "", time.Now()); err != nil {
-		t.Fatal(err)
-	}
+	}).build(work, "", time.Now())
+	require.NoError(t, err)
 	return dir
 }
 
@@ -167,15 +155,15 @@ func TestHoldAndReleaseCount(t *testing.T) {
 	c.Hold(app1)
 	c.Hold(app1)
 	c.Release(app1)
-	if cleaned, err := c.Clean(context.Background()); err != nil || len(cleaned) != 0 || !exists(dir) {
-		t.Errorf("held, but cleaned %v, %v", cleaned, err)
-	}
+	cleaned, err := c.Clean(context.Background())
+	require.NoError(t, err)
+	assert.Empty(t, cleaned, "held")
+	assert.True(t, exists(dir), "held: exists(dir)")
 	c.Release(app1)
 	c.Release(app1) // an extra Release is ignored
 	c.Hold(app1)
-	if cleaned, _ := c.Clean(context.Background()); len(cleaned) != 0 {
-		t.Error("an extra Release canceled a later Hold")
-	}
+	cleaned, _ = c.Clean(context.Background())
+	assert.Empty(t, cleaned, "an extra Release canceled a later Hold")
 	c.Release(app1)
 	if cleaned, err := c.Clean(context.Background()); err != nil || !slices.Equal(cleaned, []string{app1}) ||
 		exists(dir) {
@@ -192,18 +180,17 @@ func TestCleanerDoesNotRenameHeldDirectory(t *testing.T) {
 	must(t, err)
 	defer root.Close()
 	c.Hold(app1)
-	if name, err := c.renameForRemoval(root, app1); err != nil || name != "" || !exists(dir) {
-		t.Errorf("renameForRemoval = %q, %v", name, err)
-	}
+	name, err := c.renameForRemoval(root, app1)
+	require.NoError(t, err)
+	assert.Empty(t, name, "renameForRemoval")
+	assert.True(t, exists(dir), "renameForRemoval: exists(dir)")
 }
 
 func TestCleanerResumesInterruptedRemoval(t *testing.T) {
 	work := t.TempDir()
 	left := old(t, work, removingPrefix+"0123")
 	state := old(t, work, stateDir)
-	if err := os.Chtimes(filepath.Join(left, "stdout"), time.Time{}, time.Now()); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.Chtimes(filepath.Join(left, "stdout"), time.Time{}, time.Now()))
 	c := NewCleaner(work, time.Minute)
 	if cleaned, err := c.Clean(context.Background()); err != nil || len(cleaned) != 0 ||
 		exists(left) || !exists(state) {
@@ -221,9 +208,8 @@ func TestCleanerIsCanceled(t *testing.T) {
 		t.Errorf("cleaned %v, %v", cleaned, err)
 	}
 	missing := NewCleaner(filepath.Join(work, "none"), 0)
-	if _, err := missing.Clean(context.Background()); !errors.Is(err, os.ErrNotExist) {
-		t.Errorf("no work directory: %v", err)
-	}
+	_, err := missing.Clean(context.Background())
+	assert.ErrorIs(t, err, os.ErrNotExist, "no work directory")
 }
 
 func TestCleanerRemovesNamesThatAreNotUTF8(t *testing.T) {
@@ -232,9 +218,9 @@ func TestCleanerRemovesNamesThatAreNotUTF8(t *testing.T) {
 		name: app1, kind: "dir", age: time.Hour, children: []*node{{name: "\xff", kind: "dir", age: time.Hour}},
 	}
 	must(t, tree.build(work, "", time.Now()))
-	if cleaned, err := NewCleaner(work, time.Minute).Clean(t.Context()); err != nil || len(cleaned) != 1 {
-		t.Errorf("cleaned %v, %v", cleaned, err)
-	}
+	cleaned, err := NewCleaner(work, time.Minute).Clean(t.Context())
+	require.NoError(t, err)
+	assert.Len(t, cleaned, 1)
 }
 
 func TestCleanerKeepsDirectoryWithMountPoint(t *testing.T) {
@@ -271,23 +257,22 @@ func TestCleanerDeletesOnlyDirectoriesOfWorkers(t *testing.T) {
 		must(t, os.WriteFile(filepath.Join(work, path), []byte(text), 0o644))
 	}
 	cleaned, err := NewCleaner(work, -time.Hour).Clean(t.Context())
-	if want := []string{app1, "d1", "etl", "python", "rolled"}; err != nil || !slices.Equal(cleaned, want) {
-		t.Errorf("cleaned %q, %v; want %q", cleaned, err, want)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, []string{app1, "d1", "etl", "python", "rolled"}, cleaned)
 }
 
 func TestCleanerKeepsDirectoryThatAnotherWorkerUses(t *testing.T) {
 	other := newRunner(t)
 	p := start(t, other, shell(other, app1+"/0", "exec sleep 600"))
 	c := NewCleaner(other.workDir(), -time.Hour)
-	if cleaned, err := c.Clean(t.Context()); err != nil || len(cleaned) != 0 {
-		t.Errorf("while it runs: cleaned %q, %v", cleaned, err)
-	}
+	cleaned, err := c.Clean(t.Context())
+	require.NoError(t, err)
+	assert.Empty(t, cleaned, "while it runs")
 	p.kill(0)
 	waitAllReaped(t, other)
-	if cleaned, err := c.Clean(t.Context()); err != nil || len(cleaned) != 1 {
-		t.Errorf("after its exit: cleaned %q, %v", cleaned, err)
-	}
+	cleaned, err = c.Clean(t.Context())
+	require.NoError(t, err)
+	assert.Len(t, cleaned, 1, "after its exit")
 }
 
 // A Thrift or Connect server never ends, and leaves a directory with logs and jars for each executor.
@@ -309,12 +294,9 @@ func TestCleanerDeletesOldExecutorsOfRunningApplication(t *testing.T) {
 	c.Hold(app1 + "/1")
 	c.Hold(driver)
 	removed, err := c.Clean(t.Context())
-	if err != nil || !slices.Equal(removed, dirs[:1]) {
-		t.Errorf("removed %v, %v", removed, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, dirs[:1], removed)
 	for i, dir := range dirs {
-		if exists(filepath.Join(work, dir)) != (i > 0) {
-			t.Errorf("%s exists: %t", dir, i == 0)
-		}
+		assert.Equal(t, i > 0, exists(filepath.Join(work, dir)), "%s exists: %t", dir, i == 0)
 	}
 }

@@ -3,14 +3,14 @@ package runner
 import (
 	"context"
 	"errors"
-	"slices"
 	"strings"
 	"testing"
 	"time"
 
-	"raftmaster/transport/spark/sparkmsg"
-
+	"github.com/stretchr/testify/assert"
 	"golang.org/x/sys/unix"
+
+	"raftmaster/transport/spark/sparkmsg"
 )
 
 func plan(s Spec, supervise bool) DriverPlan {
@@ -31,9 +31,9 @@ func expectDriver(
 	ctx context.Context, t *testing.T, r *Runner, p DriverPlan, want sparkmsg.DriverState, wantErr error,
 ) {
 	t.Helper()
-	if state, err := r.RunDriver(ctx, p); state != want || !errors.Is(err, wantErr) {
-		t.Errorf("RunDriver = %v, %v; want %v, %v", state, err, want, wantErr)
-	}
+	state, err := r.RunDriver(ctx, p)
+	assert.Equal(t, want, state, "RunDriver")
+	assert.ErrorIs(t, err, wantErr)
 }
 
 func TestDriverEnds_B144(t *testing.T) {
@@ -60,12 +60,9 @@ func TestSuperviseBackoff_B144(t *testing.T) {
 	p, starts := plan(s, true), 0
 	p.Started = func(int) { starts++ }
 	expectDriver(t.Context(), t, r, p, sparkmsg.DriverFinished, nil)
-	if want := seconds(1, 2, 4, 8, 16, 32, 60, 60, 60); !slices.Equal(clock.delays, want) {
-		t.Errorf("delays %v, want %v", clock.delays, want)
-	}
-	if headers := strings.Count(read(t, s.path("stderr")), s.Header); headers != 10 || starts != 10 {
-		t.Errorf("%d headers and %d starts, want 10", headers, starts)
-	}
+	assert.Equal(t, seconds(1, 2, 4, 8, 16, 32, 60, 60, 60), clock.delays, "delays")
+	assert.Equal(t, 10, strings.Count(read(t, s.path("stderr")), s.Header))
+	assert.Equal(t, 10, starts)
 }
 
 // Only a run of more than five seconds resets the restart delay.
@@ -86,9 +83,7 @@ func TestLongRunResetsBackoff_B144(t *testing.T) {
 		}
 	}
 	expectDriver(ctx, t, r, p, sparkmsg.DriverKilled, nil)
-	if want := seconds(1, 2, 4, 8, 1, 2); !slices.Equal(clock.delays, want) {
-		t.Errorf("delays %v, want %v", clock.delays, want)
-	}
+	assert.Equal(t, seconds(1, 2, 4, 8, 1, 2), clock.delays, "delays")
 }
 
 func TestKillDriver(t *testing.T) {

@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"runtime"
@@ -10,6 +9,8 @@ import (
 	"syscall"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 
 	"raftmaster/cluster/testing/capability"
@@ -40,17 +41,13 @@ func TestStartErrorsHaveHintsAndLeaveNoFiles(t *testing.T) {
 			c.change(&s)
 			s.Header = "header"
 			_, err := r.Start(s)
-			if !errors.Is(err, c.is) || !strings.Contains(err.Error(), c.mention) {
-				t.Fatalf("error %v", err)
-			}
-			if strings.Contains(err.Error(), "xxxx") || len(err.Error()) > 600 {
-				t.Errorf("the error repeats arguments: %.200s", err)
-			}
+			require.ErrorIs(t, err, c.is)
+			require.ErrorContains(t, err, c.mention)
+			assert.NotContains(t, err.Error(), "xxxx", "the error repeats arguments")
+			assert.LessOrEqual(t, len(err.Error()), 600)
 			onlyEntries(t, filepath.Join(r.workDir(), "app", "0"))
 			expectRecords(t, r, 0)
-			if now := descriptors(t); now > before {
-				t.Errorf("%d descriptors before, %d after", before, now)
-			}
+			assert.LessOrEqual(t, descriptors(t), before, "descriptors before")
 		})
 	}
 }
@@ -63,9 +60,7 @@ func TestScriptWithoutInterpreterLineRuns(t *testing.T) {
 	err := os.WriteFile(s.Argv[0], []byte("exit $1\n"), 0o755)
 	syscall.ForkLock.RUnlock()
 	must(t, err)
-	if exit := waitFor(t, start(t, r, s)); exit.Code != 7 {
-		t.Errorf("exit %+v", exit)
-	}
+	assert.Equal(t, 7, waitFor(t, start(t, r, s)).Code, "exit")
 }
 
 // Start does not follow a link or open a pipe that an executor put in place of its log.
@@ -76,39 +71,33 @@ func TestHostileLogFiles(t *testing.T) {
 	must(t, os.WriteFile(target, []byte("precious"), 0o644))
 	must(t, os.Symlink(target, s.path("stderr")))
 	s.TruncateStderr = true
-	if _, err := r.Start(s); err == nil || !errors.Is(err, unix.ELOOP) {
-		t.Errorf("symbolic link: %v", err)
-	}
-	if got := read(t, target); got != "precious" {
-		t.Errorf("target is %q", got)
-	}
+	_, err := r.Start(s)
+	require.Error(t, err, "symbolic link")
+	assert.ErrorIs(t, err, unix.ELOOP)
+	assert.Equal(t, "precious", read(t, target), "target")
 	must(t, os.Remove(s.path("stderr")))
 	must(t, unix.Mkfifo(s.path("stderr"), 0o600))
-	if _, err := r.Start(s); err == nil {
-		t.Error("accepted a named pipe as a log file")
-	}
+	_, err = r.Start(s)
+	assert.Error(t, err, "accepted a named pipe as a log file")
 	reader, err := os.OpenFile(s.path("stderr"), os.O_RDONLY|unix.O_NONBLOCK, 0)
 	must(t, err)
 	defer reader.Close()
-	if _, err := r.Start(s); err == nil || !strings.Contains(err.Error(), "regular file") {
-		t.Errorf("named pipe with a reader: %v", err)
-	}
+	_, err = r.Start(s)
+	assert.ErrorContains(t, err, "regular file", "named pipe with a reader")
 }
 
 func TestLimitErrorsAreExplained(t *testing.T) {
 	for err, mention := range map[error]string{unix.EAGAIN: "pids.max", unix.ENOMEM: "memory",
 		unix.EMFILE: "ulimit -n"} {
-		if text := execError("/bin/true", err).Error(); !strings.Contains(text, mention) {
-			t.Errorf("%v: %s", err, text)
-		}
+		assert.Contains(t, execError("/bin/true", err).Error(), mention, "%v", err)
 	}
 	for err, mention := range map[error]string{unix.ENOSPC: "out of inodes", unix.EDQUOT: "over quota",
 		unix.EROFS: "disk error", unix.EACCES: "write access"} {
 		wrapped := fileError(&os.PathError{Op: "mkdir", Path: "/w", Err: err})
-		if text := wrapped.Error(); !strings.Contains(text, mention) || strings.Count(text, "/w") != 1 ||
-			!errors.Is(wrapped, err) {
-			t.Errorf("%v: %s", err, text)
-		}
+		text := wrapped.Error()
+		assert.Contains(t, text, mention)
+		assert.Equal(t, 1, strings.Count(text, "/w"))
+		assert.ErrorIs(t, wrapped, err)
 	}
 }
 
@@ -116,20 +105,16 @@ func TestUnusableWorkDirectory(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
 	must(t, os.WriteFile(file, nil, 0o644))
-	if _, err := openRunner(filepath.Join(file, "work"), "h"); !errors.Is(err, unix.ENOTDIR) {
-		t.Errorf("below a file: %v", err)
-	}
-	if _, err := openRunner("/proc/no-such-work", "h"); err == nil ||
-		!strings.Contains(err.Error(), "/proc/no-such-work") {
-		t.Errorf("in /proc: %v", err)
-	}
+	_, err := openRunner(filepath.Join(file, "work"), "h")
+	assert.ErrorIs(t, err, unix.ENOTDIR, "below a file")
+	_, err = openRunner("/proc/no-such-work", "h")
+	assert.ErrorContains(t, err, "/proc/no-such-work", "in /proc")
 	link := filepath.Join(dir, "link")
 	state := filepath.Join(hostDir(link, "h"), "1")
 	must(t, os.MkdirAll(state, 0o755))
 	must(t, os.Symlink(file, filepath.Join(state, lockName)))
-	if _, err := openRunner(link, "h"); !errors.Is(err, unix.ELOOP) {
-		t.Errorf("the lock is a link: %v", err)
-	}
+	_, err = openRunner(link, "h")
+	assert.ErrorIs(t, err, unix.ELOOP, "the lock is a link")
 }
 
 func tmpfs(t *testing.T, options string) string {
@@ -157,9 +142,7 @@ func fill(t *testing.T, dir string) string {
 	for err == nil {
 		_, err = file.Write(block)
 	}
-	if !errors.Is(err, unix.ENOSPC) {
-		t.Fatal(err)
-	}
+	require.ErrorIs(t, err, unix.ENOSPC)
 	return path
 }
 
@@ -170,26 +153,22 @@ func TestFullDisk(t *testing.T) {
 	s := shell(r, "app/0", "exit 0")
 	s.Header = "header"
 	_, err := r.Start(s)
-	if !errors.Is(err, unix.ENOSPC) || !strings.Contains(err.Error(), "the disk is full") {
-		t.Errorf("start on a full disk: %v", err)
-	}
+	assert.ErrorIs(t, err, unix.ENOSPC, "start on a full disk")
+	assert.ErrorContains(t, err, "the disk is full")
 	onlyEntries(t, s.Dir)
 	// A worker must start on a full disk, because its cleaner may free space.
 	stop(t, r)
 	again := newRunnerIn(t, r.workDir())
 	must(t, os.Remove(ballast))
-	if e := waitFor(t, start(t, again, s)); e.Code != 0 {
-		t.Errorf("exit %+v", e)
-	}
+	assert.Zero(t, waitFor(t, start(t, again, s)).Code, "exit")
 }
 
 func TestReadOnlyDisk(t *testing.T) {
 	dir := tmpfs(t, "size=1m")
 	must(t, unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))
-	if _, err := openRunner(filepath.Join(dir, "work"), "h"); !errors.Is(err, unix.EROFS) ||
-		!strings.Contains(err.Error(), "disk error") {
-		t.Errorf("read-only: %v", err)
-	}
+	_, err := openRunner(filepath.Join(dir, "work"), "h")
+	assert.ErrorIs(t, err, unix.EROFS, "read-only")
+	assert.ErrorContains(t, err, "disk error")
 }
 
 func TestNoInodesLeft(t *testing.T) {
@@ -201,9 +180,8 @@ func TestNoInodesLeft(t *testing.T) {
 		err = os.WriteFile(filepath.Join(dir, strconv.Itoa(i)), nil, 0o600)
 	}
 	_, err = r.Start(s)
-	if !errors.Is(err, unix.ENOSPC) || !strings.Contains(err.Error(), "inodes") {
-		t.Errorf("start without inodes: %v", err)
-	}
+	assert.ErrorIs(t, err, unix.ENOSPC, "start without inodes")
+	assert.ErrorContains(t, err, "inodes")
 }
 
 func TestWorkDirectoryOfAnotherUser(t *testing.T) {
@@ -215,7 +193,6 @@ func TestWorkDirectoryOfAnotherUser(t *testing.T) {
 	must(t, unix.Setfsuid(65534))
 	_, err := openRunner(filepath.Join(dir, "work"), "h")
 	must(t, unix.Setfsuid(0))
-	if !errors.Is(err, unix.EACCES) || !strings.Contains(err.Error(), "needs write access") {
-		t.Errorf("open without permission: %v", err)
-	}
+	assert.ErrorIs(t, err, unix.EACCES, "open without permission")
+	assert.ErrorContains(t, err, "needs write access")
 }

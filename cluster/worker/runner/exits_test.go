@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -43,9 +44,8 @@ func TestExitsBelongToAnAddress(t *testing.T) {
 	}
 
 	must(t, f.Save(nil))
-	if ports := PortsWithExits(work, "[::1]"); len(ports) != 0 {
-		t.Errorf("ports %v after the removal, want none", ports)
-	}
+	ports := PortsWithExits(work, "[::1]")
+	assert.Empty(t, ports, "ports %v after the removal", ports)
 }
 
 func TestDamagedExitFileIsReportedOnce(t *testing.T) {
@@ -54,9 +54,8 @@ func TestDamagedExitFileIsReportedOnce(t *testing.T) {
 		"", "[]", savedExits[:70], `[{"driver":"d","worker":"w","state":1}]`, `[{"driver":"d","state":2}]`,
 	} {
 		must(t, os.WriteFile(string(f), []byte(text), fileMode))
-		if exits, err := f.Load(); err == nil {
-			t.Errorf("Load of %q = %v, want an error", text, exits)
-		}
+		exits, err := f.Load()
+		assert.Error(t, err, "Load of %q = %v", text, exits)
 		wantExits(t, f, nil)
 	}
 }

@@ -2,7 +2,6 @@ package runner
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -15,6 +14,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
 
@@ -30,9 +31,7 @@ func onlyEntries(t *testing.T, dir string, names ...string) {
 	for _, e := range entries {
 		got = append(got, e.Name())
 	}
-	if fmt.Sprint(got) != fmt.Sprint(names) {
-		t.Errorf("directory holds %q, want %q", got, names)
-	}
+	assert.Equal(t, fmt.Sprint(names), fmt.Sprint(got), "directory holds %q, want %q", got, names)
 }
 
 func TestFetchFromFile(t *testing.T) {
@@ -44,44 +43,41 @@ func TestFetchFromFile(t *testing.T) {
 		dir := t.TempDir()
 		path, err := testFetcher.fetch(context.Background(), u, dir)
 		if strings.HasSuffix(u, "//") {
-			if err == nil {
-				t.Errorf("%s: accepted a path with a trailing slash", u)
-			}
+			assert.Error(t, err, "%s: accepted a path with a trailing slash", u)
 			onlyEntries(t, dir)
 			continue
 		}
-		if err != nil || path != filepath.Join(dir, "my job.jar") || read(t, path) != "jar" {
-			t.Errorf("%s: %s, %v", u, path, err)
-		}
+		require.NoError(t, err, u)
+		assert.Equal(t, filepath.Join(dir, "my job.jar"), path, u)
+		assert.Equal(t, "jar", read(t, path), u)
 		onlyEntries(t, dir, "my job.jar")
 	}
 }
 
 func TestFetchKeepsExistingFile(t *testing.T) {
 	dir := t.TempDir()
-	if path, err := testFetcher.fetch(context.Background(), "", dir); err != nil || path != dir {
-		t.Errorf("empty URL: %s, %v", path, err)
-	}
+	path, err := testFetcher.fetch(context.Background(), "", dir)
+	require.NoError(t, err)
+	assert.Equal(t, dir, path, "empty URL")
 	there := filepath.Join(dir, "a.jar")
 	must(t, os.WriteFile(there, []byte("first"), 0o644))
 	for _, u := range []string{"http://127.0.0.1:1/a.jar", "hdfs://nn/x/a.jar"} {
 		path, err := testFetcher.fetch(context.Background(), u, dir)
-		if err != nil || path != there || read(t, there) != "first" {
-			t.Errorf("%s: %s, %v", u, path, err)
-		}
+		require.NoError(t, err, u)
+		assert.Equal(t, there, path, u)
+		assert.Equal(t, "first", read(t, there), u)
 	}
 	must(t, os.Symlink("/etc/passwd", filepath.Join(dir, "b.jar")))
-	if _, err := testFetcher.fetch(context.Background(), "http://127.0.0.1:1/b.jar", dir); err == nil {
-		t.Error("accepted a symbolic link as the jar")
-	}
+	_, err = testFetcher.fetch(context.Background(), "http://127.0.0.1:1/b.jar", dir)
+	assert.Error(t, err, "accepted a symbolic link as the jar")
 }
 
 func TestFetchAcceptsTheLongestName(t *testing.T) {
 	source := filepath.Join(t.TempDir(), strings.Repeat("x", maxNameBytes))
 	must(t, os.WriteFile(source, []byte("jar"), 0o644))
-	if path, err := testFetcher.fetch(t.Context(), source, t.TempDir()); err != nil || read(t, path) != "jar" {
-		t.Errorf("%s, %v", path, err)
-	}
+	path, err := testFetcher.fetch(t.Context(), source, t.TempDir())
+	require.NoError(t, err, path)
+	assert.Equal(t, "jar", read(t, path), path)
 }
 
 func TestFetchRejectsInvalidURLs(t *testing.T) {
@@ -111,9 +107,7 @@ func TestFetchRejectsInvalidURLs(t *testing.T) {
 	} {
 		dir := t.TempDir()
 		path, err := testFetcher.fetch(context.Background(), u, dir)
-		if err == nil || !strings.Contains(err.Error(), mention) {
-			t.Errorf("%.60s: %s, %v", u, path, err)
-		}
+		assert.ErrorContains(t, err, mention, "%.60s: %s", u, path)
 		onlyEntries(t, dir)
 	}
 }
@@ -124,9 +118,9 @@ func TestNameIsLastElementDecoded(t *testing.T) {
 		"http://h/a.jar;v=1": "a.jar;v=1", "http://h/a.jar///": "a.jar", "/x/..a": "..a", "http://h/a\\b": `a\b`,
 		"http://h/stdout.jar": "stdout.jar", "http://h/stderr-tools--1.jar": "stderr-tools--1.jar",
 	} {
-		if _, got, err := parseJarURL(text); err != nil || got != want {
-			t.Errorf("%s: %q, %v", text, got, err)
-		}
+		_, got, err := parseJarURL(text)
+		require.NoError(t, err, text)
+		assert.Equal(t, want, got, text)
 	}
 }
 
@@ -143,9 +137,8 @@ func FuzzJarName(f *testing.F) {
 		if name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00") || len(name) > maxNameBytes {
 			t.Errorf("%q gives the name %q", text, name)
 		}
-		if joined := filepath.Join("/work/driver", name); filepath.Dir(joined) != "/work/driver" {
-			t.Errorf("%q leaves its directory: %q", text, joined)
-		}
+		joined := filepath.Join("/work/driver", name)
+		assert.Equal(t, "/work/driver", filepath.Dir(joined), "%q leaves its directory: %q", text, joined)
 	})
 }
 
@@ -187,25 +180,22 @@ func TestFetchOverHTTP(t *testing.T) {
 	for _, u := range []string{base + "/a.jar", base + "/redirect.jar?x=1", base + "/chunked.jar",
 		strings.Replace(base, "//", "//u:pass@", 1) + "/secret.jar"} {
 		path, _, err := fetch(u, testFetcher)
-		if err != nil || read(t, path) != content {
-			t.Errorf("%s: %v", u, err)
-		}
+		require.NoError(t, err, u)
+		assert.Equal(t, content, read(t, path), u)
 	}
 	for u, mention := range map[string]string{
 		"/none.jar": "404 Not Found", "/loop.jar": "more than 10 redirects",
 		"/away.jar": `to "file"`, "/secret.jar": "401",
 	} {
 		_, dir, err := fetch(strings.Replace(base, "//", "//me:hunter2@", 1)+u+"?token=hunter2", testFetcher)
-		if err == nil || !strings.Contains(err.Error(), mention) || strings.Contains(err.Error(), "hunter2") {
-			t.Errorf("%s: %v", u, err)
-		}
+		require.ErrorContains(t, err, mention, u)
+		assert.NotContains(t, err.Error(), "hunter2", u)
 		onlyEntries(t, dir)
 	}
 	for _, path := range []string{"/a.jar", "/chunked.jar"} {
 		_, dir, err := fetch(base+path, fetcher{stallTimeout: time.Minute, reserve: 1 << 60})
-		if !errors.Is(err, unix.ENOSPC) || !strings.Contains(err.Error(), "must stay free") {
-			t.Errorf("no room: %v", err)
-		}
+		assert.ErrorIs(t, err, unix.ENOSPC, "no room")
+		assert.ErrorContains(t, err, "must stay free")
 		onlyEntries(t, dir)
 	}
 }
@@ -234,10 +224,9 @@ func TestFetchKeepsTheReserve(t *testing.T) {
 		}
 	})
 	_, err := fetcher{stallTimeout: time.Minute, reserve: 20 << 20}.fetch(t.Context(), base+"/a.jar", dir)
-	if !errors.Is(err, unix.ENOSPC) || !strings.Contains(err.Error(), "must stay free") ||
-		!strings.Contains(err.Error(), "disk is full") {
-		t.Errorf("reserve: %v", err)
-	}
+	assert.ErrorIs(t, err, unix.ENOSPC, "reserve")
+	assert.ErrorContains(t, err, "must stay free")
+	assert.ErrorContains(t, err, "disk is full")
 	onlyEntries(t, dir)
 }
 
@@ -255,9 +244,9 @@ func TestFetchRetriesBrokenConnection(t *testing.T) {
 	})
 	dir := t.TempDir()
 	path, err := testFetcher.fetch(t.Context(), base+"/a.jar", dir)
-	if err != nil || read(t, path) != content || requests.Load() != 3 {
-		t.Errorf("%v after %d requests", err, requests.Load())
-	}
+	require.NoError(t, err)
+	assert.Equal(t, content, read(t, path))
+	assert.EqualValues(t, 3, requests.Load())
 	onlyEntries(t, dir, "a.jar")
 }
 
@@ -275,21 +264,16 @@ func TestFetchGivesUp(t *testing.T) {
 	})
 	dir := t.TempDir()
 	_, err := testFetcher.fetch(t.Context(), base+"/broken.jar", dir)
-	if err == nil || !strings.Contains(err.Error(), "503") || requests.Load() != 3 {
-		t.Errorf("%v after %d requests", err, requests.Load())
-	}
+	assert.ErrorContains(t, err, "503")
+	assert.EqualValues(t, 3, requests.Load())
 	_, err = Fetch(t.Context(), base+"/slow.jar", dir, 50*time.Millisecond)
-	if !errors.Is(err, errStalled) {
-		t.Errorf("stalled: %v", err)
-	}
+	assert.ErrorIs(t, err, errStalled, "stalled")
 	ctx, cancel := context.WithCancel(context.Background())
 	time.AfterFunc(50*time.Millisecond, cancel)
-	if _, err = testFetcher.fetch(ctx, base+"/slow.jar", dir); !errors.Is(err, context.Canceled) {
-		t.Errorf("killed: %v", err)
-	}
-	if _, err = testFetcher.fetch(t.Context(), "http://127.0.0.1:1/a.jar", dir); !errors.Is(err, unix.ECONNREFUSED) {
-		t.Errorf("refused: %v", err)
-	}
+	_, err = testFetcher.fetch(ctx, base+"/slow.jar", dir)
+	assert.ErrorIs(t, err, context.Canceled, "killed")
+	_, err = testFetcher.fetch(t.Context(), "http://127.0.0.1:1/a.jar", dir)
+	assert.ErrorIs(t, err, unix.ECONNREFUSED, "refused")
 	onlyEntries(t, dir)
 }
 
@@ -315,17 +299,13 @@ func TestFetchFromHostileSources(t *testing.T) {
 		}
 	})
 	dir := t.TempDir()
-	if _, err := (fetcher{stallTimeout: 100 * time.Millisecond}).fetch(t.Context(), base+"/drip.jar",
-		dir); !errors.Is(err, errStalled) {
-		t.Errorf("slow server: %v", err)
-	}
-	if _, err := testFetcher.fetch(t.Context(), base+"/headers.jar", dir); err == nil ||
-		!strings.Contains(err.Error(), "headers exceeded") {
-		t.Errorf("large headers: %v", err)
-	}
+	_, err := (fetcher{stallTimeout: 100 * time.Millisecond}).fetch(t.Context(), base+"/drip.jar",
+		dir)
+	assert.ErrorIs(t, err, errStalled, "slow server")
+	_, err = testFetcher.fetch(t.Context(), base+"/headers.jar", dir)
+	assert.ErrorContains(t, err, "headers exceeded", "large headers")
 	onlyEntries(t, dir)
 	path, err := testFetcher.fetch(t.Context(), base+"/from.jar?token=hunter2", dir)
-	if err != nil || read(t, path) != "referer:" {
-		t.Errorf("a redirect: %v", err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "referer:", read(t, path), "a redirect")
 }

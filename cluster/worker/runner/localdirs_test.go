@@ -8,6 +8,9 @@ import (
 	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestLocalDirs(t *testing.T) {
@@ -18,77 +21,69 @@ func TestLocalDirs(t *testing.T) {
 	a, b := filepath.Join(base, "a"), filepath.Join(base, "b")
 	l, err := r.NewLocalDirs([]string{a, "", a, filepath.Join(file, "x"), b})
 	must(t, err)
-	if exists(a) {
-		t.Error("directory created before its first use")
-	}
+	assert.False(t, exists(a), "directory created before its first use")
 	first, err := l.Create("app-1")
-	if err != nil || len(first) != 2 {
-		t.Fatalf("%v, %v", first, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, first, 2)
 	again, err := l.Create("app-1")
-	if err != nil || len(again) != 2 || again[0] == first[0] || again[1] == first[1] {
-		t.Errorf("executors of one application share directories: %v, %v", again, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, again, 2, "executors of one application share directories")
+	assert.NotEqual(t, first[0], again[0])
+	assert.NotEqual(t, first[1], again[1])
 	other, err := l.Create("app-2")
-	if err != nil || filepath.Dir(other[0]) != filepath.Dir(first[0]) || other[0] == first[0] {
-		t.Errorf("%v, %v", other, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, filepath.Dir(first[0]), filepath.Dir(other[0]))
+	assert.NotEqual(t, first[0], other[0])
 	const uuid = `[0-9a-f]{8}-[0-9a-f]{4}-4[0-9a-f]{3}-[89ab][0-9a-f]{3}-[0-9a-f]{12}`
 	shape := regexp.MustCompile(`^` + regexp.QuoteMeta(a) + `/spark-` + uuid + `/executor-` + uuid + `$`)
-	if !shape.MatchString(first[0]) {
-		t.Errorf("path %s", first[0])
-	}
+	assert.Regexp(t, shape, first[0], "path")
 	for _, dir := range []string{first[0], filepath.Dir(first[0]), first[1]} {
-		if info, err := os.Stat(dir); err != nil || info.Mode() != os.ModeDir|0o700 {
-			t.Errorf("%s: %v %v", dir, info, err)
-		}
+		info, err := os.Stat(dir)
+		require.NoError(t, err, "%s: %v", dir, info)
+		assert.Equal(t, os.ModeDir|0o700, info.Mode(), "%s: %v", dir, info)
 	}
 	precious := filepath.Join(base, "precious")
 	must(t, os.WriteFile(precious, nil, 0o644))
 	must(t, os.Symlink(base, filepath.Join(first[0], "link")))
 	used, unused := func(id string) bool { return id == "app-1" }, func(string) bool { return false }
-	if err := l.Remove("app-1", used); err != nil || !exists(first[0]) {
-		t.Errorf("Remove of an application in use: %v", err)
-	}
-	if err := l.Remove("app-1", unused); err != nil || exists(first[0]) || exists(again[1]) || !exists(other[0]) ||
-		!exists(precious) {
-		t.Errorf("after removal: %v", err)
-	}
-	if err := l.Remove("app-1", unused); err != nil {
-		t.Error(err)
-	}
-	if next, err := l.Create("app-1"); err != nil || next[0] == first[0] || !exists(next[0]) {
-		t.Errorf("Create after Remove: %v, %v", next, err)
-	}
-	if err := l.Close(); err != nil || exists(filepath.Dir(first[0])) || !exists(a) {
-		t.Errorf("after close: %v", err)
-	}
+	require.NoError(t, l.Remove("app-1", used))
+	assert.True(t, exists(first[0]), "Remove of an application in use: exists(first[0])")
+	require.NoError(t, l.Remove("app-1", unused))
+	assert.False(t, exists(first[0]), "after removal: exists(first[0])")
+	assert.False(t, exists(again[1]), "after removal: exists(again[1])")
+	assert.True(t, exists(other[0]), "after removal: exists(other[0])")
+	assert.True(t, exists(precious), "after removal: exists(precious)")
+	assert.NoError(t, l.Remove("app-1", unused))
+	next, err := l.Create("app-1")
+	require.NoError(t, err)
+	assert.NotEqual(t, first[0], next[0], "Create after Remove")
+	assert.True(t, exists(next[0]), "Create after Remove: exists(next[0])")
+	require.NoError(t, l.Close())
+	assert.False(t, exists(filepath.Dir(first[0])), "after close: exists(filepath.Dir(first[0]))")
+	assert.True(t, exists(a), "after close: exists(a)")
 	expectListed(t, l)
 }
 func expectListed(t *testing.T, l *LocalDirs, want ...string) {
 	t.Helper()
 	var got []string
-	if err := readJSON(l.listPath, &got); err != nil || !slices.Equal(got, want) {
-		t.Errorf("listed directories %q, %v; want %q", got, err, want)
-	}
+	require.NoError(t, readJSON(l.listPath, &got))
+	assert.Equal(t, want, got)
 }
 
 func TestLocalDirsAllFail(t *testing.T) {
 	r := newRunner(t)
-	if _, err := r.NewLocalDirs([]string{""}); err == nil {
-		t.Error("accepted an empty list of roots")
-	}
+	_, err := r.NewLocalDirs([]string{""})
+	assert.Error(t, err, "accepted an empty list of roots")
 	file := filepath.Join(t.TempDir(), "file")
 	must(t, os.WriteFile(file, nil, 0o644))
 	l, err := r.NewLocalDirs([]string{file})
 	must(t, err)
-	if dirs, err := l.Create("app-1"); err == nil {
-		t.Errorf("created %v below a file", dirs)
-	}
+	dirs, err := l.Create("app-1")
+	assert.Error(t, err, "created %v below a file", dirs)
 	must(t, os.Remove(file))
-	if dirs, err := l.Create("app-1"); err != nil || len(dirs) != 1 {
-		t.Errorf("after the root became usable: %v, %v", dirs, err)
-	}
+	dirs, err = l.Create("app-1")
+	require.NoError(t, err)
+	assert.Len(t, dirs, 1, "after the root became usable")
 }
 
 // The list of local directories is written after the children have exited, so the next worker must still be locked out.
@@ -98,13 +93,10 @@ func TestLedgerStaysLockedUntilTheLocalDirsAreGone(t *testing.T) {
 	r := newRunnerIn(t, work)
 	l, err := r.NewLocalDirs([]string{t.TempDir()})
 	must(t, err)
-	if _, err := l.Create("app"); err != nil {
-		t.Fatal(err)
-	}
+	_, err = l.Create("app")
+	require.NoError(t, err)
 	must(t, r.Shutdown(0))
-	if next := newRunnerIn(t, work); next.ledger.dir == r.ledger.dir {
-		t.Error("the ledger was taken over before Close")
-	}
+	assert.NotEqual(t, r.ledger.dir, newRunnerIn(t, work).ledger.dir, "the ledger was taken over before Close")
 	must(t, errors.Join(l.Close(), r.Close()))
 	expectListed(t, l)
 	newRunnerIn(t, work)
@@ -127,10 +119,11 @@ func TestLocalDirsOfAKilledWorker(t *testing.T) {
 	must(t, err)
 	mine, err := l.Create("app-2")
 	must(t, err)
-	if err := l.RemoveLeftovers(t.Context()); err != nil || exists(filepath.Dir(dirs[0])) || !exists(victim) ||
-		!exists(mine[0]) {
-		t.Errorf("RemoveLeftovers removed the wrong directories, or failed: %v", err)
-	}
+	require.NoError(t, l.RemoveLeftovers(t.Context()))
+	assert.False(t, exists(filepath.Dir(dirs[0])),
+		"RemoveLeftovers removed the wrong directories, or failed: exists(filepath.Dir(dirs[0]))")
+	assert.True(t, exists(victim), "RemoveLeftovers removed the wrong directories, or failed: exists(victim)")
+	assert.True(t, exists(mine[0]), "RemoveLeftovers removed the wrong directories, or failed: exists(mine[0])")
 	expectListed(t, l, filepath.Dir(mine[0]))
 }
 
@@ -171,13 +164,11 @@ func TestRemoveScratch(t *testing.T) {
 			if !slices.Equal(left, c.want) || !exists(filepath.Join(outside, "precious")) {
 				t.Errorf("left %v, want %v", left, c.want)
 			}
-			if remains := c.want != nil; exists(dirs[0]) != remains || (len(l.apps) > 0) != remains {
-				t.Errorf("the directory exists: %t; known: %v", exists(dirs[0]), l.apps)
-			}
+			remains := c.want != nil
+			assert.Equal(t, remains, exists(dirs[0]), "the directory exists; known: %v", l.apps)
+			assert.Equal(t, remains, len(l.apps) > 0, "the directory exists; known: %v", l.apps)
 			must(t, l.Remove("app", func(string) bool { return false }))
-			if exists(dirs[0]) {
-				t.Error("files outlast their application")
-			}
+			assert.False(t, exists(dirs[0]), "files outlast their application")
 		})
 	}
 }

@@ -12,10 +12,11 @@ import (
 	"testing"
 	"time"
 
-	"raftmaster/cluster/testing/eventually"
-
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
+
+	"raftmaster/cluster/testing/eventually"
 )
 
 // helperVariable makes the test binary act as a worker instead of running tests.
@@ -44,9 +45,7 @@ func runWorkerHelper(script, workDir string) {
 
 func must(t testing.TB, err error) {
 	t.Helper()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 }
 
 func openRunner(workDir, host string) (*Runner, error) {
@@ -126,9 +125,7 @@ func waitAllReaped(t *testing.T, r *Runner) {
 func read(t *testing.T, path string) string {
 	t.Helper()
 	text, err := os.ReadFile(path)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(text)
 }
 
@@ -157,23 +154,16 @@ func pidIn(t *testing.T, path string) int {
 func startWorker(t *testing.T, workDir, script string) (*exec.Cmd, int) {
 	t.Helper()
 	exe, err := os.Executable()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	cmd := exec.Command(exe, script, workDir)
 	cmd.Env = append(os.Environ(), helperVariable+"=worker")
 	out, err := cmd.StdoutPipe()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if err := cmd.Start(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Process.Kill(); _ = cmd.Wait() })
 	var pid int
-	if _, err := fmt.Fscanf(out, "pid %d\n", &pid); err != nil {
-		t.Fatal("worker did not start its child: ", err)
-	}
+	_, err = fmt.Fscanf(out, "pid %d\n", &pid)
+	require.NoError(t, err, "worker did not start its child")
 	return cmd, pid
 }
 

@@ -7,13 +7,14 @@ import (
 	"os"
 	"os/exec"
 	"path/filepath"
-	"strings"
 	"testing"
 	"time"
 
-	"raftmaster/cluster/testing/eventually"
-
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"raftmaster/cluster/testing/eventually"
 )
 
 func killWorker(t *testing.T, worker *exec.Cmd) {
@@ -24,9 +25,9 @@ func killWorker(t *testing.T, worker *exec.Cmd) {
 
 func expectRecords(t *testing.T, r *Runner, want int) {
 	t.Helper()
-	if entries, err := os.ReadDir(r.ledger.children); err != nil || len(entries) != want {
-		t.Errorf("ledger has %v, %v; want %d records", entries, err, want)
-	}
+	entries, err := os.ReadDir(r.ledger.children)
+	require.NoError(t, err)
+	assert.Len(t, entries, want)
 }
 
 const grandchildScript = `sh -c 'trap "" TERM; echo $$ > grandchild; exec sleep 600' & `
@@ -46,9 +47,8 @@ func TestNextWorkerKillsOrphans(t *testing.T) {
 	r := newRunnerIn(t, work)
 	r.orphanGrace = 50 * time.Millisecond
 	must(t, r.KillOrphans(t.Context()))
-	if running(pid) || running(grandchild) {
-		t.Error("an orphan is still running")
-	}
+	assert.False(t, running(pid), "an orphan is still running")
+	assert.False(t, running(grandchild), "an orphan is still running")
 	expectRecords(t, r, 0)
 }
 
@@ -89,9 +89,7 @@ func TestStaleRecordsKillNothing(t *testing.T) {
 		must(t, os.WriteFile(filepath.Join(r.ledger.children, name), []byte(text), 0o600))
 	}
 	must(t, r.KillOrphans(t.Context()))
-	if !running(bystander.Pid()) {
-		t.Error("an unrelated process was killed")
-	}
+	assert.True(t, running(bystander.Pid()), "an unrelated process was killed")
 	expectRecords(t, r, 0)
 }
 
@@ -107,9 +105,7 @@ func TestLeaderlessProcessSessionMustMatchDirectoryAndStart(t *testing.T) {
 		{Pid: unusedPID, Start: 50, Dir: cwd[:len(cwd)-1]}: false,
 		{Pid: unusedPID + 1, Start: 50, Dir: cwd}:          false,
 	} {
-		if got := rec.owns(member); got != want {
-			t.Errorf("%+v: owns = %v, want %v", rec, got, want)
-		}
+		assert.Equal(t, want, rec.owns(member), "%+v: owns", rec)
 	}
 }
 
@@ -133,9 +129,8 @@ func TestHostsShareAWorkDirectory(t *testing.T) {
 	localB, err := b.NewLocalDirs([]string{root})
 	must(t, err)
 	must(t, localB.RemoveLeftovers(t.Context()))
-	if !exists(dirs[0]) || !running(p.Pid()) {
-		t.Error("the other host's child or directory is gone")
-	}
+	assert.True(t, exists(dirs[0]), "the other host's child or directory is gone")
+	assert.True(t, running(p.Pid()), "the other host's child or directory is gone")
 	expectRecords(t, a, 1)
 }
 
@@ -159,9 +154,8 @@ func TestLedgerOfAnotherHostName(t *testing.T) {
 		l, err := r.NewLocalDirs([]string{filepath.Dir(local)})
 		must(t, err)
 		must(t, errors.Join(r.KillOrphans(t.Context()), l.RemoveLeftovers(t.Context())))
-		if exists(secret) == sameKernel || exists(local) == sameKernel {
-			t.Errorf("same kernel %v: secret exists %v, local directory %v", sameKernel, exists(secret), exists(local))
-		}
+		assert.NotEqual(t, sameKernel, exists(secret))
+		assert.NotEqual(t, sameKernel, exists(local))
 		dir := old(t, work, app1)
 		if _, err := NewCleaner(work, time.Minute).Clean(t.Context()); err != nil || exists(dir) {
 			t.Errorf("same kernel %v: the application's directory was not cleaned: %v", sameKernel, err)
@@ -179,9 +173,9 @@ func TestUsersShareAWorkDirectory(t *testing.T) {
 	must(t, os.Rename(stateOf(os.Getuid()), stateOf(os.Getuid()+1)))
 	expectRecords(t, newRunnerIn(t, work), 0)
 	dir := old(t, work, app1)
-	if _, err := NewCleaner(work, time.Minute).Clean(t.Context()); err != nil || !exists(dir) {
-		t.Errorf("the other user's directory was cleaned: %v", err)
-	}
+	_, err := NewCleaner(work, time.Minute).Clean(t.Context())
+	require.NoError(t, err)
+	assert.True(t, exists(dir), "the other user's directory was cleaned: exists(dir)")
 }
 
 // A worker leaves the children and directories of running instances alone, and takes over those of all killed ones.
@@ -212,10 +206,8 @@ func TestInstancesShareAWorkDirectory(t *testing.T) {
 		must(t, err)
 		must(t, l.RemoveLeftovers(t.Context()))
 		for i, want := range wantRunning {
-			if running(children[i]) != want || exists(locals[i]) != want {
-				t.Errorf("instance %d: child running %v, directory exists %v, want %v",
-					i+1, running(children[i]), exists(locals[i]), want)
-			}
+			assert.Equal(t, want, running(children[i]), "instance %d", i+1)
+			assert.Equal(t, want, exists(locals[i]), "instance %d", i+1)
 		}
 	}
 	killWorker(t, workers[0])
@@ -235,9 +227,7 @@ func TestLeaderlessGroupIsFound(t *testing.T) {
 	r := newRunnerIn(t, work)
 	r.orphanGrace = 20 * time.Millisecond
 	must(t, r.KillOrphans(t.Context()))
-	if running(grandchild) {
-		t.Error("the grandchild is still running")
-	}
+	assert.False(t, running(grandchild), "the grandchild is still running")
 }
 
 func TestKillOrphansIsCanceled(t *testing.T) {
@@ -249,15 +239,12 @@ func TestKillOrphansIsCanceled(t *testing.T) {
 	r.orphanGrace = time.Hour
 	ctx, cancel := context.WithTimeout(t.Context(), 30*time.Millisecond)
 	defer cancel()
-	if err := r.KillOrphans(ctx); !errors.Is(err, context.DeadlineExceeded) ||
-		!strings.Contains(err.Error(), "app-1/0") {
-		t.Errorf("KillOrphans = %v", err)
-	}
+	err := r.KillOrphans(ctx)
+	assert.ErrorIs(t, err, context.DeadlineExceeded, "KillOrphans")
+	assert.ErrorContains(t, err, "app-1/0")
 	r.orphanGrace = 0 // the record was kept for another attempt
 	must(t, r.KillOrphans(t.Context()))
-	if running(pid) {
-		t.Error("the orphan is still running")
-	}
+	assert.False(t, running(pid), "the orphan is still running")
 }
 
 func TestSignalExactlyChecksStartTime(t *testing.T) {
@@ -269,9 +256,7 @@ func TestSignalExactlyChecksStartTime(t *testing.T) {
 	earlier.start--
 	must(t, signalExactly(earlier, unix.SIGKILL))
 	must(t, signalExactly(stat, unix.SIGTERM))
-	if exit := waitFor(t, p); exit.Code != 143 {
-		t.Errorf("exit %+v, want the second signal", exit)
-	}
+	assert.Equal(t, 143, waitFor(t, p).Code, "exit")
 	waitAllReaped(t, r)
 	must(t, signalExactly(stat, unix.SIGKILL))
 }

@@ -7,16 +7,17 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
-	"slices"
 	"strings"
 	"sync"
 	"testing"
 	"time"
 
-	"raftmaster/cluster/testing/eventually"
-
 	"github.com/prometheus/procfs"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
+
+	"raftmaster/cluster/testing/eventually"
 )
 
 func TestOutputExitAndHeader(t *testing.T) {
@@ -29,20 +30,15 @@ func TestOutputExitAndHeader(t *testing.T) {
 		must(t, os.WriteFile(path, []byte("before\n"), 0o644))
 	}
 	e := waitFor(t, start(t, r, s))
-	if e != (Exit{Code: 7}) {
-		t.Errorf("exit %+v", e)
-	}
+	assert.Equal(t, Exit{Code: 7}, e, "exit")
 	if got := read(t, s.path("stdout")); !strings.HasPrefix(got, "before\nout\nb c|"+s.Dir+"|") {
 		t.Errorf("stdout %q", got)
 	}
-	if got := read(t, s.path("stderr")); got != s.Header+"err\n" {
-		t.Errorf("stderr of an executor is not truncated: %q", got)
-	}
+	assert.Equal(t, s.Header+"err\n", read(t, s.path("stderr")), "stderr of an executor is not truncated")
 	s.TruncateStderr = false
 	waitFor(t, start(t, r, s))
-	if got := read(t, s.path("stderr")); got != s.Header+"err\n"+s.Header+"err\n" {
-		t.Errorf("stderr of a driver is not appended to: %q", got)
-	}
+	assert.Equal(t, s.Header+"err\n"+s.Header+"err\n", read(t, s.path("stderr")),
+		"stderr of a driver is not appended to")
 }
 
 func TestOtherUsersCannotReadNewLogFiles(t *testing.T) {
@@ -55,9 +51,8 @@ func TestOtherUsersCannotReadNewLogFiles(t *testing.T) {
 		filepath.Join(r.workDir(), stateDir): os.ModeDir | 0o700} {
 		info, err := os.Stat(path)
 		must(t, err)
-		if want &^= os.FileMode(old); info.Mode() != want {
-			t.Errorf("%s has mode %v, want %v", path, info.Mode(), want)
-		}
+		want &^= os.FileMode(old)
+		assert.Equal(t, want, info.Mode(), "%s has mode", path)
 	}
 }
 
@@ -75,17 +70,14 @@ func TestArgumentFileExistsWhileTheProcessRuns(t *testing.T) {
 		waitFor(t, start(t, r, s))
 		noFiles("after the exit")
 	}
-	if got, want := read(t, s.path("stdout")), strings.Repeat("600\ncontent\nlast\n", 2); got != want {
-		t.Errorf("stdout %q, want %q", got, want)
-	}
+	assert.Equal(t, strings.Repeat("600\ncontent\nlast\n", 2), read(t, s.path("stdout")), "stdout")
 
 	s.Argv[0] = "/nonexistent"
-	if _, err := r.Start(s); err == nil {
-		t.Error("a missing program started")
-	}
+	_, err := r.Start(s)
+	assert.Error(t, err, "a missing program started")
 	noFiles("after a failed start")
 
-	_, err := r.WriteSecret("left", s.ArgFile)
+	_, err = r.WriteSecret("left", s.ArgFile)
 	r.closeOnce.Do(func() { must(t, errors.Join(err, r.ledger.lock.Close())) }) // as in a crash
 	next, err := New(r.workDir(), r.log)
 	must(t, err)
@@ -98,9 +90,7 @@ func TestChildInheritsNoDescriptor(t *testing.T) {
 	for name, rolling := range map[string]*Rolling{"app/0": nil, "app/1": {MaxSize: testRollSize}} {
 		s := shell(r, name, "exec ls -l /proc/self/fd")
 		s.Rolling = rolling
-		if e := waitFor(t, start(t, r, s)); e.Code != 0 {
-			t.Fatalf("exit %+v", e)
-		}
+		require.Zero(t, waitFor(t, start(t, r, s)).Code, "exit")
 		want := []string{"0 -> /dev/null", "1 -> " + s.path("stdout"), "2 -> " + s.path("stderr")}
 		var got []string
 		for _, line := range strings.Split(read(t, s.path("stdout")), "\n") {
@@ -113,18 +103,18 @@ func TestChildInheritsNoDescriptor(t *testing.T) {
 			strings.HasPrefix(got[2], "2 -> pipe:") {
 			got = want
 		}
-		if !slices.Equal(got, want) {
-			t.Errorf("descriptors %q, want %q", got, want)
-		}
+		assert.Equal(t, want, got, "descriptors")
 	}
 }
 
 func TestChildLeadsItsProcessSession(t *testing.T) {
 	r := newRunner(t)
 	p := start(t, r, shell(r, "app/0", "exec sleep 600"))
-	if s, err := readStat(p.Pid()); err != nil || s.PGRP != p.Pid() || s.Session != p.Pid() || s.PPID != os.Getpid() {
-		t.Errorf("%+v, %v", s, err)
-	}
+	s, err := readStat(p.Pid())
+	require.NoError(t, err)
+	assert.Equal(t, p.Pid(), s.PGRP)
+	assert.Equal(t, p.Pid(), s.Session)
+	assert.Equal(t, os.Getpid(), s.PPID)
 }
 
 // macOS, and Linux before 5.11, find the descriptors in a directory.
@@ -134,9 +124,9 @@ func TestSetCloseOnExecListed(t *testing.T) {
 	defer unix.Close(fd)
 	must(t, setCloseOnExecListed("/dev/fd"))
 	for fd, want := range map[int]int{fd: unix.FD_CLOEXEC, unix.Stderr: 0} {
-		if flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0); err != nil || flags != want {
-			t.Errorf("descriptor %d has flags %d, %v; want %d", fd, flags, err, want)
-		}
+		flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0)
+		require.NoError(t, err, "%d", fd)
+		assert.Equal(t, want, flags, "%d", fd)
 	}
 }
 
@@ -145,24 +135,19 @@ func TestWaitWithoutPidfd(t *testing.T) {
 	cmd := exec.Command("/bin/sh", "-c", "exit 7")
 	must(t, cmd.Start())
 	status, err := handle{pid: cmd.Process.Pid}.waitExited()
-	if err != nil || status != (exitStatus{code: 7}) {
-		t.Errorf("status %+v, %v", status, err)
-	}
-	if _ = cmd.Wait(); cmd.ProcessState.ExitCode() != 7 {
-		t.Error("waitExited reaped the process")
-	}
+	require.NoError(t, err)
+	assert.Equal(t, exitStatus{code: 7}, status)
+	_ = cmd.Wait()
+	assert.Equal(t, 7, cmd.ProcessState.ExitCode(), "waitExited reaped the process")
 }
 
 func TestSignalIsReportedAsByAJVM(t *testing.T) {
 	r := newRunner(t)
 	e := waitFor(t, start(t, r, shell(r, "app/0", "kill -TERM $$")))
-	if e != (Exit{Code: 143}) {
-		t.Errorf("exit %+v", e)
-	}
+	assert.Equal(t, Exit{Code: 143}, e, "exit")
 	e = waitFor(t, start(t, r, shell(r, "app/1", "kill -KILL $$")))
-	if e.Code != 137 || !strings.Contains(e.Hint, "out-of-memory") {
-		t.Errorf("exit %+v", e)
-	}
+	assert.Equal(t, 137, e.Code)
+	assert.Contains(t, e.Hint, "out-of-memory")
 }
 
 func TestOOMCounter(t *testing.T) {
@@ -176,33 +161,27 @@ func TestOOMCounter(t *testing.T) {
 	p := start(t, r, shell(r, "app/0", "sleep 60 & wait"))
 	write(3)
 	must(t, unix.Kill(p.Pid(), unix.SIGKILL))
-	if e := waitFor(t, p); e.Code != 137 || !strings.Contains(e.Hint, "reached its memory limit") {
-		t.Errorf("exit %+v", e)
-	}
+	e := waitFor(t, p)
+	assert.Equal(t, 137, e.Code)
+	assert.Contains(t, e.Hint, "reached its memory limit")
 	got := oomCandidates([]procfs.Cgroup{
 		{HierarchyID: 4, Controllers: []string{"memory"}, Path: "/a/b"}, {Path: "/"},
 		{HierarchyID: 5, Controllers: []string{"cpu"}, Path: "/x"},
 	})
 	want := []string{"/sys/fs/cgroup/memory/a/b/memory.oom_control", "/sys/fs/cgroup/memory/memory.oom_control",
 		"/sys/fs/cgroup/memory.events", "/sys/fs/cgroup/memory.events"}
-	if !slices.Equal(got, want) {
-		t.Errorf("candidates %q", got)
-	}
+	assert.Equal(t, want, got, "candidates")
 }
 
 func TestKillEscalates(t *testing.T) {
 	r := newRunner(t)
-	if e := start(t, r, shell(r, "app/0", "exec sleep 600")).kill(time.Minute); e != (Exit{Code: 143}) {
-		t.Errorf("process that obeys SIGTERM: exit %+v", e)
-	}
-	if e := startIgnoringTERM(t, r, "app/1").kill(50 * time.Millisecond); e != (Exit{Code: 137}) {
-		t.Errorf("process that ignores SIGTERM: exit %+v", e)
-	}
+	assert.Equal(t, Exit{Code: 143}, start(t, r, shell(r, "app/0", "exec sleep 600")).kill(time.Minute),
+		"process that obeys SIGTERM: exit")
+	assert.Equal(t, Exit{Code: 137}, startIgnoringTERM(t, r, "app/1").kill(50*time.Millisecond),
+		"process that ignores SIGTERM: exit")
 	p := start(t, r, shell(r, "app/2", "exit 3"))
 	waitFor(t, p)
-	if e := p.kill(time.Minute); e != (Exit{Code: 3}) {
-		t.Errorf("process that has already exited: exit %+v", e)
-	}
+	assert.Equal(t, Exit{Code: 3}, p.kill(time.Minute), "process that has already exited: exit")
 }
 
 // An executor that is already exiting runs rm, and logs a stack trace if that is killed.
@@ -213,9 +192,7 @@ sh -c 'echo $$ > ready; until [ -e signaled ]; do sleep 0.01; done; exit 7' &
 while :; do sleep 0.01; done`)
 	p := start(t, r, s)
 	pidIn(t, filepath.Join(s.Dir, "ready"))
-	if got, want := p.kill(time.Minute), (Exit{Code: 7}); got != want {
-		t.Errorf("exit %+v, want the child's own status, %+v", got, want)
-	}
+	assert.Equal(t, Exit{Code: 7}, p.kill(time.Minute), "exit, want the child's own status")
 }
 
 func TestStoppedProcessIsKilled(t *testing.T) {
@@ -225,9 +202,7 @@ func TestStoppedProcessIsKilled(t *testing.T) {
 		s, err := readStat(p.Pid())
 		return err == nil && s.State == "T"
 	})
-	if e := p.kill(20 * time.Millisecond); e.Code != 137 {
-		t.Errorf("exit %+v", e)
-	}
+	assert.Equal(t, 137, p.kill(20*time.Millisecond).Code, "exit")
 }
 
 // The grandchildren are a member of the group, a leader of its own group in the process session (like pyspark.daemon),
@@ -289,9 +264,7 @@ func TestLeaderStaysAZombieUntilItsGroupIsGone(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 			continue
 		}
-		if running(grandchild) {
-			t.Fatalf("leader was reaped before its group exited: %+v %v", stat, err)
-		}
+		require.False(t, running(grandchild), "leader was reaped before its group exited: %+v %v", stat, err)
 	}
 	eventually.True(t, "the leader is reaped", func() bool {
 		_, err := readStat(p.Pid())
@@ -306,13 +279,10 @@ func TestProcessThatSurvivesKillIsOrphaned(t *testing.T) {
 	p.mu.Lock()
 	p.released = true // suppresses signals, as if they had no effect
 	p.mu.Unlock()
-	if e := p.kill(time.Millisecond); e != (Exit{Code: -1, Orphaned: true}) {
-		t.Errorf("exit %+v", e)
-	}
+	assert.Equal(t, Exit{Code: -1, Orphaned: true}, p.kill(time.Millisecond), "exit")
 	err := r.Shutdown(time.Millisecond)
-	if !errors.Is(err, errSurvivedKill) || !strings.Contains(err.Error(), "app/0") {
-		t.Errorf("Shutdown = %v", err)
-	}
+	assert.ErrorIs(t, err, errSurvivedKill, "Shutdown")
+	assert.ErrorContains(t, err, "app/0")
 	must(t, unix.Kill(p.Pid(), unix.SIGKILL))
 	<-p.reaped
 }
@@ -355,9 +325,7 @@ func Test200AtOnce(t *testing.T) {
 						s.Argv = []string{"/no/such/java"}
 					}
 					p, err := r.Start(s)
-					if (err != nil) != (i%10 == 9) {
-						t.Errorf("%d: %v", i, err)
-					}
+					assert.Equal(t, i%10 == 9, err != nil, "%d: %v", i, err)
 					if err == nil {
 						mu.Lock()
 						all = append(all, p)
@@ -366,20 +334,15 @@ func Test200AtOnce(t *testing.T) {
 				})
 			}
 			wg.Wait()
-			if n := threads(t); n > 100 {
-				t.Errorf("%d threads wait for 180 children", n)
-			}
-			if len(all) != 180 || r.childCount() != 180 {
-				t.Fatalf("%d started, %d running", len(all), r.childCount())
-			}
+			assert.LessOrEqual(t, threads(t), 100, "threads wait for 180 children")
+			require.Len(t, all, 180)
+			require.Equal(t, 180, r.childCount())
 			for _, p := range all {
 				wg.Go(func() { p.kill(time.Minute) })
 			}
 			wg.Wait()
 			for _, p := range all {
-				if e := waitFor(t, p); e.Code != 143 {
-					t.Errorf("exit %+v", e)
-				}
+				assert.Equal(t, 143, waitFor(t, p).Code, "exit")
 			}
 			waitAllReaped(t, r)
 			eventually.True(t, "descriptors closed", func() bool { return descriptors(t) <= before })
@@ -397,9 +360,7 @@ func TestDeathSignalDoesNotComeFromOtherThreads(t *testing.T) {
 		go func() {
 			runtime.LockOSThread() // the thread terminates with this goroutine
 			p, err := r.Start(shell(r, fmt.Sprintf("app/%d", i), "exec sleep 600"))
-			if err != nil {
-				t.Error(err)
-			}
+			assert.NoError(t, err)
 			ready <- p
 		}()
 		if p := <-ready; p != nil {
@@ -420,9 +381,7 @@ func TestShutdownOverridesEarlierKill(t *testing.T) {
 	p := startIgnoringTERM(t, r, "app/0")
 	go p.kill(time.Hour)
 	must(t, r.Shutdown(50*time.Millisecond))
-	if e := waitFor(t, p); e.Code != 137 {
-		t.Errorf("exit %+v", e)
-	}
+	assert.Equal(t, 137, waitFor(t, p).Code, "exit")
 }
 
 func BenchmarkStart(b *testing.B) {
@@ -439,10 +398,7 @@ func TestShutdownKillsChildrenAndRejectsStarts(t *testing.T) {
 	r := newRunner(t)
 	p := start(t, r, shell(r, "app/0", "exec sleep 600"))
 	must(t, r.Shutdown(time.Minute))
-	if e := waitFor(t, p); e.Code != 143 {
-		t.Errorf("exit %+v", e)
-	}
-	if _, err := r.Start(shell(r, "app/1", "exit 0")); !errors.Is(err, ErrClosed) {
-		t.Errorf("start after close: %v", err)
-	}
+	assert.Equal(t, 143, waitFor(t, p).Code, "exit")
+	_, err := r.Start(shell(r, "app/1", "exit 0"))
+	assert.ErrorIs(t, err, ErrClosed, "start after close")
 }

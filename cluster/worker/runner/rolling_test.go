@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"golang.org/x/sys/unix"
 )
 
@@ -28,15 +30,11 @@ func TestRolledNames(t *testing.T) {
 		{Interval: time.Hour}:        "--2026-03-04--05",
 		{Interval: 24 * time.Hour}:   "--2026-03-04",
 	} {
-		if got := policy.suffix(at); got != want {
-			t.Errorf("%+v: suffix %q, want %q", policy, got, want)
-		}
+		assert.Equal(t, want, policy.suffix(at), "%+v: suffix", policy)
 	}
 	hourly := Rolling{Interval: time.Hour}
 	for _, now := range []int64{3_600_001, 7_200_000} {
-		if got := hourly.next(time.UnixMilli(now)); got != 7_200_000 {
-			t.Errorf("next(%d) = %d", now, got)
-		}
+		assert.EqualValues(t, 7_200_000, hourly.next(time.UnixMilli(now)), "next(%d)", now)
 	}
 }
 
@@ -62,9 +60,8 @@ func logs(t *testing.T, active string) (names []string, contents []string) {
 		unpacker, err := gzip.NewReader(file)
 		must(t, err)
 		text, err := io.ReadAll(unpacker)
-		if err = errors.Join(err, file.Close()); err != nil {
-			t.Fatal(err)
-		}
+		err = errors.Join(err, file.Close())
+		require.NoError(t, err)
 		contents = append(contents, string(text))
 	}
 	return names, contents
@@ -77,39 +74,28 @@ func TestRollingBySizeLosesNothing(t *testing.T) {
 		s.Header, s.TruncateStderr = "header\n", true
 		s.Rolling = &Rolling{MaxSize: testRollSize, Compress: compress}
 		p := start(t, r, s)
-		if e := waitFor(t, p); e.Code != 0 {
-			t.Fatalf("exit %+v", e)
-		}
+		require.Zero(t, waitFor(t, p).Code, "exit")
 		waitAllReaped(t, r)
 		for _, c := range p.copiers {
 			<-c.done
 		}
 		names, contents := logs(t, s.path("stdout"))
 		all := strings.Split(strings.TrimSpace(strings.Join(contents, "")), "\n")
-		if len(names) < 4 || len(all) != 40000 {
-			t.Fatalf("compress %v: files %q, %d lines", compress, names, len(all))
-		}
+		require.GreaterOrEqual(t, len(names), 4, "compress %v: files %q", compress, names)
+		require.Len(t, all, 40000, "compress %v: files %q", compress, names)
 		// Files rolled in the same millisecond may sort out of order, so only the set of lines is checked.
 		seen := map[string]bool{}
 		for _, line := range all {
 			seen[line] = true
 		}
-		if len(seen) != 40000 {
-			t.Errorf("%d different lines", len(seen))
-		}
+		assert.Len(t, seen, 40000, "different lines")
 		for i, text := range contents {
-			if len(text) > testRollSize {
-				t.Errorf("file %d has %d bytes", i, len(text))
-			}
+			assert.LessOrEqual(t, len(text), testRollSize, "%d", i)
 		}
 		for _, name := range names {
-			if strings.HasSuffix(name, gzipSuffix) != compress {
-				t.Errorf("name %s", name)
-			}
+			assert.Equal(t, compress, strings.HasSuffix(name, gzipSuffix), "name %s", name)
 		}
-		if got := read(t, s.path("stderr")); got != "header\ndone\n" {
-			t.Errorf("stderr %q", got)
-		}
+		assert.Equal(t, "header\ndone\n", read(t, s.path("stderr")), "stderr")
 	}
 }
 
@@ -142,12 +128,8 @@ func TestRollingByTimeKeepsTheNewest(t *testing.T) {
 		clock.Advance(61 * time.Second)
 	}
 	_, contents := logs(t, path)
-	if !slices.Equal(contents, []string{"d\n", "e\n", "f\n"}) {
-		t.Errorf("contents %q", contents)
-	}
-	if !exists(path + "-of-the-user") {
-		t.Error("a user's file was removed")
-	}
+	assert.Equal(t, []string{"d\n", "e\n", "f\n"}, contents, "contents")
+	assert.True(t, exists(path+"-of-the-user"), "a user's file was removed")
 }
 
 func TestRollingNameClash(t *testing.T) {
@@ -160,9 +142,10 @@ func TestRollingNameClash(t *testing.T) {
 		writeLog(t, c, text)
 	}
 	base := path + policy.suffix(clock.Now())
-	if read(t, base+"--0") != "1111" || read(t, base+"--1") != "2222" || read(t, path) != "3333" || exists(base) {
-		t.Error("rolled files do not have the names that Spark uses after a clash")
-	}
+	assert.Equal(t, "1111", read(t, base+"--0"), "rolled files do not have the names that Spark uses after a clash")
+	assert.Equal(t, "2222", read(t, base+"--1"))
+	assert.Equal(t, "3333", read(t, path))
+	assert.False(t, exists(base), "rolled files do not have the names that Spark uses after a clash")
 }
 
 func TestFullDiskDropsOutputAndMarksTheGap(t *testing.T) {
@@ -175,9 +158,7 @@ func TestFullDiskDropsOutputAndMarksTheGap(t *testing.T) {
 	must(t, os.Remove(ballast))
 	writeLog(t, c, "found\n")
 	want := "\n[raftmaster worker: 10 bytes of output dropped: write " + path + ": no space left on device]\nfound\n"
-	if got := read(t, path); got != want {
-		t.Errorf("log %q, want %q", got, want)
-	}
+	assert.Equal(t, want, read(t, path), "log")
 }
 
 // A daemon that called setsid keeps the pipe open. That must not delay the exit or leak the copiers.
@@ -190,9 +171,8 @@ func TestPipeHeldByDaemon(t *testing.T) {
 	p := start(t, r, s)
 	daemon := pidIn(t, filepath.Join(s.Dir, "daemon"))
 	defer func() { _ = unix.Kill(daemon, unix.SIGKILL) }()
-	if e := waitFor(t, p); e.Code != 4 || read(t, s.path("stdout")) != "bye\n" {
-		t.Errorf("exit %+v", e)
-	}
+	assert.Equal(t, 4, waitFor(t, p).Code)
+	assert.Equal(t, "bye\n", read(t, s.path("stdout")))
 	waitAllReaped(t, r)
 	for _, c := range p.copiers {
 		select {

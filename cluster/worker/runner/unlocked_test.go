@@ -6,6 +6,8 @@ import (
 	"testing"
 
 	"github.com/gofrs/flock"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestWorkDirectoryWithoutLocks(t *testing.T) {
@@ -25,9 +27,7 @@ func TestWorkDirectoryWithoutLocks(t *testing.T) {
 		open()
 		tryLock = (*flock.Flock).TryLock // locks can return, as when the lock daemon of NFS is started
 		open()
-		if !running(child.Pid()) {
-			t.Fatalf("%v: the child of a running worker was killed", errno)
-		}
+		require.True(t, running(child.Pid()), "%v: the child of a running worker was killed", errno)
 
 		// The first worker has died, and another process has its PID.
 		path := filepath.Join(first.ledger.dir, ownerName)
@@ -38,8 +38,6 @@ func TestWorkDirectoryWithoutLocks(t *testing.T) {
 		tryLock = func(*flock.Flock) (bool, error) { return false, errno }
 		open()
 		waitFor(t, child)
-		if exists(first.ledger.dir) {
-			t.Errorf("%v: the ledger of the dead worker is left", errno)
-		}
+		assert.False(t, exists(first.ledger.dir), "%v: the ledger of the dead worker is left", errno)
 	}
 }

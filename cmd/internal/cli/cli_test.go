@@ -3,10 +3,10 @@ package cli
 import (
 	"errors"
 	"runtime/debug"
-	"strings"
 	"testing"
 
 	"github.com/spf13/cobra"
+	"github.com/stretchr/testify/assert"
 )
 
 func TestVersionAndCommit(t *testing.T) {
@@ -29,9 +29,8 @@ func TestVersionAndCommit(t *testing.T) {
 			},
 		}
 		got := buildOf(c.linkedVersion, c.linkedCommit, info)
-		if got.Version != c.version || got.Commit != c.commit {
-			t.Errorf("%+v: version %q, commit %q", c, got.Version, got.Commit)
-		}
+		assert.Equal(t, c.version, got.Version, "%+v", c)
+		assert.Equal(t, c.commit, got.Commit, "%+v", c)
 	}
 }
 
@@ -45,13 +44,11 @@ func TestPlainFlagError(t *testing.T) {
 		"--wait=5": "must be a time with a unit",
 	} {
 		err := PlainFlagError(fs.Parse([]string{arg}))
-		if !strings.Contains(err.Error(), want) || strings.Contains(err.Error(), "strconv") ||
-			strings.Contains(err.Error(), "time:") {
-			t.Errorf("%s: %v", arg, err)
-		}
+		assert.ErrorContains(t, err, want, arg)
+		assert.NotContains(t, err.Error(), "strconv", arg)
+		assert.NotContains(t, err.Error(), "time:", arg)
 	}
 	other := errors.New("unknown flag: --x")
-	if got := PlainFlagError(other); got.Error() != other.Error() {
-		t.Errorf("%v", got)
-	}
+	got := PlainFlagError(other)
+	assert.EqualError(t, got, other.Error())
 }

@@ -5,7 +5,6 @@ import (
 	"net"
 	"os"
 	"path/filepath"
-	"slices"
 	"strconv"
 	"strings"
 	"sync/atomic"
@@ -14,6 +13,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 )
 
@@ -56,24 +57,16 @@ func TestNotifyUsesTheSocket(t *testing.T) {
 	for _, socket := range []string{filepath.Join(t.TempDir(), "s"), "@raftmaster-test-" + strconv.Itoa(os.Getpid())} {
 		t.Setenv("NOTIFY_SOCKET", socket)
 		n, err := New()
-		if err != nil {
-			t.Fatal(err)
-		}
-		if err := n.notify("READY=1"); err == nil {
-			t.Errorf("%s: no error without a listener", socket)
-		}
+		require.NoError(t, err)
+		assert.Error(t, n.notify("READY=1"), "%s: no error without a listener", socket)
 		conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer conn.Close()
-		if err := n.notify("READY=1"); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, n.notify("READY=1"))
 		buf := make([]byte, 64)
-		if size, err := conn.Read(buf); err != nil || string(buf[:size]) != "READY=1" {
-			t.Errorf("%s: received %q, %v", socket, buf[:size], err)
-		}
+		size, err := conn.Read(buf)
+		require.NoError(t, err, socket)
+		assert.Equal(t, "READY=1", string(buf[:size]), socket)
 	}
 }
 
@@ -104,9 +97,7 @@ func TestRun(t *testing.T) {
 			for len(sent) > 0 {
 				got = append(got, <-sent)
 			}
-			if !slices.Equal(got, want) {
-				t.Errorf("sent %q, want %q", got, want)
-			}
+			assert.Equal(t, want, got)
 		}
 		var s fakeService
 		s.status.Store("standby\nMAINPID=1")
@@ -121,9 +112,7 @@ func TestRun(t *testing.T) {
 		s.hung.Store(false)
 		time.Sleep(time.Second)
 		synctest.Wait()
-		if len(sent) == 0 {
-			t.Error("no ping after the service recovered")
-		}
+		assert.NotEmpty(t, sent, "no ping after the service recovered")
 		for len(sent) > 0 {
 			<-sent
 		}

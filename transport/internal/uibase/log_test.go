@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -13,9 +16,8 @@ func viewOf(t testing.TB, text, query string) (v LogView, shown string) {
 	q, _ := url.ParseQuery(strings.TrimPrefix(query, "?"))
 	v = ViewLog(q, func(offset, length int64) (adminapi.Log, error) {
 		size := int64(len(text))
-		if length < 0 || length > adminapi.MaxLogBytes {
-			t.Fatalf("%s reads %d bytes", query, length)
-		}
+		require.GreaterOrEqual(t, length, int64(0), query)
+		require.LessOrEqual(t, length, int64(adminapi.MaxLogBytes), query)
 		if offset < 0 {
 			offset = max(0, size-length)
 		}
@@ -52,9 +54,8 @@ func TestLogFilters(t *testing.T) {
 		for _, i := range indexes {
 			want += logEntries[i]
 		}
-		if _, got := viewOf(t, strings.Join(logEntries, ""), query); got != want {
-			t.Errorf("%s:\n%s\nwant:\n%s", query, got, want)
-		}
+		_, got := viewOf(t, strings.Join(logEntries, ""), query)
+		assert.Equal(t, want, got, query)
 	}
 }
 
@@ -72,23 +73,18 @@ func TestLogPartsAdjoin(t *testing.T) {
 		v, got := viewOf(t, all.String(), filter)
 		for v.Start > 0 {
 			var part string
-			if v, part = viewOf(t, all.String(), v.Link("before", v.Start)); len(part) > adminapi.DefaultLogBytes+100 {
-				t.Fatalf("a page of %d bytes", len(part))
-			}
+			v, part = viewOf(t, all.String(), v.Link("before", v.Start))
+			require.LessOrEqual(t, len(part), adminapi.DefaultLogBytes+100)
 			got = part + got
 		}
-		if got != want {
-			t.Errorf("%q backward: %d bytes, want %d", filter, len(got), len(want))
-		}
+		assert.Equal(t, want, got, "%q backward: bytes", filter)
 		v, got = viewOf(t, all.String(), v.Link("offset", 0))
 		for v.End < v.Size {
 			var part string
 			v, part = viewOf(t, all.String(), v.Link("offset", v.End))
 			got += part
 		}
-		if got != want {
-			t.Errorf("%q forward: %d bytes, want %d", filter, len(got), len(want))
-		}
+		assert.Equal(t, want, got, "%q forward: bytes", filter)
 	}
 }
 
@@ -96,8 +92,9 @@ func FuzzViewLog(f *testing.F) {
 	f.Add(strings.Join(logEntries, ""), "level=WARN&byteLength=9&before=200")
 	f.Add("a\n\xff\n", "offset=1&q=%ff&byteLength=0")
 	f.Fuzz(func(t *testing.T, text, query string) {
-		if v, shown := viewOf(t, text, query); v.Start > v.End || v.End > v.Size || len(shown) > len(text) {
-			t.Errorf("%+v", v)
-		}
+		v, shown := viewOf(t, text, query)
+		assert.LessOrEqual(t, v.Start, v.End)
+		assert.LessOrEqual(t, v.End, v.Size)
+		assert.LessOrEqual(t, len(shown), len(text))
 	})
 }

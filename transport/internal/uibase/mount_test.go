@@ -6,6 +6,9 @@ import (
 	"net/url"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // Whatever the header holds, a link stays on this site and needs no escaping.
@@ -16,9 +19,10 @@ func FuzzForwardedContext(f *testing.F) {
 	f.Fuzz(func(t *testing.T, header string) {
 		root := Mount{}.Root(&http.Request{Header: http.Header{"X-Forwarded-Context": {header}}})
 		link, err := url.Parse(root + "/json/")
-		if err != nil || link.Host != "" || link.Scheme != "" || !strings.HasSuffix(link.Path, "/json/") {
-			t.Errorf("%q gives the link %v, %v", header, link, err)
-		}
+		require.NoError(t, err, "%q gives the link", header)
+		assert.Empty(t, link.Host, "%q gives the link", header)
+		assert.Empty(t, link.Scheme, "%q gives the link", header)
+		assert.Regexp(t, `/json/$`, link.Path, "%q gives the link", header)
 		if html.EscapeString(root) != root || strings.ContainsAny(root, "; \\\r\n") {
 			t.Errorf("%q gives the root %q", header, root)
 		}

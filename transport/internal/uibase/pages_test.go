@@ -9,6 +9,9 @@ import (
 	"os"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func getStatic(target string) *httptest.ResponseRecorder {
@@ -21,9 +24,7 @@ func getStatic(target string) *httptest.ResponseRecorder {
 func readAsset(t *testing.T, name string) []byte {
 	t.Helper()
 	content, err := os.ReadFile("assets/" + name)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return content
 }
 
@@ -34,39 +35,31 @@ func TestStaticFilesFitTheirBudget(t *testing.T) {
 	}
 	lines := bytes.Count(readAsset(t, "static/console.js"), []byte("\n"))
 	t.Logf("%d bytes gzipped; the script has %d lines", size, lines)
-	if size == 0 || size > 30_000 || lines > 500 {
-		t.Error("want at most 30,000 bytes and 500 lines")
-	}
+	assert.NotZero(t, size, "want at most 30,000 bytes and 500 lines")
+	assert.LessOrEqual(t, size, 30_000)
+	assert.LessOrEqual(t, lines, 500)
 }
 
 func TestStaticFileIsCachedOnlyUnderItsVersion(t *testing.T) {
 	for version, want := range map[string]bool{staticVersions()["console.css"]: true, "other": false} {
 		head := getStatic("console.css?v=" + version).Header()
-		if strings.Contains(head.Get("Cache-Control"), "immutable") != want ||
-			!strings.HasPrefix(head.Get("Content-Type"), "text/css") {
-			t.Errorf("version %s: %v", version, head)
-		}
+		assert.Equal(t, want, strings.Contains(head.Get("Cache-Control"), "immutable"), "version %s: %v", version, head)
+		assert.Regexp(t, `^text/css`, head.Get("Content-Type"), "version %s: %v", version, head)
 	}
 	for _, name := range []string{"", "missing.js", "../layout.html"} {
-		if w := getStatic(name); w.Code != http.StatusNotFound {
-			t.Errorf("%q: status %d", name, w.Code)
-		}
+		assert.Equal(t, http.StatusNotFound, getStatic(name).Code, "%q: status", name)
 	}
 }
 
 func TestIdiomorphMatchesItsChecksum(t *testing.T) {
 	sum := fmt.Sprintf("SHA-256: %x\n", sha256.Sum256(readAsset(t, "static/idiomorph.min.js")))
-	if !bytes.Contains(readAsset(t, "idiomorph.LICENSE"), []byte(sum)) {
-		t.Errorf("idiomorph.LICENSE does not record %s", sum)
-	}
+	assert.Contains(t, string(readAsset(t, "idiomorph.LICENSE")), sum, "idiomorph.LICENSE does not record")
 }
 
 func TestFormatBytes(t *testing.T) {
 	sizes := map[int64]string{-1: "–", 0: "0 B", 512 << 20: "512 MiB", 3 << 29: "1.5 GiB", 2 << 40: "2 TiB"}
 	for n, want := range sizes {
-		if got := formatBytes(n); got != want {
-			t.Errorf("formatBytes(%d) = %q, want %q", n, got, want)
-		}
+		assert.Equal(t, want, formatBytes(n), "formatBytes(%d)", n)
 	}
 }
 
@@ -75,8 +68,6 @@ func TestSentence(t *testing.T) {
 		"": "", "no leader": "No leader.", "done.": "Done.", "spark.cores.max is 0": "spark.cores.max is 0.",
 		"worker-1 is dead": "worker-1 is dead.", "échec": "échec.",
 	} {
-		if got := sentence(text); got != want {
-			t.Errorf("sentence(%q) = %q, want %q", text, got, want)
-		}
+		assert.Equal(t, want, sentence(text), "sentence(%q)", text)
 	}
 }

@@ -14,6 +14,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 )
 
@@ -24,38 +26,26 @@ func TestG61_OneAddressCannotTakeAllSlots(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		l, ctx := NewConcurrencyLimiter(8, 3), t.Context()
 		for range 3 {
-			if !l.Acquire(ctx, "a", 0) {
-				t.Fatal("free slot not granted")
-			}
+			require.True(t, l.Acquire(ctx, "a", 0), "free slot not granted")
 		}
-		if l.Acquire(ctx, "a", time.Second) {
-			t.Error("an address got more than its quota")
-		}
+		assert.False(t, l.Acquire(ctx, "a", time.Second), "an address got more than its quota")
 		queued := make(chan bool)
 		go func() { queued <- l.Acquire(ctx, "a", time.Minute) }()
 		synctest.Wait()
 		for i := range 5 {
-			if !l.Acquire(ctx, fmt.Sprint("b", i), 0) {
-				t.Error("another address was rejected")
-			}
+			assert.True(t, l.Acquire(ctx, fmt.Sprint("b", i), 0), "another address was rejected")
 		}
-		if l.Acquire(ctx, "c", 0) {
-			t.Error("the total limit was exceeded")
-		}
-		if l.Release("a"); !<-queued {
-			t.Error("the queued request did not get the released slot")
-		}
+		assert.False(t, l.Acquire(ctx, "c", 0), "the total limit was exceeded")
+		l.Release("a")
+		assert.True(t, <-queued, "the queued request did not get the released slot")
 		canceled, cancel := context.WithCancel(ctx)
-		if cancel(); l.Acquire(canceled, "d", time.Minute) {
-			t.Error("a canceled request got a slot")
-		}
+		cancel()
+		assert.False(t, l.Acquire(canceled, "d", time.Minute), "a canceled request got a slot")
 		for _, ip := range strings.Fields("a a a b0 b1 b2 b3 b4") {
 			l.Release(ip)
 		}
 		for i := range 8 {
-			if !l.Acquire(ctx, fmt.Sprint("e", i), 0) {
-				t.Error("a slot has leaked")
-			}
+			assert.True(t, l.Acquire(ctx, fmt.Sprint("e", i), 0), "a slot has leaked")
 		}
 	})
 }
@@ -75,9 +65,9 @@ func TestPacedWriterRespectsTotalDeadline(t *testing.T) {
 	w := &deadlineRecorder{ResponseRecorder: *httptest.NewRecorder()}
 	p := NewPacedWriter(w, time.Second)
 	latest := time.Now().Add(time.Second)
-	if n, err := p.Write(make([]byte, 2*ChunkBytes+1)); n != 2*ChunkBytes+1 || err != nil {
-		t.Errorf("Write = %d, %v", n, err)
-	}
+	n, err := p.Write(make([]byte, 2*ChunkBytes+1))
+	assert.Equal(t, 2*ChunkBytes+1, n, "Write")
+	assert.NoError(t, err)
 	if len(w.deadlines) != 3 || w.deadlines[2].After(latest) {
 		t.Errorf("deadlines = %v, want 3, none after %v", w.deadlines, latest)
 	}
@@ -95,9 +85,7 @@ func TestStreamContentLength(t *testing.T) {
 		for _, plain := range []bool{true, false} {
 			client := http.Client{Transport: &http.Transport{DisableCompression: plain, DisableKeepAlives: true}}
 			resp, err := client.Get(s.URL)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			body, err := io.ReadAll(resp.Body)
 			resp.Body.Close()
 			if err != nil || len(body) != size || plain && size < ChunkBytes && resp.ContentLength != int64(size) {
@@ -117,7 +105,5 @@ func TestQuoteRoundTrip(t *testing.T) {
 			t.Errorf("quote(%q) = %s, which decodes to %q, %v", s, quote(s), back, err)
 		}
 	}
-	if got := quote("a\xffb\x1b"); got != "\"a\uFFFDb\\u001B\"" {
-		t.Errorf("invalid UTF-8 became %s", got)
-	}
+	assert.Equal(t, "\"a\uFFFDb\\u001B\"", quote("a\xffb\x1b"), "invalid UTF-8 became")
 }

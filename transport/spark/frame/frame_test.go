@@ -13,26 +13,23 @@ import (
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // recordedFrames returns the frames recorded between real Spark processes, by file.
 func recordedFrames(t testing.TB) map[string][]byte {
 	t.Helper()
 	files, err := filepath.Glob("../sparkmsg/testdata/spark-*/*.bin")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	out := make(map[string][]byte)
 	for _, file := range files {
 		raw, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		out[file] = raw
 	}
-	if len(out) < 250 {
-		t.Fatalf("only %d recordings found", len(out))
-	}
+	require.GreaterOrEqual(t, len(out), 250)
 	return out
 }
 
@@ -51,9 +48,7 @@ func TestRecordedFramesRoundTrip(t *testing.T) {
 			}
 			f.Body = AppendRequest(nil, req)
 		}
-		if !bytes.Equal(Append(nil, f), raw) {
-			t.Errorf("%s: bytes changed", file)
-		}
+		assert.Equal(t, raw, Append(nil, f), "%s: bytes changed", file)
 	}
 }
 
@@ -61,16 +56,12 @@ func TestRecordedFramesRoundTrip(t *testing.T) {
 func TestFirstMessageOfAWorker(t *testing.T) {
 	raw := recordedFrames(t)["../sparkmsg/testdata/spark-3.5.9/worker-to-master-CheckExistence.bin"]
 	f, err := NewReader(bytes.NewReader(raw)).Next()
-	if err != nil {
-		t.Fatal(err)
-	}
-	if f.Type != RPCRequest || f.RequestID != 0x6AFDDBA53D52B549 || len(f.Body) != 170 {
-		t.Errorf("%s %x %d", f.Type, f.RequestID, len(f.Body))
-	}
+	require.NoError(t, err)
+	assert.Equal(t, RPCRequest, f.Type)
+	assert.EqualValues(t, 0x6AFDDBA53D52B549, f.RequestID)
+	assert.Len(t, f.Body, 170)
 	req, err := ParseRequest(f.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want := Request{
 		Sender: &Address{"127.0.0.1", 21010}, Receiver: &Address{"127.0.0.1", 21000}, Endpoint: "endpoint-verifier",
 		Content: req.Content,
@@ -99,29 +90,24 @@ func TestFramesSplitAndMergedAnywhere(t *testing.T) {
 		reader := NewReader(r)
 		for i, want := range frames {
 			got, err := reader.Next()
-			if err != nil || !reflect.DeepEqual(got, want) {
-				t.Fatalf("%s: frame %d: %v", name, i, err)
-			}
+			require.NoError(t, err, "%s: frame %d", name, i)
+			require.Equal(t, want, got, "%s: frame %d", name, i)
 		}
-		if _, err := reader.Next(); !errors.Is(err, io.EOF) {
-			t.Errorf("%s: got %v at the end, want io.EOF", name, err)
-		}
+		_, err := reader.Next()
+		assert.ErrorIs(t, err, io.EOF, name)
 	}
 }
 
 func TestStreamEndingInsideAFrame(t *testing.T) {
 	raw := Append(nil, Frame{Type: RPCRequest, RequestID: 7, Body: []byte("body")})
 	for n := 1; n < len(raw); n++ {
-		if _, err := NewReader(bytes.NewReader(raw[:n])).Next(); !errors.Is(err, ErrTruncated) ||
-			!errors.Is(err, io.ErrUnexpectedEOF) {
-			t.Errorf("after %d bytes: %v", n, err)
-		}
+		_, err := NewReader(bytes.NewReader(raw[:n])).Next()
+		assert.ErrorIs(t, err, ErrTruncated, "after %d bytes", n)
+		assert.ErrorIs(t, err, io.ErrUnexpectedEOF, "after %d bytes", n)
 	}
 	broken := errors.New("reset")
-	if _, err := NewReader(io.MultiReader(bytes.NewReader(raw[:20]), iotest.ErrReader(broken))).Next(); !errors.Is(err,
-		broken) {
-		t.Errorf("got %v, want the reader's error", err)
-	}
+	_, err := NewReader(io.MultiReader(bytes.NewReader(raw[:20]), iotest.ErrReader(broken))).Next()
+	assert.ErrorIs(t, err, broken)
 }
 
 func header(length uint64, typ byte, rest ...byte) []byte {
@@ -139,9 +125,8 @@ func TestInvalidLengthsAreRejected(t *testing.T) {
 		"HTTP":         []byte("GET /v1/submissions/status/x HTTP/1.1\r\n"),
 	} {
 		_, err := NewReader(bytes.NewReader(raw)).Next()
-		if s := (*SizeError)(nil); !errors.As(err, &s) {
-			t.Errorf("%s: %v", name, err)
-		}
+		s := (*SizeError)(nil)
+		assert.ErrorAs(t, err, &s, name)
 	}
 }
 
@@ -149,15 +134,15 @@ func TestLimitCanBeRaisedForRegisteredPeers(t *testing.T) {
 	raw := Append(nil, Frame{Type: OneWayMessage, Body: make([]byte, DefaultMax)})
 	r := NewReader(bytes.NewReader(raw))
 	r.SetMaxFrame(RegisteredMax)
-	if f, err := r.Next(); err != nil || len(f.Body) != DefaultMax {
-		t.Error(err)
-	}
+	f, err := r.Next()
+	require.NoError(t, err)
+	assert.Len(t, f.Body, DefaultMax)
 	r = NewReader(bytes.NewReader(raw))
 	r.SetMaxFrame(-5)
-	_, err := r.Next()
-	if s := (*SizeError)(nil); !errors.As(err, &s) || s.Max != minFrame {
-		t.Error(err)
-	}
+	_, err = r.Next()
+	s := (*SizeError)(nil)
+	require.ErrorAs(t, err, &s)
+	assert.EqualValues(t, minFrame, s.Max)
 }
 
 func TestBodySizeMustFitTheFrame(t *testing.T) {
@@ -173,15 +158,12 @@ func TestBodySizeMustFitTheFrame(t *testing.T) {
 
 func TestOtherMessageTypesAreRefused(t *testing.T) {
 	files, err := filepath.Glob("testdata/refused-*.bin") // block transfers between executors
-	if err != nil || len(files) != 6 {
-		t.Fatal(err, len(files))
-	}
+	require.NoError(t, err)
+	require.Len(t, files, 6)
 	raws := [][]byte{header(100, 255, make([]byte, 100)...)}
 	for _, file := range files {
 		raw, err := os.ReadFile(file)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		raws = append(raws, raw)
 	}
 	for _, raw := range raws {
@@ -198,13 +180,11 @@ func TestDeclaredLengthIsNotPreallocated(t *testing.T) {
 	runtime.ReadMemStats(&before)
 	r := NewReader(bytes.NewReader(raw))
 	r.SetMaxFrame(RegisteredMax)
-	if _, err := r.Next(); !errors.Is(err, ErrTruncated) {
-		t.Error(err)
-	}
+	_, err := r.Next()
+	assert.ErrorIs(t, err, ErrTruncated)
 	runtime.ReadMemStats(&after)
-	if used := after.TotalAlloc - before.TotalAlloc; used > 64<<10 {
-		t.Errorf("%d bytes allocated for a body of which one byte arrived", used)
-	}
+	assert.LessOrEqual(t, after.TotalAlloc-before.TotalAlloc, uint64(64<<10),
+		"bytes allocated for a body of which one byte arrived")
 }
 
 func TestRequestWithAbsentAddressesAndRareNames(t *testing.T) {
@@ -215,9 +195,8 @@ func TestRequestWithAbsentAddressesAndRareNames(t *testing.T) {
 		{Sender: &Address{"h\u00f6st\x00\U0001F600", -1}, Endpoint: "e", Content: []byte{1}},
 	} {
 		got, err := ParseRequest(AppendRequest(nil, want))
-		if err != nil || !reflect.DeepEqual(got, want) {
-			t.Errorf("%+v became %+v, %v", want, got, err)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, want, got)
 	}
 }
 
@@ -226,9 +205,7 @@ func TestAddressesPrintAsSparkDoes(t *testing.T) {
 		{"h", 7077}: "h:7077", {"10.0.0.1", 1}: "10.0.0.1:1", {"::1", 7077}: "[::1]:7077",
 		{"[::1]", 7077}: "[::1]:7077",
 	} {
-		if a.String() != want {
-			t.Errorf("%q, want %q", a.String(), want)
-		}
+		assert.Equal(t, want, a.String())
 	}
 }
 
@@ -248,9 +225,8 @@ func TestMalformedRequestsAreRefused(t *testing.T) {
 	}
 	for name, body := range bad {
 		_, err := ParseRequest(body)
-		if !strings.HasPrefix(fmt.Sprint(err), "frame: request ") || strings.Contains(err.Error(), "secret") {
-			t.Errorf("%s: %v", name, err)
-		}
+		assert.Regexp(t, `^frame: request `, fmt.Sprint(err), name)
+		assert.NotContains(t, err.Error(), "secret", name)
 	}
 }
 
@@ -259,9 +235,7 @@ func TestTypesHaveSparkNames(t *testing.T) {
 		RPCRequest: "RpcRequest", RPCResponse: "RpcResponse", RPCFailure: "RpcFailure", OneWayMessage: "OneWayMessage",
 		0: "Type(0)",
 	} {
-		if typ.String() != want {
-			t.Errorf("%d is %s", typ, typ)
-		}
+		assert.Equal(t, want, typ.String())
 	}
 }
 
@@ -279,9 +253,7 @@ func FuzzReader(f *testing.F) {
 			}
 			back = Append(back, frame)
 		}
-		if !bytes.HasPrefix(stream, back) {
-			t.Fatal("re-encoded frames differ from the input")
-		}
+		require.True(t, bytes.HasPrefix(stream, back), "re-encoded frames differ from the input")
 	})
 }
 
@@ -311,9 +283,7 @@ func TestBeginAndEndRequestMakeTheSameFrame(t *testing.T) {
 			want := Append([]byte("before"), Frame{Type: typ, RequestID: id, Body: AppendRequest(nil, r)})
 			got := append(BeginRequest([]byte("before"), typ, id, r), content...)
 			EndRequest(got, len("before"))
-			if !bytes.Equal(got, want) {
-				t.Errorf("%s with %d bytes: %q, want %q", typ, len(content), got, want)
-			}
+			assert.Equal(t, want, got, "%s with %d bytes", typ, len(content))
 		}
 	}
 }

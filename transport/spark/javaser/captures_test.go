@@ -6,6 +6,9 @@ import (
 	"path/filepath"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/javaser"
 )
@@ -16,27 +19,19 @@ func capturedStreams(t testing.TB) map[string][]byte {
 	out := make(map[string][]byte)
 	for _, glob := range []string{"testdata/executor-*/*.bin", "../sparkmsg/testdata/spark-*/*.bin"} {
 		files, err := filepath.Glob(glob)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, file := range files {
 			raw, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			f, err := frame.NewReader(bytes.NewReader(raw)).Next()
-			if err != nil {
-				t.Fatalf("%s: %v", file, err)
-			}
+			require.NoError(t, err, file)
 			if f.Type == frame.RPCFailure {
 				continue
 			}
 			body := f.Body
 			if f.Type != frame.RPCResponse {
 				req, err := frame.ParseRequest(body)
-				if err != nil {
-					t.Fatalf("%s: %v", file, err)
-				}
+				require.NoError(t, err, file)
 				body = req.Content
 			}
 			if bytes.HasPrefix(body, []byte{0xAC, 0xED}) {
@@ -44,9 +39,7 @@ func capturedStreams(t testing.TB) map[string][]byte {
 			}
 		}
 	}
-	if len(out) < 300 {
-		t.Fatalf("only %d recorded streams found", len(out))
-	}
+	require.GreaterOrEqual(t, len(out), 300)
 	return out
 }
 
@@ -62,9 +55,8 @@ func TestEveryCapturedStreamReencodesToItself(t *testing.T) {
 			t.Errorf("%s: %v", file, err)
 			continue
 		}
-		if !bytes.Equal(back, stream) {
-			t.Errorf("%s: re-encoding changed the stream (%d bytes, now %d)", file, len(stream), len(back))
-		}
+		assert.Equal(t, stream, back,
+			"%s: re-encoding changed the stream (%d bytes, now %d)", file, len(stream), len(back))
 	}
 }
 
@@ -72,25 +64,20 @@ func TestKnownDescriptorsAreSharedBetweenStreams(t *testing.T) {
 	known := javaser.NewRegistry()
 	for file, stream := range capturedStreams(t) {
 		g, err := javaser.Decode(stream, javaser.Limits{}, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, c := range g.Classes {
 			internAll(known, c)
 		}
 		again, err := javaser.Decode(stream, javaser.Limits{}, known)
-		if err != nil {
-			t.Fatalf("%s: %v", file, err)
-		}
+		require.NoError(t, err, file)
 		for i, c := range again.Classes {
 			if !c.Equal(g.Classes[i]) || known.Intern(c) != c {
 				t.Errorf("%s: descriptor %s was not taken from the registry", file, c.Name)
 			}
 		}
 		back, err := javaser.Encode(again.Root, javaser.Limits{})
-		if err != nil || !bytes.Equal(back, stream) {
-			t.Errorf("%s: differs after decoding with a registry (%v)", file, err)
-		}
+		require.NoError(t, err, file)
+		assert.Equal(t, stream, back, file)
 	}
 }
 

@@ -5,10 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"math"
-	"reflect"
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/javaser"
 )
@@ -82,9 +84,8 @@ func TestMalformedStreamsGiveTypedErrors(t *testing.T) {
 			t.Errorf("%s: %v, want %v", name, err, tt.cause)
 			continue
 		}
-		if e.Offset < 0 || e.Offset > len(tt.in) {
-			t.Errorf("%s: offset %d of %d", name, e.Offset, len(tt.in))
-		}
+		require.GreaterOrEqual(t, e.Offset, 0, name)
+		assert.LessOrEqual(t, e.Offset, len(tt.in), name)
 	}
 }
 
@@ -96,17 +97,17 @@ func TestErrorsNameTheClassAndNothingElse(t *testing.T) {
 				t.Errorf("%s cut at %d: %v", file, n, err)
 				continue
 			}
-			if text := err.Error(); strings.Contains(text, "127.0.0.1") || len(text) > 200 {
-				t.Errorf("%s cut at %d: content in %q", file, n, text)
-			}
+			text := err.Error()
+			assert.NotContains(t, text, "127.0.0.1", "%s cut at %d", file, n)
+			assert.LessOrEqual(t, len(text), 200, "%s cut at %d", file, n)
 		}
 	}
 	in := stream("s", desc("org.example.Holder", "\x00\x01L\x00\x01ft\x00\x01L"), "t\xff\xffsecret")
 	_, err := javaser.Decode(in, javaser.Limits{}, nil)
 	var e *javaser.Error
-	if !errors.As(err, &e) || e.Class != "org.example.Holder" || strings.Contains(err.Error(), "secret") {
-		t.Errorf("%v", err)
-	}
+	require.ErrorAs(t, err, &e)
+	assert.Equal(t, "org.example.Holder", e.Class)
+	assert.NotContains(t, err.Error(), "secret")
 }
 
 func TestTruncationAnywhereIsAnError(t *testing.T) {
@@ -115,9 +116,8 @@ func TestTruncationAnywhereIsAnError(t *testing.T) {
 			continue
 		}
 		for n := range s {
-			if _, err := javaser.Decode(s[:n], javaser.Limits{}, nil); err == nil {
-				t.Fatalf("%s cut at %d was accepted", file, n)
-			}
+			_, err := javaser.Decode(s[:n], javaser.Limits{}, nil)
+			require.Error(t, err, "%s cut at %d was accepted", file, n)
 		}
 	}
 }
@@ -137,18 +137,13 @@ func chain(n int) javaser.Node {
 
 func TestDepthIsLimitedBothWays(t *testing.T) {
 	deep, err := javaser.Encode(chain(1000), javaser.Limits{Depth: 2000})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := javaser.Decode(deep, javaser.Limits{}, nil); !errors.Is(err, javaser.ErrLimit) {
-		t.Errorf("decoding: %v", err)
-	}
-	if _, err := javaser.Encode(chain(1000), javaser.Limits{}); !errors.Is(err, javaser.ErrLimit) {
-		t.Errorf("encoding: %v", err)
-	}
-	if _, err := javaser.Encode(chain(javaser.DefaultDepth-1), javaser.Limits{}); err != nil {
-		t.Errorf("encoding at the limit: %v", err)
-	}
+	require.NoError(t, err)
+	_, err = javaser.Decode(deep, javaser.Limits{}, nil)
+	assert.ErrorIs(t, err, javaser.ErrLimit, "decoding")
+	_, err = javaser.Encode(chain(1000), javaser.Limits{})
+	assert.ErrorIs(t, err, javaser.ErrLimit, "encoding")
+	_, err = javaser.Encode(chain(javaser.DefaultDepth-1), javaser.Limits{})
+	assert.NoError(t, err, "encoding at the limit")
 }
 
 func TestHandlesValuesAndBytesAreLimited(t *testing.T) {
@@ -158,43 +153,34 @@ func TestHandlesValuesAndBytesAreLimited(t *testing.T) {
 		strs.Refs = append(strs.Refs, &javaser.String{Value: "x"})
 	}
 	full, err := javaser.Encode(strs, javaser.Limits{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for name, lim := range map[string]javaser.Limits{
 		"handles": {Handles: 50}, "values": {Values: 99}, "bytes": {Bytes: 200},
 	} {
-		if _, err := javaser.Decode(full, lim, nil); !errors.Is(err, javaser.ErrLimit) {
-			t.Errorf("decoding, %s: %v", name, err)
-		}
+		_, err := javaser.Decode(full, lim, nil)
+		assert.ErrorIs(t, err, javaser.ErrLimit, "decoding, %s", name)
 		if _, err := javaser.Encode(strs, lim); name != "values" && !errors.Is(err, javaser.ErrLimit) {
 			t.Errorf("encoding, %s: %v", name, err)
 		}
 	}
-	if _, err := javaser.Decode(full, javaser.Limits{Handles: 102, Values: 100, Bytes: len(full)}, nil); err != nil {
-		t.Errorf("at the limits: %v", err)
-	}
+	_, err = javaser.Decode(full, javaser.Limits{Handles: 102, Values: 100, Bytes: len(full)}, nil)
+	assert.NoError(t, err, "at the limits")
 }
 
 func TestCyclesKeepTheirIdentity(t *testing.T) {
 	o := chain(2).(*javaser.Object)
 	o.Fields[0].Ref.(*javaser.Object).Fields[0].Ref = o
 	s, err := javaser.Encode(o, javaser.Limits{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	g, err := javaser.Decode(s, javaser.Limits{}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	root := g.Root.(*javaser.Object)
 	if root.Fields[0].Ref.(*javaser.Object).Fields[0].Ref != javaser.Node(root) {
 		t.Error("the cycle was not preserved")
 	}
 	back, err := javaser.Encode(root, javaser.Limits{})
-	if err != nil || !bytes.Equal(back, s) {
-		t.Error("bytes changed", err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, s, back)
 }
 
 // everything returns an object with a field of every type.
@@ -237,56 +223,44 @@ func everything() *javaser.Object {
 func TestEveryKindOfValueSurvives(t *testing.T) {
 	o := everything()
 	s, err := javaser.Encode(o, javaser.Limits{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	g, err := javaser.Decode(s, javaser.Limits{}, nil)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if !reflect.DeepEqual(g.Root, javaser.Node(o)) {
-		t.Errorf("%+v", g.Root)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, javaser.Node(o), g.Root)
 	got := g.Root.(*javaser.Object)
-	if v, typ, ok := got.Get("j"); !ok || typ != 'J' || v.Long() != math.MinInt64 {
-		t.Error("j", v, typ, ok)
-	}
-	if v, _, _ := got.Get("i"); v.Int() != math.MinInt32 {
-		t.Error("i of the superclass", v)
-	}
-	if v, _, _ := got.Get("d"); v.Double() != -0.5 {
-		t.Error("d", v)
-	}
+	v, typ, ok := got.Get("j")
+	require.True(t, ok, "ok: %v", v)
+	assert.EqualValues(t, 'J', typ, "%v", v)
+	assert.EqualValues(t, math.MinInt64, v.Long(), "%v", v)
+	v, _, _ = got.Get("i")
+	assert.EqualValues(t, math.MinInt32, v.Int(), "i of the superclass %v", v)
+	v, _, _ = got.Get("d")
+	assert.Equal(t, -0.5, v.Double(), "d %v", v)
 	if v, _, _ := got.Get("z"); !v.Bool() {
 		t.Error("z", v)
 	}
-	if _, _, ok := got.Get("nothing"); ok || got.Set("nothing", javaser.Int(1)) {
-		t.Error("Get or Set succeeded for an unknown field")
-	}
-	if len(got.Annotation("Super")) != 1 || len(got.Annotation("All")) != 7 || got.Annotation("Other") != nil {
-		t.Error("annotations")
-	}
+	_, _, ok = got.Get("nothing")
+	require.False(t, ok, "Get or Set succeeded for an unknown field")
+	assert.False(t, got.Set("nothing", javaser.Int(1)), "Get or Set succeeded for an unknown field")
+	assert.Len(t, got.Annotation("Super"), 1, "annotations")
+	assert.Len(t, got.Annotation("All"), 7)
+	assert.Nil(t, got.Annotation("Other"))
 	ext := got.Annotation("All")[4].(*javaser.Object)
-	if _, _, ok := ext.Get("x"); ok {
-		t.Error("an externalizable object has a field")
-	}
+	_, _, ok = ext.Get("x")
+	assert.False(t, ok, "an externalizable object has a field")
 }
 
 // A decoded payload can be attached to a root with its own copies of descriptors. A JVM would write each only once.
 func TestEqualDescriptorsAreWrittenOnce(t *testing.T) {
 	a, b := chain(1).(*javaser.Object), chain(1).(*javaser.Object)
-	if a.Class == b.Class || !a.Class.Equal(b.Class) {
-		t.Fatal("test needs two equal descriptors")
-	}
+	require.NotSame(t, b.Class, a.Class, "test needs two equal descriptors")
+	require.True(t, a.Class.Equal(b.Class), "test needs two equal descriptors")
 	a.Fields[0].Ref = b
 	twice, err := javaser.Encode(a, javaser.Limits{})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	once, err := javaser.Encode(chain(2), javaser.Limits{})
-	if err != nil || !bytes.Equal(twice, once) {
-		t.Errorf("%d bytes instead of %d, %v", len(twice), len(once), err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, once, twice)
 }
 
 // manyClasses returns an array of objects that cycle through the classes. If copies is set, each object has its own
@@ -309,21 +283,16 @@ func manyClasses(classes, objects int, copies bool) *javaser.Array {
 func TestManyDescriptorsAreWrittenOnce(t *testing.T) {
 	const classes, objects = 300, 900
 	want, err := javaser.Encode(manyClasses(classes, objects, false), javaser.Limits{})
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, err := javaser.Encode(manyClasses(classes, objects, true), javaser.Limits{}); err != nil ||
-		!bytes.Equal(got, want) {
-		t.Errorf("copied descriptors: %d bytes, want %d (error: %v)", len(got), len(want), err)
-	}
+	require.NoError(t, err)
+	got, err := javaser.Encode(manyClasses(classes, objects, true), javaser.Limits{})
+	require.NoError(t, err)
+	assert.Equal(t, want, got, "copied descriptors")
 	g, err := javaser.Decode(want, javaser.Limits{}, nil)
-	if err != nil || len(g.Classes) != classes+1 {
-		t.Fatalf("%d descriptors of %d, %v", len(g.Classes), classes+1, err)
-	}
+	require.NoError(t, err)
+	require.Len(t, g.Classes, classes+1)
 	for i, n := range g.Root.(*javaser.Array).Refs {
-		if got, want := n.(*javaser.Object).Class.Name, fmt.Sprintf("org.example.Class%04d", i%classes); got != want {
-			t.Fatalf("object %d is a %s instead of a %s", i, got, want)
-		}
+		got, want := n.(*javaser.Object).Class.Name, fmt.Sprintf("org.example.Class%04d", i%classes)
+		require.Equal(t, want, got, "object %d is a %s instead of a %s", i, got, want)
 	}
 }
 
@@ -346,9 +315,8 @@ func TestBrokenGraphsAreNotEncoded(t *testing.T) {
 		"array without class": &javaser.Array{}, "half an int": &javaser.Array{Class: c, Raw: []byte{1}},
 		"enum without name": &javaser.Enum{Class: c},
 	} {
-		if _, err := javaser.Encode(n, javaser.Limits{}); !errors.Is(err, javaser.ErrMalformed) {
-			t.Errorf("%s: %v", name, err)
-		}
+		_, err := javaser.Encode(n, javaser.Limits{})
+		assert.ErrorIs(t, err, javaser.ErrMalformed, name)
 	}
 }
 
@@ -356,13 +324,11 @@ func TestManyFieldsCostInProportion(t *testing.T) {
 	in := stream("u", desc("[LA;", "\x00\x00"), "\x00\x0f\xff\xff", strings.Repeat("p", 1<<20-1))
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	if _, err := javaser.Decode(in, javaser.Limits{Values: 200_000}, nil); !errors.Is(err, javaser.ErrLimit) {
-		t.Error(err)
-	}
+	_, err := javaser.Decode(in, javaser.Limits{Values: 200_000}, nil)
+	assert.ErrorIs(t, err, javaser.ErrLimit)
 	runtime.ReadMemStats(&after)
-	if used := after.TotalAlloc - before.TotalAlloc; used > 64<<10 {
-		t.Errorf("%d bytes allocated before the limit was enforced", used)
-	}
+	assert.LessOrEqual(t, after.TotalAlloc-before.TotalAlloc, uint64(64<<10),
+		"bytes allocated before the limit was enforced")
 }
 
 func FuzzDecode(f *testing.F) {
@@ -378,17 +344,12 @@ func FuzzDecode(f *testing.F) {
 			return
 		}
 		first, err := javaser.Encode(g.Root, javaser.Limits{})
-		if err != nil {
-			t.Fatalf("decoded stream cannot be encoded: %v", err)
-		}
+		require.NoError(t, err, "decoded stream cannot be encoded")
 		again, err := javaser.Decode(first, javaser.Limits{}, nil)
-		if err != nil {
-			t.Fatalf("encoded stream cannot be decoded: %v", err)
-		}
+		require.NoError(t, err, "encoded stream cannot be decoded")
 		second, err := javaser.Encode(again.Root, javaser.Limits{})
-		if err != nil || !bytes.Equal(first, second) {
-			t.Fatalf("encoding is not stable: %v", err)
-		}
+		require.NoError(t, err)
+		require.Equal(t, second, first, "encoding is not stable")
 	})
 }
 
@@ -398,14 +359,11 @@ func TestBlocksAreLimited(t *testing.T) {
 	in := stream(objectA, "\x03\x00\x00xp", strings.Repeat("w\x00", blocks), "x")
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
-	if _, err := javaser.Decode(in, javaser.Limits{Values: 10_000}, nil); !errors.Is(err, javaser.ErrLimit) {
-		t.Errorf("%d blocks: %v", blocks, err)
-	}
+	_, err := javaser.Decode(in, javaser.Limits{Values: 10_000}, nil)
+	assert.ErrorIs(t, err, javaser.ErrLimit, "%d blocks", blocks)
 	runtime.ReadMemStats(&after)
-	if used := after.TotalAlloc - before.TotalAlloc; used > 2<<20 {
-		t.Errorf("%d bytes allocated before the limit was enforced", used)
-	}
-	if _, err := javaser.Decode(in, javaser.Limits{Values: blocks}, nil); err != nil {
-		t.Errorf("at the limit: %v", err)
-	}
+	assert.LessOrEqual(t, after.TotalAlloc-before.TotalAlloc, uint64(2<<20),
+		"bytes allocated before the limit was enforced")
+	_, err = javaser.Decode(in, javaser.Limits{Values: blocks}, nil)
+	assert.NoError(t, err, "at the limit")
 }

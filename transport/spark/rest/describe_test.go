@@ -8,6 +8,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/google/go-cmp/cmp/cmpopts"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -39,9 +41,7 @@ func describe(t *testing.T, opts Options, body string) (*sparkmsg.DriverDescript
 
 func TestDriverDefaults(t *testing.T) {
 	d, err := describe(t, options(&fake{}), submission("3.5.9", nil, nil))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want := &sparkmsg.DriverDescription{JarURL: "hdfs:/a.jar", Mem: 1024, Cores: 1, Command: sparkmsg.Command{
 		MainClass: DriverWrapperClass, Arguments: []string{"{{WORKER_URL}}", "{{USER_JAR}}", "a.Main", "x", "y z"},
 		JavaOpts: []string{"-Dspark.master=" + cluster}}}
@@ -59,28 +59,20 @@ func TestDriverSettings(t *testing.T) {
 		"spark.driver.resource.fpga.amount": "0",
 		"spark.app.name":                    "n",
 	}, map[string]string{"SPARK_LOCAL_IP": "1", "SPARK_LOCAL_HOSTNAME": "h", "SPARK_LOCAL_DIRS": "/d", "B": "2"}))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	c := d.Command
-	if d.Mem != 3072 || d.Cores != 4 || !d.Supervise || !slices.Equal(c.ClassPathEntries, []string{"/a", "/b"}) ||
-		!slices.Equal(c.LibraryPathEntries, []string{"/l"}) ||
-		!slices.Equal(c.Environment,
-			[]sparkmsg.EnvVar{{Name: "B", Value: "2"}, {Name: "SPARK_LOCAL_DIRS", Value: "/d"}}) ||
-		!slices.Equal(d.ResourceReqs, []sparkmsg.ResourceRequirement{{ResourceName: "gpu", Amount: 2, NumParts: 1}}) {
-		t.Errorf("%+v", d)
-	}
-	if tail := c.JavaOpts[len(c.JavaOpts)-3:]; !slices.Equal(tail, []string{"-Da=1", "-Db=x y", `-Dc=q " r`}) {
-		t.Errorf("%q", tail)
-	}
+	assert.EqualValues(t, 3072, d.Mem)
+	assert.EqualValues(t, 4, d.Cores)
+	assert.True(t, d.Supervise, "d.Supervise")
+	assert.Equal(t, []string{"/a", "/b"}, c.ClassPathEntries)
+	assert.Equal(t, []string{"/l"}, c.LibraryPathEntries)
+	assert.Equal(t, []sparkmsg.EnvVar{{Name: "B", Value: "2"}, {Name: "SPARK_LOCAL_DIRS", Value: "/d"}}, c.Environment)
+	assert.Equal(t, []sparkmsg.ResourceRequirement{{ResourceName: "gpu", Amount: 2, NumParts: 1}}, d.ResourceReqs)
+	assert.Equal(t, []string{"-Da=1", "-Db=x y", `-Dc=q " r`}, c.JavaOpts[len(c.JavaOpts)-3:])
 	for _, o := range []string{"-Dspark.driver.memory=3g", "-Dspark.app.name=n", "-Dspark.master=" + cluster} {
-		if !slices.Contains(c.JavaOpts, o) {
-			t.Errorf("%s is missing in %q", o, c.JavaOpts)
-		}
+		assert.Contains(t, c.JavaOpts, o)
 	}
-	if slices.Contains(c.Arguments, "-c") {
-		t.Errorf("-c is for SparkSubmit only: %q", c.Arguments)
-	}
+	assert.NotContains(t, c.Arguments, "-c", "-c is for SparkSubmit only")
 }
 
 // The driver gets the complete list of masters, whichever list the client used.
@@ -92,14 +84,12 @@ func TestS12_EveryMasterIsNamed(t *testing.T) {
 			props = nil
 		}
 		d, err := describe(t, options(&fake{}), submission("3.5.9", props, nil))
-		if err != nil || !slices.Equal(d.Command.JavaOpts, []string{"-Dspark.master=" + cluster}) {
-			t.Errorf("%q: %+v, %v", given, d, err)
-		}
+		require.NoError(t, err, "%q", given)
+		assert.Equal(t, []string{"-Dspark.master=" + cluster}, d.Command.JavaOpts, "%q", given)
 	}
 	d, err := describe(t, options(&fake{}), submission("3.5.9", map[string]string{"spark.master": "local[2]"}, nil))
-	if err != nil || !slices.Equal(d.Command.JavaOpts, []string{"-Dspark.master=local[2]"}) {
-		t.Errorf("%+v, %v", d, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, []string{"-Dspark.master=local[2]"}, d.Command.JavaOpts)
 }
 
 // Without spark.master as an argument, a Python program would run in local mode on its worker and appear to succeed.
@@ -108,9 +98,8 @@ func TestSparkSubmitMainClassGetsMasters(t *testing.T) {
 	d, err := describe(t, options(&fake{}), strings.Replace(req, `"a.Main"`, `"`+sparkmsg.SparkSubmitClass+`"`, 1))
 	want := []string{"{{WORKER_URL}}", "{{USER_JAR}}", sparkmsg.SparkSubmitClass, "-c", "spark.app.name=n", "-c",
 		"spark.master=" + cluster, "x", "y z"}
-	if err != nil || !slices.Equal(d.Command.Arguments, want) {
-		t.Errorf("%v, %q, want %q", err, d.Command.Arguments, want)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, want, d.Command.Arguments)
 }
 
 // Module options are added only for the releases whose own server adds them.
@@ -119,9 +108,9 @@ func TestModuleOptionsFollowTheClient(t *testing.T) {
 		"3.3.4": false, "3.5.9": false, "2.4.0": false, "4.0.0": true, "4.3.0-SNAPSHOT": true, "x": true, "1": true,
 	} {
 		d, err := describe(t, options(&fake{}), submission(version, nil, nil))
-		if err != nil || slices.Contains(d.Command.JavaOpts, "-XX:+IgnoreUnrecognizedVMOptions") != want {
-			t.Errorf("%s: %+v, %v", version, d, err)
-		}
+		require.NoError(t, err, "%s: %+v", version, d)
+		assert.Equal(t, want, slices.Contains(d.Command.JavaOpts, "-XX:+IgnoreUnrecognizedVMOptions"),
+			"%s: %+v", version, d)
 	}
 }
 
@@ -133,29 +122,24 @@ func TestG65_MasterEnvironmentIsNotExposed(t *testing.T) {
 	},
 		map[string]string{"E": "{{ZONE}}", "F": "{{REST_SECRET}}"})
 	d, err := describe(t, options(&fake{}), body)
-	if text := fmt.Sprintf("%+v", d); err != nil || strings.Contains(text, "hunter2") ||
-		!strings.Contains(text, "-Dp={{REST_SECRET}}") {
-		t.Errorf("%s, %v", text, err)
-	}
+	text := fmt.Sprintf("%+v", d)
+	require.NoError(t, err)
+	assert.NotContains(t, text, "hunter2")
+	assert.Contains(t, text, "-Dp={{REST_SECRET}}")
 	opts := options(&fake{})
 	opts.PlaceholderEnv = func(name string) (string, bool) { return "z-1", name == "ZONE" }
-	if d, err = describe(t, opts, body); err != nil {
-		t.Fatal(err)
-	}
+	d, err = describe(t, opts, body)
+	require.NoError(t, err)
 	want := []string{"-Dp={{REST_SECRET}}", "-Dq=z-1", "-Dr=x{{ZONE}}", "-Ds={{}}",
 		"-Dspark.master=" + cluster, "-Dt={{NONE}}"}
-	if !slices.Equal(d.Command.JavaOpts, want) {
-		t.Errorf("%q", d.Command.JavaOpts)
-	}
-	if want := []sparkmsg.EnvVar{{Name: "E", Value: "z-1"},
-		{Name: "F", Value: "{{REST_SECRET}}"}}; !slices.Equal(d.Command.Environment, want) {
-		t.Errorf("%v", d.Command.Environment)
-	}
+	assert.Equal(t, want, d.Command.JavaOpts)
+	assert.Equal(t, []sparkmsg.EnvVar{{Name: "E", Value: "z-1"}, {Name: "F", Value: "{{REST_SECRET}}"}},
+		d.Command.Environment)
 	opts.PlaceholderEnv = func(string) (string, bool) { return "lots", true }
-	if _, err := describe(t, opts,
-		submission("4.0.0", map[string]string{"spark.driver.cores": "{{N}}"}, nil)); err == nil {
-		t.Error("a placeholder was accepted for a numeric property") // it is rejected before expansion, as in Spark
-	}
+	// it is rejected before expansion, as in Spark
+	_, err = describe(t, opts,
+		submission("4.0.0", map[string]string{"spark.driver.cores": "{{N}}"}, nil))
+	assert.Error(t, err, "a placeholder was accepted for a numeric property")
 }
 
 func TestAllowedResources(t *testing.T) {
@@ -177,21 +161,13 @@ func TestDescriptionBindsToEveryWireVersion(t *testing.T) {
 		d, err := describe(t, options(&fake{}),
 			submission("4.3.0", map[string]string{"spark.app.name": "ä€😀", "spark.driver.resource.gpu.amount": "1"},
 				map[string]string{"A": "1", "B": "2", "C": "3", "D": "4", "E": "5", "F": "6"}))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		want := *d
-		if err := d.Bind(version); err != nil {
-			t.Fatalf("%s: %v", version, err)
-		}
+		require.NoError(t, d.Bind(version), "%s", version)
 		payload, err := d.MarshalPayload()
-		if err != nil {
-			t.Fatalf("%s: %v", version, err)
-		}
+		require.NoError(t, err, "%s", version)
 		got, err := sparkmsg.ParseDriverDescription(payload)
-		if err != nil {
-			t.Fatalf("%s: %v", version, err)
-		}
+		require.NoError(t, err, "%s", version)
 		got.Graph = nil
 		slices.SortFunc(got.Command.Environment, func(a, b sparkmsg.EnvVar) int {
 			return strings.Compare(a.Name, b.Name)

@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
 )
 
 const cluster = "spark://a:7077,b:7077,c:7077"
@@ -74,8 +75,6 @@ func ask(t testing.TB, h http.Handler, method, path, body string) (*http.Respons
 	h.ServeHTTP(w, httptest.NewRequest(method, path, strings.NewReader(body)))
 	resp := w.Result()
 	b, err := io.ReadAll(resp.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return resp, string(b)
 }

@@ -9,6 +9,9 @@ import (
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // sample is a recorded request to Spark's master, with its response.
@@ -22,29 +25,22 @@ type sample struct {
 func readSample(t *testing.T, file string) sample {
 	t.Helper()
 	text, err := os.ReadFile(file)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	first, rest, _ := strings.Cut(string(text), "\n")
 	words := strings.SplitN(strings.TrimPrefix(first, "# "), " ", 3)
 	u, err := url.Parse(words[1])
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s := sample{method: words[0], path: u.Path, header: map[string]string{}}
 	if len(words) == 3 {
 		_, s.request, _ = strings.Cut(words[2], "-d ")
 	}
 	head, body, ok := strings.Cut(rest, "\n\n")
-	if !ok {
-		t.Fatalf("%s: no body", file)
-	}
+	require.True(t, ok, "%s: no body", file)
 	s.body = strings.TrimSuffix(body, "\n")
 	for i, line := range strings.Split(head, "\n") {
 		if i == 0 {
-			if s.status, err = strconv.Atoi(strings.Fields(line)[1]); err != nil {
-				t.Fatal(err)
-			}
+			s.status, err = strconv.Atoi(strings.Fields(line)[1])
+			require.NoError(t, err)
 			continue
 		}
 		name, value, _ := strings.Cut(line, ": ")
@@ -73,9 +69,8 @@ var differs = map[string]string{
 // place of a stack trace (G-70).
 func TestResponsesMatchRecordings(t *testing.T) {
 	files, err := filepath.Glob("testdata/*/*rest_*.txt")
-	if err != nil || len(files) < 55 {
-		t.Fatalf("%d samples, %v", len(files), err)
-	}
+	require.NoError(t, err)
+	require.GreaterOrEqual(t, len(files), 55)
 	compared := 0
 	for _, file := range files {
 		release := filepath.Base(filepath.Dir(file))
@@ -94,12 +89,8 @@ func TestResponsesMatchRecordings(t *testing.T) {
 			opts := options(f)
 			opts.SparkVersion = release
 			resp, body := ask(t, NewHandler(opts), s.method, s.path, s.request)
-			if resp.StatusCode != s.status {
-				t.Errorf("status %d, want %d", resp.StatusCode, s.status)
-			}
-			if got, want := resp.Header.Get("Content-Type"), s.header["Content-Type"]; got != want {
-				t.Errorf("content type %q, want %q", got, want)
-			}
+			assert.Equal(t, s.status, resp.StatusCode, "status")
+			assert.Equal(t, s.header["Content-Type"], resp.Header.Get("Content-Type"), "content type")
 			if !strings.Contains(s.body, "Malformed request: ") {
 				if body != s.body ||
 					(s.header["Content-Length"] != "" && strconv.Itoa(len(body)) != s.header["Content-Length"]) {
@@ -111,14 +102,11 @@ func TestResponsesMatchRecordings(t *testing.T) {
 			if i := strings.Index(want, "Exception: "); !strings.HasPrefix(got, want[:i+len("Exception: ")]) {
 				t.Errorf("message %q\nwant the prefix of %q", got, want)
 			}
-			if strings.Contains(got, "\n\t") || strings.Contains(got, ".scala:") {
-				t.Errorf("the message contains a stack trace: %q", got)
-			}
+			assert.NotContains(t, got, "\n\t", "the message contains a stack trace")
+			assert.NotContains(t, got, ".scala:")
 		})
 	}
-	if compared < 45 {
-		t.Errorf("only %d samples compared", compared)
-	}
+	assert.GreaterOrEqual(t, compared, 45)
 }
 
 // answerAs makes the backend return the results that the sample shows.
@@ -128,9 +116,7 @@ func (f *fake) answerAs(t *testing.T, s sample) {
 		Success                                                              bool
 		Message, SubmissionID, DriverState, WorkerID, WorkerHostPort, Action string
 	}
-	if err := json.Unmarshal([]byte(s.body), &a); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal([]byte(s.body), &a))
 	if strings.Contains(a.Message, "Current state is not alive: STANDBY") {
 		f.err = &NotAliveError{State: "STANDBY"}
 		return
@@ -145,9 +131,7 @@ func (f *fake) answerAs(t *testing.T, s sample) {
 func message(t *testing.T, body string) string {
 	t.Helper()
 	var a struct{ Message string }
-	if err := json.Unmarshal([]byte(body), &a); err != nil {
-		t.Fatalf("%v: %s", err, body)
-	}
+	require.NoError(t, json.Unmarshal([]byte(body), &a), body)
 	return a.Message
 }
 
@@ -157,18 +141,17 @@ func TestDriverCommandsMatchRecordings(t *testing.T) {
 	for _, release := range []string{"3.5.9", "4.3.0"} {
 		s := readSample(t, "testdata/"+release+"/rest_create_ok.txt")
 		f := &fake{submit: Submitted{ID: "driver-1", Success: true}}
-		if resp, body := ask(t, NewHandler(options(f)), s.method, s.path, s.request); resp.StatusCode != 200 {
-			t.Fatalf("%d %s", resp.StatusCode, body)
-		}
+		resp, body := ask(t, NewHandler(options(f)), s.method, s.path, s.request)
+		require.Equal(t, 200, resp.StatusCode, body)
 		text, err := os.ReadFile("testdata/" + release + "/driver_cmdline.txt")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		words := strings.Split(strings.TrimSpace(string(text)), "\n")
 		d := f.submitted[0].Description
-		if d.Mem != 500 || d.Cores != 1 || d.Supervise || d.JarURL != "" || d.Graph != nil {
-			t.Errorf("%s: %+v", release, d)
-		}
+		assert.EqualValues(t, 500, d.Mem, release)
+		assert.EqualValues(t, 1, d.Cores, release)
+		assert.False(t, d.Supervise, "%s: d.Supervise", release)
+		assert.Empty(t, d.JarURL, release)
+		assert.Nil(t, d.Graph, release)
 		// java -cp PATH -Xmx500M OPTIONS... WRAPPER WORKER_URL USER_JAR ARGUMENTS...
 		split := 0
 		for i, w := range words {
@@ -176,30 +159,24 @@ func TestDriverCommandsMatchRecordings(t *testing.T) {
 				split = i
 			}
 		}
-		if split == 0 {
-			t.Fatalf("%s: main class %s is not in the recorded command", release, d.Command.MainClass)
-		}
+		require.NotZero(t, split, "%s: main class %s is not in the recorded command", release, d.Command.MainClass)
 		// Spark's master does not pass spark.master to SparkSubmit; see SparkSubmitOptions.
 		got, named := strings.CutPrefix(strings.Join(d.Command.Arguments[2:], "\n"),
 			"org.apache.spark.deploy.SparkSubmit"+"\n-c\nspark.app.name=RestApp\n-c\nspark.master="+cluster)
-		if want := strings.Join(words[split+3:], "\n"); !named ||
-			"org.apache.spark.deploy.SparkSubmit"+"\n-c\nspark.app.name=RestApp"+got != want {
-			t.Errorf("%s: arguments\n%q\nrecorded\n%s", release, d.Command.Arguments, want)
-		}
+		require.True(t, named, "%s: arguments\n%q\nrecorded", release, d.Command.Arguments)
+		assert.Equal(t, strings.Join(words[split+3:], "\n"),
+			"org.apache.spark.deploy.SparkSubmit"+"\n-c\nspark.app.name=RestApp"+got,
+			"%s: arguments\n%q\nrecorded", release, d.Command.Arguments)
 		if d.Command.Arguments[0] != "{{WORKER_URL}}" || d.Command.Arguments[1] != "{{USER_JAR}}" {
 			t.Errorf("%s: %v", release, d.Command.Arguments[:2])
 		}
 		compareOptions(t, release, d.Command.JavaOpts, words[4:split])
 		want := map[string]string{"SPARK_SAMPLE": "1", "PYSPARK_PYTHON": "/usr/bin/python3"}
 		for _, e := range d.Command.Environment {
-			if want[e.Name] != e.Value {
-				t.Errorf("%s: variable %s=%s", release, e.Name, e.Value)
-			}
+			assert.Equal(t, want[e.Name], e.Value, "%s: variable %s=", release, e.Name)
 			delete(want, e.Name)
 		}
-		if len(want) > 0 {
-			t.Errorf("%s: variables missing: %v", release, want)
-		}
+		assert.Empty(t, want, "%s: variables missing", release)
 	}
 }
 
@@ -219,9 +196,7 @@ func compareOptions(t *testing.T, release string, got, want []string) {
 		left[o]--
 	}
 	for o, n := range left {
-		if n != 0 {
-			t.Errorf("%s: option %s: recorded count minus ours is %+d", release, o, n)
-		}
+		assert.Zero(t, n, "%s: option %s: recorded count minus ours", release, o)
 	}
 }
 

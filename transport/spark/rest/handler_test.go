@@ -14,6 +14,9 @@ import (
 	"testing/iotest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/limit"
 )
 
@@ -69,9 +72,8 @@ func TestRoutes(t *testing.T) {
 			(rt == nil || seen != rt.name+strconv.Itoa(c.status)) {
 			t.Errorf("%s %s: observed %q", c.method, c.path, seen)
 		}
-		if resp.StatusCode != c.status || strings.Join(f.calls, ",") != c.calls {
-			t.Errorf("%s %s: %d, calls %v; want %d, %q", c.method, c.path, resp.StatusCode, f.calls, c.status, c.calls)
-		}
+		assert.Equal(t, c.status, resp.StatusCode, "%s %s, calls %v", c.method, c.path, f.calls)
+		assert.Equal(t, c.calls, strings.Join(f.calls, ","), "%s %s, calls %v", c.method, c.path, f.calls)
 		switch typ := resp.Header.Get("Content-Type"); {
 		case c.method == "OPTIONS":
 		case c.status == 405 && (!strings.HasPrefix(typ, "text/html") || resp.Header.Get("Allow") == ""):
@@ -91,16 +93,15 @@ func TestClientInputIsClippedAndEscaped(t *testing.T) {
 	long := strings.Repeat("<script>", 2000)
 	for _, path := range []string{"/" + long, "/v1/submissions/status/" + long, "/v1/" + long} {
 		resp, body := ask(t, h, "GET", path, "")
-		if len(body) > 1000 || strings.HasPrefix(resp.Header.Get("Content-Type"), "text/html") ||
-			resp.Header.Get("X-Content-Type-Options") != "nosniff" {
-			t.Errorf("%d bytes, %v", len(body), resp.Header)
-		}
+		require.LessOrEqual(t, len(body), 1000, "%v", resp.Header)
+		assert.NotRegexp(t, `^text/html`, resp.Header.Get("Content-Type"), "%v", resp.Header)
+		assert.Equal(t, "nosniff", resp.Header.Get("X-Content-Type-Options"), "%v", resp.Header)
 	}
 	w, r := httptest.NewRecorder(), httptest.NewRequest("GET", base+"/create", nil)
 	r.Method = "<B>"
-	if h.ServeHTTP(w, r); w.Code != 405 || strings.Contains(w.Body.String(), "<B>") {
-		t.Errorf("unescaped client input: %s", w.Body)
-	}
+	h.ServeHTTP(w, r)
+	assert.Equal(t, 405, w.Code, "unescaped client input")
+	assert.NotContains(t, w.Body.String(), "<B>")
 }
 
 // A standby responds with the text that sends Spark's clients to the next master, and names the leader (G-74).
@@ -130,23 +131,20 @@ func TestS13_StandbyRedirectsClients(t *testing.T) {
 
 func TestS14_StatusWithoutALeaderNamesNoSubmission(t *testing.T) {
 	resp, body := ask(t, NewHandler(options(&fake{err: &NotAliveError{State: "STANDBY"}})), "GET", base+"/status/d", "")
-	if resp.StatusCode != 503 || strings.Contains(body, "submissionId") {
-		t.Errorf("%d %s", resp.StatusCode, body)
-	}
+	assert.Equal(t, 503, resp.StatusCode)
+	assert.NotContains(t, body, "submissionId")
 }
 
 func TestG73_StandbysAreNotReady(t *testing.T) {
 	h := NewHandler(options(&fake{err: &NotAliveError{State: "STANDBY", Leader: "The leader is spark://b:7077."}}))
 	resp, body := ask(t, h, "GET", base+"/readyz", "")
-	if resp.StatusCode != 503 || message(t, body) != "Master is not ready. The leader is spark://b:7077." ||
-		!strings.Contains(body, `"ErrorResponse"`) {
-		t.Errorf("%d %s", resp.StatusCode, body)
-	}
+	assert.Equal(t, 503, resp.StatusCode)
+	assert.Equal(t, "Master is not ready. The leader is spark://b:7077.", message(t, body))
+	assert.Contains(t, body, `"ErrorResponse"`)
 	h = NewHandler(options(&fake{err: errors.New("no lease")}))
-	if resp, body := ask(t, h, "GET", base+"/readyz", ""); resp.StatusCode != 503 ||
-		message(t, body) != "Master is not ready." {
-		t.Errorf("%d %s", resp.StatusCode, body)
-	}
+	resp, body = ask(t, h, "GET", base+"/readyz", "")
+	assert.Equal(t, 503, resp.StatusCode, body)
+	assert.Equal(t, "Master is not ready.", message(t, body), body)
 }
 
 // A client must not resubmit a driver that may have been accepted, and Spark's client stops only at a 500 that is not
@@ -164,15 +162,14 @@ func TestUnknownOutcome(t *testing.T) {
 		{"GET", "status/d", "application/json;charset=utf-8", 503},
 	} {
 		resp, body := ask(t, h, c.method, base+"/"+c.path, minimal)
-		if resp.StatusCode != c.status || resp.Header.Get("Content-Type") != c.typ || strings.Contains(body, "secret") {
-			t.Errorf("%s: %d %s %s", c.path, resp.StatusCode, resp.Header.Get("Content-Type"), body)
-		}
+		assert.Equal(t, c.status, resp.StatusCode, c.path)
+		assert.Equal(t, c.typ, resp.Header.Get("Content-Type"), c.path)
+		assert.NotContains(t, body, "secret", c.path)
 	}
 	h = NewHandler(options(&fake{err: &InvalidError{Reason: "too large."}}))
-	if resp, body := ask(t, h, "POST", base+"/create", minimal); resp.StatusCode != 400 ||
-		!strings.Contains(body, "too large.") {
-		t.Errorf("invalid: %d %s", resp.StatusCode, body)
-	}
+	resp, body := ask(t, h, "POST", base+"/create", minimal)
+	assert.Equal(t, 400, resp.StatusCode, "invalid")
+	assert.Contains(t, body, "too large.")
 }
 
 // Any web page can make a browser send a submission as plain text, which must not start a driver. Reads are allowed.
@@ -187,17 +184,14 @@ func TestBrowserRequestsAreRejected(t *testing.T) {
 			r.Header.Set(head[0], head[1])
 			w := httptest.NewRecorder()
 			NewHandler(options(f)).ServeHTTP(w, r)
-			if w.Code != http.StatusForbidden || len(f.calls) > 0 {
-				t.Errorf("%s with %s: %d %s, calls %q", call, head, w.Code, w.Body, f.calls)
-			}
+			assert.Equal(t, http.StatusForbidden, w.Code, "%s with %s: %s", call, head, w.Body)
+			assert.Empty(t, f.calls, "%s with %s: %s", call, head, w.Body)
 		}
 		r := httptest.NewRequest("GET", base+"/status/driver-1", nil)
 		r.Header.Set(head[0], head[1])
 		w := httptest.NewRecorder()
 		NewHandler(options(&fake{})).ServeHTTP(w, r)
-		if w.Code != http.StatusOK {
-			t.Errorf("status with %s: %d", head, w.Code)
-		}
+		assert.Equal(t, http.StatusOK, w.Code, "status with %s", head)
 	}
 }
 
@@ -209,23 +203,18 @@ func TestLeaderRejectionAndDriverException(t *testing.T) {
 	h := NewHandler(options(f))
 	want := "{\n  \"action\" : \"CreateSubmissionResponse\",\n  \"message\" : \"no.\",\n  \"serverSparkVersion\" : " +
 		"\"4.3.0\",\n  \"success\" : false\n}"
-	if _, body := ask(t, h, "POST", base+"/create", minimal); body != want {
-		t.Errorf("%s", body)
-	}
-	if _, body := ask(t, h, "GET", base+"/status/d", ""); message(t,
-		body) != "Exception from the cluster:\njava.io.IOException: gone" ||
-		!strings.Contains(body, `"success" : true`) {
-		t.Errorf("%s", body)
-	}
+	_, body := ask(t, h, "POST", base+"/create", minimal)
+	assert.Equal(t, want, body)
+	_, body = ask(t, h, "GET", base+"/status/d", "")
+	assert.Equal(t, "Exception from the cluster:\njava.io.IOException: gone", message(t, body))
+	assert.Contains(t, body, `"success" : true`)
 }
 
 func TestUnknownFields(t *testing.T) {
 	f := &fake{submit: Submitted{ID: "d", Success: true}}
 	body := strings.Replace(minimal, "{", `{"zeta":1,"alpha":{"x":[]},"message":"m",`, 1)
 	_, got := ask(t, NewHandler(options(f)), "POST", base+"/create", body)
-	if !strings.Contains(got, `  "unknownFields" : [ "zeta", "alpha" ]`) {
-		t.Errorf("%s", got)
-	}
+	assert.Contains(t, got, `  "unknownFields" : [ "zeta", "alpha" ]`)
 }
 
 // endless is an infinite body that counts the bytes read.
@@ -255,12 +244,9 @@ func TestLargeBodies(t *testing.T) {
 		}
 	}
 	exact := minimal + strings.Repeat(" ", 100_000-len(minimal))
-	if resp, body := ask(t, h, "POST", base+"/create", exact); resp.StatusCode != 200 {
-		t.Errorf("%d bytes: %d %s", len(exact), resp.StatusCode, body)
-	}
-	if h.bodies.Used() != 0 {
-		t.Errorf("%d bytes of the budget leaked", h.bodies.Used())
-	}
+	resp, body := ask(t, h, "POST", base+"/create", exact)
+	assert.Equal(t, 200, resp.StatusCode, "%d bytes: %s", len(exact), body)
+	assert.Zero(t, h.bodies.Used(), "bytes of the budget leaked")
 }
 
 var largeBody = minimal + strings.Repeat(" ", 4*firstBodyBytes)
@@ -272,9 +258,7 @@ func TestStalledBodyGivesWayToAnotherAddress(t *testing.T) {
 	server := httptest.NewServer(h)
 	defer server.Close()
 	stalled, err := net.Dial("tcp", server.Listener.Addr().String())
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer stalled.Close()
 	deadline := time.Now().Add(time.Minute)
 	_ = stalled.SetDeadline(deadline)
@@ -283,12 +267,10 @@ func TestStalledBodyGivesWayToAnotherAddress(t *testing.T) {
 	for h.bodies.Used() < held && time.Now().Before(deadline) {
 		time.Sleep(time.Millisecond)
 	}
-	if resp, body := ask(t, h, "POST", base+"/create", largeBody); resp.StatusCode != 200 {
-		t.Errorf("another address: %d %s", resp.StatusCode, body)
-	}
-	if line, err := bufio.NewReader(stalled).ReadString('\n'); !strings.Contains(line, " 503 ") {
-		t.Errorf("response to the stalled request: %q, %v", line, err)
-	}
+	resp, body := ask(t, h, "POST", base+"/create", largeBody)
+	assert.Equal(t, 200, resp.StatusCode, "another address: %s", body)
+	line, err := bufio.NewReader(stalled).ReadString('\n')
+	assert.Contains(t, line, " 503 ", "response to the stalled request, %v", err)
 }
 
 // An address that sends many large bodies at once must leave room for others.
@@ -301,25 +283,15 @@ func TestPerAddressBodyBudget(t *testing.T) {
 		h.ServeHTTP(w, r)
 		return w.Code
 	}
-	if code := send("192.0.2.1", minimal+strings.Repeat(" ", DefaultBodyBytes-len(minimal))); code != 200 {
-		t.Errorf("the largest body: %d", code)
-	}
+	assert.Equal(t, 200, send("192.0.2.1", minimal+strings.Repeat(" ", DefaultBodyBytes-len(minimal))),
+		"the largest body")
 	held := h.bodies.Reserve("192.0.2.1", limit.Pinned, nil)
-	if !held.Grow(maxBodiesPerIP) {
-		t.Fatal("the address's quota is not free")
-	}
-	if code := send("192.0.2.1", largeBody); code != http.StatusServiceUnavailable {
-		t.Errorf("beyond its quota: %d", code)
-	}
-	if code := send("192.0.2.2", largeBody); code != 200 {
-		t.Errorf("another address: %d", code)
-	}
-	if code := send("192.0.2.1", minimal); code != 200 {
-		t.Errorf("an ordinary body: %d", code)
-	}
-	if held.Release(); h.bodies.Used() > 0 {
-		t.Errorf("%d bytes are still counted", h.bodies.Used())
-	}
+	require.True(t, held.Grow(maxBodiesPerIP), "the address's quota is not free")
+	assert.Equal(t, http.StatusServiceUnavailable, send("192.0.2.1", largeBody), "beyond its quota")
+	assert.Equal(t, 200, send("192.0.2.2", largeBody), "another address")
+	assert.Equal(t, 200, send("192.0.2.1", minimal), "an ordinary body")
+	held.Release()
+	assert.LessOrEqual(t, h.bodies.Used(), 0, "bytes are still counted")
 }
 
 func TestTruncatedBody(t *testing.T) {
@@ -328,9 +300,8 @@ func TestTruncatedBody(t *testing.T) {
 		io.MultiReader(strings.NewReader(minimal), iotest.ErrReader(io.ErrUnexpectedEOF)))
 	w := httptest.NewRecorder()
 	h.ServeHTTP(w, r)
-	if w.Code != 400 || h.bodies.Used() != 0 {
-		t.Errorf("%d, %d bytes held", w.Code, h.bodies.Used())
-	}
+	assert.Equal(t, 400, w.Code)
+	assert.Zero(t, h.bodies.Used())
 }
 
 // A panic fails one request and reveals no details to the client.
@@ -338,18 +309,15 @@ func TestPanicIsRecovered(t *testing.T) {
 	opts := options(nil)
 	opts.Backend = nilBackend{}
 	resp, body := ask(t, NewHandler(opts), "POST", base+"/killall", "")
-	if resp.StatusCode != 500 || strings.Contains(body, "nil pointer") {
-		t.Errorf("%d %s", resp.StatusCode, body)
-	}
+	assert.Equal(t, 500, resp.StatusCode)
+	assert.NotContains(t, body, "nil pointer")
 }
 
 type nilBackend struct{ Backend }
 
 func TestRequiredOptions(t *testing.T) {
 	defer func() {
-		if recover() == nil {
-			t.Error("NewHandler did not panic without a Backend")
-		}
+		assert.NotNil(t, recover(), "NewHandler did not panic without a Backend")
 	}()
 	NewHandler(Options{})
 }

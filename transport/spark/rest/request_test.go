@@ -1,13 +1,14 @@
 package rest
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -72,9 +73,7 @@ func TestInvalidRequests(t *testing.T) {
 			len(f.calls) > 0 {
 			t.Errorf("%s: %d %q", c.name, resp.StatusCode, text)
 		}
-		if strings.Contains(text, "hunter2") {
-			t.Errorf("%s: the response echoes the request: %q", c.name, text)
-		}
+		assert.NotContains(t, text, "hunter2", "%s: the response echoes the request", c.name)
 	}
 }
 
@@ -91,14 +90,11 @@ func TestOversizedSubmission(t *testing.T) {
 			`{"environmentVariables":{`+manyPairs(sparkmsg.MaxPayload/11)+`},`, 1),
 	} {
 		_, err := decodeRequest([]byte(body))
-		if err == nil || !strings.Contains(err.Error(), "at most 524288 are allowed") {
-			t.Errorf("%s: %v", name, err)
-		}
+		assert.ErrorContains(t, err, "at most 524288 are allowed", name)
 	}
-	if _, err := decodeRequest([]byte(strings.Replace(minimal, "a.Main", strings.Repeat("x", sparkmsg.MaxPayload/2),
-		1))); err != nil {
-		t.Error(err)
-	}
+	_, err := decodeRequest([]byte(strings.Replace(minimal, "a.Main", strings.Repeat("x", sparkmsg.MaxPayload/2),
+		1)))
+	assert.NoError(t, err)
 }
 
 // manyPairs returns n JSON object members with empty values.
@@ -116,15 +112,13 @@ func TestCoercion(t *testing.T) {
 		"appResource":"","mainClass":"","appArgs":[1,true,"x"],
 		"sparkProperties":{"spark.driver.cores":2,"spark.driver.supervise":true,"big":12345678901234567890},
 		"environmentVariables":null}`))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if req.ClientSparkVersion != "4" || !slices.Equal(req.AppArgs, []string{"1", "true", "x"}) ||
-		req.SparkProperties["spark.driver.cores"] != "2" ||
-		req.SparkProperties["spark.driver.supervise"] != "true" ||
-		req.SparkProperties["big"] != "12345678901234567890" || req.EnvironmentVariables != nil {
-		t.Errorf("%+v", req)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, "4", req.ClientSparkVersion)
+	assert.Equal(t, []string{"1", "true", "x"}, req.AppArgs)
+	assert.Equal(t, "2", req.SparkProperties["spark.driver.cores"])
+	assert.Equal(t, "true", req.SparkProperties["spark.driver.supervise"])
+	assert.Equal(t, "12345678901234567890", req.SparkProperties["big"])
+	assert.Nil(t, req.EnvironmentVariables)
 }
 
 // The units are those of util/Utils.scala. A number without a unit counts bytes.
@@ -132,14 +126,13 @@ func TestParseMemoryMB(t *testing.T) {
 	for in, want := range map[string]int32{
 		"1g": 1024, "500m": 500, "1024k": 1, "1GB": 1024, " 2T ": 2 << 20, "1048576": 1, "1048575": 0, "10b": 0, "0": 0,
 	} {
-		if got, err := ParseMemoryMB(in); err != nil || got != want {
-			t.Errorf("%q: %d, %v", in, got, err)
-		}
+		got, err := ParseMemoryMB(in)
+		require.NoError(t, err, "%q", in)
+		assert.Equal(t, want, got, "%q", in)
 	}
 	for _, in := range []string{"", "g", "1.5g", "-1g", "1 g", "1x", "9999999999999999999", "9999999p", "4096t"} {
-		if got, err := ParseMemoryMB(in); err == nil {
-			t.Errorf("%q: %d", in, got)
-		}
+		got, err := ParseMemoryMB(in)
+		assert.Error(t, err, "%q: %d", in, got)
 	}
 }
 
@@ -155,23 +148,18 @@ func TestSplitCommand(t *testing.T) {
 		`"open`:            {"open"},
 		`"ends with \`:     {"ends with "},
 	} {
-		if got := SplitCommand(in); !slices.Equal(got, want) {
-			t.Errorf("%q: %q, want %q", in, got, want)
-		}
+		assert.Equal(t, want, SplitCommand(in), "%q", in)
 	}
 }
 
 // Any body yields either a valid driver description or the message of a 400.
 func FuzzDecodeRequest(f *testing.F) {
 	files, err := filepath.Glob("testdata/*/rest_create_*.txt")
-	if err != nil || len(files) < 20 {
-		f.Fatalf("%d samples, %v", len(files), err)
-	}
+	require.NoError(f, err)
+	require.GreaterOrEqual(f, len(files), 20)
 	for _, file := range files {
 		text, err := os.ReadFile(file)
-		if err != nil {
-			f.Fatal(err)
-		}
+		require.NoError(f, err)
 		line, _, _ := strings.Cut(string(text), "\n")
 		_, body, _ := strings.Cut(line, "-d ")
 		f.Add([]byte(body))
@@ -185,15 +173,14 @@ func FuzzDecodeRequest(f *testing.F) {
 		if err == nil {
 			d, derr := h.describe(req)
 			if err = derr; err == nil {
-				if d.Mem < 1 || d.Cores < 0 || len(d.Command.Arguments) < 3 {
-					t.Errorf("%+v", d)
-				}
+				assert.GreaterOrEqual(t, d.Mem, int32(1))
+				require.GreaterOrEqual(t, d.Cores, int32(0))
+				assert.GreaterOrEqual(t, len(d.Command.Arguments), 3)
 				return
 			}
 		}
 		var r *requestError
-		if !errors.As(err, &r) || strings.Contains(r.text, "\n\t") {
-			t.Errorf("%T: %v", err, err)
-		}
+		require.ErrorAs(t, err, &r)
+		assert.NotContains(t, r.text, "\n\t")
 	})
 }

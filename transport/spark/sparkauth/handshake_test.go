@@ -3,7 +3,6 @@ package sparkauth
 import (
 	"bytes"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -12,6 +11,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/frame"
 )
@@ -58,9 +60,9 @@ func TestClientUnderstandsSparksResponses(t *testing.T) {
 		"closed":                        {engine, nil, ErrHungUp},
 		"closed, TLS":                   {Config{ClientTLS: &tls.Config{ServerName: "h"}}, nil, ErrHungUp},
 	} {
-		if _, nc, err := replay(t, tc.cfg, true, slices.Concat(tc.input...), nil); !errors.Is(err, tc.want) || !nc.closed {
-			t.Errorf("%s: %v, want %v; closed %v", name, err, tc.want, nc.closed)
-		}
+		_, nc, err := replay(t, tc.cfg, true, slices.Concat(tc.input...), nil)
+		assert.ErrorIs(t, err, tc.want, name)
+		assert.True(t, nc.closed, "%s: nc.closed", name)
 	}
 }
 
@@ -94,9 +96,10 @@ func TestServerBoundsAnUnauthenticatedPeer(t *testing.T) {
 		"large TLS hello":    {Config{ServerTLS: &tls.Config{}}, bytes.Repeat(record, 16), maxAccepted},
 	} {
 		_, nc, err := replay(t, tc.cfg, false, tc.input, nil)
-		if read := len(tc.input) - nc.in.Len(); err == nil || !nc.closed || read > tc.maxRead {
-			t.Errorf("%s: %v after %d bytes; closed %v", name, err, read, nc.closed)
-		}
+		read := len(tc.input) - nc.in.Len()
+		require.Error(t, err, name)
+		assert.True(t, nc.closed, "%s: nc.closed", name)
+		assert.LessOrEqual(t, read, tc.maxRead, name)
 	}
 }
 
@@ -112,9 +115,7 @@ func TestClientTimesOut(t *testing.T) {
 }
 
 func TestConfigPrintsNoSecret(t *testing.T) {
-	if got := fmt.Sprintf("%v|%+v", sasl, &fallback); got != "SASL|AuthEngine 1 with AES/CTR/NoPadding or SASL" {
-		t.Error(got)
-	}
+	assert.Equal(t, "SASL|AuthEngine 1 with AES/CTR/NoPadding or SASL", fmt.Sprintf("%v|%+v", sasl, &fallback))
 }
 
 // fuzzHandshake feeds arbitrary bytes to one side. Fresh random values keep any recorded input from yielding a frame.
@@ -128,9 +129,8 @@ func fuzzHandshake(f *testing.F, client bool) {
 		if err == nil {
 			_, err = frame.NewReader(c).Next()
 		}
-		if err == nil || bytes.Contains(nc.out.Bytes(), []byte(cfg.Secret)) {
-			t.Errorf("error %v after sending %q", err, nc.out.Bytes())
-		}
+		require.Error(t, err)
+		assert.NotContains(t, string(nc.out.Bytes()), cfg.Secret)
 	})
 }
 
@@ -140,9 +140,8 @@ func FuzzClient(f *testing.F) { fuzzHandshake(f, true) }
 func sealGCM(t testing.TB, key, plain []byte) []byte {
 	t.Helper()
 	var sealed bytes.Buffer
-	if _, err := (gcmWriter{&sealed, key}).Write(plain); err != nil {
-		t.Fatal(err)
-	}
+	_, err := (gcmWriter{&sealed, key}).Write(plain)
+	require.NoError(t, err)
 	return sealed.Bytes()
 }
 
@@ -151,16 +150,13 @@ func TestGCMSegments(t *testing.T) {
 	for size, segments := range map[int]int{1: 1, 32752: 1, 32753: 2, 2 * 32752: 2, 150_000: 5} {
 		plain := bytes.Repeat([]byte("0123456"), size)[:size]
 		sealed := sealGCM(t, key, plain)
-		if want := 32 + size + 16*segments; len(sealed) != want {
-			t.Errorf("%d bytes take %d, want %d", size, len(sealed), want)
-		}
+		assert.Len(t, sealed, 32+size+16*segments, "%d bytes take", size)
 		r := &gcmReader{r: bytes.NewReader(slices.Concat(sealed, sealed)), key: key}
-		if got, err := io.ReadAll(r); err != nil || !bytes.Equal(got, slices.Concat(plain, plain)) {
-			t.Errorf("%d bytes twice: read %d, %v", size, len(got), err)
-		}
-		if r.plain != nil || r.message != nil {
-			t.Errorf("%d bytes: the idle reader holds memory", size)
-		}
+		got, err := io.ReadAll(r)
+		require.NoError(t, err, "%d bytes twice", size)
+		assert.Equal(t, slices.Concat(plain, plain), got, "%d bytes twice", size)
+		assert.Nil(t, r.plain, "%d bytes: the idle reader holds memory", size)
+		assert.Nil(t, r.message, "%d bytes: the idle reader holds memory", size)
 	}
 }
 
@@ -170,9 +166,9 @@ func TestGCMMessageWithoutSegmentsIsSkipped(t *testing.T) {
 	empty := slices.Clone(sealed[:gcmHeaderSize(key)])
 	empty[lengthSize-1] = byte(len(empty))
 	r := &gcmReader{r: bytes.NewReader(slices.Concat(sealed, empty, empty, sealed)), key: key}
-	if got, err := io.ReadAll(r); err != nil || string(got) != "frameframe" {
-		t.Errorf("read %q, %v", got, err)
-	}
+	got, err := io.ReadAll(r)
+	require.NoError(t, err)
+	assert.Equal(t, "frameframe", string(got))
 }
 
 func FuzzGCMReader(f *testing.F) {

@@ -5,7 +5,6 @@ import (
 	"encoding/base64"
 	"encoding/hex"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"io"
 	"net"
@@ -13,6 +12,9 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/frame"
 )
@@ -41,9 +43,8 @@ func loadVectors(t testing.TB) (vectors []vector) {
 	if err == nil {
 		err = json.Unmarshal(data, &vectors)
 	}
-	if err != nil || len(vectors) != 24 {
-		t.Fatalf("%d vectors, %v", len(vectors), err)
-	}
+	require.NoError(t, err)
+	require.Len(t, vectors, 24)
 	return vectors
 }
 
@@ -72,15 +73,11 @@ func (v vector) random(t testing.TB, client bool) []byte {
 	if v.Proto == "SASL" {
 		name := map[bool]string{true: "cnonce", false: "nonce"}[client]
 		nonce, err := base64.StdEncoding.DecodeString(parseDirectives(v.Msgs[2])[name])
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		return nonce
 	}
 	fields, err := decodeMessage(v.Msgs[map[bool]int{true: 0, false: 1}[client]], tagEngine, 3)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return slices.Concat([]byte(v.PrivateKey), fields[1], fields[2][:gcmNonceSize])
 }
 
@@ -124,12 +121,9 @@ func TestRecordedHandshakes(t *testing.T) {
 		for _, client := range roles {
 			t.Run(fmt.Sprintf("%d %v client=%v", i, v.config(), client), func(t *testing.T) {
 				c, nc, err := replay(t, v.config(), client, append(v.frames(!client), v.CipherIn...), v.random(t, client))
-				if err != nil {
-					t.Fatal(err)
-				}
-				if want := v.frames(client); !bytes.Equal(nc.out.Bytes(), want) {
-					t.Errorf("sent\n%q\nwant\n%q", nc.out.Bytes(), want)
-				}
+				require.NoError(t, err)
+				want := v.frames(client)
+				assert.Equal(t, want, nc.out.Bytes(), "sent")
 				if plain, err := io.ReadAll(c); err != nil || !bytes.Equal(plain, v.PlainIn) {
 					t.Errorf("read %x, %v; want %x", plain, err, v.PlainIn)
 				}
@@ -154,9 +148,8 @@ func TestSASLEncryptionIsRefusedByName(t *testing.T) {
 	for _, v := range loadVectors(t) {
 		if v.legacy() {
 			_, nc, err := replay(t, v.config(), false, v.frames(true), v.random(t, false))
-			if !errors.Is(err, ErrSASLEncryption) || !bytes.Contains(nc.out.Bytes(), []byte("spark.network.crypto.enabled")) {
-				t.Errorf("%s: %v; sent %q", v.Cipher, err, nc.out.Bytes())
-			}
+			assert.ErrorIs(t, err, ErrSASLEncryption, "%s", v.Cipher)
+			assert.Contains(t, string(nc.out.Bytes()), "spark.network.crypto.enabled", "%s", v.Cipher)
 		}
 	}
 }

@@ -4,9 +4,11 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
-	"reflect"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/javaser"
@@ -38,34 +40,24 @@ func readCaptures(t testing.TB, prefix string, atLeast int) []capture {
 	for dir, version := range map[string]WireVersion{prefix + "3.5.9": WireB, prefix + "4.3.0": WireE,
 		prefix + "3.5.9-scala2.13": WireG} {
 		files, err := filepath.Glob(filepath.Join("testdata", dir, "*.bin"))
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, file := range files {
 			raw, err := os.ReadFile(file)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			f, err := frame.NewReader(bytes.NewReader(raw)).Next()
-			if err != nil {
-				t.Fatalf("%s: %v", file, err)
-			}
+			require.NoError(t, err, file)
 			c := capture{
 				file: strings.TrimSuffix(filepath.Base(file), ".bin"), version: version, frame: f, stream: f.Body,
 			}
 			if f.Type != frame.RPCResponse {
 				req, err := frame.ParseRequest(f.Body)
-				if err != nil {
-					t.Fatalf("%s: %v", file, err)
-				}
+				require.NoError(t, err, file)
 				c.stream = req.Content
 			}
 			out = append(out, c)
 		}
 	}
-	if len(out) < atLeast {
-		t.Fatalf("only %d recordings found", len(out))
-	}
+	require.GreaterOrEqual(t, len(out), atLeast)
 	return out
 }
 
@@ -91,12 +83,8 @@ func TestEveryCaptureDecodesToItsMessage(t *testing.T) {
 			t.Errorf("%s/%s: %v", c.version, c.file, err)
 			continue
 		}
-		if d.Msg.MessageName() != c.message() {
-			t.Errorf("%s/%s decoded as %s", c.version, c.file, d.Msg.MessageName())
-		}
-		if !d.WireVersions.Has(c.version) {
-			t.Errorf("%s/%s: identified as %s", c.version, c.file, d.WireVersions)
-		}
+		assert.Equal(t, c.message(), d.Msg.MessageName(), "%s %s", c.version, c.file)
+		assert.True(t, d.WireVersions.Has(c.version), "%s/%s: identified as %s", c.version, c.file, d.WireVersions)
 	}
 }
 
@@ -127,9 +115,7 @@ func TestEncodeMatchesRecordedMaster(t *testing.T) {
 		}
 		count++
 	}
-	if count < 120 {
-		t.Errorf("only %d recordings compared", count)
-	}
+	assert.GreaterOrEqual(t, count, 120)
 }
 
 // Workers, drivers and clients may use other collection classes than Encode does, but the decoded values must be equal.
@@ -137,9 +123,7 @@ func TestRecordingsSurviveRoundTrip(t *testing.T) {
 	same := 0
 	for _, c := range captures(t) {
 		d, err := Decode(c.stream)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		got, err := Encode(d.Msg, c.version)
 		if err != nil {
 			t.Errorf("%s/%s: %v", c.version, c.file, err)
@@ -150,19 +134,14 @@ func TestRecordingsSurviveRoundTrip(t *testing.T) {
 			t.Errorf("%s/%s: %v", c.version, c.file, err)
 			continue
 		}
-		if !reflect.DeepEqual(again.Msg, d.Msg) {
-			t.Errorf("%s/%s: changed in a round trip", c.version, c.file)
-		}
-		if !again.WireVersions.Has(c.version) {
-			t.Errorf("%s/%s: identified as %s after a round trip", c.version, c.file, again.WireVersions)
-		}
+		assert.Equal(t, d.Msg, again.Msg, "%s/%s: changed in a round trip", c.version, c.file)
+		assert.True(t, again.WireVersions.Has(c.version),
+			"%s/%s: identified as %s after a round trip", c.version, c.file, again.WireVersions)
 		if bytes.Equal(got, c.stream) {
 			same++
 		}
 	}
-	if same < 230 {
-		t.Errorf("only %d recordings were reproduced exactly", same)
-	}
+	assert.GreaterOrEqual(t, same, 230, "only %d recordings were reproduced exactly", same)
 }
 
 func firstDifference(a, b []byte) int {
@@ -179,24 +158,19 @@ func TestCatalogueMatchesCaptures(t *testing.T) {
 	absent := make(map[string]bool)
 	for _, c := range captures(t) {
 		g, err := javaser.Decode(c.stream, limits, nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		for _, class := range g.Classes {
 			known := all.of[c.version].classes[class.Name]
 			if known == nil {
 				absent[class.Name] = true
 				continue
 			}
-			if !known.Equal(class) {
-				t.Errorf("%s/%s: descriptor of %s differs from the catalogue", c.version, c.file, class.Name)
-			}
+			assert.True(t, known.Equal(class),
+				"%s/%s: descriptor of %s differs from the catalogue", c.version, c.file, class.Name)
 		}
 	}
 	for name := range absent { // these only occur in payloads
-		if strings.HasPrefix(name, "org.apache.spark.") {
-			t.Errorf("%s is not in any catalogue", name)
-		}
+		assert.NotRegexp(t, `^org\.apache\.spark\.`, name, "%s is not in any catalogue", name)
 	}
 }
 
@@ -222,11 +196,7 @@ func TestWireVersionsAreIdentified(t *testing.T) {
 		{"master-to-worker-ReplyToCheckExistence-Boolean", WireE, AllWireVersions},
 	} {
 		d, err := Decode(find(t, tt.file, tt.version).stream)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if d.WireVersions != tt.want {
-			t.Errorf("%s of %s: identified as %s, want %s", tt.file, tt.version, d.WireVersions, tt.want)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, tt.want, d.WireVersions, "%s of %s", tt.file, tt.version)
 	}
 }

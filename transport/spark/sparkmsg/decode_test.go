@@ -3,13 +3,14 @@ package sparkmsg
 import (
 	"bytes"
 	"encoding/binary"
-	"errors"
 	"math/rand"
-	"reflect"
 	"runtime"
 	"strconv"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/javaser"
@@ -23,13 +24,11 @@ func TestUnknownMessageIsNamed(t *testing.T) {
 		"":                  nil,
 	} {
 		stream, err := javaser.Encode(root, limits)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		_, err = Decode(stream)
-		if u := (*UnknownClassError)(nil); !errors.As(err, &u) || u.Class != class {
-			t.Errorf("%q: %v", class, err)
-		}
+		u := (*UnknownClassError)(nil)
+		require.ErrorAs(t, err, &u)
+		assert.Equal(t, class, u.Class)
 	}
 }
 
@@ -37,14 +36,12 @@ func TestDescriptorOfAnUnknownReleaseIsNamed(t *testing.T) {
 	stream := append([]byte(nil), find(t, "worker-to-master-Heartbeat", WireB).stream...)
 	const class = "org.apache.spark.rpc.RpcAddress"
 	at := strings.Index(string(stream), class+string([]byte{0xec, 0x0a})) // the name and the start of its SUID
-	if at < 0 {
-		t.Fatal("no RpcAddress in the recording")
-	}
+	require.GreaterOrEqual(t, at, 0, "no RpcAddress in the recording")
 	stream[at+len(class)] ^= 1
 	_, err := Decode(stream)
-	if i := (*IncompatibleClassError)(nil); !errors.As(err, &i) || i.Class != class {
-		t.Errorf("%v", err)
-	}
+	i := (*IncompatibleClassError)(nil)
+	require.ErrorAs(t, err, &i)
+	assert.Equal(t, class, i.Class)
 }
 
 func TestMixedWireVersionsAreRejected(t *testing.T) {
@@ -53,13 +50,11 @@ func TestMixedWireVersionsAreRejected(t *testing.T) {
 	ref := (&builder{cat: e}).endpointRef(EndpointRef{Name: "Worker"})
 	m.Set("worker", javaser.Ref(ref))
 	stream, err := javaser.Encode(m, limits)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	_, err = Decode(stream)
-	if i := (*IncompatibleClassError)(nil); !errors.As(err, &i) || i.WireVersions.IsEmpty() {
-		t.Errorf("%v", err)
-	}
+	i := (*IncompatibleClassError)(nil)
+	require.ErrorAs(t, err, &i)
+	assert.False(t, i.WireVersions.IsEmpty(), "i.WireVersions.IsEmpty()")
 }
 
 // Java 8's StackTraceElement has fewer fields than the one in the catalogues, but the same serialVersionUID.
@@ -73,30 +68,24 @@ func TestExceptionsOfAnOlderJDKPass(t *testing.T) {
 	e := b.exception(Exception{Message: "old"}).(*javaser.Object)
 	field(e, "stackTrace").Ref.(*javaser.Array).Refs = []javaser.Node{javaser.New(element)}
 	stream, err := Encode(&DriverStateChanged{DriverID: "d", Exception: &Exception{Graph: e}}, WireB)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	d, err := Decode(stream)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := d.Msg.(*DriverStateChanged).Exception; got.Message != "old" || got.Class != "java.lang.Exception" ||
-		got.Error() != "java.lang.Exception: old" {
-		t.Errorf("%+v", got)
-	}
+	require.NoError(t, err)
+	got := d.Msg.(*DriverStateChanged).Exception
+	assert.Equal(t, "old", got.Message)
+	assert.Equal(t, "java.lang.Exception", got.Class)
+	assert.Equal(t, "java.lang.Exception: old", got.Error())
 }
 
 // The exception that a worker reports for a missing jar holds the file name outside detailMessage.
 func TestFileSystemExceptionMessage(t *testing.T) {
 	for _, version := range []WireVersion{WireB, WireE} {
 		d, err := Decode(find(t, "worker-to-master-DriverStateChanged-3", version).stream)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		got := d.Msg.(*DriverStateChanged).Exception
-		if got == nil || got.Class != "java.nio.file.NoSuchFileException" || !strings.HasSuffix(got.Message, ".jar") {
-			t.Errorf("%s: %+v", version, got)
-		}
+		require.NotNil(t, got, "%s", version)
+		assert.Equal(t, "java.nio.file.NoSuchFileException", got.Class, "%s", version)
+		assert.Regexp(t, `\.jar$`, got.Message, "%s", version)
 	}
 	sig := &javaser.String{Value: "Ljava/lang/String;"}
 	parent := loadCatalogues().of[WireB].classes["java.lang.Exception"]
@@ -113,43 +102,31 @@ func TestFileSystemExceptionMessage(t *testing.T) {
 		for k, v := range set {
 			o.Set(k, javaser.Value{Ref: &javaser.String{Value: v}})
 		}
-		if got := newRecord(o).throwable().Message; got != want {
-			t.Errorf("fields %v: message %q, want %q", set, got, want)
-		}
+		assert.Equal(t, want, newRecord(o).throwable().Message, "fields %v: message", set)
 	}
 }
 
 func TestDataAfterTheMessageIsAnError(t *testing.T) {
 	stream := append([]byte(nil), find(t, "worker-to-master-Heartbeat", WireB).stream...)
-	if _, err := Decode(append(stream, 0x70)); !errors.Is(err, javaser.ErrTrailing) {
-		t.Errorf("%v", err)
-	}
+	_, err := Decode(append(stream, 0x70))
+	assert.ErrorIs(t, err, javaser.ErrTrailing)
 }
 
 func TestDriverWithoutIDAcknowledgesWithNull(t *testing.T) {
 	stream, err := Encode(&MasterChangeAcknowledged{}, WireB)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if stream[len(stream)-1] != 0x70 {
-		t.Error("an empty ID was not encoded as null")
-	}
+	require.NoError(t, err)
+	assert.EqualValues(t, 0x70, stream[len(stream)-1], "an empty ID was not encoded as null")
 }
 
 func TestRPCFailureRoundTrip(t *testing.T) {
 	for version := WireA; version < wireEnd; version++ {
 		stream, err := Encode(&RpcFailure{Message: "Could not find AppClient."}, version)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		d, err := Decode(stream)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if want := (&RpcFailure{Class: "java.lang.Exception",
-			Message: "Could not find AppClient."}); !reflect.DeepEqual(d.Msg, want) {
-			t.Errorf("%s: %+v", version, d.Msg)
-		}
+		require.NoError(t, err)
+		want := (&RpcFailure{Class: "java.lang.Exception",
+			Message: "Could not find AppClient."})
+		assert.Equal(t, want, d.Msg, "%s", version)
 	}
 }
 
@@ -161,9 +138,7 @@ func TestUnexpectedNullsAreRejected(t *testing.T) {
 			"RequestExecutors", "WorkerLatestState", "WorkerSchedulerStateResponse", "RegisterApplication",
 			"DriverStatusResponse"} {
 			stream, err := javaser.Encode(javaser.New(cat.classes[deployMessages+class]), limits)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			_, err = Decode(stream)
 			if !errorHas(err, "sparkmsg: "+deployMessages+class+".") {
 				t.Errorf("%s %s: %v", name, class, err)
@@ -182,9 +157,8 @@ func stateResponse(t *testing.T, b *builder, field string, one javaser.Node, tim
 	f := b.object(deployMessages+"WorkerSchedulerStateResponse").ref("driverResponses", b.list(nil)).
 		ref("execResponses", b.list(nil)).str("id", "w")
 	stream, err := javaser.Encode(f.ref(field, b.list(list)).node(), limits)
-	if err != nil || b.err != nil {
-		t.Fatal(err, b.err)
-	}
+	require.NoError(t, err)
+	require.NoError(t, b.err)
 	return stream
 }
 
@@ -236,9 +210,8 @@ func TestRepeatedReferencesDoNotMultiply(t *testing.T) {
 			if !errorHas(err, "sparkmsg: ") || !errorHas(err, c.reason) {
 				t.Errorf("%d bytes: %v", len(in), err)
 			}
-			if most := uint64(64*len(in) + 128*maxElements); used > most {
-				t.Errorf("a stream of %d bytes allocated %d, want at most %d", len(in), used, most)
-			}
+			assert.LessOrEqual(t, used, uint64(64*len(in)+128*maxElements),
+				"a stream of %d bytes allocated %d", len(in), used)
 		})
 	}
 }
@@ -317,13 +290,10 @@ func TestCorruptFramesNeitherPanicNorOverallocate(t *testing.T) {
 		if err != nil {
 			rejected++
 		}
-		if limit := uint64(64*len(raw) + 128<<10); used > limit {
-			t.Fatalf("%s/%s: a corrupt frame of %d bytes allocated %d", c.version, c.file, len(raw), used)
-		}
+		require.LessOrEqual(t, used, uint64(64*len(raw)+128<<10),
+			"%s/%s: a corrupt frame of %d bytes allocated %d", c.version, c.file, len(raw), used)
 	}
-	if rejected < 5_000 {
-		t.Errorf("only %d corrupt frames were rejected", rejected)
-	}
+	assert.GreaterOrEqual(t, rejected, 5_000, "only %d corrupt frames were rejected", rejected)
 }
 
 func FuzzDecode(f *testing.F) {
@@ -340,9 +310,8 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			return // for example a Command with unread fields and no graph
 		}
-		if _, err := Decode(again); err != nil {
-			t.Fatalf("%s in wire version %s cannot be decoded after encoding: %v", d.Msg.MessageName(), version, err)
-		}
+		_, err = Decode(again)
+		require.NoError(t, err, "%s in wire version %s cannot be decoded after encoding", d.Msg.MessageName(), version)
 	})
 }
 

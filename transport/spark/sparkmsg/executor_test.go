@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/spark/javaser"
 )
 
@@ -35,12 +38,9 @@ func TestExecutorRecordingsAreReproduced(t *testing.T) {
 			want = "Boolean"
 		}
 		got := strings.TrimPrefix(reflect.TypeOf(d.Msg).Elem().Name(), "Executor")
-		if got = strings.ReplaceAll(got, "RegisteredBlockManager", "BlockManagerId"); got != want {
-			t.Errorf("%s decoded as %s", name, got)
-		}
-		if !d.WireVersions.Has(c.version) {
-			t.Errorf("%s: identified as %s", name, d.WireVersions)
-		}
+		got = strings.ReplaceAll(got, "RegisteredBlockManager", "BlockManagerId")
+		assert.Equal(t, want, got, name)
+		assert.True(t, d.WireVersions.Has(c.version), "%s: identified as %s", name, d.WireVersions)
 		if readOnly[c.file] {
 			continue
 		}
@@ -60,9 +60,7 @@ func TestExecutorRecordingsAreReproduced(t *testing.T) {
 		}
 		same++
 	}
-	if same < 24 {
-		t.Errorf("only %d recordings were reproduced exactly", same)
-	}
+	assert.GreaterOrEqual(t, same, 24, "only %d recordings were reproduced exactly", same)
 }
 
 // unshareEmptyStrings gives each empty property value of a recorded SparkAppConfig its own instance. The recorded JVM
@@ -70,22 +68,16 @@ func TestExecutorRecordingsAreReproduced(t *testing.T) {
 func unshareEmptyStrings(t testing.TB, stream []byte) []byte {
 	t.Helper()
 	root, _, err := decodeGraph(stream, limits)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	items, reason := readSeq(field(root.(*javaser.Object), "sparkProperties").Ref)
-	if reason != "" {
-		t.Fatal(reason)
-	}
+	require.Empty(t, reason)
 	for _, n := range items {
 		if stringOf(field(n.(*javaser.Object), "_2").Ref) == "" {
 			n.(*javaser.Object).Set("_2", javaser.Str(""))
 		}
 	}
 	out, err := javaser.Encode(root, limits)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return out
 }
 
@@ -93,9 +85,7 @@ func TestDecodeExecutorRecordings(t *testing.T) {
 	for _, version := range []WireVersion{WireB, WireE} {
 		decode := func(file string) Message {
 			d, err := Decode(findExecutor(t, file, version).stream)
-			if err != nil {
-				t.Fatalf("%s/%s: %v", version, file, err)
-			}
+			require.NoError(t, err, "%s/%s", version, file)
 			return d.Msg
 		}
 		r := decode("executor-to-driver-RegisterExecutor").(*RegisterExecutor)
@@ -112,34 +102,24 @@ func TestDecodeExecutorRecordings(t *testing.T) {
 			t.Errorf("%s: %+v", version, b)
 		}
 		h := decode("executor-to-driver-Heartbeat").(*ExecutorHeartbeat)
-		if h.ExecutorID != "0" {
-			t.Errorf("%s: %+v", version, h)
-		}
-		if h := decode("executor-to-driver-Heartbeat-2").(*ExecutorHeartbeat); h.ExecutorID == "" {
-			t.Errorf("%s: %+v", version, h)
-		}
+		assert.Equal(t, "0", h.ExecutorID, "%s", version)
+		assert.NotEmpty(t, decode("executor-to-driver-Heartbeat-2").(*ExecutorHeartbeat).ExecutorID, "%s", version)
 		x := decode("executor-to-driver-RemoveExecutor").(*RemoveExecutor)
-		if x.Reason != "Finished decommissioning" || x.ReasonClass != "org.apache.spark.scheduler.ExecutorLossReason" {
-			t.Errorf("%s: %+v", version, x)
-		}
+		assert.Equal(t, "Finished decommissioning", x.Reason, "%s", version)
+		assert.Equal(t, "org.apache.spark.scheduler.ExecutorLossReason", x.ReasonClass, "%s", version)
 		c := decode("driver-to-executor-SparkAppConfig").(*SparkAppConfig)
-		if len(c.SparkProperties) != 20 || c.IOEncryptionKey != nil || c.LogLevel != nil ||
-			c.ResourceProfile.MemoryPerExecutorMB() != 512 {
-			t.Errorf("%s: %+v", version, c)
-		}
+		assert.Len(t, c.SparkProperties, 20, "%s", version)
+		assert.Nil(t, c.IOEncryptionKey, "%s", version)
+		assert.Nil(t, c.LogLevel, "%s", version)
+		assert.EqualValues(t, 512, c.ResourceProfile.MemoryPerExecutorMB(), "%s", version)
 		dump := decode("executor-to-driver-ThreadDump").(*ThreadDump)
-		if dump.Threads < 16 {
-			t.Errorf("%s: %d threads", version, dump.Threads)
-		}
+		assert.GreaterOrEqual(t, dump.Threads, 16, "%s: threads", version)
 	}
 	d, err := Decode(findExecutor(t, "driver-to-executor-RpcFailure", WireE).stream)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if f := d.Msg.(*RpcFailure); f.Message != "Duplicate executor ID: 0" ||
-		f.Class != "java.lang.IllegalStateException" {
-		t.Errorf("%+v", f)
-	}
+	require.NoError(t, err)
+	f := d.Msg.(*RpcFailure)
+	assert.Equal(t, "Duplicate executor ID: 0", f.Message)
+	assert.Equal(t, "java.lang.IllegalStateException", f.Class)
 }
 
 // executorSamples returns one of each encodable message between executors and drivers.
@@ -179,12 +159,9 @@ func TestExecutorRoundTripInEveryWireVersion(t *testing.T) {
 				t.Errorf("%s %s: %v", version, msg.MessageName(), err)
 				continue
 			}
-			if !d.WireVersions.Has(version) {
-				t.Errorf("%s %s: identified as %s", version, msg.MessageName(), d.WireVersions)
-			}
-			if got := dropExecutorGraphs(d.Msg); !reflect.DeepEqual(got, msg) {
-				t.Errorf("%s: %+v became %+v", version, msg, got)
-			}
+			assert.True(t, d.WireVersions.Has(version),
+				"%s %s: identified as %s", version, msg.MessageName(), d.WireVersions)
+			assert.Equal(t, msg, dropExecutorGraphs(d.Msg), "%s", version)
 		}
 	}
 }
@@ -208,46 +185,33 @@ func TestUnsupportedExecutorMessages(t *testing.T) {
 		{&ForWireVersion{Message: &StopExecutor{}}, WireE},
 	} {
 		_, err := Encode(tt.msg, tt.version)
-		if !errorHas(err, "sparkmsg: encode ") {
-			t.Errorf("%T for %s: %v", tt.msg, tt.version, err)
-		}
+		assert.True(t, errorHas(err, "sparkmsg: encode "), "%T for %s: %v", tt.msg, tt.version, err)
 	}
 }
 
 // An executor's messages do not distinguish Spark 4.1 from 4.3, but the responses to RetrieveSparkAppConfig differ.
 func TestForWireVersionOverridesSet(t *testing.T) {
 	msg := &SparkAppConfig{SparkProperties: []Property{{"k", "v"}}}
-	if _, err := EncodeAny(msg, SetOf(WireD, WireE)); !errorHas(err, "differs within") {
-		t.Errorf("got %v, want an error for differing encodings", err)
-	}
+	_, err := EncodeAny(msg, SetOf(WireD, WireE))
+	assert.True(t, errorHas(err, "differs within"), "got %v, want an error for differing encodings", err)
 	got, err := EncodeAny(&ForWireVersion{Message: msg, WireVersion: WireE}, SetOf(WireC, WireD, WireE))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if want, err := Encode(msg, WireE); err != nil || !bytes.Equal(got, want) {
-		t.Errorf("%v", err)
-	}
+	require.NoError(t, err)
+	want, err := Encode(msg, WireE)
+	require.NoError(t, err)
+	assert.Equal(t, want, got)
 }
 
 // Releases of 3.3 before 3.3.3 have no isReRegister.
 func TestRegisterBlockManagerOfAnEarlyReleaseIsRead(t *testing.T) {
 	root, _, err := decodeGraph(findExecutor(t, "executor-to-driver-RegisterBlockManager", WireB).stream, limits)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	o := root.(*javaser.Object)
-	if first := o.Class.Fields[0].Name; first != "isReRegister" {
-		t.Fatalf("the first field is %s", first)
-	}
+	require.Equal(t, "isReRegister", o.Class.Fields[0].Name, "the first field")
 	early := javaser.NewClass(o.Class.Name, 77, o.Class.Flags, o.Class.Fields[1:], nil)
 	stream, err := javaser.Encode(&javaser.Object{Class: early, Fields: o.Fields[1:]}, limits)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	d, err := Decode(stream)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if m := d.Msg.(*RegisterBlockManager); m.ID.ExecutorID != "0" || !d.WireVersions.Has(WireB) {
 		t.Errorf("%+v, wire versions %s", m, d.WireVersions)
 	}
@@ -273,13 +237,9 @@ func TestBlockManagerIDWithWrongContentIsRefused(t *testing.T) {
 			o.Annotations = []javaser.Annotation{{Class: class, Items: items}}
 		}
 		stream, err := javaser.Encode(o, limits)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		_, err = Decode(stream)
-		if valid := name == "two halves" || name == "topology" || name == "valid"; valid != (err == nil) {
-			t.Errorf("%s: %v", name, err)
-		}
+		assert.Equal(t, err == nil, name == "two halves" || name == "topology" || name == "valid", "%s: %v", name, err)
 	}
 }
 
@@ -293,12 +253,10 @@ func TestMapsOfUnknownClassesReadAsEmpty(t *testing.T) {
 		o.Set("attributes", javaser.Ref(alien))
 		o.Set("logUrls", javaser.Ref(nil))
 		stream, err := javaser.Encode(o, limits)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if d, err := Decode(stream); err != nil || d.Msg.(*RegisterExecutor).ExecutorID != "1" {
-			t.Errorf("%s: %v", version, err)
-		}
+		require.NoError(t, err)
+		d, err := Decode(stream)
+		require.NoError(t, err, "%s", version)
+		assert.Equal(t, "1", d.Msg.(*RegisterExecutor).ExecutorID, "%s", version)
 	}
 }
 
@@ -308,9 +266,7 @@ func FuzzExecutorMessage(f *testing.F) {
 	}
 	for _, msg := range executorSamples(WireD) {
 		stream, err := Encode(msg, WireD)
-		if err != nil {
-			f.Fatal(err)
-		}
+		require.NoError(f, err)
 		f.Add(stream)
 	}
 	f.Fuzz(func(t *testing.T, stream []byte) {
@@ -323,8 +279,7 @@ func FuzzExecutorMessage(f *testing.F) {
 		if err != nil {
 			return // for example a thread dump
 		}
-		if _, err := Decode(again); err != nil {
-			t.Fatalf("%s in wire version %s cannot be decoded after encoding: %v", d.Msg.MessageName(), version, err)
-		}
+		_, err = Decode(again)
+		require.NoError(t, err, "%s in wire version %s cannot be decoded after encoding", d.Msg.MessageName(), version)
 	})
 }

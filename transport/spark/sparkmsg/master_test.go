@@ -2,7 +2,6 @@ package sparkmsg
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -10,6 +9,9 @@ import (
 	"slices"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/javaser"
 )
@@ -20,15 +22,11 @@ var recordedMasters = map[string]WireVersion{"testdata/master-3.5.9": WireB, "te
 func readFiles(t testing.TB, pattern string) map[string][]byte {
 	t.Helper()
 	paths, _ := filepath.Glob(pattern)
-	if len(paths) == 0 {
-		t.Fatalf("no file matches %s", pattern)
-	}
+	require.NotEmpty(t, paths, "no file matches %s", pattern)
 	files := map[string][]byte{}
 	for _, path := range paths {
 		raw, err := os.ReadFile(path)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		files[filepath.Base(path)] = raw
 	}
 	return files
@@ -37,9 +35,7 @@ func readFiles(t testing.TB, pattern string) map[string][]byte {
 func decodeState(t *testing.T, stream []byte) *MasterStateResponse {
 	t.Helper()
 	d, err := DecodeLarge(stream)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return d.Msg.(*MasterStateResponse)
 }
 
@@ -72,9 +68,8 @@ func TestRecordedStateEqualsRecordedStore(t *testing.T) {
 	for dir, version := range recordedMasters {
 		answers := readFiles(t, dir+"/*.bin")
 		state := decodeState(t, answers["master-state.bin"])
-		if state.Status != MasterAlive || state.WireVersions != SetOf(version) {
-			t.Errorf("%s: leader is %s with wire versions %s", dir, state.Status, state.WireVersions)
-		}
+		assert.Equal(t, MasterAlive, state.Status, dir)
+		assert.Equal(t, SetOf(version), state.WireVersions, dir)
 		if !slices.ContainsFunc(state.Workers, func(w WorkerInfo) bool {
 			return len(w.Resources) == 1 && w.Resources[0].Name == "gpu" && len(w.Resources[0].Addresses) == 3
 		}) && version == WireE {
@@ -90,9 +85,7 @@ func TestRecordedStateEqualsRecordedStore(t *testing.T) {
 			if err != nil || !versions.Has(version) {
 				t.Fatalf("%s: wire versions %s, %v", key, versions, err)
 			}
-			if !reflect.DeepEqual(withoutGraphs(entry), live[key]) {
-				t.Errorf("%s:\nstored %+v\n  live %+v", key, entry, live[key])
-			}
+			assert.Equal(t, live[key], withoutGraphs(entry), "%s:\nstored %+v\n  live", key, entry)
 		}
 	}
 }
@@ -101,13 +94,9 @@ func TestEncodedEntriesHaveSparksDescriptors(t *testing.T) {
 	for dir, version := range recordedMasters {
 		for key, raw := range readFiles(t, dir+"/store/*") {
 			entry, _, err := DecodeEntry(raw)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			encoded, err := EncodeEntry(entry, version)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			want, _, _ := decodeGraph(raw, limits)
 			got, _, err := decodeGraph(encoded, limits)
 			if err != nil || !got.(*javaser.Object).Class.Equal(want.(*javaser.Object).Class) {
@@ -144,19 +133,15 @@ func TestMasterStateRoundTripInEveryWireVersion(t *testing.T) {
 	for version := WireA; version < wireEnd; version++ {
 		want := testState(version, 2)
 		stream, err := Encode(want, version)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		got := decodeState(t, stream)
 		want.WireVersions = got.WireVersions
 		for key, entry := range entriesOf(got) {
 			raw, err := EncodeEntry(entry, version)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if again, _, err := DecodeEntry(raw); err != nil || !reflect.DeepEqual(withoutGraphs(again), entry) {
-				t.Errorf("%s %s: %+v, %v", version, key, again, err)
-			}
+			require.NoError(t, err)
+			again, _, err := DecodeEntry(raw)
+			require.NoError(t, err, "%s %s: %+v", version, key, again)
+			assert.Equal(t, entry, withoutGraphs(again), "%s %s: %+v", version, key, again)
 		}
 		if !got.WireVersions.Has(version) || !reflect.DeepEqual(got, want) {
 			t.Errorf("%s:\n got %+v\nwant %+v", version, got, want)
@@ -168,40 +153,31 @@ func TestRequestsToSparksMasterDependOnlyOnScala(t *testing.T) {
 	for _, msg := range []Message{&RequestMasterState{}, &RevokedLeadership{}} {
 		for _, versions := range []WireVersionSet{SetOf(WireA, WireB), SetOf(WireC, WireD, WireE, WireF, WireG)} {
 			stream, err := EncodeAny(msg, versions)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if d, err := Decode(stream); err != nil || !reflect.DeepEqual(d.Msg, msg) {
-				t.Errorf("%s: %+v, %v", msg.MessageName(), d, err)
-			}
+			require.NoError(t, err)
+			d, err := Decode(stream)
+			require.NoError(t, err, msg.MessageName())
+			assert.Equal(t, msg, d.Msg, msg.MessageName())
 		}
 	}
 }
 
 func TestOnlyDecodeLargeAcceptsALargeState(t *testing.T) {
 	stream, err := Encode(testState(WireE, 10_000), WireE)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := Decode(stream); !errors.Is(err, javaser.ErrLimit) {
-		t.Errorf("Decode: %v", err)
-	}
-	if n := len(decodeState(t, stream).Workers); n != 10_000 {
-		t.Errorf("DecodeLarge: %d workers", n)
-	}
+	require.NoError(t, err)
+	_, err = Decode(stream)
+	assert.ErrorIs(t, err, javaser.ErrLimit, "Decode")
+	assert.Len(t, decodeState(t, stream).Workers, 10_000, "DecodeLarge: workers")
 }
 
 func TestEntryWithAnotherUIDIsRead(t *testing.T) {
 	raw, err := EncodeEntry(&testState(WireB, 1).Workers[0], WireB)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	const workerInfoClass = masterPackage + "WorkerInfo"
 	raw[bytes.Index(raw, []byte(workerInfoClass))+len(workerInfoClass)]++
 	entry, versions, err := DecodeEntry(raw)
-	if err != nil || versions != SetOf(WireB) || entry.Key() != "worker_worker-w0" {
-		t.Errorf("%+v, wire versions %s, %v", entry, versions, err)
-	}
+	require.NoError(t, err, "%+v", entry)
+	assert.Equal(t, SetOf(WireB), versions, "%+v", entry)
+	assert.Equal(t, "worker_worker-w0", entry.Key(), "%+v", entry)
 }
 
 func FuzzDecodeMasterState(f *testing.F) {

@@ -2,11 +2,12 @@ package sparkmsg
 
 import (
 	"bytes"
-	"errors"
-	"reflect"
 	"runtime"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/javaser"
 )
@@ -20,13 +21,9 @@ func TestLaunchFromStoredApplicationMatchesRecording(t *testing.T) {
 		switch c.message() {
 		case "RegisterApplication":
 			d, err := Decode(c.stream)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			payload, err := d.Msg.(*RegisterApplication).AppDescription.MarshalPayload()
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			stored[string(payload)] = c.file
 		case "LaunchExecutor":
 			launches = append(launches, c)
@@ -35,121 +32,88 @@ func TestLaunchFromStoredApplicationMatchesRecording(t *testing.T) {
 	matched := 0
 	for _, c := range launches {
 		d, err := Decode(c.stream)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		launch := d.Msg.(*LaunchExecutor)
 		payload, err := launch.AppDesc.MarshalPayload()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if stored[string(payload)] != "" {
 			matched++
 		}
 		again, err := ParseApplicationDescription(payload)
-		if err != nil {
-			t.Fatalf("%s: %v", c.file, err)
-		}
-		if !reflect.DeepEqual(again, launch.AppDesc) {
-			t.Errorf("%s: the description changed in storage", c.file)
-		}
+		require.NoError(t, err, c.file)
+		assert.Equal(t, launch.AppDesc, again, "%s: the description changed in storage", c.file)
 		launch.AppDesc = again
 		got, err := Encode(launch, c.version)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		if !bytes.Equal(got, c.stream) {
 			t.Errorf("%s/%s: bytes differ at %d", c.version, c.file, firstDifference(got, c.stream))
 		}
 	}
-	if matched < 10 {
-		t.Errorf("only %d launches matched a recorded registration", matched)
-	}
+	assert.GreaterOrEqual(t, matched, 10, "only %d launches matched a recorded registration", matched)
 }
 
 func TestLaunchFromStoredDriverMatchesRecording(t *testing.T) {
 	for _, c := range captures(t) {
 		d, err := Decode(c.stream)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		switch m := d.Msg.(type) {
 		case *LaunchDriver:
 			payload, err := m.DriverDesc.MarshalPayload()
-			if err != nil {
-				t.Fatal(err)
-			}
-			if m.DriverDesc, err = ParseDriverDescription(payload); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
+			m.DriverDesc, err = ParseDriverDescription(payload)
+			require.NoError(t, err)
 		default:
 			continue
 		}
-		if got, err := Encode(d.Msg, c.version); err != nil || !bytes.Equal(got, c.stream) {
-			t.Errorf("%s/%s: differs after storage (%v)", c.version, c.file, err)
-		}
+		got, err := Encode(d.Msg, c.version)
+		require.NoError(t, err, "%s/%s", c.version, c.file)
+		assert.Equal(t, c.stream, got, "%s/%s", c.version, c.file)
 	}
 }
 
 func TestDecodeRecordedApplications(t *testing.T) {
 	for _, version := range []WireVersion{WireB, WireE} {
 		d, err := Decode(find(t, "driver-to-master-RegisterApplication-6", version).stream)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		app := d.Msg.(*RegisterApplication).AppDescription
-		if app.Name != "pi" || app.User != "root" || len(app.Command.Unread) > 0 || app.Command.MainClass == "" ||
-			len(app.Command.Arguments) == 0 || len(app.Command.Environment) == 0 || len(app.Command.JavaOpts) == 0 {
-			t.Errorf("%s: %+v", version, app)
-		}
-		if app.DefaultProfile.MemoryPerExecutorMB() != 512 {
-			t.Errorf("%s: memory %d", version, app.DefaultProfile.MemoryPerExecutorMB())
-		}
-		if driver := d.Msg.(*RegisterApplication).Driver; driver.Name != "AppClient" || driver.Address == nil {
-			t.Errorf("%s: driver %+v", version, driver)
-		}
+		assert.Equal(t, "pi", app.Name, "%s", version)
+		assert.Equal(t, "root", app.User, "%s", version)
+		assert.Empty(t, app.Command.Unread, "%s", version)
+		assert.NotEmpty(t, app.Command.MainClass, "%s", version)
+		assert.NotEmpty(t, app.Command.Arguments, "%s", version)
+		assert.NotEmpty(t, app.Command.Environment, "%s", version)
+		assert.NotEmpty(t, app.Command.JavaOpts, "%s", version)
+		assert.EqualValues(t, 512, app.DefaultProfile.MemoryPerExecutorMB(), "%s: memory", version)
+		driver := d.Msg.(*RegisterApplication).Driver
+		assert.Equal(t, "AppClient", driver.Name, "%s", version)
+		assert.NotNil(t, driver.Address, "%s", version)
 	}
 }
 
 func TestDriversOfSpark4CarryTheirEnvironment(t *testing.T) {
 	d, err := Decode(find(t, "client-to-master-RequestSubmitDriver-4", WireE).stream)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	desc := d.Msg.(*RequestSubmitDriver).DriverDescription
 	want := []EnvVar{{"SPARK_SCALA_VERSION", "2.13"},
 		{"SPARK_BEELINE_OPTS", " -Djline.terminal=jline.UnsupportedTerminal"}, {"SPARK_DAEMON_MEMORY", "384m"}}
-	if !reflect.DeepEqual(desc.Command.Environment, want) || len(desc.Command.Unread) > 0 {
-		t.Errorf("environment %q, unread %q", desc.Command.Environment, desc.Command.Unread)
-	}
+	assert.Equal(t, want, desc.Command.Environment)
+	assert.Empty(t, desc.Command.Unread)
 }
 
 func TestMarshalPayloadRequiresBind(t *testing.T) {
 	app, driver := testApplication(WireB), &DriverDescription{JarURL: "x", Command: testCommand()}
-	if _, err := app.MarshalPayload(); !errors.Is(err, ErrNoGraph) {
-		t.Errorf("unbound application: %v", err)
-	}
-	if err := app.Bind(WireUnknown); err == nil {
-		t.Error("Bind(WireUnknown) succeeded")
-	}
+	_, err := app.MarshalPayload()
+	assert.ErrorIs(t, err, ErrNoGraph, "unbound application")
+	assert.Error(t, app.Bind(WireUnknown), "Bind(WireUnknown) succeeded")
 	for version := WireA; version < wireEnd; version++ {
-		if err := app.Bind(version); err != nil {
-			t.Fatal(err)
-		}
-		if err := driver.Bind(version); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, app.Bind(version))
+		require.NoError(t, driver.Bind(version))
 		payload, err := driver.MarshalPayload()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		back, err := ParseDriverDescription(payload)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if back.JarURL != "x" || !reflect.DeepEqual(back.Command, driver.Command) {
-			t.Errorf("%s: %+v", version, back)
-		}
+		require.NoError(t, err)
+		assert.Equal(t, "x", back.JarURL, "%s", version)
+		assert.Equal(t, driver.Command, back.Command, "%s", version)
 		if versions, err := PayloadWireVersions(payload); err != nil || !versions.Has(version) {
 			t.Errorf("%s: identified as %s, %v", version, versions, err)
 		}
@@ -160,42 +124,30 @@ func TestPayloadOverTheLimitIsRefused(t *testing.T) {
 	big := testApplication(WireE)
 	big.Command.JavaOpts = []string{strings.Repeat("x", MaxPayload)}
 	register := &RegisterApplication{AppDescription: big, Driver: EndpointRef{Name: "AppClient"}}
-	if err := big.Bind(WireE); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, big.Bind(WireE))
 	var tooLarge *PayloadTooLargeError
-	if _, err := big.MarshalPayload(); !errors.As(err, &tooLarge) || tooLarge.Size <= MaxPayload {
-		t.Errorf("MarshalPayload: %v", err)
-	}
-	if _, err := Encode(register, WireE); !errors.As(err, &tooLarge) {
-		t.Errorf("Encode: %v", err)
-	}
+	_, err := big.MarshalPayload()
+	require.ErrorAs(t, err, &tooLarge, "MarshalPayload")
+	assert.Greater(t, tooLarge.Size, MaxPayload)
+	_, err = Encode(register, WireE)
+	assert.ErrorAs(t, err, &tooLarge, "Encode")
 	b := &builder{cat: loadCatalogues().of[WireE], message: "RegisterApplication"}
 	stream, err := javaser.Encode(b.build(register), limits)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := Decode(stream); !errors.As(err, &tooLarge) {
-		t.Errorf("Decode: %v", err)
-	}
-	if _, err := ParseApplicationDescription(make([]byte, MaxPayload+1)); !errors.As(err, &tooLarge) {
-		t.Errorf("ParseApplicationDescription: %v", err)
-	}
+	require.NoError(t, err)
+	_, err = Decode(stream)
+	assert.ErrorAs(t, err, &tooLarge, "Decode")
+	_, err = ParseApplicationDescription(make([]byte, MaxPayload+1))
+	assert.ErrorAs(t, err, &tooLarge, "ParseApplicationDescription")
 }
 
 func TestPayloadOfAnotherClassIsRefused(t *testing.T) {
 	d, err := Decode(find(t, "client-to-master-RequestSubmitDriver", WireB).stream)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	payload, err := d.Msg.(*RequestSubmitDriver).DriverDescription.MarshalPayload()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	var unknown *UnknownClassError
-	if _, err := ParseApplicationDescription(payload); !errors.As(err, &unknown) {
-		t.Errorf("a driver was parsed as an application: %v", err)
-	}
+	_, err = ParseApplicationDescription(payload)
+	assert.ErrorAs(t, err, &unknown, "a driver was parsed as an application")
 }
 
 // An object with the right fields but another class must not be stored and forwarded to workers as a description (S27).
@@ -221,17 +173,11 @@ func TestDescriptionOfAForeignClassIsRefused(t *testing.T) {
 func TestScalaObjectsAreSharedWithThePayload(t *testing.T) {
 	for _, version := range []WireVersion{WireB, WireE} {
 		app := &ApplicationDescription{Name: "a"} // its environment is the empty map
-		if err := app.Bind(version); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, app.Bind(version))
 		stream, err := Encode(&LaunchExecutor{AppDesc: app}, version)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		root, _, err := decodeGraph(stream, limits)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		launch := root.(*javaser.Object)
 		command := field(field(launch, "appDesc").Ref.(*javaser.Object), "command").Ref.(*javaser.Object)
 		if field(launch, "resources").Ref != field(command, "environment").Ref {
@@ -242,29 +188,20 @@ func TestScalaObjectsAreSharedWithThePayload(t *testing.T) {
 
 func TestPackedLaunchEncodesLikeADecodedOne(t *testing.T) {
 	desc := &ApplicationDescription{Name: "app", Command: Command{JavaOpts: []string{"-Da=b"}}}
-	if err := desc.Bind(WireE); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, desc.Bind(WireE))
 	payload, err := desc.MarshalPayload()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	want, err := Encode(&LaunchExecutor{AppDesc: desc}, WireE)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	decodings := 0
 	launch := &LaunchExecutor{AppDesc: PackApplication(payload, func(*ApplicationDescription) { decodings++ })}
 	for range 2 {
-		if got, err := Encode(launch, WireE); err != nil || !bytes.Equal(got, want) {
-			t.Fatalf("encodings differ; error: %v", err)
-		}
+		got, err := Encode(launch, WireE)
+		require.NoError(t, err)
+		require.Equal(t, want, got, "encodings differ")
 		runtime.GC()
 	}
-	if decodings != 2 {
-		t.Errorf("%d decodings, want another one after a garbage collection", decodings)
-	}
-	if _, err := Encode(&LaunchExecutor{AppDesc: PackApplication(payload[:9], nil)}, WireE); err == nil {
-		t.Error("a truncated payload was encoded")
-	}
+	assert.Equal(t, 2, decodings, "decodings, want another one after a garbage collection")
+	_, err = Encode(&LaunchExecutor{AppDesc: PackApplication(payload[:9], nil)}, WireE)
+	assert.Error(t, err, "a truncated payload was encoded")
 }

@@ -3,6 +3,8 @@ package sparkmsg
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func wrapped(args string) []string {
@@ -39,9 +41,7 @@ func TestProgram(t *testing.T) {
 		"no script":         {Command{Arguments: wrapped(submit + " --name")}, Program{submit, "", submit, "a.jar"}},
 	} {
 		d := DriverDescription{JarURL: "a.jar", Command: c.cmd}
-		if got := d.Program(); got != c.want {
-			t.Errorf("%s: got %+v, want %+v", name, got, c.want)
-		}
+		assert.Equal(t, c.want, d.Program(), name)
 	}
 }
 
@@ -49,8 +49,6 @@ func FuzzProgram(f *testing.F) {
 	f.Add("-c spark.app.name=x --name=y -v /a.py 1")
 	f.Fuzz(func(t *testing.T, args string) {
 		d := DriverDescription{Command: Command{Arguments: wrapped(SparkSubmitClass + " " + args)}}
-		if p := d.Program(); p.Name == "" {
-			t.Errorf("%q has no name: %+v", args, p)
-		}
+		assert.NotEmpty(t, d.Program().Name, "%q has no name", args)
 	})
 }

@@ -4,6 +4,9 @@ import (
 	"strconv"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/spark/javaser"
 )
 
@@ -48,13 +51,10 @@ func TestVectorsOfScala212AreReadAtEveryDepth(t *testing.T) {
 	}{{1, 0, 1, 0}, {1, 0, 32, 31}, {1, 5, 20, 7}, {2, 0, 33, 32}, {2, 0, 1000, 500}, {2, 40, 1024, 40},
 		{3, 0, 1025, 1024}, {3, 10, 3000, 2000}} {
 		items, reason := readSeq(vector212(b, tt.depth, tt.from, tt.to, tt.focus))
-		if reason != "" || len(items) != int(tt.to-tt.from) {
-			t.Fatalf("%+v: %d elements, %s", tt, len(items), reason)
-		}
+		require.Empty(t, reason, "%+v", tt)
+		require.Len(t, items, int(tt.to-tt.from), "%+v", tt)
 		for i, n := range items {
-			if want := strconv.Itoa(i + int(tt.from)); n.(*javaser.String).Value != want {
-				t.Fatalf("%+v: element %d is %s", tt, i, n.(*javaser.String).Value)
-			}
+			require.Equal(t, strconv.Itoa(i+int(tt.from)), n.(*javaser.String).Value, "%+v: element %d", tt, i)
 		}
 	}
 }
@@ -72,9 +72,8 @@ func TestInvalidVectorsAreRejected(t *testing.T) {
 	} {
 		v := vector212(b, 1, 0, 10, 0)
 		change(fields{b: b, o: v})
-		if _, reason := readSeq(v); reason == "" {
-			t.Errorf("%s: accepted", name)
-		}
+		_, reason := readSeq(v)
+		assert.NotEmpty(t, reason, "%s: accepted", name)
 	}
 }
 
@@ -102,9 +101,8 @@ func TestMalformedCollectionsAreRefused(t *testing.T) {
 		"proxy without its end": annotated(b13, "scala.collection.generic.DefaultSerializationProxy",
 			&javaser.Block{Data: []byte{255, 255, 255, 255}}),
 	} {
-		if _, reason := readSeq(n); reason == "" {
-			t.Errorf("sequence: %s: accepted", name)
-		}
+		_, reason := readSeq(n)
+		assert.NotEmpty(t, reason, "sequence: %s: accepted", name)
 	}
 	for name, n := range map[string]javaser.Node{
 		"null":             nil,
@@ -114,8 +112,7 @@ func TestMalformedCollectionsAreRefused(t *testing.T) {
 		"non-pair element": annotated(b13, "scala.collection.generic.DefaultSerializationProxy", one, text("x")),
 		"another class":    b12.object("scala.Tuple2").o,
 	} {
-		if _, reason := readMap(n); reason == "" {
-			t.Errorf("map: %s: accepted", name)
-		}
+		_, reason := readMap(n)
+		assert.NotEmpty(t, reason, "map: %s: accepted", name)
 	}
 }

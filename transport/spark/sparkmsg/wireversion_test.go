@@ -1,9 +1,10 @@
 package sparkmsg
 
 import (
-	"bytes"
-	"reflect"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/javaser"
 )
@@ -184,16 +185,11 @@ func TestRoundTripInEveryWireVersion(t *testing.T) {
 				t.Errorf("%s %s: %v", version, msg.MessageName(), err)
 				continue
 			}
-			if got := dropGraphs(d.Msg); !reflect.DeepEqual(got, msg) {
-				t.Errorf("%s %s:\n got %+v\nwant %+v", version, msg.MessageName(), got, msg)
-			}
-			if !d.WireVersions.Has(version) {
-				t.Errorf("%s %s: identified as %s", version, msg.MessageName(), d.WireVersions)
-			}
+			assert.Equal(t, msg, dropGraphs(d.Msg), "%s %s", version, msg.MessageName())
+			assert.True(t, d.WireVersions.Has(version),
+				"%s %s: identified as %s", version, msg.MessageName(), d.WireVersions)
 			g, err := javaser.Decode(stream, limits, nil)
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			for _, c := range g.Classes {
 				known := all.of[version].classes[c.Name]
 				if known == nil && c.Name != uriClass.Name {
@@ -223,38 +219,32 @@ func TestEncodeRefusesIncompleteMessages(t *testing.T) {
 		&LaunchDriver{DriverDesc: &DriverDescription{Command: Command{Unread: []string{"environment"}}}},
 	} {
 		for version := WireA; version < wireEnd; version++ {
-			if _, err := Encode(msg, version); err == nil {
-				t.Errorf("%s was encoded for %s", msg.MessageName(), version)
-			}
+			_, err := Encode(msg, version)
+			assert.Error(t, err, "%s was encoded for %s", msg.MessageName(), version)
 		}
 	}
-	if _, err := Encode(&MasterInStandby{}, WireUnknown); err == nil {
-		t.Error("a message was encoded for WireUnknown")
-	}
+	_, err := Encode(&MasterInStandby{}, WireUnknown)
+	assert.Error(t, err, "a message was encoded for WireUnknown")
 }
 
 func TestBooleanNeedsNoWireVersion(t *testing.T) {
 	want := find(t, "master-to-worker-ReplyToCheckExistence-Boolean", WireB).stream
 	for version := WireUnknown; version < wireEnd; version++ {
-		if got, err := Encode(&Boolean{Value: true}, version); err != nil || !bytes.Equal(got, want) {
-			t.Errorf("wire version %s: %v", version, err)
-		}
+		got, err := Encode(&Boolean{Value: true}, version)
+		require.NoError(t, err, "wire version %s", version)
+		assert.Equal(t, want, got, "wire version %s", version)
 	}
 }
 
 func TestEncodeAnyRejectsAmbiguousEncoding(t *testing.T) {
 	versions := SetOf(WireC, WireD, WireE)
-	if _, err := EncodeAny(&SubmitDriverResponse{Message: "m"}, versions); err != nil {
-		t.Errorf("a reply without reference: %v", err)
-	}
+	_, err := EncodeAny(&SubmitDriverResponse{Message: "m"}, versions)
+	assert.NoError(t, err, "a reply without reference")
 	ref := &EndpointRef{Name: "Master", Address: address("m", 1)}
-	_, err := EncodeAny(&SubmitDriverResponse{Master: ref}, versions)
-	if !errorHas(err, "differs within "+versions.Releases()) {
-		t.Errorf("a reply with reference: %v", err)
-	}
-	if _, err := EncodeAny(&MasterInStandby{}, 0); err == nil {
-		t.Error("a message was encoded for an empty set")
-	}
+	_, err = EncodeAny(&SubmitDriverResponse{Master: ref}, versions)
+	assert.True(t, errorHas(err, "differs within "+versions.Releases()), "a reply with reference: %v", err)
+	_, err = EncodeAny(&MasterInStandby{}, 0)
+	assert.Error(t, err, "a message was encoded for an empty set")
 }
 
 func TestWireVersionForRelease(t *testing.T) {
@@ -267,9 +257,9 @@ func TestWireVersionForRelease(t *testing.T) {
 		"4.3.0-scala2.13": WireE, "4.3.0-scala2.12": WireUnknown, "3.1.3-scala2.13": WireUnknown,
 		"3.2.4-scala2.13": WireUnknown,
 	} {
-		if got, ok := WireVersionForRelease(release); got != want || ok != (want != WireUnknown) {
-			t.Errorf("%q: %s %v, want %s", release, got, ok, want)
-		}
+		got, ok := WireVersionForRelease(release)
+		assert.Equal(t, want, got, "%q", release)
+		assert.Equal(t, want != WireUnknown, ok, "%q", release)
 	}
 }
 
@@ -291,12 +281,8 @@ func TestReleaseName(t *testing.T) {
 		{"4.3.0", SetOf(WireE), SetOf(WireD, WireE), "4.3.0"},
 		{"5.0.0", SetOf(WireE), SetOf(WireE), "5.0.0"},
 	} {
-		if got := WireVersionsForNumber(tt.number); got != tt.possible {
-			t.Errorf("WireVersionsForNumber(%s) = %s, want %s", tt.number, got, tt.possible)
-		}
-		if got := ReleaseName(tt.number, tt.shown); got != tt.want {
-			t.Errorf("ReleaseName(%s, %s) = %s, want %s", tt.number, tt.shown, got, tt.want)
-		}
+		assert.Equal(t, tt.possible, WireVersionsForNumber(tt.number), "WireVersionsForNumber(%s)", tt.number)
+		assert.Equal(t, tt.want, ReleaseName(tt.number, tt.shown), "ReleaseName(%s, %s)", tt.number, tt.shown)
 	}
 }
 
@@ -306,9 +292,8 @@ func TestWireVersionSet(t *testing.T) {
 		s.Highest() != WireD || WireVersionSet(0).Highest() != WireUnknown {
 		t.Errorf("set %s", s)
 	}
-	if both := s.Intersect(SetOf(WireD, WireE)); both != SetOf(WireD) {
-		t.Errorf("intersection %s", both)
-	}
+	both := s.Intersect(SetOf(WireD, WireE))
+	assert.Equal(t, SetOf(WireD), both, "intersection")
 	for _, tt := range []struct{ known, next, want WireVersionSet }{
 		{0, s, s},
 		{s, 0, s},
@@ -316,14 +301,11 @@ func TestWireVersionSet(t *testing.T) {
 		{s, AllWireVersions, s},
 		{s, SetOf(WireE), SetOf(WireE)}, // another program has taken the address
 	} {
-		if got := tt.known.Narrow(tt.next); got != tt.want {
-			t.Errorf("%s.Narrow(%s) = %s, want %s", tt.known, tt.next, got, tt.want)
-		}
+		assert.Equal(t, tt.want, tt.known.Narrow(tt.next), "%s.Narrow(%s)", tt.known, tt.next)
 	}
-	if !WireVersionSet(0).IsEmpty() || WireVersionSet(0).String() != "none" ||
-		AllWireVersions.String() != "ABCDEFG" {
-		t.Error("wrong result for an empty or full set")
-	}
+	assert.True(t, WireVersionSet(0).IsEmpty(), "wrong result for an empty or full set")
+	assert.Equal(t, "none", WireVersionSet(0).String())
+	assert.Equal(t, "ABCDEFG", AllWireVersions.String())
 }
 
 func TestCheckRelease(t *testing.T) {
@@ -333,9 +315,9 @@ func TestCheckRelease(t *testing.T) {
 		"3.1.1":           {}, "3.3.2.3.3.7190.0-91": {}, "4.3.7": {}, "<unknown>": {}, "": {},
 		"4.4.0": {newer: true}, "4.10.0": {newer: true}, "5.0.0-SNAPSHOT": {newer: true},
 	} {
-		if err := CheckRelease(release); (err != nil) != want.refused || IsNewerRelease(release) != want.newer {
-			t.Errorf("%q: error %v, newer %v; want %+v", release, err, IsNewerRelease(release), want)
-		}
+		err := CheckRelease(release)
+		assert.Equal(t, want.refused, err != nil, "%q: error %v; want %+v", release, err, want)
+		assert.Equal(t, want.newer, IsNewerRelease(release), "%q: error %v; want %+v", release, err, want)
 	}
 }
 
@@ -345,8 +327,6 @@ func TestReleasesOfWireVersions(t *testing.T) {
 		"F": "Spark 3.3 for Scala 2.13", "BG": "Spark 3.4 to 3.5", "CDEFG": "Spark 3.3 to 4.3 for Scala 2.13",
 		"ABCDEFG": "Spark 3.1 to 4.3",
 	} {
-		if got := ParseWireVersions(letters).Releases(); got != want {
-			t.Errorf("%s: %q, want %q", letters, got, want)
-		}
+		assert.Equal(t, want, ParseWireVersions(letters).Releases(), letters)
 	}
 }

@@ -16,6 +16,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/certtest"
 	"raftmaster/transport/spark/frame"
@@ -83,9 +85,7 @@ func serveSecured(t *testing.T, self frame.Address, auth sparkauth.Config) secur
 
 func (s *server) listenAddr(t *testing.T) frame.Address {
 	tcp, err := net.ResolveTCPAddr("tcp", s.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return frame.Address{Host: "127.0.0.1", Port: int32(tcp.Port)}
 }
 
@@ -123,18 +123,12 @@ func TestSecuredEndpointsExchangeMessages(t *testing.T) {
 			dialer := serveSecured(t, workerAddr, mode(sides[0]))
 			acceptor := serveSecured(t, masterAddr, mode(sides[len(sides)-1]))
 			to := acceptor.listenAddr(t)
-			if err := dialer.askMaster(to, largeState(0)); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, dialer.askMaster(to, largeState(0)))
 			acceptor.Claimants(workerAddr)[0].Attach(workerAddr)
 			for _, msg := range []sparkmsg.Message{largeState(3), largeState(0)} {
-				if err := errors.Join(dialer.askMaster(to, msg), acceptor.askMaster(workerAddr, msg)); err != nil {
-					t.Fatal(err)
-				}
+				require.NoError(t, errors.Join(dialer.askMaster(to, msg), acceptor.askMaster(workerAddr, msg)))
 			}
-			if result := dialer.probeMaster(to); result != ProbeTrue {
-				t.Errorf("probe: %v", result)
-			}
+			assert.Equal(t, ProbeTrue, dialer.probeMaster(to), "probe")
 			// Only a fallback is logged, by the side that would have encrypted.
 			lines := append(dialer.log.all(), acceptor.log.all()...)
 			if len(lines) != len(sides)-1 || len(lines) > 0 && !strings.Contains(lines[0], "spark.network.crypto.enabled") {
@@ -179,13 +173,9 @@ func TestMismatchIsReportedOnBothSides(t *testing.T) {
 			dialer, acceptor := serveSecured(t, workerAddr, mode(from)), serveSecured(t, masterAddr, mode(at))
 			to := acceptor.listenAddr(t)
 			for range 2 {
-				if err := dialer.askMaster(to, largeState(0)); !errors.Is(err, want[0]) {
-					t.Fatalf("ask: %v, want %v", err, want[0])
-				}
+				require.ErrorIs(t, dialer.askMaster(to, largeState(0)), want[0], "ask")
 			}
-			if result := dialer.probeMaster(to); result != ProbeAuthFailed {
-				t.Errorf("probe: %v", result)
-			}
+			assert.Equal(t, ProbeAuthFailed, dialer.probeMaster(to), "probe")
 			for i, side := range []securedServer{dialer, acceptor} {
 				eventually(t, "the failures", func() bool { return side.Stats().AuthFailures >= 3 && len(side.log.all()) > 0 })
 				if lines := side.log.all(); len(lines) != 1 || !strings.Contains(lines[0], want[i].Error()) {
@@ -194,9 +184,7 @@ func TestMismatchIsReportedOnBothSides(t *testing.T) {
 			}
 			acceptor.rec.mu.Lock()
 			defer acceptor.rec.mu.Unlock()
-			if len(acceptor.rec.asks) > 0 {
-				t.Error("the request was delivered")
-			}
+			assert.Empty(t, acceptor.rec.asks, "the request was delivered")
 		})
 	}
 }
@@ -210,9 +198,7 @@ func TestCloseAfterHandshakeNamesTheCipherSettings(t *testing.T) {
 	outcome := make(chan error, 1)
 	go func() { outcome <- s.askMaster(addr, largeState(0)) }()
 	nc, err := sparkauth.Server(t.Context(), accept(t, ln), auth)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	newScript(t, nc, addr).mustNext()
 	closeQuietly(nc)
 	if err := <-outcome; !errors.Is(err, ErrConnClosed) || sparkauth.IsMismatch(err) ||
@@ -230,23 +216,21 @@ func TestUnauthenticatedPeerIsNeitherHeardNorAttached(t *testing.T) {
 	s.Send(workerAddr, "Worker", sparkmsg.WireB, &sparkmsg.KillDriver{DriverID: "d"})
 	p := dialScript(t, s.addr, workerAddr)
 	p.send("Master", heartbeat("w", workerAddr))
-	if f := p.mustNext(); f.Type != frame.RPCFailure || !strings.HasPrefix(string(f.Body), "Expected SaslMessage") {
-		t.Errorf("received %v %q", f.Type, f.Body)
-	}
-	if f, err := p.next(); err == nil {
-		t.Errorf("received %v after the failure", f.Type)
-	}
-	if st := s.Stats(); len(s.rec.received()) > 0 || len(s.rec.closed()) > 0 || s.Queued(workerAddr) != 1 {
-		t.Errorf("the connection was served: %+v", st)
-	}
+	f := p.mustNext()
+	assert.Equal(t, frame.RPCFailure, f.Type)
+	assert.Regexp(t, `^Expected SaslMessage`, string(f.Body))
+	f, err := p.next()
+	assert.Error(t, err, "received %v after the failure", f.Type)
+	st := s.Stats()
+	assert.Empty(t, s.rec.received(), "the connection was served: %+v", st)
+	assert.Empty(t, s.rec.closed(), "the connection was served: %+v", st)
+	assert.Equal(t, 1, s.Queued(workerAddr), "the connection was served: %+v", st)
 }
 
 func secureScript(t *testing.T, nc net.Conn, auth sparkauth.Config) *script {
 	t.Helper()
 	conn, err := sparkauth.Client(t.Context(), nc, auth)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return newScript(t, conn, workerAddr)
 }
 
@@ -262,14 +246,13 @@ func TestUnfinishedHandshakesAreEvictedAndTimeOut(t *testing.T) {
 				silent = append(silent, pipeScript(t, e))
 				synctest.Wait()
 			}
-			if st := e.Stats(); st.Refused != 3 || st.Conns != 1 {
-				t.Errorf("%+v", st)
-			}
+			st := e.Stats()
+			assert.EqualValues(t, 3, st.Refused)
+			assert.Equal(t, 1, st.Conns)
 			start := time.Now()
 			silent[4].closedByServer()
-			if elapsed := time.Since(start); elapsed != e.limits.FirstFrame {
-				t.Errorf("a handshake was closed after %v", elapsed)
-			}
+			elapsed := time.Since(start)
+			assert.Equal(t, e.limits.FirstFrame, elapsed, "a handshake was closed after %v", elapsed)
 			honest.register(&server{Endpoint: e})
 		})
 	}
@@ -290,9 +273,9 @@ func TestUnfinishedHandshakesDoNotDelayDials(t *testing.T) {
 			e.Send(frame.Address{Host: "frozen", Port: 1 + port}, "Worker", sparkmsg.WireB, &sparkmsg.KillDriver{})
 		}
 		synctest.Wait()
-		if st := e.Stats(); dials.Load() != 10 || st.Conns != 0 {
-			t.Errorf("%d dials, %d connections", dials.Load(), st.Conns)
-		}
+		st := e.Stats()
+		assert.EqualValues(t, 10, dials.Load())
+		assert.Zero(t, st.Conns)
 	})
 }
 
@@ -313,9 +296,8 @@ func TestOnlyPausablePeersMayStayInTheHandshake(t *testing.T) {
 				func(sparkmsg.Message, error) {})
 			time.Sleep(time.Hour)
 			for _, addr := range []frame.Address{sent, pinged} {
-				if waited := e.Handshaking(addr); (waited > 0) != (name == "AppClient") {
-					t.Errorf("%s has been in its handshake for %v", addr, waited)
-				}
+				waited := e.Handshaking(addr)
+				assert.Equal(t, name == "AppClient", waited > 0, "%s has been in its handshake for %v", addr, waited)
 			}
 		}
 	})
@@ -340,24 +322,21 @@ func TestGateIsCheckedBelowEncryption(t *testing.T) {
 			eventually(t, "the drop", func() bool { return s.Stats().Dropped[DropGate] == 1 })
 			open.Store(true)
 			s.Send(workerAddr, "Worker", sparkmsg.WireB, &sparkmsg.KillDriver{DriverID: "fresh"})
-			if _, _, msg := p.nextMessage(); msg.(*sparkmsg.KillDriver).DriverID != "fresh" {
-				t.Fatalf("got %#v", msg)
-			}
+			_, _, msg := p.nextMessage()
+			require.Equal(t, "fresh", msg.(*sparkmsg.KillDriver).DriverID)
 
 			// This frame exceeds the socket buffers, so the gate closes while its write is under way.
 			s.mu.Lock()
 			tcp := underlyingTCP(s.peers[workerAddr].activeConn().sock.base)
 			s.mu.Unlock()
-			if err := tcp.SetWriteBuffer(32 << 10); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, tcp.SetWriteBuffer(32<<10))
 			checks.Store(0)
 			s.Send(workerAddr, "Worker", sparkmsg.WireB, largeState(40))
 			eventually(t, "the start of the write", func() bool { return checks.Load() >= 2 })
 			open.Store(false)
-			if f, err := p.next(); err == nil || errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Errorf("read %d bytes, %v; want a closed connection", len(f.Body), err)
-			}
+			f, err := p.next()
+			require.Error(t, err, "read %d bytes", len(f.Body))
+			assert.NotErrorIs(t, err, os.ErrDeadlineExceeded, "read %d bytes", len(f.Body))
 		})
 	}
 }

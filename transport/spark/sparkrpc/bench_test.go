@@ -7,6 +7,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -38,9 +41,7 @@ func BenchmarkPush(b *testing.B) {
 	p := dialScript(b, s.addr, workerAddr)
 	p.ask(1, VerifierEndpoint, &sparkmsg.CheckExistence{Name: "Master"})
 	p.mustNext()
-	if err := p.nc.SetReadDeadline(time.Time{}); err != nil {
-		b.Fatal(err)
-	}
+	require.NoError(b, p.nc.SetReadDeadline(time.Time{}))
 	drain(p.nc)
 	b.ReportAllocs()
 	for b.Loop() {
@@ -72,15 +73,12 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 	conns := make([]net.Conn, n) // the client sockets are included in the measurement
 	for i := range conns {
 		nc, err := net.Dial("tcp", s.addr)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		defer closeQuietly(nc)
 		p.self = frame.Address{Host: "127.0.0.1", Port: int32(40000 + i)}
-		if _, err := nc.Write(p.request(frame.OneWayMessage, 0, "Master",
-			mustEncode(t, heartbeat("w", p.self), p.version))); err != nil {
-			t.Fatal(err)
-		}
+		_, err = nc.Write(p.request(frame.OneWayMessage, 0, "Master",
+			mustEncode(t, heartbeat("w", p.self), p.version)))
+		require.NoError(t, err)
 		conns[i] = nc
 	}
 	eventually(t, "heartbeats", func() bool { return len(s.rec.received()) == n })
@@ -90,7 +88,5 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 	after := used()
 	per := (int64(after) - int64(before)) / n
 	t.Logf("%d bytes for each idle connection", per)
-	if per > limit {
-		t.Errorf("%d bytes for each connection, limit %d", per, limit)
-	}
+	assert.LessOrEqual(t, per, int64(limit), "bytes for each connection")
 }

@@ -6,11 +6,13 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"syscall"
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkmsg"
@@ -26,16 +28,11 @@ func TestVerifierAnswersBothScalaVersions(t *testing.T) {
 			p.version = version
 			p.ask(77, VerifierEndpoint, &sparkmsg.CheckExistence{Name: name})
 			f := p.mustNext()
-			if f.Type != frame.RPCResponse || f.RequestID != 77 {
-				t.Fatalf("wire version %s: got %v for request %d", version, f.Type, f.RequestID)
-			}
+			require.Equal(t, frame.RPCResponse, f.Type, "wire version %s", version)
+			require.EqualValues(t, 77, f.RequestID, "wire version %s", version)
 			dec, err := sparkmsg.Decode(f.Body)
-			if err != nil {
-				t.Fatal(err)
-			}
-			if got := dec.Msg.(*sparkmsg.Boolean).Value; got != want {
-				t.Errorf("wire version %s, endpoint %s: got %v, want %v", version, name, got, want)
-			}
+			require.NoError(t, err)
+			assert.Equal(t, want, dec.Msg.(*sparkmsg.Boolean).Value, "wire version %s, endpoint %s", version, name)
 		}
 	}
 }
@@ -50,17 +47,12 @@ func TestMessagesArriveInOrderAndNarrowWireVersions(t *testing.T) {
 	}
 	eventually(t, "200 heartbeats", func() bool { return len(s.rec.received()) == 200 })
 	for i, in := range s.rec.received() {
-		if got := in.Msg.(*sparkmsg.Heartbeat).WorkerID; got != fmt.Sprint(i) {
-			t.Fatalf("message %d is %s", i, got)
-		}
+		require.Equal(t, fmt.Sprint(i), in.Msg.(*sparkmsg.Heartbeat).WorkerID, "message %d", i)
 	}
 	in := s.rec.received()[0]
-	if in.WireVersions != sparkmsg.SetOf(sparkmsg.WireD, sparkmsg.WireE) {
-		t.Errorf("wire versions %s, want DE", in.WireVersions)
-	}
-	if *in.Sender != workerAddr || in.Endpoint != "Master" {
-		t.Errorf("sender %v endpoint %s", in.Sender, in.Endpoint)
-	}
+	assert.Equal(t, sparkmsg.SetOf(sparkmsg.WireD, sparkmsg.WireE), in.WireVersions)
+	assert.Equal(t, workerAddr, *in.Sender)
+	assert.Equal(t, "Master", in.Endpoint)
 }
 
 // An undecodable ask gets a failure, an undecodable one-way message is dropped, and the connection stays open (B-002).
@@ -70,28 +62,25 @@ func TestUndecodableAndUnknownMessages(t *testing.T) {
 	broken := []byte{0xAC, 0xED, 0x00, 0x05, 0x73, 0x72, 0x00}
 	p.write(p.request(frame.OneWayMessage, 0, "Master", broken))
 	p.write(p.request(frame.RPCRequest, 5, "Master", broken))
-	if f := p.mustNext(); f.Type != frame.RPCFailure || f.RequestID != 5 ||
-		!strings.Contains(string(f.Body), "decode message") {
-		t.Fatalf("got %v %d %q", f.Type, f.RequestID, f.Body)
-	}
+	f := p.mustNext()
+	require.Equal(t, frame.RPCFailure, f.Type)
+	require.EqualValues(t, 5, f.RequestID)
+	require.Contains(t, string(f.Body), "decode message")
 	p.ask(6, "NoSuchEndpoint", &sparkmsg.CheckExistence{Name: "x"})
-	if f := p.mustNext(); f.Type != frame.RPCFailure || f.RequestID != 6 ||
-		!strings.Contains(string(f.Body), "NoSuchEndpoint") {
-		t.Fatalf("got %v %d %q", f.Type, f.RequestID, f.Body)
-	}
+	f = p.mustNext()
+	require.Equal(t, frame.RPCFailure, f.Type)
+	require.EqualValues(t, 6, f.RequestID)
+	require.Contains(t, string(f.Body), "NoSuchEndpoint")
 	p.send("NoSuchEndpoint", heartbeat("w", workerAddr))
 	p.ask(7, VerifierEndpoint, heartbeat("w", workerAddr))
-	if f := p.mustNext(); f.Type != frame.RPCFailure || f.RequestID != 7 {
-		t.Fatalf("got %v %d", f.Type, f.RequestID)
-	}
+	f = p.mustNext()
+	require.Equal(t, frame.RPCFailure, f.Type)
+	require.EqualValues(t, 7, f.RequestID)
 	p.register(s)
-	if n := len(s.rec.received()); n != 0 {
-		t.Errorf("%d messages delivered", n)
-	}
+	assert.Empty(t, s.rec.received(), "messages delivered")
 	st := s.Stats()
-	if st.DecodeErrors["malformed"] != 2 || st.DecodeErrors["unknown endpoint"] != 2 {
-		t.Errorf("decode errors %v", st.DecodeErrors)
-	}
+	assert.EqualValues(t, 2, st.DecodeErrors["malformed"])
+	assert.EqualValues(t, 2, st.DecodeErrors["unknown endpoint"])
 }
 
 // A message from an unknown release is not counted as malformed, and its failure lists the supported releases.
@@ -101,15 +90,12 @@ func TestUnknownReleaseHasOwnErrorClass(t *testing.T) {
 	content := mustEncode(t, heartbeat("w", workerAddr), sparkmsg.WireB)
 	const class = "org.apache.spark.rpc.RpcAddress"
 	at := bytes.Index(content, append([]byte(class), 0xec, 0x0a)) // the name and the start of its serialVersionUID
-	if at < 0 {
-		t.Fatal("RpcAddress descriptor not found")
-	}
+	require.GreaterOrEqual(t, at, 0, "RpcAddress descriptor not found")
 	content[at+len(class)] ^= 1
 	p.write(p.request(frame.RPCRequest, 5, "Master", content))
 	f := p.mustNext()
-	if f.Type != frame.RPCFailure || !bytes.Contains(f.Body, []byte(sparkmsg.SupportedReleases())) {
-		t.Errorf("got %v %q", f.Type, f.Body)
-	}
+	assert.Equal(t, frame.RPCFailure, f.Type)
+	assert.Contains(t, string(f.Body), sparkmsg.SupportedReleases())
 	if n := s.Stats().DecodeErrors["unknown release"]; n != 1 {
 		t.Errorf("decode errors %v", s.Stats().DecodeErrors)
 	}
@@ -131,15 +117,15 @@ func TestAskIsAnsweredOnceAndErrorsBecomeFailures(t *testing.T) {
 	p.ask(2, "Master", &sparkmsg.RequestKillDriver{DriverID: "bad"})
 	f := p.mustNext()
 	dec, err := sparkmsg.Decode(f.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if r, ok := dec.Msg.(*sparkmsg.KillDriverResponse); !ok || !r.Success || f.RequestID != 1 {
-		t.Fatalf("got %#v id %d", dec.Msg, f.RequestID)
-	}
-	if f = p.mustNext(); f.Type != frame.RPCFailure || f.RequestID != 2 || string(f.Body) != "no such driver" {
-		t.Fatalf("got %v %d %q", f.Type, f.RequestID, f.Body)
-	}
+	require.NoError(t, err)
+	r, ok := dec.Msg.(*sparkmsg.KillDriverResponse)
+	require.True(t, ok, "got %#v id", dec.Msg)
+	require.True(t, r.Success, "r.Success: got %#v id", dec.Msg)
+	require.EqualValues(t, 1, f.RequestID, "got %#v id", dec.Msg)
+	f = p.mustNext()
+	require.Equal(t, frame.RPCFailure, f.Type)
+	require.EqualValues(t, 2, f.RequestID)
+	require.Equal(t, "no such driver", string(f.Body))
 }
 
 func TestSendUsesAttachedConnection(t *testing.T) {
@@ -148,22 +134,21 @@ func TestSendUsesAttachedConnection(t *testing.T) {
 	p.register(s)
 	seq := s.Send(workerAddr, "Worker", sparkmsg.WireB, &sparkmsg.ReconnectWorker{MasterURL: "spark://m:7077"})
 	f, req, msg := p.nextMessage()
-	if f.Type != frame.OneWayMessage || req.Endpoint != "Worker" || *req.Sender != masterAddr ||
-		*req.Receiver != workerAddr {
-		t.Fatalf("frame %v request %+v", f.Type, req)
-	}
-	if m, ok := msg.(*sparkmsg.ReconnectWorker); !ok || m.MasterURL != "spark://m:7077" {
-		t.Fatalf("message %#v", msg)
-	}
+	require.Equal(t, frame.OneWayMessage, f.Type)
+	require.Equal(t, "Worker", req.Endpoint)
+	require.Equal(t, masterAddr, *req.Sender)
+	require.Equal(t, workerAddr, *req.Receiver)
+	m, ok := msg.(*sparkmsg.ReconnectWorker)
+	require.True(t, ok, "message %#v", msg)
+	require.Equal(t, "spark://m:7077", m.MasterURL, "message %#v", msg)
 	var first, last uint64
 	p.send("Master", heartbeat("w", workerAddr))
 	eventually(t, "heartbeat", func() bool { return len(s.rec.received()) == 1 })
 	s.rec.mu.Lock()
 	first, last = s.rec.conns[0].Outbox()
 	s.rec.mu.Unlock()
-	if first != seq || last != seq {
-		t.Errorf("outbox range %d..%d, want %d", first, last, seq)
-	}
+	assert.Equal(t, seq, first)
+	assert.Equal(t, seq, last)
 	answers := make(chan error, 1)
 	s.Ask(workerAddr, VerifierEndpoint, sparkmsg.WireB, &sparkmsg.CheckExistence{Name: "Worker"}, testTimeout,
 		func(m sparkmsg.Message, err error) {
@@ -174,12 +159,8 @@ func TestSendUsesAttachedConnection(t *testing.T) {
 		})
 	f, _, _ = p.nextMessage()
 	p.answer(f.RequestID, true)
-	if err := <-answers; err != nil {
-		t.Error(err)
-	}
-	if s.Stats().Dials != 0 {
-		t.Error("the peer was dialed although it was connected")
-	}
+	assert.NoError(t, <-answers)
+	assert.Zero(t, s.Stats().Dials, "the peer was dialed although it was connected")
 }
 
 func TestUnattachedPeerIsDialed(t *testing.T) {
@@ -188,19 +169,18 @@ func TestUnattachedPeerIsDialed(t *testing.T) {
 	s.Send(peer, "Worker", sparkmsg.WireE, &sparkmsg.KillDriver{DriverID: "d1"})
 	nc := accept(t, ln)
 	p := newScript(t, nc, peer)
-	if _, _, msg := p.nextMessage(); msg.(*sparkmsg.KillDriver).DriverID != "d1" {
-		t.Fatalf("message %#v", msg)
-	}
+	_, _, msg := p.nextMessage()
+	require.Equal(t, "d1", msg.(*sparkmsg.KillDriver).DriverID, "message")
 	// The peer can send requests on the dialed connection.
 	p.ask(9, "Master", &sparkmsg.RequestDriverStatus{DriverID: "x"})
-	if f := p.mustNext(); f.Type != frame.RPCResponse || f.RequestID != 9 {
-		t.Fatalf("got %v", f.Type)
-	}
+	f := p.mustNext()
+	require.Equal(t, frame.RPCResponse, f.Type)
+	require.EqualValues(t, 9, f.RequestID)
 	closeQuietly(nc)
 	eventually(t, "Closed", func() bool { return len(s.rec.closed()) == 1 })
-	if e := s.rec.closed()[0]; e.peer != peer || !e.last {
-		t.Errorf("closed %+v", e)
-	}
+	e := s.rec.closed()[0]
+	assert.Equal(t, peer, e.peer)
+	assert.True(t, e.last, "e.last")
 }
 
 func TestNamingAnAddressAttachesNothing(t *testing.T) {
@@ -212,9 +192,7 @@ func TestNamingAnAddressAttachesNothing(t *testing.T) {
 	s.Send(workerAddr, "Worker", sparkmsg.WireB, &sparkmsg.KillDriver{DriverID: "d"})
 	eventually(t, "the write", func() bool { return s.Queued(workerAddr) == 0 })
 	impostor.ask(2, VerifierEndpoint, &sparkmsg.CheckExistence{Name: "Master"})
-	if f := impostor.mustNext(); f.Type != frame.RPCResponse {
-		t.Fatalf("the impostor received a frame of type %v", f.Type)
-	}
+	require.Equal(t, frame.RPCResponse, impostor.mustNext().Type, "the impostor received a frame of type")
 	worker.nextMessage()
 
 	closeQuietly(impostor.nc)
@@ -234,17 +212,15 @@ func TestAttachReplacesConnection(t *testing.T) {
 	closeQuietly(a.nc)
 	eventually(t, "first close", func() bool { return len(s.rec.closed()) == 1 })
 	// It has no peer, so a Handler must not conclude that another connection remains.
-	if e := s.rec.closed()[0]; !e.last || e.peer != (frame.Address{}) {
-		t.Errorf("close of the released connection: %+v", e)
-	}
+	e := s.rec.closed()[0]
+	assert.True(t, e.last, "close of the released connection: e.last")
+	assert.Zero(t, e.peer)
 	closeQuietly(b.nc)
 	eventually(t, "second close", func() bool { return len(s.rec.closed()) == 2 })
-	if e := s.rec.closed()[1]; !e.last || e.peer != workerAddr {
-		t.Errorf("close of the attached connection: %+v", e)
-	}
-	if n := len(s.Claimants(workerAddr)); n != 0 {
-		t.Errorf("%d claimants are left", n)
-	}
+	e = s.rec.closed()[1]
+	assert.True(t, e.last, "close of the attached connection: e.last")
+	assert.Equal(t, workerAddr, e.peer)
+	assert.Empty(t, s.Claimants(workerAddr), "claimants are left")
 }
 
 func TestReleasedPeerIsDialed(t *testing.T) {
@@ -254,9 +230,7 @@ func TestReleasedPeerIsDialed(t *testing.T) {
 	s.Connection(peer).Release()
 	s.Send(peer, "Worker", sparkmsg.WireB, &sparkmsg.KillDriver{DriverID: "d"})
 	newScript(t, accept(t, ln), peer).nextMessage()
-	if !s.Connection(peer).Dialed() {
-		t.Error("the attached connection is not the dialed one")
-	}
+	assert.True(t, s.Connection(peer).Dialed(), "the attached connection is not the dialed one")
 }
 
 func TestDisconnectIsReported(t *testing.T) {
@@ -277,12 +251,12 @@ func TestDisconnectIsReported(t *testing.T) {
 				t.Fatal(err)
 			}
 			eventually(t, "Closed", func() bool { return len(s.rec.closed()) == 1 })
-			if got := s.rec.closed()[0]; got.peer != workerAddr || !got.last {
-				t.Errorf("Closed reported %+v", got)
-			}
-			if st := s.Stats(); st.Conns != 0 || st.BadFrames != 0 {
-				t.Errorf("stats %+v, want no connections and no bad frames", st)
-			}
+			got := s.rec.closed()[0]
+			assert.Equal(t, workerAddr, got.peer)
+			assert.True(t, got.last, "got.last")
+			st := s.Stats()
+			assert.Zero(t, st.Conns)
+			assert.Zero(t, st.BadFrames)
 		})
 	}
 }
@@ -299,14 +273,10 @@ func TestBlockedHandlerDelaysOnlyItsConnection(t *testing.T) {
 		other.ask(1, VerifierEndpoint, &sparkmsg.CheckExistence{Name: "Master"})
 		other.mustNext()
 		synctest.Wait()
-		if n := len(rec.received()); n != 1 {
-			t.Errorf("%d messages delivered while the Handler was blocked, want 1", n)
-		}
+		assert.Len(t, rec.received(), 1, "messages delivered while the Handler was blocked")
 		close(unblock)
 		synctest.Wait()
-		if n := len(rec.received()); n != 2 {
-			t.Errorf("%d messages delivered, want 2", n)
-		}
+		assert.Len(t, rec.received(), 2, "messages delivered")
 	})
 }
 
@@ -319,9 +289,9 @@ func TestServeConnReturnsWhenItsConnectionIsClosed(t *testing.T) {
 		defer closeQuietly(theirs)
 		time.AfterFunc(time.Second, func() { closeQuietly(ours) })
 		e.ServeConn(ours)
-		if closed, bad := len(rec.closed()), e.Stats().BadFrames; closed != 1 || bad != 0 {
-			t.Errorf("%d Closed calls and %d bad frames, want 1 and 0", closed, bad)
-		}
+		closed, bad := len(rec.closed()), e.Stats().BadFrames
+		assert.Equal(t, 1, closed)
+		assert.Zero(t, bad)
 	})
 }
 
@@ -337,9 +307,8 @@ func TestConnectionWithoutRawSocketIsServed(t *testing.T) {
 	p := newScript(t, theirs, workerAddr)
 	p.register(&server{Endpoint: e})
 	e.Send(workerAddr, "Worker", sparkmsg.WireB, &sparkmsg.KillDriver{DriverID: "d"})
-	if _, _, msg := p.nextMessage(); msg.MessageName() != "KillDriver" {
-		t.Errorf("got %#v, want KillDriver", msg)
-	}
+	_, _, msg := p.nextMessage()
+	assert.Equal(t, "KillDriver", msg.MessageName(), "got %#v", msg)
 }
 
 func TestFailedHandshakeCountsAsFailedDial(t *testing.T) {
@@ -352,9 +321,10 @@ func TestFailedHandshakeCountsAsFailedDial(t *testing.T) {
 		e.cfg.Auth.Secret = "secret"
 		e.Send(workerAddr, "Worker", sparkmsg.WireB, &sparkmsg.ApplicationFinished{ID: "a"})
 		time.Sleep(time.Minute)
-		if st := e.Stats(); st.Dropped[DropUnreachable] != 1 || st.Dials < 6 || st.Dials > 11 {
-			t.Errorf("dropped %v after %d dials, want one message after 6 to 11", st.Dropped, st.Dials)
-		}
+		st := e.Stats()
+		assert.EqualValues(t, 1, st.Dropped[DropUnreachable])
+		assert.GreaterOrEqual(t, st.Dials, uint64(6))
+		assert.LessOrEqual(t, st.Dials, uint64(11))
 	})
 }
 
@@ -368,14 +338,10 @@ func TestAskErrors(t *testing.T) {
 			func(_ sparkmsg.Message, err error) { ch <- err })
 		return ch
 	}
-	if err := <-outcome("expires", time.Millisecond); !errors.Is(err, ErrTimeout) {
-		t.Errorf("expired ask: %v, want ErrTimeout", err)
-	}
+	assert.ErrorIs(t, <-outcome("expires", time.Millisecond), ErrTimeout, "expired ask")
 	first := outcome("fails", testTimeout)
 	second := outcome("never", testTimeout)
-	if err := <-outcome("third", testTimeout); !errors.Is(err, ErrTooManyAsks) {
-		t.Errorf("third ask: %v", err)
-	}
+	assert.ErrorIs(t, <-outcome("third", testTimeout), ErrTooManyAsks, "third ask")
 	for {
 		f, _, msg := p.nextMessage() // the expired ask may or may not have been written
 		if msg.(*sparkmsg.CheckExistence).Name == "fails" {
@@ -386,9 +352,8 @@ func TestAskErrors(t *testing.T) {
 		}
 	}
 	var remote *RemoteError
-	if err := <-first; !errors.As(err, &remote) || remote.Text != "boom" {
-		t.Errorf("failure: %v", err)
-	}
+	require.ErrorAs(t, <-first, &remote, "failure")
+	assert.Equal(t, "boom", remote.Text)
 	closeQuietly(p.nc)
 	if err := <-second; !errors.Is(err, ErrConnClosed) && !errors.Is(err, ErrDropped) {
 		t.Errorf("close: %v", err)
@@ -405,33 +370,24 @@ func TestProbe(t *testing.T) {
 		s.Probe(to, "Worker", timeout, func(r ProbeResult) { results <- r })
 		return <-results
 	}
-	if r := probe(down, testTimeout); r != ProbeRefused {
-		t.Errorf("closed port: %v", r)
-	}
-	if r := probe(silent, 50*time.Millisecond); r != ProbeUnreachable {
-		t.Errorf("silent: %v", r)
-	}
+	assert.Equal(t, ProbeRefused, probe(down, testTimeout), "closed port")
+	assert.Equal(t, ProbeUnreachable, probe(silent, 50*time.Millisecond), "silent")
 	for _, want := range []ProbeResult{ProbeTrue, ProbeFalse} {
 		s.Probe(up, "Worker", testTimeout, func(r ProbeResult) { results <- r })
 		p := newScript(t, accept(t, ln), up)
 		f, req, msg := p.nextMessage()
-		if req.Sender != nil || msg.(*sparkmsg.CheckExistence).Name != "Worker" {
-			t.Fatalf("probe %+v %#v", req, msg)
-		}
+		require.Nil(t, req.Sender)
+		require.Equal(t, "Worker", msg.(*sparkmsg.CheckExistence).Name)
 		// A JVM with the other Scala version fails to deserialize the first request, but reads the second.
 		p.write(frame.Append(nil, frame.Frame{
 			Type: frame.RPCFailure, RequestID: f.RequestID, Body: []byte("InvalidClassException"),
 		}))
 		f, _, _ = p.nextMessage()
 		p.answer(f.RequestID, want == ProbeTrue)
-		if r := <-results; r != want {
-			t.Errorf("got %v, want %v", r, want)
-		}
+		assert.Equal(t, want, <-results)
 		p.closedByServer()
 	}
-	if n := len(s.rec.closed()); n != 0 {
-		t.Errorf("%d Closed calls for probes", n)
-	}
+	assert.Empty(t, s.rec.closed(), "Closed calls for probes")
 }
 
 // A peer that is or was connected is probed in its own wire version first, because a JVM logs a stack trace for each
@@ -461,9 +417,7 @@ func TestProbeUsesKnownWireVersion(t *testing.T) {
 			t.Errorf("a peer of wire version %s was probed in %s: %v", version, asked.WireVersions, err)
 		}
 		q.answer(f.RequestID, true)
-		if r := <-result; r != ProbeTrue {
-			t.Errorf("wire version %s: %v", version, r)
-		}
+		assert.Equal(t, ProbeTrue, <-result, "wire version %s", version)
 		closeQuietly(ln)
 	}
 }
@@ -476,7 +430,5 @@ func TestSelfConnectCountsAsRefused(t *testing.T) {
 	s.cfg.Dial = func(_ context.Context, _, target string) (net.Conn, error) { return selfConnect(target) }
 	got := make(chan ProbeResult, 1)
 	s.Probe(addr, "Worker", testTimeout, func(r ProbeResult) { got <- r })
-	if r := <-got; r != ProbeRefused {
-		t.Errorf("self-connect: %v", r)
-	}
+	assert.Equal(t, ProbeRefused, <-got, "self-connect")
 }

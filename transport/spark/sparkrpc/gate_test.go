@@ -2,7 +2,6 @@ package sparkrpc
 
 import (
 	"context"
-	"errors"
 	"net"
 	"strconv"
 	"strings"
@@ -11,6 +10,9 @@ import (
 	"testing"
 	"testing/synctest"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkmsg"
@@ -29,33 +31,26 @@ func TestClosedGateDropsOutboxButNotResponses(t *testing.T) {
 	s.Send(workerAddr, "Worker", sparkmsg.WireB, &sparkmsg.KillDriver{DriverID: "stale"})
 	s.Ask(workerAddr, VerifierEndpoint, sparkmsg.WireB, &sparkmsg.CheckExistence{Name: "Worker"}, testTimeout,
 		func(_ sparkmsg.Message, err error) { outcome <- err })
-	if err := <-outcome; !errors.Is(err, ErrDropped) {
-		t.Errorf("ask behind a closed gate: %v", err)
-	}
+	assert.ErrorIs(t, <-outcome, ErrDropped, "ask behind a closed gate")
 	eventually(t, "an empty outbox", func() bool { return s.Queued(workerAddr) == 0 })
 	if n := s.Stats().Dropped["gate"]; n < 1 {
 		t.Errorf("dropped %v", s.Stats().Dropped)
 	}
 	open.Store(true)
 	s.Send(workerAddr, "Worker", sparkmsg.WireB, &sparkmsg.KillDriver{DriverID: "fresh"})
-	if _, _, msg := p.nextMessage(); msg.(*sparkmsg.KillDriver).DriverID != "fresh" {
-		t.Errorf("got %#v", msg)
-	}
+	_, _, msg := p.nextMessage()
+	assert.Equal(t, "fresh", msg.(*sparkmsg.KillDriver).DriverID)
 	// The next response cannot be a receipt for the dropped messages.
 	s.Ask(workerAddr, VerifierEndpoint, sparkmsg.WireB, &sparkmsg.CheckExistence{Name: "Worker"}, testTimeout,
 		func(_ sparkmsg.Message, err error) { outcome <- err })
 	f, _, _ := p.nextMessage()
 	p.answer(f.RequestID, true)
-	if err := <-outcome; !errors.Is(err, ErrMoved) {
-		t.Errorf("ask after a dropped push: %v", err)
-	}
+	assert.ErrorIs(t, <-outcome, ErrMoved, "ask after a dropped push")
 	s.Ask(workerAddr, VerifierEndpoint, sparkmsg.WireB, &sparkmsg.CheckExistence{Name: "Worker"}, testTimeout,
 		func(_ sparkmsg.Message, err error) { outcome <- err })
 	f, _, _ = p.nextMessage()
 	p.answer(f.RequestID, true)
-	if err := <-outcome; err != nil {
-		t.Errorf("second ask: %v", err)
-	}
+	assert.NoError(t, <-outcome, "second ask")
 }
 
 // An ask that is not a receipt still delivers its response, including a failure that Spark sends as an object.
@@ -84,16 +79,16 @@ func TestAskAfterDropStillDeliversResponse(t *testing.T) {
 	}
 	for _, value := range []bool{true, false} {
 		o := answered(&sparkmsg.Boolean{Value: value})
-		if b, ok := o.msg.(*sparkmsg.Boolean); !ok || b.Value != value || !errors.Is(o.err, ErrMoved) ||
-			AnswerOnly(o.err) != nil {
-			t.Errorf("response %v was delivered as %#v, %v", value, o.msg, o.err)
-		}
+		b, ok := o.msg.(*sparkmsg.Boolean)
+		require.True(t, ok, "ok: %#v", o.msg)
+		assert.Equal(t, value, b.Value, "%#v", o.msg)
+		require.ErrorIs(t, o.err, ErrMoved, "%#v", o.msg)
+		assert.NoError(t, AnswerOnly(o.err), "%#v", o.msg)
 	}
 	o := answered(&sparkmsg.RpcFailure{Message: "no such executor"})
 	var remote *RemoteError
-	if !errors.As(o.err, &remote) || AnswerOnly(o.err) == nil {
-		t.Errorf("a failure was delivered as %#v, %v", o.msg, o.err)
-	}
+	require.ErrorAs(t, o.err, &remote, "a failure was delivered as %#v", o.msg)
+	assert.Error(t, AnswerOnly(o.err), "a failure was delivered as %#v", o.msg)
 }
 
 // A dropped message must not fall within the range that Outbox reports, or a launch that was never written would count
@@ -127,18 +122,17 @@ func TestOutboxRangeExcludesDroppedMessages(t *testing.T) {
 			s.rec.mu.Unlock()
 			before := s.Send(workerAddr, "Worker", sparkmsg.WireB, kill("before"))
 			p.nextMessage()
-			if first, last := conn.Outbox(); first != before || last != before {
-				t.Fatalf("range %d..%d, want %d", first, last, before)
-			}
+			first, last := conn.Outbox()
+			require.Equal(t, before, first)
+			require.Equal(t, before, last)
 			lost := drop(s)
-			if _, last := conn.Outbox(); last >= lost {
-				t.Errorf("the range extends to %d, but message %d was never written", last, lost)
-			}
+			_, last = conn.Outbox()
+			assert.Less(t, last, lost)
 			after := s.Send(workerAddr, "Worker", sparkmsg.WireB, kill("after"))
 			p.nextMessage()
-			if first, last := conn.Outbox(); first != after || last != after {
-				t.Errorf("range after the gap is %d..%d, want %d", first, last, after)
-			}
+			first, last = conn.Outbox()
+			assert.Equal(t, after, first)
+			assert.Equal(t, after, last)
 		})
 	}
 }
@@ -151,9 +145,7 @@ func fillSocket(t *testing.T, s *server) int {
 	s.mu.Lock()
 	sock := s.peers[workerAddr].activeConn().sock
 	s.mu.Unlock()
-	if err := underlyingTCP(sock.base).SetWriteBuffer(32 << 10); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, underlyingTCP(sock.base).SetWriteBuffer(32<<10))
 	total := 0
 	last, since := 0, time.Now()
 	for {
@@ -176,9 +168,8 @@ func TestWriteResumesWhenPeerReadsAgain(t *testing.T) {
 	p := dialScript(t, s.addr, workerAddr)
 	p.register(s)
 	for i := range fillSocket(t, s) {
-		if _, _, msg := p.nextMessage(); msg.(*sparkmsg.WorkerRemoved).ID != strconv.Itoa(i) {
-			t.Fatalf("message %d has ID %s", i, msg.(*sparkmsg.WorkerRemoved).ID)
-		}
+		_, _, msg := p.nextMessage()
+		require.Equal(t, strconv.Itoa(i), msg.(*sparkmsg.WorkerRemoved).ID, "message %d has ID", i)
 	}
 }
 
@@ -212,13 +203,11 @@ func TestFullSocketIsNotWrittenAfterGateCloses(t *testing.T) {
 			s.CloseConn(workerAddr, "test")
 			read := <-received
 			dropped := int(s.Stats().Dropped[how])
-			if read+dropped < total-1 || read+dropped > total {
-				t.Errorf("%d sent, %d read, %d dropped: at most one partly written message may be unaccounted for",
-					total, read, dropped)
-			}
-			if dropped < 40 {
-				t.Errorf("only %d of about 50 queued messages were dropped", dropped)
-			}
+			assert.GreaterOrEqual(t, read+dropped, total-1,
+				"%d read, %d dropped: at most one partly written message may be unaccounted for", read, dropped)
+			assert.LessOrEqual(t, read+dropped, total,
+				"%d read, %d dropped: at most one partly written message may be unaccounted for", read, dropped)
+			assert.GreaterOrEqual(t, dropped, 40, "only %d of about 50 queued messages were dropped", dropped)
 		})
 	}
 }
@@ -232,15 +221,12 @@ func TestSlowPeerIsDisconnectedWithoutDelayingOthers(t *testing.T) {
 	healthy := dialScript(t, s.addr, healthyAddr)
 	healthy.register(s)
 	fillSocket(t, s)
-	if !s.Attached(workerAddr) {
-		t.Fatal("the slow peer was disconnected before its outbox was full")
-	}
+	require.True(t, s.Attached(workerAddr), "the slow peer was disconnected before its outbox was full")
 	for i := range 300 {
 		s.Send(workerAddr, "AppClient", sparkmsg.WireB, bigPush(i))
 		s.Send(healthyAddr, "AppClient", sparkmsg.WireB, &sparkmsg.KillDriver{DriverID: strconv.Itoa(i)})
-		if _, _, msg := healthy.nextMessage(); msg.(*sparkmsg.KillDriver).DriverID != strconv.Itoa(i) {
-			t.Fatalf("healthy peer got %#v", msg)
-		}
+		_, _, msg := healthy.nextMessage()
+		require.Equal(t, strconv.Itoa(i), msg.(*sparkmsg.KillDriver).DriverID, "healthy peer")
 		if i == 250 {
 			slow.closedByServer()
 		}
@@ -249,9 +235,7 @@ func TestSlowPeerIsDisconnectedWithoutDelayingOthers(t *testing.T) {
 		t.Errorf("dropped %v", s.Stats().Dropped)
 	}
 	eventually(t, "Closed", func() bool { return len(s.rec.closed()) == 1 })
-	if e := s.rec.closed()[0]; e.peer != workerAddr {
-		t.Errorf("closed %+v", e)
-	}
+	assert.Equal(t, workerAddr, s.rec.closed()[0].peer)
 }
 
 func TestBytesBoundTheQueue(t *testing.T) {
@@ -261,9 +245,7 @@ func TestBytesBoundTheQueue(t *testing.T) {
 	for i := range 20 {
 		s.Send(addr, "AppClient", sparkmsg.WireB, bigPush(i))
 	}
-	if n := s.Stats().Dropped["overflow"]; n == 0 {
-		t.Error("20 messages of 8 KiB fit into 64 KiB")
-	}
+	assert.NotZero(t, s.Stats().Dropped["overflow"], "20 messages of 8 KiB fit into 64 KiB")
 }
 
 func TestWriteDeadlineFreesTheWriter(t *testing.T) {
@@ -295,15 +277,16 @@ func TestUnreachablePeerIsGivenUp(t *testing.T) {
 			e.Ask(workerAddr, VerifierEndpoint, sparkmsg.WireB, &sparkmsg.CheckExistence{Name: "Worker"}, time.Hour,
 				func(_ sparkmsg.Message, err error) { outcome <- err })
 			// The error includes the cause, which a user with a wrong address needs.
-			if err := <-outcome; !errors.Is(err, ErrDropped) || !errors.Is(err, dialErr) {
-				t.Errorf("ask failed with %v, want ErrDropped and %v", err, dialErr)
-			}
-			if elapsed := time.Since(start); elapsed < giveUp || elapsed > giveUp+time.Second {
-				t.Errorf("%v: gave up after %v, want %v", dialErr, elapsed, giveUp)
-			}
-			if st := e.Stats(); st.Dropped[DropUnreachable] != 2 || st.Dials < 2 || e.Queued(workerAddr) != 0 {
-				t.Errorf("dropped %v after %d dials", st.Dropped, st.Dials)
-			}
+			err := <-outcome
+			assert.ErrorIs(t, err, ErrDropped)
+			assert.ErrorIs(t, err, dialErr)
+			elapsed := time.Since(start)
+			assert.GreaterOrEqual(t, elapsed, giveUp, "%v", dialErr)
+			assert.LessOrEqual(t, elapsed, giveUp+time.Second, "%v", dialErr)
+			st := e.Stats()
+			assert.EqualValues(t, 2, st.Dropped[DropUnreachable])
+			assert.GreaterOrEqual(t, st.Dials, uint64(2))
+			assert.Zero(t, e.Queued(workerAddr))
 		})
 	}
 }
@@ -336,12 +319,9 @@ func TestDialsAreBounded(t *testing.T) {
 	}
 	s.Send(good, "Worker", sparkmsg.WireB, &sparkmsg.KillDriver{DriverID: "good"})
 	p := newScript(t, accept(t, ln), good)
-	if _, _, msg := p.nextMessage(); msg.(*sparkmsg.KillDriver).DriverID != "good" {
-		t.Errorf("got %#v", msg)
-	}
-	if n := excess.Load(); n > 0 {
-		t.Errorf("%d dials exceeded the limit of %d", n, limit)
-	}
+	_, _, msg := p.nextMessage()
+	assert.Equal(t, "good", msg.(*sparkmsg.KillDriver).DriverID)
+	assert.LessOrEqual(t, excess.Load(), int32(0), "dials exceeded the limit of %d", limit)
 }
 
 func TestUnconfirmedMessageIsDropped(t *testing.T) {
@@ -357,12 +337,11 @@ func TestUnconfirmedMessageIsDropped(t *testing.T) {
 	eventually(t, "the drop", func() bool { return s.Stats().Dropped[DropGate] == 1 })
 
 	s.Send(workerAddr, "Worker", sparkmsg.WireB, &sparkmsg.ApplicationFinished{ID: "a"})
-	if _, _, msg := p.nextMessage(); msg.MessageName() != "ApplicationFinished" {
-		t.Errorf("got %#v, want the message that needs no confirmation", msg)
-	}
+	_, _, msg := p.nextMessage()
+	assert.Equal(t, "ApplicationFinished", msg.MessageName(),
+		"got %#v, want the message that needs no confirmation", msg)
 	s.Send(workerAddr, "Worker", sparkmsg.WireB, &sparkmsg.KillDriver{DriverID: "fresh"})
 	result <- true
-	if _, _, msg := p.nextMessage(); msg.(*sparkmsg.KillDriver).DriverID != "fresh" {
-		t.Errorf("got %#v", msg)
-	}
+	_, _, msg = p.nextMessage()
+	assert.Equal(t, "fresh", msg.(*sparkmsg.KillDriver).DriverID)
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkmsg"
@@ -100,9 +102,7 @@ func serve(t testing.TB, tune func(*Config)) *server {
 	}
 	s.Endpoint = newObserved(cfg, s.rec)
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	s.addr = ln.Addr().String()
 	var wg sync.WaitGroup
 	wg.Go(func() {
@@ -115,9 +115,7 @@ func serve(t testing.TB, tune func(*Config)) *server {
 		}
 	})
 	t.Cleanup(func() {
-		if err := ln.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.NoError(t, ln.Close())
 		s.Close()
 		wg.Wait()
 	})
@@ -129,9 +127,7 @@ func eventually(t testing.TB, desc string, cond func() bool) {
 	t.Helper()
 	deadline := time.Now().Add(testTimeout)
 	for !cond() {
-		if time.Now().After(deadline) {
-			t.Fatalf("timed out waiting for: %s", desc)
-		}
+		require.False(t, time.Now().After(deadline), "timed out waiting for: %s", desc)
 		time.Sleep(2 * time.Millisecond)
 	}
 }
@@ -148,9 +144,7 @@ type script struct {
 func dialScript(t testing.TB, addr string, self frame.Address) *script {
 	t.Helper()
 	nc, err := net.Dial("tcp", addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return newScript(t, nc, self)
 }
 
@@ -164,9 +158,7 @@ func newScript(t testing.TB, nc net.Conn, self frame.Address) *script {
 func mustEncode(t testing.TB, msg sparkmsg.Message, version sparkmsg.WireVersion) []byte {
 	t.Helper()
 	b, err := sparkmsg.Encode(msg, version)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return b
 }
 
@@ -181,9 +173,8 @@ func (s *script) request(typ frame.Type, id int64, endpoint string, content []by
 
 func (s *script) write(b []byte) {
 	s.t.Helper()
-	if _, err := s.nc.Write(b); err != nil {
-		s.t.Fatalf("write: %v", err)
-	}
+	_, err := s.nc.Write(b)
+	require.NoError(s.t, err, "write")
 }
 
 func (s *script) send(endpoint string, msg sparkmsg.Message) {
@@ -206,9 +197,7 @@ func (s *script) next() (frame.Frame, error) {
 func (s *script) mustNext() frame.Frame {
 	s.t.Helper()
 	f, err := s.next()
-	if err != nil {
-		s.t.Fatalf("read: %v", err)
-	}
+	require.NoError(s.t, err, "read")
 	return f
 }
 
@@ -217,13 +206,9 @@ func (s *script) nextMessage() (frame.Frame, frame.Request, sparkmsg.Message) {
 	s.t.Helper()
 	f := s.mustNext()
 	req, err := frame.ParseRequest(f.Body)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	dec, err := sparkmsg.Decode(req.Content)
-	if err != nil {
-		s.t.Fatal(err)
-	}
+	require.NoError(s.t, err)
 	return f, req, dec.Msg
 }
 
@@ -239,13 +224,9 @@ func (s *script) answer(id int64, value bool) {
 func (s *script) register(srv *server) {
 	s.t.Helper()
 	s.ask(1, VerifierEndpoint, &sparkmsg.CheckExistence{Name: "Master"})
-	if f := s.mustNext(); f.Type != frame.RPCResponse {
-		s.t.Fatalf("got frame %v, want RpcResponse", f.Type)
-	}
+	require.Equal(s.t, frame.RPCResponse, s.mustNext().Type, "got frame")
 	claimants := srv.Claimants(s.self)
-	if len(claimants) == 0 {
-		s.t.Fatal("no claimant after a frame with a sender")
-	}
+	require.NotEmpty(s.t, claimants, "no claimant after a frame with a sender")
 	claimants[len(claimants)-1].Attach(s.self)
 }
 

@@ -17,6 +17,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkmsg"
@@ -43,9 +45,7 @@ func TestBadFramesCloseTheirConnection(t *testing.T) {
 			p.closedByServer()
 		})
 	}
-	if n := s.Stats().BadFrames; n != 8 {
-		t.Errorf("BadFrames = %d, want 8", n)
-	}
+	assert.EqualValues(t, 8, s.Stats().BadFrames, "BadFrames")
 }
 
 func TestFrameLimitRisesWithTrust(t *testing.T) {
@@ -66,9 +66,7 @@ func TestFrameLimitRisesWithTrust(t *testing.T) {
 	untrusted.send("Master", state)
 	untrusted.send("Master", heartbeat("w", workerAddr))
 	eventually(t, "the message after the skipped one", func() bool { return len(s.rec.received()) >= 3 })
-	if got := s.Stats().DecodeErrors["too large"]; got != 1 {
-		t.Errorf("%d messages were skipped as too large, want 1", got)
-	}
+	assert.EqualValues(t, 1, s.Stats().DecodeErrors["too large"], "messages were skipped as too large")
 }
 
 // pipeScript connects a scripted peer through net.Pipe, so that it can run under synctest.
@@ -101,9 +99,7 @@ func TestFrameDeadlines(t *testing.T) {
 			time.Sleep(10 * time.Millisecond)
 		}
 		slow.closedByServer()
-		if n := len(rec.received()); n != 0 {
-			t.Errorf("%d messages of a slow writer were delivered", n)
-		}
+		assert.Empty(t, rec.received(), "messages of a slow writer were delivered")
 
 		// After its first frame a peer may stay idle indefinitely, but not inside a frame, even behind complete ones.
 		for _, complete := range []int{0, 5} {
@@ -113,9 +109,9 @@ func TestFrameDeadlines(t *testing.T) {
 			idle.write(append(slices.Repeat(b, complete), b[:len(b)/2]...))
 			idle.closedByServer()
 		}
-		if messages, bad := len(rec.received()), e.Stats().BadFrames; messages != 7 || bad != 4 {
-			t.Errorf("%d messages and %d bad frames, want 7 and 4", messages, bad)
-		}
+		messages, bad := len(rec.received()), e.Stats().BadFrames
+		assert.Equal(t, 7, messages)
+		assert.EqualValues(t, 4, bad)
 	})
 }
 
@@ -137,9 +133,7 @@ func TestPartialFramesHaveABudget(t *testing.T) {
 			closeQuietly(p.nc)
 		}
 		synctest.Wait()
-		if e.partialBytesAtLeast(1) {
-			t.Error("closed connections still count against the budget")
-		}
+		assert.False(t, e.partialBytesAtLeast(1), "closed connections still count against the budget")
 	})
 }
 
@@ -176,15 +170,13 @@ func TestCloseReleasesWaitingMessages(t *testing.T) {
 	synctest.Test(t, func(t *testing.T) {
 		rec := &recorder{}
 		e := newEndpoint(t, Limits{MaxDecodingBytes: 10 << 10}, rec)
-		if !e.decoding.Acquire(t.Context(), "pipe", 10<<10) {
-			t.Fatal("the quota is not free")
-		}
+		require.True(t, e.decoding.Acquire(t.Context(), "pipe", 10<<10), "the quota is not free")
 		pipeScript(t, e).send("Master", largeMessage())
 		synctest.Wait()
 		e.Close()
-		if bad, messages := e.Stats().BadFrames, len(rec.received()); bad != 0 || messages != 0 {
-			t.Errorf("%d bad frames and %d messages, want none", bad, messages)
-		}
+		bad, messages := e.Stats().BadFrames, len(rec.received())
+		assert.Zero(t, bad)
+		assert.Zero(t, messages)
 	})
 }
 
@@ -199,9 +191,7 @@ func TestFloodIsCapped(t *testing.T) {
 	for range 20 {
 		dialScript(t, s.addr, workerAddr).closedByServer()
 	}
-	if n := s.Stats().Refused; n != 20 {
-		t.Errorf("Refused = %d, want 20", n)
-	}
+	assert.EqualValues(t, 20, s.Stats().Refused, "Refused")
 	closeQuietly(open[0].nc)
 	eventually(t, "a free slot", func() bool { return s.Stats().Conns == 9 })
 	dialScript(t, s.addr, workerAddr).register(s)
@@ -223,9 +213,8 @@ func TestOwnConnectionsHaveTheirOwnCap(t *testing.T) {
 		{"10.9.0.2", "10.9.0.2", true},
 		{"10.9.0.2", "10.9.0.3", false},
 	} {
-		if own := s.limiterFor(addrConn{local: tc.local, remote: tc.remote}) == s.ownConns; own != tc.own {
-			t.Errorf("from %s to %s: own = %v, want %v", tc.remote, tc.local, own, tc.own)
-		}
+		assert.Equal(t, tc.own, s.limiterFor(addrConn{local: tc.local, remote: tc.remote}) == s.ownConns,
+			"from %s to %s: own", tc.remote, tc.local)
 	}
 }
 
@@ -245,9 +234,8 @@ func TestConnectionsWithoutAFrameAreEvicted(t *testing.T) {
 	var held []*script
 	for range 3 {
 		held = append(held, dialScript(t, s.addr, workerAddr))
-		if _, err := held[len(held)-1].nc.Write([]byte{0, 0}); err != nil { // the start of a frame
-			t.Fatal(err)
-		}
+		_, err := held[len(held)-1].nc.Write([]byte{0, 0}) // the start of a frame
+		require.NoError(t, err)
 		eventually(t, "the connection", func() bool { return s.Stats().Conns == 1+len(held) })
 	}
 	for _, h := range held {
@@ -257,9 +245,7 @@ func TestConnectionsWithoutAFrameAreEvicted(t *testing.T) {
 	dialScript(t, s.addr, workerAddr).closedByServer() // all four have now sent a frame
 	first.register(s)
 	eventually(t, "evicted connections to be removed", func() bool { return s.Stats().Conns == 4 })
-	if n := s.Stats().Refused; n != 4 {
-		t.Errorf("Refused = %d, want 4", n)
-	}
+	assert.EqualValues(t, 4, s.Stats().Refused, "Refused")
 }
 
 func TestPeerThatDoesNotReadResponsesIsDisconnected(t *testing.T) {
@@ -273,13 +259,9 @@ func TestPeerThatDoesNotReadResponsesIsDisconnected(t *testing.T) {
 	many := bytes.Repeat(b, 10)
 	deadline := time.Now().Add(testTimeout)
 	for {
-		if err := p.nc.SetWriteDeadline(deadline); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, p.nc.SetWriteDeadline(deadline))
 		if _, err := p.nc.Write(many); err != nil {
-			if errors.Is(err, os.ErrDeadlineExceeded) {
-				t.Fatal("the peer was not disconnected")
-			}
+			require.NotErrorIs(t, err, os.ErrDeadlineExceeded, "the peer was not disconnected")
 			return
 		}
 	}
@@ -292,29 +274,23 @@ func TestOpenRequestsAreBounded(t *testing.T) {
 	for i := range 4 {
 		p.ask(int64(i+1), "Master", &sparkmsg.RequestDriverStatus{DriverID: "d"})
 	}
-	if f := p.mustNext(); f.Type != frame.RPCFailure || f.RequestID != 4 {
-		t.Errorf("got %v for request %d, want RpcFailure for request 4", f.Type, f.RequestID)
-	}
+	f := p.mustNext()
+	assert.Equal(t, frame.RPCFailure, f.Type)
+	assert.EqualValues(t, 4, f.RequestID)
 }
 
 // captured returns the recorded frames whose file names contain infix.
 func captured(t testing.TB, infix string) map[string][]byte {
 	t.Helper()
 	names, err := filepath.Glob(filepath.Join("..", "sparkmsg", "testdata", "spark-*", "*"+infix+"*.bin"))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	frames := map[string][]byte{}
 	for _, name := range names {
 		b, err := os.ReadFile(name)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		frames[name] = b
 	}
-	if len(frames) == 0 {
-		t.Fatalf("no recordings match %s", infix)
-	}
+	require.NotEmpty(t, frames, "no recordings match %s", infix)
 	return frames
 }
 
@@ -347,21 +323,16 @@ func TestMutatedFramesDoNotAffectOtherPeers(t *testing.T) {
 		}
 		id := strconv.Itoa(rounds)
 		healthy.ask(int64(rounds+1), VerifierEndpoint, &sparkmsg.CheckExistence{Name: "Master"})
-		if f := healthy.mustNext(); f.Type != frame.RPCResponse || f.RequestID != int64(rounds+1) {
-			t.Fatalf("round %d: %v", rounds, f.Type)
-		}
+		f := healthy.mustNext()
+		require.Equal(t, frame.RPCResponse, f.Type, "round %d", rounds)
+		require.Equal(t, int64(rounds+1), f.RequestID, "round %d", rounds)
 		s.Send(healthyAddr, "Worker", sparkmsg.WireB, &sparkmsg.KillDriver{DriverID: id})
-		if _, _, msg := healthy.nextMessage(); msg.(*sparkmsg.KillDriver).DriverID != id {
-			t.Fatalf("round %d: %#v", rounds, msg)
-		}
+		_, _, msg := healthy.nextMessage()
+		require.Equal(t, id, msg.(*sparkmsg.KillDriver).DriverID, "round %d", rounds)
 	}
-	if n := s.Stats().DecodeErrors["panic"]; n != 0 {
-		t.Errorf("%d decoder panics", n)
-	}
+	assert.Zero(t, s.Stats().DecodeErrors["panic"], "decoder panics")
 	for _, e := range s.rec.closed() {
-		if e.peer == healthyAddr {
-			t.Error("the healthy peer lost its connection")
-		}
+		assert.NotEqual(t, healthyAddr, e.peer, "the healthy peer lost its connection")
 	}
 	eventually(t, "the hostile connections to close", func() bool { return s.Stats().Conns == 1 })
 }
@@ -445,26 +416,21 @@ func TestRecordedFrames(t *testing.T) {
 				return
 			}
 			f := p.mustNext()
-			if f.Type != frame.RPCResponse || f.RequestID != int64(binary.BigEndian.Uint64(b[9:])) {
-				t.Fatalf("unexpected response %v %s", f.Type, f.Body)
-			}
+			require.Equal(t, frame.RPCResponse, f.Type, "%s", f.Body)
+			require.Equal(t, int64(binary.BigEndian.Uint64(b[9:])), f.RequestID, "%s", f.Body)
 			if strings.Contains(name, "CheckExistence") {
-				if !bytes.Equal(f.Body, want[filepath.Dir(name)]) {
-					t.Errorf("response differs from the recording")
-				}
+				assert.Equal(t, want[filepath.Dir(name)], f.Body, "response differs from the recording")
 				return
 			}
 			s.rec.mu.Lock()
 			defer s.rec.mu.Unlock()
-			if len(s.rec.asks) != asks+1 {
-				t.Fatal("ask was not delivered")
-			}
+			require.Len(t, s.rec.asks, asks+1, "ask was not delivered")
 			checkRecorded(t, name, s.rec.asks[asks])
 		})
 	}
-	if st := s.Stats(); len(st.DecodeErrors) != 0 || st.BadFrames != 0 {
-		t.Errorf("errors: %v, %d bad frames", st.DecodeErrors, st.BadFrames)
-	}
+	st := s.Stats()
+	assert.Empty(t, st.DecodeErrors, "errors")
+	assert.Zero(t, st.BadFrames)
 }
 
 func checkRecorded(t *testing.T, name string, in Inbound) {
@@ -472,9 +438,7 @@ func checkRecorded(t *testing.T, name string, in Inbound) {
 	base := strings.TrimSuffix(filepath.Base(name), ".bin")
 	base = base[strings.LastIndex(base, "-to-master-")+len("-to-master-"):]
 	base, _, _ = strings.Cut(base, "-")
-	if got := in.Msg.MessageName(); got != base {
-		t.Errorf("decoded as %s, recorded as %s", got, base)
-	}
+	assert.Equal(t, base, in.Msg.MessageName())
 	release := strings.TrimPrefix(filepath.Base(filepath.Dir(name)), "spark-")
 	version, ok := sparkmsg.WireVersionForRelease(release)
 	if !ok || !in.WireVersions.Has(version) || in.Sender == nil || in.Endpoint != "Master" {

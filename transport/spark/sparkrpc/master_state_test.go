@@ -1,10 +1,11 @@
 package sparkrpc
 
 import (
-	"errors"
 	"net/netip"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkmsg"
@@ -28,8 +29,6 @@ func TestLargeMasterStateNeedsItsLimit(t *testing.T) {
 		done := make(chan error, 1)
 		tool.Ask(to, "Master", sparkmsg.WireB, &sparkmsg.RequestMasterState{}, testTimeout,
 			func(_ sparkmsg.Message, err error) { done <- err })
-		if err := <-done; !errors.Is(err, want) {
-			t.Errorf("limit %d: got %v, want %v", limit, err, want)
-		}
+		assert.ErrorIs(t, <-done, want, "limit %d", limit)
 	}
 }

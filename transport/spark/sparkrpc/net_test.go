@@ -4,6 +4,8 @@ import (
 	"net"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/spark/frame"
 )
 
@@ -11,9 +13,7 @@ import (
 func listen(t testing.TB) (net.Listener, frame.Address) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	t.Cleanup(func() { closeQuietly(ln) })
 	return ln, frame.Address{Host: "127.0.0.1", Port: int32(ln.Addr().(*net.TCPAddr).Port)}
 }
@@ -21,9 +21,7 @@ func listen(t testing.TB) (net.Listener, frame.Address) {
 func accept(t testing.TB, ln net.Listener) net.Conn {
 	t.Helper()
 	nc, err := ln.Accept()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return nc
 }
 

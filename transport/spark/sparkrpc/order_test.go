@@ -12,6 +12,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 
 	"raftmaster/transport/spark/frame"
@@ -152,9 +154,7 @@ func TestOutboxOrderAndNoRepeat(t *testing.T) {
 
 func outboxProperty(t *testing.T, rt *rapid.T) {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	k := &sink{}
 	k.serve(ln)
 	peer := frame.Address{Host: "127.0.0.1", Port: int32(ln.Addr().(*net.TCPAddr).Port)}
@@ -190,9 +190,7 @@ func outboxProperty(t *testing.T, rt *rapid.T) {
 	}
 	e.Close()
 	closing.Wait()
-	if err := ln.Close(); err != nil {
-		t.Error(err)
-	}
+	assert.NoError(t, ln.Close())
 	k.wg.Wait()
 	verifyOutbox(rt, k.received(), checks, total, len(cuts))
 }
@@ -233,20 +231,15 @@ func verifyOutbox(rt *rapid.T, got []int, checks []*receiptCheck, total, cuts in
 		}
 		have[id] = true
 	}
-	if lost := total - len(got); lost > cuts {
-		rt.Fatalf("%d of %d messages lost by %d cuts: %v", lost, total, cuts, got)
-	}
+	lost := total - len(got)
+	require.LessOrEqual(rt, lost, cuts, "%d of %d messages lost by %d cuts: %v", lost, total, cuts, got)
 	for _, c := range checks {
-		if c.called != 1 {
-			rt.Fatalf("an ask's callback ran %d times", c.called)
-		}
+		require.Equal(rt, 1, c.called, "an ask's callback ran %d times", c.called)
 		if c.err != nil {
 			continue
 		}
 		for id := c.from; id < c.to; id++ {
-			if !have[id] {
-				rt.Fatalf("got a receipt for %d..%d, but %d did not arrive: %v", c.from, c.to-1, id, got)
-			}
+			require.True(rt, have[id], "got a receipt for %d..%d, but %d did not arrive: %v", c.from, c.to-1, id, got)
 		}
 	}
 }
@@ -277,11 +270,7 @@ func TestOutboxOrderUnderAbruptCloses(t *testing.T) {
 	k.wg.Wait()
 	got := k.received()
 	for i := 1; i < len(got); i++ {
-		if got[i] <= got[i-1] {
-			t.Fatalf("out of order or repeated at %d: %d after %d", i, got[i], got[i-1])
-		}
+		require.Greater(t, got[i], got[i-1], "out of order or repeated at %d", i)
 	}
-	if len(got) < total/4 {
-		t.Errorf("only %d of %d arrived", len(got), total)
-	}
+	assert.GreaterOrEqual(t, len(got), total/4, "%d", total)
 }

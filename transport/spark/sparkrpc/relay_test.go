@@ -10,6 +10,9 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -27,9 +30,8 @@ func FuzzServeRelay(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		srv := serve(t, nil)
 		srv.rec.onSend = func(c *Conn, _ Inbound) {
-			if !c.Relayed() || len(srv.Claimants(peer.self)) > 0 {
-				t.Error("the relay counts as a connection of the peer")
-			}
+			assert.True(t, c.Relayed(), "the relay counts as a connection of the peer")
+			assert.Empty(t, srv.Claimants(peer.self))
 		}
 		client, server := net.Pipe()
 		var wg sync.WaitGroup
@@ -61,8 +63,8 @@ func TestBrokenRelayIsRepeatedOnlyIfSafe(t *testing.T) {
 		})
 		peer := dialScript(t, srv.addr, frame.Address{Host: "127.0.0.1", Port: 21001})
 		peer.ask(1, "Master", msg)
-		if f, err := peer.next(); err != nil || f.Type != want {
-			t.Errorf("%s: got %v, %v; want %v", msg.MessageName(), f.Type, err, want)
-		}
+		f, err := peer.next()
+		require.NoError(t, err, msg.MessageName())
+		assert.Equal(t, want, f.Type, msg.MessageName())
 	}
 }

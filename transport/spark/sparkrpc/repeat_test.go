@@ -8,6 +8,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -55,9 +58,7 @@ func TestRepeatedHeartbeatsAreDeliveredInOrder(t *testing.T) {
 	p.mustNext() // all earlier frames have been handled
 	mu.Lock()
 	defer mu.Unlock()
-	if !slices.Equal(got, want) {
-		t.Errorf("got\n%q\nwant\n%q", got, want)
-	}
+	assert.Equal(t, want, got)
 }
 
 // A frame that differs from the cached heartbeat in one byte must be decoded, which fails here.
@@ -122,9 +123,8 @@ func TestOnRepeat(t *testing.T) {
 		t.Helper()
 		mu.Lock()
 		defer mu.Unlock()
-		if repeats != wantRepeats || !slices.Equal(handled, want) {
-			t.Fatalf("%d repeats, want %d; handled %q, want %q", repeats, wantRepeats, handled, want)
-		}
+		require.Equal(t, wantRepeats, repeats)
+		require.Equal(t, want, handled)
 	}
 	send("worker-1")
 	expect(0, "worker-1")
@@ -163,8 +163,7 @@ func TestFramesAroundBufferSizesArriveIntact(t *testing.T) {
 		}
 	}
 	for i, in := range s.rec.received() {
-		if got := in.Msg.(*sparkmsg.UnregisterApplication).AppID; got != want[i] {
-			t.Errorf("message %d has %d bytes %.8q, want %d bytes %.8q", i, len(got), got, len(want[i]), want[i])
-		}
+		got := in.Msg.(*sparkmsg.UnregisterApplication).AppID
+		assert.Equal(t, want[i], got, "message %d has %d bytes %.8q", i, len(got), got)
 	}
 }

@@ -7,6 +7,9 @@ import (
 	"net"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkauth"
 	"raftmaster/transport/spark/sparkmsg"
@@ -47,14 +50,10 @@ func TestReplayedCiphertextIsDeliveredOnce(t *testing.T) {
 	auth := authModes(t)("engine v2 gcm")
 	srv := serveSecured(t, masterAddr, auth)
 	nc, err := net.Dial("tcp", srv.addr)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	tap := &tappedConn{Conn: nc}
 	secured, err := sparkauth.Client(t.Context(), tap, auth)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	peer := newScript(t, secured, workerAddr)
 	oneWay := peer.request(frame.OneWayMessage, 0, "Master",
 		mustEncode(t, &sparkmsg.UnregisterApplication{AppID: "app-1"}, peer.version))
@@ -63,13 +62,12 @@ func TestReplayedCiphertextIsDeliveredOnce(t *testing.T) {
 	peer.ask(7, "Master", killDriver)
 	peer.write(oneWay)
 	peer.write(bytes.Repeat(oneWay, 2)) // The peer itself may repeat a message, also within one write.
-	if _, err := nc.Write(bytes.Repeat(tap.written.Bytes(), 2)); err != nil {
-		t.Fatal(err)
-	}
+	_, err = nc.Write(bytes.Repeat(tap.written.Bytes(), 2))
+	require.NoError(t, err)
 	peer.awaitDispatch()
-	if asks, oneWays := srv.rec.askCount(), len(srv.rec.received()); asks != 1 || oneWays != 3 {
-		t.Errorf("delivered %d asks and %d one-way messages, want 1 and 3", asks, oneWays)
-	}
+	asks, oneWays := srv.rec.askCount(), len(srv.rec.received())
+	assert.Equal(t, 1, asks)
+	assert.Equal(t, 3, oneWays)
 }
 
 func TestRepeatedRequestIsNotRelayed(t *testing.T) {
@@ -90,9 +88,7 @@ func TestRepeatedRequestIsNotRelayed(t *testing.T) {
 	peer.ask(7, "Master", killDriver)
 	peer.ask(7, "Master", killDriver)
 	peer.awaitDispatch()
-	if selected != 1 {
-		t.Errorf("relayed %d times", selected)
-	}
+	assert.Equal(t, 1, selected)
 }
 
 func TestOtherRequestsDoNotHideAReplay(t *testing.T) {
@@ -111,7 +107,5 @@ func TestOtherRequestsDoNotHideAReplay(t *testing.T) {
 	peer.ask(0, "Master", killDriver)
 	peer.ask(changes-200, "Master", killDriver)
 	peer.awaitDispatch()
-	if got := srv.rec.askCount(); got != changes+queries {
-		t.Errorf("delivered %d of %d requests", got, changes+queries)
-	}
+	assert.Equal(t, changes+queries, srv.rec.askCount())
 }

@@ -7,6 +7,9 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -43,9 +46,7 @@ func TestUnfinishedFramesOfOneAddressDoNotFailAnother(t *testing.T) {
 		}
 		honest.write(msg[smallFrame:])
 		synctest.Wait()
-		if n := len(rec.received()); n != 1 {
-			t.Errorf("%d messages delivered, want 1", n)
-		}
+		assert.Len(t, rec.received(), 1, "messages delivered")
 	})
 }
 
@@ -61,12 +62,10 @@ func TestLargeMessagesOfOneAddressDoNotDelayAnother(t *testing.T) {
 		}
 		pipeFrom(t, e, honestIP).send("Master", largeMessage())
 		synctest.Wait()
-		if got := rec.received(); len(got) != 2 || got[1].Sender.Host != honestIP {
-			t.Errorf("%d messages delivered, want one of each address", len(got))
-		}
-		if open := 21 - len(rec.closed()); open > 11 {
-			t.Errorf("%d connections hold a frame of 60 kB, the limit is 500 KiB", open)
-		}
+		got := rec.received()
+		require.Len(t, got, 2)
+		assert.Equal(t, honestIP, got[1].Sender.Host)
+		assert.LessOrEqual(t, 21-len(rec.closed()), 11, "connections hold a frame of 60 kB, the limit is 500 KiB")
 	})
 }
 
@@ -84,9 +83,8 @@ func TestUnregisteredConnectionsGiveWayToAnotherAddress(t *testing.T) {
 		}
 		e.mu.Lock()
 		defer e.mu.Unlock()
-		if len(e.conns) != 4 || e.conns[2] != nil {
-			t.Errorf("connections %v are open, want all but the oldest that is not trusted", e.conns)
-		}
+		require.Len(t, e.conns, 4)
+		assert.Nil(t, e.conns[2])
 	})
 }
 
@@ -102,9 +100,7 @@ func TestUnreadResponsesHaveABudget(t *testing.T) {
 		for i := 0; i < 1000 && err == nil; i++ {
 			_, err = flood.nc.Write(request)
 		}
-		if err == nil {
-			t.Error("a connection with 1,000 unread responses is still open")
-		}
+		assert.Error(t, err, "a connection with 1,000 unread responses is still open")
 		honest.mustNext()
 	})
 }
@@ -125,8 +121,7 @@ func TestLargestOutboxIsDroppedAtTheTotalLimit(t *testing.T) {
 		}
 		flood := queue(floodIP, 10)
 		honest := queue(honestIP, 4)
-		if e.Queued(flood) != 0 || e.Queued(honest) != 4 {
-			t.Errorf("%d and %d messages are queued, want 0 and 4", e.Queued(flood), e.Queued(honest))
-		}
+		assert.Zero(t, e.Queued(flood))
+		assert.Equal(t, 4, e.Queued(honest))
 	})
 }

@@ -3,23 +3,25 @@ package units
 import (
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestUnits(t *testing.T) {
 	for v, want := range map[string]int64{"0": 0, "7": 7, "7b": 7, " 2K ": 2 << 10, "3gb": 3 << 30, "1p": 1 << 50} {
-		if n, ok := Bytes(v); !ok || n != want {
-			t.Errorf("Bytes(%q) = %d, %t; want %d", v, n, ok, want)
-		}
+		n, ok := Bytes(v)
+		require.True(t, ok, "Bytes(%q)", v)
+		assert.Equal(t, want, n, "Bytes(%q)", v)
 	}
 	for v, want := range map[string]time.Duration{"2": 2 * time.Second, "2m": 2 * time.Minute, "2us": 2000} {
-		if d, ok := Duration(v, time.Second); !ok || d != want {
-			t.Errorf("Duration(%q) = %v, %t; want %v", v, d, ok, want)
-		}
+		d, ok := Duration(v, time.Second)
+		require.True(t, ok, "Duration(%q)", v)
+		assert.Equal(t, want, d, "Duration(%q)", v)
 	}
 	for _, v := range []string{"", "m", "-1", "1.5g", "1x", "1 g", "8192p"} {
-		if n, ok := Bytes(v); ok {
-			t.Errorf("Bytes(%q) = %d, want a failure", v, n)
-		}
+		n, ok := Bytes(v)
+		assert.False(t, ok, "Bytes(%q) = %d, want a failure", v, n)
 	}
 }
 

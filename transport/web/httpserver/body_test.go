@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
 )
 
 func TestBodiesAreLimitedUnlessAllowed(t *testing.T) {
@@ -26,9 +27,7 @@ func TestBodiesAreLimitedUnlessAllowed(t *testing.T) {
 			chunked := io.MultiReader(strings.NewReader(strings.Repeat("x", size)))
 			resp := must(client.Post("http://"+s.Addr().String()+path, "text/plain", chunked))
 			resp.Body.Close()
-			if resp.StatusCode != want {
-				t.Errorf("%d bytes to %s: status %d, want %d", size, path, resp.StatusCode, want)
-			}
+			assert.Equal(t, want, resp.StatusCode, "%d bytes to %s: status", size, path)
 		}
 	}
 }

@@ -5,7 +5,6 @@ import (
 	"context"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -17,6 +16,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"raftmaster/transport/certtest"
@@ -61,9 +62,7 @@ func shutdown(t *testing.T, s *Server) {
 	t.Helper()
 	ctx, cancel := context.WithTimeout(context.Background(), time.Minute)
 	defer cancel()
-	if err := s.Shutdown(ctx); err != nil {
-		t.Errorf("Shutdown: %v", err)
-	}
+	assert.NoError(t, s.Shutdown(ctx), "Shutdown")
 }
 
 func dial(t *testing.T, s *Server, from string) net.Conn {
@@ -71,9 +70,7 @@ func dial(t *testing.T, s *Server, from string) net.Conn {
 	d := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(from)}}
 	c := must(d.Dial("tcp", s.Addr().String()))
 	t.Cleanup(func() { c.Close() })
-	if err := c.SetDeadline(time.Now().Add(time.Minute)); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, c.SetDeadline(time.Now().Add(time.Minute)))
 	return c
 }
 
@@ -82,9 +79,7 @@ func status(t *testing.T, c net.Conn, headers string) int {
 	t.Helper()
 	_, _ = io.WriteString(c, "GET / HTTP/1.1\r\nHost: h\r\n"+headers+"\r\n") // the read reports a closed connection
 	resp, err := http.ReadResponse(bufio.NewReader(c), nil)
-	if errors.Is(err, os.ErrDeadlineExceeded) {
-		t.Fatal("connection was neither served nor closed")
-	}
+	require.NotErrorIs(t, err, os.ErrDeadlineExceeded, "connection was neither served nor closed")
 	if err != nil {
 		return 0
 	}
@@ -95,9 +90,7 @@ func TestPortAfter(t *testing.T) {
 	for _, c := range []struct{ port, offset, want int }{
 		{8080, 0, 8080}, {8080, 16, 8096}, {65535, 0, 65535}, {65535, 1, 1024}, {65530, 10, 1028}, {80, 3, 83},
 	} {
-		if got := portAfter(c.port, c.offset); got != c.want {
-			t.Errorf("portAfter(%d, %d) = %d, want %d", c.port, c.offset, got, c.want)
-		}
+		assert.Equal(t, c.want, portAfter(c.port, c.offset), "portAfter(%d, %d)", c.port, c.offset)
 	}
 }
 
@@ -107,17 +100,13 @@ func TestListenTriesFollowingPorts(t *testing.T) {
 	port := busy.Addr().(*net.TCPAddr).Port
 	next := must(Listen(t.Context(), "MasterUI", "127.0.0.1", port, 16))
 	defer next.Close()
-	if got := next.Addr().(*net.TCPAddr).Port; got == port {
-		t.Errorf("port %d was bound twice", got)
-	}
+	assert.NotEqual(t, port, next.Addr().(*net.TCPAddr).Port)
 	_, err := Listen(t.Context(), "MasterUI", "127.0.0.1", port, 0)
-	if !errors.Is(err, syscall.EADDRINUSE) || !strings.Contains(err.Error(), "spark.port.maxRetries") {
-		t.Errorf("busy port without retries: %v", err)
-	}
+	assert.ErrorIs(t, err, syscall.EADDRINUSE, "busy port without retries")
+	assert.ErrorContains(t, err, "spark.port.maxRetries")
 	_, err = Listen(t.Context(), "MasterUI", "192.0.2.1", 8080, 16)
-	if !errors.Is(err, syscall.EADDRNOTAVAIL) || !strings.Contains(err.Error(), "SPARK_LOCAL_IP") {
-		t.Errorf("address of another machine: %v", err)
-	}
+	assert.ErrorIs(t, err, syscall.EADDRNOTAVAIL, "address of another machine")
+	assert.ErrorContains(t, err, "SPARK_LOCAL_IP")
 }
 
 func TestHeaderLimit(t *testing.T) {
@@ -130,24 +119,17 @@ func TestHeaderLimit(t *testing.T) {
 
 func TestConnectionLimits(t *testing.T) {
 	s, h := start(t, Config{MaxConns: 4}) // one per address
-	if _, err := io.WriteString(dial(t, s, "127.0.0.1"), "GET /block HTTP/1.1\r\nHost: h\r\n\r\n"); err != nil {
-		t.Fatal(err)
-	}
+	_, err := io.WriteString(dial(t, s, "127.0.0.1"), "GET /block HTTP/1.1\r\nHost: h\r\n\r\n")
+	require.NoError(t, err)
 	<-h.blocked
-	if got := status(t, dial(t, s, "127.0.0.1"), ""); got != 0 {
-		t.Errorf("connection over the per-address limit: status %d, want it closed", got)
-	}
+	assert.Zero(t, status(t, dial(t, s, "127.0.0.1"), ""), "connection over the per-address limit: status")
 	oldest, second := dial(t, s, "127.0.0.2"), dial(t, s, "127.0.0.3")
 	dial(t, s, "127.0.0.4")
-	if got := status(t, dial(t, s, "127.0.0.5"), ""); got != http.StatusOK {
-		t.Errorf("connection over the total limit: status %d, want it served", got)
-	}
-	if a, b := status(t, oldest, ""), status(t, second, ""); a != 0 || b != http.StatusOK {
-		t.Errorf("idle connections: status %d and %d, want only the oldest evicted", a, b)
-	}
-	if got := h.dropped.Load(); got != 2 {
-		t.Errorf("counted %d dropped connections, want 2", got)
-	}
+	assert.Equal(t, http.StatusOK, status(t, dial(t, s, "127.0.0.5"), ""), "connection over the total limit: status")
+	a, b := status(t, oldest, ""), status(t, second, "")
+	assert.Zero(t, a, "idle connections")
+	assert.Equal(t, http.StatusOK, b)
+	assert.EqualValues(t, 2, h.dropped.Load())
 }
 
 func tlsConfig(t *testing.T) (*tls.Config, *x509.CertPool) {
@@ -162,21 +144,13 @@ func TestHTTPS(t *testing.T) {
 	connect := func(roots *x509.CertPool) *tls.Conn {
 		return tls.Client(dial(t, s, "127.0.0.1"), &tls.Config{RootCAs: roots, ServerName: "127.0.0.1"})
 	}
-	if got := status(t, connect(roots), ""); got != http.StatusOK {
-		t.Errorf("HTTPS: status %d", got)
-	}
-	if got := status(t, dial(t, s, "127.0.0.1"), ""); got != http.StatusBadRequest {
-		t.Errorf("plain HTTP: status %d, want 400", got)
-	}
+	assert.Equal(t, http.StatusOK, status(t, connect(roots), ""), "HTTPS: status")
+	assert.Equal(t, http.StatusBadRequest, status(t, dial(t, s, "127.0.0.1"), ""), "plain HTTP: status")
 	for range 20 {
-		if err := connect(x509.NewCertPool()).Handshake(); err == nil {
-			t.Fatal("handshake succeeded without the CA")
-		}
+		require.Error(t, connect(x509.NewCertPool()).Handshake(), "handshake succeeded without the CA")
 	}
 	shutdown(t, s)
-	if n := strings.Count(logged.String(), "TLS handshake failed"); n != 1 {
-		t.Errorf("logged %d handshake failures, want 1:\n%s", n, &logged)
-	}
+	assert.Equal(t, 1, strings.Count(logged.String(), "TLS handshake failed"), "%s", &logged)
 }
 
 func TestConnectionCountsBeforeHandshake(t *testing.T) {
@@ -184,9 +158,9 @@ func TestConnectionCountsBeforeHandshake(t *testing.T) {
 	s, h := start(t, Config{TLS: config, MaxConns: 4})
 	first := dial(t, s, "127.0.0.1")
 	dial(t, s, "127.0.0.1")
-	if _, err := first.Read(make([]byte, 1)); err == nil || h.dropped.Load() != 1 {
-		t.Errorf("read error %v and %d dropped connections, want the first evicted", err, h.dropped.Load())
-	}
+	_, err := first.Read(make([]byte, 1))
+	require.Error(t, err)
+	assert.EqualValues(t, 1, h.dropped.Load())
 }
 
 // Behind a load balancer, outsiders have the same address as everyone else.
@@ -208,8 +182,7 @@ func TestAnonymousRequestGivesWayToNewConnection(t *testing.T) {
 	<-waiting
 	c := dial(t, s, "127.0.0.1")
 	must(io.WriteString(c, "GET / HTTP/1.0\r\n\r\n"))
-	if status, err := bufio.NewReader(c).ReadString('\n'); !strings.Contains(status, "200") {
-		t.Fatalf("the new connection got %q, %v", status, err)
-	}
+	status, err := bufio.NewReader(c).ReadString('\n')
+	require.Contains(t, status, "200", "the new connection, %v", err)
 	<-canceled
 }

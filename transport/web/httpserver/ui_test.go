@@ -2,13 +2,14 @@ package httpserver
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"net"
 	"net/http"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestSecondPortAndRedirect(t *testing.T) {
@@ -20,32 +21,22 @@ func TestSecondPortAndRedirect(t *testing.T) {
 	}{{nil, 18480}, {new(18443), 18443}} {
 		ln, redirect, err := ListenUI(t.Context(), "UI",
 			UIAddress{Host: host, Port: 18080, MaxRetries: 16, SecondPort: true, SecurePort: c.secure})
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		s := Start(ln, http.NotFoundHandler(), Config{Redirect: redirect, Log: hclog.NewNullLogger()})
-		if s.Port() < c.want || s.Port() > c.want+16 {
-			t.Errorf("the second port is %d, want %d", s.Port(), c.want)
-		}
+		assert.GreaterOrEqual(t, s.Port(), c.want)
+		assert.LessOrEqual(t, s.Port(), c.want+16)
 		req, err := http.NewRequest(http.MethodPost, "http://"+redirect.Addr().String()+"/a%2Fb/?c=d", nil)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		req.Host = "[::1]:8080"
 		resp, err := (&http.Transport{DisableKeepAlives: true}).RoundTrip(req)
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		resp.Body.Close()
 		want := fmt.Sprintf("https://[::1]:%d/a%%2Fb/?c=d", s.Port())
-		if got := resp.Header.Get("Location"); resp.StatusCode != http.StatusFound || got != want {
-			t.Errorf("got %d to %s, want 302 to %s", resp.StatusCode, got, want)
-		}
-		if err := s.Shutdown(context.Background()); err != nil {
-			t.Error(err)
-		}
-		if _, err := redirect.Accept(); !errors.Is(err, net.ErrClosed) {
-			t.Errorf("the first port after Shutdown: %v", err)
-		}
+		got := resp.Header.Get("Location")
+		assert.Equal(t, http.StatusFound, resp.StatusCode)
+		assert.Equal(t, want, got)
+		assert.NoError(t, s.Shutdown(context.Background()))
+		_, err = redirect.Accept()
+		assert.ErrorIs(t, err, net.ErrClosed, "the first port after Shutdown")
 	}
 }

@@ -3,6 +3,9 @@ package logcause
 import (
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 const (
@@ -19,9 +22,7 @@ func TestOfJVM(t *testing.T) {
 		{"Unrecognized option: -x\n", "Unrecognized option: -x"},
 		{"26/01/02 03:04:05 INFO A: b\n", ""},
 	} {
-		if got := OfJVM(c.log); got != c.want {
-			t.Errorf("got %q, want %q, from:\n%s", got, c.want, c.log)
-		}
+		assert.Equal(t, c.want, OfJVM(c.log), c.log)
 	}
 }
 
@@ -50,21 +51,15 @@ func TestOfScript(t *testing.T) {
 		{1, `{"level": "ERROR"}` + "\n" + frames + "E: bad\nbye\n", "1: E: bad\n" + frames + "E: bad"},
 	} {
 		got := OfScript(c.status, c.stdout)
-		if want := "script exited with status " + c.want; got != want {
-			t.Errorf("got %q, want %q", got, want)
-		}
-		if status := DescribedStatus("a.E: " + got + " script exited with status 9"); status != c.status {
-			t.Errorf("%q has status %d", got, status)
-		}
+		assert.Equal(t, "script exited with status "+c.want, got)
+		assert.Equal(t, c.status, DescribedStatus("a.E: "+got+" script exited with status 9"), "%q", got)
 	}
 }
 
 func TestScriptStatus(t *testing.T) {
 	const exit = "Caused by: org.apache.spark.SparkUserAppException: User application exited with "
 	for log, want := range map[string]int{wrapper: 0, exit + "1\n" + exit + "137\n": 137} {
-		if got := ScriptStatus(log); got != want {
-			t.Errorf("got %d, want %d", got, want)
-		}
+		assert.Equal(t, want, ScriptStatus(log))
 	}
 }
 
@@ -72,11 +67,11 @@ func FuzzCauses(f *testing.F) {
 	f.Add(wrapper + noise + frames + "E: x\n: y")
 	f.Add(frames + strings.Repeat("  frame\n", 1000) + strings.Repeat("é", 1000))
 	f.Fuzz(func(t *testing.T, log string) {
-		if line := OfJVM(log); strings.Contains(line, "\n") || len(line) > maxLineBytes {
-			t.Errorf("OfJVM() = %q", line)
-		}
-		if text := OfScript(1, log); len(text) > 2*maxTracebackBytes || DescribedStatus(text) != 1 {
-			t.Errorf("OfScript() = %q", text)
-		}
+		line := OfJVM(log)
+		assert.NotContains(t, line, "\n")
+		assert.LessOrEqual(t, len(line), maxLineBytes)
+		text := OfScript(1, log)
+		require.LessOrEqual(t, len(text), 2*maxTracebackBytes, "%q", text)
+		assert.Equal(t, 1, DescribedStatus(text), "%q", text)
 	})
 }

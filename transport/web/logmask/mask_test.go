@@ -1,11 +1,13 @@
 package logmask
 
 import (
-	"errors"
 	"io"
 	"strings"
 	"testing"
 	"testing/iotest"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestWholeLog(t *testing.T) {
@@ -21,18 +23,15 @@ func TestWholeLog(t *testing.T) {
 		"cdef is a guess, 89abc":   "cdef is a guess, 89abc",
 		"789 by chance 012":        "789 by chance 012",
 	} {
-		if got := m.Part("", text, ""); got != want {
-			t.Errorf("%q becomes %q, want %q", text, got, want)
-		}
+		assert.Equal(t, want, m.Part("", text, ""), "%q", text)
 	}
 }
 
 func TestReaderReturnsTheErrorLast(t *testing.T) {
 	source := io.MultiReader(strings.NewReader("a 01234"), iotest.ErrReader(io.ErrUnexpectedEOF))
 	got, err := io.ReadAll(New().WithFragments("0123456789").Reader("", source, ""))
-	if string(got) != "a *****" || !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("%q, %v", got, err)
-	}
+	assert.Equal(t, "a *****", string(got))
+	assert.ErrorIs(t, err, io.ErrUnexpectedEOF)
 }
 
 // Any part, however it is read, equals that part of the whole masked log.
@@ -52,16 +51,14 @@ func FuzzPartsEqualTheWhole(f *testing.F) {
 		part := text[start:end]
 		after := text[end:min(len(text), end+m.margin)]
 		want := m.Part("", text, "")[start:end]
-		if got := m.Part(before, part, after); got != want {
-			t.Errorf("Part returns %q, want %q", got, want)
-		}
+		assert.Equal(t, want, m.Part(before, part, after), "Part")
 		for _, source := range []io.Reader{
 			strings.NewReader(part), iotest.OneByteReader(strings.NewReader(part)),
 			iotest.DataErrReader(strings.NewReader(part)),
 		} {
-			if got, err := io.ReadAll(m.Reader(before, source, after)); err != nil || string(got) != want {
-				t.Errorf("Reader returns %q, %v, want %q", got, err, want)
-			}
+			got, err := io.ReadAll(m.Reader(before, source, after))
+			require.NoError(t, err)
+			assert.Equal(t, want, string(got))
 		}
 	})
 }

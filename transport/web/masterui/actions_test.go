@@ -14,9 +14,11 @@ import (
 	"net/http/httptest"
 	"net/netip"
 	"net/url"
-	"slices"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/forward"
@@ -102,12 +104,11 @@ func TestActionAccess(t *testing.T) {
 	} {
 		for _, target := range actionURLs {
 			c.m.done = nil
-			if w := c.m.send(http.MethodGet, target, nil, c.header); w.Code != c.get || len(c.m.done) > 0 {
-				t.Errorf("%s: GET %s: %d, want %d; did %v", c.name, target, w.Code, c.get, c.m.done)
-			}
-			if w := c.m.post(target, c.csrf, c.header); w.Code != c.post || (len(c.m.done) == 1) != (c.post == 200) {
-				t.Errorf("%s: POST %s: %d, want %d; did %v", c.name, target, w.Code, c.post, c.m.done)
-			}
+			assert.Equal(t, c.get, c.m.send(http.MethodGet, target, nil, c.header).Code, "%s: GET %s", c.name, target)
+			assert.Empty(t, c.m.done, "%s: GET %s", c.name, target)
+			assert.Equal(t, c.post, c.m.post(target, c.csrf, c.header).Code,
+				"%s: POST %s; did %v", c.name, target, c.m.done)
+			assert.Equal(t, c.post == 200, len(c.m.done) == 1, "%s: POST %s; did %v", c.name, target, c.m.done)
 		}
 	}
 }
@@ -145,13 +146,11 @@ func TestActionOnSeveralWorkers(t *testing.T) {
 	mustContain(t, w.Body.String(), "Only the workers below were changed", "No worker x",
 		`href="/action/undrain?worker=a&amp;worker=b&amp;"`)
 	want := []adminapi.DrainRequest{{Worker: "a1", On: true}, {Worker: "b1", On: true}}
-	if w.Code != http.StatusNotFound || !slices.Equal(m.ops.drains, want) {
-		t.Errorf("%d after %v", w.Code, m.ops.drains)
-	}
+	assert.Equal(t, http.StatusNotFound, w.Code)
+	assert.Equal(t, want, m.ops.drains)
 	for _, n := range []int{0, maxActionWorkers + 1} {
-		if w := m.post("/action/drain?"+strings.Repeat("worker=a&", n), m.h.csrfToken, nil); w.Code != 400 {
-			t.Errorf("%d workers: %d", n, w.Code)
-		}
+		assert.Equal(t, 400, m.post("/action/drain?"+strings.Repeat("worker=a&", n), m.h.csrfToken, nil).Code,
+			"%d workers", n)
 	}
 }
 
@@ -174,9 +173,7 @@ func standbyOf(t *testing.T, leader *actionMaster, address string) func(*Options
 			done := make(chan error)
 			go func() { done <- forward.Serve(ctx, connFrom{far, address}, tcpAddr(client), leader.h.Forwarded()) }()
 			t.Cleanup(func() {
-				if err := <-done; err != nil {
-					t.Errorf("serve the forwarded action: %v", err)
-				}
+				assert.NoError(t, <-done, "serve the forwarded action")
 			})
 			return near
 		}
@@ -214,9 +211,10 @@ func TestForwardingWidensNoRights(t *testing.T) {
 		for _, a := range leader.done {
 			actor += a.Actor
 		}
-		if actor != c.actor || (w.Code == http.StatusOK) != (c.actor != "") || len(standby.ops.kills) > 0 {
-			t.Errorf("%s: %d; the leader did %v, the standby %v", c.name, w.Code, leader.done, standby.ops.kills)
-		}
+		assert.Equal(t, c.actor, actor, "%s: %d; the leader did %v", c.name, w.Code, leader.done)
+		assert.Equal(t, c.actor != "", w.Code == http.StatusOK,
+			"%s: %d; the leader did %v", c.name, w.Code, leader.done)
+		assert.Empty(t, standby.ops.kills, "%s: %d; the leader did %v", c.name, w.Code, leader.done)
 	}
 }
 
@@ -234,9 +232,7 @@ func TestLostLeaderLeavesOutcomeUnknown(t *testing.T) {
 		}
 	})
 	mustContain(t, m.post(actionURLs[0], m.h.csrfToken, nil).Body.String(), "The outcome is unknown")
-	if len(m.ops.kills) > 0 {
-		t.Errorf("the standby repeated the action: %v", m.ops.kills)
-	}
+	assert.Empty(t, m.ops.kills, "the standby repeated the action")
 }
 
 func TestDebugBundleSurvivesFailedPart(t *testing.T) {
@@ -251,15 +247,11 @@ func TestDebugBundleSurvivesFailedPart(t *testing.T) {
 	})
 	body := m.post("/action/debug", m.h.csrfToken, nil).Body.Bytes()
 	archive, err := zip.NewReader(bytes.NewReader(body), int64(len(body)))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	text := ""
 	for _, file := range archive.File {
 		r, err := file.Open()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		text += fmt.Sprintf("%s: %s\n", file.Name, drain(t, r))
 	}
 	mustContain(t, text, "status.json: {", "10.0.0.1:7077", "disk.json: \nerror: timed out", "log.txt: line")
@@ -276,8 +268,8 @@ func FuzzServeForwarded(f *testing.F) {
 		near, far := net.Pipe()
 		go func() { _, _ = io.WriteString(near, "action\n"+request); _ = near.Close() }()
 		_ = forward.Serve(t.Context(), connFrom{far, localCaller}, tcpAddr(localCaller), m.h.Forwarded())
-		if _ = far.Close(); len(m.ops.kills)+len(m.ops.drains)+len(m.lead.transfers)+len(m.done) > 0 {
-			t.Errorf("%q made a change on a master whose only token reads", request)
-		}
+		_ = far.Close()
+		assert.LessOrEqual(t, len(m.ops.kills)+len(m.ops.drains)+len(m.lead.transfers)+len(m.done), 0,
+			"%q made a change on a master whose only token reads", request)
 	})
 }

@@ -6,6 +6,7 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
 )
 
 func TestHealthChecksWrittenForSpark(t *testing.T) {
@@ -16,9 +17,9 @@ func TestHealthChecksWrittenForSpark(t *testing.T) {
 	} {
 		r := httptest.NewRequest(http.MethodGet, path, nil)
 		r.Header.Set("User-Agent", agent)
-		if w := f.do(r); w.Code != http.StatusOK || w.Body.String() != want {
-			t.Errorf("%s: %d %s", path, w.Code, w.Body)
-		}
+		w := f.do(r)
+		assert.Equal(t, http.StatusOK, w.Code, path)
+		assert.Equal(t, want, w.Body.String(), path)
 	}
 }
 
@@ -41,9 +42,7 @@ func TestConfiguredMetricsPathsKeepAccessRules(t *testing.T) {
 	for path, want := range map[string]int{
 		"/metrics": http.StatusUnauthorized, "/m": http.StatusOK, "/health": http.StatusOK,
 	} {
-		if w := f.get(path); w.Code != want {
-			t.Errorf("%s: %d, want %d", path, w.Code, want)
-		}
+		assert.Equal(t, want, f.get(path).Code, path)
 	}
 }
 

@@ -5,6 +5,9 @@ import (
 	"net/http"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -13,15 +16,14 @@ func TestListsTakeQueryParameters(t *testing.T) {
 	manyApps(f, 10)
 	var got adminapi.AppsResponse
 	err := json.Unmarshal(f.get("/v1/apps?state=active&sort=-id&limit=2&page=2").Body.Bytes(), &got)
-	if err != nil || got.Total != 5 || len(got.Apps) != 2 || got.Apps[0].ID != "app-000004" {
-		t.Errorf("%+v, %v", got, err)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, 5, got.Total)
+	require.Len(t, got.Apps, 2)
+	assert.Equal(t, "app-000004", got.Apps[0].ID)
 	for _, list := range []string{"workers", "apps", "drivers", "executors"} {
 		for _, query := range []string{"colour=red", "state=asleep", "sort=weight"} {
 			w := f.get("/v1/" + list + "?" + query)
-			if w.Code != http.StatusBadRequest {
-				t.Errorf("%s?%s: status %d", list, query, w.Code)
-			}
+			assert.Equal(t, http.StatusBadRequest, w.Code, "%s?%s: status", list, query)
 			mustContain(t, w.Body.String(), "use one of")
 		}
 	}

@@ -10,11 +10,13 @@ import (
 	"testing"
 	"time"
 
-	"raftmaster/transport/adminapi"
-	"raftmaster/transport/web/webauth"
-
 	"github.com/hashicorp/go-hclog"
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
+	"raftmaster/transport/adminapi"
+	"raftmaster/transport/web/webauth"
 )
 
 type fakeTokens struct {
@@ -77,16 +79,16 @@ func TestReadTokenCannotMakeChanges(t *testing.T) {
 	} {
 		before := len(f.ops.kills)
 		w := call(f.h, http.MethodPost, "/v1/kill", "192.0.2.1:1", auth, `{"kind":"app","id":"app-1"}`)
-		if w.Code != want || (len(f.ops.kills) > before) != (want == 200) {
-			t.Errorf("%q: %d, want %d: %s", auth, w.Code, want, w.Body)
-		}
+		assert.Equal(t, want, w.Code, "%q: %s", auth, w.Body)
+		assert.Equal(t, want == 200, len(f.ops.kills) > before, "%q: %s", auth, w.Body)
 		if auth == "bearer look" && !strings.Contains(w.Body.String(), adminapi.CodeReadOnlyToken) {
 			t.Errorf("%s", w.Body)
 		}
 	}
-	if len(done) != 1 || done[0].Actor != "ops" || done[0].Operation != "kill" || done[0].Remote == "" {
-		t.Errorf("recorded: %+v", done)
-	}
+	require.Len(t, done, 1, "recorded")
+	assert.Equal(t, "ops", done[0].Actor)
+	assert.Equal(t, "kill", done[0].Operation)
+	assert.NotEmpty(t, done[0].Remote)
 }
 
 func TestActionsOfLocalCaller(t *testing.T) {
@@ -99,9 +101,10 @@ func TestActionsOfLocalCaller(t *testing.T) {
 	post(`{"kind":"app","id":"app-1","dry_run":true}`)
 	f.ops.err = errors.New("no")
 	post(`{"kind":"app","id":"app-1"}`)
-	if len(done) != 1 || done[0].Actor != "local" || done[0].Anonymous || done[0].Err == nil {
-		t.Errorf("without a token: %+v", done)
-	}
+	require.Len(t, done, 1, "without a token")
+	assert.Equal(t, "local", done[0].Actor)
+	assert.False(t, done[0].Anonymous, "without a token: done[0].Anonymous")
+	assert.Error(t, done[0].Err)
 }
 
 func TestOnlyRemoteCallerWithoutTokenIsAnonymous(t *testing.T) {
@@ -113,13 +116,10 @@ func TestOnlyRemoteCallerWithoutTokenIsAnonymous(t *testing.T) {
 	r.RemoteAddr = "192.0.2.1:1"
 
 	h.record(r, Action{})
-	if !last.Anonymous || last.Actor != "192.0.2.1" {
-		t.Errorf("without a token: %+v", last)
-	}
+	assert.True(t, last.Anonymous, "without a token: last.Anonymous")
+	assert.Equal(t, "192.0.2.1", last.Actor)
 	h.record(webauth.WithCredentials(r, webauth.Credentials{Token: &webauth.Token{Name: "192.0.2.1"}}), Action{})
-	if last.Anonymous {
-		t.Errorf("with a token that is named like an address: %+v", last)
-	}
+	assert.False(t, last.Anonymous, "with a token that is named like an address: %+v", last)
 }
 
 func TestRepeatedChangesAreNotRecorded(t *testing.T) {
@@ -143,23 +143,20 @@ func TestReadsRequireToken(t *testing.T) {
 			"/v1/nothing", "/nothing",
 			"/metrics/applications/json/", "/metrics/applications/prometheus/", "/metrics/applications/json"} {
 			open := call(h, http.MethodGet, path, "127.0.0.1:1", "", "")
-			if (open.Code == http.StatusUnauthorized) != reads {
-				t.Errorf("%s without a token, reads %v: %d", path, reads, open.Code)
-			}
+			assert.Equal(t, reads, open.Code == http.StatusUnauthorized,
+				"%s without a token, reads: %d", path, open.Code)
 			if reads && len(open.Header().Values("WWW-Authenticate")) != 2 {
 				t.Errorf("%s: missing challenges: %v", path, open.Header())
 			}
 			for _, auth := range []string{"bearer look", "bearer act", "basic look"} {
-				if w := call(h, http.MethodGet, path, "192.0.2.1:1", auth, ""); w.Code == http.StatusUnauthorized {
-					t.Errorf("%s with %s: %d", path, auth, w.Code)
-				}
+				assert.NotEqual(t, http.StatusUnauthorized, call(h, http.MethodGet, path, "192.0.2.1:1", auth, "").Code,
+					"%s with %s", path, auth)
 			}
 		}
 		for _, path := range []string{"/healthz", "/readyz", "/leader", "/metrics", "/metrics/master/json/",
 			"/metrics/master/prometheus/"} {
-			if w := call(h, http.MethodGet, path, "192.0.2.1:1", "", ""); w.Code != http.StatusOK {
-				t.Errorf("%s must be open: %d", path, w.Code)
-			}
+			assert.Equal(t, http.StatusOK, call(h, http.MethodGet, path, "192.0.2.1:1", "", "").Code,
+				"%s must be open", path)
 		}
 	}
 }
@@ -175,13 +172,11 @@ func TestInvalidTokensAreLoggedOncePerMinute(t *testing.T) {
 		for i := range 30 {
 			remote := fmt.Sprintf("192.0.2.%d:1", i%2)
 			w := call(h, http.MethodGet, "/v1/status", remote, fmt.Sprint("bearer guess", i), "")
-			if w.Code != http.StatusOK {
-				t.Fatalf("an open page with a wrong token: %d", w.Code)
-			}
+			require.Equal(t, http.StatusOK, w.Code, "an open page with a wrong token")
 		}
-		if n := strings.Count(log.String(), "invalid token"); n != 2*minute || strings.Contains(log.String(), "guess") {
-			t.Errorf("%d lines for two addresses in %d minutes:\n%s", n, minute, log)
-		}
+		assert.Equal(t, 2*minute, strings.Count(log.String(), "invalid token"),
+			"lines for two addresses in %d minutes", minute)
+		assert.NotContains(t, log.String(), "guess", "lines for two addresses in %d minutes", minute)
 		now = now.Add(time.Minute)
 	}
 }
@@ -205,8 +200,7 @@ func TestMetricsNameUsersOnlyToReaders(t *testing.T) {
 		f.opts.Metrics = registry
 		f.opts.Tokens = fakeTokens{byValue: twoTokens, reads: tc.readsNeedToken}
 		body := call(NewHandler(f.opts), http.MethodGet, "/metrics", "192.0.2.1:1", tc.auth, "").Body.String()
-		if strings.Contains(body, `"ann"`) != tc.wantName || !strings.Contains(body, "in_total") {
-			t.Errorf("%+v:\n%s", tc, body)
-		}
+		assert.Equal(t, tc.wantName, strings.Contains(body, `"ann"`), "%+v", tc)
+		assert.Contains(t, body, "in_total", "%+v", tc)
 	}
 }

@@ -10,6 +10,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/internal/uibase"
 	"raftmaster/transport/web/uiproxy"
@@ -18,9 +21,7 @@ import (
 func readFile(t *testing.T, name string) string {
 	t.Helper()
 	body, err := os.ReadFile(filepath.Join("testdata", name))
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(body)
 }
 
@@ -116,19 +117,14 @@ func TestB113_ApplicationPage(t *testing.T) {
 		`href="/worker/?id=worker-1"`, "FAILED", "EXITED", "Command exited with code 7", `href="http://driver:4040"`,
 		"No worker has 1 core and 9000 MiB free.", `href="/logs/?app=app-1&amp;executor=1&amp;stream=stdout"`)
 	for _, no := range []string{"history:18080", "<b>one", "no-ui"} {
-		if strings.Contains(body, no) {
-			t.Errorf("the page contains %q", no)
-		}
+		assert.NotContains(t, body, no)
 	}
 	old := f.get("/app/?appId=app-0").Body.String()
 	mustContain(t, old, `href="http://history:18080/history/app-0"`, "0 granted, no limit", "FINISHED")
-	if w := f.get("/app/?appId=app-9"); w.Code != http.StatusOK ||
-		!strings.Contains(w.Body.String(), "No running application with ID app-9") {
-		t.Errorf("an unknown id: %d %s", w.Code, w.Body)
-	}
-	if w := f.get("/app/"); w.Code != http.StatusBadRequest {
-		t.Errorf("no id: %d", w.Code)
-	}
+	w := f.get("/app/?appId=app-9")
+	assert.Equal(t, http.StatusOK, w.Code, "an unknown id")
+	assert.Contains(t, w.Body.String(), "No running application with ID app-9")
+	assert.Equal(t, http.StatusBadRequest, f.get("/app/").Code, "no id")
 	f.opts.ReverseProxy = true
 	mustContain(t, f.get("/app/?appId=app-1").Body.String(), `href="/proxy/app-1/"`)
 }
@@ -136,12 +132,8 @@ func TestB113_ApplicationPage(t *testing.T) {
 // IDs are chosen by peers, so each must stay a single path segment.
 func TestLinksEscapeIDs(t *testing.T) {
 	h := &Handler{opts: Options{ReverseProxy: true}}
-	if got := h.peerUI("w/../x?y#z%20", "http://w:8081"); got != uibase.RootMarker+"/proxy/w%2F..%2Fx%3Fy%23z%2520/" {
-		t.Error(got)
-	}
-	if got := new(Handler).peerUI("w/x", "http://w:8081"); got != "http://w:8081" {
-		t.Error(got)
-	}
+	assert.Equal(t, uibase.RootMarker+"/proxy/w%2F..%2Fx%3Fy%23z%2520/", h.peerUI("w/../x?y#z%20", "http://w:8081"))
+	assert.Equal(t, "http://w:8081", new(Handler).peerUI("w/x", "http://w:8081"))
 }
 
 func TestB113_ApplicationJSON(t *testing.T) {
@@ -152,47 +144,42 @@ func TestB113_ApplicationJSON(t *testing.T) {
 		Executors        []struct{ ID int }
 		RemovedExecutors []struct{ ID int }
 	}
-	if err := json.Unmarshal(f.get("/app/json/?appId=app-1").Body.Bytes(), &v); err != nil || v.ID != "app-1" ||
-		len(v.Executors) != 1 || len(v.RemovedExecutors) != 2 {
-		t.Errorf("%+v, %v", v, err)
-	}
-	if w := f.get("/app/json/?appId=none"); w.Code != http.StatusOK || w.Body.String() != "{\n}" {
-		t.Errorf("%d %q", w.Code, w.Body)
-	}
+	require.NoError(t, json.Unmarshal(f.get("/app/json/?appId=app-1").Body.Bytes(), &v))
+	assert.Equal(t, "app-1", v.ID)
+	assert.Len(t, v.Executors, 1)
+	assert.Len(t, v.RemovedExecutors, 2)
+	w := f.get("/app/json/?appId=none")
+	assert.Equal(t, http.StatusOK, w.Code)
+	assert.Equal(t, "{\n}", w.Body.String())
 }
 
 func TestS35_DetailRoutes(t *testing.T) {
 	f := newFixture(leaderStatus())
 	f.opts.Details = newDetails()
 	var why adminapi.WhyResponse
-	if err := json.Unmarshal(f.get("/v1/why-waiting?id=app-1").Body.Bytes(), &why); err != nil ||
-		why.Limit != adminapi.LimitMemory || why.Node != "10.0.0.1:7077" || why.State != adminapi.StateAlive ||
-		why.SubjectState != "RUNNING" {
-		t.Errorf("%+v, %v", why, err)
-	}
+	require.NoError(t, json.Unmarshal(f.get("/v1/why-waiting?id=app-1").Body.Bytes(), &why))
+	assert.Equal(t, adminapi.LimitMemory, why.Limit)
+	assert.Equal(t, "10.0.0.1:7077", why.Node)
+	assert.Equal(t, adminapi.StateAlive, why.State)
+	assert.Equal(t, "RUNNING", why.SubjectState)
 	var driver adminapi.DriverResponse
-	if err := json.Unmarshal(f.get("/v1/driver?id=driver-1").Body.Bytes(), &driver); err != nil ||
-		driver.Driver.State != "RUNNING" {
-		t.Errorf("%+v, %v", driver, err)
-	}
+	require.NoError(t, json.Unmarshal(f.get("/v1/driver?id=driver-1").Body.Bytes(), &driver))
+	assert.Equal(t, "RUNNING", driver.Driver.State)
 	var app adminapi.AppResponse
-	if err := json.Unmarshal(f.get("/v1/app?id=app-1").Body.Bytes(), &app); err != nil || app.App.ID != "app-1" ||
-		len(app.Removed) != 2 {
-		t.Errorf("%+v, %v", app, err)
-	}
+	require.NoError(t, json.Unmarshal(f.get("/v1/app?id=app-1").Body.Bytes(), &app))
+	assert.Equal(t, "app-1", app.App.ID)
+	assert.Len(t, app.Removed, 2)
 	f.opts.Details.(*fakeDetails).pairs = []adminapi.Exclusion{{WorkerID: "worker-1",
 		Kind: adminapi.KindApp, AppID: "app-1"}}
 	var pairs adminapi.ExclusionsResponse
-	if err := json.Unmarshal(f.get("/v1/incompatible").Body.Bytes(), &pairs); err != nil || len(pairs.Pairs) != 1 ||
-		pairs.Pairs[0].AppID != "app-1" || pairs.Node != "10.0.0.1:7077" {
-		t.Errorf("%+v, %v", pairs, err)
-	}
+	require.NoError(t, json.Unmarshal(f.get("/v1/incompatible").Body.Bytes(), &pairs))
+	require.Len(t, pairs.Pairs, 1)
+	assert.Equal(t, "app-1", pairs.Pairs[0].AppID)
+	assert.Equal(t, "10.0.0.1:7077", pairs.Node)
 	for path, want := range map[string]int{
 		"/v1/why-waiting": 400, "/v1/why-waiting?id=x": 404, "/v1/driver?id=x": 404, "/v1/app?id=x": 404,
 	} {
-		if w := f.get(path); w.Code != want {
-			t.Errorf("%s: %d, want %d", path, w.Code, want)
-		}
+		assert.Equal(t, want, f.get(path).Code, path)
 	}
 }
 
@@ -240,15 +227,9 @@ func TestG68_Environment(t *testing.T) {
 	}
 	body := f.get("/environment/").Body.String()
 	mustContain(t, body, "Go version", "spark.a", "&lt;1&gt;", "SPARK_X", "2=3", "no JVM")
-	if strings.Contains(body, "/root") {
-		t.Error("a variable without a configured prefix is shown")
-	}
-	if got := VisibleVariables([]string{"A=1"}, nil); len(got) != 0 {
-		t.Errorf("without prefixes: %v", got)
-	}
-	if got := VisibleVariables([]string{"A=1"}, []string{""}); len(got) != 0 {
-		t.Errorf("an empty prefix: %v", got)
-	}
+	assert.NotContains(t, body, "/root", "a variable without a configured prefix is shown")
+	assert.Empty(t, VisibleVariables([]string{"A=1"}, nil), "without prefixes")
+	assert.Empty(t, VisibleVariables([]string{"A=1"}, []string{""}), "an empty prefix")
 }
 
 // A request that the proxy forwards to this master itself does not count as local.
@@ -263,9 +244,8 @@ func TestG66_ProxyGivesNoLoopbackRights(t *testing.T) {
 	r.Header.Set("Content-Type", "application/json")
 	w := httptest.NewRecorder()
 	f.h.ServeHTTP(w, r)
-	if w.Code != http.StatusForbidden || len(f.ops.kills) != 0 {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	assert.Equal(t, http.StatusForbidden, w.Code, "%s", w.Body)
+	assert.Empty(t, f.ops.kills, "%s", w.Body)
 }
 
 // One client cannot take all proxy slots, the peer's headers are not mixed with the master's, and the proxy is off by
@@ -284,9 +264,7 @@ func TestG69_ProxiedPagesAreBounded(t *testing.T) {
 	f := newFixture(leaderStatus())
 	f.state.status.WebURL = "http://127.0.0.1:8080"
 	f.opts.Details = &fakeDetails{ui: map[string]string{"w": peer.URL}}
-	if w := f.get("/proxy/w/"); w.Code != http.StatusNotFound {
-		t.Errorf("disabled: %d", w.Code)
-	}
+	assert.Equal(t, http.StatusNotFound, f.get("/proxy/w/").Code, "disabled")
 	f.opts.ReverseProxy, f.opts.Tokens = true, adminToken("secret")
 	h := NewHandler(f.opts)
 	get := func(path, from, auth string) *httptest.ResponseRecorder {
@@ -304,26 +282,21 @@ func TestG69_ProxiedPagesAreBounded(t *testing.T) {
 	for range maxProxiedPerIP {
 		<-started
 	}
-	if w := get("/proxy/w/", "192.0.2.1:1", ""); w.Code != http.StatusServiceUnavailable ||
-		w.Header().Get("Retry-After") == "" {
-		t.Errorf("request over the per-address limit: %d", w.Code)
-	}
-	w := get("/proxy/w/", "192.0.2.2:1", "Bearer secret")
-	if w.Code != http.StatusOK || w.Body.String() != "" {
-		t.Errorf("another caller: %d, the peer was sent %q", w.Code, w.Body)
-	}
-	if got := w.Header().Values("X-Frame-Options"); len(got) != 1 || got[0] != "PEER" ||
-		strings.Contains(w.Header().Get("Content-Security-Policy"), "default-src") {
-		t.Errorf("the master's headers are mixed with the peer's: %v", w.Header())
-	}
+	w := get("/proxy/w/", "192.0.2.1:1", "")
+	assert.Equal(t, http.StatusServiceUnavailable, w.Code, "request over the per-address limit")
+	assert.NotEmpty(t, w.Header().Get("Retry-After"))
+	w = get("/proxy/w/", "192.0.2.2:1", "Bearer secret")
+	assert.Equal(t, http.StatusOK, w.Code, "another caller")
+	assert.Empty(t, w.Body.String())
+	got := w.Header().Values("X-Frame-Options")
+	require.Len(t, got, 1, "the master's headers are mixed with the peer's")
+	assert.Equal(t, "PEER", got[0])
+	assert.NotContains(t, w.Header().Get("Content-Security-Policy"), "default-src")
 	close(release)
 	for range maxProxiedPerIP {
-		if code := <-done; code != http.StatusOK {
-			t.Errorf("a slow page: %d", code)
-		}
+		assert.Equal(t, http.StatusOK, <-done, "a slow page")
 	}
-	if w := get("/proxy/unknown/", "192.0.2.2:1", ""); w.Code != http.StatusNotFound ||
-		w.Header().Get("Content-Security-Policy") == "" {
-		t.Errorf("unknown peer: %d %v", w.Code, w.Header())
-	}
+	w = get("/proxy/unknown/", "192.0.2.2:1", "")
+	assert.Equal(t, http.StatusNotFound, w.Code, "unknown peer")
+	assert.NotEmpty(t, w.Header().Get("Content-Security-Policy"))
 }

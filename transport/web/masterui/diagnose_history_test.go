@@ -5,26 +5,27 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
 func TestDiagnosisOutlivesTheWorker(t *testing.T) {
 	f := newExitingFixture(t, new(1), serveLogText(unknownHostLog))
 	diagnosis, next := NewHandler(f.opts).Diagnose(t.Context(), "app-1")
-	if !strings.Contains(diagnosis, "UnknownHostException") || !strings.Contains(next, "spark.driver.host") {
-		t.Fatalf("the diagnosis is %q, and the advice %q", diagnosis, next)
-	}
+	require.Contains(t, diagnosis, "UnknownHostException")
+	require.Contains(t, next, "spark.driver.host")
 
 	f = newExitingFixture(t, new(1), func(w http.ResponseWriter, _ *http.Request) {
 		w.WriteHeader(http.StatusBadGateway)
 	})
 	f.events.add(adminapi.Event{Kind: adminapi.KindDiagnosis, Subject: "app-1", Diagnosis: diagnosis, Next: next})
-	if why := askWhy(t, NewHandler(f.opts), ""); why.Exits.Cause != diagnosis || why.Next != next {
-		t.Errorf("without the log: %+v: %s", why.Exits, why.Next)
-	}
-	if again, _ := NewHandler(f.opts).Diagnose(t.Context(), "app-1"); again != "" {
-		t.Errorf("%q is renewed without a log", again)
-	}
+	why := askWhy(t, NewHandler(f.opts), "")
+	assert.Equal(t, diagnosis, why.Exits.Cause, "without the log")
+	assert.Equal(t, next, why.Next)
+	again, _ := NewHandler(f.opts).Diagnose(t.Context(), "app-1")
+	assert.Empty(t, again, "%q is renewed without a log", again)
 }
 
 func TestOldDiagnosisDoesNotExplainANewExit(t *testing.T) {
@@ -32,9 +33,8 @@ func TestOldDiagnosisDoesNotExplainANewExit(t *testing.T) {
 	f.events.add(adminapi.Event{
 		TimeMillis: -7 * 3_600_000, Kind: adminapi.KindDiagnosis, Subject: "app-1", Diagnosis: "out of memory",
 	})
-	if diagnosis, _ := NewHandler(f.opts).Diagnose(t.Context(), "app-1"); diagnosis == "out of memory" {
-		t.Error("the exit has the diagnosis of seven hours earlier")
-	}
+	diagnosis, _ := NewHandler(f.opts).Diagnose(t.Context(), "app-1")
+	assert.NotEqual(t, "out of memory", diagnosis, "the exit has the diagnosis of seven hours earlier")
 }
 
 func TestDiagnosisOfAnExecutorThatRanForLong(t *testing.T) {
@@ -44,9 +44,8 @@ func TestDiagnosisOfAnExecutorThatRanForLong(t *testing.T) {
 	f.opts.Details = suspectDetails{f.opts.Details.(*fakeDetails), adminapi.Suspects{LastFailed: last}}
 	f.opts.Redact = func(s string) string { return s }
 	diagnosis, next := NewHandler(f.opts).Diagnose(t.Context(), "app-1")
-	if diagnosis != line || !strings.Contains(next, "spark.executor.memory") {
-		t.Errorf("the diagnosis is %q, and the advice %q", diagnosis, next)
-	}
+	assert.Equal(t, line, diagnosis)
+	assert.Contains(t, next, "spark.executor.memory")
 }
 
 func TestDiagnosisQuotesOnlyLogsThatEveryReaderMayRead(t *testing.T) {
@@ -71,8 +70,7 @@ func TestDiagnosisQuotesOnlyLogsThatEveryReaderMayRead(t *testing.T) {
 		h := NewHandler(f.opts)
 		askWhy(t, h, "look") // what this caller may read is now in the cache
 		diagnosis, _ := h.Diagnose(t.Context(), "app-1")
-		if quoted := strings.Contains(diagnosis, "UnknownHostException"); quoted != c.quoted {
-			t.Errorf("%s: the diagnosis is %q", c.name, diagnosis)
-		}
+		assert.Equal(t, c.quoted, strings.Contains(diagnosis, "UnknownHostException"),
+			"%s: the diagnosis is %q", c.name, diagnosis)
 	}
 }

@@ -9,6 +9,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -59,9 +62,8 @@ func TestDecisiveLine(t *testing.T) {
 func FuzzDecisiveLine(f *testing.F) {
 	f.Add(unknownHostLog)
 	f.Fuzz(func(t *testing.T, log string) {
-		if line, _ := decisiveLine(log); strings.Contains(line, "\n") {
-			t.Errorf("%q is not one line", line)
-		}
+		line, _ := decisiveLine(log)
+		assert.NotContains(t, line, "\n")
 	})
 }
 
@@ -96,9 +98,8 @@ func askWhy(t *testing.T, h http.Handler, token string) adminapi.WhyResponse {
 	}
 	h.ServeHTTP(w, r)
 	var why adminapi.WhyResponse
-	if err := json.Unmarshal(w.Body.Bytes(), &why); err != nil || why.Exits == nil {
-		t.Fatalf("%v: %s", err, w.Body)
-	}
+	require.NoError(t, json.Unmarshal(w.Body.Bytes(), &why), "%s", w.Body)
+	require.NotNil(t, why.Exits, "%s", w.Body)
 	return why
 }
 
@@ -113,18 +114,18 @@ func TestCauseIsReadOnceForEachKindOfCaller(t *testing.T) {
 	h := NewHandler(f.opts)
 	for range 3 {
 		why := askWhy(t, h, "")
-		if why.Exits.Cause != "Caused by: java.net.UnknownHostException: laptop" || reads.Load() != 1 ||
-			!strings.Contains(why.Next, "laptop:4711") || !strings.Contains(why.Next, "192.0.2.7") {
-			t.Fatalf("after %d reads: %+v: %s", reads.Load(), why.Exits, why.Next)
-		}
+		require.Equal(t, "Caused by: java.net.UnknownHostException: laptop", why.Exits.Cause)
+		require.EqualValues(t, 1, reads.Load())
+		require.Contains(t, why.Next, "laptop:4711")
+		require.Contains(t, why.Next, "192.0.2.7")
 	}
 	for token := range twoTokens {
 		askWhy(t, h, token)
 	}
 	now = now.Add(causeLifetime)
-	if askWhy(t, h, ""); reads.Load() != 3 || len(h.causes.entries) != 1 {
-		t.Errorf("%d reads and %d entries after tokens and an expiry", reads.Load(), len(h.causes.entries))
-	}
+	askWhy(t, h, "")
+	assert.EqualValues(t, 3, reads.Load())
+	assert.Len(t, h.causes.entries, 1)
 }
 
 func TestCauseWithoutAKnownErrorInStderr(t *testing.T) {
@@ -145,23 +146,19 @@ func TestCauseWithoutAKnownErrorInStderr(t *testing.T) {
 		{nil, denied, "worker's message", "", "cannot start the process"},
 	} {
 		why := askWhy(t, NewHandler(newExitingFixture(t, c.status, c.worker).opts), "")
-		if x := why.Exits; x.Cause != c.cause || !strings.Contains(x.LogError, c.logError) ||
-			!strings.Contains(why.Next, c.next) {
-			t.Errorf("%+v: %s; want %q", x, why.Next, c.next)
-		}
+		x := why.Exits
+		assert.Equal(t, c.cause, x.Cause)
+		assert.Contains(t, x.LogError, c.logError)
+		assert.Contains(t, why.Next, c.next)
 	}
 }
 
 func TestFitRoute(t *testing.T) {
 	f := newFixture(standbyStatus())
 	f.opts.Details = newDetails()
-	if body := f.get("/v1/fit?cores=2&memory_mb=1024").Body.String(); !strings.Contains(body, `"executors": 4`) {
-		t.Error(body)
-	}
+	assert.Contains(t, f.get("/v1/fit?cores=2&memory_mb=1024").Body.String(), `"executors": 4`)
 	for _, query := range []string{"", "cores=0&memory_mb=1", "cores=1&memory_mb=1g", "cores=9999999999&memory_mb=1"} {
-		if code := f.get("/v1/fit?" + query).Code; code != http.StatusBadRequest {
-			t.Errorf("%q: status %d", query, code)
-		}
+		assert.Equal(t, http.StatusBadRequest, f.get("/v1/fit?"+query).Code, "%q: status", query)
 	}
 }
 
@@ -181,9 +178,8 @@ func TestApplicationPagePagesExecutors(t *testing.T) {
 	f.opts.Details, details.apps["app-1"] = details, app
 	f.opts.Now = func() time.Time { return time.UnixMilli(5000) }
 	for query, rows := range map[string]int{"": 50, "&page=2": 11, "&state=ended": 1, "&state=live&page=2": 10} {
-		if n := strings.Count(f.get("/app/?appId=app-1"+query).Body.String(), `<tr id="executor-`); n != rows {
-			t.Errorf("%q: %d rows, want %d", query, n, rows)
-		}
+		assert.Equal(t, rows, strings.Count(f.get("/app/?appId=app-1"+query).Body.String(), `<tr id="executor-`),
+			"%q: rows", query)
 	}
 	mustContain(t, f.get("/app/?appId=app-1&page=2").Body.String(), `x1="0%" x2="100%"`, `x1="25%" x2="50%"`)
 }
@@ -205,7 +201,5 @@ func TestDriverPage(t *testing.T) {
 		`id="attempt-1"`, `id="attempt-2"`, "/logs/?driver=driver-2&amp;stream=stderr")
 	mustContain(t, f.get("/driver/?id=driver-3").Body.String(), "No room.", "2 cores", "8 cores, 1 GiB",
 		`href="/app/?appId=app-7"`, "no core limit")
-	if code := f.get("/driver/?id=driver-1").Code; code != http.StatusNotFound {
-		t.Errorf("an unknown driver: status %d", code)
-	}
+	assert.Equal(t, http.StatusNotFound, f.get("/driver/?id=driver-1").Code, "an unknown driver: status")
 }

@@ -7,6 +7,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -52,32 +55,24 @@ func TestDrillsRequireOperateRole(t *testing.T) {
 	h := drillHandler(d)
 	for _, kind := range append([]string{"lock", "release"}, drillKinds...) {
 		for auth, want := range map[string]int{"": 401, "bearer look": 403, "bearer other": 401} {
-			if w := call(h, http.MethodPost, "/v1/drill/"+kind, "192.0.2.1:1", auth, `{"drill":"x"}`); w.Code != want {
-				t.Errorf("%s with %q: %d %s", kind, auth, w.Code, w.Body)
-			}
+			w := call(h, http.MethodPost, "/v1/drill/"+kind, "192.0.2.1:1", auth, `{"drill":"x"}`)
+			assert.Equal(t, want, w.Code, "%s with %q: %s", kind, auth, w.Body)
 		}
-		if w := call(h, http.MethodGet, "/v1/drill/"+kind, "192.0.2.1:1", "bearer act",
-			""); w.Code != http.StatusMethodNotAllowed {
-			t.Errorf("GET of %s: %d", kind, w.Code)
-		}
+		w := call(h, http.MethodGet, "/v1/drill/"+kind, "192.0.2.1:1", "bearer act",
+			"")
+		assert.Equal(t, http.StatusMethodNotAllowed, w.Code, "GET of %s", kind)
 	}
-	if len(d.calls) > 0 {
-		t.Fatalf("calls %q", d.calls)
-	}
+	require.Empty(t, d.calls, "calls")
 	for _, kind := range drillKinds {
-		if w := call(h, http.MethodPost, "/v1/drill/"+kind, "192.0.2.1:1", "bearer act",
-			`{"drill":"x","duration_millis":5}`); w.Code != http.StatusOK {
-			t.Errorf("%s: %d %s", kind, w.Code, w.Body)
-		}
+		w := call(h, http.MethodPost, "/v1/drill/"+kind, "192.0.2.1:1", "bearer act",
+			`{"drill":"x","duration_millis":5}`)
+		assert.Equal(t, http.StatusOK, w.Code, "%s: %s", kind, w.Body)
 	}
-	if got := strings.Join(d.calls, " "); got != strings.Join(drillKinds, " ") {
-		t.Errorf("calls %q", got)
-	}
+	assert.Equal(t, strings.Join(drillKinds, " "), strings.Join(d.calls, " "), "calls")
 	d.calls = nil
 	call(h, http.MethodPost, "/v1/drill/lock", "192.0.2.1:7", "bearer act", `{"drill":"x"}`)
-	if len(d.calls) != 1 || d.calls[0] != "lock x from ops (192.0.2.1:7)" {
-		t.Errorf("calls %q", d.calls)
-	}
+	require.Len(t, d.calls, 1)
+	assert.Equal(t, "lock x from ops (192.0.2.1:7)", d.calls[0])
 }
 
 func TestDrillRoutesAreAbsentWhenDisabled(t *testing.T) {
@@ -85,10 +80,9 @@ func TestDrillRoutesAreAbsentWhenDisabled(t *testing.T) {
 	for _, path := range append([]string{"", "/state", "/log", "/lock", "/release"}, "/"+adminapi.DrillExit,
 		"/"+adminapi.DrillPause) {
 		for _, method := range []string{http.MethodGet, http.MethodPost} {
-			if w := call(h, method, "/v1/drill"+path, "127.0.0.1:1", "bearer act",
-				"{}"); w.Code != http.StatusNotFound {
-				t.Errorf("%s %s: %d", method, path, w.Code)
-			}
+			w := call(h, method, "/v1/drill"+path, "127.0.0.1:1", "bearer act",
+				"{}")
+			assert.Equal(t, http.StatusNotFound, w.Code, "%s %s", method, path)
 		}
 	}
 }
@@ -96,19 +90,23 @@ func TestDrillRoutesAreAbsentWhenDisabled(t *testing.T) {
 func TestDrillStateAndLog(t *testing.T) {
 	h := drillHandler(&fakeDrills{})
 	var st adminapi.DrillState
-	if err := json.Unmarshal(call(h, http.MethodGet, "/v1/drill/state", "127.0.0.1:1", "bearer look", "").Body.Bytes(),
-		&st); err != nil ||
-		st.StateIndex != 9 || len(st.Executors) != 1 || st.Executors[0].ID != 3 || st.Node == "" || st.Workers == nil {
-		t.Errorf("%+v, %v", st, err)
-	}
+	err := json.Unmarshal(call(h, http.MethodGet, "/v1/drill/state", "127.0.0.1:1", "bearer look", "").Body.Bytes(),
+		&st)
+	require.NoError(t, err)
+	assert.EqualValues(t, 9, st.StateIndex)
+	require.Len(t, st.Executors, 1)
+	assert.Equal(t, 3, st.Executors[0].ID)
+	assert.NotEmpty(t, st.Node)
+	assert.NotNil(t, st.Workers)
 	var log adminapi.DrillLog
-	if err := json.Unmarshal(call(h, http.MethodGet, "/v1/drill/log?after=4", "127.0.0.1:1", "bearer look",
-		"").Body.Bytes(), &log); err != nil ||
-		log.From != 4 || log.To != 9 || len(log.Entries) != 1 || log.Entries[0].Command != "SetTargets" {
-		t.Errorf("%+v, %v", log, err)
-	}
-	if w := call(h, http.MethodGet, "/v1/drill/log?after=x", "127.0.0.1:1", "bearer look",
-		""); w.Code != http.StatusBadRequest {
-		t.Errorf("%d", w.Code)
-	}
+	err = json.Unmarshal(call(h, http.MethodGet, "/v1/drill/log?after=4", "127.0.0.1:1", "bearer look",
+		"").Body.Bytes(), &log)
+	require.NoError(t, err)
+	assert.EqualValues(t, 4, log.From)
+	assert.EqualValues(t, 9, log.To)
+	require.Len(t, log.Entries, 1)
+	assert.Equal(t, "SetTargets", log.Entries[0].Command)
+	w := call(h, http.MethodGet, "/v1/drill/log?after=x", "127.0.0.1:1", "bearer look",
+		"")
+	assert.Equal(t, http.StatusBadRequest, w.Code)
 }

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -15,16 +18,12 @@ func TestEventsAfterAndLimit(t *testing.T) {
 		f.events.add(adminapi.Event{Kind: "worker"})
 	}
 	var a adminapi.EventsResponse
-	if err := json.Unmarshal(f.get("/v1/events?after=2&limit=2").Body.Bytes(), &a); err != nil {
-		t.Fatal(err)
-	}
-	if len(a.Events) != 2 || a.Events[0].Seq != 3 || a.Node != "10.0.0.1:7077" {
-		t.Errorf("%+v", a)
-	}
+	require.NoError(t, json.Unmarshal(f.get("/v1/events?after=2&limit=2").Body.Bytes(), &a))
+	require.Len(t, a.Events, 2)
+	assert.EqualValues(t, 3, a.Events[0].Seq)
+	assert.Equal(t, "10.0.0.1:7077", a.Node)
 	for _, q := range []string{"after=x", "after=-1", "limit=many"} {
-		if w := f.get("/v1/events?" + q); w.Code != http.StatusBadRequest {
-			t.Errorf("%s: %d", q, w.Code)
-		}
+		assert.Equal(t, http.StatusBadRequest, f.get("/v1/events?"+q).Code, q)
 	}
 }
 
@@ -62,13 +61,9 @@ func TestEventsShowHostNames(t *testing.T) {
 			"Worker w1.example.com", "w1.example.com:7078 is gone", "on w1.example.com: EXITED",
 			"drain w1.example.com (192.0.2.1)",
 		} {
-			if !strings.Contains(text, want) {
-				t.Errorf("%s lacks %q", path, want)
-			}
+			assert.Contains(t, text, want, path)
 		}
 	}
 	body := strings.Join(strings.Fields(f.get("/v1/events").Body.String()), "")
-	if !strings.Contains(body, `"host_names":{"192.0.2.1":"w1.example.com"}`) {
-		t.Errorf("/v1/events: %s", body)
-	}
+	assert.Contains(t, body, `"host_names":{"192.0.2.1":"w1.example.com"}`, "/v1/events")
 }

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"raftmaster/transport/adminapi"
@@ -207,8 +208,6 @@ func mustContain(t *testing.T, body string, wants ...string) {
 func drain(t *testing.T, r io.Reader) string {
 	t.Helper()
 	b, err := io.ReadAll(r)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return string(b)
 }

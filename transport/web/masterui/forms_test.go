@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/hosts"
@@ -118,9 +120,7 @@ var tokenPattern = regexp.MustCompile(`name="csrfToken" value="([0-9a-f]{32})"`)
 func (f *forms) csrf(t *testing.T, header map[string]string) string {
 	t.Helper()
 	m := tokenPattern.FindStringSubmatch(f.send(http.MethodGet, "/", nil, header).Body.String())
-	if m == nil {
-		t.Fatal("the page has no form with a CSRF token")
-	}
+	require.NotNil(t, m, "the page has no form with a CSRF token")
 	return m[1]
 }
 
@@ -141,13 +141,11 @@ func TestB112_KillFromUI(t *testing.T) {
 			"own origin": f.send(http.MethodPost, path, form,
 				map[string]string{"Origin": "http://localhost:8080", "Sec-Fetch-Site": "same-origin"}),
 		} {
-			if w.Code != http.StatusFound || w.Header().Get("Location") != "/" {
-				t.Errorf("%s, %s: %d to %q: %s", path, name, w.Code, w.Header().Get("Location"), w.Body)
-			}
+			assert.Equal(t, http.StatusFound, w.Code, "%s, %s: %s", path, name, w.Body)
+			assert.Equal(t, "/", w.Header().Get("Location"), "%s, %s: %s", path, name, w.Body)
 		}
-		if len(f.ops.kills) != 5 || f.ops.kills[4] != want {
-			t.Errorf("%s: kills = %v", path, f.ops.kills)
-		}
+		require.Len(t, f.ops.kills, 5, "%s: kills", path)
+		assert.Equal(t, want, f.ops.kills[4], "%s: kills", path)
 		f.ops.kills = nil
 	}
 }
@@ -164,9 +162,9 @@ func TestB112_FormFieldsMatchSpark(t *testing.T) {
 		form["csrfToken"][0] = f.csrf(t, nil)
 		f.send(http.MethodPost, "/"+path, form, nil)
 	}
-	if len(f.ops.kills) != 2 || f.ops.kills[0].Kind != adminapi.KindApp || f.ops.kills[1].Kind != adminapi.KindDriver {
-		t.Errorf("kills = %v", f.ops.kills)
-	}
+	require.Len(t, f.ops.kills, 2, "kills")
+	assert.Equal(t, adminapi.KindApp, f.ops.kills[0].Kind)
+	assert.Equal(t, adminapi.KindDriver, f.ops.kills[1].Kind)
 }
 
 func TestB112_IncompleteFormChangesNothing(t *testing.T) {
@@ -192,13 +190,9 @@ func TestB112_IncompleteFormChangesNothing(t *testing.T) {
 		{"too large", http.MethodPost, url.Values{"id": {strings.Repeat("x", httpserver.MaxBodyBytes)}},
 			http.StatusBadRequest},
 	} {
-		if w := f.send(c.method, "/app/kill/", c.form, nil); w.Code != c.want {
-			t.Errorf("%s: %d, want %d", c.name, w.Code, c.want)
-		}
+		assert.Equal(t, c.want, f.send(c.method, "/app/kill/", c.form, nil).Code, c.name)
 	}
-	if len(f.ops.kills) != 0 {
-		t.Errorf("killed: %v", f.ops.kills)
-	}
+	assert.Empty(t, f.ops.kills, "killed")
 }
 
 // Cross-site requests, a missing CSRF token and unauthorized callers are rejected. Spark up to 4.2.0 accepts them all.
@@ -261,12 +255,8 @@ func TestG66_KillNeedsTokens(t *testing.T) {
 			w := f.send(http.MethodPost, "/driver/kill/", url.Values{
 				"id": {"driver-1"}, "terminate": {"true"}, "csrfToken": {token},
 			}, c.header)
-			if w.Code != c.want {
-				t.Errorf("%d, want %d: %s", w.Code, c.want, w.Body)
-			}
-			if done := len(f.ops.kills) == 1; done != (c.want == 302) {
-				t.Errorf("killed: %v", f.ops.kills)
-			}
+			assert.Equal(t, c.want, w.Code, "%s", w.Body)
+			assert.Equal(t, c.want == 302, len(f.ops.kills) == 1, "killed: %v", f.ops.kills)
 			if c.want == 401 && !strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Basic ") {
 				t.Errorf("no Basic challenge: %v", w.Header())
 			}
@@ -274,9 +264,8 @@ func TestG66_KillNeedsTokens(t *testing.T) {
 	}
 	w := newForms(nil).send(http.MethodPost, "/app/kill/", url.Values{"id": {"app-1"}, "terminate": {"true"}}, browser)
 	mustContain(t, w.Body.String(), missingCSRF)
-	if one, other := newForms(nil), newForms(nil); one.h.csrfToken == other.h.csrfToken {
-		t.Error("two processes share a CSRF token")
-	}
+	one, other := newForms(nil), newForms(nil)
+	assert.NotEqual(t, other.h.csrfToken, one.h.csrfToken, "two processes share a CSRF token")
 }
 
 // The error page of a standby names the leader and links to it.
@@ -289,28 +278,20 @@ func TestG74_FormsOnAStandby(t *testing.T) {
 	w := f.send(http.MethodPost, "/app/kill/", url.Values{
 		"id": {"app-1"}, "terminate": {"true"}, "csrfToken": {f.h.csrfToken},
 	}, nil)
-	if w.Code != http.StatusConflict {
-		t.Errorf("%d", w.Code)
-	}
+	assert.Equal(t, http.StatusConflict, w.Code)
 	mustContain(t, w.Body.String(), "Nothing was changed", "the leader is 10.0.0.1:7077", `href="http://10.0.0.1:8080"`)
-	if w := f.send(http.MethodPost, "/workers/kill/", url.Values{"host": {"h"}}, nil); w.Code != http.StatusConflict {
-		t.Errorf("%d", w.Code)
-	}
+	assert.Equal(t, http.StatusConflict, f.send(http.MethodPost, "/workers/kill/", url.Values{"host": {"h"}}, nil).Code)
 	f.ops.err = &adminapi.Error{Code: adminapi.CodeTimeout, Message: "timed out"}
 	w = f.send(http.MethodPost, "/app/kill/", url.Values{
 		"id": {"app-1"}, "terminate": {"true"}, "csrfToken": {f.h.csrfToken},
 	}, nil)
-	if w.Code != http.StatusGatewayTimeout {
-		t.Errorf("%d", w.Code)
-	}
+	assert.Equal(t, http.StatusGatewayTimeout, w.Code)
 	mustContain(t, w.Body.String(), "outcome is unknown")
 	f.ops.err = &adminapi.Error{Code: adminapi.CodeNotFound, Message: `no application has the ID "app-9"`}
 	w = f.send(http.MethodPost, "/app/kill/", url.Values{
 		"id": {"app-9"}, "terminate": {"true"}, "csrfToken": {f.h.csrfToken},
 	}, nil)
-	if w.Code != http.StatusNotFound {
-		t.Errorf("an unknown id: %d", w.Code)
-	}
+	assert.Equal(t, http.StatusNotFound, w.Code, "an unknown id")
 }
 
 func TestB065_DecommissionByHost(t *testing.T) {
@@ -347,38 +328,30 @@ func TestB065_DecommissionByHost(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			f := newForms(c.change)
 			w := f.send(c.method, "/workers/kill/", c.form, c.header)
-			if w.Code != c.want {
-				t.Fatalf("%d, want %d: %s", w.Code, c.want, w.Body)
-			}
+			require.Equal(t, c.want, w.Code, "%s", w.Body)
 			if c.want != 200 {
-				if len(f.ops.decommissions) != 0 {
-					t.Errorf("decommissioned: %v", f.ops.decommissions)
-				}
+				assert.Empty(t, f.ops.decommissions, "decommissioned")
 				return
 			}
-			if w.Body.Len() != 0 || len(f.ops.decommissions) != 1 ||
-				strings.Join(f.ops.decommissions[0].Hosts, " ") != "h1 H2" {
-				t.Errorf("%d bytes, %v", w.Body.Len(), f.ops.decommissions)
-			}
+			assert.Zero(t, w.Body.Len())
+			require.Len(t, f.ops.decommissions, 1)
+			assert.Equal(t, "h1 H2", strings.Join(f.ops.decommissions[0].Hosts, " "))
 		})
 	}
 	f := newForms(nil)
-	if w := f.send(http.MethodPost, "/workers/kill/?host=a&host=b", nil, nil); w.Code != 200 ||
-		strings.Join(f.ops.decommissions[0].Hosts, " ") != "a b" {
-		t.Errorf("hosts in the address: %d, %v", w.Code, f.ops.decommissions)
-	}
+	assert.Equal(t, 200, f.send(http.MethodPost, "/workers/kill/?host=a&host=b", nil, nil).Code,
+		"hosts in the address, %v", f.ops.decommissions)
+	assert.Equal(t, "a b", strings.Join(f.ops.decommissions[0].Hosts, " "),
+		"hosts in the address, %v", f.ops.decommissions)
 	f.ops.err = &adminapi.Error{Code: adminapi.CodeNotFound, Message: "no worker"}
-	if w := f.send(http.MethodPost, "/workers/kill/?host=a", nil, nil); w.Code != 404 {
-		t.Errorf("no match: %d", w.Code)
-	}
+	assert.Equal(t, 404, f.send(http.MethodPost, "/workers/kill/?host=a", nil, nil).Code, "no match")
 }
 
 func TestS33_DecommissionOff(t *testing.T) {
 	f := newForms(func(o *Options) { o.DecommissionEnabled, o.DecommissionAllow = false, AllowAll })
 	w := f.send(http.MethodPost, "/workers/kill/?host=h", nil, nil)
-	if w.Code != http.StatusMethodNotAllowed || len(f.ops.decommissions) != 0 {
-		t.Errorf("%d, %v", w.Code, f.ops.decommissions)
-	}
+	assert.Equal(t, http.StatusMethodNotAllowed, w.Code)
+	assert.Empty(t, f.ops.decommissions)
 	mustContain(t, w.Body.String(), "spark.decommission.enabled")
 }
 
@@ -387,9 +360,7 @@ func TestG66_OwnAddresses(t *testing.T) {
 		"127.0.0.1:1": true, "127.8.9.1:1": true, "[::1]:1": true, "192.0.2.7:1": false,
 		"nonsense": false, "host:1": false,
 	} {
-		if got := hosts.Local(remoteAddr(&http.Request{RemoteAddr: addr})); got != want {
-			t.Errorf("%s: %v", addr, got)
-		}
+		assert.Equal(t, want, hosts.Local(remoteAddr(&http.Request{RemoteAddr: addr})), addr)
 	}
 }
 
@@ -408,37 +379,30 @@ func TestG71_OperationRoutes(t *testing.T) {
 		"/v1/drain":        `{"worker":"w","on":true,"idle_only":true}`, "/v1/clear": `{}`,
 		"/v1/clear-incompatible": `{"worker":"w","app_id":"app-1"}`}
 	for path, body := range calls {
-		if w := send(path, body, "Bearer other"); w.Code != http.StatusUnauthorized {
-			t.Errorf("%s without the token: %d", path, w.Code)
-		}
+		assert.Equal(t, http.StatusUnauthorized, send(path, body, "Bearer other").Code, "%s without the token", path)
 	}
-	if len(f.ops.kills)+len(f.ops.decommissions)+len(f.ops.drains)+len(f.ops.exclusions)+f.ops.clears != 0 {
-		t.Error("an unauthorized request reached Operations")
-	}
+	assert.Zero(t, len(f.ops.kills)+len(f.ops.decommissions)+len(f.ops.drains)+len(f.ops.exclusions)+f.ops.clears,
+		"an unauthorized request reached Operations")
 	for path, body := range calls {
-		if w := send(path, body, "Bearer secret"); w.Code != http.StatusOK {
-			t.Errorf("%s: %d %s", path, w.Code, w.Body)
-		}
-		if w := send(path, `{"nonsense":1}`, "Bearer secret"); w.Code != http.StatusBadRequest {
-			t.Errorf("%s with an unknown field: %d", path, w.Code)
-		}
-		if w := send(path, body+`{"dry_run":true}`, "Bearer secret"); w.Code != http.StatusBadRequest {
-			t.Errorf("%s with two values: %d", path, w.Code)
-		}
+		w := send(path, body, "Bearer secret")
+		assert.Equal(t, http.StatusOK, w.Code, "%s: %s", path, w.Body)
+		assert.Equal(t, http.StatusBadRequest, send(path, `{"nonsense":1}`, "Bearer secret").Code,
+			"%s with an unknown field", path)
+		assert.Equal(t, http.StatusBadRequest, send(path, body+`{"dry_run":true}`, "Bearer secret").Code,
+			"%s with two values", path)
 	}
-	if len(f.ops.kills) != 1 ||
-		f.ops.kills[0] != (adminapi.KillRequest{Kind: adminapi.KindApp, ID: "app-1", DryRun: true}) ||
-		len(f.ops.drains) != 1 || f.ops.drains[0] != (adminapi.DrainRequest{Worker: "w", On: true, IdleOnly: true}) ||
-		len(f.ops.exclusions) != 1 ||
-		f.ops.exclusions[0] != (adminapi.ClearExclusionsRequest{Worker: "w", AppID: "app-1"}) ||
-		len(f.ops.decommissions) != 1 || f.ops.decommissions[0].Worker != "w" || f.ops.clears != 1 {
-		t.Errorf("%+v", f.ops)
-	}
+	require.Len(t, f.ops.kills, 1)
+	assert.Equal(t, adminapi.KillRequest{Kind: adminapi.KindApp, ID: "app-1", DryRun: true}, f.ops.kills[0])
+	require.Len(t, f.ops.drains, 1)
+	assert.Equal(t, adminapi.DrainRequest{Worker: "w", On: true, IdleOnly: true}, f.ops.drains[0])
+	require.Len(t, f.ops.exclusions, 1)
+	assert.Equal(t, adminapi.ClearExclusionsRequest{Worker: "w", AppID: "app-1"}, f.ops.exclusions[0])
+	require.Len(t, f.ops.decommissions, 1)
+	assert.Equal(t, "w", f.ops.decommissions[0].Worker)
+	assert.Equal(t, 1, f.ops.clears)
 	f.opts.Operations = nil
 	f.h = NewHandler(f.opts)
-	if w := send("/v1/kill", "{}", "Bearer secret"); w.Code != http.StatusNotFound {
-		t.Errorf("without operations: %d", w.Code)
-	}
+	assert.Equal(t, http.StatusNotFound, send("/v1/kill", "{}", "Bearer secret").Code, "without operations")
 }
 
 func TestRefusedFormsAreReported(t *testing.T) {

@@ -10,6 +10,8 @@ import (
 	"testing"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/web/httpserver"
@@ -25,9 +27,8 @@ func TestMethods(t *testing.T) {
 		"/metrics/master/json/", "/metrics/master/prometheus/", "/metrics/applications/json/",
 		"/metrics/applications/prometheus/", "/app", "/environment"} {
 		for _, method := range []string{http.MethodPost, http.MethodPut, http.MethodDelete, http.MethodTrace} {
-			if w := f.do(httptest.NewRequest(method, path, nil)); w.Code != http.StatusMethodNotAllowed {
-				t.Errorf("%s %s: %d", method, path, w.Code)
-			}
+			assert.Equal(t, http.StatusMethodNotAllowed, f.do(httptest.NewRequest(method, path, nil)).Code,
+				"%s %s", method, path)
 		}
 		get, head := f.get(path), f.do(httptest.NewRequest(http.MethodHead, path, nil))
 		// The body that promhttp writes is dropped by net/http's server, not by a recorder.
@@ -35,10 +36,9 @@ func TestMethods(t *testing.T) {
 			t.Errorf("HEAD %s: %d with %d bytes; GET gives %d", path, head.Code, head.Body.Len(), get.Code)
 		}
 	}
-	if w := f.get("/v1/transfer-leadership"); w.Code != http.StatusMethodNotAllowed ||
-		w.Header().Get("Allow") != "POST" {
-		t.Errorf("GET of a transfer: %d, Allow %q", w.Code, w.Header().Get("Allow"))
-	}
+	w := f.get("/v1/transfer-leadership")
+	assert.Equal(t, http.StatusMethodNotAllowed, w.Code, "GET of a transfer")
+	assert.Equal(t, "POST", w.Header().Get("Allow"))
 }
 
 // Spark serves its main page with 200 for unknown paths, which hides a mistyped URL.
@@ -46,18 +46,14 @@ func TestG72_UnknownPathsAreNotFound(t *testing.T) {
 	f := newFixture(leaderStatus())
 	for _, path := range []string{"/no/such/page", "/metrics/json", "/metrics/prometheus", "/app/nothing"} {
 		w := f.get(path)
-		if w.Code != http.StatusNotFound {
-			t.Errorf("%s: %d", path, w.Code)
-		}
+		assert.Equal(t, http.StatusNotFound, w.Code, path)
 		mustContain(t, w.Body.String(), path, "Main page")
 	}
-	if w := f.get("/<script>alert(1)</script>"); strings.Contains(w.Body.String(), "<script>") {
-		t.Error("the path is not escaped")
-	}
-	if w := f.get("/v1/nothing"); w.Code != http.StatusNotFound ||
-		!strings.Contains(w.Body.String(), adminapi.CodeUnknownRoute) {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	w := f.get("/<script>alert(1)</script>")
+	assert.NotContains(t, w.Body.String(), "<script>", "the path is not escaped")
+	w = f.get("/v1/nothing")
+	assert.Equal(t, http.StatusNotFound, w.Code)
+	assert.Contains(t, w.Body.String(), adminapi.CodeUnknownRoute)
 }
 
 func TestHeaders(t *testing.T) {
@@ -68,22 +64,14 @@ func TestHeaders(t *testing.T) {
 		"X-Frame-Options":  "SAMEORIGIN",
 		"X-Xss-Protection": "0", "X-Content-Type-Options": "nosniff",
 		"Content-Type": "application/json;charset=utf-8"} {
-		if got := w.Header().Get(name); got != want {
-			t.Errorf("%s: %q, want %q", name, got, want)
-		}
+		assert.Equal(t, want, w.Header().Get(name), name)
 	}
 	f.opts.AllowFramingFrom, f.opts.XXSSProtection, f.opts.ContentSecurityPolicy = "https://portal.example",
 		"1; mode=block", false
 	w = f.get("/")
-	if got := w.Header().Get("X-Frame-Options"); got != "ALLOW-FROM https://portal.example" {
-		t.Error(got)
-	}
-	if got := w.Header().Get("X-Xss-Protection"); got != "1; mode=block" {
-		t.Error(got)
-	}
-	if got := w.Header().Get("Content-Security-Policy"); got != "" {
-		t.Error(got)
-	}
+	assert.Equal(t, "ALLOW-FROM https://portal.example", w.Header().Get("X-Frame-Options"))
+	assert.Equal(t, "1; mode=block", w.Header().Get("X-Xss-Protection"))
+	assert.Empty(t, w.Header().Get("Content-Security-Policy"))
 }
 
 func TestGzip(t *testing.T) {
@@ -91,20 +79,14 @@ func TestGzip(t *testing.T) {
 	req := httptest.NewRequest(http.MethodGet, "/v1/status", nil)
 	req.Header.Set("Accept-Encoding", "br, gzip;q=0.5")
 	w := f.do(req)
-	if w.Header().Get("Content-Encoding") != "gzip" {
-		t.Fatal("not compressed")
-	}
+	require.Equal(t, "gzip", w.Header().Get("Content-Encoding"), "not compressed")
 	zr, err := gzip.NewReader(w.Body)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got := drain(t, zr); got != f.get("/v1/status").Body.String() {
-		t.Error("the compressed response differs")
-	}
+	require.NoError(t, err)
+	got := drain(t, zr)
+	assert.Equal(t, f.get("/v1/status").Body.String(), got, "the compressed response differs")
 	req.Header.Set("Accept-Encoding", "gzip;q=0")
-	if w := f.do(req); w.Header().Get("Content-Encoding") != "" {
-		t.Error("compressed despite q=0")
-	}
+	w = f.do(req)
+	assert.Empty(t, w.Header().Get("Content-Encoding"), "compressed despite q=0")
 }
 
 func TestTransferAuthorization(t *testing.T) {
@@ -139,12 +121,8 @@ func TestTransferAuthorization(t *testing.T) {
 				req.Header.Set(k, v)
 			}
 			w := f.do(req)
-			if w.Code != c.want {
-				t.Errorf("status %d, want %d: %s", w.Code, c.want, w.Body)
-			}
-			if called := len(f.lead.transfers) > 0; called != (c.want == 200) {
-				t.Errorf("transfer requested = %v", called)
-			}
+			assert.Equal(t, c.want, w.Code, "status: %s", w.Body)
+			assert.Equal(t, c.want == 200, len(f.lead.transfers) > 0, "transfer requested")
 		})
 	}
 }
@@ -157,14 +135,13 @@ func TestTransferBodiesAndErrors(t *testing.T) {
 		return f.do(req)
 	}
 	f := newFixture(leaderStatus())
-	if w := post(f, ""); w.Code != 200 || f.lead.transfers[0] != (adminapi.TransferRequest{}) {
-		t.Errorf("an empty body: %d %v", w.Code, f.lead.transfers)
-	}
+	assert.Equal(t, 200, post(f, "").Code, "an empty body")
+	assert.Zero(t, f.lead.transfers[0])
 	tooLarge := `{"to":"` + strings.Repeat("x", httpserver.MaxBodyBytes) + `"}`
 	for _, body := range []string{"{", `{"too":"n2"}`, tooLarge} {
-		if w := post(f, body); w.Code != 400 || !strings.Contains(w.Body.String(), adminapi.CodeBadRequest) {
-			t.Errorf("%.20s: %d %s", body, w.Code, w.Body)
-		}
+		w := post(f, body)
+		assert.Equal(t, 400, w.Code, "%.20s", body)
+		assert.Contains(t, w.Body.String(), adminapi.CodeBadRequest, "%.20s", body)
 	}
 	for code, want := range map[string]int{adminapi.CodeNotLeader: 409, adminapi.CodeNoLeader: 503,
 		adminapi.CodeRefused: 409, adminapi.CodeTimeout: 504, adminapi.CodeNotFound: 404,
@@ -172,19 +149,18 @@ func TestTransferBodiesAndErrors(t *testing.T) {
 		f.lead.err = &adminapi.Error{Code: code, Message: "because", Leader: &adminapi.Leader{Address: "x:1"}}
 		w := post(f, "{}")
 		var e adminapi.Error
-		if err := json.Unmarshal(w.Body.Bytes(), &e); err != nil || w.Code != want || e.Code != code ||
-			e.Message != "because" || e.Leader.Address != "x:1" {
-			t.Errorf("%s: %d %s", code, w.Code, w.Body)
-		}
+		require.NoError(t, json.Unmarshal(w.Body.Bytes(), &e), "%s", w.Body)
+		assert.Equal(t, want, w.Code, "%s", w.Body)
+		assert.Equal(t, code, e.Code, "%s", w.Body)
+		assert.Equal(t, "because", e.Message, "%s", w.Body)
+		assert.Equal(t, "x:1", e.Leader.Address, "%s", w.Body)
 	}
 	f.lead.err = errors.New("disk full")
-	if w := post(f, "{}"); w.Code != 500 || !strings.Contains(w.Body.String(), "disk full") {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	w := post(f, "{}")
+	assert.Equal(t, 500, w.Code)
+	assert.Contains(t, w.Body.String(), "disk full")
 	f.opts.Leadership = nil
-	if w := post(f, "{}"); w.Code != http.StatusNotFound {
-		t.Errorf("without a Leadership: %d", w.Code)
-	}
+	assert.Equal(t, http.StatusNotFound, post(f, "{}").Code, "without a Leadership")
 }
 
 // Empty lists are [] and never null, because clients iterate over them.
@@ -193,9 +169,7 @@ func TestAPIListsAreNeverNull(t *testing.T) {
 	for _, path := range []string{"/v1/status", "/v1/health", "/v1/peers", "/v1/workers", "/v1/apps",
 		"/v1/executors", "/v1/events"} {
 		var v map[string]any
-		if err := json.Unmarshal(f.get(path).Body.Bytes(), &v); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, json.Unmarshal(f.get(path).Body.Bytes(), &v))
 		for _, name := range []string{"peers", "workers", "apps", "executors", "events", "alarms", "leader_changes"} {
 			if got, ok := v[name]; ok && got == nil {
 				t.Errorf("%s: %s is null", path, name)
@@ -208,23 +182,20 @@ func TestExecutorsOfOneApplication(t *testing.T) {
 	f := newFixture(leaderStatus())
 	f.state.executors = []adminapi.Executor{{AppID: "a", ID: 0}, {AppID: "b", ID: 0}, {AppID: "b", ID: 1}}
 	var all, one adminapi.ExecutorsResponse
-	if err := json.Unmarshal(f.get("/v1/executors").Body.Bytes(), &all); err != nil {
-		t.Fatal(err)
-	}
-	if err := json.Unmarshal(f.get("/v1/executors?app=b").Body.Bytes(), &one); err != nil {
-		t.Fatal(err)
-	}
-	if len(all.Executors) != 3 || len(one.Executors) != 2 || one.Node != "10.0.0.1:7077" || one.AppliedIndex != 42 {
-		t.Errorf("%+v, %+v", all, one)
-	}
+	require.NoError(t, json.Unmarshal(f.get("/v1/executors").Body.Bytes(), &all))
+	require.NoError(t, json.Unmarshal(f.get("/v1/executors?app=b").Body.Bytes(), &one))
+	assert.Len(t, all.Executors, 3)
+	assert.Len(t, one.Executors, 2)
+	assert.Equal(t, "10.0.0.1:7077", one.Node)
+	assert.EqualValues(t, 42, one.AppliedIndex)
 }
 
 func TestPanicReturns500(t *testing.T) {
 	f := newFixture(leaderStatus())
 	f.opts.State = panicState{f.state}
-	if w := f.get("/v1/workers"); w.Code != 500 || strings.Contains(w.Body.String(), "boom") {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	w := f.get("/v1/workers")
+	assert.Equal(t, 500, w.Code)
+	assert.NotContains(t, w.Body.String(), "boom")
 }
 
 type panicState struct{ State }

@@ -3,8 +3,10 @@ package masterui
 import (
 	"encoding/json"
 	"net/http"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/adminapi"
 )
@@ -88,25 +90,17 @@ func TestReadiness(t *testing.T) {
 			f := newFixture(st)
 			w := f.get("/readyz")
 			var h adminapi.Health
-			if err := json.Unmarshal(w.Body.Bytes(), &h); err != nil {
-				t.Fatal(err)
-			}
-			if w.Code != c.ready || h.Ready != (c.ready == 200) || !strings.Contains(h.Reason, c.reason) ||
-				(h.Reason == "") != h.Ready {
-				t.Errorf("/readyz: %d, %+v; want %d and reason %q", w.Code, h, c.ready, c.reason)
-			}
-			if v1 := f.get("/v1/health"); v1.Code != http.StatusOK || v1.Body.String() != w.Body.String() {
-				t.Errorf("/v1/health: %d %s", v1.Code, v1.Body)
-			}
-			if l := f.get("/leader"); l.Code != c.leader {
-				t.Errorf("/leader: %d, want %d", l.Code, c.leader)
-			}
-			if l := f.get("/v1/leader"); l.Code != http.StatusOK {
-				t.Errorf("/v1/leader: %d", l.Code)
-			}
-			if z := f.get("/healthz"); z.Code != http.StatusOK {
-				t.Errorf("/healthz: %d", z.Code)
-			}
+			require.NoError(t, json.Unmarshal(w.Body.Bytes(), &h))
+			assert.Equal(t, c.ready, w.Code, "/readyz")
+			assert.Equal(t, c.ready == 200, h.Ready)
+			assert.Contains(t, h.Reason, c.reason)
+			assert.Equal(t, h.Ready, h.Reason == "")
+			v1 := f.get("/v1/health")
+			assert.Equal(t, http.StatusOK, v1.Code, "/v1/health")
+			assert.Equal(t, w.Body.String(), v1.Body.String())
+			assert.Equal(t, c.leader, f.get("/leader").Code, "/leader")
+			assert.Equal(t, http.StatusOK, f.get("/v1/leader").Code, "/v1/leader")
+			assert.Equal(t, http.StatusOK, f.get("/healthz").Code, "/healthz")
 		})
 	}
 }
@@ -114,11 +108,10 @@ func TestReadiness(t *testing.T) {
 func TestLeaderBodyNamesTheLeader(t *testing.T) {
 	w := newFixture(standbyStatus()).get("/leader")
 	var a adminapi.LeaderResponse
-	if err := json.Unmarshal(w.Body.Bytes(), &a); err != nil {
-		t.Fatal(err)
-	}
-	if a.IsLeader || a.Node != "10.0.0.2:7077" || a.Role != adminapi.RoleFollower ||
-		a.LeaderURL != "http://10.0.0.1:8080" || a.Term != 7 {
-		t.Errorf("%+v", a)
-	}
+	require.NoError(t, json.Unmarshal(w.Body.Bytes(), &a))
+	assert.False(t, a.IsLeader, "a.IsLeader")
+	assert.Equal(t, "10.0.0.2:7077", a.Node)
+	assert.Equal(t, adminapi.RoleFollower, a.Role)
+	assert.Equal(t, "http://10.0.0.1:8080", a.LeaderURL)
+	assert.EqualValues(t, 7, a.Term)
 }

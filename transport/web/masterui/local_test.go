@@ -6,6 +6,9 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // localPost returns a POST from loopback with a loopback Host.
@@ -19,27 +22,21 @@ func localPost(path, body string) *http.Request {
 // With --endpoints http://HOST:8080, a request from the master's own machine has the address of an interface.
 func TestOwnAddressesAreLocal(t *testing.T) {
 	own, err := net.InterfaceAddrs()
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	post := func(ip string) *httptest.ResponseRecorder {
 		req := localPost("/v1/transfer-leadership", "{}")
 		req.RemoteAddr, req.Host = net.JoinHostPort(ip, "5000"), "10.0.0.1:8080"
 		return newFixture(leaderStatus()).do(req)
 	}
 	for _, a := range own {
-		if w := post(a.(*net.IPNet).IP.String()); w.Code != http.StatusOK {
-			t.Errorf("from %s: %d %s", a, w.Code, w.Body)
-		}
+		w := post(a.(*net.IPNet).IP.String())
+		assert.Equal(t, http.StatusOK, w.Code, "from %s: %s", a, w.Body)
 		// An action whose actor is an address would not be retained among those of operators.
-		if got := actor(&http.Request{RemoteAddr: net.JoinHostPort(a.(*net.IPNet).IP.String(), "1")}); got != "local" {
-			t.Errorf("the actor at %s is %q", a, got)
-		}
+		got := actor(&http.Request{RemoteAddr: net.JoinHostPort(a.(*net.IPNet).IP.String(), "1")})
+		assert.Equal(t, "local", got, "the actor at %s", a)
 	}
 	w := post("203.0.113.9")
-	if w.Code != http.StatusForbidden {
-		t.Errorf("from another machine: %d", w.Code)
-	}
+	assert.Equal(t, http.StatusForbidden, w.Code, "from another machine")
 	mustContain(t, w.Body.String(), "another machine", "start the masters with --token-file", "10.0.0.1:8080")
 }
 
@@ -51,9 +48,7 @@ func TestProxiedRequestsRequireToken(t *testing.T) {
 		req := localPost("/v1/transfer-leadership", "{}")
 		change(req)
 		w := f.do(req)
-		if done := len(f.lead.transfers) > 0; done != (w.Code == http.StatusOK) {
-			t.Errorf("status %d, done %v", w.Code, done)
-		}
+		assert.Equal(t, w.Code == http.StatusOK, len(f.lead.transfers) > 0, "status %d, done", w.Code)
 		return w.Code
 	}
 	for _, name := range []string{"X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Server",
@@ -61,20 +56,17 @@ func TestProxiedRequestsRequireToken(t *testing.T) {
 		"Forwarded", "Via", "X-Real-IP", "CF-Connecting-IP", "Cf-Ray", "True-Client-IP", "X-Client-IP",
 		"X-Envoy-External-Address", "X-Original-URL"} {
 		for _, value := range []string{"192.0.2.7", ""} {
-			if got := try("", func(r *http.Request) { r.Header.Set(name, value) }); got != http.StatusForbidden {
-				t.Errorf("%s: %q: %d", name, value, got)
-			}
-			if got := try("s", func(r *http.Request) {
+			assert.Equal(t, http.StatusForbidden, try("", func(r *http.Request) { r.Header.Set(name, value) }),
+				"%s: %q", name, value)
+			got := try("s", func(r *http.Request) {
 				r.Header.Set(name, value)
 				r.Header.Set("Authorization", "Bearer s")
-			}); got != http.StatusOK {
-				t.Errorf("%s: %q with the token: %d", name, value, got)
-			}
+			})
+			assert.Equal(t, http.StatusOK, got, "%s: %q with the token", name, value)
 		}
 	}
-	if got := try("", func(r *http.Request) { r.Proto, r.ProtoMinor = "HTTP/1.0", 0 }); got != http.StatusForbidden {
-		t.Errorf("HTTP/1.0, as sent by nginx: %d", got)
-	}
+	assert.Equal(t, http.StatusForbidden, try("", func(r *http.Request) { r.Proto, r.ProtoMinor = "HTTP/1.0", 0 }),
+		"HTTP/1.0, as sent by nginx")
 	for host, want := range map[string]int{
 		"localhost": 200, "LOCALHOST:8080": 200, "localhost.": 200, "master.localhost:1": 200, "127.0.0.1:8080": 200,
 		"127.77.1.1": 200,
@@ -82,14 +74,11 @@ func TestProxiedRequestsRequireToken(t *testing.T) {
 		"": 403, "spark.example.com": 403, "10.0.0.2:8080": 403, "localhost.example.com": 403,
 		"127.0.0.1.example.com": 403, "notlocalhost": 403, ":8080": 403,
 	} {
-		if got := try("", func(r *http.Request) { r.Host = host }); got != want {
-			t.Errorf("Host %q: %d, want %d", host, got, want)
-		}
+		assert.Equal(t, want, try("", func(r *http.Request) { r.Host = host }), "Host %q", host)
 	}
-	if got := try("s", func(r *http.Request) {
+	got := try("s", func(r *http.Request) {
 		r.Host = "spark.example.com"
 		r.Header.Set("Authorization", "Bearer s")
-	}); got != http.StatusOK {
-		t.Errorf("any Host with the token: %d", got)
-	}
+	})
+	assert.Equal(t, http.StatusOK, got, "any Host with the token")
 }

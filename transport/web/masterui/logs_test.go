@@ -10,6 +10,9 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/internal/uibase"
 	"raftmaster/transport/web/uiproxy"
@@ -75,18 +78,18 @@ func TestLogsAreRelayed(t *testing.T) {
 	} {
 		var log adminapi.Log
 		w := f.get("/v1/logs?" + path)
-		if err := json.Unmarshal(w.Body.Bytes(), &log); err != nil || query != "/log/?"+want[0] ||
-			log.Text != want[1] || log.End-log.Start != int64(len(want[1])) || log.Size != 14 {
-			t.Errorf("%s: requested %s, got %s", path, query, w.Body)
-		}
+		require.NoError(t, json.Unmarshal(w.Body.Bytes(), &log), "%s, got %s", path, w.Body)
+		assert.Equal(t, "/log/?"+want[0], query, "%s, got %s", path, w.Body)
+		assert.Equal(t, want[1], log.Text, "%s, got %s", path, w.Body)
+		assert.Equal(t, int64(len(want[1])), log.End-log.Start, "%s, got %s", path, w.Body)
+		assert.EqualValues(t, 14, log.Size, "%s, got %s", path, w.Body)
 	}
 	for path, status := range map[string]int{
 		"app=app-1&stream=../x": 400, "app=app-1&driver=driver-1": 400, "executor=1": 400, "app=app-1&offset=x": 400,
 		"app=app-1&length=-1": 400, "app=other": 404,
 	} {
-		if w := f.get("/v1/logs?" + path); w.Code != status {
-			t.Errorf("%s: %d %s", path, w.Code, w.Body)
-		}
+		w := f.get("/v1/logs?" + path)
+		assert.Equal(t, status, w.Code, "%s: %s", path, w.Body)
 	}
 }
 
@@ -109,9 +112,9 @@ func TestLogErrorsNameTheCause(t *testing.T) {
 			w.WriteHeader(c.worker)
 			fmt.Fprint(w, c.body)
 		})
-		if w := f.get("/v1/logs?" + c.query); w.Code != c.status || !strings.Contains(w.Body.String(), c.want) {
-			t.Errorf("want %d %q: %d %.300s", c.status, c.want, w.Code, w.Body)
-		}
+		w := f.get("/v1/logs?" + c.query)
+		assert.Equal(t, c.status, w.Code)
+		assert.Contains(t, w.Body.String(), c.want)
 	}
 	f := newLogFixture(t, serveLogText("secret"))
 	f.opts.Peers.OwnHosts = []string{"10.0.0.2"} // so loopback is not allowed
@@ -121,9 +124,7 @@ func TestLogErrorsNameTheCause(t *testing.T) {
 // The master lends its credentials to callers that have authenticated, and never passes on theirs.
 func TestProtectedLogsNeedACredential(t *testing.T) {
 	f := newLogFixture(t, func(w http.ResponseWriter, r *http.Request) {
-		if r.Header.Get("Authorization")+r.Header.Get("Cookie") != "" {
-			t.Errorf("the worker received %v", r.Header)
-		}
+		assert.Empty(t, r.Header.Get("Authorization")+r.Header.Get("Cookie"), "the worker received %v", r.Header)
 		if r.Header.Get("X-Page-Token") == "" {
 			w.WriteHeader(http.StatusUnauthorized)
 		}
@@ -138,9 +139,8 @@ func TestProtectedLogsNeedACredential(t *testing.T) {
 		{"/v1/logs?app=app-1", "bearer look", 200}, {"/v1/logs?app=app-1", "basic look", 200},
 		{"/v1/logs", "", 401}, {"/v1/logs", "bearer look", 403},
 	} {
-		if w := call(NewHandler(f.opts), "GET", c.path, "192.0.2.1:1", c.auth, ""); w.Code != c.status {
-			t.Errorf("%s with %q: %d %s", c.path, c.auth, w.Code, w.Body)
-		}
+		w := call(NewHandler(f.opts), "GET", c.path, "192.0.2.1:1", c.auth, "")
+		assert.Equal(t, c.status, w.Code, "%s with %q: %s", c.path, c.auth, w.Body)
 	}
 }
 
@@ -155,9 +155,8 @@ func TestHangingWorkerOccupiesFewSlots(t *testing.T) {
 		wg.Go(func() { call(h, "GET", "/v1/logs?app=app-1", "192.0.2.1:1", "", "") })
 		<-arrived
 	}
-	if w := call(h, "GET", "/v1/logs?app=app-1", "192.0.2.1:1", "", ""); w.Code != http.StatusServiceUnavailable {
-		t.Errorf("over the limit: %d %s", w.Code, w.Body)
-	}
+	w := call(h, "GET", "/v1/logs?app=app-1", "192.0.2.1:1", "", "")
+	assert.Equal(t, http.StatusServiceUnavailable, w.Code, "over the limit: %s", w.Body)
 	close(release)
 	wg.Wait()
 }
@@ -169,10 +168,9 @@ func TestG75_SparksLogRoute(t *testing.T) {
 		"self&logType=stderr&byteLength=6":           fmt.Sprintf("%d-%d of %d of master a ====\n<end>\n", n-6, n, n),
 		"self&logType=stdout&offset=-3&byteLength=4": fmt.Sprintf("0-4 of %d of master a ====\n2026", n),
 	} {
-		if w := f.get("/log/?" + query); w.Body.String() != "==== Bytes "+want ||
-			w.Header().Get("Content-Type") != uibase.PlainText {
-			t.Errorf("%s: %d %q", query, w.Code, w.Body)
-		}
+		w := f.get("/log/?" + query)
+		assert.Equal(t, "==== Bytes "+want, w.Body.String(), "%s: %d", query, w.Code)
+		assert.Equal(t, uibase.PlainText, w.Header().Get("Content-Type"), "%s: %d", query, w.Code)
 	}
 }
 
@@ -181,15 +179,11 @@ func TestLogsPage(t *testing.T) {
 	body := f.get("/logs/?app=app-1").Body.String()
 	mustContain(t, body, "Log of executor 0", "&lt;script&gt;alert(1)", "data-follow", "data-poll",
 		`<span class="severity4">2 ERROR failed`+"\n\tat here\n<", `href="?app=app-1&amp;executor=0&amp;stream=stdout"`)
-	if strings.Contains(f.get("/logs/?app=app-1&level=ERROR").Body.String(), "alert(1)") {
-		t.Error("the level is not applied")
-	}
+	assert.NotContains(t, f.get("/logs/?app=app-1&level=ERROR").Body.String(), "alert(1)", "the level is not applied")
 	for _, path := range []string{"/logs/", "/logPage/?self&logType=out"} {
 		mustContain(t, f.get(path).Body.String(), "Log of master a", "&lt;end&gt;")
 	}
-	if w := f.get("/logs/?app=other"); w.Code != http.StatusNotFound {
-		t.Errorf("an unknown application: %d", w.Code)
-	}
+	assert.Equal(t, http.StatusNotFound, f.get("/logs/?app=other").Code, "an unknown application")
 	// The page outlasts an outage of the worker.
 	f.opts.Peers.OwnHosts = nil
 	if w := f.get("/logs/?app=app-1"); w.Code == http.StatusOK {
@@ -215,12 +209,9 @@ func TestLogDownload(t *testing.T) {
 			}
 		}).opts))
 		resp, err := server.Client().Get(server.URL + "/logs/?app=app-1&download=1")
-		if err != nil {
-			t.Fatal(err)
-		}
-		if _, err := io.Copy(io.Discard, resp.Body); err == nil {
-			t.Errorf("the log %s, but the download looks complete", name)
-		}
+		require.NoError(t, err)
+		_, err = io.Copy(io.Discard, resp.Body)
+		assert.Error(t, err, "the log %s, but the download looks complete", name)
 		resp.Body.Close()
 		server.Close()
 	}

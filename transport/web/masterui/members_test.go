@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/transport/adminapi"
 )
@@ -41,23 +42,19 @@ func TestPeerChanges(t *testing.T) {
 		if diff := cmp.Diff([]any{c.want}, f.lead.peers); diff != "" || w.Code != http.StatusOK {
 			t.Errorf("%s: %d, (-want +got):\n%s", c.path, w.Code, diff)
 		}
-		if w := postTo(f, c.path, "127.0.0.1:1", "", `{"bogus":1}`); w.Code != http.StatusBadRequest ||
-			!strings.Contains(w.Body.String(), c.path) {
-			t.Errorf("%s: an unknown field: %d %s", c.path, w.Code, w.Body)
-		}
-		if w := f.get(c.path); w.Code != http.StatusMethodNotAllowed {
-			t.Errorf("GET %s: %d", c.path, w.Code)
-		}
+		w = postTo(f, c.path, "127.0.0.1:1", "", `{"bogus":1}`)
+		assert.Equal(t, http.StatusBadRequest, w.Code, "an unknown field")
+		assert.Contains(t, w.Body.String(), c.path)
+		assert.Equal(t, http.StatusMethodNotAllowed, f.get(c.path).Code, "GET %s", c.path)
 		for _, caller := range []struct {
 			remote, configured, given string
 			want                      int
 		}{{"192.0.2.7:1", "", "", 403}, {"127.0.0.1:1", "s", "", 401}, {"192.0.2.7:1", "s", "x", 401}} {
 			f := newFixture(leaderStatus())
 			f.opts.Tokens = adminToken(caller.configured)
-			if w := postTo(f, c.path, caller.remote, caller.given, c.body); w.Code != caller.want ||
-				len(f.lead.peers) != 0 {
-				t.Errorf("%s by %+v: %d, done: %v", c.path, caller, w.Code, f.lead.peers)
-			}
+			assert.Equal(t, caller.want, postTo(f, c.path, caller.remote, caller.given, c.body).Code,
+				"%s by %+v, done", c.path, caller)
+			assert.Empty(t, f.lead.peers, "%s by %+v, done", c.path, caller)
 		}
 	}
 }

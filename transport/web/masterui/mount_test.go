@@ -7,6 +7,8 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 var ownLink = regexp.MustCompile(`(?:href|src|action)="(/[^"]*)"`)
@@ -34,9 +36,7 @@ func TestPagesBelowAPrefix(t *testing.T) {
 		f.opts.ProxyBase, f.opts.ReverseProxyURL = c.base, c.proxyURL
 		for _, path := range []string{"/", "/workers/", "/apps/", "/app/?appId=app-1", "/masters/", "/no/such/page"} {
 			links := ownLink.FindAllStringSubmatch(getWithContext(f, path, c.header).Body.String(), -1)
-			if len(links) == 0 {
-				t.Errorf("%s: %s has no links", name, path)
-			}
+			assert.NotEmpty(t, links, "%s: %s has no links", name, path)
 			for _, link := range links {
 				if !strings.HasPrefix(link[1], root+"/") {
 					t.Fatalf("%s: %s links to %s", name, path, link[1])
@@ -44,18 +44,14 @@ func TestPagesBelowAPrefix(t *testing.T) {
 			}
 		}
 		for path, want := range map[string]string{"/json": root + "/json/", "/search/?q=app-1": root + "/app/?appId=app-1"} {
-			if got := getWithContext(f, path, c.header).Header().Get("Location"); got != want {
-				t.Errorf("%s: %s leads to %q", name, path, got)
-			}
+			assert.Equal(t, want, getWithContext(f, path, c.header).Header().Get("Location"), "%s: %s", name, path)
 		}
 		// Only a configured prefix is removed from a request, or a header could choose another route.
 		want := http.StatusOK
 		if c.base == "" {
 			want = http.StatusNotFound
 		}
-		if w := getWithContext(f, root+"/json/", c.header); w.Code != want {
-			t.Errorf("%s: a request with the prefix: %d", name, w.Code)
-		}
+		assert.Equal(t, want, getWithContext(f, root+"/json/", c.header).Code, "%s: a request with the prefix", name)
 	}
 }
 
@@ -67,12 +63,9 @@ func TestForwardedContextCannotInject(t *testing.T) {
 		"/a;Domain=evil.example", "/a b", "/a,/b", "/a?b", "/a#b", "/..//evil.example", "/a/%2e%2E", "/%2Fevil.example",
 		"/\t/evil.example", "/%zz", "/*", "/" + strings.Repeat("a", 5000),
 	} {
-		if got := ownLink.FindString(getWithContext(f, "/", header).Body.String()); got != want {
-			t.Errorf("%.30q gives the link %s", header, got)
-		}
-		if got := getWithContext(f, "/json", header).Header().Get("Location"); got != "/json/" {
-			t.Errorf("%.30q redirects to %s", header, got)
-		}
+		assert.Equal(t, want, ownLink.FindString(getWithContext(f, "/", header).Body.String()),
+			"%.30q gives the link", header)
+		assert.Equal(t, "/json/", getWithContext(f, "/json", header).Header().Get("Location"), "%.30q", header)
 	}
 }
 
@@ -80,9 +73,7 @@ func TestForwardedContextCannotInject(t *testing.T) {
 func TestSecuredProxyIgnoresForwardedContext(t *testing.T) {
 	f := newFixture(leaderStatus())
 	f.opts.Details, f.opts.ReverseProxy, f.opts.Tokens = newDetails(), true, adminToken("secret")
-	if got := getWithContext(f, "/json", "/x").Header().Get("Location"); got != "/json/" {
-		t.Errorf("redirected to %s", got)
-	}
+	assert.Equal(t, "/json/", getWithContext(f, "/json", "/x").Header().Get("Location"))
 }
 
 func TestSignInBehindAProxy(t *testing.T) {
@@ -104,20 +95,15 @@ func TestSignInBehindAProxy(t *testing.T) {
 		})
 		c.header["Origin"] = origin
 		w := f.send(http.MethodPost, "/sign-in/", url.Values{"token": {"act"}}, c.header)
-		if w.Header().Get("Location") != "/spark/" || !strings.Contains(w.Header().Get("Set-Cookie"), "Path=/spark/;") {
-			t.Errorf("%s: %d %v", name, w.Code, w.Header())
-		}
+		assert.Equal(t, "/spark/", w.Header().Get("Location"), "%s: %d", name, w.Code)
+		assert.Contains(t, w.Header().Get("Set-Cookie"), "Path=/spark/;", "%s: %d", name, w.Code)
 	}
 }
 
 func TestProxyRedirectURI(t *testing.T) {
 	f := newForms(func(o *Options) { o.ProxyBase, o.ProxyRedirectURI = "/spark", "https://gateway.example/a/" })
 	const want = "https://gateway.example/a/spark/"
-	if got := f.send(http.MethodGet, "/json", nil, nil).Header().Get("Location"); got != want+"json/" {
-		t.Errorf("/json leads to %s", got)
-	}
+	assert.Equal(t, want+"json/", f.send(http.MethodGet, "/json", nil, nil).Header().Get("Location"))
 	kill := url.Values{"id": {"driver-1"}, "terminate": {"true"}, "csrfToken": {f.h.csrfToken}}
-	if got := f.send(http.MethodPost, "/driver/kill/", kill, nil).Header().Get("Location"); got != want {
-		t.Errorf("a kill leads to %s", got)
-	}
+	assert.Equal(t, want, f.send(http.MethodPost, "/driver/kill/", kill, nil).Header().Get("Location"))
 }

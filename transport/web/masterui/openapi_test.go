@@ -17,6 +17,8 @@ import (
 	"testing"
 
 	"github.com/getkin/kin-openapi/openapi3"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/web/webauth"
@@ -118,18 +120,14 @@ func generateOpenAPI(t *testing.T) []byte {
 				"description": "The cookie of a browser that has signed in to the console. It allows reading only."},
 		}},
 	})
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return out.Bytes()
 }
 
 func TestOpenAPIIsCurrentAndValid(t *testing.T) {
 	want := generateOpenAPI(t)
 	if *updateOpenAPI {
-		if err := os.WriteFile("assets/openapi.json", want, 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.WriteFile("assets/openapi.json", want, 0o644))
 	} else if !bytes.Equal(openAPI, want) {
 		t.Error("assets/openapi.json is out of date; run go test ./transport/web/masterui -run OpenAPI -update")
 	}
@@ -137,13 +135,9 @@ func TestOpenAPIIsCurrentAndValid(t *testing.T) {
 	if err == nil {
 		err = doc.Validate(t.Context())
 	}
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	for name, schema := range doc.Components.Schemas {
-		if schema.Value.Description == "" {
-			t.Errorf("adminapi.%s has no doc comment", name)
-		}
+		assert.NotEmpty(t, schema.Value.Description, "adminapi.%s has no doc comment", name)
 	}
 }
 
@@ -162,14 +156,11 @@ func TestOpenAPIListsEveryRoute(t *testing.T) {
 		}
 	}
 	for _, op := range operations() {
-		if documented = append(documented, op.route); !slices.Contains(served, op.route) {
-			t.Errorf("%s is documented, but not served", op.route)
-		}
+		documented = append(documented, op.route)
+		assert.Contains(t, served, op.route, "but not served")
 	}
 	for _, route := range served {
-		if !slices.Contains(documented, route) {
-			t.Errorf("%s is missing; add it to openapi_routes_test.go", route)
-		}
+		assert.Contains(t, documented, route, "add it to openapi_routes_test.go")
 	}
 }
 

@@ -15,6 +15,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/web/httpserver"
 )
@@ -65,15 +67,15 @@ func TestEveryRouteLimitsItsBody(t *testing.T) {
 					if method != http.MethodPost || strings.HasPrefix(contentType, "multipart/") {
 						limit = 0
 					}
-					if n := read("Bearer act"); n > limit {
-						t.Errorf("%s %s, %s: read %d bytes from an operator", method, path, contentType, n)
-					}
+					n := read("Bearer act")
+					assert.LessOrEqual(t, n, limit,
+						"%s %s, %s: read %d bytes from an operator", method, path, contentType, n)
 					if path != signInPath {
 						limit = 0
 					}
-					if n := read(""); n > limit {
-						t.Errorf("%s %s, %s: read %d bytes from an outsider", method, path, contentType, n)
-					}
+					n = read("")
+					assert.LessOrEqual(t, n, limit,
+						"%s %s, %s: read %d bytes from an outsider", method, path, contentType, n)
 				}
 			}
 		}
@@ -89,19 +91,17 @@ func TestValidTokenIsNeverRefused(t *testing.T) {
 			return w.Code, time.Since(start) > 0
 		}
 		for i := range 50 {
-			if status, delayed := try(fmt.Sprint("guess", i)); status != http.StatusUnauthorized || !delayed {
-				t.Fatalf("guess %d: status %d, delayed: %t", i, status, delayed)
-			}
-			if status, delayed := try("act"); status != http.StatusOK || delayed {
-				t.Fatalf("after guess %d: status %d, delayed: %t", i, status, delayed)
-			}
+			status, delayed := try(fmt.Sprint("guess", i))
+			require.Equal(t, http.StatusUnauthorized, status, "guess %d, delayed", i)
+			require.True(t, delayed, "guess %d, delayed", i)
+			status, delayed = try("act")
+			require.Equal(t, http.StatusOK, status, "after guess %d, delayed", i)
+			require.False(t, delayed, "after guess %d, delayed", i)
 		}
 		// A browser repeats a saved password, even after its token has been replaced.
 		header, _ := f.signIn(t, "look")
 		header["Authorization"] = "Basic YTpvbGQ="
-		if w := f.send(http.MethodGet, "/", nil, header); w.Code != http.StatusOK {
-			t.Errorf("a sign-in with an old password: %d", w.Code)
-		}
+		assert.Equal(t, http.StatusOK, f.send(http.MethodGet, "/", nil, header).Code, "a sign-in with an old password")
 	})
 }
 
@@ -137,9 +137,7 @@ func TestOutsiderCannotTakeTheSlotsOfOthers(t *testing.T) {
 				outsiders.Go(func() { f.h.ServeHTTP(unreadResponse{httptest.NewRecorder(), done}, r) })
 			}
 			synctest.Wait()
-			if w := call(f.h, http.MethodGet, c.path, "192.0.2.1:2", c.auth, ""); w.Code != http.StatusOK {
-				t.Errorf("%+v: %d", c, w.Code)
-			}
+			assert.Equal(t, http.StatusOK, call(f.h, http.MethodGet, c.path, "192.0.2.1:2", c.auth, "").Code, "%+v", c)
 			close(done)
 			outsiders.Wait()
 		})
@@ -171,16 +169,13 @@ func TestChecksAreLimited(t *testing.T) {
 				for time.Now().Before(end) {
 					before := state.checks.Load()
 					w := call(h, http.MethodGet, "/v1/status?check=true", fmt.Sprintf("192.0.2.%d:1", i), "", "")
-					if w.Code != http.StatusOK || state.checks.Load() == before {
-						t.Errorf("status %d, or no check began after the request", w.Code)
-					}
+					assert.Equal(t, http.StatusOK, w.Code, "or no check began after the request")
+					assert.NotEqual(t, before, state.checks.Load())
 				}
 			})
 		}
 		callers.Wait()
-		if n := state.checks.Load(); n > 15 {
-			t.Errorf("%d checks in a second", n)
-		}
+		assert.LessOrEqual(t, state.checks.Load(), int32(15), "checks in a second")
 	})
 }
 
@@ -200,9 +195,8 @@ func TestSignInsAndRefusalsAreLogged(t *testing.T) {
 			send()
 			got := log.String()
 			asExpected := strings.Count(got, "\n") == lines && strings.Count(got, want) == lines
-			if !asExpected || strings.Contains(got, "guess") {
-				t.Errorf("want %d lines with %q:\n%s", lines, want, got)
-			}
+			require.True(t, asExpected, "want %d lines with %q", lines, want)
+			assert.NotContains(t, got, "guess", "want %d lines with %q", lines, want)
 		}
 		twice(2, "signed in: caller=ops", func() { f.signIn(t, "act") })
 		twice(1, "signed in: caller=grafana", func() { f.signIn(t, "look") })

@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -30,9 +33,7 @@ func newTimeline() *fixture {
 func textOf(t *testing.T, f *fixture, path string) string {
 	t.Helper()
 	w := f.get(path)
-	if w.Code != http.StatusOK {
-		t.Fatalf("%s: %d %s", path, w.Code, w.Body)
-	}
+	require.Equal(t, http.StatusOK, w.Code, "%s: %s", path, w.Body)
 	return strings.Join(strings.Fields(w.Body.String()), " ")
 }
 
@@ -47,15 +48,11 @@ func TestEventsPageFoldsFiltersAndPages(t *testing.T) {
 		"since=1970-01-01T00:30:00Z": 3, "until=1970-01-01T00:30:00Z": 1, "subject=none": 0,
 		"burst=1-312": 50, "burst=1-312&page=7": 12, "burst=2-3": 2,
 	} {
-		if got := strings.Count(textOf(t, f, "/events/?"+query), `<tr id="event-`); got != rows {
-			t.Errorf("%s: %d rows, want %d", query, got, rows)
-		}
+		assert.Equal(t, rows, strings.Count(textOf(t, f, "/events/?"+query), `<tr id="event-`), "%s: rows", query)
 	}
 	for _, query := range []string{"kinds=app", "kind=bogus", "since=soon", "failed=maybe", "page=0", "burst=x"} {
 		for _, path := range []string{"/events/?", "/v1/events?"} {
-			if w := f.get(path + query); w.Code != http.StatusBadRequest {
-				t.Errorf("%s%s: %d", path, query, w.Code)
-			}
+			assert.Equal(t, http.StatusBadRequest, f.get(path+query).Code, "%s%s", path, query)
 		}
 	}
 }
@@ -72,9 +69,7 @@ func TestEventsOfApplicationsByName(t *testing.T) {
 		f.events.add(adminapi.Event{Kind: "app", Subject: id, Message: "failed", Name: name})
 	}
 	for query, want := range map[string]int{"": 14, "&after=8": 6, "&kind=executor": 10} {
-		if got := strings.Count(textOf(t, f, "/v1/events?subject=etl"+query), `"seq"`); got != want {
-			t.Errorf("%q: %d events, want %d", query, got, want)
-		}
+		assert.Equal(t, want, strings.Count(textOf(t, f, "/v1/events?subject=etl"+query), `"seq"`), "%q: events", query)
 	}
 	mustContain(t, textOf(t, f, "/events/?subject=ann"),
 		"10 executors failed: etl (user ann)", "5 executors failed: other (user ann)")

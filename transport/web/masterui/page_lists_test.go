@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -39,14 +42,12 @@ func TestPagerReachesEveryRowAndKeepsTheQuery(t *testing.T) {
 	var seen []string
 	for next := []string{"?state=active&sort=-id&limit=9999"}; len(next) > 0; {
 		body := f.get("/apps/" + next[0]).Body.String()
-		if len(rowIDs(body)) > pageRows {
-			t.Fatalf("%d rows on one page", len(rowIDs(body)))
-		}
+		require.LessOrEqual(t, len(rowIDs(body)), pageRows, "rows on one page")
 		seen, next = append(seen, rowIDs(body)...), submatches(`rel="next" href="([^"]+)"`, body)
 	}
-	if len(slices.Compact(seen)) != 130 || seen[0] != "app-000258" || seen[129] != "app-000000" {
-		t.Errorf("rows: %v", seen)
-	}
+	assert.Len(t, slices.Compact(seen), 130, "rows")
+	assert.Equal(t, "app-000258", seen[0])
+	assert.Equal(t, "app-000000", seen[129])
 	mustContain(t, f.get("/apps/?q=app&sort=-cores&page=2").Body.String(), "51 to 100 of 260",
 		`aria-sort="descending"><a href="?q=app&amp;sort=cores">`, `type="hidden" name="sort" value="-cores"`)
 }
@@ -64,9 +65,7 @@ func TestListsStartWithWhatMatters(t *testing.T) {
 		"/workers/":         "w00003 w00002 w00001 w00000",
 		"/workers/?sort=id": "w00000 w00001 w00002 w00003",
 	} {
-		if got := strings.Join(rowIDs(f.get(path).Body.String()), " "); got != want {
-			t.Errorf("%s: %s, want %s", path, got, want)
-		}
+		assert.Equal(t, want, strings.Join(rowIDs(f.get(path).Body.String()), " "), path)
 	}
 }
 
@@ -87,9 +86,7 @@ func TestEmptyListsExplainThemselves(t *testing.T) {
 	mustContain(t, f.get("/apps/?user=nobody").Body.String(), "Nothing matches")
 	mustContain(t, f.get("/workers/?page=2").Body.String(), "has no page 2")
 	for _, path := range []string{"/apps/?x=1", "/drivers/?state=x", "/workers/?group=x", "/workers/?view=map&x="} {
-		if w := f.get(path); w.Code != http.StatusBadRequest {
-			t.Errorf("%s: status %d", path, w.Code)
-		}
+		assert.Equal(t, http.StatusBadRequest, f.get(path).Code, "%s: status", path)
 	}
 }
 
@@ -107,9 +104,7 @@ func TestWorkerMap(t *testing.T) {
 		{"&app=a", ` lit" href="/worker/\?id=(\w+)"`, "w00002"},
 	} {
 		body := f.get("/workers/?view=map" + c.query).Body.String()
-		if got := strings.Join(submatches(c.pattern, body), " "); got != c.want {
-			t.Errorf("%s, %s: %q, want %q", c.query, c.pattern, got, c.want)
-		}
+		assert.Equal(t, c.want, strings.Join(submatches(c.pattern, body), " "), "%s, %s", c.query, c.pattern)
 	}
 }
 
@@ -118,12 +113,11 @@ func TestWorkerMapGroupsTilesOfLargeClusters(t *testing.T) {
 	addWorkers(f, maxTiles+1, 1)[700].State = "DEAD"
 	body := f.get("/workers/?view=map").Body.String()
 	links := submatches(`<a class="fill\d" href="([^"]+)"`, body)
-	if len(links) != 201 || links[0] != "/worker/?id=w00700" || len(submatches(`class="tiles (\w+)`, body)) != 2 {
-		t.Fatalf("tiles: %v", links)
-	}
-	if rows := rowIDs(f.get("/workers/" + links[200]).Body.String()); !slices.Contains(rows, "w01991") {
-		t.Errorf("the last tile leads to %v", rows)
-	}
+	require.Len(t, links, 201, "tiles")
+	require.Equal(t, "/worker/?id=w00700", links[0])
+	require.Len(t, submatches(`class="tiles (\w+)`, body), 2)
+	rows := rowIDs(f.get("/workers/" + links[200]).Body.String())
+	assert.Contains(t, rows, "w01991", "the last tile leads to %v", rows)
 }
 
 func TestWorkerPageShowsDrainProgress(t *testing.T) {
@@ -142,9 +136,7 @@ func TestWorkerPageShowsDrainProgress(t *testing.T) {
 	worker.Executors = 0
 	details.workers["w"] = adminapi.WorkerDetail{Worker: worker}
 	mustContain(t, f.get("/worker/?id=w").Body.String(), "Safe to stop.", "Undrain")
-	if w := f.get("/worker/?id=x"); w.Code != http.StatusNotFound {
-		t.Errorf("unknown worker: status %d", w.Code)
-	}
+	assert.Equal(t, http.StatusNotFound, f.get("/worker/?id=x").Code, "unknown worker: status")
 }
 
 func TestSearch(t *testing.T) {
@@ -163,9 +155,9 @@ func TestSearch(t *testing.T) {
 	for id, want := range map[string]string{
 		"app-7": "/app/?appId=app-7", "driver-7": "/driver/?id=driver-7", "worker-7": "/worker/?id=worker-7",
 	} {
-		if w := f.get("/search/?q=+" + id); w.Code != http.StatusFound || w.Header().Get("Location") != want {
-			t.Errorf("exact ID %s: %d, %v", id, w.Code, w.Header())
-		}
+		w := f.get("/search/?q=+" + id)
+		assert.Equal(t, http.StatusFound, w.Code, "exact ID %s", id)
+		assert.Equal(t, want, w.Header().Get("Location"), "exact ID %s", id)
 	}
 }
 

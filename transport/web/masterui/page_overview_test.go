@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/adminapi"
@@ -43,9 +44,7 @@ func TestOverviewListsProblems(t *testing.T) {
 		"huge cannot start. Fits no worker.", "looping loses its executors. 9 executors exited.", "recent failed",
 		"No worker is alive and undrained", "Driver driver-1 failed", "No such jar.",
 		"a3 is waiting. No free cores. and 2 more", "Driver driver-2 is waiting. No free memory.")
-	if strings.Contains(text, "Nothing that") {
-		t.Errorf("the overview says that all is well: %s", text)
-	}
+	assert.NotContains(t, text, "Nothing that", "the overview says that all is well")
 }
 
 func TestOverviewOfHealthyStandby(t *testing.T) {
@@ -53,17 +52,13 @@ func TestOverviewOfHealthyStandby(t *testing.T) {
 	f.state.status.Attention = []adminapi.Problem{{Kind: adminapi.ProblemNoUsableWorker}}
 	text := visibleText(f.get("/").Body.String())
 	mustContain(t, text, "No worker has registered")
-	if strings.Contains(text, "alive and undrained") {
-		t.Errorf("the lack of workers is reported twice: %s", text)
-	}
+	assert.NotContains(t, text, "alive and undrained", "the lack of workers is reported twice")
 	f.state.status.Attention = nil
 	f.state.cluster.Workers = []adminapi.Worker{{ID: "worker-1", State: adminapi.StateAlive}}
 	page := f.get("/").Body.String()
 	mustContain(t, visibleText(page), "Healthy: 3 masters", "Nothing that the masters can see", "Status: STANDBY")
 	mustContain(t, page, `The leader is <a href="http://10.0.0.1:8080">`)
-	if w := f.get("/?span=1y"); w.Code != http.StatusBadRequest {
-		t.Errorf("an unknown span: %d", w.Code)
-	}
+	assert.Equal(t, http.StatusBadRequest, f.get("/?span=1y").Code, "an unknown span")
 }
 
 func TestChartsShowGapsAndFailovers(t *testing.T) {
@@ -84,9 +79,9 @@ func TestChartsShowGapsAndFailovers(t *testing.T) {
 		`<div class="scale"><span>8</span><span>4</span><span>0</span>`, `datetime="1970-01-12T12:46:50Z"`)
 	mustContain(t, html.UnescapeString(page), `[{"x":300,"text":"2 of 8 booked"},{"x":303,"text":"4 of 8 booked"},`+
 		`{"x":304,"text":""},{"x":358,"text":"8 of 8 booked"},{"x":359,"text":"6 of 8 booked"}]`)
-	if strings.Contains(page, "first took over") || strings.Contains(page, "GPUs") {
-		t.Error("the charts mark the first election, or show GPUs in a cluster without any")
-	}
+	assert.NotContains(t, page, "first took over",
+		"the charts mark the first election, or show GPUs in a cluster without any")
+	assert.NotContains(t, page, "GPUs")
 }
 
 func TestUnchangedPageIsNotSentAgain(t *testing.T) {
@@ -97,9 +92,8 @@ func TestUnchangedPageIsNotSentAgain(t *testing.T) {
 	r.Header.Set("If-None-Match", first.Header().Get("ETag"))
 	for _, want := range []int{http.StatusNotModified, http.StatusOK} {
 		w := httptest.NewRecorder()
-		if h.ServeHTTP(w, r); w.Code != want {
-			t.Errorf("status %d, want %d", w.Code, want)
-		}
+		h.ServeHTTP(w, r)
+		assert.Equal(t, want, w.Code, "status")
 		f.state.status.Counts.Executors++
 	}
 }
@@ -111,17 +105,14 @@ func TestLinksToOtherMastersKeepThePage(t *testing.T) {
 	for _, prefix := range []string{"", "/spark"} {
 		mustContain(t, f.get(prefix+"/app/?appId=app-1&doAs=ops").Body.String(), `href="/spark/workers/"`,
 			`href="http://10.0.0.2:8080/app/?appId=app-1&amp;doAs=ops"`)
-		if w := f.get(prefix + "/static/console.css"); w.Code != http.StatusOK {
-			t.Errorf("%s/static/console.css: %d", prefix, w.Code)
-		}
+		assert.Equal(t, http.StatusOK, f.get(prefix+"/static/console.css").Code, "%s/static/console.css", prefix)
 	}
 }
 
 func TestLogsRejectUnknownParameter(t *testing.T) {
 	w := newFixture(leaderStatus()).get("/v1/logs?application=app-1")
-	if w.Code != http.StatusBadRequest || !strings.Contains(w.Body.String(), "executor") {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	assert.Equal(t, http.StatusBadRequest, w.Code)
+	assert.Contains(t, w.Body.String(), "executor")
 }
 
 func TestHealthLineCoversWorkers(t *testing.T) {
@@ -152,9 +143,7 @@ func TestFinishedDoesNotClaimSuccess(t *testing.T) {
 	f.state.cluster.Apps = []adminapi.App{app}
 	text := visibleText(f.get("/").Body.String())
 	mustContain(t, text, "1 application ended in the last hour", "whether it succeeded")
-	if strings.Contains(text, "none has failed") {
-		t.Errorf("the overview denies a failure that it cannot know of: %s", text)
-	}
+	assert.NotContains(t, text, "none has failed", "the overview denies a failure that it cannot know of")
 	details.apps["app-1"] = adminapi.AppDetail{App: app}
 	mustContain(t, visibleText(f.get("/app/?appId=app-1").Body.String()), "traceback", "spark-submit on laptop")
 	details.apps["app-1"] = adminapi.AppDetail{App: app, DriverID: "driver-1"}
@@ -172,9 +161,8 @@ func TestWorkersAreShownAndFoundByHostName(t *testing.T) {
 		"/v1/workers?host=w1.example.com",
 	} {
 		page := f.get(path).Body.String()
-		if !strings.Contains(page, "w1.example.com") || strings.Contains(page, "worker-2") {
-			t.Errorf("%s does not show exactly the first worker", path)
-		}
+		assert.Contains(t, page, "w1.example.com", "%s does not show exactly the first worker", path)
+		assert.NotContains(t, page, "worker-2", "%s does not show exactly the first worker", path)
 	}
 }
 

@@ -7,6 +7,9 @@ import (
 	"regexp"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func withTwoTokens(o *Options) { o.Tokens = fakeTokens{byValue: twoTokens, reads: true} }
@@ -30,9 +33,7 @@ var csrfField = regexp.MustCompile(`name="csrfToken" value="(\w+)"`)
 func (f *forms) signIn(t *testing.T, token string) (header map[string]string, csrf string) {
 	t.Helper()
 	w := f.send(http.MethodPost, "/sign-in/", url.Values{"token": {token}}, visitor())
-	if w.Code != http.StatusSeeOther {
-		t.Fatalf("sign-in: %d %s", w.Code, w.Body)
-	}
+	require.Equal(t, http.StatusSeeOther, w.Code, "sign-in: %s", w.Body)
 	cookie := w.Result().Cookies()[0]
 	header = visitor("Cookie", cookie.Name+"="+cookie.Value)
 	return header, csrfField.FindStringSubmatch(f.send(http.MethodGet, "/", nil, header).Body.String())[1]
@@ -55,9 +56,7 @@ func TestBrowserGetsSignInPageAndScriptGetsChallenge(t *testing.T) {
 		}
 	}
 	for _, path := range []string{"/sign-in/", "/static/console.css"} {
-		if w := f.send(http.MethodGet, path, nil, visitor()); w.Code != http.StatusOK {
-			t.Errorf("%s: %d", path, w.Code)
-		}
+		assert.Equal(t, http.StatusOK, f.send(http.MethodGet, path, nil, visitor()).Code, path)
 	}
 }
 
@@ -101,9 +100,7 @@ func TestSignOutNeedsCSRFToken(t *testing.T) {
 	mustContain(t, f.send(http.MethodGet, "/", nil, header).Body.String(), "grafana", "read only", "Sign out")
 	for token, removed := range map[string]bool{"": false, f.h.csrfToken: false, csrf: true} {
 		cookies := f.send(http.MethodPost, "/sign-out/", url.Values{"csrfToken": {token}}, header).Result().Cookies()
-		if (len(cookies) == 1 && cookies[0].MaxAge < 0) != removed {
-			t.Errorf("CSRF token %q: %v", token, cookies)
-		}
+		assert.Equal(t, removed, len(cookies) == 1 && cookies[0].MaxAge < 0, "CSRF token %q: %v", token, cookies)
 	}
 }
 
@@ -111,15 +108,12 @@ func TestSignInCannotChangeThroughAPI(t *testing.T) {
 	f := newForms(withTwoTokens)
 	header, csrf := f.signIn(t, "act")
 	for path, want := range map[string]int{"/v1/status": http.StatusOK, "/v1/debug": http.StatusUnauthorized} {
-		if w := f.send(http.MethodGet, path, nil, header); w.Code != want {
-			t.Errorf("%s: %d, want %d", path, w.Code, want)
-		}
+		assert.Equal(t, want, f.send(http.MethodGet, path, nil, header).Code, path)
 	}
 	w := f.send(http.MethodPost, "/v1/clear", nil,
 		with(header, "Content-Type", "application/json", "X-CSRF-Token", csrf))
-	if w.Code != http.StatusUnauthorized || f.ops.clears > 0 {
-		t.Errorf("POST /v1/clear: %d", w.Code)
-	}
+	assert.Equal(t, http.StatusUnauthorized, w.Code, "POST /v1/clear")
+	assert.LessOrEqual(t, f.ops.clears, 0)
 }
 
 // No response that a proxied page can request may contain the sign-in's CSRF token.
@@ -133,9 +127,9 @@ func TestProxiedPagesCannotUseSignIn(t *testing.T) {
 	} {
 		w := f.send(http.MethodGet, path, nil, script)
 		page := w.Body.String()
-		if w.Code != want || strings.Contains(page, csrf) || strings.Contains(page, "10.0.0.1") {
-			t.Errorf("%s: %d, want %d: %s", path, w.Code, want, page)
-		}
+		assert.Equal(t, want, w.Code, path)
+		assert.NotContains(t, page, csrf, path)
+		assert.NotContains(t, page, "10.0.0.1", path)
 		if want == 401 && !strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Basic") {
 			t.Errorf("%s: the browser is not asked for the token: %v", path, w.Header())
 		}
@@ -144,8 +138,7 @@ func TestProxiedPagesCannotUseSignIn(t *testing.T) {
 		with(script, "X-CSRF-Token", csrf), with(header, "Sec-Fetch-Mode", "navigate"),
 	} {
 		w := f.send(http.MethodGet, "/", nil, own)
-		if w.Code != http.StatusOK || w.Header().Get("Cross-Origin-Opener-Policy") != "same-origin" {
-			t.Errorf("%v: %d %v", own, w.Code, w.Header())
-		}
+		assert.Equal(t, http.StatusOK, w.Code, "%v", own)
+		assert.Equal(t, "same-origin", w.Header().Get("Cross-Origin-Opener-Policy"), "%v", own)
 	}
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/adminapi"
 )
@@ -46,9 +48,7 @@ type sparkMasterDriver struct {
 func replayed(t *testing.T, s sample) *fixture {
 	t.Helper()
 	var m sparkMaster
-	if err := json.Unmarshal([]byte(s.body), &m); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal([]byte(s.body), &m))
 	f := newFixture(leaderStatus())
 	f.state.status.URL = m.URL
 	var c adminapi.Cluster
@@ -89,9 +89,7 @@ func (a sparkMasterApp) app(active bool) adminapi.App {
 func (d sparkMasterDriver) driver(t *testing.T, active bool) adminapi.Driver {
 	t.Helper()
 	start, err := strconv.ParseInt(d.StartTime, 10, 64)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	out := adminapi.Driver{
 		ID: d.ID, State: d.State, Active: active, Cores: d.Cores, MemoryMB: d.Memory, MainClass: d.MainClass,
 		SubmittedMillis: start,
@@ -127,9 +125,8 @@ func TestB190_DriverFieldsOfJSON(t *testing.T) {
 	}
 	// Spark 3.5.9 has no sub-paths: it returns the whole object for every path under /json/.
 	old := readSample(t, "spark-3.5.9_json_activedrivers_driverwaiting")
-	if !strings.Contains(old.body, `"aliveworkers"`) {
-		t.Error("the recording of 3.5.9 has a single field; update docs/CONFORMANCE.md")
-	}
+	assert.Contains(t, old.body, `"aliveworkers"`,
+		"the recording of 3.5.9 has a single field; update docs/CONFORMANCE.md")
 }
 
 // A driver whose command has fewer than three arguments must not fail the response, as it does in Spark.
@@ -138,9 +135,7 @@ func TestG72_DriverWithoutClass(t *testing.T) {
 	f.state.cluster.Drivers = []adminapi.Driver{{ID: "driver-1", State: "SUBMITTED", Active: true, Waiting: true,
 		Resources: []adminapi.Resource{{Name: "gpu", Addresses: []string{"1", "0"}}}}}
 	w := f.get("/json/activedrivers")
-	if w.Code != http.StatusOK {
-		t.Fatalf("%d %s", w.Code, w.Body)
-	}
+	require.Equal(t, http.StatusOK, w.Code, "%s", w.Body)
 	mustContain(t, w.Body.String(), `"mainclass" : ""`, `"worker" : "None"`, `"starttime" : "0"`,
 		`"addresses" : [ "0", "1" ]`)
 }
@@ -165,9 +160,8 @@ func TestG76_SparkMetricsMatchRecordings(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			s := readSample(t, "spark-"+c.name)
 			w := replayed(t, readSample(t, "spark-"+c.state)).get(c.path)
-			if w.Code != http.StatusOK || w.Header().Get("Content-Type") != s.header.Get("Content-Type") {
-				t.Errorf("%d %s, Spark: %s", w.Code, w.Header().Get("Content-Type"), s.header.Get("Content-Type"))
-			}
+			assert.Equal(t, http.StatusOK, w.Code, "Spark")
+			assert.Equal(t, s.header.Get("Content-Type"), w.Header().Get("Content-Type"))
 			want, got := maskTimes(s.body), maskTimes(w.Body.String())
 			if strings.TrimRight(got, "\n") != strings.TrimRight(want, "\n") {
 				t.Errorf("(-Spark +ours):\n%s", cmp.Diff(strings.Split(want, ","), strings.Split(got, ",")))
@@ -215,22 +209,14 @@ func TestG76_MetricNamesAreSafe(t *testing.T) {
 		Gauges map[string]struct{ Value any }
 	}
 	body := f.get("/metrics/applications/json/").Body.Bytes()
-	if err := json.Unmarshal(body, &v); err != nil {
-		t.Fatal(err)
-	}
-	if len(v.Gauges) != 3*6 {
-		t.Errorf("%d gauges of 6 different names", len(v.Gauges))
-	}
-	if n := strings.Count(string(body), `"application.a b.7.cores"`); n != 1 {
-		t.Errorf("duplicate name appears %d times", n)
-	}
+	require.NoError(t, json.Unmarshal(body, &v))
+	assert.Len(t, v.Gauges, 3*6, "gauges of 6 different names")
+	assert.Equal(t, 1, strings.Count(string(body), `"application.a b.7.cores"`))
 	seen := map[string]bool{}
 	for _, line := range strings.Split(strings.TrimSpace(f.get("/metrics/applications/prometheus/").Body.String()),
 		"\n") {
 		key, _, _ := strings.Cut(line, " ")
-		if seen[key] {
-			t.Errorf("twice: %s", key)
-		}
+		assert.False(t, seen[key], "twice: %s", key)
 		seen[key] = true
 		name, labels, _ := strings.Cut(key, "{")
 		if !strings.HasPrefix(name, "metrics_") || strings.ContainsFunc(name, func(r rune) bool {
@@ -265,12 +251,9 @@ func TestG72_ContextPathsRedirect(t *testing.T) {
 	sort.Strings(paths)
 	for _, path := range paths {
 		w := f.get(path + "?appId=app-1")
-		if w.Code != http.StatusMovedPermanently || w.Header().Get("Location") != path+"/?appId=app-1" {
-			t.Errorf("%s: %d to %q", path, w.Code, w.Header().Get("Location"))
-		}
+		assert.Equal(t, http.StatusMovedPermanently, w.Code, path)
+		assert.Equal(t, path+"/?appId=app-1", w.Header().Get("Location"), path)
 	}
 	f.opts.ReverseProxy, f.opts.ReverseProxyURL = true, "https://portal.example/spark/"
-	if got := f.get("/json").Header().Get("Location"); got != "/spark/json/" {
-		t.Errorf("behind a proxy: %q", got)
-	}
+	assert.Equal(t, "/spark/json/", f.get("/json").Header().Get("Location"), "behind a proxy")
 }

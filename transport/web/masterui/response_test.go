@@ -4,7 +4,6 @@ import (
 	"compress/gzip"
 	"context"
 	"encoding/json"
-	"errors"
 	"fmt"
 	"net/http"
 	"net/http/httptest"
@@ -14,6 +13,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/internal/uibase"
@@ -54,9 +55,7 @@ func TestStreamedListsMatchEncodingJSON(t *testing.T) {
 			},
 		} {
 			want, err := json.MarshalIndent(v, "", "  ")
-			if err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, err)
 			checkStreamed(t, f, path, string(want)+"\n")
 		}
 	}
@@ -66,23 +65,19 @@ func TestStreamedListsMatchEncodingJSON(t *testing.T) {
 func checkStreamed(t *testing.T, f *fixture, path, want string) {
 	t.Helper()
 	plain := f.get(path)
-	if got := plain.Body.String(); got != want {
-		t.Errorf("%s: %d bytes differ from the %d expected", path, len(got), len(want))
-	}
+	got := plain.Body.String()
+	assert.Equal(t, want, got, "%s: %d bytes differ from the %d expected", path, len(got), len(want))
 	req := httptest.NewRequest(http.MethodGet, path, nil)
 	req.Header.Set("Accept-Encoding", "gzip")
 	if w := f.do(req); len(want) >= 1024 {
 		zr, err := gzip.NewReader(w.Body)
-		if err != nil {
-			t.Fatal(err)
-		}
-		if got := drain(t, zr); got != want {
-			t.Errorf("%s compressed: %d bytes differ from the %d expected", path, len(got), len(want))
-		}
+		require.NoError(t, err)
+		got := drain(t, zr)
+		assert.Equal(t, want, got, "%s compressed: %d bytes differ from the %d expected", path, len(got), len(want))
 	}
-	if w := f.do(httptest.NewRequest(http.MethodHead, path, nil)); w.Code != http.StatusOK || w.Body.Len() != 0 {
-		t.Errorf("HEAD %s: %d, %d bytes", path, w.Code, w.Body.Len())
-	}
+	w := f.do(httptest.NewRequest(http.MethodHead, path, nil))
+	assert.Equal(t, http.StatusOK, w.Code, "HEAD %s", path)
+	assert.Zero(t, w.Body.Len(), "HEAD %s", path)
 }
 
 func TestStreamedSparkJSONMatchesWholeObject(t *testing.T) {
@@ -90,9 +85,8 @@ func TestStreamedSparkJSONMatchesWholeObject(t *testing.T) {
 	manyApps(f, 300)
 	var whole strings.Builder
 	full := masterState("spark://10.0.0.1:7077", adminapi.StateAlive, f.state.cluster, f.opts.Now())
-	if err := uibase.WriteJSON(&whole, full); err != nil || !json.Valid([]byte(whole.String())) {
-		t.Fatalf("invalid JSON: %v", err)
-	}
+	require.NoError(t, uibase.WriteJSON(&whole, full))
+	require.True(t, json.Valid([]byte(whole.String())), "invalid JSON: json.Valid([]byte(whole.String()))")
 	checkStreamed(t, f, "/json/", whole.String())
 }
 
@@ -104,9 +98,8 @@ func testSaturatedListsReturn503(t *testing.T) {
 	f.opts.Metrics = prometheus.NewRegistry()
 	h := NewHandler(f.opts)
 	for i := range maxLists {
-		if !h.lists.Anonymous.Acquire(context.Background(), fmt.Sprintf("192.0.2.%d", i), 0) {
-			t.Fatal("free slot not granted")
-		}
+		require.True(t, h.lists.Anonymous.Acquire(context.Background(), fmt.Sprintf("192.0.2.%d", i), 0),
+			"free slot not granted")
 	}
 	get := func(path string) *httptest.ResponseRecorder {
 		w := httptest.NewRecorder()
@@ -116,24 +109,20 @@ func testSaturatedListsReturn503(t *testing.T) {
 	lists := []string{"/", "/json/", "/json/workers", "/v1/status", "/v1/workers", "/v1/apps",
 		"/v1/executors", "/v1/events"}
 	for _, path := range lists {
-		if w := get(path); w.Code != http.StatusServiceUnavailable || w.Header().Get("Retry-After") != "1" ||
-			!strings.Contains(w.Body.String(), adminapi.CodeBusy) {
-			t.Errorf("%s: %d, Retry-After %q, %s", path, w.Code, w.Header().Get("Retry-After"), w.Body)
-		}
+		w := get(path)
+		assert.Equal(t, http.StatusServiceUnavailable, w.Code, path)
+		assert.Equal(t, "1", w.Header().Get("Retry-After"), path)
+		assert.Contains(t, w.Body.String(), adminapi.CodeBusy, path)
 	}
 	for _, path := range []string{"/healthz", "/readyz", "/leader", "/v1/leader", "/v1/health",
 		"/v1/peers", "/metrics"} {
-		if w := get(path); w.Code != http.StatusOK {
-			t.Errorf("%s: %d", path, w.Code)
-		}
+		assert.Equal(t, http.StatusOK, get(path).Code, path)
 	}
 	mustContain(t, get("/metrics").Body.String(), "raftmaster_http_busy_total 8",
 		"raftmaster_http_connections_refused_total 0")
 	h.lists.Anonymous.Release("192.0.2.0")
 	for range 2 { // each request releases the slot
-		if w := get("/v1/apps"); w.Code != http.StatusOK {
-			t.Errorf("with a free slot: %d", w.Code)
-		}
+		assert.Equal(t, http.StatusOK, get("/v1/apps").Code, "with a free slot")
 	}
 }
 
@@ -171,12 +160,10 @@ func TestEachChunkHasADeadline(t *testing.T) {
 			h.ServeHTTP(w, httptest.NewRequest(http.MethodGet, path, nil))
 			return nil
 		}()
-		if err, _ := aborted.(error); !errors.Is(err, http.ErrAbortHandler) {
-			t.Errorf("%s: recovered %v, want ErrAbortHandler", path, aborted)
-		}
-		if len(w.deadlines) < 3 || w.taken == 0 {
-			t.Errorf("%s: %d deadlines for %d bytes", path, len(w.deadlines), w.taken)
-		}
+		err, _ := aborted.(error)
+		assert.ErrorIs(t, err, http.ErrAbortHandler, "%s: recovered %v", path, aborted)
+		require.GreaterOrEqual(t, len(w.deadlines), 3, path)
+		assert.NotZero(t, w.taken, path)
 		for _, d := range w.deadlines {
 			if d.Before(start.Add(uibase.ChunkTimeout)) || d.After(time.Now().Add(uibase.ChunkTimeout)) {
 				t.Errorf("%s: a deadline %v after the start", path, d.Sub(start))
@@ -184,8 +171,7 @@ func TestEachChunkHasADeadline(t *testing.T) {
 		}
 	}
 	for range maxListsPerIP {
-		if !h.lists.Anonymous.Acquire(t.Context(), "192.0.2.1", 0) {
-			t.Error("an aborted request still holds its slot")
-		}
+		assert.True(t, h.lists.Anonymous.Acquire(t.Context(), "192.0.2.1", 0),
+			"an aborted request still holds its slot")
 	}
 }

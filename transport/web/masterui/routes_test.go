@@ -13,6 +13,8 @@ import (
 	"time"
 
 	"github.com/prometheus/client_golang/prometheus"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/web/webauth"
@@ -83,9 +85,7 @@ func TestEveryRouteEnforcesItsRole(t *testing.T) { synctest.Test(t, testEveryRou
 
 func testEveryRouteEnforcesItsRole(t *testing.T) {
 	h, changed := newFullHandler()
-	if len(h.patterns) < 60 {
-		t.Fatalf("only %d routes: %q", len(h.patterns), h.patterns)
-	}
+	require.GreaterOrEqual(t, len(h.patterns), 60, "%q", h.patterns)
 	changing := 0
 	for _, pattern := range h.patterns {
 		path := strings.NewReplacer("{$}", "", "{name}", "config").Replace(pattern)
@@ -103,9 +103,9 @@ func testEveryRouteEnforcesItsRole(t *testing.T) {
 				body = "{}"
 			}
 			for _, auth := range []string{"", "bearer other", "basic other"} {
-				if w := call(h, method, path, "127.0.0.1:1", auth, body); (w.Code == http.StatusUnauthorized) == open {
-					t.Errorf("%s %s with %q: %d, open %v", method, path, auth, w.Code, open)
-				}
+				w := call(h, method, path, "127.0.0.1:1", auth, body)
+				assert.NotEqual(t, open, w.Code == http.StatusUnauthorized,
+					"%s %s with %q: %d, open", method, path, auth, w.Code)
 			}
 			for _, auth := range []string{"bearer look", "basic look"} {
 				w := call(h, method, path, "192.0.2.2:1", auth, body)
@@ -126,12 +126,8 @@ func testEveryRouteEnforcesItsRole(t *testing.T) {
 			changing++
 		}
 	}
-	if n := changed(); n > 0 {
-		t.Errorf("%d changes were made", n)
-	}
-	if changing < 20 {
-		t.Errorf("only %d routes were recognized as making changes", changing)
-	}
+	assert.LessOrEqual(t, changed(), 0, "changes were made")
+	assert.GreaterOrEqual(t, changing, 20, "only %d routes were recognized as making changes", changing)
 }
 
 // The access check and the router must agree on every spelling of a path.
@@ -143,14 +139,10 @@ func TestPathSpellingCannotBypassAuth(t *testing.T) {
 		"/metrics/master/../../v1/kill", "/leader/../", "/metrics/"} {
 		for _, method := range []string{http.MethodGet, http.MethodPost, http.MethodConnect} {
 			w := call(h, method, path, "127.0.0.1:1", "", "{}")
-			if w.Code == http.StatusOK {
-				t.Errorf("%s %s: %d %.80s", method, path, w.Code, w.Body)
-			}
+			assert.NotEqual(t, http.StatusOK, w.Code, "%s %s: %.80s", method, path, w.Body)
 		}
 	}
-	if n := changed(); n > 0 {
-		t.Errorf("%d changes were made", n)
-	}
+	assert.LessOrEqual(t, changed(), 0, "changes were made")
 }
 
 func TestBearerSchemeIsCaseInsensitive(t *testing.T) {
@@ -163,9 +155,7 @@ func TestBearerSchemeIsCaseInsensitive(t *testing.T) {
 		r.Header.Set("Authorization", header)
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
-		if w.Code != want {
-			t.Errorf("%q: %d, want %d", header, w.Code, want)
-		}
+		assert.Equal(t, want, w.Code, "%q", header)
 	}
 }
 
@@ -181,9 +171,8 @@ func TestRevokedTokenStopsSnapshotTransfer(t *testing.T) {
 	for _, want := range []string{"", adminapi.CodeUnauthorized} {
 		_, writeErr := tr.Write(buf)
 		_, readErr := tr.Read(buf)
-		if adminapi.ErrorCode(writeErr) != want || adminapi.ErrorCode(readErr) != want {
-			t.Errorf("Write: %v, Read: %v; want code %q", writeErr, readErr, want)
-		}
+		assert.Equal(t, want, adminapi.ErrorCode(writeErr), "Write: %v, Read: %v", writeErr, readErr)
+		assert.Equal(t, want, adminapi.ErrorCode(readErr), "Write: %v, Read: %v", writeErr, readErr)
 		tokens.revoke("act")
 	}
 }
@@ -198,12 +187,10 @@ func TestDebugParts(t *testing.T) {
 	h := NewHandler(f.opts)
 	mustContain(t, call(h, http.MethodGet, "/v1/debug", localCaller, "", "").Body.String(), `"name": "big"`)
 	w := call(h, http.MethodGet, "/v1/debug/big", localCaller, "", "")
-	if w.Body.Len() != adminapi.MaxDebugBytes || w.Header().Get(adminapi.HeaderTruncated) == "" {
-		t.Errorf("oversized part: %d bytes, header %v", w.Body.Len(), w.Header())
-	}
-	if w := call(h, http.MethodGet, "/v1/debug/other", localCaller, "", ""); w.Code != http.StatusNotFound {
-		t.Errorf("unknown part: %d", w.Code)
-	}
+	assert.Equal(t, adminapi.MaxDebugBytes, w.Body.Len(), "oversized part")
+	assert.NotEmpty(t, w.Header().Get(adminapi.HeaderTruncated))
+	assert.Equal(t, http.StatusNotFound, call(h, http.MethodGet, "/v1/debug/other", localCaller, "", "").Code,
+		"unknown part")
 }
 
 func TestCPUProfileIsBounded(t *testing.T) {

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/golang-jwt/jwt/v5"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -18,9 +19,7 @@ var jwsKey = []byte(strings.Repeat("k", 32))
 func jwsOf(t *testing.T, subject string) string {
 	t.Helper()
 	token, err := jwt.NewWithClaims(jwt.SigningMethodHS256, jwt.MapClaims{"sub": subject}).SignedString(jwsKey)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return "bearer " + token
 }
 
@@ -43,12 +42,9 @@ func TestAuthenticateAloneAllowsNoChangeFromLoopback(t *testing.T) {
 			t.Errorf("%s %s: %d %.100s", method, pattern, w.Code, w.Body)
 		}
 	}
-	if n := changed(); n > 0 || refused < 30 {
-		t.Errorf("%d changes were made, %d routes refused", n, refused)
-	}
-	if w := call(h, http.MethodGet, "/v1/status", remoteCaller, "", ""); w.Code != http.StatusOK {
-		t.Errorf("reading: %d", w.Code)
-	}
+	require.LessOrEqual(t, changed(), 0)
+	assert.GreaterOrEqual(t, refused, 30)
+	assert.Equal(t, http.StatusOK, call(h, http.MethodGet, "/v1/status", remoteCaller, "", "").Code, "reading")
 }
 
 func TestJWSFilterCoversAllButProbes(t *testing.T) {
@@ -66,10 +62,9 @@ func TestJWSFilterCoversAllButProbes(t *testing.T) {
 			status, text = http.StatusUnauthorized, "JWS"
 		}
 		w := call(h, http.MethodGet, path, localCaller, "", "")
-		if w.Code != status || !strings.Contains(w.Body.String(), text) ||
-			w.Header().Get("Cache-Control") != "no-cache, no-store, must-revalidate" {
-			t.Errorf("%s: %d %v", path, w.Code, w.Header())
-		}
+		assert.Equal(t, status, w.Code, path)
+		assert.Contains(t, w.Body.String(), text, path)
+		assert.Equal(t, "no-cache, no-store, must-revalidate", w.Header().Get("Cache-Control"), path)
 	}
 }
 
@@ -89,16 +84,13 @@ func TestRightsOfJWS(t *testing.T) {
 			"POST /v1/clear": operator, "GET /log/?self": operator, "GET /v1/debug": operator,
 		} {
 			method, path, _ := strings.Cut(request, " ")
-			if w := call(f.h, method, path, remoteCaller, jwsOf(t, "etl"), "{}"); w.Code != want {
-				t.Errorf("token file %t, %s: got %d, want %d", tokens, request, w.Code, want)
-			}
+			assert.Equal(t, want, call(f.h, method, path, remoteCaller, jwsOf(t, "etl"), "{}").Code,
+				"token file %t, %s", tokens, request)
 		}
-		if len(done) == 0 || done[0].Actor != "jws:etl" {
-			t.Errorf("recorded %+v", done)
-		}
-		if w := call(f.h, http.MethodGet, "/json/", remoteCaller, "basic look", ""); (w.Code == 200) != tokens {
-			t.Errorf("token file %t, reading with a token: %d", tokens, w.Code)
-		}
+		require.NotEmpty(t, done)
+		assert.Equal(t, "jws:etl", done[0].Actor)
+		w := call(f.h, http.MethodGet, "/json/", remoteCaller, "basic look", "")
+		assert.Equal(t, tokens, w.Code == 200, "token file, reading with a token: %d", w.Code)
 	}
 }
 
@@ -106,9 +98,7 @@ func TestLogRequiresOperatorOnEveryRoute(t *testing.T) {
 	f := newForms(func(o *Options) { o.Tokens = fakeTokens{byValue: twoTokens} })
 	for _, path := range []string{"/log/?self&logType=stderr", "/logPage/?self&logType=stderr", "/v1/debug"} {
 		for auth, want := range map[string]int{"": 401, "bearer look": 403, "bearer act": 200} {
-			if w := call(f.h, http.MethodGet, path, localCaller, auth, ""); w.Code != want {
-				t.Errorf("%s with %q: got %d, want %d", path, auth, w.Code, want)
-			}
+			assert.Equal(t, want, call(f.h, http.MethodGet, path, localCaller, auth, "").Code, "%s with %q", path, auth)
 		}
 	}
 }
@@ -148,12 +138,10 @@ func TestProxyIsNoWayAroundCredentials(t *testing.T) {
 		}
 	}
 	w := call(tokens, http.MethodGet, "/proxy/w/jobs/", localCaller, "", "")
-	if w.Code != http.StatusUnauthorized || w.Header().Get("WWW-Authenticate") == "" {
-		t.Errorf("a closed page without a token: %d %v", w.Code, w.Header())
-	}
-	if w := call(tokens, http.MethodGet, "/proxy/w/jobs/", localCaller, "basic look", ""); w.Code != http.StatusOK {
-		t.Errorf("a closed page with a token: %d", w.Code)
-	}
+	assert.Equal(t, http.StatusUnauthorized, w.Code, "a closed page without a token")
+	assert.NotEmpty(t, w.Header().Get("WWW-Authenticate"))
+	assert.Equal(t, http.StatusOK, call(tokens, http.MethodGet, "/proxy/w/jobs/", localCaller, "basic look", "").Code,
+		"a closed page with a token")
 }
 
 // newProxyingMaster returns a master with tokens, and a peer "w" that serves every path.

@@ -9,6 +9,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -100,9 +103,8 @@ func TestSnapshotRoutes(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			f, actions := &fakeSnapshots{}, []Action{}
 			w := callSnapshot(snapshotHandler(f, &actions), c.method, c.path, c.token, "bytes", c.head)
-			if w.Code != c.status || !strings.Contains(w.Body.String(), c.body) {
-				t.Errorf("%d %s", w.Code, w.Body)
-			}
+			assert.Equal(t, c.status, w.Code)
+			assert.Contains(t, w.Body.String(), c.body)
 			if done := c.status == 200; done != (len(actions) == 1) || (!done && len(f.restored) > 0) {
 				t.Errorf("actions %+v, restored %q", actions, f.restored)
 			}
@@ -116,37 +118,34 @@ func TestSnapshotResponses(t *testing.T) {
 	h := snapshotHandler(f, &actions)
 	const operate = "act"
 	w := callSnapshot(h, http.MethodGet, "/v1/snapshot", operate, "", nil)
-	if g := w.Header(); g.Get("Content-Type") != adminapi.SnapshotContentType ||
-		g.Get(adminapi.HeaderSnapshotIndex) != "7" || g.Get(adminapi.HeaderSnapshotBytes) != "100" ||
-		g.Get("Cache-Control") != "no-store" {
-		t.Errorf("%v", g)
-	}
+	g := w.Header()
+	assert.Equal(t, adminapi.SnapshotContentType, g.Get("Content-Type"), "%v", g)
+	assert.Equal(t, "7", g.Get(adminapi.HeaderSnapshotIndex), "%v", g)
+	assert.Equal(t, "100", g.Get(adminapi.HeaderSnapshotBytes), "%v", g)
+	assert.Equal(t, "no-store", g.Get("Cache-Control"), "%v", g)
 	callSnapshot(h, http.MethodPost, "/v1/snapshot/restore?dry_run=true&force_other_cluster=1", operate, "bytes", nil)
-	if len(f.requests) != 1 || f.requests[0] != (adminapi.RestoreRequest{DryRun: true, ForceOtherCluster: true}) ||
-		f.restored[0] != "bytes" {
-		t.Errorf("%+v, %q", f.requests, f.restored)
-	}
-	if len(actions) != 1 || !strings.HasSuffix(actions[0].Request, "9 bytes at log index 7") { // not the dry run
-		t.Errorf("%+v", actions)
-	}
+	require.Len(t, f.requests, 1)
+	assert.Equal(t, adminapi.RestoreRequest{DryRun: true, ForceOtherCluster: true}, f.requests[0])
+	assert.Equal(t, "bytes", f.restored[0])
+	require.Len(t, actions, 1) // not the dry run
+	assert.Regexp(t, `9 bytes at log index 7$`, actions[0].Request)
 	callSnapshot(h, http.MethodPost, "/v1/snapshot/restore?force_other_cluster=1", operate, "bytes", nil)
-	if a := actions[len(actions)-1]; a.Operation != "snapshot restore" || a.Actor == "" ||
-		a.Request != "forceothercluster=true cluster=c9 index=7 workers=3 applications=2 drivers=0" {
-		t.Errorf("action = %+v", a)
-	}
+	a := actions[len(actions)-1]
+	assert.Equal(t, "snapshot restore", a.Operation, "action")
+	assert.NotEmpty(t, a.Actor)
+	assert.Equal(t, "forceothercluster=true cluster=c9 index=7 workers=3 applications=2 drivers=0", a.Request)
 	f.fail = &adminapi.Error{Code: adminapi.CodeRefused, Message: "another cluster"}
-	if w := callSnapshot(h, http.MethodPost, "/v1/snapshot/restore", operate, "bytes",
-		nil); w.Code != http.StatusConflict {
-		t.Errorf("%d", w.Code)
-	}
-	if a := actions[len(actions)-1]; a.Err == nil || !strings.Contains(a.Request, "cluster=c9 index=7") {
-		t.Errorf("action of a rejected restore = %+v", a)
-	}
+	w = callSnapshot(h, http.MethodPost, "/v1/snapshot/restore", operate, "bytes",
+		nil)
+	assert.Equal(t, http.StatusConflict, w.Code)
+	a = actions[len(actions)-1]
+	require.Error(t, a.Err, "action of a rejected restore")
+	assert.Contains(t, a.Request, "cluster=c9 index=7")
 	f.fail = errors.New("no state")
-	if w := callSnapshot(h, http.MethodGet, "/v1/snapshot", operate, "",
-		nil); w.Code != http.StatusInternalServerError || strings.Contains(w.Header().Get("Content-Type"), "snapshot") {
-		t.Errorf("%d %v", w.Code, w.Header())
-	}
+	w = callSnapshot(h, http.MethodGet, "/v1/snapshot", operate, "",
+		nil)
+	assert.Equal(t, http.StatusInternalServerError, w.Code)
+	assert.NotContains(t, w.Header().Get("Content-Type"), "snapshot")
 }
 
 func TestConcurrentSnapshotsAreLimited(t *testing.T) {
@@ -160,14 +159,11 @@ func TestConcurrentSnapshotsAreLimited(t *testing.T) {
 		go func() { done <- callSnapshot(h, http.MethodGet, "/v1/snapshot", "t", "", nil).Code }()
 		<-f.enter
 	}
-	if w := callSnapshot(h, http.MethodGet, "/v1/snapshot", "t", "", nil); w.Code != http.StatusServiceUnavailable ||
-		w.Header().Get("Retry-After") == "" {
-		t.Errorf("%d", w.Code)
-	}
+	w := callSnapshot(h, http.MethodGet, "/v1/snapshot", "t", "", nil)
+	assert.Equal(t, http.StatusServiceUnavailable, w.Code)
+	assert.NotEmpty(t, w.Header().Get("Retry-After"))
 	close(f.leave)
 	for range maxTransfers {
-		if code := <-done; code != http.StatusOK {
-			t.Errorf("%d", code)
-		}
+		assert.Equal(t, http.StatusOK, <-done)
 	}
 }

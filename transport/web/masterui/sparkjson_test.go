@@ -9,6 +9,8 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/adminapi"
 )
@@ -24,14 +26,10 @@ type sample struct {
 func readSample(t *testing.T, name string) sample {
 	t.Helper()
 	data, err := os.ReadFile("testdata/" + name + ".txt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	text := strings.ReplaceAll(string(data), "\r\n", "\n")
 	head, body, ok := strings.Cut(text, "\n\n")
-	if !ok {
-		t.Fatalf("%s: no empty line after the head", name)
-	}
+	require.True(t, ok, "%s: no empty line after the head", name)
 	lines := strings.Split(head, "\n")
 	s := sample{
 		path: strings.TrimPrefix(strings.TrimPrefix(lines[0], "# GET http://127.0.0.1:22380"),
@@ -103,9 +101,8 @@ func heartbeatOf(t *testing.T, s sample) int64 {
 			LastHeartbeat int64 `json:"lastheartbeat"`
 		} `json:"workers"`
 	}
-	if err := json.Unmarshal([]byte(s.body), &v); err != nil || len(v.Workers) != 1 {
-		t.Fatalf("the sample does not contain exactly one worker: %v", err)
-	}
+	require.NoError(t, json.Unmarshal([]byte(s.body), &v))
+	require.Len(t, v.Workers, 1, "the sample does not contain exactly one worker")
 	return v.Workers[0].LastHeartbeat
 }
 
@@ -116,9 +113,8 @@ func checkSample(t *testing.T, f *fixture, s sample) {
 	if got := w.Body.String(); got != s.body {
 		t.Errorf("body (-want +got):\n%s", cmp.Diff(s.body, got))
 	}
-	if !strings.Contains(s.status, " 200 ") || w.Code != http.StatusOK {
-		t.Errorf("status %d, recorded %q", w.Code, s.status)
-	}
+	assert.Contains(t, s.status, " 200 ")
+	assert.Equal(t, http.StatusOK, w.Code)
 	for name, want := range s.header {
 		switch name {
 		case "Date":
@@ -142,9 +138,7 @@ func TestSparkJSONFields(t *testing.T) {
 			s := readSample(t, "spark-4.3.0_json_"+field)
 			f := newFixture(adminapi.Status{})
 			recorded(f, true, 1796040499244+15145)
-			if s.path != "/json/"+field {
-				t.Fatalf("the sample is of %s", s.path)
-			}
+			require.Equal(t, "/json/"+field, s.path)
 			checkSample(t, f, s)
 		})
 	}
@@ -155,25 +149,19 @@ func TestSparkJSONFields(t *testing.T) {
 	t.Run("only the first segment counts", func(t *testing.T) {
 		f := newFixture(leaderStatus())
 		for _, path := range []string{"/json/status/", "/json/status/more", "/json/status123"} {
-			if got := f.get(path).Body.String(); got != "{\n  \"status\" : \"ALIVE\"\n}" {
-				t.Errorf("%s: %s", path, got)
-			}
+			assert.Equal(t, "{\n  \"status\" : \"ALIVE\"\n}", f.get(path).Body.String(), path)
 		}
-		if got := f.get("/json/123").Body.String(); !strings.HasPrefix(got, "{\n  \"url\"") {
-			t.Errorf("/json/123 is not the full object: %s", got)
-		}
+		assert.Regexp(t, `^\{\n  "url"`, f.get("/json/123").Body.String(), "/json/123 is not the full object")
 	})
 }
 
 func TestSparkJSONRedirect(t *testing.T) {
 	s := readSample(t, "spark-4.3.0_json_redirect")
 	w := newFixture(leaderStatus()).get("/json")
-	if w.Code != http.StatusMovedPermanently || !strings.Contains(s.status, " 301 ") {
-		t.Errorf("status %d, recorded %q", w.Code, s.status)
-	}
-	if got, want := w.Header().Get("Location"), s.header.Get("Location"); got != want {
-		t.Errorf("Location %q, want %q", got, want)
-	}
+	assert.Equal(t, http.StatusMovedPermanently, w.Code)
+	assert.Contains(t, s.status, " 301 ")
+	got, want := w.Header().Get("Location"), s.header.Get("Location")
+	assert.Equal(t, want, got, "Location")
 }
 
 // A leader whose lease has expired must not present its tables as current.
@@ -209,14 +197,10 @@ func TestSparkJSONResourcesAndTypes(t *testing.T) {
 		"\"resources\" : [ {\n    \"gpu\" : {\n      \"name\" : \"gpu\",\n      \"addresses\" : [ \"0\", \"1\" ]\n "+
 			"   }\n  } ]",
 		"\"resourcesperexecutor\" : [ {\n      \"name\" : \"gpu\",\n      \"amount\" : 1\n    } ]")
-	if !json.Valid([]byte(got)) {
-		t.Error("invalid JSON")
-	}
+	assert.True(t, json.Valid([]byte(got)), "invalid JSON")
 }
 
 func TestJavaDate(t *testing.T) {
 	at := time.Date(2026, 12, 3, 4, 5, 6, 0, time.UTC)
-	if got := at.Format(javaDate); got != "Thu Dec 03 04:05:06 UTC 2026" {
-		t.Error(got)
-	}
+	assert.Equal(t, "Thu Dec 03 04:05:06 UTC 2026", at.Format(javaDate))
 }

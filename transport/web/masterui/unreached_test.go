@@ -6,6 +6,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -52,9 +55,7 @@ func diagnoseSuspects(t *testing.T, suspects adminapi.Suspects, log http.Handler
 	f.opts.Details = suspectDetails{f.opts.Details.(*fakeDetails), suspects}
 	f.opts.Redact = func(s string) string { return s }
 	var why adminapi.WhyResponse
-	if err := json.Unmarshal(f.get("/v1/why-waiting?id=app-1").Body.Bytes(), &why); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal(f.get("/v1/why-waiting?id=app-1").Body.Bytes(), &why))
 	return why, visibleText(f.get("/app/?appId=app-1").Body.String())
 }
 
@@ -83,9 +84,8 @@ func TestRunningExecutorThatHasNotReachedTheDriver(t *testing.T) {
 				"Logs of executor 4")
 		}
 	}
-	if why, _ := diagnoseSuspects(t, running, http.NotFound); why.Limit != adminapi.LimitMaxCores {
-		t.Errorf("without a log: %s", why.Text)
-	}
+	why, _ := diagnoseSuspects(t, running, http.NotFound)
+	assert.Equal(t, adminapi.LimitMaxCores, why.Limit, "without a log: %s", why.Text)
 }
 
 func TestOneExitWithAKnownCauseIsEnough(t *testing.T) {

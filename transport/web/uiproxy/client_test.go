@@ -13,6 +13,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/transport/certtest"
 )
 
@@ -95,9 +97,7 @@ func TestMasterDoesNotVouchForItsHost(t *testing.T) {
 	c := newClient("localhost")
 	c.Masters = func() []string { return []string{"127.0.0.1:7077"} }
 	_, err := read(t.Context(), c, Peer{URL: server.URL, Host: "127.0.0.1", Port: 7077, Source: "192.0.2.1"})
-	if !errors.Is(err, ErrForbiddenPeer) {
-		t.Errorf("got %v, want ErrForbiddenPeer", err)
-	}
+	assert.ErrorIs(t, err, ErrForbiddenPeer)
 }
 
 // The proxy presents the master's certificate and tokens only for a caller that has authenticated.
@@ -118,15 +118,12 @@ func TestCredentialsAreNotLentToAnonymousCallers(t *testing.T) {
 	p.opts.Client.TLS = func(host string) *tls.Config {
 		return &tls.Config{ServerName: host, RootCAs: ca.Pool, Certificates: []tls.Certificate{own}}
 	}
-	if w := get(p, "/proxy/w/", nil); w.Body.String() != "false false" {
-		t.Errorf("anonymous: %d %s", w.Code, w.Body)
-	}
+	w := get(p, "/proxy/w/", nil)
+	assert.Equal(t, "false false", w.Body.String(), "anonymous: %d", w.Code)
 	r, w := httptest.NewRequest(http.MethodGet, "https://master/proxy/w/", nil), httptest.NewRecorder()
 	r.TLS.VerifiedChains = append(r.TLS.VerifiedChains, nil)
-	if p.ServeHTTP(w, r); w.Body.String() != "true true" {
-		t.Errorf("with a client certificate: %d %s", w.Code, w.Body)
-	}
-	if w := get(p, "/proxy/other-name/", nil); w.Code != http.StatusBadGateway {
-		t.Errorf("certificate for another name: %d %s", w.Code, w.Body)
-	}
+	p.ServeHTTP(w, r)
+	assert.Equal(t, "true true", w.Body.String(), "with a client certificate: %d", w.Code)
+	w = get(p, "/proxy/other-name/", nil)
+	assert.Equal(t, http.StatusBadGateway, w.Code, "certificate for another name: %s", w.Body)
 }

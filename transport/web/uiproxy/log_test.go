@@ -4,6 +4,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 )
 
@@ -23,15 +26,12 @@ var logResponses = map[string]adminapi.Log{
 func TestParseLog(t *testing.T) {
 	for body, want := range logResponses {
 		var got adminapi.Log
-		if err := parseLog(body, &got); err != nil || got != want {
-			t.Errorf("%q: %+v, %v", body, got, err)
-		}
+		require.NoError(t, parseLog(body, &got), "%q", body)
+		assert.Equal(t, want, got, "%q", body)
 	}
 	for _, body := range []string{"", "==== Bytes 5-4 of 9 of /w ====\n", "==== Bytes -1-4 of 9 of /w ====\n",
 		"==== Bytes 0-10 of 9 of /w ====\n", "==== Bytes 0-1 of 99999999999999999999 of /w ====\n"} {
-		if parseLog(body, &adminapi.Log{}) == nil {
-			t.Errorf("%q is accepted", body)
-		}
+		assert.Error(t, parseLog(body, &adminapi.Log{}), "%q is accepted", body)
 	}
 }
 

@@ -12,6 +12,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/web/logmask"
 )
@@ -80,17 +83,16 @@ func TestNoRangeRevealsASecret(t *testing.T) {
 			want := maskedLog(start, end)
 			var log adminapi.Log
 			err := p.opts.Client.ReadLog(t.Context(), false, peer, &log, int64(start), int64(end-start))
-			if err != nil || log.Text != want || log.Start != int64(start) || log.End != int64(end) {
-				t.Errorf("ReadLog %d-%d: %q, %v, want %q", start, end, log.Text, err, want)
-			}
+			require.NoError(t, err, "ReadLog %d-%d", start, end)
+			assert.Equal(t, want, log.Text, "ReadLog %d-%d", start, end)
+			assert.Equal(t, int64(start), log.Start, "ReadLog %d-%d", start, end)
+			assert.Equal(t, int64(end), log.End, "ReadLog %d-%d", start, end)
 			query := fmt.Sprintf("?logType=stderr&offset=%d&byteLength=%d", start, end-start)
 			for path, want := range map[string]string{
 				"log/":     fmt.Sprintf("==== Bytes %d-%d of %d of /w ====\n%s", start, end, len(secretLog), want),
 				"logPage/": fmt.Sprintf(sparksPage, end-start, start, end, len(secretLog), html.EscapeString(want)),
 			} {
-				if got := get(p, "/proxy/w/"+path+query, gzipped).Body.String(); got != want {
-					t.Errorf("%s%s: %q, want %q", path, query, got, want)
-				}
+				assert.Equal(t, want, get(p, "/proxy/w/"+path+query, gzipped).Body.String(), "%s%s", path, query)
 			}
 		}
 		if t.Failed() {
@@ -102,13 +104,10 @@ func TestNoRangeRevealsASecret(t *testing.T) {
 func TestProxyLeavesNoWayAroundTheMask(t *testing.T) {
 	p, _ := startSparksWorker(t)
 	w := get(p, "/proxy/w/download/", map[string]string{"Range": "bytes=3-8"})
-	if w.Code != http.StatusOK || w.Body.String() != maskedLog(0, len(secretLog)) {
-		t.Errorf("download: %d %q", w.Code, w.Body)
-	}
+	assert.Equal(t, http.StatusOK, w.Code, "download")
+	assert.Equal(t, maskedLog(0, len(secretLog)), w.Body.String())
 	for _, target := range []string{"log/?off'set=6&byteLength=3", "%6cog/x?offset=6&byteLength=3"} {
-		if body := get(p, "/proxy/w/"+target, nil).Body.String(); strings.Contains(body, "Xv9") {
-			t.Errorf("%s: %q", target, body)
-		}
+		assert.NotContains(t, get(p, "/proxy/w/"+target, nil).Body.String(), "Xv9", target)
 	}
 }
 

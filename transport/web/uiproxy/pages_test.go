@@ -4,6 +4,8 @@ import (
 	"net/http/httptest"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestAccessOf(t *testing.T) {
@@ -33,9 +35,7 @@ func TestAccessOf(t *testing.T) {
 	} {
 		for _, request := range requests {
 			method, path, _ := strings.Cut(request, " ")
-			if got := AccessOf(httptest.NewRequest(method, "/proxy/"+path, nil)); got != want {
-				t.Errorf("%s: got %v, want %v", request, got, want)
-			}
+			assert.Equal(t, want, AccessOf(httptest.NewRequest(method, "/proxy/"+path, nil)), request)
 		}
 	}
 }

@@ -13,6 +13,8 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
 	"raftmaster/transport/web/httpserver"
@@ -88,44 +90,35 @@ func TestG69_ReverseProxy(t *testing.T) {
 	p := newProxy("127.0.0.1:8080", map[string]string{"worker-1": peer.URL})
 	w := get(p, "/proxy/worker-1/logPage/?a=b%2Fc", map[string]string{"X-Forwarded-For": "6.6.6.6",
 		"X-Forwarded-Context": "/evil", "Upgrade": "websocket", "Connection": "Upgrade"})
-	if w.Code != 200 || w.Body.String() != "page /logPage/?a=b%2Fc" {
-		t.Fatalf("%d %s", w.Code, w.Body)
-	}
-	if h := w.Header(); h.Get("Clear-Site-Data") != "" {
-		t.Errorf("headers that affect the whole origin were forwarded: %v", h)
-	}
-	if w.Header().Get("X-Peer") != "yes" || w.Header().Get("X-Master") != "" {
-		t.Errorf("response headers: %v", w.Header())
-	}
-	if h := seen.Header; h.Get("Upgrade") != "" || h.Get("X-Forwarded-For") != "192.0.2.1" ||
-		h.Get("X-Forwarded-Context") != "/proxy/worker-1" {
-		t.Errorf("the peer was sent %v", h)
-	}
+	require.Equal(t, 200, w.Code)
+	require.Equal(t, "page /logPage/?a=b%2Fc", w.Body.String())
+	h := w.Header()
+	assert.Empty(t, h.Get("Clear-Site-Data"), "headers that affect the whole origin were forwarded: %v", h)
+	assert.Equal(t, "yes", w.Header().Get("X-Peer"), "response headers")
+	assert.Empty(t, w.Header().Get("X-Master"))
+	h = seen.Header
+	assert.Empty(t, h.Get("Upgrade"), "the peer was sent %v", h)
+	assert.Equal(t, "192.0.2.1", h.Get("X-Forwarded-For"), "the peer was sent %v", h)
+	assert.Equal(t, "/proxy/worker-1", h.Get("X-Forwarded-Context"), "the peer was sent %v", h)
 	for path, want := range map[string]string{"/proxy/worker-1/absolute": "/proxy/worker-1/jobs/?id=1#top",
 		"/proxy/worker-1/rooted": "/proxy/worker-1/jobs/",
 		"/proxy/worker-1/away":   "http://elsewhere.example/x", "/proxy/worker-1/relative": "next",
 		"/proxy/worker-1": "/proxy/worker-1/"} {
-		if got := get(p, path, nil).Header().Get("Location"); got != want {
-			t.Errorf("%s redirects to %q, want %q", path, got, want)
-		}
+		assert.Equal(t, want, get(p, path, nil).Header().Get("Location"), path)
 	}
 	for _, path := range []string{"/proxy/worker-2/", "/proxy/", "/proxy/http:%2F%2Fevil.example/",
 		"/proxy/127.0.0.1:8080/"} {
-		if w := get(p, path, nil); w.Code != 404 {
-			t.Errorf("%s: %d", path, w.Code)
-		}
+		assert.Equal(t, 404, get(p, path, nil).Code, path)
 	}
 	large := httptest.NewRequest(http.MethodPost, "/proxy/worker-1/large",
 		strings.NewReader(strings.Repeat("x", maxBody+1)))
 	rec := httptest.NewRecorder()
 	httpserver.LimitBodies(p).ServeHTTP(rec, large)
-	if rec.Code != http.StatusRequestEntityTooLarge {
-		t.Errorf("a large body: %d", rec.Code)
-	}
+	assert.Equal(t, http.StatusRequestEntityTooLarge, rec.Code, "a large body")
 	peer.Close()
-	if w := get(p, "/proxy/worker-1/", nil); w.Code != http.StatusBadGateway || w.Header().Get("X-Master") != "yes" {
-		t.Errorf("stopped peer: %d %v", w.Code, w.Header())
-	}
+	w = get(p, "/proxy/worker-1/", nil)
+	assert.Equal(t, http.StatusBadGateway, w.Code, "stopped peer")
+	assert.Equal(t, "yes", w.Header().Get("X-Master"))
 }
 
 // A peer that received only the invalid tokens could tell an attacker which guess was right.
@@ -135,12 +128,10 @@ func TestG69_AuthorizationIsStripped(t *testing.T) {
 		p := newProxy("127.0.0.1:8080", map[string]string{"worker-1": peer.URL})
 		p.opts.Secured = own
 		w := get(p, "/proxy/worker-1/closed", map[string]string{"Authorization": "Bearer any"})
-		if reached := seen.Header.Get("Authorization") != ""; reached == own {
-			t.Errorf("strip %v: Authorization reached the peer: %v", own, reached)
-		}
-		if asked := w.Header().Get("WWW-Authenticate") != ""; w.Code != http.StatusUnauthorized || asked == own {
-			t.Errorf("strip %v: status %d, challenge forwarded: %v", own, w.Code, asked)
-		}
+		assert.NotEqual(t, own, seen.Header.Get("Authorization") != "", "strip: Authorization reached the peer")
+		asked := w.Header().Get("WWW-Authenticate") != ""
+		assert.Equal(t, http.StatusUnauthorized, w.Code, "challenge forwarded")
+		assert.NotEqual(t, own, asked)
 	}
 }
 
@@ -149,13 +140,10 @@ func TestG69_PathPrefixes(t *testing.T) {
 	peer, seen := startPeer(t)
 	p := newProxy("localhost", map[string]string{"app-1": peer.URL + "/ui/"})
 	p.opts.Root = rootAt("/spark")
-	if w := get(p, "/proxy/app-1/rooted", nil); seen.URL.Path != "/rooted" ||
-		w.Header().Get("Location") != "/spark/proxy/app-1/jobs/" {
-		t.Errorf("the peer received %s", seen.URL.Path)
-	}
-	if got := get(p, "/proxy/app-1", nil).Header().Get("Location"); got != "/spark/proxy/app-1/" {
-		t.Errorf("%q", got)
-	}
+	w := get(p, "/proxy/app-1/rooted", nil)
+	assert.Equal(t, "/rooted", seen.URL.Path)
+	assert.Equal(t, "/spark/proxy/app-1/jobs/", w.Header().Get("Location"))
+	assert.Equal(t, "/spark/proxy/app-1/", get(p, "/proxy/app-1", nil).Header().Get("Location"))
 }
 
 // A registered address must not expose services that only this machine can reach.
@@ -181,21 +169,16 @@ func TestG69_ProxyReachesPeersOnly(t *testing.T) {
 			t.Errorf("%s: %d %s", name, w.Code, w.Body)
 		}
 	}
-	if seen.URL != nil {
-		t.Errorf("the peer received a request for %v", seen.URL)
-	}
+	assert.Nil(t, seen.URL, "the peer received a request for %v", seen.URL)
 	// A worker on the master's host, whose name resolves to loopback there (as in Debian's /etc/hosts).
-	if w := get(newProxy("localhost:8080", map[string]string{"w": "http://localhost" + port}), "/proxy/w/",
-		nil); w.Code != 200 {
-		t.Errorf("on the master's own name: %d", w.Code)
-	}
+	w := get(newProxy("localhost:8080", map[string]string{"w": "http://localhost" + port}), "/proxy/w/",
+		nil)
+	assert.Equal(t, 200, w.Code, "on the master's own name")
 	for ip, want := range map[string]bool{"10.0.0.1": true, "2001:db8::1": true, "127.0.0.1": false,
 		"169.254.1.1": false, "224.0.0.1": false, "::": false, "::1": false,
 		"fd00:ec2::254": false, "fd00:ec2::253": true, "100.100.100.200": false, "::ffff:100.100.100.200": false,
 		"100.100.100.201": true} {
-		if got := allowedIP(netip.MustParseAddr(ip).Unmap(), false); got != want {
-			t.Errorf("%s: %v", ip, got)
-		}
+		assert.Equal(t, want, allowedIP(netip.MustParseAddr(ip).Unmap(), false), ip)
 	}
 }
 
@@ -217,9 +200,7 @@ func TestOpenProxyPassesCookiesButNoSignIn(t *testing.T) {
 	p := newProxy("127.0.0.1:8080", map[string]string{"app-1": peer.URL})
 	for sent, want := range map[string]string{"a=1": "a=1", "a=1; raftmaster_sign_in=x": ""} {
 		get(p, "/proxy/app-1/jobs/", map[string]string{"Cookie": sent})
-		if got := seen.Header.Get("Cookie"); got != want {
-			t.Errorf("of %q, the peer received %q, want %q", sent, got, want)
-		}
+		assert.Equal(t, want, seen.Header.Get("Cookie"), "of %q", sent)
 	}
 }
 
@@ -239,9 +220,8 @@ func TestSecuredProxyPassesNoCredentials(t *testing.T) {
 	}
 	p = startEcho(t)
 	p.opts.Secured = true
-	if got := get(p, "/proxy/app-1/?Set-Cookie=raftmaster_sign_in%3Dforged", nil).Header()["Set-Cookie"]; got != nil {
-		t.Errorf("the peer set %q", got)
-	}
+	assert.Nil(t, get(p, "/proxy/app-1/?Set-Cookie=raftmaster_sign_in%3Dforged", nil).Header()["Set-Cookie"],
+		"the peer set")
 }
 
 func TestSecuredProxyConfinesPages(t *testing.T) {
@@ -249,19 +229,19 @@ func TestSecuredProxyConfinesPages(t *testing.T) {
 	p.opts.Secured, p.opts.Root = true, rootAt("/spark")
 	h := get(p, "/proxy/app-1/?Content-Security-Policy=default-src+*&Cross-Origin-Opener-Policy=same-origin",
 		nil).Header()
-	if policies := h["Content-Security-Policy"]; len(policies) != 2 || h.Get("Cross-Origin-Opener-Policy") != "" ||
-		!strings.HasPrefix(policies[1], "connect-src *:*/spark/proxy/app-1/;") {
-		t.Errorf("headers: %v", h)
-	}
+	policies := h["Content-Security-Policy"]
+	require.Len(t, policies, 2, "headers: %v", h)
+	assert.Empty(t, h.Get("Cross-Origin-Opener-Policy"), "headers: %v", h)
+	assert.Regexp(t, `^connect-src \*:\*/spark/proxy/app-1/;`, policies[1], "headers: %v", h)
 	for to, stays := range map[string]bool{
 		"/jobs/?id=1": true, "/../../": false, "/%2e%2e/%2E%2e/": false, "../../": false, `\action`: false,
 		"http://master:8080/": false, "//master/": false, "http:/action": true, "": false,
 	} {
 		w := get(p, "/proxy/app-1/?Location="+url.QueryEscape(to), nil)
-		if h := w.Header(); (h["Location"] != nil) != stays || (h["Refresh"] == nil) != stays ||
-			(w.Code == http.StatusFound) != stays {
-			t.Errorf("redirect to %q: %d %v", to, w.Code, h)
-		}
+		h := w.Header()
+		assert.Equal(t, stays, h["Location"] != nil, "redirect to %q: %d", to, w.Code)
+		assert.Equal(t, stays, h["Refresh"] == nil, "redirect to %q: %d", to, w.Code)
+		assert.Equal(t, stays, w.Code == http.StatusFound, "redirect to %q: %d", to, w.Code)
 	}
 }
 

@@ -10,6 +10,8 @@ import (
 
 	"github.com/golang-jwt/jwt/v5"
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var (
@@ -20,9 +22,7 @@ var (
 func bearer(t testing.TB, method jwt.SigningMethod, key any, claims jwt.MapClaims) string {
 	t.Helper()
 	token, err := jwt.NewWithClaims(method, claims).SignedString(key)
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	return "Bearer " + token
 }
 
@@ -61,9 +61,8 @@ func TestJWSFilter(t *testing.T) {
 		"HS384":            {bigKey, bearer(t, jwt.SigningMethodHS384, bigKey, none), "<nil>"},
 		"HS512":            {bigKey, bearer(t, jwt.SigningMethodHS512, bigKey, none), "<nil>"},
 	} {
-		if _, err := CheckJWS(c.key, request(c.header), now); fmt.Sprint(err) != c.want {
-			t.Errorf("%s: got %v, want %s", name, err, c.want)
-		}
+		_, err := CheckJWS(c.key, request(c.header), now)
+		assert.Equal(t, c.want, fmt.Sprint(err), "%s: got %v", name, err)
 	}
 }
 
@@ -81,41 +80,33 @@ func identify(cfg Config, at time.Time, r *http.Request) *Token {
 
 func TestPageTokenReadsOneWorkerForOneMinute(t *testing.T) {
 	r := request("")
-	if err := AddPageTokens(r.Header, "a:8081", shortKey, bigKey, now); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, AddPageTokens(r.Header, "a:8081", shortKey, bigKey, now))
 	keys := func(keys ...[]byte) func() [][]byte { return func() [][]byte { return keys } }
 	for name, worker := range map[string]Config{
 		"tokens":    {Tokens: noTokens{}, PageKeys: keys(bigKey, shortKey), Audience: "a:8081"},
 		"JWSFilter": {JWSKey: bigKey, PageKeys: keys(), Audience: "a:8081"},
 	} {
-		if token := identify(worker, now.Add(59*time.Second), r); token == nil || token.Operate || token.JWS {
-			t.Errorf("%s: got %+v, want the role read", name, token)
-		}
-		if identify(worker, now.Add(time.Minute), r) != nil {
-			t.Errorf("%s: valid after a minute", name)
-		}
-		if worker.Audience = "b:8081"; identify(worker, now, r) != nil {
-			t.Errorf("%s: valid at another worker", name)
-		}
-		if worker.Audience, worker.PageKeys = "a:8081", nil; identify(worker, now, r) != nil {
-			t.Errorf("%s: valid at a master", name)
-		}
+		token := identify(worker, now.Add(59*time.Second), r)
+		require.NotNil(t, token, name)
+		assert.False(t, token.Operate, "%s: token.Operate", name)
+		assert.False(t, token.JWS, "%s: token.JWS", name)
+		assert.Nil(t, identify(worker, now.Add(time.Minute), r), "%s: valid after a minute", name)
+		worker.Audience = "b:8081"
+		assert.Nil(t, identify(worker, now, r), "%s: valid at another worker", name)
+		worker.Audience, worker.PageKeys = "a:8081", nil
+		assert.Nil(t, identify(worker, now, r), "%s: valid at a master", name)
 	}
-	if identify(Config{Tokens: noTokens{}, PageKeys: keys(bigKey), Audience: "a:8081"}, now, r) != nil {
-		t.Error("valid with another key")
-	}
-	if _, err := CheckJWS(bigKey, r, now); err == nil {
-		t.Error("valid at the REST gateway")
-	}
+	assert.Nil(t, identify(Config{Tokens: noTokens{}, PageKeys: keys(bigKey), Audience: "a:8081"}, now, r),
+		"valid with another key")
+	_, err := CheckJWS(bigKey, r, now)
+	assert.Error(t, err, "valid at the REST gateway")
 }
 
 func FuzzCheckJWS(f *testing.F) {
 	f.Add(bearer(f, jwt.SigningMethodHS256, bigKey, jwt.MapClaims{"exp": 1, "aud": []string{"a"}}))
 	f.Add("Bearer eyJhbGciOiJub25lIn0.e30.")
 	f.Fuzz(func(t *testing.T, header string) {
-		if _, err := CheckJWS(shortKey, request(header), now); err == nil {
-			t.Errorf("%q is accepted without the key", header)
-		}
+		_, err := CheckJWS(shortKey, request(header), now)
+		assert.Error(t, err, "%q is accepted without the key", header)
 	})
 }

@@ -11,6 +11,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // secrets maps the names of tokens to their secrets. The token "ops" may operate.
@@ -49,9 +51,7 @@ func masterAt(offset time.Duration, tokens Tokens) *Authenticator {
 func signIn(t testing.TB, r *http.Request, secret string) *http.Cookie {
 	t.Helper()
 	w := httptest.NewRecorder()
-	if err := masterAt(0, tokenFile).SignIn(w, r, secret); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, masterAt(0, tokenFile).SignIn(w, r, secret))
 	return w.Result().Cookies()[0]
 }
 
@@ -63,23 +63,21 @@ func withCookie(a *Authenticator, value string) Credentials {
 
 func TestSignInCookieAttributes(t *testing.T) {
 	c := signIn(t, request(""), opsSecret)
-	if !c.HttpOnly || c.SameSite != http.SameSiteStrictMode || c.Path != "/spark/" || c.MaxAge != 12*3600 || c.Secure {
-		t.Errorf("cookie over HTTP: %v", c)
-	}
-	if sum := fmt.Sprintf("%x", sha256.Sum256([]byte(opsSecret))); strings.Contains(c.Value, opsSecret) ||
-		strings.Contains(c.Value, sum) {
-		t.Errorf("the cookie reveals the token: %v", c)
-	}
+	assert.True(t, c.HttpOnly, "cookie over HTTP: c.HttpOnly")
+	assert.Equal(t, http.SameSiteStrictMode, c.SameSite)
+	assert.Equal(t, "/spark/", c.Path)
+	assert.Equal(t, 12*3600, c.MaxAge)
+	assert.False(t, c.Secure, "cookie over HTTP: c.Secure")
+	sum := fmt.Sprintf("%x", sha256.Sum256([]byte(opsSecret)))
+	assert.NotContains(t, c.Value, opsSecret, "the cookie reveals the token")
+	assert.NotContains(t, c.Value, sum)
 	for name, value := range map[string]string{"Origin": "https://proxy", "X-Forwarded-Proto": "https"} {
 		r := request("")
 		r.Header.Set(name, value)
-		if !signIn(t, r, opsSecret).Secure {
-			t.Errorf("not Secure with %s: %s", name, value)
-		}
+		assert.True(t, signIn(t, r, opsSecret).Secure, "not Secure with %s: %s", name, value)
 	}
-	if !signIn(t, httptest.NewRequest(http.MethodPost, "https://master/", nil), opsSecret).Secure {
-		t.Error("not Secure over HTTPS")
-	}
+	assert.True(t, signIn(t, httptest.NewRequest(http.MethodPost, "https://master/", nil), opsSecret).Secure,
+		"not Secure over HTTPS")
 }
 
 func TestSignInEndsWithItsTokenOrLifetime(t *testing.T) {
@@ -99,9 +97,9 @@ func TestSignInEndsWithItsTokenOrLifetime(t *testing.T) {
 		"port of a worker": {worker, false},
 	} {
 		got := withCookie(c.a, value)
-		if (got.Token != nil) != c.valid || (got.CSRF != "") != c.valid || got.Bearer {
-			t.Errorf("%s: %+v", name, got)
-		}
+		assert.Equal(t, c.valid, got.Token != nil, name)
+		assert.Equal(t, c.valid, got.CSRF != "", name)
+		assert.False(t, got.Bearer, "%s: got.Bearer", name)
 	}
 }
 
@@ -111,9 +109,9 @@ func TestCSRFTokenBelongsToOneToken(t *testing.T) {
 		return c.CSRF
 	}
 	ops, reader := csrf(opsSecret), csrf("read-0123456789")
-	if ops != csrf(opsSecret) || ops == reader || reader == "" {
-		t.Errorf("CSRF tokens %q and %q", ops, reader)
-	}
+	assert.Equal(t, csrf(opsSecret), ops)
+	assert.NotEqual(t, reader, ops)
+	assert.NotEmpty(t, reader)
 }
 
 func TestSignInDoesNotRenewItself(t *testing.T) {
@@ -121,9 +119,8 @@ func TestSignInDoesNotRenewItself(t *testing.T) {
 	r.AddCookie(signIn(t, request(""), opsSecret))
 	r = a.Identify(w, r)
 	for _, secret := range []string{"", "wrong"} {
-		if err := a.SignIn(w, r, secret); err == nil || len(w.Result().Cookies()) > 0 {
-			t.Errorf("signed in with %q", secret)
-		}
+		require.Error(t, a.SignIn(w, r, secret), "signed in with %q", secret)
+		assert.Empty(t, w.Result().Cookies(), "signed in with %q", secret)
 	}
 }
 
@@ -139,13 +136,14 @@ func TestGuessesLockNobodyOut(t *testing.T) {
 			return a.SignIn(httptest.NewRecorder(), request(""), guess) == nil, withCookie(a, cookie).Token != nil
 		}
 		for i := range guesses {
-			if bySignIn, byCookie := accepted(fmt.Sprint("guess", i)); bySignIn || byCookie {
-				t.Errorf("guess %d was accepted", i)
-			}
+			bySignIn, byCookie := accepted(fmt.Sprint("guess", i))
+			require.False(t, bySignIn, "guess %d was accepted", i)
+			assert.False(t, byCookie, "guess %d was accepted", i)
 		}
-		if bySignIn, byCookie := accepted(opsSecret); !bySignIn || !byCookie || invalid != 2*guesses {
-			t.Errorf("after %d invalid tokens: sign-in %t, cookie %t", invalid, bySignIn, byCookie)
-		}
+		bySignIn, byCookie := accepted(opsSecret)
+		require.True(t, bySignIn, "bySignIn")
+		require.True(t, byCookie, "byCookie")
+		assert.Equal(t, 2*guesses, invalid)
 	})
 }
 
@@ -153,12 +151,12 @@ func TestGuessesLockNobodyOut(t *testing.T) {
 func TestInvalidSignInCookieIsRemoved(t *testing.T) {
 	r, w := request(""), httptest.NewRecorder()
 	r.AddCookie(&http.Cookie{Name: SignInCookie, Value: "9999999999.00.ops"})
-	if r := masterAt(0, tokenFile).Identify(w, r); CredentialsOf(r).Token != nil {
-		t.Fatalf("credentials %+v", CredentialsOf(r))
-	}
-	if cookies := w.Result().Cookies(); len(cookies) != 1 || cookies[0].MaxAge >= 0 || cookies[0].Path != "/spark/" {
-		t.Errorf("cookies of the response: %v", cookies)
-	}
+	r = masterAt(0, tokenFile).Identify(w, r)
+	require.Nil(t, CredentialsOf(r).Token, "credentials")
+	cookies := w.Result().Cookies()
+	require.Len(t, cookies, 1, "cookies of the response")
+	require.Less(t, cookies[0].MaxAge, 0)
+	assert.Equal(t, "/spark/", cookies[0].Path)
 }
 
 func FuzzSignInCookie(f *testing.F) {

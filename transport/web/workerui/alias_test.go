@@ -3,6 +3,8 @@ package workerui
 import (
 	"net/http"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestHealthChecksWrittenForSpark(t *testing.T) {
@@ -11,9 +13,9 @@ func TestHealthChecksWrittenForSpark(t *testing.T) {
 	for path, agent := range map[string]string{
 		"/health": "curl/8", "/health/": "", "/healthz/": "", "/ping": "", "/anything": "kube-probe/1.30",
 	} {
-		if w := f.do(http.MethodGet, path, "User-Agent", agent); w.Code != http.StatusOK || w.Body.String() != want {
-			t.Errorf("%s: %d %s", path, w.Code, w.Body)
-		}
+		w := f.do(http.MethodGet, path, "User-Agent", agent)
+		assert.Equal(t, http.StatusOK, w.Code, path)
+		assert.Equal(t, want, w.Body.String(), path)
 	}
 }
 

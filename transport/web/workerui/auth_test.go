@@ -9,6 +9,8 @@ import (
 	"testing"
 	"testing/synctest"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/transport/web/webauth"
 )
 
@@ -31,30 +33,24 @@ func testPagesRequireCredential(t *testing.T) {
 	f.opts.Auth.Tokens = oneToken("good")
 	for _, path := range pages {
 		for header, want := range map[string]int{"": 401, "Bearer bad": 401, "Bearer good": 200} {
-			if w := f.do(http.MethodGet, path, "Authorization", header); w.Code != want {
-				t.Errorf("%s with %q: got %d, want %d", path, header, w.Code, want)
-			}
+			assert.Equal(t, want, f.do(http.MethodGet, path, "Authorization", header).Code, "%s with %q", path, header)
 		}
 	}
 	for path, open := range map[string]bool{
 		"/metrics/json/": true, "/metrics/../json/": false, "/metrics/..%2fjson/": false, "/metrics/%2e%2e/json/": false,
 	} {
-		if w := f.get(path); (w.Code == http.StatusOK) != open {
-			t.Errorf("%s: %d", path, w.Code)
-		}
+		w := f.get(path)
+		assert.Equal(t, open, w.Code == http.StatusOK, "%s: %d", path, w.Code)
 	}
 
 	f.opts.Auth = webauth.Config{JWSKey: make([]byte, 32)}
 	for _, path := range append(pages, "/metrics/json/") {
 		w := f.get(path)
-		if mustContain(t, w.Body.String(), "Authorization header is missing."); w.Code != http.StatusForbidden {
-			t.Errorf("%s under JWSFilter: %d", path, w.Code)
-		}
+		mustContain(t, w.Body.String(), "Authorization header is missing.")
+		assert.Equal(t, http.StatusForbidden, w.Code, "%s under JWSFilter", path)
 	}
 	for _, path := range []string{"/healthz", "/readyz", "/metrics"} {
-		if w := f.get(path); w.Code != http.StatusOK {
-			t.Errorf("%s must be open: %d", path, w.Code)
-		}
+		assert.Equal(t, http.StatusOK, f.get(path).Code, "%s must be open", path)
 	}
 }
 
@@ -86,9 +82,7 @@ func TestOutsiderCannotTakeTheSlotsOfOthers(t *testing.T) {
 		r.Header.Set("Authorization", "Bearer good")
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
-		if w.Code != http.StatusOK {
-			t.Errorf("status %d", w.Code)
-		}
+		assert.Equal(t, http.StatusOK, w.Code, "status")
 		close(done)
 		outsiders.Wait()
 	})
@@ -104,9 +98,7 @@ func TestNoRouteReadsABody(t *testing.T) {
 				r := httptest.NewRequest(method, strings.TrimSuffix(pattern, "{$}"), body)
 				r.Header.Set("Content-Type", contentType)
 				h.ServeHTTP(httptest.NewRecorder(), r)
-				if body.Len() == 0 {
-					t.Errorf("%s %s reads %s", method, pattern, contentType)
-				}
+				assert.NotZero(t, body.Len(), "%s %s reads %s", method, pattern, contentType)
 			}
 		}
 	}
@@ -117,8 +109,6 @@ func TestStrictTransportSecurity(t *testing.T) {
 	f := newFixture(t)
 	f.opts.StrictTransportSecurity = "max-age=60"
 	for url, want := range map[string]string{"https://w/": "max-age=60", "http://w/": ""} {
-		if got := f.get(url).Header().Get("Strict-Transport-Security"); got != want {
-			t.Errorf("%s: got %q, want %q", url, got, want)
-		}
+		assert.Equal(t, want, f.get(url).Header().Get("Strict-Transport-Security"), url)
 	}
 }

@@ -10,6 +10,8 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 )
 
@@ -57,12 +59,8 @@ func (f *fixture) get(target string) *httptest.ResponseRecorder { return f.do(ht
 func (f *fixture) write(name, content string) string {
 	f.t.Helper()
 	path := filepath.Join(f.work, name)
-	if err := os.MkdirAll(filepath.Dir(path), 0o755); err != nil {
-		f.t.Fatal(err)
-	}
-	if err := os.WriteFile(path, []byte(content), 0o644); err != nil {
-		f.t.Fatal(err)
-	}
+	require.NoError(f.t, os.MkdirAll(filepath.Dir(path), 0o755))
+	require.NoError(f.t, os.WriteFile(path, []byte(content), 0o644))
 	return path
 }
 
@@ -70,31 +68,23 @@ func (f *fixture) write(name, content string) string {
 func (f *fixture) logOf(query string) (head, body string) {
 	f.t.Helper()
 	w := f.get("/log/?" + query)
-	if w.Code != http.StatusOK {
-		f.t.Fatalf("%s: %d %s", query, w.Code, w.Body)
-	}
+	require.Equal(f.t, http.StatusOK, w.Code, "%s: %s", query, w.Body)
 	head, body, ok := strings.Cut(w.Body.String(), "\n")
-	if !ok {
-		f.t.Fatalf("%s: no first line in %q", query, w.Body)
-	}
+	require.True(f.t, ok, "%s: no first line in %q", query, w.Body)
 	return head, body
 }
 
 func mustContain(t testing.TB, body string, parts ...string) {
 	t.Helper()
 	for _, p := range parts {
-		if !strings.Contains(body, p) {
-			t.Errorf("%q is missing in\n%s", p, body)
-		}
+		assert.Contains(t, body, p)
 	}
 }
 
 func mustNotContain(t testing.TB, body string, parts ...string) {
 	t.Helper()
 	for _, p := range parts {
-		if strings.Contains(body, p) {
-			t.Errorf("%q is in\n%s", p, body)
-		}
+		assert.NotContains(t, body, p)
 	}
 }
 

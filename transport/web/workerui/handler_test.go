@@ -11,6 +11,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/internal/uibase"
 )
 
@@ -19,9 +22,8 @@ func TestWorkerPage(t *testing.T) {
 	f := newFixture(t)
 	w := f.get("/")
 	body := w.Body.String()
-	if w.Code != http.StatusOK || w.Header().Get("Content-Type") != "text/html;charset=utf-8" {
-		t.Errorf("%d %v", w.Code, w.Header())
-	}
+	assert.Equal(t, http.StatusOK, w.Code)
+	assert.Equal(t, "text/html;charset=utf-8", w.Header().Get("Content-Type"))
 	mustContain(t, body, "<title>Spark Worker at 127.0.0.1:22381</title>", "worker-20261130120657-127.0.0.1-22381",
 		"<code>spark://127.0.0.1:22377</code>",
 		`href="http://localhost:22380"`, ">2 of 4<", "1.1 GiB of 2 GiB", "gpu <small>0, 1, 2</small>", ">1 of 3<",
@@ -33,9 +35,8 @@ func TestWorkerPage(t *testing.T) {
 		`href="./logPage/?driverId=driver-20261130121300-0000&amp;logType=stdout"`, "Command exited with code 1",
 		"<strong>Ready:", `href="./static/console.css?`)
 	mustNotContain(t, body, "<b>App", `href="/`, `src="/`)
-	if strings.Index(body, "KILLED</span>") > strings.Index(body, "EXITED</span>") {
-		t.Error("finished executors are not newest first")
-	}
+	assert.LessOrEqual(t, strings.Index(body, "KILLED</span>"), strings.Index(body, "EXITED</span>"),
+		"finished executors are not newest first")
 	f.backend.view = View{}
 	body = f.get("/").Body.String()
 	mustContain(t, body, "none yet", "Not accepting executors:</strong> not registered with a master")
@@ -50,15 +51,13 @@ func TestWorkerPage(t *testing.T) {
 	}
 	mustContain(t, f.get("/").Body.String(), `href="?all#`)
 	for path, want := range map[string]int{"/": 50, "/?all": 600} {
-		if got := strings.Count(f.get(path).Body.String(), `<tr id="app-x-`); got != want {
-			t.Errorf("%s has %d rows, want %d", path, got, want)
-		}
+		assert.Equal(t, want, strings.Count(f.get(path).Body.String(), `<tr id="app-x-`), path)
 	}
 	// Masters look for finished drivers in the first 4 MiB. Spark's default is to retain 1000.
 	f.backend.view.FinishedDrivers = slices.Repeat(someView().FinishedDrivers, 1000)
-	if body = f.get("/").Body.String(); strings.Count(body, "cannot be fetched") != 1000 || len(body) > 2<<20 {
-		t.Errorf("the page of %d bytes is too large or omits drivers", len(body))
-	}
+	body = f.get("/").Body.String()
+	assert.Equal(t, 1000, strings.Count(body, "cannot be fetched"))
+	assert.LessOrEqual(t, len(body), 2<<20)
 }
 
 // Masters and raftctl submit read a worker's Spark release from the first span of class "version" on its main page
@@ -72,14 +71,12 @@ func TestPageNamesTheRelease(t *testing.T) {
 	for _, version := range []string{"4.3.0", "3.5.9", "4.1.0-preview1"} {
 		f.backend.view.SparkVersion = version
 		body := f.get("/").Body.Bytes()
-		if m := release.FindSubmatch(body[:min(len(body), 64<<10)]); m == nil || string(m[1]) != version {
-			t.Errorf("%s: %q", version, m)
-		}
+		m := release.FindSubmatch(body[:min(len(body), 64<<10)])
+		require.NotNil(t, m)
+		assert.Equal(t, version, string(m[1]))
 	}
 	f.backend.view.SparkVersion = ""
-	if m := release.FindSubmatch(f.get("/").Body.Bytes()); m != nil {
-		t.Errorf("%q without a release", m)
-	}
+	assert.Nil(t, release.FindSubmatch(f.get("/").Body.Bytes()))
 	mustContain(t, f.get("/").Body.String(), "raftmaster worker 1.2.3")
 }
 
@@ -97,20 +94,18 @@ func TestHeaders(t *testing.T) {
 	f := newFixture(t)
 	for _, path := range []string{"/", "/json/", "/nosuch", "/static/console.js", "/metrics", "/healthz"} {
 		head := f.get(path).Header()
-		if head.Get("X-Frame-Options") != "SAMEORIGIN" || head.Get("X-Content-Type-Options") != "nosniff" ||
-			head.Get("X-XSS-Protection") != "0" ||
-			head.Get("Cache-Control") != "no-cache, no-store, must-revalidate" ||
-			!strings.Contains(head.Get("Content-Security-Policy"), "default-src 'self'") {
-			t.Errorf("%s: %v", path, head)
-		}
+		assert.Equal(t, "SAMEORIGIN", head.Get("X-Frame-Options"), "%s: %v", path, head)
+		assert.Equal(t, "nosniff", head.Get("X-Content-Type-Options"), "%s: %v", path, head)
+		assert.Equal(t, "0", head.Get("X-XSS-Protection"), "%s: %v", path, head)
+		assert.Equal(t, "no-cache, no-store, must-revalidate", head.Get("Cache-Control"), "%s: %v", path, head)
+		assert.Contains(t, head.Get("Content-Security-Policy"), "default-src 'self'", "%s: %v", path, head)
 	}
 	w := f.get("/")
 	mustNotContain(t, w.Body.String(), "style=", "onclick=")
 	f.opts.ContentSecurityPolicy, f.opts.AllowFramingFrom = false, "https://portal.example"
-	if head := f.get("/").Header(); head.Get("Content-Security-Policy") != "" ||
-		head.Get("X-Frame-Options") != "ALLOW-FROM https://portal.example" {
-		t.Errorf("%v", head)
-	}
+	head := f.get("/").Header()
+	assert.Empty(t, head.Get("Content-Security-Policy"), "%v", head)
+	assert.Equal(t, "ALLOW-FROM https://portal.example", head.Get("X-Frame-Options"), "%v", head)
 }
 
 // Methods other than GET and HEAD get the same responses as from Spark's worker.
@@ -142,25 +137,25 @@ func TestG72_RedirectsAndUnknownPaths(t *testing.T) {
 	for path, to := range map[string]string{"/json": "json/", "/log?a=b&c": "log/?a=b&c", "/logPage?x": "logPage/?x",
 		"/metrics/json":       "json/",
 		"/metrics/prometheus": "prometheus/", "/download": "download/"} {
-		if w := f.get(path); w.Code != http.StatusMovedPermanently || w.Header().Get("Location") != to {
-			t.Errorf("%s: %d %q", path, w.Code, w.Header().Get("Location"))
-		}
+		w := f.get(path)
+		assert.Equal(t, http.StatusMovedPermanently, w.Code, path)
+		assert.Equal(t, to, w.Header().Get("Location"), path)
 	}
 	for _, path := range []string{"/nosuch", "/log/x", "/static/", "/static", "/static/nosuch", "/static/../log.html",
 		"/static/%2e%2e/log.html", "/app/kill/",
 		"/driver/kill/", "/metrics/nosuch", "/jsonx", "/metrics/"} {
-		if w := f.get(path); w.Code == http.StatusOK || w.Code >= 500 {
-			t.Errorf("%s: %d", path, w.Code)
-		}
+		w := f.get(path)
+		assert.NotEqual(t, http.StatusOK, w.Code, path)
+		assert.Less(t, w.Code, 500, path)
 	}
 	mustContain(t, f.get("/%3Cb%3E").Body.String(), "no page /&lt;b&gt;")
 }
 
 func TestHealth(t *testing.T) {
 	f := newFixture(t)
-	if w := f.get("/readyz"); w.Code != http.StatusOK || w.Body.String() != "ready\n" {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	w := f.get("/readyz")
+	assert.Equal(t, http.StatusOK, w.Code)
+	assert.Equal(t, "ready\n", w.Body.String())
 	for why, change := range map[string]func(v *View){
 		"not registered": func(v *View) { v.Registered, v.Connected = false, false },
 		"disconnected":   func(v *View) { v.Connected = false },
@@ -168,12 +163,12 @@ func TestHealth(t *testing.T) {
 	} {
 		f.backend.view = someView()
 		change(&f.backend.view)
-		if w := f.get("/readyz"); w.Code != http.StatusServiceUnavailable || !strings.Contains(w.Body.String(), why) {
-			t.Errorf("%s: %d %s", why, w.Code, w.Body)
-		}
-		if w := f.get("/healthz"); w.Code != http.StatusOK || w.Body.String() != "ok: a worker\n" {
-			t.Errorf("%d %s", w.Code, w.Body)
-		}
+		w := f.get("/readyz")
+		assert.Equal(t, http.StatusServiceUnavailable, w.Code)
+		assert.Contains(t, w.Body.String(), why)
+		w = f.get("/healthz")
+		assert.Equal(t, http.StatusOK, w.Code)
+		assert.Equal(t, "ok: a worker\n", w.Body.String())
 	}
 }
 
@@ -193,25 +188,21 @@ func TestMetrics(t *testing.T) {
 		"raftmaster_worker_last_heartbeat_timestamp_seconds 1.79604054e+09")
 	f.backend.view.ID, f.backend.view.MasterURL = "a\xff\"\n", "\x00"
 	f.backend.view.Resources = []Resource{{Name: "g\xff"}, {Name: "g\xfe"}, {Name: "x"}}
-	if w := f.get("/metrics"); w.Code != http.StatusOK || !strings.Contains(w.Body.String(), `resource="x"`) {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
+	w := f.get("/metrics")
+	assert.Equal(t, http.StatusOK, w.Code)
+	assert.Contains(t, w.Body.String(), `resource="x"`)
 }
 
 func TestGzip(t *testing.T) {
 	f := newFixture(t)
 	plain := f.get("/json/").Body.String()
 	w := f.do(http.MethodGet, "/json/", "Accept-Encoding", "gzip")
-	if w.Header().Get("Content-Encoding") != "gzip" {
-		t.Fatalf("%v", w.Header())
-	}
+	require.Equal(t, "gzip", w.Header().Get("Content-Encoding"))
 	zr, err := gzip.NewReader(bytes.NewReader(w.Body.Bytes()))
-	if err != nil {
-		t.Fatal(err)
-	}
-	if got, err := io.ReadAll(zr); err != nil || string(got) != plain {
-		t.Errorf("%v", err)
-	}
+	require.NoError(t, err)
+	got, err := io.ReadAll(zr)
+	require.NoError(t, err)
+	assert.Equal(t, plain, string(got))
 }
 
 type panicBackend struct{}
@@ -222,17 +213,12 @@ func (panicBackend) View() View { panic("a mistake") }
 func TestPanicReturns500(t *testing.T) {
 	f := newFixture(t)
 	h := NewHandler(f.opts, panicBackend{})
-	if w := serve(h, http.MethodGet, "/"); w.Code != http.StatusInternalServerError ||
-		strings.Contains(w.Body.String(), "a mistake") {
-		t.Errorf("%d %s", w.Code, w.Body)
-	}
-	if w := serve(h, http.MethodGet, "/healthz"); w.Code != http.StatusOK {
-		t.Errorf("%d", w.Code)
-	}
+	w := serve(h, http.MethodGet, "/")
+	assert.Equal(t, http.StatusInternalServerError, w.Code)
+	assert.NotContains(t, w.Body.String(), "a mistake")
+	assert.Equal(t, http.StatusOK, serve(h, http.MethodGet, "/healthz").Code)
 	for range maxRequestsPerIP {
 		ip := uibase.RemoteIP(httptest.NewRequest(http.MethodGet, "/", nil))
-		if !h.requests.Anonymous.Acquire(t.Context(), ip, 0) {
-			t.Fatal("the failed request still holds its slot")
-		}
+		require.True(t, h.requests.Anonymous.Acquire(t.Context(), ip, 0), "the failed request still holds its slot")
 	}
 }

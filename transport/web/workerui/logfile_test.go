@@ -16,6 +16,8 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 	"pgregory.net/rapid"
 )
 
@@ -25,12 +27,8 @@ func TestNoPathLeavesTheWorkDirectory(t *testing.T) {
 	outside := t.TempDir()
 	const secret = "a secret outside"
 	for _, name := range []string{"stdout", "stderr", "0/stdout"} {
-		if err := os.MkdirAll(filepath.Dir(filepath.Join(outside, name)), 0o755); err != nil {
-			t.Fatal(err)
-		}
-		if err := os.WriteFile(filepath.Join(outside, name), []byte(secret), 0o644); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(outside, name)), 0o755))
+		require.NoError(t, os.WriteFile(filepath.Join(outside, name), []byte(secret), 0o644))
 	}
 	f.write("app-1/0/stderr", "fine")
 	f.write("app-2/0/stderr", "of another application")
@@ -41,9 +39,7 @@ func TestNoPathLeavesTheWorkDirectory(t *testing.T) {
 		"app-1/0/stdout":    filepath.Join(outside, "stdout"),
 		"app-1/0/stdout--1": filepath.Join(outside, "stdout"), "app-1/0/stdout--2": "../../app-2/0/stderr",
 		"app-1/other": "../app-2/0"} {
-		if err := os.Symlink(to, filepath.Join(f.work, link)); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Symlink(to, filepath.Join(f.work, link)))
 	}
 	names := []string{"..", ".", "", "link", "app-1/..", "..%2f", "%2e%2e", "%252e%252e", "..%5c..", "/etc", "app-1%00",
 		"up", "out", "other", "../app-2",
@@ -54,35 +50,28 @@ func TestNoPathLeavesTheWorkDirectory(t *testing.T) {
 				"appId=" + a + "&executorId=" + a} {
 				for _, logType := range []string{"stdout", "stderr"} {
 					w := f.get(page + "?" + q + "&logType=" + logType)
-					if w.Code == http.StatusInternalServerError || strings.Contains(w.Body.String(), secret) ||
-						strings.Contains(w.Body.String(), "of another") {
-						t.Errorf("%s %s %s: %d %s", page, q, logType, w.Code, w.Body)
-					}
+					assert.NotEqual(t, http.StatusInternalServerError, w.Code, "%s %s %s", page, q, logType)
+					assert.NotContains(t, w.Body.String(), secret, "%s %s %s", page, q, logType)
+					assert.NotContains(t, w.Body.String(), "of another", "%s %s %s", page, q, logType)
 				}
 			}
 		}
 	}
-	if _, body := f.logOf(stderrOfApp1); body != "fine" {
-		t.Errorf("%q", body)
-	}
-	if _, body := f.logOf("appId=app-1&executorId=0&logType=stdout"); body != "" {
-		t.Errorf("links count as parts of a log: %q", body)
-	}
+	_, body := f.logOf(stderrOfApp1)
+	assert.Equal(t, "fine", body)
+	_, body = f.logOf("appId=app-1&executorId=0&logType=stdout")
+	assert.Empty(t, body, "links count as parts of a log")
 }
 
 // Reading a named pipe would block, and reading a device could have side effects.
 func TestOnlyRegularFiles(t *testing.T) {
 	f := newFixture(t)
 	f.write("app-1/0/stderr--1", "before\n")
-	if err := syscall.Mkfifo(filepath.Join(f.work, "app-1/0/stderr"), 0o644); err != nil {
-		t.Fatal(err)
-	}
-	if err := os.Mkdir(filepath.Join(f.work, "app-1/0/stderr--dir"), 0o755); err != nil {
-		t.Fatal(err)
-	}
-	if head, body := f.logOf(stderrOfApp1); body != "before\n" || !strings.HasPrefix(head, "==== Bytes 0-7 of 7 of") {
-		t.Errorf("%q %q", head, body)
-	}
+	require.NoError(t, syscall.Mkfifo(filepath.Join(f.work, "app-1/0/stderr"), 0o644))
+	require.NoError(t, os.Mkdir(filepath.Join(f.work, "app-1/0/stderr--dir"), 0o755))
+	head, body := f.logOf(stderrOfApp1)
+	assert.Equal(t, "before\n", body)
+	assert.Regexp(t, `^==== Bytes 0-7 of 7 of`, head)
 	// Replace a file with a named pipe or a link after it was listed.
 	for _, replace := range []func(string) error{
 		func(p string) error { return syscall.Mkfifo(p, 0o644) },
@@ -90,21 +79,15 @@ func TestOnlyRegularFiles(t *testing.T) {
 	} {
 		path := f.write("app-1/1/stdout--1", "text")
 		l := f.list("app-1", "1", "stdout")
-		if err := os.Remove(path); err != nil {
-			t.Fatal(err)
-		}
-		if err := replace(path); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Remove(path))
+		require.NoError(t, replace(path))
 		r := l.reader(context.Background())
-		if n, err := r.Read(make([]byte, 10)); n != 0 || err == nil {
-			t.Errorf("%d bytes of it were read, %v", n, err)
-		}
+		n, err := r.Read(make([]byte, 10))
+		assert.Zero(t, n)
+		assert.Error(t, err)
 		r.close()
 		l.close()
-		if err := os.Remove(path); err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, os.Remove(path))
 	}
 }
 
@@ -112,9 +95,7 @@ func TestOnlyRegularFiles(t *testing.T) {
 func (f *fixture) list(app, executor, logType string) *logFiles {
 	f.t.Helper()
 	l, _, err := f.handler().openLog(context.Background(), logQuery{names: []string{app, executor}, logType: logType})
-	if err != nil {
-		f.t.Fatal(err)
-	}
+	require.NoError(f.t, err)
 	return l
 }
 
@@ -124,33 +105,23 @@ func TestHugeLog(t *testing.T) {
 	const size = 10 << 30
 	path := f.write("app-1/0/stderr", "beginning")
 	file, err := os.OpenFile(path, os.O_WRONLY, 0)
-	if err != nil {
-		t.Fatal(err)
-	}
-	if _, err := file.WriteAt([]byte("the end"), size-7); err != nil {
-		t.Fatal(err)
-	}
-	if err := file.Close(); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
+	_, err = file.WriteAt([]byte("the end"), size-7)
+	require.NoError(t, err)
+	require.NoError(t, file.Close())
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	head, body := f.logOf(stderrOfApp1 + "&byteLength=7")
-	if body != "the end" || !strings.Contains(head, fmt.Sprintf("Bytes %d-%d of %d of", size-7, size, size)) {
-		t.Errorf("%q %q", head, body)
-	}
-	if _, body := f.logOf(stderrOfApp1 + "&offset=0&byteLength=9"); body != "beginning" {
-		t.Errorf("%q", body)
-	}
-	if w := f.do(http.MethodGet, "/download/?"+stderrOfApp1, "Range", "bytes=-7"); w.Body.String() != "the end" ||
-		w.Header().Get("Content-Range") != fmt.Sprintf("bytes %d-%d/%d", size-7, size-1, size) {
-		t.Errorf("%d %q %v", w.Code, w.Body, w.Header())
-	}
+	assert.Equal(t, "the end", body)
+	assert.Contains(t, head, fmt.Sprintf("Bytes %d-%d of %d of", size-7, size, size))
+	_, body = f.logOf(stderrOfApp1 + "&offset=0&byteLength=9")
+	assert.Equal(t, "beginning", body)
+	w := f.do(http.MethodGet, "/download/?"+stderrOfApp1, "Range", "bytes=-7")
+	assert.Equal(t, "the end", w.Body.String(), "%d", w.Code)
+	assert.Equal(t, fmt.Sprintf("bytes %d-%d/%d", size-7, size-1, size), w.Header().Get("Content-Range"), "%d", w.Code)
 	mustContain(t, f.get("/logPage/?"+stderrOfApp1+"&byteLength=7").Body.String(), "the end")
 	runtime.ReadMemStats(&after)
-	if used := after.TotalAlloc - before.TotalAlloc; used > 64<<20 {
-		t.Errorf("%d bytes were allocated", used)
-	}
+	assert.LessOrEqual(t, after.TotalAlloc-before.TotalAlloc, uint64(64<<20), "bytes were allocated")
 }
 
 // If a file grows, shrinks, is rolled or is removed during a read, the result is a prefix of the listed content.
@@ -168,31 +139,28 @@ func TestLogThatChanges(t *testing.T) {
 	}
 	check := func(err error) {
 		t.Helper()
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 	}
-	if got, err := read(func() {
+	got, err := read(func() {
 		check(os.WriteFile(path, []byte("0123456789abc"), 0o644))
-	}); got != "0123456789" || err != nil {
-		t.Errorf("grown: %q %v", got, err)
-	}
-	if got, err := read(func() { check(os.Truncate(path, 4)) }); got != "0123" || !errors.Is(err, io.ErrUnexpectedEOF) {
-		t.Errorf("truncated: %q %v", got, err)
-	}
+	})
+	assert.Equal(t, "0123456789", got, "grown")
+	assert.NoError(t, err)
+	got, err = read(func() { check(os.Truncate(path, 4)) })
+	assert.Equal(t, "0123", got, "truncated")
+	assert.ErrorIs(t, err, io.ErrUnexpectedEOF)
 	rolled := filepath.Join(filepath.Dir(path), "stderr--2026")
-	if got, err := read(func() {
+	got, err = read(func() {
 		check(os.Rename(path, rolled))
 		check(os.WriteFile(path, []byte("newer"), 0o644))
-	}); got != "0123" || err != nil {
-		t.Errorf("rolled: %q %v", got, err)
-	}
-	if _, body := f.logOf(stderrOfApp1); body != "0123newer" {
-		t.Errorf("after that: %q", body)
-	}
-	if got, err := read(func() { check(os.Remove(rolled)) }); got != "" || err == nil {
-		t.Errorf("removed: %q %v", got, err)
-	}
+	})
+	assert.Equal(t, "0123", got, "rolled")
+	assert.NoError(t, err)
+	_, body := f.logOf(stderrOfApp1)
+	assert.Equal(t, "0123newer", body, "after that")
+	got, err = read(func() { check(os.Remove(rolled)) })
+	assert.Empty(t, got, "removed")
+	assert.Error(t, err)
 }
 
 // While a log is rolled continuously, every response has its lines in order.
@@ -235,12 +203,8 @@ func TestLogUnderRolling(t *testing.T) {
 		}
 	}
 	close(stop)
-	if err := <-done; err != nil {
-		t.Fatal(err)
-	}
-	if shown == 0 {
-		t.Error("no request succeeded")
-	}
+	require.NoError(t, <-done)
+	assert.NotZero(t, shown, "no request succeeded")
 }
 
 // Lengths are cached, a corrupt file contributes its readable part, and a compressed copy of an existing file is
@@ -258,18 +222,14 @@ func TestCompressedParts(t *testing.T) {
 		body := serve(h, http.MethodGet, "/log/?"+stderrOfApp1).Body.String()
 		mustContain(t, body, "==== Bytes 0-16010 of 16010 of ", "compressed line\nplain\nend\n")
 	}
-	if n := len(h.lengths.entries); n != 2 {
-		t.Errorf("%d lengths cached, want 2", n)
-	}
+	assert.Len(t, h.lengths.entries, 2, "lengths cached")
 	f.write("app-1/0/stderr--1.gz", whole[:len(whole)-12])
 	body := serve(h, http.MethodGet, "/log/?"+stderrOfApp1).Body.String()
 	mustContain(t, body, "end\n")
 	h = f.handler()
 	h.lengths.capacity = 1
 	serve(h, http.MethodGet, "/log/?"+stderrOfApp1)
-	if n := len(h.lengths.entries); n != 1 {
-		t.Errorf("%d lengths cached, want 1", n)
-	}
+	assert.Len(t, h.lengths.entries, 1, "lengths cached")
 }
 
 // A log with more compressed files than the configured cache size is decompressed only once.
@@ -292,9 +252,8 @@ func TestDecompressionTimesOut(t *testing.T) {
 	ctx, cancel := context.WithDeadline(context.Background(), time.Now().Add(-time.Second))
 	defer cancel()
 	l, _, err := f.handler().openLog(ctx, logQuery{names: []string{"app-1", "0"}, logType: "stderr"})
-	if l != nil || err == nil || !strings.Contains(err.Error(), "timed out decompressing") {
-		t.Errorf("%v %v", l, err)
-	}
+	assert.Nil(t, l)
+	assert.ErrorContains(t, err, "timed out decompressing")
 }
 
 // If there are too many rolled files, pages and downloads show a notice and the newest ones.
@@ -309,16 +268,11 @@ func TestManyRolledFiles(t *testing.T) {
 	want := "[raftmaster worker: older log files omitted: only the newest 3 are shown; see " + f.work +
 		"/app-1/0/]\nfile 2\nfile 3\nfile 4\nend\n"
 	head := fmt.Sprintf("==== Bytes 0-%d of %d of %s/app-1/0/stderr ====\n", len(want), len(want), f.work)
-	if got := serve(h, http.MethodGet, "/log/?"+stderrOfApp1).Body.String(); got != head+want {
-		t.Errorf("%q, want %q", got, head+want)
-	}
-	if got := serve(h, http.MethodGet, "/download/?"+stderrOfApp1).Body.String(); got != want {
-		t.Errorf("downloaded %q, want %q", got, want)
-	}
-	if err := errors.Join(os.Remove(filepath.Join(f.work, "app-1/0/stderr--0")),
-		os.Remove(filepath.Join(f.work, "app-1/0/stderr--1"))); err != nil {
-		t.Fatal(err)
-	}
+	assert.Equal(t, head+want, serve(h, http.MethodGet, "/log/?"+stderrOfApp1).Body.String())
+	assert.Equal(t, want, serve(h, http.MethodGet, "/download/?"+stderrOfApp1).Body.String())
+	err := errors.Join(os.Remove(filepath.Join(f.work, "app-1/0/stderr--0")),
+		os.Remove(filepath.Join(f.work, "app-1/0/stderr--1")))
+	require.NoError(t, err)
 	mustNotContain(t, serve(h, http.MethodGet, "/log/?"+stderrOfApp1).Body.String(), "omitted")
 }
 
@@ -333,9 +287,7 @@ func TestTailDoesNotDependOnRolledFiles(t *testing.T) {
 	mustContain(t, page(), "omitted: timed out decompressing stderr--1.gz", "]\nend\n")
 
 	// A download is complete and caches the length for later pages.
-	if got := serve(h, http.MethodGet, "/download/?"+stderrOfApp1).Body.String(); got != "before\nend\n" {
-		t.Errorf("downloaded %q", got)
-	}
+	assert.Equal(t, "before\nend\n", serve(h, http.MethodGet, "/download/?"+stderrOfApp1).Body.String())
 	mustContain(t, page(), "Bytes 0-11 of 11", "====\nbefore\nend\n")
 	h.tailTimeout = -1
 	mustContain(t, page(), "Bytes 7-11 of 11", "====\nend\n")
@@ -402,12 +354,9 @@ func TestPartsMakeTheWhole(t *testing.T) {
 				downloaded = append(downloaded, w.Body.Bytes()...)
 			}
 		}
-		if string(parts) != string(whole) || string(downloaded) != string(whole) {
-			r.Fatalf("parts %q, downloads %q, log %q", parts, downloaded, whole)
-		}
-		if err := os.RemoveAll(f.work); err != nil {
-			r.Fatal(err)
-		}
+		require.Equal(r, string(whole), string(parts))
+		require.Equal(r, string(whole), string(downloaded))
+		require.NoError(r, os.RemoveAll(f.work))
 	})
 }
 

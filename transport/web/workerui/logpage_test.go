@@ -12,6 +12,9 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/internal/uibase"
 )
 
@@ -21,12 +24,9 @@ func gzipped(t testing.TB, text string) string {
 	t.Helper()
 	var b bytes.Buffer
 	zw := gzip.NewWriter(&b)
-	if _, err := zw.Write([]byte(text)); err != nil {
-		t.Fatal(err)
-	}
-	if err := zw.Close(); err != nil {
-		t.Fatal(err)
-	}
+	_, err := zw.Write([]byte(text))
+	require.NoError(t, err)
+	require.NoError(t, zw.Close())
 	return b.String()
 }
 
@@ -41,37 +41,27 @@ func TestLogEqualsRecordedWorkers(t *testing.T) {
 		f.write("app-1/0/stderr", "now \xff<b>é\n")
 		f.write("driver-1/stdout", "d")
 		data, err := os.Open("testdata/spark-" + release + "_log.jsonl")
-		if err != nil {
-			t.Fatal(err)
-		}
+		require.NoError(t, err)
 		lines := 0
 		for in := bufio.NewScanner(data); in.Scan(); lines++ {
 			var s struct {
 				Query, Type, Body string
 				Status            int
 			}
-			if err := json.Unmarshal(in.Bytes(), &s); err != nil {
-				t.Fatal(err)
-			}
+			require.NoError(t, json.Unmarshal(in.Bytes(), &s))
 			w := f.get("/log/?" + s.Query)
 			if s.Status != http.StatusOK {
-				if w.Code != http.StatusBadRequest {
-					t.Errorf("%s %s: %d", release, s.Query, w.Code)
-				}
+				assert.Equal(t, http.StatusBadRequest, w.Code, "%s %s", release, s.Query)
 				continue
 			}
 			want := strings.ReplaceAll(strings.TrimSuffix(s.Body, ", out"), "WORK", f.work)
-			if got := strings.ToValidUTF8(w.Body.String(), "\uFFFD"); w.Code != s.Status || got != want ||
-				w.Header().Get("Content-Type") != s.Type {
-				t.Errorf("%s %s: %d\n got %q\nwant %q", release, s.Query, w.Code, got, want)
-			}
+			got := strings.ToValidUTF8(w.Body.String(), "\uFFFD")
+			assert.Equal(t, s.Status, w.Code, "%s %s", release, s.Query)
+			assert.Equal(t, want, got, "%s %s", release, s.Query)
+			assert.Equal(t, s.Type, w.Header().Get("Content-Type"), "%s %s", release, s.Query)
 		}
-		if lines != 20 {
-			t.Errorf("%d recorded responses, want 20", lines)
-		}
-		if err := data.Close(); err != nil {
-			t.Error(err)
-		}
+		assert.Equal(t, 20, lines, "recorded responses")
+		assert.NoError(t, data.Close())
 	}
 }
 
@@ -93,9 +83,7 @@ func TestLogIsBounded(t *testing.T) {
 	}
 	for _, bad := range []string{"&byteLength=-1", "&byteLength=99999999999999999999", "&offset=1.5",
 		"&offset=99999999999999999999"} {
-		if w := f.get("/log/?" + stderrOfApp1 + bad); w.Code != http.StatusBadRequest {
-			t.Errorf("%s: %d", bad, w.Code)
-		}
+		assert.Equal(t, http.StatusBadRequest, f.get("/log/?"+stderrOfApp1+bad).Code, bad)
 	}
 }
 
@@ -123,25 +111,21 @@ func TestLogPage(t *testing.T) {
 		mustNotContain(t, body, "<b>&", "<script>%", "<img", "<i>", `">"`)
 	}
 	body = f.get("/log/?driverId=a%0a====+Bytes&logType=stdout").Body.String()
-	if strings.Count(body, "\n") != 1 {
-		t.Errorf("a forged line: %q", body)
-	}
+	assert.Equal(t, 1, strings.Count(body, "\n"), "a forged line: %q", body)
 }
 
 // The worker's own log is available at any path. Spark's page works only inside the work directory.
 func TestG75_OwnLog(t *testing.T) {
 	f := newFixture(t)
 	other := t.TempDir() + "/worker.out"
-	if err := os.WriteFile(other, []byte("hello\n"), 0o600); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, os.WriteFile(other, []byte("hello\n"), 0o600))
 	f.opts.LogFiles = func() map[string]string { return map[string]string{"out": other} }
-	if head, body := f.logOf("self&logType=out"); body != "hello\n" || head != "==== Bytes 0-6 of 6 of "+other+" ====" {
-		t.Errorf("%q %q", head, body)
-	}
+	head, body := f.logOf("self&logType=out")
+	assert.Equal(t, "hello\n", body)
+	assert.Equal(t, "==== Bytes 0-6 of 6 of "+other+" ====", head)
 	mustContain(t, f.get("/").Body.String(), `href="./logPage/?logType=out&amp;self="`)
 	mustContain(t, f.get("/logPage/?logType=out&self=").Body.String(), "hello\n", "out log page for worker")
-	_, body := f.logOf("self&logType=stderr")
+	_, body = f.logOf("self&logType=stderr")
 	mustContain(t, body, "Error: the worker's stderr is not a file")
 	_, body = f.logOf("self&logType=../x")
 	mustContain(t, body, "Error: Log type must be one of stderr, stdout, out")
@@ -164,43 +148,37 @@ func TestDownload(t *testing.T) {
 	target := "/download/?appId=app-1&executorId=0&logType=stdout"
 	const whole = "first\nsecond\nthird\n"
 	w := f.get(target)
-	if w.Code != http.StatusOK || w.Body.String() != whole ||
-		w.Header().Get("Content-Length") != fmt.Sprint(len(whole)) ||
-		w.Header().Get("Content-Disposition") != `attachment; filename="app-1-0-stdout.txt"` ||
-		w.Header().Get("Content-Type") != uibase.PlainText {
-		t.Errorf("%d %q %v", w.Code, w.Body, w.Header())
-	}
+	assert.Equal(t, http.StatusOK, w.Code)
+	assert.Equal(t, whole, w.Body.String())
+	assert.Equal(t, fmt.Sprint(len(whole)), w.Header().Get("Content-Length"))
+	assert.Equal(t, `attachment; filename="app-1-0-stdout.txt"`, w.Header().Get("Content-Disposition"))
+	assert.Equal(t, uibase.PlainText, w.Header().Get("Content-Type"))
 	for ranges, want := range map[string]string{
 		"bytes=4-8": whole[4:9], "bytes=-7": whole[len(whole)-7:], "bytes=10-": whole[10:], "bytes=0-0": "f",
 	} {
-		if w := f.do(http.MethodGet, target, "Range", ranges); w.Code != http.StatusPartialContent ||
-			w.Body.String() != want {
-			t.Errorf("%s: %d %q", ranges, w.Code, w.Body)
-		}
+		w := f.do(http.MethodGet, target, "Range", ranges)
+		assert.Equal(t, http.StatusPartialContent, w.Code, ranges)
+		assert.Equal(t, want, w.Body.String(), ranges)
 	}
-	if w := f.do(http.MethodGet, target, "Range", "bytes=1000-"); w.Code != http.StatusRequestedRangeNotSatisfiable {
-		t.Errorf("beyond the end: %d", w.Code)
-	}
-	if w := f.do(http.MethodGet, target, "Range", "bytes=0-1,11-12"); w.Code != http.StatusPartialContent ||
-		!strings.Contains(w.Body.String(), "\r\n\r\nfi\r\n") {
-		t.Errorf("two ranges: %d %q", w.Code, w.Body)
-	}
-	if w := f.do(http.MethodHead, target); w.Code != http.StatusOK || w.Body.Len() != 0 ||
-		w.Header().Get("Content-Length") != fmt.Sprint(len(whole)) {
-		t.Errorf("HEAD: %d %v", w.Code, w.Header())
-	}
+	assert.Equal(t, http.StatusRequestedRangeNotSatisfiable, f.do(http.MethodGet, target, "Range", "bytes=1000-").Code,
+		"beyond the end")
+	w = f.do(http.MethodGet, target, "Range", "bytes=0-1,11-12")
+	assert.Equal(t, http.StatusPartialContent, w.Code, "two ranges")
+	assert.Contains(t, w.Body.String(), "\r\n\r\nfi\r\n")
+	w = f.do(http.MethodHead, target)
+	assert.Equal(t, http.StatusOK, w.Code, "HEAD")
+	assert.Zero(t, w.Body.Len())
+	assert.Equal(t, fmt.Sprint(len(whole)), w.Header().Get("Content-Length"))
 	for query, want := range map[string]int{"appId=app-2&executorId=0&logType=stdout": 404,
 		"appId=..&executorId=..&logType=stdout":   404,
 		"appId=app-1&executorId=0&logType=passwd": 404, "logType=stdout": 400} {
-		if w := f.get("/download/?" + query); w.Code != want || w.Header().Get("Content-Disposition") != "" {
-			t.Errorf("%s: %d", query, w.Code)
-		}
+		w := f.get("/download/?" + query)
+		assert.Equal(t, want, w.Code, query)
+		assert.Empty(t, w.Header().Get("Content-Disposition"), query)
 	}
 	name := url.QueryEscape("a\"b\r\nX: y/é")
 	f.write("x/stdout", "")
-	if w := f.get("/download/?driverId=" + name + "&logType=stdout"); w.Code != http.StatusNotFound {
-		t.Errorf("%d", w.Code)
-	}
+	assert.Equal(t, http.StatusNotFound, f.get("/download/?driverId="+name+"&logType=stdout").Code)
 }
 
 // Hundreds of unordered ranges would decompress the log hundreds of times, so the whole log is sent instead.
@@ -218,18 +196,16 @@ func TestManyRangesAreNotServed(t *testing.T) {
 		w.Body.String() != whole {
 		t.Errorf("status %d and %d bytes", w.Code, w.Body.Len())
 	}
-	if w := f.do(http.MethodGet, target, "Range",
-		"bytes="+strings.Join(ranges[:maxRanges], ",")); w.Code != http.StatusPartialContent {
-		t.Errorf("a few ranges: status %d", w.Code)
-	}
+	w := f.do(http.MethodGet, target, "Range",
+		"bytes="+strings.Join(ranges[:maxRanges], ","))
+	assert.Equal(t, http.StatusPartialContent, w.Code, "a few ranges: status")
 }
 
 // The masters take the restarts of a supervised driver from this header.
 func TestLogOfRunningDriverTellsItsStarts(t *testing.T) {
 	f := newFixture(t)
 	for id, want := range map[string]string{"driver-20261130121300-0000": "2", "driver-20261130121000-0009": ""} {
-		if got := f.get("/log/?logType=stderr&driverId=" + id).Header().Get("Raftmaster-Driver-Starts"); got != want {
-			t.Errorf("%s: the header is %q, want %q", id, got, want)
-		}
+		assert.Equal(t, want, f.get("/log/?logType=stderr&driverId="+id).Header().Get("Raftmaster-Driver-Starts"),
+			"%s: the header", id)
 	}
 }

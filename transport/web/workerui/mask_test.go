@@ -6,6 +6,8 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/transport/web/logmask"
 )
 
@@ -29,9 +31,8 @@ func TestNoRouteOrRangeRevealsASecret(t *testing.T) {
 				body := serve(h, http.MethodGet, fmt.Sprintf("/log/?%s&offset=%d&byteLength=%d", log, start, end-start))
 				_, part, _ := strings.Cut(body.Body.String(), "\n")
 				download := serve(h, http.MethodGet, "/download/?"+log, "Range", fmt.Sprintf("bytes=%d-%d", start, end-1))
-				if part != want[start:end] || download.Body.String() != want[start:end] {
-					t.Fatalf("%s, bytes %d-%d: /log/ has %q, /download/ has %q", log, start, end, part, download.Body)
-				}
+				require.Equal(t, want[start:end], part, "%s, bytes %d-%d", log, start, end)
+				require.Equal(t, want[start:end], download.Body.String(), "%s, bytes %d-%d", log, start, end)
 			}
 		}
 		mustNotContain(t, serve(h, http.MethodGet, "/download/?"+log, "Range", "bytes=30-33,2-5").Body.String(), "Zq7")

@@ -3,6 +3,8 @@ package workerui
 import (
 	"net/http"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 )
 
 func TestPagesBelowAPrefix(t *testing.T) {
@@ -22,9 +24,8 @@ func TestPagesBelowAPrefix(t *testing.T) {
 		f.opts.ProxyBase, f.opts.ProxyRedirectURI, f.opts.ReverseProxy = c.base, c.redirectURI, c.reverseProxy
 		page := f.do(http.MethodGet, "/", "X-Forwarded-Context", c.header).Body.String()
 		mustContain(t, page, `href="`+c.root+`/static/console.css`, `href="`+c.root+`/" aria-current`)
-		if got := f.do(http.MethodGet, "/json", "X-Forwarded-Context", c.header).Header().Get("Location"); got != c.json {
-			t.Errorf("%+v: /json leads to %s", c, got)
-		}
+		got := f.do(http.MethodGet, "/json", "X-Forwarded-Context", c.header).Header().Get("Location")
+		assert.Equal(t, c.json, got, "%+v", c)
 	}
 }
 
@@ -32,9 +33,7 @@ func TestPagesBelowAPrefix(t *testing.T) {
 func TestConfiguredPrefixIsOptional(t *testing.T) {
 	f := newFixture(t)
 	f.opts.ProxyBase = "/w"
-	if w := f.get("/w/static/console.css"); w.Code != http.StatusOK {
-		t.Errorf("status %d", w.Code)
-	}
+	assert.Equal(t, http.StatusOK, f.get("/w/static/console.css").Code, "status")
 }
 
 func TestRelativeLinksAtAnyDepth(t *testing.T) {

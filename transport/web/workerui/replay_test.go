@@ -8,6 +8,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var releases = []string{"3.5.9", "4.3.0"}
@@ -21,13 +23,9 @@ type sample struct {
 func readSample(t *testing.T, name string) sample {
 	t.Helper()
 	data, err := os.ReadFile("testdata/spark-" + name + ".txt")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	head, body, ok := strings.Cut(string(data), "\n\n")
-	if !ok {
-		t.Fatalf("%s: no empty line after the head", name)
-	}
+	require.True(t, ok, "%s: no empty line after the head", name)
 	s := sample{header: http.Header{}, body: strings.TrimRight(body, "\n")}
 	for _, l := range strings.Split(head, "\n")[2:] {
 		k, v, _ := strings.Cut(l, ": ")
@@ -61,9 +59,7 @@ func (e sparkExecutor) executor() Executor {
 func replayed(t *testing.T, s sample) View {
 	t.Helper()
 	var w sparkWorker
-	if err := json.Unmarshal([]byte(s.body), &w); err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, json.Unmarshal([]byte(s.body), &w))
 	v := View{ID: w.ID, MasterURL: w.MasterURL, MasterWebURL: w.MasterWebUIURL, Cores: w.Cores, CoresUsed: w.CoresUsed,
 		MemoryMB: w.Memory, MemoryUsedMB: w.MemoryUsed}
 	for _, e := range w.Executors {
@@ -79,9 +75,7 @@ func replayed(t *testing.T, s sample) View {
 func sameHeaders(t *testing.T, got http.Header, s sample) {
 	t.Helper()
 	for _, name := range []string{"Content-Type", "Cache-Control", "X-Frame-Options", "X-Content-Type-Options"} {
-		if got.Get(name) != s.header.Get(name) {
-			t.Errorf("%s: %q, Spark %q", name, got.Get(name), s.header.Get(name))
-		}
+		assert.Equal(t, s.header.Get(name), got.Get(name), "%s, Spark", name)
 	}
 }
 
@@ -142,7 +136,5 @@ func TestJSONOfResources(t *testing.T) {
         "name" : "gpu",
         "amount" : 1
       } ]`)
-	if !json.Valid([]byte(body)) {
-		t.Error("invalid JSON")
-	}
+	assert.True(t, json.Valid([]byte(body)), "invalid JSON")
 }

@@ -8,6 +8,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/adminapi"
@@ -25,9 +26,9 @@ func TestFindLeaderPrefersLoopback(t *testing.T) {
 		"http://[::1]:8080":     {leader("http://10.0.0.1:8080", "a", 7), leader("http://[::1]:8080", "a", 7)},
 		"http://m2:8080":        {leader("http://127.0.0.1:8080", "a", 7), leader("http://m2:8080", "b", 8)},
 	} {
-		if got, err := new(Env).FindLeader(t.Context(), s); err != nil || got.Endpoint != want {
-			t.Errorf("FindLeader = %+v, %v; want %s", got, err, want)
-		}
+		got, err := new(Env).FindLeader(t.Context(), s)
+		require.NoError(t, err)
+		assert.Equal(t, want, got.Endpoint, "FindLeader")
 	}
 }
 
@@ -35,24 +36,21 @@ func TestFindLeaderPrefersLoopback(t *testing.T) {
 func TestFindPrefersLoopback(t *testing.T) {
 	st := adminapi.Status{NodeID: "a", State: adminapi.StateStandby}
 	s := ClusterStatus{{Endpoint: "http://m1:8080", Value: st}, {Endpoint: "http://127.0.0.1:8080", Value: st}}
-	if got := s.Find("a"); got == nil || got.Endpoint != s[1].Endpoint || s.Find("b") != nil {
-		t.Errorf("Find(a) = %+v, Find(b) = %+v; want the loopback endpoint and nil", got, s.Find("b"))
-	}
+	got := s.Find("a")
+	require.NotNil(t, got, "Find(a), Find(b)")
+	assert.Equal(t, s[1].Endpoint, got.Endpoint)
+	assert.Nil(t, s.Find("b"))
 }
 
 func TestRestoreIsRecommendedOnlyWithRaftLeader(t *testing.T) {
 	for want, leader := range map[string]*adminapi.Leader{"snapshot restore": {NodeID: "a"}, "start every master": nil} {
 		st := adminapi.Status{Leader: leader, Alarms: []adminapi.Alarm{{Code: adminapi.AlarmAwaitingRestore}}}
-		if got := (ClusterStatus{{Value: st}}).noLeaderHint(); !strings.Contains(got, want) {
-			t.Errorf("hint with leader %v = %q, want %q", leader, got, want)
-		}
+		assert.Contains(t, (ClusterStatus{{Value: st}}).noLeaderHint(), want, "hint with leader %v", leader)
 	}
 }
 
 func TestTLSHintCoversEveryVerificationError(t *testing.T) {
-	if TLSHint(&tls.CertificateVerificationError{Err: x509.UnhandledCriticalExtension{}}) == "" {
-		t.Error("no hint")
-	}
+	assert.NotEmpty(t, TLSHint(&tls.CertificateVerificationError{Err: x509.UnhandledCriticalExtension{}}), "no hint")
 }
 
 func TestInterruptCancelsPrompt(t *testing.T) {
@@ -61,17 +59,14 @@ func TestInterruptCancelsPrompt(t *testing.T) {
 	interrupted := make(chan struct{})
 	close(interrupted)
 	e := Env{Terminal: Terminal{In: in, Err: io.Discard, InTTY: true, ErrTTY: true}}
-	if err := e.confirm("Kill?", interrupted); CodeOf(err) != ExitRefused {
-		t.Errorf("confirm = %v, want a refusal", err)
-	}
+	err := e.confirm("Kill?", interrupted)
+	assert.Equal(t, ExitRefused, CodeOf(err), "confirm = %v", err)
 }
 
 func TestDuration(t *testing.T) {
 	for millis, want := range map[int64]string{-1: "-", 1500: "1.5s", 61_400: "1m1s", 3_700_000: "1h2m",
 		50 * 3_600_000: "2d"} {
-		if got := Duration(millis); got != want {
-			t.Errorf("Duration(%d) = %q, want %q", millis, got, want)
-		}
+		assert.Equal(t, want, Duration(millis), "Duration(%d)", millis)
 	}
 }
 
@@ -89,22 +84,19 @@ func TestProgress(t *testing.T) {
 		p.Close()
 		return out.String()
 	}
-	if got, want := show(false), "workers: 0/2\nheartbeats: failed\\a\n"; got != want {
-		t.Errorf("without a terminal: got %q, want %q", got, want)
-	}
-	if got := show(true); !strings.Contains(got, "\rworkers: 0/2") || strings.ContainsAny(got, "\n\a") ||
-		strings.Count(got, "x") > 80 {
-		t.Errorf("on a terminal: got %q, want one short, redrawn line", got)
-	}
+	assert.Equal(t, "workers: 0/2\nheartbeats: failed\\a\n", show(false), "without a terminal")
+	got := show(true)
+	assert.Contains(t, got, "\rworkers: 0/2", "on a terminal")
+	assert.False(t, strings.ContainsAny(got, "\n\a"), "on a terminal: strings.ContainsAny(got, \"\\n\\a\")")
+	assert.LessOrEqual(t, strings.Count(got, "x"), 80)
 }
 
 func TestRefusalsNameTheirCause(t *testing.T) {
 	refusal := &adminapi.Error{Code: adminapi.CodeUnauthorized, HTTPStatus: http.StatusForbidden,
 		Message: "with spark.authenticate this request requires a credential"}
 	got := UnreachableError(new(Env), []adminapi.Result[int]{{Endpoint: "a", Err: refusal}}).Error()
-	if !strings.HasPrefix(got, "the masters refused") || !strings.Contains(got, "next: start the masters with --token") {
-		t.Errorf("got %q", got)
-	}
+	assert.Regexp(t, `^the masters refused`, got)
+	assert.Contains(t, got, "next: start the masters with --token")
 }
 
 func TestHintForMasterThatCannotServe(t *testing.T) {

@@ -6,8 +6,9 @@ import (
 	"net/http"
 	"regexp"
 	"slices"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/ops/canary"
 	"raftmaster/cluster/ops/drill"
@@ -52,9 +53,7 @@ w3:7078 3.5.9 not reached - - - - - - - - - - - no free cores
 stderr of executor 1 on w2:7078:
  java: \x1b[2Jnot found
 `
-	if got := "\n" + render(func(t *ctl.Table) { canaryTable(t, mixedReport()) }); got != want {
-		t.Errorf("got:\n%s\nwant:\n%s", got, want)
-	}
+	assert.Equal(t, want, "\n"+render(func(t *ctl.Table) { canaryTable(t, mixedReport()) }))
 }
 
 func TestCanaryExitCodes(t *testing.T) {
@@ -80,19 +79,16 @@ func TestCanaryExitCodes(t *testing.T) {
 		"not registered":        {failed, errors.New("no master"), ctl.ExitError, "no master"},
 		"invalid":               {nil, &canary.InvalidError{}, ctl.ExitUsage, ""},
 	} {
-		if got := ctl.NewFailure(canaryError(test.report, test.err)); got.ExitCode != test.code ||
-			!strings.Contains(got.Error, test.want) {
-			t.Errorf("%s: got %+v, want exit code %d and %q", name, got, test.code, test.want)
-		}
+		got := ctl.NewFailure(canaryError(test.report, test.err))
+		assert.Equal(t, test.code, got.ExitCode, name)
+		assert.Contains(t, got.Error, test.want, name)
 	}
 }
 
 func TestLoadTable(t *testing.T) {
 	r := &load.Report{Leader: "a:7077", Errors: map[string]int{"connection lost": 2}}
 	table := func(t *ctl.Table) { loadTable(t, r) }
-	if got := render(table); got != "" {
-		t.Errorf("without results: got %q, want no output", got)
-	}
+	assert.Empty(t, render(table), "without results")
 	r.Results = []load.Result{{
 		Name: "registrations", Count: 3, Seconds: 0.5, PerSecond: 6,
 		LatencyMS: &load.Percentiles{P50: 1.5, P90: 2, P99: 3, Max: 4},
@@ -100,9 +96,7 @@ func TestLoadTable(t *testing.T) {
 	}}
 	for _, want := range []string{"registrations 3 0.500 6 1.50 2.00 3.00 4.00 0.25 12 42.0",
 		"errors: 2 connection lost", "leader a:7077"} {
-		if got := render(table); !strings.Contains(got, want) {
-			t.Errorf("output lacks %q:\n%s", want, got)
-		}
+		assert.Contains(t, render(table), want)
 	}
 }
 
@@ -118,14 +112,12 @@ func TestDrillReportListsDamageFirst(t *testing.T) {
 	got := render(func(t *ctl.Table) { reportTable(t, r) })
 	for _, want := range []string{"ROUND KIND", "Round 4:", "101 differences, 1 unexplained\n DAMAGE executor app/1",
 		"and 41 more"} {
-		if !strings.Contains(got, want) || strings.Contains(got, "Round 1:") {
-			t.Errorf("want %q and no details of passed rounds:\n%s", want, got)
-		}
+		assert.Contains(t, got, want)
+		assert.NotContains(t, got, "Round 1:")
 	}
-	if err := drillError(r); ctl.CodeOf(err) != ctl.ExitUnhealthy ||
-		!strings.Contains(err.Error(), "round 4: 1 unexplained difference") {
-		t.Errorf("drillError = %v, want exit code 4 and the damage", err)
-	}
+	err := drillError(r)
+	assert.Equal(t, ctl.ExitUnhealthy, ctl.CodeOf(err), "drillError")
+	assert.ErrorContains(t, err, "round 4: 1 unexplained difference")
 }
 
 // unauthorized is a drill.Client for masters that require a token.
@@ -146,15 +138,12 @@ func TestDrillRefusedWithoutTokenNamesTheFlag(t *testing.T) {
 		"lock":      func(c drill.Client) error { return c.Post(ctx, "http://a:8080", "/v1/drill/lock", nil, nil) },
 	} {
 		c := &drillClient{env: &ctl.Env{Client: &adminapi.Client{}}, api: unauthorized{}}
-		if err := request(c); adminapi.ErrorCode(err) != adminapi.CodeUnauthorized {
-			t.Errorf("%s: request error = %v, want the master's", name, err)
-		}
+		err := request(c)
+		assert.Equal(t, adminapi.CodeUnauthorized, adminapi.ErrorCode(err), "%s: request error = %v", name, err)
 		got := ctl.NewFailure(c.explain(drillError(&drill.Report{Outcome: drill.Refused})))
-		if got.ExitCode != ctl.ExitRefused || !strings.Contains(got.Error, "\nnext: pass the token in --token-file") {
-			t.Errorf("%s: got %+v, want exit code 5 and the hint", name, got)
-		}
-		if err := c.explain(drillError(&drill.Report{Outcome: drill.Passed})); err != nil {
-			t.Errorf("%s: error of a passed drill = %v", name, err)
-		}
+		assert.Equal(t, ctl.ExitRefused, got.ExitCode, name)
+		assert.Contains(t, got.Error, "\nnext: pass the token in --token-file", name)
+		assert.NoError(t, c.explain(drillError(&drill.Report{Outcome: drill.Passed})),
+			"%s: error of a passed drill", name)
 	}
 }

@@ -1,8 +1,9 @@
 package recovery
 
 import (
-	"slices"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/master/node"
 	"raftmaster/fsm"
@@ -11,8 +12,6 @@ import (
 func TestDrainEntryNamesHostAndDirection(t *testing.T) {
 	for on, direction := range map[bool]string{true: "drain", false: "undrain"} {
 		e := newLogEntry(node.LogEntry{Command: "DrainHost", Detail: fsm.DrainHost{Host: "w1", On: on}}, false)
-		if want := []string{"host=w1", direction}; !slices.Equal(e.Subjects, want) {
-			t.Errorf("subjects = %q, want %q", e.Subjects, want)
-		}
+		assert.Equal(t, []string{"host=w1", direction}, e.Subjects, "subjects")
 	}
 }

@@ -15,6 +15,9 @@ import (
 	"testing/synctest"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/certtest"
 	"raftmaster/transport/spark/frame"
@@ -23,9 +26,7 @@ import (
 // serveFrames responds to the requests on each connection with the given frames, and then closes it.
 func serveFrames(t *testing.T, useTLS bool, responses []frame.Frame) string {
 	ln, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	if useTLS {
 		ln = tls.NewListener(ln, &tls.Config{Certificates: []tls.Certificate{certtest.New(t, "ca").Issue(nil).TLS}})
 	}
@@ -60,9 +61,8 @@ func TestCheckSparkRPC(t *testing.T) {
 		{unchecked, nil},
 	} {
 		for _, useTLS := range []bool{false, true} {
-			if got, detail := checkSparkRPC(t.Context(), serveFrames(t, useTLS, c.responses)); got != c.want {
-				t.Errorf("%v, TLS %t: %s (%s), want %s", c.responses, useTLS, got, detail, c.want)
-			}
+			got, detail := checkSparkRPC(t.Context(), serveFrames(t, useTLS, c.responses))
+			assert.Equal(t, c.want, got, "%v, TLS %t: %s", c.responses, useTLS, detail)
 		}
 	}
 }
@@ -84,9 +84,8 @@ func TestCheckHTTP(t *testing.T) {
 		{503, "", tls.NoClientCert, unchecked, unchecked},
 	} {
 		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			if r.Method != http.MethodGet || r.Header.Get("Authorization") != "" {
-				t.Errorf("%s request with %v", r.Method, r.Header)
-			}
+			assert.Equal(t, http.MethodGet, r.Method, "%v", r.Header)
+			assert.Empty(t, r.Header.Get("Authorization"), "%v", r.Header)
 			w.WriteHeader(c.status)
 			fmt.Fprint(w, c.body)
 		}))
@@ -95,9 +94,9 @@ func TestCheckHTTP(t *testing.T) {
 		redirect := httptest.NewServer(http.RedirectHandler(server.URL, http.StatusFound))
 		for _, url := range []string{server.URL, redirect.URL} {
 			web, _ := checkWeb(t.Context(), url)
-			if rest, detail := checkREST(t.Context(), url); web != c.web || rest != c.rest {
-				t.Errorf("%+v at %s: web %s, REST %s (%s)", c, url, web, rest, detail)
-			}
+			rest, detail := checkREST(t.Context(), url)
+			assert.Equal(t, c.web, web, "%+v at %s, %s", c, url, detail)
+			assert.Equal(t, c.rest, rest, "%+v at %s, %s", c, url, detail)
 		}
 		redirect.Close()
 		server.Close()
@@ -114,25 +113,22 @@ func TestCheckRESTWithOpenStatus(t *testing.T) {
 	}))
 	defer server.Close()
 	result, detail := checkREST(t.Context(), server.URL)
-	if result != closed || !strings.Contains(detail, "openStatus") {
-		t.Errorf("%s: %s", result, detail)
-	}
+	assert.Equal(t, closed, result)
+	assert.Contains(t, detail, "openStatus")
 }
 
 func TestSilentAndRefusingPortsAreUnchecked(t *testing.T) {
 	silent, err := net.Listen("tcp", "127.0.0.1:0")
-	if err != nil {
-		t.Fatal(err)
-	}
+	require.NoError(t, err)
 	defer silent.Close()
 	var ports []port
 	for _, address := range []string{silent.Addr().String(), "127.0.0.1:1", ""} {
 		ports = append(ports, masterRPC.at("", address), masterRaft.at("", address),
 			masterREST.at("", "http://"+address), masterWeb.at("", "https://"+address))
 	}
-	if r := checkAll(t.Context(), ports, 100*time.Millisecond); r.Secure || r.Unchecked != len(ports) {
-		t.Errorf("%+v", r)
-	}
+	r := checkAll(t.Context(), ports, 100*time.Millisecond)
+	assert.False(t, r.Secure, "r.Secure")
+	assert.Equal(t, len(ports), r.Unchecked)
 }
 
 func TestThousandsOfWorkers(t *testing.T) {
@@ -140,9 +136,7 @@ func TestThousandsOfWorkers(t *testing.T) {
 		var running atomic.Int32
 		slow := service{"worker", "rpc", func(ctx context.Context, address string) (string, string) {
 			defer running.Add(-1)
-			if n := running.Add(1); n > parallelChecks {
-				t.Errorf("%d checks at once", n)
-			}
+			assert.LessOrEqual(t, running.Add(1), int32(parallelChecks), "checks at once")
 			time.Sleep(time.Second)
 			if ctx.Err() != nil || address == "w9999" {
 				return open, ""
@@ -156,9 +150,11 @@ func TestThousandsOfWorkers(t *testing.T) {
 		start := time.Now()
 		r := checkAll(t.Context(), ports, 5*time.Second)
 		table := ctl.Render(r.table)
-		if r.Secure || r.Closed != 9999 || time.Since(start) > time.Minute || strings.Count(table, "\n") != 4 ||
-			!strings.Contains(table, "w9999") || !strings.Contains(table, "the setting") {
-			t.Errorf("after %v:\n%.1000s", time.Since(start), table)
-		}
+		assert.False(t, r.Secure, "r.Secure")
+		assert.Equal(t, 9999, r.Closed)
+		assert.LessOrEqual(t, time.Since(start), time.Minute)
+		assert.Equal(t, 4, strings.Count(table, "\n"))
+		assert.Contains(t, table, "w9999")
+		assert.Contains(t, table, "the setting")
 	})
 }

@@ -4,6 +4,7 @@ import (
 	"testing"
 
 	"github.com/magiconair/properties"
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/security/redact"
 )
@@ -15,8 +16,7 @@ func TestSettingsHaveARedactionRegex(t *testing.T) {
 		"spark.redaction.regex pin\n": "pin",
 	} {
 		i := issuer{authority: directory{sharedSettings: shared}}
-		if got := properties.MustLoadString(i.settings("")).GetString("spark.redaction.regex", ""); got != want {
-			t.Errorf("with %q, the expression is %q, want %q", shared, got, want)
-		}
+		assert.Equal(t, want, properties.MustLoadString(i.settings("")).GetString("spark.redaction.regex", ""),
+			"with %q, the expression", shared)
 	}
 }

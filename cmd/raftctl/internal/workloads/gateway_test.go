@@ -2,8 +2,9 @@ package workloads
 
 import (
 	"errors"
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/client/submit"
 	"raftmaster/transport/spark/sparkauth"
@@ -14,7 +15,6 @@ func TestAdviceWhenOnlyTheLeaderHasOtherSecuritySettings(t *testing.T) {
 		{Master: "a:1", Cause: errors.New("standby")},
 		{Master: "b:1", Cause: &submit.GatewayError{Master: "b:1", Cause: sparkauth.ErrSecretRequired}},
 	}}).Error()
-	if !strings.Contains(got, "next: compare the security settings of b:1") || strings.Contains(got, "b:1: b:1") {
-		t.Errorf("got %q", got)
-	}
+	assert.Contains(t, got, "next: compare the security settings of b:1")
+	assert.NotContains(t, got, "b:1: b:1")
 }

@@ -1,9 +1,10 @@
 package mutf8
 
 import (
-	"bytes"
-	"errors"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestKnownEncodings(t *testing.T) {
@@ -20,16 +21,15 @@ func TestKnownEncodings(t *testing.T) {
 		"\xED\xB8\x80": "\xED\xB8\x80",
 	} {
 		got := Append(nil, s)
-		if string(got) != want || Len(s) != len(want) {
-			t.Errorf("%q: % X, length %d", s, got, Len(s))
-		}
-		if back, err := Decode(got); err != nil || back != s {
-			t.Errorf("%q: round trip returned %q, %v", s, back, err)
-		}
+		assert.Equal(t, want, string(got), "%q", s)
+		assert.Equal(t, len(want), Len(s), "%q", s)
+		back, err := Decode(got)
+		require.NoError(t, err)
+		assert.Equal(t, s, back)
 	}
-	if got := Append(nil, "a\xFFb"); string(got) != "a\xEF\xBF\xBDb" || Len("a\xFFb") != len(got) {
-		t.Errorf("invalid UTF-8 became % X", got)
-	}
+	got := Append(nil, "a\xFFb")
+	assert.Equal(t, "a\xEF\xBF\xBDb", string(got))
+	assert.Equal(t, len(got), Len("a\xFFb"))
 }
 
 func TestMalformedInputIsRefusedByOffset(t *testing.T) {
@@ -38,9 +38,9 @@ func TestMalformedInputIsRefusedByOffset(t *testing.T) {
 		"\xF0\x9F\x98\x80": 0, "\xFF": 0, "\xE2\x28\xAC": 0, "\xC3\xA9\xED\xA0": 2,
 	} {
 		_, err := Decode([]byte(in))
-		if e := (*Error)(nil); !errors.As(err, &e) || e.Offset != offset {
-			t.Errorf("%q: %v", in, err)
-		}
+		e := (*Error)(nil)
+		require.ErrorAs(t, err, &e, "%q", in)
+		assert.Equal(t, offset, e.Offset, "%q", in)
 	}
 }
 
@@ -53,8 +53,7 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if got := Append(nil, s); !bytes.Equal(got, b) || Len(s) != len(b) {
-			t.Fatalf("% X: round trip returned % X", b, got)
-		}
+		require.Equal(t, b, Append(nil, s))
+		require.Equal(t, len(b), Len(s))
 	})
 }
