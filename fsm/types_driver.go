@@ -21,6 +21,9 @@ func (s DriverState) String() string {
 	return enumName(s, "SUBMITTED", "RUNNING", "FINISHED", "RELAUNCHING", "UNKNOWN", "KILLED", "FAILED", "ERROR")
 }
 
+// GoString is like String, so that a failed test does not print a number.
+func (s DriverState) GoString() string { return s.String() }
+
 // Valid reports whether s is one of Spark's states.
 func (s DriverState) Valid() bool { return s <= DriverStateError }
 

@@ -31,6 +31,9 @@ func (t Type) String() string {
 	return fmt.Sprintf("Type(%d)", uint8(t))
 }
 
+// GoString is like String, so that a failed test does not print a number.
+func (t Type) GoString() string { return t.String() }
+
 // Sizes in bytes.
 const (
 	lengthSize    = 8                    // the frame length

@@ -38,6 +38,9 @@ func (s RecoveryState) String() string {
 	return recoveryStateNames[s]
 }
 
+// GoString is like String, so that a failed test does not print a number.
+func (s RecoveryState) GoString() string { return s.String() }
+
 // MasterStateResponse is the state of Spark's master, without completed applications and drivers. That of a large
 // cluster needs DecodeLarge. Encode writes it for tests only: a JVM does not accept the classes of its arrays.
 type MasterStateResponse struct {

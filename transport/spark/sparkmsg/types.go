@@ -80,6 +80,9 @@ func (s ExecutorState) String() string {
 	return executorStateNames[s]
 }
 
+// GoString is like String, so that a failed test does not print a number.
+func (s ExecutorState) GoString() string { return s.String() }
+
 // Finished reports whether the state is final, like ExecutorState.isFinished. DECOMMISSIONED is not.
 func (s ExecutorState) Finished() bool {
 	return s == ExecutorKilled || s == ExecutorFailed || s == ExecutorLost || s == ExecutorExited
@@ -111,6 +114,9 @@ func (s DriverState) String() string {
 	}
 	return driverStateNames[s]
 }
+
+// GoString is like String, so that a failed test does not print a number.
+func (s DriverState) GoString() string { return s.String() }
 
 // Finished reports whether the state is final: FINISHED, KILLED, FAILED or ERROR.
 func (s DriverState) Finished() bool {

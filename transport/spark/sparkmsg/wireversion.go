@@ -29,6 +29,9 @@ func (v WireVersion) String() string {
 	return string(rune('A' + v - WireA))
 }
 
+// GoString is like String, so that a failed test does not print a number.
+func (v WireVersion) GoString() string { return v.String() }
+
 // Scala213 reports whether the releases are built with Scala 2.13.
 func (v WireVersion) Scala213() bool { return v >= WireC }
 
@@ -124,3 +127,6 @@ func (s WireVersionSet) String() string {
 	}
 	return b.String()
 }
+
+// GoString is like String, so that a failed test does not print a number.
+func (s WireVersionSet) GoString() string { return s.String() }
