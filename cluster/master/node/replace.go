@@ -4,7 +4,6 @@ import (
 	"context"
 	"fmt"
 	"slices"
-	"strings"
 
 	"raftmaster/fsm"
 )
@@ -13,16 +12,14 @@ import (
 // the old node ID, adds the new one as a non-voter, and promotes it. The configuration between those steps looks like
 // one that an operator has chosen, so the leader first records the replacement among the retained events (ADR 0052).
 
-// The messages of those events. Later leaders read them, so they must not change.
+// These texts are part of the format of the log and of snapshots: other releases read them, so they must not change.
+// An fsm.Event has no field for a node ID or a cluster ID.
 const (
 	replacementStarted  = "replacement started"
 	replacementFinished = "replacement finished"
 	replacementCanceled = "replacement canceled"
+	replacementReason   = "node %s has lost its data of cluster %s" // of replacementStarted
 )
-
-// replacementReason is the format of the reason in replacementStarted. Later leaders find both IDs in it, so it must
-// not change either.
-const replacementReason = "node %s has lost its data of cluster %s"
 
 // replacementStep is what a replacement needs next.
 type replacementStep int
@@ -74,7 +71,7 @@ func (n *Node) AdvanceReplacement(ctx context.Context) error {
 
 // nextReplacementStep returns the step that is due, and the master to which it applies.
 func (n *Node) nextReplacementStep() (replacementStep, Peer) {
-	started, pending := n.pendingReplacement()
+	old, pending := n.pendingReplacement()
 	if !pending {
 		for _, s := range n.members().voters() {
 			if address := n.addressOf(s); n.emptyMasterAt(address) != "" {
@@ -83,7 +80,7 @@ func (n *Node) nextReplacementStep() (replacementStep, Peer) {
 		}
 		return stepNone, Peer{}
 	}
-	address := started.Subject
+	address := old.Address
 	member := n.membership().memberAt(address)
 	empty := n.emptyMasterAt(address)
 	switch {
@@ -91,7 +88,7 @@ func (n *Node) nextReplacementStep() (replacementStep, Peer) {
 		return stepRemove, member
 	case empty != "":
 		return stepAdd, Peer{NodeID: empty, Address: address}
-	case member.Voter && strings.Contains(started.Reason, member.NodeID): // still the old node
+	case member.Voter && member.NodeID == old.NodeID:
 		if member.Connected {
 			return stepCancel, member
 		}
@@ -122,20 +119,25 @@ func (n *Node) emptyMasterAt(address string) string {
 	return p.hello.NodeID
 }
 
-// pendingReplacement returns the event that started a replacement, if that has not ended. A recovery or a restore ends
-// it too, by changing the cluster ID.
-func (n *Node) pendingReplacement() (started fsm.Event, pending bool) {
+// pendingReplacement returns the node ID and address of the voter that is being replaced, if any. A recovery or a
+// restore ends a replacement, by changing the cluster ID.
+func (n *Node) pendingReplacement() (old Peer, pending bool) {
 	e := n.View().LastAction(replacementStarted, replacementFinished, replacementCanceled)
-	return e, e.Message == replacementStarted && strings.HasSuffix(e.Reason, " "+n.ClusterID())
+	if e.Message != replacementStarted {
+		return Peer{}, false
+	}
+	var nodeID, clusterID string
+	_, err := fmt.Sscanf(e.Reason, replacementReason, &nodeID, &clusterID)
+	return Peer{NodeID: nodeID, Address: e.Subject}, err == nil && clusterID == n.ClusterID()
 }
 
 // cancelReplacementOf ends the replacement, if any, of a member that an operator is about to remove.
 func (n *Node) cancelReplacementOf(ctx context.Context, nodeID string) error {
-	started, pending := n.pendingReplacement()
-	if !pending || n.membership().memberAt(started.Subject).NodeID != nodeID {
+	old, pending := n.pendingReplacement()
+	if !pending || n.membership().memberAt(old.Address).NodeID != nodeID {
 		return nil
 	}
-	return n.recordReplacement(ctx, replacementCanceled, started.Subject, "an operator removes node "+nodeID)
+	return n.recordReplacement(ctx, replacementCanceled, old.Address, "an operator removes node "+nodeID)
 }
 
 func (n *Node) recordReplacement(ctx context.Context, message, address, reason string) error {
@@ -151,16 +153,16 @@ func (n *Node) recordReplacement(ctx context.Context, message, address, reason s
 // keeps it until the replacement has ended, because its configuration shows a promotion that is not committed yet. The
 // others do not, because a leader of 0.2.0 would never end it.
 func (n *Node) addReplacementAlarm(st *Status) {
-	started, pending := n.pendingReplacement()
+	old, pending := n.pendingReplacement()
 	if !pending {
 		return
 	}
-	if st.Role != RoleLeader && st.memberAt(started.Subject).Voter {
+	if st.Role != RoleLeader && st.memberAt(old.Address).Voter {
 		return
 	}
 	st.Alarms = append(st.Alarms, Alarm{AlarmReplacementPending, fmt.Sprintf("%s has lost its data and does not vote "+
 		"yet; stop no other master; if this lasts, check that it runs, then run raftctl peers add %[1]s; if it "+
-		"is gone for good, remove it from the members and from --cluster", started.Subject)})
+		"is gone for good, remove it from the members and from --cluster", old.Address)})
 }
 
 // memberAt returns the member at an address, or the zero value.

@@ -111,6 +111,30 @@ func TestReplacementSurvivesAChangeOfLeaderAfterEachStep(t *testing.T) {
 	require.True(t, lost.has(id), "the new voter has the earlier entry")
 }
 
+// The texts are spelled out because they are a format (ADR 0052).
+func TestFormatOfReplacementEvents(t *testing.T) {
+	t.Parallel()
+	n := startAll(t, 1, nil).leader().node
+	const lost = "node 0a1b has lost its data of cluster "
+	for _, e := range []struct {
+		message, reason string
+		pending         bool
+	}{
+		{"replacement started", lost + n.ClusterID(), true},
+		{"replacement finished", "", false},
+		{"replacement started", lost + n.ClusterID(), true},
+		{"replacement canceled", "", false},
+		{"replacement started", lost + "2c3d", false},
+	} {
+		require.NoError(t, n.recordReplacement(t.Context(), e.message, "m2:7077", e.reason))
+		old, pending := n.pendingReplacement()
+		require.Equal(t, e.pending, pending, "pending after %s: %s", e.message, e.reason)
+		if pending {
+			require.Equal(t, Peer{NodeID: "0a1b", Address: "m2:7077"}, old)
+		}
+	}
+}
+
 func TestEmptyMastersAreReplacedOneAtATime(t *testing.T) {
 	t.Parallel()
 	c := startAll(t, 5, autoReplace)
