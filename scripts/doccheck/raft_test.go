@@ -21,8 +21,17 @@ var tablePackages = map[string]string{
 
 func TestRaftDocumentNamesVersionInUse(t *testing.T) {
 	versions := matches(`(?m)^\s*github.com/(hashicorp/raft v\S+)`, read(t, "go.mod"))
-	require.Len(t, versions, 1, "follow docs/RAFT.md to upgrade the library")
-	assert.Contains(t, read(t, "docs/RAFT.md"), versions[0]+",")
+	require.Len(t, versions, 1, "versions of hashicorp/raft in go.mod")
+	assert.Contains(t, read(t, "docs/RAFT.md"), versions[0]+",", "docs/RAFT.md must describe the version in go.mod")
+}
+
+func TestRaftDocumentGivesEachPurpose(t *testing.T) {
+	_, table, found := strings.Cut(read(t, "docs/RAFT.md"), "--- |\n")
+	require.True(t, found, "docs/RAFT.md must have a table")
+	table, _, _ = strings.Cut(table, "\n\n")
+	for row := range strings.Lines(table) {
+		require.Regexp(t, `^\| \w+ \|( (safety|liveness|speed|diagnostics),?)+ \|`, row, "purpose in docs/RAFT.md")
+	}
 }
 
 func TestTablesNameCodeAndTests(t *testing.T) {

@@ -1,6 +1,6 @@
 // Package node runs one Raft node of a master: bootstrap, membership, leadership with a lease, fast failover, disk
-// health and offline recovery. It is the only package that uses hashicorp/raft's API directly. docs/RAFT.md lists what
-// it assumes about that library, and how to upgrade it.
+// health and offline recovery. It runs hashicorp/raft on the stores of raftstore and the transport of raftnet.
+// docs/RAFT.md lists what the three packages assume about that library.
 //
 // # Guarantees
 //
