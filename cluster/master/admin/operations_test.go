@@ -338,7 +338,7 @@ func TestG74_OperationsNameTheLeader(t *testing.T) {
 		}{
 			"unknown outcome": {leader.ErrUnknownOutcome, adminapi.CodeTimeout},
 			"no commit":       {context.DeadlineExceeded, adminapi.CodeTimeout},
-			"deposed":         {&leader.NotLeaderError{State: "STANDBY"}, adminapi.CodeNotLeader},
+			"deposed":         {&leader.NotLeaderError{}, adminapi.CodeNotLeader},
 			"refused":         {leader.ErrDecommissionDisabled, adminapi.CodeRefused},
 			"broken":          {errors.New("disk"), adminapi.CodeInternal},
 		} {

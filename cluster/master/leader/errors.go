@@ -13,8 +13,6 @@ var ErrDecommissionDisabled = errors.New(
 
 // NotLeaderError is returned by a master that is not the leader.
 type NotLeaderError struct {
-	// State is Spark's name for this master's state: STANDBY.
-	State string
 	// Leader is the leader's URL, "spark://host:port", or "" if no leader is known.
 	Leader string
 }
@@ -32,11 +30,11 @@ func (e *NotLeaderError) format(detail string) string {
 	if e.Leader != "" {
 		detail += " The leader is " + e.Leader + "."
 	}
-	return "Current state is not alive: " + e.State + "." + detail
+	return "Current state is not alive: STANDBY." + detail
 }
 
 func (c *Core) notLeaderError() *NotLeaderError {
-	err := &NotLeaderError{State: "STANDBY"}
+	err := &NotLeaderError{}
 	if c.deps.Leader != nil {
 		if addr, ok := c.deps.Leader(); ok && addr != c.cfg.Self {
 			err.Leader = sparkScheme + addr.String()
