@@ -7,21 +7,25 @@ import (
 	"io"
 	"os"
 	"path/filepath"
+	"regexp"
 )
 
 const tableFile = "docs/CONFORMANCE.md"
 
 func main() {
-	partial := flag.Bool("partial", false, "allow tests that were skipped or whose package did not run")
+	s := scope{run: new(regexp.Regexp), skip: new(regexp.Regexp)}
+	flag.BoolVar(&s.partial, "partial", false, "allow tests that were skipped")
+	flag.TextVar(s.run, "run", regexp.MustCompile("."), "check only the tests that match this `regexp`")
+	flag.TextVar(s.skip, "skip", regexp.MustCompile("^$"), "do not check the tests that match this `regexp`")
 	flag.Parse()
-	if err := check(os.Stdout, ".", flag.Args(), *partial); err != nil {
+	if err := check(os.Stdout, ".", flag.Args(), s); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)
 	}
 }
 
 // check compares the table in the module at root with the test events in files and prints each problem.
-func check(out io.Writer, root string, files []string, partial bool) error {
+func check(out io.Writer, root string, files []string, s scope) error {
 	results := outcomes{}
 	for _, file := range files {
 		events, err := os.ReadFile(file)
@@ -36,7 +40,7 @@ func check(out io.Writer, root string, files []string, partial bool) error {
 	if err != nil {
 		return err
 	}
-	failures, omitted := checkRun(rows, results, partial)
+	failures, omitted := checkRun(rows, results, s)
 	problems = append(problems, failures...)
 	for _, problem := range problems {
 		fmt.Fprintf(out, "%s: %s\n", tableFile, problem)

@@ -4,6 +4,7 @@ import (
 	"encoding/json"
 	"fmt"
 	"io"
+	"regexp"
 	"strings"
 )
 
@@ -53,8 +54,19 @@ func (o outcomes) of(ref testRef) string {
 	return outcome
 }
 
+// scope says which tests a run must have passed.
+type scope struct {
+	run, skip *regexp.Regexp // match the names of top-level tests
+	partial   bool           // a selected test may have skipped itself
+}
+
+func (s scope) selects(ref testRef) bool {
+	name, _, _ := strings.Cut(ref.name, "/")
+	return s.run.MatchString(name) && !s.skip.MatchString(name)
+}
+
 // checkRun reports the tests of the table that did not pass, and counts those that the run was allowed to omit.
-func checkRun(rows []row, results outcomes, partial bool) (problems []string, omitted int) {
+func checkRun(rows []row, results outcomes, s scope) (problems []string, omitted int) {
 	seen := map[testRef]bool{}
 	for _, r := range rows {
 		for _, ref := range r.tests {
@@ -66,9 +78,8 @@ func checkRun(rows []row, results outcomes, partial bool) (problems []string, om
 			if outcome == "pass" {
 				continue
 			}
-			optional := partial || ref.mark != ""
 			switch {
-			case optional && (outcome == "skip" || results[ref.pkg] == nil):
+			case results[ref.pkg] == nil, !s.selects(ref), s.partial && outcome == "skip":
 				omitted++
 			case outcome == "":
 				problems = append(problems, fmt.Sprintf("line %d: %s: %s did not run", r.line, r.number, ref))

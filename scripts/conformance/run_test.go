@@ -4,6 +4,7 @@ import (
 	"bytes"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -27,6 +28,10 @@ const events = `{"Action":"start","Package":"raftmaster/cluster/thing"}
 {"Action":"fail","Package":"raftmaster/cluster/broken","FailedBuild":"raftmaster/cluster/broken"}
 `
 
+func testScope(partial bool) scope {
+	return scope{run: regexp.MustCompile("Test"), skip: regexp.MustCompile("Elsewhere"), partial: partial}
+}
+
 func TestCheckRun(t *testing.T) {
 	results := outcomes{}
 	require.NoError(t, results.addEvents(strings.NewReader(events)))
@@ -36,26 +41,27 @@ func TestCheckRun(t *testing.T) {
 		partial bool
 		want    string
 	}{
-		"passed":                    {testRef{pkg, "TestOne", ""}, false, ""},
-		"failed once":               {testRef{pkg, "TestFails", ""}, false, "did not pass: fail"},
-		"skipped":                   {testRef{pkg, "TestSkipped", ""}, false, "did not pass: skip"},
-		"all subtests skipped":      {testRef{pkg, "TestEmpty", ""}, false, "did not pass: skip"},
-		"one subtest passed":        {testRef{pkg, "TestHalf", ""}, false, ""},
-		"subtest passed":            {testRef{pkg, "TestHalf/b", ""}, false, ""},
-		"subtest skipped":           {testRef{pkg, "TestHalf/a", ""}, false, "did not pass: skip"},
-		"unknown subtest":           {testRef{pkg, "TestHalf/c", ""}, false, "did not run"},
-		"unfinished":                {testRef{pkg, "TestPanics", ""}, false, "did not run"},
-		"package missing":           {testRef{"cluster/other", "TestOne", ""}, false, "did not run"},
-		"partial, build failed":     {testRef{"cluster/broken", "TestOne", ""}, true, "did not run"},
-		"partial, skipped":          {testRef{pkg, "TestSkipped", ""}, true, "omitted"},
-		"partial, failed":           {testRef{pkg, "TestFails", ""}, true, "did not pass: fail"},
-		"partial, unknown test":     {testRef{pkg, "TestNone", ""}, true, "did not run"},
-		"partial, package missing":  {testRef{"cluster/other", "TestOne", ""}, true, "omitted"},
-		"marked, skipped":           {testRef{pkg, "TestSkipped", "long"}, false, "omitted"},
-		"marked, skipped by parent": {testRef{pkg, "TestSkipped/3.3.4", "all releases"}, false, "omitted"},
-		"marked, failed":            {testRef{pkg, "TestFails", "long"}, false, "did not pass: fail"},
+		"passed":                  {testRef{pkg, "TestOne"}, false, ""},
+		"failed once":             {testRef{pkg, "TestFails"}, false, "did not pass: fail"},
+		"skipped":                 {testRef{pkg, "TestSkipped"}, false, "did not pass: skip"},
+		"all subtests skipped":    {testRef{pkg, "TestEmpty"}, false, "did not pass: skip"},
+		"one subtest passed":      {testRef{pkg, "TestHalf"}, false, ""},
+		"subtest passed":          {testRef{pkg, "TestHalf/b"}, false, ""},
+		"subtest skipped":         {testRef{pkg, "TestHalf/a"}, false, "did not pass: skip"},
+		"unknown subtest":         {testRef{pkg, "TestHalf/c"}, false, "did not run"},
+		"unfinished":              {testRef{pkg, "TestPanics"}, false, "did not run"},
+		"package missing":         {testRef{"cluster/other", "TestOne"}, false, "omitted"},
+		"partial, build failed":   {testRef{"cluster/broken", "TestOne"}, true, "did not run"},
+		"partial, skipped":        {testRef{pkg, "TestSkipped"}, true, "omitted"},
+		"partial, failed":         {testRef{pkg, "TestFails"}, true, "did not pass: fail"},
+		"partial, unknown test":   {testRef{pkg, "TestNone"}, true, "did not run"},
+		"not matched by -run":     {testRef{pkg, "Other/Test"}, false, "omitted"},
+		"matched by -skip":        {testRef{pkg, "TestElsewhere/a"}, false, "omitted"},
+		"-skip ignores subtests":  {testRef{pkg, "TestOne/Elsewhere"}, false, "did not run"},
+		"partial, parent skipped": {testRef{pkg, "TestSkipped/3.3.4"}, true, "omitted"},
 	} {
-		problems, omitted := checkRun([]row{{number: "B-001", tests: []testRef{tt.ref, tt.ref}}}, results, tt.partial)
+		rows := []row{{number: "B-001", tests: []testRef{tt.ref, tt.ref}}}
+		problems, omitted := checkRun(rows, results, testScope(tt.partial))
 		got := strings.Join(problems, "\n") + strings.Repeat("omitted", omitted)
 		assert.LessOrEqual(t, len(problems)+omitted, 1, name)
 		assert.Equal(t, tt.want == "", got == "", name)
@@ -68,11 +74,11 @@ func TestCheckReportsLineAndNumber(t *testing.T) {
 	file := filepath.Join(dir, "events")
 	require.NoError(t, os.WriteFile(file, []byte(strings.ReplaceAll(events, `"pass"`, `"fail"`)), 0o644))
 	var out bytes.Buffer
-	assert.Error(t, check(&out, dir, []string{file}, false), "check() succeeded")
+	assert.Error(t, check(&out, dir, []string{file}, testScope(false)))
 	for _, want := range []string{"line 3: B-001: cluster/thing TestOne did not pass: fail", "S43 has no row"} {
 		assert.Contains(t, out.String(), want, "%s", &out)
 	}
 	for _, file := range []string{"missing", tableFile} {
-		assert.ErrorContains(t, check(&out, dir, []string{filepath.Join(dir, file)}, false), file)
+		assert.ErrorContains(t, check(&out, dir, []string{filepath.Join(dir, file)}, scope{}), file)
 	}
 }

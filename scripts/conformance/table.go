@@ -21,17 +21,16 @@ type row struct {
 	tests   []testRef
 }
 
-// testRef names one test. mark is "long" or "all releases" for tests that need that flag, and empty otherwise.
+// testRef names one test.
 type testRef struct {
-	pkg, name, mark string
+	pkg, name string
 }
 
 func (r testRef) String() string { return r.pkg + " " + r.name }
 
 var (
 	numberPattern = regexp.MustCompile(`^(B-\d{3}|G-\d{2}|[SR]\d{2})$`)
-	refPattern    = regexp.MustCompile("^`([a-z0-9/]+) (Test[A-Za-z0-9_]+(?:/[^` ]+)?)`(?: \\((long|all " +
-		"releases)\\))?$")
+	refPattern    = regexp.MustCompile("^`([a-z0-9/]+) (Test[A-Za-z0-9_]+(?:/[^` ]+)?)`$")
 	// verdictPatterns are keyed by the first letter of the row's number.
 	verdictPatterns = map[byte]*regexp.Regexp{
 		'B': regexp.MustCompile(`^(same|better: .+|not applicable: .+)$`),
@@ -86,7 +85,7 @@ func parseRow(cells []string) (row, error) {
 		if match == nil {
 			return row{}, fmt.Errorf("%s: %q does not name a test", r.number, strings.TrimSpace(part))
 		}
-		r.tests = append(r.tests, testRef{match[1], match[2], match[3]})
+		r.tests = append(r.tests, testRef{match[1], match[2]})
 	}
 	return r, nil
 }

@@ -83,9 +83,9 @@ func checkLine(t *testing.T, line string) string {
 func TestValidRows(t *testing.T) {
 	for _, line := range []string{
 		"| B-001 | order | same | `cluster/thing TestOne` |",
-		"| B-001 | order | better: faster | `cluster/thing TestOne/sub_test`<br>`cluster/thing TestLong` (long) |",
+		"| B-001 | order | better: faster | `cluster/thing TestOne/sub_test`<br>`cluster/thing TestLong` |",
 		"| B-001 | order | not applicable: worker side | none |",
-		"| B-001 | order | not applicable: worker side | `cluster/thing TestAll` (all releases) |",
+		"| B-001 | order | not applicable: worker side | `cluster/thing TestAll` |",
 		"| G-01 | ghosts | fixed | `cluster/thing TestOne` |",
 		"| S01 | pause | shown | `cluster/thing TestOne` |",
 		"| S01 | pause | left: needs hardware | none |",
