@@ -84,7 +84,7 @@ func TestB113_AllWorkersAreNotifiedAfterAnImportOrRestore(t *testing.T) {
 
 func TestB113_AllWorkersAreNotifiedIfTheHostsDoNotFit(t *testing.T) {
 	if testing.Short() {
-		t.Skip("LEFT OUT under -short: a slow test; use scripts/test --slow")
+		t.Skip("LEFT OUT under -short: a slow test")
 	}
 	for _, c := range []struct {
 		name          string

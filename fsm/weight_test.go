@@ -172,7 +172,7 @@ func (h *hostileCommands) driverCommand() fsm.Command {
 // After any sequence of oversized commands, the state can still be written as a snapshot and restored.
 func TestEveryAcceptedStateHasASnapshot(t *testing.T) {
 	if testing.Short() {
-		t.Skip("LEFT OUT under -short: a slow test; use scripts/test --slow")
+		t.Skip("LEFT OUT under -short: a slow test")
 	}
 	t.Parallel()
 	for seed := range uint64(3) {

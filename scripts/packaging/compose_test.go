@@ -2,7 +2,6 @@ package packaging
 
 import (
 	"errors"
-	"flag"
 	"fmt"
 	"io"
 	"net/http"
@@ -18,19 +17,18 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
+	"raftmaster/cluster/testing/tier"
 )
 
-var containers = flag.Bool("containers", false, "also test the images, the compose file and the chart; see with-engine")
-
-// needEngine skips the test without -containers, and returns the name of the compose project that with-engine has
+// needEngine skips the test below tier long, and returns the name of the compose project that with-engine has
 // reserved. All containers, volumes and images of the tests begin with that name.
 func needEngine(t *testing.T) string {
 	t.Helper()
-	if !*containers {
-		t.Skip("LEFT OUT without -containers: this test needs a container engine and more tools")
+	if !tier.Includes(tier.Long) {
+		t.Skip("LEFT OUT: run scripts/test compose")
 	}
 	name := os.Getenv("COMPOSE_PROJECT_NAME")
-	require.Regexp(t, `^raftmaster-test-`, name, "-containers needs go test -exec $PWD/scripts/packaging/with-engine")
+	require.Regexp(t, `^raftmaster-test-`, name, "this test needs go test -exec $PWD/scripts/packaging/with-engine")
 	return name
 }
 

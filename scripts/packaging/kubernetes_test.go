@@ -7,13 +7,15 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/require"
+
+	"raftmaster/cluster/testing/tier"
 )
 
-// needKubernetes skips the test without -containers. It never lets a test use the machine's own cluster.
+// needKubernetes skips the test below tier long. It never lets a test use the machine's own cluster.
 func needKubernetes(t *testing.T) {
 	t.Helper()
-	if !*containers {
-		t.Skip("LEFT OUT without -containers: this test needs Kubernetes")
+	if !tier.Includes(tier.Long) {
+		t.Skip("LEFT OUT: run scripts/test kubernetes")
 	}
 	require.NotEmpty(t, os.Getenv("RAFTMASTER_TEST_KUBERNETES"),
 		"this test needs go test -exec $PWD/scripts/packaging/with-kubernetes")

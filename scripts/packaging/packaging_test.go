@@ -2,7 +2,6 @@ package packaging
 
 import (
 	"bytes"
-	"flag"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -15,9 +14,8 @@ import (
 	"go.yaml.in/yaml/v3"
 
 	"raftmaster/cluster/testing/capability"
+	"raftmaster/cluster/testing/tier"
 )
-
-var full = flag.Bool("full", false, "also run the tests that build release binaries and packages")
 
 func output(t *testing.T, name string, args ...string) string {
 	t.Helper()
@@ -28,9 +26,7 @@ func output(t *testing.T, name string, args ...string) string {
 
 func slow(t *testing.T) {
 	t.Helper()
-	if !*full {
-		t.Skip("LEFT OUT without -full: this test builds release binaries")
-	}
+	tier.Need(t, tier.Full)
 	if runtime.GOOS != "linux" {
 		t.Skip("LEFT OUT: packages are made on Linux")
 	}

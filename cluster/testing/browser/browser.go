@@ -25,6 +25,7 @@ import (
 
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
+	"raftmaster/cluster/testing/tier"
 )
 
 // Tab is the only tab of a Chromium process with a fresh profile.
@@ -46,9 +47,10 @@ func Find() string {
 	return ""
 }
 
-// Start starts Chromium with a window of 1440 by 900 pixels. It skips the test if Chromium is not installed.
+// Start starts Chromium with a window of 1440 by 900 pixels. It skips the test without -tier or without Chromium.
 func Start(t testing.TB, options ...chromedp.ExecAllocatorOption) *Tab {
 	t.Helper()
+	tier.Need(t, tier.Smoke)
 	path := Find()
 	if path == "" {
 		capability.Missing(t, "Chromium is not on PATH (Debian: apt-get install chromium)")

@@ -59,7 +59,7 @@ func startSmallCluster(t *testing.T) smallCluster {
 	return c
 }
 
-// TestSmoke is the only test that runs without -full.
+// TestSmoke is the only test of the console below tier full.
 func TestSmoke(t *testing.T) {
 	tab, c := Start(t), startSmallCluster(t)
 	tab.Open(c.Leader().WebURL())

@@ -1,7 +1,6 @@
 package browser
 
 import (
-	"flag"
 	"fmt"
 	"os"
 	"testing"
@@ -9,12 +8,10 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/realspark"
+	"raftmaster/cluster/testing/tier"
 )
 
-var full = flag.Bool("full", false, "run all browser tests, not only the smoke test")
-
 func TestMain(m *testing.M) {
-	flag.Parse()
 	realspark.QuickJVMs = true
 	code := m.Run()
 	if err := realspark.RemoveBinaries(); err != nil {
@@ -26,9 +23,7 @@ func TestMain(m *testing.M) {
 
 func skipUnlessFull(t *testing.T) {
 	t.Helper()
-	if !*full {
-		t.Skip("LEFT OUT without -full: not the smoke test")
-	}
+	tier.Need(t, tier.Full)
 }
 
 // newestSpark installs the release that the browser tests use.

@@ -49,6 +49,6 @@ func NeedProgram(t testing.TB, name string) {
 func NeedTime(t testing.TB) {
 	t.Helper()
 	if testing.Short() {
-		t.Skip("LEFT OUT under -short: a slow test; use scripts/test --slow")
+		t.Skip("LEFT OUT under -short: a slow test")
 	}
 }

@@ -13,13 +13,13 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/realspark"
+	"raftmaster/cluster/testing/tier"
 )
 
 var (
-	long     = flag.Bool("long", false, "run for 20 to 30 minutes with a random seed, and plant bugs")
-	seed     = flag.Uint64("seed", 0, "seed of the faults and conditions (default fixed, or random with -long)")
-	duration = flag.Duration("duration", 0, "minimum duration of each cluster's run (default 40s, or 20m with -long)")
-	faults   = flag.Int("faults", 0, "minimum number of faults in each cluster (default 8, or 250 with -long)")
+	seed     = flag.Uint64("seed", 0, "seed of the faults and conditions (default fixed, or random in tier long)")
+	duration = flag.Duration("duration", 0, "minimum duration of each cluster's run (default 20s to 20m, by tier)")
+	faults   = flag.Int("faults", 0, "minimum number of faults in each cluster (default 8, or 250 in tier long)")
 	kinds    = flag.String("kinds", "", "inject only these comma-separated kinds of faults")
 	timeline = flag.Bool("timeline", false, "print the timeline of a successful run too")
 )
@@ -32,12 +32,18 @@ const (
 
 // TestChaos runs a cluster of three masters and one of five at the same time. The first has fair sharing on.
 func TestChaos(t *testing.T) {
-	defaults := plan{seed: defaultSeed, duration: 40 * time.Second, faults: 8}
-	if *long {
+	defaults := plan{seed: defaultSeed, duration: 20 * time.Second, faults: 8}
+	if tier.Includes(tier.CI) {
+		defaults.duration = 40 * time.Second
+	}
+	if tier.Includes(tier.Long) {
 		defaults = plan{seed: rand.Uint64N(1e9) + 1, duration: 20 * time.Minute, faults: longFaults}
 	}
 	for _, masters := range []int{3, 5} {
 		t.Run(fmt.Sprint(masters, "masters"), func(t *testing.T) {
+			if masters == 3 {
+				tier.Need(t, tier.CI)
+			}
 			t.Parallel()
 			p := plan{
 				Options: Options{Masters: masters, Programs: programs(t), capabilities: available},
@@ -50,8 +56,8 @@ func TestChaos(t *testing.T) {
 				p.conditions = drawConditions(p.seed, masters)
 			}
 			t.Logf("seed %d, conditions of the phases: %v", p.seed, p.conditions)
-			t.Logf("repeat with: go test ./cluster/testing/chaos -v -timeout 0 -run %s -seed %d -duration %v -faults %d",
-				t.Name(), p.seed, p.duration, p.faults)
+			t.Logf("repeat with: go test ./cluster/testing/chaos -v -timeout 0 -tier ci "+
+				"-run %s -seed %d -duration %v -faults %d", t.Name(), p.seed, p.duration, p.faults)
 			r := newRunner(t, p)
 			if v := r.run(); v != nil {
 				t.Errorf("with %v: %v", r.conditions, v)
@@ -105,9 +111,7 @@ var plantedBugs = []struct {
 }
 
 func TestPlantedBugsAreFound(t *testing.T) {
-	if !*long || testing.Short() {
-		t.Skip("LEFT OUT: builds the programs once for each bug; use -long")
-	}
+	tier.Need(t, tier.Long)
 	for _, bug := range plantedBugs {
 		t.Run(bug.name, func(t *testing.T) {
 			t.Parallel()

@@ -14,6 +14,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/netns"
+	"raftmaster/cluster/testing/tier"
 	"raftmaster/transport/adminapi"
 )
 
@@ -69,6 +70,7 @@ func TestDefaultRunIsHostile(t *testing.T) {
 }
 
 func TestSyncsAreDelayed(t *testing.T) {
+	tier.Need(t, tier.Smoke)
 	if !available.has(canDelaySyncs) {
 		t.Skip("LEFT OUT: needs the namespaces and the seccomp filter of the chaos test")
 	}
@@ -84,6 +86,7 @@ func TestSyncsAreDelayed(t *testing.T) {
 }
 
 func TestPacketsAreDelayed(t *testing.T) {
+	tier.Need(t, tier.Smoke)
 	if !available.has(canDelayPackets) {
 		t.Skip("LEFT OUT: needs the namespaces and the TAP devices of the chaos test")
 	}

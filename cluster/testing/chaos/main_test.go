@@ -9,6 +9,7 @@ import (
 
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/realspark"
+	"raftmaster/cluster/testing/tier"
 )
 
 var (
@@ -42,7 +43,7 @@ func TestMain(m *testing.M) {
 
 // runTests builds the programs while modules can still be downloaded, and then runs the tests in private namespaces.
 func runTests(m *testing.M) (int, error) {
-	if testing.Short() || flag.Lookup("test.list").Value.String() != "" {
+	if !startsProcesses() || flag.Lookup("test.list").Value.String() != "" {
 		return m.Run(), nil
 	}
 	if os.Getenv(isolatedEnv) != "" {
@@ -103,11 +104,14 @@ func runWithout(m *testing.M, missing ...string) (int, error) {
 	return m.Run(), nil
 }
 
-// programs returns the programs under test. With -short it skips the test.
+// startsProcesses reports whether the flags select more than the unit tests.
+func startsProcesses() bool { return tier.Includes(tier.Smoke) || *singleFaults }
+
+// programs returns the programs under test, or skips the test if none were built.
 func programs(t *testing.T) realspark.Programs {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("LEFT OUT: starts master processes; run without -short")
+	if !*singleFaults {
+		tier.Need(t, tier.Smoke)
 	}
 	return realspark.ProgramsIn(*binDir)
 }

@@ -17,13 +17,14 @@ import (
 	"raftmaster/cluster/disk"
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/realspark"
+	"raftmaster/cluster/testing/tier"
 	"raftmaster/transport/adminapi"
 )
 
 // powerScenarios are the activities that TestPowerLoss interrupts.
 var powerScenarios = []struct {
 	name string
-	// syncs is a little more than the number of syncs that one master needs for the activity. -long tries each.
+	// syncs is a little more than the number of syncs that one master needs for the activity. Tier long tries each.
 	syncs int
 	// usual are the rounds of the default run.
 	usual []powerRound
@@ -56,13 +57,14 @@ type powerTest struct {
 // TestPowerLoss cuts the power at chosen syncs, which random faults would rarely hit. Every master must then start and
 // catch up by itself, and no acknowledged submission may be missing.
 func TestPowerLoss(t *testing.T) {
+	tier.Need(t, tier.CI)
 	options := Options{Masters: 3, Programs: programs(t), capabilities: available, noWorkers: true}
 	needCapabilities(t, canLosePower|canDelaySyncs)
 	for _, scenario := range powerScenarios {
 		t.Run(scenario.name, func(t *testing.T) {
 			t.Parallel()
 			rounds := scenario.usual
-			if *long {
+			if tier.Includes(tier.Long) {
 				rounds = nil
 				for i := range scenario.syncs {
 					rounds = append(rounds, powerRound{i + 1, false}, powerRound{i + 1, true})
@@ -232,9 +234,7 @@ func (p *powerTest) requireRecovery() {
 
 // If a power loss kept what was not synced, the other tests would pass without showing anything.
 func TestVolumeLosesWhatWasNotSynced(t *testing.T) {
-	if testing.Short() {
-		t.Skip("LEFT OUT: needs namespaces; run without -short")
-	}
+	tier.Need(t, tier.Smoke)
 	needCapabilities(t, canMount)
 	must := (&Cluster{t: t}).must
 	v, err := newVolume(filepath.Join(t.TempDir(), "volume"))

@@ -7,14 +7,16 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
+	"raftmaster/cluster/testing/tier"
 )
 
 // TestRollingRestart restarts every master in turn under load, and waits only for "raftctl health" in between. The
-// pause of writes depends on the machine, so only -long checks its bound.
+// pause of writes depends on the machine, so only tier long checks its bound.
 func TestRollingRestart(t *testing.T) {
+	tier.Need(t, tier.CI)
 	const maxPause = time.Second
 	rounds := 2
-	if *long {
+	if tier.Includes(tier.Long) {
 		rounds = 20
 	}
 	c := NewCluster(t, Options{Masters: 3, Programs: programs(t)})
@@ -47,7 +49,7 @@ func TestRollingRestart(t *testing.T) {
 	awaitHealth()
 	pause := load.LongestPause(start, time.Now())
 	t.Logf("rolling restart: %d rounds, longest pause of writes %v", rounds, pause.Round(time.Millisecond))
-	if *long && pause > maxPause {
+	if tier.Includes(tier.Long) && pause > maxPause {
 		t.Errorf("writes paused for %v, want at most %v", pause, maxPause)
 	}
 }

@@ -12,6 +12,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/realspark"
+	"raftmaster/cluster/testing/tier"
 )
 
 // underLoad runs steps on a healthy cluster of three masters that receives submissions.
@@ -46,6 +47,7 @@ func requireCleanExit(t *testing.T, p *realspark.Process) {
 }
 
 func TestBlockedOrClosedLogStopsNothing(t *testing.T) {
+	tier.Need(t, tier.CI)
 	underLoad(t, func(r *runner) {
 		leader := r.WaitLeader()
 		standbys := r.Standbys(leader)
@@ -73,6 +75,7 @@ func TestBlockedOrClosedLogStopsNothing(t *testing.T) {
 }
 
 func TestStuckLeaderIsReplaced(t *testing.T) {
+	tier.Need(t, tier.CI)
 	underLoad(t, func(r *runner) {
 		stuck := r.WaitLeader()
 		r.writeFile(stuck.DataDir()+stuckSuffix, "")

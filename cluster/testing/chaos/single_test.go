@@ -86,7 +86,8 @@ type singleCase struct {
 // TestSingleFaults injects each fault into a new cluster of three masters, and prints the table of docs/PERFORMANCE.md.
 func TestSingleFaults(t *testing.T) {
 	if !*singleFaults {
-		t.Skip("LEFT OUT: a measurement that needs an idle machine; use -single-faults")
+		t.Skip("LEFT OUT: a measurement that needs an idle machine; " +
+			"run go test ./cluster/testing/chaos -v -run SingleFaults -single-faults")
 	}
 	require.True(t, available.has(allCapabilities),
 		"this machine cannot inject all faults; see the lines that start with LEFT OUT")

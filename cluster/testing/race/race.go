@@ -1,7 +1,7 @@
 // Package race helps tests that must behave differently under the race detector.
 //
 // A test that is skipped or does less under the detector logs "LEFT OUT under -race" with the reason.
-// "scripts/test --race" runs each such test again without the detector.
+// "scripts/test ci" runs each such test again without the detector.
 package race
 
 import "testing"

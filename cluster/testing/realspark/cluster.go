@@ -11,8 +11,6 @@ import (
 	"sort"
 	"strings"
 	"sync/atomic"
-
-	"github.com/gofrs/flock"
 )
 
 // Every process has its own loopback address, so all clusters use Spark's default ports. These lie below the ephemeral
@@ -150,40 +148,17 @@ func (c *Cluster) NewMasters(name string, kind MasterKind, first, count int) []*
 // UseMasters makes the result of NewMasters the masters of the cluster. It neither starts nor stops a process.
 func (c *Cluster) UseMasters(masters []*Master) { c.masters = masters }
 
-// takeSubnet locks a /24 that no other cluster uses and whose master port is free.
+// takeSubnet reserves a /24 that no other cluster uses, by listening on its last address. That also fails if another
+// process has the master port of the wildcard address.
 func takeSubnet() (subnet string, release func(), err error) {
-	cache, err := CacheDir()
-	if err != nil {
-		return "", nil, err
-	}
-	dir := filepath.Join(cache, "subnets")
-	if err := os.MkdirAll(dir, 0o755); err != nil {
-		return "", nil, err
-	}
 	start := os.Getpid() * 7
 	for i := range 20_000 {
 		n := (start + i) % 20_000
 		a, b := 30+n/200, 10+n%200
 		subnet := fmt.Sprintf("127.%d.%d.", a, b)
-		lock := flock.New(filepath.Join(dir, subnet+"lock"))
-		locked, err := lock.TryLock()
-		if err != nil {
-			return "", nil, fmt.Errorf("lock %s: %w", lock.Path(), err)
+		if ln, err := net.Listen("tcp", subnet+"254:"+fmt.Sprint(masterPort)); err == nil {
+			return subnet, func() { _ = ln.Close() }, nil // at the latest, the exit of the process releases it
 		}
-		if !locked {
-			continue
-		}
-		unlock := func() { _ = lock.Unlock() } // at the latest, the exit of the process releases it
-		ln, err := net.Listen("tcp", subnet+"1:"+fmt.Sprint(masterPort))
-		if err != nil { // another process listens on the wildcard address
-			unlock()
-			continue
-		}
-		if err := ln.Close(); err != nil {
-			unlock()
-			return "", nil, err
-		}
-		return subnet, unlock, nil
 	}
 	return "", nil, fmt.Errorf("no 127.a.b.0/24 with a free port %d", masterPort)
 }

@@ -10,13 +10,10 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
-
-	"raftmaster/cluster/testing/capability"
 )
 
 // Concurrent clusters never share a subnet, and a released subnet can be reused.
 func TestSubnetsAreExclusive(t *testing.T) {
-	t.Setenv(CacheEnv, t.TempDir())
 	first, release, err := takeSubnet()
 	require.NoError(t, err)
 	second, releaseSecond, err := takeSubnet()
@@ -32,11 +29,7 @@ func TestSubnetsAreExclusive(t *testing.T) {
 
 // Close kills a cluster process and its children, including one that left the process group.
 func TestCloseReapsDescendants(t *testing.T) {
-	t.Setenv(CacheEnv, t.TempDir())
-	if _, err := JavaHome(); err != nil {
-		capability.Missing(t, "%v", err)
-	}
-	c := NewCluster(t, Options{Kind: KindRaft})
+	c := NewCluster(t, Options{Kind: KindRaft, JavaHome: t.TempDir()})
 	pids := filepath.Join(c.Dir(), "pids")
 	p, err := c.start("parent", "127.0.0.1", nil,
 		[]string{"/bin/sh", "-c", fmt.Sprintf("sleep 600 & echo $! >>%s; setsid sleep 600 & echo $! >>%s; wait",

@@ -12,6 +12,7 @@ import (
 
 	"github.com/stretchr/testify/require"
 
+	"raftmaster/cluster/testing/tier"
 	"raftmaster/transport/adminapi"
 )
 
@@ -158,7 +159,7 @@ func TestDiagnosisBehindAFirewall(t *testing.T) {
 				}}).WaitStarted()
 				waitDiagnosis(t, c, a.ID, adminapi.LimitUnreached, "executor 0 on ", driver.String(), "firewalls")
 				waitDiagnosis(t, c, healthy.ID, adminapi.LimitMaxCores)
-				if *longFlag { // the executor gives up after more than a minute
+				if tier.Includes(tier.Long) { // the executor gives up after more than a minute
 					waitDiagnosis(t, c, a.ID, adminapi.LimitExiting, "1 executor exited", driver.String(), "firewalls")
 				}
 			})

@@ -13,6 +13,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"raftmaster/cluster/testing/tier"
 )
 
 // changeLeader kills the leader and returns the next one once all peers have re-attached. Spark's single master is
@@ -295,7 +297,7 @@ func TestLeaderKilledAfterSubmit_S19(t *testing.T) {
 // Executors and a driver exit while there is no leader. The next leader reconciles with the workers, notifies the
 // application and replaces the executors.
 func TestExitsDuringOutage_S37(t *testing.T) {
-	skipUnlessLong(t)
+	tier.Need(t, tier.Long)
 	needSeveralMasters(t)
 	forReleases(t, func(t *testing.T, spark Spark) {
 		needCompiler(t, spark)

@@ -10,6 +10,8 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"raftmaster/cluster/testing/tier"
 )
 
 // light reduces the memory of a driver that creates no SparkContext.
@@ -149,7 +151,7 @@ func checkSubmitRequest(t *testing.T, c *Cluster, list []*Master, flag, id strin
 // Submission, status and kill succeed through both gateways for every order of the master list, with all masters up and
 // with one dead (S13).
 func TestDriverGatewaysEveryOrder_S13(t *testing.T) {
-	skipUnlessLong(t)
+	tier.Need(t, tier.Long)
 	needSeveralMasters(t)
 	forReleases(t, func(t *testing.T, spark Spark) {
 		needCompiler(t, spark)
@@ -245,7 +247,7 @@ func TestDriverFinalStates_B135_B137_B144(t *testing.T) {
 
 // deploy.Client reports failures through its exit code.
 func TestDriverClientExitCodes_B135_B141(t *testing.T) {
-	skipUnlessLong(t)
+	tier.Need(t, tier.Long)
 	forReleases(t, func(t *testing.T, spark Spark) {
 		needCompiler(t, spark)
 		c, leader := newCluster(t, spark, restConf())

@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"raftmaster/cluster/testing/tier"
 	"raftmaster/transport/adminapi"
 )
 
@@ -174,7 +175,7 @@ func TestTwentyLeaderKills_S08_S16(t *testing.T) {
 
 // Fifty, with more workers.
 func TestFiftyLeaderKills_S08(t *testing.T) {
-	skipUnlessLong(t)
+	tier.Need(t, tier.Long)
 	needSeveralMasters(t)
 	forReleases(t, func(t *testing.T, spark Spark) { killLeaders(t, spark, 50, WorkerOptions{}, 4) })
 }
@@ -249,7 +250,7 @@ func TestAllMastersRestart_R15_S03(t *testing.T) {
 
 // Jobs keep running while two of three masters are down for 45 s, and the application re-attaches afterwards.
 func TestQuorumLostFor45Seconds_S22_R21(t *testing.T) {
-	skipUnlessLong(t)
+	tier.Need(t, tier.Long)
 	needSeveralMasters(t)
 	forReleases(t, func(t *testing.T, spark Spark) {
 		c, leader := newCluster(t, spark, nil)

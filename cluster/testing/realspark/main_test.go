@@ -15,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/capability"
+	"raftmaster/cluster/testing/tier"
 )
 
 var (
@@ -22,10 +23,6 @@ var (
 		"masters under test: raftmaster, or spark to check the tests against Spark's own master")
 	workersFlag = flag.String("workers", string(WorkerSpark),
 		"default worker for tests that do not choose one: spark, raftmaster or "+firstReleaseWorkers)
-	longFlag = flag.Bool("long", false, "also run the tests that take minutes")
-	slowFlag = flag.Bool("slow", false, "run the smoke tests of both releases")
-	fullFlag = flag.Bool("full", false, "run every ordinary test with both releases, not only the smoke tests")
-	allFlag  = flag.Bool("all-releases", false, "run the tests with every supported line of Spark as well")
 	raceFlag = flag.Bool("race-masters", false, "build the masters under test with the race detector")
 )
 
@@ -68,11 +65,11 @@ func install(t *testing.T, release string) Spark {
 	return spark
 }
 
-// smokeTests are the tests and subtests that run by default: a second job beside the first, through a failover.
+// smokeTests are the tests and subtests that run in tier smoke: a second job beside the first, through a failover.
 var smokeTests = []string{"TestVisitLeavesJobAsItWas/4.3.0/notebook"}
 
-// slowSmokeTests are those that -slow adds. Together they take each release through a failover.
-var slowSmokeTests = []string{
+// ciTests are those that tier ci adds. Together they take each release through a failover.
+var ciTests = []string{
 	"TestMatrix_B013_B101_B121_B134/3.5.10/masters-raftmaster_worker-spark",
 	"TestMatrix_B013_B101_B121_B134/4.3.0/masters-raftmaster_worker-spark",
 	"TestMatrix_B013_B101_B121_B134/4.3.0/masters-raftmaster_worker-raftmaster",
@@ -83,20 +80,17 @@ var slowSmokeTests = []string{
 	"TestVisitLeavesJobAsItWas/4.3.0/task-cpus",
 }
 
-// selectTest skips a test that starts Spark if the flags do not select it, and otherwise runs it in parallel.
+// selectTest skips a test that starts Spark unless its tier runs, and otherwise runs it in parallel.
 func selectTest(t *testing.T) {
 	t.Helper()
-	if testing.Short() {
-		t.Skip("LEFT OUT under -short: this test starts real Spark")
-	}
-	selected := smokeTests
-	if *slowFlag {
-		selected = slices.Concat(smokeTests, slowSmokeTests)
-	}
-	all := *fullFlag || *longFlag || *allFlag
 	within := func(name string) bool { return strings.HasPrefix(name+"/", t.Name()+"/") }
-	if !all && !slices.ContainsFunc(selected, within) {
-		t.Skip("LEFT OUT: -slow runs more smoke tests, and -full every ordinary test")
+	switch {
+	case slices.ContainsFunc(smokeTests, within):
+		tier.Need(t, tier.Smoke)
+	case slices.ContainsFunc(ciTests, within):
+		tier.Need(t, tier.CI)
+	default:
+		tier.Need(t, tier.Full)
 	}
 	if *workersFlag != firstReleaseWorkers { // defaultWorkers sets a global variable for those
 		t.Parallel()
@@ -115,25 +109,18 @@ func forReleases(t *testing.T, test func(t *testing.T, spark Spark)) {
 	}
 }
 
-// forNewest is like forReleases for behaviour that hardly depends on the release. Older releases run only with -long.
+// forNewest is like forReleases for behaviour that hardly depends on the release. Older releases need tier long.
 func forNewest(t *testing.T, test func(t *testing.T, spark Spark)) {
 	t.Helper()
 	selectTest(t)
 	list := releases()
 	for i, release := range list {
 		t.Run(release, func(t *testing.T) {
-			if i < len(list)-1 && !*longFlag {
-				t.Skip("LEFT OUT without -long: this test runs with the newest release only")
+			if i < len(list)-1 {
+				tier.Need(t, tier.Long)
 			}
 			test(t, install(t, release))
 		})
-	}
-}
-
-func skipUnlessLong(t *testing.T) {
-	t.Helper()
-	if !*longFlag {
-		t.Skip("LEFT OUT without -long: this test takes minutes")
 	}
 }
 

@@ -10,6 +10,9 @@ import (
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
+
+	"raftmaster/cluster/testing/capability"
+	"raftmaster/cluster/testing/tier"
 )
 
 // allReleases are the newest release of each supported Spark line, and the Scala 2.13 builds of Spark 3.
@@ -17,30 +20,27 @@ const allReleases = "3.1.3 3.3.4 3.4.4 3.5.10 4.0.5 4.1.4 4.2.1 4.3.0 3.3.4-scal
 
 func skipUnlessAll(t *testing.T) {
 	t.Helper()
-	if !strings.HasPrefix(t.Name(), "TestEachRelease") && !strings.HasPrefix(t.Name(), "TestAllReleases") {
-		t.Fatal("scripts/test --all-releases would never run this test: begin its name with TestEachRelease or " +
-			"TestAllReleases")
-	}
+	tier.Need(t, tier.Long)
 	selectTest(t)
-	if !*allFlag {
-		t.Skip("LEFT OUT without -all-releases: this test runs every supported line of Spark")
-	}
 	needSeveralMasters(t)
 }
 
-// everyRelease returns the releases for -all-releases, or those in RAFTMASTER_SPARK_RELEASES.
+// everyRelease returns those of allReleases that this machine can run, or those in RAFTMASTER_SPARK_RELEASES.
 func everyRelease(t *testing.T) []string {
 	t.Helper()
 	if list := releasesFromEnv(); len(list) > 0 {
 		return list
 	}
 	all := strings.Fields(allReleases)
+	if capability.Required() {
+		return all
+	}
 	if !haveMaven() {
-		t.Logf("LEFT OUT: Spark 3 for Scala 2.13: %v", ErrNoMaven)
+		t.Logf("LEFT OUT of the releases: Spark 3 for Scala 2.13: %v", ErrNoMaven)
 		all = slices.DeleteFunc(all, func(release string) bool { return strings.HasSuffix(release, scala213) })
 	}
 	if _, err := java11Home(); err != nil {
-		t.Logf("LEFT OUT: Spark 3.1: %v", err)
+		t.Logf("LEFT OUT of the releases: Spark 3.1: %v", err)
 		all = slices.DeleteFunc(all, func(release string) bool { return release < "3.3" })
 	}
 	return all
@@ -126,7 +126,7 @@ func TestEachReleaseReplacesALostExecutor(t *testing.T) {
 func TestAllReleasesExcludeSpark30(t *testing.T) {
 	skipUnlessAll(t)
 	if _, err := java11Home(); err != nil {
-		t.Skipf("LEFT OUT: %v", err)
+		capability.Missing(t, "%v", err)
 	}
 	spark, newer := install(t, "3.0.3"), install(t, "3.1.3")
 	needCompiler(t, newer)

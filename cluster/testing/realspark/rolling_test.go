@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/ops/drill"
+	"raftmaster/cluster/testing/tier"
 )
 
 var (
@@ -24,14 +25,14 @@ var (
 		"directory for the report of the random drills; by default none is written")
 )
 
-// Rounds without and with -long.
+// Rounds in the tiers full and long.
 const (
 	ciRestartRounds, longRestartRounds = 3, 20
 	ciDrills, longDrills               = 5, 100
 )
 
 func rounds(ci, long int) int {
-	if *longFlag {
+	if tier.Includes(tier.Long) {
 		return long
 	}
 	return ci
