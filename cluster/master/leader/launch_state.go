@@ -74,72 +74,94 @@ const (
 	actionExclude                   // end it, and keep its like off the worker, which cannot decode the launch
 )
 
-// nextLaunchState returns the state of a launch after a piece of evidence, and what to do about it.
+// nextLaunchState returns the state of a launch after a piece of evidence, and what to do about it. The switches have
+// no default, so that a new state or kind of evidence gets no meaning by accident. The linter demands its case.
 func nextLaunchState(kind processKind, s launchState, e evidence) (launchState, launchAction) {
 	switch e {
-	case evidenceRunning, evidenceStarting:
-		return afterPresence(s, e)
-	case evidenceTimeout, evidenceTimeoutAway:
-		return afterTimeout(kind, s, e)
-	default:
-		return afterAbsence(kind, s, e)
-	}
-}
-
-func afterPresence(s launchState, e evidence) (launchState, launchAction) {
-	switch {
-	case s == launchUntracked || s == launchUnsent:
-		return s, actionNone
-	case s == launchInFlight || s == launchExpired:
-		return launchUntracked, actionStopTimer
-	case s == launchOverdue && e == evidenceStarting: // It is just slow to start.
-		return launchSent, actionRestartTimer
-	default:
-		return launchConfirmed, actionStopTimer
-	}
-}
-
-func afterTimeout(kind processKind, s launchState, e evidence) (launchState, launchAction) {
-	switch {
-	case e == evidenceTimeoutAway && kind == kindExecutor:
-		return s, actionWithdraw
-	case !s.pending():
-		return s, actionNone
-	case s == launchInFlight:
-		return launchExpired, actionAskAnew
-	case e == evidenceTimeoutAway: // An undated report from a blocked worker may be older than the launch.
-		return s, actionAskAndWait
-	default: // The process or the network may just be slow. If the worker could decode the launch, it lists it.
-		return launchOverdue, actionAsk
-	}
-}
-
-func afterAbsence(kind processKind, s launchState, e evidence) (launchState, launchAction) {
-	switch {
-	case s == launchUnsent:
-		return s, actionWithdraw
-	case e == evidenceTooEarly:
-		return s, actionNone
-	case e == evidenceUndelivered:
+	case evidenceRunning:
+		return afterPresence(s)
+	case evidenceStarting:
+		if s == launchOverdue { // It is just slow to start.
+			return launchSent, actionRestartTimer
+		}
+		return afterPresence(s)
+	case evidenceTimeout:
+		return afterTimeout(s)
+	case evidenceTimeoutAway:
+		if kind == kindExecutor {
+			return s, actionWithdraw
+		}
+		if s == launchSent { // An undated report from a blocked worker may be older than the launch.
+			return s, actionAskAndWait
+		}
+		return afterTimeout(s)
+	case evidenceTooEarly:
+		if s == launchUnsent {
+			return s, actionWithdraw
+		}
+	case evidenceUndelivered:
 		return afterUndelivered(kind, s)
-	case e == evidenceIgnored && s == launchOverdue:
-		return s, actionExclude
-	default:
+	case evidenceAbsent:
+		return afterAbsence(s)
+	case evidenceIgnored:
+		if s == launchOverdue {
+			return s, actionExclude
+		}
+		return afterAbsence(s)
+	}
+	return s, actionNone
+}
+
+func afterPresence(s launchState) (launchState, launchAction) {
+	switch s {
+	case launchSent, launchOverdue, launchConfirmed:
+		return launchConfirmed, actionStopTimer
+	case launchInFlight, launchExpired:
+		return launchUntracked, actionStopTimer
+	case launchUntracked, launchUnsent:
+	}
+	return s, actionNone
+}
+
+func afterTimeout(s launchState) (launchState, launchAction) {
+	switch s {
+	case launchSent: // The process or the network may just be slow. If the worker could decode the launch, it lists it.
+		return launchOverdue, actionAsk
+	case launchInFlight:
+		return launchExpired, actionAskAnew
+	case launchUntracked, launchUnsent, launchOverdue, launchConfirmed, launchExpired:
+	}
+	return s, actionNone
+}
+
+func afterAbsence(s launchState) (launchState, launchAction) {
+	switch s {
+	case launchUnsent:
+		return s, actionWithdraw
+	case launchUntracked, launchSent, launchOverdue, launchConfirmed, launchInFlight, launchExpired:
 		return s, actionEnd
 	}
+	return s, actionNone
 }
 
 func afterUndelivered(kind processKind, s launchState) (launchState, launchAction) {
-	switch {
-	case kind == kindExecutor && s == launchUntracked: // Should the launch arrive after all, the executor is killed.
-		return s, actionEnd
-	case kind == kindExecutor || s == launchInFlight: // The timer is running.
-		return s, actionNone
-	case s == launchExpired:
-		return s, actionEnd
-	default:
-		// The launch may arrive for as long as its sender's kernel retransmits it. The wait starts now, because a
-		// worker that was paused until this report may not have read its other connections yet.
-		return launchInFlight, actionAwaitArrival
+	switch s {
+	case launchUnsent:
+		return s, actionWithdraw
+	case launchUntracked, launchSent, launchOverdue, launchConfirmed:
+		if kind == kindDriver {
+			// The launch may arrive for as long as its sender's kernel retransmits it. The wait starts now, because a
+			// worker that was paused until this report may not have read its other connections yet.
+			return launchInFlight, actionAwaitArrival
+		}
+		if s == launchUntracked { // Should the launch arrive after all, the executor is killed.
+			return s, actionEnd
+		}
+	case launchExpired:
+		if kind == kindDriver {
+			return s, actionEnd
+		}
+	case launchInFlight: // The timer is running.
 	}
+	return s, actionNone
 }
