@@ -32,7 +32,7 @@ func (t *tx) registerApplication(c RegisterApplication) (any, error) {
 		result.Outcome = AppReplaced
 		result.OldAppID = oldID
 	}
-	a := t.newApplication(c, profile)
+	a := newApplication(c, profile)
 	if err := t.nameApplication(a, c); err != nil {
 		return nil, invalid(c, "%w", err)
 	}
@@ -127,7 +127,7 @@ func (t *tx) nameApplication(a *Application, c RegisterApplication) error {
 	return nil
 }
 
-func (t *tx) newApplication(c RegisterApplication, profile Profile) *Application {
+func newApplication(c RegisterApplication, profile Profile) *Application {
 	target := UnlimitedExecutors
 	if c.InitialExecutorLimit != nil {
 		target = max(*c.InitialExecutorLimit, 0)
@@ -139,15 +139,12 @@ func (t *tx) newApplication(c RegisterApplication, profile Profile) *Application
 	if c.MaxCores != nil {
 		requested = max(*c.MaxCores, 0)
 	}
-	return &Application{
-		Name: c.Name, User: c.User, UIURL: c.UIURL, Source: c.Source,
-		Submitter: c.Submitter, NeverReclaim: c.NeverReclaim,
-		Driver: c.Driver, StartMillis: t.meta.NowMillis, SubmitStamp: c.Stamp,
-		InitialExecutors: c.InitialExecutorLimit, MaxCores: c.MaxCores,
-		RequestedCores: min(requested, UnlimitedCores), WireVersions: c.WireVersions, Payload: c.Payload,
-		PayloadSum: payloadSum(c.Payload),
-		Profiles:   []ProfileState{{Profile: profile, Target: min(target, UnlimitedExecutors)}},
-	}
+	c.DefaultProfile = profile
+	a := c.application()
+	a.Profiles[0].Target = min(target, UnlimitedExecutors)
+	a.RequestedCores = min(requested, UnlimitedCores)
+	a.PayloadSum = payloadSum(c.Payload)
+	return a
 }
 
 func (t *tx) finishApplicationCommand(c FinishApplication) (any, error) {

@@ -35,25 +35,10 @@ func newDriver(c SubmitDriver) (*Driver, error) {
 	if err := checkSubmission(c); err != nil {
 		return nil, err
 	}
-	return &Driver{
-		SubmittedAtMillis: c.NowMillis,
-		SubmitStamp:       c.Stamp,
-		IDPattern:         c.IDPattern,
-		Cores:             c.Cores,
-		MemoryMB:          c.MemoryMB,
-		Supervise:         c.Supervise,
-		ResourceReqs:      reqs,
-		Name:              c.Name,
-		User:              c.User,
-		MainClass:         c.MainClass,
-		JarURL:            c.JarURL,
-		WireVersions:      c.WireVersions,
-		Release:           c.Release,
-		Client:            c.Client,
-		Source:            c.Source,
-		Payload:           c.Payload,
-		PayloadSum:        payloadSum(c.Payload),
-	}, nil
+	c.ResourceReqs = reqs
+	d := c.driver()
+	d.PayloadSum = payloadSum(c.Payload)
+	return d, nil
 }
 
 func checkSubmission(c SubmitDriver) error {

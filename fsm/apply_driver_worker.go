@@ -69,28 +69,10 @@ func (t *tx) driverMetFault(d *Driver, c DriverChanged) {
 
 // successor returns the next attempt of a driver, which has no id yet.
 func (t *tx) successor(d *Driver) *Driver {
-	next := &Driver{
-		SubmittedAtMillis: t.meta.NowMillis,
-		SubmitStamp:       t.meta.Stamp,
-		Supervise:         d.Supervise,
-		IDPattern:         d.IDPattern,
-		Cores:             d.Cores,
-		MemoryMB:          d.MemoryMB,
-		ResourceReqs:      d.ResourceReqs,
-		Name:              d.Name,
-		User:              d.User,
-		MainClass:         d.MainClass,
-		JarURL:            d.JarURL,
-		WireVersions:      d.WireVersions,
-		Release:           d.Release,
-		Payload:           d.Payload,
-		PayloadSum:        d.PayloadSum,
-		Client:            d.Client,
-		Source:            d.Source,
-		Origin:            d.Origin,
-		Predecessor:       d.ID,
-		Attempt:           d.Attempt + 1,
-	}
+	next := d.resubmitted(t.meta)
+	next.Predecessor = d.ID
+	next.Attempt = d.Attempt + 1
+	next.Origin = d.Origin
 	if next.Origin == "" {
 		next.Origin = d.ID
 	}

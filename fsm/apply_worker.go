@@ -82,27 +82,17 @@ func (t *tx) dropDeadPredecessors(c RegisterWorker) {
 }
 
 func (t *tx) freshWorker(c RegisterWorker, state WorkerState) *Worker {
-	return &Worker{ID: c.ID, Host: c.Host, Port: c.Port, Address: c.Address, Cores: c.Cores, MemoryMB: c.MemoryMB,
-		Resources: c.Resources, WebUIURL: c.WebUIURL, State: state, WireVersions: c.WireVersions,
-		RegisteredAtMillis: t.meta.NowMillis, Draining: t.tables.isDrained(c.Address.Host), Source: c.Source}
+	w := &Worker{State: state, RegisteredAtMillis: t.meta.NowMillis, Draining: t.tables.isDrained(c.Address.Host)}
+	c.copyTo(w)
+	return w
 }
 
 // refreshWorker updates a live worker that registers again; its executors and drivers stay. Spark keeps the stale entry
 // instead (B-012, G-05).
 func (t *tx) refreshWorker(c RegisterWorker) {
 	w := t.editWorker(c.ID)
-	w.Host = c.Host
-	w.Port = c.Port
-	w.Address = c.Address
+	c.copyTo(w)
 	w.Draining = t.tables.isDrained(c.Address.Host)
-	w.Cores = c.Cores
-	w.MemoryMB = c.MemoryMB
-	w.Resources = c.Resources
-	w.WebUIURL = c.WebUIURL
-	w.Source = c.Source
-	if c.WireVersions != 0 {
-		w.WireVersions = c.WireVersions
-	}
 	t.clearFault(c.ID) // a raftmaster worker announces its repair this way
 }
 

@@ -94,6 +94,14 @@
 //     testdata/commands/vV. The test fails if step 1 or 2 is missing.
 //  5. Set the field in the command's generator in fsmtest. Otherwise the property tests never apply it.
 //
+// To store a new field of RegisterWorker, RegisterApplication or SubmitDriver, also:
+//
+//  1. Add an omitempty field to the record, and copy it in registration.go. A worker that registers again is compared
+//     and updated through that copy. A repeated application or driver is recognized by its payload and keeps the field.
+//  2. Limit a text or list in checkWorker, checkApplication or checkSubmission. Count it in the record's HeapBytes and,
+//     if it belongs to an application or a resource, in weight.go.
+//  3. Run go test ./fsm ./cluster/master/leader -run RegistrationFields, which names each function that lacks it.
+//
 // To add a command:
 //
 //  1. Define a struct that embeds Meta, and its apply function: validate first, then edit. In command_type.go, give it

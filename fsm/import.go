@@ -154,7 +154,7 @@ func (t *tx) importApplication(c ImportedApplication) error {
 		return err
 	}
 	t.meta = c.Meta
-	a := t.newApplication(c.RegisterApplication, profile)
+	a := newApplication(c.RegisterApplication, profile)
 	a.ID = c.ID
 	a.Number = importNumber(&t.editGlobals().NextAppNumber, c.ID)
 	a.Confirmed = true

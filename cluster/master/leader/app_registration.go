@@ -245,9 +245,5 @@ func appGrowth(cmd *fsm.RegisterApplication) int {
 	if cmd.KeepID {
 		return 0
 	}
-	entry := fsm.Application{
-		Name: cmd.Name, User: cmd.User, Submitter: cmd.Submitter, UIURL: cmd.UIURL, Driver: cmd.Driver,
-		Payload: cmd.Payload, Profiles: []fsm.ProfileState{{Profile: cmd.DefaultProfile}},
-	}
-	return entry.HeapBytes()
+	return cmd.HeapBytes()
 }

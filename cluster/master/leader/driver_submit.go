@@ -104,11 +104,7 @@ func (c *Core) SubmitDriver(req DriverRequest, done func(DriverSubmission, error
 }
 
 func (r *driverRegistry) commit(cmd fsm.SubmitDriver, done func(DriverSubmission, error)) {
-	entry := fsm.Driver{
-		Name: cmd.Name, User: cmd.User, MainClass: cmd.MainClass, JarURL: cmd.JarURL,
-		ResourceReqs: cmd.ResourceReqs, Payload: cmd.Payload,
-	}
-	held, err := r.budget.reserve(cmd.Source, entry.HeapBytes())
+	held, err := r.budget.reserve(cmd.Source, cmd.HeapBytes())
 	if err != nil {
 		r.log.WarnThrottled("driver submission refused", "error", err)
 		done(refusedSubmission(err), nil)

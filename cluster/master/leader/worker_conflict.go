@@ -1,10 +1,8 @@
 package leader
 
 import (
-	"cmp"
 	"fmt"
 	"regexp"
-	"slices"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -96,7 +94,7 @@ func (r *workerRegistry) resolveRepetition(reg *workerRegistration, known *fsm.W
 		if !r.net.connected(reg.addr) {
 			return
 		}
-	case !reg.sameOffer(known) && (v == claimGranted || lostOwnConnection):
+	case (v == claimGranted || lostOwnConnection) && !r.command(reg).SameOffer(known):
 		r.commit(reg, nil) // It has restarted under a fixed ID.
 		return
 	case known.Fault != nil && v == claimGranted:
@@ -114,18 +112,6 @@ func (r *workerRegistry) resolveRepetition(reg *workerRegistration, known *fsm.W
 		}
 	}
 	r.acceptAgain(reg)
-}
-
-func (reg *workerRegistration) sameOffer(w *fsm.Worker) bool {
-	sameLocation := w.Host == reg.Host && w.Port == int(reg.Port) && w.WebUIURL == reg.WorkerWebUIURL
-	sameSize := w.Cores == int(reg.Cores) && w.MemoryMB == int(reg.Memory)
-	// The state keeps resources sorted by name and their addresses sorted as text.
-	offered := toFSMResources(reg.Resources)
-	slices.SortFunc(offered, func(a, b fsm.Resource) int { return cmp.Compare(a.Name, b.Name) })
-	sameResources := slices.EqualFunc(w.Resources, offered, func(have, offer fsm.Resource) bool {
-		return have.Name == offer.Name && slices.Equal(have.Addresses, slices.Sorted(slices.Values(offer.Addresses)))
-	})
-	return sameLocation && sameSize && sameResources
 }
 
 // acceptAgain responds to a worker that is registered already, unless a copy of this registration has just been

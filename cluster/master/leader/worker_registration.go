@@ -82,9 +82,8 @@ func validateWorker(m *sparkmsg.RegisterWorker) (sparkmsg.Address, error) {
 // commit proposes the registration, and responds when it has been applied. replaced is the worker that has to give up
 // the address, or nil.
 func (r *workerRegistry) commit(reg *workerRegistration, replaced *fsm.Worker) {
-	cmd := workerCommand(reg.RegisterWorker, reg.addr, reg.src.versions)
+	cmd := r.command(reg)
 	cmd.Meta = r.raft.meta()
-	cmd.Source = reg.src.conn.RemoteHost()
 	held, err := r.budget.reserve(cmd.Source, workerGrowth(r.view(), &cmd))
 	if err != nil {
 		r.reject(reg, err.Error())
@@ -165,7 +164,14 @@ func (r *workerRegistry) reject(reg *workerRegistration, reason string) {
 	r.net.sendIfLeader(reg.src, endpointWorker, &sparkmsg.RegisterWorkerFailed{Message: reason})
 }
 
-// workerCommand returns the command for a registration, without a Meta.
+// command returns the command for a registration, without a Meta.
+func (r *workerRegistry) command(reg *workerRegistration) fsm.RegisterWorker {
+	cmd := workerCommand(reg.RegisterWorker, reg.addr, reg.src.versions)
+	cmd.Source = reg.src.conn.RemoteHost()
+	return cmd
+}
+
+// workerCommand converts a registration, or a worker that is imported from Spark's master.
 func workerCommand(
 	m *sparkmsg.RegisterWorker, addr sparkmsg.Address, versions sparkmsg.WireVersionSet,
 ) fsm.RegisterWorker {
@@ -178,10 +184,7 @@ func workerCommand(
 
 // workerGrowth returns the bytes that a registration adds to its source's quota of the state.
 func workerGrowth(view stateView, cmd *fsm.RegisterWorker) int {
-	entry := fsm.Worker{
-		ID: cmd.ID, Host: cmd.Host, Address: cmd.Address, WebUIURL: cmd.WebUIURL, Resources: cmd.Resources,
-	}
-	growth := entry.HeapBytes()
+	growth := cmd.HeapBytes()
 	if known := view.Worker(cmd.ID); known != nil && known.Source == cmd.Source {
 		growth -= known.HeapBytes()
 	}

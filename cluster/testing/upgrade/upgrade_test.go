@@ -54,8 +54,8 @@ var nextRelease = []realspark.Patch{
 	},
 	{
 		Dir:         "fsm",
-		Pattern:     `return &Worker{`,
-		Replacement: "$0 Zone: c.Zone,",
+		Pattern:     `func \(c RegisterWorker\) copyTo\(.*`,
+		Replacement: "$0\nw.Zone = c.Zone",
 	},
 }
 
