@@ -9,6 +9,7 @@ linters:
     - depguard
     - errcheck
     - errorlint
+    - exhaustive
     - govet
     - ineffassign
     - lll
@@ -215,6 +216,10 @@ linters:
           files: ["${base-path}/cluster/internal/**", "!$test", "!**/*test/*.go"]
           allow: [raftmaster/cluster/internal, raftmaster/cluster/security/redact]
           deny: *part
+    # A switch or map literal over one of our enumerations must list every constant, even if there is a default.
+    exhaustive:
+      check: [switch, mapliteral]
+      only-types: [^raftmaster/]
     lll:
       line-length: 120
   exclusions:
@@ -224,6 +229,11 @@ linters:
       # Test helpers often take a parameter that their current callers all set to the same value.
       - path: _test\.go
         linters: [unparam]
+      - path: _test\.go|^scripts/
+        linters: [exhaustive]
+      # AlarmCode and RefusalCode are long lists of codes, not states. ignore-types cannot override only-types.
+      - text: ': ((node\.)?Alarm|(raftnet\.)?Refused)[A-Z]'
+        linters: [exhaustive]
 
 formatters:
   enable:

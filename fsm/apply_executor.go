@@ -38,8 +38,9 @@ func (t *tx) endExecutor(e *Executor, end ending) {
 	case ExecutorParked:
 		a.ParkedCount--
 		w.ParkedCount--
-	default:
+	case ExecutorLaunching, ExecutorRunning:
 		a.drop(e)
+	case ExecutorKilled, ExecutorFailed, ExecutorLost, ExecutorExited: // Only a RemovedExecutor has these.
 	}
 	t.putRemoved(&RemovedExecutor{AppID: e.AppID, ID: e.ID, WorkerID: e.WorkerID, WorkerHost: w.Host,
 		WorkerWebUIURL: w.WebUIURL, ProfileID: e.ProfileID, Cores: e.Cores, MemoryMB: e.MemoryMB, State: end.state,

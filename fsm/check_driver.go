@@ -27,12 +27,13 @@ func (c *checker) drivers() error {
 		if err := c.driverChain(d); err != nil {
 			return err
 		}
-		switch {
-		case d.State.Finished():
+		switch d.State {
+		case DriverStateFinished, DriverStateRelaunching, DriverStateUnknown, DriverStateKilled, DriverStateFailed,
+			DriverStateError:
 			return c.completedDriver(d)
-		case d.State == DriverStateRunning:
+		case DriverStateRunning:
 			return c.runningDriver(d)
-		case d.State == DriverStateSubmitted:
+		case DriverStateSubmitted:
 			return c.waitingDriver(d)
 		}
 		return fmt.Errorf("driver %s is %s", d.ID, d.State)

@@ -33,8 +33,9 @@ func (p *pass) planDrivers() *driverPass {
 			p.wakeAt(d.NotBeforeMillis)
 		case HeldByMaxDrivers:
 			p.result.DriversOverLimit++
-		default:
+		case NotHeld:
 			dp.plan(d)
+		case HeldBySilence, HeldByBudget, HeldByTarget, HeldByMaxCores: // These hold only applications.
 		}
 		return !p.result.More
 	})

@@ -168,6 +168,7 @@ func (f *fleet) compare(a, b *planWorker) int {
 		return cmp.Or(cmp.Compare(a.memoryFree, b.memoryFree), strings.Compare(a.worker.ID, b.worker.ID))
 	case MemoryFreeDesc:
 		return cmp.Or(cmp.Compare(b.memoryFree, a.memoryFree), strings.Compare(b.worker.ID, a.worker.ID))
+	case WorkerID:
 	}
 	return strings.Compare(a.worker.ID, b.worker.ID)
 }

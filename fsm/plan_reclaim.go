@@ -60,7 +60,7 @@ func newReclaimer(s *sharePass) *reclaimer {
 	for _, t := range s.tenants {
 		least.add(t.size, min(t.executors, 1))
 	}
-	return &reclaimer{sharePass: s, sites: map[string]*site{}, candidates: map[reclaimRule][]*Worker{},
+	return &reclaimer{sharePass: s, sites: map[string]*site{}, candidates: make(map[reclaimRule][]*Worker),
 		roomForApplication: s.capacity.total.covers(least, coresAt)}
 }
 

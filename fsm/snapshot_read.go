@@ -182,6 +182,7 @@ func (s *snapshotReader) add(kind recordKind) error {
 		err = s.addDriver()
 	case kindDriverPayload:
 		err = s.addDriverPayload()
+	case kindTrailer: // The caller handles it.
 	default:
 		err = errors.New("unknown record kind: the snapshot is from a newer release")
 	}

@@ -58,12 +58,12 @@ func (t *Totals) countWorker(w *Worker, n int) {
 }
 
 func (t *Totals) countApp(a *Application, n int) {
-	switch {
-	case a.State.Finished():
+	switch a.State {
+	case AppFinished, AppFailed, AppKilled, AppUnknown:
 		t.AppsCompleted += n
-	case a.State == AppRunning:
+	case AppRunning:
 		t.AppsRunning += n
-	default:
+	case AppWaiting:
 		t.AppsWaiting += n
 	}
 }
@@ -78,6 +78,7 @@ func (t *Totals) countExecutor(s ExecutorState, n int) {
 		t.ExecutorsDecommissioned += n
 	case ExecutorParked:
 		t.ExecutorsParked += n
+	case ExecutorKilled, ExecutorFailed, ExecutorLost, ExecutorExited:
 	}
 }
 

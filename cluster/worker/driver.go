@@ -147,6 +147,7 @@ func (c *Core) driverEnded(d *driver, end DriverEnd) {
 		c.log.Info("Driver " + d.ID + " exited successfully")
 	case sparkmsg.DriverKilled:
 		c.log.Info("Driver " + d.ID + " was killed by user")
+	case sparkmsg.DriverSubmitted, sparkmsg.DriverRunning, sparkmsg.DriverRelaunching, sparkmsg.DriverUnknown:
 	}
 	d.process = nil
 	c.drivers = without(c.drivers, d)

@@ -98,6 +98,7 @@ func (c *Core) problems() (out []string) {
 		out = append(out, "Lost the connection to the master; waiting for a new one.")
 	case linkNone:
 		out = append(out, "Not registered with a master yet.")
+	case linkConnected:
 	}
 	if len(c.reports) > 0 && !c.master.connected() {
 		out = append(out, "Executor state updates are queued until a master is available.")

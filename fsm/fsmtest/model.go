@@ -94,6 +94,7 @@ func (m *model) usableWorkers(a *fsm.Application, p fsm.Profile, gate int) []*mo
 			return w.cores
 		case fsm.MemoryFreeDesc, fsm.MemoryFreeAsc:
 			return w.memory
+		case fsm.WorkerID:
 		}
 		return 0
 	}

@@ -119,7 +119,7 @@ func (a *App) executorUpdatedLocked(m *sparkmsg.ExecutorUpdated) {
 		e.reach(StepRunning)
 	case sparkmsg.ExecutorDecommissioned:
 		a.decommissionLocked(e)
-	default:
+	case sparkmsg.ExecutorKilled, sparkmsg.ExecutorFailed, sparkmsg.ExecutorLost, sparkmsg.ExecutorExited:
 		reason := m.State.String()
 		if m.Message != nil && *m.Message != "" {
 			reason += ": " + *m.Message

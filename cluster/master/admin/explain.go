@@ -307,6 +307,7 @@ func explainDriver(d *fsm.Driver, r *pendingRequest, workers *candidates) admina
 	case fsm.HeldByMaxDrivers:
 		return r.explained(adminapi.LimitMaxDrivers, "%s running, and spark.deploy.maxDrivers is %d",
 			english.Plural(running, "driver", ""), workers.params.MaxDrivers)
+	case fsm.NotHeld, fsm.HeldBySilence, fsm.HeldByBudget, fsm.HeldByTarget, fsm.HeldByMaxCores:
 	}
 	if workers.plan().placed[placedKey{id: d.ID}] {
 		return explainStart(r, workers)

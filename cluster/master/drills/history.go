@@ -108,6 +108,7 @@ var drillReasons = map[fsm.ReasonCode]string{
 	fsm.ReasonDisconnected: adminapi.DrillReasonDisconnected,
 	fsm.ReasonStopped:      adminapi.DrillReasonDisconnected,
 	fsm.ReasonTimeout:      adminapi.DrillReasonTimeout,
+	fsm.ReasonOther:        "",
 }
 
 func drillReason(cmd fsm.Command) string {
@@ -209,6 +210,7 @@ func finishCause(state fsm.AppState) string {
 		return adminapi.DrillCauseApp
 	case fsm.AppKilled:
 		return adminapi.DrillCauseOperator
+	case fsm.AppWaiting, fsm.AppRunning, fsm.AppFailed, fsm.AppUnknown:
 	}
 	return adminapi.DrillCauseMaster
 }

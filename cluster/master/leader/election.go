@@ -39,6 +39,7 @@ func (e Election) events(address string) []fsm.Event {
 	case CauseFailure:
 		elected.Reason = "failover after " + duration + ": " + e.Reason
 		elected.Failure = true
+	case CausePlanned:
 	}
 	return []fsm.Event{elected}
 }

@@ -121,6 +121,7 @@ func (r *workerRegistry) committed(reg *workerRegistration, res fsm.RegisterWork
 		return
 	case fsm.WorkerReplaced:
 		r.workers.drop(res.HolderID)
+	case fsm.WorkerRegistered, fsm.WorkerRevived:
 	}
 
 	// A new worker runs nothing and can take work at once. A revived one may still run executors that were written off.

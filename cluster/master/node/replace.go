@@ -65,6 +65,7 @@ func (n *Node) AdvanceReplacement(ctx context.Context) error {
 		return n.recordReplacement(ctx, replacementFinished, p.Address, "node "+p.NodeID+" is a voter")
 	case stepCancel:
 		return n.recordReplacement(ctx, replacementCanceled, p.Address, "the empty master is gone")
+	case stepNone:
 	}
 	return nil
 }

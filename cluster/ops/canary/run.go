@@ -177,7 +177,7 @@ func (r *run) progress(workerID, format string, args ...any) {
 // report summarizes the trials and checks for leftovers.
 func (r *run) report(ctx context.Context) *Report {
 	report := &Report{Leader: r.view.leaderURL, Apps: r.apps}
-	counts := map[Outcome]int{}
+	counts := make(map[Outcome]int)
 	var used []*adminapi.Worker
 	for _, t := range r.trials {
 		report.Workers = append(report.Workers, t.result)

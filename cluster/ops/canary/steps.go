@@ -15,7 +15,7 @@ import (
 // dumpTimeout limits a thread dump. A healthy executor responds within half a second.
 const dumpTimeout = 20 * time.Second
 
-var stepNames = map[app.Step]string{
+var stepNames = map[app.Step]string{ //nolint:exhaustive // stepName names the later steps
 	app.StepGranted:      StepGranted,
 	app.StepLaunching:    StepLaunching,
 	app.StepRunning:      StepRunning,

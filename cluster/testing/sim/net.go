@@ -174,7 +174,7 @@ func (n *network) dial(from *process, to sparkmsg.Address, timeout time.Duration
 			from.after(n.latency(), func() { done(nil, dialRefused) })
 		case dialUnreachable:
 			from.after(timeout, func() { done(nil, dialUnreachable) })
-		default:
+		case dialConnected:
 			local := n.connect(from, target)
 			from.after(n.latency(), func() { done(local, dialConnected) })
 		}

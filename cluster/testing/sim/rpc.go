@@ -330,6 +330,7 @@ func (r *rpc) Probe(to sparkmsg.Address, endpoint string, timeout time.Duration,
 		case dialUnreachable:
 			finish(nil, sparkrpc.ProbeUnreachable)
 			return
+		case dialConnected:
 		}
 		sock.onClose = func() { finish(nil, sparkrpc.ProbeUnreachable) }
 		sock.onPacket = func(p *packet) {
@@ -356,9 +357,10 @@ func (c *masterConn) receive(p *packet) {
 		c.complete(p)
 	case request:
 		c.handleRequest(p)
-	default:
+	case oneWay:
 		c.versions = c.versions.Narrow(p.versions)
 		c.r.m.core.OneWay(c, p.sender, p.endpoint, c.versions, p.msg)
+	case fin: // The socket handles it.
 	}
 }
 
