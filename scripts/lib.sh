@@ -89,33 +89,67 @@ need_java() {
     "Elsewhere:        unpack a JDK and set JAVA_HOME"
 }
 
-# install_spark RELEASE: installs PySpark into the cache if necessary, and sets SPARK_HOME and PYSPARK_PYTHON. The
-# virtual environment is built under a lock and a temporary name, so concurrent runs share one installation.
+# install_spark RELEASE: installs PySpark into the cache if it is missing or damaged, and sets SPARK_HOME and
+# PYSPARK_PYTHON. A release like 3.5.9-scala2.13 needs Maven. The Go tests call this through realspark.Install.
+#
+# The virtual environment is built under a lock and a temporary name, so concurrent runs share one installation and an
+# interrupted run leaves none. Use only its bin/python: the other scripts in it refer to the temporary name.
 install_spark() {
-  local release=$1 dir=$cache/spark-$1 temp lock
+  local release=$1 number=${1%-scala2.13} dir=$cache/spark-$1 temp=$cache/spark-$1.tmp.$$ lock
   mkdir -p "$cache"
-  exec {lock}>"$cache/spark-$release.lock"
+  exec {lock}>"$dir.lock"
   flock "$lock"
-  if ! spark_works "$dir" "$release"; then
+  if ! find_spark "$dir" "$release"; then
+    [[ $release == "$number" ]] || command -v mvn >/dev/null ||
+      die "Spark $release needs Maven." "Debian: apt-get install maven"
     info "installing PySpark $release into $dir (about 450 MB to fetch, once)"
     rm -rf "$dir".tmp.*
-    temp=$dir.tmp.$$
     python3 -m venv "$temp" || die "python3 -m venv failed." "Debian: apt-get install python3-venv"
-    "$temp/bin/python" -m pip install --quiet --disable-pip-version-check "pyspark==$release" ||
-      { rm -rf "$temp"; die "pip could not install pyspark==$release (is PyPI reachable?)"; }
+    "$temp/bin/python" -m pip install --quiet --disable-pip-version-check "pyspark==$number" ||
+      { rm -rf "$temp"; die "pip could not install pyspark==$number (is PyPI reachable?)"; }
+    [[ $release == "$number" ]] || use_scala_213 "$temp" "$number" ||
+      { rm -rf "$temp"; die "could not get the jars of Spark $release with Maven"; }
     rm -rf "$dir"
     mv "$temp" "$dir"
-    spark_works "$dir" "$release" || die "PySpark in $dir does not work after its installation"
+    find_spark "$dir" "$release" || die "PySpark in $dir does not work after its installation"
   fi
   exec {lock}>&-
-  PYSPARK_PYTHON=$dir/bin/python
-  SPARK_HOME=$("$PYSPARK_PYTHON" -I -c 'import os, pyspark; print(os.path.dirname(pyspark.__file__))')
-  export SPARK_HOME PYSPARK_PYTHON
+  export SPARK_HOME PYSPARK_PYTHON=$dir/bin/python
 }
 
-spark_works() {
-  [[ $("$1/bin/python" -I -c 'import pyspark; print(pyspark.__version__)' 2>/dev/null) == "$2" ]] || return 1
-  compgen -G "$1/lib/python*/site-packages/pyspark/jars/spark-core_*-$2.jar" >/dev/null
+# find_spark DIRECTORY RELEASE: sets SPARK_HOME, and fails unless the virtual environment has a usable copy of the
+# release. It does not import the package: old releases fail to load on current Python, but their JVM side works.
+find_spark() {
+  local number=${2%-scala2.13} scala='*' found
+  [[ $2 == "$number" ]] || scala=2.13
+  found=$("$1/bin/python" -I -c 'import importlib.util, os, runpy
+home = os.path.dirname(importlib.util.find_spec("pyspark").origin)
+print(runpy.run_path(home + "/version.py")["__version__"], home, sep="\n")' 2>/dev/null) || return 1
+  SPARK_HOME=${found#*$'\n'}
+  [[ ${found%%$'\n'*} == "$number" && -f $SPARK_HOME/bin/spark-class ]] &&
+    compgen -G "$SPARK_HOME/jars/spark-core_$scala-$number.jar" >/dev/null
+}
+
+# use_scala_213 DIRECTORY RELEASE: replaces the Scala 2.12 jars of a Spark 3 installation, because PyPI has no builds
+# for 2.13. It fetches only spark-core and its dependencies; the tests need no other module.
+use_scala_213() {
+  local spark="<groupId>org.apache.spark</groupId><version>$2</version>"
+  find_spark "$1" "$2" || return
+  cat >"$1/pom.xml" <<POM
+<project>
+<modelVersion>4.0.0</modelVersion>
+<groupId>raftmaster</groupId><artifactId>spark-jars</artifactId><version>1</version><packaging>pom</packaging>
+<dependencyManagement><dependencies>
+<dependency>$spark<artifactId>spark-parent_2.13</artifactId><type>pom</type><scope>import</scope></dependency>
+</dependencies></dependencyManagement>
+<dependencies><dependency>$spark<artifactId>spark-core_2.13</artifactId></dependency></dependencies>
+</project>
+POM
+  mvn -B -q -f "$1/pom.xml" org.apache.maven.plugins:maven-dependency-plugin:3.8.1:copy-dependencies \
+    -DincludeScope=runtime -DoutputDirectory="$1/maven" || return
+  rm -f "$SPARK_HOME"/jars/{*_2.12-*,scala-*}.jar
+  mv "$1"/maven/{*_2.13-*,scala-[lr]*}.jar "$SPARK_HOME/jars/" || return # scala-library, scala-reflect
+  rm -r "$1/maven" "$1/pom.xml"
 }
 
 # release_version VERSION: prints the version without a leading v. It accepts those semantic versions that can also be

@@ -1,6 +1,7 @@
 package realspark
 
 import (
+	"context"
 	"errors"
 	"fmt"
 	"os"
@@ -11,6 +12,7 @@ import (
 	"testing"
 	"time"
 
+	"github.com/gofrs/flock"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -67,9 +69,10 @@ func installAirflow(t *testing.T) string {
 	cache, err := CacheDir()
 	require.NoError(t, err)
 	dir := filepath.Join(cache, "airflow-"+airflowVersion+"-"+airflowProviderVersion)
-	unlock, err := lockFile(t.Context(), dir+".lock")
+	lock := flock.New(dir + ".lock")
+	_, err = lock.TryLockContext(t.Context(), 200*time.Millisecond)
 	require.NoError(t, err)
-	defer unlock()
+	defer lock.Close()
 	if _, err := os.Stat(dir); isMissing(err) {
 		temp := dir + ".tmp"
 		err := runQuiet(t.Context(), "python3", "-m", "venv", "--clear", temp)
@@ -83,6 +86,14 @@ func installAirflow(t *testing.T) string {
 		require.NoError(t, err)
 	}
 	return filepath.Join(dir, "bin", "python")
+}
+
+func runQuiet(ctx context.Context, name string, args ...string) error {
+	cmd := exec.CommandContext(ctx, name, args...)
+	if out, err := cmd.CombinedOutput(); err != nil {
+		return fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, lastLines(string(out), 20))
+	}
+	return nil
 }
 
 // airflowGuide returns the guide's code block in the given language, with the given pairs of strings replaced.

@@ -1,18 +1,19 @@
 package realspark
 
 import (
+	"cmp"
 	"context"
 	"errors"
 	"fmt"
+	"io"
 	"io/fs"
 	"os"
 	"os/exec"
 	"path/filepath"
 	"regexp"
+	"runtime"
 	"strings"
-	"time"
-
-	"github.com/gofrs/flock"
+	"syscall"
 )
 
 // CacheEnv names the environment variable that moves the Spark installations
@@ -40,139 +41,46 @@ func CacheDir() (string, error) {
 	return filepath.Join(home, ".cache", "raftmaster"), nil
 }
 
-// Install returns the given Spark release, installing it from PyPI into a virtual environment if it is not cached.
+// installScript calls install_spark of the library $1 for the release $2. SIGTERM ends the whole process group, which
+// includes pip. The call runs in the background, because bash delays a trap until a foreground command has exited.
+const installScript = `set -euo pipefail
+source "$1"
+trap 'kill -KILL 0' TERM
+{ install_spark "$2" >&2; printf '%s\n%s' "$SPARK_HOME" "$PYSPARK_PYTHON"; } &
+wait $!`
+
+// Install returns the given Spark release, which scripts/lib.sh installs from PyPI if it is not cached.
 // Concurrent callers wait for one installation. A damaged or incomplete installation is replaced.
 func Install(ctx context.Context, release string, logf func(string, ...any)) (Spark, error) {
 	if !releasePattern.MatchString(release) {
 		return Spark{}, fmt.Errorf("spark release %q is not of the form 1.2.3 or 3.2.1-scala2.13", release)
 	}
-	cache, err := CacheDir()
+	root, err := ModuleRoot()
 	if err != nil {
 		return Spark{}, err
 	}
-	if err := os.MkdirAll(cache, 0o755); err != nil {
-		return Spark{}, fmt.Errorf("cache of Spark installations: %w", err)
-	}
-	unlock, err := lockFile(ctx, filepath.Join(cache, "spark-"+release+".lock"))
+	var output strings.Builder
+	cmd := exec.CommandContext(ctx, "bash", "-c", installScript, "bash", filepath.Join(root, "scripts/lib.sh"), release)
+	cmd.Stderr = io.MultiWriter(&output, logWriter(logf))
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true, Pdeathsig: syscall.SIGTERM}
+	cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
+	runtime.LockOSThread() // Pdeathsig is sent when the thread that started the process exits.
+	defer runtime.UnlockOSThread()
+	paths, err := cmd.Output()
 	if err != nil {
-		return Spark{}, err
+		err = cmp.Or(ctx.Err(), err)
+		return Spark{}, fmt.Errorf("install PySpark %s: %w\n%s", release, err, lastLines(output.String(), 20))
 	}
-	defer unlock()
-
-	dir := filepath.Join(cache, "spark-"+release)
-	spark, reason := inspect(ctx, dir, release)
-	if reason == nil {
-		return spark, nil
-	}
-	if strings.HasSuffix(release, scala213) && !haveMaven() {
-		return Spark{}, ErrNoMaven
-	}
-	if _, err := os.Lstat(dir); err == nil {
-		logf("replacing %s: %v", dir, reason)
-	}
-	logf("installing PySpark %s into %s (about 400 MB to fetch)", release, dir)
-	if err := create(ctx, dir, release); err != nil {
-		return Spark{}, fmt.Errorf("install PySpark %s: %w", release, err)
-	}
-	spark, err = inspect(ctx, dir, release)
-	if err != nil {
-		return Spark{}, fmt.Errorf("PySpark %s does not work after its installation: %w", release, err)
-	}
-	return spark, nil
-}
-
-// create makes the virtual environment under a temporary name and moves it into
-// place when it is complete, so that an interrupted run leaves nothing that
-// looks like an installation. Only `bin/python -m ...` is used afterwards: the
-// other scripts in a moved environment name its first path.
-func create(ctx context.Context, dir, release string) error {
-	leftovers, err := filepath.Glob(dir + ".tmp.*")
-	if err != nil {
-		return err
-	}
-	for _, old := range leftovers { // safe while the lock is held
-		if err := os.RemoveAll(old); err != nil {
-			return err
-		}
-	}
-	temp := fmt.Sprintf("%s.tmp.%d", dir, os.Getpid())
-	if err := runQuiet(ctx, "python3", "-m", "venv", temp); err != nil {
-		return fmt.Errorf("%w (Debian: apt-get install python3-venv)", err)
-	}
-	number, other := strings.CutSuffix(release, scala213)
-	python := filepath.Join(temp, "bin", "python")
-	err = runQuiet(ctx, python, "-m", "pip", "install", "--quiet", "--disable-pip-version-check", "pyspark=="+number)
-	if err == nil && other {
-		err = replaceScalaIn(ctx, temp, number)
-	}
-	if err != nil {
-		return errors.Join(err, os.RemoveAll(temp))
-	}
-	if err := os.RemoveAll(dir); err != nil {
-		return err
-	}
-	return os.Rename(temp, dir)
-}
-
-// replaceScalaIn converts a new installation to Scala 2.13.
-func replaceScalaIn(ctx context.Context, dir, number string) error {
-	spark, err := inspect(ctx, dir, number)
-	if err != nil {
-		return err
-	}
-	return replaceScala(ctx, filepath.Join(spark.Home, "jars"), number)
-}
-
-// inspect returns the installation in dir, or an error if it is not a usable copy of the release.
-func inspect(ctx context.Context, dir, release string) (Spark, error) {
-	if _, err := os.Stat(dir); err != nil {
-		return Spark{}, err
-	}
-	python := filepath.Join(dir, "bin", "python")
-	// The package is not imported, because old releases fail to load on current Python. Their JVM side still works.
-	const script = "import importlib.util, os, runpy; " +
-		"home = os.path.dirname(importlib.util.find_spec('pyspark').origin); " +
-		"print(runpy.run_path(home + '/version.py')['__version__']); print(home)"
-	out, err := exec.CommandContext(ctx, python, "-I", "-c", script).Output()
-	if err != nil {
-		return Spark{}, fmt.Errorf("find pyspark: %w", err)
-	}
-	number, other := strings.CutSuffix(release, scala213)
-	core := "spark-core_*-" + number + ".jar"
-	if other {
-		core = "spark-core_2.13-" + number + ".jar"
-	}
-	lines := strings.Fields(string(out))
-	if len(lines) != 2 || lines[0] != number {
-		return Spark{}, fmt.Errorf("found release %q, want %s", lines, release)
-	}
-	home := lines[1]
-	jars, err := filepath.Glob(filepath.Join(home, "jars", core))
-	if err != nil || len(jars) != 1 {
-		return Spark{}, fmt.Errorf("%s/jars holds no spark-core of %s", home, release)
-	}
-	if _, err := os.Stat(filepath.Join(home, "bin", "spark-class")); err != nil {
-		return Spark{}, err
-	}
+	home, python, _ := strings.Cut(string(paths), "\n")
 	return Spark{Release: release, Home: home, Python: python}, nil
 }
 
-func runQuiet(ctx context.Context, name string, args ...string) error {
-	cmd := exec.CommandContext(ctx, name, args...)
-	if out, err := cmd.CombinedOutput(); err != nil {
-		return fmt.Errorf("%s %s: %w\n%s", name, strings.Join(args, " "), err, lastLines(string(out), 20))
-	}
-	return nil
-}
+// logWriter logs each write as one message.
+type logWriter func(format string, args ...any)
 
-// lockFile creates and exclusively locks path, and returns a function that unlocks it. The kernel releases the lock if
-// the process dies.
-func lockFile(ctx context.Context, path string) (unlock func(), err error) {
-	lock := flock.New(path)
-	if _, err := lock.TryLockContext(ctx, 200*time.Millisecond); err != nil {
-		return nil, fmt.Errorf("lock %s: %w", path, err)
-	}
-	return func() { _ = lock.Unlock() }, nil // at the latest, the exit of the process releases it
+func (logf logWriter) Write(p []byte) (int, error) {
+	logf("%s", strings.TrimSpace(string(p)))
+	return len(p), nil
 }
 
 // JavaHome returns the home of the Java that Spark will run on: JAVA_HOME, else

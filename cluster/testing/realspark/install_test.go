@@ -1,6 +1,8 @@
 package realspark
 
 import (
+	"context"
+	"fmt"
 	"os"
 	"path/filepath"
 	"strings"
@@ -12,13 +14,14 @@ import (
 )
 
 // fakePython replaces python3 and the interpreters of its virtual environments. It supports "-m venv DIR", "-m pip
-// install pyspark==R" and the script that inspect runs, and logs each pip call.
+// install pyspark==R" and the script that find_spark runs, and logs each pip call.
 const fakePython = `#!/bin/sh
 case "$*" in
 "-m venv "*)
   mkdir -p "$3/bin" && cp "$0" "$3/bin/python" ;;
 "-m pip install "*)
   echo "$*" >> "$FAKE_PIP_LOG"
+  [ -z "$FAKE_PIP_HANGS" ] || { echo hanging; sleep infinity; }
   [ -z "$FAKE_PIP_FAILS" ] || { echo "no such release" >&2; exit 1; }
   for argument in "$@"; do release=${argument##*==}; done
   home=$(dirname "$0")/../pyspark
@@ -133,6 +136,27 @@ func TestFailedInstallCleansUp(t *testing.T) {
 	require.NoError(t, err)
 	require.Len(t, left, 1, "left behind")
 	assert.Equal(t, "spark-3.5.9.lock", filepath.Base(left[0]))
+}
+
+// A pip that survived would keep the lock, and the second installation would never start.
+func TestCanceledInstallStopsPip(t *testing.T) {
+	cache, _ := fakeCache(t)
+	t.Setenv("FAKE_PIP_HANGS", "1")
+	ctx, cancel := context.WithCancel(t.Context())
+	defer cancel()
+	_, err := Install(ctx, "3.5.9", func(format string, args ...any) {
+		if strings.HasSuffix(fmt.Sprintf(format, args...), "hanging") {
+			cancel()
+		}
+	})
+	require.ErrorIs(t, err, context.Canceled)
+
+	t.Setenv("FAKE_PIP_HANGS", "")
+	_, err = Install(t.Context(), "3.5.9", t.Logf)
+	require.NoError(t, err)
+	left, err := filepath.Glob(filepath.Join(cache, "*.tmp.*"))
+	require.NoError(t, err)
+	require.Empty(t, left, "remains of the canceled installation")
 }
 
 func TestInstallRejectsInvalidReleases(t *testing.T) {

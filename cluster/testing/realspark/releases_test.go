@@ -2,6 +2,7 @@ package realspark
 
 import (
 	"fmt"
+	"os/exec"
 	"slices"
 	"strings"
 	"syscall"
@@ -35,9 +36,9 @@ func everyRelease(t *testing.T) []string {
 	if capability.Required() {
 		return all
 	}
-	if !haveMaven() {
-		t.Logf("LEFT OUT of the releases: Spark 3 for Scala 2.13: %v", ErrNoMaven)
-		all = slices.DeleteFunc(all, func(release string) bool { return strings.HasSuffix(release, scala213) })
+	if _, err := exec.LookPath("mvn"); err != nil {
+		t.Logf("LEFT OUT of the releases: Spark 3 for Scala 2.13 needs Maven: %v", err)
+		all = slices.DeleteFunc(all, func(release string) bool { return strings.HasSuffix(release, "-scala2.13") })
 	}
 	if _, err := java11Home(); err != nil {
 		t.Logf("LEFT OUT of the releases: Spark 3.1: %v", err)
