@@ -10,7 +10,6 @@ import (
 
 	"raftmaster/cluster/ops/load"
 	"raftmaster/cluster/testing/realspark"
-	"raftmaster/scripts/benchmachine"
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/spark/sparkauth"
 )
@@ -20,21 +19,21 @@ const takeoverPoll = 10 * time.Millisecond
 
 // secure registers authenticated and encrypted workers and kills their leader. The workers know only that master, so
 // its successor dials each of them and performs a handshake.
-func secure(ctx context.Context, o options) (*Scale, error) {
-	out := &Scale{Workers: o.workers}
+func secure(ctx context.Context, o options, r *Report) error {
+	r.Scale.Workers = o.workers
 	auth := sparkauth.Config{Secret: rand.Text(), Engine: true, EngineVersion: 2, Cipher: sparkauth.GCM}
-	return out, realspark.WithTB("bench-secure", benchmachine.Logf, func(tb realspark.TB) (err error) {
-		c := realspark.NewCluster(tb, realspark.Options{Kind: realspark.KindRaft, ParentDir: o.dir, Conf: map[string]string{
-			"spark.authenticate":                     "true",
-			"spark.authenticate.secret":              auth.Secret,
-			"spark.network.crypto.enabled":           "true",
-			"spark.network.crypto.authEngineVersion": "2",
-			"spark.network.crypto.cipher":            string(auth.Cipher),
-			"spark.network.crypto.saslFallback":      "false",
-		}})
+	opts := realspark.Options{Kind: realspark.KindRaft, Conf: map[string]string{
+		"spark.authenticate":                     "true",
+		"spark.authenticate.secret":              auth.Secret,
+		"spark.network.crypto.enabled":           "true",
+		"spark.network.crypto.authEngineVersion": "2",
+		"spark.network.crypto.cipher":            string(auth.Cipher),
+		"spark.network.crypto.saslFallback":      "false",
+	}}
+	return withCluster(o, opts, func(c *realspark.Cluster) (err error) {
 		c.StartMasters()
-		s := &scaleRun{ctx: ctx, out: out, c: c}
-		out.Load, err = runLoad(ctx, c, load.Config{
+		s := &scaleRun{ctx: ctx, out: &r.Scale, c: c}
+		r.Scale.Load, err = runLoad(ctx, c, load.Config{
 			Workers: o.workers,
 			Auth:    auth,
 			Phases:  []load.Phase{load.PhaseWorkers},
@@ -58,7 +57,7 @@ func (s *scaleRun) killLeader() error {
 	if err := leader.Process().Signal(syscall.SIGKILL); err != nil {
 		return err
 	}
-	for ; time.Since(began) < restartTime && s.ctx.Err() == nil; time.Sleep(takeoverPoll) {
+	for ; time.Since(began) < timeout && s.ctx.Err() == nil; time.Sleep(takeoverPoll) {
 		for _, m := range standbys {
 			st, err := m.Status()
 			if err != nil || st.State != adminapi.StateAlive || st.Takeover != nil {
@@ -76,7 +75,7 @@ func (s *scaleRun) killLeader() error {
 }
 
 func (s *scaleRun) addPeakMemory(which string, leader *realspark.Master) error {
-	usage, err := benchmachine.UsageOf(leader.Process().PID())
+	usage, err := usageOf(leader.Process().PID())
 	if err == nil {
 		s.add(which+" leader's peak resident memory", usage.PeakMB*(1<<20)/1e6, "MB", "")
 	}

@@ -8,7 +8,6 @@ import (
 
 	"raftmaster/cluster/testing/realspark"
 	"raftmaster/cluster/testing/testpeer"
-	"raftmaster/scripts/benchmachine"
 	"raftmaster/transport/spark/frame"
 )
 
@@ -21,22 +20,22 @@ type Memory struct {
 
 // memoryWithFleet registers the workers at one master, lets them send heartbeats
 // for a minute, and reads RssAnon of the master's process once a second.
-func memoryWithFleet(ctx context.Context, opts options) (Memory, error) {
-	result := Memory{Workers: opts.fleet}
-	if err := benchmachine.RaiseFileLimit(4*opts.fleet + 200); err != nil {
+func memoryWithFleet(ctx context.Context, o options) (Memory, error) {
+	result := Memory{Workers: o.workers}
+	if err := raiseFileLimit(4*o.workers + 200); err != nil {
 		return result, err
 	}
-	err := realspark.WithTB("bench-memory", benchmachine.Logf, func(h realspark.TB) (err error) {
-		c := realspark.NewCluster(h, realspark.Options{Kind: realspark.KindRaft, Masters: 1})
+	err := withCluster(o, realspark.Options{Kind: realspark.KindRaft, Masters: 1}, func(c *realspark.Cluster) error {
 		leader := c.StartMasters()
-		result.IdleMB, err = rssAnonMB(leader.Process().PID())
+		idle, err := usageOf(leader.Process().PID())
 		if err != nil {
 			return err
 		}
+		result.IdleMB = idle.AnonMB
 		fleet, err := testpeer.NewFleet(testpeer.FleetConfig{
-			N: opts.fleet,
+			N: o.workers,
 			Worker: testpeer.WorkerConfig{Common: testpeer.Common{
-				Masters: []frame.Address{{Host: leader.Host, Port: 7077}}}},
+				Masters: []frame.Address{leader.RPCAddress()}}},
 			Net:  200 + os.Getpid()%50,
 			Ramp: 2 * time.Second,
 		})
@@ -44,34 +43,28 @@ func memoryWithFleet(ctx context.Context, opts options) (Memory, error) {
 			return err
 		}
 		defer fleet.Close()
-		if err := fleet.WaitRegistered(2 * time.Minute); err != nil {
+		if err := fleet.WaitRegistered(timeout); err != nil {
 			return err
 		}
 		state, err := leader.JSON()
 		if err != nil {
 			return err
 		}
-		if state.AliveWorkers != opts.fleet {
+		if state.AliveWorkers != o.workers {
 			return fmt.Errorf("the master lists %d ALIVE workers", state.AliveWorkers)
 		}
-		for range 60 {
-			select {
-			case <-ctx.Done():
-				return ctx.Err()
-			case <-time.After(time.Second):
-			}
-			now, err := rssAnonMB(leader.Process().PID())
+		seconds := 60
+		if o.quick {
+			seconds = 1
+		}
+		for range seconds {
+			now, err := usageAfter(ctx, leader.Process().PID(), time.Second)
 			if err != nil {
 				return err
 			}
-			result.RssAnonMB = max(result.RssAnonMB, now)
+			result.RssAnonMB = max(result.RssAnonMB, now.AnonMB)
 		}
 		return nil
 	})
 	return result, err
-}
-
-func rssAnonMB(pid int) (float64, error) {
-	usage, err := benchmachine.UsageOf(pid)
-	return usage.AnonMB, err
 }

@@ -2,21 +2,15 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
-	"slices"
 	"time"
 
 	"raftmaster/cluster/ops/load"
 	"raftmaster/cluster/testing/realspark"
-	"raftmaster/scripts/benchmachine"
 	"raftmaster/transport/adminapi"
-	"raftmaster/transport/wait"
 )
 
 const (
-	// onlyFinish is the value of --only that selects finishRates.
-	onlyFinish = "finish"
 	// baselineWorkers is the size of the cluster with which the large one is compared.
 	baselineWorkers = 100
 	// shortAppExecutors is the number of executors of each application that finishes.
@@ -24,29 +18,30 @@ const (
 )
 
 // finishRates measures the finished applications per second in a small and in a large cluster.
-func finishRates(ctx context.Context, o options) ([]ScaleFact, error) {
-	var facts []ScaleFact
-	for _, workers := range []int{baselineWorkers, o.scaleWorkers} {
+func finishRates(ctx context.Context, o options, report *Report) error {
+	out := &report.Scale
+	out.Workers = o.workers
+	for _, workers := range []int{baselineWorkers, o.workers} {
 		r, err := finishRate(ctx, o, workers)
 		if err != nil {
-			return facts, err
+			return err
 		}
 		name := fmt.Sprintf("%s, %d workers", r.Name, workers)
 		note := fmt.Sprintf("%d in %.1f s, of %d executors each", r.Count, r.Seconds, shortAppExecutors)
 		if r.Master != nil {
 			note += fmt.Sprintf("; leader: %.2f ms of CPU each", r.Master.EachMicros/1000)
 		}
-		facts = append(facts, ScaleFact{Name: name, Value: r.PerSecond, Unit: "1/s", Note: note})
+		out.Figures = append(out.Figures, ScaleFact{Name: name, Value: r.PerSecond, Unit: "1/s", Note: note})
 	}
-	facts[1].Floor = facts[0].Value / 2
-	return facts, nil
+	out.Figures[1].Floor = out.Figures[0].Value / 2
+	return nil
 }
 
 // finishRate runs short applications on a new cluster with the given number of workers.
 func finishRate(ctx context.Context, o options, workers int) (*load.Result, error) {
 	var report *load.Report
-	err := realspark.WithTB("bench-finish", benchmachine.Logf, func(tb realspark.TB) (err error) {
-		c := startMasters(tb, o, realspark.KindRaft, realspark.Spark{})
+	err := withCluster(o, realspark.Options{Kind: realspark.KindRaft}, func(c *realspark.Cluster) (err error) {
+		c.StartMasters()
 		report, err = runLoad(ctx, c, load.Config{
 			Workers:   workers,
 			Executors: shortAppExecutors,
@@ -59,7 +54,9 @@ func finishRate(ctx context.Context, o options, workers int) (*load.Result, erro
 				if p != load.PhaseWorkers {
 					return nil
 				}
-				return awaitReleases(ctx, c.WaitLeader())
+				// Reading their releases is the last cost of the workers' start.
+				hasRelease := func(w adminapi.Worker) bool { return w.SparkVersion != "" }
+				return awaitWorkers(ctx, c.WaitLeader(), time.Second, hasRelease)
 			},
 		})
 		return err
@@ -68,20 +65,4 @@ func finishRate(ctx context.Context, o options, workers int) (*load.Result, erro
 		return nil, err
 	}
 	return report.Find(load.FinishedApps), nil
-}
-
-// awaitReleases waits until the leader has read the release of every worker, which is the last cost of their start.
-func awaitReleases(ctx context.Context, leader *realspark.Master) error {
-	for began := time.Now(); ; {
-		workers, err := leader.Workers() // On a busy machine, so long a list can time out.
-		if err == nil && !slices.ContainsFunc(workers, func(w adminapi.Worker) bool { return w.SparkVersion == "" }) {
-			return nil
-		}
-		if time.Since(began) > restartTime {
-			return errors.Join(errors.New("the releases of some workers stayed unknown"), err)
-		}
-		if !wait.Sleep(ctx, time.Second) {
-			return ctx.Err()
-		}
-	}
 }

@@ -6,12 +6,10 @@ import (
 	"fmt"
 	"io"
 	"slices"
-	"text/tabwriter"
 	"time"
 
 	"raftmaster/cluster/ops/load"
 	"raftmaster/cluster/testing/realspark"
-	"raftmaster/scripts/benchmachine"
 )
 
 // metric is one measurement that is taken of both masters.
@@ -26,7 +24,7 @@ type metric struct {
 
 func perSecond(r *load.Result) float64 { return r.PerSecond }
 
-func median(r *load.Result) float64 {
+func latency(r *load.Result) float64 {
 	if r.LatencyMS == nil {
 		return 0
 	}
@@ -60,7 +58,7 @@ const (
 
 var metrics = []metric{
 	{Name: registration, Unit: "1/s", result: registration, value: perSecond, floor: 5},
-	{Name: "application registration, median", Unit: "ms", result: apps, value: median, less: true, floor: 0.7},
+	{Name: "application registration, median", Unit: "ms", result: apps, value: latency, less: true, floor: 0.7},
 	{Name: replacing, Unit: "1/s", result: replacing, value: perSecond, floor: 7},
 	{Name: atOnce, Unit: "1/s", result: atOnce, value: perSecond},
 	{Name: changes, Unit: "1/s", result: changes, value: perSecond},
@@ -101,40 +99,16 @@ func checkFloors(list []Comparison) error {
 // series holds the values of each round by metric name.
 type series map[string][]float64
 
-// startMasters starts three raftmaster servers, or Spark's master with ZooKeeper and its default heap size.
-func startMasters(tb realspark.TB, o options, kind realspark.MasterKind, spark realspark.Spark) *realspark.Cluster {
-	opts := realspark.Options{Kind: kind, ParentDir: o.dir}
+// masterOptions describes three raftmaster servers, or Spark's master with ZooKeeper and its default heap size.
+func masterOptions(kind realspark.MasterKind, spark realspark.Spark) realspark.Options {
+	opts := realspark.Options{Kind: kind}
 	if kind == realspark.KindSpark {
 		opts.Spark = spark
 		opts.ZooKeeper = true
 		opts.Conf = map[string]string{"spark.master.rest.enabled": "false"}
 		opts.MasterEnv = map[string]string{"SPARK_DAEMON_MEMORY": "1g"}
 	}
-	c := realspark.NewCluster(tb, opts)
-	c.StartMasters()
-	return c
-}
-
-// runLoad runs cfg against the cluster and logs the errors that did not stop the run, except the expected ones.
-func runLoad(ctx context.Context, c *realspark.Cluster, cfg load.Config, expected ...string) (*load.Report, error) {
-	leader := c.WaitLeader()
-	cfg.PID = leader.Process().PID()
-	cfg.Progress = progressLine()
-	for _, m := range c.Masters() {
-		cfg.Masters = append(cfg.Masters, m.RPCAddress())
-	}
-	for _, m := range c.Standbys(leader) {
-		cfg.Others = append(cfg.Others, m.Process().PID())
-	}
-	report, err := load.Run(ctx, cfg)
-	if report != nil {
-		for kind, n := range report.Errors {
-			if !slices.Contains(expected, kind) {
-				benchmachine.Logf("!!! %s: %d times", kind, n)
-			}
-		}
-	}
-	return report, err
+	return opts
 }
 
 // measure warms the cluster up with one pass of the load, and appends the results of a second pass to s.
@@ -187,13 +161,16 @@ func (s series) measure(ctx context.Context, o options, c *realspark.Cluster) er
 }
 
 // compare measures both masters in each round and alternates which goes first.
-func compare(ctx context.Context, o options) ([]Comparison, error) {
+func compare(ctx context.Context, o options, r *Report) error {
+	if o.only != "" && o.only != "raftmaster" && o.only != "spark" {
+		return fmt.Errorf("--only %s: must be raftmaster or spark", o.only)
+	}
 	var spark realspark.Spark
 	if o.only != "raftmaster" {
 		var err error
-		spark, err = realspark.Install(ctx, o.release, benchmachine.Logf)
+		spark, err = realspark.Install(ctx, o.release, logf)
 		if err != nil {
-			return nil, err
+			return err
 		}
 	}
 	results := map[realspark.MasterKind]series{realspark.KindRaft: {}, realspark.KindSpark: {}}
@@ -203,23 +180,23 @@ func compare(ctx context.Context, o options) ([]Comparison, error) {
 			if o.only != "" && o.only != string(kind) {
 				continue
 			}
-			benchmachine.Logf("round %d of %d: %s", round+1, o.rounds, kind)
-			err := realspark.WithTB("bench", benchmachine.Logf, func(tb realspark.TB) error {
-				return results[kind].measure(ctx, o, startMasters(tb, o, kind, spark))
+			logf("round %d of %d: %s", round+1, o.rounds, kind)
+			err := withCluster(o, masterOptions(kind, spark), func(c *realspark.Cluster) error {
+				c.StartMasters()
+				return results[kind].measure(ctx, o, c)
 			})
 			if err != nil {
-				return nil, fmt.Errorf("%s: %w", kind, err)
+				return fmt.Errorf("%s: %w", kind, err)
 			}
 		}
 		slices.Reverse(kinds)
 	}
-	var out []Comparison
 	for _, m := range metrics {
 		c := Comparison{metric: m, Floor: m.floor, LessIsBetter: m.less}
 		c.Raftmaster = results[realspark.KindRaft][m.Name]
 		c.Spark = results[realspark.KindSpark][m.Name]
-		c.RaftmasterMedian = benchmachine.Median(c.Raftmaster)
-		c.SparkMedian = benchmachine.Median(c.Spark)
+		c.RaftmasterMedian = median(c.Raftmaster)
+		c.SparkMedian = median(c.Spark)
 		if c.RaftmasterMedian > 0 && c.SparkMedian > 0 {
 			c.Times = c.RaftmasterMedian / c.SparkMedian
 			if m.less {
@@ -227,24 +204,25 @@ func compare(ctx context.Context, o options) ([]Comparison, error) {
 			}
 			c.FloorMet = m.floor > 0 && c.Times >= m.floor
 		}
-		out = append(out, c)
+		r.Comparison = append(r.Comparison, c)
 	}
-	return out, nil
+	if o.quick { // too short for meaningful ratios
+		return nil
+	}
+	return checkFloors(r.Comparison)
 }
 
-func printComparison(w io.Writer, list []Comparison) error {
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "METRIC\tRAFTMASTER\tSPARK + ZOOKEEPER\tUNIT\tTIMES BETTER\tFLOOR\tROUNDS (RAFTMASTER; SPARK)")
-	format := benchmachine.Format
-	for _, c := range list {
+func (r *Report) printComparison(w io.Writer) {
+	fmt.Fprintf(w, "%d workers, medians of %d rounds; Spark %s\n\n", r.Workers, r.Rounds, r.Spark)
+	fmt.Fprintln(w, "METRIC\tRAFTMASTER\tSPARK + ZOOKEEPER\tUNIT\tTIMES BETTER\tFLOOR\tROUNDS (RAFTMASTER; SPARK)")
+	for _, c := range r.Comparison {
 		floor := format(c.Floor)
 		if c.FloorMet {
 			floor += " met"
 		} else if c.belowFloor() {
 			floor += " MISSED"
 		}
-		fmt.Fprintf(t, "%s\t%s\t%s\t%s\t%s\t%s\t%s; %s\n", c.Name, format(c.RaftmasterMedian), format(c.SparkMedian),
+		fmt.Fprintf(w, "%s\t%s\t%s\t%s\t%s\t%s\t%s; %s\n", c.Name, format(c.RaftmasterMedian), format(c.SparkMedian),
 			c.Unit, format(c.Times), floor, format(c.Raftmaster...), format(c.Spark...))
 	}
-	return t.Flush()
 }

@@ -5,19 +5,16 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"strconv"
 	"strings"
-	"text/tabwriter"
 	"time"
 
 	"raftmaster/cluster/ops/load"
 	"raftmaster/cluster/testing/realspark"
-	"raftmaster/scripts/benchmachine"
 	"raftmaster/transport/adminapi"
 )
 
-// Scale is the result of a --scale or --secure run.
+// Scale is the result of the commands scale, secure and finish.
 type Scale struct {
 	Workers   int          `json:"workers"`
 	Apps      int          `json:"apps"`
@@ -36,13 +33,11 @@ type ScaleFact struct {
 }
 
 const (
-	steadyTime   = 60 * time.Second
-	restartTime  = 2 * time.Minute
-	pollInterval = 5 * time.Millisecond
+	catchUpPoll  = 5 * time.Millisecond
 	listInterval = 200 * time.Millisecond // listing 10,000 workers costs the leader noticeable CPU time
 )
 
-// scaleRun is the state of a --scale or --secure run.
+// scaleRun is the state of the commands scale and secure.
 type scaleRun struct {
 	ctx   context.Context
 	c     *realspark.Cluster
@@ -50,35 +45,21 @@ type scaleRun struct {
 	plans histogram // planning times before the churn phase
 }
 
-// scale measures the rate of finished applications, and then a full cluster.
-func scale(ctx context.Context, o options) (*Scale, error) {
-	rates, err := finishRates(ctx, o)
-	out := &Scale{Workers: o.scaleWorkers, Figures: rates}
-	if err != nil || o.only == onlyFinish {
-		return out, err
-	}
-	return out, fullCluster(ctx, o, out)
-}
-
-// fullCluster fills a cluster, holds it steady and restarts a follower.
-func fullCluster(ctx context.Context, o options, out *Scale) error {
-	out.Apps = o.scaleApps
-	out.Executors = o.scaleApps * o.scaleExecutors
-	hold := steadyTime
-	if o.quick {
-		hold = 2 * time.Second
-	}
-	return realspark.WithTB("bench-scale", benchmachine.Logf, func(tb realspark.TB) (err error) {
-		s := &scaleRun{ctx: ctx, out: out, c: startMasters(tb, o, realspark.KindRaft, realspark.Spark{})}
-		out.Load, err = runLoad(ctx, s.c, load.Config{
-			Workers:     o.scaleWorkers,
-			Apps:        o.scaleApps,
-			Executors:   o.scaleExecutors,
+// scale fills a cluster, replaces executors, holds the cluster steady and restarts a follower.
+func scale(ctx context.Context, o options, r *Report) error {
+	r.Scale = Scale{Workers: o.workers, Apps: o.apps, Executors: o.apps * o.executors}
+	return withCluster(o, realspark.Options{Kind: realspark.KindRaft}, func(c *realspark.Cluster) (err error) {
+		c.StartMasters()
+		s := &scaleRun{ctx: ctx, out: &r.Scale, c: c}
+		r.Scale.Load, err = runLoad(ctx, c, load.Config{
+			Workers:     o.workers,
+			Apps:        o.apps,
+			Executors:   o.executors,
 			Phases:      []load.Phase{load.PhaseWorkers, load.PhaseApps, load.PhaseChurn, load.PhaseHold},
 			Window:      512,
 			AppWindow:   16,
 			ChurnWindow: 1,
-			Duration:    hold,
+			Duration:    o.duration,
 			Timeout:     10 * time.Minute,
 			After:       s.after,
 		})
@@ -109,11 +90,16 @@ func (s *scaleRun) after(p load.Phase) error {
 				fmt.Sprintf("%.0f passes, 99 %% within %.3g ms", n, 1000*now.quantile(s.plans, 0.99)))
 		}
 	case load.PhaseHold:
-		usage, err := benchmachine.UsageOf(leader.Process().PID())
+		usage, err := usageOf(leader.Process().PID())
 		if err != nil {
 			return err
 		}
 		s.add("leader's peak resident memory", usage.PeakMB, "MiB", "")
+		size, err := dirSize(leader.DataDir())
+		if err != nil {
+			return err
+		}
+		s.add("leader's data directory", float64(size)/(1<<20), "MiB", "")
 		if err := s.snapshots(); err != nil {
 			return err
 		}
@@ -124,17 +110,12 @@ func (s *scaleRun) after(p load.Phase) error {
 
 // awaitUsableWorkers measures the time from the last registration until every worker can get work.
 func (s *scaleRun) awaitUsableWorkers(leader *realspark.Master) error {
-	for began := time.Now(); time.Since(began) < restartTime && s.ctx.Err() == nil; time.Sleep(listInterval) {
-		workers, err := leader.Workers()
-		if err != nil {
-			return err
-		}
-		if !slices.ContainsFunc(workers, func(w adminapi.Worker) bool { return w.Note != "" }) {
-			s.add("last registration until all workers are usable", time.Since(began).Seconds(), "s", "")
-			return nil
-		}
+	began := time.Now()
+	err := awaitWorkers(s.ctx, leader, listInterval, func(w adminapi.Worker) bool { return w.Note == "" })
+	if err == nil {
+		s.add("last registration until all workers are usable", time.Since(began).Seconds(), "s", "")
 	}
-	return errors.Join(s.ctx.Err(), errors.New("some workers did not become usable"))
+	return err
 }
 
 // snapshots summarizes the snapshots that all masters have taken so far.
@@ -150,7 +131,7 @@ func (s *scaleRun) snapshots() error {
 		written += value(text, "raftmaster_raft_snapshot_persist_sum")
 	}
 	if count == 0 {
-		benchmachine.Logf("no snapshot was taken: too few entries")
+		logf("no snapshot was taken: too few entries")
 		return nil
 	}
 	s.add("snapshot: pause of Apply, mean",
@@ -169,23 +150,23 @@ func (s *scaleRun) restartFollower(leader *realspark.Master) error {
 	}
 	began := time.Now()
 	follower.Start()
-	for time.Since(began) < restartTime && s.ctx.Err() == nil {
+	for time.Since(began) < timeout && s.ctx.Err() == nil {
 		if got, err := follower.Status(); err == nil && got.AppliedIndex >= want.AppliedIndex {
 			s.add("follower restart until caught up", time.Since(began).Seconds(), "s", "")
 			return nil
 		}
-		time.Sleep(pollInterval)
+		time.Sleep(catchUpPoll)
 	}
 	return errors.Join(s.ctx.Err(), errors.New("the restarted follower did not catch up"))
 }
 
-func (s *Scale) print(w io.Writer) error {
+func (r *Report) printScale(w io.Writer) {
+	s := r.Scale
 	if s.Load != nil {
 		fmt.Fprintf(w, "%d workers, %d applications, %d executors on one leader of three masters\n\n",
 			s.Workers, s.Apps, s.Executors)
 	}
-	t := tabwriter.NewWriter(w, 0, 0, 2, ' ', 0)
-	fmt.Fprintln(t, "METRIC\tVALUE\tUNIT\tFLOOR\tNOTE")
+	fmt.Fprintln(w, "METRIC\tVALUE\tUNIT\tFLOOR\tNOTE")
 	for _, f := range s.all() {
 		floor := "-"
 		if f.Floor > 0 {
@@ -194,9 +175,8 @@ func (s *Scale) print(w io.Writer) error {
 				floor += " MISSED"
 			}
 		}
-		fmt.Fprintf(t, "%s\t%.3g\t%s\t%s\t%s\n", f.Name, f.Value, f.Unit, floor, f.Note)
+		fmt.Fprintf(w, "%s\t%.3g\t%s\t%s\t%s\n", f.Name, f.Value, f.Unit, floor, f.Note)
 	}
-	return t.Flush()
 }
 
 // all returns the figures followed by the results of the load itself.
