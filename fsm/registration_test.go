@@ -141,10 +141,10 @@ func testFields[C registration](t *testing.T, record, copier, checker string, mo
 			require.NotEqual(t, before.Digest().String(), after.Digest().String(),
 				`%s is not in the digest: export its field of %s, with the tag codec:",omitempty"`, path, record)
 
-			var snapshot bytes.Buffer
-			require.NoError(t, machine.Snapshot().Write(&snapshot))
-			restored, err := fsm.Restore(&snapshot)
-			require.NoError(t, err, "snapshotReader.add%s must keep every field", record)
+			restored, err := throughSnapshot(t, machine)
+			if err != nil {
+				t.Fatalf("snapshotReader.add%s must keep %s: %v", record, lostField[C](t), err)
+			}
 			assert.Empty(t, cmp.Diff(f.after, recordsOf(restored.View()), ignoreSums),
 				"snapshotReader.add%s must keep every field", record)
 
@@ -161,6 +161,28 @@ func testFields[C registration](t *testing.T, record, copier, checker string, mo
 			more(t, f)
 		})
 	}
+}
+
+func throughSnapshot(t *testing.T, m *fsm.Machine) (*fsm.Machine, error) {
+	var snapshot bytes.Buffer
+	require.NoError(t, m.Snapshot().Write(&snapshot))
+	return fsm.Restore(&snapshot)
+}
+
+// lostField returns the field without which a snapshot can be restored. Restore itself sees only a wrong digest.
+func lostField[C registration](t *testing.T) string {
+	for path := range fsmtest.Fields(new(C)) {
+		cmd := fullSample[C](t)
+		fsmtest.Fields(&cmd)[path].SetZero()
+		m := machineAfter(t)
+		if m.Apply(2, 1, cmd).Err != nil {
+			continue
+		}
+		if _, err := throughSnapshot(t, m); err == nil {
+			return path
+		}
+	}
+	return "every field"
 }
 
 func checkLimit[C registration](t *testing.T, path, checker string) {
