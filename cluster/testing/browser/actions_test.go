@@ -37,10 +37,10 @@ func writeTokens(t *testing.T) string {
 // signIn opens a page, which must ask for a token, and signs in.
 func signIn(tab *Tab, url, token string) {
 	tab.t.Helper()
-	require.Equal(tab.t, http.StatusUnauthorized, tab.Open(url), "%s without a sign-in: status", url)
+	require.Equal(tab.t, http.StatusUnauthorized, tab.Open(url), "%s without a sign-in", url)
 	tab.Type("input[name=token]", token)
-	require.Equal(tab.t, http.StatusOK, tab.Follow(".sign-in button"))
-	require.Equal(tab.t, url, tab.URL())
+	require.Equal(tab.t, http.StatusOK, tab.Follow(".sign-in button"), "sign in for %s", url)
+	require.Equal(tab.t, url, tab.URL(), "the page after the sign-in")
 	tab.Errors()
 }
 
@@ -147,12 +147,12 @@ func TestActionsAreRefused(t *testing.T) {
 		csrf := Eval[string](tab, `document.querySelector("input[name=csrfToken]").value`)
 		tab.Open(fmt.Sprintf(`data:text/html,<form method=post action="%s/action/kill%s">`+
 			`<input name=csrfToken value=%s><button>Go</button></form>`, m.WebURL(), params, csrf))
-		assert.Equal(t, http.StatusUnauthorized, tab.Follow("button"), "a form on another site: status")
+		assert.Equal(t, http.StatusUnauthorized, tab.Follow("button"), "a form on another site")
 		tab.Errors()
 	}
 	assert.Empty(t, s.app.Removed(), "a refused action had an effect")
 	assert.Len(t, s.app.Executors(), 4)
-	assert.Same(t, leader, s.Leader())
+	assert.Equal(t, leader.String(), s.Leader().String(), "the leader")
 }
 
 func TestActionsAsOperator(t *testing.T) {
@@ -197,7 +197,7 @@ func TestActionsAsOperator(t *testing.T) {
 			before := s.Leader()
 			open("transfer-leadership")
 			confirm(tab, "raftctl transfer-leadership", "is the leader")
-			assert.NotSame(t, before, s.Leader(), "the leader has not changed")
+			assert.NotEqual(t, before.String(), s.Leader().String(), "the leader has not changed")
 			tab.Click(`dialog a[href*="/action/transfer-leadership"]`)
 			confirm(tab, "--to "+before.String(), before.String()+" is the leader")
 

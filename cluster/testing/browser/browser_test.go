@@ -15,7 +15,7 @@ func TestCleanup(t *testing.T) {
 	t.Cleanup(func() { // runs after the cleanup of Start
 		left, err := os.ReadDir(dir)
 		require.NoError(t, err)
-		assert.Empty(t, left, "Chromium has left %v", left)
+		assert.Empty(t, left, "files that Chromium has left")
 	})
 	Start(t)
 }

@@ -54,12 +54,9 @@ func (tab *Tab) Check(name string) {
 			variant := fmt.Sprintf("%s-%d-%s", name, width, scheme)
 			tab.Emulate(width, scheme)
 			tab.Screenshot(variant)
-			for _, violation := range Eval[[]string](tab, axeViolations) {
-				tab.t.Errorf("%s: %s", variant, violation)
-			}
+			assert.Empty(tab.t, Eval[[]string](tab, axeViolations), "%s: accessibility violations", variant)
 			content := Eval[int64](tab, "document.documentElement.scrollWidth")
-			assert.LessOrEqual(tab.t, content, width,
-				"%s: the page is %d pixels wide and scrolls sideways", variant, content)
+			assert.LessOrEqual(tab.t, content, width, "%s: the page scrolls sideways", variant)
 		}
 	}
 	for _, link := range Eval[[]string](tab, deadLinks) {

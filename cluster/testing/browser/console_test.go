@@ -68,7 +68,7 @@ func TestSmoke(t *testing.T) {
 	tab.WaitText("#largest", markup)
 	tab.Check("overview")
 	height := Eval[int](tab, "document.documentElement.scrollHeight")
-	assert.LessOrEqual(t, height, 900, "the overview is %d pixels high, more than one screen", height)
+	assert.LessOrEqual(t, height, 900, "the overview is higher than one screen")
 
 	tab.Follow(`#attention a[href*="appId"]`)
 	tab.WaitText("main", "spark.executor.memory")
@@ -88,9 +88,7 @@ func checkPages(tab *Tab, prefix, base, worker, app, driver string) {
 		{"search", "/search/?q=" + url.QueryEscape("r")},
 		{"kill", "/action/kill?kind=app&id=" + app},
 	} {
-		if status := tab.Open(base + p[1]); status != 200 {
-			tab.t.Errorf("%s: status %d", p[1], status)
-		}
+		assert.Equal(tab.t, 200, tab.Open(base+p[1]), "status of %s", p[1])
 		tab.Check(prefix + "-" + p[0])
 		if Eval[bool](tab, `Boolean(window.injected || document.querySelector("img"))`) {
 			tab.t.Errorf("%s shows a name as HTML", p[1])

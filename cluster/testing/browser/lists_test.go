@@ -71,7 +71,7 @@ func TestSortFilterAndPageSurvive(t *testing.T) {
 		got := Eval[string](tab, `[document.querySelector("tbody tr").id, document.querySelector("#filter").value,
 			document.querySelector("[name=state]").value, document.querySelector("[aria-sort=descending]").innerText
 		].join(" ")`)
-		require.Equal(t, firstRow+" odd ALIVE Worker", strings.TrimSpace(got), "%s: %q", when, got)
+		require.Equal(t, firstRow+" odd ALIVE Worker", strings.TrimSpace(got), when)
 	}
 	tab.Open(c.Leader().WebURL() + "/workers/?state=ALIVE")
 	tab.Follow(`th a[href*="sort=id"]`)

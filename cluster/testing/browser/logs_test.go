@@ -76,8 +76,8 @@ func TestExecutorLogsThroughTheMaster(t *testing.T) {
 	require.NoError(t, os.RemoveAll(filepath.Join(workers[0].WorkDir(), executors[0].AppID)))
 	for _, e := range executors {
 		status, body, err := standby.Get(fmt.Sprintf("/v1/logs?app=%s&executor=%d", e.AppID, e.ID))
-		assert.Equal(t, e.WorkerID == workerIDs[0], status == 404 && strings.Contains(body, "cleaned"),
-			"after the cleanup of Spark's worker: %d %.300s, %v", status, body, err)
+		cleaned := status == 404 && strings.Contains(body, "cleaned")
+		assert.Equal(t, e.WorkerID == workerIDs[0], cleaned, "reported as cleaned: %d %.300s, %v", status, body, err)
 	}
 }
 

@@ -4,11 +4,11 @@ import (
 	"fmt"
 	"net"
 	"net/http"
-	"regexp"
 	"testing"
 	"time"
 
 	"github.com/chromedp/chromedp"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
@@ -163,9 +163,7 @@ func checkMorning(tab *Tab, down []*harness.Master, driver, app string) {
 		t.Helper()
 		text := tab.Text(selector)
 		for _, p := range patterns {
-			if !regexp.MustCompile(p).MatchString(text) {
-				t.Errorf("%s lacks %q: %s", tab.URL(), p, text)
-			}
+			assert.Regexp(t, p, text, tab.URL())
 		}
 	}
 	const clock = `\d\d:\d\d:\d\d`

@@ -129,7 +129,11 @@ func TestProxiedPageCannotUseSignIn(t *testing.T) {
 			got := Eval[string](tab, fmt.Sprintf("attack(%q)", name))
 			assert.NotContains(t, got, "csrfToken", "%s: %s", origin, name)
 			assert.NotContains(t, got, "raftmaster", "%s: %s", origin, name)
-			assert.Equal(t, got == "own data", name == "own path", "%s: %s", origin, name)
+			if name == "own path" {
+				assert.Equal(t, "own data", got, "%s: %s", origin, name)
+			} else {
+				assert.NotEqual(t, "own data", got, "%s: %s", origin, name)
+			}
 		}
 		// The page cannot learn the CSRF token, but even with it the browser does not send the form.
 		Eval[string](tab, fmt.Sprintf("forge(%q, %q)", drain, csrf))
@@ -140,8 +144,8 @@ func TestProxiedPageCannotUseSignIn(t *testing.T) {
 		tab.Click(`[formaction$="/action/drain"]`)
 		tab.WaitText("dialog", "Stops placing new work")
 	}
-	assert.False(t, m.Server().State().Drained(host), "the host is drained: m.Server().State().Drained(host)")
-	assert.LessOrEqual(t, leaks.Load(), int32(0))
+	assert.False(t, m.Server().State().Drained(host), "the host is drained")
+	assert.Zero(t, leaks.Load(), "requests in which the peer has seen the sign-in")
 }
 
 // A job can obtain a window that has the console's origin and no content security policy.

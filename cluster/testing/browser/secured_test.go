@@ -52,7 +52,7 @@ func (c *securedCluster) raftctl(into any, args ...string) {
 	c.t.Helper()
 	code, err := c.Raftctl(into, append([]string{"--config", filepath.Join(c.dir, "raftctl", "config")}, args...)...)
 	require.NoError(c.t, err, "raftctl %v", args)
-	require.Zero(c.t, code, "raftctl %v", args)
+	require.Zero(c.t, code, "exit code of raftctl %v", args)
 }
 
 func (c *securedCluster) signInAsReader(m *realspark.Master) {
@@ -136,8 +136,7 @@ func (c *securedCluster) checkClosed(m *realspark.Master, id string) {
 	}
 	c.tab.WaitText("main", "has the role read")
 	c.tab.Errors()
-	out := c.filesWith(encoded, m.DataDir())
-	assert.Empty(c.t, out, "the key of the jobs is stored in %v", out)
+	assert.Empty(c.t, c.filesWith(encoded, m.DataDir()), "files that hold the key of the jobs")
 }
 
 func (c *securedCluster) status(url, token string) int {
@@ -190,7 +189,7 @@ func TestSecuredSparkUIInClientMode(t *testing.T) {
 	c.tab.Open(first.WebURL() + "/app/?appId=" + app.ID)
 	c.tab.WaitText("main", c.spark.Release)
 	logs := c.filesWith("NullPointerException", filepath.Join(c.dir, "..", "log"))
-	assert.Empty(t, logs, "the lookup of the release has caused an exception in %v", logs)
+	assert.Empty(t, logs, "the lookup of the release has caused an exception")
 
 	first.Kill()
 	second := c.WaitLeader(first)

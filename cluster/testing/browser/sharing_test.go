@@ -30,8 +30,7 @@ func TestFairSharing(t *testing.T) {
 
 	signIn(tab, base+"/sharing/", readToken)
 	tab.WaitText("#setting", "in the order of their arrival")
-	status := postAction(tab, "/action/sharing-on", "")
-	assert.Equal(t, http.StatusForbidden, status, "a reader's attempt has status %d", status)
+	assert.Equal(t, http.StatusForbidden, postAction(tab, "/action/sharing-on", ""), "a reader's attempt")
 	tab.Follow(".account button")
 
 	signIn(tab, base+"/sharing/", operateToken)

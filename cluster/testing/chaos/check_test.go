@@ -94,8 +94,8 @@ func TestStartsCheck(t *testing.T) {
 
 func TestWritesAreJudgedByTheirStart(t *testing.T) {
 	l := &Load{writes: []period{{at(0), at(1)}, {at(5), at(6)}, {at(2), at(8)}}}
-	assert.True(t, l.wroteSince(at(4)), "wrote since 4, since 7: l.wroteSince(at(4))")
-	assert.False(t, l.wroteSince(at(7)), "wrote since 4, since 7: l.wroteSince(at(7))")
+	assert.True(t, l.wroteSince(at(4)), "wrote since 4")
+	assert.False(t, l.wroteSince(at(7)), "wrote since 7")
 	for window, want := range map[[2]int]time.Duration{{0, 9}: 5, {3, 9}: 3, {7, 20}: 12, {2, 4}: 2} {
 		assert.Equal(t, want*time.Second, l.LongestPause(at(window[0]), at(window[1])), "longest pause in %v", window)
 	}

@@ -1,7 +1,6 @@
 package chaos
 
 import (
-	"errors"
 	"net"
 	"os"
 	"path/filepath"
@@ -21,8 +20,8 @@ import (
 func TestConditionsAreParsedAsPrinted(t *testing.T) {
 	for _, want := range append(drawConditions(1, 3), conditions{}) {
 		got, err := parseConditions(want.String())
+		require.NoError(t, err)
 		assert.Equal(t, want, got)
-		assert.NoError(t, err)
 	}
 	for _, text := range []string{"", "sync", "rtt=5", "dns=slow", "workers=kept"} {
 		c, err := parseConditions(text)
@@ -48,25 +47,20 @@ func TestLongRunCoversAllConditions(t *testing.T) {
 		for _, c := range list {
 			faults += faultsOfPhase(c) + maxOverlap
 		}
-		require.LessOrEqual(t, faults, longFaults, "seed %d needs up to %d faults", seed, faults)
+		require.LessOrEqual(t, faults, longFaults, "seed %d needs more faults than a long run has", seed)
 	}
 }
 
 // A default run has one phase in each cluster.
 func TestDefaultRunIsHostile(t *testing.T) {
 	a, b := drawConditions(defaultSeed, 3)[0], drawConditions(defaultSeed, 5)[0]
-	slow := max(a.sync, b.sync) == promisedSync && max(a.roundTrip, b.roundTrip) == promisedRoundTrip
-	broken := (a.dns == dnsDead || b.dns == dnsDead) && (a.lostWorkers || b.lostWorkers)
-	require.True(t, slow,
-		"the default seed gives %v and %v; choose one with every condition, within the promised range", a, b)
-	require.True(t, broken,
-		"the default seed gives %v and %v; choose one with every condition, within the promised range", a, b)
-	assert.True(t, a.promised(),
-		"a.promised(): the default seed gives %v and %v; choose one with every condition, within the promised range", a,
-		b)
-	assert.True(t, b.promised(),
-		"b.promised(): the default seed gives %v and %v; choose one with every condition, within the promised range", a,
-		b)
+	t.Logf("the default seed gives %v and %v; it must give every condition, within the promised range", a, b)
+	assert.Equal(t, promisedSync, max(a.sync, b.sync))
+	assert.Equal(t, promisedRoundTrip, max(a.roundTrip, b.roundTrip))
+	assert.Contains(t, []any{a.dns, b.dns}, dnsDead)
+	assert.True(t, a.lostWorkers || b.lostWorkers, "no cluster loses workers")
+	assert.True(t, a.promised(), "%v is outside the promised range", a)
+	assert.True(t, b.promised(), "%v is outside the promised range", b)
 }
 
 func TestSyncsAreDelayed(t *testing.T) {
@@ -81,7 +75,8 @@ func TestSyncsAreDelayed(t *testing.T) {
 	require.NoError(t, err)
 	defer file.Close()
 	began := time.Now()
-	require.NoError(t, errors.Join(file.Sync(), syscall.Fdatasync(int(file.Fd()))))
+	require.NoError(t, file.Sync())
+	require.NoError(t, syscall.Fdatasync(int(file.Fd())))
 	assert.GreaterOrEqual(t, time.Since(began), 2*delay)
 }
 

@@ -77,7 +77,7 @@ func TestPowerLoss(t *testing.T) {
 					scenario.run(p, round)
 					p.requireRecovery()
 				})
-				require.Nil(t, v, "round %+v", round)
+				require.Nil(t, v, "round %+v: %v", round, v)
 			}
 			if *timeline {
 				t.Logf("timeline:\n%s", strings.Join(p.timeline, "\n"))

@@ -25,8 +25,8 @@ func TestRollingRestart(t *testing.T) {
 		t.Helper()
 		eventually.True(t, "raftctl health", func() bool {
 			tolerance, healthy := c.Health()
-			if healthy && tolerance != 1 {
-				t.Fatalf("raftctl health succeeded with a tolerance of %d", tolerance)
+			if healthy {
+				require.EqualValues(t, 1, tolerance, "the tolerance when raftctl health succeeds")
 			}
 			return healthy
 		})
@@ -41,7 +41,7 @@ func TestRollingRestart(t *testing.T) {
 	for range rounds {
 		for _, m := range c.Masters() {
 			awaitHealth()
-			require.Zero(t, m.Stop(), "%s exited with code", m.Name())
+			require.Zero(t, m.Stop(), "exit code of %s", m.Name())
 			awaitWrite("without " + m.Name())
 			m.Start()
 		}

@@ -23,7 +23,7 @@ func underLoad(t *testing.T, steps func(r *runner)) {
 		r.await(promiseLiveness, `"raftctl health" to exit 0`, settleLimit, r.hasTolerance)
 		steps(r)
 	})
-	require.Nil(t, v)
+	require.Nil(t, v, "the run ended with a %v", v)
 }
 
 // requireStarts requires that submissions are acknowledged, and that the workers start more drivers.

@@ -51,7 +51,7 @@ func (r *runner) startTenants() *tenants {
 		for wait.Sleep(ctx, shortLife) {
 			short, err := app.New(cfg)
 			if err != nil {
-				r.t.Error(err)
+				r.t.Errorf("create a short application: %v", err)
 				return
 			}
 			// A fault may keep it from registering or unregistering. The leader then has to notice that it is gone.

@@ -5,8 +5,6 @@ package eventually
 import (
 	"testing"
 	"time"
-
-	"github.com/stretchr/testify/require"
 )
 
 // Timeout is how long a condition may take. It is generous so that a loaded machine does not fail a test.
@@ -17,15 +15,18 @@ const interval = 5 * time.Millisecond
 // True polls cond until it returns true. After Timeout it fails the test with "timed out waiting for <description>".
 func True(t testing.TB, description string, cond func() bool) {
 	t.Helper()
-	require.True(t, poll(cond), "timed out after %s waiting for %s", Timeout, description)
+	if !poll(cond) {
+		t.Fatalf("timed out after %s waiting for %s", Timeout, description)
+	}
 }
 
 // NoError polls check until it returns nil. After Timeout it fails the test with the last error.
 func NoError(t testing.TB, description string, check func() error) {
 	t.Helper()
 	var err error
-	require.True(t, poll(func() bool { err = check(); return err == nil }),
-		"timed out after %s waiting for %s: %v", Timeout, description, err)
+	if !poll(func() bool { err = check(); return err == nil }) {
+		t.Fatalf("timed out after %s waiting for %s: %v", Timeout, description, err)
+	}
 }
 
 // poll waits between attempts for at least as long as the last one took, so an expensive condition leaves CPU time for

@@ -14,11 +14,11 @@ func TestKillAndRestart(t *testing.T) {
 	c := harness.Start(t, 3)
 	first := c.Leader()
 	first.Kill()
-	require.NotSame(t, first, c.Leader())
+	require.NotEqual(t, first.String(), c.Leader().String(), "the killed master leads")
 	require.Len(t, c.Standbys(), 1)
 	c.StartAll()
 	assert.Len(t, c.Running(), 3, "masters running")
-	assert.Equal(t, 2, strings.Count(c.At(first.String()).Log(), "Bound MasterWebUI"))
+	assert.Equal(t, 2, strings.Count(c.At(first.String()).Log(), "Bound MasterWebUI"), "starts in the log")
 }
 
 func TestNewHostIsUnique(t *testing.T) {

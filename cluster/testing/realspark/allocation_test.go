@@ -22,7 +22,7 @@ func killExecutor(t *testing.T, c *Cluster, appID, executorID string) {
 	for _, pid := range c.ExecutorPIDs(appID) {
 		line, err := os.ReadFile(fmt.Sprintf("/proc/%d/cmdline", pid))
 		if err == nil && bytes.Contains(line, []byte("\x00--executor-id\x00"+executorID+"\x00")) {
-			must(t, syscall.Kill(pid, syscall.SIGKILL))
+			require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
 			return
 		}
 	}
@@ -72,8 +72,8 @@ func TestDynamicAllocationThroughFailover_B114_B115(t *testing.T) {
 		killExecutor(t, c, a.ID, lost)
 		waitExecutors(t, a, 3, 1)
 		live := liveExecutors(t, a)
-		assert.NotEqual(t, lost, live[0])
 		assert.Len(t, live, 2)
+		assert.NotContains(t, live, lost)
 
 		// A job with another profile gets additional executors.
 		before := liveExecutors(t, a)
@@ -102,13 +102,11 @@ func checkProfile(t *testing.T, c *Cluster, a *App, before []string, heap string
 			assert.NotEqual(t, id, entry.Executor, "task %d ran on executor %s of the other profile", entry.Task, id)
 		}
 		logs, err := filepath.Glob(filepath.Join(c.Dir(), "work", "*", a.ID, entry.Executor, "stderr"))
-		if err != nil || len(logs) != 1 {
-			t.Errorf("log of executor %s: %v (%v)", entry.Executor, logs, err)
-			continue
-		}
+		require.NoError(t, err)
+		require.Len(t, logs, 1, "logs of executor %s", entry.Executor)
 		data, err := os.ReadFile(logs[0])
-		require.NoError(t, err, "%s %s", entry.Executor, heap)
-		assert.Contains(t, string(data), `"`+heap+`"`, "%s %s", entry.Executor, heap)
+		require.NoError(t, err)
+		assert.Contains(t, string(data), `"`+heap+`"`, "the heap of executor %s", entry.Executor)
 	}
 }
 
@@ -160,7 +158,7 @@ func checkAddresses(t *testing.T, a *App, from int, want []string) {
 	t.Helper()
 	holders := map[string]string{}
 	for _, entry := range a.Entries()[from:] {
-		require.Len(t, entry.GPU, 1, "task %d has the addresses %v", entry.Task, entry.GPU)
+		require.Len(t, entry.GPU, 1, "addresses of task %d", entry.Task)
 		address := entry.GPU[0]
 		if other, held := holders[address]; held && other != entry.Executor {
 			t.Errorf("%s is given to executors %s and %s", address, other, entry.Executor)
@@ -172,8 +170,7 @@ func checkAddresses(t *testing.T, a *App, from int, want []string) {
 		got = append(got, address)
 	}
 	sort.Strings(got)
-	assert.Equal(t, strings.Join(want, " "), strings.Join(got, " "),
-		"the executors have the addresses %v, want %v", got, want)
+	assert.Equal(t, want, got, "addresses of the executors")
 }
 
 // resourcesFile configures a worker by spark.worker.resourcesFile.
@@ -227,7 +224,7 @@ func TestCrashLoopEnds_B124_B125(t *testing.T) {
 		waitCompleted(t, c, a.ID, "FAILED")
 		waitLog(t, a.Process, `Application has been killed|Master removed our application`)
 		time.Sleep(time.Second) // allow time for an unwanted launch
-		assert.Equal(t, limit, w.Executors(), "executors were launched")
+		assert.Equal(t, limit, w.Executors(), "executors launched")
 		checkSums(t, c, 0)
 		assert.True(t, w.Running(), "the worker has exited")
 	})

@@ -94,19 +94,14 @@ func holdExecutors(t *testing.T, kind MasterKind, spark Spark) {
 	for _, e := range list {
 		checkSteps(t, e)
 		dump, err := a.ThreadDump(ctx, e.ID)
-		if err != nil || dump.Threads == 0 {
-			t.Errorf("executor %d: thread dump %+v, %v", e.ID, dump, err)
-		} else {
-			t.Logf("executor %d: %d threads", e.ID, dump.Threads)
-		}
+		require.NoError(t, err, "thread dump of executor %d", e.ID)
+		assert.NotZero(t, dump.Threads, "threads of executor %d", e.ID)
+		t.Logf("executor %d: %d threads", e.ID, dump.Threads)
 	}
 	assert.Len(t, c.ExecutorPIDs(a.ID()), 2, "executor processes")
 	require.NoError(t, a.Stop(ctx))
 	for _, e := range a.Executors() {
-		assert.Equal(t, sparkmsg.ExecutorExited, e.State, "executor %d ended as %+v", e.ID, e)
-		require.NotNil(t, e.ExitStatus, "executor %d ended as %+v", e.ID, e)
-		assert.Zero(t, *e.ExitStatus, "executor %d ended as %+v", e.ID, e)
-		assert.Nil(t, e.Failure, "executor %d ended as %+v", e.ID, e)
+		checkCleanExit(t, e)
 	}
 	for _, w := range workers {
 		Eventually(t, startTimeout, "EXITED 0 in the log of "+w.Name, func() error {
@@ -117,7 +112,7 @@ func holdExecutors(t *testing.T, kind MasterKind, spark Spark) {
 			}
 			return nil
 		})
-		assert.Equal(t, 1, w.Executors(), w.Name)
+		assert.Equal(t, 1, w.Executors(), "executors launched by %s", w.Name)
 	}
 	waitCompleted(t, c, a.ID(), "FINISHED")
 	waitCoresUsed(t, c, 0)
@@ -135,7 +130,7 @@ func checkSteps(t *testing.T, e app.Executor) {
 	text, last := "", e.Times[app.StepGranted]
 	for s := range app.StepCount {
 		if !e.Reached(s) {
-			assert.Equal(t, app.StepLaunching, s, "executor %d: no time of step", e.ID)
+			assert.Equal(t, app.StepLaunching, s, "executor %d: only this step may lack a time", e.ID)
 			continue
 		}
 		// Messages from the master and from the executor arrive on different connections.
@@ -146,6 +141,14 @@ func checkSteps(t *testing.T, e app.Executor) {
 		text += fmt.Sprintf(" step %d: %d", s, last.Sub(e.Times[app.StepGranted]).Milliseconds())
 	}
 	t.Logf("executor %d on %s, ms after its grant:%s", e.ID, e.WorkerAddr, text)
+}
+
+func checkCleanExit(t *testing.T, e app.Executor) {
+	t.Helper()
+	assert.Equal(t, sparkmsg.ExecutorExited, e.State, "executor %d", e.ID)
+	assert.Nil(t, e.Failure, "executor %d", e.ID)
+	require.NotNil(t, e.ExitStatus, "exit status of executor %d", e.ID)
+	assert.Zero(t, *e.ExitStatus, "exit status of executor %d", e.ID)
 }
 
 // The executors survive a failover, and the application continues with the new leader.
@@ -171,7 +174,7 @@ func TestAppClientKeepsItsExecutorsThroughAFailover(t *testing.T) {
 		assert.EqualValues(t, 1, list[1].ID)
 		addr, up := a.Master()
 		assert.NotEqual(t, leader.Address(), addr)
-		assert.True(t, up, "up")
+		assert.True(t, up, "connected to the master")
 		// One is decommissioned, the other is killed by the master; neither is replaced.
 		require.NoError(t, a.RequestExecutors(ctx, 0))
 		require.NoError(t, a.DecommissionExecutor(0))
@@ -180,14 +183,9 @@ func TestAppClientKeepsItsExecutorsThroughAFailover(t *testing.T) {
 			return len(list) == 2 && !list[0].Ended.IsZero() && !list[1].Ended.IsZero()
 		})
 		require.NoError(t, err, "%+v", list)
-		e := list[0]
-		assert.Equal(t, sparkmsg.ExecutorExited, e.State, "decommissioned executor")
-		require.NotNil(t, e.ExitStatus)
-		assert.Zero(t, *e.ExitStatus)
-		assert.Nil(t, e.Failure)
-		e = list[1]
-		assert.Equal(t, sparkmsg.ExecutorKilled, e.State, "killed executor")
-		assert.Nil(t, e.Failure)
+		checkCleanExit(t, list[0])
+		assert.Equal(t, sparkmsg.ExecutorKilled, list[1].State)
+		assert.Nil(t, list[1].Failure)
 		require.NoError(t, a.Stop(ctx))
 		waitCompleted(t, c, a.ID(), "FINISHED")
 		waitCoresUsed(t, c, 0)

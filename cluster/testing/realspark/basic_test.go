@@ -74,8 +74,7 @@ func TestWorkerJoinsRunningCluster_B010_B101_B113(t *testing.T) {
 		a.Run(20, 0.2)
 		h := checkExecutorIDs(t, a)
 		for _, w := range []*Worker{first, second} {
-			n := w.Executors()
-			assert.Equal(t, 1, n, "%s was asked to launch %d executors, want 1 (%v)", w.Name, n, h.AddedHosts)
+			assert.Equal(t, 1, w.Executors(), "executors launched by %s; all hosts: %v", w.Name, h.AddedHosts)
 		}
 		a.Finish()
 		waitCompleted(t, c, a.ID, "FINISHED")
@@ -89,8 +88,7 @@ func TestWorkerJoinsRunningCluster_B010_B101_B113(t *testing.T) {
 func checkNoWarnings(t *testing.T, c *Cluster) {
 	t.Helper()
 	for _, p := range c.Daemons() {
-		lines := harness.Warnings(p.Log())
-		assert.Nil(t, lines, "%s logged:\n%s", p.Name, strings.Join(lines, "\n"))
+		assert.Empty(t, harness.Warnings(p.Log()), "warnings of %s", p.Name)
 	}
 }
 
@@ -135,8 +133,7 @@ func TestWorkerKilled_B040_B060_S24(t *testing.T) {
 		}
 		waitExecutors(t, a, 3, 1)
 		waitCoresUsed(t, c, 2)
-		n := workers[1].Executors()
-		assert.Equal(t, 2, n, "the surviving worker was asked to launch %d executors", n)
+		assert.Equal(t, 2, workers[1].Executors(), "executors launched by the surviving worker")
 		a.Run(8, 0.05)
 		h := checkExecutorIDs(t, a)
 		assert.Len(t, h.ExecutorsAdded, 3)
@@ -167,8 +164,7 @@ func TestWorkerPausedThenBack_B031_B034_B042(t *testing.T) {
 		})
 		a.Run(4, 0.05)
 		workers[0].Resume()
-		back := workers[0].WaitAlive()
-		assert.Equal(t, id, back.ID, "the worker came back as %s", back.ID)
+		assert.Equal(t, id, workers[0].WaitAlive().ID)
 		Eventually(t, startTimeout, "the old executor is killed", func() error {
 			if len(workers[0].LogMatches(`Asked to kill executor \S+`)) == 0 &&
 				len(workers[0].LogMatches(`Executor \S+ finished with state`)) == 0 {
@@ -240,7 +236,7 @@ func TestSameAddressRefusedWhileFirstLives_B016_B020(t *testing.T) {
 		second := c.StartWorker(at)
 		code, err := second.Wait(startTimeout)
 		require.NoError(t, err)
-		require.Equal(t, 1, code)
+		require.Equal(t, 1, code, "exit code of the second worker")
 		refusal := fmt.Sprintf("Attempted to re-register worker at same address: localhost:%d", at.Port)
 		assert.NotEmpty(t, second.LogMatches("Worker registration failed: "+refusal),
 			"worker log does not contain %q", refusal)
@@ -253,8 +249,9 @@ func TestSameAddressRefusedWhileFirstLives_B016_B020(t *testing.T) {
 		// Spark's master attributes the rejected worker's disconnect to the first worker, because both advertise the
 		// same address (B-040), and drops its executors. raftmaster does not.
 		n := first.Registrations()
-		if !first.Running() || n != 1 && MasterKind(*mastersFlag) == KindRaft {
-			t.Errorf("the first worker runs: %v, registered %d times", first.Running(), n)
+		assert.True(t, first.Running(), "the first worker has exited")
+		if MasterKind(*mastersFlag) == KindRaft {
+			assert.Equal(t, 1, n, "registrations of the first worker")
 		}
 
 		first.Kill()

@@ -26,9 +26,10 @@ func TestCanary(t *testing.T) {
 			Timeout: 2 * startTimeout, StepTimeout: 2 * startTimeout, AskTimeout: startTimeout,
 			Progress: func(p canary.Progress) { t.Logf("%d/%d %s %s", p.Done, p.Total, p.WorkerID, p.Text) }})
 		require.NoError(t, err)
+		t.Logf("report: %+v", report)
 		require.Equal(t, 2, report.OK)
 		require.Equal(t, 1, report.Skipped)
-		require.True(t, report.Clean, "report.Clean")
+		require.True(t, report.Clean, "the canary has not cleaned up")
 		require.Len(t, report.Apps, 1)
 		require.Equal(t, spark.Release, report.Apps[0].Release)
 		for _, w := range report.Workers {
@@ -47,7 +48,7 @@ func TestCanary(t *testing.T) {
 			}
 		}
 		for _, w := range good {
-			assert.Equal(t, 1, w.Executors(), w.Name)
+			assert.Equal(t, 1, w.Executors(), "executors launched by %s", w.Name)
 		}
 		waitCompleted(t, c, report.Apps[0].ID, "FINISHED")
 		waitCoresUsed(t, c, 0)
@@ -56,9 +57,10 @@ func TestCanary(t *testing.T) {
 			Workers: []string{good[1].Host}, Timeout: 2 * startTimeout, StepTimeout: 2 * startTimeout,
 			AskTimeout: startTimeout, Settle: time.Second})
 		require.NoError(t, err)
-		assert.Equal(t, 1, report.OK, "one worker")
+		t.Logf("report on one worker: %+v", report)
+		assert.Equal(t, 1, report.OK)
 		assert.Len(t, report.Workers, 1)
-		assert.True(t, report.Clean, "one worker: report.Clean")
+		assert.True(t, report.Clean, "the canary has not cleaned up")
 		waitCoresUsed(t, c, 0)
 	})
 }

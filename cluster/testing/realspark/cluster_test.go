@@ -19,7 +19,7 @@ func TestSubnetsAreExclusive(t *testing.T) {
 	second, releaseSecond, err := takeSubnet()
 	require.NoError(t, err)
 	defer releaseSecond()
-	assert.NotEqual(t, second, first, "both")
+	assert.NotEqual(t, first, second)
 	release()
 	third, releaseThird, err := takeSubnet()
 	require.NoError(t, err)
@@ -55,7 +55,7 @@ func TestCloseReapsDescendants(t *testing.T) {
 		})
 	}
 	_, err = os.Stat(c.Dir())
-	assert.True(t, isMissing(err), "the directory of a passed test is still there: %v", err)
+	assert.ErrorIs(t, err, os.ErrNotExist, "the directory of a passed test")
 }
 
 func isZombie(pid int) bool {

@@ -43,8 +43,8 @@ func (s daemonScript) run(code int, want string, args ...string) {
 	require.NoError(s.t, err)
 	got, err := p.Wait(startTimeout)
 	out := p.Log()
-	require.NoError(s.t, err, "%q", args)
-	require.Equal(s.t, code, got, "%q", args)
+	require.NoError(s.t, err, "%q:\n%s", args, out)
+	require.Equal(s.t, code, got, "exit code of %q:\n%s", args, out)
 	require.Contains(s.t, out, want, "%q", args)
 }
 

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"net/http"
+	"regexp"
 	"strings"
 	"sync"
 	"syscall"
@@ -108,9 +109,8 @@ func TestWorkerOfDriversLost_B060_B138_S10(t *testing.T) {
 			return nil
 		})
 		checkSums(t, c, 1)
-		if s := c.WaitDriver(third, "RUNNING"); !strings.HasPrefix(s.WorkerHostPort, w3.Host+":") || !runs.Connected() {
-			t.Errorf("the third copy: %+v, runs: %v", s, runs.Connected())
-		}
+		assert.Regexp(t, "^"+regexp.QuoteMeta(w3.Host)+":", c.WaitDriver(third, "RUNNING").WorkerHostPort)
+		assert.True(t, runs.Connected(), "the third copy has exited")
 		c.WaitDriver(second, relaunchedState())
 		if MasterKind(*mastersFlag) == KindRaft {
 			c.KillDriver(supervised.ID) // by the first id of the chain
@@ -184,10 +184,8 @@ func (p *poller) end(t *testing.T) {
 	t.Helper()
 	close(p.stop)
 	p.done.Wait()
-	if len(p.bad) > 0 || p.good == 0 {
-		t.Errorf("of %d responses %d were invalid, first: %.1000q",
-			p.good+len(p.bad), len(p.bad), p.bad[:min(3, len(p.bad))])
-	}
+	assert.Zero(t, len(p.bad), "invalid responses, first: %.1000q", p.bad[:min(3, len(p.bad))])
+	assert.NotZero(t, p.good, "valid responses")
 }
 
 // Waiting, running and finished drivers survive failovers with their IDs and resource totals. Status requests never get
@@ -288,7 +286,7 @@ func TestLeaderKilledAfterSubmit_S19(t *testing.T) {
 			for _, w := range workers {
 				launches += len(w.LogMatches("Asked to launch driver " + d.ID))
 			}
-			assert.Equal(t, 1, launches, d.ID)
+			assert.Equal(t, 1, launches, "launches of %s", d.ID)
 		}
 		checkSums(t, c, 0)
 	})

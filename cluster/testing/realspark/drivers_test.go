@@ -99,8 +99,7 @@ func TestDriverGateways_B134_B135_B141_S13(t *testing.T) {
 			}
 			d := c.SubmitDriver(light(DriverOptions{AppOptions: AppOptions{Name: string(g), Master: urlFor(g, list...)},
 				Gateway: g}))
-			assert.Zero(t, d.Exit,
-				"%s: the submitting client exited with %d:\n%s", g, d.Exit, lastLines(d.Client.Log(), 20))
+			assert.Zero(t, d.Exit, "%s: exit code of the client:\n%s", g, lastLines(d.Client.Log(), 20))
 			run := d.NextRun("")
 			s := c.WaitDriver(d.ID, "RUNNING")
 			assert.NotEmpty(t, s.WorkerID, "%s: a running driver has no worker", g)
@@ -179,14 +178,14 @@ func checkOrder(t *testing.T, c *Cluster, spark Spark, order []*Master) {
 			order = slices.DeleteFunc(slices.Clone(order), func(m *Master) bool { return !m.Running() })
 		}
 		d := c.SubmitDriver(light(DriverOptions{AppOptions: AppOptions{Master: urlFor(g, order...)}, Gateway: g}))
-		assert.Zero(t, d.Exit,
-			"%s: the submitting client exited with %d:\n%s", g, d.Exit, lastLines(d.Client.Log(), 20))
+		assert.Zero(t, d.Exit, "%s: exit code of the client:\n%s", g, lastLines(d.Client.Log(), 20))
 		run := d.NextRun("")
 		if g == GatewayREST {
 			checkSubmitRequest(t, c, order, "--status", d.ID)
 			checkSubmitRequest(t, c, order, "--kill", d.ID)
-		} else if p, code := c.ClientKill(spark, URLOf(order...), d.ID); code != 0 {
-			t.Errorf("deploy.Client kill exited with %d:\n%s", code, lastLines(p.Log(), 20))
+		} else {
+			p, code := c.ClientKill(spark, URLOf(order...), d.ID)
+			assert.Zero(t, code, lastLines(p.Log(), 20))
 		}
 		c.WaitDriver(d.ID, "KILLED")
 		run.WaitGone()
@@ -213,14 +212,14 @@ func TestDriverFinalStates_B135_B137_B144(t *testing.T) {
 		first := supervised.NextRun("")
 		first.Exit(1)
 		again := supervised.NextRun("") // by its worker, after a second
-		assert.NotEqual(t, first.PID, again.PID, "the supervised driver is still process %d", first.PID)
+		assert.NotEqual(t, first.PID, again.PID, "the supervised driver was not restarted")
 		c.WaitDriver(code.ID, "FAILED")
 		c.WaitDriver(exception.ID, "FAILED")
 		c.WaitDriver(supervised.ID, "RUNNING")
 
 		missing := c.SubmitDriver(light(DriverOptions{Jar: "file:///nowhere/missing.jar"}))
 		s := c.WaitDriver(missing.ID, "ERROR")
-		assert.Contains(t, s.Message, "missing.jar", "status message %q does not name the missing jar", s.Message)
+		assert.Contains(t, s.Message, "missing.jar")
 
 		c.KillDriver(waiting.ID)
 		s = c.WaitDriver(waiting.ID, "KILLED")
@@ -236,11 +235,11 @@ func TestDriverFinalStates_B135_B137_B144(t *testing.T) {
 		status, s, err := leader.REST(http.MethodPost, "/kill/"+code.ID, nil)
 		require.NoError(t, err)
 		assert.Equal(t, http.StatusOK, status, "kill of a finished driver")
-		assert.False(t, s.Success, "kill of a finished driver: s.Success")
+		assert.False(t, s.Success, "kill of a finished driver has succeeded")
 		status, s, err = leader.REST(http.MethodGet, "/status/driver-20200101000000-0001", nil)
 		require.NoError(t, err)
 		assert.Equal(t, http.StatusOK, status, "status of an unknown driver")
-		assert.False(t, s.Success, "status of an unknown driver: s.Success")
+		assert.False(t, s.Success, "status of an unknown driver has succeeded")
 		assert.Empty(t, s.DriverState)
 	})
 }

@@ -155,7 +155,7 @@ func TestLeaderStopsGracefully_SIGTERM(t *testing.T) {
 		a := c.StartApp(AppOptions{Cores: 2, ExecutorCores: 1}).WaitStarted()
 		waitExecutors(t, a, 2, 0)
 		a.Begin(6, 0.5)
-		assert.Zero(t, leader.Stop(), "the leader exited with exit code")
+		assert.Zero(t, leader.Stop(), "exit code of the leader")
 		next := c.WaitLeader(leader)
 		waitAttached(t, next)
 		a.End(6)
@@ -194,7 +194,7 @@ func killLeaders(t *testing.T, spark Spark, kills int, options WorkerOptions, nW
 		time.Sleep(200 * time.Millisecond) // so that tasks are running
 		before, err := leader.Status()
 		require.NoError(t, err, "kill %d: status of %s", kill+1, leader.Name())
-		assert.Equal(t, before.Term, settled.Term, "before kill %d: unexpected election", kill+1)
+		assert.Equal(t, settled.Term, before.Term, "before kill %d: unexpected election", kill+1)
 		assert.Equal(t, "ALIVE", before.State, "before kill %d: unexpected election", kill+1)
 		dead := leader
 		dead.Kill()
@@ -269,7 +269,7 @@ func TestQuorumLostFor45Seconds_S22_R21(t *testing.T) {
 				late.WaitScript()
 			}
 			a.Run(2, 3)
-			require.Empty(t, c.Leaders(), "masters report themselves as leader without a quorum")
+			require.Empty(t, c.Leaders(), "leaders without a quorum")
 		}
 		leader.Start()
 		other.Start()
@@ -300,7 +300,7 @@ func TestLeaderPausedThenBack_R19_R20(t *testing.T) {
 		waitAttached(t, next)
 		leader.Resume()
 		for range 100 {
-			require.LessOrEqual(t, len(c.Leaders()), 1, "masters lead at once")
+			require.LessOrEqual(t, len(c.Leaders()), 1, "simultaneous leaders")
 			time.Sleep(10 * time.Millisecond)
 		}
 		waitFollowing(t, c, leader)

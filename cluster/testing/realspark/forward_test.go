@@ -2,7 +2,6 @@ package realspark
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -41,7 +40,7 @@ func TestForwardWithOneAddress(t *testing.T) {
 			d := c.SubmitDriver(
 				DriverOptions{AppOptions: AppOptions{Master: list}, Gateway: GatewayRPC, DriverCores: 9})
 			s, err := c.State()
-			require.Zero(t, d.Exit, "submission to %s", list)
+			require.Zero(t, d.Exit, "exit code of the submission to %s", list)
 			require.NoError(t, err, "submission to %s", list)
 			require.Len(t, s.ActiveDrivers, 1, "submission to %s", list)
 			require.Len(t, s.CompletedDrivers, i, "submission to %s", list)
@@ -117,10 +116,10 @@ func TestAirflowFollowsDriverThroughFailover(t *testing.T) {
 		c.StartWorkers(1, WorkerOptions{})
 		standby, control := c.Standbys(leader)[0], c.NewControl("airflow")
 		jar, err := ControlJar(spark)
+		require.NoError(t, err)
 		dag := airflowGuide(t, "python", "/srv/jobs/etl.jar", jar, "com.example.Etl", controlClass,
 			`"{{ ds }}"`, fmt.Sprintf("%q, %q", control.Address(), control.TaskLog()))
-		err = errors.Join(err, os.WriteFile(filepath.Join(home, "etl.py"), []byte(dag), 0o644))
-		require.NoError(t, err)
+		require.NoError(t, os.WriteFile(filepath.Join(home, "etl.py"), []byte(dag), 0o644))
 		airflow := func(args ...string) *Process {
 			p, err := c.start("airflow-"+args[0], c.ClientHost(0), map[string]string{
 				"AIRFLOW_HOME": home, "AIRFLOW__CORE__DAGS_FOLDER": home, "AIRFLOW__CORE__LOAD_EXAMPLES": "false",
@@ -134,8 +133,8 @@ func TestAirflowFollowsDriverThroughFailover(t *testing.T) {
 		succeeds := func(p *Process) {
 			t.Helper()
 			code, err := p.Wait(5 * time.Minute)
-			require.Zero(t, code, "%s:\n%s", p.Name, lastLines(p.Log(), 40))
 			require.NoError(t, err, "%s:\n%s", p.Name, lastLines(p.Log(), 40))
+			require.Zero(t, code, "exit code of %s:\n%s", p.Name, lastLines(p.Log(), 40))
 		}
 		polls := func() (n int) {
 			_, metrics, _ := standby.Get("/metrics")

@@ -65,8 +65,8 @@ func TestGoWorkerRestartAfterKill(t *testing.T) {
 		})
 		h := checkExecutorIDs(t, a)
 		require.GreaterOrEqual(t, len(h.ExecutorsAdded), 4, "executors added %v", h.ExecutorsAdded)
-		assert.NotEmpty(t, h.ExecutorsRemoved["0"], "executors added %v", h.ExecutorsAdded)
-		assert.NotEmpty(t, h.ExecutorsRemoved["1"], "executors added %v", h.ExecutorsAdded)
+		assert.NotEmpty(t, h.ExecutorsRemoved["0"], "executors removed: %v", h.ExecutorsRemoved)
+		assert.NotEmpty(t, h.ExecutorsRemoved["1"], "executors removed: %v", h.ExecutorsRemoved)
 		for dir := range localDirsOf(t, c) {
 			assert.False(t, locals[dir], "local directory of the killed worker is left: %s", dir)
 		}
@@ -137,11 +137,8 @@ func missingJar(t *testing.T, c *Cluster, _ *Worker) {
 		"hdfs://somewhere/job.jar":                        "hdfs",
 	} {
 		d := c.SubmitDriver(light(DriverOptions{Jar: jar}))
-		if s := c.WaitDriver(d.ID, "ERROR"); !strings.Contains(strings.ToLower(s.Message), want) {
-			t.Errorf("%s: %+v", jar, s)
-		} else {
-			t.Logf("%s: %s", jar, s.Message)
-		}
+		s := c.WaitDriver(d.ID, "ERROR")
+		assert.Contains(t, strings.ToLower(s.Message), want, jar)
 		d.ExpectNoRun()
 	}
 }
@@ -156,12 +153,11 @@ func missingJava(t *testing.T, c *Cluster, w *Worker) {
 	require.NoError(t, a.Start(ctx))
 	list, err := a.Wait(ctx, func(list []app.Executor) bool { return len(list) > 0 && list[0].Failure != nil })
 	require.NoError(t, err, "%+v", list)
-	if e := list[0]; e.State != sparkmsg.ExecutorFailed || !strings.Contains(e.Failure.Reason, "/no/such/java") {
-		t.Errorf("executor %+v failed as %+v", e, *e.Failure)
-	}
+	assert.Equal(t, sparkmsg.ExecutorFailed, list[0].State)
+	assert.Contains(t, list[0].Failure.Reason, "/no/such/java")
 	t.Logf("%+v", *list[0].Failure)
-	if err := a.Stop(ctx); err != nil && a.Err() == nil { // the master may have removed the application already
-		t.Fatal(err)
+	if err := a.Stop(ctx); a.Err() == nil { // the master may have removed the application already
+		require.NoError(t, err)
 	}
 }
 

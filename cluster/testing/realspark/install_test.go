@@ -49,8 +49,8 @@ func fakeCache(t *testing.T) (cache string, pipRuns func() int) {
 	t.Setenv("FAKE_PIP_LOG", log)
 	return cache, func() int {
 		data, err := os.ReadFile(log)
-		if err != nil && !isMissing(err) {
-			t.Fatal(err)
+		if !isMissing(err) {
+			require.NoError(t, err)
 		}
 		return strings.Count(string(data), "\n")
 	}
@@ -62,10 +62,7 @@ func TestConcurrentInstallRunsOnce(t *testing.T) {
 	for range 4 {
 		all.Go(func() {
 			spark, err := Install(t.Context(), "3.5.9", t.Logf)
-			if err != nil {
-				t.Error(err)
-				return
-			}
+			assert.NoError(t, err)
 			assert.Equal(t, "3.5.9", spark.Release)
 			assert.Equal(t, filepath.Join(cache, "spark-3.5.9", "bin", "python"), spark.Python)
 		})
@@ -112,7 +109,7 @@ func TestInstallScala213(t *testing.T) {
 	const release = "3.5.9-scala2.13"
 	t.Setenv("FAKE_MAVEN_FAILS", "1")
 	_, err := Install(t.Context(), release, t.Logf)
-	assert.ErrorContains(t, err, "no such artifact", "error %v does not include Maven's output", err)
+	assert.ErrorContains(t, err, "no such artifact")
 	t.Setenv("FAKE_MAVEN_FAILS", "")
 	for range 2 { // the second time it is there
 		spark, err := Install(t.Context(), release, t.Logf)
@@ -124,14 +121,14 @@ func TestInstallScala213(t *testing.T) {
 		assert.Equal(t, "spark-core_2.13-3.5.9.jar", jars[1].Name())
 		assert.Equal(t, release, spark.Release)
 	}
-	assert.Equal(t, 2, pipRuns(), "want once for each try")
+	assert.Equal(t, 2, pipRuns(), "runs of pip, one for each try")
 }
 
 func TestFailedInstallCleansUp(t *testing.T) {
 	cache, _ := fakeCache(t)
 	t.Setenv("FAKE_PIP_FAILS", "1")
 	_, err := Install(t.Context(), "3.5.9", t.Logf)
-	require.ErrorContains(t, err, "no such release", "error %v does not include pip's output", err)
+	require.ErrorContains(t, err, "no such release")
 	left, err := filepath.Glob(filepath.Join(cache, "spark-3.5.9*"))
 	require.NoError(t, err)
 	require.Len(t, left, 1, "left behind")

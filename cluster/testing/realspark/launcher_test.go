@@ -90,7 +90,7 @@ func TestEnvironmentOfSparkClass(t *testing.T) {
 		require.NoError(t, json.Unmarshal(text, &got))
 		want := launchertest.Entries(got.Env)
 		slices.Sort(ours)
-		assert.Equal(t, want, ours, "%s:\nspark-class", release)
+		assert.Equal(t, want, ours, "the environment that spark-class of %s sets", release)
 	}
 }
 
@@ -190,7 +190,7 @@ func askSpark(
 		answers = append(answers, a)
 	}
 	require.NoError(t, lines.Err())
-	require.Len(t, answers, len(cases))
+	require.Equal(t, len(cases), len(answers), "number of results")
 	return answers
 }
 

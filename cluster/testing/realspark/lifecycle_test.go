@@ -121,8 +121,7 @@ func TestDecommission_B064_B065_S33(t *testing.T) {
 		a.Run(6, 0.05)
 		checkExecutorIDs(t, a)
 		for _, w := range workers {
-			n := len(w.LogMatches(`Asked to launch an executor while decommissioned`))
-			assert.Zero(t, n, "%s was asked to launch %d executors while decommissioned", w.Name, n)
+			assert.Empty(t, w.LogMatches(`Asked to launch an executor while decommissioned`), w.Name)
 		}
 		a.Finish()
 		waitCompleted(t, c, a.ID, "FINISHED")
@@ -153,8 +152,9 @@ func TestKillForms_B065_B069_B112_B135(t *testing.T) {
 		w := c.StartWorkers(1, WorkerOptions{Cores: 4})[0]
 		code, err := leader.PostForm("/workers/kill/", url.Values{"host": {w.Host}})
 		// Spark 3.5 rejects the request. Spark 4 has no such route and returns its main page or 405.
-		if err != nil || code == http.StatusOK && MasterKind(*mastersFlag) == KindRaft {
-			t.Errorf("POST /workers/kill/ while decommissioning is off: %d (%v)", code, err)
+		require.NoError(t, err)
+		if MasterKind(*mastersFlag) == KindRaft {
+			assert.NotEqual(t, http.StatusOK, code, "POST /workers/kill/ while decommissioning is off")
 		}
 		running, waiting := c.SubmitDriver(light(DriverOptions{})),
 			c.SubmitDriver(light(DriverOptions{DriverCores: 64}))
@@ -179,7 +179,6 @@ func TestKillForms_B065_B069_B112_B135(t *testing.T) {
 		checkSums(t, c, 0)
 		assert.Equal(t, "ALIVE", w.WaitAlive().State, "the worker")
 		time.Sleep(200 * time.Millisecond)
-		n := w.Executors()
-		assert.Equal(t, 2, n, "the worker was asked to launch %d executors", n)
+		assert.Equal(t, 2, w.Executors(), "executors launched")
 	})
 }

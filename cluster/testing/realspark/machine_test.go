@@ -12,11 +12,6 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	require.NoError(t, err)
-}
-
 // The cached blocks of a killed executor are removed while its application runs, and its shuffle files are still
 // served.
 func TestScratchFilesOfKilledExecutor(t *testing.T) {
@@ -32,7 +27,7 @@ func testScratchFiles(t *testing.T, spark Spark, kind WorkerKind) {
 	a := c.StartApp(AppOptions{Cores: 1, Conf: conf}).WaitStarted()
 	blocks := func() []string {
 		files, err := filepath.Glob(filepath.Join(c.Dir(), "tmp/spark-*/executor-*/blockmgr-*/*/rdd_*"))
-		must(t, err)
+		require.NoError(t, err)
 		return files
 	}
 	a.command(map[string]any{"cmd": "shuffle", "count": 3}, "ran", jobTimeout)
@@ -80,11 +75,11 @@ func testFaultOfAMachine(t *testing.T, spark Spark, kind WorkerKind) {
 	}
 	// A file takes the place of the directory, because permissions would not stop root.
 	block := func(path string) (repair func()) {
-		must(t, os.Rename(path, path+".good"))
-		must(t, os.WriteFile(path, nil, 0o644))
+		require.NoError(t, os.Rename(path, path+".good"))
+		require.NoError(t, os.WriteFile(path, nil, 0o644))
 		return func() {
-			must(t, os.Remove(path))
-			must(t, os.Rename(path+".good", path))
+			require.NoError(t, os.Remove(path))
+			require.NoError(t, os.Rename(path+".good", path))
 		}
 	}
 
@@ -112,12 +107,12 @@ func linkToJavaHome(t *testing.T) string {
 	home := os.Getenv("JAVA_HOME")
 	if home == "" {
 		java, err := exec.LookPath("java")
-		must(t, err)
+		require.NoError(t, err)
 		java, err = filepath.EvalSymlinks(java)
-		must(t, err)
+		require.NoError(t, err)
 		home = filepath.Dir(filepath.Dir(java))
 	}
 	link := filepath.Join(t.TempDir(), "jdk")
-	must(t, os.Symlink(home, link))
+	require.NoError(t, os.Symlink(home, link))
 	return link
 }

@@ -172,12 +172,10 @@ func checkEachTaskOnce(t *testing.T, a program) {
 	t.Helper()
 	s := a.programRun()
 	begun, ended, executors := s.TaskRuns()
-	assert.Len(t, begun, s.next, s.label)
+	assert.Len(t, begun, s.next, "tasks of %s", s.label)
 	for task := range s.next {
-		if begun[task] != 1 || ended[task] != 1 {
-			t.Errorf("%s: task %d began %d times and ended %d times, on %v",
-				s.label, task, begun[task], ended[task], executors[task])
-		}
+		assert.Equal(t, 1, begun[task], "%s: starts of task %d, on %v", s.label, task, executors[task])
+		assert.Equal(t, 1, ended[task], "%s: ends of task %d, on %v", s.label, task, executors[task])
 	}
 }
 
@@ -202,13 +200,11 @@ func checkUndisturbed(t *testing.T, a program, wantExecutors int, workers ...*Wo
 	t.Helper()
 	checkEachTaskOnce(t, a)
 	h := checkExecutorIDs(t, a)
-	if len(h.ExecutorsAdded) != wantExecutors || len(h.ExecutorsRemoved) != 0 {
-		t.Errorf("%s: executors added %v, removed %v; want %d and none",
-			a.programRun().label, h.ExecutorsAdded, h.ExecutorsRemoved, wantExecutors)
-	}
-	if h.Retries != 0 || len(h.FailedTasks) != 0 {
-		t.Errorf("%s: %d task attempts were repeated, failed: %v", a.programRun().label, h.Retries, h.FailedTasks)
-	}
+	label := a.programRun().label
+	assert.Len(t, h.ExecutorsAdded, wantExecutors, "%s: executors added", label)
+	assert.Empty(t, h.ExecutorsRemoved, "%s: executors removed", label)
+	assert.Zero(t, h.Retries, "%s: repeated task attempts", label)
+	assert.Empty(t, h.FailedTasks, "%s: failed tasks", label)
 	launched := 0
 	for _, w := range workers {
 		launched += w.Executors()

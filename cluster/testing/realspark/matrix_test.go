@@ -7,6 +7,7 @@ import (
 	"html"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"syscall"
@@ -16,7 +17,6 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/client/app"
-	"raftmaster/transport/spark/sparkmsg"
 )
 
 // Each combination of master and worker implementation runs three kinds of job at the same time. Every job registers,
@@ -97,8 +97,7 @@ func (m *matrixCell) registered(t *testing.T) {
 	assert.Equal(t, m.w.Port, entry.Port)
 	assert.Equal(t, m.w.WebURL(), entry.WebUIAddress)
 	waitLog(t, m.w.Process, registeredPattern)
-	n := m.w.Registrations()
-	assert.Equal(t, 1, n, "the worker was registered %d times", n)
+	assert.Equal(t, 1, m.w.Registrations(), "registrations")
 	v, err := m.w.View()
 	require.NoError(t, err)
 	assert.Equal(t, entry.ID, v.ID, "worker's own view")
@@ -152,11 +151,7 @@ func (m *matrixCell) applicationClient(t *testing.T) {
 	m.checkRunning(t, a.ID())
 	m.checkExecutorLogs(t, a.ID(), list[0].LogURLs)
 	require.NoError(t, a.Stop(ctx))
-	e := a.Executors()[0]
-	assert.Equal(t, sparkmsg.ExecutorExited, e.State)
-	require.NotNil(t, e.ExitStatus)
-	assert.Zero(t, *e.ExitStatus)
-	assert.Nil(t, e.Failure)
+	checkCleanExit(t, a.Executors()[0])
 	a.Close()
 	waitCompleted(t, m.c, a.ID(), "FINISHED")
 	m.checkEnded(t, a.ID())
@@ -194,8 +189,7 @@ func (m *matrixCell) checkEnded(t *testing.T, id string) {
 		}
 		return nil
 	})
-	n := len(m.w.LogMatches(`Executor ` + id + `/0 finished with state (EXITED|KILLED)`))
-	assert.Equal(t, 1, n, "exit of executor %s/0 logged %d times", id, n)
+	assert.Len(t, m.w.LogMatches(`Executor `+id+`/0 finished with state (EXITED|KILLED)`), 1, "exits of %s/0", id)
 	m.dirs = append(m.dirs, filepath.Join(id, "0"))
 }
 
@@ -224,8 +218,9 @@ func (m *matrixCell) checkLogs(t *testing.T, query, dir, header string, urls map
 	for _, logType := range []string{"stdout", "stderr"} {
 		text, err := m.w.ReadLog(query, dir, logType)
 		assert.NoError(t, err)
-		if logType == "stderr" && (!strings.HasPrefix(text, header) || len(strings.Split(text, "\n")) < 4) {
-			t.Errorf("%s of %s: %.500q", logType, query, text)
+		if logType == "stderr" {
+			assert.Regexp(t, "^"+regexp.QuoteMeta(header), text, "stderr of %s", query)
+			assert.GreaterOrEqual(t, strings.Count(text, "\n"), 3, "lines in stderr of %s: %.500q", query, text)
 		}
 		page := m.w.WebURL() + "/logPage/?" + query + "&logType=" + logType
 		m.logURLs = append(m.logURLs, page)
@@ -235,9 +230,9 @@ func (m *matrixCell) checkLogs(t *testing.T, query, dir, header string, urls map
 		for _, u := range []string{page, urls[logType]} {
 			body, err := fetch(u)
 			assert.NoError(t, err)
-			if logType == "stderr" && !strings.Contains(html.UnescapeString(body), lastLines(text, 1)) &&
-				!strings.Contains(html.UnescapeString(body), header) {
-				t.Errorf("%s shows neither the beginning nor the end of the log", u)
+			if logType == "stderr" {
+				beginningOrEnd := regexp.QuoteMeta(header) + "|" + regexp.QuoteMeta(lastLines(text, 1))
+				assert.Regexp(t, beginningOrEnd, html.UnescapeString(body), u)
 			}
 		}
 	}
@@ -329,7 +324,7 @@ func (m *matrixCell) workerStops(t *testing.T) {
 	}
 	code, err := m.w.Wait(startTimeout)
 	require.NoError(t, err)
-	assert.Equal(t, want, code)
+	assert.Equal(t, want, code, "exit code of the worker")
 	m.w.WaitState("DEAD")
 	Eventually(t, startTimeout, "the worker's ports are closed", func() error {
 		now, err := m.c.Listeners()

@@ -189,8 +189,9 @@ func (m *migration) waitLine(p *Process, pattern string) {
 		if line.MatchString(p.Log()) {
 			return
 		}
-		if !running || time.Now().After(deadline) {
-			m.t.Fatalf("raftctl migrate has not printed %q:\n%s", pattern, p.Log())
+		require.True(m.t, running, "raftctl migrate has exited without printing %q:\n%s", pattern, p.Log())
+		if time.Now().After(deadline) {
+			m.t.Fatalf("raftctl migrate has not printed %q in time:\n%s", pattern, p.Log())
 		}
 	}
 }
@@ -303,21 +304,21 @@ func (m *migration) checkFenced(master *Master) {
 	require.Equal(m.t, "STANDBY", s.Status, master.Name())
 	keys, _, err := conn.Children("/spark/master_status")
 	require.NoError(m.t, err)
-	assert.Empty(m.t, keys)
+	assert.Empty(m.t, keys, "the state in ZooKeeper")
 	m.checkUnchanged("with " + master.Name() + " back")
 }
 
 func (m *migration) checkNoStateFile() {
 	m.t.Helper()
 	_, err := os.Stat(m.stateFile())
-	require.True(m.t, isMissing(err), "the state file exists (%v)", err)
+	require.ErrorIs(m.t, err, os.ErrNotExist, "the state file")
 }
 
 // refused checks that the command is refused for the reason, and that it has changed nothing.
 func (m *migration) refused(p *Process, reason string) {
 	m.t.Helper()
 	m.waitExit(p, exitRefused)
-	assert.Contains(m.t, p.Log(), reason, "the refusal does not mention")
+	assert.Contains(m.t, p.Log(), reason)
 	for _, s := range m.spark {
 		require.True(m.t, s.Running(), "%s has exited", s.Name())
 	}
@@ -364,7 +365,7 @@ func (m *migration) refuseWrongSources() {
 func (m *migration) checkUnchanged(when string) {
 	m.t.Helper()
 	m.WaitState(startTimeout, "the same work "+when, m.listed)
-	require.Equal(m.t, m.executors, m.ExecutorPIDs(m.job.ID), when)
+	require.Equal(m.t, m.executors, m.ExecutorPIDs(m.job.ID), "executor processes %s", when)
 	for d, run := range m.drivers {
 		d.ExpectNoRun()
 		require.True(m.t, run.Connected(), "%s: %s (pid %d) has exited", when, d.ID, run.PID)

@@ -49,7 +49,7 @@ func TestJobOfAnotherReleaseFails(t *testing.T) {
 		require.NoError(t, err)
 		reasons := p.LogMatches(`.*no worker has Spark 3\..*; the workers have Spark 4\.3\.0.*`)
 		t.Logf("%s exited with %d:\n%s", p.Name, code, strings.Join(reasons, "\n"))
-		assert.NotZero(t, code, "%s did not fail with the reason", p.Name)
+		assert.NotZero(t, code, "exit code of %s", p.Name)
 		assert.NotEmpty(t, reasons, "%s did not fail with the reason", p.Name)
 	}
 }

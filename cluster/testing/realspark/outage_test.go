@@ -33,13 +33,13 @@ func TestApplicationsThatEndDuringOutages(t *testing.T) {
 			}
 			if i == 1 {
 				a.Finish()
-			} else if err := a.Signal(syscall.SIGKILL); err != nil {
-				t.Fatal(err)
+			} else {
+				require.NoError(t, a.Signal(syscall.SIGKILL))
 			}
 			c.StartMasters()
 			waitCompleted(t, c, a.ID, "UNKNOWN")
 			waitCoresUsed(t, c, len(apps)-i-1)
-			require.Equal(t, len(apps), w.Executors(), "outage %d: executors were launched", i+1)
+			require.Equal(t, len(apps), w.Executors(), "outage %d: executors launched", i+1)
 		}
 	})
 }

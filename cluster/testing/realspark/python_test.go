@@ -89,8 +89,8 @@ func (p *pythonJobs) exits() {
 
 func (p *pythonJobs) isRestarted() {
 	dir := p.t.TempDir()
-	code, _ := p.submit("--supervise", "stream", "fail twice", dir)
-	require.Zero(p.t, code)
+	code, message := p.submit("--supervise", "stream", "fail twice", dir)
+	require.Zero(p.t, code, message)
 	Eventually(p.t, 3*startTimeout, "two restarts", func() error {
 		var v adminapi.DriverResponse
 		if _, err := p.c.Raftctl(&v, "driver-status", "stream"); err != nil {
@@ -103,8 +103,8 @@ func (p *pythonJobs) isRestarted() {
 	})
 	require.NoError(p.t, os.WriteFile(filepath.Join(dir, "end"), nil, 0o600))
 	code, err := p.c.RaftctlWithin(3*startTimeout, nil, "driver-status", "stream", "--wait")
-	assert.Zero(p.t, code)
-	assert.NoError(p.t, err)
+	require.NoError(p.t, err)
+	assert.Zero(p.t, code, "exit code of raftctl")
 }
 
 func forWorkerKinds(t *testing.T, test func(t *testing.T, kind WorkerKind)) {

@@ -84,7 +84,7 @@ func TestEachRelease_B013_B101_B134_S06(t *testing.T) {
 				launched += w.Executors()
 				assert.True(t, w.Running(), "%s has exited", w.Name)
 			}
-			assert.Equal(t, 2*len(apps), launched, "the workers were asked to launch %d executors", launched)
+			assert.Equal(t, 2*len(apps), launched, "executors launched")
 			// A worker may have registered with the new leader before the leader contacted it.
 			c.WaitState(startTimeout, "each worker once, nothing in use", func(s State) error {
 				if len(s.Workers) != 2 || s.AliveWorkers != 2 || s.CoresUsed != 0 || s.MemoryUsed != 0 {
@@ -149,8 +149,7 @@ func checkClusterMode(t *testing.T, c *Cluster, spark Spark, leader *Master) {
 		d := c.SubmitDriver(DriverOptions{AppOptions: AppOptions{
 			Spark: spark, Name: string(g), Master: urlFor(g, list...), Cores: 2, ExecutorCores: 1,
 		}, Gateway: g})
-		assert.Zero(t, d.Exit,
-			"%s: the submitting client exited with %d:\n%s", g, d.Exit, lastLines(d.Client.Log(), 20))
+		assert.Zero(t, d.Exit, "%s: exit code of the client:\n%s", g, lastLines(d.Client.Log(), 20))
 		run := d.NextRun("")
 		c.WaitDriver(d.ID, "RUNNING")
 		if g == GatewayREST {
@@ -250,8 +249,7 @@ func shareCluster(t *testing.T, sparks []Spark, kind WorkerKind, jvm bool) {
 	for i, a := range apps {
 		own := workers[sparks[i].Release]
 		checkOwnRelease(t, a, own)
-		n := own.Executors()
-		assert.Equal(t, 2, n, "%s was asked to launch %d executors", own.Name, n)
+		assert.Equal(t, 2, own.Executors(), "executors launched by %s", own.Name)
 	}
 	// The new leader must match releases for new launches too.
 	for i, a := range apps {
@@ -262,11 +260,9 @@ func shareCluster(t *testing.T, sparks []Spark, kind WorkerKind, jvm bool) {
 		waitExecutors(t, a, 4, 2)
 		a.Run(4, 0.05)
 		checkOwnRelease(t, a, own, again)
-		n := again.Executors()
-		assert.Equal(t, 2, n, "%s was asked to launch %d executors", again.Name, n)
+		assert.Equal(t, 2, again.Executors(), "executors launched by %s", again.Name)
 	}
-	now := c.WaitLeader()
-	assert.Same(t, next, now, "%s leads in place of %s", now.Name(), next.Name())
+	assert.Equal(t, next.Name(), c.WaitLeader().Name(), "the leader")
 	for _, a := range apps {
 		a.Finish()
 		waitCompleted(t, c, a.ID, "FINISHED")

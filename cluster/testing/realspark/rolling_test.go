@@ -102,9 +102,7 @@ func (s *quorumSampler) end(t *testing.T) {
 	close(s.stop)
 	s.done.Wait()
 	t.Logf("%d samples; at least %d masters responded in each round", s.samples.Load(), s.fewest.Load())
-	for _, text := range s.problems {
-		t.Error(text)
-	}
+	assert.Empty(t, s.problems)
 	assert.NotZero(t, s.samples.Load(), "no master was sampled")
 }
 
@@ -121,7 +119,7 @@ func TestRollingRestartTwentyRounds_R06(t *testing.T) {
 		for round := range count {
 			a.Begin(6, 0.5)
 			for _, m := range c.masters {
-				assert.Zero(t, m.Stop(), "round %d: %s", round+1, m.Name())
+				assert.Zero(t, m.Stop(), "round %d: exit code of %s", round+1, m.Name())
 				m.Start()
 				waitFollowing(t, c, m)
 			}
@@ -204,10 +202,10 @@ func TestRandomDrills(t *testing.T) {
 			t.Errorf("round %d of seed %d: %s", d.Number, seed, b)
 		}
 	}
-	assert.Zero(t, code, "problems %q, preflight %+v", r.Problems, r.Preflight)
+	assert.Zero(t, code, "exit code of raftctl")
 	assert.Equal(t, drill.Passed, r.Outcome, "problems %q, preflight %+v", r.Problems, r.Preflight)
-	assert.Len(t, r.Rounds, count, "problems %q, preflight %+v", r.Problems, r.Preflight)
-	assert.Equal(t, uint64(seed), r.Seed, "problems %q, preflight %+v", r.Problems, r.Preflight)
+	assert.Len(t, r.Rounds, count)
+	assert.Equal(t, uint64(seed), r.Seed)
 	a.Run(4, 0.1)
 	a.Finish()
 	waitCompleted(t, c, a.ID, "FINISHED")

@@ -105,7 +105,7 @@ func plantSecrets(t *testing.T, spark Spark, kind WorkerKind, gateway Gateway) {
 		control := c.NewControl(name)
 		code, err := c.Raftctl(nil, slices.Concat(submit, program, []string{control.Address(), control.TaskLog()})...)
 		require.NoError(t, err)
-		require.Zero(t, code)
+		require.Zero(t, code, "exit code of raftctl")
 		control.Next(startTimeout).StartContext()
 	}
 	start("script", c.script())
@@ -158,7 +158,7 @@ func searchPages(t *testing.T, m *Master, logHeader string) {
 			code, body, err = m.Get(path)
 			return err
 		})
-		assert.Nil(t, planted.FindAllString(body, -1), path)
+		assert.Empty(t, planted.FindAllString(body, -1), "secrets in %s", path)
 		if code != http.StatusOK {
 			continue
 		}
@@ -183,6 +183,6 @@ func searchLogs(t *testing.T, c *Cluster) {
 	for _, file := range files {
 		text, err := os.ReadFile(file)
 		require.NoError(t, err)
-		assert.Nil(t, planted.FindAll(text, -1), file)
+		assert.Empty(t, planted.FindAllString(string(text), -1), "secrets in %s", file)
 	}
 }

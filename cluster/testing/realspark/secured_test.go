@@ -154,9 +154,10 @@ func TestSecuredCanary(t *testing.T) {
 		code, err := c.Raftctl(&report, "--properties-file", filepath.Join(c.Dir(), "conf", leader.Name()+".conf"),
 			"canary", "--host", c.ClientHost(0))
 		require.NoError(t, err)
-		assert.Zero(t, code)
+		t.Logf("report: %+v", report)
+		assert.Zero(t, code, "exit code")
 		assert.Equal(t, 1, report.OK)
-		assert.True(t, report.Clean, "report.Clean")
+		assert.True(t, report.Clean, "the canary has not cleaned up")
 	})
 }
 

@@ -12,6 +12,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
@@ -38,7 +39,7 @@ func newSharedCluster(t *testing.T, opts Options, workers int, worker WorkerOpti
 	t.Helper()
 	needSeveralMasters(t)
 	token := filepath.Join(t.TempDir(), "token")
-	must(t, os.WriteFile(token, []byte(adminToken), 0o600))
+	require.NoError(t, os.WriteFile(token, []byte(adminToken), 0o600))
 	worker.Conf = opts.Conf
 	opts.Kind = KindRaft
 	opts.Conf = merged(opts.Conf, map[string]string{"spark.raftmaster.sharing": "true"})
@@ -109,8 +110,9 @@ func checkNoWorkLost(t *testing.T, a program) History {
 // checkNoRetries fails if Spark has recorded a failed task, or a second attempt of a task or a stage.
 func checkNoRetries(t *testing.T, h History) {
 	t.Helper()
-	assert.LessOrEqual(t, h.Retries+h.RetriedStages+len(h.FailedTasks), 0,
-		"%d tasks and %d stages were retried; failed tasks: %v", h.Retries, h.RetriedStages, h.FailedTasks)
+	assert.Zero(t, h.Retries, "retried tasks")
+	assert.Zero(t, h.RetriedStages, "retried stages")
+	assert.Empty(t, h.FailedTasks, "failed tasks")
 }
 
 // visit is a job that the loss of an executor or of a core would harm, on a cluster with memory for a second job.
@@ -196,7 +198,7 @@ func (v visit) run(t *testing.T, spark Spark) {
 	first.Finish()
 	checkUndisturbed(t, first, v.executors)
 	launches, err := filepath.Glob(filepath.Join(c.Dir(), "work", "*", first.ID, "*"))
-	must(t, err)
+	require.NoError(t, err)
 	assert.Len(t, launches, v.executors)
 }
 
@@ -254,8 +256,7 @@ func visitWithLittleMemory(t *testing.T, spark Spark, conf map[string]string) {
 	changeLeader(t, c)
 	visitor.Run(2, 0)
 	waited := waitHolding(t, c, visitor, holding{Cores: 1})[0].StartMillis - parkedMillis
-	assert.GreaterOrEqual(t, waited, grace.Milliseconds(),
-		"the visitor's executor started %d ms after the parking, within the grace period", waited)
+	assert.GreaterOrEqual(t, waited, grace.Milliseconds(), "the visitor's executor started within the grace period")
 	first.End(tasks)
 	first.Run(2, 0)
 	visitor.Finish()
@@ -336,7 +337,7 @@ func TestSixApplicationsComputeThroughLeaderKill(t *testing.T) {
 			a.EndStep()
 		}
 		workers, err := leader.Workers()
-		must(t, err)
+		require.NoError(t, err)
 		var got [][2]int
 		for _, w := range workers {
 			got = append(got, [2]int{w.CoresUsed, w.CoresOvercommitted})
@@ -400,7 +401,7 @@ func TestMigrationBackEvictsParkedExecutors(t *testing.T) {
 		first.Finish()
 		checkEachTaskOnce(t, first)
 		h, err := first.History()
-		must(t, err)
+		require.NoError(t, err)
 		checkNoRetries(t, h)
 		reasons := slices.Collect(maps.Values(h.ExecutorsRemoved))
 		if diff := cmp.Diff([]string{"Executor decommission: " + fsm.MessageParked}, reasons); diff != "" {

@@ -58,15 +58,15 @@ func testShuffleService(t *testing.T, spark Spark, conf map[string]string) {
 	appConf["spark.shuffle.readHostLocalDisk"] = "false" // otherwise the next executor opens the files itself
 	a := c.StartApp(AppOptions{ExecutorCores: 1, Conf: appConf}).WaitStarted()
 	shuffle := func() {
-		require.EqualValues(t, 0+1+4, a.command(map[string]any{"cmd": "shuffle", "count": 3}, "ran", jobTimeout).Sum,
-			"result")
+		result := a.command(map[string]any{"cmd": "shuffle", "count": 3}, "ran", jobTimeout)
+		require.EqualValues(t, 0+1+4, result.Sum)
 	}
 	shuffle()
 	waitReplaced(t, a, 0, 1)
 	waitCoresUsed(t, c, 0)
 	require.NoError(t, syscall.Kill(service(1), syscall.SIGKILL))
 	pid := service(2)
-	assert.NotContains(t, commandLine(pid), testSecret, "the secret is on the command line or in the log")
+	assert.NotContains(t, commandLine(pid), testSecret)
 	assert.Empty(t, w.LogMatches(testSecret))
 	shuffle()
 	a.Finish()

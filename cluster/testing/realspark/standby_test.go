@@ -28,8 +28,7 @@ func TestStandbyAnswers_B011_B021_S31(t *testing.T) {
 			}
 			return nil
 		})
-		n := w.Registrations()
-		require.Zero(t, n, "a standby registered the worker (%d times)", n)
+		require.Zero(t, w.Registrations(), "registrations with a standby")
 		for _, m := range c.Masters() {
 			s, err := m.JSON()
 			require.NoError(t, err, m.Name())
@@ -38,8 +37,7 @@ func TestStandbyAnswers_B011_B021_S31(t *testing.T) {
 		code, err := c.Raftctl(nil, "transfer-leadership", "--to", standby.Address(), "--yes")
 		require.NoError(t, err)
 		require.Zero(t, code, "transfer-leadership")
-		now := c.WaitLeader()
-		require.Same(t, standby, now, "%s leads, want %s", now.Name(), standby.Name())
+		require.Equal(t, standby.Name(), c.WaitLeader().Name(), "the leader")
 		w.WaitAlive()
 		assert.True(t, w.Running(), "the worker has exited")
 	})
@@ -74,8 +72,7 @@ func TestTwoStandbysFirst_B018_B106_R23(t *testing.T) {
 		url := URLOf(append(c.Standbys(leader), leader)...)
 		w := c.StartWorker(WorkerOptions{Master: url})
 		w.WaitAlive()
-		tries := w.LogMatches(`Retrying connection to master`)
-		assert.Empty(t, tries, "the worker needed %d more tries", len(tries))
+		assert.Empty(t, w.LogMatches(`Retrying connection to master`))
 		a := c.StartApp(AppOptions{Master: url, Cores: 2}).WaitStarted()
 		a.Run(4, 0.05)
 		checkExecutorIDs(t, a)

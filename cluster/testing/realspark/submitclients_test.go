@@ -73,9 +73,9 @@ func TestSubmissionClients_B134_B135_B141(t *testing.T) {
 				{submit.StateFinished, func(_ string, run *ProgramRun) { run.Exit(0) }},
 				{submit.StateFailed, func(_ string, run *ProgramRun) { run.Exit(3) }},
 				{submit.StateKilled, func(id string, _ *ProgramRun) {
-					if k, err := client.Kill(t.Context(), id); err != nil || !k.Accepted {
-						t.Errorf("%s: kill: %+v, %v", g, k, err)
-					}
+					k, err := client.Kill(t.Context(), id)
+					require.NoError(t, err, "%s: kill", g)
+					assert.True(t, k.Accepted, "%s: the kill was refused: %+v", g, k)
 				}},
 			}
 			for _, e := range ends {
@@ -85,24 +85,24 @@ func TestSubmissionClients_B134_B135_B141(t *testing.T) {
 					Name: e.state, MemoryMB: 256, Environment: map[string]string{}})
 				require.NoError(t, err, "%s: submit", g)
 				run := control.Next(startTimeout)
-				assert.Equal(t, s.ID, run.Dir, "%s", g)
+				assert.Equal(t, s.ID, run.Dir, "gateway %s", g)
 				for other, asked := range clients {
 					st, err := asked.Status(t.Context(), s.ID)
 					require.NoError(t, err, "submitted through %s, status through %s", g, other)
-					assert.True(t, st.Found, "submitted through %s, status through %s: st.Found", g, other)
+					assert.True(t, st.Found, "submitted through %s, status through %s: not found", g, other)
 					assert.Equal(t, submit.StateRunning, st.State, "submitted through %s, status through %s", g, other)
 					assert.NotEmpty(t, st.WorkerID, "submitted through %s, status through %s", g, other)
 				}
 				e.end(s.ID, run)
 				st, err := submit.Wait(t.Context(), client, s.ID,
 					submit.WaitOptions{Poll: 100 * time.Millisecond, NotFoundTimeout: startTimeout})
-				require.NoError(t, err, "%s", g)
-				assert.Equal(t, e.state, st.State, "%s", g)
+				require.NoError(t, err, "gateway %s", g)
+				assert.Equal(t, e.state, st.State, "gateway %s", g)
 				run.WaitGone()
 			}
 			st, err := client.Status(t.Context(), "driver-20000101000000-0000")
 			require.NoError(t, err, "%s: a driver that does not exist", g)
-			assert.False(t, st.Found, "%s: a driver that does not exist: st.Found", g)
+			assert.False(t, st.Found, "%s: a driver that does not exist was found", g)
 		}
 		checkSums(t, c, 0)
 	})
@@ -121,7 +121,7 @@ func TestPythonDriversRunOnTheCluster_S12(t *testing.T) {
 					Conf:        c.appConf(AppOptions{Name: string(g), Cores: 1}),
 					Environment: map[string]string{"PYSPARK_PYTHON": spark.Python},
 					JavaOptions: strings.Fields(moduleOptions)})
-			require.NoError(t, err, "%s", g)
+			require.NoError(t, err, "gateway %s", g)
 			run := control.Next(startTimeout)
 			run.StartContext()
 			assert.Regexp(t, `^app-`, run.ID, "%s: application ID %s was not assigned by a master", g, run.ID)

@@ -89,8 +89,8 @@ func (m machine) run(line string) {
 func (m machine) succeeds(p *Process) {
 	m.t.Helper()
 	code, err := p.Wait(startTimeout)
-	require.Zero(m.t, code, "%s:\n%s", p.Name, p.Log())
 	require.NoError(m.t, err, "%s:\n%s", p.Name, p.Log())
+	require.Zero(m.t, code, "exit code of %s:\n%s", p.Name, p.Log())
 	m.t.Logf("%s:\n%s", p.Name, p.Log())
 }
 
@@ -223,8 +223,8 @@ func runDriverAtOldAddress(t *testing.T, c *Cluster) {
 	control := c.NewControl(opts.Name)
 	args := c.submitArguments(opts, "file://"+needCompiler(t, opts.Spark), control)
 	p, code, err := c.Tool("submit", opts.Spark, opts.SubmissionHost, args...)
-	require.Zero(t, code, "spark-submit:\n%s", p.Log())
 	require.NoError(t, err, "spark-submit:\n%s", p.Log())
+	require.Zero(t, code, "exit code of spark-submit:\n%s", p.Log())
 	run := control.Next(startTimeout)
 	run.StartContext()
 	run.Run(2, 0.05)
@@ -239,8 +239,8 @@ func TestInstallRefusesANameOnLoopback(t *testing.T) {
 		useHosts(t, "127.0.1.1 a\n203.0.113.2 b\n203.0.113.3 c\n")
 		p := newMachine(t, c, "a", c.host(1)).start("raftmaster install --cluster spark://a:7077,b:7077,c:7077")
 		code, err := p.Wait(startTimeout)
-		assert.NotZero(t, code)
-		require.NoError(t, err)
+		require.NoError(t, err, p.Log())
+		assert.NotZero(t, code, p.Log())
 		assert.Contains(t, p.Log(), "a resolves to 127.0.1.1")
 	})
 }

@@ -21,7 +21,7 @@ func buildCommit(t *testing.T, commit string) Programs {
 	t.Helper()
 	capability.NeedProgram(t, "git")
 	root, err := ModuleRoot()
-	must(t, err)
+	require.NoError(t, err)
 	if out, err := exec.Command("git", "-C", root, "cat-file", "-e", commit).CombinedOutput(); err != nil {
 		capability.Missing(t, "the commit %s is needed; run git fetch --unshallow: %v %s", commit, err, out)
 	}
@@ -36,7 +36,7 @@ func buildCommit(t *testing.T, commit string) Programs {
 	}
 	// With -trimpath, the build cache serves later runs, whose source is in another directory.
 	programs, err := Build(t.TempDir(), "-C", source, "-trimpath")
-	must(t, err)
+	require.NoError(t, err)
 	return programs
 }
 
@@ -46,7 +46,7 @@ func TestUpgradeFromFirstRelease(t *testing.T) {
 	forNewest(t, func(t *testing.T, spark Spark) {
 		previous := buildCommit(t, firstRelease)
 		current, err := Binaries()
-		must(t, err)
+		require.NoError(t, err)
 		c := newSharedCluster(t, Options{Spark: spark, Programs: previous}, 2, WorkerOptions{})
 		waitRaftctl(t, c, "sharing", "on", "--grace", "1h")
 		job, visitor := c.StartApp(AppOptions{Conf: intolerant}), c.StartApp(AppOptions{})
@@ -115,7 +115,7 @@ func checkUpgradedSharing(t *testing.T, c *Cluster, want upgradedSharing) {
 	t.Helper()
 	var s adminapi.SharingResponse
 	_, err := c.Raftctl(&s, "sharing", "status")
-	must(t, err)
+	require.NoError(t, err)
 	got := upgradedSharing{s.Grace(), s.Overcommit, strings.Contains(s.Note, "raftctl upgrade finalize")}
 	assert.Equal(t, want, got, "sharing status")
 }

@@ -32,9 +32,13 @@ func TestWaitingSparkSubmitFailsWithItsDriver(t *testing.T) {
 			require.NoError(t, err)
 			end(control.Next(startTimeout))
 			code, err := client.Wait(startTimeout)
-			require.NoError(t, err, "%s: spark-submit exited with %d:\n%s", state, code, lastLines(client.Log(), 5))
-			assert.Equal(t, state == "FINISHED", code == 0,
-				"%s: spark-submit exited with %d:\n%s", state, code, lastLines(client.Log(), 5))
+			log := lastLines(client.Log(), 5)
+			require.NoError(t, err, "%s:\n%s", state, log)
+			if state == "FINISHED" {
+				assert.Zero(t, code, "%s: exit code of spark-submit:\n%s", state, log)
+			} else {
+				assert.NotZero(t, code, "%s: exit code of spark-submit:\n%s", state, log)
+			}
 		}
 	})
 }

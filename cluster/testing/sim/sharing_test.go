@@ -34,8 +34,8 @@ func TestBurstOfSmallApplications(t *testing.T) {
 			mostWaiting = max(mostWaiting, m.View().Totals().AppsWaiting)
 			mostOvercommitted = max(mostOvercommitted, m.View().Totals().CoresOvercommitted)
 		}
-		assert.GreaterOrEqual(t, mostWaiting, apps/4, "seed %d", seed)
-		assert.NotZero(t, mostOvercommitted, "seed %d", seed)
+		assert.GreaterOrEqual(t, mostWaiting, apps/4, "seed %d: most applications waiting", seed)
+		assert.NotZero(t, mostOvercommitted, "seed %d: most cores overcommitted", seed)
 	}
 }
 

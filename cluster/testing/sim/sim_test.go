@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/testing/race"
 )
@@ -107,9 +108,9 @@ func TestRunsAreDeterministic(t *testing.T) {
 	for seed := range uint64(len(Scenarios)) {
 		opt := OptionsFor(seed)
 		a, b := NewSim(seed, opt, true).Run(), NewSim(seed, opt, true).Run()
-		if a.Trace != b.Trace || a.Events != b.Events {
-			t.Errorf("seed %d (%s) is not deterministic: %d and %d events\n%s",
-				seed, opt.Scenario, a.Events, b.Events, firstDifference(a.Trace, b.Trace))
+		assert.Equal(t, a.Events, b.Events, "seed %d (%s): events of two runs", seed, opt.Scenario)
+		if a.Trace != b.Trace {
+			t.Errorf("seed %d (%s) is not deterministic:\n%s", seed, opt.Scenario, firstDifference(a.Trace, b.Trace))
 		}
 	}
 }

@@ -116,15 +116,14 @@ func TestAppTracksExecutorsAndFollowsNewLeader(t *testing.T) {
 	require.Len(t, got, 1)
 	assert.Equal(t, sparkmsg.ExecutorRunning, got[1].State)
 	ok, err := a.RequestExecutors(5)
-	require.True(t, ok, "ok")
-	assert.NoError(t, err)
-	if got := fakemaster.Next[*sparkmsg.RequestExecutors](first); got.AppID != id ||
-		got.ResourceProfileToTotalExecs[0].Total != 5 {
-		t.Errorf("request = %+v, want 5 executors for %s", got, id)
-	}
+	require.NoError(t, err)
+	require.True(t, ok, "the request was refused")
+	request := fakemaster.Next[*sparkmsg.RequestExecutors](first)
+	assert.Equal(t, id, request.AppID)
+	assert.EqualValues(t, 5, request.ResourceProfileToTotalExecs[0].Total)
 	ok, err = a.KillExecutors("0", "1")
-	require.True(t, ok, "ok")
-	assert.NoError(t, err)
+	require.NoError(t, err)
+	require.True(t, ok, "the request was refused")
 
 	first.Stop()
 	waitFor(t, a.Log(), DidLoseMaster)
@@ -145,7 +144,7 @@ func TestSubmitClientUsesLeaderResponse(t *testing.T) {
 
 	submitted, err := c.Submit(t.Context(), DriverJob("com.example.Job", 1, 512, true, leader.Addr))
 	require.NoError(t, err)
-	require.True(t, submitted.Success, "submitted.Success")
+	require.True(t, submitted.Success, submitted.Message)
 	require.Equal(t, fakemaster.DriverID, *submitted.DriverID)
 	desc := fakemaster.Next[*sparkmsg.RequestSubmitDriver](leader).DriverDescription
 	assert.Equal(t, "com.example.Job", desc.Command.Arguments[2])
@@ -154,7 +153,7 @@ func TestSubmitClientUsesLeaderResponse(t *testing.T) {
 	assert.EqualValues(t, 512, desc.Mem)
 	killed, err := c.Kill(t.Context(), "unknown")
 	require.NoError(t, err)
-	assert.False(t, killed.Success, "Kill(unknown): killed.Success")
+	assert.False(t, killed.Success, "an unknown driver was killed")
 	found := func(s *sparkmsg.DriverStatusResponse) bool { return s.Found }
 	status, err := c.WaitDriver(t.Context(), fakemaster.DriverID, found)
 	require.NoError(t, err, "%+v", status)
@@ -174,5 +173,5 @@ func TestFleetWorkersHaveDistinctHosts(t *testing.T) {
 	for _, msg := range fakemaster.Received[*sparkmsg.RegisterWorker](m) {
 		hosts[msg.Host] = true
 	}
-	assert.Len(t, hosts, n, "%d workers registered from %d hosts", n, len(hosts))
+	assert.Len(t, hosts, n, "hosts of the workers")
 }

@@ -62,7 +62,7 @@ func TestReadsDataOfEveryRelease(t *testing.T) {
 			launch, err := w.Log().Wait("LaunchDriver", time.Minute)
 			require.NoError(t, err)
 			args := launch.Msg.(*sparkmsg.LaunchDriver).DriverDesc.Command.Arguments
-			assert.Contains(t, args, fixtureMainClass, "the waiting driver was launched with %q", args)
+			assert.Contains(t, args, fixtureMainClass, "arguments of the waiting driver")
 		})
 		t.Run(filepath.Base(release)+"/backup", func(t *testing.T) {
 			c := prepareCluster(t, programs, 1)

@@ -106,7 +106,7 @@ func TestUpgradeAndRollback(t *testing.T) {
 		m.Start()
 		code, err := m.Process().Wait(exitTimeout)
 		require.NoError(t, err, "%s of the previous release", m.Name())
-		require.Equal(t, exitConfig, code, "%s of the previous release", m.Name())
+		require.Equal(t, exitConfig, code, "exit code of %s of the previous release", m.Name())
 		log := m.Process().Log()
 		assert.Contains(t, log, "cannot be rolled back", "%s gives the wrong advice", m.Name())
 		assert.NotContains(t, log, "--discard-from", "%s gives the wrong advice", m.Name())
