@@ -85,11 +85,11 @@ func TestErrors(t *testing.T) {
 		"standby": {Code: CodeNotLeader, HTTPStatus: 409}, "proxy": {HTTPStatus: 502}, "redirect": {HTTPStatus: 302},
 	} {
 		err := c.Post(t.Context(), "http://"+host, "/v1/kill", KillRequest{}, &KillResult{})
-		got, ok := errors.AsType[*Error](err)
-		require.True(t, ok, "%s: %#v, want %+v", host, err, want)
-		assert.Equal(t, want.Code, ErrorCode(err), "%s: %#v, want %+v", host, err, want)
-		assert.Equal(t, want.HTTPStatus, got.HTTPStatus, "%s: %#v, want %+v", host, err, want)
-		assert.NotEmpty(t, got.Message, "%s: %#v, want %+v", host, err, want)
+		var got *Error
+		require.ErrorAs(t, err, &got, host)
+		assert.Equal(t, want.Code, ErrorCode(err), host)
+		assert.Equal(t, want.HTTPStatus, got.HTTPStatus, host)
+		assert.NotEmpty(t, got.Message, host)
 		assert.Len(t, sent(), 1, "%s: requests", host)
 	}
 	for host, want := range map[string]error{
@@ -153,9 +153,9 @@ func TestTokenIsNotDowngradedToHTTP(t *testing.T) {
 	c, sent := newClient(map[string]http.HandlerFunc{"b": requireToken}, "https://a")
 	_, getErr := c.Status(t.Context(), "http://b")
 	postErr := c.Post(t.Context(), "http://b", "/v1/clear", ClearRequest{}, &ClearResult{})
-	assert.ErrorIs(t, getErr, ErrPlaintextToken, "GET, POST")
+	assert.ErrorIs(t, getErr, ErrPlaintextToken)
 	assert.ErrorIs(t, postErr, ErrPlaintextToken)
-	assert.Equal(t, []string{"GET b"}, sent(), "requests, want one without the token")
+	assert.Equal(t, []string{"GET b"}, sent(), "only a request without the token may be sent")
 }
 
 func TestFindLeader(t *testing.T) {

@@ -6,7 +6,6 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
@@ -55,13 +54,11 @@ func TestFoldJoinsInterleavedEvents(t *testing.T) {
 		})
 	}
 	events = append(events, Event{TimeMillis: 2 * burstGapMillis, Kind: KindWorker, Message: "lost", Failure: true})
-	if diff := cmp.Diff([]string{
+	assert.Equal(t, []string{
 		"2,000 workers lost [] ",
 		"2,000 drivers failed [job0 (user ann), job1 (user ann), job2 (user ann) and 17 more] ",
 		"4 applications failed [app0] ", "1 applications failed [app1] ", "1 workers lost [] ",
-	}, lines(t, events)); diff != "" {
-		t.Error(diff)
-	}
+	}, lines(t, events))
 }
 
 func TestFailuresCarryTheirDiagnosis(t *testing.T) {
@@ -79,12 +76,10 @@ func TestFailuresCarryTheirDiagnosis(t *testing.T) {
 		failure(3*hour, KindDriver, "driver-1"), diagnosis(4*hour, "driver-1", "no such table"),
 		diagnosis(5*hour, "app-2", "unreachable"),
 	}
-	if diff := cmp.Diff([]string{
+	assert.Equal(t, []string{
 		"1 executors failed [] out of memory", "1 executors failed [] disk full", "1 applications failed [] ",
 		"1 drivers failed [] no such table", "1 times  [] unreachable",
-	}, lines(t, events)); diff != "" {
-		t.Error(diff)
-	}
+	}, lines(t, events))
 	assert.Empty(t, events[0].Diagnosis, "SelectEvents has changed its input")
 }
 

@@ -93,7 +93,7 @@ func checkFields[T any](t *testing.T, table Table[T]) {
 	t.Helper()
 	columns := slices.Collect(maps.Keys(table.columns()))
 	for _, name := range slices.Concat(table.Search, table.Filters, []string{table.Time}) {
-		assert.Contains(t, columns, name, "%T has no field", table)
+		assert.Contains(t, columns, name, "fields of %T", table)
 	}
 	for _, name := range columns {
 		_, err := table.Select(make([]T, 2), url.Values{"sort": {name}}, queryNow)
@@ -113,8 +113,9 @@ func FuzzSelect(f *testing.F) {
 	f.Fuzz(func(t *testing.T, query string) {
 		params, _ := url.ParseQuery(query)
 		page, err := AppTable.Select(queryApps(), params, queryNow)
-		if err != nil && ErrorCode(err) != CodeBadRequest || len(page.Rows) > page.Total {
-			t.Errorf("%+v, %v", page, err)
+		if err != nil {
+			assert.Equal(t, CodeBadRequest, ErrorCode(err), "error: %v", err)
 		}
+		assert.LessOrEqual(t, len(page.Rows), page.Total)
 	})
 }

@@ -38,7 +38,7 @@ func TestAwaitLeader(t *testing.T) {
 			l := Leader{Stopping: func() bool { return c.stopping }}
 			calls, began := 0, time.Now()
 			l.Await(ctx, func() bool { calls++; return calls > c.failures })
-			assert.Equal(t, c.waits, time.Since(began), "%s: %d", name, calls)
+			assert.Equal(t, c.waits, time.Since(began), "%s: %d calls", name, calls)
 		})
 	}
 }
@@ -105,7 +105,7 @@ func TestCall(t *testing.T) {
 				got = err.Error()
 			}
 			assert.Contains(t, got, c.want, name)
-			assert.Equal(t, c.notLeader, errors.Is(err, ErrNotLeader), name)
+			assert.Equal(t, c.notLeader, errors.Is(err, ErrNotLeader), "%s: whether %v is ErrNotLeader", name, err)
 		})
 	}
 }

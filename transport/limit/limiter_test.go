@@ -64,13 +64,13 @@ func TestEviction(t *testing.T) {
 			var conns []*Conn
 			for i, ip := range tc.from {
 				conn, ok := l.Admit(&fakeConn{ip: ip})
-				assert.NotEqual(t, isClosed(conn), ok, "connection %d: admitted, closed", i)
+				assert.Equal(t, !ok, isClosed(conn), "connection %d should be closed exactly if it is refused", i)
 				conn.SetIdle(!slices.Contains(tc.active, i))
 				conns = append(conns, conn)
 			}
 			for i, conn := range conns {
 				want := slices.Contains(tc.closed, i)
-				assert.Equal(t, want, isClosed(conn), "connection %d: closed = %v", i, !want)
+				assert.Equal(t, want, isClosed(conn), "whether connection %d is closed", i)
 			}
 			assert.Equal(t, len(tc.closed), drops)
 			assert.Equal(t, len(conns)-drops, l.Len())
@@ -85,8 +85,8 @@ func TestSetIdleMakesConnectionLastCandidate(t *testing.T) {
 	first.SetIdle(false)
 	first.SetIdle(true)
 	l.Admit(&fakeConn{ip: "10.0.0.3"})
-	assert.False(t, isClosed(first), "closed: isClosed(first)")
-	assert.True(t, isClosed(second), "closed: isClosed(second)")
+	assert.False(t, isClosed(first), "the first connection was closed")
+	assert.True(t, isClosed(second), "the second connection is still open")
 }
 
 func TestPinnedConnectionsAreNeitherEvictedNorHeldAgainstTheirAddress(t *testing.T) {
@@ -98,9 +98,9 @@ func TestPinnedConnectionsAreNeitherEvictedNorHeldAgainstTheirAddress(t *testing
 		c.SetIdle(true)
 	}
 	first, second, late := admit("10.0.0.2"), admit("10.0.0.2"), admit("10.0.0.1")
-	assert.True(t, isClosed(first), "closed: isClosed(first)")
-	assert.False(t, isClosed(second), "closed: isClosed(second)")
-	assert.False(t, isClosed(late), "closed: isClosed(late)")
+	assert.True(t, isClosed(first), "the first connection is still open")
+	assert.False(t, isClosed(second), "the second connection was closed")
+	assert.False(t, isClosed(late), "the late connection was closed")
 	assert.Equal(t, 6, l.Len())
 }
 
@@ -110,13 +110,13 @@ func TestPoolEvictsUntilAReservationFits(t *testing.T) {
 		p.Reserve("flood", Idle, func() { evicted++ }).Grow(10)
 	}
 	c := p.Reserve("other", Idle, func() { t.Error("the smaller holder was evicted") })
-	if !c.Grow(25) || evicted != 3 || p.Used() != 95 {
-		t.Fatalf("%d evicted and %d used, want 3 and 95", evicted, p.Used())
-	}
+	require.True(t, c.Grow(25), "the smaller holder could not grow")
+	require.Equal(t, 3, evicted)
+	require.Equal(t, 95, p.Used())
 	c.Shrink(5)
 	assert.Equal(t, 90, p.Used(), "used after Shrink")
-	assert.False(t, c.Grow(60), "the largest holder displaced another: c.Grow(60)")
-	assert.False(t, c.Grow(1), "the largest holder displaced another: c.Grow(1)")
+	assert.False(t, c.Grow(60), "the largest holder displaced another")
+	assert.False(t, c.Grow(1), "the largest holder displaced another")
 	assert.Equal(t, 3, evicted)
 	assert.Equal(t, 70, p.Used())
 }
@@ -124,7 +124,7 @@ func TestPoolEvictsUntilAReservationFits(t *testing.T) {
 func TestMoveAndRelease(t *testing.T) {
 	from, to := New(Config{Max: 1}), New(Config{Max: 1})
 	c, _ := from.Admit(&fakeConn{ip: "10.0.0.1"})
-	require.True(t, to.AdmitAs(c, "node1", false), "after the move: to.AdmitAs(c, \"node1\", false)")
+	require.True(t, to.AdmitAs(c, "node1", false), "the move was refused")
 	require.Zero(t, from.Len())
 	require.Equal(t, 1, to.Len())
 	c.Release()
@@ -132,7 +132,7 @@ func TestMoveAndRelease(t *testing.T) {
 	to.Admit(&fakeConn{ip: "10.0.0.2"})
 	assert.False(t, isClosed(c), "a released connection was evicted")
 	_ = c.Close()
-	assert.False(t, from.AdmitAs(c, "node1", false), "after Close: from.AdmitAs(c, \"node1\", false)")
+	assert.False(t, from.AdmitAs(c, "node1", false), "a closed connection was admitted")
 	assert.Zero(t, from.Len())
 	assert.Equal(t, 1, to.Len())
 }
@@ -194,8 +194,8 @@ func TestResolve(t *testing.T) {
 func TestOpenFiles(t *testing.T) {
 	var out strings.Builder
 	log := hclog.New(&hclog.LoggerOptions{Output: &out})
-	assert.Equal(t, 8, OpenFiles(log, 8), "OpenFiles(8), logged %q", out.String())
-	assert.Zero(t, out.Len(), "OpenFiles(8), logged %q", out.String())
+	assert.Equal(t, 8, OpenFiles(log, 8))
+	assert.Empty(t, out.String())
 	assert.NotEqual(t, math.MaxInt, OpenFiles(log, math.MaxInt), "OpenFiles(MaxInt)")
 	assert.Contains(t, out.String(), "LimitNOFILE")
 }

@@ -41,7 +41,7 @@ func TestThrottleBoundsKeys(t *testing.T) {
 	now = now.Add(11 * time.Second)
 	long := strings.Repeat("x", maxKeyLen)
 	_, ok := throttle.Allow(long + "1")
-	require.True(t, ok, "after the interval: allowed")
+	require.True(t, ok, "still throttled after the interval")
 	assert.Len(t, throttle.buckets, 1)
 	_, ok = throttle.Allow(long + "2")
 	assert.False(t, ok, "keys were not truncated")

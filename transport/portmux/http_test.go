@@ -40,8 +40,7 @@ func TestS14_HTTPRequestsLeakNothing(t *testing.T) {
 	for range callers {
 		wg.Go(func() {
 			for range total / callers {
-				if err := ask(); err != nil {
-					t.Error(err)
+				if !assert.NoError(t, ask()) {
 					return
 				}
 			}

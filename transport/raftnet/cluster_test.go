@@ -125,7 +125,8 @@ func newSimCluster(t *testing.T) *simCluster {
 		for _, n := range c.nodes {
 			n.refusing.Store(true)
 			shutdown := n.raft.Shutdown()
-			assert.NoError(t, errors.Join(n.trans.Close(), shutdown.Error()))
+			assert.NoError(t, n.trans.Close())
+			assert.NoError(t, shutdown.Error())
 		}
 		c.links.Wait()
 	})

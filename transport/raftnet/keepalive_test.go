@@ -42,12 +42,13 @@ func TestOnlyReplicationWaitsForBusyReceiver(t *testing.T) {
 			defer time.AfterFunc(10*simTimeout, func() { _, _ = served.Write([]byte(want)) }).Stop()
 			got := make([]byte, len(want))
 			_, err = io.ReadFull(dialed, got)
-			switch {
-			case !replication && !os.IsTimeout(err):
-				t.Errorf("heartbeat: got %q, %v; want a timeout", got, err)
-			case replication && (string(got) != want || len(progress) != 1):
-				t.Errorf("replication: got %q, %v, and %d reports of progress", got, err, len(progress))
+			if !replication {
+				assert.True(t, os.IsTimeout(err), "heartbeat: got %q, %v; want a timeout", got, err)
+				return
 			}
+			require.NoError(t, err)
+			assert.Equal(t, want, string(got))
+			assert.Len(t, progress, 1, "reports of progress")
 		})
 	}
 }
@@ -58,11 +59,11 @@ func TestReceiverClosesStalledRequest(t *testing.T) {
 		const idle = 10 * simTimeout // between requests, there is no limit
 		start := time.Now()
 		time.AfterFunc(idle, func() { _, _ = dialed.Write([]byte("part")) })
-		if got, err := io.ReadAll(served); string(got) != "part" || !os.IsTimeout(err) ||
-			time.Since(start) != idle+simTimeout {
-			t.Errorf("read %q, %v after %v", got, err, time.Since(start))
-		}
-		_, err := dialed.Read(make([]byte, 1))
+		got, err := io.ReadAll(served)
+		assert.Equal(t, "part", string(got))
+		assert.True(t, os.IsTimeout(err), "got %v, want a timeout", err)
+		assert.Equal(t, idle+simTimeout, time.Since(start))
+		_, err = dialed.Read(make([]byte, 1))
 		assert.ErrorIs(t, err, io.EOF, "the sender")
 	})
 }

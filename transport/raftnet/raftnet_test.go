@@ -53,10 +53,9 @@ func TestHelloRoundTrip(t *testing.T) {
 	for _, want := range []Hello{fullHello, {}} {
 		r := bytes.NewReader(append(encode(t, WriteHello, want), "rest"...))
 		got, err := ReadHello(r)
-		if diff := cmp.Diff(want, got); err != nil || diff != "" {
-			t.Errorf("error %v, -want +got:\n%s", err, diff)
-		}
-		assert.Equal(t, len("rest"), r.Len(), "bytes are left, want the 4 after the Hello")
+		require.NoError(t, err)
+		assert.Equal(t, want, got)
+		assert.Equal(t, len("rest"), r.Len(), "bytes left after the Hello")
 	}
 }
 
@@ -77,11 +76,10 @@ func TestWireFormat(t *testing.T) {
 		`{"probe_query":{"seq":1,"host":"w","port":7078}}`,
 		`{"probe_report":{"seq":1,"reached":true,"isolated":false}}`,
 	} {
-		got := encode(t, WriteWatch, watchMessages[i])
-		assert.Equal(t, frame(want), got, "want %s", want)
-		if got, err := ReadWatch(bytes.NewReader(frame(want))); err != nil || !cmp.Equal(got, watchMessages[i]) {
-			t.Errorf("%s was read as %+v, %v", want, got, err)
-		}
+		assert.Equal(t, string(frame(want)), string(encode(t, WriteWatch, watchMessages[i])))
+		got, err := ReadWatch(bytes.NewReader(frame(want)))
+		require.NoError(t, err, want)
+		assert.Equal(t, watchMessages[i], got)
 	}
 }
 
@@ -126,9 +124,10 @@ func fuzzRoundTrip[T any](f *testing.F, read func(io.Reader) (T, error), write f
 			return
 		}
 		encoded := encode(t, write, v)
-		if again, err := read(bytes.NewReader(encoded)); len(encoded) <= maxFrameBytes &&
-			(err != nil || !cmp.Equal(v, again)) {
-			t.Errorf("%+v came back as %+v, %v", v, again, err)
+		again, err := read(bytes.NewReader(encoded))
+		if len(encoded) <= maxFrameBytes {
+			require.NoError(t, err)
+			assert.Empty(t, cmp.Diff(v, again), "changed in a round trip")
 		}
 	})
 }
@@ -245,16 +244,14 @@ func TestAckCarriesSendTime(t *testing.T) {
 	start := BootTime()
 	for _, prev := range []uint64{10, 20, 30} {
 		req := &raft.AppendEntriesRequest{Term: 5, PrevLogEntry: prev, Entries: []*raft.Log{{Index: prev + 1}}}
-		err := a.trans.AppendEntries("b", raft.ServerAddress(b.addr), req,
-			&raft.AppendEntriesResponse{})
+		err := a.trans.AppendEntries("b", raft.ServerAddress(b.addr), req, &raft.AppendEntriesResponse{})
 		require.NoError(t, err)
 	}
 	require.Len(t, acks, 1, "want only the successful append in the same term")
 	ack := acks[0]
-	if ack != (Ack{Peer: "b", Term: 5, Sent: ack.Sent, Match: 11}) || ack.Sent < start ||
-		int64(ack.Sent) > received.Load() {
-		t.Errorf("got %+v; started at %v, received at %v", ack, start, time.Duration(received.Load()))
-	}
+	assert.Equal(t, Ack{Peer: "b", Term: 5, Sent: ack.Sent, Match: 11}, ack)
+	assert.GreaterOrEqual(t, ack.Sent, start, "sent before the start")
+	assert.LessOrEqual(t, int64(ack.Sent), received.Load(), "sent after it was received")
 }
 
 // A pipeline can deadlock (hashicorp/raft #612) and would not renew the lease.
@@ -281,9 +278,10 @@ func TestInjectedAndInspectedRPCs(t *testing.T) {
 		cfg.Inspect = func(any) error { return refused }
 	})
 	b.respond(t, func(command any) any {
-		if c, ok := command.(*raft.TimeoutNowRequest); !ok || c.ProtocolVersion != 3 || string(c.ID) != "b" ||
-			string(c.Addr) != b.addr {
-			t.Errorf("injected: %+v", command)
+		if c, ok := command.(*raft.TimeoutNowRequest); assert.True(t, ok, "injected a %T", command) {
+			assert.EqualValues(t, 3, c.ProtocolVersion)
+			assert.Equal(t, "b", string(c.ID))
+			assert.Equal(t, b.addr, string(c.Addr))
 		}
 		return &raft.TimeoutNowResponse{}
 	})
@@ -348,7 +346,7 @@ func TestRequestVoteWaitsForSlowVoter(t *testing.T) {
 	assert.Error(t, err, "the request of an election that is over did not time out")
 	err = a.trans.RequestVote("b", raft.ServerAddress(b.addr), &raft.RequestVoteRequest{Term: 7}, &resp)
 	require.NoError(t, err)
-	assert.True(t, resp.Granted, "granted: resp.Granted")
+	assert.True(t, resp.Granted, "the vote was not granted")
 }
 
 // Raft sends heartbeats until its replication to a follower has ended, even if it no longer leads.

@@ -86,7 +86,7 @@ func TestLargeEntriesCrossSlowLinkOnce(t *testing.T) {
 				follower.refusing.Store(false)
 				total := tc.count * tc.size * 11 / 10
 				c.catchesUp(follower, time.Second+time.Duration(total*int64(time.Second)/tc.rate))
-				assert.LessOrEqual(c.t, follower.received.Load(), total)
+				assert.LessOrEqual(c.t, follower.received.Load(), total, "bytes that the follower received")
 			})
 		})
 	}
@@ -115,7 +115,7 @@ func TestSlowSnapshotIsSentOnce(t *testing.T) {
 		follower.diskTime.Store(int64(10 * simTimeout))
 		follower.refusing.Store(false)
 		c.catchesUp(follower, 80*time.Second)
-		assert.EqualValues(c.t, 1, follower.restores.Load(), "snapshots were restored")
+		assert.EqualValues(c.t, 1, follower.restores.Load(), "snapshots restored")
 	})
 }
 
@@ -179,7 +179,7 @@ func TestLongDivergentLogTakesFewRoundTrips(t *testing.T) {
 		c.reelect()
 		old.cut.Store(false)
 		c.catchesUp(old, time.Second)
-		assert.LessOrEqual(c.t, old.rejected.Load(), int64(20), "appends were rejected")
+		assert.LessOrEqual(c.t, old.rejected.Load(), int64(20), "rejected appends should be about log2(2000)")
 	})
 }
 
@@ -197,7 +197,7 @@ func TestDivergenceRightAfterSnapshot(t *testing.T) {
 		c.reelect()
 		old.cut.Store(false)
 		c.catchesUp(old, time.Second)
-		assert.LessOrEqual(c.t, old.restores.Load(), int64(0), "snapshots were restored")
+		assert.Zero(c.t, old.restores.Load(), "snapshots restored")
 	})
 }
 
@@ -206,7 +206,7 @@ func TestFollowerCommitsOnlyMatchedEntries(t *testing.T) {
 	a, b := newEndpoint(t, "a"), newEndpoint(t, "b")
 	b.respond(t, func(request any) any {
 		assert.EqualValues(t, 11, request.(*raft.AppendEntriesRequest).LeaderCommitIndex,
-			"Raft received the commit index")
+			"the commit index that Raft received")
 		return &raft.AppendEntriesResponse{Success: true}
 	})
 	req := &raft.AppendEntriesRequest{PrevLogEntry: 10, Entries: []*raft.Log{{Index: 11}}, LeaderCommitIndex: 50}

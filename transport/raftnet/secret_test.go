@@ -52,9 +52,9 @@ func TestHandshakesWithASecret(t *testing.T) {
 			c, remote, err := Network{TLS: tc.client(local.Address)}.Dial(t.Context(), s.addr, local)
 			if tc.err == "" {
 				_, encrypted := c.(tlsConn)
-				require.NoError(t, err, "connection %T", c)
-				require.True(t, encrypted, "connection %T", c)
-				require.Equal(t, "server", remote.NodeID, "connection %T", c)
+				require.NoError(t, err)
+				require.True(t, encrypted, "a %T is not encrypted", c)
+				require.Equal(t, "server", remote.NodeID)
 				c.Close()
 				return
 			}
@@ -119,5 +119,5 @@ func TestDialerRejectsItsOwnProof(t *testing.T) {
 	_, err = Network{TLS: withSecret("hunter2")("")}.Probe(t.Context(), ln.Addr().String(), Hello{NodeID: "n"})
 	n := <-received
 	assert.Equal(t, RefusedSecret, CodeOf(err), "%v", err)
-	assert.EqualValues(t, sha256.Size, n, "%v", err)
+	assert.EqualValues(t, sha256.Size, n, "bytes that the dialer sent")
 }

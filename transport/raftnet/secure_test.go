@@ -4,10 +4,8 @@ import (
 	"bytes"
 	"crypto/tls"
 	"crypto/x509"
-	"errors"
 	"io"
 	"net"
-	"strings"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -105,10 +103,12 @@ func TestSecureHandshakes(t *testing.T) {
 			s := serve(t, tc.server)
 			check := func(side string, err error, want string) {
 				t.Helper()
-				if want == "" && err != nil || want != "" &&
-					(!errors.Is(err, ErrAuthentication) || !strings.Contains(err.Error(), want)) {
-					t.Errorf("%s: got %v, want %q", side, err, want)
+				if want == "" {
+					assert.NoError(t, err, side)
+					return
 				}
+				assert.ErrorIs(t, err, ErrAuthentication, side)
+				assert.ErrorContains(t, err, want, side)
 			}
 			local := Hello{Kind: KindWatch, NodeID: "client", Address: "127.0.0.1:7"}
 			c, remote, err := Network{TLS: tc.client(local.Address)}.Dial(t.Context(), s.addr, local)
@@ -188,8 +188,8 @@ func TestTLSVersionsBelow13AreRefused(t *testing.T) {
 		require.NoError(t, err)
 		_, err = c.Write(garbage)
 		require.NoError(t, err)
-		if err := c.(*net.TCPConn).CloseWrite(); err != nil && !errors.Is(err, syscall.ENOTCONN) {
-			t.Error(err)
+		if err := c.(*net.TCPConn).CloseWrite(); err != nil {
+			assert.ErrorIs(t, err, syscall.ENOTCONN)
 		}
 		assert.Error(t, <-s.errs, "%x was accepted", garbage)
 		c.Close()

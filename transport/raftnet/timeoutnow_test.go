@@ -1,8 +1,6 @@
 package raftnet
 
 import (
-	"errors"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"time"
@@ -27,14 +25,16 @@ func TestTimeoutNowExpires(t *testing.T) {
 		req := &raft.RequestVoteRequest{LeadershipTransfer: transfer}
 		return b.trans.RequestVote("a", raft.ServerAddress(a.addr), req, &raft.RequestVoteResponse{})
 	}
-	assert.NoError(t, errors.Join(a.timeoutNow(b), requestVote(true)), "right after the request")
+	require.NoError(t, a.timeoutNow(b))
+	assert.NoError(t, requestVote(true), "right after the request")
 	elapsed.Add(int64(ttl) + 1)
 	assert.ErrorIs(t, requestVote(true), ErrStaleTimeoutNow, "after the TTL")
 	assert.NoError(t, requestVote(false), "ordinary election")
 	require.NoError(t, b.trans.InjectTimeoutNow(0))
 	elapsed.Add(int64(ttl) + 1)
 	assert.NoError(t, requestVote(true), "after an injected request")
-	assert.NoError(t, errors.Join(a.timeoutNow(b), requestVote(true)), "after a new request")
+	require.NoError(t, a.timeoutNow(b))
+	assert.NoError(t, requestVote(true), "after a new request")
 }
 
 // Another node may win an election before Raft gets to a TimeoutNow request, which would then depose the new leader.
@@ -69,15 +69,15 @@ func TestTimeoutNowIsBoundToTerm(t *testing.T) {
 				}
 				return struct{}{}
 			})
-			if err := a.timeoutNow(b); (err == nil) != tc.ok ||
-				(err != nil && !strings.Contains(err.Error(), ErrStaleTimeoutNow.Error())) {
-				t.Errorf("from the leader: %v", err)
+			if tc.ok {
+				assert.NoError(t, a.timeoutNow(b), "from the leader")
+				assert.NoError(t, b.trans.InjectTimeoutNow(8), "injected")
+				assert.EqualValues(t, 2, delivered.Load(), "requests that Raft received")
+			} else {
+				assert.ErrorContains(t, a.timeoutNow(b), ErrStaleTimeoutNow.Error(), "from the leader")
+				assert.ErrorIs(t, b.trans.InjectTimeoutNow(8), ErrStaleTimeoutNow, "injected")
+				assert.Zero(t, delivered.Load(), "requests that Raft received")
 			}
-			if err := b.trans.InjectTimeoutNow(8); (err == nil) != tc.ok ||
-				(err != nil && !errors.Is(err, ErrStaleTimeoutNow)) {
-				t.Errorf("injected: %v", err)
-			}
-			assert.Equal(t, map[bool]uint64{true: 2}[tc.ok], delivered.Load())
 			assert.NoError(t, b.trans.InjectTimeoutNow(0), "injected for any term")
 		})
 	}
@@ -103,12 +103,10 @@ func TestHeartbeatFastPathRequiresSameTerm(t *testing.T) {
 	for term, want := range map[uint64]*atomic.Int32{7: &passed, 8: &queued} {
 		before := want.Load()
 		req := &raft.AppendEntriesRequest{RPCHeader: raft.RPCHeader{ID: []byte("a"), Addr: []byte(a.addr)}, Term: term}
-		err := a.trans.AppendEntries("b", raft.ServerAddress(b.addr), req,
-			&raft.AppendEntriesResponse{})
+		err := a.trans.AppendEntries("b", raft.ServerAddress(b.addr), req, &raft.AppendEntriesResponse{})
 		require.NoError(t, err)
-		if want.Load() != before+1 {
-			t.Errorf("term %d: %d on the fast path, %d queued", term, passed.Load(), queued.Load())
-		}
+		assert.Equal(t, before+1, want.Load(),
+			"term %d: %d on the fast path, %d queued", term, passed.Load(), queued.Load())
 	}
 }
 

@@ -44,7 +44,7 @@ func TestNamesNeverWaitForANameServer(t *testing.T) {
 			}
 			assert.Equal(t, step.want, n.Of("[2001:db8::1]"), "%+v", step)
 			assert.EqualValues(t, 1, queries.Load(), "%+v", step)
-			assert.LessOrEqual(t, time.Since(began), time.Duration(0), "%+v", step)
+			assert.Zero(t, time.Since(began), "%+v", step)
 			time.Sleep(nameLifetime)
 		}
 		n.Update(t.Context(), nil)

@@ -119,13 +119,13 @@ func TestSuggestionsAreLimitedAndReplaceNothing(t *testing.T) {
 	r, _ := newResolver(answers())
 	r.Suggest("a", here.String())
 	r.Suggest("a", elsewhere.String())
-	if got, err := r.Lookup(t.Context(), "a"); !slices.Equal(got, []netip.Addr{here}) {
-		t.Errorf("got %v, %v", got, err)
-	}
+	got, err := r.Lookup(t.Context(), "a")
+	require.NoError(t, err)
+	assert.Equal(t, []netip.Addr{here}, got)
 	for i := range maxNames + 10 {
 		r.Suggest(fmt.Sprint("h", i), here.String())
 	}
-	assert.Len(t, r.known, maxNames, "names are remembered")
+	assert.Len(t, r.known, maxNames, "names remembered")
 }
 
 func TestDial(t *testing.T) {
@@ -173,7 +173,7 @@ func TestMustExistAvoidsAddressOfDeletedName(t *testing.T) {
 		if err == nil {
 			c.Close()
 		}
-		assert.Equal(t, deleted, err != nil, "name deleted, but the error is %v", err)
+		assert.Equal(t, deleted, err != nil, "name deleted: %t, error: %v", deleted, err)
 	}
 }
 

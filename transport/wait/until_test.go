@@ -22,9 +22,8 @@ func TestMapRunsConcurrentlyAndKeepsOrder(t *testing.T) {
 
 func TestUntil(t *testing.T) {
 	calls := 0
-	if !Until(t.Context(), time.Hour, 0, func() bool { calls++; return calls == 3 }) || calls != 3 {
-		t.Errorf("Until returned false or made %d calls, want true after 3", calls)
-	}
+	assert.True(t, Until(t.Context(), time.Hour, 0, func() bool { calls++; return calls == 3 }), "Until gave up")
+	assert.Equal(t, 3, calls)
 	never := func() bool { return false }
 	assert.False(t, Until(t.Context(), time.Millisecond, 0, never), "Until returned true after its limit")
 	ctx, cancel := context.WithCancel(t.Context())

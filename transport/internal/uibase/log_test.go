@@ -77,14 +77,14 @@ func TestLogPartsAdjoin(t *testing.T) {
 			require.LessOrEqual(t, len(part), adminapi.DefaultLogBytes+100)
 			got = part + got
 		}
-		assert.Equal(t, want, got, "%q backward: bytes", filter)
+		assert.Equal(t, want, got, "%q backward", filter)
 		v, got = viewOf(t, all.String(), v.Link("offset", 0))
 		for v.End < v.Size {
 			var part string
 			v, part = viewOf(t, all.String(), v.Link("offset", v.End))
 			got += part
 		}
-		assert.Equal(t, want, got, "%q forward: bytes", filter)
+		assert.Equal(t, want, got, "%q forward", filter)
 	}
 }
 

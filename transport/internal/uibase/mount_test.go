@@ -4,7 +4,6 @@ import (
 	"html"
 	"net/http"
 	"net/url"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -19,12 +18,11 @@ func FuzzForwardedContext(f *testing.F) {
 	f.Fuzz(func(t *testing.T, header string) {
 		root := Mount{}.Root(&http.Request{Header: http.Header{"X-Forwarded-Context": {header}}})
 		link, err := url.Parse(root + "/json/")
-		require.NoError(t, err, "%q gives the link", header)
-		assert.Empty(t, link.Host, "%q gives the link", header)
-		assert.Empty(t, link.Scheme, "%q gives the link", header)
-		assert.Regexp(t, `/json/$`, link.Path, "%q gives the link", header)
-		if html.EscapeString(root) != root || strings.ContainsAny(root, "; \\\r\n") {
-			t.Errorf("%q gives the root %q", header, root)
-		}
+		require.NoError(t, err, "header %q", header)
+		assert.Empty(t, link.Host, "header %q", header)
+		assert.Empty(t, link.Scheme, "header %q", header)
+		assert.Regexp(t, `/json/$`, link.Path, "header %q", header)
+		assert.Equal(t, html.EscapeString(root), root, "header %q", header)
+		assert.NotRegexp(t, `[; \\\r\n]`, root, "header %q", header)
 	})
 }

@@ -35,7 +35,7 @@ func TestStaticFilesFitTheirBudget(t *testing.T) {
 	}
 	lines := bytes.Count(readAsset(t, "static/console.js"), []byte("\n"))
 	t.Logf("%d bytes gzipped; the script has %d lines", size, lines)
-	assert.NotZero(t, size, "want at most 30,000 bytes and 500 lines")
+	assert.NotZero(t, size)
 	assert.LessOrEqual(t, size, 30_000)
 	assert.LessOrEqual(t, lines, 500)
 }
@@ -47,13 +47,13 @@ func TestStaticFileIsCachedOnlyUnderItsVersion(t *testing.T) {
 		assert.Regexp(t, `^text/css`, head.Get("Content-Type"), "version %s: %v", version, head)
 	}
 	for _, name := range []string{"", "missing.js", "../layout.html"} {
-		assert.Equal(t, http.StatusNotFound, getStatic(name).Code, "%q: status", name)
+		assert.Equal(t, http.StatusNotFound, getStatic(name).Code, "%q", name)
 	}
 }
 
 func TestIdiomorphMatchesItsChecksum(t *testing.T) {
 	sum := fmt.Sprintf("SHA-256: %x\n", sha256.Sum256(readAsset(t, "static/idiomorph.min.js")))
-	assert.Contains(t, string(readAsset(t, "idiomorph.LICENSE")), sum, "idiomorph.LICENSE does not record")
+	assert.Contains(t, string(readAsset(t, "idiomorph.LICENSE")), sum, "idiomorph.LICENSE does not record the checksum")
 }
 
 func TestFormatBytes(t *testing.T) {

@@ -68,9 +68,8 @@ func TestPacedWriterRespectsTotalDeadline(t *testing.T) {
 	n, err := p.Write(make([]byte, 2*ChunkBytes+1))
 	assert.Equal(t, 2*ChunkBytes+1, n, "Write")
 	assert.NoError(t, err)
-	if len(w.deadlines) != 3 || w.deadlines[2].After(latest) {
-		t.Errorf("deadlines = %v, want 3, none after %v", w.deadlines, latest)
-	}
+	require.Len(t, w.deadlines, 3)
+	assert.LessOrEqual(t, w.deadlines[2], latest)
 }
 
 // Stream sets Content-Length before its final flush, which must have no effect once the header has been sent.
@@ -88,9 +87,10 @@ func TestStreamContentLength(t *testing.T) {
 			require.NoError(t, err)
 			body, err := io.ReadAll(resp.Body)
 			resp.Body.Close()
-			if err != nil || len(body) != size || plain && size < ChunkBytes && resp.ContentLength != int64(size) {
-				t.Errorf("size %d, plain %t: %d bytes, Content-Length %d, %v",
-					size, plain, len(body), resp.ContentLength, err)
+			require.NoError(t, err, "size %d, plain %t", size, plain)
+			assert.Equal(t, size, len(body), "size %d, plain %t", size, plain)
+			if plain && size < ChunkBytes {
+				assert.EqualValues(t, size, resp.ContentLength)
 			}
 		}
 		s.Close()
@@ -101,9 +101,8 @@ func TestQuoteRoundTrip(t *testing.T) {
 	for _, s := range []string{"", "plain", `quote " backslash \`, "\b\t\n\f\r\x00\x1f", "ünïcode 😀",
 		"</script>", "\u2028"} {
 		var back string
-		if err := json.Unmarshal([]byte(quote(s)), &back); err != nil || back != s {
-			t.Errorf("quote(%q) = %s, which decodes to %q, %v", s, quote(s), back, err)
-		}
+		require.NoError(t, json.Unmarshal([]byte(quote(s)), &back), quote(s))
+		assert.Equal(t, s, back)
 	}
-	assert.Equal(t, "\"a\uFFFDb\\u001B\"", quote("a\xffb\x1b"), "invalid UTF-8 became")
+	assert.Equal(t, "\"a\uFFFDb\\u001B\"", quote("a\xffb\x1b"), "invalid UTF-8")
 }

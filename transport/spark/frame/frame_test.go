@@ -8,7 +8,6 @@ import (
 	"io"
 	"os"
 	"path/filepath"
-	"reflect"
 	"runtime"
 	"strings"
 	"testing"
@@ -29,23 +28,17 @@ func recordedFrames(t testing.TB) map[string][]byte {
 		require.NoError(t, err)
 		out[file] = raw
 	}
-	require.GreaterOrEqual(t, len(out), 250)
+	require.GreaterOrEqual(t, len(out), 250, "recordings found")
 	return out
 }
 
 func TestRecordedFramesRoundTrip(t *testing.T) {
 	for file, raw := range recordedFrames(t) {
 		f, err := NewReader(bytes.NewReader(raw)).Next()
-		if err != nil {
-			t.Errorf("%s: %v", file, err)
-			continue
-		}
+		require.NoError(t, err, file)
 		if f.Type == RPCRequest || f.Type == OneWayMessage {
 			req, err := ParseRequest(f.Body)
-			if err != nil {
-				t.Errorf("%s: %v", file, err)
-				continue
-			}
+			require.NoError(t, err, file)
 			f.Body = AppendRequest(nil, req)
 		}
 		assert.Equal(t, raw, Append(nil, f), "%s: bytes changed", file)
@@ -66,9 +59,8 @@ func TestFirstMessageOfAWorker(t *testing.T) {
 		Sender: &Address{"127.0.0.1", 21010}, Receiver: &Address{"127.0.0.1", 21000}, Endpoint: "endpoint-verifier",
 		Content: req.Content,
 	}
-	if !reflect.DeepEqual(req, want) || !bytes.HasPrefix(req.Content, []byte{0xAC, 0xED, 0, 5}) {
-		t.Errorf("%+v", req)
-	}
+	assert.Equal(t, want, req)
+	assert.Equal(t, []byte{0xAC, 0xED, 0, 5}, req.Content[:min(4, len(req.Content))])
 }
 
 func TestFramesSplitAndMergedAnywhere(t *testing.T) {
@@ -125,7 +117,7 @@ func TestInvalidLengthsAreRejected(t *testing.T) {
 		"HTTP":         []byte("GET /v1/submissions/status/x HTTP/1.1\r\n"),
 	} {
 		_, err := NewReader(bytes.NewReader(raw)).Next()
-		s := (*SizeError)(nil)
+		var s *SizeError
 		assert.ErrorAs(t, err, &s, name)
 	}
 }
@@ -140,7 +132,7 @@ func TestLimitCanBeRaisedForRegisteredPeers(t *testing.T) {
 	r = NewReader(bytes.NewReader(raw))
 	r.SetMaxFrame(-5)
 	_, err = r.Next()
-	s := (*SizeError)(nil)
+	var s *SizeError
 	require.ErrorAs(t, err, &s)
 	assert.EqualValues(t, minFrame, s.Max)
 }
@@ -150,9 +142,7 @@ func TestBodySizeMustFitTheFrame(t *testing.T) {
 	for _, declared := range []uint32{3, 5, 0, 1 << 31, 1<<32 - 1} {
 		binary.BigEndian.PutUint32(raw[9:], declared)
 		_, err := NewReader(bytes.NewReader(raw)).Next()
-		if !strings.HasSuffix(fmt.Sprint(err), fmt.Sprintf("declares a body of %d bytes but has 4", int32(declared))) {
-			t.Errorf("%d: %v", declared, err)
-		}
+		assert.Regexp(t, fmt.Sprintf("declares a body of %d bytes but has 4$", int32(declared)), fmt.Sprint(err))
 	}
 }
 
@@ -168,9 +158,7 @@ func TestOtherMessageTypesAreRefused(t *testing.T) {
 	}
 	for _, raw := range raws {
 		_, err := NewReader(bytes.NewReader(raw)).Next()
-		if fmt.Sprint(err) != fmt.Sprint("frame: unsupported message type ", raw[8]) {
-			t.Errorf("type %d: %v", raw[8], err)
-		}
+		assert.EqualError(t, err, fmt.Sprint("frame: unsupported message type ", raw[8]))
 	}
 }
 
@@ -225,7 +213,8 @@ func TestMalformedRequestsAreRefused(t *testing.T) {
 	}
 	for name, body := range bad {
 		_, err := ParseRequest(body)
-		assert.Regexp(t, `^frame: request `, fmt.Sprint(err), name)
+		require.Error(t, err, name)
+		assert.Regexp(t, `^frame: request `, err.Error(), name)
 		assert.NotContains(t, err.Error(), "secret", name)
 	}
 }
@@ -265,8 +254,8 @@ func FuzzParseRequest(f *testing.F) {
 	}
 	f.Fuzz(func(t *testing.T, body []byte) {
 		req, err := ParseRequest(body)
-		if err == nil && !bytes.Equal(AppendRequest(nil, req), body) {
-			t.Fatal("re-encoded request differs from the input")
+		if err == nil {
+			require.Equal(t, body, AppendRequest(nil, req))
 		}
 	})
 }

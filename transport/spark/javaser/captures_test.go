@@ -39,22 +39,16 @@ func capturedStreams(t testing.TB) map[string][]byte {
 			}
 		}
 	}
-	require.GreaterOrEqual(t, len(out), 300)
+	require.GreaterOrEqual(t, len(out), 300, "recorded streams found")
 	return out
 }
 
 func TestEveryCapturedStreamReencodesToItself(t *testing.T) {
 	for file, stream := range capturedStreams(t) {
 		g, err := javaser.Decode(stream, javaser.Limits{}, nil)
-		if err != nil {
-			t.Errorf("%s: %v", file, err)
-			continue
-		}
+		require.NoError(t, err, file)
 		back, err := javaser.Encode(g.Root, javaser.Limits{})
-		if err != nil {
-			t.Errorf("%s: %v", file, err)
-			continue
-		}
+		require.NoError(t, err, file)
 		assert.Equal(t, stream, back,
 			"%s: re-encoding changed the stream (%d bytes, now %d)", file, len(stream), len(back))
 	}
@@ -71,9 +65,8 @@ func TestKnownDescriptorsAreSharedBetweenStreams(t *testing.T) {
 		again, err := javaser.Decode(stream, javaser.Limits{}, known)
 		require.NoError(t, err, file)
 		for i, c := range again.Classes {
-			if !c.Equal(g.Classes[i]) || known.Intern(c) != c {
-				t.Errorf("%s: descriptor %s was not taken from the registry", file, c.Name)
-			}
+			assert.True(t, c.Equal(g.Classes[i]), "%s: descriptor %s changed", file, c.Name)
+			assert.Same(t, known.Intern(c), c, "%s: descriptor %s was not taken from the registry", file, c.Name)
 		}
 		back, err := javaser.Encode(again.Root, javaser.Limits{})
 		require.NoError(t, err, file)

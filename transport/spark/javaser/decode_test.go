@@ -2,7 +2,6 @@ package javaser_test
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"math"
 	"runtime"
@@ -80,10 +79,8 @@ func TestMalformedStreamsGiveTypedErrors(t *testing.T) {
 	} {
 		_, err := javaser.Decode(tt.in, javaser.Limits{}, nil)
 		var e *javaser.Error
-		if !errors.As(err, &e) || !errors.Is(err, tt.cause) {
-			t.Errorf("%s: %v, want %v", name, err, tt.cause)
-			continue
-		}
+		require.ErrorAs(t, err, &e, name)
+		assert.ErrorIs(t, err, tt.cause, name)
 		require.GreaterOrEqual(t, e.Offset, 0, name)
 		assert.LessOrEqual(t, e.Offset, len(tt.in), name)
 	}
@@ -93,10 +90,7 @@ func TestErrorsNameTheClassAndNothingElse(t *testing.T) {
 	for file, s := range capturedStreams(t) {
 		for _, n := range []int{len(s) / 4, len(s) / 2, len(s) - 1} {
 			_, err := javaser.Decode(s[:n], javaser.Limits{}, nil)
-			if !errors.Is(err, javaser.ErrTruncated) {
-				t.Errorf("%s cut at %d: %v", file, n, err)
-				continue
-			}
+			require.ErrorIs(t, err, javaser.ErrTruncated, "%s cut at %d", file, n)
 			text := err.Error()
 			assert.NotContains(t, text, "127.0.0.1", "%s cut at %d", file, n)
 			assert.LessOrEqual(t, len(text), 200, "%s cut at %d", file, n)
@@ -159,8 +153,8 @@ func TestHandlesValuesAndBytesAreLimited(t *testing.T) {
 	} {
 		_, err := javaser.Decode(full, lim, nil)
 		assert.ErrorIs(t, err, javaser.ErrLimit, "decoding, %s", name)
-		if _, err := javaser.Encode(strs, lim); name != "values" && !errors.Is(err, javaser.ErrLimit) {
-			t.Errorf("encoding, %s: %v", name, err)
+		if _, err := javaser.Encode(strs, lim); name != "values" {
+			assert.ErrorIs(t, err, javaser.ErrLimit, "encoding, %s", name)
 		}
 	}
 	_, err = javaser.Decode(full, javaser.Limits{Handles: 102, Values: 100, Bytes: len(full)}, nil)
@@ -175,9 +169,7 @@ func TestCyclesKeepTheirIdentity(t *testing.T) {
 	g, err := javaser.Decode(s, javaser.Limits{}, nil)
 	require.NoError(t, err)
 	root := g.Root.(*javaser.Object)
-	if root.Fields[0].Ref.(*javaser.Object).Fields[0].Ref != javaser.Node(root) {
-		t.Error("the cycle was not preserved")
-	}
+	assert.Same(t, root, root.Fields[0].Ref.(*javaser.Object).Fields[0].Ref, "the cycle was not preserved")
 	back, err := javaser.Encode(root, javaser.Limits{})
 	require.NoError(t, err)
 	assert.Equal(t, s, back)
@@ -229,19 +221,18 @@ func TestEveryKindOfValueSurvives(t *testing.T) {
 	assert.Equal(t, javaser.Node(o), g.Root)
 	got := g.Root.(*javaser.Object)
 	v, typ, ok := got.Get("j")
-	require.True(t, ok, "ok: %v", v)
-	assert.EqualValues(t, 'J', typ, "%v", v)
-	assert.EqualValues(t, math.MinInt64, v.Long(), "%v", v)
+	require.True(t, ok, "field j is missing")
+	assert.EqualValues(t, 'J', typ)
+	assert.EqualValues(t, math.MinInt64, v.Long())
 	v, _, _ = got.Get("i")
-	assert.EqualValues(t, math.MinInt32, v.Int(), "i of the superclass %v", v)
+	assert.EqualValues(t, math.MinInt32, v.Int(), "i of the superclass")
 	v, _, _ = got.Get("d")
-	assert.Equal(t, -0.5, v.Double(), "d %v", v)
-	if v, _, _ := got.Get("z"); !v.Bool() {
-		t.Error("z", v)
-	}
+	assert.Equal(t, -0.5, v.Double())
+	v, _, _ = got.Get("z")
+	assert.True(t, v.Bool(), "field z")
 	_, _, ok = got.Get("nothing")
-	require.False(t, ok, "Get or Set succeeded for an unknown field")
-	assert.False(t, got.Set("nothing", javaser.Int(1)), "Get or Set succeeded for an unknown field")
+	require.False(t, ok, "Get succeeded for an unknown field")
+	assert.False(t, got.Set("nothing", javaser.Int(1)), "Set succeeded for an unknown field")
 	assert.Len(t, got.Annotation("Super"), 1, "annotations")
 	assert.Len(t, got.Annotation("All"), 7)
 	assert.Nil(t, got.Annotation("Other"))
@@ -292,7 +283,7 @@ func TestManyDescriptorsAreWrittenOnce(t *testing.T) {
 	require.Len(t, g.Classes, classes+1)
 	for i, n := range g.Root.(*javaser.Array).Refs {
 		got, want := n.(*javaser.Object).Class.Name, fmt.Sprintf("org.example.Class%04d", i%classes)
-		require.Equal(t, want, got, "object %d is a %s instead of a %s", i, got, want)
+		require.Equal(t, want, got, "object %d", i)
 	}
 }
 
@@ -325,8 +316,8 @@ func TestManyFieldsCostInProportion(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	_, err := javaser.Decode(in, javaser.Limits{Values: 200_000}, nil)
-	assert.ErrorIs(t, err, javaser.ErrLimit)
 	runtime.ReadMemStats(&after)
+	assert.ErrorIs(t, err, javaser.ErrLimit)
 	assert.LessOrEqual(t, after.TotalAlloc-before.TotalAlloc, uint64(64<<10),
 		"bytes allocated before the limit was enforced")
 }
@@ -349,7 +340,7 @@ func FuzzDecode(f *testing.F) {
 		require.NoError(t, err, "encoded stream cannot be decoded")
 		second, err := javaser.Encode(again.Root, javaser.Limits{})
 		require.NoError(t, err)
-		require.Equal(t, second, first, "encoding is not stable")
+		require.Equal(t, first, second, "encoding is not stable")
 	})
 }
 
@@ -360,8 +351,8 @@ func TestBlocksAreLimited(t *testing.T) {
 	var before, after runtime.MemStats
 	runtime.ReadMemStats(&before)
 	_, err := javaser.Decode(in, javaser.Limits{Values: 10_000}, nil)
-	assert.ErrorIs(t, err, javaser.ErrLimit, "%d blocks", blocks)
 	runtime.ReadMemStats(&after)
+	assert.ErrorIs(t, err, javaser.ErrLimit, "%d blocks", blocks)
 	assert.LessOrEqual(t, after.TotalAlloc-before.TotalAlloc, uint64(2<<20),
 		"bytes allocated before the limit was enforced")
 	_, err = javaser.Decode(in, javaser.Limits{Values: blocks}, nil)

@@ -45,9 +45,7 @@ func TestDriverDefaults(t *testing.T) {
 	want := &sparkmsg.DriverDescription{JarURL: "hdfs:/a.jar", Mem: 1024, Cores: 1, Command: sparkmsg.Command{
 		MainClass: DriverWrapperClass, Arguments: []string{"{{WORKER_URL}}", "{{USER_JAR}}", "a.Main", "x", "y z"},
 		JavaOpts: []string{"-Dspark.master=" + cluster}}}
-	if diff := cmp.Diff(want, d, cmpopts.EquateEmpty(), exportedOnly); diff != "" {
-		t.Error(diff)
-	}
+	assert.Empty(t, cmp.Diff(want, d, cmpopts.EquateEmpty(), exportedOnly), "-want +got")
 }
 
 func TestDriverSettings(t *testing.T) {
@@ -63,7 +61,7 @@ func TestDriverSettings(t *testing.T) {
 	c := d.Command
 	assert.EqualValues(t, 3072, d.Mem)
 	assert.EqualValues(t, 4, d.Cores)
-	assert.True(t, d.Supervise, "d.Supervise")
+	assert.True(t, d.Supervise, "the driver is not supervised")
 	assert.Equal(t, []string{"/a", "/b"}, c.ClassPathEntries)
 	assert.Equal(t, []string{"/l"}, c.LibraryPathEntries)
 	assert.Equal(t, []sparkmsg.EnvVar{{Name: "B", Value: "2"}, {Name: "SPARK_LOCAL_DIRS", Value: "/d"}}, c.Environment)
@@ -136,9 +134,8 @@ func TestG65_MasterEnvironmentIsNotExposed(t *testing.T) {
 	assert.Equal(t, []sparkmsg.EnvVar{{Name: "E", Value: "z-1"}, {Name: "F", Value: "{{REST_SECRET}}"}},
 		d.Command.Environment)
 	opts.PlaceholderEnv = func(string) (string, bool) { return "lots", true }
-	// it is rejected before expansion, as in Spark
-	_, err = describe(t, opts,
-		submission("4.0.0", map[string]string{"spark.driver.cores": "{{N}}"}, nil))
+	// It is rejected before expansion, as in Spark.
+	_, err = describe(t, opts, submission("4.0.0", map[string]string{"spark.driver.cores": "{{N}}"}, nil))
 	assert.Error(t, err, "a placeholder was accepted for a numeric property")
 }
 
@@ -148,9 +145,9 @@ func TestAllowedResources(t *testing.T) {
 	h := NewHandler(opts)
 	for resource, status := range map[string]int{"hdfs:/a.jar": 200, "": 400, "file:/a.jar": 400} {
 		resp, body := ask(t, h, "POST", base+"/create", strings.Replace(minimal, "file:/a.jar", resource, 1))
-		if resp.StatusCode != status ||
-			(status == 400 && !strings.Contains(body, "Valid application jar path is required")) {
-			t.Errorf("%q: %d %s", resource, resp.StatusCode, body)
+		assert.Equal(t, status, resp.StatusCode, "%q: %s", resource, body)
+		if status == 400 {
+			assert.Contains(t, body, "Valid application jar path is required", "%q", resource)
 		}
 	}
 }
@@ -163,17 +160,15 @@ func TestDescriptionBindsToEveryWireVersion(t *testing.T) {
 				map[string]string{"A": "1", "B": "2", "C": "3", "D": "4", "E": "5", "F": "6"}))
 		require.NoError(t, err)
 		want := *d
-		require.NoError(t, d.Bind(version), "%s", version)
+		require.NoError(t, d.Bind(version), version)
 		payload, err := d.MarshalPayload()
-		require.NoError(t, err, "%s", version)
+		require.NoError(t, err, version)
 		got, err := sparkmsg.ParseDriverDescription(payload)
-		require.NoError(t, err, "%s", version)
+		require.NoError(t, err, version)
 		got.Graph = nil
 		slices.SortFunc(got.Command.Environment, func(a, b sparkmsg.EnvVar) int {
 			return strings.Compare(a.Name, b.Name)
 		})
-		if diff := cmp.Diff(&want, got, cmpopts.EquateEmpty(), exportedOnly); diff != "" {
-			t.Errorf("%s: %s", version, diff)
-		}
+		assert.Empty(t, cmp.Diff(&want, got, cmpopts.EquateEmpty(), exportedOnly), "%s: -want +got", version)
 	}
 }

@@ -2,10 +2,10 @@ package rest
 
 import (
 	"encoding/json"
-	"errors"
 	"net/url"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -92,9 +92,9 @@ func TestResponsesMatchRecordings(t *testing.T) {
 			assert.Equal(t, s.status, resp.StatusCode, "status")
 			assert.Equal(t, s.header["Content-Type"], resp.Header.Get("Content-Type"), "content type")
 			if !strings.Contains(s.body, "Malformed request: ") {
-				if body != s.body ||
-					(s.header["Content-Length"] != "" && strconv.Itoa(len(body)) != s.header["Content-Length"]) {
-					t.Errorf("body\n%s\nwant\n%s", body, s.body)
+				assert.Equal(t, s.body, body)
+				if length := s.header["Content-Length"]; length != "" {
+					assert.Equal(t, length, strconv.Itoa(len(body)), "Content-Length")
 				}
 				return
 			}
@@ -106,7 +106,7 @@ func TestResponsesMatchRecordings(t *testing.T) {
 			assert.NotContains(t, got, ".scala:")
 		})
 	}
-	assert.GreaterOrEqual(t, compared, 45)
+	assert.GreaterOrEqual(t, compared, 45, "samples compared")
 }
 
 // answerAs makes the backend return the results that the sample shows.
@@ -149,7 +149,7 @@ func TestDriverCommandsMatchRecordings(t *testing.T) {
 		d := f.submitted[0].Description
 		assert.EqualValues(t, 500, d.Mem, release)
 		assert.EqualValues(t, 1, d.Cores, release)
-		assert.False(t, d.Supervise, "%s: d.Supervise", release)
+		assert.False(t, d.Supervise, "%s: the driver is supervised", release)
 		assert.Empty(t, d.JarURL, release)
 		assert.Nil(t, d.Graph, release)
 		// java -cp PATH -Xmx500M OPTIONS... WRAPPER WORKER_URL USER_JAR ARGUMENTS...
@@ -163,17 +163,16 @@ func TestDriverCommandsMatchRecordings(t *testing.T) {
 		// Spark's master does not pass spark.master to SparkSubmit; see SparkSubmitOptions.
 		got, named := strings.CutPrefix(strings.Join(d.Command.Arguments[2:], "\n"),
 			"org.apache.spark.deploy.SparkSubmit"+"\n-c\nspark.app.name=RestApp\n-c\nspark.master="+cluster)
-		require.True(t, named, "%s: arguments\n%q\nrecorded", release, d.Command.Arguments)
+		require.True(t, named,
+			"%s: the arguments do not begin with the name and the master: %q", release, d.Command.Arguments)
 		assert.Equal(t, strings.Join(words[split+3:], "\n"),
 			"org.apache.spark.deploy.SparkSubmit"+"\n-c\nspark.app.name=RestApp"+got,
-			"%s: arguments\n%q\nrecorded", release, d.Command.Arguments)
-		if d.Command.Arguments[0] != "{{WORKER_URL}}" || d.Command.Arguments[1] != "{{USER_JAR}}" {
-			t.Errorf("%s: %v", release, d.Command.Arguments[:2])
-		}
+			release)
+		assert.Equal(t, []string{"{{WORKER_URL}}", "{{USER_JAR}}"}, d.Command.Arguments[:2], release)
 		compareOptions(t, release, d.Command.JavaOpts, words[4:split])
 		want := map[string]string{"SPARK_SAMPLE": "1", "PYSPARK_PYTHON": "/usr/bin/python3"}
 		for _, e := range d.Command.Environment {
-			assert.Equal(t, want[e.Name], e.Value, "%s: variable %s=", release, e.Name)
+			assert.Equal(t, want[e.Name], e.Value, "%s: variable %s", release, e.Name)
 			delete(want, e.Name)
 		}
 		assert.Empty(t, want, "%s: variables missing", release)
@@ -188,8 +187,9 @@ func compareOptions(t *testing.T, release string, got, want []string) {
 			o = "-Dspark.master=" + cluster
 		}
 		left[o]++
-		if !strings.HasPrefix(o, "-Dspark.") && (i >= len(got) || got[i] != o) {
-			t.Errorf("%s: option %d is not %s", release, i, o)
+		if !strings.HasPrefix(o, "-Dspark.") {
+			require.Less(t, i, len(got), "%s: option %s is missing", release, o)
+			assert.Equal(t, o, got[i], "%s: option %d", release, i)
 		}
 	}
 	for _, o := range got {
@@ -203,7 +203,6 @@ func compareOptions(t *testing.T, release string, got, want []string) {
 func TestInvalidErrorMessage(t *testing.T) {
 	var err error = &InvalidError{Reason: "no."}
 	var invalid *InvalidError
-	if !errors.As(err, &invalid) || !strings.HasPrefix(err.Error(), "Malformed request: "+protocolException) {
-		t.Errorf("%v", err)
-	}
+	assert.ErrorAs(t, err, &invalid)
+	assert.Regexp(t, "^Malformed request: "+regexp.QuoteMeta(protocolException), err.Error())
 }

@@ -8,6 +8,7 @@ import (
 	"net"
 	"net/http"
 	"net/http/httptest"
+	"regexp"
 	"strconv"
 	"strings"
 	"testing"
@@ -68,21 +69,24 @@ func TestRoutes(t *testing.T) {
 		opts, seen := options(f), ""
 		opts.Observe = func(call string, status int) { seen += fmt.Sprint(call, status) }
 		resp, body := ask(t, NewHandler(opts), c.method, c.path, minimal)
-		if rt, _ := findRoute(c.path); seen != strconv.Itoa(c.status) &&
-			(rt == nil || seen != rt.name+strconv.Itoa(c.status)) {
-			t.Errorf("%s %s: observed %q", c.method, c.path, seen)
+		request := c.method + " " + c.path
+		if rt, _ := findRoute(c.path); rt != nil {
+			seen = strings.TrimPrefix(seen, rt.name)
 		}
-		assert.Equal(t, c.status, resp.StatusCode, "%s %s, calls %v", c.method, c.path, f.calls)
-		assert.Equal(t, c.calls, strings.Join(f.calls, ","), "%s %s, calls %v", c.method, c.path, f.calls)
+		assert.Equal(t, strconv.Itoa(c.status), seen, "%s: the observed status", request)
+		assert.Equal(t, c.status, resp.StatusCode, request)
+		assert.Equal(t, c.calls, strings.Join(f.calls, ","), request)
 		switch typ := resp.Header.Get("Content-Type"); {
 		case c.method == "OPTIONS":
-		case c.status == 405 && (!strings.HasPrefix(typ, "text/html") || resp.Header.Get("Allow") == ""):
-			t.Errorf("%s %s: %s, Allow %q", c.method, c.path, typ, resp.Header.Get("Allow"))
-		case c.status != 405 && typ != "application/json;charset=utf-8":
-			t.Errorf("%s %s: %s %s", c.method, c.path, typ, body)
+		case c.status == 405:
+			assert.Regexp(t, `^text/html`, typ, request)
+			assert.NotEmpty(t, resp.Header.Get("Allow"), request)
+		default:
+			assert.Equal(t, "application/json;charset=utf-8", typ, request)
 		}
-		if c.method == "HEAD" && (body != "" || resp.Header.Get("Content-Length") == "0") {
-			t.Errorf("HEAD response has body %q or no length", body)
+		if c.method == "HEAD" {
+			assert.Empty(t, body, request)
+			assert.NotEqual(t, "0", resp.Header.Get("Content-Length"), request)
 		}
 	}
 }
@@ -93,15 +97,15 @@ func TestClientInputIsClippedAndEscaped(t *testing.T) {
 	long := strings.Repeat("<script>", 2000)
 	for _, path := range []string{"/" + long, "/v1/submissions/status/" + long, "/v1/" + long} {
 		resp, body := ask(t, h, "GET", path, "")
-		require.LessOrEqual(t, len(body), 1000, "%v", resp.Header)
-		assert.NotRegexp(t, `^text/html`, resp.Header.Get("Content-Type"), "%v", resp.Header)
-		assert.Equal(t, "nosniff", resp.Header.Get("X-Content-Type-Options"), "%v", resp.Header)
+		require.LessOrEqual(t, len(body), 1000, "%.40s", path)
+		assert.NotRegexp(t, `^text/html`, resp.Header.Get("Content-Type"), "%.40s", path)
+		assert.Equal(t, "nosniff", resp.Header.Get("X-Content-Type-Options"), "%.40s", path)
 	}
 	w, r := httptest.NewRecorder(), httptest.NewRequest("GET", base+"/create", nil)
 	r.Method = "<B>"
 	h.ServeHTTP(w, r)
-	assert.Equal(t, 405, w.Code, "unescaped client input")
-	assert.NotContains(t, w.Body.String(), "<B>")
+	assert.Equal(t, 405, w.Code)
+	assert.NotContains(t, w.Body.String(), "<B>", "unescaped client input")
 }
 
 // A standby responds with the text that sends Spark's clients to the next master, and names the leader (G-74).
@@ -119,12 +123,14 @@ func TestS13_StandbyRedirectsClients(t *testing.T) {
 		f := &fake{err: &NotAliveError{State: "STANDBY", Leader: leader}}
 		resp, body := ask(t, NewHandler(options(f)), c.method, base+"/"+c.path, minimal)
 		text := message(t, body)
-		if resp.StatusCode != 200 || !strings.HasPrefix(text, c.first) || !strings.HasSuffix(text, " "+leader) ||
-			!strings.Contains(body, `"success" : false`) || !strings.Contains(body, `"action" : "`+c.action+`"`) {
-			t.Errorf("%s: %d %s", c.path, resp.StatusCode, body)
-		}
-		if strings.Contains(body, "driverState") || (c.path == "create" && strings.Contains(body, "submissionId")) {
-			t.Errorf("%s: %s", c.path, body)
+		assert.Equal(t, 200, resp.StatusCode, c.path)
+		assert.Regexp(t, "^"+regexp.QuoteMeta(c.first), text, c.path)
+		assert.Regexp(t, " "+regexp.QuoteMeta(leader)+"$", text, c.path)
+		assert.Contains(t, body, `"success" : false`, c.path)
+		assert.Contains(t, body, `"action" : "`+c.action+`"`, c.path)
+		assert.NotContains(t, body, "driverState", c.path)
+		if c.path == "create" {
+			assert.NotContains(t, body, "submissionId")
 		}
 	}
 }
@@ -239,8 +245,10 @@ func TestLargeBodies(t *testing.T) {
 		r.ContentLength = announced
 		w := httptest.NewRecorder()
 		h.ServeHTTP(w, r)
-		if w.Code != http.StatusRequestEntityTooLarge || src.read > 200_000 || (announced > 0 && src.read > 0) {
-			t.Errorf("announced %d: %d, %d bytes read", announced, w.Code, src.read)
+		assert.Equal(t, http.StatusRequestEntityTooLarge, w.Code, "%d announced", announced)
+		assert.LessOrEqual(t, int(src.read), 200_000, "bytes read, %d announced", announced)
+		if announced > 0 {
+			assert.Zero(t, src.read, "bytes read, %d announced", announced)
 		}
 	}
 	exact := minimal + strings.Repeat(" ", 100_000-len(minimal))
@@ -291,7 +299,7 @@ func TestPerAddressBodyBudget(t *testing.T) {
 	assert.Equal(t, 200, send("192.0.2.2", largeBody), "another address")
 	assert.Equal(t, 200, send("192.0.2.1", minimal), "an ordinary body")
 	held.Release()
-	assert.LessOrEqual(t, h.bodies.Used(), 0, "bytes are still counted")
+	assert.Zero(t, h.bodies.Used(), "bytes are still counted")
 }
 
 func TestTruncatedBody(t *testing.T) {

@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 
@@ -69,10 +70,10 @@ func TestInvalidRequests(t *testing.T) {
 		f := &fake{}
 		resp, body := ask(t, NewHandler(options(f)), "POST", base+"/create", c.body)
 		text := message(t, body)
-		if resp.StatusCode != 400 || !strings.HasPrefix(text, c.first) || !strings.Contains(text, c.reason) ||
-			len(f.calls) > 0 {
-			t.Errorf("%s: %d %q", c.name, resp.StatusCode, text)
-		}
+		assert.Equal(t, 400, resp.StatusCode, c.name)
+		assert.Regexp(t, "^"+regexp.QuoteMeta(c.first), text, c.name)
+		assert.Contains(t, text, c.reason, c.name)
+		assert.Empty(t, f.calls, c.name)
 		assert.NotContains(t, text, "hunter2", "%s: the response echoes the request", c.name)
 	}
 }
@@ -92,8 +93,7 @@ func TestOversizedSubmission(t *testing.T) {
 		_, err := decodeRequest([]byte(body))
 		assert.ErrorContains(t, err, "at most 524288 are allowed", name)
 	}
-	_, err := decodeRequest([]byte(strings.Replace(minimal, "a.Main", strings.Repeat("x", sparkmsg.MaxPayload/2),
-		1)))
+	_, err := decodeRequest([]byte(strings.Replace(minimal, "a.Main", strings.Repeat("x", sparkmsg.MaxPayload/2), 1)))
 	assert.NoError(t, err)
 }
 

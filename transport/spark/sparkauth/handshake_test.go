@@ -62,7 +62,7 @@ func TestClientUnderstandsSparksResponses(t *testing.T) {
 	} {
 		_, nc, err := replay(t, tc.cfg, true, slices.Concat(tc.input...), nil)
 		assert.ErrorIs(t, err, tc.want, name)
-		assert.True(t, nc.closed, "%s: nc.closed", name)
+		assert.True(t, nc.closed, "%s: the connection is still open", name)
 	}
 }
 
@@ -75,9 +75,7 @@ func TestRecordedClientCannotBeReplayed(t *testing.T) {
 		if err == nil {
 			_, err = frame.NewReader(c).Next()
 		}
-		if !IsMismatch(err) {
-			t.Errorf("%v: %v", v.config(), err)
-		}
+		assert.True(t, IsMismatch(err), "%v: got %v, want a mismatch", v.config(), err)
 	}
 }
 
@@ -98,7 +96,7 @@ func TestServerBoundsAnUnauthenticatedPeer(t *testing.T) {
 		_, nc, err := replay(t, tc.cfg, false, tc.input, nil)
 		read := len(tc.input) - nc.in.Len()
 		require.Error(t, err, name)
-		assert.True(t, nc.closed, "%s: nc.closed", name)
+		assert.True(t, nc.closed, "%s: the connection is still open", name)
 		assert.LessOrEqual(t, read, tc.maxRead, name)
 	}
 }
@@ -108,9 +106,9 @@ func TestClientTimesOut(t *testing.T) {
 		nc, _ := net.Pipe()
 		start := time.Now()
 		_, err := Client(t.Context(), nc, Config{Secret: "s", Timeout: time.Minute})
-		if err == nil || IsMismatch(err) || time.Since(start) != time.Minute {
-			t.Errorf("%v after %v", err, time.Since(start))
-		}
+		require.Error(t, err)
+		assert.False(t, IsMismatch(err), "a timeout counts as a mismatch: %v", err)
+		assert.Equal(t, time.Minute, time.Since(start))
 	})
 }
 
@@ -130,7 +128,7 @@ func fuzzHandshake(f *testing.F, client bool) {
 			_, err = frame.NewReader(c).Next()
 		}
 		require.Error(t, err)
-		assert.NotContains(t, string(nc.out.Bytes()), cfg.Secret)
+		assert.NotContains(t, nc.out.String(), cfg.Secret)
 	})
 }
 
@@ -150,7 +148,7 @@ func TestGCMSegments(t *testing.T) {
 	for size, segments := range map[int]int{1: 1, 32752: 1, 32753: 2, 2 * 32752: 2, 150_000: 5} {
 		plain := bytes.Repeat([]byte("0123456"), size)[:size]
 		sealed := sealGCM(t, key, plain)
-		assert.Len(t, sealed, 32+size+16*segments, "%d bytes take", size)
+		assert.Equal(t, 32+size+16*segments, len(sealed), "the sealed size of %d bytes", size)
 		r := &gcmReader{r: bytes.NewReader(slices.Concat(sealed, sealed)), key: key}
 		got, err := io.ReadAll(r)
 		require.NoError(t, err, "%d bytes twice", size)
@@ -189,8 +187,11 @@ func FuzzGCMReader(f *testing.F) {
 			input = input[:1+int(at)%(len(input)-1)]
 		}
 		got, err := io.ReadAll(&gcmReader{r: bytes.NewReader(input), key: key})
-		if !bytes.HasPrefix(plain, got) || (err == nil) != bytes.Equal(input, sealed) {
-			t.Errorf("read %d bytes, %v", len(got), err)
+		assert.True(t, bytes.HasPrefix(plain, got), "the %d bytes read are not a prefix of the plaintext", len(got))
+		if bytes.Equal(input, sealed) {
+			assert.NoError(t, err)
+		} else {
+			assert.Error(t, err, "changed input was accepted")
 		}
 	})
 }

@@ -124,9 +124,9 @@ func TestRecordedHandshakes(t *testing.T) {
 				require.NoError(t, err)
 				want := v.frames(client)
 				assert.Equal(t, want, nc.out.Bytes(), "sent")
-				if plain, err := io.ReadAll(c); err != nil || !bytes.Equal(plain, v.PlainIn) {
-					t.Errorf("read %x, %v; want %x", plain, err, v.PlainIn)
-				}
+				plain, err := io.ReadAll(c)
+				require.NoError(t, err)
+				assert.Equal(t, string(v.PlainIn), string(plain))
 			})
 		}
 	}
@@ -149,7 +149,7 @@ func TestSASLEncryptionIsRefusedByName(t *testing.T) {
 		if v.legacy() {
 			_, nc, err := replay(t, v.config(), false, v.frames(true), v.random(t, false))
 			assert.ErrorIs(t, err, ErrSASLEncryption, "%s", v.Cipher)
-			assert.Contains(t, string(nc.out.Bytes()), "spark.network.crypto.enabled", "%s", v.Cipher)
+			assert.Contains(t, nc.out.String(), "spark.network.crypto.enabled", "%s", v.Cipher)
 		}
 	}
 }

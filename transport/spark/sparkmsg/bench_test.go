@@ -1,6 +1,10 @@
 package sparkmsg
 
-import "testing"
+import (
+	"testing"
+
+	"github.com/stretchr/testify/require"
+)
 
 // The benchmarks use recordings of the most frequent messages of Spark 4.3.0.
 func BenchmarkDecode(b *testing.B) {
@@ -26,9 +30,7 @@ func BenchmarkEncode(b *testing.B) {
 	for _, name := range []string{"master-to-worker-LaunchExecutor", "master-to-worker-RegisteredWorker",
 		"master-to-driver-ExecutorAdded"} {
 		d, err := Decode(find(b, name, WireE).stream)
-		if err != nil {
-			b.Fatal(err)
-		}
+		require.NoError(b, err)
 		b.Run(d.Msg.MessageName(), func(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {

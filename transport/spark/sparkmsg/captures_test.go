@@ -57,7 +57,7 @@ func readCaptures(t testing.TB, prefix string, atLeast int) []capture {
 			out = append(out, c)
 		}
 	}
-	require.GreaterOrEqual(t, len(out), atLeast)
+	require.GreaterOrEqual(t, len(out), atLeast, "recordings found")
 	return out
 }
 
@@ -79,10 +79,7 @@ func findIn(t testing.TB, all []capture, file string, version WireVersion) captu
 func TestEveryCaptureDecodesToItsMessage(t *testing.T) {
 	for _, c := range captures(t) {
 		d, err := Decode(c.stream)
-		if err != nil {
-			t.Errorf("%s/%s: %v", c.version, c.file, err)
-			continue
-		}
+		require.NoError(t, err, "%s/%s", c.version, c.file)
 		assert.Equal(t, c.message(), d.Msg.MessageName(), "%s %s", c.version, c.file)
 		assert.True(t, d.WireVersions.Has(c.version), "%s/%s: identified as %s", c.version, c.file, d.WireVersions)
 	}
@@ -100,22 +97,16 @@ func TestEncodeMatchesRecordedMaster(t *testing.T) {
 			continue
 		}
 		d, err := Decode(c.stream)
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
-			continue
-		}
+		require.NoError(t, err, name)
 		got, err := Encode(d.Msg, c.version)
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
-			continue
-		}
+		require.NoError(t, err, name)
 		if !bytes.Equal(got, c.stream) {
 			t.Errorf("%s: %d bytes, real %d, first difference at %d",
 				name, len(got), len(c.stream), firstDifference(got, c.stream))
 		}
 		count++
 	}
-	assert.GreaterOrEqual(t, count, 120)
+	assert.GreaterOrEqual(t, count, 120, "recordings compared")
 }
 
 // Workers, drivers and clients may use other collection classes than Encode does, but the decoded values must be equal.
@@ -125,15 +116,9 @@ func TestRecordingsSurviveRoundTrip(t *testing.T) {
 		d, err := Decode(c.stream)
 		require.NoError(t, err)
 		got, err := Encode(d.Msg, c.version)
-		if err != nil {
-			t.Errorf("%s/%s: %v", c.version, c.file, err)
-			continue
-		}
+		require.NoError(t, err, "%s/%s", c.version, c.file)
 		again, err := Decode(got)
-		if err != nil {
-			t.Errorf("%s/%s: %v", c.version, c.file, err)
-			continue
-		}
+		require.NoError(t, err, "%s/%s", c.version, c.file)
 		assert.Equal(t, d.Msg, again.Msg, "%s/%s: changed in a round trip", c.version, c.file)
 		assert.True(t, again.WireVersions.Has(c.version),
 			"%s/%s: identified as %s after a round trip", c.version, c.file, again.WireVersions)

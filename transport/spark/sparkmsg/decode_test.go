@@ -26,8 +26,8 @@ func TestUnknownMessageIsNamed(t *testing.T) {
 		stream, err := javaser.Encode(root, limits)
 		require.NoError(t, err)
 		_, err = Decode(stream)
-		u := (*UnknownClassError)(nil)
-		require.ErrorAs(t, err, &u)
+		var u *UnknownClassError
+		require.ErrorAs(t, err, &u, class)
 		assert.Equal(t, class, u.Class)
 	}
 }
@@ -39,7 +39,7 @@ func TestDescriptorOfAnUnknownReleaseIsNamed(t *testing.T) {
 	require.GreaterOrEqual(t, at, 0, "no RpcAddress in the recording")
 	stream[at+len(class)] ^= 1
 	_, err := Decode(stream)
-	i := (*IncompatibleClassError)(nil)
+	var i *IncompatibleClassError
 	require.ErrorAs(t, err, &i)
 	assert.Equal(t, class, i.Class)
 }
@@ -52,9 +52,9 @@ func TestMixedWireVersionsAreRejected(t *testing.T) {
 	stream, err := javaser.Encode(m, limits)
 	require.NoError(t, err)
 	_, err = Decode(stream)
-	i := (*IncompatibleClassError)(nil)
+	var i *IncompatibleClassError
 	require.ErrorAs(t, err, &i)
-	assert.False(t, i.WireVersions.IsEmpty(), "i.WireVersions.IsEmpty()")
+	assert.False(t, i.WireVersions.IsEmpty(), "the error names no wire version")
 }
 
 // Java 8's StackTraceElement has fewer fields than the one in the catalogues, but the same serialVersionUID.
@@ -83,9 +83,9 @@ func TestFileSystemExceptionMessage(t *testing.T) {
 		d, err := Decode(find(t, "worker-to-master-DriverStateChanged-3", version).stream)
 		require.NoError(t, err)
 		got := d.Msg.(*DriverStateChanged).Exception
-		require.NotNil(t, got, "%s", version)
-		assert.Equal(t, "java.nio.file.NoSuchFileException", got.Class, "%s", version)
-		assert.Regexp(t, `\.jar$`, got.Message, "%s", version)
+		require.NotNil(t, got, version)
+		assert.Equal(t, "java.nio.file.NoSuchFileException", got.Class, version)
+		assert.Regexp(t, `\.jar$`, got.Message, version)
 	}
 	sig := &javaser.String{Value: "Ljava/lang/String;"}
 	parent := loadCatalogues().of[WireB].classes["java.lang.Exception"]
@@ -124,9 +124,8 @@ func TestRPCFailureRoundTrip(t *testing.T) {
 		require.NoError(t, err)
 		d, err := Decode(stream)
 		require.NoError(t, err)
-		want := (&RpcFailure{Class: "java.lang.Exception",
-			Message: "Could not find AppClient."})
-		assert.Equal(t, want, d.Msg, "%s", version)
+		want := &RpcFailure{Class: "java.lang.Exception", Message: "Could not find AppClient."}
+		assert.Equal(t, want, d.Msg, version)
 	}
 }
 
@@ -140,9 +139,7 @@ func TestUnexpectedNullsAreRejected(t *testing.T) {
 			stream, err := javaser.Encode(javaser.New(cat.classes[deployMessages+class]), limits)
 			require.NoError(t, err)
 			_, err = Decode(stream)
-			if !errorHas(err, "sparkmsg: "+deployMessages+class+".") {
-				t.Errorf("%s %s: %v", name, class, err)
-			}
+			assert.ErrorContains(t, err, "sparkmsg: "+deployMessages+class+".", name)
 		}
 	}
 }
@@ -207,9 +204,8 @@ func TestRepeatedReferencesDoNotMultiply(t *testing.T) {
 			in := c.stream(&builder{cat: loadCatalogues().of[WireB], message: "test"})
 			var err error
 			used := allocated(func() { _, err = Decode(in) })
-			if !errorHas(err, "sparkmsg: ") || !errorHas(err, c.reason) {
-				t.Errorf("%d bytes: %v", len(in), err)
-			}
+			assert.ErrorContains(t, err, "sparkmsg: ")
+			assert.ErrorContains(t, err, c.reason)
 			assert.LessOrEqual(t, used, uint64(64*len(in)+128*maxElements),
 				"a stream of %d bytes allocated %d", len(in), used)
 		})
@@ -314,5 +310,3 @@ func FuzzDecode(f *testing.F) {
 		require.NoError(t, err, "%s in wire version %s cannot be decoded after encoding", d.Msg.MessageName(), version)
 	})
 }
-
-func errorHas(err error, text string) bool { return err != nil && strings.Contains(err.Error(), text) }

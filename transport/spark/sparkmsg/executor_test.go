@@ -29,10 +29,7 @@ func TestExecutorRecordingsAreReproduced(t *testing.T) {
 	for _, c := range executorCaptures(t) {
 		name := c.version.String() + "/" + c.file
 		d, err := Decode(c.stream)
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
-			continue
-		}
+		require.NoError(t, err, name)
 		want := strings.Split(c.file, "-")[3]
 		if strings.HasPrefix(want, "ReplyTo") {
 			want = "Boolean"
@@ -45,10 +42,7 @@ func TestExecutorRecordingsAreReproduced(t *testing.T) {
 			continue
 		}
 		again, err := Encode(d.Msg, c.version)
-		if err != nil {
-			t.Errorf("%s: %v", name, err)
-			continue
-		}
+		require.NoError(t, err, name)
 		recorded := c.stream
 		if want == "SparkAppConfig" {
 			recorded = unshareEmptyStrings(t, recorded)
@@ -89,29 +83,32 @@ func TestDecodeExecutorRecordings(t *testing.T) {
 			return d.Msg
 		}
 		r := decode("executor-to-driver-RegisterExecutor").(*RegisterExecutor)
-		if r.ExecutorID != "0" || r.Executor != (EndpointRef{Name: "Executor"}) ||
-			r.Hostname != "127.0.0.1" || r.Cores != 1 ||
-			len(r.LogURLs) != 2 || r.LogURLs[0].Key != "stdout" ||
-			!strings.Contains(r.LogURLs[1].Value, "logType=stderr") ||
-			r.Attributes != nil || r.Resources != nil {
-			t.Errorf("%s: %+v", version, r)
-		}
+		assert.Equal(t, "0", r.ExecutorID, version)
+		assert.Equal(t, EndpointRef{Name: "Executor"}, r.Executor, version)
+		assert.Equal(t, "127.0.0.1", r.Hostname, version)
+		assert.EqualValues(t, 1, r.Cores, version)
+		require.Len(t, r.LogURLs, 2, version)
+		assert.Equal(t, "stdout", r.LogURLs[0].Key, version)
+		assert.Contains(t, r.LogURLs[1].Value, "logType=stderr", version)
+		assert.Nil(t, r.Attributes, version)
+		assert.Nil(t, r.Resources, version)
 		b := decode("executor-to-driver-RegisterBlockManager").(*RegisterBlockManager)
-		if b.ID.ExecutorID != "0" || b.ID.Host != "127.0.0.1" || b.ID.Port == 0 || b.ID.Topology != nil ||
-			b.Sender != (EndpointRef{Name: "BlockManagerEndpoint1"}) {
-			t.Errorf("%s: %+v", version, b)
-		}
+		assert.Equal(t, "0", b.ID.ExecutorID, version)
+		assert.Equal(t, "127.0.0.1", b.ID.Host, version)
+		assert.NotZero(t, b.ID.Port, version)
+		assert.Nil(t, b.ID.Topology, version)
+		assert.Equal(t, EndpointRef{Name: "BlockManagerEndpoint1"}, b.Sender, version)
 		h := decode("executor-to-driver-Heartbeat").(*ExecutorHeartbeat)
-		assert.Equal(t, "0", h.ExecutorID, "%s", version)
-		assert.NotEmpty(t, decode("executor-to-driver-Heartbeat-2").(*ExecutorHeartbeat).ExecutorID, "%s", version)
+		assert.Equal(t, "0", h.ExecutorID, version)
+		assert.NotEmpty(t, decode("executor-to-driver-Heartbeat-2").(*ExecutorHeartbeat).ExecutorID, version)
 		x := decode("executor-to-driver-RemoveExecutor").(*RemoveExecutor)
-		assert.Equal(t, "Finished decommissioning", x.Reason, "%s", version)
-		assert.Equal(t, "org.apache.spark.scheduler.ExecutorLossReason", x.ReasonClass, "%s", version)
+		assert.Equal(t, "Finished decommissioning", x.Reason, version)
+		assert.Equal(t, "org.apache.spark.scheduler.ExecutorLossReason", x.ReasonClass, version)
 		c := decode("driver-to-executor-SparkAppConfig").(*SparkAppConfig)
-		assert.Len(t, c.SparkProperties, 20, "%s", version)
-		assert.Nil(t, c.IOEncryptionKey, "%s", version)
-		assert.Nil(t, c.LogLevel, "%s", version)
-		assert.EqualValues(t, 512, c.ResourceProfile.MemoryPerExecutorMB(), "%s", version)
+		assert.Len(t, c.SparkProperties, 20, version)
+		assert.Nil(t, c.IOEncryptionKey, version)
+		assert.Nil(t, c.LogLevel, version)
+		assert.EqualValues(t, 512, c.ResourceProfile.MemoryPerExecutorMB(), version)
 		dump := decode("executor-to-driver-ThreadDump").(*ThreadDump)
 		assert.GreaterOrEqual(t, dump.Threads, 16, "%s: threads", version)
 	}
@@ -150,18 +147,12 @@ func TestExecutorRoundTripInEveryWireVersion(t *testing.T) {
 	for version := WireA; version < wireEnd; version++ {
 		for _, msg := range executorSamples(version) {
 			stream, err := Encode(msg, version)
-			if err != nil {
-				t.Errorf("%s: %v", version, err)
-				continue
-			}
+			require.NoError(t, err, version)
 			d, err := Decode(stream)
-			if err != nil {
-				t.Errorf("%s %s: %v", version, msg.MessageName(), err)
-				continue
-			}
+			require.NoError(t, err, "%s %s", version, msg.MessageName())
 			assert.True(t, d.WireVersions.Has(version),
 				"%s %s: identified as %s", version, msg.MessageName(), d.WireVersions)
-			assert.Equal(t, msg, dropExecutorGraphs(d.Msg), "%s", version)
+			assert.Equal(t, msg, dropExecutorGraphs(d.Msg), version)
 		}
 	}
 }
@@ -185,7 +176,7 @@ func TestUnsupportedExecutorMessages(t *testing.T) {
 		{&ForWireVersion{Message: &StopExecutor{}}, WireE},
 	} {
 		_, err := Encode(tt.msg, tt.version)
-		assert.True(t, errorHas(err, "sparkmsg: encode "), "%T for %s: %v", tt.msg, tt.version, err)
+		assert.ErrorContains(t, err, "sparkmsg: encode ", "%T for %s", tt.msg, tt.version)
 	}
 }
 
@@ -193,7 +184,7 @@ func TestUnsupportedExecutorMessages(t *testing.T) {
 func TestForWireVersionOverridesSet(t *testing.T) {
 	msg := &SparkAppConfig{SparkProperties: []Property{{"k", "v"}}}
 	_, err := EncodeAny(msg, SetOf(WireD, WireE))
-	assert.True(t, errorHas(err, "differs within"), "got %v, want an error for differing encodings", err)
+	assert.ErrorContains(t, err, "differs within")
 	got, err := EncodeAny(&ForWireVersion{Message: msg, WireVersion: WireE}, SetOf(WireC, WireD, WireE))
 	require.NoError(t, err)
 	want, err := Encode(msg, WireE)
@@ -212,9 +203,8 @@ func TestRegisterBlockManagerOfAnEarlyReleaseIsRead(t *testing.T) {
 	require.NoError(t, err)
 	d, err := Decode(stream)
 	require.NoError(t, err)
-	if m := d.Msg.(*RegisterBlockManager); m.ID.ExecutorID != "0" || !d.WireVersions.Has(WireB) {
-		t.Errorf("%+v, wire versions %s", m, d.WireVersions)
-	}
+	assert.Equal(t, "0", d.Msg.(*RegisterBlockManager).ID.ExecutorID)
+	assert.True(t, d.WireVersions.Has(WireB), "identified as %s, want B", d.WireVersions)
 }
 
 func TestBlockManagerIDWithWrongContentIsRefused(t *testing.T) {
@@ -239,7 +229,11 @@ func TestBlockManagerIDWithWrongContentIsRefused(t *testing.T) {
 		stream, err := javaser.Encode(o, limits)
 		require.NoError(t, err)
 		_, err = Decode(stream)
-		assert.Equal(t, err == nil, name == "two halves" || name == "topology" || name == "valid", "%s: %v", name, err)
+		if name == "two halves" || name == "topology" || name == "valid" {
+			assert.NoError(t, err, name)
+		} else {
+			assert.Error(t, err, name)
+		}
 	}
 }
 
@@ -255,8 +249,8 @@ func TestMapsOfUnknownClassesReadAsEmpty(t *testing.T) {
 		stream, err := javaser.Encode(o, limits)
 		require.NoError(t, err)
 		d, err := Decode(stream)
-		require.NoError(t, err, "%s", version)
-		assert.Equal(t, "1", d.Msg.(*RegisterExecutor).ExecutorID, "%s", version)
+		require.NoError(t, err, version)
+		assert.Equal(t, "1", d.Msg.(*RegisterExecutor).ExecutorID, version)
 	}
 }
 

@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"reflect"
 	"slices"
 	"testing"
 	"time"
@@ -76,16 +75,15 @@ func TestRecordedStateEqualsRecordedStore(t *testing.T) {
 			t.Errorf("%s: no worker has three GPUs: %+v", dir, state.Workers)
 		}
 		standby := decodeState(t, answers["standby-state.bin"])
-		if standby.Status != MasterStandby || len(entriesOf(standby)) != 0 || !standby.WireVersions.Has(version) {
-			t.Errorf("%s: standby: %+v", dir, standby)
-		}
+		assert.Equal(t, MasterStandby, standby.Status, dir)
+		assert.Empty(t, entriesOf(standby), dir)
+		assert.True(t, standby.WireVersions.Has(version), "%s: identified as %s", dir, standby.WireVersions)
 		live := entriesOf(state)
 		for key, raw := range readFiles(t, dir+"/store/*") {
 			entry, versions, err := DecodeEntry(raw)
-			if err != nil || !versions.Has(version) {
-				t.Fatalf("%s: wire versions %s, %v", key, versions, err)
-			}
-			assert.Equal(t, live[key], withoutGraphs(entry), "%s:\nstored %+v\n  live", key, entry)
+			require.NoError(t, err, key)
+			require.True(t, versions.Has(version), "%s: identified as %s, want %s", key, versions, version)
+			assert.Equal(t, live[key], withoutGraphs(entry), "%s: the stored entry differs from the live one", key)
 		}
 	}
 }
@@ -99,9 +97,9 @@ func TestEncodedEntriesHaveSparksDescriptors(t *testing.T) {
 			require.NoError(t, err)
 			want, _, _ := decodeGraph(raw, limits)
 			got, _, err := decodeGraph(encoded, limits)
-			if err != nil || !got.(*javaser.Object).Class.Equal(want.(*javaser.Object).Class) {
-				t.Errorf("%s: descriptor differs from Spark's: %v", key, err)
-			}
+			require.NoError(t, err, key)
+			assert.True(t, got.(*javaser.Object).Class.Equal(want.(*javaser.Object).Class),
+				"%s: descriptor differs from Spark's", key)
 		}
 	}
 }
@@ -140,12 +138,11 @@ func TestMasterStateRoundTripInEveryWireVersion(t *testing.T) {
 			raw, err := EncodeEntry(entry, version)
 			require.NoError(t, err)
 			again, _, err := DecodeEntry(raw)
-			require.NoError(t, err, "%s %s: %+v", version, key, again)
-			assert.Equal(t, entry, withoutGraphs(again), "%s %s: %+v", version, key, again)
+			require.NoError(t, err, "%s %s", version, key)
+			assert.Equal(t, entry, withoutGraphs(again), "%s %s", version, key)
 		}
-		if !got.WireVersions.Has(version) || !reflect.DeepEqual(got, want) {
-			t.Errorf("%s:\n got %+v\nwant %+v", version, got, want)
-		}
+		assert.True(t, got.WireVersions.Has(version), "%s: identified as %s", version, got.WireVersions)
+		assert.Equal(t, want, got, version)
 	}
 }
 
@@ -175,9 +172,9 @@ func TestEntryWithAnotherUIDIsRead(t *testing.T) {
 	const workerInfoClass = masterPackage + "WorkerInfo"
 	raw[bytes.Index(raw, []byte(workerInfoClass))+len(workerInfoClass)]++
 	entry, versions, err := DecodeEntry(raw)
-	require.NoError(t, err, "%+v", entry)
-	assert.Equal(t, SetOf(WireB), versions, "%+v", entry)
-	assert.Equal(t, "worker_worker-w0", entry.Key(), "%+v", entry)
+	require.NoError(t, err)
+	assert.Equal(t, SetOf(WireB), versions)
+	assert.Equal(t, "worker_worker-w0", entry.Key())
 }
 
 func FuzzDecodeMasterState(f *testing.F) {
@@ -195,9 +192,8 @@ func FuzzDecodeMasterState(f *testing.F) {
 			return
 		}
 		if again, err := EncodeEntry(entry, versions.Lowest()); err == nil {
-			if _, _, err := DecodeEntry(again); err != nil {
-				t.Fatalf("%s cannot be decoded after encoding: %v", entry.Key(), err)
-			}
+			_, _, err := DecodeEntry(again)
+			require.NoError(t, err, "%s cannot be decoded after encoding", entry.Key())
 		}
 	})
 }

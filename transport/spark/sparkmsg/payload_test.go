@@ -76,17 +76,17 @@ func TestDecodeRecordedApplications(t *testing.T) {
 		d, err := Decode(find(t, "driver-to-master-RegisterApplication-6", version).stream)
 		require.NoError(t, err)
 		app := d.Msg.(*RegisterApplication).AppDescription
-		assert.Equal(t, "pi", app.Name, "%s", version)
-		assert.Equal(t, "root", app.User, "%s", version)
-		assert.Empty(t, app.Command.Unread, "%s", version)
-		assert.NotEmpty(t, app.Command.MainClass, "%s", version)
-		assert.NotEmpty(t, app.Command.Arguments, "%s", version)
-		assert.NotEmpty(t, app.Command.Environment, "%s", version)
-		assert.NotEmpty(t, app.Command.JavaOpts, "%s", version)
+		assert.Equal(t, "pi", app.Name, version)
+		assert.Equal(t, "root", app.User, version)
+		assert.Empty(t, app.Command.Unread, version)
+		assert.NotEmpty(t, app.Command.MainClass, version)
+		assert.NotEmpty(t, app.Command.Arguments, version)
+		assert.NotEmpty(t, app.Command.Environment, version)
+		assert.NotEmpty(t, app.Command.JavaOpts, version)
 		assert.EqualValues(t, 512, app.DefaultProfile.MemoryPerExecutorMB(), "%s: memory", version)
 		driver := d.Msg.(*RegisterApplication).Driver
-		assert.Equal(t, "AppClient", driver.Name, "%s", version)
-		assert.NotNil(t, driver.Address, "%s", version)
+		assert.Equal(t, "AppClient", driver.Name, version)
+		assert.NotNil(t, driver.Address, version)
 	}
 }
 
@@ -112,11 +112,11 @@ func TestMarshalPayloadRequiresBind(t *testing.T) {
 		require.NoError(t, err)
 		back, err := ParseDriverDescription(payload)
 		require.NoError(t, err)
-		assert.Equal(t, "x", back.JarURL, "%s", version)
-		assert.Equal(t, driver.Command, back.Command, "%s", version)
-		if versions, err := PayloadWireVersions(payload); err != nil || !versions.Has(version) {
-			t.Errorf("%s: identified as %s, %v", version, versions, err)
-		}
+		assert.Equal(t, "x", back.JarURL, version)
+		assert.Equal(t, driver.Command, back.Command, version)
+		versions, err := PayloadWireVersions(payload)
+		require.NoError(t, err, version)
+		assert.True(t, versions.Has(version), "%s: identified as %s", version, versions)
 	}
 }
 
@@ -160,12 +160,9 @@ func TestDescriptionOfAForeignClassIsRefused(t *testing.T) {
 	} {
 		stream := find(t, name, WireB).stream
 		foreign := bytes.Replace(stream, []byte(class), []byte(class[:len(class)-1]+"x"), 1)
-		if bytes.Equal(stream, foreign) {
-			t.Fatalf("no %s in %s", class, name)
-		}
-		if _, err := Decode(foreign); !errorHas(err, ".class: ") {
-			t.Errorf("%s: %v", name, err)
-		}
+		require.NotEqual(t, stream, foreign, "no %s in %s", class, name)
+		_, err := Decode(foreign)
+		assert.ErrorContains(t, err, ".class: ", name)
 	}
 }
 
@@ -180,9 +177,7 @@ func TestScalaObjectsAreSharedWithThePayload(t *testing.T) {
 		require.NoError(t, err)
 		launch := root.(*javaser.Object)
 		command := field(field(launch, "appDesc").Ref.(*javaser.Object), "command").Ref.(*javaser.Object)
-		if field(launch, "resources").Ref != field(command, "environment").Ref {
-			t.Errorf("%s: the empty map is not shared", version)
-		}
+		assert.Same(t, field(launch, "resources").Ref, field(command, "environment").Ref, "%s: the empty map", version)
 	}
 }
 
@@ -201,7 +196,7 @@ func TestPackedLaunchEncodesLikeADecodedOne(t *testing.T) {
 		require.Equal(t, want, got, "encodings differ")
 		runtime.GC()
 	}
-	assert.Equal(t, 2, decodings, "decodings, want another one after a garbage collection")
+	assert.Equal(t, 2, decodings, "a garbage collection should cause another decoding")
 	_, err = Encode(&LaunchExecutor{AppDesc: PackApplication(payload[:9], nil)}, WireE)
 	assert.Error(t, err, "a truncated payload was encoded")
 }

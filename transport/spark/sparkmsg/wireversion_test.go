@@ -176,15 +176,9 @@ func TestRoundTripInEveryWireVersion(t *testing.T) {
 	for version := WireA; version < wireEnd; version++ {
 		for _, msg := range samples(version) {
 			stream, err := Encode(msg, version)
-			if err != nil {
-				t.Errorf("%s %s: %v", version, msg.MessageName(), err)
-				continue
-			}
+			require.NoError(t, err, "%s %s", version, msg.MessageName())
 			d, err := Decode(stream)
-			if err != nil {
-				t.Errorf("%s %s: %v", version, msg.MessageName(), err)
-				continue
-			}
+			require.NoError(t, err, "%s %s", version, msg.MessageName())
 			assert.Equal(t, msg, dropGraphs(d.Msg), "%s %s", version, msg.MessageName())
 			assert.True(t, d.WireVersions.Has(version),
 				"%s %s: identified as %s", version, msg.MessageName(), d.WireVersions)
@@ -206,9 +200,7 @@ func TestSpark4MessagesAreUnsupportedInSpark3(t *testing.T) {
 	for _, msg := range []Message{&RequestReadyz{}, &RequestKillAllDrivers{}, &RequestClearCompletedDriversAndApps{},
 		&KillAllDriversResponse{}} {
 		_, err := Encode(msg, WireB)
-		if !errorHas(err, "encode "+msg.MessageName()+" for "+WireB.Releases()) {
-			t.Errorf("%s: %v", msg.MessageName(), err)
-		}
+		assert.ErrorContains(t, err, "encode "+msg.MessageName()+" for "+WireB.Releases())
 	}
 }
 
@@ -242,7 +234,7 @@ func TestEncodeAnyRejectsAmbiguousEncoding(t *testing.T) {
 	assert.NoError(t, err, "a reply without reference")
 	ref := &EndpointRef{Name: "Master", Address: address("m", 1)}
 	_, err = EncodeAny(&SubmitDriverResponse{Master: ref}, versions)
-	assert.True(t, errorHas(err, "differs within "+versions.Releases()), "a reply with reference: %v", err)
+	assert.ErrorContains(t, err, "differs within "+versions.Releases(), "a reply with reference")
 	_, err = EncodeAny(&MasterInStandby{}, 0)
 	assert.Error(t, err, "a message was encoded for an empty set")
 }
@@ -288,10 +280,13 @@ func TestReleaseName(t *testing.T) {
 
 func TestWireVersionSet(t *testing.T) {
 	s := SetOf(WireB, WireD, WireUnknown)
-	if s.String() != "BD" || s.Has(WireA) || !s.Has(WireD) || s.IsEmpty() || s.Lowest() != WireB ||
-		s.Highest() != WireD || WireVersionSet(0).Highest() != WireUnknown {
-		t.Errorf("set %s", s)
-	}
+	assert.Equal(t, "BD", s.String())
+	assert.False(t, s.Has(WireA), "BD has A")
+	assert.True(t, s.Has(WireD), "BD lacks D")
+	assert.False(t, s.IsEmpty(), "BD is empty")
+	assert.Equal(t, WireB, s.Lowest())
+	assert.Equal(t, WireD, s.Highest())
+	assert.Equal(t, WireUnknown, WireVersionSet(0).Highest())
 	both := s.Intersect(SetOf(WireD, WireE))
 	assert.Equal(t, SetOf(WireD), both, "intersection")
 	for _, tt := range []struct{ known, next, want WireVersionSet }{
@@ -303,7 +298,7 @@ func TestWireVersionSet(t *testing.T) {
 	} {
 		assert.Equal(t, tt.want, tt.known.Narrow(tt.next), "%s.Narrow(%s)", tt.known, tt.next)
 	}
-	assert.True(t, WireVersionSet(0).IsEmpty(), "wrong result for an empty or full set")
+	assert.True(t, WireVersionSet(0).IsEmpty(), "the zero set is not empty")
 	assert.Equal(t, "none", WireVersionSet(0).String())
 	assert.Equal(t, "ABCDEFG", AllWireVersions.String())
 }
@@ -317,7 +312,7 @@ func TestCheckRelease(t *testing.T) {
 	} {
 		err := CheckRelease(release)
 		assert.Equal(t, want.refused, err != nil, "%q: error %v; want %+v", release, err, want)
-		assert.Equal(t, want.newer, IsNewerRelease(release), "%q: error %v; want %+v", release, err, want)
+		assert.Equal(t, want.newer, IsNewerRelease(release), "IsNewerRelease(%q)", release)
 	}
 }
 

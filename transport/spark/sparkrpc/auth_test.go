@@ -3,7 +3,6 @@ package sparkrpc
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"net"
 	"os"
@@ -126,13 +125,15 @@ func TestSecuredEndpointsExchangeMessages(t *testing.T) {
 			require.NoError(t, dialer.askMaster(to, largeState(0)))
 			acceptor.Claimants(workerAddr)[0].Attach(workerAddr)
 			for _, msg := range []sparkmsg.Message{largeState(3), largeState(0)} {
-				require.NoError(t, errors.Join(dialer.askMaster(to, msg), acceptor.askMaster(workerAddr, msg)))
+				require.NoError(t, dialer.askMaster(to, msg))
+				require.NoError(t, acceptor.askMaster(workerAddr, msg))
 			}
 			assert.Equal(t, ProbeTrue, dialer.probeMaster(to), "probe")
 			// Only a fallback is logged, by the side that would have encrypted.
 			lines := append(dialer.log.all(), acceptor.log.all()...)
-			if len(lines) != len(sides)-1 || len(lines) > 0 && !strings.Contains(lines[0], "spark.network.crypto.enabled") {
-				t.Errorf("logged %q", lines)
+			require.Len(t, lines, len(sides)-1)
+			if len(lines) > 0 {
+				assert.Contains(t, lines[0], "spark.network.crypto.enabled")
 			}
 		})
 	}
@@ -178,9 +179,9 @@ func TestMismatchIsReportedOnBothSides(t *testing.T) {
 			assert.Equal(t, ProbeAuthFailed, dialer.probeMaster(to), "probe")
 			for i, side := range []securedServer{dialer, acceptor} {
 				eventually(t, "the failures", func() bool { return side.Stats().AuthFailures >= 3 && len(side.log.all()) > 0 })
-				if lines := side.log.all(); len(lines) != 1 || !strings.Contains(lines[0], want[i].Error()) {
-					t.Errorf("side %d logged %q, want one line with %q", i, lines, want[i])
-				}
+				lines := side.log.all()
+				require.Len(t, lines, 1, "the log of side %d", i)
+				assert.Contains(t, lines[0], want[i].Error(), "the log of side %d", i)
 			}
 			acceptor.rec.mu.Lock()
 			defer acceptor.rec.mu.Unlock()
@@ -201,10 +202,10 @@ func TestCloseAfterHandshakeNamesTheCipherSettings(t *testing.T) {
 	require.NoError(t, err)
 	newScript(t, nc, addr).mustNext()
 	closeQuietly(nc)
-	if err := <-outcome; !errors.Is(err, ErrConnClosed) || sparkauth.IsMismatch(err) ||
-		!strings.Contains(err.Error(), "spark.network.crypto.authEngineVersion") {
-		t.Error(err)
-	}
+	err = <-outcome
+	assert.ErrorIs(t, err, ErrConnClosed)
+	assert.False(t, sparkauth.IsMismatch(err), "a closed connection counts as a mismatch: %v", err)
+	assert.ErrorContains(t, err, "spark.network.crypto.authEngineVersion")
 }
 
 func TestUnauthenticatedPeerIsNeitherHeardNorAttached(t *testing.T) {
@@ -336,7 +337,7 @@ func TestGateIsCheckedBelowEncryption(t *testing.T) {
 			open.Store(false)
 			f, err := p.next()
 			require.Error(t, err, "read %d bytes", len(f.Body))
-			assert.NotErrorIs(t, err, os.ErrDeadlineExceeded, "read %d bytes", len(f.Body))
+			assert.NotErrorIs(t, err, os.ErrDeadlineExceeded, "the connection was not closed")
 		})
 	}
 }

@@ -76,8 +76,7 @@ func TestIdleConnectionsAreSmall(t *testing.T) {
 		require.NoError(t, err)
 		defer closeQuietly(nc)
 		p.self = frame.Address{Host: "127.0.0.1", Port: int32(40000 + i)}
-		_, err = nc.Write(p.request(frame.OneWayMessage, 0, "Master",
-			mustEncode(t, heartbeat("w", p.self), p.version)))
+		_, err = nc.Write(p.request(frame.OneWayMessage, 0, "Master", mustEncode(t, heartbeat("w", p.self), p.version)))
 		require.NoError(t, err)
 		conns[i] = nc
 	}

@@ -96,9 +96,7 @@ func TestUnknownReleaseHasOwnErrorClass(t *testing.T) {
 	f := p.mustNext()
 	assert.Equal(t, frame.RPCFailure, f.Type)
 	assert.Contains(t, string(f.Body), sparkmsg.SupportedReleases())
-	if n := s.Stats().DecodeErrors["unknown release"]; n != 1 {
-		t.Errorf("decode errors %v", s.Stats().DecodeErrors)
-	}
+	assert.EqualValues(t, 1, s.Stats().DecodeErrors["unknown release"], "decode errors: %v", s.Stats().DecodeErrors)
 }
 
 func TestAskIsAnsweredOnceAndErrorsBecomeFailures(t *testing.T) {
@@ -119,9 +117,9 @@ func TestAskIsAnsweredOnceAndErrorsBecomeFailures(t *testing.T) {
 	dec, err := sparkmsg.Decode(f.Body)
 	require.NoError(t, err)
 	r, ok := dec.Msg.(*sparkmsg.KillDriverResponse)
-	require.True(t, ok, "got %#v id", dec.Msg)
-	require.True(t, r.Success, "r.Success: got %#v id", dec.Msg)
-	require.EqualValues(t, 1, f.RequestID, "got %#v id", dec.Msg)
+	require.True(t, ok, "got %#v, want a KillDriverResponse", dec.Msg)
+	require.True(t, r.Success, "the response reports a failure")
+	require.EqualValues(t, 1, f.RequestID)
 	f = p.mustNext()
 	require.Equal(t, frame.RPCFailure, f.Type)
 	require.EqualValues(t, 2, f.RequestID)
@@ -139,8 +137,8 @@ func TestSendUsesAttachedConnection(t *testing.T) {
 	require.Equal(t, masterAddr, *req.Sender)
 	require.Equal(t, workerAddr, *req.Receiver)
 	m, ok := msg.(*sparkmsg.ReconnectWorker)
-	require.True(t, ok, "message %#v", msg)
-	require.Equal(t, "spark://m:7077", m.MasterURL, "message %#v", msg)
+	require.True(t, ok, "got %#v, want a ReconnectWorker", msg)
+	require.Equal(t, "spark://m:7077", m.MasterURL)
 	var first, last uint64
 	p.send("Master", heartbeat("w", workerAddr))
 	eventually(t, "heartbeat", func() bool { return len(s.rec.received()) == 1 })
@@ -180,7 +178,7 @@ func TestUnattachedPeerIsDialed(t *testing.T) {
 	eventually(t, "Closed", func() bool { return len(s.rec.closed()) == 1 })
 	e := s.rec.closed()[0]
 	assert.Equal(t, peer, e.peer)
-	assert.True(t, e.last, "e.last")
+	assert.True(t, e.last, "not reported as the last connection")
 }
 
 func TestNamingAnAddressAttachesNothing(t *testing.T) {
@@ -192,14 +190,13 @@ func TestNamingAnAddressAttachesNothing(t *testing.T) {
 	s.Send(workerAddr, "Worker", sparkmsg.WireB, &sparkmsg.KillDriver{DriverID: "d"})
 	eventually(t, "the write", func() bool { return s.Queued(workerAddr) == 0 })
 	impostor.ask(2, VerifierEndpoint, &sparkmsg.CheckExistence{Name: "Master"})
-	require.Equal(t, frame.RPCResponse, impostor.mustNext().Type, "the impostor received a frame of type")
+	require.Equal(t, frame.RPCResponse, impostor.mustNext().Type, "the frame that the impostor received")
 	worker.nextMessage()
 
 	closeQuietly(impostor.nc)
 	eventually(t, "Closed", func() bool { return len(s.rec.closed()) == 1 })
-	if e := s.rec.closed()[0]; e.peer != (frame.Address{}) || !s.Attached(workerAddr) {
-		t.Errorf("the impostor's disconnection is reported as %+v", e)
-	}
+	assert.Zero(t, s.rec.closed()[0].peer, "the impostor's disconnection is reported as a peer's")
+	assert.True(t, s.Attached(workerAddr), "the worker was detached")
 }
 
 func TestAttachReplacesConnection(t *testing.T) {
@@ -213,12 +210,12 @@ func TestAttachReplacesConnection(t *testing.T) {
 	eventually(t, "first close", func() bool { return len(s.rec.closed()) == 1 })
 	// It has no peer, so a Handler must not conclude that another connection remains.
 	e := s.rec.closed()[0]
-	assert.True(t, e.last, "close of the released connection: e.last")
+	assert.True(t, e.last, "close of the released connection: not reported as the last")
 	assert.Zero(t, e.peer)
 	closeQuietly(b.nc)
 	eventually(t, "second close", func() bool { return len(s.rec.closed()) == 2 })
 	e = s.rec.closed()[1]
-	assert.True(t, e.last, "close of the attached connection: e.last")
+	assert.True(t, e.last, "close of the attached connection: not reported as the last")
 	assert.Equal(t, workerAddr, e.peer)
 	assert.Empty(t, s.Claimants(workerAddr), "claimants are left")
 }
@@ -247,13 +244,13 @@ func TestDisconnectIsReported(t *testing.T) {
 			if disconnect == nil {
 				s.CloseConn(workerAddr, "test")
 				p.closedByServer()
-			} else if err := disconnect(p.nc.(*net.TCPConn)); err != nil {
-				t.Fatal(err)
+			} else {
+				require.NoError(t, disconnect(p.nc.(*net.TCPConn)))
 			}
 			eventually(t, "Closed", func() bool { return len(s.rec.closed()) == 1 })
 			got := s.rec.closed()[0]
 			assert.Equal(t, workerAddr, got.peer)
-			assert.True(t, got.last, "got.last")
+			assert.True(t, got.last, "not reported as the last connection")
 			st := s.Stats()
 			assert.Zero(t, st.Conns)
 			assert.Zero(t, st.BadFrames)
@@ -289,9 +286,8 @@ func TestServeConnReturnsWhenItsConnectionIsClosed(t *testing.T) {
 		defer closeQuietly(theirs)
 		time.AfterFunc(time.Second, func() { closeQuietly(ours) })
 		e.ServeConn(ours)
-		closed, bad := len(rec.closed()), e.Stats().BadFrames
-		assert.Equal(t, 1, closed)
-		assert.Zero(t, bad)
+		assert.Len(t, rec.closed(), 1)
+		assert.Zero(t, e.Stats().BadFrames)
 	})
 }
 
@@ -356,7 +352,7 @@ func TestAskErrors(t *testing.T) {
 	assert.Equal(t, "boom", remote.Text)
 	closeQuietly(p.nc)
 	if err := <-second; !errors.Is(err, ErrConnClosed) && !errors.Is(err, ErrDropped) {
-		t.Errorf("close: %v", err)
+		t.Errorf("after the close: got %v, want ErrConnClosed or ErrDropped", err)
 	}
 }
 
@@ -413,9 +409,10 @@ func TestProbeUsesKnownWireVersion(t *testing.T) {
 		q := newScript(t, accept(t, ln), up)
 		q.version = version
 		f, req, _ := q.nextMessage()
-		if asked, err := sparkmsg.Decode(req.Content); err != nil || !asked.WireVersions.Has(version) {
-			t.Errorf("a peer of wire version %s was probed in %s: %v", version, asked.WireVersions, err)
-		}
+		asked, err := sparkmsg.Decode(req.Content)
+		require.NoError(t, err, version)
+		assert.True(t, asked.WireVersions.Has(version),
+			"a peer of wire version %s was probed in %s", version, asked.WireVersions)
 		q.answer(f.RequestID, true)
 		assert.Equal(t, ProbeTrue, <-result, "wire version %s", version)
 		closeQuietly(ln)

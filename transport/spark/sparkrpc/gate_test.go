@@ -33,9 +33,7 @@ func TestClosedGateDropsOutboxButNotResponses(t *testing.T) {
 		func(_ sparkmsg.Message, err error) { outcome <- err })
 	assert.ErrorIs(t, <-outcome, ErrDropped, "ask behind a closed gate")
 	eventually(t, "an empty outbox", func() bool { return s.Queued(workerAddr) == 0 })
-	if n := s.Stats().Dropped["gate"]; n < 1 {
-		t.Errorf("dropped %v", s.Stats().Dropped)
-	}
+	assert.NotZero(t, s.Stats().Dropped["gate"], "dropped: %v", s.Stats().Dropped)
 	open.Store(true)
 	s.Send(workerAddr, "Worker", sparkmsg.WireB, &sparkmsg.KillDriver{DriverID: "fresh"})
 	_, _, msg := p.nextMessage()
@@ -80,10 +78,10 @@ func TestAskAfterDropStillDeliversResponse(t *testing.T) {
 	for _, value := range []bool{true, false} {
 		o := answered(&sparkmsg.Boolean{Value: value})
 		b, ok := o.msg.(*sparkmsg.Boolean)
-		require.True(t, ok, "ok: %#v", o.msg)
-		assert.Equal(t, value, b.Value, "%#v", o.msg)
-		require.ErrorIs(t, o.err, ErrMoved, "%#v", o.msg)
-		assert.NoError(t, AnswerOnly(o.err), "%#v", o.msg)
+		require.True(t, ok, "got %#v, want a Boolean", o.msg)
+		assert.Equal(t, value, b.Value)
+		require.ErrorIs(t, o.err, ErrMoved)
+		assert.NoError(t, AnswerOnly(o.err))
 	}
 	o := answered(&sparkmsg.RpcFailure{Message: "no such executor"})
 	var remote *RemoteError
@@ -127,7 +125,7 @@ func TestOutboxRangeExcludesDroppedMessages(t *testing.T) {
 			require.Equal(t, before, last)
 			lost := drop(s)
 			_, last = conn.Outbox()
-			assert.Less(t, last, lost)
+			assert.Less(t, last, lost, "the range includes a message that was never written")
 			after := s.Send(workerAddr, "Worker", sparkmsg.WireB, kill("after"))
 			p.nextMessage()
 			first, last = conn.Outbox()
@@ -169,7 +167,7 @@ func TestWriteResumesWhenPeerReadsAgain(t *testing.T) {
 	p.register(s)
 	for i := range fillSocket(t, s) {
 		_, _, msg := p.nextMessage()
-		require.Equal(t, strconv.Itoa(i), msg.(*sparkmsg.WorkerRemoved).ID, "message %d has ID", i)
+		require.Equal(t, strconv.Itoa(i), msg.(*sparkmsg.WorkerRemoved).ID, "message %d", i)
 	}
 }
 
@@ -231,9 +229,7 @@ func TestSlowPeerIsDisconnectedWithoutDelayingOthers(t *testing.T) {
 			slow.closedByServer()
 		}
 	}
-	if s.Stats().Dropped["overflow"] == 0 {
-		t.Errorf("dropped %v", s.Stats().Dropped)
-	}
+	assert.NotZero(t, s.Stats().Dropped["overflow"], "dropped: %v", s.Stats().Dropped)
 	eventually(t, "Closed", func() bool { return len(s.rec.closed()) == 1 })
 	assert.Equal(t, workerAddr, s.rec.closed()[0].peer)
 }
@@ -321,7 +317,7 @@ func TestDialsAreBounded(t *testing.T) {
 	p := newScript(t, accept(t, ln), good)
 	_, _, msg := p.nextMessage()
 	assert.Equal(t, "good", msg.(*sparkmsg.KillDriver).DriverID)
-	assert.LessOrEqual(t, excess.Load(), int32(0), "dials exceeded the limit of %d", limit)
+	assert.Zero(t, excess.Load(), "dials exceeded the limit of %d", limit)
 }
 
 func TestUnconfirmedMessageIsDropped(t *testing.T) {

@@ -224,7 +224,7 @@ func (s *script) answer(id int64, value bool) {
 func (s *script) register(srv *server) {
 	s.t.Helper()
 	s.ask(1, VerifierEndpoint, &sparkmsg.CheckExistence{Name: "Master"})
-	require.Equal(s.t, frame.RPCResponse, s.mustNext().Type, "got frame")
+	require.Equal(s.t, frame.RPCResponse, s.mustNext().Type)
 	claimants := srv.Claimants(s.self)
 	require.NotEmpty(s.t, claimants, "no claimant after a frame with a sender")
 	claimants[len(claimants)-1].Attach(s.self)

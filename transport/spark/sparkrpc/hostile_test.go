@@ -66,7 +66,7 @@ func TestFrameLimitRisesWithTrust(t *testing.T) {
 	untrusted.send("Master", state)
 	untrusted.send("Master", heartbeat("w", workerAddr))
 	eventually(t, "the message after the skipped one", func() bool { return len(s.rec.received()) >= 3 })
-	assert.EqualValues(t, 1, s.Stats().DecodeErrors["too large"], "messages were skipped as too large")
+	assert.EqualValues(t, 1, s.Stats().DecodeErrors["too large"], "messages skipped as too large")
 }
 
 // pipeScript connects a scripted peer through net.Pipe, so that it can run under synctest.
@@ -109,9 +109,8 @@ func TestFrameDeadlines(t *testing.T) {
 			idle.write(append(slices.Repeat(b, complete), b[:len(b)/2]...))
 			idle.closedByServer()
 		}
-		messages, bad := len(rec.received()), e.Stats().BadFrames
-		assert.Equal(t, 7, messages)
-		assert.EqualValues(t, 4, bad)
+		assert.Len(t, rec.received(), 7)
+		assert.EqualValues(t, 4, e.Stats().BadFrames)
 	})
 }
 
@@ -155,14 +154,12 @@ func TestLargeMessagesAreHandledOneAtATime(t *testing.T) {
 		}
 		pipeScript(t, e).send("Master", heartbeat("w", workerAddr))
 		synctest.Wait()
-		if n := len(rec.received()); n != 2 || !e.partialBytesAtLeast(3*(60_000-smallFrame)) {
-			t.Errorf("%d messages delivered, want one large and one small, with all large ones charged", n)
-		}
+		assert.Equal(t, 2, len(rec.received()), "one large and one small message should be delivered")
+		assert.True(t, e.partialBytesAtLeast(3*(60_000-smallFrame)), "not all large messages are charged")
 		close(unblock)
 		synctest.Wait()
-		if n := len(rec.received()); n != 4 || e.partialBytesAtLeast(1) {
-			t.Errorf("%d messages delivered, want 4, with none charged", n)
-		}
+		assert.Equal(t, 4, len(rec.received()), "messages delivered")
+		assert.False(t, e.partialBytesAtLeast(1), "delivered messages are still charged")
 	})
 }
 
@@ -174,9 +171,8 @@ func TestCloseReleasesWaitingMessages(t *testing.T) {
 		pipeScript(t, e).send("Master", largeMessage())
 		synctest.Wait()
 		e.Close()
-		bad, messages := e.Stats().BadFrames, len(rec.received())
-		assert.Zero(t, bad)
-		assert.Zero(t, messages)
+		assert.Zero(t, e.Stats().BadFrames)
+		assert.Empty(t, rec.received())
 	})
 }
 
@@ -366,8 +362,7 @@ func mutate(t *testing.T, s *server, originals [][]byte, n int, rnd *rand.Rand) 
 		}
 		if nc == nil {
 			var err error
-			if nc, err = net.Dial("tcp", s.addr); err != nil {
-				t.Error(err)
+			if nc, err = net.Dial("tcp", s.addr); !assert.NoError(t, err) {
 				return
 			}
 			drain(nc)
@@ -441,7 +436,8 @@ func checkRecorded(t *testing.T, name string, in Inbound) {
 	assert.Equal(t, base, in.Msg.MessageName())
 	release := strings.TrimPrefix(filepath.Base(filepath.Dir(name)), "spark-")
 	version, ok := sparkmsg.WireVersionForRelease(release)
-	if !ok || !in.WireVersions.Has(version) || in.Sender == nil || in.Endpoint != "Master" {
-		t.Errorf("wire versions %v, sender %v, endpoint %q", in.WireVersions, in.Sender, in.Endpoint)
-	}
+	require.True(t, ok, "unknown release %s", release)
+	assert.True(t, in.WireVersions.Has(version), "identified as %s, want %s", in.WireVersions, version)
+	assert.NotNil(t, in.Sender)
+	assert.Equal(t, "Master", in.Endpoint)
 }

@@ -272,5 +272,5 @@ func TestOutboxOrderUnderAbruptCloses(t *testing.T) {
 	for i := 1; i < len(got); i++ {
 		require.Greater(t, got[i], got[i-1], "out of order or repeated at %d", i)
 	}
-	assert.GreaterOrEqual(t, len(got), total/4, "%d", total)
+	assert.GreaterOrEqual(t, len(got), total/4, "messages that arrived, of %d", total)
 }

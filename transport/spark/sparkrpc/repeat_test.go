@@ -80,9 +80,7 @@ func TestModifiedHeartbeatIsDecoded(t *testing.T) {
 	for _, n := range s.Stats().DecodeErrors {
 		refused += n
 	}
-	if refused == 0 {
-		t.Errorf("no corrupt frame was rejected: %+v", s.Stats())
-	}
+	assert.NotZero(t, refused, "no corrupt frame was rejected")
 }
 
 // The OnRepeat callback replaces the Handler for identical heartbeats until it returns false.
@@ -164,6 +162,6 @@ func TestFramesAroundBufferSizesArriveIntact(t *testing.T) {
 	}
 	for i, in := range s.rec.received() {
 		got := in.Msg.(*sparkmsg.UnregisterApplication).AppID
-		assert.Equal(t, want[i], got, "message %d has %d bytes %.8q", i, len(got), got)
+		assert.Equal(t, want[i], got, "message %d", i)
 	}
 }

@@ -65,9 +65,8 @@ func TestReplayedCiphertextIsDeliveredOnce(t *testing.T) {
 	_, err = nc.Write(bytes.Repeat(tap.written.Bytes(), 2))
 	require.NoError(t, err)
 	peer.awaitDispatch()
-	asks, oneWays := srv.rec.askCount(), len(srv.rec.received())
-	assert.Equal(t, 1, asks)
-	assert.Equal(t, 3, oneWays)
+	assert.Equal(t, 1, srv.rec.askCount(), "asks delivered")
+	assert.Len(t, srv.rec.received(), 3, "one-way messages delivered")
 }
 
 func TestRepeatedRequestIsNotRelayed(t *testing.T) {
@@ -88,7 +87,7 @@ func TestRepeatedRequestIsNotRelayed(t *testing.T) {
 	peer.ask(7, "Master", killDriver)
 	peer.ask(7, "Master", killDriver)
 	peer.awaitDispatch()
-	assert.Equal(t, 1, selected)
+	assert.Equal(t, 1, selected, "times relayed")
 }
 
 func TestOtherRequestsDoNotHideAReplay(t *testing.T) {

@@ -65,7 +65,7 @@ func TestLargeMessagesOfOneAddressDoNotDelayAnother(t *testing.T) {
 		got := rec.received()
 		require.Len(t, got, 2)
 		assert.Equal(t, honestIP, got[1].Sender.Host)
-		assert.LessOrEqual(t, 21-len(rec.closed()), 11, "connections hold a frame of 60 kB, the limit is 500 KiB")
+		assert.LessOrEqual(t, 21-len(rec.closed()), 11, "connections that hold a frame of 60 kB; the limit is 500 KiB")
 	})
 }
 
@@ -84,7 +84,7 @@ func TestUnregisteredConnectionsGiveWayToAnotherAddress(t *testing.T) {
 		e.mu.Lock()
 		defer e.mu.Unlock()
 		require.Len(t, e.conns, 4)
-		assert.Nil(t, e.conns[2])
+		assert.Nil(t, e.conns[2], "the oldest connection that is not trusted is still open")
 	})
 }
 

@@ -27,7 +27,7 @@ func TestBodiesAreLimitedUnlessAllowed(t *testing.T) {
 			chunked := io.MultiReader(strings.NewReader(strings.Repeat("x", size)))
 			resp := must(client.Post("http://"+s.Addr().String()+path, "text/plain", chunked))
 			resp.Body.Close()
-			assert.Equal(t, want, resp.StatusCode, "%d bytes to %s: status", size, path)
+			assert.Equal(t, want, resp.StatusCode, "%d bytes to %s", size, path)
 		}
 	}
 }

@@ -122,12 +122,12 @@ func TestConnectionLimits(t *testing.T) {
 	_, err := io.WriteString(dial(t, s, "127.0.0.1"), "GET /block HTTP/1.1\r\nHost: h\r\n\r\n")
 	require.NoError(t, err)
 	<-h.blocked
-	assert.Zero(t, status(t, dial(t, s, "127.0.0.1"), ""), "connection over the per-address limit: status")
+	assert.Zero(t, status(t, dial(t, s, "127.0.0.1"), ""), "connection over the per-address limit")
 	oldest, second := dial(t, s, "127.0.0.2"), dial(t, s, "127.0.0.3")
 	dial(t, s, "127.0.0.4")
-	assert.Equal(t, http.StatusOK, status(t, dial(t, s, "127.0.0.5"), ""), "connection over the total limit: status")
+	assert.Equal(t, http.StatusOK, status(t, dial(t, s, "127.0.0.5"), ""), "connection over the total limit")
 	a, b := status(t, oldest, ""), status(t, second, "")
-	assert.Zero(t, a, "idle connections")
+	assert.Zero(t, a, "the oldest idle connection was not evicted")
 	assert.Equal(t, http.StatusOK, b)
 	assert.EqualValues(t, 2, h.dropped.Load())
 }
@@ -144,8 +144,8 @@ func TestHTTPS(t *testing.T) {
 	connect := func(roots *x509.CertPool) *tls.Conn {
 		return tls.Client(dial(t, s, "127.0.0.1"), &tls.Config{RootCAs: roots, ServerName: "127.0.0.1"})
 	}
-	assert.Equal(t, http.StatusOK, status(t, connect(roots), ""), "HTTPS: status")
-	assert.Equal(t, http.StatusBadRequest, status(t, dial(t, s, "127.0.0.1"), ""), "plain HTTP: status")
+	assert.Equal(t, http.StatusOK, status(t, connect(roots), ""), "HTTPS")
+	assert.Equal(t, http.StatusBadRequest, status(t, dial(t, s, "127.0.0.1"), ""), "plain HTTP")
 	for range 20 {
 		require.Error(t, connect(x509.NewCertPool()).Handshake(), "handshake succeeded without the CA")
 	}

@@ -269,7 +269,7 @@ func FuzzServeForwarded(f *testing.F) {
 		go func() { _, _ = io.WriteString(near, "action\n"+request); _ = near.Close() }()
 		_ = forward.Serve(t.Context(), connFrom{far, localCaller}, tcpAddr(localCaller), m.h.Forwarded())
 		_ = far.Close()
-		assert.LessOrEqual(t, len(m.ops.kills)+len(m.ops.drains)+len(m.lead.transfers)+len(m.done), 0,
+		assert.Zero(t, len(m.ops.kills)+len(m.ops.drains)+len(m.lead.transfers)+len(m.done),
 			"%q made a change on a master whose only token reads", request)
 	})
 }

@@ -23,7 +23,7 @@ func TestListsTakeQueryParameters(t *testing.T) {
 	for _, list := range []string{"workers", "apps", "drivers", "executors"} {
 		for _, query := range []string{"colour=red", "state=asleep", "sort=weight"} {
 			w := f.get("/v1/" + list + "?" + query)
-			assert.Equal(t, http.StatusBadRequest, w.Code, "%s?%s: status", list, query)
+			assert.Equal(t, http.StatusBadRequest, w.Code, "%s?%s", list, query)
 			mustContain(t, w.Body.String(), "use one of")
 		}
 	}

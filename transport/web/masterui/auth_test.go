@@ -81,8 +81,8 @@ func TestReadTokenCannotMakeChanges(t *testing.T) {
 		w := call(f.h, http.MethodPost, "/v1/kill", "192.0.2.1:1", auth, `{"kind":"app","id":"app-1"}`)
 		assert.Equal(t, want, w.Code, "%q: %s", auth, w.Body)
 		assert.Equal(t, want == 200, len(f.ops.kills) > before, "%q: %s", auth, w.Body)
-		if auth == "bearer look" && !strings.Contains(w.Body.String(), adminapi.CodeReadOnlyToken) {
-			t.Errorf("%s", w.Body)
+		if auth == "bearer look" {
+			assert.Contains(t, w.Body.String(), adminapi.CodeReadOnlyToken)
 		}
 	}
 	require.Len(t, done, 1, "recorded")
@@ -103,7 +103,7 @@ func TestActionsOfLocalCaller(t *testing.T) {
 	post(`{"kind":"app","id":"app-1"}`)
 	require.Len(t, done, 1, "without a token")
 	assert.Equal(t, "local", done[0].Actor)
-	assert.False(t, done[0].Anonymous, "without a token: done[0].Anonymous")
+	assert.False(t, done[0].Anonymous, "a local caller counts as anonymous")
 	assert.Error(t, done[0].Err)
 }
 
@@ -116,7 +116,7 @@ func TestOnlyRemoteCallerWithoutTokenIsAnonymous(t *testing.T) {
 	r.RemoteAddr = "192.0.2.1:1"
 
 	h.record(r, Action{})
-	assert.True(t, last.Anonymous, "without a token: last.Anonymous")
+	assert.True(t, last.Anonymous, "a remote caller without a token is not anonymous")
 	assert.Equal(t, "192.0.2.1", last.Actor)
 	h.record(webauth.WithCredentials(r, webauth.Credentials{Token: &webauth.Token{Name: "192.0.2.1"}}), Action{})
 	assert.False(t, last.Anonymous, "with a token that is named like an address: %+v", last)
@@ -127,9 +127,8 @@ func TestRepeatedChangesAreNotRecorded(t *testing.T) {
 		new(any(adminapi.KillResult{})): true, new(any(adminapi.KillResult{Already: true})): false,
 		new(any(adminapi.WorkerChange{Changed: 1})): true, new(any(adminapi.WorkerChange{})): false,
 	} {
-		if _, changed := (Action{}).withResult(*result); changed != want {
-			t.Errorf("%+v: changed is %t", *result, changed)
-		}
+		_, changed := (Action{}).withResult(*result)
+		assert.Equal(t, want, changed, "whether %+v is a change", *result)
 	}
 }
 
@@ -144,9 +143,9 @@ func TestReadsRequireToken(t *testing.T) {
 			"/metrics/applications/json/", "/metrics/applications/prometheus/", "/metrics/applications/json"} {
 			open := call(h, http.MethodGet, path, "127.0.0.1:1", "", "")
 			assert.Equal(t, reads, open.Code == http.StatusUnauthorized,
-				"%s without a token, reads: %d", path, open.Code)
-			if reads && len(open.Header().Values("WWW-Authenticate")) != 2 {
-				t.Errorf("%s: missing challenges: %v", path, open.Header())
+				"%s without a token, reads %t: status %d", path, reads, open.Code)
+			if reads {
+				assert.Len(t, open.Header().Values("WWW-Authenticate"), 2, path)
 			}
 			for _, auth := range []string{"bearer look", "bearer act", "basic look"} {
 				assert.NotEqual(t, http.StatusUnauthorized, call(h, http.MethodGet, path, "192.0.2.1:1", auth, "").Code,
@@ -175,8 +174,8 @@ func TestInvalidTokensAreLoggedOncePerMinute(t *testing.T) {
 			require.Equal(t, http.StatusOK, w.Code, "an open page with a wrong token")
 		}
 		assert.Equal(t, 2*minute, strings.Count(log.String(), "invalid token"),
-			"lines for two addresses in %d minutes", minute)
-		assert.NotContains(t, log.String(), "guess", "lines for two addresses in %d minutes", minute)
+			"lines for two addresses in %d minutes:\n%s", minute, log)
+		assert.NotContains(t, log.String(), "guess")
 		now = now.Add(time.Minute)
 	}
 }

@@ -288,9 +288,7 @@ func TestG69_ProxiedPagesAreBounded(t *testing.T) {
 	w = get("/proxy/w/", "192.0.2.2:1", "Bearer secret")
 	assert.Equal(t, http.StatusOK, w.Code, "another caller")
 	assert.Empty(t, w.Body.String())
-	got := w.Header().Values("X-Frame-Options")
-	require.Len(t, got, 1, "the master's headers are mixed with the peer's")
-	assert.Equal(t, "PEER", got[0])
+	assert.Equal(t, []string{"PEER"}, w.Header().Values("X-Frame-Options"), "only the peer's header is sent")
 	assert.NotContains(t, w.Header().Get("Content-Security-Policy"), "default-src")
 	close(release)
 	for range maxProxiedPerIP {

@@ -53,8 +53,10 @@ func TestDecisiveLine(t *testing.T) {
 		{"", "", "", ""},
 	} {
 		line, advice := decisiveLine(executorLogHead + c.before + c.line + "\n" + c.after)
-		if line != c.line || !strings.Contains(advice, c.advice) || c.advice == "" && advice != "" {
-			t.Errorf("got %q with the advice %q, want %q with %q", line, advice, c.line, c.advice)
+		assert.Equal(t, c.line, line)
+		assert.Contains(t, advice, c.advice, c.line)
+		if c.advice == "" {
+			assert.Empty(t, advice, c.line)
 		}
 	}
 }
@@ -158,7 +160,7 @@ func TestFitRoute(t *testing.T) {
 	f.opts.Details = newDetails()
 	assert.Contains(t, f.get("/v1/fit?cores=2&memory_mb=1024").Body.String(), `"executors": 4`)
 	for _, query := range []string{"", "cores=0&memory_mb=1", "cores=1&memory_mb=1g", "cores=9999999999&memory_mb=1"} {
-		assert.Equal(t, http.StatusBadRequest, f.get("/v1/fit?"+query).Code, "%q: status", query)
+		assert.Equal(t, http.StatusBadRequest, f.get("/v1/fit?"+query).Code, "%q", query)
 	}
 }
 
@@ -201,5 +203,5 @@ func TestDriverPage(t *testing.T) {
 		`id="attempt-1"`, `id="attempt-2"`, "/logs/?driver=driver-2&amp;stream=stderr")
 	mustContain(t, f.get("/driver/?id=driver-3").Body.String(), "No room.", "2 cores", "8 cores, 1 GiB",
 		`href="/app/?appId=app-7"`, "no core limit")
-	assert.Equal(t, http.StatusNotFound, f.get("/driver/?id=driver-1").Code, "an unknown driver: status")
+	assert.Equal(t, http.StatusNotFound, f.get("/driver/?id=driver-1").Code, "an unknown driver")
 }

@@ -58,8 +58,7 @@ func TestDrillsRequireOperateRole(t *testing.T) {
 			w := call(h, http.MethodPost, "/v1/drill/"+kind, "192.0.2.1:1", auth, `{"drill":"x"}`)
 			assert.Equal(t, want, w.Code, "%s with %q: %s", kind, auth, w.Body)
 		}
-		w := call(h, http.MethodGet, "/v1/drill/"+kind, "192.0.2.1:1", "bearer act",
-			"")
+		w := call(h, http.MethodGet, "/v1/drill/"+kind, "192.0.2.1:1", "bearer act", "")
 		assert.Equal(t, http.StatusMethodNotAllowed, w.Code, "GET of %s", kind)
 	}
 	require.Empty(t, d.calls, "calls")
@@ -71,8 +70,7 @@ func TestDrillsRequireOperateRole(t *testing.T) {
 	assert.Equal(t, strings.Join(drillKinds, " "), strings.Join(d.calls, " "), "calls")
 	d.calls = nil
 	call(h, http.MethodPost, "/v1/drill/lock", "192.0.2.1:7", "bearer act", `{"drill":"x"}`)
-	require.Len(t, d.calls, 1)
-	assert.Equal(t, "lock x from ops (192.0.2.1:7)", d.calls[0])
+	assert.Equal(t, []string{"lock x from ops (192.0.2.1:7)"}, d.calls)
 }
 
 func TestDrillRoutesAreAbsentWhenDisabled(t *testing.T) {
@@ -80,8 +78,7 @@ func TestDrillRoutesAreAbsentWhenDisabled(t *testing.T) {
 	for _, path := range append([]string{"", "/state", "/log", "/lock", "/release"}, "/"+adminapi.DrillExit,
 		"/"+adminapi.DrillPause) {
 		for _, method := range []string{http.MethodGet, http.MethodPost} {
-			w := call(h, method, "/v1/drill"+path, "127.0.0.1:1", "bearer act",
-				"{}")
+			w := call(h, method, "/v1/drill"+path, "127.0.0.1:1", "bearer act", "{}")
 			assert.Equal(t, http.StatusNotFound, w.Code, "%s %s", method, path)
 		}
 	}
@@ -106,7 +103,6 @@ func TestDrillStateAndLog(t *testing.T) {
 	assert.EqualValues(t, 9, log.To)
 	require.Len(t, log.Entries, 1)
 	assert.Equal(t, "SetTargets", log.Entries[0].Command)
-	w := call(h, http.MethodGet, "/v1/drill/log?after=x", "127.0.0.1:1", "bearer look",
-		"")
+	w := call(h, http.MethodGet, "/v1/drill/log?after=x", "127.0.0.1:1", "bearer look", "")
 	assert.Equal(t, http.StatusBadRequest, w.Code)
 }

@@ -39,9 +39,8 @@ func TestEventsOfAHostName(t *testing.T) {
 	f.events.add(adminapi.Event{Kind: "worker", Subject: "worker-1-192.0.2.12-7078", Message: "lost"})
 	for _, path := range []string{"/v1/events", "/events/"} {
 		body := f.get(path + "?subject=w1").Body.String()
-		if !strings.Contains(body, "192.0.2.1-") || strings.Contains(body, "192.0.2.12") {
-			t.Errorf("%s: %.300s", path, visibleText(body))
-		}
+		assert.Contains(t, body, "192.0.2.1-", path)
+		assert.NotContains(t, body, "192.0.2.12", path)
 	}
 }
 

@@ -13,6 +13,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 	"go.uber.org/goleak"
 
@@ -199,8 +200,8 @@ var lineBreak = regexp.MustCompile(`\n +`)
 func mustContain(t *testing.T, body string, wants ...string) {
 	t.Helper()
 	for _, want := range wants {
-		if !strings.Contains(body, want) && !strings.Contains(lineBreak.ReplaceAllString(body, " "), want) {
-			t.Errorf("response does not contain %q", want)
+		if !strings.Contains(lineBreak.ReplaceAllString(body, " "), want) {
+			assert.Contains(t, body, want)
 		}
 	}
 }

@@ -9,7 +9,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -257,8 +256,8 @@ func TestG66_KillNeedsTokens(t *testing.T) {
 			}, c.header)
 			assert.Equal(t, c.want, w.Code, "%s", w.Body)
 			assert.Equal(t, c.want == 302, len(f.ops.kills) == 1, "killed: %v", f.ops.kills)
-			if c.want == 401 && !strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Basic ") {
-				t.Errorf("no Basic challenge: %v", w.Header())
+			if c.want == 401 {
+				assert.Regexp(t, `^Basic `, w.Header().Get("WWW-Authenticate"))
 			}
 		})
 	}
@@ -339,10 +338,9 @@ func TestB065_DecommissionByHost(t *testing.T) {
 		})
 	}
 	f := newForms(nil)
-	assert.Equal(t, 200, f.send(http.MethodPost, "/workers/kill/?host=a&host=b", nil, nil).Code,
-		"hosts in the address, %v", f.ops.decommissions)
-	assert.Equal(t, "a b", strings.Join(f.ops.decommissions[0].Hosts, " "),
-		"hosts in the address, %v", f.ops.decommissions)
+	require.Equal(t, 200, f.send(http.MethodPost, "/workers/kill/?host=a&host=b", nil, nil).Code,
+		"hosts in the address")
+	assert.Equal(t, "a b", strings.Join(f.ops.decommissions[0].Hosts, " "), "hosts in the address")
 	f.ops.err = &adminapi.Error{Code: adminapi.CodeNotFound, Message: "no worker"}
 	assert.Equal(t, 404, f.send(http.MethodPost, "/workers/kill/?host=a", nil, nil).Code, "no match")
 }
@@ -391,12 +389,9 @@ func TestG71_OperationRoutes(t *testing.T) {
 		assert.Equal(t, http.StatusBadRequest, send(path, body+`{"dry_run":true}`, "Bearer secret").Code,
 			"%s with two values", path)
 	}
-	require.Len(t, f.ops.kills, 1)
-	assert.Equal(t, adminapi.KillRequest{Kind: adminapi.KindApp, ID: "app-1", DryRun: true}, f.ops.kills[0])
-	require.Len(t, f.ops.drains, 1)
-	assert.Equal(t, adminapi.DrainRequest{Worker: "w", On: true, IdleOnly: true}, f.ops.drains[0])
-	require.Len(t, f.ops.exclusions, 1)
-	assert.Equal(t, adminapi.ClearExclusionsRequest{Worker: "w", AppID: "app-1"}, f.ops.exclusions[0])
+	assert.Equal(t, []adminapi.KillRequest{{Kind: adminapi.KindApp, ID: "app-1", DryRun: true}}, f.ops.kills)
+	assert.Equal(t, []adminapi.DrainRequest{{Worker: "w", On: true, IdleOnly: true}}, f.ops.drains)
+	assert.Equal(t, []adminapi.ClearExclusionsRequest{{Worker: "w", AppID: "app-1"}}, f.ops.exclusions)
 	require.Len(t, f.ops.decommissions, 1)
 	assert.Equal(t, "w", f.ops.decommissions[0].Worker)
 	assert.Equal(t, 1, f.ops.clears)
@@ -424,8 +419,6 @@ func TestRefusedFormsAreReported(t *testing.T) {
 			f.send(http.MethodPost, path, nil, map[string]string{"caller": remoteCaller})
 		}
 		want := []string{"192.0.2.7 /app/kill", "192.0.2.7 /driver/kill", "192.0.2.7 /workers/kill"}
-		if diff := cmp.Diff(want, got); diff != "" {
-			t.Errorf("%s: %s", name, diff)
-		}
+		assert.Equal(t, want, got, name)
 	}
 }

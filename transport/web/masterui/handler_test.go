@@ -31,9 +31,10 @@ func TestMethods(t *testing.T) {
 				"%s %s", method, path)
 		}
 		get, head := f.get(path), f.do(httptest.NewRequest(http.MethodHead, path, nil))
+		assert.Equal(t, get.Code, head.Code, "HEAD %s", path)
 		// The body that promhttp writes is dropped by net/http's server, not by a recorder.
-		if head.Code != get.Code || (head.Body.Len() != 0 && path != "/metrics") {
-			t.Errorf("HEAD %s: %d with %d bytes; GET gives %d", path, head.Code, head.Body.Len(), get.Code)
+		if path != "/metrics" {
+			assert.Empty(t, head.Body.String(), "HEAD %s", path)
 		}
 	}
 	w := f.get("/v1/transfer-leadership")
@@ -135,7 +136,7 @@ func TestTransferBodiesAndErrors(t *testing.T) {
 		return f.do(req)
 	}
 	f := newFixture(leaderStatus())
-	assert.Equal(t, 200, post(f, "").Code, "an empty body")
+	require.Equal(t, 200, post(f, "").Code, "an empty body")
 	assert.Zero(t, f.lead.transfers[0])
 	tooLarge := `{"to":"` + strings.Repeat("x", httpserver.MaxBodyBytes) + `"}`
 	for _, body := range []string{"{", `{"too":"n2"}`, tooLarge} {

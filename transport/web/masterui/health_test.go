@@ -92,9 +92,9 @@ func TestReadiness(t *testing.T) {
 			var h adminapi.Health
 			require.NoError(t, json.Unmarshal(w.Body.Bytes(), &h))
 			assert.Equal(t, c.ready, w.Code, "/readyz")
-			assert.Equal(t, c.ready == 200, h.Ready)
+			assert.Equal(t, c.ready == 200, h.Ready, "ready")
 			assert.Contains(t, h.Reason, c.reason)
-			assert.Equal(t, h.Ready, h.Reason == "")
+			assert.Equal(t, h.Ready, h.Reason == "", "ready is %t with the reason %q", h.Ready, h.Reason)
 			v1 := f.get("/v1/health")
 			assert.Equal(t, http.StatusOK, v1.Code, "/v1/health")
 			assert.Equal(t, w.Body.String(), v1.Body.String())
@@ -109,7 +109,7 @@ func TestLeaderBodyNamesTheLeader(t *testing.T) {
 	w := newFixture(standbyStatus()).get("/leader")
 	var a adminapi.LeaderResponse
 	require.NoError(t, json.Unmarshal(w.Body.Bytes(), &a))
-	assert.False(t, a.IsLeader, "a.IsLeader")
+	assert.False(t, a.IsLeader, "a follower claims to lead")
 	assert.Equal(t, "10.0.0.2:7077", a.Node)
 	assert.Equal(t, adminapi.RoleFollower, a.Role)
 	assert.Equal(t, "http://10.0.0.1:8080", a.LeaderURL)

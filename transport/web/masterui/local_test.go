@@ -48,7 +48,8 @@ func TestProxiedRequestsRequireToken(t *testing.T) {
 		req := localPost("/v1/transfer-leadership", "{}")
 		change(req)
 		w := f.do(req)
-		assert.Equal(t, w.Code == http.StatusOK, len(f.lead.transfers) > 0, "status %d, done", w.Code)
+		assert.Equal(t, w.Code == http.StatusOK, len(f.lead.transfers) > 0,
+			"whether leadership was transferred, with status %d", w.Code)
 		return w.Code
 	}
 	for _, name := range []string{"X-Forwarded-For", "X-Forwarded-Host", "X-Forwarded-Proto", "X-Forwarded-Server",

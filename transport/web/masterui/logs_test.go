@@ -113,7 +113,7 @@ func TestLogErrorsNameTheCause(t *testing.T) {
 			fmt.Fprint(w, c.body)
 		})
 		w := f.get("/v1/logs?" + c.query)
-		assert.Equal(t, c.status, w.Code)
+		assert.Equal(t, c.status, w.Code, "%s: %.300s", c.query, w.Body)
 		assert.Contains(t, w.Body.String(), c.want)
 	}
 	f := newLogFixture(t, serveLogText("secret"))
@@ -186,20 +186,17 @@ func TestLogsPage(t *testing.T) {
 	assert.Equal(t, http.StatusNotFound, f.get("/logs/?app=other").Code, "an unknown application")
 	// The page outlasts an outage of the worker.
 	f.opts.Peers.OwnHosts = nil
-	if w := f.get("/logs/?app=app-1"); w.Code == http.StatusOK {
-		mustContain(t, w.Body.String(), "data-poll", "check that this master can reach")
-	} else {
-		t.Errorf("an unreachable worker: %d", w.Code)
-	}
+	w := f.get("/logs/?app=app-1")
+	require.Equal(t, http.StatusOK, w.Code, "an unreachable worker")
+	mustContain(t, w.Body.String(), "data-poll", "check that this master can reach")
 }
 
 func TestLogDownload(t *testing.T) {
 	text := strings.Repeat("a line with é and \xff\n", 150_000)
 	w := newLogFixture(t, serveLogText(text)).get("/logs/?app=app-1&download=1&q=ignored")
-	if w.Body.String() != text ||
-		w.Header().Get("Content-Disposition") != `attachment; filename="executor-0-of-app-1-stderr.txt"` {
-		t.Errorf("%d of %d bytes, %v", w.Body.Len(), len(text), w.Header())
-	}
+	assert.True(t, w.Body.String() == text,
+		"the download of %d bytes differs from the log of %d", w.Body.Len(), len(text))
+	assert.Equal(t, `attachment; filename="executor-0-of-app-1-stderr.txt"`, w.Header().Get("Content-Disposition"))
 	for name, later := range map[string]http.HandlerFunc{"fails": http.NotFound, "shrinks": serveLogText("short")} {
 		server := httptest.NewServer(NewHandler(newLogFixture(t, func(w http.ResponseWriter, r *http.Request) {
 			if r.URL.Query().Get("offset") == "0" {

@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/assert"
 
 	"raftmaster/transport/adminapi"
@@ -39,11 +38,10 @@ func TestPeerChanges(t *testing.T) {
 		}
 		w := postTo(f, c.path, "127.0.0.1:1", "", c.body)
 		mustContain(t, w.Body.String(), `"node_id": "n4"`, `"before": {`, `"tolerance": 1`)
-		if diff := cmp.Diff([]any{c.want}, f.lead.peers); diff != "" || w.Code != http.StatusOK {
-			t.Errorf("%s: %d, (-want +got):\n%s", c.path, w.Code, diff)
-		}
+		assert.Equal(t, http.StatusOK, w.Code, c.path)
+		assert.Equal(t, []any{c.want}, f.lead.peers, c.path)
 		w = postTo(f, c.path, "127.0.0.1:1", "", `{"bogus":1}`)
-		assert.Equal(t, http.StatusBadRequest, w.Code, "an unknown field")
+		assert.Equal(t, http.StatusBadRequest, w.Code, "%s: an unknown field", c.path)
 		assert.Contains(t, w.Body.String(), c.path)
 		assert.Equal(t, http.StatusMethodNotAllowed, f.get(c.path).Code, "GET %s", c.path)
 		for _, caller := range []struct {
@@ -53,8 +51,8 @@ func TestPeerChanges(t *testing.T) {
 			f := newFixture(leaderStatus())
 			f.opts.Tokens = adminToken(caller.configured)
 			assert.Equal(t, caller.want, postTo(f, c.path, caller.remote, caller.given, c.body).Code,
-				"%s by %+v, done", c.path, caller)
-			assert.Empty(t, f.lead.peers, "%s by %+v, done", c.path, caller)
+				"%s by %+v", c.path, caller)
+			assert.Empty(t, f.lead.peers, "%s by %+v", c.path, caller)
 		}
 	}
 }

@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 var ownLink = regexp.MustCompile(`(?:href|src|action)="(/[^"]*)"`)
@@ -38,9 +39,7 @@ func TestPagesBelowAPrefix(t *testing.T) {
 			links := ownLink.FindAllStringSubmatch(getWithContext(f, path, c.header).Body.String(), -1)
 			assert.NotEmpty(t, links, "%s: %s has no links", name, path)
 			for _, link := range links {
-				if !strings.HasPrefix(link[1], root+"/") {
-					t.Fatalf("%s: %s links to %s", name, path, link[1])
-				}
+				require.Regexp(t, "^"+regexp.QuoteMeta(root+"/"), link[1], "%s: a link of %s", name, path)
 			}
 		}
 		for path, want := range map[string]string{"/json": root + "/json/", "/search/?q=app-1": root + "/app/?appId=app-1"} {
@@ -63,8 +62,7 @@ func TestForwardedContextCannotInject(t *testing.T) {
 		"/a;Domain=evil.example", "/a b", "/a,/b", "/a?b", "/a#b", "/..//evil.example", "/a/%2e%2E", "/%2Fevil.example",
 		"/\t/evil.example", "/%zz", "/*", "/" + strings.Repeat("a", 5000),
 	} {
-		assert.Equal(t, want, ownLink.FindString(getWithContext(f, "/", header).Body.String()),
-			"%.30q gives the link", header)
+		assert.Equal(t, want, ownLink.FindString(getWithContext(f, "/", header).Body.String()), "%.30q", header)
 		assert.Equal(t, "/json/", getWithContext(f, "/json", header).Header().Get("Location"), "%.30q", header)
 	}
 }

@@ -157,7 +157,7 @@ func TestOpenAPIListsEveryRoute(t *testing.T) {
 	}
 	for _, op := range operations() {
 		documented = append(documented, op.route)
-		assert.Contains(t, served, op.route, "but not served")
+		assert.Contains(t, served, op.route, "documented, but not served")
 	}
 	for _, route := range served {
 		assert.Contains(t, documented, route, "add it to openapi_routes_test.go")

@@ -92,11 +92,11 @@ func TestValidTokenIsNeverRefused(t *testing.T) {
 		}
 		for i := range 50 {
 			status, delayed := try(fmt.Sprint("guess", i))
-			require.Equal(t, http.StatusUnauthorized, status, "guess %d, delayed", i)
-			require.True(t, delayed, "guess %d, delayed", i)
+			require.Equal(t, http.StatusUnauthorized, status, "guess %d", i)
+			require.True(t, delayed, "guess %d was not delayed", i)
 			status, delayed = try("act")
-			require.Equal(t, http.StatusOK, status, "after guess %d, delayed", i)
-			require.False(t, delayed, "after guess %d, delayed", i)
+			require.Equal(t, http.StatusOK, status, "after guess %d", i)
+			require.False(t, delayed, "the valid token was delayed after guess %d", i)
 		}
 		// A browser repeats a saved password, even after its token has been replaced.
 		header, _ := f.signIn(t, "look")
@@ -169,8 +169,8 @@ func TestChecksAreLimited(t *testing.T) {
 				for time.Now().Before(end) {
 					before := state.checks.Load()
 					w := call(h, http.MethodGet, "/v1/status?check=true", fmt.Sprintf("192.0.2.%d:1", i), "", "")
-					assert.Equal(t, http.StatusOK, w.Code, "or no check began after the request")
-					assert.NotEqual(t, before, state.checks.Load())
+					assert.Equal(t, http.StatusOK, w.Code)
+					assert.NotEqual(t, before, state.checks.Load(), "no check began after the request")
 				}
 			})
 		}
@@ -194,9 +194,9 @@ func TestSignInsAndRefusalsAreLogged(t *testing.T) {
 			send()
 			send()
 			got := log.String()
-			asExpected := strings.Count(got, "\n") == lines && strings.Count(got, want) == lines
-			require.True(t, asExpected, "want %d lines with %q", lines, want)
-			assert.NotContains(t, got, "guess", "want %d lines with %q", lines, want)
+			assert.Equal(t, lines, strings.Count(got, "\n"), "lines in:\n%s", got)
+			assert.Equal(t, lines, strings.Count(got, want), "lines with %q in:\n%s", want, got)
+			assert.NotContains(t, got, "guess")
 		}
 		twice(2, "signed in: caller=ops", func() { f.signIn(t, "act") })
 		twice(1, "signed in: caller=grafana", func() { f.signIn(t, "look") })

@@ -45,7 +45,7 @@ func TestPagerReachesEveryRowAndKeepsTheQuery(t *testing.T) {
 		require.LessOrEqual(t, len(rowIDs(body)), pageRows, "rows on one page")
 		seen, next = append(seen, rowIDs(body)...), submatches(`rel="next" href="([^"]+)"`, body)
 	}
-	assert.Len(t, slices.Compact(seen), 130, "rows")
+	require.Len(t, slices.Compact(seen), 130, "rows")
 	assert.Equal(t, "app-000258", seen[0])
 	assert.Equal(t, "app-000000", seen[129])
 	mustContain(t, f.get("/apps/?q=app&sort=-cores&page=2").Body.String(), "51 to 100 of 260",
@@ -86,7 +86,7 @@ func TestEmptyListsExplainThemselves(t *testing.T) {
 	mustContain(t, f.get("/apps/?user=nobody").Body.String(), "Nothing matches")
 	mustContain(t, f.get("/workers/?page=2").Body.String(), "has no page 2")
 	for _, path := range []string{"/apps/?x=1", "/drivers/?state=x", "/workers/?group=x", "/workers/?view=map&x="} {
-		assert.Equal(t, http.StatusBadRequest, f.get(path).Code, "%s: status", path)
+		assert.Equal(t, http.StatusBadRequest, f.get(path).Code, "%s", path)
 	}
 }
 
@@ -117,7 +117,7 @@ func TestWorkerMapGroupsTilesOfLargeClusters(t *testing.T) {
 	require.Equal(t, "/worker/?id=w00700", links[0])
 	require.Len(t, submatches(`class="tiles (\w+)`, body), 2)
 	rows := rowIDs(f.get("/workers/" + links[200]).Body.String())
-	assert.Contains(t, rows, "w01991", "the last tile leads to %v", rows)
+	assert.Contains(t, rows, "w01991", "the rows that the last tile leads to")
 }
 
 func TestWorkerPageShowsDrainProgress(t *testing.T) {
@@ -136,7 +136,7 @@ func TestWorkerPageShowsDrainProgress(t *testing.T) {
 	worker.Executors = 0
 	details.workers["w"] = adminapi.WorkerDetail{Worker: worker}
 	mustContain(t, f.get("/worker/?id=w").Body.String(), "Safe to stop.", "Undrain")
-	assert.Equal(t, http.StatusNotFound, f.get("/worker/?id=x").Code, "unknown worker: status")
+	assert.Equal(t, http.StatusNotFound, f.get("/worker/?id=x").Code, "unknown worker")
 }
 
 func TestSearch(t *testing.T) {

@@ -79,9 +79,8 @@ func TestChartsShowGapsAndFailovers(t *testing.T) {
 		`<div class="scale"><span>8</span><span>4</span><span>0</span>`, `datetime="1970-01-12T12:46:50Z"`)
 	mustContain(t, html.UnescapeString(page), `[{"x":300,"text":"2 of 8 booked"},{"x":303,"text":"4 of 8 booked"},`+
 		`{"x":304,"text":""},{"x":358,"text":"8 of 8 booked"},{"x":359,"text":"6 of 8 booked"}]`)
-	assert.NotContains(t, page, "first took over",
-		"the charts mark the first election, or show GPUs in a cluster without any")
-	assert.NotContains(t, page, "GPUs")
+	assert.NotContains(t, page, "first took over", "the charts mark the first election")
+	assert.NotContains(t, page, "GPUs", "the cluster has none")
 }
 
 func TestUnchangedPageIsNotSentAgain(t *testing.T) {

@@ -46,10 +46,11 @@ func TestBrowserGetsSignInPageAndScriptGetsChallenge(t *testing.T) {
 			w := f.send(http.MethodGet, path, nil, visitor("User-Agent", agent))
 			page := w.Body.String()
 			challenge := w.Header().Get("WWW-Authenticate")
-			if w.Code != http.StatusUnauthorized || strings.HasPrefix(challenge, "Basic") != basic ||
-				strings.Contains(page, "10.0.0.1") || strings.Contains(page, "csrfToken") {
-				t.Errorf("%s for %s: %d %v %s", path, agent, w.Code, w.Header(), page)
-			}
+			assert.Equal(t, http.StatusUnauthorized, w.Code, "%s for %s", path, agent)
+			assert.Equal(t, basic, strings.HasPrefix(challenge, "Basic"),
+				"%s for %s: challenge %q", path, agent, challenge)
+			assert.NotContains(t, page, "10.0.0.1", "%s for %s", path, agent)
+			assert.NotContains(t, page, "csrfToken", "%s for %s", path, agent)
 			if !basic && path != "/v1/status" {
 				mustContain(t, page, `action="/sign-in/"`, `value="`+path+`"`)
 			}
@@ -73,9 +74,8 @@ func TestSignInStaysOnThisSite(t *testing.T) {
 			"/%2Fevil.example": "/%2Fevil.example", "%zz": "/", "/.//evil.example": "/evil.example",
 		} {
 			w := f.send(http.MethodPost, "/sign-in/", url.Values{"token": {"act"}, "next": {next}}, visitor())
-			if got := w.Header().Get("Location"); got != root+want || w.Result().Cookies()[0].Path != root+"/" {
-				t.Errorf("next=%q leads to %q, want %q; headers %v", next, got, root+want, w.Header())
-			}
+			require.Equal(t, root+want, w.Header().Get("Location"), "next=%q", next)
+			assert.Equal(t, root+"/", w.Result().Cookies()[0].Path, "next=%q", next)
 		}
 	}
 }
@@ -85,9 +85,9 @@ func TestSignInRefusals(t *testing.T) {
 	try := func(path, token string, header map[string]string, want int) {
 		t.Helper()
 		w := f.send(http.MethodPost, path, url.Values{"token": {token}}, header)
-		if w.Code != want || len(w.Result().Cookies()) > 0 || !strings.Contains(w.Body.String(), "Not signed in") {
-			t.Errorf("%s with %q: %d, want %d; %v", path, token, w.Code, want, w.Header())
-		}
+		assert.Equal(t, want, w.Code, "%s with %q", path, token)
+		assert.Empty(t, w.Result().Cookies(), "%s with %q", path, token)
+		assert.Contains(t, w.Body.String(), "Not signed in", "%s with %q", path, token)
 	}
 	try("/sign-in/", "act", visitor("Origin", "http://evil.example"), http.StatusForbidden)
 	try("/sign-in/?token=act", "", visitor(), http.StatusUnauthorized)
@@ -113,7 +113,7 @@ func TestSignInCannotChangeThroughAPI(t *testing.T) {
 	w := f.send(http.MethodPost, "/v1/clear", nil,
 		with(header, "Content-Type", "application/json", "X-CSRF-Token", csrf))
 	assert.Equal(t, http.StatusUnauthorized, w.Code, "POST /v1/clear")
-	assert.LessOrEqual(t, f.ops.clears, 0)
+	assert.Zero(t, f.ops.clears)
 }
 
 // No response that a proxied page can request may contain the sign-in's CSRF token.
@@ -130,8 +130,8 @@ func TestProxiedPagesCannotUseSignIn(t *testing.T) {
 		assert.Equal(t, want, w.Code, path)
 		assert.NotContains(t, page, csrf, path)
 		assert.NotContains(t, page, "10.0.0.1", path)
-		if want == 401 && !strings.HasPrefix(w.Header().Get("WWW-Authenticate"), "Basic") {
-			t.Errorf("%s: the browser is not asked for the token: %v", path, w.Header())
+		if want == 401 {
+			assert.Regexp(t, `^Basic`, w.Header().Get("WWW-Authenticate"), path)
 		}
 	}
 	for _, own := range []map[string]string{

@@ -1,8 +1,9 @@
 package masterui
 
 import (
-	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/transport/adminapi"
 )
@@ -34,10 +35,7 @@ func TestPageEscapesUntrustedText(t *testing.T) {
 	f.events.add(adminapi.Event{Kind: evil, Subject: evil, Message: evil, Reason: evil})
 	body := f.get("/").Body.String()
 	for _, bad := range []string{"<script>", "<img", "javascript:"} {
-		if strings.Contains(body, bad) {
-			i := strings.Index(body, bad)
-			t.Errorf("the page contains %q: ...%s...", bad, body[max(0, i-80):min(len(body), i+80)])
-		}
+		assert.NotContains(t, body, bad)
 	}
 	mustContain(t, body, "&lt;script&gt;alert(1)&lt;/script&gt;")
 }

@@ -3,7 +3,6 @@ package masterui
 import (
 	"encoding/json"
 	"net/http"
-	"slices"
 	"sort"
 	"strconv"
 	"strings"
@@ -110,9 +109,7 @@ func TestB190_JSONEqualsRecordedMasters(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			s := readSample(t, "spark-"+name)
 			f := replayed(t, s)
-			if got := f.get("/json/").Body.String(); got != s.body {
-				t.Errorf("(-Spark +ours):\n%s", cmp.Diff(s.body, got))
-			}
+			assert.Equal(t, s.body, f.get("/json/").Body.String())
 		})
 	}
 }
@@ -160,7 +157,7 @@ func TestG76_SparkMetricsMatchRecordings(t *testing.T) {
 		t.Run(c.name, func(t *testing.T) {
 			s := readSample(t, "spark-"+c.name)
 			w := replayed(t, readSample(t, "spark-"+c.state)).get(c.path)
-			assert.Equal(t, http.StatusOK, w.Code, "Spark")
+			assert.Equal(t, http.StatusOK, w.Code)
 			assert.Equal(t, s.header.Get("Content-Type"), w.Header().Get("Content-Type"))
 			want, got := maskTimes(s.body), maskTimes(w.Body.String())
 			if strings.TrimRight(got, "\n") != strings.TrimRight(want, "\n") {
@@ -218,12 +215,7 @@ func TestG76_MetricNamesAreSafe(t *testing.T) {
 		key, _, _ := strings.Cut(line, " ")
 		assert.False(t, seen[key], "twice: %s", key)
 		seen[key] = true
-		name, labels, _ := strings.Cut(key, "{")
-		if !strings.HasPrefix(name, "metrics_") || strings.ContainsFunc(name, func(r rune) bool {
-			return r != '_' && (r < '0' || r > '9' && r < 'A' || r > 'Z' && r < 'a' || r > 'z')
-		}) || !slices.Contains([]string{`type="gauges"}`, `type="counters"}`, `type="histograms"}`}, labels) {
-			t.Errorf("malformed line %q", line)
-		}
+		assert.Regexp(t, `^metrics_\w*\{type="(gauges|counters|histograms)"\}$`, key)
 	}
 }
 

@@ -66,14 +66,14 @@ func checkStreamed(t *testing.T, f *fixture, path, want string) {
 	t.Helper()
 	plain := f.get(path)
 	got := plain.Body.String()
-	assert.Equal(t, want, got, "%s: %d bytes differ from the %d expected", path, len(got), len(want))
+	assert.Equal(t, want, got, path)
 	req := httptest.NewRequest(http.MethodGet, path, nil)
 	req.Header.Set("Accept-Encoding", "gzip")
 	if w := f.do(req); len(want) >= 1024 {
 		zr, err := gzip.NewReader(w.Body)
 		require.NoError(t, err)
 		got := drain(t, zr)
-		assert.Equal(t, want, got, "%s compressed: %d bytes differ from the %d expected", path, len(got), len(want))
+		assert.Equal(t, want, got, "%s compressed", path)
 	}
 	w := f.do(httptest.NewRequest(http.MethodHead, path, nil))
 	assert.Equal(t, http.StatusOK, w.Code, "HEAD %s", path)
@@ -86,7 +86,7 @@ func TestStreamedSparkJSONMatchesWholeObject(t *testing.T) {
 	var whole strings.Builder
 	full := masterState("spark://10.0.0.1:7077", adminapi.StateAlive, f.state.cluster, f.opts.Now())
 	require.NoError(t, uibase.WriteJSON(&whole, full))
-	require.True(t, json.Valid([]byte(whole.String())), "invalid JSON: json.Valid([]byte(whole.String()))")
+	require.True(t, json.Valid([]byte(whole.String())), "invalid JSON")
 	checkStreamed(t, f, "/json/", whole.String())
 }
 
@@ -165,9 +165,7 @@ func TestEachChunkHasADeadline(t *testing.T) {
 		require.GreaterOrEqual(t, len(w.deadlines), 3, path)
 		assert.NotZero(t, w.taken, path)
 		for _, d := range w.deadlines {
-			if d.Before(start.Add(uibase.ChunkTimeout)) || d.After(time.Now().Add(uibase.ChunkTimeout)) {
-				t.Errorf("%s: a deadline %v after the start", path, d.Sub(start))
-			}
+			assert.WithinRange(t, d, start.Add(uibase.ChunkTimeout), time.Now().Add(uibase.ChunkTimeout), path)
 		}
 	}
 	for range maxListsPerIP {

@@ -105,19 +105,17 @@ func testEveryRouteEnforcesItsRole(t *testing.T) {
 			for _, auth := range []string{"", "bearer other", "basic other"} {
 				w := call(h, method, path, "127.0.0.1:1", auth, body)
 				assert.NotEqual(t, open, w.Code == http.StatusUnauthorized,
-					"%s %s with %q: %d, open", method, path, auth, w.Code)
+					"%s %s with %q: %d, open %t", method, path, auth, w.Code, open)
 			}
 			for _, auth := range []string{"bearer look", "basic look"} {
 				w := call(h, method, path, "192.0.2.2:1", auth, body)
 				isRead := method == http.MethodGet || method == http.MethodHead
-				switch {
-				case !isRead && w.Code < 400:
-					t.Errorf("%s %s with a token that may read: %d", method, path, w.Code)
-				case isRead && w.Code < 400 && operatorOnlyReads[pattern]:
-					t.Errorf("%s %s is shown to a reader: %d", method, path, w.Code)
-				case w.Code == http.StatusUnauthorized &&
-					(auth != "basic look" || isRead && !operatorOnlyReads[pattern]):
-					t.Errorf("%s %s with %s: %d", method, path, auth, w.Code)
+				forReaders := isRead && !operatorOnlyReads[pattern]
+				if !forReaders {
+					assert.GreaterOrEqual(t, w.Code, 400, "%s %s with %s", method, path, auth)
+				}
+				if forReaders || auth != "basic look" {
+					assert.NotEqual(t, http.StatusUnauthorized, w.Code, "%s %s with %s", method, path, auth)
 				}
 			}
 		}
@@ -126,7 +124,7 @@ func testEveryRouteEnforcesItsRole(t *testing.T) {
 			changing++
 		}
 	}
-	assert.LessOrEqual(t, changed(), 0, "changes were made")
+	assert.Zero(t, changed(), "changes were made")
 	assert.GreaterOrEqual(t, changing, 20, "only %d routes were recognized as making changes", changing)
 }
 
@@ -142,7 +140,7 @@ func TestPathSpellingCannotBypassAuth(t *testing.T) {
 			assert.NotEqual(t, http.StatusOK, w.Code, "%s %s: %.80s", method, path, w.Body)
 		}
 	}
-	assert.LessOrEqual(t, changed(), 0, "changes were made")
+	assert.Zero(t, changed(), "changes were made")
 }
 
 func TestBearerSchemeIsCaseInsensitive(t *testing.T) {

@@ -38,11 +38,12 @@ func TestAuthenticateAloneAllowsNoChangeFromLoopback(t *testing.T) {
 		switch w := call(h, method, path, localCaller, "", "{}"); {
 		case w.Code == http.StatusForbidden && strings.Contains(w.Body.String(), "--token-file"):
 			refused++
-		case w.Code != http.StatusMethodNotAllowed && w.Code != http.StatusNotFound:
-			t.Errorf("%s %s: %d %.100s", method, pattern, w.Code, w.Body)
+		default:
+			assert.Contains(t, []int{http.StatusMethodNotAllowed, http.StatusNotFound}, w.Code,
+				"%s %s: %.100s", method, pattern, w.Body)
 		}
 	}
-	require.LessOrEqual(t, changed(), 0)
+	require.Zero(t, changed())
 	assert.GreaterOrEqual(t, refused, 30)
 	assert.Equal(t, http.StatusOK, call(h, http.MethodGet, "/v1/status", remoteCaller, "", "").Code, "reading")
 }
@@ -90,7 +91,7 @@ func TestRightsOfJWS(t *testing.T) {
 		require.NotEmpty(t, done)
 		assert.Equal(t, "jws:etl", done[0].Actor)
 		w := call(f.h, http.MethodGet, "/json/", remoteCaller, "basic look", "")
-		assert.Equal(t, tokens, w.Code == 200, "token file, reading with a token: %d", w.Code)
+		assert.Equal(t, tokens, w.Code == 200, "token file %t, reading with a token: %d", tokens, w.Code)
 	}
 }
 
@@ -132,8 +133,10 @@ func TestProxyIsNoWayAroundCredentials(t *testing.T) {
 			want int
 		}{{open, "", 200}, {closed, "", 403}, {tokens, "", 401}, {tokens, "bearer look", 403}, {tokens, "basic act", 200}} {
 			w := call(c.h, method, "/proxy/w"+path, localCaller, c.auth, "")
-			if w.Code != c.want || (reached.Swap(0) > 0) != (c.want == 200) || c.want == 200 && w.Body.Len() > 0 {
-				t.Errorf("%s, case %d: got %d, want %d: %.40s", request, i, w.Code, c.want, w.Body)
+			assert.Equal(t, c.want, w.Code, "%s, case %d: %.40s", request, i, w.Body)
+			assert.Equal(t, c.want == 200, reached.Swap(0) > 0, "%s, case %d: whether the peer was reached", request, i)
+			if c.want == 200 {
+				assert.Empty(t, w.Body.String(), "%s, case %d", request, i)
 			}
 		}
 	}

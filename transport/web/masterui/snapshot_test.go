@@ -105,8 +105,11 @@ func TestSnapshotRoutes(t *testing.T) {
 			w := callSnapshot(snapshotHandler(f, &actions), c.method, c.path, c.token, "bytes", c.head)
 			assert.Equal(t, c.status, w.Code)
 			assert.Contains(t, w.Body.String(), c.body)
-			if done := c.status == 200; done != (len(actions) == 1) || (!done && len(f.restored) > 0) {
-				t.Errorf("actions %+v, restored %q", actions, f.restored)
+			if c.status == 200 {
+				assert.Len(t, actions, 1)
+			} else {
+				assert.Empty(t, actions)
+				assert.Empty(t, f.restored)
 			}
 		})
 	}
@@ -119,10 +122,10 @@ func TestSnapshotResponses(t *testing.T) {
 	const operate = "act"
 	w := callSnapshot(h, http.MethodGet, "/v1/snapshot", operate, "", nil)
 	g := w.Header()
-	assert.Equal(t, adminapi.SnapshotContentType, g.Get("Content-Type"), "%v", g)
-	assert.Equal(t, "7", g.Get(adminapi.HeaderSnapshotIndex), "%v", g)
-	assert.Equal(t, "100", g.Get(adminapi.HeaderSnapshotBytes), "%v", g)
-	assert.Equal(t, "no-store", g.Get("Cache-Control"), "%v", g)
+	assert.Equal(t, adminapi.SnapshotContentType, g.Get("Content-Type"))
+	assert.Equal(t, "7", g.Get(adminapi.HeaderSnapshotIndex))
+	assert.Equal(t, "100", g.Get(adminapi.HeaderSnapshotBytes))
+	assert.Equal(t, "no-store", g.Get("Cache-Control"))
 	callSnapshot(h, http.MethodPost, "/v1/snapshot/restore?dry_run=true&force_other_cluster=1", operate, "bytes", nil)
 	require.Len(t, f.requests, 1)
 	assert.Equal(t, adminapi.RestoreRequest{DryRun: true, ForceOtherCluster: true}, f.requests[0])
@@ -135,15 +138,13 @@ func TestSnapshotResponses(t *testing.T) {
 	assert.NotEmpty(t, a.Actor)
 	assert.Equal(t, "forceothercluster=true cluster=c9 index=7 workers=3 applications=2 drivers=0", a.Request)
 	f.fail = &adminapi.Error{Code: adminapi.CodeRefused, Message: "another cluster"}
-	w = callSnapshot(h, http.MethodPost, "/v1/snapshot/restore", operate, "bytes",
-		nil)
+	w = callSnapshot(h, http.MethodPost, "/v1/snapshot/restore", operate, "bytes", nil)
 	assert.Equal(t, http.StatusConflict, w.Code)
 	a = actions[len(actions)-1]
 	require.Error(t, a.Err, "action of a rejected restore")
 	assert.Contains(t, a.Request, "cluster=c9 index=7")
 	f.fail = errors.New("no state")
-	w = callSnapshot(h, http.MethodGet, "/v1/snapshot", operate, "",
-		nil)
+	w = callSnapshot(h, http.MethodGet, "/v1/snapshot", operate, "", nil)
 	assert.Equal(t, http.StatusInternalServerError, w.Code)
 	assert.NotContains(t, w.Header().Get("Content-Type"), "snapshot")
 }

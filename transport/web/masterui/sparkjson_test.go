@@ -88,9 +88,7 @@ func TestSparkJSONFullObject(t *testing.T) {
 		f.state.cluster = adminapi.Cluster{Workers: []adminapi.Worker{{
 			ID: "replicated, not shown", State: adminapi.StateAlive, Cores: 4,
 		}}}
-		if got := f.get("/json/").Body.String(); got != s.body {
-			t.Errorf("difference (-want +got):\n%s", cmp.Diff(s.body, got))
-		}
+		assert.Equal(t, s.body, f.get("/json/").Body.String())
 	})
 }
 
@@ -110,9 +108,7 @@ func heartbeatOf(t *testing.T, s sample) int64 {
 func checkSample(t *testing.T, f *fixture, s sample) {
 	t.Helper()
 	w := f.get(s.path)
-	if got := w.Body.String(); got != s.body {
-		t.Errorf("body (-want +got):\n%s", cmp.Diff(s.body, got))
-	}
+	assert.Equal(t, s.body, w.Body.String())
 	assert.Contains(t, s.status, " 200 ")
 	assert.Equal(t, http.StatusOK, w.Code)
 	for name, want := range s.header {

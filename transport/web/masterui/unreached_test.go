@@ -77,9 +77,9 @@ func TestRunningExecutorThatHasNotReachedTheDriver(t *testing.T) {
 		"busy":                   {connectingLog + strings.Repeat("output\n", causeLogBytes), false},
 	} {
 		why, page := diagnoseSuspects(t, running, serveLogText(c.log))
-		if got := why.Limit == adminapi.LimitUnreached; got != c.unreached {
-			t.Errorf("%s: limit %s: %s", name, why.Limit, why.Text)
-		} else if got {
+		assert.Equal(t, c.unreached, why.Limit == adminapi.LimitUnreached,
+			"%s: limit %s: %s", name, why.Limit, why.Text)
+		if c.unreached {
 			mustContain(t, page, "Executor 4 on w1 has not reached the driver at laptop:4711", "firewalls",
 				"Logs of executor 4")
 		}
@@ -98,9 +98,10 @@ func TestOneExitWithAKnownCauseIsEnough(t *testing.T) {
 		exits := &adminapi.Exits{Count: 1, Last: adminapi.RemovedExecutor{ExitStatus: new(1)}}
 		exits.DriverAddress = "laptop:4711"
 		why, page := diagnoseSuspects(t, adminapi.Suspects{Exits: exits, ExitsText: "1 exited"}, serveLogText(log))
-		if got := why.Limit == adminapi.LimitExiting; got != (advice != "") {
-			t.Errorf("limit %s (%s) for the log\n%s", why.Limit, why.Next, log)
-		} else if got {
+		if advice == "" {
+			assert.NotEqual(t, adminapi.LimitExiting, why.Limit, log)
+		} else {
+			assert.Equal(t, adminapi.LimitExiting, why.Limit, log)
 			mustContain(t, page, "An executor has failed", "1 exited.", advice)
 		}
 	}

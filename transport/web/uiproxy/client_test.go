@@ -3,7 +3,6 @@ package uiproxy
 import (
 	"context"
 	"crypto/tls"
-	"errors"
 	"fmt"
 	"io"
 	"log"
@@ -14,6 +13,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/certtest"
 )
@@ -46,9 +46,10 @@ func TestOnlyThePeersHostAndAFixedPathAreRequested(t *testing.T) {
 	port := server.URL[strings.LastIndex(server.URL, ":"):]
 	for _, url := range []string{"http://public.invalid" + port, "http://192.0.2.1" + port + "/v1/kill?a=b#c"} {
 		body, err := read(t.Context(), newClient("localhost"), Peer{URL: url, Host: "127.0.0.1"})
-		if err != nil || body != "page /" || !FromMaster(seen) || seen.Header.Get("X-Audience") != "127.0.0.1"+port {
-			t.Errorf("%s: %q, %v, header %v", url, body, err, seen.Header)
-		}
+		require.NoError(t, err, url)
+		assert.Equal(t, "page /", body, url)
+		assert.True(t, FromMaster(seen), "%s: not marked as the master's request: %v", url, seen.Header)
+		assert.Equal(t, "127.0.0.1"+port, seen.Header.Get("X-Audience"), url)
 	}
 }
 
@@ -63,8 +64,10 @@ func TestPortsOfMastersAreNotDialed(t *testing.T) {
 		c.Masters = func() []string { return []string{master} }
 		for _, host := range []string{"127.0.0.1", "[::ffff:127.0.0.1]"} {
 			_, err := read(t.Context(), c, Peer{URL: server.URL, Host: host})
-			if errors.Is(err, ErrForbiddenPeer) != forbidden || !forbidden && err != nil {
-				t.Errorf("master at %s, peer at %s: %v", master, host, err)
+			if forbidden {
+				assert.ErrorIs(t, err, ErrForbiddenPeer, "master at %s, peer at %s", master, host)
+			} else {
+				assert.NoError(t, err, "master at %s, peer at %s", master, host)
 			}
 		}
 	}
@@ -85,8 +88,10 @@ func TestHostMustBeShownToBeThePeers(t *testing.T) {
 		client := newClient("localhost")
 		client.RunsSpark = func(_ context.Context, a netip.AddrPort) bool { return a.String() == c.sparkAt }
 		_, err := read(t.Context(), client, Peer{URL: server.URL, Host: "127.0.0.1", Port: 7078, Source: c.source})
-		if c.allowed && err != nil || !c.allowed && !errors.Is(err, ErrForbiddenPeer) {
-			t.Errorf("%+v: %v", c, err)
+		if c.allowed {
+			assert.NoError(t, err, "%+v", c)
+		} else {
+			assert.ErrorIs(t, err, ErrForbiddenPeer, "%+v", c)
 		}
 	}
 }

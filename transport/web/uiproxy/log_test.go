@@ -1,7 +1,6 @@
 package uiproxy
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -42,9 +41,9 @@ func FuzzParseLog(f *testing.F) {
 	f.Add("==== Bytes 9223372036854775805-9223372036854775806 of 9223372036854775807 of /w ====\nabc\nd")
 	f.Fuzz(func(t *testing.T, body string) {
 		var log adminapi.Log
-		if parseLog(body, &log) == nil &&
-			(log.Start < 0 || log.End < log.Start || log.Size < log.End || !strings.Contains(body, log.Text)) {
-			t.Errorf("%+v", log)
+		if parseLog(body, &log) == nil {
+			assert.IsNonDecreasing(t, []int64{0, log.Start, log.End, log.Size})
+			assert.Contains(t, body, log.Text)
 		}
 	})
 }

@@ -116,8 +116,10 @@ func FuzzParseLogPage(f *testing.F) {
 	f.Add(`<span id="log-data">Showing 1 Bytes: 9 - 1 of 99999999999999999999</pre><pre>`)
 	f.Fuzz(func(t *testing.T, page string) {
 		log, start, end, err := parseLogPage(page)
-		if err == nil && (log.Start < 0 || log.End < log.Start || html.UnescapeString(page[start:end]) != log.Text) {
-			t.Errorf("%+v", log)
+		if err == nil {
+			assert.GreaterOrEqual(t, log.Start, int64(0))
+			assert.GreaterOrEqual(t, log.End, log.Start)
+			assert.Equal(t, html.UnescapeString(page[start:end]), log.Text)
 		}
 	})
 }

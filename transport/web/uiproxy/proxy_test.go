@@ -97,9 +97,9 @@ func TestG69_ReverseProxy(t *testing.T) {
 	assert.Equal(t, "yes", w.Header().Get("X-Peer"), "response headers")
 	assert.Empty(t, w.Header().Get("X-Master"))
 	h = seen.Header
-	assert.Empty(t, h.Get("Upgrade"), "the peer was sent %v", h)
-	assert.Equal(t, "192.0.2.1", h.Get("X-Forwarded-For"), "the peer was sent %v", h)
-	assert.Equal(t, "/proxy/worker-1", h.Get("X-Forwarded-Context"), "the peer was sent %v", h)
+	assert.Empty(t, h.Get("Upgrade"))
+	assert.Equal(t, "192.0.2.1", h.Get("X-Forwarded-For"))
+	assert.Equal(t, "/proxy/worker-1", h.Get("X-Forwarded-Context"))
 	for path, want := range map[string]string{"/proxy/worker-1/absolute": "/proxy/worker-1/jobs/?id=1#top",
 		"/proxy/worker-1/rooted": "/proxy/worker-1/jobs/",
 		"/proxy/worker-1/away":   "http://elsewhere.example/x", "/proxy/worker-1/relative": "next",
@@ -128,10 +128,10 @@ func TestG69_AuthorizationIsStripped(t *testing.T) {
 		p := newProxy("127.0.0.1:8080", map[string]string{"worker-1": peer.URL})
 		p.opts.Secured = own
 		w := get(p, "/proxy/worker-1/closed", map[string]string{"Authorization": "Bearer any"})
-		assert.NotEqual(t, own, seen.Header.Get("Authorization") != "", "strip: Authorization reached the peer")
+		assert.Equal(t, !own, seen.Header.Get("Authorization") != "", "whether Authorization reached the peer")
 		asked := w.Header().Get("WWW-Authenticate") != ""
-		assert.Equal(t, http.StatusUnauthorized, w.Code, "challenge forwarded")
-		assert.NotEqual(t, own, asked)
+		assert.Equal(t, http.StatusUnauthorized, w.Code, "strip %t", own)
+		assert.Equal(t, !own, asked, "whether the challenge was forwarded")
 	}
 }
 
@@ -165,14 +165,11 @@ func TestG69_ProxyReachesPeersOnly(t *testing.T) {
 		p := newProxy("master.example:8080", nil)
 		p.opts.Lookup = func(string) (Peer, bool) { return Peer{URL: c.url, Host: c.host}, true }
 		w := get(p, "/proxy/w/", nil)
-		if w.Code != 403 && w.Code != 404 {
-			t.Errorf("%s: %d %s", name, w.Code, w.Body)
-		}
+		assert.Contains(t, []int{403, 404}, w.Code, "%s: %s", name, w.Body)
 	}
 	assert.Nil(t, seen.URL, "the peer received a request for %v", seen.URL)
 	// A worker on the master's host, whose name resolves to loopback there (as in Debian's /etc/hosts).
-	w := get(newProxy("localhost:8080", map[string]string{"w": "http://localhost" + port}), "/proxy/w/",
-		nil)
+	w := get(newProxy("localhost:8080", map[string]string{"w": "http://localhost" + port}), "/proxy/w/", nil)
 	assert.Equal(t, 200, w.Code, "on the master's own name")
 	for ip, want := range map[string]bool{"10.0.0.1": true, "2001:db8::1": true, "127.0.0.1": false,
 		"169.254.1.1": false, "224.0.0.1": false, "::": false, "::1": false,
@@ -221,7 +218,7 @@ func TestSecuredProxyPassesNoCredentials(t *testing.T) {
 	p = startEcho(t)
 	p.opts.Secured = true
 	assert.Nil(t, get(p, "/proxy/app-1/?Set-Cookie=raftmaster_sign_in%3Dforged", nil).Header()["Set-Cookie"],
-		"the peer set")
+		"the peer set the master's cookie")
 }
 
 func TestSecuredProxyConfinesPages(t *testing.T) {
@@ -230,18 +227,18 @@ func TestSecuredProxyConfinesPages(t *testing.T) {
 	h := get(p, "/proxy/app-1/?Content-Security-Policy=default-src+*&Cross-Origin-Opener-Policy=same-origin",
 		nil).Header()
 	policies := h["Content-Security-Policy"]
-	require.Len(t, policies, 2, "headers: %v", h)
-	assert.Empty(t, h.Get("Cross-Origin-Opener-Policy"), "headers: %v", h)
-	assert.Regexp(t, `^connect-src \*:\*/spark/proxy/app-1/;`, policies[1], "headers: %v", h)
+	require.Len(t, policies, 2)
+	assert.Empty(t, h.Get("Cross-Origin-Opener-Policy"))
+	assert.Regexp(t, `^connect-src \*:\*/spark/proxy/app-1/;`, policies[1])
 	for to, stays := range map[string]bool{
 		"/jobs/?id=1": true, "/../../": false, "/%2e%2e/%2E%2e/": false, "../../": false, `\action`: false,
 		"http://master:8080/": false, "//master/": false, "http:/action": true, "": false,
 	} {
 		w := get(p, "/proxy/app-1/?Location="+url.QueryEscape(to), nil)
 		h := w.Header()
-		assert.Equal(t, stays, h["Location"] != nil, "redirect to %q: %d", to, w.Code)
-		assert.Equal(t, stays, h["Refresh"] == nil, "redirect to %q: %d", to, w.Code)
-		assert.Equal(t, stays, w.Code == http.StatusFound, "redirect to %q: %d", to, w.Code)
+		assert.Equal(t, stays, h["Location"] != nil, "redirect to %q: %d %v", to, w.Code, h)
+		assert.Equal(t, stays, h["Refresh"] == nil, "redirect to %q: %d %v", to, w.Code, h)
+		assert.Equal(t, stays, w.Code == http.StatusFound, "redirect to %q: %d %v", to, w.Code, h)
 	}
 }
 

@@ -62,7 +62,7 @@ func TestJWSFilter(t *testing.T) {
 		"HS512":            {bigKey, bearer(t, jwt.SigningMethodHS512, bigKey, none), "<nil>"},
 	} {
 		_, err := CheckJWS(c.key, request(c.header), now)
-		assert.Equal(t, c.want, fmt.Sprint(err), "%s: got %v", name, err)
+		assert.Equal(t, c.want, fmt.Sprint(err), name)
 	}
 }
 
@@ -88,8 +88,8 @@ func TestPageTokenReadsOneWorkerForOneMinute(t *testing.T) {
 	} {
 		token := identify(worker, now.Add(59*time.Second), r)
 		require.NotNil(t, token, name)
-		assert.False(t, token.Operate, "%s: token.Operate", name)
-		assert.False(t, token.JWS, "%s: token.JWS", name)
+		assert.False(t, token.Operate, "%s: a page token may operate", name)
+		assert.False(t, token.JWS, "%s: a page token counts as a JWS", name)
 		assert.Nil(t, identify(worker, now.Add(time.Minute), r), "%s: valid after a minute", name)
 		worker.Audience = "b:8081"
 		assert.Nil(t, identify(worker, now, r), "%s: valid at another worker", name)

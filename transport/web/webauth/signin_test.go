@@ -63,11 +63,11 @@ func withCookie(a *Authenticator, value string) Credentials {
 
 func TestSignInCookieAttributes(t *testing.T) {
 	c := signIn(t, request(""), opsSecret)
-	assert.True(t, c.HttpOnly, "cookie over HTTP: c.HttpOnly")
+	assert.True(t, c.HttpOnly, "the cookie is not HttpOnly")
 	assert.Equal(t, http.SameSiteStrictMode, c.SameSite)
 	assert.Equal(t, "/spark/", c.Path)
 	assert.Equal(t, 12*3600, c.MaxAge)
-	assert.False(t, c.Secure, "cookie over HTTP: c.Secure")
+	assert.False(t, c.Secure, "Secure over HTTP")
 	sum := fmt.Sprintf("%x", sha256.Sum256([]byte(opsSecret)))
 	assert.NotContains(t, c.Value, opsSecret, "the cookie reveals the token")
 	assert.NotContains(t, c.Value, sum)
@@ -97,9 +97,9 @@ func TestSignInEndsWithItsTokenOrLifetime(t *testing.T) {
 		"port of a worker": {worker, false},
 	} {
 		got := withCookie(c.a, value)
-		assert.Equal(t, c.valid, got.Token != nil, name)
-		assert.Equal(t, c.valid, got.CSRF != "", name)
-		assert.False(t, got.Bearer, "%s: got.Bearer", name)
+		assert.Equal(t, c.valid, got.Token != nil, "%s: token %+v", name, got.Token)
+		assert.Equal(t, c.valid, got.CSRF != "", "%s: CSRF token %q", name, got.CSRF)
+		assert.False(t, got.Bearer, "%s: a cookie counts as a bearer token", name)
 	}
 }
 
@@ -141,8 +141,8 @@ func TestGuessesLockNobodyOut(t *testing.T) {
 			assert.False(t, byCookie, "guess %d was accepted", i)
 		}
 		bySignIn, byCookie := accepted(opsSecret)
-		require.True(t, bySignIn, "bySignIn")
-		require.True(t, byCookie, "byCookie")
+		require.True(t, bySignIn, "the valid token was refused at sign-in")
+		require.True(t, byCookie, "the valid cookie was refused")
 		assert.Equal(t, 2*guesses, invalid)
 	})
 }

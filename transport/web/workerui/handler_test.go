@@ -72,7 +72,7 @@ func TestPageNamesTheRelease(t *testing.T) {
 		f.backend.view.SparkVersion = version
 		body := f.get("/").Body.Bytes()
 		m := release.FindSubmatch(body[:min(len(body), 64<<10)])
-		require.NotNil(t, m)
+		require.NotNil(t, m, "the page does not show the release %s", version)
 		assert.Equal(t, version, string(m[1]))
 	}
 	f.backend.view.SparkVersion = ""
@@ -94,18 +94,18 @@ func TestHeaders(t *testing.T) {
 	f := newFixture(t)
 	for _, path := range []string{"/", "/json/", "/nosuch", "/static/console.js", "/metrics", "/healthz"} {
 		head := f.get(path).Header()
-		assert.Equal(t, "SAMEORIGIN", head.Get("X-Frame-Options"), "%s: %v", path, head)
-		assert.Equal(t, "nosniff", head.Get("X-Content-Type-Options"), "%s: %v", path, head)
-		assert.Equal(t, "0", head.Get("X-XSS-Protection"), "%s: %v", path, head)
-		assert.Equal(t, "no-cache, no-store, must-revalidate", head.Get("Cache-Control"), "%s: %v", path, head)
-		assert.Contains(t, head.Get("Content-Security-Policy"), "default-src 'self'", "%s: %v", path, head)
+		assert.Equal(t, "SAMEORIGIN", head.Get("X-Frame-Options"), path)
+		assert.Equal(t, "nosniff", head.Get("X-Content-Type-Options"), path)
+		assert.Equal(t, "0", head.Get("X-XSS-Protection"), path)
+		assert.Equal(t, "no-cache, no-store, must-revalidate", head.Get("Cache-Control"), path)
+		assert.Contains(t, head.Get("Content-Security-Policy"), "default-src 'self'", path)
 	}
 	w := f.get("/")
 	mustNotContain(t, w.Body.String(), "style=", "onclick=")
 	f.opts.ContentSecurityPolicy, f.opts.AllowFramingFrom = false, "https://portal.example"
 	head := f.get("/").Header()
-	assert.Empty(t, head.Get("Content-Security-Policy"), "%v", head)
-	assert.Equal(t, "ALLOW-FROM https://portal.example", head.Get("X-Frame-Options"), "%v", head)
+	assert.Empty(t, head.Get("Content-Security-Policy"))
+	assert.Equal(t, "ALLOW-FROM https://portal.example", head.Get("X-Frame-Options"))
 }
 
 // Methods other than GET and HEAD get the same responses as from Spark's worker.
@@ -119,13 +119,14 @@ func TestMethods(t *testing.T) {
 			"POST": 405, "PUT": 405, "DELETE": 405, "PATCH": 405, "TRACE": 405, "OPTIONS": 200, "HEAD": 200, "GET": 200,
 		} {
 			w := f.do(method, path)
-			if w.Code != want || method != "GET" && w.Body.Len() != 0 {
-				t.Errorf("%s %s: %d %q", method, path, w.Code, w.Body)
+			assert.Equal(t, want, w.Code, "%s %s", method, path)
+			if method != "GET" {
+				assert.Empty(t, w.Body.String(), "%s %s", method, path)
 			}
 			// Streamed responses have no length for HEAD.
 			length := w.Header().Get("Content-Length")
-			if method == "HEAD" && length != "" && length != f.get(path).Header().Get("Content-Length") {
-				t.Errorf("HEAD %s: Content-Length differs from GET", path)
+			if method == "HEAD" && length != "" {
+				assert.Equal(t, f.get(path).Header().Get("Content-Length"), length, "HEAD %s", path)
 			}
 		}
 	}
@@ -164,7 +165,7 @@ func TestHealth(t *testing.T) {
 		f.backend.view = someView()
 		change(&f.backend.view)
 		w := f.get("/readyz")
-		assert.Equal(t, http.StatusServiceUnavailable, w.Code)
+		assert.Equal(t, http.StatusServiceUnavailable, w.Code, why)
 		assert.Contains(t, w.Body.String(), why)
 		w = f.get("/healthz")
 		assert.Equal(t, http.StatusOK, w.Code)

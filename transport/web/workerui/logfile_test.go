@@ -2,7 +2,6 @@ package workerui
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"net/http"
@@ -117,11 +116,11 @@ func TestHugeLog(t *testing.T) {
 	_, body = f.logOf(stderrOfApp1 + "&offset=0&byteLength=9")
 	assert.Equal(t, "beginning", body)
 	w := f.do(http.MethodGet, "/download/?"+stderrOfApp1, "Range", "bytes=-7")
-	assert.Equal(t, "the end", w.Body.String(), "%d", w.Code)
-	assert.Equal(t, fmt.Sprintf("bytes %d-%d/%d", size-7, size-1, size), w.Header().Get("Content-Range"), "%d", w.Code)
+	assert.Equal(t, "the end", w.Body.String())
+	assert.Equal(t, fmt.Sprintf("bytes %d-%d/%d", size-7, size-1, size), w.Header().Get("Content-Range"))
 	mustContain(t, f.get("/logPage/?"+stderrOfApp1+"&byteLength=7").Body.String(), "the end")
 	runtime.ReadMemStats(&after)
-	assert.LessOrEqual(t, after.TotalAlloc-before.TotalAlloc, uint64(64<<20), "bytes were allocated")
+	assert.LessOrEqual(t, after.TotalAlloc-before.TotalAlloc, uint64(64<<20), "bytes allocated")
 }
 
 // If a file grows, shrinks, is rolled or is removed during a read, the result is a prefix of the listed content.
@@ -137,28 +136,24 @@ func TestLogThatChanges(t *testing.T) {
 		b, err := io.ReadAll(r)
 		return string(b), err
 	}
-	check := func(err error) {
-		t.Helper()
-		require.NoError(t, err)
-	}
 	got, err := read(func() {
-		check(os.WriteFile(path, []byte("0123456789abc"), 0o644))
+		require.NoError(t, os.WriteFile(path, []byte("0123456789abc"), 0o644))
 	})
 	assert.Equal(t, "0123456789", got, "grown")
 	assert.NoError(t, err)
-	got, err = read(func() { check(os.Truncate(path, 4)) })
+	got, err = read(func() { require.NoError(t, os.Truncate(path, 4)) })
 	assert.Equal(t, "0123", got, "truncated")
 	assert.ErrorIs(t, err, io.ErrUnexpectedEOF)
 	rolled := filepath.Join(filepath.Dir(path), "stderr--2026")
 	got, err = read(func() {
-		check(os.Rename(path, rolled))
-		check(os.WriteFile(path, []byte("newer"), 0o644))
+		require.NoError(t, os.Rename(path, rolled))
+		require.NoError(t, os.WriteFile(path, []byte("newer"), 0o644))
 	})
 	assert.Equal(t, "0123", got, "rolled")
 	assert.NoError(t, err)
 	_, body := f.logOf(stderrOfApp1)
 	assert.Equal(t, "0123newer", body, "after that")
-	got, err = read(func() { check(os.Remove(rolled)) })
+	got, err = read(func() { require.NoError(t, os.Remove(rolled)) })
 	assert.Empty(t, got, "removed")
 	assert.Error(t, err)
 }
@@ -270,9 +265,8 @@ func TestManyRolledFiles(t *testing.T) {
 	head := fmt.Sprintf("==== Bytes 0-%d of %d of %s/app-1/0/stderr ====\n", len(want), len(want), f.work)
 	assert.Equal(t, head+want, serve(h, http.MethodGet, "/log/?"+stderrOfApp1).Body.String())
 	assert.Equal(t, want, serve(h, http.MethodGet, "/download/?"+stderrOfApp1).Body.String())
-	err := errors.Join(os.Remove(filepath.Join(f.work, "app-1/0/stderr--0")),
-		os.Remove(filepath.Join(f.work, "app-1/0/stderr--1")))
-	require.NoError(t, err)
+	require.NoError(t, os.Remove(filepath.Join(f.work, "app-1/0/stderr--0")))
+	require.NoError(t, os.Remove(filepath.Join(f.work, "app-1/0/stderr--1")))
 	mustNotContain(t, serve(h, http.MethodGet, "/log/?"+stderrOfApp1).Body.String(), "omitted")
 }
 
@@ -311,9 +305,9 @@ func TestCorruptFileDoesNotHideNewerOnes(t *testing.T) {
 		f.write("app-1/0/stderr", "live\n")
 		whole := f.get("/download/?" + stderrOfApp1).Body.String()
 		_, body := f.logOf(stderrOfApp1 + "&offset=0&byteLength=1000000")
-		if !strings.HasSuffix(body, "live\n") || !strings.HasPrefix(body, c.prefix) || body != whole {
-			t.Errorf("%s: page has %d bytes, download %d", name, len(body), len(whole))
-		}
+		assert.Regexp(t, `live\n$`, body, name)
+		assert.Equal(t, c.prefix, body[:min(len(body), len(c.prefix))], name)
+		assert.Equal(t, whole, body, "%s: the page differs from the download", name)
 	}
 }
 
@@ -385,12 +379,10 @@ func FuzzLogRequests(f *testing.F) {
 		for _, page := range []string{"/log/?", "/logPage/?", "/download/?"} {
 			w := serve(h, http.MethodGet, page+q.Encode())
 			body := w.Body.String()
-			if w.Code >= 500 || strings.Contains(body, "a secret") {
-				t.Fatalf("%s%s: %d %s", page, q.Encode(), w.Code, body)
-			}
-			if strings.Contains(body, "inside") && (app != "app-1" || executor != "0") && page != "/logPage/?" &&
-				!strings.Contains(q.Encode(), "inside") {
-				t.Fatalf("%s%s shows a log under another name", page, q.Encode())
+			require.Less(t, w.Code, 500, "%s%s: %s", page, q.Encode(), body)
+			require.NotContains(t, body, "a secret", page+q.Encode())
+			if (app != "app-1" || executor != "0") && page != "/logPage/?" && !strings.Contains(q.Encode(), "inside") {
+				require.NotContains(t, body, "inside", "%s%s shows a log under another name", page, q.Encode())
 			}
 		}
 	})

@@ -192,13 +192,12 @@ func TestManyRangesAreNotServed(t *testing.T) {
 		at := len(whole) - 1 - i%2*1000
 		ranges = append(ranges, fmt.Sprintf("%d-%d", at, at))
 	}
-	if w := f.do(http.MethodGet, target, "Range", "bytes="+strings.Join(ranges, ",")); w.Code != http.StatusOK ||
-		w.Body.String() != whole {
-		t.Errorf("status %d and %d bytes", w.Code, w.Body.Len())
-	}
-	w := f.do(http.MethodGet, target, "Range",
+	w := f.do(http.MethodGet, target, "Range", "bytes="+strings.Join(ranges, ","))
+	assert.Equal(t, http.StatusOK, w.Code, "too many ranges")
+	assert.True(t, w.Body.String() == whole, "got %d bytes, want the whole log of %d", w.Body.Len(), len(whole))
+	w = f.do(http.MethodGet, target, "Range",
 		"bytes="+strings.Join(ranges[:maxRanges], ","))
-	assert.Equal(t, http.StatusPartialContent, w.Code, "a few ranges: status")
+	assert.Equal(t, http.StatusPartialContent, w.Code, "a few ranges")
 }
 
 // The masters take the restarts of a supervised driver from this header.

@@ -75,7 +75,7 @@ func replayed(t *testing.T, s sample) View {
 func sameHeaders(t *testing.T, got http.Header, s sample) {
 	t.Helper()
 	for _, name := range []string{"Content-Type", "Cache-Control", "X-Frame-Options", "X-Content-Type-Options"} {
-		assert.Equal(t, s.header.Get(name), got.Get(name), "%s, Spark", name)
+		assert.Equal(t, s.header.Get(name), got.Get(name), name)
 	}
 }
 
@@ -89,9 +89,8 @@ func TestJSONEqualsRecordedWorkers(t *testing.T) {
 				f.backend.view = replayed(t, s)
 				for _, path := range []string{"/json/", "/json/executors"} {
 					w := f.get(path)
-					if w.Code != http.StatusOK || w.Body.String() != s.body {
-						t.Errorf("%s: %d (-Spark +ours):\n%s", path, w.Code, cmp.Diff(s.body, w.Body.String()))
-					}
+					assert.Equal(t, http.StatusOK, w.Code, path)
+					assert.Equal(t, s.body, w.Body.String(), path)
 					sameHeaders(t, w.Header(), s)
 				}
 			})

@@ -2,14 +2,12 @@ package workerui
 
 import (
 	"context"
-	"errors"
 	"io"
 	"net"
 	"net/http"
 	"net/http/httptest"
 	"os"
 	"strconv"
-	"strings"
 	"testing"
 	"time"
 
@@ -44,7 +42,7 @@ func fetch(t *testing.T, c *http.Client, url string) (*http.Response, string) {
 	resp, err := c.Get(url)
 	require.NoError(t, err)
 	body, err := io.ReadAll(resp.Body)
-	err = errors.Join(err, resp.Body.Close())
+	assert.NoError(t, resp.Body.Close())
 	require.NoError(t, err)
 	return resp, string(body)
 }
@@ -58,10 +56,9 @@ func TestPortInUseIsSkipped(t *testing.T) {
 	f.opts.Address.Host, f.opts.Address.Port, f.opts.Address.MaxRetries = "127.0.0.1", busy.Addr().(*net.TCPAddr).Port, 16
 	s, err := NewServer(f.opts, f.backend)
 	require.NoError(t, err)
-	if s.Port() == f.opts.Address.Port || s.Port() == 0 ||
-		!strings.HasSuffix(s.Addr().String(), ":"+strconv.Itoa(s.Port())) {
-		t.Errorf("port %d after %d", s.Port(), f.opts.Address.Port)
-	}
+	assert.NotEqual(t, f.opts.Address.Port, s.Port(), "the busy port")
+	assert.NotZero(t, s.Port())
+	assert.Regexp(t, ":"+strconv.Itoa(s.Port())+"$", s.Addr().String())
 	assert.NoError(t, s.Close(context.Background()))
 	f.opts.Address.MaxRetries = 0
 	_, err = NewServer(f.opts, f.backend)
@@ -91,8 +88,8 @@ func TestThroughTheMaster(t *testing.T) {
 	defer master.Close()
 	base := master.URL + "/proxy/" + id
 	resp, body := fetch(t, client, base+"/")
-	assert.Equal(t, http.StatusOK, resp.StatusCode, "%v", resp.Header)
-	assert.NotEmpty(t, resp.Header.Get("Content-Security-Policy"), "%v", resp.Header)
+	assert.Equal(t, http.StatusOK, resp.StatusCode)
+	assert.NotEmpty(t, resp.Header.Get("Content-Security-Policy"))
 	mustContain(t, body, `href="/proxy/`+id+`/logPage/?appId=`)
 	resp, _ = fetch(t, client, base+"/json")
 	to, err := resp.Location()
@@ -101,8 +98,8 @@ func TestThroughTheMaster(t *testing.T) {
 	_, body = fetch(t, client, base+"/logPage/?"+stderrOfApp1)
 	mustContain(t, body, "through the proxy", `src="/proxy/`+id+`/static/console.js?`)
 	resp, body = fetch(t, client, base+"/static/console.js")
-	assert.Equal(t, http.StatusOK, resp.StatusCode, "%v", resp.Header)
-	assert.Regexp(t, `^text/javascript`, resp.Header.Get("Content-Type"), "%v", resp.Header)
+	assert.Equal(t, http.StatusOK, resp.StatusCode)
+	assert.Regexp(t, `^text/javascript`, resp.Header.Get("Content-Type"))
 	mustContain(t, body, "data-follow")
 	_, body = fetch(t, client, base+"/log/?"+stderrOfApp1)
 	mustContain(t, body, "==== Bytes 0-17 of 17 of ", "through the proxy")

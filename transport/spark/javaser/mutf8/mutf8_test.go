@@ -24,7 +24,7 @@ func TestKnownEncodings(t *testing.T) {
 		assert.Equal(t, want, string(got), "%q", s)
 		assert.Equal(t, len(want), Len(s), "%q", s)
 		back, err := Decode(got)
-		require.NoError(t, err)
+		require.NoError(t, err, "%q", s)
 		assert.Equal(t, s, back)
 	}
 	got := Append(nil, "a\xFFb")
@@ -38,7 +38,7 @@ func TestMalformedInputIsRefusedByOffset(t *testing.T) {
 		"\xF0\x9F\x98\x80": 0, "\xFF": 0, "\xE2\x28\xAC": 0, "\xC3\xA9\xED\xA0": 2,
 	} {
 		_, err := Decode([]byte(in))
-		e := (*Error)(nil)
+		var e *Error
 		require.ErrorAs(t, err, &e, "%q", in)
 		assert.Equal(t, offset, e.Offset, "%q", in)
 	}
@@ -53,7 +53,7 @@ func FuzzDecode(f *testing.F) {
 		if err != nil {
 			return
 		}
-		require.Equal(t, b, Append(nil, s))
+		require.Equal(t, string(b), string(Append(nil, s)))
 		require.Equal(t, len(b), Len(s))
 	})
 }
