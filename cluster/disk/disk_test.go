@@ -38,8 +38,7 @@ func TestFailedReplacementKeepsPreviousFile(t *testing.T) {
 	require.NoError(t, WriteFile(path, []byte("old"), 0o600))
 	failure := errors.New("failure")
 	err := ReplaceFile(path, 0o600, func(f *os.File) error {
-		assert.Equal(t, filepath.Dir(path), filepath.Dir(f.Name()),
-			"the temporary file is %s, want it beside %s", f.Name(), path)
+		assert.Equal(t, filepath.Dir(path), filepath.Dir(f.Name()), "directory of the temporary file")
 		_, err := f.WriteString("new")
 		return errors.Join(err, failure)
 	})

@@ -64,17 +64,15 @@ func (v *bystanders) checkUnaffected() {
 	before := beats()
 	eventually.True(t, "a heartbeat of the worker", func() bool { return beats() > before })
 	ok, err := v.a.RequestExecutors(2)
-	require.True(t, ok, "the application's request")
-	assert.NoError(t, err)
+	require.NoError(t, err)
+	require.True(t, ok, "the application's request was refused")
 	for kind, n := range map[string]int{testpeer.DidLoseMaster: 0, "ReconnectWorker": 0, "MasterChanged": 0,
 		"RegisteredWorker": v.workerRegistrations, "KillExecutor": 0, "LaunchExecutor": 2} {
-		got := v.w.Log().Count(kind)
-		assert.Equal(t, n, got, "the worker saw %s %d times", kind, got)
+		assert.Equal(t, n, v.w.Log().Count(kind), "%s at the worker", kind)
 	}
 	for kind, n := range map[string]int{testpeer.DidLoseMaster: 0, "MasterChanged": 0,
 		"RegisteredApplication": v.appRegistrations, "ExecutorAdded": 2, "ApplicationRemoved": 0} {
-		got := v.a.Log().Count(kind)
-		assert.Equal(t, n, got, "the application saw %s %d times", kind, got)
+		assert.Equal(t, n, v.a.Log().Count(kind), "%s at the application", kind)
 	}
 	assert.Len(t, v.c.waitRunning(v.a, 2), 2, "an executor has ended")
 	assert.Zero(t, ended(v.a))
@@ -252,8 +250,7 @@ func TestMutatedFrames(t *testing.T) {
 		wg.Go(func() {
 			for sent := 0; sent < total/senders; {
 				n, err := v.batch(rng, from, frames)
-				if err != nil {
-					t.Error(err)
+				if !assert.NoError(t, err) {
 					return
 				}
 				sent += n
@@ -320,9 +317,8 @@ func TestRegistrationThatCannotBeDecoded(t *testing.T) {
 			[]byte("DeployMessages$RegisterApplicatiom"), 1)
 		inside := bytes.Replace(good, []byte("deploy.ApplicationDescription"), []byte("deploy.ApplicationDescriptiom"),
 			1)
-		if bytes.Equal(good, foreign) || bytes.Equal(good, inside) {
-			t.Fatal("the registration lacks the expected class names")
-		}
+		require.NotEqual(t, good, foreign, "the registration lacks an expected class name")
+		require.NotEqual(t, good, inside, "the registration lacks an expected class name")
 		for name, content := range map[string][]byte{
 			"truncated": good[:len(good)-1], "half": good[:len(good)/2], "foreign class": foreign,
 			"foreign class inside": inside, "stream header only": good[:4],
@@ -338,8 +334,7 @@ func TestRegistrationThatCannotBeDecoded(t *testing.T) {
 					body := frame.AppendRequest(nil, frame.Request{
 						Sender: self, Receiver: &to, Endpoint: endpoint, Content: content,
 					})
-					_, err := nc.Write(frame.Append(nil,
-						frame.Frame{Type: typ, RequestID: id, Body: body}))
+					_, err := nc.Write(frame.Append(nil, frame.Frame{Type: typ, RequestID: id, Body: body}))
 					require.NoError(t, err)
 				}
 				request(frame.OneWayMessage, 0, "Master", content)
@@ -357,8 +352,7 @@ func TestRegistrationThatCannotBeDecoded(t *testing.T) {
 					assert.Equal(t, want.typ, f.Type)
 					assert.Equal(t, want.id, f.RequestID)
 				}
-				now := v.l.Server().State().Index()
-				assert.Equal(t, index, now, "the state went from %d to %d", index, now)
+				assert.Equal(t, index, v.l.Server().State().Index(), "the state has changed")
 			})
 		}
 	}

@@ -17,9 +17,7 @@ func TestConnLimitsReserveDescriptors(t *testing.T) {
 		got := connLimitsFor(files)
 		assert.Equal(t, want, got, "%d files", files)
 		left := int64(min(files, 1<<20)) - int64(got.spark+2*got.http+got.silent)
-		assert.GreaterOrEqual(t, left, min(int64(files/5), 1024),
-			"%d files, %d of them for handshakes", files, got.handshakes)
-		assert.LessOrEqual(t, int64(got.handshakes), left/3,
-			"%d files, %d of them for handshakes", files, got.handshakes)
+		assert.GreaterOrEqual(t, left, min(int64(files/5), 1024), "files left of %d", files)
+		assert.LessOrEqual(t, int64(got.handshakes), left/3, "handshakes with %d files", files)
 	}
 }

@@ -159,15 +159,14 @@ func TestEveryDrillPasses(t *testing.T) {
 
 func checkReport(t *testing.T, kind string, r *drill.Report) {
 	t.Helper()
-	if r.Outcome != drill.Passed || len(r.Rounds) != 1 {
-		b, _ := json.MarshalIndent(r, "", " ")
-		t.Fatalf("%s: %s", kind, b)
-	}
+	report, err := json.MarshalIndent(r, "", " ")
+	require.NoError(t, err)
+	require.Equal(t, drill.Passed, r.Outcome, "%s: %s", kind, report)
+	require.Len(t, r.Rounds, 1, kind)
 	x := &r.Rounds[0]
-	assert.True(t, x.Compared, "x.Compared: %s, differences %+v", kind, x.Differences)
-	require.LessOrEqual(t, x.Damages(), 0, "%s, differences %+v", kind, x.Differences)
-	require.NotNil(t, x.ReplicasEqual, "%s, differences %+v", kind, x.Differences)
-	assert.True(t, *x.ReplicasEqual, "*x.ReplicasEqual: %s, differences %+v", kind, x.Differences)
+	assert.True(t, x.Compared, "%s: the states were not compared", kind)
+	assert.Zero(t, x.Damages(), "%s: damage in %+v", kind, x.Differences)
+	assert.Equal(t, new(true), x.ReplicasEqual, "%s: ReplicasEqual", kind)
 	assert.Equal(t, 7, x.Before.Executors, kind)
 	assert.Equal(t, 7, x.After.Executors, kind)
 	assert.Equal(t, 2, x.Before.Drivers, kind)
@@ -179,11 +178,11 @@ func checkReport(t *testing.T, kind string, r *drill.Report) {
 			"drivers_attached", "target_back")
 		assert.NotEqual(t, x.Leader.NodeID, x.NewLeader.NodeID, "%s: the leader did not change", kind)
 	case drill.RollingRestart:
-		if len(x.Restarted) != 3 || slices.ContainsFunc(x.Restarted, func(m drill.Restarted) bool {
-			return m.BackMillis == nil
-		}) || x.Restarted[2].TransferMillis == nil {
-			t.Errorf("%s: restarted %+v", kind, x.Restarted)
+		require.Len(t, x.Restarted, 3)
+		for _, m := range x.Restarted {
+			assert.NotNil(t, m.BackMillis, "the return was not measured: %+v", m)
 		}
+		assert.NotNil(t, x.Restarted[2].TransferMillis, "the transfer was not measured")
 	}
 	for _, name := range wanted {
 		assert.NotNil(t, x.Steps.Get(name), "%s: the step %s was not measured", kind, name)
@@ -212,8 +211,9 @@ func TestDrillExplainsConcurrentChanges(t *testing.T) {
 	require.Equal(t, drill.Passed, r.Outcome, "%+v", r.Rounds)
 	var kinds []string
 	for _, d := range r.Rounds[0].Differences {
-		if !d.Explained || d.Index == 0 && d.Change != "new" {
-			t.Errorf("not explained: %+v", d)
+		assert.True(t, d.Explained, "not explained: %+v", d)
+		if d.Change != "new" {
+			assert.NotZero(t, d.Index, "log index of %+v", d)
 		}
 		kinds = append(kinds, d.Kind+" "+d.Change)
 	}
@@ -283,9 +283,9 @@ func TestFaultEndsWhenLockExpires(t *testing.T) {
 		c.lockAll(kind)
 		m := c.leader()
 		st := m.inject(t, adminapi.DrillFaultRequest{Kind: kind, Drill: kind, DurationMillis: 60_000, DelayMillis: 10})
-		require.NotNil(t, st.Fault)
+		require.NotNil(t, st.Fault, kind)
 		require.Equal(t, kind, st.Fault.Kind)
-		require.NotNil(t, st.Lock)
+		require.NotNil(t, st.Lock, kind)
 		// Shorten the locks only now, so that they cannot expire first. A paused master does not serve HTTP.
 		for _, m := range c.masters {
 			req := adminapi.DrillLockRequest{Drill: kind, TTLMillis: 1000}
@@ -346,8 +346,7 @@ func TestUnsafeDrillRequestsAreRejected(t *testing.T) {
 		t.Helper()
 		body, err := json.Marshal(req)
 		require.NoError(t, err)
-		status, response, _ := m.post("/v1/drill/"+path, "application/json",
-			string(body))
+		status, response, _ := m.post("/v1/drill/"+path, "application/json", string(body))
 		assert.NotEqual(t, http.StatusOK, status, why)
 		assert.Contains(t, response, want, why)
 	}

@@ -89,19 +89,18 @@ func TestB134_S12_DriversOfBothReleases(t *testing.T) {
 			names = append(names, a.String())
 		}
 		opts := launchedDriver(w, id).DriverDesc.Command.JavaOpts
-		assert.Equal(t, "-Dspark.master=spark://"+
-			strings.Join(names, ","), opts[0], "wire version %s: the driver was given", wire)
+		assert.Equal(t, "-Dspark.master=spark://"+strings.Join(names, ","), opts[0], "wire version %s", wire)
 		ends := c.submit(s, testpeer.DriverJob("com.example.Other", 1, 512, false, standby))
 		eventually.True(t, "the driver to start", func() bool { return slices.Contains(w.Drivers(), ends) })
 		w.EndDriver(ends, sparkmsg.DriverFailed)
 		c.waitDriverState(s, ends, sparkmsg.DriverFailed)
 		k, err := s.Kill(t.Context(), id)
 		require.NoError(t, err, "wire version %s: kill", wire)
-		assert.True(t, k.Success, "wire version %s: kill: k.Success", wire)
+		assert.True(t, k.Success, "wire version %s: the kill was refused: %+v", wire, k)
 		c.waitDriverState(s, id, sparkmsg.DriverKilled)
 		k, err = s.Kill(t.Context(), id)
 		require.NoError(t, err, "wire version %s: kill of a finished driver", wire)
-		assert.False(t, k.Success, "wire version %s: kill of a finished driver: k.Success", wire)
+		assert.False(t, k.Success, "wire version %s: a finished driver was killed: %+v", wire, k)
 	}
 }
 
@@ -141,7 +140,7 @@ func TestS10_SupervisedDriverIsRelaunched(t *testing.T) {
 	next := two.Drivers()[0]
 	k, err := s.Kill(t.Context(), id)
 	require.NoError(t, err)
-	assert.True(t, k.Success, "kill by the old id: k.Success")
+	assert.True(t, k.Success, "the kill by the old id was refused: %+v", k)
 	c.waitDriverState(s, next, sparkmsg.DriverKilled)
 	c.leader().Stop()
 	c.waitDriverState(s, id, sparkmsg.DriverKilled)
@@ -174,8 +173,8 @@ func TestS19_AcceptedDriversSurviveLeaderKills(t *testing.T) {
 			}
 		}
 	}
-	assert.Len(t, want, 4, "launches by driver")
-	assert.Equal(t, want, launches)
+	assert.Len(t, want, 4, "drivers")
+	assert.Equal(t, want, launches, "launches by driver")
 }
 
 // S22, G-03: a driver that sent its only registration while there was no quorum is registered once that master leads.
@@ -205,6 +204,6 @@ func TestS22_G03_RegistrationDuringOutageIsKept(t *testing.T) {
 	assert.Equal(t, 1, a.Log().Count(testpeer.DidRegister))
 	v := heard.Server().State()
 	app, ok := v.Application(a.ID())
-	require.True(t, ok, "ok")
+	require.True(t, ok, "the application is not in the state")
 	assert.Equal(t, fsm.AppWaiting, app.State)
 }

@@ -61,9 +61,7 @@ func TestManyLeaderKills(t *testing.T) {
 		want[i] = a.ID()
 	}
 	for _, m := range c.masters {
-		if got := m.queue(); !slices.Equal(got, want) {
-			t.Errorf("the queue of %s is\n%v, want\n%v", m.Config.Advertise(), got, want)
-		}
+		assert.Equal(t, want, m.queue(), "the queue of %s", m)
 	}
 	assert.Equal(t, executor, c.waitRunning(first, 1)[0])
 	assert.Equal(t, exits, ended(first))
@@ -124,7 +122,7 @@ func TestExecutorIDsAreNotReusedAfterFailover(t *testing.T) {
 	c.waitTakeover()
 	c.StartAll()
 	c.readyWorker(sparkmsg.WireB, 1)
-	assert.EqualValues(t, 3, c.waitRunning(a, 3)[2], "the executors, the new one must be 3")
+	assert.EqualValues(t, 3, c.waitRunning(a, 3)[2], "ID of the new executor")
 }
 
 // G-13: an application's executor target survives failovers.
@@ -139,23 +137,22 @@ func TestTargetsAreKept(t *testing.T) {
 	registered(t, a)
 	registered(t, idle)
 	ok, err := a.RequestExecutors(3)
-	require.True(t, ok, "ok")
 	require.NoError(t, err)
+	require.True(t, ok, "the request was refused")
 	c.waitRunning(a, 3)
 	c.leader().Kill()
 	c.waitTakeover()
 	c.StartAll()
 	w.EndExecutor(a.ID(), 1, 1)
 	eventually.True(t, "a replacement", func() bool { return slices.Equal(c.waitRunning(a, 3), []int32{0, 2, 3}) })
-	n := len(c.waitRunning(idle, 0))
-	assert.Zero(t, n, "the idle application got %d executors", n)
+	assert.Empty(t, c.waitRunning(idle, 0), "executors of the idle application")
 	// Lowering the target kills nothing. An executor killed afterwards is not replaced, even by the next leader.
 	ok, err = a.RequestExecutors(2)
-	require.True(t, ok, "ok")
 	require.NoError(t, err)
+	require.True(t, ok, "the request was refused")
 	ok, err = a.KillExecutors("0")
-	require.True(t, ok, "ok")
 	require.NoError(t, err)
+	require.True(t, ok, "the request was refused")
 	c.leader().Kill()
 	c.waitTakeover()
 	c.StartAll()
@@ -190,5 +187,5 @@ func TestLeaderThatLosesItsPeersIsReplaced(t *testing.T) {
 	assert.False(t,
 		slices.ContainsFunc(events, func(e adminapi.Event) bool { return e.Kind == fsm.EventWorker && e.Failure }),
 		"a worker was removed: %+v", events)
-	assert.Equal(t, exits, ended(app), "executors have ended")
+	assert.Equal(t, exits, ended(app), "executor exits")
 }

@@ -3,7 +3,6 @@ package master_test
 import (
 	"bytes"
 	"encoding/json"
-	"errors"
 	"io"
 	"net"
 	"net/http"
@@ -81,13 +80,12 @@ func TestForwardedRegistrations(t *testing.T) {
 			}
 			for _, a := range c.apps {
 				eventually.True(t, a.ID()+" to follow", func() bool { ok, _ := a.RequestExecutors(1); return ok })
-				ids := slices.Compact(a.IDs())
-				assert.Len(t, ids, 1, "an application has the IDs %v", ids)
+				assert.Len(t, slices.Compact(a.IDs()), 1, "IDs of one application")
 			}
 			view := next.Server().State()
 			apps, _ := view.Counters()
-			assert.Equal(t, len(lists), int(apps), "%d", apps)
-			assert.Equal(t, len(lists), count(view.Workers), "%d", apps)
+			assert.Equal(t, len(lists), int(apps), "applications")
+			assert.Equal(t, len(lists), count(view.Workers), "workers")
 		})
 	}
 }
@@ -137,10 +135,10 @@ func TestForwardedClientRequests(t *testing.T) {
 		c.waitDriverState(s, id, sparkmsg.DriverSubmitted)
 		k, err := s.Kill(t.Context(), id)
 		require.NoError(t, err, "kill through %d masters", len(list))
-		assert.True(t, k.Success, "k.Success: kill through %d masters", len(list))
+		assert.True(t, k.Success, "the kill through %d masters was refused: %+v", len(list), k)
 		c.waitDriverState(s, id, sparkmsg.DriverKilled)
 		_, n := c.leader().Server().State().Counters()
-		assert.Equal(t, i+1, int(n), "%d", n)
+		assert.Equal(t, i+1, int(n), "drivers")
 	}
 }
 
@@ -157,12 +155,12 @@ func TestCopiesOfAKillSucceed(t *testing.T) {
 		require.NoError(t, err)
 		k, err := s.Kill(t.Context(), id)
 		require.NoError(t, err, "kill at %s", m)
-		assert.True(t, k.Success, "kill at %s: k.Success", m)
+		assert.True(t, k.Success, "the kill at %s was refused: %+v", m, k)
 		s.Close()
 	}
 	k, err := c.submitterOf(c.leader()).Kill(t.Context(), id)
 	require.NoError(t, err)
-	assert.False(t, k.Success, "kill by another client: k.Success")
+	assert.False(t, k.Success, "the kill by another client succeeded: %+v", k)
 }
 
 func TestForwardedREST(t *testing.T) {
@@ -199,16 +197,15 @@ func TestForwardedREST(t *testing.T) {
 	assert.Equal(t, b, a, "an oversized submission")
 	assert.Equal(t, 400, a.Status)
 	for _, call := range []string{"kill/" + id, "killall"} {
-		if a := standby.rest(t, "POST", call, ""); !a.Success {
-			t.Errorf("%s: %+v", call, a)
-		}
+		a := standby.rest(t, "POST", call, "")
+		assert.True(t, a.Success, "%s failed: %+v", call, a)
 	}
 	eventually.True(t, "the kill", func() bool {
 		return standby.rest(t, "GET", "status/"+id, "").DriverState == "KILLED"
 	})
-	assert.True(t, standby.rest(t, "POST", "clear", "").Success, "clear: a.Success")
-	assert.False(t, standby.rest(t, "GET", "status/"+id, "").Success,
-		"clear: standby.rest(t, \"GET\", \"status/\"+id, \"\").Success")
+	a = standby.rest(t, "POST", "clear", "")
+	assert.True(t, a.Success, "clear failed: %+v", a)
+	assert.False(t, standby.rest(t, "GET", "status/"+id, "").Success, "the driver remains after clear")
 }
 
 // While the leader dies, a client of a standby gets no wrong status, and no submission is executed twice.
@@ -230,15 +227,15 @@ func TestForwardedRESTThroughFailover(t *testing.T) {
 		if accepted++; accepted == 5 {
 			wg.Go(first.Kill)
 		}
-		if s := standby.rest(t, "GET", "status/"+a.SubmissionID, ""); s.DriverState != "SUBMITTED" &&
-			(s.Status != http.StatusServiceUnavailable || s.SubmissionID != "") {
-			t.Fatalf("status: %+v", s)
+		if s := standby.rest(t, "GET", "status/"+a.SubmissionID, ""); s.DriverState != "SUBMITTED" {
+			require.Equal(t, http.StatusServiceUnavailable, s.Status, "response %+v", s)
+			require.Empty(t, s.SubmissionID)
 		}
 	}
 	wg.Wait()
 	n := count(c.leader().Server().State().Drivers)
-	assert.GreaterOrEqual(t, n, accepted, "%d", unknown)
-	assert.LessOrEqual(t, n, accepted+unknown, "%d", unknown)
+	assert.GreaterOrEqual(t, n, accepted, "fewer drivers than accepted submissions")
+	assert.LessOrEqual(t, n, accepted+unknown, "more drivers than submissions that may have been accepted")
 }
 
 // Airflow takes a response with submissionId and without driverState for the loss of the driver.
@@ -309,17 +306,20 @@ func TestForwardingInASecuredCluster(t *testing.T) {
 		submit.Config{Masters: []string{standby.String()}, Auth: c.Auth(), SparkVersion: "4.3.0"})
 	a, appErr := app.New(
 		app.Config{Masters: []string{standby.String()}, Auth: c.Auth(), Release: "4.3.0", Host: harness.NewHost(t)})
-	require.NoError(t, errors.Join(restErr, rpcErr, appErr))
+	require.NoError(t, restErr)
+	require.NoError(t, rpcErr)
+	require.NoError(t, appErr)
 	defer a.Close()
 	for _, client := range []submit.Client{overREST, overRPC} {
 		s, err := client.Submit(t.Context(), submit.Job{Resource: "file:/a.jar", MainClass: "a.Main"})
-		k, killErr := client.Kill(t.Context(), s.ID)
 		require.NoError(t, err)
-		require.NoError(t, killErr)
-		assert.True(t, k.Accepted, "submission; kill: k.Accepted")
+		k, err := client.Kill(t.Context(), s.ID)
+		require.NoError(t, err)
+		assert.True(t, k.Accepted, "the kill was refused: %+v", k)
 		client.Close()
 	}
-	assert.NoError(t, errors.Join(a.Start(t.Context()), a.Stop(t.Context())))
+	assert.NoError(t, a.Start(t.Context()))
+	assert.NoError(t, a.Stop(t.Context()))
 	apps, drivers := c.leader().Server().State().Counters()
 	assert.EqualValues(t, 1, apps)
 	assert.EqualValues(t, 2, drivers)
@@ -365,7 +365,11 @@ func fuzzForwarded(f *testing.F, method string) {
 		var response bytes.Buffer
 		in := io.MultiReader(strings.NewReader(method+"\n"), bytes.NewReader(request))
 		err := s.ServeForwarded(t.Context(), streamConn{in: in, out: &response})
-		assert.Equal(t, json.Valid(response.Bytes()), err == nil, "error %v, response %q", err, &response)
-		assert.Empty(t, s.Fatal(), "error %v, response %q", err, &response)
+		if json.Valid(response.Bytes()) {
+			assert.NoError(t, err, "response %q", &response)
+		} else {
+			assert.Error(t, err, "response %q", &response)
+		}
+		assert.Empty(t, s.Fatal(), "fatal errors")
 	})
 }

@@ -47,9 +47,9 @@ func TestLostQuorumIsRecorded(t *testing.T) {
 		m.Start()
 	}
 	e := c.awaitFailure("outage")
-	named := strings.Contains(e.Reason, down[0].String()) && strings.Contains(e.Reason, down[1].String())
 	assert.Regexp(t, `^no leader for `, e.Message)
-	require.True(t, named, "named")
+	require.Contains(t, e.Reason, down[0].String())
+	assert.Contains(t, e.Reason, down[1].String())
 	assert.Regexp(t, ` were down$`, e.Reason)
 	duration := strings.TrimPrefix(e.Message, "no leader for ")
 	_, page := down[0].get("/masters/")

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/adminapi"
@@ -47,12 +48,8 @@ func (m *member) get(path string) (status int, body string) {
 func (m *member) getJSON(t testing.TB, path string, out any) {
 	t.Helper()
 	status, body := m.get(path)
-	if status != http.StatusOK {
-		t.Fatalf("%s%s: %d %s", m.WebURL(), path, status, body)
-	}
-	if err := json.Unmarshal([]byte(body), out); err != nil {
-		t.Fatalf("%s%s: %v in %s", m.WebURL(), path, err, body)
-	}
+	require.Equal(t, http.StatusOK, status, "GET %s%s: %s", m.WebURL(), path, body)
+	require.NoError(t, json.Unmarshal([]byte(body), out), "GET %s%s: %s", m.WebURL(), path, body)
 }
 
 // sparkState is the part of /json/ that the tests use.
@@ -91,12 +88,15 @@ func TestHTTPOfLeaderAndStandbys(t *testing.T) {
 		var s sparkState
 		m.getJSON(t, "/json/", &s)
 		assert.Equal(t, state, s.Status)
-		if m == l && (len(s.Workers) != 1 || len(s.ActiveApps) != 1 || s.CoresUsed != 2 ||
-			s.ActiveApps[0].ID != a.ID()) {
-			t.Errorf("/json/ of the leader: %+v", s)
-		}
-		if m != l && len(s.Workers)+len(s.ActiveApps)+s.CoresUsed != 0 {
-			t.Errorf("/json/ of a standby: %+v", s)
+		if m == l {
+			assert.Len(t, s.Workers, 1)
+			require.Len(t, s.ActiveApps, 1)
+			assert.Equal(t, a.ID(), s.ActiveApps[0].ID)
+			assert.Equal(t, 2, s.CoresUsed)
+		} else {
+			assert.Empty(t, s.Workers, "on a standby")
+			assert.Empty(t, s.ActiveApps, "on a standby")
+			assert.Zero(t, s.CoresUsed, "on a standby")
 		}
 		status, body = m.get("/metrics")
 		assert.Equal(t, http.StatusOK, status, "/metrics of a %s", state)
@@ -216,9 +216,7 @@ func (w *watcher) end(t testing.TB) int {
 	t.Helper()
 	close(w.stop)
 	w.wg.Wait()
-	for _, s := range w.wrong {
-		t.Error(s)
-	}
+	assert.Empty(t, w.wrong, "wrong responses to /leader")
 	return len(w.leaders)
 }
 
@@ -258,6 +256,5 @@ func TestOneLeaderAtAnyMoment(t *testing.T) {
 		seen()
 		old.Start()
 	}
-	n := w.end(t)
-	assert.GreaterOrEqual(t, n, 2*rounds, "only %d terms with a leader were seen", n)
+	assert.GreaterOrEqual(t, w.end(t), 2*rounds, "terms seen with a leader")
 }

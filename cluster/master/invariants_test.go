@@ -7,6 +7,7 @@ import (
 	"sync"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/testpeer"
@@ -70,9 +71,7 @@ func (c *cluster) checkInvariants() {
 		if n := w.Log().Count(testpeer.DidExit); n != 0 && !w.gone {
 			c.t.Errorf("worker %s exited", w.ID())
 		}
-		if n := w.Log().Count(testpeer.DidDuplicate); n != 0 {
-			c.t.Errorf("worker %s received %d duplicate launches", w.ID(), n)
-		}
+		assert.Zero(c.t, w.Log().Count(testpeer.DidDuplicate), "duplicate launches on worker %s", w.ID())
 	}
 	c.checkIDs()
 }
@@ -96,9 +95,7 @@ func (c *cluster) sameState() error {
 		if v.Index() != first.Index() {
 			return fmt.Errorf("applied index %d and %d", first.Index(), v.Index())
 		}
-		if v.Digest() != first.Digest() {
-			c.t.Fatalf("digests differ at index %d", v.Index())
-		}
+		require.Equal(c.t, first.Digest(), v.Digest(), "digests at index %d", v.Index())
 	}
 	return nil
 }
@@ -155,9 +152,7 @@ func (c *cluster) checkIDs() {
 	owner := map[string]*testpeer.App{}
 	for _, a := range c.apps {
 		for _, id := range a.IDs() {
-			if id != a.IDs()[0] {
-				c.t.Errorf("driver %s got the ids %v", a.Address(), a.IDs())
-			}
+			assert.Equal(c.t, a.IDs()[0], id, "driver %s got several ids", a.Address())
 			if other := owner[id]; other != nil && other != a {
 				c.t.Errorf("id %s went to two drivers, %s and %s", id, other.Address(), a.Address())
 			}

@@ -135,9 +135,7 @@ func TestEachApplicationRunsOnItsOwnRelease(t *testing.T) {
 		c.waitRunning(p.a, 4)
 		eventually.True(t, "the driver to learn of its executors", func() bool { return len(p.a.Executors()) == 4 })
 		for id, e := range p.a.Executors() {
-			if e.WorkerID != p.w.ID() {
-				t.Errorf("executor %d of %s is on %s, which runs another release", id, p.a.ID(), e.WorkerID)
-			}
+			assert.Equal(t, p.w.ID(), e.WorkerID, "executor %d of %s is on a worker of another release", id, p.a.ID())
 		}
 	}
 	// A worker that joins later is used at once, and only by applications of its release.
@@ -166,21 +164,16 @@ func TestLeaderDiesInSteadyState(t *testing.T) {
 		old := c.leader()
 		old.Kill()
 		l := c.leader()
-		require.NotSame(t, old, l, "a dead master leads")
+		require.NotEqual(t, old.String(), l.String(), "a dead master leads")
 		c.waitAttached(l)
 		old.Start()
 		c.settle()
 	}
 	for i, a := range apps {
-		if got := c.waitRunning(a, 3); !slices.Equal(got, want[i]) {
-			t.Errorf("%s has the executors %v, had %v", a.ID(), got, want[i])
-		}
-		if n := ended(a); n != 0 {
-			t.Errorf("%s was notified of %d executor exits", a.ID(), n)
-		}
-		if len(a.IDs()) != registrations[i] || a.Removed() != "" {
-			t.Errorf("%s: %v", a.ID(), a.Log().Kinds())
-		}
+		assert.Equal(t, want[i], c.waitRunning(a, 3), "executors of %s", a.ID())
+		assert.Zero(t, ended(a), "executor exits of %s", a.ID())
+		assert.Len(t, a.IDs(), registrations[i], "registrations in %v", a.Log().Kinds())
+		assert.Empty(t, a.Removed(), "%s was removed", a.ID())
 	}
 }
 
@@ -195,7 +188,7 @@ func TestStopTransfersLeadership(t *testing.T) {
 	old := c.leader()
 	old.Stop()
 	l := c.leader()
-	require.NotSame(t, old, l, "a stopped master leads")
+	require.NotEqual(t, old.String(), l.String(), "a stopped master leads")
 	c.waitAttached(l)
 	assert.Equal(t, want, c.waitRunning(a, 2))
 	assert.Zero(t, ended(a))
@@ -241,8 +234,7 @@ func TestLeaderDiesDuringRegistration(t *testing.T) {
 		c.waitRunning(a, 1)
 	}
 	c.settle()
-	n := len(c.leader().queue())
-	assert.Equal(t, rounds, n, "%d applications are registered by %d drivers", n, rounds)
+	assert.Len(t, c.leader().queue(), rounds, "want one application per driver")
 }
 
 // When the leader dies between the launches of an application, it still gets all its executors, none of them twice.
@@ -299,9 +291,8 @@ func TestAllMastersStoppedAndStarted(t *testing.T) {
 		c.waitTakeover()
 		assert.Equal(t, want, c.waitRunning(a, 2), "order %v: executors", order)
 	}
-	if ended(a) != exits || len(a.IDs()) != registrations {
-		t.Errorf("the application noticed: %v", a.Log().Kinds())
-	}
+	assert.Equal(t, exits, ended(a), "executor exits in %v", a.Log().Kinds())
+	assert.Len(t, a.IDs(), registrations, "registrations in %v", a.Log().Kinds())
 }
 
 // A master that wins and loses an election while its leader service is busy must not end up ALIVE.

@@ -60,7 +60,10 @@ func TestExplicitLoopbackWithRemotePeersWarns(t *testing.T) {
 		cfg.Cluster = []config.Address{{Host: "a", Port: 7077}, {Host: other, Port: 7077}}
 		warning, err := checkReachable(t.Context(), cfg, bound, lookup)
 		require.NoError(t, err, "with peer %s", other)
-		assert.Contains(t, warning, want, "with peer %s", other)
-		assert.Equal(t, want == "", warning == "", "with peer %s", other)
+		if want == "" {
+			assert.Empty(t, warning, "with peer %s", other)
+		} else {
+			assert.Contains(t, warning, want, "with peer %s", other)
+		}
 	}
 }

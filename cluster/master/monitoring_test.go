@@ -79,8 +79,10 @@ func dashboardQueries(t *testing.T) map[string]string {
 	require.NoError(t, json.Unmarshal(data, &d))
 	out, ids := map[string]string{}, map[int]bool{}
 	for _, p := range d.Panels {
-		if ids[p.ID] || p.Title == "" || p.Type != "row" && len(p.Targets) == 0 {
-			t.Errorf("panel %d %q lacks a unique id, a title or a query", p.ID, p.Title)
+		assert.False(t, ids[p.ID], "panel %q reuses the id %d", p.Title, p.ID)
+		assert.NotEmpty(t, p.Title, "title of panel %d", p.ID)
+		if p.Type != "row" {
+			assert.NotEmpty(t, p.Targets, "queries of panel %q", p.Title)
 		}
 		ids[p.ID] = true
 		for i, q := range p.Targets {
@@ -234,8 +236,9 @@ func TestAlertsAreComplete(t *testing.T) {
 		for _, a := range []string{"summary", "description", "action", "runbook"} {
 			assert.NotEmpty(t, r.Annotations[a], "%s has no %s", r.Alert, a)
 		}
-		if _, err := time.ParseDuration(r.For); err != nil && r.For != "" {
-			t.Errorf("%s: %v", r.Alert, err)
+		if r.For != "" {
+			_, err := time.ParseDuration(r.For)
+			assert.NoError(t, err, r.Alert)
 		}
 		assert.Contains(t, []string{"critical", "warning", "info"}, r.Labels["severity"],
 			"%s has invalid severity", r.Alert)

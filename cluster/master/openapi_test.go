@@ -69,7 +69,9 @@ func (a *apiChecker) call(m *member, want int, target string, body any) string {
 		a.t.Errorf("%s %s on %s: status %d, want %d: %.300s", method, target, m, status, want, response)
 	}
 	req.Body = io.NopCloser(strings.NewReader(payload))
-	assert.NoError(a.t, a.validate(req, status, header, response), "%s %s on %s", method, target, m)
+	if err := a.validate(req, status, header, response); err != nil { // the error quotes whole schemas
+		a.t.Errorf("%s %s on %s does not match the description: %.2000v", method, target, m, err)
+	}
 	return response
 }
 

@@ -77,7 +77,7 @@ func TestB112_G74_KillOverHTTP(t *testing.T) {
 	var cleared adminapi.ClearResult
 	l.operate(t, "/v1/clear", adminapi.ClearRequest{}, &cleared)
 	_, ok := l.Server().State().Application(a.ID())
-	require.False(t, ok, "cleared")
+	require.False(t, ok, "the application remains after clear")
 	assert.Equal(t, 1, cleared.Apps)
 }
 
@@ -123,16 +123,15 @@ func TestS33_DecommissionSurvivesTheLeader(t *testing.T) {
 		assert.Equal(t, http.StatusConflict, status, "a standby")
 		assert.Contains(t, response, l.WebURL())
 	}
-	status, response, _ = l.form("/workers/kill/",
-		url.Values{"host": {strings.ToUpper(host)}})
-	require.Equal(t, http.StatusOK, status)
+	status, response, _ = l.form("/workers/kill/", url.Values{"host": {strings.ToUpper(host)}})
+	require.Equal(t, http.StatusOK, status, response)
 	require.Empty(t, response)
 	wait(t, w.Log(), "DecommissionWorker")
 	l.Kill()
 	next := c.leader()
 	c.waitAttached(next)
 	x, ok := next.Server().State().Worker(w.ID())
-	require.True(t, ok, "ok")
+	require.True(t, ok, "the next leader does not know the worker")
 	require.Equal(t, fsm.WorkerDecommissioned, x.State)
 	a := c.readyApp(sparkmsg.WireE, 1)
 	var why adminapi.WhyResponse
@@ -140,7 +139,7 @@ func TestS33_DecommissionSurvivesTheLeader(t *testing.T) {
 		next.getJSON(t, "/v1/why-waiting?id="+url.QueryEscape(a.ID()), &why)
 		return why.Waiting && why.Limit == adminapi.LimitDecommission
 	})
-	assert.Empty(t, next.executorIDs(a.ID()), "%+v", why)
+	assert.Empty(t, next.executorIDs(a.ID()), "the decommissioned worker got executors")
 	c.unregister(a)
 }
 

@@ -49,8 +49,7 @@ func TestExecutorsExitWithoutLeader(t *testing.T) {
 	c.StartAll()
 	c.waitTakeover()
 	ids := c.waitRunning(a, 4)
-	assert.EqualValues(t, 4, ids[2], "%v", gone)
-	assert.EqualValues(t, 5, ids[3], "%v", gone)
+	assert.Equal(t, []int32{4, 5}, ids[2:4], "new executors after %v exited", gone)
 	eventually.True(t, "the driver to learn of both exits", func() bool { return ended(a) == 2 })
 	var s sparkState
 	c.leader().getJSON(t, "/json/", &s)
@@ -75,7 +74,7 @@ func TestWorkerDiesWithItsLeader(t *testing.T) {
 	w1.kill()
 	other.Start()
 	eventually.True(t, "a replacement on the other worker", func() bool { return len(w2.Executors()) == 1 })
-	assert.EqualValues(t, 1, c.waitRunning(a, 1)[0], "the replacement is executor")
+	assert.EqualValues(t, 1, c.waitRunning(a, 1)[0], "ID of the replacement")
 	c.StartAll()
 }
 
@@ -100,8 +99,8 @@ func TestWorkersStartFirst(t *testing.T) {
 	wait(t, late.Log(), "MasterInStandby") // one master of three responds but cannot lead
 	status, body := c.masters[0].get("/leader")
 	assert.Equal(t, 503, status, "without a quorum: %s", body)
-	assert.False(t, late.Registered(), "late.Registered(): without a quorum: %s", body)
-	assert.Empty(t, b.ID(), "without a quorum: %s", body)
+	assert.False(t, late.Registered(), "a worker registered without a quorum")
+	assert.Empty(t, b.ID(), "an application registered without a quorum")
 	c.masters[1].Start()
 	wait(t, late.Log(), "RegisteredWorker")
 	registered(t, b)
@@ -202,8 +201,8 @@ func TestMovedMasterIsFollowed(t *testing.T) {
 	assert.Equal(t, want, c.waitRunning(a, 1))
 	assert.Zero(t, ended(a))
 	ok, err := a.RequestExecutors(1)
-	require.True(t, ok, "the application at the moved master")
-	assert.NoError(t, err)
+	require.NoError(t, err)
+	require.True(t, ok, "the moved master refused the request")
 	m, _ := w.Master()
 	assert.Equal(t, host, m.Host)
 }

@@ -28,8 +28,8 @@ func TestLeaderHistoryRecordsElectionReasons(t *testing.T) {
 			return last.Term == l.Node().Status().Term
 		})
 		cause, _, _ := strings.Cut(last.Reason, ";")
-		assert.False(t, seen[cause], "seen[cause]: the %s has the reason", election)
-		assert.Contains(t, last.Reason, previous, "the %s has the reason", election)
+		assert.False(t, seen[cause], "the %s has the cause of an earlier election: %q", election, last.Reason)
+		assert.Contains(t, last.Reason, previous, "reason for the %s", election)
 		seen[cause] = true
 	}
 	checkReason("first election", "")

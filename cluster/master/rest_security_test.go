@@ -52,8 +52,9 @@ func TestOpenStatusOpensNoOtherRoute(t *testing.T) {
 					want = http.StatusOK
 				}
 				status, body := send(t, overTLS(ca), method, m.Server().RESTURL()+"/v1/submissions/"+path, "", "")
-				if status != want || status == http.StatusOK && !strings.Contains(body, "SubmissionStatusResponse") {
-					t.Errorf("%s: %d %s", route, status, body)
+				assert.Equal(t, want, status, "%s: %s", route, body)
+				if status == http.StatusOK {
+					assert.Contains(t, body, "SubmissionStatusResponse", route)
 				}
 			}
 			assert.Equal(t, 1, strings.Count(m.Log(), "request refused"),
@@ -61,7 +62,7 @@ func TestOpenStatusOpensNoOtherRoute(t *testing.T) {
 			send(t, overTLS(ca), http.MethodPost, m.Server().URL()+"/workers/kill/", "", "")
 			_, events := send(t, overTLS(ca), http.MethodGet, m.Server().URL()+"/v1/events", "", "")
 			for _, want := range []string{"/v1/submissions/kill/x: ", "/workers/kill: "} {
-				assert.Contains(t, events, want, "no event about")
+				assert.Contains(t, events, want)
 			}
 		})
 	}
@@ -78,7 +79,7 @@ func TestSubmissionIsLoggedWithItsCertificate(t *testing.T) {
 	submission := restBody("4.3.0", "spark://a:7077") + strings.Repeat(" ", 1<<20)
 	client := overTLS(ca, ca.Issue(func(c *x509.Certificate) { c.Subject.CommonName = "airflow" }).TLS)
 	_, body := send(t, client, http.MethodPost, m.Server().RESTURL()+"/v1/submissions/create", "", submission)
-	assert.Regexp(t, `caller="?cert:airflow.*driver=driver-`, m.Log(), "response %s\nlog", body)
+	assert.Regexp(t, `caller="?cert:airflow.*driver=driver-`, m.Log(), "response %s", body)
 }
 
 func TestStrictTransportSecurity(t *testing.T) {

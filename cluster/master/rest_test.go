@@ -34,7 +34,9 @@ type restResponse struct {
 func (m *member) rest(t testing.TB, method, path, body string) restResponse {
 	t.Helper()
 	req, err := http.NewRequest(method, "http://"+m.RESTHostPort()+"/v1/submissions/"+path, strings.NewReader(body))
-	require.NoError(t, err)
+	if !assert.NoError(t, err) { // some callers are not on the test's goroutine
+		return restResponse{}
+	}
 	status, text, _ := do(web, req)
 	a := restResponse{Status: status}
 	if err := json.Unmarshal([]byte(text), &a); err != nil {
@@ -111,9 +113,7 @@ func TestRESTOfACluster(t *testing.T) {
 		id := c.submitEverywhere(t, body)
 		eventually.True(t, "the launch of "+id, func() bool { m, _ := l.get(id); return m != nil })
 		m, on := l.get(id)
-		if on != w.ID() {
-			t.Errorf("a driver of %s for Scala %s runs on %s", version, build[1], on)
-		}
+		assert.Equal(t, w.ID(), on, "worker of a driver of %s for Scala %s", version, build[1])
 		checkDriver(t, c, m.DriverDesc)
 		eventually.True(t, id+" to be charged to the client's address", func() bool {
 			d, ok := leader.Server().State().Driver(id)
@@ -133,8 +133,8 @@ func TestRESTOfACluster(t *testing.T) {
 	}
 	for _, m := range c.masters {
 		a := m.rest(t, "POST", "clear", "")
-		assert.Equal(t, 200, a.Status, "G-73: clear on %s", m.Config.Host)
-		assert.Equal(t, m == leader, a.Success, "G-73: clear on %s", m.Config.Host)
+		assert.Equal(t, 200, a.Status, "clear on %s: %+v", m.Config.Host, a)
+		assert.Equal(t, m == leader, a.Success, "clear on %s: %+v", m.Config.Host, a)
 	}
 	leader.Server().State().CompletedDrivers(func(d *fsm.Driver) bool {
 		t.Errorf("%s was not cleared", d.ID)
@@ -155,7 +155,7 @@ func (c *cluster) submitEverywhere(t *testing.T, body string) string {
 				const standby = "Current state is not alive: STANDBY. Can only accept driver submissions in " +
 					"ALIVE state."
 				if !a.Success && !strings.HasPrefix(a.Message, standby+" The leader is spark://") {
-					t.Errorf("%s: %+v", m.Config.Host, a)
+					t.Errorf("%s: got %+v, want success or a standby's refusal that names the leader", m.Config.Host, a)
 				}
 				if a.Success && id != "" {
 					c.killEverywhere(t, a.SubmissionID)
@@ -177,11 +177,11 @@ func (c *cluster) killEverywhere(t *testing.T, id string) {
 		a := m.rest(t, "POST", "kill/"+id, "")
 		if a.Success {
 			done++
-		} else if !strings.HasPrefix(a.Message, "Current state is not alive: ") {
-			t.Errorf("%+v", a)
+		} else {
+			assert.Regexp(t, `^Current state is not alive: `, a.Message)
 		}
 	}
-	assert.Equal(t, 1, done, "%s was killed by %d masters", id, done)
+	assert.Equal(t, 1, done, "masters that killed %s", id)
 }
 
 // statusEverywhere requests the driver's status from every master (S14).
@@ -189,10 +189,9 @@ func (c *cluster) statusEverywhere(t *testing.T, id, workerID string) {
 	t.Helper()
 	for _, m := range c.masters {
 		a := m.rest(t, "GET", "status/"+id, "")
-		if a.DriverState != "RUNNING" || a.WorkerID != workerID ||
-			!strings.HasSuffix(a.WorkerHostPort, fmt.Sprint(":", workerPort)) {
-			t.Errorf("status on %s: %+v", m, a)
-		}
+		assert.Equal(t, "RUNNING", a.DriverState, "status on %s: %+v", m, a)
+		assert.Equal(t, workerID, a.WorkerID, "status on %s", m)
+		assert.Regexp(t, fmt.Sprintf(":%d$", workerPort), a.WorkerHostPort, "status on %s", m)
 	}
 }
 
@@ -216,9 +215,7 @@ func TestRESTClientOfNoKnownRelease(t *testing.T) {
 	c.driverWorker(sparkmsg.WireD, l)
 	for _, version := range []string{"1.5.0", "3.5.9", "curl"} {
 		a := c.leader().rest(t, "POST", "create", restBody(version, ""))
-		if !a.Success {
-			t.Fatalf("%s: %+v", version, a)
-		}
+		require.True(t, a.Success, "the submission from %s failed: %+v", version, a)
 		eventually.True(t, "the driver of client "+version, func() bool {
 			m, _ := l.get(a.SubmissionID)
 			return m != nil
@@ -235,17 +232,14 @@ func TestRESTAfterFailover(t *testing.T) {
 	c := start(t, 3, harness.WithREST)
 	first := c.leader()
 	a := first.rest(t, "POST", "create", restBody("4.3.0", "")) // no worker, so it stays queued
-	if !a.Success {
-		t.Fatalf("%+v", a)
-	}
+	require.True(t, a.Success, "the submission failed: %+v", a)
 	first.Stop()
 	eventually.True(t, "the next leader to know the driver", func() bool {
 		l := c.findLeader()
 		return l != nil && l != first && l.rest(t, "GET", "status/"+a.SubmissionID, "").DriverState == "SUBMITTED"
 	})
-	if got := c.leader().rest(t, "POST", "kill/"+a.SubmissionID, ""); !got.Success {
-		t.Errorf("%+v", got)
-	}
+	killed := c.leader().rest(t, "POST", "kill/"+a.SubmissionID, "")
+	assert.True(t, killed.Success, "the kill failed: %+v", killed)
 }
 
 // If its port is taken, the gateway uses the next one and reports it.

@@ -205,8 +205,8 @@ func (s *scene) do(a *scenarioStep) bool {
 	default:
 		return false // a decommission
 	}
-	require.True(s.t, ok, "step %+v", a)
 	require.NoError(s.t, err, "step %+v", a)
+	require.True(s.t, ok, "step %+v was refused", a)
 	return true
 }
 

@@ -106,7 +106,7 @@ func TestTokensAndHTTPS(t *testing.T) {
 	for with, good := range map[*http.Client]bool{overTLS(ca): false,
 		overTLS(ca, ca.Issue(nil, "a client").TLS): true} {
 		resp, err := with.Get(s.RESTURL() + "/v1/submissions/readyz")
-		assert.Equal(t, good, err == nil, "gateway with client certificate: %v", err)
+		assert.Equal(t, good, err == nil, "whether the gateway accepts the client: %v", err)
 		if err == nil {
 			resp.Body.Close()
 		}
@@ -185,8 +185,8 @@ func TestClusterTLSRotation(t *testing.T) {
 	})
 	replace("the new authority alone", func(m *member) { write(m.Config.ClusterTLS.CA, second.PEM) })
 	x, ok := c.leader().Server().State().Worker(w.ID())
-	require.True(t, ok, "the worker is %+v", x)
-	assert.True(t, x.Live(), "x.Live(): the worker is %+v", x)
+	require.True(t, ok, "the leader does not know the worker")
+	assert.True(t, x.Live(), "the worker is not live: %+v", x)
 }
 
 func TestRESTNeedsItsOwnCredential(t *testing.T) {
@@ -213,8 +213,12 @@ func TestRESTNeedsItsOwnCredential(t *testing.T) {
 		"": "Authorization header is missing.", jws + "x": "JWT Validate Fail", jws: "SubmissionStatusResponse",
 	} {
 		code, body := send(t, web, http.MethodGet, m.Server().RESTURL()+path, token, "")
-		assert.NotEqual(t, token == jws, code == http.StatusForbidden, "got %d", code)
-		assert.Contains(t, body, want, "got %d", code)
+		if token == jws {
+			assert.NotEqual(t, http.StatusForbidden, code, body)
+		} else {
+			assert.Equal(t, http.StatusForbidden, code, body)
+		}
+		assert.Contains(t, body, want)
 	}
 }
 

@@ -32,9 +32,8 @@ func (m *member) save(t testing.TB) ([]byte, backup.Info) {
 	require.NoError(t, err)
 	defer resp.Body.Close()
 	b, err := io.ReadAll(resp.Body)
-	if err != nil || resp.StatusCode != http.StatusOK {
-		t.Fatalf("%d, %v: %s", resp.StatusCode, err, b[:min(len(b), 200)])
-	}
+	require.NoError(t, err)
+	require.Equal(t, http.StatusOK, resp.StatusCode, "response %.200s", b)
 	info, _, err := backup.Read(bytes.NewReader(b))
 	require.NoError(t, err)
 	return b, info
@@ -87,8 +86,7 @@ func TestRestoreIntoClusterInUseIsRefused(t *testing.T) {
 		assert.Contains(t, body, "live workers: 1, active applications: 1", "restore%s", query)
 		assert.Contains(t, body, "--await-restore", "restore%s", query)
 	}
-	now := c.waitRunning(app, 2)
-	assert.Equal(t, executors, now, "executors changed from %v to %v", executors, now)
+	assert.Equal(t, executors, c.waitRunning(app, 2))
 }
 
 // awaitRestore waits until one master is the Raft leader and every running master reports that it awaits a restore. It
@@ -140,7 +138,7 @@ func TestAwaitRestore(t *testing.T) {
 	l := c.awaitRestore()
 	for _, m := range c.masters {
 		a := m.rest(t, "POST", "create", restBody("4.3.0", "spark://"+m.RESTHostPort()))
-		assert.False(t, a.Success, "submission before the restore: a.Success")
+		assert.False(t, a.Success, "a submission was accepted before the restore")
 		assert.Contains(t, a.Message, "STANDBY")
 	}
 	require.Zero(t, l.Server().State().Totals().Workers.Alive, "a master served before the restore")
@@ -148,8 +146,8 @@ func TestAwaitRestore(t *testing.T) {
 
 	status, plan, body := l.restore(t, "?dry_run=true", saved)
 	assert.Equal(t, http.StatusOK, status, "dry run: %s", body)
-	assert.True(t, plan.DryRun, "plan.DryRun: dry run: %s", body)
-	assert.True(t, plan.OtherCluster, "plan.OtherCluster: dry run: %s", body)
+	assert.True(t, plan.DryRun, "DryRun in %s", body)
+	assert.True(t, plan.OtherCluster, "OtherCluster in %s", body)
 	assert.Equal(t, 2, plan.Snapshot.Executors, "dry run: %s", body)
 	// Without the flag this might be a test of a backup whose cluster is still running.
 	status, _, body = l.restore(t, "", saved)
@@ -167,8 +165,7 @@ func TestAwaitRestore(t *testing.T) {
 		"the new cluster took the id of the lost one")
 	next := c.readyApp(sparkmsg.WireE, 1)
 	a, _ := c.leader().Server().State().Application(next.ID())
-	assert.GreaterOrEqual(t, a.Number, uint64(1000),
-		"application number %d may have been assigned by the lost cluster", a.Number)
+	assert.GreaterOrEqual(t, a.Number, uint64(1000), "the lost cluster may have assigned this application number")
 
 	// The flag is still set, but the restored cluster serves after a restart.
 	for _, m := range c.masters {

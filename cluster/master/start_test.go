@@ -66,13 +66,13 @@ func TestFailedStartLeavesNothing(t *testing.T) {
 			s, err := master.Start(cfg, hclog.NewNullLogger(), "test")
 			if err == nil {
 				s.Kill()
-				t.Fatal("started")
+				t.Fatal("the master started, want an error")
 			}
 			for _, want := range tc.want {
 				assert.ErrorContains(t, err, want)
 			}
-			if tc.is != nil && !errors.Is(err, tc.is) {
-				t.Errorf("the error does not wrap %v: %v", tc.is, err)
+			if tc.is != nil {
+				assert.ErrorIs(t, err, tc.is)
 			}
 			goleak.VerifyNone(t, before)
 			checkReleased(t, cfg, running)
@@ -162,8 +162,8 @@ func TestDifferentClusterLists(t *testing.T) {
 		eventually.True(t, m.String()+" to log the other list", func() bool {
 			return strings.Contains(m.Log(), "differ") && strings.Contains(m.Log(), c.masters[2].String())
 		})
-		assert.Empty(t, m.Server().Node().ClusterID(), "%s joined cluster", m)
-		assert.False(t, m.IsLeader(), "%s joined cluster: m.IsLeader()", m)
+		assert.Empty(t, m.Server().Node().ClusterID(), "cluster ID of %s", m)
+		assert.False(t, m.IsLeader(), "%s leads", m)
 		status, body := m.get("/readyz")
 		assert.Equal(t, 503, status, "/readyz: %s", body)
 	}

@@ -104,27 +104,27 @@ func testTokenReload(t *testing.T) {
 	g, log, events := startCredentials(t, cfg, nil)
 	k := g.WebAuth().Tokens
 	x, ok := k.Find("single-0123456789")
-	require.True(t, ok, "ok")
+	require.True(t, ok, "the token is not accepted")
 	require.Equal(t, "admin", x.Name)
-	require.True(t, x.Operate, "x.Operate")
-	require.False(t, k.ReadsNeedToken(), "k.ReadsNeedToken()")
+	require.True(t, x.Operate, "the single token may not operate")
+	require.False(t, k.ReadsNeedToken(), "reads need a token")
 	write(t, path, []byte("ops operate "+opsToken+"\ngrafana read "+readToken+"\n"))
 	eventually.True(t, "the new tokens", func() bool { _, ok := k.Find(opsToken); return ok })
 	x, ok = k.Find(readToken)
-	require.True(t, ok, "ok")
+	require.True(t, ok, "the token is not accepted")
 	assert.Equal(t, "grafana", x.Name)
-	assert.False(t, x.Operate, "x.Operate")
+	assert.False(t, x.Operate, "a read token may operate")
 	for _, old := range []string{"single-0123456789", "", "ops", opsToken + "x"} {
 		x, ok := k.Find(old)
-		assert.False(t, ok, "%q is %+v", old, x)
+		assert.False(t, ok, "%q is accepted as %+v", old, x)
 	}
 	for name, corrupt := range map[string]func(){
 		"line 2": func() { write(t, path, []byte("ops operate "+opsToken+"\ngrafana view "+readToken+"\n")) },
 		"chmod o=": func() {
 			write(t, path, []byte("ops operate other-token-0123456789\n"))
-			must(t, os.Chmod(path, 0o644))
+			require.NoError(t, os.Chmod(path, 0o644))
 		},
-		"no such file": func() { must(t, os.Remove(path)) },
+		"no such file": func() { require.NoError(t, os.Remove(path)) },
 	} {
 		corrupt()
 		eventually.True(t, name, func() bool {
@@ -133,7 +133,7 @@ func testTokenReload(t *testing.T) {
 		})
 		_, ok := k.Find(opsToken)
 		assert.True(t, ok, "%s: the previous token is no longer accepted", name)
-		must(t, os.RemoveAll(path))
+		require.NoError(t, os.RemoveAll(path))
 		write(t, path, []byte("ops operate "+opsToken+"\n"))
 		eventually.True(t, "the alarm to clear after: "+name, func() bool { return len(g.Alarms()) == 0 })
 	}
@@ -142,14 +142,8 @@ func testTokenReload(t *testing.T) {
 			assert.NotContains(t, text, secret, "a token was leaked")
 		}
 	}
-	if !strings.Contains(log.String(), "reload failed") || len(events()) < 4 {
-		t.Errorf("log %s\nevents %q", log, events())
-	}
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	require.NoError(t, err)
+	assert.Contains(t, log.String(), "reload failed")
+	assert.GreaterOrEqual(t, len(events()), 4, "events %q", events())
 }
 
 // handshake returns the serial number of the server's certificate.
@@ -186,16 +180,14 @@ func testCertificateReload(t *testing.T) {
 		require.NoError(t, err)
 		return s
 	}
-	s := servedSerial()
-	require.Equal(t, first.TLS.Leaf.SerialNumber.String(), s)
+	require.Equal(t, first.TLS.Leaf.SerialNumber.String(), servedSerial())
 	write(t, cfg.WebTLS.Cert, second.Cert) // the key is still the old one
 	eventually.True(t, "an alarm about the mismatched key", func() bool {
 		a := g.Alarms()
 		return len(a) == 1 && strings.Contains(a[0].Text, cfg.WebTLS.Key) &&
 			strings.Contains(a[0].Text, cfg.WebTLS.Cert)
 	})
-	s = servedSerial()
-	assert.Equal(t, first.TLS.Leaf.SerialNumber.String(), s, "a certificate is in use without its key")
+	assert.Equal(t, first.TLS.Leaf.SerialNumber.String(), servedSerial(), "a certificate is in use without its key")
 	write(t, cfg.WebTLS.Key, second.Key)
 	eventually.True(t, "the new certificate", func() bool {
 		return servedSerial() == second.TLS.Leaf.SerialNumber.String()
@@ -244,18 +236,18 @@ func testCertificateExpiryAlarms(t *testing.T) {
 		left, want := tc.left, tc.want
 		set(left)
 		a := g.Alarms()
-		require.Len(t, a, 1, "%v before", left)
-		assert.Equal(t, tc.code, a[0].Code, "%v before", left)
-		assert.Contains(t, a[0].Text, want, "%v before", left)
-		assert.Contains(t, a[0].Text, cfg.WebTLS.Cert, "%v before", left)
+		require.Len(t, a, 1, "%v before expiry", left)
+		assert.Equal(t, tc.code, a[0].Code, "%v before expiry", left)
+		assert.Contains(t, a[0].Text, want, "%v before expiry", left)
+		assert.Contains(t, a[0].Text, cfg.WebTLS.Cert, "%v before expiry", left)
 	}
 	eventually.True(t, "the expiry in the log", func() bool { return strings.Contains(log.String(), "has expired") })
 	reg := prometheus.NewPedanticRegistry()
-	must(t, reg.Register(g))
+	require.NoError(t, reg.Register(g))
 	families, err := reg.Gather()
 	require.NoError(t, err)
 	require.Len(t, families, 1)
-	assert.Less(t, families[0].GetMetric()[0].GetGauge().GetValue(), float64(0))
+	assert.Negative(t, families[0].GetMetric()[0].GetGauge().GetValue())
 	problems, err := promlint.NewWithMetricFamilies(families).Lint()
 	require.NoError(t, err)
 	assert.Empty(t, problems)
@@ -292,21 +284,22 @@ func TestInvalidFilesFailCheck(t *testing.T) {
 			c.CA = filepath.Join(dir, "none")
 		}, []string{"none", "no such file"}},
 		"open key": {good, func(c *config.ClusterTLS) {
-			must(t, os.Chmod(c.Key, 0o644))
+			require.NoError(t, os.Chmod(c.Key, 0o644))
 		}, []string{"key.pem", "chmod o="}},
 	} {
 		sub := filepath.Join(dir, name)
-		must(t, os.Mkdir(sub, 0o700))
+		require.NoError(t, os.Mkdir(sub, 0o700))
 		cfg := base()
 		cfg.ClusterTLS.Cert, cfg.ClusterTLS.Key, cfg.ClusterTLS.CA = ca.Write(sub, tc.cert)
 		if tc.edit != nil {
 			tc.edit(&cfg.ClusterTLS)
 		}
 		err := Check(cfg)
-		if (err == nil) != (tc.want == nil) {
-			t.Errorf("%s: %v", name, err)
+		if tc.want == nil {
+			assert.NoError(t, err, name)
 			continue
 		}
+		assert.Error(t, err, name)
 		for _, w := range tc.want {
 			assert.ErrorContains(t, err, w, name)
 		}
@@ -318,13 +311,12 @@ func TestHostMismatchIsNoted(t *testing.T) {
 	cfg := base()
 	cfg.WebTLS.Cert, cfg.WebTLS.Key, _ = ca.Write(t.TempDir(), ca.Issue(nil, "elsewhere"))
 	g, err := New(cfg, Options{Log: hclog.NewNullLogger()})
-	must(t, err)
-	if n := g.Notes(); len(n) != 1 || !strings.Contains(n[0], "elsewhere") && !strings.Contains(n[0], "127.0.0.1") {
-		t.Errorf("%q", n)
-	}
-	if g.WebAuth().Tokens != nil || g.REST() != nil {
-		t.Error("got tokens or a REST configuration although neither is configured")
-	}
+	require.NoError(t, err)
+	notes := g.Notes()
+	require.Len(t, notes, 1)
+	assert.Regexp(t, `elsewhere|127\.0\.0\.1`, notes[0])
+	assert.Nil(t, g.WebAuth().Tokens)
+	assert.Nil(t, g.REST())
 }
 
 // A certificate that is installed before its validity starts is loaded once it does, without another file change.
@@ -346,14 +338,13 @@ func testFutureCertificateIsLoadedOnceValid(t *testing.T) {
 	eventually.True(t, "the alarm", func() bool {
 		return len(g.Alarms()) == 1 && strings.Contains(g.Alarms()[0].Text, "this machine's clock")
 	})
-	assert.Zero(t, g.web.get().cert.Leaf.SerialNumber.Cmp(first.TLS.Leaf.SerialNumber),
+	assert.Equal(t, first.TLS.Leaf.SerialNumber.String(), g.web.get().cert.Leaf.SerialNumber.String(),
 		"the certificate is in use before it is valid")
 	late.Store(int64(3 * time.Hour))
 	eventually.True(t, "the new certificate", func() bool {
 		return g.web.get().cert.Leaf.SerialNumber.Cmp(later.TLS.Leaf.SerialNumber) == 0
 	})
 	eventually.True(t, "the alarm to clear", func() bool { return len(g.Alarms()) == 0 })
-	if n := strings.Count(log.String(), "reload failed"); n != 1 || len(events()) > 2 {
-		t.Errorf("%d log lines, events %q", n, events())
-	}
+	assert.Equal(t, 1, strings.Count(log.String(), "reload failed"), "failed reloads in:\n%s", log)
+	assert.LessOrEqual(t, len(events()), 2, "events %q", events())
 }

@@ -41,7 +41,7 @@ func edited(s config.SSL, edit func(*config.SSL)) config.SSL {
 func rpcAuth(t *testing.T, s config.SSL) sparkauth.Config {
 	t.Helper()
 	auth, err := SparkAuth(config.SparkSecurity{RPCSSL: s})
-	must(t, err)
+	require.NoError(t, err)
 	return auth
 }
 
@@ -81,7 +81,7 @@ func TestRPCTrustsAsSparkDoes(t *testing.T) {
 		"not in the key store that is used as both": {stores("self.p12", "self.p12"), signed, false},
 	} {
 		_, err := connect(t, rpcAuth(t, c.client).ClientTLS, rpcAuth(t, c.server).ServerTLS)
-		assert.Equal(t, c.trusted, err == nil, "%s: error %v", name, err)
+		assert.Equal(t, c.trusted, err == nil, "%s: whether the server is trusted: %v", name, err)
 	}
 }
 
@@ -103,8 +103,10 @@ func TestProtocolAndAlgorithms(t *testing.T) {
 		limited := rpcAuth(t, s)
 		for _, pair := range [][2]sparkauth.Config{{limited, anything}, {anything, limited}} {
 			got, err := connect(t, pair[0].ClientTLS, pair[1].ServerTLS)
-			if err != nil || got.Version != c.want || c.suite != 0 && got.CipherSuite != c.suite {
-				t.Errorf("%+v: version %x, suite %x, error %v", c, got.Version, got.CipherSuite, err)
+			require.NoError(t, err, "%+v", c)
+			assert.Equal(t, c.want, got.Version, "%+v", c)
+			if c.suite != 0 {
+				assert.Equal(t, c.suite, got.CipherSuite, "%+v", c)
 			}
 		}
 	}
@@ -163,13 +165,13 @@ func TestRPCKeyStoreIsReloadedAndItsExpiryReported(t *testing.T) {
 	cfg.Security.RPCSSL.KeyStore = path
 	write(t, path, fixture(t, "self.p12"))
 	g, err := New(cfg, Options{Log: hclog.NewNullLogger(), Now: func() time.Time { return now }})
-	must(t, err)
+	require.NoError(t, err)
 	auth := g.SparkAuth()
 	write(t, path, fixture(t, "key.jks"))
 	g.reload()
 	g.reload() // a change must be seen twice
 	state, err := connect(t, auth.ClientTLS, auth.ServerTLS)
-	must(t, err)
+	require.NoError(t, err)
 	chain := state.PeerCertificates
 	require.Len(t, chain, 2)
 	require.Equal(t, "other.example", chain[0].Subject.CommonName)
@@ -189,8 +191,12 @@ func FuzzKeyStores(f *testing.F) {
 	f.Fuzz(func(t *testing.T, data []byte) {
 		check := func(s config.SSL, contents ...[]byte) {
 			cert, chain, trusted, err := parseSSL(s, contents)
-			if err == nil && (cert.PrivateKey == nil || len(chain) == 0 || s.TrustStore != "" && len(trusted) == 0) {
-				t.Errorf("accepted with %d certificates, %d trusted", len(chain), len(trusted))
+			if err == nil {
+				assert.NotNil(t, cert.PrivateKey)
+				assert.NotEmpty(t, chain)
+				if s.TrustStore != "" {
+					assert.NotEmpty(t, trusted)
+				}
 			}
 		}
 		check(stores("key", ""), data)

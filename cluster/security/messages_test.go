@@ -4,6 +4,7 @@ import (
 	"crypto/x509"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -71,13 +72,10 @@ func TestMessagesNameFileAndReason(t *testing.T) {
 		cfg.AdvertiseHost, cfg.Port = "127.33.1.1", 7077
 		cfg.ClusterTLS.TLSFiles = config.TLSFiles{Cert: c.cert, Key: c.key, CA: c.ca}
 		err := Check(cfg)
-		if err == nil {
-			t.Errorf("%s: accepted", name)
-			continue
-		}
+		require.Error(t, err, name)
 		text := err.Error()
 		assert.Regexp(t, `^load cluster certificate: `, text, name)
-		assert.Equal(t, 1, strings.Count(text, c.names), name)
+		assert.Equal(t, 1, strings.Count(text, c.names), "%s: occurrences of %q in %q", name, c.names, text)
 		assert.Contains(t, text, c.why, name)
 		assert.NotContains(t, text, "\n", name)
 	}
@@ -88,9 +86,7 @@ func TestMessagesNameFileAndReason(t *testing.T) {
 		"two words":      {put("words", 0o600, []byte("two words\n")), "NAME ROLE TOKEN"},
 	} {
 		err := Check(config.Config{AdminTokenFile: c.path})
-		if err == nil || !strings.HasPrefix(err.Error(), "load admin token file: "+c.path+": ") ||
-			!strings.Contains(err.Error(), c.why) {
-			t.Errorf("token file %s: %v", name, err)
-		}
+		require.ErrorContains(t, err, c.why, name)
+		assert.Regexp(t, "^load admin token file: "+regexp.QuoteMeta(c.path)+": ", err.Error(), name)
 	}
 }

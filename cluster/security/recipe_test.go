@@ -22,7 +22,7 @@ func TestDocumentedCertificates(t *testing.T) {
 	_, rest, found := strings.Cut(string(doc), "<!-- certificates -->\n```bash\n")
 	script, _, ended := strings.Cut(rest, "\n```\n")
 	require.True(t, found, "security.md has no certificates block")
-	require.True(t, ended, "security.md has no certificates block")
+	require.True(t, ended, "the certificates block of security.md does not end")
 	dir := t.TempDir()
 	cmd := exec.Command("bash", "-e", "-c", script)
 	cmd.Dir = dir

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/transport/certtest"
@@ -33,7 +34,7 @@ func testRenewedCAIsAccepted(t *testing.T) {
 		g, _, _ := startCredentials(t, cfg, nil)
 		write(t, cfg.ClusterTLS.CA, file)
 		cas, err := parseCAs(file)
-		must(t, err)
+		require.NoError(t, err)
 		eventually.True(t, name+" to be loaded, with the expiry of the leaf", func() bool {
 			m := g.cluster.get()
 			return m.pool.Equal(poolOf(cas)) && m.notAfter.Equal(mine.TLS.Leaf.NotAfter)
@@ -45,13 +46,15 @@ func testRenewedCAIsAccepted(t *testing.T) {
 // A named pipe in place of a file does not block startup. It is reported like any other invalid file.
 func TestNamedPipeDoesNotBlock(t *testing.T) {
 	pipe := filepath.Join(t.TempDir(), "pipe")
-	must(t, syscall.Mkfifo(pipe, 0o600))
+	require.NoError(t, syscall.Mkfifo(pipe, 0o600))
 	for name, edit := range map[string]func() error{
 		"token file":  func() error { c := base(); c.AdminTokenFile = pipe; return Check(c) },
 		"certificate": func() error { c := base(); c.WebTLS.Cert, c.WebTLS.Key = pipe, pipe; return Check(c) },
 		"open writer": func() error {
 			w, err := os.OpenFile(pipe, os.O_RDWR, 0)
-			must(t, err)
+			if !assert.NoError(t, err) {
+				return err
+			}
 			defer w.Close()
 			c := base()
 			c.AdminTokenFile = pipe
@@ -80,8 +83,8 @@ func testNamedPipeDoesNotBlockReloads(t *testing.T) {
 	cfg.WebTLS.Cert, cfg.WebTLS.Key, _ = ca.Write(dir, ca.Issue(nil, "127.0.0.1"))
 	write(t, cfg.AdminTokenFile, []byte("single-0123456789\n"))
 	g, _, _ := startCredentials(t, cfg, nil)
-	must(t, os.Remove(cfg.AdminTokenFile))
-	must(t, syscall.Mkfifo(cfg.AdminTokenFile, 0o600))
+	require.NoError(t, os.Remove(cfg.AdminTokenFile))
+	require.NoError(t, syscall.Mkfifo(cfg.AdminTokenFile, 0o600))
 	eventually.True(t, "an alarm about the pipe", func() bool {
 		return len(g.Alarms()) == 1 && strings.Contains(g.Alarms()[0].Text, cfg.AdminTokenFile)
 	})

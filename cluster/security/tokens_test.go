@@ -5,13 +5,13 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"strings"
 	"testing"
 	"testing/synctest"
 	"time"
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/transport/web/webauth"
@@ -51,8 +51,11 @@ func TestReloadNeverChangesWhoMayRead(t *testing.T) {
 			restarted, _, _ := startCredentials(t, cfg, nil)
 			assert.Equal(t, c.open, outsiderMayRead(running), "%+v", c)
 			assert.Equal(t, c.openAtNextStart, outsiderMayRead(restarted), "%+v", c)
-			assert.Equal(t, c.open != c.openAtNextStart, strings.Contains(log.String(), "--web-reads"),
-				"%+v: log %s", c, log)
+			if c.open == c.openAtNextStart {
+				assert.NotContains(t, log.String(), "--web-reads", "%+v", c)
+			} else {
+				assert.Contains(t, log.String(), "--web-reads", "%+v", c)
+			}
 		})
 	}
 }
@@ -67,16 +70,18 @@ func TestRemovingTokensOpensNothing(t *testing.T) {
 			write(t, cfg.AdminTokenFile, []byte(operatorLine+readerLine))
 			opts := Options{Log: hclog.NewNullLogger()}
 			running, err := newCredentials(cfg, opts, worker)
-			must(t, err)
+			require.NoError(t, err)
 			write(t, cfg.AdminTokenFile, []byte(left))
 			if left == deleted {
-				must(t, os.Remove(cfg.AdminTokenFile))
+				require.NoError(t, os.Remove(cfg.AdminTokenFile))
 			}
 			running.reload()
 			running.reload() // a change must be seen twice
 			restarted, err := newCredentials(cfg, opts, worker)
-			if outsiderMayRead(running) || err == nil && outsiderMayRead(restarted) {
-				t.Errorf("worker %t: reading is open with %q", worker, left)
+			assert.False(t, outsiderMayRead(running), "worker %t: reading is open with %q", worker, left)
+			if err == nil {
+				assert.False(t, outsiderMayRead(restarted),
+					"worker %t: reading is open after a restart with %q", worker, left)
 			}
 		}
 	}

@@ -25,9 +25,9 @@ func TestPeerTLS(t *testing.T) {
 		Enabled: true, KeyStore: "testdata/self.p12", KeyStorePassword: "storepass", KeyPassword: "storepass",
 	}
 	g, err := New(cfg, Options{Log: hclog.NewNullLogger()})
-	must(t, err)
-	assert.NotNil(t, g.Web(), "the key store is not used")
-	assert.True(t, g.WebAddress().SecondPort, "the key store is not used")
+	require.NoError(t, err)
+	require.NotNil(t, g.Web(), "the key store is not used")
+	assert.True(t, g.WebAddress().SecondPort, "HTTPS is not on a second port")
 	assert.Len(t, g.PeerTLS("worker").Certificates, 1)
 	for name, c := range map[string]struct {
 		cert *x509.Certificate
@@ -39,7 +39,7 @@ func TestPeerTLS(t *testing.T) {
 		"one key store on all machines": {g.web.get().cert.Leaf, true},
 	} {
 		err := g.PeerTLS("worker").VerifyConnection(tls.ConnectionState{PeerCertificates: []*x509.Certificate{c.cert}})
-		assert.Equal(t, c.ok, err == nil, "%s: %v", name, err)
+		assert.Equal(t, c.ok, err == nil, "%s: whether it is accepted: %v", name, err)
 	}
 }
 
@@ -49,24 +49,25 @@ func TestPageTokensWithoutSecret(t *testing.T) {
 	opts, path := Options{Log: hclog.NewNullLogger()}, filepath.Join(t.TempDir(), "tokens")
 	write(t, path, []byte("ops operate operator-0123456789\n"+viewer))
 	master, err := New(config.Config{AdminTokenFile: path}, opts)
-	must(t, err)
+	require.NoError(t, err)
 	r := httptest.NewRequest("GET", "/", nil)
 	for file, want := range map[string]bool{viewer: true, "another-0123456789": false} {
 		write(t, path, []byte(file))
 		worker, err := NewForWorker(&config.Worker{TokenFile: path, WebUIHost: "0.0.0.0"}, opts)
-		must(t, err)
+		require.NoError(t, err)
 		cfg := worker.WebAuth()
 		cfg.Audience = "w:8081"
 		issued := time.Now()
-		must(t, master.AddPageTokens(r.Header, "w:8081"))
+		require.NoError(t, master.AddPageTokens(r.Header, "w:8081"))
 		auth := webauth.New(cfg, opts.Log, func() time.Time { return issued })
-		assert.Equal(t, want, auth.MayRead(auth.Identify(httptest.NewRecorder(), r)), "%q: may read: %t", file, !want)
+		assert.Equal(t, want, auth.MayRead(auth.Identify(httptest.NewRecorder(), r)),
+			"whether the client may read with %q", file)
 	}
 }
 
 func TestOpenWorkerPagesAreNoted(t *testing.T) {
 	g, err := NewForWorker(&config.Worker{WebUIHost: "0.0.0.0", WebUIPort: 8081}, Options{Log: hclog.NewNullLogger()})
-	must(t, err)
+	require.NoError(t, err)
 	notes := g.Notes()
 	require.Len(t, notes, 1, "notes")
 	assert.Contains(t, notes[0], "0.0.0.0:8081: any client can read the logs")
@@ -80,7 +81,7 @@ func TestLogMaskConfirmsNoPartOfAToken(t *testing.T) {
 	cfg.Security.Secret = shared
 	write(t, cfg.AdminTokenFile, []byte(token))
 	creds, err := New(cfg, Options{Log: hclog.NewNullLogger()})
-	must(t, err)
+	require.NoError(t, err)
 	mask := creds.LogMask(cfg.Redactor())()
 	for text, want := range map[string]string{
 		"a " + token + " b": "a ******************** b",

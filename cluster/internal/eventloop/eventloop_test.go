@@ -105,7 +105,7 @@ func TestStopRejectsMessagesAndRunsEvents(t *testing.T) {
 		l.Submit(Message{}) // Reject is optional.
 		l.Post(func() { t.Error("event ran after stop") })
 		synctest.Wait()
-		require.True(t, ran, "queued event ran, rejected")
+		require.True(t, ran, "the queued event did not run")
 		assert.EqualValues(t, 6, rejected.Load())
 	})
 }
@@ -121,8 +121,8 @@ func TestCall(t *testing.T) {
 		ctx, stop := context.WithCancel(t.Context())
 		go l.Run(ctx, &machine{})
 		got, err := Call(t.Context(), l, answer)
+		require.NoError(t, err)
 		assert.Equal(t, 42, got, "Call")
-		assert.NoError(t, err)
 		stop()
 		<-l.Done()
 		_, err = Call(t.Context(), l, answer)

@@ -22,10 +22,10 @@ func TestTimersRunByDeadlineThenCreationOrder(t *testing.T) {
 	q.Run(base)
 	require.Empty(t, ran, "ran too early")
 	q.Run(base.Add(2 * time.Second))
-	assert.Equal(t, []string{"a", "b", "added meanwhile", "c"}, ran, "ran")
-	if at, ok := q.Next(); !ok || !at.Equal(base.Add(3*time.Second)) {
-		t.Errorf("Next() = %v, %t", at, ok)
-	}
+	assert.Equal(t, []string{"a", "b", "added meanwhile", "c"}, ran)
+	at, ok := q.Next()
+	require.True(t, ok, "no timer is next")
+	assert.WithinDuration(t, base.Add(3*time.Second), at, 0)
 }
 
 func TestShiftPostponesTimers(t *testing.T) {
@@ -52,7 +52,7 @@ func TestStoppedAndClearedTimersNeverRun(t *testing.T) {
 	assert.Equal(t, 1, q.Held())
 	at, ok := q.Next()
 	require.False(t, ok, "a stopped timer is next, at %v", at)
-	assert.Zero(t, q.Held(), "a stopped timer is next, at %v", at)
+	assert.Zero(t, q.Held())
 	q.Add(base, func() { t.Error("a cleared timer ran") })
 	q.Clear()
 	q.Run(base.Add(time.Hour))

@@ -15,12 +15,12 @@ func TestSplit(t *testing.T) {
 		`'a\b'`: `a\b`, "-Da=1\n\t-Db=2": "-Da=1|-Db=2", "a\vb\u2003c\u00a0d": "a|b|c\u00a0d",
 	} {
 		got, err := Split(in)
-		require.NoError(t, err, "%q: %q", in, got)
-		assert.Equal(t, want, strings.Join(got, "|"), "%q: %q", in, got)
+		require.NoError(t, err, "Split(%q)", in)
+		assert.Equal(t, want, strings.Join(got, "|"), "Split(%q)", in)
 	}
 	for _, in := range []string{`"-Da`, `'x`, `x\`} {
 		_, err := Split(in)
-		assert.ErrorIs(t, err, ErrOpen, "%q was accepted", in)
+		assert.ErrorIs(t, err, ErrOpen, "Split(%q)", in)
 	}
 }
 
@@ -48,7 +48,7 @@ func FuzzSplit(f *testing.F) {
 			return
 		}
 		again, err := Split(quote(line) + " " + quote(line))
-		require.NoError(t, err, "%q became", line)
-		assert.Equal(t, []string{line, line}, again, "%q became", line)
+		require.NoError(t, err, "line %q", line)
+		assert.Equal(t, []string{line, line}, again)
 	})
 }

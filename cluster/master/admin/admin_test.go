@@ -171,12 +171,12 @@ func TestAlarmsAndStallAffectHealth(t *testing.T) {
 		{Code: adminapi.AlarmBackupFailed, Text: "backup"},
 	}
 	h := adminapi.HealthOf(b.Brief())
-	assert.True(t, h.Ready, "with alarms only: h.Ready")
+	assert.True(t, h.Ready, "with alarms only: Ready")
 	assert.Equal(t, want, h.Alarms)
 	n.status.Stalled = true
 	for name, st := range map[string]adminapi.Status{"Brief": b.Brief(), "Status": b.Status()} {
 		h := adminapi.HealthOf(st)
-		assert.False(t, h.Ready, "%s while stalled: h.Ready", name)
+		assert.False(t, h.Ready, "%s while stalled: Ready", name)
 		assert.Equal(t, "stall", h.Reason, "%s while stalled", name)
 		assert.Equal(t, want, h.Alarms, "%s while stalled", name)
 	}
@@ -188,7 +188,7 @@ func TestFencedMasterIsNotReady(t *testing.T) {
 	b := newBackend(n, leader.Status{})
 	b.cfg.Alive = func() bool { return false }
 	h := adminapi.HealthOf(b.Brief())
-	assert.False(t, h.Ready, "health: h.Ready")
+	assert.False(t, h.Ready, "a fenced master is ready")
 	assert.Contains(t, h.Reason, "restored without this master")
 }
 
@@ -200,8 +200,7 @@ func TestRolesMatchNode(t *testing.T) {
 	} {
 		n := newNode()
 		n.status.Role = role
-		got := newBackend(n, leader.Status{}).Brief().Role
-		assert.Equal(t, want, got, "role %s is shown as %q", role, got)
+		assert.Equal(t, want, newBackend(n, leader.Status{}).Brief().Role, "role %s", role)
 	}
 }
 
@@ -216,16 +215,13 @@ func TestLeaderStatus(t *testing.T) {
 		{Kind: "worker", ID: "dead", Dead: true, Deadline: time.UnixMilli(9000)},
 	}}).Status()
 	assert.Equal(t, adminapi.StateAlive, st.State)
-	assert.True(t, st.LeaseValid, "st.LeaseValid")
+	assert.True(t, st.LeaseValid, "LeaseValid")
 	assert.EqualValues(t, 7, st.Term)
 	assert.EqualValues(t, 100, st.CommitIndex)
 	assert.EqualValues(t, 99, st.AppliedIndex)
 	assert.EqualValues(t, 1000, st.NowMillis)
 	assert.Equal(t, "spark://a:7077", st.URL)
-	if diff := cmp.Diff(&adminapi.Leader{NodeID: "n1", Address: "a:7077", WebURL: "http://a:8080"},
-		st.Leader); diff != "" {
-		t.Error(diff)
-	}
+	assert.Equal(t, &adminapi.Leader{NodeID: "n1", Address: "a:7077", WebURL: "http://a:8080"}, st.Leader)
 	want := adminapi.Quorum{Voters: 3, Needed: 2, Reachable: 2, Writable: 2, Tolerance: 0, Peers: []adminapi.Peer{
 		{
 			NodeID: "n1", Address: "a:7077", WebURL: "http://a:8080", Self: true, Member: true, Voter: true,
@@ -249,11 +245,9 @@ func TestLeaderStatus(t *testing.T) {
 	assert.Len(t, st.Takeover.Awaited, 2)
 	assert.EqualValues(t, 910, st.Takeover.StartedMillis)
 	assert.EqualValues(t, 7, st.Takeover.Term)
-	if diff := cmp.Diff([]adminapi.LeaderChange{{
+	assert.Equal(t, []adminapi.LeaderChange{{
 		Term: 7, Index: 1, NodeID: "n2", Address: "b:7077", TimeMillis: 900, Reason: "first",
-	}}, st.LeaderChanges); diff != "" {
-		t.Error(diff)
-	}
+	}}, st.LeaderChanges)
 }
 
 // A voter that cannot write its log is reachable but acknowledges nothing, so the quorum must not depend on it.
@@ -272,8 +266,7 @@ func TestUnwritableVoterReducesTolerance(t *testing.T) {
 	assert.Equal(t, 2, q.Writable)
 	assert.Zero(t, q.Tolerance)
 	assert.Contains(t, q.Text(), "tolerance left 0; cannot write: b:7077")
-	_, err := b.RemovePeer(t.Context(),
-		adminapi.RemovePeerRequest{Peer: "n3"})
+	_, err := b.RemovePeer(t.Context(), adminapi.RemovePeerRequest{Peer: "n3"})
 	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "removing a voter that the quorum needs: %v", err)
 	n.set(func(s *node.Status) {
 		for i := range s.Peers {
@@ -289,7 +282,7 @@ func TestStandbyStatus(t *testing.T) {
 	n := newNode()
 	n.lease = false
 	st := newBackend(n, leader.Status{}).Status()
-	assert.False(t, st.LeaseValid, "a leader without a lease is ALIVE: st.LeaseValid")
+	assert.False(t, st.LeaseValid, "a leader without a lease reports one")
 	assert.Equal(t, adminapi.StateStandby, st.State)
 	assert.Equal(t, adminapi.RoleLeader, st.Role)
 	assert.Nil(t, st.Takeover)
@@ -299,17 +292,18 @@ func TestStandbyStatus(t *testing.T) {
 	n.lease = true // must not matter on a follower
 	st = newBackend(n, leader.Status{Awaited: []leader.Awaited{{Kind: "worker"}}}).Status()
 	assert.Equal(t, adminapi.StateStandby, st.State, "a follower")
-	assert.False(t, st.LeaseValid, "a follower: st.LeaseValid")
+	assert.False(t, st.LeaseValid, "a follower reports a lease")
 	assert.Nil(t, st.Takeover)
 	assert.Equal(t, "a:7077", st.Leader.Address)
 	for _, p := range st.Quorum.Peers {
 		assert.EqualValues(t, adminapi.Unknown, p.Lag, "follower reports a lag for %s", p.Address)
-		if p.Address == "a:7077" && (p.Role != adminapi.RoleLeader || p.LastContactMillis != adminapi.Unknown) {
-			t.Errorf("the leader as seen by a follower: %+v", p)
+		if p.Address == "a:7077" {
+			assert.Equal(t, adminapi.RoleLeader, p.Role)
+			assert.EqualValues(t, adminapi.Unknown, p.LastContactMillis)
 		}
 	}
 	n.set(following(""))
-	assert.Nil(t, newBackend(n, leader.Status{}).Status().Leader, "Leader")
+	assert.Nil(t, newBackend(n, leader.Status{}).Status().Leader)
 }
 
 // populate registers a worker, a running application with one executor, and a failed application.
@@ -427,8 +421,7 @@ func TestTransfer(t *testing.T) {
 		if c.change != nil {
 			n.set(c.change)
 		}
-		_, err := newBackend(n, leader.Status{}).TransferLeadership(t.Context(),
-			adminapi.TransferRequest{To: c.to})
+		_, err := newBackend(n, leader.Status{}).TransferLeadership(t.Context(), adminapi.TransferRequest{To: c.to})
 		assert.Equal(t, c.want, adminapi.ErrorCode(err), "to %q: %v", c.to, err)
 	}
 	n := newNode()
@@ -436,20 +429,18 @@ func TestTransfer(t *testing.T) {
 	got, err := newBackend(n, leader.Status{}).TransferLeadership(t.Context(), adminapi.TransferRequest{To: "n2",
 		DryRun: true})
 	require.NoError(t, err)
-	assert.True(t, got.DryRun, "dry run: got.DryRun")
+	assert.True(t, got.DryRun, "dry run: DryRun")
 	assert.Equal(t, "n2", got.To.NodeID)
 	assert.EqualValues(t, 7, got.Term)
 	n.onTransfer = func(*fakeNode, string) error { return errors.New("the target is behind") }
-	_, err = newBackend(n, leader.Status{}).TransferLeadership(t.Context(),
-		adminapi.TransferRequest{})
+	_, err = newBackend(n, leader.Status{}).TransferLeadership(t.Context(), adminapi.TransferRequest{})
 	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err))
 	assert.ErrorContains(t, err, "behind")
 	ctx, cancel := context.WithTimeout(t.Context(), 20*time.Millisecond)
 	defer cancel()
 	n.onTransfer = func(*fakeNode, string) error { return nil } // steps down, but no new leader appears
-	_, err = newBackend(n, leader.Status{}).TransferLeadership(ctx,
-		adminapi.TransferRequest{})
-	assert.Equal(t, adminapi.CodeTimeout, adminapi.ErrorCode(err), "%v", err)
+	_, err = newBackend(n, leader.Status{}).TransferLeadership(ctx, adminapi.TransferRequest{})
+	assert.Equal(t, adminapi.CodeTimeout, adminapi.ErrorCode(err), "error: %v", err)
 }
 
 func TestMetrics(t *testing.T) {
@@ -497,7 +488,7 @@ raftmaster_info{address="a:7077",cluster_id="c1",node_id="n1",version="1.0"} 1
 `
 	got := gather(t, reg)
 	for _, line := range strings.Split(strings.TrimSpace(want), "\n") {
-		assert.Contains(t, got, "\n"+line+"\n", line)
+		assert.Contains(t, got, "\n"+line+"\n")
 	}
 	problems, err := promlint.New(strings.NewReader(got)).Lint()
 	require.NoError(t, err)
@@ -516,8 +507,7 @@ func TestDecodeErrorLabelsAreBounded(t *testing.T) {
 	}
 	got := gather(t, reg)
 	assert.Equal(t, maxReasons+1, strings.Count(got, "raftmaster_decode_errors_total{"),
-		"label values, want %d and %q", maxReasons, otherReason)
-	want := fmt.Sprintf("raftmaster_decode_errors_total{reason=\"other\"} %d\n",
-		1000-(maxReasons-2)+6)
+		"label values, including %q", otherReason)
+	want := fmt.Sprintf("raftmaster_decode_errors_total{reason=\"other\"} %d\n", 1000-(maxReasons-2)+6)
 	assert.Contains(t, got, want)
 }

@@ -201,9 +201,8 @@ func (c *largeConsole) get(path, etag string) *httptest.ResponseRecorder {
 	r.RemoteAddr = "127.0.0.1:1"
 	r.Header.Set("Accept-Encoding", "gzip")
 	r.Header.Set("If-None-Match", etag)
-	if c.handler.ServeHTTP(w, r); w.Code != http.StatusOK && w.Code != http.StatusNotModified {
-		c.tb.Errorf("%s: status %d", path, w.Code)
-	}
+	c.handler.ServeHTTP(w, r)
+	assert.Contains(c.tb, []int{http.StatusOK, http.StatusNotModified}, w.Code, "status of %s", path)
 	return w
 }
 

@@ -9,6 +9,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/leader"
 	"raftmaster/fsm"
@@ -119,11 +120,11 @@ func (s *scene) expect(id, limit, attention string, phrases ...string) adminapi.
 	assert.Equal(s.t, limit, why.Limit, why.Text)
 	assert.Equal(s.t, attention, why.Attention, why.Text)
 	for _, phrase := range phrases {
-		assert.Contains(s.t, why.Text+" "+why.Next, phrase, "%s. %s", why.Text, why.Next)
+		assert.Contains(s.t, why.Text+" "+why.Next, phrase)
 	}
 	want := adminapi.Wait{WhyWaiting: why.Text, QueuePosition: why.QueuePosition, Attention: why.Attention}
-	if got, listed := s.b.Explain()[id]; (listed || why.Waiting) && got != want {
-		s.t.Errorf("the lists show %+v, want %+v", got, want)
+	if got, listed := s.b.Explain()[id]; listed || why.Waiting {
+		assert.Equal(s.t, want, got, "what the lists show")
 	}
 	return why
 }
@@ -131,8 +132,8 @@ func (s *scene) expect(id, limit, attention string, phrases ...string) adminapi.
 func (s *scene) expectAlarm(want bool) {
 	s.t.Helper()
 	alarms := s.b.Brief().Alarms
-	assert.Equal(s.t, want, len(alarms) == 1 && alarms[0].Code == adminapi.AlarmDriversHoldCluster,
-		"alarms = %v", alarms)
+	raised := len(alarms) == 1 && alarms[0].Code == adminapi.AlarmDriversHoldCluster
+	assert.Equal(s.t, want, raised, "whether %s is the only alarm in %v", adminapi.AlarmDriversHoldCluster, alarms)
 }
 
 func TestRequestThatFitsNoWorkerGetsSettingsThatFit(t *testing.T) {
@@ -174,8 +175,8 @@ func TestHoldersAreNamedLargestFirst(t *testing.T) {
 	for _, h := range why.Holders {
 		ids = append(ids, h.ID)
 	}
-	assert.Equal(t, fmt.Sprint([]string{greedy, limited, driver}), fmt.Sprint(ids), "holders %v", ids)
-	assert.Equal(t, 2, why.QueuePosition, "holders %v", ids)
+	assert.Equal(t, []string{greedy, limited, driver}, ids, "holders")
+	assert.Equal(t, 2, why.QueuePosition)
 	s.expect(greedy, adminapi.LimitCores, "", "No action is needed")
 	s.expectAlarm(false)
 }
@@ -270,12 +271,12 @@ func TestExitingExecutorsAreDiagnosedAndLoggedOnce(t *testing.T) {
 			want := fmt.Sprintf("6 executors exited within %.0f s of starting, the last with exit code 52",
 				life.Seconds()+1)
 			why := s.expect(app, adminapi.LimitExiting, adminapi.AttentionFailing, want)
-			assert.Equal(t, "RUNNING", why.SubjectState)
+			require.Equal(t, "RUNNING", why.SubjectState)
 			assert.Equal(t, 5, why.Exits.Last.ID)
 			assert.NotEmpty(t, s.b.Explain()[app].Attention)
 			s.pass(time.Second)
-			assert.Equal(t, 1, strings.Count(s.log.String(), "[WARN]"), "%s", &s.log)
-			assert.Contains(t, s.log.String(), app, "%s", &s.log)
+			assert.Equal(t, 1, strings.Count(s.log.String(), "[WARN]"), "warnings in:\n%s", &s.log)
+			assert.Contains(t, s.log.String(), app)
 			s.pass(life + 2*time.Minute)
 			s.expect(app, adminapi.LimitMaxCores, "") // the replacements have survived
 		})
@@ -303,7 +304,7 @@ func TestOrdinaryExitsAreNotASeries(t *testing.T) {
 			s.exit(app, life, status)
 		}
 		s.expect(app, adminapi.LimitMaxCores, "")
-		assert.LessOrEqual(t, s.log.Len(), 0, "exit status %d: %s", status, &s.log)
+		assert.Empty(t, s.log.String(), "log after exit status %d", status)
 	}
 }
 

@@ -3,7 +3,6 @@ package admin
 import (
 	"bytes"
 	"context"
-	"errors"
 	"os"
 	"path/filepath"
 	"slices"
@@ -88,7 +87,8 @@ func TestJournalSkipsDamagedLines(t *testing.T) {
 	j.flush()
 	data, err := os.ReadFile(j.path)
 	data = bytes.Replace(data[:len(data)-9], []byte(`"seq":200`), []byte("\x00\x00"), 1)
-	require.NoError(t, errors.Join(err, os.WriteFile(j.path, data, 0o600)))
+	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(j.path, data, 0o600))
 	j = openJournal(dir)
 	wantSeqs(t, j, 100, 300)
 	j.addSeqs(100, 200, 300, 400) // the replay of the log
@@ -110,16 +110,16 @@ func TestFloodKeepsActionsAndSize(t *testing.T) {
 		}
 	}
 	events := j.All()
-	assert.Equal(t, "ops", events[0].Actor)
 	require.GreaterOrEqual(t, len(events), maxEvents)
+	assert.Equal(t, "ops", events[0].Actor)
 	assert.LessOrEqual(t, len(events), maxEvents+maxOldEvents)
 	files, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	require.Len(t, files, 2)
 	for _, f := range files {
 		info, err := f.Info()
-		require.NoError(t, err, "%s: %+v", f.Name(), info)
-		assert.LessOrEqual(t, info.Size(), int64(maxJournalBytes*11/10), "%s: %+v", f.Name(), info)
+		require.NoError(t, err)
+		assert.LessOrEqual(t, info.Size(), int64(maxJournalBytes*11/10), "size of %s", f.Name())
 	}
 }
 
@@ -168,8 +168,8 @@ func TestFailuresOutlastRoutineEvents(t *testing.T) {
 	}
 	j.flush()
 	for name, j := range map[string]*Journal{"in memory": j, "after a restart": openJournal(dir)} {
-		if events := j.All(); !events[0].Failure || events[1].Failure {
-			t.Errorf("%s, the first events have the numbers %d and %d", name, events[0].Seq, events[1].Seq)
-		}
+		events := j.All()
+		assert.True(t, events[0].Failure, "%s: the first event is not a failure: %+v", name, events[0])
+		assert.False(t, events[1].Failure, "%s: the second event is a failure: %+v", name, events[1])
 	}
 }

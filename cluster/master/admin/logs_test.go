@@ -63,7 +63,7 @@ func TestCrashLoopSelectsFailedExecutorAndKillEndsWarnings(t *testing.T) {
 		// The worker has no web UI, so only the choice is of interest.
 		log, _, _ := s.b.FindLog(adminapi.LogQuery{App: app})
 		assert.Equal(t, "1", log.ExecutorID)
-		assert.True(t, log.Ended, "log.Ended")
+		assert.True(t, log.Ended, "Ended")
 	}
 	expect()
 	s.n.apply(t, fsm.FinishApplication{Meta: s.meta(), AppID: app, State: fsm.AppKilled})
@@ -71,5 +71,5 @@ func TestCrashLoopSelectsFailedExecutorAndKillEndsWarnings(t *testing.T) {
 	s.log.Reset()
 	s.warned = nil
 	s.pass(time.Second)
-	assert.LessOrEqual(t, s.log.Len(), 0, "warning about a killed application: %s", s.log.String())
+	assert.Empty(t, s.log.String(), "warning about a killed application")
 }

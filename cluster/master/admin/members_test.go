@@ -65,9 +65,9 @@ func testAddPeerPromotesAfterCatchUp(t *testing.T) {
 		DryRun: true,
 	}
 	got, err := b.AddPeer(t.Context(), req)
-	if diff := cmp.Diff(want, got); err != nil || diff != "" || len(*calls) != 0 {
-		t.Fatalf("dry run: %v, calls %v:\n%s", err, *calls, diff)
-	}
+	require.NoError(t, err)
+	require.Equal(t, want, got, "dry run")
+	require.Empty(t, *calls, "calls of a dry run")
 	// The new master responds after a while, far behind at first.
 	go func() {
 		for _, lastIndex := range []uint64{0, 1, 101} {
@@ -87,12 +87,9 @@ func testAddPeerPromotesAfterCatchUp(t *testing.T) {
 	}()
 	req.DryRun, want.DryRun, want.Reachable = false, false, true
 	got, err = b.AddPeer(t.Context(), req)
-	if diff := cmp.Diff(want, got); err != nil || diff != "" {
-		t.Errorf("%v:\n%s", err, diff)
-	}
-	if diff := cmp.Diff([]string{"add n4 d:7077 false", "add n4 d:7077 true"}, *calls); diff != "" {
-		t.Error(diff)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, want, got)
+	assert.Equal(t, []string{"add n4 d:7077 false", "add n4 d:7077 true"}, *calls)
 }
 
 func TestAddPeerTimeoutLeavesNonVoter(t *testing.T) {
@@ -102,11 +99,8 @@ func TestAddPeerTimeoutLeavesNonVoter(t *testing.T) {
 	assert.Equal(t, adminapi.CodeTimeout, adminapi.ErrorCode(err))
 	assert.ErrorContains(t, err, "raftctl peers promote n4")
 	assert.ErrorContains(t, err, "unreachable")
-	if diff := cmp.Diff([]string{"add n4 d:7077 false"}, *calls); diff != "" {
-		t.Error(diff)
-	}
-	_, err = b.PromotePeer(t.Context(),
-		adminapi.PromotePeerRequest{Peer: "n4"})
+	assert.Equal(t, []string{"add n4 d:7077 false"}, *calls)
+	_, err = b.PromotePeer(t.Context(), adminapi.PromotePeerRequest{Peer: "n4"})
 	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "promoting an unreachable member: %v", err)
 }
 
@@ -156,22 +150,20 @@ func TestReplaceLostPeer(t *testing.T) {
 		s.Peers = append(s.Peers, node.Peer{NodeID: "n9", Address: "c:7077", Connected: true, LastContact: -1})
 	}
 	_, b, _ := newMembershipFixture(t, lost)
-	_, err := b.AddPeer(t.Context(), adminapi.AddPeerRequest{NodeID: "n9", Address: "c:7077",
-		Voter: true})
+	_, err := b.AddPeer(t.Context(), adminapi.AddPeerRequest{NodeID: "n9", Address: "c:7077", Voter: true})
 	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "adding before the old member is removed: %v", err)
 	// The address selects the member, not the new master.
 	got, err := b.RemovePeer(t.Context(), adminapi.RemovePeerRequest{Peer: "c:7077"})
 	want := adminapi.PeerChange{
 		NodeID: "n3", Address: "c:7077", Voter: true, Before: adminapi.NewVotes(3, 2), After: adminapi.NewVotes(2, 2),
 	}
-	if diff := cmp.Diff(want, got); err != nil || diff != "" {
-		t.Errorf("%v:\n%s", err, diff)
-	}
+	require.NoError(t, err)
+	assert.Equal(t, want, got)
 	_, b, calls := newMembershipFixture(t, func(s *node.Status) { lost(s); s.Peers = s.Peers[1:] })
 	got, err = b.AddPeer(t.Context(), adminapi.AddPeerRequest{NodeID: "n9", Address: "c:7077"})
 	require.NoError(t, err)
-	assert.False(t, got.Voter, "got.Voter")
-	assert.True(t, got.Reachable, "got.Reachable")
+	assert.False(t, got.Voter, "Voter")
+	assert.True(t, got.Reachable, "Reachable")
 	assert.Equal(t, adminapi.NewVotes(2, 2), got.After)
 	assert.Len(t, *calls, 1)
 }
@@ -209,12 +201,14 @@ func TestRemovePeer(t *testing.T) {
 		_, b, calls := newMembershipFixture(t, c.change)
 		for _, dry := range []bool{true, false} {
 			_, err := b.RemovePeer(t.Context(), adminapi.RemovePeerRequest{Peer: c.peer, Force: c.force, DryRun: dry})
-			if (err != nil || c.code != "") &&
-				(adminapi.ErrorCode(err) != c.code || !strings.Contains(err.Error(), c.text)) {
-				t.Errorf("%s, dry %v: %v, want %s %q", c.name, dry, err, c.code, c.text)
+			if c.code == "" {
+				assert.NoError(t, err, "%s, dry run %t", c.name, dry)
+			} else {
+				assert.Equal(t, c.code, adminapi.ErrorCode(err), "%s, dry run %t", c.name, dry)
+				assert.ErrorContains(t, err, c.text, "%s, dry run %t", c.name, dry)
 			}
-			if dry && len(*calls) != 0 {
-				t.Errorf("%s: dry run made calls %v", c.name, *calls)
+			if dry {
+				assert.Empty(t, *calls, "%s: calls of a dry run", c.name)
 			}
 		}
 		assert.Equal(t, c.did, strings.Join(*calls, ";"), "%s: calls", c.name)
@@ -226,7 +220,7 @@ func TestDryRunAgreesWithChange(t *testing.T) {
 	const self, other = "127.0.0.1:1", "127.0.0.1:2"
 	n, err := node.Start(node.Config{
 		Cluster: []string{self}, Self: self, DataDir: t.TempDir(), Logger: hclog.NewNullLogger(),
-		FailoverTimeout: time.Second, Fatal: func(err error) { t.Error(err) },
+		FailoverTimeout: time.Second, Fatal: func(err error) { t.Errorf("the node halted: %v", err) },
 	}, node.Hooks{
 		Applied: func([]fsm.Applied) {}, ProposeFailed: func(fsm.Command, error) {}, Restored: func(fsm.View) {},
 		Elected: func(uint64) {}, Deposed: func(uint64) {},
@@ -269,8 +263,9 @@ func TestDryRunAgreesWithChange(t *testing.T) {
 		}
 		done, err := step.change(false)
 		planned.DryRun = false
-		assert.Equal(t, done, planned, "%s, %v, %v", step.name, dryErr, err)
-		assert.Equal(t, adminapi.ErrorCode(err), adminapi.ErrorCode(dryErr), "%s, %v, %v", step.name, dryErr, err)
+		assert.Equal(t, done, planned, "%s: result of the dry run", step.name)
+		assert.Equal(t, adminapi.ErrorCode(err), adminapi.ErrorCode(dryErr),
+			"%s: error of the dry run: %v", step.name, dryErr)
 		assert.Equal(t, step.code, adminapi.ErrorCode(err), "%s: %v", step.name, err)
 	}
 }
@@ -313,10 +308,9 @@ func TestPromotePeer(t *testing.T) {
 		require.NoError(t, err, c.name)
 		assert.Empty(t, *calls, c.name)
 		assert.Equal(t, adminapi.NewVotes(4, 4), got.After, c.name)
-		if _, err := b.PromotePeer(t.Context(), adminapi.PromotePeerRequest{Peer: "d:7077"}); err != nil ||
-			strings.Join(*calls, ";") != "add n4 d:7077 true" {
-			t.Errorf("%v, calls %v", err, *calls)
-		}
+		_, err = b.PromotePeer(t.Context(), adminapi.PromotePeerRequest{Peer: "d:7077"})
+		assert.NoError(t, err, c.name)
+		assert.Equal(t, []string{"add n4 d:7077 true"}, *calls, c.name)
 	}
 }
 
@@ -339,7 +333,7 @@ func TestOneChangeAtATime(t *testing.T) {
 		_, err := b.RemovePeer(t.Context(), adminapi.RemovePeerRequest{Peer: id})
 		assert.NoError(t, err, id)
 	}
-	assert.Equal(t, "n3 n2", strings.Join(*calls, " "))
+	assert.Equal(t, []string{"n3", "n2"}, *calls)
 }
 
 func TestNodeErrorsHaveCodes(t *testing.T) {
@@ -351,10 +345,9 @@ func TestNodeErrorsHaveCodes(t *testing.T) {
 	} {
 		n, b, _ := newMembershipFixture(t, nil)
 		n.onRemove = func(*fakeNode, string, bool) error { return fmt.Errorf("deep: %w", err) }
-		_, got := b.RemovePeer(t.Context(),
-			adminapi.RemovePeerRequest{Peer: "n3"})
-		assert.Equal(t, want, adminapi.ErrorCode(got), "%v", err)
-		assert.ErrorContains(t, got, err.Error(), "%v", err)
+		_, got := b.RemovePeer(t.Context(), adminapi.RemovePeerRequest{Peer: "n3"})
+		assert.Equal(t, want, adminapi.ErrorCode(got), "code for %q", err)
+		assert.ErrorContains(t, got, err.Error())
 	}
 }
 

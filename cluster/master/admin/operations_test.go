@@ -126,7 +126,7 @@ func TestG58_KillsAreCommitted(t *testing.T) {
 	ctx := t.Context()
 	dry, err := o.Kill(ctx, adminapi.KillRequest{Kind: adminapi.KindApp, ID: appID, DryRun: true})
 	require.NoError(t, err)
-	assert.False(t, dry.Done, "dry run: dry.Done")
+	assert.False(t, dry.Done, "dry run: Done")
 	assert.Equal(t, 1, dry.Executors)
 	assert.Equal(t, 2, dry.Cores)
 	assert.Equal(t, "RUNNING", dry.State)
@@ -134,13 +134,13 @@ func TestG58_KillsAreCommitted(t *testing.T) {
 	k, err := o.Kill(ctx, adminapi.KillRequest{Kind: adminapi.KindApp, ID: appID})
 	a, _ := n.View().Application(appID)
 	require.NoError(t, err)
-	assert.True(t, k.Done, "k.Done")
+	assert.True(t, k.Done, "Done")
 	assert.Equal(t, fsm.AppKilled, a.State)
 	calls := op.calls
 	k, err = o.Kill(ctx, adminapi.KillRequest{Kind: adminapi.KindApp, ID: doneID})
 	require.NoError(t, err)
-	assert.True(t, k.Already, "completed application: k.Already")
-	assert.False(t, k.Done, "completed application: k.Done")
+	assert.True(t, k.Already, "completed application: Already")
+	assert.False(t, k.Done, "completed application: Done")
 	assert.Equal(t, calls, op.calls)
 	for _, req := range []adminapi.KillRequest{{Kind: adminapi.KindApp, ID: "app-9"},
 		{Kind: adminapi.KindDriver, ID: "driver-9"}} {
@@ -162,20 +162,20 @@ func TestB135_KillDriver(t *testing.T) {
 		Placements: []fsm.DriverPlacement{{DriverID: running, WorkerID: "worker-1"}}})
 	k, err := o.Kill(ctx, adminapi.KillRequest{Kind: adminapi.KindDriver, ID: waiting})
 	require.NoError(t, err)
-	assert.True(t, k.Done, "waiting: k.Done")
+	assert.True(t, k.Done, "waiting: Done")
 	assert.Equal(t, "SUBMITTED", k.State)
 	assert.Equal(t, "org.example.Main", k.Name)
 	k, err = o.Kill(ctx, adminapi.KillRequest{Kind: adminapi.KindDriver, ID: running})
 	d, _ := n.View().Driver(running)
 	require.NoError(t, err)
-	assert.False(t, k.Done, "running: k.Done")
-	assert.True(t, d.KillRequested, "running: d.KillRequested")
+	assert.False(t, k.Done, "running: Done")
+	assert.True(t, d.KillRequested, "running: KillRequested")
 	calls := op.calls
 	k, err = o.Kill(ctx, adminapi.KillRequest{Kind: adminapi.KindDriver, ID: waiting})
-	require.NoError(t, err, "completed, %d calls", op.calls-calls)
-	assert.True(t, k.Already, "k.Already: completed, %d calls", op.calls-calls)
-	assert.Equal(t, "KILLED", k.State, "completed, %d calls", op.calls-calls)
-	assert.Equal(t, calls, op.calls, "completed, %d calls", op.calls-calls)
+	require.NoError(t, err)
+	assert.True(t, k.Already, "completed driver: Already")
+	assert.Equal(t, "KILLED", k.State)
+	assert.Equal(t, calls, op.calls, "calls to the leader service")
 }
 
 // A host, in any letter case, selects all its workers; an ID or address selects one.
@@ -183,8 +183,7 @@ func TestB065_DecommissionByHostAndID(t *testing.T) {
 	n, op, o, _, _ := newOperationsFixture(t)
 	ctx := t.Context()
 	state := func(id string) fsm.WorkerState { w, _ := n.View().Worker(id); return w.State }
-	_, err := o.Decommission(ctx,
-		adminapi.DecommissionRequest{Worker: "h"})
+	_, err := o.Decommission(ctx, adminapi.DecommissionRequest{Worker: "h"})
 	assert.Equal(t, adminapi.CodeBadRequest, adminapi.ErrorCode(err), "ambiguous host")
 	assert.ErrorContains(t, err, "worker-2, worker-1")
 	dry, err := o.Decommission(ctx, adminapi.DecommissionRequest{Hosts: []string{"H", "h"}, DryRun: true})
@@ -194,7 +193,7 @@ func TestB065_DecommissionByHostAndID(t *testing.T) {
 	assert.Zero(t, op.calls)
 	one, err := o.Decommission(ctx, adminapi.DecommissionRequest{Worker: "h:10"})
 	require.NoError(t, err)
-	assert.Equal(t, 1, one.Changed, "by address")
+	require.Equal(t, 1, one.Changed, "by address")
 	assert.Equal(t, "DECOMMISSIONED", one.Workers[0].State)
 	assert.Equal(t, fsm.WorkerDecommissioned, state("worker-2"))
 	assert.Equal(t, fsm.WorkerAlive, state("worker-1"))
@@ -218,8 +217,7 @@ func TestB065_DecommissionByHostAndID(t *testing.T) {
 		assert.Equal(t, c.want, adminapi.ErrorCode(err), "%s: %v", name, err)
 	}
 	n.apply(t, fsm.RemoveWorker{Meta: fsm.Meta{NowMillis: 900}, ID: "worker-1", Reason: "gone"})
-	_, err = o.Decommission(ctx,
-		adminapi.DecommissionRequest{Worker: "worker-1"})
+	_, err = o.Decommission(ctx, adminapi.DecommissionRequest{Worker: "worker-1"})
 	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "DEAD worker: %v", err)
 }
 
@@ -247,27 +245,27 @@ func TestS34_Drain(t *testing.T) {
 	assert.ErrorContains(t, err, "1 executor and 0 drivers")
 	dry, err := o.Drain(ctx, adminapi.DrainRequest{Worker: "worker-1", On: true, DryRun: true})
 	require.NoError(t, err)
-	assert.Equal(t, 1, dry.Changed, "dry run")
+	require.Equal(t, 1, dry.Changed, "dry run")
 	assert.Zero(t, op.calls)
-	assert.False(t, draining("worker-1"), "dry run: draining(\"worker-1\")")
-	assert.False(t, dry.Workers[0].Draining, "dry run: dry.Workers[0].Draining")
-	if c, err := o.Drain(ctx, adminapi.DrainRequest{Worker: "worker-1", On: true}); err != nil || c.Changed != 1 ||
-		!draining("worker-1") || !c.Workers[0].Draining {
-		t.Errorf("%+v, %v", c, err)
-	}
-	_, err = o.Drain(ctx, adminapi.DrainRequest{Worker: "worker-1", On: true,
-		IdleOnly: true})
-	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "idle only, drained and busy: %v", err)
+	assert.False(t, draining("worker-1"), "a dry run drained the worker")
+	assert.False(t, dry.Workers[0].Draining, "dry run: Draining")
 	c, err := o.Drain(ctx, adminapi.DrainRequest{Worker: "worker-1", On: true})
+	require.NoError(t, err)
+	require.Equal(t, 1, c.Changed)
+	assert.True(t, draining("worker-1"), "the worker was not drained")
+	assert.True(t, c.Workers[0].Draining, "the response does not show the drain")
+	_, err = o.Drain(ctx, adminapi.DrainRequest{Worker: "worker-1", On: true, IdleOnly: true})
+	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "idle only, drained and busy: %v", err)
+	c, err = o.Drain(ctx, adminapi.DrainRequest{Worker: "worker-1", On: true})
 	require.NoError(t, err)
 	assert.Zero(t, c.Changed, "again")
 	w := newBackend(n, leader.Status{}).Cluster().Workers[0]
 	assert.True(t, w.Draining, "worker list does not show the drain: %+v", w)
 	c, err = o.Drain(ctx, adminapi.DrainRequest{Worker: "h:9", On: false})
 	require.NoError(t, err)
-	assert.Equal(t, 1, c.Changed, "undrain")
-	assert.False(t, draining("worker-1"), "undrain: draining(\"worker-1\")")
-	assert.False(t, c.Workers[0].Draining, "undrain: c.Workers[0].Draining")
+	require.Equal(t, 1, c.Changed, "undrain")
+	assert.False(t, draining("worker-1"), "the worker is still drained")
+	assert.False(t, c.Workers[0].Draining, "undrain: Draining")
 	id := submit(t, n, false)
 	n.apply(t, fsm.RemoveWorker{Meta: fsm.Meta{NowMillis: 900}, ID: "worker-1", Reason: "gone"})
 	op.before = func() {
@@ -280,7 +278,7 @@ func TestS34_Drain(t *testing.T) {
 			IdleOnly: true})
 	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err), "busy meanwhile")
 	assert.ErrorContains(t, err, "1 driver")
-	assert.False(t, draining("worker-2"), "busy meanwhile: draining(\"worker-2\")")
+	assert.False(t, draining("worker-2"), "a worker that became busy was drained")
 	for _, req := range []adminapi.DrainRequest{{On: true}, {Worker: "worker-1", IdleOnly: true}} {
 		_, err := o.Drain(ctx, req)
 		assert.Equal(t, adminapi.CodeBadRequest, adminapi.ErrorCode(err), "%+v: %v", req, err)
@@ -397,15 +395,15 @@ func TestS35_ClearExclusions(t *testing.T) {
 	} {
 		out, err := o.ClearExclusions(ctx, c.req)
 		assert.Equal(t, c.code, adminapi.ErrorCode(err), "%s, %v", name, err)
-		assert.Len(t, out.Pairs, c.want, "%s, %v", name, err)
-		assert.Zero(t, op.calls, "%s, %v", name, err)
-		assert.True(t, excluded(), "%s, %v: excluded()", name, err)
+		assert.Len(t, out.Pairs, c.want, name)
+		assert.Zero(t, op.calls, name)
+		assert.True(t, excluded(), "%s: the exclusion was cleared", name)
 	}
 	out, err := o.ClearExclusions(ctx, adminapi.ClearExclusionsRequest{Worker: "h:10", AppID: appID})
 	require.NoError(t, err)
 	assert.Equal(t, "worker-2", out.WorkerID)
 	assert.Len(t, out.Pairs, 1)
-	assert.False(t, excluded(), "excluded()")
+	assert.False(t, excluded(), "the exclusion remains")
 }
 
 func TestDrainedHostWithoutWorkerIsListedAndCanBeUndrained(t *testing.T) {

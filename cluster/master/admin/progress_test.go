@@ -53,16 +53,13 @@ func TestUnknownValuesAreNeitherAbsentNorZero(t *testing.T) {
 		}
 	}
 	// The second peer has not responded since the start, 500 ms ago.
-	v := got["raftmaster_peer_last_contact_seconds"]
-	require.Len(t, v, 2, "last contact")
-	assert.Equal(t, 0.012, v[0])
-	assert.Equal(t, 0.5, v[1])
+	assert.Equal(t, []float64{0.012, 0.5}, got["raftmaster_peer_last_contact_seconds"])
 	for _, name := range []string{
 		"peer_lag_entries", "commit_index", "workers", "apps", "drivers", "executors", "cores", "memory_used_bytes",
 		"disk_free_bytes", "log_bytes", "log_entries", "snapshot_bytes",
 	} {
-		if v := got["raftmaster_"+name]; len(v) == 0 || !math.IsNaN(v[0]) {
-			t.Errorf("%s = %v, want NaN", name, v)
-		}
+		v := got["raftmaster_"+name]
+		require.NotEmpty(t, v, name)
+		assert.True(t, math.IsNaN(v[0]), "%s = %v, want NaN", name, v)
 	}
 }

@@ -74,7 +74,7 @@ func TestReadingOfLargeClusterIsShared(t *testing.T) {
 	assert.Len(t, b.Cluster().Workers, workers+1, "the API misses an applied change")
 	assert.Equal(t, workers+1, b.Status().Counts.WorkersByState["ALIVE"])
 	b.Explain()
-	assert.Equal(t, 1, l.calls, "the leader service was asked %d times", l.calls)
+	assert.Equal(t, 1, l.calls, "calls to the leader service")
 
 	later := b.cfg.Now().Add(readingLifetime)
 	b.cfg.Now = func() time.Time { return later }

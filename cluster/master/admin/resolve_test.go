@@ -37,9 +37,9 @@ func TestResolve(t *testing.T) {
 		if err != nil {
 			got += err.Error()
 		}
-		if prefix, rest, _ := strings.Cut(want, " "); !strings.HasPrefix(got, prefix) || !strings.HasSuffix(got, rest) {
-			t.Errorf("%q: got %s, want %s", name, got, want)
-		}
+		prefix, rest, _ := strings.Cut(want, " ")
+		assert.True(t, strings.HasPrefix(got, prefix), "%q: got %q, want the prefix %q", name, got, prefix)
+		assert.True(t, strings.HasSuffix(got, rest), "%q: got %q, want the suffix %q", name, got, rest)
 	}
 	for name, want := range map[string]string{
 		doneID: "app " + doneID, "Pi": "app " + appID, "dr": "driver " + driverID,
@@ -70,7 +70,7 @@ func TestResolveDriverByName(t *testing.T) {
 		driverID: {adminapi.KindDriver, adminapi.KindApp}, appID: {adminapi.KindApp, adminapi.KindDriver},
 	} {
 		ref, err := b.Resolve("Pi", kinds...)
-		assert.Equal(t, want, ref.ID, "%v, %v", kinds, err)
+		assert.Equal(t, want, ref.ID, "kinds %v, error %v", kinds, err)
 	}
 }
 
@@ -98,8 +98,10 @@ func TestWorkerDetail(t *testing.T) {
 	assert.Zero(t, f[1].ID)
 	assert.Equal(t, appID, f[0].AppID)
 	d, ok := b.Worker("idle")
-	require.True(t, ok, "idle worker: %+v", d)
-	assert.LessOrEqual(t, len(d.Executors)+len(d.Failures)+len(d.Exclusions), 0, "idle worker: %+v", d)
+	require.True(t, ok, "the idle worker was not found")
+	assert.Empty(t, d.Executors)
+	assert.Empty(t, d.Failures)
+	assert.Empty(t, d.Exclusions)
 	_, ok = b.Worker("worker-9")
 	assert.False(t, ok, "found an unknown worker")
 }

@@ -200,7 +200,7 @@ func TestExecutorsThatCannotRunATaskAreReported(t *testing.T) {
 	s.expect(s.app(0, 1024, defaultSize(8)), adminapi.LimitTooLarge, adminapi.AttentionStuck, "spark.task.cpus=4")
 	s.expect(s.app(0, 1024, defaultSize(4), maxCores(2)), adminapi.LimitMaxCores, adminapi.AttentionStuck)
 	unknown := s.expect(s.app(0, 1024, defaultSize(0)), adminapi.LimitCores, "", "spark.task.cpus")
-	assert.NotContains(t, unknown.Next, "No action", "the size of its tasks is unknown, but the advice")
+	assert.NotContains(t, unknown.Next, "No action", "advice when the size of the tasks is unknown")
 }
 
 // The state is empty before a cluster forms, but also while it awaits a restore, or has restarted without a quorum.
@@ -286,7 +286,7 @@ func TestWaitForAnEvictionIsExplained(t *testing.T) {
 	s.expect(second, adminapi.LimitMemory, "", "raftctl sharing on --grace 15s") // the room would return to the first
 	s.share(true, "60s")
 	why := s.expect(second, adminapi.LimitGrace, "", "its grace period ends in 55 s")
-	assert.Equal(t, s.now+55_000, why.Profiles[0].UntilMillis, "until, now %d", s.now)
+	assert.Equal(t, s.now+55_000, why.Profiles[0].UntilMillis)
 
 	s.pass(55 * time.Second)
 	s.expect(second, adminapi.LimitNone, adminapi.AttentionWaiting, "is making room")
@@ -294,7 +294,7 @@ func TestWaitForAnEvictionIsExplained(t *testing.T) {
 	app, _ := s.b.App(first)
 	require.Len(t, app.Removed, 1, "removed")
 	assert.Equal(t, "EVICTED", app.Removed[0].Status())
-	assert.False(t, app.Removed[0].Crashed(), "removed: app.Removed[0].Crashed()")
+	assert.False(t, app.Removed[0].Crashed(), "the eviction counts as a crash")
 	w, _ := s.b.Worker("w")
 	assert.Empty(t, w.Failures, "the eviction counts as a failure")
 	assert.Nil(t, s.b.Suspects(first).Exits)
@@ -338,7 +338,7 @@ func TestUserLabelsAreBounded(t *testing.T) {
 		total -= u.held.Cores
 	}
 	require.LessOrEqual(t, len(totals), maxUsers+1)
-	assert.Zero(t, total)
+	assert.Zero(t, total, "cores missing in %v", totals)
 	assert.Equal(t, 99, totals["user99"].held.Cores)
 	assert.Equal(t, 1000, totals["?"].held.Cores)
 }

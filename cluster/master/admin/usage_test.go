@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/web/masterui"
 )
@@ -31,7 +32,7 @@ func TestUsageIsBounded(t *testing.T) {
 	for span, want := range map[time.Duration]int{time.Hour: 360, 24 * time.Hour: 1440} {
 		samples, interval := u.Samples(span)
 		n := len(samples)
-		assert.GreaterOrEqual(t, n, want, "%v: samples every %v", span, interval)
+		require.GreaterOrEqual(t, n, want, "%v: samples every %v", span, interval)
 		assert.LessOrEqual(t, n, want+1, "%v: samples every %v", span, interval)
 		assert.Equal(t, want, int(span/interval), "%v: samples every %v", span, interval)
 		assert.Equal(t, s.now, samples[n-1].TimeMillis, "%v: samples every %v", span, interval)

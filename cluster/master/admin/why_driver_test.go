@@ -1,7 +1,6 @@
 package admin
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -66,11 +65,13 @@ func (w *driverFixture) checkAgainstPlanner(got adminapi.WhyWaiting) {
 	for _, p := range plan.Drivers {
 		placed = placed || p.DriverID == got.ID
 	}
-	assert.Equal(w.t, got.Waiting && got.Limit == adminapi.LimitNone, placed,
+	placeable := got.Waiting && got.Limit == adminapi.LimitNone
+	assert.Equal(w.t, placed, placeable,
 		"the planner places %+v, the explanation is %s: %s", plan.Drivers, got.Limit, got.Text)
 	for _, id := range plan.UnschedulableDrivers {
-		if id == got.ID && !got.Driver.Unsatisfiable && got.Limit != adminapi.LimitNoWorker {
-			w.t.Errorf("the planner finds it unschedulable, the explanation is %s: %s", got.Limit, got.Text)
+		if id == got.ID && got.Limit != adminapi.LimitNoWorker {
+			assert.True(w.t, got.Driver.Unsatisfiable,
+				"the planner finds it unschedulable, the explanation is %s: %s", got.Limit, got.Text)
 		}
 	}
 }
@@ -143,13 +144,21 @@ func TestS35_DriverLimits(t *testing.T) {
 			w := newDriverFixture(t)
 			c.setup(w)
 			got := w.explain(w.id)
-			assert.Equal(t, c.limit, got.Limit)
+			require.Equal(t, c.limit, got.Limit)
 			assert.Contains(t, got.Text, c.text)
 			assert.Equal(t, c.hopeless, got.Driver.Unsatisfiable)
-			if !got.Waiting || got.QueuePosition != 1 || got.Kind != adminapi.KindDriver || got.ID != w.id ||
-				got.RequestedID != w.id || got.Next == "" && got.Limit != adminapi.LimitNone ||
-				strings.Contains(got.Next, "Waiting will not help") != (c.limit == adminapi.LimitTooLarge) {
-				t.Errorf("%+v", got)
+			assert.True(t, got.Waiting, "Waiting")
+			assert.Equal(t, 1, got.QueuePosition)
+			assert.Equal(t, adminapi.KindDriver, got.Kind)
+			assert.Equal(t, w.id, got.ID)
+			assert.Equal(t, w.id, got.RequestedID)
+			if got.Limit != adminapi.LimitNone {
+				assert.NotEmpty(t, got.Next, "advice")
+			}
+			if c.limit == adminapi.LimitTooLarge {
+				assert.Contains(t, got.Next, "Waiting will not help")
+			} else {
+				assert.NotContains(t, got.Next, "Waiting will not help")
 			}
 			assert.Equal(t, got.Text, w.backend().Explain()[w.id].WhyWaiting, "Explain")
 			w.checkAgainstPlanner(got)
@@ -165,7 +174,7 @@ func TestS35_S10_ReplacedDriverIsFollowed(t *testing.T) {
 	w.n.apply(t, fsm.LeaderElected{Meta: fsm.Meta{NowMillis: 600}, NodeID: "n1", Settings: settings})
 	w.placeDriver(w.id)
 	got := w.explain(w.id)
-	assert.False(t, got.Waiting, "got.Waiting")
+	assert.False(t, got.Waiting, "Waiting")
 	assert.Equal(t, adminapi.LimitNone, got.Limit)
 	assert.Equal(t, "running on worker-1", got.Text)
 	w.n.apply(t, fsm.RemoveWorker{Meta: fsm.Meta{NowMillis: 900}, ID: "worker-1", Reason: "gone"})
@@ -175,8 +184,8 @@ func TestS35_S10_ReplacedDriverIsFollowed(t *testing.T) {
 		got := w.explain(w.id)
 		assert.Equal(t, old.Successor, got.ID)
 		assert.Equal(t, w.id, got.RequestedID)
-		assert.True(t, got.Waiting, "got.Waiting")
-		assert.Equal(t, adminapi.LimitPause, got.Limit)
+		assert.True(t, got.Waiting, "Waiting")
+		require.Equal(t, adminapi.LimitPause, got.Limit)
 		assert.Greater(t, got.Driver.UntilMillis, int64(1000))
 		assert.Contains(t, got.Text, "(relaunch 1, after "+w.id+")")
 		w.checkAgainstPlanner(got)
@@ -191,7 +200,7 @@ func TestS35_S10_ReplacedDriverIsFollowed(t *testing.T) {
 	assert.Equal(t, old.Successor, d.ID)
 	w.n.apply(t, fsm.RequestKillDriver{Meta: fsm.Meta{NowMillis: 960}, DriverID: old.Successor})
 	got = w.explain(old.Successor)
-	assert.False(t, got.Waiting, "got.Waiting")
+	assert.False(t, got.Waiting, "Waiting")
 	assert.Equal(t, adminapi.LimitEnded, got.Limit)
 	assert.Equal(t, "completed with state KILLED: killed while waiting", got.Text)
 	_, ok = w.backend().WhyWaiting("driver-9")

@@ -2,7 +2,6 @@ package admin
 
 import (
 	"fmt"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -162,8 +161,9 @@ func TestS35_ApplicationLimits(t *testing.T) {
 			assert.Contains(t, got.Text, c.text)
 			wants := c.limit != adminapi.LimitTarget && c.limit != adminapi.LimitMaxCores &&
 				c.limit != adminapi.LimitEnded
-			assert.Equal(t, wants, got.Waiting, "%d", got.QueuePosition)
-			assert.Equal(t, wants, got.QueuePosition == 1, "%d", got.QueuePosition)
+			assert.Equal(t, wants, got.Waiting, "Waiting")
+			assert.Equal(t, wants, got.QueuePosition == 1,
+				"whether it is first in the queue; position %d", got.QueuePosition)
 		})
 	}
 }
@@ -183,8 +183,8 @@ func TestS35_ClosestWorkerDeterminesLimit(t *testing.T) {
 	assert.Equal(t, want, got.Profiles[0].Workers, "workers by limit")
 	w.n.apply(t, fsm.RemoveWorker{Meta: fsm.Meta{NowMillis: 700}, ID: "worker-1", Reason: "gone"})
 	got = w.why()
-	assert.Equal(t, adminapi.LimitTooLarge, got.Limit, got.Text)
-	assert.True(t, got.Profiles[0].Unsatisfiable, "got.Profiles[0].Unsatisfiable: %s", got.Text)
+	require.Equal(t, adminapi.LimitTooLarge, got.Limit, got.Text)
+	assert.True(t, got.Profiles[0].Unsatisfiable, "Unsatisfiable: %s", got.Text)
 }
 
 // An application whose executors fail early waits for its backoff.
@@ -202,10 +202,10 @@ func TestG44_BackoffIsExplained(t *testing.T) {
 		})
 	}
 	got := w.why()
-	assert.Equal(t, adminapi.LimitExiting, got.Limit, got.Text)
+	require.Equal(t, adminapi.LimitExiting, got.Limit, got.Text)
 	assert.Equal(t, adminapi.LimitBackOff, got.Profiles[0].Limit, got.Text)
-	assert.Contains(t, got.Profiles[0].Text, "3 executors in a row failed early; the next starts in 0.7 s", got.Text)
-	assert.EqualValues(t, 1720, got.Profiles[0].UntilMillis, got.Text)
+	assert.Contains(t, got.Profiles[0].Text, "3 executors in a row failed early; the next starts in 0.7 s")
+	assert.EqualValues(t, 1720, got.Profiles[0].UntilMillis)
 	assert.Equal(t, got.Text, newBackend(w.n, w.local).Explain()[w.app].WhyWaiting, "Explain")
 	expectDemand(t, newBackend(w.n, w.local), 0, 0) // more workers would not help
 }
@@ -221,25 +221,24 @@ func TestB141_DriverViews(t *testing.T) {
 	for _, d := range b.Cluster().Drivers {
 		ids, states = append(ids, d.ID), append(states, d.State)
 	}
-	assert.Equal(t, strings.Join([]string{waiting, running, killed}, " "), strings.Join(ids, " "), "%v %v", ids, states)
-	assert.Equal(t, "SUBMITTED RUNNING KILLED", strings.Join(states, " "), "%v %v", ids, states)
+	assert.Equal(t, []string{waiting, running, killed}, ids)
+	assert.Equal(t, []string{"SUBMITTED", "RUNNING", "KILLED"}, states)
 	d, ok := b.Driver(running)
-	require.True(t, ok, "ok")
+	require.True(t, ok, "the running driver was not found")
 	assert.Equal(t, "h:9", d.Worker)
 	assert.Equal(t, "http://h:8081", d.WorkerWebURL)
 	assert.Equal(t, "org.example.Main", d.MainClass)
-	assert.True(t, d.Active, "d.Active")
-	assert.False(t, d.Waiting, "d.Waiting")
+	assert.True(t, d.Active, "Active")
+	assert.False(t, d.Waiting, "Waiting")
 	assert.EqualValues(t, 700, d.LaunchedMillis)
-	assert.True(t, d.LaunchUnconfirmed, "d.LaunchUnconfirmed")
+	assert.True(t, d.LaunchUnconfirmed, "LaunchUnconfirmed")
 	n.apply(t, fsm.LaunchReceipts{Meta: fsm.Meta{NowMillis: 800}, WorkerID: "worker-1", Drivers: []string{running}})
-	if d, _ := b.Driver(running); d.LaunchUnconfirmed {
-		t.Errorf("%+v", d)
-	}
+	d, _ = b.Driver(running)
+	assert.False(t, d.LaunchUnconfirmed, "the launch is unconfirmed after its receipt")
 	d, _ = b.Driver(waiting)
-	assert.False(t, d.LaunchUnconfirmed, "d.LaunchUnconfirmed")
-	assert.True(t, d.Waiting, "d.Waiting")
-	assert.True(t, d.Supervise, "d.Supervise")
+	assert.False(t, d.LaunchUnconfirmed, "LaunchUnconfirmed")
+	assert.True(t, d.Waiting, "Waiting")
+	assert.True(t, d.Supervise, "Supervise")
 	assert.Empty(t, d.WorkerID)
 	c := b.Status().Counts
 	assert.Equal(t, 1, c.WaitingDrivers)
@@ -272,7 +271,7 @@ func TestB113_ApplicationDetail(t *testing.T) {
 	})
 	w.place()
 	d, ok := newBackend(w.n, w.local).App(w.app)
-	require.True(t, ok, "ok")
+	require.True(t, ok, "the application was not found")
 	assert.EqualValues(t, 4, d.CoreLimit)
 	assert.EqualValues(t, 2, d.CoresLeft)
 	assert.Equal(t, adminapi.Unlimited, d.ExecutorLimit)
@@ -285,9 +284,8 @@ func TestB113_ApplicationDetail(t *testing.T) {
 		Meta: fsm.Meta{NowMillis: 730}, AppID: w.app,
 		Targets: []fsm.ProfileTarget{{Profile: fsm.Profile{ID: 0}, Total: 3}},
 	})
-	if d, _ := newBackend(w.n, w.local).App(w.app); d.ExecutorLimit != 3 {
-		t.Errorf("limit %d", d.ExecutorLimit)
-	}
+	d, _ = newBackend(w.n, w.local).App(w.app)
+	assert.EqualValues(t, 3, d.ExecutorLimit)
 	_, ok = newBackend(w.n, w.local).App("app-9")
 	assert.False(t, ok, "found an unknown application")
 }
@@ -297,16 +295,15 @@ func TestG69_PeerUI(t *testing.T) {
 	n, _, _, appID, doneID := newOperationsFixture(t)
 	b := newBackend(n, leader.Status{})
 	ui, ok := b.PeerUI("worker-1")
-	require.True(t, ok, "ok")
+	require.True(t, ok, "the worker has no UI")
 	assert.Equal(t, "http://h:8081", ui.URL)
 	ui, ok = b.PeerUI(appID)
-	require.True(t, ok, "ok")
+	require.True(t, ok, "the application has no UI")
 	assert.Equal(t, "http://d:4040", ui.URL)
 	n.apply(t, fsm.RemoveWorker{Meta: fsm.Meta{NowMillis: 900}, ID: "worker-1", Reason: "gone"})
 	for _, id := range []string{"worker-1", doneID, "", "http://evil.example"} {
-		if ui, ok := b.PeerUI(id); ok {
-			t.Errorf("%q: %v", id, ui)
-		}
+		ui, ok := b.PeerUI(id)
+		assert.False(t, ok, "%q can be proxied to %v", id, ui)
 	}
 }
 
@@ -355,7 +352,7 @@ func TestEqualWorkersAreCountedSinglyUnlessExcluded(t *testing.T) {
 	local := leader.Status{DriverExclusions: map[string][]fsm.WireVersionSet{"plain-2": {0}}}
 	c := newCandidates(newBackend(w.n, local).newForecast(local))
 	got := c.explain(c.driverRequest(&fsm.Driver{Cores: 16, MemoryMB: 1})).Workers
-	assert.Len(t, c.list, 3, "workers by limit")
+	assert.Len(t, c.list, 3)
 	assert.Equal(t, 3, got[adminapi.LimitNone])
 	assert.Equal(t, 1, got[adminapi.LimitIncompatible])
 }

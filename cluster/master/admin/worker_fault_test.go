@@ -34,8 +34,7 @@ func TestWorkerFaultIsShownUntilItIsRepaired(t *testing.T) {
 
 	s.worker("w", 1, 4096)
 	s.expectAttention()
-	got := note()
-	assert.Empty(t, got, "note %q after the repair", got)
+	assert.Empty(t, note(), "after the repair")
 }
 
 func TestDriverOnItsLastAttemptIsSaidToWaitForAHealthyWorker(t *testing.T) {
@@ -96,10 +95,9 @@ func TestAlarmForDeviceThatTwoWorkersOffer(t *testing.T) {
 	got := alarms()
 	require.Len(t, got, 1)
 	assert.Equal(t, adminapi.AlarmDeviceOfferedTwice, got[0].Code)
-	assert.True(t, got[0].Advisory(), "got[0].Advisory()")
+	assert.True(t, got[0].Advisory(), "Advisory()")
 	assert.Contains(t, got[0].Text, "workers a and b both offer gpu 1")
 
 	s.n.apply(t, fsm.RemoveWorker{Meta: s.meta(), ID: "a", Reason: "stopped"})
-	got = alarms()
-	assert.Empty(t, got, "alarms %v after one worker has stopped", got)
+	assert.Empty(t, alarms(), "after one worker has stopped")
 }

@@ -52,9 +52,8 @@ func file(t testing.TB) []byte {
 	t.Helper()
 	var b bytes.Buffer
 	n, err := Write(&b, header(), machine(t).Snapshot())
-	if err != nil || n != int64(b.Len()) {
-		t.Fatalf("%d of %d bytes, %v", n, b.Len(), err)
-	}
+	require.NoError(t, err)
+	require.EqualValues(t, b.Len(), n, "bytes written")
 	return b.Bytes()
 }
 
@@ -84,10 +83,10 @@ func TestTruncationAndCorruptionAreDetected(t *testing.T) {
 	for i := 0; i < len(b); i += 1 + i/40 {
 		_, _, err := Read(bytes.NewReader(b[:i]))
 		if !errors.Is(err, ErrDamaged) && !errors.Is(err, ErrNotOurs) {
-			t.Fatalf("%d of %d bytes: %v", i, len(b), err)
+			t.Fatalf("%d of %d bytes: got %v, want ErrDamaged or ErrNotOurs", i, len(b), err)
 		}
-		if i >= len(fileMagic)+6 && !strings.Contains(err.Error(), "truncated") {
-			t.Errorf("%d bytes: %v", i, err)
+		if i >= len(fileMagic)+6 {
+			assert.ErrorContains(t, err, "truncated", "%d bytes", i)
 		}
 		changed := bytes.Clone(b)
 		changed[i] ^= 0x10
@@ -119,7 +118,7 @@ func TestNewerStateIsSavedButNotRead(t *testing.T) {
 
 	info, err := save(file.Bytes())
 	require.NoError(t, err)
-	require.True(t, info.Newer, "info.Newer")
+	require.True(t, info.Newer, "Newer")
 	require.Equal(t, int(upgraded.View().ProtocolVersion()), info.ProtocolVersion)
 	require.EqualValues(t, 1, info.Index)
 	require.Equal(t, int64(file.Len()), info.Size)
@@ -176,10 +175,11 @@ func TestTargetIsAFile(t *testing.T) {
 	t.Parallel()
 	dir := t.TempDir()
 	in := func(name string) string { return filepath.Join(dir, name) }
-	err := errors.Join(os.WriteFile(in("old"), nil, 0o600), os.Symlink("old", in("link")),
-		os.Symlink("nowhere", in("dangling")),
-		os.Symlink("/dev/null", in("device")), syscall.Mkfifo(in("pipe"), 0o600))
-	require.NoError(t, err)
+	require.NoError(t, os.WriteFile(in("old"), nil, 0o600))
+	require.NoError(t, os.Symlink("old", in("link")))
+	require.NoError(t, os.Symlink("nowhere", in("dangling")))
+	require.NoError(t, os.Symlink("/dev/null", in("device")))
+	require.NoError(t, syscall.Mkfifo(in("pipe"), 0o600))
 	for path, want := range map[string]string{in("new"): in("new"), in("old"): in("old"), in("link"): in("old")} {
 		got, err := Target(path)
 		require.NoError(t, err, path)
@@ -187,7 +187,7 @@ func TestTargetIsAFile(t *testing.T) {
 	}
 	for _, path := range []string{"", dir, in("dangling"), in("device"), in("pipe"), "/dev/null"} {
 		got, err := Target(path)
-		assert.Error(t, err, "%q: %s", path, got)
+		assert.Error(t, err, "%q was accepted as %s", path, got)
 	}
 	for _, path := range []string{dir, in("device"), in("pipe")} { // opening a pipe without a writer would block
 		assert.ErrorIs(t, load(path), ErrNoFile, path)
@@ -215,9 +215,9 @@ func TestSaveFile(t *testing.T) {
 	require.NoError(t, err)
 	assert.Len(t, list, 1)
 	st, err := os.Stat(path)
-	require.NoError(t, err, "%v", st)
-	assert.EqualValues(t, 0o600, st.Mode().Perm(), "%v", st)
-	assert.Equal(t, int64(len(b)), st.Size(), "%v", st)
+	require.NoError(t, err)
+	assert.EqualValues(t, 0o600, st.Mode().Perm())
+	assert.Equal(t, int64(len(b)), st.Size())
 }
 
 // schedule is a Schedule with a fake clock and fake free space.
@@ -280,7 +280,7 @@ func TestScheduleRetention(t *testing.T) {
 	want := []string{"raftmaster-20260102T060405Z-000000000005-01234567.snapshot",
 		"raftmaster-20260102T070405Z-000000000006-01234567.snapshot",
 		"raftmaster-20260102T080405Z-000000000007-01234567.snapshot"}
-	assert.Equal(t, fmt.Sprint(want), fmt.Sprint(got), "got  %v\nwant %v", got, want)
+	assert.Equal(t, want, got)
 	for _, name := range got {
 		path := filepath.Join(s.o.Dir, name)
 		st, err := os.Stat(path)
@@ -291,9 +291,11 @@ func TestScheduleRetention(t *testing.T) {
 	st, err := os.Stat(s.o.Dir)
 	require.NoError(t, err)
 	assert.EqualValues(t, 0o700, st.Mode().Perm())
-	if st := s.Stats(); st.Files != 3 || st.Failures != 0 || st.Age != 0 || st.Bytes == 0 {
-		t.Errorf("%+v", st)
-	}
+	stats := s.Stats()
+	assert.Equal(t, 3, stats.Files)
+	assert.Zero(t, stats.Failures)
+	assert.Zero(t, stats.Age)
+	assert.NotZero(t, stats.Bytes)
 }
 
 // New files are kept even if older ones have later timestamps (the clock was ahead) or higher indexes (an older copy of
@@ -346,7 +348,7 @@ func TestScheduleReplacesDeletedFile(t *testing.T) {
 		_, err = s.Save()
 		require.NoError(t, err)
 		got, index := s.files(t), fmt.Sprintf("-%012d-", s.m.View().Index())
-		assert.Equal(t, 1, strings.Count(fmt.Sprint(got), index), "files hold the current state: %v", got)
+		assert.Equal(t, 1, strings.Count(fmt.Sprint(got), index), "files with the current state among %v", got)
 	}
 }
 
@@ -357,7 +359,7 @@ func TestScheduleOnAFileSystemWithoutASize(t *testing.T) {
 	s.diskSpace = func(string) (disk.Space, error) { return disk.Space{}, nil }
 	saved, err := s.Save()
 	require.NoError(t, err)
-	require.True(t, saved, "saved")
+	require.True(t, saved, "nothing was saved")
 	assert.Len(t, s.files(t), 1)
 }
 
@@ -441,8 +443,8 @@ func TestUnusableDirectoryRaisesAlarmAtStart(t *testing.T) {
 	assert.Contains(t, s.Alarm(), blocker, "alarm before the first backup")
 	require.NoError(t, os.Remove(blocker))
 	saved, err := s.Save()
-	require.False(t, saved, "with a usable directory")
 	require.NoError(t, err)
+	require.False(t, saved, "a file was saved")
 	assert.Empty(t, s.Alarm())
 	assert.Empty(t, s.files(t), "files of the write test remain")
 }

@@ -33,7 +33,7 @@ func TestTemporaryLogLevel(t *testing.T) {
 		assert.Equal(t, "info", v.Before, "after setting debug")
 		assert.Equal(t, "info", v.RevertsTo)
 		assert.Equal(t, time.Now().Add(10*time.Minute).UnixMilli(), v.UntilMillis)
-		assert.True(t, child.IsDebug(), "after setting debug: child.IsDebug()")
+		assert.True(t, child.IsDebug(), "the level did not reach a child logger")
 		time.Sleep(9 * time.Minute)
 		set("trace", 10*time.Minute) // counts from now and still returns to info
 		time.Sleep(9 * time.Minute)
@@ -77,7 +77,7 @@ func TestLogRing(t *testing.T) {
 	root.Named("master1").Debug("below the level")
 	root.Named("master1").Info(strings.Repeat("x", 10*maxRingLine))
 	text, ok := ring.text()
-	require.True(t, ok, "ok")
+	require.True(t, ok, "the log is not retained")
 	assert.Contains(t, text, "dev.master1.raft: own line: k=v")
 	assert.Equal(t, 2, strings.Count(text, "\n"))
 	assert.LessOrEqual(t, len(text), 2*maxRingLine)
@@ -119,9 +119,8 @@ func TestLogRingIsBoundedAndCheap(t *testing.T) {
 	require.LessOrEqual(t, len(text), logRingBytes)
 	require.GreaterOrEqual(t, len(text), logRingBytes-maxRingLine)
 	assert.Equal(t, len(text), r.bytes)
-	if lines := strings.Split(text, "\n"); !strings.HasPrefix(lines[len(lines)-2], fmt.Sprintf("line %d ", n-1)) {
-		t.Errorf("the last line is %q", lines[len(lines)-2])
-	}
-	assert.LessOrEqual(t, moves, n/500, "the lines were copied %d times for %d lines", moves, n)
-	assert.LessOrEqual(t, cap(r.lines), 8*len(r.lines), "%d retained", len(r.lines))
+	lines := strings.Split(text, "\n")
+	assert.Regexp(t, fmt.Sprintf("^line %d ", n-1), lines[len(lines)-2], "the last line")
+	assert.LessOrEqual(t, moves, n/500, "copies for %d lines", n)
+	assert.LessOrEqual(t, cap(r.lines), 8*len(r.lines), "capacity for %d lines", len(r.lines))
 }

@@ -16,7 +16,7 @@ func TestHistoryCoversEntriesBeforeFirstCommand(t *testing.T) {
 		t.Helper()
 		hooks.Applied([]fsm.Applied{{Index: from + 4, Cmd: fsm.LeaderElected{}}})
 		log := d.DrillLog(0, 10)
-		assert.Equal(t, from, log.From, "log")
+		assert.Equal(t, from, log.From)
 		assert.Equal(t, from+4, log.To)
 		assert.Len(t, log.Entries, 1)
 	}

@@ -2,7 +2,6 @@ package drills
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -71,7 +70,6 @@ func TestCancelledPauseDoesNotBegin(t *testing.T) {
 	time.Sleep(10 * time.Millisecond) // let fired timers take the lock
 	ctx, cancel := context.WithTimeout(t.Context(), time.Second)
 	defer cancel()
-	err := errors.Join(hooks.peerTraffic.WaitDial(ctx, "127.0.0.1:1"),
-		hooks.allTraffic.WaitDial(ctx, "127.0.0.1:1"))
-	assert.NoError(t, err, "traffic is blocked after the cancellation")
+	assert.NoError(t, hooks.peerTraffic.WaitDial(ctx, "127.0.0.1:1"), "peers are blocked after the cancellation")
+	assert.NoError(t, hooks.allTraffic.WaitDial(ctx, "127.0.0.1:1"), "traffic is blocked after the cancellation")
 }

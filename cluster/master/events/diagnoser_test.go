@@ -87,6 +87,6 @@ func TestSlowLogsDoNotCostDiagnoses(t *testing.T) {
 		page, err := adminapi.SelectEvents(journal.All(), url.Values{"kind": {fsm.EventExecutor}}, time.Now())
 		require.NoError(t, err)
 		explained := slices.DeleteFunc(page.Rows, func(e *adminapi.Event) bool { return e.Diagnosis == "" })
-		assert.Len(t, explained, apps, "%d of %d failures have a diagnosis", len(explained), apps)
+		assert.Len(t, explained, apps, "failures with a diagnosis")
 	})
 }

@@ -12,8 +12,8 @@ import (
 // A full queue is reported as a failed submission, not as a malformed request.
 func TestRESTOfAFullQueue(t *testing.T) {
 	got := submissionResponse(leader.DriverSubmission{Message: "too many", Full: true})
-	assert.Nil(t, got.Invalid, "full queue")
-	assert.False(t, got.Submitted.Success, "full queue: got.Submitted.Success")
+	require.Nil(t, got.Invalid, "full queue")
+	assert.False(t, got.Submitted.Success, "full queue: Success")
 	assert.Equal(t, "too many", got.Submitted.Message)
 	got = submissionResponse(leader.DriverSubmission{Message: "no"})
 	require.NotNil(t, got.Invalid, "invalid submission")
@@ -28,6 +28,6 @@ func TestRESTPlaceholders(t *testing.T) {
 	for name, want := range map[string]string{"REST_TEST_ZONE": "z", "REST_TEST_SECRET": "", "REST_TEST_UNSET": ""} {
 		v, ok := listed.lookup(name)
 		assert.Equal(t, want, v, name)
-		assert.Equal(t, want != "", ok, name)
+		assert.Equal(t, want != "", ok, "whether %s is found", name)
 	}
 }

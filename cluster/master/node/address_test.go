@@ -1,7 +1,6 @@
 package node
 
 import (
-	"errors"
 	"slices"
 	"sync/atomic"
 	"testing"
@@ -20,8 +19,10 @@ func advertising(address string, list []string) func(*Config) {
 func (m *member) awaitAddressHalt(t *testing.T, texts ...string) {
 	t.Helper()
 	eventually.True(t, m.addr+" to halt", func() bool { return m.fatalError() != nil })
-	if err := m.fatalError(); !errors.Is(err, ErrWrongAddress) || !containsAll(err.Error(), texts...) {
-		t.Errorf("halted with %v, want ErrWrongAddress with %q", err, texts)
+	err := m.fatalError()
+	assert.ErrorIs(t, err, ErrWrongAddress)
+	for _, text := range texts {
+		assert.ErrorContains(t, err, text)
 	}
 }
 
@@ -35,8 +36,9 @@ func TestAddressOfOtherMemberIsRefused(t *testing.T) {
 	m.edit = advertising(owner.addr, c.list)
 	err := m.tryStart()
 	require.ErrorIs(t, err, ErrWrongAddress, "start")
-	assert.True(t, containsAll(err.Error(), owner.addr, owner.node.NodeID(), m.addr),
-		"start: containsAll(err.Error(), owner.addr, owner.node.NodeID(), m.addr)")
+	assert.ErrorContains(t, err, owner.addr)
+	assert.ErrorContains(t, err, owner.node.NodeID())
+	assert.ErrorContains(t, err, m.addr)
 	m.kill()
 	m.edit = nil
 	m.start()
@@ -86,5 +88,5 @@ func TestAdvertisedAddressMustReachMember(t *testing.T) {
 	m.awaitAddressHalt(t, typo, m.addr)
 	m.mu.Lock()
 	defer m.mu.Unlock()
-	assert.Empty(t, m.elected, "the master served in terms %v", m.elected)
+	assert.Empty(t, m.elected, "terms in which the master served")
 }

@@ -34,8 +34,8 @@ func TestImplausibleTermIsRejected(t *testing.T) {
 			assert.ErrorContains(t, err, errTermTooFar.Error(), "%s with term %d", kind, term)
 		}
 	}
-	assert.Equal(t, before, in.raft.CurrentTerm(), "lease valid")
-	assert.True(t, m.node.LeaseValid(), "lease valid: m.node.LeaseValid()")
+	assert.Equal(t, before, in.raft.CurrentTerm(), "term")
+	assert.True(t, m.node.LeaseValid(), "the leader lost its lease")
 	assert.Equal(t, 1, strings.Count(m.logs.String(), "rejected Raft request"), "log lines")
 	assert.NoError(t, m.node.workarounds.checkTerm(in, &raft.RequestVoteRequest{Term: before + maxTermLead}),
 		"a term at the limit")
@@ -316,11 +316,14 @@ func TestPeerMovesOnlyAfterExit(t *testing.T) {
 		next := &watchConn{remote: raftnet.Hello{NodeID: "x", BootID: tc.boot}}
 		err := table.connect("new:1", next, tc.contact)
 		at, p := table.byID("x").addr, table.get("new:1")
-		switch {
-		case tc.moves && (err != nil || at != "new:1" || p.conn != next):
-			t.Errorf("%s: got %v at %s, want a move", name, err, at)
-		case !tc.moves && (raftnet.CodeOf(err) != raftnet.RefusedDuplicateID || at != "old:1" || p.conn != nil):
-			t.Errorf("%s: got %v at %s, want a refusal", name, err, at)
+		if tc.moves {
+			assert.NoError(t, err, name)
+			assert.Equal(t, "new:1", at, name)
+			assert.Same(t, next, p.conn, name)
+		} else {
+			assert.Equal(t, raftnet.RefusedDuplicateID, raftnet.CodeOf(err), "%s: %v", name, err)
+			assert.Equal(t, "old:1", at, name)
+			assert.Nil(t, p.conn, name)
 		}
 	}
 }
@@ -368,8 +371,8 @@ func TestCopiedDataDirectoryIsRefused(t *testing.T) {
 		eventually.True(t, "the entry at the original", func() bool { return original.has(r) })
 	}
 	a := &others[0].node.admission
-	assert.True(t, a.isDuplicate(id, addr), "the copy's votes would count, or the original's would not")
-	assert.False(t, a.isDuplicate(id, original.addr), "the copy's votes would count, or the original's would not")
+	assert.True(t, a.isDuplicate(id, addr), "the copy's votes would count")
+	assert.False(t, a.isDuplicate(id, original.addr), "the original's votes would not count")
 
 	copied.kill()
 	for _, m := range c.running() {

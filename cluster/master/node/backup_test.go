@@ -26,9 +26,8 @@ func TestBackUp(t *testing.T) {
 		"raft.db": "log", "snapshots/1/state.bin": "state", "lost+found/x": "no",
 	} {
 		path := filepath.Join(dir, name)
-		err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o700),
-			os.WriteFile(path, []byte(text), 0o600))
-		require.NoError(t, err)
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o600))
 	}
 	link := filepath.Join(base, "link")
 	require.NoError(t, os.Symlink("data", link))
@@ -68,13 +67,12 @@ func TestBackUp(t *testing.T) {
 // An interrupted copy cannot be mistaken for a complete one, and does not block a later attempt.
 func TestInterruptedBackUp(t *testing.T) {
 	dir := filepath.Join(t.TempDir(), "data")
-	err := errors.Join(os.MkdirAll(dir, 0o700),
-		os.WriteFile(filepath.Join(dir, "raft.db"), []byte("log"), 0o600))
-	require.NoError(t, err)
+	require.NoError(t, os.MkdirAll(dir, 0o700))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "raft.db"), []byte("log"), 0o600))
 	now := time.Unix(1e9, 0)
 	name := dir + ".before-recover-20010909T014640"
 	require.NoError(t, os.Mkdir(name+partialSuffix, 0o700)) // left by a process killed in the same second
-	_, err = backUp(dir, "", now)
+	_, err := backUp(dir, "", now)
 	assert.ErrorIs(t, err, ErrBackupFailed, "in the same second")
 	_, err = os.Stat(name)
 	assert.ErrorIs(t, err, fs.ErrNotExist, "an incomplete copy has the final name")
@@ -107,17 +105,16 @@ func TestOfflineToolsPreserveOwner(t *testing.T) {
 			if err != nil {
 				return err
 			}
-			if st, ok := info.Sys().(*syscall.Stat_t); !ok || st.Uid != owner || st.Gid != owner {
-				t.Errorf("%s: %s belongs to user %d", label, path, st.Uid)
-			}
+			st := info.Sys().(*syscall.Stat_t)
+			assert.EqualValues(t, owner, st.Uid, "%s: user of %s", label, path)
+			assert.EqualValues(t, owner, st.Gid, "%s: group of %s", label, path)
 			return nil
 		})
 		require.NoError(t, err)
 	}
 	require.NoError(t, DumpLog(dir, 0, 0, hclog.NewNullLogger(), func(LogEntry) error { return nil }))
 	owned("log dump", dir)
-	_, err = Recover(context.Background(),
-		RecoverOptions{DataDir: dir, DryRun: true, Logger: hclog.NewNullLogger()})
+	_, err = Recover(context.Background(), RecoverOptions{DataDir: dir, DryRun: true, Logger: hclog.NewNullLogger()})
 	assert.ErrorIs(t, err, ErrUnsafe, "never part of a cluster")
 	owned("recover", dir)
 	to, err := backUp(dir, "", time.Now())

@@ -35,18 +35,18 @@ func TestBootstrapInAnyOrder(t *testing.T) {
 			c.propose()
 			c.converge()
 			for _, m := range c.members {
-				assert.Equal(t, l.node.ClusterID(), m.node.ClusterID(), "%s is in cluster", m.addr)
-				assert.NotEmpty(t, m.node.ClusterID(), "%s is in cluster", m.addr)
+				assert.Equal(t, l.node.ClusterID(), m.node.ClusterID(), "cluster ID of %s", m.addr)
+				assert.NotEmpty(t, m.node.ClusterID(), "cluster ID of %s", m.addr)
 			}
 			st := l.node.Status()
 			for _, p := range st.Peers {
-				assert.True(t, p.Voter, "peer in status: %+v: p.Voter", p)
-				assert.True(t, p.Member, "peer in status: %+v: p.Member", p)
-				assert.Equal(t, "http://"+p.Address+"/web", p.WebURL, "peer in status: %+v", p)
-				assert.NotEmpty(t, p.RESTURL, "peer in status: %+v", p)
-				assert.Equal(t, "test", p.Version, "peer in status: %+v", p)
+				assert.True(t, p.Voter, "%s is not a voter", p.Address)
+				assert.True(t, p.Member, "%s is not a member", p.Address)
+				assert.Equal(t, "http://"+p.Address+"/web", p.WebURL)
+				assert.NotEmpty(t, p.RESTURL, p.Address)
+				assert.Equal(t, "test", p.Version, p.Address)
 			}
-			assert.Len(t, st.Peers, 3, "status")
+			assert.Len(t, st.Peers, 3)
 			assert.Equal(t, l.addr, st.Leader.Address)
 			assert.Equal(t, RoleLeader, st.Role)
 		})
@@ -66,7 +66,7 @@ func TestBootstrapWaitsForAllMasters(t *testing.T) {
 		st := m.node.Status()
 		assert.Empty(t, st.ClusterID, m.addr)
 		assert.Equal(t, RoleFresh, st.Role, m.addr)
-		assert.False(t, m.node.LeaseValid(), "%s: m.node.LeaseValid()", m.addr)
+		assert.False(t, m.node.LeaseValid(), "%s has a lease", m.addr)
 	}
 }
 
@@ -88,7 +88,7 @@ func TestBootstrapRequiresEqualLists(t *testing.T) {
 		eventually.True(t, "a refusal in the log of "+m.addr, func() bool {
 			return m.logged("the cluster lists differ", other)
 		})
-		assert.Empty(t, m.node.ClusterID(), "%s joined cluster", m.addr)
+		assert.Empty(t, m.node.ClusterID(), "cluster ID of %s", m.addr)
 	}
 }
 
@@ -115,8 +115,9 @@ func TestWipedMastersDoNotBootstrap(t *testing.T) {
 		})
 	}
 	for _, m := range c.members {
-		if m.node.LeaseValid() || m != survivor && m.node.ClusterID() != "" {
-			t.Errorf("%s leads, or has joined cluster %q", m.addr, m.node.ClusterID())
+		assert.False(t, m.node.LeaseValid(), "%s has a lease", m.addr)
+		if m != survivor {
+			assert.Empty(t, m.node.ClusterID(), "cluster ID of %s", m.addr)
 		}
 	}
 	st := survivor.node.Status()

@@ -81,8 +81,8 @@ func TestHandshakeSurvivesFloodFromOtherAddresses(t *testing.T) {
 		for i := range 140 {
 			cs.handshakes.Admit(&connFrom{ip: flooder(i)})
 		}
-		assert.False(t, first.closed, "%s: member evicted: first.closed", name)
-		assert.Equal(t, MaxHandshakes, cs.handshakes.Len(), "%s: member evicted", name)
+		assert.False(t, first.closed, "%s: the member was evicted", name)
+		assert.Equal(t, MaxHandshakes, cs.handshakes.Len(), "%s: handshakes", name)
 	}
 }
 
@@ -126,8 +126,7 @@ func TestRefusalsAreThrottledAndCounted(t *testing.T) {
 	foreign.ClusterID = "another"
 	for range 20 {
 		_, err := handshake(t, nil, m.addr, foreign)
-		require.Equal(t, raftnet.RefusedOtherCluster, raftnet.CodeOf(err),
-			"got %v, want a refusal because of the cluster ID", err)
+		require.Equal(t, raftnet.RefusedOtherCluster, raftnet.CodeOf(err), "error: %v", err)
 	}
 	eventually.True(t, "the counter", func() bool { return m.node.Status().RefusedConnections == 20 })
 	assert.Equal(t, 1, strings.Count(m.logs.String(), "connection between masters refused"), "log lines")

@@ -33,9 +33,9 @@ func TestDivergedMinorityHalts(t *testing.T) {
 			l := c.leader()
 			eventually.True(t, "watch connections", c.connected)
 			c.converge()
-			err, st := l.node.digests.compare(), l.node.Status().Digest
-			require.NoError(t, err)
-			require.Equal(t, 3, st.Agreed, "healthy")
+			require.NoError(t, l.node.digests.compare())
+			st := l.node.Status().Digest
+			require.Equal(t, 3, st.Agreed, "masters that agree")
 			require.NotEmpty(t, st.Digest)
 			var victim *member
 			for i, m := range c.members {
@@ -44,16 +44,14 @@ func TestDivergedMinorityHalts(t *testing.T) {
 					corrupt[i].Store(true)
 				}
 			}
-			err, st = l.node.digests.compare(), l.node.Status().Digest
-			require.NoError(t, err)
-			require.Equal(t, 2, st.Agreed, "diverged")
+			require.NoError(t, l.node.digests.compare())
+			require.Equal(t, 2, l.node.Status().Digest.Agreed, "masters that agree after one has diverged")
 			eventually.True(t, "the minority to halt", func() bool {
 				return errors.Is(victim.fatalError(), ErrDiverged)
 			})
-			if !l.alarmed(AlarmStateDiverged) || !victim.alarmed(AlarmHalted, "to rejoin") {
-				t.Errorf("alarms of the leader: %v; of the minority: %v",
-					l.node.Status().Alarms, victim.node.Status().Alarms)
-			}
+			assert.True(t, l.alarmed(AlarmStateDiverged), "the leader lacks the alarm: %v", l.node.Status().Alarms)
+			assert.True(t, victim.alarmed(AlarmHalted, "to rejoin"),
+				"the minority lacks the alarm: %v", victim.node.Status().Alarms)
 			victim.kill()
 			c.propose()
 			for _, m := range c.running() {

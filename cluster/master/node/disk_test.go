@@ -121,8 +121,7 @@ func TestWriteFailures(t *testing.T) {
 				return f.alarmed(AlarmDiskUnwritable, fault.Error())
 			})
 			c.propose()
-			now := c.leader().node.Status().Term
-			assert.Equal(t, term, now, "a follower's disk changed the term from %d to %d", term, now)
+			assert.Equal(t, term, c.leader().node.Status().Term, "a follower's disk changed the term")
 			c.disks[f].repair()
 			c.awaitRecovery(f)
 		})
@@ -283,7 +282,7 @@ func TestTwoFullDisksStallCommits(t *testing.T) {
 	})
 	for _, p := range l.node.Status().Peers {
 		assert.Equal(t, p.Address != l.addr, p.Unwritable, "%s: Unwritable", p.Address)
-		assert.True(t, p.Connected, "%s: Unwritable: p.Connected", p.Address)
+		assert.True(t, p.Connected, "%s is not connected", p.Address)
 	}
 	for _, f := range followers {
 		c.disks[f].repair()

@@ -99,8 +99,7 @@ func TestDistantFollowersDoNotSplitTheVote(t *testing.T) {
 	term := old.node.Status().Term
 	delay.Store(int64(testTimeout / 6))
 	old.kill()
-	now := c.leader().node.Status().Term
-	assert.Equal(t, term+1, now, "the election went from term %d to %d", term, now)
+	assert.Equal(t, term+1, c.leader().node.Status().Term, "term after the election")
 }
 
 // A stop whose transfer fails must cost no more than a crash.

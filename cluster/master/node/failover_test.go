@@ -67,8 +67,8 @@ func TestIsolatedFollowerRejoinsWithoutElection(t *testing.T) {
 	c.propose()
 	c.converge()
 	now := c.leader()
-	assert.Same(t, l, now, "%s, %s", l.addr, now.addr)
-	assert.Equal(t, term, now.node.Status().Term, "%s, %s", l.addr, now.addr)
+	assert.Equal(t, l.addr, now.addr, "leader")
+	assert.Equal(t, term, now.node.Status().Term, "term")
 	// The same, but the leader dies just as the follower returns.
 	c.net.isolate(f.addr)
 	eventually.True(t, "the follower to become a candidate", func() bool {

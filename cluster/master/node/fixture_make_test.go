@@ -5,7 +5,6 @@ import (
 	"bytes"
 	"compress/gzip"
 	"encoding/json"
-	"errors"
 	"flag"
 	"fmt"
 	"os"
@@ -143,9 +142,10 @@ func writeFixture(t *testing.T, name string) {
 	var archive bytes.Buffer
 	zipped := gzip.NewWriter(&archive)
 	files := tar.NewWriter(zipped)
-	err = errors.Join(os.Remove(filepath.Join(m.dir, "lock")), files.AddFS(os.DirFS(m.dir)),
-		files.Close(), zipped.Close())
-	require.NoError(t, err)
+	require.NoError(t, os.Remove(filepath.Join(m.dir, "lock")))
+	require.NoError(t, files.AddFS(os.DirFS(m.dir)))
+	require.NoError(t, files.Close())
+	require.NoError(t, zipped.Close())
 	writeNew(t, filepath.Join(fixtureDir, name+".json"), append(description, '\n'))
 	writeNew(t, filepath.Join(fixtureDir, name+".tar.gz"), archive.Bytes())
 }
@@ -155,5 +155,6 @@ func writeNew(t *testing.T, path string, data []byte) {
 	f, err := os.OpenFile(path, os.O_CREATE|os.O_EXCL|os.O_WRONLY, 0o644)
 	require.NoError(t, err)
 	_, err = f.Write(data)
-	require.NoError(t, errors.Join(err, f.Close()))
+	require.NoError(t, err)
+	require.NoError(t, f.Close())
 }

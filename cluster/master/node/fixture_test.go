@@ -118,9 +118,8 @@ func unpack(t *testing.T, path string) string {
 		if errors.Is(err, io.EOF) {
 			return dir
 		}
-		if err != nil || !filepath.IsLocal(h.Name) {
-			t.Fatalf("%q: %v", h.Name, err)
-		}
+		require.NoError(t, err)
+		require.True(t, filepath.IsLocal(h.Name), "%q is outside the directory", h.Name)
 		if h.Typeflag == tar.TypeDir {
 			continue
 		}

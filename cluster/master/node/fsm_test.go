@@ -2,7 +2,6 @@ package node
 
 import (
 	"bytes"
-	"errors"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -26,9 +25,9 @@ func TestDamagedCommandHaltsStateMachine(t *testing.T) {
 	machine.Apply(&raft.Log{Index: 7, Term: 1, Type: raft.LogCommand, Data: bad})
 	machine.Apply(&raft.Log{Index: 8, Term: 1, Type: raft.LogCommand, Data: good})
 	err = machine.err()
-	if !errors.Is(err, raftstore.ErrDamaged) || !containsAll(err.Error(), "log entry 7", "the leader replaces") {
-		t.Errorf("halted with %v, want ErrDamaged for entry 7", err)
-	}
+	assert.ErrorIs(t, err, raftstore.ErrDamaged)
+	assert.ErrorContains(t, err, "log entry 7")
+	assert.ErrorContains(t, err, "the leader replaces")
 	assert.EqualValues(t, 6, machine.view.Load().Index(), "applied index")
 }
 
@@ -38,14 +37,12 @@ func TestUnknownEntryHalts(t *testing.T) {
 	m := c.members[0]
 	before := m.node.View().Index()
 	require.NoError(t, m.node.raft().Apply(raftstore.AddChecksum([]byte{0x7F, 1, 0x80}), 0).Error())
-	if err := m.fatalError(); err == nil || !containsAll(err.Error(), "install a release", "--discard-from") {
-		t.Errorf("halted with %v", err)
-	}
+	assert.ErrorContains(t, m.fatalError(), "install a release")
+	assert.ErrorContains(t, m.fatalError(), "--discard-from")
 	_, err := m.node.commit(t.Context(), command())
-	assert.ErrorIs(t, err, ErrUnknownOutcome, "commit after the halt, lease valid")
-	assert.False(t, m.node.LeaseValid(), "commit after the halt, lease valid: m.node.LeaseValid()")
-	got := m.node.View().Index()
-	assert.Equal(t, before, got, "the state machine advanced to entry %d after it halted at %d", got, before)
+	assert.ErrorIs(t, err, ErrUnknownOutcome, "commit after the halt")
+	assert.False(t, m.node.LeaseValid(), "the halted master has a lease")
+	assert.Equal(t, before, m.node.View().Index(), "the state machine advanced after it halted")
 }
 
 // commandLogs returns log entries of term 1 with the indexes 1 to count.

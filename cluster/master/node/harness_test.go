@@ -516,7 +516,7 @@ func (c *cluster) converge() {
 		m.mu.Lock()
 		last := uint64(0)
 		for _, a := range m.applied {
-			assert.Greater(c.t, a.Index, last, "%s applied entry %d after %d", m.addr, a.Index, last)
+			assert.Greater(c.t, a.Index, last, "%s applied entries out of order", m.addr)
 			last = a.Index
 			id := fmt.Sprintf("%d/%s", a.Term, a.Cmd.Header().RequestID)
 			if other, ok := byIndex[a.Index]; ok && other != id {

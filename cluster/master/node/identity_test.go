@@ -55,7 +55,7 @@ func TestSoleVoterHaltsInForeignList(t *testing.T) {
 	lost.start()
 	lost.awaitWrongClusterHalt(t, foreignID2, ownID)
 	lost.mu.Lock()
-	assert.Empty(t, lost.elected, "the foreign master was elected in terms %v", lost.elected)
+	assert.Empty(t, lost.elected, "terms in which the foreign master was elected")
 	lost.mu.Unlock()
 	l := c.leader()
 	eventually.True(t, "the alarm at the leader", func() bool {
@@ -91,8 +91,7 @@ func TestSoleVoterYieldsToForeignMajority(t *testing.T) {
 	c.members[1].start()
 	eventually.True(t, "the alarm", func() bool { return single.alarmed(AlarmPeerOtherCluster, ownID) })
 	require.NoError(t, single.fatalError())
-	assert.True(t, single.node.LeaseValid(),
-		"one foreign master of three stopped the sole voter: single.node.LeaseValid()")
+	assert.True(t, single.node.LeaseValid(), "one foreign master of three stopped the sole voter")
 	c.members[2].start()
 	single.awaitWrongClusterHalt(t, foreignID, ownID)
 	single.kill()
@@ -127,5 +126,5 @@ func TestMasterOfOtherClusterIsRefused(t *testing.T) {
 			return m.logged("connection between masters refused", "cluster "+foreign, "cluster "+home)
 		})
 	}
-	assert.Equal(t, foreign, foreigner.node.ClusterID(), "the foreign master switched to cluster")
+	assert.Equal(t, foreign, foreigner.node.ClusterID(), "the foreign master switched clusters")
 }

@@ -109,7 +109,7 @@ func TestLeasesNeverOverlap(t *testing.T) {
 	}
 	close(stop)
 	<-stopped
-	assert.LessOrEqual(t, both.Load(), int32(0), "two masters had a lease at once")
+	assert.Zero(t, both.Load(), "two masters had a lease at once")
 }
 
 // R20: the boot clock keeps running while a process is paused, so a leader that resumes has no lease.
@@ -143,7 +143,7 @@ func TestLeaseFollowsSmallestTimeoutOfVoters(t *testing.T) {
 		{"c", 2 * time.Second, 1900 * time.Millisecond},
 	} {
 		l.setTimeout(step.id, step.timeout)
-		assert.Equal(t, step.want, l.remaining(1, time.Hour), "after %s stated %v, the lease", step.id, step.timeout)
+		assert.Equal(t, step.want, l.remaining(1, time.Hour), "lease after %s stated %v", step.id, step.timeout)
 	}
 }
 
@@ -166,7 +166,7 @@ func TestLeaseWithMixedTimeouts(t *testing.T) {
 		remaining = slow.node.leaseRemaining()
 		return remaining > 0
 	})
-	assert.Less(t, remaining, short)
+	assert.Less(t, remaining, short, "the lease outlasts the followers' timeout")
 }
 
 // A firewall that rejects connections makes a live leader look dead, so its successor does not wait for its lease.

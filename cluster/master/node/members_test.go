@@ -37,16 +37,14 @@ func TestPeersAreAddedAndRemoved(t *testing.T) {
 	c.converge()
 	require.NoError(t, l.node.AddPeer(ctx, newID, lost.addr, true))
 	c.converge()
-	assert.Equal(t, l.node.ClusterID(), lost.node.ClusterID(), "the new member is in cluster")
+	assert.Equal(t, l.node.ClusterID(), lost.node.ClusterID(), "cluster ID of the new member")
 	voters := 0
 	for _, p := range l.node.Status().Peers {
 		if p.Voter {
 			voters++
 		}
 	}
-	if voters != 3 {
-		t.Errorf("%d voters: %+v", voters, l.node.Status().Peers)
-	}
+	assert.Equal(t, 3, voters, "voters among %+v", l.node.Status().Peers)
 }
 
 // R09: a master that has just started must not be reported as down by `raftctl peers add`, although the leader dials an
@@ -65,7 +63,7 @@ func TestR09_AwaitPeerFindsMasterThatJustStarted(t *testing.T) {
 	second.start()
 	first.node.AwaitPeer(t.Context(), second.node.NodeID(), second.addr)
 	p := first.peer(second.addr)
-	assert.True(t, p.Connected, "after AwaitPeer: p.Connected")
+	assert.True(t, p.Connected, "after AwaitPeer: Connected")
 	assert.Zero(t, p.ClosedFor)
 	assert.Equal(t, second.node.NodeID(), p.NodeID)
 
@@ -254,9 +252,8 @@ func TestLastButOneVoterIsRemovedOnlyByForce(t *testing.T) {
 		err = remove(c.leader().node, false)
 		return !errors.Is(err, ErrNotLeader)
 	})
-	if !errors.Is(err, ErrUnsafe) || !containsAll(err.Error(), "single voter") {
-		t.Fatalf("RemovePeer() = %v, want ErrUnsafe because a single voter remains", err)
-	}
+	require.ErrorIs(t, err, ErrUnsafe)
+	require.ErrorContains(t, err, "single voter")
 	c.asLeader("the forced removal", func(n *Node) error {
 		if len(n.members()) == 1 {
 			return nil

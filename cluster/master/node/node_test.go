@@ -36,7 +36,7 @@ func TestSingleMasterLeads(t *testing.T) {
 	m.start()
 	c.leader()
 	t.Logf("restart to lease: %v", time.Since(began))
-	assert.Equal(t, clusterID, m.node.ClusterID(), "after the restart, before")
+	assert.Equal(t, clusterID, m.node.ClusterID(), "cluster ID after the restart")
 	assert.Equal(t, nodeID, m.node.NodeID())
 	assert.NotEmpty(t, clusterID)
 	assert.True(t, m.has(id), "Elected was called before all committed entries were applied")
@@ -62,7 +62,7 @@ func TestAllMastersRestart(t *testing.T) {
 			c.members[2].start()
 			c.members[0].start()
 			l := c.leader() // two of three are enough
-			assert.True(t, l.has(id), "after the restart; committed entry there: l.has(id)")
+			assert.True(t, l.has(id), "a committed entry is missing after the restart")
 			assert.Equal(t, clusterID, l.node.ClusterID())
 			c.members[1].start()
 			c.propose()
@@ -87,7 +87,7 @@ func TestRaftLoggerShowsOnlyLocalFailures(t *testing.T) {
 		log.Error("failed to append to logs", "error", errors.New("no space left"))
 	}
 	text := sink.String()
-	assert.Equal(t, 1, strings.Count(text, "\n"), "logged")
+	assert.Equal(t, 1, strings.Count(text, "\n"), "lines in:\n%s", text)
 	assert.Contains(t, text, "[ERROR] failed to append")
 }
 

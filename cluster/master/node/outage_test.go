@@ -38,7 +38,7 @@ func TestOutageLog(t *testing.T) {
 		seen += len(text)
 		require.Equal(t, min(len(want), 1), strings.Count(text, "\n"), "want %q, logged:\n%s", want, text)
 		for _, fragment := range want {
-			require.Contains(t, text, fragment, "want, logged")
+			require.Contains(t, text, fragment)
 		}
 	}
 	both, onlyB := []*member{b, d}, []*member{b}

@@ -197,7 +197,7 @@ func TestReplayIsReported(t *testing.T) {
 		eventually.True(t, "the first batch", blocked.Load)
 		eventually.True(t, "the log line", func() bool { return f.logged("replaying the log") })
 		st := f.node.Status()
-		assert.True(t, st.Replaying, "st.Replaying")
+		assert.True(t, st.Replaying, "not replaying while the first batch is blocked")
 		assert.Less(t, st.AppliedIndex, st.CommitIndex)
 		c.awaitCounted(2)
 	}()

@@ -1,8 +1,6 @@
 package node
 
 import (
-	"errors"
-	"slices"
 	"sync"
 	"testing"
 	"time"
@@ -43,9 +41,11 @@ func TestAbandonedProposalsHaveUnknownOutcome(t *testing.T) {
 	})
 	p.report([]proposal{{in: running, future: completedFuture{raft.ErrNotLeader}}})
 	want := []error{ErrUnknownOutcome, ErrUnknownOutcome, ErrNotLeader}
-	if !slices.EqualFunc(failed, want, errors.Is) || len(p.inflight) != 0 {
-		t.Errorf("failures = %v with %v in flight, want %v with none", failed, p.inflight, want)
+	require.Len(t, failed, len(want))
+	for i, err := range failed {
+		assert.ErrorIs(t, err, want[i], "failure %d", i)
 	}
+	assert.Empty(t, p.inflight)
 }
 
 // Every proposal gets a result, even if the node is killed meanwhile.
@@ -93,7 +93,7 @@ func TestEveryProposalGetsResultOnKill(t *testing.T) {
 			}
 		}
 		m.mu.Unlock()
-		require.LessOrEqual(t, lost, 0, "proposals have no result")
+		require.Zero(t, lost, "proposals without a result")
 	}
 }
 
@@ -104,8 +104,7 @@ func TestProposeFailsOnFollower(t *testing.T) {
 	cmd := command()
 	f.node.Propose(cmd)
 	eventually.True(t, "the proposal to fail", func() bool { return f.failure(cmd.Header().RequestID) != nil })
-	err := f.failure(cmd.Header().RequestID)
-	assert.ErrorIs(t, err, ErrNotLeader, "a follower's proposal failed with %v", err)
+	assert.ErrorIs(t, f.failure(cmd.Header().RequestID), ErrNotLeader, "a follower's proposal")
 }
 
 func TestFloodOfProposalsOverloadsOnlyItsOwnAccount(t *testing.T) {
@@ -119,7 +118,7 @@ func TestFloodOfProposalsOverloadsOnlyItsOwnAccount(t *testing.T) {
 	n.Propose(fsm.SubmitDriver{Source: "192.0.2.2"})
 	n.Propose(fsm.RegisterWorker{Source: "192.0.2.2"})
 	n.Propose(fsm.PlaceExecutors{})
-	require.Len(t, p.submitted, 2)
+	require.Len(t, p.submitted, 2, "only the last proposal of each flood must fail")
 	assert.ErrorIs(t, p.submitted[0].err, ErrOverloaded)
 	assert.Len(t, p.queued, 2*maxInflight+3)
 }

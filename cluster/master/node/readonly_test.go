@@ -2,11 +2,11 @@ package node
 
 import (
 	"context"
-	"errors"
 	"io/fs"
 	"maps"
 	"os"
 	"path/filepath"
+	"slices"
 	"testing"
 
 	"github.com/hashicorp/go-hclog"
@@ -40,17 +40,11 @@ func readTree(t *testing.T, dir string) map[string]string {
 // checkSameTree reports the files that differ between two results of readTree.
 func checkSameTree(t *testing.T, label string, before, after map[string]string) {
 	t.Helper()
-	if maps.Equal(before, after) {
-		return
-	}
+	assert.ElementsMatch(t, slices.Collect(maps.Keys(before)), slices.Collect(maps.Keys(after)), "%s: files", label)
 	for name := range before {
-		now, ok := after[name]
-		require.True(t, ok, "%s: %s was changed or removed", label, name)
-		assert.Equal(t, before[name], now, "%s: %s was changed or removed", label, name)
-	}
-	for name := range after {
-		_, ok := before[name]
-		assert.True(t, ok, "%s: %s is new", label, name)
+		if after[name] != before[name] { // the contents are too long to print
+			t.Errorf("%s: %s was changed", label, name)
+		}
 	}
 }
 
@@ -68,9 +62,8 @@ func TestOfflineReadsChangeNothing(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "data")
 			require.NoError(t, os.CopyFS(dir, os.DirFS(unpack(t, file))))
 			half := filepath.Join(dir, "snapshots", "9-99999-1.tmp") // an unfinished snapshot
-			err := errors.Join(os.MkdirAll(half, 0o700),
-				os.WriteFile(filepath.Join(half, "state.bin"), []byte("half"), 0o600))
-			require.NoError(t, err)
+			require.NoError(t, os.MkdirAll(half, 0o700))
+			require.NoError(t, os.WriteFile(filepath.Join(half, "state.bin"), []byte("half"), 0o600))
 			before := readTree(t, dir)
 			require.NoError(t, DumpLog(dir, 0, 0, log, func(LogEntry) error { return nil }))
 			checkSameTree(t, "log dump", before, readTree(t, dir))

@@ -62,15 +62,12 @@ func TestRecoverSingleSurvivor(t *testing.T) {
 		return nil
 	})
 	require.NoError(t, err)
-	assert.Equal(t, 1, entries)
+	assert.Equal(t, 1, entries, "occurrences of the entry in the copy")
 	last.start()
 	assert.Equal(t, r.Digest, c.leader().node.View().Digest().String())
-	assert.True(t, last.node.SameCluster(r.ClusterID),
-		"SameCluster must be true for the IDs before and after the recovery, and false for another")
-	assert.True(t, last.node.SameCluster(r.ClusterAfter),
-		"SameCluster must be true for the IDs before and after the recovery, and false for another")
-	assert.False(t, last.node.SameCluster("other"),
-		"SameCluster must be true for the IDs before and after the recovery, and false for another")
+	assert.True(t, last.node.SameCluster(r.ClusterID), "the ID before the recovery counts as foreign")
+	assert.True(t, last.node.SameCluster(r.ClusterAfter), "the ID after the recovery counts as foreign")
+	assert.False(t, last.node.SameCluster("other"), "a foreign ID counts as this cluster's")
 	c.propose()
 	for _, m := range c.members[:2] {
 		m.start()
@@ -94,9 +91,9 @@ func TestLostMastersAreFenced(t *testing.T) {
 	r, err := Recover(t.Context(), RecoverOptions{
 		DataDir: survivor.dir, BackupDir: t.TempDir(), Logger: hclog.NewNullLogger(),
 	})
-	if err != nil || !raftstore.RecoveredSince(r.ClusterAfter, r.ClusterID) {
-		t.Fatalf("recovery: %+v, %v", r, err)
-	}
+	require.NoError(t, err)
+	require.True(t, raftstore.RecoveredSince(r.ClusterAfter, r.ClusterID),
+		"%s is not a later generation of %s", r.ClusterAfter, r.ClusterID)
 	survivor.start()
 	id := c.propose()
 	for _, m := range lost {
@@ -110,10 +107,10 @@ func TestLostMastersAreFenced(t *testing.T) {
 			return m.alarmed(AlarmPeerOtherCluster, "restored without this master", r.ClusterAfter) &&
 				survivor.alarmed(AlarmPeerOtherCluster, m.addr, "before the recovery")
 		})
-		assert.True(t, m.node.Status().Fenced, "fenced: %s: m.node.Status().Fenced", m.addr)
-		assert.False(t, survivor.node.Status().Fenced, "fenced: %s: survivor.node.Status().Fenced", m.addr)
+		assert.True(t, m.node.Status().Fenced, "%s is not fenced", m.addr)
+		assert.False(t, survivor.node.Status().Fenced, "the survivor is fenced")
 		m.mu.Lock()
-		assert.Empty(t, m.elected, "%s served in terms %d", m.addr, m.elected)
+		assert.Empty(t, m.elected, "terms in which %s served", m.addr)
 		m.mu.Unlock()
 	}
 	err = survivor.node.AddPeer(t.Context(), lost[0].node.NodeID(), lost[0].addr, true)
@@ -121,10 +118,9 @@ func TestLostMastersAreFenced(t *testing.T) {
 	assert.ErrorContains(t, err, "data directory aside")
 	survivor.kill()
 	survivor.start() // a sole voter yields to a foreign cluster, but not to the one it was recovered from
-	if l := c.leader(); l != survivor || survivor.fatalError() != nil || !survivor.has(id) {
-		t.Errorf("leader %s; the survivor halted with %v, has its entry: %t",
-			l.addr, survivor.fatalError(), survivor.has(id))
-	}
+	assert.Equal(t, survivor.addr, c.leader().addr, "leader")
+	assert.NoError(t, survivor.fatalError())
+	assert.True(t, survivor.has(id), "the survivor lost its entry")
 	for _, m := range lost {
 		m.kill()
 	}
@@ -153,10 +149,10 @@ func recoverAll(t *testing.T, list []Member, masters ...*member) (clusterID stri
 		if clusterID == "" {
 			clusterID = r.ClusterAfter
 		}
-		if r.ClusterAfter != clusterID || !raftstore.RecoveredSince(clusterID, r.ClusterID) &&
-			r.ClusterID != clusterID {
-			t.Errorf("%s was recovered as %s from %s, but the others as %s",
-				m.addr, r.ClusterAfter, r.ClusterID, clusterID)
+		assert.Equal(t, clusterID, r.ClusterAfter, "%s was recovered with another ID than the others", m.addr)
+		if r.ClusterID != clusterID {
+			assert.True(t, raftstore.RecoveredSince(clusterID, r.ClusterID),
+				"%s: %s is not a later generation of %s", m.addr, clusterID, r.ClusterID)
 		}
 	}
 	return clusterID
@@ -217,7 +213,8 @@ func TestRecoverIsRepeatable(t *testing.T) {
 	store, err := raftstore.Open(raftstore.Options{Dir: interrupted.dir, Logger: hclog.NewNullLogger()})
 	require.NoError(t, err)
 	// and then a crash
-	require.NoError(t, errors.Join(store.MarkRecovered(nodeIDs(list), r.LastIndex, ""), store.Close()))
+	require.NoError(t, store.MarkRecovered(nodeIDs(list), r.LastIndex, ""))
+	require.NoError(t, store.Close())
 	recoverAll(t, list, interrupted, done, done, once)
 	for _, m := range c.members {
 		m.start()
@@ -320,13 +317,12 @@ func TestRecoverRefusesWhileMajorityResponds(t *testing.T) {
 	assert.ErrorContains(t, err, "2 of 3 voters")
 	canceled, cancel := context.WithCancel(t.Context())
 	cancel()
-	if _, err := Recover(canceled, opts); !errors.Is(err, context.Canceled) {
-		t.Errorf("Recover() after an interrupt = %v, want context.Canceled", err)
-	}
+	_, err = Recover(canceled, opts)
+	assert.ErrorIs(t, err, context.Canceled)
 	opts.Force = true
-	if r, err := Recover(context.Background(), opts); err != nil || len(r.Reachable) != 1 {
-		t.Errorf("with Force: %+v, %v", r, err)
-	}
+	r, err := Recover(context.Background(), opts)
+	require.NoError(t, err, "with Force")
+	assert.Len(t, r.Reachable, 1)
 }
 
 // The kernel accepts connections for a paused process, which may resume and lead.
@@ -344,8 +340,8 @@ func TestRecoverRefusesWhileMemberHangs(t *testing.T) {
 	opts := RecoverOptions{DataDir: c.members[2].dir, DryRun: true, Logger: hclog.NewNullLogger()}
 	_, err = Recover(t.Context(), opts)
 	require.ErrorIs(t, err, ErrUnsafe, "with a hanging member")
-	assert.True(t, containsAll(err.Error(), hung, "does not respond"),
-		"with a hanging member: containsAll(err.Error(), hung, \"does not respond\")")
+	assert.ErrorContains(t, err, hung)
+	assert.ErrorContains(t, err, "does not respond")
 	opts.Force = true
 	r, err := Recover(context.Background(), opts)
 	require.NoError(t, err)
@@ -403,7 +399,10 @@ func TestRecoverDiscardsUndecodableEntry(t *testing.T) {
 		}
 		bad := &raft.Log{Index: index + uint64(i), Term: term, Data: raftstore.AddChecksum([]byte{0x7F, 1, 0x80})}
 		logs = append(logs, bad)
-		require.NoError(t, errors.Join(err, store.TruncateFrom(1), store.Logs().StoreLogs(logs), store.Close()))
+		require.NoError(t, err)
+		require.NoError(t, store.TruncateFrom(1))
+		require.NoError(t, store.Logs().StoreLogs(logs))
+		require.NoError(t, store.Close())
 	}
 	ids := make(map[string]bool)
 	for _, m := range c.members {
@@ -419,7 +418,8 @@ func TestRecoverDiscardsUndecodableEntry(t *testing.T) {
 		// A run that was interrupted after it wrote the snapshot is completed once, with the same result.
 		store, err := raftstore.Open(raftstore.Options{Dir: m.dir, Logger: logger})
 		require.NoError(t, err)
-		require.NoError(t, errors.Join(store.Logs().StoreLogs(logs[:len(logs)-len(c.members)]), store.Close()))
+		require.NoError(t, store.Logs().StoreLogs(logs[:len(logs)-len(c.members)]))
+		require.NoError(t, store.Close())
 		for _, done := range []bool{false, true} {
 			opts.BackupDir = t.TempDir()
 			again, err := Recover(t.Context(), opts)
@@ -456,7 +456,7 @@ func TestRecoveryDoesNotStartWaitingDriver(t *testing.T) {
 	survivor.start()
 	view := c.leader().node.View()
 	n := view.Totals()
-	require.LessOrEqual(t, n.DriversWaiting, 0, "totals")
+	require.Zero(t, n.DriversWaiting)
 	require.NotZero(t, n.DriversCompleted)
 	for d := range view.CompletedDrivers {
 		assert.Equal(t, fsm.DriverStateUnknown, d.State, "driver %s", d.ID)

@@ -11,6 +11,7 @@ import (
 	"time"
 
 	"github.com/hashicorp/raft"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
@@ -98,8 +99,8 @@ func TestLogIsKeptForFollowerThatReceivesSnapshot(t *testing.T) {
 	c.proposeMany(20)
 	require.NoError(t, l.node.TakeSnapshot(t.Context()))
 	first := l.node.Status().FirstLogIndex
-	if first > snapshot && l.node.instance.Load().leadsIn(term) && !l.logged("replication failed", "InstallSnapshot") {
-		t.Errorf("the log starts at %d while the snapshot of %d is in transfer", first, snapshot)
+	if l.node.instance.Load().leadsIn(term) && !l.logged("replication failed", "InstallSnapshot") {
+		assert.LessOrEqual(t, first, snapshot, "the log starts after the snapshot that is in transfer")
 	}
 	release()
 	c.converge()

@@ -105,10 +105,10 @@ func TestUnauthenticatedDialerHasNoEffect(t *testing.T) {
 	sendPlaintextBurst(t, victim.addr, l.hello(raftnet.KindWatch, l.node.NodeID(), l.addr))
 	c.propose()
 	c.converge()
-	if st := victim.node.Status(); st.Term != term || c.leader() != l || victim.node.View().Digest() == digest {
-		t.Errorf("term %d became %d, and leader %s became %s", term, st.Term, l.addr, c.leader().addr)
-	}
-	assert.True(t, victim.logged("[WARN]", "unauthenticated connection"), "the refusals were not logged and counted")
+	assert.Equal(t, term, victim.node.Status().Term, "term")
+	assert.Equal(t, l.addr, c.leader().addr, "leader")
+	assert.NotEqual(t, digest, victim.node.View().Digest(), "the victim no longer applies entries")
+	assert.True(t, victim.logged("[WARN]", "unauthenticated connection"), "the refusals were not logged")
 	assert.NotZero(t, victim.node.Status().RefusedConnections)
 	assert.False(t, victim.logged("on all masters or on none"), "a stranger was reported as a misconfigured master")
 }
@@ -126,8 +126,8 @@ func sendPlaintextBurst(t *testing.T, addr string, h raftnet.Hello) {
 	require.NoError(t, c.SetDeadline(time.Now().Add(eventually.Timeout)))
 	_, err = burst.WriteTo(c)
 	require.NoError(t, err)
-	if remote, err := raftnet.ReadHello(c); err == nil && remote.Refusal == nil {
-		t.Errorf("accepted: %+v", remote)
+	if remote, err := raftnet.ReadHello(c); err == nil {
+		assert.NotNil(t, remote.Refusal, "the connection was accepted: %+v", remote)
 	}
 	_, _ = io.Copy(io.Discard, c) // until the master closes the connection
 }
@@ -153,8 +153,7 @@ func TestUnauthenticatedDialerCannotInvite(t *testing.T) {
 			return err
 		})
 	}
-	id := m.node.ClusterID()
-	assert.Empty(t, id, "joined %q", id)
+	assert.Empty(t, m.node.ClusterID(), "the master joined a cluster")
 }
 
 // If only one of two masters uses TLS, both report the problem and the peer.
@@ -210,9 +209,8 @@ func TestSharedCertificateName(t *testing.T) {
 	for name, good := range map[string]bool{"masters": true, "127.0.0.1": false} {
 		s := staticTLS(ca, ca.Issue(nil, name), "")
 		s.Name = "masters"
-		_, err := handshake(t, s, m.addr,
-			m.hello(raftnet.KindWatch, "learner", "127.0.0.1:3"))
-		assert.Equal(t, good, err == nil, "a certificate for %s: %v", name, err)
+		_, err := handshake(t, s, m.addr, m.hello(raftnet.KindWatch, "learner", "127.0.0.1:3"))
+		assert.Equal(t, good, err == nil, "whether a certificate for %s is accepted: %v", name, err)
 	}
 }
 

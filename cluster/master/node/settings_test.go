@@ -33,8 +33,9 @@ func TestDifferingSettingRaisesAlarm(t *testing.T) {
 		shown := fmt.Sprintf("%+v %s", m.node.Status(), m.logs.String())
 		assert.NotContains(t, shown, "hush", "%s reveals a security setting", m.addr)
 		assert.NotContains(t, shown, m.node.settings.hash, "%s reveals a security setting", m.addr)
-		if m.alarmed(AlarmSettingsDiffer, "equal") || m.alarmed(AlarmSettingsDiffer, "newer") {
-			t.Errorf("alarms at %s: %v", m.addr, m.node.Status().Alarms)
+		for _, name := range []string{"equal", "newer"} {
+			assert.False(t, m.alarmed(AlarmSettingsDiffer, name),
+				"%s has an alarm about %q: %v", m.addr, name, m.node.Status().Alarms)
 		}
 	}
 	odd.kill()

@@ -53,8 +53,7 @@ func TestContactCheckDoesNotWaitForRaftsTimer(t *testing.T) {
 	before := r.ReloadableConfig()
 	require.NoError(t, checkContactNow(r))
 	eventually.True(t, "Raft to become a candidate", func() bool { return r.State() == raft.Candidate })
-	after := r.ReloadableConfig()
-	assert.Equal(t, before, after, "the configuration changed from %+v to %+v", before, after)
+	assert.Equal(t, before, r.ReloadableConfig())
 }
 
 // A campaign whose pre-vote failed leaves the term unchanged, and must not block fast failover for the rest of it.
@@ -63,8 +62,8 @@ func TestCampaignAnnouncementExpires(t *testing.T) {
 		e := &env{cfg: Config{FailoverTimeout: time.Second}}
 		f := &failover{env: e, elections: &electionTimer{env: e}}
 		f.sawCampaign(8)
-		assert.True(t, f.contested(7), "a campaign for term 8 must contest term 7 only")
-		assert.False(t, f.contested(8), "a campaign for term 8 must contest term 7 only")
+		assert.True(t, f.contested(7), "a campaign for term 8 does not contest term 7")
+		assert.False(t, f.contested(8), "a campaign for term 8 contests term 8")
 		time.Sleep(time.Second)
 		assert.False(t, f.contested(7), "the announcement has not expired after the failover timeout")
 	})

@@ -3,7 +3,6 @@ package node
 import (
 	"bytes"
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"path/filepath"
@@ -59,9 +58,7 @@ func TestAbortedRestoreDiscardsChunks(t *testing.T) {
 	}
 	var state bytes.Buffer
 	require.NoError(t, n.Snapshot().Write(&state))
-	if state.Len() < 2*fsm.MaxStageBytes {
-		t.Fatalf("the state has only %d bytes, want at least two chunks", state.Len())
-	}
+	require.GreaterOrEqual(t, state.Len(), 2*fsm.MaxStageBytes, "the state must fill two chunks")
 	n = startAll(t, 1, nil).leader().node // only an empty cluster accepts a restore
 	before := size()
 	ctx, cancel := context.WithCancel(context.Background())
@@ -69,13 +66,9 @@ func TestAbortedRestoreDiscardsChunks(t *testing.T) {
 	countdown := &countdownContext{Context: ctx, cancel: cancel}
 	countdown.left.Store(3)
 	require.ErrorIs(t, n.RestoreSnapshot(countdown, state.Bytes(), ""), context.Canceled, "aborted restore")
-	after := size()
-	assert.LessOrEqual(t, after, before+1<<10,
-		"the state has %d bytes after the aborted restore, and had %d before", after, before)
+	assert.LessOrEqual(t, size(), before+1<<10, "bytes of state after the aborted restore")
 	assert.NoError(t, n.RestoreSnapshot(context.Background(), state.Bytes(), ""), "second restore")
-	after = size()
-	assert.LessOrEqual(t, after, int64(state.Len())+1<<10,
-		"the state has %d bytes after the restore, and had %d", after, before)
+	assert.LessOrEqual(t, size(), int64(state.Len())+1<<10, "bytes of state after the restore")
 }
 
 func TestLaggingFollowerReceivesSnapshot(t *testing.T) {
@@ -86,7 +79,7 @@ func TestLaggingFollowerReceivesSnapshot(t *testing.T) {
 	c.proposeMany(50)
 	leader := c.leader()
 	require.NoError(t, leader.node.TakeSnapshot(t.Context()))
-	require.NotZero(t, leader.node.Status().SnapshotIndex, "or no snapshot was written")
+	require.NotZero(t, leader.node.Status().SnapshotIndex, "no snapshot was written")
 	f.start()
 	c.propose()
 	c.converge()
@@ -137,7 +130,8 @@ func TestFailedSnapshotRaisesAlarm(t *testing.T) {
 	require.NoError(t, os.WriteFile(dir, nil, 0o600))
 	require.Error(t, m.node.TakeSnapshot(t.Context()), "TakeSnapshot succeeded without a snapshot directory")
 	eventually.True(t, "the alarm", func() bool { return m.alarmed(AlarmSnapshotFailed) })
-	require.NoError(t, errors.Join(os.Remove(dir), os.Rename(dir+"-aside", dir)))
+	require.NoError(t, os.Remove(dir))
+	require.NoError(t, os.Rename(dir+"-aside", dir))
 	require.NoError(t, m.node.TakeSnapshot(t.Context()))
 	eventually.True(t, "the alarm to clear", func() bool { return !m.alarmed(AlarmSnapshotFailed) })
 }
@@ -155,7 +149,8 @@ func TestStartFromSnapshotWithOlderLabel(t *testing.T) {
 	sink, err := store.Snapshots().Create(raft.SnapshotVersionMax, state.View().Index()-5, state.View().Term(),
 		raft.Configuration{Servers: servers}, 1, offlineTransport())
 	require.NoError(t, err)
-	require.NoError(t, errors.Join(fsmSnapshot{state}.Persist(sink), store.Close()))
+	require.NoError(t, fsmSnapshot{state}.Persist(sink))
+	require.NoError(t, store.Close())
 	m.start()
 	got, want := c.leader().node.View().Digest(), state.View().Digest()
 	assert.Equal(t, want, got, "digest after the start")

@@ -31,13 +31,14 @@ func TestElectedAndDeposedAlternate(t *testing.T) {
 		now := c.leader()
 		require.Equal(t, tr.LeaderID, now.node.NodeID())
 		require.Equal(t, tr.LeaderAddress, now.addr)
-		require.NotSame(t, l, now)
+		require.NotEqual(t, l.addr, now.addr, "the leader did not change")
 	}
 	for _, m := range c.members {
 		m.mu.Lock()
 		for i, term := range m.deposed {
-			if m.elected[i] != term || (i > 0 && m.elected[i] <= m.elected[i-1]) {
-				t.Errorf("%s: elected %v, deposed %v", m.addr, m.elected, m.deposed)
+			assert.Equal(t, m.elected[i], term, "%s: elected %v, deposed %v", m.addr, m.elected, m.deposed)
+			if i > 0 {
+				assert.Greater(t, m.elected[i], m.elected[i-1], "%s: elected %v", m.addr, m.elected)
 			}
 		}
 		assert.LessOrEqual(t, len(m.elected)-len(m.deposed), 1,
@@ -84,8 +85,7 @@ func TestTimeoutNowMustBeConfirmed(t *testing.T) {
 	}
 	l.node.transfers.target.Store("")
 	c.propose()
-	now := c.leader().node.Status().Term
-	assert.Equal(t, term, now, "the term changed from %d to %d", term, now)
+	assert.Equal(t, term, c.leader().node.Status().Term, "term")
 }
 
 // A TimeoutNow request that a paused process finds when it resumes, along with old heartbeats, must not depose the
@@ -112,8 +112,8 @@ func TestDelayedTimeoutNowIsHarmless(t *testing.T) {
 	term := l.node.Status().Term
 	close(hold)
 	time.Sleep(time.Second) // the request would start an election at once
-	assert.Equal(t, term, l.node.Status().Term, "lease")
-	assert.True(t, l.node.LeaseValid(), "lease: l.node.LeaseValid()")
+	assert.Equal(t, term, l.node.Status().Term, "term")
+	assert.True(t, l.node.LeaseValid(), "the leader lost its lease")
 	c.net.onDeliver(f.addr, nil)
 	c.propose()
 	c.transferTo(f)
@@ -147,8 +147,7 @@ func TestTransferIsNotConfirmedDuringCatchUp(t *testing.T) {
 		case <-time.After(10 * time.Millisecond):
 		}
 		active := l.node.transfers.active.Load()
-		to := l.node.hello().TransferTo
-		assert.Empty(t, to, "the leader confirms a transfer to %s", to)
+		assert.Empty(t, l.node.hello().TransferTo, "the leader confirms the transfer")
 		if active {
 			cancel()
 		}

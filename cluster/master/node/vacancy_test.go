@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/transport/raftnet"
 )
@@ -60,9 +61,7 @@ func TestCombineAccounts(t *testing.T) {
 			Vacancy{Duration: 90 * s, Witness: "a", AllDown: true},
 		},
 	} {
-		if diff := cmp.Diff(c.want, combineAccounts(c.accounts, 3)); diff != "" {
-			t.Errorf("%s: %s", name, diff)
-		}
+		assert.Empty(t, cmp.Diff(c.want, combineAccounts(c.accounts, 3)), "%s (-want +got)", name)
 	}
 }
 
@@ -85,8 +84,6 @@ func TestShortAbsenceCountsIfItCostsTheQuorum(t *testing.T) {
 			v.latest.watch(assessInterval, voters)
 		}
 		v.latest.watch(3*time.Second, map[string]peer{"a": up, "b": up})
-		if diff := cmp.Diff(c.want, v.accounts()[0].Absent); diff != "" {
-			t.Errorf("%s: %s", name, diff)
-		}
+		assert.Empty(t, cmp.Diff(c.want, v.accounts()[0].Absent), "%s (-want +got)", name)
 	}
 }

@@ -36,7 +36,7 @@ func TestInvalidRequestsAreRejected(t *testing.T) {
 	require.NoError(t, n.Snapshot().Write(&state))
 	check := func(name string, err error) {
 		t.Helper()
-		assert.ErrorContains(t, err, "invalid Raft request", "%s, want a rejection as invalid", name)
+		assert.ErrorContains(t, err, "invalid Raft request", name)
 	}
 
 	type snapshot = raft.InstallSnapshotRequest

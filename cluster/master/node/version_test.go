@@ -66,7 +66,7 @@ func (c *cluster) checkNothingNewer() {
 		assert.NoError(c.t, m.fatal, m.addr)
 		m.mu.Unlock()
 		assert.LessOrEqual(c.t, m.node.View().ProtocolVersion(), fsm.CurrentProtocolVersion,
-			"%s uses protocol version", m.addr)
+			"protocol version of %s", m.addr)
 	}
 }
 
@@ -107,8 +107,7 @@ func TestR10_RollingUpgradeRaisesVersionLast(t *testing.T) {
 	assert.NoError(t, c.tryFinalize(), "finalizing again")
 	c.converge()
 	for _, p := range c.leader().node.Status().Peers {
-		assert.Equal(t, nextVersion, p.ProtocolVersion,
-			"protocol version %d in the status of %s", p.ProtocolVersion, p.Address)
+		assert.Equal(t, nextVersion, p.ProtocolVersion, "protocol version of %s", p.Address)
 	}
 }
 
@@ -160,8 +159,7 @@ func TestOlderReleaseDoesNotStartOnFinalizedLog(t *testing.T) {
 	for _, m := range c.members {
 		m.supportVersion(fsm.CurrentProtocolVersion)
 		err := m.tryStart()
-		_, ok := errors.AsType[*fsm.ProtocolVersionError](err)
-		require.True(t, ok, "ok")
+		require.ErrorAs(t, err, new(*fsm.ProtocolVersionError))
 		require.NotContains(t, err.Error(), "discard")
 	}
 	for _, m := range c.members {
@@ -258,9 +256,12 @@ func TestR10_OlderReleaseRefusesTheSnapshot(t *testing.T) {
 		a := newOfflineFSM()
 		a.maxVersion = known
 		err := a.Restore(io.NopCloser(bytes.NewReader(b.Bytes())))
-		_, halted := errors.AsType[*fsm.ProtocolVersionError](a.err())
-		if want := known < nextVersion; halted != want || (err != nil) != want {
-			t.Errorf("version %d: Restore() = %v, halted with %v", known, err, a.err())
+		if known < nextVersion {
+			assert.Error(t, err)
+			assert.ErrorAs(t, a.err(), new(*fsm.ProtocolVersionError))
+		} else {
+			assert.NoError(t, err)
+			assert.NoError(t, a.err())
 		}
 	}
 }
@@ -274,8 +275,7 @@ func TestR10_RestoreRequiresVersionOfSnapshot(t *testing.T) {
 	require.NoError(t, m.Snapshot().Write(&b))
 	assert.NoError(t, startAll(t, 1, nextRelease).leader().node.CheckRestore(b.Bytes()), "right after the election")
 	err := startAll(t, 1, nil).leader().node.CheckRestore(b.Bytes())
-	_, ok := errors.AsType[*fsm.ProtocolVersionError](err)
-	assert.True(t, ok, "on an older release: %v, want a ProtocolVersionError", err)
+	assert.ErrorAs(t, err, new(*fsm.ProtocolVersionError), "on an older release")
 }
 
 // An older release that starts on newer data fails with the reason, instead of falling back to an older snapshot.
@@ -290,8 +290,7 @@ func TestR10_OlderReleaseDoesNotStartOnNewerData(t *testing.T) {
 	}
 	m.stop()
 	m.supportVersion(fsm.CurrentProtocolVersion)
-	err, tooNew := m.tryStart(), new(*fsm.ProtocolVersionError)
-	assert.ErrorAs(t, err, tooNew)
+	assert.ErrorAs(t, m.tryStart(), new(*fsm.ProtocolVersionError))
 	m.supportVersion(nextVersion)
 	m.start()
 	c.propose()

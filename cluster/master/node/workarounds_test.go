@@ -89,8 +89,8 @@ func TestSnapshotReplacesConflictingTail(t *testing.T) {
 	c.converge()
 	assert.True(t, old.logged("conflicts with the leader's snapshot"), "the test did not reach the workaround")
 	k := installs.Load()
-	assert.GreaterOrEqual(t, k, int32(1), "after the repair, one must be enough")
-	assert.LessOrEqual(t, k, int32(10))
+	assert.Positive(t, k, "snapshots sent")
+	assert.LessOrEqual(t, k, int32(10), "snapshots sent; after the repair, one must be enough")
 	checkNoStaleEntries(t, old)
 	old.kill()
 	old.start() // the repaired data directory must pass verification
@@ -139,8 +139,7 @@ func TestWithoutSnapshotWorkaroundConflictsRemain(t *testing.T) {
 
 func checkNoStaleEntries(t *testing.T, m *member) {
 	t.Helper()
-	k := staleEntries(t, m)
-	assert.LessOrEqual(t, k, 0, "the log of %s holds %d entries that were never committed", m.addr, k)
+	assert.Zero(t, staleEntries(t, m), "entries in the log of %s that were never committed", m.addr)
 }
 
 // staleEntries counts the uncommitted entries of divergedLeader's tail that remain below the snapshot. They have an
@@ -338,7 +337,7 @@ func staleLeader(t *testing.T, edit func(*Config)) (c *cluster, behind *member) 
 func TestCandidateWithStaleLeaderIsRestarted(t *testing.T) {
 	t.Parallel()
 	c, behind := staleLeader(t, nil)
-	assert.NotSame(t, behind, c.leader(), "a master without the last entries was elected")
+	assert.NotEqual(t, behind.addr, c.leader().addr, "a master without the last entries was elected")
 	assert.True(t, behind.emitted(EventRaftRestarted), "the test did not reach the workaround")
 	c.propose()
 	c.converge()
@@ -451,5 +450,5 @@ func TestUnreachablePeerCausesNoRaftErrors(t *testing.T) {
 	})
 	r.AddVoter("b", "b", 0, 0) // never commits, and costs the leader its majority
 	eventually.True(t, "an election to fail", func() bool { return containsAll(sink.String(), "requestVote RPC") })
-	assert.NotContains(t, sink.String(), "[ERROR]", "logged")
+	assert.NotContains(t, sink.String(), "[ERROR]")
 }

@@ -100,8 +100,7 @@ func TestKnownRestartsAreNotCountedAgain(t *testing.T) {
 	}))
 	defer flaky.Close()
 	known := leader.Restarts{Count: 3}
-	got := pages.countRestarts(localUI(flaky.URL), "d", known)
-	assert.Equal(t, known, got, "got %+v after a failed request", got)
+	assert.Equal(t, known, pages.countRestarts(localUI(flaky.URL), "d", known), "after a failed request")
 }
 
 func TestProtectedLogIsNotQuotedInPublic(t *testing.T) {

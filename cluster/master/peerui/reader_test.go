@@ -127,8 +127,7 @@ func TestOversizedPageIsTruncated(t *testing.T) {
 		}
 	})
 	assert.Empty(t, fetchRelease(t, r.Worker, url))
-	n := written.Load()
-	assert.Less(t, n, int64(1<<30), "read %d bytes of an endless page", n)
+	assert.Less(t, written.Load(), int64(1<<30), "bytes read of an endless page")
 }
 
 // The URL is untrusted, so a redirect must not be followed.
@@ -141,7 +140,7 @@ func TestRedirectIsNotFollowed(t *testing.T) {
 	})
 	url := serve(t, func(w http.ResponseWriter, req *http.Request) { http.Redirect(w, req, target, http.StatusFound) })
 	assert.Empty(t, fetchRelease(t, r.Worker, url))
-	assert.Zero(t, elsewhere.Load())
+	assert.Zero(t, elsewhere.Load(), "requests to the target of the redirect")
 }
 
 func TestErrorPageIsNotRead(t *testing.T) {

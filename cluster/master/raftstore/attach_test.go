@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"errors"
 	"sync/atomic"
 	"syscall"
 	"testing"
@@ -51,13 +50,15 @@ func testSaveTermRetries(t *testing.T) {
 	assert.ErrorIs(t, err, ErrStorage)
 	assert.ErrorContains(t, err, "stable.db")
 	term, err := s.Stable().GetUint64([]byte("CurrentTerm"))
+	require.NoError(t, err)
 	assert.EqualValues(t, 5, term, "term while blocked")
-	assert.NoError(t, err)
 	fault.Store(nil)
-	assert.NoError(t, errors.Join(<-outcome, s.TermError(), s.Health()), "after the disk recovered")
+	assert.NoError(t, <-outcome, "after the disk recovered")
+	assert.NoError(t, s.TermError(), "after the disk recovered")
+	assert.NoError(t, s.Health(), "after the disk recovered")
 	term, err = s.Stable().GetUint64([]byte("CurrentTerm"))
+	require.NoError(t, err)
 	assert.EqualValues(t, 6, term, "term")
-	assert.NoError(t, err)
 }
 
 func TestSaveTermStopsOnDetach(t *testing.T) { synctest.Test(t, testSaveTermStopsOnDetach) }
@@ -71,15 +72,17 @@ func testSaveTermStopsOnDetach(t *testing.T) {
 	synctest.Wait()
 	assert.Error(t, s.TermError(), "TermError() = nil while the term is not saved")
 	s.Detach()
-	assert.NoError(t, <-outcome, "which would make Raft panic")
+	assert.NoError(t, <-outcome, "an error from SetUint64 would make Raft panic")
 	fault.Store(nil) // writes that depend on the unsaved term must still fail
 	assert.ErrorIs(t, s.Stable().Set([]byte("LastVoteCand"), []byte("a:1")), ErrStorage, "save vote")
 	assert.ErrorIs(t, storeOne(s, 1), ErrStorage, "append")
 	s.Attach()
 	term, err := s.Stable().GetUint64([]byte("CurrentTerm"))
+	require.NoError(t, err)
 	assert.EqualValues(t, 4, term, "term after Attach")
-	assert.NoError(t, err)
-	assert.NoError(t, errors.Join(<-setTerm(s, 5), storeOne(s, 1), s.Health()))
+	assert.NoError(t, <-setTerm(s, 5))
+	assert.NoError(t, storeOne(s, 1))
+	assert.NoError(t, s.Health())
 }
 
 func TestSaveTermFailsWhenNotAttached(t *testing.T) {
@@ -147,10 +150,9 @@ func TestFailedWriteBlocksLogUntilRestart(t *testing.T) {
 			fault.Store(nil)
 			assert.NoError(t, s.CheckDisk())
 			err := s.Logs().StoreLogs(entries(21, 21, 2, 10))
-			if (err != nil) != tc.broken || (s.RestartReason() != nil) != tc.broken ||
-				(s.Health() != nil) != tc.broken {
-				t.Fatalf("next append = %v, RestartReason() = %v, Health() = %v", err, s.RestartReason(), s.Health())
-			}
+			require.Equal(t, tc.broken, err != nil, "whether the next append fails: %v", err)
+			require.Equal(t, tc.broken, s.RestartReason() != nil, "whether Raft must restart: %v", s.RestartReason())
+			require.Equal(t, tc.broken, s.Health() != nil, "whether the store is unhealthy: %v", s.Health())
 			if !tc.broken {
 				return
 			}
@@ -160,15 +162,15 @@ func TestFailedWriteBlocksLogUntilRestart(t *testing.T) {
 			s.Detach()
 			s.Attach() // the repair fails too
 			last, err := s.Logs().LastIndex()
-			assert.Equal(t, tc.last, last)
 			require.NoError(t, err)
+			assert.Equal(t, tc.last, last)
 			assert.Error(t, s.RestartReason())
 			fault.Store(nil)
 			s.Detach()
 			s.Attach()
 			_, last, err = s.Bounds()
-			assert.Equal(t, tc.last, last, "last index after repair")
 			require.NoError(t, err)
+			assert.Equal(t, tc.last, last, "last index after repair")
 			assert.NoError(t, s.RestartReason())
 			assert.NoError(t, s.Logs().StoreLogs(entries(tc.last+1, tc.last+3, 2, 10)))
 		})
@@ -185,8 +187,8 @@ func TestAttachRemovesEntriesOfFailedWrite(t *testing.T) {
 	s.Detach()
 	s.Attach()
 	_, last, err := s.Bounds()
+	require.NoError(t, err)
 	assert.EqualValues(t, 20, last, "last index")
-	assert.NoError(t, err)
 }
 
 // Simulates a crash between installing a snapshot and clearing the log.
@@ -206,12 +208,12 @@ func TestAttachDropsLogBehindSnapshot(t *testing.T) {
 			require.NoError(t, s.Close())
 			s, _ = openFaultyStore(t, dir)
 			_, last, err := s.Bounds()
-			assert.Equal(t, tc.last, last, "last index")
 			require.NoError(t, err)
+			assert.Equal(t, tc.last, last, "last index")
 			assert.NoError(t, s.RestartReason())
 			var l raft.Log
 			err = s.Logs().GetLog(10, &l)
-			assert.Equal(t, tc.last > 0, err == nil, "entry 10: %v", err)
+			assert.Equal(t, tc.last > 0, err == nil, "whether entry 10 can be read: %v", err)
 		})
 	}
 }
@@ -235,6 +237,6 @@ func TestAttachRepairsFailedSnapshotInstall(t *testing.T) {
 	s.Detach()
 	s.Attach()
 	_, last, err := s.Bounds()
+	require.NoError(t, err)
 	assert.Zero(t, last, "last index")
-	assert.NoError(t, err)
 }

@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"bytes"
-	"errors"
 	"os"
 	"path/filepath"
 	"syscall"
@@ -105,9 +104,8 @@ func TestSnapshotErrorKeepsCauseOfFailedClose(t *testing.T) {
 	sink, err := s.Snapshots().Create(1, 40, 2, raft.Configuration{}, 1, trans)
 	require.NoError(t, err)
 	require.NoError(t, os.RemoveAll(filepath.Join(dir, snapshotDir)))
-	closeErr, cancelErr := sink.Close(), sink.Cancel()
-	require.Error(t, closeErr)
-	require.NoError(t, cancelErr)
+	require.Error(t, sink.Close())
+	require.NoError(t, sink.Cancel())
 	assert.ErrorIs(t, s.SnapshotError(), syscall.ENOENT)
 }
 
@@ -123,7 +121,8 @@ func TestOpenNamesDamagedEntry(t *testing.T) {
 		s := open(t, dir)
 		fill(t, s, 1, 6, 2)
 		entry.Index = 7
-		require.NoError(t, errors.Join(s.Logs().StoreLog(&entry), s.Close()))
+		require.NoError(t, s.Logs().StoreLog(&entry))
+		require.NoError(t, s.Close())
 		s, err := Open(options(dir))
 		if err == nil {
 			s.Close()
@@ -143,9 +142,9 @@ func TestOpenDropsDamagedEntryBehindSnapshot(t *testing.T) {
 	require.NoError(t, s.Close())
 	flipInCommand(t, dir)
 	first, last, err := open(t, dir).Bounds()
+	require.NoError(t, err)
 	assert.EqualValues(t, 451, first)
 	assert.EqualValues(t, 500, last)
-	assert.NoError(t, err)
 }
 
 // The metadata has no checksum. With too high an index, Raft would skip entries that the state lacks.
@@ -157,8 +156,10 @@ func TestSnapshotWithChangedIndexIsSetAside(t *testing.T) {
 	path := filepath.Join(dir, snapshotDir, snapshot(t, s, 40, 2), snapshotMeta)
 	meta, err := os.ReadFile(path)
 	meta = bytes.Replace(meta, []byte(`"Index":40`), []byte(`"Index":48`), 1)
-	require.NoError(t, errors.Join(err, s.Close(), os.WriteFile(path, meta, 0o600)))
+	require.NoError(t, err)
+	require.NoError(t, s.Close())
+	require.NoError(t, os.WriteFile(path, meta, 0o600))
 	snap, err := open(t, dir).NewestSnapshot()
+	require.NoError(t, err)
 	assert.Zero(t, snap.Index)
-	assert.NoError(t, err)
 }

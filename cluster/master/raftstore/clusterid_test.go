@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -12,9 +11,8 @@ func TestRecoveredID(t *testing.T) {
 	t.Parallel()
 	const formed = "6d0570d09195689f"
 	first := recoveredID(formed, []string{"a", "b"}, "")
-	if other := recoveredID(formed, []string{"b", "a"}, ""); other != first || !strings.HasPrefix(first, formed+".1-") {
-		t.Errorf("the order of the voters changes the ID: %s and %s", first, other)
-	}
+	assert.Equal(t, first, recoveredID(formed, []string{"b", "a"}, ""), "the order of the voters changes the ID")
+	assert.Regexp(t, "^"+formed+`\.1-`, first)
 	assert.NotEqual(t, first, recoveredID(formed, []string{"a", "b"}, "cut"),
 		"masters that kept different states get the same ID")
 	fork := recoveredID(formed, []string{"c"}, "")
@@ -33,9 +31,8 @@ func TestRecoveredID(t *testing.T) {
 		{"", "", false, false},
 		{formed, "", false, false},
 	} {
-		same, since := SameOrigin(tc.id, tc.before), RecoveredSince(tc.id, tc.before)
-		assert.Equal(t, tc.same, same, "%q after %q: SameOrigin, RecoveredSince", tc.id, tc.before)
-		assert.Equal(t, tc.since, since, "%q after %q: SameOrigin, RecoveredSince", tc.id, tc.before)
+		assert.Equal(t, tc.same, SameOrigin(tc.id, tc.before), "SameOrigin(%q, %q)", tc.id, tc.before)
+		assert.Equal(t, tc.since, RecoveredSince(tc.id, tc.before), "RecoveredSince(%q, %q)", tc.id, tc.before)
 	}
 	assert.NotEqual(t, first, fork, "IDs of different clusters are equal")
 	assert.NotEqual(t, first, second)

@@ -1,7 +1,6 @@
 package raftstore
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"sync/atomic"
@@ -40,7 +39,8 @@ func TestCheckDiskDetectsMissingDirectory(t *testing.T) {
 	dir, aside := filepath.Join(root, "data"), filepath.Join(root, "aside")
 	changes := 0
 	s := openWith(t, Options{Dir: dir, OnHealthChange: func() { changes++ }})
-	require.NoError(t, errors.Join(storeOne(s, 1), s.CheckDisk()))
+	require.NoError(t, storeOne(s, 1))
+	require.NoError(t, s.CheckDisk())
 	require.NoError(t, os.Rename(dir, aside))
 	err := s.CheckDisk()
 	assert.ErrorIs(t, err, ErrGone, "CheckDisk")
@@ -55,9 +55,12 @@ func TestCheckDiskDetectsMissingDirectory(t *testing.T) {
 	err = s.CheckDisk()
 	assert.ErrorIs(t, err, ErrGone, "CheckDisk() with replaced files")
 	assert.ErrorContains(t, err, "another file")
-	require.NoError(t, errors.Join(os.RemoveAll(dir), os.Rename(aside, dir)))
-	assert.NoError(t, errors.Join(s.CheckDisk(), s.Health(), storeOne(s, 2)), "after the directory is back")
-	assert.Equal(t, 2, changes)
+	require.NoError(t, os.RemoveAll(dir))
+	require.NoError(t, os.Rename(aside, dir))
+	assert.NoError(t, s.CheckDisk(), "after the directory is back")
+	assert.NoError(t, s.Health(), "after the directory is back")
+	assert.NoError(t, storeOne(s, 2), "after the directory is back")
+	assert.Equal(t, 2, changes, "calls of OnHealthChange")
 }
 
 // A machine boots without its data disk, the master creates a directory in the empty mount point, and then the disk is
@@ -67,15 +70,16 @@ func TestDirectoryMountedOverIsNotModified(t *testing.T) {
 	base := t.TempDir()
 	dir, disk, hidden := filepath.Join(base, "data"), filepath.Join(base, "disk"), filepath.Join(base, "hidden")
 	member := openWith(t, Options{Dir: disk})
-	require.NoError(t, errors.Join(member.JoinCluster("c1", nil), member.Close()))
+	require.NoError(t, member.JoinCluster("c1", nil))
+	require.NoError(t, member.Close())
 	want := member.Identity()
 	s := openWith(t, Options{Dir: dir})
-	require.NoError(t, errors.Join(os.Rename(dir, hidden), os.Rename(disk, dir)))
+	require.NoError(t, os.Rename(dir, hidden))
+	require.NoError(t, os.Rename(disk, dir))
 	assert.ErrorIs(t, s.JoinCluster("c2", nil), ErrGone)
 	assert.ErrorIs(t, s.MarkRecovered([]string{"a"}, 1, ""), ErrGone)
 	_, trans := raft.NewInmemTransport("")
-	_, err := s.Snapshots().Create(raft.SnapshotVersionMax, 9, 1, raft.Configuration{}, 1,
-		trans)
+	_, err := s.Snapshots().Create(raft.SnapshotVersionMax, 9, 1, raft.Configuration{}, 1, trans)
 	assert.ErrorIs(t, err, ErrGone, "create snapshot")
 	assert.NoError(t, s.Close())
 	got := openWith(t, Options{Dir: dir}).Identity()
@@ -102,12 +106,14 @@ func testHungWrite(t *testing.T) {
 	time.Sleep(defaultHangAfter)
 	assert.NoError(t, s.Hung())
 	time.Sleep(time.Millisecond)
-	assert.ErrorIs(t, s.CheckDisk(), ErrHung, "CheckDisk, Health")
+	assert.ErrorIs(t, s.CheckDisk(), ErrHung)
 	assert.ErrorIs(t, s.Health(), ErrHung)
 	hang.Store(false)
 	close(release)
 	assert.NoError(t, <-outcome)
-	assert.NoError(t, errors.Join(s.Hung(), s.Health(), s.CheckDisk()), "after the write returned")
+	assert.NoError(t, s.Hung(), "after the write returned")
+	assert.NoError(t, s.Health(), "after the write returned")
+	assert.NoError(t, s.CheckDisk(), "after the write returned")
 }
 
 func TestCheckDiskDetectsFrozenDiskWithoutAppends(t *testing.T) {
@@ -121,7 +127,8 @@ func TestCheckDiskDetectsFrozenDiskWithoutAppends(t *testing.T) {
 		go func() { checked <- s.CheckDisk() }()
 		time.Sleep(time.Minute)
 		assert.ErrorIs(t, s.Health(), ErrHung)
-		assert.NoError(t, errors.Join(<-checked, s.Health()), "after the write returned")
+		assert.NoError(t, <-checked, "after the write returned")
+		assert.NoError(t, s.Health(), "after the write returned")
 	})
 }
 
@@ -173,8 +180,7 @@ func TestHangLimitFollowsWriteTime(t *testing.T) {
 		outcome := make(chan error)
 		go func() { outcome <- storeOne(s, 3) }()
 		time.Sleep(2 * slow)
-		err := s.Hung()
-		assert.NoError(t, err, "%v after twice the usual time", err)
+		assert.NoError(t, s.Hung(), "after twice the usual time")
 		time.Sleep(StallWrites * slow)
 		assert.ErrorIs(t, s.Hung(), ErrHung)
 		check("a hang", <-outcome, slow)
@@ -191,7 +197,8 @@ func TestCheckDiskDetectsLowFreeSpace(t *testing.T) {
 	var free atomic.Int64
 	free.Store(1 << 30)
 	s := openWith(t, Options{Dir: t.TempDir(), freeBytes: func(string) (int64, error) { return free.Load(), nil }})
-	require.NoError(t, errors.Join(s.CheckDisk(), storeOne(s, 1)))
+	require.NoError(t, s.CheckDisk())
+	require.NoError(t, storeOne(s, 1))
 	free.Store(minFreeBytes - 1)
 	err := s.CheckDisk()
 	assert.ErrorIs(t, err, ErrStorage, "CheckDisk")
@@ -200,7 +207,9 @@ func TestCheckDiskDetectsLowFreeSpace(t *testing.T) {
 	free.Store(2*minFreeBytes - 1)
 	assert.ErrorIs(t, s.CheckDisk(), syscall.ENOSPC, "CheckDisk() just below the resume threshold")
 	free.Store(2 * minFreeBytes)
-	assert.NoError(t, errors.Join(s.CheckDisk(), s.Health(), storeOne(s, 2)))
+	assert.NoError(t, s.CheckDisk())
+	assert.NoError(t, s.Health())
+	assert.NoError(t, storeOne(s, 2))
 }
 
 // A file system without a size reports zero blocks, while a full one has blocks but none free.

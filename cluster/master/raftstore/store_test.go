@@ -2,7 +2,6 @@ package raftstore
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -78,12 +77,12 @@ func TestReopen(t *testing.T) {
 	assert.EqualValues(t, 20, last)
 	for index, want := range map[uint64]uint64{20: 3, 21: 0} {
 		term, err := s.Term(index)
+		require.NoError(t, err, "Term(%d)", index)
 		assert.Equal(t, want, term, "Term(%d)", index)
-		assert.NoError(t, err, "Term(%d)", index)
 	}
 	term, err := s.Stable().GetUint64([]byte("CurrentTerm"))
+	require.NoError(t, err)
 	assert.EqualValues(t, 3, term)
-	assert.NoError(t, err)
 	_, err = s.Stable().Get([]byte("nothing"))
 	assert.EqualError(t, err, "not found", "Raft recognizes a missing key by the text")
 	meta, err := s.NewestSnapshot()
@@ -180,7 +179,7 @@ func TestOpenRejectsDamagedFiles(t *testing.T) {
 			tc.damage(t, dir)
 			s, err := Open(options(dir))
 			if err == nil {
-				t.Error(s.Close())
+				assert.NoError(t, s.Close())
 			}
 			require.ErrorIs(t, err, tc.want)
 			require.ErrorContains(t, err, tc.file)
@@ -190,7 +189,8 @@ func TestOpenRejectsDamagedFiles(t *testing.T) {
 
 func appendOlderTerm(t *testing.T, dir string) {
 	s := open(t, dir)
-	require.NoError(t, errors.Join(s.Logs().StoreLogs(entries(501, 501, 1, 10)), s.Close()))
+	require.NoError(t, s.Logs().StoreLogs(entries(501, 501, 1, 10)))
+	require.NoError(t, s.Close())
 }
 
 func writeNewerFormat(t *testing.T, dir string) {
@@ -268,7 +268,7 @@ func TestUnfinishedSnapshotsAreRemoved(t *testing.T) {
 	require.NoError(t, os.MkdirAll(left, 0o700))
 	open(t, dir)
 	_, err := os.Stat(left)
-	assert.True(t, os.IsNotExist(err), "the unfinished snapshot was not removed: %v", err)
+	assert.ErrorIs(t, err, os.ErrNotExist, "the unfinished snapshot was not removed")
 }
 
 func TestInstalledSnapshotClearsConflictingLog(t *testing.T) {
@@ -294,8 +294,8 @@ func TestInstalledSnapshotClearsConflictingLog(t *testing.T) {
 			}
 			snapshot(t, s, tc.index, tc.term)
 			_, last, err := s.Bounds()
-			require.NoError(t, err, "last index = %d", last)
-			assert.Equal(t, tc.kept, last == 50, "last index = %d", last)
+			require.NoError(t, err)
+			assert.Equal(t, tc.kept, last == 50, "whether the log is kept; it ends at %d", last)
 		})
 	}
 }
@@ -307,8 +307,8 @@ func TestTruncateFrom(t *testing.T) {
 	for _, step := range []struct{ from, last uint64 }{{60, 50}, {50, 49}, {10, 9}} {
 		require.NoError(t, s.TruncateFrom(step.from))
 		_, last, err := s.Bounds()
+		require.NoError(t, err)
 		assert.Equal(t, step.last, last, "last index after TruncateFrom(%d)", step.from)
-		assert.NoError(t, err, "last index after TruncateFrom(%d)", step.from)
 	}
 }
 func TestTrimToBoundsLogSize(t *testing.T) {
@@ -340,7 +340,7 @@ func TestFullDiskRecovers(t *testing.T) {
 	assert.ErrorIs(t, err, ErrStorage, "write")
 	assert.ErrorIs(t, err, syscall.ENOSPC)
 	assert.ErrorContains(t, err, "raft.db")
-	assert.ErrorIs(t, s.CheckDisk(), syscall.ENOSPC, "disk check, health")
+	assert.ErrorIs(t, s.CheckDisk(), syscall.ENOSPC)
 	assert.Error(t, s.Health())
 	fault = nil
 	require.NoError(t, s.CheckDisk())

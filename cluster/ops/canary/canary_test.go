@@ -29,9 +29,9 @@ func (c *fakeCluster) check(ctx context.Context, tune func(*Config)) (*Report, e
 	report, err := Run(ctx, cfg)
 	c.Do(func() {
 		for _, app := range c.apps {
-			assert.True(c.t, app.unregistered, "%s was not cleaned up: %+v: app.unregistered", app.id, app)
-			assert.Empty(c.t, app.executors, "%s was not cleaned up: %+v", app.id, app)
-			assert.Zero(c.t, app.target, "%s was not cleaned up: %+v", app.id, app)
+			assert.True(c.t, app.unregistered, "%s did not unregister", app.id)
+			assert.Empty(c.t, app.executors, "remaining executors of %s", app.id)
+			assert.Zero(c.t, app.target, "remaining target of %s", app.id)
 		}
 	})
 	return report, err
@@ -42,8 +42,8 @@ func (c *fakeCluster) mustCheck(want string, tune func(*Config)) *Report {
 	c.t.Helper()
 	report, err := c.check(c.t.Context(), tune)
 	require.NoError(c.t, err)
-	require.Equal(c.t, want, outcomes(report))
-	require.True(c.t, report.Clean, "report.Clean")
+	require.Equal(c.t, want, outcomes(report), "report %+v", report)
+	require.True(c.t, report.Clean, "the check left behind: %s", report.Leftovers)
 	return report
 }
 
@@ -60,11 +60,6 @@ func outcomes(report *Report) string {
 	return strings.Join(list, " ")
 }
 
-func wantReason(t *testing.T, w Worker, want string) {
-	t.Helper()
-	assert.Contains(t, w.Reason, want, "%s: reason", w.ID)
-}
-
 func shortSettle(cfg *Config) { cfg.Settle = 2 * time.Second }
 
 func TestOneAppPerReleaseAndOneExecutorPerWorker(t *testing.T) {
@@ -72,7 +67,7 @@ func TestOneAppPerReleaseAndOneExecutorPerWorker(t *testing.T) {
 	c := newCluster(t, newWorker("a", "4.3.0"), newWorker("b", "3.5.9"), newWorker("c", "4.3.1"),
 		newWorker("d", "3.5.9"), newWorker("e", "3.5.9-scala2.13"))
 	report := c.mustCheck("a=ok b=ok c=ok d=ok e=ok", nil)
-	assert.Len(t, report.Apps, 3, "report")
+	assert.Len(t, report.Apps, 3)
 	assert.Equal(t, 5, report.OK)
 	for i, w := range report.Workers {
 		var names []string
@@ -99,7 +94,7 @@ func TestUnavailableWorkersOfSparkMaster(t *testing.T) {
 	c.Do(func() { c.isSpark = true })
 	report := c.mustCheck("a=ok b=not_reached c=not_reached d=not_reached", shortSettle)
 	for i, want := range []string{"all 4 cores are in use", "DEAD", "granted no executor"} {
-		wantReason(t, report.Workers[i+1], want)
+		assert.Contains(t, report.Workers[i+1].Reason, want)
 	}
 }
 
@@ -108,7 +103,7 @@ func TestDrainedWorkerIsSkipped(t *testing.T) {
 	drained := newWorker("b", "4.3.0")
 	drained.Draining = true
 	report := newCluster(t, newWorker("a", "4.3.0"), drained).mustCheck("a=ok b=not_reached", nil)
-	wantReason(t, report.Workers[1], "drained")
+	assert.Contains(t, report.Workers[1].Reason, "drained")
 }
 
 func TestMoreExecutorsAreRequestedUntilSelectedWorkerHasOne(t *testing.T) {
@@ -124,8 +119,8 @@ func TestGrantsAreLimitedWithoutSpreadOut(t *testing.T) {
 	big.Cores = 1000
 	c := newCluster(t, big, newWorker("b", "4.3.0"))
 	c.Do(func() { c.pack = true })
-	wantReason(t, c.mustCheck("a=ok b=not_reached", nil).Workers[1], "spreadOut")
-	assert.LessOrEqual(t, c.launches(big), 4*2+16, "executors were launched")
+	assert.Contains(t, c.mustCheck("a=ok b=not_reached", nil).Workers[1].Reason, "spreadOut")
+	assert.LessOrEqual(t, c.launches(big), 4*2+16, "executors launched")
 }
 
 func TestCrashedExecutorIsReportedWithStderr(t *testing.T) {
@@ -134,11 +129,10 @@ func TestCrashedExecutorIsReportedWithStderr(t *testing.T) {
 	broken.crashes, broken.stderr = true, "java: command not found\n"
 	c := newCluster(t, newWorker("a", "4.3.0"), broken)
 	got := c.mustCheck("a=ok b=failed", nil).Workers[1]
-	wantReason(t, got, "code 1")
-	assert.Equal(t, StepConfig, got.Failed, "result")
+	assert.Contains(t, got.Reason, "code 1")
+	assert.Equal(t, StepConfig, got.Failed)
 	assert.Equal(t, "java: command not found", got.Stderr)
-	n := c.launches(broken)
-	assert.Less(t, n, c.maxCrashes, "the master was left to launch %d executors on the broken worker", n)
+	assert.Less(t, c.launches(broken), c.maxCrashes, "executors launched on the broken worker")
 }
 
 func TestStepTimeout(t *testing.T) {
@@ -146,7 +140,7 @@ func TestStepTimeout(t *testing.T) {
 	hanging := newWorker("a", "4.3.0")
 	hanging.hangs = true
 	got := newCluster(t, hanging).mustCheck("a=failed", func(cfg *Config) { cfg.StepTimeout = time.Second }).Workers[0]
-	wantReason(t, got, "timed out after 1s")
+	assert.Contains(t, got.Reason, "timed out after 1s")
 	assert.Equal(t, StepConfig, got.Failed, "failed step")
 }
 
@@ -161,7 +155,7 @@ func TestCrashingWorkerIsBlamedForStarvingOthers(t *testing.T) {
 			c := newCluster(t, broken, newWorker("b", "4.3.0"))
 			c.Do(func() { c.pack, c.maxCrashes = true, maxCrashes })
 			report := c.mustCheck("a=failed b=not_reached", shortSettle)
-			wantReason(t, report.Workers[1], "keeps placing executors on a:1")
+			assert.Contains(t, report.Workers[1].Reason, "keeps placing executors on a:1")
 		})
 	}
 }
@@ -182,8 +176,8 @@ func TestCanceledRunCleansUp(t *testing.T) {
 	require.ErrorIs(t, err, context.Canceled)
 	require.NotNil(t, report)
 	require.Equal(t, "a=not_reached", outcomes(report))
-	require.True(t, report.Clean, "report.Clean")
-	wantReason(t, report.Workers[0], "interrupted after step")
+	require.True(t, report.Clean, "the check left behind: %s", report.Leftovers)
+	assert.Contains(t, report.Workers[0].Reason, "interrupted after step")
 }
 
 func TestTimeLimit(t *testing.T) {
@@ -191,7 +185,7 @@ func TestTimeLimit(t *testing.T) {
 	hanging := newWorker("a", "4.3.0")
 	hanging.hangs = true
 	report := newCluster(t, hanging).mustCheck("a=failed", func(cfg *Config) { cfg.Timeout = 2 * time.Second })
-	wantReason(t, report.Workers[0], "time limit")
+	assert.Contains(t, report.Workers[0].Reason, "time limit")
 }
 
 func TestLeftoverExecutorIsReported(t *testing.T) {
@@ -204,7 +198,7 @@ func TestLeftoverExecutorIsReported(t *testing.T) {
 	})
 	const want = "executor 99 of app-0 on worker-a"
 	require.NoError(t, err)
-	assert.False(t, report.Clean, "report.Clean")
+	assert.False(t, report.Clean, "the report is clean despite a leftover")
 	assert.Contains(t, report.Leftovers, want)
 }
 
@@ -232,7 +226,7 @@ func TestRunFailsToStart(t *testing.T) {
 	require.Error(t, err, "foreign host address")
 	require.NotNil(t, report)
 	require.Equal(t, 2, report.Failed)
-	wantReason(t, report.Workers[0], "--host")
+	assert.Contains(t, report.Workers[0].Reason, "--host")
 }
 
 // After an upgrade, masters still list the old workers as DEAD for a while. Those that were restarted are not checked.
@@ -269,8 +263,8 @@ func TestSelectWorkers(t *testing.T) {
 		for _, w := range workers {
 			got = append(got, address(w)+"="+w.State)
 		}
-		require.NoError(t, err, "%s: selected %v", name, got)
-		assert.Equal(t, test.want, strings.Join(got, " "), "%s: selected %v", name, got)
+		require.NoError(t, err, name)
+		assert.Equal(t, test.want, strings.Join(got, " "), name)
 	}
 }
 
@@ -287,8 +281,7 @@ func TestSecuredCluster(t *testing.T) {
 	const option = "-Dspark.authenticate=true"
 	c.mustCheck("a=ok", func(cfg *Config) { cfg.Auth, cfg.JavaOpts = auth, []string{option} })
 	c.Do(func() {
-		got := c.apps["app-0"].javaOpts
-		assert.Contains(t, got, option, "the executors' options %q lack %s", got, option)
+		assert.Contains(t, c.apps["app-0"].javaOpts, option)
 	})
 	auth.Secret = "wrong"
 	_, err := c.check(t.Context(), func(cfg *Config) { cfg.Auth = auth })

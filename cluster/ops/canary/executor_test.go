@@ -117,8 +117,7 @@ func (e *fakeExecutor) startupFrames() (frames [][]byte) {
 // threadDump returns the recorded response of a real executor.
 func (e *fakeExecutor) threadDump() []byte {
 	raw, err := os.ReadFile(threadDumpCapture)
-	if err != nil {
-		e.cluster.t.Error(err)
+	if !assert.NoError(e.cluster.t, err) {
 		return nil
 	}
 	f, err := frame.NewReader(bytes.NewReader(raw)).Next()

@@ -6,7 +6,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/adminapi"
 )
@@ -237,6 +236,5 @@ func TestPercentilesAreNearestRank(t *testing.T) {
 	rounds = append(rounds, Round{Kind: Transfer})
 	got := percentiles(rounds)
 	want := Percentiles{Kind: KillLeader, Step: "leader_alive", Count: 20, Min: 1, Median: 10, P95: 19, Max: 20}
-	require.Len(t, got, 1)
-	assert.Equal(t, want, got[0])
+	assert.Equal(t, []Percentiles{want}, got)
 }

@@ -5,11 +5,12 @@ import (
 	"encoding/json"
 	"errors"
 	"fmt"
-	"maps"
 	"strings"
 	"sync"
 	"testing"
 	"time"
+
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/transport/adminapi"
 )
@@ -226,7 +227,6 @@ func (f *fakeCluster) checkIdle(t *testing.T) {
 	t.Helper()
 	f.mu.Lock()
 	defer f.mu.Unlock()
-	if len(f.locks) > 0 || len(f.faults) > 0 {
-		t.Errorf("remaining locks %v and faults %v, want none", maps.Clone(f.locks), f.faults)
-	}
+	assert.Empty(t, f.locks, "remaining locks")
+	assert.Empty(t, f.faults, "remaining faults")
 }

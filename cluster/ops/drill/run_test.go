@@ -30,7 +30,7 @@ func expect(
 	require.NoError(t, err)
 	data, err := json.MarshalIndent(r, "", " ")
 	require.NoError(t, err)
-	require.Equal(t, outcome, r.Outcome, "outcome:\n%s", data)
+	require.Equal(t, outcome, r.Outcome, "report:\n%s", data)
 	for _, text := range texts {
 		assert.Contains(t, string(data), text)
 	}
@@ -119,11 +119,14 @@ func TestDamageStopsDrill(t *testing.T) {
 				cfg := f.config(KillLeader)
 				cfg.Rounds = 3
 				r := expect(t, Run, cfg, Damage)
-				if len(r.Rounds) != 1 || !slices.ContainsFunc(r.Rounds[0].Differences, func(d Difference) bool {
-					return !d.Explained && d.Kind+" "+d.Subject+" "+d.Change == want
-				}) {
-					t.Errorf("rounds = %+v, want one with the damage %q", r.Rounds, want)
+				require.Len(t, r.Rounds, 1)
+				var damage []string
+				for _, d := range r.Rounds[0].Differences {
+					if !d.Explained {
+						damage = append(damage, d.Kind+" "+d.Subject+" "+d.Change)
+					}
 				}
+				assert.Contains(t, damage, want)
 				f.checkIdle(t)
 			})
 		})
@@ -212,7 +215,7 @@ func TestPreviewChangesNothing(t *testing.T) {
 	withFake(t, func(t *testing.T, f *fakeCluster) {
 		f.onFault = func(kind, _ string) { t.Errorf("fault %s was injected", kind) }
 		r := expect(t, Preview, f.config(All), Passed)
-		assert.Len(t, r.Plan, len(Kinds()), "plan, want one round per kind")
+		assert.Len(t, r.Plan, len(Kinds()), "want one round per kind")
 		f.checkIdle(t)
 	})
 }
@@ -248,9 +251,8 @@ func TestRecoveryWaitsForAlarmsToClear(t *testing.T) {
 				}
 			})(f)
 		}
-		back := *expect(t, Run, f.config(FullDisk),
-			Passed).Rounds[0].Steps.TargetBack
-		assert.GreaterOrEqual(t, back, alarmTime.Milliseconds(), "before the alarm cleared")
+		back := *expect(t, Run, f.config(FullDisk), Passed).Rounds[0].Steps.TargetBack
+		assert.GreaterOrEqual(t, back, alarmTime.Milliseconds(), "the target counted as back before the alarm cleared")
 	})
 }
 
@@ -270,8 +272,7 @@ func TestInterruptRemovesFault(t *testing.T) {
 		start := time.Now()
 		run := func(context.Context, Config) (*Report, error) { return Run(ctx, cfg) }
 		expect(t, run, cfg, Interrupted, `"compared": true`)
-		elapsed := time.Since(start)
-		assert.LessOrEqual(t, elapsed, 2*time.Second, "Run returned after %v of virtual time", elapsed)
+		assert.LessOrEqual(t, time.Since(start), 2*time.Second, "virtual time until Run returned")
 		f.checkIdle(t)
 	})
 }
@@ -288,7 +289,7 @@ func TestSeedDeterminesRandomChoices(t *testing.T) {
 		}
 		a, b := choices(), choices()
 		assert.Len(t, a, 4)
-		assert.Equal(t, b, a)
+		assert.Equal(t, b, a, "choices with the same seed")
 	})
 }
 
@@ -330,10 +331,10 @@ func TestMissingSupervisorWarning(t *testing.T) {
 		cfg := f.config(KillLeader)
 		cfg.Progress = func(text string) { progress = append(progress, text) }
 		expect(t, Run, cfg, Passed)
-		assert.Contains(t, progress[0], warning, "progress %q does not start with the warning", progress)
+		assert.Contains(t, progress[0], warning)
 		f.supervisor = "systemd"
 		r := expect(t, Preview, cfg, Passed)
-		assert.NotContains(t, r.Plan[0], warning, "plan %q warns despite a supervisor", r.Plan)
+		assert.NotContains(t, r.Plan[0], warning, "the plan warns despite a supervisor")
 	})
 }
 

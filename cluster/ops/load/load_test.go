@@ -92,13 +92,13 @@ func TestRunMeasuresEveryPhase(t *testing.T) {
 				"executors of applications": 20, "executor launches, at once": 40,
 				"driver submissions": 6, "driver kills": 6,
 			} {
-				assert.Equal(t, want, count(t, report, name), "%s: count, last progress", name)
-				assert.EqualValues(t, 1, progress[name].Part, "%s: count, last progress", name)
+				assert.Equal(t, want, count(t, report, name), "count of %s", name)
+				assert.EqualValues(t, 1, progress[name].Part, "last progress of %s", name)
 			}
 			for _, name := range []string{
 				"heartbeats", "executor launches, replacing", "executor state changes", "steady heartbeats", FinishedApps,
 			} {
-				assert.NotZero(t, count(t, report, name), "%s: count: 0", name)
+				assert.NotZero(t, count(t, report, name), "count of %s", name)
 			}
 			usage := report.Find("heartbeats").Master
 			require.NotNil(t, usage, "usage of the master")
@@ -122,7 +122,7 @@ func TestHeartbeatRateIsNotExceeded(t *testing.T) {
 	cfg := testConfig(fakemaster.Start(t, fakemaster.Config{}), PhaseHeartbeats)
 	cfg.HeartbeatRate, cfg.Duration = 400, time.Second
 	result := mustRun(t, cfg).Find("heartbeats")
-	assert.NotZero(t, result.Count, "result")
+	assert.NotZero(t, result.Count)
 	assert.LessOrEqual(t, result.PerSecond, cfg.HeartbeatRate)
 }
 
@@ -163,7 +163,7 @@ func TestLaunchFromWrongMasterIsCounted(t *testing.T) {
 		return testConfig(s.Master, PhaseApps)
 	})
 	assert.NotZero(t, report.Errors["LaunchExecutor: "+synthetic.ErrWrongMaster.Error()],
-		"Report.Errors = %v", report.Errors)
+		"ignored launches in %v", report.Errors)
 }
 
 func TestCanceledRunUnregistersApplications(t *testing.T) {
@@ -208,7 +208,7 @@ func TestRunStopsWhileMasterFloodsPeers(t *testing.T) {
 	}
 	report, err := Run(t.Context(), cfg)
 	require.NoError(t, err)
-	assert.NotZero(t, report.Errors["leader changed"])
+	assert.NotZero(t, report.Errors["leader changed"], "leader changes in %v", report.Errors)
 }
 
 func TestPeersServeTheirRelease(t *testing.T) {
@@ -276,8 +276,8 @@ func TestPercentiles(t *testing.T) {
 }
 
 func TestReadUsageOfUnknownProcess(t *testing.T) {
-	usage, err := ReadUsage(math.MaxInt32)
-	assert.Error(t, err, "%+v", usage)
+	_, err := ReadUsage(math.MaxInt32)
+	assert.Error(t, err)
 }
 
 // CPU time must be finer than the 10 ms ticks of /proc. getrusage(2) counts the same time in microseconds.
@@ -292,8 +292,8 @@ func TestReadUsageMatchesGetrusage(t *testing.T) {
 		before := rusage()
 		usage, err := ReadUsage(os.Getpid())
 		after := rusage()
-		require.NoError(t, err, "want CPU time between %f and %f", before, after)
-		require.GreaterOrEqual(t, usage.CPUSeconds, before-tolerance, "want CPU time between %f and %f", before, after)
-		require.LessOrEqual(t, usage.CPUSeconds, after+tolerance, "want CPU time between %f and %f", before, after)
+		require.NoError(t, err)
+		require.GreaterOrEqual(t, usage.CPUSeconds, before-tolerance)
+		require.LessOrEqual(t, usage.CPUSeconds, after+tolerance)
 	}
 }

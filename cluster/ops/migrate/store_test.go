@@ -26,8 +26,8 @@ func TestDirectoryIsFilledAndRetired(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, sparks, keys, "keys")
 	info, err := os.Stat(dir + "/app_1")
-	require.NoError(t, err, "entry: %v", info)
-	assert.EqualValues(t, 0o600, info.Mode().Perm(), "entry: %v", info)
+	require.NoError(t, err)
+	assert.EqualValues(t, 0o600, info.Mode().Perm())
 	for range 2 {
 		require.NoError(t, store.clear())
 	}

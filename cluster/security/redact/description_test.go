@@ -1,7 +1,6 @@
 package redact
 
 import (
-	"bytes"
 	"strings"
 	"testing"
 
@@ -37,8 +36,9 @@ func throughLog(t *testing.T, r *Redactor, version sparkmsg.WireVersion, c spark
 	}
 	d, _ = reparse(d)
 	d, stored := reparse(r.StripDriver(d))
-	if bytes.Contains(stored, []byte("HUSH")) || r == secured && bytes.Contains(stored, []byte("changeit")) {
-		t.Errorf("a credential is stored: %q", d.Command)
+	assert.NotContains(t, string(stored), "HUSH", "a credential is stored: %q", d.Command)
+	if r == secured {
+		assert.NotContains(t, string(stored), "changeit", "a credential is stored: %q", d.Command)
 	}
 	r.RestoreDriver(d)
 	d, _ = reparse(d)
@@ -100,8 +100,8 @@ func TestDriverEnvironment(t *testing.T) {
 		got := throughLog(t, c.r, sparkmsg.WireE, sparkmsg.Command{
 			MainClass: "Main", Environment: []sparkmsg.EnvVar{{Name: c.v[0], Value: c.v[1]}},
 		}).Environment[0]
-		assert.Equal(t, c.want[0], got.Name, "%q became, want %q", c.v, c.want)
-		assert.Equal(t, c.want[1], got.Value, "%q became, want %q", c.v, c.want)
+		assert.Equal(t, c.want[0], got.Name, "variable %q", c.v)
+		assert.Equal(t, c.want[1], got.Value, "variable %q", c.v)
 	}
 }
 
@@ -132,8 +132,8 @@ func FuzzStrip(f *testing.F) {
 	f.Add(`spark.ssl.keyPassword='\`, false)
 	f.Fuzz(func(t *testing.T, s string, whole bool) {
 		got := secured.restore.Replace(secured.strip(s, whole, secured.removesFromDriver))
-		if strings.Contains(got, jwsKey) && !strings.Contains(s, jwsKey) {
-			t.Errorf("%q became %q", s, got)
+		if !strings.Contains(s, jwsKey) {
+			assert.NotContains(t, got, jwsKey, "input %q", s)
 		}
 	})
 }

@@ -64,12 +64,12 @@ func TestSecretsAreHidden(t *testing.T) {
 		`token=\'--HUSH1234`,
 	} {
 		got := r.Text(text)
-		assert.NotContains(t, got, "HUSH1234", "%s\nbecame", text)
-		assert.NotContains(t, got, "SFVTSDEy", "%s\nbecame", text)
-		assert.NotContains(t, got, "literal-secret", "%s\nbecame", text)
-		assert.Contains(t, got, Mark, "%s\nbecame", text)
+		assert.NotContains(t, got, "HUSH1234", "input %q", text)
+		assert.NotContains(t, got, "SFVTSDEy", "input %q", text)
+		assert.NotContains(t, got, "literal-secret", "input %q", text)
+		assert.Contains(t, got, Mark, "input %q", text)
 	}
-	assert.Equal(t, Mark, r.Text("AKIAABCDEFGHIJKLMNOP"), "an access key ID became")
+	assert.Equal(t, Mark, r.Text("AKIAABCDEFGHIJKLMNOP"), "an access key ID")
 }
 
 func TestNonSecretsAreKept(t *testing.T) {
@@ -108,9 +108,7 @@ func TestValue(t *testing.T) {
 		{"spark.url", "http://h?token=x", Mark}, {"fs.azure.account.key.a.blob.core.windows.net", "x", Mark},
 		{"spark.master.rest.port", "6066", "6066"},
 		{"spark.jars", "https://u:p@h/a.jar", "https://" + Mark + "@h/a.jar"}, {"spark.secret", "", ""}} {
-		if got := r.Value(c[0], c[1]); got != c[2] {
-			t.Errorf("%s=%s is shown as %s, want %s", c[0], c[1], got, c[2])
-		}
+		assert.Equal(t, c[2], r.Value(c[0], c[1]), "%s=%s", c[0], c[1])
 	}
 }
 
@@ -122,7 +120,7 @@ func TestLiteralsAreHiddenInJSON(t *testing.T) {
 		enc.SetEscapeHTML(escapeHTML)
 		require.NoError(t, enc.Encode(map[string]string{"command": "run " + secret + " now"}))
 		got := New(Options{Literals: []string{secret}}).Text(b.String())
-		assert.Equal(t, `{"command":"run `+Mark+` now"}`+"\n", got, "%s became", b.String())
+		assert.Equal(t, `{"command":"run `+Mark+` now"}`+"\n", got, "input %s", &b)
 	}
 	assert.Equal(t, "run "+Mark, New(Options{Literals: []string{secret}}).Text("run "+secret), "unescaped literal")
 }
@@ -172,8 +170,8 @@ func FuzzText(f *testing.F) {
 	f.Fuzz(func(t *testing.T, s string) {
 		r := Default
 		once := r.Text(s)
-		if isJSON(s) && json.Valid([]byte(s)) && !json.Valid([]byte(once)) {
-			t.Errorf("%q was JSON and became %q", s, once)
+		if isJSON(s) && json.Valid([]byte(s)) {
+			assert.True(t, json.Valid([]byte(once)), "%q was JSON and became %q", s, once)
 		}
 		r.Text(once)
 	})
