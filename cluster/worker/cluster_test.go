@@ -40,7 +40,7 @@ func TestLaunchAndKill(t *testing.T) {
 	})
 	ok, err := a.KillExecutors("0")
 	require.NoError(t, err)
-	require.True(t, ok, "ok")
+	require.True(t, ok, "the kill was refused")
 	eventually.True(t, "executor 0 to be killed", func() bool {
 		for _, e := range w.View().FinishedExecutors {
 			if e.ID == 0 && e.State == "KILLED" && e.ExitCode != nil && *e.ExitCode == 143 {
@@ -131,7 +131,7 @@ func TestWorkerRestartAfterCrash(t *testing.T) {
 	eventually.True(t, "two executors", func() bool { return running(a) == 2 })
 	var orphans []int
 	eventually.True(t, "their processes", func() bool { orphans = processesIn(t, s.WorkDir); return len(orphans) >= 2 })
-	must(t, child.Process.Kill())
+	require.NoError(t, child.Process.Kill())
 	require.Error(t, child.Wait(), "the killed worker exited with status 0")
 	w := startWorker(t, s, fakeJava(t, "exec sleep 600"))
 	w.waitRegistered()
@@ -148,7 +148,7 @@ func TestWorkerRestartAfterCrash(t *testing.T) {
 // processesIn lists the processes whose working directory is below dir.
 func processesIn(t *testing.T, dir string) (pids []int) {
 	procs, err := procfs.AllProcs()
-	must(t, err)
+	require.NoError(t, err)
 	for _, p := range procs {
 		if cwd, err := p.Cwd(); err == nil && strings.HasPrefix(cwd, dir+"/") {
 			pids = append(pids, p.PID)
@@ -172,16 +172,16 @@ func TestDrivers(t *testing.T) {
 		r, err := client.WaitDriver(ctx, id, func(r *sparkmsg.DriverStatusResponse) bool {
 			return r.State != nil && r.State.Finished()
 		})
-		must(t, err)
+		require.NoError(t, err)
 		return r
 	}
 	assert.Equal(t, sparkmsg.DriverFinished, *finalState(submitDriver(t, c, "quick", "file:"+jar)).State,
 		"driver that exits with 0")
 	client, slow := submitDriver(t, c, "slow", "file:"+jar)
 	w.waitDriverRunning(slow)
-	if r, err := client.Kill(ctx, slow); err != nil || !r.Success {
-		t.Fatal(r, err)
-	}
+	killed, err := client.Kill(ctx, slow)
+	require.NoError(t, err)
+	require.True(t, killed.Success, killed.Message)
 	assert.Equal(t, sparkmsg.DriverKilled, *finalState(client, slow).State, "killed driver")
 	r := finalState(submitDriver(t, c, "quick", "file:/no/such/job.jar"))
 	assert.Equal(t, sparkmsg.DriverError, *r.State, "driver without a jar")
@@ -231,8 +231,8 @@ func TestTwoWorkersWithOneWorkDirectory(t *testing.T) {
 	eventually.True(t, "two executors", func() bool { return running(a) == 2 && len(second.pids()) == 1 })
 	second.stop()
 	v := first.View()
-	assert.Empty(t, v.FinishedExecutors, "first worker")
-	assert.True(t, alive(v.Executors[0].PID), "first worker: alive(v.Executors[0].PID)")
+	require.Empty(t, v.FinishedExecutors, "first worker")
+	assert.True(t, alive(v.Executors[0].PID), "the first worker's executor has exited")
 }
 
 func TestDriverWithJavaHomeOfSubmitter(t *testing.T) {
@@ -241,13 +241,14 @@ func TestDriverWithJavaHomeOfSubmitter(t *testing.T) {
 	m, w := startWithFakeMaster(t, java)
 	l := testDriver(t, "driver-1")
 	l.DriverDesc.Command.Environment = []sparkmsg.EnvVar{{Name: "JAVA_HOME", Value: "/opt/jdk-of-laptop"}}
-	must(t, l.DriverDesc.Bind(sparkmsg.WireB))
+	require.NoError(t, l.DriverDesc.Bind(sparkmsg.WireB))
 	m.SendWorker(w.Address(), l)
 	end := fakemaster.Next[*sparkmsg.DriverStateChanged](m)
 	require.Equal(t, sparkmsg.DriverFinished, end.State, "%v", end.Exception)
 	out, err := os.ReadFile(filepath.Join(w.cfg.Settings.WorkDir, "driver-1", "stdout"))
-	assert.Equal(t, java+"\n", string(out), "%v; log", err)
-	assert.Contains(t, w.log.String(), "/opt/jdk-of-laptop", "%v; log", err)
+	require.NoError(t, err)
+	assert.Equal(t, java+"\n", string(out), "the driver's JAVA_HOME")
+	assert.Contains(t, w.log.String(), "/opt/jdk-of-laptop")
 }
 
 // The link to the master leads to the proxy if either side is configured for it.

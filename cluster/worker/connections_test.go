@@ -21,9 +21,9 @@ import (
 func withFileLimit(t *testing.T, files uint64, do func()) {
 	t.Helper()
 	var old syscall.Rlimit
-	must(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &old))
+	require.NoError(t, syscall.Getrlimit(syscall.RLIMIT_NOFILE, &old))
 	set := func(limit syscall.Rlimit) {
-		must(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit))
+		require.NoError(t, syscall.Setrlimit(syscall.RLIMIT_NOFILE, &limit))
 	}
 	set(syscall.Rlimit{Cur: files, Max: old.Max})
 	defer set(old)
@@ -36,9 +36,9 @@ func connect(t *testing.T, to string, request []byte, n int) (conns []net.Conn) 
 	dialer := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(harness.NewHost(t))}, Timeout: eventually.Timeout}
 	for range n {
 		nc, err := dialer.DialContext(t.Context(), "tcp", to)
-		must(t, err)
+		require.NoError(t, err)
 		t.Cleanup(func() { nc.Close() })
-		must(t, nc.SetDeadline(time.Now().Add(eventually.Timeout)))
+		require.NoError(t, nc.SetDeadline(time.Now().Add(eventually.Timeout)))
 		_, _ = nc.Write(request) // fails if the connection was rejected
 		_, err = nc.Read(make([]byte, 1))
 		require.False(t, os.IsTimeout(err), "connection to %s got no response and was not closed", to)
@@ -53,7 +53,7 @@ func expectOpen(t *testing.T, conns []net.Conn, allowed ...int) {
 	eventually.NoError(t, "excess connections to be closed", func() error {
 		open := 0
 		for _, nc := range conns {
-			must(t, nc.SetDeadline(time.Now().Add(time.Millisecond)))
+			require.NoError(t, nc.SetDeadline(time.Now().Add(time.Millisecond)))
 			if _, err := io.Copy(io.Discard, nc); os.IsTimeout(err) {
 				open++
 			}

@@ -17,7 +17,7 @@ func withSupervisedDriver(t *testing.T, timeout time.Duration) (b *fixture, c *f
 	b, c = registered(t, func(cfg *CoreConfig) { cfg.DriverMasterTimeout = timeout })
 	plain := b.launchDriver(c, "plain")
 	t.Cleanup(func() {
-		assert.LessOrEqual(t, plain.kills, 0, "the unsupervised driver was stopped")
+		assert.Zero(t, plain.kills, "the unsupervised driver was stopped")
 	})
 	m := driverLaunch("driver-1")
 	m.DriverDesc.Supervise = true
@@ -91,6 +91,6 @@ func TestSlowStatusResponseCountsFromRequest(t *testing.T) {
 func TestSupervisedDriverOutlivesMastersByDefault(t *testing.T) {
 	b, _, p := withSupervisedDriver(t, 0)
 	b.advance(time.Hour)
-	asked := take[*sparkmsg.RequestDriverStatus](b)
-	assert.Zero(t, p.kills+len(asked), "%d kills and %d status requests", p.kills, len(asked))
+	assert.Zero(t, p.kills, "kills")
+	assert.Empty(t, take[*sparkmsg.RequestDriverStatus](b))
 }

@@ -97,9 +97,7 @@ func TestDriverExitWithoutLeader(t *testing.T) {
 	expect(t, "without a master", b.driverStates(), "")
 	b.outbox = nil
 	b.OneWay(&fakeConn{id: 2, peer: masterB}, &masterB, &sparkmsg.MasterChanged{Master: ref(masterB)})
-	if _, ok := b.outbox[0].msg.(*sparkmsg.DriverStateChanged); !ok {
-		t.Errorf("the first message to the new master is %T", b.outbox[0].msg)
-	}
+	assert.IsType(t, &sparkmsg.DriverStateChanged{}, b.outbox[0].msg, "the first message to the new master")
 	expect(t, "to the new master", b.driverStates(), "driver-1 FINISHED to b")
 	b.receipts(nil) // from a master that has lost its quorum
 	b.advance(time.Hour)
@@ -162,7 +160,7 @@ func TestRestartedWorkerReportsSavedExit(t *testing.T) {
 		t.Errorf("saved exits before the commit (-want +got):\n%s", diff)
 	}
 	b.answerNextStatus(&sparkmsg.DriverStatusResponse{}, nil)
-	assert.Empty(t, b.saved, "saved exits %v", b.saved)
+	assert.Empty(t, b.saved, "saved exits")
 	b.launchDriver(c, "driver-1") // from a master that has lost its state
 }
 

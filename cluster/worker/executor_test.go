@@ -117,12 +117,12 @@ func TestRejectedLaunchesAreReported_G34(t *testing.T) {
 	bad.AppDesc.Command.Unread = []string{"environment"}
 	b.OneWay(c, &masterA, bad)
 	require.Empty(t, b.procs, "processes were started")
-	if msgs := take[*sparkmsg.ExecutorStateChanged](b); len(msgs) != 8 {
-		t.Errorf("%d failures reported, want 8", len(msgs))
-	} else if m := msgs[7].msg.(*sparkmsg.ExecutorStateChanged); m.State != sparkmsg.ExecutorFailed ||
-		m.Message == nil || !strings.Contains(*m.Message, "environment") {
-		t.Errorf("%+v", m)
-	}
+	msgs := take[*sparkmsg.ExecutorStateChanged](b)
+	require.Len(t, msgs, 8, "failures reported")
+	m := msgs[7].msg.(*sparkmsg.ExecutorStateChanged)
+	assert.Equal(t, sparkmsg.ExecutorFailed, m.State)
+	require.NotNil(t, m.Message)
+	assert.Contains(t, *m.Message, "environment")
 }
 
 // Reports are sent one at a time per executor and retried, across masters, until acknowledged.
@@ -220,9 +220,9 @@ func TestStop(t *testing.T) {
 	reports := take[*sparkmsg.DriverStateChanged](b)
 	require.Len(t, reports, 1, "the supervised driver was reported")
 	assert.Equal(t, "driver-1", reports[0].msg.(*sparkmsg.DriverStateChanged).DriverID)
-	if processes, reports := b.Pending(); processes != 0 || reports != 2 {
-		t.Errorf("%d processes and %d reports are left", processes, reports)
-	}
+	processes, pending := b.Pending()
+	assert.Zero(t, processes, "processes left")
+	assert.Equal(t, 2, pending, "reports left")
 }
 
 // A supervised driver that finishes during shutdown must be reported, or the master would run it again.

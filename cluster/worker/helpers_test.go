@@ -25,11 +25,6 @@ import (
 	"raftmaster/transport/spark/sparkmsg"
 )
 
-func must(t *testing.T, err error) {
-	t.Helper()
-	require.NoError(t, err)
-}
-
 // fakeJava creates a JAVA_HOME whose java is a shell script.
 func fakeJava(t *testing.T, script string) string {
 	t.Helper()
@@ -101,7 +96,7 @@ func startWorker(t *testing.T, s *config.Worker, javaHome string) *testWorker {
 	t.Helper()
 	cfg, log := newConfig(t, s, javaHome)
 	w, err := New(cfg)
-	must(t, err)
+	require.NoError(t, err)
 	ctx, cancel := context.WithCancel(context.Background())
 	done := make(chan error, 1)
 	go func() { done <- w.Run(ctx) }()
@@ -118,12 +113,12 @@ func startChild(t *testing.T, s *config.Worker, javaHome string) (*exec.Cmd, *ha
 	t.Helper()
 	environ := []string{"PATH=" + os.Getenv("PATH"), "JAVA_HOME=" + javaHome}
 	text, err := json.Marshal(childConfig{Settings: *s, Home: fakeHome(t).Dir, Environ: environ})
-	must(t, err)
+	require.NoError(t, err)
 	_, log := harness.NewLogger(t, "child")
 	child := exec.Command(os.Args[0])
 	child.Env = append(os.Environ(), childVariable+"="+string(text))
 	child.Stderr = log
-	must(t, child.Start())
+	require.NoError(t, child.Start())
 	t.Cleanup(func() {
 		// Both fail if the test has already waited for the process.
 		_ = child.Process.Kill()
@@ -148,10 +143,10 @@ func startApp(t *testing.T, c *harness.Cluster, maxCores int32) *testpeer.App {
 		cfg.MaxCores = &maxCores
 	}
 	a, err := testpeer.NewApp(cfg)
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(a.Close)
 	_, err = a.WaitRegistered(eventually.Timeout)
-	must(t, err)
+	require.NoError(t, err)
 	return a
 }
 
@@ -168,11 +163,11 @@ func submitJob(t *testing.T, c *harness.Cluster, job *sparkmsg.DriverDescription
 	t.Helper()
 	common := testpeer.Common{Host: harness.NewHost(t), Masters: c.Addresses(), Auth: c.Auth()}
 	client, err := testpeer.NewSubmitClient(testpeer.SubmitConfig{Common: common})
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(client.Close)
 	r, err := client.Submit(t.Context(), job)
 	require.NoError(t, err)
-	require.True(t, r.Success, "Submit: r.Success")
+	require.True(t, r.Success, r.Message)
 	require.NotNil(t, r.DriverID)
 	return client, *r.DriverID
 }

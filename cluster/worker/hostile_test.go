@@ -36,7 +36,7 @@ func existenceRequest(t *testing.T, w *testWorker) []byte {
 	to := w.Address()
 	head := frame.BeginRequest(nil, frame.RPCRequest, 1, frame.Request{Receiver: &to, Endpoint: endpointVerifier})
 	request, err := sparkmsg.Append(head, &sparkmsg.CheckExistence{Name: endpointWorker}, sparkmsg.WireB)
-	must(t, err)
+	require.NoError(t, err)
 	frame.EndRequest(request, 0)
 	return request
 }
@@ -49,9 +49,9 @@ func TestWorkerKeepsTheConnectionsOfAllItsChildren(t *testing.T) {
 	child := net.Dialer{LocalAddr: &net.TCPAddr{IP: net.ParseIP(w.Address().Host)}, Timeout: eventually.Timeout}
 	for i := range 2 * maxConns / hostShare {
 		nc, err := child.DialContext(t.Context(), "tcp", w.Address().String())
-		must(t, err)
+		require.NoError(t, err)
 		defer nc.Close()
-		must(t, nc.SetDeadline(time.Now().Add(eventually.Timeout)))
+		require.NoError(t, nc.SetDeadline(time.Now().Add(eventually.Timeout)))
 		if _, err = nc.Write(request); err == nil {
 			_, err = nc.Read(make([]byte, 1))
 		}
@@ -72,10 +72,12 @@ func TestIDsThatArePaths(t *testing.T) {
 	m.SendWorker(w.Address(), testExecutor(t, m, strings.Repeat("é", 127), 0)) // the longest name
 	eventually.True(t, "the last executor to finish", func() bool { return len(w.View().FinishedExecutors) == 1 })
 	v := w.View()
-	assert.Equal(t, 1, len(v.FinishedExecutors)+len(v.Executors))
-	assert.Zero(t, len(v.Drivers)+len(v.FinishedDrivers))
+	assert.Len(t, v.FinishedExecutors, 1)
+	assert.Empty(t, v.Executors)
+	assert.Empty(t, v.Drivers)
+	assert.Empty(t, v.FinishedDrivers)
 	entries, err := os.ReadDir(s.WorkDir)
-	must(t, err)
+	require.NoError(t, err)
 	for _, e := range entries {
 		if !strings.HasPrefix(e.Name(), ".raftmaster-worker-") && e.Name() != strings.Repeat("é", 127) {
 			t.Errorf("%s was created", e.Name())
@@ -88,7 +90,7 @@ func TestFailedStartsLeaveNoDirectories(t *testing.T) {
 	java := fakeJava(t, "exit 0")
 	m, w := startWithFakeMaster(t, java)
 	s := w.cfg.Settings
-	must(t, os.Remove(filepath.Join(java, "bin", "java")))
+	require.NoError(t, os.Remove(filepath.Join(java, "bin", "java")))
 	const launches = 50
 	for i := range int32(launches) {
 		l := testExecutor(t, m, "app", i)

@@ -6,6 +6,9 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/transport/spark/frame"
@@ -17,16 +20,16 @@ import (
 func forge(t *testing.T, to, as frame.Address, endpoint string, messages ...sparkmsg.Message) {
 	t.Helper()
 	nc, err := net.Dial("tcp", to.String())
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { _ = nc.Close() })
-	must(t, nc.SetDeadline(time.Now().Add(eventually.Timeout)))
+	require.NoError(t, nc.SetDeadline(time.Now().Add(eventually.Timeout)))
 	write := func(kind frame.Type, endpoint string, msg sparkmsg.Message) {
 		head := frame.BeginRequest(nil, kind, 1, frame.Request{Sender: &as, Receiver: &to, Endpoint: endpoint})
 		request, err := sparkmsg.Append(head, msg, sparkmsg.WireB)
-		must(t, err)
+		require.NoError(t, err)
 		frame.EndRequest(request, 0)
 		_, err = nc.Write(request)
-		must(t, err)
+		require.NoError(t, err)
 	}
 	for _, msg := range messages {
 		write(frame.OneWayMessage, endpoint, msg)
@@ -34,7 +37,7 @@ func forge(t *testing.T, to, as frame.Address, endpoint string, messages ...spar
 	write(frame.RPCRequest, endpointVerifier, &sparkmsg.CheckExistence{Name: endpoint})
 	for frames := frame.NewReader(nc); ; {
 		f, err := frames.Next()
-		must(t, err)
+		require.NoError(t, err)
 		if f.Type == frame.RPCResponse {
 			return
 		}
@@ -61,7 +64,7 @@ func TestImpostorDisturbsNeitherWorkerNorApplication(t *testing.T) {
 			}
 			forge(t, master, first.Address(), endpointMaster, &sparkmsg.UnregisterApplication{AppID: first.ID()})
 			forged := launch("forged", 0, master)
-			must(t, forged.AppDesc.Bind(sparkmsg.WireB))
+			require.NoError(t, forged.AppDesc.Bind(sparkmsg.WireB))
 			forge(t, self, master, endpointWorker, &sparkmsg.MasterChanged{Master: ref(master)}, forged)
 		}
 	}
@@ -70,9 +73,9 @@ func TestImpostorDisturbsNeitherWorkerNorApplication(t *testing.T) {
 		a := startApp(t, c, 1)
 		eventually.True(t, "an executor of a new application", func() bool { return running(a) == 1 })
 	}
-	if v := w.View(); len(v.Executors) != 4 || len(v.FinishedExecutors) != 0 || first.Removed() != "" {
-		t.Errorf("executors %v, %d finished; first application removed: %q",
-			w.pids(), len(v.FinishedExecutors), first.Removed())
-	}
+	v := w.View()
+	assert.Len(t, v.Executors, 4)
+	assert.Empty(t, v.FinishedExecutors)
+	assert.Empty(t, first.Removed())
 	eventually.True(t, "a logged refusal", func() bool { return strings.Contains(w.log.String(), "message refused") })
 }

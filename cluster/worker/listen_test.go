@@ -16,7 +16,7 @@ import (
 // Only a port in use leads to the next port, and every error includes a hint.
 func TestListen(t *testing.T) {
 	taken, err := net.Listen("tcp", "127.0.0.1:0")
-	must(t, err)
+	require.NoError(t, err)
 	defer taken.Close()
 	port := taken.Addr().(*net.TCPAddr).Port
 	ln, err := listen("127.0.0.1", port, 16)
@@ -74,13 +74,13 @@ func TestMovedPortsAreLogged(t *testing.T) {
 	s.PortMaxRetries = 16
 	for _, port := range []*int{&s.Port, &s.WebUIPort} {
 		taken, err := net.Listen("tcp", net.JoinHostPort(s.Host, "0"))
-		must(t, err)
+		require.NoError(t, err)
 		defer taken.Close()
 		*port = taken.Addr().(*net.TCPAddr).Port
 	}
 	cfg, sink := newConfig(t, s, "")
 	w, err := New(cfg)
-	must(t, err)
+	require.NoError(t, err)
 	assert.NoError(t, w.Close())
 	assert.Equal(t, 2, strings.Count(sink.String(), "configured port is in use"), "warnings:\n%s", sink.String())
 	s.WebUIHost = "192.0.2.77"

@@ -8,6 +8,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
@@ -39,7 +40,7 @@ func TestFaultOfTheMachineIsReportedAndCleared(t *testing.T) {
 				"work directory": s.WorkDir, "local directory": s.LocalDirs[0], "missing Java": java,
 				"broken Java": filepath.Join(java, "bin", "java"), "jars": filepath.Join(w.cfg.Home.Dir, "jars"),
 			}[name]
-			must(t, os.Rename(path, path+".good"))
+			require.NoError(t, os.Rename(path, path+".good"))
 			write(t, path, "#!/bin/sh\nexit 1\n", 0o755)
 
 			a := startApp(t, c, 1)
@@ -48,8 +49,8 @@ func TestFaultOfTheMachineIsReportedAndCleared(t *testing.T) {
 			})
 			a.Close() // so that no launch clears the fault
 
-			must(t, os.Remove(path))
-			must(t, os.Rename(path+".good", path))
+			require.NoError(t, os.Remove(path))
+			require.NoError(t, os.Rename(path+".good", path))
 			eventually.True(t, "the repair", func() bool { return faultOf(c, w) == "" })
 		})
 	}
@@ -62,14 +63,14 @@ func TestFailureOfAJobIsNoFaultOfTheMachine(t *testing.T) {
 		launch := testExecutor(t, m, "app", id)
 		if id > 0 {
 			launch.AppDesc.Command.Environment = []sparkmsg.EnvVar{{Name: "JAVA_HOME", Value: "/nowhere"}}
-			must(t, launch.AppDesc.Bind(w.wireVersion))
+			require.NoError(t, launch.AppDesc.Bind(w.wireVersion))
 		}
 		m.SendWorker(w.Address(), launch)
 		eventually.True(t, "the exit", func() bool { return len(w.View().FinishedExecutors) == int(id)+1 })
 	}
 	for _, e := range w.View().FinishedExecutors {
 		assert.NotContains(t, e.Message, sparkmsg.MachineFaultPrefix, "executor %d is %s", e.ID, e.State)
-		assert.Equal(t, e.State == "FAILED", e.ID > 0, "executor %d is %s", e.ID, e.State)
+		assert.Equal(t, e.ID > 0, e.State == "FAILED", "executor %d is %s: %s", e.ID, e.State, e.Message)
 	}
 }
 
@@ -84,13 +85,13 @@ touch shuffle_0_0_0.data temp_local_1 && exec sleep 600`
 	w.waitRegistered()
 	count := func(name string) int {
 		files, err := filepath.Glob(filepath.Join(s.LocalDirs[0], "*/*/blockmgr-1/0a", name))
-		must(t, err)
+		require.NoError(t, err)
 		return len(files)
 	}
 	startApp(t, c, 2)
 	eventually.True(t, "two executors", func() bool { return count("temp_*") == 2 && len(w.pids()) == 2 })
 	for _, pid := range w.pids() {
-		must(t, syscall.Kill(pid, syscall.SIGKILL))
+		require.NoError(t, syscall.Kill(pid, syscall.SIGKILL))
 		break
 	}
 	eventually.True(t, "the files of two running executors, and three with shuffle files", func() bool {

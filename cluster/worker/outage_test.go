@@ -112,8 +112,8 @@ func testExitSurvivesRestart(t *testing.T, quorumFirst bool) {
 	}
 	write(t, filepath.Join(dir, "exit"), "", 0o644)
 	eventually.True(t, "the exit", func() bool { return strings.Contains(log.String(), short+" exited successfully") })
-	must(t, child.Process.Signal(syscall.SIGTERM))
-	must(t, child.Wait())
+	require.NoError(t, child.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, child.Wait())
 
 	s.IDPattern = "restarted-" + s.IDPattern // The time in the ID need not have changed.
 	if !quorumFirst {

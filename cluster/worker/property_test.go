@@ -100,10 +100,10 @@ func (d *fuzzer) check() {
 		cores, memory = cores+v.Cores, memory+v.MemoryMB
 	}
 	s := d.View()
-	require.Equal(d.r, cores, s.CoresUsed, "%d", len(s.Executors))
-	require.Equal(d.r, memory, s.MemoryUsedMB, "%d", len(s.Executors))
-	require.Equal(d.r, len(d.live), len(s.Executors)+len(s.Drivers), "%d", len(s.Executors))
-	require.Len(d.r, s.Drivers, len(drivers), "%d", len(s.Executors))
+	require.Equal(d.r, cores, s.CoresUsed, "cores used")
+	require.Equal(d.r, memory, s.MemoryUsedMB, "memory used")
+	require.Equal(d.r, len(d.live), len(s.Executors)+len(s.Drivers), "executors and drivers")
+	require.Len(d.r, s.Drivers, len(drivers))
 }
 
 // For any order of launches, exits, failovers and lost responses, the accounting matches the running processes, no
@@ -154,8 +154,11 @@ func TestTablesDoNotGrow(t *testing.T) {
 		b.outbox, b.procs, b.forgot = nil, b.procs[:0], nil
 	}
 	b.advance(time.Minute)
-	assert.Zero(t, len(b.apps)+len(b.executors)+len(b.drivers)+len(b.reports)+len(b.reportOrder),
-		"entries are left")
+	assert.Empty(t, b.apps)
+	assert.Empty(t, b.executors)
+	assert.Empty(t, b.drivers)
+	assert.Empty(t, b.reports)
+	assert.Empty(t, b.reportOrder)
 	require.LessOrEqual(t, len(b.finishedExecutors), 20)
 	require.LessOrEqual(t, len(b.finishedDrivers), 20)
 	require.LessOrEqual(t, len(b.driverReports), maxDriverReports)

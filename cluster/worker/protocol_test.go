@@ -32,14 +32,14 @@ func startWithFakeMaster(t *testing.T, javaHome string) (*fakemaster.Master, *te
 
 func testExecutor(t *testing.T, m *fakemaster.Master, app string, id int32) *sparkmsg.LaunchExecutor {
 	l := launch(app, id, m.Addr)
-	must(t, l.AppDesc.Bind(sparkmsg.WireB))
+	require.NoError(t, l.AppDesc.Bind(sparkmsg.WireB))
 	return l
 }
 
 func testDriver(t *testing.T, id string) *sparkmsg.LaunchDriver {
 	l := driverLaunch(id)
 	l.DriverDesc.JarURL = ""
-	must(t, l.DriverDesc.Bind(sparkmsg.WireB))
+	require.NoError(t, l.DriverDesc.Bind(sparkmsg.WireB))
 	return l
 }
 
@@ -125,7 +125,7 @@ func TestWorkerGivesUp_B020_B023(t *testing.T) {
 			cfg.RetryShort, cfg.Settings.MaxRegistrationRetries = time.Millisecond, 16
 		}
 		w, err := New(cfg)
-		must(t, err)
+		require.NoError(t, err)
 		err = w.Run(t.Context())
 		assert.ErrorIs(t, err, ErrRegistration, "Run")
 		assert.ErrorContains(t, err, want)
@@ -159,7 +159,7 @@ func TestDecommissionedWorker(t *testing.T) {
 func TestCheckLoopDetectsBlockedLoop(t *testing.T) {
 	t.Parallel()
 	m, w := startWithFakeMaster(t, "")
-	must(t, w.CheckLoop(t.Context()))
+	require.NoError(t, w.CheckLoop(t.Context()))
 	expect(t, "status line", w.StatusLine(), "registered with "+m.URL()+"; 0 executors, 0 drivers, 0 of 8 cores used")
 	release := make(chan struct{})
 	w.loop.Post(func() { <-release })
@@ -167,5 +167,5 @@ func TestCheckLoopDetectsBlockedLoop(t *testing.T) {
 	defer cancel()
 	assert.ErrorIs(t, w.CheckLoop(ctx), context.DeadlineExceeded, "CheckLoop on a blocked loop")
 	close(release)
-	must(t, w.CheckLoop(t.Context()))
+	require.NoError(t, w.CheckLoop(t.Context()))
 }

@@ -55,17 +55,17 @@ func TestHealthyClusterLogsNoWarning(t *testing.T) {
 	idle()
 	killed := startApp(t, c, 2)
 	eventually.True(t, "executors", func() bool { return running(killed) == 2 })
-	must(t, post("/v1/kill", adminapi.KillRequest{Kind: "app", ID: killed.ID()}))
+	require.NoError(t, post("/v1/kill", adminapi.KillRequest{Kind: "app", ID: killed.ID()}))
 	idle()
 	assert.Error(t, post("/v1/kill", adminapi.KillRequest{Kind: "app", ID: "mistyped"}),
 		"an unknown application was killed")
 	awaitDriver("Short", sparkmsg.DriverFinished, func(string) {})
 	awaitDriver("Long", sparkmsg.DriverKilled, func(id string) {
 		w.waitDriverRunning(id)
-		must(t, post("/v1/kill", adminapi.KillRequest{Kind: "driver", ID: id}))
+		require.NoError(t, post("/v1/kill", adminapi.KillRequest{Kind: "driver", ID: id}))
 	})
-	must(t, post("/v1/drain", adminapi.DrainRequest{Worker: w.id, On: true}))
-	must(t, post("/v1/drain", adminapi.DrainRequest{Worker: w.id}))
+	require.NoError(t, post("/v1/drain", adminapi.DrainRequest{Worker: w.id, On: true}))
+	require.NoError(t, post("/v1/drain", adminapi.DrainRequest{Worker: w.id}))
 
 	stays := startApp(t, c, 2)
 	eventually.True(t, "executors", func() bool { return running(stays) == 2 })
@@ -76,7 +76,7 @@ func TestHealthyClusterLogsNoWarning(t *testing.T) {
 			return leader != nil && s.Connected && s.MasterURL == "spark://"+leader.String()
 		})
 	}
-	must(t, post("/v1/transfer-leadership", adminapi.TransferRequest{}))
+	require.NoError(t, post("/v1/transfer-leadership", adminapi.TransferRequest{}))
 	follow()
 	for _, m := range append(c.Standbys(), c.Leader()) {
 		m.Stop()
@@ -110,8 +110,7 @@ func TestHealthyClusterLogsNoWarning(t *testing.T) {
 		m.Stop()
 		logs += m.Log()
 	}
-	lines := harness.Warnings(logs)
-	assert.Nil(t, lines, "a healthy cluster logged:\n%s", strings.Join(lines, "\n"))
+	assert.Empty(t, harness.Warnings(logs), "warnings of a healthy cluster")
 }
 
 // A crashed follower causes one warning on each other master, and none on a worker.
@@ -134,12 +133,10 @@ func TestMasterDownIsLoggedOnce(t *testing.T) {
 	for _, m := range others {
 		eventually.True(t, "the return", func() bool { return strings.Contains(m.Log(), "master is back") })
 		lines := harness.Warnings(m.Log())
-		require.Len(t, lines, 1, "%s (the leader is %s) logged:\n%s", m, leader, strings.Join(lines, "\n"))
-		assert.Contains(t, lines[0], down.String(),
-			"%s (the leader is %s) logged:\n%s", m, leader, strings.Join(lines, "\n"))
+		require.Len(t, lines, 1, "warnings of %s (the leader is %s)", m, leader)
+		assert.Contains(t, lines[0], down.String(), "warnings of %s (the leader is %s)", m, leader)
 		assert.Contains(t, lines[0], "one more failure stops scheduling",
-			"%s (the leader is %s) logged:\n%s", m, leader, strings.Join(lines, "\n"))
+			"warnings of %s (the leader is %s)", m, leader)
 	}
-	lines := harness.Warnings(w.log.String() + down.Log())
-	assert.Nil(t, lines, "the worker and the restarted master logged:\n%s", strings.Join(lines, "\n"))
+	assert.Empty(t, harness.Warnings(w.log.String()+down.Log()), "warnings of the worker and the restarted master")
 }

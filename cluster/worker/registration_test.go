@@ -18,12 +18,10 @@ import (
 // All masters are looked up at once, and those that respond receive RegisterWorker.
 func TestRegistersAtAllMastersInParallel_B018(t *testing.T) {
 	b := newFixture(t, nil)
-	if asks := take[*sparkmsg.CheckExistence](b); len(asks) != 3 {
-		t.Fatalf("%d masters looked up, want 3", len(asks))
-	} else {
-		for _, a := range asks[1:] { // the first never responds
-			a.answer(&sparkmsg.Boolean{Value: true}, nil)
-		}
+	asks := take[*sparkmsg.CheckExistence](b)
+	require.Len(t, asks, 3, "masters looked up")
+	for _, a := range asks[1:] { // the first never responds
+		a.answer(&sparkmsg.Boolean{Value: true}, nil)
 	}
 	msgs := take[*sparkmsg.RegisterWorker](b)
 	require.Len(t, msgs, 2, "registrations")
@@ -90,7 +88,7 @@ func TestRetrySchedule_B023(t *testing.T) {
 		if i >= 6 {
 			want = time.Minute + time.Duration(i-5)*time.Minute
 		}
-		assert.Equal(t, want, at, "%d", i+1)
+		assert.Equal(t, want, at, "time of attempt %d", i+1)
 	}
 	assert.Equal(t, time.Minute+11*time.Minute, b.clock.Sub(began))
 }
@@ -107,7 +105,7 @@ func TestNoSecondLoop_B022(t *testing.T) {
 	}
 	assert.Len(t, take[*sparkmsg.CheckExistence](b), 3, "lookups")
 	b.advance(10 * time.Second)
-	assert.Equal(t, 2, b.timers.Len(), "timers run") // the heartbeat and the retry
+	assert.Equal(t, 2, b.timers.Len(), "running timers") // the heartbeat and the retry
 	assert.Equal(t, 1, b.attempts, "attempts in one interval")
 }
 
@@ -275,9 +273,7 @@ func TestDecommission_B066(t *testing.T) {
 	require.Empty(t, b.procs, "a decommissioned worker launched an executor")
 	expect(t, "report of the rejection", b.answerReports(nil), "app/0 FAILED to a")
 	b.OneWay(&fakeConn{id: 6, peer: masterB}, &masterB, &sparkmsg.MasterChanged{Master: ref(masterB)})
-	if _, last := b.outbox[len(b.outbox)-1].msg.(*sparkmsg.WorkerDecommissioning); !last {
-		t.Errorf("the last message to the new master is %T", b.outbox[len(b.outbox)-1].msg)
-	}
+	assert.IsType(t, &sparkmsg.WorkerDecommissioning{}, b.outbox[len(b.outbox)-1].msg, "the last message")
 	msgs := take[*sparkmsg.WorkerDecommissioning](b)
 	require.Len(t, msgs, 1, "WorkerDecommissioning messages")
 	assert.Equal(t, masterB, msgs[0].to)

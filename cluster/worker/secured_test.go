@@ -34,7 +34,7 @@ func TestWorkerReportsWrongOrMissingSecret(t *testing.T) {
 		"spark.authenticate=true": startWorker(t, missing, fakeJava(t, "")),
 	} {
 		eventually.True(t, "a log line with "+want, func() bool { return strings.Contains(w.log.String(), want) })
-		assert.False(t, w.View().Connected, "the worker is connected, or its log has a secret: w.View().Connected")
+		assert.False(t, w.View().Connected, "the worker is connected")
 		assert.NotContains(t, w.log.String(), "hunter")
 	}
 }

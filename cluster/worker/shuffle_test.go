@@ -53,7 +53,7 @@ func shuffleSettings(t *testing.T) (*config.Worker, net.Listener) {
 // These tests are not parallel, because a concurrent fork or bind could keep the port in use.
 func TestShuffleServiceIsSupervised(t *testing.T) {
 	s, ln := shuffleSettings(t)
-	must(t, ln.Close())
+	require.NoError(t, ln.Close())
 	s.Properties = map[string]string{"spark.hadoop.fs.key": "${hidden", "spark.local.dir": "/elsewhere"}
 	seen := filepath.Join(t.TempDir(), "seen")
 	w := startWorker(t, s, fakeJava(t, fmt.Sprintf(`cat "$SPARK_CONF_DIR/spark-defaults.conf" > %s
@@ -69,14 +69,14 @@ echo "12:00 ERROR $*" >&2; %s=%d exec %s`, seen, listenVariable, s.Shuffle.Port,
 		})
 		return pid
 	}
-	must(t, syscall.Kill(started(1), syscall.SIGKILL))
+	require.NoError(t, syscall.Kill(started(1), syscall.SIGKILL))
 	pid := started(2)
 	w.stop()
 	assert.False(t, alive(pid), "the service has outlived the worker")
 	log := w.log.String()
 	output := regexp.MustCompile(`\[ERROR\].* -Xmx1g -Xss2m org.apache.spark.deploy.ExternalShuffleService\n`)
 	assert.Regexp(t, output, log, "log")
-	assert.Equal(t, 1, strings.Count(log, "restarting"))
+	assert.Equal(t, 1, strings.Count(log, "restarting"), "restarts in:\n%s", log)
 	assert.NotContains(t, log, "hidden")
 	text, err := os.ReadFile(seen)
 	require.NoError(t, err)
@@ -91,7 +91,7 @@ func TestShuffleServiceWaitsForItsPort(t *testing.T) {
 	s, ln := shuffleSettings(t)
 	w := startWorker(t, s, fakeJava(t, fmt.Sprintf("%s=%d exec %s", listenVariable, s.Shuffle.Port, os.Args[0])))
 	eventually.True(t, "a failed attempt", func() bool { return strings.Contains(w.log.String(), "already in use") })
-	must(t, ln.Close())
+	require.NoError(t, ln.Close())
 	w.waitRegistered()
 }
 
@@ -101,9 +101,9 @@ func TestShuffleServiceThatCannotStart(t *testing.T) {
 	s, ln := shuffleSettings(t)
 	java := fakeJava(t, "echo broken; exit 3")
 	_, err := runUntilError(t, s, java)
-	assert.Contains(t, fmt.Sprint(err), "spark.shuffle.service.port", "port in use: %v", err)
-	must(t, ln.Close())
+	assert.ErrorContains(t, err, "spark.shuffle.service.port", "port in use")
+	require.NoError(t, ln.Close())
 	log, err := runUntilError(t, s, java)
-	assert.Contains(t, fmt.Sprint(err), "exited with code 3", "%v; log", err)
-	assert.Contains(t, log.String(), "broken", "%v; log", err)
+	assert.ErrorContains(t, err, "exited with code 3")
+	assert.Contains(t, log.String(), "broken")
 }

@@ -39,14 +39,15 @@ func TestUnverifiedConnectionAchievesNothing(t *testing.T) {
 	}
 	b.advance(time.Second)
 	b.Closed(impostor.id, false)
-	assert.Len(t, b.procs, 2, "the worker has changed: %+v", b.Core)
-	require.LessOrEqual(t, executor.kills+driver.kills, 0, "the worker has changed: %+v", b.Core)
-	assert.False(t, b.decommissioned, "b.decommissioned: the worker has changed: %+v", b.Core)
-	require.LessOrEqual(t, b.exits, 0, "the worker has changed: %+v", b.Core)
-	assert.False(t, b.apps["app"].finished, "b.apps[\"app\"].finished: the worker has changed: %+v", b.Core)
-	assert.Equal(t, masterA, b.master.addr, "the worker has changed: %+v", b.Core)
-	assert.True(t, b.master.connected(), "b.master.connected(): the worker has changed: %+v", b.Core)
-	assert.Empty(t, b.verifier.held, "the worker has changed: %+v", b.Core)
+	assert.Len(t, b.procs, 2)
+	assert.Zero(t, executor.kills, "kills of the executor")
+	assert.Zero(t, driver.kills, "kills of the driver")
+	assert.False(t, b.decommissioned, "the worker is decommissioned")
+	require.Zero(t, b.exits)
+	assert.False(t, b.apps["app"].finished, "the application has finished")
+	assert.Equal(t, masterA, b.master.addr)
+	assert.True(t, b.master.connected(), "the worker has lost its master")
+	assert.Empty(t, b.verifier.held)
 	for _, s := range b.outbox {
 		assert.Contains(t, b.cfg.Masters, s.to, s.msg.MessageName())
 	}
@@ -81,7 +82,7 @@ func TestMasterAddedLaterIsLearnedFromStandby(t *testing.T) {
 	queries[0].answer(nil, errors.New("unreachable"))
 	queries[1].answer(memberList("b:7077,[::1]:7077"), nil)
 	to, _ := b.challenges()
-	assert.Equal(t, []sparkmsg.Address{added}, to, "want %v", added)
+	assert.Equal(t, []sparkmsg.Address{added}, to, "masters challenged")
 }
 
 // A master copies the address from a registration, which another process may have sent.

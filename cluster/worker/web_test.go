@@ -9,6 +9,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/eventually"
@@ -46,7 +47,7 @@ func TestSecuredPagesAreReadByTheMasterOnly(t *testing.T) {
 	get := func(url, name, token string, certs []tls.Certificate) (status int, body string) {
 		t.Helper()
 		req, err := http.NewRequest(http.MethodGet, url, nil)
-		must(t, err)
+		require.NoError(t, err)
 		req.Header.Set("Authorization", "Bearer "+token)
 		resp, err := (&http.Transport{DisableKeepAlives: true,
 			TLSClientConfig: &tls.Config{RootCAs: ca.Pool, ServerName: name, Certificates: certs}}).RoundTrip(req)
@@ -55,7 +56,7 @@ func TestSecuredPagesAreReadByTheMasterOnly(t *testing.T) {
 		}
 		defer resp.Body.Close()
 		data, err := io.ReadAll(resp.Body)
-		must(t, err)
+		require.NoError(t, err)
 		return resp.StatusCode, string(data)
 	}
 	status, body := get(m.WebURL()+"/proxy/"+w.id+"/json/", "", masterToken, operator)

@@ -8,6 +8,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
@@ -77,7 +78,7 @@ func (c *realCluster) startWorker() *testpeer.Worker {
 	w, err := testpeer.NewWorker(testpeer.WorkerConfig{
 		Common: c.peerConfig(), Heartbeat: time.Second, RetryShort: time.Second, MaxTries: 500,
 	})
-	must(c.t, err)
+	require.NoError(c.t, err)
 	c.t.Cleanup(w.Close)
 	eventually.True(c.t, "worker registration", w.Registered)
 	return w
@@ -98,7 +99,7 @@ func (c *realCluster) startWorkload() *workload {
 		Common: c.peerConfig(), Name: "job", CoresPerExecutor: new(int32(1)), MaxCores: new(int32(2)), MemoryMB: 64,
 		RegisterEvery: 5 * time.Second, RegisterTries: 500,
 	})
-	must(c.t, err)
+	require.NoError(c.t, err)
 	c.t.Cleanup(w.app.Close)
 	c.run("submit --class a.Main --driver-memory 64m http://h/j.jar").ok()
 	w.executors = c.awaitRunning()

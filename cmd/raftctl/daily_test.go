@@ -30,7 +30,7 @@ func TestHelp(t *testing.T) {
 		"driver-status,kill app,kill driver,drain,undrain,decommission,logs,events,snapshot save", ",") {
 		cmd, _, err := root.Find(strings.Fields(name))
 		require.NoError(t, err, name)
-		assert.NotEmpty(t, cmd.Example, name)
+		assert.NotEmpty(t, cmd.Example, "example of %s", name)
 	}
 	// Every example names a command and flags that exist.
 	for _, cmd := range append(allCommands(root), root) {
@@ -40,7 +40,7 @@ func TestHelp(t *testing.T) {
 				line, _, _ = strings.Cut(line, "&&")
 				sub, args, err := newRoot(&ctl.Env{}).Find(strings.Fields(line))
 				require.NoError(t, err, "invalid example: %s", line)
-				assert.False(t, sub.HasSubCommands(), "sub.HasSubCommands(): invalid example: %s", line)
+				assert.False(t, sub.HasSubCommands(), "example without a subcommand: %s", line)
 				require.NoError(t, sub.ParseFlags(args), "invalid example: %s", line)
 				assert.NoError(t, sub.ValidateArgs(sub.Flags().Args()), "invalid example: %s", line)
 			}
@@ -53,7 +53,7 @@ func TestConfigurationFile(t *testing.T) {
 	c, _ := newFakeCluster(t, withTokens(false))
 	file := writeFile(t, "config", "# comment\nendpoints = "+c[1].url+" \ntoken-file: token\noutput json\n")
 	dir := filepath.Dir(file)
-	must(t, os.WriteFile(filepath.Join(dir, "token"), []byte(operateToken), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "token"), []byte(operateToken), 0o600))
 	const change = "drain w"
 	s := at(t)
 	s.term.ConfigFiles = []string{filepath.Join(dir, "missing"), file, writeFile(t, "ignored", "nonsense 1")}
@@ -87,7 +87,7 @@ func TestOnlyTheSystemConfigurationMayBeUnreadable(t *testing.T) {
 	t.Parallel()
 	c, s := newFakeCluster(t)
 	unreadable := writeFile(t, "unreadable", "")
-	must(t, os.Chmod(unreadable, 0))
+	require.NoError(t, os.Chmod(unreadable, 0))
 	if os.Geteuid() == 0 {
 		unreadable = "/proc/sys/vm/drop_caches" // write-only even for root
 	}
@@ -115,10 +115,10 @@ func (c *realCluster) startApp(name string) *testpeer.App {
 		Common: c.peerConfig(), Name: name, CoresPerExecutor: new(int32(1000)), MemoryMB: 64,
 		RegisterEvery: 5 * time.Second, RegisterTries: 500,
 	})
-	must(c.t, err)
+	require.NoError(c.t, err)
 	c.t.Cleanup(app.Close)
 	_, err = app.WaitRegistered(eventually.Timeout)
-	must(c.t, err)
+	require.NoError(c.t, err)
 	return app
 }
 
@@ -203,7 +203,7 @@ func TestDrainWaitSurvivesFailover(t *testing.T) {
 	}
 	_, stderr, done := start()
 	c.run("undrain", w.worker.ID()).ok()
-	assert.Equal(t, ctl.ExitError, <-done, "after undrain")
+	assert.Equal(t, ctl.ExitError, <-done, "after undrain: %s", stderr)
 	assert.Contains(t, stderr.String(), "has been undrained")
 
 	stdout, stderr, done := start()

@@ -8,7 +8,6 @@ import (
 	"fmt"
 	"io"
 	"net/http"
-	"os"
 	"path/filepath"
 	"runtime/pprof"
 	"slices"
@@ -36,12 +35,12 @@ func readBundle(t *testing.T, file string) (files map[string]string, m debug.Man
 	t.Helper()
 	gunzip := func(data string) io.Reader {
 		r, err := gzip.NewReader(strings.NewReader(data))
-		must(t, err)
+		require.NoError(t, err)
 		return r
 	}
 	readAll := func(r io.Reader) string {
 		data, err := io.ReadAll(r)
-		must(t, err)
+		require.NoError(t, err)
 		return string(data)
 	}
 	checkPrivate(t, file)
@@ -49,13 +48,12 @@ func readBundle(t *testing.T, file string) (files map[string]string, m debug.Man
 	for archive := tar.NewReader(gunzip(readFile(t, file))); ; {
 		h, err := archive.Next()
 		if errors.Is(err, io.EOF) {
-			must(t, json.Unmarshal([]byte(files["manifest.json"]), &m))
+			require.NoError(t, json.Unmarshal([]byte(files["manifest.json"]), &m))
 			return files, m
 		}
-		must(t, err)
-		if h.Mode != 0o600 || !filepath.IsLocal(h.Name) {
-			t.Errorf("entry %s with mode %o, want a local path and 0600", h.Name, h.Mode)
-		}
+		require.NoError(t, err)
+		assert.EqualValues(t, 0o600, h.Mode, "mode of %s", h.Name)
+		assert.True(t, filepath.IsLocal(h.Name), "%s is not a local path", h.Name)
 		_, name, _ := strings.Cut(h.Name, "/")
 		text := readAll(archive)
 		if files[name] = text; strings.HasSuffix(name, ".gz") {
@@ -93,10 +91,11 @@ func TestDebugBundle(t *testing.T) {
 	require.NotNil(t, manifest.Leader)
 	require.Len(t, manifest.Masters, 3)
 	for _, m := range manifest.Masters {
-		assert.Len(t, m.Parts, 13, "master = %+v", m)
-		assert.Empty(t, m.Missing, "master = %+v", m)
-		assert.NotEmpty(t, m.StateDigest, "master = %+v", m)
-		assert.LessOrEqual(t, max(m.ClockOffsetMillis, -m.ClockOffsetMillis), m.RoundTripMillis+2, "master = %+v", m)
+		assert.Len(t, m.Parts, 13, "master %s", m.Node)
+		assert.Empty(t, m.Missing, "master %s", m.Node)
+		assert.NotEmpty(t, m.StateDigest, "master %s", m.Node)
+		assert.LessOrEqual(t, max(m.ClockOffsetMillis, -m.ClockOffsetMillis), m.RoundTripMillis+2,
+			"clock offset of %s", m.Node)
 		want := map[string]string{
 			"config": `"name": "--rest-port, spark.master.rest.port"`, "log": "marker: password=*********(redacted)",
 			"goroutines": "goroutine ",
@@ -105,12 +104,13 @@ func TestDebugBundle(t *testing.T) {
 		}
 		for _, p := range m.Parts {
 			text := files[p.File]
-			assert.NotEmpty(t, text, "%s: want %+v containing", p.File, p)
-			assert.Len(t, text, p.Bytes, "%s: want %+v containing", p.File, p)
-			assert.False(t, p.Truncated, "%s: want %+v containing: p.Truncated", p.File, p)
-			assert.Contains(t, text, want[p.Name], "%s: want %+v containing", p.File, p)
-			if p.Name == "log" && (strings.Contains(text, "below the level") || !strings.Contains(text, "plain=kept")) {
-				t.Errorf("unexpected log of %s:\n%s", m.Node, text)
+			assert.NotEmpty(t, text, p.File)
+			assert.Len(t, text, p.Bytes, p.File)
+			assert.False(t, p.Truncated, "%s is truncated", p.File)
+			assert.Contains(t, text, want[p.Name], p.File)
+			if p.Name == "log" {
+				assert.NotContains(t, text, "below the level", p.File)
+				assert.Contains(t, text, "plain=kept", p.File)
 			}
 		}
 	}
@@ -125,7 +125,7 @@ func TestDebugBundle(t *testing.T) {
 		"a token with the role operate")
 	_, manifest = readBundle(t, file)
 	m := manifest.Masters
-	assert.NotEmpty(t, m[0].Error, "masters")
+	assert.NotEmpty(t, m[0].Error)
 	assert.NotEmpty(t, m[1].Error)
 	assert.Empty(t, m[2].Error)
 	assert.Len(t, m[2].Missing, 8)
@@ -141,11 +141,11 @@ func TestDebugTakesCPUProfile(t *testing.T) {
 	assert.Regexp(t, `/cpu\.pb\.gz$`, p.File)
 	assert.NotEmpty(t, files[p.File])
 
-	must(t, pprof.StartCPUProfile(io.Discard))
+	require.NoError(t, pprof.StartCPUProfile(io.Discard))
 	defer pprof.StopCPUProfile()
 	c.run("debug --file", file+".2").expect(ctl.ExitUnhealthy, "a CPU profile of this master is already running")
 	_, manifest = readBundle(t, file+".2")
-	assert.Len(t, manifest.Masters[0].Missing, 1, "missing parts, want only the CPU profile")
+	assert.Len(t, manifest.Masters[0].Missing, 1, "only the CPU profile should be missing")
 }
 
 func TestDebugProfilesAllMastersAtOnce(t *testing.T) {
@@ -162,7 +162,7 @@ func TestDebugProfilesAllMastersAtOnce(t *testing.T) {
 			}
 			asked.Done()
 			asked.Wait() // No master responds before all have been asked.
-			must(t, gzip.NewWriter(w).Close())
+			require.NoError(t, gzip.NewWriter(w).Close())
 		}))
 	}
 	file := filepath.Join(t.TempDir(), "all.tar.gz")
@@ -202,8 +202,7 @@ func TestDebugRedactsAndReportsMissingParts(t *testing.T) {
 	s.run("debug --file", file).expect(ctl.ExitUsage, "already exists")
 	s.run("debug --file", file+".d/no/dir").expect(ctl.ExitError, "write bundle")
 	at(t, deadEndpoint).run("debug --file", file+".none").expect(ctl.ExitError, "no master responded")
-	_, err := os.Lstat(file + ".none")
-	assert.Error(t, err, "an empty bundle was written")
+	assert.NoFileExists(t, file+".none", "an empty bundle was written")
 }
 
 func TestLogLevel(t *testing.T) {
@@ -231,8 +230,8 @@ func TestEventsAreMergedByTime(t *testing.T) {
 	c[1].events = []adminapi.Event{{Seq: 1, TimeMillis: 2000, Message: "second", Actor: "ops"}, shared}
 	r := s.run("events").ok()
 	assert.Regexp(t, `(?s)first .on a:7077.*second by ops.*third \(why\)`, r.stdout,
-		"events are repeated or not in order of time")
-	assert.Equal(t, 1, strings.Count(r.stdout, "third"))
+		"events are not in order of time")
+	assert.Equal(t, 1, strings.Count(r.stdout, "third"), "repeated events: %v", r)
 	for flags, want := range map[string]string{
 		"--kind app,worker": "third", "--subject pp-1": "third", "--actor ops": "second",
 		"--until 1970-01-01T00:00:02Z": "first", "--since 1970-01-01T00:00:03Z": "third",
@@ -306,7 +305,8 @@ func TestEventsFollow(t *testing.T) {
 	code, rest := follow.stop()
 	assert.Equal(t, ctl.ExitOK, code)
 	assert.Empty(t, rest)
-	assert.Len(t, decode[adminapi.EventsResponse](at(t, c[1].url).run("events -o json").ok()).Events, count+1)
+	all := decode[adminapi.EventsResponse](at(t, c[1].url).run("events -o json").ok()).Events
+	assert.Equal(t, count+1, len(all), "events printed")
 }
 
 func TestEventsFollowThroughFailover(t *testing.T) {

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/master/raftstore/raftstoretest"
 	"raftmaster/cluster/testing/capability"
@@ -20,7 +21,7 @@ func firstIndexOf(t *testing.T, dir, command string, after uint64) (index uint64
 	for line := range strings.Lines(at(t).run("log dump --data-dir", dir).ok(command).stdout) {
 		if index <= after && strings.Contains(line, " "+command+" ") {
 			_, err := fmt.Sscan(line, &index)
-			must(t, err)
+			require.NoError(t, err)
 		}
 	}
 	return index
@@ -34,7 +35,7 @@ func TestDiscardDamagedEntryOnAllMasters(t *testing.T) {
 	w := c.startWorkload()
 	c.expectConsistent(3)
 	for _, m := range c.Masters {
-		must(t, m.Server().Node().TakeSnapshot(t.Context()))
+		require.NoError(t, m.Server().Node().TakeSnapshot(t.Context()))
 	}
 	before := c.Leader().Server().State().Index()
 	lost := c.startWorker() // on a slow machine it registers more than once
@@ -47,15 +48,14 @@ func TestDiscardDamagedEntryOnAllMasters(t *testing.T) {
 	index := firstIndexOf(t, dir, "RegisterWorker", before)
 	discard := fmt.Sprint("recover --discard-from ", index)
 	for _, m := range c.Masters {
-		must(t, raftstoretest.ReplaceEntry(m.Config.DataDir, index, []byte("damaged")))
-		err := m.TryStart()
-		assert.Contains(t, fmt.Sprint(err), "raftctl "+discard, "start error %v lacks %q", err, discard)
+		require.NoError(t, raftstoretest.ReplaceEntry(m.Config.DataDir, index, []byte("damaged")))
+		assert.ErrorContains(t, m.TryStart(), "raftctl "+discard)
 	}
 
 	offline := at(t)
 	offline.run("log dump --data-dir", dir).expect(ctl.ExitUnhealthy, "PROBLEM", "RegisterApplication")
 	files, err := filepath.Glob(filepath.Join(dir, "snapshots", "*", "state.bin"))
-	must(t, err)
+	require.NoError(t, err)
 	for _, path := range []string{dir, filepath.Dir(files[0]), files[0]} {
 		offline.run("snapshot inspect --verify", path).ok("1 live", "1 active with 2 executors", "Verified:")
 	}
@@ -111,7 +111,7 @@ func TestRestoreFromDataDirectory(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)
 	m, worker := c.Masters[0], c.startWorker()
-	must(t, m.Server().Node().TakeSnapshot(t.Context()))
+	require.NoError(t, m.Server().Node().TakeSnapshot(t.Context()))
 	dir, clusterID := m.Config.DataDir, m.Server().Node().ClusterID()
 	c.wipe(m)
 	m.Config.AwaitRestore = true

@@ -71,7 +71,7 @@ func TestDrillRefusals(t *testing.T) {
 	s.run("drill pause-leader").expect(ctl.ExitRefused, "pause a:7077 (the leader) for 5s", "--yes")
 	s.run(kill, "--dry-run").ok("round 1, kill-leader: kill a:7077 (the leader)", "nothing was changed")
 	r := decode[drill.Report](s.run("drill all --random --seed 9 --rounds 2 --dry-run -o json").ok())
-	assert.True(t, r.DryRun, "report: r.DryRun")
+	assert.True(t, r.DryRun, "not reported as a dry run")
 	assert.EqualValues(t, 9, r.Seed)
 	assert.Len(t, r.Plan, 2)
 	assert.NotEmpty(t, r.Preflight)

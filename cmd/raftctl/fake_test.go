@@ -15,6 +15,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/transport/adminapi"
@@ -64,7 +65,7 @@ func newFakeCluster(t *testing.T, options ...fakeOption) (fakeCluster, shell) {
 		}
 		// With a host of its own, no parallel test can take over the address of a stopped master.
 		ln, err := net.Listen("tcp", harness.NewHost(t)+":0")
-		must(t, err)
+		require.NoError(t, err)
 		m.server = &httptest.Server{Listener: ln, Config: &http.Server{Handler: masterui.NewHandler(o)}}
 		m.server.Start()
 		t.Cleanup(m.server.Close)

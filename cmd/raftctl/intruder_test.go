@@ -58,11 +58,11 @@ func TestIntruderAchievesNothing(t *testing.T) {
 		secrets := regexp.MustCompile(`[0-9a-f]{64}`).FindAllString(readFile(t, dir+"/authority/shared.conf")+
 			readFile(t, dir+"/masters/"+c.hosts[0]+"/tokens")+readFile(t, dir+"/authority/worker.token"), -1)
 		// The job prints them all, although the masters know only some and the worker others.
-		must(t, os.WriteFile(c.sparkHome+"/printed", []byte(strings.Join(secrets, "\n")+"\n"), 0o600))
+		require.NoError(t, os.WriteFile(c.sparkHome+"/printed", []byte(strings.Join(secrets, "\n")+"\n"), 0o600))
 		// Each machine has only its own directory, at another path.
 		deliver := func(name string) string {
 			path := filepath.Join(t.TempDir(), "delivered")
-			must(t, os.Rename(filepath.Join(dir, name), path))
+			require.NoError(t, os.Rename(filepath.Join(dir, name), path))
 			return path
 		}
 		workerDir := deliver("workers/" + c.workerHost)
@@ -76,11 +76,11 @@ func TestIntruderAchievesNothing(t *testing.T) {
 
 		// A job can read its worker's key, which must not be enough either.
 		stolen, err := tls.LoadX509KeyPair(workerDir+"/web.pem", workerDir+"/web.key")
-		must(t, err)
+		require.NoError(t, err)
 		loot := c.expectNoChange(stolen)
 		for _, text := range append(secrets, confidential, c.driverID, c.sparkHome) {
 			for request, response := range loot {
-				assert.NotContains(t, response, text, request)
+				assert.NotContains(t, response, text, "%s disclosed %s", request, text)
 			}
 		}
 	})
@@ -114,7 +114,7 @@ func TestIntruderAchievesNothing(t *testing.T) {
 		loot := strings.Join(slices.Collect(maps.Values(c.intrude(tls.Certificate{}))), "\n")
 		for _, text := range []string{"output of " + confidential, c.driverID, c.sparkHome, "SubmitDriverResponse",
 			"CreateSubmissionResponse", "accepted as a master"} {
-			assert.Contains(t, loot, text)
+			assert.Contains(t, loot, text, "no response contains %q", text)
 		}
 		eventually.True(t, "a change", func() bool { return !slices.Equal(before, c.state()) })
 	})
@@ -145,8 +145,8 @@ func newProcessCluster(t *testing.T, program string, masters int) *processCluste
 			"\ncat \"$JAVA_HOME/printed\"\necho $$ >> \"$JAVA_HOME/launches\"\nexec sleep 600\n",
 	} {
 		path := filepath.Join(c.sparkHome, name)
-		must(t, os.MkdirAll(filepath.Dir(path), 0o700))
-		must(t, os.WriteFile(path, []byte(content), 0o700))
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o700))
+		require.NoError(t, os.WriteFile(path, []byte(content), 0o700))
 	}
 	return c
 }
@@ -186,7 +186,7 @@ func (c *processCluster) spawn(host string, args ...string) {
 	if args[0] == "worker" { // let it stop its drivers
 		cmd.Cancel = func() error { return cmd.Process.Signal(syscall.SIGTERM) }
 	}
-	must(c.t, cmd.Start())
+	require.NoError(c.t, cmd.Start())
 	c.t.Cleanup(func() { _ = cmd.Wait() }) // it was signaled
 	c.pids = append(c.pids, cmd.Process.Pid)
 }
@@ -234,17 +234,17 @@ func (c *processCluster) state() (lines []string) {
 // listening returns the addresses of all TCP sockets on which the processes listen.
 func (c *processCluster) listening() (addresses []string) {
 	fs, err := procfs.NewDefaultFS()
-	must(c.t, err)
+	require.NoError(c.t, err)
 	var own []string
 	for _, pid := range c.pids {
 		p, err := fs.Proc(pid)
-		must(c.t, err)
+		require.NoError(c.t, err)
 		targets, err := p.FileDescriptorTargets()
-		must(c.t, err)
+		require.NoError(c.t, err)
 		own = append(own, targets...)
 	}
 	v4, err := fs.NetTCP() //nolint:staticcheck // netlink would be another dependency
-	must(c.t, err)
+	require.NoError(c.t, err)
 	v6, _ := fs.NetTCP6() //nolint:staticcheck // as above; the kernel may lack IPv6
 	const stateListen = 10
 	for _, s := range append(v4, v6...) {
@@ -270,9 +270,9 @@ func (c *processCluster) expectNoChange(cert tls.Certificate) map[string]string 
 	c.runDriver(2)
 	after := c.state()
 	kept := slices.DeleteFunc(slices.Clone(after), func(line string) bool { return !slices.Contains(before, line) })
-	if len(kept) != len(before) || len(after) != len(before)+2 {
-		c.t.Errorf("want one more driver, its process and no other change:\n%s", cmp.Diff(before, after))
-	}
+	diff := cmp.Diff(before, after)
+	assert.Len(c.t, kept, len(before), "the state has changed:\n%s", diff)
+	assert.Len(c.t, after, len(before)+2, "want only one more driver and its process:\n%s", diff)
 	c.run("events").lacks("operator")
 	return loot
 }
@@ -327,7 +327,7 @@ func httpRoutes(t *testing.T) []string {
 		"/metrics/applications/json/", "/v1/debug/log", "/v1/drill/exit", "/v1/submissions/create",
 		"/v1/submissions/status/ID", "/v1/submissions/kill/ID", "/v1/submissions/killall", "/v1/submissions/clear"}
 	files, err := filepath.Glob("../../transport/web/*ui/*.go")
-	must(t, err)
+	require.NoError(t, err)
 	for _, file := range slices.DeleteFunc(files, func(f string) bool { return strings.HasSuffix(f, "_test.go") }) {
 		for _, m := range regexp.MustCompile(`"(/[\w/-]*)"`).FindAllStringSubmatch(readFile(t, file), -1) {
 			routes = append(routes, m[1])
@@ -359,8 +359,7 @@ func (in intruder) tryHTTP(routes []string, post bool) {
 	}
 	send := func(method, url, body string) (status int) {
 		req, err := http.NewRequestWithContext(in.t.Context(), method, url+query, strings.NewReader(body))
-		if err != nil {
-			in.t.Error(err)
+		if !assert.NoError(in.t, err) {
 			return 0
 		}
 		req.Header.Set("Content-Type", "application/json")
@@ -418,8 +417,8 @@ func (c *processCluster) sparkMessages() map[string][]byte {
 	driver := testpeer.DriverJob("Intruder", 1, 64, false)
 	driver.JarURL = "file:" + c.sparkHome + "/job.jar"
 	app := &sparkmsg.ApplicationDescription{Name: "intruder", Command: driver.Command}
-	must(c.t, driver.Bind(version))
-	must(c.t, app.Bind(version))
+	require.NoError(c.t, driver.Bind(version))
+	require.NoError(c.t, app.Bind(version))
 	messages := map[string][]byte{}
 	for _, msg := range []sparkmsg.Message{
 		&sparkmsg.CheckExistence{Name: "Master"}, &sparkmsg.RequestDriverStatus{DriverID: c.driverID},
@@ -434,7 +433,7 @@ func (c *processCluster) sparkMessages() map[string][]byte {
 		&sparkmsg.MasterChanged{Master: ref("Master")},
 	} {
 		content, err := sparkmsg.Encode(msg, version)
-		must(c.t, err)
+		require.NoError(c.t, err)
 		messages[msg.MessageName()] = content
 	}
 	return messages

@@ -11,6 +11,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cmd/raftctl/internal/ctl"
@@ -102,10 +103,10 @@ func TestLogs(t *testing.T) {
 				want = lines[max(0, len(lines)-n):]
 			}
 			r := s.run("logs etl --tail", strconv.Itoa(n))
-			assert.Zero(t, r.code, "--tail %d of %d lines, %s", n, len(lines), r.stderr)
-			assert.Equal(t, strings.Join(want, ""), r.stdout, "--tail %d of %d lines, %s", n, len(lines), r.stderr)
-			assert.Equal(t, 1, strings.Count(r.stderr, "showing executor 4"),
-				"--tail %d of %d lines, %s", n, len(lines), r.stderr)
+			about := fmt.Sprintf("--tail %d of %d lines; stderr: %s", n, len(lines), r.stderr)
+			assert.Zero(t, r.code, about)
+			assert.Equal(t, strings.Join(want, ""), r.stdout, about)
+			assert.Equal(t, 1, strings.Count(r.stderr, "showing executor 4"), about)
 		}
 	}
 }
@@ -117,7 +118,7 @@ func TestLogsFlags(t *testing.T) {
 	assert.Equal(t, "output of 7", r.stdout)
 	assert.Empty(t, r.stderr)
 	var part adminapi.Log
-	must(t, json.Unmarshal([]byte(s.run("logs etl -o json").ok().stdout), &part))
+	require.NoError(t, json.Unmarshal([]byte(s.run("logs etl -o json").ok().stdout), &part))
 	assert.Equal(t, l.text, part.Text)
 	assert.Equal(t, "4", part.ExecutorID)
 	s.term.OutTTY = true
@@ -170,7 +171,7 @@ func TestLogsFollowOutlastsTheLeaderAndEndsWithTheProcess(t *testing.T) {
 	l.edit(func() { l.text += "o\n" })
 	await(&stdout, "two\n")
 	l.edit(func() { l.text, l.ended = l.text+"last\n", true })
-	assert.Zero(t, <-done, "%q, %s", &stdout, &stderr)
-	assert.Equal(t, "one\ntwo\nlast\n", stdout.String(), "%q, %s", &stdout, &stderr)
-	assert.Contains(t, stderr.String(), "executor 4 has ended", "%q, %s", &stdout, &stderr)
+	assert.Zero(t, <-done, "exit code; stderr: %s", &stderr)
+	assert.Equal(t, "one\ntwo\nlast\n", stdout.String())
+	assert.Contains(t, stderr.String(), "executor 4 has ended")
 }

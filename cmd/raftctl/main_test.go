@@ -89,7 +89,7 @@ func (s shell) run(words ...string) result {
 	line := strings.Join(words, " ")
 	code := s.exec(s.t.Context(), &stdout, &stderr, line)
 	r := result{s.t, line, code, stdout.String(), stderr.String()}
-	assert.NotRegexp(s.t, note, r.stdout, "a note on standard output")
+	assert.NotRegexp(s.t, note, r.stdout, "a note on the standard output of %s", line)
 	return r
 }
 
@@ -181,10 +181,10 @@ func (s shell) start(line string) *background {
 // next decodes the next line of output.
 func next[T any](b *background) (v T) {
 	b.t.Helper()
-	require.True(b.t, b.lines.Scan(), "the command stopped: %s", b.stderr.String())
-	if err := json.Unmarshal(b.lines.Bytes(), &v); err != nil {
-		b.t.Fatalf("%s: %v", b.lines.Text(), err)
+	if !b.lines.Scan() { // stderr is complete only after the command has stopped
+		b.t.Fatalf("the command stopped: %s", b.stderr.String())
 	}
+	require.NoError(b.t, json.Unmarshal(b.lines.Bytes(), &v), b.lines.Text())
 	return v
 }
 
@@ -192,25 +192,20 @@ func next[T any](b *background) (v T) {
 func writeFile(t *testing.T, name, content string) string {
 	t.Helper()
 	path := filepath.Join(t.TempDir(), name)
-	must(t, os.WriteFile(path, []byte(content), 0o600))
+	require.NoError(t, os.WriteFile(path, []byte(content), 0o600))
 	return path
 }
 
 func readFile(t *testing.T, path string) string {
 	t.Helper()
 	data, err := os.ReadFile(path)
-	must(t, err)
+	require.NoError(t, err)
 	return string(data)
 }
 
 func checkPrivate(t *testing.T, path string) {
 	t.Helper()
 	info, err := os.Stat(path)
-	require.NoError(t, err, "stat %s = %v", path, info)
-	assert.EqualValues(t, 0o600, info.Mode().Perm(), "stat %s = %v", path, info)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
 	require.NoError(t, err)
+	assert.EqualValues(t, 0o600, info.Mode().Perm(), "mode of %s", path)
 }

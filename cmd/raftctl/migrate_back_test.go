@@ -46,7 +46,7 @@ func (b wayBack) stored() (state sparkmsg.MasterStateResponse) {
 	for _, file := range files {
 		checkPrivate(b.t, file)
 		entry, _, err := sparkmsg.DecodeEntry([]byte(readFile(b.t, file)))
-		must(b.t, err)
+		require.NoError(b.t, err)
 		switch e := entry.(type) {
 		case *sparkmsg.WorkerInfo:
 			state.Workers = append(state.Workers, *e)
@@ -72,7 +72,7 @@ func (m *recoveredMaster) Ask(_ *sparkrpc.Conn, _ sparkrpc.Inbound, reply func(s
 func (b wayBack) startSpark(addr sparkmsg.Address, state sparkmsg.MasterStateResponse) {
 	state.Status = sparkmsg.MasterAlive
 	ln, err := net.Listen("tcp", addr.String())
-	must(b.t, err)
+	require.NoError(b.t, err)
 	rpc := sparkrpc.New(sparkrpc.Config{
 		Self: addr, Auth: b.Auth(), Log: hclog.NewNullLogger(), Exists: func(string) bool { return true },
 	}, &recoveredMaster{state})
@@ -83,7 +83,7 @@ func (b wayBack) startSpark(addr sparkmsg.Address, state sparkmsg.MasterStateRes
 		}
 	})
 	b.t.Cleanup(func() {
-		must(b.t, ln.Close())
+		require.NoError(b.t, ln.Close())
 		rpc.Close()
 		wg.Wait()
 	})
@@ -130,8 +130,7 @@ func TestMigrateBackResumesOnASecuredCluster(t *testing.T) {
 	})
 	b.startSpark(b.Masters[1].Address(), b.stored())
 	(<-done).ok("moved 1 workers, 1 applications, 2 executors")
-	_, err := os.Stat(b.stateFile)
-	require.Error(t, err, "state file; executors")
+	assert.NoFileExists(t, b.stateFile)
 	assert.Len(t, w.worker.Executors(), 2)
 }
 
@@ -149,9 +148,8 @@ func TestHandoverSurvivesARestartUntilCanceled(t *testing.T) {
 	m.Start()
 	eventually.True(t, "the next election", func() bool { return strings.Count(m.Log(), "staying in STANDBY") > 1 })
 	b.run("kill app --yes", w.app.ID()).expect(ctl.ExitNoLeader, "handed over")
-	if m.IsLeader() || w.worker.Log().Count("MasterChanged") != calls {
-		t.Fatalf("the master took the worker back: %v", w.worker.Log().Kinds())
-	}
+	require.False(t, m.IsLeader(), "the master leads again")
+	require.Equal(t, calls, w.worker.Log().Count("MasterChanged"), "the master took the worker back")
 
 	b.back("--cancel --yes").ok("canceled")
 	b.expectIntact(w)
@@ -163,7 +161,7 @@ func TestHandoverIsCanceledWithoutTheStateFile(t *testing.T) {
 	b := startWayBack(t, 1)
 	w := b.startWorkload()
 	b.back("--yes --wait 1ms").expect(ctl.ExitTimeout)
-	must(t, os.Remove(b.stateFile))
+	require.NoError(t, os.Remove(b.stateFile))
 	b.run("migrate --back --cancel --yes --state-file", b.stateFile).expect(ctl.ExitRefused, "--recovery-dir")
 	b.back("--cancel --yes --recovery-dir", filepath.Dir(writeFile(t, "worker_other", ""))).
 		expect(ctl.ExitRefused, "not of this cluster")
@@ -179,9 +177,8 @@ func TestMigrateBackReportsWhatSparkLacks(t *testing.T) {
 	to := sparkmsg.Address{Host: harness.NewHost(t), Port: 27077}
 	b.back("--yes --wait 1ms --to", to.String()).expect(ctl.ExitTimeout, "master list", "--host "+to.Host)
 	event, err := w.worker.Log().Wait("KillDriver", eventually.Timeout)
-	must(t, err)
-	assert.Equal(t, sparkmsg.MigrationPrefix+to.String(), event.Msg.(*sparkmsg.KillDriver).DriverID,
-		"the worker received the announcement")
+	require.NoError(t, err)
+	assert.Equal(t, sparkmsg.MigrationPrefix+to.String(), event.Msg.(*sparkmsg.KillDriver).DriverID)
 	calls := w.worker.Log().Count("MasterChanged")
 	b.startSpark(to, sparkmsg.MasterStateResponse{})
 	b.back("--cancel --yes").expect(ctl.ExitRefused, "already ALIVE")
@@ -194,7 +191,7 @@ func TestMigrateBackWarnsAboutDynamicAllocation(t *testing.T) {
 	t.Parallel()
 	b := startWayBack(t, 1)
 	app, err := testpeer.NewApp(testpeer.AppConfig{Common: b.peerConfig(), MemoryMB: 64, InitialLimit: new(int32(0))})
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(app.Close)
 	eventually.True(t, "application registration", func() bool { return app.ID() != "" })
 	b.back("--dry-run").ok("idle executor that "+app.ID(), "initial value")
@@ -216,14 +213,14 @@ func TestMigrateBackRefusals(t *testing.T) {
 	old := testpeer.WorkerConfig{Common: b.peerConfig()}
 	old.WireVersion = sparkmsg.WireB
 	other, err := testpeer.NewWorker(old)
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(other.Close)
 	eventually.True(t, "the second worker", other.Registered)
 	b.back("--yes").expect(ctl.ExitRefused, "another Spark release")
 
-	if _, err := os.Stat(b.dir); err == nil || !b.Masters[0].IsLeader() || w.Log().Count("MasterChanged") != 0 {
-		t.Errorf("a refusal changed something: %v, %v", err, w.Log().Kinds())
-	}
+	assert.NoDirExists(t, b.dir)
+	assert.True(t, b.Masters[0].IsLeader(), "the cluster was handed over")
+	assert.Zero(t, w.Log().Count("MasterChanged"), "the worker was called: %v", w.Log().Kinds())
 }
 
 func TestMigrateBackChecksSparksSettingsFirst(t *testing.T) {

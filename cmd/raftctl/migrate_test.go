@@ -81,7 +81,7 @@ func newMigration(t *testing.T, c *harness.Cluster, version sparkmsg.WireVersion
 	m.app, err = testpeer.NewApp(testpeer.AppConfig{
 		Common: m.sparkPeer(), CoresPerExecutor: new(int32(1)), MemoryMB: 64, InitialLimit: new(int32(0)),
 	})
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(m.app.Close)
 	eventually.True(t, "application registration", func() bool { return m.app.ID() != "" })
 	m.leader.Do(m.launch)
@@ -103,7 +103,7 @@ func (m *migration) addWorker() *testpeer.Worker {
 		Common: m.sparkPeer(), WebUIURL: m.ui.URL + "/worker", Cores: 8, Resources: gpus,
 		Heartbeat: time.Second, RetryShort: time.Second, MaxTries: 500,
 	})
-	must(m.t, err)
+	require.NoError(m.t, err)
 	m.t.Cleanup(w.Close)
 	eventually.True(m.t, "worker registration", w.Registered)
 	m.leader.Do(func() {
@@ -225,25 +225,25 @@ func (m *migration) expectMoved() {
 	require.NotNil(m.t, app)
 	require.NotNil(m.t, running)
 	require.NotNil(m.t, queued)
-	assert.Equal(m.t, 2, app.RunningCount, "%v", running.Resources)
-	assert.Equal(m.t, 2, app.Profiles[0].Target, "%v", running.Resources)
-	assert.Equal(m.t, m.app.Address().Host, app.Source, "%v", running.Resources)
-	assert.Equal(m.t, fsm.DriverStateSubmitted, queued.State, "%v", running.Resources)
-	assert.Equal(m.t, fsm.DriverStateRunning, running.State, "%v", running.Resources)
-	assert.Equal(m.t, "[{gpu [1]}]", fmt.Sprint(running.Resources), "%v", running.Resources)
+	assert.Equal(m.t, 2, app.RunningCount)
+	assert.Equal(m.t, 2, app.Profiles[0].Target)
+	assert.Equal(m.t, m.app.Address().Host, app.Source)
+	assert.Equal(m.t, fsm.DriverStateSubmitted, queued.State)
+	assert.Equal(m.t, fsm.DriverStateRunning, running.State)
+	assert.Equal(m.t, "[{gpu [1]}]", fmt.Sprint(running.Resources))
 	payload := string(running.Payload)
-	assert.NotContains(m.t, payload, clusterSecret, "the driver's description has the secret, or lacks the new master")
+	assert.NotContains(m.t, payload, clusterSecret, "the driver's description has the secret")
 	assert.Contains(m.t, payload, m.Masters[0].String())
 	next, _ := view.Counters()
-	assert.LessOrEqual(m.t, next, uint64(1999), "the next application is number, as after two restores")
+	assert.LessOrEqual(m.t, next, uint64(1999), "the next application has a number as after two restores")
 	m.worker.EndExecutor(appID, 3, 1)
 	eventually.True(m.t, "a replacement", func() bool {
 		return slices.Equal(slices.Sorted(maps.Keys(m.worker.Executors())), []string{appID + "/1001006", appID + "/5"})
 	})
 	log := m.worker.Log()
-	if log.Count("KillExecutor") > 0 || len(m.worker.Drivers()) != 1 || m.app.Removed() != "" {
-		m.t.Errorf("drivers %v, removal %q, worker events %v", m.worker.Drivers(), m.app.Removed(), log.Kinds())
-	}
+	assert.Zero(m.t, log.Count("KillExecutor"), "executors killed; the worker's events: %v", log.Kinds())
+	assert.Len(m.t, m.worker.Drivers(), 1)
+	assert.Empty(m.t, m.app.Removed())
 	files, _ := filepath.Glob(m.stateFile + "*")
 	assert.Empty(m.t, files, "left behind")
 }
@@ -253,9 +253,9 @@ func (m *migration) expectUnchanged() {
 	files, _ := filepath.Glob(m.stateFile + "*")
 	revoked := len(fakemaster.Received[*sparkmsg.RevokedLeadership](m.standby)) +
 		len(fakemaster.Received[*sparkmsg.RevokedLeadership](m.leader))
-	called := m.worker.Log().Count("MasterChanged")
-	assert.LessOrEqual(m.t, len(files)+revoked+called, 0,
-		"files %v, %d masters stopped, worker called %d times", files, revoked, called)
+	assert.Empty(m.t, files)
+	assert.Zero(m.t, revoked, "masters stopped")
+	assert.Zero(m.t, m.worker.Log().Count("MasterChanged"), "calls to the worker")
 }
 
 func riskCodes(r result) (codes []string) {
@@ -282,7 +282,7 @@ func TestMigrate_NewAddresses(t *testing.T) {
 		"next: give workers and applications the list spark://").lacks("start-up scripts")
 	m.expectMoved()
 	left, _ := filepath.Glob(store + "/worker_*")
-	assert.Empty(t, left, "the store still has %v", left)
+	assert.Empty(t, left, "left in the store")
 	m.run("migrate --yes").expect(ctl.ExitRefused)
 }
 
@@ -303,9 +303,7 @@ func TestMigrate_SameAddressSecuredWithoutWebUI(t *testing.T) {
 	}
 	assert.Equal(t, want, riskCodes(m.run("migrate --dry-run -o json").ok()), "risks")
 	m.run("migrate --yes --wait=0s").expect(ctl.ExitTimeout, "--await-restore", "run the same command again")
-	info, err := os.Stat(m.stateFile)
-	require.NoError(t, err, "state file: %v", info)
-	assert.EqualValues(t, 0o600, info.Mode().Perm(), "state file: %v", info)
+	checkPrivate(t, m.stateFile)
 	m.runUntil("restore: waiting for", func(func()) {
 		m.run("migrate --yes").expect(ctl.ExitRefused, "another migration")
 		m.StartAll()
@@ -382,10 +380,10 @@ func TestMigrate_ResumesAfterEachStep(t *testing.T) {
 				expect(ctl.ExitError, "run the same command again")
 			if step == "upload" { // The command died between the restore and its record of it.
 				state := strings.Replace(readFile(t, m.stateFile), `"Phase":"restored"`, `"Phase":"uploading"`, 1)
-				must(t, os.WriteFile(m.stateFile, []byte(state), 0o600))
+				require.NoError(t, os.WriteFile(m.stateFile, []byte(state), 0o600))
 			}
 			r := decode[migrate.Report](m.run("migrate --yes -o json").ok())
-			assert.True(t, r.Resumed, "report: r.Resumed")
+			assert.True(t, r.Resumed, "the migration was not resumed")
 			assert.Equal(t, 2, r.Executors)
 			m.expectMoved()
 		})
@@ -403,7 +401,7 @@ func TestMigrate_KeepsExitsDuringTheHold(t *testing.T) {
 	d, _ := m.view().Driver(runningDriver)
 	assert.Equal(t, fsm.DriverStateFinished, d.State, "the driver")
 	event, err := m.app.Log().Wait("ExecutorUpdated", eventually.Timeout)
-	must(t, err)
+	require.NoError(t, err)
 	update := event.Msg.(*sparkmsg.ExecutorUpdated)
 	assert.EqualValues(t, 5, update.ID)
 	assert.EqualValues(t, 42, *update.ExitStatus)
@@ -447,7 +445,7 @@ func TestMigrate_TakesTheWorkersFromARestartedMaster(t *testing.T) {
 			calls = 0
 		}
 	}
-	assert.NotZero(t, calls)
+	assert.NotZero(t, calls, "calls after the restart")
 	assert.Len(t, m.worker.Executors(), 2)
 }
 
@@ -459,10 +457,10 @@ func TestMigrate_ReportsLosses(t *testing.T) {
 		eventually.True(t, "the takeover", func() bool {
 			called := m.app.Log().Count("MasterChanged") > 0
 			resp, err := http.Get(m.WebURLs()[0] + "/v1/status")
-			must(t, err)
+			require.NoError(t, err)
 			defer resp.Body.Close()
 			var st adminapi.Status
-			must(t, json.NewDecoder(resp.Body).Decode(&st))
+			require.NoError(t, json.NewDecoder(resp.Body).Decode(&st))
 			return called && st.Serving() && st.Takeover == nil
 		})
 		m.app.Close()
@@ -526,8 +524,8 @@ func TestMigrate_ReportsADriverThatTheLeaderCannotReach(t *testing.T) {
 				return
 			}
 			ln, err := net.Listen("tcp", m.app.Address().String())
-			must(t, err)
-			t.Cleanup(func() { must(t, ln.Close()) })
+			require.NoError(t, err)
+			t.Cleanup(func() { require.NoError(t, ln.Close()) })
 			go func() {
 				for conn, err := ln.Accept(); err == nil; conn, err = ln.Accept() {
 					conn.Close()

@@ -51,7 +51,7 @@ func TestR09_RecoverSingle(t *testing.T) {
 		Before, After, Unreachable []string
 		Backup                     string
 	}](c.run(recoverSingle, "--yes -o json").ok(`"dry_run": false`))
-	assert.Len(t, r.Before, 3, "result")
+	assert.Len(t, r.Before, 3)
 	assert.Len(t, r.After, 1)
 	assert.Len(t, r.Unreachable, 2)
 	c.run("log dump --payload-sizes --data-dir", r.Backup).ok("RegisterWorker", w.worker.ID(), "RegisterApplication",
@@ -244,11 +244,11 @@ func TestDamagedDataDirectory(t *testing.T) {
 	c.startWorker()
 	m := c.Masters[0]
 	err := m.Server().Node().TakeSnapshot(t.Context())
-	must(t, err)
+	require.NoError(t, err)
 	m.Kill()
 	intact := m.Config.DataDir
 	snapshots, err := filepath.Glob(filepath.Join(intact, "snapshots", "*"))
-	must(t, err)
+	require.NoError(t, err)
 	snapshot := filepath.Join("snapshots", filepath.Base(snapshots[len(snapshots)-1]))
 	truncate := func(b []byte) []byte { return b[:len(b)/2] }
 	for name, test := range map[string]struct {
@@ -268,7 +268,7 @@ func TestDamagedDataDirectory(t *testing.T) {
 	} {
 		t.Run(name, func(t *testing.T) {
 			dir := filepath.Join(t.TempDir(), "data")
-			must(t, os.CopyFS(dir, os.DirFS(intact)))
+			require.NoError(t, os.CopyFS(dir, os.DirFS(intact)))
 			path := filepath.Join(dir, test.file)
 			named := path
 			if strings.HasPrefix(test.file, snapshot) {
@@ -276,15 +276,15 @@ func TestDamagedDataDirectory(t *testing.T) {
 				named = filepath.Dir(path)
 			}
 			if test.damage == nil {
-				must(t, os.Remove(path))
+				require.NoError(t, os.Remove(path))
 			} else {
-				must(t, os.WriteFile(path, test.damage([]byte(readFile(t, path))), 0o600))
+				require.NoError(t, os.WriteFile(path, test.damage([]byte(readFile(t, path))), 0o600))
 			}
 			m.Config.DataDir = dir
 			err := m.TryStart()
 			m.Kill()
 			for _, want := range []string{named, "the leader replaces", "raftctl snapshot restore"} {
-				assert.Contains(t, fmt.Sprint(err), want, "%v", err)
+				assert.ErrorContains(t, err, want)
 			}
 			at(t).run("recover --single --yes --data-dir", dir).expect(ctl.ExitError, named, "nothing was changed",
 				"raftctl snapshot restore")
@@ -297,13 +297,13 @@ func TestDamagedDataDirectory(t *testing.T) {
 func compactLog(t *testing.T, dir string) {
 	t.Helper()
 	store, err := raftstore.Open(raftstore.Options{Dir: dir, Logger: hclog.NewNullLogger()})
-	must(t, err)
-	defer func() { must(t, store.Close()) }()
+	require.NoError(t, err)
+	defer func() { require.NoError(t, store.Close()) }()
 	first, last, err := store.Bounds()
-	must(t, err)
+	require.NoError(t, err)
 	snapshot, err := store.NewestSnapshot()
-	must(t, err)
+	require.NoError(t, err)
 	if last > 0 {
-		must(t, store.Logs().DeleteRange(first, min(last, snapshot.Index)))
+		require.NoError(t, store.Logs().DeleteRange(first, min(last, snapshot.Index)))
 	}
 }

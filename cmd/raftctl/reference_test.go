@@ -14,6 +14,7 @@ import (
 	"github.com/spf13/cobra"
 	"github.com/spf13/pflag"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cmd/raftctl/internal/ctl"
 )
@@ -29,12 +30,12 @@ const (
 func TestReference(t *testing.T) {
 	want := reference(newRoot(&ctl.Env{}))
 	if *update {
-		must(t, os.MkdirAll(filepath.Dir(referencePath), 0o755))
-		must(t, os.WriteFile(referencePath, []byte(want), 0o644))
+		require.NoError(t, os.MkdirAll(filepath.Dir(referencePath), 0o755))
+		require.NoError(t, os.WriteFile(referencePath, []byte(want), 0o644))
 	}
 	assert.Equal(t, want, readFile(t, referencePath),
 		"%s is out of date; run: go test ./cmd/raftctl -run TestReference -update", referencePath)
-	assert.LessOrEqual(t, len(strings.Fields(want)), maxReferenceWords)
+	assert.LessOrEqual(t, len(strings.Fields(want)), maxReferenceWords, "words in the reference")
 }
 
 // allCommands returns the descendants of cmd, depth first.

@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/client/submit"
 	"raftmaster/cluster/config"
@@ -19,7 +20,7 @@ import (
 // securedDefaults writes a spark-defaults.conf that matches harness.WithSecret("hunter2"), and returns its path.
 func securedDefaults(t *testing.T) string {
 	path := filepath.Join(t.TempDir(), "spark-defaults.conf")
-	must(t, os.WriteFile(path, []byte("spark.authenticate true\nspark.authenticate.secret hunter2\n"+
+	require.NoError(t, os.WriteFile(path, []byte("spark.authenticate true\nspark.authenticate.secret hunter2\n"+
 		"spark.network.crypto.enabled true\nspark.network.crypto.authEngineVersion 2\n"+
 		"spark.network.crypto.cipher AES/GCM/NoPadding\nspark.network.crypto.saslFallback false\n"), 0o600))
 	return path

@@ -10,6 +10,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/capability"
 )
@@ -52,16 +53,16 @@ func TestSharedHostsAreAWarning(t *testing.T) {
 // forge signs a server certificate for any host with the key of an authority, as a thief of that key would.
 func forge(t *testing.T, files map[string]string, authority, host string) *x509.Certificate {
 	ca, err := tls.X509KeyPair([]byte(files[authority+".pem"]), []byte(files[authority+".key"]))
-	must(t, err)
+	require.NoError(t, err)
 	template := &x509.Certificate{NotAfter: time.Now().Add(time.Hour), DNSNames: []string{host}}
 	if ip := net.ParseIP(host); ip != nil {
 		template.DNSNames = nil
 		template.IPAddresses = []net.IP{ip}
 	}
 	der, err := x509.CreateCertificate(rand.Reader, template, ca.Leaf, ca.Leaf.PublicKey, ca.PrivateKey)
-	must(t, err)
+	require.NoError(t, err)
 	forged, err := x509.ParseCertificate(der)
-	must(t, err)
+	require.NoError(t, err)
 	return forged
 }
 

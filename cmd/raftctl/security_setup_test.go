@@ -24,14 +24,14 @@ import (
 func readPrivateTree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
-	must(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
-		must(t, err)
+	require.NoError(t, fs.WalkDir(os.DirFS(dir), ".", func(name string, entry fs.DirEntry, err error) error {
+		require.NoError(t, err)
 		info, err := entry.Info()
 		if !entry.IsDir() {
 			checkPrivate(t, filepath.Join(dir, name))
 			files[name] = readFile(t, filepath.Join(dir, name))
-		} else if err == nil && info.Mode().Perm() != 0o700 {
-			t.Errorf("%s has mode %v", name, info.Mode())
+		} else if err == nil {
+			assert.EqualValues(t, 0o700, info.Mode().Perm(), "mode of %s", name)
 		}
 		return err
 	}))
@@ -60,14 +60,17 @@ func TestSecurityInit(t *testing.T) {
 
 	const server, client = x509.ExtKeyUsageServerAuth, x509.ExtKeyUsageClientAuth
 	for name, host := range map[string]string{"a.example": "a.example", "10.0.0.2": "10.0.0.2", "fd00__3": "fd00::3"} {
-		must(t, verifyCertificate(files, "masters/"+name+"/web", "authority/ca.pem", host, server))
-		must(t, verifyCertificate(files, "masters/"+name+"/cluster", "authority/cluster-ca.pem", host, client))
+		require.NoError(t, verifyCertificate(files, "masters/"+name+"/web", "authority/ca.pem", host, server))
+		require.NoError(t, verifyCertificate(files, "masters/"+name+"/cluster",
+			"authority/cluster-ca.pem", host, client))
 	}
-	must(t, verifyCertificate(files, "workers/_.pool.example/web", "raftctl/worker-ca.pem", "n7.pool.example", server))
-	must(t, verifyCertificate(files, "raftctl/client", "authority/ca.pem", "", client))
+	require.NoError(t, verifyCertificate(files, "workers/_.pool.example/web", "raftctl/worker-ca.pem",
+		"n7.pool.example", server))
+	require.NoError(t, verifyCertificate(files, "raftctl/client", "authority/ca.pem", "", client))
 	require.Error(t, verifyCertificate(files, "workers/w1/web", "authority/cluster-ca.pem", "w1", server),
-		"a worker's certificate is valid for a master or a client")
-	assert.Error(t, verifyCertificate(files, "workers/w1/web", "authority/worker-ca.pem", "w1", client))
+		"a worker's certificate is valid for a master")
+	assert.Error(t, verifyCertificate(files, "workers/w1/web", "authority/worker-ca.pem", "w1", client),
+		"a worker's certificate is valid for a client")
 
 	for _, name := range []string{"masters/a.example/spark-defaults.conf", "workers/w1/spark-defaults.conf",
 		"workers/w1/raftmaster.conf", "client/spark-defaults.conf", "raftctl/shared.conf"} {
@@ -142,7 +145,7 @@ func TestSecurityInitAndAddNeverOverwrite(t *testing.T) {
 	s.run("security add --hosts a,c --workers w -o json").ok(`"master_url": "spark://a:7077,c:7077"`)
 
 	after := readPrivateTree(t, dir)
-	must(t, verifyCertificate(after, "masters/c/cluster", "authority/cluster-ca.pem", "c",
+	require.NoError(t, verifyCertificate(after, "masters/c/cluster", "authority/cluster-ca.pem", "c",
 		x509.ExtKeyUsageClientAuth))
 	assert.Contains(t, after["workers/w/raftmaster.conf"], before["authority/shared.conf"],
 		"the added hosts have other settings")
@@ -154,9 +157,7 @@ func TestSecurityInitAndAddNeverOverwrite(t *testing.T) {
 	for _, name := range []string{"authority/ca", "authority/worker-ca", "raftctl/ca", "raftctl/worker-ca"} {
 		before[name+".pem"] = after[name+".pem"]
 	}
-	if diff := cmp.Diff(before, after); diff != "" {
-		t.Error(diff)
-	}
+	assert.Empty(t, cmp.Diff(before, after), "changed files (-before +after)")
 }
 
 // Tokens are revoked on the running masters, of which the authority knows nothing.
@@ -165,12 +166,11 @@ func TestSecurityAddRestoresNoToken(t *testing.T) {
 	dir := t.TempDir() + "/new"
 	s := at(t).with("--dir", dir)
 	s.run("security init --hosts a,b").ok().lacks("running master")
-	must(t, os.RemoveAll(dir+"/masters/a"))
+	require.NoError(t, os.RemoveAll(dir+"/masters/a"))
 	s.run("security add --hosts a,b,c").ok("copy the file tokens from a running master")
 	files := readPrivateTree(t, dir)
 	for _, name := range []string{"masters/a/tokens", "masters/c/tokens"} {
-		_, ok := files[name]
-		assert.False(t, ok, "%s was written", name)
+		assert.NotContains(t, files, name, "%s was written", name)
 	}
 	s.run("security add --hosts a,b,c --workers w").ok().lacks("running master")
 }
@@ -224,7 +224,7 @@ func TestSecurityCheckFailsWithAWeakSecret(t *testing.T) {
 // sourceEnv returns the RAFTCTL variables that a shell script exports.
 func sourceEnv(t *testing.T, script string) map[string]string {
 	out, err := exec.Command("bash", "-euc", `. "$1"; env`, "bash", script).Output()
-	must(t, err)
+	require.NoError(t, err)
 	env := map[string]string{}
 	for _, m := range regexp.MustCompile(`(?m)^(RAFTCTL_\w+)=(.*)$`).FindAllStringSubmatch(string(out), -1) {
 		env[m[1]] = m[2]

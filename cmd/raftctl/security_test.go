@@ -38,10 +38,9 @@ func TestUnrelatedServer(t *testing.T) {
 	for _, body := range []string{"{}", "null", `{"status":"UP"}`, `{"node_id":"n"}`, "<html>"} {
 		s := at(t, serveText(t, http.StatusOK, body))
 		for _, line := range everyCommand(t) {
-			if r := s.run(line); r.code == ctl.ExitOK || r.code == ctl.ExitNoLeader ||
-				!r.contains(adminapi.ErrNotMaster.Error()) {
-				t.Errorf("response %s: %v", body, r)
-			}
+			r := s.run(line)
+			assert.NotContains(t, []ctl.ExitCode{ctl.ExitOK, ctl.ExitNoLeader}, r.code, "response %s: %v", body, r)
+			assert.Contains(t, r.stdout+r.stderr, adminapi.ErrNotMaster.Error(), "%s with the response %s", line, body)
 		}
 	}
 }
@@ -117,7 +116,7 @@ func TestInvalidCredentials(t *testing.T) {
 		s.setenv("RAFTCTL_TOKEN", token).run("leader").expect(ctl.ExitUsage, "RAFTCTL_TOKEN")
 	}
 	public := writeFile(t, "public", operateToken)
-	must(t, os.Chmod(public, 0o644))
+	require.NoError(t, os.Chmod(public, 0o644))
 	for _, file := range []string{public, writeFile(t, "empty", "\nsecret"),
 		writeFile(t, "list", "ops operate a\nboard read b\n")} {
 		s.run("leader --token-file", file).expect(ctl.ExitUsage, file)
@@ -143,8 +142,8 @@ func TestTokenIsNotSentInPlaintext(t *testing.T) {
 	for _, line := range everyCommand(t) {
 		s.run(line)
 	}
-	require.NotZero(t, requests.Load())
-	require.LessOrEqual(t, withToken.Load(), int32(0))
+	require.NotZero(t, requests.Load(), "plain requests")
+	require.Zero(t, withToken.Load(), "plain requests with the token")
 	s.run("hash").expect(ctl.ExitUnhealthy, adminapi.ErrPlaintextToken.Error(), "--web-tls-cert")
 	s.run("leader --endpoints", secure+","+plain).ok() // the operator has named it
 }
@@ -190,7 +189,7 @@ func TestTLS(t *testing.T) {
 
 	_, otherKey := files(ca.Issue(nil, "other"))
 	_, publicKey := files(ca.Issue(nil, "other"))
-	must(t, os.Chmod(publicKey, 0o644))
+	require.NoError(t, os.Chmod(publicKey, 0o644))
 	garbage := writeFile(t, "garbage", "garbage\n")
 	for flags, want := range map[string]string{
 		"--cert " + cert:                         "must be used together",

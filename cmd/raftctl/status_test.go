@@ -164,7 +164,7 @@ func TestExitCodesOfReads(t *testing.T) {
 	}
 	for _, line := range reads {
 		assert.NotEmpty(t, s.run(line).expect(ctl.ExitNoLeader, "may be stale", "the cluster has no leader").stdout,
-			"want the stale data")
+			"%s has not printed the stale data", line)
 	}
 	s.run("driver driver-9").expect(ctl.ExitNoLeader)
 	s.run("events").expect(ctl.ExitNoLeader, "no events match", "the cluster has no leader")
@@ -208,8 +208,8 @@ func TestWrongPortHint(t *testing.T) {
 	for _, line := range []string{"status", "health --live", "workers", "events", "drain w", "driver-status x --wait",
 		"submit --class a http://h/j.jar"} {
 		r := s.run(line)
-		assert.NotEqual(t, ctl.ExitOK, r.code, "want a failure with the port hint")
-		assert.True(t, r.contains(ctl.PortHint), "want a failure with the port hint: r.contains(ctl.PortHint)")
+		assert.NotEqual(t, ctl.ExitOK, r.code, "want a failure: %v", r)
+		assert.True(t, r.contains(ctl.PortHint), "want the port hint: %v", r)
 	}
 }
 
@@ -344,16 +344,15 @@ func TestStatusWatchSurvivesOutages(t *testing.T) {
 		require.NotEmpty(t, u.Error, "update with %d masters down", i+1)
 	}
 	code, _ := watch.stop()
-	assert.Equal(t, ctl.ExitOK, code, "exit code %d after an interrupt", code)
+	assert.Equal(t, ctl.ExitOK, code, "exit code after an interrupt")
 }
 
 func TestStatusWatchTables(t *testing.T) {
 	t.Parallel()
 	c, s := newFakeCluster(t)
 	r := s.run("status --watch=100ms --count 2").ok("Quorum 3 of 3")
-	if strings.Count(r.stdout, "raftctl status --watch") != 2 || r.contains("\x1b") {
-		t.Errorf("want two plain updates: %v", r)
-	}
+	assert.Equal(t, 2, strings.Count(r.stdout, "raftctl status --watch"), "updates in %v", r)
+	r.lacks("\x1b")
 	s.term.OutTTY = true
 	s.run("status --watch --count 1").ok("\x1b[H", "Quorum 3 of 3")
 	c.loseQuorum()

@@ -86,13 +86,13 @@ func TestSubmit(t *testing.T) {
 		ok("driver-1 was accepted by "+strings.TrimPrefix(g.url, "http://"),
 			"next: raftctl driver-status --gateway rest --masters "+masters+" driver-1 --wait")
 	var body any
-	must(t, json.Unmarshal([]byte(strings.Join(g.received(), "")), &body))
+	require.NoError(t, json.Unmarshal([]byte(strings.Join(g.received(), "")), &body))
 	for _, want := range []string{
 		"[--not -a flag]", "A:b", "SPARK_FORWARDED:yes", "spark.driver.memory:700m",
 		"spark.driver.cores:2", "spark.x:1=2",
 		"--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", "clientSparkVersion:4.3.0",
 	} {
-		assert.Contains(t, fmt.Sprint(body), want, "%v", body)
+		assert.Contains(t, fmt.Sprint(body), want)
 	}
 	// A Python program may have its own --class argument.
 	at(t).run("submit", g.flags(), "http://h/app.py --class a").ok("driver-1 was accepted")
@@ -201,7 +201,7 @@ func TestGatewayErrors(t *testing.T) {
 	s.run(dead, "--spark-version 2.4", jar).expect(ctl.ExitUsage, "2.4")
 	cluster.run("submit --gateway rpc", jar).expect(ctl.ExitUsage, "next: pass --spark-version")
 	cluster.run("submit --gateway rest", jar).expect(ctl.ExitError, "no master has the REST gateway enabled")
-	assert.LessOrEqual(t, len(g.received()), 0, "submissions")
+	assert.Empty(t, g.received(), "submissions")
 }
 
 func TestWaitFollowsRelaunch(t *testing.T) {

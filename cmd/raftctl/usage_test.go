@@ -110,7 +110,7 @@ func TestUsageErrors(t *testing.T) {
 	}
 	files, err := os.ReadDir(dir)
 	require.NoError(t, err)
-	assert.Empty(t, files, "ReadDir")
+	assert.Empty(t, files, "files after usage errors")
 	// An empty argument, as from an unset variable, must not count as "no argument".
 	at(t).with("kill", "driver", "", "--all").run().expect(ctl.ExitUsage, "unexpected arguments")
 	at(t).run("--help").ok("Exit codes", "transfer-leadership")
@@ -137,8 +137,7 @@ func TestJSONFields(t *testing.T) {
 	} {
 		object := decode[map[string]any](s.run("-o json", line).ok())
 		for field := range strings.FieldsSeq(fields) {
-			_, ok := object[field]
-			assert.True(t, ok, "%s: no field %q in %v", line, field, object)
+			assert.Contains(t, object, field, line)
 		}
 	}
 }
@@ -166,9 +165,9 @@ func TestJSONOnFailure(t *testing.T) {
 	} {
 		r := test.run("-o json", test.line).expect(test.code)
 		f := decode[ctl.Failure](r)
-		assert.NotEmpty(t, f.Error)
-		assert.Equal(t, r.code, f.ExitCode)
-		assert.Contains(t, r.stderr, f.Error)
+		assert.NotEmpty(t, f.Error, test.line)
+		assert.Equal(t, r.code, f.ExitCode, test.line)
+		assert.Contains(t, r.stderr, f.Error, test.line)
 	}
 	for _, line := range []string{"status", "health"} {
 		if v := decode[map[string]any](leaderless.run("-o json",

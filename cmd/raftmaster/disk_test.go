@@ -35,7 +35,7 @@ func (m *diskMaster) ballast() string { return filepath.Join(m.fs, "ballast") }
 func (m *diskMaster) fill(t *testing.T) {
 	t.Helper()
 	f, err := os.Create(m.ballast())
-	must(t, err)
+	require.NoError(t, err)
 	defer f.Close()
 	for err == nil {
 		_, err = f.Write(make([]byte, 64<<10))
@@ -58,13 +58,13 @@ func (m *diskMaster) hasAlarm(t *testing.T, code node.AlarmCode) bool {
 
 func (m *diskMaster) mount(t *testing.T) {
 	t.Helper()
-	must(t, syscall.Mount(m.fs, m.data, "", syscall.MS_BIND, ""))
+	require.NoError(t, syscall.Mount(m.fs, m.data, "", syscall.MS_BIND, ""))
 }
 
 func unmount(t *testing.T, path string) {
 	t.Helper()
 	if err := syscall.Unmount(path, syscall.MNT_DETACH); !errors.Is(err, syscall.EINVAL) { // EINVAL: not mounted
-		must(t, err)
+		require.NoError(t, err)
 	}
 }
 
@@ -173,7 +173,7 @@ func fullLeader(t *testing.T, c diskCluster, leader *diskMaster) {
 		return err == nil && strings.Contains(string(events), cause) && strings.Contains(leader.log.String(), cause) &&
 			leader.hasAlarm(t, node.AlarmDiskUnwritable)
 	})
-	must(t, os.Remove(leader.ballast()))
+	require.NoError(t, os.Remove(leader.ballast()))
 }
 
 func fullFollowers(t *testing.T, c diskCluster, leader *diskMaster) {
@@ -188,7 +188,7 @@ func fullFollowers(t *testing.T, c diskCluster, leader *diskMaster) {
 		eventually.True(t, "a status that names the leader", func() bool { return m.status(t).Leader != nil })
 	}
 	for _, m := range c.without(leader) {
-		must(t, os.Remove(m.ballast()))
+		require.NoError(t, os.Remove(m.ballast()))
 	}
 }
 

@@ -4,7 +4,6 @@ import (
 	"context"
 	"encoding/json"
 	"fmt"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -52,7 +51,7 @@ func TestDrillsOfRealProcesses(t *testing.T) {
 	whenHealthy := func(run func(context.Context, drill.Config) (*drill.Report, error)) (r *drill.Report) {
 		eventually.NoError(t, "a healthy cluster", func() (err error) {
 			r, err = run(t.Context(), cfg)
-			must(t, err)
+			require.NoError(t, err)
 			if r.Outcome != drill.Passed && len(r.Rounds) == 0 {
 				return fmt.Errorf("%s: %q", r.Outcome, r.Problems)
 			}
@@ -64,10 +63,9 @@ func TestDrillsOfRealProcesses(t *testing.T) {
 		drill.RollingRestart: ""} {
 		cfg.Kind = kind
 		r := whenHealthy(drill.Run)
-		if r.Outcome != drill.Passed || !strings.Contains(r.Rounds[0].Fault, how) {
-			b, _ := json.MarshalIndent(r, "", " ")
-			t.Fatalf("%s: %s", kind, b)
-		}
+		report, _ := json.MarshalIndent(r, "", " ")
+		require.Equal(t, drill.Passed, r.Outcome, "%s: %s", kind, report)
+		require.Contains(t, r.Rounds[0].Fault, how, "%s: %s", kind, report)
 	}
 	whenHealthy(drill.Preview)
 	abandonedPause(t, testClient, cfg)
@@ -79,12 +77,12 @@ func abandonedPause(t *testing.T, client *adminapi.Client, cfg drill.Config) {
 	// The lock must outlast the checks that precede the pause, and the pause itself.
 	for _, e := range cfg.Endpoints {
 		var st adminapi.DrillStatus
-		must(t, client.Post(t.Context(), e, "/v1/drill/lock",
+		require.NoError(t, client.Post(t.Context(), e, "/v1/drill/lock",
 			adminapi.DrillLockRequest{Drill: "gone", By: "test", TTLMillis: 7000}, &st))
 	}
 	e := cfg.Endpoints[0]
 	var before, after adminapi.DrillStatus
-	must(t, client.Post(t.Context(), e, "/v1/drill/pause",
+	require.NoError(t, client.Post(t.Context(), e, "/v1/drill/pause",
 		adminapi.DrillFaultRequest{Drill: "gone", DurationMillis: 3000}, &before))
 	stopped := false
 	eventually.True(t, "the master to resume", func() bool {
@@ -95,7 +93,7 @@ func abandonedPause(t *testing.T, client *adminapi.Client, cfg drill.Config) {
 		return err == nil && after.Fault == nil && after.Last != nil && after.Last.Kind == adminapi.DrillPause &&
 			after.Lock == nil
 	})
-	require.True(t, stopped, "stopped")
+	require.True(t, stopped, "the master was never stopped")
 	assert.Equal(t, before.BootID, after.BootID)
 	assert.Equal(t, adminapi.DrillEndedDuration, after.Last.Ended)
 }

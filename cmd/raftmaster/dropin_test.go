@@ -8,7 +8,6 @@ import (
 	"os/exec"
 	"path/filepath"
 	"regexp"
-	"slices"
 	"strings"
 	"syscall"
 	"testing"
@@ -97,7 +96,7 @@ func startLone(t *testing.T, host string, ports []string, env ...string) *proces
 	_, log := harness.NewLogger(t, "lone master")
 	cmd := command(t, log, "server", "-h", host, "-p", ports[0], "--webui-port", ports[1], "--rest-port", ports[2])
 	cmd.Env = append(cmd.Env, append(env, "HOME=/nonexistent", "STATE_DIRECTORY=", "SPARK_LOCAL_IP=127.0.0.1")...)
-	must(t, cmd.Start())
+	require.NoError(t, cmd.Start())
 	t.Cleanup(func() { _ = cmd.Wait() }) // the process was killed or has been waited for
 	waitLeader(t, ports[1])
 	eventually.True(t, "the REST gateway", func() bool { return strings.Contains(log.String(), "Started REST") })
@@ -110,14 +109,14 @@ func submitDriver(t *testing.T, address string) {
 "appResource":"file:/app.jar","appArgs":[],"environmentVariables":{},"sparkProperties":{"spark.app.name":"job"}}`
 	client := http.Client{Transport: &http.Transport{DisableKeepAlives: true}}
 	resp, err := client.Post("http://"+address+"/v1/submissions/create", "application/json", strings.NewReader(body))
-	must(t, err)
-	must(t, resp.Body.Close())
+	require.NoError(t, err)
+	require.NoError(t, resp.Body.Close())
 }
 
 func hasDriver(t *testing.T, webPort string) bool {
 	t.Helper()
 	var state []byte
-	must(t, testClient.Get(t.Context(), "http://127.0.0.1:"+webPort, "/json/", &state))
+	require.NoError(t, testClient.Get(t.Context(), "http://127.0.0.1:"+webPort, "/json/", &state))
 	return strings.Contains(string(state), "driver-")
 }
 
@@ -127,13 +126,13 @@ func TestLoneMasterStartsEmptyAndLeavesNothing(t *testing.T) {
 	first := startLone(t, "0.0.0.0", ports, "TMPDIR="+tmp)
 	files, err := os.ReadDir(tmp)
 	require.NoError(t, err)
-	assert.Empty(t, files)
+	assert.Empty(t, files, "a cleaner of temporary files could remove these")
 	submitDriver(t, "127.0.0.1:"+ports[2])
 	require.True(t, hasDriver(t, ports[1]), "the driver was not queued")
 	add := adminapi.AddPeerRequest{NodeID: "0123456789abcdef", Address: "127.0.0.1:1"}
 	err = testClient.Post(t.Context(), "http://127.0.0.1:"+ports[1], "/v1/peers/add", add, new([]byte))
 	assert.ErrorContains(t, err, "--data-dir", "adding a master")
-	must(t, first.cmd.Process.Kill())
+	require.NoError(t, first.cmd.Process.Kill())
 	first.exitCode(t)
 
 	second := startLone(t, "0.0.0.0", ports, "TMPDIR="+tmp)
@@ -154,7 +153,7 @@ func TestLogLinesLookLikeSparks(t *testing.T) {
 	_, log := harness.NewLogger(t, "worker")
 	worker := command(t, log, workerClass, "-h", "127.0.0.1", "--webui-port", "0", "-d", t.TempDir(), url)
 	worker.Env = append(worker.Env, "SPARK_HOME="+fakeSpark(t), "SPARK_LOCAL_IP=127.0.0.1")
-	must(t, worker.Start())
+	require.NoError(t, worker.Start())
 	eventually.True(t, "the registration", func() bool { return strings.Contains(log.String(), "registered with") })
 	(&process{cmd: worker, log: log}).terminate(t, syscall.SIGTERM)
 	master.terminate(t, syscall.SIGTERM)
@@ -174,7 +173,7 @@ func TestLogLinesLookLikeSparks(t *testing.T) {
 		"Worker: Starting Spark worker 127.0.0.1:.*",
 		"Worker: Successfully registered with master " + url,
 	} {
-		assert.Regexp(t, `(?m)^\S+ \S+ INFO `+line+`$`, master.log.String()+log.String(), "no line %q", line)
+		assert.Regexp(t, `(?m)^\S+ \S+ INFO `+line+`$`, master.log.String()+log.String())
 	}
 }
 
@@ -194,7 +193,7 @@ func TestRecoveryDirectorySurvivesANewAddress(t *testing.T) {
 func TestURLsCanBeTakenFromTheLog(t *testing.T) {
 	t.Parallel()
 	busy, err := net.Listen("tcp", "127.0.0.1:"+freePorts(t, 1)[0])
-	must(t, err)
+	require.NoError(t, err)
 	defer busy.Close()
 	_, taken, _ := strings.Cut(busy.Addr().String(), ":")
 	for _, port := range []string{taken, "0"} {
@@ -202,13 +201,11 @@ func TestURLsCanBeTakenFromTheLog(t *testing.T) {
 		p := startLone(t, "127.0.0.1", []string{port, web, "0"}, "TMPDIR="+t.TempDir(),
 			"SPARK_MASTER_OPTS=-Dspark.authenticate=true", "_SPARK_AUTH_SECRET=5a0c3f0d9b77e41c")
 		var status adminapi.Status
-		must(t, testClient.Get(t.Context(), "http://127.0.0.1:"+web, "/v1/status", &status))
+		require.NoError(t, testClient.Get(t.Context(), "http://127.0.0.1:"+web, "/v1/status", &status))
 		p.terminate(t, syscall.SIGTERM)
 		urls := regexp.MustCompile(`(spark|http)://.*`).FindAllString(p.log.String(), -1)
-		if !slices.Equal(urls, []string{status.URL, "http://127.0.0.1:" + web}) ||
-			strings.HasSuffix(urls[0], ":"+port) {
-			t.Errorf("--port %s: the log has %q, the master is at %s", port, urls, status.URL)
-		}
+		assert.Equal(t, []string{status.URL, "http://127.0.0.1:" + web}, urls, "URLs in the log with --port %s", port)
+		assert.NotRegexp(t, ":"+port+"$", status.URL)
 	}
 }
 
@@ -232,7 +229,7 @@ hostname node; mount --bind "$1" /etc/hosts
 		cmd := exec.Command("unshare", append(unshare, script, os.Args[0], hosts)...)
 		cmd.Env = []string{runMainEnv + "=1", "PATH=" + os.Getenv("PATH"), "SPARK_ENV_LOADED=1"}
 		out, err := cmd.CombinedOutput()
-		must(t, err)
+		require.NoError(t, err)
 		if ip == "127.0.1.1" {
 			ip = regexp.MustCompile(`inet ([0-9.]+)`).FindStringSubmatch(string(out))[1]
 		}

@@ -61,7 +61,8 @@ func TestExitCodeOfAFailedMaster(t *testing.T) {
 		b.run = func(context.Context, config.Config, hclog.Logger, string) error { return tc.err }
 		code, _ := b.main("server", "--host", "h", "--data-dir", t.TempDir())
 		assert.Equal(t, tc.want, code, "%s: exit code", name)
-		assert.Equal(t, 1, strings.Count(b.log.String(), tc.err.Error()), "%s:\n%s", name, b.log.String())
+		assert.Equal(t, 1, strings.Count(b.log.String(), tc.err.Error()),
+			"%s: reports of the error in:\n%s", name, b.log.String())
 	}
 }
 
@@ -154,11 +155,9 @@ func TestDevCleansUpBeforeForcedExit(t *testing.T) {
 	var beforeExit func()
 	b := newFakeProgram(nil, func(b *fakeProgram, _ int) {
 		dir := filepath.Dir(b.ran[0].DataDir)
-		_, err := os.Stat(dir)
-		assert.NoError(t, err)
+		assert.DirExists(t, dir)
 		beforeExit()
-		_, err = os.Stat(dir)
-		assert.ErrorIs(t, err, os.ErrNotExist, "%s was left behind", dir)
+		assert.NoDirExists(t, dir)
 		b.cancel()
 	})
 	inner := b.signals
@@ -167,7 +166,7 @@ func TestDevCleansUpBeforeForcedExit(t *testing.T) {
 		return inner(log, h)
 	}
 	code, _ := b.main("dev", "--masters", "1", "--workers", "0", "--base-port", "17077")
-	assert.Equal(t, exitOK, code, "exit code: %s", b.log.String())
+	assert.Equal(t, exitOK, code, b.log.String())
 }
 
 // A data directory of another cluster is detected after the start, and also exits with 78.
@@ -177,6 +176,6 @@ func TestProcessOnAnotherClustersData(t *testing.T) {
 	startLeader(t, ports, dir).terminate(t, syscall.SIGTERM)
 	p := startProcess(t,
 		append(serverArgs(ports[2:], dir), "--cluster", "127.0.0.1:"+ports[2]+",127.0.0.1:"+ports[1])...)
-	assert.Equal(t, exitConfig, p.exitCode(t))
+	assert.Equal(t, exitConfig, p.exitCode(t), "exit code")
 	assert.Contains(t, p.log.String(), raftstore.ErrOtherCluster.Error())
 }

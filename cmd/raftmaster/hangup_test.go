@@ -7,6 +7,7 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 // SIGHUP shuts a master down gracefully, like SIGTERM, except under nohup(1) (B-008).
@@ -21,7 +22,7 @@ func TestHangUp(t *testing.T) {
 	signal.Ignore(syscall.SIGHUP)
 	ports := freePorts(t, 2)
 	p = startLeader(t, ports, t.TempDir())
-	must(t, p.cmd.Process.Signal(syscall.SIGHUP))
+	require.NoError(t, p.cmd.Process.Signal(syscall.SIGHUP))
 	waitLeader(t, ports[1])
 	p.terminate(t, syscall.SIGTERM)
 	assert.NotContains(t, p.log.String(), "SIGNAL HUP", "SIGHUP was not ignored")

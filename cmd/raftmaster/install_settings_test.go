@@ -7,10 +7,11 @@ import (
 	"net/http/httptest"
 	"os"
 	"path/filepath"
-	"strings"
+	"regexp"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 )
@@ -32,7 +33,7 @@ func newSwitchHost(t *testing.T) switchHost {
 		" SPARK_MASTER_WEBUI_PORT=" + h.ports[1] + " SPARK_MASTER_OPTS=-Dspark.master.rest.port=" + h.ports[2] +
 		" XDG_STATE_HOME=\"$SPARK_HOME/state\""
 	writeFile(t, h.envFile, h.env)
-	must(t, os.WriteFile(h.token, []byte("0123456789abcdef0123\n"), 0o600))
+	require.NoError(t, os.WriteFile(h.token, []byte("0123456789abcdef0123\n"), 0o600))
 	return h
 }
 
@@ -46,7 +47,7 @@ func (h switchHost) masterConfig(t *testing.T) config.Config {
 	t.Helper()
 	b := newFakeProgram(map[string]string{"PATH": os.Getenv("PATH"), "SPARK_HOME": h.home}, stopAtOnce)
 	cfg, _, err := b.masterConfig(config.Flags{})
-	must(t, err)
+	require.NoError(t, err)
 	return cfg
 }
 
@@ -54,7 +55,7 @@ func (h switchHost) masterConfig(t *testing.T) config.Config {
 func occupy(t *testing.T, port, body string) {
 	t.Helper()
 	ln, err := net.Listen("tcp", "127.0.0.1:"+port)
-	must(t, err)
+	require.NoError(t, err)
 	server := &httptest.Server{Listener: ln, Config: &http.Server{
 		Handler: http.HandlerFunc(func(w http.ResponseWriter, _ *http.Request) { fmt.Fprint(w, body) }),
 	}}
@@ -75,7 +76,7 @@ func TestInstallWritesSettings(t *testing.T) {
 	installed := tree(t, h.home)
 	h.install(t, true)
 	runInstall(t, true, h.home) // as after an upgrade of Spark
-	wantTree(t, h.home, installed)
+	assert.Equal(t, installed, tree(t, h.home))
 
 	h.list += ",127.0.0.4:7077"
 	runInstall(t, true, h.home, "--cluster", h.list)
@@ -84,25 +85,25 @@ func TestInstallWritesSettings(t *testing.T) {
 	assert.Equal(t, h.token, cfg.AdminTokenFile)
 	runInstall(t, true, h.home, "--undo")
 	text, err := os.ReadFile(h.envFile)
-	assert.Equal(t, h.env, string(text), "after --undo, %v", err)
+	require.NoError(t, err)
+	assert.Equal(t, h.env, string(text), "after --undo")
 }
 
 func TestInstallKeepsTheOperatorsFile(t *testing.T) {
 	h := newSwitchHost(t)
 	shared := filepath.Join(t.TempDir(), "shared.sh")
-	must(t, os.Rename(h.envFile, shared))
-	must(t, os.Chmod(shared, 0o640))
-	must(t, os.Symlink(shared, h.envFile))
+	require.NoError(t, os.Rename(h.envFile, shared))
+	require.NoError(t, os.Chmod(shared, 0o640))
+	require.NoError(t, os.Symlink(shared, h.envFile))
 	h.install(t, true)
 	text, err := os.ReadFile(shared)
-	must(t, err)
+	require.NoError(t, err)
 	mustContain(t, string(text), h.list)
 	writeFile(t, shared, string(text)+"LATER=1\n")
 	runInstall(t, true, h.home, "--undo")
 	got := tree(t, filepath.Dir(shared))[shared]
-	if !strings.HasPrefix(got, "-rw-r-----") || !strings.HasSuffix(got, h.env+"\nLATER=1\n") {
-		t.Errorf("after --undo: %q", got)
-	}
+	assert.Regexp(t, "^-rw-r-----", got, "after --undo")
+	assert.Regexp(t, regexp.QuoteMeta(h.env)+"\nLATER=1\n$", got, "after --undo")
 }
 
 func TestInstallOnAWorkersMachine(t *testing.T) {
@@ -112,7 +113,7 @@ func TestInstallOnAWorkersMachine(t *testing.T) {
 	runInstall(t, false, home, flags...)
 	mustContain(t, runInstall(t, true, home, append(flags, "--worker")...), "not in the list")
 	runInstall(t, true, home, "--undo")
-	wantTree(t, home, before)
+	assert.Equal(t, before, tree(t, home))
 }
 
 func TestInstallChangesNothingIfTheMasterWouldNotStart(t *testing.T) {
@@ -123,7 +124,7 @@ func TestInstallChangesNothingIfTheMasterWouldNotStart(t *testing.T) {
 		},
 		"does not contain this master": func(h *switchHost) { h.list = "spark://127.0.0.2:7077,127.0.0.3:7077" },
 		"takes no other port":          func(h *switchHost) { occupy(t, h.ports[1], "") },
-		"chmod o=":                     func(h *switchHost) { must(t, os.Chmod(h.token, 0o644)) },
+		"chmod o=":                     func(h *switchHost) { require.NoError(t, os.Chmod(h.token, 0o644)) },
 		"not a directory":              func(h *switchHost) { h.env += " RAFTMASTER_DATA_DIR=/dev/null/data" },
 		"must be host:port":            func(h *switchHost) { h.list = "a,b,c" },
 		"overrides RAFTMASTER_FORWARD": func(h *switchHost) {
@@ -143,6 +144,6 @@ func TestInstallChangesNothingIfTheMasterWouldNotStart(t *testing.T) {
 		writeFile(t, h.envFile, h.env)
 		before := tree(t, h.home)
 		mustContain(t, h.install(t, false), want)
-		wantTree(t, h.home, before)
+		assert.Equal(t, before, tree(t, h.home))
 	}
 }

@@ -26,7 +26,7 @@ const (
 func installable(t *testing.T) (home, script string) {
 	t.Helper()
 	home = filepath.Join(t.TempDir(), "it's a spark")
-	must(t, os.Rename(fakeSpark(t), home))
+	require.NoError(t, os.Rename(fakeSpark(t), home))
 	script = filepath.Join(home, "bin", "spark-class")
 	writeFile(t, script, sparkScript)
 	return home, script
@@ -46,12 +46,12 @@ func runInstall(t *testing.T, succeeds bool, home string, flags ...string) strin
 func tree(t *testing.T, dir string) map[string]string {
 	t.Helper()
 	files := map[string]string{}
-	must(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
+	require.NoError(t, filepath.WalkDir(dir, func(path string, entry fs.DirEntry, err error) error {
 		if err != nil || entry.IsDir() {
 			return err
 		}
 		info, err := entry.Info()
-		must(t, err)
+		require.NoError(t, err)
 		content, err := os.ReadFile(path)
 		files[path] = fmt.Sprint(info.Mode(), info.ModTime(), string(content))
 		return err
@@ -59,31 +59,27 @@ func tree(t *testing.T, dir string) map[string]string {
 	return files
 }
 
-func wantTree(t *testing.T, dir string, want map[string]string) {
-	t.Helper()
-	assert.Equal(t, want, tree(t, dir), "files are")
-}
-
 func TestInstallIsIdempotentAndUndone(t *testing.T) {
 	for _, linked := range []bool{false, true} {
 		home, script := installable(t)
 		if linked {
-			must(t, os.Rename(script, script+".real"))
-			must(t, os.Symlink("spark-class.real", script))
+			require.NoError(t, os.Rename(script, script+".real"))
+			require.NoError(t, os.Symlink("spark-class.real", script))
 		}
 		before := tree(t, home)
 		mustContain(t, runInstall(t, true, home), "Wrote "+script, "as its master.", "jps", "Next:")
 		installed := tree(t, home)
 		mustContain(t, runInstall(t, true, home), "up to date")
-		wantTree(t, home, installed)
+		assert.Equal(t, installed, tree(t, home))
 		mustContain(t, runInstall(t, true, home, "--worker"), "as its master and worker.")
 		for _, want := range []bool{true, false} {
 			out := runInstall(t, true, home)
-			assert.Equal(t, want, strings.Contains(out, "add --worker"), "want a notice about the worker:\n%s", out)
+			assert.Equal(t, want, strings.Contains(out, "add --worker"),
+				"whether there is a notice about the worker:\n%s", out)
 		}
 		for range 2 {
 			runInstall(t, true, home, "--undo")
-			wantTree(t, home, before)
+			assert.Equal(t, before, tree(t, home))
 		}
 	}
 }
@@ -93,11 +89,11 @@ func TestInstallKeepsFilesOfOthers(t *testing.T) {
 		home, script := installable(t)
 		runInstall(t, true, home)
 		shim, err := os.ReadFile(script)
-		must(t, err)
+		require.NoError(t, err)
 		writeFile(t, script, string(shim)+"# edited\n")
 		edited := tree(t, home)
 		mustContain(t, runInstall(t, false, home, flags...), "was edited")
-		wantTree(t, home, edited)
+		assert.Equal(t, edited, tree(t, home))
 
 		writeFile(t, script, "upgraded")
 		mustContain(t, runInstall(t, true, home, flags...), "upgrade of Spark")
@@ -111,19 +107,19 @@ func TestInstallKeepsFilesOfOthers(t *testing.T) {
 func TestInstallResumesAfterInterruption(t *testing.T) {
 	home, script := installable(t)
 	before := tree(t, home)
-	must(t, os.Link(script, script+originalSuffix))
+	require.NoError(t, os.Link(script, script+originalSuffix))
 	runInstall(t, true, home)
 	runInstall(t, true, home, "--undo")
-	wantTree(t, home, before)
+	assert.Equal(t, before, tree(t, home))
 }
 
 func TestInstallRefusesWhatItCannotRun(t *testing.T) {
 	mustContain(t, runInstall(t, false, t.TempDir()), "not a usable Spark installation")
 	home, _ := installable(t)
-	must(t, os.Rename(home+"/jars/spark-core_2.13-4.3.0.jar", home+"/jars/spark-core_2.12-3.0.3.jar"))
+	require.NoError(t, os.Rename(home+"/jars/spark-core_2.13-4.3.0.jar", home+"/jars/spark-core_2.12-3.0.3.jar"))
 	before := tree(t, home)
 	mustContain(t, runInstall(t, false, home), "unsupported Spark 3.0.3")
-	wantTree(t, home, before)
+	assert.Equal(t, before, tree(t, home))
 }
 
 func TestInstallReportsSettingsThatPreventTheStart(t *testing.T) {
@@ -136,8 +132,9 @@ func TestInstallReportsSettingsThatPreventTheStart(t *testing.T) {
 		home, _ := installable(t)
 		writeFile(t, filepath.Join(home, "conf", "spark-env.sh"), "SPARK_LOCAL_IP=127.0.0.1 "+env)
 		out := runInstall(t, true, home, "--worker")
-		if !strings.Contains(out, want) || want == "" && strings.Contains(out, "would not start") {
-			t.Errorf("%s:\n%s", env, out)
+		assert.Contains(t, out, want, env)
+		if want == "" {
+			assert.NotContains(t, out, "would not start", env)
 		}
 	}
 }
@@ -149,10 +146,10 @@ func TestShim(t *testing.T) {
 	writeFile(t, filepath.Join(home, "conf", "spark-env.sh"), "SPARK_MASTER_OPTS=-Da=b")
 	install := func(worker bool) {
 		text, err := shim{Program: program, Release: "4.3.0", Worker: worker}.render()
-		must(t, err)
+		require.NoError(t, err)
 		target, err := openSparkClass(home, &harness.Log{})
-		must(t, err)
-		must(t, target.install(text))
+		require.NoError(t, err)
+		require.NoError(t, target.install(text))
 	}
 	expect := func(want string, args ...string) {
 		t.Helper()
@@ -174,20 +171,20 @@ func TestShim(t *testing.T) {
 	expect("[ours]["+masterClass+`][-Da=b "-Dk=\"v\" \\"]`, "-Xmx1g", "-cp", "x", `-Dk="v" \`, masterClass)
 
 	// The installation can be moved, and the script called through a link.
-	must(t, os.Rename(home, home+" moved"))
+	require.NoError(t, os.Rename(home, home+" moved"))
 	home, script = home+" moved", filepath.Join(t.TempDir(), "spark-class")
-	must(t, os.Symlink(filepath.Join(home, "bin", "spark-class"), script))
+	require.NoError(t, os.Symlink(filepath.Join(home, "bin", "spark-class"), script))
 	expect("[spark][Other]", "Other")
 	expect("[ours]["+masterClass+"][-Da=b]", masterClass)
 
-	must(t, os.Rename(home+"/jars/spark-core_2.13-4.3.0.jar", home+"/jars/spark-core_2.13-4.3.1.jar"))
+	require.NoError(t, os.Rename(home+"/jars/spark-core_2.13-4.3.0.jar", home+"/jars/spark-core_2.13-4.3.1.jar"))
 	expect("Spark was upgraded from 4.3.0", masterClass)
-	must(t, os.Rename(filepath.Dir(program), filepath.Join(home, "elsewhere")))
+	require.NoError(t, os.Rename(filepath.Dir(program), filepath.Join(home, "elsewhere")))
 	expect(program+" is missing or not executable, and there is no raftmaster in PATH", masterClass)
 	expect("[spark][Other]", "Other")
-	must(t, os.Rename(filepath.Join(home, "elsewhere"), filepath.Join(home, "tools")))
+	require.NoError(t, os.Rename(filepath.Join(home, "elsewhere"), filepath.Join(home, "tools")))
 	expect("[ours]["+masterClass+"]", masterClass)
-	must(t, os.Remove(filepath.Join(home, "bin", "spark-class"+originalSuffix)))
+	require.NoError(t, os.Remove(filepath.Join(home, "bin", "spark-class"+originalSuffix)))
 	expect("restore bin/spark-class from Spark's archive", "Other")
 }
 
@@ -197,8 +194,8 @@ func toolsOnly(t *testing.T) string {
 	dir := t.TempDir()
 	for _, name := range []string{"bash", "dirname", "readlink"} {
 		path, err := exec.LookPath(name)
-		must(t, err)
-		must(t, os.Symlink(path, filepath.Join(dir, name)))
+		require.NoError(t, err)
+		require.NoError(t, os.Symlink(path, filepath.Join(dir, name)))
 	}
 	return dir
 }
@@ -207,17 +204,17 @@ func toolsOnly(t *testing.T) string {
 func TestMasterUnderTheShim(t *testing.T) {
 	ports := freePorts(t, 3)
 	previous, err := net.Listen("tcp", "127.0.0.1:"+ports[0])
-	must(t, err)
+	require.NoError(t, err)
 	defer previous.Close()
 	p := &process{log: &harness.Log{}}
 	p.cmd = command(t, p.log, serverArgs(ports, t.TempDir())...)
 	p.cmd.Args[0] = daemonName
-	must(t, p.cmd.Start())
+	require.NoError(t, p.cmd.Start())
 	eventually.True(t, "the master waits", func() bool { return strings.Contains(p.log.String(), "previous master") })
 	name, err := os.ReadFile(fmt.Sprintf("/proc/%d/comm", p.cmd.Process.Pid))
-	must(t, err)
+	require.NoError(t, err)
 	mustContain(t, string(name), "java")
-	must(t, previous.Close())
+	require.NoError(t, previous.Close())
 	waitLeader(t, ports[1])
 	p.terminate(t, syscall.SIGTERM)
 }

@@ -18,9 +18,9 @@ import (
 func TestProcessNotifiesTheServiceManager(t *testing.T) {
 	socket := filepath.Join(t.TempDir(), "notify")
 	conn, err := net.ListenUnixgram("unixgram", &net.UnixAddr{Name: socket, Net: "unixgram"})
-	must(t, err)
+	require.NoError(t, err)
 	defer conn.Close()
-	must(t, conn.SetReadDeadline(time.Now().Add(eventually.Timeout)))
+	require.NoError(t, conn.SetReadDeadline(time.Now().Add(eventually.Timeout)))
 	var received string
 	await := func(want string, count int) {
 		t.Helper()
@@ -35,11 +35,11 @@ func TestProcessNotifiesTheServiceManager(t *testing.T) {
 	ports := freePorts(t, 2)
 	p := startProcess(t, serverArgs(ports, t.TempDir())...)
 	await("READY=1", 1)
-	must(t, testClient.Get(t.Context(), "http://127.0.0.1:"+ports[1], "/healthz", new([]byte)))
+	require.NoError(t, testClient.Get(t.Context(), "http://127.0.0.1:"+ports[1], "/healthz", new([]byte)))
 	await(", term ", 1)
 	await("WATCHDOG=1", 3)
 	assert.NotContains(t, received, "STOPPING", "STOPPING before the signal")
-	must(t, p.cmd.Process.Signal(syscall.SIGTERM))
+	require.NoError(t, p.cmd.Process.Signal(syscall.SIGTERM))
 	await("STOPPING=1", 1)
 	assert.Equal(t, exitOK, p.exitCode(t), "exit code")
 }
@@ -47,6 +47,6 @@ func TestProcessNotifiesTheServiceManager(t *testing.T) {
 func TestProcessRefusesABadNotifySocket(t *testing.T) {
 	t.Setenv("NOTIFY_SOCKET", "nonsense")
 	p := startProcess(t, "version")
-	assert.Equal(t, exitConfig, p.exitCode(t))
+	assert.Equal(t, exitConfig, p.exitCode(t), "exit code")
 	assert.Contains(t, p.log.String(), "NOTIFY_SOCKET")
 }

@@ -49,7 +49,7 @@ func startProcess(t *testing.T, args ...string) *process {
 	t.Helper()
 	_, log := harness.NewLogger(t, strings.Join(args, " "))
 	p := &process{cmd: command(t, log, args...), log: log}
-	must(t, p.cmd.Start())
+	require.NoError(t, p.cmd.Start())
 	t.Cleanup(func() { _ = p.cmd.Wait() }) // the process was killed or has been waited for
 	return p
 }
@@ -65,8 +65,8 @@ func (p *process) exitCode(t *testing.T) int {
 // terminate sends a signal and expects a clean exit.
 func (p *process) terminate(t *testing.T, sig os.Signal) {
 	t.Helper()
-	must(t, p.cmd.Process.Signal(sig))
-	assert.Equal(t, exitOK, p.exitCode(t), "%v", sig)
+	require.NoError(t, p.cmd.Process.Signal(sig))
+	assert.Equal(t, exitOK, p.exitCode(t), "exit code after %v", sig)
 }
 
 // serverArgs returns the arguments of a master with cluster port ports[0] and web UI port ports[1].
@@ -108,7 +108,7 @@ func freePorts(t *testing.T, n int) []string {
 		if err != nil {
 			continue
 		}
-		must(t, ln.Close())
+		require.NoError(t, ln.Close())
 		if out = append(out, strconv.Itoa(port)); len(out) == n {
 			return out
 		}
@@ -151,15 +151,14 @@ func TestProcess(t *testing.T) {
 	again.terminate(t, syscall.SIGINT)
 	mustContain(t, again.log.String(), "RECEIVED SIGNAL INT")
 	// The web UI is open to all, and the open file limit is whatever this machine has.
-	lines := harness.Warnings(first.log.String() + again.log.String())
-	assert.Nil(t, lines, "a normal start and stop logged:\n%s", strings.Join(lines, "\n"))
+	assert.Empty(t, harness.Warnings(first.log.String()+again.log.String()), "warnings of a normal start and stop")
 }
 
 // If the web UI port is in use, the master takes the next one and logs it.
 func TestProcessSkipsWebPortInUse(t *testing.T) {
 	t.Parallel()
 	busy, err := net.Listen("tcp", "0.0.0.0:0")
-	must(t, err)
+	require.NoError(t, err)
 	defer busy.Close()
 	taken := strconv.Itoa(busy.Addr().(*net.TCPAddr).Port)
 	p := startProcess(t, serverArgs(append(freePorts(t, 1), taken), t.TempDir())...)
@@ -173,7 +172,7 @@ func TestProcessSkipsWebPortInUse(t *testing.T) {
 func TestProcessRejectsInvalidConfiguration(t *testing.T) {
 	t.Parallel()
 	p := startProcess(t, "server", "--host", "0.0.0.0", "--cluster", "192.0.2.1:7077", "--data-dir", t.TempDir())
-	assert.Equal(t, exitConfig, p.exitCode(t))
+	assert.Equal(t, exitConfig, p.exitCode(t), "exit code")
 	assert.Contains(t, p.log.String(), "--advertise-host")
 	assert.Equal(t, 1, strings.Count(p.log.String(), "\n"), "lines: %s", p.log.String())
 }
@@ -182,14 +181,14 @@ func TestProcessRejectsInvalidConfiguration(t *testing.T) {
 func TestTheUnitRestartsAMasterThatHangs(t *testing.T) {
 	t.Parallel()
 	unit, err := os.ReadFile("../../scripts/packaging/systemd/raftmaster.service")
-	must(t, err)
+	require.NoError(t, err)
 	_, rest, found := strings.Cut(string(unit), "\nRestartPreventExitStatus=")
 	prevented, _, _ := strings.Cut(rest, "\n")
-	require.True(t, found, "want %d", exitConfig)
-	assert.Equal(t, strconv.Itoa(exitConfig), prevented, "want %d", exitConfig)
+	require.True(t, found, "the unit has no RestartPreventExitStatus")
+	assert.Equal(t, strconv.Itoa(exitConfig), prevented, "RestartPreventExitStatus")
 	p := startLeader(t, freePorts(t, 2), t.TempDir())
-	must(t, p.cmd.Process.Signal(syscall.SIGABRT))
+	require.NoError(t, p.cmd.Process.Signal(syscall.SIGABRT))
 	code := p.exitCode(t)
-	assert.NotEqual(t, exitOK, code)
-	assert.NotEqual(t, prevented, strconv.Itoa(code))
+	assert.NotEqual(t, exitOK, code, "exit code after SIGABRT")
+	assert.NotEqual(t, prevented, strconv.Itoa(code), "systemd would not restart the master after SIGABRT")
 }

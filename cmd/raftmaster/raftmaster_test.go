@@ -7,7 +7,6 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
-	"strings"
 	"sync"
 	"syscall"
 	"testing"
@@ -29,11 +28,6 @@ func TestMain(m *testing.M) {
 		main()
 	}
 	goleak.VerifyTestMain(m, raftleak.Ignore()...)
-}
-
-func must(t *testing.T, err error) {
-	t.Helper()
-	require.NoError(t, err)
 }
 
 func mustContain(t *testing.T, text string, parts ...string) {
@@ -128,8 +122,8 @@ func TestSparkSpellings(t *testing.T) {
 		{"-i", "box", "-p", "7070"}, {"--ip", "box", "--port=7070"}} {
 		b := newFakeProgram(map[string]string{"RAFTMASTER_DATA_DIR": t.TempDir()}, stopAtOnce)
 		code, _ := b.main(append([]string{"server"}, args...)...)
-		assert.Equal(t, exitOK, code, "%q, %+v", args, b.ran)
-		assert.Equal(t, "spark://box:7070", b.ran[0].MasterURL(), "%q, %+v", args, b.ran)
+		require.Equal(t, exitOK, code, "%q: %s", args, b.log.String())
+		assert.Equal(t, "spark://box:7070", b.ran[0].MasterURL(), "%q", args)
 	}
 	b := newFakeProgram(nil, stopAtOnce)
 	code, out := b.main("server", "--help")
@@ -147,11 +141,12 @@ func TestExitCodes(t *testing.T) {
 		{"dev", "--base-port", "80"}, {"dev", "--masters", "10"}, {"dev", "--worker-cores", "0"},
 	} {
 		b := newFakeProgram(nil, stopAtOnce)
-		if code, _ := b.main(args...); code == exitOK || len(b.ran) != 0 ||
-			!strings.Contains(b.log.String(), "raftmaster: ") {
-			t.Errorf("%q: exit code %d, %d masters ran: %s", args, code, len(b.ran), b.log.String())
-		} else if code != exitConfig && len(args) > 0 && args[0] != "serve" {
-			t.Errorf("%q: exit code %d, want %d", args, code, exitConfig)
+		code, _ := b.main(args...)
+		assert.NotEqual(t, exitOK, code, "exit code of %q", args)
+		assert.Empty(t, b.ran, "masters run by %q", args)
+		assert.Contains(t, b.log.String(), "raftmaster: ", "%q", args)
+		if len(args) > 0 && args[0] != "serve" {
+			assert.Equal(t, exitConfig, code, "%q: %s", args, b.log.String())
 		}
 	}
 	b := newFakeProgram(map[string]string{"SPARK_MASTER_OPTS": "-Dspark.authenticate=true"}, stopAtOnce)
@@ -161,7 +156,7 @@ func TestExitCodes(t *testing.T) {
 	b = newFakeProgram(nil, stopAtOnce)
 	b.run = func(context.Context, config.Config, hclog.Logger, string) error { return errors.New("port is busy") }
 	code, _ = b.main("server", "--host", "h", "--data-dir", t.TempDir())
-	assert.Equal(t, exitFailed, code)
+	assert.Equal(t, exitFailed, code, b.log.String())
 	assert.Contains(t, b.log.String(), "port is busy")
 	b = newFakeProgram(nil, stopAtOnce)
 	b.run = func(context.Context, config.Config, hclog.Logger, string) error { return nil }
@@ -180,12 +175,12 @@ func TestDev(t *testing.T) {
 			}
 		})
 	code, _ := b.main("dev", "--workers", "2", "--base-port", "17077")
-	require.Equal(t, exitOK, code, "exit code: %s", b.log.String())
+	require.Equal(t, exitOK, code, b.log.String())
 	seen := map[string]bool{}
 	for _, c := range b.ran {
-		assert.Equal(t, "spark://127.0.0.1:17077,127.0.0.1:17078,127.0.0.1:17079", c.ClusterURL(), "%+v", c)
-		assert.Equal(t, "127.0.0.1", c.WebUIHost, "%+v", c)
-		require.True(t, c.EnableDrills)
+		assert.Equal(t, "spark://127.0.0.1:17077,127.0.0.1:17078,127.0.0.1:17079", c.ClusterURL())
+		assert.Equal(t, "127.0.0.1", c.WebUIHost)
+		require.True(t, c.EnableDrills, "drills are disabled")
 		seen[c.MasterURL()+" "+c.DataDir] = true
 		_, err := os.Stat(filepath.Dir(c.DataDir))
 		assert.ErrorIs(t, err, os.ErrNotExist, "%s was not removed", c.DataDir)
@@ -215,7 +210,7 @@ func TestDevStopsWhenAMasterFails(t *testing.T) {
 		return inner(ctx, cfg, log, v)
 	}
 	code, _ := b.main("dev", "--workers", "0", "--base-port", "17077")
-	assert.Equal(t, exitFailed, code)
+	assert.Equal(t, exitFailed, code, b.log.String())
 	assert.Contains(t, b.log.String(), "port 17078 is busy")
 }
 
@@ -231,7 +226,7 @@ func TestDevPortInUse(t *testing.T) {
 		return inner(ctx, cfg, log, v)
 	}
 	code, _ := b.main("dev", "--workers", "0", "--base-port", "17077")
-	assert.Equal(t, exitFailed, code)
+	assert.Equal(t, exitFailed, code, b.log.String())
 	assert.Contains(t, b.log.String(), "18080 to 18082")
 	assert.Contains(t, b.log.String(), "--base-port")
 }

@@ -4,12 +4,13 @@ import (
 	"flag"
 	"fmt"
 	"os"
-	"slices"
 	"strings"
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/spf13/pflag"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 )
@@ -65,10 +66,10 @@ func reference() string {
 func TestReference(t *testing.T) {
 	want := reference()
 	if *update {
-		must(t, os.WriteFile(referencePath, []byte(want), 0o644))
+		require.NoError(t, os.WriteFile(referencePath, []byte(want), 0o644))
 	}
 	got, err := os.ReadFile(referencePath)
-	must(t, err)
+	require.NoError(t, err)
 	if diff := cmp.Diff(string(got), want); diff != "" {
 		t.Errorf("%s is out of date; run this test with -update (-file +generated):\n%s", referencePath, diff)
 	}
@@ -81,8 +82,8 @@ func TestEveryServerFlagIsListedAsInForce(t *testing.T) {
 		names = append(names, strings.Split(e.Name, ", ")...)
 	}
 	new(program).serverCommand().Flags().VisitAll(func(f *pflag.Flag) {
-		if f.Name != "help" && f.Name != "ip" && !slices.Contains(names, "--"+f.Name) {
-			t.Errorf("--%s is missing; declare it in cluster/config/settings_master.go", f.Name)
+		if f.Name != "help" && f.Name != "ip" {
+			assert.Contains(t, names, "--"+f.Name, "declare the flag in cluster/config/settings_master.go")
 		}
 	})
 }

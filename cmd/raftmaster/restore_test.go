@@ -103,7 +103,7 @@ func startRestoreScene(t *testing.T) *restoreScene {
 	s.args, s.urls = clusterArgs(t)
 	for i, args := range s.args {
 		port, err := strconv.ParseUint(args[slices.Index(args, "--port")+1], 10, 16)
-		must(t, err)
+		require.NoError(t, err)
 		s.masters = append(s.masters, sparkmsg.Address{Host: "127.0.0.1", Port: int32(port)})
 		s.dirs = append(s.dirs, t.TempDir())
 		s.old = append(s.old, s.startOld(i))
@@ -114,11 +114,11 @@ func startRestoreScene(t *testing.T) *restoreScene {
 	s.worker, err = testpeer.NewWorker(testpeer.WorkerConfig{
 		Common: common, Cores: 1, Heartbeat: time.Second, RetryShort: time.Second, MaxTries: 500,
 	})
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(s.worker.Close)
 	eventually.True(t, "the worker's registration", s.worker.Registered)
 	s.client, err = testpeer.NewSubmitClient(testpeer.SubmitConfig{Common: common})
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(s.client.Close)
 	return s
 }
@@ -129,7 +129,7 @@ func (s *restoreScene) startOld(i int) *process {
 
 func (p *process) kill(t *testing.T) {
 	t.Helper()
-	must(t, p.cmd.Process.Kill())
+	require.NoError(t, p.cmd.Process.Kill())
 	p.exitCode(t)
 }
 
@@ -154,7 +154,7 @@ func (s *restoreScene) saveBackup() (backup []byte) {
 	eventually.True(s.t, "a backup", func() bool {
 		for i, url := range s.urls {
 			if st := s.status(i); st.Serving() {
-				must(s.t, testClient.Get(s.t.Context(), url, "/v1/snapshot", &backup))
+				require.NoError(s.t, testClient.Get(s.t.Context(), url, "/v1/snapshot", &backup))
 				return true
 			}
 		}
@@ -166,7 +166,7 @@ func (s *restoreScene) saveBackup() (backup []byte) {
 func (s *restoreScene) submit(class string) (driverID string) {
 	s.t.Helper()
 	response, err := s.client.Submit(s.t.Context(), testpeer.DriverJob(class, 1, 64, false, s.masters...))
-	must(s.t, err)
+	require.NoError(s.t, err)
 	require.True(s.t, response.Success, "submit: %s", response.Message)
 	return *response.DriverID
 }

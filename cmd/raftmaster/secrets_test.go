@@ -85,22 +85,22 @@ func plant(c *sparkmsg.Command) {
 func fetch(t *testing.T, method, url, token string, body []byte, status int) string {
 	t.Helper()
 	req, err := http.NewRequestWithContext(t.Context(), method, url, bytes.NewReader(body))
-	must(t, err)
+	require.NoError(t, err)
 	if token != "" {
 		req.Header.Set("Authorization", "Bearer "+token)
 	}
 	resp, err := http.DefaultClient.Do(req)
-	must(t, err)
+	require.NoError(t, err)
 	defer resp.Body.Close()
 	text, err := io.ReadAll(resp.Body)
-	must(t, err)
-	require.Equal(t, status, resp.StatusCode, "%s: status: %s", url, text)
+	require.NoError(t, err)
+	require.Equal(t, status, resp.StatusCode, "status of %s: %s", url, text)
 	return string(text)
 }
 
 func plantedJWS(t *testing.T) string {
 	key, err := base64.RawURLEncoding.DecodeString(plantedKey)
-	must(t, err)
+	require.NoError(t, err)
 	mac, signed := hmac.New(sha256.New, key), base64.RawURLEncoding.EncodeToString([]byte(`{"alg":"HS256"}`))+".e30"
 	mac.Write([]byte(signed))
 	return signed + "." + base64.RawURLEncoding.EncodeToString(mac.Sum(nil))
@@ -109,7 +109,7 @@ func plantedJWS(t *testing.T) string {
 // submitPlanted registers an application and submits three drivers, of which the last cannot fetch its jar.
 func submitPlanted(t *testing.T, port, restURL, jar string) (appID string, drivers []string) {
 	number, err := strconv.Atoi(port)
-	must(t, err)
+	require.NoError(t, err)
 	common := testpeer.Common{
 		Host: "127.0.0.1", Masters: []sparkmsg.Address{{Host: "127.0.0.1", Port: int32(number)}},
 		WireVersion: sparkmsg.WireE, Auth: sparkauth.Config{Secret: plantedSecret},
@@ -117,22 +117,22 @@ func submitPlanted(t *testing.T, port, restURL, jar string) (appID string, drive
 	desc := synthetic.DescribeApp("load "+plantedSecret+" password="+appMarker, common.Masters[0], 1, 128)
 	desc.MaxCores = new(int32(1))
 	plant(&desc.Command)
-	must(t, desc.Bind(common.WireVersion))
+	require.NoError(t, desc.Bind(common.WireVersion))
 	app, err := testpeer.NewApp(testpeer.AppConfig{Common: common, Description: desc})
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(app.Close)
 	appID, err = app.WaitRegistered(eventually.Timeout)
-	must(t, err)
+	require.NoError(t, err)
 
 	client, err := testpeer.NewSubmitClient(testpeer.SubmitConfig{Common: common})
-	must(t, err)
+	require.NoError(t, err)
 	defer client.Close()
 	job := testpeer.DriverJob("Main", 1, 128, false, common.Masters...)
 	job.JarURL = jar
 	plant(&job.Command)
 	r, err := client.Submit(t.Context(), job)
 	require.NoError(t, err)
-	require.NotNil(t, r.DriverID, "Submit")
+	require.NotNil(t, r.DriverID, r.Message)
 	drivers = []string{*r.DriverID}
 
 	for _, resource := range []string{jar, "file:/missing/" + plantedKey + "/password=" + appMarker + ".jar"} {
@@ -141,9 +141,10 @@ func submitPlanted(t *testing.T, port, restURL, jar string) (appID string, drive
 			"appResource": resource, "appArgs": plantedArguments,
 			"sparkProperties": plantedProperties, "environmentVariables": plantedVariables,
 		})
-		must(t, err)
+		require.NoError(t, err)
 		var created struct{ SubmissionID string }
-		must(t, json.Unmarshal([]byte(fetch(t, "POST", restURL+"create", plantedJWS(t), body, 200)), &created))
+		require.NoError(t, json.Unmarshal([]byte(fetch(t, "POST", restURL+"create", plantedJWS(t), body, 200)),
+			&created))
 		drivers = append(drivers, created.SubmissionID)
 	}
 	return appID, drivers
@@ -153,10 +154,10 @@ func submitPlanted(t *testing.T, port, restURL, jar string) (appID string, drive
 func readTree(t *testing.T, pattern string, forbiddenMode fs.FileMode) map[string]string {
 	t.Helper()
 	roots, err := filepath.Glob(pattern)
-	must(t, err)
+	require.NoError(t, err)
 	files := map[string]string{}
 	for _, root := range roots {
-		must(t, filepath.Walk(root, func(path string, info fs.FileInfo, err error) error {
+		require.NoError(t, filepath.Walk(root, func(path string, info fs.FileInfo, err error) error {
 			if err != nil {
 				return err
 			}
@@ -196,10 +197,11 @@ func TestSecretsReachOnlyTheJobs(t *testing.T) {
 	writeFile(t, in("jdk/bin/java"), plantedJava)
 	syscall.ForkLock.RUnlock()
 	writeFile(t, in("out/job.jar"), "jar")
-	must(t, os.WriteFile(in("token"), []byte(plantedToken), 0o600))
-	must(t, os.WriteFile(in("spark.conf"), fmt.Appendf(nil, "spark.authenticate true\nspark.authenticate.secret %s\n"+
-		"spark.master.rest.enabled true\nspark.master.rest.filters org.apache.spark.ui.JWSFilter\n%s %s\n"+
-		"spark.hadoop.fs.azure.account.key.a %s7\n", plantedSecret, jwsKeyName, plantedKey, appMarker), 0o600))
+	require.NoError(t, os.WriteFile(in("token"), []byte(plantedToken), 0o600))
+	require.NoError(t, os.WriteFile(in("spark.conf"),
+		fmt.Appendf(nil, "spark.authenticate true\nspark.authenticate.secret %s\n"+
+			"spark.master.rest.enabled true\nspark.master.rest.filters org.apache.spark.ui.JWSFilter\n%s %s\n"+
+			"spark.hadoop.fs.azure.account.key.a %s7\n", plantedSecret, jwsKeyName, plantedKey, appMarker), 0o600))
 	args := append(serverArgs(ports, in("data")), "--rest-port", ports[2], "--properties-file", in("spark.conf"),
 		"--token-file", in("token"), "--log-level", "trace")
 	masterURL, restURL := "http://127.0.0.1:"+ports[1], "http://127.0.0.1:"+ports[2]+"/v1/submissions/"
@@ -217,7 +219,7 @@ func TestSecretsReachOnlyTheJobs(t *testing.T) {
 		"--log-level", "trace", "spark://127.0.0.1:"+ports[0])}
 	worker.cmd.Env = append(worker.cmd.Env, "SPARK_HOME="+fakeSpark(t), "JAVA_HOME="+in("jdk"), "OUT="+in("out"),
 		"SPARK_LOCAL_DIRS="+in("local"))
-	must(t, worker.cmd.Start())
+	require.NoError(t, worker.cmd.Start())
 	eventually.True(t, "three processes and a failed driver", func() bool {
 		return len(readTree(t, in("out/*.argv"), 0)) == 3 &&
 			strings.Contains(fetch(t, "GET", restURL+"status/"+drivers[2], plantedJWS(t), nil, 200), "ERROR")

@@ -31,7 +31,7 @@ func TestVersionCommand(t *testing.T) {
 		assert.True(t, ok, "Spark %s has no wire version", line)
 	}
 	code, _ = newFakeProgram(nil, stopAtOnce).main("version", "-o", "xml")
-	assert.Equal(t, exitConfig, code, "exit code %d for -o xml", code)
+	assert.Equal(t, exitConfig, code, "exit code for -o xml")
 }
 
 func TestVersionFlagAndSuggestion(t *testing.T) {

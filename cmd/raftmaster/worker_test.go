@@ -37,8 +37,8 @@ if [ -f "$SPARK_HOME/conf/spark-env.sh" ]; then set -a; . "$SPARK_HOME/conf/spar
 
 func writeFile(t *testing.T, path, text string) {
 	t.Helper()
-	must(t, os.MkdirAll(filepath.Dir(path), 0o755))
-	must(t, os.WriteFile(path, []byte(text), 0o755))
+	require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+	require.NoError(t, os.WriteFile(path, []byte(text), 0o755))
 }
 
 // signalAtOnce returns a worker that receives the signal as soon as it runs.
@@ -143,7 +143,7 @@ func TestWorkerExitCodes(t *testing.T) {
 	b := newFakeProgram(with, nil)
 	b.working = func(context.Context, int) error { return os.ErrPermission } // permanent for a master
 	code, _ := b.main("worker", "-m", "1g", "spark://a:7077")
-	assert.Equal(t, exitFailed, code)
+	assert.Equal(t, exitFailed, code, b.log.String())
 	assert.Contains(t, b.log.String(), "permission denied")
 }
 
@@ -152,7 +152,7 @@ func serveLeader(t *testing.T) (basePort int) {
 	t.Helper()
 	port := freePorts(t, 1)[0]
 	ln, err := net.Listen("tcp", "127.0.0.1:"+port)
-	must(t, err)
+	require.NoError(t, err)
 	server := &httptest.Server{
 		Listener: ln, Config: &http.Server{Handler: http.HandlerFunc(func(http.ResponseWriter, *http.Request) {})},
 	}
@@ -171,7 +171,7 @@ func runDevUntil(t *testing.T, b *fakeProgram, basePort int, cond func() bool, a
 	}()
 	eventually.True(t, "the development cluster", cond)
 	b.cancel()
-	assert.Equal(t, exitOK, <-done, "exit code: %s", b.log.String())
+	assert.Equal(t, exitOK, <-done, b.log.String())
 }
 
 // The workers of a development cluster ignore SPARK_WORKER_* and get their own directories and ports.
@@ -231,7 +231,7 @@ func TestDecommissionSignal(t *testing.T) {
 	cfg := worker.Config{Settings: &config.Worker{DecommissionEnabled: true, DecommissionSignal: "USR2"},
 		Log: hclog.NewNullLogger()}
 	stop := decommissionBySignal(cfg, func() { called <- struct{}{} })
-	must(t, syscall.Kill(os.Getpid(), syscall.SIGUSR2))
+	require.NoError(t, syscall.Kill(os.Getpid(), syscall.SIGUSR2))
 	select {
 	case <-called:
 	case <-time.After(30 * time.Second):
@@ -253,6 +253,6 @@ func TestDevTakesSparkSecuritySettings(t *testing.T) {
 		"--workers", "1", "--properties-file", file)
 	for _, s := range []config.SparkSecurity{b.ran[0].Security, b.worked[0].Settings.Security} {
 		assert.EqualValues(t, "hunter2", s.Secret, "security settings: %+v", s)
-		assert.True(t, s.Crypto, "security settings: %+v: s.Crypto", s)
+		assert.True(t, s.Crypto, "encryption is off in %+v", s)
 	}
 }

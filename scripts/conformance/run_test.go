@@ -63,8 +63,10 @@ func TestCheckRun(t *testing.T) {
 		rows := []row{{number: "B-001", tests: []testRef{tt.ref, tt.ref}}}
 		problems, omitted := checkRun(rows, results, testScope(tt.partial))
 		got := strings.Join(problems, "\n") + strings.Repeat("omitted", omitted)
-		assert.LessOrEqual(t, len(problems)+omitted, 1, name)
-		assert.Equal(t, tt.want == "", got == "", name)
+		assert.LessOrEqual(t, len(problems)+omitted, 1, "%s: %s", name, got)
+		if tt.want == "" {
+			assert.Empty(t, got, name)
+		}
 		assert.Contains(t, got, tt.want, name)
 	}
 }
@@ -76,7 +78,7 @@ func TestCheckReportsLineAndNumber(t *testing.T) {
 	var out bytes.Buffer
 	assert.Error(t, check(&out, dir, []string{file}, testScope(false)))
 	for _, want := range []string{"line 3: B-001: cluster/thing TestOne did not pass: fail", "S43 has no row"} {
-		assert.Contains(t, out.String(), want, "%s", &out)
+		assert.Contains(t, out.String(), want)
 	}
 	for _, file := range []string{"missing", tableFile} {
 		assert.ErrorContains(t, check(&out, dir, []string{filepath.Join(dir, file)}, scope{}), file)

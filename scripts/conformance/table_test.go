@@ -18,9 +18,7 @@ var root = filepath.Join("..", "..")
 func TestTable(t *testing.T) {
 	_, problems, err := checkTable(root)
 	require.NoError(t, err)
-	for _, problem := range problems {
-		t.Errorf("%s: %s", tableFile, problem)
-	}
+	assert.Empty(t, strings.Join(problems, "\n"), "problems in %s", tableFile)
 }
 
 func TestNumbersFile(t *testing.T) {
@@ -131,6 +129,5 @@ func TestInvalidRows(t *testing.T) {
 func TestMissingRow(t *testing.T) {
 	rows, _ := parseTable(header + "| B-001 | order | not applicable: x | none |\n")
 	problems := checkRows(rows, []string{"B-001", "B-002"}, nil)
-	require.Len(t, problems, 1, "problems")
-	assert.Equal(t, "B-002 has no row", problems[0])
+	assert.Equal(t, []string{"B-002 has no row"}, problems)
 }

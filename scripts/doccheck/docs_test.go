@@ -10,6 +10,7 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 )
 
@@ -36,8 +37,8 @@ func files(t *testing.T, extensions ...string) []string {
 		}
 		return err
 	})
-	require.NoError(t, err, "%v", extensions)
-	require.NotEmpty(t, names, "%v", extensions)
+	require.NoError(t, err)
+	require.NotEmpty(t, names, "files with the extensions %v", extensions)
 	return names
 }
 
@@ -98,15 +99,13 @@ func TestAlarmsAreDocumented(t *testing.T) {
 	_, section, _ := strings.Cut(read(t, "docs/operations/troubleshooting.md"), "\n## Alarms\n")
 	section, _, _ = strings.Cut(section, "\n## ")
 	firstColumn := strings.Join(matches(`(?m)^\| ([^|]+)\|`, section), " ")
-	if diff := cmp.Diff(want, matches("`(\\w+)`", firstColumn)); diff != "" || len(want) == 0 {
-		t.Errorf("alarm codes (-source +troubleshooting.md):\n%s", diff)
-	}
+	require.NotEmpty(t, want, "alarm codes in the source")
+	assert.Empty(t, cmp.Diff(want, matches("`(\\w+)`", firstColumn)), "alarm codes (-source +troubleshooting.md)")
 }
 
 func TestAlertsAreDocumented(t *testing.T) {
 	want := matches(`- alert: (\w+)`, read(t, "docs/monitoring/alerts.yml"))
 	got := matches("(?m)^\\| `(Raftmaster\\w+)` \\|", read(t, "docs/operations/monitoring.md"))
-	if diff := cmp.Diff(want, got); diff != "" || len(want) == 0 {
-		t.Errorf("alerts (-alerts.yml +monitoring.md):\n%s", diff)
-	}
+	require.NotEmpty(t, want, "alerts in alerts.yml")
+	assert.Empty(t, cmp.Diff(want, got), "alerts (-alerts.yml +monitoring.md)")
 }

@@ -62,9 +62,8 @@ func checkTable(t *testing.T, document string, tests map[string]string) {
 		}
 		for test := range strings.SplitSeq(row[2], "<br>") {
 			pkg, name, _ := strings.Cut(strings.Trim(test, "`"), " ")
-			if !strings.HasPrefix(name, "Test") || !declares(tests[tablePackages[pkg]], name) {
-				t.Errorf("%s: %s is not a test", document, test)
-			}
+			assert.Regexp(t, "^Test", name, document)
+			assert.True(t, declares(tests[tablePackages[pkg]], name), "%s: %s does not exist", document, test)
 		}
 	}
 }

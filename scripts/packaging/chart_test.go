@@ -23,7 +23,7 @@ const imageValues = "--set=master.image=registry:5000/master,worker.image=worker
 func apply(t *testing.T, manifest string, flags ...string) {
 	t.Helper()
 	file := filepath.Join(t.TempDir(), "manifest.yaml")
-	check(t, os.WriteFile(file, []byte("---\n"+manifest), 0o600)) // without the marker, "{" starts JSON
+	require.NoError(t, os.WriteFile(file, []byte("---\n"+manifest), 0o600)) // without the marker, "{" starts JSON
 	flags = append([]string{"apply", "--validate=strict", "--warnings-as-errors", "-f", file}, flags...)
 	output(t, "kubectl", flags...)
 }
@@ -78,8 +78,8 @@ func checkClusterTLS(t *testing.T, all map[string]object) {
 		c := pod.Spec.Containers[0]
 		usesKey := slices.Contains(c.Args, "--cluster-tls-key=/tls/tls.key")
 		isMaster := c.Name == "master"
-		assert.Equal(t, isMaster, hasKey, "%s has the key, uses it", pod.Metadata.Name)
-		assert.Equal(t, isMaster, usesKey, "%s has the key, uses it", pod.Metadata.Name)
+		assert.Equal(t, isMaster, hasKey, "whether %s has the key", pod.Metadata.Name)
+		assert.Equal(t, isMaster, usesKey, "whether %s uses the key", pod.Metadata.Name)
 	}
 }
 
@@ -155,7 +155,7 @@ func testDefaults(t *testing.T) {
 	images := map[string]string{"master": "registry:5000/master:" + strings.Fields(rest)[0], "worker": "worker:mine"}
 	for _, pod := range podsOf(all, "") {
 		c := pod.Spec.Containers[0]
-		assert.Equal(t, images[c.Name], c.Image, "%s has the image", pod.Metadata.Name)
+		assert.Equal(t, images[c.Name], c.Image, "image of %s", pod.Metadata.Name)
 	}
 	for name, o := range all {
 		assert.NotEqual(t, "Ingress", o.Kind, "%s exists by default", name)
@@ -218,7 +218,8 @@ func testIngress(t *testing.T) {
 	assert.Equal(t, "d", service.Metadata.Annotations["c"])
 	for _, pod := range podsOf(all, "") {
 		selected := selector{service.Spec.Selector}.selects(pod)
-		assert.Equal(t, pod.Spec.Containers[0].Name == "master", selected, "the Service selects %s", pod.Metadata.Name)
+		assert.Equal(t, pod.Spec.Containers[0].Name == "master", selected,
+			"whether the Service selects %s", pod.Metadata.Name)
 	}
 }
 
@@ -257,9 +258,9 @@ func testNetworkPolicy(t *testing.T) {
 			for _, pod := range podsOf(all, "") {
 				c := pod.Spec.Containers[0]
 				policy := all["NetworkPolicy/spark-raftmaster-"+c.Name]
-				if !policy.Spec.PodSelector.selects(pod) || !slices.Equal(policy.Spec.PolicyTypes, []string{"Ingress"}) {
-					t.Fatalf("the policy of %s: %+v", pod.Metadata.Name, policy.Spec)
-				}
+				require.True(t, policy.Spec.PodSelector.selects(pod),
+					"%+v does not select %s", policy.Spec, pod.Metadata.Name)
+				require.Equal(t, []string{"Ingress"}, policy.Spec.PolicyTypes, pod.Metadata.Name)
 				for _, from := range trusted {
 					assert.True(t, admits(policy, from, randomPort), "a %s refuses %v", c.Name, from.Metadata.Labels)
 				}
@@ -268,7 +269,7 @@ func testNetworkPolicy(t *testing.T) {
 						"a %s admits a stranger at %v", c.Name, port)
 					want := port.Name == "web" && name == "with-web"
 					assert.Equal(t, want, admits(policy, labelled("web"), port.ContainerPort),
-						"a %s admits a web client at %v", c.Name, port)
+						"whether a %s admits a web client at %v", c.Name, port)
 				}
 			}
 		})

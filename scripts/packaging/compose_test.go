@@ -32,11 +32,6 @@ func needEngine(t *testing.T) string {
 	return name
 }
 
-func check(t *testing.T, errs ...error) {
-	t.Helper()
-	require.NoError(t, errors.Join(errs...))
-}
-
 // project runs shell commands in a temporary directory, where "docker compose" refers to one compose file.
 type project struct {
 	t         *testing.T
@@ -45,7 +40,7 @@ type project struct {
 
 func newProject(t *testing.T, file string) *project {
 	file, err := filepath.Abs(file)
-	check(t, err)
+	require.NoError(t, err)
 	p := &project{t: t, dir: t.TempDir(), file: file}
 	t.Cleanup(func() {
 		if t.Failed() {
@@ -71,7 +66,7 @@ func (p *project) start(line string) (wait func() string) {
 	cmd := p.command(line)
 	cmd.Stdout = &stdout
 	cmd.Stderr = &stderr
-	check(p.t, cmd.Start())
+	require.NoError(p.t, cmd.Start())
 	return func() string {
 		p.t.Helper()
 		require.NoError(p.t, cmd.Wait(), "%s\n%s%s", line, &stdout, &stderr)
@@ -114,7 +109,7 @@ print(pyspark.SparkContext(appName="blocking").parallelize([0], 1).map(task).col
 func (p *project) startJob(worker string) (finish func()) {
 	p.t.Helper()
 	in := "docker compose exec -T " + worker
-	check(p.t, os.WriteFile(filepath.Join(p.dir, "job.py"), []byte(blockingJob), 0o600))
+	require.NoError(p.t, os.WriteFile(filepath.Join(p.dir, "job.py"), []byte(blockingJob), 0o600))
 	p.run(in + " tee /tmp/job.py < job.py")
 	wait := p.start(in + " timeout 600 spark-submit --total-executor-cores 1 /tmp/job.py")
 	p.await("", in+" ls /tmp/started")
@@ -146,7 +141,7 @@ func TestDeployCompose(t *testing.T) {
 		out += p.run(line)
 	}
 	token := p.run(printToken)
-	assert.Contains(t, out, "Pi is roughly 3.", "the commands have not printed both the job's result and the token")
+	assert.Contains(t, out, "Pi is roughly 3.")
 	assert.Contains(t, out, token)
 	p.run("docker compose exec -T m1 raftctl snapshot inspect - --verify < state.snap")
 	checkSignIn(t, strings.TrimSpace(token))
@@ -179,7 +174,7 @@ func checkSignIn(t *testing.T, token string) {
 	var cookies []*http.Cookie
 	send := func(method, address, form string, wantStatus int) (http.Header, string) {
 		r, err := http.NewRequestWithContext(t.Context(), method, address, strings.NewReader(form))
-		check(t, err)
+		require.NoError(t, err)
 		r.Host = "spark.example"
 		r.Header.Set("Origin", "https://spark.example")
 		r.Header.Set("Content-Type", "application/x-www-form-urlencoded")
@@ -187,9 +182,10 @@ func checkSignIn(t *testing.T, token string) {
 			r.AddCookie(c)
 		}
 		resp, err := http.DefaultTransport.RoundTrip(r)
-		check(t, err)
+		require.NoError(t, err)
 		body, err := io.ReadAll(resp.Body)
-		check(t, err, resp.Body.Close())
+		require.NoError(t, err)
+		require.NoError(t, resp.Body.Close())
 		require.Equal(t, wantStatus, resp.StatusCode, "%s %s: %s\n%s", method, address, resp.Status, body)
 		cookies = append(cookies, resp.Cookies()...)
 		return resp.Header, string(body)
@@ -208,7 +204,7 @@ func TestDeployImages(t *testing.T) {
 	name := needEngine(t)
 	p := newProject(t, "compose.yaml")
 	root, err := filepath.Abs("../..")
-	check(t, err)
+	require.NoError(t, err)
 	image := documented(t, `\n    docker build .* -t (\S+)`)[0]
 	build := documented(t, `\n    (docker build .*)`)[0]
 	build = fmt.Sprintf("cd %q; %s --build-arg GO_IMAGE --build-arg SPARK_IMAGE", root, build)
@@ -218,12 +214,12 @@ func TestDeployImages(t *testing.T) {
 	steps := strings.Join(documented(t, `\n    ((COPY|RUN) .*)`), "\n")
 	steps = strings.ReplaceAll(steps, image, name+":local")
 	file := fmt.Sprintf("FROM %s\n%s\n", os.Getenv("SPARK_IMAGE"), steps)
-	check(t, os.WriteFile(filepath.Join(p.dir, "Dockerfile"), []byte(file), 0o600))
+	require.NoError(t, os.WriteFile(filepath.Join(p.dir, "Dockerfile"), []byte(file), 0o600))
 	p.run("docker build --tag " + name + "-shim:local .")
 	p.await("raftmaster server",
 		"docker run --rm "+name+"-shim:local /opt/spark/bin/spark-class org.apache.spark.deploy.master.Master --help")
 
-	check(t, os.WriteFile(filepath.Join(p.dir, "compose.yaml"), fmt.Appendf(nil, `services:
+	require.NoError(t, os.WriteFile(filepath.Join(p.dir, "compose.yaml"), fmt.Appendf(nil, `services:
   m: {image: "%s:local", user: "54321", hostname: m, command: [server, --host, m]}
   w: {image: "%[1]s-worker:local", user: "54321", command: [worker, --memory, 2g, "spark://m:7077"],
       environment: {MASTER: "spark://m:7077"}}`, name), 0o600))

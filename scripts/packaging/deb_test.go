@@ -1,11 +1,10 @@
 package packaging
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
+	"regexp"
 	"runtime"
-	"slices"
 	"strings"
 	"testing"
 
@@ -61,14 +60,11 @@ func checkDebFiles(t *testing.T, deb string) {
 		"usr/share/doc/raftmaster/README.md":                  "-rw-r--r-- root/root",
 		"usr/share/bash-completion/completions/raftctl":       "-rw-r--r-- root/root",
 	} {
-		assert.True(t, slices.ContainsFunc(strings.Split(list, "\n"), func(l string) bool {
-			return strings.HasPrefix(l, mode) && strings.HasSuffix(l, " ./"+path)
-		}), "%s with %s is missing:\n%s", path, mode, list)
+		assert.Regexp(t, "(?m)^"+mode+".*"+regexp.QuoteMeta(" ./"+path)+"$", list)
 	}
 	control := t.TempDir()
 	output(t, "dpkg-deb", "--control", deb, control)
-	got := read(t,
-		filepath.Join(control, "conffiles"))
+	got := read(t, filepath.Join(control, "conffiles"))
 	assert.Equal(t, "/etc/raftmaster/master.env\n/etc/raftmaster/worker.env\n", got, "conffiles")
 	for _, name := range []string{"postinst", "prerm", "postrm"} {
 		output(t, "sh", "-n", filepath.Join(control, name))
@@ -81,10 +77,9 @@ func install(t *testing.T, deb string) {
 	capability.NeedProgram(t, "fakeroot")
 	dir := t.TempDir()
 	state := filepath.Join(dir, "var/lib/dpkg")
-	err := errors.Join(os.MkdirAll(filepath.Join(state, "updates"), 0o755),
-		os.MkdirAll(filepath.Join(state, "info"), 0o755),
-		os.WriteFile(filepath.Join(state, "status"), nil, 0o644))
-	require.NoError(t, err)
+	require.NoError(t, os.MkdirAll(filepath.Join(state, "updates"), 0o755))
+	require.NoError(t, os.MkdirAll(filepath.Join(state, "info"), 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join(state, "status"), nil, 0o644))
 	dpkg := func(args ...string) {
 		t.Helper()
 		output(t, "fakeroot",
@@ -99,9 +94,7 @@ func install(t *testing.T, deb string) {
 	config := filepath.Join(dir, "etc/raftmaster/master.env")
 	require.NoError(t, os.WriteFile(config, []byte("SPARK_MASTER_HOST=mine\n"), 0o640))
 	dpkg("--force-confold", "--install", deb)
-	got := read(t, config)
-	assert.Equal(t, "SPARK_MASTER_HOST=mine\n", got, "an upgrade has changed the configuration to %q", got)
+	assert.Equal(t, "SPARK_MASTER_HOST=mine\n", read(t, config), "the configuration after an upgrade")
 	dpkg("--purge", "raftmaster")
-	_, err = os.Stat(filepath.Join(dir, "usr/bin/raftmaster"))
-	assert.ErrorIs(t, err, os.ErrNotExist, "after a purge")
+	assert.NoFileExists(t, filepath.Join(dir, "usr/bin/raftmaster"), "after a purge")
 }

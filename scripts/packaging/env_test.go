@@ -1,7 +1,6 @@
 package packaging
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -25,8 +24,8 @@ func unitRun(t *testing.T, dir, unit, env string) string {
 	cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir()}
 	out, err := cmd.CombinedOutput()
 	var exit *exec.ExitError
-	if err != nil && !errors.As(err, &exit) {
-		t.Fatal(err)
+	if err != nil {
+		require.ErrorAs(t, err, &exit)
 	}
 	return string(out)
 }
@@ -46,10 +45,8 @@ func TestFlagsFromTheEnvironmentFile(t *testing.T) {
 			names[m[1]] = true
 			// An error about the unknown flag shows that the flag before it was accepted.
 			got := unitRun(t, dir, c.unit, fmt.Sprintf("RAFTMASTER_OPTS=\"--%s=1 --no-such-flag\"\n", m[1]))
-			if strings.Contains(got, "unknown flag: --"+m[1]) || !strings.Contains(got, "no-such-flag") &&
-				!strings.Contains(got, "--"+m[1]) {
-				t.Errorf("%s: --%s: %s", c.unit, m[1], got)
-			}
+			assert.NotContains(t, got, "unknown flag: --"+m[1], c.unit)
+			assert.Regexp(t, "no-such-flag|--"+m[1], got, c.unit)
 		}
 		require.GreaterOrEqual(t, len(names), 8, "%s: only the flags %v were found", c.command, names)
 		// The example in the file works.

@@ -56,7 +56,8 @@ func startRelease(t *testing.T, values ...string) *helmRelease {
 	t.Helper()
 	r := &helmRelease{t: t, namespace: createNamespace(t), dir: t.TempDir()}
 	scripts, err := filepath.Abs("..")
-	check(t, err, os.Symlink(scripts, filepath.Join(r.dir, "scripts")))
+	require.NoError(t, err)
+	require.NoError(t, os.Symlink(scripts, filepath.Join(r.dir, "scripts")))
 	r.write("kubeconfig", read(t, os.Getenv("KUBECONFIG")))
 	r.run("kubectl config set-context --current --namespace " + r.namespace)
 	t.Cleanup(func() {
@@ -79,7 +80,7 @@ func startRelease(t *testing.T, values ...string) *helmRelease {
 }
 
 func (r *helmRelease) write(name, text string) {
-	check(r.t, os.WriteFile(filepath.Join(r.dir, name), []byte(text), 0o600))
+	require.NoError(r.t, os.WriteFile(filepath.Join(r.dir, name), []byte(text), 0o600))
 }
 
 // try runs a script with the guide's shell functions, and returns its standard output. An error has both outputs.
@@ -102,7 +103,7 @@ func (r *helmRelease) try(script string) (string, error) {
 func (r *helmRelease) run(script string) string {
 	r.t.Helper()
 	out, err := r.try(script)
-	check(r.t, err)
+	require.NoError(r.t, err)
 	return out
 }
 
@@ -132,7 +133,7 @@ func (r *helmRelease) awaitMasters() {
 func (r *helmRelease) checkRefused(values string) {
 	r.t.Helper()
 	_, err := r.try("upgrade --set " + values)
-	require.Contains(r.t, fmt.Sprint(err), "would cost the quorum", "upgrade with %s: %v", values, err)
+	require.ErrorContains(r.t, err, "would cost the quorum", "upgrade with %s", values)
 }
 
 func (r *helmRelease) pods(component string) []object {
@@ -232,7 +233,7 @@ func (j *job) inPod(command string) string {
 func (j *job) executors() map[string]string {
 	j.t.Helper()
 	var list []struct{ ID, HostPort string }
-	check(j.t, json.Unmarshal(j.page("/proxy/"+j.id+"/api/v1/applications/"+j.id+"/executors"), &list))
+	require.NoError(j.t, json.Unmarshal(j.page("/proxy/"+j.id+"/api/v1/applications/"+j.id+"/executors"), &list))
 	hosts := map[string]string{}
 	for _, e := range list {
 		hosts[e.ID], _, _ = strings.Cut(e.HostPort, ":")
@@ -262,7 +263,7 @@ func (j *job) awaitExecutors(n int) {
 		return nil
 	})
 	for id := range j.kept {
-		require.NotEmpty(j.t, now[id], "the job has lost executor %s: it had %v", id, j.kept)
+		require.NotEmpty(j.t, now[id], "the job has lost executor %s: it had %v, and has %v", id, j.kept, now)
 	}
 	j.kept = now
 }
@@ -272,7 +273,7 @@ func (j *job) checkUI() {
 	j.t.Helper()
 	status := func(url, token string) int {
 		status, _, err := get(url, token)
-		check(j.t, err)
+		require.NoError(j.t, err)
 		return status
 	}
 	ui := j.console() + "/proxy/" + j.id

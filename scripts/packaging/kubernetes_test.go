@@ -94,13 +94,13 @@ type podVolume struct {
 func objects(t *testing.T, namespace, kinds string) map[string]object {
 	t.Helper()
 	var list struct{ Items []object }
-	check(t, json.Unmarshal([]byte(output(t, "kubectl", "get", "-n", namespace, "-o", "json", kinds)), &list))
+	require.NoError(t, json.Unmarshal([]byte(output(t, "kubectl", "get", "-n", namespace, "-o", "json", kinds)), &list))
 	all := map[string]object{}
 	for _, o := range list.Items {
 		for key, value := range o.Data {
 			if o.Kind == "Secret" {
 				decoded, err := base64.StdEncoding.DecodeString(value)
-				check(t, err)
+				require.NoError(t, err)
 				o.Data[key] = string(decoded)
 			}
 		}

@@ -140,7 +140,7 @@ func TestKubernetesRecipes(t *testing.T) {
 		upgrade --set 'master.properties.spark\.deploy\.spreadOutApps=true'
 		kubectl rollout status deploy/spark-raftmaster-worker`)
 	r.awaitMasters()
-	assert.Contains(t, r.follow("Spark Connect"), "rows: 1000", "the client has printed")
+	assert.Contains(t, r.follow("Spark Connect"), "rows: 1000", "the client's output")
 	j := &job{helmRelease: r, id: r.await("app-[0-9-]+", "ctl 0 apps"), driver: r.pods("connect")[0]}
 	_, _, err := get("http://"+j.driver.Status.PodIP+":15002", "")
 	assert.ErrorIs(t, err, sockerr.Refused, "connect to the server from the network")
@@ -167,7 +167,7 @@ func (r *helmRelease) wantedWorkers() (wanted int) {
 	metrics := string(r.page("/metrics"))
 	number := func(text string) float64 {
 		n, err := strconv.ParseFloat(text, 64)
-		check(r.t, err)
+		require.NoError(r.t, err)
 		return n
 	}
 	triggers := regexp.MustCompile(`(?s)query:(.*?)threshold: "(\d+)"`)

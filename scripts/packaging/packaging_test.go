@@ -65,14 +65,14 @@ func TestUnits(t *testing.T) {
 		// A transient failure can last for hours.
 		assert.Contains(t, read(t, unit), "\nStartLimitIntervalSec=0\n", "%s: restarts are rate-limited", unit)
 		for key, value := range want {
-			assert.Equal(t, []string{value}, got[key], "%s: %s, want %q", unit, key, value)
+			assert.Equal(t, []string{value}, got[key], "%s: %s", unit, key)
 		}
 	}
 	// JVMs generate code, and jobs share /tmp and use devices.
 	for _, key := range []string{"MemoryDenyWriteExecute", "PrivateTmp", "PrivateDevices",
 		"SystemCallFilter", "ProtectHome"} {
 		assert.Nil(t, settings(t, "systemd/raftmaster-worker.service")[key],
-			"the worker's unit has %s=, which jobs would inherit", key)
+			"the worker's unit has %s, which jobs would inherit", key)
 	}
 }
 
@@ -85,9 +85,8 @@ func TestUnitsForSystemd(t *testing.T) {
 		require.NoError(t, err)
 		path := filepath.Join(dir, unit)
 		// The program is not installed here.
-		err = os.WriteFile(path, bytes.ReplaceAll(raw, []byte("/usr/bin/raftmaster"), []byte("/bin/true")),
-			0o644)
-		require.NoError(t, err)
+		raw = bytes.ReplaceAll(raw, []byte("/usr/bin/raftmaster"), []byte("/bin/true"))
+		require.NoError(t, os.WriteFile(path, raw, 0o644))
 		assert.Empty(t, output(t, "systemd-analyze", "verify", "--man=no", path), "systemd-analyze verify %s", unit)
 		out := output(t, "systemd-analyze", "security", "--offline=true", "--threshold="+exposure, path)
 		lines := strings.Split(strings.TrimSpace(out), "\n")
@@ -124,37 +123,34 @@ func TestComposeFile(t *testing.T) {
 		assert.Equal(t, name, s.Hostname)
 		assert.Equal(t, name, s.Environment["SPARK_MASTER_HOST"])
 		assert.Contains(t, s.Volumes, name+":/data")
-		assert.True(t, s.ReadOnly, "s.ReadOnly")
-		assert.Equal(t, []string{"ALL"}, s.CapDrop)
-		_, ok := file.Volumes[name]
-		assert.True(t, ok, "no volume %s", name)
+		assert.True(t, s.ReadOnly, "%s is writable", name)
+		assert.Equal(t, []string{"ALL"}, s.CapDrop, name)
+		assert.Contains(t, file.Volumes, name)
 		assert.Contains(t, s.Environment["RAFTMASTER_CLUSTER"], name+":7077", name)
 		assert.Equal(t, 3, strings.Count(s.Environment["RAFTMASTER_CLUSTER"], ":7077"), name)
 		for _, p := range s.Ports {
-			assert.False(t, ports[p], "%s, or open to all: ports[p]", name)
-			assert.Regexp(t, `^127\.0\.0\.1:`, p, "%s, or open to all", name)
+			assert.NotContains(t, ports, p, "%s: the port is taken twice", name)
+			assert.Regexp(t, `^127\.0\.0\.1:`, p, "%s: the port is open to all", name)
 			ports[p] = true
 		}
 	}
 	for name, s := range file.Services {
-		if _, err := os.Stat(filepath.Join(s.Build.Context, s.Build.Dockerfile)); err != nil && s.Build.Context != "" {
-			t.Errorf("%s: %v", name, err)
+		if s.Build.Context != "" {
+			assert.FileExists(t, filepath.Join(s.Build.Context, s.Build.Dockerfile), name)
 		}
 	}
 }
 
 func TestContainerfile(t *testing.T) {
 	text := read(t, "Containerfile")
-	if _, final, ok := strings.Cut(text, "\nFROM scratch\n"); !ok {
-		t.Error("the image is not made from scratch")
-	} else {
-		for _, want := range []string{"USER 65532:65532", "VOLUME /data", `"/usr/bin/raftctl", "health", "--live"`,
-			"RAFTMASTER_DATA_DIR=/data", `ENTRYPOINT ["/usr/bin/raftmaster"]`} {
-			assert.Contains(t, final, want)
-		}
-		assert.NotContains(t, final, " /tmp\n",
-			"/tmp is the target of a COPY, which leaves it writable for root alone: copy its parent")
+	_, final, ok := strings.Cut(text, "\nFROM scratch\n")
+	require.True(t, ok, "the image is not made from scratch")
+	for _, want := range []string{"USER 65532:65532", "VOLUME /data", `"/usr/bin/raftctl", "health", "--live"`,
+		"RAFTMASTER_DATA_DIR=/data", `ENTRYPOINT ["/usr/bin/raftmaster"]`} {
+		assert.Contains(t, final, want)
 	}
+	assert.NotContains(t, final, " /tmp\n",
+		"/tmp is the target of a COPY, which leaves it writable for root alone: copy its parent")
 	mod := read(t, "../../go.mod")
 	_, rest, _ := strings.Cut(mod, "\ngo ")
 	need := strings.Join(strings.Split(strings.Fields(rest)[0], ".")[:2], ".")

@@ -136,7 +136,7 @@ func checkProgram(t *testing.T, path, goos, arch, licenses string) {
 	}
 	text := read(t, licenses)
 	for _, want := range wanted {
-		assert.Contains(t, text, want, licenses)
+		assert.Contains(t, text, want, "%s lacks %q", licenses, want)
 	}
 }
 
@@ -179,9 +179,9 @@ func TestReleaseChart(t *testing.T) {
 	text := shell(t, sharedRelease(t).dist, "tar -xzOf raftmaster-"+testVersion+".tgz raftmaster/Chart.yaml")
 	var chart map[string]any
 	require.NoError(t, yaml.Unmarshal([]byte(text), &chart))
-	assert.Equal(t, "raftmaster", chart["name"], "Chart.yaml:\n%s", text)
-	assert.Equal(t, testVersion, chart["version"], "Chart.yaml:\n%s", text)
-	assert.Equal(t, testVersion, chart["appVersion"], "Chart.yaml:\n%s", text)
+	assert.Equal(t, "raftmaster", chart["name"])
+	assert.Equal(t, testVersion, chart["version"])
+	assert.Equal(t, testVersion, chart["appVersion"])
 }
 
 // checkVersion checks what both programs in the directory say about themselves.

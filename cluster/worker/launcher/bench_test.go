@@ -20,10 +20,7 @@ func BenchmarkExecutor(b *testing.B) {
 	require.NoError(b, r.MakeHome(dir))
 	require.NoError(b, launchertest.MakeJava(jdk))
 	for i := range 250 {
-		if err := os.WriteFile(filepath.Join(dir, "jars", fmt.Sprintf("some-library-%d.jar", i)), nil,
-			0o644); err != nil {
-			b.Fatal(err)
-		}
+		require.NoError(b, os.WriteFile(filepath.Join(dir, "jars", fmt.Sprintf("some-library-%d.jar", i)), nil, 0o644))
 	}
 	home, err := launcher.OpenHome(dir)
 	require.NoError(b, err)

@@ -41,8 +41,11 @@ func TestCheck(t *testing.T) {
 		}
 		w := &launcher.Worker{Home: home, Env: []string{"PATH=" + jdk + "/bin", "NSS_WRAPPER_PASSWD=/p"}}
 		err := w.Check(t.Context(), func(string, ...any) {})
-		assert.Equal(t, c.want == "", err == nil, "%+v: %v", c, err)
-		assert.Contains(t, fmt.Sprint(err), c.want, "%+v: %v", c, err)
+		if c.want == "" {
+			assert.NoError(t, err, "%+v", c)
+		} else {
+			assert.ErrorContains(t, err, c.want, "%+v", c)
+		}
 	}
 }
 
@@ -65,7 +68,9 @@ func TestCheckWarnings(t *testing.T) {
 		var warning, localIP string
 		err := w.Check(t.Context(), func(msg string, args ...any) { warning += fmt.Sprint(msg, args) })
 		require.NoError(t, err, "%+v", c)
-		assert.Equal(t, c.warning == "", warning == "", "%+v", c)
+		if c.warning == "" {
+			assert.Empty(t, warning, "%+v", c)
+		}
 		assert.Contains(t, warning, c.warning, "%+v", c)
 		cmd, err := w.Executor(launcher.ExecutorSpec{Command: sparkmsg.Command{MainClass: "Main"}})
 		require.NoError(t, err)
@@ -74,7 +79,7 @@ func TestCheckWarnings(t *testing.T) {
 				localIP = value
 			}
 		}
-		assert.Equal(t, c.localIP, localIP, "%+v: SPARK_LOCAL_IP=", c)
+		assert.Equal(t, c.localIP, localIP, "%+v: SPARK_LOCAL_IP", c)
 	}
 }
 

@@ -1,7 +1,6 @@
 package launcher_test
 
 import (
-	"errors"
 	"os"
 	"os/exec"
 	"path/filepath"
@@ -64,9 +63,9 @@ func TestTooLargeCommands(t *testing.T) {
 	w := &launcher.Worker{Home: home, Env: []string{"JAVA_HOME=" + jdk}}
 	one := strings.Repeat("x", 32*os.Getpagesize())
 	_, err := w.Driver(launcher.DriverSpec{Command: sparkmsg.Command{MainClass: "Main", Arguments: []string{one}}})
-	if !errors.Is(err, launcher.ErrTooLarge) || !strings.Contains(err.Error(), "argument 1 has 131072 bytes") &&
-		os.Getpagesize() == 4096 {
-		t.Error(err)
+	assert.ErrorIs(t, err, launcher.ErrTooLarge)
+	if os.Getpagesize() == 4096 {
+		assert.ErrorContains(t, err, "argument 1 has 131072 bytes")
 	}
 	var many []string
 	for range 70 {
@@ -110,16 +109,17 @@ func TestMissingJavaErrorNamesItsSource(t *testing.T) {
 			command.Environment = append(command.Environment, sparkmsg.EnvVar{Name: "JAVA_HOME", Value: v})
 		}
 		_, err := w.Executor(launcher.ExecutorSpec{Command: command})
-		if len(c.command) == 0 && (w.Check(t.Context(), func(string, ...any) {}) == nil) != (c.want == "") {
-			t.Errorf("%q: Check = %v", c.env, w.Check(t.Context(), func(string, ...any) {}))
+		if len(c.command) == 0 {
+			err := w.Check(t.Context(), func(string, ...any) {})
+			assert.Equal(t, c.want == "", err == nil, "%q: whether Check succeeds: %v", c.env, err)
 		}
-		switch {
-		case c.want == "" && err != nil:
-			t.Errorf("%q: %v", c.env, err)
-		case c.want != "" && (err == nil || !strings.Contains(err.Error(), c.want) ||
-			strings.Contains(err.Error(), "set JAVA_HOME or PATH") != (c.command == nil)):
-			t.Errorf("%q: %v, want %q", c.env, err, c.want)
+		if c.want == "" {
+			assert.NoError(t, err, "%q", c.env)
+			continue
 		}
+		require.ErrorContains(t, err, c.want, "%q", c.env)
+		hinted := strings.Contains(err.Error(), "set JAVA_HOME or PATH")
+		assert.Equal(t, c.command == nil, hinted, "%q: whether the error has the hint: %v", c.env, err)
 	}
 }
 
@@ -150,8 +150,7 @@ func TestHeaderHidesSecrets(t *testing.T) {
 	assert.Contains(t, c.LogHeader, `"-Dshown=1"`)
 	assert.Contains(t, strings.Join(c.Argv, " "), "-Dmy.password=hunter2", "the password is missing from the arguments")
 	w.Redactor = redact.New(redact.Options{Names: regexp.MustCompile("")}) // everything
-	c, err = w.Driver(launcher.DriverSpec{Command: sparkmsg.Command{MainClass: "Main",
-		JavaOpts: options}})
+	c, err = w.Driver(launcher.DriverSpec{Command: sparkmsg.Command{MainClass: "Main", JavaOpts: options}})
 	require.NoError(t, err)
 	assert.NotContains(t, c.LogHeader, "shown=1")
 }
@@ -192,9 +191,8 @@ func TestHomes(t *testing.T) {
 	for dir, jars := range map[string][]string{several: {"spark-core_2.12-3.5.9.jar", "spark-core_2.13-4.3.0.jar"},
 		strange: {"spark-core_x.jar"}} {
 		for _, jar := range jars {
-			err := errors.Join(os.MkdirAll(dir+"/jars", 0o755),
-				os.WriteFile(dir+"/jars/"+jar, nil, 0o644))
-			require.NoError(t, err)
+			require.NoError(t, os.MkdirAll(dir+"/jars", 0o755))
+			require.NoError(t, os.WriteFile(dir+"/jars/"+jar, nil, 0o644))
 		}
 	}
 	for dir, want := range map[string]string{
@@ -212,13 +210,13 @@ func TestHomes(t *testing.T) {
 	bin, venv := t.TempDir(), t.TempDir()
 	packaged := filepath.Join(venv, "lib", "python3.11", "site-packages", "pyspark", "jars")
 	script := []byte("#!/bin/sh\n")
-	err = errors.Join(os.MkdirAll(filepath.Join(home.Dir, "bin"), 0o755),
-		os.WriteFile(filepath.Join(home.Dir, "bin", "spark-class"), script, 0o755),
-		os.Symlink(filepath.Join(home.Dir, "bin", "spark-class"), filepath.Join(bin, "spark-class")),
-		os.MkdirAll(filepath.Join(venv, "bin"), 0o755),
-		os.WriteFile(filepath.Join(venv, "bin", "spark-submit"), script, 0o755),
-		os.MkdirAll(packaged, 0o755), os.WriteFile(filepath.Join(packaged, "spark-core_2.12-3.5.9.jar"), nil, 0o644))
-	require.NoError(t, err)
+	require.NoError(t, os.MkdirAll(filepath.Join(home.Dir, "bin"), 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join(home.Dir, "bin", "spark-class"), script, 0o755))
+	require.NoError(t, os.Symlink(filepath.Join(home.Dir, "bin", "spark-class"), filepath.Join(bin, "spark-class")))
+	require.NoError(t, os.MkdirAll(filepath.Join(venv, "bin"), 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join(venv, "bin", "spark-submit"), script, 0o755))
+	require.NoError(t, os.MkdirAll(packaged, 0o755))
+	require.NoError(t, os.WriteFile(filepath.Join(packaged, "spark-core_2.12-3.5.9.jar"), nil, 0o644))
 	for _, c := range []struct {
 		dir, env, want string
 	}{
@@ -227,8 +225,11 @@ func TestHomes(t *testing.T) {
 		{"", "PATH=/x", ""}, {"", "SPARK_HOME=" + empty, ""},
 	} {
 		h, err := launcher.FindHome(c.dir, []string{c.env})
-		if (err == nil) != (c.want != "") || err == nil && h.Release != c.want {
-			t.Errorf("%+v: %+v %v", c, h, err)
+		if c.want == "" {
+			assert.Error(t, err, "%+v", c)
+			continue
 		}
+		require.NoError(t, err, "%+v", c)
+		assert.Equal(t, c.want, h.Release, "%+v", c)
 	}
 }

@@ -29,7 +29,7 @@ func TestRecordedAnswersOfSpark(t *testing.T) {
 			pairs += len(r.Pairs)
 			replay(t, r)
 		}
-		assert.GreaterOrEqual(t, pairs, 100, file)
+		assert.GreaterOrEqual(t, pairs, 100, "cases in %s", file)
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"context"
 	"os"
 	"path/filepath"
+	"regexp"
 	"strings"
 	"testing"
 	"time"
@@ -83,7 +84,7 @@ func TestResourceErrors(t *testing.T) {
 	} {
 		script := scriptFile(t, body)
 		_, err := launcher.Resources(context.Background(), wanted(script))
-		assert.ErrorContains(t, err, strings.ReplaceAll(want, "SCRIPT", script), "%q, want %q", body, want)
+		assert.ErrorContains(t, err, strings.ReplaceAll(want, "SCRIPT", script), body)
 	}
 	slow := wanted(scriptFile(t, "sleep 600 & wait"))
 	slow.Timeout = 50 * time.Millisecond
@@ -125,13 +126,10 @@ func TestWriteResourcesFile(t *testing.T) {
 		`{"id":{"componentName":"spark.executor","resourceName":"gpu"},"addresses":["0","\"1"]}]`
 	require.NoError(t, err)
 	assert.Equal(t, want+"\n", string(text))
-	ok, err := filepath.Match(filepath.Join(dir, "resource-executor-*.json"), path)
-	require.True(t, ok, path)
-	assert.NoError(t, err, path)
-	if path, err = launcher.WriteResourcesFile(dir, launcher.ComponentDriver, resources); err != nil ||
-		!strings.HasPrefix(path, dir+"/resource-driver-") {
-		t.Errorf("%s %v", path, err)
-	}
+	assert.Regexp(t, "^"+regexp.QuoteMeta(dir)+`/resource-executor-[^/]*\.json$`, path)
+	path, err = launcher.WriteResourcesFile(dir, launcher.ComponentDriver, resources)
+	require.NoError(t, err)
+	assert.Regexp(t, "^"+regexp.QuoteMeta(dir)+"/resource-driver-", path)
 	entries, err := os.ReadDir(dir)
 	require.NoError(t, err)
 	assert.Len(t, entries, 2)

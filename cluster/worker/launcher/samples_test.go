@@ -4,6 +4,7 @@ import (
 	"fmt"
 	"os"
 	"path/filepath"
+	"regexp"
 	"slices"
 	"strings"
 	"testing"
@@ -145,9 +146,7 @@ func TestSamplesOfDrivers(t *testing.T) {
 		require.NoError(t, err)
 		assert.Equal(t, want, got.Argv, release)
 		sameEnvironment(t, release, got.Env, append(wantEnv, "JAVA_HOME="+jdk))
-		if !strings.HasPrefix(got.LogHeader, "Launch Command: \""+jdk+"/bin/java\" \"-cp\" ") {
-			t.Error(got.LogHeader)
-		}
+		assert.Regexp(t, `^Launch Command: "`+regexp.QuoteMeta(jdk)+`/bin/java" "-cp" `, got.LogHeader)
 	}
 }
 
@@ -168,11 +167,9 @@ func TestReverseProxyURLs(t *testing.T) {
 		d, err := w.Driver(launcher.DriverSpec{DriverID: "driver-1", Command: command})
 		require.NoError(t, err)
 		got := value(e.Env, "SPARK_LOG_URL_STDERR")
-		assert.Equal(t, want+
-			"/proxy/worker-1/logPage/?appId=app-1&executorId=3&logType=stderr", got)
+		assert.Equal(t, want+"/proxy/worker-1/logPage/?appId=app-1&executorId=3&logType=stderr", got)
 		got = value(d.Env, "SPARK_DRIVER_LOG_URL_STDOUT")
-		assert.Equal(t, want+
-			"/proxy/worker-1/logPage/?driverId=driver-1&logType=stdout", got)
+		assert.Equal(t, want+"/proxy/worker-1/logPage/?driverId=driver-1&logType=stdout", got)
 		assert.Equal(t, "/a:/b", value(e.Env, "SPARK_EXECUTOR_DIRS"))
 	}
 }

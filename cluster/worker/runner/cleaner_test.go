@@ -93,9 +93,9 @@ func TestCleanerAgreesWithModel(t *testing.T) {
 	rapid.Check(t, func(t *rapid.T) {
 		work, err := os.MkdirTemp(base, "work")
 		outside := filepath.Join(base, "outside", "deep")
-		err = errors.Join(err, os.MkdirAll(outside, 0o755),
-			os.WriteFile(filepath.Join(outside, "precious"), nil, 0o644))
 		require.NoError(t, err)
+		require.NoError(t, os.MkdirAll(outside, 0o755))
+		require.NoError(t, os.WriteFile(filepath.Join(outside, "precious"), nil, 0o644))
 		c := NewCleaner(work, 2*time.Hour)
 		now := time.Now()
 		var want, kept []string
@@ -121,7 +121,7 @@ func TestCleanerAgreesWithModel(t *testing.T) {
 		sort.Strings(cleaned)
 		sort.Strings(want)
 		require.NoError(t, err)
-		require.Equal(t, want, cleaned)
+		require.Equal(t, strings.Join(want, "\n"), strings.Join(cleaned, "\n"), "directories cleaned")
 		after, err := list(work)
 		require.NoError(t, err)
 		left := slices.DeleteFunc(before, func(path string) bool {
@@ -130,7 +130,7 @@ func TestCleanerAgreesWithModel(t *testing.T) {
 				return rest == k || strings.HasPrefix(rest, k) && !strings.Contains(path[len(work)+1:], "/")
 			})
 		})
-		require.Equal(t, left, after)
+		require.Equal(t, strings.Join(left, "\n"), strings.Join(after, "\n"), "files left")
 		require.True(t, exists(filepath.Join(outside, "precious")),
 			"the cleaner followed a link out of the work directory")
 		require.NoError(t, os.RemoveAll(work))
@@ -158,17 +158,17 @@ func TestHoldAndReleaseCount(t *testing.T) {
 	cleaned, err := c.Clean(context.Background())
 	require.NoError(t, err)
 	assert.Empty(t, cleaned, "held")
-	assert.True(t, exists(dir), "held: exists(dir)")
+	assert.DirExists(t, dir, "held")
 	c.Release(app1)
 	c.Release(app1) // an extra Release is ignored
 	c.Hold(app1)
 	cleaned, _ = c.Clean(context.Background())
 	assert.Empty(t, cleaned, "an extra Release canceled a later Hold")
 	c.Release(app1)
-	if cleaned, err := c.Clean(context.Background()); err != nil || !slices.Equal(cleaned, []string{app1}) ||
-		exists(dir) {
-		t.Errorf("cleaned %v, %v", cleaned, err)
-	}
+	cleaned, err = c.Clean(context.Background())
+	require.NoError(t, err)
+	assert.Equal(t, []string{app1}, cleaned)
+	assert.NoDirExists(t, dir)
 }
 
 // An application that returns between the scan and the deletion keeps its directory.
@@ -177,13 +177,13 @@ func TestCleanerDoesNotRenameHeldDirectory(t *testing.T) {
 	dir := old(t, work, app1)
 	c := NewCleaner(work, time.Minute)
 	root, err := os.OpenRoot(work)
-	must(t, err)
+	require.NoError(t, err)
 	defer root.Close()
 	c.Hold(app1)
 	name, err := c.renameForRemoval(root, app1)
 	require.NoError(t, err)
 	assert.Empty(t, name, "renameForRemoval")
-	assert.True(t, exists(dir), "renameForRemoval: exists(dir)")
+	assert.DirExists(t, dir, "renameForRemoval")
 }
 
 func TestCleanerResumesInterruptedRemoval(t *testing.T) {
@@ -192,10 +192,11 @@ func TestCleanerResumesInterruptedRemoval(t *testing.T) {
 	state := old(t, work, stateDir)
 	require.NoError(t, os.Chtimes(filepath.Join(left, "stdout"), time.Time{}, time.Now()))
 	c := NewCleaner(work, time.Minute)
-	if cleaned, err := c.Clean(context.Background()); err != nil || len(cleaned) != 0 ||
-		exists(left) || !exists(state) {
-		t.Errorf("cleaned %v, %v", cleaned, err)
-	}
+	cleaned, err := c.Clean(context.Background())
+	require.NoError(t, err)
+	assert.Empty(t, cleaned)
+	assert.NoDirExists(t, left)
+	assert.DirExists(t, state)
 }
 
 func TestCleanerIsCanceled(t *testing.T) {
@@ -204,11 +205,12 @@ func TestCleanerIsCanceled(t *testing.T) {
 	ctx, cancel := context.WithCancel(context.Background())
 	cancel()
 	c := NewCleaner(work, time.Minute)
-	if cleaned, err := c.Clean(ctx); !errors.Is(err, context.Canceled) || len(cleaned) != 0 || !exists(dir) {
-		t.Errorf("cleaned %v, %v", cleaned, err)
-	}
+	cleaned, err := c.Clean(ctx)
+	assert.ErrorIs(t, err, context.Canceled)
+	assert.Empty(t, cleaned)
+	assert.DirExists(t, dir)
 	missing := NewCleaner(filepath.Join(work, "none"), 0)
-	_, err := missing.Clean(context.Background())
+	_, err = missing.Clean(context.Background())
 	assert.ErrorIs(t, err, os.ErrNotExist, "no work directory")
 }
 
@@ -217,7 +219,7 @@ func TestCleanerRemovesNamesThatAreNotUTF8(t *testing.T) {
 	tree := &node{
 		name: app1, kind: "dir", age: time.Hour, children: []*node{{name: "\xff", kind: "dir", age: time.Hour}},
 	}
-	must(t, tree.build(work, "", time.Now()))
+	require.NoError(t, tree.build(work, "", time.Now()))
 	cleaned, err := NewCleaner(work, time.Minute).Clean(t.Context())
 	require.NoError(t, err)
 	assert.Len(t, cleaned, 1)
@@ -227,14 +229,15 @@ func TestCleanerKeepsDirectoryWithMountPoint(t *testing.T) {
 	work := t.TempDir()
 	old(t, work, app2)
 	mounted := filepath.Join(old(t, work, app1), "mnt")
-	must(t, os.Mkdir(mounted, 0o755))
+	require.NoError(t, os.Mkdir(mounted, 0o755))
 	mountTmpfs(t, mounted, "size=64k")
 	past := time.Now().Add(-time.Hour)
-	must(t, errors.Join(os.Chtimes(mounted, past, past), os.Chtimes(filepath.Dir(mounted), past, past)))
+	require.NoError(t, os.Chtimes(mounted, past, past))
+	require.NoError(t, os.Chtimes(filepath.Dir(mounted), past, past))
 	cleaned, err := NewCleaner(work, time.Minute).Clean(t.Context())
-	if !errors.Is(err, errMountPoint) || !slices.Equal(cleaned, []string{app2}) || !exists(mounted) {
-		t.Errorf("cleaned %v, %v", cleaned, err)
-	}
+	assert.ErrorIs(t, err, errMountPoint)
+	assert.Equal(t, []string{app2}, cleaned)
+	assert.True(t, exists(mounted), "%s was removed", mounted)
 }
 
 func TestCleanerDeletesOnlyDirectoriesOfWorkers(t *testing.T) {
@@ -253,8 +256,8 @@ func TestCleanerDeletesOnlyDirectoriesOfWorkers(t *testing.T) {
 		"lost+found/1/x":                  "",
 		"driver-jars/stderr/not-a-log.md": "",
 	} {
-		must(t, os.MkdirAll(filepath.Dir(filepath.Join(work, path)), 0o755))
-		must(t, os.WriteFile(filepath.Join(work, path), []byte(text), 0o644))
+		require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(work, path)), 0o755))
+		require.NoError(t, os.WriteFile(filepath.Join(work, path), []byte(text), 0o644))
 	}
 	cleaned, err := NewCleaner(work, -time.Hour).Clean(t.Context())
 	require.NoError(t, err)
@@ -283,13 +286,13 @@ func TestCleanerDeletesOldExecutorsOfRunningApplication(t *testing.T) {
 	longAgo := time.Now().Add(-2 * time.Hour)
 	for _, dir := range dirs {
 		log := filepath.Join(work, dir, "stderr")
-		must(t, os.MkdirAll(filepath.Dir(log), 0o755))
-		must(t, os.WriteFile(log, nil, 0o644))
-		must(t, os.Chtimes(log, longAgo, longAgo))
-		must(t, os.Chtimes(filepath.Dir(log), longAgo, longAgo))
+		require.NoError(t, os.MkdirAll(filepath.Dir(log), 0o755))
+		require.NoError(t, os.WriteFile(log, nil, 0o644))
+		require.NoError(t, os.Chtimes(log, longAgo, longAgo))
+		require.NoError(t, os.Chtimes(filepath.Dir(log), longAgo, longAgo))
 	}
-	must(t, os.WriteFile(filepath.Join(work, app1, "2", "stdout"), nil, 0o644))
-	must(t, os.WriteFile(filepath.Join(work, driver, "stderr"), nil, 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(work, app1, "2", "stdout"), nil, 0o644))
+	require.NoError(t, os.WriteFile(filepath.Join(work, driver, "stderr"), nil, 0o644))
 	c := NewCleaner(work, time.Hour)
 	c.Hold(app1 + "/1")
 	c.Hold(driver)
@@ -297,6 +300,6 @@ func TestCleanerDeletesOldExecutorsOfRunningApplication(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, dirs[:1], removed)
 	for i, dir := range dirs {
-		assert.Equal(t, i > 0, exists(filepath.Join(work, dir)), "%s exists: %t", dir, i == 0)
+		assert.Equal(t, i > 0, exists(filepath.Join(work, dir)), "whether %s exists", dir)
 	}
 }

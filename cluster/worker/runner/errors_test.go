@@ -19,9 +19,9 @@ import (
 func TestStartErrorsHaveHintsAndLeaveNoFiles(t *testing.T) {
 	r := newRunner(t)
 	script := filepath.Join(r.workDir(), "script")
-	must(t, os.WriteFile(script, []byte("#!/no/such/interpreter\n"), 0o755))
+	require.NoError(t, os.WriteFile(script, []byte("#!/no/such/interpreter\n"), 0o755))
 	data := filepath.Join(r.workDir(), "data")
-	must(t, os.WriteFile(data, nil, 0o644))
+	require.NoError(t, os.WriteFile(data, nil, 0o644))
 	for _, c := range []struct {
 		name    string
 		change  func(*Spec)
@@ -47,7 +47,7 @@ func TestStartErrorsHaveHintsAndLeaveNoFiles(t *testing.T) {
 			assert.LessOrEqual(t, len(err.Error()), 600)
 			onlyEntries(t, filepath.Join(r.workDir(), "app", "0"))
 			expectRecords(t, r, 0)
-			assert.LessOrEqual(t, descriptors(t), before, "descriptors before")
+			assert.LessOrEqual(t, descriptors(t), before, "open descriptors")
 		})
 	}
 }
@@ -59,8 +59,8 @@ func TestScriptWithoutInterpreterLineRuns(t *testing.T) {
 	syscall.ForkLock.RLock() // A concurrent fork would keep the script open for writing.
 	err := os.WriteFile(s.Argv[0], []byte("exit $1\n"), 0o755)
 	syscall.ForkLock.RUnlock()
-	must(t, err)
-	assert.Equal(t, 7, waitFor(t, start(t, r, s)).Code, "exit")
+	require.NoError(t, err)
+	assert.Equal(t, 7, waitFor(t, start(t, r, s)).Code, "exit code")
 }
 
 // Start does not follow a link or open a pipe that an executor put in place of its log.
@@ -68,19 +68,18 @@ func TestHostileLogFiles(t *testing.T) {
 	r := newRunner(t)
 	s := shell(r, "app/0", "echo evil")
 	target := filepath.Join(t.TempDir(), "target")
-	must(t, os.WriteFile(target, []byte("precious"), 0o644))
-	must(t, os.Symlink(target, s.path("stderr")))
+	require.NoError(t, os.WriteFile(target, []byte("precious"), 0o644))
+	require.NoError(t, os.Symlink(target, s.path("stderr")))
 	s.TruncateStderr = true
 	_, err := r.Start(s)
-	require.Error(t, err, "symbolic link")
-	assert.ErrorIs(t, err, unix.ELOOP)
+	assert.ErrorIs(t, err, unix.ELOOP, "symbolic link")
 	assert.Equal(t, "precious", read(t, target), "target")
-	must(t, os.Remove(s.path("stderr")))
-	must(t, unix.Mkfifo(s.path("stderr"), 0o600))
+	require.NoError(t, os.Remove(s.path("stderr")))
+	require.NoError(t, unix.Mkfifo(s.path("stderr"), 0o600))
 	_, err = r.Start(s)
 	assert.Error(t, err, "accepted a named pipe as a log file")
 	reader, err := os.OpenFile(s.path("stderr"), os.O_RDONLY|unix.O_NONBLOCK, 0)
-	must(t, err)
+	require.NoError(t, err)
 	defer reader.Close()
 	_, err = r.Start(s)
 	assert.ErrorContains(t, err, "regular file", "named pipe with a reader")
@@ -96,7 +95,7 @@ func TestLimitErrorsAreExplained(t *testing.T) {
 		wrapped := fileError(&os.PathError{Op: "mkdir", Path: "/w", Err: err})
 		text := wrapped.Error()
 		assert.Contains(t, text, mention)
-		assert.Equal(t, 1, strings.Count(text, "/w"))
+		assert.Equal(t, 1, strings.Count(text, "/w"), "mentions of the path in %q", text)
 		assert.ErrorIs(t, wrapped, err)
 	}
 }
@@ -104,15 +103,15 @@ func TestLimitErrorsAreExplained(t *testing.T) {
 func TestUnusableWorkDirectory(t *testing.T) {
 	dir := t.TempDir()
 	file := filepath.Join(dir, "file")
-	must(t, os.WriteFile(file, nil, 0o644))
+	require.NoError(t, os.WriteFile(file, nil, 0o644))
 	_, err := openRunner(filepath.Join(file, "work"), "h")
 	assert.ErrorIs(t, err, unix.ENOTDIR, "below a file")
 	_, err = openRunner("/proc/no-such-work", "h")
 	assert.ErrorContains(t, err, "/proc/no-such-work", "in /proc")
 	link := filepath.Join(dir, "link")
 	state := filepath.Join(hostDir(link, "h"), "1")
-	must(t, os.MkdirAll(state, 0o755))
-	must(t, os.Symlink(file, filepath.Join(state, lockName)))
+	require.NoError(t, os.MkdirAll(state, 0o755))
+	require.NoError(t, os.Symlink(file, filepath.Join(state, lockName)))
 	_, err = openRunner(link, "h")
 	assert.ErrorIs(t, err, unix.ELOOP, "the lock is a link")
 }
@@ -129,14 +128,14 @@ func mountTmpfs(t *testing.T, dir, options string) {
 	if err := unix.Mount("tmpfs", dir, "tmpfs", 0, options); err != nil {
 		capability.Missing(t, "no permission to mount a file system: %v", err)
 	}
-	t.Cleanup(func() { must(t, unix.Unmount(dir, unix.MNT_DETACH)) })
+	t.Cleanup(func() { require.NoError(t, unix.Unmount(dir, unix.MNT_DETACH)) })
 }
 
 func fill(t *testing.T, dir string) string {
 	t.Helper()
 	path := filepath.Join(dir, "ballast")
 	file, err := os.Create(path)
-	must(t, err)
+	require.NoError(t, err)
 	defer file.Close()
 	block := make([]byte, 4096)
 	for err == nil {
@@ -159,13 +158,13 @@ func TestFullDisk(t *testing.T) {
 	// A worker must start on a full disk, because its cleaner may free space.
 	stop(t, r)
 	again := newRunnerIn(t, r.workDir())
-	must(t, os.Remove(ballast))
-	assert.Zero(t, waitFor(t, start(t, again, s)).Code, "exit")
+	require.NoError(t, os.Remove(ballast))
+	assert.Zero(t, waitFor(t, start(t, again, s)).Code, "exit code")
 }
 
 func TestReadOnlyDisk(t *testing.T) {
 	dir := tmpfs(t, "size=1m")
-	must(t, unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))
+	require.NoError(t, unix.Mount("", dir, "", unix.MS_REMOUNT|unix.MS_RDONLY, ""))
 	_, err := openRunner(filepath.Join(dir, "work"), "h")
 	assert.ErrorIs(t, err, unix.EROFS, "read-only")
 	assert.ErrorContains(t, err, "disk error")
@@ -190,9 +189,9 @@ func TestWorkDirectoryOfAnotherUser(t *testing.T) {
 	// The file system user is an attribute of the thread.
 	runtime.LockOSThread()
 	defer runtime.UnlockOSThread()
-	must(t, unix.Setfsuid(65534))
+	require.NoError(t, unix.Setfsuid(65534))
 	_, err := openRunner(filepath.Join(dir, "work"), "h")
-	must(t, unix.Setfsuid(0))
+	require.NoError(t, unix.Setfsuid(0))
 	assert.ErrorIs(t, err, unix.EACCES, "open without permission")
 	assert.ErrorContains(t, err, "needs write access")
 }

@@ -7,6 +7,7 @@ import (
 
 	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -23,7 +24,7 @@ var sampleExits = []DriverExit{
 func wantExits(t *testing.T, f ExitFile, want []DriverExit) {
 	t.Helper()
 	got, err := f.Load()
-	must(t, err)
+	require.NoError(t, err)
 	if diff := cmp.Diff(want, got); diff != "" {
 		t.Errorf("exits in %s (-want +got):\n%s", f, diff)
 	}
@@ -32,8 +33,8 @@ func wantExits(t *testing.T, f ExitFile, want []DriverExit) {
 func TestExitsBelongToAnAddress(t *testing.T) {
 	work := newRunner(t).workDir()
 	f := ExitFileOf(work, "[::1]", 7078)
-	must(t, f.Save(sampleExits))
-	must(t, ExitFileOf(work, "[::1]-2", 7079).Save(sampleExits))
+	require.NoError(t, f.Save(sampleExits))
+	require.NoError(t, ExitFileOf(work, "[::1]-2", 7079).Save(sampleExits))
 	if diff := cmp.Diff(savedExits, read(t, string(f))); diff != "" {
 		t.Errorf("content (-want +got):\n%s", diff)
 	}
@@ -43,9 +44,8 @@ func TestExitsBelongToAnAddress(t *testing.T) {
 		t.Errorf("ports (-want +got):\n%s", diff)
 	}
 
-	must(t, f.Save(nil))
-	ports := PortsWithExits(work, "[::1]")
-	assert.Empty(t, ports, "ports %v after the removal", ports)
+	require.NoError(t, f.Save(nil))
+	assert.Empty(t, PortsWithExits(work, "[::1]"), "ports after the removal")
 }
 
 func TestDamagedExitFileIsReportedOnce(t *testing.T) {
@@ -53,7 +53,7 @@ func TestDamagedExitFileIsReportedOnce(t *testing.T) {
 	for _, text := range []string{
 		"", "[]", savedExits[:70], `[{"driver":"d","worker":"w","state":1}]`, `[{"driver":"d","state":2}]`,
 	} {
-		must(t, os.WriteFile(string(f), []byte(text), fileMode))
+		require.NoError(t, os.WriteFile(string(f), []byte(text), fileMode))
 		exits, err := f.Load()
 		assert.Error(t, err, "Load of %q = %v", text, exits)
 		wantExits(t, f, nil)
@@ -68,9 +68,9 @@ func FuzzDecodeExits(f *testing.F) {
 			return
 		}
 		text, err = json.Marshal(exits)
-		must(t, err)
+		require.NoError(t, err)
 		again, err := decodeExits(text)
-		must(t, err)
+		require.NoError(t, err)
 		if diff := cmp.Diff(exits, again); diff != "" {
 			t.Errorf("round trip (-want +got):\n%s", diff)
 		}

@@ -26,17 +26,17 @@ var testFetcher = fetcher{stallTimeout: time.Minute}
 func onlyEntries(t *testing.T, dir string, names ...string) {
 	t.Helper()
 	entries, err := os.ReadDir(dir)
-	must(t, err)
+	require.NoError(t, err)
 	var got []string
 	for _, e := range entries {
 		got = append(got, e.Name())
 	}
-	assert.Equal(t, fmt.Sprint(names), fmt.Sprint(got), "directory holds %q, want %q", got, names)
+	assert.Equal(t, fmt.Sprint(names), fmt.Sprint(got), "entries of %s", dir)
 }
 
 func TestFetchFromFile(t *testing.T) {
 	source := filepath.Join(t.TempDir(), "my job.jar")
-	must(t, os.WriteFile(source, []byte("jar"), 0o600))
+	require.NoError(t, os.WriteFile(source, []byte("jar"), 0o600))
 	escaped := strings.ReplaceAll(source, " ", "%20")
 	for _, u := range []string{"file://" + escaped, "file:" + escaped, "local:" + escaped, "local://" + escaped,
 		"FILE://localhost" + escaped, source, "file://" + escaped + "//"} {
@@ -60,21 +60,21 @@ func TestFetchKeepsExistingFile(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, dir, path, "empty URL")
 	there := filepath.Join(dir, "a.jar")
-	must(t, os.WriteFile(there, []byte("first"), 0o644))
+	require.NoError(t, os.WriteFile(there, []byte("first"), 0o644))
 	for _, u := range []string{"http://127.0.0.1:1/a.jar", "hdfs://nn/x/a.jar"} {
 		path, err := testFetcher.fetch(context.Background(), u, dir)
 		require.NoError(t, err, u)
 		assert.Equal(t, there, path, u)
 		assert.Equal(t, "first", read(t, there), u)
 	}
-	must(t, os.Symlink("/etc/passwd", filepath.Join(dir, "b.jar")))
+	require.NoError(t, os.Symlink("/etc/passwd", filepath.Join(dir, "b.jar")))
 	_, err = testFetcher.fetch(context.Background(), "http://127.0.0.1:1/b.jar", dir)
 	assert.Error(t, err, "accepted a symbolic link as the jar")
 }
 
 func TestFetchAcceptsTheLongestName(t *testing.T) {
 	source := filepath.Join(t.TempDir(), strings.Repeat("x", maxNameBytes))
-	must(t, os.WriteFile(source, []byte("jar"), 0o644))
+	require.NoError(t, os.WriteFile(source, []byte("jar"), 0o644))
 	path, err := testFetcher.fetch(t.Context(), source, t.TempDir())
 	require.NoError(t, err, path)
 	assert.Equal(t, "jar", read(t, path), path)
@@ -134,9 +134,9 @@ func FuzzJarName(f *testing.F) {
 		if err != nil {
 			return
 		}
-		if name == "" || name == "." || name == ".." || strings.ContainsAny(name, "/\x00") || len(name) > maxNameBytes {
-			t.Errorf("%q gives the name %q", text, name)
-		}
+		assert.NotContains(t, []string{"", ".", ".."}, name, "the name of %q", text)
+		assert.False(t, strings.ContainsAny(name, "/\x00"), "%q gives the name %q", text, name)
+		assert.LessOrEqual(t, len(name), maxNameBytes, "length of the name of %q", text)
 		joined := filepath.Join("/work/driver", name)
 		assert.Equal(t, "/work/driver", filepath.Dir(joined), "%q leaves its directory: %q", text, joined)
 	})
@@ -299,8 +299,7 @@ func TestFetchFromHostileSources(t *testing.T) {
 		}
 	})
 	dir := t.TempDir()
-	_, err := (fetcher{stallTimeout: 100 * time.Millisecond}).fetch(t.Context(), base+"/drip.jar",
-		dir)
+	_, err := (fetcher{stallTimeout: 100 * time.Millisecond}).fetch(t.Context(), base+"/drip.jar", dir)
 	assert.ErrorIs(t, err, errStalled, "slow server")
 	_, err = testFetcher.fetch(t.Context(), base+"/headers.jar", dir)
 	assert.ErrorContains(t, err, "headers exceeded", "large headers")

@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"errors"
 	"os"
 	"path/filepath"
 	"regexp"
@@ -17,18 +16,18 @@ func TestLocalDirs(t *testing.T) {
 	r := newRunner(t)
 	base := t.TempDir()
 	file := filepath.Join(base, "file")
-	must(t, os.WriteFile(file, nil, 0o644))
+	require.NoError(t, os.WriteFile(file, nil, 0o644))
 	a, b := filepath.Join(base, "a"), filepath.Join(base, "b")
 	l, err := r.NewLocalDirs([]string{a, "", a, filepath.Join(file, "x"), b})
-	must(t, err)
+	require.NoError(t, err)
 	assert.False(t, exists(a), "directory created before its first use")
 	first, err := l.Create("app-1")
 	require.NoError(t, err)
 	require.Len(t, first, 2)
 	again, err := l.Create("app-1")
 	require.NoError(t, err)
-	require.Len(t, again, 2, "executors of one application share directories")
-	assert.NotEqual(t, first[0], again[0])
+	require.Len(t, again, 2)
+	assert.NotEqual(t, first[0], again[0], "executors of one application share directories")
 	assert.NotEqual(t, first[1], again[1])
 	other, err := l.Create("app-2")
 	require.NoError(t, err)
@@ -39,35 +38,35 @@ func TestLocalDirs(t *testing.T) {
 	assert.Regexp(t, shape, first[0], "path")
 	for _, dir := range []string{first[0], filepath.Dir(first[0]), first[1]} {
 		info, err := os.Stat(dir)
-		require.NoError(t, err, "%s: %v", dir, info)
-		assert.Equal(t, os.ModeDir|0o700, info.Mode(), "%s: %v", dir, info)
+		require.NoError(t, err)
+		assert.Equal(t, os.ModeDir|0o700, info.Mode(), "mode of %s", dir)
 	}
 	precious := filepath.Join(base, "precious")
-	must(t, os.WriteFile(precious, nil, 0o644))
-	must(t, os.Symlink(base, filepath.Join(first[0], "link")))
+	require.NoError(t, os.WriteFile(precious, nil, 0o644))
+	require.NoError(t, os.Symlink(base, filepath.Join(first[0], "link")))
 	used, unused := func(id string) bool { return id == "app-1" }, func(string) bool { return false }
 	require.NoError(t, l.Remove("app-1", used))
-	assert.True(t, exists(first[0]), "Remove of an application in use: exists(first[0])")
+	assert.DirExists(t, first[0], "Remove of an application in use")
 	require.NoError(t, l.Remove("app-1", unused))
-	assert.False(t, exists(first[0]), "after removal: exists(first[0])")
-	assert.False(t, exists(again[1]), "after removal: exists(again[1])")
-	assert.True(t, exists(other[0]), "after removal: exists(other[0])")
-	assert.True(t, exists(precious), "after removal: exists(precious)")
+	assert.NoDirExists(t, first[0], "after removal")
+	assert.NoDirExists(t, again[1], "after removal")
+	assert.DirExists(t, other[0], "after removal")
+	assert.FileExists(t, precious)
 	assert.NoError(t, l.Remove("app-1", unused))
 	next, err := l.Create("app-1")
 	require.NoError(t, err)
 	assert.NotEqual(t, first[0], next[0], "Create after Remove")
-	assert.True(t, exists(next[0]), "Create after Remove: exists(next[0])")
+	assert.DirExists(t, next[0], "Create after Remove")
 	require.NoError(t, l.Close())
-	assert.False(t, exists(filepath.Dir(first[0])), "after close: exists(filepath.Dir(first[0]))")
-	assert.True(t, exists(a), "after close: exists(a)")
+	assert.NoDirExists(t, filepath.Dir(first[0]), "after close")
+	assert.DirExists(t, a, "after close")
 	expectListed(t, l)
 }
 func expectListed(t *testing.T, l *LocalDirs, want ...string) {
 	t.Helper()
 	var got []string
 	require.NoError(t, readJSON(l.listPath, &got))
-	assert.Equal(t, want, got)
+	assert.Equal(t, strings.Join(want, "\n"), strings.Join(got, "\n"), "listed directories")
 }
 
 func TestLocalDirsAllFail(t *testing.T) {
@@ -75,12 +74,12 @@ func TestLocalDirsAllFail(t *testing.T) {
 	_, err := r.NewLocalDirs([]string{""})
 	assert.Error(t, err, "accepted an empty list of roots")
 	file := filepath.Join(t.TempDir(), "file")
-	must(t, os.WriteFile(file, nil, 0o644))
+	require.NoError(t, os.WriteFile(file, nil, 0o644))
 	l, err := r.NewLocalDirs([]string{file})
-	must(t, err)
+	require.NoError(t, err)
 	dirs, err := l.Create("app-1")
 	assert.Error(t, err, "created %v below a file", dirs)
-	must(t, os.Remove(file))
+	require.NoError(t, os.Remove(file))
 	dirs, err = l.Create("app-1")
 	require.NoError(t, err)
 	assert.Len(t, dirs, 1, "after the root became usable")
@@ -92,12 +91,13 @@ func TestLedgerStaysLockedUntilTheLocalDirsAreGone(t *testing.T) {
 	work := t.TempDir()
 	r := newRunnerIn(t, work)
 	l, err := r.NewLocalDirs([]string{t.TempDir()})
-	must(t, err)
+	require.NoError(t, err)
 	_, err = l.Create("app")
 	require.NoError(t, err)
-	must(t, r.Shutdown(0))
+	require.NoError(t, r.Shutdown(0))
 	assert.NotEqual(t, r.ledger.dir, newRunnerIn(t, work).ledger.dir, "the ledger was taken over before Close")
-	must(t, errors.Join(l.Close(), r.Close()))
+	require.NoError(t, l.Close())
+	require.NoError(t, r.Close())
 	expectListed(t, l)
 	newRunnerIn(t, work)
 }
@@ -107,23 +107,22 @@ func TestLocalDirsOfAKilledWorker(t *testing.T) {
 	work, root := t.TempDir(), t.TempDir()
 	r := newRunnerIn(t, work)
 	l, err := r.NewLocalDirs([]string{root})
-	must(t, err)
+	require.NoError(t, err)
 	dirs, err := l.Create("app-1")
-	must(t, err)
+	require.NoError(t, err)
 	stop(t, r) // without l.Close
 	victim := filepath.Join(root, "data")
-	must(t, os.Mkdir(victim, 0o755))
-	must(t, writeJSON(l.listPath, []string{filepath.Dir(dirs[0]), victim, "relative", "/", root}))
+	require.NoError(t, os.Mkdir(victim, 0o755))
+	require.NoError(t, writeJSON(l.listPath, []string{filepath.Dir(dirs[0]), victim, "relative", "/", root}))
 	next := newRunnerIn(t, work)
 	l, err = next.NewLocalDirs([]string{root})
-	must(t, err)
+	require.NoError(t, err)
 	mine, err := l.Create("app-2")
-	must(t, err)
+	require.NoError(t, err)
 	require.NoError(t, l.RemoveLeftovers(t.Context()))
-	assert.False(t, exists(filepath.Dir(dirs[0])),
-		"RemoveLeftovers removed the wrong directories, or failed: exists(filepath.Dir(dirs[0]))")
-	assert.True(t, exists(victim), "RemoveLeftovers removed the wrong directories, or failed: exists(victim)")
-	assert.True(t, exists(mine[0]), "RemoveLeftovers removed the wrong directories, or failed: exists(mine[0])")
+	assert.NoDirExists(t, filepath.Dir(dirs[0]))
+	assert.DirExists(t, victim)
+	assert.DirExists(t, mine[0])
 	expectListed(t, l, filepath.Dir(mine[0]))
 }
 
@@ -145,29 +144,28 @@ func TestRemoveScratch(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			r := newRunner(t)
 			l, err := r.NewLocalDirs([]string{t.TempDir()})
-			must(t, err)
+			require.NoError(t, err)
 			dirs, err := l.Create("app")
-			must(t, err)
+			require.NoError(t, err)
 			for _, name := range c.files {
-				must(t, os.MkdirAll(filepath.Dir(filepath.Join(dirs[0], name)), 0o700))
-				must(t, os.WriteFile(filepath.Join(dirs[0], name), nil, 0o600))
+				require.NoError(t, os.MkdirAll(filepath.Dir(filepath.Join(dirs[0], name)), 0o700))
+				require.NoError(t, os.WriteFile(filepath.Join(dirs[0], name), nil, 0o600))
 			}
 			outside := t.TempDir()
-			must(t, os.WriteFile(filepath.Join(outside, "precious"), nil, 0o600))
-			must(t, os.Symlink(outside, filepath.Join(dirs[0], "link")))
+			require.NoError(t, os.WriteFile(filepath.Join(outside, "precious"), nil, 0o600))
+			require.NoError(t, os.Symlink(outside, filepath.Join(dirs[0], "link")))
 
-			must(t, l.RemoveScratch("app", dirs, c.keepRDDs))
+			require.NoError(t, l.RemoveScratch("app", dirs, c.keepRDDs))
 			var left []string
 			for _, path := range glob(dirs[0], "*/*/*") {
 				left = append(left, strings.TrimPrefix(path, dirs[0]+"/"))
 			}
-			if !slices.Equal(left, c.want) || !exists(filepath.Join(outside, "precious")) {
-				t.Errorf("left %v, want %v", left, c.want)
-			}
+			assert.Equal(t, c.want, left)
+			assert.FileExists(t, filepath.Join(outside, "precious"))
 			remains := c.want != nil
-			assert.Equal(t, remains, exists(dirs[0]), "the directory exists; known: %v", l.apps)
-			assert.Equal(t, remains, len(l.apps) > 0, "the directory exists; known: %v", l.apps)
-			must(t, l.Remove("app", func(string) bool { return false }))
+			assert.Equal(t, remains, exists(dirs[0]), "whether the directory exists")
+			assert.Equal(t, remains, len(l.apps) > 0, "known applications: %v", l.apps)
+			require.NoError(t, l.Remove("app", func(string) bool { return false }))
 			assert.False(t, exists(dirs[0]), "files outlast their application")
 		})
 	}

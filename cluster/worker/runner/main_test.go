@@ -1,7 +1,6 @@
 package runner
 
 import (
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -43,11 +42,6 @@ func runWorkerHelper(script, workDir string) {
 	select {}
 }
 
-func must(t testing.TB, err error) {
-	t.Helper()
-	require.NoError(t, err)
-}
-
 func openRunner(workDir, host string) (*Runner, error) {
 	return newForHost(workDir, host, hclog.NewNullLogger())
 }
@@ -62,14 +56,15 @@ func newRunner(t testing.TB) *Runner {
 func newRunnerIn(t testing.TB, workDir string) *Runner {
 	t.Helper()
 	r, err := New(workDir, hclog.NewNullLogger())
-	must(t, err)
+	require.NoError(t, err)
 	t.Cleanup(func() { stop(t, r) })
 	return r
 }
 
 func stop(t testing.TB, r *Runner) {
 	t.Helper()
-	must(t, errors.Join(r.Shutdown(0), r.Close()))
+	require.NoError(t, r.Shutdown(0))
+	require.NoError(t, r.Close())
 }
 
 func (r *Runner) workDir() string { return filepath.Join(r.ledger.dir, "..", "..", "..") }
@@ -94,7 +89,7 @@ func (s Spec) path(name string) string { return filepath.Join(s.Dir, name) }
 func start(t testing.TB, r *Runner, s Spec) *Process {
 	t.Helper()
 	p, err := r.Start(s)
-	must(t, err)
+	require.NoError(t, err)
 	return p
 }
 

@@ -2,7 +2,6 @@ package runner
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"os"
 	"os/exec"
@@ -19,7 +18,7 @@ import (
 
 func killWorker(t *testing.T, worker *exec.Cmd) {
 	t.Helper()
-	must(t, worker.Process.Kill())
+	require.NoError(t, worker.Process.Kill())
 	_ = worker.Wait() // reports the signal
 }
 
@@ -46,7 +45,7 @@ func TestNextWorkerKillsOrphans(t *testing.T) {
 
 	r := newRunnerIn(t, work)
 	r.orphanGrace = 50 * time.Millisecond
-	must(t, r.KillOrphans(t.Context()))
+	require.NoError(t, r.KillOrphans(t.Context()))
 	assert.False(t, running(pid), "an orphan is still running")
 	assert.False(t, running(grandchild), "an orphan is still running")
 	expectRecords(t, r, 0)
@@ -54,7 +53,7 @@ func TestNextWorkerKillsOrphans(t *testing.T) {
 
 func TestRecordIsWrittenAfterLedgerDirectoryWasRemoved(t *testing.T) {
 	r := newRunner(t)
-	must(t, os.Remove(r.ledger.children))
+	require.NoError(t, os.Remove(r.ledger.children))
 	start(t, r, shell(r, "app/0", "exec sleep 600"))
 	expectRecords(t, r, 1)
 }
@@ -71,7 +70,7 @@ func TestStaleRecordsKillNothing(t *testing.T) {
 	s := shell(other, "bystander", "exec sleep 600")
 	bystander := start(t, other, s)
 	stat, err := readStat(bystander.Pid())
-	must(t, err)
+	require.NoError(t, err)
 
 	r := newRunner(t)
 	r.orphanGrace = 0
@@ -83,12 +82,12 @@ func TestStaleRecordsKillNothing(t *testing.T) {
 	} {
 		rec := record{r.ledger.machine, "app/0", s.Dir, bystander.Pid(), stat.Starttime}
 		change(&rec)
-		must(t, writeJSON(filepath.Join(r.ledger.children, name), rec))
+		require.NoError(t, writeJSON(filepath.Join(r.ledger.children, name), rec))
 	}
 	for name, text := range map[string]string{"empty": "", "truncated": `{"pid":1`, "noise": "\x00\xff\n\n"} {
-		must(t, os.WriteFile(filepath.Join(r.ledger.children, name), []byte(text), 0o600))
+		require.NoError(t, os.WriteFile(filepath.Join(r.ledger.children, name), []byte(text), 0o600))
 	}
-	must(t, r.KillOrphans(t.Context()))
+	require.NoError(t, r.KillOrphans(t.Context()))
 	assert.True(t, running(bystander.Pid()), "an unrelated process was killed")
 	expectRecords(t, r, 0)
 }
@@ -97,7 +96,7 @@ func TestStaleRecordsKillNothing(t *testing.T) {
 func TestLeaderlessProcessSessionMustMatchDirectoryAndStart(t *testing.T) {
 	const unusedPID = 1 << 30
 	cwd, err := os.Readlink("/proc/self/cwd")
-	must(t, err)
+	require.NoError(t, err)
 	member := procInfo{pid: os.Getpid(), sid: unusedPID, start: 60}
 	for rec, want := range map[record]bool{
 		{Pid: unusedPID, Start: 50, Dir: cwd}:              true,
@@ -114,21 +113,21 @@ func TestHostsShareAWorkDirectory(t *testing.T) {
 	t.Parallel()
 	work, root := t.TempDir(), t.TempDir()
 	a, err := openRunner(work, "a")
-	must(t, err)
+	require.NoError(t, err)
 	defer stop(t, a)
 	p := start(t, a, shell(a, "app/0", "exec sleep 600"))
 	localA, err := a.NewLocalDirs([]string{root})
-	must(t, err)
+	require.NoError(t, err)
 	dirs, err := localA.Create("app")
-	must(t, err)
+	require.NoError(t, err)
 
 	b, err := openRunner(work, "b/../a")
-	must(t, err)
+	require.NoError(t, err)
 	defer stop(t, b)
-	must(t, b.KillOrphans(t.Context()))
+	require.NoError(t, b.KillOrphans(t.Context()))
 	localB, err := b.NewLocalDirs([]string{root})
-	must(t, err)
-	must(t, localB.RemoveLeftovers(t.Context()))
+	require.NoError(t, err)
+	require.NoError(t, localB.RemoveLeftovers(t.Context()))
 	assert.True(t, exists(dirs[0]), "the other host's child or directory is gone")
 	assert.True(t, running(p.Pid()), "the other host's child or directory is gone")
 	expectRecords(t, a, 1)
@@ -139,27 +138,31 @@ func TestLedgerOfAnotherHostName(t *testing.T) {
 	for _, sameKernel := range []bool{true, false} {
 		work, local := t.TempDir(), filepath.Join(t.TempDir(), "spark-"+newUUID())
 		killed, err := openRunner(work, "old")
-		must(t, err)
+		require.NoError(t, err)
 		secret, err := killed.WriteSecret("conf", nil)
 		rec := record{Name: app1 + "/0", Dir: work, Pid: 2, Start: 1}
-		must(t, errors.Join(err, os.Mkdir(local, 0o700), writeJSON(filepath.Join(killed.ledger.children, "2-1"), rec),
-			writeJSON(filepath.Join(killed.ledger.dir, localDirsName), []string{local})))
+		require.NoError(t, err)
+		require.NoError(t, os.Mkdir(local, 0o700))
+		require.NoError(t, writeJSON(filepath.Join(killed.ledger.children, "2-1"), rec))
+		require.NoError(t, writeJSON(filepath.Join(killed.ledger.dir, localDirsName), []string{local}))
 		if !sameKernel {
-			must(t, os.WriteFile(filepath.Join(killed.ledger.dir, bootName), []byte("another boot"), 0o600))
+			require.NoError(t, os.WriteFile(filepath.Join(killed.ledger.dir, bootName), []byte("another boot"), 0o600))
 		}
-		must(t, errors.Join(killed.Shutdown(0), killed.ledger.lock.Close()))
+		require.NoError(t, killed.Shutdown(0))
+		require.NoError(t, killed.ledger.lock.Close())
 
 		r, err := openRunner(work, "new")
-		must(t, err)
+		require.NoError(t, err)
 		l, err := r.NewLocalDirs([]string{filepath.Dir(local)})
-		must(t, err)
-		must(t, errors.Join(r.KillOrphans(t.Context()), l.RemoveLeftovers(t.Context())))
-		assert.NotEqual(t, sameKernel, exists(secret))
-		assert.NotEqual(t, sameKernel, exists(local))
+		require.NoError(t, err)
+		require.NoError(t, r.KillOrphans(t.Context()))
+		require.NoError(t, l.RemoveLeftovers(t.Context()))
+		assert.Equal(t, !sameKernel, exists(secret), "whether %s exists", secret)
+		assert.Equal(t, !sameKernel, exists(local), "whether %s exists", local)
 		dir := old(t, work, app1)
-		if _, err := NewCleaner(work, time.Minute).Clean(t.Context()); err != nil || exists(dir) {
-			t.Errorf("same kernel %v: the application's directory was not cleaned: %v", sameKernel, err)
-		}
+		_, err = NewCleaner(work, time.Minute).Clean(t.Context())
+		require.NoError(t, err)
+		assert.NoDirExists(t, dir, "same kernel: %t", sameKernel)
 		stop(t, r)
 	}
 }
@@ -168,14 +171,15 @@ func TestLedgerOfAnotherHostName(t *testing.T) {
 func TestUsersShareAWorkDirectory(t *testing.T) {
 	work := t.TempDir()
 	other := newRunnerIn(t, work)
-	must(t, writeJSON(filepath.Join(other.ledger.children, "2-1"), record{Name: app1, Dir: work, Pid: 2, Start: 1}))
+	require.NoError(t, writeJSON(filepath.Join(other.ledger.children, "2-1"),
+		record{Name: app1, Dir: work, Pid: 2, Start: 1}))
 	stateOf := func(uid int) string { return fmt.Sprintf("%s/.raftmaster-worker-%d", work, uid) }
-	must(t, os.Rename(stateOf(os.Getuid()), stateOf(os.Getuid()+1)))
+	require.NoError(t, os.Rename(stateOf(os.Getuid()), stateOf(os.Getuid()+1)))
 	expectRecords(t, newRunnerIn(t, work), 0)
 	dir := old(t, work, app1)
 	_, err := NewCleaner(work, time.Minute).Clean(t.Context())
 	require.NoError(t, err)
-	assert.True(t, exists(dir), "the other user's directory was cleaned: exists(dir)")
+	assert.DirExists(t, dir, "the other user's directory was cleaned")
 }
 
 // A worker leaves the children and directories of running instances alone, and takes over those of all killed ones.
@@ -191,23 +195,23 @@ func TestInstancesShareAWorkDirectory(t *testing.T) {
 	}
 	var locals []string
 	host, err := os.Hostname()
-	must(t, err)
+	require.NoError(t, err)
 	for i := range workers {
 		locals = append(locals, filepath.Join(root, "spark-"+newUUID()))
-		must(t, os.Mkdir(locals[i], 0o700))
-		must(t, writeJSON(filepath.Join(hostDir(work, host), fmt.Sprint(i+1), localDirsName), locals[i:]))
+		require.NoError(t, os.Mkdir(locals[i], 0o700))
+		require.NoError(t, writeJSON(filepath.Join(hostDir(work, host), fmt.Sprint(i+1), localDirsName), locals[i:]))
 	}
 	restart := func(wantRunning ...bool) {
 		t.Helper()
 		r := newRunnerIn(t, work)
 		r.orphanGrace = 0
-		must(t, r.KillOrphans(t.Context()))
+		require.NoError(t, r.KillOrphans(t.Context()))
 		l, err := r.NewLocalDirs([]string{root})
-		must(t, err)
-		must(t, l.RemoveLeftovers(t.Context()))
+		require.NoError(t, err)
+		require.NoError(t, l.RemoveLeftovers(t.Context()))
 		for i, want := range wantRunning {
-			assert.Equal(t, want, running(children[i]), "instance %d", i+1)
-			assert.Equal(t, want, exists(locals[i]), "instance %d", i+1)
+			assert.Equal(t, want, running(children[i]), "whether the child of instance %d runs", i+1)
+			assert.Equal(t, want, exists(locals[i]), "whether the directory of instance %d exists", i+1)
 		}
 	}
 	killWorker(t, workers[0])
@@ -226,7 +230,7 @@ func TestLeaderlessGroupIsFound(t *testing.T) {
 	eventually.True(t, "the leader to exit", func() bool { return !running(pid) })
 	r := newRunnerIn(t, work)
 	r.orphanGrace = 20 * time.Millisecond
-	must(t, r.KillOrphans(t.Context()))
+	require.NoError(t, r.KillOrphans(t.Context()))
 	assert.False(t, running(grandchild), "the grandchild is still running")
 }
 
@@ -243,7 +247,7 @@ func TestKillOrphansIsCanceled(t *testing.T) {
 	assert.ErrorIs(t, err, context.DeadlineExceeded, "KillOrphans")
 	assert.ErrorContains(t, err, "app-1/0")
 	r.orphanGrace = 0 // the record was kept for another attempt
-	must(t, r.KillOrphans(t.Context()))
+	require.NoError(t, r.KillOrphans(t.Context()))
 	assert.False(t, running(pid), "the orphan is still running")
 }
 
@@ -251,14 +255,14 @@ func TestSignalExactlyChecksStartTime(t *testing.T) {
 	r := newRunner(t)
 	p := start(t, r, shell(r, "app/0", "exec sleep 600"))
 	stat, err := readProc(p.Pid())
-	must(t, err)
+	require.NoError(t, err)
 	earlier := stat
 	earlier.start--
-	must(t, signalExactly(earlier, unix.SIGKILL))
-	must(t, signalExactly(stat, unix.SIGTERM))
-	assert.Equal(t, 143, waitFor(t, p).Code, "exit")
+	require.NoError(t, signalExactly(earlier, unix.SIGKILL))
+	require.NoError(t, signalExactly(stat, unix.SIGTERM))
+	assert.Equal(t, 143, waitFor(t, p).Code, "want the exit code of the second signal")
 	waitAllReaped(t, r)
-	must(t, signalExactly(stat, unix.SIGKILL))
+	require.NoError(t, signalExactly(stat, unix.SIGKILL))
 }
 
 func FuzzReadRecord(f *testing.F) {
@@ -267,9 +271,11 @@ func FuzzReadRecord(f *testing.F) {
 	f.Add([]byte("\n\n"))
 	f.Fuzz(func(t *testing.T, text []byte) {
 		path := filepath.Join(t.TempDir(), "record")
-		must(t, os.WriteFile(path, text, 0o600))
-		if rec, err := readRecord(path); err == nil && (rec.Pid <= 1 || rec.Start == 0 || !filepath.IsAbs(rec.Dir)) {
-			t.Errorf("accepted %+v", rec)
+		require.NoError(t, os.WriteFile(path, text, 0o600))
+		if rec, err := readRecord(path); err == nil {
+			assert.Greater(t, rec.Pid, 1)
+			assert.NotZero(t, rec.Start)
+			assert.True(t, filepath.IsAbs(rec.Dir), "accepted the directory %q", rec.Dir)
 		}
 	})
 }

@@ -27,7 +27,7 @@ func TestOutputExitAndHeader(t *testing.T) {
 	s.Header = "Spark Executor Command: \"x\"\n========\n\n"
 	s.TruncateStderr = true
 	for _, path := range []string{s.path("stdout"), s.path("stderr")} {
-		must(t, os.WriteFile(path, []byte("before\n"), 0o644))
+		require.NoError(t, os.WriteFile(path, []byte("before\n"), 0o644))
 	}
 	e := waitFor(t, start(t, r, s))
 	assert.Equal(t, Exit{Code: 7}, e, "exit")
@@ -50,9 +50,9 @@ func TestOtherUsersCannotReadNewLogFiles(t *testing.T) {
 	for path, want := range map[string]os.FileMode{s.path("stdout"): 0o640, s.path("stderr"): 0o640,
 		filepath.Join(r.workDir(), stateDir): os.ModeDir | 0o700} {
 		info, err := os.Stat(path)
-		must(t, err)
+		require.NoError(t, err)
 		want &^= os.FileMode(old)
-		assert.Equal(t, want, info.Mode(), "%s has mode", path)
+		assert.Equal(t, want, info.Mode(), "mode of %s", path)
 	}
 }
 
@@ -62,9 +62,9 @@ func TestArgumentFileExistsWhileTheProcessRuns(t *testing.T) {
 	s := shell(r, "driver", `stat -c %a "${0#@}"; cat "${0#@}"; echo "$1"`)
 	s.ArgFile, s.ArgFileIndex, s.Argv = []byte("content\n"), len(s.Argv), append(s.Argv, "last")
 	noFiles := func(when string) {
-		if left, err := filepath.Glob(filepath.Join(r.ledger.dir, secretsName, "*")); err != nil || len(left) > 0 {
-			t.Errorf("%s: %q, %v", when, left, err)
-		}
+		left, err := filepath.Glob(filepath.Join(r.ledger.dir, secretsName, "*"))
+		require.NoError(t, err)
+		assert.Empty(t, left, when)
 	}
 	for range 2 {
 		waitFor(t, start(t, r, s))
@@ -78,10 +78,11 @@ func TestArgumentFileExistsWhileTheProcessRuns(t *testing.T) {
 	noFiles("after a failed start")
 
 	_, err = r.WriteSecret("left", s.ArgFile)
-	r.closeOnce.Do(func() { must(t, errors.Join(err, r.ledger.lock.Close())) }) // as in a crash
+	r.closeOnce.Do(func() { require.NoError(t, errors.Join(err, r.ledger.lock.Close())) }) // as in a crash
 	next, err := New(r.workDir(), r.log)
-	must(t, err)
-	must(t, errors.Join(next.Shutdown(0), next.Close()))
+	require.NoError(t, err)
+	require.NoError(t, next.Shutdown(0))
+	require.NoError(t, next.Close())
 	noFiles("after a crash of the worker")
 }
 
@@ -90,7 +91,7 @@ func TestChildInheritsNoDescriptor(t *testing.T) {
 	for name, rolling := range map[string]*Rolling{"app/0": nil, "app/1": {MaxSize: testRollSize}} {
 		s := shell(r, name, "exec ls -l /proc/self/fd")
 		s.Rolling = rolling
-		require.Zero(t, waitFor(t, start(t, r, s)).Code, "exit")
+		require.Zero(t, waitFor(t, start(t, r, s)).Code, "exit code")
 		want := []string{"0 -> /dev/null", "1 -> " + s.path("stdout"), "2 -> " + s.path("stderr")}
 		var got []string
 		for _, line := range strings.Split(read(t, s.path("stdout")), "\n") {
@@ -120,20 +121,20 @@ func TestChildLeadsItsProcessSession(t *testing.T) {
 // macOS, and Linux before 5.11, find the descriptors in a directory.
 func TestSetCloseOnExecListed(t *testing.T) {
 	fd, err := unix.Open(os.DevNull, unix.O_RDONLY, 0)
-	must(t, err)
+	require.NoError(t, err)
 	defer unix.Close(fd)
-	must(t, setCloseOnExecListed("/dev/fd"))
+	require.NoError(t, setCloseOnExecListed("/dev/fd"))
 	for fd, want := range map[int]int{fd: unix.FD_CLOEXEC, unix.Stderr: 0} {
 		flags, err := unix.FcntlInt(uintptr(fd), unix.F_GETFD, 0)
-		require.NoError(t, err, "%d", fd)
-		assert.Equal(t, want, flags, "%d", fd)
+		require.NoError(t, err, "descriptor %d", fd)
+		assert.Equal(t, want, flags, "descriptor %d", fd)
 	}
 }
 
 // Linux before 5.2 has no pidfd.
 func TestWaitWithoutPidfd(t *testing.T) {
 	cmd := exec.Command("/bin/sh", "-c", "exit 7")
-	must(t, cmd.Start())
+	require.NoError(t, cmd.Start())
 	status, err := handle{pid: cmd.Process.Pid}.waitExited()
 	require.NoError(t, err)
 	assert.Equal(t, exitStatus{code: 7}, status)
@@ -153,14 +154,14 @@ func TestSignalIsReportedAsByAJVM(t *testing.T) {
 func TestOOMCounter(t *testing.T) {
 	file := filepath.Join(t.TempDir(), "memory.events")
 	write := func(n int) {
-		must(t, os.WriteFile(file, fmt.Appendf(nil, "oom_kill_disable 0\noom 3\noom_kill %d\n", n), 0o644))
+		require.NoError(t, os.WriteFile(file, fmt.Appendf(nil, "oom_kill_disable 0\noom 3\noom_kill %d\n", n), 0o644))
 	}
 	write(2)
 	r := newRunner(t)
 	r.oom = oomCounter(file)
 	p := start(t, r, shell(r, "app/0", "sleep 60 & wait"))
 	write(3)
-	must(t, unix.Kill(p.Pid(), unix.SIGKILL))
+	require.NoError(t, unix.Kill(p.Pid(), unix.SIGKILL))
 	e := waitFor(t, p)
 	assert.Equal(t, 137, e.Code)
 	assert.Contains(t, e.Hint, "reached its memory limit")
@@ -176,12 +177,12 @@ func TestOOMCounter(t *testing.T) {
 func TestKillEscalates(t *testing.T) {
 	r := newRunner(t)
 	assert.Equal(t, Exit{Code: 143}, start(t, r, shell(r, "app/0", "exec sleep 600")).kill(time.Minute),
-		"process that obeys SIGTERM: exit")
+		"process that obeys SIGTERM")
 	assert.Equal(t, Exit{Code: 137}, startIgnoringTERM(t, r, "app/1").kill(50*time.Millisecond),
-		"process that ignores SIGTERM: exit")
+		"process that ignores SIGTERM")
 	p := start(t, r, shell(r, "app/2", "exit 3"))
 	waitFor(t, p)
-	assert.Equal(t, Exit{Code: 3}, p.kill(time.Minute), "process that has already exited: exit")
+	assert.Equal(t, Exit{Code: 3}, p.kill(time.Minute), "process that has already exited")
 }
 
 // An executor that is already exiting runs rm, and logs a stack trace if that is killed.
@@ -192,7 +193,7 @@ sh -c 'echo $$ > ready; until [ -e signaled ]; do sleep 0.01; done; exit 7' &
 while :; do sleep 0.01; done`)
 	p := start(t, r, s)
 	pidIn(t, filepath.Join(s.Dir, "ready"))
-	assert.Equal(t, Exit{Code: 7}, p.kill(time.Minute), "exit, want the child's own status")
+	assert.Equal(t, Exit{Code: 7}, p.kill(time.Minute), "want the child's own status")
 }
 
 func TestStoppedProcessIsKilled(t *testing.T) {
@@ -202,7 +203,7 @@ func TestStoppedProcessIsKilled(t *testing.T) {
 		s, err := readStat(p.Pid())
 		return err == nil && s.State == "T"
 	})
-	assert.Equal(t, 137, p.kill(20*time.Millisecond).Code, "exit")
+	assert.Equal(t, 137, p.kill(20*time.Millisecond).Code, "exit code")
 }
 
 // The grandchildren are a member of the group, a leader of its own group in the process session (like pyspark.daemon),
@@ -234,8 +235,10 @@ echo x > ready
 			}
 			eventually.True(t, "ready", func() bool { return exists(filepath.Join(s.Dir, "ready")) })
 			b, err := readStat(pids[1])
-			if how == "killed" && (err != nil || b.PGRP == p.Pid() || b.Session != p.Pid()) {
-				t.Fatalf("the second grandchild has no group of its own: %+v %v", b, err)
+			if how == "killed" {
+				require.NoError(t, err)
+				require.NotEqual(t, p.Pid(), b.PGRP, "the second grandchild has no group of its own")
+				require.Equal(t, p.Pid(), b.Session, "the session of the second grandchild")
 			}
 			if how == "killed" {
 				p.kill(100 * time.Millisecond)
@@ -283,21 +286,21 @@ func TestProcessThatSurvivesKillIsOrphaned(t *testing.T) {
 	err := r.Shutdown(time.Millisecond)
 	assert.ErrorIs(t, err, errSurvivedKill, "Shutdown")
 	assert.ErrorContains(t, err, "app/0")
-	must(t, unix.Kill(p.Pid(), unix.SIGKILL))
+	require.NoError(t, unix.Kill(p.Pid(), unix.SIGKILL))
 	<-p.reaped
 }
 
 func descriptors(t *testing.T) int {
 	t.Helper()
 	entries, err := os.ReadDir("/proc/self/fd")
-	must(t, err)
+	require.NoError(t, err)
 	return len(entries)
 }
 
 func threads(t *testing.T) int {
 	t.Helper()
 	entries, err := os.ReadDir("/proc/self/task")
-	must(t, err)
+	require.NoError(t, err)
 	return len(entries)
 }
 
@@ -325,7 +328,7 @@ func Test200AtOnce(t *testing.T) {
 						s.Argv = []string{"/no/such/java"}
 					}
 					p, err := r.Start(s)
-					assert.Equal(t, i%10 == 9, err != nil, "%d: %v", i, err)
+					assert.Equal(t, i%10 == 9, err != nil, "whether start %d fails: %v", i, err)
 					if err == nil {
 						mu.Lock()
 						all = append(all, p)
@@ -334,7 +337,7 @@ func Test200AtOnce(t *testing.T) {
 				})
 			}
 			wg.Wait()
-			assert.LessOrEqual(t, threads(t), 100, "threads wait for 180 children")
+			assert.LessOrEqual(t, threads(t), 100, "threads that wait for 180 children")
 			require.Len(t, all, 180)
 			require.Equal(t, 180, r.childCount())
 			for _, p := range all {
@@ -342,7 +345,7 @@ func Test200AtOnce(t *testing.T) {
 			}
 			wg.Wait()
 			for _, p := range all {
-				assert.Equal(t, 143, waitFor(t, p).Code, "exit")
+				assert.Equal(t, 143, waitFor(t, p).Code, "exit code")
 			}
 			waitAllReaped(t, r)
 			eventually.True(t, "descriptors closed", func() bool { return descriptors(t) <= before })
@@ -380,8 +383,8 @@ func TestShutdownOverridesEarlierKill(t *testing.T) {
 	r := newRunner(t)
 	p := startIgnoringTERM(t, r, "app/0")
 	go p.kill(time.Hour)
-	must(t, r.Shutdown(50*time.Millisecond))
-	assert.Equal(t, 137, waitFor(t, p).Code, "exit")
+	require.NoError(t, r.Shutdown(50*time.Millisecond))
+	assert.Equal(t, 137, waitFor(t, p).Code, "exit code")
 }
 
 func BenchmarkStart(b *testing.B) {
@@ -397,8 +400,8 @@ func BenchmarkStart(b *testing.B) {
 func TestShutdownKillsChildrenAndRejectsStarts(t *testing.T) {
 	r := newRunner(t)
 	p := start(t, r, shell(r, "app/0", "exec sleep 600"))
-	must(t, r.Shutdown(time.Minute))
-	assert.Equal(t, 143, waitFor(t, p).Code, "exit")
+	require.NoError(t, r.Shutdown(time.Minute))
+	assert.Equal(t, 143, waitFor(t, p).Code, "exit code")
 	_, err := r.Start(shell(r, "app/1", "exit 0"))
 	assert.ErrorIs(t, err, ErrClosed, "start after close")
 }

@@ -2,7 +2,6 @@ package runner
 
 import (
 	"compress/gzip"
-	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -42,7 +41,7 @@ func TestRolledNames(t *testing.T) {
 func logs(t *testing.T, active string) (names []string, contents []string) {
 	t.Helper()
 	entries, err := os.ReadDir(filepath.Dir(active))
-	must(t, err)
+	require.NoError(t, err)
 	for _, e := range entries {
 		if strings.HasPrefix(e.Name(), filepath.Base(active)+"--") {
 			names = append(names, e.Name())
@@ -56,12 +55,12 @@ func logs(t *testing.T, active string) (names []string, contents []string) {
 			continue
 		}
 		file, err := os.Open(path)
-		must(t, err)
-		unpacker, err := gzip.NewReader(file)
-		must(t, err)
-		text, err := io.ReadAll(unpacker)
-		err = errors.Join(err, file.Close())
 		require.NoError(t, err)
+		unpacker, err := gzip.NewReader(file)
+		require.NoError(t, err)
+		text, err := io.ReadAll(unpacker)
+		require.NoError(t, err)
+		require.NoError(t, file.Close())
 		contents = append(contents, string(text))
 	}
 	return names, contents
@@ -74,7 +73,7 @@ func TestRollingBySizeLosesNothing(t *testing.T) {
 		s.Header, s.TruncateStderr = "header\n", true
 		s.Rolling = &Rolling{MaxSize: testRollSize, Compress: compress}
 		p := start(t, r, s)
-		require.Zero(t, waitFor(t, p).Code, "exit")
+		require.Zero(t, waitFor(t, p).Code, "exit code")
 		waitAllReaped(t, r)
 		for _, c := range p.copiers {
 			<-c.done
@@ -82,15 +81,15 @@ func TestRollingBySizeLosesNothing(t *testing.T) {
 		names, contents := logs(t, s.path("stdout"))
 		all := strings.Split(strings.TrimSpace(strings.Join(contents, "")), "\n")
 		require.GreaterOrEqual(t, len(names), 4, "compress %v: files %q", compress, names)
-		require.Len(t, all, 40000, "compress %v: files %q", compress, names)
+		require.Equal(t, 40000, len(all), "compress %v: lines in %q", compress, names)
 		// Files rolled in the same millisecond may sort out of order, so only the set of lines is checked.
 		seen := map[string]bool{}
 		for _, line := range all {
 			seen[line] = true
 		}
-		assert.Len(t, seen, 40000, "different lines")
+		assert.Equal(t, 40000, len(seen), "different lines")
 		for i, text := range contents {
-			assert.LessOrEqual(t, len(text), testRollSize, "%d", i)
+			assert.LessOrEqual(t, len(text), testRollSize, "size of file %d", i)
 		}
 		for _, name := range names {
 			assert.Equal(t, compress, strings.HasSuffix(name, gzipSuffix), "name %s", name)
@@ -103,7 +102,7 @@ func TestRollingBySizeLosesNothing(t *testing.T) {
 func newTestCopier(t *testing.T, path string, policy Rolling, clock *fakeClock) *copier {
 	t.Helper()
 	file, err := openLog(path, 0)
-	must(t, err)
+	require.NoError(t, err)
 	c := newCopier(file, policy, clock.Now, hclog.NewNullLogger())
 	t.Cleanup(c.closeFile)
 	return c
@@ -112,7 +111,7 @@ func newTestCopier(t *testing.T, path string, policy Rolling, clock *fakeClock) 
 func writeLog(t *testing.T, c *copier, text string) {
 	t.Helper()
 	_, err := io.WriteString(c, text)
-	must(t, err)
+	require.NoError(t, err)
 	c.compressing.Wait()
 }
 
@@ -120,7 +119,7 @@ func TestRollingByTimeKeepsTheNewest(t *testing.T) {
 	clock := newFakeClock()
 	path := filepath.Join(t.TempDir(), "stdout")
 	for _, own := range []string{path + "-of-the-user", path + "--0000.txt"} {
-		must(t, os.WriteFile(own, nil, 0o644))
+		require.NoError(t, os.WriteFile(own, nil, 0o644))
 	}
 	c := newTestCopier(t, path, Rolling{Interval: time.Minute, MaxRetained: 2}, clock)
 	for _, letter := range "abcdef" {
@@ -137,7 +136,7 @@ func TestRollingNameClash(t *testing.T) {
 	path := filepath.Join(t.TempDir(), "stdout")
 	policy := Rolling{MaxSize: 4}
 	c := newTestCopier(t, path, policy, clock)
-	must(t, os.WriteFile(path+policy.suffix(clock.Now())+gzipSuffix, []byte("taken"), 0o644))
+	require.NoError(t, os.WriteFile(path+policy.suffix(clock.Now())+gzipSuffix, []byte("taken"), 0o644))
 	for _, text := range []string{"1111", "2222", "3333"} {
 		writeLog(t, c, text)
 	}
@@ -145,7 +144,7 @@ func TestRollingNameClash(t *testing.T) {
 	assert.Equal(t, "1111", read(t, base+"--0"), "rolled files do not have the names that Spark uses after a clash")
 	assert.Equal(t, "2222", read(t, base+"--1"))
 	assert.Equal(t, "3333", read(t, path))
-	assert.False(t, exists(base), "rolled files do not have the names that Spark uses after a clash")
+	assert.NoFileExists(t, base)
 }
 
 func TestFullDiskDropsOutputAndMarksTheGap(t *testing.T) {
@@ -155,7 +154,7 @@ func TestFullDiskDropsOutputAndMarksTheGap(t *testing.T) {
 	ballast := fill(t, dir)
 	writeLog(t, c, "lost\n")
 	writeLog(t, c, "lost\n")
-	must(t, os.Remove(ballast))
+	require.NoError(t, os.Remove(ballast))
 	writeLog(t, c, "found\n")
 	want := "\n[raftmaster worker: 10 bytes of output dropped: write " + path + ": no space left on device]\nfound\n"
 	assert.Equal(t, want, read(t, path), "log")
@@ -188,17 +187,16 @@ func TestPipeHeldByDaemon(t *testing.T) {
 func TestPipeInPlaceOfARolledFile(t *testing.T) {
 	dir := t.TempDir()
 	fifo, link, other := filepath.Join(dir, "stdout--1"), filepath.Join(dir, "stdout--2"), filepath.Join(dir, "other")
-	must(t, unix.Mkfifo(fifo, 0o600))
-	must(t, os.WriteFile(other, []byte("x"), 0o600))
-	must(t, os.Symlink(other, link))
+	require.NoError(t, unix.Mkfifo(fifo, 0o600))
+	require.NoError(t, os.WriteFile(other, []byte("x"), 0o600))
+	require.NoError(t, os.Symlink(other, link))
 	for _, path := range []string{fifo, link} {
 		ended := make(chan error, 1)
 		go func() { ended <- gzipFile(path) }()
 		select {
 		case err := <-ended:
-			if err == nil || exists(path+gzipSuffix) {
-				t.Errorf("%s was compressed", path)
-			}
+			assert.Error(t, err, "%s was compressed", path)
+			assert.NoFileExists(t, path+gzipSuffix)
 		case <-time.After(10 * time.Second):
 			t.Fatalf("compression of %s blocks", path)
 		}

@@ -17,9 +17,9 @@ func TestWorkDirectoryWithoutLocks(t *testing.T) {
 		work := t.TempDir()
 		open := func() *Runner {
 			r, err := openRunner(work, "host")
-			must(t, err)
+			require.NoError(t, err)
 			t.Cleanup(func() { stop(t, r) })
-			must(t, r.KillOrphans(t.Context()))
+			require.NoError(t, r.KillOrphans(t.Context()))
 			return r
 		}
 		first := open()
@@ -32,9 +32,9 @@ func TestWorkDirectoryWithoutLocks(t *testing.T) {
 		// The first worker has died, and another process has its PID.
 		path := filepath.Join(first.ledger.dir, ownerName)
 		owner, err := readRecord(path)
-		must(t, err)
+		require.NoError(t, err)
 		owner.Start++
-		must(t, writeJSON(path, owner))
+		require.NoError(t, writeJSON(path, owner))
 		tryLock = func(*flock.Flock) (bool, error) { return false, errno }
 		open()
 		waitFor(t, child)

@@ -7,6 +7,7 @@ import (
 
 	"github.com/spf13/cobra"
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 )
 
 func TestVersionAndCommit(t *testing.T) {
@@ -44,11 +45,10 @@ func TestPlainFlagError(t *testing.T) {
 		"--wait=5": "must be a time with a unit",
 	} {
 		err := PlainFlagError(fs.Parse([]string{arg}))
-		assert.ErrorContains(t, err, want, arg)
+		require.ErrorContains(t, err, want, arg)
 		assert.NotContains(t, err.Error(), "strconv", arg)
 		assert.NotContains(t, err.Error(), "time:", arg)
 	}
 	other := errors.New("unknown flag: --x")
-	got := PlainFlagError(other)
-	assert.EqualError(t, got, other.Error())
+	assert.EqualError(t, PlainFlagError(other), other.Error())
 }

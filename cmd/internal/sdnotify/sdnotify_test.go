@@ -6,7 +6,6 @@ import (
 	"os"
 	"path/filepath"
 	"strconv"
-	"strings"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -41,14 +40,15 @@ func TestNew(t *testing.T) {
 		t.Setenv("WATCHDOG_USEC", c.usec)
 		t.Setenv("WATCHDOG_PID", c.pid)
 		n, err := New()
-		if (err != nil) != c.invalid || (n == nil) != (c.disabled || c.invalid) || n != nil &&
-			n.watchdog != c.watchdog {
-			t.Errorf("%+v: New() = %+v, %v", c, n, err)
+		assert.Equal(t, c.invalid, err != nil, "%+v: error %v", c, err)
+		if c.disabled || c.invalid {
+			assert.Nil(t, n, "%+v", c)
+			continue
 		}
+		require.NotNil(t, n, "%+v", c)
+		assert.Equal(t, c.watchdog, n.watchdog, "%+v", c)
 		for _, entry := range ChildEnviron() {
-			if n != nil && (strings.HasPrefix(entry, "NOTIFY_") || strings.HasPrefix(entry, "WATCHDOG_")) {
-				t.Errorf("%+v: children inherit %s", c, entry)
-			}
+			assert.NotRegexp(t, `^(NOTIFY|WATCHDOG)_`, entry, "%+v: inherited by children", c)
 		}
 	}
 }

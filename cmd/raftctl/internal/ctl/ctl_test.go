@@ -37,7 +37,7 @@ func TestFindPrefersLoopback(t *testing.T) {
 	st := adminapi.Status{NodeID: "a", State: adminapi.StateStandby}
 	s := ClusterStatus{{Endpoint: "http://m1:8080", Value: st}, {Endpoint: "http://127.0.0.1:8080", Value: st}}
 	got := s.Find("a")
-	require.NotNil(t, got, "Find(a), Find(b)")
+	require.NotNil(t, got)
 	assert.Equal(t, s[1].Endpoint, got.Endpoint)
 	assert.Nil(t, s.Find("b"))
 }
@@ -87,8 +87,8 @@ func TestProgress(t *testing.T) {
 	assert.Equal(t, "workers: 0/2\nheartbeats: failed\\a\n", show(false), "without a terminal")
 	got := show(true)
 	assert.Contains(t, got, "\rworkers: 0/2", "on a terminal")
-	assert.False(t, strings.ContainsAny(got, "\n\a"), "on a terminal: strings.ContainsAny(got, \"\\n\\a\")")
-	assert.LessOrEqual(t, strings.Count(got, "x"), 80)
+	assert.NotRegexp(t, `[\n\a]`, got, "on a terminal")
+	assert.LessOrEqual(t, strings.Count(got, "x"), 80, "the line is not cut: %q", got)
 }
 
 func TestRefusalsNameTheirCause(t *testing.T) {

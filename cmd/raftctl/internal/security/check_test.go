@@ -84,8 +84,8 @@ func TestCheckHTTP(t *testing.T) {
 		{503, "", tls.NoClientCert, unchecked, unchecked},
 	} {
 		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
-			assert.Equal(t, http.MethodGet, r.Method, "%v", r.Header)
-			assert.Empty(t, r.Header.Get("Authorization"), "%v", r.Header)
+			assert.Equal(t, http.MethodGet, r.Method)
+			assert.Empty(t, r.Header.Get("Authorization"))
 			w.WriteHeader(c.status)
 			fmt.Fprint(w, c.body)
 		}))
@@ -127,7 +127,7 @@ func TestSilentAndRefusingPortsAreUnchecked(t *testing.T) {
 			masterREST.at("", "http://"+address), masterWeb.at("", "https://"+address))
 	}
 	r := checkAll(t.Context(), ports, 100*time.Millisecond)
-	assert.False(t, r.Secure, "r.Secure")
+	assert.False(t, r.Secure, "reported as secure")
 	assert.Equal(t, len(ports), r.Unchecked)
 }
 
@@ -150,10 +150,10 @@ func TestThousandsOfWorkers(t *testing.T) {
 		start := time.Now()
 		r := checkAll(t.Context(), ports, 5*time.Second)
 		table := ctl.Render(r.table)
-		assert.False(t, r.Secure, "r.Secure")
+		assert.False(t, r.Secure, "reported as secure")
 		assert.Equal(t, 9999, r.Closed)
 		assert.LessOrEqual(t, time.Since(start), time.Minute)
-		assert.Equal(t, 4, strings.Count(table, "\n"))
+		assert.Equal(t, 4, strings.Count(table, "\n"), "lines of:\n%.1000s", table)
 		assert.Contains(t, table, "w9999")
 		assert.Contains(t, table, "the setting")
 	})

@@ -17,6 +17,6 @@ func TestSettingsHaveARedactionRegex(t *testing.T) {
 	} {
 		i := issuer{authority: directory{sharedSettings: shared}}
 		assert.Equal(t, want, properties.MustLoadString(i.settings("")).GetString("spark.redaction.regex", ""),
-			"with %q, the expression", shared)
+			"shared settings %q", shared)
 	}
 }
