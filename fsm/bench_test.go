@@ -213,7 +213,9 @@ func BenchmarkApplyDrivers(b *testing.B) {
 		m, index := benchMachine(b)
 		apply := func(cmd fsm.Command) {
 			index++
-			require.NoError(b, m.Apply(index, 1, cmd).Err)
+			if r := m.Apply(index, 1, cmd); r.Err != nil {
+				b.Fatal(r.Err)
+			}
 		}
 		apply(submit)
 		b.ReportAllocs()
@@ -297,7 +299,7 @@ func BenchmarkExecutorCycle(b *testing.B) {
 		})
 		plan := fsm.Plan(m.View(), fsm.PlanParams{SpreadOutApps: true})
 		if len(plan.Placements) != 1 {
-			b.Fatalf("planned %d executors", len(plan.Placements))
+			b.Fatalf("planned %d executors, want 1", len(plan.Placements))
 		}
 		placed := apply(fsm.PlaceExecutors{Placements: plan.Placements}).Value.(fsm.PlaceResult).Placed[0]
 		apply(fsm.ExecutorChanged{
@@ -344,7 +346,7 @@ func BenchmarkPlan(b *testing.B) {
 		b.ReportAllocs()
 		for b.Loop() {
 			if got := len(fsm.Plan(v, fsm.PlanParams{Compatible: sameWireVersions}).Placements); got != 0 {
-				b.Fatalf("planned %d executors", got)
+				b.Fatalf("planned %d executors, want none", got)
 			}
 		}
 	})
@@ -416,8 +418,11 @@ func BenchmarkPlanDrivers(b *testing.B) {
 			b.ReportAllocs()
 			for b.Loop() {
 				plan := fsm.Plan(v, fsm.PlanParams{SpreadOutDrivers: !c.consolidated, SpreadOutApps: true})
-				if len(plan.Drivers) != c.placed || len(plan.UnschedulableDrivers) != c.unschedulable {
-					b.Fatalf("planned %d drivers, %d unschedulable", len(plan.Drivers), len(plan.UnschedulableDrivers))
+				if got := len(plan.Drivers); got != c.placed {
+					b.Fatalf("planned %d drivers, want %d", got, c.placed)
+				}
+				if got := len(plan.UnschedulableDrivers); got != c.unschedulable {
+					b.Fatalf("%d drivers are unschedulable, want %d", got, c.unschedulable)
 				}
 			}
 		})
@@ -484,9 +489,7 @@ func BenchmarkCodec(b *testing.B) {
 		{"PlaceExecutors1000", large},
 	} {
 		entry, err := fsm.EncodeCommand(c.cmd)
-		if err != nil {
-			b.Fatal(err)
-		}
+		require.NoError(b, err)
 		b.Run("Encode"+c.name, func(b *testing.B) {
 			b.SetBytes(int64(len(entry)))
 			b.ReportAllocs()

@@ -67,8 +67,8 @@ func TestLargeClusterBehindOneAddressFitsTheDefaultBudget(t *testing.T) {
 	}
 	m.place()
 	b, n := m.View().LargestBudget(), m.View().Totals().ExecutorsLaunching
-	assert.Equal(t, 500, n, "and the budget is %+v", b)
-	assert.False(t, b.Crowded(), "b.Crowded(): and the budget is %+v", b)
+	assert.Equal(t, 500, n, "executors placed with the budget %+v", b)
+	assert.False(t, b.Crowded(), "the budget is crowded: %+v", b)
 }
 
 func TestEachSourceLeavesRoomForTheNext(t *testing.T) {
@@ -79,8 +79,8 @@ func TestEachSourceLeavesRoomForTheNext(t *testing.T) {
 		for b.Fits(1 << 10) {
 			b = b.Add(1 << 10)
 		}
-		assert.LessOrEqual(t, b.Held, b.Limit-b.Used, "source %d holds more than is left, or raises no alarm", source)
-		assert.True(t, b.Crowded(), "source %d holds more than is left, or raises no alarm: b.Crowded()", source)
+		assert.LessOrEqual(t, b.Held, b.Limit-b.Used, "source %d holds more than is left", source)
+		assert.True(t, b.Crowded(), "source %d raises no alarm: %+v", source, b)
 	}
 }
 
@@ -125,8 +125,8 @@ func TestHistoryCannotFillAQuotaOrEraseThatOfAnother(t *testing.T) {
 		t.Helper()
 		_, app := m.View().Application(appID)
 		_, driver := m.View().Driver(driverID)
-		require.True(t, app, "%s is retained, %s", appID, driverID)
-		assert.True(t, driver, "%s is retained, %s", appID, driverID)
+		assert.True(t, app, "%s is not retained", appID)
+		assert.True(t, driver, "%s is not retained", driverID)
 	}
 	otherApp, otherDriver := run("other")
 	m.source = "192.0.2.2"

@@ -119,9 +119,9 @@ func TestCheckDetectsDriverCorruption(t *testing.T) {
 func TestCrashLoopDelays(t *testing.T) {
 	want := []int64{0, 0, 0, 1000, 2000, 4000, 8000, 16000, 32000, 60000, 60000, 60000}
 	for failures, millis := range want {
-		assert.Equal(t, millis, crashLoopDelayMillis(failures), "after %d failures: ms", failures)
+		assert.Equal(t, millis, crashLoopDelayMillis(failures), "after %d failures", failures)
 	}
-	assert.EqualValues(t, maxLoopDelayMillis, crashLoopDelayMillis(1<<30), "after very many failures: ms")
+	assert.EqualValues(t, maxLoopDelayMillis, crashLoopDelayMillis(1<<30), "after very many failures")
 }
 
 func TestIDPatternsB201(t *testing.T) {
@@ -135,9 +135,14 @@ func TestIDPatternsB201(t *testing.T) {
 		strings.Repeat("%s", 100): "",
 	} {
 		got, err := formatID(pattern, "20260102030405", 12)
-		assert.Equal(t, want, got, "%q, %v", pattern, err)
-		assert.Equal(t, want == "", err != nil, "%q, %v", pattern, err)
-		assert.Equal(t, CheckIDPattern(pattern) == nil, err == nil, "%q, %v", pattern, err)
+		assert.Equal(t, want, got, pattern)
+		if want == "" {
+			assert.Error(t, err, pattern)
+			assert.Error(t, CheckIDPattern(pattern), pattern)
+			continue
+		}
+		assert.NoError(t, err, pattern)
+		assert.NoError(t, CheckIDPattern(pattern), pattern)
 	}
 }
 
@@ -155,14 +160,14 @@ func TestUniqueIDsG06(t *testing.T) {
 	taken := map[string]bool{"a": true, "a-7": true, "a-7-2": true}
 	known := func(id string) bool { return taken[id] }
 	id, err := uniqueID("b", 7, known)
+	require.NoError(t, err)
 	assert.Equal(t, "b", id, "free id")
-	assert.NoError(t, err)
 	id, err = uniqueID("a", 8, known)
+	require.NoError(t, err)
 	assert.Equal(t, "a-8", id, "taken id")
-	assert.NoError(t, err)
 	id, err = uniqueID("a", 7, known)
+	require.NoError(t, err)
 	assert.Equal(t, "a-7-3", id, "id taken with its number too")
-	assert.NoError(t, err)
 	id, err = uniqueID("a", 7, func(string) bool { return true })
 	assert.Error(t, err, "all ids taken: got %q", id)
 	id, err = uniqueID(strings.Repeat("x", MaxIDBytes), 7, func(id string) bool {
@@ -215,8 +220,10 @@ func TestInvalidDriverRecords(t *testing.T) {
 				break
 			}
 		}
-		if (err == nil) != (c.want == "") || (err != nil && !strings.Contains(err.Error(), c.want)) {
-			t.Errorf("%s: %v", name, err)
+		if c.want == "" {
+			assert.NoError(t, err, name)
+		} else {
+			assert.ErrorContains(t, err, c.want, name)
 		}
 	}
 }

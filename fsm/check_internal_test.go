@@ -51,9 +51,7 @@ func busyMachine(t testing.TB) *Machine {
 		FinishApplication{AppID: testDone, State: AppFailed},
 		KillExecutors{AppID: testApp, IDs: []int{7}},
 	} {
-		if r := m.Apply(uint64(i+1), 1, cmd); r.Err != nil {
-			t.Fatalf("%s: %v", TypeOf(cmd), r.Err)
-		}
+		require.NoError(t, m.Apply(uint64(i+1), 1, cmd).Err, "apply %T", cmd)
 	}
 	require.NoError(t, Check(m.View()))
 	return m
@@ -168,9 +166,7 @@ func TestDigestCoversEveryField(t *testing.T) {
 			saved := reflect.New(field.Type).Elem()
 			saved.Set(v.Field(i))
 			modify(t, v.Field(i))
-			if sums.sum(kind, entity) == before {
-				t.Errorf("%s.%s is not part of the digest", v.Type(), field.Name)
-			}
+			assert.NotEqual(t, before, sums.sum(kind, entity), "%s.%s is not part of the digest", v.Type(), field.Name)
 			v.Field(i).Set(saved)
 		}
 	}
@@ -191,7 +187,7 @@ func TestZeroFieldsAreNotEncoded(t *testing.T) {
 		&Application{MaxCores: &zero, InitialExecutors: &zero}} {
 		again := reflect.New(reflect.TypeOf(entity).Elem()).Interface()
 		require.NoError(t, decodeMsgpack(bytes.Clone(sums.record(entity)), again))
-		assert.Equal(t, again, entity, "a pointer to zero is lost")
+		assert.Equal(t, entity, again, "a pointer to zero is lost")
 	}
 }
 

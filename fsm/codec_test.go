@@ -139,7 +139,7 @@ func TestGoldenCommands(t *testing.T) {
 		name := fsm.TypeOf(cmd).String()
 		seen[fsm.TypeOf(cmd)] = true
 		t.Run(name, func(t *testing.T) {
-			require.Empty(t, firstZero(reflect.ValueOf(cmd), name), "the sample does not set")
+			require.Empty(t, firstZero(reflect.ValueOf(cmd), name), "the sample must set every field")
 			entry, err := fsm.EncodeCommand(cmd)
 			require.NoError(t, err)
 			file := filepath.Join("testdata", "commands", fmt.Sprint("v", fsm.RequiredVersion(cmd)), name+".hex")
@@ -173,10 +173,7 @@ func TestGoldenCommandsOfAllVersions(t *testing.T) {
 	for _, file := range files {
 		golden := readHexDump(t, file)
 		cmd, err := fsm.DecodeCommand(golden)
-		if err != nil {
-			t.Errorf("%s: %v", file, err)
-			continue
-		}
+		require.NoError(t, err, file)
 		entry, err := fsm.EncodeCommand(cmd)
 		require.NoError(t, err, file)
 		if diff := cmp.Diff(hex.Dump(golden), hex.Dump(entry)); diff != "" {
@@ -232,10 +229,10 @@ func TestUnknownCommands(t *testing.T) {
 		"new field": {typeRegisterWorker, newer, 0x81, 0xa3, 'N', 'e', 'w', 1},
 	} {
 		cmd, err := fsm.DecodeCommand(entry)
-		got, ok := errors.AsType[*fsm.ProtocolVersionError](err)
-		require.True(t, ok, "%s: got %+v, %v", name, cmd, err)
-		assert.Equal(t, nextVersion, got.Needed, "%s: got %+v, %v", name, cmd, err)
-		assert.Equal(t, fsm.CurrentProtocolVersion, got.Known, "%s: got %+v, %v", name, cmd, err)
+		var got *fsm.ProtocolVersionError
+		require.ErrorAs(t, err, &got, "%s: decoded %+v", name, cmd)
+		assert.Equal(t, nextVersion, got.Needed, name)
+		assert.Equal(t, fsm.CurrentProtocolVersion, got.Known, name)
 	}
 }
 
@@ -307,7 +304,7 @@ func TestFullPlanFitsIntoACommand(t *testing.T) {
 		app.DefaultProfile.Resources, app.DefaultProfile.MemoryMB = resources, 1
 		apply(app)
 		plan := fsm.Plan(m.View(), fsm.PlanParams{})
-		require.True(t, plan.More, "plan.More")
+		require.True(t, plan.More, "the plan is not full")
 		require.GreaterOrEqual(t, len(plan.Placements), 500)
 		entry, err := fsm.EncodeCommand(fsm.PlaceExecutors{Placements: plan.Placements})
 		require.NoError(t, err)
@@ -340,7 +337,7 @@ func FuzzDecodeCommand(f *testing.F) {
 		second, err := fsm.DecodeCommand(again)
 		require.NoError(t, err)
 		if diff := cmp.Diff(cmd, second); diff != "" {
-			t.Fatal(diff)
+			t.Fatalf("the command changed in a round trip (-before +after):\n%s", diff)
 		}
 	})
 }

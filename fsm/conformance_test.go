@@ -44,9 +44,10 @@ func TestG49_CompatibilityCheckedOncePerRelease(t *testing.T) {
 			return d.WireVersions == w.WireVersions
 		}}
 	plan := fsm.Plan(m.View(), params)
-	require.LessOrEqual(t, len(plan.Placements)+len(plan.Drivers), 0, "planned %+v", plan)
-	assert.Equal(t, 2*workers, apps)
-	assert.Equal(t, 2*workers, drivers)
+	require.Empty(t, plan.Placements)
+	require.Empty(t, plan.Drivers)
+	assert.Equal(t, 2*workers, apps, "compatibility checks for applications")
+	assert.Equal(t, 2*workers, drivers, "compatibility checks for drivers")
 }
 
 // G-49: the cost of a pass follows the placements it makes. It skips satisfied applications and reads only as many
@@ -93,10 +94,10 @@ func TestG49_PassCostFollowsPlacements(t *testing.T) {
 		AppID: gone.AppID, ExecID: gone.ID, WorkerID: gone.WorkerID, State: fsm.ExecutorExited, ExitStatus: &code,
 	})
 	plan := fsm.Plan(m.View(), params)
-	assert.Len(t, plan.Placements, 1, "applications examined")
+	assert.Len(t, plan.Placements, 1)
 	require.Len(t, asked, 1)
-	assert.True(t, asked[benchAppID(7)], "applications examined: asked[benchAppID(7)]")
-	assert.LessOrEqual(t, len(examined), 8, "%d of %d workers examined for one executor", len(examined), workers)
+	assert.True(t, asked[benchAppID(7)], "another application was examined: %v", asked)
+	assert.LessOrEqual(t, len(examined), 8, "workers examined for one executor")
 }
 
 func TestG49_PassCostFollowsDrivers(t *testing.T) {
@@ -110,7 +111,7 @@ func TestG49_PassCostFollowsDrivers(t *testing.T) {
 		SpreadOutDrivers: true, Usable: func(*fsm.Worker) bool { examined++; return true },
 	})
 	assert.Len(t, plan.Drivers, 2)
-	assert.LessOrEqual(t, examined, 8)
+	assert.LessOrEqual(t, examined, 8, "workers examined")
 }
 
 // B-133: driver states have Spark's names and ordinals, and six of them are final.

@@ -23,5 +23,5 @@ func TestDrainsAreBoundedAndSurviveBackups(t *testing.T) {
 	var backup bytes.Buffer
 	require.NoError(t, m.Snapshot().Write(&backup))
 	restored := restoredCluster(t, backup.Bytes())
-	assert.Len(t, restored.View().DrainedHosts(), fsm.MaxDrainedHosts, "hosts are drained after a restore")
+	assert.Len(t, restored.View().DrainedHosts(), fsm.MaxDrainedHosts, "hosts drained after a restore")
 }

@@ -84,7 +84,7 @@ func TestFullPlanOfDriversFitsIntoACommand(t *testing.T) {
 			for more := true; more; {
 				plan := fsm.Plan(m.View(), fsm.PlanParams{})
 				if more = plan.More; more && len(plan.Drivers) < 500 {
-					t.Fatalf("a command was full with %d drivers", len(plan.Drivers))
+					t.Fatalf("a command was full with %d drivers, want at least 500", len(plan.Drivers))
 				}
 				if long && len(plan.Drivers) == fsm.MaxPlacements {
 					t.Error("the sizes of ids were not counted")
@@ -95,7 +95,7 @@ func TestFullPlanOfDriversFitsIntoACommand(t *testing.T) {
 				require.NoError(t, err)
 				placed += len(m.Apply(m.View().Index()+1, 1, cmd).Value.(fsm.PlaceDriversResult).Placed)
 			}
-			assert.Equal(t, fsm.MaxPlacements+1, placed, "drivers were placed")
+			assert.Equal(t, fsm.MaxPlacements+1, placed, "drivers placed")
 		})
 	}
 	r := fsm.NewMachine().Apply(1, 1,
@@ -116,10 +116,9 @@ func TestDriversFirstB171(t *testing.T) {
 	require.Len(t, plan.Placements, 1)
 	launch := m.Apply(10, 1, fsm.PlaceDrivers{Placements: plan.Drivers}).Effects[0].(fsm.LaunchDriver)
 	executors := m.Apply(11, 1, fsm.PlaceExecutors{Placements: plan.Placements}).Value.(fsm.PlaceResult)
-	given := cmp.Diff([]fsm.Resource{{Name: "gpu", Addresses: []string{"0", "1"}}}, launch.Resources)
-	assert.Empty(t, given, "the driver got %v", launch.Resources)
-	assert.Len(t, executors.Placed, 1, "the driver got %v", launch.Resources)
-	assert.Equal(t, "2", plan.Placements[0].Resources[0].Addresses[0], "the driver got %v", launch.Resources)
+	assert.Equal(t, []fsm.Resource{{Name: "gpu", Addresses: []string{"0", "1"}}}, launch.Resources)
+	assert.Len(t, executors.Placed, 1)
+	assert.Equal(t, "2", plan.Placements[0].Resources[0].Addresses[0])
 }
 
 // Spreading uses a fixed order in place of Spark's shuffle (B-172); without spreading, drivers go to the first worker
@@ -157,7 +156,7 @@ func TestOriginIDIsNotReusedS10(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			v := machineOf(t, slices.Concat(forgotten, c.then)).View()
 			d, ok := v.CurrentDriver("d")
-			require.True(t, ok, "ok")
+			require.True(t, ok, "the first ID resolves to no driver")
 			assert.Equal(t, c.current, d.ID)
 			assert.NoError(t, fsm.Check(v))
 		})
@@ -189,6 +188,5 @@ func TestRestartsAreCountedAndRarelyRecorded(t *testing.T) {
 	d, _ := m.View().Driver(id)
 	assert.Equal(t, 6, d.Restarts)
 	assert.Equal(t, "6\ntraceback", d.RestartCause)
-	assert.Equal(t, []string{"restart 1: 1", "restart 3: 3", "restart 6: 6"}, reasons,
-		"the events give the reasons %q", reasons)
+	assert.Equal(t, []string{"restart 1: 1", "restart 3: 3", "restart 6: 6"}, reasons)
 }

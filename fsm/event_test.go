@@ -6,7 +6,6 @@ import (
 	"strings"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -65,14 +64,13 @@ func TestCommandsProduceEvents(t *testing.T) {
 		for _, e := range r.Events {
 			text := fmt.Sprintln(e.Kind, e.Subject, e.Message, "("+e.Reason+")", e.Failure, e.Name, e.User)
 			got = append(got, strings.TrimSpace(text))
-			assert.Greater(t, e.Seq, last, "%+v", e)
-			assert.EqualValues(t, 1234, e.TimeMillis, "%+v", e)
-			assert.EqualValues(t, 7, e.Term, "%+v", e)
+			assert.Greater(t, e.Seq, last, "event %+v", e)
+			assert.EqualValues(t, 1234, e.TimeMillis, "event %+v", e)
+			assert.EqualValues(t, 7, e.Term, "event %+v", e)
 			last = e.Seq
 		}
-		if diff := cmp.Diff(c.want, got); diff != "" || r.Err != nil {
-			t.Errorf("%s: %v\n%s", fsm.TypeOf(c.cmd), r.Err, diff)
-		}
+		assert.NoError(t, r.Err, "apply %T", c.cmd)
+		assert.Equal(t, c.want, got, "events of %T", c.cmd)
 	}
 }
 

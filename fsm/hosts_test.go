@@ -106,7 +106,7 @@ func TestB113_AllWorkersAreNotifiedIfTheHostsDoNotFit(t *testing.T) {
 				m.addWorkerAt(id, id, 1)
 				m.runOn(app, id)
 			}
-			assert.Equal(t, c.want == c.hosts, m.View().Budget(m.source).Held > before, "the hosts are charged")
+			assert.Equal(t, c.want == c.hosts, m.View().Budget(m.source).Held > before, "whether the hosts are charged")
 			assert.Len(t, finishAndList(t, m.Machine, app, 1), c.want)
 		})
 	}

@@ -143,9 +143,7 @@ func TestDeterminismLint(t *testing.T) {
 		}
 	}
 	require.GreaterOrEqual(t, len(files), 10, "found only %v", files)
-	for _, finding := range lint(t, files, exportData(t, ".")) {
-		t.Error(finding)
-	}
+	assert.Empty(t, strings.Join(lint(t, files, exportData(t, ".")), "\n"), "fsm must be deterministic")
 }
 
 func TestLintDetectsViolations(t *testing.T) {

@@ -1,13 +1,11 @@
 package fsm_test
 
 import (
-	"errors"
 	"io"
 	"strings"
 	"sync"
 	"testing"
 
-	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -31,15 +29,13 @@ func TestStateNamesMatchSpark(t *testing.T) {
 	want := "ALIVE DEAD DECOMMISSIONED WAITING RUNNING FINISHED FAILED KILLED " +
 		"LAUNCHING RUNNING KILLED FAILED LOST EXITED DECOMMISSIONED " +
 		"SUBMITTED RUNNING FINISHED RELAUNCHING UNKNOWN KILLED FAILED ERROR"
-	if diff := cmp.Diff(want, strings.Join(got, " ")); diff != "" {
-		t.Error(diff)
-	}
+	assert.Equal(t, want, strings.Join(got, " "))
 	for _, unknown := range []string{fsm.WorkerState(77).String(), fsm.AppState(77).String(),
 		fsm.ExecutorState(77).String(), fsm.DriverState(77).String(),
 		fsm.CommandType(77).String(), fsm.SelectionPolicy(77).String(), fsm.DropReason(77).String(),
 		fsm.WorkerOutcome(77).String(),
 		fsm.AppOutcome(77).String()} {
-		assert.Regexp(t, `\(77\)$`, unknown, "an unknown value is formatted as %q", unknown)
+		assert.Regexp(t, `\(77\)$`, unknown)
 	}
 }
 
@@ -75,14 +71,14 @@ func TestViewOfDrivers(t *testing.T) {
 		assert.Equal(t, c.want, c.got, name)
 	}
 	d, ok := v.Driver("driver-20260102030405-0002")
-	require.True(t, ok, "ok")
+	require.True(t, ok, "the failed driver is missing")
 	assert.Equal(t, "boom", d.Exception)
 	assert.Equal(t, "10.0.0.1:7078", d.WorkerHostPort())
 	assert.Nil(t, d.Payload)
 	assert.Equal(t, "4.3.0", d.Release)
 	waiting, _ := v.Driver("driver-20260102030405-0005")
-	assert.Empty(t, waiting.WorkerHostPort(), "the waiting driver is %+v", waiting)
-	assert.Equal(t, "payload", string(waiting.Payload), "the waiting driver is %+v", waiting)
+	assert.Empty(t, waiting.WorkerHostPort())
+	assert.Equal(t, "payload", string(waiting.Payload))
 	w, _ := v.Worker(worker)
 	assert.Equal(t, 2, w.DriverCount)
 	assert.Equal(t, 2, w.CoresUsed)
@@ -91,23 +87,17 @@ func TestViewOfDrivers(t *testing.T) {
 func TestSelectionPolicyNames(t *testing.T) {
 	for p := fsm.CoresFreeDesc; p <= fsm.WorkerID; p++ {
 		got, ok := fsm.ParseSelectionPolicy(p.String())
-		require.True(t, ok, "ok")
+		require.True(t, ok, "%s was rejected", p)
 		assert.Equal(t, p, got)
 	}
 	_, ok := fsm.ParseSelectionPolicy("cores_free_desc")
 	assert.False(t, ok, "a policy in lower case was accepted")
 }
 
-func panics(fn func()) (panicked bool) {
-	defer func() { panicked = recover() != nil }()
-	fn()
-	return false
-}
-
 func TestMisusePanics(t *testing.T) {
 	m := machineOf(t, []fsm.Command{benchWorker(1)})
-	assert.True(t, panics(func() { m.Apply(1, 1, benchWorker(2)) }), "an index was applied twice")
-	assert.True(t, panics(func() { m.Apply(2, 1, &fsm.CheckDigest{}) }), "a pointer to a command was accepted")
+	assert.Panics(t, func() { m.Apply(1, 1, benchWorker(2)) }, "an index was applied twice")
+	assert.Panics(t, func() { m.Apply(2, 1, &fsm.CheckDigest{}) }, "a pointer to a command was accepted")
 }
 
 func TestCheckDigestReportsTheStateBeforeItself(t *testing.T) {
@@ -124,9 +114,9 @@ func TestRejectedCommandOnlyAdvancesIndex(t *testing.T) {
 	m := machineOf(t, []fsm.Command{benchWorker(1)})
 	before := m.View()
 	r := m.Apply(5, 2, fsm.RegisterWorker{ID: "w\x00"})
-	if !errors.Is(r.Err, fsm.ErrInvalidCommand) || r.Value != nil || r.Effects != nil {
-		t.Errorf("got %+v", r)
-	}
+	assert.ErrorIs(t, r.Err, fsm.ErrInvalidCommand)
+	assert.Nil(t, r.Value)
+	assert.Nil(t, r.Effects)
 	after := m.View()
 	assert.Equal(t, before.Digest(), after.Digest(), "the state has changed")
 	assert.Equal(t, before.Totals(), after.Totals())
@@ -140,7 +130,7 @@ func TestZeroViewIsEmpty(t *testing.T) {
 	assert.Equal(t, fsm.DefaultSettings(), v.Settings())
 	assert.NoError(t, fsm.Check(v))
 	plan := fsm.Plan(v, fsm.PlanParams{})
-	assert.Empty(t, plan.Placements, "planned %+v", plan)
+	assert.Empty(t, plan.Placements)
 }
 
 func TestViewLookups(t *testing.T) {
@@ -156,27 +146,23 @@ func TestViewLookups(t *testing.T) {
 	v := m.View()
 	var hosts, apps []string
 	v.WorkersByHost("NODE-a", func(w *fsm.Worker) bool { hosts = append(hosts, w.ID); return true }) // B-065
-	if diff := cmp.Diff([]string{second.ID, third.ID}, hosts); diff != "" {
-		t.Error(diff)
-	}
+	assert.Equal(t, []string{second.ID, third.ID}, hosts)
 	v.WorkersByHost("node", func(w *fsm.Worker) bool { t.Errorf("a prefix of a host found %s", w.ID); return true })
 	v.ActiveApplications(func(a *fsm.Application) bool { apps = append(apps, a.ID); return true })
 	v.CompletedApplications(func(a *fsm.Application) bool { apps = append(apps, a.ID); return true })
 	want := []string{"app-20260102030405-0001", "app-20260102030405-0002", "app-20260102030405-0000"}
-	if diff := cmp.Diff(want, apps); diff != "" {
-		t.Error(diff)
-	}
+	assert.Equal(t, want, apps)
 	w, ok := v.WorkerByAddress(benchWorker(1).Address)
-	require.True(t, ok, "ok")
+	require.True(t, ok, "no worker was found by its address")
 	assert.Equal(t, benchWorker(1).ID, w.ID)
 	_, ok = v.WorkerByAddress(fsm.Address{Host: "Node-A", Port: 1})
 	assert.False(t, ok, "found a worker at another port")
 	a, ok := v.ApplicationByDriver(benchApp(2, 1, nil).Driver)
-	require.True(t, ok, "ok")
+	require.True(t, ok, "no application was found by its driver")
 	assert.Equal(t, "app-20260102030405-0001", a.ID)
 	_, ok = v.ApplicationByDriver(benchApp(1, 1, nil).Driver)
 	assert.False(t, ok, "a finished application was found by its driver")
-	assert.Equal(t, fsm.Counts{Alive: 2, Decommissioned: 1}, v.Totals().Workers, "counts")
+	assert.Equal(t, fsm.Counts{Alive: 2, Decommissioned: 1}, v.Totals().Workers)
 	got := v.Totals()
 	assert.Equal(t, 32, got.Cores)
 	assert.Equal(t, 1, got.AppsWaiting)
@@ -197,13 +183,11 @@ func TestConcurrentReaders(t *testing.T) {
 				default:
 				}
 				v := m.View()
-				if fsm.RecomputeDigest(v) != v.Digest() {
-					t.Error("a view is torn")
+				if !assert.Equal(t, v.Digest(), fsm.RecomputeDigest(v), "a view is torn") {
 					return
 				}
 				fsm.Plan(v, fsm.PlanParams{})
-				if err := m.Snapshot().Write(io.Discard); err != nil {
-					t.Error(err)
+				if !assert.NoError(t, m.Snapshot().Write(io.Discard)) {
 					return
 				}
 			}

@@ -86,8 +86,7 @@ func TestResubmittedDriverTriesAnotherWorkerB172(t *testing.T) {
 					SpreadOutDrivers: true, FailingWorkersLast: true, NowMillis: now,
 				})
 				want := fsm.DriverPlacement{DriverID: driverNumbered(i), WorkerID: benchWorker(worker).ID}
-				require.Len(t, plan.Drivers, 1)
-				require.Equal(t, want, plan.Drivers[0])
+				require.Equal(t, []fsm.DriverPlacement{want}, plan.Drivers)
 				log = append(log, fsm.PlaceDrivers{Meta: fsm.Meta{NowMillis: now}, Placements: plan.Drivers},
 					fsm.DriverChanged{
 						Meta: fsm.Meta{NowMillis: now + c.ranMillis}, DriverID: want.DriverID,
@@ -114,8 +113,8 @@ func TestBadJobDoesNotDisableSpreadingB172(t *testing.T) {
 		}
 	}
 	machineOf(t, log).View().Workers(func(w *fsm.Worker) bool {
-		assert.GreaterOrEqual(t, w.DriverCount, 3, "%s %d", w.ID, good)
-		assert.LessOrEqual(t, w.DriverCount, 5, "%s %d", w.ID, good)
+		assert.GreaterOrEqual(t, w.DriverCount, 3, "drivers on %s", w.ID)
+		assert.LessOrEqual(t, w.DriverCount, 5, "drivers on %s", w.ID)
 		return true
 	})
 }

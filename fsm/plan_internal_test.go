@@ -64,9 +64,9 @@ func TestB179_BulkAssignmentEqualsStepwise(t *testing.T) {
 		for i := range together {
 			a, b := together[i], single[i]
 			require.Equal(t, b.assignedCores, a.assignedCores,
-				"case %d: %d %d: %+v, spread out %t", n, i, len(together), q, spread)
+				"case %d, worker %d of %d: %+v, spread out %t", n, i, len(together), q, spread)
 			require.Equal(t, b.assignedExecutors, a.assignedExecutors,
-				"case %d: %d %d: %+v, spread out %t", n, i, len(together), q, spread)
+				"case %d, worker %d of %d: %+v, spread out %t", n, i, len(together), q, spread)
 		}
 	}
 }
@@ -126,6 +126,6 @@ func TestExecutorsOfOneWorkerAreBounded(t *testing.T) {
 	assert.GreaterOrEqual(t, w.ExecutorCount, MaxExecutorsPerWorker)
 	assert.Less(t, w.ExecutorCount, MaxExecutorsPerWorker+MaxPlacements)
 	r := Plan(m.View(), PlanParams{})
-	assert.Empty(t, r.Placements, "more")
-	assert.False(t, r.More, "more: r.More")
+	assert.Empty(t, r.Placements)
+	assert.False(t, r.More, "the planner asks for another pass")
 }

@@ -96,9 +96,7 @@ func (r *replay) apply(cmd fsm.Command) fsm.Result {
 	r.index++
 	before := r.machine.View()
 	result := r.machine.Apply(r.index, 1, atTime(cmd, r.now))
-	if result.Err != nil {
-		r.t.Fatalf("%s: %v", fsm.TypeOf(cmd), result.Err)
-	}
+	require.NoError(r.t, result.Err, "apply %T", cmd)
 	for _, effect := range result.Effects {
 		r.observe(before, effect)
 	}

@@ -55,7 +55,7 @@ func (c *sharedCluster) meta() fsm.Meta { return fsm.Meta{NowMillis: c.now, Stam
 func (c *sharedCluster) apply(cmd fsm.Command) fsm.Result {
 	c.tb.Helper()
 	r := c.machine.Apply(c.view().Index()+1, 1, cmd)
-	require.NoError(c.tb, r.Err, "%T", cmd)
+	require.NoError(c.tb, r.Err, "apply %T", cmd)
 	return r
 }
 
@@ -142,9 +142,9 @@ func (c *sharedCluster) commit(plan fsm.PlanResult) bool {
 	reclaims := c.apply(fsm.ReclaimExecutors{Meta: c.meta(), Park: plan.Park, Evict: plan.Evict}).Value.(int)
 	drivers := c.apply(fsm.PlaceDrivers{Meta: c.meta(), Placements: plan.Drivers}).Value.(fsm.PlaceDriversResult)
 	executors := c.apply(fsm.PlaceExecutors{Meta: c.meta(), Placements: plan.Placements}).Value.(fsm.PlaceResult)
-	require.LessOrEqual(c.tb, reclaims+len(drivers.Dropped)+len(executors.Dropped), 0,
-		"dropped: %d reclaims, drivers %v, executors %v\nplan: %+v\n%s", reclaims, drivers.Dropped, executors.Dropped,
-		plan, c)
+	require.Zero(c.tb, reclaims, "dropped reclaims of the plan %+v\n%s", plan, c)
+	require.Empty(c.tb, drivers.Dropped, "dropped drivers of the plan %+v\n%s", plan, c)
+	require.Empty(c.tb, executors.Dropped, "dropped executors of the plan %+v\n%s", plan, c)
 	c.now++
 	return true
 }
@@ -185,7 +185,7 @@ func (c *sharedCluster) wantCores(want ...int) {
 	for a := range c.view().ActiveApplications {
 		got = append(got, a.CoresGranted)
 	}
-	require.Equal(c.tb, want, got, "%s", c)
+	require.Equal(c.tb, want, got, "cores of the applications\n%s", c)
 	require.NoError(c.tb, fsm.Check(c.view()))
 }
 
@@ -198,13 +198,13 @@ func (c *sharedCluster) wantExecutors(id string, want ...string) {
 		return true
 	})
 	slices.Sort(got)
-	require.Equal(c.tb, want, got, "%s\n%s", id, c)
+	require.Equal(c.tb, want, got, "executors of %s\n%s", id, c)
 }
 
 func (c *sharedCluster) wantReclaims(parks, evictions int) {
 	c.tb.Helper()
-	require.Equal(c.tb, parks, c.parks)
-	require.Equal(c.tb, evictions, c.evictions)
+	require.Equal(c.tb, parks, c.parks, "parked executors\n%s", c)
+	require.Equal(c.tb, evictions, c.evictions, "evicted executors\n%s", c)
 }
 
 func shareOf(plan fsm.PlanResult, id string) fsm.Share {

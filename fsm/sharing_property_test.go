@@ -49,12 +49,11 @@ func TestSharingOnRandomClusters(t *testing.T) {
 				continue
 			}
 			checkNobodyStarves(c, c.settle())
-			require.LessOrEqual(c.tb, c.view().Totals().ExecutorsParked, 0,
-				"an executor outlasts its grace period\n%s", c)
+			require.Zero(c.tb, c.view().Totals().ExecutorsParked, "an executor outlasts its grace period\n%s", c)
 		}
 		require.NoError(c.tb, fsm.Check(c.view()))
-		if c.parks > 0 && c.view().Sharing().GraceMillis == fsm.GraceNever {
-			c.tb.Fatalf("an executor was parked although the grace period is never")
+		if c.view().Sharing().GraceMillis == fsm.GraceNever {
+			require.Zero(c.tb, c.parks, "executors parked although the grace period is never")
 		}
 		parks += c.parks
 		evictions += c.evictions
@@ -76,6 +75,10 @@ type seededTB struct {
 }
 
 func (s seededTB) Helper() {}
+
+func (s seededTB) Errorf(format string, args ...any) {
+	s.TB.Errorf("seed %d: %s", s.seed, fmt.Sprintf(format, args...))
+}
 
 func (s seededTB) Fatalf(format string, args ...any) {
 	s.TB.Fatalf("seed %d: %s", s.seed, fmt.Sprintf(format, args...))
@@ -182,8 +185,9 @@ func checkLastExecutors(c *sharedCluster, v fsm.View, plan fsm.PlanResult) {
 		ofUser[userOf(id)]--
 		_, forApp := v.Application(r.For)
 		toUserWithNone := forApp && ofUserBefore[userOf(r.For)] == 0
-		if ofUser[userOf(id)] == 0 || (ofApp[id] == 0 && !toUserWithNone) {
-			c.tb.Fatalf("%s loses its last executor\nplan: %+v\n%s", id, plan, c)
+		require.NotZero(c.tb, ofUser[userOf(id)], "the user of %s loses the last executor\nplan: %+v\n%s", id, plan, c)
+		if !toUserWithNone {
+			require.NotZero(c.tb, ofApp[id], "%s loses its last executor\nplan: %+v\n%s", id, plan, c)
 		}
 	}
 }
@@ -199,8 +203,9 @@ func checkParksAreForced(c *sharedCluster, v fsm.View, plan fsm.PlanResult) {
 	}
 	need := v.Sharing().Demand(&a.Profiles[0].Profile)
 	for w := range v.Workers {
-		if w.State == fsm.WorkerAlive && !w.Draining && fitsWithout(v, a, w, need, nil) {
-			c.tb.Fatalf("an executor is parked for %s, which fits on %s\nplan: %+v\n%s", a.ID, w.ID, plan, c)
+		if w.State == fsm.WorkerAlive && !w.Draining {
+			require.False(c.tb, fitsWithout(v, a, w, need, nil),
+				"an executor is parked for %s, which fits on %s\nplan: %+v\n%s", a.ID, w.ID, plan, c)
 		}
 	}
 }
@@ -260,8 +265,9 @@ func checkNobodyStarves(c *sharedCluster, plan fsm.PlanResult) {
 			continue
 		}
 		for w := range v.Workers {
-			if w.State == fsm.WorkerAlive && !w.Draining && couldMakeRoom(v, a, w) {
-				c.tb.Fatalf("%s has no executor, but could have one on %s\n%s", a.ID, w.ID, c)
+			if w.State == fsm.WorkerAlive && !w.Draining {
+				require.False(c.tb, couldMakeRoom(v, a, w),
+					"%s has no executor, but could have one on %s\n%s", a.ID, w.ID, c)
 			}
 		}
 	}

@@ -111,7 +111,7 @@ func TestUnbookedCoresAreUsedFirst(t *testing.T) {
 			c.submitDriver(1, gib)
 			c.wantExecutors(c.start(job{cores: 2, target: 1}), "w1:2")
 			c.wantExecutors(c.start(job{maxCores: 4}), "w1:4")
-			assert.Zero(t, c.view().Totals().CoresOvercommitted, "%s: cores are overcommitted\n%s", policy, c)
+			assert.Zero(t, c.view().Totals().CoresOvercommitted, "%s: overcommitted cores\n%s", policy, c)
 			c.wantExecutors(c.start(job{}), "w0:4", "w1:8") // the one free core makes no executor of its own
 		}
 	}
@@ -241,7 +241,7 @@ func TestGraceNever(t *testing.T) {
 	c.addWorkers(2, 4, 4*gib, 0)
 	c.start(job{memoryMB: 3 * gib})
 	needsMemory := c.start(job{memoryMB: 3 * gib})
-	assert.Equal(t, fsm.ShareBlocked, shareOf(c.settle(), needsMemory).Outlook, "the share")
+	assert.Equal(t, fsm.ShareBlocked, shareOf(c.settle(), needsMemory).Outlook)
 	c.finish(needsMemory)
 	c.start(job{memoryMB: gib / 2})
 	c.start(job{memoryMB: gib / 2}) // needs only cores
@@ -296,7 +296,7 @@ func TestWaitingDriversGetRoom(t *testing.T) {
 	}
 	plan := c.settle()
 	c.wantCores(4)
-	assert.Equal(t, 4, c.view().Totals().DriversRunning, "drivers run, want them to hold half of the memory\n%s", c)
+	assert.Equal(t, 4, c.view().Totals().DriversRunning, "running drivers must hold half of the memory\n%s", c)
 	assert.Equal(t, fsm.ShareDriverLimit, plan.Shares[len(plan.Shares)-1].Outlook)
 }
 
@@ -319,7 +319,7 @@ func TestDriversThatFitNowhereKeepNoCoresFromLaterOnes(t *testing.T) {
 		c.submitDriver(cores, gib)
 	}
 	c.settle()
-	assert.Equal(t, 1, c.view().Totals().DriversRunning, "drivers run")
+	assert.Equal(t, 1, c.view().Totals().DriversRunning, "running drivers")
 }
 
 // The driver's application would need the whole worker too, so neither could ever finish.
@@ -401,7 +401,7 @@ func TestSmallExecutorsAreNoReasonToReclaim(t *testing.T) {
 	before := c.evictions
 	c.start(job{user: "ann", target: 2})
 	c.settle()
-	assert.LessOrEqual(t, c.evictions-before, 2, "executors are evicted to start at most two\n%s", c)
+	assert.LessOrEqual(t, c.evictions-before, 2, "evictions to start at most two executors\n%s", c)
 }
 
 func TestNothingIsReclaimedOnADrainedHost(t *testing.T) {
@@ -487,11 +487,11 @@ func TestReclaimMessagesAndEvents(t *testing.T) {
 		reason = "for app-20260102030405-0001 (job, user bob)"
 	)
 	assert.Empty(t, describe(c.apply(fsm.ReclaimExecutors{Meta: c.meta(), Evict: reclaim})),
-		"evicting an executor in service causes")
+		"evicting an executor in service")
 	got := describe(c.apply(fsm.ReclaimExecutors{Meta: c.meta(), Park: reclaim}))
-	assert.Equal(t, parked+"\nparked "+reason, got, "parking causes")
+	assert.Equal(t, parked+"\nparked "+reason, got, "parking")
 	assert.Empty(t, describe(c.apply(fsm.ReclaimExecutors{Meta: c.meta(), Park: reclaim, Evict: reclaim})),
-		"parking again and evicting early cause")
+		"parking again and evicting early")
 	c.now += grace
 	want := strings.Join([]string{
 		parked,
@@ -499,7 +499,7 @@ func TestReclaimMessagesAndEvents(t *testing.T) {
 		"w0:1: KillExecutor " + first + "/0",
 		"evicted " + reason,
 	}, "\n")
-	assert.Equal(t, want, describe(c.apply(fsm.ReclaimExecutors{Meta: c.meta(), Evict: reclaim})), "evicting causes")
+	assert.Equal(t, want, describe(c.apply(fsm.ReclaimExecutors{Meta: c.meta(), Evict: reclaim})), "evicting")
 }
 
 // An application with spark.decommission.enabled ends a parked executor itself.
@@ -515,7 +515,7 @@ func TestExitOfAParkedExecutorIsNoFailure(t *testing.T) {
 	failure := slices.ContainsFunc(r.Events, func(e fsm.Event) bool { return e.Failure })
 	assert.Zero(t, a.RetryCount, "with events %+v", r.Events)
 	assert.Zero(t, a.ParkedCount, "with events %+v", r.Events)
-	assert.False(t, failure, "with events %+v", r.Events)
+	assert.False(t, failure, "a failure is among the events %+v", r.Events)
 	c.wantCores(4, 4)
 }
 
@@ -524,7 +524,7 @@ func TestOnlyTheFirstElectionSetsSharing(t *testing.T) {
 	on := fsm.Sharing{On: true, GraceMillis: grace}
 	m.Apply(1, 1, fsm.LeaderElected{NodeID: "a", Settings: fsm.DefaultSettings(), Sharing: on})
 	m.Apply(2, 2, fsm.LeaderElected{NodeID: "b", Settings: fsm.DefaultSettings()})
-	assert.Equal(t, on, m.View().Sharing(), "the setting")
+	assert.Equal(t, on, m.View().Sharing())
 }
 
 // A cluster that awaits a restore records its first election after it.
@@ -536,7 +536,7 @@ func TestRestoredSharingSurvivesTheFirstElection(t *testing.T) {
 		elected := fsm.LeaderElected{NodeID: "a", Settings: fsm.DefaultSettings(), Sharing: configured}
 		require.NoError(t, m.Apply(m.View().Index()+1, 1, elected).Err)
 		saved.Overcommit = fsm.DefaultOvercommit
-		assert.Equal(t, saved, m.View().Sharing(), "the setting")
+		assert.Equal(t, saved, m.View().Sharing())
 	}
 }
 
@@ -547,7 +547,7 @@ func TestHugeWorkersAreDividedQuickly(t *testing.T) {
 		c.start(job{})
 	}
 	c.settle()
-	assert.Zero(t, c.view().Totals().AppsWaiting, "applications wait\n%s", c)
+	assert.Zero(t, c.view().Totals().AppsWaiting, "waiting applications\n%s", c)
 }
 
 // Each back-off would otherwise cost the first application another executor.
@@ -596,7 +596,7 @@ func TestQueuedDriversDoNotTakeTheRoomOfAnEviction(t *testing.T) {
 	for a := range c.view().ActiveApplications {
 		c.finish(a.ID)
 	}
-	assert.Equal(t, 32, c.view().Totals().DriversRunning, "drivers run on 32 cores that nobody else wants")
+	assert.Equal(t, 32, c.view().Totals().DriversRunning, "drivers on 32 cores that nobody else wants")
 }
 
 func TestLargeDriverDoesNotHoldUpOthers(t *testing.T) {
@@ -620,7 +620,7 @@ func TestOldestExecutorIsTakenLast(t *testing.T) {
 		c.finish(visitor)
 	}
 	_, kept := c.view().Executor(fsm.ExecutorKey{AppID: long})
-	require.True(t, kept, "kept")
+	require.True(t, kept, "the first executor is not kept through %d evictions\n%s", c.evictions, c)
 	assert.NotZero(t, c.evictions)
 }
 

@@ -66,9 +66,7 @@ func machineOf(t testing.TB, commands []fsm.Command) *fsm.Machine {
 	t.Helper()
 	m := fsm.NewMachine()
 	for i, cmd := range commands {
-		if r := m.Apply(uint64(i+1), 7, cmd); r.Err != nil {
-			t.Fatalf("command %d, %s: %v", i, fsm.TypeOf(cmd), r.Err)
-		}
+		require.NoError(t, m.Apply(uint64(i+1), 7, cmd).Err, "command %d, %T", i, cmd)
 	}
 	return m
 }
@@ -107,8 +105,8 @@ func TestPayloadSurvivesRestore(t *testing.T) {
 	restored, err := fsm.Restore(bytes.NewReader(snapshotOf(t, m)))
 	require.NoError(t, err)
 	a, ok := restored.View().Application("app-20260102030405-0000")
-	require.True(t, ok, "restored %+v", a)
-	assert.Equal(t, "the payload", string(a.Payload), "restored %+v", a)
+	require.True(t, ok, "the application is missing")
+	assert.Equal(t, "the payload", string(a.Payload))
 }
 
 func TestDamagedSnapshots(t *testing.T) {

@@ -2,8 +2,6 @@ package fsm_test
 
 import (
 	"bytes"
-	"errors"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -17,7 +15,7 @@ const nextVersion = fsm.CurrentProtocolVersion + 1
 
 func TestR10_ProtocolVersionNeverDecreases(t *testing.T) {
 	m := fsm.NewMachine()
-	require.Equal(t, fsm.FirstProtocolVersion, m.View().ProtocolVersion(), "a new cluster has version")
+	require.Equal(t, fsm.FirstProtocolVersion, m.View().ProtocolVersion(), "version of a new cluster")
 	digest := m.View().Digest()
 	for i, c := range []struct{ raise, want fsm.ProtocolVersion }{{1, 1}, {2, 2}, {1, 2}, {2, 2}} {
 		r := m.Apply(uint64(i+1), 1, fsm.RaiseProtocolVersion{Version: c.raise})
@@ -44,11 +42,10 @@ func TestR10_OlderReleaseRefusesNewerLogAndSnapshot(t *testing.T) {
 	_, snapshotErr := fsm.Restore(bytes.NewReader(snapshotOf(t, machineOf(t, []fsm.Command{raise}))))
 	for name, err := range map[string]error{"log": logErr, "snapshot": snapshotErr} {
 		var got *fsm.ProtocolVersionError
-		if !errors.As(err, &got) || got.Needed != nextVersion || got.Known != fsm.CurrentProtocolVersion {
-			t.Errorf("%s: got %v, want a ProtocolVersionError", name, err)
-		} else if !strings.Contains(err.Error(), "install the release") {
-			t.Errorf("%s: error lacks the next step: %v", name, err)
-		}
+		require.ErrorAs(t, err, &got, name)
+		assert.Equal(t, nextVersion, got.Needed, name)
+		assert.Equal(t, fsm.CurrentProtocolVersion, got.Known, name)
+		assert.ErrorContains(t, err, "install the release", name)
 	}
 }
 

@@ -2,7 +2,6 @@ package fsm_test
 
 import (
 	"bytes"
-	"errors"
 	"fmt"
 	"math/rand/v2"
 	"strings"
@@ -73,11 +72,12 @@ func TestEntitiesAreBounded(t *testing.T) {
 			m := machineOf(t, []fsm.Command{benchApp(1, 1, nil)})
 			before := m.View().Digest()
 			err := m.Apply(m.View().Index()+1, 1, c.cmd).Err
-			require.Equal(t, c.refused, errors.Is(err, fsm.ErrTooLarge), "%v", err)
-			require.Equal(t, c.refused, err != nil, "%v", err)
-			if c.refused && m.View().Digest() != before {
-				t.Error("a refused command changed the state")
+			if !c.refused {
+				require.NoError(t, err)
+				return
 			}
+			require.ErrorIs(t, err, fsm.ErrTooLarge)
+			assert.Equal(t, before, m.View().Digest(), "a refused command changed the state")
 		})
 	}
 }
@@ -193,10 +193,10 @@ func TestEveryAcceptedStateHasASnapshot(t *testing.T) {
 				executors += len(placed.Placed)
 			}
 		}
-		require.GreaterOrEqual(t, accepted, 100, "too little coverage")
-		require.GreaterOrEqual(t, refused, 10)
-		require.NotZero(t, drivers)
-		require.NotZero(t, executors)
+		require.GreaterOrEqual(t, accepted, 100, "accepted commands")
+		require.GreaterOrEqual(t, refused, 10, "rejected commands")
+		require.NotZero(t, drivers, "placed drivers")
+		require.NotZero(t, executors, "placed executors")
 		data := snapshotOf(t, m)
 		restored, err := fsm.Restore(bytes.NewReader(data))
 		require.NoError(t, err)
@@ -217,9 +217,7 @@ func TestExclusionsAreBounded(t *testing.T) {
 	}
 	m := machineOf(t, cmds)
 	a, _ := m.View().Application("app-20260102030405-0000")
-	n := len(a.ExcludedWorkers)
-	assert.GreaterOrEqual(t, n, 1000)
-	assert.LessOrEqual(t, n, 1100)
+	assert.InDelta(t, 1050, len(a.ExcludedWorkers), 50, "excluded workers")
 }
 
 // Values that end up in log lines and paths must not contain control characters.
@@ -255,8 +253,7 @@ func TestReportFromOtherWorkerIsIgnored(t *testing.T) {
 		})
 		_, alive := m.View().Executor(key)
 		require.True(t, alive, "the report of %q was accepted", sender)
-		assert.False(t, r.Value.(fsm.ExecutorChangedResult).Known,
-			"the report of %q was accepted: r.Value.(fsm.ExecutorChangedResult).Known", sender)
+		assert.False(t, r.Value.(fsm.ExecutorChangedResult).Known, "the report of %q was accepted", sender)
 		assert.Empty(t, r.Effects, "the report of %q was accepted", sender)
 	}
 }

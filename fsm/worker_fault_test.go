@@ -97,7 +97,7 @@ func (c *faultCluster) start(report fsm.ExecutorChanged) {
 // wake advances the clock to the time that the planner asked for, and settles.
 func (c *faultCluster) wake() {
 	c.t.Helper()
-	require.Greater(c.t, c.wakeAt, c.now)
+	require.Greater(c.t, c.wakeAt, c.now, "the planner asks for no later pass")
 	c.now = c.wakeAt
 	c.settle()
 }
@@ -126,8 +126,7 @@ func TestWorkerFaultIsNotChargedToTheApplication(t *testing.T) {
 		delays = append(delays, (c.wakeAt-c.now)/1000)
 		c.wake()
 	}
-	assert.Equal(t, []int64{1, 2, 4, 8, 16, 32, 60, 60, 60, 60, 60, 60}, delays,
-		"the worker was tried after %v s", delays)
+	assert.Equal(t, []int64{1, 2, 4, 8, 16, 32, 60, 60, 60, 60, 60, 60}, delays, "seconds between the attempts")
 	a := c.app()
 	require.Equal(t, fsm.AppWaiting, a.State)
 	require.Zero(t, a.RetryCount)
@@ -150,9 +149,8 @@ func TestRegistrationClearsWorkerFault(t *testing.T) {
 	c.settle()
 	c.broken = false
 	c.apply(benchWorker(0))
-	if c.fault() != nil || c.settle() != 1 {
-		t.Errorf("fault %+v, application %s", c.fault(), c.app().State)
-	}
+	assert.Nil(t, c.fault())
+	assert.Equal(t, 1, c.settle(), "launches")
 }
 
 func TestDriversAvoidFaultyWorker(t *testing.T) {
@@ -163,8 +161,8 @@ func TestDriversAvoidFaultyWorker(t *testing.T) {
 		c.wake()
 	}
 	d := c.driver(0)
-	require.Equal(t, fsm.DriverStateSubmitted, d.State, "supervised")
-	require.False(t, d.Supervise, "supervised: d.Supervise")
+	require.Equal(t, fsm.DriverStateSubmitted, d.State)
+	require.False(t, d.Supervise, "the driver is supervised")
 
 	c.now = c.wakeAt // the faulty worker may be tried, and is the first by its ID
 	c.addWorker(1, 2)
@@ -206,7 +204,7 @@ func TestCrashesOnOneWorkerDoNotDelayOthers(t *testing.T) {
 	c.addWorker(1, 1)
 	c.settle()
 	a := c.app()
-	assert.Equal(t, 1, a.RunningCount, "application is %s with %d executors", a.State, a.RunningCount)
+	assert.Equal(t, 1, a.RunningCount, "executors of the application, which is %s", a.State)
 }
 
 func TestBrokenApplicationFailsAndLeavesWorkersInService(t *testing.T) {
@@ -250,8 +248,8 @@ func TestDriverThatFitsOnlyAFaultyWorkerEnds(t *testing.T) {
 	c.apply(fsm.SubmitDriver{Meta: c.meta(), Cores: 2})
 	c.run()
 	d := c.driver(0)
-	assert.Equal(t, fsm.DriverStateError, d.State, "%d", d.Attempt)
-	assert.Equal(t, diskFull, d.Exception, "%d", d.Attempt)
+	assert.Equal(t, fsm.DriverStateError, d.State, "at attempt %d", d.Attempt)
+	assert.Equal(t, diskFull, d.Exception, "at attempt %d", d.Attempt)
 }
 
 func TestDriverKeepsItsLastAttemptForABusyWorker(t *testing.T) {
@@ -282,6 +280,6 @@ func TestLaunchOnAStoppingWorkerIsNoFailure(t *testing.T) {
 	c.apply(fsm.ExecutorChanged{AppID: id, WorkerID: benchWorker(0).ID, State: fsm.ExecutorFailed, WorkerStopping: true})
 	a, _ := c.m.View().Application(id)
 	e, ok := c.m.View().LastRemovedExecutor(a)
-	require.True(t, ok, "the removed executor is %+v", e)
-	assert.False(t, e.Failed(), "e.Failed(): the removed executor is %+v", e)
+	require.True(t, ok, "no executor was removed")
+	assert.False(t, e.Failed(), "the executor counts as failed: %+v", e)
 }

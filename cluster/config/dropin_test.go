@@ -2,7 +2,6 @@ package config
 
 import (
 	"errors"
-	"fmt"
 	"net/netip"
 	"os"
 	"path/filepath"
@@ -36,7 +35,7 @@ func mustWarn[T ~string](t *testing.T, warnings []T, want ...string) {
 	t.Helper()
 	require.Len(t, warnings, len(want), "warnings, want %q", want)
 	for i, w := range warnings {
-		assert.Contains(t, string(w), want[i], "warning")
+		assert.Contains(t, string(w), want[i])
 	}
 }
 
@@ -64,7 +63,7 @@ func TestMasterFindsItsAdvertisedHost(t *testing.T) {
 	} {
 		_, err := world{flags: Flags{"host": "0.0.0.0", "cluster": list}}.load()
 		require.ErrorContains(t, err, "--advertise-host", list)
-		assert.Equal(t, temporary, errors.Is(err, ErrNoAddress), list)
+		assert.Equal(t, temporary, errors.Is(err, ErrNoAddress), "%s: whether %q is ErrNoAddress", list, err)
 	}
 }
 
@@ -73,8 +72,12 @@ func TestMachineWithoutNetwork(t *testing.T) {
 	src.LocalHost = func() (string, error) { return "", ErrNoAddress }
 	for peer, want := range map[string]string{"me": loopback, "other": "", "unknown": ""} {
 		got, err := newLoader(src).localHost([]Address{{peer, 7077}})
-		assert.Equal(t, want, got, "with peer %s, %v", peer, err)
-		assert.Equal(t, want != "", err == nil, "with peer %s, %v", peer, err)
+		assert.Equal(t, want, got, "with peer %s", peer)
+		if want == "" {
+			assert.Error(t, err, "with peer %s", peer)
+		} else {
+			assert.NoError(t, err, "with peer %s", peer)
+		}
 	}
 	c, err := Load(src)
 	require.NoError(t, err)
@@ -175,13 +178,13 @@ func TestVariablesOfTheJVMAndOfImages(t *testing.T) {
 	for name, key := range imageSwitches {
 		w := world{env: map[string]string{name: "yes"}}
 		_, err := w.load()
-		assert.Contains(t, fmt.Sprint(err), key, "%s: %v", name, err)
+		assert.ErrorContains(t, err, key, name)
 		world{env: map[string]string{name: "no"}}.mustLoad(t)
 	}
 	w, _, err := LoadWorker(Flags{"host": "w"}, []string{"SPARK_MASTER_URL=spark://m:7077"},
 		WorkerHost{SparkHome: t.TempDir()})
-	require.NoError(t, err, "SPARK_MASTER_URL: %+v", w)
-	assert.Equal(t, "spark://m:7077", SparkURL(w.Masters...), "SPARK_MASTER_URL: %+v", w)
+	require.NoError(t, err)
+	assert.Equal(t, "spark://m:7077", SparkURL(w.Masters...))
 }
 
 // Spark's start-workers.sh can pass only one master.
@@ -191,7 +194,7 @@ func TestWorkerAddsTheClusterToItsArgument(t *testing.T) {
 	w, warnings, err := LoadWorker(flags, environ, WorkerHost{})
 	require.NoError(t, err)
 	require.Empty(t, warnings)
-	assert.Equal(t, "spark://b:7077,a:7077,c:7077", SparkURL(w.Masters...), "masters")
+	assert.Equal(t, "spark://b:7077,a:7077,c:7077", SparkURL(w.Masters...))
 }
 
 func TestSharedSettingsDoNotGiveWorkersTheAdminToken(t *testing.T) {

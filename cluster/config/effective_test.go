@@ -44,8 +44,8 @@ func TestEffectiveValuesAndSources(t *testing.T) {
 		e := effective(t, c, name)
 		assert.Equal(t, want, e.Value+" "+e.Source, name)
 	}
-	assert.Equal(t, "environment", c.SourceOf("spark.worker.timeout"), "sources of properties: %v", c.sources)
-	assert.Equal(t, "file", c.SourceOf("spark.deploy.spreadOut"), "sources of properties: %v", c.sources)
+	assert.Equal(t, "environment", c.SourceOf("spark.worker.timeout"))
+	assert.Equal(t, "file", c.SourceOf("spark.deploy.spreadOut"))
 	for _, e := range c.Effective() {
 		assert.NotContains(t, e.Value, "hush", "the secret is shown: %+v", e)
 	}

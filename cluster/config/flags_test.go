@@ -22,9 +22,9 @@ func TestEmptyFlags(t *testing.T) {
 			f[name] = value
 			_, err := Load(Source{Flags: f, LookupEnv: func(string) (string, bool) { return "", false }})
 			var empty *EmptyFlagError
-			require.ErrorAs(t, err, &empty, "%q", value)
-			assert.Equal(t, name, empty.Flag, "%q", value)
-			assert.ErrorContains(t, err, "--"+name+" is empty", "%q", value)
+			require.ErrorAs(t, err, &empty, "--%s %q", name, value)
+			assert.Equal(t, name, empty.Flag, "--%s %q", name, value)
+			assert.ErrorContains(t, err, "--"+name+" is empty", "--%s %q", name, value)
 		}
 	}
 }
@@ -83,8 +83,10 @@ func TestCheckTokenFile(t *testing.T) {
 		write("long", strings.Repeat("x", 4097)+"\n"): "longer than 4096 bytes",
 	} {
 		err := Config{AdminTokenFile: path}.CheckTokenFile()
-		if (err == nil) != (want == "") || (err != nil && !strings.Contains(err.Error(), want)) {
-			t.Errorf("%q: %v, want %q", path, err, want)
+		if want == "" {
+			assert.NoError(t, err, path)
+		} else {
+			assert.ErrorContains(t, err, want, path)
 		}
 	}
 }

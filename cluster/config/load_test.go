@@ -58,7 +58,7 @@ func (w world) mustLoad(t *testing.T) Config {
 
 func TestDefaults(t *testing.T) {
 	c := world{env: map[string]string{"XDG_STATE_HOME": "/state"}}.mustLoad(t)
-	assert.Equal(t, "10.1.2.3", c.Host, "addresses")
+	assert.Equal(t, "10.1.2.3", c.Host)
 	assert.Equal(t, 7077, c.Port)
 	assert.Equal(t, "10.1.2.3", c.AdvertiseHost)
 	assert.Equal(t, 8080, c.WebUIPort)
@@ -66,11 +66,11 @@ func TestDefaults(t *testing.T) {
 	assert.Equal(t, "0.0.0.0", c.WebUIHost)
 	assert.Equal(t, "10.1.2.3", c.PublicHost)
 	assert.Equal(t, "10.1.2.3", c.RESTHost)
-	assert.True(t, c.RESTEnabled, "addresses: c.RESTEnabled")
+	assert.True(t, c.RESTEnabled, "REST is disabled")
 	assert.Equal(t, 500*time.Millisecond, c.FailoverTimeout)
 	assert.Equal(t, "info", c.LogLevel)
 	assert.Empty(t, c.DataDir)
-	assert.True(t, c.Ephemeral, "c.Ephemeral")
+	assert.True(t, c.Ephemeral, "the state is not ephemeral")
 	d := c.Deploy
 	assert.Equal(t, time.Minute, d.WorkerTimeout)
 	assert.Equal(t, time.Minute, d.RecoveryTimeout)
@@ -79,7 +79,7 @@ func TestDefaults(t *testing.T) {
 	assert.Equal(t, 200, d.RetainedApplications)
 	assert.Equal(t, 200, d.RetainedDrivers)
 	assert.Equal(t, 10, d.MaxExecutorRetries)
-	assert.True(t, d.SpreadOutApps, "d.SpreadOutApps")
+	assert.True(t, d.SpreadOutApps, "applications are not spread out")
 	assert.Equal(t, fsm.CoresFreeDesc, d.WorkerSelectionPolicy)
 	assert.Equal(t, 1<<31-1, d.DefaultCores)
 	assert.Equal(t, 16, c.PortMaxRetries)
@@ -151,9 +151,7 @@ func TestFileOrder(t *testing.T) {
 	}{
 		{env, Flags{FlagPropertiesFile: "/mine.conf"}, 1}, {env, nil, 2}, {map[string]string{"SPARK_HOME": "/spark"}, nil, 3},
 	} {
-		got := (world{
-			env: c.env, files: files, flags: c.flags,
-		}).mustLoad(t).Deploy.DefaultCores
+		got := world{env: c.env, files: files, flags: c.flags}.mustLoad(t).Deploy.DefaultCores
 		assert.Equal(t, c.want, got, "%v %v", c.env, c.flags)
 	}
 	_, err := (world{flags: Flags{FlagPropertiesFile: "/no.conf"}}).load()
@@ -178,14 +176,14 @@ spark.ui.reverseProxyUrl	http\://proxy/spark
 	assert.Equal(t, "${HOME} and more", c.UI.Title)
 	assert.Equal(t, 7, c.Deploy.DefaultCores)
 	assert.Equal(t, 90*time.Second, c.Deploy.WorkerTimeout)
-	assert.False(t, c.Deploy.SpreadOutApps, "c.Deploy.SpreadOutApps")
+	assert.False(t, c.Deploy.SpreadOutApps, "applications are spread out")
 	assert.Equal(t, "http://proxy/spark", c.UI.ReverseProxyURL)
 	require.Len(t, c.Warnings, 1, "warnings")
 	assert.Contains(t, c.Warnings[0], "log4j.something")
 	assert.Equal(t, "http://proxy/spark", c.Properties["spark.ui.reverseProxyUrl"])
 	_, err := (world{files: map[string]string{"/f": "spark.x \\uZZZZ"},
 		flags: Flags{FlagPropertiesFile: "/f"}}).load()
-	assert.ErrorContains(t, err, "/f", "malformed file, want an error with its path")
+	assert.ErrorContains(t, err, "/f", "malformed file")
 }
 
 func TestOptionsThatCannotBeSplit(t *testing.T) {
@@ -246,12 +244,12 @@ func TestAllDeployKeys(t *testing.T) {
 		VisibleEnvVarPrefixes: []string{"SPARK_", "JAVA"},
 	}
 	assert.Equal(t, ui, c.UI)
-	assert.False(t, c.RESTEnabled, "c.RESTEnabled")
+	assert.False(t, c.RESTEnabled, "REST is enabled")
 	assert.Equal(t, "resthost", c.RESTHost)
 	assert.Zero(t, c.PortMaxRetries)
 	assert.Equal(t, 8<<20, c.MessageMaxBytes)
 	assert.Equal(t, 750*time.Millisecond, c.FailoverTimeout)
-	assert.True(t, c.LogJSON, "c.LogJSON")
+	assert.True(t, c.LogJSON, "the log is not in JSON")
 	assert.Equal(t, "/t", c.AdminTokenFile)
 	assert.Empty(t, c.Warnings, "warnings")
 }
@@ -275,7 +273,7 @@ func TestWarnings(t *testing.T) {
 		assert.Contains(t, text, want)
 	}
 	assert.NotContains(t, text, "executor.memory", "an application's property produced a warning")
-	assert.Equal(t, 7077, c.Port, "port")
+	assert.Equal(t, 7077, c.Port)
 }
 
 // Masters migrated from ZooKeeper and started without a cluster list would each form their own cluster. A list, even of
@@ -318,9 +316,9 @@ func TestIgnoredAndAdjustedSettingsWarn(t *testing.T) {
 		}
 		c := world{env: map[string]string{"SPARK_MASTER_OPTS": "'-D" + text + "'"}}.mustLoad(t)
 		key, _, _ := strings.Cut(option, "=")
-		if len(c.Warnings) != 1 || !strings.HasPrefix(c.Warnings[0], key) || !strings.Contains(c.Warnings[0], want) {
-			t.Errorf("%s: warnings %q", option, c.Warnings)
-		}
+		require.Len(t, c.Warnings, 1, option)
+		assert.Regexp(t, "^"+regexp.QuoteMeta(key), c.Warnings[0])
+		assert.Contains(t, c.Warnings[0], want)
 		assert.Equal(t, MaxMessageBytes, c.MessageMaxBytes, option)
 		assert.EqualValues(t, DefaultRESTBodyBytes, c.REST.MaxBodyBytes, option)
 	}
@@ -342,19 +340,17 @@ func TestAddressEnvironment(t *testing.T) {
 	assert.Equal(t, "public.example", c.PublicHost)
 	assert.Equal(t, 7177, c.Port)
 	assert.Equal(t, "box:7177", c.BindAddress())
-	assert.Equal(t, "10.9.9.9", (world{env: map[string]string{"SPARK_LOCAL_IP": "10.9.9.9"}}).mustLoad(t).Host, "host")
+	assert.Equal(t, "10.9.9.9", (world{env: map[string]string{"SPARK_LOCAL_IP": "10.9.9.9"}}).mustLoad(t).Host)
 	old := world{env: map[string]string{"SPARK_MASTER_IP": "10.8.8.8"}}
-	if c := old.mustLoad(t); c.Host != "10.8.8.8" || len(c.Warnings) != 1 ||
-		!strings.Contains(c.Warnings[0], "SPARK_MASTER_IP is deprecated") {
-		t.Errorf("%s, %v", c.Host, c.Warnings)
-	}
+	c = old.mustLoad(t)
+	assert.Equal(t, "10.8.8.8", c.Host)
+	mustWarn(t, c.Warnings, "SPARK_MASTER_IP is deprecated")
 	old.env["SPARK_MASTER_HOST"] = "new"
 	assert.Equal(t, "new", old.mustLoad(t).Host, "SPARK_MASTER_IP overrode SPARK_MASTER_HOST")
 	// Spark's scripts export unset variables as empty.
-	if c := (world{env: map[string]string{"SPARK_MASTER_HOST": " ",
-		"SPARK_MASTER_PORT": ""}}).mustLoad(t); c.Host != "10.1.2.3" || c.Port != 7077 {
-		t.Errorf("empty variables: %+v", c)
-	}
+	c = world{env: map[string]string{"SPARK_MASTER_HOST": " ", "SPARK_MASTER_PORT": ""}}.mustLoad(t)
+	assert.Equal(t, "10.1.2.3", c.Host)
+	assert.Equal(t, 7077, c.Port)
 }
 
 func TestDataDir(t *testing.T) {
@@ -386,11 +382,11 @@ spark.raftmaster.web.tls.clientCa ../ca.pem`}}.mustLoad(t)
 func TestAwaitRestoreFromEnvironment(t *testing.T) {
 	w := world{env: map[string]string{"RAFTMASTER_AWAIT_RESTORE": "true"}}
 	c := w.mustLoad(t)
-	assert.True(t, c.AwaitRestore, "await restore: c.AwaitRestore")
+	assert.True(t, c.AwaitRestore, "the variable has no effect")
 	assert.NotEmpty(t, c.DataDir)
 	w.flags = w.flags.with("await-restore", "false")
 	assert.False(t, w.mustLoad(t).AwaitRestore, "the variable overrides the flag")
 	w = world{env: map[string]string{"RAFTMASTER_AWAIT_RESTORE": "soon"}}
 	_, err := w.load()
-	assert.ErrorContains(t, err, "RAFTMASTER_AWAIT_RESTORE", "want one that names the variable")
+	assert.ErrorContains(t, err, "RAFTMASTER_AWAIT_RESTORE")
 }

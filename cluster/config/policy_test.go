@@ -1,7 +1,6 @@
 package config
 
 import (
-	"maps"
 	"reflect"
 	"regexp"
 	"testing"
@@ -42,9 +41,7 @@ func TestPolicyCoversEverySchedulingSetting(t *testing.T) {
 		default:
 			v.SetString(v.String() + "x")
 		}
-		if maps.Equal(before, c.Policy()) {
-			t.Errorf("Deploy.%s is not compared between masters", field.Name)
-		}
+		assert.NotEqual(t, before, c.Policy(), "Deploy.%s is not compared between masters", field.Name)
 	}
 }
 
@@ -58,7 +55,7 @@ func TestPolicyHidesFreeText(t *testing.T) {
 	}
 	const secret = "https://user:hunter2@host/.*"
 	got := policy(secret, "local:.*")
-	assert.NotContains(t, got, "hunter2", "value")
+	assert.NotContains(t, got, "hunter2")
 	assert.Equal(t, policy("local:.*", secret), got)
 	assert.NotEqual(t, policy("local:.*"), got)
 }

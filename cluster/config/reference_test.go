@@ -5,7 +5,6 @@ import (
 	"fmt"
 	"maps"
 	"os"
-	"reflect"
 	"regexp"
 	"slices"
 	"strings"
@@ -185,10 +184,9 @@ func TestDocumentedDefaults(t *testing.T) {
 				continue
 			}
 			err := s.field.set(s.key, def)
-			if err != nil || !reflect.DeepEqual(master, Default()) ||
-				!reflect.DeepEqual(worker, defaultWorker("4.3.0")) {
-				t.Fatalf("%s is not the default of %s (error: %v)", def, s.name(), err)
-			}
+			require.NoError(t, err, "default of %s", s.name())
+			require.Equal(t, Default(), master, "%s is not the default of %s", def, s.name())
+			require.Equal(t, defaultWorker("4.3.0"), worker, "%s is not the default of %s", def, s.name())
 		}
 	}
 }

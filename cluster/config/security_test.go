@@ -97,9 +97,9 @@ func TestAllRolesReadTheSameRPCSecurity(t *testing.T) {
 		c.want(&want)
 		for _, role := range []string{"master", "worker", "client"} {
 			got, warnings, err := c.loadAs(role)
-			if diff := cmp.Diff(want, got); err != nil || diff != "" || warnings != "" {
-				t.Errorf("%s, %s: error %v, warnings %q, diff (-want +got):\n%s", name, role, err, warnings, diff)
-			}
+			require.NoError(t, err, "%s, %s", name, role)
+			assert.Empty(t, warnings, "%s, %s", name, role)
+			assert.Empty(t, cmp.Diff(want, got), "%s, %s (-want +got)", name, role)
 		}
 	}
 }
@@ -112,9 +112,9 @@ func TestWebSecurity(t *testing.T) {
 	want := DefaultSparkSecurity() // RPC does not inherit spark.ssl.enabled
 	check := func(role string) {
 		got, warnings, err := w.loadAs(role)
-		if diff := cmp.Diff(want, got); err != nil || diff != "" || warnings != "" {
-			t.Errorf("%s: error %v, warnings %q, diff (-want +got):\n%s", role, err, warnings, diff)
-		}
+		require.NoError(t, err, role)
+		assert.Empty(t, warnings, role)
+		assert.Empty(t, cmp.Diff(want, got), "%s (-want +got)", role)
 	}
 	check("client")
 	want.UIFilter, want.JWSKey = true, jwsKey
@@ -193,7 +193,7 @@ func TestSecretsAreNotPrinted(t *testing.T) {
 		assert.NotContains(t, out, secret)
 	}
 	got := c.Policy()[keyAuthenticate]
-	assert.Equal(t, "true", got, "the masters compare %s as %q", keyAuthenticate, got)
+	assert.Equal(t, "true", got)
 }
 
 func TestClientSources(t *testing.T) {

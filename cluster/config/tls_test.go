@@ -23,9 +23,9 @@ func TestSecuritySettingsComeFromFlagsVariablesAndProperties(t *testing.T) {
 		"rest-tls-key": "/s",
 	})
 	require.NoError(t, err)
-	want := (ClusterTLS{
+	want := ClusterTLS{
 		TLSFiles: TLSFiles{"/cert", "/key", "/ca"}, Name: "masters", Optional: true,
-	})
+	}
 	assert.Equal(t, want, c.ClusterTLS)
 	assert.Equal(t, TLSFiles{"/webcert", "/webkey", "/webca"}, c.WebTLS)
 	assert.Equal(t, TLSFiles{"/r", "/s", "/restca"}, c.RESTTLS)
@@ -98,7 +98,7 @@ func TestExposures(t *testing.T) {
 				missing = append(missing, want)
 			}
 		}
-		assert.Empty(t, missing, name)
+		assert.Empty(t, missing, "%s: missing in %q", name, got)
 		assert.Len(t, got, len(tc.want), name)
 	}
 }

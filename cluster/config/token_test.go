@@ -28,13 +28,8 @@ func TestParseTokens(t *testing.T) {
 			{"grafana", RoleRead, sha256.Sum256([]byte(otherToken)), otherToken, false}},
 	} {
 		got, err := ParseTokens([]byte(text))
-		if err != nil || len(got) != len(want) {
-			t.Errorf("%q: %v, %v", text, got, err)
-			continue
-		}
-		for i := range want {
-			assert.Equal(t, want[i], got[i], "%q: token %d", text, i)
-		}
+		require.NoError(t, err, "file %q", text)
+		assert.Equal(t, want, got, "file %q", text)
 	}
 }
 
@@ -64,11 +59,8 @@ func TestParseTokensErrors(t *testing.T) {
 		longToken + "\nalice read " + otherToken: "line 2: a token without a name must be the only one",
 		longToken + "\n\n" + otherToken:          "line 3: a token without a name must be the only one",
 	} {
-		got, err := ParseTokens([]byte(text))
-		if err == nil || !strings.Contains(err.Error(), want) {
-			t.Errorf("%.60q: %v, %v; want %q", text, got, err, want)
-			continue
-		}
+		_, err := ParseTokens([]byte(text))
+		require.ErrorContains(t, err, want, "file %.60q", text)
 		for _, secret := range []string{longToken, otherToken, "secret-alone"} {
 			assert.NotContains(t, err.Error(), secret, "the error contains a token")
 		}
@@ -85,8 +77,10 @@ func TestWorldReadableTokenFileIsRejected(t *testing.T) {
 		_, master := ReadTokens(path)
 		_, client := ReadTokenFile(path)
 		for reader, err := range map[string]error{"master": master, "client": client} {
-			if (err == nil) != good || (err != nil && !strings.Contains(err.Error(), "chmod o= "+path)) {
-				t.Errorf("%s, mode %04o: %v", reader, mode, err)
+			if good {
+				assert.NoError(t, err, "%s, mode %04o", reader, mode)
+			} else {
+				assert.ErrorContains(t, err, "chmod o= "+path, "%s, mode %04o", reader, mode)
 			}
 		}
 	}
@@ -124,9 +118,8 @@ func FuzzParseTokens(f *testing.F) {
 		operate := false
 		for i, x := range tokens {
 			operate = operate || x.Role == RoleOperate
-			if !isTokenName(x.Name) || (x.Role != RoleRead && x.Role != RoleOperate) {
-				t.Fatalf("%+v", x)
-			}
+			require.True(t, isTokenName(x.Name), "the name %q was accepted", x.Name)
+			require.Contains(t, []Role{RoleRead, RoleOperate}, x.Role)
 			for _, y := range tokens[:i] {
 				require.NotEqual(t, y.Name, x.Name, "duplicate name or token accepted")
 				require.NotEqual(t, y.Sum, x.Sum)
@@ -142,8 +135,11 @@ func TestWeakTokensAreRejected(t *testing.T) {
 	} {
 		for _, file := range []string{token + "\n", "ops operate " + token} {
 			for _, parse := range []func([]byte) ([]Token, error){ParseTokens, ParseWorkerTokens} {
-				if _, err := parse([]byte(file)); (err == nil) != ok || !ok && !strings.Contains(err.Error(), "openssl rand") {
-					t.Errorf("%q: %v", file, err)
+				_, err := parse([]byte(file))
+				if ok {
+					assert.NoError(t, err, "file %q", file)
+				} else {
+					assert.ErrorContains(t, err, "openssl rand", "file %q", file)
 				}
 			}
 		}

@@ -146,10 +146,7 @@ func TestCluster(t *testing.T) {
 	}
 	for _, c := range bad {
 		_, err := load(c.list, c.host, c.port, c.advertise...)
-		if err == nil {
-			t.Errorf("%s as %s:%d was accepted", c.list, c.host, c.port)
-			continue
-		}
+		require.Error(t, err, "%s as %s:%d", c.list, c.host, c.port)
 		for _, want := range c.want {
 			assert.ErrorContains(t, err, want, "%s as %s:%d", c.list, c.host, c.port)
 		}
@@ -162,7 +159,7 @@ func TestParseTimeUnits(t *testing.T) {
 		"5m": 5 * time.Minute, "5MIN": 5 * time.Minute, "5h": 5 * time.Hour, "5d": 120 * time.Hour,
 		" 1s ": time.Second} {
 		got, ok := timeout.parse(in)
-		require.True(t, ok, "%q: ok", in)
+		require.True(t, ok, "%q was rejected", in)
 		assert.Equal(t, want, got, "%q", in)
 	}
 	for _, in := range []string{"", "s", "1.5s", "5 s", "1e3", "5w", "5ss", "-1s"} {

@@ -106,7 +106,7 @@ func TestEveryWebSettingIsAccountedFor(t *testing.T) {
 		data, err := os.ReadFile("testdata/" + file)
 		require.NoError(t, err)
 		names := subject.FindAllString(string(data), -1)
-		assert.GreaterOrEqual(t, len(names), 25, "%s has only %d such settings", file, len(names))
+		assert.GreaterOrEqual(t, len(names), 25, "such settings in %s", file)
 		for _, name := range names {
 			covers := func(k string) bool {
 				prefix, isPattern := strings.CutSuffix(k, "*")

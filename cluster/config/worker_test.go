@@ -2,7 +2,6 @@ package config
 
 import (
 	"io/fs"
-	"reflect"
 	"strings"
 	"syscall"
 	"testing"
@@ -90,7 +89,7 @@ func TestWorkerDefaults(t *testing.T) {
 func TestWorkerReadsPropertiesOfInstallation(t *testing.T) {
 	files := map[string]string{"/spark/conf/spark-defaults.conf": "spark.worker.timeout 33"}
 	w, _ := workerWorld{files: files}.mustLoad(t)
-	assert.Equal(t, 33*time.Second, w.Timeout, "timeout")
+	assert.Equal(t, 33*time.Second, w.Timeout)
 }
 
 func TestWorkerPrecedence(t *testing.T) {
@@ -115,18 +114,23 @@ func TestWorkerPrecedence(t *testing.T) {
 		locals ...string) {
 		t.Helper()
 		c, _ := w.mustLoad(t)
-		if c.Host != host || c.Port != port || c.WebUIPort != ui || c.Cores != cores || c.MemoryMB != memory ||
-			c.WorkDir != dir || c.LogLevel != level ||
-			c.Timeout != timeout || !reflect.DeepEqual(c.LocalDirs, locals) {
-			t.Errorf("%s: %+v", name, *c)
-		}
+		assert.Equal(t, host, c.Host, name)
+		assert.Equal(t, port, c.Port, name)
+		assert.Equal(t, ui, c.WebUIPort, name)
+		assert.Equal(t, cores, c.Cores, name)
+		assert.Equal(t, memory, c.MemoryMB, name)
+		assert.Equal(t, dir, c.WorkDir, name)
+		assert.Equal(t, level, c.LogLevel, name)
+		assert.Equal(t, timeout, c.Timeout, name)
+		assert.Equal(t, locals, c.LocalDirs, name)
 	}
 	check("flags", "flaghost", 1, 41, 3, 4096, "/flag", "debug", 30*time.Second, "/a", "/b")
 	c, _ := w.mustLoad(t)
-	if !c.LogJSON || c.PublicHost != "public" || c.WebUIHost != "127.0.0.9" || c.Cleanup.Interval != 5*time.Second ||
-		c.Cleanup.AppDataTTL != 9*time.Second {
-		t.Errorf("%+v", *c)
-	}
+	assert.True(t, c.LogJSON, "the log is not in JSON")
+	assert.Equal(t, "public", c.PublicHost)
+	assert.Equal(t, "127.0.0.9", c.WebUIHost)
+	assert.Equal(t, 5*time.Second, c.Cleanup.Interval)
+	assert.Equal(t, 9*time.Second, c.Cleanup.AppDataTTL)
 	w.flags = Flags{}
 	check("environment", "envhost", 11, 41, 13, 14*1024, "/env", "warn", 30*time.Second, "/a", "/b")
 	w.env["SPARK_EXECUTOR_DIRS"] = "/x:/y"
@@ -317,8 +321,10 @@ func TestWorkerHostMustBeValidInSparkURL(t *testing.T) {
 		"spark_worker_1": false, "a.b_c.d": false, "a-": false, "worker.1": false, "a..b": false, "ü": false,
 	} {
 		_, _, err := workerWorld{flags: Flags{"host": host}}.load()
-		if (err == nil) != valid || err != nil && !strings.Contains(err.Error(), "set --host") {
-			t.Errorf("%s: %v", host, err)
+		if valid {
+			assert.NoError(t, err, host)
+		} else {
+			assert.ErrorContains(t, err, "set --host", host)
 		}
 	}
 }
@@ -365,7 +371,7 @@ func TestWorkerWarnings(t *testing.T) {
 	} {
 		assert.Contains(t, all, want)
 	}
-	assert.Len(t, warnings, 15, "warnings:\n%s", all)
+	assert.Len(t, warnings, 15)
 	assert.Len(t, w.Masters, 1)
 	assert.Equal(t, time.Minute, w.Rolling.Interval)
 	assert.EqualValues(t, 81920, w.Rolling.MaxBytes)
@@ -375,9 +381,8 @@ func TestWorkerWarnings(t *testing.T) {
 
 func TestIPv6WorkerHasBrackets(t *testing.T) {
 	w, _ := workerWorld{flags: Flags{"host": "fd00::1"}}.mustLoad(t)
-	if w.Host != "[fd00::1]" || w.WorkerID(time.Now(), 1)[22:] != "[fd00::1]-1" {
-		t.Errorf("%s %s", w.Host, w.WorkerID(time.Now(), 1))
-	}
+	assert.Equal(t, "[fd00::1]", w.Host)
+	assert.Equal(t, "[fd00::1]-1", w.WorkerID(time.Now(), 1)[22:])
 }
 
 func TestControlGroups(t *testing.T) {
@@ -435,7 +440,7 @@ func FuzzWorker(f *testing.F) {
 		if err != nil {
 			return
 		}
-		assert.GreaterOrEqual(t, w.MemoryMB, 1, "accepted")
+		assert.GreaterOrEqual(t, w.MemoryMB, 1)
 		assert.GreaterOrEqual(t, w.Cores, 1)
 		assert.Positive(t, w.Timeout)
 		assert.NotEmpty(t, w.Masters)

@@ -35,9 +35,11 @@ func (l *loop) apply(cmd fsm.Command) any {
 // place plans and returns the id of the new executor, or -1.
 func (l *loop) place() int {
 	plan := fsm.Plan(l.m.View(), fsm.PlanParams{NowMillis: l.now})
-	if waits := l.pause > l.now; waits != (len(plan.Placements) == 0) || (waits && plan.WakeAtMillis != l.pause) {
-		l.t.Fatalf("at %d, with a pause until %d, %d executors were planned, again at %d",
-			l.now, l.pause, len(plan.Placements), plan.WakeAtMillis)
+	if l.pause > l.now {
+		require.Empty(l.t, plan.Placements, "at %d, with a pause until %d", l.now, l.pause)
+		require.Equal(l.t, l.pause, plan.WakeAtMillis, "time of the next pass")
+	} else {
+		require.NotEmpty(l.t, plan.Placements, "at %d, after a pause until %d", l.now, l.pause)
 	}
 	placed := l.apply(fsm.PlaceExecutors{Meta: l.meta(), Placements: plan.Placements}).(fsm.PlaceResult).Placed
 	if len(placed) == 0 {
@@ -112,7 +114,7 @@ func TestCrashLoopG44(t *testing.T) {
 			status := min(rapid.IntRange(0, 5).Draw(t, "status"), 1)
 			failed := l.end(ran, status)
 			require.Equal(t, failed, l.report(id, fsm.ExecutorExited, status).AppFailed,
-				"failed, after %d failures with limit %d", l.retries, l.limit)
+				"whether the application fails after %d failures with limit %d", l.retries, l.limit)
 			if failed {
 				return
 			}

@@ -76,8 +76,8 @@ func (c *effectChecker) forget(t *rapid.T, before fsm.View, result fsm.Result) {
 }
 
 func (c *effectChecker) check(t *rapid.T, v fsm.View, cmd fsm.Command, result fsm.Result) {
-	if result.Err != nil && len(result.Effects) > 0 {
-		t.Fatalf("%T was refused, but has effects", cmd)
+	if result.Err != nil {
+		require.Empty(t, result.Effects, "%T was refused, but has effects", cmd)
 	}
 	for _, effect := range result.Effects {
 		switch e := effect.(type) {
@@ -89,13 +89,12 @@ func (c *effectChecker) check(t *rapid.T, v fsm.View, cmd fsm.Command, result fs
 			require.False(t, c.drivers[e.DriverID], "driver %s was launched twice (S19, G-45)", e.DriverID)
 			c.drivers[e.DriverID] = true
 			d, ok := v.Driver(e.DriverID)
-			require.True(t, ok, "driver %s was launched on a worker it is not assigned to", e.DriverID)
+			require.True(t, ok, "the unknown driver %s was launched", e.DriverID)
 			require.Equal(t, e.Worker.ID, d.WorkerID,
 				"driver %s was launched on a worker it is not assigned to", e.DriverID)
 		case fsm.KillDriver:
-			if d, ok := v.Driver(e.DriverID); ok && d.State == fsm.DriverStateRunning && d.WorkerID == e.Worker.ID &&
-				!d.KillRequested {
-				t.Fatalf("driver %s is killed without a kill request but stays RUNNING", e.DriverID)
+			if d, ok := v.Driver(e.DriverID); ok && d.State == fsm.DriverStateRunning && d.WorkerID == e.Worker.ID {
+				require.True(t, d.KillRequested, "driver %s is killed without a kill request but stays RUNNING", d.ID)
 			}
 		case fsm.KillExecutor:
 			if held, ok := v.Executor(fsm.ExecutorKey{AppID: e.AppID, ExecID: e.ExecID}); ok &&
@@ -138,7 +137,7 @@ func TestRandomCommands(t *testing.T) {
 				data := snapshot(t, second)
 				require.Equal(t, snapshot(t, first), data, "equal states gave different snapshots")
 				second = restore(t, data)
-				require.Equal(t, snapshot(t, second), data,
+				require.Equal(t, data, snapshot(t, second),
 					"the snapshot of a restored state differs from what was restored")
 				require.Equal(t, v.Digest(), second.View().Digest(), "the restored state differs")
 				require.Equal(t, v.Totals(), second.View().Totals())
@@ -176,12 +175,8 @@ func TestOldViewsDoNotChange(t *testing.T) {
 			views, digests = append(views, m.View()), append(digests, m.View().Digest())
 		}
 		for i, v := range views {
-			if fsm.RecomputeDigest(v) != digests[i] {
-				t.Fatalf("the view at index %d changed later", v.Index())
-			}
-			if err := fsm.Check(v); err != nil {
-				t.Fatalf("the view at index %d: %v", v.Index(), err)
-			}
+			require.Equal(t, digests[i], fsm.RecomputeDigest(v), "the view at index %d changed later", v.Index())
+			require.NoError(t, fsm.Check(v), "the view at index %d", v.Index())
 		}
 	})
 }
@@ -206,9 +201,10 @@ func TestRandomBatches(t *testing.T) {
 			if diff := cmp.Diff(want, got, cmpopts.EquateEmpty(), sameText); diff != "" {
 				t.Fatalf("results differ:\n%s", diff)
 			}
-			require.Equal(t, before.Digest(), old, "the batch changed a view that was taken before it")
+			require.Equal(t, old, before.Digest(), "the batch changed a view that was taken before it")
 			require.Equal(t, old, fsm.RecomputeDigest(before))
-			require.NoError(t, errors.Join(fsm.Check(before), fsm.Check(batched.View())))
+			require.NoError(t, fsm.Check(before))
+			require.NoError(t, fsm.Check(batched.View()))
 			require.Equal(t, snapshot(t, single), snapshot(t, batched), "the states differ")
 		}
 	})
@@ -367,7 +363,7 @@ func TestReconcileTwiceG17(t *testing.T) {
 			_, kill := effect.(fsm.KillExecutor)
 			_, killDriver := effect.(fsm.KillDriver)
 			if !kill && !killDriver {
-				t.Fatalf("the second report has the effect %#v", effect)
+				t.Fatalf("the second report has the effect %#v, want only kills", effect)
 			}
 		}
 	})

@@ -98,8 +98,10 @@ func TestRestoreIntoEmptyCluster(t *testing.T) {
 		checkIDsSkipped(t, before, after)
 		for old := range lost.View().Drivers {
 			d, ok := after.Driver(old.ID)
-			if ok && d.State != fsm.DriverStateUnknown && (d.State != fsm.DriverStateRunning || !d.Delivered) {
-				t.Fatalf("driver %s may have run since the snapshot, but can be started again: %+v", d.ID, d)
+			if ok && d.State != fsm.DriverStateUnknown {
+				const msg = "a driver that may have run since the snapshot can be started again: %+v"
+				require.Equal(t, fsm.DriverStateRunning, d.State, msg, d)
+				require.True(t, d.Delivered, msg, d)
 			}
 		}
 	})
@@ -109,11 +111,11 @@ func checkIDsSkipped(t *rapid.T, earlier, after fsm.View) {
 	const gap = 1000
 	oldApps, oldDrivers := earlier.Counters()
 	apps, drivers := after.Counters()
-	require.GreaterOrEqual(t, apps, oldApps+gap, "were %d and %d", oldApps, oldDrivers)
-	require.GreaterOrEqual(t, drivers, oldDrivers+gap, "were %d and %d", oldApps, oldDrivers)
+	require.GreaterOrEqual(t, apps, oldApps+gap)
+	require.GreaterOrEqual(t, drivers, oldDrivers+gap)
 	after.ActiveApplications(func(a *fsm.Application) bool {
-		if old, ok := earlier.Application(a.ID); ok && a.NextExecutorID < old.NextExecutorID+gap {
-			t.Fatalf("%s: next executor id %d, was %d", a.ID, a.NextExecutorID, old.NextExecutorID)
+		if old, ok := earlier.Application(a.ID); ok {
+			require.GreaterOrEqual(t, a.NextExecutorID, old.NextExecutorID+gap, "next executor ID of %s", a.ID)
 		}
 		return true
 	})
@@ -143,30 +145,26 @@ func TestUncommittedRestore(t *testing.T) {
 		return m.Apply(index, 1, cmd).Err
 	}
 	elected := fsm.LeaderElected{NodeID: "n", Reason: "r", Settings: fsm.DefaultSettings()}
-	must := func(cmd fsm.Command) {
-		t.Helper()
-		require.NoError(t, apply(cmd))
-	}
 	rejected := func(name string, cmd fsm.Command) {
 		t.Helper()
 		before := m.View().Digest()
 		assert.ErrorIs(t, apply(cmd), fsm.ErrInvalidCommand, name)
 		assert.Equal(t, before, m.View().Digest(), "%s: the state changed", name)
 	}
-	must(elected)
+	require.NoError(t, apply(elected))
 	rejected("second chunk first", fsm.StageRestore{RestoreID: "a", Seq: 1, Data: []byte("x")})
 	rejected("negative chunk number", fsm.StageRestore{RestoreID: "a", Seq: -1, Data: []byte("x")})
 	rejected("empty chunk", fsm.StageRestore{RestoreID: "a", Data: nil})
 	rejected("oversized chunk", fsm.StageRestore{RestoreID: "a", Data: make([]byte, fsm.MaxStageBytes+1)})
 	rejected("no id", fsm.StageRestore{Data: []byte("x")})
 	rejected("nothing staged", fsm.CommitRestore{RestoreID: "a"})
-	must(fsm.StageRestore{RestoreID: "a", Data: []byte("x")})
+	require.NoError(t, apply(fsm.StageRestore{RestoreID: "a", Data: []byte("x")}))
 	rejected("chunk of another restore", fsm.StageRestore{RestoreID: "b", Seq: 1, Data: []byte("x")})
 	rejected("wrong chunk count", fsm.CommitRestore{RestoreID: "a", Chunks: 2})
 	rejected("not a snapshot", fsm.CommitRestore{RestoreID: "a", Chunks: 1})
-	must(fsm.StageRestore{RestoreID: "b", Data: []byte("y")})
+	require.NoError(t, apply(fsm.StageRestore{RestoreID: "b", Data: []byte("y")}))
 	rejected("superseded restore", fsm.CommitRestore{RestoreID: "a", Chunks: 1})
-	must(elected)
+	require.NoError(t, apply(elected))
 	rejected("previous leader's restore", fsm.CommitRestore{RestoreID: "b", Chunks: 1})
 	assert.NoError(t, fsm.Check(m.View()))
 	v := m.View()

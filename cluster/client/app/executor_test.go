@@ -47,8 +47,8 @@ func TestRecordedExecutorsAreServed(t *testing.T) {
 				{"HeartbeatReceiver", "executor-to-driver-Heartbeat", "HeartbeatResponse"},
 			} {
 				answer, err := x.askStream(step.endpoint, content(step.frame))
-				require.NoError(t, err, "%s: %v", step.frame, answer)
-				require.Equal(t, step.answer, answer.MessageName(), "%s: %v", step.frame, answer)
+				require.NoError(t, err, step.frame)
+				require.Equal(t, step.answer, answer.MessageName(), step.frame)
 			}
 			x.write(recorded(t, release, "executor-to-driver-LaunchedExecutor"))
 			list := waitExecutors(t, a, func(l []Executor) bool {
@@ -60,7 +60,7 @@ func TestRecordedExecutorsAreServed(t *testing.T) {
 			}
 			assert.Len(t, e.LogURLs, 2)
 			assert.Equal(t, "127.0.0.1:7078", e.WorkerAddr)
-			assert.True(t, e.Ended.IsZero(), "e.Ended.IsZero()")
+			assert.Zero(t, e.Ended, "end of the executor")
 			dump, err := a.ThreadDump(within(t), 0)
 			require.NoError(t, err)
 			assert.GreaterOrEqual(t, dump.Threads, 16)
@@ -73,6 +73,7 @@ func TestRecordedExecutorsAreServed(t *testing.T) {
 			m.end(a, 0, sparkmsg.ExecutorExited, 0)
 			list = waitExecutors(t, a, func(l []Executor) bool { return !l[0].Ended.IsZero() })
 			assert.Nil(t, list[0].Failure)
+			require.NotNil(t, list[0].ExitStatus)
 			assert.Zero(t, *list[0].ExitStatus)
 		})
 	}
@@ -127,19 +128,19 @@ func TestInvalidExecutorsAreRejected(t *testing.T) {
 		"empty":           register("", nil, nil),
 		"not yet granted": register("3", pairs("OTHER", a.runID), nil),
 	} {
-		assert.Error(t, err, "%s: accepted", name)
+		assert.Error(t, err, name)
 	}
 	// The run ID is sufficient before the master has announced the executor.
 	assert.NoError(t, register("5", pairs(runAttribute, a.runID), pairs("stdout", "%zz")))
 	x := dialExecutor(t, a)
 	require.NoError(t, x.register(a, 1))
-	assert.EqualError(t, register("1", nil, nil), "duplicate executor ID: 1", "duplicate")
+	assert.EqualError(t, register("1", nil, nil), "duplicate executor ID: 1")
 	for name, err := range map[string]error{
 		"twice on a connection": x.register(a, 5),
 		"other id":              x.heartbeat(5),
 		"unregistered":          dialExecutor(t, a).heartbeat(1),
 	} {
-		assert.Error(t, err, "%s: accepted", name)
+		assert.Error(t, err, name)
 	}
 	_, err := x.ask("MapOutputTracker", &sparkmsg.TriggerThreadDump{})
 	assert.Error(t, err, "unsupported request succeeded")
@@ -159,7 +160,7 @@ func TestExecutorWithOtherWireVersionIsRejected(t *testing.T) {
 	x := dialExecutor(t, a)
 	x.version = sparkmsg.WireB
 	_, err := x.ask("CoarseGrainedScheduler", &sparkmsg.RetrieveSparkAppConfig{})
-	require.Error(t, err, "answered")
+	require.Error(t, err, "an executor of another wire version was answered")
 	m.end(a, 0, sparkmsg.ExecutorExited, 1)
 	list := waitExecutors(t, a, func(l []Executor) bool { return !l[0].Ended.IsZero() })
 	f := list[0].Failure
@@ -263,12 +264,11 @@ func TestConfigRequestsAreAttributedToExecutors(t *testing.T) {
 	ask()
 	require.NoError(t, dialExecutor(t, a).register(a, 2))
 	list := a.Executors()
-	if list[0].Reached(StepConfigAsked) || list[1].Reached(StepConfigAsked) || !list[2].Reached(StepConfigAsked) {
-		t.Errorf("%+v", list)
+	for i, want := range []bool{false, false, true} {
+		assert.Equal(t, want, list[i].Reached(StepConfigAsked), "whether the request is attributed to executor %d", i)
 	}
 	ask()
 	require.NoError(t, dialExecutor(t, a).register(a, 1))
-	if e, _ := a.Executor(1); !e.Reached(StepConfigAsked) {
-		t.Errorf("%+v", e)
-	}
+	e, _ := a.Executor(1)
+	assert.True(t, e.Reached(StepConfigAsked), "the second request is not attributed to %+v", e)
 }

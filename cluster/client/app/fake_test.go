@@ -68,13 +68,13 @@ func (x *fakeExecutor) read() {
 			x.mu.Unlock()
 		case frame.OneWayMessage, frame.RPCRequest:
 			req, err := frame.ParseRequest(f.Body)
-			if err != nil || req.Sender == nil || req.Receiver != nil {
-				x.t.Errorf("frame of the driver: %+v, %v", req, err)
+			if !assert.NoError(x.t, err, "frame of the driver") {
 				return
 			}
+			assert.NotNil(x.t, req.Sender, "sender of the driver's frame")
+			assert.Nil(x.t, req.Receiver, "receiver of the driver's frame")
 			d, err := sparkmsg.Decode(req.Content)
-			if err != nil {
-				x.t.Error(err)
+			if !assert.NoError(x.t, err, "message of the driver") {
 				return
 			}
 			x.mu.Lock()
@@ -157,7 +157,7 @@ func (x *fakeExecutor) register(a *App, id int32) error {
 		"AnythingAtAll"} {
 		m, err := x.ask("endpoint-verifier", &sparkmsg.CheckExistence{Name: endpoint})
 		require.NoError(x.t, err, "%s does not exist", endpoint)
-		assert.True(x.t, m.(*sparkmsg.Boolean).Value, "%s does not exist: m.(*sparkmsg.Boolean).Value", endpoint)
+		assert.True(x.t, m.(*sparkmsg.Boolean).Value, "%s does not exist", endpoint)
 	}
 	m, err := x.ask("CoarseGrainedScheduler",
 		&sparkmsg.RegisterExecutor{ExecutorID: name, Hostname: "127.0.0.1", Cores: 1,
@@ -190,7 +190,7 @@ func (x *fakeExecutor) heartbeat(id int32) error {
 func waitExecutors(t testing.TB, a *App, cond func([]Executor) bool) []Executor {
 	t.Helper()
 	list, err := a.Wait(within(t), cond)
-	require.NoError(t, err, "%+v", list)
+	require.NoError(t, err, "executors: %+v", list)
 	return list
 }
 

@@ -109,7 +109,7 @@ func TestRegistersWithAllMasters(t *testing.T) {
 	assert.NoError(t, a.Err())
 	m, up := a.Master()
 	assert.Equal(t, leader.Addr.String(), m)
-	assert.True(t, up, "up")
+	assert.True(t, up, "the master is not connected")
 	d := leader.seen("RegisterApplication")[0].(*sparkmsg.RegisterApplication).AppDescription
 	assert.Equal(t, "pi", d.Name)
 	assert.EqualValues(t, 8, *d.MaxCores)
@@ -117,9 +117,8 @@ func TestRegistersWithAllMasters(t *testing.T) {
 	assert.EqualValues(t, 700, d.DefaultProfile.MemoryPerExecutorMB())
 	driverURL := "spark://CoarseGrainedScheduler@" + a.self.String()
 	args := d.Command.Arguments
-	assert.Equal(t, "--driver-url", args[0])
-	assert.Equal(t, driverURL, args[1])
-	assert.Len(t, args, 14)
+	require.Len(t, args, 14)
+	assert.Equal(t, []string{"--driver-url", driverURL}, args[:2])
 	opts := d.Command.JavaOpts
 	require.Len(t, opts, 4)
 	assert.Equal(t, "--add-opens=java.base/sun.nio.ch=ALL-UNNAMED", opts[1])
@@ -194,13 +193,13 @@ func TestFollowsNewLeader(t *testing.T) {
 	assert.Equal(t, a.ID(), ack.AppID)
 	m, up := a.Master()
 	assert.Equal(t, m2.Addr.String(), m)
-	assert.True(t, up, "up")
-	assert.NoError(t, a.RequestExecutors(within(t), 5))
+	assert.True(t, up, "the master is not connected")
+	require.NoError(t, a.RequestExecutors(within(t), 5))
 	r := m2.seen("RequestExecutors")[0].(*sparkmsg.RequestExecutors)
 	assert.Equal(t, a.ID(), r.AppID)
 	require.Len(t, r.ResourceProfileToTotalExecs, 1)
 	assert.EqualValues(t, 5, r.ResourceProfileToTotalExecs[0].Total)
-	assert.NoError(t, a.KillExecutors(within(t), []int32{4, 1}))
+	require.NoError(t, a.KillExecutors(within(t), []int32{4, 1}))
 	assert.Equal(t, []string{"4", "1"}, m2.seen("KillExecutors")[0].(*sparkmsg.KillExecutors).ExecutorIDs)
 	require.NoError(t, a.KillExecutors(within(t), nil))
 	assert.Len(t, m2.seen("KillExecutors"), 1, "nothing to kill")
@@ -262,9 +261,8 @@ func TestRequestOutcomes(t *testing.T) {
 		r.Reply(&sparkmsg.RpcFailure{Message: "thrown"}, nil)
 	})
 	err = a.RequestExecutors(ctx, 1)
-	remote := (*sparkrpc.RemoteError)(nil)
 	assert.ErrorIs(t, err, context.Canceled)
-	assert.ErrorAs(t, err, &remote)
+	assert.ErrorAs(t, err, new(*sparkrpc.RemoteError))
 }
 
 func TestIPv6DriverHasBrackets(t *testing.T) {
@@ -273,13 +271,9 @@ func TestIPv6DriverHasBrackets(t *testing.T) {
 		cfg := Config{Host: host}
 		cfg.setDefaults()
 		a := &App{cfg: cfg, self: frame.Address{Host: cfg.Host, Port: 1}}
-		got, want := a.description().Command.Arguments[1],
-			"spark://CoarseGrainedScheduler@[fd00::5]:1"
-		assert.Equal(t, want, got, "%s: driver URL", host)
+		assert.Equal(t, "spark://CoarseGrainedScheduler@[fd00::5]:1", a.description().Command.Arguments[1], host)
 		answer := a.executorConfig(0).(*sparkmsg.ForWireVersion).Message.(*sparkmsg.SparkAppConfig)
-		p := answer.SparkProperties[0]
-		assert.Equal(t, hostProperty, p.Key, "%s: property", host)
-		assert.Equal(t, "[fd00::5]", p.Value, "%s: property", host)
+		assert.Equal(t, sparkmsg.Property{Key: hostProperty, Value: "[fd00::5]"}, answer.SparkProperties[0], host)
 	}
 }
 

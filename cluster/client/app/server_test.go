@@ -39,13 +39,13 @@ func TestWithRealMasters(t *testing.T) {
 	list := waitExecutors(t, a, func(l []Executor) bool { return len(l) == 3 && l[2].Reached(StepRunning) })
 	m, up := a.Master()
 	assert.NotEqual(t, old, m)
-	require.True(t, up, "up")
+	require.True(t, up, "the master is not connected")
 	assert.EqualValues(t, 2, list[2].ID)
 	require.NoError(t, a.RequestExecutors(within(t), 2))
 	require.NoError(t, a.KillExecutors(within(t), []int32{1}))
 	e := a.Executors()[1]
 	assert.Equal(t, sparkmsg.ExecutorKilled, e.State)
-	assert.False(t, e.Ended.IsZero(), "e.Ended.IsZero()")
+	assert.NotZero(t, e.Ended, "end of the executor")
 	assert.Nil(t, e.Failure)
 	hasState := func(want fsm.AppState) func() bool {
 		return func() bool {

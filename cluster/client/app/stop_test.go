@@ -47,6 +47,7 @@ func TestStopShutsDownInOrder(t *testing.T) {
 	list := a.Executors()
 	e := list[0]
 	assert.Nil(t, e.Failure)
+	require.NotNil(t, e.ExitStatus)
 	assert.Zero(t, *e.ExitStatus)
 	assert.Equal(t, sparkmsg.ExecutorExited, e.State)
 	e = list[1]
@@ -67,8 +68,8 @@ func TestKilledExecutorEndsOnDisconnect(t *testing.T) {
 	require.NoError(t, x.register(a, 0))
 	require.NoError(t, a.KillExecutors(within(t), []int32{0, 77}))
 	e := a.Executors()[0]
-	assert.True(t, e.Ended.IsZero(), "before its connection ended: e.Ended.IsZero()")
-	assert.True(t, e.Stopping, "before its connection ended: e.Stopping")
+	assert.Zero(t, e.Ended, "end of the executor")
+	assert.True(t, e.Stopping, "the killed executor is not stopping")
 	x.close()
 	list := waitExecutors(t, a, func(l []Executor) bool { return !l[0].Ended.IsZero() })
 	e = list[0]
@@ -88,7 +89,7 @@ func TestStopReportsUnconfirmedSteps(t *testing.T) {
 	err := a.Stop(within(t))
 	require.Error(t, err, "Stop succeeded without a master")
 	for _, part := range []string{"set executor total to 0", "stop executors [0]", "unregister app-"} {
-		assert.Contains(t, err.Error(), part, "%v", err)
+		assert.ErrorContains(t, err, part)
 	}
 	<-x.done // The executor is disconnected.
 }
@@ -119,7 +120,7 @@ func TestWorkerDecommissionDecommissionsExecutors(t *testing.T) {
 	eventually.True(t, "DecommissionExecutor", func() bool { return x.got("DecommissionExecutor") })
 	answer, err := x.ask("CoarseGrainedScheduler", &sparkmsg.ExecutorDecommissioning{ExecutorID: "0"})
 	require.NoError(t, err)
-	assert.True(t, answer.(*sparkmsg.Boolean).Value, "answer.(*sparkmsg.Boolean).Value")
+	assert.True(t, answer.(*sparkmsg.Boolean).Value, "ExecutorDecommissioning was answered with false")
 	x.close()
 	m.end(a, 0, sparkmsg.ExecutorExited, 0)
 	list := waitExecutors(t, a, func(l []Executor) bool { return !l[0].Ended.IsZero() })
@@ -135,7 +136,7 @@ func TestRecordsAreBounded(t *testing.T) {
 			a.executorAddedLocked(&sparkmsg.ExecutorAdded{ID: id})
 		}
 	})
-	assert.Len(t, a.Executors(), maxLiveExecutors, "executors are tracked")
+	assert.Len(t, a.Executors(), maxLiveExecutors, "executors tracked")
 	a.update(func() {
 		for id := range int32(maxLiveExecutors) {
 			a.executorUpdatedLocked(&sparkmsg.ExecutorUpdated{ID: id, State: sparkmsg.ExecutorExited})
@@ -186,9 +187,7 @@ func TestGarbageFromExecutors(t *testing.T) {
 		_ = nc.Close()
 	}
 	assert.NoError(t, good.heartbeat(0), "the good executor")
-	if e := a.Executors()[0]; !e.Ended.IsZero() {
-		t.Errorf("%+v", e)
-	}
+	assert.Zero(t, a.Executors()[0].Ended, "the good executor has ended")
 }
 
 func TestOnlyLeaderCanEndExecutorsOrApplication(t *testing.T) {
@@ -215,7 +214,7 @@ func TestOnlyLeaderCanEndExecutorsOrApplication(t *testing.T) {
 	})
 	l := a.Executors()
 	require.Len(t, l, 2)
-	assert.True(t, l[0].Ended.IsZero(), "l[0].Ended.IsZero()")
+	assert.Zero(t, l[0].Ended, "end of the executor")
 	assert.NoError(t, a.Err())
 	old.end(a, 1, sparkmsg.ExecutorFailed, 1)
 	waitExecutors(t, a, func(l []Executor) bool { return len(l) == 2 && !l[1].Ended.IsZero() })

@@ -40,7 +40,7 @@ func TestLeaderKilledBetweenSubmitAndStatus(t *testing.T) {
 	eventually.True(t, "the worker", func() bool { return cluster.Leader().Server().State().WorkerCounts().Alive == 1 })
 	for g, c := range clients {
 		s, err := c.Submit(t.Context(), recorded())
-		require.NoError(t, err, "%s", g)
+		require.NoError(t, err, "gateway %s", g)
 		ids[g] = s.ID
 	}
 	old := cluster.Leader()
@@ -50,12 +50,12 @@ func TestLeaderKilledBetweenSubmitAndStatus(t *testing.T) {
 		for _, id := range ids {
 			s, err := c.Status(t.Context(), id)
 			require.NoError(t, err, "%s: status of %s", g, id)
-			assert.True(t, s.Found, "%s: status of %s: s.Found", g, id)
+			assert.True(t, s.Found, "%s: %s was not found", g, id)
 			assert.NotEqual(t, old.String(), s.Master, "%s: status of %s", g, id)
 		}
 		k, err := c.Kill(t.Context(), ids[g])
 		require.NoError(t, err, "%s: kill", g)
-		assert.True(t, k.Accepted, "%s: kill: k.Accepted", g)
+		assert.True(t, k.Accepted, "%s: the kill was refused: %s", g, k.Message)
 		s, err := Wait(t.Context(), c, ids[g], WaitOptions{Poll: 50 * time.Millisecond})
 		require.NoError(t, err, "%s: wait", g)
 		assert.Equal(t, StateKilled, s.State, "%s: wait", g)
@@ -73,15 +73,12 @@ func TestKillAllOnRealMaster(t *testing.T) {
 		job := plainJob
 		job.Conf = map[string]string{"spark.driver.resource.gpu.amount": "1"}
 		s, err := c.Submit(t.Context(), job)
-		if err != nil {
-			t.Errorf("%s: submit: %v", g, err)
-			continue
-		}
+		require.NoError(t, err, "%s: submit", g)
 		k, err := c.KillAll(t.Context())
 		require.NoError(t, err, "%s: kill all", g)
-		assert.True(t, k.Accepted, "%s: kill all: k.Accepted", g)
+		assert.True(t, k.Accepted, "%s: kill all was refused: %s", g, k.Message)
 		st, err := Wait(t.Context(), c, s.ID, WaitOptions{Poll: 50 * time.Millisecond})
-		require.NoError(t, err, "%s", g)
-		assert.Equal(t, StateKilled, st.State, "%s", g)
+		require.NoError(t, err, "gateway %s", g)
+		assert.Equal(t, StateKilled, st.State, "gateway %s", g)
 	}
 }

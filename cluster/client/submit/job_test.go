@@ -69,7 +69,7 @@ func TestDescriptionAsRecorded(t *testing.T) {
 			ClassPathEntries: []string{"/a", "/b"}, LibraryPathEntries: []string{"/l1", "/l2"},
 			JavaOpts: append(opts, "-Dx=1", "-Dy=a b")}}
 	if diff := cmp.Diff(want, got, exportedOnly); diff != "" {
-		t.Error(diff)
+		t.Errorf("description (-want +got):\n%s", diff)
 	}
 }
 
@@ -83,7 +83,7 @@ func TestRequestAsRecorded(t *testing.T) {
 		ClientSparkVersion: "4.3.0", EnvironmentVariables: map[string]string{"SPARK_SAMPLE": "1"}, MainClass: "a.Main"}
 	require.NoError(t, json.Unmarshal([]byte(recordedProperties), &want.SparkProperties))
 	if diff := cmp.Diff(want, got, exportedOnly); diff != "" {
-		t.Error(diff)
+		t.Errorf("request (-want +got):\n%s", diff)
 	}
 }
 
@@ -105,7 +105,7 @@ func TestBothGatewaysAgree(t *testing.T) {
 			rpc.Command.JavaOpts = without(rpc.Command.JavaOpts, "-Dspark.rpc.askTimeout=", "-Dspark.app.submitTime=")
 			sent.Command.JavaOpts = without(sent.Command.JavaOpts, "-Dspark.app.submitTime=")
 			if diff := cmp.Diff(rpc, sent, exportedOnly); diff != "" {
-				t.Error(diff)
+				t.Errorf("description (-RPC +REST):\n%s", diff)
 			}
 		})
 	}
@@ -194,17 +194,13 @@ func TestResourceIsEscapedAsURL(t *testing.T) {
 			job.MainClass = ""
 		}
 		d, err := job.Description("spark://m:7077")
-		if err != nil {
-			t.Errorf("%s: %v", resource, err)
+		require.NoError(t, err, resource)
+		if job.IsPython() {
+			assert.Contains(t, d.Command.Arguments, want, resource)
 			continue
 		}
-		if job.IsPython() && !slices.Contains(d.Command.Arguments, want) {
-			t.Errorf("%s: SparkSubmit is given %q, want %s", resource, d.Command.Arguments, want)
-		}
-		if !job.IsPython() && (d.JarURL != want || !slices.Contains(d.Command.JavaOpts, "-Dspark.jars="+want)) {
-			t.Errorf("%s: the jar is %s and the options are %q, want %s in both",
-				resource, d.JarURL, d.Command.JavaOpts, want)
-		}
+		assert.Equal(t, want, d.JarURL, resource)
+		assert.Contains(t, d.Command.JavaOpts, "-Dspark.jars="+want, resource)
 	}
 }
 
@@ -252,9 +248,9 @@ func TestParseMasters(t *testing.T) {
 			assert.ErrorContains(t, err, c.err, "%s %q", c.g, c.list)
 			continue
 		}
-		require.NoError(t, err, "%s %q: %v", c.g, c.list, masters)
-		assert.Equal(t, c.scheme, scheme, "%s %q: %v", c.g, c.list, masters)
-		assert.Equal(t, c.masters, strings.Join(masters, ","), "%s %q: %v", c.g, c.list, masters)
+		require.NoError(t, err, "%s %q", c.g, c.list)
+		assert.Equal(t, c.scheme, scheme, "%s %q", c.g, c.list)
+		assert.Equal(t, c.masters, strings.Join(masters, ","), "%s %q", c.g, c.list)
 		again, same, err := ParseMasters(c.g, FormatMasters(c.g, scheme, masters))
 		require.NoError(t, err, "%s %q: round trip", c.g, c.list)
 		assert.Equal(t, scheme, again, "%s %q: round trip", c.g, c.list)

@@ -124,26 +124,26 @@ func TestRESTFindsLeader(t *testing.T) {
 		require.Equal(t, "driver-1", s.ID, "submit")
 		require.Equal(t, leader, s.Master)
 		st, err := c.Status(t.Context(), "driver-1")
-		want := (Status{
+		want := Status{
 			ID: "driver-1", Found: true, State: "RUNNING", WorkerID: "w", WorkerAddress: "h:1", Master: leader,
-		})
+		}
 		require.NoError(t, err)
-		assert.Equal(t, want, st, "status")
+		assert.Equal(t, want, st)
 		st, err = c.Status(t.Context(), "driver-2")
 		require.NoError(t, err)
-		assert.False(t, st.Found, "status of an unknown driver: st.Found")
+		assert.False(t, st.Found, "an unknown driver was found")
 		k, err := c.Kill(t.Context(), "driver-2")
 		require.NoError(t, err)
-		assert.False(t, k.Accepted, "kill of an unknown driver: k.Accepted")
+		assert.False(t, k.Accepted, "the kill of an unknown driver was accepted")
 		assert.Equal(t, "kill driver-2", k.Message)
 		k, err = c.KillAll(t.Context())
 		require.NoError(t, err)
-		assert.True(t, k.Accepted, "kill all: k.Accepted")
+		assert.True(t, k.Accepted, "kill all was refused: %s", k.Message)
 		assert.Len(t, lead.submitted, i+1)
 		assert.Empty(t, follower.submitted)
 	}
 	got := lead.submitted[0].ClientSparkVersion
-	assert.Equal(t, "4.3.0", got, "clientSparkVersion %q is not the server's", got)
+	assert.Equal(t, "4.3.0", got, "clientSparkVersion is not the server's")
 }
 
 func TestRESTWithoutLeader(t *testing.T) {

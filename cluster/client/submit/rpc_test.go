@@ -70,25 +70,24 @@ func TestRPCFindsLeader(t *testing.T) {
 		assert.Len(t, submissions(lead), i+1)
 		assert.Empty(t, submissions(follower))
 		st, err := c.Status(t.Context(), "driver-1")
-		want := (Status{
+		want := Status{
 			ID: "driver-1", Found: true, State: "RUNNING", WorkerID: "w", WorkerAddress: "h:1",
 			Master: lead.Addr.String(),
-		})
+		}
 		require.NoError(t, err)
-		assert.Equal(t, want, st, "status")
+		assert.Equal(t, want, st)
 		st, err = c.Status(t.Context(), "driver-2")
 		require.NoError(t, err)
-		assert.False(t, st.Found, "status of an unknown driver: st.Found")
+		assert.False(t, st.Found, "an unknown driver was found")
 		k, err := c.Kill(t.Context(), "driver-2")
 		require.NoError(t, err)
-		assert.False(t, k.Accepted, "kill of an unknown driver: k.Accepted")
+		assert.False(t, k.Accepted, "the kill of an unknown driver was accepted")
 		k, err = c.KillAll(t.Context())
 		require.NoError(t, err)
-		assert.True(t, k.Accepted, "kill all: k.Accepted")
+		assert.True(t, k.Accepted, "kill all was refused: %s", k.Message)
 	}
 	got := submissions(lead)[1].DriverDescription.Command.JavaOpts
-	assert.Contains(t, strings.Join(got, " "), "-Dspark.master=spark://"+dead+",",
-		"spark.master is not the whole list: %v", got)
+	assert.Contains(t, strings.Join(got, " "), "-Dspark.master=spark://"+dead+",", "spark.master is not the whole list")
 }
 
 // raftmaster treats submissions from one address as repetitions.
@@ -104,9 +103,7 @@ func TestRPCSubmissionsUseSeparateAddresses(t *testing.T) {
 		_, err := c.Submit(t.Context(), plainJob)
 		require.NoError(t, err)
 	}
-	m.Do(func() {
-		assert.Len(t, senders, 3)
-	})
+	m.Do(func() { assert.Len(t, senders, 3) })
 }
 
 func TestRPCReportsOtherSecuritySettingsAtOnce(t *testing.T) {
@@ -121,9 +118,9 @@ func TestRPCReportsOtherSecuritySettingsAtOnce(t *testing.T) {
 			Masters: []string{deadAddress(t), m.Addr.String()}, SparkVersion: "4.3.0", Auth: auth,
 			LeaderTimeout: time.Hour,
 		})
-		if _, err := c.Submit(t.Context(), plainJob); !errors.Is(err, want) || !is[*GatewayError](err) {
-			t.Errorf("%v: %v, want %v", auth, err, want)
-		}
+		_, err := c.Submit(t.Context(), plainJob)
+		assert.ErrorIs(t, err, want, "with %v", auth)
+		assert.ErrorAs(t, err, new(*GatewayError), "with %v", auth)
 	}
 }
 
@@ -254,9 +251,11 @@ func TestFindRelease(t *testing.T) {
 		"dead":       {Sources{RPC: []string{deadAddress(t)}}, "", "cannot determine"},
 	} {
 		got, err := FindRelease(t.Context(), c.s)
-		if got.Version != c.want || (err == nil) != (c.err == "") || err != nil &&
-			!strings.Contains(err.Error(), c.err) {
-			t.Errorf("%s: %+v, %v", name, got, err)
+		assert.Equal(t, c.want, got.Version, name)
+		if c.err == "" {
+			assert.NoError(t, err, name)
+		} else {
+			assert.ErrorContains(t, err, c.err, name)
 		}
 	}
 }
@@ -300,9 +299,9 @@ func testWait(t *testing.T) {
 			WaitOptions{Poll: time.Millisecond, NotFoundTimeout: 3 * time.Millisecond, OnChange: func(s Status) {
 				changes = append(changes, s.State)
 			}})
-		assert.Equal(t, c.last, s.State, "%s, %v", name, changes)
-		assert.ErrorIs(t, err, c.err, "%s, %v", name, changes)
-		assert.Equal(t, c.changes, strings.Join(changes, " "), "%s, %v", name, changes)
+		assert.Equal(t, c.last, s.State, name)
+		assert.ErrorIs(t, err, c.err, name)
+		assert.Equal(t, c.changes, strings.Join(changes, " "), name)
 	}
 }
 

@@ -67,7 +67,7 @@ func (e *fakeEnv) respond(response sparkmsg.Message, err error) {
 // expect checks the output since the previous call.
 func (e *fakeEnv) expect(want ...string) {
 	e.t.Helper()
-	assert.Equal(e.t, want, e.output, "output")
+	assert.Equal(e.t, want, e.output)
 	e.output = nil
 }
 
@@ -156,8 +156,8 @@ func TestB047_B068_WorkerIgnoresInvalidLaunches(t *testing.T) {
 	env.deliver(w.Handle, masterB, &sparkmsg.LaunchDriver{DriverID: "driver"}, nil)
 	env.deliver(w.Handle, masterA, &sparkmsg.RegisteredApplication{}, ErrUnexpected)
 	env.expect()
-	require.Len(t, w.Executors, 1, "executors, drivers")
-	assert.True(t, w.Executors[0].Active(), "executors, drivers: w.Executors[0].Active()")
+	require.Len(t, w.Executors, 1)
+	assert.True(t, w.Executors[0].Active(), "the executor is not active")
 	assert.Len(t, w.Drivers, 1)
 }
 

@@ -2,7 +2,6 @@ package sparkenv
 
 import (
 	"context"
-	"errors"
 	"io"
 	"os"
 	"path/filepath"
@@ -34,9 +33,8 @@ export SPARK_SCALA_VERSION=2.13
 	write := func(name, text string) {
 		t.Helper()
 		path := filepath.Join(home, name)
-		err := errors.Join(os.MkdirAll(filepath.Dir(path), 0o755),
-			os.WriteFile(path, []byte(text), 0o644))
-		require.NoError(t, err)
+		require.NoError(t, os.MkdirAll(filepath.Dir(path), 0o755))
+		require.NoError(t, os.WriteFile(path, []byte(text), 0o644))
 	}
 	write("bin/load-spark-env.sh", loader)
 	write("conf/spark-env.sh",

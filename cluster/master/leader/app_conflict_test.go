@@ -21,10 +21,10 @@ func TestB102_SameDriverOnNewConnectionKeepsID(t *testing.T) {
 	id := a.id
 	a.conn, a.queries = w.conn(a.addr), 0
 	a.register()
-	assert.Equal(t, 1, a.queries)
-	assert.Equal(t, id, a.id, "the driver has ID")
+	assert.Equal(t, 1, a.queries, "queries of the driver")
+	assert.Equal(t, id, a.id, "the driver's ID has changed")
 	a.wantState(fsm.AppRunning)
-	wantLen(t, "kills", fw.kills(), 0)
+	require.Empty(t, fw.kills(), "kills")
 }
 
 // An application without dynamic allocation never sends its ID, so the receipt has to confirm it.
@@ -56,11 +56,9 @@ func TestB102_DifferentDescriptionBeforeConfirmationIsNewDriver(t *testing.T) {
 	old := w.joinedApp(1)
 	newcomer := w.app(1, func(d *sparkmsg.ApplicationDescription) { d.Name = "something else" })
 	newcomer.register()
-	require.NotEqual(t, old.id, newcomer.id, "both drivers have ID")
+	require.NotEqual(t, old.id, newcomer.id, "both drivers have the same ID")
 	old.wantState(fsm.AppFailed)
-	if newcomer.entry().Name != "something else" {
-		t.Errorf("the new application is called %q", newcomer.entry().Name)
-	}
+	assert.Equal(t, "something else", newcomer.entry().Name)
 }
 
 // Each registration attempt repeats the query until the driver responds.
@@ -76,12 +74,12 @@ func TestB102_UnansweredIDQueryIsRepeated(t *testing.T) {
 		w.core.OneWay(newcomer.conn, &addr, endpointMaster, wireE, m)
 		w.settle()
 	}
-	wantLen(t, "requests", pushed[*sparkmsg.MasterChanged](newcomer.conn), 2)
+	require.Len(t, pushed[*sparkmsg.MasterChanged](newcomer.conn), 2, "requests")
 	old.wantState(fsm.AppWaiting)
 	newcomer.queries = 2
 	newcomer.acknowledge()
 	old.wantState(fsm.AppFailed)
-	wantLen(t, "RegisteredApplication", newcomer.ids(), 2) // the old driver's and the new one's
+	require.Len(t, newcomer.ids(), 2, "RegisteredApplication") // the old driver's and the new one's
 }
 
 // Another master may be the leader by now.
@@ -100,8 +98,8 @@ func TestS19_NoDirectResponseWithoutLease(t *testing.T) {
 	m := fw.registration()
 	m.Cores = -1
 	fw.send(m) // would be rejected
-	wantLen(t, "pushes to the driver", newcomer.conn.pushes, 0)
-	wantLen(t, "pushes to the worker", fw.conn.pushes, 0)
+	require.Empty(t, newcomer.conn.pushes, "pushes to the driver")
+	require.Empty(t, fw.conn.pushes, "pushes to the worker")
 	w.fail(errNotLeader)
 }
 

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -18,16 +19,16 @@ func TestB110_UnregisterApplicationFinishesIt(t *testing.T) {
 	fw.runAll()
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
 	a.wantState(fsm.AppFinished)
-	wantLen(t, "ApplicationRemoved after a clean end", got[*sparkmsg.ApplicationRemoved](w.net, a.addr), 0)
-	wantLen(t, "kills", fw.kills(), 4)
+	require.Empty(t, got[*sparkmsg.ApplicationRemoved](w.net, a.addr), "ApplicationRemoved after a clean end")
+	require.Len(t, fw.kills(), 4, "kills")
 	a.send(&sparkmsg.UnregisterApplication{AppID: "app-unknown"})
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
-	wantLen(t, "FinishApplication commands", committed[fsm.FinishApplication](w), 1)
+	require.Len(t, committed[fsm.FinishApplication](w), 1, "FinishApplication commands")
 	// B-118: the driver's process then exits, which has no further effect.
 	a.close()
 	w.advance(5 * time.Minute)
 	a.wantState(fsm.AppFinished)
-	wantLen(t, "pushes", a.conn.pushes, 0)
+	require.Empty(t, a.conn.pushes, "pushes")
 }
 
 // Unlike in Spark (B-111), a closed connection only triggers a probe, and a driver that is gone leaves its application
@@ -43,7 +44,7 @@ func TestB111_G32_GoneDriverFailsApplication(t *testing.T) {
 			w.net.reach[a.addr] = result
 			a.close()
 			a.wantState(fsm.AppFailed)
-			wantLen(t, "kills", fw.kills(), 4)
+			require.Len(t, fw.kills(), 4, "kills")
 		})
 	}
 }
@@ -57,18 +58,18 @@ func TestG31_ClosedConnectionOfLiveDriverKeepsApplication(t *testing.T) {
 	a.close()
 	a.wantState(fsm.AppRunning)
 	// A driver whose connection has closed waits for MasterChanged and does not reconnect (B-116).
-	wantLen(t, "MasterChanged", got[*sparkmsg.MasterChanged](w.net, a.addr), 1)
+	require.Len(t, got[*sparkmsg.MasterChanged](w.net, a.addr), 1, "MasterChanged")
 	w.advance(300 * time.Millisecond)
 	assert.GreaterOrEqual(t, len(got[*sparkmsg.MasterChanged](w.net, a.addr)), 2,
-		"it is repeated until it is acknowledged")
-	wantLen(t, "awaited", w.core.Status().Awaited, 1)
+		"MasterChanged must be repeated until it is acknowledged")
+	require.Len(t, w.core.Status().Awaited, 1, "awaited")
 	a.online()
 	a.acknowledge()
-	wantLen(t, "awaited", w.core.Status().Awaited, 0)
+	require.Empty(t, w.core.Status().Awaited, "awaited")
 	n := len(got[*sparkmsg.MasterChanged](w.net, a.addr))
 	w.advance(time.Minute)
-	wantLen(t, "MasterChanged after the acknowledgement", got[*sparkmsg.MasterChanged](w.net, a.addr), n)
-	wantLen(t, "executors", a.executors(), 4)
+	require.Len(t, got[*sparkmsg.MasterChanged](w.net, a.addr), n, "MasterChanged after the acknowledgement")
+	require.Len(t, a.executors(), 4, "executors")
 }
 
 func TestG31_DriverWithAnotherConnectionIsNotProbed(t *testing.T) {
@@ -91,7 +92,7 @@ func TestG31_AnotherIDAtAddressFailsApplication(t *testing.T) {
 	a.acknowledge()
 	assert.Equal(t, fsm.AppFailed, w.view().Application(id).State, "original application")
 	// The other driver is notified that its application has been removed (B-115).
-	wantLen(t, "ApplicationRemoved to the other driver", pushed[*sparkmsg.ApplicationRemoved](a.conn), 1)
+	require.Len(t, pushed[*sparkmsg.ApplicationRemoved](a.conn), 1, "ApplicationRemoved to the other driver")
 }
 
 // Proxies, NAT and firewalls refuse connections too, so a refusal counts only at an address that was reached before.
@@ -105,7 +106,7 @@ func TestRefusalByNeverReachedDriverProvesNothing(t *testing.T) {
 	a.close()
 	a.wantState(fsm.AppWaiting)
 	w.advance(26 * time.Second)
-	assert.Equal(t, 10, w.net.probed[a.addr]-probes, "probes in 26 s, want 10 (backoff from 0.1 s to 5 s)")
+	assert.Equal(t, 10, w.net.probed[a.addr]-probes, "probes in 26 s, with a backoff from 0.1 s to 5 s")
 	a.wantState(fsm.AppWaiting)
 	w.advance(95 * time.Second)
 	a.wantState(fsm.AppFailed)
@@ -133,8 +134,8 @@ func TestIdleDriverIsPingedEvery15Seconds(t *testing.T) {
 	a := w.joinedApp(1)
 	w.advance(5 * time.Minute)
 	n := w.net.asked[a.addr]
-	assert.GreaterOrEqual(t, n, 17)
-	assert.LessOrEqual(t, n, 20)
+	assert.GreaterOrEqual(t, n, 17, "pings in 300 s")
+	assert.LessOrEqual(t, n, 20, "pings in 300 s")
 	a.wantState(fsm.AppWaiting)
 }
 
@@ -146,7 +147,7 @@ func TestActiveDriverIsNotPinged(t *testing.T) {
 		a.target(int32(i))
 	}
 	n := w.net.asked[a.addr]
-	assert.Zero(t, n, "active driver was pinged %d times", n)
+	assert.Zero(t, n, "pings of an active driver")
 }
 
 func TestIdleDriverWithoutAppClientFailsAtOnce(t *testing.T) {
@@ -188,7 +189,7 @@ func TestSilentDriverFailsAfterAppTimeout(t *testing.T) {
 	a.wantState(fsm.AppFailed)
 	wantReasonCodes(w, fsm.ReasonTimeout)
 	removed := got[*sparkmsg.ApplicationRemoved](w.net, a.addr)
-	wantLen(t, "ApplicationRemoved", removed, 1)
+	require.Len(t, removed, 1, "ApplicationRemoved")
 	assert.Equal(t, "FAILED", removed[0].Message, "B-114: ApplicationRemoved")
 }
 
@@ -202,7 +203,7 @@ func TestSilentDriverIsProbedWithBackoff(t *testing.T) {
 	probes := w.net.probed[a.addr]
 	w.advance(30 * time.Second)
 	n := w.net.probed[a.addr] - probes
-	assert.LessOrEqual(t, n, 7, "a silent driver was probed %d times in 30 s", n)
+	assert.LessOrEqual(t, n, 7, "probes of a silent driver in 30 s")
 	a.wantState(fsm.AppWaiting)
 }
 
@@ -212,7 +213,7 @@ func TestFailingSilentDriverIsRetried(t *testing.T) {
 	w.net.reach[a.addr] = sparkrpc.ProbeRefused
 	w.held = true
 	a.close()
-	wantLen(t, "FinishApplication", committed[fsm.FinishApplication](w), 1)
+	require.Len(t, committed[fsm.FinishApplication](w), 1, "FinishApplication")
 	w.held = false
 	w.net.asks[a.addr] = func(sparkmsg.Message) (sparkmsg.Message, error) { return nil, errNoReference }
 	w.fail(errNotLeader)
@@ -228,9 +229,9 @@ func TestB112_KilledApplicationIsNotifiedAndFreesCores(t *testing.T) {
 	w.operator(fsm.FinishApplication{Meta: w.meta(), AppID: a.id, State: fsm.AppKilled, Reason: "operator"})
 	a.wantState(fsm.AppKilled)
 	removed := got[*sparkmsg.ApplicationRemoved](w.net, a.addr)
-	wantLen(t, "ApplicationRemoved", removed, 1)
+	require.Len(t, removed, 1, "ApplicationRemoved")
 	assert.Equal(t, "KILLED", removed[0].Message, "ApplicationRemoved")
-	wantLen(t, "executors of the next application", b.executors(), 4)
+	require.Len(t, b.executors(), 4, "executors of the next application")
 	w.advance(3 * time.Second)
 	_, ok := w.core.term.apps.sessions[a.id]
 	assert.False(t, ok, "killed application still has a session")
@@ -253,16 +254,16 @@ func TestB113_FinishedApplicationNotifiesItsHosts(t *testing.T) {
 	elsewhere.cores = 0
 	elsewhere.register()
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
-	wantLen(t, "ApplicationFinished on another host", got[*sparkmsg.ApplicationFinished](w.net, elsewhere.addr), 0)
+	require.Empty(t, got[*sparkmsg.ApplicationFinished](w.net, elsewhere.addr), "ApplicationFinished on another host")
 	for _, x := range []*fakeWorker{fw, dead} {
 		finished := got[*sparkmsg.ApplicationFinished](w.net, x.addr)
-		wantLen(t, "ApplicationFinished at "+x.id, finished, 1)
+		require.Len(t, finished, 1, "ApplicationFinished at "+x.id)
 		assert.Equal(t, a.id, finished[0].ID)
 	}
 	e := a.entry()
-	assert.Equal(t, w.clock.now.UnixMilli(), e.EndMillis, "end time, cores")
+	assert.Equal(t, w.clock.now.UnixMilli(), e.EndMillis)
 	assert.Equal(t, 4, e.CoresGranted)
-	wantLen(t, "executors of the next application", b.executors(), 4)
+	require.Len(t, b.executors(), 4, "executors of the next application")
 	var killed, finished bool
 	for _, m := range w.net.outbox[fw.addr] { // The kills must come first.
 		switch m.msg.(type) {
@@ -282,7 +283,7 @@ func TestB115_AcknowledgementOfKilledApplicationGetsRemoval(t *testing.T) {
 	w.operator(fsm.FinishApplication{Meta: w.meta(), AppID: a.id, State: fsm.AppKilled})
 	a.acknowledge()
 	removed := pushed[*sparkmsg.ApplicationRemoved](a.conn)
-	wantLen(t, "ApplicationRemoved", removed, 1)
+	require.Len(t, removed, 1, "ApplicationRemoved")
 	assert.Equal(t, "KILLED", removed[0].Message, "ApplicationRemoved")
 }
 
@@ -292,7 +293,7 @@ func TestB115_AcknowledgementOfFinishedApplicationGetsNoRemoval(t *testing.T) {
 	a := w.joinedApp(1)
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
 	a.acknowledge()
-	wantLen(t, "ApplicationRemoved", pushed[*sparkmsg.ApplicationRemoved](a.conn), 0)
+	require.Empty(t, pushed[*sparkmsg.ApplicationRemoved](a.conn))
 }
 
 func TestB109_UnregisteredClientLeavesNoState(t *testing.T) {
@@ -301,7 +302,6 @@ func TestB109_UnregisteredClientLeavesNoState(t *testing.T) {
 	a := w.app(1)
 	a.close()
 	w.advance(time.Minute)
-	if len(w.proposed) != commands || w.net.probed[a.addr] != 0 {
-		t.Errorf("unregistered client caused a probe or commands: %+v", w.proposed[commands:])
-	}
+	assert.Empty(t, w.proposed[commands:], "commands for an unregistered client")
+	assert.Zero(t, w.net.probed[a.addr], "probes of an unregistered client")
 }

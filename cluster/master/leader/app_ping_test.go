@@ -36,12 +36,12 @@ func (a *fakeApp) wantKept() {
 	if state := a.entry().State; state.Finished() {
 		w.t.Fatalf("the application of a paused driver is %s: %s", state, a.entry().EndReason)
 	}
-	assert.LessOrEqual(w.t, traffic()-before, 0, "probes and messages went to a paused driver")
+	assert.Zero(w.t, traffic()-before, "probes and messages to a paused driver")
 	status := w.core.Status()
 	silence := status.SilentApps[a.id]
-	assert.True(w.t, silence.Paused, "silence.Paused")
+	assert.True(w.t, silence.Paused, "the driver is not reported as paused")
 	assert.GreaterOrEqual(w.t, w.clock.now.Sub(silence.Since), longPause)
-	wantLen(w.t, "awaited", status.Awaited, 0)
+	require.Empty(w.t, status.Awaited, "awaited")
 }
 
 // resume lets the driver respond again, and checks that it is attached.
@@ -51,13 +51,13 @@ func (a *fakeApp) resume() {
 	before := len(got[*sparkmsg.MasterChanged](w.net, a.addr))
 	a.online()
 	w.advance(maxAnnounceInterval + time.Second)
-	require.NotEqual(w.t, before, len(got[*sparkmsg.MasterChanged](w.net, a.addr)),
+	require.Greater(w.t, len(got[*sparkmsg.MasterChanged](w.net, a.addr)), before,
 		"the driver was not sent MasterChanged")
 	a.acknowledge()
 	w.advance(5 * time.Minute)
 	_, silent := w.core.Status().SilentApps[a.id]
-	require.False(w.t, silent, "silent")
-	assert.False(w.t, a.entry().State.Finished(), "silent: a.entry().State.Finished()")
+	require.False(w.t, silent, "the driver is silent after the pause")
+	assert.False(w.t, a.entry().State.Finished(), "the application is %s after the pause", a.entry().State)
 }
 
 func TestPausedDriverIsKept(t *testing.T) {
@@ -158,7 +158,7 @@ func TestResumedDriverLearnsWhatItMissed(t *testing.T) {
 		exits := countFunc(a.updates(), func(u *sparkmsg.ExecutorUpdated) bool {
 			return u.ID == 0 && u.State == sparkmsg.ExecutorExited
 		})
-		assert.Equal(t, 1, exits, "failover %v: the driver was told %d times of the exit", failover, exits)
+		assert.Equal(t, 1, exits, "failover %v: notifications of the exit", failover)
 	}
 }
 
@@ -174,5 +174,5 @@ func TestDriverThatWasPausedDuringFailoverIsReminded(t *testing.T) {
 	a.acknowledge()
 	before := len(got[*sparkmsg.MasterChanged](w.net, a.addr))
 	w.advance(time.Minute)
-	wantLen(t, "reminders", got[*sparkmsg.MasterChanged](w.net, a.addr)[before:], 2)
+	require.Len(t, got[*sparkmsg.MasterChanged](w.net, a.addr)[before:], 2, "reminders")
 }

@@ -25,8 +25,8 @@ func TestRestartedLeaderEndsApplicationThatExitedDuringOutage(t *testing.T) {
 			fw.online()
 			fw.schedulerState() // The executors have exited with their driver.
 			w.advance(2 * time.Second)
-			wantLen(t, "launches for the silent application", fw.launches(), 0)
-			require.Zero(t, fw.entry().CoresUsed, "cores are in use")
+			require.Empty(t, fw.launches(), "launches for the silent application")
+			require.Zero(t, fw.entry().CoresUsed, "cores in use")
 		}
 		w.advance(4 * time.Second)
 		a.wantState(fsm.AppUnknown)
@@ -52,7 +52,7 @@ func TestRejectingFirewallDoesNotEndLiveApplication(t *testing.T) {
 			a.acknowledge()
 			w.advance(time.Minute)
 			a.wantState(fsm.AppRunning)
-			wantLen(t, "executors", a.executors(), int(executors))
+			require.Len(t, a.executors(), int(executors), "executors")
 		})
 	}
 }
@@ -82,10 +82,10 @@ func TestDisconnectedApplicationGetsNoExecutorsUntilItReturns(t *testing.T) {
 	a := w.joinedApp(1)
 	a.partition()
 	fw := w.joined(1)
-	wantLen(t, "launches", fw.launches(), 0)
+	require.Empty(t, fw.launches(), "launches")
 	a.online()
 	a.acknowledge()
-	wantLen(t, "launches", fw.launches(), 4)
+	require.Len(t, fw.launches(), 4, "launches")
 }
 
 func TestApplicationKeepsQueuePositionWhileTakeoverReachesIt(t *testing.T) {
@@ -103,7 +103,7 @@ func TestApplicationKeepsQueuePositionWhileTakeoverReachesIt(t *testing.T) {
 			served = first
 		}
 		w.advance(time.Second)
-		wantLen(t, "executors of "+served.id, served.executors(), 4)
+		require.Len(t, served.executors(), 4, "executors of "+served.id)
 	}
 }
 

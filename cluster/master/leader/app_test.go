@@ -18,9 +18,9 @@ func TestB100_StandbyIgnoresRegisterApplication(t *testing.T) {
 	w := newStandby(t)
 	a := w.app(1)
 	a.register()
-	wantLen(t, "messages", w.net.order, 0)
-	wantLen(t, "pushes", a.conn.pushes, 0)
-	wantLen(t, "commands", w.proposed, 0)
+	require.Empty(t, w.net.order, "messages")
+	require.Empty(t, a.conn.pushes, "pushes")
+	require.Empty(t, w.proposed, "commands")
 }
 
 func TestB100_LeaderWithoutLeaseIgnoresRegisterApplication(t *testing.T) {
@@ -28,8 +28,8 @@ func TestB100_LeaderWithoutLeaseIgnoresRegisterApplication(t *testing.T) {
 	*w.lease = false
 	a := w.app(1)
 	a.register()
-	wantLen(t, "messages", w.net.order, 0)
-	wantLen(t, "pushes", a.conn.pushes, 0)
+	require.Empty(t, w.net.order, "messages")
+	require.Empty(t, a.conn.pushes, "pushes")
 }
 
 // The response goes to the address in the endpoint reference.
@@ -39,12 +39,12 @@ func TestB101_RegisterApplicationIsStoredAnsweredAndScheduled(t *testing.T) {
 	a := w.app(1)
 	w.held = true
 	a.register()
-	wantLen(t, "messages before the commit", w.net.outbox[a.addr], 0)
+	require.Empty(t, w.net.outbox[a.addr], "messages before the commit")
 	w.held = false
 	w.settle()
 	msgs := w.net.outbox[a.addr]
 	first, ok := msgs[0].msg.(*sparkmsg.RegisteredApplication)
-	require.True(t, ok, "ok")
+	require.True(t, ok, "the first message is a %T, want RegisteredApplication", msgs[0].msg)
 	require.Equal(t, "AppClient", msgs[0].endpoint)
 	require.Equal(t, "master1:7077", first.Master.Address.String())
 	a.id = first.AppID
@@ -54,9 +54,9 @@ func TestB101_RegisterApplicationIsStoredAnsweredAndScheduled(t *testing.T) {
 	require.Equal(t, "etl", e.User)
 	require.Equal(t, toFSMAddress(a.addr), e.Driver)
 	require.Equal(t, fsm.WireVersionSet(wireE), e.WireVersions)
-	wantLen(t, "launches", fw.launches(), 4)
+	require.Len(t, fw.launches(), 4, "launches")
 	l := asReceived(t, fw.launches()[0], sparkmsg.WireE)
-	assert.Equal(t, a.desc.Command.MainClass, l.AppDesc.Command.MainClass, "the launch")
+	assert.Equal(t, a.desc.Command.MainClass, l.AppDesc.Command.MainClass)
 	assert.EqualValues(t, 1024, l.Memory)
 	assert.EqualValues(t, 1, l.Cores)
 	assert.True(t, a.conn.trusted, "frame limit was not lifted for a registered driver")
@@ -66,8 +66,8 @@ func TestB101_InvalidApplicationIsRejected(t *testing.T) {
 	w := newWorld(t)
 	a := w.app(1, func(d *sparkmsg.ApplicationDescription) { d.Name = strings.Repeat("n", fsm.MaxTextBytes+1) })
 	a.register()
-	wantLen(t, "RegisteredApplication", a.ids(), 0)
-	wantLen(t, "ApplicationRemoved", pushed[*sparkmsg.ApplicationRemoved](a.conn), 1)
+	require.Empty(t, a.ids(), "RegisteredApplication")
+	require.Len(t, pushed[*sparkmsg.ApplicationRemoved](a.conn), 1, "ApplicationRemoved")
 }
 
 func TestB101_RegistrationWithoutReferenceOrDescriptionIsDropped(t *testing.T) {
@@ -76,7 +76,7 @@ func TestB101_RegistrationWithoutReferenceOrDescriptionIsDropped(t *testing.T) {
 	a.send(&sparkmsg.RegisterApplication{AppDescription: a.desc, Driver: sparkmsg.EndpointRef{Name: "AppClient"}})
 	addr := a.addr
 	a.send(&sparkmsg.RegisterApplication{Driver: sparkmsg.EndpointRef{Name: "AppClient", Address: &addr}})
-	wantLen(t, "RegisterApplication commands", committed[fsm.RegisterApplication](w), 0)
+	require.Empty(t, committed[fsm.RegisterApplication](w), "RegisterApplication commands")
 }
 
 // A failed commit is no reason to reject the application. The driver retries by itself (B-106).
@@ -87,9 +87,9 @@ func TestB101_UncommittedRegistrationIsSilent(t *testing.T) {
 	a.register()
 	w.held = false
 	w.fail(errors.New("outcome unknown"))
-	wantLen(t, "pushes", a.conn.pushes, 0)
+	require.Empty(t, a.conn.pushes, "pushes")
 	a.register()
-	wantLen(t, "ids", a.ids(), 1)
+	require.Len(t, a.ids(), 1, "ids")
 }
 
 func TestB102_G01_RepeatedRegistrationOnSameConnectionKeepsID(t *testing.T) {
@@ -100,13 +100,13 @@ func TestB102_G01_RepeatedRegistrationOnSameConnectionKeepsID(t *testing.T) {
 	require.True(t, a.target(2), "RequestExecutors was answered with false")
 	require.True(t, a.entry().Confirmed, "application is not confirmed after its driver used the ID")
 	a.register()
-	wantLen(t, "responses", a.ids(), 2)
-	require.Equal(t, id, a.id, "the driver has ID")
+	require.Len(t, a.ids(), 2, "responses")
+	require.Equal(t, id, a.id, "the driver's ID has changed")
 	a.wantState(fsm.AppRunning)
-	wantLen(t, "executors", a.executors(), 4)
-	wantLen(t, "kills", fw.kills(), 0)
+	require.Len(t, a.executors(), 4, "executors")
+	require.Empty(t, fw.kills(), "kills")
 	assert.Equal(t, 1, w.machine.View().Totals().AppsWaiting+w.machine.View().Totals().AppsRunning,
-		"applications are active")
+		"applications active")
 }
 
 func TestB102_ConcurrentRegistrationsGetOneID(t *testing.T) {
@@ -118,8 +118,8 @@ func TestB102_ConcurrentRegistrationsGetOneID(t *testing.T) {
 	w.held = false
 	w.settle()
 	ids := a.ids()
-	wantLen(t, "responses", ids, 2)
-	assert.Equal(t, ids[1], ids[0], "the driver was given")
+	require.Len(t, ids, 2, "responses")
+	assert.Equal(t, ids[1], ids[0])
 }
 
 // The first response was lost, and the driver registers again on another connection.
@@ -129,11 +129,11 @@ func TestB102_RepeatedRegistrationBeforeConfirmationKeepsID(t *testing.T) {
 	id := a.id
 	a.conn = w.conn(a.addr)
 	a.register()
-	require.Equal(t, id, a.id, "the driver has ID")
+	require.Equal(t, id, a.id, "the driver's ID has changed")
 	w.failover() // The same holds on a leader that has not seen the first registration.
 	a.online()
 	a.register()
-	require.Equal(t, id, a.id, "after a takeover the driver has ID")
+	require.Equal(t, id, a.id, "the driver's ID has changed in a takeover")
 }
 
 // The old application fails, and its removal is not sent to the new driver.
@@ -146,12 +146,12 @@ func TestB102_NewDriverOnReusedPortGetsNewID(t *testing.T) {
 	newcomer := w.app(1)
 	newcomer.register()
 	newcomer.send(&sparkmsg.MasterChangeAcknowledged{}) // The new driver has no ID.
-	require.NotEqual(t, old.id, newcomer.id, "both drivers have ID")
+	require.NotEqual(t, old.id, newcomer.id, "both drivers have the same ID")
 	old.wantState(fsm.AppFailed)
 	newcomer.wantState(fsm.AppRunning)
-	wantLen(t, "executors of the old driver", old.executors(), 0)
-	wantLen(t, "kills", fw.kills(), 4)
-	wantLen(t, "ApplicationRemoved", got[*sparkmsg.ApplicationRemoved](w.net, newcomer.addr), 0)
+	require.Empty(t, old.executors(), "executors of the old driver")
+	require.Len(t, fw.kills(), 4, "kills")
+	require.Empty(t, got[*sparkmsg.ApplicationRemoved](w.net, newcomer.addr))
 	_, ok := w.core.term.apps.sessions[old.id]
 	assert.False(t, ok, "old application still has a session")
 }
@@ -166,14 +166,12 @@ func TestB103_InitialApplicationState(t *testing.T) {
 	assert.Zero(t, e.EndMillis)
 	assert.Zero(t, e.NextExecutorID)
 	assert.Equal(t, fsm.UnlimitedExecutors, p.Target)
-	assert.Equal(t, 3, e.RequestedCores, "without spark.cores.max it may have %d cores", e.RequestedCores)
+	assert.Equal(t, 3, e.RequestedCores, "without spark.cores.max, spark.deploy.defaultCores applies")
 	b := w.joinedApp(2, maxCores(7), initialLimit(2))
 	p, _ = b.entry().Profile(fsm.DefaultProfileID)
 	assert.Equal(t, 7, b.entry().RequestedCores)
 	assert.Equal(t, 2, p.Target)
-	if c := newWorld(t).joinedApp(1); c.entry().RequestedCores != fsm.UnlimitedCores {
-		t.Errorf("without any limit it may have %d cores", c.entry().RequestedCores)
-	}
+	assert.Equal(t, fsm.UnlimitedCores, newWorld(t).joinedApp(1).entry().RequestedCores, "without any limit")
 }
 
 func TestB103_DefaultProfileUsesSparksDefaultMemory(t *testing.T) {
@@ -210,10 +208,9 @@ func TestB106_ThreeAttemptsGetOneID(t *testing.T) {
 		w.advance(20 * time.Second)
 	}
 	ids := a.ids()
-	wantLen(t, "responses", ids, 3)
-	assert.Equal(t, ids[1], ids[0])
-	assert.Equal(t, ids[2], ids[1])
-	wantLen(t, "executors", a.executors(), 0)
+	require.Len(t, ids, 3, "responses")
+	assert.Equal(t, []string{ids[0], ids[0], ids[0]}, ids)
+	require.Empty(t, a.executors(), "executors")
 }
 
 func TestB106_AttemptsWithoutLeaderCommitNothing(t *testing.T) {
@@ -223,10 +220,10 @@ func TestB106_AttemptsWithoutLeaderCommitNothing(t *testing.T) {
 	w.advance(20 * time.Second)
 	w.core.ConnClosed(a.addr, true) // This drops the buffered registration.
 	w.elect()
-	wantLen(t, "responses before the second attempt", a.ids(), 0)
+	require.Empty(t, a.ids(), "responses before the second attempt")
 	a.register()
-	wantLen(t, "responses", a.ids(), 1)
-	assert.Equal(t, "app-20260301123105-0000", a.id, "ID")
+	require.Len(t, a.ids(), 1, "responses")
+	assert.Equal(t, "app-20260301123105-0000", a.id)
 }
 
 // Standbys are silent, the old leader is stopped by its lease, and the new leader confirms the ID.
@@ -243,9 +240,7 @@ func TestB107_G02_SeveralMastersGiveDriverOneID(t *testing.T) {
 		Driver: sparkmsg.EndpointRef{Name: "AppClient", Address: &addr}}
 	before := len(oldNet.order)
 	old.OneWay(w.conn(a.addr), &addr, endpointMaster, a.versions, again)
-	if len(oldNet.order) != before {
-		t.Fatalf("the old leader answered: %+v", oldNet.order[before:])
-	}
+	require.Empty(t, oldNet.order[before:], "the old leader answered")
 	// The new leader gets it too, before and after its MasterChanged is acknowledged.
 	a.register()
 	a.acknowledge()
@@ -253,7 +248,7 @@ func TestB107_G02_SeveralMastersGiveDriverOneID(t *testing.T) {
 	for _, id := range a.ids() {
 		assert.Equal(t, first, id)
 	}
-	wantLen(t, "responses of the new leader", a.ids(), 2)
+	require.Len(t, a.ids(), 2, "responses of the new leader")
 }
 
 // An acknowledgement without an ID shows that the old leader's response was lost.
@@ -267,9 +262,9 @@ func TestB107_AcknowledgementWithoutIDGetsSameID(t *testing.T) {
 	a.id = ""
 	a.acknowledge()
 	ids := a.ids()
-	wantLen(t, "RegisteredApplication", ids, 1)
-	assert.Equal(t, first, ids[0], "driver received ID")
-	wantLen(t, "awaited", w.core.Status().Awaited, 0)
+	require.Len(t, ids, 1, "RegisteredApplication")
+	assert.Equal(t, first, ids[0])
+	require.Empty(t, w.core.Status().Awaited, "awaited")
 	assert.False(t, a.w.view().Application(first).Confirmed, "acknowledgement without an ID confirmed the application")
 	a.id = first
 	a.acknowledge()
@@ -282,7 +277,7 @@ func TestB107_AcknowledgementWithoutIDFromUnknownDriverIsIgnored(t *testing.T) {
 	a.acknowledge()
 	w.core.OneWay(a.conn, nil, endpointMaster, wireE, &sparkmsg.MasterChangeAcknowledged{})
 	w.settle()
-	wantLen(t, "messages", w.net.order, 0)
+	require.Empty(t, w.net.order, "messages")
 }
 
 // Numbers come from a replicated counter, so IDs stay unique across leaders, even if a clock is an hour after.
@@ -298,9 +293,8 @@ func TestG06_S18_IdentifiersAreNeverReused(t *testing.T) {
 			w.clock.now = w.clock.now.Add(-time.Hour)
 		}
 	}
-	if !seen["app-20260301123045-0000"] || !seen["app-20260301113045-0039"] {
-		t.Errorf("IDs are %v", sortedKeys(seen))
-	}
+	assert.Contains(t, seen, "app-20260301123045-0000")
+	assert.Contains(t, seen, "app-20260301113045-0039")
 }
 
 func TestB201_NumbersBeyondFourDigits(t *testing.T) {
@@ -318,7 +312,7 @@ func TestB201_NumbersBeyondFourDigits(t *testing.T) {
 		w.index++
 		w.machine.Apply(w.index, w.term, fsm.ConfirmApplication{Meta: w.meta(), AppID: id.ID})
 	}
-	assert.Equal(t, "app-20260301123045-10001", w.joinedApp(1).id, "the ID")
+	assert.Equal(t, "app-20260301123045-10001", w.joinedApp(1).id)
 }
 
 // By default an application's name does not become its ID.

@@ -52,8 +52,8 @@ func (w *world) wantHeapNearAccount() {
 	w.core, w.machine, w.net.order = nil, fsm.NewMachine(), nil
 	ratio := (before - heap()) / accounted
 	w.t.Logf("%.0f KiB are accounted, and the heap is %.2f times that", accounted/1024, ratio)
-	assert.GreaterOrEqual(w.t, ratio, 0.4)
-	assert.LessOrEqual(w.t, ratio, 1.25)
+	assert.GreaterOrEqual(w.t, ratio, 0.4, "heap per accounted byte")
+	assert.LessOrEqual(w.t, ratio, 1.25, "heap per accounted byte")
 	w.log.Reset()
 }
 
@@ -103,11 +103,9 @@ func (w *world) wantOthersServed() {
 	fw := w.joined(1)
 	w.advance(workerReleaseTimeout)
 	r := w.submitFrom("192.0.2.2")
-	assert.True(w.t, r.Success, "r.Success: submission from another address: %s", r.Message)
+	assert.True(w.t, r.Success, "submission from another address: %s", r.Message)
 	assert.Len(w.t, fw.driverLaunches(), 1, "submission from another address: %s", r.Message)
-	if a := w.joinedApp(1, maxCores(1)); len(a.executors()) != 1 {
-		w.t.Errorf("application of another address has %d executors, want 1", len(a.executors()))
-	}
+	assert.Len(w.t, w.joinedApp(1, maxCores(1)).executors(), 1, "executors for another address")
 }
 
 func TestG60_UnplaceableDriversFillOnlyTheirOwnQuota(t *testing.T) {
@@ -115,7 +113,7 @@ func TestG60_UnplaceableDriversFillOnlyTheirOwnQuota(t *testing.T) {
 	wantRefusal(t, w.fillQuota().Message)
 	b := w.view().LargestBudget()
 	assert.Equal(t, floodHost, b.Source)
-	assert.True(t, b.Crowded(), "b.Crowded()")
+	assert.True(t, b.Crowded(), "the flood holds %+v, want nearly half of the limit", b)
 	assert.LessOrEqual(t, b.Held, testBudget/2)
 	n := len(committed[fsm.SubmitDriver](w))
 	assert.Equal(t, w.view().Totals().DriversWaiting, n)
@@ -127,9 +125,8 @@ func TestG60_UnplaceableDriversFillOnlyTheirOwnQuota(t *testing.T) {
 	assert.True(t, r.Success, "ordinary submission from the same address: %s", r.Message)
 	w.failover(budgetOf(2 * testBudget))
 	r = w.submitFrom(floodHost, hugeDriver)
-	assert.True(t, r.Success, "r.Success: after the setting was raised: %s", r.Message)
-	assert.False(t, w.view().LargestBudget().Crowded(),
-		"w.view().LargestBudget().Crowded(): after the setting was raised: %s", r.Message)
+	assert.True(t, r.Success, "after the setting was raised: %s", r.Message)
+	assert.False(t, w.view().LargestBudget().Crowded(), "crowded after the setting was raised")
 	w.wantHeapNearAccount()
 }
 
@@ -146,13 +143,13 @@ func TestG60_DescriptionsOfManyStringsAreKeptEncoded(t *testing.T) {
 		}
 	})
 	refusals := pushed[*sparkmsg.ApplicationRemoved](last.conn)
-	wantLen(t, "refusals", refusals, 1)
+	require.Len(t, refusals, 1, "refusals")
 	wantRefusal(t, refusals[0].Message)
 
 	fw := w.worker(2)
 	fw.cores, fw.memory = 100, 1<<20
 	fw.register()
-	wantLen(t, "launches", fw.launches(), w.view().Totals().AppsRunning)
+	require.Len(t, fw.launches(), w.view().Totals().AppsRunning, "launches")
 	assert.Zero(t, w.view().Totals().AppsWaiting, "an accepted application got no executor")
 	for _, launch := range fw.launches()[:5] {
 		require.Len(t, asReceived(t, launch, sparkmsg.WireE).AppDesc.Command.JavaOpts, len(opts))
@@ -225,13 +222,11 @@ func TestG60_ExecutorsFillOnlyTheQuotaOfTheirApplication(t *testing.T) {
 	a := w.app(2)
 	a.conn.host = floodHost
 	a.register()
-	if b := w.view().Budget(floodHost); !b.Crowded() || b.Held > b.Quota() {
-		t.Errorf("%d executors hold %+v, want nearly the quota", len(a.executors()), b)
-	}
+	b := w.view().Budget(floodHost)
+	assert.True(t, b.Crowded(), "the executors hold %+v, want nearly the quota", b)
+	assert.LessOrEqual(t, b.Held, b.Quota())
 	wantRefusal(t, w.log.String())
-	if other := w.joinedApp(1, maxCores(10)); len(other.executors()) != 10 {
-		t.Errorf("application of another address has %d executors, want 10", len(other.executors()))
-	}
+	assert.Len(t, w.joinedApp(1, maxCores(10)).executors(), 10, "executors for another address")
 
 	m := a.request(1)
 	m.ResourceProfileToTotalExecs[0].Profile.ID = 1
@@ -256,10 +251,10 @@ func TestLargeLaunchesAreChargedUntilTheyAreDelivered(t *testing.T) {
 	})
 	n := len(fw.launches())
 	assert.NotZero(t, n)
-	assert.LessOrEqual(t, n*200_000, testBudget/2)
+	assert.LessOrEqual(t, n*200_000, testBudget/2, "bytes of undelivered launches")
 	w.net.receipts[fw.addr] = true
 	w.settle()
-	wantLen(t, "launches once the worker reads them", fw.launches(), 100)
+	require.Len(t, fw.launches(), 100, "launches once the worker reads them")
 }
 
 func TestG60_WorkersFillOnlyTheirOwnQuota(t *testing.T) {
@@ -275,7 +270,7 @@ func TestG60_WorkersFillOnlyTheirOwnQuota(t *testing.T) {
 		}
 	})
 	refusals := pushed[*sparkmsg.RegisterWorkerFailed](last.conn)
-	wantLen(t, "refusals", refusals, 1)
+	require.Len(t, refusals, 1, "refusals")
 	wantRefusal(t, refusals[0].Message)
 	w.operator(fsm.RemoveWorker{Meta: w.meta(), ID: first.id, Reason: "test"})
 	first.register()
@@ -301,7 +296,7 @@ func TestWaitingMessagesAreChargedToTheirSource(t *testing.T) {
 			})
 		}
 		err := ask(flood)
-		assert.Equal(t, 4, handled)
+		assert.Equal(t, 4, handled, "waiting messages of 1 MiB")
 		assert.ErrorIs(t, err, fsm.ErrOverBudget)
 		assert.NoError(t, ask(a.conn), "request from another address")
 	})

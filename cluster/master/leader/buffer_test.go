@@ -23,14 +23,14 @@ func TestS22_G03_RegistrationDuringOutageIsResumed(t *testing.T) {
 	}
 	w.clock.now = w.clock.now.Add(-15 * time.Second) // 45 s after the first
 	w.elect()
-	wantLen(t, "responses before the driver acknowledged", a.ids(), 0)
-	wantLen(t, "requests", pushed[*sparkmsg.MasterChanged](a.conn), 1)
+	require.Empty(t, a.ids(), "responses before the driver acknowledged")
+	require.Len(t, pushed[*sparkmsg.MasterChanged](a.conn), 1, "requests")
 	a.acknowledgeQuery() // without an ID
-	wantLen(t, "responses", a.ids(), 1)
+	require.Len(t, a.ids(), 1, "responses")
 	a.id = a.ids()[0]
 	a.wantState(fsm.AppWaiting)
 	a.acknowledge()
-	wantLen(t, "registrations", committed[fsm.RegisterApplication](w), 1)
+	require.Len(t, committed[fsm.RegisterApplication](w), 1, "registrations")
 	assert.Empty(t, w.core.buffer.entries)
 	assert.Zero(t, w.core.buffer.budget.total)
 }
@@ -44,7 +44,7 @@ func TestBufferedDriverIsRemindedOfLeader(t *testing.T) {
 	a.acknowledgeQuery()
 	before := len(got[*sparkmsg.MasterChanged](w.net, a.addr))
 	w.advance(defaultMaxMessageDelay)
-	wantLen(t, "reminders", got[*sparkmsg.MasterChanged](w.net, a.addr)[before:], 2)
+	require.Len(t, got[*sparkmsg.MasterChanged](w.net, a.addr)[before:], 2, "reminders")
 }
 
 // commitRegistration commits an application's registration as a previous leader would have.
@@ -68,15 +68,15 @@ func TestS22_NewDriverDoesNotInheritID(t *testing.T) {
 	w.elect()
 	old := w.view().ApplicationAt(first.addr)
 	require.NotNil(t, old)
-	require.False(t, old.Confirmed, "old.Confirmed")
+	require.False(t, old.Confirmed, "the first application is confirmed")
 	second.acknowledge()
 	now := w.view().Application(old.ID)
 	require.NotNil(t, now)
 	assert.Equal(t, fsm.AppUnknown, now.State)
 	ids := second.ids()
-	wantLen(t, "responses", ids, 1)
+	require.Len(t, ids, 1, "responses")
 	assert.NotEqual(t, old.ID, ids[0], "the new driver was given the id of the old one")
-	assert.Empty(t, w.core.buffer.entries, "registrations are still buffered")
+	assert.Empty(t, w.core.buffer.entries, "registrations still buffered")
 }
 
 // A driver gives up after 60 s, so a later acknowledgement without an ID must come from another one.
@@ -90,7 +90,7 @@ func TestB106_LateAcknowledgementWithoutIDIsFromNewDriver(t *testing.T) {
 		a.online()
 		w.elect()
 		a.acknowledge()
-		wantLen(t, fmt.Sprintf("responses after %v", age), a.ids(), want)
+		require.Len(t, a.ids(), want, "responses after %v", age)
 	}
 }
 
@@ -111,7 +111,7 @@ func TestS22_BufferedDriverGetsNoSecondID(t *testing.T) {
 			between(w, a)
 			w.elect()
 			a.acknowledge()
-			wantLen(t, "registrations", committed[fsm.RegisterApplication](w), 0)
+			require.Empty(t, committed[fsm.RegisterApplication](w), "registrations")
 		})
 	}
 }
@@ -128,8 +128,8 @@ func TestS22_UncommittedRegistrationIsBuffered(t *testing.T) {
 	w.term = 2
 	w.elect()
 	a.acknowledgeQuery()
-	wantLen(t, "responses", a.ids(), 1)
-	wantLen(t, "applications", activeIDs(w), 1)
+	require.Len(t, a.ids(), 1, "responses")
+	require.Len(t, activeIDs(w), 1, "applications")
 }
 
 // The buffered registration was committed after all.
@@ -145,8 +145,8 @@ func TestS22_RegistrationWithUnknownOutcomeGetsOneID(t *testing.T) {
 	w.term = 2
 	w.elect()
 	a.acknowledgeQuery()
-	wantLen(t, "responses", a.ids(), 1)
-	wantLen(t, "applications", activeIDs(w), 1)
+	require.Len(t, a.ids(), 1, "responses")
+	require.Len(t, activeIDs(w), 1, "applications")
 }
 
 // acknowledgeQuery acknowledges the MasterChanged that arrived on the driver's own connection.
@@ -170,7 +170,7 @@ func TestS22_LeaderBuffersNothing(t *testing.T) {
 	w.held = true
 	b.register()
 	w.fail(errors.New("overloaded"))
-	assert.Empty(t, w.core.buffer.entries, "registrations are buffered")
+	assert.Empty(t, w.core.buffer.entries, "registrations buffered")
 }
 
 func TestS22_BufferIsBounded(t *testing.T) {

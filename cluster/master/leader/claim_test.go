@@ -87,8 +87,8 @@ func TestMessagesCountOnlyOnTheOwnersConnection(t *testing.T) {
 	for _, id := range []string{"", "app-unknown"} {
 		w.core.OneWay(w.claimant(a.addr), &a.addr, endpointMaster, wireE, &sparkmsg.MasterChangeAcknowledged{AppID: id})
 	}
-	wantLen(t, "commands", w.proposed[before:], 0)
-	assert.True(t, w.core.term.workers.sessions[fw.id].lastSeen.Equal(lastSeen),
+	require.Empty(t, w.proposed[before:], "commands")
+	assert.WithinDuration(t, lastSeen, w.core.term.workers.sessions[fw.id].lastSeen, 0,
 		"a forged message counted as a sign of life")
 }
 
@@ -103,17 +103,17 @@ func TestEventsAndLogNameTheConnection(t *testing.T) {
 	w.settle()
 	w.core.Ask(client, nil, &sparkmsg.RequestKillDriver{DriverID: id}, func(sparkmsg.Message, error) {})
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
-	if !events.has(fsm.EventClient, "kill", client) || len(events.events) != 1 || events.events[0].Subject != id {
-		t.Errorf("events are %+v", events.events)
-	}
+	require.Len(t, events.events, 1)
+	assert.True(t, events.has(fsm.EventClient, "kill", client), "the client's kill is not in %+v", events.events)
+	assert.Equal(t, id, events.events[0].Subject)
 	want := `reason=FINISHED remote=` + a.conn.RemoteAddr()
 	assert.Contains(t, w.log.String(), want)
 	w.heartbeating = nil
 	w.log.Reset()
 	w.advance(2 * time.Minute)
 	log := w.log.String()
-	assert.Contains(t, log, "Removing worker", "a timeout is not logged, or attributed to a peer")
-	assert.NotContains(t, log, "remote=")
+	assert.Contains(t, log, "Removing worker", "the timeout is not logged")
+	assert.NotContains(t, log, "remote=", "the timeout is attributed to a peer")
 }
 
 // Each registration names the address of a worker that runs an executor.
@@ -149,12 +149,12 @@ func TestForgedRegistrationLeavesWorkerInPlace(t *testing.T) {
 				impostor := fw.double()
 				forge(impostor)
 				e := fw.entry()
-				assert.True(t, e.Live(), "e.Live()")
+				assert.True(t, e.Live(), "the worker is %s", e.State)
 				assert.Equal(t, 4, e.Cores)
 				assert.Equal(t, toFSMAddress(fw.addr), e.Address)
-				wantLen(t, "registrations", committed[fsm.RegisterWorker](w), 1)
-				wantLen(t, "failures", got[*sparkmsg.RegisterWorkerFailed](w.net, fw.addr), 0)
-				assert.True(t, impostor.conn.unattached, "the impostor's connection or wire version is in use")
+				require.Len(t, committed[fsm.RegisterWorker](w), 1, "registrations")
+				require.Empty(t, got[*sparkmsg.RegisterWorkerFailed](w.net, fw.addr), "failures")
+				assert.True(t, impostor.conn.unattached, "the impostor's connection is attached")
 				assert.Equal(t, wireE, w.core.term.workers.sessions[fw.id].versions)
 			})
 		}
@@ -170,10 +170,10 @@ func TestForgedRegistrationLeavesApplicationInPlace(t *testing.T) {
 	impostor.register()
 	impostor.send(&sparkmsg.MasterChangeAcknowledged{})
 	a.acknowledge()
-	wantLen(t, "registrations", committed[fsm.RegisterApplication](w), 1)
+	require.Len(t, committed[fsm.RegisterApplication](w), 1, "registrations")
 	s := w.core.term.apps.sessions[a.id]
-	assert.True(t, s.schedulable(), "s.schedulable(): the session is %+v", s)
-	assert.True(t, impostor.conn.unattached, "impostor.conn.unattached: the session is %+v", s)
+	assert.True(t, s.schedulable(), "the session is not schedulable: %+v", s)
+	assert.True(t, impostor.conn.unattached, "the impostor's connection is attached")
 }
 
 func TestApplicationCannotTakeWorkersAddress(t *testing.T) {
@@ -185,7 +185,7 @@ func TestApplicationCannotTakeWorkersAddress(t *testing.T) {
 	a.addr, a.conn = fw.addr, w.claimant(fw.addr)
 	a.register()
 	assert.Empty(t, a.id)
-	assert.True(t, a.conn.unattached, "a.conn.unattached")
+	assert.True(t, a.conn.unattached, "the application gets the worker's messages")
 }
 
 func TestWorkerDisplacesImpostorThatRegisteredFirst(t *testing.T) {
@@ -196,15 +196,15 @@ func TestWorkerDisplacesImpostorThatRegisteredFirst(t *testing.T) {
 	impostor.register()
 	own := fw.double()
 	own.register()
-	wantLen(t, "queries", got[*sparkmsg.MasterChanged](w.net, fw.addr), 1)
+	require.Len(t, got[*sparkmsg.MasterChanged](w.net, fw.addr), 1, "queries")
 	impostor.schedulerState()
 
 	fw.online() // the master's dial
 	fw.conn.answer = respondTrue
 	fw.schedulerState()
-	wantLen(t, "requests to register", pushed[*sparkmsg.ReconnectWorker](fw.conn), 1)
+	require.Len(t, pushed[*sparkmsg.ReconnectWorker](fw.conn), 1, "requests to register")
 	own.register()
-	wantLen(t, "failures", pushed[*sparkmsg.RegisterWorkerFailed](own.conn), 0)
+	require.Empty(t, pushed[*sparkmsg.RegisterWorkerFailed](own.conn), "failures")
 	e := w.view().WorkerAt(&fw.addr)
 	require.NotNil(t, e)
 	assert.Equal(t, fw.id, e.ID)
@@ -260,7 +260,7 @@ func TestUndialablePeerIsPreferredFromItsOriginalSource(t *testing.T) {
 	impostor.schedulerState()
 	own.schedulerState()
 	assert.True(t, impostor.conn.unattached, "the impostor's connection is attached in place of the worker's")
-	assert.False(t, own.conn.unattached, "the impostor's connection is attached in place of the worker's")
+	assert.False(t, own.conn.unattached, "the worker's connection is not attached")
 }
 
 func TestClaimsDoNotOutliveTheTerm(t *testing.T) {
@@ -283,10 +283,10 @@ func TestChallengeIsReturnedOnlyOnDialedConnection(t *testing.T) {
 		challenge := &sparkmsg.WorkerLatestState{ID: fw.id, DriverIDs: []string{sparkmsg.ChallengePrefix + "x"}}
 		own.send(challenge)
 		own.send(challenge) // within challengeInterval
-		wantLen(t, "responses", pushed[*sparkmsg.KillDriver](fw.conn), want)
-		wantLen(t, "messages to the sender", own.conn.pushes, 0)
+		require.Len(t, pushed[*sparkmsg.KillDriver](fw.conn), want, "responses")
+		require.Empty(t, own.conn.pushes, "messages to the sender")
 		fw.send(challenge)
-		wantLen(t, "commands", w.proposed[before:], 0)
+		require.Empty(t, w.proposed[before:], "commands")
 	}
 }
 
@@ -297,8 +297,8 @@ func TestMigrationAnnouncementIsNotRelayed(t *testing.T) {
 	fw.conn.dialed = true
 	before := len(w.proposed)
 	fw.double().send(&sparkmsg.WorkerLatestState{ID: fw.id, DriverIDs: []string{sparkmsg.MigrationPrefix + "x:1"}})
-	wantLen(t, "relayed messages", pushed[*sparkmsg.KillDriver](fw.conn), 0)
-	wantLen(t, "commands", w.proposed[before:], 0)
+	require.Empty(t, pushed[*sparkmsg.KillDriver](fw.conn), "relayed messages")
+	require.Empty(t, w.proposed[before:], "commands")
 }
 
 // The response releases a MasterChanged that the worker holds, so a deposed leader could take the worker with it.
@@ -307,7 +307,7 @@ func TestChallengeIsNotReturnedWithoutLease(t *testing.T) {
 	fw := w.joined(1)
 	*w.lease = false
 	fw.send(&sparkmsg.WorkerLatestState{ID: fw.id, DriverIDs: []string{sparkmsg.ChallengePrefix + "x"}})
-	wantLen(t, "responses", pushed[*sparkmsg.KillDriver](fw.conn), 0)
+	require.Empty(t, pushed[*sparkmsg.KillDriver](fw.conn), "responses")
 }
 
 // The first registration makes the leader dial the worker, and the others arrive before the dial has completed.
@@ -320,7 +320,7 @@ func TestRepeatedForgeryDoesNotChangeWorker(t *testing.T) {
 	for range 3 {
 		impostor.register()
 	}
-	wantLen(t, "registrations", committed[fsm.RegisterWorker](w), 1)
+	require.Len(t, committed[fsm.RegisterWorker](w), 1, "registrations")
 }
 
 // With spark.worker.preferConfiguredMasterAddress, a worker reconnects to the address in RegisteredWorker.
@@ -333,7 +333,7 @@ func TestForgedMasterAddressDoesNotReachWorker(t *testing.T) {
 	fw.double().send(forged)
 	responses := got[*sparkmsg.RegisteredWorker](w.net, fw.addr)
 	last := responses[len(responses)-1]
-	assert.True(t, last.Duplicate, "last.Duplicate")
+	assert.True(t, last.Duplicate, "the response is not marked as a duplicate")
 	assert.Equal(t, w.core.cfg.Self, last.MasterAddress)
 }
 
@@ -356,7 +356,7 @@ func TestCopiesOfAWorkerRegistrationGetOneResponse(t *testing.T) {
 	responses := func(when string, want int) {
 		t.Helper()
 		w.settle()
-		wantLen(t, "responses "+when, got[*sparkmsg.RegisteredWorker](w.net, fw.addr), want)
+		require.Len(t, got[*sparkmsg.RegisteredWorker](w.net, fw.addr), want, "responses "+when)
 	}
 	fw.relay()
 	fw.relay()
@@ -370,11 +370,11 @@ func TestCopiesOfAWorkerRegistrationGetOneResponse(t *testing.T) {
 	fw.relay()
 	responses("after a later attempt", 2)
 	a := w.joinedApp(1, maxCores(1))
-	wantLen(t, "launches", fw.launches(), 1)
+	require.Len(t, fw.launches(), 1, "launches")
 	fw.relay()
 	fw.latestState() // The worker sent it before the launch arrived.
 	responses("after a copy that follows a launch", 2)
-	wantLen(t, "executor updates", a.updates(), 0)
+	require.Empty(t, a.updates(), "executor updates")
 
 	fw.close()
 	fw.online()

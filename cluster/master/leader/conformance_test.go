@@ -34,7 +34,7 @@ func TestB036_DeadWorkerHoldsNothingAndIsNotCounted(t *testing.T) {
 	assert.Zero(t, e.MemoryUsedMB)
 	assert.Equal(t, 4, e.Cores)
 	n = w.machine.View().Totals()
-	assert.Equal(t, 4, n.Cores, "totals")
+	assert.Equal(t, 4, n.Cores)
 	assert.Equal(t, 3, n.CoresUsed)
 	assert.Equal(t, 8192, n.MemoryMB)
 	assert.Equal(t, 3*1024, n.MemoryUsedMB)
@@ -66,9 +66,8 @@ func TestB048_MasterURLIsIdenticalInAllMessages(t *testing.T) {
 	const want = "spark://master2:7077"
 	url := func(name string, ref sparkmsg.EndpointRef) {
 		t.Helper()
-		if got := "spark://" + ref.Address.String(); got != want || !HasEndpoint(ref.Name) {
-			t.Errorf("%s names %s at %s", name, ref.Name, got)
-		}
+		assert.Equal(t, want, "spark://"+ref.Address.String(), name)
+		assert.True(t, HasEndpoint(ref.Name), "%s names the unknown endpoint %s", name, ref.Name)
 	}
 	for _, m := range got[*sparkmsg.MasterChanged](w.net, fw.addr) {
 		url("MasterChanged to the worker", m.Master)
@@ -80,8 +79,8 @@ func TestB048_MasterURLIsIdenticalInAllMessages(t *testing.T) {
 		url("RegisteredApplication", m.Master)
 	}
 	launches, kills := fw.launches(), fw.kills()
-	wantLen(t, "launches", launches, 1)
-	wantLen(t, "kills", kills, 1)
+	require.Len(t, launches, 1, "launches")
+	require.Len(t, kills, 1, "kills")
 	assert.Equal(t, want, launches[0].MasterURL)
 	assert.Equal(t, want, kills[0].MasterURL)
 }
@@ -108,11 +107,10 @@ func TestB063_ResourcesSurviveTakeover(t *testing.T) {
 	}
 	w.joinedApp(2, gpu)
 	launches := fw.launches()
-	wantLen(t, "launches: one address is free", launches, 1)
+	require.Len(t, launches, 1, "launches: one address is free")
 	g := launches[0].Resources
 	require.Len(t, g, 1)
-	require.Len(t, g[0].Addresses, 1)
-	assert.Equal(t, "2", g[0].Addresses[0])
+	assert.Equal(t, []string{"2"}, g[0].Addresses)
 	fw.report(a.id, 1, sparkmsg.ExecutorExited, new(int32(0)))
 	launches = fw.launches()
 	require.Len(t, launches, 2, "the address that was freed is not given again")
@@ -129,9 +127,9 @@ func TestB212_PeersAreReachedAtReferenceAddress(t *testing.T) {
 	w.core.OneWay(a.conn, nil, endpointMaster, a.versions, &sparkmsg.RegisterApplication{AppDescription: a.desc,
 		Driver: sparkmsg.EndpointRef{Name: "AppClient", Address: &driver}})
 	w.settle()
-	wantLen(t, "messages to where the connection came from", w.net.outbox[proxy], 0)
-	wantLen(t, "RegisteredWorker", got[*sparkmsg.RegisteredWorker](w.net, fw.addr), 1)
-	wantLen(t, "RegisteredApplication", a.ids(), 1)
+	require.Empty(t, w.net.outbox[proxy], "messages to where the connection came from")
+	require.Len(t, got[*sparkmsg.RegisteredWorker](w.net, fw.addr), 1, "RegisteredWorker")
+	require.Len(t, a.ids(), 1, "RegisteredApplication")
 	e := fw.entry()
 	require.NotNil(t, e)
 	assert.Equal(t, toFSMAddress(fw.addr), e.Address)
@@ -160,8 +158,8 @@ func TestG20_SilentPeersDoNotBlockTakeover(t *testing.T) {
 	a.acknowledge()
 	before := len(fw.launches())
 	w.joinedApp(3, maxCores(1))
-	wantLen(t, "launches while others are awaited", fw.launches(), before+1)
-	wantLen(t, "awaited", w.core.Status().Awaited, 2)
+	require.Len(t, fw.launches(), before+1, "launches while others are awaited")
+	require.Len(t, w.core.Status().Awaited, 2, "awaited")
 	w.advance(62 * time.Second)
 	silent.wantState(fsm.WorkerDead)
 	unresponsive.wantState(fsm.AppRunning)
@@ -184,14 +182,14 @@ func TestG28_HistorySurvivesTakeover(t *testing.T) {
 	w.net.reach[dying.addr] = sparkrpc.ProbeRefused
 	dying.close()
 	failures := a.entry().RetryCount
-	require.Equal(t, 1, failures, "failures are counted before the takeover")
+	require.Equal(t, 1, failures, "failures counted before the takeover")
 	w.failover()
 	w.failover()
 	done.wantState(fsm.AppFinished)
 	e := done.entry()
 	assert.NotZero(t, e.EndMillis)
 	assert.Equal(t, "app 3", e.Name)
-	assert.Equal(t, failures, a.entry().RetryCount, "failures are counted")
+	assert.Equal(t, failures, a.entry().RetryCount, "failures counted")
 	dying.wantState(fsm.WorkerDead)
 	leaving.wantState(fsm.WorkerDecommissioned)
 }
@@ -205,20 +203,18 @@ func TestG36_LostExecutorKillIsRepeated(t *testing.T) {
 	a.target(1)
 	require.True(t, w.askBool(&a.addr, &sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"0"}}),
 		"KillExecutors was answered with false")
-	wantLen(t, "kills", fw.kills(), 1)
+	require.Len(t, fw.kills(), 1, "kills")
 	fw.close() // before it has read the kill
 	fw.online()
 	fw.schedulerState(running(a.id, 0), running(a.id, 1))
 	kills := fw.kills()
-	wantLen(t, "kills after the connection was lost", kills, 2)
+	require.Len(t, kills, 2, "kills after the connection was lost")
 	assert.Zero(t, kills[1].ExecID)
 	w.failover()
 	fw.online()
 	fw.schedulerState(running(a.id, 0), running(a.id, 1))
-	wantLen(t, "kills of the next leader", fw.kills(), 1)
-	ids := a.executors()
-	require.Len(t, ids, 1)
-	assert.Equal(t, 1, ids[0])
+	require.Len(t, fw.kills(), 1, "kills of the next leader")
+	assert.Equal(t, []int{1}, a.executors())
 }
 
 // A command is applied completely or not at all.
@@ -236,7 +232,7 @@ func TestG61_RejectedRequestChangesNothing(t *testing.T) {
 			{Profile: profile, Total: 9},
 			{Profile: sparkmsg.ResourceProfile{ID: 7, ExecutorResources: profile.ExecutorResources}, Total: -1}}})()
 	assert.Error(t, err, "a target of -1 was accepted")
-	assert.Equal(t, digest, w.machine.View().Digest(), "the refused request left something after")
+	assert.Equal(t, digest, w.machine.View().Digest(), "the refused request changed the state")
 	assert.Len(t, w.net.order, sent)
 	assert.True(t, a.target(1), "the next request was answered with false")
 }
@@ -246,18 +242,17 @@ func TestB170_SubmissionsAreServedDuringTakeover(t *testing.T) {
 	w := newWorld(t)
 	w.joined(1)
 	w.failover()
-	wantLen(t, "awaited", w.core.Status().Awaited, 1)
+	require.Len(t, w.core.Status().Awaited, 1, "awaited")
 	id := w.submitted()
 	w.wantDriver(id, fsm.DriverStateSubmitted) // The worker has not reported yet.
 	r := w.status(id, nil)
-	assert.True(t, r.Found, "the status is %+v", r)
+	assert.True(t, r.Found, "the driver was not found")
 	spare := w.joined(2)
 	w.wantDriver(id, fsm.DriverStateRunning)
-	wantLen(t, "launches", spare.driverLaunches(), 1)
-	if r := w.killDriver(id); !r.Success {
-		t.Errorf("the kill was answered with %+v", r)
-	}
-	wantLen(t, "awaited still", w.core.Status().Awaited, 1)
+	require.Len(t, spare.driverLaunches(), 1, "launches")
+	kill := w.killDriver(id)
+	assert.True(t, kill.Success, "the kill was refused: %s", kill.Message)
+	require.Len(t, w.core.Status().Awaited, 1, "awaited still")
 }
 
 // The next leader keeps repeating the kill, even if the one after the worker's report is lost too.

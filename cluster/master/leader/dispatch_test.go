@@ -2,7 +2,6 @@ package leader
 
 import (
 	"errors"
-	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -29,9 +28,10 @@ func TestStandbyAnswersEveryRequest(t *testing.T) {
 	w := newStandby(t)
 	for _, m := range standbyAsks() {
 		answer, err := w.ask(nil, m)()
-		assert.NotEqual(t, err == nil, answer == nil, "%s: answer %+v, error %v", m.MessageName(), answer, err)
+		assert.NotEqual(t, err == nil, answer == nil,
+			"%s: answer %+v, error %v; want one of them", m.MessageName(), answer, err)
 	}
-	wantLen(t, "commands", w.proposed, 0)
+	require.Empty(t, w.proposed, "commands")
 }
 
 // Submission clients skip a master whose text has this prefix, and exit on any other text.
@@ -81,9 +81,8 @@ func TestLeaderWithoutLeaseAnswersAsStandby(t *testing.T) {
 	w.held = true // No commit succeeds.
 	for _, m := range standbyAsks() {
 		answer, err := w.ask(nil, m)()
-		if r, ok := answer.(*sparkmsg.SubmitDriverResponse); ok &&
-			!strings.HasPrefix(r.Message, "Current state is not alive: STANDBY") {
-			t.Errorf("the text is %q", r.Message)
+		if r, ok := answer.(*sparkmsg.SubmitDriverResponse); ok {
+			assert.Regexp(t, `^Current state is not alive: STANDBY`, r.Message)
 		}
 		if b, ok := answer.(*sparkmsg.Boolean); ok && b.Value {
 			t.Errorf("%s was answered with true", m.MessageName())
@@ -105,9 +104,9 @@ func TestLeaderWithoutLeaseAnswersByCommit(t *testing.T) {
 	report := &sparkmsg.ExecutorStateChanged{AppID: a.id, State: sparkmsg.ExecutorRunning}
 	var errs []error
 	w.core.Ask(fw.conn, &fw.addr, report, func(_ sparkmsg.Message, err error) { errs = append(errs, err) })
-	wantLen(t, "responses before the commit", errs, 0)
+	require.Empty(t, errs, "responses before the commit")
 	w.fail(errors.New("no quorum"))
-	wantLen(t, "responses while leadership is unclear", errs, 0)
+	require.Empty(t, errs, "responses while leadership is unclear")
 	w.held, *w.lease = false, true
 	w.advance(retryDelay)
 	require.Len(t, errs, 1, "responses")
@@ -120,7 +119,7 @@ func TestS37_StandbyFailsExecutorUpdates(t *testing.T) {
 	w := newStandby(t)
 	_, err := w.ask(nil, &sparkmsg.ExecutorStateChanged{AppID: "app-1",
 		State: sparkmsg.ExecutorExited})()
-	assert.ErrorIs(t, err, errNotLeader, "the failure")
+	assert.ErrorIs(t, err, errNotLeader)
 }
 
 func TestB142_ClearCompletedRemovesFinishedApplications(t *testing.T) {
@@ -129,7 +128,7 @@ func TestB142_ClearCompletedRemovesFinishedApplications(t *testing.T) {
 	b := w.joinedApp(2)
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
 	assert.True(t, w.askBool(nil, &sparkmsg.RequestClearCompletedDriversAndApps{}), "response is false")
-	assert.Nil(t, a.entry(), "left")
+	assert.Nil(t, a.entry())
 	assert.NotNil(t, b.entry())
 }
 
@@ -144,16 +143,16 @@ func (w *world) readyz() bool { return w.askBool(nil, &sparkmsg.RequestReadyz{})
 // An unsupported request gets an error, and an unsupported one-way message is ignored.
 func TestB002_UnsupportedMessages(t *testing.T) {
 	w := newWorld(t)
-	if answer, err := w.ask(nil, &sparkmsg.RegisterWorker{})(); answer != nil || !errors.Is(err, errUnsupported) {
-		t.Errorf("response is %+v, %v", answer, err)
-	}
+	answer, err := w.ask(nil, &sparkmsg.RegisterWorker{})()
+	assert.ErrorIs(t, err, errUnsupported)
+	assert.Nil(t, answer)
 	fw := w.worker(1)
 	for _, m := range []sparkmsg.Message{&sparkmsg.KillDriver{DriverID: "d"}, &sparkmsg.RequestReadyz{},
 		&sparkmsg.DriverStateChanged{DriverID: "d"}} {
 		fw.send(m)
 	}
-	wantLen(t, "pushes", fw.conn.pushes, 0)
-	wantLen(t, "messages", w.net.order, 0)
+	require.Empty(t, fw.conn.pushes, "pushes")
+	require.Empty(t, w.net.order, "messages")
 }
 
 func TestRejectedCommandFailsRequest(t *testing.T) {
@@ -163,7 +162,7 @@ func TestRejectedCommandFailsRequest(t *testing.T) {
 		ResourceProfileToTotalExecs: []sparkmsg.ProfileTotal{{Profile: a.desc.DefaultProfile, Total: -1}}})()
 	assert.ErrorIs(t, err, fsm.ErrInvalidCommand, "a target of -1")
 	p, _ := a.entry().Profile(0)
-	assert.Zero(t, p.Target, "the target")
+	assert.Zero(t, p.Target)
 }
 
 func TestObserverReceivesCommits(t *testing.T) {
@@ -174,6 +173,6 @@ func TestObserverReceivesCommits(t *testing.T) {
 	w.joinedApp(1)
 	for _, want := range []string{"committed RegisterWorker", "committed RegisterApplication",
 		"committed PlaceExecutors"} {
-		assert.Contains(t, o.text.String(), want+"\n", "%q is missing in", want)
+		assert.Contains(t, o.text.String(), want+"\n")
 	}
 }

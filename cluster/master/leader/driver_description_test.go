@@ -56,14 +56,14 @@ func TestS12_DriverIsLaunchedWithAllMasters(t *testing.T) {
 			w.settle()
 			w.wantDriver(s.ID, fsm.DriverStateRunning)
 			launches := fw.driverLaunches()
-			wantLen(t, "launches", launches, 1)
+			require.Len(t, launches, 1, "launches")
 			raw, err := launches[0].DriverDesc.MarshalPayload() // as on the wire
 			require.NoError(t, err)
 			sent, err := sparkmsg.ParseDriverDescription(raw)
 			require.NoError(t, err)
 			want := []string{"-Dspark.app.name=job", "-Dspark.master=spark://a:7077,b:7077,c:7078", "-Xmx1g"}
-			assert.Equal(t, want, sent.Command.JavaOpts, "the options")
-			assert.Equal(t, "com.example.Job", sent.Command.Arguments[2], "something else has changed")
+			assert.Equal(t, want, sent.Command.JavaOpts)
+			assert.Equal(t, "com.example.Job", sent.Command.Arguments[2])
 			assert.Len(t, sent.Command.Environment, 1)
 			assert.EqualValues(t, 1024, sent.Mem)
 		})
@@ -108,8 +108,8 @@ func TestB206_ApplicationIsNamedAfterDriver(t *testing.T) {
 		sparkmsg.SparkSubmitClass + " -c spark.app.name=" + second + " x.py",
 		sparkmsg.SparkSubmitClass + " -c spark.app.name=" + third + " x.py"} {
 		l := fw.driverLaunches()[i]
-		assert.Equal(t, want, strings.Join(l.DriverDesc.Command.Arguments[2:], " "), "the arguments")
-		assert.Equal(t, []string{"-Dspark.app.name=" + l.DriverID}, l.DriverDesc.Command.JavaOpts, "the options")
+		assert.Equal(t, want, strings.Join(l.DriverDesc.Command.Arguments[2:], " "))
+		assert.Equal(t, []string{"-Dspark.app.name=" + l.DriverID}, l.DriverDesc.Command.JavaOpts)
 	}
-	assert.Equal(t, first, fw.driverLaunches()[0].DriverID, "drivers were launched out of order")
+	assert.Equal(t, first, fw.driverLaunches()[0].DriverID, "drivers launched out of order")
 }

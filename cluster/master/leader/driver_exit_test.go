@@ -6,6 +6,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -81,11 +82,10 @@ func TestS37_B215_LostDriverOutcomeIsReadFromWorkerUI(t *testing.T) {
 	fw.schedulerDrivers()
 	w.wantDriver(ok, fsm.DriverStateFinished)
 	w.wantDriver(again, fsm.DriverStateFinished)
-	assert.Equal(t, "java.io.FileNotFoundException: job.jar", w.wantDriver(failed, fsm.DriverStateError).Exception,
-		"the exception")
+	assert.Equal(t, "java.io.FileNotFoundException: job.jar", w.wantDriver(failed, fsm.DriverStateError).Exception)
 	w.wantDriver(lost, fsm.DriverStateUnknown)
-	wantLen(t, "launches", fw.driverLaunches(), 0)
-	assert.Zero(t, fw.entry().CoresUsed, "cores are allocated")
+	require.Empty(t, fw.driverLaunches(), "launches")
+	assert.Zero(t, fw.entry().CoresUsed, "cores allocated")
 }
 
 func TestS37_OutcomeLookupTimesOut(t *testing.T) {
@@ -97,12 +97,12 @@ func TestS37_OutcomeLookupTimesOut(t *testing.T) {
 	fw.online()
 	fw.schedulerDrivers()
 	fw.schedulerDrivers() // A second report starts no new lookup.
-	wantLen(t, "requests", w.pages.open, 1)
+	require.Len(t, w.pages.open, 1, "requests")
 	w.advance(outcomeTimeout - 1)
 	w.wantDriver(id, fsm.DriverStateRunning)
 	w.advance(1)
 	w.wantDriver(id, fsm.DriverStateUnknown)
-	wantLen(t, "lookups in progress", sortedKeys(w.core.term.driverMonitor.resolving), 0)
+	require.Empty(t, sortedKeys(w.core.term.driverMonitor.resolving), "lookups in progress")
 }
 
 func TestEndedDriverIsNotRelaunchedWhenItsWorkerIsReplaced(t *testing.T) {
@@ -146,7 +146,7 @@ func TestLaterLeadersKeepAskingForUnknownOutcome(t *testing.T) {
 	}
 	w.pages.page = pageOf(fw.id, id)
 	w.advance(reviewInterval)
-	assert.Empty(t, w.wantDriver(id, fsm.DriverStateFinished).EndReason, "the corrected driver has the reason")
+	assert.Empty(t, w.wantDriver(id, fsm.DriverStateFinished).EndReason, "end reason of the corrected driver")
 	asked := w.pages.asked
 	w.advance(3 * reviewInterval)
 	assert.Equal(t, asked, w.pages.asked, "the leader keeps asking after the outcome is known")
@@ -168,7 +168,7 @@ func TestReviewOfUnknownOutcomesReadsOnePageAtATime(t *testing.T) {
 	w.wantDriver(ids[1], fsm.DriverStateUnknown)
 	w.pages.held = true
 	w.advance(3 * reviewInterval)
-	wantLen(t, "requests", w.pages.open, 1)
+	require.Len(t, w.pages.open, 1, "requests")
 	w.pages.held, w.pages.page = false, pageOf("", ids...)
 	w.settle()
 	w.wantDriver(ids[0], fsm.DriverStateFinished)

@@ -33,7 +33,8 @@ func TestFailedDriverEndsWithItsCause(t *testing.T) {
 			c.then(w, fw)
 			w.settle()
 			d := w.wantDriver(id, fsm.DriverStateFailed)
-			assert.Equal(t, c.explained, strings.HasPrefix(d.Exception, "a.E"))
+			assert.Equal(t, c.explained, strings.HasPrefix(d.Exception, "a.E"),
+				"whether %q names the cause", d.Exception)
 			assert.NotContains(t, d.Exception, "s3cret")
 		})
 	}
@@ -53,8 +54,7 @@ func TestRestartsSurviveAFailover(t *testing.T) {
 	w.advance(restartInterval)
 	assert.Equal(t, Restarts{Count: 5, LogOffset: 900}, w.pages.known)
 	w.failover()
-	assert.Equal(t, Restarts{Count: 5, LogOffset: 700}, w.pages.known,
-		"the new leader continues from %+v", w.pages.known)
+	assert.Equal(t, Restarts{Count: 5, LogOffset: 700}, w.pages.known, "where the new leader continues")
 }
 
 // deploy.Client fails if and only if the status has an exception. It asks after a submission and after a kill.
@@ -88,8 +88,8 @@ func TestSubmitterGetsAnExceptionUnlessItsDriverSucceeded(t *testing.T) {
 			fw.driverExits(id, c.state)
 			for from, want := range map[*sparkmsg.Address]bool{submitter: c.submitterFails, other: c.others} {
 				s := ask(from, &sparkmsg.RequestDriverStatus{DriverID: id}).(*sparkmsg.DriverStatusResponse)
-				assert.Equal(t, c.state, *s.State, "%s %v", from, s.Exception)
-				assert.Equal(t, want, s.Exception != nil, "%s %v", from, s.Exception)
+				assert.Equal(t, c.state, *s.State, "status for %s, with the exception %v", from, s.Exception)
+				assert.Equal(t, want, s.Exception != nil, "status for %s, with the exception %v", from, s.Exception)
 			}
 		})
 	}

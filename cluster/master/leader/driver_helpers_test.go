@@ -43,10 +43,10 @@ func (w *world) submitted(change ...func(*sparkmsg.DriverDescription)) string {
 func (w *world) submitDesc(d *sparkmsg.DriverDescription) string {
 	w.t.Helper()
 	answer, err := w.ask(nil, &sparkmsg.RequestSubmitDriver{DriverDescription: d})()
-	r, ok := answer.(*sparkmsg.SubmitDriverResponse)
-	require.NoError(w.t, err, "the submission was answered with %+v", answer)
-	require.True(w.t, ok, "the submission was answered with %+v", answer)
-	require.True(w.t, r.Success, "r.Success: the submission was answered with %+v", answer)
+	require.NoError(w.t, err)
+	require.IsType(w.t, &sparkmsg.SubmitDriverResponse{}, answer)
+	r := answer.(*sparkmsg.SubmitDriverResponse)
+	require.True(w.t, r.Success, "the submission was answered with %+v", answer)
 	require.NotNil(w.t, r.DriverID, "the submission was answered with %+v", answer)
 	return *r.DriverID
 }
@@ -62,7 +62,7 @@ func (w *world) driver(id string) *fsm.Driver {
 func (w *world) wantDriver(id string, want fsm.DriverState) *fsm.Driver {
 	w.t.Helper()
 	d := w.driver(id)
-	require.Equal(w.t, want, d.State, "driver %s is %s (%s %s)", id, d.State, d.Exception, d.EndReason)
+	require.Equal(w.t, want, d.State, "driver %s is %s (%s %s), want %s", id, d.State, d.Exception, d.EndReason, want)
 	return d
 }
 
@@ -84,10 +84,10 @@ func (w *world) status(id string, conn Conn) *sparkmsg.DriverStatusResponse {
 func (w *world) killDriver(id string) *sparkmsg.KillDriverResponse {
 	w.t.Helper()
 	answer, err := w.ask(nil, &sparkmsg.RequestKillDriver{DriverID: id})()
-	r, ok := answer.(*sparkmsg.KillDriverResponse)
-	require.NoError(w.t, err, "%+v", answer)
-	require.True(w.t, ok, "ok: %+v", answer)
-	require.Equal(w.t, id, r.DriverID, "%+v", answer)
+	require.NoError(w.t, err)
+	require.IsType(w.t, &sparkmsg.KillDriverResponse{}, answer)
+	r := answer.(*sparkmsg.KillDriverResponse)
+	require.Equal(w.t, id, r.DriverID)
 	return r
 }
 

@@ -24,16 +24,16 @@ func TestG36_WorkerReportEndsRepeatedKills(t *testing.T) {
 			w.killDriver(id)
 			asked := len(got[*sparkmsg.MasterChanged](w.net, fw.addr))
 			w.advance(killInterval + 2*time.Second)
-			require.NotEqual(t, asked, len(got[*sparkmsg.MasterChanged](w.net, fw.addr)), "no report was requested")
+			require.Greater(t, len(got[*sparkmsg.MasterChanged](w.net, fw.addr)), asked, "no report was requested")
 			fw.schedulerDrivers(stays)
 			w.advance(outcomeTimeout)
 			w.wantDriver(id, fsm.DriverStateUnknown) // It may have finished before the kill arrived.
 			w.wantDriver(stays, fsm.DriverStateRunning)
 			kills := len(fw.driverKills())
 			w.advance(3 * killInterval)
-			wantLen(t, "KillDriver after the report", fw.driverKills()[kills:], 0)
+			require.Empty(t, fw.driverKills()[kills:], "KillDriver after the report")
 			w.submitted()
-			wantLen(t, "launches once the worker is schedulable again", fw.driverLaunches(), 3)
+			require.Len(t, fw.driverLaunches(), 3, "launches once the worker is schedulable again")
 		})
 	}
 }

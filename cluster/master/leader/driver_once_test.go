@@ -34,20 +34,20 @@ func TestDriverThatLeftLiveWorkerIsUnknownAndNotStartedAgain(t *testing.T) {
 			ids := []string{w.submitted(), w.submitted(supervised)}
 			for range 3 {
 				w.rejoin(fw)
-				wantLen(t, "launches", fw.driverLaunches(), 0)
+				require.Empty(t, fw.driverLaunches(), "launches")
 				for _, id := range ids {
 					w.wantDriver(id, fsm.DriverStateUnknown)
 					// spark-submit polls forever unless the response has an exception.
 					s := w.status(id, nil)
-					assert.Equal(t, sparkmsg.DriverUnknown, *s.State, "status")
+					assert.Equal(t, sparkmsg.DriverUnknown, *s.State)
 					require.NotNil(t, s.Exception)
 					assert.Contains(t, s.Exception.Message, fw.entry().WebUIURL)
 				}
 			}
-			assert.Zero(t, fw.entry().CoresUsed, "cores are allocated")
+			assert.Zero(t, fw.entry().CoresUsed, "cores allocated")
 			fw.driverExits(ids[0], sparkmsg.DriverFinished)
 			w.wantDriver(ids[0], fsm.DriverStateFinished)
-			assert.Nil(t, w.status(ids[0], nil).Exception, "the corrected status has the exception")
+			assert.Nil(t, w.status(ids[0], nil).Exception, "exception in the corrected status")
 		})
 	}
 }
@@ -60,7 +60,7 @@ func TestFailedReceiptIsReplacedByReport(t *testing.T) {
 		id := w.submitted()
 		w.net.receiptFor(t, fw.addr).receipt(true, err)
 		w.settle()
-		wantLen(t, "requests for a report", got[*sparkmsg.MasterChanged](w.net, fw.addr), 1)
+		require.Len(t, got[*sparkmsg.MasterChanged](w.net, fw.addr), 1, "requests for a report")
 		fw.schedulerDrivers(id)
 		assert.True(t, w.driver(id).Delivered, "after %v the launch is still unconfirmed", err)
 	}
@@ -70,7 +70,7 @@ func TestApplicationIDIsSentAgainAfterMovedConnection(t *testing.T) {
 	w := newWorld(t)
 	a := w.joinedApp(1)
 	w.net.receiptFor(t, a.addr).receipt(true, sparkrpc.ErrMoved)
-	wantLen(t, "RegisteredApplication", got[*sparkmsg.RegisteredApplication](w.net, a.addr), 2)
+	require.Len(t, got[*sparkmsg.RegisteredApplication](w.net, a.addr), 2, "RegisteredApplication")
 	w.net.receiptFor(t, a.addr).receipt(true, nil)
 	w.settle()
 	assert.True(t, a.entry().Confirmed, "the ID is not confirmed")
@@ -91,5 +91,5 @@ func TestSupervisedDriverStoppedByItsWorkerIsRelaunched(t *testing.T) {
 	fw.schedulerDrivers()
 	w.advance(time.Second)
 	w.wantDriver(w.wantDriver(id, fsm.DriverStateRelaunching).Successor, fsm.DriverStateRunning)
-	wantLen(t, "launches", fw.driverLaunches(), 1)
+	require.Len(t, fw.driverLaunches(), 1, "launches")
 }

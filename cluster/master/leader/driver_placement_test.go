@@ -19,7 +19,7 @@ func TestB171_DriversBeforeExecutors(t *testing.T) {
 	id := w.submitted(driverSize(3, 1024))
 	fw := w.joined(1)
 	w.wantDriver(id, fsm.DriverStateRunning)
-	wantLen(t, "executors", a.executors(), 1)
+	require.Len(t, a.executors(), 1, "executors")
 	for _, m := range w.net.outbox[fw.addr] {
 		_, ok := m.msg.(*sparkmsg.LaunchExecutor)
 		require.False(t, ok, "an executor was launched before the driver")
@@ -40,7 +40,7 @@ func TestB173_G56_MaxDriversIsEnforcedAndLoggedOnce(t *testing.T) {
 	w.wantDriver(first, fsm.DriverStateRunning)
 	w.wantDriver(second, fsm.DriverStateSubmitted)
 	n := strings.Count(events.text.String(), "maxDrivers")
-	assert.Equal(t, 1, n, "the limit was mentioned %d times in %s", n, events.text.String())
+	assert.Equal(t, 1, n, "mentions of the limit in:\n%s", events.text.String())
 }
 
 func TestG54_UnschedulableDriverIsLoggedOnce(t *testing.T) {
@@ -51,7 +51,7 @@ func TestG54_UnschedulableDriverIsLoggedOnce(t *testing.T) {
 	w.submitted()
 	w.wantDriver(id, fsm.DriverStateSubmitted)
 	text := "Driver " + id + " requires more resource than any of Workers could have."
-	assert.Equal(t, 1, strings.Count(w.log.String(), text))
+	assert.Equal(t, 1, strings.Count(w.log.String(), text), "log lines with %q", text)
 	big := w.worker(3)
 	big.cores = 64
 	big.register()
@@ -106,14 +106,14 @@ func TestRPCSubmissionCanNameRelease(t *testing.T) {
 	w.wantDriver(four, fsm.DriverStateSubmitted)
 	w.releases.known["http://host3:8081"] = "4.3.0"
 	w.joined(3)
-	assert.Equal(t, "4.3.0", w.wantDriver(four, fsm.DriverStateRunning).Release, "its release")
+	assert.Equal(t, "4.3.0", w.wantDriver(four, fsm.DriverStateRunning).Release)
 	for _, release := range []string{"", "newest", "2.4.8"} {
 		answer, err := w.ask(nil, &sparkmsg.RequestSubmitDriver{DriverDescription: named(release)})()
-		r, ok := answer.(*sparkmsg.SubmitDriverResponse)
-		require.NoError(t, err, "release %q is answered with %+v", release, answer)
-		require.True(t, ok, "release %q is answered with %+v", release, answer)
-		assert.False(t, r.Success, "release %q is answered with %+v: r.Success", release, answer)
-		assert.Contains(t, r.Message, "such as 4.3.0", "release %q is answered with %+v", release, answer)
+		require.NoError(t, err, "release %q", release)
+		require.IsType(t, &sparkmsg.SubmitDriverResponse{}, answer)
+		r := answer.(*sparkmsg.SubmitDriverResponse)
+		assert.False(t, r.Success, "release %q", release)
+		assert.Contains(t, r.Message, "such as 4.3.0", "release %q", release)
 	}
 }
 
@@ -130,12 +130,12 @@ func TestRESTSubmissionIsEncodedForItsWorker(t *testing.T) {
 	w.settle()
 	w.wantDriver(s.ID, fsm.DriverStateRunning)
 	l := old.driverLaunches()
-	wantLen(t, "launches", l, 1)
+	require.Len(t, l, 1, "launches")
 	raw, err := l[0].DriverDesc.MarshalPayload()
 	require.NoError(t, err)
-	if versions, err := sparkmsg.PayloadWireVersions(raw); err != nil || !versions.Has(sparkmsg.WireB) {
-		t.Errorf("the description is for %s, %v", versions, err)
-	}
+	versions, err := sparkmsg.PayloadWireVersions(raw)
+	require.NoError(t, err)
+	assert.True(t, versions.Has(sparkmsg.WireB), "the description is for the wire versions %s, want B", versions)
 }
 
 // Addresses are assigned in text order and released when the driver exits.
@@ -152,7 +152,7 @@ func TestB062_DriverGetsResourceAddresses(t *testing.T) {
 	}
 	two, one, waits := w.submitted(gpus(2)), w.submitted(gpus(1)), w.submitted(gpus(1))
 	for i, want := range []string{"[{gpu [1 10]}]", "[{gpu [2]}]"} {
-		assert.Equal(t, want, fmt.Sprint(fw.driverLaunches()[i].Resources), "%d", i)
+		assert.Equal(t, want, fmt.Sprint(fw.driverLaunches()[i].Resources), "launch %d", i)
 	}
 	w.wantDriver(waits, fsm.DriverStateSubmitted)
 	fw.driverExits(two, sparkmsg.DriverFinished)
@@ -181,10 +181,10 @@ func TestReportBetweenPlacementAndLaunchKeepsDriver(t *testing.T) {
 	}
 	w.held = false
 	w.settle()
-	wantLen(t, "launches", fw.driverLaunches(), 1)
-	wantLen(t, "kills", fw.driverKills(), 0)
+	require.Len(t, fw.driverLaunches(), 1, "launches")
+	require.Empty(t, fw.driverKills(), "kills")
 	w.advance(5 * time.Second)
-	wantLen(t, "launches", fw.driverLaunches(), 1)
+	require.Len(t, fw.driverLaunches(), 1, "launches")
 }
 
 // They must not flood the log and the event history.
@@ -202,9 +202,9 @@ func TestManyUnschedulableDriversAreSummarized(t *testing.T) {
 	}
 	const text = "require more resource than any of Workers could have."
 	assert.Equal(t, maxUnschedulableLogged, strings.Count(w.log.String(), "requires more resource"),
-		"drivers are logged by ID")
+		"drivers logged by ID")
 	n := strings.Count(w.log.String(), fmt.Sprintf("%d more drivers %s", 2*maxUnschedulableLogged, text))
-	assert.Equal(t, 1, n, "the summary is logged %d times:\n%s", n, w.log)
+	assert.Equal(t, 1, n, "summaries in:\n%s", w.log)
 	w.core.term.planner.logUnschedulable(fsm.EventDriver, "Driver", append(ids, "driver-new"), logged)
 	assert.Contains(t, w.log.String(), "Driver driver-new requires", "a newly unschedulable driver is not logged")
 }

@@ -26,16 +26,13 @@ func TestB134_SubmissionIsStoredAnsweredAndScheduled(t *testing.T) {
 			answer = m
 		})
 	w.settle()
-	if answer != nil {
-		t.Fatal("it was answered before it was committed")
-	}
+	require.Nil(t, answer, "it was answered before it was committed")
 	w.held = false
 	w.settle()
 	const id = "driver-20260301123045-0000" // B-203
 	r := answer.(*sparkmsg.SubmitDriverResponse)
-	assert.True(t, r.Success, "r.Success")
-	require.NotNil(t, r.DriverID)
-	assert.Equal(t, id, *r.DriverID)
+	assert.True(t, r.Success, "response: %s", r.Message)
+	assert.Equal(t, new(id), r.DriverID)
 	assert.Equal(t, "Driver successfully submitted as "+id, r.Message)
 	assert.Nil(t, r.Master, "response contains a master reference, which clients of other releases cannot decode")
 	d := w.wantDriver(id, fsm.DriverStateRunning) // RUNNING from its placement on (B-140)
@@ -46,7 +43,7 @@ func TestB134_SubmissionIsStoredAnsweredAndScheduled(t *testing.T) {
 	assert.Equal(t, "job", d.Name)
 	assert.Equal(t, "etl", d.User)
 	launches := fw.driverLaunches()
-	wantLen(t, "B-140: launches", launches, 1)
+	require.Len(t, launches, 1, "B-140: launches")
 	l := launches[0]
 	assert.Equal(t, id, l.DriverID)
 	assert.Equal(t, desc.JarURL, l.DriverDesc.JarURL)
@@ -70,13 +67,13 @@ func TestB134_InvalidSubmissionsAreRefused(t *testing.T) {
 		"nothing": nil, "negative cores": bad, "too long": long, "no memory": none,
 	} {
 		answer, err := w.ask(nil, &sparkmsg.RequestSubmitDriver{DriverDescription: desc})()
-		r, ok := answer.(*sparkmsg.SubmitDriverResponse)
-		require.NoError(t, err, "%s: the answer is %+v", name, answer)
-		require.True(t, ok, "%s: the answer is %+v", name, answer)
-		assert.False(t, r.Success, "%s: the answer is %+v: r.Success", name, answer)
-		assert.Nil(t, r.DriverID, "%s: the answer is %+v", name, answer)
-		assert.NotEmpty(t, r.Message, "%s: the answer is %+v", name, answer)
-		assert.NotRegexp(t, `^Current state is not alive`, r.Message, "%s: the answer is %+v", name, answer)
+		require.NoError(t, err, name)
+		require.IsType(t, &sparkmsg.SubmitDriverResponse{}, answer)
+		r := answer.(*sparkmsg.SubmitDriverResponse)
+		assert.False(t, r.Success, "%s was accepted", name)
+		assert.Nil(t, r.DriverID, name)
+		assert.NotEmpty(t, r.Message, name)
+		assert.NotRegexp(t, `^Current state is not alive`, r.Message, name)
 	}
 }
 
@@ -87,7 +84,7 @@ func TestG74_StandbyNamesLeader(t *testing.T) {
 	answer, _ := w.ask(nil, &sparkmsg.RequestKillDriver{DriverID: "d"})()
 	const want = "Current state is not alive: STANDBY. Can only kill drivers in ALIVE state. The leader is " +
 		"spark://other:7077."
-	assert.Equal(t, want, answer.(*sparkmsg.KillDriverResponse).Message, "message")
+	assert.Equal(t, want, answer.(*sparkmsg.KillDriverResponse).Message)
 	w.core.deps.Leader = func() (sparkmsg.Address, bool) { return w.core.cfg.Self, true } // deposed a moment ago
 	e := w.core.notLeaderError()
 	assert.NotContains(t, e.Error(), "leader is", "a standby names itself")
@@ -102,10 +99,7 @@ func TestB134_RepeatedSubmissionRunsOnce(t *testing.T) {
 		w.core.Ask(clientConn(), &from,
 			&sparkmsg.RequestSubmitDriver{DriverDescription: bound(t, driverDesc(), sparkmsg.WireE)},
 			func(m sparkmsg.Message, err error) {
-				if err != nil {
-					t.Errorf("a submission failed: %v", err)
-					return
-				}
+				require.NoError(t, err)
 				ids = append(ids, *m.(*sparkmsg.SubmitDriverResponse).DriverID)
 			})
 	}
@@ -115,17 +109,15 @@ func TestB134_RepeatedSubmissionRunsOnce(t *testing.T) {
 	ask(client)
 	w.settle()
 	require.Len(t, ids, 3)
-	require.Equal(t, ids[1], ids[0])
-	require.Equal(t, ids[2], ids[1])
+	require.Equal(t, []string{ids[0], ids[0], ids[0]}, ids)
 	w.failover()
 	ask(client) // A slow master reads the request after its election.
 	w.settle()
 	assert.Equal(t, ids[0], ids[3], "the next leader")
 	other := bound(t, driverDesc(driverSize(2, 512)), sparkmsg.WireE)
 	answer, err := w.ask(&client, &sparkmsg.RequestSubmitDriver{DriverDescription: other})()
-	require.NoError(t, err, "another driver of that client was answered with %+v", answer)
-	assert.NotEqual(t, ids[0], *answer.(*sparkmsg.SubmitDriverResponse).DriverID,
-		"another driver of that client was answered with %+v", answer)
+	require.NoError(t, err)
+	assert.NotEqual(t, ids[0], *answer.(*sparkmsg.SubmitDriverResponse).DriverID, "another driver of that client")
 	ask(sparkmsg.Address{Host: "client", Port: 50002})
 	w.settle()
 	require.Len(t, ids, 5)
@@ -154,10 +146,10 @@ func TestB134_FailedSubmissionCanBeRepeated(t *testing.T) {
 	require.Error(t, failures[1])
 	w.held = false
 	answer, err := w.ask(&client, req())()
-	r, ok := answer.(*sparkmsg.SubmitDriverResponse)
 	require.NoError(t, err, "the repetition was answered with %+v", answer)
-	require.True(t, ok, "the repetition was answered with %+v", answer)
-	assert.True(t, r.Success, "r.Success: the repetition was answered with %+v", answer)
+	require.IsType(t, &sparkmsg.SubmitDriverResponse{}, answer)
+	r := answer.(*sparkmsg.SubmitDriverResponse)
+	assert.True(t, r.Success, "the repetition was answered with %+v", answer)
 }
 
 func TestG60_FullQueueIsDistinguishedFromInvalidDriver(t *testing.T) {
@@ -170,7 +162,7 @@ func TestG60_FullQueueIsDistinguishedFromInvalidDriver(t *testing.T) {
 		})
 		w.settle()
 		require.NotNil(t, got)
-		assert.False(t, got.Success, "got.Success")
+		assert.False(t, got.Success, "the submission was accepted")
 		assert.Equal(t, full, got.Full)
 		assert.NotEmpty(t, got.Message)
 	}
@@ -180,17 +172,17 @@ func TestB135_KillOfWaitingRunningEndedAndUnknownDrivers(t *testing.T) {
 	w := newWorld(t)
 	waiting := w.submitted()
 	r := w.killDriver(waiting)
-	assert.True(t, r.Success, "r.Success")
+	assert.True(t, r.Success, "response: %s", r.Message)
 	assert.Equal(t, "Kill request for "+waiting+" submitted", r.Message)
 	w.wantDriver(waiting, fsm.DriverStateKilled)
 	fw := w.joined(1)
-	wantLen(t, "launches of a killed driver", fw.driverLaunches(), 0)
+	require.Empty(t, fw.driverLaunches(), "launches of a killed driver")
 	runs := w.submitted()
 	r = w.killDriver(runs)
-	assert.True(t, r.Success, "r.Success")
+	assert.True(t, r.Success, "response: %s", r.Message)
 	assert.Equal(t, "Kill request for "+runs+" submitted", r.Message)
 	kills := fw.driverKills()
-	wantLen(t, "KillDriver", kills, 1)
+	require.Len(t, kills, 1, "KillDriver")
 	assert.Equal(t, runs, kills[0].DriverID)
 	w.wantDriver(runs, fsm.DriverStateRunning) // until the worker reports the exit
 	fw.driverExits(runs, sparkmsg.DriverKilled)
@@ -198,7 +190,7 @@ func TestB135_KillOfWaitingRunningEndedAndUnknownDrivers(t *testing.T) {
 	commands := len(w.proposed)
 	for _, id := range []string{runs, "driver-unknown", ""} {
 		r := w.killDriver(id)
-		assert.False(t, r.Success, "r.Success")
+		assert.False(t, r.Success, "response: %s", r.Message)
 		assert.Equal(t, "Driver "+id+" has already finished or does not exist", r.Message)
 	}
 	assert.Len(t, w.proposed, commands, "a kill without effect was proposed")
@@ -209,44 +201,44 @@ func TestB136_KillAllDrivers(t *testing.T) {
 	fw := w.joined(1)
 	runs, waits := w.submitted(), w.submitted(driverSize(64, 1024))
 	answer, err := w.ask(nil, &sparkmsg.RequestKillAllDrivers{})()
-	r, ok := answer.(*sparkmsg.KillAllDriversResponse)
-	require.NoError(t, err, "response is %+v", answer)
-	require.True(t, ok, "response is %+v", answer)
-	assert.True(t, r.Success, "r.Success: response is %+v", answer)
-	assert.Equal(t, "Kill request for all drivers submitted", r.Message, "response is %+v", answer)
+	require.NoError(t, err)
+	require.IsType(t, &sparkmsg.KillAllDriversResponse{}, answer)
+	r := answer.(*sparkmsg.KillAllDriversResponse)
+	assert.True(t, r.Success, "the kill was refused")
+	assert.Equal(t, "Kill request for all drivers submitted", r.Message)
 	w.wantDriver(waits, fsm.DriverStateKilled)
-	wantLen(t, "KillDriver", fw.driverKills(), 1)
+	require.Len(t, fw.driverKills(), 1, "KillDriver")
 	assert.Equal(t, runs, fw.driverKills()[0].DriverID, "another driver was killed")
 }
 
 func TestB141_DriverStatus(t *testing.T) {
 	w := newWorld(t)
 	r := w.status("driver-unknown", nil)
-	assert.False(t, r.Found, "r.Found")
+	assert.False(t, r.Found, "an unknown driver was found")
 	assert.Nil(t, r.State)
 	assert.Nil(t, r.Exception)
 	assert.Nil(t, r.WorkerID)
 	id := w.submitted()
 	r = w.status(id, nil)
-	assert.True(t, r.Found, "r.Found")
-	assert.Equal(t, sparkmsg.DriverSubmitted, *r.State)
+	require.True(t, r.Found, "the driver was not found")
+	require.Equal(t, sparkmsg.DriverSubmitted, *r.State)
 	assert.Nil(t, r.WorkerID)
 	assert.Nil(t, r.WorkerHostPort)
 	fw := w.joined(1)
 	r = w.status(id, nil)
-	assert.Equal(t, sparkmsg.DriverRunning, *r.State, "a running driver is %+v", r)
-	assert.Equal(t, fw.id, *r.WorkerID, "a running driver is %+v", r)
-	assert.Equal(t, "host1:7001", *r.WorkerHostPort, "a running driver is %+v", r)
+	require.Equal(t, sparkmsg.DriverRunning, *r.State)
+	assert.Equal(t, fw.id, *r.WorkerID)
+	assert.Equal(t, "host1:7001", *r.WorkerHostPort)
 	fw.driverExits(id, sparkmsg.DriverFinished)
 	r = w.status(id, nil)
-	assert.Equal(t, sparkmsg.DriverFinished, *r.State)
+	require.Equal(t, sparkmsg.DriverFinished, *r.State)
 	assert.Equal(t, fw.id, *r.WorkerID)
 	assert.Equal(t, "host1:7001", *r.WorkerHostPort)
 	assert.Nil(t, r.Exception)
 	w.failover()
 	r = w.status(id, nil)
-	assert.True(t, r.Found, "G-28: r.Found")
-	assert.Equal(t, sparkmsg.DriverFinished, *r.State)
+	require.True(t, r.Found, "G-28: the driver is unknown after a failover")
+	require.Equal(t, sparkmsg.DriverFinished, *r.State)
 	assert.Equal(t, fw.id, *r.WorkerID)
 }
 
@@ -261,7 +253,7 @@ func TestB141_ExceptionIsPassedThrough(t *testing.T) {
 	m, err := sparkmsg.Decode(raw)
 	require.NoError(t, err)
 	fw.send(m.Msg)
-	assert.Equal(t, "java.lang.Exception: no such jar", w.wantDriver(id, fsm.DriverStateError).Exception, "the text")
+	assert.Equal(t, "java.lang.Exception: no such jar", w.wantDriver(id, fsm.DriverStateError).Exception)
 	client := w.conn(sparkmsg.Address{Host: "client", Port: 1})
 	client.versions = wireE
 	e := w.status(id, client).Exception
@@ -289,7 +281,7 @@ func TestB142_G73_OnlyLeaderClearsCompletedDrivers(t *testing.T) {
 	assert.Nil(t, w.view().Driver(ended), "the wrong drivers are left")
 	assert.NotNil(t, w.view().Driver(runs))
 	_, err := newStandby(t).ask(nil, &sparkmsg.RequestClearCompletedDriversAndApps{})()
-	assert.True(t, isNotLeader(err), "standby returned %v, want NotLeaderError", err)
+	assert.ErrorAs(t, err, new(*NotLeaderError))
 }
 
 func TestB143_G73_ReadyRequiresLease(t *testing.T) {
@@ -314,8 +306,8 @@ func TestB201_B203_IDPatterns(t *testing.T) {
 	w := newWorld(t, func(c *Config) {
 		c.DriverIDPattern, c.AppIDPattern, c.AppNumberModulo = "job-%s-%05d", "run-%s-%06d", 1000
 	})
-	assert.Equal(t, "job-20260301123045-00000", w.submitted(), "the driver")
-	assert.Equal(t, "run-20260301123045-000000", w.joinedApp(1).id, "the application")
+	assert.Equal(t, "job-20260301123045-00000", w.submitted())
+	assert.Equal(t, "run-20260301123045-000000", w.joinedApp(1).id)
 }
 
 func TestAllowedJarsApplyToRPCSubmissions(t *testing.T) {
@@ -326,9 +318,9 @@ func TestAllowedJarsApplyToRPCSubmissions(t *testing.T) {
 		desc.JarURL = jar
 		answer, err := w.ask(&sparkmsg.Address{Host: "client", Port: 50001},
 			&sparkmsg.RequestSubmitDriver{DriverDescription: bound(t, desc, sparkmsg.WireE)})()
-		r, ok := answer.(*sparkmsg.SubmitDriverResponse)
 		require.NoError(t, err, "%s: %+v", jar, answer)
-		require.True(t, ok, "%s: %+v: ok", jar, answer)
+		require.IsType(t, &sparkmsg.SubmitDriverResponse{}, answer)
+		r := answer.(*sparkmsg.SubmitDriverResponse)
 		assert.Equal(t, want, r.Success, "%s: %+v", jar, answer)
 		assert.NotEqual(t, want, strings.Contains(r.Message, "allowedAppResourcePatterns"), "%s: %+v", jar, answer)
 	}

@@ -2,7 +2,6 @@ package leader
 
 import (
 	"errors"
-	"fmt"
 	"testing"
 	"time"
 
@@ -29,9 +28,9 @@ func TestB137_B139_DriverExitFreesWorker(t *testing.T) {
 		fw.driverExits(id, state)
 		w.wantDriver(id, fsm.DriverState(state))
 		e := fw.entry()
-		assert.Zero(t, e.CoresUsed, "after %s the worker", state)
-		assert.Zero(t, e.DriverCount, "after %s the worker", state)
-		assert.Zero(t, e.MemoryUsedMB, "after %s the worker", state)
+		assert.Zero(t, e.CoresUsed, "after %s", state)
+		assert.Zero(t, e.DriverCount, "after %s", state)
+		assert.Zero(t, e.MemoryUsedMB, "after %s", state)
 		fw.driverExits(id, sparkmsg.DriverKilled) // late, and ignored
 		w.wantDriver(id, fsm.DriverState(state))
 		assert.Empty(t, w.core.term.workers.sessions[fw.id].driverLaunches,
@@ -85,7 +84,7 @@ func TestB138_S10_SupervisedDriverIsRelaunchedUnderNewID(t *testing.T) {
 	w.wantDriver(old.Successor, fsm.DriverStateSubmitted)
 	next := w.joined(2)
 	w.wantDriver(old.Successor, fsm.DriverStateRunning)
-	wantLen(t, "launches", next.driverLaunches(), 1)
+	require.Len(t, next.driverLaunches(), 1, "launches")
 	s, err := w.driverStatus(kept)
 	require.NoError(t, err)
 	assert.Equal(t, old.Successor, s.Successor)
@@ -93,7 +92,7 @@ func TestB138_S10_SupervisedDriverIsRelaunchedUnderNewID(t *testing.T) {
 	assert.Equal(t, kept, s.ID)
 	r := w.killDriver(kept) // Either ID works.
 	assert.True(t, r.Success, "the kill by the old ID was answered with %+v", r)
-	wantLen(t, "KillDriver", next.driverKills(), 1)
+	require.Len(t, next.driverKills(), 1, "KillDriver")
 	assert.Equal(t, old.Successor, next.driverKills()[0].DriverID)
 }
 
@@ -107,28 +106,27 @@ func TestB142_S10_ClearedIDOfRelaunchedDriverStillWorks(t *testing.T) {
 	successor := w.wantDriver(id, fsm.DriverStateRelaunching).Successor
 	next := w.joined(2)
 	w.wantDriver(successor, fsm.DriverStateRunning)
-	w.core.ClearCompleted(func(err error) {
-		assert.NoError(t, err)
-	})
+	w.core.ClearCompleted(func(err error) { assert.NoError(t, err) })
 	w.settle()
 	require.Nil(t, w.view().Driver(id), "the old entry is still there")
 	s, err := w.driverStatus(id)
 	require.NoError(t, err)
-	assert.True(t, s.Found, "s.Found")
+	assert.True(t, s.Found, "the driver was not found")
 	assert.Equal(t, sparkmsg.DriverRunning, s.State)
 	assert.Equal(t, successor, s.Successor)
 	s, err = w.driverStatus("driver-0-0000")
 	require.NoError(t, err)
-	assert.False(t, s.Found, "s.Found")
+	assert.False(t, s.Found, "an unknown driver was found")
 	defer func() {
 		next.driverExits(successor, sparkmsg.DriverKilled)
-		if s, err := w.driverStatus(id); err != nil || !s.Found || s.State != sparkmsg.DriverKilled {
-			t.Errorf("after the end of the successor, the cleared id's status is %+v, %v", s, err)
-		}
+		s, err := w.driverStatus(id)
+		require.NoError(t, err)
+		assert.True(t, s.Found, "the cleared ID is unknown after the end of the successor")
+		assert.Equal(t, sparkmsg.DriverKilled, s.State)
 	}()
 	r := w.killDriver(id)
 	assert.True(t, r.Success, "the kill by the cleared ID was answered with %+v", r)
-	wantLen(t, "KillDriver", next.driverKills(), 1)
+	require.Len(t, next.driverKills(), 1, "KillDriver")
 }
 
 // The old copy's exit does not affect its successor.
@@ -138,7 +136,7 @@ func TestS10_G45_OldCopyIsKilledWhenWorkerReturns(t *testing.T) {
 		"registers again":           func(fw *fakeWorker, id string) { fw.register(); fw.latestDrivers(id) },
 		"sends a heartbeat": func(fw *fakeWorker, id string) {
 			fw.heartbeat()
-			wantLen(fw.w.t, "ReconnectWorker", pushed[*sparkmsg.ReconnectWorker](fw.conn), 1)
+			require.Len(fw.w.t, pushed[*sparkmsg.ReconnectWorker](fw.conn), 1, "ReconnectWorker")
 			fw.register()
 			fw.latestDrivers(id)
 		},
@@ -163,7 +161,7 @@ func TestS10_G45_OldCopyIsKilledWhenWorkerReturns(t *testing.T) {
 			old.driverExits(id, sparkmsg.DriverKilled)
 			w.wantDriver(id, fsm.DriverStateRelaunching)
 			w.wantDriver(successor, fsm.DriverStateRunning)
-			wantLen(t, "launches of the successor", next.driverLaunches(), 1)
+			require.Len(t, next.driverLaunches(), 1, "launches of the successor")
 		})
 	}
 }
@@ -181,7 +179,7 @@ func TestG45_RelaunchWaitsForDelay(t *testing.T) {
 	w.wantDriver(successor, fsm.DriverStateSubmitted)
 	w.advance(2 * time.Second)
 	w.wantDriver(successor, fsm.DriverStateRunning)
-	wantLen(t, "launches", next.driverLaunches(), 1)
+	require.Len(t, next.driverLaunches(), 1, "launches")
 }
 
 func TestG44_CrashLoopingApplicationResumesAfterBackoff(t *testing.T) {
@@ -192,9 +190,9 @@ func TestG44_CrashLoopingApplicationResumesAfterBackoff(t *testing.T) {
 		fw.report(a.id, i, sparkmsg.ExecutorRunning, nil)
 		fw.report(a.id, i, sparkmsg.ExecutorFailed, nil)
 	}
-	wantLen(t, "launches during the pause", fw.launches(), 3)
+	require.Len(t, fw.launches(), 3, "launches during the pause")
 	w.advance(2 * time.Second)
-	wantLen(t, "launches after it", fw.launches(), 4)
+	require.Len(t, fw.launches(), 4, "launches after it")
 }
 
 // The next leader repeats it too.
@@ -204,22 +202,22 @@ func TestG36_DriverKillIsRepeatedUntilExit(t *testing.T) {
 	id := w.submitted()
 	w.killDriver(id)
 	w.advance(killInterval + 2*time.Second)
-	wantLen(t, "KillDriver", fw.driverKills(), 2)
+	require.Len(t, fw.driverKills(), 2, "KillDriver")
 	w.heartbeating = nil
 	fw.close() // A queued kill could reach another process at the address.
 	delete(w.net.reach, fw.addr)
 	w.advance(killInterval)
-	wantLen(t, "KillDriver without a connection", fw.driverKills(), 2)
+	require.Len(t, fw.driverKills(), 2, "KillDriver without a connection")
 	w.failover()
 	fw.online()
 	before := len(fw.driverKills())
 	fw.schedulerDrivers(id)
 	w.advance(2 * time.Second)
-	assert.NotEqual(t, before, len(fw.driverKills()), "next leader does not repeat the kill")
+	assert.Greater(t, len(fw.driverKills()), before, "next leader does not repeat the kill")
 	fw.driverExits(id, sparkmsg.DriverKilled)
 	before = len(fw.driverKills())
 	w.advance(2 * killInterval)
-	wantLen(t, "KillDriver after the end", fw.driverKills()[before:], 0)
+	require.Empty(t, fw.driverKills()[before:], "KillDriver after the end")
 	w.wantDriver(id, fsm.DriverStateKilled)
 }
 
@@ -242,7 +240,7 @@ func TestB042_G35_DriversAreReconciledBothWays(t *testing.T) {
 		}
 		assert.NotEqual(t, stays, k.DriverID, "a known driver was killed")
 	}
-	assert.Equal(t, 1, unknown, "unknown driver was killed %d times", unknown)
+	assert.Equal(t, 1, unknown, "kills of the unknown driver")
 }
 
 func TestReportPredatingLaunchKeepsDriver(t *testing.T) {
@@ -252,7 +250,7 @@ func TestReportPredatingLaunchKeepsDriver(t *testing.T) {
 	id := w.submitted()
 	fw.latestDrivers() // This responds to the registration, which preceded the launch.
 	w.wantDriver(id, fsm.DriverStateRunning)
-	wantLen(t, "launches", fw.driverLaunches(), 1)
+	require.Len(t, fw.driverLaunches(), 1, "launches")
 }
 
 // On the same connection the worker has certainly read the launch, so the driver is not started again under its ID.
@@ -265,7 +263,7 @@ func TestReportAfterLaunchEndsUnlistedDriver(t *testing.T) {
 	fw.register()
 	fw.latestDrivers()
 	w.wantDriver(id, fsm.DriverStateUnknown)
-	wantLen(t, "launches", fw.driverLaunches(), 1)
+	require.Len(t, fw.driverLaunches(), 1, "launches")
 	w.wantDriver(w.submitted(), fsm.DriverStateRunning) // A worker that has registered again is not excluded.
 }
 
@@ -281,10 +279,10 @@ func TestReportOnOtherConnectionKeepsDriverUntilTimeout(t *testing.T) {
 	w.wantDriver(id, fsm.DriverStateRunning)
 	w.pages.page = pageOf(fw.id)
 	w.advance(defaultMaxMessageDelay)
-	wantLen(t, "launches while the first one may arrive", fw.driverLaunches(), 1)
+	require.Len(t, fw.driverLaunches(), 1, "launches while the first one may arrive")
 	fw.schedulerDrivers()
 	w.wantDriver(id, fsm.DriverStateRunning)
-	wantLen(t, "launches", fw.driverLaunches(), 2)
+	require.Len(t, fw.driverLaunches(), 2, "launches")
 }
 
 // Workers send no update when a driver starts.
@@ -294,14 +292,14 @@ func TestUnconfirmedDriverLaunchRequestsReport(t *testing.T) {
 	listed, unread := w.submitted(), w.submitted()
 	before := len(got[*sparkmsg.MasterChanged](w.net, fw.addr))
 	w.advance(launchTimeout + time.Second)
-	require.NotEqual(t, before, len(got[*sparkmsg.MasterChanged](w.net, fw.addr)), "no report was requested")
+	require.Greater(t, len(got[*sparkmsg.MasterChanged](w.net, fw.addr)), before, "no report was requested")
 	fw.schedulerDrivers(listed)
 	w.advance(outcomeTimeout)
 	w.wantDriver(listed, fsm.DriverStateRunning)
 	w.wantDriver(unread, fsm.DriverStateUnknown)
 	before = len(got[*sparkmsg.MasterChanged](w.net, fw.addr))
 	w.advance(2 * launchTimeout)
-	wantLen(t, "requests after the report", got[*sparkmsg.MasterChanged](w.net, fw.addr)[before:], 0)
+	require.Empty(t, got[*sparkmsg.MasterChanged](w.net, fw.addr)[before:], "requests after the report")
 }
 
 // A queued launch could reach another process at the address.
@@ -319,7 +317,7 @@ func TestS19_DriverIsRequeuedIfWorkerIsDisconnected(t *testing.T) {
 	w.core.ConnClosed(fw.addr, true)
 	w.held = false
 	w.settle()
-	wantLen(t, "launches", fw.driverLaunches(), 0)
+	require.Empty(t, fw.driverLaunches(), "launches")
 	w.wantDriver(id, fsm.DriverStateSubmitted)
 	w.joined(2)
 	w.wantDriver(id, fsm.DriverStateRunning)
@@ -340,13 +338,13 @@ func TestS19_DriverStartsAfterDroppedLaunch(t *testing.T) {
 	w.held, *w.lease = false, false
 	w.settle()
 	w.wantDriver(id, fsm.DriverStateRunning)
-	wantLen(t, "launches that were written", fw.driverLaunches(), 0)
+	require.Empty(t, fw.driverLaunches(), "launches that were written")
 	*w.lease = true
 	w.core.PushesDropped()
 	w.advance(2 * time.Second)
 	fw.schedulerDrivers()
 	w.wantDriver(id, fsm.DriverStateRunning)
-	wantLen(t, "launches", fw.driverLaunches(), 1)
+	require.Len(t, fw.driverLaunches(), 1, "launches")
 }
 
 // The next leader launches it under the same ID.
@@ -365,12 +363,12 @@ func TestS19_NoDriverIsLaunchedWithoutLease(t *testing.T) {
 		&sparkmsg.DriverStateChanged{DriverID: waits, State: sparkmsg.DriverFinished})
 	w.settle()
 	l := got[*sparkmsg.LaunchDriver](oldNet, fw.addr)
-	assert.Len(t, l, oldLaunches+1, "%d launches without a lease", len(l)-oldLaunches-1)
+	assert.Len(t, l, oldLaunches+1, "a driver was launched without a lease")
 	w.failover()
 	fw.online()
 	fw.schedulerDrivers()
 	w.wantDriver(third, fsm.DriverStateRunning)
-	wantLen(t, "launches by the next leader", fw.driverLaunches(), 1)
+	require.Len(t, fw.driverLaunches(), 1, "launches by the next leader")
 }
 
 func TestG12_S17_QueuedDriversSurviveTakeoverInOrder(t *testing.T) {
@@ -383,7 +381,7 @@ func TestG12_S17_QueuedDriversSurviveTakeoverInOrder(t *testing.T) {
 	fw := w.joined(1)
 	for i, id := range ids {
 		launches := fw.driverLaunches()
-		wantLen(t, fmt.Sprintf("launches before the end of driver %d", i), launches, i+1)
+		require.Len(t, launches, i+1, "launches before the end of driver %d", i)
 		assert.Equal(t, id, launches[i].DriverID, "launch %d", i)
 		fw.driverExits(id, sparkmsg.DriverFinished)
 	}
@@ -405,11 +403,11 @@ func TestUnlistedDriverAfterTakeover(t *testing.T) {
 	w.wantDriver(received, fsm.DriverStateUnknown)
 	w.advance(defaultMaxMessageDelay - time.Second)
 	fw.schedulerDrivers()
-	wantLen(t, "launches while the first one may arrive", fw.driverLaunches(), 0)
+	require.Empty(t, fw.driverLaunches(), "launches while the first one may arrive")
 	w.advance(2 * time.Second)
 	fw.schedulerDrivers()
 	w.wantDriver(lost, fsm.DriverStateRunning)
-	wantLen(t, "launches", fw.driverLaunches(), 1)
+	require.Len(t, fw.driverLaunches(), 1, "launches")
 }
 
 func TestLateLaunchAfterTakeoverIsNotRepeated(t *testing.T) {
@@ -419,8 +417,8 @@ func TestLateLaunchAfterTakeoverIsNotRepeated(t *testing.T) {
 	fw.schedulerDrivers(id)
 	w.advance(5 * time.Second)
 	w.wantDriver(id, fsm.DriverStateRunning)
-	wantLen(t, "launches by the next leader", fw.driverLaunches(), 0)
-	wantLen(t, "kills", fw.driverKills(), 0)
+	require.Empty(t, fw.driverLaunches(), "launches by the next leader")
+	require.Empty(t, fw.driverKills(), "kills")
 }
 
 // Such a worker stays silent, and every further driver would be lost there.
@@ -434,10 +432,10 @@ func TestWorkerThatCannotDecodeDriverIsExcluded(t *testing.T) {
 	w.advance(2 * time.Minute)
 	w.wantDriver(id, fsm.DriverStateUnknown)
 	w.wantDriver(next, fsm.DriverStateSubmitted)
-	wantLen(t, "launches on the silent worker", silent.driverLaunches(), 1)
+	require.Len(t, silent.driverLaunches(), 1, "launches on the silent worker")
 	other := w.joined(2)
 	w.wantDriver(next, fsm.DriverStateRunning)
-	wantLen(t, "launches on the other worker", other.driverLaunches(), 1)
+	require.Len(t, other.driverLaunches(), 1, "launches on the other worker")
 }
 
 func TestS37_DriverExitDuringOutageIsReconciled(t *testing.T) {
@@ -451,7 +449,7 @@ func TestS37_DriverExitDuringOutageIsReconciled(t *testing.T) {
 	w.wantDriver(plain, fsm.DriverStateUnknown)
 	w.wantDriver(kept, fsm.DriverStateUnknown)
 	w.wantDriver(runs, fsm.DriverStateRunning)
-	assert.Equal(t, 1, fw.entry().CoresUsed, "cores are allocated")
+	assert.Equal(t, 1, fw.entry().CoresUsed, "cores allocated")
 }
 
 // The command that requeues an unsent launch is not a worker report.
@@ -492,5 +490,5 @@ func TestS19_NextReportRequeuesUnsentDriver(t *testing.T) {
 	fw.schedulerDrivers() // in response to MasterChanged
 	w.advance(time.Second)
 	w.wantDriver(id, fsm.DriverStateRunning)
-	wantLen(t, "launches", fw.driverLaunches(), 1)
+	require.Len(t, fw.driverLaunches(), 1, "launches")
 }

@@ -18,8 +18,8 @@ func TestB121_LaunchNotifiesWorkerAndDriver(t *testing.T) {
 	fw := w.joined(1)
 	a := w.joinedApp(1, maxCores(1))
 	l, added := fw.launches(), a.added()
-	wantLen(t, "launches", l, 1)
-	wantLen(t, "ExecutorAdded", added, 1)
+	require.Len(t, l, 1, "launches")
+	require.Len(t, added, 1, "ExecutorAdded")
 	assert.Equal(t, a.id, l[0].AppID)
 	assert.Zero(t, l[0].ExecID)
 	assert.Zero(t, l[0].RPID)
@@ -33,8 +33,8 @@ func TestB121_LaunchNotifiesWorkerAndDriver(t *testing.T) {
 	assert.EqualValues(t, 1024, x.Memory)
 	e := w.view().Executor(fsm.ExecutorKey{AppID: a.id})
 	assert.Equal(t, fsm.ExecutorLaunching, e.State)
-	assert.True(t, e.Delivered, "e.Delivered")
-	wantLen(t, "LaunchReceipts commands", committed[fsm.LaunchReceipts](w), 1)
+	assert.True(t, e.Delivered, "the launch is not marked as delivered")
+	require.Len(t, committed[fsm.LaunchReceipts](w), 1, "LaunchReceipts commands")
 }
 
 // The update already proves that the launch arrived.
@@ -47,7 +47,7 @@ func TestReceiptAfterRunningUpdateIsNotCommitted(t *testing.T) {
 	fw.report(a.id, 0, sparkmsg.ExecutorRunning, nil)
 	q.receipt(true, nil)
 	w.settle()
-	wantLen(t, "LaunchReceipts commands", committed[fsm.LaunchReceipts](w), 0)
+	require.Empty(t, committed[fsm.LaunchReceipts](w), "LaunchReceipts commands")
 	e := w.view().Executor(fsm.ExecutorKey{AppID: a.id})
 	assert.True(t, e.Delivered, "executor is %+v, want delivered", e)
 }
@@ -59,13 +59,13 @@ func TestB121_UncommittedPlanLaunchesNothingAndIsRetried(t *testing.T) {
 	a := w.app(1, maxCores(1))
 	a.register()
 	w.core.Applied(w.commit(w.take()...))
-	wantLen(t, "plans that wait for their commit", w.queue, 1)
-	wantLen(t, "launches before the commit", fw.launches(), 0)
+	require.Len(t, w.queue, 1, "plans that wait for their commit")
+	require.Empty(t, fw.launches(), "launches before the commit")
 	w.held = false
 	w.fail(errors.New("disk full"))
-	wantLen(t, "launches of a plan that was not committed", fw.launches(), 0)
+	require.Empty(t, fw.launches(), "launches of a plan that was not committed")
 	w.advance(time.Second)
-	wantLen(t, "launches of the next plan", fw.launches(), 1)
+	require.Len(t, fw.launches(), 1, "launches of the next plan")
 }
 
 // take removes and returns the uncommitted commands.
@@ -81,7 +81,7 @@ func TestB122_StateChangesAreForwardedAndFreeWorker(t *testing.T) {
 	a := w.joinedApp(1, maxCores(1))
 	fw.report(a.id, 0, sparkmsg.ExecutorRunning, nil)
 	u := a.updates()
-	wantLen(t, "updates", u, 1)
+	require.Len(t, u, 1, "updates")
 	assert.Equal(t, sparkmsg.ExecutorRunning, u[0].State)
 	assert.Nil(t, u[0].WorkerHost)
 	msg := "Command exited with code 1"
@@ -89,19 +89,16 @@ func TestB122_StateChangesAreForwardedAndFreeWorker(t *testing.T) {
 		AppID: a.id, State: sparkmsg.ExecutorExited, Message: &msg, ExitStatus: new(int32(1)),
 	}), "the report was answered with false")
 	u = a.updates()
-	wantLen(t, "updates", u, 2)
+	require.Len(t, u, 2, "updates")
 	x := u[1]
 	assert.Equal(t, sparkmsg.ExecutorExited, x.State)
-	require.NotNil(t, x.Message)
-	assert.Equal(t, msg, *x.Message)
+	assert.Equal(t, new(msg), x.Message)
 	require.NotNil(t, x.ExitStatus)
 	assert.EqualValues(t, 1, *x.ExitStatus)
 	assert.Nil(t, x.WorkerHost)
-	ids := a.executors()
-	require.Len(t, ids, 1)
-	assert.Equal(t, 1, ids[0])
+	assert.Equal(t, []int{1}, a.executors())
 	e := fw.entry()
-	assert.Equal(t, 1, e.CoresUsed, "the worker has %d cores in use", e.CoresUsed)
+	assert.Equal(t, 1, e.CoresUsed, "cores in use")
 }
 
 // The leader retries instead of returning an error, because Spark's worker waits two minutes after one. Only a deposed
@@ -118,19 +115,19 @@ func TestB128_ExecutorUpdateIsAnsweredAfterCommit(t *testing.T) {
 	w.core.Ask(fw.conn, &fw.addr, report, answered)
 	w.fail(errors.New("outcome unknown"))
 	w.fail(errors.New("leadership is being transferred"))
-	wantLen(t, "responses before the commit", errs, 0)
+	require.Empty(t, errs, "responses before the commit")
 	w.held = false
 	w.advance(retryDelay)
 	require.Len(t, errs, 1, "responses")
 	require.NoError(t, errs[0])
-	wantLen(t, "executors", a.executors(), 1)
+	require.Len(t, a.executors(), 1, "executors")
 	report = &sparkmsg.ExecutorStateChanged{
 		AppID: a.id, ExecID: 1, State: sparkmsg.ExecutorExited, ExitStatus: new(int32(0)),
 	}
 	w.held = true
 	w.core.Ask(fw.conn, &fw.addr, report, answered)
 	w.fail(errors.New("leadership is being transferred"))
-	wantLen(t, "responses while it leads", errs, 1)
+	require.Len(t, errs, 1, "responses while it leads")
 	w.core.Deposed(w.term)
 	require.Len(t, errs, 2, "responses")
 	require.Error(t, errs[1])
@@ -161,7 +158,7 @@ func TestB123_ExecutorFailureCounting(t *testing.T) {
 			fw := w.joined(1)
 			a := w.joinedApp(1, maxCores(1))
 			fw.report(a.id, 0, c.state, c.exit)
-			assert.Equal(t, c.want, a.entry().RetryCount, "failures are counted")
+			assert.Equal(t, c.want, a.entry().RetryCount, "failures counted")
 		})
 	}
 }
@@ -177,7 +174,7 @@ func TestB124_TenFailuresWithoutRunningFailApplication(t *testing.T) {
 	fw.report(a.id, 9, sparkmsg.ExecutorFailed, nil)
 	a.wantState(fsm.AppFailed)
 	removed := got[*sparkmsg.ApplicationRemoved](w.net, a.addr)
-	wantLen(t, "B-114: ApplicationRemoved", removed, 1)
+	require.Len(t, removed, 1, "B-114: ApplicationRemoved")
 	assert.Equal(t, "FAILED", removed[0].Message, "ApplicationRemoved")
 	_, ok := w.core.term.apps.sessions[a.id]
 	assert.False(t, ok, "failed application still has a session")
@@ -191,8 +188,8 @@ func TestB124_B177_OneBrokenWorkerDoesNotFailApplication(t *testing.T) {
 		broken.awaitLaunch(int(i))
 		broken.report(a.id, i, sparkmsg.ExecutorFailed, nil)
 	}
-	wantLen(t, "launches on the broken worker", got[*sparkmsg.LaunchExecutor](w.net, broken.addr), 3)
-	wantLen(t, "launches on the healthy worker", got[*sparkmsg.LaunchExecutor](w.net, healthy.addr), 1)
+	require.Len(t, got[*sparkmsg.LaunchExecutor](w.net, broken.addr), 3, "launches on the broken worker")
+	require.Len(t, got[*sparkmsg.LaunchExecutor](w.net, healthy.addr), 1, "launches on the healthy worker")
 	a.wantState(fsm.AppRunning)
 }
 
@@ -238,10 +235,10 @@ func TestB125_G44_SustainedRunningResetsFailureCount(t *testing.T) {
 		fw.report(a.id, i, sparkmsg.ExecutorFailed, nil)
 	}
 	fw.report(a.id, 5, sparkmsg.ExecutorRunning, nil)
-	assert.Equal(t, 5, a.entry().RetryCount, "failures are counted at the moment of RUNNING")
+	assert.Equal(t, 5, a.entry().RetryCount, "failures counted at the moment of RUNNING")
 	w.advance(31 * time.Second)
 	fw.report(a.id, 5, sparkmsg.ExecutorFailed, nil)
-	assert.Equal(t, 1, a.entry().RetryCount, "failures are counted, want the last one only")
+	assert.Equal(t, 1, a.entry().RetryCount, "only the last failure counts")
 }
 
 func TestB126_KilledExecutorIsFreedAtOnceWithoutUpdate(t *testing.T) {
@@ -254,13 +251,13 @@ func TestB126_KilledExecutorIsFreedAtOnceWithoutUpdate(t *testing.T) {
 	assert.True(t, w.askBool(&a.addr, &sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"0"}}),
 		"KillExecutors was answered with false")
 	kills := fw.kills()
-	wantLen(t, "kills", kills, 1)
+	require.Len(t, kills, 1, "kills")
 	assert.Zero(t, kills[0].ExecID)
 	assert.Equal(t, "spark://master1:7077", kills[0].MasterURL)
-	assert.Equal(t, 1, fw.entry().CoresUsed, "cores are in use")
+	assert.Equal(t, 1, fw.entry().CoresUsed, "cores in use")
 	// The worker's own update comes later and is answered with true (B-127).
 	fw.report(a.id, 0, sparkmsg.ExecutorKilled, new(int32(143)))
-	wantLen(t, "updates", a.updates(), updates)
+	require.Len(t, a.updates(), updates, "updates")
 }
 
 func TestB127_UnknownExecutorIsAnsweredWithTrue(t *testing.T) {
@@ -268,10 +265,8 @@ func TestB127_UnknownExecutorIsAnsweredWithTrue(t *testing.T) {
 	fw := w.joined(1)
 	commands := len(w.proposed)
 	fw.report("app-unknown", 3, sparkmsg.ExecutorExited, new(int32(1)))
-	if len(w.proposed) != commands {
-		t.Errorf("an unknown executor was committed: %+v", w.proposed[commands:])
-	}
-	wantLen(t, "kills of a finished executor", fw.kills(), 0)
+	assert.Empty(t, w.proposed[commands:], "an unknown executor was committed")
+	require.Empty(t, fw.kills(), "kills of a finished executor")
 }
 
 // A launch that was written off has arrived after all, and would run next to its replacement.
@@ -279,10 +274,10 @@ func TestB127_UnknownRunningExecutorIsKilled(t *testing.T) {
 	w := newWorld(t)
 	fw := w.joined(1)
 	fw.report("app-unknown", 3, sparkmsg.ExecutorRunning, nil)
-	wantLen(t, "kills", fw.kills(), 1)
+	require.Len(t, fw.kills(), 1, "kills")
 	unknown := w.worker(2)
 	unknown.report("app-unknown", 3, sparkmsg.ExecutorRunning, nil)
-	wantLen(t, "kills on an unknown worker", unknown.kills(), 0)
+	require.Empty(t, unknown.kills(), "kills on an unknown worker")
 }
 
 func TestB127_UpdateFromOtherWorkerIsIgnored(t *testing.T) {
@@ -292,7 +287,7 @@ func TestB127_UpdateFromOtherWorkerIsIgnored(t *testing.T) {
 	fw.runAll()
 	other := w.joined(2)
 	other.report(a.id, 0, sparkmsg.ExecutorExited, new(int32(1)))
-	wantLen(t, "executors", a.executors(), 1)
+	require.Len(t, a.executors(), 1, "executors")
 	assert.Equal(t, 1, a.entry().RunningCount, "another worker ended the executor")
 }
 
@@ -308,7 +303,7 @@ func TestG15_S16_ExecutorIDsAreNeverReused(t *testing.T) {
 	a := w.joinedApp(1)
 	one.runAll()
 	two.runAll()
-	wantLen(t, "executors", a.executors(), 3)
+	require.Len(t, a.executors(), 3, "executors")
 	w.net.reach[two.addr] = sparkrpc.ProbeRefused
 	w.heartbeating = []*fakeWorker{one}
 	two.close()
@@ -320,8 +315,8 @@ func TestG15_S16_ExecutorIDsAreNeverReused(t *testing.T) {
 	three.cores = 1
 	three.register()
 	launches := three.launches()
-	wantLen(t, "launches", launches, 1)
-	assert.EqualValues(t, 3, launches[0].ExecID, "the new executor has ID, 1 and 2 are used up")
+	require.Len(t, launches, 1, "launches")
+	assert.EqualValues(t, 3, launches[0].ExecID, "the IDs 0, 1 and 2 are used up")
 }
 
 // RUNNING may be repeated after a takeover or a lost response.
@@ -337,7 +332,7 @@ func TestG16_RepeatedRunningIsIdempotent(t *testing.T) {
 	e := a.entry()
 	assert.Equal(t, 1, e.RunningCount)
 	assert.Equal(t, 1, e.CoresGranted)
-	wantLen(t, "updates of the new leader", a.updates(), 0)
+	require.Empty(t, a.updates(), "updates of the new leader")
 }
 
 func TestG38_ExecutorExitDuringTakeoverIsCommitted(t *testing.T) {
@@ -350,5 +345,5 @@ func TestG38_ExecutorExitDuringTakeoverIsCommitted(t *testing.T) {
 	e := a.entry()
 	assert.Equal(t, 1, e.CoresGranted)
 	assert.Equal(t, 1, e.ExecutorCount)
-	wantLen(t, "updates before the driver's acknowledgement", a.updates(), 1)
+	require.Len(t, a.updates(), 1, "updates before the driver's acknowledgement")
 }

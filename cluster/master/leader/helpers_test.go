@@ -268,7 +268,7 @@ func (w *world) ask(from *sparkmsg.Address, msg sparkmsg.Message) func() (sparkm
 	w.settle()
 	return func() (sparkmsg.Message, error) {
 		w.t.Helper()
-		require.Len(w.t, answers, 1, msg.MessageName())
+		require.Len(w.t, answers, 1, "answers to %s", msg.MessageName())
 		return answers[0], errs[0]
 	}
 }

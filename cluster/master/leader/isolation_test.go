@@ -82,7 +82,7 @@ func (w *world) rejectTraffic(workers ...*fakeWorker) {
 func wantRemovals(w *world, want int) {
 	w.t.Helper()
 	assert.Equal(w.t, want, len(committed[fsm.RemoveWorker](w))+len(committed[fsm.FinishApplication](w)),
-		"workers and applications were removed")
+		"removed workers and applications")
 }
 
 func TestIsolatedLeaderMovesLeadership(t *testing.T) {
@@ -198,7 +198,7 @@ func TestExitedWorkersAreRemovedAfterFewProbes(t *testing.T) {
 	w.rejectTraffic(workers...)
 	w.advance(10 * time.Millisecond)
 	wantRemovals(w, len(workers))
-	assert.LessOrEqual(t, w.standbys.probes, 2*sampleSize, "the standby was asked for %d probes", w.standbys.probes)
+	assert.LessOrEqual(t, w.standbys.probes, 2*sampleSize, "probes by the standby")
 }
 
 func TestRefusalCountsIfStandbyDoesNotRespond(t *testing.T) {
@@ -267,19 +267,19 @@ func TestStandbyProbesOnlyAddressesOfTheState(t *testing.T) {
 		return result
 	}
 	got := probe(fw.addr)
-	assert.True(t, got.Reached, "result for the worker: got.Reached")
-	assert.True(t, got.Isolated, "result for the worker: got.Isolated")
+	assert.True(t, got.Reached, "the worker was not reached")
+	assert.True(t, got.Isolated, "the result is not marked as isolated")
 	w.advance(time.Hour)
 	got = probe(app.addr)
-	assert.True(t, got.Reached, "result for the driver, an hour later: got.Reached")
-	assert.False(t, got.Isolated, "result for the driver, an hour later: got.Isolated")
+	assert.True(t, got.Reached, "the driver was not reached")
+	assert.False(t, got.Isolated, "the result is still marked as isolated an hour later")
 	assert.False(t, probe(stranger.addr).Reached, "an address outside the state was probed")
-	assert.LessOrEqual(t, w.net.probed[stranger.addr], 0)
+	assert.Zero(t, w.net.probed[stranger.addr])
 
 	delete(w.net.reach, fw.addr)
 	clear(w.net.probed)
 	for range 2 * maxStandbyProbes {
 		probe(fw.addr)
 	}
-	assert.Equal(t, maxStandbyProbes, w.net.probed[fw.addr], "probes are in flight")
+	assert.Equal(t, maxStandbyProbes, w.net.probed[fw.addr], "probes in flight")
 }

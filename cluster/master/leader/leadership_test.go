@@ -59,7 +59,7 @@ func TestUnconfirmedLeaderRespondsAsStandby(t *testing.T) {
 			w.core.Deposed(w.term)
 			(*calls)[2](true)
 			want("after the end of the term", false, true, true, true, true)
-			wantLen(t, "confirmations", *calls, 3)
+			require.Len(t, *calls, 3, "confirmations")
 		})
 	}
 }
@@ -74,7 +74,7 @@ func TestUnconfirmedLeaderDoesNotRemoveUnknownApplication(t *testing.T) {
 		w.core.OneWay(conn, &addr, endpointMaster, sparkmsg.AllWireVersions,
 			&sparkmsg.MasterChangeAcknowledged{AppID: "unknown"})
 		(*calls)[i](confirmed)
-		wantLen(t, "removals", pushed[*sparkmsg.ApplicationRemoved](conn), i)
+		require.Len(t, pushed[*sparkmsg.ApplicationRemoved](conn), i, "removals")
 	}
 }
 

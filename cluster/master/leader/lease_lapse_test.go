@@ -33,7 +33,7 @@ func TestLeaseLapseResynchronizesPeers(t *testing.T) {
 	for _, peer := range []sparkmsg.Address{fw.addr, a.addr} {
 		assert.NotEmpty(t, got[*sparkmsg.MasterChanged](w.net, peer), "%s was not sent MasterChanged", peer.String())
 	}
-	assert.NotEqual(t, updates, len(a.updates()), "the end of the executor was not repeated to the driver")
+	assert.Greater(t, len(a.updates()), updates, "the end of the executor was not repeated to the driver")
 	fw.schedulerState(running(a.id, 1))
 	a.acknowledge()
 	ids := a.executors()
@@ -52,7 +52,7 @@ func TestDroppedMessagesOnStandbyAreIgnored(t *testing.T) {
 	w.core.PushesDropped()
 	w.elect()
 	w.advance(3 * time.Second)
-	wantLen(t, "messages", w.net.order, 0)
+	require.Empty(t, w.net.order, "messages")
 }
 
 // The worker reports that follow a lapse end the placements committed during it, so those must not be launched.
@@ -70,19 +70,18 @@ func TestNoLaunchUntilResynchronization(t *testing.T) {
 	w.core.PushesDropped()
 	w.held = false
 	w.settle()
-	wantLen(t, "executors allocated", w.view().executorsOn(fw.id), 1)
+	require.Len(t, w.view().executorsOn(fw.id), 1, "executors allocated")
 	w.wantDriver(driver, fsm.DriverStateRunning)
-	wantLen(t, "executor launches", fw.launches(), 0)
-	wantLen(t, "driver launches", fw.driverLaunches(), 0)
+	require.Empty(t, fw.launches(), "executor launches")
+	require.Empty(t, fw.driverLaunches(), "driver launches")
 	w.advance(2 * time.Second)
 	fw.schedulerState()
 	w.advance(2 * time.Second)
 	l := fw.launches()
 	require.Len(t, l, 1)
 	assert.EqualValues(t, 1, l[0].ExecID)
-	if l := fw.driverLaunches(); len(l) != 1 || l[0].DriverID != driver {
-		t.Errorf("driver launches after the report are %+v", l)
-	}
+	require.Len(t, fw.driverLaunches(), 1)
+	assert.Equal(t, driver, fw.driverLaunches()[0].DriverID)
 }
 
 func (s stateView) executorsOn(worker string) (keys []fsm.ExecutorKey) {

@@ -22,7 +22,7 @@ func TestRepeatedTargetsAreNotProposed(t *testing.T) {
 	for range 5 {
 		require.True(t, a.target(2), "response is false")
 	}
-	wantLen(t, "SetTargets", committed[fsm.SetTargets](w), 1)
+	require.Len(t, committed[fsm.SetTargets](w), 1, "SetTargets")
 	w.held = true
 	for _, n := range []int32{3, 2} { // The second equals the state while the first is in flight.
 		w.core.Ask(a.conn, &a.addr, &sparkmsg.RequestExecutors{AppID: a.id,
@@ -32,7 +32,7 @@ func TestRepeatedTargetsAreNotProposed(t *testing.T) {
 	w.held = false
 	w.settle()
 	p, _ := a.entry().Profile(0)
-	assert.Equal(t, 2, p.Target, "the target")
+	assert.Equal(t, 2, p.Target)
 	*w.lease = false
 	_, err := w.ask(&a.addr, &sparkmsg.RequestExecutors{AppID: a.id})()
 	assert.Error(t, err, "it was answered from the state without a lease")
@@ -51,9 +51,7 @@ func TestExecutorUpdateFromNonWorkerIsIgnored(t *testing.T) {
 	assert.Len(t, a.executors(), 1, "update from a non-worker was accepted")
 	assert.Len(t, w.proposed, commands)
 	fw.report(a.id, 0, sparkmsg.ExecutorExited, nil)
-	ids := a.executors()
-	require.Len(t, ids, 1)
-	assert.Equal(t, 1, ids[0])
+	assert.Equal(t, []int{1}, a.executors())
 }
 
 // Each unknown worker causes one line per minute, and the total is bounded too.
@@ -76,7 +74,7 @@ func TestPeersCannotFloodLog(t *testing.T) {
 		beat(fmt.Sprintf("worker-%d", i))
 	}
 	assert.LessOrEqual(t, lines(), flood/4, "lines for %d unknown workers", flood)
-	wantLen(t, "ReconnectWorker", pushed[*sparkmsg.ReconnectWorker](conn), 201+flood)
+	require.Len(t, pushed[*sparkmsg.ReconnectWorker](conn), 201+flood, "ReconnectWorker")
 }
 
 func TestNamesCannotForgeLogLines(t *testing.T) {
@@ -112,16 +110,16 @@ func TestIDOfLiveWorkerCannotBeTaken(t *testing.T) {
 		impostor := w.claimant(*m.Worker.Address)
 		w.core.OneWay(impostor, m.Worker.Address, endpointMaster, wireE, m)
 		w.settle()
-		wantLen(t, "refusals of another "+name, pushed[*sparkmsg.RegisterWorkerFailed](impostor), refusals)
-		wantLen(t, "RegisterWorker commands", committed[fsm.RegisterWorker](w), 1)
+		require.Len(t, pushed[*sparkmsg.RegisterWorkerFailed](impostor), refusals, "refusals of another "+name)
+		require.Len(t, committed[fsm.RegisterWorker](w), 1, "RegisterWorker commands")
 		// A new leader has no connection with the worker yet, so it probes the address.
 		w.failover()
 		fw.online()
 		impostor = w.claimant(*m.Worker.Address)
 		w.core.OneWay(impostor, m.Worker.Address, endpointMaster, wireE, m)
 		w.settle()
-		wantLen(t, "refusals of another "+name+" after a takeover", pushed[*sparkmsg.RegisterWorkerFailed](impostor),
-			refusals)
+		require.Len(t, pushed[*sparkmsg.RegisterWorkerFailed](impostor), refusals,
+			"refusals of another "+name+" after a takeover")
 		e := fw.entry()
 		assert.Equal(t, toFSMAddress(fw.addr), e.Address)
 		assert.Equal(t, fw.host, e.Host)
@@ -137,7 +135,7 @@ func TestIDOfUnreachableWorkerCanMove(t *testing.T) {
 	fw.addr = sparkmsg.Address{Host: "elsewhere", Port: 9}
 	fw.online()
 	fw.register()
-	wantLen(t, "refusals", pushed[*sparkmsg.RegisterWorkerFailed](fw.conn), 0)
+	require.Empty(t, pushed[*sparkmsg.RegisterWorkerFailed](fw.conn), "refusals")
 	e := fw.entry()
 	assert.Equal(t, toFSMAddress(fw.addr), e.Address)
 }
@@ -209,8 +207,8 @@ func TestStandbyProbesAreBounded(t *testing.T) {
 		delete(w.net.reach, fw.addr) // The probe stays in flight.
 		fw.register()
 	}
-	wantLen(t, "probes in flight", w.net.open, maxStandbyProbes)
-	assert.LessOrEqual(t, len(w.core.reach.reached), maxStandbyProbes, "addresses are remembered")
+	require.Len(t, w.net.open, maxStandbyProbes, "probes in flight")
+	assert.LessOrEqual(t, len(w.core.reach.reached), maxStandbyProbes, "addresses remembered")
 }
 
 func TestStandbyPrunesAddressesOfGonePeers(t *testing.T) {
@@ -222,7 +220,7 @@ func TestStandbyPrunesAddressesOfGonePeers(t *testing.T) {
 	}
 	late := w.worker(2)
 	late.register()
-	assert.True(t, w.core.reach.reached[late.addr], "new peer, registered peer: w.core.reach.reached[late.addr]")
-	assert.True(t, w.core.reach.reached[here.addr], "new peer, registered peer: w.core.reach.reached[here.addr]")
+	assert.True(t, w.core.reach.reached[late.addr], "the new peer was pruned")
+	assert.True(t, w.core.reach.reached[here.addr], "the registered peer was pruned")
 	assert.LessOrEqual(t, len(w.core.reach.reached), 2)
 }

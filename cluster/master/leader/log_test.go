@@ -17,7 +17,7 @@ func TestLogRedactsJarURL(t *testing.T) {
 	const jar = "https://me:s3cret@host/a.jar?sig=s3cret"
 	w.submitted(func(d *sparkmsg.DriverDescription) { d.JarURL = jar })
 	log := w.log.String()
-	assert.NotContains(t, log, "s3cret", "log")
+	assert.NotContains(t, log, "s3cret")
 	assert.Contains(t, log, "jar=https://...@host/a.jar?...")
 	l := fw.driverLaunches()
 	require.Len(t, l, 1, "launches")

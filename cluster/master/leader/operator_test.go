@@ -24,20 +24,20 @@ func TestB112_KillApplication(t *testing.T) {
 		return found, err
 	}
 	found, err := kill(a.id)
-	require.True(t, found, "found")
 	require.NoError(t, err)
+	require.True(t, found, "the application was not found")
 	a.wantState(fsm.AppKilled)
 	removed := got[*sparkmsg.ApplicationRemoved](w.net, a.addr)
-	wantLen(t, "ApplicationRemoved", removed, 1)
+	require.Len(t, removed, 1, "ApplicationRemoved")
 	assert.Equal(t, "KILLED", removed[0].Message, "ApplicationRemoved")
-	wantLen(t, "KillExecutor", fw.kills(), 1)
+	require.Len(t, fw.kills(), 1, "KillExecutor")
 	for _, id := range []string{a.id, "app-unknown"} {
 		found, err := kill(id)
 		require.False(t, found, "the kill of %s", id)
 		assert.NoError(t, err, "the kill of %s", id)
 	}
 	_, err = newStandby(t).killApplication("x")
-	assert.True(t, isNotLeader(err), "standby returned %v, want NotLeaderError", err)
+	assert.ErrorAs(t, err, new(*NotLeaderError))
 }
 
 func (w *world) killApplication(id string) (found bool, err error) {
@@ -59,12 +59,12 @@ func TestB065_DecommissionWorkers(t *testing.T) {
 		assert.NoError(t, failure, "%v", ids)
 		return n
 	}
-	assert.Equal(t, 1, ask(one.id, "nowhere", one.id), "workers match")
+	assert.Equal(t, 1, ask(one.id, "nowhere", one.id), "matching workers")
 	one.wantState(fsm.WorkerDecommissioned)
 	two.wantState(fsm.WorkerAlive)
-	wantLen(t, "DecommissionWorker", got[*sparkmsg.DecommissionWorker](w.net, one.addr), 1)
-	assert.Equal(t, 2, ask(one.id, two.id), "workers match")
-	assert.Zero(t, ask("nowhere"), "workers match nowhere")
+	require.Len(t, got[*sparkmsg.DecommissionWorker](w.net, one.addr), 1, "DecommissionWorker")
+	assert.Equal(t, 2, ask(one.id, two.id), "matching workers")
+	assert.Zero(t, ask("nowhere"))
 }
 
 func TestG42_DecommissionReplacesExecutorsAtOnce(t *testing.T) {
@@ -78,9 +78,9 @@ func TestG42_DecommissionReplacesExecutorsAtOnce(t *testing.T) {
 		n = got.Matched
 	})
 	w.settle()
-	assert.Equal(t, 1, n, "workers match")
-	wantLen(t, "launches elsewhere", two.launches(), 1)
-	wantLen(t, "executors", a.executors(), 2) // The old one keeps running.
+	assert.Equal(t, 1, n, "matching workers")
+	require.Len(t, two.launches(), 1, "launches elsewhere")
+	require.Len(t, a.executors(), 2, "executors") // The old one keeps running.
 }
 
 // The worker would ignore the request and keep running.
@@ -106,8 +106,8 @@ func TestDrainedWorkerGetsNoNewWork(t *testing.T) {
 		w.settle()
 		return n
 	}
-	assert.Zero(t, drain(true, true))
-	assert.Equal(t, 1, drain(true, false), "workers are drained")
+	assert.Zero(t, drain(true, true), "idleOnly drained a busy worker")
+	assert.Equal(t, 1, drain(true, false), "workers drained")
 	w.wantDriver(runs, fsm.DriverStateRunning)
 	waits := w.submitted()
 	w.wantDriver(waits, fsm.DriverStateSubmitted)
@@ -138,26 +138,26 @@ func TestS35_OperatorClearsApplicationExclusion(t *testing.T) {
 	fw.schedulerState() // lists neither executor
 	for _, a := range []*fakeApp{one, two} {
 		require.Len(t, a.entry().ExcludedWorkers, 1, "excluded workers of %s", a.id)
-		wantLen(t, "executors", a.executors(), 0)
+		require.Empty(t, a.executors(), "executors")
 	}
 	for _, ids := range [][2]string{{"worker-unknown", ""}, {fw.id, "app-unknown"}} {
 		n, err := w.clearExclusions(ids[0], ids[1])
+		require.NoError(t, err, "clearing %v", ids)
 		assert.Zero(t, n, "clearing %v", ids)
-		assert.NoError(t, err, "clearing %v", ids)
 	}
 	n, err := w.clearExclusions(fw.id, one.id)
-	require.Equal(t, 1, n, "clearing one exclusion")
 	require.NoError(t, err)
-	wantLen(t, "exclusions", one.entry().ExcludedWorkers, 0)
-	wantLen(t, "exclusions of the other application", two.entry().ExcludedWorkers, 1)
-	wantLen(t, "executors, at once", one.executors(), 1)
+	require.Equal(t, 1, n, "clearing one exclusion")
+	require.Empty(t, one.entry().ExcludedWorkers, "exclusions")
+	require.Len(t, two.entry().ExcludedWorkers, 1, "exclusions of the other application")
+	require.Len(t, one.executors(), 1, "executors, at once")
 	n, err = w.clearExclusions(fw.id, "")
+	require.NoError(t, err)
 	assert.Equal(t, 1, n, "clearing all exclusions")
-	assert.NoError(t, err)
-	wantLen(t, "executors, at once", two.executors(), 1)
+	require.Len(t, two.executors(), 1, "executors, at once")
 	standby := newStandby(t)
 	_, err = standby.clearExclusions("x", "")
-	assert.True(t, isNotLeader(err), "standby returned %v, want NotLeaderError", err)
+	assert.ErrorAs(t, err, new(*NotLeaderError))
 }
 
 // Driver exclusions are not replicated.
@@ -174,14 +174,14 @@ func TestS35_OperatorClearsDriverExclusion(t *testing.T) {
 	require.Len(t, got, 1)
 	require.Equal(t, d.WireVersions, got[0])
 	n, err := w.clearExclusions(fw.id, "app-unknown")
+	require.NoError(t, err)
 	assert.Zero(t, n, "clearing for an unknown application")
-	assert.NoError(t, err)
 	w.wantDriver(d.ID, fsm.DriverStateSubmitted)
 	n, err = w.clearExclusions(fw.id, "")
+	require.NoError(t, err)
 	assert.Equal(t, 1, n, "clearing all exclusions")
-	assert.NoError(t, err)
 	w.wantDriver(d.ID, fsm.DriverStateRunning)
-	wantLen(t, "driver exclusions", w.core.Status().DriverExclusions[fw.id], 0)
+	require.Empty(t, w.core.Status().DriverExclusions[fw.id], "driver exclusions")
 }
 
 func TestServiceOperatorCalls(t *testing.T) {
@@ -190,34 +190,34 @@ func TestServiceOperatorCalls(t *testing.T) {
 	defer cancel()
 	svc.Deposed(1)
 	_, err := svc.KillDriver(ctx, "d")
-	assert.True(t, isNotLeader(err), "standby returned %v, want NotLeaderError", err)
+	assert.ErrorAs(t, err, new(*NotLeaderError))
 	assert.False(t, svc.Ready(), "a standby is ready")
 	svc.Elected(1, Election{Reason: "test"})
 	eventually.True(t, "ready", svc.Ready)
 	s, err := svc.SubmitDriver(ctx, DriverRequest{Desc: driverDesc(), WireVersions: wireE, Release: "4.3.0"})
 	require.NoError(t, err)
-	require.True(t, s.Success, "s.Success")
+	require.True(t, s.Success, "the submission was refused: %s", s.Message)
 	st, err := svc.DriverStatus(ctx, s.ID)
 	require.NoError(t, err)
-	assert.True(t, st.Found, "st.Found")
+	assert.True(t, st.Found, "the driver was not found")
 	assert.Equal(t, sparkmsg.DriverSubmitted, st.State)
 	k, err := svc.KillDriver(ctx, s.ID)
 	require.NoError(t, err)
-	assert.True(t, k.Success, "k.Success")
+	assert.True(t, k.Success, "the kill was refused: %+v", k)
 	k, err = svc.KillAllDrivers(ctx)
 	require.NoError(t, err)
-	assert.True(t, k.Success, "k.Success")
+	assert.True(t, k.Success, "the kill was refused: %+v", k)
 	found, err := svc.KillApplication(ctx, "x")
 	require.NoError(t, err)
-	assert.False(t, found, "found")
+	assert.False(t, found, "an unknown application was found")
 	_, err = svc.DecommissionWorkers(ctx, []string{"x"})
 	assert.Error(t, err, "decommissioning succeeded although it is disabled")
 	n, err := svc.ClearExclusions(ctx, "x", "")
 	require.NoError(t, err)
 	assert.Zero(t, n, "ClearExclusions for an unknown worker")
-	if n, err := svc.DrainHost(ctx, "x", true, false); err != nil || !n.Changed {
-		t.Errorf("DrainHost for a host without workers = %v, %v", n, err)
-	}
+	drain, err := svc.DrainHost(ctx, "x", true, false)
+	require.NoError(t, err)
+	assert.True(t, drain.Changed, "a host without workers was not drained")
 	assert.NoError(t, svc.ClearCompleted(ctx), "clearing failed")
 	p.hold()
 	done := make(chan error, 1)
@@ -228,8 +228,8 @@ func TestServiceOperatorCalls(t *testing.T) {
 	eventually.True(t, "the command", func() bool { st, err := svc.Status(ctx); return err == nil && st.Pending > 0 })
 	stop()
 	err = <-done
-	assert.ErrorIs(t, err, ErrUnknownOutcome, "request in flight failed with %v", err)
+	assert.ErrorIs(t, err, ErrUnknownOutcome, "request in flight")
 	_, err = svc.KillDriver(ctx, s.ID)
 	require.Error(t, err)
-	assert.False(t, svc.Ready(), "svc.Ready()")
+	assert.False(t, svc.Ready(), "a stopped service is ready")
 }

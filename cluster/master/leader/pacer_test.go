@@ -38,10 +38,10 @@ func TestQueuedReachabilityCheckIsRepeatedAfterStepDown(t *testing.T) {
 	}
 	w.core.Deposed(w.term)
 	n := w.net.probed[last.addr]
-	require.Zero(t, n, "worker beyond the burst was probed %d times", n)
+	require.Zero(t, n, "probes of a worker beyond the burst")
 	last.register()
 	n = w.net.probed[last.addr]
-	assert.Equal(t, 1, n, "worker was probed %d times after the step-down", n)
+	assert.Equal(t, 1, n, "probes after the step-down")
 }
 
 // Tasks resume when the registrations are committed or have failed, and after a while in any case.

@@ -2,9 +2,7 @@ package leader
 
 import (
 	"cmp"
-	"errors"
 	"fmt"
-	"testing"
 	"time"
 
 	"github.com/stretchr/testify/require"
@@ -146,9 +144,9 @@ func (fw *fakeWorker) entry() *fsm.Worker { return fw.w.view().Worker(fw.id) }
 // wantState fails the test unless the worker has the given state.
 func (fw *fakeWorker) wantState(want fsm.WorkerState) {
 	fw.w.t.Helper()
-	if e := fw.entry(); e == nil || e.State != want {
-		fw.w.t.Fatalf("worker %s is %s, want %s", fw.id, workerState(e), want)
-	}
+	e := fw.entry()
+	require.NotNil(fw.w.t, e, "worker %s", fw.id)
+	require.Equal(fw.w.t, want.String(), e.State.String(), "worker %s, reason %q", fw.id, e.RemovalReason)
 }
 
 func (fw *fakeWorker) launches() []*sparkmsg.LaunchExecutor {
@@ -267,9 +265,9 @@ func (a *fakeApp) entry() *fsm.Application { return a.w.view().Application(a.id)
 
 func (a *fakeApp) wantState(want fsm.AppState) {
 	a.w.t.Helper()
-	if e := a.entry(); e == nil || e.State != want {
-		a.w.t.Fatalf("application %s is %s, want %s", a.id, appState(e), want)
-	}
+	e := a.entry()
+	require.NotNil(a.w.t, e, "application %s", a.id)
+	require.Equal(a.w.t, want.String(), e.State.String(), "application %s, reason %q", a.id, e.EndReason)
 }
 
 func (a *fakeApp) updates() []*sparkmsg.ExecutorUpdated {
@@ -309,22 +307,4 @@ func workerState(e *fsm.Worker) string {
 		return "unknown"
 	}
 	return e.State.String() + " " + e.RemovalReason
-}
-
-func appState(e *fsm.Application) string {
-	if e == nil {
-		return "unknown"
-	}
-	return e.State.String() + " " + e.EndReason
-}
-
-func isNotLeader(err error) bool {
-	_, ok := errors.AsType[*NotLeaderError](err)
-	return ok
-}
-
-// wantLen fails the test unless the list has the given length.
-func wantLen[T any](t *testing.T, name string, list []T, want int) {
-	t.Helper()
-	require.Len(t, list, want, name)
 }

@@ -35,9 +35,7 @@ func TestB160_NoPlanWithoutLease(t *testing.T) {
 	commands := len(w.proposed)
 	w.core.term.planner.request()
 	w.core.flush()
-	if len(w.proposed) != commands {
-		t.Errorf("proposed: %+v", w.proposed[commands:])
-	}
+	assert.Empty(t, w.proposed[commands:], "further commands")
 }
 
 func TestB160_EventsAreCoalescedIntoOnePlan(t *testing.T) {
@@ -54,16 +52,16 @@ func TestB160_EventsAreCoalescedIntoOnePlan(t *testing.T) {
 	}
 	w.core.Applied(w.commit(w.take()...)) // both targets
 	plans := committed[fsm.PlaceExecutors](w)[before:]
-	wantLen(t, "plans after two events", plans, 1)
-	wantLen(t, "placements", plans[0].Placements, 2)
+	require.Len(t, plans, 1, "plans after two events")
+	require.Len(t, plans[0].Placements, 2, "placements")
 	for range 5 { // more events while the plan is in flight
 		w.core.term.planner.request()
 		w.core.flush()
 	}
-	wantLen(t, "plans in flight", committed[fsm.PlaceExecutors](w)[before:], 1)
+	require.Len(t, committed[fsm.PlaceExecutors](w)[before:], 1, "plans in flight")
 	w.held = false
 	w.settle()
-	wantLen(t, "executors", append(a.executors(), b.executors()...), 2)
+	require.Len(t, append(a.executors(), b.executors()...), 2, "executors")
 }
 
 func TestB160_DroppedPlacementIsPlannedAgain(t *testing.T) {
@@ -74,13 +72,13 @@ func TestB160_DroppedPlacementIsPlannedAgain(t *testing.T) {
 	a.register()
 	w.core.Applied(w.commit(w.take()...))
 	plan := w.take()
-	wantLen(t, "placements", plan[0].(fsm.PlaceExecutors).Placements, 4)
+	require.Len(t, plan[0].(fsm.PlaceExecutors).Placements, 4, "placements")
 	w.commit(fsm.DecommissionWorkers{Meta: w.meta(), IDs: []string{one.id}}) // The Core does not see this command.
 	w.held = false
 	w.core.Applied(w.commit(plan...))
 	w.settle()
-	wantLen(t, "launches on the decommissioned worker", one.launches(), 0)
-	wantLen(t, "launches on the other one", two.launches(), 4)
+	require.Empty(t, one.launches(), "launches on the decommissioned worker")
+	require.Len(t, two.launches(), 4, "launches on the other one")
 }
 
 // The application finishes in the same batch as its plan.
@@ -96,8 +94,8 @@ func TestPlanOfFinishedApplicationLaunchesNothing(t *testing.T) {
 	w.held = false
 	w.core.Applied(w.commit(append(plan, fsm.FinishApplication{Meta: w.meta(), AppID: id.ID, State: fsm.AppKilled})...))
 	w.settle()
-	wantLen(t, "launches", fw.launches(), 0)
-	wantLen(t, "ApplicationRemoved", got[*sparkmsg.ApplicationRemoved](w.net, a.addr), 1)
+	require.Empty(t, fw.launches(), "launches")
+	require.Len(t, got[*sparkmsg.ApplicationRemoved](w.net, a.addr), 1, "ApplicationRemoved")
 }
 
 func TestB178_UnschedulableApplicationIsLoggedOnce(t *testing.T) {
@@ -109,7 +107,7 @@ func TestB178_UnschedulableApplicationIsLoggedOnce(t *testing.T) {
 	a.target(2)
 	n := strings.Count(w.log.String(),
 		"App "+a.id+" requires more resource than any of Workers could have.")
-	assert.Equal(t, 1, n)
+	assert.Equal(t, 1, n, "warnings in the log")
 	// The planner does not know the cause, so the event must not name one.
 	require.Len(t, events.events, 1)
 	assert.Equal(t, "found no usable worker", events.events[0].Message)
@@ -121,14 +119,14 @@ func TestWireVersionsOfApplicationAndWorkerMustOverlap(t *testing.T) {
 	old.versions = wireB
 	old.register()
 	a := w.joinedApp(1)
-	wantLen(t, "executors of a 4.3 application on a 3.5 worker", a.executors(), 0)
+	require.Empty(t, a.executors(), "executors of a 4.3 application on a 3.5 worker")
 	newcomer := w.worker(2)
 	newcomer.versions = wireDE
 	newcomer.register()
-	wantLen(t, "launches on a worker of 4.1 to 4.3", newcomer.launches(), 4)
-	wantLen(t, "launches on the 3.5 worker", old.launches(), 0)
+	require.Len(t, newcomer.launches(), 4, "launches on a worker of 4.1 to 4.3")
+	require.Empty(t, old.launches(), "launches on the 3.5 worker")
 	for _, m := range w.net.outbox[old.addr] {
-		assert.Equal(t, sparkmsg.WireB, m.version, "%s was encoded for wire version", m.msg.MessageName())
+		assert.Equal(t, sparkmsg.WireB, m.version, "wire version of %s", m.msg.MessageName())
 	}
 }
 
@@ -151,7 +149,7 @@ func TestReleasesOfApplicationAndWorkerMustMatch(t *testing.T) {
 	w.releases.held = true
 	a.register()
 	launched := len(one.launches()) + len(two.launches())
-	wantLen(t, "executors before its release is known", a.executors(), launched)
+	require.Len(t, a.executors(), launched, "executors before its release is known")
 	a.target(0)
 	w.releases.held = false
 	w.settle()
@@ -163,7 +161,7 @@ func TestReleasesOfApplicationAndWorkerMustMatch(t *testing.T) {
 	before := len(one.launches())
 	b.target(8)
 	assert.Zero(t, len(one.launches())-before, "executors of 4.2 were launched on a worker of 4.1")
-	wantLen(t, "executors on the worker of 4.2", b.executors(), 4)
+	require.Len(t, b.executors(), 4, "executors on the worker of 4.2")
 }
 
 func TestContradictoryReleaseKeepsWireVersions(t *testing.T) {
@@ -180,12 +178,12 @@ func TestWorkerWaitsTwoSecondsForRelease(t *testing.T) {
 	fw := w.worker(1)
 	fw.register()
 	a := w.joinedApp(1)
-	wantLen(t, "executors at once", a.executors(), 0)
+	require.Empty(t, a.executors(), "executors at once")
 	w.advance(2 * time.Second)
-	wantLen(t, "executors after two seconds", a.executors(), 4)
-	wantLen(t, "lookups", w.releases.asked, 1)
+	require.Len(t, a.executors(), 4, "executors after two seconds")
+	require.Len(t, w.releases.asked, 1, "lookups")
 	fw.register()
-	wantLen(t, "lookups after a repeated registration", w.releases.asked, 1)
+	require.Len(t, w.releases.asked, 1, "lookups after a repeated registration")
 }
 
 // A worker without a web UI is not looked up, and a new leader does not repeat a successful lookup.
@@ -196,12 +194,12 @@ func TestReleaseIsFetchedOnlyIfUnknown(t *testing.T) {
 	unresponsive.url = ""
 	unresponsive.register()
 	fw := w.joined(1)
-	wantLen(t, "lookups", w.releases.asked, 1)
+	require.Len(t, w.releases.asked, 1, "lookups")
 	w.failover()
-	wantLen(t, "lookups after the takeover", w.releases.asked, 1)
+	require.Len(t, w.releases.asked, 1, "lookups after the takeover")
 	fw.online()
 	fw.schedulerState()
-	assert.Equal(t, "4.3.0", fw.entry().Release, "the release")
+	assert.Equal(t, "4.3.0", fw.entry().Release)
 }
 
 func TestMajorMinor(t *testing.T) {

@@ -54,22 +54,16 @@ func TestReportBetweenPlacementAndLaunchKeepsExecutors(t *testing.T) {
 			fw.register()
 			a := w.app(1, maxCores(2))
 			w.betweenPlacementAndLaunch(a, func() { list(fw) })
-			wantLen(t, "kills", fw.kills(), wantKills[name])
-			wantLen(t, "launches", fw.launches(), 2)
+			require.Len(t, fw.kills(), wantKills[name], "kills")
+			require.Len(t, fw.launches(), 2, "launches")
 			fw.runAll()
 			w.heartbeating = append(w.heartbeating, fw)
 			w.advance(40 * time.Second)
-			wantLen(t, "launches", fw.launches(), 2)
-			ids := a.executors()
-			require.Len(t, ids, 2)
-			assert.Zero(t, ids[0])
-			assert.Equal(t, 1, ids[1])
+			require.Len(t, fw.launches(), 2, "launches")
+			assert.Equal(t, []int{0, 1}, a.executors())
 			fw.register()
 			fw.latestState(running(a.id, 1)) // A later report is authoritative.
-			ids = a.executors()
-			require.Len(t, ids, 2)
-			assert.Equal(t, 1, ids[0])
-			assert.Equal(t, 2, ids[1])
+			assert.Equal(t, []int{1, 2}, a.executors())
 		})
 	}
 }
@@ -85,13 +79,11 @@ func TestDelayedReportEndsPreviousLeadersPlacement(t *testing.T) {
 	a.acknowledge()
 	applied := w.commit(fsm.ConfirmApplication{Meta: w.meta(), AppID: a.id})
 	fw.schedulerState()
-	wantLen(t, "launches while the list waits", fw.launches(), 0)
+	require.Empty(t, fw.launches(), "launches while the list waits")
 	w.core.Applied(applied)
 	w.settle()
-	ids := a.executors()
-	require.Len(t, ids, 1)
-	assert.Equal(t, 1, ids[0])
-	wantLen(t, "launches", fw.launches(), 1)
+	assert.Equal(t, []int{1}, a.executors())
+	require.Len(t, fw.launches(), 1, "launches")
 }
 
 // This covers the case that the command to withdraw it fails.
@@ -114,14 +106,12 @@ func TestReportEndsUnsentExecutor(t *testing.T) {
 	}
 	w.fail(errors.New("no quorum"))
 	w.held = false
-	wantLen(t, "launches without a connection", fw.launches(), 0)
-	wantLen(t, "executors allocated", w.view().executorsOn(fw.id), 1)
+	require.Empty(t, fw.launches(), "launches without a connection")
+	require.Len(t, w.view().executorsOn(fw.id), 1, "executors allocated")
 	fw.register()
 	fw.schedulerState()
 	a.id = a.ids()[0]
-	ids := a.executors()
-	require.Len(t, ids, 1)
-	assert.Equal(t, 1, ids[0])
+	assert.Equal(t, []int{1}, a.executors())
 	l := fw.launches()
 	require.Len(t, l, 1)
 	assert.EqualValues(t, 1, l[0].ExecID)
@@ -139,7 +129,7 @@ func TestConnectionClosingWhileReportWaitsBlocksWork(t *testing.T) {
 	w.settle()
 	assert.Equal(t, linkDown, w.core.term.workers.sessions[fw.id].link, "worker is not marked as disconnected")
 	w.joinedApp(1)
-	wantLen(t, "launches", got[*sparkmsg.LaunchExecutor](w.net, fw.addr), 0)
+	require.Empty(t, got[*sparkmsg.LaunchExecutor](w.net, fw.addr), "launches")
 }
 
 func TestWaitingReportIsDroppedOnStepDown(t *testing.T) {
@@ -153,8 +143,8 @@ func TestWaitingReportIsDroppedOnStepDown(t *testing.T) {
 	old, _ := w.failover()
 	old.Applied(applied)
 	w.settle()
-	wantLen(t, "executors", a.executors(), 1)
-	wantLen(t, "ReconcileWorker commands", committed[fsm.ReconcileWorker](w), 0)
+	require.Len(t, a.executors(), 1, "executors")
+	require.Empty(t, committed[fsm.ReconcileWorker](w), "ReconcileWorker commands")
 }
 
 // slowWorker returns a worker that has answered the first MasterChanged of a new leader, and not its two repetitions.
@@ -165,7 +155,7 @@ func (w *world) slowWorker() *fakeWorker {
 	w.failover()
 	fw.online()
 	w.advance(4 * minAnnounceInterval)
-	wantLen(w.t, "requests for a report", got[*sparkmsg.MasterChanged](w.net, fw.addr), 3)
+	require.Len(w.t, got[*sparkmsg.MasterChanged](w.net, fw.addr), 3, "requests for a report")
 	fw.schedulerState()
 	fw.answers = fw.masterEndpoint()
 	return fw
@@ -208,8 +198,8 @@ func testLateReports(t *testing.T, slowWorker func(*world) *fakeWorker) {
 			fw.schedulerDrivers(id)
 			w.advance(2 * defaultMaxMessageDelay)
 			w.wantDriver(id, fsm.DriverStateRunning)
-			wantLen(t, "launches", fw.driverLaunches(), 1)
-			wantLen(t, "kills", fw.driverKills(), 0)
+			require.Len(t, fw.driverLaunches(), 1, "launches")
+			require.Empty(t, fw.driverKills(), "kills")
 		})
 		t.Run("executor/"+name, func(t *testing.T) {
 			w := newWorld(t)
@@ -221,9 +211,9 @@ func testLateReports(t *testing.T, slowWorker func(*world) *fakeWorker) {
 			fw.runAll()
 			fw.schedulerState(running(a.id, 0))
 			w.advance(2 * launchTimeout)
-			wantLen(t, "executors", a.executors(), 1)
-			wantLen(t, "launches", fw.launches(), 1)
-			wantLen(t, "kills", fw.kills(), 0)
+			require.Len(t, a.executors(), 1, "executors")
+			require.Len(t, fw.launches(), 1, "launches")
+			require.Empty(t, fw.kills(), "kills")
 		})
 	}
 }
@@ -252,8 +242,8 @@ func TestUpdateOvertakingWaitingReportKeepsExecutor(t *testing.T) {
 		fw.schedulerState()
 		w.ask(&fw.addr, &sparkmsg.ExecutorStateChanged{AppID: a.id, State: sparkmsg.ExecutorRunning})
 	})
-	wantLen(t, "launches", fw.launches(), 2)
-	wantLen(t, "kills", fw.kills(), 0)
+	require.Len(t, fw.launches(), 2, "launches")
+	require.Empty(t, fw.kills(), "kills")
 }
 
 // requestReport makes the leader ask for a report, as it does when it repeats a kill.

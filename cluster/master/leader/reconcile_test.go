@@ -18,12 +18,12 @@ func TestB042_LatestStateKillsUnknownExecutors(t *testing.T) {
 	fw.runAll()
 	fw.latestState(running(a.id, 0), running(a.id, 7), running("app-unknown", 3))
 	kills := fw.kills()
-	wantLen(t, "kills", kills, 2)
+	require.Len(t, kills, 2, "kills")
 	assert.Equal(t, a.id, kills[0].AppID)
 	assert.EqualValues(t, 7, kills[0].ExecID)
 	assert.Equal(t, "app-unknown", kills[1].AppID)
 	assert.Equal(t, "spark://master1:7077", kills[0].MasterURL)
-	wantLen(t, "executors", a.executors(), 1)
+	require.Len(t, a.executors(), 1, "executors")
 }
 
 func TestB042_ExecutorOfAnotherWorkerIsKilled(t *testing.T) {
@@ -36,17 +36,17 @@ func TestB042_ExecutorOfAnotherWorkerIsKilled(t *testing.T) {
 	}
 	holder.runAll()
 	other.latestState(running(a.id, 0))
-	wantLen(t, "kills at the other worker", other.kills(), 1)
-	wantLen(t, "kills at the holder", holder.kills(), 0)
-	wantLen(t, "executors", a.executors(), 1)
+	require.Len(t, other.kills(), 1, "kills at the other worker")
+	require.Empty(t, holder.kills(), "kills at the holder")
+	require.Len(t, a.executors(), 1, "executors")
 }
 
 func TestB042_LatestStateFromUnknownWorkerGetsReconnect(t *testing.T) {
 	w := newWorld(t)
 	fw := w.worker(1)
 	fw.latestState(running("app-x", 0))
-	wantLen(t, "ReconnectWorker", pushed[*sparkmsg.ReconnectWorker](fw.conn), 1)
-	wantLen(t, "kills", fw.kills(), 0)
+	require.Len(t, pushed[*sparkmsg.ReconnectWorker](fw.conn), 1, "ReconnectWorker")
+	require.Empty(t, fw.kills(), "kills")
 }
 
 func TestB042_StandbyIgnoresReports(t *testing.T) {
@@ -54,8 +54,8 @@ func TestB042_StandbyIgnoresReports(t *testing.T) {
 	fw := w.worker(1)
 	fw.latestState(running("app-x", 0))
 	fw.schedulerState(running("app-x", 0))
-	wantLen(t, "pushes", fw.conn.pushes, 0)
-	wantLen(t, "messages", w.net.order, 0)
+	require.Empty(t, fw.conn.pushes, "pushes")
+	require.Empty(t, w.net.order, "messages")
 }
 
 // The driver is notified and the executor is replaced.
@@ -66,10 +66,7 @@ func TestG35_LatestStateEndsMissingExecutors(t *testing.T) {
 	fw.runAll()
 	fw.register()
 	fw.latestState(running(a.id, 1))
-	ids := a.executors()
-	require.Len(t, ids, 2)
-	assert.Equal(t, 1, ids[0])
-	assert.Equal(t, 2, ids[1])
+	assert.Equal(t, []int{1, 2}, a.executors())
 	last := a.updates()[len(a.updates())-1]
 	assert.Zero(t, last.ID, "last update")
 	assert.Equal(t, sparkmsg.ExecutorLost, last.State)
@@ -82,12 +79,12 @@ func TestReportPredatingLaunchKeepsExecutors(t *testing.T) {
 	fw := w.worker(1)
 	fw.register() // This requests the report.
 	a := w.joinedApp(1, maxCores(2))
-	wantLen(t, "launches", fw.launches(), 2)
+	require.Len(t, fw.launches(), 2, "launches")
 	fw.latestState() // The worker built it before it read the launches.
-	wantLen(t, "executors", a.executors(), 2)
-	wantLen(t, "launches", fw.launches(), 2)
+	require.Len(t, a.executors(), 2, "executors")
+	require.Len(t, fw.launches(), 2, "launches")
 	fw.runAll()
-	wantLen(t, "executors", a.executors(), 2)
+	require.Len(t, a.executors(), 2, "executors")
 }
 
 // An undated report may be older than the launch. The worker is not excluded.
@@ -104,12 +101,10 @@ func TestLaunchMissingAfterReattachmentIsReplacedAtItsTimeout(t *testing.T) {
 			w.net.receipts[fw.addr] = received
 			a := w.joinedApp(1, maxCores(1))
 			reattach(fw)
-			wantLen(t, "launches before the timeout", fw.launches(), 1)
+			require.Len(t, fw.launches(), 1, "launches before the timeout")
 			w.advance(launchTimeout)
 			fw.schedulerState()
-			ids := a.executors()
-			require.Len(t, ids, 1, "%s, receipt %v", name, received)
-			assert.Equal(t, 1, ids[0], "%s, receipt %v", name, received)
+			assert.Equal(t, []int{1}, a.executors(), "%s, receipt %v", name, received)
 		}
 	}
 }
@@ -129,18 +124,17 @@ func TestB157_G17_SchedulerStateIsIdempotent(t *testing.T) {
 	e := fw.entry()
 	assert.Equal(t, 3, e.CoresUsed)
 	assert.Equal(t, 3*1024, e.MemoryUsedMB)
-	if e := a.entry(); e.CoresGranted != 3 || e.ExecutorCount != 3 {
-		t.Errorf("the application has %d cores in %d executors", e.CoresGranted, e.ExecutorCount)
-	}
-	wantLen(t, "ReconcileWorker commands for matching reports", committed[fsm.ReconcileWorker](w), 0)
-	wantLen(t, "updates", a.updates(), 0)
+	assert.Equal(t, 3, a.entry().CoresGranted)
+	assert.Equal(t, 3, a.entry().ExecutorCount)
+	require.Empty(t, committed[fsm.ReconcileWorker](w), "ReconcileWorker commands for matching reports")
+	require.Empty(t, a.updates(), "updates")
 }
 
 func TestB157_SchedulerStateFromUnknownWorkerGetsReconnect(t *testing.T) {
 	w := newWorld(t)
 	fw := w.worker(1)
 	fw.schedulerState(running("app-x", 0))
-	wantLen(t, "ReconnectWorker", pushed[*sparkmsg.ReconnectWorker](fw.conn), 1)
+	require.Len(t, pushed[*sparkmsg.ReconnectWorker](fw.conn), 1, "ReconnectWorker")
 }
 
 func TestG19_ExecutorsOfUnknownApplicationsAreKilled(t *testing.T) {
@@ -149,7 +143,7 @@ func TestG19_ExecutorsOfUnknownApplicationsAreKilled(t *testing.T) {
 	w.failover()
 	fw.online()
 	fw.schedulerState(running("app-unknown", 0))
-	wantLen(t, "kills", fw.kills(), 1)
+	require.Len(t, fw.kills(), 1, "kills")
 	fw.wantState(fsm.WorkerAlive)
 }
 
@@ -163,14 +157,14 @@ func TestG09_EarlyLatestStateIsIgnored(t *testing.T) {
 	fw.online()
 	fw.register()
 	fw.latestState(running("app-unknown", 3)) // This omits both known executors and adds an unknown one.
-	wantLen(t, "kills", fw.kills(), 0)
-	wantLen(t, "executors", a.executors(), 2)
+	require.Empty(t, fw.kills(), "kills")
+	require.Len(t, a.executors(), 2, "executors")
 	b := w.joinedApp(2)
-	wantLen(t, "new work before the report", b.executors(), 0)
+	require.Empty(t, b.executors(), "new work before the report")
 	fw.schedulerState(running(a.id, 0), running(a.id, 1), running("app-unknown", 3))
-	wantLen(t, "kills by the report", fw.kills(), 1)
-	wantLen(t, "executors", a.executors(), 2)
-	wantLen(t, "new work after the report", b.executors(), 2)
+	require.Len(t, fw.kills(), 1, "kills by the report")
+	require.Len(t, a.executors(), 2, "executors")
+	require.Len(t, b.executors(), 2, "new work after the report")
 }
 
 // The executors that were written off are killed.
@@ -186,14 +180,11 @@ func TestDeadWorkerIsRevivedByReport(t *testing.T) {
 	fw.online()
 	a.online()
 	a.acknowledge()
-	wantLen(t, "MasterChanged to the DEAD worker", got[*sparkmsg.MasterChanged](w.net, fw.addr), 1)
+	require.Len(t, got[*sparkmsg.MasterChanged](w.net, fw.addr), 1, "MasterChanged to the DEAD worker")
 	fw.schedulerState(running(a.id, 0), running(a.id, 1))
 	fw.wantState(fsm.WorkerAlive)
-	wantLen(t, "kills", fw.kills(), 2)
-	ids := a.executors()
-	require.Len(t, ids, 2)
-	assert.Equal(t, 2, ids[0])
-	assert.Equal(t, 3, ids[1])
+	require.Len(t, fw.kills(), 2, "kills")
+	assert.Equal(t, []int{2, 3}, a.executors())
 }
 
 // The executors that were written off are killed.
@@ -208,10 +199,8 @@ func TestDeadWorkerIsRevivedByRegistration(t *testing.T) {
 	answers := got[*sparkmsg.RegisteredWorker](w.net, fw.addr)
 	assert.False(t, answers[len(answers)-1].Duplicate, "revived worker is answered as a duplicate")
 	fw.latestState(running(a.id, 0), running(a.id, 1))
-	wantLen(t, "kills", fw.kills(), 2)
-	ids := a.executors()
-	require.Len(t, ids, 2)
-	assert.Equal(t, 2, ids[0])
+	require.Len(t, fw.kills(), 2, "kills")
+	assert.Equal(t, []int{2, 3}, a.executors())
 }
 
 func TestS37_ExecutorsThatExitedDuringOutageAreReplaced(t *testing.T) {
@@ -224,21 +213,16 @@ func TestS37_ExecutorsThatExitedDuringOutageAreReplaced(t *testing.T) {
 	a.online()
 	a.acknowledge()
 	fw.schedulerState(running(a.id, 1), running(a.id, 3))
-	ids := a.executors()
-	require.Len(t, ids, 4)
-	assert.Equal(t, 1, ids[0])
-	assert.Equal(t, 3, ids[1])
-	assert.Equal(t, 4, ids[2])
-	assert.Equal(t, 5, ids[3])
+	assert.Equal(t, []int{1, 3, 4, 5}, a.executors())
 	lost := 0
 	for _, u := range a.updates() {
 		if u.State == sparkmsg.ExecutorLost && (u.ID == 0 || u.ID == 2) {
 			lost++
 		}
 	}
-	assert.Equal(t, 2, lost)
+	assert.Equal(t, 2, lost, "LOST updates")
 	e := fw.entry()
-	assert.Equal(t, 4, e.CoresUsed, "the worker has %d cores in use", e.CoresUsed)
+	assert.Equal(t, 4, e.CoresUsed, "cores in use")
 }
 
 // A launch is never repeated, and its loss does not count as a failure.
@@ -250,10 +234,10 @@ func TestUnlistedLaunchAfterTakeoverGetsNewID(t *testing.T) {
 	fw.online()
 	a.online()
 	a.acknowledge()
-	wantLen(t, "launches before the report", fw.launches(), 0)
+	require.Empty(t, fw.launches(), "launches before the report")
 	fw.schedulerState()
 	launches := fw.launches()
-	wantLen(t, "launches", launches, 1)
+	require.Len(t, launches, 1, "launches")
 	assert.EqualValues(t, 1, launches[0].ExecID)
 	assert.Zero(t, a.entry().RetryCount)
 }
@@ -268,7 +252,7 @@ func TestListedLaunchAfterTakeoverIsKept(t *testing.T) {
 	e := w.view().Executor(fsm.ExecutorKey{AppID: a.id, ExecID: 0})
 	require.NotNil(t, e)
 	assert.Equal(t, fsm.ExecutorRunning, e.State)
-	wantLen(t, "launches", fw.launches(), 0)
+	require.Empty(t, fw.launches(), "launches")
 }
 
 func TestEventNamesTheJobsWhoseProcessesAreKilled(t *testing.T) {

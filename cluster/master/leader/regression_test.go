@@ -22,9 +22,9 @@ func TestB019_WorkerWithoutHeartbeatsIsAskedToRegister(t *testing.T) {
 	w.heartbeating = nil
 	w.advance(25 * time.Second)
 	fw.latestState() // a sign of life, but no heartbeat
-	wantLen(t, "ReconnectWorker before half the timeout", got[*sparkmsg.ReconnectWorker](w.net, fw.addr), 0)
+	require.Empty(t, got[*sparkmsg.ReconnectWorker](w.net, fw.addr), "ReconnectWorker before half the timeout")
 	w.advance(10 * time.Second)
-	wantLen(t, "ReconnectWorker", got[*sparkmsg.ReconnectWorker](w.net, fw.addr), 1)
+	require.Len(t, got[*sparkmsg.ReconnectWorker](w.net, fw.addr), 1, "ReconnectWorker")
 }
 
 // After its first attempt a worker contacts only its last master, which may be another one.
@@ -49,12 +49,11 @@ func TestB116_DriverLosingOneOfTwoConnectionsGetsMasterChanged(t *testing.T) {
 	before := len(got[*sparkmsg.MasterChanged](w.net, a.addr))
 	w.core.ConnClosed(a.addr, false)
 	w.settle()
-	wantLen(t, "MasterChanged", got[*sparkmsg.MasterChanged](w.net, a.addr)[before:], 1)
+	require.Len(t, got[*sparkmsg.MasterChanged](w.net, a.addr)[before:], 1, "MasterChanged")
 	a.acknowledge()
 	before = len(got[*sparkmsg.MasterChanged](w.net, a.addr))
 	w.advance(2 * time.Minute)
-	assert.LessOrEqual(t, len(got[*sparkmsg.MasterChanged](w.net, a.addr))-before, 2,
-		"MasterChanged after the answer, want its two reminders at most")
+	assert.LessOrEqual(t, len(got[*sparkmsg.MasterChanged](w.net, a.addr))-before, 2, "reminders after the answer")
 }
 
 // A queued ApplicationRemoved could reach a new driver at the address.
@@ -64,9 +63,9 @@ func TestB113_GoneDriverIsNotSentRemoval(t *testing.T) {
 	w.net.reach[a.addr] = sparkrpc.ProbeFalse
 	a.close()
 	a.wantState(fsm.AppFailed)
-	wantLen(t, "ApplicationRemoved", got[*sparkmsg.ApplicationRemoved](w.net, a.addr), 0)
+	require.Empty(t, got[*sparkmsg.ApplicationRemoved](w.net, a.addr))
 	w.failover()
-	wantLen(t, "ApplicationRemoved after a takeover", got[*sparkmsg.ApplicationRemoved](w.net, a.addr), 0)
+	require.Empty(t, got[*sparkmsg.ApplicationRemoved](w.net, a.addr), "ApplicationRemoved after a takeover")
 }
 
 func TestB122_ReturningDriverGetsMissedUpdates(t *testing.T) {
@@ -79,7 +78,7 @@ func TestB122_ReturningDriverGetsMissedUpdates(t *testing.T) {
 	before := len(a.updates())
 	exit := int32(1)
 	fw.report(a.id, 0, sparkmsg.ExecutorExited, &exit)
-	wantLen(t, "updates while disconnected", a.updates()[before:], 0)
+	require.Empty(t, a.updates()[before:], "updates while disconnected")
 	a.online()
 	a.acknowledge()
 	for _, u := range a.updates()[before:] {
@@ -95,11 +94,11 @@ func TestB068_LaunchIgnoredByDecommissionedWorkerIsWithdrawn(t *testing.T) {
 	w := newWorld(t)
 	fw := w.joined(1)
 	a := w.joinedApp(1, maxCores(1))
-	wantLen(t, "launches", fw.launches(), 1)
+	require.Len(t, fw.launches(), 1, "launches")
 	fw.send(&sparkmsg.WorkerDecommissioning{ID: fw.id, WorkerRef: fw.ref()})
 	w.advance(launchTimeout + time.Second)
-	wantLen(t, "executors", a.executors(), 0)
-	assert.Zero(t, fw.entry().CoresUsed, "cores are still allocated")
+	require.Empty(t, a.executors(), "executors")
+	assert.Zero(t, fw.entry().CoresUsed, "cores still allocated")
 }
 
 // It may still run executors that were written off.
@@ -113,7 +112,7 @@ func TestRevivedWorkerGetsNoWorkBeforeReport(t *testing.T) {
 	fw.register()
 	fw.wantState(fsm.WorkerAlive)
 	w.advance(3 * time.Second)
-	wantLen(t, "launches before the report", fw.launches(), 0)
+	require.Empty(t, fw.launches(), "launches before the report")
 	fw.latestState()
 	assert.NotEmpty(t, fw.launches(), "no launches after the report")
 }
@@ -127,9 +126,10 @@ func TestDriverIsRemindedOfNewLeader(t *testing.T) {
 	a.acknowledge()
 	before := len(got[*sparkmsg.MasterChanged](w.net, a.addr))
 	w.advance(10 * time.Second)
-	wantLen(t, "MasterChanged within 10 s", got[*sparkmsg.MasterChanged](w.net, a.addr)[before:], 1)
+	require.Len(t, got[*sparkmsg.MasterChanged](w.net, a.addr)[before:], 1, "MasterChanged within 10 s")
 	w.advance(defaultMaxMessageDelay)
-	wantLen(t, "MasterChanged within defaultMaxMessageDelay", got[*sparkmsg.MasterChanged](w.net, a.addr)[before:], 2)
+	require.Len(t, got[*sparkmsg.MasterChanged](w.net, a.addr)[before:], 2,
+		"MasterChanged within defaultMaxMessageDelay")
 }
 
 func TestSlowListedLaunchCausesNoExclusion(t *testing.T) {
@@ -140,7 +140,7 @@ func TestSlowListedLaunchCausesNoExclusion(t *testing.T) {
 	d := running(a.id, 0)
 	fw.schedulerState(d)
 	assert.Empty(t, a.entry().ExcludedWorkers, "excluded workers")
-	wantLen(t, "executors", a.executors(), 1)
+	require.Len(t, a.executors(), 1, "executors")
 }
 
 // The acknowledgement and a repeated registration on another connection arrive together.
@@ -159,7 +159,7 @@ func TestB102_RegistrationDuringConfirmationKeepsID(t *testing.T) {
 	w.held = false
 	w.settle()
 	for _, got := range a.ids() {
-		assert.Equal(t, id, got, "driver has ID %s and was sent %s", id, got)
+		assert.Equal(t, id, got)
 	}
 }
 
@@ -180,7 +180,7 @@ func TestNoLaunchIsQueuedForDisconnectedWorker(t *testing.T) {
 	for _, l := range fw.launches() {
 		t.Errorf("a launch was queued: %s/%d", l.AppID, l.ExecID)
 	}
-	wantLen(t, "launches on the other worker", other.launches(), 1)
+	require.Len(t, other.launches(), 1, "launches on the other worker")
 }
 
 func TestB113_NewDriverAtAddressIsNotSentOldRemoval(t *testing.T) {
@@ -191,7 +191,7 @@ func TestB113_NewDriverAtAddressIsNotSentOldRemoval(t *testing.T) {
 	w.core.ConnClosed(a.addr, true)
 	w.settle()
 	a.wantState(fsm.AppFailed)
-	wantLen(t, "ApplicationRemoved", got[*sparkmsg.ApplicationRemoved](w.net, a.addr), 0)
+	require.Empty(t, got[*sparkmsg.ApplicationRemoved](w.net, a.addr))
 }
 
 // It could give the ID to the next process at the address, so the driver is probed first.
@@ -203,11 +203,11 @@ func TestB101_ResponseIsNotQueuedForDisconnectedDriver(t *testing.T) {
 	w.net.attached[a.addr] = false
 	w.held = false
 	w.settle()
-	wantLen(t, "responses", a.ids(), 0)
+	require.Empty(t, a.ids(), "responses")
 	a.online() // The driver is alive after all.
 	w.advance(10 * time.Second)
 	a.acknowledge()
-	wantLen(t, "responses", a.ids(), 1)
+	require.Len(t, a.ids(), 1, "responses")
 }
 
 // The worker may have ignored the launch while it followed another master, which is no evidence about its release.
@@ -216,14 +216,12 @@ func TestG34_LaunchWithoutLaterHeartbeatCausesNoExclusion(t *testing.T) {
 	fw := w.joined(1)
 	w.heartbeating = nil
 	a := w.joinedApp(1, maxCores(1))
-	wantLen(t, "launches", fw.launches(), 1)
+	require.Len(t, fw.launches(), 1, "launches")
 	e := w.view().Executor(fsm.ExecutorKey{AppID: a.id, ExecID: 0})
 	require.NotNil(t, e, "the launch was not received")
 	require.True(t, e.Delivered, "the launch was not received")
 	w.advance(launchTimeout + time.Second)
-	ids := a.executors()
-	require.Len(t, ids, 1)
-	assert.Equal(t, 1, ids[0])
+	assert.Equal(t, []int{1}, a.executors())
 	fw.schedulerState()
 	assert.Empty(t, a.entry().ExcludedWorkers, "excluded workers")
 }

@@ -37,18 +37,18 @@ func TestApplicationWaitsForReleaseIfWorkersDiffer(t *testing.T) {
 	w, own, other, a := twoReleases(t, "3.4.4", "3.5.9")
 	w.releases.held = true
 	a.register()
-	wantLen(t, "executors before its release is known", a.executors(), 0)
+	require.Empty(t, a.executors(), "executors before its release is known")
 	w.releases.held = false
 	w.settle()
-	wantLen(t, "executors on the worker of its own release", own.launches(), 4)
-	wantLen(t, "executors on the other worker", other.launches(), 0)
+	require.Len(t, own.launches(), 4, "executors on the worker of its own release")
+	require.Empty(t, other.launches(), "executors on the other worker")
 }
 
 func TestApplicationDoesNotWaitForReleaseIfWorkersAgree(t *testing.T) {
 	w, one, two, a := twoReleases(t, "3.5.8", "3.5.9")
 	w.releases.held = true
 	a.register()
-	wantLen(t, "executors at once", append(one.launches(), two.launches()...), 8)
+	require.Len(t, append(one.launches(), two.launches()...), 8, "executors at once")
 }
 
 func TestApplicationWaitsTenSecondsForRelease(t *testing.T) {
@@ -56,22 +56,23 @@ func TestApplicationWaitsTenSecondsForRelease(t *testing.T) {
 	w.releases.held = true
 	a.register()
 	w.advance(9 * time.Second)
-	wantLen(t, "executors after nine seconds", a.executors(), 0)
+	require.Empty(t, a.executors(), "executors after nine seconds")
 	w.advance(time.Second)
-	wantLen(t, "executors after ten seconds", append(one.launches(), two.launches()...), 8)
+	require.Len(t, append(one.launches(), two.launches()...), 8, "executors after ten seconds")
 
 	w, one, two, a = twoReleases(t, "3.4.4", "3.5.9")
 	delete(w.releases.known, "http://driver1:4040")
 	a.register()
 	w.advance((maxUnreadablePages - 1) * appReleaseRetry)
-	wantLen(t, "executors of an application whose page cannot be read", append(one.launches(), two.launches()...), 8)
+	require.Len(t, append(one.launches(), two.launches()...), 8,
+		"executors of an application whose page cannot be read")
 }
 
 func TestNewLeaderFetchesUnknownRelease(t *testing.T) {
 	w, own, other, a := twoReleases(t, "3.4.4", "3.5.9")
 	w.releases.held = true
 	a.register()
-	wantLen(t, "executors before its release is known", a.executors(), 0)
+	require.Empty(t, a.executors(), "executors before its release is known")
 	w.releases.open = nil // Discard the previous leader's lookups.
 	w.failover()
 	for _, x := range []*fakeWorker{own, other} {
@@ -80,12 +81,12 @@ func TestNewLeaderFetchesUnknownRelease(t *testing.T) {
 	}
 	a.online()
 	a.acknowledge()
-	wantLen(t, "executors at the new leader", a.executors(), 0)
+	require.Empty(t, a.executors(), "executors at the new leader")
 	w.releases.held = false
 	w.settle()
 	assert.Equal(t, "3.4.4", a.entry().Release, "the application's release")
-	wantLen(t, "executors on the other release's worker", other.launches(), 0)
-	wantLen(t, "executors on its own", own.launches(), 4)
+	require.Empty(t, other.launches(), "executors on the other release's worker")
+	require.Len(t, own.launches(), 4, "executors on its own")
 }
 
 // The lookups for 10,000 workers take 20 seconds. Only a cluster that mixes releases waits for all of them.
@@ -103,9 +104,9 @@ func TestWorkerAtEndOfLookupQueue(t *testing.T) {
 		a.register()
 		w.advance(workerReleaseTimeout)
 		require.Empty(t, last.entry().Release, "the last worker's release is already known")
-		wantLen(t, "executors on the last worker beside a worker of "+first, last.launches(), want)
+		require.Len(t, last.launches(), want, "executors on the last worker beside a worker of "+first)
 		w.advance(20 * time.Second)
-		wantLen(t, "executors on the last worker in the end", last.launches(), 4)
+		require.Len(t, last.launches(), 4, "executors on the last worker in the end")
 	}
 }
 
@@ -126,8 +127,8 @@ func TestExecutorsRunOnWorkersWithSameScala(t *testing.T) {
 		})
 		a.versions = worker.versions
 		a.register()
-		wantLen(t, "executors of the application", a.executors(), 4)
-		wantLen(t, "executors on the worker of its Scala", worker.launches(), 4)
+		require.Len(t, a.executors(), 4, "executors of the application")
+		require.Len(t, worker.launches(), 4, "executors on the worker of its Scala")
 		want := []string{"3.5.9", "3.5.9-scala2.13"}[n]
 		assert.Equal(t, want, worker.entry().Release)
 		assert.Equal(t, want, a.entry().Release)
@@ -146,13 +147,13 @@ func TestWorkerReleaseLookupRetriesWithBackoff(t *testing.T) {
 		{time.Second, 4},
 		{59 * time.Second, 4}, {time.Second, 5}, {time.Minute, 6}} {
 		w.advance(step.after)
-		wantLen(t, "lookups", w.releases.asked, step.asked)
+		require.Len(t, w.releases.asked, step.asked, "lookups")
 	}
 	w.releases.known["http://host1:8081"] = "4.3.0"
 	w.advance(time.Minute)
-	require.Equal(t, "4.3.0", slow.entry().Release, "the release")
+	require.Equal(t, "4.3.0", slow.entry().Release)
 	w.advance(10 * time.Minute)
-	wantLen(t, "lookups once the release is known", w.releases.asked, 7)
+	require.Len(t, w.releases.asked, 7, "lookups once the release is known")
 }
 
 // All retries together average two per second, and they stop when a worker is removed.
@@ -168,14 +169,14 @@ func TestFailingReleaseLookupsAreRateLimited(t *testing.T) {
 	before := len(w.releases.asked)
 	w.advance(5 * time.Minute)
 	n := len(w.releases.asked) - before
-	assert.GreaterOrEqual(t, n, workers)
-	assert.LessOrEqual(t, n, 3*workers)
+	assert.GreaterOrEqual(t, n, workers, "lookups in five minutes")
+	assert.LessOrEqual(t, n, 3*workers, "lookups in five minutes")
 	w.heartbeating = nil
 	w.advance(5 * time.Minute)
-	require.Len(t, committed[fsm.RemoveWorker](w), workers, "workers are gone")
+	require.Len(t, committed[fsm.RemoveWorker](w), workers, "removed workers")
 	before = len(w.releases.asked)
 	w.advance(10 * time.Minute)
-	wantLen(t, "lookups for removed workers", w.releases.asked[before:], 0)
+	require.Empty(t, w.releases.asked[before:], "lookups for removed workers")
 }
 
 // A Spark 3.1 worker reports the state of its executors one-way.
@@ -186,8 +187,8 @@ func TestOneWayExecutorStateIsApplied(t *testing.T) {
 	for _, state := range []sparkmsg.ExecutorState{sparkmsg.ExecutorRunning, sparkmsg.ExecutorExited} {
 		worker.send(&sparkmsg.ExecutorStateChanged{AppID: a.id, State: state})
 	}
-	wantLen(t, "updates", a.updates(), 2)
-	wantLen(t, "launches, including the replacement", worker.launches(), 2)
+	require.Len(t, a.updates(), 2, "updates")
+	require.Len(t, worker.launches(), 2, "launches, including the replacement")
 }
 
 func TestWorkerOfUnsupportedReleaseIsRefused(t *testing.T) {
@@ -206,14 +207,15 @@ func TestWorkerOfUnsupportedReleaseIsRefused(t *testing.T) {
 		a := w.app(1)
 		a.versions = old.versions
 		a.register()
-		wantLen(t, "launches", old.launches(), 0)
-		wantLen(t, "requests to register again", got[*sparkmsg.ReconnectWorker](w.net, old.addr), 1)
+		require.Empty(t, old.launches(), "launches")
+		require.Len(t, got[*sparkmsg.ReconnectWorker](w.net, old.addr), 1, "requests to register again")
 		old.register()
 		const reason = `unsupported Spark release "3.0.3": use Spark 3.1 to`
-		if failed := pushed[*sparkmsg.RegisterWorkerFailed](old.conn); len(failed) != 1 ||
-			!strings.Contains(failed[0].Message, reason) || !events.has(EventRefused, reason, old.conn) {
-			t.Errorf("failover %v: responses %+v, events %+v", failover, failed, events.events)
-		}
+		failed := pushed[*sparkmsg.RegisterWorkerFailed](old.conn)
+		require.Len(t, failed, 1, "failover %v", failover)
+		assert.Contains(t, failed[0].Message, reason, "failover %v", failover)
+		assert.True(t, events.has(EventRefused, reason, old.conn),
+			"failover %v: no refusal in %+v", failover, events.events)
 	}
 }
 
@@ -230,7 +232,7 @@ func TestApplicationOfUnsupportedReleaseIsRefused(t *testing.T) {
 	assert.Contains(t, removed[0].Message, reason)
 	assert.True(t, slices.ContainsFunc(events.events, func(e fsm.Event) bool {
 		return e.Kind == EventRefused && strings.Contains(e.Message, reason)
-	}), "events %+v", events.events)
+	}), "no refusal in %+v", events.events)
 }
 
 func TestNewerReleaseRunsWithWarning(t *testing.T) {
@@ -238,9 +240,9 @@ func TestNewerReleaseRunsWithWarning(t *testing.T) {
 	w.releases.known = map[string]string{"http://host1:8081": "5.0.0", "http://driver1:4040": "5.0.0"}
 	worker := w.joined(1)
 	a := w.joinedApp(1, func(d *sparkmsg.ApplicationDescription) { d.AppUIURL = "http://driver1:4040" })
-	wantLen(t, "launches", worker.launches(), 4)
+	require.Len(t, worker.launches(), 4, "launches")
 	log := w.log.String()
-	assert.Equal(t, "5.0.0", a.entry().Release, "log")
+	assert.Equal(t, "5.0.0", a.entry().Release)
 	assert.Contains(t, log, "untested Spark release")
 }
 
@@ -253,7 +255,7 @@ func TestReleaseLookupsForgetRemovedWorkers(t *testing.T) {
 		sessions = append(sessions, weak.Make(w.core.term.workers.sessions[fw.id]))
 	}
 	w.advance(2 * w.core.cfg.WorkerTimeout)
-	wantLen(t, "removed workers", committed[fsm.RemoveWorker](w), len(sessions))
+	require.Len(t, committed[fsm.RemoveWorker](w), len(sessions), "removed workers")
 	w.releases.open = nil // Its array still holds the last callback.
 	runtime.GC()
 	held := slices.DeleteFunc(sessions, func(s weak.Pointer[workerSession]) bool { return s.Value() == nil })
@@ -262,7 +264,7 @@ func TestReleaseLookupsForgetRemovedWorkers(t *testing.T) {
 	w.releases.asked = nil
 	w.joined(601)
 	w.advance(minReleaseRetry)
-	wantLen(t, "lookups for a new worker", w.releases.asked, 2)
+	require.Len(t, w.releases.asked, 2, "lookups for a new worker")
 }
 
 // startingDriver returns an application whose web UI says that it is starting, and so shows no release.
@@ -278,7 +280,7 @@ func TestReleaseOfSlowDriverIsFound(t *testing.T) {
 	w.advance(appLookupLimit - minReleaseRetry)
 	w.releases.known["http://driver1:4040"] = "4.3.0"
 	w.advance(minReleaseRetry)
-	assert.Equal(t, "4.3.0", a.entry().Release, "the release")
+	assert.Equal(t, "4.3.0", a.entry().Release)
 }
 
 func TestDriverReleaseLookupEnds(t *testing.T) {
@@ -297,7 +299,7 @@ func TestDriverReleaseLookupEnds(t *testing.T) {
 			w, a := startingDriver(t)
 			c.event(w, a)
 			w.advance(2 * appLookupLimit)
-			wantLen(t, "lookups", w.releases.asked, c.lookups)
+			require.Len(t, w.releases.asked, c.lookups, "lookups")
 		})
 	}
 }

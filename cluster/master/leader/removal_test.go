@@ -28,15 +28,15 @@ func (a *fakeApp) wantRemovalOnReturn(want string) {
 	a.online()
 	before := len(got[*sparkmsg.MasterChanged](a.w.net, a.addr))
 	a.w.advance(maxProbeDelay + time.Second)
-	require.NotEqual(a.w.t, before, len(got[*sparkmsg.MasterChanged](a.w.net, a.addr)),
+	require.Greater(a.w.t, len(got[*sparkmsg.MasterChanged](a.w.net, a.addr)), before,
 		"reachable driver was not sent MasterChanged")
 	a.acknowledge()
 	removed := pushed[*sparkmsg.ApplicationRemoved](a.conn)
-	wantLen(a.w.t, "ApplicationRemoved", removed, 1)
+	require.Len(a.w.t, removed, 1, "ApplicationRemoved")
 	assert.Equal(a.w.t, want, removed[0].Message, "ApplicationRemoved")
 	calls := len(got[*sparkmsg.MasterChanged](a.w.net, a.addr))
 	a.w.advance(time.Minute)
-	wantLen(a.w.t, "MasterChanged after the notification", got[*sparkmsg.MasterChanged](a.w.net, a.addr), calls)
+	require.Len(a.w.t, got[*sparkmsg.MasterChanged](a.w.net, a.addr), calls, "MasterChanged after the notification")
 	assert.Empty(a.w.t, a.w.core.term.removals.pending, "pending removal notices")
 }
 
@@ -98,9 +98,9 @@ func TestB116_RemovalNoticeExpires(t *testing.T) {
 			w.advance(c.after)
 			probes := w.net.probed[a.addr]
 			w.advance(time.Minute)
-			assert.Zero(t, w.net.probed[a.addr]-probes, "pending removal notices")
+			assert.Zero(t, w.net.probed[a.addr]-probes, "further probes")
 			assert.Empty(t, w.core.term.removals.pending)
-			assert.False(t, w.core.reach.reached[a.addr], "pending removal notices: w.core.reach.reached[a.addr]")
+			assert.False(t, w.core.reach.reached[a.addr], "the address is still remembered")
 		})
 	}
 }
@@ -133,17 +133,17 @@ func TestB102_NewDriverOutlivesApplicationAtItsAddress(t *testing.T) {
 				&sparkmsg.RegisterApplication{AppDescription: newcomer.desc,
 					Driver: sparkmsg.EndpointRef{Name: "AppClient", Address: &addr}})
 			w.settle()
-			wantLen(t, "MasterChanged to the new driver", pushed[*sparkmsg.MasterChanged](newcomer.conn), 1)
+			require.Len(t, pushed[*sparkmsg.MasterChanged](newcomer.conn), 1, "MasterChanged to the new driver")
 			end(w, old)
 			w.settle()
 			old.wantState(fsm.AppKilled)
-			wantLen(t, "ApplicationRemoved", got[*sparkmsg.ApplicationRemoved](w.net, addr), 0)
+			require.Empty(t, got[*sparkmsg.ApplicationRemoved](w.net, addr))
 			newcomer.queries = 1
 			newcomer.acknowledge()
 			ids := newcomer.ids()
-			require.Len(t, ids, 2, "the old one's first")
+			require.Len(t, ids, 2, "IDs given at the address")
 			assert.NotEqual(t, old.id, ids[1])
-			wantLen(t, "ApplicationRemoved", pushed[*sparkmsg.ApplicationRemoved](newcomer.conn), 0)
+			require.Empty(t, pushed[*sparkmsg.ApplicationRemoved](newcomer.conn))
 		})
 	}
 }

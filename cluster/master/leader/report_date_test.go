@@ -4,6 +4,8 @@ import (
 	"testing"
 
 	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 )
@@ -20,15 +22,14 @@ func TestReportRequestedBeforeElectionIsDropped(t *testing.T) {
 			fw.schedulerState()
 			w.advance(outcomeTimeout)
 			w.wantDriver(id, fsm.DriverStateRunning)
-			wantLen(t, "kills", fw.kills(), 0)
+			require.Empty(t, fw.kills(), "kills")
 
 			fw.answers = ""
 			fw.schedulerState()
 			w.advance(outcomeTimeout)
 			w.wantDriver(id, fsm.DriverStateUnknown)
-			if e := w.view().Executor(fsm.ExecutorKey{AppID: a.id}); e != nil {
-				t.Errorf("executor is %s after a current report that lacks it", e.State)
-			}
+			assert.Nil(t, w.view().Executor(fsm.ExecutorKey{AppID: a.id}),
+				"executor after a current report that lacks it")
 		})
 	}
 }
@@ -91,7 +92,7 @@ func TestReportRequestedBeforeReceiptKeepsExecutor(t *testing.T) {
 	w.net.receiptFor(t, fw.addr).receipt(true, nil)
 	w.settle()
 	fw.schedulerState()
-	wantLen(t, "kills", fw.kills(), 0)
+	require.Empty(t, fw.kills(), "kills")
 }
 
 // driverInFlight returns a driver that the previous leader sent without a receipt, and that the worker's first report

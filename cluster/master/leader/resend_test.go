@@ -37,29 +37,27 @@ func TestB065_B066_NextLeaderResendsDecommission(t *testing.T) {
 		mine = append(mine, running(e.AppID, int32(e.ID)))
 		return true
 	})
-	wantLen(t, "executors on the worker", mine, 1)
+	require.Len(t, mine, 1, "executors on the worker")
 	// The Core never sees this command.
 	w.commit(fsm.DecommissionWorkers{Meta: w.meta(), IDs: []string{fw.id}, Notify: true})
 	w.failover()
 	a.online()
 	fw.online()
 	other.online()
-	wantLen(t, "DECOMMISSIONED updates", decommissionUpdates(a), 1)
+	require.Len(t, decommissionUpdates(a), 1, "DECOMMISSIONED updates")
 	u := decommissionUpdates(a)[0]
 	assert.Equal(t, mine[0].ExecID, u.ID)
-	require.NotNil(t, u.Message)
-	assert.Equal(t, "worker decommissioned", *u.Message)
-	require.NotNil(t, u.WorkerHost)
-	assert.Equal(t, fw.host, *u.WorkerHost)
+	assert.Equal(t, new("worker decommissioned"), u.Message)
+	assert.Equal(t, new(fw.host), u.WorkerHost)
 	// Only the report shows which process is at the worker's address.
-	wantLen(t, "DecommissionWorker before its report", pushed[*sparkmsg.DecommissionWorker](fw.conn), 0)
-	wantLen(t, "DecommissionWorker in its outbox", got[*sparkmsg.DecommissionWorker](w.net, fw.addr), 0)
+	require.Empty(t, pushed[*sparkmsg.DecommissionWorker](fw.conn), "DecommissionWorker before its report")
+	require.Empty(t, got[*sparkmsg.DecommissionWorker](w.net, fw.addr), "DecommissionWorker in its outbox")
 	fw.schedulerState(mine...)
-	wantLen(t, "DecommissionWorker", pushed[*sparkmsg.DecommissionWorker](fw.conn), 1)
+	require.Len(t, pushed[*sparkmsg.DecommissionWorker](fw.conn), 1, "DecommissionWorker")
 	other.schedulerState()
-	wantLen(t, "DecommissionWorker to another worker", pushed[*sparkmsg.DecommissionWorker](other.conn), 0)
+	require.Empty(t, pushed[*sparkmsg.DecommissionWorker](other.conn), "DecommissionWorker to another worker")
 	a.acknowledge()
-	wantLen(t, "DECOMMISSIONED updates", decommissionUpdates(a), 1)
+	require.Len(t, decommissionUpdates(a), 1, "DECOMMISSIONED updates")
 }
 
 // It notifies the same workers as the first leader would have: those on the hosts that ran the application.
@@ -75,9 +73,9 @@ func TestB113_NextLeaderResendsApplicationFinished(t *testing.T) {
 	neighbour.register()
 	w.commit(fsm.FinishApplication{Meta: w.meta(), AppID: a.id, State: fsm.AppFinished})
 	w.failover()
-	wantLen(t, "ApplicationFinished to its neighbour", got[*sparkmsg.ApplicationFinished](w.net, neighbour.addr), 1)
-	wantLen(t, "ApplicationFinished", got[*sparkmsg.ApplicationFinished](w.net, fw.addr), 1)
-	wantLen(t, "ApplicationFinished to a worker without it", got[*sparkmsg.ApplicationFinished](w.net, idle.addr), 0)
+	require.Len(t, got[*sparkmsg.ApplicationFinished](w.net, neighbour.addr), 1, "ApplicationFinished to its neighbour")
+	require.Len(t, got[*sparkmsg.ApplicationFinished](w.net, fw.addr), 1, "ApplicationFinished")
+	require.Empty(t, got[*sparkmsg.ApplicationFinished](w.net, idle.addr), "ApplicationFinished to a worker without it")
 }
 
 func TestB066_DisconnectedDriverGetsDecommissionOnReturn(t *testing.T) {
@@ -89,10 +87,10 @@ func TestB066_DisconnectedDriverGetsDecommissionOnReturn(t *testing.T) {
 	w.net.reach[a.addr] = sparkrpc.ProbeUnreachable
 	a.close()
 	w.operator(fsm.DecommissionWorkers{Meta: w.meta(), IDs: []string{fw.id}, Notify: true})
-	wantLen(t, "DECOMMISSIONED updates while it is away", decommissionUpdates(a), 0)
+	require.Empty(t, decommissionUpdates(a), "DECOMMISSIONED updates while it is away")
 	a.online()
 	a.acknowledge()
-	wantLen(t, "DECOMMISSIONED updates", decommissionUpdates(a), 1)
+	require.Len(t, decommissionUpdates(a), 1, "DECOMMISSIONED updates")
 }
 
 // It is not repeated if the host has a live worker, whose shuffle output the driver would drop.
@@ -122,11 +120,11 @@ func TestB060_NextLeaderResendsWorkerRemoved(t *testing.T) {
 			w.clock.now = w.clock.now.Add(c.age)
 			w.failover()
 			notices := got[*sparkmsg.WorkerRemoved](w.net, a.addr)
-			wantLen(t, "WorkerRemoved", notices, c.want)
-			wantLen(t, "WorkerRemoved to an application that never ran there",
-				got[*sparkmsg.WorkerRemoved](w.net, unknown.addr), 0)
-			if c.want > 0 && (notices[0].ID != fw.id || notices[0].Host != fw.host || notices[0].Message != "test") {
-				t.Errorf("WorkerRemoved = %+v", notices[0])
+			require.Len(t, notices, c.want, "WorkerRemoved")
+			require.Empty(t, got[*sparkmsg.WorkerRemoved](w.net, unknown.addr),
+				"WorkerRemoved to an application that never ran there")
+			if c.want > 0 {
+				assert.Equal(t, &sparkmsg.WorkerRemoved{ID: fw.id, Host: fw.host, Message: "test"}, notices[0])
 			}
 		})
 	}
@@ -151,10 +149,10 @@ func TestB035_ManyDeadEntriesAreDropped(t *testing.T) {
 	}
 	w.proposed = nil
 	w.advance(17 * time.Minute)
-	wantLen(t, "entries", func() (left []string) {
+	require.Empty(t, func() (left []string) {
 		w.view().Workers(func(f *fsm.Worker) bool { left = append(left, f.ID); return true })
 		return left
-	}(), 0)
+	}(), "entries")
 	for _, cmd := range committed[fsm.ReapWorkers](w) {
 		_, err := fsm.EncodeCommand(cmd)
 		assert.NoError(t, err, "a command for %d entries", len(cmd.IDs))
@@ -167,7 +165,7 @@ func TestS22_RepeatedRegistrationsAreBufferedOnce(t *testing.T) {
 	for range 1000 {
 		a.register()
 	}
-	assert.Len(t, w.core.buffer.entries, 1, "registrations are buffered")
+	assert.Len(t, w.core.buffer.entries, 1, "registrations buffered")
 	w.advance(registrationTimeout + time.Minute)
 	assert.Empty(t, w.core.buffer.entries)
 	assert.Zero(t, w.core.buffer.budget.total)
@@ -181,9 +179,9 @@ func TestS22_BufferExpiresAfterStepDown(t *testing.T) {
 	w.lease = func() *bool { yes := true; return &yes }()
 	w.elect()
 	w.core.Deposed(w.term)
-	wantLen(t, "buffered", bufferedAddresses(w), 1)
+	require.Len(t, bufferedAddresses(w), 1, "buffered")
 	w.advance(registrationTimeout + time.Minute)
-	wantLen(t, "buffered", bufferedAddresses(w), 0)
+	require.Empty(t, bufferedAddresses(w), "buffered")
 }
 
 func bufferedAddresses(w *world) (out []string) {
@@ -204,9 +202,9 @@ func TestApplicationFinishedTwiceIsLoggedOnce(t *testing.T) {
 	w.settle()
 	a.wantState(fsm.AppFinished)
 	text := w.log.String()
-	assert.NotContains(t, text, "FAILED", "the log is")
+	assert.NotContains(t, text, "FAILED")
 	assert.Equal(t, 1, strings.Count(text, "FINISHED"))
-	assert.Empty(t, w.core.term.removals.driverGone, "driverGone")
+	assert.Empty(t, w.core.term.removals.driverGone)
 }
 
 func TestB060_ResendToleratesClockSkew(t *testing.T) {
@@ -224,8 +222,8 @@ func TestB060_ResendToleratesClockSkew(t *testing.T) {
 		w.newCore(testConfig())
 		w.core.Applied(lost) // as a standby
 		w.elect()
-		wantLen(t, "WorkerRemoved with a clock that is ahead by "+ahead.String(),
-			got[*sparkmsg.WorkerRemoved](w.net, a.addr), 1)
+		require.Len(t, got[*sparkmsg.WorkerRemoved](w.net, a.addr), 1,
+			"WorkerRemoved with a clock that is ahead by "+ahead.String())
 	}
 }
 

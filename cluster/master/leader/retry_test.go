@@ -61,7 +61,7 @@ func TestFailingAppWithGoneDriverIsRetried(t *testing.T) {
 				require.True(t, w.core.term.removals.driverGone[a.id], "driver is not marked as gone")
 			})
 			a.wantState(fsm.AppFailed)
-			assert.Empty(t, w.core.term.removals.driverGone, "driverGone")
+			assert.Empty(t, w.core.term.removals.driverGone)
 		})
 	}
 }
@@ -78,7 +78,7 @@ func TestFailingAppIsNotRetriedAfterDriverReturns(t *testing.T) {
 	a.acknowledge()
 	w.advance(retryDelay + time.Second)
 	a.wantState(fsm.AppWaiting)
-	assert.Empty(t, w.core.term.removals.driverGone, "driverGone")
+	assert.Empty(t, w.core.term.removals.driverGone)
 }
 
 // The retry does not wait for the worker's timeout.
@@ -100,7 +100,7 @@ func TestFailedReconciliationRequestsAnotherReport(t *testing.T) {
 	fw.register()
 	asked := len(got[*sparkmsg.MasterChanged](w.net, fw.addr))
 	w.uncommitted(func() { fw.latestState() })
-	require.NotEqual(t, asked, len(got[*sparkmsg.MasterChanged](w.net, fw.addr)), "no new report was requested")
+	require.Greater(t, len(got[*sparkmsg.MasterChanged](w.net, fw.addr)), asked, "no new report was requested")
 	fw.schedulerState()
 	assert.NotContains(t, a.executors(), 0, "unlisted executor is still in the state")
 }
@@ -110,7 +110,7 @@ func TestWithdrawalOfOverdueLaunchIsRetried(t *testing.T) {
 	fw := w.joined(1)
 	w.net.receipts[fw.addr] = false
 	a := w.joinedApp(1, maxCores(1))
-	wantLen(t, "launches", fw.launches(), 1)
+	require.Len(t, fw.launches(), 1, "launches")
 	w.uncommitted(func() { w.advance(launchTimeout + time.Second) })
 	assert.NotContains(t, a.executors(), 0, "undelivered executor is still in the state")
 }
@@ -130,7 +130,7 @@ func TestFailedCommitDoesNotRestartDeliveredDriver(t *testing.T) {
 	w.wantDriver(id, fsm.DriverStateRunning)
 	w.advance(retryDelay)
 	w.wantDriver(id, fsm.DriverStateUnknown)
-	wantLen(t, "launches", fw.driverLaunches(), 1)
+	require.Len(t, fw.driverLaunches(), 1, "launches")
 }
 
 // A driver does not repeat RequestExecutors or KillExecutors after a failure.
@@ -141,13 +141,12 @@ func TestDriverRequestsAreRetried(t *testing.T) {
 	fw.runAll()
 	answers := 0
 	answered := func(m sparkmsg.Message, err error) {
-		if yes, ok := m.(*sparkmsg.Boolean); err != nil || !ok || !yes.Value {
-			t.Errorf("answered with %+v, %v", m, err)
-		}
+		assert.NoError(t, err)
+		assert.Equal(t, &sparkmsg.Boolean{Value: true}, m)
 		answers++
 	}
 	w.uncommitted(func() { w.core.Ask(a.conn, &a.addr, a.request(3), answered) })
-	wantLen(t, "executors", a.executors(), 3)
+	require.Len(t, a.executors(), 3, "executors")
 	w.uncommitted(func() {
 		w.core.Ask(a.conn, &a.addr, &sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"0"}}, answered)
 	})
@@ -167,7 +166,7 @@ func TestRetriedTargetYieldsToLaterRequest(t *testing.T) {
 	a.target(1)
 	w.advance(retryDelay + time.Second)
 	p, _ := a.entry().Profile(0)
-	assert.Equal(t, 1, p.Target, "the target, want that of the later request")
+	assert.Equal(t, 1, p.Target, "the later request must set the target")
 	assert.Error(t, first, "superseded request succeeded")
 	assert.Zero(t, w.core.term.apps.sessions[a.id].pendingTargets)
 	assert.Zero(t, w.core.Status().Pending)

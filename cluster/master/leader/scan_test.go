@@ -22,8 +22,8 @@ func TestHealthyWorkersAreRarelyScanned(t *testing.T) {
 		w.advance(time.Second)
 		scans[w.core.term.workers.nextExpiry] = true
 	}
-	require.GreaterOrEqual(t, len(scans), 10)
-	assert.LessOrEqual(t, len(scans), 21)
+	require.GreaterOrEqual(t, len(scans), 10, "full scans in 300 s")
+	assert.LessOrEqual(t, len(scans), 21, "full scans in 300 s")
 }
 
 // workerSteps lists the events that affect a worker's timeouts.

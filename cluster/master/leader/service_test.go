@@ -129,7 +129,7 @@ func TestServiceRegistersAndReports(t *testing.T) {
 	svc.Deposed(1)
 	st, err := svc.Status(context.Background())
 	require.NoError(t, err)
-	assert.False(t, st.Leading, "st.Leading")
+	assert.False(t, st.Leading, "still leading after the step-down")
 	assert.Nil(t, st.LastHeartbeats)
 }
 

@@ -2,7 +2,6 @@ package leader
 
 import (
 	"math"
-	"slices"
 	"testing"
 	"time"
 
@@ -64,7 +63,7 @@ func (c *fullCluster) kills() int { return len(c.workers[0].kills()) + len(c.wor
 func wantParkedUpdates(t *testing.T, a *fakeApp, want int) {
 	t.Helper()
 	updates := decommissionUpdates(a)
-	wantLen(t, "DECOMMISSIONED updates", updates, want)
+	require.Len(t, updates, want, "DECOMMISSIONED updates")
 	for _, u := range updates {
 		if u.WorkerHost != nil {
 			t.Errorf("the update names host %s, whose shuffle files the driver would drop", *u.WorkerHost)
@@ -76,7 +75,7 @@ func TestSecondApplicationStartsBesideTheFirst(t *testing.T) {
 	c := newFullCluster(t, executorSize(1024))
 	c.commit(fsm.RaiseProtocolVersion{Version: fsm.OvercommitVersion})
 	second := c.joinedApp(2, executorSize(1024))
-	wantLen(t, "executors of the second application", second.added(), 2)
+	require.Len(t, second.added(), 2, "executors of the second application")
 	wantParkedUpdates(t, c.first, 0)
 }
 
@@ -84,16 +83,16 @@ func TestFinalizedUpgradeServesWaitingApplications(t *testing.T) {
 	c := newFullCluster(t, executorSize(1024))
 	c.joinedApp(2, executorSize(1024))
 	third := c.joinedApp(3, executorSize(1024))
-	wantLen(t, "executors before the upgrade is finalized", third.added(), 0)
+	require.Empty(t, third.added(), "executors before the upgrade is finalized")
 	c.operator(fsm.RaiseProtocolVersion{Version: fsm.OvercommitVersion})
-	wantLen(t, "executors afterwards", third.added(), 2)
+	require.Len(t, third.added(), 2, "executors afterwards")
 }
 
 func TestParkedExecutorEndsWithItsGracePeriod(t *testing.T) {
 	c := newFullCluster(t, executorSize(1024))
 	c.advance(executorStartLimit)
 	second := c.joinedApp(2, executorSize(1024))
-	wantLen(t, "executors of the second application", second.added(), 1)
+	require.Len(t, second.added(), 1, "executors of the second application")
 	c.advance(59 * time.Second)
 	wantParkedUpdates(t, c.first, 1)
 	early := c.kills()
@@ -131,8 +130,8 @@ func TestDriverIsRemindedWhileAParkedExecutorMayBeStarting(t *testing.T) {
 	wantParkedUpdates(t, c.first, 2)
 	c.advance(2 * executorStartLimit)
 	all := len(decommissionUpdates(c.first))
-	assert.GreaterOrEqual(t, all, 10)
-	assert.LessOrEqual(t, all, 20)
+	assert.GreaterOrEqual(t, all, 10, "updates to the driver")
+	assert.LessOrEqual(t, all, 20, "updates to the driver")
 	c.advance(2 * executorStartLimit)
 	wantParkedUpdates(t, c.first, all)
 }
@@ -159,7 +158,7 @@ func TestEvictionFollowsTheGracePeriodAcrossAFailover(t *testing.T) {
 	require.Empty(t, c.first.added())
 	c.advance(time.Second)
 	assert.Equal(t, 1, c.kills(), "kills after the grace period")
-	wantLen(t, "executors of the second application", second.added(), 1)
+	require.Len(t, second.added(), 1, "executors of the second application")
 }
 
 // The leader dies between the commit and its notifications.
@@ -174,9 +173,8 @@ func TestNextLeaderRepeatsAnEviction(t *testing.T) {
 	updates := c.first.updates()
 	wantParkedUpdates(t, c.first, 1)
 	last := updates[len(updates)-1]
-	blameless := last.ExitStatus != nil && *last.ExitStatus == 56
 	assert.Equal(t, sparkmsg.ExecutorKilled, last.State)
-	require.True(t, blameless, "blameless")
+	assert.Equal(t, new(int32(56)), last.ExitStatus, "the exit status must not blame the application")
 	assert.Nil(t, last.WorkerHost)
 }
 
@@ -190,13 +188,13 @@ func TestNothingIsParkedWhileAWorkerMayStillBringRoom(t *testing.T) {
 	c.report(c.workers[1])
 	second := c.joinedApp(2, executorSize(1024))
 	c.report(idle)
-	wantLen(t, "executors of the second application", second.added(), 1)
+	require.Len(t, second.added(), 1, "executors of the second application")
 	wantParkedUpdates(t, c.first, 0)
 }
 
 func TestExecutorEnvironmentNamesTheUserAndOptsOut(t *testing.T) {
 	c := newFullCluster(t, executorEnv("SPARK_USER", "ann"), executorEnv("RAFTMASTER_RECLAIM", "never"))
-	assert.Equal(t, "ann", c.first.entry().SharingUser(), "the user")
+	assert.Equal(t, "ann", c.first.entry().SharingUser())
 	second := c.joinedApp(2)
 	assert.Equal(t, "etl", second.entry().SharingUser(), "without SPARK_USER, the user")
 	wantParkedUpdates(t, c.first, 0)
@@ -229,12 +227,10 @@ func TestHandOverWaitsUntilWorkersHaveTheAnnouncement(t *testing.T) {
 	w.core.PrepareHandOver("spark:7077", func(err error) { results = append(results, err) })
 	w.settle()
 	w.advance(0)
-	wantLen(t, "results without the receipt", results, 0)
+	require.Empty(t, results, "results without the receipt")
 	w.net.receipts[fw.addr] = false // the request times out
 	w.settle()
-	if !slices.Equal(results, []error{nil}) {
-		t.Errorf("after the timeout, done was called with %v", results)
-	}
+	assert.Equal(t, []error{nil}, results, "calls of done after the timeout")
 }
 
 func TestParkedExecutorsAreEvictedBeforeAHandOver(t *testing.T) {
@@ -247,7 +243,7 @@ func TestParkedExecutorsAreEvictedBeforeAHandOver(t *testing.T) {
 	c.advance(0)
 	c.joinedApp(3)
 	got := c.view().Totals().ExecutorsParked
-	require.True(t, prepared, "prepared after the kills")
+	require.True(t, prepared, "not prepared after the kills")
 	assert.Zero(t, got)
 	c.advance(handOverWindow) // the handover has failed
 	assert.NotZero(t, c.view().Totals().ExecutorsParked, "sharing has not resumed")

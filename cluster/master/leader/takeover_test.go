@@ -32,9 +32,9 @@ func TestB117_ResponseDoesNotWidenWireVersions(t *testing.T) {
 				continue
 			}
 			calls++
-			assert.Equal(t, sparkmsg.WireE, s.version, "%v uses wire version E but was sent %v", to, s.version)
+			assert.Equal(t, sparkmsg.WireE, s.version, "wire version sent to %v", to)
 		}
-		assert.GreaterOrEqual(t, calls, 2, "%v was sent MasterChanged %d times", to, calls)
+		assert.GreaterOrEqual(t, calls, 2, "MasterChanged to %v", to)
 	}
 }
 
@@ -44,7 +44,7 @@ func TestB117_NewLeaderAwaitsEveryDriver(t *testing.T) {
 	w.failover()
 	a.online()
 	calls := got[*sparkmsg.MasterChanged](w.net, a.addr)
-	wantLen(t, "MasterChanged", calls, 1)
+	require.Len(t, calls, 1, "MasterChanged")
 	assert.Equal(t, "Master", calls[0].Master.Name, "MasterChanged")
 	assert.Equal(t, "master2:7077", calls[0].Master.Address.String())
 	assert.Equal(t, "http://master2:8080", calls[0].MasterWebUIURL)
@@ -52,21 +52,20 @@ func TestB117_NewLeaderAwaitsEveryDriver(t *testing.T) {
 	require.Len(t, st.Awaited, 1, "awaited")
 	assert.Equal(t, "app", st.Awaited[0].Kind)
 	assert.Equal(t, a.id, st.Awaited[0].ID)
-	assert.True(t, st.Awaited[0].Deadline.Equal(w.clock.now.Add(120*time.Second)),
-		"awaited: st.Awaited[0].Deadline.Equal(w.clock.now.Add(120*time.Second))")
+	assert.WithinDuration(t, w.clock.now.Add(120*time.Second), st.Awaited[0].Deadline, 0)
 	a.acknowledge()
 	assert.True(t, a.entry().Confirmed, "B-156: the acknowledged application is not confirmed")
 	st = w.core.Status()
-	assert.Empty(t, st.Awaited, "status")
+	assert.Empty(t, st.Awaited)
 	assert.Equal(t, 1, st.AttachedApps)
-	assert.True(t, st.LastAttach.Equal(w.clock.now), "status: st.LastAttach.Equal(w.clock.now)")
+	assert.WithinDuration(t, w.clock.now, st.LastAttach, 0)
 	// The driver gets two reminders, in case a message from the old leader is still in flight.
 	w.advance(time.Minute)
 	n := len(got[*sparkmsg.MasterChanged](w.net, a.addr))
 	w.advance(10 * time.Minute)
 	more := len(got[*sparkmsg.MasterChanged](w.net, a.addr))
-	assert.LessOrEqual(t, n, 3, "MasterChanged after the answer: %d within a minute, %d later", n-1, more-n)
-	assert.Equal(t, n, more, "MasterChanged after the answer: %d within a minute, %d later", n-1, more-n)
+	assert.LessOrEqual(t, n, 3, "MasterChanged, including reminders")
+	assert.Equal(t, n, more, "MasterChanged, including reminders")
 }
 
 // The interval doubles from 0.1 s to 5 s.
@@ -88,11 +87,9 @@ func TestG11_MasterChangedIsRepeatedWithBackoff(t *testing.T) {
 	want := []time.Duration{100, 300, 700, 1500, 3100, 6300, 11300, 16300, 21300}
 	require.Len(t, at, len(want), "want %v ms", want)
 	for i := range want {
-		if at[i] != want[i]*time.Millisecond {
-			t.Errorf("repetition %d came after %s, want %d ms", i+1, at[i], want[i])
-		}
+		assert.Equal(t, want[i]*time.Millisecond, at[i], "repetition %d", i+1)
 	}
-	assert.Len(t, got[*sparkmsg.MasterChanged](w.net, a.addr), seen, "MasterChanged: to the driver")
+	assert.Len(t, got[*sparkmsg.MasterChanged](w.net, a.addr), seen, "MasterChanged to the driver")
 }
 
 func TestG18_LateAcknowledgementKeepsApplicationRunning(t *testing.T) {
@@ -117,11 +114,11 @@ func TestB168_ReportAloneMakesWorkerSchedulable(t *testing.T) {
 	fw.online()
 	fw.schedulerState()
 	st := w.core.Status()
-	assert.Equal(t, 1, st.AttachedWorkers, "status")
+	assert.Equal(t, 1, st.AttachedWorkers)
 	assert.Empty(t, st.Awaited)
-	wantLen(t, "RegisteredWorker", got[*sparkmsg.RegisteredWorker](w.net, fw.addr), 0)
+	require.Empty(t, got[*sparkmsg.RegisteredWorker](w.net, fw.addr))
 	a := w.joinedApp(1)
-	wantLen(t, "executors", a.executors(), 4)
+	require.Len(t, a.executors(), 4, "executors")
 }
 
 // A heartbeat or a repeated registration is not enough.
@@ -132,12 +129,12 @@ func TestNewLeaderGivesWorkOnlyToReconciledWorkers(t *testing.T) {
 	fw.online()
 	a := w.joinedApp(1)
 	fw.heartbeat()
-	wantLen(t, "executors after a heartbeat", a.executors(), 0)
+	require.Empty(t, a.executors(), "executors after a heartbeat")
 	fw.register()
 	fw.latestState()
-	wantLen(t, "executors after its own registration", a.executors(), 0)
+	require.Empty(t, a.executors(), "executors after its own registration")
 	fw.schedulerState()
-	wantLen(t, "executors after its report", a.executors(), 4)
+	require.Len(t, a.executors(), 4, "executors after its report")
 }
 
 // The first MasterChanged was lost. The worker registers by itself and responds to the next one.
@@ -159,8 +156,8 @@ func TestG08_S02_WorkerRegisteringDuringTakeoverStaysAlive(t *testing.T) {
 	fw.schedulerState(running(a.id, 0), running(a.id, 1))
 	w.advance(2 * time.Minute)
 	fw.wantState(fsm.WorkerAlive)
-	wantLen(t, "executors", a.executors(), 2)
-	wantLen(t, "awaited", w.core.Status().Awaited, 0)
+	require.Len(t, a.executors(), 2, "executors")
+	require.Empty(t, w.core.Status().Awaited, "awaited")
 }
 
 // It applies whether it is shorter or longer than the worker timeout.
@@ -175,10 +172,10 @@ func TestS03_RecoveryTimeoutAppliesToSilentWorkers(t *testing.T) {
 			end = 60 * time.Second
 		}
 		st := w.core.Status()
-		if len(st.Awaited) != 1 || st.Awaited[0].ID != fw.id || !st.Awaited[0].Deadline.Equal(w.clock.now.Add(end)) ||
-			st.Awaited[0].Dead {
-			t.Errorf("limit %s: awaited %+v", limit, st.Awaited)
-		}
+		require.Len(t, st.Awaited, 1, "limit %s", limit)
+		assert.Equal(t, fw.id, st.Awaited[0].ID, "limit %s", limit)
+		assert.WithinDuration(t, w.clock.now.Add(end), st.Awaited[0].Deadline, 0, "limit %s", limit)
+		assert.False(t, st.Awaited[0].Dead, "limit %s: the worker is awaited as dead", limit)
 		w.advance(end - time.Second)
 		fw.wantState(fsm.WorkerAlive)
 		w.advance(3 * time.Second)
@@ -190,7 +187,7 @@ func TestS03_RecoveryTimeoutAppliesToSilentWorkers(t *testing.T) {
 func TestS03_EmptyClusterIsReadyAtOnce(t *testing.T) {
 	w := newWorld(t)
 	st := w.core.Status()
-	assert.True(t, st.Leading, "status: st.Leading")
+	assert.True(t, st.Leading, "not leading")
 	assert.Empty(t, st.Awaited)
 	assert.True(t, w.askBool(nil, &sparkmsg.RequestReadyz{}), "not ready")
 }
@@ -216,9 +213,7 @@ func TestS05S06_ApplicationStatesSurviveTakeover(t *testing.T) {
 	w.advance(2 * time.Minute)
 	a.wantState(fsm.AppRunning)
 	b.wantState(fsm.AppWaiting)
-	if a.entry().CoresGranted != 4 {
-		t.Errorf("the running application has %d cores", a.entry().CoresGranted)
-	}
+	assert.Equal(t, 4, a.entry().CoresGranted, "cores of the running application")
 }
 
 func TestS17_QueueOrderSurvivesTakeovers(t *testing.T) {
@@ -246,7 +241,7 @@ func TestS17_QueueOrderSurvivesTakeovers(t *testing.T) {
 		current.send(&sparkmsg.UnregisterApplication{AppID: current.id})
 		for _, other := range queue {
 			n := len(other.executors())
-			require.Equal(t, n == 1, other == next, "after %s ended, %s has %d executors", current.id, other.id, n)
+			require.Equal(t, other == next, n == 1, "after %s ended, %s has %d executors", current.id, other.id, n)
 		}
 		current = next
 	}
@@ -265,7 +260,7 @@ func TestS24_WorkerAndLeaderLostTogether(t *testing.T) {
 	spare := w.joined(2)
 	w.advance(62 * time.Second)
 	fw.wantState(fsm.WorkerDead)
-	wantLen(t, "launches on the spare worker", spare.launches(), 1)
+	require.Len(t, spare.launches(), 1, "launches on the spare worker")
 }
 
 func TestB170_RequestsAreServedDuringTakeover(t *testing.T) {
@@ -275,10 +270,10 @@ func TestB170_RequestsAreServedDuringTakeover(t *testing.T) {
 	fw.runAll()
 	w.failover()
 	spare := w.joined(2)
-	wantLen(t, "awaited", w.core.Status().Awaited, 2)
+	require.Len(t, w.core.Status().Awaited, 2, "awaited")
 	assert.True(t, a.target(1), "RequestExecutors was answered with false")
 	b := w.joinedApp(2, maxCores(1))
-	wantLen(t, "launches for a new application", spare.launches(), 1)
+	require.Len(t, spare.launches(), 1, "launches for a new application")
 	spare.report(b.id, 0, sparkmsg.ExecutorRunning, nil)
 	assert.True(t, w.askBool(&a.addr, &sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"0"}}),
 		"KillExecutors was answered with false")
@@ -286,7 +281,7 @@ func TestB170_RequestsAreServedDuringTakeover(t *testing.T) {
 	spare.wantState(fsm.WorkerDecommissioned)
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
 	a.wantState(fsm.AppFinished)
-	wantLen(t, "kills", fw.kills(), 2)
+	require.Len(t, fw.kills(), 2, "kills")
 }
 
 func TestTakeoverResendsRecentNotifications(t *testing.T) {
@@ -298,16 +293,16 @@ func TestTakeoverResendsRecentNotifications(t *testing.T) {
 	b.send(&sparkmsg.UnregisterApplication{AppID: b.id})
 	w.failover()
 	finished := got[*sparkmsg.ApplicationFinished](w.net, fw.addr)
-	wantLen(t, "ApplicationFinished", finished, 1)
+	require.Len(t, finished, 1, "ApplicationFinished")
 	assert.Equal(t, b.id, finished[0].ID)
 	u := a.updates()
-	wantLen(t, "updates", u, 1)
+	require.Len(t, u, 1, "updates")
 	assert.Zero(t, u[0].ID)
 	assert.Equal(t, sparkmsg.ExecutorExited, u[0].State)
-	assert.EqualValues(t, 1, *u[0].ExitStatus)
+	assert.Equal(t, new(int32(1)), u[0].ExitStatus)
 	w.advance(2 * time.Minute)
 	w.failover()
-	wantLen(t, "notifications older than the resend window", got[*sparkmsg.ApplicationFinished](w.net, fw.addr), 0)
+	require.Empty(t, got[*sparkmsg.ApplicationFinished](w.net, fw.addr), "notifications older than the resend window")
 }
 
 // It becomes a standby at once and needs no restart.
@@ -316,7 +311,7 @@ func TestR20_DeposedLeaderCanLeadAgain(t *testing.T) {
 	a := w.joinedApp(1)
 	old, oldNet := w.failover()
 	st := old.Status()
-	assert.False(t, st.Leading, "st.Leading")
+	assert.False(t, st.Leading, "still leading after the step-down")
 	assert.Nil(t, st.Awaited)
 	_, ok := old.NextDeadline()
 	assert.False(t, ok, "the old leader still has timers")
@@ -339,9 +334,8 @@ func TestStepDownDropsOutboxesAndFailsRequests(t *testing.T) {
 	errs := map[string]error{}
 	ask := func(from *sparkmsg.Address, m sparkmsg.Message) {
 		w.core.Ask(w.connFrom(from), from, m, func(answer sparkmsg.Message, err error) {
-			if answer != nil || errs[m.MessageName()] != nil {
-				t.Errorf("%s was answered with %+v, %v", m.MessageName(), answer, err)
-			}
+			assert.Nil(t, answer, m.MessageName())
+			assert.NotContains(t, errs, m.MessageName(), "answered twice")
 			errs[m.MessageName()] = err
 		})
 	}
@@ -350,14 +344,14 @@ func TestStepDownDropsOutboxesAndFailsRequests(t *testing.T) {
 		ResourceProfileToTotalExecs: []sparkmsg.ProfileTotal{{Profile: a.desc.DefaultProfile, Total: 7}}})
 	ask(&a.addr, &sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"0"}})
 	ask(nil, &sparkmsg.RequestClearCompletedDriversAndApps{})
-	wantLen(t, "responses before the step-down", sortedKeys(errs), 0)
+	require.Empty(t, sortedKeys(errs), "responses before the step-down")
 	*w.lease = false
 	w.core.Deposed(w.term)
-	assert.Len(t, errs, 4, "answered")
+	assert.Len(t, errs, 4, "an executor of another wire version was answered")
 	for name, err := range errs {
 		assert.ErrorIs(t, err, errNotLeader, name)
 	}
-	assert.Equal(t, 1, w.net.drops, "the outboxes were dropped %d times", w.net.drops)
+	assert.Equal(t, 1, w.net.drops, "drops of the outboxes")
 	// Effects of later commits are the next leader's to send.
 	sent := len(w.net.order)
 	w.core.Applied(w.commit(w.take()...))
@@ -376,9 +370,9 @@ func TestS19_NoEffectIsSentWithoutLease(t *testing.T) {
 	*w.lease = false
 	w.held = false
 	w.settle()
-	wantLen(t, "RegisteredApplication", a.ids(), 0)
-	wantLen(t, "launches", fw.launches(), 0)
-	wantLen(t, "plans", committed[fsm.PlaceExecutors](w), 0)
+	require.Empty(t, a.ids(), "RegisteredApplication")
+	require.Empty(t, fw.launches(), "launches")
+	require.Empty(t, committed[fsm.PlaceExecutors](w), "plans")
 }
 
 func TestRepeatedElectionFailsOpenRequests(t *testing.T) {
@@ -405,9 +399,7 @@ func TestEffectsOfLaterTermAreNotSent(t *testing.T) {
 	w.term++
 	sent := len(w.net.order)
 	w.core.Applied(w.commit(fsm.FinishApplication{Meta: w.meta(), AppID: a.id, State: fsm.AppKilled}))
-	if len(w.net.order) != sent {
-		t.Errorf("sent: %+v", w.net.order[sent:])
-	}
+	assert.Empty(t, w.net.order[sent:], "further messages")
 	fw.wantState(fsm.WorkerAlive)
 }
 

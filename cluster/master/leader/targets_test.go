@@ -22,12 +22,10 @@ func TestB130_KillExecutors(t *testing.T) {
 		&sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"1", "x", "99", "-1", "2147483648"}}),
 		"response is false")
 	kills := fw.kills()
-	wantLen(t, "kills", kills, 1)
+	require.Len(t, kills, 1, "kills")
 	assert.EqualValues(t, 1, kills[0].ExecID)
 	// The target is unchanged, so the killed executor is replaced under a new ID.
-	ids := a.executors()
-	require.Len(t, ids, 3)
-	assert.Equal(t, 3, ids[2])
+	assert.Equal(t, []int{0, 2, 3}, a.executors())
 	assert.False(t, w.askBool(&a.addr, &sparkmsg.KillExecutors{AppID: "app-unknown", ExecutorIDs: []string{"0"}}),
 		"an unknown application was answered with true")
 }
@@ -36,13 +34,13 @@ func TestB131_RequestExecutorsSetsTarget(t *testing.T) {
 	w := newWorld(t)
 	fw := w.joined(1)
 	a := w.joinedApp(1, initialLimit(0))
-	wantLen(t, "executors at first", a.executors(), 0)
+	require.Empty(t, a.executors(), "executors at first")
 	assert.True(t, a.target(3), "response is false")
-	wantLen(t, "executors", a.executors(), 3)
+	require.Len(t, a.executors(), 3, "executors")
 	fw.runAll()
 	a.target(1) // Lowering the target kills nothing.
-	wantLen(t, "executors", a.executors(), 3)
-	wantLen(t, "kills", fw.kills(), 0)
+	require.Len(t, a.executors(), 3, "executors")
+	require.Empty(t, fw.kills(), "kills")
 	assert.False(t, w.askBool(&a.addr, &sparkmsg.RequestExecutors{AppID: "app-unknown"}),
 		"an unknown application was answered with true")
 	a.send(&sparkmsg.UnregisterApplication{AppID: a.id})
@@ -70,7 +68,7 @@ func TestB132_OmittedProfilesKeepTheirTarget(t *testing.T) {
 	zero, _ := a.entry().Profile(0)
 	seven, ok := a.entry().Profile(7)
 	assert.Equal(t, 1, zero.Target)
-	require.True(t, ok, "ok")
+	require.True(t, ok, "profile 7 is unknown")
 	assert.Equal(t, 2, seven.Target)
 	assert.Equal(t, 2, *seven.Profile.Cores)
 	assert.Equal(t, 2048, seven.Profile.MemoryMB)
@@ -96,13 +94,12 @@ func TestB131_UnusedProfilesAreDropped(t *testing.T) {
 				ID: id, ExecutorResources: []sparkmsg.ExecutorResourceRequest{{ResourceName: "cores", Amount: 99}}}})
 		require.True(t, w.askBool(&a.addr, m), "the request with profile %d was answered with false", id)
 	}
-	assert.Len(t, a.entry().Profiles, 2, "profiles are known, want the default one and the last")
+	assert.Len(t, a.entry().Profiles, 2, "only the default profile and the last are kept")
 	commands := len(w.proposed)
-	if !w.askBool(&a.addr, m) || len(w.proposed) != commands {
-		t.Errorf("the same request again was proposed: %+v", w.proposed[commands:])
-	}
+	assert.True(t, w.askBool(&a.addr, m), "the repeated request was answered with false")
+	assert.Empty(t, w.proposed[commands:], "the repeated request was proposed")
 	a.target(2)
-	wantLen(t, "executors of the default profile", a.executors(), 2)
+	require.Len(t, a.executors(), 2, "executors of the default profile")
 }
 
 func TestG13_TargetsSurviveTakeover(t *testing.T) {
@@ -117,9 +114,7 @@ func TestG13_TargetsSurviveTakeover(t *testing.T) {
 	a.acknowledge()
 	fw.schedulerState(running(a.id, 0), running(a.id, 1))
 	fw.report(a.id, 0, sparkmsg.ExecutorExited, new(int32(1)))
-	ids := a.executors()
-	require.Len(t, ids, 2)
-	assert.Equal(t, 2, ids[1])
+	assert.Equal(t, []int{1, 2}, a.executors())
 }
 
 // After 30 s the leader requests a report. An unlisted executor fails, and the worker is excluded for the application.
@@ -128,23 +123,21 @@ func TestDeliveredLaunchThatNeverRunsExcludesWorker(t *testing.T) {
 	fw := w.joined(1)
 	a := w.joinedApp(1, maxCores(1))
 	w.advance(29 * time.Second)
-	wantLen(t, "excluded workers", a.entry().ExcludedWorkers, 0)
+	require.Empty(t, a.entry().ExcludedWorkers, "excluded workers")
 	w.advance(2 * time.Second)
 	require.NotEmpty(t, got[*sparkmsg.MasterChanged](w.net, fw.addr), "no report was requested")
 	fw.schedulerState()
-	got := a.entry().ExcludedWorkers
-	require.Len(t, got, 1)
-	assert.Equal(t, fw.id, got[0])
-	wantLen(t, "kills", fw.kills(), 1)
+	assert.Equal(t, []string{fw.id}, a.entry().ExcludedWorkers)
+	require.Len(t, fw.kills(), 1, "kills")
 	u := a.updates()
-	wantLen(t, "updates", u, 1)
+	require.Len(t, u, 1, "updates")
 	assert.Equal(t, sparkmsg.ExecutorFailed, u[0].State)
 	assert.NotNil(t, u[0].Message)
-	wantLen(t, "executors", a.executors(), 0)
+	require.Empty(t, a.executors(), "executors")
 	other := w.joined(2)
-	wantLen(t, "launches on another worker", other.launches(), 1)
+	require.Len(t, other.launches(), 1, "launches on another worker")
 	b := w.joinedApp(2, maxCores(1))
-	wantLen(t, "executors of another application", b.executors(), 1)
+	require.Len(t, b.executors(), 1, "executors of another application")
 }
 
 // The replacement gets a new ID.
@@ -154,15 +147,13 @@ func TestG34_UndeliveredLaunchIsPlannedAgain(t *testing.T) {
 	w.net.receipts[fw.addr] = false
 	a := w.joinedApp(1, maxCores(1))
 	w.advance(31 * time.Second)
-	ids := a.executors()
-	require.Len(t, ids, 1)
-	assert.Equal(t, 1, ids[0])
-	wantLen(t, "excluded workers", a.entry().ExcludedWorkers, 0)
+	assert.Equal(t, []int{1}, a.executors())
+	require.Empty(t, a.entry().ExcludedWorkers, "excluded workers")
 	kills := fw.kills()
-	wantLen(t, "kills in case the launch still arrives", kills, 1)
+	require.Len(t, kills, 1, "kills in case the launch still arrives")
 	assert.Zero(t, kills[0].ExecID)
 	assert.Zero(t, a.entry().RetryCount)
-	assert.Equal(t, 1, fw.entry().CoresUsed, "cores are in use")
+	assert.Equal(t, 1, fw.entry().CoresUsed, "cores in use")
 }
 
 func TestRunningLaunchDoesNotTimeOut(t *testing.T) {
@@ -172,9 +163,9 @@ func TestRunningLaunchDoesNotTimeOut(t *testing.T) {
 	w.advance(20 * time.Second)
 	fw.runAll()
 	w.advance(time.Minute)
-	wantLen(t, "executors", a.executors(), 1)
-	wantLen(t, "excluded workers", a.entry().ExcludedWorkers, 0)
-	wantLen(t, "kills", fw.kills(), 0)
+	require.Len(t, a.executors(), 1, "executors")
+	require.Empty(t, a.entry().ExcludedWorkers, "excluded workers")
+	require.Empty(t, fw.kills(), "kills")
 }
 
 func TestLaunchListedAsLaunchingGetsMoreTime(t *testing.T) {
@@ -187,13 +178,13 @@ func TestLaunchListedAsLaunchingGetsMoreTime(t *testing.T) {
 	for range 3 {
 		w.advance(31 * time.Second)
 		fw.schedulerState(launching)
-		wantLen(t, "excluded workers", a.entry().ExcludedWorkers, 0)
-		wantLen(t, "executors", a.executors(), 1)
+		require.Empty(t, a.entry().ExcludedWorkers, "excluded workers")
+		require.Len(t, a.executors(), 1, "executors")
 	}
 	w.advance(31 * time.Second)
 	fw.schedulerState()
-	wantLen(t, "excluded workers", a.entry().ExcludedWorkers, 1)
-	wantLen(t, "executors", a.executors(), 0)
+	require.Len(t, a.entry().ExcludedWorkers, 1, "excluded workers")
+	require.Empty(t, a.executors(), "executors")
 }
 
 // Only a receipt without an error, from a process that has a Worker endpoint, marks launches as delivered.
@@ -254,5 +245,5 @@ func TestApplicationWaitsOnlyWhileItWantsAnExecutorAndHasNone(t *testing.T) {
 	a.target(0)
 	w.askBool(&a.addr, &sparkmsg.KillExecutors{AppID: a.id, ExecutorIDs: []string{"0"}})
 	a.wantState(fsm.AppRunning)
-	assert.Zero(t, w.view().Totals().AppsWaiting, "applications count as waiting")
+	assert.Zero(t, w.view().Totals().AppsWaiting, "waiting applications")
 }

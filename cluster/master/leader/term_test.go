@@ -22,9 +22,7 @@ func parts(t *testing.T) []reflect.Value {
 		if field.Kind() != reflect.Pointer {
 			continue
 		}
-		if field.IsNil() {
-			t.Fatalf("newTerm does not create the %v", field.Type())
-		}
+		require.False(t, field.IsNil(), "newTerm does not create the %v", field.Type())
 		all = append(all, field.Elem())
 	}
 	return all
@@ -37,8 +35,8 @@ func TestPartsAreWired(t *testing.T) {
 	for _, part := range parts(t) {
 		for field, value := range part.Fields() {
 			name := part.Type().Name() + "." + field.Name
-			if slices.Contains(references, value.Kind()) && value.IsNil() && !startsNil[name] {
-				t.Errorf("%s is nil", name)
+			if slices.Contains(references, value.Kind()) && !startsNil[name] {
+				assert.False(t, value.IsNil(), "%s is nil", name)
 			}
 		}
 	}
@@ -51,10 +49,9 @@ func TestPartsNameWhatTheyUse(t *testing.T) {
 	}
 	for _, part := range parts(t) {
 		for field := range part.Type().Fields() {
-			if field.Anonymous || everything[field.Type] {
-				t.Errorf("%v embeds or holds a whole %v; give it a field for each part that it uses",
-					part.Type(), field.Type)
-			}
+			const advice = "give it a field for each part that it uses"
+			assert.False(t, field.Anonymous, "%v embeds a %v; %s", part.Type(), field.Type, advice)
+			assert.False(t, everything[field.Type], "%v holds a whole %v; %s", part.Type(), field.Type, advice)
 		}
 	}
 }
@@ -75,6 +72,6 @@ func TestPackageCommentNamesAllPartsAndStates(t *testing.T) {
 	}
 	doc := read("doc.go")
 	for _, name := range names {
-		assert.Contains(t, doc, name, "doc.go does not mention")
+		assert.Contains(t, doc, name, "doc.go does not mention %s", name)
 	}
 }

@@ -6,7 +6,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/google/go-cmp/cmp"
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
@@ -50,9 +50,8 @@ func (a *fakeApp) wantFailure(reason string) {
 	a.w.t.Helper()
 	a.wantState(fsm.AppFailed)
 	printed := got[*sparkmsg.ApplicationRemoved](a.w.net, a.addr)[0].Message
-	if diff := cmp.Diff([]string{reason, reason}, []string{a.entry().EndReason, printed}); diff != "" {
-		a.w.t.Error(diff)
-	}
+	assert.Equal(a.w.t, reason, a.entry().EndReason)
+	assert.Equal(a.w.t, reason, printed)
 }
 
 func TestApplicationOfAnotherReleaseFails(t *testing.T) {
@@ -123,8 +122,8 @@ func TestApplicationThatMayStillRunIsKept(t *testing.T) {
 			w.joined(1)
 			a := start(w)
 			w.advance(5 * time.Minute)
-			wantLen(t, "executors", a.executors(), 0)
-			wantLen(t, "finished applications", committed[fsm.FinishApplication](w), 0)
+			require.Empty(t, a.executors(), "executors")
+			require.Empty(t, committed[fsm.FinishApplication](w), "finished applications")
 		})
 	}
 }
@@ -140,15 +139,13 @@ func TestDriverOfAnotherReleaseFails(t *testing.T) {
 		d.Command.JavaOpts = []string{releaseOption + "3.5.9"}
 	}), sparkmsg.WireB))
 	w.advance(w.core.cfg.deadRetention() + 5*time.Minute)
-	wantLen(t, "commands that the previous release cannot apply", committed[fsm.RequestKillDriver](w), 0)
+	require.Empty(t, committed[fsm.RequestKillDriver](w), "commands that the previous release cannot apply")
 
 	w.operator(fsm.RaiseProtocolVersion{Version: fsm.OvercommitVersion})
 	w.advance(61 * time.Second)
 	w.wantDriver(id, fsm.DriverStateError)
 	want := strings.Replace(wrongRelease, "3.4 to 3.5", "3.5.9", 1)
-	if diff := cmp.Diff(want, w.status(id, nil).Exception.Message); diff != "" {
-		t.Error(diff)
-	}
+	assert.Equal(t, want, w.status(id, nil).Exception.Message)
 	w.wantDriver(w.driver(relaunched).Successor, fsm.DriverStateSubmitted)
 }
 
@@ -159,7 +156,7 @@ func TestDriverThatWasPlacedMeanwhileDoesNotFail(t *testing.T) {
 	id := w.submitted()
 	w.operator(fsm.RequestKillDriver{Meta: w.meta(), DriverID: id, Failure: wrongRelease})
 	w.wantDriver(id, fsm.DriverStateRunning)
-	wantLen(t, "kills", fw.driverKills(), 0)
+	require.Empty(t, fw.driverKills(), "kills")
 }
 
 func TestApplicationFailsIfNoWorkerCanStartProcesses(t *testing.T) {
@@ -206,14 +203,14 @@ func TestApplicationFailsIfNoWorkerCanStartProcesses(t *testing.T) {
 
 	unlimited := newWorld(t, func(c *Config) { c.Settings.MaxExecutorRetries = -1 })
 	failLaunches(unlimited)
-	wantLen(t, "finished applications without a limit", committed[fsm.FinishApplication](unlimited), 0)
+	require.Empty(t, committed[fsm.FinishApplication](unlimited), "finished applications without a limit")
 
 	busy := newWorld(t)
 	healthy := busy.joined(2)
 	busy.joinedApp(2, maxCores(4))
 	healthy.runAll()
 	failLaunches(busy)
-	wantLen(t, "finished applications beside a healthy worker", committed[fsm.FinishApplication](busy), 0)
+	require.Empty(t, committed[fsm.FinishApplication](busy), "finished applications beside a healthy worker")
 }
 
 // submitREST submits a driver as the gateway does if a worker has the client's release.

@@ -5,6 +5,7 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
@@ -49,10 +50,8 @@ func TestWhoIsChargedForAFailedStart(t *testing.T) {
 		a := w.joinedApp(1, changes...)
 		fw.reportFailure(a.id, 0, c.message)
 		fault, failures := fw.entry().Fault, a.entry().RetryCount
-		assert.Equal(t, c.machine, fault != nil,
-			"%+v: the worker has the fault %+v and the application %d failures", c, fault, failures)
-		assert.Equal(t, c.machine, failures == 0,
-			"%+v: the worker has the fault %+v and the application %d failures", c, fault, failures)
+		assert.Equal(t, c.machine, fault != nil, "%+v: the worker has the fault %+v", c, fault)
+		assert.Equal(t, c.machine, failures == 0, "%+v: the application has %d failures", c, failures)
 	}
 }
 
@@ -66,11 +65,11 @@ func TestFaultyWorkerIsTriedAgainAndRepaired(t *testing.T) {
 	}
 	a.wantState(fsm.AppWaiting)
 	w.advance(time.Second)
-	wantLen(t, "launches during the back-off", fw.launches(), 9)
+	require.Len(t, fw.launches(), 9, "launches during the back-off")
 
 	fw.register()
-	assert.Nil(t, fw.entry().Fault, "after its registration, the worker has the fault")
-	wantLen(t, "launches after the repair", fw.launches(), 10)
+	assert.Nil(t, fw.entry().Fault, "fault after the registration")
+	require.Len(t, fw.launches(), 10, "launches after the repair")
 }
 
 func TestDriverThatAFaultyWorkerCannotStartMovesOn(t *testing.T) {
@@ -92,8 +91,8 @@ func TestDriverThatAFaultyWorkerCannotStartMovesOn(t *testing.T) {
 		faulty.send(&sparkmsg.DriverStateChanged{DriverID: id, State: sparkmsg.DriverError,
 			Exception: &sparkmsg.Exception{Class: c.class, Message: c.message}})
 		moved := len(healthy.driverLaunches()) == 1
-		assert.Equal(t, c.want, *w.status(id, nil).State, "%s, moved", c.message)
-		assert.Equal(t, c.want == sparkmsg.DriverRunning, moved, "%s, moved", c.message)
+		assert.Equal(t, c.want, *w.status(id, nil).State, c.message)
+		assert.Equal(t, c.want == sparkmsg.DriverRunning, moved, c.message)
 		fault := faulty.entry().Fault
 		assert.Equal(t, c.fault, fault != nil, "%s: the worker has the fault %+v", c.message, fault)
 	}

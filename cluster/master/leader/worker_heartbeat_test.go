@@ -18,13 +18,11 @@ func TestB030_HeartbeatKeepsWorkerAliveWithoutResponse(t *testing.T) {
 	commands, pushes, messages := len(w.proposed), len(fw.conn.pushes), len(w.net.order)
 	w.advance(10 * time.Minute)
 	fw.wantState(fsm.WorkerAlive)
-	if len(w.proposed) != commands || len(fw.conn.pushes) != pushes || len(w.net.order) != messages {
-		t.Errorf("heartbeats were committed or answered: %+v %+v", w.proposed[commands:], fw.conn.pushes[pushes:])
-	}
-	if at := w.core.Status().LastHeartbeats[fw.id]; w.clock.now.Sub(at) > 15*time.Second {
-		t.Errorf("the last heartbeat is %s old", w.clock.now.Sub(at))
-	}
-	assert.GreaterOrEqual(t, w.fastPathHits, 30, "only %d heartbeats took the fast path", w.fastPathHits)
+	assert.Empty(t, w.proposed[commands:], "heartbeats were committed")
+	assert.Empty(t, fw.conn.pushes[pushes:], "heartbeats were answered")
+	assert.Empty(t, w.net.order[messages:], "heartbeats were answered")
+	assert.WithinDuration(t, w.clock.now, w.core.Status().LastHeartbeats[fw.id], 15*time.Second)
+	assert.GreaterOrEqual(t, w.fastPathHits, 30, "heartbeats on the fast path")
 }
 
 // A timestamp would look like a sign of life.
@@ -38,9 +36,8 @@ func TestStatusHasNoHeartbeatForPreviouslyDeadWorker(t *testing.T) {
 	lives.online()
 	lives.schedulerState()
 	heard := w.core.Status().LastHeartbeats
-	if _, ok := heard[dead.id]; ok || len(heard) != 1 {
-		t.Errorf("heartbeats = %v, want none for the DEAD worker %s", heard, dead.id)
-	}
+	assert.NotContains(t, heard, dead.id)
+	assert.Len(t, heard, 1)
 	dead.online()
 	dead.register()
 	assert.Len(t, w.core.Status().LastHeartbeats, 2, "heartbeats")
@@ -62,7 +59,7 @@ func TestB031_DeadWorkerHeartbeatGetsReconnect(t *testing.T) {
 	fw.wantState(fsm.WorkerDead)
 	fw.heartbeat()
 	asked := pushed[*sparkmsg.ReconnectWorker](fw.conn)
-	wantLen(t, "ReconnectWorker", asked, 1)
+	require.Len(t, asked, 1, "ReconnectWorker")
 	assert.Equal(t, "spark://master1:7077", asked[0].MasterURL)
 	fw.wantState(fsm.WorkerDead)
 	fw.register()
@@ -74,8 +71,8 @@ func TestB032_UnknownWorkerHeartbeatGetsReconnect(t *testing.T) {
 	w := newWorld(t)
 	fw := w.worker(1)
 	fw.heartbeat()
-	wantLen(t, "ReconnectWorker", pushed[*sparkmsg.ReconnectWorker](fw.conn), 1)
-	wantLen(t, "RegisterWorker commands", committed[fsm.RegisterWorker](w), 0)
+	require.Len(t, pushed[*sparkmsg.ReconnectWorker](fw.conn), 1, "ReconnectWorker")
+	require.Empty(t, committed[fsm.RegisterWorker](w), "RegisterWorker commands")
 }
 
 func TestG33_WorkerReturnsAfterEntryWasDropped(t *testing.T) {
@@ -85,7 +82,7 @@ func TestG33_WorkerReturnsAfterEntryWasDropped(t *testing.T) {
 	w.advance(20 * time.Minute)
 	require.Nil(t, fw.entry(), "the entry is still there")
 	fw.heartbeat()
-	wantLen(t, "ReconnectWorker", pushed[*sparkmsg.ReconnectWorker](fw.conn), 1)
+	require.Len(t, pushed[*sparkmsg.ReconnectWorker](fw.conn), 1, "ReconnectWorker")
 	fw.register()
 	fw.wantState(fsm.WorkerAlive)
 }
@@ -118,7 +115,7 @@ func TestB034_SilentWorkerIsRemovedAfterTimeout(t *testing.T) {
 	assert.GreaterOrEqual(t, dead.SilentMillis, int64(60_000))
 	assert.LessOrEqual(t, dead.SilentMillis, int64(62_000))
 	removed := got[*sparkmsg.WorkerRemoved](w.net, a.addr)
-	wantLen(t, "WorkerRemoved", removed, 1)
+	require.Len(t, removed, 1, "WorkerRemoved")
 	assert.Equal(t, "Not receiving heartbeat for 60 seconds", removed[0].Message, "WorkerRemoved")
 }
 
@@ -137,7 +134,7 @@ func TestB034_WorkerRemovalIsRetried(t *testing.T) {
 	fw.register()
 	w.held = true
 	w.advance(62 * time.Second)
-	wantLen(t, "RemoveWorker", committed[fsm.RemoveWorker](w), 1)
+	require.Len(t, committed[fsm.RemoveWorker](w), 1, "RemoveWorker")
 	w.held = false
 	w.fail(errNotLeader)
 	w.advance(3 * time.Second)
@@ -154,7 +151,7 @@ func TestB035_DeadEntryIsDroppedAfterSixteenTimeouts(t *testing.T) {
 	fw.wantState(fsm.WorkerDead)
 	w.advance(15 * time.Second)
 	assert.Nil(t, fw.entry(), "the DEAD entry is older than 960 s")
-	wantLen(t, "worker sessions", sortedKeys(w.core.term.workers.sessions), 0)
+	require.Empty(t, sortedKeys(w.core.term.workers.sessions), "worker sessions")
 }
 
 func TestR19_NewLeaderRestartsAllTimeouts(t *testing.T) {
@@ -184,7 +181,7 @@ func TestR19_TenTakeoversInOneMinuteRemoveNoPeer(t *testing.T) {
 		w.advance(6 * time.Second)
 	}
 	fw.wantState(fsm.WorkerAlive)
-	wantLen(t, "executors", a.executors(), 4)
+	require.Len(t, a.executors(), 4, "executors")
 }
 
 // During a pause all peers look silent, but their messages are in the socket buffers.
@@ -212,16 +209,16 @@ func TestR19_ProcessPauseDoesNotExpireLaunches(t *testing.T) {
 	w := newWorld(t)
 	fw := w.joined(1)
 	a := w.joinedApp(1, maxCores(1))
-	wantLen(t, "launches", fw.launches(), 1)
+	require.Len(t, fw.launches(), 1, "launches")
 	w.clock.now = w.clock.now.Add(40 * time.Second)
 	w.core.Tick()
 	w.settle()
-	wantLen(t, "excluded workers", a.entry().ExcludedWorkers, 0)
-	wantLen(t, "kills", fw.kills(), 0)
+	require.Empty(t, a.entry().ExcludedWorkers, "excluded workers")
+	require.Empty(t, fw.kills(), "kills")
 	fw.report(a.id, 0, sparkmsg.ExecutorRunning, nil)
 	w.advance(time.Minute)
-	wantLen(t, "executors", a.executors(), 1)
-	wantLen(t, "excluded workers", a.entry().ExcludedWorkers, 0)
+	require.Len(t, a.executors(), 1, "executors")
+	require.Empty(t, a.entry().ExcludedWorkers, "excluded workers")
 }
 
 func TestR19_ProcessPauseExtendsRecoveryTimeout(t *testing.T) {
@@ -277,12 +274,12 @@ func TestWorkersTakenByAnotherCluster(t *testing.T) {
 				w.net.reach[fw.addr] = tc.probe
 			}
 			w.advance(35 * time.Second)
-			assert.Equal(t, tc.want, w.core.Status().WorkersTaken, "WorkersTaken")
+			assert.Equal(t, tc.want, w.core.Status().WorkersTaken)
 			for _, fw := range silent {
 				fw.online()
 			}
 			w.advance(3 * time.Minute)
-			assert.Zero(t, w.core.Status().WorkersTaken, "WorkersTaken: long after their return")
+			assert.Zero(t, w.core.Status().WorkersTaken, "long after their return")
 		})
 	}
 }

@@ -20,19 +20,19 @@ func TestB040_ClosedConnectionDoesNotRemoveWorker(t *testing.T) {
 	fw.runAll()
 	fw.close()
 	fw.wantState(fsm.WorkerAlive)
-	wantLen(t, "MasterChanged", got[*sparkmsg.MasterChanged](w.net, fw.addr), 1)
+	require.Len(t, got[*sparkmsg.MasterChanged](w.net, fw.addr), 1, "MasterChanged")
 	w.advance(time.Second)
 	// The worker keeps its executors and registers again (B-041), so nothing is lost.
 	fw.online()
 	fw.register()
 	fw.latestState(running(a.id, 0), running(a.id, 1))
 	fw.schedulerState(running(a.id, 0), running(a.id, 1))
-	wantLen(t, "kills", fw.kills(), 0)
-	wantLen(t, "executors", a.executors(), 2)
-	wantLen(t, "WorkerRemoved", got[*sparkmsg.WorkerRemoved](w.net, a.addr), 0)
+	require.Empty(t, fw.kills(), "kills")
+	require.Len(t, a.executors(), 2, "executors")
+	require.Empty(t, got[*sparkmsg.WorkerRemoved](w.net, a.addr))
 	n := len(got[*sparkmsg.MasterChanged](w.net, fw.addr))
 	w.advance(time.Minute)
-	wantLen(t, "MasterChanged after the answer", got[*sparkmsg.MasterChanged](w.net, fw.addr), n)
+	require.Len(t, got[*sparkmsg.MasterChanged](w.net, fw.addr), n, "MasterChanged after the answer")
 }
 
 func TestB040_GoneWorkerIsRemovedAtOnce(t *testing.T) {
@@ -45,7 +45,7 @@ func TestB040_GoneWorkerIsRemovedAtOnce(t *testing.T) {
 			fw.close()
 			fw.wantState(fsm.WorkerDead)
 			wantReasonCodes(w, fsm.ReasonDisconnected)
-			assert.Equal(t, "host1:7001 got disassociated", fw.entry().RemovalReason, "the reason")
+			assert.Equal(t, "host1:7001 got disassociated", fw.entry().RemovalReason)
 		})
 	}
 }
@@ -79,7 +79,7 @@ func TestRefusalByNeverReachedWorkerProvesNothing(t *testing.T) {
 	fw.close()
 	fw.wantState(fsm.WorkerAlive)
 	w.advance(26 * time.Second)
-	assert.Equal(t, 10, w.net.probed[fw.addr]-probes, "probes in 26 s, want 10 (backoff from 0.1 s to 5 s)")
+	assert.Equal(t, 10, w.net.probed[fw.addr]-probes, "probes in 26 s, with a backoff from 0.1 s to 5 s")
 	fw.wantState(fsm.WorkerAlive)
 	w.advance(36 * time.Second)
 	fw.wantState(fsm.WorkerDead)
@@ -92,9 +92,9 @@ func TestDisconnectedWorkerGetsNoWorkUntilHeartbeat(t *testing.T) {
 	w.net.reach[fw.addr] = sparkrpc.ProbeUnreachable
 	fw.close()
 	a := w.joinedApp(1)
-	wantLen(t, "executors on an unreachable worker", a.executors(), 0)
+	require.Empty(t, a.executors(), "executors on an unreachable worker")
 	fw.heartbeat()
-	wantLen(t, "executors after its heartbeat", a.executors(), 4)
+	require.Len(t, a.executors(), 4, "executors after its heartbeat")
 }
 
 // The recovery timeout applies only to takeovers, whether it is shorter or longer.
@@ -117,9 +117,9 @@ func TestProbedWorkerGetsNoWorkBeforeReport(t *testing.T) {
 	fw.close()
 	a := w.joinedApp(1)
 	fw.heartbeat()
-	wantLen(t, "executors after a heartbeat", a.executors(), 0)
+	require.Empty(t, a.executors(), "executors after a heartbeat")
 	fw.schedulerState()
-	wantLen(t, "executors after its report", a.executors(), 4)
+	require.Len(t, a.executors(), 4, "executors after its report")
 }
 
 // Drivers are notified of each lost executor and then of the worker, and the executors are replaced elsewhere.
@@ -144,17 +144,15 @@ func TestB060_LostWorkerIsAnnouncedAndReplaced(t *testing.T) {
 			afterRemoved = len(lost) == 2
 		}
 	}
-	wantLen(t, "LOST updates", lost, 2)
+	require.Len(t, lost, 2, "LOST updates")
 	u := lost[0]
 	assert.Nil(t, u.ExitStatus)
-	require.NotNil(t, u.Message)
-	assert.Equal(t, "worker lost: host1:7001 got disassociated", *u.Message)
-	require.NotNil(t, u.WorkerHost)
-	assert.Equal(t, "host1", *u.WorkerHost)
+	assert.Equal(t, new("worker lost: host1:7001 got disassociated"), u.Message)
+	assert.Equal(t, new("host1"), u.WorkerHost)
 	assert.True(t, afterRemoved, "WorkerRemoved did not follow the lost executors")
-	wantLen(t, "WorkerRemoved at the other application", got[*sparkmsg.WorkerRemoved](w.net, b.addr), 1)
-	wantLen(t, "launches on the other worker", spare.launches(), 3)
-	wantLen(t, "executors", a.executors(), 2)
+	require.Len(t, got[*sparkmsg.WorkerRemoved](w.net, b.addr), 1, "WorkerRemoved at the other application")
+	require.Len(t, spare.launches(), 3, "launches on the other worker")
+	require.Len(t, a.executors(), 2, "executors")
 	assert.Zero(t, a.entry().RetryCount, "lost executors count as failures of the application")
 }
 
@@ -169,7 +167,7 @@ func TestB061_ResourcesAreAssignedInTextOrderAndReleased(t *testing.T) {
 			sparkmsg.ExecutorResourceRequest{ResourceName: "gpu", Amount: 1})
 	})
 	launches := fw.launches()
-	wantLen(t, "launches", launches, 2)
+	require.Len(t, launches, 2, "launches")
 	g := launches[0].Resources
 	require.Len(t, g, 1)
 	assert.Equal(t, "gpu", g[0].Name)
@@ -196,29 +194,27 @@ func TestB064_B066_G42_DecommissionSignal(t *testing.T) {
 			notices = append(notices, u)
 		}
 	}
-	wantLen(t, "DECOMMISSIONED updates", notices, 2)
+	require.Len(t, notices, 2, "DECOMMISSIONED updates")
 	u := notices[0]
-	require.NotNil(t, u.Message, "B-066")
-	assert.Equal(t, "worker decommissioned", *u.Message)
-	require.NotNil(t, u.WorkerHost)
-	assert.Equal(t, "host1", *u.WorkerHost)
+	assert.Equal(t, new("worker decommissioned"), u.Message)
+	assert.Equal(t, new("host1"), u.WorkerHost)
 	assert.Nil(t, u.ExitStatus)
-	wantLen(t, "kills", fw.kills(), 0)
-	wantLen(t, "DecommissionWorker for its own signal", got[*sparkmsg.DecommissionWorker](w.net, fw.addr), 0)
-	wantLen(t, "G-42: replacements", spare.launches(), 2)
-	assert.Equal(t, 2, fw.entry().CoresUsed, "want 2 for its running executors")
+	require.Empty(t, fw.kills(), "kills")
+	require.Empty(t, got[*sparkmsg.DecommissionWorker](w.net, fw.addr), "DecommissionWorker for its own signal")
+	require.Len(t, spare.launches(), 2, "G-42: replacements")
+	assert.Equal(t, 2, fw.entry().CoresUsed, "cores of the running executors")
 }
 
 func TestB064_DecommissionSignalOnStandbyOrFromUnknownWorker(t *testing.T) {
 	s := newStandby(t)
 	fw := s.worker(1)
 	fw.send(&sparkmsg.WorkerDecommissioning{ID: fw.id, WorkerRef: fw.ref()})
-	wantLen(t, "MasterInStandby", pushed[*sparkmsg.MasterInStandby](fw.conn), 1)
+	require.Len(t, pushed[*sparkmsg.MasterInStandby](fw.conn), 1, "MasterInStandby")
 	w := newWorld(t)
 	fw = w.worker(1)
 	fw.send(&sparkmsg.WorkerDecommissioning{ID: fw.id, WorkerRef: fw.ref()})
-	wantLen(t, "DecommissionWorkers", committed[fsm.DecommissionWorkers](w), 0)
-	wantLen(t, "pushes to an unknown worker", fw.conn.pushes, 0)
+	require.Empty(t, committed[fsm.DecommissionWorkers](w), "DecommissionWorkers")
+	require.Empty(t, fw.conn.pushes, "pushes to an unknown worker")
 }
 
 // The worker is notified, and a repetition changes nothing.
@@ -232,11 +228,11 @@ func TestB065_DecommissionByOperator(t *testing.T) {
 	res := r.Value.(fsm.DecommissionResult)
 	assert.Equal(t, 1, res.Matched)
 	assert.Len(t, res.Changed, 1)
-	wantLen(t, "DecommissionWorker", got[*sparkmsg.DecommissionWorker](w.net, fw.addr), 1)
-	wantLen(t, "G-42: replacements", spare.launches(), 2)
-	wantLen(t, "executors, those that still run on the worker included", a.executors(), 4)
+	require.Len(t, got[*sparkmsg.DecommissionWorker](w.net, fw.addr), 1, "DecommissionWorker")
+	require.Len(t, spare.launches(), 2, "G-42: replacements")
+	require.Len(t, a.executors(), 4, "executors, those that still run on the worker included")
 	w.operator(fsm.DecommissionWorkers{Meta: w.meta(), IDs: []string{fw.id}})
-	assert.Len(t, a.updates(), 2+2, "repeated decommission notified the driver: updates")
+	assert.Len(t, a.updates(), 2+2, "repeated decommission notified the driver")
 }
 
 func TestB067_DecommissionedWorkerGetsNoWork(t *testing.T) {
@@ -244,11 +240,11 @@ func TestB067_DecommissionedWorkerGetsNoWork(t *testing.T) {
 	fw := w.joined(1)
 	fw.send(&sparkmsg.WorkerDecommissioning{ID: fw.id, WorkerRef: fw.ref()})
 	a := w.joinedApp(1)
-	wantLen(t, "executors", a.executors(), 0)
+	require.Empty(t, a.executors(), "executors")
 	w.net.reach[fw.addr] = sparkrpc.ProbeRefused
 	fw.close()
 	fw.wantState(fsm.WorkerDead)
-	wantLen(t, "WorkerRemoved", got[*sparkmsg.WorkerRemoved](w.net, a.addr), 1)
+	require.Len(t, got[*sparkmsg.WorkerRemoved](w.net, a.addr), 1, "WorkerRemoved")
 }
 
 // It also survives a takeover and a period as DEAD.
@@ -269,7 +265,7 @@ func TestB070_DecommissionSurvivesReregistration(t *testing.T) {
 	fw.register()
 	fw.wantState(fsm.WorkerDecommissioned)
 	a := w.joinedApp(1)
-	wantLen(t, "executors", a.executors(), 0)
+	require.Empty(t, a.executors(), "executors")
 }
 
 func TestG41_DecommissionedExecutorsFreeWorkerWithoutFailure(t *testing.T) {
@@ -283,7 +279,7 @@ func TestG41_DecommissionedExecutorsFreeWorkerWithoutFailure(t *testing.T) {
 	e := fw.entry()
 	assert.Zero(t, e.CoresUsed)
 	assert.Zero(t, e.MemoryUsedMB)
-	assert.Zero(t, a.entry().RetryCount, "failures were counted")
+	assert.Zero(t, a.entry().RetryCount, "failures counted")
 }
 
 // An exiting process may reset the first probe or still answer it. The refusal of the next one is the proof.
@@ -321,11 +317,11 @@ func TestDisconnectedWorkerGetsNoSecondPlacement(t *testing.T) {
 	w.net.reach[fw.addr] = sparkrpc.ProbeUnreachable
 	id := w.submitted()
 	w.wantDriver(id, fsm.DriverStateSubmitted)
-	wantLen(t, "placements of the driver", committed[fsm.PlaceDrivers](w), 1)
+	require.Len(t, committed[fsm.PlaceDrivers](w), 1, "placements of the driver")
 	fw.heartbeat()
 	w.wantDriver(id, fsm.DriverStateRunning)
 	w.net.attached[fw.addr] = false
 	w.joinedApp(1, maxCores(1))
 	w.joinedApp(2, maxCores(1)) // This triggers another plan.
-	wantLen(t, "placements of executors", committed[fsm.PlaceExecutors](w), 1)
+	require.Len(t, committed[fsm.PlaceExecutors](w), 1, "placements of executors")
 }

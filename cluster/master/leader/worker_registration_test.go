@@ -17,21 +17,21 @@ import (
 // A master contacts no worker by itself, and each new worker adds capacity at once.
 func TestB010_WorkerInitiatesAndAddsCapacity(t *testing.T) {
 	w := newWorld(t)
-	wantLen(t, "messages before any registration", w.net.order, 0)
+	require.Empty(t, w.net.order, "messages before any registration")
 	a := w.joinedApp(1)
-	wantLen(t, "executors without workers", a.executors(), 0)
+	require.Empty(t, a.executors(), "executors without workers")
 	w.joined(1)
-	wantLen(t, "executors with one worker", a.executors(), 4)
+	require.Len(t, a.executors(), 4, "executors with one worker")
 	w.joined(2)
-	wantLen(t, "executors with two workers", a.executors(), 8)
+	require.Len(t, a.executors(), 8, "executors with two workers")
 }
 
 func TestB011_RegisterWorkerAtStandbyAnswersMasterInStandby(t *testing.T) {
 	w := newStandby(t)
 	fw := w.worker(1)
 	fw.register()
-	wantLen(t, "MasterInStandby", pushed[*sparkmsg.MasterInStandby](fw.conn), 1)
-	wantLen(t, "commands", w.proposed, 0)
+	require.Len(t, pushed[*sparkmsg.MasterInStandby](fw.conn), 1, "MasterInStandby")
+	require.Empty(t, w.proposed, "commands")
 	assert.False(t, fw.conn.trusted, "standby lifted the frame limit")
 }
 
@@ -44,10 +44,10 @@ func TestB011_RegisterWorkerWithoutLeaseIsNotAnswered(t *testing.T) {
 	fw.register()
 	w.core.Deposed(w.term)
 	w.fail(errors.New("not the leader"))
-	wantLen(t, "RegisteredWorker", w.net.outbox[fw.addr], 0)
-	wantLen(t, "pushes", fw.conn.pushes, 0)
+	require.Empty(t, w.net.outbox[fw.addr], "RegisteredWorker")
+	require.Empty(t, fw.conn.pushes, "pushes")
 	fw.register()
-	wantLen(t, "MasterInStandby of the deposed master", pushed[*sparkmsg.MasterInStandby](fw.conn), 1)
+	require.Len(t, pushed[*sparkmsg.MasterInStandby](fw.conn), 1, "MasterInStandby of the deposed master")
 }
 
 func TestB012_RegisterWorkerKnownIDAnswersDuplicate(t *testing.T) {
@@ -58,15 +58,13 @@ func TestB012_RegisterWorkerKnownIDAnswersDuplicate(t *testing.T) {
 	commands := len(w.proposed)
 	fw.register()
 	answers := got[*sparkmsg.RegisteredWorker](w.net, fw.addr)
-	wantLen(t, "RegisteredWorker", answers, 2)
-	assert.False(t, answers[0].Duplicate, "answers[0].Duplicate")
-	assert.True(t, answers[1].Duplicate, "answers[1].Duplicate")
-	wantLen(t, "RegisterWorkerFailed", pushed[*sparkmsg.RegisterWorkerFailed](fw.conn), 0)
-	if len(w.proposed) != commands {
-		t.Errorf("unchanged registration was committed: %+v", w.proposed[commands:])
-	}
-	wantLen(t, "executors kept", a.executors(), len(before))
-	wantLen(t, "kills", fw.kills(), 0)
+	require.Len(t, answers, 2, "RegisteredWorker")
+	assert.False(t, answers[0].Duplicate, "the first response is marked as a duplicate")
+	assert.True(t, answers[1].Duplicate, "the second response is not marked as a duplicate")
+	require.Empty(t, pushed[*sparkmsg.RegisterWorkerFailed](fw.conn))
+	assert.Empty(t, w.proposed[commands:], "unchanged registration was committed")
+	require.Len(t, a.executors(), len(before), "executors kept")
+	require.Empty(t, fw.kills(), "kills")
 }
 
 // The response follows the commit and precedes any launch. It echoes the address that the worker dialed.
@@ -76,7 +74,7 @@ func TestB013_RegisterWorkerNewIDIsStoredAnsweredAndScheduled(t *testing.T) {
 	fw := w.worker(1)
 	w.held = true
 	fw.register()
-	wantLen(t, "responses before the commit", w.net.outbox[fw.addr], 0)
+	require.Empty(t, w.net.outbox[fw.addr], "responses before the commit")
 	w.held = false
 	w.settle()
 	e := fw.entry()
@@ -89,14 +87,14 @@ func TestB013_RegisterWorkerNewIDIsStoredAnsweredAndScheduled(t *testing.T) {
 	require.Equal(t, fw.url, e.WebUIURL)
 	msgs := w.net.outbox[fw.addr]
 	first, ok := msgs[0].msg.(*sparkmsg.RegisteredWorker)
-	require.True(t, ok, "ok")
+	require.True(t, ok, "the first message is a %T, want RegisteredWorker", msgs[0].msg)
 	require.Equal(t, "Worker", msgs[0].endpoint)
-	require.False(t, first.Duplicate, "first.Duplicate")
+	require.False(t, first.Duplicate, "the response is marked as a duplicate")
 	assert.Equal(t, fw.registration().MasterAddress, first.MasterAddress, "RegisteredWorker")
 	assert.Equal(t, "http://master1:8080", first.MasterWebUIURL)
-	wantLen(t, "executors", a.executors(), 4)
+	require.Len(t, a.executors(), 4, "executors")
 	for _, l := range fw.launches() {
-		assert.Equal(t, "spark://"+first.Master.Address.String(), l.MasterURL, "launch has master URL")
+		assert.Equal(t, "spark://"+first.Master.Address.String(), l.MasterURL)
 	}
 	assert.True(t, fw.conn.trusted, "frame limit was not lifted for a registered worker")
 }
@@ -111,7 +109,7 @@ func TestB013_WorkerResourcesAreKept(t *testing.T) {
 	require.Len(t, e.Resources, 1)
 	require.Equal(t, "0,10,2", strings.Join(e.Resources[0].Addresses, ","))
 	fw.send(m)
-	wantLen(t, "RegisterWorker commands after a repetition", committed[fsm.RegisterWorker](w), 1)
+	require.Len(t, committed[fsm.RegisterWorker](w), 1, "RegisterWorker commands after a repetition")
 }
 
 func TestB014_DeadWorkerAtSameAddressIsDropped(t *testing.T) {
@@ -142,8 +140,8 @@ func TestB014_DroppedDeadWorkerIsNoLongerAwaited(t *testing.T) {
 	n := len(got[*sparkmsg.MasterChanged](w.net, newcomer.addr))
 	w.advance(30 * time.Second)
 	assert.Len(t, got[*sparkmsg.MasterChanged](w.net, newcomer.addr), n,
-		"MasterChanged went on to the address of the dropped entry, then")
-	wantLen(t, "awaited peers", w.core.Status().Awaited, 0)
+		"MasterChanged went on to the address of the dropped entry")
+	require.Empty(t, w.core.Status().Awaited, "awaited peers")
 }
 
 // A worker that has not responded to the takeover is replaced at once, and its executors are lost.
@@ -162,7 +160,7 @@ func TestB015_SameAddressAfterTakeoverReplacesSilentWorker(t *testing.T) {
 	old.wantState(fsm.WorkerDead)
 	newcomer.wantState(fsm.WorkerAlive)
 	removed := got[*sparkmsg.WorkerRemoved](w.net, a.addr)
-	wantLen(t, "WorkerRemoved", removed, 1)
+	require.Len(t, removed, 1, "WorkerRemoved")
 	assert.Equal(t, old.id, removed[0].ID, "WorkerRemoved")
 	assert.Equal(t, "Worker replaced by a new worker with same address", removed[0].Message)
 	lost := 0
@@ -171,8 +169,8 @@ func TestB015_SameAddressAfterTakeoverReplacesSilentWorker(t *testing.T) {
 			lost++
 		}
 	}
-	assert.Equal(t, 2, lost, "executors were reported LOST")
-	wantLen(t, "launches on the new worker", newcomer.launches(), 2)
+	assert.Equal(t, 2, lost, "executors reported LOST")
+	require.Len(t, newcomer.launches(), 2, "launches on the new worker")
 	w.advance(20 * time.Second)
 	for _, aw := range w.core.Status().Awaited {
 		t.Errorf("still awaited: %+v", aw)
@@ -186,8 +184,8 @@ func TestG04_SameAddressReplacesUnresponsiveWorker(t *testing.T) {
 	newcomer := old.double()
 	newcomer.id = "worker-20260301130000-host1-7001"
 	newcomer.register()
-	wantLen(t, "requests to the first worker", old.conn.open, 1)
-	wantLen(t, "responses before the first worker's timeout", newcomer.conn.pushes, 0)
+	require.Len(t, old.conn.open, 1, "requests to the first worker")
+	require.Empty(t, newcomer.conn.pushes, "responses before the first worker's timeout")
 	old.wantState(fsm.WorkerAlive)
 	old.conn.open[0](nil, errors.New("connection closed"))
 	w.settle()
@@ -198,7 +196,7 @@ func TestG04_SameAddressReplacesUnresponsiveWorker(t *testing.T) {
 	newcomer.register() // on ReconnectWorker
 	old.wantState(fsm.WorkerDead)
 	newcomer.wantState(fsm.WorkerAlive)
-	wantLen(t, "RegisterWorkerFailed", pushed[*sparkmsg.RegisterWorkerFailed](newcomer.conn), 0)
+	require.Empty(t, pushed[*sparkmsg.RegisterWorkerFailed](newcomer.conn))
 }
 
 func TestG04_SameAddressOnSameConnectionReplacesWorker(t *testing.T) {
@@ -215,9 +213,7 @@ func TestB016_SameAddressIsRejectedWhileFirstWorkerResponds(t *testing.T) {
 	w := newWorld(t)
 	old := w.joined(1)
 	old.conn.answer = func(m sparkmsg.Message) (sparkmsg.Message, error) {
-		if q, ok := m.(*sparkmsg.CheckExistence); !ok || q.Name != "Worker" {
-			t.Errorf("the first worker was asked %+v", m)
-		}
+		assert.Equal(t, &sparkmsg.CheckExistence{Name: "Worker"}, m)
 		return &sparkmsg.Boolean{Value: true}, nil
 	}
 	newcomer := old.double()
@@ -225,7 +221,7 @@ func TestB016_SameAddressIsRejectedWhileFirstWorkerResponds(t *testing.T) {
 	newcomer.register()
 	old.schedulerState()
 	refused := pushed[*sparkmsg.RegisterWorkerFailed](newcomer.conn)
-	wantLen(t, "RegisterWorkerFailed", refused, 1)
+	require.Len(t, refused, 1, "RegisterWorkerFailed")
 	assert.Equal(t, "Attempted to re-register worker at same address: host1:7001", refused[0].Message,
 		"RegisterWorkerFailed")
 	old.wantState(fsm.WorkerAlive)
@@ -242,8 +238,8 @@ func TestB017_RegistrationIsAcceptedDuringTakeover(t *testing.T) {
 	w.heartbeating = nil
 	fw := w.joined(2)
 	fw.wantState(fsm.WorkerAlive)
-	wantLen(t, "launches on the new worker", fw.launches(), 4)
-	wantLen(t, "executors", a.executors(), 8)
+	require.Len(t, fw.launches(), 4, "launches on the new worker")
+	require.Len(t, a.executors(), 8, "executors")
 }
 
 // A worker registers with all masters at once.
@@ -252,9 +248,9 @@ func TestB018_OnlyLeaderAcceptsWorker(t *testing.T) {
 	atLeader, atStandby := leader.worker(1), standby.worker(1)
 	atStandby.register()
 	atLeader.register()
-	wantLen(t, "MasterInStandby", pushed[*sparkmsg.MasterInStandby](atStandby.conn), 1)
-	wantLen(t, "RegisteredWorker of the standby", standby.net.order, 0)
-	wantLen(t, "RegisteredWorker of the leader", got[*sparkmsg.RegisteredWorker](leader.net, atLeader.addr), 1)
+	require.Len(t, pushed[*sparkmsg.MasterInStandby](atStandby.conn), 1, "MasterInStandby")
+	require.Empty(t, standby.net.order, "RegisteredWorker of the standby")
+	require.Len(t, got[*sparkmsg.RegisteredWorker](leader.net, atLeader.addr), 1, "RegisteredWorker of the leader")
 }
 
 // The worker exits on RegisterWorkerFailed, so it is sent only for permanent failures.
@@ -277,8 +273,8 @@ func TestB020_InvalidWorkerRegistrationIsRejected(t *testing.T) {
 			m := fw.registration()
 			corrupt(m)
 			fw.send(m)
-			wantLen(t, "RegisterWorkerFailed", pushed[*sparkmsg.RegisterWorkerFailed](fw.conn), 1)
-			assert.Zero(t, w.machine.View().WorkerCounts().Alive, "workers are registered")
+			require.Len(t, pushed[*sparkmsg.RegisterWorkerFailed](fw.conn), 1, "RegisterWorkerFailed")
+			assert.Zero(t, w.machine.View().WorkerCounts().Alive, "workers registered")
 		})
 	}
 }
@@ -296,11 +292,11 @@ func TestB021_UncommittedRegistrationIsNotAnswered(t *testing.T) {
 	fw.register()
 	w.held = false
 	w.fail(errors.New("leadership lost"))
-	wantLen(t, "pushes", fw.conn.pushes, 0)
-	wantLen(t, "messages", w.net.outbox[fw.addr], 0)
+	require.Empty(t, fw.conn.pushes, "pushes")
+	require.Empty(t, w.net.outbox[fw.addr], "messages")
 	fw.register()
 	fw.wantState(fsm.WorkerAlive)
-	wantLen(t, "RegisteredWorker", got[*sparkmsg.RegisteredWorker](w.net, fw.addr), 1)
+	require.Len(t, got[*sparkmsg.RegisteredWorker](w.net, fw.addr), 1, "RegisteredWorker")
 }
 
 // A worker retries up to 16 times, and no retry changes the state.
@@ -315,9 +311,9 @@ func TestB023_EveryRegistrationRetryIsAnswered(t *testing.T) {
 		fw.latestState(running(a.id, 0), running(a.id, 1), running(a.id, 2), running(a.id, 3))
 	}
 	answers := got[*sparkmsg.RegisteredWorker](w.net, fw.addr)
-	wantLen(t, "responses", answers, 17)
-	wantLen(t, "kills", fw.kills(), 0)
-	wantLen(t, "executors", a.executors(), 4)
+	require.Len(t, answers, 17, "responses")
+	require.Empty(t, fw.kills(), "kills")
+	require.Len(t, a.executors(), 4, "executors")
 	assert.Equal(t, fsm.Counts{Alive: 1}, w.machine.View().WorkerCounts(), "workers")
 }
 
@@ -340,9 +336,9 @@ func TestG05_DuplicateRegistrationUpdatesWorker(t *testing.T) {
 	assert.Equal(t, toFSMAddress(fw.addr), e.Address)
 	assert.Equal(t, 2, e.CoresUsed)
 	answers := got[*sparkmsg.RegisteredWorker](w.net, fw.addr)
-	wantLen(t, "RegisteredWorker at the new address", answers, 1)
+	require.Len(t, answers, 1, "RegisteredWorker at the new address")
 	assert.True(t, answers[0].Duplicate, "response is not marked as a duplicate")
-	wantLen(t, "executors", a.executors(), 2)
+	require.Len(t, a.executors(), 2, "executors")
 }
 
 func TestG05_EachChangedFieldIsCommitted(t *testing.T) {
@@ -365,7 +361,7 @@ func TestG05_EachChangedFieldIsCommitted(t *testing.T) {
 		if name == "nothing" {
 			want = 1
 		}
-		wantLen(t, "RegisterWorker commands for "+name, committed[fsm.RegisterWorker](w), want)
+		require.Len(t, committed[fsm.RegisterWorker](w), want, "RegisterWorker commands for "+name)
 	}
 }
 
@@ -390,9 +386,9 @@ func TestS08_RegistrationsRacingWithTakeoversLoseNothing(t *testing.T) {
 		}
 		a.acknowledge()
 		w.advance(3 * time.Second)
-		wantLen(t, "RegisterWorkerFailed", pushed[*sparkmsg.RegisterWorkerFailed](fw.conn), 0)
-		wantLen(t, "kills", fw.kills(), 0)
-		wantLen(t, "executors", a.executors(), 4)
+		require.Empty(t, pushed[*sparkmsg.RegisterWorkerFailed](fw.conn))
+		require.Empty(t, fw.kills(), "kills")
+		require.Len(t, a.executors(), 4, "executors")
 		fw.wantState(fsm.WorkerAlive)
 	}
 }

@@ -52,10 +52,10 @@ func TestWorkerShutdownIsNotChargedToApplication(t *testing.T) {
 				for _, id := range a.executors() {
 					stop(fw, a.id, id)
 				}
-				wantLen(t, "executors while the worker stops", a.executors(), 12)
+				require.Len(t, a.executors(), 12, "executors while the worker stops")
 				w.net.reach[fw.addr] = sparkrpc.ProbeRefused
 				fw.close()
-				wantLen(t, "replacements", next.launches(), 12)
+				require.Len(t, next.launches(), 12, "replacements")
 				e := a.entry()
 				require.Zero(t, e.RetryCount)
 				require.Zero(t, e.NotBeforeMillis)
@@ -79,8 +79,8 @@ func TestStoppingWorkerGetsNoReplacements(t *testing.T) {
 	fw := w.joined(1)
 	a := w.joinedApp(1)
 	fw.reportFailure(a.id, 0, "java.lang.IllegalStateException: Shutdown hooks cannot be modified during shutdown.")
-	wantLen(t, "launches", fw.launches(), 4)
-	assert.Equal(t, "shutting down", w.core.Status().WorkerNotes[fw.id], "note")
+	require.Len(t, fw.launches(), 4, "launches")
+	assert.Equal(t, "shutting down", w.core.Status().WorkerNotes[fw.id])
 }
 
 func TestSimultaneousFailuresCountOnceButCrashLoopEnds(t *testing.T) {
@@ -96,7 +96,7 @@ func TestSimultaneousFailuresCountOnceButCrashLoopEnds(t *testing.T) {
 			}
 		}
 		crashAll()
-		wantLen(t, "replacements", a.executors(), 9)
+		require.Len(t, a.executors(), 9, "replacements")
 		for range 300 {
 			crashAll()
 		}
@@ -125,7 +125,7 @@ func TestOrderlyStopOfWorkerIsNoFailure(t *testing.T) {
 		w.net.reach[fw.addr] = sparkrpc.ProbeRefused
 		fw.close()
 		e := fw.entry()
-		assert.False(t, e.Live(), "%s: the worker is %s: e.Live()", name, e.State)
+		assert.False(t, e.Live(), "%s: the worker is %s", name, e.State)
 		assert.Equal(t, c.stopped, e.Stopped, "%s: the worker is %s", name, e.State)
 	}
 }
