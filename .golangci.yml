@@ -15,6 +15,7 @@ linters:
     - lll
     - revive
     - staticcheck
+    - testifylint
     - unparam
     - unused
   settings:
@@ -222,6 +223,9 @@ linters:
       only-types: [^raftmaster/]
     lll:
       line-length: 120
+    testifylint:
+      disable-all: true
+      enable: [compares, error-is-as, error-nil, expected-actual, formatter, go-require, nil-compare, useless-assert]
   exclusions:
     presets:
       - std-error-handling
