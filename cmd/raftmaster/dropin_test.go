@@ -152,7 +152,9 @@ func TestLogLinesLookLikeSparks(t *testing.T) {
 	url := "spark://127.0.0.1:" + ports[0]
 	_, log := harness.NewLogger(t, "worker")
 	worker := command(t, log, workerClass, "-h", "127.0.0.1", "--webui-port", "0", "-d", t.TempDir(), url)
-	worker.Env = append(worker.Env, "SPARK_HOME="+fakeSpark(t), "SPARK_LOCAL_IP=127.0.0.1")
+	java := t.TempDir()
+	writeFile(t, filepath.Join(java, "bin", "java"), "#!/bin/sh\n")
+	worker.Env = append(worker.Env, "SPARK_HOME="+fakeSpark(t), "JAVA_HOME="+java, "SPARK_LOCAL_IP=127.0.0.1")
 	require.NoError(t, worker.Start())
 	eventually.True(t, "the registration", func() bool { return strings.Contains(log.String(), "registered with") })
 	(&process{cmd: worker, log: log}).terminate(t, syscall.SIGTERM)

@@ -35,7 +35,8 @@ func installable(t *testing.T) (home, script string) {
 // runInstall runs the command, checks whether it succeeds, and returns all that it printed.
 func runInstall(t *testing.T, succeeds bool, home string, flags ...string) string {
 	t.Helper()
-	b := newFakeProgram(map[string]string{"PATH": os.Getenv("PATH"), "HOME": t.TempDir()}, stopAtOnce)
+	env := map[string]string{"PATH": os.Getenv("PATH"), "HOME": t.TempDir(), "SPARK_LOCAL_IP": "127.0.0.1"}
+	b := newFakeProgram(env, stopAtOnce)
 	code, out := b.main(append([]string{"install", "--spark-home", home}, flags...)...)
 	out += b.log.String()
 	require.Equal(t, succeeds, code == exitOK, "install %v: exit code %d: %s", flags, code, out)

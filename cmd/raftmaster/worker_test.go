@@ -107,7 +107,7 @@ func TestWorkerReadsSparkEnv(t *testing.T) {
 	writeFile(t, filepath.Join(home, "conf", "spark-env.sh"), "SPARK_WORKER_CORES=7\nOTHER=x\n")
 	b := newFakeProgram(map[string]string{"SPARK_HOME": home, "PATH": os.Getenv("PATH")}, nil)
 	b.working = signalAtOnce(b)
-	code, _ := b.main("worker", "-m", "1g", "spark://a:7077")
+	code, _ := b.main("worker", "-h", "127.0.0.1", "-m", "1g", "spark://a:7077")
 	require.Equal(t, exitOK, code, b.log.String())
 	require.Equal(t, 7, b.worked[0].Settings.Cores, b.log.String())
 	mustContain(t, b.log.String(), home+"/conf/spark-env.sh")
@@ -142,7 +142,7 @@ func TestWorkerExitCodes(t *testing.T) {
 	}
 	b := newFakeProgram(with, nil)
 	b.working = func(context.Context, int) error { return os.ErrPermission } // permanent for a master
-	code, _ := b.main("worker", "-m", "1g", "spark://a:7077")
+	code, _ := b.main("worker", "-h", "127.0.0.1", "-m", "1g", "spark://a:7077")
 	assert.Equal(t, exitFailed, code, b.log.String())
 	assert.Contains(t, b.log.String(), "permission denied")
 }
