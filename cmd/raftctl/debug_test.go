@@ -162,7 +162,7 @@ func TestDebugProfilesAllMastersAtOnce(t *testing.T) {
 			}
 			asked.Done()
 			asked.Wait() // No master responds before all have been asked.
-			require.NoError(t, gzip.NewWriter(w).Close())
+			assert.NoError(t, gzip.NewWriter(w).Close())
 		}))
 	}
 	file := filepath.Join(t.TempDir(), "all.tar.gz")

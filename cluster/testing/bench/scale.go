@@ -78,7 +78,7 @@ func (s *scaleRun) after(p load.Phase) error {
 	if err != nil {
 		return err
 	}
-	switch p {
+	switch p { //nolint:exhaustive // the other phases have no figures on the leader
 	case load.PhaseWorkers:
 		return s.awaitUsableWorkers(leader)
 	case load.PhaseApps:

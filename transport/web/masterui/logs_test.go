@@ -10,6 +10,7 @@ import (
 	"sync"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -194,8 +195,7 @@ func TestLogsPage(t *testing.T) {
 func TestLogDownload(t *testing.T) {
 	text := strings.Repeat("a line with é and \xff\n", 150_000)
 	w := newLogFixture(t, serveLogText(text)).get("/logs/?app=app-1&download=1&q=ignored")
-	assert.True(t, w.Body.String() == text,
-		"the download of %d bytes differs from the log of %d", w.Body.Len(), len(text))
+	assert.Empty(t, cmp.Diff(text, w.Body.String()), "the download (-want +got)")
 	assert.Equal(t, `attachment; filename="executor-0-of-app-1-stderr.txt"`, w.Header().Get("Content-Disposition"))
 	for name, later := range map[string]http.HandlerFunc{"fails": http.NotFound, "shrinks": serveLogText("short")} {
 		server := httptest.NewServer(NewHandler(newLogFixture(t, func(w http.ResponseWriter, r *http.Request) {

@@ -12,6 +12,7 @@ import (
 	"strings"
 	"testing"
 
+	"github.com/google/go-cmp/cmp"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -194,7 +195,7 @@ func TestManyRangesAreNotServed(t *testing.T) {
 	}
 	w := f.do(http.MethodGet, target, "Range", "bytes="+strings.Join(ranges, ","))
 	assert.Equal(t, http.StatusOK, w.Code, "too many ranges")
-	assert.True(t, w.Body.String() == whole, "got %d bytes, want the whole log of %d", w.Body.Len(), len(whole))
+	assert.Empty(t, cmp.Diff(whole, w.Body.String()), "the whole log (-want +got)")
 	w = f.do(http.MethodGet, target, "Range",
 		"bytes="+strings.Join(ranges[:maxRanges], ","))
 	assert.Equal(t, http.StatusPartialContent, w.Code, "a few ranges")
