@@ -98,6 +98,7 @@
 //
 //  1. Add an omitempty field to the record, and copy it in registration.go. A worker that registers again is compared
 //     and updated through that copy. A repeated application or driver is recognized by its payload and keeps the field.
+//     A relaunched driver gets it from Driver.resubmitted.
 //  2. Limit a text or list in checkWorker, checkApplication or checkSubmission. Count it in the record's HeapBytes and,
 //     if it belongs to an application or a resource, in weight.go.
 //  3. Run go test ./fsm ./cluster/master/leader -run RegistrationFields, which names each function that lacks it.

@@ -34,7 +34,12 @@ func (s DriverState) Finished() bool {
 
 // reportable reports whether s is a final state that a worker may report (B-137).
 func (s DriverState) reportable() bool {
-	return s == DriverStateFinished || s == DriverStateKilled || s == DriverStateFailed || s == DriverStateError
+	switch s {
+	case DriverStateFinished, DriverStateKilled, DriverStateFailed, DriverStateError:
+		return true
+	case DriverStateSubmitted, DriverStateRunning, DriverStateRelaunching, DriverStateUnknown:
+	}
+	return false
 }
 
 // Driver is a waiting, running or completed driver of cluster deploy mode. It is immutable. Memory is in MiB; times are

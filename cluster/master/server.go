@@ -272,5 +272,5 @@ func (s *Server) State() fsm.View { return s.node.View() }
 // Node returns the Raft node.
 func (s *Server) Node() *node.Node { return s.node }
 
-// IsLeader reports whether this master serves as the leader and holds a valid lease.
-func (s *Server) IsLeader() bool { return s.alive() && s.node.LeaseValid() }
+// IsLeader reports whether this master has taken over as the leader and holds a valid lease.
+func (s *Server) IsLeader() bool { return s.leadership.Alive() && s.node.LeaseValid() }

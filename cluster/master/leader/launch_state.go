@@ -31,7 +31,14 @@ const (
 )
 
 // pending reports whether the launch is unconfirmed and its timeout has yet to pass.
-func (s launchState) pending() bool { return s == launchSent || s == launchInFlight }
+func (s launchState) pending() bool {
+	switch s {
+	case launchSent, launchInFlight:
+		return true
+	case launchUntracked, launchUnsent, launchOverdue, launchConfirmed, launchExpired:
+	}
+	return false
+}
 
 // evidence is something that the leader learns about a launch.
 type evidence uint8
