@@ -95,7 +95,7 @@ func (o *options) allFlags() *flag.FlagSet {
 	f := new(flag.FlagSet)
 	f.StringVar(&o.dir, "dir", "", "directory for the masters' data, on a disk (default: ~/.cache/raftmaster/bench)")
 	f.StringVar(&o.jsonPath, "json", "", "also write the report to this file; - prints only the JSON")
-	f.BoolVar(&o.quick, "quick", false, "run one short round with few workers, as a smoke test")
+	f.BoolVar(&o.quick, "quick", false, "run one short round with few workers, whatever the other flags say")
 	f.IntVar(&o.rounds, "rounds", o.rounds, "measured rounds; medians are printed")
 	f.StringVar(&o.release, "spark", o.release, "Spark release")
 	f.IntVar(&o.workers, "workers", o.workers, "number of simulated workers")

@@ -51,7 +51,7 @@ func TestLongRunCoversAllConditions(t *testing.T) {
 	}
 }
 
-// A default run has one phase in each cluster.
+// Below the long tier, a run has one phase in each cluster.
 func TestDefaultRunIsHostile(t *testing.T) {
 	a, b := drawConditions(defaultSeed, 3)[0], drawConditions(defaultSeed, 5)[0]
 	t.Logf("the default seed gives %v and %v; it must give every condition, within the promised range", a, b)

@@ -26,7 +26,7 @@ var powerScenarios = []struct {
 	name string
 	// syncs is a little more than the number of syncs that one master needs for the activity. Tier long tries each.
 	syncs int
-	// usual are the rounds of the default run.
+	// usual are the rounds below the long tier.
 	usual []powerRound
 	run   func(*powerTest, powerRound)
 }{

@@ -52,5 +52,5 @@ func Need(t testing.TB, tier Tier) {
 	if info, ok := debug.ReadBuildInfo(); ok {
 		pkg += strings.TrimPrefix(strings.TrimSuffix(info.Path, ".test"), info.Main.Path)
 	}
-	t.Skipf("LEFT OUT: run go test %s -timeout 0 -tier %s -run '%s$'", pkg, names[tier], t.Name())
+	t.Skipf("LEFT OUT: run go test %s -v -timeout 0 -tier %s -run '%s$'", pkg, names[tier], t.Name())
 }

@@ -24,6 +24,6 @@ func TestNeed(t *testing.T) {
 	Need(r, Smoke)
 	Need(r, CI)
 	Need(r, Full)
-	want := "LEFT OUT: run go test ./cluster/testing/tier -timeout 0 -tier full -run 'TestNeed$'"
+	want := "LEFT OUT: run go test ./cluster/testing/tier -v -timeout 0 -tier full -run 'TestNeed$'"
 	require.Equal(t, []string{want}, r.skips)
 }
