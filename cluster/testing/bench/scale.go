@@ -2,7 +2,6 @@ package main
 
 import (
 	"context"
-	"errors"
 	"fmt"
 	"io"
 	"strconv"
@@ -150,14 +149,21 @@ func (s *scaleRun) restartFollower(leader *realspark.Master) error {
 	}
 	began := time.Now()
 	follower.Start()
-	for time.Since(began) < timeout && s.ctx.Err() == nil {
-		if got, err := follower.Status(); err == nil && got.AppliedIndex >= want.AppliedIndex {
-			s.add("follower restart until caught up", time.Since(began).Seconds(), "s", "")
-			return nil
+	err = poll(s.ctx, catchUpPoll, "the restarted follower to catch up", func() error {
+		got, err := follower.Status()
+		if err != nil {
+			return err
 		}
-		time.Sleep(catchUpPoll)
+		if got.AppliedIndex < want.AppliedIndex {
+			return fmt.Errorf("it has applied entry %d of %d", got.AppliedIndex, want.AppliedIndex)
+		}
+		return nil
+	})
+	if err != nil {
+		return err
 	}
-	return errors.Join(s.ctx.Err(), errors.New("the restarted follower did not catch up"))
+	s.add("follower restart until caught up", time.Since(began).Seconds(), "s", "")
+	return nil
 }
 
 func (r *Report) printScale(w io.Writer) {

@@ -20,7 +20,7 @@ const (
 	Smoke      // what scripts/test runs by default
 	CI         // what .ci/run runs
 	Full       // every ordinary test
-	Long       // also the longest tests, more rounds and more Spark releases; what the parts of scripts/test run
+	Long       // what "scripts/test all" runs: also the longest tests, more rounds and more Spark releases
 )
 
 var (
