@@ -8,6 +8,7 @@ import (
 	"os"
 	"path/filepath"
 	"regexp"
+	"strings"
 )
 
 const tableFile = "docs/CONFORMANCE.md"
@@ -17,7 +18,9 @@ func main() {
 	flag.BoolVar(&s.partial, "partial", false, "allow tests that were skipped")
 	flag.TextVar(s.run, "run", regexp.MustCompile("."), "check only the tests that match this `regexp`")
 	flag.TextVar(s.skip, "skip", regexp.MustCompile("^$"), "do not check the tests that match this `regexp`")
+	packages := flag.String("packages", "", "check only these import `paths`, separated by white space")
 	flag.Parse()
+	s.packages = strings.Fields(*packages)
 	if err := check(os.Stdout, ".", flag.Args(), s); err != nil {
 		fmt.Fprintln(os.Stderr, err)
 		os.Exit(1)

@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"io"
 	"regexp"
+	"slices"
 	"strings"
 )
 
@@ -56,11 +57,15 @@ func (o outcomes) of(ref testRef) string {
 
 // scope says which tests a run must have passed.
 type scope struct {
+	packages  []string       // import paths; none stands for all
 	run, skip *regexp.Regexp // match the names of top-level tests
 	partial   bool           // a selected test may have skipped itself
 }
 
 func (s scope) selects(ref testRef) bool {
+	if len(s.packages) > 0 && !slices.Contains(s.packages, "raftmaster/"+ref.pkg) {
+		return false
+	}
 	name, _, _ := strings.Cut(ref.name, "/")
 	return s.run.MatchString(name) && !s.skip.MatchString(name)
 }
@@ -79,7 +84,7 @@ func checkRun(rows []row, results outcomes, s scope) (problems []string, omitted
 				continue
 			}
 			switch {
-			case results[ref.pkg] == nil, !s.selects(ref), s.partial && outcome == "skip":
+			case !s.selects(ref), s.partial && outcome == "skip":
 				omitted++
 			case outcome == "":
 				problems = append(problems, fmt.Sprintf("line %d: %s: %s did not run", r.line, r.number, ref))

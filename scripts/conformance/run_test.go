@@ -29,7 +29,12 @@ const events = `{"Action":"start","Package":"raftmaster/cluster/thing"}
 `
 
 func testScope(partial bool) scope {
-	return scope{run: regexp.MustCompile("Test"), skip: regexp.MustCompile("Elsewhere"), partial: partial}
+	return scope{
+		packages: []string{"raftmaster/cluster/thing", "raftmaster/cluster/other", "raftmaster/cluster/broken"},
+		run:      regexp.MustCompile("Test"),
+		skip:     regexp.MustCompile("Elsewhere"),
+		partial:  partial,
+	}
 }
 
 func TestCheckRun(t *testing.T) {
@@ -50,7 +55,8 @@ func TestCheckRun(t *testing.T) {
 		"subtest skipped":         {testRef{pkg, "TestHalf/a"}, false, "did not pass: skip"},
 		"unknown subtest":         {testRef{pkg, "TestHalf/c"}, false, "did not run"},
 		"unfinished":              {testRef{pkg, "TestPanics"}, false, "did not run"},
-		"package missing":         {testRef{"cluster/other", "TestOne"}, false, "omitted"},
+		"package missing":         {testRef{"cluster/other", "TestOne"}, false, "did not run"},
+		"package not selected":    {testRef{"fsm", "TestOne"}, false, "omitted"},
 		"partial, build failed":   {testRef{"cluster/broken", "TestOne"}, true, "did not run"},
 		"partial, skipped":        {testRef{pkg, "TestSkipped"}, true, "omitted"},
 		"partial, failed":         {testRef{pkg, "TestFails"}, true, "did not pass: fail"},
@@ -69,6 +75,14 @@ func TestCheckRun(t *testing.T) {
 		}
 		assert.Contains(t, got, tt.want, name)
 	}
+}
+
+func TestCheckRunExpectsAllPackagesByDefault(t *testing.T) {
+	s := testScope(true)
+	s.packages = nil
+	rows := []row{{number: "B-001", line: 3, tests: []testRef{{"fsm", "TestOne"}}}}
+	problems, _ := checkRun(rows, outcomes{}, s)
+	assert.Equal(t, []string{"line 3: B-001: fsm TestOne did not run"}, problems)
 }
 
 func TestCheckReportsLineAndNumber(t *testing.T) {
