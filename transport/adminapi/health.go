@@ -44,7 +44,7 @@ func notReady(st Status) string {
 	case st.Role == RoleStopped:
 		return "this master is stopping"
 	case st.ClusterID == "":
-		return "the cluster is not bootstrapped yet: not every master in --cluster has responded"
+		return "this master has not joined a cluster yet; a new cluster needs every master in --cluster"
 	case alarmText(st.Alarms, AlarmRemoved, "") != "":
 		return alarmText(st.Alarms, AlarmRemoved, "")
 	case slices.ContainsFunc(st.Quorum.Peers, func(p Peer) bool { return p.Self && !p.Member }):

@@ -78,7 +78,7 @@ func TestReadiness(t *testing.T) {
 		{"not bootstrapped", standbyStatus, func(s *adminapi.Status) {
 			s.Role = adminapi.RoleFresh
 			s.ClusterID = ""
-		}, 503, 503, "not bootstrapped"},
+		}, 503, 503, "has not joined a cluster"},
 		{"stopping", leaderStatus, func(s *adminapi.Status) { s.Role = adminapi.RoleStopped }, 503, 200, "stopping"},
 	}
 	for _, c := range cases {
