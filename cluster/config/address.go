@@ -105,7 +105,7 @@ func checkHost(name, host string) error {
 }
 
 // localHost returns the host that this machine advertises by default: SPARK_LOCAL_HOSTNAME, SPARK_LOCAL_IP or the
-// machine's address. A machine without a network uses loopback, as Spark does, unless one of the peers is elsewhere.
+// machine's address. A machine without a network uses loopback, as Spark does, unless it needs the network.
 func (l *loader) localHost(peers []Address) (string, error) {
 	for _, host := range []string{l.env(envLocalHost), l.env(envLocalIP)} {
 		if host != "" && !hosts.Wildcard(host) {
@@ -113,24 +113,53 @@ func (l *loader) localHost(peers []Address) (string, error) {
 		}
 	}
 	host, err := l.LocalHost()
-	elsewhere := func(a Address) bool { return !slices.ContainsFunc(l.Resolve(a.Host), hosts.Local) }
-	if errors.Is(err, ErrNoAddress) && !slices.ContainsFunc(peers, elsewhere) {
+	if errors.Is(err, ErrNoAddress) && !l.needsNetwork(peers) {
 		l.warn("this machine has only loopback addresses, so other machines cannot connect: set --host")
 		return loopback, nil
 	}
 	return host, err
 }
 
+// needsNetwork reports whether a process must not settle for loopback, because one of its peers is elsewhere. Without
+// peers, that holds for a systemd service, which starts at boot and is restarted until it succeeds.
+func (l *loader) needsNetwork(peers []Address) bool {
+	if len(peers) == 0 {
+		return l.env(envStateDir) != ""
+	}
+	elsewhere := func(a Address) bool { return !slices.ContainsFunc(l.Resolve(a.Host), hosts.Local) }
+	return slices.ContainsFunc(peers, elsewhere)
+}
+
+// checkNetworkIsUp returns ErrNoAddress if host is a name that leads to loopback while the machine has no other
+// address. systemd-resolved answers so for the machine's own name, and nobody could reach a process that listens there.
+func (l *loader) checkNetworkIsUp(host string, peers []Address) error {
+	if host == "" || hosts.Loopback(host) || net.ParseIP(unbracket(host)) != nil {
+		return nil
+	}
+	if _, err := l.LocalHost(); !errors.Is(err, ErrNoAddress) {
+		return nil
+	}
+	if slices.ContainsFunc(l.Resolve(host), netip.Addr.IsLoopback) && l.needsNetwork(peers) {
+		return fmt.Errorf("%w: %s resolves to loopback, and there is no other address; wait for the network",
+			ErrNoAddress, host)
+	}
+	return nil
+}
+
 // ownEntry returns the host of the only entry of the cluster list that leads to a master that listens on bind and port.
-// An empty or wildcard bind stands for every address of this machine.
+// An empty or wildcard bind stands for every address of this machine. The error wraps ErrNoAddress if the entry may be
+// found once all names resolve and all interfaces are up.
 func (l *loader) ownEntry(list []Address, bind string, port int) (string, error) {
 	anywhere := bind == "" || hosts.Wildcard(bind)
 	own := hosts.Local
+	var found, others, unresolved []string
 	if !anywhere {
 		bound := l.Resolve(bind)
 		own = func(ip netip.Addr) bool { return slices.Contains(bound, ip) }
+		if len(bound) == 0 {
+			unresolved = append(unresolved, bind)
+		}
 	}
-	var found, unresolved []string
 	for _, a := range list {
 		if a.Port != port {
 			continue
@@ -138,7 +167,10 @@ func (l *loader) ownEntry(list []Address, bind string, port int) (string, error)
 		ips := l.Resolve(a.Host)
 		if slices.ContainsFunc(ips, own) {
 			found = append(found, a.Host)
-		} else if len(ips) == 0 && anywhere {
+			continue
+		}
+		others = append(others, a.Host)
+		if len(ips) == 0 {
 			unresolved = append(unresolved, a.Host)
 		}
 	}
@@ -146,9 +178,13 @@ func (l *loader) ownEntry(list []Address, bind string, port int) (string, error)
 	switch {
 	case len(found) == 1:
 		return found[0], nil
-	case found == nil && unresolved != nil:
-		return "", fmt.Errorf("%w in the cluster list: cannot resolve %s; %s",
+	case len(found) > 1 || len(others) == 0:
+	case len(unresolved) > 0:
+		return "", fmt.Errorf("%w in the cluster list: cannot resolve %s; wait for the name server, or %s",
 			ErrNoAddress, strings.Join(unresolved, ", "), help)
+	case anywhere:
+		return "", fmt.Errorf("%w in the cluster list: no interface has the address of %s; wait for the network, or %s",
+			ErrNoAddress, strings.Join(others, ", "), help)
 	}
 	return "", fmt.Errorf("cluster list %s has %d entries for port %d of this machine: %s",
 		SparkURL(list...), len(found), port, help)
@@ -160,7 +196,7 @@ const (
 	resolveTimeout = 6 * time.Second
 )
 
-// ErrNoAddress reports that no host was given and none could be found. It may be temporary during boot.
+// ErrNoAddress reports that the address to advertise could not be found. It may be temporary during boot.
 var ErrNoAddress = errors.New("cannot find the address of this machine")
 
 // lookupHost returns the addresses of a host, IPv4 first as in the JVM. It returns none if the lookup fails.
@@ -181,7 +217,7 @@ func machineAddress() (string, error) {
 	}
 	addrs, err := net.InterfaceAddrs()
 	if err != nil {
-		return "", fmt.Errorf("list local addresses: %w; set --host", err)
+		return "", fmt.Errorf("%w: list the interfaces: %w; set --host", ErrNoAddress, err)
 	}
 	v6 := ""
 	for _, a := range addrs {

@@ -57,13 +57,41 @@ func TestMasterFindsItsAdvertisedHost(t *testing.T) {
 		assert.Equal(t, c.advertise, cfg.AdvertiseHost, "%+v", c)
 		assert.Equal(t, c.advertise, cfg.PublicHost, "%+v", c)
 	}
-	// Only a name that does not resolve may be a temporary problem.
-	for list, temporary := range map[string]bool{
-		"me:7077,also-me:7077": false, "other:7077,me:7078": false, "other:7077,unknown:7077": true,
+}
+
+// A name that does not resolve, or an address that no interface has, may be a temporary problem.
+func TestMasterThatIsNotListed(t *testing.T) {
+	for _, c := range []struct {
+		host, list string
+		temporary  bool
+	}{
+		{"0.0.0.0", "me:7077,also-me:7077", false},
+		{"0.0.0.0", "other:7078,me:7078", false},
+		{"0.0.0.0", "other:7077,me:7078", true},
+		{"0.0.0.0", "other:7077,unknown:7077", true},
+		{"", "other:7077,203.0.113.7:7077", true},
+		{"me", "other:7077,also-me:7077", false},
+		{"unknown", "other:7078,me:7078", false},
+		{"unknown", "other:7077,me:7077", true},
+		{"me", "other:7077,unknown:7077", true},
 	} {
-		_, err := world{flags: Flags{"host": "0.0.0.0", "cluster": list}}.load()
-		require.ErrorContains(t, err, "--advertise-host", list)
-		assert.Equal(t, temporary, errors.Is(err, ErrNoAddress), "%s: whether %q is ErrNoAddress", list, err)
+		_, err := world{env: map[string]string{"SPARK_MASTER_HOST": c.host, "RAFTMASTER_CLUSTER": c.list}}.load()
+		require.ErrorContains(t, err, "--advertise-host", "%+v", c)
+		assert.Equal(t, c.temporary, errors.Is(err, ErrNoAddress), "%+v: whether %q is ErrNoAddress", c, err)
+	}
+}
+
+func TestOwnNameOnLoopbackWithoutNetwork(t *testing.T) {
+	offline := func() (string, error) { return "", ErrNoAddress }
+	for list, want := range map[string]error{"me:7077,also-me:7077": nil, "me:7077,other:7077": ErrNoAddress} {
+		src := world{flags: Flags{"host": "me", "cluster": list}}.source()
+		src.LocalHost = offline
+		_, err := Load(src)
+		assert.ErrorIs(t, err, want, "master with %s", list)
+
+		machine := WorkerHost{SparkHome: "/spark", LocalHost: offline, Resolve: fakeResolve}
+		_, _, err = LoadWorker(Flags{"host": "me", ArgMasters: "spark://" + list}, nil, machine)
+		assert.ErrorIs(t, err, want, "worker with %s", list)
 	}
 }
 

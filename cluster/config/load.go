@@ -1,6 +1,8 @@
 package config
 
 import (
+	"errors"
+	"fmt"
 	"net/netip"
 	"slices"
 
@@ -121,6 +123,9 @@ func (l *masterLoader) completeAddresses() error {
 	if c.Host == "" {
 		c.Host = l.firstEnv(envLocalHost, envLocalIP)
 	}
+	if err := l.checkNetworkIsUp(c.Host, c.Cluster); err != nil {
+		return err
+	}
 	var err error
 	switch {
 	case c.AdvertiseHost == "":
@@ -133,6 +138,9 @@ func (l *masterLoader) completeAddresses() error {
 	}
 	if c.Host == "" {
 		c.Host = c.AdvertiseHost
+		if err := l.checkNetworkIsUp(c.Host, c.Cluster); err != nil {
+			return err
+		}
 	}
 	if c.RESTHost == "" {
 		c.RESTHost = c.Host
@@ -149,22 +157,28 @@ func (l *masterLoader) completeAddresses() error {
 // defaultAdvertiseHost returns the host to advertise if none is given.
 func (l *masterLoader) defaultAdvertiseHost() (string, error) {
 	c := &l.cfg
-	inList := func(host string) bool { return slices.Contains(c.Cluster, Address{Host: host, Port: c.Port}) }
 	if c.Host != "" && !hosts.Wildcard(c.Host) {
-		// Spark's start-master.sh passes the full host name, whereas the list may have a short name or an address.
-		// Validate reports a master that is not listed under any.
-		if l.listed && !inList(c.Host) {
-			if entry, err := l.ownEntry(c.Cluster, c.Host, c.Port); err == nil {
-				return entry, nil
-			}
+		named := slices.ContainsFunc(c.Cluster, func(a Address) bool { return a.Host == c.Host })
+		if named || !l.listed {
+			return c.Host, nil // Validate checks the port
 		}
-		return c.Host, nil
+		// Spark's start-master.sh passes the full host name, whereas the list may have a short name or an address.
+		entry, err := l.ownEntry(c.Cluster, c.Host, c.Port)
+		if errors.Is(err, ErrNoAddress) {
+			return "", fmt.Errorf("cluster list %s does not contain this master, %s: %w",
+				c.ClusterURL(), Address{Host: c.Host, Port: c.Port}, err)
+		}
+		if err != nil {
+			return c.Host, nil //nolint:nilerr // Validate explains that the master is not listed
+		}
+		return entry, nil
 	}
 	if !l.listed {
 		return l.localHost(nil)
 	}
 	// The default address decides if the list has several of this machine. Its absence is no problem here.
-	if host, err := l.LocalHost(); err == nil && c.Host == "" && inList(host) {
+	host, err := l.LocalHost()
+	if err == nil && c.Host == "" && slices.Contains(c.Cluster, Address{Host: host, Port: c.Port}) {
 		return host, nil
 	}
 	return l.ownEntry(c.Cluster, c.Host, c.Port)

@@ -6,6 +6,7 @@ import (
 	"maps"
 	"math"
 	"net"
+	"net/netip"
 	"path/filepath"
 	"slices"
 	"strconv"
@@ -22,6 +23,7 @@ type WorkerHost struct {
 	SparkHome, Release string
 	ReadFile           func(path string) ([]byte, error)
 	LocalHost          func() (string, error)
+	Resolve            func(host string) []netip.Addr
 	// CPUs and MemoryMB return the resources available to this process.
 	CPUs     func() int
 	MemoryMB func() (int, error)
@@ -45,6 +47,7 @@ func LoadWorker(flags Flags, environ []string, host WorkerHost) (*Worker, []Warn
 		LookupEnv: LookupIn(environ),
 		ReadFile:  host.ReadFile,
 		LocalHost: host.LocalHost,
+		Resolve:   host.Resolve,
 	}
 	l := &workerLoader{
 		loader: newLoader(src),
@@ -255,6 +258,9 @@ func (l *workerLoader) completeAddresses() error {
 		w.Host = l.firstEnv(envLocalHost, envLocalIP)
 	}
 	given := w.Host
+	if err := l.checkNetworkIsUp(given, w.Masters); err != nil {
+		return err
+	}
 	if given == "" || hosts.Wildcard(given) {
 		host, err := l.localHost(w.Masters)
 		if err != nil {

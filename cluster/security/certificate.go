@@ -71,15 +71,17 @@ func newCertificate(
 	return &reloadable[material]{description: description, files: files, parse: parse}
 }
 
-// ErrNotYetValid means that a certificate's validity starts in the future, possibly because the clock is not set yet.
-var ErrNotYetValid = errors.New("certificate is not valid yet")
+// ErrNotValidNow means that a certificate or its CA has expired or is not valid yet, possibly because the clock is not
+// set yet.
+var ErrNotValidNow = errors.New("certificate is not valid now")
 
 func (m *material) checkValidity(t time.Time) error {
 	switch {
 	case t.After(m.notAfter):
-		return fmt.Errorf("certificate expired on %s", formatTime(m.notAfter))
+		return fmt.Errorf("%w: it expired on %s; renew it, or check this machine's clock",
+			ErrNotValidNow, formatTime(m.notAfter))
 	case t.Before(m.notBefore):
-		return fmt.Errorf("%w: it starts on %s; check this machine's clock", ErrNotYetValid, formatTime(m.notBefore))
+		return fmt.Errorf("%w: it starts on %s; check this machine's clock", ErrNotValidNow, formatTime(m.notBefore))
 	}
 	return nil
 }
@@ -135,6 +137,10 @@ func verifyClusterCert(name string) func(*material, time.Time) error {
 			chains, err := m.cert.Leaf.Verify(x509.VerifyOptions{
 				Roots: m.pool, Intermediates: intermediates, KeyUsages: []x509.ExtKeyUsage{use.usage}, CurrentTime: now,
 			})
+			if invalid, ok := errors.AsType[x509.CertificateInvalidError](err); ok && invalid.Reason == x509.Expired {
+				return fmt.Errorf("%w: for its CA %s, %s; renew that, or check this machine's clock",
+					ErrNotValidNow, invalid.Cert.Subject, invalid.Detail)
+			}
 			if err != nil {
 				return fmt.Errorf("verify for %s: %w", use.name, err)
 			}

@@ -90,3 +90,23 @@ func TestMessagesNameFileAndReason(t *testing.T) {
 		assert.Regexp(t, "^load admin token file: "+regexp.QuoteMeta(c.path)+": ", err.Error(), name)
 	}
 }
+
+// A clock that is not set yet can be wrong in either direction, and for the CA alone.
+func TestValidityErrorsAreRecognizable(t *testing.T) {
+	ca := certtest.New(t, "cluster")
+	hourAgo := time.Now().Add(-time.Hour)
+	for name, c := range map[string]struct {
+		trusted *certtest.Authority
+		edit    func(*x509.Certificate)
+	}{
+		"expired":       {ca, func(c *x509.Certificate) { c.NotAfter = hourAgo }},
+		"not valid yet": {ca, func(c *x509.Certificate) { c.NotBefore = time.Now().Add(time.Hour) }},
+		"CA":            {ca.Renewed(hourAgo), nil},
+	} {
+		var cfg config.Config
+		cfg.AdvertiseHost = "127.33.1.1"
+		files := &cfg.ClusterTLS.TLSFiles
+		files.Cert, files.Key, files.CA = c.trusted.Write(t.TempDir(), ca.Issue(c.edit, cfg.AdvertiseHost))
+		assert.ErrorIs(t, Check(cfg), ErrNotValidNow, name)
+	}
+}

@@ -3,9 +3,11 @@ package main
 import (
 	"errors"
 	"io/fs"
+	"net"
 	"syscall"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/config/sparkenv"
 	"raftmaster/cluster/master"
 	"raftmaster/cluster/master/node"
 	"raftmaster/cluster/master/raftstore"
@@ -31,14 +33,20 @@ func exitCode(err error) int {
 	return exitFailed
 }
 
-// isBootError reports whether err may be caused by a freshly booted machine whose network or clock is not set up yet.
+// isBootError reports whether err may be caused by a freshly booted machine whose network, names or clock are not set
+// up yet.
 func isBootError(err error) bool {
-	return errors.Is(err, config.ErrNoAddress) || errors.Is(err, security.ErrNotYetValid)
+	for _, early := range []error{config.ErrNoAddress, security.ErrNotValidNow, sparkenv.ErrTimeout} {
+		if errors.Is(err, early) {
+			return true
+		}
+	}
+	_, unresolved := errors.AsType[*net.DNSError](err)
+	return unresolved
 }
 
 // isPermanent reports whether the configuration or the data directory must be fixed before a start can succeed. A port
-// or directory in use and a full or read-only disk can be temporary. So can an unassigned address or unknown host name:
-// after a site-wide power failure, masters may start before the network and DNS.
+// or directory in use, an unassigned address and a full or read-only disk can be temporary.
 func isPermanent(err error) bool {
 	if errors.Is(err, raftstore.ErrInUse) {
 		return false

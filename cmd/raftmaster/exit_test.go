@@ -19,6 +19,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/config/sparkenv"
 	"raftmaster/cluster/master"
 	"raftmaster/cluster/master/node"
 	"raftmaster/cluster/master/raftstore"
@@ -50,7 +51,10 @@ func TestExitCodeOfAFailedMaster(t *testing.T) {
 		"DNS failure":      {listen(&net.DNSError{Err: "misbehaving", Name: "x", IsTemporary: true}), exitFailed},
 		"not assignable":   {listen(os.NewSyscallError("bind", syscall.EADDRNOTAVAIL)), exitFailed},
 		"no address yet":   {&usageError{config.ErrNoAddress}, exitFailed},
-		"clock not set":    {&usageError{fmt.Errorf("certificate: %w", security.ErrNotYetValid)}, exitFailed},
+		"clock not set":    {&usageError{fmt.Errorf("certificate: %w", security.ErrNotValidNow)}, exitFailed},
+		"script waits":     {&usageError{fmt.Errorf("spark-env.sh: %w", sparkenv.ErrTimeout)}, exitFailed},
+		"wrong address":    {fmt.Errorf("%w: %w", node.ErrWrongAddress, syscall.ECONNREFUSED), exitConfig},
+		"new name unknown": {fmt.Errorf("%w: %w", node.ErrWrongAddress, &net.DNSError{Name: "x"}), exitFailed},
 		"port in use":      {listen(os.NewSyscallError("bind", syscall.EADDRINUSE)), exitFailed},
 		"directory in use": {fmt.Errorf("%w: x", raftstore.ErrInUse), exitFailed},
 		"read-only":        {storage(syscall.EROFS), exitFailed},

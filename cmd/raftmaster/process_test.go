@@ -171,7 +171,7 @@ func TestProcessSkipsWebPortInUse(t *testing.T) {
 // An invalid configuration results in exit code 78 and a single line of output.
 func TestProcessRejectsInvalidConfiguration(t *testing.T) {
 	t.Parallel()
-	p := startProcess(t, "server", "--host", "0.0.0.0", "--cluster", "192.0.2.1:7077", "--data-dir", t.TempDir())
+	p := startProcess(t, "server", "--host", "0.0.0.0", "--cluster", "192.0.2.1:7078", "--data-dir", t.TempDir())
 	assert.Equal(t, exitConfig, p.exitCode(t), "exit code")
 	assert.Contains(t, p.log.String(), "--advertise-host")
 	assert.Equal(t, 1, strings.Count(p.log.String(), "\n"), "lines: %s", p.log.String())

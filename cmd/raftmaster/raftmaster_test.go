@@ -136,7 +136,7 @@ func TestSparkSpellings(t *testing.T) {
 func TestExitCodes(t *testing.T) {
 	for _, args := range [][]string{
 		{}, {"serve"}, {"server", "extra"}, {"server", "--bogus"}, {"server", "--port", "x"},
-		{"server", "--cluster", "spark://a:1,b:1", "--host", "c", "--port", "1"},
+		{"server", "--cluster", "spark://10.0.0.1:1,10.0.0.2:1", "--host", "10.0.0.3", "--port", "1"},
 		{"server", "--properties-file", "/no/such/file"}, {"dev", "--masters", "0"}, {"dev", "--workers", "-1"},
 		{"dev", "--base-port", "80"}, {"dev", "--masters", "10"}, {"dev", "--worker-cores", "0"},
 	} {

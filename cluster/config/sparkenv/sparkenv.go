@@ -11,7 +11,11 @@ import (
 	"slices"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/internal/script"
 )
+
+// ErrTimeout means that the script has not ended in time. It may be waiting for the network.
+var ErrTimeout = script.ErrTimeout
 
 // Load returns the environment that a daemon's JVM would have if spark-class started it from base. It runs
 // bin/load-spark-env.sh of the Spark installation in home, and thereby conf/spark-env.sh, under bash. If home is empty,

@@ -51,7 +51,7 @@ func (s *Script) Run(ctx context.Context) ([]byte, error) {
 func (s *Script) execute(ctx context.Context, argv []string) ([]byte, error) {
 	ctx, cancel := context.WithCancelCause(ctx)
 	defer cancel(nil)
-	ctx, stop := context.WithTimeoutCause(ctx, s.Timeout, fmt.Errorf("timed out after %v", s.Timeout))
+	ctx, stop := context.WithTimeoutCause(ctx, s.Timeout, fmt.Errorf("%w after %v", ErrTimeout, s.Timeout))
 	defer stop()
 	out := &limitedBuffer{limit: s.MaxOutput, exceeded: func() {
 		cancel(fmt.Errorf("output exceeds %d bytes", s.MaxOutput))

@@ -1,6 +1,7 @@
 package node
 
 import (
+	"errors"
 	"fmt"
 	"time"
 )
@@ -40,21 +41,31 @@ func (n *Node) checkAddress() error {
 	if !moved || n.moveChecked.Load() {
 		return nil
 	}
-	reachesSelf := func(address string) bool {
-		for range 2 { // a short pause of this process can fail one probe
-			// A node refuses its own probe, but identifies itself.
-			if remote, _ := n.conns.probe(address, selfProbeTimeout); remote.BootID == n.bootID {
-				return true
-			}
+	if n.probeSelf(recorded) == nil {
+		if err := n.probeSelf(n.cfg.Self); err != nil && !n.stopping() {
+			return fmt.Errorf("%w: this master advertises %s (%w), but responds only at %s, its address in the "+
+				"cluster's configuration; correct --advertise-host and --cluster",
+				ErrWrongAddress, n.cfg.Self, err, recorded)
 		}
-		return false
-	}
-	if reachesSelf(recorded) && !reachesSelf(n.cfg.Self) && !n.stopping() {
-		return fmt.Errorf("%w: this master advertises %s, but responds only at %s, its address in the cluster's "+
-			"configuration; correct --advertise-host and --cluster", ErrWrongAddress, n.cfg.Self, recorded)
 	}
 	n.moveChecked.Store(true)
 	return nil
+}
+
+// probeSelf returns the reason why address does not lead to this process, or nil.
+func (n *Node) probeSelf(address string) error {
+	var failure error
+	for range 2 { // a short pause of this process can fail one probe
+		remote, err := n.conns.probe(address, selfProbeTimeout)
+		if remote.BootID == n.bootID { // a node refuses its own probe, but identifies itself
+			return nil
+		}
+		failure = err
+	}
+	if failure == nil {
+		return errors.New("another master responds there")
+	}
+	return failure
 }
 
 // haltIfAddressIsWrong halts the node if checkAddress fails, and returns that error.
