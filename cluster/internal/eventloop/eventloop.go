@@ -183,28 +183,25 @@ func (l *Loop) Stuck() bool { return l.stuck.Load() }
 // Done returns a channel that is closed when Run returns.
 func (l *Loop) Done() <-chan struct{} { return l.done }
 
-// runEvents runs all queued events, including those that they post.
+// runEvents runs the events that are queued now. Those that arrive meanwhile wait for the next call, or a steady stream
+// of them would keep the loop here.
 func (l *Loop) runEvents() {
-	for {
-		l.mu.Lock()
-		batch := l.events
-		l.events = nil
-		l.mu.Unlock()
-		if len(batch) == 0 {
-			return
-		}
-		for _, fn := range batch {
-			fn()
-			l.progressed.Store(true)
-		}
+	l.mu.Lock()
+	batch := l.events
+	l.events = nil
+	l.mu.Unlock()
+	for _, fn := range batch {
+		fn()
+		l.progressed.Store(true)
 	}
 }
 
-// runMessages handles up to maxBatch messages, and returns their number. It yields to a queued event.
+// runMessages handles up to maxBatch messages, and returns their number. Each comes after the events that were queued
+// when its turn came, which include all that were posted before it arrived.
 func (l *Loop) runMessages(ctx context.Context) int {
 	for handled := range maxBatch {
 		l.mu.Lock()
-		if len(l.messages) == 0 || len(l.events) > 0 || ctx.Err() != nil {
+		if len(l.messages) == 0 || ctx.Err() != nil {
 			l.mu.Unlock()
 			return handled
 		}
@@ -213,6 +210,7 @@ func (l *Loop) runMessages(ctx context.Context) int {
 		l.messages = l.messages[1:]
 		l.mu.Unlock()
 
+		l.runEvents()
 		m.Handle()
 		l.capacity.Release(m.weight())
 	}

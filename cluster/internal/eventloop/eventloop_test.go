@@ -59,6 +59,57 @@ func TestMessagesDoNotStarveTimers(t *testing.T) {
 	})
 }
 
+// Another event is always queued, as when clients submit faster than the loop can work.
+func TestEventsStarveNeitherMessagesNorTimers(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const flood = 100
+		l, m := New(), &machine{}
+		events, handledAfter, firedAfter := 0, flood, flood
+		var event func()
+		event = func() {
+			events++
+			if events < flood {
+				l.Post(event)
+			}
+		}
+		l.Post(event)
+		l.Submit(Message{Handle: func() { handledAfter = events }})
+		m.Add(time.Now(), func() { firedAfter = events })
+		go l.Run(t.Context(), m)
+		synctest.Wait()
+		assert.Equal(t, 1, firedAfter, "events before the timer")
+		assert.Equal(t, 2, handledAfter, "events before the message")
+		assert.Equal(t, flood, events, "events")
+	})
+}
+
+// busyMachine has an event queued after each Tick, as when a pass of the scheduler takes longer than a commit.
+type busyMachine struct {
+	machine
+	loop          *Loop
+	ticks, events int
+}
+
+func (m *busyMachine) Tick() {
+	m.ticks++
+	if m.ticks < 100 {
+		m.loop.Post(func() { m.events++ })
+	}
+}
+
+func TestSlowTicksDoNotStarveMessages(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		l := New()
+		m := &busyMachine{loop: l}
+		var ticks, events int
+		l.Submit(Message{Handle: func() { ticks, events = m.ticks, m.events }})
+		go l.Run(t.Context(), m)
+		synctest.Wait()
+		assert.Equal(t, 1, ticks, "ticks before the message")
+		assert.Equal(t, 1, events, "events before the message")
+	})
+}
+
 func TestSubmitBlocksWhileQueueIsFull(t *testing.T) {
 	for name, tc := range map[string]struct{ size, fit int }{
 		"small":     {0, QueueLength},

@@ -82,7 +82,6 @@ func (c *Core) Elected(number uint64, election Election) {
 	t.appRegistry.queryBufferedDrivers()
 	t.scanner.schedule()
 	t.planner.start()
-	c.flush()
 }
 
 // Deposed makes this master a standby. Queued messages are discarded and open requests fail, so that no peer waits for
@@ -107,7 +106,6 @@ func (c *Core) Applied(batch []fsm.Applied) {
 	for i := range batch {
 		c.applied(&batch[i])
 	}
-	c.flush()
 }
 
 // applied completes the proposal of a committed command and sends the command's effects.
@@ -135,7 +133,6 @@ func (c *Core) ProposeFailed(cmd fsm.Command, err error) {
 	if c.term != nil {
 		c.term.raft.fail(cmd, err)
 	}
-	c.flush()
 }
 
 // PushesDropped reports that the Network dropped messages because the lease had lapsed. If this master keeps leading,
@@ -160,7 +157,8 @@ func (c *Core) NextDeadline() (time.Time, bool) {
 	return c.buffer.nextSweep, len(c.buffer.entries) > 0
 }
 
-// Tick runs the timers that are due and any planning pass that was requested.
+// Tick runs the timers that are due and any planning pass that was requested. It must follow each call of another
+// method, or each batch of them. Only Tick plans, because a pass can read every queued driver and application.
 func (c *Core) Tick() {
 	now := c.deps.Clock.Now()
 	c.buffer.expire(now)
@@ -168,11 +166,11 @@ func (c *Core) Tick() {
 		t.scanner.detectPause(now)
 		t.clock.timers.Run(now)
 	}
-	c.flush()
+	c.plan()
 }
 
-// flush runs the planner once for all the events handled so far.
-func (c *Core) flush() {
+// plan runs the planner once for all the events and messages handled so far.
+func (c *Core) plan() {
 	if c.term != nil && c.quiescing == 0 {
 		c.term.planner.run()
 	}

@@ -20,7 +20,6 @@ func (c *Core) OneWay(
 ) {
 	msg = encodeDescription(msg, c.cfg.Redactor)
 	c.log.causedBy(conn.RemoteAddr(), func() { c.oneWay(source{conn, from, versions}, endpoint, msg) })
-	c.flush()
 }
 
 // oneWay dispatches a message. Every handler but those of registrations must check the connection; see claimArbiter.
@@ -89,7 +88,6 @@ func (c *Core) standbyOneWay(src source, msg sparkmsg.Message) {
 // Ask handles a request. It calls reply exactly once, now or later.
 func (c *Core) Ask(conn Conn, from *sparkmsg.Address, msg sparkmsg.Message, reply func(sparkmsg.Message, error)) {
 	c.log.causedBy(conn.RemoteAddr(), func() { c.ask(source{conn, from, conn.WireVersions()}, msg, reply) })
-	c.flush()
 }
 
 func (c *Core) ask(src source, msg sparkmsg.Message, reply replyFunc) {

@@ -177,7 +177,7 @@ func TestReportBetweenPlacementAndLaunchKeepsDriver(t *testing.T) {
 		if _, placed := batch[0].(fsm.PlaceDrivers); placed {
 			fw.latestDrivers()
 		}
-		w.core.Applied(applied)
+		w.applied(applied)
 	}
 	w.held = false
 	w.settle()

@@ -311,7 +311,7 @@ func TestS19_DriverIsRequeuedIfWorkerIsDisconnected(t *testing.T) {
 	w.core.Ask(clientConn(), nil,
 		&sparkmsg.RequestSubmitDriver{DriverDescription: bound(t, driverDesc(), sparkmsg.WireE)},
 		func(m sparkmsg.Message, _ error) { id = *m.(*sparkmsg.SubmitDriverResponse).DriverID })
-	w.core.Applied(w.commit(w.take()...)) // Commit the submission; the placement is now proposed.
+	w.applied(w.commit(w.take()...)) // Commit the submission; the placement is now proposed.
 	w.net.attached[fw.addr] = false
 	delete(w.net.reach, fw.addr)
 	w.core.ConnClosed(fw.addr, true)
@@ -334,7 +334,7 @@ func TestS19_DriverStartsAfterDroppedLaunch(t *testing.T) {
 	w.core.Ask(clientConn(), nil,
 		&sparkmsg.RequestSubmitDriver{DriverDescription: bound(t, driverDesc(), sparkmsg.WireE)},
 		func(m sparkmsg.Message, _ error) { id = *m.(*sparkmsg.SubmitDriverResponse).DriverID })
-	w.core.Applied(w.commit(w.take()...)) // Commit the submission; the placement is now proposed.
+	w.applied(w.commit(w.take()...)) // Commit the submission; the placement is now proposed.
 	w.held, *w.lease = false, false
 	w.settle()
 	w.wantDriver(id, fsm.DriverStateRunning)
@@ -460,11 +460,11 @@ func TestS19_RequeueingDriverDoesNotReviveWorker(t *testing.T) {
 	w.core.Ask(clientConn(), nil,
 		&sparkmsg.RequestSubmitDriver{DriverDescription: bound(t, driverDesc(), sparkmsg.WireE)},
 		func(sparkmsg.Message, error) {})
-	w.core.Applied(w.commit(w.take()...)) // Commit the submission; the placement is now proposed.
+	w.applied(w.commit(w.take()...)) // Commit the submission; the placement is now proposed.
 	w.net.reach[fw.addr] = sparkrpc.ProbeRefused
 	fw.close() // The worker's removal is proposed after the placement.
 	after := w.take()
-	w.core.Applied(w.commit(after[0]))
+	w.applied(w.commit(after[0]))
 	w.queue = append(after[1:], w.queue...)
 	w.held = false
 	w.settle()
@@ -480,9 +480,9 @@ func TestS19_NextReportRequeuesUnsentDriver(t *testing.T) {
 	w.core.Ask(clientConn(), nil,
 		&sparkmsg.RequestSubmitDriver{DriverDescription: bound(t, driverDesc(), sparkmsg.WireE)},
 		func(m sparkmsg.Message, _ error) { id = *m.(*sparkmsg.SubmitDriverResponse).DriverID })
-	w.core.Applied(w.commit(w.take()...)) // Commit the submission; the placement is now proposed.
+	w.applied(w.commit(w.take()...)) // Commit the submission; the placement is now proposed.
 	w.net.attached[fw.addr] = false
-	w.core.Applied(w.commit(w.take()...))
+	w.applied(w.commit(w.take()...))
 	w.fail(errors.New("the log cannot be written"))
 	w.held = false
 	w.wantDriver(id, fsm.DriverStateRunning)

@@ -58,7 +58,7 @@ func TestB121_UncommittedPlanLaunchesNothingAndIsRetried(t *testing.T) {
 	w.held = true
 	a := w.app(1, maxCores(1))
 	a.register()
-	w.core.Applied(w.commit(w.take()...))
+	w.applied(w.commit(w.take()...))
 	require.Len(t, w.queue, 1, "plans that wait for their commit")
 	require.Empty(t, fw.launches(), "launches before the commit")
 	w.held = false

@@ -135,7 +135,7 @@ func (w *world) Propose(cmd fsm.Command) {
 // settle commits proposals and delivers scripted responses until none are left.
 func (w *world) settle() {
 	for range 1000 {
-		w.core.flush()
+		w.core.plan()
 		batch := w.queue
 		if w.held {
 			batch = nil
@@ -143,7 +143,7 @@ func (w *world) settle() {
 			w.queue = nil
 		}
 		if len(batch) > 0 {
-			w.core.Applied(w.commit(batch...))
+			w.applied(w.commit(batch...))
 			continue
 		}
 		if !w.net.answerOne() && !w.releases.answerOne() && !w.pages.answerOne() {
@@ -151,6 +151,12 @@ func (w *world) settle() {
 		}
 	}
 	w.t.Fatal("master does not become idle")
+}
+
+// applied reports committed commands to the Core, and runs the pass that they request as the next Tick would.
+func (w *world) applied(batch []fsm.Applied) {
+	w.core.Applied(batch)
+	w.core.plan()
 }
 
 // commit applies commands to the state machine, as Raft would.
@@ -180,7 +186,7 @@ func (w *world) commit(cmds ...fsm.Command) []fsm.Applied {
 func (w *world) operator(cmd fsm.Command) fsm.Result {
 	w.t.Helper()
 	out := w.commit(cmd)
-	w.core.Applied(out)
+	w.applied(out)
 	w.settle()
 	return out[0].Result
 }

@@ -66,7 +66,7 @@ func TestNoLaunchUntilResynchronization(t *testing.T) {
 	w.core.Ask(clientConn(), nil,
 		&sparkmsg.RequestSubmitDriver{DriverDescription: bound(t, driverDesc(), sparkmsg.WireE)},
 		func(m sparkmsg.Message, _ error) { driver = *m.(*sparkmsg.SubmitDriverResponse).DriverID })
-	w.core.Applied(w.commit(w.take()...)) // Commit both; the placements are now proposed.
+	w.applied(w.commit(w.take()...)) // Commit both; the placements are now proposed.
 	w.core.PushesDropped()
 	w.held = false
 	w.settle()

@@ -47,7 +47,7 @@ func (p *planner) start() {
 	p.request()
 }
 
-// request schedules a planning pass for when the current events have been handled.
+// request schedules a planning pass for the next call of Core.Tick.
 func (p *planner) request() { p.requested = true }
 
 // requestIfOverBudget is request for changes that free nothing but a part of the budget.

@@ -34,7 +34,7 @@ func TestB160_NoPlanWithoutLease(t *testing.T) {
 	*w.lease = false
 	commands := len(w.proposed)
 	w.core.term.planner.request()
-	w.core.flush()
+	w.core.plan()
 	assert.Empty(t, w.proposed[commands:], "further commands")
 }
 
@@ -50,18 +50,44 @@ func TestB160_EventsAreCoalescedIntoOnePlan(t *testing.T) {
 				ResourceProfileToTotalExecs: []sparkmsg.ProfileTotal{{Profile: x.desc.DefaultProfile, Total: 1}}},
 			func(sparkmsg.Message, error) {})
 	}
-	w.core.Applied(w.commit(w.take()...)) // both targets
+	w.applied(w.commit(w.take()...)) // both targets
 	plans := committed[fsm.PlaceExecutors](w)[before:]
 	require.Len(t, plans, 1, "plans after two events")
 	require.Len(t, plans[0].Placements, 2, "placements")
 	for range 5 { // more events while the plan is in flight
 		w.core.term.planner.request()
-		w.core.flush()
+		w.core.plan()
 	}
 	require.Len(t, committed[fsm.PlaceExecutors](w)[before:], 1, "plans in flight")
 	w.held = false
 	w.settle()
 	require.Len(t, append(a.executors(), b.executors()...), 2, "executors")
+}
+
+// passCounter counts the passes of the planner.
+type passCounter struct {
+	nopObserver
+	passes int
+}
+
+// Planned implements Observer.
+func (c *passCounter) Planned(time.Duration) { c.passes++ }
+
+// A pass reads the whole queue, so one for each event or message would leave no time for anything else.
+func TestOnlyTickPlans(t *testing.T) {
+	w := newWorld(t)
+	fw := w.joined(1)
+	counter := new(passCounter)
+	w.observer.Observer = counter
+	w.core.term.planner.request()
+
+	w.core.Applied(w.commit(fsm.RecordEvent{Meta: w.meta(), Event: fsm.Event{Kind: fsm.EventOperator, Message: "x"}}))
+	w.core.ProposeFailed(fsm.RecordEvent{Meta: w.meta()}, ErrUnknownOutcome)
+	w.core.OneWay(fw.conn, &fw.addr, "Master", sparkmsg.AllWireVersions, &sparkmsg.Heartbeat{WorkerID: fw.id})
+	w.core.Ask(fw.conn, &fw.addr, &sparkmsg.RequestReadyz{}, func(sparkmsg.Message, error) {})
+	require.Zero(t, counter.passes, "passes before Tick")
+	w.core.Tick()
+	assert.Equal(t, 1, counter.passes, "passes")
 }
 
 func TestB160_DroppedPlacementIsPlannedAgain(t *testing.T) {
@@ -70,12 +96,12 @@ func TestB160_DroppedPlacementIsPlannedAgain(t *testing.T) {
 	w.held = true
 	a := w.app(1, maxCores(4))
 	a.register()
-	w.core.Applied(w.commit(w.take()...))
+	w.applied(w.commit(w.take()...))
 	plan := w.take()
 	require.Len(t, plan[0].(fsm.PlaceExecutors).Placements, 4, "placements")
 	w.commit(fsm.DecommissionWorkers{Meta: w.meta(), IDs: []string{one.id}}) // The Core does not see this command.
 	w.held = false
-	w.core.Applied(w.commit(plan...))
+	w.applied(w.commit(plan...))
 	w.settle()
 	require.Empty(t, one.launches(), "launches on the decommissioned worker")
 	require.Len(t, two.launches(), 4, "launches on the other one")
@@ -88,11 +114,11 @@ func TestPlanOfFinishedApplicationLaunchesNothing(t *testing.T) {
 	w.held = true
 	a := w.app(1)
 	a.register()
-	w.core.Applied(w.commit(w.take()...))
+	w.applied(w.commit(w.take()...))
 	plan := w.take()
 	id, _ := w.machine.View().ApplicationByDriver(toFSMAddress(a.addr))
 	w.held = false
-	w.core.Applied(w.commit(append(plan, fsm.FinishApplication{Meta: w.meta(), AppID: id.ID, State: fsm.AppKilled})...))
+	w.applied(w.commit(append(plan, fsm.FinishApplication{Meta: w.meta(), AppID: id.ID, State: fsm.AppKilled})...))
 	w.settle()
 	require.Empty(t, fw.launches(), "launches")
 	require.Len(t, got[*sparkmsg.ApplicationRemoved](w.net, a.addr), 1, "ApplicationRemoved")

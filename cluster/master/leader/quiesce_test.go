@@ -13,7 +13,7 @@ import (
 func (w *world) commitQueued() {
 	batch := w.queue
 	w.queue = nil
-	w.core.Applied(w.commit(batch...))
+	w.applied(w.commit(batch...))
 	w.settle()
 }
 

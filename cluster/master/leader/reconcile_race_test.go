@@ -28,7 +28,7 @@ func (w *world) betweenPlacementAndLaunch(a *fakeApp, fn func()) {
 			called = true
 			fn()
 		}
-		w.core.Applied(applied)
+		w.applied(applied)
 	}
 	w.held = false
 	w.settle()
@@ -80,7 +80,7 @@ func TestDelayedReportEndsPreviousLeadersPlacement(t *testing.T) {
 	applied := w.commit(fsm.ConfirmApplication{Meta: w.meta(), AppID: a.id})
 	fw.schedulerState()
 	require.Empty(t, fw.launches(), "launches while the list waits")
-	w.core.Applied(applied)
+	w.applied(applied)
 	w.settle()
 	assert.Equal(t, []int{1}, a.executors())
 	require.Len(t, fw.launches(), 1, "launches")
@@ -99,7 +99,7 @@ func TestReportEndsUnsentExecutor(t *testing.T) {
 		applied := w.commit(batch...)
 		_, placed := batch[0].(fsm.PlaceExecutors)
 		w.net.attached[fw.addr] = !placed
-		w.core.Applied(applied)
+		w.applied(applied)
 		if placed {
 			break
 		}
@@ -125,7 +125,7 @@ func TestConnectionClosingWhileReportWaitsBlocksWork(t *testing.T) {
 	fw.latestState()
 	w.net.reach[fw.addr] = sparkrpc.ProbeUnreachable
 	fw.close()
-	w.core.Applied(applied)
+	w.applied(applied)
 	w.settle()
 	assert.Equal(t, linkDown, w.core.term.workers.sessions[fw.id].link, "worker is not marked as disconnected")
 	w.joinedApp(1)

@@ -220,7 +220,7 @@ func TestB060_ResendToleratesClockSkew(t *testing.T) {
 		w.term++
 		w.clock.now = w.clock.now.Add(ahead)
 		w.newCore(testConfig())
-		w.core.Applied(lost) // as a standby
+		w.applied(lost) // as a standby
 		w.elect()
 		require.Len(t, got[*sparkmsg.WorkerRemoved](w.net, a.addr), 1,
 			"WorkerRemoved with a clock that is ahead by "+ahead.String())
@@ -262,7 +262,7 @@ func TestDuplicateSubmissionIsDetectedDespiteClockSkew(t *testing.T) {
 	w.term++
 	w.clock.now = w.clock.now.Add(2 * DuplicateWindow)
 	w.newCore(testConfig())
-	w.core.Applied(last)
+	w.applied(last)
 	w.elect()
 	assert.Equal(t, first, submit(), "the next leader")
 }

@@ -354,7 +354,7 @@ func TestStepDownDropsOutboxesAndFailsRequests(t *testing.T) {
 	assert.Equal(t, 1, w.net.drops, "drops of the outboxes")
 	// Effects of later commits are the next leader's to send.
 	sent := len(w.net.order)
-	w.core.Applied(w.commit(w.take()...))
+	w.applied(w.commit(w.take()...))
 	assert.Len(t, w.net.order, sent, "a deposed leader sends effects")
 	assert.Zero(t, w.net.dropped)
 	_, ok := w.core.NextDeadline()
@@ -398,7 +398,7 @@ func TestEffectsOfLaterTermAreNotSent(t *testing.T) {
 	a := w.joinedApp(1, maxCores(1))
 	w.term++
 	sent := len(w.net.order)
-	w.core.Applied(w.commit(fsm.FinishApplication{Meta: w.meta(), AppID: a.id, State: fsm.AppKilled}))
+	w.applied(w.commit(fsm.FinishApplication{Meta: w.meta(), AppID: a.id, State: fsm.AppKilled}))
 	assert.Empty(t, w.net.order[sent:], "further messages")
 	fw.wantState(fsm.WorkerAlive)
 }

@@ -73,6 +73,14 @@ var commands = []command{
 		print:    (*Report).printScale,
 	},
 	{
+		name:     "queue",
+		summary:  "registrations behind a long queue of drivers, while clients submit more",
+		flags:    "rounds drivers",
+		defaults: options{rounds: 5},
+		run:      measureQueue,
+		print:    (*Report).printScale,
+	},
+	{
 		name:     "worker",
 		summary:  "the Go worker against Spark's; --spark takes a list, separated by spaces",
 		flags:    "rounds spark settle",
@@ -83,11 +91,11 @@ var commands = []command{
 }
 
 type options struct {
-	rounds, warmups, workers, apps, executors, window, churnWindow int
-	duration, warmup, settle                                       time.Duration
-	heartbeatRate                                                  float64
-	release, only, kinds, dir, jsonPath                            string
-	quick                                                          bool
+	rounds, warmups, workers, apps, executors, drivers, window, churnWindow int
+	duration, warmup, settle                                                time.Duration
+	heartbeatRate                                                           float64
+	release, only, kinds, dir, jsonPath                                     string
+	quick                                                                   bool
 }
 
 // allFlags defines the flags of all commands. Those that several commands have take their defaults from o.
@@ -102,6 +110,7 @@ func (o *options) allFlags() *flag.FlagSet {
 	f.IntVar(&o.apps, "apps", o.apps, "number of simulated applications")
 	f.DurationVar(&o.duration, "duration", o.duration, "duration of the timed phases")
 	f.IntVar(&o.executors, "executors", 50, "executors of each application; a worker has room for 16")
+	f.IntVar(&o.drivers, "drivers", 12_000, "number of queued drivers")
 	f.IntVar(&o.window, "window", 1000, "worker registrations in flight")
 	f.IntVar(&o.churnWindow, "churn-window", 256, "executor replacements in flight")
 	f.DurationVar(&o.warmup, "warmup", 4*time.Second, "duration of the timed phases of the warm-up; 0 disables it")
@@ -144,6 +153,7 @@ func parse(args []string) (command, options) {
 	if o.quick {
 		o.rounds, o.warmups = 1, 0
 		o.workers, o.apps, o.executors = 50, 5, 10
+		o.drivers = 100
 		o.window, o.churnWindow = 50, 8
 		o.duration, o.warmup, o.settle = time.Second, 0, time.Second
 	}

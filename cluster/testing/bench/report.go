@@ -26,7 +26,7 @@ type Report struct {
 	Remarks []string  `json:"remarks"`
 
 	Comparison      []Comparison   `json:"comparison,omitempty"` // of compare
-	Scale           Scale          `json:"scale,omitzero"`       // of secure, scale and finish
+	Scale           Scale          `json:"scale,omitzero"`       // of secure, scale, finish and queue
 	Results         []WorkerResult `json:"results,omitempty"`    // of worker
 	*FailoverReport                // of failover
 }

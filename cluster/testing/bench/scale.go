@@ -13,7 +13,7 @@ import (
 	"raftmaster/transport/adminapi"
 )
 
-// Scale is the result of the commands scale, secure and finish.
+// Scale is the result of the commands scale, secure, finish and queue.
 type Scale struct {
 	Workers   int          `json:"workers"`
 	Apps      int          `json:"apps"`

@@ -31,6 +31,7 @@ type masterNode struct {
 	lagging   bool          // a catch-up is scheduled
 	lastPost  time.Duration // delivery time of the last Raft event; keeps those in order
 	nextTick  time.Duration // 0 if no tick is scheduled
+	busyUntil time.Duration // no tick runs before then
 
 	isolated               bool // cut off from the other masters
 	leaseFrom              time.Duration
@@ -118,8 +119,17 @@ func (m *masterNode) post(d time.Duration, fn func()) {
 	m.s.at(m.lastPost, func() { m.run(fn) })
 }
 
-// tick runs the core's timers after every event, as the event loop does, and schedules the next deadline.
+// tick runs the core's timers and planner after an event, and schedules the next deadline. Like a busy event loop, it
+// sometimes lets further events come first.
 func (m *masterNode) tick() {
+	if m.s.now < m.busyUntil {
+		return
+	}
+	if !m.s.healed && m.s.chance(m.s.opt.Faults.DelayCore) {
+		m.busyUntil = m.s.now + m.s.between(time.Microsecond, 20*time.Millisecond)
+		m.s.at(m.busyUntil, func() { m.run(func() {}) })
+		return
+	}
 	m.core.Tick()
 	at, ok := m.core.NextDeadline()
 	if !ok {

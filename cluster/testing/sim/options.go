@@ -62,7 +62,7 @@ type FaultOptions struct {
 	// BlockWorker is the probability that a worker blocks after it has handled a message.
 	BlockWorker float64
 	// DelayCore is the probability that the leader's core handles its peers' messages for a while before it hears of an
-	// entry that the state machine has applied.
+	// entry that the state machine has applied, and that it handles several events before its next Tick.
 	DelayCore float64
 	// Undialable is the fraction of peers to which masters cannot connect.
 	Undialable float64
