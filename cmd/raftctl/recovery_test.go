@@ -156,6 +156,61 @@ func TestSnapshotSaveAndInspect(t *testing.T) {
 	c.run("snapshot save --force", file).ok("no leader", "saved "+file)
 }
 
+// Until a leader tells it what is committed, a master has only the state of its last Raft snapshot, if any.
+func TestMasterThatReturnsAloneSavesAndShowsNothing(t *testing.T) {
+	t.Parallel()
+	for name, raftSnapshot := range map[string]bool{"without a Raft snapshot": false, "with one": true} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			masters := harness.New(t, 3, harness.WithREST)
+			for _, m := range masters.Masters {
+				m.Config.Snapshots = config.Snapshots{Dir: t.TempDir(), Interval: 100 * time.Millisecond, Keep: 2}
+			}
+			masters.StartAll()
+			masters.AwaitFormed()
+			c := wrapCluster(t, masters)
+			m := c.Leader()
+			backups := func() []string {
+				names, err := filepath.Glob(filepath.Join(m.Config.Snapshots.Dir, "raftmaster-*.snapshot"))
+				require.NoError(t, err)
+				return names
+			}
+			for i := range 3 {
+				c.run("submit --spark-version 4.3.0 --class a.Main http://h/j.jar").ok()
+				if raftSnapshot && i == 0 {
+					require.NoError(t, m.Server().Node().TakeSnapshot(t.Context()))
+				}
+			}
+			const allDrivers = "3 active, 0 completed"
+			eventually.True(t, "a backup of all drivers", func() bool {
+				names := backups()
+				return len(names) > 0 && at(t).run("snapshot inspect", names[len(names)-1]).contains(allDrivers)
+			})
+			file := filepath.Join(t.TempDir(), "state")
+			c.run("snapshot save", file).ok(allDrivers)
+			good := readFile(t, file)
+			for _, each := range c.Masters {
+				each.Kill()
+			}
+			before := backups()
+
+			logged := len(m.Log())
+			m.Start()
+			eventually.True(t, "three intervals", func() bool {
+				log := m.Log()[logged:]
+				return strings.Count(log, "no snapshot saved") >= 3 || strings.Contains(log, "saved a snapshot")
+			})
+			require.Equal(t, before, backups(), "backups")
+			at(t).run("snapshot inspect --verify", before[len(before)-1]).ok(allDrivers)
+			c.run("snapshot save --force", file).expect(ctl.ExitRefused, "has not loaded")
+			assert.Equal(t, good, readFile(t, file), "a refused save changed the file")
+			for _, line := range []string{"drivers", "apps", "workers", "executors", "sharing"} {
+				c.run(line).expect(ctl.ExitNoLeader, "has not loaded", "1 of 3 voters").lacks("answered by")
+			}
+		})
+	}
+}
+
 func flipBit(data []byte, at int) []byte {
 	data[at] ^= 1
 	return data

@@ -116,8 +116,11 @@ type Refusal struct {
 func (s Status) Serving() bool { return s.State == StateAlive && s.LeaseValid }
 
 // StateKnown reports whether Counts and the tables reflect the cluster. They are incomplete after a start until this
-// master has learned the commit index and replayed its log.
-func (s Status) StateKnown() bool { return s.CommitIndex > 0 && !s.Replaying }
+// master has learned the commit index and replayed its log. It stays true when the master loses its leader.
+func (s Status) StateKnown() bool { return s.Serving() || s.CommitIndex > 0 && !s.Replaying }
+
+// NotLoaded is the reason why a master does not show or save its state unless Status.StateKnown.
+const NotLoaded = "this master has not loaded the cluster's state yet; it does so once it follows a leader"
 
 // Leader identifies the leader and its addresses.
 type Leader struct {

@@ -42,7 +42,10 @@ func TestAttentionToWorkers(t *testing.T) {
 	require.NoError(t, err)
 	s.expectAttention(unusable, dead)
 
-	s.n.set(func(st *node.Status) { st.Replaying = true })
+	s.n.set(func(st *node.Status) {
+		st.Role = node.RoleFollower
+		st.Replaying = true
+	})
 	s.expectAttention()
 }
 

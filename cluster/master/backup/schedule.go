@@ -79,8 +79,8 @@ func (s *Schedule) Run(ctx context.Context) {
 	}
 }
 
-// Save saves a snapshot now, unless the state is unchanged since the last one, and prunes old files. It returns false
-// if there is nothing to save yet.
+// Save saves a snapshot now, unless the state is unchanged since the last one, and prunes old files. It does neither,
+// and returns false, if there is nothing to save yet.
 func (s *Schedule) Save() (bool, error) {
 	h, state, ok := s.o.Take()
 	err := s.checkDir()
@@ -88,8 +88,12 @@ func (s *Schedule) Save() (bool, error) {
 		err = s.save(h, state)
 	}
 	s.report(err)
-	if !ok || err != nil {
+	if err != nil {
 		return false, err
+	}
+	if !ok {
+		s.o.Log.Info("no snapshot saved, because the state is not loaded yet", "dir", s.o.Dir)
+		return false, nil
 	}
 	s.mu.Lock()
 	defer s.mu.Unlock()

@@ -16,6 +16,7 @@ import (
 
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/testing/capability"
+	"raftmaster/cluster/testing/eventually"
 )
 
 // The copy is complete and next to the directory, however the directory is named, or it does not exist at all.
@@ -120,4 +121,56 @@ func TestOfflineToolsPreserveOwner(t *testing.T) {
 	to, err := backUp(dir, "", time.Now())
 	require.NoError(t, err)
 	owned("the copy", to)
+}
+
+// The root of a volume often belongs to root, and is writable for the master's group.
+func TestRecoveryTakesTheOwnerFromTheFiles(t *testing.T) {
+	capability.NeedRoot(t, "change the owner of a file")
+	const user, group = 12345, 54321
+	for _, dirOwner := range []int{0, 777} {
+		m := startAll(t, 1, nil).leader()
+		m.c.propose()
+		m.kill()
+		require.NoError(t, walkDataDir(m.dir, func(root *os.Root, path string, _ fs.FileInfo) error {
+			return root.Lchown(path, user, group)
+		}))
+		require.NoError(t, os.Chown(m.dir, dirOwner, group))
+
+		report, err := Recover(t.Context(), RecoverOptions{DataDir: m.dir, Logger: hclog.NewNullLogger()})
+		require.NoError(t, err)
+		for dir, rootOwner := range map[string]int{m.dir: dirOwner, report.Backup: user} {
+			require.NoError(t, walkDataDir(dir, func(_ *os.Root, path string, info fs.FileInfo) error {
+				want := user
+				if path == "." {
+					want = rootOwner
+				}
+				st := info.Sys().(*syscall.Stat_t)
+				assert.EqualValues(t, want, st.Uid, "user of %s in %s", path, dir)
+				assert.EqualValues(t, group, st.Gid, "group of %s in %s", path, dir)
+				return nil
+			}))
+		}
+	}
+}
+
+// A workaround can restart Raft in a master that has lost its leader, which may be the last survivor.
+func TestCommitIndexOutlastsARestartOfRaft(t *testing.T) {
+	t.Parallel()
+	c := startAll(t, 3, nil)
+	c.propose()
+	c.converge()
+	survivor := c.followers()[0]
+	for _, m := range c.members {
+		if m != survivor {
+			m.kill()
+		}
+	}
+	n := survivor.node
+	before := n.Status()
+	old := n.instance.Load()
+	n.restartRaft(old, "test", nil)
+	eventually.True(t, "the new instance", func() bool { return n.instance.Load() != old })
+	after := n.Status()
+	assert.GreaterOrEqual(t, after.CommitIndex, before.CommitIndex, "commit index")
+	assert.False(t, after.Replaying, "replaying")
 }

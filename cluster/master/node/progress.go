@@ -46,6 +46,7 @@ type progress struct {
 	mu        sync.Mutex
 	term      uint64 // of followers
 	followers map[raft.ServerID]followerProgress
+	commit    uint64
 	applied   uint64
 	applying  catchUp
 }
@@ -172,6 +173,10 @@ func (p *progress) observeApplied(r *raft.Raft) (commit, applied uint64, replayi
 	}
 	p.mu.Lock()
 	defer p.mu.Unlock()
+	if commit == 0 { // Raft forgets it when it is restarted, but the state machine keeps its state
+		commit = p.commit
+	}
+	p.commit = commit
 	p.applied = max(applied, min(p.applied, commit)) // the view does not count Raft's own entries
 	// The commit index is 0 until the first append after a start.
 	return commit, p.applied, commit > 0 && !p.applying.observe(time.Now(), p.applied, commit)
@@ -212,7 +217,7 @@ func (p *progress) assess() *assessment {
 	own := raftnet.Report{Term: in.raft.CurrentTerm(), WriteTime: p.store.WriteTime()}
 	own.Details, _ = p.details.Load().(raftnet.Details)
 	a.commit, a.applied, own.Replaying = p.observeApplied(in.raft)
-	own.Commit = a.commit
+	own.Commit = in.raft.CommitIndex() // unlike a.commit, it vouches for this node's log
 	if p.fsm.activity.is(fsmRestoring) {
 		own.Replaying = true
 	}

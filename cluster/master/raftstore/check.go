@@ -12,7 +12,7 @@ import (
 // Check returns the error with which Open would fail, other than ErrInUse, and leaves dir as it is. used reports
 // whether a master has run in dir.
 func Check(dir string) (used bool, err error) {
-	for _, name := range []string{identityFile, logFile, stableFile} {
+	for _, name := range []string{identityFile, LogFile, stableFile} {
 		if _, err := os.Stat(filepath.Join(dir, name)); err == nil {
 			used = true
 		}

@@ -140,7 +140,7 @@ func (s *Store) PendingWrite() (took time.Duration) {
 // WriteTime. It does not access the disk.
 func (s *Store) Hung() error {
 	if took := s.PendingWrite(); took > max(s.opts.HangAfter, StallWrites*s.WriteTime()) {
-		return storageError("write", s.path(logFile), fmt.Errorf("%w for %v", ErrHung, took.Round(time.Second)))
+		return storageError("write", s.path(LogFile), fmt.Errorf("%w for %v", ErrHung, took.Round(time.Second)))
 	}
 	return nil
 }
@@ -225,7 +225,7 @@ func (s *Store) writeTest(healthy bool) error {
 
 // writeLog runs a write to the log file and records the result.
 func (s *Store) writeLog(write func() error) error {
-	return s.recordWrite(storageError("write", s.path(logFile), s.attemptWrite(write)))
+	return s.recordWrite(storageError("write", s.path(LogFile), s.attemptWrite(write)))
 }
 
 func (s *Store) attemptWrite(write func() error) error {
@@ -246,7 +246,7 @@ func (s *Store) recordWrite(err error) error {
 	s.health.writeErr = err
 	s.health.lastWrite = time.Now()
 	s.mu.Unlock()
-	s.reportHealthChange(logFile, previous, err)
+	s.reportHealthChange(LogFile, previous, err)
 	return err
 }
 
@@ -318,7 +318,7 @@ func availableBytes(space disk.Space, root bool) int64 {
 // recordOpenFiles records the identity of the open files for checkPresent.
 func (s *Store) recordOpenFiles() error {
 	s.openFiles = make(map[string]fs.FileInfo)
-	for _, name := range []string{lockFile, logFile, stableFile} {
+	for _, name := range []string{lockFile, LogFile, stableFile} {
 		path := s.path(name)
 		info, err := os.Stat(path)
 		if err != nil {

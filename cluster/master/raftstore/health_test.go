@@ -49,7 +49,7 @@ func TestCheckDiskDetectsMissingDirectory(t *testing.T) {
 	assert.ErrorIs(t, storeOne(s, 2), ErrGone, "append")
 	// A different directory at the same path does not count.
 	require.NoError(t, os.Mkdir(dir, 0o700))
-	for _, name := range []string{lockFile, logFile, stableFile} {
+	for _, name := range []string{lockFile, LogFile, stableFile} {
 		require.NoError(t, os.WriteFile(filepath.Join(dir, name), nil, 0o600))
 	}
 	err = s.CheckDisk()

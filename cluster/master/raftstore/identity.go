@@ -72,7 +72,7 @@ func (s *Store) loadIdentity() error {
 	path := s.path(identityFile)
 	raw, err := os.ReadFile(path)
 	if errors.Is(err, fs.ErrNotExist) {
-		for _, name := range []string{logFile, stableFile} {
+		for _, name := range []string{LogFile, stableFile} {
 			if _, err := os.Stat(s.path(name)); err == nil {
 				return damagedError(path, "missing, although %s exists", name)
 			}

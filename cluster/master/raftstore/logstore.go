@@ -57,7 +57,7 @@ func (l logStore) GetLog(index uint64, entry *raft.Log) error {
 		err = verifyEntry(index, entry)
 	}
 	if err != nil {
-		return fmt.Errorf("read %s: %w", l.s.path(logFile), err)
+		return fmt.Errorf("read %s: %w", l.s.path(LogFile), err)
 	}
 	return nil
 }
@@ -112,14 +112,14 @@ func (s *Store) deleteRange(from, to uint64) error {
 func (s *Store) Bounds() (first, last uint64, err error) {
 	last, err = s.log.LastIndex()
 	if err != nil {
-		return 0, 0, storageError("read", s.path(logFile), err)
+		return 0, 0, storageError("read", s.path(LogFile), err)
 	}
 	if last == 0 {
 		return 0, 0, nil
 	}
 	first, err = s.log.FirstIndex()
 	if err != nil {
-		return 0, 0, storageError("read", s.path(logFile), err)
+		return 0, 0, storageError("read", s.path(LogFile), err)
 	}
 	if first == 0 { // the log was emptied between the two reads
 		return 0, 0, nil
@@ -134,7 +134,7 @@ func (s *Store) Term(index uint64) (uint64, error) {
 	if errors.Is(err, raft.ErrLogNotFound) {
 		return 0, nil
 	}
-	return entry.Term, storageError("read", s.path(logFile), err)
+	return entry.Term, storageError("read", s.path(LogFile), err)
 }
 
 // TruncateFrom removes the entry at index and all later ones. Raft must not be running, because it caches the last

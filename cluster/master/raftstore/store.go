@@ -19,10 +19,12 @@ import (
 	raftboltdb "github.com/hashicorp/raft-boltdb/v2"
 )
 
-// Names in a data directory.
+// LogFile is the name of the Raft log in a data directory.
+const LogFile = "raft.db"
+
+// The other names in a data directory.
 const (
 	identityFile = "identity.json"
-	logFile      = "raft.db"
 	stableFile   = "stable.db"
 	lockFile     = "lock"
 	snapshotDir  = "snapshots" // fixed by raft.FileSnapshotStore
@@ -131,14 +133,14 @@ func (s *Store) open() error {
 	if err := s.loadIdentity(); err != nil {
 		return err
 	}
-	for _, name := range []string{logFile, stableFile} {
+	for _, name := range []string{LogFile, stableFile} {
 		if err := s.checkBolt(s.path(name)); err != nil {
 			return err
 		}
 	}
-	log, err := raftboltdb.New(raftboltdb.Options{Path: s.path(logFile), BoltOptions: boltOptions(s.opts.ReadOnly)})
+	log, err := raftboltdb.New(raftboltdb.Options{Path: s.path(LogFile), BoltOptions: boltOptions(s.opts.ReadOnly)})
 	if err != nil {
-		return boltError(s.path(logFile), err)
+		return boltError(s.path(LogFile), err)
 	}
 	s.log = log
 	if err := s.openSnapshots(); err != nil {
@@ -234,7 +236,7 @@ func (s *Store) Sizes() (log, snapshots int64, err error) {
 		newest, err := s.NewestSnapshot()
 		return s.BytesAfter(0), newest.Size, err
 	}
-	entries, logErr := treeSize(s.path(logFile))
+	entries, logErr := treeSize(s.path(LogFile))
 	stable, stableErr := treeSize(s.path(stableFile))
 	snapshots, snapshotsErr := treeSize(s.path(snapshotDir))
 	return entries + stable, snapshots, errors.Join(logErr, stableErr, snapshotsErr)

@@ -95,7 +95,7 @@ func checkPages(path string, tx *bbolt.Tx) error {
 //
 // A damaged entry that the snapshot covers is removed with all earlier ones, or skipped if the store is read-only.
 func (s *Store) verifyLog() (err error) {
-	path := s.path(logFile)
+	path := s.path(LogFile)
 	defer recoverDamage(path, &err)()
 	first, last, err := s.Bounds()
 	if err != nil {

@@ -28,7 +28,7 @@ type Node interface {
 // Backend implements masterui.Snapshots.
 type Backend struct {
 	Node Node
-	// Status describes the cluster: its leader and the releases of its members.
+	// Status describes the cluster: its leader, the releases of its members, and whether the state is loaded.
 	Status func() adminapi.Status
 	// Address is this master's entry in the cluster list, and Version its release. Both are written to each file.
 	Address string
@@ -51,6 +51,9 @@ func (b *Backend) header() backup.Header {
 func (b *Backend) SaveSnapshot(_ context.Context, w io.Writer, begin func(masterui.SnapshotHead)) error {
 	if b.Node.ClusterID() == "" {
 		return refused("this master has not joined a cluster yet and has no state to save")
+	}
+	if !b.Status().StateKnown() {
+		return refused("%s; start a majority of the masters, or see docs/operations/backup.md", adminapi.NotLoaded)
 	}
 	state := b.Node.Snapshot()
 	begin(masterui.SnapshotHead{Index: state.View().Index(), EstimatedBytes: estimateSize(state.View().Totals())})

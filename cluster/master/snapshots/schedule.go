@@ -8,9 +8,11 @@ import (
 	"raftmaster/fsm"
 )
 
-// Take implements backup.Options.Take. There is nothing to save until this master has joined a cluster.
+// Take implements backup.Options.Take. There is nothing to save until this master has loaded the state: an empty or
+// outdated one would get the newest name, and displace the good files.
 func (b *Backend) Take() (backup.Header, fsm.Snapshot, bool) {
-	return b.header(), b.Node.Snapshot(), b.Node.ClusterID() != ""
+	loaded := b.Status().StateKnown() // before the state is read
+	return b.header(), b.Node.Snapshot(), loaded
 }
 
 // RegisterMetrics registers the metrics of scheduled backups.

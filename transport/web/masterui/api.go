@@ -67,30 +67,28 @@ func (h *Handler) readRoutes() {
 
 	h.objectRoutes()
 	h.sharingRoutes()
-	h.get("/v1/fit", h.list(h.api(func(r *http.Request) (any, error) {
-		source := h.source()
+	h.get("/v1/fit", h.stateAPI(func(r *http.Request, source adminapi.Source) (any, error) {
 		fit, err := h.fit(r)
 		return adminapi.FitResponse{Source: source, Fit: fit}, err
-	})))
+	}))
 
 	if drills := h.opts.Drills; drills != nil {
 		h.get("/v1/drill", h.value(func() any { return drills.DrillStatus() }))
-		h.get("/v1/drill/state", h.list(h.value(func() any {
-			source := h.source()
+		h.get("/v1/drill/state", h.stateAPI(func(_ *http.Request, source adminapi.Source) (any, error) {
 			st := drills.DrillState()
 			st.Source = source
 			st.Workers = notNil(st.Workers)
 			st.Apps = notNil(st.Apps)
 			st.Drivers = notNil(st.Drivers)
 			st.Executors = notNil(st.Executors)
-			return st
-		})))
+			return st, nil
+		}))
 		h.get("/v1/drill/log", h.list(h.api(func(r *http.Request) (any, error) {
 			after, err := uintParam(r, "after")
 			if err != nil {
 				return nil, err
 			}
-			source := h.source()
+			source := sourceOf(state.Brief())
 			log := drills.DrillLog(after, maxDrillEntries)
 			log.Source = source
 			log.Entries = notNil(log.Entries)
@@ -102,10 +100,10 @@ func (h *Handler) readRoutes() {
 // sharingRoutes registers the routes that read the state of fair sharing.
 func (h *Handler) sharingRoutes() {
 	details := h.opts.Details
-	h.get("/v1/sharing", h.list(h.value(func() any {
-		return adminapi.SharingResponse{Source: h.source(), Sharing: details.Sharing()}
-	})))
-	h.get("/v1/sharing/dry-run", h.list(h.api(func(r *http.Request) (any, error) {
+	h.get("/v1/sharing", h.stateAPI(func(_ *http.Request, source adminapi.Source) (any, error) {
+		return adminapi.SharingResponse{Source: source, Sharing: details.Sharing()}, nil
+	}))
+	h.get("/v1/sharing/dry-run", h.stateAPI(func(r *http.Request, source adminapi.Source) (any, error) {
 		query := r.URL.Query()
 		if err := adminapi.CheckParams(query, "grace", "overcommit"); err != nil {
 			return nil, err
@@ -114,11 +112,10 @@ func (h *Handler) sharingRoutes() {
 		if err != nil {
 			return nil, err
 		}
-		source := h.source()
 		req := adminapi.SharingRequest{On: true, Grace: query.Get("grace"), Overcommit: overcommit}
 		change, err := details.PreviewSharing(req)
 		return adminapi.SharingDryRunResponse{Source: source, SharingChange: change}, err
-	})))
+	}))
 }
 
 // afterCheck calls next after a State.Check that has begun since the request arrived. A check writes to the disk of
@@ -142,25 +139,24 @@ func (h *Handler) afterCheck(next http.HandlerFunc) http.HandlerFunc {
 func (h *Handler) objectRoutes() {
 	state := h.opts.State
 	details := h.opts.Details
-	h.get("/v1/workers", h.list(func(w http.ResponseWriter, r *http.Request) {
-		source := h.source()
+	h.get("/v1/workers", h.stateRoute(func(w http.ResponseWriter, r *http.Request, source adminapi.Source) {
 		c := state.Cluster()
 		head := listHead{Source: source, DrainedHosts: notNil(c.DrainedHosts)}
 		writeTable(h, w, r, head, "workers", adminapi.WorkerTable, c.Workers)
 	}))
-	h.get("/v1/apps", h.list(func(w http.ResponseWriter, r *http.Request) {
+	h.get("/v1/apps", h.stateRoute(func(w http.ResponseWriter, r *http.Request, source adminapi.Source) {
 		table := adminapi.AppTable
 		table.Order = func(x, y *adminapi.App) int { return activeThenLastEnded(x.EndMillis, y.EndMillis) }
-		writeTable(h, w, r, listHead{Source: h.source()}, "apps", table, h.explainedCluster().Apps)
+		writeTable(h, w, r, listHead{Source: source}, "apps", table, h.explainedCluster().Apps)
 	}))
-	h.get("/v1/drivers", h.list(func(w http.ResponseWriter, r *http.Request) {
+	h.get("/v1/drivers", h.stateRoute(func(w http.ResponseWriter, r *http.Request, source adminapi.Source) {
 		table := adminapi.DriverTable
 		table.Order = func(x, y *adminapi.Driver) int { return activeThenLastEnded(x.EndedMillis, y.EndedMillis) }
-		writeTable(h, w, r, listHead{Source: h.source()}, "drivers", table, h.explainedCluster().Drivers)
+		writeTable(h, w, r, listHead{Source: source}, "drivers", table, h.explainedCluster().Drivers)
 	}))
-	h.get("/v1/executors", h.list(h.serveExecutors))
-	h.get("/v1/incompatible", h.list(func(w http.ResponseWriter, r *http.Request) {
-		writeList(h, w, r, h.source(), "pairs", details.Exclusions())
+	h.get("/v1/executors", h.stateRoute(h.serveExecutors))
+	h.get("/v1/incompatible", h.stateRoute(func(w http.ResponseWriter, r *http.Request, source adminapi.Source) {
+		writeList(h, w, r, source, "pairs", details.Exclusions())
 	}))
 
 	h.get("/v1/worker", h.byID(func(_ *http.Request, id string, source adminapi.Source) (any, bool) {
@@ -181,8 +177,7 @@ func (h *Handler) objectRoutes() {
 		why, ok := h.whyWaiting(r.Context(), webauth.Authenticated(r), id)
 		return adminapi.WhyResponse{Source: source, WhyWaiting: why}, ok
 	}, adminapi.KindApp, adminapi.KindDriver))
-	h.get("/v1/resolve", h.list(h.api(func(r *http.Request) (any, error) {
-		source := h.source()
+	h.get("/v1/resolve", h.stateAPI(func(r *http.Request, source adminapi.Source) (any, error) {
 		kinds := r.URL.Query()["kind"]
 		if len(kinds) == 0 {
 			kinds = allKinds
@@ -198,13 +193,13 @@ func (h *Handler) objectRoutes() {
 		}
 		ref, err := details.Resolve(r.URL.Query().Get("id"), distinct...)
 		return adminapi.ResolveResponse{Source: source, Ref: ref}, err
-	})))
+	}))
 }
 
 var allKinds = []string{adminapi.KindApp, adminapi.KindDriver, adminapi.KindWorker}
 
-func (h *Handler) serveExecutors(w http.ResponseWriter, r *http.Request) {
-	head := listHead{Source: h.source()}
+func (h *Handler) serveExecutors(w http.ResponseWriter, r *http.Request, source adminapi.Source) {
+	head := listHead{Source: source}
 	appID := ""
 	if name := r.URL.Query().Get("app"); name != "" {
 		app, err := h.opts.Details.Resolve(name, adminapi.KindApp)
@@ -226,8 +221,7 @@ func (h *Handler) value(get func() any) http.HandlerFunc {
 func (h *Handler) byID(
 	find func(*http.Request, string, adminapi.Source) (any, bool), kinds ...string,
 ) http.HandlerFunc {
-	return h.list(h.api(func(r *http.Request) (any, error) {
-		source := h.source()
+	return h.stateAPI(func(r *http.Request, source adminapi.Source) (any, error) {
 		ref, err := h.opts.Details.Resolve(r.URL.Query().Get("id"), kinds...)
 		if adminapi.ErrorCode(err) == adminapi.CodeNotFound && source.State != adminapi.StateAlive {
 			err = adminapi.Errorf(adminapi.CodeNotFound, "%v; this master is STANDBY, so its state may be stale", err)
@@ -239,12 +233,30 @@ func (h *Handler) byID(
 			return v, nil
 		}
 		return nil, adminapi.Errorf(adminapi.CodeNotFound, "%s is no longer retained", ref.ID)
-	}))
+	})
 }
 
-// source describes the responding master. Call it before reading the state, which is only then as recent as ALIVE
-// promises.
-func (h *Handler) source() adminapi.Source { return sourceOf(h.opts.State.Brief()) }
+var errNotLoaded = adminapi.Errorf(adminapi.CodeNoLeader, "%s", adminapi.NotLoaded)
+
+// stateRoute adapts a function that reads the replicated state, and fails while that is not loaded. The source is
+// determined first, because the state is only then as recent as ALIVE promises.
+func (h *Handler) stateRoute(serve func(http.ResponseWriter, *http.Request, adminapi.Source)) http.HandlerFunc {
+	return h.list(func(w http.ResponseWriter, r *http.Request) {
+		st := h.opts.State.Brief()
+		if !st.StateKnown() {
+			h.writeError(w, r, errNotLoaded)
+			return
+		}
+		serve(w, r, sourceOf(st))
+	})
+}
+
+// stateAPI is stateRoute for a function that returns a JSON response.
+func (h *Handler) stateAPI(get func(*http.Request, adminapi.Source) (any, error)) http.HandlerFunc {
+	return h.stateRoute(func(w http.ResponseWriter, r *http.Request, source adminapi.Source) {
+		h.api(func(r *http.Request) (any, error) { return get(r, source) })(w, r)
+	})
+}
 
 func sourceOf(st adminapi.Status) adminapi.Source {
 	return adminapi.Source{Node: st.Address, State: st.State, Term: st.Term, AppliedIndex: st.AppliedIndex}

@@ -220,7 +220,7 @@ func callerName(r *http.Request) string {
 	if token := webauth.CredentialsOf(r).Token; token != nil {
 		return token.Name
 	}
-	if hosts.Local(remoteAddr(r)) {
+	if hosts.Local(remoteAddr(r)) && !fromSidecar(r) {
 		return "local"
 	}
 	return ""

@@ -17,14 +17,14 @@ var assets embed.FS
 // consoleRoutes registers the pages of the console that Spark's master does not have.
 func (h *Handler) consoleRoutes() {
 	h.get(uibase.StaticPath, uibase.ServeStatic)
-	h.page("/apps", h.console(h.appsPage))
-	h.page("/drivers", h.console(h.driversPage))
-	h.page("/sharing", h.console(h.sharingPage))
-	h.page("/workers", h.console(h.workersPage))
-	h.page("/worker", h.detail(h.workerPage))
+	h.page("/apps", h.console(ofState(h.appsPage)))
+	h.page("/drivers", h.console(ofState(h.driversPage)))
+	h.page("/sharing", h.console(ofState(h.sharingPage)))
+	h.page("/workers", h.console(ofState(h.workersPage)))
+	h.page("/worker", h.detail(ofState(h.workerPage)))
 	h.page("/search", h.serveSearch)
 	h.page("/logs", h.logRead(h.serveLogsPage))
-	h.page("/driver", h.detail(h.driverPage))
+	h.page("/driver", h.detail(ofState(h.driverPage)))
 	h.page("/events", h.detail(h.eventsPage))
 	h.page("/masters", h.console(h.mastersPage))
 }
@@ -85,6 +85,16 @@ type page struct {
 
 // pageFunc builds a page.
 type pageFunc func(*http.Request, *view) (page, error)
+
+// ofState marks a page that shows nothing but the replicated state, and so fails while that is not loaded.
+func ofState(build pageFunc) pageFunc {
+	return func(r *http.Request, v *view) (page, error) {
+		if !v.Status.StateKnown() {
+			return page{}, errNotLoaded
+		}
+		return build(r, v)
+	}
+}
 
 // frame is the data of every template.
 type frame struct {

@@ -129,7 +129,7 @@ func (h *Handler) sparkRoutes() {
 	h.get("/{$}", h.console(h.overviewPage))
 	h.redirect("/json")
 	h.get("/json/", h.list(h.serveSparkJSON))
-	h.page("/app", h.detail(h.appPage))
+	h.page("/app", h.detail(ofState(h.appPage)))
 	h.page("/app/json", h.list(h.serveAppJSON))
 	h.page("/environment", h.detail(h.environmentPage))
 	h.page("/logPage", h.logRead(h.serveLogsPage))

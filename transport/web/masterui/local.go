@@ -13,8 +13,10 @@ import (
 )
 
 // A reverse proxy on this machine makes every caller look local. Common proxies are recognized by the headers that they
-// add. One that adds none and rewrites Host is indistinguishable from a local caller, hence the advice to set a token.
+// add, or by their address. Any other is indistinguishable from a local caller, hence the advice to set a token.
 var (
+	// sidecarAddrs are those from which Istio's sidecar forwards inbound connections. It adds nothing to plain TCP.
+	sidecarAddrs = []netip.Addr{netip.MustParseAddr("127.0.0.6"), netip.MustParseAddr("::6")}
 	// proxyHeaders are in the canonical form of net/http.
 	proxyHeaders = strings.Fields(`Forwarded Via X-Real-Ip X-Client-Ip X-Cluster-Client-Ip Client-Ip True-Client-Ip
 		X-Remote-Addr X-Remote-Ip X-Host X-Request-Start X-Scheme Proxy-Connection Max-Forwards X-Varnish Cdn-Loop
@@ -27,7 +29,7 @@ func (h *Handler) checkLocal(r *http.Request) error {
 	var reason string
 	sign := forwardedBy(r)
 	switch {
-	case !hosts.Local(remoteAddr(r)):
+	case !hosts.Local(remoteAddr(r)) && !fromSidecar(r):
 		reason = "this request comes from another machine"
 	case sign != "":
 		reason = "this request came through a proxy (" + sign + ")"
@@ -50,6 +52,9 @@ func (h *Handler) isOwnHost(host string) bool {
 
 // forwardedBy returns the evidence that a proxy forwarded the request, or "". An empty header counts too.
 func forwardedBy(r *http.Request) string {
+	if fromSidecar(r) {
+		return "a sidecar at " + remoteAddr(r).String()
+	}
 	for name := range r.Header {
 		hasPrefix := func(prefix string) bool { return strings.HasPrefix(name, prefix) }
 		if slices.Contains(proxyHeaders, name) || slices.ContainsFunc(proxyPrefixes, hasPrefix) {
@@ -61,6 +66,8 @@ func forwardedBy(r *http.Request) string {
 	}
 	return ""
 }
+
+func fromSidecar(r *http.Request) bool { return slices.Contains(sidecarAddrs, remoteAddr(r).Unmap()) }
 
 // remoteAddr returns the address of the connection. An unparsable one yields the zero Addr, which matches nothing.
 func remoteAddr(r *http.Request) netip.Addr {

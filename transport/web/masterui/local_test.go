@@ -40,6 +40,18 @@ func TestOwnAddressesAreLocal(t *testing.T) {
 	mustContain(t, w.Body.String(), "another machine", "start the masters with --token-file", "10.0.0.1:8080")
 }
 
+// Istio's sidecar passes plain TCP on unchanged, from addresses of its own on the loopback interface.
+func TestCallersBehindASidecarAreNotLocal(t *testing.T) {
+	for _, source := range []string{"127.0.0.6:5000", "[::6]:5000"} {
+		req := localPost("/v1/transfer-leadership", "{}")
+		req.RemoteAddr = source
+		w := newFixture(leaderStatus()).do(req)
+		assert.Equal(t, http.StatusForbidden, w.Code, "from %s", source)
+		assert.Contains(t, w.Body.String(), "through a proxy", "from %s", source)
+		assert.NotEqual(t, "local", actor(req), "the actor at %s", source)
+	}
+}
+
 // A reverse proxy on the master's machine must not give its clients the rights of a local caller.
 func TestProxiedRequestsRequireToken(t *testing.T) {
 	try := func(token string, change func(*http.Request)) int {

@@ -113,7 +113,8 @@ func (h *Handler) driverPage(r *http.Request, _ *view) (page, error) {
 // serveAppJSON serves /app/json/?appId=ID: the application as in /json/, with its executors. Spark's response is empty.
 func (h *Handler) serveAppJSON(w http.ResponseWriter, r *http.Request) {
 	var out uibase.Object
-	if d, ok := h.opts.Details.App(r.URL.Query().Get("appId")); ok {
+	loaded := h.opts.State.Brief().StateKnown()
+	if d, ok := h.opts.Details.App(r.URL.Query().Get("appId")); ok && loaded {
 		out = append(sparkApp(d.App, h.opts.Now()), uibase.Object{
 			{"executors", uibase.ListOf(d.Executors, func(e adminapi.Executor) any {
 				return sparkExecutor(executorRow(e))

@@ -93,7 +93,7 @@ func (h *Handler) serveSearch(w http.ResponseWriter, r *http.Request) {
 		http.Redirect(w, r, h.mount.Root(r)+link, http.StatusFound)
 		return
 	}
-	h.console(h.searchPage)(w, r)
+	h.console(ofState(h.searchPage))(w, r)
 }
 
 func searchText(r *http.Request) string { return strings.TrimSpace(r.URL.Query().Get("q")) }

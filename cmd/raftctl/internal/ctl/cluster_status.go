@@ -100,11 +100,19 @@ func (s ClusterStatus) Best() *Master {
 	}
 	var best *Master
 	for _, m := range s {
-		if m.Err == nil && (best == nil || m.Value.AppliedIndex > best.Value.AppliedIndex) {
+		if m.Err == nil && (best == nil || knowsMore(m.Value, best.Value)) {
 			best = &m
 		}
 	}
 	return best
+}
+
+// knowsMore reports whether a is the better source. A master that has not loaded its state is none.
+func knowsMore(a, b adminapi.Status) bool {
+	if a.StateKnown() != b.StateKnown() {
+		return a.StateKnown()
+	}
+	return a.AppliedIndex > b.AppliedIndex
 }
 
 // Conflict returns an error if the masters belong to different clusters or more than one holds a lease. An ALIVE master

@@ -202,6 +202,8 @@ func (e *Env) Source(ctx context.Context) (*Source, error) {
 	m, problem := e.FindLeader(ctx, s)
 	if problem != nil {
 		m = s.Best()
+	}
+	if problem != nil && m.Value.StateKnown() {
 		e.Notef("WARNING: no leader; using the state of %s at index %d, which may be stale",
 			m.Value.Address, m.Value.AppliedIndex)
 	}
@@ -214,6 +216,9 @@ func (e *Env) Source(ctx context.Context) (*Source, error) {
 // Get reads path into v. Only the leader can report that an object does not exist.
 func (s *Source) Get(ctx context.Context, path string, v any) error {
 	err := s.env.Client.Get(ctx, s.Endpoint, path, v)
+	if adminapi.ErrorCode(err) == adminapi.CodeNoLeader && s.problem != nil {
+		return CodeOf(s.problem).Errorf("%s: %s\n%w", s.Value.Address, Reason(err), s.problem)
+	}
 	if adminapi.ErrorCode(err) != adminapi.CodeNotFound {
 		return s.env.RequestError(s.Endpoint, err)
 	}

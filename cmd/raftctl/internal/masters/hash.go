@@ -59,6 +59,9 @@ type digests map[uint64]map[string]string
 // add records the statuses and returns the highest index that all of these masters have reported so far.
 func (d digests) add(statuses []adminapi.Status) (common uint64, ok bool) {
 	for _, st := range statuses {
+		if !st.StateKnown() {
+			continue
+		}
 		if d[st.StateIndex] == nil {
 			d[st.StateIndex] = map[string]string{}
 		}
@@ -89,7 +92,7 @@ func reportHashes(env *ctl.Env, s ctl.ClusterStatus, index uint64, byNode map[st
 	problem := ctl.PartialError(env, s)
 	if !common {
 		problem = ctl.ExitTimeout.Errorf("the masters reported no common index within %v\n"+
-			"next: retry with a longer --timeout or under less load", env.Timeout)
+			"next: check raftctl status, and retry with a longer --timeout or under less load", env.Timeout)
 	} else if slices.ContainsFunc(r.Masters, func(h masterHash) bool { return h.Digest != r.Masters[0].Digest }) {
 		problem = ctl.ExitUnhealthy.Errorf("the states differ at log index %d\n"+
 			"next: keep all data directories for analysis", index)
