@@ -123,8 +123,8 @@ func (c *Config) operationSettings() []setting {
 		help: "keep a new cluster in STANDBY until raftctl migrate or snapshot restore",
 	}, {
 		flag: "auto-replace", env: "RAFTMASTER_AUTO_REPLACE", key: "spark.raftmaster.autoReplace",
-		field: bind(&c.AutoReplace, boolean), def: "true",
-		help: "let the leader replace a master that returns without its data",
+		field: bind(&c.AutoReplace, boolean), def: "false",
+		help: "let the leader replace a master that returns empty, even if its disk is only not mounted",
 	}, {
 		flag: "snapshot-dir", env: "RAFTMASTER_SNAPSHOT_DIR", key: "spark.raftmaster.snapshot.dir",
 		field: bind(&c.Snapshots.Dir, text), defDoc: "no scheduled snapshots", local: true,

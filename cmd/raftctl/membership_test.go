@@ -1,8 +1,11 @@
 package main
 
 import (
+	"fmt"
 	"strings"
 	"testing"
+
+	"github.com/stretchr/testify/assert"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/capability"
@@ -11,10 +14,12 @@ import (
 	"raftmaster/transport/adminapi"
 )
 
+func autoReplace(cfg *config.Config) { cfg.AutoReplace = true }
+
 // Each leader in turn returns without its data. Health must not pass early even if the empty master is not asked.
 func TestHealthWaitsForTheReplacementOfAnEmptyMaster(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3)
+	c := startCluster(t, 3, autoReplace)
 	w := c.startWorkload()
 	for range 3 {
 		lost := c.Leader()
@@ -30,9 +35,80 @@ func TestHealthWaitsForTheReplacementOfAnEmptyMaster(t *testing.T) {
 	c.expectConsistent(3)
 }
 
+// A rolling restart that waits for health must stop at the first master whose volume is not mounted.
+func TestMasterThatStartsOnceWithoutItsDisk(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 3)
+	w := c.startWorkload()
+	m := c.Leader()
+	volume, member := m.Config.DataDir, m.Server().Node().NodeID()
+	c.wipe(m)
+	empty := m.Start().Node().NodeID()
+	c.await("health", ctl.ExitUnhealthy, "To do: "+m.String()+" has no data", "this master (node "+empty+") has no data")
+	advice := `check the mount and --data-dir.*raftctl peers remove \S+, then raftctl peers add ` + empty +
+		`@.*--auto-replace`
+	for line := range strings.Lines(c.run("health").stdout) {
+		if strings.Contains(line, "has no data") {
+			assert.Regexp(t, advice, line)
+		}
+	}
+
+	m.Stop()
+	m.Config.DataDir = volume
+	m.Start()
+	c.await("health", ctl.ExitOK)
+	c.run("peers list").ok(member, "3 of 3 voters").lacks(empty)
+	c.expectIntact(w)
+}
+
+// Each master in turn is replaced while its volume is not mounted. Then all return with their volumes.
+func TestMastersOnReplacedDirectoriesAreNamed(t *testing.T) {
+	capability.NeedTime(t)
+	t.Parallel()
+	c := startCluster(t, 3, autoReplace)
+	var others []string
+	swap := func() {
+		for _, m := range c.Masters {
+			m.Kill()
+		}
+		for i, m := range c.Masters {
+			m.Config.DataDir, others[i] = others[i], m.Config.DataDir
+			m.Start()
+		}
+	}
+	for _, m := range c.Masters {
+		c.expectConsistent(3)
+		others = append(others, m.Config.DataDir)
+		c.wipe(m)
+		id := m.Start().Node().NodeID()
+		c.await("events --kind operator --subject "+id, ctl.ExitOK, "replacement finished")
+		c.await("health", ctl.ExitOK)
+	}
+	w := c.startWorkload()
+
+	swap()
+	const find = "beneath the mount point"
+	named := c.Masters[0].String() + ", " + c.Masters[1].String()
+	c.await("health", ctl.ExitNoLeader, "To do: the data directory of "+named+" was replaced", find)
+	for _, m := range c.Masters {
+		alone := at(t, m.WebURL())
+		eventually.NoError(t, "the advice of "+m.String(), func() error {
+			r := alone.run("leader")
+			if r.contains("election") {
+				return fmt.Errorf("%v", r)
+			}
+			return r.check(ctl.ExitNoLeader, "replaced", find)
+		})
+	}
+
+	swap()
+	c.await("health", ctl.ExitOK)
+	c.expectIntact(w)
+}
+
 func TestReplaceMasterByHand(t *testing.T) {
 	t.Parallel()
-	c := startCluster(t, 3, func(cfg *config.Config) { cfg.AutoReplace = false })
+	c := startCluster(t, 3)
 	worker := c.startWorker()
 	leader, lost, other := c.Leader(), c.Standbys()[0], c.Standbys()[1]
 	oldID := lost.Server().Node().NodeID()

@@ -54,7 +54,7 @@ var scenarios = []scenario{
 	{"upgrade", "secured-cluster", "BACKUP=last.snap", "restart finalize SAME-DATA"},
 	{
 		"roll-back", "secured-cluster", "BACKUP=last.snap LOST=m1",
-		"finalize await-restore restore end-restore check CRASH LOSE-DISKS RETURN", // the leader replaces m1
+		"finalize await-restore restore end-restore check CRASH LOSE-DISKS RETURN replace",
 	},
 	{"replace-machine", "secured-cluster", oneNewMachine, "prepare replace-machine"},
 	{"address", "secured-cluster", oneNewMachine, "prepare move"},

@@ -30,6 +30,7 @@ x-master: &master
 
 x-master-environment: &master-environment
   RAFTMASTER_CLUSTER: &cluster spark://m1:7077,m2:7077,m3:7077
+  RAFTMASTER_AUTO_REPLACE: "true" # a container never starts before its volume is mounted
   RAFTMASTER_TOKEN_FILE: /secrets/token
   RAFTCTL_TOKEN_FILE: /secrets/token
   RAFTCTL_ENDPOINTS: http://m1:8080,http://m2:8080,http://m3:8080

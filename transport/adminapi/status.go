@@ -198,6 +198,8 @@ type Peer struct {
 	Member bool   `json:"member"`
 	Voter  bool   `json:"voter"`
 	Role   string `json:"role"`
+	// Replaced is true if the peer runs on an old data directory of this cluster, and another member has its address.
+	Replaced bool `json:"replaced"`
 	// Reachable is true if the peer is connected or has responded recently.
 	Reachable bool `json:"reachable"`
 	// OutOfSync is the reason why a member could not commit the next entry. It is empty if it could.

@@ -92,7 +92,8 @@ func Summarize(st Status) Summary {
 			s.Next = "start " + strings.Join(down, ", ") + ", or replace it; see raftctl peers --help"
 		}
 		if slices.ContainsFunc(q.Peers, q.lostData) {
-			s.Next = alarmText(st.Alarms, AlarmPeerNoData, "wait a few seconds, then follow the alarms of raftctl health")
+			s.Next = alarmText(st.Alarms, AlarmPeerNoData,
+				"check the mount and --data-dir of that master, then follow the alarms of raftctl health")
 		}
 		if q.Tolerance > 0 {
 			s.Verdict = "Degraded"
@@ -172,19 +173,28 @@ func unwritableVoters(q Quorum) (addresses []string) {
 	return addresses
 }
 
-// RecoveryAdvice returns the next step if so many voters run without their data that the rest are no majority, or "".
+// RecoveryAdvice returns the next step for a cluster without a leader if masters run on replaced data directories, or
+// so many without their data that the rest are no majority. Otherwise it returns "".
 func (q Quorum) RecoveryAdvice() string {
-	var lost []string
+	var lost, replaced []string
 	for _, p := range q.Peers {
 		if q.lostData(p) {
 			lost = append(lost, p.Address)
 		}
+		if p.Replaced {
+			replaced = append(replaced, p.Address)
+		}
+	}
+	if len(replaced) > 0 {
+		return fmt.Sprintf("the data directory of %s was replaced by a newer one; before any raftctl recover, look for "+
+			"a newer directory on every master, also beneath the mount point, and start all masters on their newest",
+			strings.Join(replaced, ", "))
 	}
 	if len(lost) == 0 || q.Voters-len(lost) >= q.Needed {
 		return ""
 	}
-	return fmt.Sprintf("the data of %s is missing, so no leader can be elected; check the mounts, and if it is lost "+
-		"for good, see raftctl recover --help", strings.Join(lost, ", "))
+	return fmt.Sprintf("the data of %s is missing, so no leader can be elected; check the mounts and --data-dir, and "+
+		"if it is lost for good, see raftctl recover --help", strings.Join(lost, ", "))
 }
 
 // lostData reports whether p is a voter at whose address a master with another data directory runs.
@@ -201,9 +211,12 @@ func voterProblems(q Quorum) (down, problems []string) {
 			continue
 		}
 		switch {
+		case slices.ContainsFunc(q.Peers, func(o Peer) bool { return o.Replaced && o.Address == p.Address }):
+			down = append(down, p.Address)
+			problems = append(problems, p.Address+" runs on a replaced data directory")
 		case q.lostData(p):
 			down = append(down, p.Address)
-			problems = append(problems, p.Address+" has lost its data")
+			problems = append(problems, p.Address+" has lost its data or its mount")
 		case !p.Reachable:
 			down = append(down, p.Address)
 			problems = append(problems, p.Address+" is down")

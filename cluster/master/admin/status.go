@@ -165,7 +165,7 @@ func peerStatus(p node.Peer, ns node.Status) adminapi.Peer {
 		NodeID: p.NodeID, Address: p.Address, WebURL: p.WebURL, RESTURL: p.RESTURL, Member: p.Member, Voter: p.Voter,
 		Version: p.Version, ProtocolVersion: int(p.ProtocolVersion), Problem: p.Problem, Unwritable: p.Unwritable,
 		OutOfSync: p.OutOfSync, PartitionedFrom: p.PartitionedFrom, PeerDetails: adminapi.PeerDetails(p.Details),
-		SyncMillis: p.SyncTime.Milliseconds(), SlowDisk: p.SlowDisk,
+		SyncMillis: p.SyncTime.Milliseconds(), SlowDisk: p.SlowDisk, Replaced: p.Replaced,
 		Self:              p.NodeID == ns.NodeID && p.Address == ns.Address,
 		LastContactMillis: adminapi.Unknown, Lag: adminapi.Unknown,
 	}

@@ -28,7 +28,10 @@ const (
 
 // No hint advises deleting a data directory: a master cannot know that its copy is not the only current one.
 const (
-	rejoinHint  = "stop it, move its data directory aside, start it and follow raftctl health"
+	rejoinHint = "stop it, move its data directory aside, start it and follow raftctl health"
+	// replacedHint is for a master that runs on the directory that it had before it was replaced.
+	replacedHint = "start it on its newer data directory, which may lie beneath the mount point; " +
+		"only if that is lost and there is a leader, " + rejoinHint
 	compareHint = "compare the last entries of both sides with raftctl events, or raftctl log dump on a stopped master"
 )
 
@@ -408,11 +411,25 @@ func (a *admission) haltWrongCluster(conflict string) {
 func (a *admission) isFenced() bool { return a.standing.is(standingFenced) }
 
 // isNonMember reports whether a peer has this cluster's ID but is not in the configuration: it was removed or replaced,
-// and runs on its old data directory. Only the leader checks this: a follower's configuration may be stale.
+// and runs on its old data directory. The configuration of a master that does not lead may be stale, so that one needs
+// more evidence: it has given the peer's address to another member, and the peer's log is shorter than its own.
 func (a *admission) isNonMember(h raftnet.Hello) bool {
 	clusterID := h.ClusterID
 	if clusterID == "" { // the connection may be older than the cluster
 		clusterID = a.cluster.peers.byID(h.NodeID).hello.ClusterID
 	}
-	return a.cluster.leaderTerm.Load() != 0 && clusterID == a.clusterID() && !a.cluster.members().has(h.NodeID)
+	members := a.cluster.members()
+	if clusterID == "" || clusterID != a.clusterID() || members.has(h.NodeID) {
+		return false
+	}
+	if a.cluster.leaderTerm.Load() != 0 {
+		return true
+	}
+	older := h.LastIndex > 0 && h.LastIndex < a.cluster.raft().LastIndex() // a master that has just joined has no log
+	return older && slices.Contains(members.addresses(), h.Address)
+}
+
+// isReplaced reports whether a peer runs on a data directory whose place another member has taken.
+func (a *admission) isReplaced(p peer) bool {
+	return a.isNonMember(p.response) && slices.Contains(a.cluster.members().addresses(), p.addr)
 }

@@ -35,9 +35,9 @@ func (a *admission) peerAlarm(local raftnet.Hello, p peer) (AlarmCode, string) {
 	case remote.ClusterID == "" && len(members) > 0 && !members.has(remote.NodeID):
 		return AlarmPeerNoData, fmt.Sprintf("%s has no data and is not a member of cluster %s; %s",
 			p.addr, local.ClusterID, a.emptyPeerAdvice(p))
-	case a.isNonMember(remote) && slices.Contains(members.addresses(), p.addr):
+	case a.isReplaced(p):
 		return AlarmPeerNonMember, fmt.Sprintf("%s (node %s) was replaced in this cluster but runs on its old data; %s",
-			p.addr, remote.NodeID, rejoinHint)
+			p.addr, remote.NodeID, replacedHint)
 	case a.isNonMember(remote):
 		return AlarmPeerNonMember, fmt.Sprintf("%s (node %s) was removed from this cluster but still runs on its old "+
 			"data; stop it, or add it again with raftctl peers add %[2]s@%[1]s", p.addr, remote.NodeID)
@@ -49,26 +49,35 @@ func (a *admission) peerAlarm(local raftnet.Hello, p peer) (AlarmCode, string) {
 
 // emptyPeerAdvice returns the next step for a peer that has no data and is not a member.
 func (a *admission) emptyPeerAdvice(p peer) string {
-	add := fmt.Sprintf("raftctl peers add %s@%s", p.response.NodeID, p.addr)
 	members := a.cluster.members()
 	i := slices.Index(members.addresses(), p.addr)
 	if i < 0 {
-		return "add it with " + add
+		return fmt.Sprintf("add it with raftctl peers add %s@%s", p.response.NodeID, p.addr)
 	}
 	old := string(members[i].ID)
-	byHand := fmt.Sprintf("run raftctl peers remove %s, then %s", old, add)
+	byHand := emptyMasterAdvice(old, p.response.NodeID, p.addr)
 	switch {
-	case !a.cfg.AutoReplace || !members.voters().has(old):
-		return "give it its data directory back, or " + byHand
+	case !members.voters().has(old):
+		return byHand
+	case !a.cfg.AutoReplace:
+		return byHand + autoReplaceHint
 	case !p.response.AutoJoin:
-		return "it is not replaced automatically, because it has --await-restore, --auto-replace=false or an older " +
-			"release; unless you are restoring a backup, " + byHand
+		return byHand + "; it is not replaced automatically, because it lacks --auto-replace or has --await-restore"
 	case p.problem() != "":
 		return "it cannot be replaced yet: " + p.problem()
 	}
 	return "a serving leader replaces it, after any pending replacement, once a majority of the other voters is in " +
 		"sync; if too few masters have data to elect a leader, see docs/operations/backup.md"
 }
+
+// emptyMasterAdvice returns the steps for a master that runs with an empty data directory in place of a member. The
+// harmless explanation comes first, because a removal makes the member's data useless.
+func emptyMasterAdvice(member, nodeID, address string) string {
+	return fmt.Sprintf("check the mount and --data-dir, and restart it with its data; if that is really lost, run "+
+		"raftctl peers remove %s, then raftctl peers add %s@%s", member, nodeID, address)
+}
+
+const autoReplaceHint = "; where masters keep no disks, start them all with --auto-replace"
 
 // supersededPeerText is the alarm about a master of a cluster that this one supersedes.
 func supersededPeerText(address, nodeID string) string {
@@ -95,22 +104,30 @@ func (a *admission) conditions() map[alarmKey]string {
 		switch {
 		case local.ClusterID == "" && p.response.ClusterID != "":
 			// Bootstrapping a new cluster here would roll the existing one back (R11).
-			found[alarmKey{AlarmNotJoined, local.Address}] = fmt.Sprintf("this master (node %s) has no data, but %s "+
-				"belongs to cluster %s, so it will not form a new cluster; if there is a leader and it does not "+
-				"add this master, remove the node it replaces, if any, with raftctl peers remove, then run "+
-				"raftctl peers add %[1]s@%[4]s", local.NodeID, p.addr, p.response.ClusterID, local.Address)
+			found[alarmKey{AlarmNotJoined, local.Address}] = a.notJoinedText(p)
 		case local.LeaderID == "" && time.Since(p.removalNotice) < noticeTTL:
 			found[alarmKey{AlarmRemoved, local.Address}] = fmt.Sprintf("this master (node %s) is no longer a member "+
-				"of cluster %s, according to %s; stop it, or add it again with raftctl peers add %[1]s@%[4]s; if it "+
-				"has been replaced, move its data directory aside and restart it instead",
-				local.NodeID, local.ClusterID, p.addr, local.Address)
+				"of cluster %s, according to %s; if it was removed, stop it, or add it again with raftctl peers add "+
+				"%[1]s@%[4]s; if it was replaced, %[5]s", local.NodeID, local.ClusterID, p.addr, local.Address,
+				replacedHint)
 		}
 	}
 	return found
 }
 
+// notJoinedText is the alarm of a master without data whose peer p has a cluster. It cannot know whether it is new.
+func (a *admission) notJoinedText(p peer) string {
+	text := fmt.Sprintf("this master (node %s) has no data, but %s belongs to cluster %s, so it will not form a new "+
+		"cluster; %s (a new or removed master needs only the latter)", a.nodeID, p.addr, p.response.ClusterID,
+		emptyMasterAdvice(a.cfg.Self, a.nodeID, a.cfg.Self))
+	if !a.cfg.AutoReplace {
+		text += autoReplaceHint
+	}
+	return text
+}
+
 // updateAlarms raises the alarms whose conditions have lasted since the previous call, which filters out the transient
-// states of masters that are starting, stopping or joining. As leader, it also notifies non-members.
+// states of masters that are starting, stopping or joining. It also notifies non-members.
 func (a *admission) updateAlarms() {
 	a.watcher.broadcast(raftnet.WatchMessage{NotMember: true}, a.isNonMember)
 	conditions := a.conditions()

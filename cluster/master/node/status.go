@@ -80,6 +80,8 @@ type Peer struct {
 	ProtocolVersion fsm.ProtocolVersion
 	// Member and Voter describe the peer in the latest Raft configuration.
 	Member, Voter bool
+	// Replaced is set if the peer runs on an old data directory of this cluster, and another member has its address.
+	Replaced bool
 
 	// Connected is set while the watch connection is up, and always for this node.
 	Connected bool
@@ -205,6 +207,7 @@ func (n *Node) peerStatus(progress *assessment, lastIndex uint64) []Peer {
 		status.Connected = p.conn != nil
 		status.Problem = p.problem()
 		status.CannotJoin = p.checkJoin(local)
+		status.Replaced = n.admission.isReplaced(p)
 		if !p.closedSince.IsZero() {
 			status.ClosedFor = time.Since(p.closedSince)
 		}

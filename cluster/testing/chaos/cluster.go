@@ -32,6 +32,7 @@ const (
 	appTimeout = 120 * time.Second
 
 	keyWorkerTimeout = "spark.worker.timeout"
+	keyAutoReplace   = "spark.raftmaster.autoReplace"
 )
 
 // javaStandIn records the start of a driver, runs for a while and exits. As an executor it only
@@ -115,6 +116,7 @@ func NewCluster(t testing.TB, opts Options) *Cluster {
 	c.writeFile(filepath.Join(home, "bin", "java"), fmt.Sprintf(javaStandIn, c.startsFile()))
 	for _, m := range c.Masters() {
 		c.api.Endpoints = append(c.api.Endpoints, m.WebURL())
+		m.Conf = map[string]string{keyAutoReplace: "true"} // for each master, so that a fault can take it away
 		if opts.byName {
 			m.HostName = hostName(m.Host)
 		}

@@ -89,6 +89,7 @@ var faultKinds = []faultKind{
 	{name: "slow disk", inject: (*runner).slowDisk},
 	{name: "membership change", opens: true, needsSpeed: true, inject: (*runner).replaceMember},
 	{name: "lost disk", opens: true, needsSpeed: true, inject: (*runner).loseDisk},
+	{name: "starts once without its disk", opens: true, needsSpeed: true, inject: (*runner).startWithoutDisk},
 	{name: "backlog of large entries", opens: true, needsSpeed: true, inject: (*runner).backlog},
 	{name: "snapshot in transfer", opens: true, needsSpeed: true, inject: (*runner).snapshotTransfer},
 	{name: "mixed timeouts", opens: true, needsSpeed: true, inject: (*runner).mixedTimeouts},
@@ -340,6 +341,32 @@ func (r *runner) loseDisk() *fault {
 		// Until the others know of the promotion, they do not count this voter.
 		r.requireLiveness()
 		r.requireCatchUp(r.Masters()...)
+	}}
+}
+
+// startWithoutDisk restarts a master with the default settings and on an empty directory, as if its volume were not
+// mounted. It must not be replaced, so that healing only has to restart it on its volume.
+func (r *runner) startWithoutDisk() *fault {
+	m := r.target()
+	m.Kill()
+	m.Args = []string{"--data-dir", r.t.TempDir()}
+	delete(m.Conf, keyAutoReplace)
+	m.Start()
+	r.await(promiseHonesty, "alarm about the empty "+m.Name(), settleLimit, func() error {
+		_, status, err := r.leader()
+		if err != nil {
+			return err
+		}
+		if !slices.ContainsFunc(status.Alarms, func(a adminapi.Alarm) bool { return a.Code == adminapi.AlarmPeerNoData }) {
+			return fmt.Errorf("the leader's alarms are %v", status.Alarms)
+		}
+		return nil
+	})
+	return &fault{name: "start of " + m.Name() + " without its disk", down: masters{m}, heal: func() {
+		m.Kill()
+		m.Args = nil
+		m.Conf[keyAutoReplace] = "true"
+		m.Start()
 	}}
 }
 

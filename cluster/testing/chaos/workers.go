@@ -25,7 +25,7 @@ type work struct {
 // worker and no driver may be lost. No other fault overlaps, because the removal of the workers could then be right.
 func (r *runner) loseWorkers() {
 	m := r.follower()
-	m.Conf = map[string]string{keyWorkerTimeout: shortWorkerTimeout}
+	m.Conf[keyWorkerTimeout] = shortWorkerTimeout
 	r.restart(m)
 	r.makeLeader(m)
 	before := r.startWork()
@@ -39,7 +39,7 @@ func (r *runner) loseWorkers() {
 	})
 	r.tryHonesty(0, r.anyMaster)
 	r.end(cut)
-	m.Conf = nil
+	delete(m.Conf, keyWorkerTimeout)
 	r.restart(m)
 	healedAt := time.Now()
 	r.await(promiseWork, "the workers", settleLimit, func() error { return r.checkWork(before, healedAt) })

@@ -107,10 +107,13 @@ func (s ClusterStatus) Best() *Master {
 	return best
 }
 
-// knowsMore reports whether a is the better source. A master that has not loaded its state is none.
+// knowsMore reports whether a is the better source. A master that has loaded its state beats all that have not.
 func knowsMore(a, b adminapi.Status) bool {
 	if a.StateKnown() != b.StateKnown() {
 		return a.StateKnown()
+	}
+	if !a.StateKnown() {
+		return a.LastLogIndex > b.LastLogIndex // its log has the more recent members
 	}
 	return a.AppliedIndex > b.AppliedIndex
 }

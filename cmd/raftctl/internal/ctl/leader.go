@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -144,7 +145,12 @@ func (s ClusterStatus) noLeaderError(problem, hint string) error {
 func (s ClusterStatus) noLeaderHint() string {
 	members := 0
 	hasQuorum := false
-	for _, st := range s.Statuses() {
+	removal := "" // the alarm of a master whose own configuration is outdated
+	isRemoval := func(a adminapi.Alarm) bool { return a.Code == adminapi.AlarmRemoved }
+	statuses := s.Statuses()
+	// The master with the longest log knows of the most replacements.
+	slices.SortStableFunc(statuses, func(a, b adminapi.Status) int { return cmp.Compare(b.LastLogIndex, a.LastLogIndex) })
+	for _, st := range statuses {
 		if st.Leader != nil && hasAlarm(st, adminapi.AlarmAwaitingRestore) { // a restore needs a Raft leader
 			return "the masters were started with --await-restore; run raftctl migrate or snapshot restore"
 		}
@@ -160,6 +166,10 @@ func (s ClusterStatus) noLeaderHint() string {
 		if advice := st.Quorum.RecoveryAdvice(); advice != "" {
 			return advice
 		}
+		if i := slices.IndexFunc(st.Alarms, isRemoval); i >= 0 {
+			removal = st.Alarms[i].Text
+			continue
+		}
 		members++
 		if st.Quorum.Needed > 0 && st.Quorum.Reachable >= st.Quorum.Needed {
 			hasQuorum = true
@@ -170,6 +180,8 @@ func (s ClusterStatus) noLeaderHint() string {
 	switch {
 	case voters == 0:
 		return adminapi.NotFormed + "; " + adminapi.NotFormedAdvice
+	case members == 0 && removal != "":
+		return removal
 	case members == 0:
 		best := s.Best().Value
 		return fmt.Sprintf("pass a voter in --endpoints; then stop %s or add it again with raftctl peers add %s@%[1]s",

@@ -8,7 +8,9 @@ data:
   spark-defaults.conf: |
     {{- include "raftmaster.propertiesFile" (list . dict .Values.worker.properties) | nindent 4 }}
   master.conf: |
-    {{- include "raftmaster.propertiesFile" (list . dict .Values.master.properties) | nindent 4 }}
+    {{- /* A pod never starts before its volume is mounted, so an empty one is new. */}}
+    {{- $masterDefaults := dict "spark.raftmaster.autoReplace" "true" }}
+    {{- include "raftmaster.propertiesFile" (list . $masterDefaults .Values.master.properties) | nindent 4 }}
 
 {{- /* An upgrade keeps generated credentials by reading them from the cluster. */}}
 {{- $old := (lookup "v1" "Secret" .Release.Namespace (include "raftmaster.secret" .)).data | default dict }}
