@@ -2,6 +2,7 @@ package fsm_test
 
 import (
 	"bytes"
+	"crypto/sha256"
 	"encoding/hex"
 	"errors"
 	"flag"
@@ -20,7 +21,7 @@ import (
 )
 
 var update = flag.Bool("update", false,
-	"write the golden files that are missing; released ones must never change")
+	"write the golden files that are missing, except those of released versions")
 
 func ref[T any](v T) *T { return &v }
 
@@ -143,7 +144,9 @@ func TestGoldenCommands(t *testing.T) {
 			entry, err := fsm.EncodeCommand(cmd)
 			require.NoError(t, err)
 			file := filepath.Join("testdata", "commands", fmt.Sprint("v", fsm.RequiredVersion(cmd)), name+".hex")
-			if *update {
+			if !isReleased(t, file) {
+				require.False(t, hasReleasedFiles(t, filepath.Dir(file)), "%s would be new in a released protocol "+
+					"version, whose masters cannot read it; return a new version from RequiredVersion", file)
 				writeIfMissing(t, file, hex.Dump(entry))
 			}
 			if diff := cmp.Diff(hex.Dump(readHexDump(t, file)), hex.Dump(entry)); diff != "" {
@@ -182,9 +185,46 @@ func TestGoldenCommandsOfAllVersions(t *testing.T) {
 	}
 }
 
+// releasedList names the golden files of the released versions, in the format of sha256sum.
+const releasedList = "testdata/released.sha256"
+
+// releasedSums returns the checksums of releasedList by path.
+func releasedSums(t *testing.T) map[string]string {
+	t.Helper()
+	text, err := os.ReadFile(releasedList)
+	require.NoError(t, err)
+	sums := map[string]string{}
+	for line := range strings.Lines(string(text)) {
+		fields := strings.Fields(line)
+		require.Len(t, fields, 2, "line %q of %s", line, releasedList)
+		sums[filepath.Join("testdata", fields[1])] = fields[0]
+	}
+	return sums
+}
+
+func isReleased(t *testing.T, file string) bool { return releasedSums(t)[filepath.Clean(file)] != "" }
+
+func hasReleasedFiles(t *testing.T, dir string) bool {
+	for file := range releasedSums(t) {
+		if filepath.Dir(file) == dir {
+			return true
+		}
+	}
+	return false
+}
+
+func TestReleasedGoldenFilesAreUnchanged(t *testing.T) {
+	for file, want := range releasedSums(t) {
+		content, err := os.ReadFile(file)
+		require.NoError(t, err, "a released golden file must stay")
+		assert.Equal(t, want, fmt.Sprintf("%x", sha256.Sum256(content)), "checksum of the released file %s", file)
+	}
+}
+
+// writeIfMissing writes a new golden file under -update.
 func writeIfMissing(t *testing.T, file, content string) {
 	t.Helper()
-	if _, err := os.Stat(file); err == nil {
+	if _, err := os.Stat(file); err == nil || !*update {
 		return
 	}
 	require.NoError(t, os.MkdirAll(filepath.Dir(file), 0o755))

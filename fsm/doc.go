@@ -126,7 +126,7 @@
 // Do not raise SnapshotFormat, raftstore.DataFormat or raftnet.ProtocolVersion for such a change. A release accepts
 // only its own value of each, so raising one rules out a rolling upgrade and its rollback.
 //
-// Files in testdata/commands and testdata/snapshots must not change once their version has been released. Until then,
-// delete a file to have -update write it again. Package cluster/testing/upgrade follows the first recipe to build a
-// next release, and runs it in one cluster with this one.
+// testdata/released.sha256 lists the golden files of the released versions. The tests fail if one of them changes, or
+// if such a version gets another. Delete any other file to have -update write it again. Package cluster/testing/upgrade
+// follows the first recipe to build a next release, and runs it in one cluster with this one.
 package fsm

@@ -194,7 +194,7 @@ func FuzzRestore(f *testing.F) {
 // TestGoldenSnapshots pins the snapshot format: the stored file must stay readable and be rewritten byte for byte.
 func TestGoldenSnapshots(t *testing.T) {
 	const file = "testdata/snapshots/format-1.snap"
-	if *update {
+	if !isReleased(t, file) {
 		writeIfMissing(t, file, string(snapshotOf(t, machineOf(t, everyRecordKind()))))
 	}
 	golden, err := os.ReadFile(file)

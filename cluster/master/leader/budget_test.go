@@ -304,3 +304,34 @@ func TestWaitingMessagesAreChargedToTheirSource(t *testing.T) {
 	assert.Zero(t, l.total, "after the commits")
 	assert.Empty(t, l.held)
 }
+
+// A reservation that outlived its failed proposal would shrink the budget until the end of the term.
+func TestFailedProposalReleasesItsReservation(t *testing.T) {
+	for name, prepare := range map[string]func(*world) (request func()){
+		"workerRegistry.commit": func(w *world) func() { return w.worker(1).register },
+		"appRegistry.commit":    func(w *world) func() { return w.app(1).register },
+		"driverRegistry.commit": func(w *world) func() {
+			return func() {
+				req := DriverRequest{Desc: driverDesc(), WireVersions: wireE}
+				w.core.SubmitDriver(req, func(DriverSubmission, error) {})
+			}
+		},
+		"executorHandler.request": func(w *world) func() {
+			a := w.joinedApp(1, initialLimit(0))
+			profile := a.desc.DefaultProfile
+			profile.ID = 1
+			totals := []sparkmsg.ProfileTotal{{Profile: profile, Total: 1}}
+			return func() { w.ask(&a.addr, &sparkmsg.RequestExecutors{AppID: a.id, ResourceProfileToTotalExecs: totals}) }
+		},
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			request := prepare(w)
+			w.held = true
+			request()
+			require.Positive(t, w.core.term.budget.total, "bytes that %s has reserved", name)
+			w.fail(fsm.ErrInvalidCommand)
+			assert.Zero(t, w.core.term.budget.total, "bytes that %s still holds after its proposal has failed", name)
+		})
+	}
+}

@@ -4,11 +4,16 @@ import (
 	"errors"
 	"fmt"
 	"slices"
+	"strings"
+	"sync/atomic"
 	"testing"
+	"time"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/eventually"
+	"raftmaster/transport/raftnet"
 )
 
 func autoReplace(cfg *Config) { cfg.AutoReplace = true }
@@ -244,6 +249,76 @@ func TestMasterIsNotReplaced(t *testing.T) {
 			prepare(c, c.followers()[0])
 			c.requireNoStep()
 		})
+	}
+}
+
+// The other voter still acknowledges entries, so a removal would be committed. It would leave a single copy in sync.
+func TestReplacementWaitsForTheQuorum(t *testing.T) {
+	t.Parallel()
+	for name, step := range map[string]replacementStep{"stepStart": stepStart, "stepRemove": stepRemove} {
+		t.Run(name, func(t *testing.T) {
+			t.Parallel()
+			var stuck [3]atomic.Bool
+			c := newCluster(t, 3)
+			for i, m := range c.members {
+				m.edit = func(cfg *Config) {
+					autoReplace(cfg)
+					cfg.CheckService = func() error {
+						if stuck[i].Load() {
+							return errCut
+						}
+						return nil
+					}
+				}
+				m.start()
+			}
+			c.awaitFormed()
+			c.transferTo(c.members[0])
+			c.members[2].restartEmpty()
+			c.advanceTo(step)
+			n := c.members[0].node
+			stuck[1].Store(true)
+			eventually.True(t, "the follower to fall out of sync", func() bool {
+				return strings.Contains(c.members[0].peer(c.members[1].addr).OutOfSync, "cannot serve")
+			})
+			members, actions := n.members(), n.View().Actions()
+			var err error
+			eventually.True(t, "the outcome of the step", func() bool { // a call does nothing while a report is late
+				err = n.AdvanceReplacement(t.Context())
+				return err != nil || len(n.members()) != len(members) || len(n.View().Actions()) != len(actions)
+			})
+			require.Equal(t, members, n.members(), "AdvanceReplacement has passed the quorum check of %s", name)
+			require.Equal(t, actions, n.View().Actions(), "AdvanceReplacement has passed the quorum check of %s", name)
+			require.ErrorIs(t, err, ErrUnsafe)
+		})
+	}
+}
+
+func TestEmptyMasterMustBeAbleToJoin(t *testing.T) {
+	t.Parallel()
+	n := startAll(t, 1, autoReplace).leader().node
+	const address = "m2:7077"
+	require.True(t, n.peers.add(address))
+	emptyMasterAfter := func(change func(*peer)) string {
+		n.peers.update(address, func(p *peer) {
+			p.conn = new(watchConn)
+			p.hello = raftnet.Hello{NodeID: "empty", Address: address, AutoJoin: true}
+			p.report = &raftnet.Report{Hears: []string{n.NodeID()}}
+			p.heardAt = time.Now().Add(time.Hour) // recent, however slowly the test runs
+			change(p)
+		})
+		defer n.peers.update(address, func(p *peer) { p.conn = nil })
+		return n.emptyMasterAt(address)
+	}
+	require.Equal(t, "empty", emptyMasterAfter(func(*peer) {}))
+	for name, change := range map[string]func(*peer){
+		"has another address":      func(p *peer) { p.hello.Address = "m3:7077" },
+		"has sent no report":       func(p *peer) { p.report = nil },
+		"has fallen silent":        func(p *peer) { p.heardAt = time.Now().Add(-time.Hour) },
+		"cannot write its log":     func(p *peer) { p.report.Problem = "the disk is full" },
+		"does not hear the leader": func(p *peer) { p.report.Hears = nil },
+	} {
+		assert.Empty(t, emptyMasterAfter(change), "emptyMasterAt accepts a master that %s", name)
 	}
 }
 

@@ -227,10 +227,12 @@ func (t *trial) awaitTakeover(ctx context.Context) {
 			awaited = slices.DeleteFunc(st.Takeover.Awaited, t.isTestApp)
 		}
 		drivers := slices.DeleteFunc(slices.Clone(awaited), func(a adminapi.Awaited) bool { return a.Kind == "worker" })
-		if steps.WorkersAttached == nil && len(drivers) == len(awaited) {
+		hasWorkers := st.Counts.WorkersByState["ALIVE"]+st.Counts.WorkersByState["DECOMMISSIONED"] > 0
+		if hasWorkers && steps.WorkersAttached == nil && len(drivers) == len(awaited) {
 			steps.WorkersAttached = t.reached(m.Address, "all workers attached")
 		}
-		if steps.DriversAttached == nil && len(drivers) == 0 {
+		hadApps := t.round.Before.Apps > 0 // the counts include the test application
+		if hadApps && steps.DriversAttached == nil && len(drivers) == 0 {
 			steps.DriversAttached = t.reached(m.Address, "all drivers attached")
 		}
 		return len(awaited) == 0

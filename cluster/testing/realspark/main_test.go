@@ -8,6 +8,7 @@ import (
 	"os"
 	"slices"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 
@@ -40,6 +41,10 @@ func TestMain(m *testing.M) {
 	flag.Parse()
 	RaceMasters, QuickJVMs = *raceFlag, true
 	code := m.Run()
+	if names := namesWithoutTest(); code == 0 && len(names) > 0 {
+		fmt.Fprintf(os.Stderr, "smokeTests or ciTests in main_test.go name tests that do not exist: %q\n", names)
+		code = 1
+	}
 	if err := RemoveBinaries(); err != nil {
 		fmt.Fprintln(os.Stderr, "binaries under test:", err)
 		code = max(code, 1)
@@ -80,9 +85,34 @@ var ciTests = []string{
 	"TestVisitLeavesJobAsItWas/4.3.0/task-cpus",
 }
 
+// reached holds the names of the tests and subtests that have begun.
+var reached sync.Map
+
+// namesWithoutTest returns the entries of smokeTests and ciTests that should have run, but match no test.
+func namesWithoutTest() []string {
+	for _, filter := range []string{"test.run", "test.skip", "test.list"} {
+		if flag.Lookup(filter).Value.String() != "" {
+			return nil
+		}
+	}
+	ordinary := len(releasesFromEnv()) == 0 && *mastersFlag == string(KindRaft) && *workersFlag == string(WorkerSpark)
+	var names []string
+	if ordinary && tier.Includes(tier.Smoke) {
+		names = append(names, smokeTests...)
+	}
+	if ordinary && tier.Includes(tier.CI) {
+		names = append(names, ciTests...)
+	}
+	return slices.DeleteFunc(names, func(name string) bool {
+		_, found := reached.Load(name)
+		return found
+	})
+}
+
 // selectTest skips a test that starts Spark unless its tier runs, and otherwise runs it in parallel.
 func selectTest(t *testing.T) {
 	t.Helper()
+	reached.Store(t.Name(), true)
 	within := func(name string) bool { return strings.HasPrefix(name+"/", t.Name()+"/") }
 	switch {
 	case slices.ContainsFunc(smokeTests, within):
@@ -116,6 +146,7 @@ func forNewest(t *testing.T, test func(t *testing.T, spark Spark)) {
 	list := releases()
 	for i, release := range list {
 		t.Run(release, func(t *testing.T) {
+			reached.Store(t.Name(), true)
 			if i < len(list)-1 {
 				tier.Need(t, tier.Long)
 			}
