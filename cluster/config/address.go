@@ -120,28 +120,28 @@ func (l *loader) localHost(peers []Address) (string, error) {
 	return host, err
 }
 
-// needsNetwork reports whether a process must not settle for loopback, because one of its peers is elsewhere. Without
-// peers, that holds for a systemd service, which starts at boot and is restarted until it succeeds.
+// needsNetwork reports whether a process must not settle for loopback. That is so if one of its peers is elsewhere, and
+// for a systemd service, which starts at boot and is restarted until it succeeds, unless its peers are named loopback.
 func (l *loader) needsNetwork(peers []Address) bool {
-	if len(peers) == 0 {
-		return l.env(envStateDir) != ""
+	onLoopback := func(a Address) bool { return hosts.Loopback(a.Host) }
+	if l.env(envStateDir) != "" && !slices.ContainsFunc(peers, onLoopback) {
+		return true
 	}
 	elsewhere := func(a Address) bool { return !slices.ContainsFunc(l.Resolve(a.Host), hosts.Local) }
 	return slices.ContainsFunc(peers, elsewhere)
 }
 
-// checkNetworkIsUp returns ErrNoAddress if host is a name that leads to loopback while the machine has no other
-// address. systemd-resolved answers so for the machine's own name, and nobody could reach a process that listens there.
+// checkNetworkIsUp returns ErrNoAddress if host is a name that leads to loopback while the machine has no other IPv4
+// address. systemd-resolved then answers 127.0.0.2 for the machine's own name, where nobody could reach this process.
 func (l *loader) checkNetworkIsUp(host string, peers []Address) error {
 	if host == "" || hosts.Loopback(host) || net.ParseIP(unbracket(host)) != nil {
 		return nil
 	}
-	if _, err := l.LocalHost(); !errors.Is(err, ErrNoAddress) {
+	if own, err := l.LocalHost(); err == nil && !strings.Contains(own, ":") {
 		return nil
 	}
-	if slices.ContainsFunc(l.Resolve(host), netip.Addr.IsLoopback) && l.needsNetwork(peers) {
-		return fmt.Errorf("%w: %s resolves to loopback, and there is no other address; wait for the network",
-			ErrNoAddress, host)
+	if ips := l.Resolve(host); len(ips) > 0 && ips[0].IsLoopback() && l.needsNetwork(peers) {
+		return fmt.Errorf("%w: %s resolves to %s; wait for the network, or set --host", ErrNoAddress, host, ips[0])
 	}
 	return nil
 }

@@ -88,6 +88,9 @@ func TestOwnNameOnLoopbackWithoutNetwork(t *testing.T) {
 		src.LocalHost = offline
 		_, err := Load(src)
 		assert.ErrorIs(t, err, want, "master with %s", list)
+		src.LocalHost = func() (string, error) { return "2001:db8::1", nil }
+		_, err = Load(src)
+		assert.ErrorIs(t, err, want, "master with %s and only IPv6", list)
 
 		machine := WorkerHost{SparkHome: "/spark", LocalHost: offline, Resolve: fakeResolve}
 		_, _, err = LoadWorker(Flags{"host": "me", ArgMasters: "spark://" + list}, nil, machine)

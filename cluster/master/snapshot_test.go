@@ -130,6 +130,8 @@ func TestAwaitRestore(t *testing.T) {
 	}
 	c.StartAll()
 	first := c.awaitRestore()
+	code, refusal := first.get("/v1/snapshot")
+	require.Equal(t, http.StatusConflict, code, "saving the empty state: %.200s", refusal)
 	newcomer := c.worker(sparkmsg.WireE, 4, nil)
 	wait(t, newcomer.Log(), "MasterInStandby")
 	first.Kill()

@@ -2,6 +2,7 @@ package main
 
 import (
 	"fmt"
+	"slices"
 	"strings"
 	"testing"
 
@@ -44,7 +45,7 @@ func TestMasterThatStartsOnceWithoutItsDisk(t *testing.T) {
 	volume, member := m.Config.DataDir, m.Server().Node().NodeID()
 	c.wipe(m)
 	empty := m.Start().Node().NodeID()
-	c.await("health", ctl.ExitUnhealthy, "To do: "+m.String()+" has no data", "this master (node "+empty+") has no data")
+	c.await("health", ctl.ExitUnhealthy, "To do: "+m.String()+" has no data", "(node "+empty+") has no data")
 	advice := `check the mount and --data-dir.*raftctl peers remove \S+, then raftctl peers add ` + empty +
 		`@.*--auto-replace`
 	for line := range strings.Lines(c.run("health").stdout) {
@@ -88,7 +89,7 @@ func TestMastersOnReplacedDirectoriesAreNamed(t *testing.T) {
 
 	swap()
 	const find = "beneath the mount point"
-	named := c.Masters[0].String() + ", " + c.Masters[1].String()
+	named := strings.Join(slices.Sorted(slices.Values(c.HostPorts()[:2])), ", ")
 	c.await("health", ctl.ExitNoLeader, "To do: the data directory of "+named+" was replaced", find)
 	for _, m := range c.Masters {
 		alone := at(t, m.WebURL())

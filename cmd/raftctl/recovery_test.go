@@ -204,6 +204,7 @@ func TestMasterThatReturnsAloneSavesAndShowsNothing(t *testing.T) {
 			at(t).run("snapshot inspect --verify", before[len(before)-1]).ok(allDrivers)
 			c.run("snapshot save --force", file).expect(ctl.ExitRefused, "has not loaded")
 			assert.Equal(t, good, readFile(t, file), "a refused save changed the file")
+			c.run("status").expect(ctl.ExitNoLeader, "not loaded yet").lacks("Drivers", "Protocol")
 			for _, line := range []string{"drivers", "apps", "workers", "executors", "sharing"} {
 				c.run(line).expect(ctl.ExitNoLeader, "has not loaded", "1 of 3 voters").lacks("answered by")
 			}

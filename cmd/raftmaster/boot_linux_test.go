@@ -46,6 +46,7 @@ func TestMasterStartsBeforeItsNetwork(t *testing.T) {
 		"own name on loopback":      {"--host m1" + byName, offline, "m1"},
 		"no host, name on loopback": {byName, offline, "m1"},
 		"own name, listed by IP":    {"--host m1" + byIP, offline, "192.0.2.1"},
+		"only master, by name":      {"--host m1 --cluster m1:7077", offline, "m1"},
 		"only master, no address":   {"--host 0.0.0.0", "", "192.0.2.1"},
 	} {
 		t.Run(name, func(t *testing.T) {

@@ -66,8 +66,8 @@ func TestDrillsOfRealProcesses(t *testing.T) {
 		report, _ := json.MarshalIndent(r, "", " ")
 		require.Equal(t, drill.Passed, r.Outcome, "%s: %s", kind, report)
 		require.Contains(t, r.Rounds[0].Fault, how, "%s: %s", kind, report)
-		assert.Nil(t, r.Rounds[0].Steps.WorkersAttached, "%s: the time of the last worker, although there is none", kind)
-		assert.Nil(t, r.Rounds[0].Steps.DriversAttached, "%s: the time of the last driver, although there is none", kind)
+		assert.Nil(t, r.Rounds[0].Steps.WorkersAttached, "%s: time of the last worker, without workers", kind)
+		assert.Nil(t, r.Rounds[0].Steps.DriversAttached, "%s: time of the last driver, without drivers", kind)
 	}
 	whenHealthy(drill.Preview)
 	abandonedPause(t, testClient, cfg)

@@ -176,19 +176,25 @@ func unwritableVoters(q Quorum) (addresses []string) {
 // RecoveryAdvice returns the next step for a cluster without a leader if masters run on replaced data directories, or
 // so many without their data that the rest are no majority. Otherwise it returns "".
 func (q Quorum) RecoveryAdvice() string {
-	var lost, replaced []string
+	var lost, replaced, down []string
 	for _, p := range q.Peers {
-		if q.lostData(p) {
-			lost = append(lost, p.Address)
-		}
-		if p.Replaced {
+		switch {
+		case p.Replaced:
 			replaced = append(replaced, p.Address)
+		case q.lostData(p):
+			lost = append(lost, p.Address)
+		case p.Voter && !p.Reachable:
+			down = append(down, p.Address)
 		}
 	}
 	if len(replaced) > 0 {
-		return fmt.Sprintf("the data directory of %s was replaced by a newer one; before any raftctl recover, look for "+
-			"a newer directory on every master, also beneath the mount point, and start all masters on their newest",
-			strings.Join(replaced, ", "))
+		advice := fmt.Sprintf("the data directory of %s was replaced by a newer one; before any raftctl recover, "+
+			"look for a newer directory on every master, also beneath the mount point, and start all masters on "+
+			"their newest", strings.Join(replaced, ", "))
+		if len(down) > 0 {
+			advice += ", including " + strings.Join(down, ", ") + ", which cannot be reached"
+		}
+		return advice
 	}
 	if len(lost) == 0 || q.Voters-len(lost) >= q.Needed {
 		return ""

@@ -62,7 +62,8 @@ func TestSummarize(t *testing.T) {
 		{"lost volume", 3, func(st *Status) {
 			lose(2)(st)
 			st.Quorum.Peers = append(st.Quorum.Peers, Peer{Address: "c", Reachable: true})
-		}, LevelWarn, "At risk: c has lost its data or its mount; one more failure stops scheduling", "follow the alarms"},
+		}, LevelWarn, "At risk: c has lost its data or its mount; one more failure stops scheduling",
+			"follow the alarms"},
 		{"two lost volumes", 3, func(st *Status) {
 			lose(0, 2)(st)
 			empty := []Peer{{Address: "a", Reachable: true}, {Address: "c", Reachable: true}}

@@ -23,7 +23,7 @@ type WatchMessage struct {
 	Report *Report `json:"report,omitempty"`
 	// Goodbye announces an orderly shutdown, which must not be mistaken for a crash.
 	Goodbye bool `json:"goodbye,omitempty"`
-	// NotMember is sent by a leader to a master that has its cluster ID but is not in its configuration.
+	// NotMember tells a master that it has the sender's cluster ID, but was removed or replaced.
 	NotMember bool `json:"not_member,omitempty"`
 	// LeaderReport is the response to a LeaderQuery.
 	LeaderReport *LeaderReport `json:"leader_report,omitempty"`

@@ -321,7 +321,8 @@ func TestFailedProposalReleasesItsReservation(t *testing.T) {
 			profile := a.desc.DefaultProfile
 			profile.ID = 1
 			totals := []sparkmsg.ProfileTotal{{Profile: profile, Total: 1}}
-			return func() { w.ask(&a.addr, &sparkmsg.RequestExecutors{AppID: a.id, ResourceProfileToTotalExecs: totals}) }
+			request := &sparkmsg.RequestExecutors{AppID: a.id, ResourceProfileToTotalExecs: totals}
+			return func() { w.ask(&a.addr, request) }
 		},
 	} {
 		t.Run(name, func(t *testing.T) {

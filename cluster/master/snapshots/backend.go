@@ -5,6 +5,7 @@ import (
 	"errors"
 	"fmt"
 	"io"
+	"slices"
 	"time"
 
 	"raftmaster/cluster/master/backup"
@@ -47,13 +48,26 @@ func (b *Backend) header() backup.Header {
 	}
 }
 
+// checkHasState returns the reason why this master has nothing to save, or nil. An empty or outdated state would take
+// the place of a good backup. Call it before the state is read.
+func (b *Backend) checkHasState() error {
+	st := b.Status()
+	awaitsRestore := func(a adminapi.Alarm) bool { return a.Code == adminapi.AlarmAwaitingRestore }
+	switch {
+	case st.ClusterID == "":
+		return refused("this master has not joined a cluster yet and has no state to save")
+	case !st.StateKnown():
+		return refused("%s; start a majority of the masters, or see docs/operations/backup.md", adminapi.NotLoaded)
+	case slices.ContainsFunc(st.Alarms, awaitsRestore):
+		return refused("this master awaits a restore and has no state to save; run raftctl snapshot restore")
+	}
+	return nil
+}
+
 // SaveSnapshot implements masterui.Snapshots.
 func (b *Backend) SaveSnapshot(_ context.Context, w io.Writer, begin func(masterui.SnapshotHead)) error {
-	if b.Node.ClusterID() == "" {
-		return refused("this master has not joined a cluster yet and has no state to save")
-	}
-	if !b.Status().StateKnown() {
-		return refused("%s; start a majority of the masters, or see docs/operations/backup.md", adminapi.NotLoaded)
+	if err := b.checkHasState(); err != nil {
+		return err
 	}
 	state := b.Node.Snapshot()
 	begin(masterui.SnapshotHead{Index: state.View().Index(), EstimatedBytes: estimateSize(state.View().Totals())})

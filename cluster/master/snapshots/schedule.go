@@ -8,10 +8,9 @@ import (
 	"raftmaster/fsm"
 )
 
-// Take implements backup.Options.Take. There is nothing to save until this master has loaded the state: an empty or
-// outdated one would get the newest name, and displace the good files.
+// Take implements backup.Options.Take.
 func (b *Backend) Take() (backup.Header, fsm.Snapshot, bool) {
-	loaded := b.Status().StateKnown() // before the state is read
+	loaded := b.checkHasState() == nil
 	return b.header(), b.Node.Snapshot(), loaded
 }
 

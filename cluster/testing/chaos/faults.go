@@ -357,7 +357,8 @@ func (r *runner) startWithoutDisk() *fault {
 		if err != nil {
 			return err
 		}
-		if !slices.ContainsFunc(status.Alarms, func(a adminapi.Alarm) bool { return a.Code == adminapi.AlarmPeerNoData }) {
+		noData := func(a adminapi.Alarm) bool { return a.Code == adminapi.AlarmPeerNoData }
+		if !slices.ContainsFunc(status.Alarms, noData) {
 			return fmt.Errorf("the leader's alarms are %v", status.Alarms)
 		}
 		return nil

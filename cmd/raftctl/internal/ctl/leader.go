@@ -149,7 +149,8 @@ func (s ClusterStatus) noLeaderHint() string {
 	isRemoval := func(a adminapi.Alarm) bool { return a.Code == adminapi.AlarmRemoved }
 	statuses := s.Statuses()
 	// The master with the longest log knows of the most replacements.
-	slices.SortStableFunc(statuses, func(a, b adminapi.Status) int { return cmp.Compare(b.LastLogIndex, a.LastLogIndex) })
+	longestFirst := func(a, b adminapi.Status) int { return cmp.Compare(b.LastLogIndex, a.LastLogIndex) }
+	slices.SortStableFunc(statuses, longestFirst)
 	for _, st := range statuses {
 		if st.Leader != nil && hasAlarm(st, adminapi.AlarmAwaitingRestore) { // a restore needs a Raft leader
 			return "the masters were started with --await-restore; run raftctl migrate or snapshot restore"

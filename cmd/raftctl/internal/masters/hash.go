@@ -85,6 +85,9 @@ func reportHashes(env *ctl.Env, s ctl.ClusterStatus, index uint64, byNode map[st
 			h.Index = index
 			h.Digest = byNode[h.NodeID]
 		}
+		if !m.Value.StateKnown() && !common {
+			h.Digest = ""
+		}
 		if m.Err == nil {
 			r.Masters = append(r.Masters, h)
 		}

@@ -13,7 +13,8 @@ func TestDigestsRememberEarlierIndexes(t *testing.T) {
 	seen := digests{}
 	for _, step := range []struct{ a, b, common uint64 }{{5, 6, 0}, {7, 6, 0}, {9, 7, 7}, {10, 9, 9}} {
 		got, ok := seen.add([]adminapi.Status{
-			{NodeID: "a", StateIndex: step.a, CommitIndex: step.a}, {NodeID: "b", StateIndex: step.b, CommitIndex: step.b},
+			{NodeID: "a", StateIndex: step.a, CommitIndex: step.a},
+			{NodeID: "b", StateIndex: step.b, CommitIndex: step.b},
 		})
 		assert.Equal(t, step.common, got, "after indexes %d and %d", step.a, step.b)
 		assert.Equal(t, step.common > 0, ok, "after indexes %d and %d", step.a, step.b)

@@ -108,11 +108,25 @@ func summaryTable(t *ctl.Table, st adminapi.Status, verbose bool) {
 	t.Field("Cluster", "%s  id %s", st.ClusterURL, st.ClusterID)
 	t.Field("Leader", "%s  %s", leader.Address, leader.WebURL)
 	t.Row("Quorum", st.Quorum.Text())
+	if st.StateKnown() {
+		stateRows(t, st, verbose)
+	} else {
+		t.Field("State", "not loaded yet by %s", st.Address)
+	}
+	if verbose {
+		for _, note := range st.Notes {
+			t.Row("Security", note)
+		}
+	} else if len(st.Notes) > 0 {
+		t.Field("Security", "%s; see raftctl status --verbose or raftctl security check",
+			ctl.Count(len(st.Notes), "warning"))
+	}
+}
+
+// stateRows continues summaryTable with the values that come from the replicated state.
+func stateRows(t *ctl.Table, st adminapi.Status, verbose bool) {
 	if upgrade := pendingUpgrade(st); verbose || upgrade != "" {
 		t.Row("Protocol", ctl.Notes(fmt.Sprint("version ", st.ProtocolVersion), upgrade))
-	}
-	if !st.StateKnown() {
-		t.Notef("WARNING: %s has not applied its log yet, so the totals are incomplete", st.Address)
 	}
 	c := st.Counts
 	t.Row("Workers", ctl.Tally(c.WorkersByState))
@@ -135,14 +149,6 @@ func summaryTable(t *ctl.Table, st adminapi.Status, verbose bool) {
 			t.Field("  waiting for", "%s %s at %s for another %s (%s)", p.Kind, p.ID, p.Address,
 				ctl.Since(st.NowMillis, p.DeadlineMillis), ctl.Count(p.Attempts, "attempt"))
 		}
-	}
-	if verbose {
-		for _, note := range st.Notes {
-			t.Row("Security", note)
-		}
-	} else if len(st.Notes) > 0 {
-		t.Field("Security", "%s; see raftctl status --verbose or raftctl security check",
-			ctl.Count(len(st.Notes), "warning"))
 	}
 }
 
