@@ -218,9 +218,9 @@ func flipBit(data []byte, at int) []byte {
 }
 
 // savedCluster returns a cluster with a workload and a snapshot of it.
-func savedCluster(t *testing.T) (c *realCluster, w *workload, file string) {
+func savedCluster(t *testing.T, options ...harness.Option) (c *realCluster, w *workload, file string) {
 	t.Helper()
-	c = startCluster(t, 3)
+	c = startCluster(t, 3, options...)
 	w, file = c.startWorkload(), filepath.Join(t.TempDir(), "state")
 	c.run("snapshot save", file).ok()
 	return c, w, file
@@ -228,7 +228,7 @@ func savedCluster(t *testing.T) (c *realCluster, w *workload, file string) {
 
 func TestAllMastersLost_Restore(t *testing.T) {
 	t.Parallel()
-	c, w, file := savedCluster(t)
+	c, w, file := savedCluster(t, autoReplace)
 	for i, m := range c.Masters { // one after another, as on Kubernetes
 		c.wipe(m)
 		m.Config.AwaitRestore = true

@@ -62,7 +62,7 @@ func (a *admission) emptyPeerAdvice(p peer) string {
 	case !a.cfg.AutoReplace:
 		return byHand + autoReplaceHint
 	case !p.response.AutoJoin:
-		return byHand + "; it is not replaced automatically, because it lacks --auto-replace or has --await-restore"
+		return byHand + "; it is not replaced automatically, because it has --await-restore or lacks --auto-replace"
 	case p.problem() != "":
 		return "it cannot be replaced yet: " + p.problem()
 	}
