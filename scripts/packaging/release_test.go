@@ -240,7 +240,8 @@ func TestLocalReleaseWithChangesAndStaleFiles(t *testing.T) {
 	assert.Contains(t, out, "uncommitted changes", "no warning")
 	dist := filepath.Join(dir, "dist")
 	name := linuxArchive(runtime.GOARCH)
-	assert.Equal(t, name+".tar.gz: OK", shell(t, dist, "LC_ALL=C sha256sum --check SHA256SUMS"), "checksums")
+	want := name + ".tar.gz: OK\nraftmaster_" + testVersion + "_" + runtime.GOARCH + ".deb: OK"
+	assert.Equal(t, want, shell(t, dist, "LC_ALL=C sha256sum --check SHA256SUMS"), "checksums")
 	checkVersion(t, filepath.Join(unpack(t, dist, name, ".tar.gz"), "bin"), testVersion, commit+"+changes")
 }
 
