@@ -1,20 +1,17 @@
 package packaging
 
 import (
-	"os"
 	"path/filepath"
 	"regexp"
-	"runtime"
 	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/capability"
 )
 
-// The packages have the expected files and modes, and the one for this machine can be installed and purged.
+// The packages have the expected files and modes. The part systemd of scripts/test installs them.
 func TestDeb(t *testing.T) {
 	dist := sharedRelease(t).dist
 	capability.NeedProgram(t, "dpkg-deb")
@@ -37,9 +34,6 @@ func TestDeb(t *testing.T) {
 		}
 		completion := read(t, filepath.Join(dir, "usr/share/bash-completion/completions/raftctl"))
 		assert.Contains(t, completion, "complete ", "%s has no completion script", deb)
-		if arch == runtime.GOARCH {
-			install(t, deb)
-		}
 	}
 }
 
@@ -52,8 +46,9 @@ func checkDebFiles(t *testing.T, deb string) {
 		"usr/lib/systemd/system/raftmaster-worker.service":    "-rw-r--r-- root/root",
 		"usr/lib/sysusers.d/raftmaster.conf":                  "-rw-r--r-- root/root",
 		"usr/lib/tmpfiles.d/raftmaster.conf":                  "-rw-r--r-- root/root",
-		"etc/raftmaster/master.env":                           "-rw-r----- root/root",
-		"etc/raftmaster/worker.env":                           "-rw-r--r-- root/root",
+		"usr/lib/systemd/system-preset/80-raftmaster.preset":  "-rw-r--r-- root/root",
+		"usr/share/raftmaster/master.env":                     "-rw-r--r-- root/root",
+		"usr/share/raftmaster/worker.env":                     "-rw-r--r-- root/root",
 		"usr/share/man/man8/raftmaster.8.gz":                  "-rw-r--r-- root/root",
 		"usr/share/doc/raftmaster/docs/operations/install.md": "-rw-r--r-- root/root",
 		"usr/share/doc/raftmaster/docs/monitoring/alerts.yml": "-rw-r--r-- root/root",
@@ -64,37 +59,8 @@ func checkDebFiles(t *testing.T, deb string) {
 	}
 	control := t.TempDir()
 	output(t, "dpkg-deb", "--control", deb, control)
-	got := read(t, filepath.Join(control, "conffiles"))
-	assert.Equal(t, "/etc/raftmaster/master.env\n/etc/raftmaster/worker.env\n", got, "conffiles")
+	assert.Empty(t, strings.TrimSpace(read(t, filepath.Join(control, "conffiles"))), "files that dpkg may ask about")
 	for _, name := range []string{"postinst", "prerm", "postrm"} {
 		output(t, "sh", "-n", filepath.Join(control, name))
 	}
-}
-
-// install installs, upgrades and purges the package in a temporary root.
-func install(t *testing.T, deb string) {
-	t.Helper()
-	capability.NeedProgram(t, "fakeroot")
-	dir := t.TempDir()
-	state := filepath.Join(dir, "var/lib/dpkg")
-	require.NoError(t, os.MkdirAll(filepath.Join(state, "updates"), 0o755))
-	require.NoError(t, os.MkdirAll(filepath.Join(state, "info"), 0o755))
-	require.NoError(t, os.WriteFile(filepath.Join(state, "status"), nil, 0o644))
-	dpkg := func(args ...string) {
-		t.Helper()
-		output(t, "fakeroot",
-			append([]string{"dpkg", "--root=" + dir, "--force-script-chrootless", "--force-not-root",
-				"--log=" + filepath.Join(dir, "log")}, args...)...)
-	}
-	dpkg("--install", deb)
-	if got := output(t, filepath.Join(dir, "usr/bin/raftmaster"), "version"); !strings.HasPrefix(got,
-		"raftmaster "+testVersion+"\n") {
-		t.Errorf("installed: %s", got)
-	}
-	config := filepath.Join(dir, "etc/raftmaster/master.env")
-	require.NoError(t, os.WriteFile(config, []byte("SPARK_MASTER_HOST=mine\n"), 0o640))
-	dpkg("--force-confold", "--install", deb)
-	assert.Equal(t, "SPARK_MASTER_HOST=mine\n", read(t, config), "the configuration after an upgrade")
-	dpkg("--purge", "raftmaster")
-	assert.NoFileExists(t, filepath.Join(dir, "usr/bin/raftmaster"), "after a purge")
 }

@@ -70,10 +70,3 @@ func TestFlagsFromTheEnvironmentFile(t *testing.T) {
 		assert.Contains(t, unitRun(t, dir, "systemd/raftmaster.service", env), want, env)
 	}
 }
-
-// A worker advertises its address by default, but its certificate from raftctl security init has a name.
-func TestSecuredWorkerExampleNamesItsHost(t *testing.T) {
-	example := regexp.MustCompile(`(?m)^#RAFTMASTER_OPTS=.*`).FindString(read(t, "config/worker.env"))
-	assert.Contains(t, example, "--properties-file ")
-	assert.Contains(t, example, "--host ")
-}

@@ -24,11 +24,10 @@ contents:
   - { src: systemd/raftmaster-worker.service, dst: /usr/lib/systemd/system/raftmaster-worker.service }
   - { src: config/sysusers.conf, dst: /usr/lib/sysusers.d/raftmaster.conf }
   - { src: config/tmpfiles.conf, dst: /usr/lib/tmpfiles.d/raftmaster.conf }
-  - src: config/master.env
-    dst: /etc/raftmaster/master.env
-    type: config|noreplace
-    file_info: { mode: 0640 }
-  - { src: config/worker.env, dst: /etc/raftmaster/worker.env, type: config|noreplace }
+  - { src: config/preset.conf, dst: /usr/lib/systemd/system-preset/80-raftmaster.preset }
+  - { src: config/master.env, dst: /usr/share/raftmaster/master.env }
+  - { src: config/worker.env, dst: /usr/share/raftmaster/worker.env }
+  - { dst: /etc/raftmaster, type: dir, file_info: { mode: 0755 } }
   - { src: man/raftmaster.8.gz, dst: /usr/share/man/man8/raftmaster.8.gz }
   - { src: man/raftctl.8.gz, dst: /usr/share/man/man8/raftctl.8.gz }
   - { src: raftctl.bash, dst: /usr/share/bash-completion/completions/raftctl }

@@ -68,9 +68,9 @@ func TestUnits(t *testing.T) {
 			assert.Equal(t, []string{value}, got[key], "%s: %s", unit, key)
 		}
 	}
-	// JVMs generate code, and jobs share /tmp and use devices.
+	// JVMs generate code, and jobs share /tmp and use devices. In systemd 247, ProtectClock implies DeviceAllow.
 	for _, key := range []string{"MemoryDenyWriteExecute", "PrivateTmp", "PrivateDevices",
-		"SystemCallFilter", "ProtectHome"} {
+		"SystemCallFilter", "ProtectHome", "ProtectClock", "DeviceAllow", "DevicePolicy"} {
 		assert.Nil(t, settings(t, "systemd/raftmaster-worker.service")[key],
 			"the worker's unit has %s, which jobs would inherit", key)
 	}
