@@ -286,9 +286,9 @@ Next:
 1. Keep the authority off the cluster's machines. Only raftctl security add needs it.
 2. Copy each other directory to its machine, to any path DIR, and give it to the user that runs the program.
 3. Start or restart the programs:
-     master             SPARK_CONF_DIR=DIR raftmaster server --host HOST [--port PORT] [--webui-port PORT]
-     raftmaster worker  raftmaster worker --host HOST --properties-file DIR/raftmaster.conf
-     Spark's worker     SPARK_CONF_DIR=DIR start-worker.sh %s --host HOST
+     master             SPARK_CONF_DIR=DIR raftmaster server --host 0.0.0.0 [--port PORT] [--webui-port PORT]
+     raftmaster worker  SPARK_PUBLIC_DNS=HOST raftmaster worker --properties-file DIR/raftmaster.conf
+     Spark's worker     SPARK_PUBLIC_DNS=HOST SPARK_CONF_DIR=DIR start-worker.sh %s
      application        SPARK_CONF_DIR=DIR spark-submit ...
 4. Check the result:    raftctl --config DIR/config security check
    With its directory as ~/.config/raftctl, or after ". DIR/env", raftctl needs no flags.
