@@ -16,6 +16,8 @@ import (
 
 const root = "../.."
 
+var checkout = os.DirFS(root)
+
 // read returns a file by its path from the module root.
 func read(t *testing.T, name string) string {
 	t.Helper()
@@ -24,11 +26,11 @@ func read(t *testing.T, name string) string {
 	return string(data)
 }
 
-// files returns the paths, from the module root, of all files with one of the extensions.
-func files(t *testing.T, extensions ...string) []string {
+// files returns the paths of all files in the tree with one of the extensions.
+func files(t *testing.T, tree fs.FS, extensions ...string) []string {
 	t.Helper()
 	var names []string
-	err := fs.WalkDir(os.DirFS(root), ".", func(name string, entry fs.DirEntry, err error) error {
+	err := fs.WalkDir(tree, ".", func(name string, entry fs.DirEntry, err error) error {
 		if err == nil && entry.IsDir() && name != "." && strings.HasPrefix(entry.Name(), ".") {
 			return fs.SkipDir
 		}
@@ -73,7 +75,7 @@ func checkTarget(t *testing.T, from, target string) {
 }
 
 func TestLinksResolve(t *testing.T) {
-	for _, name := range files(t, ".md") {
+	for _, name := range files(t, checkout, ".md") {
 		for _, link := range matches(`\]\(([^):\s]+)\)`, read(t, name)) {
 			if strings.HasPrefix(link, "#") {
 				link = filepath.Base(name) + link
@@ -85,7 +87,7 @@ func TestLinksResolve(t *testing.T) {
 
 // Error messages, comments, alert rules and units refer to documents by their path.
 func TestDocumentPathsResolve(t *testing.T) {
-	for _, name := range files(t, ".go", ".md", ".yml", ".json", ".service", ".env", ".8") {
+	for _, name := range files(t, checkout, ".go", ".md", ".yml", ".json", ".service", ".env", ".8") {
 		for _, target := range matches(`[^/](docs/[\w/-]+\.md(?:#[\w-]+)?)`, read(t, name)) {
 			checkTarget(t, name, target)
 		}

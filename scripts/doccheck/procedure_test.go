@@ -2,6 +2,7 @@ package doccheck
 
 import (
 	"fmt"
+	"io/fs"
 	"regexp"
 	"strconv"
 	"strings"
@@ -38,11 +39,14 @@ var (
 	commandLine = regexp.MustCompile(`^([a-z0-9,]*)\$ (.*?)(?:\s+# exit code (\d+))?$`)
 )
 
-func readProcedures(t *testing.T) procedures {
+// readProcedures returns the procedures of the checkout, or of the documents in a package.
+func readProcedures(t *testing.T, documents fs.FS) procedures {
 	t.Helper()
 	p := procedures{}
-	for _, name := range files(t, ".md") {
-		require.NoError(t, p.parse(name, read(t, name)))
+	for _, name := range files(t, documents, ".md") {
+		text, err := fs.ReadFile(documents, name)
+		require.NoError(t, err)
+		require.NoError(t, p.parse(name, string(text)))
 	}
 	return p
 }
@@ -110,7 +114,7 @@ func missingLine(expected []string, output string) string {
 
 func TestProceduresAreSafeToPaste(t *testing.T) {
 	change := regexp.MustCompile(`raftctl (recover|snapshot restore|peers \w+|upgrade finalize) .*--(yes|dry-run)`)
-	for _, steps := range readProcedures(t) {
+	for _, steps := range readProcedures(t, checkout) {
 		planned := map[string]bool{}
 		for _, s := range steps {
 			require.NotRegexp(t, `\b(until|while)\b`, s.command, "%s: wait with retry, which ends", s.position)
@@ -124,6 +128,18 @@ func TestProceduresAreSafeToPaste(t *testing.T) {
 				planned[m[1]] = true
 			}
 			require.True(t, planned[m[1]], "%s: %s has no dry run before it", s.position, m[1])
+		}
+	}
+}
+
+// The simulation would accept these mistakes, and the part systemd needs root.
+func TestProceduresSuitDebian(t *testing.T) {
+	for _, steps := range readProcedures(t, checkout) {
+		for _, s := range steps {
+			require.NotRegexp(t, `SPARK_MASTER_HOST=[^0]`, s.command, "%s: write 0.0.0.0", s.position)
+			require.NotRegexp(t, `ssh [$m]| \$?m\d?:/`, s.command, "%s: log in as root", s.position)
+			require.NotRegexp(t, `scp -r[^;]*[^/](;|$)`, s.command,
+				"%s: copy into a directory, or a second run makes another one inside the first", s.position)
 		}
 	}
 }
@@ -158,7 +174,7 @@ func TestMissingLine(t *testing.T) {
 // A missing value must end a procedure before it has stopped or removed anything. Each prompt is another shell.
 func TestValuesAreCheckedFirst(t *testing.T) {
 	disruptive := regexp.MustCompile(`systemctl (stop|disable|restart)|\b(rm|mv|sed -i) |--yes`)
-	for _, steps := range readProcedures(t) {
+	for _, steps := range readProcedures(t, checkout) {
 		checked := map[string]bool{}
 		begun := false
 		for _, s := range steps {

@@ -36,7 +36,7 @@ func TestRaftDocumentGivesEachPurpose(t *testing.T) {
 
 func TestTablesNameCodeAndTests(t *testing.T) {
 	tests := make(map[string]string) // the source of each directory's tests
-	for _, name := range files(t, ".go") {
+	for _, name := range files(t, checkout, ".go") {
 		if strings.HasSuffix(name, "_test.go") {
 			tests[path.Dir(name)] += read(t, name)
 		}

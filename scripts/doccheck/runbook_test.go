@@ -17,6 +17,7 @@ import (
 const (
 	masters = "m1,m2,m3"
 	dataDir = "/var/lib/raftmaster/data"
+	crash   = "systemctl kill --signal=KILL raftmaster && systemctl stop raftmaster"
 
 	oneNewMachine = "OLD=m3 NEW=m4 KEPT='m1 m2' ANY=m1 LIST=m1:7077,m2:7077,m4:7077 " +
 		"ENDPOINTS=https://m1:8080,https://m2:8080,https://m4:8080"
@@ -39,7 +40,7 @@ var scenarios = []scenario{
 	{"replace", "secured-cluster", "LOST=m3", "CRASH LOSE-DISKS replace"},
 	{
 		"lost-quorum", "secured-cluster", "LOST='m1 m2' OTHERS='m1 m2' SURVIVOR=m3",
-		"CRASH LOSE-DISKS RETURN NO-LEADER triage recover add-others check",
+		"CRASH LOSE-DISKS RETURN NO-LEADER NO-DATA triage recover add-others check",
 	},
 	{
 		"backup", "cluster", "LOST='m1 m2 m3' BACKUP=last.snap",
@@ -60,17 +61,19 @@ var scenarios = []scenario{
 	{"address", "secured-cluster", oneNewMachine, "prepare move"},
 	{"new-addresses", "secured-cluster", threeNewMachines, "prepare node-ids COPY-DATA new-addresses"},
 	{"secure", "cluster", "MASTERS=m1,m2,m3 WORKERS=w1,w2", "secure secret"},
+	{"leak", "secured-cluster", "MASTERS=m1,m2,m3 WORKERS=w1,w2", "retire-credentials secure old-credentials"},
 	{"zookeeper", "side-by-side", "", ""},
 }
 
 // events are what the documents do not show as commands: the disasters, steps that are given in prose, and checks.
 var events = map[string]func(*site){
 	"BACK-UP":      func(s *site) { s.run(operator, "raftctl snapshot save $BACKUP") },
-	"CRASH":        func(s *site) { s.run("lost", "stop_master KILL") },
+	"CRASH":        func(s *site) { s.run("lost", crash) },
 	"LOSE-DISKS":   func(s *site) { s.run("lost", "rm -r "+dataDir) },
-	"RETURN":       func(s *site) { s.run("lost", "start_master") },
+	"RETURN":       func(s *site) { s.run("lost", "systemctl start raftmaster") },
 	"STOP-ALL":     func(s *site) { s.run(masters, "systemctl stop raftmaster") },
 	"NO-LEADER":    func(s *site) { s.run(operator, "retry sh -c '! raftctl leader'") },
+	"NO-DATA":      (*site).checkNoData,
 	"HEALTHY":      (*site).awaitHealth,
 	"DAMAGE-ENTRY": (*site).damageEntry,
 	"COPY-DATA":    (*site).copyData,
@@ -78,6 +81,14 @@ var events = map[string]func(*site){
 
 	"AT-RISK":            func(s *site) { s.run(operator, "retry sh -c 'raftctl status | grep At.risk.*is.down'") },
 	"RAFTCTL-ON-MASTERS": func(s *site) { s.run(masters, "raftctl snapshot save - > /dev/null") },
+
+	// These need systemd.
+	"LATE-NETWORK":   (*site).lateNetwork,
+	"LATE-VOLUME":    (*site).lateVolume,
+	"BACKUP-IN-TMP":  (*site).backupInTmp,
+	"NEWEST-BACKUP":  func(s *site) { s.set("BACKUP=" + s.run(operator, "ls ~/backups/* | tail -1")) },
+	"WORKER-LOGS":    (*site).workerLogs,
+	"WORKERS-RETURN": (*site).workersReturn,
 }
 
 func (s *site) awaitHealth() { s.run(operator, "retry raftctl health && retry raftctl hash") }
@@ -92,25 +103,35 @@ func (s *site) submit() string {
 // damageEntry damages the submission of another driver on all masters, and sets INDEX from the resulting error.
 func (s *site) damageEntry() {
 	s.submit()
-	s.run(masters, "stop_master KILL")
+	s.run(masters, crash)
 	entry := s.find("m1", "raftctl log dump --data-dir "+dataDir+" | grep SubmitDriver | tail -1", `^\s*(\d+)`)
 	index, err := strconv.ParseUint(entry, 10, 64)
 	require.NoError(s.t, err)
 	for _, m := range s.machinesOf(masters) {
 		require.NoError(s.t, raftstoretest.ReplaceEntry(s.path(m, dataDir), index, []byte("damaged")))
 	}
-	s.run(operator, "INDEX="+s.find("m1", "start_master; wait $!; tail -3 $AT/log", `--discard-from (\d+)`))
+	s.run("m1", "systemctl start raftmaster || true")
+	s.await("m1", "systemctl --quiet is-failed raftmaster")
+	s.set("INDEX=" + s.find("m1", "journalctl -u raftmaster | tail", `--discard-from (\d+)`))
 }
 
 // copyData copies the data directories to the new machines, and sets PEERS.
 func (s *site) copyData() {
 	var peers []string
 	for from, to := range map[string]string{"m1": "m4", "m2": "m5", "m3": "m6"} {
-		s.run(from, "tar -C /var/lib -c raftmaster | ssh "+to+" tar -C /var/lib -x")
+		s.run(operator, "ssh root@"+from+" tar -C /var/lib -c raftmaster | ssh root@"+to+" tar -C /var/lib -x")
 		id := s.find(from, "raftctl recover --single --dry-run --data-dir "+dataDir, `Node: +(\w+)`)
 		peers = append(peers, id+"@"+to+":7077")
 	}
-	s.run(operator, "PEERS="+strings.Join(peers, ","))
+	s.set("PEERS=" + strings.Join(peers, ","))
+}
+
+// checkNoData checks that the triage names the lost masters.
+func (s *site) checkNoData() {
+	triage := s.documented["triage"][0]
+	triage.prompt = "lost"
+	triage.expected = []string{"no data"}
+	s.do(triage)
 }
 
 // checkSameData checks that nothing was recovered or moved aside.
@@ -121,11 +142,37 @@ func (s *site) checkSameData() {
 	require.Contains(s.t, s.run(operator, "raftctl drivers"), "SUBMITTED")
 }
 
+// start starts a cluster with the procedure, and returns the ID of a driver that it has accepted.
+func (s *site) start(procedure string) string {
+	s.follow(procedure)
+	s.awaitHealth()
+	return s.submit()
+}
+
+// checkCluster checks that the cluster is whole, and knows the driver.
+func (s *site) checkCluster(driver string) {
+	s.awaitHealth()
+	require.Contains(s.t, s.run(operator, "raftctl health"), " 3/3 ", "voters")
+	require.Contains(s.t, s.run(operator, "raftctl drivers"), driver)
+}
+
+func (s *site) play(sc scenario) {
+	driver := s.start(sc.cluster)
+	s.set(sc.values)
+	for name := range strings.FieldsSeq(sc.story) {
+		if event, ok := events[name]; ok {
+			event(s)
+		} else {
+			s.follow(name)
+		}
+	}
+	s.checkCluster(driver)
+}
+
 // TestRunbook runs the procedures of the documents, as they are written, against real masters.
 func TestRunbook(t *testing.T) {
 	capability.NeedProgram(t, "bash")
 	capability.NeedProgram(t, "openssl")
-	documented := readProcedures(t)
 	programs := t.TempDir()
 	if !testing.Short() {
 		_, err := realspark.Build(programs, "-ldflags=-s -w")
@@ -135,42 +182,26 @@ func TestRunbook(t *testing.T) {
 		t.Run(sc.name, func(t *testing.T) {
 			capability.NeedTime(t)
 			t.Parallel()
-			s := newSite(t, programs, i)
-			s.follow(documented[sc.cluster])
-			s.awaitHealth()
-			driver := s.submit()
-			if sc.values != "" {
-				s.run(operator, sc.values)
-			}
-			for name := range strings.FieldsSeq(sc.story) {
-				if event, ok := events[name]; ok {
-					event(s)
-				} else {
-					s.follow(documented[name])
-				}
-			}
-			s.awaitHealth()
-			require.Contains(t, s.run(operator, "raftctl health"), " 3/3 ", "voters")
-			require.Contains(t, s.run(operator, "raftctl drivers"), driver)
+			newSite(t, simulate(t, programs, i), checkout).play(sc)
 		})
 	}
 }
 
 func TestEveryProcedureHasAScenario(t *testing.T) {
 	used := map[string]bool{}
-	for _, sc := range scenarios {
+	for _, sc := range slices.Concat(scenarios, systemdScenarios) {
 		for name := range strings.FieldsSeq(sc.cluster + " " + sc.story) {
 			if events[name] == nil {
 				used[name] = true
 			}
 		}
 	}
-	require.Equal(t, slices.Sorted(maps.Keys(readProcedures(t))), slices.Sorted(maps.Keys(used)))
+	require.Equal(t, slices.Sorted(maps.Keys(readProcedures(t, checkout))), slices.Sorted(maps.Keys(used)))
 }
 
 func TestRetryGivesUp(t *testing.T) {
 	capability.NeedProgram(t, "bash")
-	s := newSite(t, t.TempDir(), len(scenarios))
+	s := newSite(t, simulate(t, t.TempDir(), len(scenarios)), checkout)
 	s.run(operator, "sleep() { SECONDS=$((SECONDS + 60)); }")
 	output, code := s.try(operator, "retry sh -c 'echo no leader; exit 3'")
 	require.Equal(t, 1, code)

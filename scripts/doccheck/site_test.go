@@ -2,14 +2,11 @@ package doccheck
 
 import (
 	"bufio"
-	"context"
 	"fmt"
 	"io"
-	"net"
+	"io/fs"
 	"os"
 	"os/exec"
-	"path/filepath"
-	"regexp"
 	"strconv"
 	"strings"
 	"syscall"
@@ -23,105 +20,42 @@ import (
 // operator is the machine of commands whose prompt names none.
 const operator = "m0"
 
-var (
-	machines    = []string{operator, "m1", "m2", "m3", "m4", "m5", "m6"}
-	machineName = regexp.MustCompile(`\bm([0-6])\b`)
-	machinePath = regexp.MustCompile(`(/etc/raftmaster|/var/lib|/srv)\b`)
-)
+// machines are the computers of a site: a simulation, or real hosts.
+type machines interface {
+	// execute runs a bash script on one machine. The operator's shell keeps its state for the next script.
+	execute(machine, script string) (output string, code int)
+	// path returns the real path of a machine's file.
+	path(machine, name string) string
+}
 
-// A site is a shell with the machines of testdata/machines.sh. They share its variables, but no files.
+// A site follows the procedures of the documents on its machines.
 type site struct {
-	t           *testing.T
-	dir, subnet string
-	commands    io.Writer
-	codes       *bufio.Scanner
+	machines
+	t          *testing.T
+	documented procedures
+	values     string // the operator's values, as shell assignments
 }
 
-// freeSubnet finds a /24 of loopback addresses for the site with this number.
-func freeSubnet(t *testing.T, number int) string {
-	t.Helper()
-	for i := range 100 {
-		subnet := fmt.Sprintf("127.%d.%d", 140+(os.Getpid()+i)%100, 1+number)
-		// The listener reserves the subnet against other runs of this test.
-		if ln, err := net.Listen("tcp", subnet+".254:7077"); err == nil {
-			t.Cleanup(func() { ln.Close() })
-			return subnet
-		}
-	}
-	t.Fatal("no free loopback addresses")
-	return ""
-}
-
-// newSite returns machines on which the programs in a directory are installed.
-func newSite(t *testing.T, programs string, number int) *site {
-	s := &site{t: t, dir: t.TempDir(), subnet: freeSubnet(t, number)}
-	for _, m := range machines {
-		for _, dir := range []string{"/etc/raftmaster", "/var/lib/raftmaster", "/srv"} {
-			require.NoError(t, os.MkdirAll(s.path(m, dir), 0o700))
-		}
-		sample := machinePath.ReplaceAllString(read(t, "scripts/packaging/config/master.env"), s.path(m, "$1"))
-		require.NoError(t, os.WriteFile(s.path(m, "/etc/raftmaster/master.env"), []byte(sample), 0o600))
-	}
-	s.startShell(programs)
-	retry := matches("(?s)<!-- retry -->\n```bash\n(.*?)```", read(t, "docs/operations/README.md"))
-	require.Len(t, retry, 1, "definitions of retry")
-	_, err := io.WriteString(s.commands, read(t, "scripts/doccheck/testdata/machines.sh")+retry[0])
+// newSite reads the procedures from README.md and docs in documents, and defines retry for the operator.
+func newSite(t *testing.T, m machines, documents fs.FS) *site {
+	s := &site{machines: m, t: t, documented: readProcedures(t, documents)}
+	guide, err := fs.ReadFile(documents, "docs/operations/README.md")
 	require.NoError(t, err)
+	retry := matches("(?s)<!-- retry -->\n```bash\n(.*?)```", string(guide))
+	require.Len(t, retry, 1, "definitions of retry")
+	_, code := m.execute(operator, retry[0])
+	require.Zero(t, code, "exit code of the definition of retry")
 	return s
 }
 
-func (s *site) startShell(programs string) {
-	ctx, cancel := context.WithTimeout(context.Background(), 4*time.Minute)
-	s.t.Cleanup(cancel)
-	cmd := exec.CommandContext(ctx, "bash")
-	cmd.Dir = s.path(operator, "")
-	cmd.Env = []string{
-		"PATH=" + programs + ":" + os.Getenv("PATH"), "HOME=" + cmd.Dir, "ROOT=" + s.dir, "SUBNET=" + s.subnet,
-	}
-	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
-	cmd.Cancel = func() error { return syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL) }
-	stdin, err := cmd.StdinPipe()
-	require.NoError(s.t, err)
-	stdout, err := cmd.StdoutPipe()
-	require.NoError(s.t, err)
-	require.NoError(s.t, cmd.Start())
-	s.commands = stdin
-	s.codes = bufio.NewScanner(stdout)
-	s.t.Cleanup(func() {
-		stdin.Close()
-		assert.NoError(s.t, cmd.Wait(), "shell")
-		if s.t.Failed() {
-			s.showLogs()
-		}
-	})
-}
+// set gives values to all later commands, on every machine.
+func (s *site) set(assignments string) { s.values += assignments + "\n" }
 
-func (s *site) showLogs() {
-	for _, m := range machines {
-		if log, err := os.ReadFile(s.path(m, "log")); err == nil {
-			s.t.Logf("log of %s:\n%s", m, log[max(0, len(log)-3000):])
-		}
-	}
-}
-
-// path returns the real path of a machine's file.
-func (s *site) path(machine, name string) string { return filepath.Join(s.dir, machine, name) }
-
-// try runs a command on one machine. Machines have their names in the command and the output.
+// try runs a command on one machine.
 func (s *site) try(machine, command string) (output string, code int) {
 	s.t.Helper()
-	script := fmt.Sprintf("enter %s\n{ %s\n} < /dev/null &> $ROOT/output; echo $?\n", machine, command)
-	script = machineName.ReplaceAllString(script, s.subnet+".$1")
-	_, err := io.WriteString(s.commands, machinePath.ReplaceAllString(script, "$$AT$1"))
-	require.NoError(s.t, err)
-	finished := s.codes.Scan()
-	data, err := os.ReadFile(filepath.Join(s.dir, "output"))
-	require.NoError(s.t, err)
-	output = strings.ReplaceAll(string(data), s.subnet+".", "m")
+	output, code = s.execute(machine, s.values+command)
 	s.t.Logf("%s$ %s\n%s", machine, command, output)
-	require.True(s.t, finished, "the shell has exited or timed out")
-	code, err = strconv.Atoi(s.codes.Text())
-	require.NoError(s.t, err)
 	return output, code
 }
 
@@ -130,7 +64,7 @@ func (s *site) machinesOf(prompt string) []string {
 	if prompt == "" {
 		return []string{operator}
 	}
-	if machineName.MatchString(prompt) {
+	if strings.ContainsAny(prompt, "0123456789") {
 		return strings.Split(prompt, ",")
 	}
 	return strings.Fields(s.run(operator, "echo ${"+strings.ToUpper(prompt)+":?}"))
@@ -155,6 +89,12 @@ func (s *site) run(prompt, command string) string {
 	return s.do(step{position: "scenario", prompt: prompt, command: command})
 }
 
+// await waits for up to a minute until a command succeeds.
+func (s *site) await(prompt, command string) {
+	s.t.Helper()
+	s.run(prompt, "(for _ in {1..600}; do "+command+" && exit; sleep 0.1; done; exit 1)")
+}
+
 // find returns the first group of a pattern in the output of a command.
 func (s *site) find(prompt, command, pattern string) string {
 	s.t.Helper()
@@ -164,9 +104,50 @@ func (s *site) find(prompt, command, pattern string) string {
 }
 
 // follow runs the steps of a procedure.
-func (s *site) follow(steps []step) {
+func (s *site) follow(name string) {
 	s.t.Helper()
-	for _, st := range steps {
+	require.NotEmpty(s.t, s.documented[name], "steps of the procedure %s", name)
+	for _, st := range s.documented[name] {
 		s.do(st)
 	}
+}
+
+// A shell is a bash process that runs one script after another, and ends with the test.
+type shell struct {
+	t       *testing.T
+	scripts io.Writer
+	codes   *bufio.Scanner
+	output  string
+}
+
+// startShell starts cmd, which must be a bash whose $HOME/output is the file output.
+func startShell(t *testing.T, cmd *exec.Cmd, output string) *shell {
+	cmd.SysProcAttr = &syscall.SysProcAttr{Setpgid: true}
+	stdin, err := cmd.StdinPipe()
+	require.NoError(t, err)
+	stdout, err := cmd.StdoutPipe()
+	require.NoError(t, err)
+	require.NoError(t, cmd.Start())
+	timeout := time.AfterFunc(5*time.Minute, func() {
+		assert.NoError(t, syscall.Kill(-cmd.Process.Pid, syscall.SIGKILL))
+	})
+	t.Cleanup(func() {
+		stdin.Close()
+		assert.NoError(t, cmd.Wait(), "shell")
+		timeout.Stop()
+	})
+	return &shell{t: t, scripts: stdin, codes: bufio.NewScanner(stdout), output: output}
+}
+
+func (sh *shell) run(script string) (output string, code int) {
+	sh.t.Helper()
+	_, err := fmt.Fprintf(sh.scripts, "{ %s\n} < /dev/null &> $HOME/output; echo $?\n", script)
+	require.NoError(sh.t, err)
+	finished := sh.codes.Scan()
+	data, err := os.ReadFile(sh.output)
+	require.NoError(sh.t, err)
+	require.True(sh.t, finished, "the shell has exited or timed out in:\n%s\n%s", script, data)
+	code, err = strconv.Atoi(sh.codes.Text())
+	require.NoError(sh.t, err)
+	return string(data), code
 }

@@ -8,9 +8,9 @@ enter() {
   AT=$ROOT/m${1##*.}
 }
 
-hostname() { echo "$HOST"; }
 sleep() { command sleep 0.1; }
 apt-get() { :; } # every machine starts with the package's files
+journalctl() { cat "$AT/log"; }
 chown() { [[ ${*: -2:1} == raftmaster: && -e ${*: -1} ]]; }
 
 # Only the operator's machine has the operator's environment. The others have /etc/raftmaster/raftctl/config, if any.
@@ -21,13 +21,14 @@ raftctl() (
 
 ssh() {
   local from=$AT HOST AT
-  enter "$1"
+  enter "${1#root@}"
   shift
   "${@/#"$from"/$AT}"
 }
 
 scp() {
   local target=${*: -1} from=$AT HOST AT
+  target=${target#root@}
   enter "${target%%:*}"
   cp "${@:1:$#-1}" "$AT${target#*:"$from"}"
 }
@@ -67,6 +68,8 @@ systemctl() {
   case $* in
     "start raftmaster" | "enable --now raftmaster") start_master ;;
     "stop raftmaster" | "disable --now raftmaster") stop_master TERM ;;
+    "kill --signal=KILL raftmaster") stop_master KILL || true ;;
+    "--quiet is-failed raftmaster") ! running ;;
     "restart raftmaster") stop_master TERM && start_master ;;
     *) echo "systemctl $* is not simulated" && return 1 ;;
   esac
