@@ -38,7 +38,7 @@ func (p *program) serverCommand() *cobra.Command {
 		Aliases: []string{masterClass},
 		Short:   "Run one master",
 		Long:    serverHelp,
-		Example: "  raftmaster server --cluster spark://a:7077,b:7077,c:7077 --host a",
+		Example: "  raftmaster server --cluster spark://a:7077,b:7077,c:7077 --host 0.0.0.0",
 	}
 	given := defineFlags(cmd, config.MasterFlags())
 	cmd.RunE = func(*cobra.Command, []string) error { return p.runServer(given()) }
