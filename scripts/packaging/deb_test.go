@@ -59,7 +59,7 @@ func checkDebFiles(t *testing.T, deb string) {
 	}
 	control := t.TempDir()
 	output(t, "dpkg-deb", "--control", deb, control)
-	assert.Empty(t, strings.TrimSpace(read(t, filepath.Join(control, "conffiles"))), "files that dpkg may ask about")
+	assert.NoFileExists(t, filepath.Join(control, "conffiles"), "files that dpkg may ask about")
 	for _, name := range []string{"postinst", "prerm", "postrm"} {
 		output(t, "sh", "-n", filepath.Join(control, name))
 	}
