@@ -152,7 +152,8 @@ func (s *site) start(procedure string) string {
 // checkCluster checks that the cluster is whole, and knows the driver.
 func (s *site) checkCluster(driver string) {
 	s.awaitHealth()
-	require.Contains(s.t, s.run(operator, "raftctl health"), " 3/3 ", "voters")
+	// An alarm about a master that was refused for a moment can appear a few seconds after that master has stopped.
+	require.Contains(s.t, s.run(operator, "retry raftctl health"), " 3/3 ", "voters")
 	require.Contains(s.t, s.run(operator, "raftctl drivers"), driver)
 }
 
