@@ -57,7 +57,7 @@ var scenarios = []scenario{
 		"roll-back", "secured-cluster", "BACKUP=last.snap LOST=m1",
 		"finalize await-restore restore end-restore check CRASH LOSE-DISKS RETURN replace",
 	},
-	{"replace-machine", "secured-cluster", oneNewMachine, "prepare replace-machine"},
+	{"replace-machine", "secured-cluster", oneNewMachine, "prepare replace-machine new-list"},
 	{"address", "secured-cluster", oneNewMachine, "prepare move"},
 	{"new-addresses", "secured-cluster", threeNewMachines, "prepare node-ids COPY-DATA new-addresses"},
 	{"secure", "cluster", "MASTERS=m1,m2,m3 WORKERS=w1,w2", "secure secret"},
