@@ -57,9 +57,9 @@ const (
 )
 
 var metrics = []metric{
-	{Name: registration, Unit: "1/s", result: registration, value: perSecond, floor: 5},
-	{Name: "application registration, median", Unit: "ms", result: apps, value: latency, less: true, floor: 0.7},
-	{Name: replacing, Unit: "1/s", result: replacing, value: perSecond, floor: 7},
+	{Name: registration, Unit: "1/s", result: registration, value: perSecond, floor: 3},
+	{Name: "application registration, median", Unit: "ms", result: apps, value: latency, less: true, floor: 0.5},
+	{Name: replacing, Unit: "1/s", result: replacing, value: perSecond, floor: 5},
 	{Name: atOnce, Unit: "1/s", result: atOnce, value: perSecond},
 	{Name: changes, Unit: "1/s", result: changes, value: perSecond},
 	{Name: "heartbeats per CPU-second", Unit: "1/s", result: heartbeats, value: perCPU, floor: 2},
