@@ -7,12 +7,14 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// Three leaders in a row return without their data. The operator only waits for "raftctl health".
+// Three leaders in a row return without their data. With --auto-replace, the operator only waits for "raftctl health".
 func TestLeadersReturnEmpty(t *testing.T) {
 	needSeveralMasters(t)
 	forNewest(t, func(t *testing.T, spark Spark) {
 		needCompiler(t, spark)
-		c, _ := newCluster(t, spark, restConf())
+		conf := restConf()
+		conf["spark.raftmaster.autoReplace"] = "true"
+		c, _ := newCluster(t, spark, conf)
 		workers := c.StartWorkers(2, WorkerOptions{})
 		a := c.StartApp(AppOptions{Cores: 2, ExecutorCores: 1}).WaitStarted()
 		waitExecutors(t, a, 2, 0)
