@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 )
@@ -45,21 +46,21 @@ func notReady(st Status) string {
 		return "this master is stopping"
 	case st.ClusterID == "":
 		return "this master has not joined a cluster yet; a new cluster needs every master in --cluster"
-	case alarmText(st.Alarms, AlarmRemoved, "") != "":
-		return alarmText(st.Alarms, AlarmRemoved, "")
+	case st.AlarmText(AlarmRemoved) != "":
+		return st.AlarmText(AlarmRemoved)
 	case slices.ContainsFunc(st.Quorum.Peers, func(p Peer) bool { return p.Self && !p.Member }):
 		return "this master is not a member of the cluster"
 	case st.Replaying:
 		return fmt.Sprintf("replaying the log: applied index %d, commit index %d", st.AppliedIndex, st.CommitIndex)
 	case st.Serving() && st.Stalled:
-		return StalledReason(st.Alarms)
+		return st.StalledReason()
 	case st.Serving():
 		return outOfSync(st)
 	case st.CannotServe() != "":
 		return st.CannotServe()
 	case st.Role == RoleLeader:
-		return alarmText(st.Alarms, AlarmAwaitingRestore, alarmText(st.Alarms, AlarmHandedOver,
-			"elected but not serving: the lease has expired, or committed entries are still being applied"))
+		return cmp.Or(st.AlarmText(AlarmAwaitingRestore), st.AlarmText(AlarmHandedOver),
+			"elected but not serving: the lease has expired, or committed entries are still being applied")
 	case st.Leader == nil:
 		return fmt.Sprintf("no leader is known: %d of %d voters are reachable, %d are needed",
 			st.Quorum.Reachable, st.Quorum.Voters, st.Quorum.Needed)
@@ -80,7 +81,7 @@ func (s Status) CannotServe() string {
 	if s.Fenced { // a master of 0.2.0 raises no alarm for it
 		fallback = "fenced: the cluster was recovered or restored without this master; see docs/operations/backup.md"
 	}
-	return alarmText(s.Alarms, AlarmCannotServe, fallback)
+	return cmp.Or(s.AlarmText(AlarmCannotServe), fallback)
 }
 
 // outOfSync returns the reason why the responding master could not commit the next entry, or "".
@@ -90,24 +91,25 @@ func outOfSync(st Status) string {
 			return "not in sync: " + p.OutOfSync
 		}
 		if p.Self && !p.Voter { // a rolling update must wait for the promotion
-			return alarmText(st.Alarms, AlarmReplacementPending, "")
+			return st.AlarmText(AlarmReplacementPending)
 		}
 	}
 	return ""
 }
 
 // StalledReason returns the text of the commit_stalled alarm, or a generic text if it has not been raised yet.
-func StalledReason(alarms []Alarm) string {
-	return alarmText(alarms, AlarmCommitStalled, "entries are not committed although this leader holds its lease")
+func (s Status) StalledReason() string {
+	return cmp.Or(s.AlarmText(AlarmCommitStalled), "entries are not committed although this leader holds its lease")
 }
 
-func alarmText(alarms []Alarm, code, fallback string) string {
-	for _, a := range alarms {
+// AlarmText returns the text of the first alarm with the given code, or "" if none is raised.
+func (s Status) AlarmText(code string) string {
+	for _, a := range s.Alarms {
 		if a.Code == code {
 			return a.Text
 		}
 	}
-	return fallback
+	return ""
 }
 
 // LeaderResponse is the body of /leader and /v1/leader.

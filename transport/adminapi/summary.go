@@ -1,6 +1,7 @@
 package adminapi
 
 import (
+	"cmp"
 	"fmt"
 	"slices"
 	"strings"
@@ -78,10 +79,10 @@ func Summarize(st Status) Summary {
 	switch {
 	case st.ClusterID == "":
 		return Summary{LevelBad, "No leader", NotFormed, NotFormedAdvice}
-	case st.Fenced || alarmText(st.Alarms, AlarmRemoved, "") != "":
+	case st.Fenced || st.AlarmText(AlarmRemoved) != "":
 		return Summary{LevelBad, "Not a member", notReady(st), "use another master"}
 	case st.Serving() && st.Stalled:
-		return Summary{LevelBad, "Stalled", stopped, StalledReason(st.Alarms)}
+		return Summary{LevelBad, "Stalled", stopped, st.StalledReason()}
 	}
 	if next := adviceWithoutLeader(st, down); next != "" {
 		return Summary{LevelBad, "No leader", stopped, next}
@@ -92,7 +93,7 @@ func Summarize(st Status) Summary {
 			s.Next = "start " + strings.Join(down, ", ") + ", or replace it; see raftctl peers --help"
 		}
 		if slices.ContainsFunc(q.Peers, q.lostData) {
-			s.Next = alarmText(st.Alarms, AlarmPeerNoData,
+			s.Next = cmp.Or(st.AlarmText(AlarmPeerNoData),
 				"check the mount and --data-dir of that master, then follow the alarms of raftctl health")
 		}
 		if q.Tolerance > 0 {
@@ -143,7 +144,7 @@ func adviceWithoutLeader(st Status, down []string) string {
 	})
 	unwritable := unwritableVoters(q)
 	writable := q.Reachable - len(unwritable)
-	held := alarmText(st.Alarms, AlarmAwaitingRestore, alarmText(st.Alarms, AlarmHandedOver, ""))
+	held := cmp.Or(st.AlarmText(AlarmAwaitingRestore), st.AlarmText(AlarmHandedOver))
 	switch {
 	case !otherLeads && q.RecoveryAdvice() != "":
 		return q.RecoveryAdvice()
@@ -176,18 +177,16 @@ func unwritableVoters(q Quorum) (addresses []string) {
 // RecoveryAdvice returns the next step for a cluster without a leader if masters run on replaced data directories, or
 // so many without their data that the rest are no majority. Otherwise it returns "".
 func (q Quorum) RecoveryAdvice() string {
-	var lost, replaced, down []string
+	var lost, down []string
 	for _, p := range q.Peers {
 		switch {
-		case p.Replaced:
-			replaced = append(replaced, p.Address)
 		case q.lostData(p):
 			lost = append(lost, p.Address)
 		case p.Voter && !p.Reachable:
 			down = append(down, p.Address)
 		}
 	}
-	if len(replaced) > 0 {
+	if replaced := q.replaced(); len(replaced) > 0 {
 		advice := fmt.Sprintf("the data directory of %s was replaced by a newer one; before any raftctl recover, "+
 			"look for a newer directory on every master, also beneath the mount point, and start all masters on "+
 			"their newest", strings.Join(replaced, ", "))
@@ -201,6 +200,16 @@ func (q Quorum) RecoveryAdvice() string {
 	}
 	return fmt.Sprintf("the data of %s is missing, so no leader can be elected; check the mounts and --data-dir, and "+
 		"if it is lost for good, see raftctl recover --help", strings.Join(lost, ", "))
+}
+
+// replaced returns the addresses of the masters that run on a replaced data directory.
+func (q Quorum) replaced() (addresses []string) {
+	for _, p := range q.Peers {
+		if p.Replaced {
+			addresses = append(addresses, p.Address)
+		}
+	}
+	return addresses
 }
 
 // lostData reports whether p is a voter at whose address a master with another data directory runs.
@@ -217,7 +226,7 @@ func voterProblems(q Quorum) (down, problems []string) {
 			continue
 		}
 		switch {
-		case slices.ContainsFunc(q.Peers, func(o Peer) bool { return o.Replaced && o.Address == p.Address }):
+		case slices.Contains(q.replaced(), p.Address):
 			down = append(down, p.Address)
 			problems = append(problems, p.Address+" runs on a replaced data directory")
 		case q.lostData(p):

@@ -21,7 +21,7 @@ func (b *Backend) requireCommits() error {
 	case err != nil:
 		return err
 	case st.Stalled:
-		return refused("cannot make changes: %s", adminapi.StalledReason(st.Alarms))
+		return refused("cannot make changes: %s", st.StalledReason())
 	case !st.Serving():
 		return notLeaderError(nil)
 	}

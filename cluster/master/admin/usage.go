@@ -56,7 +56,7 @@ func (u *Usage) Run(ctx context.Context) {
 
 // record leaves a gap while this master's state may be outdated.
 func (u *Usage) record() {
-	if st := u.backend.cfg.Node.Status(); st.Leader.NodeID == "" || st.CommitIndex == 0 || st.Replaying {
+	if st := u.backend.Brief(); st.Leader == nil || !st.StateKnown() {
 		return
 	}
 	sample := u.Current()

@@ -5,7 +5,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"slices"
 	"time"
 
 	"raftmaster/cluster/master/backup"
@@ -52,13 +51,12 @@ func (b *Backend) header() backup.Header {
 // the place of a good backup. Call it before the state is read.
 func (b *Backend) checkHasState() error {
 	st := b.Status()
-	awaitsRestore := func(a adminapi.Alarm) bool { return a.Code == adminapi.AlarmAwaitingRestore }
 	switch {
 	case st.ClusterID == "":
 		return refused("this master has not joined a cluster yet and has no state to save")
 	case !st.StateKnown():
 		return refused("%s; start a majority of the masters, or see docs/operations/backup.md", adminapi.NotLoaded)
-	case slices.ContainsFunc(st.Alarms, awaitsRestore):
+	case st.AlarmText(adminapi.AlarmAwaitingRestore) != "":
 		return refused("this master awaits a restore and has no state to save; run raftctl snapshot restore")
 	}
 	return nil

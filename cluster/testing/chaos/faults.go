@@ -357,8 +357,7 @@ func (r *runner) startWithoutDisk() *fault {
 		if err != nil {
 			return err
 		}
-		noData := func(a adminapi.Alarm) bool { return a.Code == adminapi.AlarmPeerNoData }
-		if !slices.ContainsFunc(status.Alarms, noData) {
+		if status.AlarmText(adminapi.AlarmPeerNoData) == "" {
 			return fmt.Errorf("the leader's alarms are %v", status.Alarms)
 		}
 		return nil

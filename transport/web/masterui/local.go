@@ -29,10 +29,10 @@ func (h *Handler) checkLocal(r *http.Request) error {
 	var reason string
 	sign := forwardedBy(r)
 	switch {
-	case !hosts.Local(remoteAddr(r)) && !fromSidecar(r):
-		reason = "this request comes from another machine"
 	case sign != "":
 		reason = "this request came through a proxy (" + sign + ")"
+	case !hosts.Local(remoteAddr(r)):
+		reason = "this request comes from another machine"
 	case !h.isOwnHost(uiproxy.BareHost(r.Host)): // defeats DNS rebinding
 		reason = "the Host header names neither loopback nor this master"
 	default:

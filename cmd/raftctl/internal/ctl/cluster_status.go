@@ -1,6 +1,7 @@
 package ctl
 
 import (
+	"cmp"
 	"context"
 	"fmt"
 	"maps"
@@ -113,10 +114,13 @@ func knowsMore(a, b adminapi.Status) bool {
 		return a.StateKnown()
 	}
 	if !a.StateKnown() {
-		return a.LastLogIndex > b.LastLogIndex // its log has the more recent members
+		return newestMembersFirst(a, b) < 0
 	}
 	return a.AppliedIndex > b.AppliedIndex
 }
+
+// newestMembersFirst orders masters by the length of their logs, in which the changes of membership are recorded.
+func newestMembersFirst(a, b adminapi.Status) int { return cmp.Compare(b.LastLogIndex, a.LastLogIndex) }
 
 // Conflict returns an error if the masters belong to different clusters or more than one holds a lease. An ALIVE master
 // without a lease does not count: one with a hung disk cannot step down even long after it was replaced.

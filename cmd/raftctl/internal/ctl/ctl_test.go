@@ -44,7 +44,8 @@ func TestFindPrefersLoopback(t *testing.T) {
 
 func TestRestoreIsRecommendedOnlyWithRaftLeader(t *testing.T) {
 	for want, leader := range map[string]*adminapi.Leader{"snapshot restore": {NodeID: "a"}, "start every master": nil} {
-		st := adminapi.Status{Leader: leader, Alarms: []adminapi.Alarm{{Code: adminapi.AlarmAwaitingRestore}}}
+		alarm := adminapi.Alarm{Code: adminapi.AlarmAwaitingRestore, Text: "awaiting a restore"}
+		st := adminapi.Status{Leader: leader, Alarms: []adminapi.Alarm{alarm}}
 		assert.Contains(t, (ClusterStatus{{Value: st}}).noLeaderHint(), want, "hint with leader %v", leader)
 	}
 }

@@ -1,7 +1,6 @@
 package ctl
 
 import (
-	"cmp"
 	"context"
 	"fmt"
 	"net/url"
@@ -120,10 +119,6 @@ func isMember(st adminapi.Status) bool {
 	return slices.ContainsFunc(st.Quorum.Peers, func(p adminapi.Peer) bool { return p.Member && p.NodeID == st.NodeID })
 }
 
-func hasAlarm(st adminapi.Status, code string) bool {
-	return slices.ContainsFunc(st.Alarms, func(a adminapi.Alarm) bool { return a.Code == code })
-}
-
 func (s ClusterStatus) noLeaderError(problem, hint string) error {
 	var responded, failed []string
 	for _, st := range s.Statuses() {
@@ -146,16 +141,13 @@ func (s ClusterStatus) noLeaderHint() string {
 	members := 0
 	hasQuorum := false
 	removal := "" // the alarm of a master whose own configuration is outdated
-	isRemoval := func(a adminapi.Alarm) bool { return a.Code == adminapi.AlarmRemoved }
 	statuses := s.Statuses()
-	// The master with the longest log knows of the most replacements.
-	longestFirst := func(a, b adminapi.Status) int { return cmp.Compare(b.LastLogIndex, a.LastLogIndex) }
-	slices.SortStableFunc(statuses, longestFirst)
+	slices.SortStableFunc(statuses, newestMembersFirst)
 	for _, st := range statuses {
-		if st.Leader != nil && hasAlarm(st, adminapi.AlarmAwaitingRestore) { // a restore needs a Raft leader
+		if st.Leader != nil && st.AlarmText(adminapi.AlarmAwaitingRestore) != "" { // a restore needs a Raft leader
 			return "the masters were started with --await-restore; run raftctl migrate or snapshot restore"
 		}
-		if hasAlarm(st, adminapi.AlarmHandedOver) {
+		if st.AlarmText(adminapi.AlarmHandedOver) != "" {
 			return "the cluster was handed over to Spark's master; see raftctl migrate --help"
 		}
 		if st.Fenced || st.Role == adminapi.RoleLeader && st.CannotServe() != "" {
@@ -167,8 +159,8 @@ func (s ClusterStatus) noLeaderHint() string {
 		if advice := st.Quorum.RecoveryAdvice(); advice != "" {
 			return advice
 		}
-		if i := slices.IndexFunc(st.Alarms, isRemoval); i >= 0 {
-			removal = st.Alarms[i].Text
+		if text := st.AlarmText(adminapi.AlarmRemoved); text != "" {
+			removal = text
 			continue
 		}
 		members++
