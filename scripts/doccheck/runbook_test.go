@@ -19,6 +19,8 @@ const (
 	dataDir = "/var/lib/raftmaster/data"
 	crash   = "systemctl kill --signal=KILL raftmaster && systemctl stop raftmaster"
 
+	submitDriver = "raftctl submit --spark-version 4.3.0 --class Main file:///app.jar"
+
 	oneNewMachine = "OLD=m3 NEW=m4 KEPT='m1 m2' ANY=m1 LIST=m1:7077,m2:7077,m4:7077 " +
 		"ENDPOINTS=https://m1:8080,https://m2:8080,https://m4:8080"
 	threeNewMachines = "OLD='m1 m2 m3' NEW='m4 m5 m6' ANY=m1 LIST=m4:7077,m5:7077,m6:7077 " +
@@ -84,7 +86,10 @@ var events = map[string]func(*site){
 
 	// These need systemd.
 	"LATE-NETWORK":   (*site).lateNetwork,
-	"LATE-VOLUME":    (*site).lateVolume,
+	"ADD-VOLUMES":    (*site).addVolumes,
+	"FSTAB":          (*site).addVolumesToFstab,
+	"LATE-VOLUMES":   (*site).lateVolumes,
+	"NEW-VOLUMES":    (*site).newVolumes,
 	"BACKUP-IN-TMP":  (*site).backupInTmp,
 	"NEWEST-BACKUP":  func(s *site) { s.set("BACKUP=" + s.run(operator, "ls ~/backups/* | tail -1")) },
 	"WORKER-LOGS":    (*site).workerLogs,
@@ -95,7 +100,7 @@ func (s *site) awaitHealth() { s.run(operator, "retry raftctl health && retry ra
 
 // submit returns the ID of a new driver, once all masters have it. There is no worker, so the driver waits.
 func (s *site) submit() string {
-	id := s.find(operator, "raftctl submit --spark-version 4.3.0 --class Main file:///app.jar", `(driver-[\d-]+)`)
+	id := s.find(operator, submitDriver, `(driver-[\d-]+)`)
 	s.awaitHealth()
 	return id
 }
@@ -137,7 +142,7 @@ func (s *site) checkNoData() {
 // checkSameData checks that nothing was recovered or moved aside.
 func (s *site) checkSameData() {
 	for _, m := range s.machinesOf(masters) {
-		require.Equal(s.t, "data\n", s.run(m, "ls /var/lib/raftmaster"), "directories of %s", m)
+		require.Equal(s.t, "data\n", s.run(m, "ls /var/lib/raftmaster | grep -vx mounted"), "directories of %s", m)
 	}
 	require.Contains(s.t, s.run(operator, "raftctl drivers"), "SUBMITTED")
 }

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"strings"
 	"testing"
+	"time"
 
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
@@ -18,13 +19,21 @@ const (
 	workers  = "w1,w2"
 	units    = "raftmaster raftmaster-worker"
 	settings = "/etc/raftmaster/master.env /etc/raftmaster/worker.env"
+
+	mountVolume = "mount --bind /srv/volume /var/lib/raftmaster"
 )
 
 // systemdScenarios need more than the simulation has.
 var systemdScenarios = []scenario{
 	{"power-cut", "cluster", "", "LATE-NETWORK SAME-DATA"},
 	{"workers", "secured-cluster", "", "workers WORKER-LOGS WORKERS-RETURN"},
-	{"volume", "cluster", "LOST=m3", "LATE-VOLUME SAME-DATA HEALTHY CRASH replace"},
+	{"volume", "cluster", "LOST=m3", "ADD-VOLUMES volume LATE-VOLUMES SAME-DATA NEW-VOLUMES replace"},
+	{"volume-in-fstab", "cluster", "LOST=m3", "ADD-VOLUMES FSTAB volume LATE-VOLUMES SAME-DATA NEW-VOLUMES replace"},
+	{
+		"volumes-lost", "cluster", "LOST='m1 m2 m3' BACKUP=last.snap FIRST=m2 OTHERS='m1 m3'",
+		"ADD-VOLUMES volume BACK-UP NEW-VOLUMES triage await-restore restore end-restore check " +
+			"NEW-VOLUMES await-restore-alone restore end-restore-alone add-others check",
+	},
 	{
 		"scheduled-backup", "secured-cluster", "LOST='m1 m2 m3'",
 		"BACKUP-IN-TMP schedule-backups restart fetch-backups NEWEST-BACKUP CRASH LOSE-DISKS " +
@@ -224,19 +233,50 @@ func (s *site) lateNetwork() {
 	s.awaitHealth()
 }
 
-// lateVolume moves the masters' data to volumes, and boots them without. The volumes appear when /run/disk does.
-func (s *site) lateVolume() {
-	s.run(masters, `set -e
-		systemctl stop raftmaster
-		mv /var/lib/raftmaster /srv/volume
-		echo /srv/volume /var/lib/raftmaster none bind,nofail,x-systemd.requires=disk.service >> /etc/fstab
-		printf '%s\n' [Unit] DefaultDependencies=no [Service] Type=oneshot RemainAfterExit=yes \
-			'ExecStart=sh -c "until test -e /run/disk; do sleep 0.1; done"' > /etc/systemd/system/disk.service`)
+// addVolumes moves each master's data to a volume, which is a bind mount of /srv/volume.
+func (s *site) addVolumes() {
+	s.try("m1", s.documented["volume"][0].command)
+	require.NoFileExists(s.t, s.path("m1", "/var/lib/raftmaster/mounted"), "without a volume")
+	for _, m := range s.machinesOf(masters) {
+		s.run(m, "systemctl stop raftmaster && mkdir /srv/volume && mv /var/lib/raftmaster/* /srv/volume")
+		s.run(m, mountVolume+" && systemctl start raftmaster")
+		s.awaitHealth()
+	}
+}
+
+// addVolumesToFstab uses the options in install.md. The mount helper of the type "late" waits for attachVolumes.
+func (s *site) addVolumesToFstab() {
+	options := s.find(operator, "grep LABEL= /usr/share/doc/raftmaster/docs/operations/install.md", `ext4 (.*)`)
+	s.run(masters, "echo volume /var/lib/raftmaster late "+options+" >> /etc/fstab")
+	helper := "#!/bin/sh\nuntil test -e /run/attached; do sleep 0.1; done\n" + mountVolume
+	s.run(masters, "echo '"+helper+"' > /sbin/mount.late && chmod +x /sbin/mount.late")
+}
+
+// attachVolumes lets systemd mount the volumes that are in fstab, and mounts the others.
+func (s *site) attachVolumes(prompt string) {
+	s.run(prompt, "if grep -q raftmaster /etc/fstab; then touch /run/attached; else "+mountVolume+"; fi")
+	s.await(prompt, "mountpoint -q /var/lib/raftmaster")
+}
+
+// lateVolumes cuts the power, and brings the volumes back only after systemd's default timeout, which it shortens.
+func (s *site) lateVolumes() {
+	const timeout = 15 * time.Second
+	s.run(masters, "echo DefaultTimeoutStartSec="+timeout.String()+" >> /etc/systemd/system.conf")
+	driver := s.submit()
 	s.control(masters, "cut", "boot")
-	s.run(masters, "systemctl list-jobs | grep 'raftmaster.service *start *waiting'")
-	s.run(masters, "touch /run/disk")
-	s.awaitHealth()
-	s.run(masters, "mountpoint /var/lib/raftmaster")
+	time.Sleep(timeout)
+	s.run(operator, "! "+submitDriver)
+	s.run(masters, "test ! -e "+dataDir)
+	s.attachVolumes(masters)
+	s.checkCluster(driver)
+}
+
+// newVolumes boots the lost masters with empty volumes, on which they must not start yet.
+func (s *site) newVolumes() {
+	s.control("lost", "cut", "boot")
+	s.run("lost", "rm -r /srv/volume && mkdir -p /srv/volume/lost+found")
+	s.attachVolumes("lost")
+	s.run("lost", "! systemctl restart raftmaster")
 }
 
 // backupInTmp checks that a master does not claim to save backups where its unit would delete them.
