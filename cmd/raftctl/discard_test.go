@@ -94,7 +94,7 @@ func TestDiscardedLaunchIsNotRepeated(t *testing.T) {
 	at(t).run(fmt.Sprint("recover --yes --discard-from ", index+1000), "--data-dir", dir).
 		expect(ctl.ExitRefused, "log ends")
 	discard := fmt.Sprint("recover --discard-from ", index, " --data-dir ", dir)
-	at(t).run(discard, "--dry-run").ok("Waiting driver: driver-", "UNKNOWN", fmt.Sprint("Last kept entry: ", index-1))
+	at(t).run(discard, "--dry-run").ok("Not started: 1 waiting", "UNKNOWN", fmt.Sprint("Last kept entry: ", index-1))
 	at(t).run(discard, "--yes").ok()
 	m.Start()
 	eventually.True(t, "a leader", m.IsLeader)

@@ -42,7 +42,7 @@ var scenarios = []scenario{
 	{"replace", "secured-cluster", "LOST=m3", "CRASH LOSE-DISKS replace"},
 	{
 		"lost-quorum", "secured-cluster", "LOST='m1 m2' OTHERS='m1 m2' SURVIVOR=m3",
-		"CRASH LOSE-DISKS RETURN NO-LEADER NO-DATA triage recover add-others check",
+		"CRASH LOSE-DISKS RETURN NO-LEADER NO-DATA triage recover add-others check SURVIVOR-HAS-LIST",
 	},
 	{
 		"backup", "cluster", "LOST='m1 m2 m3' BACKUP=last.snap",
@@ -52,6 +52,10 @@ var scenarios = []scenario{
 		"all-lost", "secured-cluster", "LOST='m1 m2 m3' BACKUP=last.snap FIRST=m2 OTHERS='m1 m3'",
 		"BACK-UP CRASH LOSE-DISKS triage choose-backup await-restore-alone await-restore-alone " + // a second attempt
 			"restore end-restore-alone add-others check",
+	},
+	{
+		"long-queue", "cluster", "LOST='m1 m2 m3' BACKUP=last.snap",
+		"FILL-QUEUE BACK-UP CRASH LOSE-DISKS choose-backup await-restore restore end-restore check QUEUE-IS-LISTED",
 	},
 	{"discard", "secured-cluster", "", "DAMAGE-ENTRY discard check"},
 	{"upgrade", "secured-cluster", "BACKUP=last.snap", "restart finalize SAME-DATA"},
@@ -83,6 +87,9 @@ var events = map[string]func(*site){
 
 	"AT-RISK":            func(s *site) { s.run(operator, "retry sh -c 'raftctl status | grep At.risk.*is.down'") },
 	"RAFTCTL-ON-MASTERS": func(s *site) { s.run(masters, "raftctl snapshot save - > /dev/null") },
+	"FILL-QUEUE":         (*site).fillQueue,
+	"QUEUE-IS-LISTED":    (*site).checkQueueIsListed,
+	"SURVIVOR-HAS-LIST":  func(s *site) { s.run("survivor", "grep "+s.driver+" ~/not-started.*.txt") },
 
 	// These need systemd.
 	"LATE-NETWORK":   (*site).lateNetwork,
@@ -103,6 +110,26 @@ func (s *site) submit() string {
 	id := s.find(operator, submitDriver, `(driver-[\d-]+)`)
 	s.awaitHealth()
 	return id
+}
+
+// longQueue is five times what the history keeps.
+const longQueue = 1000
+
+// fillQueue adds drivers until longQueue of them wait, and writes all their IDs to the file "queued".
+func (s *site) fillQueue() {
+	s.run(operator, "seq 2 "+strconv.Itoa(longQueue-1)+
+		" | xargs -P 8 -I % raftctl submit --spark-version 4.3.0 --class Main% file:///app.jar &> submitted")
+	first := s.driver
+	s.driver = s.submit() // the history keeps the last ones
+	s.run(operator, "echo "+first+" "+s.driver+" | grep -hEo 'driver-[0-9-]+' - submitted | sort -u > queued")
+}
+
+// checkQueueIsListed checks that the operator has a file with each driver of fillQueue, its time and its name.
+func (s *site) checkQueueIsListed() {
+	require.Equal(s.t, strconv.Itoa(longQueue), s.find(operator, "wc -l < queued", `(\d+)`), "queued drivers")
+	s.run(operator, "grep -E ' [0-9:.]{12} .* Main' ~/not-started.*.txt | cut -d ' ' -f 1 | sort | diff queued -")
+	kept := s.find(operator, "tail ~/not-started.*.txt", `the history keeps (\d+)`)
+	require.Equal(s.t, kept+"\n", s.run(operator, "raftctl drivers 2>&1 | grep -c UNKNOWN"), "drivers in the history")
 }
 
 // damageEntry damages the submission of another driver on all masters, and sets INDEX from the resulting error.
@@ -163,7 +190,7 @@ func (s *site) checkCluster(driver string) {
 }
 
 func (s *site) play(sc scenario) {
-	driver := s.start(sc.cluster)
+	s.driver = s.start(sc.cluster)
 	s.set(sc.values)
 	for name := range strings.FieldsSeq(sc.story) {
 		if event, ok := events[name]; ok {
@@ -172,7 +199,7 @@ func (s *site) play(sc scenario) {
 			s.follow(name)
 		}
 	}
-	s.checkCluster(driver)
+	s.checkCluster(s.driver)
 }
 
 // TestRunbook runs the procedures of the documents, as they are written, against real masters.

@@ -34,6 +34,7 @@ type site struct {
 	t          *testing.T
 	documented procedures
 	values     string // the operator's values, as shell assignments
+	driver     string // the ID of a driver that the cluster must know at the end of a scenario
 }
 
 // newSite reads the procedures from README.md and docs in documents, and defines retry for the operator.

@@ -60,6 +60,9 @@ type RestoreResult struct {
 	// Peers holds up to MaxRestorePeers addresses of the snapshot's live workers and application drivers. After the
 	// restore, the leader announces itself to all of them.
 	Peers []string `json:"peers,omitempty"`
+	// RetainedDrivers is the limit of the history of drivers during the restore. The snapshot's waiting drivers are not
+	// started: they enter that history as UNKNOWN. Releases before 0.4.1 omit the field.
+	RetainedDrivers *int `json:"retained_drivers,omitempty"`
 }
 
 // MaxRestorePeers bounds RestoreResult.Peers.

@@ -61,8 +61,9 @@ type RecoverReport struct {
 	// Digest, Workers, Active (applications) and Drivers (unfinished) describe the recovered state.
 	Digest                   string
 	Workers, Active, Drivers int
-	// UnknownDrivers are the IDs of the waiting drivers that become UNKNOWN.
-	UnknownDrivers []string
+	// Replayed is the state after the entries that are kept, and Rewound the result of fsm.Rewind on it. Both are empty
+	// if the state is not rewound.
+	Replayed, Rewound fsm.View
 	// AlreadyDiscarded is set if an earlier recovery with the same DiscardFrom was completed. Nothing is changed then.
 	AlreadyDiscarded bool
 	// Backup is the path of the copy. It is empty if the data directory has not been changed.
@@ -301,18 +302,11 @@ func (r *RecoverReport) setOldMembers(servers []raft.Server) {
 	}
 }
 
-// rewind rewinds the state at r.LastIndex and records the drivers that end as a result.
+// rewind rewinds the state at r.LastIndex and records both states.
 func (r *RecoverReport) rewind(before fsm.View) *fsm.Machine {
 	machine := fsm.Rewind(before, r.LastIndex, r.lastTerm)
-	kept := make(map[string]bool)
-	for d := range machine.View().Drivers {
-		kept[d.ID] = true
-	}
-	for d := range before.Drivers {
-		if !kept[d.ID] {
-			r.UnknownDrivers = append(r.UnknownDrivers, d.ID)
-		}
-	}
+	r.Replayed = before
+	r.Rewound = machine.View()
 	return machine
 }
 

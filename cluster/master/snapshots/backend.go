@@ -94,6 +94,7 @@ func (b *Backend) RestoreSnapshot(
 	result := info.RestoreResult()
 	result.OtherCluster = !b.Node.SameCluster(info.ClusterID)
 	result.DryRun = req.DryRun
+	result.RetainedDrivers = new(b.Node.Snapshot().View().Settings().RetainedDrivers)
 	// An import has index 0 and has never been within a budget. In half of it, no address can exceed its quota.
 	if info.Index == 0 && info.Totals.HeapBytes > b.budget()/2 {
 		return result, refused("the imported state takes %d KiB; set %s on the masters to more than twice as much",

@@ -14,6 +14,7 @@ import (
 	"raftmaster/cluster/master/node"
 	"raftmaster/cluster/security"
 	"raftmaster/cmd/raftctl/internal/ctl"
+	"raftmaster/fsm"
 	"raftmaster/transport/raftnet"
 )
 
@@ -49,8 +50,9 @@ type recoverResult struct {
 	Discarded []*logEntry `json:"discarded,omitempty"`
 	// AlreadyDiscarded is set if an earlier run completed the same --discard-from.
 	AlreadyDiscarded bool `json:"already_discarded,omitempty"`
-	// UnknownDrivers lists the waiting drivers that become UNKNOWN.
+	// UnknownDrivers lists the IDs of the waiting drivers that become UNKNOWN, even if the history drops them.
 	UnknownDrivers []string `json:"unknown_drivers,omitempty"`
+	notStarted
 
 	cut bool // LastIndex is the index of the first discarded entry
 }
@@ -175,11 +177,15 @@ func (o *recoverOptions) run(ctx context.Context, env *ctl.Env, f ctl.ChangeFlag
 			t.Linef("The log in %s was already discarded from entry %d on; nothing was changed",
 				o.DataDir, o.DiscardFrom)
 			t.Row("New cluster ID:", report.ClusterAfter)
+			t.Notef("to list the drivers that were not started, use --dry-run on the first run's backup")
 		})
 	}
 	if o.DiscardFrom != 0 {
 		err := node.DumpLog(o.DataDir, o.DiscardFrom, 0, o.Logger, func(l node.LogEntry) error {
 			preview.Discarded = append(preview.Discarded, newLogEntry(l, false))
+			if c, ok := l.Detail.(fsm.SubmitDriver); ok {
+				preview.Drivers = append(preview.Drivers, waitingDriver{Name: c.Name, SubmittedMillis: c.NowMillis})
+			}
 			return nil
 		})
 		if err != nil {
@@ -192,6 +198,9 @@ func (o *recoverOptions) run(ctx context.Context, env *ctl.Env, f ctl.ChangeFlag
 	return f.Do(o.plan(report, preview), func() error {
 		report, r, err := o.recover(ctx, false)
 		if err != nil {
+			if report.Backup != "" {
+				preview.noteAfterFailure(env)
+			}
 			return err
 		}
 		if o.Force {
@@ -200,6 +209,8 @@ func (o *recoverOptions) run(ctx context.Context, env *ctl.Env, f ctl.ChangeFlag
 			}
 		}
 		r.Discarded = preview.Discarded
+		r.notStarted = preview.notStarted
+		defer r.warn(env)
 		return env.Print(r, func(t *ctl.Table) {
 			r.table(t)
 			o.nextSteps(t, report)
@@ -243,6 +254,7 @@ func (o *recoverOptions) recover(ctx context.Context, dryRun bool) (node.Recover
 	if err != nil {
 		return report, recoverResult{}, recoverError(report, err)
 	}
+	waiting := findNotStarted(report.Replayed, report.Rewound)
 	return report, recoverResult{
 		NodeID:             report.NodeID,
 		ClusterID:          report.ClusterID,
@@ -259,7 +271,8 @@ func (o *recoverOptions) recover(ctx context.Context, dryRun bool) (node.Recover
 		Unreachable:        append([]string{}, report.Unreachable...),
 		DryRun:             dryRun,
 		AlreadyDiscarded:   report.AlreadyDiscarded,
-		UnknownDrivers:     report.UnknownDrivers,
+		UnknownDrivers:     waiting.ids(),
+		notStarted:         waiting,
 		cut:                o.DiscardFrom != 0,
 	}, nil
 }
@@ -286,6 +299,7 @@ func memberNames(members []node.Member) []string {
 }
 
 func (r recoverResult) table(t *ctl.Table) {
+	r.list(t)
 	t.Row("Node:", r.NodeID)
 	t.Row("Old cluster ID:", r.ClusterID)
 	t.Row("New cluster ID:", r.ClusterAfter)
@@ -299,9 +313,7 @@ func (r recoverResult) table(t *ctl.Table) {
 	t.Field("State:", "%s, %s, %s; digest %s", ctl.Count(r.Workers, "worker"),
 		ctl.Count(r.ActiveApplications, "active application"), ctl.Count(r.UnfinishedDrivers, "unfinished driver"),
 		r.Digest)
-	for _, id := range r.UnknownDrivers {
-		t.Field("Waiting driver:", "%s becomes UNKNOWN and is not started", id)
-	}
+	r.countRow(t)
 	t.Row("Reachable:", ctl.List(r.Reachable))
 	t.Row("Unreachable:", ctl.List(r.Unreachable))
 	if r.Backup != "" {

@@ -9,6 +9,7 @@ import (
 	"github.com/spf13/cobra"
 
 	"raftmaster/cmd/raftctl/internal/ctl"
+	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
 )
 
@@ -19,6 +20,18 @@ const restoreTimeout = 30 * time.Minute
 type restoreOptions struct {
 	env          *ctl.Env
 	otherCluster bool
+}
+
+// restoreResult is the JSON output of "snapshot restore".
+type restoreResult struct {
+	adminapi.RestoreResult
+	notStarted
+}
+
+func (r restoreResult) table(t *ctl.Table) {
+	r.list(t)
+	countRows(t, r.Snapshot)
+	r.countRow(t)
 }
 
 func restoreCommand(env *ctl.Env) *cobra.Command {
@@ -40,39 +53,71 @@ snapshot is read from a pipe, and --yes or --dry-run is required.`,
 		if err != nil {
 			return err
 		}
-		return o.restore(ctx, f, file, snapshot.content)
+		return o.restore(ctx, f, file, snapshot)
 	})
 	cmd.Flags().BoolVar(&o.otherCluster, "force-other-cluster", false,
 		"take over the workers and applications of a snapshot from another cluster")
 	return cmd
 }
 
-func (o *restoreOptions) restore(ctx context.Context, f ctl.ChangeFlags, file string, content []byte) error {
+func (o *restoreOptions) restore(ctx context.Context, f ctl.ChangeFlags, file string, snapshot snapshotFile) error {
 	endpoint, err := leaderEndpoint(ctx, o.env)
 	if err != nil {
 		return err
 	}
-	preview, err := o.upload(ctx, endpoint, content, true)
+	preview, err := o.upload(ctx, endpoint, snapshot.content, true)
 	if err != nil {
 		return err
 	}
-	plan := restorePlan(preview)
+	waiting, err := predictRestore(snapshot.state, preview.RetainedDrivers)
+	if err != nil {
+		return fmt.Errorf("list the waiting drivers of %s: %w", snapshotName(file), err)
+	}
+	plan := restorePlan(restoreResult{preview, waiting})
 	if plan.Warning != "" && !o.otherCluster && !f.DryRun {
 		return ctl.ExitRefused.Errorf("%s; nothing was changed\n"+
 			"next: pass --force-other-cluster if that cluster is permanently lost; to test a backup, run raftctl "+
 			"snapshot inspect %s --verify", plan.Warning, file)
 	}
 	return f.Do(plan, func() error {
-		r, err := o.upload(ctx, endpoint, content, false)
+		response, err := o.upload(ctx, endpoint, snapshot.content, false)
 		if err != nil {
+			if ctl.CodeOf(err) != ctl.ExitRefused {
+				waiting.noteAfterFailure(o.env)
+			}
 			return err
 		}
+		r := restoreResult{response, waiting}
+		defer r.warn(o.env)
 		return o.env.Print(r, func(t *ctl.Table) {
-			countRows(t, r.Snapshot)
+			r.table(t)
 			t.Linef("restored %s on all masters", snapshotName(file))
 			t.Notef("next: raftctl hash compares the masters, and raftctl status shows the takeover")
 		})
 	})
+}
+
+// predictRestore restores a state in memory, as a cluster with the given limit of its history does. Nil stands for the
+// default limit.
+func predictRestore(state []byte, retainedDrivers *int) (notStarted, error) {
+	machine, err := fsm.Restore(bytes.NewReader(state))
+	if err != nil {
+		return notStarted{}, err
+	}
+	saved := machine.View()
+	if saved.Index() == 0 { // a state that was imported from Spark's master keeps its queue
+		return findNotStarted(saved, saved), nil
+	}
+	// The settings of the snapshot do not apply, and only an election replaces them.
+	election := fsm.LeaderElected{NodeID: "raftctl", Settings: fsm.DefaultSettings()}
+	if retainedDrivers != nil {
+		election.Settings.RetainedDrivers = *retainedDrivers
+	}
+	if err := machine.Apply(saved.Index()+1, saved.Term(), election).Err; err != nil {
+		return notStarted{}, err
+	}
+	restored := fsm.Rewind(machine.View(), saved.Index()+2, saved.Term())
+	return findNotStarted(saved, restored.View()), nil
 }
 
 // leaderEndpoint finds the Raft leader. With --await-restore it stays STANDBY, so the usual search would not accept it.
@@ -99,11 +144,11 @@ func leaderEndpoint(ctx context.Context, env *ctl.Env) (string, error) {
 	return leader.Endpoint, nil
 }
 
-func restorePlan(r adminapi.RestoreResult) ctl.Plan {
+func restorePlan(r restoreResult) ctl.Plan {
 	plan := ctl.Plan{
 		Action: fmt.Sprintf("restore index %d of cluster %s, taken %s, into the cluster",
 			r.Index, r.Cluster, ctl.Time(r.TakenMillis)),
-		Details: func(t *ctl.Table) { countRows(t, r.Snapshot) },
+		Details: r.table,
 		JSON:    r,
 	}
 	if peers := r.TakenOver(); peers != "" {
