@@ -9,6 +9,9 @@ type Source struct {
 	AppliedIndex uint64 `json:"applied_index"`
 }
 
+// Responder returns the Source of a response that embeds it.
+func (s Source) Responder() Source { return s }
+
 // Stale reports whether a standby gave the response.
 func (s Source) Stale() bool { return s.State == StateStandby }
 

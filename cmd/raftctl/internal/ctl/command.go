@@ -32,7 +32,8 @@ func (e *Env) bindAll(cmd *cobra.Command, run func(ctx context.Context, args []s
 		if err := e.Prepare(cmd); err != nil {
 			return err
 		}
-		return run(cmd.Context(), args)
+		err := run(cmd.Context(), args)
+		return e.ExplainBalancer(cmd.Context(), err)
 	}
 	return cmd
 }

@@ -106,6 +106,7 @@ type Env struct {
 	configFile, propertiesFile string
 	tls                        tlsFlags
 	discovered                 []string // endpoints of members found by MemberStatus
+	indirect                   []string // endpoints of the latest status query that may be load balancers
 	wroteOutput                bool
 }
 

@@ -209,8 +209,12 @@ func (e *Env) Source(ctx context.Context) (*Source, error) {
 		m = s.Best()
 	}
 	if problem != nil && m.Value.StateKnown() {
-		e.Notef("WARNING: no leader; using the state of %s at index %d, which may be stale",
-			m.Value.Address, m.Value.AppliedIndex)
+		cause := "no leader"
+		if s.ReportedLeader() != nil {
+			cause = "no response from an ALIVE master"
+		}
+		e.Notef("WARNING: %s; using the state of %s at index %d, which may be stale",
+			cause, m.Value.Address, m.Value.AppliedIndex)
 	}
 	if conflict := s.Conflict(); conflict != nil {
 		problem = conflict
@@ -235,9 +239,13 @@ func (s *Source) Get(ctx context.Context, path string, v any) error {
 
 // Print prints a result and notes its source. It returns an ExitNoLeader error unless the leader gave the result.
 func (s *Source) Print(v any, table func(*Table)) error {
+	responder := adminapi.Source{Node: s.Value.Address, State: s.Value.State}
+	if r, ok := v.(interface{ Responder() adminapi.Source }); ok {
+		responder = r.Responder()
+	}
 	err := s.env.Print(v, func(t *Table) {
 		table(t)
-		t.Notef("answered by %s (%s)", s.Value.Address, s.Value.State)
+		t.Notef("answered by %s (%s)", responder.Node, responder.State)
 	})
 	if err != nil {
 		return err
@@ -245,8 +253,8 @@ func (s *Source) Print(v any, table func(*Table)) error {
 	if s.problem != nil {
 		return s.problem
 	}
-	if r, ok := v.(interface{ Stale() bool }); ok && r.Stale() {
-		return ExitNoLeader.Errorf("%s has lost leadership, so the result may be stale\nnext: retry", s.Value.Address)
+	if responder.Stale() {
+		return ExitNoLeader.Errorf("the standby %s answered, so the result may be stale\nnext: retry", responder.Node)
 	}
 	return nil
 }

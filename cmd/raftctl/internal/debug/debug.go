@@ -156,6 +156,7 @@ func collectBundle(ctx context.Context, env *ctl.Env, file string, cpuProfile ti
 	if err != nil {
 		return err
 	}
+	env.WarnOfBalancer(ctx)
 	secrets := redact.New(redact.Options{Literals: []string{env.Client.Token}})
 	results := adminapi.Each(s.Endpoints(), func(endpoint string) (*masterManifest, error) {
 		return collectMaster(ctx, env, endpoint, secrets, cpuProfile)

@@ -72,6 +72,7 @@ take one line; --output json lists each of them.`,
 		if err != nil {
 			return err
 		}
+		env.WarnOfBalancer(ctx)
 		if err := h.resolveSubject(ctx, members.Best()); err != nil {
 			return err
 		}

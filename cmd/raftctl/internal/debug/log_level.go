@@ -80,6 +80,9 @@ func selectMasters(ctx context.Context, env *ctl.Env, node string) (endpoints []
 	if err != nil {
 		return nil, err
 	}
+	if err := env.CheckNoBalancer(ctx); err != nil {
+		return nil, err
+	}
 	if node != allMasters {
 		node, err = env.ResolveMaster(ctx, strings.TrimRight(node, "/"), s.Best().Value.Quorum.Peers)
 		if err != nil {

@@ -119,6 +119,10 @@ func (o *drillOptions) run(ctx context.Context, env *ctl.Env, f ctl.ChangeFlags)
 	if err := o.resolveMasters(ctx, env); err != nil {
 		return err
 	}
+	_, _ = env.Status(ctx) // only for the next check; the drill reports the masters that do not respond
+	if err := env.CheckNoBalancer(ctx); err != nil {
+		return err
+	}
 	// A drill polls constantly and sets its own timeouts.
 	env.Transport.DisableKeepAlives = false
 	env.Transport.MaxIdleConnsPerHost = 8

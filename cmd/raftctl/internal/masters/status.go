@@ -157,7 +157,7 @@ func watchStatus(ctx context.Context, env *ctl.Env, interval time.Duration, coun
 		start := time.Now()
 		s, problem := env.MemberStatus(ctx)
 		if problem == nil {
-			problem = env.CheckHealth(ctx, s)
+			problem = env.ExplainBalancer(ctx, env.CheckHealth(ctx, s))
 		}
 		if ctx.Err() != nil {
 			return nil

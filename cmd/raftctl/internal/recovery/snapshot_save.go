@@ -83,14 +83,22 @@ func checkTarget(env *ctl.Env, file string, overwrite bool) (string, error) {
 }
 
 func saveSource(ctx context.Context, env *ctl.Env, leaderOnly bool) (*ctl.Master, error) {
-	if leaderOnly {
-		return env.Leader(ctx)
+	if !leaderOnly {
+		src, err := env.Source(ctx)
+		if err != nil {
+			return nil, err
+		}
+		env.WarnOfBalancer(ctx)
+		return src.Master, nil
 	}
-	src, err := env.Source(ctx)
+	leader, err := env.Leader(ctx)
 	if err != nil {
 		return nil, err
 	}
-	return src.Master, nil
+	if err := env.CheckNoBalancer(ctx); err != nil {
+		return nil, ctl.ExitNoLeader.Wrap(err)
+	}
+	return leader, nil
 }
 
 // download writes a master's snapshot to file and verifies its checksum. The request timeout applies to each read, not

@@ -42,6 +42,7 @@ func driverStatusCommand(env *ctl.Env) *cobra.Command {
 			if err != nil && ctl.CodeOf(err) != ctl.ExitNoLeader {
 				return err
 			}
+			env.WarnOfBalancer(ctx)
 			g.webURLs = env.Client.Endpoints
 			return showDriver(ctx, adminDrivers{env: env, client: env.Client}, g, &w, id)
 		default:
