@@ -47,7 +47,8 @@ type Status struct {
 	LeaseValid bool `json:"lease_valid"`
 	// Stalled is true if this leader cannot commit entries although it reaches a quorum.
 	Stalled bool `json:"stalled"`
-	// Replaying is true while this master restores a snapshot or applies a backlog of committed entries.
+	// Replaying is true while this master restores a snapshot or applies a backlog of committed entries, and after
+	// a start until it has caught up with the leader.
 	Replaying bool `json:"replaying"`
 	// Fenced is true if the cluster was recovered or restored without this master, which therefore does not serve.
 	Fenced bool   `json:"fenced,omitempty"`
@@ -120,7 +121,7 @@ func (s Status) Serving() bool { return s.State == StateAlive && s.LeaseValid }
 func (s Status) StateKnown() bool { return s.Serving() || s.CommitIndex > 0 && !s.Replaying }
 
 // NotLoaded is the reason why a master does not show or save its state unless Status.StateKnown.
-const NotLoaded = "this master has not loaded the cluster's state yet; it does so once it follows a leader"
+const NotLoaded = "this master has not loaded the cluster's state yet; it must first catch up with a leader"
 
 // Leader identifies the leader and its addresses.
 type Leader struct {
@@ -337,7 +338,7 @@ type Worker struct {
 	// SparkVersion is the exact release, if known. WireVersion lists the possible wire versions, such as "E" or "DE".
 	SparkVersion string `json:"spark_version"`
 	WireVersion  string `json:"wire_version"`
-	// Note explains why the worker gets no new work, or why it is DEAD.
+	// Note explains why the worker gets no new work, why a failover could lose it, or why it is DEAD.
 	Note string `json:"note"`
 }
 

@@ -15,6 +15,7 @@ const recentFailure = time.Hour
 // problemKinds gives the order of adminapi.Status.Attention.
 var problemKinds = []string{
 	adminapi.ProblemNoUsableWorker, adminapi.ProblemDeadWorkers, adminapi.ProblemFaultyWorkers,
+	adminapi.ProblemUndialableWorkers,
 	adminapi.ProblemStuckApps, adminapi.ProblemFailingApps, adminapi.ProblemSilentApps,
 	adminapi.ProblemWaitingApps, adminapi.ProblemWaitingDrivers,
 	adminapi.ProblemFailedApps, adminapi.ProblemFailedDrivers,
@@ -46,7 +47,8 @@ func (ps problems) add(p adminapi.Problem) {
 func (b *Backend) attention(local leader.Status, waits map[string]adminapi.Wait) []adminapi.Problem {
 	view := b.view()
 	found := problems{}
-	found.addWorkers(view, func(w *fsm.Worker) adminapi.Worker { return b.workerInfo(w, &local) })
+	describe := func(w *fsm.Worker) adminapi.Worker { return b.workerInfo(w, &local) }
+	found.addWorkers(view, local.UndialableWorkers, describe)
 	found.addWaiting(view, waits)
 	found.addFailed(view, b.cfg.Now().Add(-recentFailure).UnixMilli())
 
@@ -61,7 +63,7 @@ func (b *Backend) attention(local leader.Status, waits map[string]adminapi.Wait)
 	return out
 }
 
-func (ps problems) addWorkers(view fsm.View, describe func(*fsm.Worker) adminapi.Worker) {
+func (ps problems) addWorkers(view fsm.View, undialable map[string]bool, describe func(*fsm.Worker) adminapi.Worker) {
 	anyUsable := false
 	for w := range view.Workers {
 		if usable(w) {
@@ -69,6 +71,9 @@ func (ps problems) addWorkers(view fsm.View, describe func(*fsm.Worker) adminapi
 		}
 		if w.State == fsm.WorkerAlive && w.Fault != nil {
 			ps.add(adminapi.Problem{Kind: adminapi.ProblemFaultyWorkers, ID: w.ID, Reason: w.Fault.Reason})
+		}
+		if w.Live() && undialable[w.ID] {
+			ps.add(adminapi.Problem{Kind: adminapi.ProblemUndialableWorkers, ID: w.ID, Reason: undialableNote(w)})
 		}
 		if missing(view, w) {
 			info := describe(w)

@@ -79,6 +79,9 @@ func (b *Backend) workerInfo(w *fsm.Worker, local *leader.Status) adminapi.Worke
 	if w.Fault != nil && w.State == fsm.WorkerAlive && out.Note == "" {
 		out.Note = "cannot start processes: " + w.Fault.Reason
 	}
+	if local.UndialableWorkers[w.ID] && w.Live() && out.Note == "" {
+		out.Note = undialableNote(w)
+	}
 	if at, ok := local.LastHeartbeats[w.ID]; ok {
 		out.LastHeartbeatMillis = at.UnixMilli()
 	}
@@ -91,6 +94,12 @@ func (b *Backend) workerInfo(w *fsm.Worker, local *leader.Status) adminapi.Worke
 		out.Successor = successorOf(b.view(), w)
 	}
 	return out
+}
+
+// undialableNote describes a worker of leader.Status.UndialableWorkers.
+func undialableNote(w *fsm.Worker) string {
+	return "the leader cannot connect to " + w.Address.String() + ", so a failover can lose this worker's jobs; " +
+		"open that port to all masters, or correct the worker's --host and --port"
 }
 
 // successorOf returns the ID of a live worker that has registered from a DEAD one's host since that fell silent, or

@@ -37,6 +37,22 @@ func TestWorkerFaultIsShownUntilItIsRepaired(t *testing.T) {
 	assert.Empty(t, note(), "after the repair")
 }
 
+func TestUndialableWorkerNeedsAttentionButIsUsable(t *testing.T) {
+	s := newScene(t)
+	s.worker("w", 1, 4096)
+	local := leader.Status{UndialableWorkers: map[string]bool{"w": true}}
+	s.b = newBackend(s.n, local)
+
+	w, _ := s.n.View().Worker("w")
+	note := s.b.workerInfo(w, &local).Note
+	assert.Contains(t, note, "cannot connect to w:9")
+	assert.Contains(t, note, "a failover can lose")
+	assert.Contains(t, note, "open that port")
+	s.expectAttention(adminapi.Problem{Kind: adminapi.ProblemUndialableWorkers, Count: 1, ID: "w", Reason: note})
+	assert.Nil(t, s.b.Brief().WorkerOutage)
+	assert.Empty(t, s.b.Brief().Alarms)
+}
+
 func TestDriverOnItsLastAttemptIsSaidToWaitForAHealthyWorker(t *testing.T) {
 	s := newScene(t)
 	s.worker("healthy", 1, 4096)

@@ -61,6 +61,7 @@ func (c *Core) ready() bool { return c.serving.Load() && c.deps.Lease() }
 // Elected makes this master the leader. All commands of earlier terms must have been applied.
 func (c *Core) Elected(number uint64, election Election) {
 	c.Deposed(number) // Fail open requests, should Raft not have reported the step-down.
+	c.reach.dropUnconfirmed()
 	t := newTerm(c, number)
 	c.term = t
 	t.leadership.enter(termServing)

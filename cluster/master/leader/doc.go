@@ -52,6 +52,7 @@
 //
 //	claimArbiter        decides which connection may act for a peer                claim.go
 //	refusalChecker      asks the standbys whether a refused connection misleads    refusal.go
+//	dialChecker         probes unreached workers again, for a note to operators    dial_check.go
 //	prober              probes a peer until it is back or proven to be gone        prober.go
 //	announcer           repeats MasterChanged until a peer attaches                announcer.go
 //	removalNotifier     makes sure that a driver learns of its removal             removal.go

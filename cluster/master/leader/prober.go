@@ -25,6 +25,7 @@ type prober struct {
 	net        *messenger
 	raft       *proposer
 	refusals   *refusalChecker
+	dials      *dialChecker
 
 	pacer  *pacer            // for probes that are not urgent
 	active map[*session]bool // the peers with a probe in flight or scheduled
@@ -111,14 +112,22 @@ func (p *prober) checkReachability(to peer) {
 	if !p.reach.begin(to.addr) {
 		return
 	}
-	refused := func() { p.markUndialable(to.addr) }
-	p.pacer.do(func() { p.reach.check(to, refused) })
+	failed := func(result sparkrpc.ProbeResult) {
+		if p.leadership.ended() {
+			return
+		}
+		p.dials.add(to)
+		if result == sparkrpc.ProbeRefused {
+			p.markUndialable(to.addr)
+		}
+	}
+	p.pacer.do(func() { p.reach.check(to, failed) })
 }
 
 // markUndialable commits that the worker at addr, if any, refuses connections although it is running, so that later
 // leaders do not take a refusal for its exit. After a failure the next leader checks again.
 func (p *prober) markUndialable(addr sparkmsg.Address) {
-	if p.leadership.ended() || !p.net.connected(addr) {
+	if !p.net.connected(addr) {
 		return
 	}
 	if entry := p.view().WorkerAt(&addr); entry != nil && !entry.Undialable {

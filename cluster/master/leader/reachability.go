@@ -58,25 +58,23 @@ func (r *reachability) begin(addr sparkmsg.Address) bool {
 	return true
 }
 
-// dropUnconfirmed forgets the checks that have begun. A term that ends leaves its queued checks undone.
+// dropUnconfirmed forgets the checks that have begun. A term that ends leaves its queued checks undone, and one that
+// begins would not get the results of the standby's.
 func (r *reachability) dropUnconfirmed() {
 	maps.DeleteFunc(r.reached, func(_ sparkmsg.Address, confirmed bool) bool { return !confirmed })
 }
 
-// check probes a peer and calls refused if its port rejects the connection. After a failure the peer is checked again
-// the next time it attaches.
-func (r *reachability) check(p peer, refused func()) {
+// check probes a peer and calls failed unless it responds. It is then checked again the next time it attaches.
+func (r *reachability) check(p peer, failed func(sparkrpc.ProbeResult)) {
 	r.inFlight++
 	r.network.Probe(p.addr, p.endpoint, probeTimeout, func(result sparkrpc.ProbeResult) {
 		r.inFlight--
 		if result == sparkrpc.ProbeTrue {
 			r.confirm(p.addr)
-		} else {
-			r.forget(p.addr)
+			return
 		}
-		if result == sparkrpc.ProbeRefused {
-			refused()
-		}
+		r.forget(p.addr)
+		failed(result)
 	})
 }
 
@@ -85,7 +83,7 @@ func (r *reachability) check(p peer, refused func()) {
 func (r *reachability) probeFromStandby(p peer) {
 	r.prune()
 	if r.inFlight < maxStandbyProbes && len(r.reached) < maxReachEntries && r.begin(p.addr) {
-		r.check(p, func() {})
+		r.check(p, func(sparkrpc.ProbeResult) {})
 	}
 }
 

@@ -25,6 +25,8 @@ type Status struct {
 	LastHeartbeats map[string]time.Time
 	// WorkerNotes maps worker IDs to the reason why they currently get no new work.
 	WorkerNotes map[string]string
+	// UndialableWorkers holds the IDs of the connected workers to which this leader cannot open a connection.
+	UndialableWorkers map[string]bool
 	// SilentApps holds, by ID, the applications that get no executors because their driver does not respond.
 	SilentApps map[string]Silence
 	// DriverExclusions maps worker IDs to the wire version sets of drivers that failed to start there.
@@ -75,15 +77,16 @@ func (c *Core) Status() Status {
 		return Status{}
 	}
 	s := Status{
-		Leading:          t.leadership.hasLease(),
-		Term:             t.number,
-		ElectedAt:        t.clock.electedAt,
-		LastAttach:       t.announcer.lastAttach,
-		LastHeartbeats:   map[string]time.Time{},
-		WorkerNotes:      map[string]string{},
-		SilentApps:       map[string]Silence{},
-		DriverExclusions: map[string][]fsm.WireVersionSet{},
-		Pending:          len(t.raft.pending),
+		Leading:           t.leadership.hasLease(),
+		Term:              t.number,
+		ElectedAt:         t.clock.electedAt,
+		LastAttach:        t.announcer.lastAttach,
+		LastHeartbeats:    map[string]time.Time{},
+		WorkerNotes:       map[string]string{},
+		UndialableWorkers: map[string]bool{},
+		SilentApps:        map[string]Silence{},
+		DriverExclusions:  map[string][]fsm.WireVersionSet{},
+		Pending:           len(t.raft.pending),
 	}
 	view := c.view()
 	s.WorkersTaken = t.workerMonitor.workersTaken(view)
@@ -97,6 +100,9 @@ func (c *Core) Status() Status {
 		live := view.LiveWorker(id) != nil
 		if live || !w.silent() {
 			s.LastHeartbeats[id] = w.lastContact().message
+		}
+		if live && !w.stopping && t.dials.undialable(w.addr) {
+			s.UndialableWorkers[id] = true
 		}
 		if len(w.driverExclusions) > 0 {
 			s.DriverExclusions[id] = sortedKeys(w.driverExclusions)

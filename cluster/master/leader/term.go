@@ -30,6 +30,7 @@ type term struct {
 
 	claims    *claimArbiter
 	refusals  *refusalChecker
+	dials     *dialChecker
 	prober    *prober
 	announcer *announcer
 	removals  *removalNotifier
@@ -99,9 +100,12 @@ func (t *term) wireContact(c *Core) {
 		busy: map[claimKey]bool{}, inviting: map[sparkmsg.Address]bool{}, invited: map[uint64]invitation{},
 	}
 	t.refusals = &refusalChecker{log: c.log, standbys: c.deps.Standbys, clock: t.clock, leadership: t.leadership}
+	t.dials = &dialChecker{
+		view: c.view, reach: c.reach, clock: t.clock, net: t.net, failures: map[sparkmsg.Address]int{},
+	}
 	t.prober = &prober{
 		view: c.view, reach: c.reach,
-		clock: t.clock, leadership: t.leadership, net: t.net, raft: t.raft, refusals: t.refusals,
+		clock: t.clock, leadership: t.leadership, net: t.net, raft: t.raft, refusals: t.refusals, dials: t.dials,
 		pacer: newPacer(t.clock, t.workers.backlog), active: map[*session]bool{},
 	}
 	t.announcer = &announcer{

@@ -126,6 +126,8 @@ func problemText(p adminapi.Problem) string {
 		return ctl.Count(p.Count, "dead worker") + "; see raftctl workers --state dead"
 	case adminapi.ProblemFaultyWorkers:
 		return ctl.Count(p.Count, "worker") + " unable to start processes; see raftctl workers"
+	case adminapi.ProblemUndialableWorkers:
+		return ctl.Count(p.Count, "worker") + " at risk: " + p.Reason + "; see raftctl workers"
 	case adminapi.ProblemStuckApps:
 		return apps + " waiting and unable to start" + why
 	case adminapi.ProblemFailingApps:
