@@ -339,7 +339,7 @@ func TestDamagedDataDirectory(t *testing.T) {
 			m.Config.DataDir = dir
 			err := m.TryStart()
 			m.Kill()
-			for _, want := range []string{named, "the leader replaces", "raftctl snapshot restore"} {
+			for _, want := range []string{named, "follow raftctl health", "raftctl snapshot restore"} {
 				assert.ErrorContains(t, err, want)
 			}
 			at(t).run("recover --single --yes --data-dir", dir).expect(ctl.ExitError, named, "nothing was changed",

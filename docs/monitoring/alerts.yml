@@ -38,7 +38,7 @@ groups:
         annotations:
           summary: "One more master failure will stop {{ $labels.job }}"
           description: "At least one voter is down, is not in sync or cannot reach another."
-          action: "Find the voter with raftctl peers list, then start, repair or replace it."
+          action: "Find the voter with raftctl peers list, and start or repair it. Replace it only if its data is lost."
           runbook: "docs/operations/monitoring.md#metrics-and-alerts"
       - alert: RaftmasterUnstable
         expr: max by (job) (changes(raftmaster_term[10m])) > 3

@@ -29,6 +29,9 @@ const (
 	AlarmRemoved = "removed"
 	// AlarmPeerNoData means that another master is empty and not a member. It equals node.AlarmPeerNoData.
 	AlarmPeerNoData = "peer_no_data"
+	// AlarmPeerOtherCluster means that another master has the data of another cluster. It equals
+	// node.AlarmPeerOtherCluster.
+	AlarmPeerOtherCluster = "peer_other_cluster"
 	// AlarmReplacementPending means that a master that lost its data does not vote yet. It equals
 	// node.AlarmReplacementPending.
 	AlarmReplacementPending = "replacement_pending"

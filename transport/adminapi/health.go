@@ -45,11 +45,13 @@ func notReady(st Status) string {
 	case st.Role == RoleStopped:
 		return "this master is stopping"
 	case st.ClusterID == "":
-		return "this master has not joined a cluster yet; a new cluster needs every master in --cluster"
+		return "this master has not joined a cluster yet; " + NotFormedAdvice
 	case st.AlarmText(AlarmRemoved) != "":
 		return st.AlarmText(AlarmRemoved)
 	case slices.ContainsFunc(st.Quorum.Peers, func(p Peer) bool { return p.Self && !p.Member }):
 		return "this master is not a member of the cluster"
+	case st.Replaying && st.AppliedIndex >= st.CommitIndex: // a follower's commit index ends with its own log
+		return fmt.Sprintf("has not caught up with a leader yet: applied index %d", st.AppliedIndex)
 	case st.Replaying:
 		return fmt.Sprintf("replaying the log: applied index %d, commit index %d", st.AppliedIndex, st.CommitIndex)
 	case st.Serving() && st.Stalled:

@@ -17,8 +17,14 @@ const (
 // The condition of a master that waits for the others of a new cluster, and the operator's next step.
 const (
 	NotFormed       = "the cluster has not formed yet"
-	NotFormedAdvice = "start every master with the same --cluster; the log of each names those that it waits for"
+	NotFormedAdvice = "if this cluster has run before, check the mounts and --data-dir before you start another " +
+		"master, because empty masters form a new cluster; if it is new, start every master with the same --cluster"
 )
+
+// OtherClusterAdvice is the next step when masters have the data of different clusters. Even a majority may be the empty
+// cluster that masters have formed without their volumes.
+const OtherClusterAdvice = "check the mounts and --data-dir of all masters, and replace no master until you know " +
+	"which cluster's data is current; see docs/operations/backup.md#which-copy-is-current"
 
 // stopped is the text of a Summary while no leader can commit.
 const stopped = "running jobs continue, nothing new starts"
@@ -90,11 +96,14 @@ func Summarize(st Status) Summary {
 	if len(problems) > 0 {
 		s := Summary{LevelWarn, "At risk", strings.Join(problems, "; "), "check the disks and network of the masters"}
 		if len(down) > 0 {
-			s.Next = "start " + strings.Join(down, ", ") + ", or replace it; see raftctl peers --help"
+			s.Next = "start " + strings.Join(down, ", ") + "; if its data is lost for good, see raftctl peers --help"
 		}
 		if slices.ContainsFunc(q.Peers, q.lostData) {
 			s.Next = cmp.Or(st.AlarmText(AlarmPeerNoData),
 				"check the mount and --data-dir of that master, then follow the alarms of raftctl health")
+		}
+		if st.AlarmText(AlarmPeerOtherCluster) != "" {
+			s.Next = OtherClusterAdvice
 		}
 		if q.Tolerance > 0 {
 			s.Verdict = "Degraded"
@@ -139,15 +148,13 @@ func adviceWithoutLeader(st Status, down []string) string {
 		return ""
 	}
 	q := st.Quorum
-	otherLeads := slices.ContainsFunc(q.Peers, func(p Peer) bool {
-		return p.Role == RoleLeader && p.Reachable && !p.Self
-	})
+	otherLeads := q.OtherLeads()
 	unwritable := unwritableVoters(q)
 	writable := q.Reachable - len(unwritable)
 	held := cmp.Or(st.AlarmText(AlarmAwaitingRestore), st.AlarmText(AlarmHandedOver))
 	switch {
-	case !otherLeads && q.RecoveryAdvice() != "":
-		return q.RecoveryAdvice()
+	case !otherLeads && st.RecoveryAdvice() != "":
+		return st.RecoveryAdvice()
 	case !otherLeads && q.Reachable < q.Needed:
 		return fmt.Sprintf("start or reconnect %d of %s; if they are lost for good, see raftctl recover --help",
 			q.Needed-q.Reachable, strings.Join(down, ", "))
@@ -164,6 +171,11 @@ func adviceWithoutLeader(st Status, down []string) string {
 	return ""
 }
 
+// OtherLeads reports whether the responding master reaches a leader other than itself.
+func (q Quorum) OtherLeads() bool {
+	return slices.ContainsFunc(q.Peers, func(p Peer) bool { return p.Role == RoleLeader && p.Reachable && !p.Self })
+}
+
 // unwritableVoters returns the addresses of the reachable voters that cannot write their log.
 func unwritableVoters(q Quorum) (addresses []string) {
 	for _, p := range q.Peers {
@@ -174,9 +186,13 @@ func unwritableVoters(q Quorum) (addresses []string) {
 	return addresses
 }
 
-// RecoveryAdvice returns the next step for a cluster without a leader if masters run on replaced data directories, or
-// so many without their data that the rest are no majority. Otherwise it returns "".
-func (q Quorum) RecoveryAdvice() string {
+// RecoveryAdvice returns the next step for a cluster without a leader if masters run on the data directories of another
+// cluster or on replaced ones, or so many without their data that the rest are no majority. Otherwise it returns "".
+func (s Status) RecoveryAdvice() string {
+	if s.AlarmText(AlarmPeerOtherCluster) != "" {
+		return OtherClusterAdvice
+	}
+	q := s.Quorum
 	var lost, down []string
 	for _, p := range q.Peers {
 		switch {

@@ -93,6 +93,16 @@ func TestSummarize(t *testing.T) {
 		{"removed", 3, alarm(AlarmRemoved), LevelBad, "Not a member: text of removed", "another master"},
 		{"not formed", 3, func(st *Status) { st.ClusterID = "" },
 			LevelBad, "No leader: the cluster has not formed yet", "--cluster"},
+		{"volumes may be missing", 3, func(st *Status) { st.ClusterID = "" },
+			LevelBad, "No leader: the cluster has not formed yet", "if this cluster has run before, check the mounts"},
+		{"one with another cluster's data", 3, func(st *Status) {
+			lose(2)(st)
+			alarm(AlarmPeerOtherCluster)(st)
+		}, LevelWarn, "At risk: c is down; one more failure stops scheduling", "replace no master"},
+		{"two with another cluster's data", 3, func(st *Status) {
+			lose(0, 2)(st)
+			alarm(AlarmPeerOtherCluster)(st)
+		}, LevelBad, stopped, "replace no master"},
 	} {
 		st := followerStatus(tt.masters)
 		tt.change(&st)

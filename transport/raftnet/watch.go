@@ -60,7 +60,7 @@ type WatchMessage struct {
 // Report describes whether the sender could take part in the next commit and the next election.
 type Report struct {
 	Term uint64 `json:"term"`
-	// Commit is the last committed entry that the sender has stored. A change of it alone causes no Report.
+	// Commit is the last committed entry that the sender has stored. Only its first change causes a Report.
 	Commit uint64 `json:"commit,omitempty"`
 	// Problem is the reason why it could not, as far as it knows by itself.
 	Problem string `json:"problem,omitempty"`

@@ -28,7 +28,7 @@ type Options struct {
 	Interval time.Duration
 	Keep     int
 	MaxAge   time.Duration
-	// Take returns the state and its header, or false if there is nothing to save yet.
+	// Take returns the state and its header, or false if there is no current state to save.
 	Take func() (h Header, s fsm.Snapshot, ok bool)
 	Log  hclog.Logger
 }
@@ -80,7 +80,7 @@ func (s *Schedule) Run(ctx context.Context) {
 }
 
 // Save saves a snapshot now, unless the state is unchanged since the last one, and prunes old files. It does neither,
-// and returns false, if there is nothing to save yet.
+// and returns false, if there is no current state to save.
 func (s *Schedule) Save() (bool, error) {
 	h, state, ok := s.o.Take()
 	err := s.checkDir()
@@ -92,7 +92,7 @@ func (s *Schedule) Save() (bool, error) {
 		return false, err
 	}
 	if !ok {
-		s.o.Log.Info("no snapshot saved, because the state is not loaded yet", "dir", s.o.Dir)
+		s.o.Log.Info("no snapshot saved, because the state is not loaded yet or is outdated", "dir", s.o.Dir)
 		return false, nil
 	}
 	s.mu.Lock()

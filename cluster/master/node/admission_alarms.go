@@ -30,8 +30,9 @@ func (a *admission) peerAlarm(local raftnet.Hello, p peer) (AlarmCode, string) {
 	case other == "" && remote.SupersededBy != "" && local.SupersededBy == "":
 		return AlarmPeerOtherCluster, supersededText(local.ClusterID, remote.SupersededBy+", according to "+p.addr)
 	case other != "":
-		return AlarmPeerOtherCluster, fmt.Sprintf("%s belongs to cluster %s, but this master to cluster %s",
-			p.addr, other, local.ClusterID)
+		return AlarmPeerOtherCluster, fmt.Sprintf("%s belongs to cluster %s, but this master to cluster %s; check the "+
+			"mounts and --data-dir of both, and before you replace either, %s",
+			p.addr, other, local.ClusterID, compareHint)
 	case remote.ClusterID == "" && len(members) > 0 && !members.has(remote.NodeID):
 		return AlarmPeerNoData, fmt.Sprintf("%s has no data and is not a member of cluster %s; %s",
 			p.addr, local.ClusterID, a.emptyPeerAdvice(p))

@@ -64,7 +64,7 @@ func (n *Node) assemble(diskChanged chan struct{}) {
 	}
 	n.disk = diskMonitor{
 		env: env, cluster: cluster, store: n.store, alarms: &n.alarms, watcher: n.watcher, transfers: &n.transfers,
-		leaseValid: n.LeaseValid, restartRaft: n.restartRaft,
+		leaseValid: n.LeaseValid, restartRaft: n.restartRaft, halt: n.halt,
 		changed: diskChanged, writeTests: make(chan chan struct{}),
 	}
 	n.restarts = restarts{

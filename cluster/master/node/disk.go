@@ -21,12 +21,13 @@ const abdicateInterval = 10 * time.Second
 //   - A write fails (disk full, read-only, I/O error). Raft steps down by itself. Its cached view of the log may be
 //     wrong afterwards, so it is restarted once the disk has recovered.
 //   - The term cannot be saved. Raft blocks until it can (see raftstore.Store.Attach).
-//   - The directory is removed or unmounted. Writes are rejected, and even an idle leader transfers leadership.
+//   - The directory is removed or unmounted. Writes are rejected, and even an idle leader transfers leadership. A node
+//     without a cluster has nothing to lose and halts, so that it is restarted on a volume that was mounted late.
 //   - A write hangs. Raft's heartbeats would continue and prevent an election, so they are suppressed.
 //   - Every write is slow. The leader resigns if succession finds a voter with a quick disk.
 //
-// In each case the node informs its peers and resumes by itself when the disk recovers. It does not campaign while the
-// disk is unwritable.
+// Unless it halts, the node informs its peers and resumes by itself when the disk recovers. It does not campaign while
+// the disk is unwritable.
 type diskMonitor struct {
 	*env
 	cluster     *clusterState
@@ -36,6 +37,7 @@ type diskMonitor struct {
 	transfers   *transfers
 	leaseValid  func() bool
 	restartRaft func(old *instance, reason string, repair func() error)
+	halt        func(error)
 
 	changed    chan struct{} // the store has become writable or unwritable
 	current    atomic.Value  // raftnet.DiskHealth
@@ -112,6 +114,11 @@ func (d *diskMonitor) run() {
 // check publishes the health of the disk, and gives up leadership if writes fail.
 func (d *diskMonitor) check() {
 	err := d.store.Health()
+	if errors.Is(err, raftstore.ErrGone) && d.store.Identity().ClusterID == "" {
+		d.halt(fmt.Errorf("%w: %s was moved, or a volume was mounted over it, before this master joined a cluster; "+
+			"start it again", raftstore.ErrGone, d.cfg.DataDir))
+		return
+	}
 	var unwritable, slow string
 	if err != nil {
 		unwritable = "the Raft log cannot be written: " + err.Error()

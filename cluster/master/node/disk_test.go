@@ -215,6 +215,15 @@ func TestMissingDataDirectory(t *testing.T) {
 	}
 }
 
+func TestMasterWithoutClusterHaltsIfItsDirectoryIsGone(t *testing.T) {
+	t.Parallel()
+	m := newCluster(t, 3).members[0]
+	m.start()
+	require.NoError(t, os.Rename(m.dir, m.dir+"-aside"))
+	eventually.True(t, "the halt", func() bool { return m.fatalError() != nil })
+	assert.ErrorIs(t, m.fatalError(), raftstore.ErrGone)
+}
+
 // A hanging write blocks Raft's leader but not its heartbeats. They must stop so that another master is elected.
 func TestLeaderWithHangingDiskIsReplaced(t *testing.T) {
 	t.Parallel()

@@ -27,7 +27,7 @@ func TestDamagedCommandHaltsStateMachine(t *testing.T) {
 	err = machine.err()
 	assert.ErrorIs(t, err, raftstore.ErrDamaged)
 	assert.ErrorContains(t, err, "log entry 7")
-	assert.ErrorContains(t, err, "the leader replaces")
+	assert.ErrorContains(t, err, "follow raftctl health")
 	assert.EqualValues(t, 6, machine.view.Load().Index(), "applied index")
 }
 

@@ -42,6 +42,8 @@ type progress struct {
 	changed chan struct{}                  // an input has changed
 	report  atomic.Pointer[raftnet.Report] // as last published
 	details atomic.Value                   // raftnet.Details
+	// firstCommit is the first commit index that a leader has reported to this process, or 0.
+	firstCommit atomic.Uint64
 
 	mu        sync.Mutex
 	term      uint64 // of followers
@@ -89,6 +91,7 @@ type assessment struct {
 	leading         bool
 	cannotServe     error // about this node; see Node.cannotServe
 	commit, applied uint64
+	catchingUp      bool                      // see observeLeader
 	writeTime       time.Duration             // see majorityWriteTime
 	reports         map[string]raftnet.Report // the recent ones by node ID, including this node's
 	verdicts        map[string]verdict        // by node ID, for every member
@@ -250,9 +253,27 @@ func (p *progress) assess() *assessment {
 		}
 	}
 	a.reports[p.nodeID] = own
+	a.catchingUp = p.observeLeader(a, leader)
 	a.writeTime = a.majorityWriteTime(p.nodeID, members.voters())
 	a.findPartitions(members.voters())
 	return a
+}
+
+// observeLeader reports whether this node may still lack entries that were committed before its start. Its own commit
+// index cannot tell, because it ends with its own log. Nor can that of the first append, which the leader may have been
+// retrying since this node stopped.
+//
+// The result must stay out of the node's report: a stalled leader does not resign while followers say that they replay.
+func (p *progress) observeLeader(a *assessment, leader string) (catchingUp bool) {
+	p.firstCommit.CompareAndSwap(0, a.reports[leader].Commit)
+	if a.leading || a.commit == 0 {
+		return false
+	}
+	first := p.firstCommit.Load()
+	if first == 0 {
+		return leader != "" // its report is on the way
+	}
+	return a.applied < first
 }
 
 // leadersVerdict returns the verdict on a member that the leader has reported in the given term.
@@ -333,8 +354,10 @@ func (p *progress) run() {
 		a := p.assess()
 		own := a.reports[p.nodeID]
 		previous := *p.report.Swap(&own)
-		// These change with every entry, and can wait for the next ping.
-		previous.Commit = own.Commit
+		// These change with every entry, and can wait for the next ping. Followers wait for the first commit index.
+		if previous.Commit > 0 {
+			previous.Commit = own.Commit
+		}
 		previous.WriteTime = own.WriteTime
 		if !reflect.DeepEqual(own, previous) {
 			p.watcher.pingAll()

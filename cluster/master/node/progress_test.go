@@ -205,6 +205,42 @@ func TestReplayIsReported(t *testing.T) {
 	eventually.True(t, "the log line", func() bool { return f.logged("log replayed") })
 }
 
+// A follower's commit index ends with its own log, and so does not show what it lacks.
+func TestFollowerReplaysUntilItHasCaughtUp(t *testing.T) {
+	t.Parallel()
+	c := startAll(t, 3, nil)
+	c.converge()
+	f := c.followers()[0]
+	c.killFollower(f)
+	c.proposeMany(8 * maxAppendEntries)
+	// The first append is the one that the leader has been retrying, with the commit index of that time.
+	var allowed atomic.Int32
+	c.net.onDeliver(f.addr, func(kind string) error {
+		if kind == "AppendEntries" && !allowed.CompareAndSwap(1, 0) {
+			return errCut
+		}
+		return nil
+	})
+	f.start()
+	var st Status
+	for range 2 {
+		previous := st.CommitIndex
+		eventually.True(t, "a part of the log", func() bool {
+			st = f.node.Status()
+			if st.CommitIndex == previous {
+				allowed.Store(1)
+			}
+			return st.CommitIndex > previous && st.AppliedIndex == st.CommitIndex
+		})
+		assert.True(t, st.Replaying, "replaying at entry %d", st.AppliedIndex)
+	}
+	assert.False(t, f.node.progress.assess().reports[st.NodeID].Replaying, "replaying, as reported to peers")
+
+	c.net.onDeliver(f.addr, nil)
+	c.converge()
+	eventually.True(t, "the end of the replay", func() bool { return !f.node.Status().Replaying })
+}
+
 // The cause lies with the leader, so another leader ends it. The first transfer fails, and must be repeated.
 func TestLeaderHandsOverIfItCannotReplicateToFollower(t *testing.T) {
 	capability.NeedTime(t)

@@ -46,7 +46,8 @@ type Status struct {
 	// LastContact is the time since a leader last contacted this node. It is 0 on the leader and negative if never.
 	LastContact  time.Duration
 	Transferring bool
-	// Replaying is set while the state machine restores a snapshot or works off a backlog of committed entries.
+	// Replaying is set while the state machine restores a snapshot or works off a backlog of committed entries, and
+	// after a start until the node has caught up with the leader.
 	Replaying bool
 	// Stalled is set while AlarmCommitStalled is raised.
 	Stalled bool
@@ -136,7 +137,7 @@ func (n *Node) Status() Status {
 	st := Status{
 		NodeID: n.nodeID, ClusterID: n.ClusterID(), BootID: n.bootID, Address: n.cfg.Self, Role: n.role(),
 		Term: r.CurrentTerm(), CommitIndex: progress.commit, AppliedIndex: progress.applied,
-		Replaying:     progress.reports[n.nodeID].Replaying,
+		Replaying:     progress.reports[n.nodeID].Replaying || progress.catchingUp,
 		SnapshotIndex: stats.uint("last_snapshot_index"), ProtocolVersion: n.View().ProtocolVersion(), LastContact: -1,
 		Transferring: n.transfers.active.Load(), Fenced: n.admission.isFenced(),
 		DataDir: n.cfg.DataDir, RefusedConnections: n.conns.refused.Load(), Digest: n.digests.lastStatus(),

@@ -17,15 +17,15 @@ var (
 	// ErrStorage means that a read or write failed, for example on a full disk. Unlike the errors above, it can be
 	// temporary.
 	ErrStorage = errors.New("storage failed")
-	// ErrGone means that the open files are no longer at the path of the data directory: it was removed, renamed or
-	// unmounted. Writes would succeed, but be lost at the next start.
+	// ErrGone means that the open files are no longer at the path of the data directory: it was removed, renamed,
+	// unmounted or hidden by a mount. Writes would succeed, but be lost at the next start.
 	ErrGone = errors.New("data directory is gone")
 	// ErrHung means that a log write has been running for longer than Options.HangAfter.
 	ErrHung = errors.New("log write is hanging")
 )
 
-const replaceHint = "if the other masters are healthy, move the directory away and start with an empty one, so that " +
-	"the leader replaces this master"
+const replaceHint = "if the other masters are healthy, move the directory away, start with an empty one and " +
+	"follow raftctl health to replace this master"
 
 const repairHint = replaceHint + "; if no master is healthy, move the directories " +
 	"away, start a new cluster and load the newest snapshot with raftctl snapshot restore; never put back an older " +

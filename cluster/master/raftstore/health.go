@@ -337,8 +337,9 @@ func (s *Store) checkPresent() error {
 			err = fmt.Errorf("%s was replaced by another file", path)
 		}
 		if err != nil {
-			return fmt.Errorf("%w: %w: %w; mount or move it back and this master resumes; if it is lost, stop this "+
-				"master and replace it", ErrStorage, ErrGone, err)
+			return fmt.Errorf("%w: %w: %w; if a volume was mounted over it, restart this master; if it was unmounted "+
+				"or moved, put it back and this master resumes; replace this master only if the data is lost",
+				ErrStorage, ErrGone, err)
 		}
 	}
 	return nil

@@ -55,6 +55,7 @@ func TestCheckDiskDetectsMissingDirectory(t *testing.T) {
 	err = s.CheckDisk()
 	assert.ErrorIs(t, err, ErrGone, "CheckDisk() with replaced files")
 	assert.ErrorContains(t, err, "another file")
+	assert.ErrorContains(t, err, "mounted over it, restart this master")
 	require.NoError(t, os.RemoveAll(dir))
 	require.NoError(t, os.Rename(aside, dir))
 	assert.NoError(t, s.CheckDisk(), "after the directory is back")

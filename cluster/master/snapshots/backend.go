@@ -48,9 +48,8 @@ func (b *Backend) header() backup.Header {
 }
 
 // checkHasState returns the reason why this master has nothing to save, or nil. An empty or outdated state would take
-// the place of a good backup. Call it before the state is read.
-func (b *Backend) checkHasState() error {
-	st := b.Status()
+// the place of a good backup. The status must be read before the state.
+func checkHasState(st adminapi.Status) error {
 	switch {
 	case st.ClusterID == "":
 		return refused("this master has not joined a cluster yet and has no state to save")
@@ -64,7 +63,7 @@ func (b *Backend) checkHasState() error {
 
 // SaveSnapshot implements masterui.Snapshots.
 func (b *Backend) SaveSnapshot(_ context.Context, w io.Writer, begin func(masterui.SnapshotHead)) error {
-	if err := b.checkHasState(); err != nil {
+	if err := checkHasState(b.Status()); err != nil {
 		return err
 	}
 	state := b.Node.Snapshot()

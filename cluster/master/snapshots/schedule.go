@@ -1,17 +1,31 @@
 package snapshots
 
 import (
+	"slices"
+
 	"github.com/prometheus/client_golang/prometheus"
 	"github.com/prometheus/client_golang/prometheus/promauto"
 
 	"raftmaster/cluster/master/backup"
 	"raftmaster/fsm"
+	"raftmaster/transport/adminapi"
 )
 
 // Take implements backup.Options.Take.
 func (b *Backend) Take() (backup.Header, fsm.Snapshot, bool) {
-	loaded := b.checkHasState() == nil
-	return b.header(), b.Node.Snapshot(), loaded
+	st := b.Status()
+	current := checkHasState(st) == nil && !outdated(st)
+	return b.header(), b.Node.Snapshot(), current
+}
+
+// outdated reports whether the cluster goes on without this master, whose backup would get the newest name all the
+// same. A master that reaches no leader may be the last survivor, and does not count as outdated.
+func outdated(st adminapi.Status) bool {
+	if st.Fenced || st.Role == adminapi.RoleRemoved {
+		return true
+	}
+	behind := slices.ContainsFunc(st.Quorum.Peers, func(p adminapi.Peer) bool { return p.Self && p.OutOfSync != "" })
+	return behind && st.Quorum.OtherLeads()
 }
 
 // RegisterMetrics registers the metrics of scheduled backups.

@@ -139,8 +139,7 @@ func (s ClusterStatus) Conflict() error {
 	}
 	if len(Distinct(clusters)) > 1 {
 		return ExitUnhealthy.Errorf("the masters belong to different clusters: %s\n"+
-			"next: pass the --endpoints of one cluster, or compare the masters' --cluster and --data-dir",
-			List(members))
+			"next: pass the --endpoints of one cluster, or %s", List(members), adminapi.OtherClusterAdvice)
 	}
 	leaders = Distinct(leaders)
 	if len(leaders) > 1 {

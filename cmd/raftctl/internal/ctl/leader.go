@@ -156,7 +156,7 @@ func (s ClusterStatus) noLeaderHint() string {
 		if !isMember(st) {
 			continue
 		}
-		if advice := st.Quorum.RecoveryAdvice(); advice != "" {
+		if advice := st.RecoveryAdvice(); advice != "" {
 			return advice
 		}
 		if text := st.AlarmText(adminapi.AlarmRemoved); text != "" {
