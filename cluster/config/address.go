@@ -120,8 +120,9 @@ func (l *loader) localHost(peers []Address) (string, error) {
 	return host, err
 }
 
-// needsNetwork reports whether a process must not settle for loopback. That is so if one of its peers is elsewhere, and
-// for a systemd service, which starts at boot and is restarted until it succeeds, unless its peers are named loopback.
+// needsNetwork reports whether this process should fail rather than listen on loopback. It should if a peer is on
+// another machine. So should a systemd service: it may have started before the network, and will be restarted. A
+// service that lists a peer as localhost or by a loopback address is treated like any other process.
 func (l *loader) needsNetwork(peers []Address) bool {
 	onLoopback := func(a Address) bool { return hosts.Loopback(a.Host) }
 	if l.env(envStateDir) != "" && !slices.ContainsFunc(peers, onLoopback) {
@@ -131,8 +132,9 @@ func (l *loader) needsNetwork(peers []Address) bool {
 	return slices.ContainsFunc(peers, elsewhere)
 }
 
-// checkNetworkIsUp returns ErrNoAddress if host is a name that leads to loopback while the machine has no other IPv4
-// address. systemd-resolved then answers 127.0.0.2 for the machine's own name, where nobody could reach this process.
+// checkNetworkIsUp keeps a process that needs the network from binding to loopback during boot. Until the machine has
+// an IPv4 address, systemd-resolved resolves the machine's own name to 127.0.0.2, which no other machine can reach.
+// If host is such a name, the error wraps ErrNoAddress.
 func (l *loader) checkNetworkIsUp(host string, peers []Address) error {
 	if host == "" || hosts.Loopback(host) || net.ParseIP(unbracket(host)) != nil {
 		return nil

@@ -116,6 +116,18 @@ func TestMachineWithoutNetwork(t *testing.T) {
 	mustWarn(t, c.Warnings, "--host")
 }
 
+func TestMachineAddressIsLookedUpOnce(t *testing.T) {
+	src := world{flags: Flags{"cluster": "me:7077,other:7077"}}.source()
+	lookups := 0
+	src.LocalHost = func() (string, error) {
+		lookups++
+		return "10.1.2.3", nil
+	}
+	_, err := Load(src)
+	require.NoError(t, err)
+	require.Equal(t, 1, lookups)
+}
+
 func TestWorkerOnAWildcard(t *testing.T) {
 	for _, w := range []workerWorld{
 		{flags: Flags{"host": "0.0.0.0"}}, {env: map[string]string{"SPARK_LOCAL_IP": "0.0.0.0"}},

@@ -123,22 +123,23 @@ func (l *masterLoader) completeAddresses() error {
 	if c.Host == "" {
 		c.Host = l.firstEnv(envLocalHost, envLocalIP)
 	}
-	if err := l.checkNetworkIsUp(c.Host, c.Cluster); err != nil {
-		return err
-	}
 	var err error
 	switch {
-	case c.AdvertiseHost == "":
-		c.AdvertiseHost, err = l.defaultAdvertiseHost()
+	case c.Host == "" && c.AdvertiseHost == "":
+		c.Host, err = l.defaultAdvertiseHost()
+		c.AdvertiseHost = c.Host
 	case c.Host == "":
 		c.Host, err = l.localHost(c.Cluster)
 	}
 	if err != nil {
 		return err
 	}
-	if c.Host == "" {
-		c.Host = c.AdvertiseHost
-		if err := l.checkNetworkIsUp(c.Host, c.Cluster); err != nil {
+	if err := l.checkNetworkIsUp(c.Host, c.Cluster); err != nil {
+		return err
+	}
+	if c.AdvertiseHost == "" {
+		c.AdvertiseHost, err = l.defaultAdvertiseHost()
+		if err != nil {
 			return err
 		}
 	}

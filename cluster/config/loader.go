@@ -11,6 +11,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"github.com/magiconair/properties"
 
@@ -47,6 +48,7 @@ func newLoader(src Source) *loader {
 	if src.LocalHost == nil {
 		src.LocalHost = machineAddress
 	}
+	src.LocalHost = sync.OnceValues(src.LocalHost) // each lookup may wait for the name server
 	if src.Resolve == nil {
 		src.Resolve = lookupHost
 	}
