@@ -11,6 +11,13 @@ import (
 	"raftmaster/transport/spark/sparkmsg"
 )
 
+const (
+	// loneName is the data directory of a lone master in Spark's recovery directory.
+	loneName = "raftmaster"
+	// systemRoot holds the default data directories of root.
+	systemRoot = "/var/lib/raftmaster"
+)
+
 // chooseDataDir decides where the master keeps its state, and whether it keeps any.
 func (l *masterLoader) chooseDataDir() (err error) {
 	c := &l.cfg
@@ -36,6 +43,7 @@ func (l *masterLoader) chooseDataDir() (err error) {
 	default:
 		c.DataDir, err = l.defaultDataDir()
 	}
+	c.DataRoots = l.dataRoots()
 	return err
 }
 
@@ -47,8 +55,7 @@ func (c Config) addressName() string {
 // subdirectory returns this master's directory in Spark's recovery directory, which masters may share. Spark ignores
 // it, because it reads entries by prefix. The name of a lone master's omits the address, which in a container changes.
 func (l *masterLoader) subdirectory(dir string) string {
-	const lone = "raftmaster"
-	name := lone
+	name := loneName
 	if len(l.cfg.Cluster) > 1 {
 		name += "-" + l.cfg.addressName()
 	}
@@ -63,10 +70,6 @@ func (l *masterLoader) subdirectory(dir string) string {
 		l.warn("%s holds the state of Spark's master, which is not read: move a running cluster with raftctl migrate",
 			dir)
 	}
-	if has(lone+"/") && !has(name+"/") {
-		l.warn("%s holds the state of a lone master, which is not read: to keep it, set --data-dir to it",
-			filepath.Join(dir, lone))
-	}
 	return filepath.Join(dir, name)
 }
 
@@ -75,20 +78,50 @@ const envStateDir = "STATE_DIRECTORY"
 
 // defaultDataDir returns a directory that survives reboots and differs between masters on one machine.
 func (l *masterLoader) defaultDataDir() (string, error) {
-	name := l.cfg.addressName()
-	if dirs := l.env(envStateDir); dirs != "" {
-		first, _, _ := strings.Cut(dirs, ":")
-		return filepath.Join(first, name), nil
+	roots, err := l.defaultRoots()
+	if len(roots) == 0 {
+		return "", fmt.Errorf("find default data directory: %w; set --data-dir", err)
+	}
+	return filepath.Join(roots[0], l.cfg.addressName()), nil
+}
+
+// unitRoot returns the first state directory of the systemd unit, or "".
+func (l *masterLoader) unitRoot() string {
+	first, _, _ := strings.Cut(l.env(envStateDir), ":")
+	return first
+}
+
+// defaultRoots returns the places for a default data directory, the preferred one first. If the home directory is
+// unknown, it returns the others and the error.
+func (l *masterLoader) defaultRoots() ([]string, error) {
+	var roots []string
+	if dir := l.unitRoot(); dir != "" {
+		roots = append(roots, dir)
 	}
 	if dir := l.env("XDG_STATE_HOME"); dir != "" {
-		return filepath.Join(dir, "raftmaster", name), nil
+		roots = append(roots, filepath.Join(dir, "raftmaster"))
 	}
 	if os.Getuid() == 0 {
-		return filepath.Join("/var/lib/raftmaster", name), nil
+		roots = append(roots, systemRoot)
 	}
 	home, err := l.HomeDir()
 	if err != nil {
-		return "", fmt.Errorf("find default data directory: %w; set --data-dir", err)
+		return roots, err
 	}
-	return filepath.Join(home, ".local", "state", "raftmaster", name), nil
+	return append(roots, filepath.Join(home, ".local", "state", "raftmaster")), nil
+}
+
+func (l *masterLoader) dataRoots() DataRoots {
+	roots := DataRoots{Recovery: absolute(l.properties[keyRecoveryDir]), Unit: absolute(l.unitRoot())}
+	defaults, _ := l.defaultRoots() // without a home directory, there is no state in it
+	for _, dir := range defaults {
+		roots.All = append(roots.All, absolute(dir))
+	}
+	if roots.Recovery != "" {
+		roots.All = append(roots.All, roots.Recovery)
+	}
+	if dir := absolute(l.cfg.DataDir); dir != "" {
+		roots.All = append(roots.All, dir, filepath.Dir(dir))
+	}
+	return roots
 }

@@ -166,7 +166,7 @@ func TestOtherStateInTheRecoveryDirectoryIsReported(t *testing.T) {
 	mustWarn(t, w.mustLoad(t).Warnings)
 	require.NoError(t, os.WriteFile(filepath.Join(dir, "worker_1"), nil, 0o600))
 	w.flags = w.flags.with("cluster", "a:7077,b:7077")
-	mustWarn(t, w.mustLoad(t).Warnings, "raftctl migrate", "--data-dir")
+	mustWarn(t, w.mustLoad(t).Warnings, "raftctl migrate")
 }
 
 func TestMetricsProperties(t *testing.T) {

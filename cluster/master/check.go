@@ -33,6 +33,9 @@ func Check(ctx context.Context, cfg config.Config, log hclog.Logger) error {
 	if err := checkPorts(ctx, cfg, log); err != nil {
 		return err
 	}
+	if err := checkOtherDataDirs(cfg, log); err != nil {
+		return err
+	}
 	if cfg.Ephemeral {
 		return nil
 	}

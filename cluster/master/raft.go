@@ -26,6 +26,9 @@ const (
 
 // startNode starts the Raft node. If it fails, nothing has been started.
 func (s *Server) startNode(clusterIPs []string) error {
+	if err := checkOtherDataDirs(s.cfg, s.log); err != nil {
+		return err
+	}
 	// Raft's metrics are lost until a sink is registered.
 	if err := node.RegisterMetrics(s.registry); err != nil {
 		return err

@@ -137,6 +137,7 @@ func (o devOptions) configs(dir string, lookupEnv func(string) (string, bool)) (
 		if err != nil {
 			return nil, err
 		}
+		cfg.DataRoots = config.DataRoots{} // the state of a real master at this address is not for a trial
 		cfg.Security = security
 		cfg.Warnings = warnings
 		cfg.WebUIHost = devHost

@@ -53,7 +53,7 @@ func isPermanent(err error) bool {
 	}
 	for _, permanent := range []error{
 		raftstore.ErrDamaged, raftstore.ErrForeign, raftstore.ErrOtherCluster, master.ErrStranded,
-		node.ErrWrongAddress, node.ErrBadEntry,
+		master.ErrStateElsewhere, node.ErrWrongAddress, node.ErrBadEntry,
 		fs.ErrPermission, fs.ErrExist, syscall.ENOTDIR, syscall.EISDIR, syscall.ENAMETOOLONG, syscall.ELOOP,
 	} {
 		if errors.Is(err, permanent) {

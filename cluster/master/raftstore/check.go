@@ -7,6 +7,7 @@ import (
 	"path/filepath"
 
 	"github.com/hashicorp/go-hclog"
+	"github.com/hashicorp/raft"
 )
 
 // Check returns the error with which Open would fail, other than ErrInUse, and leaves dir as it is. used reports
@@ -45,4 +46,48 @@ func openAndClose(dir string, readOnly bool) error {
 		return err
 	}
 	return s.Close()
+}
+
+// ReadIdentity returns the identity in dir, or the zero value if there is none. It takes no lock.
+func ReadIdentity(dir string) (Identity, error) {
+	s := &Store{opts: Options{Dir: dir, ReadOnly: true}}
+	if _, err := os.Stat(s.path(identityFile)); errors.Is(err, fs.ErrNotExist) {
+		return Identity{}, nil
+	}
+	err := s.loadIdentity()
+	return s.identity, err
+}
+
+// ReadMembers returns the latest Raft configuration in dir, and leaves dir as it is. It fails as Open does.
+func ReadMembers(dir string) (members []Server, err error) {
+	s, err := Open(Options{Dir: dir, Logger: hclog.NewNullLogger(), ReadOnly: true})
+	if err != nil {
+		return nil, err
+	}
+	latest, err := s.latestConfiguration()
+	for _, server := range latest.Servers {
+		members = append(members, Server{ID: string(server.ID), Address: string(server.Address)})
+	}
+	return members, errors.Join(err, s.Close())
+}
+
+func (s *Store) latestConfiguration() (raft.Configuration, error) {
+	snap, err := s.NewestSnapshot()
+	if err != nil {
+		return raft.Configuration{}, err
+	}
+	_, last, err := s.Bounds()
+	if err != nil {
+		return raft.Configuration{}, err
+	}
+	for i := last; i > snap.Index; i-- {
+		var entry raft.Log
+		if err := s.Logs().GetLog(i, &entry); err != nil {
+			return raft.Configuration{}, err
+		}
+		if entry.Type == raft.LogConfiguration {
+			return raft.DecodeConfiguration(entry.Data), nil
+		}
+	}
+	return snap.Configuration, nil
 }

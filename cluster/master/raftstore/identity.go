@@ -15,7 +15,7 @@ import (
 // DataFormat is the version of the data directory's layout, recorded in identity.json. Open rejects any other.
 const DataFormat = 1
 
-// Server is a member of the initial configuration.
+// Server is a member of a Raft configuration.
 type Server struct {
 	ID      string `json:"id"`
 	Address string `json:"address"`

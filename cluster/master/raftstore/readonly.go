@@ -134,9 +134,8 @@ func FindSnapshot(path string) (StoredSnapshot, error) {
 	var found StoredSnapshot
 	if _, err := os.Stat(filepath.Join(dir, snapshotMeta)); err == nil {
 		found.StateFile = filepath.Join(dir, snapshotState)
-		owner := &Store{opts: Options{Dir: filepath.Join(dir, "..", ".."), ReadOnly: true}}
-		if owner.loadIdentity() == nil {
-			found.Identity = owner.identity
+		if id, err := ReadIdentity(filepath.Join(dir, "..", "..")); err == nil {
+			found.Identity = id
 		}
 	}
 	return found, nil
