@@ -222,7 +222,7 @@ func TestRunbook(t *testing.T) {
 
 func TestEveryProcedureHasAScenario(t *testing.T) {
 	used := map[string]bool{}
-	for _, sc := range slices.Concat(scenarios, systemdScenarios) {
+	for _, sc := range slices.Concat(scenarios, systemdScenarios, []scenario{growth}) {
 		for name := range strings.FieldsSeq(sc.cluster + " " + sc.story) {
 			if events[name] == nil {
 				used[name] = true
