@@ -34,11 +34,18 @@ apt_install() {
   as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" </dev/null >/dev/null
 }
 
-# need_go and need_python exit with installation advice if the tool is missing.
+# need_go and need_python exit with installation advice if the tool is missing, or Go is too old.
 need_go() {
-  command -v go >/dev/null && return
-  [[ -x /usr/local/go/bin/go ]] && PATH=$PATH:/usr/local/go/bin && return
-  die "Go is not installed." "Install Go $(sed -n 's/^go //p' "$root/go.mod") or later: https://go.dev/dl/"
+  local wanted advice found
+  wanted=$(sed -n 's/^go //p' "$root/go.mod")
+  advice="Install Go $wanted or later: https://go.dev/dl/"
+  command -v go >/dev/null || PATH=$PATH:/usr/local/go/bin
+  command -v go >/dev/null || die "Go is not installed." "$advice"
+  # In the module's directory, an older Go switches to the toolchain that go.mod names, if it can.
+  found=$(cd "$root" && go version) || die "Go cannot provide the toolchain $wanted." "$advice"
+  [[ $found =~ go([0-9][0-9.]*) ]] || die "cannot read the version of Go from \"$found\"" "$advice"
+  found=${BASH_REMATCH[1]}
+  printf '%s\n' "$wanted" "$found" | sort -C -t . -k 1,1n -k 2,2n -k 3,3n || die "Go $found is too old." "$advice"
 }
 
 need_python() {

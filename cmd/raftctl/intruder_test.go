@@ -45,7 +45,7 @@ func TestIntruderAchievesNothing(t *testing.T) {
 	t.Parallel()
 	capability.NeedTime(t)
 	program := filepath.Join(t.TempDir(), "raftmaster")
-	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", program, "raftmaster/cmd/raftmaster")
+	build := exec.Command("go", "build", "-ldflags=-s -w", "-o", program, "../raftmaster")
 	out, err := build.CombinedOutput()
 	require.NoError(t, err, "%s", out)
 

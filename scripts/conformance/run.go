@@ -9,6 +9,8 @@ import (
 	"strings"
 )
 
+const modulePrefix = "raftmaster/"
+
 // outcomes maps package and test name to "pass", "fail" or "skip". The empty test name stands for the package itself.
 type outcomes map[string]map[string]string
 
@@ -22,7 +24,7 @@ func (o outcomes) addEvents(r io.Reader) error {
 		if err := decoder.Decode(&event); err != nil {
 			return err
 		}
-		pkg := strings.TrimPrefix(event.Package, "raftmaster/")
+		pkg := strings.TrimPrefix(event.Package, modulePrefix)
 		if o[pkg] == nil {
 			o[pkg] = map[string]string{}
 		}
@@ -63,7 +65,7 @@ type scope struct {
 }
 
 func (s scope) selects(ref testRef) bool {
-	if len(s.packages) > 0 && !slices.Contains(s.packages, "raftmaster/"+ref.pkg) {
+	if len(s.packages) > 0 && !slices.Contains(s.packages, modulePrefix+ref.pkg) {
 		return false
 	}
 	name, _, _ := strings.Cut(ref.name, "/")

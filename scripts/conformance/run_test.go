@@ -12,28 +12,30 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-const events = `{"Action":"start","Package":"raftmaster/cluster/thing"}
-{"Action":"output","Package":"raftmaster/cluster/thing","Test":"TestOne","Output":"=== RUN   TestOne\n"}
-{"Action":"pass","Package":"raftmaster/cluster/thing","Test":"TestOne"}
-{"Action":"fail","Package":"raftmaster/cluster/thing","Test":"TestFails"}
-{"Action":"pass","Package":"raftmaster/cluster/thing","Test":"TestFails"}
-{"Action":"skip","Package":"raftmaster/cluster/thing","Test":"TestSkipped"}
-{"Action":"skip","Package":"raftmaster/cluster/thing","Test":"TestEmpty/a"}
-{"Action":"pass","Package":"raftmaster/cluster/thing","Test":"TestEmpty"}
-{"Action":"skip","Package":"raftmaster/cluster/thing","Test":"TestHalf/a"}
-{"Action":"pass","Package":"raftmaster/cluster/thing","Test":"TestHalf/b"}
-{"Action":"pass","Package":"raftmaster/cluster/thing","Test":"TestHalf"}
-{"Action":"output","Package":"raftmaster/cluster/thing","Test":"TestPanics","Output":"panic: boom\n"}
-{"Action":"fail","Package":"raftmaster/cluster/thing"}
-{"Action":"fail","Package":"raftmaster/cluster/broken","FailedBuild":"raftmaster/cluster/broken"}
-`
+var events = strings.ReplaceAll(`{"Action":"start","Package":"MODULE/cluster/thing"}
+{"Action":"output","Package":"MODULE/cluster/thing","Test":"TestOne","Output":"=== RUN   TestOne\n"}
+{"Action":"pass","Package":"MODULE/cluster/thing","Test":"TestOne"}
+{"Action":"fail","Package":"MODULE/cluster/thing","Test":"TestFails"}
+{"Action":"pass","Package":"MODULE/cluster/thing","Test":"TestFails"}
+{"Action":"skip","Package":"MODULE/cluster/thing","Test":"TestSkipped"}
+{"Action":"skip","Package":"MODULE/cluster/thing","Test":"TestEmpty/a"}
+{"Action":"pass","Package":"MODULE/cluster/thing","Test":"TestEmpty"}
+{"Action":"skip","Package":"MODULE/cluster/thing","Test":"TestHalf/a"}
+{"Action":"pass","Package":"MODULE/cluster/thing","Test":"TestHalf/b"}
+{"Action":"pass","Package":"MODULE/cluster/thing","Test":"TestHalf"}
+{"Action":"output","Package":"MODULE/cluster/thing","Test":"TestPanics","Output":"panic: boom\n"}
+{"Action":"fail","Package":"MODULE/cluster/thing"}
+{"Action":"fail","Package":"MODULE/cluster/broken","FailedBuild":"MODULE/cluster/broken"}
+`, "MODULE/", modulePrefix)
 
 func testScope(partial bool) scope {
 	return scope{
-		packages: []string{"raftmaster/cluster/thing", "raftmaster/cluster/other", "raftmaster/cluster/broken"},
-		run:      regexp.MustCompile("Test"),
-		skip:     regexp.MustCompile("Elsewhere"),
-		partial:  partial,
+		packages: []string{
+			modulePrefix + "cluster/thing", modulePrefix + "cluster/other", modulePrefix + "cluster/broken",
+		},
+		run:     regexp.MustCompile("Test"),
+		skip:    regexp.MustCompile("Elsewhere"),
+		partial: partial,
 	}
 }
 

@@ -4,6 +4,7 @@ import (
 	"regexp"
 	"testing"
 
+	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/ops/drill"
@@ -44,6 +45,7 @@ func TestDeployComposeDrills(t *testing.T) {
 	p.await("", drillAll+" --dry-run")
 	checkDrillReport(t, p.run(drillAll))
 	finish()
+	assert.NotContains(t, p.run("docker compose exec m1 raftctl workers"), "cannot connect")
 }
 
 // The test is not parallel, because a drill refuses masters that an overloaded machine has made unhealthy.
@@ -60,4 +62,5 @@ func TestKubernetesDrills(t *testing.T) {
 	r.await("Dry run", drillAll+" --dry-run")
 	checkDrillReport(t, r.run(drillAll))
 	j.finish()
+	assert.NotContains(t, r.run("ctl 0 workers"), "cannot connect")
 }

@@ -8,8 +8,7 @@ import (
 	"testing"
 	"time"
 
-	"github.com/stretchr/testify/require"
-
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/realspark"
 )
 
@@ -86,11 +85,11 @@ type singleCase struct {
 // TestSingleFaults injects each fault into a new cluster of three masters, and prints the table of docs/PERFORMANCE.md.
 func TestSingleFaults(t *testing.T) {
 	if !*singleFaults {
-		t.Skip("LEFT OUT: a measurement that needs an idle machine; " +
-			"run go test ./cluster/testing/chaos -v -run SingleFaults -single-faults")
+		t.Skip("LEFT OUT: a measurement that needs an idle machine; run scripts/test single-faults")
 	}
-	require.True(t, available.has(allCapabilities),
-		"this machine cannot inject all faults; see the lines that start with LEFT OUT")
+	if !available.has(allCapabilities) {
+		capability.Missing(t, "this machine cannot inject all faults; see the lines that start with LEFT OUT")
+	}
 	environments := []conditions{{}, {sync: promisedSync, roundTrip: promisedRoundTrip}}
 	if forced != nil {
 		environments = forced

@@ -67,9 +67,15 @@ func buildBinaries() (Programs, error) {
 
 // Build builds raftmaster and raftctl into dir, which must be absolute, with additional flags of "go build".
 func Build(dir string, flags ...string) (Programs, error) {
+	root, err := ModuleRoot()
+	if err != nil {
+		return Programs{}, err
+	}
 	args := append([]string{"build"}, flags...) // -C must come first
-	args = append(args, "-o", dir+string(filepath.Separator), "raftmaster/cmd/raftmaster", "raftmaster/cmd/raftctl")
+	// The paths are relative, because -C may lead to a release whose module has another name.
+	args = append(args, "-o", dir+string(filepath.Separator), "./cmd/raftmaster", "./cmd/raftctl")
 	cmd := exec.Command("go", args...)
+	cmd.Dir = root
 	if out, err := cmd.CombinedOutput(); err != nil {
 		return Programs{}, fmt.Errorf("go build: %w\n%s", err, out)
 	}

@@ -17,7 +17,7 @@ import (
 )
 
 // allReleases are the newest release of each supported Spark line, and the Scala 2.13 builds of Spark 3.
-const allReleases = "3.1.3 3.3.4 3.4.4 3.5.10 4.0.5 4.1.4 4.2.1 4.3.0 3.3.4-scala2.13 3.5.10-scala2.13"
+const allReleases = "3.1.3 3.2.4 3.3.4 3.4.4 3.5.10 4.0.5 4.1.4 4.2.1 4.3.0 3.3.4-scala2.13 3.5.10-scala2.13"
 
 func skipUnlessAll(t *testing.T) {
 	t.Helper()
@@ -41,7 +41,7 @@ func everyRelease(t *testing.T) []string {
 		all = slices.DeleteFunc(all, func(release string) bool { return strings.HasSuffix(release, "-scala2.13") })
 	}
 	if _, err := java11Home(); err != nil {
-		t.Logf("LEFT OUT of the releases: Spark 3.1: %v", err)
+		t.Logf("LEFT OUT of the releases: Spark 3.1 and 3.2: %v", err)
 		all = slices.DeleteFunc(all, func(release string) bool { return release < "3.3" })
 	}
 	return all

@@ -110,6 +110,8 @@ func runSwitch(t *testing.T, lines []string, masters []machine) {
 	var migrate *Process
 	for _, line := range lines {
 		switch {
+		case strings.HasSuffix(line, "--dry-run"):
+			first.run(line)
 		case strings.HasPrefix(line, "raftctl migrate"):
 			migrate = first.start(line)
 			Eventually(t, startTimeout, "raftctl to ask for the new masters", func() error {
