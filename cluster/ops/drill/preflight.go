@@ -3,6 +3,7 @@ package drill
 import (
 	"context"
 	"fmt"
+	"slices"
 	"strings"
 	"time"
 
@@ -68,11 +69,12 @@ func (d *runner) preflight(ctx context.Context) (*clusterStatus, []Check) {
 	}
 	add("no other drill", busy, "no lock and no fault on any master")
 	v, err := get[adminapi.WorkersResponse](ctx, d.Client, s.leader.WebURL, "/v1/workers")
-	atRisk := workersAtRisk(v.Workers, s.leader.status.NowMillis)
+	live := slices.DeleteFunc(v.Workers, func(w adminapi.Worker) bool { return w.State == "DEAD" })
+	atRisk := workersAtRisk(live, s.leader.status.NowMillis)
 	if err != nil {
 		atRisk = []string{"list workers: " + err.Error()}
 	}
-	add("workers", atRisk, "%d workers, none at risk", len(v.Workers))
+	add("workers", atRisk, "%d live, none at risk", len(live))
 	if d.TestApp != nil {
 		if err := d.TestApp.CheckCredentials(ctx, s.leader.Address); err != nil {
 			add("test application", []string{err.Error() + "; pass --properties-file or --no-test-app"}, "")
@@ -174,12 +176,9 @@ func (d *runner) supervisorWarning(s *clusterStatus) string {
 	return "WARNING: no supervisor detected for " + strings.Join(names, ", ") + ": be ready to restart by hand"
 }
 
-// workersAtRisk lists the live workers that a failover could lose.
+// workersAtRisk lists those of the live workers that a failover could lose.
 func workersAtRisk(workers []adminapi.Worker, nowMillis int64) (out []string) {
 	for _, w := range workers {
-		if w.State == "DEAD" {
-			continue
-		}
 		age := time.Duration(nowMillis-w.LastHeartbeatMillis) * time.Millisecond
 		switch {
 		case w.Note != "" && !w.Draining:

@@ -202,6 +202,13 @@ func TestPreflightRefusals(t *testing.T) {
 	}
 }
 
+func TestPreflightCountsOnlyLiveWorkers(t *testing.T) {
+	withFake(t, func(t *testing.T, f *fakeCluster) {
+		f.workers = []adminapi.Worker{{State: "ALIVE"}, {State: "DEAD", Note: "timed out"}, {State: "DECOMMISSIONED"}}
+		expect(t, Preview, f.config(KillLeader), Passed, "2 live, none at risk")
+	})
+}
+
 func TestUnreachableUnwritableVoterCountsOnce(t *testing.T) {
 	leader := &member{status: newFake().status("a:1")}
 	leader.status.Quorum.Peers[2].Unwritable, leader.status.Quorum.Tolerance = true, 0
