@@ -6,6 +6,8 @@ import (
 	"slices"
 	"strings"
 	"time"
+
+	"raftmaster/transport/spark/frame"
 )
 
 // ErrUnsupported is returned for a request that the master's Spark release lacks.
@@ -43,6 +45,21 @@ func (e *NoLeaderError) Error() string {
 // hasStandby reports whether any master responded as a standby.
 func (e *NoLeaderError) hasStandby() bool {
 	return slices.ContainsFunc(e.Answers, func(a Answer) bool { return is[*standbyError](a.Cause) })
+}
+
+// NamedLeader returns the leader that a standby has named, if err is a *NoLeaderError of the RPC gateway. Spark's
+// standbys name none.
+func NamedLeader(err error) (frame.Address, bool) {
+	none, ok := errors.AsType[*NoLeaderError](err)
+	if !ok {
+		return frame.Address{}, false
+	}
+	for _, a := range none.Answers {
+		if _, leader, found := strings.Cut(a.Cause.Error(), leaderPrefix); found {
+			return parseHostPort(strings.TrimSuffix(leader, "."), 0)
+		}
+	}
+	return frame.Address{}, false
 }
 
 // RefusedError reports that the leader refused a request, which had no effect.
@@ -87,6 +104,8 @@ const (
 	// standbyPrefix starts a standby's refusal (Utils.BACKUP_STANDALONE_MASTER_PREFIX). The protocol has no other
 	// marker.
 	standbyPrefix = "Current state is not alive"
+	// leaderPrefix starts the last sentence of the refusal, if a raftmaster knows the leader (leader.NotLeaderError).
+	leaderPrefix = "The leader is spark://"
 	// exceptionPrefix precedes the exception in a REST status (deploy/rest/StandaloneRestServer.scala).
 	exceptionPrefix = "Exception from the cluster:\n"
 )

@@ -8,6 +8,7 @@ import (
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/harness"
+	"raftmaster/transport/spark/sparkmsg"
 )
 
 func TestRunAgainstOurMaster(t *testing.T) {
@@ -23,4 +24,14 @@ func TestRunAgainstOurMaster(t *testing.T) {
 	} {
 		assert.Equal(t, want, count(t, report, name), "%s: count", name)
 	}
+}
+
+func TestRunFollowsTheLeaderThatAStandbyNames(t *testing.T) {
+	t.Parallel()
+	cluster := harness.Start(t, 3)
+	report := mustRun(t, Config{
+		Masters: []sparkmsg.Address{cluster.Standbys()[0].Address()}, Phases: []Phase{PhaseApps, PhaseDrivers},
+		Workers: 3, Apps: 1, Drivers: 1, Timeout: eventually.Timeout,
+	})
+	assert.Equal(t, cluster.Leader().String(), report.Leader)
 }

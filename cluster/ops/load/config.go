@@ -35,7 +35,8 @@ const (
 	// PhaseFinish runs short applications, Config.AppWindow at a time: each registers, waits for its executors and
 	// unregisters. It counts when their workers have received ApplicationFinished.
 	PhaseFinish Phase = "finish"
-	// PhaseHold keeps the cluster as it is. Workers send heartbeats every Config.HeartbeatEvery.
+	// PhaseHold keeps the cluster as it is. Workers send heartbeats every Config.HeartbeatEvery. Unlike in the
+	// other phases, a failover is no error if all peers re-attach, and canceling the run only ends the phase early.
 	PhaseHold Phase = "hold"
 )
 
@@ -60,7 +61,7 @@ var (
 
 // Config describes a run. A zero field means the default in parentheses.
 type Config struct {
-	Masters   []sparkmsg.Address // the addresses in the master URL; required
+	Masters   []sparkmsg.Address // must include the leader, or a standby that names it
 	Release   string             // the Spark release that the peers imitate (4.3.0)
 	Workers   int                // number of workers (100)
 	Apps      int                // number of applications

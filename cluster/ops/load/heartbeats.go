@@ -14,6 +14,8 @@ const (
 	heartbeatSenders = 4
 	// heartbeatBatch is the most heartbeats that a sender sends before it waits for the master.
 	heartbeatBatch = 256
+	// holdInterval is how often PhaseHold counts heartbeats and peers.
+	holdInterval = 50 * time.Millisecond
 )
 
 // backgroundHeartbeats sends the heartbeats of all workers, evenly spread over the interval, until ctx is done.
@@ -107,16 +109,47 @@ func waitForMaster(ctx context.Context, s *series, workers ...*worker) error {
 	return nil
 }
 
-// holdPhase counts the background heartbeats.
+// holdPhase counts the background heartbeats, and then the peers that a failover has left behind.
 func (g *generator) holdPhase(ctx context.Context) error {
+	g.holding.Store(true)
+	defer g.holding.Store(false)
+	g.countHeartbeats(ctx)
+
+	// A failover may be in progress.
+	wait.Until(ctx, g.cfg.Timeout, holdInterval, func() bool { return g.detachedPeers() == 0 })
+	for range g.detachedPeers() {
+		g.countError("not re-attached")
+	}
+	return nil
+}
+
+// detachedPeers returns the number of registered workers and applications that are not attached to the leader.
+func (g *generator) detachedPeers() (n int) {
+	for _, w := range g.workers {
+		w.Do(func() {
+			if w.detached(w.model.Master) {
+				n++
+			}
+		})
+	}
+	for _, a := range g.apps {
+		a.Do(func() {
+			if !a.model.Unregistered && a.detached(a.model.Master) {
+				n++
+			}
+		})
+	}
+	return n
+}
+
+func (g *generator) countHeartbeats(ctx context.Context) {
 	s := g.newSeries("steady heartbeats", 0)
 	defer s.showProgress(g.cfg.Duration)()
 	defer s.record()
 	counted := g.heartbeats.Load()
-	for time.Since(s.began) < g.cfg.Duration && wait.Sleep(ctx, 50*time.Millisecond) {
+	for time.Since(s.began) < g.cfg.Duration && wait.Sleep(ctx, holdInterval) {
 		sent := g.heartbeats.Load()
 		s.add(int(sent - counted))
 		counted = sent
 	}
-	return ctx.Err()
 }

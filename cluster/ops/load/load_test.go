@@ -171,10 +171,10 @@ func TestCanceledRunUnregistersApplications(t *testing.T) {
 	m := startScheduler(t, sparkmsg.WireE).Master
 	ctx, cancel := context.WithCancel(t.Context())
 	defer cancel()
-	cfg := testConfig(m, PhaseApps, PhaseHold)
+	cfg := testConfig(m, PhaseApps, PhaseChurn)
 	cfg.Duration = time.Hour
 	cfg.Progress = func(p Progress) {
-		if p.Phase == "steady heartbeats" {
+		if p.Phase == "executor launches, replacing" {
 			cancel()
 		}
 	}

@@ -24,6 +24,7 @@ type peer struct {
 	// Guarded by the lock of the Process.
 	conn         synthetic.Conn // opened by connect, and not yet used by the model
 	onRegistered func(error)    // set until the first registration has an outcome
+	masterLost   bool           // from the loss of the connection until a master accepts or calls the peer
 }
 
 // newPeer returns the index-th peer in 127.subnet.0.0/16. The caller adds it to the server once it has a model.
@@ -96,9 +97,12 @@ func (p *peer) Exit(reason string) {
 
 // handled counts the errors that one received message reveals. err is the result of the model's Handle method.
 func (p *peer) handled(msg sparkmsg.Message, err error) {
-	switch msg.(type) {
+	switch msg := msg.(type) {
+	case *sparkmsg.RegisteredWorker:
+		p.attach(msg.Master)
 	case *sparkmsg.MasterChanged:
-		p.countError("leader changed")
+		p.attach(msg.Master)
+		p.countFailover("leader changed")
 	case *sparkmsg.ReconnectWorker:
 		p.countError("asked to reconnect")
 	}
@@ -114,8 +118,32 @@ func (p *peer) disconnected(master *synthetic.MasterRef, addr sparkmsg.Address) 
 		own = master.Addr
 	}
 	if addr == own {
-		p.countError("connection lost")
+		p.masterLost = true
+		p.countFailover("connection lost")
 		p.finishRegistration(sparkrpc.ErrConnClosed)
+	}
+}
+
+// attach records that master has contacted the peer as the leader.
+func (p *peer) attach(master sparkmsg.EndpointRef) {
+	p.masterLost = false
+	p.g.lastLeader.Store(master.Address)
+}
+
+// detached reports whether the peer has lost its master, or has missed a change of the leader.
+func (p *peer) detached(master *synthetic.MasterRef) bool {
+	leader := p.g.lastLeader.Load()
+	if master == nil || leader == nil {
+		return false // the failed registration was counted
+	}
+	return p.masterLost || master.Addr != *leader
+}
+
+// countFailover counts a sign of a failover as an error, because it spoils a measurement. PhaseHold checks the outcome
+// instead.
+func (p *peer) countFailover(class string) {
+	if !p.g.holding.Load() {
+		p.countError(class)
 	}
 }
 

@@ -220,7 +220,7 @@ func (g *generator) driverPhase(ctx context.Context) error {
 	if err != nil {
 		return err
 	}
-	client, err := newSubmitClient(&g.cfg, leader)
+	client, err := newSubmitClient(&g.cfg, 3*time.Second, leader)
 	if err != nil {
 		return err
 	}

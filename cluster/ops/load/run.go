@@ -33,8 +33,10 @@ type generator struct {
 	apps    []*application // those of PhaseApps, then the one of PhaseBurst
 
 	stopping         atomic.Bool
+	holding          atomic.Bool
 	heartbeatsPaused atomic.Bool
-	stateChanges     atomic.Pointer[series] // set while executor state changes are measured
+	stateChanges     atomic.Pointer[series]           // set while executor state changes are measured
+	lastLeader       atomic.Pointer[sparkmsg.Address] // the master that has attached a peer most recently
 
 	heartbeats, executorsRunning, executorsKilled, driversLaunched atomic.Int64
 
@@ -107,7 +109,7 @@ func (g *generator) runPhases(ctx context.Context) error {
 				return err
 			}
 		}
-		if err := ctx.Err(); err != nil {
+		if err := ctx.Err(); err != nil && phase != PhaseHold {
 			return err
 		}
 	}
@@ -152,18 +154,23 @@ func FindLeader(ctx context.Context, cfg Config) (string, error) {
 }
 
 func findLeader(ctx context.Context, cfg *Config) (sparkmsg.Address, error) {
-	client, err := newSubmitClient(cfg, cfg.Masters...)
-	if err != nil {
-		return sparkmsg.Address{}, err
-	}
-	defer client.Close()
-	// The client gives up early if no master is reachable, but the masters may still be starting.
+	masters := slices.Clone(cfg.Masters)
+	// Even if no master is reachable, they may still be starting.
 	for deadline := time.Now().Add(cfg.Timeout); ; {
+		client, err := newSubmitClient(cfg, time.Nanosecond, masters...) // asks each master once
+		if err != nil {
+			return sparkmsg.Address{}, err
+		}
 		status, err := client.Status(ctx, unknownDriver)
-		for _, master := range cfg.Masters {
+		client.Close()
+		for _, master := range masters {
 			if err == nil && master.String() == status.Master {
 				return master, nil
 			}
+		}
+		if named, ok := submit.NamedLeader(err); ok && !slices.Contains(masters, named) {
+			masters = append(masters, named)
+			continue
 		}
 		if sparkauth.IsMismatch(err) {
 			return sparkmsg.Address{}, err
@@ -177,11 +184,11 @@ func findLeader(ctx context.Context, cfg *Config) (sparkmsg.Address, error) {
 	}
 }
 
-func newSubmitClient(cfg *Config, masters ...sparkmsg.Address) (submit.Client, error) {
+func newSubmitClient(cfg *Config, leaderTimeout time.Duration, masters ...sparkmsg.Address) (submit.Client, error) {
 	clientCfg := submit.Config{
 		SparkVersion:  cfg.Release,
 		AskTimeout:    min(cfg.Timeout, 30*time.Second),
-		LeaderTimeout: min(cfg.Timeout, 3*time.Second),
+		LeaderTimeout: min(cfg.Timeout, leaderTimeout),
 		Auth:          cfg.Auth,
 		Log:           cfg.Log,
 	}

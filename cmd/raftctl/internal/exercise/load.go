@@ -24,11 +24,15 @@ func loadCommand(env *ctl.Env) *cobra.Command {
 		Short: "Generate load on a test cluster and measure it",
 		Long: `Generate load on a test cluster of raftmaster or Spark masters and measure it.
 
-Synthetic workers and applications connect from loopback addresses. The phases
+Simulated workers and applications connect from loopback addresses. The phases
 run in this order: workers (always), heartbeats, apps, burst (one application
 requests many executors), churn (executors exit and are replaced), drivers, finish
 (short applications), hold (steady heartbeats only). The exit code is 4 if any
-request failed.`,
+request failed or the leader changed. In hold, a failover is no failure if all
+workers and applications re-attach, and neither is Ctrl-C.
+
+The target is the leader among --masters, or the one that they name. It never
+comes from --endpoints: real jobs would get executors that run nothing.`,
 	}
 	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, _ string) error {
 		addresses, err := config.ParseCluster(masters)
@@ -169,7 +173,8 @@ func loadTable(t *ctl.Table, r *load.Report) {
 			number(l.P50, 2), number(l.P90, 2), number(l.P99, 2), number(l.Max, 2),
 			number(m.CPUSeconds, 2), number(m.PerCPUSecond, 0), number(m.RSSMB, 1))
 	}
-	summary := fmt.Sprintf("leader %s; %d workers, %d applications, Spark %s", r.Leader, r.Workers, r.Apps, r.Release)
+	summary := fmt.Sprintf("leader %s; %s, %s, Spark %s",
+		r.Leader, ctl.Count(r.Workers, "worker"), ctl.Count(r.Apps, "application"), r.Release)
 	if used := r.Generator; used != (load.Usage{}) { // only Linux reports it
 		summary += fmt.Sprintf("; the generator used %.1f s of CPU and %.0f MB", used.CPUSeconds, used.RSSMB)
 	}
