@@ -9,6 +9,7 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
 )
@@ -25,9 +26,45 @@ func TestHealthyCluster(t *testing.T) {
 	at(t).run("version").ok("raftctl") // the default endpoint need not respond
 }
 
+func TestStatusQueriesOtherMembers(t *testing.T) {
+	t.Parallel()
+	c, _ := newFakeCluster(t)
+	for _, m := range c {
+		eventually.True(t, "the term and indexes of three masters", func() bool {
+			words := strings.Fields(at(t, m.url).run("status").ok().stdout)
+			return strings.Count(strings.Join(words, " "), " 7 42 42 ") == 3
+		})
+	}
+}
+
+func TestStatusDoesNotDependOnOtherMembers(t *testing.T) {
+	t.Parallel()
+	c, _ := newFakeCluster(t)
+	s := at(t, c[0].url).setenv("RAFTCTL_TOKEN", operateToken)
+	peer := &c[0].status.Quorum.Peers[1]
+	needsToken := serve(t, nil, func(w http.ResponseWriter, r *http.Request) {
+		assert.Empty(t, r.Header.Get("Authorization"))
+		w.WriteHeader(http.StatusUnauthorized)
+	})
+	for _, url := range []string{deadEndpoint, serveNothing(t), needsToken, c[2].alias(t)} {
+		peer.WebURL = url
+		r := s.run("status --timeout 1h").ok("b:7077 STANDBY follower -")
+		assert.Equal(t, 1, strings.Count(r.stdout, "\nc:7077"), "rows of c")
+	}
+
+	peer.Reachable = false
+	peer.WebURL = serve(t, nil, func(http.ResponseWriter, *http.Request) { t.Error("queried a master that is down") })
+	s.run("status").expect(ctl.ExitUnhealthy, "b:7077 UNREACHABLE")
+}
+
 func TestStatusListsEveryMember(t *testing.T) {
 	t.Parallel()
 	c, all := newFakeCluster(t)
+	c.edit(func(st *adminapi.Status) {
+		for i := range st.Quorum.Peers {
+			st.Quorum.Peers[i].WebURL = deadEndpoint
+		}
+	})
 	all.run("status").ok().lacks("follower - -")
 	leader := at(t, c[0].url)
 	leader.run("status").ok("a:7077 ALIVE leader 7", "b:7077 STANDBY follower -", "c:7077 STANDBY follower -")

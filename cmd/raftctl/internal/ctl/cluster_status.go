@@ -17,6 +17,9 @@ import (
 // leadership without ever leading at once.
 const conflictRetryDelay = 300 * time.Millisecond
 
+// optionalTimeout is the delay that OtherStatuses causes if a firewall hides a member from this machine.
+const optionalTimeout = 250 * time.Millisecond
+
 // Master is the response of one endpoint to a status request.
 type Master = adminapi.Result[adminapi.Status]
 
@@ -38,19 +41,44 @@ func (e *Env) CheckedStatus(ctx context.Context) (ClusterStatus, error) {
 func (e *Env) MemberStatus(ctx context.Context) (ClusterStatus, error) {
 	return e.settle(ctx, func(ctx context.Context) []Master {
 		s := ClusterStatus(e.Client.Statuses(ctx))
-		if best := s.Best(); best != nil {
+		if s.Best() != nil {
 			e.discovered = nil
-			for _, p := range best.Value.Quorum.Peers {
-				known := func(m Master) bool { return m.Endpoint == p.WebURL || m.Value.NodeID == p.NodeID }
-				if p.Member && p.WebURL != "" && !slices.ContainsFunc(s, known) {
-					e.discovered = append(e.discovered, p.WebURL)
-				}
+			for _, p := range s.otherMembers() {
+				e.discovered = append(e.discovered, p.WebURL)
 			}
 		}
 		return append(s.distinct(), adminapi.Each(e.discovered, func(endpoint string) (adminapi.Status, error) {
 			return e.Client.Status(ctx, endpoint)
 		})...)
 	})
+}
+
+// otherMembers returns the members that have a web UI and are not in s. At least one master must have responded.
+func (s ClusterStatus) otherMembers() (others []adminapi.Peer) {
+	for _, p := range s.Best().Value.Quorum.Peers {
+		known := func(m Master) bool { return m.Endpoint == p.WebURL || m.Value.NodeID == p.NodeID }
+		if p.Member && p.WebURL != "" && !slices.ContainsFunc(s, known) {
+			others = append(others, p)
+		}
+	}
+	return others
+}
+
+// OtherStatuses returns the statuses of the members outside s that respond promptly and without the token. Unlike
+// MemberStatus, it is for optional details, and leaves out the other members. At least one master must have responded.
+func (e *Env) OtherStatuses(ctx context.Context, s ClusterStatus) []adminapi.Status {
+	up := slices.DeleteFunc(s.otherMembers(), func(p adminapi.Peer) bool { return !p.Reachable })
+	client := &adminapi.Client{Timeout: min(e.Timeout, optionalTimeout), HTTP: e.Client.HTTP}
+	for _, p := range up {
+		client.Endpoints = append(client.Endpoints, p.WebURL)
+	}
+	var statuses []adminapi.Status
+	for i, m := range client.Statuses(ctx) {
+		if m.Err == nil && m.Value.NodeID == up[i].NodeID { // from here, the URL may lead to another master
+			statuses = append(statuses, m.Value)
+		}
+	}
+	return statuses
 }
 
 // distinct returns s without the repeated responses of one process.

@@ -31,9 +31,12 @@ func statusCommand(env *ctl.Env) *cobra.Command {
 The exit code is about the masters. The verdict also reports if no worker is
 usable or most are dead. Whatever else needs attention is listed below it.
 
+The table also has the term and indexes of members that are not in --endpoints,
+if they respond promptly and need no token.
+
 With --watch, the status is refreshed until interrupted, even while masters are
-down, and also queries members that are not in --endpoints. JSON output then has
-one object per line.`,
+down, and treats all members as endpoints. JSON output then has one object
+per line.`,
 		Example: `  raftctl status --endpoints http://a:8080,http://b:8080,http://c:8080
   raftctl status --watch 1s`,
 	}
@@ -98,7 +101,7 @@ func showStatus(ctx context.Context, env *ctl.Env, verbose bool) error {
 	}
 	problem := env.CheckHealth(ctx, s)
 	err = env.Print(newStatusResult(s, problem), func(t *ctl.Table) {
-		statusTable(t, s, problem, attention(s), verbose)
+		statusTable(t, s, env.OtherStatuses(ctx, s), problem, verbose)
 	})
 	if err != nil {
 		return err
@@ -171,7 +174,7 @@ func watchStatus(ctx context.Context, env *ctl.Env, interval time.Duration, coun
 		err := env.PrintItem(update, func(t *ctl.Table) {
 			t.Linef("%s  raftctl status --watch", ctl.Time(update.TimeMillis))
 			if s.Best() != nil {
-				statusTable(t, s, problem, attention(s), verbose)
+				statusTable(t, s, nil, problem, verbose)
 			}
 			t.Row()
 			if problem != nil {

@@ -15,21 +15,23 @@ import (
 //  2. Fill it in where cluster/master/admin builds the Status.
 //  3. Add a column to raftTable or storageTable for a value per master, or a row to summaryTable.
 
-// statusTable prints the text output of "status". At least one master must have responded.
-func statusTable(t *ctl.Table, s ctl.ClusterStatus, problem error, attention []string, verbose bool) {
+// statusTable prints the text output of "status". At least one master of s must have responded. others only
+// complete the rows of their masters.
+func statusTable(t *ctl.Table, s ctl.ClusterStatus, others []adminapi.Status, problem error, verbose bool) {
 	best := s.Best().Value
 	verdict(t, statusSummary(s, problem))
 	for _, alarm := range s.Alarms() {
 		t.Linef("ALARM %s", alarm)
 	}
-	for _, text := range attention {
+	for _, text := range attention(s) {
 		t.Linef("Needs attention: %s", text)
 	}
 	timeoutWarning(t, s.Statuses())
-	raftTable(t, s)
-	otherMemberRows(t, s, problem)
+	statuses := append(s.Statuses(), others...)
+	raftTable(t, statuses)
+	otherMemberRows(t, best, statuses, problem)
 	if verbose {
-		storageTable(t, s)
+		storageTable(t, statuses)
 	}
 	t.Row()
 	for _, f := range ctl.Failures(s) {
@@ -48,10 +50,10 @@ func verdict(t *ctl.Table, s adminapi.Summary) {
 	}
 }
 
-func raftTable(t *ctl.Table, s ctl.ClusterStatus) {
+func raftTable(t *ctl.Table, statuses []adminapi.Status) {
 	t.Row()
 	t.Row("MASTER", "STATE", "ROLE", "TERM", "COMMIT", "APPLIED", "UPTIME", "VERSION")
-	for _, st := range s.Statuses() {
+	for _, st := range statuses {
 		state := st.State
 		if st.Replaying {
 			state = "REPLAYING"
@@ -67,10 +69,10 @@ func raftTable(t *ctl.Table, s ctl.ClusterStatus) {
 
 // otherMemberRows continues raftTable with the members that were not queried or did not respond, as the most up-to-date
 // master sees them.
-func otherMemberRows(t *ctl.Table, s ctl.ClusterStatus, problem error) {
-	for _, p := range s.Best().Value.Quorum.Peers {
+func otherMemberRows(t *ctl.Table, best adminapi.Status, statuses []adminapi.Status, problem error) {
+	for _, p := range best.Quorum.Peers {
 		listed := func(st adminapi.Status) bool { return st.NodeID == p.NodeID || st.Address == p.Address }
-		if p.Member && !slices.ContainsFunc(s.Statuses(), listed) {
+		if p.Member && !slices.ContainsFunc(statuses, listed) {
 			t.Row(p.Address, peerState(p, problem), p.Role, "", "", "", "", p.Version)
 		}
 	}
@@ -90,10 +92,10 @@ func peerState(p adminapi.Peer, problem error) string {
 	return adminapi.StateStandby
 }
 
-func storageTable(t *ctl.Table, s ctl.ClusterStatus) {
+func storageTable(t *ctl.Table, statuses []adminapi.Status) {
 	t.Row()
 	t.Row("MASTER", "LAST INDEX", "LOG ENTRIES", "LOG", "SINCE SNAPSHOT", "SNAPSHOTS", "FREE", "DATA DIRECTORY")
-	for _, st := range s.Statuses() {
+	for _, st := range statuses {
 		t.Row(st.Address, st.LastLogIndex, st.LogEntries, ctl.Bytes(st.LogBytes), ctl.Bytes(st.UncoveredBytes),
 			ctl.Bytes(st.SnapshotBytes), ctl.Bytes(st.DiskFreeBytes), st.DataDir)
 	}
@@ -190,8 +192,8 @@ func pendingUpgrade(st adminapi.Status) string {
 		highest)
 }
 
-// timeoutWarning reports masters with different failover timeouts. The shortest triggers elections while the leader's
-// own sets its lease, so they must agree.
+// timeoutWarning reports masters with different failover timeouts. That is safe, but the shortest among the voters
+// limits every leader's lease, so a longer one does not have its intended effect.
 func timeoutWarning(t *ctl.Table, statuses []adminapi.Status) {
 	differs := func(st adminapi.Status) bool { return st.FailoverMillis != statuses[0].FailoverMillis }
 	if !slices.ContainsFunc(statuses, differs) {
