@@ -294,6 +294,10 @@ func (p *program) printDev(o devOptions, cfgs []config.Config, dir string, worke
 		fmt.Fprintf(&b, "  %s --master %s JOB.py\n", submit, cfgs[0].ClusterURL())
 		fmt.Fprintf(&b, "  %s --deploy-mode cluster --conf spark.master.rest.enabled=true --master spark://%s ...\n",
 			submit, strings.Join(gateways, ","))
+	} else {
+		b.WriteString("For simulated workers and an application, which run nothing, keep this running:\n")
+		fmt.Fprintf(&b, "  %s load --masters %s --workers 3 --apps 1 --phases apps,hold --duration 24h\n",
+			raftctl, cfgs[0].MasterURL())
 	}
 	fmt.Fprint(p.stderr, b.String())
 }

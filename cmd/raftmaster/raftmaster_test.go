@@ -198,6 +198,10 @@ func TestDevSummary(t *testing.T) {
 	mustContain(t, b.log.String(), "REST http://127.0.0.1:18177", "raftctl drill kill-leader",
 		"RAFTCTL_ENDPOINTS=http://127.0.0.1:18080,http://127.0.0.1:18081,http://127.0.0.1:18082\n",
 		"--master spark://127.0.0.1:18177,127.0.0.1:18178,127.0.0.1:18179")
+	require.NotContains(t, b.log.String(), "raftctl load", "simulated workers beside real ones")
+
+	b.printDev(o, cfgs, "/state", 0)
+	mustContain(t, b.log.String(), "raftctl load --masters spark://127.0.0.1:17077 ")
 }
 
 func TestDevStopsWhenAMasterFails(t *testing.T) {

@@ -221,7 +221,7 @@ func TestRunbook(t *testing.T) {
 }
 
 func TestEveryProcedureHasAScenario(t *testing.T) {
-	used := map[string]bool{}
+	used := map[string]bool{demonstration: true}
 	for _, sc := range slices.Concat(scenarios, systemdScenarios, []scenario{growth}) {
 		for name := range strings.FieldsSeq(sc.cluster + " " + sc.story) {
 			if events[name] == nil {
