@@ -29,6 +29,7 @@ func TestHealthyCluster(t *testing.T) {
 func TestStatusQueriesOtherMembers(t *testing.T) {
 	t.Parallel()
 	c, _ := newFakeCluster(t)
+	c.edit(func(st *adminapi.Status) { st.Quorum.Peers[0].Role = adminapi.RoleLeader })
 	for _, m := range c {
 		eventually.True(t, "the term and indexes of three masters", func() bool {
 			words := strings.Fields(at(t, m.url).run("status").ok().stdout)

@@ -214,7 +214,7 @@ func TestDevWithoutSpark(t *testing.T) {
 	b := newFakeProgram(nil, func(*fakeProgram, int) {})
 	printed := func() bool { return strings.Contains(b.log.String(), "none: set SPARK_HOME") }
 	runDevUntil(t, b, serveLeader(t), printed)
-	require.Regexp(t, `(?s)^\nDevelopment cluster.*raftctl status\n$`, b.log.String())
+	require.Regexp(t, `(?s)^\nDevelopment cluster.*raftctl status\nFor simulated.* 24h\n$`, b.log.String())
 
 	b = newFakeProgram(nil, func(*fakeProgram, int) {})
 	runDevUntil(t, b, serveLeader(t), printed, "--workers", "2")

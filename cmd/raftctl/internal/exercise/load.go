@@ -24,15 +24,11 @@ func loadCommand(env *ctl.Env) *cobra.Command {
 		Short: "Generate load on a test cluster and measure it",
 		Long: `Generate load on a test cluster of raftmaster or Spark masters and measure it.
 
-Simulated workers and applications connect from loopback addresses. The phases
-run in this order: workers (always), heartbeats, apps, burst (one application
-requests many executors), churn (executors exit and are replaced), drivers, finish
-(short applications), hold (steady heartbeats only). The exit code is 4 if any
-request failed or the leader changed. In hold, a failover is no failure if all
-workers and applications re-attach, and neither is Ctrl-C.
-
-The target is the leader among --masters, or the one that they name. It never
-comes from --endpoints: real jobs would get executors that run nothing.`,
+Simulated workers and applications connect from loopback addresses. The phases,
+in order: workers (always), heartbeats, apps, burst (one application requests
+many executors), churn (executors exit and are replaced), drivers, finish (short
+applications), hold (steady heartbeats). The exit code is 4 if any request
+failed. Only hold tolerates a failover or Ctrl-C.`,
 	}
 	env.BindChange(cmd, func(ctx context.Context, f ctl.ChangeFlags, _ string) error {
 		addresses, err := config.ParseCluster(masters)
@@ -63,6 +59,7 @@ comes from --endpoints: real jobs would get executors that run nothing.`,
 	})
 	cmd.PreRunE = checkLoadFlags
 	fs := cmd.Flags()
+	// The default never comes from --endpoints, which often names a cluster with real jobs.
 	fs.StringVar(&masters, "masters", "spark://127.0.0.1:7077", "master URL of the cluster")
 	fs.StringSliceVar(&phases, "phases", []string{"heartbeats", "apps", "burst", "churn"},
 		"phases to run after workers")

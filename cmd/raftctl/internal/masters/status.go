@@ -31,9 +31,6 @@ func statusCommand(env *ctl.Env) *cobra.Command {
 The exit code is about the masters. The verdict also reports if no worker is
 usable or most are dead. Whatever else needs attention is listed below it.
 
-The table also has the term and indexes of members that are not in --endpoints,
-if they respond promptly and need no token.
-
 With --watch, the status is refreshed until interrupted, even while masters are
 down, and treats all members as endpoints. JSON output then has one object
 per line.`,
