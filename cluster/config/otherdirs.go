@@ -74,6 +74,8 @@ func (c Config) OwnerOf(dir string, last Address) Owner {
 	isLast := func(a Address) bool { return a.String() == last.String() }
 	leadsToLast := func(a Address) bool { return a.Port == last.Port && shareAddress(a.Host, last.Host) }
 	root := filepath.Dir(dir)
+	elsewhere := root != filepath.Dir(absolute(c.DataDir))
+	_, named := NamedAddress(dir)
 	switch {
 	case isLast(c.Advertise()):
 		return ThisMaster
@@ -81,9 +83,9 @@ func (c Config) OwnerOf(dir string, last Address) Owner {
 		return OtherMaster
 	case leadsToLast(c.Advertise()):
 		return ThisMaster
-	case root != filepath.Dir(absolute(c.DataDir)), slices.ContainsFunc(c.Cluster, leadsToLast):
+	case elsewhere && named, slices.ContainsFunc(c.Cluster, leadsToLast):
 		return OtherMaster
-	case last.Port != c.Port:
+	case elsewhere, last.Port != c.Port:
 		return UnknownMaster
 	case root == c.DataRoots.Unit, dir == filepath.Join(c.DataRoots.Recovery, loneName):
 		return ThisMasterIfStopped // these serve one master, whatever its host

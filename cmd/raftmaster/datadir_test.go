@@ -135,8 +135,9 @@ func TestMasterStartsBesideOtherState(t *testing.T) {
 		before, after string
 		warns         bool
 	}{
-		"new master":              {inRecoveryDir, inRecoveryDir + ofThree + onHost + "127.0.0.2", false},
-		"new master on this host": {inRecoveryDir, inRecoveryDir + ofThree + onOtherPort, false},
+		"new master":                {inRecoveryDir, inRecoveryDir + ofThree + onHost + "127.0.0.2", false},
+		"new address and directory": {inRecoveryDir, inRecoveryDir + inDir + "/new" + onHost + "127.0.0.2", true},
+		"new master on this host":   {inRecoveryDir, inRecoveryDir + ofThree + onOtherPort, false},
 		"listed by another name": {
 			inRecoveryDir + onHost + "localhost", inRecoveryDir + ofThree + onHost + "127.0.0.2", false,
 		},

@@ -148,6 +148,7 @@ func TestDeployCompose(t *testing.T) {
 
 	p.run("docker compose exec m1 raftctl drain w2 --yes")
 	finish := p.startJob("w1")
+	assert.NotContains(t, p.run("docker compose exec m1 raftctl workers"), "cannot connect")
 	leader := p.await(`(m\d):7077`, "docker compose exec m1 raftctl leader")[1]
 	standby := map[string]string{"m1": "m2", "m2": "m3", "m3": "m1"}[leader]
 	p.run("docker compose kill " + leader)

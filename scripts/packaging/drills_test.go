@@ -45,7 +45,6 @@ func TestDeployComposeDrills(t *testing.T) {
 	p.await("", drillAll+" --dry-run")
 	checkDrillReport(t, p.run(drillAll))
 	finish()
-	assert.NotContains(t, p.run("docker compose exec m1 raftctl workers"), "cannot connect")
 }
 
 // The test is not parallel, because a drill refuses masters that an overloaded machine has made unhealthy.
@@ -53,6 +52,7 @@ func TestKubernetesDrills(t *testing.T) {
 	needKubernetes(t)
 	r := startRelease(t, "security: { tls: { enabled: true } }")
 	j := r.startJob(clientMode, 1)
+	assert.NotContains(t, r.run("ctl 0 workers"), "cannot connect")
 	_, err := r.try("ctl 0 drill all --dry-run")
 	require.ErrorContains(t, err, "drills are disabled")
 
@@ -62,5 +62,4 @@ func TestKubernetesDrills(t *testing.T) {
 	r.await("Dry run", drillAll+" --dry-run")
 	checkDrillReport(t, r.run(drillAll))
 	j.finish()
-	assert.NotContains(t, r.run("ctl 0 workers"), "cannot connect")
 }

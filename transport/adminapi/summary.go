@@ -23,8 +23,9 @@ const (
 
 // OtherClusterAdvice is the next step when masters have the data of different clusters. Even a majority may be the empty
 // cluster that masters have formed without their volumes.
-const OtherClusterAdvice = "check the mounts and --data-dir of all masters, and replace no master until you know " +
-	"which cluster's data is current; see docs/operations/backup.md#which-copy-is-current"
+const OtherClusterAdvice = "check the mounts and --data-dir of all masters, and start any stopped one on its data; " +
+	"replace no master until you know which cluster's data is current: " +
+	"see docs/operations/backup.md#which-copy-is-current"
 
 // stopped is the text of a Summary while no leader can commit.
 const stopped = "running jobs continue, nothing new starts"

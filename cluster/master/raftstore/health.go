@@ -337,9 +337,9 @@ func (s *Store) checkPresent() error {
 			err = fmt.Errorf("%s was replaced by another file", path)
 		}
 		if err != nil {
-			return fmt.Errorf("%w: %w: %w; if a volume was mounted over it, restart this master; if it was unmounted "+
-				"or moved, put it back and this master resumes; replace this master only if the data is lost",
-				ErrStorage, ErrGone, err)
+			return fmt.Errorf("%w: %w: %w; if the volume with its data was mounted over it, restart this master; "+
+				"otherwise undo the mount, unmount or move, and this master resumes; replace it only if the data "+
+				"is lost", ErrStorage, ErrGone, err)
 		}
 	}
 	return nil

@@ -38,10 +38,11 @@ const (
 
 // scaleRun is the state of the commands scale and secure.
 type scaleRun struct {
-	ctx   context.Context
-	c     *realspark.Cluster
-	out   *Scale
-	plans histogram // planning times before the churn phase
+	ctx    context.Context
+	c      *realspark.Cluster
+	out    *Scale
+	leader *realspark.Master // after the previous phase
+	plans  histogram         // planning times before the churn phase
 }
 
 // scale fills a cluster, replaces executors, holds the cluster steady and restarts a follower.
@@ -73,6 +74,10 @@ func (s *scaleRun) add(name string, value float64, unit, note string) {
 // after takes the measurements that belong to the end of a phase.
 func (s *scaleRun) after(p load.Phase) error {
 	leader := s.c.WaitLeader()
+	if s.leader != nil && s.leader != leader { // the load tolerates that in PhaseHold, which is measured here
+		return fmt.Errorf("the leader changed in the phase %s; repeat the run on an idle machine", p)
+	}
+	s.leader = leader
 	_, text, err := leader.Get("/metrics")
 	if err != nil {
 		return err

@@ -16,9 +16,10 @@ const balancerProbes = 15
 var errBalancer = errors.New("is a load balancer")
 
 // indirectEndpoints returns the endpoints that have responded, except those that only the responding master advertises.
-func (s ClusterStatus) indirectEndpoints() (endpoints []string) {
+// listed is the number of configured endpoints. With one for each voter, they are taken to be the masters.
+func (s ClusterStatus) indirectEndpoints(listed int) (endpoints []string) {
 	for _, m := range s {
-		if m.Err != nil {
+		if m.Err != nil || listed >= m.Value.Quorum.Voters {
 			continue
 		}
 		shares := func(p adminapi.Peer) bool { return !p.Self && p.WebURL == m.Endpoint }

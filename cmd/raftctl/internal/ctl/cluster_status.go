@@ -98,7 +98,7 @@ func (e *Env) settle(ctx context.Context, query func(context.Context) []Master) 
 	if s.Conflict() != nil && wait.Sleep(ctx, conflictRetryDelay) {
 		s = query(ctx)
 	}
-	e.indirect = s.indirectEndpoints()
+	e.indirect = s.indirectEndpoints(len(e.Client.Endpoints))
 	return s, UnreachableError(e, s)
 }
 
