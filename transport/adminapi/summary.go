@@ -21,8 +21,8 @@ const (
 		"master, because empty masters form a new cluster; if it is new, start every master with the same --cluster"
 )
 
-// OtherClusterAdvice is the next step when masters have the data of different clusters. Even a majority may be the empty
-// cluster that masters have formed without their volumes.
+// OtherClusterAdvice is the next step when masters have the data of different clusters. Even a majority may be the
+// empty cluster that masters have formed without their volumes.
 const OtherClusterAdvice = "check the mounts and --data-dir of all masters, and start any stopped one on its data; " +
 	"replace no master until you know which cluster's data is current: " +
 	"see docs/operations/backup.md#which-copy-is-current"
