@@ -32,7 +32,8 @@ const (
 	// replacedHint is for a master that runs on the directory that it had before it was replaced.
 	replacedHint = "start it on its newer data directory, which may lie beneath the mount point; " +
 		"only if that is lost and there is a leader, " + rejoinHint
-	compareHint = "compare the last entries of both sides with raftctl events, or raftctl log dump on a stopped master"
+	compareHint = "compare the submissions on both sides with raftctl events and one side's --endpoints at a time, " +
+		"or raftctl log dump on a stopped master"
 )
 
 // admission decides which peers may connect, verifies that the data directory belongs to the cluster in the list, and

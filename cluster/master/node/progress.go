@@ -5,6 +5,7 @@ import (
 	"fmt"
 	"reflect"
 	"slices"
+	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -197,7 +198,8 @@ func (p *progress) localProblem(in *instance, a *assessment, replaying bool) str
 	case a.cannotServe != nil:
 		return "cannot serve; see its alarm"
 	case diskErr != nil:
-		return fmt.Sprintf("%.200s", diskErr) // the leader's report must hold one reason for each member
+		cause, _, _ := strings.Cut(diskErr.Error(), "; ") // the alarm has the next step
+		return fmt.Sprintf("%.200s", cause)               // the leader's report must hold one reason for each member
 	case p.store.PendingWrite() >= overdueAfter+2*p.store.WriteTime(): // it may have had to wait for another
 		return "waiting for its disk"
 	case replaying:
