@@ -64,7 +64,7 @@ func (r *reachability) dropUnconfirmed() {
 	maps.DeleteFunc(r.reached, func(_ sparkmsg.Address, confirmed bool) bool { return !confirmed })
 }
 
-// check probes a peer and calls failed unless it responds. It is then checked again the next time it attaches.
+// check probes a peer and calls failed unless it responds. After a failure, it is checked again when it next attaches.
 func (r *reachability) check(p peer, failed func(sparkrpc.ProbeResult)) {
 	r.inFlight++
 	r.network.Probe(p.addr, p.endpoint, probeTimeout, func(result sparkrpc.ProbeResult) {
