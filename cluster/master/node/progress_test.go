@@ -195,6 +195,8 @@ func TestReplayIsReported(t *testing.T) {
 	func() {
 		defer close(resume)
 		eventually.True(t, "the first batch", blocked.Load)
+		// The log line alone could be from before the restart.
+		eventually.True(t, "the report", func() bool { return f.node.progress.report.Load().Replaying })
 		eventually.True(t, "the log line", func() bool { return f.logged("replaying the log") })
 		st := f.node.Status()
 		assert.True(t, st.Replaying, "not replaying while the first batch is blocked")
