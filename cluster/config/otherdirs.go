@@ -7,6 +7,7 @@ import (
 	"regexp"
 	"slices"
 	"strings"
+	"sync"
 
 	"raftmaster/transport/hosts"
 )
@@ -71,8 +72,9 @@ const (
 
 // OwnerOf tells whose state is in dir, one of OtherDataDirs, given the last address of its master. It resolves names.
 func (c Config) OwnerOf(dir string, last Address) Owner {
+	lastIPs := sync.OnceValue(func() []netip.Addr { return lookupHost(last.Host) })
 	isLast := func(a Address) bool { return a.String() == last.String() }
-	leadsToLast := func(a Address) bool { return a.Port == last.Port && shareAddress(a.Host, last.Host) }
+	leadsToLast := func(a Address) bool { return a.Port == last.Port && resolvesTo(a.Host, lastIPs()) }
 	root := filepath.Dir(dir)
 	elsewhere := root != filepath.Dir(absolute(c.DataDir))
 	_, named := NamedAddress(dir)
@@ -90,7 +92,7 @@ func (c Config) OwnerOf(dir string, last Address) Owner {
 	case root == c.DataRoots.Unit, dir == filepath.Join(c.DataRoots.Recovery, loneName):
 		return ThisMasterIfStopped // these serve one master, whatever its host
 	}
-	local := slices.ContainsFunc(lookupHost(last.Host), hosts.Local)
+	local := slices.ContainsFunc(lastIPs(), hosts.Local)
 	switch {
 	case local && hosts.Wildcard(c.Host): // no other master can listen there
 		return ThisMasterIfStopped
@@ -100,10 +102,9 @@ func (c Config) OwnerOf(dir string, last Address) Owner {
 	return UnknownMaster
 }
 
-// shareAddress reports whether two hosts have an IP address in common.
-func shareAddress(a, b string) bool {
-	ips := lookupHost(a)
-	return slices.ContainsFunc(lookupHost(b), func(ip netip.Addr) bool { return slices.Contains(ips, ip) })
+// resolvesTo reports whether host has one of the IP addresses.
+func resolvesTo(host string, ips []netip.Addr) bool {
+	return slices.ContainsFunc(lookupHost(host), func(ip netip.Addr) bool { return slices.Contains(ips, ip) })
 }
 
 // absolute returns the absolute form of path. It returns path if that is empty, or the working directory is gone.

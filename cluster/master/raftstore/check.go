@@ -60,7 +60,7 @@ func ReadIdentity(dir string) (Identity, error) {
 
 // ReadMembers returns the latest Raft configuration in dir, and leaves dir as it is. It fails as Open does.
 func ReadMembers(dir string) (members []Server, err error) {
-	s, err := Open(Options{Dir: dir, Logger: hclog.NewNullLogger(), ReadOnly: true})
+	s, err := Open(Options{Dir: dir, Logger: hclog.NewNullLogger(), ReadOnly: true, sharedLock: true})
 	if err != nil {
 		return nil, err
 	}

@@ -338,8 +338,8 @@ func (s *Store) checkPresent() error {
 		}
 		if err != nil {
 			return fmt.Errorf("%w: %w: %w; if the volume with its data was mounted over it, restart this master; "+
-				"otherwise undo the mount, unmount or move, and this master resumes; replace it only if the data "+
-				"is lost", ErrStorage, ErrGone, err)
+				"otherwise make the directory appear at its path again, and this master resumes; replace it only if "+
+				"the data is lost", ErrStorage, ErrGone, err)
 		}
 	}
 	return nil

@@ -65,6 +65,9 @@ type Options struct {
 	BeforeSync func()
 
 	freeBytes func(dir string) (int64, error) // FreeBytes, except in tests
+
+	// sharedLock admits other readers. ReadOnly does not imply it, because a recovery goes on to write.
+	sharedLock bool
 }
 
 // logDB holds the log: a raftboltdb.BoltStore or a memoryLog.
@@ -171,10 +174,14 @@ func (s *Store) acquireLock() error {
 	lock := flock.New(path, flock.SetFlag(flags))
 	ctx, cancel := context.WithTimeout(context.Background(), s.opts.LockTimeout)
 	defer cancel()
+	try, retry := lock.TryLock, lock.TryLockContext
+	if s.opts.sharedLock {
+		try, retry = lock.TryRLock, lock.TryRLockContext
+	}
 	// Unlike TryLockContext, this makes one attempt however short the timeout is.
-	locked, err := lock.TryLock()
+	locked, err := try()
 	if err == nil && !locked {
-		_, err = lock.TryLockContext(ctx, lockRetryInterval)
+		_, err = retry(ctx, lockRetryInterval)
 	}
 	switch {
 	case s.opts.ReadOnly && errors.Is(err, fs.ErrNotExist):

@@ -110,6 +110,27 @@ func TestOpenRejectsLockedDirectory(t *testing.T) {
 	assert.ErrorContains(t, err, fmt.Sprint(os.Getpid()))
 }
 
+// Masters that share a recovery directory may inspect the same state as they start.
+func TestReadMembersSharesTheLock(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	readOnly := options(dir)
+	readOnly.ReadOnly = true
+	readOnly.sharedLock = true
+	writer := open(t, dir)
+	_, err := Open(readOnly)
+	require.ErrorIs(t, err, ErrInUse, "reader beside a writer")
+	require.NoError(t, writer.Close())
+
+	reader, err := Open(readOnly)
+	require.NoError(t, err)
+	_, err = ReadMembers(dir)
+	assert.NoError(t, err, "reader beside a reader")
+	_, err = Open(options(dir))
+	assert.ErrorIs(t, err, ErrInUse, "writer beside a reader")
+	require.NoError(t, reader.Close())
+}
+
 func TestJoinClusterRejectsOtherCluster(t *testing.T) {
 	t.Parallel()
 	s := open(t, t.TempDir())
