@@ -6,6 +6,8 @@ import (
 	"sync/atomic"
 	"testing"
 
+	"github.com/stretchr/testify/require"
+
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
 )
@@ -47,6 +49,21 @@ func TestBalancerDoesNotHideALostQuorum(t *testing.T) {
 	c, sh := behindBalancer(t, func(n int) int { return n % 3 })
 	c.loseQuorum()
 	sh.run("status").expect(ctl.ExitNoLeader, "the cluster has no leader", "is a load balancer")
+}
+
+func TestWatchProbesABalancerOnce(t *testing.T) {
+	t.Parallel()
+	requestsFor := func(refreshes string) int64 {
+		var requests atomic.Int64
+		c, sh := behindBalancer(t, func(n int) int {
+			requests.Add(1)
+			return n % 3
+		})
+		c.loseQuorum()
+		sh.run("status --watch=100ms --count "+refreshes).expect(ctl.ExitNoLeader, "is a load balancer")
+		return requests.Load()
+	}
+	require.Equal(t, requestsFor("1")+2, requestsFor("3"))
 }
 
 func TestBalancerThatFollowsTheLeaderIsNotBlamed(t *testing.T) {

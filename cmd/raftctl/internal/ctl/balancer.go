@@ -15,8 +15,8 @@ const balancerProbes = 15
 
 var errBalancer = errors.New("is a load balancer")
 
-// indirectEndpoints returns the endpoints that have responded, except those that only the responding master advertises.
-// listed is the number of configured endpoints. With one for each voter, they are taken to be the masters.
+// indirectEndpoints returns the endpoints that may be load balancers: those that are not the web URL of exactly one
+// master. listed is the number of configured endpoints. With one for each voter, they are taken to be the masters.
 func (s ClusterStatus) indirectEndpoints(listed int) (endpoints []string) {
 	for _, m := range s {
 		if m.Err != nil || listed >= m.Value.Quorum.Voters {
@@ -36,7 +36,7 @@ func (e *Env) CheckNoBalancer(ctx context.Context) error {
 	ctx, cancel := context.WithTimeout(ctx, e.Timeout)
 	defer cancel()
 	for _, endpoint := range e.indirect {
-		turns := slices.Compact(e.responders(ctx, endpoint))
+		turns := e.responders(ctx, endpoint)
 		masters := Distinct(turns)
 		// A balancer that follows the leader also changes masters, at a failover, but does not change back.
 		if len(turns) > len(masters) {
@@ -48,8 +48,13 @@ func (e *Env) CheckNoBalancer(ctx context.Context) error {
 	return nil
 }
 
-// responders returns the addresses of the masters that respond to consecutive requests to one endpoint.
-func (e *Env) responders(ctx context.Context, endpoint string) (addresses []string) {
+// responders returns the addresses of the masters that take turns to respond at one endpoint. It probes each endpoint
+// once, so that a watch adds no load to a cluster in trouble.
+func (e *Env) responders(ctx context.Context, endpoint string) []string {
+	addresses, probed := e.probed[endpoint]
+	if probed {
+		return addresses
+	}
 	for range balancerProbes {
 		st, err := e.Client.Status(ctx, endpoint)
 		if err != nil {
@@ -57,7 +62,11 @@ func (e *Env) responders(ctx context.Context, endpoint string) (addresses []stri
 		}
 		addresses = append(addresses, st.Address)
 	}
-	return addresses
+	if e.probed == nil {
+		e.probed = map[string][]string{}
+	}
+	e.probed[endpoint] = slices.Compact(addresses)
+	return e.probed[endpoint]
 }
 
 // WarnOfBalancer prints the error of CheckNoBalancer as a warning, for a command whose result is still of use.

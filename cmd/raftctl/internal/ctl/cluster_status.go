@@ -64,8 +64,8 @@ func (s ClusterStatus) otherMembers() (others []adminapi.Peer) {
 	return others
 }
 
-// OtherStatuses returns the statuses of the members outside s that respond promptly and without the token. Unlike
-// MemberStatus, it is for optional details, and leaves out the other members. At least one master must have responded.
+// OtherStatuses queries the members that are not in s, for optional details. It sends no token, and omits a member that
+// does not respond within optionalTimeout. At least one master in s must have responded.
 func (e *Env) OtherStatuses(ctx context.Context, s ClusterStatus) []adminapi.Status {
 	up := slices.DeleteFunc(s.otherMembers(), func(p adminapi.Peer) bool { return !p.Reachable })
 	client := &adminapi.Client{Timeout: min(e.Timeout, optionalTimeout), HTTP: e.Client.HTTP}

@@ -105,8 +105,9 @@ type Env struct {
 	endpoints, tokenFile       string
 	configFile, propertiesFile string
 	tls                        tlsFlags
-	discovered                 []string // endpoints of members found by MemberStatus
-	indirect                   []string // endpoints of the latest status query that may be load balancers
+	discovered                 []string            // endpoints of members found by MemberStatus
+	indirect                   []string            // endpoints of the latest status query that may be load balancers
+	probed                     map[string][]string // results of responders, by endpoint
 	wroteOutput                bool
 }
 

@@ -95,12 +95,16 @@ func drillKindCommand(env *ctl.Env, kind, short string) *cobra.Command {
 	return cmd
 }
 
-// resolveMasters replaces the hosts in --target and --from with the addresses of their masters.
+// resolveMasters replaces the hosts in --target and --from with the addresses of their masters. It fails if a load
+// balancer hides the masters.
 func (o *drillOptions) resolveMasters(ctx context.Context, env *ctl.Env) error {
-	if o.Target == "" && len(o.Peers) == 0 {
-		return nil
-	}
 	s, err := env.Status(ctx)
+	if err := env.CheckNoBalancer(ctx); err != nil {
+		return err
+	}
+	if o.Target == "" && len(o.Peers) == 0 {
+		return nil // the drill reports the masters that do not respond
+	}
 	if err != nil {
 		return err
 	}
@@ -117,10 +121,6 @@ func (o *drillOptions) resolveMasters(ctx context.Context, env *ctl.Env) error {
 
 func (o *drillOptions) run(ctx context.Context, env *ctl.Env, f ctl.ChangeFlags) error {
 	if err := o.resolveMasters(ctx, env); err != nil {
-		return err
-	}
-	_, _ = env.Status(ctx) // only for the next check; the drill reports the masters that do not respond
-	if err := env.CheckNoBalancer(ctx); err != nil {
 		return err
 	}
 	// A drill polls constantly and sets its own timeouts.

@@ -1,7 +1,7 @@
 package recovery
 
 import (
-	"errors"
+	"strings"
 
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/fsm"
@@ -91,6 +91,8 @@ func (n notStarted) noteAfterFailure(env *ctl.Env) {
 		n.list(t)
 		n.countRow(t)
 	})
-	// As an error, the text keeps its line breaks.
-	env.Notef("%vWARNING: keep this list, because the change may have taken effect", errors.New(text))
+	for line := range strings.Lines(text) {
+		env.Notef("%s", strings.TrimSuffix(line, "\n"))
+	}
+	env.Notef("WARNING: keep this list, because the change may have taken effect")
 }

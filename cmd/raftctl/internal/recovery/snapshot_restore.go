@@ -106,7 +106,7 @@ func predictRestore(state []byte, retainedDrivers *int) (notStarted, error) {
 	}
 	saved := machine.View()
 	if saved.Index() == 0 { // a state that was imported from Spark's master keeps its queue
-		return findNotStarted(saved, saved), nil
+		return notStarted{Drivers: []waitingDriver{}}, nil
 	}
 	// The settings of the snapshot do not apply, and only an election replaces them.
 	election := fsm.LeaderElected{NodeID: "raftctl", Settings: fsm.DefaultSettings()}
