@@ -51,7 +51,7 @@ func TestLoneMasterGrowsWithItsDrivers(t *testing.T) {
 	s.set(growth.values)
 	s.startLoneMaster(growth.cluster)
 	s.run("m4", startWorker)
-	const submit = "raftctl submit --spark-version 4.3.0 --class Main file://$HOME/app.jar"
+	const submit = submitClass + "Main file://$HOME/app.jar"
 	running := s.find(operator, submit, `(driver-[\d-]+)`)
 	s.await(operator, "test -s ~/drivers")
 	waiting := s.find(operator, submit, `(driver-[\d-]+)`)

@@ -19,7 +19,8 @@ const (
 	dataDir = "/var/lib/raftmaster/data"
 	crash   = "systemctl kill --signal=KILL raftmaster && systemctl stop raftmaster"
 
-	submitDriver = "raftctl submit --spark-version 4.3.0 --class Main file:///app.jar"
+	submitClass  = "raftctl submit --spark-version 4.3.0 --class "
+	submitDriver = submitClass + "Main file:///app.jar"
 
 	oneNewMachine = "OLD=m3 NEW=m4 KEPT='m1 m2' ANY=m1 LIST=m1:7077,m2:7077,m4:7077 " +
 		"ENDPOINTS=https://m1:8080,https://m2:8080,https://m4:8080"
@@ -112,13 +113,13 @@ func (s *site) submit() string {
 	return id
 }
 
-// longQueue is five times what the history keeps.
+// longQueue is a number of waiting drivers that exceeds the 200 that the history keeps by default.
 const longQueue = 1000
 
 // fillQueue adds drivers until longQueue of them wait, and writes all their IDs to the file "queued".
 func (s *site) fillQueue() {
 	s.run(operator, "seq 2 "+strconv.Itoa(longQueue-1)+
-		" | xargs -P 8 -I % raftctl submit --spark-version 4.3.0 --class Main% file:///app.jar &> submitted")
+		" | xargs -P 8 -I % "+submitClass+"Main% file:///app.jar &> submitted")
 	first := s.driver
 	s.driver = s.submit() // the history keeps the last ones
 	s.run(operator, "echo "+first+" "+s.driver+" | grep -hEo 'driver-[0-9-]+' - submitted | sort -u > queued")

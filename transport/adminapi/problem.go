@@ -27,6 +27,6 @@ type Problem struct {
 	Name string `json:"name"`
 	// EndMillis is when it died or failed, or 0 if it is active.
 	EndMillis int64 `json:"end_millis"`
-	// Reason explains what is wrong with it, with secrets redacted. It may be empty.
+	// Reason explains why the object needs attention, with secrets redacted. It may be empty.
 	Reason string `json:"reason"`
 }

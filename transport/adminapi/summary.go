@@ -153,9 +153,10 @@ func adviceWithoutLeader(st Status, down []string) string {
 	unwritable := unwritableVoters(q)
 	writable := q.Reachable - len(unwritable)
 	held := cmp.Or(st.AlarmText(AlarmAwaitingRestore), st.AlarmText(AlarmHandedOver))
+	recovery := st.RecoveryAdvice()
 	switch {
-	case !otherLeads && st.RecoveryAdvice() != "":
-		return st.RecoveryAdvice()
+	case !otherLeads && recovery != "":
+		return recovery
 	case !otherLeads && q.Reachable < q.Needed:
 		return fmt.Sprintf("start or reconnect %d of %s; if they are lost for good, see raftctl recover --help",
 			q.Needed-q.Reachable, strings.Join(down, ", "))

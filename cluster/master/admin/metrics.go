@@ -158,7 +158,8 @@ func (m *Metrics) Collect(ch chan<- prometheus.Metric) {
 	gauge("commit_index", "Index of the last log entry known to be committed.",
 		knownIf(st.CommitIndex > 0, float64(st.CommitIndex)))
 	gauge("applied_index", "Index of the last applied log entry.", float64(st.AppliedIndex))
-	gauge("replaying", "1 while this master replays its log or restores a snapshot.", oneIf(st.Replaying))
+	gauge("replaying", "1 while this master replays its log, restores a snapshot, or catches up after a start.",
+		oneIf(st.Replaying))
 	gauge("last_log_index", "Index of the last log entry on disk.", float64(st.LastLogIndex))
 	gauge("log_bytes", "Size of the Raft log on disk.", known(st.LogBytes))
 	gauge("log_entries", "Entries in the Raft log.", knownIf(st.LogBytes != adminapi.Unknown, float64(st.LogEntries)))

@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"raftmaster/fsm"
+	"raftmaster/transport/adminapi"
 	"raftmaster/transport/wait"
 	"raftmaster/transport/web/masterui"
 )
@@ -56,7 +57,9 @@ func (u *Usage) Run(ctx context.Context) {
 
 // record leaves a gap while this master's state may be outdated.
 func (u *Usage) record() {
-	if st := u.backend.Brief(); st.Leader == nil || !st.StateKnown() {
+	ns := u.backend.cfg.Node.Status() // Brief would make a leader send heartbeats, and wait for the responses
+	st := adminapi.Status{CommitIndex: ns.CommitIndex, Replaying: ns.Replaying}
+	if ns.Leader.NodeID == "" || !st.StateKnown() {
 		return
 	}
 	sample := u.Current()

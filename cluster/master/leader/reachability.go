@@ -58,8 +58,8 @@ func (r *reachability) begin(addr sparkmsg.Address) bool {
 	return true
 }
 
-// dropUnconfirmed forgets the checks that have begun. A term that ends leaves its queued checks undone, and one that
-// begins would not get the results of the standby's.
+// dropUnconfirmed forgets the pending checks when leadership changes, so that they can begin again. Otherwise a check
+// that was still queued would never run, and a new leader would not learn that a check from its time as standby failed.
 func (r *reachability) dropUnconfirmed() {
 	maps.DeleteFunc(r.reached, func(_ sparkmsg.Address, confirmed bool) bool { return !confirmed })
 }
