@@ -1,5 +1,5 @@
-// Conformance checks docs/CONFORMANCE.md, the table that maps Spark's behaviours (B), its gaps (G) and reported
-// scenarios (S, R) to raftmaster's behaviour and tests.
+// Conformance checks docs/CONFORMANCE.md, the table that maps Spark's behaviours (B), its gaps (G) and scenarios
+// (S, R) to raftmaster's behaviour and tests.
 //
 // Usage:
 //
