@@ -66,6 +66,8 @@ func TestAbortedRestoreDiscardsChunks(t *testing.T) {
 	countdown := &countdownContext{Context: ctx, cancel: cancel}
 	countdown.left.Store(3)
 	require.ErrorIs(t, n.RestoreSnapshot(countdown, state.Bytes(), ""), context.Canceled, "aborted restore")
+	// On a busy machine, RestoreSnapshot stops waiting before the entry that discards the chunks is applied.
+	require.NoError(t, n.instance.Load().raft.Barrier(0).Error())
 	assert.LessOrEqual(t, size(), before+1<<10, "bytes of state after the aborted restore")
 	assert.NoError(t, n.RestoreSnapshot(context.Background(), state.Bytes(), ""), "second restore")
 	assert.LessOrEqual(t, size(), int64(state.Len())+1<<10, "bytes of state after the restore")
