@@ -98,17 +98,18 @@ func drillKindCommand(env *ctl.Env, kind, short string) *cobra.Command {
 // resolveMasters replaces the hosts in --target and --from with the addresses of their masters. It fails if a load
 // balancer hides the masters.
 func (o *drillOptions) resolveMasters(ctx context.Context, env *ctl.Env) error {
-	s, err := env.Status(ctx)
+	s, statusErr := env.Status(ctx)
 	if err := env.CheckNoBalancer(ctx); err != nil {
 		return err
 	}
 	if o.Target == "" && len(o.Peers) == 0 {
 		return nil // the drill reports the masters that do not respond
 	}
-	if err != nil {
-		return err
+	if statusErr != nil {
+		return statusErr
 	}
 	peers := s.Best().Value.Quorum.Peers
+	var err error
 	for i, name := range o.Peers {
 		o.Peers[i], err = env.ResolveMaster(ctx, name, peers)
 		if err != nil {
