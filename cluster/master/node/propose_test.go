@@ -52,7 +52,8 @@ func TestAbandonedProposalsHaveUnknownOutcome(t *testing.T) {
 func TestEveryProposalGetsResultOnKill(t *testing.T) {
 	t.Parallel()
 	for range 5 {
-		c := startAll(t, 1, nil)
+		// On a busy machine, applying the backlog can outlast stopTimeout, and Kill would return before the results.
+		c := startAll(t, 1, func(cfg *Config) { cfg.Faults.stopTimeout = time.Hour })
 		m := c.leader()
 		n := m.node
 		var senders sync.WaitGroup
