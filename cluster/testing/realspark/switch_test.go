@@ -33,7 +33,7 @@ func useHosts(t *testing.T, content string) {
 	t.Helper()
 	capability.NeedRoot(t, "to give the machines their names")
 	path := filepath.Join(t.TempDir(), "hosts")
-	runtime.LockOSThread() // The thread has the namespace, and ends with the test.
+	runtime.LockOSThread() // The thread has the namespace.
 	for _, step := range []func() error{
 		func() error { return os.WriteFile(path, []byte("127.0.0.1 localhost\n"+content), 0o644) },
 		func() error { return syscall.Unshare(syscall.CLONE_NEWNS) },
@@ -42,6 +42,28 @@ func useHosts(t *testing.T, content string) {
 	} {
 		require.NoError(t, step(), "replace /etc/hosts")
 	}
+	// A locked thread would end with the test, and Pdeathsig would kill what other tests have started from it.
+	t.Cleanup(func() {
+		require.NoError(t, syscall.Unmount("/etc/hosts", syscall.MNT_DETACH), "restore /etc/hosts")
+		runtime.UnlockOSThread()
+	})
+}
+
+// The thread that useHosts takes may have started the processes of a parallel test.
+func TestSwitchOfHostsLeavesProcessesRunning(t *testing.T) {
+	capability.NeedRoot(t, "to replace /etc/hosts")
+	c := NewCluster(t, Options{Kind: KindRaft, JavaHome: t.TempDir()})
+	var p *Process
+	started := t.Run("start", func(t *testing.T) {
+		useHosts(t, "")
+		var err error
+		p, err = c.start("sleep", "127.0.0.1", nil, []string{"sleep", "1"})
+		require.NoError(t, err)
+	})
+	require.True(t, started)
+	code, err := p.Wait(startTimeout)
+	require.NoError(t, err)
+	assert.Zero(t, code, "exit code")
 }
 
 // machine is a host with a name, a home directory and a Spark installation of its own.
