@@ -31,7 +31,9 @@ func TestMain(m *testing.M) {
 	// These tests mostly wait for timeouts, so run more of them at once than there are cores. A flag overrides this.
 	parallel := "32"
 	if race.Enabled {
-		parallel = "16"
+		// The detector makes even an idle cluster costly. If the tests fill two cores, any other process delays their
+		// goroutines beyond the timeouts of leases and handshakes.
+		parallel = "4"
 	}
 	if err := flag.Set("test.parallel", parallel); err != nil {
 		panic(err)
