@@ -42,7 +42,8 @@ func useHosts(t *testing.T, content string) {
 	} {
 		require.NoError(t, step(), "replace /etc/hosts")
 	}
-	// A locked thread would end with the test, and Pdeathsig would kill what other tests have started from it.
+	// Go ends a thread that is still locked when its goroutine ends, and Linux then sends Pdeathsig to every process
+	// that the thread has started, including those of other tests. So the thread must be unlocked.
 	t.Cleanup(func() {
 		require.NoError(t, syscall.Unmount("/etc/hosts", syscall.MNT_DETACH), "restore /etc/hosts")
 		runtime.UnlockOSThread()
