@@ -3,6 +3,7 @@ package realspark
 import (
 	"fmt"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"runtime"
@@ -31,29 +32,37 @@ func readmeSwitch(t *testing.T) []string {
 // useHosts replaces /etc/hosts for the processes that the calling goroutine starts.
 func useHosts(t *testing.T, content string) {
 	t.Helper()
-	capability.NeedRoot(t, "to give the machines their names")
+	needMountNamespace(t)
 	path := filepath.Join(t.TempDir(), "hosts")
-	runtime.LockOSThread() // The thread has the namespace.
-	for _, step := range []func() error{
-		func() error { return os.WriteFile(path, []byte("127.0.0.1 localhost\n"+content), 0o644) },
-		func() error { return syscall.Unshare(syscall.CLONE_NEWNS) },
-		func() error { return syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, "") },
-		func() error { return syscall.Mount(path, "/etc/hosts", "", syscall.MS_BIND, "") },
-	} {
-		require.NoError(t, step(), "replace /etc/hosts")
-	}
+	require.NoError(t, os.WriteFile(path, []byte("127.0.0.1 localhost\n"+content), 0o644))
+
 	// Go ends a thread that is still locked when its goroutine ends, and Linux then sends Pdeathsig to every process
-	// that the thread has started, including those of other tests. So the thread must be unlocked.
+	// that the thread has started, including those of other tests. So the thread is unlocked, although it keeps its
+	// mount namespace, which by then has the original mounts again.
+	runtime.LockOSThread()
+	t.Cleanup(runtime.UnlockOSThread)
+	require.NoError(t, syscall.Unshare(syscall.CLONE_NEWNS), "create a mount namespace")
+	require.NoError(t, syscall.Mount("", "/", "", syscall.MS_REC|syscall.MS_PRIVATE, ""), "make the mounts private")
+	require.NoError(t, syscall.Mount(path, "/etc/hosts", "", syscall.MS_BIND, ""), "replace /etc/hosts")
 	t.Cleanup(func() {
-		require.NoError(t, syscall.Unmount("/etc/hosts", syscall.MNT_DETACH), "restore /etc/hosts")
-		runtime.UnlockOSThread()
+		assert.NoError(t, syscall.Unmount("/etc/hosts", syscall.MNT_DETACH), "restore /etc/hosts")
 	})
+}
+
+// needMountNamespace tries to create one, because root in a container usually cannot.
+func needMountNamespace(t *testing.T) {
+	t.Helper()
+	cmd := exec.CommandContext(t.Context(), "true")
+	cmd.SysProcAttr = &syscall.SysProcAttr{Unshareflags: syscall.CLONE_NEWNS}
+	if err := cmd.Run(); err != nil {
+		capability.Missing(t, "a mount namespace is needed to replace /etc/hosts: %v", err)
+	}
 }
 
 // The thread that useHosts takes may have started the processes of a parallel test.
 func TestSwitchOfHostsLeavesProcessesRunning(t *testing.T) {
-	capability.NeedRoot(t, "to replace /etc/hosts")
-	c := NewCluster(t, Options{Kind: KindRaft, JavaHome: t.TempDir()})
+	needMountNamespace(t)
+	c := NewCluster(t, Options{Kind: KindRaft, JavaHome: t.TempDir()}) // no JVM is started
 	var p *Process
 	started := t.Run("start", func(t *testing.T) {
 		useHosts(t, "")
