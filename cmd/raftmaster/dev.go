@@ -19,6 +19,7 @@ import (
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master"
+	"raftmaster/transport/adminapi"
 	"raftmaster/transport/wait"
 )
 
@@ -241,7 +242,7 @@ func (p *program) superviseDev(ctx context.Context, cfg config.Config, log hclog
 		if !wait.Sleep(ctx, devRestartDelay) {
 			return nil
 		}
-		log.Info("restarting master after a drill")
+		log.Warn("restarting master after a drill") // the default level of dev hides Info
 	}
 }
 
@@ -284,13 +285,13 @@ func (p *program) printDev(o devOptions, cfgs []config.Config, dir string, worke
 
 	b.WriteString("\nCtrl-C stops it. Next, in another terminal:\n")
 	fmt.Fprintf(&b, "  export RAFTCTL_ENDPOINTS=%s\n", strings.Join(endpoints, ","))
-	raftctl := raftctlCommand()
+	raftctl := adminapi.ShellQuote(raftctlCommand())
 	fmt.Fprintf(&b, "  %s status\n", raftctl)
 	if o.drills && o.masters >= minDrillMasters {
 		fmt.Fprintf(&b, "  %s drill kill-leader\n", raftctl)
 	}
 	if workers > 0 {
-		submit := filepath.Join(home, "bin", "spark-submit")
+		submit := adminapi.ShellQuote(filepath.Join(home, "bin", "spark-submit"))
 		fmt.Fprintf(&b, "  %s --master %s JOB.py\n", submit, cfgs[0].ClusterURL())
 		fmt.Fprintf(&b, "  %s --deploy-mode cluster --conf spark.master.rest.enabled=true --master spark://%s ...\n",
 			submit, strings.Join(gateways, ","))

@@ -110,7 +110,10 @@ func TestDevRestartsMasterAfterDrill(t *testing.T) {
 		}
 		return syscall.EIO
 	}}
-	err := p.superviseDev(t.Context(), config.Config{}, hclog.NewNullLogger())
+	log, output := harness.NewLogger(t, "master")
+	err := p.superviseDev(t.Context(), config.Config{DrillsInProcess: true}, log)
 	assert.Equal(t, 3, starts)
 	assert.ErrorIs(t, err, syscall.EIO)
+	assert.NotRegexp(t, `ERROR.*drill`, output.String())
+	assert.Regexp(t, `ERROR.*master failed.*input/output error`, output.String())
 }

@@ -151,6 +151,10 @@ func (p *program) supervise(ctx context.Context, cfg config.Config, log hclog.Lo
 		log.Info("shutdown complete")
 		return nil
 	}
+	if cfg.DrillsInProcess && errors.Is(err, master.ErrDrill) { // dev restarts it
+		log.Warn("master stopped", "reason", err)
+		return err
+	}
 	if err == nil {
 		err = errors.New("stopped unexpectedly")
 	}

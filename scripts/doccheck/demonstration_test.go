@@ -86,16 +86,16 @@ func checkShown(st step, output string) error {
 	return nil
 }
 
-// start runs a command that keeps its terminal, and waits for its output. The result presses Ctrl-C.
-func (r reader) start(st step) (interrupt func()) {
+// start runs a command that keeps its terminal, and waits for its output. interrupt presses Ctrl-C.
+func (r reader) start(st step) (output *harness.Log, interrupt func()) {
 	cmd := r.command(st.command)
-	_, output := harness.NewLogger(r.t, st.command)
+	_, output = harness.NewLogger(r.t, st.command)
 	cmd.Stdout = output
 	cmd.Stderr = output
 	require.NoError(r.t, cmd.Start())
 	r.t.Cleanup(func() { _ = cmd.Wait() }) // the process was killed or has been waited for
 	eventually.NoError(r.t, st.command, func() error { return checkShown(st, output.String()) })
-	return func() {
+	return output, func() {
 		require.NoError(r.t, cmd.Process.Signal(os.Interrupt))
 		require.NoError(r.t, cmd.Wait(), "%s: %s", st.position, st.command)
 	}
@@ -151,14 +151,18 @@ func TestDemonstration(t *testing.T) {
 	for leader := range 3 {
 		t.Run(fmt.Sprint("master", leader+1), func(t *testing.T) {
 			r := reader{t: t, dir: dir, base: freeBasePort(t)}
-			stopDev := r.start(dev)
+			devLog, stopDev := r.start(dev)
 			r.elect(leader)
-			stopLoad := r.start(load)
+			_, stopLoad := r.start(load)
 			r.status(before)
 			r.drill(drill)
 			r.status(after)
 			stopLoad()
 			stopDev()
+			require.NotContains(t, devLog.String(), "master failed")
+			require.NotContains(t, devLog.String(), "drill: action=")
+			require.Contains(t, devLog.String(), "stopped by a drill")
+			require.Contains(t, devLog.String(), "restarting master after a drill")
 		})
 	}
 }

@@ -129,7 +129,11 @@ func (b *Backend) afterFunc(delay time.Duration, fn func()) *time.Timer {
 // recordLocked writes an action of the drill that holds the drill lock to the log and the events.
 func (b *Backend) recordLocked(action, subject, detail string) {
 	holder := b.lock.holder()
-	b.cfg.Log.Warn("drill", "action", action, "subject", subject, "detail", detail, "drill", holder)
+	level := hclog.Warn
+	if b.cfg.Hooks.inProcess { // drills are routine in a development cluster
+		level = hclog.Info
+	}
+	b.cfg.Log.Log(level, "drill", "action", action, "subject", subject, "detail", detail, "drill", holder)
 	b.cfg.Record(adminapi.Event{Kind: "drill", Subject: subject, Message: action + ": " + holder, Reason: detail})
 }
 
