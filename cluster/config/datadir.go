@@ -8,6 +8,7 @@ import (
 	"strconv"
 	"strings"
 
+	"raftmaster/transport/adminapi"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -27,7 +28,8 @@ func (l *masterLoader) chooseDataDir() (err error) {
 	if !l.listed && (mode == "ZOOKEEPER" || mode == "CUSTOM") {
 		return invalid(keyRecoveryMode, l.properties[keyRecoveryMode],
 			"accompanied by the list of masters, or each would form its own cluster: "+
-				"set --cluster or "+clusterNames.env+" (for a single master, --cluster "+c.MasterURL()+")")
+				"set --cluster or "+clusterNames.env+" (for a single master, --cluster "+
+				adminapi.ShellQuote(c.MasterURL())+")")
 	}
 	sparkWouldKeep := mode != "NONE" && (mode != "" || recoveryDir != "")
 	keep := sparkWouldKeep || l.listed || c.AwaitRestore || l.env(envStateDir) != ""

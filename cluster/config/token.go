@@ -14,6 +14,8 @@ import (
 	"syscall"
 	"time"
 	"unicode"
+
+	"raftmaster/transport/adminapi"
 )
 
 // Limits of a token file.
@@ -285,7 +287,8 @@ func readLimited(f *os.File, limit int, secret bool) ([]byte, error) {
 	}
 	// Pipes and devices store nothing, so their permissions do not matter.
 	if mode := info.Mode(); secret && mode.IsRegular() && openToOthers(mode) {
-		return nil, fmt.Errorf("file is accessible to other users (mode %04o); run chmod o= %s", mode.Perm(), f.Name())
+		return nil, fmt.Errorf("file is accessible to other users (mode %04o); run chmod o= %s",
+			mode.Perm(), adminapi.ShellQuote(f.Name()))
 	}
 	data, err := io.ReadAll(io.LimitReader(f, int64(limit)+1))
 	return data, withoutPath(err)

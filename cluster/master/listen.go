@@ -13,6 +13,7 @@ import (
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/security"
+	"raftmaster/transport/adminapi"
 	"raftmaster/transport/hosts"
 	"raftmaster/transport/resolve"
 	"raftmaster/transport/web/httpserver"
@@ -127,7 +128,7 @@ func checkReachable(
 			others = append(others, a.Host)
 		}
 	}
-	fix := "pass --host 0.0.0.0 --advertise-host " + cfg.AdvertiseHost
+	fix := "pass --host 0.0.0.0 --advertise-host " + adminapi.ShellQuote(cfg.AdvertiseHost)
 	remote := hosts.FirstRemoteHost(ctx, lookup, others)
 	if hosts.Loopback(cfg.Host) {
 		if remote == "" {

@@ -16,6 +16,15 @@ func announce(c fakeCluster) {
 	c[0].status.Quorum.Peers = append(c[0].status.Quorum.Peers, adminapi.Peer{NodeID: newNodeID, Address: "d:7077"})
 }
 
+func TestAdviceQuotesArguments(t *testing.T) {
+	t.Parallel()
+	_, s := newFakeCluster(t)
+	s.run("drain hostile").ok("undo: raftctl undrain 'h$(id)'")
+	s.run("drain hostile --wait --poll 1m --wait-timeout 50ms").
+		expect(ctl.ExitTimeout, "--search 'h$(id)', or raftctl undrain 'h$(id)'")
+	s.run("kill driver d$(id) --yes").ok("raftctl driver-status 'd$(id)' --wait")
+}
+
 // Every command that changes something reaches the leader through a standby, supports --dry-run and -o json, and
 // prompts unless it is harmless.
 func TestG71_Changes(t *testing.T) {

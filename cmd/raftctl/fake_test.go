@@ -282,6 +282,9 @@ func (m *fakeMaster) Drain(_ context.Context, r adminapi.DrainRequest) (adminapi
 		w.State = "DECOMMISSIONED"
 	}
 	change := adminapi.WorkerChange{Host: "h", Workers: []adminapi.Worker{w}, Changed: 1, DryRun: r.DryRun}
+	if r.Worker == "hostile" {
+		change.Host = "h$(id)"
+	}
 	return change, m.change(r, r.DryRun)
 }
 

@@ -17,6 +17,7 @@ import (
 	"raftmaster/cluster/master"
 	"raftmaster/cluster/security/redact"
 	"raftmaster/cluster/worker"
+	"raftmaster/transport/adminapi"
 	"raftmaster/transport/hosts"
 	"raftmaster/transport/resolve"
 )
@@ -118,8 +119,8 @@ func settingsHint(err error) string {
 }
 
 const listAdvice = `To survive the loss of any master, list all of them:
-  in conf/spark-defaults.conf:  spark.master %[1]s
-  on each worker:               sbin/start-worker.sh %[1]s
+  in conf/spark-defaults.conf:  spark.master %s
+  on each worker:               sbin/start-worker.sh %s
 sbin/start-all.sh starts only the master of its own machine.
 `
 
@@ -132,7 +133,7 @@ func masterAdvice(cfg config.Config) string {
 	if cfg.Forward {
 		advice = "The address of one master, such as the old one, works whichever leads, as long as that master runs.\n"
 	}
-	advice += fmt.Sprintf(listAdvice, cfg.ClusterURL())
+	advice += fmt.Sprintf(listAdvice, cfg.ClusterURL(), adminapi.ShellQuote(cfg.ClusterURL()))
 	if cfg.AdminTokenFile == "" && !cfg.Security.UIFilter {
 		advice += "To administer the cluster from any machine, write a token (openssl rand -hex 32) to a private " +
 			"file on each master, and add --token-file.\n"

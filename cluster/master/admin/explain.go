@@ -150,7 +150,7 @@ func (b *Backend) diagnoseApp(a *fsm.Application, workers *candidates) diagnosis
 	}}
 	if a.State == fsm.AppFinished {
 		out.Text = endedByDriver
-		out.Next = "Its driver's output shows whether it succeeded; see raftctl app " + a.ID + "."
+		out.Next = "Its driver's output shows whether it succeeded; see raftctl app " + adminapi.ShellQuote(a.ID) + "."
 	}
 	for i := 0; i < len(a.Profiles) && !a.State.Finished(); i++ {
 		r := workers.executorRequest(a, &a.Profiles[i].Profile)

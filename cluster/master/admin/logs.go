@@ -102,5 +102,6 @@ func neverRan(id string, finished bool) error {
 	if finished {
 		return notFound("%s has no log, because it ended without running on a worker", id)
 	}
-	return refused("%s has no log yet, because it waits for a worker; see raftctl why-waiting %[1]s", id)
+	return refused("%s has no log yet, because it waits for a worker; see raftctl why-waiting %s",
+		id, adminapi.ShellQuote(id))
 }

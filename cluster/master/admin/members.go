@@ -224,7 +224,8 @@ func (b *Backend) awaitCaughtUp(ctx context.Context, nodeID string, timeout time
 		if !wait.Sleep(ctx, pollInterval) {
 			return adminapi.Errorf(adminapi.CodeTimeout,
 				"%s joined as a non-voter but did not catch up within %v: %v; "+
-					"run raftctl peers promote %[1]s later, or raftctl peers remove %[1]s", nodeID, timeout, err)
+					"run raftctl peers promote %[4]s later, or raftctl peers remove %[4]s",
+				nodeID, timeout, err, adminapi.ShellQuote(nodeID))
 		}
 	}
 }

@@ -66,7 +66,8 @@ func (b *Backend) inspect(log hclog.Logger, warned map[string]bool) map[string]b
 		}
 		if exits, text := repeatedExits(view, a, now); exits != nil {
 			next[a.ID] = true
-			log.Warn("executors keep exiting", "app_id", a.ID, "reason", text, "next", "raftctl why-waiting "+a.ID)
+			log.Warn("executors keep exiting", "app_id", a.ID, "reason", text,
+				"next", "raftctl why-waiting "+adminapi.ShellQuote(a.ID))
 		}
 	}
 	return next

@@ -35,7 +35,7 @@ func findSupervisor() (supervisor, command string) {
 	switch {
 	case os.Getenv("INVOCATION_ID") != "": // set by systemd for every unit
 		if unit := systemdUnit(); unit != "" {
-			return "systemd unit " + unit, "systemctl start " + unit
+			return "systemd unit " + unit, "systemctl start " + adminapi.ShellQuote(unit)
 		}
 		return "systemd", command
 	case os.Getpid() == 1:

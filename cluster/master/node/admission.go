@@ -11,6 +11,7 @@ import (
 
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/fsm"
+	"raftmaster/transport/adminapi"
 	"raftmaster/transport/raftnet"
 )
 
@@ -109,7 +110,8 @@ func (a *admission) noticeUnlisted(remote raftnet.Hello, refusal *raftnet.Refusa
 	switch refusal.Code {
 	case raftnet.RefusedNotMember, raftnet.RefusedCertificate, raftnet.RefusedClusterList:
 		a.notice(alarmKey{AlarmPeerRefused, remote.Address}, fmt.Sprintf("the master at %s is being refused, because "+
-			"it is neither a member nor in --cluster; add it with raftctl peers add %[1]s, or stop it", remote.Address))
+			"it is neither a member nor in --cluster; add it with raftctl peers add %s, or stop it",
+			remote.Address, adminapi.ShellQuote(remote.Address)))
 	}
 }
 

@@ -7,6 +7,7 @@ import (
 	"slices"
 	"time"
 
+	"raftmaster/transport/adminapi"
 	"raftmaster/transport/raftnet"
 )
 
@@ -41,7 +42,8 @@ func (a *admission) peerAlarm(local raftnet.Hello, p peer) (AlarmCode, string) {
 			p.addr, remote.NodeID, replacedHint)
 	case a.isNonMember(remote):
 		return AlarmPeerNonMember, fmt.Sprintf("%s (node %s) was removed from this cluster but still runs on its old "+
-			"data; stop it, or add it again with raftctl peers add %[2]s@%[1]s", p.addr, remote.NodeID)
+			"data; stop it, or add it again with raftctl peers add %s",
+			p.addr, remote.NodeID, adminapi.ShellQuote(remote.NodeID+"@"+p.addr))
 	case !slices.Equal(local.Cluster, remote.Cluster):
 		return AlarmPeerListMismatch, listMismatch(local, remote)
 	}
@@ -53,7 +55,7 @@ func (a *admission) emptyPeerAdvice(p peer) string {
 	members := a.cluster.members()
 	i := slices.Index(members.addresses(), p.addr)
 	if i < 0 {
-		return fmt.Sprintf("add it with raftctl peers add %s@%s", p.response.NodeID, p.addr)
+		return "add it with raftctl peers add " + adminapi.ShellQuote(p.response.NodeID+"@"+p.addr)
 	}
 	old := string(members[i].ID)
 	byHand := emptyMasterAdvice(old, p.response.NodeID, p.addr)
@@ -75,7 +77,8 @@ func (a *admission) emptyPeerAdvice(p peer) string {
 // harmless explanation comes first, because a removal makes the member's data useless.
 func emptyMasterAdvice(member, nodeID, address string) string {
 	return fmt.Sprintf("check the mount and --data-dir, and restart it with its data; if that is really lost, run "+
-		"raftctl peers remove %s, then raftctl peers add %s@%s", member, nodeID, address)
+		"raftctl peers remove %s, then raftctl peers add %s",
+		adminapi.ShellQuote(member), adminapi.ShellQuote(nodeID+"@"+address))
 }
 
 const autoReplaceHint = "; where masters keep no disks, start them all with --auto-replace"
@@ -109,8 +112,8 @@ func (a *admission) conditions() map[alarmKey]string {
 		case local.LeaderID == "" && time.Since(p.removalNotice) < noticeTTL:
 			found[alarmKey{AlarmRemoved, local.Address}] = fmt.Sprintf("this master (node %s) is no longer a member "+
 				"of cluster %s, according to %s; if it was removed, stop it, or add it again with raftctl peers add "+
-				"%[1]s@%[4]s; if it was replaced, %[5]s", local.NodeID, local.ClusterID, p.addr, local.Address,
-				replacedHint)
+				"%s; if it was replaced, %s", local.NodeID, local.ClusterID, p.addr,
+				adminapi.ShellQuote(local.NodeID+"@"+local.Address), replacedHint)
 		}
 	}
 	return found

@@ -119,6 +119,18 @@ func TestUnknownAddressIsRefused(t *testing.T) {
 	}
 }
 
+func TestAdviceQuotesArguments(t *testing.T) {
+	t.Parallel()
+	c := startAll(t, 1, nil)
+	m := c.members[0]
+	eventually.True(t, "the alarm about the refused master", func() bool {
+		_, err := handshake(t, nil, m.addr, m.hello(raftnet.KindWatch, "new", "m4$(id):7077"))
+		return err != nil && m.alarmed(AlarmPeerRefused, "m4")
+	})
+	require.True(t, m.alarmed(AlarmPeerRefused, "raftctl peers add 'm4$(id):7077'"), "the address is quoted")
+	require.Contains(t, emptyMasterAdvice("a;", "b;", "c:1"), "remove 'a;', then raftctl peers add 'b;@c:1'")
+}
+
 func TestCheckResponse(t *testing.T) {
 	for name, tc := range map[string]struct {
 		edit func(local, remote *raftnet.Hello)

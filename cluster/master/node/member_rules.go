@@ -4,6 +4,8 @@ import (
 	"fmt"
 	"slices"
 	"strings"
+
+	"raftmaster/transport/adminapi"
 )
 
 // The rules for changes of the membership are functions of the leader's Status, so that a dry run can apply them too.
@@ -19,8 +21,8 @@ func (st Status) CheckAddPeer(nodeID, address string, voter bool) error {
 	}
 	for _, p := range st.Peers {
 		if p.Member && p.Address == address && p.NodeID != nodeID {
-			return unsafef("%s belongs to member %s; remove it first with raftctl peers remove %[2]s",
-				address, p.NodeID)
+			return unsafef("%s belongs to member %s; remove it first with raftctl peers remove %s",
+				address, p.NodeID, adminapi.ShellQuote(p.NodeID))
 		}
 		if p.Voter && p.NodeID == nodeID && !voter {
 			return unsafef("%s is a voter, and cannot become a non-voter", nodeID)

@@ -6,6 +6,7 @@ import (
 	"slices"
 
 	"raftmaster/fsm"
+	"raftmaster/transport/adminapi"
 )
 
 // The leader replaces a voter that has returned without its data, in the steps that an operator would take: it removes
@@ -162,8 +163,9 @@ func (n *Node) addReplacementAlarm(st *Status) {
 		return
 	}
 	st.Alarms = append(st.Alarms, Alarm{AlarmReplacementPending, fmt.Sprintf("%s has lost its data and does not vote "+
-		"yet; stop no other master; if this lasts, check that it runs, then run raftctl peers add %[1]s; if it "+
-		"is gone for good, remove it from the members and from --cluster", old.Address)})
+		"yet; stop no other master; if this lasts, check that it runs, then run raftctl peers add %s; if it "+
+		"is gone for good, remove it from the members and from --cluster",
+		old.Address, adminapi.ShellQuote(old.Address))})
 }
 
 // memberAt returns the member at an address, or the zero value.

@@ -109,11 +109,11 @@ func whyUnavailable(w *adminapi.Worker, memoryMB int) string {
 	free := w.MemoryMB - w.MemoryUsedMB
 	switch {
 	case w.State == workerDead:
-		return state + "; restart it, or use --skip " + w.ID + " if it was removed permanently"
+		return state + "; restart it, or use --skip " + adminapi.ShellQuote(w.ID) + " if it was removed permanently"
 	case w.State != workerAlive:
 		return state
 	case w.Draining:
-		return "worker is drained; run raftctl undrain " + w.ID
+		return "worker is drained; run raftctl undrain " + adminapi.ShellQuote(w.ID)
 	case w.CoresUsed >= w.Cores:
 		return fmt.Sprintf("worker is full: all %d cores are in use", w.Cores)
 	case free < memoryMB:

@@ -109,7 +109,7 @@ func (t *trial) stateWithoutTestApps(ctx context.Context) (st adminapi.DrillStat
 	})
 	if !gone {
 		t.problem("test application %s is still registered (last kill error: %v)", id, killErr)
-		r.Advice = append(r.Advice, "raftctl kill app "+id+" --yes")
+		r.Advice = append(r.Advice, "raftctl kill app "+adminapi.ShellQuote(id)+" --yes")
 	}
 	return st, err
 }
@@ -176,8 +176,8 @@ func (t *trial) conclude(ctx context.Context) {
 	}
 	if r.NewTerm > 0 && r.NewLeader.NodeID != r.Leader.NodeID {
 		r.SideEffects = append(r.SideEffects, fmt.Sprintf(
-			"leadership moved from %s to %s (undo: raftctl transfer-leadership --to %[1]s)",
-			r.Leader.Address, r.NewLeader.Address))
+			"leadership moved from %s to %s (undo: raftctl transfer-leadership --to %s)",
+			r.Leader.Address, r.NewLeader.Address, adminapi.ShellQuote(r.Leader.Address)))
 	}
 	if len(r.TestApps) > 0 {
 		r.SideEffects = append(r.SideEffects,

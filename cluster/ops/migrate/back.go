@@ -212,9 +212,9 @@ func (m *Migration) startInstructions() string {
 	}
 	return fmt.Sprintf("the store is complete; running jobs continue\n"+
 		"next: stop the raftmaster servers, and undo raftmaster install on their machines. With %s, start %s:\n"+
-		"  SPARK_MASTER_OPTS='%s' $SPARK_HOME/sbin/start-master.sh --host %s --port %d\n"+
+		"  SPARK_MASTER_OPTS=%s $SPARK_HOME/sbin/start-master.sh --host %s --port %d\n"+
 		"Keep these settings, do not override them in spark-env.sh, and set no spark.deploy.recoveryCompressionCodec.",
-		m.state.Export.Release, masters, s.masterOptions(), to.Host, to.Port)
+		m.state.Export.Release, masters, adminapi.ShellQuote(s.masterOptions()), adminapi.ShellQuote(to.Host), to.Port)
 }
 
 func (m *Migration) verifyBack(ctx context.Context) error {

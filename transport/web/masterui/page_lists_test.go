@@ -139,6 +139,16 @@ func TestWorkerPageShowsDrainProgress(t *testing.T) {
 	assert.Equal(t, http.StatusNotFound, f.get("/worker/?id=x").Code, "unknown worker")
 }
 
+func TestAdviceQuotesArguments(t *testing.T) {
+	f := newFixture(leaderStatus())
+	details := newDetails()
+	details.workers = map[string]adminapi.WorkerDetail{"w$(id)": {
+		Worker: adminapi.Worker{ID: "w$(id)"}, Exclusions: []adminapi.Exclusion{{AppID: "app-1"}},
+	}}
+	f.opts.Details = details
+	mustContain(t, f.get("/worker/?id=w$(id)").Body.String(), "raftctl compat clear &#39;w$(id)&#39;")
+}
+
 func TestSearch(t *testing.T) {
 	f := newFixture(leaderStatus())
 	f.opts.Details = &fakeDetails{

@@ -177,8 +177,8 @@ func (s ClusterStatus) noLeaderHint() string {
 		return removal
 	case members == 0:
 		best := s.Best().Value
-		return fmt.Sprintf("pass a voter in --endpoints; then stop %s or add it again with raftctl peers add %s@%[1]s",
-			best.Address, best.NodeID)
+		return fmt.Sprintf("pass a voter in --endpoints; then stop %s or add it again with raftctl peers add %s",
+			best.Address, adminapi.ShellQuote(best.NodeID+"@"+best.Address))
 	case members < needed && !hasQuorum:
 		return fmt.Sprintf("%d of %d voters responded and %d are needed; start the others or add them to "+
 			"--endpoints. If %d data directories are permanently lost, run raftctl recover on a survivor",

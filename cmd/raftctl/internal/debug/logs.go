@@ -70,7 +70,8 @@ func logsCommand(env *ctl.Env) *cobra.Command {
 		}
 		err = l.copy(ctx, tail)
 		if err == nil && sparkmsg.IsSparkSubmit(driver.Driver.MainClass) {
-			env.Notef("this is Spark's log; for the script's output and traceback: raftctl logs %s --stdout", ref.ID)
+			env.Notef("this is Spark's log; for the script's output and traceback: raftctl logs %s --stdout",
+				adminapi.ShellQuote(ref.ID))
 		}
 		if l.follow && ctx.Err() != nil { // an interrupt is the usual way to stop following
 			return nil

@@ -158,9 +158,9 @@ func peersAddCommand(env *ctl.Env) *cobra.Command {
 			func(t *ctl.Table, _ adminapi.PeerChange) {
 				t.Notef("WARNING: while %s leads, new workers and applications can join only if their master URL "+
 					"lists it or the masters run with --forward", address)
-				t.Notef("undo: raftctl peers remove %s", id)
+				t.Notef("undo: raftctl peers remove %s", adminapi.ShellQuote(id))
 				if nonVoter {
-					t.Notef("next: raftctl peers promote %s", id)
+					t.Notef("next: raftctl peers promote %s", adminapi.ShellQuote(id))
 				}
 			})
 		change.Wait = catchUp
@@ -254,7 +254,7 @@ func peersRemoveCommand(env *ctl.Env) *cobra.Command {
 	var req adminapi.RemovePeerRequest
 	change := peerChange("remove", &req, &req.DryRun, "remove %s at %s", "%s at %s was removed",
 		func(t *ctl.Table, c adminapi.PeerChange) {
-			undo := "raftctl peers add " + c.NodeID + "@" + c.Address
+			undo := "raftctl peers add " + adminapi.ShellQuote(c.NodeID+"@"+c.Address)
 			if !c.Voter {
 				undo += " --non-voter"
 			}
@@ -280,7 +280,8 @@ func peersPromoteCommand(env *ctl.Env) *cobra.Command {
 		req := adminapi.PromotePeerRequest{Peer: peer}
 		change := peerChange("promote", &req, &req.DryRun, "promote %s at %s", "%s at %s is a voter",
 			func(t *ctl.Table, c adminapi.PeerChange) {
-				t.Notef("undo: raftctl peers remove %s; raftctl peers add %[1]s@%s --non-voter", c.NodeID, c.Address)
+				t.Notef("undo: raftctl peers remove %s; raftctl peers add %s --non-voter",
+					adminapi.ShellQuote(c.NodeID), adminapi.ShellQuote(c.NodeID+"@"+c.Address))
 			})
 		change.Peer = &req.Peer
 		return change.Run(ctx, f)

@@ -22,7 +22,7 @@ func transferLeadershipCommand(env *ctl.Env) *cobra.Command {
 		},
 		Result: func(t *ctl.Table, r adminapi.TransferResult) {
 			t.Linef("%s is the leader, term %d, after %d ms", r.To.Address, r.Term, r.DurationMillis)
-			t.Notef("undo: raftctl transfer-leadership --to %s", r.From.Address)
+			t.Notef("undo: raftctl transfer-leadership --to %s", adminapi.ShellQuote(r.From.Address))
 		},
 	}
 	cmd := &cobra.Command{

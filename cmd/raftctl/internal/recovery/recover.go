@@ -15,6 +15,7 @@ import (
 	"raftmaster/cluster/security"
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/fsm"
+	"raftmaster/transport/adminapi"
 	"raftmaster/transport/raftnet"
 )
 
@@ -344,7 +345,7 @@ func (o *recoverOptions) nextSteps(t *ctl.Table, r node.RecoverReport) {
 	}
 	flags := ""
 	if o.peers != "" {
-		flags += " --peers " + o.peers
+		flags += " --peers " + adminapi.ShellQuote(o.peers)
 	}
 	if o.DiscardFrom != 0 {
 		flags += fmt.Sprint(" --discard-from ", o.DiscardFrom)
@@ -352,6 +353,6 @@ func (o *recoverOptions) nextSteps(t *ctl.Table, r node.RecoverReport) {
 	t.Notef(`next:
   1. On every other master, run raftctl recover --data-dir DIR%s
      and check that it reports the new cluster ID %s.
-  2. Start each master with --cluster spark://%s and its other usual flags.
-  3. Run raftctl health and raftctl hash.`, flags, r.ClusterAfter, addresses)
+  2. Start each master with --cluster %s and its other usual flags.
+  3. Run raftctl health and raftctl hash.`, flags, r.ClusterAfter, adminapi.ShellQuote("spark://"+addresses))
 }

@@ -77,7 +77,7 @@ func (o *restoreOptions) restore(ctx context.Context, f ctl.ChangeFlags, file st
 	if plan.Warning != "" && !o.otherCluster && !f.DryRun {
 		return ctl.ExitRefused.Errorf("%s; nothing was changed\n"+
 			"next: pass --force-other-cluster if that cluster is permanently lost; to test a backup, run raftctl "+
-			"snapshot inspect %s --verify", plan.Warning, file)
+			"snapshot inspect %s --verify", plan.Warning, adminapi.ShellQuote(file))
 	}
 	return f.Do(plan, func() error {
 		response, err := o.upload(ctx, endpoint, snapshot.content, false)

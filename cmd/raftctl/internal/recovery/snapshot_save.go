@@ -55,7 +55,7 @@ applications and drivers, including any secrets.`,
 			t.Linef("saved %s", file)
 			r.table(t)
 			if !info.Newer {
-				t.Notef("next: test it with raftctl snapshot inspect %s --verify", file)
+				t.Notef("next: test it with raftctl snapshot inspect %s --verify", adminapi.ShellQuote(file))
 			}
 		})
 	})

@@ -17,6 +17,7 @@ import (
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/disk"
 	"raftmaster/cmd/raftctl/internal/ctl"
+	"raftmaster/transport/adminapi"
 	"raftmaster/transport/hosts"
 )
 
@@ -295,5 +296,6 @@ Next:
    In a browser, import its ca.pem as an authority, and sign in with its operate.token.
    For the workers' own pages, also import worker-ca.pem.
 
-The certificates are valid for %d years. See docs/operations/security.md.`, r.MasterURL, certificateYears)
+The certificates are valid for %d years. See docs/operations/security.md.`,
+		adminapi.ShellQuote(r.MasterURL), certificateYears)
 }

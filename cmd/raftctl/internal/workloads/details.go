@@ -42,14 +42,15 @@ func appDetails(t *ctl.Table, v adminapi.AppResponse) {
 	t.Row("Ended", ctl.TimeAndAge(a.EndMillis))
 	executorList(adminapi.ExecutorsResponse{Executors: v.Executors}, time.Now().UnixMilli()).printSection(t)
 	endedExecutors(v.Removed).printSection(t)
-	next := "events --subject " + a.ID
+	id := adminapi.ShellQuote(a.ID)
+	next := "events --subject " + id
 	if a.Active {
-		next = "why-waiting " + a.ID
+		next = "why-waiting " + id
 	}
 	if a.State == "KILLED" {
 		next += " for who killed it"
 	}
-	t.Notef("next: raftctl logs %s, or raftctl %s", a.ID, next)
+	t.Notef("next: raftctl logs %s, or raftctl %s", id, next)
 }
 
 func workerDetails(t *ctl.Table, v adminapi.WorkerResponse) {

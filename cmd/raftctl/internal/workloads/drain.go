@@ -74,7 +74,7 @@ func drain(env *ctl.Env, template *adminapi.DrainRequest, w *waitFlags, verb, un
 					}
 					drainTable(t, c, state)
 					if c.Changed > 0 {
-						t.Notef("undo: raftctl %s %s", undo, c.Host)
+						t.Notef("undo: raftctl %s %s", undo, adminapi.ShellQuote(c.Host))
 					}
 				},
 			})
@@ -130,7 +130,7 @@ func (w *waitFlags) awaitIdle(ctx context.Context, env *ctl.Env, c *adminapi.Wor
 		}
 		if !wait.Sleep(ctx, w.poll) {
 			return ctl.CodeOf(ctx.Err()).Errorf("stopped waiting: host %s is still draining, and not safe to stop\n"+
-				"next: raftctl executors --search %[1]s, or raftctl undrain %[1]s", c.Host)
+				"next: raftctl executors --search %[2]s, or raftctl undrain %[2]s", c.Host, adminapi.ShellQuote(c.Host))
 		}
 		v, err := searchWorkers(ctx, env, c.Host)
 		if err != nil {

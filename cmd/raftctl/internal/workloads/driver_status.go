@@ -105,11 +105,11 @@ func driverTable(t *ctl.Table, v adminapi.DriverResponse) {
 	printTraceback(t, d.Exception)
 	switch {
 	case d.Waiting:
-		t.Notef("next: raftctl why-waiting %s", d.ID)
+		t.Notef("next: raftctl why-waiting %s", adminapi.ShellQuote(d.ID))
 	case sparkmsg.IsSparkSubmit(d.MainClass):
-		t.Notef("next: raftctl logs %s --stdout", d.ID)
+		t.Notef("next: raftctl logs %s --stdout", adminapi.ShellQuote(d.ID))
 	default:
-		t.Notef("next: raftctl logs %s", d.ID)
+		t.Notef("next: raftctl logs %s", adminapi.ShellQuote(d.ID))
 	}
 }
 

@@ -62,7 +62,7 @@ func killChange(kind, id string) ctl.Change[adminapi.KillResult] {
 		Result: func(t *ctl.Table, r adminapi.KillResult) {
 			t.Row(r.Message)
 			if kind == adminapi.KindDriver && !r.Done && !r.Already {
-				t.Notef("next: raftctl driver-status %s --wait", r.ID)
+				t.Notef("next: raftctl driver-status %s --wait", adminapi.ShellQuote(r.ID))
 			}
 		},
 	}

@@ -48,7 +48,7 @@ func whyTable(t *ctl.Table, v adminapi.WhyResponse) {
 		v.Profiles = nil // their limits change with every exit, and are not the cause
 	}
 	if e := v.Unreached; e != nil {
-		t.Field("Log", "raftctl logs %s --executor %d", v.ID, e.ID)
+		t.Field("Log", "raftctl logs %s --executor %d", adminapi.ShellQuote(v.ID), e.ID)
 		v.Profiles = nil // their limits are not the cause
 	}
 	t.Row("Next", v.Next)
