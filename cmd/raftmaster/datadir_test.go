@@ -2,9 +2,7 @@ package main
 
 import (
 	"os"
-	"os/exec"
 	"path/filepath"
-	"regexp"
 	"strings"
 	"testing"
 
@@ -81,29 +79,34 @@ func (h stateHost) recordAddress(cfg config.Config) {
 	})
 }
 
-// followAdvice expects a refusal, and runs the command that it names. It returns the settings for the next start.
-func (h stateHost) followAdvice(settings string) string {
-	_, err := h.start(settings)
-	require.Error(h.t, err, "start with%s", settings)
-	require.Equal(h.t, exitConfig, exitCode(err), "exit code for %v", err)
-	require.EqualError(h.t, master.Check(h.t.Context(), h.config(settings), hclog.NewNullLogger()), err.Error())
-	if m := regexp.MustCompile(`--cluster (\S+) --data-dir (\S+), then`).FindStringSubmatch(err.Error()); m != nil {
-		cfg := h.config(settings + " RAFTMASTER_CLUSTER=" + m[1])
-		cfg.DataDir = h.shell("printf %s " + m[2])
-		h.recordAddress(cfg)
-	}
-	_, command, found := strings.Cut(err.Error(), "run: ")
-	if !found {
-		return settings + " RAFTMASTER_DATA_DIR=" + regexp.MustCompile(`\S+$`).FindString(err.Error())
-	}
-	h.shell(command)
-	return settings
+// requireSafeAdvice checks that a message points to the documents, and offers no way to move state or start on it.
+func requireSafeAdvice(t *testing.T, message string) {
+	t.Helper()
+	require.Contains(t, message, "troubleshooting.md#state-is-in-another-directory")
+	require.NotRegexp(t, `\bmv |--data-dir|--cluster|\.old|has run`, message)
 }
 
-func (h stateHost) shell(command string) string {
-	output, err := exec.Command("sh", "-c", command).CombinedOutput()
-	require.NoError(h.t, err, "%s: %s", command, output)
-	return string(output)
+// requireRefusal expects a refusal that names the data directory and those that were found.
+func (h stateHost) requireRefusal(settings string, found ...string) {
+	cfg := h.config(settings)
+	_, err := h.start(settings)
+	require.ErrorIs(h.t, err, master.ErrStateElsewhere, "start with%s", settings)
+	require.Equal(h.t, exitConfig, exitCode(err), "exit code for %v", err)
+	require.EqualError(h.t, master.Check(h.t.Context(), cfg, hclog.NewNullLogger()), err.Error())
+	requireSafeAdvice(h.t, err.Error())
+	mustContain(h.t, err.Error(), found...)
+	if !cfg.Ephemeral {
+		require.ErrorContains(h.t, err, "empty in "+cfg.DataDir+",")
+	}
+}
+
+// moveState moves the contents of one data directory to another, which may be above or below it.
+func (h stateHost) moveState(from, to string) {
+	aside := filepath.Join(h.dir, "aside")
+	require.NoError(h.t, os.Rename(from, aside))
+	require.NoError(h.t, os.RemoveAll(to))
+	require.NoError(h.t, os.MkdirAll(filepath.Dir(to), 0o700))
+	require.NoError(h.t, os.Rename(aside, to))
 }
 
 func TestMasterRefusesToStartBesideItsState(t *testing.T) {
@@ -123,11 +126,28 @@ func TestMasterRefusesToStartBesideItsState(t *testing.T) {
 		t.Run(name, func(t *testing.T) {
 			h := newStateHost(t)
 			id := h.lead(steps[0])
+			last := h.config(steps[0])
 			for _, settings := range steps[1:] {
-				require.Equal(t, id, h.lead(h.followAdvice(settings)), "node ID")
+				h.requireRefusal(settings, last.DataDir)
+				next := h.config(settings)
+				if len(next.Cluster) > 1 && next.Advertise() != last.Advertise() {
+					h.recordAddress(h.config(strings.TrimSuffix(settings, ofThree)))
+				}
+				h.moveState(last.DataDir, next.DataDir)
+				require.Equal(t, id, h.lead(settings), "node ID")
+				last = next
 			}
 		})
 	}
+}
+
+func TestRefusalNamesEveryCopy(t *testing.T) {
+	h := newStateHost(t)
+	h.lead(inDefaultDir)
+	first := h.config(inDefaultDir).DataDir
+	second := h.config(inRecoveryDir).DataDir
+	require.NoError(t, os.CopyFS(second, os.DirFS(first)))
+	h.requireRefusal(inRecoveryDir+ofThree, first, second)
 }
 
 func TestMasterStartsBesideOtherState(t *testing.T) {
@@ -152,6 +172,11 @@ func TestMasterStartsBesideOtherState(t *testing.T) {
 			log, err := h.start(c.after)
 			require.NoError(t, err)
 			require.Equal(t, c.warns, strings.Contains(log, "starting empty beside"), "warning in %s", log)
+			for line := range strings.Lines(log) {
+				if strings.Contains(line, "starting empty beside") {
+					requireSafeAdvice(t, line)
+				}
+			}
 		})
 	}
 }
@@ -175,7 +200,10 @@ func TestStateOfAMovedMasterReplacesAnUnusedDirectory(t *testing.T) {
 	_, err := h.start(inRecoveryDir + ofThree)
 	require.NoError(t, err)
 	h.recordAddress(h.config(inRecoveryDir))
-	require.Equal(t, id, h.lead(h.followAdvice(inRecoveryDir+ofThree)), "node ID")
+	lone := h.config(inRecoveryDir).DataDir
+	h.requireRefusal(inRecoveryDir+ofThree, lone)
+	h.moveState(lone, h.config(inRecoveryDir+ofThree).DataDir)
+	require.Equal(t, id, h.lead(inRecoveryDir+ofThree), "node ID")
 }
 
 func TestMemberRefusesToStartWithoutItsList(t *testing.T) {
@@ -190,10 +218,10 @@ func TestMemberRefusesToStartWithoutItsList(t *testing.T) {
 	for _, s := range servers {
 		s.Kill()
 	}
-	require.Equal(t, h.config(ofThree).DataDir, h.config(h.followAdvice("")).DataDir)
+	h.requireRefusal("", h.config(ofThree).DataDir)
 }
 
-func TestInstallNamesTheRenameWhileTheMasterRuns(t *testing.T) {
+func TestInstallNamesBothDirectoriesWhileTheMasterRuns(t *testing.T) {
 	h := newSwitchHost(t)
 	dir := t.TempDir()
 	setting := "SPARK_DAEMON_JAVA_OPTS=-Dspark.deploy.recoveryDirectory=" + dir
@@ -201,6 +229,6 @@ func TestInstallNamesTheRenameWhileTheMasterRuns(t *testing.T) {
 	startLone(t, "127.0.0.1", h.ports, setting)
 	before := tree(t, h.home)
 	lone := filepath.Join(dir, "raftmaster")
-	mustContain(t, h.install(t, false), "mv "+lone+" "+lone+"-127.0.0.1-"+h.ports[0]+"\n")
+	mustContain(t, h.install(t, false), lone+";", lone+"-127.0.0.1-"+h.ports[0])
 	require.Equal(t, before, tree(t, h.home))
 }

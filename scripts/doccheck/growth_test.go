@@ -60,7 +60,7 @@ func TestLoneMasterGrowsWithItsDrivers(t *testing.T) {
 		if name == "grow-rename" { // An operator who forgets it, and starts the new masters too, loses nothing.
 			s.run("new", "systemctl start raftmaster")
 			s.run("kept", "! systemctl start raftmaster || retry systemctl --quiet is-failed raftmaster")
-			s.run("kept", `journalctl -u raftmaster | grep "mv $RECOVERY/raftmaster $RECOVERY/raftmaster-m1-7077"`)
+			s.run("kept", `journalctl -u raftmaster | grep "$RECOVERY/raftmaster-m1-7077, .* $RECOVERY/raftmaster;"`)
 			s.run("new", "systemctl stop raftmaster")
 		}
 		s.follow(name)
