@@ -208,6 +208,32 @@ func TestForwardedREST(t *testing.T) {
 	assert.False(t, standby.rest(t, "GET", "status/"+id, "").Success, "the driver remains after clear")
 }
 
+func TestForwardingStandbyListsTheDriverItAccepted(t *testing.T) {
+	t.Parallel()
+	c := start(t, 3, forwarding, harness.WithREST)
+	standby := c.standbys()[0]
+	a := standby.rest(t, "POST", "create", restBody("4.3.0", ""))
+	require.True(t, a.Success, "the submission was refused: %+v", a)
+	listed := func() bool {
+		_, body := standby.get("/json/activedrivers")
+		return strings.Contains(body, a.SubmissionID)
+	}
+	eventually.True(t, "the driver in the list", listed)
+
+	for _, m := range c.masters {
+		m.Kill()
+	}
+	standby.Start()
+	status, body := standby.get("/json/")
+	assert.Equal(t, http.StatusServiceUnavailable, status, body)
+	for _, m := range c.masters {
+		if m != standby {
+			m.Start()
+		}
+	}
+	eventually.True(t, "the driver in the list after the restart", listed)
+}
+
 // While the leader dies, a client of a standby gets no wrong status, and no submission is executed twice.
 func TestForwardedRESTThroughFailover(t *testing.T) {
 	t.Parallel()

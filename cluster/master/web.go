@@ -136,6 +136,7 @@ func (s *Server) newConsole() *masterui.Handler {
 		ProxyBase:               ui.ProxyBase,
 		ProxyRedirectURI:        ui.ProxyRedirectURI,
 		HistoryServerURL:        ui.HistoryServerURL,
+		Forward:                 s.cfg.Forward,
 	}
 	if s.drills != nil { // a nil pointer would not be a nil interface
 		opts.Drills = s.drills

@@ -79,6 +79,7 @@ type Options struct {
 	ProxyBase               string // spark.ui.proxyBase: the path or URL of these pages at a proxy in front
 	ProxyRedirectURI        string // spark.ui.proxyRedirectUri
 	HistoryServerURL        string // spark.master.ui.historyServerUrl
+	Forward                 bool   // --forward: as a standby, this master accepts submissions
 }
 
 // State provides this master's current view. Its methods return copies. Status and Brief may wait for one round trip

@@ -17,9 +17,17 @@ const javaDate = "Mon Jan 02 15:04:05 MST 2006"
 // jsonFieldPattern extracts the field from /json/<field> (JsonProtocol.writeMasterState in Spark 4).
 var jsonFieldPattern = regexp.MustCompile(`^/json/([a-zA-Z]+)`)
 
-// serveSparkJSON serves /json/ and /json/<field> as Spark 4 does.
+// serveSparkJSON serves /json/ and /json/<field> as Spark 4 does, except on a standby that forwards. That one lists the
+// replicated state, because a script that saw no driver there would submit its job again, and succeed.
 func (h *Handler) serveSparkJSON(w http.ResponseWriter, r *http.Request) {
 	st, c := h.sparkView()
+	if h.opts.Forward && !st.Serving() && st.ClusterID != "" {
+		if !st.StateKnown() || st.AlarmText(adminapi.AlarmAwaitingRestore) != "" {
+			h.writeError(w, r, errNotLoaded)
+			return
+		}
+		c = h.opts.State.Cluster()
+	}
 	out := masterState(st.URL, st.State, c, h.opts.Now())
 	if m := jsonFieldPattern.FindStringSubmatch(r.URL.Path); m != nil {
 		out = selectField(out, m[1], c)

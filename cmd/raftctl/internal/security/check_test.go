@@ -82,6 +82,7 @@ func TestCheckHTTP(t *testing.T) {
 		{403, `{"serverSparkVersion":"4.3.0"}`, tls.NoClientCert, closed, closed},
 		{404, "", tls.NoClientCert, unchecked, unchecked},
 		{503, "", tls.NoClientCert, unchecked, unchecked},
+		{503, `{"code":"no_leader"}`, tls.NoClientCert, open, unchecked},
 	} {
 		server := httptest.NewUnstartedServer(http.HandlerFunc(func(w http.ResponseWriter, r *http.Request) {
 			assert.Equal(t, http.MethodGet, r.Method)

@@ -12,6 +12,7 @@ import (
 	"sync/atomic"
 
 	"raftmaster/cmd/raftctl/internal/ctl"
+	"raftmaster/transport/adminapi"
 	"raftmaster/transport/raftnet"
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkauth"
@@ -109,8 +110,10 @@ func checkREST(ctx context.Context, baseURL string) (result, detail string) {
 
 // checkWeb requests the state of a master or worker. No setting protects that and leaves changes unprotected.
 func checkWeb(ctx context.Context, baseURL string) (result, detail string) {
-	return checkHTTP(ctx, baseURL, "/json/", "serves its pages", "a token",
-		func(status int, _ []byte) bool { return status == http.StatusOK })
+	return checkHTTP(ctx, baseURL, "/json/", "serves its pages", "a token", func(status int, body []byte) bool {
+		// A master reports that it has not loaded the state only after it has admitted the caller.
+		return status == http.StatusOK || bytes.Contains(body, []byte(adminapi.CodeNoLeader))
+	})
 }
 
 // checkHTTP sends a GET request, following redirects. served reports whether a response is the real content.

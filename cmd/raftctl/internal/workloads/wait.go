@@ -71,8 +71,8 @@ func (w *waitFlags) await(ctx context.Context, c submit.Client, g *gateway, id s
 		return s, unknownDriver(id)
 	case ctx.Err() != nil:
 		return s, ctl.CodeOf(ctx.Err()).Errorf("stopped waiting after %v; driver %s has not finished\n"+
-			"next: %s, or raftctl kill driver %[2]s",
-			time.Since(start).Round(time.Second), id, g.waitCommand(id))
+			"next: %s, or raftctl kill driver %s",
+			time.Since(start).Round(time.Second), id, g.waitCommand(id), adminapi.ShellQuote(id))
 	}
 	return s, gatewayError(err)
 }
@@ -81,9 +81,10 @@ func (w *waitFlags) await(ctx context.Context, c submit.Client, g *gateway, id s
 // leader may change.
 func (g *gateway) waitCommand(id string) string {
 	if g.kind == gatewayAdmin {
-		return "raftctl driver-status " + id + " --wait"
+		return "raftctl driver-status " + adminapi.ShellQuote(id) + " --wait"
 	}
-	return fmt.Sprintf("raftctl driver-status --gateway %s --masters %s %s --wait", g.kind, g.masters, id)
+	return fmt.Sprintf("raftctl driver-status --gateway %s --masters %s %s --wait",
+		g.kind, adminapi.ShellQuote(g.masters), adminapi.ShellQuote(id))
 }
 
 func finalStateError(s submit.Status) error {
@@ -98,7 +99,7 @@ func finalStateError(s submit.Status) error {
 	hint := finalStateHint(s)
 	if status := logcause.DescribedStatus(cause); status != 0 {
 		code = ctl.ExitCode(status)
-		hint = "read its output with raftctl logs " + s.ID + " --stdout"
+		hint = "read its output with raftctl logs " + adminapi.ShellQuote(s.ID) + " --stdout"
 	}
 	return ctl.WithHint(code.Errorf("driver %s is %s", s.ID, named(s.State, cause)), hint)
 }
@@ -113,7 +114,8 @@ func finalStateHint(s submit.Status) string {
 	case s.State == submit.StateUnknown:
 		return "it may have succeeded; check its output before you submit it again"
 	}
-	return "read its stderr (stdout for Python) with raftctl logs " + s.ID + ", or in the web UI of its worker"
+	return "read its stderr (stdout for Python) with raftctl logs " + adminapi.ShellQuote(s.ID) +
+		", or in the web UI of its worker"
 }
 
 // adminDrivers implements the part of submit.Client that waiting needs on top of the admin API.
@@ -192,10 +194,14 @@ type sparkDriver struct {
 // sparkSuccessorError returns an error that lists the likely successors if a Spark master knows the driver, and nil
 // otherwise.
 func sparkSuccessorError(ctx context.Context, client *adminapi.Client, id string) error {
-	for _, r := range adminapi.GetAll[struct{ ActiveDrivers, CompletedDrivers []sparkDriver }](ctx, client, "/json/") {
+	type state struct {
+		Status                          string
+		ActiveDrivers, CompletedDrivers []sparkDriver
+	}
+	for _, r := range adminapi.GetAll[state](ctx, client, "/json/") {
 		completed := r.Value.CompletedDrivers
 		i := slices.IndexFunc(completed, func(d sparkDriver) bool { return d.ID == id })
-		if i < 0 {
+		if i < 0 || r.Value.Status == adminapi.StateStandby { // only raftmaster's standbys list drivers
 			continue
 		}
 		old := completed[i]
