@@ -93,7 +93,7 @@ func TestStatusListsWorkThatNeedsAttention(t *testing.T) {
 		{Kind: adminapi.ProblemFailedDrivers, Count: 1, ID: "driver-0"},
 	}
 	s.run("status").ok("Healthy", "no job can start", "1 dead worker", "1 application waiting", "why-waiting app-2",
-		"2 drivers waiting", "why-waiting driver-1", "1 driver failed")
+		"2 drivers waiting", "why-waiting driver-1", "1 driver failed", "--state failed,error,killed")
 	m.status.Attention = nil
 	s.run("status").ok().lacks("Needs attention")
 }

@@ -12,7 +12,7 @@ const (
 	ProblemWaitingApps       = "waiting_apps"       // applications have had no executor for some seconds
 	ProblemWaitingDrivers    = "waiting_drivers"    // drivers have had no worker for some seconds, or fit none
 	ProblemFailedApps        = "failed_apps"        // applications failed in the last hour
-	ProblemFailedDrivers     = "failed_drivers"     // drivers failed in the last hour
+	ProblemFailedDrivers     = "failed_drivers"     // drivers failed, or killed without a request, in the last hour
 )
 
 // Problem counts the workers, applications or drivers that need attention for the same kind of reason, and describes

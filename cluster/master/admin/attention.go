@@ -110,7 +110,7 @@ func (ps problems) addFailed(view fsm.View, sinceMillis int64) {
 		}
 	}
 	for d := range view.CompletedDrivers {
-		failed := d.State == fsm.DriverStateFailed || d.State == fsm.DriverStateError
+		failed := d.State == fsm.DriverStateFailed || d.State == fsm.DriverStateError || killedWithoutRequest(d)
 		if failed && d.EndedAtMillis > sinceMillis {
 			reason, _, _ := strings.Cut(driverException(d), "\n")
 			ps.add(adminapi.Problem{

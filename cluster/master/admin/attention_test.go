@@ -128,3 +128,31 @@ func TestAttentionToRecentFailures(t *testing.T) {
 	s.pass(recentFailure)
 	s.expectAttention()
 }
+
+func TestAttentionToDriversKilledWithoutARequest(t *testing.T) {
+	s := newScene(t)
+	s.worker("w", 4, 8192)
+	reportKilled := func(id string) {
+		s.n.apply(t, fsm.DriverChanged{Meta: s.meta(), DriverID: id, WorkerID: "w", State: fsm.DriverStateKilled})
+	}
+	running := s.driver(1, 1024)
+	waiting := s.driver(64, 1024)
+	s.n.apply(t, fsm.RequestKillDriver{Meta: s.meta(), DriverID: waiting})
+	s.n.apply(t, fsm.RequestKillDriver{Meta: s.meta(), DriverID: running})
+	reportKilled(running)
+	s.expectAttention()
+
+	id := s.driver(1, 1024)
+	reportKilled(id)
+	reasons := map[string]string{}
+	for _, d := range s.b.Cluster().Drivers {
+		reasons[d.ID] = d.Exception
+	}
+	assert.Empty(t, reasons[running])
+	assert.Contains(t, reasons[id], "without a request")
+	s.expectAttention(adminapi.Problem{
+		Kind: adminapi.ProblemFailedDrivers, Count: 1, ID: id, EndMillis: s.now, Reason: reasons[id],
+	})
+	s.pass(recentFailure)
+	s.expectAttention()
+}

@@ -202,12 +202,21 @@ func driverInfo(d *fsm.Driver) adminapi.Driver {
 	}
 }
 
-// driverException returns the error that a worker reported for a driver, or else the master's reason for ending it.
+// driverException returns the error that a worker reported for a driver, or else why the driver ended.
 func driverException(d *fsm.Driver) string {
 	if d.Exception != "" {
 		return d.Exception
 	}
+	if killedWithoutRequest(d) {
+		return "killed by its worker without a request, as when the worker is stopped; it is not relaunched"
+	}
 	return d.EndReason
+}
+
+// killedWithoutRequest reports whether a driver's worker killed it although no client asked for that. A driver that was
+// killed while it waited has an EndReason in place of KillRequested.
+func killedWithoutRequest(d *fsm.Driver) bool {
+	return d.State == fsm.DriverStateKilled && !d.KillRequested && d.EndReason == ""
 }
 
 // resources, like resourceRequests, never returns nil, so that JSON has [] instead of null.

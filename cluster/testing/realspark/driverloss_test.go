@@ -6,6 +6,7 @@ import (
 	"io"
 	"net/http"
 	"regexp"
+	"slices"
 	"strings"
 	"sync"
 	"syscall"
@@ -15,7 +16,9 @@ import (
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
+	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/tier"
+	"raftmaster/transport/adminapi"
 )
 
 // changeLeader kills the leader and returns the next one once all peers have re-attached. Spark's single master is
@@ -122,6 +125,52 @@ func TestWorkerOfDriversLost_B060_B138_S10(t *testing.T) {
 		checkSums(t, c, 0)
 		supervised.ExpectNoRun()
 		plain.ExpectNoRun()
+	})
+}
+
+// The reboot of docs/operations/workers.md keeps one copy of a supervised driver. An orderly stop of Spark's worker
+// ends the driver for good, which needs attention, unlike a kill on request.
+func TestSupervisedDriverThroughRebootOfSparksWorker(t *testing.T) {
+	forReleases(t, func(t *testing.T, spark Spark) {
+		needSeveralMasters(t)
+		needCompiler(t, spark)
+		c, _ := newCluster(t, spark, restConf())
+		failedDrivers := func() (ids []string) {
+			st, err := c.WaitLeader().Status()
+			require.NoError(t, err)
+			for _, p := range st.Attention {
+				if p.Kind == adminapi.ProblemFailedDrivers {
+					require.Equal(t, 1, p.Count, "failed drivers")
+					ids = append(ids, p.ID)
+				}
+			}
+			return ids
+		}
+		w := c.StartWorkers(1, WorkerOptions{Kind: WorkerSpark})[0]
+		unwanted := c.SubmitDriver(light(DriverOptions{Supervise: true, AppOptions: AppOptions{Name: "unwanted"}}))
+		unwanted.NextRun("")
+		c.KillDriver(unwanted.ID)
+		c.WaitDriver(unwanted.ID, "KILLED")
+		stream := c.SubmitDriver(light(DriverOptions{Supervise: true, AppOptions: AppOptions{Name: "stream"}}))
+		first := stream.NextRun("")
+
+		waitRaftctl(t, c, "drain", w.Host)
+		w.Kill()
+		first.WaitGone()
+		w.WaitState("DEAD")
+		w.Restart()
+		w.WaitAlive()
+		waitRaftctl(t, c, "undrain", w.Host)
+		next := successor(t, c, stream)
+		second := stream.NextRun(next)
+		checkSums(t, c, 1)
+		require.Empty(t, failedDrivers())
+
+		w.send(syscall.SIGTERM)
+		second.WaitGone()
+		c.WaitDriver(next, "KILLED")
+		eventually.True(t, "attention to "+next, func() bool { return slices.Contains(failedDrivers(), next) })
+		stream.ExpectNoRun()
 	})
 }
 

@@ -118,7 +118,7 @@ func attention(s ctl.ClusterStatus) []string {
 func problemText(p adminapi.Problem) string {
 	apps := ctl.Count(p.Count, "application")
 	drivers := ctl.Count(p.Count, "driver")
-	why := "; see raftctl why-waiting " + p.ID
+	why := "; see raftctl why-waiting " + adminapi.ShellQuote(p.ID)
 	switch p.Kind {
 	case adminapi.ProblemNoUsableWorker:
 		return "no worker is ALIVE and undrained, so no job can start; see raftctl workers"
@@ -141,7 +141,7 @@ func problemText(p adminapi.Problem) string {
 	case adminapi.ProblemFailedApps:
 		return apps + " failed in the last hour; see raftctl apps --state failed"
 	case adminapi.ProblemFailedDrivers:
-		return drivers + " failed in the last hour; see raftctl drivers --state failed,error"
+		return drivers + " failed in the last hour; see raftctl drivers --state failed,error,killed"
 	}
 	return p.Kind + " " + p.ID // from a newer master
 }
