@@ -93,6 +93,8 @@ func TestSummarize(t *testing.T) {
 		{"removed", 3, alarm(AlarmRemoved), LevelBad, "Not a member: text of removed", "another master"},
 		{"not formed", 3, func(st *Status) { st.ClusterID = "" },
 			LevelBad, "No leader: the cluster has not formed yet", "--cluster"},
+		{"a port may be closed", 3, func(st *Status) { st.ClusterID = "" },
+			LevelBad, "No leader: the cluster has not formed yet", "(7077 by default) between them; each master's log"},
 		{"volumes may be missing", 3, func(st *Status) { st.ClusterID = "" },
 			LevelBad, "No leader: the cluster has not formed yet", "if this cluster has run before, check the mounts"},
 		{"one with another cluster's data", 3, func(st *Status) {
