@@ -20,15 +20,16 @@ jobs:
     runs-on: ubuntu-latest
     timeout-minutes: 45
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v6
         with:
           persist-credentials: false
-      - uses: actions/setup-go@v5
+      - uses: actions/setup-go@v6
         with:
           # The newest patch release has the security fixes that the one in go.mod may lack.
           go-version: "1.26.x"
           check-latest: true
           cache: false
+      - run: go run golang.org/x/vuln/cmd/govulncheck@v1.11.0 ./cmd/...
       - name: Build
         run: scripts/release "$GITHUB_REF_NAME"
       - name: Publish
