@@ -110,6 +110,23 @@ func TestOpenRejectsLockedDirectory(t *testing.T) {
 	assert.ErrorContains(t, err, fmt.Sprint(os.Getpid()))
 }
 
+func TestReadMembersFromSnapshot(t *testing.T) {
+	t.Parallel()
+	dir := t.TempDir()
+	s := open(t, dir)
+	fill(t, s, 11, 20, 3) // compaction has left no configuration in the log
+	configuration := raft.Configuration{Servers: []raft.Server{{ID: "n1", Address: "m1:7077"}}}
+	_, trans := raft.NewInmemTransport("here")
+	sink, err := s.Snapshots().Create(1, 10, 3, configuration, 1, trans)
+	require.NoError(t, err)
+	require.NoError(t, sink.Close())
+	require.NoError(t, s.Close())
+
+	members, err := ReadMembers(dir)
+	require.NoError(t, err)
+	require.Equal(t, []Server{{ID: "n1", Address: "m1:7077"}}, members)
+}
+
 // Masters that share a recovery directory may inspect the same state as they start.
 func TestReadMembersSharesTheLock(t *testing.T) {
 	t.Parallel()
