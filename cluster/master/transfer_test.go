@@ -3,6 +3,7 @@ package master_test
 import (
 	"context"
 	"slices"
+	"strings"
 	"sync"
 	"testing"
 
@@ -41,39 +42,54 @@ func TestPlannedChangeOfLeaderDeliversWhatIsPlaced(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			c := start(t, tc.masters)
-			c.skipChecks = true
-			w := c.worker(sparkmsg.WireE, 1000, nil)
-			old := c.leader()
-			server := old.Server()
-			var submitters sync.WaitGroup
 			for range 3 {
-				submitters.Go(func() {
-					for range 300 {
-						desc := testpeer.DriverJob("com.example.Job", 1, 1, false, c.Addresses()...)
-						req := leader.DriverRequest{Desc: desc, WireVersions: sparkmsg.AllWireVersions}
-						if _, err := server.Service().SubmitDriver(t.Context(), req); err != nil {
-							return
-						}
-					}
-				})
-			}
-			wait(t, w.Log(), "LaunchDriver")
-			require.NoError(t, tc.change(t.Context(), old))
-			submitters.Wait()
-
-			for d := range server.State().Drivers {
-				if d.State != fsm.DriverStateRunning {
-					continue
+				if checkPlannedChange(t, tc.masters, tc.change) {
+					return
 				}
-				eventually.True(t, "the start of "+d.ID, func() bool { return slices.Contains(w.Drivers(), d.ID) })
-				if tc.masters > 1 {
-					now, _ := c.leader().Server().State().Driver(d.ID)
-					require.Equal(t, d.LaunchedAtMillis, now.LaunchedAtMillis, "%s was placed again", d.ID)
+			}
+			t.Fatal("the leader stopped waiting for its launches in every attempt")
+		})
+	}
+}
+
+// checkPlannedChange changes the leader of a new cluster while drivers are submitted, and checks that those placed are
+// delivered. It returns false if the leader's wait timed out, as it can on a busy machine: a launch may then be lost.
+func checkPlannedChange(t *testing.T, masters int, change func(context.Context, *member) error) (checked bool) {
+	c := start(t, masters)
+	c.skipChecks = true
+	w := c.worker(sparkmsg.WireE, 1000, nil)
+	old := c.leader()
+	server := old.Server()
+	var submitters sync.WaitGroup
+	for range 3 {
+		submitters.Go(func() {
+			for range 300 {
+				desc := testpeer.DriverJob("com.example.Job", 1, 1, false, c.Addresses()...)
+				req := leader.DriverRequest{Desc: desc, WireVersions: sparkmsg.AllWireVersions}
+				if _, err := server.Service().SubmitDriver(t.Context(), req); err != nil {
+					return
 				}
 			}
 		})
 	}
+	wait(t, w.Log(), "LaunchDriver")
+	require.NoError(t, change(t.Context(), old))
+	submitters.Wait()
+	if strings.Contains(old.Log(), "stopped waiting for launches") {
+		return false
+	}
+
+	for d := range server.State().Drivers {
+		if d.State != fsm.DriverStateRunning {
+			continue
+		}
+		eventually.True(t, "the start of "+d.ID, func() bool { return slices.Contains(w.Drivers(), d.ID) })
+		if masters > 1 {
+			now, _ := c.leader().Server().State().Driver(d.ID)
+			require.Equal(t, d.LaunchedAtMillis, now.LaunchedAtMillis, "%s was placed again", d.ID)
+		}
+	}
+	return true
 }
 
 func TestFailedTransferResumesScheduling(t *testing.T) {

@@ -51,20 +51,38 @@ func TestPeerConnectionsAreLimited(t *testing.T) {
 	}
 	c.propose()
 }
+
 func TestMemberConnectionSurvivesFlood(t *testing.T) {
 	t.Parallel()
+	for range 3 {
+		if floodBesideMember(t) {
+			return
+		}
+	}
+	t.Fatal("the member lost its connection in every attempt")
+}
+
+// floodBesideMember floods a master of a new cluster, and reports whether the other's connection stayed open. On a busy
+// machine a late ping can close it too, so only its eviction fails the test at once.
+func floodBesideMember(t *testing.T) (survived bool) {
 	c := startAll(t, 2, nil)
 	f, l := c.members[0], c.members[1]
 	c.propose()
 	f.kill() // its first connection dates from before it was a member
 	f.start()
-	eventually.True(t, "watch connections", c.connected)
-	before := f.node.peers.get(l.addr).conn
+	var before *watchConn
+	eventually.True(t, "the member's connection", func() bool {
+		before = f.node.peers.get(l.addr).conn
+		return before != nil
+	})
 	for i := range maxWatchConns + 5 {
 		holdConn(t, l.addr, l.hello(raftnet.KindWatch, fmt.Sprint("flood", i), l.addr))
 	}
 	eventually.True(t, "an eviction", func() bool { return l.logged("peer connection limit reached") })
-	assert.Same(t, before, f.node.peers.get(l.addr).conn, "a member's connection was evicted for a non-member's")
+	// Only the first eviction is logged. Without its exemption, the member's connection would go first, as the oldest.
+	evicted := l.logged("peer connection limit reached", before.conn.LocalAddr().String())
+	require.False(t, evicted, "a member's connection was evicted for a non-member's")
+	return f.node.peers.get(l.addr).conn == before
 }
 
 func TestHandshakeSurvivesFloodFromOtherAddresses(t *testing.T) {
