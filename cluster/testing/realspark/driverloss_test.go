@@ -129,7 +129,7 @@ func TestWorkerOfDriversLost_B060_B138_S10(t *testing.T) {
 }
 
 // The reboot of docs/operations/workers.md keeps one copy of a supervised driver. An orderly stop of Spark's worker
-// ends the driver for good, which needs attention, unlike a kill on request.
+// usually ends the driver for good, which needs attention, unlike a kill on request.
 func TestSupervisedDriverThroughRebootOfSparksWorker(t *testing.T) {
 	forReleases(t, func(t *testing.T, spark Spark) {
 		needSeveralMasters(t)
@@ -168,8 +168,17 @@ func TestSupervisedDriverThroughRebootOfSparksWorker(t *testing.T) {
 
 		w.send(syscall.SIGTERM)
 		second.WaitGone()
-		c.WaitDriver(next, "KILLED")
-		eventually.True(t, "attention to "+next, func() bool { return slices.Contains(failedDrivers(), next) })
+		checkSums(t, c, 0)
+		state, err := c.State()
+		require.NoError(t, err)
+		if len(state.ActiveDrivers) == 0 {
+			c.WaitDriver(next, "KILLED")
+			eventually.True(t, "attention to "+next, func() bool { return slices.Contains(failedDrivers(), next) })
+		} else { // the worker's JVM exited before it had sent its report
+			c.WaitDriver(next, "SUBMITTED")
+			require.Len(t, state.ActiveDrivers, 1)
+			require.Empty(t, failedDrivers())
+		}
 		stream.ExpectNoRun()
 	})
 }
