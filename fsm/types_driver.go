@@ -81,8 +81,8 @@ type Driver struct {
 	// FinishedBefore is the worker's LastDriver at the time of the launch. A worker forgets finished drivers oldest
 	// first, so one that still lists FinishedBefore cannot have forgotten this driver.
 	FinishedBefore string `codec:",omitempty"`
-	// KillRequested stays set until the worker reports the driver's end, so that any leader can repeat the kill (G-36).
-	// Such a driver is never relaunched.
+	// KillRequested lets any leader repeat the kill until the worker reports the driver's end (G-36), and stays set
+	// afterwards. Such a driver is never relaunched.
 	KillRequested bool `codec:",omitempty"`
 	// Restarts counts how often the worker is known to have restarted the process of a supervised driver, and
 	// RestartCause explains the last time. RestartsLogOffset is the byte of its stderr up to which they were counted.

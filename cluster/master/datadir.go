@@ -48,7 +48,7 @@ func checkOtherDataDirs(cfg config.Config, log hclog.Logger) error {
 		return nil
 	}
 	return fmt.Errorf("%w: this master would start empty in %s, but found state that may be outdated in %s; check "+
-		"the mounts, and undo any recent change of settings; before you move or use that state, read %s",
+		"the mounts, and undo any change of settings since it last ran; before you move or use that state, read %s",
 		ErrStateElsewhere, selected, strings.Join(own, " and "), stateElsewhereDoc)
 }
 

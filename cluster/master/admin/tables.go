@@ -208,7 +208,7 @@ func driverException(d *fsm.Driver) string {
 		return d.Exception
 	}
 	if killedWithoutRequest(d) {
-		return "killed by its worker without a request, as when the worker is stopped; it is not relaunched"
+		return "killed without a request, as happens when its worker is stopped; it is not relaunched"
 	}
 	return d.EndReason
 }
