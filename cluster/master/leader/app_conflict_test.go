@@ -1,6 +1,7 @@
 package leader
 
 import (
+	"strings"
 	"testing"
 
 	"github.com/stretchr/testify/assert"
@@ -117,4 +118,58 @@ func TestRepeatedAcknowledgementDoesNotGiveNewDriverOldID(t *testing.T) {
 	ids := newcomer.ids()
 	require.Len(t, ids, 1)
 	assert.NotEqual(t, old.id, ids[0])
+}
+
+// registerOn delivers a copy of the application's registration on conn, and acknowledges nothing.
+func (a *fakeApp) registerOn(conn Conn) {
+	a.w.core.OneWay(conn, &a.addr, endpointMaster, a.versions, &sparkmsg.RegisterApplication{
+		AppDescription: a.desc, Driver: sparkmsg.EndpointRef{Name: endpointAppClient, Address: &a.addr},
+	})
+	a.w.settle()
+}
+
+// The verifier answers a receipt, which can thus overtake the acknowledgements that the driver's endpoint owes.
+func TestB102_StaleAcknowledgementKeepsID(t *testing.T) {
+	steps := map[string]func(*fakeApp){
+		"stale":   func(a *fakeApp) { a.send(&sparkmsg.MasterChangeAcknowledged{}) },
+		"copy":    func(a *fakeApp) { a.registerOn(a.w.claimant(a.addr)) },
+		"relay":   func(a *fakeApp) { a.registerOn(relayConn{a.w.claimant(a.addr)}) },
+		"redial":  (*fakeApp).online,
+		"hold":    func(a *fakeApp) { a.w.held = true },
+		"depose":  func(a *fakeApp) { a.w.core.Deposed(a.w.term) },
+		"elect":   func(a *fakeApp) { a.w.elect() },
+		"receipt": func(a *fakeApp) { a.w.net.receiptFor(a.w.t, a.addr).receipt(true, nil) },
+		"confirm": func(a *fakeApp) { a.w.operator(fsm.ConfirmApplication{Meta: a.w.meta(), AppID: a.id}) },
+	}
+	for name, order := range map[string]string{
+		"copy on another connection":   "stale receipt copy stale",
+		"copy through a standby":       "stale receipt relay stale stale",
+		"copy before the receipt":      "stale relay receipt stale",
+		"confirmation not committed":   "stale hold receipt relay stale",
+		"stale on another connection":  "stale redial relay receipt stale",
+		"confirmed in an earlier term": "stale receipt depose elect depose elect relay stale",
+		"confirmed by another leader":  "depose confirm elect relay stale",
+	} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			a := w.joinedApp(1)
+			w.failover()
+			a.online()
+			for step := range strings.FieldsSeq(order) {
+				a.conn.answer = respondTrue
+				steps[step](a)
+				w.settle()
+			}
+			w.held = false
+			w.settle()
+			a.acknowledge()
+			assert.Subset(t, []string{a.id}, a.ids(), "IDs")
+			assert.Empty(t, pushed[*sparkmsg.ApplicationRemoved](a.conn), "removals")
+			w.joined(1)
+			a.wantState(fsm.AppRunning)
+
+			successor := w.joinedApp(1)
+			assert.NotEqual(t, a.id, successor.id, "ID of a new driver with the same port and description")
+		})
+	}
 }

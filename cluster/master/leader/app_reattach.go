@@ -69,6 +69,9 @@ func (r *appRegistry) holderOf(src source) *fsm.Application {
 // acknowledgedWithoutID handles a driver that has not received a response to its registration.
 func (r *appRegistry) acknowledgedWithoutID(src source) {
 	holder := r.holderOf(src)
+	if holder != nil && r.knowsID(holder) && src.conn.ID() <= r.apps.sessionOf(holder).driverConn {
+		return // It is stale. The verifier answers a receipt, which can overtake what the driver has yet to write.
+	}
 	if holder != nil && r.settleContender(holder, "") {
 		return
 	}
@@ -88,6 +91,25 @@ func (r *appRegistry) acknowledgedWithoutID(src source) {
 	a := r.apps.open(holder.ID, peer{fromFSMAddress(holder.Driver), endpointAppClient, src.versions})
 	r.reattach(a, holder)
 	r.accept(a)
+}
+
+// noteOpenQuery records the connection on which a driver that may lack its ID has yet to acknowledge MasterChanged.
+func (r *appRegistry) noteOpenQuery(a *appSession, app *fsm.Application) {
+	conn := r.net.connection(a.addr)
+	if conn != nil && a.owesResponse() && !r.knowsID(app) {
+		a.driverConn = conn.ID()
+	}
+}
+
+// driverConns returns Core.driverConns at the end of the term.
+func (r *appRegistry) driverConns() map[string]uint64 {
+	conns := map[string]uint64{}
+	for app := range r.view().ActiveApplications {
+		a := r.apps.sessionOf(app)
+		r.noteOpenQuery(a, app) // Another leader may confirm the ID.
+		conns[app.ID] = a.driverConn
+	}
+	return conns
 }
 
 // acknowledgedInactive handles a driver whose application has finished or is unknown.

@@ -158,11 +158,13 @@ func (r *appRegistry) committed(reg *appRegistration, res fsm.RegisterApplicatio
 // accept sends RegisteredApplication. A receipt confirms that the driver has its ID, because an application without
 // dynamic allocation may never send a message that contains it.
 func (r *appRegistry) accept(a *appSession) {
-	if !r.net.connected(a.addr) { // A queued message could reach the next process at this address.
+	conn := r.net.connection(a.addr)
+	if conn == nil { // A queued message could reach the next process at this address.
 		a.markDown()
 		r.appMonitor.probe(a)
 		return
 	}
+	a.driverConn = conn.ID()
 	r.net.send(a.peer, &sparkmsg.RegisteredApplication{AppID: a.id, Master: r.cfg.selfRef()})
 	r.net.requestReceipt(a.peer, pingInterval, func(exists bool, err error) {
 		app := r.view().ActiveApplication(a.id)
@@ -190,6 +192,7 @@ func (r *appRegistry) touch(app *fsm.Application) *appSession {
 	a := r.apps.sessionOf(app)
 	a.lastSeen = r.clock.now()
 	if !app.Confirmed {
+		r.noteOpenQuery(a, app)
 		r.confirm(app.ID)
 	}
 	return a

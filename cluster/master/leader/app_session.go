@@ -19,6 +19,9 @@ type appSession struct {
 	pausedAt time.Time    // when the driver was last found to be paused
 
 	connID uint64 // of the connection on which it registered; 0 if it registered with an earlier leader
+	// driverConn is the latest connection that carried the ID, or MasterChanged while the ID was unconfirmed, or 0. A
+	// connection leads to one process for as long as it is open, so a new driver can only have a later one.
+	driverConn uint64
 	// relayedAt is when a registration that a standby had passed on was accepted, or zero.
 	relayedAt time.Time
 	// contender is a registration from the same address, while the driver there is asked for its ID.
@@ -111,14 +114,15 @@ type appTable struct {
 	clock *termClock
 	net   *messenger
 
-	sessions map[string]*appSession // by application ID
+	sessions    map[string]*appSession // by application ID
+	driverConns map[string]uint64      // see Core.driverConns
 }
 
 // open returns the application's session, creating it if necessary.
 func (t *appTable) open(id string, p peer) *appSession {
 	a := t.sessions[id]
 	if a == nil {
-		a = &appSession{session: session{id: id, lastSeen: t.clock.now()}}
+		a = &appSession{session: session{id: id, lastSeen: t.clock.now()}, driverConn: t.driverConns[id]}
 		t.sessions[id] = a
 	}
 	a.update(p)

@@ -26,6 +26,8 @@ type Core struct {
 	requestSeq uint64
 	// reportDate is the date of the latest request for a worker report; see reportDates.
 	reportDate uint64
+	// driverConns holds each appSession.driverConn of the last term, by application ID. Connections outlive terms.
+	driverConns map[string]uint64
 	// clockOffset is how far the local clock was ahead of the proposer's when the last command was applied.
 	clockOffset time.Duration
 	// quiescing counts the calls of Service.Quiesce that are in force. The planner runs only while there is none.
@@ -43,7 +45,7 @@ func NewCore(cfg Config, deps Deps) *Core {
 	if deps.Confirm == nil {
 		deps.Confirm = func(done func(bool)) { done(deps.Lease()) }
 	}
-	c := &Core{cfg: cfg.withDefaults(), deps: deps}
+	c := &Core{cfg: cfg.withDefaults(), deps: deps, driverConns: map[string]uint64{}}
 	c.log = &logger{out: deps.Log, throttle: &limit.Throttle{Now: deps.Clock.Now}, observer: deps.Observer}
 	c.buffer = newRegistrationBuffer(c.log, deps.Clock, newBudgetTracker(deps.View))
 	c.reach = newReachability(c.view, deps.Clock, deps.Network)
@@ -98,6 +100,7 @@ func (c *Core) Deposed(number uint64) {
 	t.leadership.failConfirmations()
 	c.reach.dropUnconfirmed()
 	t.workers.stopFastPaths()
+	c.driverConns = t.appRegistry.driverConns()
 	t.raft.failAll()
 	c.log.Info("no longer the leader, now STANDBY", "term", number)
 }

@@ -95,7 +95,7 @@ func (noStandbys) List() []string { return nil }
 
 // Conn is the connection on which a message arrived.
 type Conn interface {
-	// ID identifies the connection.
+	// ID identifies the connection. A later one has a higher ID.
 	ID() uint64
 	// RemoteHost returns the IP address that the connection comes from.
 	RemoteHost() string

@@ -201,10 +201,10 @@
 //
 // A worker report is a worker's list of its executors and drivers (WorkerLatestState or
 // WorkerSchedulerStateResponse). A receipt is the response to a request sent right after other messages on the same
-// connection; it proves that the peer has read them. A probe checks on a new connection whether a peer is alive, and a
-// ping does so on an existing one. A refused probe proves nothing about a peer that a standby reaches.
-// A peer is attached once it has registered with this leader or responded to its MasterChanged. A claim is a
-// connection's assertion that it speaks for a peer's address.
+// connection; it proves that the peer has read them, not that it has handled them. A probe checks on a new connection
+// whether a peer is alive, and a ping does so on an existing one. A refused probe proves nothing about a peer that a
+// standby reaches. A peer is attached once it has registered with this leader or responded to its MasterChanged. A
+// claim is a connection's assertion that it speaks for a peer's address.
 //
 // Numbers such as B-013, G-05 and S22 are rows of docs/CONFORMANCE.md.
 package leader

@@ -81,7 +81,7 @@ func (t *term) wireBasics(c *Core) {
 		clock: t.clock, net: t.net,
 		sessions: map[string]*workerSession{}, releaseRetries: map[*workerSession]*timers.Timer{},
 	}
-	t.apps = &appTable{clock: t.clock, net: t.net, sessions: map[string]*appSession{}}
+	t.apps = &appTable{clock: t.clock, net: t.net, sessions: map[string]*appSession{}, driverConns: c.driverConns}
 	t.releaseMix = &releaseMix{mixed: map[fsm.WireVersionSet]bool{}}
 	t.parked = &parkReminder{view: c.view, clock: t.clock, apps: t.apps, next: map[fsm.ExecutorKey]*timers.Timer{}}
 	t.planner = &planner{
