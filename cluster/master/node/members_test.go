@@ -4,6 +4,7 @@ import (
 	"context"
 	"errors"
 	"slices"
+	"sync/atomic"
 	"testing"
 
 	"github.com/hashicorp/raft"
@@ -71,6 +72,65 @@ func TestR09_AwaitPeerFindsMasterThatJustStarted(t *testing.T) {
 	cancel()
 	first.node.AwaitPeer(ctx, "other", second.addr) // returns although that node never connects
 	first.node.AwaitPeer(t.Context(), "other", "unlisted:7077")
+}
+
+// moveBehindFirewall restarts a follower at an address that the others do not list and cannot dial. It returns when
+// each of them has failed three times.
+func moveBehindFirewall(t *testing.T) (moved *member, others []*member, openFirewall func()) {
+	t.Helper()
+	addr := newHosts(1)[0]
+	var open atomic.Bool
+	c := newCluster(t, 3)
+	failures := map[*member]*atomic.Int32{}
+	for _, m := range c.members {
+		failed := new(atomic.Int32)
+		failures[m] = failed
+		m.edit = func(cfg *Config) {
+			cfg.Faults.network = func(op any, peer string) error {
+				_, isDial := op.(dialOp)
+				if !isDial || peer != addr || open.Load() {
+					return nil
+				}
+				failed.Add(1)
+				return errCut
+			}
+		}
+		m.start()
+	}
+	c.awaitFormed()
+	moved = c.followers()[0]
+	moved.kill()
+	others = c.running()
+	moved.addr = addr
+	moved.edit = withList(others[0].addr, others[1].addr, addr)
+	moved.start()
+	for _, m := range others {
+		eventually.True(t, "repeated dials by "+m.addr, func() bool { return failures[m].Load() >= 3 })
+	}
+	return moved, others, func() { open.Store(true) }
+}
+
+func TestMovedMasterIsAdoptedAfterFailedDials(t *testing.T) {
+	race.SkipAddressChange(t)
+	t.Parallel()
+	moved, _, openFirewall := moveBehindFirewall(t)
+	openFirewall()
+	eventually.True(t, "the new address in the configuration", func() bool {
+		return slices.Contains(moved.c.leader().node.members().addresses(), moved.addr)
+	})
+	id := moved.c.propose()
+	eventually.True(t, "the entry at the new address", func() bool { return moved.has(id) })
+}
+
+func TestUnlistedAddressIsForgottenWhenItsMasterStops(t *testing.T) {
+	t.Parallel()
+	moved, others, _ := moveBehindFirewall(t)
+	moved.kill()
+	for _, m := range others {
+		eventually.True(t, m.addr+" to forget the address", func() bool {
+			return !slices.ContainsFunc(m.node.peers.list(), func(p peer) bool { return p.addr == moved.addr })
+		})
+	}
 }
 
 // R08: masters restart with their data under new addresses.

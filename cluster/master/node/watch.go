@@ -122,8 +122,7 @@ func (w *watcher) keepConnected(addr string) {
 		// A copy of a member is watched for as long as it runs, to keep its alarm raised.
 		isCopy := raftnet.CodeOf(err) == raftnet.RefusedDuplicateID
 		wanted := isMember || isCopy || slices.Contains(w.cfg.Cluster, addr)
-		if err != nil && !wanted {
-			w.cluster.peers.remove(addr)
+		if err != nil && !wanted && w.forget(addr) {
 			return
 		}
 		select {
@@ -132,6 +131,21 @@ func (w *watcher) keepConnected(addr string) {
 		case <-time.After(delay):
 		}
 	}
+}
+
+// forget removes an address from the peer table, and reports whether it did. It keeps one that a connected member
+// advertises, because that member has moved there and serve adds the address only once for each connection.
+func (w *watcher) forget(addr string) bool {
+	members := w.cluster.members()
+	w.mu.Lock() // held during the removal, so that serve adds the address of a later connection again
+	defer w.mu.Unlock()
+	for c := range w.accepted {
+		if c.remote.Address == addr && members.has(c.remote.NodeID) {
+			return false
+		}
+	}
+	w.cluster.peers.remove(addr)
+	return true
 }
 
 // dial opens a watch connection and records the result in the peer table.
