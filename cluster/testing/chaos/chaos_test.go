@@ -30,7 +30,8 @@ const (
 	longFaults  = 250
 )
 
-// TestChaos runs a cluster of three masters and one of five at the same time. The first has fair sharing on.
+// TestChaos runs a cluster of three masters and one of five at the same time. The first has fair sharing on, and
+// its standbys forward.
 func TestChaos(t *testing.T) {
 	defaults := plan{seed: defaultSeed, duration: 20 * time.Second, faults: 8}
 	if tier.Includes(tier.CI) {
@@ -46,7 +47,7 @@ func TestChaos(t *testing.T) {
 			}
 			t.Parallel()
 			p := plan{
-				Options: Options{Masters: masters, Programs: programs(t), capabilities: available},
+				Options: Options{Masters: masters, Programs: programs(t), capabilities: available, forward: masters == 3},
 				seed:    cmp.Or(*seed, defaults.seed), duration: cmp.Or(*duration, defaults.duration),
 				faults: cmp.Or(*faults, defaults.faults), reversed: masters == 5, sharing: masters == 3,
 				kinds: strings.FieldsFunc(*kinds, func(r rune) bool { return r == ',' }),

@@ -56,6 +56,8 @@ type Options struct {
 	// defaultTimeouts leaves spark.worker.timeout as it is.
 	defaultTimeouts bool
 	noWorkers       bool
+	// forward starts the masters with --forward.
+	forward bool
 }
 
 // Cluster is a running cluster of master processes and two workers that need neither Spark nor Java. After a failure,
@@ -92,6 +94,9 @@ func NewCluster(t testing.TB, opts Options) *Cluster {
 		},
 	}
 	workerConf := map[string]string{"spark.worker.maxRegistrationRetries": "1000", keyWorkerTimeout: shortWorkerTimeout}
+	if opts.forward {
+		cluster.MasterArgs = append(cluster.MasterArgs, "--forward")
+	}
 	if opts.defaultTimeouts {
 		delete(workerConf, keyWorkerTimeout)
 		delete(cluster.Conf, keyWorkerTimeout)

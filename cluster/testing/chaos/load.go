@@ -165,7 +165,7 @@ func (c *client) recentDriver() string {
 	return c.drivers[len(c.drivers)-1-age]
 }
 
-// status queries a recent driver and reports whether the master responded as the leader.
+// status queries a recent driver and reports whether the master responded as the leader, or forwarded to it.
 func (c *client) status() bool {
 	op := operation{kind: opStatus, client: c.id, driver: c.recentDriver(), period: period{from: time.Now()}}
 	status, err := c.gateway.Status(context.Background(), op.driver)

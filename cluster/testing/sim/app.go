@@ -73,7 +73,8 @@ func (s *Sim) newApp(addr *sparkmsg.Address) {
 	a.onMessage = a.receive
 	s.apps = append(s.apps, a)
 	a.tracef("starts at %v: Spark %s, dynamic %v, at most %d cores", a.addr, a.release, dynamic, *desc.MaxCores)
-	a.Register()
+	a.inbox.blockChance = s.opt.Faults.BlockApp
+	a.inbox.post(a.Register)
 	a.repeat(s.opt.Load.KillExecutors, a.killSomeExecutors)
 	a.repeat(s.opt.Load.Unregister, a.finish)
 	a.resendTargets()

@@ -10,6 +10,7 @@
 //   - raft.go and disk.go: Raft as package node provides it, with leases, elections, proposals of unknown outcome,
 //     and snapshots.
 //   - rpc.go: package sparkrpc, with ordered outboxes, receipts and the lease check before each write.
+//   - forward.go: standbys that forward the registrations of applications, so that copies arrive late.
 //   - net.go: TCP, with latency, resets, half-open connections and one-way partitions.
 //   - inbox.go: the message loop of a peer, which may block and then answers late.
 //   - faults.go and operator.go: failures, and calls of the admin API.

@@ -32,6 +32,8 @@ type Options struct {
 	SpreadOutDrivers bool
 	UnlimitedRetries bool
 	Sharing          fsm.Sharing
+	// ForwardDelay, unless it is 0, is the mean time that a standby takes to forward an application's registration.
+	ForwardDelay time.Duration
 	// FinalizeAt, unless it is 0, is the time until which the cluster uses the first protocol version.
 	FinalizeAt time.Duration
 	// Snapshots is the probability that a master saves a snapshot after it applies entries. A restarted master loads
@@ -59,8 +61,8 @@ type FaultOptions struct {
 	MaxPartition, MaxPause time.Duration
 	// KillAtCommit is the probability that the leader is killed right after a commit.
 	KillAtCommit float64
-	// BlockWorker is the probability that a worker blocks after it has handled a message.
-	BlockWorker float64
+	// BlockWorker and BlockApp are the probabilities that such a peer blocks after it has handled a message.
+	BlockWorker, BlockApp float64
 	// DelayCore is the probability that the leader's core handles its peers' messages for a while before it hears of an
 	// entry that the state machine has applied, and that it handles several events before its next Tick.
 	DelayCore float64
@@ -317,6 +319,7 @@ var scenarios = map[string]func(*Options){
 		o.Faults.KillMaster = 30 * time.Second
 		o.Faults.CrashWorker = 40 * time.Second
 	},
+	"forwarding":   forwarding,
 	"late-reports": lateReports,
 	"everything":   everything,
 	"everything-shared": func(o *Options) {

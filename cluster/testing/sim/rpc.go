@@ -360,6 +360,7 @@ func (c *masterConn) receive(p *packet) {
 	case oneWay:
 		c.versions = c.versions.Narrow(p.versions)
 		c.r.m.core.OneWay(c, p.sender, p.endpoint, c.versions, p.msg)
+		c.r.m.forward(p)
 	case fin: // The socket handles it.
 	}
 }
