@@ -126,8 +126,11 @@ func checkProgram(t *testing.T, path, goos, arch, licenses string) {
 	for _, want := range []string{"GOOS=" + goos, "GOARCH=" + arch} {
 		assert.Contains(t, info.String(), "\t"+want+"\n", "%s was not built with %s", path, want)
 	}
-	wanted := []string{"= raftmaster: LICENSE =", "= Go standard library " + info.GoVersion + ": LICENSE =",
-		"Mozilla Public License, version 2.0"}
+	wanted := []string{
+		"= " + info.Main.Path + ": LICENSE =",
+		"= Go standard library " + info.GoVersion + ": LICENSE =",
+		"Mozilla Public License, version 2.0",
+	}
 	for _, m := range info.Deps {
 		wanted = append(wanted, "= "+m.Path+" "+m.Version+": LICENSE")
 	}
