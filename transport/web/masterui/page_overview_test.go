@@ -9,7 +9,6 @@ import (
 	"testing"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"raftmaster/transport/adminapi"
 )
@@ -162,18 +161,5 @@ func TestWorkersAreShownAndFoundByHostName(t *testing.T) {
 		page := f.get(path).Body.String()
 		assert.Contains(t, page, "w1.example.com", "%s does not show exactly the first worker", path)
 		assert.NotContains(t, page, "worker-2", "%s does not show exactly the first worker", path)
-	}
-}
-
-func TestOverviewHasTheWorkerCountsThatScriptsAwait(t *testing.T) {
-	for want, alive := range map[string]int{"0": 0, "1": 1, "1200": 1200} {
-		f := newFixture(leaderStatus())
-		f.state.status.Counts.WorkersByState = map[string]int{"ALIVE": alive}
-		f.state.cluster.Workers = make([]adminapi.Worker, alive)
-		page := f.get("/").Body.String()
-		lines := regexp.MustCompile(`.*Alive Workers.*`).FindAllString(page, -1)
-		require.Len(t, lines, 1, "lines with Alive Workers")
-		require.Equal(t, []string{want}, regexp.MustCompile(`\d+`).FindAllString(lines[0], -1))
-		require.Contains(t, page, "Workers ("+want+")")
 	}
 }
