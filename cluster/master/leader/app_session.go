@@ -20,7 +20,8 @@ type appSession struct {
 
 	connID uint64 // of the connection on which it registered; 0 if it registered with an earlier leader
 	// driverConn is the latest connection that carried the ID, or MasterChanged while the ID was unconfirmed, or 0. A
-	// connection leads to one process for as long as it is open, so a new driver can only have a later one.
+	// driver answers on the connection that asked. That leads to one process for as long as it is open, so a new driver
+	// can only have a later one.
 	driverConn uint64
 	// relayedAt is when a registration that a standby had passed on was accepted, or zero.
 	relayedAt time.Time
