@@ -78,15 +78,15 @@ func (c *cluster) onWorker(key string) bool {
 	})
 }
 
-// ended counts the executor exits that were reported to an application.
+// ended counts the executors whose exit was reported to an application. Each new leader repeats recent reports.
 func ended(a *testpeer.App) int {
-	n := 0
+	ids := map[int32]bool{}
 	for _, e := range a.Log().All() {
 		if m, ok := e.Msg.(*sparkmsg.ExecutorUpdated); ok && m.State.Finished() {
-			n++
+			ids[m.ID] = true
 		}
 	}
-	return n
+	return len(ids)
 }
 
 // waitAttached waits until all workers and applications have switched to the leader l.
