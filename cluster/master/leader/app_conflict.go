@@ -94,7 +94,9 @@ func (r *appRegistry) decideByDescription(reg *appRegistration, holder *fsm.Appl
 		return
 	}
 	// This is a new driver. The state machine replaces only confirmed applications, so confirm the old one first.
-	r.confirm(holder.ID)
+	a := r.apps.sessionOf(holder)
+	a.driverConn = 0 // It may lead to the new driver, whose answers must count if only the confirmation commits.
+	r.confirm(a)
 	r.commit(reg, newID)
 }
 

@@ -68,12 +68,8 @@ func TestB102_UnansweredIDQueryIsRepeated(t *testing.T) {
 	old := w.joinedApp(1)
 	old.target(1)
 	newcomer := w.app(1)
-	addr := newcomer.addr
-	m := &sparkmsg.RegisterApplication{AppDescription: newcomer.desc,
-		Driver: sparkmsg.EndpointRef{Name: "AppClient", Address: &addr}}
 	for range 2 {
-		w.core.OneWay(newcomer.conn, &addr, endpointMaster, wireE, m)
-		w.settle()
+		newcomer.registerOn(newcomer.conn)
 	}
 	require.Len(t, pushed[*sparkmsg.MasterChanged](newcomer.conn), 2, "requests")
 	old.wantState(fsm.AppWaiting)
@@ -149,6 +145,7 @@ func TestB102_StaleAcknowledgementKeepsID(t *testing.T) {
 		"stale on another connection":  "stale redial relay receipt stale",
 		"confirmed in an earlier term": "stale receipt depose elect depose elect relay stale",
 		"confirmed by another leader":  "depose confirm elect relay stale",
+		"confirmed before step-down":   "confirm depose elect relay stale",
 	} {
 		t.Run(name, func(t *testing.T) {
 			w := newWorld(t)
@@ -170,6 +167,34 @@ func TestB102_StaleAcknowledgementKeepsID(t *testing.T) {
 
 			successor := w.joinedApp(1)
 			assert.NotEqual(t, a.id, successor.id, "ID of a new driver with the same port and description")
+		})
+	}
+}
+
+// A replacement takes two commands, and a change of leader can lose the second. The holder is then confirmed, although
+// the connection that was asked for its ID leads to the new driver.
+func TestB102_NewDriverGetsIDAfterInterruptedReplacement(t *testing.T) {
+	for name, earlierTerms := range map[string]int{"asked in this term": 0, "asked in an earlier term too": 1} {
+		t.Run(name, func(t *testing.T) {
+			w := newWorld(t)
+			old := w.joinedApp(1)
+			w.failover()
+			newcomer := w.app(1, maxCores(3))
+			for range earlierTerms {
+				w.elect()
+			}
+			w.held = true
+			newcomer.registerOn(newcomer.conn)
+			w.fail(errNotLeader)
+			w.core.Deposed(w.term)
+			w.held = false
+			w.operator(fsm.ConfirmApplication{Meta: w.meta(), AppID: old.id})
+			w.elect()
+
+			newcomer.register()
+			require.Len(t, newcomer.ids(), 1, "IDs")
+			assert.NotEqual(t, old.id, newcomer.id, "ID of the new driver")
+			old.wantState(fsm.AppUnknown)
 		})
 	}
 }

@@ -70,7 +70,7 @@ func (r *appRegistry) holderOf(src source) *fsm.Application {
 func (r *appRegistry) acknowledgedWithoutID(src source) {
 	holder := r.holderOf(src)
 	if holder != nil && r.knowsID(holder) && src.conn.ID() <= r.apps.sessionOf(holder).driverConn {
-		return // It is stale. The verifier answers a receipt, which can overtake what the driver has yet to write.
+		return // The driver answered before it handled its ID. A receipt does not wait for that.
 	}
 	if holder != nil && r.settleContender(holder, "") {
 		return
@@ -94,9 +94,9 @@ func (r *appRegistry) acknowledgedWithoutID(src source) {
 }
 
 // noteOpenQuery records the connection on which a driver that may lack its ID has yet to acknowledge MasterChanged.
-func (r *appRegistry) noteOpenQuery(a *appSession, app *fsm.Application) {
+func (r *appRegistry) noteOpenQuery(a *appSession) {
 	conn := r.net.connection(a.addr)
-	if conn != nil && a.owesResponse() && !r.knowsID(app) {
+	if conn != nil && a.owesResponse() && !a.confirmed {
 		a.driverConn = conn.ID()
 	}
 }
@@ -106,7 +106,7 @@ func (r *appRegistry) driverConns() map[string]uint64 {
 	conns := map[string]uint64{}
 	for app := range r.view().ActiveApplications {
 		a := r.apps.sessionOf(app)
-		r.noteOpenQuery(a, app) // Another leader may confirm the ID.
+		r.noteOpenQuery(a) // Another leader may confirm the ID.
 		conns[app.ID] = a.driverConn
 	}
 	return conns

@@ -192,14 +192,16 @@ func (r *appRegistry) touch(app *fsm.Application) *appSession {
 	a := r.apps.sessionOf(app)
 	a.lastSeen = r.clock.now()
 	if !app.Confirmed {
-		r.noteOpenQuery(a, app)
-		r.confirm(app.ID)
+		r.noteOpenQuery(a)
+		r.confirm(a)
 	}
 	return a
 }
 
 // confirm commits that the driver knows its ID. From then on, a sender at its address without the ID is a new driver.
-func (r *appRegistry) confirm(id string) {
+func (r *appRegistry) confirm(a *appSession) {
+	a.confirmed = true
+	id := a.id
 	if r.confirming[id] {
 		return
 	}

@@ -19,10 +19,12 @@ type appSession struct {
 	pausedAt time.Time    // when the driver was last found to be paused
 
 	connID uint64 // of the connection on which it registered; 0 if it registered with an earlier leader
-	// driverConn is the latest connection that carried the ID, or MasterChanged while the ID was unconfirmed, or 0. A
-	// driver answers on the connection that asked. That leads to one process for as long as it is open, so a new driver
-	// can only have a later one.
+	// driverConn is the ID of the latest connection on which the driver may have answered before it handled its own ID,
+	// or 0. A connection leads to one process for as long as it is open, so a new driver can only have a later one.
 	driverConn uint64
+	// confirmed is set once this leader has inherited or proposed the confirmation of the ID. The state can be ahead,
+	// because a master may apply its successor's commands before it handles its own step-down.
+	confirmed bool
 	// relayedAt is when a registration that a standby had passed on was accepted, or zero.
 	relayedAt time.Time
 	// contender is a registration from the same address, while the driver there is asked for its ID.
@@ -131,7 +133,14 @@ func (t *appTable) open(id string, p peer) *appSession {
 }
 
 // sessionOf is open for an application in the replicated state.
-func (t *appTable) sessionOf(app *fsm.Application) *appSession { return t.open(app.ID, appPeer(app)) }
+func (t *appTable) sessionOf(app *fsm.Application) *appSession {
+	isNew := t.sessions[app.ID] == nil
+	a := t.open(app.ID, appPeer(app))
+	if isNew {
+		a.confirmed = app.Confirmed
+	}
+	return a
+}
 
 // remove ends a session. Only appMonitor.drop calls it, which also releases what the session holds.
 func (t *appTable) remove(a *appSession) {
