@@ -122,8 +122,11 @@ func (w *watcher) keepConnected(addr string) {
 		// A copy of a member is watched for as long as it runs, to keep its alarm raised.
 		isCopy := raftnet.CodeOf(err) == raftnet.RefusedDuplicateID
 		wanted := isMember || isCopy || slices.Contains(w.cfg.Cluster, addr)
-		if err != nil && !wanted && w.forget(addr) {
-			return
+		if err != nil && !wanted {
+			forgotten := w.forget(addr)
+			if forgotten {
+				return
+			}
 		}
 		select {
 		case <-w.ctx.Done():
