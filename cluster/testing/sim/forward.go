@@ -46,6 +46,9 @@ func (m *masterNode) forward(p *packet) {
 }
 
 // forwarding makes applications register, and answer late, while leaders change and copies are on their way.
+//
+// It has no workers, because its long delays of the event loop also provoke an unrelated fault: a master that succeeds
+// itself can take an executor that it has just placed for lost.
 func forwarding(o *Options) {
 	o.Workers = 0
 	o.Load.NewWorker = 0
