@@ -95,7 +95,7 @@ func (r *appRegistry) decideByDescription(reg *appRegistration, holder *fsm.Appl
 	}
 	// This is a new driver. The state machine replaces only confirmed applications, so confirm the old one first.
 	a := r.apps.sessionOf(holder)
-	a.driverConn = 0 // It may lead to the new driver, whose answers must count if only the confirmation commits.
+	a.driverConn = 0 // That may be the new driver's connection. Its answers must count even if the commit is lost.
 	r.confirm(a)
 	r.commit(reg, newID)
 }

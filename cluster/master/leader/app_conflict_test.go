@@ -198,3 +198,17 @@ func TestB102_NewDriverGetsIDAfterInterruptedReplacement(t *testing.T) {
 		})
 	}
 }
+
+// A driver that is asked after the confirmation knows its ID, so an answer without one counts in later terms too.
+func TestB102_NewDriverGetsIDFromReelectedLeader(t *testing.T) {
+	w := newWorld(t)
+	old := w.joinedApp(1)
+	old.acknowledge()
+	w.failover()
+	newcomer := w.app(1)
+	w.elect()
+
+	newcomer.register()
+	require.Len(t, newcomer.ids(), 1, "IDs")
+	assert.NotEqual(t, old.id, newcomer.id, "ID of the new driver")
+}

@@ -20,7 +20,8 @@ type appSession struct {
 
 	connID uint64 // of the connection on which it registered; 0 if it registered with an earlier leader
 	// driverConn is the ID of the latest connection on which the driver may have answered before it handled its own ID,
-	// or 0. A connection leads to one process for as long as it is open, so a new driver can only have a later one.
+	// or 0. A connection leads to one process for as long as it is open, so a new driver has a later one.
+	// ADR 0017 names the exception.
 	driverConn uint64
 	// confirmed is set once this leader has inherited or proposed the confirmation of the ID. The state can be ahead,
 	// because a master may apply its successor's commands before it handles its own step-down.
