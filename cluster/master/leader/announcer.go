@@ -32,14 +32,15 @@ func (n *announcer) awaitWorker(w *workerSession) {
 	if w.owesResponse() {
 		return
 	}
-	n.await(&w.session, n.clock.now().Add(n.cfg.RecoveryTimeout), never)
+	now := n.clock.now()
+	n.await(&w.session, now, now.Add(n.cfg.RecoveryTimeout), never)
 	n.workers.deadlinesChanged()
 }
 
 // awaitApp repeats MasterChanged until the driver acknowledges it.
 func (n *announcer) awaitApp(a *appSession) {
 	if !a.owesResponse() {
-		n.await(&a.session, a.lastSignOfLife(n.cfg).Add(n.cfg.AppTimeout), a.paused)
+		n.await(&a.session, n.clock.now(), a.lastSignOfLife(n.cfg).Add(n.cfg.AppTimeout), a.paused)
 	}
 }
 
@@ -52,8 +53,8 @@ func (n *announcer) recallApp(a *appSession) {
 func never() bool { return false }
 
 // await sends the first MasterChanged. It is not repeated while paused returns true.
-func (n *announcer) await(s *session, deadline time.Time, paused func() bool) {
-	s.ask(n.clock.now(), deadline)
+func (n *announcer) await(s *session, now, deadline time.Time, paused func() bool) {
+	s.ask(now, deadline)
 	peers := len(n.workers.sessions) + len(n.apps.sessions)
 	n.repeatAfter(s, max(minAnnounceInterval, time.Duration(peers)*responseCost), paused)
 	n.net.announce(s.peer)

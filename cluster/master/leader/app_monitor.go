@@ -100,14 +100,14 @@ func (m *appMonitor) scan(view stateView, now time.Time) {
 }
 
 // postpone extends all timeouts by the length of a pause of this process.
-func (m *appMonitor) postpone(pause time.Duration) {
+func (m *appMonitor) postpone(pause time.Duration, now time.Time) {
 	for _, a := range m.apps.sessions {
-		a.lastSeen = a.lastSeen.Add(pause)
+		a.lastSeen = earlier(a.lastSeen.Add(pause), now)
 		a.pingedAt = a.pingedAt.Add(pause)
 		if !a.pausedAt.IsZero() {
 			a.pausedAt = a.pausedAt.Add(pause)
 		}
-		a.postponeResponse(pause)
+		a.postponeResponse(pause, now)
 	}
 }
 

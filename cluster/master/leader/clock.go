@@ -13,6 +13,8 @@ type termClock struct {
 	electedAt time.Time
 	// lead is how far the local clock is ahead of the previous leader's, or 0 if it is not.
 	lead time.Duration
+	// pausedAfter is the latest reading that scanner.detectPause does not take for a pause of the process.
+	pausedAfter time.Time
 }
 
 func newTermClock(clock Clock, offset time.Duration) *termClock {
@@ -27,7 +29,8 @@ func (c *termClock) sinceElection() time.Duration { return c.since(c.electedAt) 
 
 // after runs fn when d has passed, unless the term ends first.
 func (c *termClock) after(d time.Duration, fn func()) *timers.Timer {
-	return c.timers.Add(c.now().Add(d), fn)
+	start := earlier(c.now(), c.pausedAfter) // The next Tick adds any pause, which must not count twice.
+	return c.timers.Add(start.Add(d), fn)
 }
 
 // millisAgo returns the Unix time d ago, for comparison with timestamps that the previous leader wrote. It uses the

@@ -66,6 +66,7 @@ func (c *Core) Elected(number uint64, election Election) {
 	c.reach.dropUnconfirmed()
 	t := newTerm(c, number)
 	c.term = t
+	t.scanner.schedule(t.clock.electedAt) // This comes first, so that a pause during the takeover is detected.
 	t.leadership.enter(termServing)
 	c.log.Info("We have gained leadership", "term", number)
 	c.log.Info("I have been elected leader! New state: ALIVE")
@@ -83,7 +84,6 @@ func (c *Core) Elected(number uint64, election Election) {
 	t.driverMonitor.reviewUnknown()
 	t.driverMonitor.watchRestarts(nil)
 	t.appRegistry.queryBufferedDrivers()
-	t.scanner.schedule()
 	t.planner.start()
 }
 

@@ -128,9 +128,9 @@ func (r *driverRegistry) inheritKills(view stateView) {
 }
 
 // postponeKills delays the repetition of all kills by the length of a pause of this process.
-func (r *driverRegistry) postponeKills(pause time.Duration) {
+func (r *driverRegistry) postponeKills(pause time.Duration, now time.Time) {
 	for id, at := range r.killSentAt {
-		r.killSentAt[id] = at.Add(pause)
+		r.killSentAt[id] = earlier(at.Add(pause), now)
 	}
 }
 

@@ -18,21 +18,24 @@ type scanner struct {
 	isolation      *isolationMonitor
 
 	termNumber uint64
-	lastScan   time.Time
+	// now is the reading of the clock that detectPause has last checked. A scan takes none of its own, which could
+	// include a pause for which no deadline has been extended yet.
+	now time.Time
 }
 
 func (s *scanner) interval() time.Duration {
 	return max(min(s.cfg.WorkerTimeout/10, s.cfg.AppTimeout/10, time.Second), 10*time.Millisecond)
 }
 
-// schedule sets the timer for the next scan.
-func (s *scanner) schedule() {
-	s.lastScan = s.clock.now()
-	s.clock.after(s.interval(), s.scan)
+// schedule sets the timer for the next scan. If that is more than one interval late, the process has paused.
+func (s *scanner) schedule(now time.Time) {
+	due := now.Add(s.interval())
+	s.clock.timers.Add(due, func() { s.scan(s.now) })
+	s.clock.pausedAfter = due.Add(s.interval())
 }
 
-func (s *scanner) scan() {
-	s.schedule()
+func (s *scanner) scan(now time.Time) {
+	s.schedule(now)
 	s.claims.forgetClosed()
 	if !s.leadership.hasLease() {
 		return
@@ -43,7 +46,6 @@ func (s *scanner) scan() {
 		s.takeover.announceToAll()
 	}
 	view := s.view()
-	now := s.clock.now()
 	if moving := s.isolation.check(view, now); moving {
 		return
 	}
@@ -55,15 +57,18 @@ func (s *scanner) scan() {
 
 // detectPause postpones all deadlines if the process was suspended, for example by SIGSTOP. The messages that peers
 // sent meanwhile are still in the socket buffers, so the silence was not theirs.
+//
+// Times that were recorded between the pause and this call need no extension, so none is moved beyond now.
 func (s *scanner) detectPause(now time.Time) {
-	pause := now.Sub(s.lastScan) - s.interval()
-	if pause <= s.interval() {
+	s.now = now
+	if !now.After(s.clock.pausedAfter) {
 		return
 	}
+	pause := now.Sub(s.clock.pausedAfter) + s.interval()
 	s.log.Warn("process pause detected, extending heartbeat deadlines", "millis", pause.Milliseconds())
-	s.lastScan = s.lastScan.Add(pause)
+	s.clock.pausedAfter = s.clock.pausedAfter.Add(pause)
 	s.clock.timers.Shift(pause)
 	s.workerMonitor.postpone(pause, now)
-	s.appMonitor.postpone(pause)
-	s.driverRegistry.postponeKills(pause)
+	s.appMonitor.postpone(pause, now)
+	s.driverRegistry.postponeKills(pause, now)
 }

@@ -175,9 +175,10 @@ func (s *session) update(p peer) {
 	s.peer = peer{p.addr, p.endpoint, s.versions.Narrow(p.versions)}
 }
 
-// postponeResponse gives a peer that owes a response d more time.
-func (s *session) postponeResponse(d time.Duration) {
+// postponeResponse gives a peer that owes a response d more time, but no more than has passed since it was asked.
+func (s *session) postponeResponse(d time.Duration, now time.Time) {
 	if s.owesResponse() {
+		d = min(d, now.Sub(s.await.since))
 		s.await.since = s.await.since.Add(d)
 		s.await.deadline = s.await.deadline.Add(d)
 	}

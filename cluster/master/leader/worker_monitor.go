@@ -222,7 +222,7 @@ func (m *workerMonitor) postpone(pause time.Duration, now time.Time) {
 		last := w.lastContact()
 		w.lastSeen = earlier(last.message.Add(pause), now)
 		w.lastHeartbeat = earlier(last.heartbeat.Add(pause), now)
-		w.postponeResponse(pause)
+		w.postponeResponse(pause, now)
 	}
 }
 
