@@ -24,7 +24,8 @@ func (c *Core) watchDriver(d *driver) {
 		d.process.Kill()
 		return
 	}
-	c.after(min(left, timeout/statusRequestsPerTimeout), func() { c.watchDriver(d) })
+	next := now.Add(min(left, timeout/statusRequestsPerTimeout))
+	c.timers.Add(next, func() { c.watchDriver(d) })
 	if !c.master.connected() || !now.After(d.confirmed) {
 		return
 	}

@@ -94,3 +94,20 @@ func TestSupervisedDriverOutlivesMastersByDefault(t *testing.T) {
 	assert.Zero(t, p.kills, "kills")
 	assert.Empty(t, take[*sparkmsg.RequestDriverStatus](b))
 }
+
+func TestPauseDuringTheCheckDoesNotDelayTheStop(t *testing.T) {
+	b, _, supervised := withSupervisedDriver(t, testMasterTimeout)
+	b.clock = b.clock.Add(testMasterTimeout / statusRequestsPerTimeout)
+	readings := 0
+	b.deps.Now = func() time.Time {
+		now := b.clock
+		readings++
+		if readings == 2 { // The first is that of Tick.
+			b.clock = b.clock.Add(testMasterTimeout)
+		}
+		return now
+	}
+	b.Tick()
+	b.Tick()
+	assert.Equal(t, 1, supervised.kills, "kills")
+}

@@ -54,6 +54,7 @@ func (t *processTable) list() ([]procInfo, error) {
 func (r *Runner) terminate(ctx context.Context, name string, grace time.Duration, match func(procInfo) bool) error {
 	start := time.Now()
 	delay := 10 * time.Millisecond
+	var sinceKill time.Duration // adds up the delays, so that a pause of this process does not count
 	for round := 0; ; round++ {
 		elapsed := time.Since(start)
 		running, err := r.procs.list()
@@ -76,7 +77,7 @@ func (r *Runner) terminate(ctx context.Context, name string, grace time.Duration
 		if count == 0 {
 			return nil
 		}
-		if elapsed-grace > r.killTimeout {
+		if sinceKill > r.killTimeout {
 			return errors.Join(errSurvivedKill, signalErr)
 		}
 		if round == 0 {
@@ -84,6 +85,9 @@ func (r *Runner) terminate(ctx context.Context, name string, grace time.Duration
 		}
 		if !wait.Sleep(ctx, delay) {
 			return ctx.Err()
+		}
+		if elapsed >= grace {
+			sinceKill += delay
 		}
 		delay = min(2*delay, 250*time.Millisecond)
 	}

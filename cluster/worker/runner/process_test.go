@@ -275,6 +275,20 @@ func TestLeaderStaysAZombieUntilItsGroupIsGone(t *testing.T) {
 	})
 }
 
+func TestPauseBeforeSIGKILLIsNotTakenForSurvival(t *testing.T) {
+	r := newRunner(t)
+	r.killTimeout = 2 * time.Second
+	p := start(t, r, shell(r, "app/0", "exec sleep 600"))
+	require.NoError(t, unix.Kill(p.Pid(), unix.SIGSTOP)) // so that only SIGKILL ends it
+	const grace = 100 * time.Millisecond
+	pause := sync.OnceFunc(func() { time.Sleep(grace + r.killTimeout) })
+	assert.NoError(t, r.terminate(t.Context(), "app/0", grace, func(info procInfo) bool {
+		pause()
+		return info.pid == p.Pid()
+	}))
+	<-p.reaped
+}
+
 func TestProcessThatSurvivesKillIsOrphaned(t *testing.T) {
 	r := newRunner(t)
 	r.killTimeout = 10 * time.Millisecond
