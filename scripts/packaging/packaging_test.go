@@ -80,6 +80,8 @@ func TestUnits(t *testing.T) {
 func TestUnitsForSystemd(t *testing.T) {
 	capability.NeedProgram(t, "systemd-analyze")
 	dir := t.TempDir()
+	// This stands for a unit of the machine that draws a warning. Units beside the verified one take precedence.
+	require.NoError(t, os.WriteFile(filepath.Join(dir, "network-online.target"), []byte("[Unit]\nUnknown=1\n"), 0o644))
 	for unit, exposure := range map[string]string{"raftmaster.service": "20", "raftmaster-worker.service": "80"} {
 		raw, err := os.ReadFile("systemd/" + unit)
 		require.NoError(t, err)
@@ -87,7 +89,8 @@ func TestUnitsForSystemd(t *testing.T) {
 		// The program is not installed here.
 		raw = bytes.ReplaceAll(raw, []byte("/usr/bin/raftmaster"), []byte("/bin/true"))
 		require.NoError(t, os.WriteFile(path, raw, 0o644))
-		assert.Empty(t, output(t, "systemd-analyze", "verify", "--man=no", path), "systemd-analyze verify %s", unit)
+		warnings := output(t, "systemd-analyze", "verify", "--man=no", "--recursive-errors=no", path)
+		assert.Empty(t, warnings, "systemd-analyze verify %s", unit)
 		out := output(t, "systemd-analyze", "security", "--offline=true", "--threshold="+exposure, path)
 		lines := strings.Split(strings.TrimSpace(out), "\n")
 		t.Log(lines[len(lines)-1])
