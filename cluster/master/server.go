@@ -28,6 +28,7 @@ import (
 	"raftmaster/cluster/security"
 	"raftmaster/cluster/security/redact"
 	"raftmaster/fsm"
+	"raftmaster/transport/adminapi"
 	"raftmaster/transport/forward"
 	"raftmaster/transport/limit"
 	"raftmaster/transport/logqueue"
@@ -151,6 +152,9 @@ func newServer(cfg config.Config, log hclog.Logger, version string) *Server {
 func (s *Server) start() error {
 	for _, w := range s.cfg.Warnings {
 		s.log.Warn(w)
+	}
+	if len(s.cfg.Cluster) == 2 {
+		s.log.Warn(adminapi.TwoMasters, "hint", adminapi.TwoMastersAdvice)
 	}
 	s.conns = connLimitsFor(limit.OpenFiles(s.log, wantedFiles))
 	creds, err := security.New(s.cfg, security.Options{

@@ -193,3 +193,16 @@ func TestRunResult(t *testing.T) {
 	})
 	assert.ErrorIs(t, err, diverged)
 }
+
+func TestStartWarnsOfTwoMasters(t *testing.T) {
+	t.Parallel()
+	for masters, warnings := range map[int]int{1: 0, 2: 1, 3: 0, 5: 0} {
+		c := prepare(t, masters)
+		c.skipChecks = true
+		m := c.masters[0]
+		m.Start()
+		m.Stop()
+		assert.Equal(t, warnings, strings.Count(m.Log(), "both are needed"), "%d masters", masters)
+		assert.Equal(t, warnings, strings.Count(m.Log(), "add a third"), "%d masters", masters)
+	}
+}

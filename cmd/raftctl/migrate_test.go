@@ -534,3 +534,16 @@ func TestMigrate_ReportsADriverThatTheLeaderCannotReach(t *testing.T) {
 		}).expect(want, problem)
 	}
 }
+
+func TestMigrate_WarnsOfTwoMasters(t *testing.T) {
+	t.Parallel()
+	running := newMigration(t, harness.Start(t, 2), sparkmsg.WireE, false)
+	running.run("migrate --dry-run").ok("both are needed", "add a third")
+
+	absent := newMigration(t, harness.New(t, 1), sparkmsg.WireE, true)
+	risks := func(to string) []string { return riskCodes(absent.run("migrate --dry-run -o json --to", to).ok()) }
+	assert.Contains(t, risks("spark://a:1,b:1"), "two_masters")
+	for _, to := range []string{"spark://a:1", "spark://a:1,b:1,c:1", "spark://a:1,b:1,c:1,d:1,e:1"} {
+		assert.NotContains(t, risks(to), "two_masters", to)
+	}
+}

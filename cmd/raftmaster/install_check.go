@@ -118,7 +118,7 @@ func settingsHint(err error) string {
 		"RAFTMASTER_ADVERTISE_HOST --advertise-host, and RAFTMASTER_DATA_DIR --data-dir."
 }
 
-const listAdvice = `To survive the loss of any master, list all of them:
+const listAdvice = `%s:
   in conf/spark-defaults.conf:  spark.master %s
   on each worker:               sbin/start-worker.sh %s
 sbin/start-all.sh starts only the master of its own machine.
@@ -130,10 +130,15 @@ func masterAdvice(cfg config.Config) string {
 		return "The master is alone. For several, add --cluster spark://a:7077,b:7077,c:7077.\n"
 	}
 	var advice string
-	if cfg.Forward {
+	heading := "To survive the loss of any master, list all of them"
+	if len(cfg.Cluster) == 2 {
+		advice = fmt.Sprintf("Warning: %s.\nList three in --cluster before the first start, or afterwards %s\n",
+			adminapi.TwoMasters, adminapi.TwoMastersAdvice)
+		heading = "List all masters"
+	} else if cfg.Forward {
 		advice = "The address of one master, such as the old one, works whichever leads, as long as that master runs.\n"
 	}
-	advice += fmt.Sprintf(listAdvice, cfg.ClusterURL(), adminapi.ShellQuote(cfg.ClusterURL()))
+	advice += fmt.Sprintf(listAdvice, heading, cfg.ClusterURL(), adminapi.ShellQuote(cfg.ClusterURL()))
 	if cfg.AdminTokenFile == "" && !cfg.Security.UIFilter {
 		advice += "To administer the cluster from any machine, write a token (openssl rand -hex 32) to a private " +
 			"file on each master, and add --token-file.\n"

@@ -41,6 +41,17 @@ func (s *site) startLoneMaster(procedure string) {
 	}
 }
 
+// shrinkToPair leaves m1 and m2 as a healthy cluster that lists only them.
+func (s *site) shrinkToPair() {
+	s.run(operator, `[ "$(raftctl leader)" != m3:7077 ] || raftctl transfer-leadership --yes`)
+	s.run(operator, "retry raftctl peers remove m3 --dry-run && raftctl peers remove m3 --yes")
+	s.run(masters, "systemctl disable --now raftmaster")
+	s.run("m1,m2", "echo RAFTMASTER_CLUSTER=spark://m1:7077,m2:7077 >> /etc/raftmaster/master.env")
+	s.run("m1,m2", "systemctl enable --now raftmaster")
+	s.run(operator, "export RAFTCTL_ENDPOINTS=https://m1:8080,https://m2:8080")
+	require.Contains(s.t, s.run(operator, "retry raftctl health"), "add a third")
+}
+
 func TestLoneMasterGrowsWithItsDrivers(t *testing.T) {
 	capability.NeedProgram(t, "bash")
 	capability.NeedTime(t)

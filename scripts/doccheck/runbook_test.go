@@ -65,6 +65,7 @@ var scenarios = []scenario{
 		"finalize await-restore restore end-restore check CRASH LOSE-DISKS RETURN replace",
 	},
 	{"replace-machine", "secured-cluster", oneNewMachine, "prepare replace-machine new-list"},
+	{"pair", "secured-cluster", oneNewMachine, "SHRINK-TO-PAIR prepare add-third new-list"},
 	{"address", "secured-cluster", oneNewMachine, "prepare move"},
 	{"new-addresses", "secured-cluster", threeNewMachines, "prepare node-ids COPY-DATA new-addresses"},
 	{"secure", "cluster", "MASTERS=m1,m2,m3 WORKERS=w1,w2", "secure secret"},
@@ -88,6 +89,7 @@ var events = map[string]func(*site){
 
 	"AT-RISK":            func(s *site) { s.run(operator, "retry sh -c 'raftctl status | grep At.risk.*is.down'") },
 	"RAFTCTL-ON-MASTERS": func(s *site) { s.run(masters, "raftctl snapshot save - > /dev/null") },
+	"SHRINK-TO-PAIR":     (*site).shrinkToPair,
 	"FILL-QUEUE":         (*site).fillQueue,
 	"QUEUE-IS-LISTED":    (*site).checkQueueIsListed,
 	"SURVIVOR-HAS-LIST":  func(s *site) { s.run("survivor", "grep "+s.driver+" ~/not-started.*.txt") },

@@ -28,6 +28,13 @@ const OtherClusterAdvice = "check the mounts and --data-dir of all masters, and 
 	"replace no master until you know which cluster's data is current: " +
 	"see docs/operations/backup.md#which-copy-is-current"
 
+// The condition of a cluster of two masters, whose majority is two, and the operator's next step.
+const (
+	TwoMasters       = "with two masters, both are needed: nothing new starts while either is down"
+	TwoMastersAdvice = "add a third master with raftctl peers add: " +
+		"see docs/operations/membership.md#grow-from-two-masters-to-three"
+)
+
 // stopped is the text of a Summary while no leader can commit.
 const stopped = "running jobs continue, nothing new starts"
 
@@ -123,10 +130,15 @@ func Summarize(st Status) Summary {
 		return Summary{LevelOK, "Healthy", "one master, without a standby", ""}
 	}
 	text := fmt.Sprintf("%d masters are in sync, and %d may fail", q.Voters, q.Tolerance)
+	var next string
+	if q.Voters == 2 {
+		text = "2 masters are in sync, but both are needed"
+		next = TwoMastersAdvice
+	}
 	if p := slowestVoter(q); p.SyncMillis > quickSyncMillis {
 		text += "; a failover may take more than 2 s, because " + p.syncText()
 	}
-	return Summary{LevelOK, "Healthy", text, ""}
+	return Summary{LevelOK, "Healthy", text, next}
 }
 
 // syncText states how long a sync of the peer's disk takes.

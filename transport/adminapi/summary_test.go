@@ -114,3 +114,16 @@ func TestSummarize(t *testing.T) {
 		assert.Contains(t, got.Next, tt.next, tt.name)
 	}
 }
+
+func TestSummaryOfTwoMasters(t *testing.T) {
+	got := Summarize(followerStatus(2))
+	assert.Equal(t, LevelOK, got.Level, "the level, which decides exit codes")
+	assert.Contains(t, got.Text, "both are needed")
+	assert.Contains(t, got.Next, "add a third")
+	assert.Contains(t, got.WithWorkers(&WorkerOutage{}).Text, "both are needed", "without workers")
+	for _, masters := range []int{1, 3, 5} {
+		got := Summarize(followerStatus(masters))
+		assert.NotContains(t, got.Text, "both", "%d masters", masters)
+		assert.Empty(t, got.Next, "%d masters", masters)
+	}
+}

@@ -181,6 +181,10 @@ func (m *Migration) checkTarget(ctx context.Context, leaderErr error) error {
 	if err := m.findTarget(ctx); err != nil {
 		return err
 	}
+	if len(m.state.To) == 2 {
+		m.Report.riskf("two_masters", "%s; migrate to three, or afterwards %s",
+			adminapi.TwoMasters, adminapi.TwoMastersAdvice)
+	}
 	added := without(m.state.To, m.cfg.From)
 	keepsNoAddress := len(added) == len(m.state.To)
 	if keepsNoAddress {
