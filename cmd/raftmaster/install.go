@@ -79,7 +79,7 @@ func (p *program) installCommand() *cobra.Command {
 			return &usageError{err}
 		}
 		err = p.runInstall(cmd, o)
-		if _, failedCheck := errors.AsType[*usageError](err); !failedCheck && errors.Is(err, fs.ErrPermission) {
+		if _, explained := errors.AsType[*usageError](err); !explained && errors.Is(err, fs.ErrPermission) {
 			return fmt.Errorf("%w; run this as the owner of %s", err, o.dir)
 		}
 		return err

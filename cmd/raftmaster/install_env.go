@@ -7,8 +7,10 @@ import (
 	"io/fs"
 	"maps"
 	"os"
+	"os/user"
 	"path/filepath"
 	"slices"
+	"strconv"
 	"strings"
 	"syscall"
 
@@ -119,7 +121,7 @@ func (f *envFile) undo() error {
 	return nil
 }
 
-// write replaces the file atomically, because other machines may share it. It keeps the owner and the mode.
+// write replaces the file atomically, because other machines may share it. It keeps the owner, group and mode.
 func (f *envFile) write(text string) error {
 	if f.info == nil {
 		if err := os.MkdirAll(filepath.Dir(f.path), 0o755); err != nil {
@@ -130,9 +132,27 @@ func (f *envFile) write(text string) error {
 	owner := f.info.Sys().(*syscall.Stat_t)
 	return disk.ReplaceFile(f.path, f.info.Mode().Perm(), func(file *os.File) error {
 		if err := file.Chown(int(owner.Uid), int(owner.Gid)); err != nil {
-			return err
+			return f.explainChown(owner, err)
 		}
 		_, err := file.WriteString(text)
 		return err
 	})
+}
+
+// explainChown adds the remedy to a refusal to give the new file the owner and group of the old one. It suggests no
+// particular group, because the file can hold secrets.
+func (f *envFile) explainChown(owner *syscall.Stat_t, err error) error {
+	if !errors.Is(err, fs.ErrPermission) {
+		return err
+	}
+	if int(owner.Uid) != os.Geteuid() {
+		return &usageError{fmt.Errorf("keep its owner: %w; run this as the owner of %s, or give it to this user",
+			fs.ErrPermission, f.path)}
+	}
+	group := strconv.Itoa(int(owner.Gid))
+	if named, err := user.LookupGroupId(group); err == nil {
+		group = named.Name
+	}
+	return &usageError{fmt.Errorf("keep its group %s: this user is not a member; use chgrp to give the file one of "+
+		"this user's groups whose members may see its contents, then run this again", group)}
 }

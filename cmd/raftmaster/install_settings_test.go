@@ -6,6 +6,7 @@ import (
 	"net/http"
 	"net/http/httptest"
 	"os"
+	"os/exec"
 	"path/filepath"
 	"regexp"
 	"testing"
@@ -14,6 +15,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
+	"raftmaster/cluster/testing/capability"
 )
 
 // switchHost is a machine with Spark, on which the first of three masters is to run.
@@ -145,5 +147,54 @@ func TestInstallChangesNothingIfTheMasterWouldNotStart(t *testing.T) {
 		before := tree(t, h.home)
 		mustContain(t, h.install(t, false), want)
 		assert.Equal(t, before, tree(t, h.home))
+	}
+}
+
+func TestInstallWarnsOfTwoMasters(t *testing.T) {
+	h := newSwitchHost(t)
+	h.list = "spark://127.0.0.1:" + h.ports[0]
+	for masters := 1; masters <= 5; masters++ {
+		out := h.install(t, true)
+		if masters == 2 {
+			mustContain(t, out, "both are needed", "add a third", "spark.master "+h.list)
+			assert.NotContains(t, out, "To survive")
+		} else {
+			assert.NotContains(t, out, "a third", "%d masters", masters)
+		}
+		h.list += fmt.Sprintf(",127.0.0.%d:7077", masters+1)
+	}
+}
+
+func TestInstallNamesTheGroupThatItCannotKeep(t *testing.T) {
+	capability.NeedRoot(t, "give a file to another group")
+	capability.NeedProgram(t, "setpriv")
+	const other = 54321
+	h := newSwitchHost(t)
+	// Without CAP_CHOWN, root can give a file only to itself and its own groups, like any user.
+	install := func(flags ...string) (string, error) {
+		args := []string{"--bounding-set=-chown", "--inh-caps=-chown", os.Args[0], "install", "--spark-home", h.home}
+		cmd := exec.CommandContext(t.Context(), "setpriv", append(args, flags...)...)
+		cmd.Env = []string{"PATH=" + os.Getenv("PATH"), "HOME=" + t.TempDir(), runMainEnv + "=1"}
+		out, err := cmd.CombinedOutput()
+		return string(out), err
+	}
+	for _, flags := range [][]string{{"--cluster", h.list}, {"--undo"}} {
+		before := tree(t, filepath.Dir(h.envFile))
+		require.NoError(t, os.Chown(h.envFile, 0, other))
+		out, err := install(flags...)
+		require.EqualError(t, err, "exit status 78", out)
+		mustContain(t, out, h.envFile, "group 54321", "chgrp")
+		assert.NotContains(t, out, "as the owner")
+
+		require.NoError(t, os.Chown(h.envFile, other, 0))
+		out, err = install(flags...)
+		require.EqualError(t, err, "exit status 78", out)
+		mustContain(t, out, "as the owner of "+h.envFile)
+		assert.NotContains(t, out, "chgrp")
+		assert.Equal(t, before, tree(t, filepath.Dir(h.envFile)))
+
+		require.NoError(t, os.Chown(h.envFile, 0, 0))
+		out, err = install(flags...)
+		require.NoError(t, err, out)
 	}
 }
