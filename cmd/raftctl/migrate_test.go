@@ -299,7 +299,8 @@ func TestMigrate_SameAddressSecuredWithoutWebUI(t *testing.T) {
 		writeFile(t, "spark.conf", "spark.authenticate.secret "+clusterSecret+"\nspark.network.crypto.enabled true\n"+
 			"spark.network.crypto.authEngineVersion 2\nspark.network.crypto.cipher AES/GCM/NoPadding\n"))
 	want := []string{
-		"restart", "target_absent", "web_ui", "driver_masters", "dynamic_allocation", "worker_gone", "store",
+		"restart", "two_masters", // The new masters are expected at both of Spark's addresses.
+		"target_absent", "web_ui", "driver_masters", "dynamic_allocation", "worker_gone", "store",
 	}
 	assert.Equal(t, want, riskCodes(m.run("migrate --dry-run -o json").ok()), "risks")
 	m.run("migrate --yes --wait=0s").expect(ctl.ExitTimeout, "--await-restore", "run the same command again")

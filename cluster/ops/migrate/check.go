@@ -182,8 +182,8 @@ func (m *Migration) checkTarget(ctx context.Context, leaderErr error) error {
 		return err
 	}
 	if len(m.state.To) == 2 {
-		m.Report.riskf("two_masters", "%s; migrate to three, or afterwards %s",
-			adminapi.TwoMasters, adminapi.TwoMastersAdvice)
+		m.Report.riskf("two_masters", "the new list is %s, and %s; migrate to three, or afterwards %s",
+			config.SparkURL(m.state.To...), adminapi.TwoMasters, adminapi.TwoMastersAdvice)
 	}
 	added := without(m.state.To, m.cfg.From)
 	keepsNoAddress := len(added) == len(m.state.To)
