@@ -146,13 +146,13 @@ func (f *envFile) explainChown(owner *syscall.Stat_t, err error) error {
 		return err
 	}
 	if int(owner.Uid) != os.Geteuid() {
-		return &usageError{fmt.Errorf("keep its owner: %w; run this as the owner of %s, or give it to this user",
+		return &usageError{fmt.Errorf("cannot keep its owner: %w; run this as the owner of %s, or chown it",
 			fs.ErrPermission, f.path)}
 	}
 	group := strconv.Itoa(int(owner.Gid))
 	if named, err := user.LookupGroupId(group); err == nil {
 		group = named.Name
 	}
-	return &usageError{fmt.Errorf("keep its group %s: this user is not a member; use chgrp to give the file one of "+
-		"this user's groups whose members may see its contents, then run this again", group)}
+	return &usageError{fmt.Errorf("cannot keep its group %s: this user is not a member; use chgrp to give the file "+
+		"one of this user's groups whose members may see its contents, then run this again", group)}
 }

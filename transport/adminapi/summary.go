@@ -30,7 +30,7 @@ const OtherClusterAdvice = "check the mounts and --data-dir of all masters, and 
 
 // The condition of a cluster of two masters, whose majority is two, and the operator's next step.
 const (
-	TwoMasters       = "with two masters, both are needed: nothing new starts while either is down"
+	TwoMasters       = "with two masters, both are needed: if one is down, nothing new starts and workers can exit"
 	TwoMastersAdvice = "add a third master with raftctl peers add: " +
 		"see docs/operations/membership.md#grow-from-two-masters-to-three"
 )
@@ -62,6 +62,9 @@ func (s Summary) WithWorkers(outage *WorkerOutage) Summary {
 	workers := outage.summary()
 	if s.Level == LevelOK {
 		workers.Text += "; " + s.Text
+		if s.Next != "" {
+			workers.Next += "; " + s.Next
+		}
 		return workers
 	}
 	s.Level = workers.Level

@@ -120,7 +120,9 @@ func TestSummaryOfTwoMasters(t *testing.T) {
 	assert.Equal(t, LevelOK, got.Level, "the level, which decides exit codes")
 	assert.Contains(t, got.Text, "both are needed")
 	assert.Contains(t, got.Next, "add a third")
-	assert.Contains(t, got.WithWorkers(&WorkerOutage{}).Text, "both are needed", "without workers")
+	withoutWorkers := got.WithWorkers(&WorkerOutage{})
+	assert.Contains(t, withoutWorkers.Text, "both are needed")
+	assert.Contains(t, withoutWorkers.Next, "start a worker; add a third")
 	for _, masters := range []int{1, 3, 5} {
 		got := Summarize(followerStatus(masters))
 		assert.NotContains(t, got.Text, "both", "%d masters", masters)
