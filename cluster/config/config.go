@@ -53,6 +53,8 @@ type Config struct {
 
 	// DataDir holds the Raft log, the snapshots and the identity of this node.
 	DataDir string
+	// DataDirIsDefault is set if neither --data-dir nor Spark's recovery directory has selected DataDir.
+	DataDirIsDefault bool
 	// DataRoots are where a master that would start empty looks for its state.
 	DataRoots DataRoots
 	// Ephemeral marks a lone master that, like Spark's without a recovery mode, keeps no state between runs. Its

@@ -44,6 +44,7 @@ func (l *masterLoader) chooseDataDir() (err error) {
 		c.DataDir = l.subdirectory(recoveryDir)
 	default:
 		c.DataDir, err = l.defaultDataDir()
+		c.DataDirIsDefault = true
 	}
 	c.DataRoots = l.dataRoots()
 	return err
@@ -110,7 +111,7 @@ func (l *masterLoader) defaultRoots() ([]string, error) {
 	if err != nil {
 		return roots, err
 	}
-	return append(roots, filepath.Join(home, ".local", "state", "raftmaster")), nil
+	return append(roots, Account{Home: home}.DataRoot()), nil
 }
 
 func (l *masterLoader) dataRoots() DataRoots {

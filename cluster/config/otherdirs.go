@@ -18,7 +18,23 @@ type DataRoots struct {
 	Recovery, Unit string
 	// All also holds the default directories, the data directory and its parent.
 	All []string
+	// Account is the other account whose default is among All, if any.
+	Account Account
 }
+
+// AddAccount adds the default of another account that may have run this master. It ignores the zero Account.
+func (r *DataRoots) AddAccount(a Account) {
+	if a.Home != "" {
+		r.Account = a
+		r.All = append(r.All, a.DataRoot())
+	}
+}
+
+// An Account is a user of this machine, with the path of its home directory.
+type Account struct{ Name, Home string }
+
+// DataRoot returns the place for default data directories in the account's home.
+func (a Account) DataRoot() string { return filepath.Join(a.Home, ".local", "state", "raftmaster") }
 
 // packagedName is the data directory that the package's master.env sets in the unit's state directory.
 const packagedName = "data"

@@ -4,6 +4,7 @@ import (
 	"cmp"
 	"errors"
 	"fmt"
+	"path/filepath"
 	"slices"
 	"strings"
 
@@ -39,6 +40,9 @@ func checkOtherDataDirs(cfg config.Config, log hclog.Logger) error {
 		intended := cfg.AwaitRestore || cfg.Ephemeral && found.formedAlone && len(found.members) == 1
 		switch {
 		case found.owner == config.ThisMaster && !intended:
+			if a := cfg.DataRoots.Account; filepath.Dir(dir) == a.DataRoot() {
+				dir += fmt.Sprintf(" (if it last ran under the account %[1]s, start it as %[1]s, not as root)", a.Name)
+			}
 			own = append(own, dir)
 		case found.owner != config.OtherMaster:
 			log.Warn("starting empty beside existing state", "dir", dir, "data_dir", selected, "see", stateElsewhereDoc)

@@ -288,7 +288,8 @@ func TestAlarmForWorkersTakenByARestoredCluster(t *testing.T) {
 	other.StartAll()
 	other.await("snapshot restore --force-other-cluster --yes "+file, ctl.ExitOK)
 	eventually.True(t, "the alarm", func() bool {
-		return production.run("status -o json").contains(adminapi.AlarmWorkersTaken)
+		status := production.run("status -o json")
+		return status.contains(adminapi.AlarmWorkersTaken) && status.contains("their spark.worker.timeout")
 	})
 	production.run("leader").ok()
 }

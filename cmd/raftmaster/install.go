@@ -9,6 +9,7 @@ import (
 	"os/exec"
 	"path/filepath"
 	"runtime"
+	"runtime/pprof"
 	"syscall"
 	"time"
 
@@ -42,7 +43,8 @@ Running daemons are not affected. Run the command again after an upgrade of Spar
 forwarding, so that the address of one master works whichever leads. Workers do not read the token file.
 
 The command checks the settings, credentials, addresses and data directory as a start on this machine would. With
---cluster or --token-file, it changes nothing if a check fails; otherwise it warns.`
+--cluster or --token-file, it changes nothing if a check fails; otherwise it warns. It always refuses a default data
+directory inside Spark's installation, unless that holds state already.`
 
 // installOptions holds the flags of install.
 type installOptions struct {
@@ -144,10 +146,12 @@ func (p *program) install(ctx context.Context, target *sparkClass, env *envFile,
 		return err
 	}
 	advice, startErr := p.checkStart(ctx, home.Dir, o)
+	// A warning will do only for a failure that also stops the start.
+	strict := len(o.settings) > 0 || errors.Is(startErr, errInsideSpark)
+	if strict && startErr != nil {
+		return &usageError{fmt.Errorf("%w\nNothing was changed", startErr)}
+	}
 	if len(o.settings) > 0 {
-		if startErr != nil {
-			return &usageError{fmt.Errorf("%w\nNothing was changed", startErr)}
-		}
 		if err := env.set(o.settings); err != nil {
 			return err
 		}
@@ -196,8 +200,15 @@ func privateAncestor(path string) string {
 	return ""
 }
 
+// underShim reports whether Spark's scripts have started this process.
+func underShim() bool { return os.Args[0] == daemonName }
+
 // adaptToDaemonScript prepares a process that the shim has started for sbin/spark-daemon.sh.
 func (p *program) adaptToDaemonScript() {
+	// On SIGQUIT, which jstack sends, a JVM prints its threads and continues. The log's queue would drop a large dump.
+	handleSignals(func(os.Signal) {
+		_ = pprof.Lookup("goroutine").WriteTo(os.Stderr, 2) // There is no other place to report a failure.
+	}, syscall.SIGQUIT)
 	// The script reads the name with ps -o comm, which on macOS shows os.Args[0] already.
 	if runtime.GOOS == "linux" {
 		if err := os.WriteFile("/proc/self/comm", []byte(daemonName), 0); err != nil {
@@ -207,6 +218,8 @@ func (p *program) adaptToDaemonScript() {
 	// The script's stop does not wait for the exit. A restart relies on the time that a JVM takes to start.
 	run := p.run
 	p.run = func(ctx context.Context, cfg config.Config, log hclog.Logger, version string) error {
+		sparkHome, _ := p.lookupEnv("SPARK_HOME")
+		cfg.DataRoots.AddAccount(sparkOwner(ctx, sparkHome)) // sudo changes the default data directory
 		for deadline := time.Now().Add(predecessorTimeout); ; {
 			err := run(ctx, cfg, log, version)
 			inUse := errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, raftstore.ErrInUse)

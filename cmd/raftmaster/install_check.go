@@ -33,7 +33,7 @@ func (p *program) checkStart(ctx context.Context, home string, o installOptions)
 		environ = append(environ, name+"="+value)
 	}
 	log := hclog.New(&hclog.LoggerOptions{Output: redact.Default.Writer(p.stderr), DisableTime: true})
-	var masterErr, workerErr error
+	var workerErr error
 	if o.worker {
 		workerErr = checkWorker(ctx, environ, log)
 	}
@@ -41,12 +41,12 @@ func (p *program) checkStart(ctx context.Context, home string, o installOptions)
 		return "This machine is not in the list of masters, so only its worker was checked.\n", workerErr
 	}
 	cfg, err := p.checkMaster(ctx, environ, o.settings, log)
-	if err == nil {
-		advice = masterAdvice(cfg)
-	} else {
-		masterErr = fmt.Errorf("the master would not start on this machine: %w\n  %s", err, settingsHint(err))
+	if err != nil {
+		err = fmt.Errorf("the master would not start on this machine: %w\n  %s", err, settingsHint(err))
+		return "", errors.Join(err, workerErr)
 	}
-	return advice, errors.Join(masterErr, workerErr)
+	advice, hasRun, err := checkDataDir(cfg, sparkOwner(ctx, home))
+	return advice + masterAdvice(cfg, hasRun), errors.Join(err, workerErr)
 }
 
 // listsOnlyOthers reports whether there is a list of masters, and this machine is not in it.
@@ -125,7 +125,7 @@ sbin/start-all.sh starts only the master of its own machine.
 `
 
 // masterAdvice returns lines about the next steps for a master with these settings.
-func masterAdvice(cfg config.Config) string {
+func masterAdvice(cfg config.Config, hasRun bool) string {
 	if len(cfg.Cluster) == 1 {
 		return "The master is alone. For several, add --cluster spark://a:7077,b:7077,c:7077.\n"
 	}
@@ -137,6 +137,10 @@ func masterAdvice(cfg config.Config) string {
 		heading = "List all masters"
 	} else if cfg.Forward {
 		advice = "The address of one master, such as the old one, works whichever leads, as long as that master runs.\n"
+	}
+	if hasRun {
+		advice += "This master already belongs to a cluster. A longer list adds no member; raftctl peers add does.\n"
+		heading = "List all masters"
 	}
 	advice += fmt.Sprintf(listAdvice, heading, cfg.ClusterURL(), adminapi.ShellQuote(cfg.ClusterURL()))
 	if cfg.AdminTokenFile == "" && !cfg.Security.UIFilter {

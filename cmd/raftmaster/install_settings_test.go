@@ -33,7 +33,7 @@ func newSwitchHost(t *testing.T) switchHost {
 	h.list = "spark://127.0.0.1:" + h.ports[0] + ",127.0.0.2:7077,127.0.0.3:7077"
 	h.env = "SPARK_MASTER_HOST=127.0.0.1 SPARK_LOCAL_IP=127.0.0.1 SPARK_MASTER_PORT=" + h.ports[0] +
 		" SPARK_MASTER_WEBUI_PORT=" + h.ports[1] + " SPARK_MASTER_OPTS=-Dspark.master.rest.port=" + h.ports[2] +
-		" XDG_STATE_HOME=\"$SPARK_HOME/state\""
+		" XDG_STATE_HOME=" + shellQuote(t.TempDir())
 	writeFile(t, h.envFile, h.env)
 	require.NoError(t, os.WriteFile(h.token, []byte("0123456789abcdef0123\n"), 0o600))
 	return h

@@ -69,7 +69,7 @@ func main() {
 	}
 	p.run = p.serveMaster
 	p.signals = p.signalContext
-	if os.Args[0] == daemonName {
+	if underShim() {
 		p.adaptToDaemonScript()
 	}
 	os.Exit(p.main(os.Args[1:], os.Stdout))

@@ -46,7 +46,8 @@ func (s *stopper) signal(sig os.Signal) {
 }
 
 // signalContext returns a context that is canceled by SIGTERM, SIGINT or SIGHUP. beforeExit is called before a second
-// signal forces an exit. Under nohup(1), SIGHUP stays ignored (B-008).
+// signal forces an exit. Under nohup(1), SIGHUP stays ignored (B-008). Under the shim, so does SIGINT, because
+// sbin/spark-daemon.sh leaves the daemon in its caller's process group, where Ctrl-C reaches it.
 func (p *program) signalContext(log hclog.Logger, beforeExit func()) (context.Context, context.CancelFunc) {
 	ctx, cancel := context.WithCancel(context.Background())
 	exit := func(code int) {
@@ -54,7 +55,10 @@ func (p *program) signalContext(log hclog.Logger, beforeExit func()) (context.Co
 		os.Exit(code)
 	}
 	s := &stopper{log: log, cancel: cancel, beforeExit: beforeExit, now: time.Now, exit: exit}
-	signals := []os.Signal{syscall.SIGTERM, syscall.SIGINT}
+	signals := []os.Signal{syscall.SIGTERM}
+	if !underShim() || !signal.Ignored(syscall.SIGINT) {
+		signals = append(signals, syscall.SIGINT)
+	}
 	if !signal.Ignored(syscall.SIGHUP) {
 		signals = append(signals, syscall.SIGHUP)
 	}

@@ -104,8 +104,10 @@ func (b *Backend) Brief() adminapi.Status {
 	if n := b.workersTaken.Load(); n > 0 {
 		st.Alarms = append(st.Alarms, adminapi.Alarm{
 			Code: adminapi.AlarmWorkersTaken,
-			Text: fmt.Sprintf("most workers (%d) stopped sending heartbeats but still respond, so another cluster may "+
-				"have taken them; find its master in a worker's log, and stop the cluster that should not run", n),
+			Text: fmt.Sprintf("most workers (%d) stopped sending heartbeats but still respond; if their "+
+				"spark.worker.timeout is longer than the masters', give the masters the same value; otherwise "+
+				"another cluster may have taken them: find its master in a worker's log, and stop the cluster that "+
+				"should not run", n),
 		})
 	}
 	if alarm := b.deviceAlarm.Load(); alarm != nil {
