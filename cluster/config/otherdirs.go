@@ -18,16 +18,8 @@ type DataRoots struct {
 	Recovery, Unit string
 	// All also holds the default directories, the data directory and its parent.
 	All []string
-	// Account is the other account whose default is among All, if any.
+	// Account is another account that may have run this master, or the zero value. Load does not set it.
 	Account Account
-}
-
-// AddAccount adds the default of another account that may have run this master. It ignores the zero Account.
-func (r *DataRoots) AddAccount(a Account) {
-	if a.Home != "" {
-		r.Account = a
-		r.All = append(r.All, a.DataRoot())
-	}
 }
 
 // An Account is a user of this machine, with the path of its home directory.
@@ -60,8 +52,12 @@ func NamedAddress(dir string) (Address, bool) {
 // names of the operator's, because renaming one is the way to make a master start empty.
 func (c Config) OtherDataDirs() []string {
 	own := absolute(c.DataDir)
-	dirs := slices.Clone(c.DataRoots.All)
-	for _, root := range c.DataRoots.All {
+	roots := slices.Clone(c.DataRoots.All)
+	if a := c.DataRoots.Account; a.Home != "" {
+		roots = append(roots, a.DataRoot())
+	}
+	dirs := slices.Clone(roots)
+	for _, root := range roots {
 		entries, _ := os.ReadDir(root) // most roots do not exist, or are another user's
 		for _, e := range entries {
 			_, named := NamedAddress(e.Name())

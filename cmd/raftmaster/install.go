@@ -43,8 +43,8 @@ Running daemons are not affected. Run the command again after an upgrade of Spar
 forwarding, so that the address of one master works whichever leads. Workers do not read the token file.
 
 The command checks the settings, credentials, addresses and data directory as a start on this machine would. With
---cluster or --token-file, it changes nothing if a check fails; otherwise it warns. It always refuses a default data
-directory inside Spark's installation, unless that holds state already.`
+--cluster or --token-file, it changes nothing if a check fails; otherwise it warns. With or without them, it refuses if
+this account's default data directory is inside Spark's installation and holds no state yet.`
 
 // installOptions holds the flags of install.
 type installOptions struct {
@@ -146,7 +146,7 @@ func (p *program) install(ctx context.Context, target *sparkClass, env *envFile,
 		return err
 	}
 	advice, startErr := p.checkStart(ctx, home.Dir, o)
-	// A warning will do only for a failure that also stops the start.
+	// A start would not notice errInsideSpark, so a warning is not enough.
 	strict := len(o.settings) > 0 || errors.Is(startErr, errInsideSpark)
 	if strict && startErr != nil {
 		return &usageError{fmt.Errorf("%w\nNothing was changed", startErr)}
@@ -219,7 +219,7 @@ func (p *program) adaptToDaemonScript() {
 	run := p.run
 	p.run = func(ctx context.Context, cfg config.Config, log hclog.Logger, version string) error {
 		sparkHome, _ := p.lookupEnv("SPARK_HOME")
-		cfg.DataRoots.AddAccount(sparkOwner(ctx, sparkHome)) // sudo changes the default data directory
+		cfg.DataRoots.Account = sparkOwner(ctx, sparkHome, log) // sudo changes the default data directory
 		for deadline := time.Now().Add(predecessorTimeout); ; {
 			err := run(ctx, cfg, log, version)
 			inUse := errors.Is(err, syscall.EADDRINUSE) || errors.Is(err, raftstore.ErrInUse)

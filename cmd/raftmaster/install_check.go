@@ -33,7 +33,7 @@ func (p *program) checkStart(ctx context.Context, home string, o installOptions)
 		environ = append(environ, name+"="+value)
 	}
 	log := hclog.New(&hclog.LoggerOptions{Output: redact.Default.Writer(p.stderr), DisableTime: true})
-	var workerErr error
+	var masterErr, workerErr error
 	if o.worker {
 		workerErr = checkWorker(ctx, environ, log)
 	}
@@ -41,12 +41,13 @@ func (p *program) checkStart(ctx context.Context, home string, o installOptions)
 		return "This machine is not in the list of masters, so only its worker was checked.\n", workerErr
 	}
 	cfg, err := p.checkMaster(ctx, environ, o.settings, log)
-	if err != nil {
-		err = fmt.Errorf("the master would not start on this machine: %w\n  %s", err, settingsHint(err))
-		return "", errors.Join(err, workerErr)
+	advice, hasRun, dirErr := p.checkDataDir(cfg, sparkOwner(ctx, home, log))
+	if err == nil {
+		advice += masterAdvice(cfg, hasRun)
+	} else {
+		masterErr = fmt.Errorf("the master would not start on this machine: %w\n  %s", err, settingsHint(err))
 	}
-	advice, hasRun, err := checkDataDir(cfg, sparkOwner(ctx, home))
-	return advice + masterAdvice(cfg, hasRun), errors.Join(err, workerErr)
+	return advice, errors.Join(masterErr, dirErr, workerErr)
 }
 
 // listsOnlyOthers reports whether there is a list of masters, and this machine is not in it.

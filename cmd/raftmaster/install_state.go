@@ -12,44 +12,45 @@ import (
 	"syscall"
 	"time"
 
+	"github.com/hashicorp/go-hclog"
+
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/cluster/worker/launcher"
 )
 
-const (
-	moveDataDoc = "docs/operations/install.md#move-the-data-directory"
-	// accountTimeout keeps a directory service that does not answer from holding up a start.
-	accountTimeout = 5 * time.Second
-)
+// accountTimeout keeps a directory service that does not answer from holding up a start.
+const accountTimeout = 5 * time.Second
+
+const moveAdvice = `  In conf/spark-env.sh, set RAFTMASTER_DATA_DIR to a directory outside it.
+  If this master has run before, first move its state there, or the jobs are lost. After an upgrade, the state is in the
+  previous installation. Follow docs/operations/install.md#move-the-data-directory`
 
 var errInsideSpark = errors.New("inside Spark's installation, where an upgrade leaves it behind")
 
-// checkDataDir returns lines that say where the master keeps its state, and whether it has any there. It returns
-// errInsideSpark for a default directory in an installation, unless that holds state.
-func checkDataDir(cfg config.Config, owner config.Account) (advice string, hasRun bool, err error) {
-	if cfg.Ephemeral {
+// checkDataDir returns lines that say where the master keeps its state, and whether it has any there. A default
+// directory in an installation gives errInsideSpark, or only a warning if it holds state or is the owner's.
+func (p *program) checkDataDir(cfg config.Config, owner config.Account) (advice string, hasRun bool, err error) {
+	if cfg.DataDir == "" {
 		return "", false, nil
-	}
-	if cfg.DataDirIsDefault && insideSpark(cfg.DataDir) && !holdsState(cfg.DataDir) {
-		return "", false, fmt.Errorf("the default data directory %s is %w; set RAFTMASTER_DATA_DIR in "+
-			"conf/spark-env.sh to a directory outside it.\nIf this master has run before, an empty directory loses "+
-			"the jobs, so first fetch its state from the previous installation: see %s",
-			cfg.DataDir, errInsideSpark, moveDataDoc)
 	}
 	dirs := []string{cfg.DataDir}
 	advice = fmt.Sprintf("Under this account, the master keeps its state in %s.\n", cfg.DataDir)
-	if cfg.DataDirIsDefault && owner.Name != "" {
+	if cfg.DataDirIsDefault && owner.Home != "" { // Root may install for the owner.
 		dir := filepath.Join(owner.DataRoot(), filepath.Base(cfg.DataDir))
 		dirs = append(dirs, dir)
 		advice += fmt.Sprintf("Under the account %s, the default is %s.\n", owner.Name, dir)
 	}
 	advice += "The data directory must outlast upgrades of Spark. Always start the master under the same account.\n"
 	for _, dir := range dirs {
-		if cfg.DataDirIsDefault && insideSpark(dir) {
-			advice += fmt.Sprintf("Warning: %s is %v, which loses the jobs. Move the state, and only then set "+
-				"RAFTMASTER_DATA_DIR: see %s\n", dir, errInsideSpark, moveDataDoc)
+		if !cfg.DataDirIsDefault || !insideSpark(dir) {
+			continue
 		}
+		err := fmt.Errorf("the default data directory %s is %w.\n%s", dir, errInsideSpark, moveAdvice)
+		if dir == cfg.DataDir && !holdsState(dir) {
+			return "", false, fmt.Errorf("%w\n  Do not start the master until install has succeeded", err)
+		}
+		fmt.Fprintf(p.stderr, "Warning: %v\n", err)
 	}
 	return advice, slices.ContainsFunc(dirs, holdsState), nil
 }
@@ -75,7 +76,7 @@ func insideSpark(path string) bool {
 }
 
 // sparkOwner returns the account that owns the installation, if root runs this and the owner is another known account.
-func sparkOwner(ctx context.Context, sparkHome string) config.Account {
+func sparkOwner(ctx context.Context, sparkHome string, log hclog.Logger) config.Account {
 	info, err := os.Stat(sparkHome)
 	if err != nil {
 		return config.Account{}
@@ -88,8 +89,14 @@ func sparkOwner(ctx context.Context, sparkHome string) config.Account {
 	defer cancel()
 	// In a static program, package os/user does not see accounts in LDAP.
 	entry, err := exec.CommandContext(ctx, "getent", "passwd", fmt.Sprint(uid)).Output()
+	const notFound = 2 // An archive that root has unpacked often belongs to no account.
+	if exit, ok := errors.AsType[*exec.ExitError](err); ok && exit.ExitCode() == notFound {
+		return config.Account{}
+	}
 	fields := strings.Split(string(entry), ":")
-	if err != nil || len(fields) != 7 { // An archive that root has unpacked often belongs to no account.
+	if err != nil || len(fields) != 7 {
+		log.Warn("cannot look up the owner of Spark's installation, whose home may hold this master's state",
+			"uid", uid, "error", err)
 		return config.Account{}
 	}
 	return config.Account{Name: fields[0], Home: fields[5]}

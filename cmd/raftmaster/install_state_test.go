@@ -158,3 +158,23 @@ func TestRootLooksForTheOwnersState(t *testing.T) {
 	starts(daemonName, "--cluster", h.list)
 	require.Equal(t, before, tree(t, home))
 }
+
+// A token in the account's home stays behind with the state.
+func TestAnotherFailureDoesNotHideTheRefusal(t *testing.T) {
+	h := newSwitchHost(t)
+	h.env += " RAFTMASTER_CLUSTER=" + h.list + " RAFTMASTER_TOKEN_FILE=/left/behind"
+	h.useStateHome(t, h.home)
+	mustContain(t, runInstall(t, false, h.home), "/left/behind", moveSteps)
+}
+
+func TestFailedLookupOfTheOwnerIsReported(t *testing.T) {
+	h := newSwitchHost(t)
+	h.giveTo(t, t.TempDir())
+	require.NoError(t, os.Chown(h.home, 54322, 54322))
+	require.NotContains(t, h.install(t, true), "cannot look up", "owner without a passwd entry")
+
+	bin := t.TempDir()
+	writeFile(t, filepath.Join(bin, "getent"), "#!/bin/sh\nexit 1\n")
+	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
+	require.Contains(t, h.install(t, true), "cannot look up")
+}
