@@ -23,8 +23,8 @@ import (
 const accountTimeout = 5 * time.Second
 
 const moveAdvice = `  In conf/spark-env.sh, set RAFTMASTER_DATA_DIR to a directory outside it.
-  If this master has run before, first move its state there, or the jobs are lost. After an upgrade, the state is in the
-  previous installation. Follow docs/operations/install.md#move-the-data-directory`
+  If this master has run before, first move its state there, or the jobs are lost. After an upgrade, the state may be in
+  the previous installation. Follow docs/operations/install.md#move-the-data-directory`
 
 var errInsideSpark = errors.New("inside Spark's installation, where an upgrade leaves it behind")
 
