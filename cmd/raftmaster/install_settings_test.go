@@ -21,6 +21,7 @@ import (
 // switchHost is a machine with Spark, on which the first of three masters is to run.
 type switchHost struct {
 	home, envFile, token, list string
+	stateHome                  string   // XDG_STATE_HOME in env
 	ports                      []string // cluster, web UI, REST
 	env                        string   // the operator's spark-env.sh, without a final newline
 }
@@ -29,11 +30,12 @@ func newSwitchHost(t *testing.T) switchHost {
 	t.Helper()
 	h := switchHost{token: filepath.Join(t.TempDir(), "it's a token"), ports: freePorts(t, 3)}
 	h.home, _ = installable(t)
+	h.stateHome = t.TempDir()
 	h.envFile = filepath.Join(h.home, "conf", "spark-env.sh")
 	h.list = "spark://127.0.0.1:" + h.ports[0] + ",127.0.0.2:7077,127.0.0.3:7077"
 	h.env = "SPARK_MASTER_HOST=127.0.0.1 SPARK_LOCAL_IP=127.0.0.1 SPARK_MASTER_PORT=" + h.ports[0] +
 		" SPARK_MASTER_WEBUI_PORT=" + h.ports[1] + " SPARK_MASTER_OPTS=-Dspark.master.rest.port=" + h.ports[2] +
-		" XDG_STATE_HOME=" + shellQuote(t.TempDir())
+		" XDG_STATE_HOME=" + shellQuote(h.stateHome)
 	writeFile(t, h.envFile, h.env)
 	require.NoError(t, os.WriteFile(h.token, []byte("0123456789abcdef0123\n"), 0o600))
 	return h
@@ -79,6 +81,7 @@ func TestInstallWritesSettings(t *testing.T) {
 	h.install(t, true)
 	runInstall(t, true, h.home) // as after an upgrade of Spark
 	assert.Equal(t, installed, tree(t, h.home))
+	assert.Empty(t, tree(t, h.stateHome))
 
 	h.list += ",127.0.0.4:7077"
 	runInstall(t, true, h.home, "--cluster", h.list)
@@ -147,6 +150,7 @@ func TestInstallChangesNothingIfTheMasterWouldNotStart(t *testing.T) {
 		before := tree(t, h.home)
 		mustContain(t, h.install(t, false), want)
 		assert.Equal(t, before, tree(t, h.home))
+		assert.Empty(t, tree(t, h.stateHome))
 	}
 }
 

@@ -135,8 +135,6 @@ func TestRootLooksForTheOwnersState(t *testing.T) {
 	dir := h.giveTo(t, home)
 	h.writeState(t, dir)
 	before := tree(t, home)
-	rootState := t.TempDir()
-	h.useStateHome(t, rootState)
 	env := []string{"SPARK_HOME=" + linkTo(t, h.home)}
 
 	p := startAs(t, daemonName, inBackground, env, masterClass, "--cluster", h.list)
@@ -144,7 +142,7 @@ func TestRootLooksForTheOwnersState(t *testing.T) {
 	require.Equal(t, exitConfig, p.exitCode(t))
 	mustContain(t, p.log.String(), dir, "account alice")
 	requireSafeAdvice(t, p.log.String())
-	require.Empty(t, tree(t, rootState))
+	require.Empty(t, tree(t, h.stateHome))
 
 	starts := func(name string, flags ...string) {
 		t.Helper()
