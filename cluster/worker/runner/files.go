@@ -23,18 +23,21 @@ var errNotRegular = errors.New("not a regular file")
 type stdio struct {
 	descriptors []uintptr  // the child's stdin, stdout and stderr
 	files       []*os.File // opened for the child
+	input       *os.File   // the write end of the child's stdin
 	copiers     []*copier  // only with log rolling
 	created     []string   // log files that did not exist before
 }
 
 func (st *stdio) open(s Spec, r *Runner) error {
-	null, err := os.Open(os.DevNull)
+	// As under Spark's worker, a read of standard input blocks. Some services stay up that way.
+	stdin, input, err := os.Pipe()
 	if err != nil {
 		return err
 	}
-	st.files = append(st.files, null)
+	st.input = input
+	st.files = append(st.files, stdin)
 	if s.Output != nil {
-		st.descriptors = []uintptr{null.Fd(), s.Output.Fd(), s.Output.Fd()}
+		st.descriptors = []uintptr{stdin.Fd(), s.Output.Fd(), s.Output.Fd()}
 		return nil
 	}
 	stdout, err := st.openStream(filepath.Join(s.Dir, "stdout"), 0, "", s.Rolling, r)
@@ -49,7 +52,7 @@ func (st *stdio) open(s Spec, r *Runner) error {
 	if err != nil {
 		return fileError(err)
 	}
-	st.descriptors = []uintptr{null.Fd(), stdout.Fd(), stderr.Fd()}
+	st.descriptors = []uintptr{stdin.Fd(), stdout.Fd(), stderr.Fd()}
 	return nil
 }
 
@@ -89,6 +92,7 @@ func (st *stdio) release(failed bool) {
 		_ = f.Close()
 	}
 	if failed {
+		_ = st.input.Close()
 		for _, path := range st.created {
 			_ = os.Remove(path)
 		}

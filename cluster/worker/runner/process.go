@@ -30,8 +30,9 @@ type Process struct {
 	name            string
 	pid             int
 	handle          handle
-	record          string // path of the ledger record
-	argFile         string // path of the argument file, or ""
+	record          string   // path of the ledger record
+	argFile         string   // path of the argument file, or ""
+	input           *os.File // never written; keeps the child's stdin open
 	copiers         []*copier
 	oomKillsAtStart int64
 
@@ -186,10 +187,11 @@ func (p *Process) reap() error {
 	return err
 }
 
-// closeFiles closes the handle and the log pipes, which stops the copiers. None of them buffers data, so errors are
+// closeFiles closes the handle and the pipes, which stops the copiers. None of them buffers data, so errors are
 // ignored.
 func (p *Process) closeFiles() {
 	p.handle.close()
+	_ = p.input.Close()
 	for _, c := range p.copiers {
 		_ = c.pipe.Close()
 	}

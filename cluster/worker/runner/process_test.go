@@ -92,20 +92,31 @@ func TestChildInheritsNoDescriptor(t *testing.T) {
 		s := shell(r, name, "exec ls -l /proc/self/fd")
 		s.Rolling = rolling
 		require.Zero(t, waitFor(t, start(t, r, s)).Code, "exit code")
-		want := []string{"0 -> /dev/null", "1 -> " + s.path("stdout"), "2 -> " + s.path("stderr")}
+		want := []string{"0 -> pipe", "1 -> " + s.path("stdout"), "2 -> " + s.path("stderr")}
+		if rolling != nil {
+			want = []string{"0 -> pipe", "1 -> pipe", "2 -> pipe"}
+		}
 		var got []string
 		for _, line := range strings.Split(read(t, s.path("stdout")), "\n") {
+			line, _, _ = strings.Cut(line, ":[") // the inode of a pipe
 			fields := strings.Fields(line)
 			if len(fields) > 3 && !strings.HasPrefix(fields[len(fields)-1], "/proc/") { // opened by ls
 				got = append(got, strings.Join(fields[len(fields)-3:], " "))
 			}
 		}
-		if rolling != nil && len(got) == 3 && strings.HasPrefix(got[1], "1 -> pipe:") &&
-			strings.HasPrefix(got[2], "2 -> pipe:") {
-			got = want
-		}
 		assert.Equal(t, want, got, "descriptors")
 	}
+}
+
+func TestEachChildHasAnOpenAndEmptyInput(t *testing.T) {
+	r := newRunner(t)
+	waitFor(t, start(t, r, shell(r, "other", "echo input > /proc/self/fd/0")))
+	s := shell(r, "service", "exec timeout 0.5 cat")
+	p := start(t, r, s)
+	runtime.GC() // closes any file that nothing refers to
+	const timedOut = 124
+	assert.Equal(t, timedOut, waitFor(t, p).Code, "exit code")
+	assert.Empty(t, read(t, s.path("stdout")), "input")
 }
 
 func TestChildLeadsItsProcessSession(t *testing.T) {

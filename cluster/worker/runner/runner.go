@@ -120,7 +120,7 @@ func (r *Runner) Start(s Spec) (_ *Process, err error) {
 		return nil, ErrClosed
 	}
 	p := &Process{
-		runner: r, name: s.Name, copiers: streams.copiers, oomKillsAtStart: r.oom.read(),
+		runner: r, name: s.Name, input: streams.input, copiers: streams.copiers, oomKillsAtStart: r.oom.read(),
 		done: make(chan struct{}), reaped: make(chan struct{}),
 	}
 	if len(s.ArgFile) > 0 {
