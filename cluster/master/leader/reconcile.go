@@ -248,7 +248,9 @@ func (r *reconciler) commit(w *workerSession, cmd fsm.ReconcileWorker) {
 		}
 		r.driverMonitor.logLost(res.EndedDrivers)
 		r.recordDifferences(w, res)
-		if res.Known && !cmd.NoReport {
+		if res.Revived && w.ended() {
+			r.workerMonitor.checkRevived(w.id)
+		} else if res.Known && !cmd.NoReport {
 			r.reconciled(w)
 		}
 		r.replan()

@@ -290,3 +290,68 @@ func TestDriverThatWasListedDoesNotExcludeWorker(t *testing.T) {
 	w.wantDriver(id, fsm.DriverStateUnknown)
 	w.wantDriver(w.submitted(), fsm.DriverStateRunning)
 }
+
+// reportBehindRemoval returns a worker that has answered a new leader and closed its port. RemoveWorker and the
+// ReconcileWorker of its report are proposed, in that order, and the next settle commits them.
+func (w *world) reportBehindRemoval() *fakeWorker {
+	w.t.Helper()
+	fw := w.joined(1)
+	w.failover()
+	fw.online()
+	w.heartbeating = nil
+	w.held = true
+	applied := w.commit(fsm.ClearCompleted{Meta: w.meta()})
+	fw.schedulerState(running("app-unknown", 0))
+	w.net.reach[fw.addr] = sparkrpc.ProbeFalse
+	fw.close()
+	w.applied(applied)
+	w.settle()
+	require.Len(w.t, w.queue, 2, "proposals")
+	require.IsType(w.t, fsm.RemoveWorker{}, w.queue[0])
+	require.IsType(w.t, fsm.ReconcileWorker{}, w.queue[1])
+	w.held = false
+	return fw
+}
+
+func TestWorkerRevivedByItsLastReport(t *testing.T) {
+	t.Run("has exited", func(t *testing.T) {
+		w := newWorld(t)
+		fw := w.reportBehindRemoval()
+		w.settle()
+		fw.wantState(fsm.WorkerDead)
+	})
+	t.Run("is silent", func(t *testing.T) {
+		w := newWorld(t)
+		fw := w.reportBehindRemoval()
+		w.net.reach[fw.addr] = sparkrpc.ProbeUnreachable
+		w.settle()
+		fw.wantState(fsm.WorkerAlive)
+		require.Empty(t, w.joinedApp(1).executors(), "executors")
+		w.advance(62 * time.Second)
+		fw.wantState(fsm.WorkerDead)
+	})
+	t.Run("is alive", func(t *testing.T) {
+		w := newWorld(t)
+		fw := w.reportBehindRemoval()
+		requests := len(got[*sparkmsg.MasterChanged](w.net, fw.addr))
+		fw.online()
+		w.settle()
+		require.Len(t, got[*sparkmsg.MasterChanged](w.net, fw.addr), requests+1, "requests for a report")
+		fw.schedulerState()
+		require.Len(t, w.joinedApp(1).executors(), 4, "executors")
+	})
+}
+
+func TestWorkerWhoseFailedRegistrationCommitsTimesOut(t *testing.T) {
+	w := newWorld(t)
+	fw := w.worker(1)
+	w.held = true
+	fw.register()
+	registration := w.queue[0]
+	w.fail(errors.New("outcome unknown"))
+	w.held = false
+	w.operator(registration)
+	fw.wantState(fsm.WorkerAlive)
+	w.advance(63 * time.Second)
+	fw.wantState(fsm.WorkerDead)
+}

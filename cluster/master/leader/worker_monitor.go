@@ -85,6 +85,16 @@ func (m *workerMonitor) connClosed(addr sparkmsg.Address, last bool) {
 	m.probe(w)
 }
 
+// checkRevived opens a session for a worker that a report from before its removal has revived. It may have exited
+// since, so it gets no work until it reports again.
+func (m *workerMonitor) checkRevived(id string) {
+	if entry := m.view().LiveWorker(id); entry != nil {
+		w := m.workers.sessionOf(entry)
+		m.announcer.awaitWorker(w)
+		m.probeIfDisconnected(w)
+	}
+}
+
 // probeIfDisconnected probes a worker that has no connection.
 func (m *workerMonitor) probeIfDisconnected(w *workerSession) {
 	if !m.net.connected(w.addr) {
@@ -139,9 +149,10 @@ func (m *workerMonitor) scan(view stateView, now time.Time) {
 	for entry := range view.Workers {
 		w := m.workers.sessions[entry.ID]
 		if entry.Live() {
-			if w != nil { // Otherwise its registration was committed a moment ago.
-				checkAgainAt(m.checkTimeouts(w, now))
+			if w == nil { // The command that made it live has yet to reach the Core, or was reported as failed.
+				w = m.workers.sessionOf(entry)
 			}
+			checkAgainAt(m.checkTimeouts(w, now))
 			continue
 		}
 		expiry := time.UnixMilli(entry.RemovedAtMillis).Add(m.cfg.deadRetention())
