@@ -46,6 +46,9 @@ func (p *program) checkStart(ctx context.Context, home string, o installOptions)
 		advice += masterAdvice(cfg, hasRun)
 	} else {
 		masterErr = fmt.Errorf("the master would not start on this machine: %w\n  %s", err, settingsHint(err))
+		if cfg.Host == cfg.AdvertiseHost && listsOnlyOthers(ctx, environ) {
+			return "", masterErr // These are another machine's settings, so no state is at risk here.
+		}
 	}
 	return advice, errors.Join(masterErr, dirErr, workerErr)
 }

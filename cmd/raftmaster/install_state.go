@@ -68,6 +68,9 @@ func insideSpark(path string) bool {
 		if resolved, err := filepath.EvalSymlinks(path); err == nil {
 			path = resolved
 		}
+		if _, err := os.Stat(filepath.Join(path, "bin", "spark-class")); err != nil {
+			continue
+		}
 		if _, err := launcher.OpenHome(path); err == nil {
 			return true
 		}

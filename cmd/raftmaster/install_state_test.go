@@ -176,3 +176,25 @@ func TestFailedLookupOfTheOwnerIsReported(t *testing.T) {
 	t.Setenv("PATH", bin+":"+os.Getenv("PATH"))
 	require.Contains(t, h.install(t, true), "cannot look up")
 }
+
+func TestHomeWithASparkJarIsNoInstallation(t *testing.T) {
+	h := newSwitchHost(t)
+	home := t.TempDir()
+	writeFile(t, filepath.Join(home, "jars", "spark-core_2.12-3.5.1.jar"), "")
+	h.useStateHome(t, home+"/.local/state")
+	require.NotContains(t, h.install(t, true), moveSteps)
+}
+
+func TestDataDirectoryDoesNotMatterWhereNoMasterCanRun(t *testing.T) {
+	h := newSwitchHost(t)
+	h.env += " SPARK_MASTER_HOST=192.0.2.1 RAFTMASTER_CLUSTER=192.0.2.1:" + h.ports[0] + ",198.51.100.1:7077"
+	h.useStateHome(t, h.home)
+	out := runInstall(t, true, h.home)
+	require.Contains(t, out, "would not start")
+	require.NotContains(t, out, moveSteps)
+
+	// A master behind NAT has no listed address either.
+	h.env += " SPARK_MASTER_HOST=127.0.0.1 RAFTMASTER_ADVERTISE_HOST=192.0.2.1 RAFTMASTER_TOKEN_FILE=/left/behind"
+	h.useStateHome(t, h.home)
+	require.Contains(t, runInstall(t, false, h.home), moveSteps)
+}
