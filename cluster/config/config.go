@@ -55,6 +55,8 @@ type Config struct {
 	DataDir string
 	// DataDirIsDefault is set if neither --data-dir nor Spark's recovery directory has selected DataDir.
 	DataDirIsDefault bool
+	// DataDirHome is the value of HOME if that has selected DataDir, and otherwise empty.
+	DataDirHome string
 	// DataRoots are where a master that would start empty looks for its state.
 	DataRoots DataRoots
 	// Ephemeral marks a lone master that, like Spark's without a recovery mode, keeps no state between runs. Its

@@ -79,11 +79,24 @@ func (l *masterLoader) subdirectory(dir string) string {
 // envStateDir is set by systemd for a unit with StateDirectory=.
 const envStateDir = "STATE_DIRECTORY"
 
+// NewMasterHint is the last resort if the data directory is not found. Masters that all start empty kill the jobs.
+const NewMasterHint = "set --data-dir to a new directory only if this master has never run"
+
+// HomeHint returns the next step if the default data directory in home cannot be used. A supervisor may change the
+// account without setting HOME.
+func HomeHint(home string) string {
+	return fmt.Sprintf("the default data directory comes from HOME, which is %q: set HOME to the account's home, "+
+		"or to the value with which this master last ran", home)
+}
+
 // defaultDataDir returns a directory that survives reboots and differs between masters on one machine.
 func (l *masterLoader) defaultDataDir() (string, error) {
 	roots, err := l.defaultRoots()
 	if len(roots) == 0 {
-		return "", fmt.Errorf("find default data directory: %w; set --data-dir", err)
+		return "", fmt.Errorf("find default data directory: %w; %s; %s", err, HomeHint(""), NewMasterHint)
+	}
+	if home, err := l.HomeDir(); err == nil && len(roots) == 1 {
+		l.cfg.DataDirHome = home
 	}
 	return filepath.Join(roots[0], l.cfg.addressName()), nil
 }

@@ -41,9 +41,10 @@ func Check(ctx context.Context, cfg config.Config, log hclog.Logger) error {
 	}
 	used, err := raftstore.Check(cfg.DataDir)
 	if used {
-		log.Warn("data directory is not empty; raftctl migrate needs a new one", "data_dir", cfg.DataDir)
+		log.Warn("data directory is not empty; keep it, except before raftctl migrate, which needs a new one",
+			"data_dir", cfg.DataDir)
 	}
-	return explainDataDir(err)
+	return explainDataDir(cfg, err)
 }
 
 // checkPorts binds the ports and releases them. If the cluster port is in use, a master is taken to run here and to

@@ -4,8 +4,10 @@ import (
 	"context"
 	"errors"
 	"fmt"
+	"os"
 	"time"
 
+	"raftmaster/cluster/config"
 	"raftmaster/cluster/master/node"
 	"raftmaster/cluster/master/raftstore"
 	"raftmaster/fsm"
@@ -37,19 +39,29 @@ func (s *Server) startNode(clusterIPs []string) error {
 	cfg.ClusterIPs = clusterIPs
 	n, err := node.Start(cfg, s.hooks())
 	if err != nil {
-		return explainDataDir(err)
+		return explainDataDir(s.cfg, err)
 	}
 	s.node = n
 	s.leadership.SetNode(n)
 	return nil
 }
 
-// explainDataDir adds the next step to an error about an unusable data directory.
-func explainDataDir(err error) error {
-	if errors.Is(err, raftstore.ErrStorage) || errors.Is(err, raftstore.ErrForeign) {
-		return fmt.Errorf("%w; correct this, or choose another directory with --data-dir", err)
+// explainDataDir adds the next step to an error about an unusable data directory, whose state may be intact.
+func explainDataDir(cfg config.Config, err error) error {
+	if !errors.Is(err, raftstore.ErrStorage) && !errors.Is(err, raftstore.ErrForeign) {
+		return err
 	}
-	return err
+	next := "correct the cause, and keep the data directory"
+	if errors.Is(err, os.ErrPermission) {
+		next = raftstore.PermissionHint
+	}
+	if cfg.DataDirHome != "" {
+		next = config.HomeHint(cfg.DataDirHome) + "; if HOME is right, " + next
+	}
+	if _, err := os.Stat(cfg.DataDir); err != nil {
+		next += "; " + config.NewMasterHint
+	}
+	return fmt.Errorf("%w; %s", err, next)
 }
 
 func (s *Server) nodeConfig() node.Config {

@@ -31,6 +31,10 @@ const repairHint = replaceHint + "; if no master is healthy, move the directorie
 	"away, start a new cluster and load the newest snapshot with raftctl snapshot restore; never put back an older " +
 	"copy of the directory, which can lose acknowledged changes"
 
+// PermissionHint is the next step if the master's account lacks a permission in its data directory. It offers no
+// recursive command, because the directory may hold other things.
+const PermissionHint = "use chown to give the master's account the data directory and all the master's files in it"
+
 // DiscardHint returns the next step for a log entry that no master can read or apply.
 func DiscardHint(index uint64) string {
 	return fmt.Sprintf("if this entry fails on every master, stop them all and run raftctl recover --discard-from %d "+

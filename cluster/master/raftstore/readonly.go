@@ -132,7 +132,11 @@ func FindSnapshot(path string) (StoredSnapshot, error) {
 		dir = filepath.Join(path, snapshotDir, names[0].id)
 	}
 	var found StoredSnapshot
-	if _, err := os.Stat(filepath.Join(dir, snapshotMeta)); err == nil {
+	_, err := os.Stat(filepath.Join(dir, snapshotMeta))
+	if errors.Is(err, fs.ErrPermission) {
+		return found, fmt.Errorf("read %s: %w", dir, fs.ErrPermission)
+	}
+	if err == nil {
 		found.StateFile = filepath.Join(dir, snapshotState)
 		if id, err := ReadIdentity(filepath.Join(dir, "..", "..")); err == nil {
 			found.Identity = id

@@ -187,8 +187,17 @@ func (s *Store) openSnapshots() error {
 		return err
 	}
 	intact := &readOnlySnapshots{dir: s.path(snapshotDir)}
+	damages := make([]error, len(names))
 	for i, name := range names {
-		damage := intact.verify(name.id)
+		err := intact.verify(name.id)
+		// A failed system call says nothing about the contents, unless a file is missing.
+		if _, failed := errors.AsType[*fs.PathError](err); failed && !errors.Is(err, fs.ErrNotExist) {
+			return storageError("read snapshot in", s.Dir(), err)
+		}
+		damages[i] = err
+	}
+	for i, name := range names {
+		damage := damages[i]
 		if damage == nil {
 			intact.ids = append(intact.ids, name.id)
 			continue
@@ -196,7 +205,7 @@ func (s *Store) openSnapshots() error {
 		path := filepath.Join(intact.dir, name.id)
 		if i == 0 {
 			var previous uint64
-			if len(names) > 1 && intact.verify(names[1].id) == nil {
+			if len(names) > 1 && damages[1] == nil {
 				previous = names[1].index
 			}
 			first, last, err := s.Bounds()
@@ -223,6 +232,9 @@ func (s *Store) openSnapshots() error {
 		}
 		s.snaps.SnapshotStore, err = raft.NewFileSnapshotStoreWithLogger(s.Dir(), retainSnapshots,
 			s.logger.Named("snapshot"))
+		if err != nil && strings.HasSuffix(err.Error(), syscall.EACCES.Error()) { // Raft does not wrap the cause.
+			return storageError("write to", intact.dir, syscall.EACCES)
+		}
 	}
 	return storageError("open", intact.dir, err)
 }

@@ -187,12 +187,12 @@ func (s *Store) acquireLock() error {
 	case s.opts.ReadOnly && errors.Is(err, fs.ErrNotExist):
 		return nil // a copy, which no process uses
 	case errors.Is(err, context.DeadlineExceeded):
-		return fmt.Errorf("%w: %s is held by %s; stop it, or give this master its own --data-dir",
-			ErrInUse, s.Dir(), lockHolder(path))
+		return fmt.Errorf("%w: %s is held by %s; stop it, or if this master has never run, give it its own "+
+			"--data-dir", ErrInUse, s.Dir(), lockHolder(path))
 	case errors.Is(err, errors.ErrUnsupported), errors.Is(err, syscall.ENOLCK):
 		// Two masters in one directory would damage the log, and bbolt locks its files too.
-		return fmt.Errorf("%w; the file system has no locks, so set --data-dir to a directory on a local disk",
-			storageError("lock", path, err))
+		return fmt.Errorf("%w; the file system has no locks, so enable them, or move the directory with its "+
+			"contents to a local disk and set --data-dir to it", storageError("lock", path, err))
 	case err != nil:
 		return storageError("open", path, err)
 	}

@@ -354,8 +354,8 @@ func (m *Migration) tryRestore(ctx context.Context) error {
 	endpoint, leaderErr := m.cfg.FindLeader(ctx)
 	if leaderErr != nil {
 		reason, _, _ := strings.Cut(leaderErr.Error(), "\n")
-		leaderErr = fmt.Errorf("%s\nnext: start all of %s now, with new data directories and --await-restore "+
-			"(for start-master.sh, set RAFTMASTER_AWAIT_RESTORE=true)",
+		leaderErr = fmt.Errorf("%s\nnext: start all of %s now, with --await-restore (for start-master.sh, set "+
+			"RAFTMASTER_AWAIT_RESTORE=true); use new data directories only for their first start in this migration",
 			strings.TrimSuffix(reason, ":"), config.SparkURL(m.state.To...))
 	}
 	if m.state.Phase == phaseUploading {

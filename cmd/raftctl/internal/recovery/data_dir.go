@@ -23,7 +23,7 @@ func checkDataDir(dir string) error {
 	if errors.Is(err, fs.ErrNotExist) {
 		return ctl.ExitUsage.Errorf("%s is not a data directory: %w", dir, err)
 	}
-	return err
+	return dataDirError(err)
 }
 
 // dataDirError adds an exit code and advice to the error of an offline operation. It returns nil for nil.
@@ -35,6 +35,8 @@ func dataDirError(err error) error {
 		return ctl.ExitRefused.Wrap(err)
 	case errors.Is(err, node.ErrBackupFailed):
 		return ctl.WithHint(err, "retry, or choose another location with --backup-dir")
+	case errors.Is(err, fs.ErrPermission):
+		return ctl.WithHint(err, "run this under the master's account; if you did, "+raftstore.PermissionHint)
 	}
 	return err
 }

@@ -53,7 +53,7 @@ func openSnapshot(env *ctl.Env, path string) (io.ReadCloser, error) {
 	}
 	file, err := convertStored(path)
 	if err != nil {
-		return nil, err
+		return nil, dataDirError(err)
 	}
 	if file != nil {
 		return io.NopCloser(file), nil
