@@ -85,8 +85,8 @@ const NewMasterHint = "set --data-dir to a new directory only if this master has
 // HomeHint returns the next step if the default data directory in home cannot be used. A supervisor may change the
 // account without setting HOME.
 func HomeHint(home string) string {
-	return fmt.Sprintf("the default data directory comes from HOME, which is %q: set HOME to the account's home, "+
-		"or to the value with which this master last ran", home)
+	return fmt.Sprintf("the default data directory comes from HOME, which is %q: set HOME as it was when this "+
+		"master last ran, normally to the account's home", home)
 }
 
 // defaultDataDir returns a directory that survives reboots and differs between masters on one machine.
@@ -95,7 +95,7 @@ func (l *masterLoader) defaultDataDir() (string, error) {
 	if len(roots) == 0 {
 		return "", fmt.Errorf("find default data directory: %w; %s; %s", err, HomeHint(""), NewMasterHint)
 	}
-	if home, err := l.HomeDir(); err == nil && len(roots) == 1 {
+	if home, err := l.HomeDir(); err == nil && len(roots) == 1 { // Any other root is preferred to the home.
 		l.cfg.DataDirHome = home
 	}
 	return filepath.Join(roots[0], l.cfg.addressName()), nil

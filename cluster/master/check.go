@@ -41,8 +41,7 @@ func Check(ctx context.Context, cfg config.Config, log hclog.Logger) error {
 	}
 	used, err := raftstore.Check(cfg.DataDir)
 	if used {
-		log.Warn("data directory is not empty; keep it, except before raftctl migrate, which needs a new one",
-			"data_dir", cfg.DataDir)
+		log.Warn("data directory is not empty; keep it (only raftctl migrate needs a new one)", "data_dir", cfg.DataDir)
 	}
 	return explainDataDir(cfg, err)
 }

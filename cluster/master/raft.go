@@ -58,7 +58,7 @@ func explainDataDir(cfg config.Config, err error) error {
 	if cfg.DataDirHome != "" {
 		next = config.HomeHint(cfg.DataDirHome) + "; if HOME is right, " + next
 	}
-	if _, err := os.Stat(cfg.DataDir); err != nil {
+	if _, statErr := os.Stat(cfg.DataDir); statErr != nil {
 		next += "; " + config.NewMasterHint
 	}
 	return fmt.Errorf("%w; %s", err, next)

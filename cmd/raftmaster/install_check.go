@@ -46,8 +46,9 @@ func (p *program) checkStart(ctx context.Context, home string, o installOptions)
 		advice += masterAdvice(cfg, hasRun)
 	} else {
 		masterErr = fmt.Errorf("the master would not start on this machine: %w\n  %s", err, settingsHint(err))
+		// A worker's machine may have a master's settings. A master behind NAT binds another host than it advertises.
 		if cfg.Host == cfg.AdvertiseHost && listsOnlyOthers(ctx, environ) {
-			return "", masterErr // These are another machine's settings, so no state is at risk here.
+			return "", masterErr
 		}
 	}
 	return advice, errors.Join(masterErr, dirErr, workerErr)

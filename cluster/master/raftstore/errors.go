@@ -33,7 +33,8 @@ const repairHint = replaceHint + "; if no master is healthy, move the directorie
 
 // PermissionHint is the next step if the master's account lacks a permission in its data directory. It offers no
 // recursive command, because the directory may hold other things.
-const PermissionHint = "use chown to give the master's account the data directory and all the master's files in it"
+const PermissionHint = "use chown to give the master's account the data directory and all the master's files in " +
+	"it, recursively, and check that the account may enter the parent directories"
 
 // DiscardHint returns the next step for a log entry that no master can read or apply.
 func DiscardHint(index uint64) string {

@@ -33,6 +33,9 @@ func dataDirError(err error) error {
 		return ctl.ExitRefused.Errorf("%w\nnext: stop that master first", err)
 	case errors.Is(err, node.ErrUnsafe):
 		return ctl.ExitRefused.Wrap(err)
+	case errors.Is(err, node.ErrBackupFailed) && errors.Is(err, fs.ErrPermission):
+		return ctl.WithHint(err, "choose another location with --backup-dir; if the file is in the data directory, "+
+			raftstore.PermissionHint)
 	case errors.Is(err, node.ErrBackupFailed):
 		return ctl.WithHint(err, "retry, or choose another location with --backup-dir")
 	case errors.Is(err, fs.ErrPermission):
