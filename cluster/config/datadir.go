@@ -95,7 +95,7 @@ func (l *masterLoader) defaultDataDir() (string, error) {
 	if len(roots) == 0 {
 		return "", fmt.Errorf("find default data directory: %w; %s; %s", err, HomeHint(""), NewMasterHint)
 	}
-	if home, err := l.HomeDir(); err == nil && len(roots) == 1 { // Any other root is preferred to the home.
+	if home, err := l.HomeDir(); err == nil && len(roots) == 1 { // HOME applies only if there is no other place.
 		l.cfg.DataDirHome = home
 	}
 	return filepath.Join(roots[0], l.cfg.addressName()), nil

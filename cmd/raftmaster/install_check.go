@@ -46,7 +46,8 @@ func (p *program) checkStart(ctx context.Context, home string, o installOptions)
 		advice += masterAdvice(cfg, hasRun)
 	} else {
 		masterErr = fmt.Errorf("the master would not start on this machine: %w\n  %s", err, settingsHint(err))
-		// A worker's machine may have a master's settings. A master behind NAT binds another host than it advertises.
+		// The data directory does not matter on a worker's machine that shares the masters' settings. A master behind
+		// NAT has no listed address either, but its two hosts differ.
 		if cfg.Host == cfg.AdvertiseHost && listsOnlyOthers(ctx, environ) {
 			return "", masterErr
 		}

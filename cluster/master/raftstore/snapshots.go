@@ -190,7 +190,7 @@ func (s *Store) openSnapshots() error {
 	damages := make([]error, len(names))
 	for i, name := range names {
 		err := intact.verify(name.id)
-		// A failed system call says nothing about the contents, unless a file is missing.
+		// A file that cannot be read may be intact, so stop before anything is moved. A missing file is damage.
 		if _, failed := errors.AsType[*fs.PathError](err); failed && !errors.Is(err, fs.ErrNotExist) {
 			return storageError("read snapshot in", s.Dir(), err)
 		}
