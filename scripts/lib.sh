@@ -34,7 +34,9 @@ apt_install() {
   as_root env DEBIAN_FRONTEND=noninteractive apt-get install -y -qq --no-install-recommends "$@" </dev/null >/dev/null
 }
 
-# need_go and need_python exit with installation advice if the tool is missing, or Go is too old.
+version_at_least() { printf '%s\n' "$2" "$1" | sort -C -t . -k 1,1n -k 2,2n -k 3,3n; } # FOUND WANTED
+
+# need_go and need_python exit with installation advice if the tool is missing or too old.
 need_go() {
   local wanted advice found
   wanted=$(sed -n 's/^go //p' "$root/go.mod")
@@ -45,12 +47,22 @@ need_go() {
   found=$(cd "$root" && go version) || die "Go cannot provide the toolchain $wanted." "$advice"
   [[ $found =~ go([0-9][0-9.]*) ]] || die "cannot read the version of Go from \"$found\"" "$advice"
   found=${BASH_REMATCH[1]}
-  printf '%s\n' "$wanted" "$found" | sort -C -t . -k 1,1n -k 2,2n -k 3,3n || die "Go $found is too old." "$advice"
+  version_at_least "$found" "$wanted" || die "Go $found is too old." "$advice"
+}
+
+python_version() { python3 --version | cut -d ' ' -f 2; }
+
+# old_python USER WANTED: exits because python3 is too old for the user, such as "PySpark 4.3.0".
+old_python() {
+  die "$1 needs Python $2 or later, but python3 is $(python_version)." \
+    "Install a newer Python, and put it first in PATH as python3, for example with its virtual environment:" \
+    "python3.12 -m venv ~/python3.12 && source ~/python3.12/bin/activate"
 }
 
 need_python() {
-  command -v python3 >/dev/null ||
-    die "Python 3 is not installed." "Debian: apt-get install python3 python3-venv"
+  python3 --version >/dev/null ||
+    die "Python 3.9 or later is not installed as python3." "Debian: apt-get install python3 python3-venv"
+  version_at_least "$(python_version)" 3.9 || old_python "This script" 3.9
   python3 -c 'import venv, ensurepip' 2>/dev/null && return
   info "Python 3 has no venv module: installing python3-venv"
   apt_install python3-venv ||
@@ -96,6 +108,53 @@ need_java() {
     "Elsewhere:        unpack a JDK and set JAVA_HOME"
 }
 
+# The release of the quickstart and the smoke test, and the newest that runs on Python 3.9. The tests of real Spark name
+# them too, in defaultReleases and allReleases.
+newest_release=4.3.0
+fallback_release=4.0.5
+
+# python_for RELEASE: prints the oldest Python for a release, as PyPI gives it from Spark 4 on.
+python_for() {
+  case $1 in
+    [0-3].* | 4.0.*) echo 3.9 ;;
+    4.[12].*) echo 3.10 ;;
+    *) echo 3.11 ;;
+  esac
+}
+
+# has_python_for RELEASE: python3 can install the release, or the cache has it with another Python.
+has_python_for() {
+  version_at_least "$(python_version)" "$(python_for "$1")" || (find_spark "$cache/spark-$1" "$1")
+}
+
+need_python_for() { has_python_for "$1" || old_python "PySpark $1" "$(python_for "$1")"; } # RELEASE
+
+# choose_release [RELEASE]: checks Python, and sets release to the given one, or else to the default that it can run.
+choose_release() {
+  need_python
+  release=${1:-$newest_release}
+  if [[ -z ${1:-} ]] && ! has_python_for "$release"; then
+    info "using PySpark $fallback_release, because $release needs Python $(python_for "$release") or later" >&2
+    release=$fallback_release
+  fi
+  need_python_for "$release"
+}
+
+# clear_settings [NAME...]: unsets the caller's settings for Spark, PySpark, raftmaster and raftctl, except for the
+# names and the variables of the tests. spark-submit reads MASTER and DEPLOY_MODE, and PYTHONPATH often names a PySpark.
+# Package cluster/testing/testenv does the same for go test.
+clear_settings() {
+  local name
+  for name in $(compgen -e); do
+    [[ " $* " != *" $name "* ]] || continue
+    case ${name#_} in
+      RAFTMASTER_TEST_* | RAFTMASTER_SCREENSHOTS) ;;
+      SPARK_* | PYSPARK_* | HADOOP_* | YARN_* | RAFTMASTER_* | RAFTCTL_*) unset "$name" ;;
+      MASTER | DEPLOY_MODE | PYTHONPATH) unset "$name" ;;
+    esac
+  done
+}
+
 # install_spark RELEASE: installs PySpark into the cache if it is missing or damaged, and sets SPARK_HOME and
 # PYSPARK_PYTHON. A release like 3.5.9-scala2.13 needs Maven. The Go tests call this through realspark.Install.
 #
@@ -107,12 +166,13 @@ install_spark() {
   exec {lock}>"$dir.lock"
   flock "$lock"
   if ! find_spark "$dir" "$release"; then
+    need_python_for "$release"
     [[ $release == "$number" ]] || command -v mvn >/dev/null ||
       die "Spark $release needs Maven." "Debian: apt-get install maven"
     info "installing PySpark $release into $dir (about 450 MB to fetch, once)"
     rm -rf "$dir".tmp.*
     python3 -m venv "$temp" || die "python3 -m venv failed." "Debian: apt-get install python3-venv"
-    "$temp/bin/python" -m pip install --quiet --disable-pip-version-check "pyspark==$number" ||
+    (clear_settings && "$temp/bin/python" -m pip install --quiet --disable-pip-version-check "pyspark==$number") ||
       { rm -rf "$temp"; die "pip could not install pyspark==$number (is PyPI reachable?)"; }
     [[ $release == "$number" ]] || use_scala_213 "$temp" "$number" ||
       { rm -rf "$temp"; die "could not get the jars of Spark $release with Maven"; }
@@ -210,60 +270,76 @@ take_ports() {
   die "no $1 free ports between 21000 and 31000 on 127.0.0.1"
 }
 
-# A run is a directory with bin/, log/, data/, conf/ and the file pids, which has one "name pid" per line. Each process
-# or its supervisor leads a group, and has RAFTMASTER_RUN in its environment, so that no other process is ever stopped.
+# A run is a directory with bin/, log/, data/, conf/ and the file pids, which has one "name pid start-time" per line.
+# The start time tells a process from a later one with its pid. Each process or its supervisor leads a group, and its
+# descendants have RAFTMASTER_RUN in their environment. No other process is ever stopped.
 new_run() { # DIRECTORY
   run=$1
   mkdir -p "$run"/{log,data,conf,work,tmp}
   : >"$run/pids"
 }
 
-# spark_environment: exports the Spark environment of the run and unsets the caller's own Spark settings.
+# spark_environment: exports the Spark environment of the run and unsets the caller's settings. Call it after
+# install_spark, whose Maven may need Java's options to download.
 spark_environment() {
-  local name
-  for name in $(compgen -e | grep -E '^(SPARK|HADOOP|YARN)_|^(JDK_JAVA_OPTIONS|JAVA_TOOL_OPTIONS)$'); do
-    [[ $name == SPARK_HOME ]] || unset "$name"
-  done
+  clear_settings SPARK_HOME PYSPARK_PYTHON
+  unset JDK_JAVA_OPTIONS JAVA_TOOL_OPTIONS _JAVA_OPTIONS
   export SPARK_CONF_DIR=$run/conf SPARK_LOCAL_DIRS=$run/tmp SPARK_LOCAL_IP=127.0.0.1 SPARK_LOCAL_HOSTNAME=127.0.0.1 \
     SPARK_DAEMON_MEMORY=256m PYTHONDONTWRITEBYTECODE=1
 }
 
+# start_time PID: prints when the process started, in clock ticks since the boot. It fails if the process has ended, as
+# a zombie has. The state and the start time are the fields 3 and 22 of /proc/PID/stat; see proc(5).
+start_time() {
+  local stat fields
+  stat=$(cat "/proc/$1/stat" 2>/dev/null) || return
+  read -ra fields <<<"${stat##*) }" # field 2 is the name, which can contain spaces
+  [[ ${fields[0]} != [ZX] ]] && echo "${fields[19]}"
+}
+
+record_process() { echo "$1 $2 $(start_time "$2" || echo ended)" >>"$run/pids"; } # NAME PID
+
 start_process() { # NAME COMMAND...
-  local name=$1 pid _
+  local name=$1 pid
   shift
   setsid env RAFTMASTER_RUN="$run" "$@" </dev/null >>"$run/log/$name.log" 2>&1 &
   pid=$!
   disown "$pid" # suppress the shell's job notification
-  echo "$name $pid" >>"$run/pids"
-  for _ in {1..100}; do # wait until is_ours recognizes the process
-    if is_ours "$pid" || ! kill -0 "$pid" 2>/dev/null; then return; fi
-    sleep 0.02
-  done
+  record_process "$name" "$pid"
 }
 
 pid_of() { awk -v name="$1" '$1 == name { pid = $2 } END { print pid }' "$run/pids"; } # NAME
 
 is_ours() { # PID: the process is running and belongs to this run
-  grep -qzxF "RAFTMASTER_RUN=$run" "/proc/$1/environ" 2>/dev/null
+  local started
+  started=$(start_time "$1") && grep -q " $1 $started\$" "$run/pids"
+}
+
+signal_groups() { # SIGNAL PID...
+  local pid
+  for pid in "${@:2}"; do
+    if is_ours "$pid"; then kill "-$1" -- "-$pid" 2>/dev/null || true; fi
+  done
 }
 
 # stop_run: sends SIGTERM to workers and applications, then to masters, and finally SIGKILL to any survivors.
 stop_run() {
-  local pid pattern pids _
+  local pattern pids marked _
   for pattern in '^[^m]' '^m'; do
     mapfile -t pids < <(awk -v p="$pattern" '$1 ~ p { print $2 }' "$run/pids")
-    for pid in "${pids[@]}"; do
-      if is_ours "$pid"; then kill -TERM -- "-$pid" 2>/dev/null || true; fi
-    done
+    signal_groups TERM "${pids[@]}"
     for _ in {1..50}; do
       any_ours "${pids[@]}" || break
       sleep 0.1
     done
   done
+  mapfile -t pids < <(awk '{ print $2 }' "$run/pids")
+  signal_groups KILL "${pids[@]}"
+  # The environment of a process reads as empty during an exec, so search again as long as a group has members.
   for _ in {1..20}; do
-    mapfile -t pids < <(marked_pids)
-    ((${#pids[@]})) || break
-    kill -KILL "${pids[@]}" 2>/dev/null || true
+    mapfile -t marked < <(marked_pids)
+    ((${#marked[@]})) || kill -0 -- "${pids[@]/#/-}" 2>/dev/null || break
+    kill -KILL "${marked[@]}" 2>/dev/null || true
     sleep 0.1
   done
 }
@@ -275,11 +351,7 @@ any_ours() {
 }
 
 marked_pids() { # every process of the run, executors and Python workers too
-  local file
-  for file in /proc/[0-9]*/environ; do
-    grep -qzxF "RAFTMASTER_RUN=$run" "$file" 2>/dev/null && echo "${file//[^0-9]/}"
-  done
-  return 0
+  grep -lszxF "RAFTMASTER_RUN=$run" /proc/[0-9]*/environ | cut -d / -f 3 || true
 }
 
 masters=() webs=() rests=() # ports by master; the caller sets them before start_masters
@@ -291,6 +363,7 @@ conf_dir() { if [[ -n $security ]]; then echo "$security/$1"; else echo "$run/co
 # as_operator COMMAND...: runs the command with raftctl's credentials, which no process of the cluster may inherit.
 as_operator() (
   unset "${!RAFTCTL_@}"
+  export RAFTCTL_CONFIG=/dev/null # the caller's file describes another cluster
   # shellcheck source=/dev/null
   [[ -z $security ]] || source "$security/raftctl/env"
   "$@"
@@ -307,17 +380,19 @@ start_masters() { # sets cluster_url and endpoints
 
 # supervise NAME COMMAND...: restarts the command after a failure, as the systemd unit does, and records each pid.
 supervise() {
+  local run=$RAFTMASTER_RUN
   trap exit TERM # takes effect once the command has exited
   export RAFTMASTER_SUPERVISOR="a shell loop"
-  until (echo "$1 $BASHPID" >>"$RAFTMASTER_RUN/pids" && exec "${@:2}" &>>"$RAFTMASTER_RUN/log/$1.log"); do
+  until (record_process "$1" "$BASHPID" && exec "${@:2}" &>>"$run/log/$1.log"); do
     (($? != 78)) || return # the configuration is invalid
     sleep 2
   done
 }
 
 start_master() { # INDEX
-  local name=master$(($1 + 1))
-  start_process "$name-supervisor" bash -c "$(declare -f supervise); supervise \"\$@\"" supervise "$name" \
+  local name=master$(($1 + 1)) functions
+  functions=$(declare -f supervise record_process start_time)
+  start_process "$name-supervisor" bash -c "$functions; supervise \"\$@\"" supervise "$name" \
     env SPARK_CONF_DIR="$(conf_dir masters/127.0.0.1)" \
     "$run/bin/raftmaster" server --cluster "$cluster_url" --host 127.0.0.1 \
     --port "${masters[$1]}" --webui-port "${webs[$1]}" --rest-port "${rests[$1]}" \

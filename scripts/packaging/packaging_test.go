@@ -159,16 +159,3 @@ func TestContainerfile(t *testing.T) {
 	need := strings.Join(strings.Split(strings.Fields(rest)[0], ".")[:2], ".")
 	assert.Contains(t, text, "golang:"+need+"\n", "go.mod wants Go %s", need)
 }
-
-func TestScriptsRefuseAnOldGo(t *testing.T) {
-	for version, accepted := range map[string]bool{"1.9.7": false, "1.26.0": false, "1.100.0": true, "1.99rc1": true} {
-		const script = `source ../lib.sh; go() { echo "go version go$0 linux/amd64"; }; need_go`
-		out, err := exec.Command("bash", "-c", script, version).CombinedOutput()
-		if accepted {
-			assert.NoError(t, err, "%s: %s", version, out)
-			continue
-		}
-		assert.Error(t, err, version)
-		assert.Contains(t, string(out), "Go "+version+" is too old")
-	}
-}

@@ -13,10 +13,12 @@ import (
 	"github.com/stretchr/testify/require"
 )
 
-// fakePython replaces python3 and the interpreters of its virtual environments. It supports "-m venv DIR", "-m pip
-// install pyspark==R" and the script that find_spark runs, and logs each pip call.
+// fakePython replaces python3 and the interpreters of its virtual environments. It supports "--version", "-m venv
+// DIR", "-m pip install pyspark==R" and the script that find_spark runs, and logs each pip call.
 const fakePython = `#!/bin/sh
 case "$*" in
+--version)
+  echo "Python 3.11.0" ;;
 "-m venv "*)
   mkdir -p "$3/bin" && cp "$0" "$3/bin/python" ;;
 "-m pip install "*)
