@@ -23,6 +23,7 @@ import (
 
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/raftleak"
+	"raftmaster/cluster/testing/testenv"
 	"raftmaster/cmd/raftctl/internal/ctl"
 )
 
@@ -35,6 +36,7 @@ func TestMain(m *testing.M) {
 	if err := flag.Set("test.parallel", "6"); err != nil {
 		panic(err)
 	}
+	testenv.Clear()
 	goleak.VerifyTestMain(m, raftleak.Ignore()...)
 }
 

@@ -30,13 +30,9 @@ var testClient = &adminapi.Client{Timeout: 20 * time.Second}
 // command returns a raftmaster command that is killed at the end of the test.
 func command(t *testing.T, output io.Writer, args ...string) *exec.Cmd {
 	cmd := exec.CommandContext(t.Context(), os.Args[0], args...)
-	cmd.Env = append(slices.DeleteFunc(os.Environ(), isSparkSetting), runMainEnv+"=1")
+	cmd.Env = append(os.Environ(), runMainEnv+"=1")
 	cmd.Stdout, cmd.Stderr = output, output
 	return cmd
-}
-
-func isSparkSetting(entry string) bool {
-	return strings.HasPrefix(strings.TrimPrefix(entry, "_"), "SPARK_")
 }
 
 // process is a running raftmaster.

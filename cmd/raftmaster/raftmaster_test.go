@@ -20,6 +20,7 @@ import (
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/harness"
 	"raftmaster/cluster/testing/raftleak"
+	"raftmaster/cluster/testing/testenv"
 	"raftmaster/cluster/worker"
 )
 
@@ -27,6 +28,7 @@ func TestMain(m *testing.M) {
 	if os.Getenv(runMainEnv) == "1" {
 		main()
 	}
+	testenv.Clear()
 	goleak.VerifyTestMain(m, raftleak.Ignore()...)
 }
 

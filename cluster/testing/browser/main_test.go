@@ -8,10 +8,12 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/realspark"
+	"raftmaster/cluster/testing/testenv"
 	"raftmaster/cluster/testing/tier"
 )
 
 func TestMain(m *testing.M) {
+	testenv.Clear()
 	realspark.QuickJVMs = true
 	code := m.Run()
 	if err := realspark.RemoveBinaries(); err != nil {

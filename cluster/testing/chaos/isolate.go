@@ -11,7 +11,7 @@ import (
 )
 
 // isolatedEnv is set in a process that was started by isolate.
-const isolatedEnv = "RAFTMASTER_CHAOS_ISOLATED"
+const isolatedEnv = "RAFTMASTER_TEST_ISOLATED"
 
 // isolate returns a command that runs a program as process 1 of new network, mount and PID namespaces. When it exits or
 // is killed, the kernel removes all of its processes, links, rules and mounts.

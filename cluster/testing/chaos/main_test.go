@@ -9,6 +9,7 @@ import (
 
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/realspark"
+	"raftmaster/cluster/testing/testenv"
 	"raftmaster/cluster/testing/tier"
 )
 
@@ -30,6 +31,7 @@ func addConditions(text string) error {
 var available capabilities
 
 func TestMain(m *testing.M) {
+	testenv.Clear()
 	flag.Func("conditions", "use these `conditions` instead of drawing them: none, or any of "+
 		"sync=30ms,rtt=50ms,dns=ok,dns=dead,workers=lost; may be repeated", addConditions)
 	flag.Parse()

@@ -16,6 +16,7 @@ import (
 	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/testing/capability"
+	"raftmaster/cluster/testing/testenv"
 	"raftmaster/cluster/testing/tier"
 )
 
@@ -34,6 +35,7 @@ const defaultReleases = "3.5.10 4.3.0"
 const releasesEnv = "RAFTMASTER_SPARK_RELEASES"
 
 func TestMain(m *testing.M) {
+	testenv.Clear()
 	// A cluster takes several GiB, so the number of cores is no safe default.
 	if err := flag.Set("test.parallel", "2"); err != nil {
 		panic(err)
@@ -59,6 +61,11 @@ func releases() []string {
 	return strings.Fields(defaultReleases)
 }
 
+func newestRelease() string {
+	list := releases()
+	return list[len(list)-1]
+}
+
 func releasesFromEnv() []string { return strings.Fields(os.Getenv(releasesEnv)) }
 
 func install(t *testing.T, release string) Spark {
@@ -71,7 +78,7 @@ func install(t *testing.T, release string) Spark {
 }
 
 // smokeTests are the tests and subtests that run in tier smoke: a second job beside the first, through a failover.
-var smokeTests = []string{"TestVisitLeavesJobAsItWas/4.3.0/notebook"}
+var smokeTests = []string{"TestVisitLeavesJobAsItWas/" + newestRelease() + "/notebook"}
 
 // ciTests are those that tier ci adds. Together they take each release through a failover.
 var ciTests = []string{
@@ -95,12 +102,12 @@ func namesWithoutTest() []string {
 			return nil
 		}
 	}
-	ordinary := len(releasesFromEnv()) == 0 && *mastersFlag == string(KindRaft) && *workersFlag == string(WorkerSpark)
+	ordinary := *mastersFlag == string(KindRaft) && *workersFlag == string(WorkerSpark)
 	var names []string
 	if ordinary && tier.Includes(tier.Smoke) {
 		names = append(names, smokeTests...)
 	}
-	if ordinary && tier.Includes(tier.CI) {
+	if ordinary && tier.Includes(tier.CI) && len(releasesFromEnv()) == 0 {
 		names = append(names, ciTests...)
 	}
 	return slices.DeleteFunc(names, func(name string) bool {

@@ -17,10 +17,16 @@ import (
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
 	"raftmaster/cluster/testing/realspark"
+	"raftmaster/cluster/testing/testenv"
 	"raftmaster/cluster/testing/testpeer"
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
 )
+
+func TestMain(m *testing.M) {
+	testenv.Clear()
+	m.Run()
+}
 
 // zone is the value that the next release gives to its new field.
 const zone = "zone-of-the-next-release"
