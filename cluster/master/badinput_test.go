@@ -32,8 +32,6 @@ type bystanders struct {
 	w    *worker
 	a    *testpeer.App
 	term uint64
-	// The peers repeat a registration that takes long, and each one gets a response.
-	workerRegistrations, appRegistrations int
 }
 
 func newBystanders(t *testing.T) *bystanders {
@@ -45,12 +43,11 @@ func newBystanders(t *testing.T) *bystanders {
 	c.settle()
 	v.l = c.leader()
 	v.term = v.l.Server().Node().Status().Term
-	v.workerRegistrations = v.w.Log().Count("RegisteredWorker")
-	v.appRegistrations = v.a.Log().Count("RegisteredApplication")
 	return v
 }
 
-// checkUnaffected verifies that the bystanders still work and have seen no disruption.
+// checkUnaffected verifies that the bystanders still work and have seen no disruption. It does not count the responses
+// to their registrations: a slow one is repeated, and the copy can be answered at any time.
 func (v *bystanders) checkUnaffected() {
 	t := v.c.t
 	t.Helper()
@@ -67,11 +64,11 @@ func (v *bystanders) checkUnaffected() {
 	require.NoError(t, err)
 	require.True(t, ok, "the application's request was refused")
 	for kind, n := range map[string]int{testpeer.DidLoseMaster: 0, "ReconnectWorker": 0, "MasterChanged": 0,
-		"RegisteredWorker": v.workerRegistrations, "KillExecutor": 0, "LaunchExecutor": 2} {
+		"KillExecutor": 0, "LaunchExecutor": 2} {
 		assert.Equal(t, n, v.w.Log().Count(kind), "%s at the worker", kind)
 	}
 	for kind, n := range map[string]int{testpeer.DidLoseMaster: 0, "MasterChanged": 0,
-		"RegisteredApplication": v.appRegistrations, "ExecutorAdded": 2, "ApplicationRemoved": 0} {
+		"ExecutorAdded": 2, "ApplicationRemoved": 0} {
 		assert.Equal(t, n, v.a.Log().Count(kind), "%s at the application", kind)
 	}
 	assert.Len(t, v.c.waitRunning(v.a, 2), 2, "an executor has ended")
@@ -311,6 +308,7 @@ func TestRegistrationThatCannotBeDecoded(t *testing.T) {
 	v := newBystanders(t)
 	host := harness.NewHost(t)
 	self := &frame.Address{Host: host, Port: driverPort}
+	before := v.l.Server().State()
 	for _, wire := range []sparkmsg.WireVersion{sparkmsg.WireB, sparkmsg.WireE} {
 		good := registration(t, wire, self)
 		foreign := bytes.Replace(good, []byte("DeployMessages$RegisterApplication"),
@@ -324,7 +322,6 @@ func TestRegistrationThatCannotBeDecoded(t *testing.T) {
 			"foreign class inside": inside, "stream header only": good[:4],
 		} {
 			t.Run(wire.String()+" "+name, func(t *testing.T) {
-				index := v.l.Server().State().Index()
 				nc, err := v.dial(host)
 				require.NoError(t, err)
 				defer nc.Close()
@@ -352,11 +349,18 @@ func TestRegistrationThatCannotBeDecoded(t *testing.T) {
 					assert.Equal(t, want.typ, f.Type)
 					assert.Equal(t, want.id, f.RequestID)
 				}
-				assert.Equal(t, index, v.l.Server().State().Index(), "the state has changed")
 			})
 		}
 	}
 	v.checkUnaffected()
+
+	// The index says nothing, because the bystanders' own commands may still be committing. Their last request has
+	// passed through the log after anything that the registrations could have proposed.
+	after := v.l.Server().State()
+	appsBefore, _ := before.Counters()
+	appsAfter, _ := after.Counters()
+	assert.Equal(t, appsBefore, appsAfter, "applications that have been registered")
+	assert.Equal(t, before.Totals(), after.Totals())
 }
 
 // registration returns the encoded RegisterApplication of a driver at the given address.

@@ -155,7 +155,6 @@ func TestLeaderDiesInSteadyState(t *testing.T) {
 	c.readyWorker(sparkmsg.WireE, 3)
 	apps := []*testpeer.App{c.readyApp(sparkmsg.WireB, 3), c.readyApp(sparkmsg.WireE, 3)}
 	want := [][]int32{c.waitRunning(apps[0], 3), c.waitRunning(apps[1], 3)}
-	registrations := []int{len(apps[0].IDs()), len(apps[1].IDs())} // a slow registration is repeated
 	rounds := 4
 	if testing.Short() {
 		rounds = 1
@@ -172,7 +171,7 @@ func TestLeaderDiesInSteadyState(t *testing.T) {
 	for i, a := range apps {
 		assert.Equal(t, want[i], c.waitRunning(a, 3), "executors of %s", a.ID())
 		assert.Zero(t, ended(a), "executor exits of %s", a.ID())
-		assert.Len(t, a.IDs(), registrations[i], "registrations in %v", a.Log().Kinds())
+		assert.Len(t, slices.Compact(a.IDs()), 1, "IDs of one application")
 		assert.Empty(t, a.Removed(), "%s was removed", a.ID())
 	}
 }
@@ -272,7 +271,7 @@ func TestAllMastersStoppedAndStarted(t *testing.T) {
 	c.readyWorker(sparkmsg.WireB, 2)
 	a := c.readyApp(sparkmsg.WireB, 2)
 	want := c.waitRunning(a, 2)
-	exits, registrations := ended(a), len(a.IDs()) // an election can disturb the start
+	exits := ended(a) // an election can disturb the start
 	orders := [][3]int{{0, 1, 2}, {2, 1, 0}, {1, 2, 0}, {2, 0, 1}, {1, 0, 2}, {0, 2, 1}}
 	if testing.Short() {
 		orders = orders[1:2]
@@ -292,7 +291,7 @@ func TestAllMastersStoppedAndStarted(t *testing.T) {
 		assert.Equal(t, want, c.waitRunning(a, 2), "order %v: executors", order)
 	}
 	assert.Equal(t, exits, ended(a), "executor exits in %v", a.Log().Kinds())
-	assert.Len(t, a.IDs(), registrations, "registrations in %v", a.Log().Kinds())
+	assert.Len(t, slices.Compact(a.IDs()), 1, "IDs of one application")
 }
 
 // A master that wins and loses an election while its leader service is busy must not end up ALIVE.

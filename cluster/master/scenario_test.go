@@ -254,7 +254,11 @@ func (s *scene) addApp(a *scenarioStep) {
 			q.GPUsPerExecutor)},
 		Command: sparkmsg.Command{MainClass: "org.apache.spark.executor.CoarseGrainedExecutorBackend"}}
 	require.NoError(s.t, desc.Bind(sparkmsg.WireE))
-	app := s.app(sparkmsg.WireE, 0, func(cfg *testpeer.AppConfig) { cfg.Description = desc })
+	app := s.app(sparkmsg.WireE, 0, func(cfg *testpeer.AppConfig) {
+		cfg.Description = desc
+		// A repeated registration could arrive after the application has finished, and would then get a new ID.
+		cfg.RegisterEvery = 2 * eventually.Timeout
+	})
 	s.numbers[registered(s.t, app)] = q.App
 	s.peers[q.App] = app
 }

@@ -3,7 +3,6 @@ package master_test
 import (
 	"context"
 	"slices"
-	"strings"
 	"sync"
 	"testing"
 
@@ -17,8 +16,10 @@ import (
 )
 
 // A launch that is lost with its leader is repeated late, if at all.
+//
+// The leader waits for its launches for only a second. On a busy machine the goroutines of the other tests can delay it
+// for longer, so only its own cases run in parallel.
 func TestPlannedChangeOfLeaderDeliversWhatIsPlaced(t *testing.T) {
-	t.Parallel()
 	stop := func(_ context.Context, m *member) error {
 		m.Stop()
 		return nil
@@ -42,19 +43,15 @@ func TestPlannedChangeOfLeaderDeliversWhatIsPlaced(t *testing.T) {
 		}},
 	} {
 		t.Run(name, func(t *testing.T) {
-			for range 3 {
-				if checkPlannedChange(t, tc.masters, tc.change) {
-					return
-				}
-			}
-			t.Fatal("the leader stopped waiting for its launches in every attempt")
+			t.Parallel()
+			checkPlannedChange(t, tc.masters, tc.change)
 		})
 	}
 }
 
 // checkPlannedChange changes the leader of a new cluster while drivers are submitted, and checks that those placed are
-// delivered. It returns false if the leader's wait timed out, as it can on a busy machine: a launch may then be lost.
-func checkPlannedChange(t *testing.T, masters int, change func(context.Context, *member) error) (checked bool) {
+// delivered.
+func checkPlannedChange(t *testing.T, masters int, change func(context.Context, *member) error) {
 	c := start(t, masters)
 	c.skipChecks = true
 	w := c.worker(sparkmsg.WireE, 1000, nil)
@@ -75,9 +72,7 @@ func checkPlannedChange(t *testing.T, masters int, change func(context.Context, 
 	wait(t, w.Log(), "LaunchDriver")
 	require.NoError(t, change(t.Context(), old))
 	submitters.Wait()
-	if strings.Contains(old.Log(), "stopped waiting for launches") {
-		return false
-	}
+	require.NotContains(t, old.Log(), "stopped waiting for launches")
 
 	for d := range server.State().Drivers {
 		if d.State != fsm.DriverStateRunning {
@@ -89,7 +84,6 @@ func checkPlannedChange(t *testing.T, masters int, change func(context.Context, 
 			require.Equal(t, d.LaunchedAtMillis, now.LaunchedAtMillis, "%s was placed again", d.ID)
 		}
 	}
-	return true
 }
 
 func TestFailedTransferResumesScheduling(t *testing.T) {

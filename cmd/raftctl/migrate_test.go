@@ -466,6 +466,11 @@ func TestMigrate_ReportsLosses(t *testing.T) {
 		})
 		m.app.Close()
 		eventually.True(t, "the failure", func() bool {
+			// Executors exit with their driver. A leader that has yet to reach the driver needs that evidence.
+			m.view().ExecutorsOfApp(m.app.ID(), func(e *fsm.Executor) bool {
+				m.worker.EndExecutor(e.AppID, int32(e.ID), 1)
+				return true
+			})
 			app, _ := m.view().Application(m.app.ID())
 			return app.State == fsm.AppFailed
 		})
