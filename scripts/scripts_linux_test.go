@@ -93,7 +93,7 @@ stop_run
 ! grep -s '^State:.[^Z]' "/proc/$pid/status" || die "the job has survived stop_run"`)
 }
 
-func TestSupervisedProcessIsRecordedAtEachStart(t *testing.T) {
+func TestSupervisedProcessIsRecorded(t *testing.T) {
 	newShell(t).inRun(`
 mkdir "$run/bin"
 printf '#!/bin/sh\necho $$ >"$HOME/master"; exec env -i sleep 90' >"$run/bin/raftmaster"
@@ -169,6 +169,7 @@ func TestChoiceOfRelease(t *testing.T) {
 		{"3.9.18", "./test", "4.0.5" + smoke},
 		{"3.11.0", "./test", "4.3.0" + smoke},
 		{"3.11.0", "./test ci", "default: go tool .* ./cluster/testing/realspark .*-tier ci"},
+		{"3.11.0", "./test ci", "pyspark==4.3.0"}, // for the quickstart
 	} {
 		t.Run(tc.python+" "+tc.command, func(t *testing.T) {
 			s := newShell(t, "PYTHON_VERSION="+tc.python)
