@@ -292,7 +292,7 @@ spark_environment() {
 # a zombie has. The state and the start time are the fields 3 and 22 of /proc/PID/stat; see proc(5).
 start_time() {
   local stat fields
-  stat=$(cat "/proc/$1/stat" 2>/dev/null) || return
+  stat=$(cat "/proc/$1/stat" 2>/dev/null) || return 1
   read -ra fields <<<"${stat##*) }" # field 2 is the name, which can contain spaces
   [[ ${fields[0]} != [ZX] ]] && echo "${fields[19]}"
 }
