@@ -52,7 +52,7 @@ need_go() {
 
 python_version() { python3 --version | cut -d ' ' -f 2; }
 
-# old_python USER WANTED: exits because python3 is too old for the user, such as "PySpark 4.3.0".
+# old_python PROGRAM VERSION: exits with the error that the program, such as "PySpark 4.3.0", needs that Python.
 old_python() {
   die "$1 needs Python $2 or later, but python3 is $(python_version)." \
     "Install a newer Python, and put it first in PATH as python3, for example with its virtual environment:" \
@@ -108,8 +108,8 @@ need_java() {
     "Elsewhere:        unpack a JDK and set JAVA_HOME"
 }
 
-# The release of the quickstart and the smoke test, and the newest that runs on Python 3.9. The tests of real Spark name
-# them too, in defaultReleases and allReleases.
+# The quickstart and the smoke test use newest_release, or fallback_release if Python is too old for that. The tests of
+# real Spark name both too, in defaultReleases and allReleases.
 newest_release=4.3.0
 fallback_release=4.0.5
 

@@ -58,7 +58,8 @@ func (s *shell) run(script string) (output string, err error) {
 	return string(out), err
 }
 
-// inRun runs the script in a new run of lib.sh, and requires that it succeeds. The script can call "await COMMAND...".
+// inRun runs the script in a new run of lib.sh, and requires that it succeeds. The script can call "await COMMAND...",
+// "ended PID" for the opinion of lib.sh, and "alive PID" for that of the kernel, to which a zombie is not alive.
 func (s *shell) inRun(script string) string {
 	s.t.Helper()
 	const prelude = `source ./lib.sh
@@ -66,6 +67,7 @@ new_run "$HOME/run"
 trap stop_run EXIT
 await() { until "$@"; do ((SECONDS < 90)) || die "timed out waiting for: $*"; sleep 0.01; done; }
 ended() { ! is_ours "$1"; }
+alive() { grep -qs '^State:.[^Z]' "/proc/$1/status"; }
 `
 	out, err := s.run(prelude + script)
 	require.NoError(s.t, err, out)
@@ -90,7 +92,7 @@ await test -e "$run/started"
 pid=$(pid_of job)
 is_ours "$pid" || die "the job is taken for ended"
 stop_run
-! grep -s '^State:.[^Z]' "/proc/$pid/status" || die "the job has survived stop_run"`)
+! alive "$pid" || die "the job has survived stop_run"`)
 }
 
 func TestSupervisedProcessIsRecorded(t *testing.T) {
@@ -125,19 +127,22 @@ await grep -q '^State:.Z' "/proc/$pid/status"
 ended "$pid" || die "a zombie is taken for running"`)
 }
 
+// The file pids has the pid of an unrelated process, with the start time of an earlier job that had this pid.
 func TestReusedPIDIsNotSignalled(t *testing.T) {
 	newShell(t).inRun(`
 setsid sh -c 'touch "$0"; exec sleep 90' "$run/started" &>/dev/null &
-stranger=$!
-trap 'kill -KILL "$stranger"' EXIT
+unrelated=$!
+trap 'kill -KILL "$unrelated"' EXIT
 await test -e "$run/started"
-echo "job $stranger 1" >>"$run/pids"
-ended "$stranger" || die "another process is taken for the job"
+earlier_start=1
+echo "job $unrelated $earlier_start" >>"$run/pids"
+ended "$unrelated" || die "the unrelated process is taken for the job"
 stop_run
-grep -q '^State:.[^Z]' "/proc/$stranger/status" || die "stop_run has ended another process"`)
+alive "$unrelated" || die "stop_run has ended the unrelated process"`)
 }
 
-// The orphan hides its environment from the first search, as one does that is in an exec.
+// The orphan hides its environment from the first search, as one does that is in an exec. The test wraps
+// marked_pids to let the orphan show its environment after that search.
 func TestStopRunEndsOrphans(t *testing.T) {
 	newShell(t).inRun(`
 script='echo $$ >"$0/orphan"; until [ -e "$0/searched" ]; do sleep 0.01; done; exec env RAFTMASTER_RUN="$0" sleep 90'
@@ -153,7 +158,7 @@ marked_pids() {
   await grep -qz RAFTMASTER_RUN= "/proc/$orphan/environ"
 }
 stop_run
-! grep -s '^State:.[^Z]' "/proc/$orphan/status" || die "the orphan has survived stop_run"`)
+! alive "$orphan" || die "the orphan has survived stop_run"`)
 }
 
 func TestChoiceOfRelease(t *testing.T) {

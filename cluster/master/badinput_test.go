@@ -354,8 +354,8 @@ func TestRegistrationThatCannotBeDecoded(t *testing.T) {
 	}
 	v.checkUnaffected()
 
-	// The index says nothing, because the bystanders' own commands may still be committing. Their last request has
-	// passed through the log after anything that the registrations could have proposed.
+	// checkUnaffected has committed a request, so any command that the registrations caused has been applied too.
+	// The log index is not compared, because late commands of the set-up also raise it.
 	after := v.l.Server().State()
 	appsBefore, _ := before.Counters()
 	appsAfter, _ := after.Counters()

@@ -166,8 +166,7 @@ func supervise(t *testing.T, c *Cluster) (end func()) {
 func TestRandomDrills(t *testing.T) {
 	needSeveralMasters(t)
 	selectTest(t)
-	list := releases()
-	spark := install(t, list[len(list)-1])
+	spark := install(t, newestRelease())
 	seed := uint32(*drillSeedFlag)
 	if seed == 0 {
 		seed = rand.Uint32()
