@@ -46,10 +46,13 @@ func TestSoleVoterHaltsInForeignList(t *testing.T) {
 	elsewhere, foreignID := bootstrapAlone(t, newHosts(1)[0])
 	sameAddress, foreignID2 := bootstrapAlone(t, lost.addr)
 
+	// The list alone must halt it. Responses from the others would too, with another error if they arrive first.
+	c.net.isolate(lost.addr)
 	lost.dir = elsewhere
 	lost.start()
 	lost.awaitWrongClusterHalt(t, foreignID, lost.addr)
 	lost.kill()
+	c.net.isolate()
 
 	lost.dir = sameAddress
 	lost.start()
