@@ -110,7 +110,7 @@ func TestRESTKillOnAStandbyIsRecorded(t *testing.T) {
 
 func TestRemovalOfTheLeaderIsRecordedAndShown(t *testing.T) {
 	t.Parallel()
-	c := start(t, 3, shortFailover)
+	c := start(t, 3)
 	c.skipChecks = true
 	var old *member
 	eventually.NoError(t, "the removal", func() error {

@@ -131,6 +131,11 @@ func TestFollowerOfServingLeaderIsNotFenced(t *testing.T) {
 	m.start()
 	m.node.admission.standing.set(standingFenced) // in case the peers have noticed the end of the rehearsal first
 	production.converge()
+	// A report during the transfer would fence it for good, because no later leader records its takeover here.
+	eventually.True(t, "the peers to stop reporting the rehearsal", func() bool {
+		mayReport := func(p peer) bool { return !p.dialed || p.response.SupersededBy != "" }
+		return !slices.ContainsFunc(m.node.peers.list(), mayReport)
+	})
 	eventually.True(t, "the end of the fence", func() bool { return !m.isFenced() })
 	production.transferTo(m)
 	production.propose()
