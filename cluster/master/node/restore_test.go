@@ -124,9 +124,9 @@ func TestFollowerOfServingLeaderIsNotFenced(t *testing.T) {
 	m.kill()
 	rehearsal := startAlone(t, m.addr, nil)
 	restoreInto(t, rehearsal, leader.node)
-	eventually.True(t, "the alarm of the leader", func() bool {
-		return leader.alarmed(AlarmPeerOtherCluster, "restored without this master")
-	})
+	for _, p := range production.running() {
+		eventually.True(t, p.addr+" to report the rehearsal", func() bool { return p.node.hello().SupersededBy != "" })
+	}
 	rehearsal.leader().kill()
 	m.start()
 	m.node.admission.standing.set(standingFenced) // in case the peers have noticed the end of the rehearsal first
