@@ -308,15 +308,17 @@ func TestDamagedDataDirectory(t *testing.T) {
 	require.NoError(t, err)
 	snapshot := filepath.Join("snapshots", filepath.Base(snapshots[len(snapshots)-1]))
 	truncate := func(b []byte) []byte { return b[:len(b)/2] }
+	// The second half of a bolt file may be unused, but at least four pages are in use.
+	truncateBolt := func(b []byte) []byte { return b[:3*os.Getpagesize()] }
 	for name, test := range map[string]struct {
 		file   string
 		damage func([]byte) []byte // nil removes the file
 	}{
-		"log truncated":      {"raft.db", truncate},
+		"log truncated":      {"raft.db", truncateBolt},
 		"log overwritten":    {"raft.db", func(b []byte) []byte { clear(b[:8192]); return b }},
 		"log missing":        {"raft.db", nil},
 		"votes missing":      {"stable.db", nil},
-		"votes truncated":    {"stable.db", truncate},
+		"votes truncated":    {"stable.db", truncateBolt},
 		"identity truncated": {"identity.json", truncate},
 		"identity empty":     {"identity.json", func([]byte) []byte { return []byte("{}") }},
 		"snapshot corrupt":   {snapshot + "/state.bin", func(b []byte) []byte { return flipBit(b, len(b)-10) }},
