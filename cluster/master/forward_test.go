@@ -182,11 +182,11 @@ func TestForwardedREST(t *testing.T) {
 	require.Len(t, drivers, 1, text)
 	require.Equal(t, client, drivers[0].Source, text)
 	id := drivers[0].ID
-	if !slices.ContainsFunc(leader.Server().Events(), func(e adminapi.Event) bool {
-		return e.Subject == id && e.Remote == client
-	}) {
-		t.Errorf("no event names the client: %+v", leader.Server().Events())
-	}
+	eventually.True(t, "an event that names the client", func() bool {
+		return slices.ContainsFunc(leader.Server().Events(), func(e adminapi.Event) bool {
+			return e.Subject == id && e.Remote == client
+		})
+	})
 	eventually.True(t, "the launch", func() bool { m, _ := l.get(id); return m != nil })
 	m, _ := l.get(id)
 	checkDriver(t, c, m.DriverDesc)
