@@ -309,6 +309,7 @@ func TestRegistrationThatCannotBeDecoded(t *testing.T) {
 	host := harness.NewHost(t)
 	self := &frame.Address{Host: host, Port: driverPort}
 	before := v.l.Server().State()
+	const copies = 50 // of each message; far more than the commands of the set-up
 	for _, wire := range []sparkmsg.WireVersion{sparkmsg.WireB, sparkmsg.WireE} {
 		good := registration(t, wire, self)
 		foreign := bytes.Replace(good, []byte("DeployMessages$RegisterApplication"),
@@ -334,29 +335,32 @@ func TestRegistrationThatCannotBeDecoded(t *testing.T) {
 					_, err := nc.Write(frame.Append(nil, frame.Frame{Type: typ, RequestID: id, Body: body}))
 					require.NoError(t, err)
 				}
-				request(frame.OneWayMessage, 0, "Master", content)
-				request(frame.RPCRequest, 7, "Master", content)
+				in := frame.NewReader(nc)
+				expect := func(typ frame.Type, id int64) {
+					t.Helper()
+					f, err := in.Next()
+					require.NoError(t, err, "no response to request %d", id)
+					require.Equal(t, typ, f.Type)
+					require.Equal(t, id, f.RequestID)
+				}
+				for id := range int64(copies) {
+					request(frame.OneWayMessage, 0, "Master", content)
+					request(frame.RPCRequest, id, "Master", content)
+					expect(frame.RPCFailure, id)
+				}
 				check, err := sparkmsg.Encode(&sparkmsg.CheckExistence{Name: "Master"}, wire)
 				require.NoError(t, err)
-				request(frame.RPCRequest, 8, "endpoint-verifier", check)
-				in := frame.NewReader(nc)
-				for _, want := range []struct {
-					typ frame.Type
-					id  int64
-				}{{frame.RPCFailure, 7}, {frame.RPCResponse, 8}} {
-					f, err := in.Next()
-					require.NoError(t, err, "no response to request %d", want.id)
-					assert.Equal(t, want.typ, f.Type)
-					assert.Equal(t, want.id, f.RequestID)
-				}
+				request(frame.RPCRequest, copies, "endpoint-verifier", check)
+				expect(frame.RPCResponse, copies)
 			})
 		}
 	}
 	v.checkUnaffected()
 
 	// checkUnaffected has committed a request, so any command that the registrations caused has been applied too.
-	// The log index is not compared, because late commands of the set-up also raise it.
+	// Late commands of the set-up also raise the log index, so it has only a bound.
 	after := v.l.Server().State()
+	assert.Less(t, after.Index()-before.Index(), uint64(copies), "new log entries")
 	appsBefore, _ := before.Counters()
 	appsAfter, _ := after.Counters()
 	assert.Equal(t, appsBefore, appsAfter, "applications that have been registered")

@@ -3,10 +3,14 @@ package leader
 import (
 	"errors"
 	"testing"
+	"testing/synctest"
+	"time"
 
 	"github.com/stretchr/testify/require"
 
+	"raftmaster/cluster/testing/eventually"
 	"raftmaster/fsm"
+	"raftmaster/transport/spark/sparkmsg"
 )
 
 // commitQueued commits the proposals that are held, but not those that follow from them.
@@ -70,4 +74,27 @@ func TestLaunchingEndsIfTheReceiptOrItsCommitFails(t *testing.T) {
 		w.fail(errors.New("disk full"))
 		require.False(t, w.core.launching(), "received: %v", received)
 	}
+}
+
+// The clock is synctest's, so a busy machine cannot make Quiesce time out.
+func TestQuiescedServiceSchedulesNothingUntilItResumes(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		svc, p, _ := startService(t)
+		w := &world{clock: &fakeClock{now: time.Now()}, net: newFakeNet(new(true))}
+		fw := w.worker(1)
+		svc.OneWay(fw.conn, &fw.addr, endpointMaster, wireE, fw.registration(), 0)
+		eventually.True(t, "the worker", func() bool { return p.machine.View().WorkerCounts().Alive == 1 })
+		svc.OneWay(fw.conn, &fw.addr, endpointMaster, wireE, &sparkmsg.WorkerLatestState{ID: fw.id}, 0)
+
+		resume, err := svc.Quiesce(t.Context())
+		require.NoError(t, err)
+		submission := &sparkmsg.RequestSubmitDriver{DriverDescription: bound(t, driverDesc(), sparkmsg.WireE)}
+		svc.Ask(clientConn(), nil, submission, 0, func(sparkmsg.Message, error) {})
+		time.Sleep(5 * quiesceTimeout)
+		require.Equal(t, 1, p.machine.View().Totals().DriversWaiting, "drivers that are accepted but not placed")
+
+		resume()
+		time.Sleep(quiesceTimeout)
+		require.Equal(t, 1, p.machine.View().Totals().DriversRunning, "drivers that are placed")
+	})
 }
