@@ -172,8 +172,9 @@ install_spark() {
     info "installing PySpark $release into $dir (about 450 MB to fetch, once)"
     rm -rf "$dir".tmp.*
     python3 -m venv "$temp" || die "python3 -m venv failed." "Debian: apt-get install python3-venv"
-    (clear_settings && "$temp/bin/python" -m pip install --quiet --disable-pip-version-check "pyspark==$number") ||
-      { rm -rf "$temp"; die "pip could not install pyspark==$number (is PyPI reachable?)"; }
+    (clear_settings &&
+      "$temp/bin/python" -m pip install --quiet --no-user --disable-pip-version-check "pyspark==$number") ||
+      { rm -rf "$temp"; die "pip could not install pyspark==$number." "See pip's message above."; }
     [[ $release == "$number" ]] || use_scala_213 "$temp" "$number" ||
       { rm -rf "$temp"; die "could not get the jars of Spark $release with Maven"; }
     rm -rf "$dir"

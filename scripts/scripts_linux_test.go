@@ -141,6 +141,31 @@ stop_run
 alive "$unrelated" || die "stop_run has ended the unrelated process"`)
 }
 
+// The name of the other run begins with that of this one.
+func TestProcessOfAnotherRunIsNotMarked(t *testing.T) {
+	newShell(t).inRun(`
+trap 'kill -KILL $(jobs -p)' EXIT # stop_run with a faulty search would end the processes of real runs
+RAFTMASTER_RUN=$run sleep 90 &
+ours=$!
+RAFTMASTER_RUN=$run-other sleep 90 &
+other=$!
+await grep -qz RAFTMASTER_RUN= "/proc/$ours/environ"
+await grep -qz RAFTMASTER_RUN= "/proc/$other/environ"
+[[ $(marked_pids) == "$ours" ]] || die "marked: $(marked_pids); want only $ours"`)
+}
+
+// /proc/uptime has the same clock, in seconds with two decimals. A clock tick is a hundredth of a second.
+func TestStartTimeIsWhenTheProcessStarted(t *testing.T) {
+	newShell(t).inRun(`
+ticks() { cut -d ' ' -f 1 /proc/uptime | tr -d .; }
+before=$(ticks)
+start_process job bash -c 'printf "a) b" >/proc/self/comm; sleep 90; exit'
+after=$(ticks)
+await grep -qF "a) b" "/proc/$(pid_of job)/comm"
+started=$(start_time "$(pid_of job)")
+((before <= started && started <= after)) || die "the start time $started is not from $before to $after"`)
+}
+
 // The orphan hides its environment from the first search, as one does that is in an exec. The test wraps
 // marked_pids to let the orphan show its environment after that search.
 func TestStopRunEndsOrphans(t *testing.T) {
@@ -207,6 +232,23 @@ func TestOldPythonIsRefusedFirst(t *testing.T) {
 			assert.Empty(t, s.recorded("calls"), "something was fetched or built")
 		})
 	}
+}
+
+func TestFailureOfPipPointsToItsMessage(t *testing.T) {
+	s := newShell(t)
+	out, err := s.run("./quickstart")
+	assert.Error(t, err)
+	assert.Contains(t, out, "pip's message")
+	assert.Contains(t, s.recorded("calls"), "--no-user", "PIP_USER=yes fails in a virtual environment")
+}
+
+// A chmod that does nothing has the effect of a noexec mount, which only root could make.
+func TestTemporaryDirectoryThatRunsNoProgramsIsRefusedFirst(t *testing.T) {
+	s := newShell(t)
+	out, err := s.run("chmod() { :; }; export -f chmod; ./quickstart")
+	assert.Error(t, err)
+	assert.Contains(t, out, "Set TMPDIR")
+	assert.Empty(t, s.recorded("calls"), "something was fetched or built")
 }
 
 func TestOldGoIsRefused(t *testing.T) {
