@@ -2,9 +2,11 @@ package main
 
 import (
 	"fmt"
+	"io"
 	"os"
 	"path/filepath"
 	"strings"
+	"sync"
 	"testing"
 	"time"
 	"unicode/utf8"
@@ -184,6 +186,26 @@ func TestListFitsTerminal(t *testing.T) {
 	s.term.Width = 100
 	for line := range strings.SplitSeq(s.run("apps").ok("n… FAILED", "ü…\n").stdout, "\n") {
 		assert.LessOrEqual(t, utf8.RuneCountInString(line), s.term.Width, "line too long: %s", line)
+	}
+}
+
+func TestWaitsSayWhyNoMasterResponds(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1)
+	w := c.startWorkload()
+	var commands sync.WaitGroup
+	t.Cleanup(commands.Wait)
+	var logs []*harness.Log
+	for _, line := range []string{"drain " + w.worker.ID(), "driver-status " + w.worker.Drivers()[0]} {
+		stderr := new(harness.Log)
+		logs = append(logs, stderr)
+		commands.Go(func() { c.exec(t.Context(), io.Discard, stderr, line+" --wait --poll 20ms") })
+		eventually.True(t, "progress of "+line, func() bool { return stderr.String() != "" })
+	}
+	endpoint := c.WebURLs()[0]
+	c.Leader().Kill()
+	for _, stderr := range logs {
+		eventually.True(t, "the endpoint's error", func() bool { return strings.Contains(stderr.String(), endpoint) })
 	}
 }
 

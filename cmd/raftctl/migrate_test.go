@@ -313,6 +313,31 @@ func TestMigrate_SameAddressSecuredWithoutWebUI(t *testing.T) {
 	readFile(t, foreign)
 }
 
+func TestMigrate_SaysWhyItWaits(t *testing.T) {
+	t.Parallel()
+	const waiting = "restore: waiting for"
+	m := newMigration(t, harness.New(t, 1, awaitRestore), sparkmsg.WireE, true)
+	direct := m.shell
+	waitAt := func(endpoint string) result {
+		m.shell = direct.with("--to", m.leader.URL(), "--endpoints", endpoint)
+		return m.runUntil(waiting, func(interrupt func()) { interrupt() }).
+			expect(ctl.ExitError, endpoint, "--await-restore", "run it again with other flags")
+	}
+	waitAt("127.0.0.1:1").expect(ctl.ExitError, "connection refused", "start all of").lacks(ctl.PortHint)
+
+	secure := httptest.NewTLSServer(http.NotFoundHandler())
+	defer secure.Close()
+	redirect := httptest.NewServer(http.RedirectHandler(secure.URL, http.StatusFound))
+	defer redirect.Close()
+	waitAt(redirect.URL).expect(ctl.ExitError, "requires HTTPS at "+secure.URL, "use https://").lacks("start all of")
+	waitAt(secure.URL).expect(ctl.ExitError, "unknown authority", "--cacert").lacks("start all of")
+	waitAt(m.ui.URL).expect(ctl.ExitError, "404", ctl.PortHint)
+
+	m.shell = direct
+	m.runUntil(waiting, func(func()) { m.StartAll() }).ok()
+	m.expectMoved()
+}
+
 func TestMigrate_PlanOfTheSimplestCluster(t *testing.T) {
 	t.Parallel()
 	c := harness.New(t, 3, awaitRestore)

@@ -27,6 +27,8 @@ var (
 	ErrNotMaster = errors.New("unexpected response: not a raftmaster, or an incompatible release")
 	// ErrNoLeader means that FindLeader reached no master that holds the lease.
 	ErrNoLeader = errors.New("no leader found")
+	// ErrNoResponse means that every endpoint timed out or could not be dialed.
+	ErrNoResponse = errors.New("no endpoint responded")
 	// ErrPlaintextToken means that all Endpoints use HTTPS and the request would send the token over plain HTTP.
 	ErrPlaintextToken = errors.New("refusing to send the token over plain HTTP")
 	// ErrHTTPSRequired means that a plain HTTP request was sent to an HTTPS port.

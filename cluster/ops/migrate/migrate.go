@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"net/http"
 	"os"
+	"regexp"
 	"slices"
 	"strings"
 	"time"
@@ -335,6 +336,8 @@ func (m *Migration) hold(ctx context.Context) error {
 // restore keeps the workers until the new masters have the state. Spark's masters are gone, so no error is final.
 func (m *Migration) restore(ctx context.Context) error {
 	deadline := time.Now().Add(m.cfg.Wait)
+	numbers := regexp.MustCompile(`\d+`) // Local ports, times and terms differ between attempts.
+	reported := ""
 	for {
 		err := m.tryRestore(ctx)
 		switch {
@@ -345,7 +348,12 @@ func (m *Migration) restore(ctx context.Context) error {
 		case time.Now().After(deadline):
 			return fmt.Errorf("%w after %s: %w", context.DeadlineExceeded, m.cfg.Wait, err)
 		}
-		m.progress("restore", "waiting for the new masters; running jobs continue: "+err.Error())
+		if reason := numbers.ReplaceAllString(err.Error(), ""); reason != reported {
+			reported = reason
+			m.progress("restore", "waiting for the new masters; running jobs continue: "+err.Error()+
+				"\nyou can end this command and at once run it again with other flags: "+
+				"see docs/operations/migrate.md#move-a-running-cluster")
+		}
 		wait.Sleep(ctx, retryInterval)
 	}
 }
@@ -353,10 +361,15 @@ func (m *Migration) restore(ctx context.Context) error {
 func (m *Migration) tryRestore(ctx context.Context) error {
 	endpoint, leaderErr := m.cfg.FindLeader(ctx)
 	if leaderErr != nil {
-		reason, _, _ := strings.Cut(leaderErr.Error(), "\n")
-		leaderErr = fmt.Errorf("%s\nnext: start all of %s now, with --await-restore (for start-master.sh, set "+
+		reason := leaderErr.Error()
+		which := "any missing master"
+		if errors.Is(leaderErr, adminapi.ErrNoResponse) { // the usual wait, in which a hint about ports would mislead
+			reason, _, _ = strings.Cut(reason, "\nnext: ")
+			which = "all"
+		}
+		leaderErr = fmt.Errorf("%s\nnext: start %s of %s now, with --await-restore (for start-master.sh, set "+
 			"RAFTMASTER_AWAIT_RESTORE=true); use new data directories only for their first start in this migration",
-			strings.TrimSuffix(reason, ":"), config.SparkURL(m.state.To...))
+			reason, which, config.SparkURL(m.state.To...))
 	}
 	if m.state.Phase == phaseUploading {
 		if leaderErr != nil {

@@ -165,17 +165,21 @@ const PortHint = "check that the masters are running and that --endpoints lists 
 	"default), not their cluster or REST ports"
 
 // UnreachableError returns an error if all results are errors, and nil otherwise. Its exit code is ExitTimeout if all
-// of them timed out.
+// of them timed out. It wraps adminapi.ErrNoResponse if that applies.
 func UnreachableError[T any](e *Env, results []adminapi.Result[T]) error {
 	code := ExitTimeout
 	title := "no master responded:"
 	text := ""
+	cause := adminapi.ErrNoResponse
 	for _, r := range results {
 		if r.Err == nil {
 			return nil
 		}
 		if !isTimeout(r.Err) {
 			code = ExitError
+			if op, ok := errors.AsType[*net.OpError](r.Err); !ok || op.Op != "dial" {
+				cause = nil
+			}
 		}
 		if adminapi.ErrorCode(r.Err) == adminapi.CodeUnauthorized {
 			title = "the masters refused the request:"
@@ -186,7 +190,7 @@ func UnreachableError[T any](e *Env, results []adminapi.Result[T]) error {
 	if hint == "" {
 		hint = PortHint
 	}
-	return WithHint(code.Wrap(errors.New(title+text)), hint)
+	return WithHint(code.Wrap(requestError{title + text, cause}), hint)
 }
 
 // RequestError adds the endpoint and advice to the error of a request. It returns nil for nil.

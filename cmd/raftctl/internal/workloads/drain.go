@@ -2,6 +2,7 @@ package workloads
 
 import (
 	"context"
+	"errors"
 	"net/url"
 	"slices"
 	"strings"
@@ -124,9 +125,10 @@ func drainState(workers ...adminapi.Worker) string {
 func (w *waitFlags) awaitIdle(ctx context.Context, env *ctl.Env, c *adminapi.WorkerChange) error {
 	shown, problem := "", ""
 	for w.wait && slices.ContainsFunc(c.Workers, busy) {
-		if progress := ctl.Notes("waiting for "+describeWorkers(c.Workers...), problem); progress != shown {
-			env.Notef("%s", progress)
-			shown = progress
+		progress := ctl.Notes(ctl.Sprintf("waiting for %s", describeWorkers(c.Workers...)), problem)
+		if summary := ctl.FirstLine(progress); summary != shown {
+			env.Notef("%v", errors.New(progress)) // as an error, the text keeps its line breaks
+			shown = summary
 		}
 		if !wait.Sleep(ctx, w.poll) {
 			return ctl.CodeOf(ctx.Err()).Errorf("stopped waiting: host %s is still draining, and not safe to stop\n"+
@@ -134,7 +136,7 @@ func (w *waitFlags) awaitIdle(ctx context.Context, env *ctl.Env, c *adminapi.Wor
 		}
 		v, err := searchWorkers(ctx, env, c.Host)
 		if err != nil {
-			problem = ctl.FirstLine(err.Error())
+			problem = err.Error()
 			continue
 		}
 		problem = ""

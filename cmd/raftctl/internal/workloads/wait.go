@@ -57,12 +57,12 @@ func (w *waitFlags) await(ctx context.Context, c submit.Client, g *gateway, id s
 		OnChange: func(s submit.Status) {
 			g.env.Notef("%6s  %s %s", ctl.Duration(time.Since(start).Milliseconds()), s.ID, describeState(s))
 		},
-		OnError: func(err error) { g.env.Notef("still waiting for %s: %s", id, ctl.FirstLine(err.Error())) },
+		OnError: func(err error) { g.env.Notef("still waiting for %s: %v", id, err) },
 	})
 	if e, ok := errors.AsType[*submit.RelaunchedError](err); ok {
-		return s, ctl.ExitUnhealthy.Errorf("driver %s was relaunched under an unknown ID: %s\n"+
+		return s, ctl.ExitUnhealthy.Errorf("driver %s was relaunched under an unknown ID: %w\n"+
 			"next: find the ID in raftctl drivers or the master's web UI, then run: %s",
-			e.ID, ctl.FirstLine(e.Cause.Error()), g.waitCommand("NEW-ID"))
+			e.ID, e.Cause, g.waitCommand("NEW-ID"))
 	}
 	switch {
 	case err == nil:
