@@ -29,7 +29,7 @@ func (l *masterLoader) chooseDataDir() (err error) {
 		return invalid(keyRecoveryMode, l.properties[keyRecoveryMode],
 			"accompanied by the list of masters, or each would form its own cluster: "+
 				"set --cluster or "+clusterNames.env+" (for a single master, --cluster "+
-				adminapi.ShellQuote(c.MasterURL())+")")
+				adminapi.ShellQuote(c.MasterURL())+"); "+TakeOverHint)
 	}
 	sparkWouldKeep := mode != "NONE" && (mode != "" || recoveryDir != "")
 	keep := sparkWouldKeep || l.listed || c.AwaitRestore || l.env(envStateDir) != ""
@@ -82,11 +82,17 @@ const envStateDir = "STATE_DIRECTORY"
 // NewMasterHint is the last resort if the data directory is not found. Masters that all start empty kill the jobs.
 const NewMasterHint = "set --data-dir to a new directory only if this master has never run"
 
+// TakeOverHint accompanies advice to start a master where Spark's may have run.
+const TakeOverHint = "a start in place of Spark's master kills the running jobs unless you follow " +
+	"docs/operations/migrate.md#move-a-running-cluster"
+
 // HomeHint returns the next step if the default data directory in home cannot be used. A supervisor may change the
 // account without setting HOME.
 func HomeHint(home string) string {
-	return fmt.Sprintf("the default data directory comes from HOME, which is %q: set HOME as it was when this "+
-		"master last ran, normally to the account's home", home)
+	return fmt.Sprintf("the default data directory comes from HOME, which is %q; if this master last ran as root, "+
+		"its state is in %s, and a start without it can kill the running jobs: follow "+
+		"docs/operations/install.md#move-the-data-directory; otherwise set HOME as it was when this master last ran, "+
+		"normally to the account's home", home, systemRoot)
 }
 
 // defaultDataDir returns a directory that survives reboots and differs between masters on one machine.

@@ -99,7 +99,9 @@ func listenCluster(ctx context.Context, cfg config.Config, log hclog.Logger) (ne
 		var err error
 		ln, err = resolve.Default.Listen(ctx, cfg.BindAddress())
 		if err != nil {
-			return nil, fmt.Errorf("listen on cluster port %s: %w; %s", cfg.BindAddress(), err, listenHint(err))
+			return nil, fmt.Errorf("listen on cluster port %s: %w; %s; if this master has state, name it in "+
+				"--data-dir before you change the address, or it can start empty and kill the running jobs",
+				cfg.BindAddress(), err, listenHint(err))
 		}
 	}
 	warning, err := checkReachable(ctx, cfg, ln.Addr(), net.DefaultResolver.LookupNetIP)

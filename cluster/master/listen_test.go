@@ -7,6 +7,7 @@ import (
 	"net/netip"
 	"testing"
 
+	"github.com/hashicorp/go-hclog"
 	"github.com/stretchr/testify/assert"
 	"github.com/stretchr/testify/require"
 
@@ -66,4 +67,17 @@ func TestExplicitLoopbackWithRemotePeersWarns(t *testing.T) {
 			assert.Contains(t, warning, want, "with peer %s", other)
 		}
 	}
+}
+
+func TestAdviceToChangeTheAddressWarnsOfAnEmptyStart(t *testing.T) {
+	cfg := config.Default()
+	cfg.Host = "127.0.0.1"
+	cfg.Port = 0
+	taken, err := listenCluster(t.Context(), cfg, hclog.NewNullLogger())
+	require.NoError(t, err)
+	defer taken.Close()
+	cfg.Port = portOf(taken)
+	_, err = listenCluster(t.Context(), cfg, hclog.NewNullLogger())
+	assert.ErrorContains(t, err, "--data-dir")
+	assert.ErrorContains(t, err, "kill the running jobs")
 }

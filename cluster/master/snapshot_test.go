@@ -108,6 +108,7 @@ func (c *cluster) awaitRestore() *member {
 		}
 		_, body := m.get("/v1/status")
 		require.Contains(c.t, body, adminapi.AlarmAwaitingRestore, "status while awaiting a restore")
+		require.Contains(c.t, body, "kills any running jobs", "advice of the alarm")
 		require.Contains(c.t, body, `"STANDBY"`)
 	}
 	return raftLeader

@@ -96,7 +96,7 @@ func (c *Core) hold(conn Conn, from sparkmsg.Address, msg sparkmsg.Message, ref 
 		held = &heldMessages{finishedApps: map[string]bool{}, refuse: func() {
 			c.refuse(conn, msg, "no known master has confirmed the connection; "+
 				"if this repeats and the sender is a master, check that this worker can dial it, "+
-				"or restart the worker with the current list of masters")
+				"or restart the worker with the current list of masters, which kills its executors and drivers")
 		}}
 		v.held[id] = held
 		c.after(c.cfg.RetryShort, func() {

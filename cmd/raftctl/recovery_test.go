@@ -101,7 +101,8 @@ func TestR08b_RecoverPeers(t *testing.T) {
 	for i, m := range c.Masters {
 		m.Config.Cluster = list
 		c.run("recover --yes --peers", all, "--data-dir", m.Config.DataDir).
-			ok("raftctl recover --data-dir DIR --peers "+all, fmt.Sprint("the new cluster ID ", plan["cluster_after"]))
+			ok("raftctl recover --data-dir DIR --peers "+all, fmt.Sprint("the new cluster ID ", plan["cluster_after"]),
+				"Start each master with --data-dir DIR")
 		if i == 0 {
 			m.Start() // starting before the others are recovered is harmless
 		}
@@ -342,11 +343,11 @@ func TestDamagedDataDirectory(t *testing.T) {
 			m.Config.DataDir = dir
 			err := m.TryStart()
 			m.Kill()
-			for _, want := range []string{named, "follow raftctl health", "raftctl snapshot restore"} {
+			for _, want := range []string{named, "backup.md#find-out-what-is-lost"} {
 				assert.ErrorContains(t, err, want)
 			}
 			at(t).run("recover --single --yes --data-dir", dir).expect(ctl.ExitError, named, "nothing was changed",
-				"raftctl snapshot restore")
+				"backup.md#find-out-what-is-lost")
 			at(t).run("log dump --data-dir", dir).expect(ctl.ExitError, named)
 		})
 	}

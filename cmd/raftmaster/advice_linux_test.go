@@ -48,6 +48,9 @@ func TestNewerDataDirectoryIsToBeKept(t *testing.T) {
 	assert.NotRegexp(t, "chown|--data-dir", err.Error())
 }
 
+// rootFirst matches advice that rules out a master that last ran as root before it says to set HOME.
+const rootFirst = "as root.*/var/lib/raftmaster.*kill the running jobs.*install.md#move-the-data-directory.*set HOME"
+
 func TestMasterWithAnotherAccountsHomeNamesIt(t *testing.T) {
 	capability.DropRoot(t)
 	h := newStateHost(t)
@@ -58,6 +61,7 @@ func TestMasterWithAnotherAccountsHomeNamesIt(t *testing.T) {
 	checkErr := master.Check(t.Context(), h.config(inHome), hclog.NewNullLogger())
 	for _, err := range []error{startErr, checkErr} {
 		assert.ErrorContains(t, err, "HOME, which is "+strconv.Quote(h.dir))
+		assert.Regexp(t, rootFirst, err)
 		assert.ErrorContains(t, err, "account's home")
 		assert.ErrorContains(t, err, "only if this master has never run")
 	}
@@ -74,4 +78,5 @@ func TestMasterWithoutHomeAsksForIt(t *testing.T) {
 	code, _ := b.main("server", "--host", "127.0.0.1", "--cluster", "127.0.0.1:7077")
 	assert.Equal(t, exitConfig, code)
 	mustContain(t, b.log.String(), `HOME, which is ""`, "account's home", "only if this master has never run")
+	assert.Regexp(t, rootFirst, b.log.String())
 }

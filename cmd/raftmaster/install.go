@@ -176,8 +176,8 @@ func (p *program) install(ctx context.Context, target *sparkClass, env *envFile,
 	}
 	fmt.Fprint(target.out, advice)
 	fmt.Fprintln(target.out, "jps will not list raftmaster: in scripts, use pgrep -f with the name of Spark's class.")
-	fmt.Fprintln(target.out, "Next: start with sbin/start-master.sh. Running daemons are unchanged; "+
-		"raftctl migrate moves a running cluster without losing its jobs.")
+	fmt.Fprintln(target.out, "Running daemons are unchanged; "+config.TakeOverHint)
+	fmt.Fprintln(target.out, "Next: otherwise, start with sbin/start-master.sh.")
 	return nil
 }
 

@@ -120,8 +120,8 @@ func settingsHint(err error) string {
 		return "Spark's scripts take --host from SPARK_MASTER_HOST. Each master needs its own: remove it from a " +
 			"spark-env.sh that several share, so that hostname -f applies."
 	}
-	return "In conf/spark-env.sh, SPARK_MASTER_HOST sets --host (default: hostname -f), " +
-		"RAFTMASTER_ADVERTISE_HOST --advertise-host, and RAFTMASTER_DATA_DIR --data-dir."
+	return "In conf/spark-env.sh, SPARK_MASTER_HOST sets --host (default: hostname -f), SPARK_MASTER_WEBUI_PORT " +
+		"--webui-port, RAFTMASTER_ADVERTISE_HOST --advertise-host, and RAFTMASTER_DATA_DIR --data-dir."
 }
 
 const listAdvice = `%s:
@@ -133,7 +133,8 @@ sbin/start-all.sh starts only the master of its own machine.
 // masterAdvice returns lines about the next steps for a master with these settings.
 func masterAdvice(cfg config.Config, hasRun bool) string {
 	if len(cfg.Cluster) == 1 {
-		return "The master is alone. For several, add --cluster spark://a:7077,b:7077,c:7077.\n"
+		return "The master is alone. For several, add --cluster spark://a:7077,b:7077,c:7077.\nOnce it runs jobs, " +
+			"that can kill them unless you follow docs/operations/membership.md#grow-from-one-master-to-three\n"
 	}
 	var advice string
 	heading := "To survive the loss of any master, list all of them"

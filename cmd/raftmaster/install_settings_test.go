@@ -129,6 +129,7 @@ func TestInstallChangesNothingIfTheMasterWouldNotStart(t *testing.T) {
 		},
 		"does not contain this master": func(h *switchHost) { h.list = "spark://127.0.0.2:7077,127.0.0.3:7077" },
 		"takes no other port":          func(h *switchHost) { occupy(t, h.ports[1], "") },
+		"SPARK_MASTER_WEBUI_PORT":      func(h *switchHost) { occupy(t, h.ports[1], "") },
 		"chmod o=":                     func(h *switchHost) { require.NoError(t, os.Chmod(h.token, 0o644)) },
 		"not a directory":              func(h *switchHost) { h.env += " RAFTMASTER_DATA_DIR=/dev/null/data" },
 		"must be host:port":            func(h *switchHost) { h.list = "a,b,c" },
@@ -152,6 +153,14 @@ func TestInstallChangesNothingIfTheMasterWouldNotStart(t *testing.T) {
 		assert.Equal(t, before, tree(t, h.home))
 		assert.Empty(t, tree(t, h.stateHome))
 	}
+}
+
+func TestInstallWarnsOfStartsThatKillJobs(t *testing.T) {
+	h := newSwitchHost(t)
+	out := runInstall(t, true, h.home)
+	assert.Regexp(t, "kill.*membership.md#grow-from-one-master-to-three", out)
+	assert.Regexp(t, "kills.*migrate.md#move-a-running-cluster\n.*start-master.sh", out)
+	assert.Regexp(t, "kills.*migrate.md#switch-back", runInstall(t, true, h.home, "--undo"))
 }
 
 func TestInstallWarnsOfTwoMasters(t *testing.T) {

@@ -67,7 +67,8 @@ func logMasterStart(log hclog.Logger, cfg config.Config, envScript string) {
 	logStart(log, envScript)
 	log.Info("Starting Spark master at " + cfg.MasterURL())
 	if cfg.Ephemeral {
-		log.Info("starting empty and keeping no state after exit; to keep it, set --data-dir")
+		log.Info("starting empty and keeping no state after exit, so a restart kills the running jobs; to keep state, "+
+			"set --data-dir", "see", "docs/operations/membership.md#give-a-master-a-data-directory")
 	} else {
 		log.Info("Persisting recovery state to directory: " + cfg.DataDir)
 	}

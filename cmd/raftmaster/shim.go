@@ -120,7 +120,8 @@ func (c *sparkClass) undo() error {
 	if err := os.Rename(c.originalPath, c.path); err != nil {
 		return err
 	}
-	fmt.Fprintf(c.out, "Restored %s.\nRunning daemons are unchanged; the next start runs Spark's.\n", c.path)
+	fmt.Fprintf(c.out, "Restored %s.\nRunning daemons are unchanged; the next start runs Spark's, whose master "+
+		"kills the running jobs unless you follow docs/operations/migrate.md#switch-back\n", c.path)
 	return nil
 }
 

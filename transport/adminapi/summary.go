@@ -18,8 +18,9 @@ const (
 const (
 	NotFormed       = "the cluster has not formed yet"
 	NotFormedAdvice = "if this cluster has run before, check the mounts and --data-dir before you start another " +
-		"master, because empty masters form a new cluster; if it is new, start every master with the same --cluster " +
-		"and open the cluster port (7077 by default) between them; each master's log names those that it waits for"
+		"master, because empty masters form a new cluster, which kills running jobs unless all have --await-restore; " +
+		"if it is new, start every master with the same --cluster and open the cluster port (7077 by default) " +
+		"between them; each master's log names those that it waits for"
 )
 
 // OtherClusterAdvice is the next step when masters have the data of different clusters. Even a majority may be the

@@ -127,8 +127,9 @@ func planChange(st adminapi.Status, p adminapi.Peer, dryRun bool) adminapi.PeerC
 // voter that is down or empty would raise the quorum without contributing to it.
 func (b *Backend) AddPeer(ctx context.Context, req adminapi.AddPeerRequest) (out adminapi.PeerChange, err error) {
 	if b.cfg.Ephemeral { // after a restart it would form a second cluster
-		return out, adminapi.Errorf(adminapi.CodeRefused, "this master keeps no state between runs: "+
-			"save a snapshot, restart the master with --data-dir and restore the snapshot")
+		return out, adminapi.Errorf(adminapi.CodeRefused, "this master keeps no state between runs, and a restart, "+
+			"even with --data-dir, kills the running jobs unless you follow "+
+			"docs/operations/membership.md#give-a-master-a-data-directory")
 	}
 	b.cfg.Node.AwaitPeer(ctx, req.NodeID, req.Address) // the master may have started a moment ago
 	st, unlock, err := b.beginChange(ctx, req.DryRun)

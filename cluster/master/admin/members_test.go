@@ -55,6 +55,16 @@ func newMembershipFixture(t *testing.T, change func(*node.Status)) (*fakeNode, *
 	return n, newBackend(n, leader.Status{}), calls
 }
 
+func TestAddPeerWithoutStateWarnsOfARestart(t *testing.T) {
+	_, b, calls := newMembershipFixture(t, nil)
+	b.cfg.Ephemeral = true
+	_, err := b.AddPeer(t.Context(), adminapi.AddPeerRequest{NodeID: "n4", Address: "d:7077", Voter: true})
+	assert.Equal(t, adminapi.CodeRefused, adminapi.ErrorCode(err))
+	assert.ErrorContains(t, err, "kills the running jobs")
+	assert.ErrorContains(t, err, "membership.md#give-a-master-a-data-directory")
+	assert.Empty(t, *calls)
+}
+
 func TestAddPeerPromotesAfterCatchUp(t *testing.T) { synctest.Test(t, testAddPeerPromotesAfterCatchUp) }
 
 func testAddPeerPromotesAfterCatchUp(t *testing.T) {

@@ -13,7 +13,7 @@ const maxNamedJobs = 10
 
 // forgottenAdvice is for the jobs of an earlier run of a master without state. Their drivers never reconnect (B-116).
 const forgottenAdvice = "this master keeps no state, so a job from before its restart gets no executors again: " +
-	"restart the job, and start the master with --data-dir to keep jobs across restarts"
+	"restart the job; for a --data-dir, follow docs/operations/membership.md#give-a-master-a-data-directory"
 
 // reconciler compares worker reports with the replicated state and commits the differences.
 //

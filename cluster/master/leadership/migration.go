@@ -10,7 +10,8 @@ import (
 
 const (
 	awaitingRestoreText = "started with --await-restore: staying in STANDBY until the state is restored; " +
-		"run raftctl migrate or snapshot restore, or restart the masters without the flag and RAFTMASTER_AWAIT_RESTORE"
+		"run raftctl migrate or snapshot restore; until then, a start without the flag and " +
+		"RAFTMASTER_AWAIT_RESTORE begins an empty cluster, which kills any running jobs"
 	handedOverText = "the cluster was handed over to Spark's master: staying in STANDBY; stop this master, " +
 		"or run raftctl migrate --back --cancel if Spark's master has not taken over"
 )

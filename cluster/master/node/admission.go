@@ -29,10 +29,11 @@ const (
 
 // No hint advises deleting a data directory: a master cannot know that its copy is not the only current one.
 const (
-	rejoinHint = "stop it, move its data directory aside, start it and follow raftctl health"
+	rejoinHint = "stop it and, only if another master leads and shows your jobs, move its data directory aside, " +
+		"start it with the full --cluster list and follow raftctl health"
 	// replacedHint is for a master that runs on the directory that it had before it was replaced.
 	replacedHint = "start it on its newer data directory, which may lie beneath the mount point; " +
-		"only if that is lost and there is a leader, " + rejoinHint
+		"if that is lost, " + rejoinHint
 	compareHint = "compare the submissions on both sides with raftctl events and one side's --endpoints at a time, " +
 		"or raftctl log dump on a stopped master"
 )
@@ -309,7 +310,7 @@ func (a *admission) verifyClusterIdentity() {
 		allow()
 	case sole && !slices.ContainsFunc(members.addresses(), listed):
 		a.haltWrongCluster(fmt.Sprintf("--cluster lists only other masters, %v (if just this master's address has "+
-			"changed, start it once with only its own address in --cluster)", a.cfg.Cluster))
+			"changed, start it once with this --data-dir and only its own address in --cluster)", a.cfg.Cluster))
 	default:
 		a.spawn(func() {
 			ctx, cancel := context.WithTimeout(a.ctx, firstDialTimeout)

@@ -27,7 +27,7 @@ func TestDamagedCommandHaltsStateMachine(t *testing.T) {
 	err = machine.err()
 	assert.ErrorIs(t, err, raftstore.ErrDamaged)
 	assert.ErrorContains(t, err, "log entry 7")
-	assert.ErrorContains(t, err, "follow raftctl health")
+	assert.ErrorContains(t, err, "backup.md#discard-the-end-of-the-log")
 	assert.EqualValues(t, 6, machine.view.Load().Index(), "applied index")
 }
 

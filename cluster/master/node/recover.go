@@ -262,7 +262,7 @@ func (r *RecoverReport) replay(store *raftstore.Store, discardFrom uint64) (*fsm
 	case discardFrom == 0:
 		return machine, nil
 	case r.LastIndex == 0:
-		return nil, unsafef("no entry would remain; move the data directories aside and start anew instead")
+		return nil, unsafef("no entry would remain; follow docs/operations/backup.md#restore-a-backup instead")
 	case r.LastIndex < discardFrom-1:
 		return nil, unsafef("the log ends at entry %d, before entry %d; check the index, or recover the other masters "+
 			"and replace this one", r.LastIndex, discardFrom)

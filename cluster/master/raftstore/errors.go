@@ -24,12 +24,9 @@ var (
 	ErrHung = errors.New("log write is hanging")
 )
 
-const replaceHint = "if the other masters are healthy, move the directory away, start with an empty one and " +
-	"follow raftctl health to replace this master"
-
-const repairHint = replaceHint + "; if no master is healthy, move the directories " +
-	"away, start a new cluster and load the newest snapshot with raftctl snapshot restore; never put back an older " +
-	"copy of the directory, which can lose acknowledged changes"
+// repairHint offers no steps, because they depend on what the other masters still have.
+const repairHint = "masters that all start empty kill the running jobs, and an older copy of the directory can lose " +
+	"acknowledged changes, so keep the directory and follow docs/operations/backup.md#find-out-what-is-lost"
 
 // PermissionHint is the next step if the master's account lacks a permission in its data directory. It offers no
 // recursive command, because the directory may hold other things.
@@ -38,14 +35,14 @@ const PermissionHint = "use chown to give the master's account the data director
 
 // DiscardHint returns the next step for a log entry that no master can read or apply.
 func DiscardHint(index uint64) string {
-	return fmt.Sprintf("if this entry fails on every master, stop them all and run raftctl recover --discard-from %d "+
-		"on each", index)
+	return fmt.Sprintf("if this entry fails on every master, raftctl recover --discard-from %d drops it and kills the "+
+		"jobs that started since: follow docs/operations/backup.md#discard-the-end-of-the-log", index)
 }
 
 // entryError returns an ErrDamaged that names a log entry, the problem and the remedy.
 func entryError(index uint64, format string, args ...any) error {
 	return fmt.Errorf("%w: log entry %d: %s; %s; %s",
-		ErrDamaged, index, fmt.Sprintf(format, args...), replaceHint, DiscardHint(index))
+		ErrDamaged, index, fmt.Sprintf(format, args...), repairHint, DiscardHint(index))
 }
 
 // damagedError returns an ErrDamaged that names the file, the problem and the remedy.

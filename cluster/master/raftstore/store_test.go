@@ -2,6 +2,7 @@ package raftstore
 
 import (
 	"bytes"
+	"errors"
 	"fmt"
 	"hash/crc32"
 	"io"
@@ -221,6 +222,10 @@ func TestOpenRejectsDamagedFiles(t *testing.T) {
 			}
 			require.ErrorIs(t, err, tc.want)
 			require.ErrorContains(t, err, tc.file)
+			if errors.Is(err, ErrDamaged) {
+				assert.ErrorContains(t, err, "kill the running jobs")
+				assert.ErrorContains(t, err, "backup.md#find-out-what-is-lost")
+			}
 		})
 	}
 }

@@ -51,11 +51,3 @@ func parseAddress(flag, text string) (config.Address, error) {
 	}
 	return list[0], nil
 }
-
-// regrowSteps prints how to grow a recovered single-master cluster.
-func regrowSteps(t *ctl.Table, address, dataDir string) {
-	t.Notef(`next:
-  1. Start the master %s on %s with its usual flags.
-  2. Move each other master's data directory aside, and start it with the full --cluster list.
-  3. For each, run raftctl peers add HOST:PORT.`, address, dataDir)
-}

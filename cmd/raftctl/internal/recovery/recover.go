@@ -339,7 +339,8 @@ func (o *recoverOptions) nextSteps(t *ctl.Table, r node.RecoverReport) {
 	}
 	addresses := strings.Join(list, ",")
 	if o.single {
-		regrowSteps(t, addresses, o.DataDir)
+		t.Notef("next: start the master %s with --data-dir %s and its other usual flags, then follow "+
+			"docs/operations/backup.md#add-the-other-masters", addresses, adminapi.ShellQuote(o.DataDir))
 		t.Notef("Never start a lost master on its old data directory.")
 		return
 	}
@@ -353,6 +354,6 @@ func (o *recoverOptions) nextSteps(t *ctl.Table, r node.RecoverReport) {
 	t.Notef(`next:
   1. On every other master, run raftctl recover --data-dir DIR%s
      and check that it reports the new cluster ID %s.
-  2. Start each master with --cluster %s and its other usual flags.
+  2. Start each master with --data-dir DIR, --cluster %s and its other usual flags.
   3. Run raftctl health and raftctl hash.`, flags, r.ClusterAfter, adminapi.ShellQuote("spark://"+addresses))
 }

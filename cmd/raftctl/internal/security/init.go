@@ -286,7 +286,7 @@ func (r setupResult) table(t *ctl.Table) {
 Next:
 1. Keep the authority off the cluster's machines. Only raftctl security add needs it.
 2. Copy each other directory to its machine, to any path DIR, and give it to the user that runs the program.
-3. Start or restart the programs:
+3. Start the programs. This kills any running jobs: see docs/operations/security.md#secure-a-running-cluster
      master             SPARK_CONF_DIR=DIR raftmaster server --host 0.0.0.0 [--port PORT] [--webui-port PORT]
      raftmaster worker  SPARK_PUBLIC_DNS=HOST raftmaster worker --properties-file DIR/raftmaster.conf
      Spark's worker     SPARK_PUBLIC_DNS=HOST SPARK_CONF_DIR=DIR start-worker.sh %s
