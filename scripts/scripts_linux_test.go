@@ -154,10 +154,10 @@ await grep -qz RAFTMASTER_RUN= "/proc/$other/environ"
 [[ $(marked_pids) == "$ours" ]] || die "marked: $(marked_pids); want only $ours"`)
 }
 
-// /proc/uptime has the same clock, in seconds with two decimals. A clock tick is a hundredth of a second.
+// The job starts between two other processes, and takes a name that would shift the fields.
 func TestStartTimeIsWhenTheProcessStarted(t *testing.T) {
 	newShell(t).inRun(`
-ticks() { cut -d ' ' -f 1 /proc/uptime | tr -d .; }
+ticks() { cut -d ' ' -f 22 /proc/self/stat; }
 before=$(ticks)
 start_process job bash -c 'printf "a) b" >/proc/self/comm; sleep 90; exit'
 after=$(ticks)

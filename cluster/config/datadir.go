@@ -86,13 +86,14 @@ const NewMasterHint = "set --data-dir to a new directory only if this master has
 const TakeOverHint = "a start in place of Spark's master kills the running jobs unless you follow " +
 	"docs/operations/migrate.md#move-a-running-cluster"
 
+const rootHint = "if this master last ran as root, its state is in " + systemRoot + ", and a start without it can " +
+	"kill the running jobs: follow docs/operations/install.md#move-the-data-directory"
+
 // HomeHint returns the next step if the default data directory in home cannot be used. A supervisor may change the
 // account without setting HOME.
 func HomeHint(home string) string {
-	return fmt.Sprintf("the default data directory comes from HOME, which is %q; if this master last ran as root, "+
-		"its state is in %s, and a start without it can kill the running jobs: follow "+
-		"docs/operations/install.md#move-the-data-directory; otherwise set HOME as it was when this master last ran, "+
-		"normally to the account's home", home, systemRoot)
+	return fmt.Sprintf("the default data directory comes from HOME, which is %q; %s; otherwise set HOME as it was "+
+		"when this master last ran, normally to the account's home", home, rootHint)
 }
 
 // defaultDataDir returns a directory that survives reboots and differs between masters on one machine.

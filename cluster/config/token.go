@@ -231,6 +231,9 @@ func (c Config) CheckTokenFile() error {
 		return nil
 	}
 	_, err := ReadTokens(c.AdminTokenFile)
+	if errors.Is(err, os.ErrPermission) && c.DataDirIsDefault {
+		return fmt.Errorf("%w; %s", err, rootHint)
+	}
 	return err
 }
 

@@ -99,8 +99,8 @@ func listenCluster(ctx context.Context, cfg config.Config, log hclog.Logger) (ne
 		var err error
 		ln, err = resolve.Default.Listen(ctx, cfg.BindAddress())
 		if err != nil {
-			return nil, fmt.Errorf("listen on cluster port %s: %w; %s; if this master has state, name it in "+
-				"--data-dir before you change the address, or it can start empty and kill the running jobs",
+			return nil, fmt.Errorf("listen on cluster port %s: %w; %s; if this master has state, pass its directory "+
+				"in --data-dir before you change the address, or it can start empty and kill the running jobs",
 				cfg.BindAddress(), err, listenHint(err))
 		}
 	}

@@ -321,9 +321,9 @@ func TestMigrate_SaysWhyItWaits(t *testing.T) {
 	waitAt := func(endpoint string) result {
 		m.shell = direct.with("--to", m.leader.URL(), "--endpoints", endpoint)
 		return m.runUntil(waiting, func(interrupt func()) { interrupt() }).
-			expect(ctl.ExitError, endpoint, "--await-restore", "run it again with other flags")
+			expect(ctl.ExitError, "--await-restore", "run it again with other flags")
 	}
-	waitAt("127.0.0.1:1").expect(ctl.ExitError, "connection refused", "start all of").lacks(ctl.PortHint)
+	waitAt("127.0.0.1:1").expect(ctl.ExitError, "127.0.0.1:1", "refused", "start all of").lacks(ctl.PortHint)
 
 	secure := httptest.NewTLSServer(http.NotFoundHandler())
 	defer secure.Close()
@@ -332,6 +332,10 @@ func TestMigrate_SaysWhyItWaits(t *testing.T) {
 	waitAt(redirect.URL).expect(ctl.ExitError, "requires HTTPS at "+secure.URL, "use https://").lacks("start all of")
 	waitAt(secure.URL).expect(ctl.ExitError, "unknown authority", "--cacert").lacks("start all of")
 	waitAt(m.ui.URL).expect(ctl.ExitError, "404", ctl.PortHint)
+
+	partial := harness.New(t, 3, awaitRestore)
+	partial.Masters[0].Start()
+	waitAt(partial.WebURLs()[0]).expect(ctl.ExitError, adminapi.NotFormed, "start any missing master").lacks("mounts")
 
 	m.shell = direct
 	m.runUntil(waiting, func(func()) { m.StartAll() }).ok()

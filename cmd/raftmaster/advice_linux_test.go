@@ -80,3 +80,15 @@ func TestMasterWithoutHomeAsksForIt(t *testing.T) {
 	mustContain(t, b.log.String(), `HOME, which is ""`, "account's home", "only if this master has never run")
 	assert.Regexp(t, rootFirst, b.log.String())
 }
+
+// The token is read first, so this error hides the one about the data directory.
+func TestMasterWithRootsTokenWarnsOfItsState(t *testing.T) {
+	capability.DropRoot(t)
+	t.Setenv("HOME", t.TempDir())
+	token := filepath.Join(t.TempDir(), "token")
+	require.NoError(t, os.WriteFile(token, nil, 0))
+	b := newFakeProgram(nil, stopAtOnce)
+	code, _ := b.main("server", "--host", "127.0.0.1", "--cluster", "127.0.0.1:7077", "--token-file", token)
+	assert.Equal(t, exitConfig, code)
+	mustContain(t, b.log.String(), "permission denied", "kill the running jobs", "install.md#move-the-data-directory")
+}

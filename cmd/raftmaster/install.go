@@ -177,7 +177,9 @@ func (p *program) install(ctx context.Context, target *sparkClass, env *envFile,
 	fmt.Fprint(target.out, advice)
 	fmt.Fprintln(target.out, "jps will not list raftmaster: in scripts, use pgrep -f with the name of Spark's class.")
 	fmt.Fprintln(target.out, "Running daemons are unchanged; "+config.TakeOverHint)
-	fmt.Fprintln(target.out, "Next: otherwise, start with sbin/start-master.sh.")
+	fmt.Fprintln(target.out, "So does the restart of a raftmaster that has kept no state, unless you follow "+
+		"docs/operations/membership.md#give-a-master-a-data-directory")
+	fmt.Fprintln(target.out, "Next: if neither applies, start with sbin/start-master.sh.")
 	return nil
 }
 

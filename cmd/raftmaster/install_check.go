@@ -133,8 +133,7 @@ sbin/start-all.sh starts only the master of its own machine.
 // masterAdvice returns lines about the next steps for a master with these settings.
 func masterAdvice(cfg config.Config, hasRun bool) string {
 	if len(cfg.Cluster) == 1 {
-		return "The master is alone. For several, add --cluster spark://a:7077,b:7077,c:7077.\nOnce it runs jobs, " +
-			"that can kill them unless you follow docs/operations/membership.md#grow-from-one-master-to-three\n"
+		return "The master is alone. For several, add --cluster spark://a:7077,b:7077,c:7077.\n"
 	}
 	var advice string
 	heading := "To survive the loss of any master, list all of them"

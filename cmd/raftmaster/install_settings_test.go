@@ -158,8 +158,7 @@ func TestInstallChangesNothingIfTheMasterWouldNotStart(t *testing.T) {
 func TestInstallWarnsOfStartsThatKillJobs(t *testing.T) {
 	h := newSwitchHost(t)
 	out := runInstall(t, true, h.home)
-	assert.Regexp(t, "kill.*membership.md#grow-from-one-master-to-three", out)
-	assert.Regexp(t, "kills.*migrate.md#move-a-running-cluster\n.*start-master.sh", out)
+	assert.Regexp(t, "kills.*#move-a-running-cluster\n.*#give-a-master-a-data-directory\n.*start-master.sh", out)
 	assert.Regexp(t, "kills.*migrate.md#switch-back", runInstall(t, true, h.home, "--undo"))
 }
 

@@ -194,7 +194,7 @@ func (d *digests) receiveMajority(from string, majority raftnet.Digest) {
 func (d *digests) haltIfDiverged(majority raftnet.Digest) {
 	if own := d.latestOf(d.nodeID); own.Index == majority.Index && own.Hash != majority.Hash {
 		d.fsm.halt(fmt.Errorf("%w: the digest at entry %d is %s, not %s; to rejoin, move %s aside for analysis, "+
-			"start this master and follow raftctl health",
+			"start this master with the full --cluster list and follow raftctl health",
 			ErrDiverged, own.Index, own.Hash, majority.Hash, d.cfg.DataDir))
 	}
 }

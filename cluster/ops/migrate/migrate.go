@@ -351,8 +351,8 @@ func (m *Migration) restore(ctx context.Context) error {
 		if reason := numbers.ReplaceAllString(err.Error(), ""); reason != reported {
 			reported = reason
 			m.progress("restore", "waiting for the new masters; running jobs continue: "+err.Error()+
-				"\nyou can end this command and at once run it again with other flags: "+
-				"see docs/operations/migrate.md#move-a-running-cluster")
+				"\nyou can end this command and at once run it again with other flags for the endpoints, token or "+
+				"TLS: see docs/operations/migrate.md#move-a-running-cluster")
 		}
 		wait.Sleep(ctx, retryInterval)
 	}
@@ -361,7 +361,9 @@ func (m *Migration) restore(ctx context.Context) error {
 func (m *Migration) tryRestore(ctx context.Context) error {
 	endpoint, leaderErr := m.cfg.FindLeader(ctx)
 	if leaderErr != nil {
-		reason := leaderErr.Error()
+		// The usual advice warns against starting empty masters, which is the next step here.
+		reason := strings.ReplaceAll(leaderErr.Error(), adminapi.NotFormedAdvice,
+			"all masters must run, have the same --cluster and reach each other's cluster port")
 		which := "any missing master"
 		if errors.Is(leaderErr, adminapi.ErrNoResponse) { // the usual wait, in which a hint about ports would mislead
 			reason, _, _ = strings.Cut(reason, "\nnext: ")

@@ -21,10 +21,12 @@ var openPaths = map[string]bool{
 
 const openMetrics = "/metrics/master/"
 
+const tokenAdvice = "start the masters with --token-file (restarting one that keeps no state kills its jobs)"
+
 var (
 	errFromBrowser   = forbidden("requests from web pages are not allowed")
 	errNoCredentials = forbidden("with spark.authenticate this request requires a credential, but none is " +
-		"configured; start the masters with --token-file, or set spark.ui.filters=org.apache.spark.ui.JWSFilter")
+		"configured; " + tokenAdvice + ", or set spark.ui.filters=org.apache.spark.ui.JWSFilter")
 )
 
 func forbidden(reason string) error { return adminapi.Errorf(adminapi.CodeUnauthorized, "%s", reason) }
@@ -145,7 +147,7 @@ func (h *Handler) checkSparkAction(r *http.Request) error {
 func (h *Handler) checkSharedOrigin() error {
 	if h.opts.ReverseProxy && !h.secured() {
 		return forbidden("with spark.ui.reverseProxy, changes in a browser require an admin token; " +
-			"start the masters with --token-file, or use raftctl on the leader's machine")
+			tokenAdvice + ", or use raftctl on the leader's machine")
 	}
 	return nil
 }

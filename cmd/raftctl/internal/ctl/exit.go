@@ -165,7 +165,7 @@ const PortHint = "check that the masters are running and that --endpoints lists 
 	"default), not their cluster or REST ports"
 
 // UnreachableError returns an error if all results are errors, and nil otherwise. Its exit code is ExitTimeout if all
-// of them timed out. It wraps adminapi.ErrNoResponse if that applies.
+// of them timed out. It wraps adminapi.ErrNoResponse if each timed out or could not be dialed.
 func UnreachableError[T any](e *Env, results []adminapi.Result[T]) error {
 	code := ExitTimeout
 	title := "no master responded:"
@@ -232,7 +232,7 @@ func (e *Env) Hint(err error) string {
 		return "start the masters with --token-file, and pass the token in --token-file or RAFTCTL_TOKEN"
 	case apiErr.Code == adminapi.CodeUnauthorized && apiErr.HTTPStatus == http.StatusForbidden:
 		// A master without a token accepts changes only from its own machine.
-		return "run raftctl on the leader's machine, or start the masters with --token-file"
+		return "run raftctl on the leader's machine, with localhost or its advertised host in --endpoints"
 	case apiErr.HTTPStatus != http.StatusUnauthorized:
 		return ""
 	case e.Client.Token != "":
