@@ -3,6 +3,9 @@ package main
 import (
 	"fmt"
 	"io"
+	"net/http/httptest"
+	"net/http/httputil"
+	"net/url"
 	"os"
 	"path/filepath"
 	"strings"
@@ -193,17 +196,22 @@ func TestWaitsSayWhyNoMasterResponds(t *testing.T) {
 	t.Parallel()
 	c := startCluster(t, 1)
 	w := c.startWorkload()
+	// A master that is killed in this process first responds as a standby, so the test closes a proxy instead.
+	web, err := url.Parse(c.WebURLs()[0])
+	require.NoError(t, err)
+	proxy := httptest.NewServer(&httputil.ReverseProxy{Rewrite: func(r *httputil.ProxyRequest) { r.SetURL(web) }})
+	defer proxy.Close()
+	endpoint := proxy.URL
 	var commands sync.WaitGroup
 	t.Cleanup(commands.Wait)
 	var logs []*harness.Log
 	for _, line := range []string{"drain " + w.worker.ID(), "driver-status " + w.worker.Drivers()[0]} {
 		stderr := new(harness.Log)
 		logs = append(logs, stderr)
-		commands.Go(func() { c.exec(t.Context(), io.Discard, stderr, line+" --wait --poll 20ms") })
+		commands.Go(func() { at(t, endpoint).exec(t.Context(), io.Discard, stderr, line+" --wait --poll 20ms") })
 		eventually.True(t, "progress of "+line, func() bool { return stderr.String() != "" })
 	}
-	endpoint := c.WebURLs()[0]
-	c.Leader().Kill()
+	proxy.Close()
 	for _, stderr := range logs {
 		eventually.True(t, "the endpoint's error", func() bool { return strings.Contains(stderr.String(), endpoint) })
 	}
