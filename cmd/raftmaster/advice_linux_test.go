@@ -48,7 +48,7 @@ func TestNewerDataDirectoryIsToBeKept(t *testing.T) {
 	assert.NotRegexp(t, "chown|--data-dir", err.Error())
 }
 
-// rootFirst matches advice that rules out a master that last ran as root before it says to set HOME.
+// rootFirst matches an error that warns of root's data directory first, and only then advises setting HOME.
 const rootFirst = "as root.*/var/lib/raftmaster.*kill the running jobs.*install.md#move-the-data-directory.*set HOME"
 
 func TestMasterWithAnotherAccountsHomeNamesIt(t *testing.T) {

@@ -278,5 +278,5 @@ func TestEventDoesNotBlameARestartForAKnownApplication(t *testing.T) {
 	log := w.recordEvents()
 	fw.latestState(running(a.id, 9))
 	require.Len(t, log.events, 1)
-	require.NotContains(t, log.events[0].Reason, forgottenAdvice)
+	require.NotContains(t, log.events[0].Reason, "--data-dir")
 }
