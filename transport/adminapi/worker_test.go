@@ -16,6 +16,9 @@ func TestOnHost(t *testing.T) {
 	} {
 		assert.Equal(t, want, w.OnHost(name), "%q", name)
 	}
+	w = Worker{Host: "[2001:db8:0:0:0:0:0:1]"} // as Java writes it
+	assert.True(t, w.OnHost("2001:db8::1"))
+	assert.False(t, w.OnHost("2001:db8::2"))
 }
 
 func TestEventsOfAnAddressOmitLongerAddresses(t *testing.T) {

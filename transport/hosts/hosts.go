@@ -20,18 +20,18 @@ func Loopback(host string) bool {
 }
 
 // Matches reports whether a person who writes name means host: they are equal, or name is the first label of host.
-// Case and IPv6 brackets do not matter. An empty name matches nothing.
+// Case and the notation of an IPv6 address do not matter. An empty name matches nothing.
 func Matches(name, host string) bool {
 	name = strings.Trim(name, "[]")
 	host = strings.Trim(host, "[]")
 	if name == "" {
 		return false
 	}
-	if strings.EqualFold(name, host) {
-		return true
+	if ip := net.ParseIP(host); ip != nil {
+		return ip.Equal(net.ParseIP(name))
 	}
 	label, _, _ := strings.Cut(host, ".")
-	return strings.EqualFold(name, label) && net.ParseIP(host) == nil
+	return strings.EqualFold(name, host) || strings.EqualFold(name, label)
 }
 
 // Wildcard reports whether host is an unspecified address, which can be bound but not dialed.

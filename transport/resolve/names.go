@@ -38,19 +38,24 @@ type Names struct {
 
 type hostName struct {
 	name    string
+	version int64
 	expires time.Time
 }
 
-// Of returns the last known name of an IP address that was passed to Update, or "".
-func (n *Names) Of(host string) string {
+// Of returns the last known name of an IP address that was passed to Update with at least that version, or "".
+func (n *Names) Of(host string, version int64) string {
 	n.mu.RLock()
 	defer n.mu.RUnlock()
+	if n.known[host].version < version {
+		return ""
+	}
 	return n.known[host].name
 }
 
-// Update starts to look up the IP addresses among all whose names are missing or old, and forgets all others. It does
+// Update starts to look up the IP addresses among all whose names are missing or old, and forgets all others. Each has
+// a version, which rises when the address may have passed to another machine, and so discards its name. Update does
 // nothing while earlier lookups are in progress, so call it periodically. No lookup starts after ctx has ended.
-func (n *Names) Update(ctx context.Context, all []string) {
+func (n *Names) Update(ctx context.Context, all map[string]int64) {
 	n.mu.Lock()
 	defer n.mu.Unlock()
 	if n.busy {
@@ -59,12 +64,15 @@ func (n *Names) Update(ctx context.Context, all []string) {
 	now := time.Now()
 	kept := make(map[string]hostName, len(n.known))
 	due := map[string]netip.Addr{}
-	for _, host := range all {
+	for host, version := range all {
 		addr, err := netip.ParseAddr(strings.Trim(host, "[]"))
 		if err != nil {
 			continue
 		}
 		kept[host] = n.known[host]
+		if kept[host].version < version {
+			kept[host] = hostName{version: version}
+		}
 		if !now.Before(kept[host].expires) {
 			due[host] = addr
 		}
@@ -112,11 +120,12 @@ func (n *Names) lookUp(ctx context.Context, host string, addr netip.Addr) {
 
 	n.mu.Lock()
 	defer n.mu.Unlock()
+	last := n.known[host]
 	if name == "" && !unnamed {
-		n.known[host] = hostName{n.known[host].name, time.Now().Add(nameRetry)}
+		n.known[host] = hostName{last.name, last.version, time.Now().Add(nameRetry)}
 		return
 	}
-	n.known[host] = hostName{name, time.Now().Add(nameLifetime)}
+	n.known[host] = hostName{name, last.version, time.Now().Add(nameLifetime)}
 }
 
 // ownName returns this machine's name if addr is that of one of its network interfaces, or else "". Debian's hosts file

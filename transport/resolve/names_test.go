@@ -2,11 +2,9 @@ package resolve
 
 import (
 	"context"
-	"maps"
 	"net"
 	"net/netip"
 	"os"
-	"slices"
 	"sync/atomic"
 	"testing"
 	"testing/synctest"
@@ -39,16 +37,50 @@ func TestNamesNeverWaitForANameServer(t *testing.T) {
 			queries.Store(0)
 			began := time.Now()
 			for range 3 {
-				n.Update(t.Context(), []string{"[2001:db8::1]", "[2001:db8::1]", "named"})
+				n.Update(t.Context(), map[string]int64{"[2001:db8::1]": 1, "named": 1})
 				synctest.Wait()
 			}
-			assert.Equal(t, step.want, n.Of("[2001:db8::1]"), "%+v", step)
+			assert.Equal(t, step.want, n.Of("[2001:db8::1]", 1), "%+v", step)
 			assert.EqualValues(t, 1, queries.Load(), "%+v", step)
 			assert.Zero(t, time.Since(began), "%+v", step)
 			time.Sleep(nameLifetime)
 		}
 		n.Update(t.Context(), nil)
 		assert.Empty(t, n.known, "still remembered")
+	})
+}
+
+func TestNameOfAnEarlierVersionIsNotUsed(t *testing.T) {
+	synctest.Test(t, func(t *testing.T) {
+		const host = "192.0.2.1"
+		answers := make(chan string)
+		n := &Names{Query: func(ctx context.Context, _ netip.Addr) ([]string, error) {
+			select {
+			case name := <-answers:
+				return []string{name}, nil
+			case <-ctx.Done():
+				return nil, ctx.Err()
+			}
+		}}
+		update := func(version int64) {
+			n.Update(t.Context(), map[string]int64{host: version})
+			synctest.Wait()
+		}
+		answer := func(name string) {
+			answers <- name
+			synctest.Wait()
+		}
+		update(1)
+		update(2)
+		answer("first")
+		assert.Empty(t, n.Of(host, 2), "after a lookup that began before version 2")
+		update(2)
+		answer("second")
+		assert.Equal(t, "second", n.Of(host, 2))
+		update(3)
+		time.Sleep(lookupTimeout)
+		synctest.Wait()
+		assert.Empty(t, n.Of(host, 3), "after a lookup without an answer")
 	})
 }
 
@@ -71,10 +103,14 @@ func TestOwnAddressHasTheMachinesName(t *testing.T) {
 		n := &Names{Query: func(context.Context, netip.Addr) ([]string, error) {
 			return nil, &net.DNSError{IsNotFound: true}
 		}}
-		n.Update(t.Context(), slices.Collect(maps.Keys(want)))
+		all := map[string]int64{}
+		for host := range want {
+			all[host] = 1
+		}
+		n.Update(t.Context(), all)
 		synctest.Wait()
 		for host, name := range want {
-			assert.Equal(t, name, n.Of(host), "the name of %s", host)
+			assert.Equal(t, name, n.Of(host, 1), "the name of %s", host)
 		}
 	})
 }

@@ -35,7 +35,7 @@ func (b *Backend) App(id string) (adminapi.AppDetail, bool) {
 	view.RemovedExecutors(id, appendTo(&out.Removed, removedInfo))
 	for i, e := range out.Removed {
 		if w, ok := view.Worker(e.WorkerID); ok {
-			out.Removed[i].HostName = b.names.Of(w.Host)
+			out.Removed[i].HostName = b.names.Of(w.Host, w.RegisteredAtMillis)
 		}
 	}
 	for d := range concat(view.Drivers, view.CompletedDrivers) {

@@ -2,6 +2,7 @@ package admin
 
 import (
 	"context"
+	"maps"
 	"net"
 	"slices"
 	"strconv"
@@ -73,8 +74,9 @@ func (r *resolver) offerAll(view fsm.View, kind string) {
 		if err != nil {
 			host = r.name
 		}
+		named := hostsNamed(view, r.names, host)
 		for w := range view.Workers {
-			onHost := isHost(r.names, host, w.Host) || isHost(r.names, host, w.Address.Host)
+			onHost := named[w.Host] || named[w.Address.Host]
 			onPort := port == "" || port == strconv.Itoa(w.Port) || port == strconv.Itoa(w.Address.Port)
 			r.offer(kind, w.ID, onHost && onPort, w.Live())
 		}
@@ -127,29 +129,45 @@ func (b *Backend) findWorker(view fsm.View, name string) (*fsm.Worker, error) {
 	return w, nil
 }
 
-// isHost reports whether name refers to a host as workers advertise it, which is usually by its IP address.
-func isHost(names *resolve.Names, name, host string) bool {
-	return hosts.Matches(name, host) || hosts.Matches(name, names.Of(host))
+// hostsNamed returns the hosts to which name refers, as workers advertise them, which is usually by their IP address.
+func hostsNamed(view fsm.View, names *resolve.Names, name string) map[string]bool {
+	named := map[string]bool{}
+	for host, registered := range knownHosts(view) {
+		if hosts.Matches(name, host) || hosts.Matches(name, names.Of(host, registered)) {
+			named[host] = true
+		}
+	}
+	return named
 }
 
 // updateNames starts the lookups for the hosts that have a worker or are drained.
-func (b *Backend) updateNames(ctx context.Context) { b.names.Update(ctx, b.knownHosts()) }
+func (b *Backend) updateNames(ctx context.Context) { b.names.Update(ctx, knownHosts(b.view())) }
 
 // HostAddresses implements masterui.Details.
 func (b *Backend) HostAddresses(name string) []string {
-	found := slices.DeleteFunc(b.knownHosts(), func(host string) bool { return !isHost(&b.names, name, host) })
-	slices.Sort(found)
-	return slices.Compact(found)
+	return slices.Sorted(maps.Keys(hostsNamed(b.view(), &b.names, name)))
 }
 
 // HostName implements masterui.Details.
-func (b *Backend) HostName(address string) string { return b.names.Of(address) }
+func (b *Backend) HostName(address string) string {
+	var registered int64
+	b.view().WorkersByHost(address, func(w *fsm.Worker) bool {
+		registered = max(registered, w.RegisteredAtMillis)
+		return true
+	})
+	return b.names.Of(address, registered)
+}
 
-func (b *Backend) knownHosts() []string {
-	view := b.view()
-	all := view.DrainedHosts()
+// knownHosts maps each host that has a worker or a drain to the time at which its newest worker registered, or to 0.
+// That is the version of its name, because a new worker may run on another machine.
+func knownHosts(view fsm.View) map[string]int64 {
+	all := map[string]int64{}
+	for _, host := range view.DrainedHosts() {
+		all[host] = 0
+	}
 	for w := range view.Workers {
-		all = append(all, w.Host, w.Address.Host)
+		all[w.Host] = max(all[w.Host], w.RegisteredAtMillis)
+		all[w.Address.Host] = max(all[w.Address.Host], w.RegisteredAtMillis)
 	}
 	return all
 }
@@ -165,12 +183,13 @@ func (b *Backend) findHost(view fsm.View, name string) (string, error) {
 	for w := range view.Workers {
 		known = append(known, w.Address.Host)
 	}
+	named := hostsNamed(view, &b.names, host)
 	var found []string
 	for _, h := range known {
 		if strings.EqualFold(strings.Trim(h, "[]"), strings.Trim(host, "[]")) { // Spark keeps IPv6 in brackets
 			return h, nil
 		}
-		if isHost(&b.names, host, h) {
+		if named[h] {
 			found = append(found, strings.ToLower(h))
 		}
 	}

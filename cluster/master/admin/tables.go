@@ -61,7 +61,7 @@ func (b *Backend) executorInfo(view fsm.View) func(*fsm.Executor) adminapi.Execu
 		}
 		if w, ok := view.Worker(e.WorkerID); ok {
 			x.Worker = w.HostPort()
-			x.HostName = b.names.Of(w.Host)
+			x.HostName = b.names.Of(w.Host, w.RegisteredAtMillis)
 		}
 		return x
 	}
@@ -69,7 +69,8 @@ func (b *Backend) executorInfo(view fsm.View) func(*fsm.Executor) adminapi.Execu
 
 func (b *Backend) workerInfo(w *fsm.Worker, local *leader.Status) adminapi.Worker {
 	out := adminapi.Worker{
-		ID: w.ID, Host: w.Host, HostName: b.names.Of(w.Host), Port: w.Port, WebURL: w.WebUIURL, State: w.State.String(),
+		ID: w.ID, Host: w.Host, HostName: b.names.Of(w.Host, w.RegisteredAtMillis), Port: w.Port,
+		WebURL: w.WebUIURL, State: w.State.String(),
 		Cores: w.Cores, CoresUsed: min(w.CoresUsed, w.Cores), CoresOvercommitted: w.CoresOvercommitted(),
 		MemoryMB: w.MemoryMB, MemoryUsedMB: w.MemoryUsedMB,
 		Resources: resources(w.Resources, w.ResourcesUsed), Executors: w.ExecutorCount, Drivers: w.DriverCount,
