@@ -13,6 +13,7 @@ import (
 	"slices"
 	"strings"
 	"sync"
+	"sync/atomic"
 	"testing"
 	"time"
 
@@ -255,6 +256,39 @@ func TestEventsShowHostNames(t *testing.T) {
 	}
 	s.run("events").expect(ctl.ExitOK, "w77.example.com ("+worker+")", "from w77.example.com (192.0.2.77)",
 		"(on w77.example.com: EXITED)")
+}
+
+func TestFollowedEventsKeepNoOldHostName(t *testing.T) {
+	t.Parallel()
+	var requests atomic.Uint64
+	c, _ := newFakeCluster(t)
+	master := serve(t, nil, func(w http.ResponseWriter, r *http.Request) {
+		if r.URL.Path != "/v1/events" {
+			c[0].server.Config.Handler.ServeHTTP(w, r)
+			return
+		}
+		seq := requests.Add(1)
+		response := adminapi.EventsResponse{Node: "a:7077"}
+		if seq%2 == 1 { // an empty page ends each round
+			response.Events = []adminapi.Event{{Seq: seq, Message: fmt.Sprint("event ", seq), Remote: "192.0.2.1"}}
+		}
+		if seq == 1 {
+			response.HostNames = adminapi.HostNames{"192.0.2.1": "previous"}
+		}
+		assert.NoError(t, json.NewEncoder(w).Encode(response))
+	})
+	follow := at(t, master).start("events --follow")
+	lineOf := func(message string) string {
+		for follow.lines.Scan() {
+			if strings.Contains(follow.lines.Text(), message) {
+				return follow.lines.Text()
+			}
+		}
+		require.FailNow(t, "the command stopped before "+message)
+		return ""
+	}
+	assert.Contains(t, lineOf("event 1"), "previous")
+	assert.NotContains(t, lineOf("event 3"), "previous")
 }
 
 func TestEventsTellTheNight(t *testing.T) {

@@ -132,6 +132,8 @@ type Change[R any] struct {
 	DryRun  *bool
 	// Peer, if not nil, points to a field that names a master. A host without a port is resolved to its address.
 	Peer *string
+	// Workers holds the user's names for the workers or hosts in Request. An ambiguous one vetoes the change.
+	Workers []string
 	// Lookup is the command that lists the affected objects. Errors recommend it.
 	Lookup string
 	// Wait extends the timeout of the real request.
@@ -178,6 +180,11 @@ func (c Change[R]) preview(ctx context.Context, e *Env, leader *Master) (r R, er
 	if c.Peer != nil {
 		*c.Peer, err = e.ResolveMaster(ctx, *c.Peer, leader.Value.Quorum.Peers)
 		if err != nil {
+			return r, err
+		}
+	}
+	for _, name := range c.Workers {
+		if err := e.checkHostName(ctx, leader, name); err != nil {
 			return r, err
 		}
 	}

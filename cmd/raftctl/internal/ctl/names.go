@@ -75,13 +75,53 @@ func (e *Env) WorkerNames(ctx context.Context, names ...string) []string {
 	}
 	out := slices.Clone(names)
 	for i, name := range names {
-		var ref adminapi.ResolveResponse
-		err := e.Client.Get(ctx, leader.Endpoint, "/v1/resolve?kind=worker&id="+url.QueryEscape(name), &ref)
-		if adminapi.ErrorCode(err) == adminapi.CodeNotFound {
+		if e.unknownWorker(ctx, leader, name) {
 			out[i] = e.workerAddress(ctx, leader, name)
 		}
 	}
 	return out
+}
+
+// unknownWorker reports whether the leader answers that name matches no worker.
+func (e *Env) unknownWorker(ctx context.Context, leader *Master, name string) bool {
+	var ref adminapi.ResolveResponse
+	err := e.Client.Get(ctx, leader.Endpoint, "/v1/resolve?kind=worker&id="+url.QueryEscape(name), &ref)
+	return adminapi.ErrorCode(err) == adminapi.CodeNotFound
+}
+
+// checkHostName fails with ExitUsage if the leader and this machine together take name for several hosts that have a
+// worker or a drain. Either may be out of date, and a following ssh would reach the one that this machine finds.
+func (e *Env) checkHostName(ctx context.Context, leader *Master, name string) error {
+	host, _, err := net.SplitHostPort(name)
+	if err != nil {
+		host = strings.Trim(name, "[]")
+	}
+	var onHost adminapi.WorkersResponse
+	err = e.Client.Get(ctx, leader.Endpoint, "/v1/workers?limit=1&host="+url.QueryEscape(host), &onHost)
+	if err != nil {
+		return e.RequestError(leader.Endpoint, err)
+	}
+	if onHost.Total == 0 && !e.unknownWorker(ctx, leader, name) { // an ID or a prefix
+		return nil
+	}
+	own := e.addressesOf(ctx, host)
+	var matches []string
+	for _, candidate := range append([]string{name}, own...) {
+		req := adminapi.DrainRequest{Worker: candidate, DryRun: true} // nothing else finds a drained host by its name
+		var found adminapi.WorkerChange
+		err := e.Client.Post(ctx, leader.Endpoint, "/v1/drain", req, &found)
+		if err != nil && adminapi.ErrorCode(err) != adminapi.CodeNotFound {
+			return e.RequestError(leader.Endpoint, err)
+		}
+		if err == nil && !slices.Contains(matches, found.Host) {
+			matches = append(matches, found.Host)
+		}
+	}
+	if len(matches) > 1 {
+		return ExitUsage.Errorf("%q has %d matches, so nothing was changed; specify a worker's ID or one of %s\n"+
+			"next: check DNS and the hosts files; this machine finds %s", name, len(matches), List(matches), List(own))
+	}
+	return nil
 }
 
 // workerAddress replaces the host in HOST or HOST:PORT with an IP address that has a worker or is drained.

@@ -121,6 +121,7 @@ func (h *history) next(
 		return readEvents(ctx, h.env, endpoint, h.filter, h.cursors[endpoint])
 	})
 	events := []adminapi.Event{}
+	clear(h.lines.hosts) // an address may have passed to another machine
 	for _, r := range results {
 		maps.Copy(h.lines.hosts, r.Value.HostNames)
 		for _, e := range r.Value.Events {

@@ -52,8 +52,9 @@ func compatClearCommand(env *ctl.Env) *cobra.Command {
 			}
 		}
 		var changes []ctl.Change[adminapi.ClearExclusionsResult]
-		for _, worker := range env.WorkerNames(ctx, workers...) {
-			changes = append(changes, clearExclusions(adminapi.ClearExclusionsRequest{Worker: worker, AppID: app}))
+		for i, worker := range env.WorkerNames(ctx, workers...) {
+			req := adminapi.ClearExclusionsRequest{Worker: worker, AppID: app}
+			changes = append(changes, clearExclusions(req, workers[i]))
 		}
 		return ctl.RunAll(ctx, f, changes)
 	})
@@ -61,7 +62,7 @@ func compatClearCommand(env *ctl.Env) *cobra.Command {
 	return cmd
 }
 
-func clearExclusions(req adminapi.ClearExclusionsRequest) ctl.Change[adminapi.ClearExclusionsResult] {
+func clearExclusions(req adminapi.ClearExclusionsRequest, name string) ctl.Change[adminapi.ClearExclusionsResult] {
 	describe := func(r adminapi.ClearExclusionsResult) string {
 		return "exclusions of " + r.WorkerID + ": " + ctl.List(ctl.Shorten(allExcludedFor(r.Pairs)))
 	}
@@ -69,6 +70,7 @@ func clearExclusions(req adminapi.ClearExclusionsRequest) ctl.Change[adminapi.Cl
 		Path:    "/v1/clear-incompatible",
 		Request: &req,
 		DryRun:  &req.DryRun,
+		Workers: []string{name},
 		Lookup:  workersLookup + " and raftctl compat list",
 		// No prompt: if launches still fail, the worker is excluded again.
 		Plan: func(r adminapi.ClearExclusionsResult) ctl.Plan {

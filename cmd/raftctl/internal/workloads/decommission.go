@@ -22,11 +22,12 @@ func decommissionCommand(env *ctl.Env) *cobra.Command {
 			return ctl.ExitUsage.Errorf("specify either a worker or --host")
 		}
 		if len(hosts) > 0 {
-			return decommission(adminapi.DecommissionRequest{Hosts: env.WorkerNames(ctx, hosts...)}).Run(ctx, f)
+			req := adminapi.DecommissionRequest{Hosts: env.WorkerNames(ctx, hosts...)}
+			return decommission(req, hosts...).Run(ctx, f)
 		}
 		var changes []ctl.Change[adminapi.WorkerChange]
-		for _, worker := range env.WorkerNames(ctx, workers...) {
-			changes = append(changes, decommission(adminapi.DecommissionRequest{Worker: worker}))
+		for i, worker := range env.WorkerNames(ctx, workers...) {
+			changes = append(changes, decommission(adminapi.DecommissionRequest{Worker: worker}, workers[i]))
 		}
 		return ctl.RunAll(ctx, f, changes)
 	})
@@ -34,10 +35,10 @@ func decommissionCommand(env *ctl.Env) *cobra.Command {
 	return cmd
 }
 
-func decommission(req adminapi.DecommissionRequest) ctl.Change[adminapi.WorkerChange] {
+func decommission(req adminapi.DecommissionRequest, names ...string) ctl.Change[adminapi.WorkerChange] {
 	var before []adminapi.Worker // the final response no longer shows their executors
 	return ctl.Change[adminapi.WorkerChange]{
-		Path: "/v1/decommission", Request: &req, DryRun: &req.DryRun, Lookup: workersLookup,
+		Path: "/v1/decommission", Request: &req, DryRun: &req.DryRun, Lookup: workersLookup, Workers: names,
 		Plan: func(c adminapi.WorkerChange) ctl.Plan {
 			before = c.Workers
 			if req.Worker != "" && len(before) == 1 {

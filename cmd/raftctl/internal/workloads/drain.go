@@ -55,11 +55,12 @@ func drain(env *ctl.Env, template *adminapi.DrainRequest, w *waitFlags, verb, un
 		defer cancel()
 		var changes []ctl.Change[adminapi.WorkerChange]
 		printed := map[string]bool{} // by host, which several of the workers may have in common
-		for _, worker := range env.WorkerNames(ctx, workers...) {
+		for i, worker := range env.WorkerNames(ctx, workers...) {
 			req := *template
 			req.Worker = worker
 			changes = append(changes, ctl.Change[adminapi.WorkerChange]{
 				Path: "/v1/drain", Request: &req, DryRun: &req.DryRun, Lookup: workersLookup,
+				Workers: []string{workers[i]},
 				Plan: func(c adminapi.WorkerChange) ctl.Plan {
 					return ctl.Plan{Action: verb + " host " + describeHost(c), Harmless: true}
 				},
