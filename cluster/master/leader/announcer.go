@@ -15,6 +15,7 @@ const (
 // to reach out: after its first attempt a worker contacts only its last master, and an application never reconnects.
 type announcer struct {
 	cfg        *Config
+	view       func() stateView
 	clock      *termClock
 	leadership *leadership
 	net        *messenger
@@ -32,8 +33,13 @@ func (n *announcer) awaitWorker(w *workerSession) {
 	if w.owesResponse() {
 		return
 	}
+	// A successor would answer in its place, and each of those reports would end the successor's unconfirmed launches.
+	replaced := func() bool {
+		holder := n.view().WorkerAt(&w.addr)
+		return holder != nil && holder.ID != w.id
+	}
 	now := n.clock.now()
-	n.await(&w.session, now, now.Add(n.cfg.RecoveryTimeout), never)
+	n.await(&w.session, now, now.Add(n.cfg.RecoveryTimeout), replaced)
 	n.workers.deadlinesChanged()
 }
 
@@ -49,8 +55,6 @@ func (n *announcer) recallApp(a *appSession) {
 	n.awaitApp(a)
 	a.detach()
 }
-
-func never() bool { return false }
 
 // await sends the first MasterChanged. It is not repeated while paused returns true.
 func (n *announcer) await(s *session, now, deadline time.Time, paused func() bool) {

@@ -109,7 +109,7 @@ func (t *term) wireContact(c *Core) {
 		pacer: newPacer(t.clock, t.workers.backlog), active: map[*session]bool{},
 	}
 	t.announcer = &announcer{
-		cfg:   &c.cfg,
+		cfg: &c.cfg, view: c.view,
 		clock: t.clock, leadership: t.leadership, net: t.net,
 		workers: t.workers, apps: t.apps, claims: t.claims, prober: t.prober,
 	}

@@ -209,6 +209,30 @@ func TestG04_SameAddressOnSameConnectionReplacesWorker(t *testing.T) {
 	newcomer.wantState(fsm.WorkerAlive)
 }
 
+// The successor would answer each request, and each of its reports would end its unconfirmed launches.
+func TestReplacedWorkerIsNotAskedWhileItsSuccessorHasTheAddress(t *testing.T) {
+	w := newWorld(t)
+	old := w.worker(1)
+	old.register()
+	successor := *old
+	successor.id = "worker-20260301130000-host1-7001"
+	successor.register()
+	old.wantState(fsm.WorkerDead)
+	requests := func() int { return len(got[*sparkmsg.MasterChanged](w.net, old.addr)) }
+
+	w.failover()
+	successor.online()
+	successor.schedulerState()
+	atTakeover := requests()
+	w.advance(40 * time.Second)
+	assert.Equal(t, atTakeover, requests(), "MasterChanged to the address")
+	successor.wantState(fsm.WorkerAlive)
+
+	w.operator(fsm.RemoveWorker{Meta: w.meta(), ID: successor.id, Reason: "gone"})
+	w.advance(maxAnnounceInterval)
+	assert.Greater(t, requests(), atTakeover, "MasterChanged once the address is free")
+}
+
 func TestB016_SameAddressIsRejectedWhileFirstWorkerResponds(t *testing.T) {
 	w := newWorld(t)
 	old := w.joined(1)
