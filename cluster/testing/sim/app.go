@@ -185,6 +185,7 @@ func (a *application) killSomeExecutors() {
 func (a *application) finish() {
 	a.tracef("unregisters")
 	a.Unregister()
+	a.endpoint = "" // Spark stops the endpoint in the same step (B-118).
 	a.after(a.s.between(10*time.Millisecond, 2*time.Second), func() { a.Exit("finished") })
 }
 

@@ -164,6 +164,26 @@ func ScenarioOptions(name string, seed uint64) Options {
 	return o
 }
 
+// Mix adds a second scenario that disturbs the leader or the network and, each with a chance of a half, forwarding,
+// blocked workers, blocked applications and a delayed event loop.
+func (o *Options) Mix(seed uint64) {
+	rng := rand.New(rand.NewPCG(seed, 0x313))
+	second := []string{"leaders", "takeover", "isolation", "connections", "partitions", "pauses", "storm"}
+	scenarios[second[rng.IntN(len(second))]](o)
+	if rng.IntN(2) == 0 {
+		o.ForwardDelay = 200 * time.Millisecond
+	}
+	if rng.IntN(2) == 0 {
+		o.Faults.BlockWorker = 0.1
+	}
+	if rng.IntN(2) == 0 {
+		o.Faults.BlockApp = 0.1
+	}
+	if rng.IntN(2) == 0 {
+		o.Faults.DelayCore = 0.2
+	}
+}
+
 var scenarios = map[string]func(*Options){
 	"no-faults": func(*Options) {},
 	"connections": func(o *Options) {

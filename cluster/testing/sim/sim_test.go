@@ -20,16 +20,21 @@ var (
 	seedsFlag    = flag.Int("seeds", 0, "number of seeds to run (default 400, or 40 with -short or -race)")
 	seedFlag     = flag.Uint64("seed", 0, "first seed")
 	scenarioFlag = flag.String("scenario", "", "run only this scenario instead of cycling through all")
+	mixFlag      = flag.Bool("mix", false, "add a second scenario and more faults; a few seeds are known to fail")
 	allFlag      = flag.Bool("all", false, "report every failed seed instead of the first three")
 	linesFlag    = flag.Int("lines", 60, "lines of trace to print for a failure; -1 prints all")
 )
 
-// optionsOf returns the options for a seed, honoring -scenario.
+// optionsOf returns the options for a seed, honoring -scenario and -mix.
 func optionsOf(seed uint64) Options {
+	opt := OptionsFor(seed)
 	if *scenarioFlag != "" {
-		return ScenarioOptions(*scenarioFlag, seed)
+		opt = ScenarioOptions(*scenarioFlag, seed)
 	}
-	return OptionsFor(seed)
+	if *mixFlag {
+		opt.Mix(seed)
+	}
+	return opt
 }
 
 // TestSimulation runs many seeds in parallel.
@@ -89,9 +94,13 @@ func reportSeed(t *testing.T, seed uint64) {
 	t.Helper()
 	opt := optionsOf(seed)
 	r := NewSim(seed, opt, true).Run()
+	flags := fmt.Sprintf("-seed %d -scenario %s", seed, opt.Scenario)
+	if *mixFlag {
+		flags += " -mix"
+	}
 	t.Errorf("seed %d (%s): %v\noptions: %+v\nlast events:\n%s\n"+
-		"to reproduce: go test ./cluster/testing/sim -run TestSimulation -seeds 1 -seed %d -scenario %s -lines -1",
-		seed, opt.Scenario, r.Err, opt, tail(r.Trace, *linesFlag), seed, opt.Scenario)
+		"to reproduce: go test ./cluster/testing/sim -run TestSimulation -seeds 1 %s -lines -1",
+		seed, opt.Scenario, r.Err, opt, tail(r.Trace, *linesFlag), flags)
 }
 
 func tail(text string, n int) string {
