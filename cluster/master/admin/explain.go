@@ -84,6 +84,8 @@ type diagnosis struct {
 	// request is the executor or driver for which the workers lack capacity, and the input of advise. It is nil if
 	// the subject waits for another reason, or needs no advice.
 	request *pendingRequest
+	// drained is the number of workers that the summary counts as drained.
+	drained int
 }
 
 // summarize takes the limit from why. If the subject is waiting, it has been for waitedMillis.
@@ -91,6 +93,7 @@ func (d *diagnosis) summarize(r *pendingRequest, why *adminapi.WhyRequest, waite
 	d.Limit = why.Limit
 	d.Text = why.Text
 	d.Next = nextSteps[why.Limit]
+	d.drained = why.Workers[adminapi.LimitDrain]
 	if lacksCapacity(d.Limit) || d.Limit == adminapi.LimitTooLarge || d.Limit == adminapi.LimitDrivers {
 		d.request = r
 	}
@@ -134,6 +137,9 @@ func (b *Backend) WhyWaiting(id string) (adminapi.WhyWaiting, bool) {
 	}
 	if competes(out.Limit) || out.Limit == adminapi.LimitDrivers {
 		out.Next = strings.TrimSpace(out.Next + " " + workers.adviseSharing(&out))
+	}
+	if out.drained > 0 && out.Limit != adminapi.LimitDrain && out.Limit != adminapi.LimitNone {
+		out.Next += " If a drain is no longer needed, run raftctl undrain HOST."
 	}
 	if note != "" {
 		out.Next = strings.TrimSpace(out.Next + " Note that " + note + ".")

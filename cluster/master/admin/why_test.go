@@ -87,6 +87,32 @@ func TestRunningApplicationAtCapacityIsNormal(t *testing.T) {
 	assert.Contains(t, got.Next, "undrain")
 }
 
+// A machine inherits the drain of an earlier one at its address, so the operator may not know of it.
+func TestAdviceNamesUndrainBesideOtherLimits(t *testing.T) {
+	s := newScene(t)
+	s.worker("busy", 2, 4096)
+	s.worker("idle", 2, 4096)
+	s.n.apply(t, fsm.DrainHost{Meta: s.meta(), Host: "idle", On: true})
+	running := s.app(2, 1024)
+	app := s.app(2, 1024)
+	driver := s.driver(2, 1024)
+	next := func(id string) string {
+		why, ok := s.b.WhyWaiting(id)
+		require.True(t, ok, id)
+		return why.Next
+	}
+	assert.Regexp(t, "^Wait for free cores.*raftctl undrain", next(app))
+	assert.Regexp(t, "^Wait for free cores.*raftctl undrain", next(driver))
+	assert.Contains(t, next(running), "raftctl undrain", "an application that wants more")
+
+	s.n.apply(t, fsm.DrainHost{Meta: s.meta(), Host: "busy", On: true})
+	assert.Equal(t, "Run raftctl undrain HOST.", next(app), "with only drained workers")
+
+	s.n.apply(t, fsm.DrainHost{Meta: s.meta(), Host: "busy"})
+	s.n.apply(t, fsm.RemoveWorker{Meta: s.meta(), ID: "idle", Reason: "gone"})
+	assert.NotContains(t, next(app), "undrain", "without a drained worker")
+}
+
 // Each reason why an application waits has a code and a text.
 func TestS35_ApplicationLimits(t *testing.T) {
 	for _, c := range []struct {
