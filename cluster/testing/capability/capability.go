@@ -6,6 +6,7 @@
 package capability
 
 import (
+	"cmp"
 	"fmt"
 	"os"
 	"os/exec"
@@ -40,9 +41,23 @@ func NeedRoot(t testing.TB, purpose string) {
 // NeedProgram calls Missing unless the program is on the PATH.
 func NeedProgram(t testing.TB, name string) {
 	t.Helper()
-	if _, err := exec.LookPath(name); err != nil {
-		Missing(t, "%s is not installed", name)
+	if err := FindProgram(name); err != nil {
+		Missing(t, "%v", err)
 	}
+}
+
+// debianPackages has the programs whose package has another name.
+var debianPackages = map[string]string{
+	"dpkg-deb": "dpkg", "ip": "iproute2", "mkfs.ext4": "e2fsprogs", "nft": "nftables", "script": "bsdutils",
+	"setpriv": "util-linux", "systemd-analyze": "systemd", "tc": "iproute2",
+}
+
+// FindProgram returns an error that says what to install, unless the program is on the PATH.
+func FindProgram(name string) error {
+	if _, err := exec.LookPath(name); err != nil {
+		return fmt.Errorf("%s is not installed (Debian: apt-get install %s)", name, cmp.Or(debianPackages[name], name))
+	}
+	return nil
 }
 
 // NeedTime skips a test under -short. It is for tests that take about ten seconds or more, or much CPU time.

@@ -35,6 +35,12 @@ func outcomeOf(t *testing.T, test func(testing.TB)) string {
 	return r.outcome
 }
 
+func TestMissingProgramNamesItsPackage(t *testing.T) {
+	t.Setenv("PATH", t.TempDir())
+	require.EqualError(t, FindProgram("nft"), "nft is not installed (Debian: apt-get install nftables)")
+	require.EqualError(t, FindProgram("zip"), "zip is not installed (Debian: apt-get install zip)")
+}
+
 func TestMissingCapabilitySkipsUnlessRequired(t *testing.T) {
 	self, err := os.Executable()
 	require.NoError(t, err)

@@ -7,6 +7,7 @@ import (
 	"os/exec"
 	"syscall"
 
+	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/netns"
 )
 
@@ -53,9 +54,9 @@ func detectCapabilities() (found capabilities, missing []string) {
 		faults     string
 		err        error
 	}{
-		{canFilter, "packet filters", netns.Check(tryFilter)},
-		{canThrottle, "slow links", netns.Check(func(n *netns.Network) error { return n.Throttle(0, slowLinkMbits) })},
-		{canMount, "power losses and real full disks", tryVolume()},
+		{canFilter, "packet filters", tryWith("nft", func() error { return netns.Check(tryFilter) })},
+		{canThrottle, "slow links", tryWith("tc", tryThrottle)},
+		{canMount, "power losses and real full disks", tryWith("mkfs.ext4", tryVolume)},
 		{canDelayPackets, "delay on all links", tryDelay()},
 		{canDelaySyncs, "slow syncs", disks.intercept()},
 		{canServeNames, "name servers", serveNames()},
@@ -67,6 +68,18 @@ func detectCapabilities() (found capabilities, missing []string) {
 		}
 	}
 	return found, missing
+}
+
+// tryWith looks for the program first, because the error of a trial would not say what to install.
+func tryWith(program string, try func() error) error {
+	if err := capability.FindProgram(program); err != nil {
+		return err
+	}
+	return try()
+}
+
+func tryThrottle() error {
+	return netns.Check(func(n *netns.Network) error { return n.Throttle(0, slowLinkMbits) })
 }
 
 func tryDelay() error {
