@@ -65,6 +65,7 @@ var metrics = []metric{
 	{Name: "heartbeats per CPU-second", Unit: "1/s", result: heartbeats, value: perCPU, floor: 2},
 	{Name: "leader's CPU for a worker registration", Unit: "µs", result: registration, value: eachMicros, less: true},
 	{Name: "leader's CPU for a replaced executor", Unit: "µs", result: replacing, value: eachMicros, less: true},
+	{Name: "leader's CPU for a launch of a burst", Unit: "µs", result: atOnce, value: eachMicros, less: true},
 	{Name: rssWorkers, Unit: "MB", less: true, floor: 3},
 	{Name: rssPeak, Unit: "MB", less: true},
 }
