@@ -99,6 +99,19 @@ func TestChangesCompareTheLeadersNameWithThisMachines(t *testing.T) {
 	assert.Zero(t, lookups.Load(), "lookups for IDs and addresses")
 }
 
+// ssh would wait for the answer.
+func TestSlowNameServerStillMakesANameAmbiguous(t *testing.T) {
+	t.Parallel()
+	c, s := newFakeCluster(t, withNamedHosts)
+	c[0].cluster.Workers = []adminapi.Worker{{Host: "192.0.2.1", HostName: "worker-2"}, {Host: "192.0.2.2"}}
+	s.term.Resolver = &resolve.Resolver{Query: func(context.Context, string, int) ([]netip.Addr, error) {
+		time.Sleep(1500 * time.Millisecond)
+		return []netip.Addr{netip.MustParseAddr("192.0.2.2")}, nil
+	}}
+	s.run("drain worker-2").expect(ctl.ExitUsage, "192.0.2.1, 192.0.2.2")
+	c[0].expectChanges(t)
+}
+
 // namedHosts is a master that takes every name for the host 192.0.2.1. Only the name worker-2 leads to a worker.
 type namedHosts struct{ *fakeMaster }
 

@@ -12,17 +12,21 @@ import (
 	"raftmaster/transport/hosts"
 )
 
-// nameTimeout limits the lookup of a name that the cluster does not know. Most are misspelled.
-const nameTimeout = time.Second
+const (
+	// nameTimeout limits the lookup of a name that the cluster does not know. Most are misspelled.
+	nameTimeout = time.Second
+	// checkTimeout limits the lookup before a change. A resolver turns to its second server after 5 s.
+	checkTimeout = 10 * time.Second
+)
 
 // addressesOf returns the IP addresses that this machine finds for a host name, or none.
-func (e *Env) addressesOf(ctx context.Context, host string) []string {
+func (e *Env) addressesOf(ctx context.Context, host string, timeout time.Duration) []string {
 	if e.Resolver == nil {
 		return nil
 	}
-	ctx, cancel := context.WithTimeout(ctx, nameTimeout)
+	ctx, cancel := context.WithTimeout(ctx, timeout)
 	defer cancel()
-	addrs, _ := e.Resolver.Lookup(ctx, host) // the caller reports that the name is unknown
+	addrs, _ := e.Resolver.Lookup(ctx, host) // without an answer, only the cluster can know the name
 	var out []string
 	for _, addr := range addrs {
 		out = append(out, addr.String())
@@ -39,7 +43,7 @@ func (e *Env) ResolveMaster(ctx context.Context, name string, peers []adminapi.P
 	}
 	matches := membersOn(peers, name)
 	if len(matches) == 0 {
-		matches = membersOn(peers, e.addressesOf(ctx, name)...)
+		matches = membersOn(peers, e.addressesOf(ctx, name, nameTimeout)...)
 	}
 	switch len(matches) {
 	case 0:
@@ -104,7 +108,10 @@ func (e *Env) checkHostName(ctx context.Context, leader *Master, name string) er
 	if onHost.Total == 0 && !e.unknownWorker(ctx, leader, name) { // an ID or a prefix
 		return nil
 	}
-	own := e.addressesOf(ctx, host)
+	own := e.addressesOf(ctx, host, checkTimeout)
+	if len(own) == 0 || own[0] == host { // unknown here, or an address
+		return nil
+	}
 	var matches []string
 	for _, candidate := range append([]string{name}, own...) {
 		req := adminapi.DrainRequest{Worker: candidate, DryRun: true} // nothing else finds a drained host by its name
@@ -130,7 +137,7 @@ func (e *Env) workerAddress(ctx context.Context, leader *Master, name string) st
 	if err != nil {
 		host = name
 	}
-	for _, ip := range e.addressesOf(ctx, strings.Trim(host, "[]")) {
+	for _, ip := range e.addressesOf(ctx, strings.Trim(host, "[]"), nameTimeout) {
 		var v adminapi.WorkersResponse
 		err := e.Client.Get(ctx, leader.Endpoint, "/v1/workers?limit=1&host="+url.QueryEscape(ip), &v)
 		drained := slices.ContainsFunc(v.DrainedHosts, func(h string) bool { return hosts.Matches(ip, h) })
@@ -147,7 +154,7 @@ func (e *Env) workerAddress(ctx context.Context, leader *Master, name string) st
 
 // HostAddress returns the address of the named host as this machine finds it, or name if there is none.
 func (e *Env) HostAddress(ctx context.Context, name string) string {
-	if addresses := e.addressesOf(ctx, name); len(addresses) > 0 {
+	if addresses := e.addressesOf(ctx, name, nameTimeout); len(addresses) > 0 {
 		return addresses[0]
 	}
 	return name
