@@ -214,6 +214,7 @@ func TestURLsCanBeTakenFromTheLog(t *testing.T) {
 // With two interfaces, the default address is that of the host name, unless that is loopback.
 func TestDefaultAddress(t *testing.T) {
 	t.Parallel()
+	capability.NeedProgram(t, "ip")
 	const script = `set -e
 ip link set lo up; ip link add first type veth peer name second
 ip addr add 192.0.2.2/24 dev first; ip addr add 198.51.100.2/24 dev second

@@ -92,7 +92,7 @@ func needCapabilities(t *testing.T, needed capabilities) {
 		t.Skip("LEFT OUT: needs namespaces; run without -loopback")
 	}
 	if !available.has(needed) {
-		capability.Missing(t, "a power loss needs root, loop devices, mkfs.ext4 and nft; see %q above", leftOut)
+		capability.Missing(t, "a power loss needs root, loop devices, mkfs.ext4 and nft")
 	}
 }
 
