@@ -126,7 +126,8 @@ func (e *Env) checkHostName(ctx context.Context, leader *Master, name string) er
 	}
 	if len(matches) > 1 {
 		return ExitUsage.Errorf("%q has %d matches, so nothing was changed; specify a worker's ID or one of %s\n"+
-			"next: check DNS and the hosts files; this machine finds %s", name, len(matches), List(matches), List(own))
+			"next: compare the masters' DNS and hosts files with those of this machine, which finds %s",
+			name, len(matches), List(matches), List(own))
 	}
 	return nil
 }
