@@ -75,8 +75,13 @@ func (c *realCluster) peerConfig() testpeer.Common {
 
 func (c *realCluster) startWorker() *testpeer.Worker {
 	c.t.Helper()
+	return c.startWorkerWith(c.peerConfig())
+}
+
+func (c *realCluster) startWorkerWith(common testpeer.Common) *testpeer.Worker {
+	c.t.Helper()
 	w, err := testpeer.NewWorker(testpeer.WorkerConfig{
-		Common: c.peerConfig(), Heartbeat: time.Second, RetryShort: time.Second, MaxTries: 500,
+		Common: common, Heartbeat: time.Second, RetryShort: time.Second, MaxTries: 500,
 	})
 	require.NoError(c.t, err)
 	c.t.Cleanup(w.Close)

@@ -10,12 +10,10 @@ import (
 	"time"
 
 	"github.com/stretchr/testify/assert"
-	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/capability"
 	"raftmaster/cluster/testing/eventually"
-	"raftmaster/cluster/testing/testpeer"
 	"raftmaster/cmd/raftctl/internal/ctl"
 	"raftmaster/transport/adminapi"
 	"raftmaster/transport/resolve"
@@ -46,10 +44,7 @@ func (c *realCluster) startNamedWorker() (w adminapi.Worker) {
 	if _, err := net.LookupAddr(common.Host); err != nil {
 		capability.Missing(c.t, "/etc/hosts must name %s: %v", common.Host, err)
 	}
-	peer, err := testpeer.NewWorker(testpeer.WorkerConfig{Common: common, RetryShort: time.Second, MaxTries: 500})
-	require.NoError(c.t, err)
-	c.t.Cleanup(peer.Close)
-	eventually.True(c.t, "worker registration", peer.Registered)
+	peer := c.startWorkerWith(common)
 	eventually.True(c.t, "the worker's name", func() bool {
 		w = decode[adminapi.WorkerResponse](c.run("worker -o json", peer.ID()).ok()).Worker
 		return w.HostName != ""

@@ -70,7 +70,7 @@ func detectCapabilities() (found capabilities, missing []string) {
 	return found, missing
 }
 
-// tryWith looks for the program first, because the error of a trial would not say what to install.
+// tryWith calls try if the program is installed. Otherwise its error names the package, which try's would not.
 func tryWith(program string, try func() error) error {
 	if err := capability.FindProgram(program); err != nil {
 		return err

@@ -93,6 +93,13 @@ func (e *Env) unknownWorker(ctx context.Context, leader *Master, name string) bo
 	return adminapi.ErrorCode(err) == adminapi.CodeNotFound
 }
 
+// countWorkers returns a response whose Total is the number of workers on host. It lists at most one of them.
+func (e *Env) countWorkers(ctx context.Context, leader *Master, host string) (adminapi.WorkersResponse, error) {
+	var v adminapi.WorkersResponse
+	err := e.Client.Get(ctx, leader.Endpoint, "/v1/workers?limit=1&host="+url.QueryEscape(host), &v)
+	return v, err
+}
+
 // checkHostName fails with ExitUsage if the leader and this machine together take name for several hosts that have a
 // worker or a drain. Either may be out of date, and a following ssh would reach the one that this machine finds.
 func (e *Env) checkHostName(ctx context.Context, leader *Master, name string) error {
@@ -100,8 +107,7 @@ func (e *Env) checkHostName(ctx context.Context, leader *Master, name string) er
 	if err != nil {
 		host = strings.Trim(name, "[]")
 	}
-	var onHost adminapi.WorkersResponse
-	err = e.Client.Get(ctx, leader.Endpoint, "/v1/workers?limit=1&host="+url.QueryEscape(host), &onHost)
+	onHost, err := e.countWorkers(ctx, leader, host)
 	if err != nil {
 		return e.RequestError(leader.Endpoint, err)
 	}
@@ -139,8 +145,7 @@ func (e *Env) workerAddress(ctx context.Context, leader *Master, name string) st
 		host = name
 	}
 	for _, ip := range e.addressesOf(ctx, strings.Trim(host, "[]"), nameTimeout) {
-		var v adminapi.WorkersResponse
-		err := e.Client.Get(ctx, leader.Endpoint, "/v1/workers?limit=1&host="+url.QueryEscape(ip), &v)
+		v, err := e.countWorkers(ctx, leader, ip)
 		drained := slices.ContainsFunc(v.DrainedHosts, func(h string) bool { return hosts.Matches(ip, h) })
 		switch {
 		case err != nil, v.Total == 0 && !drained:
