@@ -10,6 +10,7 @@ import (
 	"raftmaster/cluster/master/peerui"
 	"raftmaster/cluster/master/sparknet"
 	"raftmaster/fsm"
+	"raftmaster/transport/hosts"
 	"raftmaster/transport/raftnet"
 	"raftmaster/transport/resolve"
 	"raftmaster/transport/spark/sparkmsg"
@@ -83,7 +84,7 @@ func (s *Server) endpointMetrics() sparkrpc.Metrics {
 
 func (s *Server) newPeerClient(ports listeners) *uiproxy.Client {
 	return peerui.NewClient(peerui.ClientConfig{
-		OwnHosts:     []string{s.cfg.PublicHost, s.cfg.AdvertiseHost},
+		OnLoopback:   hosts.OnLoopback(ports.cluster.Addr()),
 		OwnAddresses: ports.addresses(),
 		NodeStatus:   s.node.Status,
 		RPC:          s.rpc,

@@ -84,7 +84,7 @@ func newLogCluster(t *testing.T, text string) (*fakeLog, fakeCluster, shell) {
 	l.url = serve(t, nil, l.ServeHTTP)
 	c, s := newFakeCluster(t, func(m *fakeMaster, o *masterui.Options) {
 		l.Details, o.Details = m, l
-		o.Peers = &uiproxy.Client{OwnHosts: []string{"127.0.0.1"}, Masters: func() []string { return nil }}
+		o.Peers = &uiproxy.Client{OnLoopback: true, Masters: func() []string { return nil }}
 	})
 	return l, c, s
 }

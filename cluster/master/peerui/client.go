@@ -34,8 +34,8 @@ type Credentials interface {
 
 // ClientConfig holds the dependencies of the client. All are required.
 type ClientConfig struct {
-	// OwnHosts are the names of this master's host, and OwnAddresses the "host:port" of its listeners.
-	OwnHosts     []string
+	// OnLoopback is as in uiproxy.Client. OwnAddresses are the "host:port" of this master's listeners.
+	OnLoopback   bool
 	OwnAddresses []string
 	// NodeStatus tells the addresses of the other masters.
 	NodeStatus  func() node.Status
@@ -49,7 +49,7 @@ type ClientConfig struct {
 func NewClient(cfg ClientConfig) *uiproxy.Client {
 	spark := &sparkAddresses{rpc: cfg.RPC, known: map[netip.AddrPort]bool{}}
 	return &uiproxy.Client{
-		OwnHosts: cfg.OwnHosts,
+		OnLoopback: cfg.OnLoopback,
 		Masters: func() []string {
 			return slices.Concat(cfg.OwnAddresses, masterAddresses(cfg.NodeStatus().Peers))
 		},

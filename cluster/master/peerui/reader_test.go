@@ -51,7 +51,7 @@ func newTestPages(t *testing.T) (*Reader, context.CancelFunc) {
 		goleak.VerifyNone(t, before)
 	})
 	pages := NewReader(ctx, func(fn func()) { fn() }, &uiproxy.Client{
-		OwnHosts: []string{"127.0.0.1"}, Masters: func() []string { return nil },
+		OnLoopback: true, Masters: func() []string { return nil },
 		AddPageTokens: func(http.Header, string) error { return nil },
 	}, hclog.NewNullLogger())
 	pages.timeout = time.Hour

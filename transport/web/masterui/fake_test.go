@@ -170,7 +170,7 @@ func newFixture(st adminapi.Status) *fixture {
 		ContentSecurityPolicy: true,
 		OwnLog:                func(offset, length int64) adminapi.Log { return partOf(ownLogText, offset, length) },
 		Peers: &uiproxy.Client{
-			OwnHosts: []string{"127.0.0.1"}, Masters: func() []string { return nil },
+			OnLoopback: true, Masters: func() []string { return nil },
 			AddPageTokens: func(h http.Header, _ string) error {
 				h.Set("X-Page-Token", "yes")
 				return nil

@@ -1,11 +1,13 @@
 package masterui
 
 import (
+	"context"
 	"encoding/json"
 	"fmt"
 	"io"
 	"net/http"
 	"net/http/httptest"
+	"net/netip"
 	"strings"
 	"sync"
 	"testing"
@@ -117,9 +119,22 @@ func TestLogErrorsNameTheCause(t *testing.T) {
 		assert.Equal(t, c.status, w.Code, "%s: %.300s", c.query, w.Body)
 		assert.Contains(t, w.Body.String(), c.want)
 	}
+}
+
+func TestRefusalOfLoopbackNamesTheRuleAndTheWayOut(t *testing.T) {
 	f := newLogFixture(t, serveLogText("secret"))
-	f.opts.Peers.OwnHosts = []string{"10.0.0.2"} // so loopback is not allowed
-	mustContain(t, f.get("/v1/logs?app=app-1").Body.String(), uiproxy.ErrForbiddenPeer.Error(), `"unreachable"`)
+	f.opts.ReverseProxy = true
+	f.opts.Peers.OnLoopback = false
+	f.opts.Peers.RunsSpark = func(context.Context, netip.AddrPort) bool { return false }
+	for path, status := range map[string]int{
+		"/v1/logs?app=app-1": http.StatusBadGateway, "/logs/?app=app-1": http.StatusOK,
+		"/proxy/log-worker/": http.StatusForbidden,
+	} {
+		w := f.get(path)
+		assert.Equal(t, status, w.Code, path)
+		mustContain(t, w.Body.String(), uiproxy.ErrForbiddenPeer.Error(), "its own loopback", "SPARK_LOCAL_IP")
+		assert.NotContains(t, w.Body.String(), "check that this master can reach", path)
+	}
 }
 
 // The master lends its credentials to callers that have authenticated, and never passes on theirs.
@@ -186,7 +201,7 @@ func TestLogsPage(t *testing.T) {
 	}
 	assert.Equal(t, http.StatusNotFound, f.get("/logs/?app=other").Code, "an unknown application")
 	// The page outlasts an outage of the worker.
-	f.opts.Peers.OwnHosts = nil
+	f = newLogFixture(t, func(http.ResponseWriter, *http.Request) { panic(http.ErrAbortHandler) })
 	w := f.get("/logs/?app=app-1")
 	require.Equal(t, http.StatusOK, w.Code, "an unreachable worker")
 	mustContain(t, w.Body.String(), "data-poll", "check that this master can reach")

@@ -54,6 +54,28 @@ func TestPagesBelowAPrefix(t *testing.T) {
 	}
 }
 
+// The request to the peer has another path and prefix than the caller's.
+func TestErrorPagesOfTheProxyLinkToTheConsole(t *testing.T) {
+	stopped := httptest.NewServer(nil)
+	stopped.Close()
+	for _, root := range []string{"", "/spark"} {
+		f := newFixture(leaderStatus())
+		f.opts.ReverseProxy = true
+		f.opts.Details = &fakeDetails{ui: map[string]string{"refused": "http://w:8080", "stopped": stopped.URL}}
+		f.opts.Peers.Masters = func() []string { return []string{"127.0.0.1:8080"} }
+		for id, status := range map[string]int{
+			"unknown": http.StatusNotFound, "refused": http.StatusForbidden, "stopped": http.StatusBadGateway,
+		} {
+			w := getWithContext(f, "/proxy/"+id+"/jobs/", root)
+			page := w.Body.String()
+			assert.Equal(t, status, w.Code, id)
+			assert.Contains(t, page, `href="`+root+`/static/console.css`, id)
+			assert.Contains(t, page, `href="`+root+`/">Main page`, id)
+			assert.NotContains(t, page, "csrfToken", "%s: a proxied page can read the errors below its path", id)
+		}
+	}
+}
+
 func TestForwardedContextCannotInject(t *testing.T) {
 	f := newFixture(leaderStatus())
 	want := ownLink.FindString(f.get("/").Body.String())

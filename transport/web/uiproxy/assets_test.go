@@ -19,7 +19,7 @@ func TestWorkerPagesLoadTheWorkersAssets(t *testing.T) {
 		_, _ = io.WriteString(w, page)
 	}))
 	defer peer.Close()
-	p := newProxy("127.0.0.1:8080", map[string]string{"w": peer.URL})
+	p := newProxy(map[string]string{"w": peer.URL})
 	p.opts.Root = rootAt("/spark")
 	for path, want := range map[string]string{"/": relinked, "/logPage/?appId=a": relinked, "/jobs/": page} {
 		if diff := cmp.Diff(want, get(p, "/proxy/w"+path, nil).Body.String()); diff != "" {

@@ -31,10 +31,19 @@ const (
 )
 
 var (
-	// ErrForbiddenPeer means that a request was not sent because its destination is not a peer's.
+	// ErrForbiddenPeer means that a request was not sent because its destination is not a peer's. The errors that wrap
+	// it give the rule and the next step.
 	ErrForbiddenPeer = errors.New("address is not allowed for a worker or application")
 	// ErrFromMaster is a master's response if FromMaster is true.
 	ErrFromMaster = errors.New("this is a master's port, but a worker or application has registered it as its web UI")
+
+	errReserved = fmt.Errorf("%w: it is a master's port, or a link-local, multicast or cloud metadata address; "+
+		"have the process advertise another one", ErrForbiddenPeer)
+	errNoSpark = fmt.Errorf("%w: the process has not registered from there, and does not answer Spark's RPC there; "+
+		"check that it runs, and that the masters can reach its RPC port", ErrForbiddenPeer)
+	errLoopback = fmt.Errorf("%w: a master reaches its own loopback only for a running Spark process that has "+
+		"registered from the same machine; ask a master on the machine of the process, or have the process advertise "+
+		"another address (SPARK_LOCAL_IP, SPARK_LOCAL_HOSTNAME)", ErrForbiddenPeer)
 )
 
 // FromMaster reports whether a master sent the request to the address that a peer has registered.
@@ -76,9 +85,8 @@ func portOf(u *url.URL) string {
 // Client sends a master's requests to the web UIs of its peers. All functions but Mask are required, and must be
 // safe for concurrent use.
 type Client struct {
-	// OwnHosts are the names of this master's host. Loopback is allowed if one of them is loopback, or is the peer's
-	// host name, which may resolve to loopback.
-	OwnHosts []string
+	// OnLoopback means that this master's RPC port listens on loopback alone, so its peers are on this machine.
+	OnLoopback bool
 	// Masters returns the listening addresses of all masters, as HOST:PORT. A wildcard stands for this machine.
 	Masters func() []string
 	// RunsSpark reports whether a Spark process answers RPC requests at an address.
@@ -161,27 +169,40 @@ func (c *Client) send(req *http.Request, peer Peer, withCredentials bool) (*http
 
 // check returns ErrForbiddenPeer unless a resolved address is on the peer's own machine and is not a master's. A peer
 // can name any host, so the machine is its own only if it registered from there or a Spark process other than a
-// master runs there.
+// master runs there. If other machines can register, loopback needs both: their peers can name the RPC port of a local
+// process, or come through a relay on this machine.
 func (c *Client) check(ctx context.Context, peer Peer, address string) error {
 	to, err := netip.ParseAddrPort(address)
 	if err != nil {
 		return err
 	}
-	ip := to.Addr().Unmap()
-	loopback := slices.ContainsFunc(c.OwnHosts, func(name string) bool {
-		return hosts.Loopback(BareHost(name)) || BareHost(name) == BareHost(peer.Host)
-	})
-	if !allowedIP(ip, loopback) || c.isMaster(ctx, ip, to.Port()) {
-		return ErrForbiddenPeer
+	ip := to.Addr().Unmap().WithZone("")
+	switch ip { // A connection to an unspecified address reaches loopback.
+	case netip.IPv4Unspecified():
+		ip = netip.MustParseAddr("127.0.0.1")
+	case netip.IPv6Unspecified():
+		ip = netip.IPv6Loopback()
 	}
-	if ip.String() == peer.Source {
+	if !allowedIP(ip) || c.isMaster(ctx, ip, to.Port()) {
+		return errReserved
+	}
+	if ip.IsLoopback() && !c.OnLoopback {
+		source, err := netip.ParseAddr(peer.Source)
+		if err != nil || !hosts.Local(source) || !c.runsPeer(ctx, ip, peer) {
+			return errLoopback
+		}
 		return nil
 	}
-	rpc := netip.AddrPortFrom(ip, uint16(peer.Port))
-	if c.isMaster(ctx, ip, rpc.Port()) || !c.RunsSpark(ctx, rpc) {
-		return ErrForbiddenPeer
+	if ip.String() != peer.Source && !c.runsPeer(ctx, ip, peer) {
+		return errNoSpark
 	}
 	return nil
+}
+
+// runsPeer reports whether a Spark process other than a master answers on the peer's RPC port at ip.
+func (c *Client) runsPeer(ctx context.Context, ip netip.Addr, peer Peer) bool {
+	rpc := netip.AddrPortFrom(ip, uint16(peer.Port))
+	return !c.isMaster(ctx, ip, rpc.Port()) && c.RunsSpark(ctx, rpc)
 }
 
 func (c *Client) isMaster(ctx context.Context, ip netip.Addr, port uint16) bool {
@@ -202,11 +223,8 @@ func (c *Client) isMaster(ctx context.Context, ip netip.Addr, port uint16) bool 
 // metadataAddresses are the cloud metadata services that are not link-local: AWS over IPv6, and Alibaba Cloud.
 var metadataAddresses = []netip.Addr{netip.MustParseAddr("fd00:ec2::254"), netip.MustParseAddr("100.100.100.200")}
 
-func allowedIP(ip netip.Addr, loopback bool) bool {
-	if ip.IsLoopback() {
-		return loopback
-	}
-	return ip.IsGlobalUnicast() && !slices.Contains(metadataAddresses, ip.WithZone(""))
+func allowedIP(ip netip.Addr) bool {
+	return ip.IsLoopback() || ip.IsGlobalUnicast() && !slices.Contains(metadataAddresses, ip)
 }
 
 // BareHost returns host in lower case, without port, brackets and trailing dot.

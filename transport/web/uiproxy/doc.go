@@ -4,8 +4,8 @@
 //
 // A peer can register any URL, so Client defends against server-side request forgery. It connects to the host of the
 // peer's RPC address, whatever host the URL names, and ignores the URL's path. After name resolution it rejects the
-// ports of masters, link-local and cloud metadata addresses, loopback unless the master is there itself, and machines
-// that are not shown to be the peer's. It follows no redirects.
+// ports of masters, link-local and cloud metadata addresses, and machines that are not shown to be the peer's, with a
+// stricter test for the master's own loopback. It follows no redirects.
 //
 // A caller's credentials for the master never reach a peer. Client presents the master's certificate and a page token
 // (package webauth) instead; Proxy and ReadLog do so only for callers that have authenticated. Proxied pages have the

@@ -69,7 +69,7 @@ func serveSparksLog(w http.ResponseWriter, r *http.Request) {
 func startSparksWorker(t *testing.T) (*Proxy, Peer) {
 	worker := httptest.NewServer(http.HandlerFunc(serveSparksLog))
 	t.Cleanup(worker.Close)
-	p := newProxy("127.0.0.1:8080", map[string]string{"w": worker.URL})
+	p := newProxy(map[string]string{"w": worker.URL})
 	p.opts.Client.Mask = func() logmask.Mask { return logmask.New(secret) }
 	peer, _ := p.opts.Lookup("w")
 	return p, peer

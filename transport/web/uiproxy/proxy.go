@@ -64,7 +64,8 @@ type proxyTarget struct {
 	authenticated bool
 	// prefix is the peer's path on this master, "/proxy/<id>". rest is the escaped path at the peer.
 	prefix, rest string
-	// ownHeaders are the master's response headers, restored for an error page.
+	// request is the caller's, and ownHeaders are the master's response headers. An error page needs both.
+	request    *http.Request
 	ownHeaders http.Header
 	mask       logmask.Mask
 }
@@ -115,6 +116,7 @@ func (p *Proxy) ServeHTTP(w http.ResponseWriter, r *http.Request) {
 	_ = http.NewResponseController(w).SetWriteDeadline(time.Now().Add(pageTimeout))
 	ctx, cancel := context.WithTimeout(context.WithValue(r.Context(), targetKey{}, target), pageTimeout)
 	defer cancel()
+	target.request = r
 	// The peer's pages get the peer's headers only.
 	target.ownHeaders = w.Header().Clone()
 	clear(w.Header())
@@ -241,14 +243,13 @@ func sameSite(u *url.URL, sent *http.Request) bool {
 
 func (p *Proxy) handleError(w http.ResponseWriter, r *http.Request, err error) {
 	p.opts.Log.Debug("proxy request failed", "path", path.Clean(r.URL.Path), "error", err)
-	if t, ok := r.Context().Value(targetKey{}).(*proxyTarget); ok {
-		maps.Copy(w.Header(), t.ownHeaders)
-	}
+	t := r.Context().Value(targetKey{}).(*proxyTarget)
+	maps.Copy(w.Header(), t.ownHeaders)
 	status, text := http.StatusBadGateway, "The page cannot be reached from this master."
 	var large *http.MaxBytesError
 	switch {
 	case errors.Is(err, ErrForbiddenPeer):
-		status, text = http.StatusForbidden, "The master does not forward to the registered address."
+		status, text = http.StatusForbidden, "Cannot forward the request: "+err.Error()+"."
 	case errors.Is(err, errLargeLogPage):
 		text = "The page is too large to be forwarded. Choose a smaller byteLength, or read the log in the console."
 	case errors.As(err, &large):
@@ -256,5 +257,5 @@ func (p *Proxy) handleError(w http.ResponseWriter, r *http.Request, err error) {
 	case errors.Is(err, context.DeadlineExceeded):
 		status, text = http.StatusGatewayTimeout, "The request timed out."
 	}
-	p.opts.WriteError(w, r, status, "Not forwarded", text)
+	p.opts.WriteError(w, t.request, status, "Not forwarded", text)
 }

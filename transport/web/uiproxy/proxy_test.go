@@ -5,7 +5,6 @@ import (
 	"maps"
 	"net/http"
 	"net/http/httptest"
-	"net/netip"
 	"net/url"
 	"slices"
 	"strings"
@@ -58,15 +57,15 @@ func startPeer(t *testing.T) (s *httptest.Server, seen *http.Request) {
 	return s, seen
 }
 
-// newProxy returns a Proxy for the given peers on a master with the host own.
-func newProxy(own string, peers map[string]string) *Proxy {
+// newProxy returns a Proxy for the given peers on a master that listens on loopback.
+func newProxy(peers map[string]string) *Proxy {
 	return New(Options{
 		Root: rootAt(""),
 		Lookup: func(id string) (Peer, bool) {
 			u, ok := peers[id]
 			return Peer{URL: u, Host: "127.0.0.1", Source: "127.0.0.1"}, ok
 		},
-		Client: newClient(own),
+		Client: newClient(),
 		WriteError: func(w http.ResponseWriter, _ *http.Request, status int, title, text string) {
 			http.Error(w, title+": "+text, status)
 		},
@@ -87,7 +86,7 @@ func get(p *Proxy, target string, header map[string]string) *httptest.ResponseRe
 
 func TestG69_ReverseProxy(t *testing.T) {
 	peer, seen := startPeer(t)
-	p := newProxy("127.0.0.1:8080", map[string]string{"worker-1": peer.URL})
+	p := newProxy(map[string]string{"worker-1": peer.URL})
 	w := get(p, "/proxy/worker-1/logPage/?a=b%2Fc", map[string]string{"X-Forwarded-For": "6.6.6.6",
 		"X-Forwarded-Context": "/evil", "Upgrade": "websocket", "Connection": "Upgrade"})
 	require.Equal(t, 200, w.Code)
@@ -125,7 +124,7 @@ func TestG69_ReverseProxy(t *testing.T) {
 func TestG69_AuthorizationIsStripped(t *testing.T) {
 	peer, seen := startPeer(t)
 	for _, own := range []bool{false, true} {
-		p := newProxy("127.0.0.1:8080", map[string]string{"worker-1": peer.URL})
+		p := newProxy(map[string]string{"worker-1": peer.URL})
 		p.opts.Secured = own
 		w := get(p, "/proxy/worker-1/closed", map[string]string{"Authorization": "Bearer any"})
 		assert.Equal(t, !own, seen.Header.Get("Authorization") != "", "whether Authorization reached the peer")
@@ -138,7 +137,7 @@ func TestG69_AuthorizationIsStripped(t *testing.T) {
 // The prefix of another proxy in front applies. A path in the registered URL does not.
 func TestG69_PathPrefixes(t *testing.T) {
 	peer, seen := startPeer(t)
-	p := newProxy("localhost", map[string]string{"app-1": peer.URL + "/ui/"})
+	p := newProxy(map[string]string{"app-1": peer.URL + "/ui/"})
 	p.opts.Root = rootAt("/spark")
 	w := get(p, "/proxy/app-1/rooted", nil)
 	assert.Equal(t, "/rooted", seen.URL.Path)
@@ -162,21 +161,13 @@ func TestG69_ProxyReachesPeersOnly(t *testing.T) {
 		"no address":       {"", "worker"},
 		"broken":           {"http://%zz", "worker"},
 	} {
-		p := newProxy("master.example:8080", nil)
+		p := newProxy(nil)
+		p.opts.Client.OnLoopback = false
 		p.opts.Lookup = func(string) (Peer, bool) { return Peer{URL: c.url, Host: c.host}, true }
 		w := get(p, "/proxy/w/", nil)
 		assert.Contains(t, []int{403, 404}, w.Code, "%s: %s", name, w.Body)
 	}
 	assert.Nil(t, seen.URL, "the peer received a request for %v", seen.URL)
-	// A worker on the master's host, whose name resolves to loopback there (as in Debian's /etc/hosts).
-	w := get(newProxy("localhost:8080", map[string]string{"w": "http://localhost" + port}), "/proxy/w/", nil)
-	assert.Equal(t, 200, w.Code, "on the master's own name")
-	for ip, want := range map[string]bool{"10.0.0.1": true, "2001:db8::1": true, "127.0.0.1": false,
-		"169.254.1.1": false, "224.0.0.1": false, "::": false, "::1": false,
-		"fd00:ec2::254": false, "fd00:ec2::253": true, "100.100.100.200": false, "::ffff:100.100.100.200": false,
-		"100.100.100.201": true} {
-		assert.Equal(t, want, allowedIP(netip.MustParseAddr(ip).Unmap(), false), ip)
-	}
 }
 
 // startEcho starts a peer that sends its query parameters as response headers.
@@ -189,12 +180,12 @@ func startEcho(t *testing.T) *Proxy {
 		}
 	}))
 	t.Cleanup(s.Close)
-	return newProxy("127.0.0.1:8080", map[string]string{"app-1": s.URL})
+	return newProxy(map[string]string{"app-1": s.URL})
 }
 
 func TestOpenProxyPassesCookiesButNoSignIn(t *testing.T) {
 	peer, seen := startPeer(t)
-	p := newProxy("127.0.0.1:8080", map[string]string{"app-1": peer.URL})
+	p := newProxy(map[string]string{"app-1": peer.URL})
 	for sent, want := range map[string]string{"a=1": "a=1", "a=1; raftmaster_sign_in=x": ""} {
 		get(p, "/proxy/app-1/jobs/", map[string]string{"Cookie": sent})
 		assert.Equal(t, want, seen.Header.Get("Cookie"), "of %q", sent)
@@ -203,7 +194,7 @@ func TestOpenProxyPassesCookiesButNoSignIn(t *testing.T) {
 
 func TestSecuredProxyPassesNoCredentials(t *testing.T) {
 	peer, seen := startPeer(t)
-	p := newProxy("127.0.0.1:8080", map[string]string{"app-1": peer.URL})
+	p := newProxy(map[string]string{"app-1": peer.URL})
 	p.opts.Secured = true
 	get(p, "/proxy/app-1/jobs/", map[string]string{
 		"Cookie": "raftmaster_sign_in=x; gateway=y", "X-Forwarded-Access-Token": "z", "Accept": "text/html",

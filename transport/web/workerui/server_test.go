@@ -78,7 +78,7 @@ func TestThroughTheMaster(t *testing.T) {
 		Lookup: func(given string) (uiproxy.Peer, bool) {
 			return uiproxy.Peer{URL: "http://" + s.Addr().String(), Host: "127.0.0.1", Source: "127.0.0.1"}, given == id
 		},
-		Client: &uiproxy.Client{OwnHosts: []string{"127.0.0.1"}, Masters: func() []string { return nil }},
+		Client: &uiproxy.Client{OnLoopback: true, Masters: func() []string { return nil }},
 		WriteError: func(w http.ResponseWriter, _ *http.Request, status int, _, text string) {
 			http.Error(w, text, status)
 		},
