@@ -153,7 +153,7 @@ func TestFiltersDetailsAndNames(t *testing.T) {
 	for _, line := range []string{"app job", "apps " + app, "describe app job", "describe job"} {
 		c.await(line, ctl.ExitOK, "Application "+app+" (job)", "Cores 2/2", "RUNNING 1 64 MiB", ended)
 	}
-	c.run("worker", worker[:10]).ok("Worker "+worker, "3 of 4 cores", app, driver, ended)
+	c.run("worker", worker[:12]).ok("Worker "+worker, "3 of 4 cores", app, driver, ended)
 	for _, command := range []string{"driver", "driver-status", "why-waiting"} {
 		c.run(command, driver[:10]).ok(driver)
 	}

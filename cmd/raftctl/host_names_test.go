@@ -5,11 +5,13 @@ import (
 	"fmt"
 	"net"
 	"net/netip"
+	"os"
 	"sync/atomic"
 	"testing"
 	"time"
 
 	"github.com/stretchr/testify/assert"
+	"github.com/stretchr/testify/require"
 
 	"raftmaster/cluster/config"
 	"raftmaster/cluster/testing/capability"
@@ -92,6 +94,86 @@ func TestChangesCompareTheLeadersNameWithThisMachines(t *testing.T) {
 		c.run(change, "worker-", "--yes").expect(ctl.ExitUsage, "2 matches")
 	}
 	assert.Zero(t, lookups.Load(), "lookups for IDs and addresses")
+}
+
+// The IDs of these workers start with worker-1970.
+func TestHostNamedLikeTheStartOfEveryWorkerID(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1, func(cfg *config.Config) { cfg.Deploy.DecommissionEnabled = true })
+	other := c.startWorker()
+	c.resolveAs("192.0.2.1")
+	c.run("drain --dry-run worker-1").expect(ctl.ExitError, "no worker has")
+
+	meant := c.startWorker()
+	c.resolveAs(meant.Address().Host)
+	for _, command := range []string{
+		"worker", "describe", "workers --host", "drain --dry-run", "undrain --dry-run", "decommission --dry-run",
+		"decommission --dry-run --host", "compat clear --dry-run",
+	} {
+		c.run(command, "worker-1", "-o", "json").ok(meant.ID()).lacks(other.ID())
+	}
+}
+
+// unnamedHosts is a master that knows its workers only by their IP addresses.
+type unnamedHosts struct{ *fakeMaster }
+
+func (m unnamedHosts) Resolve(name string, _ ...string) (adminapi.Ref, error) {
+	for _, w := range m.cluster.Workers {
+		if w.Host == name {
+			return adminapi.Ref{Kind: adminapi.KindWorker, ID: w.ID}, nil
+		}
+	}
+	return adminapi.Ref{}, adminapi.Errorf(adminapi.CodeNotFound, "no worker matches")
+}
+
+func (m unnamedHosts) Drain(_ context.Context, r adminapi.DrainRequest) (adminapi.WorkerChange, error) {
+	if _, err := m.Resolve(r.Worker); err != nil {
+		return adminapi.WorkerChange{}, err
+	}
+	return adminapi.WorkerChange{Host: r.Worker}, m.change(r.Worker, r.DryRun)
+}
+
+// interfaceAddress returns the first address of this machine that is neither loopback nor link-local.
+func interfaceAddress(t *testing.T) string {
+	t.Helper()
+	addrs, err := net.InterfaceAddrs()
+	require.NoError(t, err)
+	for _, a := range addrs {
+		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
+			return n.IP.String()
+		}
+	}
+	t.Skip("LEFT OUT: this machine has no address but loopback")
+	return ""
+}
+
+// Debian's hosts file gives a machine's own name to 127.0.1.1, but its worker advertises the address of an interface.
+func TestOwnNameOnLoopbackMeansTheInterfacesToo(t *testing.T) {
+	t.Parallel()
+	name, err := os.Hostname()
+	require.NoError(t, err)
+	own := interfaceAddress(t)
+	c, s := newFakeCluster(t, func(m *fakeMaster, o *masterui.Options) {
+		o.Details = unnamedHosts{m}
+		o.Operations = unnamedHosts{m}
+	})
+	c[0].cluster.Workers = []adminapi.Worker{{ID: "local-worker", Host: own}}
+	s.resolveAs("127.0.1.1")
+	s.run("workers --host", name).ok("local-worker")
+	s.run("events --subject", name).ok("showing the events of " + own)
+	s.run("drain", name).ok()
+	c[0].expectChanges(t, own)
+
+	s.run("drain another-name").expect(ctl.ExitError, "no worker matches")
+	s.resolveAs("127.0.1.1", "203.0.113.9")
+	s.run("drain", name).expect(ctl.ExitError, "no worker matches")
+	s.resolveAs()
+	s.run("drain", name).expect(ctl.ExitError, "no worker matches")
+
+	c[0].cluster.Workers = []adminapi.Worker{{Host: own}, {Host: "127.0.1.1"}}
+	s.resolveAs("127.0.1.1")
+	s.run("drain", name).expect(ctl.ExitUsage, own, "127.0.1.1")
+	c[0].expectChanges(t)
 }
 
 // ssh would wait for the answer.

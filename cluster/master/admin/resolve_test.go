@@ -61,6 +61,23 @@ func TestResolve(t *testing.T) {
 	check("many", "bad_request many-02, many-01, ...")
 }
 
+func TestHostNameIsNoPrefixOfWorkerIDs(t *testing.T) {
+	const id = "worker-20270103120000-192.0.2.1-7078"
+	n := newNode()
+	addr := fsm.Address{Host: "192.0.2.1", Port: 7078}
+	n.apply(t, fsm.RegisterWorker{ID: id, Host: addr.Host, Port: addr.Port, Address: addr})
+	b := newBackend(n, leader.Status{})
+	for _, name := range []string{"worker", "worker-2", "worker-20", "worker-202", "worker-2027"} {
+		_, err := b.Resolve(name, adminapi.KindWorker)
+		assert.Equal(t, adminapi.CodeNotFound, adminapi.ErrorCode(err), name)
+	}
+	for _, prefix := range []string{"worker-", "worker-20270", "worker-20270103120000-192"} {
+		ref, err := b.Resolve(prefix, adminapi.KindWorker)
+		require.NoError(t, err, prefix)
+		assert.Equal(t, id, ref.ID, prefix)
+	}
+}
+
 // A driver and its application have the same name, which means the kind that is listed first.
 func TestResolveDriverByName(t *testing.T) {
 	n, _, b, appID, _ := newOperationsFixture(t)

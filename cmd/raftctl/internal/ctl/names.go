@@ -3,7 +3,9 @@ package ctl
 import (
 	"context"
 	"net"
+	"net/netip"
 	"net/url"
+	"os"
 	"slices"
 	"strings"
 	"time"
@@ -28,10 +30,29 @@ func (e *Env) addressesOf(ctx context.Context, host string, timeout time.Duratio
 	defer cancel()
 	addrs, _ := e.Resolver.Lookup(ctx, host) // without an answer, only the cluster can know the name
 	var out []string
+	if len(addrs) > 0 && !slices.ContainsFunc(addrs, netip.Addr.IsGlobalUnicast) {
+		out = interfacesOf(host)
+	}
 	for _, addr := range addrs {
 		out = append(out, addr.String())
 	}
 	return out
+}
+
+// interfacesOf returns this machine's addresses other than loopback, if host is its name. Spark advertises one of them
+// if that name leads to loopback, as on Debian (util/Utils.scala).
+func interfacesOf(host string) (addresses []string) {
+	own, _ := os.Hostname() // "" on failure, which matches nothing
+	if !hosts.Matches(host, own) && !hosts.Matches(own, host) {
+		return nil
+	}
+	all, _ := net.InterfaceAddrs() // on failure, the name only leads to loopback
+	for _, a := range all {
+		if n, ok := a.(*net.IPNet); ok && n.IP.IsGlobalUnicast() {
+			addresses = append(addresses, n.IP.String())
+		}
+	}
+	return addresses
 }
 
 // ResolveMaster returns the address of the only member on the host name, which may be short, or an alias of the
