@@ -110,6 +110,16 @@ func postAction(tab *Tab, target, csrf string) int {
 		%q || document.querySelector("input[name=csrfToken]")?.value})}).then(r => r.status)`, target, csrf))
 }
 
+func TestHeaderOfAReaderHasOneRow(t *testing.T) {
+	skipUnlessFull(t)
+	s, tab := startActionScene(t), Start(t)
+	signIn(tab, s.Leader().WebURL()+"/", readToken)
+	tab.Emulate(1280, "light")
+	top := Eval[float64](tab, `document.querySelector("#theme").getBoundingClientRect().top`)
+	bottom := Eval[float64](tab, `document.querySelector(".brand").getBoundingClientRect().bottom`)
+	assert.Less(t, top, bottom, "the theme menu is in a second row")
+}
+
 func TestActionsAreRefused(t *testing.T) {
 	skipUnlessFull(t)
 	s, tab := startActionScene(t), Start(t)
