@@ -272,3 +272,12 @@ func TestConfigRequestsAreAttributedToExecutors(t *testing.T) {
 	e, _ := a.Executor(1)
 	assert.True(t, e.Reached(StepConfigAsked), "the second request is not attributed to %+v", e)
 }
+
+// A master reads the release from the application's web UI only if the application is no master.
+func TestAppHasNoMasterEndpoint(t *testing.T) {
+	t.Parallel()
+	a := startApp(t, nil, newMaster(t, sparkmsg.WireB))
+	answer, err := dialExecutor(t, a).ask("endpoint-verifier", &sparkmsg.CheckExistence{Name: masterEndpoint})
+	require.NoError(t, err)
+	assert.Equal(t, &sparkmsg.Boolean{Value: false}, answer)
+}

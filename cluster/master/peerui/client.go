@@ -82,7 +82,7 @@ type sparkAddresses struct {
 	known map[netip.AddrPort]bool
 }
 
-// contains reports whether a Spark process responds at an address, or has done so before.
+// contains reports whether a Spark process other than a master responds at an address, or has done so before.
 func (c *sparkAddresses) contains(ctx context.Context, a netip.AddrPort) bool {
 	c.mu.Lock()
 	known := c.known[a]
@@ -108,10 +108,10 @@ func (c *sparkAddresses) probe(ctx context.Context, a netip.AddrPort) bool {
 		to.Host = "[" + to.Host + "]"
 	}
 	result := make(chan sparkrpc.ProbeResult, 1)
-	c.rpc.Probe(to, sparkrpc.VerifierEndpoint, fetchTimeout, func(r sparkrpc.ProbeResult) { result <- r })
+	c.rpc.Probe(to, "Master", fetchTimeout, func(r sparkrpc.ProbeResult) { result <- r })
 	select {
 	case r := <-result:
-		return r == sparkrpc.ProbeTrue || r == sparkrpc.ProbeFalse
+		return r == sparkrpc.ProbeFalse // A master also answers at addresses that it does not know, such as a relay's.
 	case <-ctx.Done():
 		return false
 	}

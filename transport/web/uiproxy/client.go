@@ -41,9 +41,9 @@ var (
 		"have the process advertise another one", ErrForbiddenPeer)
 	errNoSpark = fmt.Errorf("%w: the process has not registered from there, and does not answer Spark's RPC there; "+
 		"check that it runs, and that the masters can reach its RPC port", ErrForbiddenPeer)
-	errLoopback = fmt.Errorf("%w: a master reaches its own loopback only for a running Spark process that has "+
-		"registered from the same machine; ask a master on the machine of the process, or have the process advertise "+
-		"another address (SPARK_LOCAL_IP, SPARK_LOCAL_HOSTNAME)", ErrForbiddenPeer)
+	errLoopback = fmt.Errorf("%w: a master reaches its own loopback only for a Spark process that has registered "+
+		"from the same machine and answers there; check that it runs, and ask a master on its machine, or have it "+
+		"advertise another address (SPARK_LOCAL_IP, SPARK_LOCAL_HOSTNAME)", ErrForbiddenPeer)
 )
 
 // FromMaster reports whether a master sent the request to the address that a peer has registered.
@@ -85,11 +85,11 @@ func portOf(u *url.URL) string {
 // Client sends a master's requests to the web UIs of its peers. All functions but Mask are required, and must be
 // safe for concurrent use.
 type Client struct {
-	// OnLoopback means that this master's RPC port listens on loopback alone, so its peers are on this machine.
+	// OnLoopback means that this master's RPC port listens on loopback alone.
 	OnLoopback bool
 	// Masters returns the listening addresses of all masters, as HOST:PORT. A wildcard stands for this machine.
 	Masters func() []string
-	// RunsSpark reports whether a Spark process answers RPC requests at an address.
+	// RunsSpark reports whether a Spark process other than a master answers RPC requests at an address.
 	RunsSpark func(context.Context, netip.AddrPort) bool
 	// TLS returns a new configuration that verifies the given host and offers this master's client certificates.
 	TLS func(host string) *tls.Config
@@ -167,10 +167,10 @@ func (c *Client) send(req *http.Request, peer Peer, withCredentials bool) (*http
 	return transport.RoundTrip(req)
 }
 
-// check returns ErrForbiddenPeer unless a resolved address is on the peer's own machine and is not a master's. A peer
-// can name any host, so the machine is its own only if it registered from there or a Spark process other than a
+// check fails with ErrForbiddenPeer unless a resolved address is on the peer's own machine and is not a master's. A
+// peer can name any host, so the machine is its own only if it registered from there or a Spark process other than a
 // master runs there. If other machines can register, loopback needs both: their peers can name the RPC port of a local
-// process, or come through a relay on this machine.
+// process, or come through a relay on this machine. A link-local source proves nothing: it is unique only on its link.
 func (c *Client) check(ctx context.Context, peer Peer, address string) error {
 	to, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -188,7 +188,7 @@ func (c *Client) check(ctx context.Context, peer Peer, address string) error {
 	}
 	if ip.IsLoopback() && !c.OnLoopback {
 		source, err := netip.ParseAddr(peer.Source)
-		if err != nil || !hosts.Local(source) || !c.runsPeer(ctx, ip, peer) {
+		if err != nil || source.IsLinkLocalUnicast() || !hosts.Local(source) || !c.runsPeer(ctx, ip, peer) {
 			return errLoopback
 		}
 		return nil

@@ -136,14 +136,21 @@ func TestWhenAMasterReachesItsLoopback(t *testing.T) {
 	}
 }
 
-// A worker that advertises loopback registers from an interface if its master URL names that.
-func TestEveryAddressOfThisMachineIsALocalSource(t *testing.T) {
+// A worker that advertises loopback registers from an interface if its master URL names that. A neighbour on
+// another link can take the same link-local address.
+func TestAddressesOfThisMachineAsTheSource(t *testing.T) {
 	own, err := net.InterfaceAddrs()
 	require.NoError(t, err)
 	c := newClient()
 	c.OnLoopback = false
 	for _, a := range own {
-		assert.NoError(t, c.check(t.Context(), Peer{Source: a.(*net.IPNet).IP.String()}, "127.0.0.1:8081"), a)
+		ip := a.(*net.IPNet).IP
+		err := c.check(t.Context(), Peer{Source: ip.String()}, "127.0.0.1:8081")
+		if ip.IsLinkLocalUnicast() {
+			assert.ErrorIs(t, err, errLoopback, ip)
+		} else {
+			assert.NoError(t, err, ip)
+		}
 	}
 }
 

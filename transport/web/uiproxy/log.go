@@ -59,7 +59,7 @@ func logError(err error, authenticated bool, worker Peer, log *adminapi.Log) err
 	next := "check that this master can reach the worker's web UI at " + worker.URL
 	switch {
 	case errors.Is(err, ErrForbiddenPeer):
-		next = "meanwhile, read the log in the worker's work directory"
+		next = "the log is also in the worker's work directory"
 	case errors.Is(err, errNoLog) && log.Ended:
 		e.Code = adminapi.CodeNotFound
 		next = "to keep logs longer, raise spark.worker.cleanup.appDataTtl"
