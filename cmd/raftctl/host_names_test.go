@@ -108,7 +108,7 @@ func TestHostNamedLikeTheStartOfEveryWorkerID(t *testing.T) {
 	c.resolveAs(meant.Address().Host)
 	for _, command := range []string{
 		"worker", "describe", "workers --host", "drain --dry-run", "undrain --dry-run", "decommission --dry-run",
-		"decommission --dry-run --host", "compat clear --dry-run",
+		"decommission --dry-run --host", "compat clear --dry-run", "events --subject",
 	} {
 		c.run(command, "worker-1", "-o", "json").ok(meant.ID()).lacks(other.ID())
 	}

@@ -1,6 +1,13 @@
 package adminapi
 
-import "raftmaster/transport/hosts"
+import (
+	"regexp"
+
+	"raftmaster/transport/hosts"
+)
+
+// WorkerHostName matches usual host names with which every worker's ID can start. They mean a host, not an ID.
+var WorkerHostName = regexp.MustCompile(`^worker(-[0-9]{1,4})?$`)
 
 // Name returns the name of the worker's host if one is known, or else its IP address.
 func (w Worker) Name() string {

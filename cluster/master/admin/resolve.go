@@ -4,7 +4,6 @@ import (
 	"context"
 	"maps"
 	"net"
-	"regexp"
 	"slices"
 	"strconv"
 	"strings"
@@ -26,9 +25,6 @@ const (
 // maxCandidates limits the IDs in the error for an ambiguous name.
 const maxCandidates = 10
 
-// workerHost matches usual host names that are no prefix of an ID, because all IDs start with "worker-" and the year.
-var workerHost = regexp.MustCompile(`^worker(-[0-9]{1,4})?$`)
-
 // resolver collects the objects that match a name best.
 type resolver struct {
 	name  string
@@ -47,7 +43,7 @@ func (r *resolver) offer(kind, id string, named, active bool) {
 		rank = matchesName
 	case named:
 		rank = matchesEndedName
-	case !strings.HasPrefix(id, r.name), workerHost.MatchString(r.name):
+	case !strings.HasPrefix(id, r.name), adminapi.WorkerHostName.MatchString(r.name):
 		return
 	}
 	if rank > r.rank {

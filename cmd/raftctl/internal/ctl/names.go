@@ -30,7 +30,7 @@ func (e *Env) addressesOf(ctx context.Context, host string, timeout time.Duratio
 	defer cancel()
 	addrs, _ := e.Resolver.Lookup(ctx, host) // without an answer, only the cluster can know the name
 	var out []string
-	if len(addrs) > 0 && !slices.ContainsFunc(addrs, netip.Addr.IsGlobalUnicast) {
+	if len(addrs) > 0 && !slices.ContainsFunc(addrs, netip.Addr.IsGlobalUnicast) { // only loopback
 		out = interfacesOf(host)
 	}
 	for _, addr := range addrs {

@@ -96,14 +96,14 @@ type history struct {
 }
 
 // resolveSubject replaces a host name that no event mentions with its IP address. The masters resolve the names
-// of the workers that they list, so this is for a host that is long gone.
+// of the workers that they list, so this is for a host that is long gone, or whose name is a part of every worker's ID.
 func (h *history) resolveSubject(ctx context.Context, m *ctl.Master) error {
 	name := h.filter.Get("subject")
 	if name == "" {
 		return nil
 	}
 	found, err := readEvents(ctx, h.env, m.Endpoint, url.Values{"subject": {name}}, 0)
-	if err != nil || len(found.Events) > 0 {
+	if err != nil || len(found.Events) > 0 && !adminapi.WorkerHostName.MatchString(name) {
 		return h.env.RequestError(m.Endpoint, err)
 	}
 	if address := h.env.HostAddress(ctx, name); address != name {
