@@ -114,10 +114,12 @@ func TestHeaderOfAReaderHasOneRow(t *testing.T) {
 	skipUnlessFull(t)
 	s, tab := startActionScene(t), Start(t)
 	signIn(tab, s.Leader().WebURL()+"/", readToken)
-	tab.Emulate(1280, "light")
-	top := Eval[float64](tab, `document.querySelector("#theme").getBoundingClientRect().top`)
-	bottom := Eval[float64](tab, `document.querySelector(".brand").getBoundingClientRect().bottom`)
-	assert.Less(t, top, bottom, "the theme menu is in a second row")
+	for _, width := range []int64{1280, 1120} {
+		tab.Emulate(width, "light")
+		top := Eval[float64](tab, `document.querySelector("#theme").getBoundingClientRect().top`)
+		bottom := Eval[float64](tab, `document.querySelector(".brand").getBoundingClientRect().bottom`)
+		assert.Less(t, top, bottom, "the theme menu is in a second row at %d pixels", width)
+	}
 }
 
 func TestActionsAreRefused(t *testing.T) {

@@ -43,7 +43,7 @@ var (
 		"check that it runs, and that the masters can reach its RPC port", ErrForbiddenPeer)
 	errLoopback = fmt.Errorf("%w: a master reaches its own loopback only for a Spark process that has registered "+
 		"from the same machine and answers there; check that it runs, and ask a master on its machine, or have it "+
-		"advertise another address (SPARK_LOCAL_IP, SPARK_LOCAL_HOSTNAME)", ErrForbiddenPeer)
+		"advertise the IP address of a network interface (SPARK_LOCAL_IP, SPARK_LOCAL_HOSTNAME)", ErrForbiddenPeer)
 )
 
 // FromMaster reports whether a master sent the request to the address that a peer has registered.
