@@ -114,6 +114,16 @@ func TestHostNamedLikeTheStartOfEveryWorkerID(t *testing.T) {
 	}
 }
 
+// The address that a worker advertises need not be the first of its host.
+func TestEventsOfAHostWithSeveralAddresses(t *testing.T) {
+	t.Parallel()
+	c := startCluster(t, 1)
+	other := c.startWorker()
+	meant := c.startWorker()
+	c.resolveAs("192.0.2.1", meant.Address().Host)
+	c.run("events --subject node1 -o json").ok(meant.ID()).lacks(other.ID())
+}
+
 // unnamedHosts is a master that knows its workers only by their IP addresses.
 type unnamedHosts struct{ *fakeMaster }
 

@@ -118,7 +118,8 @@ func mentions(text string) func(*Event) bool {
 		return func(*Event) bool { return true }
 	}
 	contains := func(s string) bool { return strings.Contains(s, text) }
-	if net.ParseIP(text) != nil { // 10.0.0.1 is not a part of 10.0.0.12
+	// 10.0.0.1 is not a part of 10.0.0.12, nor is worker-2 a part of worker-2027.
+	if net.ParseIP(text) != nil || WorkerHostName.MatchString(text) {
 		contains = regexp.MustCompile(`(^|\D)` + regexp.QuoteMeta(text) + `(\D|$)`).MatchString
 	}
 	return func(e *Event) bool {

@@ -27,3 +27,14 @@ func TestEventsOfAnAddressOmitLongerAddresses(t *testing.T) {
 	require.NoError(t, err)
 	assert.Equal(t, 2, page.Total)
 }
+
+func TestEventsOfAHostNamedLikeTheStartOfEveryID(t *testing.T) {
+	const meant = "worker-20270103120000-worker-2-7078"
+	events := []Event{
+		{Subject: meant}, {Subject: "worker-20270103120000-worker-1-7078"},
+		{Subject: "worker-20270103120000-worker-21-7078"},
+	}
+	page, err := SelectEvents(events, url.Values{"subject": {"worker-2"}}, time.Now())
+	require.NoError(t, err)
+	assert.Equal(t, []*Event{{Subject: meant}}, page.Rows)
+}

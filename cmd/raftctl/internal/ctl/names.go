@@ -179,10 +179,7 @@ func (e *Env) workerAddress(ctx context.Context, leader *Master, name string) st
 	return name
 }
 
-// HostAddress returns the address of the named host as this machine finds it, or name if there is none.
-func (e *Env) HostAddress(ctx context.Context, name string) string {
-	if addresses := e.addressesOf(ctx, name, nameTimeout); len(addresses) > 0 {
-		return addresses[0]
-	}
-	return name
+// HostAddresses returns the IP addresses of the named host as this machine finds them, or none.
+func (e *Env) HostAddresses(ctx context.Context, name string) []string {
+	return e.addressesOf(ctx, name, nameTimeout)
 }

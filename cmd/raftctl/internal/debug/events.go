@@ -7,6 +7,7 @@ import (
 	"maps"
 	"net/url"
 	"slices"
+	"strings"
 	"time"
 
 	"github.com/spf13/cobra"
@@ -95,20 +96,20 @@ type history struct {
 	down    []string // the endpoints that failed last time
 }
 
-// resolveSubject replaces a host name that no event mentions with its IP address. The masters resolve the names
-// of the workers that they list, so this is for a host that is long gone, or whose name is a part of every worker's ID.
+// resolveSubject replaces a host name that no event mentions with its IP addresses. The masters resolve the names
+// of the workers that they list, so this is for a host that is long gone.
 func (h *history) resolveSubject(ctx context.Context, m *ctl.Master) error {
 	name := h.filter.Get("subject")
 	if name == "" {
 		return nil
 	}
 	found, err := readEvents(ctx, h.env, m.Endpoint, url.Values{"subject": {name}}, 0)
-	if err != nil || len(found.Events) > 0 && !adminapi.WorkerHostName.MatchString(name) {
+	if err != nil || len(found.Events) > 0 {
 		return h.env.RequestError(m.Endpoint, err)
 	}
-	if address := h.env.HostAddress(ctx, name); address != name {
-		h.env.Notef("showing the events of %s, the address of %s", address, name)
-		h.filter.Set("subject", address)
+	if addresses := h.env.HostAddresses(ctx, name); len(addresses) > 0 && addresses[0] != name {
+		h.env.Notef("showing the events of %s, the address of %s", strings.Join(addresses, " or "), name)
+		h.filter["subject"] = addresses
 	}
 	return nil
 }
