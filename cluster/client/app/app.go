@@ -114,6 +114,7 @@ func New(cfg Config) (*App, error) {
 	a.rpc = sparkrpc.New(sparkrpc.Config{
 		Self: a.self,
 		// Executors look up a set of endpoints that grows with each release, and exit if one is missing.
+		// But a master does not read the web UI of a process that claims to be a master.
 		Exists: func(name string) bool { return name != masterEndpoint },
 		Log:    cfg.Log.Named("rpc"),
 		Limits: sparkrpc.Limits{GiveUp: cfg.Timers.RegisterEvery, MaxConns: maxConnections},

@@ -42,8 +42,8 @@ var (
 	errNoSpark = fmt.Errorf("%w: the process has not registered from there, and does not answer Spark's RPC there; "+
 		"check that it runs, and that the masters can reach its RPC port", ErrForbiddenPeer)
 	errLoopback = fmt.Errorf("%w: a master reaches its own loopback only for a Spark process that has registered "+
-		"from the same machine and answers there; check that it runs, and ask a master on its machine, or have it "+
-		"advertise the IP address of a network interface (SPARK_LOCAL_IP, SPARK_LOCAL_HOSTNAME)", ErrForbiddenPeer)
+		"from the same machine and answers there; check that it runs, or have it advertise the IP address of a "+
+		"network interface (SPARK_LOCAL_IP, SPARK_LOCAL_HOSTNAME)", ErrForbiddenPeer)
 )
 
 // FromMaster reports whether a master sent the request to the address that a peer has registered.
@@ -68,6 +68,12 @@ func (p Peer) base() (base *url.URL, publicHost string, err error) {
 		return nil, "", errors.New("no usable web UI address is registered")
 	}
 	return &url.URL{Scheme: u.Scheme, Host: net.JoinHostPort(strings.Trim(p.Host, "[]"), portOf(u))}, u.Hostname(), nil
+}
+
+// registeredHere reports whether Source is this machine's. A link-local address is unique only on its link.
+func (p Peer) registeredHere() bool {
+	source, err := netip.ParseAddr(p.Source)
+	return err == nil && !source.IsLinkLocalUnicast() && hosts.Local(source)
 }
 
 // portOf returns the port of an HTTP or HTTPS URL, or "" for another scheme.
@@ -170,7 +176,7 @@ func (c *Client) send(req *http.Request, peer Peer, withCredentials bool) (*http
 // check fails with ErrForbiddenPeer unless a resolved address is on the peer's own machine and is not a master's. A
 // peer can name any host, so the machine is its own only if it registered from there or a Spark process other than a
 // master runs there. If other machines can register, loopback needs both: their peers can name the RPC port of a local
-// process, or come through a relay on this machine. A link-local source proves nothing: it is unique only on its link.
+// process, or come through a relay on this machine.
 func (c *Client) check(ctx context.Context, peer Peer, address string) error {
 	to, err := netip.ParseAddrPort(address)
 	if err != nil {
@@ -187,8 +193,7 @@ func (c *Client) check(ctx context.Context, peer Peer, address string) error {
 		return errReserved
 	}
 	if ip.IsLoopback() && !c.OnLoopback {
-		source, err := netip.ParseAddr(peer.Source)
-		if err != nil || source.IsLinkLocalUnicast() || !hosts.Local(source) || !c.runsPeer(ctx, ip, peer) {
+		if !peer.registeredHere() || !c.runsPeer(ctx, ip, peer) {
 			return errLoopback
 		}
 		return nil
