@@ -249,7 +249,7 @@ func (p *Proxy) handleError(w http.ResponseWriter, r *http.Request, err error) {
 	var large *http.MaxBytesError
 	switch {
 	case errors.Is(err, ErrForbiddenPeer):
-		status, text = http.StatusForbidden, "Cannot forward the request: "+err.Error()+"."
+		status, text = http.StatusForbidden, "The master does not forward the request: "+err.Error()+"."
 	case errors.Is(err, errLargeLogPage):
 		text = "The page is too large to be forwarded. Choose a smaller byteLength, or read the log in the console."
 	case errors.As(err, &large):
