@@ -25,10 +25,12 @@ type Address struct {
 }
 
 // String returns host:port, with brackets around an IPv6 host.
-func (a Address) String() string { return net.JoinHostPort(unbracket(a.Host), strconv.Itoa(a.Port)) }
+func (a Address) String() string { return net.JoinHostPort(hosts.Bare(a.Host), strconv.Itoa(a.Port)) }
 
 // RPC returns the address in the form that Spark's RPC layer uses.
-func (a Address) RPC() frame.Address { return frame.Address{Host: a.Host, Port: int32(a.Port)} }
+func (a Address) RPC() frame.Address {
+	return frame.Address{Host: hosts.Bracketed(a.Host), Port: int32(a.Port)}
+}
 
 // RPCAddresses converts each address as Address.RPC does.
 func RPCAddresses(addresses []Address) []frame.Address {
@@ -38,8 +40,6 @@ func RPCAddresses(addresses []Address) []frame.Address {
 	}
 	return converted
 }
-
-func unbracket(host string) string { return strings.TrimSuffix(strings.TrimPrefix(host, "["), "]") }
 
 // SparkURL returns spark://a:7077,b:7077.
 func SparkURL[A fmt.Stringer](masters ...A) string {
@@ -96,7 +96,7 @@ func bindCluster(dst *[]Address) field {
 
 // checkHost rejects a host that is empty, contains spaces, has a port or is a URL. IPv6 brackets are optional.
 func checkHost(name, host string) error {
-	bare := unbracket(host)
+	bare := hosts.Bare(host)
 	hasPort := strings.Contains(bare, ":") && net.ParseIP(bare) == nil
 	if bare == "" || hasPort || strings.ContainsAny(bare, " \t\r\n/@,%\"'<>") {
 		return invalid(name, strconv.Quote(host), "a host name or address without a port")
@@ -136,7 +136,7 @@ func (l *loader) needsNetwork(peers []Address) bool {
 // an IPv4 address, systemd-resolved resolves the machine's own name to 127.0.0.2, which no other machine can reach.
 // If host is such a name, the error wraps ErrNoAddress.
 func (l *loader) checkNetworkIsUp(host string, peers []Address) error {
-	if host == "" || hosts.Loopback(host) || net.ParseIP(unbracket(host)) != nil {
+	if host == "" || hosts.Loopback(host) || net.ParseIP(hosts.Bare(host)) != nil {
 		return nil
 	}
 	if own, err := l.LocalHost(); err == nil && !strings.Contains(own, ":") {
@@ -205,7 +205,7 @@ var ErrNoAddress = errors.New("cannot find the address of this machine")
 func lookupHost(host string) []netip.Addr {
 	ctx, cancel := context.WithTimeout(context.Background(), resolveTimeout)
 	defer cancel()
-	ips, _ := resolve.Default.Lookup(ctx, unbracket(host))
+	ips, _ := resolve.Default.Lookup(ctx, host)
 	slices.SortStableFunc(ips, func(a, b netip.Addr) int { return a.BitLen() - b.BitLen() })
 	return ips
 }

@@ -9,6 +9,7 @@ import (
 	"strings"
 
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/hosts"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -52,7 +53,7 @@ func (l *masterLoader) chooseDataDir() (err error) {
 
 // addressName returns a file name that differs between masters.
 func (c Config) addressName() string {
-	return strings.ReplaceAll(unbracket(c.AdvertiseHost), ":", "_") + "-" + strconv.Itoa(c.Port)
+	return strings.ReplaceAll(hosts.Bare(c.AdvertiseHost), ":", "_") + "-" + strconv.Itoa(c.Port)
 }
 
 // subdirectory returns this master's directory in Spark's recovery directory, which masters may share. Spark ignores

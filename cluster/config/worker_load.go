@@ -268,9 +268,7 @@ func (l *workerLoader) completeAddresses() error {
 		}
 		w.Host = host
 	}
-	if ip := net.ParseIP(w.Host); ip != nil && ip.To4() == nil {
-		w.Host = "[" + w.Host + "]" // as in Spark's IDs and URLs
-	}
+	w.Host = hosts.Bracketed(w.Host)
 	w.BindHost = w.Host
 	if hosts.Wildcard(given) {
 		w.BindHost = given
@@ -287,7 +285,7 @@ func (l *workerLoader) completeAddresses() error {
 	if err := checkHost("host", w.Host); err != nil {
 		return err
 	}
-	if !uriHost.MatchString(w.Host) && net.ParseIP(unbracket(w.Host)) == nil {
+	if !uriHost.MatchString(w.Host) && net.ParseIP(hosts.Bare(w.Host)) == nil {
 		return invalid("host", w.Host,
 			"an address or a name that is valid in a Spark URL (no underscores): set --host or SPARK_LOCAL_HOSTNAME")
 	}

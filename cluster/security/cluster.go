@@ -7,6 +7,7 @@ import (
 	"time"
 
 	"raftmaster/cluster/config"
+	"raftmaster/transport/hosts"
 	"raftmaster/transport/raftnet"
 )
 
@@ -14,7 +15,7 @@ import (
 func clusterCertificate(c config.ClusterTLS, self config.Address, now func() time.Time) *reloadable[material] {
 	name := c.Name
 	if name == "" {
-		name = bareHost(self.Host)
+		name = hosts.Bare(self.Host)
 	}
 	return newCertificate("cluster certificate", c.TLSFiles, now, verifyClusterCert(name))
 }

@@ -5,7 +5,6 @@ import (
 	"crypto/tls"
 	"crypto/x509"
 	"fmt"
-	"strings"
 	"time"
 
 	"github.com/dustin/go-humanize"
@@ -13,6 +12,7 @@ import (
 
 	"raftmaster/cluster/config"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/hosts"
 	"raftmaster/transport/limit"
 )
 
@@ -85,17 +85,17 @@ func newCredentials(cfg config.Config, opts Options, worker bool) (*Credentials,
 		cr.cluster = add("cluster", clusterCertificate(cfg.ClusterTLS, cfg.Advertise(), opts.Now))
 	}
 	if cfg.WebTLS.On() {
-		prepare := prepareServerCert(bareHost(cfg.PublicHost))
+		prepare := prepareServerCert(hosts.Bare(cfg.PublicHost))
 		cr.web = add("web", newCertificate("web UI certificate", cfg.WebTLS, opts.Now, prepare))
 	} else if s := cfg.Security.WebSSL; s.Enabled {
-		cr.web = add("web", newSSLServer("web UI certificate", s, bareHost(cfg.PublicHost), opts.Now))
+		cr.web = add("web", newSSLServer("web UI certificate", s, hosts.Bare(cfg.PublicHost), opts.Now))
 	}
 	if cfg.PeerCA != "" {
 		cr.peerCA = newPeerCA(cfg.PeerCA)
 		cr.sources = append(cr.sources, cr.peerCA)
 	}
 	if cfg.RESTTLS.On() {
-		prepare := prepareRESTCert(bareHost(cfg.AdvertiseHost), cfg.REST.OpenStatus)
+		prepare := prepareRESTCert(hosts.Bare(cfg.AdvertiseHost), cfg.REST.OpenStatus)
 		cr.rest = add("rest", newCertificate("REST certificate", cfg.RESTTLS, opts.Now, prepare))
 	}
 	if s := cfg.Security.RPCSSL; s.Enabled {
@@ -117,9 +117,6 @@ func Check(cfg config.Config) error {
 	_, err := New(cfg, Options{Log: hclog.NewNullLogger()})
 	return err
 }
-
-// bareHost removes the brackets of an IPv6 address.
-func bareHost(host string) string { return strings.Trim(host, "[]") }
 
 // Web returns the TLS configuration of the web UI, or nil for plain HTTP.
 func (cr *Credentials) Web() *tls.Config { return serverConfig(cr.web) }

@@ -75,7 +75,7 @@ func TestMasterIsAcceptedOnConnectionThatReturnsToken(t *testing.T) {
 
 func TestMasterAddedLaterIsLearnedFromStandby(t *testing.T) {
 	b, _ := registered(t, nil)
-	added := sparkmsg.Address{Host: "::1", Port: 7077}
+	added := sparkmsg.Address{Host: "[::1]", Port: 7077}
 	b.OneWay(&fakeConn{id: 2, inbound: true}, &added, &sparkmsg.MasterChanged{Master: ref(added)})
 	b.challenges()
 	queries := take[*sparkmsg.RequestDriverStatus](b)
@@ -93,4 +93,26 @@ func TestUnknownMasterAddressIsNeverDialed(t *testing.T) {
 	})
 	b.Closed(c.id, false)
 	assert.Len(t, take[*sparkmsg.CheckExistence](b), len(b.cfg.Masters), "want only the configured masters")
+}
+
+// Masters before 0.5.0 send an IPv6 host without brackets, so a worker meets both forms during an upgrade or rollback.
+func TestMasterIsFollowedInBothFormsOfItsHost(t *testing.T) {
+	current := sparkmsg.Address{Host: "[fd00::1]", Port: 7077}
+	old := sparkmsg.Address{Host: "fd00::1", Port: 7077}
+	b := newFixture(t, func(cfg *CoreConfig) { cfg.Masters = []sparkmsg.Address{current} })
+	for i, master := range []sparkmsg.Address{old, current, old} {
+		b.advance(time.Second)
+		b.outbox = nil
+		conn := &fakeConn{id: uint64(i + 1), inbound: true}
+		b.OneWay(conn, &master, &sparkmsg.MasterChanged{Master: ref(master)})
+		to, response := b.challenges()
+		require.Contains(t, to, current, "masters challenged")
+		b.OneWay(conn, &master, response)
+		b.OneWay(conn, &master, launch("app", int32(i), master))
+		require.Len(t, b.procs, i+1, "executors under %s", master.Host)
+		kill := &sparkmsg.KillExecutor{MasterURL: "spark://[fd00::1]:7077", AppID: "app", ExecID: int32(i)}
+		b.OneWay(conn, &master, kill)
+		assert.Equal(t, 1, b.procs[i].kills, "kills under %s", master.Host)
+		b.Closed(conn.id, false)
+	}
 }

@@ -8,7 +8,6 @@ import (
 	"math/rand/v2"
 	"net"
 	"strconv"
-	"strings"
 	"sync"
 	"sync/atomic"
 	"time"
@@ -21,6 +20,7 @@ import (
 	"raftmaster/cluster/security/redact"
 	"raftmaster/cluster/worker/launcher"
 	"raftmaster/cluster/worker/runner"
+	"raftmaster/transport/hosts"
 	"raftmaster/transport/limit"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
@@ -162,7 +162,7 @@ func (w *Worker) openWorkDir() (err error) {
 func (w *Worker) bindUI(conns int) (err error) {
 	s := w.cfg.Settings
 	auth := w.creds.WebAuth()
-	auth.Audience = strings.Trim(s.Host, "[]")
+	auth.Audience = hosts.Bare(s.Host)
 	w.ui, err = workerui.NewServer(workerui.Options{
 		Address: w.creds.WebAddress(), TLS: w.creds.Web(), Auth: auth, MaxConns: conns,
 		Mask:    w.creds.LogMask(w.redactor),
@@ -182,7 +182,7 @@ func (w *Worker) bindUI(conns int) (err error) {
 	if w.creds.Web() != nil {
 		scheme = "https://"
 	}
-	w.uiURL = scheme + net.JoinHostPort(strings.Trim(s.PublicHost, "[]"), strconv.Itoa(w.ui.Port()))
+	w.uiURL = scheme + net.JoinHostPort(hosts.Bare(s.PublicHost), strconv.Itoa(w.ui.Port()))
 	return nil
 }
 

@@ -9,9 +9,22 @@ import (
 	"strings"
 )
 
+// Bracketed returns host as Spark writes it in RPC addresses, IDs and URLs: an IPv6 address has brackets, so that a
+// port can be appended (RpcAddress.scala). They are optional in the argument.
+func Bracketed(host string) string {
+	host = Bare(host)
+	if ip, err := netip.ParseAddr(host); err == nil && ip.Is6() {
+		return "[" + host + "]"
+	}
+	return host
+}
+
+// Bare returns host without the brackets of an IPv6 address, as package net and certificates need it.
+func Bare(host string) string { return strings.TrimSuffix(strings.TrimPrefix(host, "["), "]") }
+
 // Loopback reports whether host, a name or address without a port, denotes loopback. IPv6 brackets are optional.
 func Loopback(host string) bool {
-	h := strings.ToLower(strings.Trim(host, "[]"))
+	h := strings.ToLower(Bare(host))
 	if h == "localhost" || strings.HasSuffix(h, ".localhost") || h == "localhost.localdomain" {
 		return true
 	}
@@ -22,8 +35,8 @@ func Loopback(host string) bool {
 // Matches reports whether a person who writes name means host: they are equal, or name is the first label of host.
 // Case and the notation of an IPv6 address do not matter. An empty name matches nothing.
 func Matches(name, host string) bool {
-	name = strings.Trim(name, "[]")
-	host = strings.Trim(host, "[]")
+	name = Bare(name)
+	host = Bare(host)
 	if name == "" {
 		return false
 	}
@@ -36,7 +49,7 @@ func Matches(name, host string) bool {
 
 // Wildcard reports whether host is an unspecified address, which can be bound but not dialed.
 func Wildcard(host string) bool {
-	ip := net.ParseIP(strings.Trim(host, "[]"))
+	ip := net.ParseIP(Bare(host))
 	return ip != nil && ip.IsUnspecified()
 }
 

@@ -18,3 +18,15 @@ func TestLoopbackAndWildcard(t *testing.T) {
 		assert.Equal(t, want, [2]bool{Loopback(host), Wildcard(host)}, "%q", host)
 	}
 }
+
+func TestFormsOfHost(t *testing.T) {
+	for bare, bracketed := range map[string]string{
+		"fd00::1": "[fd00::1]", "::ffff:10.0.0.1": "[::ffff:10.0.0.1]", "10.0.0.1": "10.0.0.1", "m1": "m1", "": "",
+		"m1:7077": "m1:7077",
+	} {
+		for _, host := range []string{bare, bracketed} {
+			assert.Equal(t, bare, Bare(host))
+			assert.Equal(t, bracketed, Bracketed(host))
+		}
+	}
+}

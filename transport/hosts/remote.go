@@ -4,7 +4,6 @@ import (
 	"context"
 	"net"
 	"net/netip"
-	"strings"
 	"time"
 )
 
@@ -27,7 +26,7 @@ func FirstRemoteHost(ctx context.Context, lookup Lookup, others []string) string
 	ctx, cancel := context.WithTimeout(ctx, lookupTimeout)
 	defer cancel()
 	for _, host := range others {
-		bare := strings.Trim(host, "[]")
+		bare := Bare(host)
 		ips := []netip.Addr{}
 		if ip, err := netip.ParseAddr(bare); err == nil {
 			ips = append(ips, ip)

@@ -65,7 +65,7 @@ func (n *Names) Update(ctx context.Context, all map[string]int64) {
 	kept := make(map[string]hostName, len(n.known))
 	due := map[string]netip.Addr{}
 	for host, version := range all {
-		addr, err := netip.ParseAddr(strings.Trim(host, "[]"))
+		addr, err := netip.ParseAddr(hosts.Bare(host))
 		if err != nil {
 			continue
 		}

@@ -209,3 +209,15 @@ func TestSkipServers(t *testing.T) {
 		assert.Equal(t, server == "first", err != nil, "%s: %v", server, err)
 	}
 }
+
+// An IPv6 host has brackets in Spark's RPC addresses.
+func TestAddressInBracketsIsNotLookedUp(t *testing.T) {
+	r := &Resolver{Query: func(_ context.Context, host string, _ int) ([]netip.Addr, error) {
+		return nil, &net.DNSError{Name: host, IsNotFound: true}
+	}}
+	assert.NoError(t, r.Confirm(t.Context(), "[fd00::1]", "fd00::1"))
+	assert.NoError(t, r.Check(t.Context(), "[fd00::1]"))
+	addrs, err := r.Lookup(t.Context(), "[fd00::1]")
+	require.NoError(t, err)
+	assert.Equal(t, []netip.Addr{netip.MustParseAddr("fd00::1")}, addrs)
+}

@@ -9,6 +9,8 @@ import (
 	"slices"
 	"sync"
 	"time"
+
+	"raftmaster/transport/hosts"
 )
 
 const (
@@ -35,6 +37,7 @@ var errServerSkipped = errors.New("name server skipped")
 var Default = new(Resolver)
 
 // Resolver looks up names and remembers the answers. The zero value is ready to use. It is safe for concurrent use.
+// An IPv6 address may have brackets.
 type Resolver struct {
 	// Query looks up a name without asking the first skip name servers. Nil means the system's resolver.
 	Query func(ctx context.Context, host string, skip int) ([]netip.Addr, error)
@@ -90,7 +93,7 @@ func (r *Resolver) Lookup(ctx context.Context, host string) ([]netip.Addr, error
 
 // Confirm returns an error unless host has the IP address ip now. It never uses the last known addresses.
 func (r *Resolver) Confirm(ctx context.Context, host, ip string) error {
-	if _, err := netip.ParseAddr(host); err == nil {
+	if _, err := netip.ParseAddr(hosts.Bare(host)); err == nil {
 		return nil
 	}
 	l, _ := r.start(host)
@@ -107,7 +110,7 @@ func (r *Resolver) Confirm(ctx context.Context, host, ip string) error {
 // Check returns an error if the system's resolver does not find host before ctx is done. Other programs, and this one
 // after a restart, then have trouble with that name. A Resolver hides that from its other callers.
 func (r *Resolver) Check(ctx context.Context, host string) error {
-	if _, err := netip.ParseAddr(host); err == nil {
+	if _, err := netip.ParseAddr(hosts.Bare(host)); err == nil {
 		return nil
 	}
 	_, err := r.query(ctx, host, 0)
@@ -134,7 +137,7 @@ func (r *Resolver) noteSlow() {
 // from, which is only a guess: a router may have translated it.
 func (r *Resolver) Suggest(host, ip string) {
 	addr, err := netip.ParseAddr(ip)
-	if err != nil || host == ip {
+	if err != nil || hosts.Bare(host) == ip {
 		return
 	}
 	r.mu.Lock()
@@ -148,7 +151,7 @@ func (r *Resolver) Suggest(host, ip string) {
 // it returns those, together with the lookup that has not confirmed them.
 func (r *Resolver) addresses(ctx context.Context, host string, limit time.Duration,
 ) (addrs []netip.Addr, unconfirmed *lookup, err error) {
-	if addr, err := netip.ParseAddr(host); err == nil {
+	if addr, err := netip.ParseAddr(hosts.Bare(host)); err == nil {
 		return []netip.Addr{addr.Unmap()}, nil, nil
 	}
 	l, known := r.start(host)

@@ -12,6 +12,7 @@ import (
 	"github.com/hashicorp/go-hclog"
 
 	"raftmaster/cluster/config"
+	"raftmaster/transport/hosts"
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkauth"
 	"raftmaster/transport/spark/sparkmsg"
@@ -86,10 +87,7 @@ func (c *Config) validate() error {
 
 func (c *Config) setDefaults() {
 	// Executors need an IPv6 address in brackets, both in the driver URL and in spark.driver.host.
-	c.Host = strings.Trim(c.Host, "[]")
-	if strings.Contains(c.Host, ":") {
-		c.Host = "[" + c.Host + "]"
-	}
+	c.Host = hosts.Bracketed(c.Host)
 	if c.Name == "" {
 		c.Name = "raftmaster-app"
 	}

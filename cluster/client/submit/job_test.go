@@ -316,3 +316,9 @@ func TestPythonProperties(t *testing.T) {
 		}
 	}
 }
+
+func TestMasterHasSparksFormOfHost(t *testing.T) {
+	addr, ok := parseHostPort("[fd00::1]:7077", 0)
+	require.True(t, ok)
+	assert.Equal(t, "[fd00::1]", addr.Host)
+}

@@ -6,6 +6,7 @@ import (
 	"strconv"
 	"strings"
 
+	"raftmaster/transport/hosts"
 	"raftmaster/transport/spark/frame"
 )
 
@@ -72,5 +73,5 @@ func parseHostPort(s string, defaultPort int) (frame.Address, bool) {
 	n, err := strconv.ParseUint(port, 10, 16)
 	validPort := err == nil && n > 0
 	validHost := host != "" && !strings.ContainsAny(host, " /@?#")
-	return frame.Address{Host: host, Port: int32(n)}, validPort && validHost
+	return frame.Address{Host: hosts.Bracketed(host), Port: int32(n)}, validPort && validHost
 }

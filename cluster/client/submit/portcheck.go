@@ -6,7 +6,6 @@ import (
 	"errors"
 	"fmt"
 	"io"
-	"net"
 	"net/url"
 	"regexp"
 	"slices"
@@ -85,7 +84,7 @@ func DiscoverWebUIs(ctx context.Context, masters []string) (urls []string) {
 		if u, err := url.Parse(named); err == nil {
 			candidates[i] = named
 			if addr, ok := parseHostPort(master, 0); ok && u.Port() != "" {
-				candidates[len(masters)+i] = u.Scheme + "://" + net.JoinHostPort(addr.Host, u.Port())
+				candidates[len(masters)+i] = u.Scheme + "://" + addr.Host + ":" + u.Port()
 			}
 		}
 	})

@@ -8,6 +8,7 @@ import (
 	"regexp"
 	"time"
 
+	"raftmaster/transport/hosts"
 	"raftmaster/transport/resolve"
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkauth"
@@ -63,7 +64,7 @@ func openRPC(cfg Config) (*rpcGateway, error) {
 		host = "127.0.0.1" // Another master may still be reachable.
 	}
 	return &rpcGateway{cfg: cfg, version: version, reserved: reserved, rpc: sparkrpc.New(sparkrpc.Config{
-		Self:   frame.Address{Host: host, Port: int32(reserved.Addr().(*net.TCPAddr).Port)},
+		Self:   frame.Address{Host: hosts.Bracketed(host), Port: int32(reserved.Addr().(*net.TCPAddr).Port)},
 		Exists: func(name string) bool { return name == "client" || name == sparkrpc.VerifierEndpoint },
 		Auth:   cfg.Auth,
 		Log:    cfg.Log.Named("rpc"),

@@ -63,9 +63,10 @@ func NewProcess(cfg ProcessConfig, receiver Receiver) *Process {
 }
 
 // dial connects to a local master from the process's own address, so that the master sees a different host per peer.
+// That address is IPv4, so it cannot be the source of a connection to ::1.
 func (p *Process) dial(ctx context.Context, network, addr string) (net.Conn, error) {
 	var dialer net.Dialer
-	if host, _, err := net.SplitHostPort(addr); err == nil && hosts.Loopback(host) {
+	if host, _, err := net.SplitHostPort(addr); err == nil && hosts.Loopback(host) && host != "::1" {
 		dialer.LocalAddr = &net.TCPAddr{IP: net.ParseIP(p.cfg.Addr.Host)}
 	}
 	return dialer.DialContext(ctx, network, addr)

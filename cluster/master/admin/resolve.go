@@ -186,7 +186,7 @@ func (b *Backend) findHost(view fsm.View, name string) (string, error) {
 	named := hostsNamed(view, &b.names, host)
 	var found []string
 	for _, h := range known {
-		if strings.EqualFold(strings.Trim(h, "[]"), strings.Trim(host, "[]")) { // Spark keeps IPv6 in brackets
+		if strings.EqualFold(hosts.Bare(h), hosts.Bare(host)) { // Spark keeps IPv6 in brackets
 			return h, nil
 		}
 		if named[h] {

@@ -460,13 +460,17 @@ func TestPeerAddresses(t *testing.T) {
 	check("[h:1 d:1]")
 	m.Apply(3, 3, fsm.RemoveWorker{ID: "w", Reason: "gone"})
 	check("[d:1]")
+	m.Apply(4, 3, fsm.RegisterWorker{
+		ID: "v6", Host: "[fd00::1]", Port: 1, Address: fsm.Address{Host: "[fd00::1]", Port: 1},
+	})
+	check("[[fd00::1]:1 d:1]")
 	for port := 2; port < 10; port++ {
 		m.Apply(m.View().Index()+1, 3,
 			fsm.RegisterWorker{
 				ID: fmt.Sprint("w", port), Host: "h", Port: port, Address: fsm.Address{Host: "h", Port: port},
 			})
 	}
-	check("[h:2 h:3 h:4 h:5 h:6 h:7]")
+	check("[[fd00::1]:1 h:2 h:3 h:4 h:5 h:6]")
 }
 
 func load(path string) error {

@@ -6,6 +6,7 @@ import (
 
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/hosts"
 )
 
 // peerAddresses returns up to adminapi.MaxRestorePeers addresses that a leader would contact after restoring v: live
@@ -16,7 +17,7 @@ func peerAddresses(v fsm.View) []string {
 		if len(addresses) == adminapi.MaxRestorePeers {
 			return false
 		}
-		addresses = append(addresses, net.JoinHostPort(a.Host, strconv.Itoa(a.Port)))
+		addresses = append(addresses, net.JoinHostPort(hosts.Bare(a.Host), strconv.Itoa(a.Port)))
 		return true
 	}
 	v.Workers(func(w *fsm.Worker) bool { return !w.Live() || add(w.Address) })

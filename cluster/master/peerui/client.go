@@ -12,6 +12,7 @@ import (
 	"time"
 
 	"raftmaster/cluster/master/node"
+	"raftmaster/transport/hosts"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/spark/sparkrpc"
 	"raftmaster/transport/web/logmask"
@@ -103,10 +104,7 @@ func (c *sparkAddresses) contains(ctx context.Context, a netip.AddrPort) bool {
 }
 
 func (c *sparkAddresses) probe(ctx context.Context, a netip.AddrPort) bool {
-	to := sparkmsg.Address{Host: a.Addr().String(), Port: int32(a.Port())}
-	if a.Addr().Is6() {
-		to.Host = "[" + to.Host + "]"
-	}
+	to := sparkmsg.Address{Host: hosts.Bracketed(a.Addr().String()), Port: int32(a.Port())}
 	result := make(chan sparkrpc.ProbeResult, 1)
 	c.rpc.Probe(to, "Master", fetchTimeout, func(r sparkrpc.ProbeResult) { result <- r })
 	select {

@@ -5,12 +5,12 @@ import (
 	"errors"
 	"fmt"
 	"net"
-	"strings"
 	"time"
 
 	"raftmaster/cluster/client/app"
 	"raftmaster/cluster/client/submit"
 	"raftmaster/cluster/client/synthetic"
+	"raftmaster/transport/hosts"
 )
 
 const (
@@ -98,7 +98,7 @@ func (g *group) listen() (host string, listener net.Listener, err error) {
 			return "", nil, fmt.Errorf("find route to %s: %w", g.cfg.Masters[0], err)
 		}
 	}
-	listener, err = net.Listen("tcp", net.JoinHostPort(strings.Trim(host, "[]"), "0"))
+	listener, err = net.Listen("tcp", net.JoinHostPort(hosts.Bare(host), "0"))
 	if err != nil {
 		return "", nil, fmt.Errorf("%w; set --host to an address of this machine that workers can reach", err)
 	}

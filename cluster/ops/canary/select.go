@@ -2,7 +2,6 @@ package canary
 
 import (
 	"fmt"
-	"net"
 	"regexp"
 	"slices"
 	"strconv"
@@ -10,6 +9,7 @@ import (
 
 	"raftmaster/cluster/client/submit"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/hosts"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -19,7 +19,7 @@ const (
 	workerDead  = "DEAD"
 )
 
-func address(w *adminapi.Worker) string { return net.JoinHostPort(w.Host, strconv.Itoa(w.Port)) }
+func address(w *adminapi.Worker) string { return hosts.Bracketed(w.Host) + ":" + strconv.Itoa(w.Port) }
 
 // hasName reports whether name is the worker's ID, HOST:PORT or HOST.
 func hasName(w *adminapi.Worker, name string) bool {

@@ -12,6 +12,7 @@ import (
 	"raftmaster/cluster/config"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/hosts"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -225,7 +226,7 @@ func (m *Migration) findTarget(ctx context.Context) error {
 		if err != nil {
 			return err
 		}
-		host := strings.TrimSuffix(u.Host, ":"+u.Port()) // unlike u.Hostname, it keeps the brackets of an IPv6 address
+		host := hosts.Bracketed(u.Hostname())
 		isSparkHost := slices.ContainsFunc(from, func(a sparkmsg.Address) bool { return a.Host == host })
 		if !isSparkHost && !errors.Is(r.Err, adminapi.ErrNotMaster) {
 			others = append(others, sparkmsg.Address{Host: host, Port: from[0].Port})

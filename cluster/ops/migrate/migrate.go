@@ -18,6 +18,7 @@ import (
 	"raftmaster/cluster/security/redact"
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
+	"raftmaster/transport/hosts"
 	"raftmaster/transport/spark/sparkauth"
 	"raftmaster/transport/spark/sparkmsg"
 	"raftmaster/transport/wait"
@@ -294,7 +295,7 @@ func (m *Migration) source(addr fsm.Address) string {
 	if conn := m.conns.rpc.Connection(rpcAddress(addr)); conn != nil {
 		return conn.RemoteHost()
 	}
-	return addr.Host
+	return hosts.Bare(addr.Host)
 }
 
 func (m *Migration) workers() (peers []Peer) {

@@ -11,13 +11,14 @@ import (
 	"raftmaster/transport/spark/javaser/mutf8"
 )
 
-// Address is the listening address of a process (org.apache.spark.rpc.RpcAddress). Host is kept as the peer wrote it.
+// Address is the listening address of a process (org.apache.spark.rpc.RpcAddress). Host has the form of
+// hosts.Bracketed, except that a peer's is kept as the peer wrote it.
 type Address struct {
 	Host string
 	Port int32 // 0..65535 in practice; the wire allows any int32
 }
 
-// String returns host:port. An IPv6 host gets brackets unless it has them already; Spark uses both forms.
+// String returns host:port. An IPv6 host gets brackets unless it has them; masters before 0.5.0 sent none.
 func (a Address) String() string {
 	if strings.HasPrefix(a.Host, "[") {
 		return a.Host + ":" + strconv.Itoa(int(a.Port))

@@ -7,7 +7,10 @@ import (
 	"testing"
 	"time"
 
+	"github.com/stretchr/testify/assert"
+
 	"raftmaster/transport/resolve"
+	"raftmaster/transport/spark/frame"
 )
 
 // A name's last known address may now belong to another Spark process, which lacks the endpoint.
@@ -46,4 +49,16 @@ func TestMissingEndpointCountsOnlyAtCurrentAddress(t *testing.T) {
 			}
 		})
 	}
+}
+
+func TestMissingEndpointCountsAtIPv6Address(t *testing.T) {
+	peer := serve(t, nil)
+	s := serve(t, func(cfg *Config) {
+		cfg.Dial = func(ctx context.Context, network, _ string) (net.Conn, error) { // The machine may lack IPv6.
+			return new(net.Dialer).DialContext(ctx, network, peer.addr)
+		}
+	})
+	result := make(chan ProbeResult, 1)
+	s.Probe(frame.Address{Host: "[::1]", Port: 7078}, "Worker", testTimeout, func(r ProbeResult) { result <- r })
+	assert.Equal(t, ProbeFalse, <-result)
 }

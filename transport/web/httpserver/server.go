@@ -16,6 +16,7 @@ import (
 
 	"github.com/hashicorp/go-hclog"
 
+	"raftmaster/transport/hosts"
 	"raftmaster/transport/limit"
 	"raftmaster/transport/resolve"
 )
@@ -49,7 +50,7 @@ func Listen(ctx context.Context, service, host string, port, maxRetries int) (ne
 // ListenFrom is like Listen, but returns the number of retries and the error of the last attempt, without advice.
 func ListenFrom(ctx context.Context, host string, port, maxRetries int) (ln net.Listener, retries int, err error) {
 	for ; ; retries++ {
-		address := net.JoinHostPort(strings.Trim(host, "[]"), strconv.Itoa(portAfter(port, retries)))
+		address := net.JoinHostPort(hosts.Bare(host), strconv.Itoa(portAfter(port, retries)))
 		ln, err = resolve.Default.Listen(ctx, address)
 		if !errors.Is(err, syscall.EADDRINUSE) || port == 0 || retries >= maxRetries {
 			return ln, retries, err

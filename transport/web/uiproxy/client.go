@@ -67,7 +67,7 @@ func (p Peer) base() (base *url.URL, publicHost string, err error) {
 	if err != nil || u.Host == "" || u.User != nil || portOf(u) == "" || p.Host == "" {
 		return nil, "", errors.New("no usable web UI address is registered")
 	}
-	return &url.URL{Scheme: u.Scheme, Host: net.JoinHostPort(strings.Trim(p.Host, "[]"), portOf(u))}, u.Hostname(), nil
+	return &url.URL{Scheme: u.Scheme, Host: net.JoinHostPort(hosts.Bare(p.Host), portOf(u))}, u.Hostname(), nil
 }
 
 // registeredHere reports whether Source is this machine's. A link-local address is unique only on its link.
@@ -237,6 +237,5 @@ func BareHost(host string) string {
 	if name, _, err := net.SplitHostPort(host); err == nil {
 		host = name
 	}
-	host = strings.TrimSuffix(strings.TrimPrefix(host, "["), "]")
-	return strings.ToLower(strings.TrimSuffix(host, "."))
+	return strings.ToLower(strings.TrimSuffix(hosts.Bare(host), "."))
 }

@@ -7,7 +7,6 @@ import (
 	"net/url"
 	"os"
 	"slices"
-	"strings"
 	"time"
 
 	"raftmaster/transport/adminapi"
@@ -126,7 +125,7 @@ func (e *Env) countWorkers(ctx context.Context, leader *Master, host string) (ad
 func (e *Env) checkHostName(ctx context.Context, leader *Master, name string) error {
 	host, _, err := net.SplitHostPort(name)
 	if err != nil {
-		host = strings.Trim(name, "[]")
+		host = hosts.Bare(name)
 	}
 	onHost, err := e.countWorkers(ctx, leader, host)
 	if err != nil {
@@ -165,7 +164,7 @@ func (e *Env) workerAddress(ctx context.Context, leader *Master, name string) st
 	if err != nil {
 		host = name
 	}
-	for _, ip := range e.addressesOf(ctx, strings.Trim(host, "[]"), nameTimeout) {
+	for _, ip := range e.addressesOf(ctx, host, nameTimeout) {
 		v, err := e.countWorkers(ctx, leader, ip)
 		drained := slices.ContainsFunc(v.DrainedHosts, func(h string) bool { return hosts.Matches(ip, h) })
 		switch {
