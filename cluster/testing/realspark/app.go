@@ -17,6 +17,7 @@ type AppOptions struct {
 	Cores         int               // spark.cores.max; 0: no limit
 	ExecutorCores int               // spark.executor.cores; 0: unset
 	Master        string            // default: the URL of all masters
+	Host          string            // default: an address of its own
 	JVM           bool              // a Java program from a jar instead of Python
 	Conf          map[string]string // additional spark.* settings
 }
@@ -40,6 +41,9 @@ func (c *Cluster) StartApp(opts AppOptions) *App {
 	if opts.Spark.Home == "" {
 		opts.Spark = c.opts.Spark
 	}
+	if opts.Host == "" {
+		opts.Host = c.host(firstApp + n - 1)
+	}
 	a := &App{cluster: c, control: c.NewControl(opts.Name)}
 	var flags, program []string
 	if opts.JVM {
@@ -53,7 +57,7 @@ func (c *Cluster) StartApp(opts AppOptions) *App {
 		program = []string{c.script()}
 	}
 	var err error
-	a.Process, err = c.submit(opts, c.host(firstApp+n-1), flags,
+	a.Process, err = c.submit(opts, opts.Host, flags,
 		append(program, a.control.Address(), a.control.TaskLog())...)
 	if err != nil {
 		c.tb.Fatalf("start %s: %v", opts.Name, err)

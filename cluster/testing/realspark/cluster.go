@@ -218,6 +218,10 @@ func (c *Cluster) environment(host string, extra map[string]string) ([]string, e
 	if QuickJVMs {
 		env["JAVA_TOOL_OPTIONS"] = quickJVMs
 	}
+	if strings.Contains(host, ":") { // as docs/operations/install.md says
+		env["JAVA_TOOL_OPTIONS"] += " -Djava.net.preferIPv6Addresses=true"
+		env["SPARK_PREFER_IPV6"] = "true"
+	}
 	if old, _ := filepath.Glob(extra["SPARK_HOME"] + "/jars/spark-core_*-3.[0-2].*.jar"); old != nil {
 		var err error
 		env["JAVA_HOME"], err = java11Home()

@@ -89,6 +89,7 @@ var ciTests = []string{
 	"TestDriversThroughFailover_S07_S12_S14_S17/4.3.0",
 	"TestAllMastersRestart_R15_S03/4.3.0",
 	"TestMixedReleases",
+	"TestFailoverOnIPv6/4.3.0",
 	"TestVisitLeavesJobAsItWas/4.3.0/task-cpus",
 }
 

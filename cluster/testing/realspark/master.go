@@ -13,6 +13,7 @@ import (
 	"syscall"
 	"time"
 
+	"raftmaster/transport/hosts"
 	"raftmaster/transport/spark/frame"
 )
 
@@ -41,6 +42,8 @@ type Master struct {
 	Conf map[string]string
 	// Programs, if set, replaces the cluster's programs for the next starts of this master.
 	Programs Programs
+	// PortOffset is added to all ports, for masters that share a host.
+	PortOffset int
 
 	cluster *Cluster
 	name    string
@@ -50,19 +53,23 @@ type Master struct {
 	proc    *Process // nil before the first start
 }
 
+func (m *Master) port(usual int) string { return strconv.Itoa(usual + m.PortOffset) }
+
 // Address is host:port of the cluster port.
-func (m *Master) Address() string { return net.JoinHostPort(m.Host, strconv.Itoa(masterPort)) }
+func (m *Master) Address() string { return net.JoinHostPort(m.Host, m.port(masterPort)) }
 
 // ListedAddress is the master's entry in the list of masters.
 func (m *Master) ListedAddress() string {
 	if m.HostName == "" {
 		return m.Address()
 	}
-	return net.JoinHostPort(m.HostName, strconv.Itoa(masterPort))
+	return net.JoinHostPort(m.HostName, m.port(masterPort))
 }
 
 // RPCAddress returns Address in the form that Spark's RPC layer uses.
-func (m *Master) RPCAddress() frame.Address { return frame.Address{Host: m.Host, Port: masterPort} }
+func (m *Master) RPCAddress() frame.Address {
+	return frame.Address{Host: hosts.Bracketed(m.Host), Port: int32(masterPort + m.PortOffset)}
+}
 
 // Index is the master's position in the cluster's list, starting at 0.
 func (m *Master) Index() int { return m.index }
@@ -73,7 +80,7 @@ func (m *Master) WebURL() string {
 	if m.cluster.security != "" {
 		scheme = "https://"
 	}
-	return scheme + net.JoinHostPort(m.Host, strconv.Itoa(masterWebUI))
+	return scheme + net.JoinHostPort(m.Host, m.port(masterWebUI))
 }
 
 // Name is master1, master2...
@@ -123,8 +130,7 @@ func (m *Master) startRaft() error {
 		return err
 	}
 	args := append([]string{bin.Raftmaster, "server", "--cluster", URLOf(m.group...), "--host", m.Host,
-		"--port", strconv.Itoa(masterPort), "--webui-port", strconv.Itoa(masterWebUI), "--rest-port",
-		strconv.Itoa(masterREST),
+		"--port", m.port(masterPort), "--webui-port", m.port(masterWebUI), "--rest-port", m.port(masterREST),
 		"--data-dir", m.DataDir(), "--properties-file", props}, c.opts.MasterArgs...)
 	args = append(args, m.Args...)
 	if c.opts.MasterPrefix != nil {
@@ -155,7 +161,7 @@ func (m *Master) startSpark() error {
 	var err error
 	m.proc, err = c.start(m.Name(), m.Host, env, []string{filepath.Join(c.opts.Spark.Home, "bin", "spark-class"),
 		"org.apache.spark.deploy.master.Master", "--host", m.Host,
-		"--port", strconv.Itoa(masterPort), "--webui-port", strconv.Itoa(masterWebUI)})
+		"--port", m.port(masterPort), "--webui-port", m.port(masterWebUI)})
 	return err
 }
 

@@ -7,7 +7,6 @@ import (
 	"io"
 	"net"
 	"net/http"
-	"strconv"
 	"strings"
 	"time"
 )
@@ -28,7 +27,7 @@ type Submission struct {
 var restClient = &http.Client{Timeout: 30 * time.Second, Transport: client.Transport}
 
 // RESTAddress is host:port of the submission gateway.
-func (m *Master) RESTAddress() string { return net.JoinHostPort(m.Host, strconv.Itoa(masterREST)) }
+func (m *Master) RESTAddress() string { return net.JoinHostPort(m.Host, m.port(masterREST)) }
 
 // RESTURLOf returns the master URL that makes spark-submit use the REST gateways of the given masters.
 func RESTURLOf(masters ...*Master) string {
