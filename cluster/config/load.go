@@ -102,14 +102,8 @@ func (l *masterLoader) adjustTimeouts() {
 	if _, ok := l.properties[keyRecoveryTimeout]; !ok {
 		d.RecoveryTimeout = d.WorkerTimeout
 	}
-	if _, ok := l.properties[keyAppTimeout]; ok {
-		return
-	}
-	d.AppTimeout = max(d.AppTimeout, d.RecoveryTimeout)
-	network, ok := timeout.parse(l.properties[keyNetworkTimeout])
-	if ok && network > d.AppTimeout {
-		l.warn("%s is %v, but an application fails if its driver's machine is unreachable for %v; set %s to choose "+
-			"that limit", keyNetworkTimeout, network, d.AppTimeout, keyAppTimeout)
+	if _, ok := l.properties[keyAppTimeout]; !ok {
+		d.AppTimeout = max(d.AppTimeout, d.RecoveryTimeout)
 	}
 }
 

@@ -74,7 +74,7 @@ func TestDefaults(t *testing.T) {
 	d := c.Deploy
 	assert.Equal(t, time.Minute, d.WorkerTimeout)
 	assert.Equal(t, time.Minute, d.RecoveryTimeout)
-	assert.Equal(t, 2*time.Minute, d.AppTimeout)
+	assert.Equal(t, 30*time.Minute, d.AppTimeout)
 	assert.Equal(t, 15, d.DeadWorkerPersistence)
 	assert.Equal(t, 200, d.RetainedApplications)
 	assert.Equal(t, 200, d.RetainedDrivers)

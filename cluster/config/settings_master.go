@@ -143,10 +143,10 @@ func (c *Config) timeoutSettings() []setting {
 		valid: above0(&d.RecoveryTimeout),
 		doc:   "How long a new leader waits for a worker that does not respond.",
 	}, {
-		key: keyAppTimeout, field: bind(&d.AppTimeout, timeout), def: "120s",
+		key: keyAppTimeout, field: bind(&d.AppTimeout, timeout), def: "30min",
 		valid: above0(&d.AppTimeout),
 		doc: "An application is FAILED if its driver's machine is unreachable for this long. " +
-			"A driver that is only paused is kept. The default rises with the recovery timeout.",
+			"Its executors are stopped earlier. A paused driver is kept. The default rises with the recovery timeout.",
 	}, {
 		key: "spark.raftmaster.release.timeout", field: bind(&d.ReleaseTimeout, anyDuration), def: "60s",
 		doc: "A job fails if all workers have other Spark releases for this long. " +

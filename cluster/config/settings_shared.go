@@ -38,8 +38,6 @@ func webUIHostSetting(dst *string) setting {
 	return setting{env: envLocalIP, field: bind(dst, text), def: "0.0.0.0"}
 }
 
-const keyNetworkTimeout = "spark.network.timeout"
-
 func workerTimeoutSetting(dst *time.Duration, doc string) setting {
 	return setting{key: "spark.worker.timeout", field: bind(dst, wholeSeconds), def: "60", valid: above0(dst), doc: doc}
 }

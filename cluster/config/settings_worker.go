@@ -121,7 +121,7 @@ func (w *Worker) registrationSettings() []setting {
 		key: "spark.worker.idPattern", field: bind(&w.IDPattern, workerIDPattern), def: DefaultWorkerIDPattern,
 		doc: "Format of the worker ID.",
 	}, {
-		key: keyNetworkTimeout, field: bind(&w.AskTimeout, timeout),
+		key: "spark.network.timeout", field: bind(&w.AskTimeout, timeout),
 		doc: "Default of the next.",
 	}, {
 		key: "spark.rpc.askTimeout", field: bind(&w.AskTimeout, timeout), def: "120s",

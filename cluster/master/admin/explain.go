@@ -210,9 +210,9 @@ func describeSilence(a *fsm.Application, silence leader.Silence, now int64) stri
 	length := time.Duration(now-silence.Since.UnixMilli()) * time.Millisecond
 	text := fmt.Sprintf("its driver at %s has been silent for %s", a.Driver, length.Round(time.Second))
 	if silence.Paused {
-		return text + "; its machine still responds, so the application is kept"
+		return text + "; the application is kept while its connection stays open"
 	}
-	return text + "; the application fails if the leader cannot reach it within spark.raftmaster.app.timeout"
+	return text + "; an unreachable driver loses its executors, and its application after spark.raftmaster.app.timeout"
 }
 
 // waitingSince returns the time since which an application without executors has had none.

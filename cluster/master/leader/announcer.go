@@ -46,7 +46,7 @@ func (n *announcer) awaitWorker(w *workerSession) {
 // awaitApp repeats MasterChanged until the driver acknowledges it.
 func (n *announcer) awaitApp(a *appSession) {
 	if !a.owesResponse() {
-		n.await(&a.session, n.clock.now(), a.lastSignOfLife(n.cfg).Add(n.cfg.AppTimeout), a.paused)
+		n.await(&a.session, n.clock.now(), a.lastSignOfLife(n.cfg).Add(n.cfg.offlineTimeout()), a.paused)
 	}
 }
 

@@ -108,7 +108,7 @@ func TestRefusalByNeverReachedDriverProvesNothing(t *testing.T) {
 	w.advance(26 * time.Second)
 	assert.Equal(t, 10, w.net.probed[a.addr]-probes, "probes in 26 s, with a backoff from 0.1 s to 5 s")
 	a.wantState(fsm.AppWaiting)
-	w.advance(95 * time.Second)
+	w.advance(95*time.Second + maxProbeDelay)
 	a.wantState(fsm.AppFailed)
 }
 
@@ -183,7 +183,7 @@ func TestSilentDriverFailsAfterAppTimeout(t *testing.T) {
 	a := w.joinedApp(1)
 	w.net.asks[a.addr] = func(sparkmsg.Message) (sparkmsg.Message, error) { return nil, errNoReference }
 	w.net.reach[a.addr] = sparkrpc.ProbeUnreachable
-	w.advance(119 * time.Second)
+	w.advance(testConfig().AppTimeout - time.Second)
 	a.wantState(fsm.AppWaiting)
 	w.advance(3 * time.Second)
 	a.wantState(fsm.AppFailed)

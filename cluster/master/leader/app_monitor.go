@@ -2,11 +2,16 @@ package leader
 
 import (
 	"fmt"
+	"strings"
 	"time"
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
+	"raftmaster/transport/spark/units"
 )
+
+// messageOffline is why the executors of an offline driver have ended. Later leaders recognize it in the state.
+const messageOffline = "stopped because its driver was unreachable"
 
 // appMonitor follows registered applications through pings (app_ping.go), closed connections and timeouts, and
 // finishes them.
@@ -24,6 +29,7 @@ type appMonitor struct {
 	prober    *prober
 	announcer *announcer
 	removals  *removalNotifier
+	launcher  *launcher
 }
 
 // connClosed handles a closed connection. Spark finishes the application at once; here it is only a reason to probe
@@ -63,10 +69,12 @@ func (m *appMonitor) probe(a *appSession) {
 	})
 }
 
-// driverHasExited reports whether the executors confirm that a driver whose port refuses connections is gone. They exit
-// when they lose their driver, whereas a firewall in front of this master leaves them running. An application that had
-// no executors holds no cores, and is left to its timeout.
+// driverHasExited reports whether a long silence or the executors confirm that a driver whose port refuses connections
+// is gone. They exit when they lose their driver, whereas a firewall in front of this master leaves them running.
 func (m *appMonitor) driverHasExited(a *appSession) bool {
+	if m.clock.since(a.lastSignOfLife(m.cfg)) > m.cfg.offlineTimeout() {
+		return true
+	}
 	view := m.view()
 	app := view.ActiveApplication(a.id)
 	if app == nil || app.ExecutorCount > 0 {
@@ -80,7 +88,7 @@ func (m *appMonitor) driverHasExited(a *appSession) bool {
 	return endedByItself && view.LiveWorker(last.WorkerID) != nil
 }
 
-// scan pings idle drivers and finishes the applications of those that have timed out.
+// scan pings idle drivers and applies the timeouts of those that do not respond.
 func (m *appMonitor) scan(view stateView, now time.Time) {
 	for app := range view.ActiveApplications {
 		a := m.apps.sessions[app.ID]
@@ -88,8 +96,10 @@ func (m *appMonitor) scan(view stateView, now time.Time) {
 			continue
 		}
 		m.checkPing(a, now)
-		if now.Sub(a.lastSignOfLife(m.cfg)) > m.cfg.AppTimeout {
+		if silence := now.Sub(a.lastSignOfLife(m.cfg)); silence > m.cfg.AppTimeout {
 			m.finishTimedOut(a)
+		} else {
+			m.checkOffline(view, app, a, silence)
 		}
 	}
 	for id := range m.apps.sessions {
@@ -97,6 +107,68 @@ func (m *appMonitor) scan(view stateView, now time.Time) {
 			m.drop(id)
 		}
 	}
+}
+
+// checkOffline follows a driver that has shown no sign of life for the given time, and frees its cores (ADR 0006).
+func (m *appMonitor) checkOffline(view stateView, app *fsm.Application, a *appSession, silence time.Duration) {
+	offline := silence > m.cfg.offlineTimeout() || !a.seen() && wasOffline(view, app)
+	if offline != a.offline {
+		a.offline = offline
+		m.replan() // The shares change.
+	}
+	if !offline || a.pendingStops > 0 || app.ExecutorCount+app.ParkedCount+app.DecommissionedCount == 0 {
+		return
+	}
+	if a.executorTimeout == 0 {
+		a.executorTimeout = max(m.cfg.offlineTimeout(), networkTimeout(app))
+	}
+	if silence <= a.executorTimeout {
+		return
+	}
+	m.log.WarnThrottled("stopping the executors of an unreachable driver", "app_id", a.id, "driver", a.addr)
+	m.log.event(fsm.EventApp, a.id, "lost its executors", "driver "+a.addr.String()+" is unreachable")
+	a.markDown() // It is sent their ends when it returns.
+	view.ExecutorsOfApp(a.id, func(e *fsm.Executor) bool {
+		m.stopExecutor(a, view.Worker(e.WorkerID).Ref(), e.Key())
+		return true
+	})
+}
+
+// stopExecutor ends an executor. fsm.KillExecutors would record a request of the application, so this reports the end
+// in the worker's place. The next scan retries a failed proposal.
+func (m *appMonitor) stopExecutor(a *appSession, worker fsm.WorkerRef, key fsm.ExecutorKey) {
+	cmd := fsm.ExecutorChanged{
+		Meta: m.raft.meta(), AppID: key.AppID, ExecID: key.ExecID, WorkerID: worker.ID,
+		State: fsm.ExecutorKilled, Message: new(messageOffline),
+		WorkerStopping: true, // Its only effect here is that no failure is counted.
+	}
+	a.pendingStops++
+	m.raft.propose(cmd, func(fsm.Result) {
+		a.pendingStops--
+		m.launcher.killExecutor(worker, key)
+		m.replan()
+	}, func(error) { a.pendingStops-- })
+}
+
+// wasOffline reports whether a leader has stopped the application's executors, and it has had none since.
+func wasOffline(view stateView, app *fsm.Application) bool {
+	last, ok := view.LastRemovedExecutor(app)
+	return ok && last.Message == messageOffline && app.ExecutorCount == 0
+}
+
+// networkTimeout returns the application's spark.network.timeout, or 0 if it has no valid one.
+func networkTimeout(app *fsm.Application) (timeout time.Duration) {
+	desc, err := sparkmsg.ParseApplicationDescription(app.Payload)
+	if err != nil {
+		return 0 // Its launches have failed too.
+	}
+	for _, option := range desc.Command.JavaOpts {
+		value, found := strings.CutPrefix(option, "-Dspark.network.timeout=")
+		if d, valid := units.Duration(value, time.Second); found && valid {
+			timeout = d
+		}
+	}
+	return timeout
 }
 
 // postpone extends all timeouts by the length of a pause of this process.

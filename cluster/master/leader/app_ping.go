@@ -51,7 +51,7 @@ func (m *appMonitor) checkPing(a *appSession, now time.Time) {
 		return
 	}
 	if !a.paused() {
-		m.log.Warn("driver is silent but its machine responds, keeping the application",
+		m.log.Warn("driver is silent but its connection is still open, keeping the application",
 			"app_id", a.id, "driver", a.addr)
 	}
 	a.markPaused(now)

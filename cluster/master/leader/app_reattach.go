@@ -46,13 +46,13 @@ func (r *appRegistry) reattach(a *appSession, app *fsm.Application) {
 	r.announcer.attachApp(a)
 	r.prober.checkReachability(a.peer)
 	r.releases.findApp(a)
+	view := r.view()
+	if inherited && (!a.missedSince.IsZero() || wasOffline(view, app)) {
+		a.missedSince = time.UnixMilli(app.StartMillis) // Earlier leaders may have withheld updates for any time.
+	}
 	if !a.missedSince.IsZero() {
 		since := a.missedSince.Add(-resendWindow).UnixMilli()
-		if inherited && !a.pausedAt.IsZero() { // Earlier leaders may have withheld updates for any length of time.
-			since = app.StartMillis
-		}
 		a.missedSince = time.Time{}
-		view := r.view()
 		resendUpdates(r.apps, r.parked, view, app, since, removedWorkers(view, since))
 	}
 	r.replan()

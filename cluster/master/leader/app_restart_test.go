@@ -59,7 +59,7 @@ func TestRejectingFirewallDoesNotEndLiveApplication(t *testing.T) {
 
 func TestApplicationThatNeverAnsweredThisLeaderHasUnknownOutcome(t *testing.T) {
 	for name, end := range map[string]func(*world, *fakeApp){
-		"timeout": func(w *world, _ *fakeApp) { w.advance(122 * time.Second) },
+		"timeout": func(w *world, _ *fakeApp) { w.advance(testConfig().AppTimeout + 2*time.Second) },
 		"no endpoint": func(w *world, a *fakeApp) {
 			w.net.reach[a.addr] = sparkrpc.ProbeFalse
 			w.advance(6 * time.Second)

@@ -18,6 +18,10 @@ type appSession struct {
 	pingedAt time.Time    // when the last ping was sent
 	pausedAt time.Time    // when the driver was last found to be paused
 
+	offline         bool          // at the last scan; see Config.offlineTimeout
+	executorTimeout time.Duration // how long a silence its executors outlast; 0 until that is needed
+	pendingStops    int           // the proposals of stopExecutor that are not applied yet
+
 	connID uint64 // of the connection on which it registered; 0 if it registered with an earlier leader
 	// driverConn is the ID of the latest connection on which the driver may have answered before it handled its own ID,
 	// or 0. A connection leads to one process for as long as it is open, so a new driver has a later one.
@@ -66,8 +70,9 @@ func (a *appSession) detach() {
 	}
 }
 
-// markUnresponsive records that the driver has failed to answer.
+// markUnresponsive records that the driver has failed to answer, so messages to it may be lost.
 func (a *appSession) markUnresponsive() {
+	a.noteMissed()
 	if a.link == linkUp {
 		a.link = linkUnresponsive
 	}
@@ -83,16 +88,15 @@ func (a *appSession) paused() bool { return a.ping != nil && a.ping.paused }
 func (a *appSession) markPaused(now time.Time) {
 	a.ping.paused = true
 	a.pausedAt = now
-	a.noteMissed()
 }
 
 // needsProbe reports whether it is in doubt that the driver is alive.
 func (a *appSession) needsProbe() bool { return a.session.needsProbe() && !a.paused() }
 
 // lastSignOfLife returns when the driver or its machine last responded. TCP takes about 40 s, a third of the default
-// timeout, to close the connection to a machine that has vanished, so an open connection is evidence of that age.
+// offlineTimeout, to close the connection to a machine that has vanished, so an open one is evidence of that age.
 func (a *appSession) lastSignOfLife(cfg *Config) time.Time {
-	acknowledged := a.pausedAt.Add(-cfg.AppTimeout / 3)
+	acknowledged := a.pausedAt.Add(-cfg.offlineTimeout() / 3)
 	if acknowledged.After(a.lastSeen) {
 		return acknowledged
 	}

@@ -100,12 +100,18 @@ func (c Config) selfRef() sparkmsg.EndpointRef {
 	return sparkmsg.EndpointRef{Name: endpointMaster, Address: new(c.Self)}
 }
 
+// offlineTimeout is the silence after which a driver is offline. Its application then only awaits its return: it has no
+// share, and counts neither for a takeover nor for isolation.
+func (c Config) offlineTimeout() time.Duration {
+	return min(max(2*time.Minute, c.RecoveryTimeout), c.AppTimeout)
+}
+
 // pingInterval leaves a short AppTimeout room for several pings.
 func (c Config) pingInterval() time.Duration { return min(pingInterval, c.AppTimeout/8) }
 
 // isolationMemory is how long a master reports that it was isolated. That is longer than all other masters need to
 // lead in turn and find the same.
-func (c Config) isolationMemory() time.Duration { return 10 * max(c.WorkerTimeout, c.AppTimeout) }
+func (c Config) isolationMemory() time.Duration { return 10 * max(c.WorkerTimeout, c.offlineTimeout()) }
 
 // deadRetention is how long a DEAD worker stays in the state. Spark adds one timeout to the configured number.
 func (c Config) deadRetention() time.Duration {

@@ -163,7 +163,7 @@ func TestG20_SilentPeersDoNotBlockTakeover(t *testing.T) {
 	w.advance(62 * time.Second)
 	silent.wantState(fsm.WorkerDead)
 	unresponsive.wantState(fsm.AppRunning)
-	w.advance(62 * time.Second)
+	w.advance(testConfig().AppTimeout)
 	unresponsive.wantState(fsm.AppUnknown)
 	a.wantState(fsm.AppRunning)
 	fw.wantState(fsm.WorkerAlive)

@@ -61,10 +61,10 @@
 //
 //	driverMonitor       exits, outcomes and status of cluster-mode drivers         driver_exit.go
 //	workerMonitor       heartbeats, timeouts, decommission and removal of workers  worker_monitor.go
+//	launcher            sends launches and tracks them until their outcome         launch.go
 //	appMonitor          pings, timeouts and the end of applications                app_monitor.go
 //	releaseFinder       finds out the Spark release of each peer                   release.go
 //	unrunnableMonitor   fails the jobs that no worker can run                      unrunnable.go
-//	launcher            sends launches and tracks them until their outcome         launch.go
 //
 // These turn requests and reports into commands:
 //
@@ -153,6 +153,7 @@
 //
 // A driver is probed when it becomes unresponsive or has no connection left. Messages to it are withheld in linkDown.
 // While a ping is overdue on an open connection, the driver is paused: it is sent nothing and does not time out.
+// After Config.offlineTimeout without a sign of life it is offline. The stop of its executors then leads to linkDown.
 //
 //	linkUp ---- a ping fails, or it has not attached after 5 s of a takeover ----> linkUnresponsive
 //	 ^  |                                                                              |      |

@@ -55,7 +55,7 @@ func (c *fakeClock) Now() time.Time { return c.now }
 func testConfig() Config {
 	return Config{
 		NodeID: "m1", Self: sparkmsg.Address{Host: "master1", Port: 7077}, WebUIURL: "http://master1:8080",
-		WorkerTimeout: 60 * time.Second, AppTimeout: 120 * time.Second, DeadWorkerPersistence: 15,
+		WorkerTimeout: 60 * time.Second, AppTimeout: 30 * time.Minute, DeadWorkerPersistence: 15,
 		SpreadOutApps: true, Settings: fsm.DefaultSettings(), Location: time.UTC,
 	}
 }

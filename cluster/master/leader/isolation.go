@@ -104,9 +104,9 @@ func (m *isolationMonitor) hearsWorker(w *workerSession, now time.Time) bool {
 	return !now.After(w.halfway(m.cfg.WorkerTimeout))
 }
 
-// hearsApp reports whether a driver has used less than half of the time between a ping and its timeout.
+// hearsApp reports whether a driver has used less than half of the time between a ping and being offline.
 func (m *isolationMonitor) hearsApp(a *appSession, now time.Time) bool {
-	return now.Sub(a.lastSignOfLife(m.cfg)) <= (m.cfg.pingInterval()+m.cfg.AppTimeout)/2
+	return now.Sub(a.lastSignOfLife(m.cfg)) <= (m.cfg.pingInterval()+m.cfg.offlineTimeout())/2
 }
 
 func (m *isolationMonitor) liveWorkers(view stateView) (sessions []*workerSession) {
@@ -120,7 +120,7 @@ func (m *isolationMonitor) liveWorkers(view stateView) (sessions []*workerSessio
 
 func (m *isolationMonitor) activeApps(view stateView) (sessions []*appSession) {
 	for app := range view.ActiveApplications {
-		if a := m.apps.sessions[app.ID]; a != nil {
+		if a := m.apps.sessions[app.ID]; a != nil && !a.offline {
 			sessions = append(sessions, a)
 		}
 	}

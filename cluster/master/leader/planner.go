@@ -85,6 +85,10 @@ func (p *planner) run() {
 		return false
 	}
 	params.Ready = p.readyApps(view)
+	params.Offline = func(app *fsm.Application) bool {
+		a := p.apps.sessions[app.ID]
+		return a != nil && a.offline
+	}
 	params.DriverCompatible = func(d *fsm.Driver, entry *fsm.Worker) bool {
 		w := p.workers.sessions[entry.ID]
 		return DriverCompatible(d, entry) && (w == nil || !w.driverExclusions[d.WireVersions])

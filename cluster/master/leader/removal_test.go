@@ -50,7 +50,7 @@ func TestB116_PartitionedDriverIsNotifiedOfRemoval(t *testing.T) {
 		want string
 		end  func(*world, *fakeApp)
 	}{
-		"timeout":  {"FAILED", func(w *world, a *fakeApp) { a.partition(); w.advance(5 * time.Minute) }},
+		"timeout":  {"FAILED", func(w *world, a *fakeApp) { a.partition(); w.advance(33 * time.Minute) }},
 		"operator": {"KILLED", func(w *world, a *fakeApp) { a.partition(); kill(w, a); w.advance(5 * time.Minute) }},
 		"connection breaks with the notice": {"KILLED", func(w *world, a *fakeApp) {
 			kill(w, a)
@@ -60,7 +60,7 @@ func TestB116_PartitionedDriverIsNotifiedOfRemoval(t *testing.T) {
 		}},
 		"timeout and failover": {"FAILED", func(w *world, a *fakeApp) {
 			a.partition()
-			w.advance(5 * time.Minute)
+			w.advance(33 * time.Minute)
 			w.failover()
 			w.net.reach[a.addr] = sparkrpc.ProbeUnreachable
 			w.advance(5 * time.Minute)
@@ -91,7 +91,7 @@ func TestB116_RemovalNoticeExpires(t *testing.T) {
 			w := newWorld(t)
 			a := w.joinedApp(1)
 			a.partition()
-			w.advance(3 * time.Minute)
+			w.advance(31 * time.Minute)
 			a.wantState(fsm.AppFailed)
 			require.Len(t, w.core.term.removals.pending, 1, "pending removal notices")
 			w.net.reach[a.addr] = c.result

@@ -46,10 +46,14 @@ func resendUpdates(
 			if e.Evicted() {
 				apps.notify(app.Ref(), parkedUpdate(e.ID))
 			}
+			status := convertOptional[int32](e.ExitStatus)
+			if e.Message == messageOffline {
+				status = new(int32(fsm.BlamelessStatus))
+			}
 			apps.notify(app.Ref(), &sparkmsg.ExecutorUpdated{
 				ID:         int32(e.ID),
 				State:      sparkmsg.ExecutorState(e.State),
-				ExitStatus: convertOptional[int32](e.ExitStatus),
+				ExitStatus: status,
 				Message:    orNil(&e.Message, e.Message != ""),
 				WorkerHost: orNil(&e.WorkerHost, e.State == fsm.ExecutorLost),
 			})

@@ -15,7 +15,7 @@ type Status struct {
 	Term      uint64
 	ElectedAt time.Time
 	// Awaited lists the peers that have not responded to MasterChanged yet: workers, then applications, each by ID.
-	// Paused drivers are neither awaited nor attached.
+	// Paused and offline drivers are neither awaited nor attached.
 	Awaited []Awaited
 	// AttachedWorkers and AttachedApps count the peers that have registered or responded in this term.
 	AttachedWorkers, AttachedApps int
@@ -47,6 +47,7 @@ func (s *Status) PlanParams(settings fsm.PlanParams, now time.Time) fsm.PlanPara
 		_, silent := s.SilentApps[a.ID]
 		return !silent
 	}
+	params.Offline = func(a *fsm.Application) bool { return s.SilentApps[a.ID].Offline }
 	params.Compatible = Compatible
 	params.DriverCompatible = func(d *fsm.Driver, w *fsm.Worker) bool {
 		return DriverCompatible(d, w) && !slices.Contains(s.DriverExclusions[w.ID], d.WireVersions)
@@ -58,8 +59,10 @@ func (s *Status) PlanParams(settings fsm.PlanParams, now time.Time) fsm.PlanPara
 type Silence struct {
 	// Since is the time of its last message, or of the election if this leader has had none.
 	Since time.Time
-	// Paused is set if its machine still responds. The application is then kept for any length of time.
+	// Paused is set while its connection stays open. The application is then kept for any length of time.
 	Paused bool
+	// Offline is set once it has been unreachable for so long that the application has no share.
+	Offline bool
 }
 
 // Awaited is a peer that has not responded to MasterChanged yet.
@@ -112,9 +115,9 @@ func (c *Core) Status() Status {
 	for _, id := range sortedKeys(t.apps.sessions) {
 		a := t.apps.sessions[id]
 		if a.link != linkUp {
-			s.SilentApps[id] = Silence{Since: a.lastSeen, Paused: a.paused()}
+			s.SilentApps[id] = Silence{Since: a.lastSeen, Paused: a.paused(), Offline: a.offline}
 		}
-		if !a.paused() {
+		if !a.paused() && !a.offline {
 			s.addPeer(&a.session, "app", false, &s.AttachedApps)
 		}
 	}

@@ -75,7 +75,7 @@ func (k *takeover) announceToAll() {
 	k.clock.after(responseTimeout, k.probeSilentPeers)
 }
 
-// recordWhenDone records the outcome of the takeover once every inherited peer has responded, is paused or is removed.
+// recordWhenDone records the outcome of the takeover once every inherited peer is attached, paused, offline or removed.
 func (k *takeover) recordWhenDone() {
 	view := k.view()
 	attached := 0
@@ -86,8 +86,8 @@ func (k *takeover) recordWhenDone() {
 		}
 		inState := view.LiveWorker(s.id) != nil || view.ActiveApplication(s.id) != nil
 		app := k.apps.sessions[s.id]
-		paused := app != nil && app.paused()
-		if s.owesResponse() && inState && !paused {
+		excused := app != nil && (app.paused() || app.offline)
+		if s.owesResponse() && inState && !excused {
 			k.clock.after(takeoverPoll, k.recordWhenDone)
 			return
 		}

@@ -37,10 +37,10 @@ type term struct {
 
 	driverMonitor *driverMonitor
 	workerMonitor *workerMonitor
+	launcher      *launcher
 	appMonitor    *appMonitor
 	releases      *releaseFinder
 	unrunnable    *unrunnableMonitor
-	launcher      *launcher
 
 	workerRegistry *workerRegistry
 	appRegistry    *appRegistry
@@ -135,10 +135,17 @@ func (t *term) wireMonitors(c *Core) {
 		claims: t.claims, prober: t.prober, announcer: t.announcer, driverMonitor: t.driverMonitor,
 		strayed: map[string]time.Time{},
 	}
+	t.launcher = &launcher{
+		cfg: &c.cfg, log: c.log, view: c.view, dates: t.dates,
+		clock: t.clock, leadership: t.leadership, net: t.net, raft: t.raft, workers: t.workers, apps: t.apps,
+		replan: t.planner.request, replanIfOverBudget: t.planner.requestIfOverBudget,
+		announcer: t.announcer, driverMonitor: t.driverMonitor, workerMonitor: t.workerMonitor,
+		batch: map[string][]*launch{},
+	}
 	t.appMonitor = &appMonitor{
 		cfg: &c.cfg, log: c.log, view: c.view, reach: c.reach, buffer: c.buffer,
 		clock: t.clock, net: t.net, raft: t.raft, apps: t.apps, replan: t.planner.request,
-		prober: t.prober, announcer: t.announcer, removals: t.removals,
+		prober: t.prober, announcer: t.announcer, removals: t.removals, launcher: t.launcher,
 	}
 	t.releases = &releaseFinder{
 		cfg: &c.cfg, log: c.log, view: c.view, fetcher: c.deps.Releases,
@@ -150,13 +157,6 @@ func (t *term) wireMonitors(c *Core) {
 		cfg: &c.cfg, log: c.log,
 		clock: t.clock, raft: t.raft, apps: t.apps, replan: t.planner.request, appMonitor: t.appMonitor,
 		waited: map[string]time.Duration{},
-	}
-	t.launcher = &launcher{
-		cfg: &c.cfg, log: c.log, view: c.view, dates: t.dates,
-		clock: t.clock, leadership: t.leadership, net: t.net, raft: t.raft, workers: t.workers, apps: t.apps,
-		replan: t.planner.request, replanIfOverBudget: t.planner.requestIfOverBudget,
-		announcer: t.announcer, driverMonitor: t.driverMonitor, workerMonitor: t.workerMonitor,
-		batch: map[string][]*launch{},
 	}
 }
 

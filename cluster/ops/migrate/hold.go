@@ -172,7 +172,8 @@ func requireResponses(errs []error) error {
 		return nil
 	}
 	return fmt.Errorf("%d workers or applications do not respond:\n%w\nnext: run the command where it reaches all of "+
-		"them, or wait until the leader has removed them", len(errs), errors.Join(errs[:min(len(errs), 10)]...))
+		"them, wait until the leader has removed them, or kill the applications that nobody needs",
+		len(errs), errors.Join(errs[:min(len(errs), 10)]...))
 }
 
 var errOtherProcess = errors.New("another kind of Spark process has this address")

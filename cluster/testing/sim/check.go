@@ -14,6 +14,8 @@ const (
 	// minAppOutage is how long an application must have been unreachable before the master may remove it. It is less
 	// than appTimeout because the last contact precedes the outage.
 	minAppOutage = appTimeout - 60*time.Second
+	// minStopOutage is the same for the stop of its executors.
+	minStopOutage = offlineTimeout - 60*time.Second
 	// outageGap is how long a peer may need to reconnect. Outages that are closer together count as one.
 	outageGap = 20 * time.Second
 )
@@ -34,6 +36,7 @@ type checker struct {
 	lastExecID map[string]int
 
 	launchSent, launchArrived, killSent map[fsm.ExecutorKey]bool
+	untoldStops                         []fsm.ExecutorKey          // of which the applications have yet to learn
 	crashLoopLaunches                   map[string][]time.Duration // by application ID
 
 	cleared bool // an operator may have cleared completed applications and drivers
@@ -96,8 +99,12 @@ func (c *checker) applied(m *masterNode, index uint64, cmd fsm.Command, r fsm.Re
 	c.reclaimsApplied(cmd, r, view)
 	switch result := r.Value.(type) {
 	case fsm.ExecutorChangedResult:
+		changed := cmd.(fsm.ExecutorChanged)
 		if result.AppFailed {
-			c.appFailed[cmd.(fsm.ExecutorChanged).AppID] = true
+			c.appFailed[changed.AppID] = true
+		}
+		if result.Known && isStop(changed.Message) {
+			c.stopApplied(fsm.ExecutorKey{AppID: changed.AppID, ExecID: changed.ExecID})
 		}
 	case fsm.RegisterApplicationResult:
 		if result.Outcome != fsm.AppRepeated && c.appIDs[result.AppID] {
@@ -227,6 +234,7 @@ func (c *checker) appReceived(a *application, msg sparkmsg.Message) {
 		}
 	case *sparkmsg.ExecutorUpdated:
 		c.updateReceived(a, msg)
+		c.stopReceived(a, msg)
 	case *sparkmsg.ApplicationRemoved:
 		if !c.mayRemove(a) {
 			c.s.fail("application %q of the running %s was removed: %s", a.ID, a.name, msg.Message)

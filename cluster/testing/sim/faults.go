@@ -22,7 +22,7 @@ func (s *Sim) startFaults() {
 		{f.PauseWorker, s.pauseWorker}, {f.Decommission, s.decommissionWorker},
 		{f.CrashApp, func() { s.crashApp(true) }}, {f.VanishApp, func() { s.crashApp(false) }},
 		{f.ReplaceApp, s.replaceApp}, {f.CutLeader, s.cutLeaderFromPeers},
-		{f.PauseApp, s.pauseApp},
+		{f.PauseApp, s.pauseApp}, {f.UnplugApp, s.unplugApp},
 		{f.Drain, s.drainWorker}, {f.OperatorDecommission, s.operatorDecommission}, {f.KillApp, s.operatorKillApp},
 		{f.Clear, s.operatorClear}, {f.KillAll, s.operatorKillAll}, {f.SetSharing, s.operatorSetSharing},
 		{s.opt.Load.NewWorker, s.addWorker}, {s.opt.Load.NewApp, s.addApp},
@@ -111,6 +111,19 @@ func (s *Sim) partitionPeer() {
 		if kind != 1 {
 			s.blockRoute(p, a, p.addr, d)
 		}
+	}
+}
+
+// unplugApp cuts an application off from all masters until it has lost its executors, and sometimes until it fails.
+func (s *Sim) unplugApp() {
+	a, ok := pick(s, s.liveApps())
+	if !ok {
+		return
+	}
+	d := s.clampToActive(s.between(offlineTimeout, appTimeout+offlineTimeout))
+	for m := range s.masters {
+		s.blockRoute(a.peer, a.addr, masterAddress(m), d)
+		s.blockRoute(a.peer, masterAddress(m), a.addr, d)
 	}
 }
 
@@ -242,7 +255,7 @@ func (s *Sim) pauseWorker() {
 
 func (s *Sim) pauseApp() {
 	if a, ok := pick(s, s.liveApps()); ok && !a.paused {
-		s.check.unreachable(a.peer, s.pausePeer(a.peer, appTimeout, 0.3))
+		s.check.unreachable(a.peer, s.pausePeer(a.peer, offlineTimeout, 0.3))
 	}
 }
 

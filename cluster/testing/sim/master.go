@@ -15,7 +15,10 @@ const forever = time.Duration(1 << 62)
 // Timeouts of the simulated masters.
 const (
 	workerTimeout = 60 * time.Second
-	appTimeout    = 120 * time.Second
+	// offlineTimeout is the leader's own, after which a driver loses its executors.
+	offlineTimeout = 120 * time.Second
+	// appTimeout is shorter than the default, because a run lasts until the applications of lost machines have ended.
+	appTimeout = 6 * time.Minute
 )
 
 // masterNode is one master process. A restart creates a new one.

@@ -53,7 +53,7 @@ type FaultOptions struct {
 	Transfer, Storm, Outage                time.Duration
 	CrashWorker, VanishWorker, PauseWorker time.Duration
 	CrashApp, VanishApp, ReplaceApp        time.Duration
-	PauseApp                               time.Duration
+	PauseApp, UnplugApp                    time.Duration
 	Decommission                           time.Duration
 	// Intervals between operator calls. Drain also undrains.
 	Drain, OperatorDecommission, KillApp, Clear, KillAll, SetSharing time.Duration
@@ -128,6 +128,8 @@ type Plant struct {
 	HideCrashes    bool // executors in a crash loop report exit status 0
 	LoseParks      bool // applications are not told that an executor is parked
 	ParkHosts      bool // they are told so with the name of a host
+	LoseStops      bool // applications are not told that their executors were stopped in their absence
+	StopEarly      bool // executors that exit are recorded as stopped for an absence
 }
 
 // Scenarios lists the names of all scenarios.
@@ -320,6 +322,12 @@ var scenarios = map[string]func(*Options){
 		o.Faults.KillApp = 60 * time.Second
 		o.Faults.KillMaster = 100 * time.Second
 		o.Load.Unregister = 0
+		if o.Apps >= 2 { // Drivers return after a long absence, mostly to another leader.
+			o.Faults.UnplugApp = time.Minute
+			o.Faults.Partition = time.Minute
+			o.Faults.KillApp = 0
+			o.Faults.KillMaster = time.Duration(o.Workers) * 100 * time.Second
+		}
 	},
 	"sharing": func(o *Options) {
 		o.withSharing()

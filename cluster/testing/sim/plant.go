@@ -36,6 +36,11 @@ func (s *Sim) plantedCommand(cmd fsm.Command) fsm.Command {
 			c.Targets = nil
 			return c
 		}
+	case fsm.ExecutorChanged:
+		if s.opt.Plant.StopEarly && c.State == fsm.ExecutorExited {
+			c.Message = new(stoppedMessage)
+			return c
+		}
 	case fsm.SubmitDriver:
 		if s.opt.Plant.ForgetClients {
 			c.Client = ""
@@ -82,6 +87,9 @@ func (s *Sim) copies(msg sparkmsg.Message) int {
 	switch m := msg.(type) {
 	case *sparkmsg.ExecutorUpdated:
 		if s.opt.Plant.LoseParks && m.State == sparkmsg.ExecutorDecommissioned {
+			return 0
+		}
+		if s.opt.Plant.LoseStops && isStop(m.Message) {
 			return 0
 		}
 	case *sparkmsg.LaunchExecutor, *sparkmsg.LaunchDriver:

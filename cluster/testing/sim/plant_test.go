@@ -35,6 +35,8 @@ var plantedBugs = []struct {
 	{"worker overcommitted", "no-faults", Plant{HalfWorkers: true}, "is overcommitted", nil},
 	{"parking not announced", "sharing", Plant{LoseParks: true}, "has not been told", nil},
 	{"parking names a host", "sharing", Plant{ParkHosts: true}, "which it is not", nil},
+	{"stop not announced", "offline", Plant{LoseStops: true}, "does not know that executor", nil},
+	{"executor stopped early", "no-faults", Plant{StopEarly: true}, "although it was reachable", nil},
 	{"targets lost", "no-faults", Plant{LoseTargets: true}, "the stored target is", nil},
 	{"report of an earlier term trusted", "late-reports", Plant{}, "prove its absence",
 		func(o *Options) { o.Load.Undated = 1 }},

@@ -14,7 +14,7 @@ const (
 	// settleInterval is how often convergence is checked after the faults are healed.
 	settleInterval = 5 * time.Second
 	// settleTimeout allows for appTimeout and for workers whose retries are up to 90 s apart.
-	settleTimeout = 10 * time.Minute
+	settleTimeout = appTimeout + 8*time.Minute
 	// settleHold is how long the cluster must then stay settled.
 	settleHold = 70 * time.Second
 	// launchTimeout is how long an executor may stay LAUNCHING without faults.
@@ -65,7 +65,7 @@ func (c *checker) converged() error {
 	for _, check := range []func(fsm.View) error{
 		c.workersMatch, c.runningAppsMatch, c.activeAppsMatch, c.exitedAppsMatch, c.executorsMatch,
 		c.submissionsCompleted, c.driversMatch, c.driversScheduled, c.executorsScheduled, c.exclusionsJustified,
-		c.outcomesLearned, c.workersNotified, c.parksEnded,
+		c.outcomesLearned, c.workersNotified, c.parksEnded, c.stopsLearned,
 	} {
 		if err := check(leader.machine.View()); err != nil {
 			return err
