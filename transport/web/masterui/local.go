@@ -39,7 +39,7 @@ func (h *Handler) checkLocal(r *http.Request) error {
 		return nil
 	}
 	return forbidden("no admin token is configured, and " + reason +
-		"; " + tokenAdvice + ", or make the request on the machine of " + h.ownHost())
+		"; " + tokenAdvice + ", or run raftctl beside the master " + h.ownHost() + ", in its container if it has one")
 }
 
 // isOwnHost reports whether host, a result of uiproxy.BareHost, names loopback or this master.

@@ -38,7 +38,7 @@ func TestOwnAddressesAreLocal(t *testing.T) {
 	w := post("203.0.113.9")
 	assert.Equal(t, http.StatusForbidden, w.Code, "from another machine")
 	mustContain(t, w.Body.String(), "another machine", "start the masters with --token-file", "10.0.0.1:8080",
-		"kills its jobs")
+		"kills its jobs", "run raftctl beside the master", "in its container")
 }
 
 // Istio's sidecar passes plain TCP on unchanged, from addresses of its own on the loopback interface.
