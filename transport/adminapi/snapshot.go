@@ -61,7 +61,7 @@ type RestoreResult struct {
 	// restore, the leader announces itself to all of them.
 	Peers []string `json:"peers,omitempty"`
 	// RetainedDrivers is the limit of the history of drivers during the restore. The snapshot's waiting drivers are not
-	// started: they enter that history as UNKNOWN. Releases before 0.4.1 omit the field.
+	// started: they enter that history as UNKNOWN. Releases before 0.5.0 omit the field.
 	RetainedDrivers *int `json:"retained_drivers,omitempty"`
 }
 
