@@ -10,4 +10,6 @@ const (
 	Reset    = syscall.ECONNRESET   // the peer reset the connection
 	Broken   = syscall.EPIPE        // the connection had already ended
 	TimedOut = syscall.ETIMEDOUT    // the peer stopped acknowledging; not a deadline
+	NoHost   = syscall.EHOSTUNREACH // like TimedOut, after a report that the host is unreachable
+	NoNet    = syscall.ENETUNREACH  // the same for its network
 )

@@ -8,4 +8,6 @@ const (
 	Reset    = windows.WSAECONNRESET   // the peer reset the connection
 	Broken   = windows.WSAECONNABORTED // the connection had already ended
 	TimedOut = windows.WSAETIMEDOUT    // the peer stopped acknowledging; not a deadline
+	NoHost   = windows.WSAEHOSTUNREACH // like TimedOut, after a report that the host is unreachable
+	NoNet    = windows.WSAENETUNREACH  // the same for its network
 )

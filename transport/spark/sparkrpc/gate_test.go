@@ -341,3 +341,10 @@ func TestUnconfirmedMessageIsDropped(t *testing.T) {
 	_, _, msg = p.nextMessage()
 	assert.Equal(t, "fresh", msg.(*sparkmsg.KillDriver).DriverID)
 }
+
+// When TCP gives up on a machine that has left the network, Linux reports the last ICMP error in place of a timeout.
+func TestVanishedMachineIsNoProtocolError(t *testing.T) {
+	for _, cause := range []error{syscall.ETIMEDOUT, syscall.EHOSTUNREACH, syscall.ENETUNREACH} {
+		assert.True(t, isDisconnect(&net.OpError{Op: "read", Err: cause}), "%v", cause)
+	}
+}

@@ -75,7 +75,7 @@ func (c *Conn) serve(firstFrame time.Time) {
 func isDisconnect(err error) bool {
 	for _, target := range []error{
 		io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed,
-		sockerr.Reset, sockerr.Broken, sockerr.TimedOut,
+		sockerr.Reset, sockerr.Broken, sockerr.TimedOut, sockerr.NoHost, sockerr.NoNet,
 	} {
 		if errors.Is(err, target) {
 			return true
