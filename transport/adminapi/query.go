@@ -9,12 +9,14 @@ import (
 	"strconv"
 	"strings"
 	"time"
+
+	"raftmaster/transport/hosts"
 )
 
 // Table describes how a list of structs is filtered, sorted and paged. Fields are named as in JSON. Every table accepts
 // these query parameters, of which an empty one is ignored:
 //
-//	q             a substring of one of the Search fields, ignoring case
+//	q             a substring of one of the Search fields, ignoring case, or an IPv6 host in any notation
 //	since, until  bounds of the Time field; see ParseRange
 //	sort          a text, number or boolean field; the prefix "-" sorts in descending order
 //	limit, page   the number of rows per page, and the page, counted from 1
@@ -194,7 +196,8 @@ func (q *query[T]) search(text string) {
 	}
 	q.keep(func(i int) bool {
 		return slices.ContainsFunc(fields, func(field func(int) reflect.Value) bool {
-			return strings.Contains(strings.ToLower(field(i).String()), text)
+			value := field(i).String()
+			return strings.Contains(strings.ToLower(value), text) || hosts.Matches(text, value)
 		})
 	})
 }

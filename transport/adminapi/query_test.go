@@ -119,3 +119,11 @@ func FuzzSelect(f *testing.F) {
 		assert.LessOrEqual(t, len(page.Rows), page.Total)
 	})
 }
+
+// Java writes an IPv6 address without "::", which people use.
+func TestSearchIgnoresNotationOfIPv6Host(t *testing.T) {
+	workers := []Worker{{Host: "[fd65:0:0:0:0:0:0:11]"}, {Host: "[fd65:0:0:0:0:0:0:12]"}}
+	page, err := WorkerTable.Select(workers, url.Values{"q": {"fd65::11"}}, queryNow)
+	require.NoError(t, err)
+	assert.Equal(t, []*Worker{&workers[0]}, page.Rows)
+}
