@@ -341,3 +341,16 @@ func TestApplicationOfDriverIsNamedOnlyIfUnambiguous(t *testing.T) {
 	expect(second, "")
 	expect(third, "")
 }
+
+// A standby has no sessions, so only the state tells it why the leader leaves the free cores alone.
+func TestStandbyPromisesNoExecutorToUnreachableDriver(t *testing.T) {
+	s := newScene(t)
+	s.worker("w", 1, 1024)
+	app := s.app(1, 1024)
+	s.n.apply(t, fsm.ExecutorChanged{Meta: s.meta(), AppID: app, WorkerID: "w", State: fsm.ExecutorKilled,
+		Message: new("stopped because its driver was unreachable"), WorkerStopping: true})
+	s.expect(app, adminapi.LimitSilent, adminapi.AttentionSilent, "its driver at d:1 was unreachable")
+
+	s.schedule()
+	s.expect(app, adminapi.LimitCores, "")
+}

@@ -252,6 +252,9 @@ func explainProfile(a *fsm.Application, p *fsm.ProfileState, r *pendingRequest,
 	switch {
 	case silent: // also if it wants nothing, or is held for another reason
 		out.WhyRequest = r.explained(adminapi.LimitSilent, "%s", describeSilence(a, silence, now))
+	case leader.WasOffline(workers.view, a) && workers.plan().placed[placedKey{a.ID, p.Profile.ID}]: // on a standby
+		out.WhyRequest = r.explained(adminapi.LimitSilent,
+			"its driver at %s was unreachable, and gets new executors when it responds", a.Driver)
 	case workers.plan().placed[placedKey{a.ID, p.Profile.ID}]:
 		out.WhyRequest = explainStart(r, workers)
 	case tooSmallForTasks(workers.view, a, p):

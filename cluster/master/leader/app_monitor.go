@@ -111,7 +111,7 @@ func (m *appMonitor) scan(view stateView, now time.Time) {
 
 // checkOffline follows a driver that has shown no sign of life for the given time, and frees its cores (ADR 0006).
 func (m *appMonitor) checkOffline(view stateView, app *fsm.Application, a *appSession, silence time.Duration) {
-	offline := silence > m.cfg.offlineTimeout() || !a.seen() && wasOffline(view, app)
+	offline := silence > m.cfg.offlineTimeout() || !a.seen() && WasOffline(view.View, app)
 	if offline != a.offline {
 		a.offline = offline
 		m.replan() // The shares change.
@@ -150,8 +150,8 @@ func (m *appMonitor) stopExecutor(a *appSession, worker fsm.WorkerRef, key fsm.E
 	}, func(error) { a.pendingStops-- })
 }
 
-// wasOffline reports whether a leader has stopped the application's executors, and it has had none since.
-func wasOffline(view stateView, app *fsm.Application) bool {
+// WasOffline reports whether a leader has stopped the application's executors, and it has had none since.
+func WasOffline(view fsm.View, app *fsm.Application) bool {
 	last, ok := view.LastRemovedExecutor(app)
 	return ok && last.Message == messageOffline && app.ExecutorCount == 0
 }

@@ -47,7 +47,7 @@ func (r *appRegistry) reattach(a *appSession, app *fsm.Application) {
 	r.prober.checkReachability(a.peer)
 	r.releases.findApp(a)
 	view := r.view()
-	if inherited && (!a.missedSince.IsZero() || wasOffline(view, app)) {
+	if inherited && (!a.missedSince.IsZero() || WasOffline(view.View, app)) {
 		a.missedSince = time.UnixMilli(app.StartMillis) // Earlier leaders may have withheld updates for any time.
 	}
 	if !a.missedSince.IsZero() {

@@ -233,7 +233,7 @@ func (t *trial) awaitTakeover(ctx context.Context) {
 		}
 		hadApps := t.round.Before.Apps > 0 // the counts include the test application
 		if hadApps && steps.DriversAttached == nil && len(drivers) == 0 {
-			steps.DriversAttached = t.reached(m.Address, "all drivers attached")
+			steps.DriversAttached = t.reached(m.Address, "all drivers attached, except for silent ones")
 		}
 		return len(awaited) == 0
 	})
