@@ -194,10 +194,14 @@ func (q *query[T]) search(text string) {
 	for _, name := range q.Search {
 		fields = append(fields, q.field(name))
 	}
+	mayBeIPv6 := strings.Contains(text, ":")
 	q.keep(func(i int) bool {
 		return slices.ContainsFunc(fields, func(field func(int) reflect.Value) bool {
 			value := field(i).String()
-			return strings.Contains(strings.ToLower(value), text) || hosts.Matches(text, value)
+			if mayBeIPv6 && hosts.Matches(text, value) {
+				return true
+			}
+			return strings.Contains(strings.ToLower(value), text)
 		})
 	})
 }

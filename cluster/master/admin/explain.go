@@ -252,7 +252,8 @@ func explainProfile(a *fsm.Application, p *fsm.ProfileState, r *pendingRequest,
 	switch {
 	case silent: // also if it wants nothing, or is held for another reason
 		out.WhyRequest = r.explained(adminapi.LimitSilent, "%s", describeSilence(a, silence, now))
-	case leader.WasOffline(workers.view, a) && workers.plan().placed[placedKey{a.ID, p.Profile.ID}]: // on a standby
+	case leader.WasOffline(workers.view, a) && workers.plan().placed[placedKey{a.ID, p.Profile.ID}]:
+		// A standby has no SilentApps. The leader would have made this placement if the driver had returned.
 		out.WhyRequest = r.explained(adminapi.LimitSilent,
 			"its driver at %s was unreachable, and gets new executors when it responds", a.Driver)
 	case workers.plan().placed[placedKey{a.ID, p.Profile.ID}]:

@@ -1,12 +1,9 @@
 package backup
 
 import (
-	"net"
-	"strconv"
-
 	"raftmaster/fsm"
 	"raftmaster/transport/adminapi"
-	"raftmaster/transport/hosts"
+	"raftmaster/transport/spark/frame"
 )
 
 // peerAddresses returns up to adminapi.MaxRestorePeers addresses that a leader would contact after restoring v: live
@@ -17,7 +14,7 @@ func peerAddresses(v fsm.View) []string {
 		if len(addresses) == adminapi.MaxRestorePeers {
 			return false
 		}
-		addresses = append(addresses, net.JoinHostPort(hosts.Bare(a.Host), strconv.Itoa(a.Port)))
+		addresses = append(addresses, frame.Address{Host: a.Host, Port: int32(a.Port)}.String())
 		return true
 	}
 	v.Workers(func(w *fsm.Worker) bool { return !w.Live() || add(w.Address) })

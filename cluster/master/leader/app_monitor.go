@@ -127,7 +127,7 @@ func (m *appMonitor) checkOffline(view stateView, app *fsm.Application, a *appSe
 	}
 	m.log.WarnThrottled("stopping the executors of an unreachable driver", "app_id", a.id, "driver", a.addr)
 	m.log.event(fsm.EventApp, a.id, "lost its executors", "driver "+a.addr.String()+" is unreachable")
-	a.markDown() // It is sent their ends when it returns.
+	a.markDown() // The driver is told about its executors when it returns.
 	view.ExecutorsOfApp(a.id, func(e *fsm.Executor) bool {
 		m.stopExecutor(a, view.Worker(e.WorkerID).Ref(), e.Key())
 		return true
@@ -164,7 +164,10 @@ func networkTimeout(app *fsm.Application) (timeout time.Duration) {
 	}
 	for _, option := range desc.Command.JavaOpts {
 		value, found := strings.CutPrefix(option, "-Dspark.network.timeout=")
-		if d, valid := units.Duration(value, time.Second); found && valid {
+		if !found {
+			continue
+		}
+		if d, valid := units.Duration(value, time.Second); valid {
 			timeout = d
 		}
 	}

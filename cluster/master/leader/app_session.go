@@ -90,6 +90,9 @@ func (a *appSession) markPaused(now time.Time) {
 	a.pausedAt = now
 }
 
+// excused reports whether a takeover goes on without the driver's response.
+func (a *appSession) excused() bool { return a.paused() || a.offline }
+
 // needsProbe reports whether it is in doubt that the driver is alive.
 func (a *appSession) needsProbe() bool { return a.session.needsProbe() && !a.paused() }
 

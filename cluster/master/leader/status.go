@@ -117,7 +117,7 @@ func (c *Core) Status() Status {
 		if a.link != linkUp {
 			s.SilentApps[id] = Silence{Since: a.lastSeen, Paused: a.paused(), Offline: a.offline}
 		}
-		if !a.paused() && !a.offline {
+		if !a.excused() {
 			s.addPeer(&a.session, "app", false, &s.AttachedApps)
 		}
 	}

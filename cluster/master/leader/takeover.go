@@ -86,7 +86,7 @@ func (k *takeover) recordWhenDone() {
 		}
 		inState := view.LiveWorker(s.id) != nil || view.ActiveApplication(s.id) != nil
 		app := k.apps.sessions[s.id]
-		excused := app != nil && (app.paused() || app.offline)
+		excused := app != nil && app.excused()
 		if s.owesResponse() && inState && !excused {
 			k.clock.after(takeoverPoll, k.recordWhenDone)
 			return

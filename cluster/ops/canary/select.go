@@ -9,7 +9,6 @@ import (
 
 	"raftmaster/cluster/client/submit"
 	"raftmaster/transport/adminapi"
-	"raftmaster/transport/hosts"
 	"raftmaster/transport/spark/sparkmsg"
 )
 
@@ -19,7 +18,9 @@ const (
 	workerDead  = "DEAD"
 )
 
-func address(w *adminapi.Worker) string { return hosts.Bracketed(w.Host) + ":" + strconv.Itoa(w.Port) }
+func address(w *adminapi.Worker) string {
+	return sparkmsg.Address{Host: w.Host, Port: int32(w.Port)}.String()
+}
 
 // hasName reports whether name is the worker's ID, HOST:PORT or HOST.
 func hasName(w *adminapi.Worker, name string) bool {

@@ -218,7 +218,7 @@ func (c *Cluster) environment(host string, extra map[string]string) ([]string, e
 	if QuickJVMs {
 		env["JAVA_TOOL_OPTIONS"] = quickJVMs
 	}
-	if strings.Contains(host, ":") { // as docs/operations/install.md says
+	if strings.Contains(host, ":") { // Spark needs these two settings on an IPv6 address.
 		env["JAVA_TOOL_OPTIONS"] += " -Djava.net.preferIPv6Addresses=true"
 		env["SPARK_PREFER_IPV6"] = "true"
 	}
