@@ -40,7 +40,7 @@ const (
 	// quickRunMillis is the time in RUNNING below which an executor counts as having crashed at start.
 	quickRunMillis = 30_000
 	// driverQuickRunMillis is the same for a supervised driver whose worker is lost, measured from its launch. It is
-	// longer because a worker timeout takes a minute.
+	// longer because a silent worker is DEAD only after 75 s, by default.
 	driverQuickRunMillis = 120_000
 	// loopOverMillis exceeds the duration of a launch plus a quick run.
 	loopOverMillis = 60_000

@@ -114,7 +114,7 @@ type Config struct {
 
 // Deploy holds the settings for scheduling and for the life cycle of workers, applications and drivers.
 type Deploy struct {
-	// WorkerTimeout is how long a worker may miss heartbeats before it is DEAD (spark.worker.timeout).
+	// WorkerTimeout is the time from a worker's first missing heartbeat until it is DEAD (spark.worker.timeout).
 	WorkerTimeout time.Duration
 	// RecoveryTimeout is how long a new leader waits for a peer to respond (spark.deploy.recoveryTimeout).
 	RecoveryTimeout time.Duration

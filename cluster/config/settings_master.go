@@ -136,7 +136,7 @@ func (c *Config) operationSettings() []setting {
 }
 
 func (c *Config) timeoutSettings() []setting {
-	const workerDoc = "A worker without heartbeats for this long is DEAD. Give workers the same value."
+	const workerDoc = "A worker is DEAD this long after its first missing heartbeat. Give workers the same value."
 	d := &c.Deploy
 	return []setting{workerTimeoutSetting(&d.WorkerTimeout, workerDoc), {
 		key: keyRecoveryTimeout, field: bind(&d.RecoveryTimeout, timeout), defDoc: "the worker timeout",

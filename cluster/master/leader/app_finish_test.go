@@ -76,7 +76,7 @@ func TestG31_DriverWithAnotherConnectionIsNotProbed(t *testing.T) {
 	w := newWorld(t)
 	a := w.joinedApp(1)
 	probes := w.net.probed[a.addr]
-	w.core.ConnClosed(a.addr, false)
+	w.core.ConnClosed(a.addr, false, false)
 	w.settle()
 	assert.Equal(t, probes, w.net.probed[a.addr], "driver was probed despite an open connection")
 }
@@ -246,7 +246,7 @@ func TestB113_FinishedApplicationNotifiesItsHosts(t *testing.T) {
 	dead.addr.Host = dead.host
 	dead.online()
 	dead.register()
-	w.advance(61 * time.Second)
+	w.advance(workerSilence + time.Second)
 	dead.wantState(fsm.WorkerDead)
 	fw := w.joined(1)
 	a, b := w.joinedApp(1), w.joinedApp(2)

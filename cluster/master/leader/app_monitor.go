@@ -7,6 +7,7 @@ import (
 
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
+	"raftmaster/transport/spark/sparkrpc"
 	"raftmaster/transport/spark/units"
 )
 
@@ -34,7 +35,7 @@ type appMonitor struct {
 
 // connClosed handles a closed connection. Spark finishes the application at once; here it is only a reason to probe
 // (G-31).
-func (m *appMonitor) connClosed(addr sparkmsg.Address, last bool) {
+func (m *appMonitor) connClosed(addr sparkmsg.Address, last, byPeer bool) {
 	app := m.view().ApplicationAt(addr)
 	if app == nil {
 		return
@@ -43,7 +44,7 @@ func (m *appMonitor) connClosed(addr sparkmsg.Address, last bool) {
 	if a == nil {
 		return
 	}
-	a.markDown()
+	a.markClosed(byPeer)
 	a.noteMissed() // The last messages may have been lost with the connection.
 	if !last {
 		// A driver that loses its master connection waits for MasterChanged (B-116), and this may have been the one.
@@ -60,17 +61,17 @@ func (m *appMonitor) probe(a *appSession) {
 		needed: a.needsProbe,
 		exited: func() bool { return m.driverHasExited(a) },
 		alive:  func() { m.announcer.recallApp(a) },
-		gone: func() {
+		gone: func(result sparkrpc.ProbeResult) {
 			m.finishDriverGone(a, "its driver at "+a.addr.String()+" is gone")
-			if !m.reach.reached[a.addr] {
+			if !m.reach.provesGone(a.addr, result) {
 				m.removals.unsuppress(a.id) // If a firewall misled this master, the driver must still be notified.
 			}
 		},
 	})
 }
 
-// driverHasExited reports whether a long silence or the executors confirm that a driver whose port refuses connections
-// is gone. They exit when they lose their driver, whereas a firewall in front of this master leaves them running.
+// driverHasExited reports whether a long silence or the executors confirm that a driver that has refused or closed a
+// connection is gone. They exit when they lose their driver, whereas a firewall at this master leaves them running.
 func (m *appMonitor) driverHasExited(a *appSession) bool {
 	if m.clock.since(a.lastSignOfLife(m.cfg)) > m.cfg.offlineTimeout() {
 		return true

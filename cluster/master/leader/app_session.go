@@ -81,6 +81,16 @@ func (a *appSession) markUnresponsive() {
 // markDown records that a message to the driver's address might not reach this driver.
 func (a *appSession) markDown() { a.link = linkDown }
 
+// markClosed records the end of a connection. byPeer is as for Core.ConnClosed.
+func (a *appSession) markClosed(byPeer bool) {
+	if !byPeer {
+		a.hungUp = false
+	} else if a.link != linkDown { // Otherwise a proxy may have accepted a new connection and not reached the driver.
+		a.hungUp = true
+	}
+	a.markDown()
+}
+
 // paused reports whether the driver does not respond although its machine does.
 func (a *appSession) paused() bool { return a.ping != nil && a.ping.paused }
 

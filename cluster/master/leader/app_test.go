@@ -218,7 +218,7 @@ func TestB106_AttemptsWithoutLeaderCommitNothing(t *testing.T) {
 	a := w.app(1)
 	a.register()
 	w.advance(20 * time.Second)
-	w.core.ConnClosed(a.addr, true) // This drops the buffered registration.
+	w.core.ConnClosed(a.addr, true, false) // This drops the buffered registration.
 	w.elect()
 	require.Empty(t, a.ids(), "responses before the second attempt")
 	a.register()

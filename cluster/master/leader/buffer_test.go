@@ -100,7 +100,7 @@ func TestS22_BufferedDriverGetsNoSecondID(t *testing.T) {
 			commitRegistration(w, a)
 		},
 		"finished and cleared": func(_ *world, a *fakeApp) { a.id = "app-cleared" },
-		"connection closed":    func(w *world, a *fakeApp) { w.core.ConnClosed(a.addr, false) },
+		"connection closed":    func(w *world, a *fakeApp) { w.core.ConnClosed(a.addr, false, false) },
 		"timed out":            func(w *world, _ *fakeApp) { w.advance(registrationTimeout) },
 		"new connection":       func(_ *world, a *fakeApp) { a.online() },
 	} {

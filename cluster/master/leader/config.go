@@ -100,6 +100,9 @@ func (c Config) selfRef() sparkmsg.EndpointRef {
 	return sparkmsg.EndpointRef{Name: endpointMaster, Address: new(c.Self)}
 }
 
+// heartbeatInterval is that of a worker with the same spark.worker.timeout (B-033).
+func (c Config) heartbeatInterval() time.Duration { return c.WorkerTimeout / 4 }
+
 // offlineTimeout is the silence after which a driver is offline. Its application then only awaits its return: it has no
 // share, and counts neither for a takeover nor for isolation.
 func (c Config) offlineTimeout() time.Duration {

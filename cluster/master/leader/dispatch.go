@@ -206,10 +206,11 @@ func replyToClient(reply replyFunc, resp sparkmsg.Message, text *string, action 
 }
 
 // ConnClosed reports that the connection attached to addr has closed. last is false if another has replaced it.
-func (c *Core) ConnClosed(addr sparkmsg.Address, last bool) {
+// byPeer is true if the peer's side has closed or reset it.
+func (c *Core) ConnClosed(addr sparkmsg.Address, last, byPeer bool) {
 	c.buffer.remove(addr)
 	if c.term != nil {
 		c.term.workerMonitor.connClosed(addr, last)
-		c.term.appMonitor.connClosed(addr, last)
+		c.term.appMonitor.connClosed(addr, last, byPeer)
 	}
 }

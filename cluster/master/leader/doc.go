@@ -154,6 +154,7 @@
 // A driver is probed when it becomes unresponsive or has no connection left. Messages to it are withheld in linkDown.
 // While a ping is overdue on an open connection, the driver is paused: it is sent nothing and does not time out.
 // After Config.offlineTimeout without a sign of life it is offline. The stop of its executors then leads to linkDown.
+// If its side has closed the connection, it is gone once it is offline or its executors have exited.
 //
 //	linkUp ---- a ping fails, or it has not attached after 5 s of a takeover ----> linkUnresponsive
 //	 ^  |                                                                              |      |

@@ -147,7 +147,7 @@ func TestS10_G45_OldCopyIsKilledWhenWorkerReturns(t *testing.T) {
 			id := w.submitted(supervised)
 			w.heartbeating = nil // partitioned
 			w.net.reach[old.addr] = sparkrpc.ProbeUnreachable
-			w.advance(61 * time.Second)
+			w.advance(workerSilence + time.Second)
 			old.wantState(fsm.WorkerDead)
 			next := w.joined(2)
 			successor := w.wantDriver(id, fsm.DriverStateRelaunching).Successor
@@ -314,7 +314,7 @@ func TestS19_DriverIsRequeuedIfWorkerIsDisconnected(t *testing.T) {
 	w.applied(w.commit(w.take()...)) // Commit the submission; the placement is now proposed.
 	w.net.attached[fw.addr] = false
 	delete(w.net.reach, fw.addr)
-	w.core.ConnClosed(fw.addr, true)
+	w.core.ConnClosed(fw.addr, true, false)
 	w.held = false
 	w.settle()
 	require.Empty(t, fw.driverLaunches(), "launches")

@@ -51,6 +51,9 @@ type fakeClock struct{ now time.Time }
 
 func (c *fakeClock) Now() time.Time { return c.now }
 
+// workerSilence is how long a worker may be silent under testConfig.
+const workerSilence = 75 * time.Second
+
 // testConfig returns Spark's defaults.
 func testConfig() Config {
 	return Config{

@@ -102,7 +102,7 @@ func TestIsolatedLeaderMovesLeadership(t *testing.T) {
 			workers, addrs := w.joinedFleet(tc.workers)
 			w.standbys.reaches = map[string][]sparkmsg.Address{"a": nil, "b": addrs}
 			tc.cut(w, workers...)
-			w.advance(61 * time.Second)
+			w.advance(workerSilence + time.Second)
 			wantRemovals(w, 0)
 			w.standbys.wantTransfers("b")
 			events := committed[fsm.RecordEvent](w)
@@ -183,7 +183,7 @@ func TestSilentWorkersAreRemovedOnTimeUnlessStandbyDoesBetter(t *testing.T) {
 				w.standbys.reaches["a"] = append(w.standbys.reaches["a"], addrs[i])
 			}
 			w.dropTraffic(workers[:tc.silent]...)
-			w.advance(61 * time.Second)
+			w.advance(workerSilence + time.Second)
 			wantRemovals(w, tc.silent)
 			w.standbys.wantTransfers()
 		})
@@ -232,7 +232,7 @@ func TestFormerlyIsolatedStandbyIsTheLastChoice(t *testing.T) {
 	w.standbys.isolated = map[string]bool{"a": true}
 	w.standbys.transferErr = map[string]error{"b": errors.New("the target did not take over")}
 	w.dropTraffic(workers...)
-	w.advance(61 * time.Second)
+	w.advance(workerSilence + time.Second)
 	wantRemovals(w, 0)
 	w.standbys.wantTransfers("b", "a")
 }

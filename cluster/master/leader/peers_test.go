@@ -132,10 +132,10 @@ func (fw *fakeWorker) report(app string, exec int32, state sparkmsg.ExecutorStat
 		"the report %s of %s/%d was answered with false", state, app, exec)
 }
 
-// close breaks the worker's only connection.
+// close closes the worker's only connection from its side.
 func (fw *fakeWorker) close() {
 	fw.w.net.attached[fw.addr] = false
-	fw.w.core.ConnClosed(fw.addr, true)
+	fw.w.core.ConnClosed(fw.addr, true, true)
 	fw.w.settle()
 }
 
@@ -255,9 +255,15 @@ func (a *fakeApp) request(n int32) *sparkmsg.RequestExecutors {
 		ResourceProfileToTotalExecs: []sparkmsg.ProfileTotal{{Profile: a.desc.DefaultProfile, Total: n}}}
 }
 
-func (a *fakeApp) close() {
+// close ends the driver's only connection as a timeout does.
+func (a *fakeApp) close() { a.disconnect(false) }
+
+// hangUp closes it from the driver's side.
+func (a *fakeApp) hangUp() { a.disconnect(true) }
+
+func (a *fakeApp) disconnect(byPeer bool) {
 	a.w.net.attached[a.addr] = false
-	a.w.core.ConnClosed(a.addr, true)
+	a.w.core.ConnClosed(a.addr, true, byPeer)
 	a.w.settle()
 }
 

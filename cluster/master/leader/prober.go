@@ -35,12 +35,12 @@ type prober struct {
 type probeLoop struct {
 	// needed reports whether probing must go on.
 	needed func() bool
-	// exited reports whether other evidence confirms a refusal that proves nothing by itself. It may be nil.
+	// exited reports whether other evidence confirms a refusal or close that proves nothing by itself. It may be nil.
 	exited func() bool
 	// alive runs after each positive probe. Probing goes on, because an exiting process still responds.
 	alive func()
-	// gone runs when the peer is proven to be gone, which ends the loop.
-	gone func()
+	// gone runs with the last result when the peer is proven to be gone, which ends the loop.
+	gone func(sparkrpc.ProbeResult)
 }
 
 // run probes a peer with backoff, unless it is being probed already.
@@ -54,32 +54,33 @@ func (p *prober) run(s *session, loop probeLoop) {
 		if !loop.needed() {
 			return
 		}
-		if p.provesGone(s.addr, result, loop) {
-			p.conclude(s, result, loop)
-			return
-		}
 		if result == sparkrpc.ProbeTrue {
+			s.hungUp = false
 			p.reach.confirm(s.addr)
 			loop.alive()
+		} else if p.provesGone(s, result, loop) {
+			p.conclude(s, result, loop)
+			return
 		}
 		p.runAfterBackoff(s, loop)
 	})
 }
 
-func (p *prober) provesGone(addr sparkmsg.Address, result sparkrpc.ProbeResult, loop probeLoop) bool {
-	if p.reach.provesGone(addr, result) {
+// provesGone judges a probe that was not positive.
+func (p *prober) provesGone(s *session, result sparkrpc.ProbeResult, loop probeLoop) bool {
+	if p.reach.provesGone(s.addr, result) {
 		return true
 	}
-	portClosed := result == sparkrpc.ProbeRefused && !p.net.connected(addr)
-	return portClosed && loop.exited != nil && loop.exited()
+	seemsGone := (result == sparkrpc.ProbeRefused || s.hungUp) && !p.net.connected(s.addr)
+	return seemsGone && loop.exited != nil && loop.exited()
 }
 
-// conclude ends the loop of a peer that seems to be gone. A refusal must not remove a peer that a standby reaches.
+// conclude ends the loop of a peer that seems to be gone. A firewall must not remove a peer that a standby reaches.
 func (p *prober) conclude(s *session, result sparkrpc.ProbeResult, loop probeLoop) {
 	view := p.view()
 	inState := view.WorkerAt(&s.addr) != nil || view.ApplicationAt(s.addr) != nil
-	if result != sparkrpc.ProbeRefused || !inState {
-		loop.gone()
+	if result == sparkrpc.ProbeFalse || !inState {
+		loop.gone(result)
 		return
 	}
 	p.active[s] = true
@@ -89,7 +90,7 @@ func (p *prober) conclude(s *session, result sparkrpc.ProbeResult, loop probeLoo
 			return
 		}
 		if gone {
-			loop.gone()
+			loop.gone(result)
 		} else {
 			p.runAfterBackoff(s, loop)
 		}

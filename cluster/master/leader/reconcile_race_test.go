@@ -352,6 +352,6 @@ func TestWorkerWhoseFailedRegistrationCommitsTimesOut(t *testing.T) {
 	w.held = false
 	w.operator(registration)
 	fw.wantState(fsm.WorkerAlive)
-	w.advance(63 * time.Second)
+	w.advance(workerSilence + 3*time.Second)
 	fw.wantState(fsm.WorkerDead)
 }

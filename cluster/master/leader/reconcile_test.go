@@ -175,7 +175,7 @@ func TestDeadWorkerIsRevivedByReport(t *testing.T) {
 	a := w.joinedApp(1, maxCores(2))
 	fw.runAll()
 	w.heartbeating = nil
-	w.advance(62 * time.Second)
+	w.advance(workerSilence + 2*time.Second)
 	fw.wantState(fsm.WorkerDead)
 	w.failover() // A new leader announces itself to DEAD workers too.
 	fw.online()
@@ -195,7 +195,7 @@ func TestDeadWorkerIsRevivedByRegistration(t *testing.T) {
 	a := w.joinedApp(1, maxCores(2))
 	fw.runAll()
 	w.heartbeating = nil
-	w.advance(62 * time.Second)
+	w.advance(workerSilence + 2*time.Second)
 	fw.register()
 	answers := got[*sparkmsg.RegisteredWorker](w.net, fw.addr)
 	assert.False(t, answers[len(answers)-1].Duplicate, "revived worker is answered as a duplicate")

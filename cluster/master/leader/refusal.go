@@ -29,7 +29,7 @@ type refusalChecker struct {
 	busy    bool // a check or the pause after it is under way
 }
 
-// refusal is a peer whose port has refused this master.
+// refusal is a peer whose port has refused this master, or a driver that has closed its connection and fails a probe.
 type refusal struct {
 	addr      sparkmsg.Address
 	done      func(gone bool)
@@ -79,7 +79,7 @@ func (c *refusalChecker) finish(batch []*refusal) {
 	for i, r := range batch {
 		if r.reachedBy != "" {
 			misled = true
-			c.log.WarnThrottled("peer refuses this master but responds to a standby, check firewalls",
+			c.log.WarnThrottled("peer responds to a standby but not to this master, check firewalls",
 				"peer", r.addr, "standby", r.reachedBy)
 		}
 		inSample := i < sampleSize

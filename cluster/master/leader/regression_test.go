@@ -32,7 +32,7 @@ func TestB023_TimedOutWorkerStillGetsMasterChanged(t *testing.T) {
 	w := newWorld(t)
 	fw := w.joined(1)
 	w.heartbeating = nil
-	w.advance(62 * time.Second)
+	w.advance(workerSilence + 2*time.Second)
 	fw.wantState(fsm.WorkerDead)
 	before := len(got[*sparkmsg.MasterChanged](w.net, fw.addr))
 	w.advance(20 * time.Second)
@@ -47,7 +47,7 @@ func TestB116_DriverLosingOneOfTwoConnectionsGetsMasterChanged(t *testing.T) {
 	a := w.joinedApp(1)
 	a.acknowledge()
 	before := len(got[*sparkmsg.MasterChanged](w.net, a.addr))
-	w.core.ConnClosed(a.addr, false)
+	w.core.ConnClosed(a.addr, false, false)
 	w.settle()
 	require.Len(t, got[*sparkmsg.MasterChanged](w.net, a.addr)[before:], 1, "MasterChanged")
 	a.acknowledge()
@@ -106,7 +106,7 @@ func TestRevivedWorkerGetsNoWorkBeforeReport(t *testing.T) {
 	w := newWorld(t)
 	fw := w.joined(1)
 	w.heartbeating = nil
-	w.advance(62 * time.Second)
+	w.advance(workerSilence + 2*time.Second)
 	fw.wantState(fsm.WorkerDead)
 	w.joinedApp(1)
 	fw.register()
@@ -188,7 +188,7 @@ func TestB113_NewDriverAtAddressIsNotSentOldRemoval(t *testing.T) {
 	a := w.joinedApp(1)
 	w.net.reach[a.addr] = sparkrpc.ProbeFalse
 	w.net.attached[a.addr] = true // by the new driver, which has not registered yet
-	w.core.ConnClosed(a.addr, true)
+	w.core.ConnClosed(a.addr, true, false)
 	w.settle()
 	a.wantState(fsm.AppFailed)
 	require.Empty(t, got[*sparkmsg.ApplicationRemoved](w.net, a.addr))

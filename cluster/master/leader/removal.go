@@ -4,6 +4,7 @@ import (
 	"raftmaster/cluster/internal/timers"
 	"raftmaster/fsm"
 	"raftmaster/transport/spark/sparkmsg"
+	"raftmaster/transport/spark/sparkrpc"
 )
 
 // removalNotifier makes sure that a driver learns when the master finishes its application.
@@ -98,7 +99,8 @@ func (n *removalNotifier) track(ref fsm.DriverRef) {
 	n.prober.pacer.do(func() {
 		if stillPending() {
 			announceIfConnected()
-			n.prober.run(&notice.session, probeLoop{needed: stillPending, alive: announce, gone: stop})
+			gone := func(sparkrpc.ProbeResult) { stop() }
+			n.prober.run(&notice.session, probeLoop{needed: stillPending, alive: announce, gone: gone})
 		}
 	})
 }

@@ -15,11 +15,16 @@ import (
 
 // partition takes a driver's machine off the network.
 func (a *fakeApp) partition() {
+	a.dropTraffic()
+	a.close()
+}
+
+// dropTraffic makes the leader's probes and pings of a driver fail.
+func (a *fakeApp) dropTraffic() {
 	a.w.net.reach[a.addr] = sparkrpc.ProbeUnreachable
 	a.w.net.asks[a.addr] = func(sparkmsg.Message) (sparkmsg.Message, error) {
 		return nil, errors.New("connection closed")
 	}
-	a.close()
 }
 
 // wantRemovalOnReturn reconnects the driver and checks that it is notified once of its application's removal.

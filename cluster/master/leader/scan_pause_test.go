@@ -58,7 +58,8 @@ func atEachReading(t *testing.T, test func(*testing.T, *world, *pausingClock)) {
 		for at := 1; ; at++ {
 			clock := &pausingClock{pause: pause, at: at}
 			t.Run(fmt.Sprintf("%s at reading %d", pause, at), func(t *testing.T) {
-				clock.w = newStandby(t)
+				// An election then leaves the worker as long as any other step.
+				clock.w = newStandby(t, func(c *Config) { c.RecoveryTimeout = workerSilence })
 				clock.w.core.deps.Clock = clock
 				clock.w.elect()
 				test(t, clock.w, clock)
@@ -100,7 +101,7 @@ func atEachReadingWithPeers(t *testing.T, check func(*world, *fakeWorker, *fakeA
 func TestPauseAtAnyReadingKeepsTheWorkerTimeout(t *testing.T) {
 	atEachReadingWithPeers(t, func(w *world, fw *fakeWorker, _ *fakeApp) {
 		w.heartbeating = nil
-		w.advance(testConfig().WorkerTimeout - pauseSlack)
+		w.advance(workerSilence - pauseSlack)
 		fw.wantState(fsm.WorkerAlive)
 		w.advance(2 * pauseSlack)
 		fw.wantState(fsm.WorkerDead)

@@ -125,7 +125,7 @@ func TestServiceRegistersAndReports(t *testing.T) {
 		st, err := svc.Status(context.Background())
 		return err == nil && st.Leading && len(st.LastHeartbeats) == 1
 	})
-	svc.ConnClosed(fw.addr, true)
+	svc.ConnClosed(fw.addr, true, false)
 	svc.Deposed(1)
 	st, err := svc.Status(context.Background())
 	require.NoError(t, err)

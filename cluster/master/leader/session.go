@@ -76,6 +76,9 @@ type session struct {
 	await      *awaitedResponse
 	lastSeen   time.Time     // of any message; for a worker, read it with lastContact
 	probeDelay time.Duration // the current backoff between probes
+	// hungUp is set for a driver that has closed its connection and has not responded since. A machine without a
+	// network cannot do that, so any failed probe then counts like a refusal.
+	hungUp bool
 }
 
 // awaitedResponse tracks the repetition of MasterChanged to one peer.
@@ -126,6 +129,7 @@ func (s *session) attach(state sessionState, now time.Time) {
 func (s *session) markUp(now time.Time) {
 	s.link = linkUp
 	s.lastSeen = now
+	s.hungUp = false
 }
 
 // beginEnding records that the peer's removal is being proposed. It returns false if that has happened already.

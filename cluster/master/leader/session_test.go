@@ -39,7 +39,7 @@ func TestWorkerSessionStates(t *testing.T) {
 	old := want("reported again", sessionActive, linkUp)
 
 	w.heartbeating = nil
-	w.advance(w.core.cfg.WorkerTimeout + 2*time.Second)
+	w.advance(workerSilence + 2*time.Second)
 	assert.True(t, old.ended(), "life = %d after the timeout, want %d", old.life, lifeEnded)
 	want("timed out", sessionAwaited, linkUp)
 	fw.register()

@@ -30,7 +30,7 @@ func TestStatusHasNoHeartbeatForPreviouslyDeadWorker(t *testing.T) {
 	w := newWorld(t)
 	dead, lives := w.worker(1), w.joined(2)
 	dead.register()
-	w.advance(61 * time.Second)
+	w.advance(workerSilence + time.Second)
 	dead.wantState(fsm.WorkerDead)
 	w.failover()
 	lives.online()
@@ -55,7 +55,7 @@ func TestB031_DeadWorkerHeartbeatGetsReconnect(t *testing.T) {
 	w := newWorld(t)
 	fw := w.worker(1)
 	fw.register()
-	w.advance(61 * time.Second)
+	w.advance(workerSilence + time.Second)
 	fw.wantState(fsm.WorkerDead)
 	fw.heartbeat()
 	asked := pushed[*sparkmsg.ReconnectWorker](fw.conn)
@@ -99,24 +99,56 @@ func TestB033_ThreeLostHeartbeatsAreTolerated(t *testing.T) {
 	}
 }
 
+// The first lost heartbeat is sent after 15 s. After an outage of 42 s, TCP next repeats it 53 s later.
+func TestWorkerSurvivesShortOutage(t *testing.T) {
+	w := newWorld(t)
+	fw := w.joined(1)
+	a := w.joinedApp(1)
+	fw.runAll()
+	w.dropTraffic(fw)
+	w.advance(68 * time.Second)
+	fw.heartbeat()
+	w.advance(68 * time.Second)
+	fw.wantState(fsm.WorkerAlive)
+	assert.Equal(t, []int{0, 1, 2, 3}, a.executors())
+}
+
+func TestWorkerTimeoutCountsFromFirstMissingHeartbeat(t *testing.T) {
+	for timeout, want := range map[time.Duration]time.Duration{
+		8 * time.Second:  10 * time.Second,
+		time.Minute:      75 * time.Second,
+		20 * time.Minute: 25 * time.Minute,
+	} {
+		t.Run(timeout.String(), func(t *testing.T) {
+			w := newWorld(t, func(c *Config) { c.WorkerTimeout = timeout })
+			fw := w.worker(1)
+			fw.register()
+			w.advance(want)
+			fw.wantState(fsm.WorkerAlive)
+			w.advance(time.Second)
+			fw.wantState(fsm.WorkerDead)
+		})
+	}
+}
+
 func TestB034_SilentWorkerIsRemovedAfterTimeout(t *testing.T) {
 	w := newWorld(t)
 	fw := w.worker(1)
 	fw.register()
 	w.net.receipts[fw.addr] = false
 	a := w.joinedApp(1)
-	w.advance(59 * time.Second)
+	w.advance(workerSilence - time.Second)
 	fw.wantState(fsm.WorkerAlive)
 	// Spark checks once per timeout (G-37). Here the removal is late by at most one scan.
 	w.advance(3 * time.Second)
 	fw.wantState(fsm.WorkerDead)
 	wantReasonCodes(w, fsm.ReasonTimeout)
 	dead := w.view().Worker(fw.id)
-	assert.GreaterOrEqual(t, dead.SilentMillis, int64(60_000))
-	assert.LessOrEqual(t, dead.SilentMillis, int64(62_000))
+	assert.GreaterOrEqual(t, dead.SilentMillis, int64(75_000))
+	assert.LessOrEqual(t, dead.SilentMillis, int64(77_000))
 	removed := got[*sparkmsg.WorkerRemoved](w.net, a.addr)
 	require.Len(t, removed, 1, "WorkerRemoved")
-	assert.Equal(t, "Not receiving heartbeat for 60 seconds", removed[0].Message, "WorkerRemoved")
+	assert.Equal(t, "Not receiving heartbeat for 75 seconds", removed[0].Message, "WorkerRemoved")
 }
 
 func TestB034_TimeoutAppliesToDecommissionedWorkers(t *testing.T) {
@@ -124,7 +156,7 @@ func TestB034_TimeoutAppliesToDecommissionedWorkers(t *testing.T) {
 	fw := w.worker(1)
 	fw.register()
 	fw.send(&sparkmsg.WorkerDecommissioning{ID: fw.id, WorkerRef: fw.ref()})
-	w.advance(62 * time.Second)
+	w.advance(workerSilence + 2*time.Second)
 	fw.wantState(fsm.WorkerDead)
 }
 
@@ -133,7 +165,7 @@ func TestB034_WorkerRemovalIsRetried(t *testing.T) {
 	fw := w.worker(1)
 	fw.register()
 	w.held = true
-	w.advance(62 * time.Second)
+	w.advance(workerSilence + 2*time.Second)
 	require.Len(t, committed[fsm.RemoveWorker](w), 1, "RemoveWorker")
 	w.held = false
 	w.fail(errNotLeader)
@@ -145,7 +177,7 @@ func TestB035_DeadEntryIsDroppedAfterSixteenTimeouts(t *testing.T) {
 	w := newWorld(t)
 	fw := w.worker(1)
 	fw.register()
-	w.advance(62 * time.Second)
+	w.advance(workerSilence + 2*time.Second)
 	fw.wantState(fsm.WorkerDead)
 	w.advance(15*time.Minute + 50*time.Second)
 	fw.wantState(fsm.WorkerDead)
@@ -199,7 +231,7 @@ func TestR19_ProcessPauseRemovesNoPeer(t *testing.T) {
 	w.settle()
 	fw.wantState(fsm.WorkerAlive)
 	a.wantState(fsm.AppRunning)
-	w.advance(55 * time.Second)
+	w.advance(workerSilence - 5*time.Second)
 	fw.wantState(fsm.WorkerAlive)
 	w.advance(10 * time.Second)
 	fw.wantState(fsm.WorkerDead)
@@ -242,7 +274,7 @@ func TestFastPathStopsWhenWorkerStateChanges(t *testing.T) {
 	fw.heartbeat()
 	require.NotZero(t, w.fastPathHits, "no heartbeat took the fast path")
 	w.net.reach[fw.addr] = sparkrpc.ProbeUnreachable
-	w.core.ConnClosed(fw.addr, true)
+	w.core.ConnClosed(fw.addr, true, false)
 	w.settle()
 	require.Equal(t, linkDown, w.core.term.workers.sessions[fw.id].link, "worker is not marked as disconnected")
 	fw.heartbeat()

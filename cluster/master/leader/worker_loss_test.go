@@ -54,8 +54,8 @@ func TestB040_WorkerWithAnotherConnectionIsNotProbed(t *testing.T) {
 	w := newWorld(t)
 	fw := w.joined(1)
 	probes := w.net.probed[fw.addr]
-	w.core.ConnClosed(fw.addr, false)
-	w.core.ConnClosed(sparkmsg.Address{Host: "unknown", Port: 1}, true)
+	w.core.ConnClosed(fw.addr, false, false)
+	w.core.ConnClosed(sparkmsg.Address{Host: "unknown", Port: 1}, true, false)
 	w.settle()
 	assert.Equal(t, probes, w.net.probed[fw.addr], "worker was probed despite an open connection")
 }
@@ -81,7 +81,7 @@ func TestRefusalByNeverReachedWorkerProvesNothing(t *testing.T) {
 	w.advance(26 * time.Second)
 	assert.Equal(t, 10, w.net.probed[fw.addr]-probes, "probes in 26 s, with a backoff from 0.1 s to 5 s")
 	fw.wantState(fsm.WorkerAlive)
-	w.advance(36 * time.Second)
+	w.advance(workerSilence - 24*time.Second)
 	fw.wantState(fsm.WorkerDead)
 }
 
@@ -104,7 +104,7 @@ func TestProbedWorkerExpiresByWorkerTimeout(t *testing.T) {
 		fw := w.joined(1)
 		w.heartbeating = nil
 		fw.close()
-		w.advance(50 * time.Second)
+		w.advance(workerSilence - 10*time.Second)
 		fw.wantState(fsm.WorkerAlive)
 		w.advance(12 * time.Second)
 		fw.wantState(fsm.WorkerDead)
@@ -260,7 +260,7 @@ func TestB070_DecommissionSurvivesReregistration(t *testing.T) {
 	fw.schedulerState()
 	fw.wantState(fsm.WorkerDecommissioned)
 	w.heartbeating = nil
-	w.advance(62 * time.Second)
+	w.advance(workerSilence + 2*time.Second)
 	fw.wantState(fsm.WorkerDead)
 	fw.register()
 	fw.wantState(fsm.WorkerDecommissioned)

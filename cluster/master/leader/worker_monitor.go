@@ -109,7 +109,7 @@ func (m *workerMonitor) probe(w *workerSession) {
 		needed: w.needsProbe,
 		exited: func() bool { return m.hasExited(w) },
 		alive:  func() { m.announcer.awaitWorker(w) }, // The report shows whether it is still the same worker.
-		gone:   func() { m.removeExited(w) },
+		gone:   func(sparkrpc.ProbeResult) { m.removeExited(w) },
 	})
 }
 
@@ -179,7 +179,8 @@ func (m *workerMonitor) scan(view stateView, now time.Time) {
 func (m *workerMonitor) checkTimeouts(w *workerSession, now time.Time) time.Time {
 	last := w.lastContact()
 	timeout := m.cfg.WorkerTimeout
-	expiry := last.message.Add(timeout)
+	limit := m.cfg.heartbeatInterval() + timeout // The timeout counts from the first heartbeat that fails to arrive.
+	expiry := last.message.Add(limit)
 	heartbeatOverdue := last.heartbeat.Add(timeout / 2)
 	switch {
 	case w.silent():
@@ -187,8 +188,8 @@ func (m *workerMonitor) checkTimeouts(w *workerSession, now time.Time) time.Time
 			m.remove(w, fsm.ReasonTimeout, "Not responding for recovery")
 		}
 	case now.After(expiry):
-		m.log.Warn(fmt.Sprintf("Removing %s because we got no heartbeat in %d ms", w.id, timeout.Milliseconds()))
-		m.remove(w, fsm.ReasonTimeout, fmt.Sprintf("Not receiving heartbeat for %d seconds", int(timeout.Seconds())))
+		m.log.Warn(fmt.Sprintf("Removing %s because we got no heartbeat in %d ms", w.id, limit.Milliseconds()))
+		m.remove(w, fsm.ReasonTimeout, fmt.Sprintf("Not receiving heartbeat for %d seconds", int(limit.Seconds())))
 	case now.After(heartbeatOverdue) && now.Sub(w.lastReconnectSent) > timeout/4:
 		// A worker starts its heartbeats on RegisteredWorker, and stops trying to register on MasterChanged. If a
 		// leader died before it could respond, the worker gets only the latter and would stay silent forever. Other
@@ -268,7 +269,7 @@ func (m *workerMonitor) remove(w *workerSession, code fsm.ReasonCode, reason str
 	}
 	cmd := fsm.RemoveWorker{Meta: m.raft.meta(), ID: w.id, Code: code, Reason: reason}
 	silence := m.clock.now().Sub(w.lastContact().message)
-	if heartbeatInterval := m.cfg.WorkerTimeout / 4; silence > heartbeatInterval {
+	if silence > m.cfg.heartbeatInterval() {
 		cmd.SilentMillis = silence.Milliseconds()
 	}
 	m.raft.propose(cmd, applied, failed)

@@ -116,7 +116,7 @@ func TestB014_DeadWorkerAtSameAddressIsDropped(t *testing.T) {
 	w := newWorld(t)
 	old := w.worker(1)
 	old.register()
-	w.advance(61 * time.Second)
+	w.advance(workerSilence + time.Second)
 	old.wantState(fsm.WorkerDead)
 	newcomer := w.worker(1)
 	newcomer.id = "worker-20260301130000-host1-7001"
@@ -130,7 +130,7 @@ func TestB014_DroppedDeadWorkerIsNoLongerAwaited(t *testing.T) {
 	w := newWorld(t)
 	old := w.worker(1)
 	old.register()
-	w.advance(61 * time.Second)
+	w.advance(workerSilence + time.Second)
 	w.failover()
 	newcomer := w.joined(1)
 	newcomer.id = "worker-20260301130000-host1-7001"

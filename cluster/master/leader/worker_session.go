@@ -57,7 +57,7 @@ func (w *workerSession) silent() bool {
 	return w.state == sessionAwaited && !w.lastContact().message.After(w.await.since)
 }
 
-// halfway returns when the worker will have been silent for half of the time that it is allowed.
+// halfway returns when the worker will have been silent for half of the timeout that applies to it.
 func (w *workerSession) halfway(workerTimeout time.Duration) time.Time {
 	if w.silent() {
 		return w.await.since.Add(min(workerTimeout, w.await.deadline.Sub(w.await.since)) / 2)

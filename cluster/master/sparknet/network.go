@@ -76,9 +76,9 @@ func (h inbound) Ask(c *sparkrpc.Conn, in sparkrpc.Inbound, reply func(sparkmsg.
 	h.svc.Ask(conn{c, h.svc.Post}, in.Sender, in.Msg, in.Size, reply)
 }
 
-func (h inbound) Closed(_ *sparkrpc.Conn, peer sparkmsg.Address, last bool) {
+func (h inbound) Closed(c *sparkrpc.Conn, peer sparkmsg.Address, last bool) {
 	if peer != (sparkmsg.Address{}) {
-		h.svc.ConnClosed(peer, last)
+		h.svc.ConnClosed(peer, last, c.ClosedByPeer())
 	}
 }
 

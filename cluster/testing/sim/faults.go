@@ -249,7 +249,7 @@ func (s *Sim) crashWorker(withFIN bool) {
 
 func (s *Sim) pauseWorker() {
 	if w, ok := pick(s, s.liveWorkers()); ok && !w.paused {
-		s.pausePeer(w.peer, workerTimeout, 0.4)
+		s.pausePeer(w.peer, workerSilence, 0.4)
 	}
 }
 

@@ -15,6 +15,8 @@ const forever = time.Duration(1 << 62)
 // Timeouts of the simulated masters.
 const (
 	workerTimeout = 60 * time.Second
+	// workerSilence is how long a worker may be silent: the timeout counts from its first missing heartbeat.
+	workerSilence = workerTimeout + workerTimeout/4
 	// offlineTimeout is the leader's own, after which a driver loses its executors.
 	offlineTimeout = 120 * time.Second
 	// appTimeout is shorter than the default, because a run lasts until the applications of lost machines have ended.

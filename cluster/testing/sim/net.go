@@ -50,6 +50,7 @@ type socket struct {
 	remote    *socket
 	open      bool
 	vanished  bool          // its machine is gone and does not even send a reset
+	hungUp    bool          // it was closed by a FIN or a reset from the other side
 	reset     bool          // packets in flight are lost
 	queue     []*packet     // packets held back by a partition
 	arrival   time.Duration // of the last packet; keeps packets in order
@@ -224,20 +225,28 @@ func (n *network) arrive(sock *socket, p *packet) {
 	switch {
 	case remote.vanished:
 		if n.listeners[remote.owner.addr].up && sock.open {
-			n.s.after(n.latency(), func() { n.closeLocal(sock) }) // the machine has rebooted and sends a reset
+			n.s.after(n.latency(), func() { n.closeByPeer(sock) }) // the machine has rebooted and sends a reset
 		}
 	case !remote.open:
 		if p.kind != fin && sock.open {
-			n.s.after(n.latency(), func() { n.closeLocal(sock) })
+			n.s.after(n.latency(), func() { n.closeByPeer(sock) })
 		}
 	case p.kind == fin:
-		n.closeLocal(remote)
+		n.closeByPeer(remote)
 	default:
 		remote.owner.run(func() {
 			if remote.onPacket != nil && !remote.reset {
 				remote.onPacket(p)
 			}
 		})
+	}
+}
+
+// closeByPeer closes an end that has received a FIN or a reset.
+func (n *network) closeByPeer(sock *socket) {
+	if sock.open {
+		sock.hungUp = true
+		n.closeLocal(sock)
 	}
 }
 
@@ -288,7 +297,7 @@ func (n *network) abort(sock *socket) {
 func (n *network) reset(sock *socket) {
 	for _, end := range []*socket{sock, sock.remote} {
 		end.reset = true
-		n.s.after(n.latency(), func() { n.closeLocal(end) })
+		n.s.after(n.latency(), func() { n.closeByPeer(end) })
 	}
 }
 

@@ -57,6 +57,7 @@ var plantedBugs = []struct {
 			noApps(o)
 			o.Load.DriverLife, o.Load.KillDriver, o.RelaunchDelay, o.Load.GPU = 0, 0, 0, 0
 			o.Faults = FaultOptions{PauseWorker: 40 * time.Second, Partition: 40 * time.Second, MaxPartition: 3 * time.Minute}
+			o.Active = 2 * workerSilence // A worker must be removed, and then return.
 		}},
 	{"wrong driver ID returned", "drivers", Plant{NewIDs: true}, "wrong driver ID", noApps},
 	{"driver submitted twice", "submit", Plant{ForgetClients: true}, "was submitted twice", func(o *Options) {

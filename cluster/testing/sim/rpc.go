@@ -389,7 +389,7 @@ func (c *masterConn) closed() {
 	c.failAll()
 	if b := c.outbox; b != nil {
 		c.leaveOutbox()
-		c.r.m.core.ConnClosed(b.addr, b.live() == nil)
+		c.r.m.core.ConnClosed(b.addr, b.live() == nil, c.sock.hungUp)
 	}
 }
 

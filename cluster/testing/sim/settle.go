@@ -16,7 +16,7 @@ const (
 	// settleTimeout allows for appTimeout and for workers whose retries are up to 90 s apart.
 	settleTimeout = appTimeout + 8*time.Minute
 	// settleHold is how long the cluster must then stay settled.
-	settleHold = 70 * time.Second
+	settleHold = workerSilence + 10*time.Second
 	// launchTimeout is how long an executor may stay LAUNCHING without faults.
 	launchTimeout = 35 * time.Second
 )

@@ -79,7 +79,7 @@ func (s *Sim) cutLeaderFromPeers() {
 	if m == nil || s.now < s.cutUntil || starting {
 		return
 	}
-	d := s.clampToActive(s.between(workerTimeout, offlineTimeout+workerTimeout))
+	d := s.clampToActive(s.between(workerSilence, offlineTimeout+workerTimeout))
 	s.cutUntil = s.now + d
 	s.tracef("fault", "%s reaches no peer for %v", m.name, d)
 	for _, p := range s.peers() {

@@ -2,10 +2,13 @@ package sparkrpc
 
 import (
 	"errors"
+	"io"
+	"net"
 	"sync/atomic"
 	"time"
 
 	"raftmaster/transport/limit"
+	"raftmaster/transport/sockerr"
 	"raftmaster/transport/spark/frame"
 	"raftmaster/transport/spark/sparkmsg"
 )
@@ -28,6 +31,8 @@ type Conn struct {
 
 	trusted       atomic.Bool
 	closed        atomic.Bool
+	hungUp        atomic.Bool   // a read or write has found that the peer's side is closed
+	failed        atomic.Bool   // one has failed for another reason, such as a timeout
 	wireVersions  atomic.Uint32 // a sparkmsg.WireVersionSet
 	openRequests  atomic.Int64  // requests that the Handler has not answered
 	lastHeartbeat atomic.Pointer[cachedHeartbeat]
@@ -57,6 +62,9 @@ func (c *Conn) Dialed() bool { return c.dialed }
 
 // IsClosed reports whether the connection has been closed.
 func (c *Conn) IsClosed() bool { return c.closed.Load() }
+
+// ClosedByPeer reports whether the peer's side has closed or reset the connection. It is false after a timeout or Close.
+func (c *Conn) ClosedByPeer() bool { return c.hungUp.Load() && !c.failed.Load() }
 
 // PeerAddress returns the address that the connection is attached to, or was when it closed, or false if there is none.
 func (c *Conn) PeerAddress() (frame.Address, bool) {
@@ -99,6 +107,17 @@ func (c *Conn) Close(reason string) {
 	}
 	err := c.sock.Close()
 	c.e.cfg.Log.Debug("closed connection", "conn", c.id, "remote", c.host, "reason", reason, "error", err)
+}
+
+// closeAfter closes the connection after a failed read or write. Both count, because the kernel reports a timeout to
+// only one of them, and the other then gets io.EOF or EPIPE.
+func (c *Conn) closeAfter(err error) {
+	if isAny(err, io.EOF, io.ErrUnexpectedEOF, sockerr.Reset, sockerr.Broken) {
+		c.hungUp.Store(true)
+	} else if !errors.Is(err, net.ErrClosed) {
+		c.failed.Store(true)
+	}
+	c.Close(err.Error())
 }
 
 // reject closes the connection because the peer violated the protocol or a limit.

@@ -35,9 +35,9 @@ type recorder struct {
 }
 
 type closeEvent struct {
-	id   uint64
-	peer frame.Address
-	last bool
+	id           uint64
+	peer         frame.Address
+	last, byPeer bool
 }
 
 func (r *recorder) OneWay(c *Conn, in Inbound) {
@@ -66,7 +66,7 @@ func (r *recorder) Ask(c *Conn, in Inbound, reply func(sparkmsg.Message, error))
 func (r *recorder) Closed(c *Conn, peer frame.Address, last bool) {
 	r.mu.Lock()
 	defer r.mu.Unlock()
-	r.ends = append(r.ends, closeEvent{c.ID(), peer, last})
+	r.ends = append(r.ends, closeEvent{c.ID(), peer, last, c.ClosedByPeer()})
 }
 
 func (r *recorder) received() []Inbound {

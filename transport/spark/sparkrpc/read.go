@@ -7,6 +7,7 @@ import (
 	"fmt"
 	"io"
 	"net"
+	"slices"
 	"sync"
 	"time"
 
@@ -67,21 +68,18 @@ func (c *Conn) serve(firstFrame time.Time) {
 	if !isDisconnect(err) && !c.e.reportMismatch(c.host, err) {
 		c.reject(err)
 	}
-	c.Close(err.Error())
+	c.closeAfter(err)
 	c.e.detach(c, err)
 }
 
 // isDisconnect reports whether err is an ordinary loss of the connection rather than a fault of the peer.
 func isDisconnect(err error) bool {
-	for _, target := range []error{
-		io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed,
-		sockerr.Reset, sockerr.Broken, sockerr.TimedOut, sockerr.NoHost, sockerr.NoNet,
-	} {
-		if errors.Is(err, target) {
-			return true
-		}
-	}
-	return false
+	return isAny(err, io.EOF, io.ErrUnexpectedEOF, io.ErrClosedPipe, net.ErrClosed,
+		sockerr.Reset, sockerr.Broken, sockerr.TimedOut, sockerr.NoHost, sockerr.NoNet)
+}
+
+func isAny(err error, targets ...error) bool {
+	return slices.ContainsFunc(targets, func(target error) bool { return errors.Is(err, target) })
 }
 
 // handleNext reads and dispatches one frame.

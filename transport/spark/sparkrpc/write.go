@@ -95,7 +95,7 @@ func (c *Conn) writeDirect(buf []byte) {
 			_, err = c.sock.Write(chunk)
 		}
 		if err != nil {
-			c.Close(err.Error())
+			c.closeAfter(err)
 			return
 		}
 	}
@@ -118,7 +118,7 @@ func (c *Conn) writeBatch(b *batch, p *peer, epoch uint64) {
 	}
 	gateClosed := errors.Is(err, errGateClosed)
 	if err != nil && (!gateClosed || errors.Is(err, errCutOff)) {
-		c.Close(err.Error())
+		c.closeAfter(err)
 	}
 
 	e.mu.Lock()
