@@ -129,6 +129,17 @@ func TestDriverWhoseConnectionTimedOutKeepsApplication(t *testing.T) {
 	}
 }
 
+func TestCloseByProxyAfterFailoverKeepsApplication(t *testing.T) {
+	w := newWorld(t)
+	n := w.notebook()
+	n.partition()
+	n.exitExecutors()
+	n.failover()
+	n.hangUp()
+	w.advance(29 * time.Minute)
+	n.wantState(fsm.AppWaiting)
+}
+
 func TestKilledDriverBehindProxyEnds(t *testing.T) {
 	a := newWorld(t).joinedApp(1)
 	a.kill()

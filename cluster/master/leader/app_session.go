@@ -81,11 +81,12 @@ func (a *appSession) markUnresponsive() {
 // markDown records that a message to the driver's address might not reach this driver.
 func (a *appSession) markDown() { a.link = linkDown }
 
-// markClosed records the end of a connection. byPeer is as for Core.ConnClosed.
+// markClosed records the end of a connection. A close by the peer counts only if the driver has responded since the
+// previous one and since the election, because a proxy also accepts and closes connections for an unreachable driver.
 func (a *appSession) markClosed(byPeer bool) {
 	if !byPeer {
 		a.hungUp = false
-	} else if a.link != linkDown { // Otherwise a proxy may have accepted a new connection and not reached the driver.
+	} else if a.seen() && a.link != linkDown {
 		a.hungUp = true
 	}
 	a.markDown()

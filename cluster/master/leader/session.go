@@ -77,7 +77,7 @@ type session struct {
 	lastSeen   time.Time     // of any message; for a worker, read it with lastContact
 	probeDelay time.Duration // the current backoff between probes
 	// hungUp is set for a driver that has closed its connection and has not responded since. A machine without a
-	// network cannot do that, so any failed probe then counts like a refusal.
+	// network cannot close one, so any failed probe then counts like a refusal.
 	hungUp bool
 }
 

@@ -63,7 +63,7 @@ func (c *Conn) Dialed() bool { return c.dialed }
 // IsClosed reports whether the connection has been closed.
 func (c *Conn) IsClosed() bool { return c.closed.Load() }
 
-// ClosedByPeer reports whether the peer's side has closed or reset the connection. It is false after a timeout or Close.
+// ClosedByPeer reports whether the peer's side has closed or reset the connection. A timeout or Close does not count.
 func (c *Conn) ClosedByPeer() bool { return c.hungUp.Load() && !c.failed.Load() }
 
 // PeerAddress returns the address that the connection is attached to, or was when it closed, or false if there is none.
