@@ -30,6 +30,7 @@ type checker struct {
 	digests  []fsm.Digest // by log index - 1
 	asks     []*openAsk
 	outages  map[*process]*outage
+	hungUp   map[*process]bool // peers whose side has closed a connection to a master during an outage
 
 	appIDs     map[string]bool
 	appFailed  map[string]bool // applications that exceeded the executor retry limit
@@ -65,6 +66,7 @@ func newChecker(s *Sim) *checker {
 		reclaims:          reclaims{parked: map[fsm.ExecutorKey]bool{}, told: map[fsm.ExecutorKey]bool{}},
 		absences:          newAbsences(),
 		outages:           map[*process]*outage{},
+		hungUp:            map[*process]bool{},
 		appIDs:            map[string]bool{},
 		appFailed:         map[string]bool{},
 		lastExecID:        map[string]int{},
@@ -252,7 +254,7 @@ func (c *checker) targetsRefused(a *application) {
 // mayRemove reports whether the master has a reason to remove the application of a running process.
 func (c *checker) mayRemove(a *application) bool {
 	ended := a.Unregistered || a.killedByOperator || c.appFailed[a.ID]
-	seemedGone := a.wasUndialable || c.longestOutage(a.process) >= minAppOutage
+	seemedGone := a.wasUndialable || c.hungUp[a.process] || c.longestOutage(a.process) >= minAppOutage
 	return ended || seemedGone
 }
 
@@ -266,6 +268,13 @@ func (c *checker) unreachable(p *peer, d time.Duration) {
 	}
 	o.to = max(o.to, now+d)
 	o.longest = max(o.longest, o.to-o.from)
+}
+
+// closedByPeer records a FIN or a reset from p's side. If p cannot respond afterwards, it looks like a killed process.
+func (c *checker) closedByPeer(p *process) {
+	if o := c.outages[p]; o != nil && c.s.now <= o.to {
+		c.hungUp[p] = true
+	}
 }
 
 func (c *checker) longestOutage(p *process) time.Duration {

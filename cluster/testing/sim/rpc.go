@@ -389,6 +389,9 @@ func (c *masterConn) closed() {
 	c.failAll()
 	if b := c.outbox; b != nil {
 		c.leaveOutbox()
+		if c.sock.hungUp {
+			c.r.m.s.check.closedByPeer(c.sock.remote.owner)
+		}
 		c.r.m.core.ConnClosed(b.addr, b.live() == nil, c.sock.hungUp)
 	}
 }
