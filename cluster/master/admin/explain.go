@@ -212,7 +212,8 @@ func describeSilence(a *fsm.Application, silence leader.Silence, now int64) stri
 	if silence.Paused {
 		return text + "; the application is kept while its connection stays open"
 	}
-	return text + "; an unreachable driver loses its executors, and its application within spark.raftmaster.app.timeout"
+	return text + "; an unreachable driver loses its executors, and its application after " +
+		"spark.raftmaster.app.timeout, or sooner if it has closed its connection"
 }
 
 // waitingSince returns the time since which an application without executors has had none.
