@@ -28,7 +28,7 @@ type Election struct {
 // events returns the events for the election of the master at address. At most one is a failure.
 func (e Election) events(address string) []fsm.Event {
 	elected := fsm.Event{Kind: EventLeader, Subject: address, Message: "elected", Reason: e.Reason}
-	duration := adminapi.FormatDuration(e.Leaderless)
+	duration := adminapi.FormatDuration(e.Leaderless.Truncate(time.Millisecond)) // as it is stored
 	switch e.Cause {
 	case CauseOutage:
 		elected.Reason = "the outage has ended"
