@@ -190,7 +190,7 @@ func (m *workerMonitor) checkTimeouts(w *workerSession, now time.Time) time.Time
 	case now.After(expiry):
 		m.log.Warn(fmt.Sprintf("Removing %s because we got no heartbeat in %d ms", w.id, limit.Milliseconds()))
 		m.remove(w, fsm.ReasonTimeout, fmt.Sprintf("Not receiving heartbeat for %d seconds", int(limit.Seconds())))
-	case now.After(heartbeatOverdue) && now.Sub(w.lastReconnectSent) > timeout/4:
+	case now.After(heartbeatOverdue) && now.Sub(w.lastReconnectSent) > m.cfg.heartbeatInterval():
 		// A worker starts its heartbeats on RegisteredWorker, and stops trying to register on MasterChanged. If a
 		// leader died before it could respond, the worker gets only the latter and would stay silent forever. Other
 		// signs of life do not count: a worker also returns receipts while it follows another master.
