@@ -169,7 +169,8 @@ func TestDriverThatStandbyReachesIsKeptAfterReset(t *testing.T) {
 	n.wantState(fsm.AppFailed)
 }
 
-// The reset may have come from a firewall, and a driver that is not told would wait for executors forever.
+// A firewall can reset the connection of a living driver. When that driver returns, it must learn that its application
+// has ended, or it would wait for executors forever.
 func TestDriverThatReturnsAfterResetLearnsOfRemoval(t *testing.T) {
 	a := newWorld(t).joinedApp(1)
 	a.kill()
